@@ -89,7 +89,7 @@ class Lease {
     // Grant() requests this time to live. For Keep() it is the shortest time after which the
     // existing lease may expire without a renewal.
     Seconds ttl{10};
-    // Whether the end of the object also revokes a lease of Keep().
+    // Whether the destructor also revokes a lease that was passed to Keep().
     bool revokes = false;
     // Called once, on the I/O thread, as soon as the lease is lost. NOT_FOUND: the lease expired or
     // was revoked. DEADLINE_EXCEEDED: the client could not renew the lease, for example because the

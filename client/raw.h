@@ -20,16 +20,18 @@ namespace keel::client {
 // When the client may repeat a failed call. If a failed call may have taken effect, its error says
 // so (IsOutcomeUnknown), except for kRead.
 enum class Retry : uint8_t {
-  // Only if the call was not sent. It fails at once if the client cannot reach any member.
+  // The client retries only if the call was not sent. The call fails at once if the client cannot
+  // reach any member.
   kUnsent,
-  // Only if the server certainly did not execute the call.
+  // The client retries only if the server certainly did not execute the call.
   kSafe,
-  // Whenever that may help: for writes that do no harm when they are executed twice.
+  // The client retries whenever that may help. Use it for writes that do no harm when they are
+  // executed twice.
   kIdempotent,
-  // Whenever that may help. The call is a command of the client's session, so the cluster executes
-  // it once.
+  // The client retries whenever that may help. The call is a command of the client's session, so
+  // the cluster executes it once.
   kOnce,
-  // Whenever that may help: for reads.
+  // The client retries whenever that may help. Use it for reads.
   kRead,
 };
 
@@ -56,7 +58,7 @@ Status Call(const Client& client, const std::string& path,
             const google::protobuf::MessageLite& request, google::protobuf::MessageLite* response,
             const RawOptions& options = {});
 
-// The same with a completion token; the result is a Result<Response>.
+// Makes the call asynchronously, with a completion token; the result is a Result<Response>.
 template <class Response, class Token>
 auto AsyncCall(const Client& client, std::string path, const google::protobuf::MessageLite& request,
                RawOptions options, Token&& token) {

@@ -18,7 +18,7 @@ struct GetRequest {
 
   KeyRange range;
   uint64_t limit = 0;  // 0: no limit
-  Revision revision;   // none: the newest
+  Revision revision;   // none: use the newest revision
   Order order = Order::kNone;
   Target order_by = Target::kKey;
   bool keys_only = false;

@@ -18,7 +18,7 @@ constexpr uint64_t kShortTurnUs = 50;
 // A few bytes can cause a lot of work. So a connection reads this much at first, and then as much
 // as it can work off in two turns.
 constexpr size_t kFirstReadBytes = 512;
-// More than a socket can hold.
+// This many reads take more bytes than a socket can hold.
 constexpr int kAvailableReadsMax = 100;
 constexpr uint64_t kStalledUs = 1'000'000;
 

@@ -58,8 +58,9 @@ class GrpcServerSession final : public Session, public CallSink, private Http2Ev
     CallRegistry* registry = nullptr;
     SessionHost* host = nullptr;
     std::string peer;
-    std::string certificate_name = {};  // of the client, if TLS has verified one
-    // Pages for whoever speaks HTTP/2 without gRPC; may be null.
+    // The common name in the client's certificate, if TLS has verified one.
+    std::string certificate_name = {};
+    // Pages for clients that use HTTP/2 without gRPC; may be null.
     const HttpTable* http = nullptr;
     size_t http_body_bytes_max = 64 * 1024;
   };
@@ -160,7 +161,7 @@ class GrpcServerSession final : public Session, public CallSink, private Http2Ev
   const Environment environment_;
   const ConnectionId id_;
   Http2Session http2_;
-  std::unique_ptr<Http2Pages> pages_;  // once one was asked for
+  std::unique_ptr<Http2Pages> pages_;  // created at the first request for a page
   Calls calls_;
   // Nodes of ended calls, whose memory new calls reuse.
   std::vector<Calls::node_type> spare_calls_;

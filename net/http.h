@@ -36,8 +36,7 @@ struct HttpResponse {
   std::string body;
 };
 
-// Called for a response that goes on until somebody ends it, never from inside one of HttpCall's
-// functions.
+// Callbacks for a streamed response. They are never called from inside one of HttpCall's functions.
 struct HttpStreamEvents {
   std::function<void()>
       on_writable;                // a Write was refused or filled the buffer, which has room now

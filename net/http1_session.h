@@ -76,7 +76,7 @@ class Http1Session final : public Session, public HttpSink {
     kIdle,       // waits for a request
     kReading,    // receives a request
     kAnswering,  // waits for the handler's response
-    kStreaming,  // the handler has begun a response that goes on
+    kStreaming,  // the handler has begun a streamed response
     kClosing,    // sends the last response
   };
 
@@ -89,7 +89,7 @@ class Http1Session final : public Session, public HttpSink {
   void FormatHead(const HttpResponse& response, std::string_view length);
   void AppendChunk(std::string_view bytes);
   void EndResponse();
-  // Refuses a request for a host that is not allowed, and answers a browser that asks beforehand.
+  // Refuses a request for a host that is not allowed, and answers CORS preflight requests.
   [[nodiscard]] bool HandleAccess(CallId call, std::string_view method, std::string_view host);
   [[nodiscard]] bool IsCurrent(CallId call, State state) const {
     return state_ == state && call.stream.value() == request_number_;

@@ -49,7 +49,7 @@ class Http2Pages final : public HttpSink {
   struct Request {
     Metadata fields;
     std::string body;
-    HttpStreamEvents events;  // set once the handler has begun a response that goes on
+    HttpStreamEvents events;  // set once the handler has begun a streamed response
   };
   // Sends the status, the type and `length`, which may be empty.
   void SendHead(StreamId stream, const HttpResponse& response, std::string_view length, bool end);

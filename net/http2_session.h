@@ -124,7 +124,7 @@ class Http2Session {
   // The same reason as one of close_reasons.
   [[nodiscard]] std::string_view failure_reason() const { return failure_reason_; }
   [[nodiscard]] bool settings_received() const { return settings_received_; }
-  // Why the peer ended the connection, in its words; empty if it did not, or said nothing.
+  // Returns the reason that the peer gave for ending the connection, or an empty text.
   [[nodiscard]] const std::string& goaway_text() const { return goaway_text_; }
 
  private:

@@ -34,7 +34,8 @@ class ServerSession final : public Session {
     CallRegistry* registry = nullptr;
     SessionHost* host = nullptr;
     std::string peer;
-    std::string certificate_name = {};  // of the client, if TLS has verified one
+    // The common name in the client's certificate, if TLS has verified one.
+    std::string certificate_name = {};
   };
 
   // `options` must outlive the session.

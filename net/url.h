@@ -14,7 +14,7 @@ namespace keel::net {
 struct UrlRules {
   // Accepts "host:port" like "http://host:port".
   bool scheme_optional = false;
-  // Of a URL without a scheme.
+  // Whether a URL without a scheme uses TLS.
   Address::Tls default_tls = Address::Tls::kOff;
   bool allows_unix = true;
   // Accepts port 0, with which a listener gets any free port.

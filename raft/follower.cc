@@ -117,8 +117,8 @@ void Raft::OnHeartbeat(const Message& message, const HeartbeatRequest& heartbeat
   if (!AcceptLeader(message)) return;
   CommitTo(std::min(heartbeat.commit,
                     KEEL_MUTANT(kCommitBeyondVerified6) ? log_.last().index : verified_));
-  // The promise must survive a restart, so the option has to be durable before the member makes the
-  // promise.
+  // With lease reads, a follower promises not to vote for an election timeout. It must keep that
+  // promise after a restart, so it promises only once the config with this option is durable.
   const bool keeps_lease =
       config().lease_reads() && configs_.current_index() <= durability_.index();
   if (keeps_lease) lease_kept_until_ = now_ + options_.election_timeout_ms;

@@ -17,7 +17,7 @@ namespace keel::raft {
 enum class Health : uint8_t {
   kWhole,
   kDamaged,  // its log has lost entries that it may have acknowledged
-  kEmpty,    // it started with an empty directory and has received nothing yet
+  kEmpty,    // the member started with an empty directory and has received nothing yet
 };
 
 // Requests a vote or a pre-vote (Raft §5.2, §9.6). A pre-vote for `for_term` does not start that

@@ -254,7 +254,7 @@ class Raft {
     size_t unapplied_bytes = 0;
     bool fetching = false;
     Instant fetch_not_before;  // set after a fetch that returned no entries
-    Instant progress_at;       // when it last finished a batch, or got one while idle
+    Instant progress_at;       // when the driver last applied a batch, or got one while idle
   };
   Apply apply_;
   bool state_lost_ = false;

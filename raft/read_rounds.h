@@ -17,7 +17,7 @@ namespace keel::raft {
 struct PendingReads {
   NodeId requester;  // this member, or the follower that forwarded the reads
   std::vector<ReadId> ids;
-  Index index;  // the commit index when they arrived
+  Index index;  // the commit index when the reads arrived
 };
 
 class ReadRounds {

@@ -51,8 +51,8 @@ Result<std::vector<net::Address>> ParseListenUrls(std::string_view flag,
   return addresses;
 }
 
-// Advertises the URLs to listen on (`listen`) if no others are given. Port 0 is allowed in them
-// alone: FreePorts replaces it in both.
+// Advertises the listen URLs if the user gave no URLs to advertise. Port 0 is allowed only if both
+// lists are equal, because FreePorts then replaces it in both.
 Status CompleteAdvertisedUrls(std::string_view flag, const std::vector<std::string>& listen,
                               std::vector<std::string>* urls) {
   if (urls->empty()) *urls = listen;
@@ -67,7 +67,7 @@ Status CompleteAdvertisedUrls(std::string_view flag, const std::vector<std::stri
   return {};
 }
 
-// The addresses in one spelling and sorted, so that they can be compared.
+// Returns the addresses normalised and sorted, so that two lists can be compared.
 std::vector<std::string> NormalizeUrls(const std::vector<std::string>& urls) {
   std::vector<std::string> addresses;
   for (const std::string& url : urls) {

@@ -78,7 +78,7 @@ Result<bool> UseStartReserve(FileSystem* files, const std::string& directory) {
 Status ExplainFullDisk(const Status& status, FileSystem* files, const std::string& directory) {
   if (status.code() != Code::kResourceExhausted) return status;
   const Result<DiskRoom> room = FindScarcestDisk(files, {directory, directory + "/wal"});
-  // Other limits have the same code, such as that of open files.
+  // Other errors have the same code, such as too many open files.
   if (!room.ok() || !room->IsLow()) return status;
   return Status(status.code(), std::string(status.message()) + "; the disk of " + room->directory +
                                    " is full, only " + std::to_string(room->available_bytes) +

@@ -63,7 +63,7 @@ constexpr std::pair<const char*, const char*> kRefused[] = {
     {"v2v3$", "the API before etcd 3 is not supported: leave it out"},
     {"^enable_distributed_tracing$", "replaced by --warning-unary-request-duration"},
     {"^discovery", "not supported: name the members with --initial-cluster"}};
-// Those of them that are switches; they may be off.
+// The refused flags that are Boolean. keeld accepts them if they are false.
 constexpr const char* kRefusedSwitches = "fsync$|^debug$|^proxy$|tracing$|_auth$|auto_tls$";
 
 // The name as gflags has it, without the prefix of etcd's new flags.
@@ -223,7 +223,7 @@ std::string VersionText() {
 // Replaces a flag file by the arguments in it. Stops at --help and --version, and sets
 // `text_to_print`.
 Status ReadArguments(std::vector<std::string> arguments, std::string* text_to_print, Notes* notes) {
-  int flag_files_left = 100;  // fewer are left if a file includes itself
+  int flag_files_left = 100;  // ends the loop if a flag file includes itself
   for (size_t i = 0; i < arguments.size(); ++i) {
     const std::string argument = arguments[i];
     const size_t name_at = argument.find_first_not_of('-');
@@ -269,7 +269,7 @@ std::string NameOfVariable(std::string variable) {
 }
 
 Status ReadEnvironment(const Environment& environment, Notes* notes) {
-  // In reverse, since KEEL_NAME takes precedence over ETCD_NAME.
+  // Go through the variables in reverse, because KEEL_NAME takes precedence over ETCD_NAME.
   for (auto entry = environment.rbegin(); entry != environment.rend(); ++entry) {
     const auto& [variable, value] = *entry;
     const std::string name = NameOfVariable(variable);
@@ -288,7 +288,7 @@ std::string LineOf(const std::string& path, const YAML::Mark& mark) {
   return path + ", line " + std::to_string(mark.line + 1);
 }
 
-// `prefix` is that of the flags for the keys of a section.
+// Sets the flags of one section of the file. A flag's name is `prefix` followed by the key.
 Status ReadYaml(const YAML::Node& map, const std::string& path, const std::string& prefix,
                 Notes* notes) {
   for (const auto& entry : map) {

@@ -12,7 +12,7 @@
 
 namespace keel::server {
 
-using Environment = std::map<std::string, std::string>;  // by the names of variables
+using Environment = std::map<std::string, std::string>;  // maps variable names to values
 
 // Sets the flags from the command line (without the program's name), then those that are left from
 // the environment, where KEEL_NAME and ETCD_NAME stand for --name; or all of them from the file

@@ -153,7 +153,7 @@ Result<Config> ReadConfig(int count, char** arguments) {
   }
   Result<Config> config = ParseFlags({arguments + 1, arguments + count}, environment);
   if (!config.ok() || config->initial_cluster_status.ok()) return config;
-  // A data directory that exists knows the members itself.
+  // An existing data directory already contains the list of members.
   std::error_code error;
   if (std::filesystem::exists(config->data_dir + "/VERSION", error)) return config;
   return config->initial_cluster_status;

@@ -42,7 +42,8 @@ QuotaPlan::Step QuotaPlan::Next(const Now& now) {
   const bool is_full = now.size_bytes >= quota_bytes;
   if (is_full && now.live_bytes >= quota_bytes && !now.is_raised) return {.action = Action::kRaise};
   if (now.is_compacting) {
-    // Writes of this time can be compacted later, even while the alarm is raised.
+    // Data that is written during this compaction can be compacted later, even while the alarm is
+    // raised.
     if (!now.is_raised) live_bytes_ = std::numeric_limits<uint64_t>::max();
     // Writes use the space faster than it is freed, so stop them before the disk is full.
     const bool is_far_beyond = now.size_bytes >= now.limits.stop_bytes;
@@ -165,7 +166,7 @@ void Quota::KeepStartReserve() {
     const Result<bool> exists = CreateStartReserve(options_.files, options_.directories.front());
     LOG_IF(WARNING, !exists.ok()) << "event=no_start_reserve reason="
                                   << node::QuoteValue(exists.status().message());
-    // Without room for it now, there may be some later.
+    // The disk has no room for the reserve file now, so a later poll tries again.
     if (exists.ok() && !*exists) options_.executor->Post([this] { has_start_reserve_ = false; });
   });
 }

@@ -110,17 +110,18 @@ class Quota {
   const Options options_;
   QuotaPlan plan_;
   bool is_compacting_ = false;
-  bool has_start_reserve_ = false;  // or it is being created
-  // Whether the alarm of this member comes from here. A client may raise it too.
+  bool has_start_reserve_ = false;  // also true while the file is being created
+  // Whether this object raised the member's alarm. A client may raise it too.
   std::optional<bool> owns_alarm_;
   bool is_setting_alarm_ = false;
-  bool is_raised_ = false;  // as of the last poll
+  bool is_raised_ = false;  // whether the alarm was raised at the last poll
   DiskRoom disk_;
   bool is_disk_low_ = false;
-  // Without a quota, only alarms about the disk are this object's to clear.
+  // Without a quota, this object clears an alarm only if a nearly full disk caused it.
   bool has_seen_low_disk_ = false;
   bool is_checking_others_ = false;
-  // Whether the disk is low and the others are no quorum without this member. Empty while unknown.
+  // Whether the disk is nearly full and the other members cannot form a quorum without this one.
+  // Empty while unknown.
   std::optional<bool> is_needed_;
 };
 

@@ -73,7 +73,7 @@ void SetVersionsAndCiphers(Options* options) {
   options->cipher_suites = SplitList(FLAGS_cipher_suites);
 }
 
-// `prefix` is that of the flags.
+// Checks the TLS flags whose names begin with `prefix`.
 Status CheckCertificate(const Options& options, bool needs_ca, const std::string& prefix) {
   if (options.certificate_file.empty() != options.key_file.empty()) {
     return InvalidArgument(prefix + "cert-file and " + prefix + "key-file go together: set both");

@@ -4,7 +4,6 @@
 // It has one index entry for every 64 KiB of log, and one wherever the log does not continue in the
 // same file: at the front of a segment, and where a conflicting tail was replaced. Terms are kept
 // as runs. One thread owns and uses it.
-// and used by one thread.
 #pragma once
 
 #include <cstdint>

@@ -26,7 +26,7 @@ namespace keel::backup {
 struct Tip {
   uint64_t cluster_id = 0;
   ArchivePosition at;
-  uint64_t whole_until_ms = 0;  // from the clock that stamps the log's entries
+  uint64_t whole_until_ms = 0;  // the time on the clock that stamps the log's entries
 
   friend bool operator==(const Tip&, const Tip&) = default;
 };
@@ -37,7 +37,7 @@ struct Tip {
 struct GapNote {
   uint64_t cluster_id = 0;
   ArchivePosition behind;
-  uint64_t noted_ms = 0;  // from the leader's wall clock
+  uint64_t noted_ms = 0;  // the time on the leader's wall clock
 
   friend bool operator==(const GapNote&, const GapNote&) = default;
 };

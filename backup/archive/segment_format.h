@@ -56,7 +56,7 @@ struct SegmentHeader {
   uint64_t cluster_id = 0;
   uint64_t member_id = 0;     // the leader that wrote the segment
   ArchivePosition previous;   // the position before its first entry
-  bool begins_chain = false;  // it follows a base, so no earlier segment is needed
+  bool begins_chain = false;  // the segment follows a base, so it needs no earlier segment
   uint64_t written_ms = 0;
   bool is_encrypted = false;
   // The two chain hashes are masked with the file's key. They are computed from the entries, so

@@ -151,8 +151,8 @@ class Pass {
     if (std::ranges::binary_search(wanted_, at.index)) passed_[at.index] = at;
   }
 
-  // Reads the remaining segments. Those that others cover must have the same entries; late ones
-  // only need to be intact.
+  // Reads the remaining segments. A segment that other segments cover must have the same entries as
+  // they do. A segment that a deposed leader wrote after a gap only needs to be intact.
   Status ReadSpares() {
     for (const SegmentObject& object : catalogue_.late) {
       const auto segment = Read(object);

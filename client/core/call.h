@@ -37,7 +37,7 @@ struct Core::Call {
   uint32_t ambiguous_failures = 0;
   // Attempts that timed out.
   uint32_t attempt_timeouts = 0;
-  // Retries without a delay since the last delayed one.
+  // Counts the immediate retries since the call last waited before a retry.
   uint32_t immediate_retries = 0;
   TimerId timer;
   // An earlier attempt may have executed the request.

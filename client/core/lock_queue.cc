@@ -14,7 +14,8 @@ namespace {
 
 using Time = std::chrono::steady_clock::time_point;
 
-// A lease that ran out takes its key away unseen by the watch of another's: so it is looked after.
+// How often a waiting client checks that its own key still exists. It watches only the preceding
+// key, so it would not notice that its own lease has expired.
 constexpr Milliseconds kQueueCheckInterval{3'000};
 
 struct Queue {
@@ -26,7 +27,7 @@ struct Queue {
   Turn turn;
 
   [[nodiscard]] Status Join();
-  // The key before ours, or nothing: it is our turn.
+  // The key that precedes this client's key in the queue. If there is none, the client is first.
   struct Before {
     std::string key;
     Revision as_of;
@@ -34,7 +35,7 @@ struct Queue {
   [[nodiscard]] Result<Before> Poll() const;
   [[nodiscard]] Status AwaitEnd(const Before& before) const;
   void Leave() const;
-  // How long one step may wait; nothing is left: 0.
+  // Returns how long the next step may wait, or 0 if the timeout has passed.
   [[nodiscard]] Milliseconds AdaptiveTimeout() const {
     if (queue_request.timeout.count() == 0) return kQueueCheckInterval;
     const auto left =
@@ -55,7 +56,7 @@ Status Queue::Join() {
     turn.revision = joined.header.revision;
     return {};
   }
-  // Under this lease already: the same place in the queue, perhaps with another value.
+  // This lease already has a key in the queue. Keep its position; only the value may change.
   const KeyValue& mine = joined.Get(0).kvs.at(0);
   turn.revision = mine.create_revision;
   if (mine.value == queue_request.value) return {};
@@ -69,7 +70,7 @@ Result<Queue::Before> Queue::Poll() const {
                                    .order_by = GetRequest::Target::kCreate,
                                    .keys_only = true,
                                    .create_revision_max = turn.revision.Prev()};
-  // One moment for both: that nobody is before us, and that we are still there.
+  // One transaction finds the preceding key and checks that this client's key still exists.
   KEEL_ASSIGN_OR_RETURN(
       const TxnResult seen,
       kv.Commit(Txn().Then(youngest_before, GetRequest{.range = KeyRange::One(turn.key)})));
@@ -97,7 +98,7 @@ Status Queue::AwaitEnd(const Before& before) const {
 void Queue::Leave() const {
   const Kv patient_kv(client, WithTimeout(view, Milliseconds(0)));
   Txn leave;
-  // The revision is unknown if joining was not answered.
+  // The revision is unknown if the request that created the key got no reply.
   if (!turn.revision.IsNone()) leave.If(CreateRevisionOf(turn.key) == turn.revision);
   leave.Then(DeleteRequest{.range = KeyRange::One(turn.key)});
   while (IsOutcomeUnknown(patient_kv.Commit(leave).status())) {

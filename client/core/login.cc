@@ -18,7 +18,8 @@ void Login::Await(std::function<void(const Status&)> then) {
 bool Login::IsRefusal(const Status& status) {
   if (!is_wanted_ || status.ok()) return false;
   const std::string_view words = status.message();
-  // The last one: authentication was enabled after the client had learned that it was off.
+  // The last of these errors means that authentication was enabled after the client had learned
+  // that it was off.
   for (const std::string_view refusal :
        {"invalid auth token", "revision of auth store is old", "user name is empty"}) {
     if (words.find(refusal) == std::string_view::npos) continue;

@@ -51,7 +51,7 @@ void MemberDiscovery::Round() {
   leader_term_ = 0;
   failures_.clear();
   second_best_ = nullptr;
-  // Adding endpoints meanwhile is fine: they are for the next round.
+  // Endpoints that are added during this round are queried in the next one.
   std::vector<EndpointPool::Endpoint*> all;
   for (const auto& endpoint : environment_.pool->endpoints()) {
     if (endpoint->seed || endpoint->listed) all.push_back(endpoint.get());
@@ -86,7 +86,8 @@ void MemberDiscovery::OnStatus(EndpointPool::Endpoint* endpoint, uint64_t began_
       if (endpoint == pool->first()) again_ = true;
       pool->OnUnreachable(endpoint);
     } else {
-      second_best_ = endpoint;  // it answers, for instance that the client must log in first
+      // The member is reachable: it replied with an error, such as a missing login.
+      second_best_ = endpoint;
     }
     return;
   }
@@ -100,12 +101,12 @@ void MemberDiscovery::OnStatus(EndpointPool::Endpoint* endpoint, uint64_t began_
     environment_.on_picked(Status());
   }
   if (environment_.discover && !std::exchange(listed_, true)) RequestMemberList(endpoint);
-  // Of two opinions the one of the higher term is the newer.
+  // If members name different leaders, believe the one with the higher term.
   if (status.leader() == 0 || status.raftterm() < leader_term_) return;
   leader_term_ = status.raftterm();
   for (const auto& other : pool->endpoints()) {
     if (other->member.value() != status.leader()) continue;
-    // A leader that says so itself can surely be reached; of another that is down we have to hear.
+    // Skip a leader that is marked as down, unless this reply comes from that leader itself.
     if (other.get() != endpoint && !pool->IsUp(*other)) continue;
     pool->SetLeader(other.get());
   }
@@ -132,7 +133,7 @@ void MemberDiscovery::RequestMemberList(EndpointPool::Endpoint* endpoint) {
 
 void MemberDiscovery::OnAnswer() {
   if (--running_ > 0) return;
-  // Newly listed: who are they?
+  // Request the status of the endpoints that the member list has added.
   std::vector<EndpointPool::Endpoint*> strangers;
   for (const auto& endpoint : environment_.pool->endpoints()) {
     if (endpoint->listed && !endpoint->status_requested) strangers.push_back(endpoint.get());

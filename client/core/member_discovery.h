@@ -61,7 +61,7 @@ class MemberDiscovery {
   uint64_t leader_term_ = 0;
   // A learner, or a member that knows no leader, that has replied in this round.
   EndpointPool::Endpoint* second_best_ = nullptr;
-  std::string failures_;  // of this round, with their endpoints
+  std::string failures_;  // this round's errors, with their endpoints
   TimerId timer_;
   net::LifetimeToken alive_;
 };

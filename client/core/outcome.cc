@@ -49,7 +49,7 @@ Outcome OutcomeOf(const Status& status, const net::Metadata& trailers) {
     case Code::kInternal:
       return Outcome::kUnknown;
     default:
-      // A refusal counts only if it is the server's.
+      // The error is final only if the server sent it, and not if the client lost the reply.
       return trailers.Find(net::kAnswerLost).has_value() ? Outcome::kAnswerLost : Outcome::kFinal;
   }
 }

@@ -42,7 +42,7 @@ enum class Outcome : uint8_t {
 
 // Returns an error for which IsOutcomeUnknown() is true.
 [[nodiscard]] Status OutcomeUnknown(const Status& status);
-// Does the same, except for reads, for which it returns `status` unchanged.
+// Returns OutcomeUnknown(status) for a write, and `status` unchanged for a read.
 [[nodiscard]] Status OutcomeUnknownIfWrite(Retry retry, const Status& status);
 
 }  // namespace keel::client

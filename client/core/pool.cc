@@ -110,7 +110,7 @@ EndpointPool::Endpoint* EndpointPool::Pick(const Route& route, const Endpoint* n
     return first_;
   }
   const bool learners = route.kind == Route::Kind::kMember || route.kind == Route::Kind::kNearest;
-  // First those that are well, then those that are not.
+  // Try the endpoints that are up first, then those that are down.
   for (const bool down : {false, true}) {
     candidates_.clear();
     for (const auto& endpoint : endpoints_) {
@@ -129,7 +129,7 @@ EndpointPool::Endpoint* EndpointPool::Pick(const Route& route, const Endpoint* n
     if (route.kind == Route::Kind::kNearest) return Nearest(candidates_);
     return Choose(candidates_, environment_.options->balance);
   }
-  // Only learners, or only the one that has just failed.
+  // Only learners and the endpoint that has just failed are left, so take the first endpoint.
   return endpoints_.front().get();
 }
 
@@ -159,7 +159,7 @@ EndpointPool::Endpoint* EndpointPool::Choose(const std::vector<Endpoint*>& from,
 
 EndpointPool::Endpoint* EndpointPool::Nearest(const std::vector<Endpoint*>& from) {
   return *std::min_element(from.begin(), from.end(), [](const Endpoint* a, const Endpoint* b) {
-    // One that was never measured is tried first.
+    // An endpoint whose latency was never measured is tried first.
     return a->latency_us < b->latency_us;
   });
 }
@@ -174,7 +174,7 @@ net::Channel* EndpointPool::ChannelOf(Endpoint* endpoint) {
 void EndpointPool::OnAnswered(Endpoint* endpoint, uint64_t latency_us) {
   endpoint->failures = 0;
   endpoint->down_until_us = 0;
-  // An average over about the last eight.
+  // Keep a moving average over about the last eight calls.
   endpoint->latency_us = endpoint->latency_us == 0
                              ? std::max<uint64_t>(1, latency_us)
                              : (endpoint->latency_us * 7 + latency_us) / 8 + 1;

@@ -12,7 +12,7 @@ namespace {
 
 // The watch id in the reply to a progress request, which concerns all watches of the stream.
 constexpr int64_t kAllWatches = -1;
-// A request that is refused so often in a row will be refused for ever.
+// The watch gives up after servers have refused its request this many times in a row.
 constexpr uint32_t kRefusalsMax = 5;
 
 bool IsNetworkFailure(Code code) {
@@ -62,7 +62,7 @@ Payload Watcher::State::CreateRequest() const {
   create.set_key(std::move(range.begin));
   create.set_range_end(std::move(range.end));
   create.set_start_revision(static_cast<int64_t>(next().value()));
-  // So that a quiet watch resumes from where it really is, and not from what was compacted since.
+  // Progress notifications let an idle watch resume at a recent revision that is not compacted.
   create.set_progress_notify(true);
   create.set_fragment(true);
   create.set_prev_kv(request_.previous);
@@ -87,7 +87,7 @@ void Watcher::State::Open() {
     paused_ = false;
     ++streams_;
   }
-  // A member that has lost the others must not keep this watch in the dark.
+  // With "hasleader", a member without a leader ends the stream, so the watch moves to another one.
   stream_ =
       core_->OpenStream("/etcdserverpb.Watch/Watch", route_, failed_at_, {{"hasleader", "true"}},
                         std::make_unique<Observer>(shared_from_this(), generation_));
@@ -97,8 +97,8 @@ void Watcher::State::Open() {
   RepeatProgressRequest();
 }
 
-// A quiet watch stays where it is while the store goes on, until what lies between is compacted: so
-// it asks, now and then, how far it really is.
+// Requests the server's progress periodically. Otherwise the revision of an idle watch would fall
+// behind, and the watch could not resume after a compaction.
 void Watcher::State::RepeatProgressRequest() {
   const uint64_t interval_us = ToUs(request_.progress_interval);
   if (interval_us == 0) return;
@@ -120,7 +120,7 @@ void Watcher::State::OnFailure(const Status& status) {
   ++failures_;
   failed_at_ = stream_.endpoint;
   if (!IsNetworkFailure(status.code()) && ++refusals_ == kRefusalsMax) return End(status);
-  // One failure is a member's; it is worth asking another one at once.
+  // The first failure may concern only one member, so try another member at once.
   const uint64_t wait_us = failures_ <= 1 ? 0 : core_->BackoffUs(failures_);
   core_->executor().PostAfter(wait_us, [self = shared_from_this()] { self->Open(); });
 }
@@ -146,12 +146,12 @@ void Watcher::State::OnStreamDone(const Status& status, bool never_sent) {
     default:
       break;
   }
-  // Nobody refused the request if the server ended the stream in peace, or never saw it.
+  // It is not a refusal if the server ended the stream with OK, or never received the request.
   const bool refused = !status.ok() && !never_sent;
   OnFailure(refused ? status : Unavailable(std::string(status.message())));
 }
 
-// ---- what comes ----
+// ---- messages from the server ----
 
 net::Flow Watcher::State::OnMessage(std::string_view message) {
   etcdserverpb::WatchResponse response;
@@ -186,7 +186,7 @@ bool Watcher::State::OnResponse(etcdserverpb::WatchResponse* response) {
   }
   for (auto& from : *response->mutable_events()) {
     Event event = ToEvent(prefix_, &from);
-    // No server should, but a change is never told twice.
+    // Never deliver an event twice, even if a faulty server repeats it.
     if (event.kv.mod_revision <= delivered_) continue;
     pieces_.push_back(std::move(event));
   }

@@ -78,7 +78,7 @@ struct Watcher::State final : public Cancellable, public std::enable_shared_from
   uint64_t generation_ = 0;  // number of the current stream; events of older ones are ignored
   // Consecutive failures since the last event or progress notice.
   uint32_t failures_ = 0;
-  uint32_t refusals_ = 0;  // failures among them that a broken connection does not explain
+  uint32_t refusals_ = 0;  // how many of these failures were not broken connections
   EndpointPool::Endpoint* failed_at_ = nullptr;
   std::vector<Event> pieces_;  // events of a revision that is not complete yet
   Revision delivered_;

@@ -20,7 +20,8 @@ KeySet::KeySet(const std::vector<KeyRange>& ranges) {
             [](const Interval& a, const Interval& b) { return a.begin < b.begin; });
   for (Interval& next : sorted) {
     Interval* last = intervals_.empty() ? nullptr : &intervals_.back();
-    if (last != nullptr && !last->end.has_value()) break;  // it contains all that follow
+    // An interval without an end contains all later intervals.
+    if (last != nullptr && !last->end.has_value()) break;
     if (last == nullptr || next.begin > *last->end) {
       intervals_.push_back(std::move(next));
     } else if (!next.end.has_value() || *next.end > *last->end) {

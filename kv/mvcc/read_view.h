@@ -39,8 +39,8 @@ class ReadView {
   [[nodiscard]] uint64_t log_time_ms() const { return options_.log_time_ms; }
   [[nodiscard]] Revision revision() const { return options_.revision; }
   [[nodiscard]] Revision compacted() const { return options_.compacted; }
-  // Returns the users and permissions as of that entry. Whoever reads from the view for a client
-  // checks them first.
+  // Returns the users and permissions of this view. The caller must check them before it reads from
+  // the view for a client.
   [[nodiscard]] const AuthState& auth() const { return *options_.auth; }
   [[nodiscard]] const Layout& layout() const { return options_.layout; }
   // Returns the error that a read at revision `at` would have.

@@ -1,3 +1,3 @@
-# Floor 1: TLS as a ByteStream around another. OpenSSL is private to the .cc files.
+# Layer 1: TLS as a ByteStream that wraps another ByteStream. OpenSSL is private to the .cc files.
 find_package(OpenSSL REQUIRED)
 keel_library(net_tls DEPS base LINKS OpenSSL::SSL OpenSSL::Crypto MUTANTS)

@@ -116,7 +116,7 @@ class Acceptor::Pending final : private StreamOwner {
   const uint64_t number_;
   const uint64_t give_up_us_;
   const std::string peer_;
-  std::unique_ptr<ByteStream> stream_;  // while no handshake has it
+  std::unique_ptr<ByteStream> stream_;  // null while a handshake owns the stream
   std::unique_ptr<Handshake> handshake_;
   bool has_failed_ = false;
 };

@@ -50,7 +50,7 @@ class Acceptor {
  private:
   class Pending;
 
-  // For pending connections. Finish and Drop destroy the pending connection.
+  // Pending connections call these functions. Finish and Drop destroy the pending connection.
   void Finish(uint64_t number, std::unique_ptr<ByteStream> stream);
   void Fail(std::string_view peer, const Status& why);
   void Drop(uint64_t number);

@@ -55,7 +55,7 @@ Result<std::vector<CertificatePtr>> ParseCertificates(const std::string& pem,
   return certificates;
 }
 
-// Nobody can type a passphrase.
+// Refuse encrypted keys, because a server cannot ask for a passphrase.
 int RefusePassphrase(char*, int, int, void*) { return -1; }
 
 Result<KeyPtr> ParseKey(const std::string& pem, const std::string& path) {

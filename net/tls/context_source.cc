@@ -55,7 +55,7 @@ std::shared_ptr<const Context> ContextSource::Current() {
   {
     const std::lock_guard lock(mutex_);
     states_ = std::move(states);
-    // Another thread may have made the same one.
+    // Another thread may have created a context from the same files meanwhile.
     is_news = failure.ok() ? context_->files() != context->files() : refused_ != failure.message();
     refused_ = failure.message();
     if (failure.ok()) context_ = context;

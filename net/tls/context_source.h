@@ -28,14 +28,14 @@ class ContextSource {
   [[nodiscard]] static Result<std::unique_ptr<ContextSource>> Open(const Options& options,
                                                                    OnChange on_change);
 
-  // For a context without files, which never changes.
+  // Creates a source whose context uses no files and never changes.
   explicit ContextSource(std::shared_ptr<const Context> context);
 
   // Returns the context for the current files, or for the last valid ones.
   [[nodiscard]] std::shared_ptr<const Context> Current();
 
  private:
-  // Differs after each change of a file.
+  // The metadata by which the source detects that a file has changed.
   struct FileState {
     uint64_t inode = 0;
     int64_t size_bytes = -1;  // -1: the file does not exist
@@ -54,7 +54,7 @@ class ContextSource {
 
   const Options options_;
   const OnChange on_change_;
-  std::mutex mutex_;  // guards what follows
+  std::mutex mutex_;  // guards the fields below
   std::shared_ptr<const Context> context_;
   FileStates states_;    // when the files were last read
   std::string refused_;  // the last reported reason; empty if the files are valid

@@ -15,7 +15,7 @@ void Handshake::Continue() {
   if (outcome.kind == ByteStream::Outcome::Kind::kWouldBlock) return stream_->WaitReadable();
   stream_->SetOwner(nullptr);
   executor_->Post(alive_.Guard([this, reason = outcome.reason] {
-    // `done_` goes with the handshake if that is destroyed in there.
+    // The callback may destroy this handshake, and `done_` with it.
     const Done done = done_;
     done(reason, std::move(stream_));
   }));

@@ -38,8 +38,8 @@ std::string Contents(const BioPtr& bio) {
   return {bytes, static_cast<size_t>(size)};
 }
 
-// "DNS:a.example,IP:10.0.0.1". The characters that OpenSSL would take for more than a name are
-// refused.
+// Returns the hosts as "DNS:a.example,IP:10.0.0.1". Refuses characters that have a special meaning
+// for OpenSSL.
 Result<std::string> ToNames(const std::vector<std::string>& hosts) {
   std::string names;
   for (const std::string& host : hosts) {
@@ -66,7 +66,8 @@ void SetTimes(X509* certificate, int64_t valid_s) {
 bool SetSerial(X509* certificate) {
   std::array<unsigned char, kSerialBytes> random;
   if (RAND_bytes(random.data(), static_cast<int>(random.size())) != 1) return false;
-  random[0] = (random[0] & 0x7f) | 0x40;  // positive, and of full length
+  // Make the serial number positive, and keep its first byte from being zero.
+  random[0] = (random[0] & 0x7f) | 0x40;
   const std::unique_ptr<BIGNUM, OpenSslFree<BN_free>> number(
       BN_bin2bn(random.data(), static_cast<int>(random.size()), nullptr));
   return BN_to_ASN1_INTEGER(number.get(), X509_get_serialNumber(certificate)) != nullptr;

@@ -44,7 +44,7 @@ class Stream final : public ByteStream, private StreamOwner {
   [[nodiscard]] Outcome Handshake();
   // Whether the handshake resumed an earlier session.
   [[nodiscard]] bool is_resumed() const;
-  // Returns the lower stream after a failed handshake, for the rest of the conversation.
+  // Returns the lower stream after a failed handshake, so that the caller can still use it.
   [[nodiscard]] std::unique_ptr<ByteStream> TakeBeneath();
 
   void SetOwner(StreamOwner* owner) override { owner_ = owner; }
@@ -82,10 +82,11 @@ class Stream final : public ByteStream, private StreamOwner {
   StreamOwner* owner_ = nullptr;
   std::unique_ptr<PeerCertificate> certificate_;
   OnSession on_session_;
-  std::string refusal_;     // why the peer's certificate was refused
-  Status beneath_closed_;   // why the lower stream ended
-  Status failure_;          // why this connection ended
-  size_t write_bytes_ = 0;  // of an encrypted record that was sent only in part
+  std::string refusal_;    // why the peer's certificate was refused
+  Status beneath_closed_;  // why the lower stream ended
+  Status failure_;         // why this connection ended
+  // The size of the data in an encrypted record that was sent only in part.
+  size_t write_bytes_ = 0;
   bool beneath_is_empty_ = false;
   // There may be data to read although the lower stream has none.
   bool has_more_ = false;

@@ -18,10 +18,10 @@ struct evp_pkey_st;
 namespace keel::auth {
 
 struct JwtClaims {
-  std::string user;            // "username"
-  uint64_t auth_revision = 0;  // "revision"
-  uint64_t expires_s = 0;      // "exp", in seconds since the Unix epoch
-  uint64_t not_before_s = 0;   // "nbf"
+  std::string user;            // the claim "username"
+  uint64_t auth_revision = 0;  // the claim "revision"
+  uint64_t expires_s = 0;      // the claim "exp", in seconds since the Unix epoch
+  uint64_t not_before_s = 0;   // the claim "nbf"
 };
 
 class Jwt {
@@ -58,7 +58,7 @@ class Jwt {
   [[nodiscard]] bool IsSignature(const Signed& input) const;
 
   const Method* const method_;
-  const std::string secret_;  // for HS256 and its like
+  const std::string secret_;  // for HS256, HS384 and HS512
   const Key private_key_;
   const Key public_key_;
 };

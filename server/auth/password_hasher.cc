@@ -13,8 +13,8 @@ namespace keel::auth {
 
 namespace {
 
-// Checking a user who does not exist against this takes as long as checking one who does, so that
-// the duration does not tell which users there are.
+// Passwords of unknown users are checked against this value. That takes as long as a real check, so
+// the duration does not reveal which users exist.
 constexpr const char* kDummyHash = "$y$j9T$F5Jx5fExrKuPp53xLKQ..1$";
 
 // Returns the hash of `password` according to `setting`, or an empty text on failure. crypt_data is

@@ -19,7 +19,7 @@ constexpr uint64_t kNsPerMs = 1'000'000;
 constexpr uint64_t kTtlMsMin = 1'000;
 
 // A simple token has five parts, separated by dots: the applied index at the login, the auth
-// revision, the end of its time, the user, and the signature of all these.
+// revision, the expiry time, the user, and the signature of all these.
 constexpr size_t kParts = 5;
 
 std::optional<std::array<std::string_view, kParts>> Split(std::string_view token) {

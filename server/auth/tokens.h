@@ -38,10 +38,10 @@ class Tokens {
 
   struct Login {
     std::string user;
-    Revision auth_revision;  // of the state that had the user's password
-    Index applied;           // how far that state had applied the log
+    Revision auth_revision;  // the auth revision when the password was checked
+    Index applied;           // the applied index at that time
   };
-  // `auth` is the state of the login.
+  // Creates a token. `auth` is the state against which the password was checked.
   [[nodiscard]] Result<std::string> Make(const Login& login, const kv::AuthState& auth) const;
 
   struct Identity {

@@ -162,8 +162,9 @@ class Node final : public TransportSink {
   void ReadLog(const LogPiece& piece, OnceCallback<std::vector<raft::Entry>> done);
   // Calls `done` once this member has deleted all versions that are compacted by now.
   void AwaitCompaction(OnceCallback<Status> done);
-  // Does the same, then rewrites the state to free the disk space. The work runs on `executor`, in
-  // tasks that block it for about a second each. All calls must pass the same executor.
+  // Waits like AwaitCompaction, then rewrites the state to free the disk space. The work runs on
+  // `executor`, in tasks that block it for about a second each. All calls must pass the same
+  // executor.
   void Defragment(Executor* executor, OnceCallback<Status> done);
   // Runs `task` on the apply role. Leases, sessions, users and alarms can be read only there.
   void RunOnApply(OnceCallback<const StateMachine&> task) { apply_.Run(std::move(task)); }

@@ -19,7 +19,7 @@ namespace keel::node {
 // When the proposal reached each step, by this node's monotonic clock; 0: it did not reach it.
 struct ProposalTimes {
   uint64_t requested_ms = 0;  // this node received it
-  uint64_t submitted_ms = 0;  // it was given to the leader
+  uint64_t submitted_ms = 0;  // when the leader was given the proposal
   uint64_t committed_ms = 0;  // this node learned that it is committed
   uint64_t applied_ms = 0;
 };
@@ -34,7 +34,7 @@ struct Applied {
 enum class DropReason : uint8_t {
   kNoLeader,       // no leader was known within the timeout
   kOverloaded,     // there are too many proposals, or they are too large together: retry later
-  kTooLarge,       // it is larger than the largest allowed entry
+  kTooLarge,       // the proposal is larger than the largest allowed entry
   kSuperseded,     // an entry of another leader replaced it in the log
   kShuttingDown,   // this node is shutting down and had not submitted it
   kConfigRefused,  // the membership change is not allowed; Dropped::config gives the reason
@@ -50,7 +50,7 @@ struct Dropped {
 enum class UnknownReason : uint8_t {
   kLeaderChanged,  // its leader lost the leadership, and the proposal was not applied soon after
   kLinkLost,       // the connection to the leader broke after it was forwarded
-  kTimedOut,       // it was not applied within the timeout
+  kTimedOut,       // the proposal was not applied within the timeout
   kReplacedBySnapshot,  // a snapshot replaced the log entries that may contain it
   kShuttingDown,        // this node is shutting down
 };

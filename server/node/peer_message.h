@@ -34,7 +34,7 @@ struct Forward {
 
     friend bool operator==(const Item&, const Item&) = default;
   };
-  raft::BootId boot;  // of the sender
+  raft::BootId boot;  // the sender's boot
   std::vector<Item> items;
 
   friend bool operator==(const Forward&, const Forward&) = default;
@@ -77,7 +77,7 @@ struct SnapshotAck {
   bool complete = false;
   bool refused = false;         // the receiver cannot accept the snapshot now
   uint64_t received_count = 0;  // chunks that are written or wait for the disk
-  // In the reply to a question: some of the chunks that were sent before it did not arrive.
+  // Set in the reply to a progress request if chunks that were sent before it did not arrive.
   bool misses_chunks = false;
 
   friend bool operator==(const SnapshotAck&, const SnapshotAck&) = default;
@@ -85,7 +85,7 @@ struct SnapshotAck {
 
 // A request to the leader's lease clock. Sending it twice does no harm.
 struct LeaseRequest {
-  raft::BootId boot;  // of the sender
+  raft::BootId boot;  // the sender's boot
   uint64_t sequence = 0;
   kv::LeaseId lease;
   bool renews = false;  // true: renew the lease; false: return its remaining time
@@ -103,7 +103,7 @@ struct LeaseReply {
 
 // A membership change that a follower forwards to the leader, once.
 struct MemberChangeRequest {
-  raft::BootId boot;  // of the sender
+  raft::BootId boot;  // the sender's boot
   uint64_t sequence = 0;
   std::vector<raft::ConfigOp> ops;
   std::string members;  // new or changed names and addresses, as an encoded Membership

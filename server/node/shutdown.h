@@ -30,8 +30,8 @@ class Shutdown {
     bool is_leader = false;
     uint64_t now_ms = 0;
   };
-  // Begins to wait. Calls `done` once everything is durable, or at once if it already is, because
-  // the member has failed before.
+  // Begins the shutdown. Calls `done` once all data is durable, or at once if the member has
+  // already closed its files after a failure.
   void Begin(const Start& start, OnceCallback<Status> done);
 
   void OnLeadershipLost(uint64_t now_ms) { leadership_lost_ms_ = now_ms; }

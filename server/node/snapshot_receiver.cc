@@ -9,7 +9,7 @@ namespace keel::node {
 void SnapshotReceiver::OnChunk(NodeId from, SnapshotChunk chunk, Index applied) {
   const bool is_known = transfer_ != 0 && chunk.transfer == transfer_ && from == from_;
   if (chunk.bytes.empty()) {
-    // A question arrives after the chunks that were sent before it.
+    // A progress request arrives after the chunks that were sent before it.
     SnapshotAck ack = ProgressOf(chunk.transfer);
     ack.misses_chunks = ack.received_count < chunk.number;
     return options_.answer(from, ack);
@@ -41,8 +41,8 @@ void SnapshotReceiver::Begin(NodeId from, const SnapshotChunk& chunk, Index appl
   incoming_->applied = applied;
 }
 
-// A chunk stays at the front of the queue until it has been written, because only written
-// chunks count as such.
+// A chunk stays at the front of the queue until it has been written, because the receiver must not
+// report it as written earlier.
 void SnapshotReceiver::AddNext() {
   if (adding_ || queue_.empty()) return;
   adding_ = true;

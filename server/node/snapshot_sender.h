@@ -79,7 +79,7 @@ class SnapshotSender {
     uint64_t heard_ms = 0;
     uint64_t progress_ms = 0;
     uint64_t resend_wait_ms = 0;
-    uint64_t resend_at_ms = 0;  // not before
+    uint64_t resend_at_ms = 0;  // the earliest time to send again
     uint64_t not_before_us = 0;
   };
 

@@ -39,8 +39,9 @@ struct AppliedBatch {
   bool members_changed = false;
   size_t entries = 0;
   uint64_t took_us = 0;
-  std::vector<kv::ChainHash> chain;  // of the indexes in it where every member notes its hash
-  kv::Alarms::Raised alarms;         // that are raised after this batch
+  // The chain hashes at those indexes of the batch at which all members record theirs.
+  std::vector<kv::ChainHash> chain;
+  kv::Alarms::Raised alarms;  // the alarms that are raised after this batch
 };
 
 class StateMachine {

@@ -98,7 +98,7 @@ class PeerLink {
   bool dialing_ = false;  // an attempt is running or starts at once
   bool open_ = false;
   bool is_replaced_ = false;  // the connection drains, and the next one differs in TLS
-  bool has_tls_ = false;      // of the connection or the running attempt
+  bool has_tls_ = false;      // whether the connection or the running attempt uses TLS
   bool is_rejected_ = false;
   bool unreachable_reported_ = false;
   size_t refused_in_a_row_ = 0;

@@ -281,7 +281,8 @@ std::vector<PeerCounts> PeerTransport::counts() const {
     PeerCounts counts = peer->counts;
     counts.round_trips = &peer->round_trips;
     if (!peer->urgent->IsOpen()) counts.round_trip_us = 0;
-    // A frozen process still takes bytes, so its own lanes have to tell whether it lives.
+    // The socket of a frozen peer still accepts bytes, so only the connections from that peer show
+    // whether it is alive.
     counts.is_open = peer->urgent->IsOpen() && peer->bulk->IsOpen() && HasBothLanesFrom(id);
     counts.has_tls = peer->urgent->HasTls() && peer->bulk->HasTls();
     counts.queued_bytes = peer->urgent->queued_bytes() + peer->bulk->queued_bytes();

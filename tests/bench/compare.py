@@ -37,7 +37,7 @@ SHAPES = ((256, 1), (8, 64))
 RANDOM_SHAPE = (4, 64)
 RANDOM_KEYS = 100_000
 RANDOM_VALUE_BYTES = 1024
-# For one attempt of a write; tests/faults/leaders_suite.py has the same two.
+# The timeouts for one attempt of a write; tests/faults/leaders_suite.py uses the same two.
 FAILOVER_DEADLINES_S = (0.1, 2.0)
 
 

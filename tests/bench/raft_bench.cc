@@ -114,7 +114,7 @@ void CommitInBatches(benchmark::State& state) {
 }
 BENCHMARK(CommitInBatches)->Arg(1)->Arg(16)->Arg(128)->Arg(1'024);
 
-// The same with a log that already has this many entries. The cost per entry must not grow.
+// Measures commits on a log that already has this many entries. The cost per entry must not grow.
 void CommitBehindALongLog(benchmark::State& state) {
   static ThreeCores cores;  // reused for the next length, so that the log only has to grow
   const std::vector<Payload> batch = Batch(128);

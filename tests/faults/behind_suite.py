@@ -113,7 +113,7 @@ def a_running_member_is_removed(cluster):
 
 @SUITE.case
 def a_leader_that_runs_is_removed(cluster):
-    """The same for the leader: another member takes over at once."""
+    """When the running leader is removed, another member takes over at once."""
     remove_under_load(cluster, cluster.leader())
 
 

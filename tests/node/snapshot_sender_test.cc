@@ -107,7 +107,7 @@ TEST_F(SnapshotSenderTest, ChunksThatWaitForAFrozenDiskAreNotSentAgain) {
 }
 
 TEST_F(SnapshotSenderTest, ChunksThatTheReceiverDropsAreSentAgainLessAndLessOften) {
-  // It has not finished with an earlier snapshot.
+  // The receiver is still busy with an earlier snapshot.
   receiver_.Hold();
   Begin();
   RunFor(kMinuteUs);

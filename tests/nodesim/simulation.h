@@ -48,7 +48,7 @@ class Simulation final : private sim::PhaseListener {
   // ---- members ----
   struct MemberSlot {
     SimMember* member = nullptr;
-    bool is_retired = false;     // removed for ever
+    bool is_retired = false;     // the member was removed permanently
     bool is_starting = false;    // down, with a start planned
     bool is_stopping = false;    // target to stop
     bool may_fail = false;       // its disk was made to fail, so the member may stop

@@ -35,8 +35,8 @@ class ScenarioContext {
   [[nodiscard]] bool HasCluster() const { return cluster_ != nullptr; }
   [[nodiscard]] Cluster& cluster() { return *cluster_; }
 
-  // Read a member's number. If there is no such member (or, for TakeUpNode, if it is down), the
-  // command fails and the result is null.
+  // These functions read a member's number and return that member. If there is no such member (or,
+  // for TakeUpNode, if it is down), the command fails and the result is null.
   Node* TakeNode(Words& words);
   Node* TakeUpNode(Words& words);
 

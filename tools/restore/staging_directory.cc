@@ -50,7 +50,7 @@ Status StagingDirectory::Begin() {
   if (!made.ok() && made.code() != Code::kAlreadyExists) return made;
   has_made_directory_ = made.ok();
   KEEL_ASSIGN_OR_RETURN(auto names, files_->List(directory_));
-  std::erase(names, "lost+found");  // which an empty file system has
+  std::erase(names, "lost+found");  // even an empty file system has it
   const auto has = [&names](std::string_view name) { return std::ranges::count(names, name) > 0; };
   if (has(node::kRestoringName) && !has(kVersionName)) {
     return FailedPrecondition(directory_ +

@@ -32,7 +32,7 @@ class AcceptorTest : public testing::Test {
         &executor_, &executor_, options,
         [this](std::unique_ptr<ByteStream> stream) { accepted_.push_back(std::move(stream)); });
   }
-  // The client's end of a new connection on which it has said `text`.
+  // Opens a connection, sends `text`, and returns the client's end.
   std::unique_ptr<ByteStream> Say(std::string_view text) {
     auto [client, server] = MemoryStream::MakePair(&executor_);
     if (!text.empty()) {

@@ -32,7 +32,7 @@ class ContextSourceTest : public testing::Test {
 TEST_F(ContextSourceTest, UsesNewFilesAtOnceAndOldOnesNoMore) {
   const auto before = source_->Current();
   EXPECT_EQ(source_->Current(), before);
-  // Of the same size, and within one tick of the file system's clock.
+  // The new file has the same size, and is written within one tick of the file system's clock.
   for (int i = 0; i < 20; ++i) {
     const KeyPair pair = NewPair();
     trust_.Save("server", pair);

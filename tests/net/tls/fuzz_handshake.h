@@ -78,7 +78,7 @@ inline void Write(ByteStream* stream, std::string_view bytes) {
   if (!bytes.empty()) (void)stream->Write({&bytes, 1});
 }
 
-// Passes on what one end has sent, as the input has it.
+// Forwards the bytes that one end has sent, with the damage that the fuzzer's input selects.
 inline void Carry(ByteStream* from, ByteStream* to, FuzzInput* input) {
   std::string bytes = ReadAll(from);
   if (bytes.empty()) return;

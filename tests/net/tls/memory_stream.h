@@ -39,7 +39,7 @@ class MemoryStream final : public ByteStream {
     wire_->ends[end_] = nullptr;
   }
 
-  // Both ways, from now on.
+  // Sets the buffer size of both directions.
   void SetRoom(size_t room_bytes) { wire_->room_bytes = room_bytes; }
   void SetOwner(StreamOwner* owner) override { owner_ = owner; }
   Outcome Read(std::span<char> into) override {

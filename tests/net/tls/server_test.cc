@@ -49,7 +49,7 @@ class TlsServerTest : public testing::Test {
     server_ = *std::move(server);
   }
 
-  // One call on a connection of its own.
+  // Makes one call on a new connection.
   UnaryResult CallOnce(Client* client, Address::Tls tls = Address::Tls::kOn) {
     AsioChannelOptions options;
     options.address = server_->address();

@@ -18,7 +18,7 @@ namespace keel::ctl {
 namespace {
 
 constexpr std::chrono::milliseconds kBulkPollInterval(20);
-// A write is tried for so long at least: longer than a cluster takes to elect another leader.
+// The writer retries a write for at least this long, which is longer than an election takes.
 constexpr client::Milliseconds kWaitTimeout(30'000);
 
 client::Options OptionsFor(const CallsOptions& options) {

@@ -39,9 +39,10 @@ class BulkWriter {
   BulkWriter(const BulkWriter&) = delete;
   BulkWriter& operator=(const BulkWriter&) = delete;
 
-  // Waits while as many as may be are under way. CANCELLED when the user has interrupted.
+  // Sends a transaction, and waits first if too many are in flight. Returns CANCELLED if the user
+  // has interrupted the command.
   Status Send(const etcdserverpb::TxnRequest& request);
-  // Waits for all; OK if every one was carried out.
+  // Waits for all transactions. Returns OK if all of them succeeded.
   Status Flush();
   // The number of transactions carried out before the first one that is not.
   [[nodiscard]] uint64_t done() const;
@@ -52,12 +53,12 @@ class BulkWriter {
   // Sends the transaction with this number, or a part of it.
   void Start(uint64_t number, std::shared_ptr<const etcdserverpb::TxnRequest> request, bool once);
   void OnAnswer(uint64_t number, const etcdserverpb::TxnRequest& request, Status status);
-  // Until fewer than `count` are under way, or one has failed.
+  // Waits until fewer than `count` transactions are in flight, or one has failed.
   Status AwaitFewerThan(size_t count);
 
   const Options options_;
   const std::unique_ptr<State> state_;
-  // Ends first: what it calls belongs to the state.
+  // The client is destroyed first, because its callbacks use the state.
   std::unique_ptr<client::Client> client_;
 };
 

@@ -195,7 +195,7 @@ std::string Words(const Status& status) {
   if (client::IsOutcomeUnknown(status)) words.erase(0, words.find(": ") + 2);
   std::replace(words.begin(), words.end(), '\n', ' ');
   if (words.starts_with("etcdserver: ") || words.starts_with("auth: ")) return words;
-  // etcd's users know these words, but no time limit helps against a wrong certificate.
+  // Use etcd's familiar timeout message, except for TLS errors, which a longer timeout cannot fix.
   const bool is_tls_failure =
       words.find("certificate") != std::string::npos || words.find("TLS") != std::string::npos;
   if (status.code() == Code::kDeadlineExceeded && !is_tls_failure) {

@@ -42,16 +42,16 @@ struct CallsOptions {
   std::string password;
 };
 
-// "host:port", with or without a scheme in front; `default_tls` is that of an endpoint without. The
-// message of a failure begins with "endpoint: ".
+// Parses "host:port", with or without a scheme. An endpoint without a scheme uses TLS if
+// `default_tls` is set. The message of a failure begins with "endpoint: ".
 [[nodiscard]] Result<net::Address> ParseEndpoint(
     const std::string& endpoint, net::Address::Tls default_tls = net::Address::Tls::kOff);
 [[nodiscard]] client::Options ToClientOptions(const CallsOptions& options);
 
 struct Limits {
-  // Instead of the command's; 0 is none.
+  // Replaces the command's timeout; 0 means no timeout.
   std::optional<uint64_t> timeout_us;
-  // Goes on although the user has interrupted: for what cleans up.
+  // The call continues after the user has interrupted the command. Calls that clean up need this.
   bool uninterruptible = false;
   // The request may be executed twice, so it is repeated at another member after a failure.
   bool is_idempotent = false;
@@ -120,11 +120,11 @@ enum class ReadOutcome : uint8_t { kMessage, kEnded, kTimeout, kInterrupted };
 [[nodiscard]] ReadOutcome ReadNext(client::RawStream* stream,
                                    google::protobuf::MessageLite* message, uint64_t timeout_us = 0);
 
-// The words for a failure as etcd's users know them, on one line.
+// Returns the message for a failure on one line, in etcdctl's wording.
 [[nodiscard]] std::string Words(const Status& status);
-// Whether it never reached a server.
+// Returns whether the failed request never reached a server.
 [[nodiscard]] bool NeverSent(const Status& status);
-// Whether a server refused a transaction for its size, so that it may take the parts of it.
+// Returns whether a server refused a transaction as too large. It may accept smaller parts.
 [[nodiscard]] bool IsTooLarge(const Status& status);
 // Whether an error message says that the requested revision has been compacted.
 [[nodiscard]] bool IsCompacted(std::string_view words);

@@ -1,4 +1,4 @@
-// The same question to many endpoints at once, the answers in the endpoints' order.
+// Queries many endpoints in parallel, and returns the results in the order of the endpoints.
 #pragma once
 
 #include <string>
@@ -7,7 +7,7 @@
 
 namespace keel::ctl {
 
-// Runs ask(endpoint) for each on a thread of its own; gives what they returned.
+// Runs ask(endpoint) on one thread per endpoint, and returns the results.
 template <class Ask>
 auto QueryEach(const std::vector<std::string>& endpoints, const Ask& ask) {
   using Answer = decltype(ask(endpoints.front()));

@@ -33,7 +33,7 @@ int64_t SecondsOf(const std::string& date) {
   return timegm(&parts);
 }
 
-// True when all of the answer is there.
+// Returns whether the whole response has arrived.
 bool IsComplete(const std::string& text, size_t* body_at, std::string* head) {
   const size_t end = text.find("\r\n\r\n");
   if (end == std::string::npos) return false;

@@ -20,7 +20,7 @@ struct HttpGetResult {
   int64_t date_seconds = 0;
 };
 
-// `endpoint` as for calls; `options` says what its TLS needs.
+// Sends a GET request to `endpoint`, with the TLS settings of `options`.
 [[nodiscard]] Result<HttpGetResult> HttpGet(const CallsOptions& options,
                                             const std::string& endpoint, const std::string& path,
                                             uint64_t timeout_us);

@@ -1,7 +1,7 @@
-// SIGINT and SIGTERM as a question to ask: has somebody told us to stop?
+// Records SIGINT and SIGTERM, so that a command can check whether it should stop.
 //
-// Install once, in main, before any thread starts. Asked() may be called from any thread; whatever
-// waits for something else asks it every few milliseconds.
+// main installs the handlers once, before any thread starts. Any thread may check for a signal;
+// code that waits does so every few milliseconds.
 #pragma once
 
 #include <chrono>
@@ -10,11 +10,12 @@ namespace keel::ctl::interrupt {
 
 void Install();
 [[nodiscard]] bool StopRequested();
-// By SIGINT and not by SIGTERM: Ctrl-C cancels a line of the shell, SIGTERM ends the shell.
+// Returns true after SIGINT, but not after SIGTERM: Ctrl-C cancels a line of the shell, while
+// SIGTERM ends the shell.
 [[nodiscard]] bool InterruptedByKey();
-// Sleeps until then, or until a signal comes.
+// Sleeps until `time`, or until a signal arrives.
 void SleepUntil(std::chrono::steady_clock::time_point time);
-// Forgets what was asked: the shell goes on after a command was interrupted.
+// Clears the interrupt, so that the shell can continue with the next command.
 void Forget();
 
 }  // namespace keel::ctl::interrupt

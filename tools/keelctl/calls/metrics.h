@@ -14,19 +14,19 @@ namespace keel::ctl {
 
 class Metrics {
  public:
-  // Reads Prometheus' text format; what it does not understand is skipped.
+  // Parses Prometheus' text format, and skips lines that it cannot parse.
   [[nodiscard]] static Metrics Parse(std::string_view page);
 
-  // Of a name with its labels as they are written: keel_alarm{alarm="NOSPACE"}.
+  // Returns the value of a metric. `name` includes the labels: keel_alarm{alarm="NOSPACE"}.
   [[nodiscard]] std::optional<double> Find(std::string_view name) const;
   [[nodiscard]] double ValueOr(std::string_view name, double fallback) const;
-  // Over all labels.
+  // Returns the sum of a metric over all its labels.
   [[nodiscard]] double Sum(std::string_view name) const;
-  // The quantile of a histogram's growth since `before` (all of it, if null), in its unit: the
-  // upper end of the bucket in which it falls. Nothing if nothing was counted.
+  // Returns a quantile of the samples that a histogram got since `before` (of all samples, if
+  // null), as the upper bound of its bucket. Returns nothing if there are no samples.
   [[nodiscard]] std::optional<double> Quantile(std::string_view histogram, double quantile,
                                                const Metrics* before) const;
-  // Label values and numbers of one name: peers and their round trips.
+  // Returns a metric's value for each value of `label`, such as the round trip for each peer.
   [[nodiscard]] std::map<std::string, double> ByLabel(std::string_view name,
                                                       std::string_view label) const;
   [[nodiscard]] bool empty() const { return values_.empty(); }

@@ -1,4 +1,4 @@
-// Runs another program for the user: what watch and lock execute, and editors.
+// Runs another program for the user: an editor, or the command given to `watch` or `lock`.
 #pragma once
 
 #include <string>
@@ -8,8 +8,8 @@
 
 namespace keel::ctl {
 
-// Waits for its end and gives its exit code (128 and the signal's number for one that was killed).
-// `variables` (NAME=VALUE) come on top of the environment. Standard streams are ours.
+// Runs the program and returns its exit code, or 128 plus the number of the signal that killed it.
+// The program inherits the standard streams and the environment, plus `variables` (NAME=VALUE).
 [[nodiscard]] Result<int> RunProgram(const std::vector<std::string>& words,
                                      const std::vector<std::string>& variables);
 

@@ -46,8 +46,8 @@ std::string VariableOf(std::string_view prefix, std::string_view flag) {
   return name;
 }
 
-// As in etcdctl, an endpoint without a scheme has TLS if a flag asks for more than to verify
-// nothing.
+// As in etcdctl, an endpoint without a scheme uses TLS if a TLS flag is set. The flag that skips
+// verification does not count.
 Result<std::optional<client::TlsOptions>> TlsOf(const FlagValues& values) {
   if (!values.Text("discovery-srv").empty()) {
     return Unimplemented("--discovery-srv: SRV records are not supported; use --endpoints");

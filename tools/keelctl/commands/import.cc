@@ -28,7 +28,8 @@
 namespace keel::ctl {
 namespace {
 
-// Below the 128 operations and the 1.5 MiB that a server takes in one transaction.
+// These limits stay below the 128 operations and the 1.5 MiB that a server accepts in one
+// transaction.
 constexpr int kImportOpsMax = 100;
 constexpr size_t kBatchBytesMax = size_t{1} << 20;
 constexpr std::chrono::seconds kNoteEvery(1);
@@ -73,7 +74,8 @@ class Import {
                                       .credentials = context_.calls().Credentials()});
     const Status done = PutAll();
     if (done.ok()) return {};
-    // Counts what is still under way, unless it was this that failed.
+    // Wait for the transactions in flight, so that they are counted, unless the writer itself
+    // failed.
     (void)bulk_->Flush();
     KEEL_RETURN_IF_ERROR(WriteNote());
     return done.code() == Code::kCancelled ? Cancelled(std::string(kInterrupted)) : done;

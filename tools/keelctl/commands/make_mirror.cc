@@ -82,7 +82,7 @@ class Side {
   Calls& calls_;
   const std::string name_;
   bool has_answered_ = false;
-  std::chrono::milliseconds delay_{0};  // before the last repetition; 0 after an answer
+  std::chrono::milliseconds delay_{0};  // the wait before the last retry; 0 after a reply
 };
 
 // Reads the keys under a prefix in order, without their values.
@@ -122,7 +122,7 @@ class Mirror {
   struct Options {
     std::string prefix;
     std::string to_prefix;
-    bool deletes = false;  // also what only the destination has
+    bool deletes = false;  // also delete keys that only the destination has
   };
   Mirror(Context* context, Calls* to, Options options)
       : context_(*context),
@@ -143,7 +143,7 @@ class Mirror {
   }
 
  private:
-  // Copies all keys as of one revision, and gives that.
+  // Copies all keys at one revision, and returns that revision.
   Result<int64_t> CopyAll() {
     while (true) {
       KeyCursor there(&to_, options_.to_prefix);

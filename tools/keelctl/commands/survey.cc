@@ -24,8 +24,8 @@ double WallSeconds() {
   return std::chrono::duration<double>(std::chrono::system_clock::now().time_since_epoch()).count();
 }
 
-// One page for the metrics and the clock: Keel tells its own as a metric, etcd's is the answer's
-// Date, in whole seconds.
+// Reads the metrics and the member's clock from one page. Keel reports its clock as a metric; for
+// etcd, the Date header gives it in whole seconds.
 void QueryMetrics(Calls& calls, SurveyedMember* member, uint64_t timeout_us) {
   const double before = WallSeconds();
   const auto page = FetchMetrics(calls, member->endpoint, timeout_us);

@@ -23,7 +23,7 @@ struct SurveyedMember {
   // none yet.
   std::string endpoint;
   bool answers = false;
-  std::string reason;  // the reason if it does not answer
+  std::string reason;  // why the member does not reply
   double answered_in_ms = 0;
   etcdserverpb::StatusResponse status;
   Metrics metrics;  // empty if they could not be read

@@ -20,7 +20,8 @@ struct Table {
   // left, as on keelctl's own screens. `indent` is put before each line. Escape sequences in cells
   // do not count for the width.
   [[nodiscard]] std::string DrawPlain(const std::string& indent = "") const;
-  // Does the same, but removes columns in the order of `spare` until the lines fit into `width`.
+  // Draws like DrawPlain, but removes columns in the order of `spare` until the lines fit into
+  // `width`.
   [[nodiscard]] std::string DrawWithin(size_t width, const std::vector<std::string>& spare) const;
 };
 

@@ -55,7 +55,7 @@ struct Http1Session::Parser {
   }
 
   http::request_parser<http::string_body> request;
-  bool told_to_continue = false;
+  bool sent_continue = false;
 };
 
 Http1Session::Http1Session(const Http1Options& options, Environment environment, uint64_t now_us)
@@ -140,9 +140,9 @@ void Http1Session::Parse() {
     input_.erase(0, taken);
     if (error && error != http::error::need_more) return Refuse(StatusOfError(error));
     if (parser_->request.is_done()) return Dispatch();
-    if (parser_->request.is_header_done() && !parser_->told_to_continue &&
+    if (parser_->request.is_header_done() && !parser_->sent_continue &&
         boost::beast::iequals(parser_->request.get()[http::field::expect], "100-continue")) {
-      parser_->told_to_continue = true;
+      parser_->sent_continue = true;
       answer_.append("HTTP/1.1 100 Continue\r\n\r\n");
     }
     // The parser takes body bytes at once. Bytes that it leaves belong to a header, a chunk's first

@@ -49,11 +49,11 @@ bool ClusterChecker::HasWon(const Node& node, const Config& config, bool counts_
 
 void ClusterChecker::CheckBecameCandidate(const Node& node, const Raft& core) {
   if (node.got_timeout_now) return;
-  const bool asked = node.campaign.pre && node.campaign.for_term == core.term();
+  const bool requested = node.campaign.pre && node.campaign.for_term == core.term();
   // A lone voter needs no pre-votes of others.
   const Config& config = node.configs.current();
   const bool is_alone = config.IsVoter(node.id) && config.VoterCount() == 1;
-  if (!is_alone && (!asked || !HasWon(node, config, /*counts_self=*/true))) {
+  if (!is_alone && (!requested || !HasWon(node, config, /*counts_self=*/true))) {
     Report("pre-vote-majority", node.id,
            "it campaigns for " + OfTerm(core.term()) + " without a majority of pre-votes");
   }
@@ -72,8 +72,8 @@ void ClusterChecker::CheckBecameLeader(Node& node, const Raft& core) {
   }
   const Config& config = node.configs.current();
   const bool is_alone = config.IsVoter(node.id) && config.VoterCount() == 1;
-  const bool asked = !node.campaign.pre && node.campaign.for_term == term;
-  if (!is_alone && (!asked || !HasWon(node, config, own_vote))) {
+  const bool requested = !node.campaign.pre && node.campaign.for_term == term;
+  if (!is_alone && (!requested || !HasWon(node, config, own_vote))) {
     Report("vote-majority", node.id, "it leads " + OfTerm(term) + " without a majority of votes");
   }
   // Leader completeness: the leader's log has every entry that was committed in earlier terms.

@@ -177,16 +177,16 @@ void ClusterChecker::CheckDurability(const Node& node, const Raft& core) {
 void ClusterChecker::CheckReads(Node& node, const Raft& core, const Output& out) {
   constexpr size_t kReadsKept = 4096;
   for (const ReadReady& ready : out.reads_ready) {
-    const auto asked = std::lower_bound(
+    const auto requested = std::lower_bound(
         node.reads.begin(), node.reads.end(), ready.id.sequence,
         [](const PendingRead& read, uint64_t sequence) { return read.sequence < sequence; });
     const bool is_ours = ready.id.node == node.id && ready.id.boot == core.options().boot &&
-                         asked != node.reads.end() && asked->sequence == ready.id.sequence;
+                         requested != node.reads.end() && requested->sequence == ready.id.sequence;
     if (!is_ours) {
       Report("read-was-asked", node.id, "it serves a read that was not requested in this boot");
-    } else if (ready.index < asked->floor) {
+    } else if (ready.index < requested->floor) {
       Report("read-is-fresh", node.id,
-             "a read is served at " + EntryAt(ready.index) + "; " + EntryAt(asked->floor) +
+             "a read is served at " + EntryAt(ready.index) + "; " + EntryAt(requested->floor) +
                  " was committed when it arrived");
     }
   }

@@ -375,7 +375,7 @@ Instant Raft::NextWake() const {
   Instant wake = leads ? std::min(heartbeat_due_, duties_due_) : election_due_;
   if (now_ < apply_.fetch_not_before) wake = std::min(wake, apply_.fetch_not_before);
   if (!leads && !forwarded_reads_.empty()) {
-    wake = std::min(wake, forwarded_reads_.front().asked_at + 2 * options_.election_timeout_ms);
+    wake = std::min(wake, forwarded_reads_.front().requested_at + 2 * options_.election_timeout_ms);
   }
   return wake;
 }

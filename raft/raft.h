@@ -212,7 +212,7 @@ class Raft {
   // ---- transfer.cc ----
   void OnTransferLeadership(const TransferLeadership& transfer);
   void OnTimeoutNow(const Message& message);
-  void StartTransfer(NodeId target, bool is_asked_for);
+  void StartTransfer(NodeId target, bool is_requested);
   void AdvanceTransfer();
   void ExpireTransfer();
   void SendTimeoutNow(NodeId target);
@@ -284,7 +284,7 @@ class Raft {
   PendingReply pending_reply_;  // the newest acknowledgement that waits for the disk
   struct ForwardedRead {
     ReadId id;
-    Instant asked_at;
+    Instant requested_at;
   };
   std::deque<ForwardedRead> forwarded_reads_;
 
@@ -335,7 +335,7 @@ class Raft {
   struct Transfer {
     NodeId target;
     Instant deadline;
-    bool is_asked_for = false;  // false: the leader transfers because of priorities
+    bool is_requested = false;  // false: the leader transfers because of priorities
     bool sent = false;
   };
   std::optional<Transfer> transfer_;

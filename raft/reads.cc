@@ -116,20 +116,20 @@ void Raft::ForwardReads(std::vector<ReadId> ids) {
 void Raft::OnReadIndexReply(const Message& message, const ReadIndexReply& reply) {
   if (message.from != leader_) return;
   for (const ReadId& answered : reply.ids) {
-    const auto asked =
+    const auto requested =
         std::find_if(forwarded_reads_.begin(), forwarded_reads_.end(), [&](const auto& read) {
           if (KEEL_MUTANT(kReadIdReused30)) return read.id.sequence == answered.sequence;
           return read.id == answered;
         });
-    if (asked == forwarded_reads_.end()) continue;
+    if (requested == forwarded_reads_.end()) continue;
     if (reply.refused) {
       const ReadRefusal reason =
           reply.too_many ? ReadRefusal::kTooMany : ReadRefusal::kLeaderChanged;
-      out_->reads_refused.push_back({asked->id, reason});
+      out_->reads_refused.push_back({requested->id, reason});
     } else {
-      out_->reads_ready.push_back({asked->id, reply.index});
+      out_->reads_ready.push_back({requested->id, reply.index});
     }
-    forwarded_reads_.erase(asked);
+    forwarded_reads_.erase(requested);
   }
 }
 
@@ -142,7 +142,7 @@ void Raft::DropForwardedReads(ReadRefusal reason) {
 
 void Raft::ExpireForwardedReads() {
   const DurationMs timeout_ms = 2 * options_.election_timeout_ms;
-  while (!forwarded_reads_.empty() && now_ >= forwarded_reads_.front().asked_at + timeout_ms) {
+  while (!forwarded_reads_.empty() && now_ >= forwarded_reads_.front().requested_at + timeout_ms) {
     out_->reads_refused.push_back({forwarded_reads_.front().id, ReadRefusal::kTimedOut});
     forwarded_reads_.pop_front();
   }

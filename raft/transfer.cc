@@ -20,13 +20,13 @@ void Raft::OnTransferLeadership(const TransferLeadership& request) {
                         peer != nullptr && peer->health == Health::kWhole && !peer->wants_snapshot;
   if (!may_lead) return answer(request.target, TransferOutcome::kUnknownTarget);
   answer(target, TransferOutcome::kStarted);
-  StartTransfer(target, /*is_asked_for=*/true);
+  StartTransfer(target, /*is_requested=*/true);
 }
 
 // Starts a transfer. The leader refuses proposals from now on, so that the target can catch up with
 // the last entry.
-void Raft::StartTransfer(NodeId target, bool is_asked_for) {
-  transfer_ = Transfer{target, now_ + options_.election_timeout_ms, is_asked_for};
+void Raft::StartTransfer(NodeId target, bool is_requested) {
+  transfer_ = Transfer{target, now_ + options_.election_timeout_ms, is_requested};
 }
 
 void Raft::AdvanceTransfer() {
@@ -40,7 +40,7 @@ void Raft::AdvanceTransfer() {
 void Raft::ExpireTransfer() {
   if (!transfer_.has_value() || now_ < transfer_->deadline) return;
   trace_("remains the leader: the transfer to ", transfer_->target, " timed out");
-  if (transfer_->is_asked_for) {
+  if (transfer_->is_requested) {
     out_->transfers.push_back({transfer_->target, TransferOutcome::kTimedOut});
   }
   transfer_.reset();
@@ -103,7 +103,7 @@ void Raft::MaybeYieldToPriority() {
   if (heir.IsNone()) return;
   trace_("transfers leadership to ", heir, ", which has a higher priority");
   yield_not_before_ = now_ + 10 * options_.election_timeout_ms;
-  StartTransfer(heir, /*is_asked_for=*/false);
+  StartTransfer(heir, /*is_requested=*/false);
 }
 
 }  // namespace keel::raft

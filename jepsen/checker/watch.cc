@@ -113,11 +113,11 @@ class WatchJudge {
 
  private:
   std::optional<Judgement> CheckEvents(const Watch& watch) {
-    std::set<Place> told;
+    std::set<Place> reported;
     int64_t last = 0;
     for (const WatchedEvent& event : watch.events) {
       const Place place{event.revision, event.key};
-      if (!told.insert(place).second) {
+      if (!reported.insert(place).second) {
         return Wrong("duplicate", "a watcher received twice " + Shown(place), {watch.operation});
       }
       if (event.revision < last) {
@@ -145,11 +145,11 @@ class WatchJudge {
 
   // Checks that the watcher received every event that was written or that another watcher received.
   [[nodiscard]] std::optional<Judgement> CheckComplete(const Watch& watch) const {
-    std::set<Place> told;
-    for (const WatchedEvent& event : watch.events) told.emplace(event.revision, event.key);
+    std::set<Place> reported;
+    for (const WatchedEvent& event : watch.events) reported.emplace(event.revision, event.key);
     const auto end = written_.upper_bound({watch.to, "\xFF"});
     for (auto at = written_.lower_bound({watch.from, ""}); at != end; ++at) {
-      if (!watch.Covers(at->first) || told.contains(at->first)) continue;
+      if (!watch.Covers(at->first) || reported.contains(at->first)) continue;
       return Wrong("gap", "a watcher did not receive " + Shown(at->first),
                    {at->second.second, watch.operation});
     }

@@ -66,7 +66,7 @@ Result<std::unique_ptr<PacketSwitch>> PacketSwitch::Start(std::vector<End> ends,
   std::unique_ptr<PacketSwitch> made(new PacketSwitch(std::move(ends), seed));
   made->stop_ = ::eventfd(0, EFD_CLOEXEC);
   if (made->stop_ < 0) return ErrnoStatus(errno, "eventfd");
-  made->thread_ = std::thread([raw = made.get()] { raw->Carry(); });
+  made->thread_ = std::thread([raw = made.get()] { raw->Forward(); });
   return made;
 }
 
@@ -87,7 +87,7 @@ void PacketSwitch::Apply(const Links& links) {
 
 LinkCounters PacketSwitch::Counters() const {
   const std::lock_guard<std::mutex> lock(mutex_);
-  return told_;
+  return reported_;
 }
 
 std::optional<uint64_t> PacketSwitch::LeftUs() const {
@@ -101,7 +101,7 @@ std::optional<uint64_t> PacketSwitch::LeftUs() const {
   return *next_us > now_us ? *next_us - now_us : 0;
 }
 
-void PacketSwitch::Carry() {
+void PacketSwitch::Forward() {
   std::vector<pollfd> wanted = {{.fd = stop_, .events = POLLIN, .revents = 0}};
   for (const End& end : ends_) {
     wanted.push_back({.fd = end.descriptor, .events = POLLIN, .revents = 0});
@@ -123,7 +123,7 @@ void PacketSwitch::Carry() {
     }
     WriteDue();
     const std::lock_guard<std::mutex> lock(mutex_);
-    told_ = counters_;
+    reported_ = counters_;
   }
 }
 

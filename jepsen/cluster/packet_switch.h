@@ -43,7 +43,7 @@ class PacketSwitch {
 
  private:
   PacketSwitch(std::vector<End> ends, uint64_t seed);
-  void Carry();
+  void Forward();
   // Returns the time until the next packet is due, or nothing if no packet is queued.
   [[nodiscard]] std::optional<uint64_t> LeftUs() const;
   void ReadAll(size_t from);
@@ -57,7 +57,7 @@ class PacketSwitch {
   int stop_ = -1;  // an eventfd that tells the thread to stop
   mutable std::mutex mutex_;
   std::shared_ptr<const Links> next_links_;  // guarded by mutex_
-  LinkCounters told_;                        // guarded by mutex_
+  LinkCounters reported_;                    // guarded by mutex_
   // Only the thread of the switch uses the members below.
   std::shared_ptr<const Links> links_;
   LinkCounters counters_;

@@ -72,7 +72,7 @@ class Replacement {
   template <class Response, class Request>
   Result<Response> Change(std::string_view path, const Request& request) {
     return arena_->SendRequest<Response>(
-        {.node = asked_, .path = path, .timeout_us = kMemberRequestTimeoutUs, .metadata = {}},
+        {.node = contacted_, .path = path, .timeout_us = kMemberRequestTimeoutUs, .metadata = {}},
         request);
   }
 
@@ -89,7 +89,7 @@ class Replacement {
         request);
     for (size_t i = 0; i < running.size(); i++) {
       if (!answers[i].ok()) continue;
-      asked_ = running[i];
+      contacted_ = running[i];
       return std::vector<Member>(answers[i]->members().begin(), answers[i]->members().end());
     }
     return std::nullopt;
@@ -115,7 +115,7 @@ class Replacement {
   FaultContext* const arena_;
   const size_t node_;
   const uint64_t old_id_;
-  size_t asked_ = 0;  // the node that returned the last member list
+  size_t contacted_ = 0;  // the node that returned the last member list
   bool may_return_ = false;
   bool is_removed_ = false;
   bool was_called_ = false;

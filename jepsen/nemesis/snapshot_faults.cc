@@ -174,11 +174,11 @@ class SnapshotRestore final : public Fault {
                     .input = {}});
     if (!saved.ok()) return std::optional<Versions>();
     KEEL_ASSIGN_OR_RETURN(
-        const std::string told,
+        const std::string reported,
         RunCommand(
             {.words = {keelctl, "--write-out=json", "snapshot", "status", path}, .input = {}}));
-    const auto revision = RevisionIn(told);
-    if (!revision) return Internal("keelctl snapshot status printed no revision: " + told);
+    const auto revision = RevisionIn(reported);
+    if (!revision) return Internal("keelctl snapshot status printed no revision: " + reported);
     etcdserverpb::RangeRequest request = RangeOfPrefix("/");
     request.set_revision(*revision);
     const auto past =

@@ -35,8 +35,8 @@ struct Received {
 
 class WatchStream final : public net::CallObserver {
  public:
-  WatchStream(std::shared_ptr<Received> told, Done on_end)
-      : told_(std::move(told)), on_end_(std::move(on_end)) {}
+  WatchStream(std::shared_ptr<Received> shared, Done on_end)
+      : received_(std::move(shared)), on_end_(std::move(on_end)) {}
 
   net::Flow OnMessage(std::string_view message) override {
     etcdserverpb::WatchResponse response;
@@ -44,26 +44,26 @@ class WatchStream final : public net::CallObserver {
       return net::Flow::kMore;
     }
     if (response.canceled()) {
-      told_->is_refused = true;
-      told_->compacted = response.compact_revision();
+      received_->is_refused = true;
+      received_->compacted = response.compact_revision();
     }
     for (const auto& event : response.events()) {
       const bool is_put = event.type() == mvccpb::Event::PUT;
-      told_->events.push_back(
+      received_->events.push_back(
           Value::Vector({Value::Integer(event.kv().mod_revision()), Value::String(event.kv().key()),
                          is_put ? NumberOf(event.kv().value()) : Value::Nil()}));
-      told_->last_revision = std::max(told_->last_revision, event.kv().mod_revision());
+      received_->last_revision = std::max(received_->last_revision, event.kv().mod_revision());
     }
     return net::Flow::kMore;
   }
 
   void OnDone(const Status& /*status*/, const net::Metadata& /*trailers*/) override {
-    told_->has_ended = true;
+    received_->has_ended = true;
     on_end_();
   }
 
  private:
-  const std::shared_ptr<Received> told_;
+  const std::shared_ptr<Received> received_;
   const Done on_end_;
 };
 
@@ -148,7 +148,7 @@ class WatchWorkload final : public Workload {
                     .value = Value::Map({{Value::Keyword("from"), Value::Integer(from)}})};
     recorder_.Invoke(*slot, call);
     slot->node = client_->Connected(slot->node + 1);  // resume the watch on another node
-    auto told = std::make_shared<Received>();
+    auto shared = std::make_shared<Received>();
     etcdserverpb::WatchRequest request;
     auto* create = request.mutable_create_request();
     create->set_key(std::string(kWatchPrefix));
@@ -162,8 +162,8 @@ class WatchWorkload final : public Workload {
     net::Channel* channel = client_->ChannelTo(slot->node);
     if (channel == nullptr) return;
     const net::ClientCallId stream = channel->Start(
-        std::move(options), std::make_unique<WatchStream>(told, [this, slot, call, told, done] {
-          End(slot, call, *told);
+        std::move(options), std::make_unique<WatchStream>(shared, [this, slot, call, shared, done] {
+          End(slot, call, *shared);
           if (!IsBrokenAtTheEnd(*slot)) return done();
           client_->executor()->PostAfter(kBetweenTriesUs, done);
         }));
@@ -171,12 +171,12 @@ class WatchWorkload final : public Workload {
     const auto cancel = [this, node = slot->node, stream] {
       if (net::Channel* open = client_->ChannelTo(node)) open->Cancel(stream);
     };
-    if (is_last) return AwaitAll(watcher, told, cancel, kLooksMax);
+    if (is_last) return AwaitAll(watcher, shared, cancel, kLooksMax);
     client_->executor()->PostAfter(kWatchedUs, cancel);
   }
 
-  [[nodiscard]] bool IsAll(const Received& told, size_t watcher) const {
-    return std::max(told.last_revision, from_[watcher] - 1) >= last_written_;
+  [[nodiscard]] bool IsAll(const Received& shared, size_t watcher) const {
+    return std::max(shared.last_revision, from_[watcher] - 1) >= last_written_;
   }
 
   [[nodiscard]] bool IsBrokenAtTheEnd(const Slot& slot) const {
@@ -185,13 +185,13 @@ class WatchWorkload final : public Workload {
   }
 
   // Counts checks instead of time, because an overloaded machine may deliver no events for a while.
-  void AwaitAll(size_t watcher, const std::shared_ptr<Received>& told,
+  void AwaitAll(size_t watcher, const std::shared_ptr<Received>& shared,
                 const std::function<void()>& cancel, int looks) {
-    if (told->has_ended) return;
+    if (shared->has_ended) return;
     if (looks == 0) last_[watcher].is_over = true;
-    if (looks == 0 || told->is_refused || IsAll(*told, watcher)) return cancel();
-    client_->executor()->PostAfter(kBetweenLooksUs, [this, watcher, told, cancel, looks] {
-      AwaitAll(watcher, told, cancel, looks - 1);
+    if (looks == 0 || shared->is_refused || IsAll(*shared, watcher)) return cancel();
+    client_->executor()->PostAfter(kBetweenLooksUs, [this, watcher, shared, cancel, looks] {
+      AwaitAll(watcher, shared, cancel, looks - 1);
     });
   }
 
@@ -202,25 +202,26 @@ class WatchWorkload final : public Workload {
 
   // Records the result of a watch. All events of a revision arrive together, so the watch is
   // complete up to its last event.
-  void End(Slot* slot, const Call& call, const Received& told) {
+  void End(Slot* slot, const Call& call, const Received& shared) {
     const size_t watcher = slot->place - writers_;
-    from_[watcher] = std::max(from_[watcher], told.compacted);
+    from_[watcher] = std::max(from_[watcher], shared.compacted);
     Last& last = last_[watcher];
-    last.is_over = last.is_over || (last.tries > 0 && IsAll(told, watcher));
+    last.is_over = last.is_over || (last.tries > 0 && IsAll(shared, watcher));
     // After the last watch the client must have received all events. Either it had enough time, or
     // every attempt broke off.
-    const bool is_end = !told.is_refused && (last.is_over || last.tries == kLastTriesMax);
+    const bool is_end = !shared.is_refused && (last.is_over || last.tries == kLastTriesMax);
     const int64_t from = call.value.Find("from")->integer;
-    const int64_t to = is_end ? std::max(told.last_revision, last_written_) : told.last_revision;
-    if (told.events.empty() && (!is_end || to < from)) return recorder_.Fail(slot, call);
+    const int64_t to =
+        is_end ? std::max(shared.last_revision, last_written_) : shared.last_revision;
+    if (shared.events.empty() && (!is_end || to < from)) return recorder_.Fail(slot, call);
     Call answered = call;
     answered.value = Value::Map({{Value::Keyword("from"), Value::Integer(from)},
                                  {Value::Keyword("to"), Value::Integer(to)},
-                                 {Value::Keyword("events"), Value::Vector(told.events)}});
+                                 {Value::Keyword("events"), Value::Vector(shared.events)}});
     recorder_.Ok(*slot, answered);
     if (to < from_[watcher]) return;
     Remember(from_[watcher]);
-    from_[watcher] = told.last_revision + 1;
+    from_[watcher] = shared.last_revision + 1;
   }
 
   // The progress of a watcher's last watch.

@@ -70,8 +70,8 @@ bool RangeAssembler::IsHidden(const KeyValue& kv) const {
 void RangeAssembler::Add(KeyValue kv) {
   if (IsHidden(kv)) return;
   // The extra key that only shows that there are more is not part of the reply.
-  const bool is_told = whole_ || request_.limit == 0 || result_.kvs.size() < request_.limit;
-  if (is_told) fetched_bytes_ += kv.key.size() + kv.value.size();
+  const bool is_returned = whole_ || request_.limit == 0 || result_.kvs.size() < request_.limit;
+  if (is_returned) fetched_bytes_ += kv.key.size() + kv.value.size();
   if (request_.bytes_max != 0 && fetched_bytes_ > request_.bytes_max) {
     result_.error = KvError::kAnswerTooLarge;
     full_ = true;

@@ -237,13 +237,13 @@ TEST(Calls, PickFirstKeepsToTheFirstVoterThatKnowsALeaderUntilItFails) {
     return Answer{.message = etcdserverpb::RangeResponse().SerializeAsString()};
   });
   const Client client(PickFirstOptions(&members, 4));
-  std::set<size_t> asked;
+  std::set<size_t> contacted;
   for (int i = 0; i < 9; ++i) {
     ASSERT_TRUE(Kv(&client).Get("k").ok());
-    asked.insert(members.RequestsTo(kRange).back().member);
+    contacted.insert(members.RequestsTo(kRange).back().member);
   }
-  ASSERT_EQ(asked.size(), 1U);
-  const size_t first = *asked.begin();
+  ASSERT_EQ(contacted.size(), 1U);
+  const size_t first = *contacted.begin();
   EXPECT_GE(first, 2U);
   members.SetDown(first, true);
   EXPECT_TRUE(Kv(&client).Get("k").ok());

@@ -259,15 +259,15 @@ TEST(Flags, ChecksMembershipChangesByDefault) {
   EXPECT_EQ(config.learners_max, 1u);
   EXPECT_EQ(config.slow_request_ms, 300u);
   EXPECT_EQ(config.slow_apply_ms, 100u);
-  const Result<Config> told =
+  const Result<Config> configured =
       Parse({"--strict-reconfig-check=false", "--max-learners=3",
              "--warning-unary-request-duration=0", "--warning-apply-duration=1s"});
-  ASSERT_TRUE(told.ok()) << told.status();
-  EXPECT_FALSE(told->strict_reconfig);
-  EXPECT_EQ(told->learners_max, 3u);
-  EXPECT_EQ(told->slow_request_ms, 0u);
-  EXPECT_EQ(told->slow_apply_ms, 1'000u);
-  EXPECT_TRUE(told->notes.empty());
+  ASSERT_TRUE(configured.ok()) << configured.status();
+  EXPECT_FALSE(configured->strict_reconfig);
+  EXPECT_EQ(configured->learners_max, 3u);
+  EXPECT_EQ(configured->slow_request_ms, 0u);
+  EXPECT_EQ(configured->slow_apply_ms, 1'000u);
+  EXPECT_TRUE(configured->notes.empty());
 }
 
 TEST(Flags, SuggestsOnlySimilarFlags) {

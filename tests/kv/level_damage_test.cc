@@ -80,7 +80,7 @@ class DamageTest : public testing::Test {
     ASSERT_EQ(wrong, "") << path << " at byte " << at;
     ++tried_;
     if (status.ok()) return;
-    ++told_;
+    ++reported_;
     ASSERT_EQ(status.code(), Code::kDataLoss) << path << " at byte " << at << ": " << status;
     ASSERT_NE(status.message().find("/kv"), std::string_view::npos) << status;
     ASSERT_NE(status.message().find("its peers send it a new copy"), std::string_view::npos)
@@ -90,7 +90,7 @@ class DamageTest : public testing::Test {
   EngineWorld world_{EngineKind::kLevel};
   size_t value_bytes_ = 0;
   uint64_t tried_ = 0;
-  uint64_t told_ = 0;
+  uint64_t reported_ = 0;
 };
 
 TEST_F(DamageTest, ChangedByteNeverCausesWrongData) {
@@ -103,7 +103,7 @@ TEST_F(DamageTest, ChangedByteNeverCausesWrongData) {
     }
   }
   EXPECT_GT(tried_, 4'000u);
-  EXPECT_GT(told_, tried_ / 8);
+  EXPECT_GT(reported_, tried_ / 8);
 }
 
 TEST_F(DamageTest, ChangedByteOfALargeFileNeverCausesWrongData) {
@@ -121,7 +121,7 @@ TEST_F(DamageTest, ChangedByteOfALargeFileNeverCausesWrongData) {
     const std::string& path = large[sample % large.size()];
     ASSERT_NO_FATAL_FAILURE(TryByte(image, path, prng.Below(image.files.at(path)->size())));
   }
-  EXPECT_GT(told_, tried_ / 2);
+  EXPECT_GT(reported_, tried_ / 2);
 }
 
 }  // namespace

@@ -293,7 +293,7 @@ TYPED_TEST(ChannelTest, ManyCallsRunAtOnce) {
   EXPECT_EQ(this->transport_.log.unary, static_cast<uint64_t>(kCalls) + 1);
 }
 
-TYPED_TEST(ChannelTest, CompressesWhenAsked) {
+TYPED_TEST(ChannelTest, CompressesOnRequest) {
   CallOptions options = this->To("Unary");
   options.compress = true;
   const std::string body(1'000'000, 'z');

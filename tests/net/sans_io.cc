@@ -24,7 +24,7 @@ std::string Take(Session* session) {
   }
 }
 
-bool Wire::Carry(Session* from, Session* to) {
+bool Wire::Forward(Session* from, Session* to) {
   const std::string bytes = Take(from);
   for (size_t at = 0; at < bytes.size();) {
     const size_t left = bytes.size() - at;
@@ -38,8 +38,8 @@ bool Wire::Carry(Session* from, Session* to) {
 void Wire::Pump() {
   bool moved = true;
   while (moved) {
-    moved = Carry(client_, server_);
-    moved = Carry(server_, client_) || moved;
+    moved = Forward(client_, server_);
+    moved = Forward(server_, client_) || moved;
   }
 }
 

@@ -37,7 +37,7 @@ class Wire {
   void Pass(uint64_t us);
 
  private:
-  [[nodiscard]] bool Carry(Session* from, Session* to);
+  [[nodiscard]] bool Forward(Session* from, Session* to);
 
   Session* client_;
   Session* server_;

@@ -49,16 +49,16 @@ TEST(LostLog, AMemberWithAnOlderCopyOfItsDirectoryRecovers) {
   restored.KillProcess();
   restored.files().Restore(copy);
   ASSERT_TRUE(restored.Start().ok());
-  const auto was_told = [&](raft::NoticeKind kind) {
+  const auto was_notified = [&](raft::NoticeKind kind) {
     const auto& notices = restored.notices();
     return std::any_of(notices.begin(), notices.end(),
                        [kind](const raft::Notice& notice) { return notice.kind == kind; });
   };
-  ASSERT_TRUE(
-      cluster.world().RunUntil([&] { return was_told(raft::NoticeKind::kDamaged); }, 5'000'000));
+  ASSERT_TRUE(cluster.world().RunUntil([&] { return was_notified(raft::NoticeKind::kDamaged); },
+                                       5'000'000));
   ASSERT_TRUE(put("c"));
   ASSERT_TRUE(
-      cluster.world().RunUntil([&] { return was_told(raft::NoticeKind::kHealed); }, 5'000'000));
+      cluster.world().RunUntil([&] { return was_notified(raft::NoticeKind::kHealed); }, 5'000'000));
   ASSERT_TRUE(cluster.RunUntilEqual());
 }
 

@@ -195,15 +195,15 @@ std::string ArchiveJudge::CheckPromises(CrashedArchive* crashed_archive) {
 // only one of them.
 std::set<Index> ArchiveJudge::IdleBases(const CrashedArchive& crashed_archive) {
   std::set<Index> idle;
-  bool is_told = true;
+  bool is_reported = true;
   Index end;
   for (const backup::BaseObject& base : crashed_archive.catalogue.bases) {
     if (base.index <= end) continue;
     end = crashed_archive.reach.at(base.index);
-    if (end == base.index && is_told) {
+    if (end == base.index && is_reported) {
       idle.insert(base.index);
     } else {
-      is_told = crashed_archive.catalogue.HasGapNote(end);
+      is_reported = crashed_archive.catalogue.HasGapNote(end);
     }
   }
   return idle;

@@ -39,19 +39,20 @@ void Leases::Take(Holder* holder) {
   holder->is_tied = false;
   kv::Command command;
   command.operation = kv::LeaseGrantOp{.id = holder->id, .ttl_s = holder->ttl_s};
-  tracker_->Propose(
-      member, std::move(command),
-      [this, holder, again, asked_us = tracker_->now_us()](const node::ProposalOutcome* outcome) {
-        const auto* applied = outcome == nullptr ? nullptr : std::get_if<node::Applied>(outcome);
-        if (applied == nullptr || applied->outcome.error != kv::KvError::kNone) {
-          return again();
-        }
-        Tie(holder, asked_us);
-      });
+  tracker_->Propose(member, std::move(command),
+                    [this, holder, again,
+                     requested_us = tracker_->now_us()](const node::ProposalOutcome* outcome) {
+                      const auto* applied =
+                          outcome == nullptr ? nullptr : std::get_if<node::Applied>(outcome);
+                      if (applied == nullptr || applied->outcome.error != kv::KvError::kNone) {
+                        return again();
+                      }
+                      Tie(holder, requested_us);
+                    });
 }
 
-void Leases::Tie(Holder* holder, uint64_t asked_us) {
-  holder->renewed_us = asked_us;
+void Leases::Tie(Holder* holder, uint64_t requested_us) {
+  holder->renewed_us = requested_us;
   holder->renew_until_us = tracker_->now_us() + tracker_->prng().Below(6'000'000);
   node_test::SimMember* member = tracker_->Pick(false);
   if (member == nullptr) return LetGo(holder);
@@ -91,9 +92,9 @@ void Leases::Renew(Holder* holder) {
   if (member == nullptr) return again(kLeasePollUs);
   tracker_->Renew(
       member, holder->id,
-      [holder, again, asked_us = tracker_->now_us()](const node::LeaseQueryResult* answer) {
+      [holder, again, requested_us = tracker_->now_us()](const node::LeaseQueryResult* answer) {
         const bool renewed = answer != nullptr && answer->led && answer->found;
-        if (renewed) holder->renewed_us = asked_us;
+        if (renewed) holder->renewed_us = requested_us;
         again(renewed ? holder->ttl_s * 250'000 : kLeasePollUs);
       });
 }

@@ -44,7 +44,7 @@ class Leases {
   };
 
   void Take(Holder* holder);
-  void Tie(Holder* holder, uint64_t asked_us);
+  void Tie(Holder* holder, uint64_t requested_us);
   void Renew(Holder* holder);
   void LetGo(Holder* holder);
   void Await(Holder* holder);

@@ -211,9 +211,9 @@ bool LivenessPhase::AllMembersCanRead() {
   for (const raft::Member& member : config.members()) {
     ++awaited;
     SimMember* target = simulation_->SlotOf(member.id).member;
-    const uint64_t asked_us = simulation_->now_us();
+    const uint64_t requested_us = simulation_->now_us();
     simulation_->tracker().Read(target, [this, &awaited, &keys,
-                                         asked_us](const node::ReadOutcome* outcome) {
+                                         requested_us](const node::ReadOutcome* outcome) {
       const auto* view =
           outcome == nullptr ? nullptr : std::get_if<std::shared_ptr<const kv::ReadView>>(outcome);
       if (view == nullptr) return;
@@ -227,7 +227,7 @@ bool LivenessPhase::AllMembersCanRead() {
         simulation_->tracker().history().Add({.kind = OpKind::kRead,
                                               .outcome = Outcome::kOk,
                                               .key = key,
-                                              .invoked_us = asked_us,
+                                              .invoked_us = requested_us,
                                               .returned_us = simulation_->now_us(),
                                               .revision = (*view)->revision(),
                                               .mod = mod});

@@ -58,7 +58,7 @@ class BenchMember {
     core_->Step(std::vector<Input>{{now_, std::move(event)}}, out_);
     for (const std::vector<Message>* sent : {&out_.send_now, &out_.send_after_persist}) {
       for (const Message& message : *sent) {
-        if (const auto* request = std::get_if<VoteRequest>(&message.body)) asked_ = *request;
+        if (const auto* request = std::get_if<VoteRequest>(&message.body)) requested_ = *request;
       }
     }
     return out_;
@@ -91,10 +91,10 @@ class BenchMember {
   // Returns a reply that grants the member's last vote request.
   [[nodiscard]] Message Ballot(NodeId from) const {
     return {from, core_->id(), core_->term(),
-            VoteReply{.pre = asked_.pre,
+            VoteReply{.pre = requested_.pre,
                       .granted = true,
-                      .for_term = asked_.for_term,
-                      .round = asked_.round}};
+                      .for_term = requested_.for_term,
+                      .round = requested_.round}};
   }
   [[nodiscard]] Message Reply(NodeId from, Index match, Health health = Health::kWhole) const {
     return {from, core_->id(), core_->term(),
@@ -106,7 +106,7 @@ class BenchMember {
   ClusterChecker* checker_;
   std::unique_ptr<Raft> core_;
   Instant now_{1};
-  VoteRequest asked_;
+  VoteRequest requested_;
   Output out_;
 };
 

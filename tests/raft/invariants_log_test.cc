@@ -180,13 +180,13 @@ TEST(InvariantsOfLogs, ReadResultMustBelongToARequestAndBeFresh) {
   ClusterChecker checker;
   BenchMember one(&checker, 1_node, kThreeVoters);
   Follow(one, 2, 2);
-  const ReadId asked{1_node, BootId(1), 1};
-  checker.OnInput(one.core(), {one.now(), ReadRequest{{asked}}});
+  const ReadId requested{1_node, BootId(1), 1};
+  checker.OnInput(one.core(), {one.now(), ReadRequest{{requested}}});
   Output out;
-  out.reads_ready = {{asked, 2_index}};
+  out.reads_ready = {{requested, 2_index}};
   checker.OnStep(one.core(), out);
   EXPECT_THAT(RulesOf(checker), IsEmpty());
-  out.reads_ready = {{asked, 1_index}};
+  out.reads_ready = {{requested, 1_index}};
   checker.OnStep(one.core(), out);
   EXPECT_THAT(RulesOf(checker), Contains("read-is-fresh"));
   out.reads_ready = {{{1_node, BootId(7), 1}, 2_index}};

@@ -13,18 +13,18 @@ std::string At(const ScriptLine& line, const std::string& what) {
   return std::to_string(line.number) + ": " + line.text + ": " + what;
 }
 
-void Compare(const ScriptLine& line, const std::vector<std::string>& told,
+void Compare(const ScriptLine& line, const std::vector<std::string>& reported,
              std::vector<std::string>* differences) {
-  if (line.trace == told) return;
+  if (line.trace == reported) return;
   differences->push_back(" " + std::to_string(line.number) + ": " + line.text);
   size_t same = 0;
-  while (same < told.size() && same < line.trace.size() && told[same] == line.trace[same]) {
-    differences->push_back("    " + told[same++]);
+  while (same < reported.size() && same < line.trace.size() && reported[same] == line.trace[same]) {
+    differences->push_back("    " + reported[same++]);
   }
   for (size_t i = same; i < line.trace.size(); ++i) {
     differences->push_back("-   " + line.trace[i]);
   }
-  for (size_t i = same; i < told.size(); ++i) differences->push_back("+   " + told[i]);
+  for (size_t i = same; i < reported.size(); ++i) differences->push_back("+   " + reported[i]);
 }
 
 }  // namespace
@@ -35,21 +35,21 @@ ScenarioResult RunScenario(std::string_view text) {
   if (result.title.empty())
     result.findings.push_back("1: the title is missing: begin the file with `# …`");
   ScenarioContext stage;
-  size_t violations_told = 0;
+  size_t violations_reported = 0;
   for (ScriptLine& line : script.lines) {
     if (!line.is_command) continue;
     const std::string failure = Perform(stage, line.text);
     if (!failure.empty()) result.findings.push_back(At(line, failure));
-    std::vector<std::string> told;
+    std::vector<std::string> reported;
     if (stage.HasCluster()) {
-      told = stage.cluster().TakeTrace();
+      reported = stage.cluster().TakeTrace();
       const std::vector<std::string>& violations = stage.cluster().violations();
-      for (; violations_told < violations.size(); ++violations_told) {
-        result.findings.push_back(At(line, "violation: " + violations[violations_told]));
+      for (; violations_reported < violations.size(); ++violations_reported) {
+        result.findings.push_back(At(line, "violation: " + violations[violations_reported]));
       }
     }
-    Compare(line, told, &result.differences);
-    line.trace = std::move(told);
+    Compare(line, reported, &result.differences);
+    line.trace = std::move(reported);
     // Later results would only be consequences of the first failure.
     if (!result.findings.empty()) break;
   }

@@ -25,7 +25,7 @@ std::string Script::Render() const {
   std::string text;
   for (const ScriptLine& line : lines) {
     text += line.text + '\n';
-    for (const std::string& told : line.trace) text += "  " + told + '\n';
+    for (const std::string& reported : line.trace) text += "  " + reported + '\n';
   }
   return text;
 }

@@ -18,10 +18,10 @@ Host* Clients::PickTarget(uint32_t astray_percent) {
 
 // Asks a host for its leader and remembers the answer. If the believed leader itself knows no
 // leader, the client tries a random host next.
-void Clients::LearnLeader(const Host& asked) {
-  const NodeId leader = asked.core().leader();
+void Clients::LearnLeader(const Host& contacted) {
+  const NodeId leader = contacted.core().leader();
   if (leader.IsNone()) {
-    if (asked.slot() == believed_leader_) {
+    if (contacted.slot() == believed_leader_) {
       believed_leader_ = static_cast<Slot>(prng_.Below(hosts_->size()));
     }
     return;

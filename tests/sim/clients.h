@@ -49,7 +49,7 @@ class Clients {
 
  private:
   [[nodiscard]] Host* PickTarget(uint32_t astray_percent);
-  void LearnLeader(const Host& asked);
+  void LearnLeader(const Host& contacted);
   void ExpireOld(Micros now);
   void Close(OpId op, Outcome outcome, Micros now);
 

@@ -120,7 +120,7 @@ void Host::StepNow() {
   trace.Mix(core().commit().value() << 32 | core().log().last().index.value());
   trace.Mix(out.send_now.size() << 32 | out.send_after_persist.size() << 16 |
             out.persist.entries.size());
-  CarryOut();
+  HandleOutput();
   PassOnResults(out);
   WatchPhases();
   ScheduleWake();

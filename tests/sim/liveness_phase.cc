@@ -156,13 +156,13 @@ bool LivenessPhase::StaysQuiet() {
 // values.
 bool LivenessPhase::AllMembersCanRead() {
   const Host& leader = *world_->Leader();
-  std::vector<OpId> asked;
+  std::vector<OpId> requested;
   for (const raft::Member& member : leader.core().config().members()) {
     std::vector<Host::ReadRequested> reads;
     for (uint32_t key = 0; key < KvState::kKeys; ++key) {
       const Op op{.kind = OpKind::kRead, .key = key, .invoked_at = world_->now()};
       reads.push_back({world_->clients().history().Add(op), key});
-      asked.push_back(reads.back().op);
+      requested.push_back(reads.back().op);
     }
     // The limit on pending reads may be small, so the members get one read at a time.
     for (const Host::ReadRequested& read : reads) {
@@ -173,7 +173,7 @@ bool LivenessPhase::AllMembersCanRead() {
   return Await(
       5, "reads-after-heal",
       [&] {
-        for (const OpId op : asked) {
+        for (const OpId op : requested) {
           if (world_->clients().history().At(op).outcome != Outcome::kOk) return false;
         }
         return true;

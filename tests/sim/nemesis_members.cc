@@ -126,13 +126,13 @@ bool Nemesis::StartAlter() {
 }
 
 bool Nemesis::StartRemove(bool leader) {
-  Host* const asked = world_->Leader();
-  if (asked == nullptr) return false;
-  const raft::Config& config = asked->core().config();
-  NodeId leaves = asked->id();
+  Host* const contacted = world_->Leader();
+  if (contacted == nullptr) return false;
+  const raft::Config& config = contacted->core().config();
+  NodeId leaves = contacted->id();
   if (!leader) {
     const bool voters = MayLoseVoter(config) && prng_.OneIn(2);
-    leaves = PickMember(config, voters, asked->id());
+    leaves = PickMember(config, voters, contacted->id());
   } else if (!MayLoseVoter(config)) {
     return false;
   }

@@ -166,18 +166,18 @@ Body ByzantinePeer::AnyBody(Term term) {
   }
 }
 
-std::optional<Message> ByzantinePeer::HonestReply(const Message& asked) {
-  Message reply{.from = asked.to, .to = asked.from, .term = asked.term};
-  if (const auto* vote = std::get_if<VoteRequest>(&asked.body)) {
+std::optional<Message> ByzantinePeer::HonestReply(const Message& incoming) {
+  Message reply{.from = incoming.to, .to = incoming.from, .term = incoming.term};
+  if (const auto* vote = std::get_if<VoteRequest>(&incoming.body)) {
     reply.body = VoteReply{
         .pre = vote->pre, .granted = true, .for_term = vote->for_term, .round = vote->round};
-  } else if (const auto* append = std::get_if<AppendRequest>(&asked.body)) {
+  } else if (const auto* append = std::get_if<AppendRequest>(&incoming.body)) {
     reply.body = AppendReply{
         .success = true, .boot = BootId(1), .match = append->prev.index + append->entries.size()};
-  } else if (const auto* heartbeat = std::get_if<HeartbeatRequest>(&asked.body)) {
+  } else if (const auto* heartbeat = std::get_if<HeartbeatRequest>(&incoming.body)) {
     reply.body = HeartbeatReply{
         .round = heartbeat->round, .keeps_lease = true, .boot = BootId(1), .commit = Index()};
-  } else if (const auto* install = std::get_if<InstallSnapshot>(&asked.body)) {
+  } else if (const auto* install = std::get_if<InstallSnapshot>(&incoming.body)) {
     reply.body = AppendReply{.success = true, .boot = BootId(1), .match = install->meta.last.index};
   } else {
     return std::nullopt;

@@ -40,7 +40,7 @@ class ByzantinePeer {
   [[nodiscard]] Message AnyMessage();
   // Returns the reply with which a correct peer accepts this request, or nothing if the message
   // needs no reply.
-  [[nodiscard]] static std::optional<Message> HonestReply(const Message& asked);
+  [[nodiscard]] static std::optional<Message> HonestReply(const Message& incoming);
   [[nodiscard]] std::shared_ptr<const Config> AnyConfig();
   [[nodiscard]] Index AnyIndex();
   [[nodiscard]] NodeId AnyNode() { return NodeId(source_.Below(7)); }

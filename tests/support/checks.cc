@@ -175,9 +175,9 @@ void Checks::OfSnapshot(const Node& node, const SnapshotMeta& meta) {
   }
 }
 
-void Checks::OfRead(NodeId asked_at, Index must_see, Index answered) {
+void Checks::OfRead(NodeId requested_at, Index must_see, Index answered) {
   if (answered >= must_see) return;
-  Report(Text("stale read on ", NameOf(asked_at), ": it saw index ", answered.value(),
+  Report(Text("stale read on ", NameOf(requested_at), ": it saw index ", answered.value(),
               ", but index ", must_see.value(), " was applied before the read began"));
 }
 

@@ -55,7 +55,7 @@ void Cluster::Crash(NodeId id) {
   Node& up = node(id);
   if (!up.IsUp()) return;
   for (ReadRecord& read : reads_) {
-    if (read.asked_at == id && read.fate == ReadRecord::Fate::kWaiting) {
+    if (read.requested_at == id && read.fate == ReadRecord::Fate::kWaiting) {
       read.fate = ReadRecord::Fate::kRefused;
     }
   }
@@ -220,7 +220,7 @@ void Cluster::Step(NodeId id, Event event) {
   stepped.AddInput(now_, std::move(event));
   const Output& out = stepped.StepCore();
   Report(stepped, out);
-  stepped.CarryOut();
+  stepped.HandleOutput();
   KeepResults(stepped, out);
   checks_.AfterStep(stepped, nodes_);
   checks_.CollectFindings();
@@ -254,7 +254,7 @@ void Cluster::Propose(NodeId at, const std::vector<std::string>& commands) {
 size_t Cluster::Read(NodeId at) {
   Node& requester = node(at);
   const ReadId id{at, requester.disk().boot(), ++requester.read_sequence};
-  reads_.push_back({.asked_at = at, .id = id, .must_see = checks_.applied()});
+  reads_.push_back({.requested_at = at, .id = id, .must_see = checks_.applied()});
   Step(at, ReadRequest{{id}});
   return reads_.size();
 }

@@ -23,7 +23,7 @@ namespace keel::raft {
 struct ReadRecord {
   enum class Fate : uint8_t { kWaiting, kAnswered, kRefused };
 
-  NodeId asked_at;
+  NodeId requested_at;
   ReadId id;
   Index must_see;  // the highest index that any member had applied when the read began
   Fate fate = Fate::kWaiting;

@@ -61,7 +61,7 @@ const Output& Driver::StepCore() {
   return out_;
 }
 
-void Driver::CarryOut() {
+void Driver::HandleOutput() {
   if (!out_.persist.IsEmpty()) {
     // A snapshot covers all entries that wait to be applied.
     if (out_.persist.snapshot.has_value()) to_apply_.clear();

@@ -58,9 +58,9 @@ class Driver {
   void AddInput(Instant now, Event event);
   [[nodiscard]] bool HasInputs() const { return !inputs_.empty(); }
   // Passes all inputs to the core in one step. The derived class may look at the output before
-  // CarryOut moves its contents, and afterwards passes on the results for clients.
+  // HandleOutput moves its contents, and afterwards passes on the results for clients.
   const Output& StepCore();
-  void CarryOut();
+  void HandleOutput();
 
   // ---- work that the core has requested ----
   // Completes the oldest waiting write. Requires disk().HasWaiting().

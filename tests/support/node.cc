@@ -70,7 +70,7 @@ void Node::AnswerRead(const ReadReady& ready) {
     if (read.id != ready.id) continue;
     read.fate = ReadRecord::Fate::kAnswered;
     read.index = ready.index;
-    cluster_->checks_.OfRead(read.asked_at, read.must_see, state.applied());
+    cluster_->checks_.OfRead(read.requested_at, read.must_see, state.applied());
   }
 }
 

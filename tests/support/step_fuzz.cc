@@ -106,9 +106,9 @@ class World {
   // Returns a correct peer's reply to the oldest message that needs one.
   Event HonestReply() {
     while (!sent_.empty()) {
-      const Message asked = std::move(sent_.front());
+      const Message requested = std::move(sent_.front());
       sent_.pop_front();
-      if (std::optional<Message> reply = ByzantinePeer::HonestReply(asked)) return *reply;
+      if (std::optional<Message> reply = ByzantinePeer::HonestReply(requested)) return *reply;
     }
     return Tick{};
   }

@@ -79,7 +79,7 @@ inline void Write(ByteStream* stream, std::string_view bytes) {
 }
 
 // Forwards the bytes that one end has sent, with the damage that the fuzzer's input selects.
-inline void Carry(ByteStream* from, ByteStream* to, FuzzInput* input) {
+inline void Forward(ByteStream* from, ByteStream* to, FuzzInput* input) {
   std::string bytes = ReadAll(from);
   if (bytes.empty()) return;
   const uint8_t choice = input->Byte();
@@ -128,9 +128,9 @@ inline void FuzzHandshake(FuzzInput input) {
                                           });
     for (int turn = 0; turn < 12; ++turn) {
       executor.Run();
-      Carry(near_client.get(), near_server.get(), &input);
+      Forward(near_client.get(), near_server.get(), &input);
       executor.Run();
-      Carry(near_server.get(), near_client.get(), &input);
+      Forward(near_server.get(), near_client.get(), &input);
     }
     if (accepted != nullptr) {
       KEEL_CHECK(kGreeting.starts_with(ReadAll(accepted.get()))) << "the server read other bytes";

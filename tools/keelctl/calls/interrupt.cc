@@ -10,10 +10,10 @@ namespace {
 constexpr std::chrono::milliseconds kSignalPollInterval(20);
 
 // The signal that came. SIGINT does not overwrite SIGTERM: the program must still end.
-volatile std::sig_atomic_t asked = 0;
+volatile std::sig_atomic_t stop_requested = 0;
 
 void OnSignal(int number) {
-  if (asked != SIGTERM) asked = number;
+  if (stop_requested != SIGTERM) stop_requested = number;
 }
 
 }  // namespace
@@ -28,8 +28,8 @@ void Install() {
   sigaction(SIGPIPE, &ignore, nullptr);
 }
 
-bool StopRequested() { return asked != 0; }
-bool InterruptedByKey() { return asked == SIGINT; }
+bool StopRequested() { return stop_requested != 0; }
+bool InterruptedByKey() { return stop_requested == SIGINT; }
 
 void SleepUntil(std::chrono::steady_clock::time_point time) {
   while (!StopRequested()) {
@@ -39,6 +39,6 @@ void SleepUntil(std::chrono::steady_clock::time_point time) {
   }
 }
 
-void Forget() { asked = 0; }
+void Forget() { stop_requested = 0; }
 
 }  // namespace keel::ctl::interrupt

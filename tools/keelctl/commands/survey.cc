@@ -32,8 +32,8 @@ void QueryMetrics(Calls& calls, SurveyedMember* member, uint64_t timeout_us) {
   const double after = WallSeconds();
   if (!page.ok()) return;
   member->metrics = page->metrics;
-  if (const auto told = member->metrics.Find("keel_clock_seconds")) {
-    member->clock_ahead_seconds = *told - (before + after) / 2;
+  if (const auto reported = member->metrics.Find("keel_clock_seconds")) {
+    member->clock_ahead_seconds = *reported - (before + after) / 2;
     member->clock_error_seconds = (after - before) / 2;
     return;
   }

@@ -32,7 +32,7 @@ class OnceCallback {
 
   [[nodiscard]] explicit operator bool() const { return call_ != nullptr; }
 
-  void operator()(Args... args) && {
+  void operator()(Args... args) {
     KEEL_CHECK(call_ != nullptr) << "an empty callback was called, or one was called twice";
     const std::unique_ptr<Call> call = std::move(call_);
     call->Run(std::move(args)...);

@@ -19,7 +19,7 @@ set(headers ${CMAKE_INSTALL_INCLUDEDIR}/keel)
 install(DIRECTORY ${PROJECT_SOURCE_DIR}/client DESTINATION ${headers} COMPONENT sdk
         FILES_MATCHING PATTERN "*.h" PATTERN "core" EXCLUDE)
 # Headers of other folders that the public headers include.
-foreach(header base/check base/executor base/ids base/payload base/result base/status base/task
+foreach(header base/check base/executor base/ids base/once_callback base/payload base/result base/status
                net/channel net/metadata net/rpc net/tls/options)
   get_filename_component(folder ${header} DIRECTORY)
   install(FILES ${PROJECT_SOURCE_DIR}/${header}.h DESTINATION ${headers}/${folder} COMPONENT sdk)

@@ -28,45 +28,14 @@
 #include <type_traits>
 #include <utility>
 
+#include "base/once_callback.h"
+
 namespace keel::client {
 
 // Receives the result of one operation. It is called once, from any thread, or it is destroyed
 // without a call when its client is destroyed.
 template <class Answer>
-class Done {
- public:
-  Done() = default;
-
-  template <class Callable>
-  requires(!std::is_same_v<std::remove_cvref_t<Callable>, Done> &&
-           std::is_invocable_v<std::decay_t<Callable>&, Answer>)
-      // NOLINTNEXTLINE(google-explicit-constructor, bugprone-forwarding-reference-overload)
-      Done(Callable&& callable)
-      : target_(
-            std::make_unique<Holder<std::decay_t<Callable>>>(std::forward<Callable>(callable))) {}
-
-  [[nodiscard]] explicit operator bool() const { return target_ != nullptr; }
-  void operator()(Answer answer) {
-    const std::unique_ptr<Target> target = std::move(target_);
-    target->Call(std::move(answer));
-  }
-
- private:
-  struct Target {
-    Target() = default;
-    Target(const Target&) = delete;
-    Target& operator=(const Target&) = delete;
-    virtual ~Target() = default;
-    virtual void Call(Answer answer) = 0;
-  };
-  template <class Callable>
-  struct Holder final : Target {
-    explicit Holder(Callable from) : callable(std::move(from)) {}
-    void Call(Answer answer) override { callable(std::move(answer)); }
-    Callable callable;
-  };
-  std::unique_ptr<Target> target_;
-};
+using Done = OnceCallback<Answer>;
 
 class Core;
 

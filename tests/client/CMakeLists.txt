@@ -18,7 +18,9 @@ if(TARGET keeld)
   keel_check(client_suite_slow LABELS slow TIMEOUT 2400 PROCESSORS 2 COMMAND ${suite} --slow)
 endif()
 
-keel_test(client_test SOURCES parts_test.cc calls_test.cc watch_test.cc holders_test.cc stress_test.cc DEPS keel_client)
+file(GLOB sources RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS *_test.cc)
+list(REMOVE_ITEM sources live_test.cc)
+keel_test(client_test SOURCES ${sources} DEPS keel_client)
 
 # This suite installs the library as a user does. Nobody installs a build with a sanitizer.
 if(TARGET keeld AND NOT KEEL_SANITIZE)

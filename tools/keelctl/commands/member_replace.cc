@@ -17,6 +17,7 @@
 #include <thread>
 
 #include "net/resolve.h"
+#include "net/url.h"
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/calls/methods.h"
 #include "tools/keelctl/commands/all.h"
@@ -374,9 +375,10 @@ ExitCode RunMemberReplace(Context& context) {
                         "member replace needs the old member (id or name) and the new peer URL");
   }
   const std::string& url = context.words()[1];
-  if (!url.starts_with("http://")) {
-    return context.Fail(ExitCode::kBadArguments,
-                        "the new peer URL " + Quote(url) + " is not http://HOST:PORT");
+  if (!net::ParseUrl(url, {.allows_unix = false}).ok()) {
+    return context.Fail(
+        ExitCode::kBadArguments,
+        "the new peer URL " + Quote(url) + " is not http://HOST:PORT or https://HOST:PORT");
   }
   const auto before = AwaitMembers(context);
   if (!before.ok()) return FailWithoutMembers(context, before.status());

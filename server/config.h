@@ -51,7 +51,7 @@ struct Config {
   net::tls::Options client_tls;  // a self-signed certificate, or none, if it names no file
   bool client_auto_tls = false;
   net::tls::Options peer_tls;
-  net::tls::Options peer_dial_tls;  // peer_tls if it names no file
+  net::tls::Options peer_dial_tls;  // if this names no file, the member dials with peer_tls
   bool peer_auto_tls = false;
   bool peer_checks_hosts = true;
   int64_t self_signed_years = 1;

@@ -17,7 +17,7 @@ struct Caller {
   // Set by `hasleader: true`: the request must fail if this member knows no leader.
   bool requires_leader = false;
   // Set by `keel-snapshot: chunks`: the client wants a snapshot chunk by chunk
-  // (server/api/snapshot_stream.h).
+  // (server/api/snapshot_stream.cc).
   bool wants_chunks = false;
   // An error if the metadata is invalid.
   Status bad_metadata;

@@ -9,7 +9,7 @@
 #include "kv/mvcc/hash_keys.h"
 #include "server/api/add_services.h"
 #include "server/api/members.h"
-#include "server/api/snapshot_stream.h"
+#include "server/api/piece_stream.h"
 #include "server/api/streaming.h"
 #include "server/api/unary.h"
 

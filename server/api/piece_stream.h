@@ -64,7 +64,7 @@ class PieceStream final : public net::CallHandler, public OpenStream {
   // Used only on the executor that reads the pieces.
   struct Work {
     std::unique_ptr<PieceSource> source;
-    bool ended = false;  // it has returned its last piece or an error
+    bool ended = false;  // the source has returned its last piece or an error
   };
   std::shared_ptr<Work> work_;
   std::deque<Payload> outbox_;
@@ -75,5 +75,13 @@ class PieceStream final : public net::CallHandler, public OpenStream {
   bool last_ = false;
   bool ended_ = false;
 };
+
+// These create the handlers of KV.RangeStream and Maintenance.Snapshot.
+[[nodiscard]] std::unique_ptr<net::CallHandler> MakeRangeStream(const CorePtr& core,
+                                                                net::ServerCall call,
+                                                                const Caller& caller);
+[[nodiscard]] std::unique_ptr<net::CallHandler> MakeSnapshotStream(const CorePtr& core,
+                                                                   net::ServerCall call,
+                                                                   const Caller& caller);
 
 }  // namespace keel::api

@@ -1,5 +1,8 @@
-#include "server/api/range_stream.h"
-
+// KV.RangeStream: sends a range in pieces, all at one revision, while writes continue.
+//
+// The merged pieces equal the response of Range, but without its size limit. As in etcd, only the
+// last piece has the header, `more` and `count`. Custom sort orders and revision filters need the
+// complete result and are refused with etcd's messages. Belongs to the transport's executor.
 #include <utility>
 
 #include "api/etcdserverpb/kv.pb.h"

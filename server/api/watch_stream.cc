@@ -4,6 +4,8 @@
 #include <utility>
 
 #include "net/services/proto_call.h"
+#include "server/api/add_services.h"
+#include "server/api/streaming.h"
 
 namespace keel::api {
 
@@ -351,6 +353,16 @@ void WatchStream::Tick() {
     }
   }
   if (continues && !ended_) TickLater();
+}
+
+void AddWatch(const std::shared_ptr<WatchDispatcher>& dispatcher, net::MethodTable* methods) {
+  methods->AddStreaming(
+      "/etcdserverpb.Watch/Watch",
+      // As in etcd, a client that may not watch learns it as a reply to its request.
+      Streaming(dispatcher->core(), {.access = Core::Access::kAnyone},
+                [dispatcher](const CorePtr&, net::ServerCall call, const Caller& caller) {
+                  return std::make_unique<WatchStream>(dispatcher, call, caller);
+                }));
 }
 
 }  // namespace keel::api

@@ -18,7 +18,8 @@ namespace keel::api {
 
 class WatchStream final : public net::CallHandler, public OpenStream, public WatchTarget {
  public:
-  WatchStream(std::shared_ptr<WatchDispatcher> dispatcher, net::ServerCall call, const Caller& caller);
+  WatchStream(std::shared_ptr<WatchDispatcher> dispatcher, net::ServerCall call,
+              const Caller& caller);
   ~WatchStream() override;
 
   // ---- the client ----
@@ -43,10 +44,10 @@ class WatchStream final : public net::CallHandler, public OpenStream, public Wat
     Revision start;
     bool progress_notify = false;
     bool fragment = false;
-    bool queued = false;      // it is in queue_
+    bool queued = false;      // the watcher is in queue_
     bool pulling = false;     // its events are being read on the pool
-    bool again = false;       // it woke up during that read
-    bool got_events = false;  // it has sent events since the last tick
+    bool again = false;       // the watcher woke up during that read
+    bool got_events = false;  // the watcher has sent events since the last tick
   };
 
   void Create(const etcdserverpb::WatchCreateRequest& request);

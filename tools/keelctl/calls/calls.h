@@ -14,6 +14,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <thread>
 #include <utility>
 #include <vector>
 
@@ -128,5 +129,19 @@ enum class ReadOutcome : uint8_t { kMessage, kEnded, kTimeout, kInterrupted };
 [[nodiscard]] bool IsTooLarge(const Status& status);
 // Whether an error message says that the requested revision has been compacted.
 [[nodiscard]] bool IsCompacted(std::string_view words);
+
+// Runs query(endpoint) on one thread per endpoint, and returns the results.
+template <class Query>
+auto QueryEach(const std::vector<std::string>& endpoints, const Query& query) {
+  using Answer = decltype(query(endpoints.front()));
+  std::vector<Answer> answers(endpoints.size());
+  std::vector<std::thread> threads;
+  threads.reserve(endpoints.size());
+  for (size_t i = 0; i < endpoints.size(); ++i) {
+    threads.emplace_back([&query, &answers, &endpoints, i] { answers[i] = query(endpoints[i]); });
+  }
+  for (std::thread& thread : threads) thread.join();
+  return answers;
+}
 
 }  // namespace keel::ctl

@@ -1,7 +1,7 @@
 // endpoint health, status, hashkv; defrag.
 #include <chrono>
 
-#include "tools/keelctl/calls/each.h"
+#include "tools/keelctl/calls/calls.h"
 #include "tools/keelctl/calls/methods.h"
 #include "tools/keelctl/commands/all.h"
 #include "tools/keelctl/commands/endpoints.h"

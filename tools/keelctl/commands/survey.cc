@@ -6,7 +6,7 @@
 #include <set>
 
 #include "api/etcdserverpb/kv.pb.h"
-#include "tools/keelctl/calls/each.h"
+#include "tools/keelctl/calls/calls.h"
 #include "tools/keelctl/calls/methods.h"
 #include "tools/keelctl/text/go_text.h"
 

@@ -35,6 +35,15 @@ function(keel_protos name)
   endforeach()
   add_library(${name} STATIC ${sources})
   target_compile_options(${name} PRIVATE -w)
+  if(KEEL_UNITY)
+    # protoc gives two static variables the same names in every file.
+    set_target_properties(${name} PROPERTIES UNITY_BUILD ON UNITY_BUILD_BATCH_SIZE ${KEEL_UNITY}
+      UNITY_BUILD_UNIQUE_ID KEEL_FILE_ID UNITY_BUILD_CODE_BEFORE_INCLUDE "
+#include <google/protobuf/generated_message_reflection.h>
+#include <boost/preprocessor/cat.hpp>
+#define schemas BOOST_PP_CAT(schemas_, KEEL_FILE_ID)
+#define file_default_instances BOOST_PP_CAT(instances_, KEEL_FILE_ID)")
+  endif()
   target_include_directories(${name} SYSTEM PUBLIC
     ${PROJECT_BINARY_DIR}/generated ${PROJECT_BINARY_DIR}/generated/api)
   target_link_libraries(${name} PUBLIC ${arg_DEPS} protobuf::libprotobuf)

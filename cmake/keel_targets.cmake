@@ -133,7 +133,7 @@ function(keel_program name)
   target_include_directories(${name} PRIVATE ${PROJECT_SOURCE_DIR})
   target_link_libraries(${name} PRIVATE ${deps} ${arg_LINKS} Threads::Threads)
   if("GTest::gtest" IN_LIST arg_LINKS)
-    keel_compile_quickly(${name})
+    keel_optimise(${name} -O0)
   endif()
   keel_use_pch(${name})
   if(arg_MUTANTS AND KEEL_SANITIZE)
@@ -141,11 +141,10 @@ function(keel_program name)
   endif()
 endfunction()
 
-# Tests run quickly without much optimisation but take long to compile, so they are optimised less.
-function(keel_compile_quickly name)
-  if(CMAKE_BUILD_TYPE STREQUAL "RelWithDebInfo")
-    target_compile_options(${name} PRIVATE -O1)
-  endif()
+# keel_optimise(TARGET LEVEL): optimising takes two thirds of the compiler's time, so code whose speed
+# matters little gets a lower level: -Og, or -O0 for the bodies of tests.
+function(keel_optimise name level)
+  target_compile_options(${name} PRIVATE ${level})
 endfunction()
 
 # Registers a command with ctest, unless its program is not part of this build. If a sanitizer finds

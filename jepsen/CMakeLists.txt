@@ -5,3 +5,6 @@
 foreach(folder history checker report shim cluster workload nemesis chaos)
   add_subdirectory(${folder})
 endforeach()
+foreach(library report cluster workload nemesis chaos)
+  keel_optimise(jepsen_${library} -Og)
+endforeach()

@@ -1,7 +1,7 @@
 # Lists the Debian packages that each kind of work needs, and installs them. docs/dependencies.md
 # has the reason for each package. Sourced by ./run.
 
-readonly PACKAGES_BUILD="g++ cmake ninja-build ccache python3
+readonly PACKAGES_BUILD="g++ cmake ninja-build ccache mold python3
   libxxhash-dev libleveldb-dev libcrypt-dev libssl-dev openssl libnghttp2-dev libboost1.81-dev zlib1g-dev libzstd-dev
   libjemalloc-dev libprotobuf-dev protobuf-compiler libgoogle-glog-dev libgflags-dev prometheus-cpp-dev libyaml-cpp-dev
   libgtest-dev libgmock-dev libbenchmark-dev python3-grpcio nghttp2-client pkg-config libedit-dev"

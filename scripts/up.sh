@@ -53,10 +53,6 @@ command_up() {
     [[ -n "$(pid_of_member "${number}")" ]] || start_member "${number}" "${nodes}"
   done
   wait_until_healthy "${nodes}"
-  if [[ -z "${KEEL_CLUSTER_PROGRAM:-}" && ! -x build/bin/keelctl ]]; then
-    say "The cluster is running at $(url_of "$(client_port_of 1)"). keelctl, its command line, is built next." >&2
-  fi
-  [[ -n "${KEEL_CLUSTER_PROGRAM:-}" ]] || build release keelctl >&2
   print_cluster "${nodes}"
 }
 
@@ -216,7 +212,8 @@ print_cluster() {
   fi
   cat <<NEXT
 
-Now:
+With Keel's command line:
+  ./run build keelctl
   export KEELCTL_ENDPOINTS=${endpoints}${tls_variables}
   build/bin/keelctl status
   build/bin/keelctl put greeting hello

@@ -3,3 +3,11 @@ foreach(folder base simfs support raft wal kv auth net backup node peer api arch
     add_subdirectory(${folder})
   endif()
 endforeach()
+
+# The simulators stay fully optimised, because their speed decides how many seeds they try.
+foreach(target api_support net_support net_test_server raft_scenarios client_load orders_load keel-archive-probe
+               keel-kv-mutants)
+  if(TARGET ${target})
+    keel_optimise(${target} -Og)
+  endif()
+endforeach()

@@ -3,7 +3,7 @@ file(GLOB_RECURSE sources RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS
 list(REMOVE_ITEM sources main.cc)
 keel_library(keelctl_lib DEPS keel_client net api kv base_fs backup restore SOURCES ${sources})
 target_compile_definitions(keelctl_lib PRIVATE KEEL_VERSION="${PROJECT_VERSION}")
-keel_compile_quickly(keelctl_lib)
+keel_optimise(keelctl_lib -Og)
 keel_program(keelctl SOURCES main.cc DEPS keelctl_lib)
 # Without libedit, the shell works without line editing.
 find_path(KEEL_EDIT_INCLUDE editline/readline.h)

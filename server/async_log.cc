@@ -18,19 +18,10 @@ int SeverityOf(const std::string& level) {
   return level == "error" ? google::GLOG_ERROR : google::GLOG_INFO;
 }
 
-void WriteTo(int output, const std::string& bytes) {
-  size_t at = 0;
-  while (at < bytes.size()) {
-    const ssize_t written = ::write(output, bytes.data() + at, bytes.size() - at);
-    if (written <= 0) return;  // the output is closed; the process continues without it
-    at += static_cast<size_t>(written);
-  }
-}
-
 // A failed CHECK ends the process at once, so its message is written directly instead of through
 // the queue.
 void WriteFailureMessage(const char* message) {
-  WriteTo(STDERR_FILENO, std::string(message) + '\n');
+  WriteFully(STDERR_FILENO, std::string(message) + '\n');
 }
 
 Result<int> OpenLogOutput(const std::string& name) {
@@ -56,7 +47,9 @@ Result<std::vector<int>> OpenLogOutputs(const std::vector<std::string>& names) {
   return outputs;
 }
 
-AsyncLog::AsyncLog(Options options) : options_(std::move(options)) {
+AsyncLog::AsyncLog(Options options)
+    : options_(std::move(options)),
+      writer_([this](std::string lines, uint64_t dropped) { Write(std::move(lines), dropped); }) {
   // glog itself must write neither to files nor to stderr.
   FLAGS_stderrthreshold = google::NUM_SEVERITIES;
   FLAGS_logtostderr = false;
@@ -67,18 +60,11 @@ AsyncLog::AsyncLog(Options options) : options_(std::move(options)) {
   }
   google::InitGoogleLogging(options_.program);
   SetCheckFailureHook(WriteFailureMessage);
-  thread_ = std::thread([this] { Loop(); });
   google::AddLogSink(this);
 }
 
 AsyncLog::~AsyncLog() {
   google::RemoveLogSink(this);
-  {
-    const std::lock_guard lock(mutex_);
-    stopping_ = true;
-  }
-  wake_.notify_one();
-  thread_.join();
   SetCheckFailureHook(nullptr);
 }
 
@@ -86,48 +72,27 @@ void AsyncLog::send(google::LogSeverity severity, const char* full_filename,
                     const char* /*base_filename*/, int file_line,
                     const google::LogMessageTime& time, const char* message, size_t message_bytes) {
   constexpr std::string_view kLevels[] = {"info", "warn", "error", "fatal"};
-  LogLine entry{.level = kLevels[severity],
-                .at_s = time.timestamp(),
-                .at_us = time.usec(),
-                .file = full_filename,
-                .file_line = file_line,
-                .message = {message, message_bytes}};
-  std::string line = FormatLogLine(entry, options_.format);
-  {
-    const std::lock_guard lock(mutex_);
-    if (queued_bytes_ + line.size() > kQueuedBytesMax) {
-      ++dropped_;
-      return;
-    }
-    if (dropped_ > 0) {
-      const std::string note =
-          "event=log_lines_dropped count=" + std::to_string(std::exchange(dropped_, 0));
-      entry.level = "warn";
-      entry.message = note;
-      line += FormatLogLine(entry, options_.format);
-    }
-    queued_bytes_ += line.size();
-    lines_.push_back(std::move(line));
-  }
-  wake_.notify_one();
+  const LogLine entry{.level = kLevels[severity],
+                      .at_s = time.timestamp(),
+                      .at_us = time.usec(),
+                      .file = full_filename,
+                      .file_line = file_line,
+                      .message = {message, message_bytes}};
+  writer_.Add(FormatLogLine(entry, options_.format));
 }
 
-void AsyncLog::WriteAll(const std::string& bytes) const {
-  for (const int output : options_.outputs) WriteTo(output, bytes);
-}
-
-void AsyncLog::Loop() {
-  std::unique_lock lock(mutex_);
-  while (true) {
-    wake_.wait(lock, [this] { return stopping_ || !lines_.empty(); });
-    if (lines_.empty()) return;
-    std::string bytes;
-    for (const std::string& line : std::exchange(lines_, {})) bytes += line;
-    queued_bytes_ = 0;
-    lock.unlock();
-    WriteAll(bytes);
-    lock.lock();
+void AsyncLog::Write(std::string lines, uint64_t dropped) const {
+  if (dropped > 0) {
+    const std::string note = "event=log_lines_dropped count=" + std::to_string(dropped);
+    lines += FormatLogLine({.level = "warn",
+                            .at_s = std::time(nullptr),
+                            .file = __FILE__,
+                            .file_line = __LINE__,
+                            .message = note},
+                           options_.format);
   }
+  // The process continues without an output that is closed.
+  for (const int output : options_.outputs) WriteFully(output, lines);
 }
 
 }  // namespace keel::server

@@ -1,22 +1,17 @@
 // The log of the process: takes glog's messages and writes them as key=value or JSON to stderr,
 // stdout or files. A thread that logs never waits for the output.
 //
-// Messages go to a queue of limited size, and a separate thread writes them. If the queue is full,
-// a message is dropped and counted, and the next message that is written says how many were
-// dropped. Create the AsyncLog before all other threads and destroy it after them; the destructor
-// writes the queued messages.
+// If the output is too slow, messages are dropped, and a later one says how many. Create the
+// AsyncLog before all other threads and destroy it after them; the destructor writes the rest.
 #pragma once
 
 #include <glog/logging.h>
 
-#include <condition_variable>
-#include <deque>
-#include <mutex>
 #include <string>
-#include <thread>
 #include <vector>
 
 #include "base/result.h"
+#include "server/line_writer.h"
 #include "server/log_line.h"
 
 namespace keel::server {
@@ -28,8 +23,6 @@ namespace keel::server {
 
 class AsyncLog final : public google::LogSink {
  public:
-  static constexpr size_t kQueuedBytesMax = size_t{4} << 20;
-
   struct Options {
     const char* program = "";
     std::string level = "info";  // debug, info, warn or error
@@ -46,17 +39,10 @@ class AsyncLog final : public google::LogSink {
             size_t message_bytes) override;
 
  private:
-  void Loop();
-  void WriteAll(const std::string& bytes) const;
+  void Write(std::string lines, uint64_t dropped) const;
 
   const Options options_;
-  std::mutex mutex_;
-  std::condition_variable wake_;
-  std::deque<std::string> lines_;  // guarded by mutex_
-  size_t queued_bytes_ = 0;        // guarded by mutex_
-  uint64_t dropped_ = 0;           // guarded by mutex_
-  bool stopping_ = false;          // guarded by mutex_
-  std::thread thread_;
+  LineWriter writer_;
 };
 
 }  // namespace keel::server

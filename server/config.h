@@ -12,6 +12,10 @@
 #include "net/http.h"
 #include "net/tcp.h"
 #include "net/tls/options.h"
+#include "server/api/admission.h"
+#include "server/api/audit.h"
+#include "server/api/rate_limits.h"
+#include "server/audit_file.h"
 #include "server/auth/jwt.h"
 #include "server/log_line.h"
 #include "server/node/membership.h"
@@ -62,6 +66,8 @@ struct Config {
   uint64_t bcrypt_cost = 0;  // 0: yescrypt
   bool has_gateway = false;
   net::HttpAccess web_access;
+  AuditFile::Options audit_file;  // without a path there is no audit log
+  std::vector<api::AuditRule> audit_rules;
 
   // ---- storage ----
   CompactionMode compaction_mode = CompactionMode::kPeriodic;
@@ -82,6 +88,8 @@ struct Config {
   uint64_t request_bytes_max = 0;
   uint64_t txn_ops_max = 0;
   uint64_t streams_max = 0;
+  api::AdmissionOptions admission;
+  std::vector<api::RateLimit> rate_limits;
   uint64_t slow_request_ms = 0;  // 0: no request is logged
   uint64_t slow_apply_ms = 0;
   uint64_t watch_progress_interval_ms = 0;

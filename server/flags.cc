@@ -124,12 +124,26 @@ DEFINE_string(
     "Security: Web pages that may use the API, as origins such as https://HOST; * is all.");
 DEFINE_string(host_whitelist, "*",
               "Security: Names by which HTTP clients may address this member; * is all.");
+DEFINE_string(audit_log_path, "",
+              "Security: File, stdout or stderr for the audit log, which records who did what; by "
+              "default there is none.");
+DEFINE_string(audit_log_rules, "writes,admin,denied",
+              "Security: Requests to record, separated by commas: reads, writes, admin or denied, "
+              "alone or as in reads:PREFIX.");
+DEFINE_validator(audit_log_rules, IsNotEmpty);
+DEFINE_uint64(audit_log_max_bytes, uint64_t{100} << 20,
+              "Security: Size at which the audit log is rotated, at least 1.");
+DEFINE_validator(audit_log_max_bytes, IsPositive);
+DEFINE_uint64(audit_log_max_files, 10,
+              "Security: Number of rotated audit logs to keep, at least 1.");
+DEFINE_validator(audit_log_max_files, IsPositive);
 
 DEFINE_choice(auto_compaction_mode, "periodic", "revision",
               "Storage: Unit of --auto-compaction-retention: periodic or revision.");
 DEFINE_string(auto_compaction_retention, "1h",
               "Storage: History to keep: a duration, a number of hours or, with "
-              "--auto-compaction-mode revision, a number of revisions; 0 keeps all.");
+              "--auto-compaction-mode revision, a number of revisions; 0 keeps all, as etcd does "
+              "by default.");
 DEFINE_int64(quota_backend_bytes, 0,
              "Storage: Largest size of the stored data, history included, in bytes; at this size "
              "history is shortened, and if that is not enough, writes fail with NOSPACE. 0 is no "
@@ -168,6 +182,16 @@ DEFINE_validator(max_txn_ops, IsPositive);
 DEFINE_uint64(max_concurrent_streams, 10'000,
               "Requests: Largest number of open calls on a connection, from 1 to 1000000.");
 DEFINE_validator(max_concurrent_streams, IsStreamCount);
+DEFINE_uint32(max_inflight_bytes, 8 << 20,
+              "Requests: Largest size of the writes in progress, and likewise of the reads, at "
+              "least 1; each counts as 4096 bytes more, and further ones wait.");
+DEFINE_validator(max_inflight_bytes,
+                 [](const char* /*flag*/, uint32_t value) { return value > 0; });
+DEFINE_duration(max_queue_time, "1s",
+                "Requests: Refuse a request that has waited this long while others were served.");
+DEFINE_string(rate_limits, "",
+              "Requests: Limits for users and keys at this member, such as "
+              "user:shop=500/s,user:*=2MiB/s,prefix:/logs/=100/s.");
 DEFINE_duration(warning_unary_request_duration, "300ms",
                 "Requests: Log and count calls that take this time or longer; 0 is none.");
 DEFINE_duration(warning_apply_duration, "100ms",
@@ -241,6 +265,27 @@ Status FillTokens(Config* config) {
   return {};
 }
 
+template <class Rule>
+Status ParseRules(const std::string& list, std::vector<Rule>* rules) {
+  for (const std::string& text : SplitList(list)) {
+    KEEL_ASSIGN_OR_RETURN(Rule rule, Rule::Parse(text));
+    rules->push_back(std::move(rule));
+  }
+  return {};
+}
+
+Status FillAuditAndLimits(Config* config) {
+  config->admission = {.running_bytes_max = FLAGS_max_inflight_bytes,
+                       .queue_ms_max = Milliseconds(FLAGS_max_queue_time)};
+  config->audit_file = {.path = FLAGS_audit_log_path,
+                        .size_bytes_max = FLAGS_audit_log_max_bytes,
+                        .old_files_max = FLAGS_audit_log_max_files};
+  KEEL_RETURN_IF_ERROR(
+      ParseRules(FLAGS_audit_log_rules, &config->audit_rules).WithContext("--audit-log-rules"));
+  if (FLAGS_audit_log_path.empty()) config->audit_rules.clear();
+  return ParseRules(FLAGS_rate_limits, &config->rate_limits).WithContext("--rate-limits");
+}
+
 // etcd takes any value, so one that is too large must not stop a member that moves here.
 void LimitRequests(Config* config) {
   if (config->request_bytes_max <= kRequestBytesMax) return;
@@ -311,6 +356,7 @@ Result<Config> MakeConfig() {
   KEEL_RETURN_IF_ERROR(CheckElectionTimeout());
   KEEL_RETURN_IF_ERROR(FillTokens(&config));
   KEEL_RETURN_IF_ERROR(FillRetention(&config));
+  KEEL_RETURN_IF_ERROR(FillAuditAndLimits(&config));
   LimitRequests(&config);
   KEEL_RETURN_IF_ERROR(CompleteConfig(SplitList(FLAGS_initial_cluster), &config));
   return config;

@@ -56,6 +56,9 @@ Member::~Member() {
 Status Member::Start() {
   KEEL_RETURN_IF_ERROR(CheckPorts());
   KEEL_ASSIGN_OR_RETURN(tls_, TlsContexts::Open(config_));
+  if (!config_.audit_file.path.empty()) {
+    KEEL_ASSIGN_OR_RETURN(audit_, AuditFile::Open(config_.audit_file, &clock_));
+  }
   threads_ = std::make_unique<RoleThreads>(&clock_);
   KEEL_RETURN_IF_ERROR(StartTransport());
   KEEL_RETURN_IF_ERROR(OpenDirectory());

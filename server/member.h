@@ -103,6 +103,7 @@ class Member {
   void AddPeers(admin::Page* page) const;
   void AddSnapshots(admin::Page* page) const;
   void AddServices(admin::Page* page) const;
+  void AddLimits(admin::Page* page) const;
   void AddConnections(admin::Page* page) const;
 
   const Config config_;
@@ -119,6 +120,7 @@ class Member {
   node::MemberRecord record_;
 
   std::unique_ptr<TlsContexts> tls_;
+  std::unique_ptr<AuditFile> audit_;  // null without --audit-log-path
   // These fields are in an order in which each one outlives those below it. The threads end before
   // all of them.
   std::unique_ptr<node::LevelEngineStorage> states_;

@@ -137,6 +137,28 @@ void Member::AddServices(admin::Page* page) const {
             served.snapshots);
 }
 
+void Member::AddLimits(admin::Page* page) const {
+  const auto by_lane = [&](const char* name, const char* help, Kind kind, auto value) {
+    for (size_t lane = 0; lane < std::size(api::kLaneNames); ++lane) {
+      const api::AdmissionQueue& queue = services_->admission(static_cast<api::Lane>(lane));
+      page->Add({name, help, kind}, static_cast<double>((queue.*value)()),
+                {{"lane", std::string(api::kLaneNames[lane])}});
+    }
+  };
+  by_lane("keel_admission_running_bytes", "Size of the requests in progress.", Kind::kGauge,
+          &api::AdmissionQueue::running_bytes);
+  by_lane("keel_admission_waiting_bytes", "Size of the requests that wait for their turn.",
+          Kind::kGauge, &api::AdmissionQueue::waiting_bytes);
+  by_lane("keel_admission_refused_total", "Requests that were refused because of overload.",
+          Kind::kCounter, &api::AdmissionQueue::refused);
+  page->Add({"keel_rate_limited_total", "Requests that were refused because of --rate-limits.",
+             Kind::kCounter},
+            static_cast<double>(services_->rate_limiter().refused()));
+  page->Add({"keel_audit_lines_lost_total", "Lines of the audit log that could not be written.",
+             Kind::kCounter},
+            audit_ == nullptr ? 0 : static_cast<double>(audit_->lost()));
+}
+
 void Member::AddConnections(admin::Page* page) const {
   AddArchive(page);
   tls_->AddTo(page);
@@ -168,6 +190,7 @@ void Member::AddConnections(admin::Page* page) const {
              Kind::kCounter},
             static_cast<double>(calls_.Of(promote).ended.at(promoted)));
   AddServices(page);
+  AddLimits(page);
   page->Add({"keel_slow_requests_total",
              "Calls that took --warning-unary-request-duration or longer.", Kind::kCounter},
             static_cast<double>(services_->slow_requests()));

@@ -30,7 +30,7 @@ uint64_t MemoryBytes() {
          static_cast<uint64_t>(::sysconf(_SC_PAGESIZE));
 }
 
-api::ServiceOptions ServiceOptionsOf(const Config& config) {
+api::ServiceOptions ServiceOptionsOf(const Config& config, AuditFile* audit) {
   return {.max_request_bytes = config.request_bytes_max,
           .max_txn_ops = config.txn_ops_max,
           .watch_progress_interval_ms = config.watch_progress_interval_ms,
@@ -39,7 +39,11 @@ api::ServiceOptions ServiceOptionsOf(const Config& config) {
           .slow_request_ms = config.slow_request_ms,
           .jwt = config.jwt,
           .token_ttl_ms = config.token_ttl_ms,
-          .bcrypt_cost = config.bcrypt_cost};
+          .bcrypt_cost = config.bcrypt_cost,
+          .admission = config.admission,
+          .rate_limits = config.rate_limits,
+          .audit_rules = config.audit_rules,
+          .audit = [audit](const std::string& line) { audit->Add(line); }};
 }
 
 }  // namespace
@@ -168,7 +172,7 @@ Status Member::StartClients() {
   net::AsioExecutor* const client = threads_->client.executor();
   const Status started = threads_->client.Run([&]() -> Status {
     services_ = std::make_unique<api::Services>(
-        ServiceOptionsOf(config_),
+        ServiceOptionsOf(config_, audit_.get()),
         api::Services::Environment{.node = node_.get(),
                                    .clock = &clock_,
                                    .transport = client,

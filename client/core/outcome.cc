@@ -15,7 +15,7 @@ struct ErrorPattern {
   Outcome outcome;
 };
 
-// The exact texts of server errors, with the outcome that each one means for the request.
+// The beginnings of server errors, with the outcome that each one means for the request.
 constexpr auto kErrorPatterns = std::to_array<ErrorPattern>({
     {"etcdserver: no leader", Outcome::kNotDone},
     {"etcdserver: leader changed", Outcome::kNotDone},
@@ -39,7 +39,7 @@ Outcome OutcomeOf(const Status& status, const net::Metadata& trailers) {
   if (status.ok()) return Outcome::kFinal;
   if (trailers.Find(net::kNeverSent).has_value()) return Outcome::kUnreachable;
   for (const ErrorPattern& pattern : kErrorPatterns) {
-    if (status.message() == pattern.words) return pattern.outcome;
+    if (status.message().starts_with(pattern.words)) return pattern.outcome;
   }
   switch (status.code()) {
     case Code::kUnavailable:

@@ -15,11 +15,15 @@ namespace keel::net {
 
 // Fails with INTERNAL if `bytes` is not a valid message, as gRPC's own servers do.
 template <class Message>
+[[nodiscard]] Status ParseInto(std::string_view bytes, Message* message) {
+  if (message->ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) return {};
+  return Internal("the request is not a valid " + message->GetTypeName());
+}
+
+template <class Message>
 [[nodiscard]] Result<Message> ParseMessage(std::string_view bytes) {
   Message message;
-  if (!message.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) {
-    return Internal("the request is not a valid " + message.GetTypeName());
-  }
+  KEEL_RETURN_IF_ERROR(ParseInto(bytes, &message));
   return message;
 }
 

@@ -5,7 +5,7 @@
 #include "api/etcdserverpb/auth.pb.h"
 #include "net/metadata.h"
 #include "server/api/add_services.h"
-#include "server/api/unary.h"
+#include "server/api/methods.h"
 #include "server/auth/login_limiter.h"
 #include "server/auth/password_hasher.h"
 #include "server/auth/secrets.h"

@@ -29,8 +29,9 @@ std::string TokenOf(const net::Metadata& metadata) {
 
 }  // namespace
 
-Caller CallerOf(const net::CallContext& context) {
+Caller CallerOf(const net::CallContext& context, const MethodInfo* method) {
   Caller caller;
+  caller.method = method;
   caller.requires_leader = context.metadata.Find("hasleader") == std::string_view("true");
   caller.wants_chunks = context.metadata.Find("keel-snapshot") == std::string_view("chunks");
   caller.token = TokenOf(context.metadata);

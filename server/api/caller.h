@@ -9,10 +9,12 @@
 #include "base/status.h"
 #include "kv/mvcc/command.h"
 #include "net/rpc.h"
+#include "server/api/request_summary.h"
 
 namespace keel::api {
 
 struct Caller {
+  const MethodInfo* method = nullptr;  // lives as long as the services
   kv::Origin origin;
   // Set by `hasleader: true`: the request must fail if this member knows no leader.
   bool requires_leader = false;
@@ -25,14 +27,14 @@ struct Caller {
   std::string token;
   std::string certificate_name;
   std::string address;
-  // Why origin.user is empty although auth is on; OK if it need not be or is not.
+  // An error if auth is on and the token is invalid.
   Status unidentified;
 };
 
 // Reads the metadata of a call. `keel-session` and `keel-sequence` make a command take effect once,
 // however often the client sends it. `keel-acknowledged` is the highest sequence number up to which
 // the server may delete the stored replies.
-[[nodiscard]] Caller CallerOf(const net::CallContext& context);
+[[nodiscard]] Caller CallerOf(const net::CallContext& context, const MethodInfo* method);
 
 [[nodiscard]] Caller WithoutSession(Caller caller);
 

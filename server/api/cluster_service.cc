@@ -3,7 +3,7 @@
 
 #include "server/api/add_services.h"
 #include "server/api/members.h"
-#include "server/api/unary.h"
+#include "server/api/methods.h"
 
 namespace keel::api {
 

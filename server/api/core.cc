@@ -32,7 +32,11 @@ Core::Core(const ServiceOptions& options, const Services::Environment& environme
       environment_(environment),
       prng_(SeedOf(options)),
       slow_requests_({.threshold_ms = options.slow_request_ms, .log = environment.log}),
-      tokens_({.clock = environment.clock, .jwt = options.jwt, .ttl_ms = options.token_ttl_ms}) {}
+      tokens_({.clock = environment.clock, .jwt = options.jwt, .ttl_ms = options.token_ttl_ms}),
+      admission_{{options.admission, environment.transport, environment.clock},
+                 {options.admission, environment.transport, environment.clock},
+                 {options.admission, environment.transport, environment.clock}},
+      rate_limiter_(options.rate_limits) {}
 
 void Core::ToTransport(Task task) {
   bool first = false;
@@ -223,9 +227,10 @@ Status Core::CheckCaller(const Caller& caller, Learners learners) const {
                                                : ApiError::kNotSupportedForLearner);
 }
 
-std::string_view Core::NameOf(std::string_view path) {
-  const auto found = names_.find(path);
-  return found != names_.end() ? *found : *names_.emplace(path).first;
+const MethodInfo* Core::FindMethod(std::string_view path) {
+  auto found = methods_.find(path);
+  if (found == methods_.end()) found = methods_.emplace(path, MethodInfo::Of(path)).first;
+  return &found->second;
 }
 
 uint64_t Core::GenerateId() {
@@ -253,6 +258,11 @@ void Core::EndStreams(const Status& why, bool all) {
 void Core::Stop() {
   stopped_ = true;
   EndStreams(StatusOf(ApiError::kStopped), true);
+}
+
+void Core::Close() {
+  closed_ = true;
+  for (AdmissionQueue& queue : admission_) queue.Clear();
 }
 
 void Core::WatchLeaderLater() {

@@ -9,6 +9,7 @@
 #include <atomic>
 #include <cstddef>
 #include <functional>
+#include <map>
 #include <memory>
 #include <mutex>
 #include <set>
@@ -131,10 +132,14 @@ class Core final : public std::enable_shared_from_this<Core> {
     if (ranges > 1) counts_.txns.fetch_add(1, std::memory_order_relaxed);
   }
 
-  // ---- calls that take long ----
+  // ---- limits and records of calls ----
+  [[nodiscard]] AdmissionQueue& admission(Lane lane) {
+    return admission_[static_cast<size_t>(lane)];
+  }
+  [[nodiscard]] RateLimiter& rate_limiter() { return rate_limiter_; }
   [[nodiscard]] SlowRequests& slow_requests() { return slow_requests_; }
-  // Returns a copy of `path` that lives as long as this object.
-  [[nodiscard]] std::string_view NameOf(std::string_view path);
+  // The result lives as long as this object.
+  [[nodiscard]] const MethodInfo* FindMethod(std::string_view path);
 
   // ---- open streams ----
   void Add(OpenStream* stream);
@@ -143,7 +148,7 @@ class Core final : public std::enable_shared_from_this<Core> {
   // last, because those clients do not know yet that they should use another member.
   void Stop();
   // After this call, tasks for the transport are dropped.
-  void Close() { closed_ = true; }
+  void Close();
 
  private:
   void Drain();
@@ -161,7 +166,9 @@ class Core final : public std::enable_shared_from_this<Core> {
   SlowRequests slow_requests_;
   auth::Tokens tokens_;
   ServiceCounts counts_;
-  std::set<std::string, std::less<>> names_;
+  AdmissionQueue admission_[std::size(kLaneNames)];
+  RateLimiter rate_limiter_;
+  std::map<std::string, MethodInfo, std::less<>> methods_;
   std::set<OpenStream*> streams_;
   bool watching_leader_ = false;
   int leaderless_checks_ = 0;  // consecutive checks without a leader

@@ -3,10 +3,9 @@
 
 #include "api/v3electionpb/v3election.pb.h"
 #include "server/api/add_services.h"
+#include "server/api/methods.h"
 #include "server/api/queued_call.h"
-#include "server/api/streaming.h"
 #include "server/api/translate.h"
-#include "server/api/unary.h"
 
 namespace keel::api {
 
@@ -95,8 +94,7 @@ class ObserveStream final : public net::CallHandler, public OpenStream {
                 const Caller& caller)
       : core_(dispatcher->core()),
         call_(call),
-        requires_leader_(caller.requires_leader),
-        origin_(caller.origin),
+        caller_(caller),
         follower_(std::move(dispatcher), [this] { Poll(); }) {
     core_->Add(this);
   }
@@ -111,6 +109,11 @@ class ObserveStream final : public net::CallHandler, public OpenStream {
       End(request.status());
     } else if (!name_.has_value()) {
       name_ = request->name();
+      accounting_ = Accounting(core_.get(), caller_, &*request);
+      if (const Status why = accounting_.CountRequest(bytes.size()); !why.ok()) {
+        End(why);
+        return net::Flow::kPause;
+      }
       // This member may be behind, so read linearizably: a client that already knows a leader must
       // not get an older one.
       core_->Read(Core::Where::kPool,
@@ -127,9 +130,10 @@ class ObserveStream final : public net::CallHandler, public OpenStream {
   }
   void End(const Status& why) override {
     follower_.Stop();
+    accounting_.Audit(why);
     call_.Finish(why);
   }
-  [[nodiscard]] bool requires_leader() const override { return requires_leader_; }
+  [[nodiscard]] bool requires_leader() const override { return caller_.requires_leader; }
 
  private:
   void Poll() {
@@ -143,7 +147,7 @@ class ObserveStream final : public net::CallHandler, public OpenStream {
   // Returns a function that looks for the elected client in a view, on the pool, and passes it to
   // OnFound on the transport.
   std::function<void(const Result<ViewPtr>&)> Finder() {
-    return [core = core_, alive = alive_, name = *name_, origin = origin_,
+    return [core = core_, alive = alive_, name = *name_, origin = caller_.origin,
             this](const Result<ViewPtr>& view) {
       using Found = Result<std::optional<kv::KeyValue>>;
       const auto found = std::make_shared<Found>(view.ok() ? FindElected(**view, name, origin)
@@ -157,6 +161,7 @@ class ObserveStream final : public net::CallHandler, public OpenStream {
 
   void OnFound(const Result<std::optional<kv::KeyValue>>& found, Revision at) {
     if (!found.ok()) return End(AsEtcdClientError(found.status()));
+    accounting_.Audit({});
     const std::optional<kv::KeyValue>& elected = *found;
     if (elected.has_value() && elected->mod != last_sent_) {
       last_sent_ = elected->mod;
@@ -172,8 +177,8 @@ class ObserveStream final : public net::CallHandler, public OpenStream {
 
   const CorePtr core_;
   const net::ServerCall call_;
-  const bool requires_leader_;
-  const kv::Origin origin_;
+  const Caller caller_;
+  Accounting accounting_;
   const std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
   KeyWatcher follower_;
   std::optional<std::string> name_;

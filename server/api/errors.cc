@@ -139,6 +139,10 @@ Status StatusOf(raft::ReadRefusal refusal) {
   return StatusOf(ApiError::kTimeout);
 }
 
+Status TooManyRequests(const std::string& reason) {
+  return ResourceExhausted(reason).WithContext(StatusOf(ApiError::kTooManyRequests).message());
+}
+
 Status Unmapped(const Status& failure) { return Unknown(std::string(failure.message())); }
 
 std::string GoErrorText(const Status& failure) {

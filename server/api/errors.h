@@ -76,6 +76,8 @@ enum class ApiError : uint8_t {
 [[nodiscard]] Status StatusOf(raft::ConfigRefusal refusal);
 [[nodiscard]] Status StatusOf(raft::ReadRefusal refusal);
 
+// Returns kTooManyRequests with the reason after its message.
+[[nodiscard]] Status TooManyRequests(const std::string& reason);
 // For errors that etcd's clients do not know, such as a failed disk: returns UNKNOWN with the
 // original message, as etcd does. INTERNAL would make some clients retry for ever.
 [[nodiscard]] Status Unmapped(const Status& failure);

@@ -8,10 +8,9 @@
 #include "kv/mvcc/txn.h"
 #include "kv/mvcc/validate.h"
 #include "server/api/add_services.h"
+#include "server/api/methods.h"
 #include "server/api/piece_stream.h"
-#include "server/api/streaming.h"
 #include "server/api/translate.h"
-#include "server/api/unary.h"
 
 namespace keel::api {
 

@@ -8,8 +8,7 @@
 #include "kv/mvcc/layout.h"
 #include "kv/mvcc/version_iterator.h"
 #include "server/api/add_services.h"
-#include "server/api/streaming.h"
-#include "server/api/unary.h"
+#include "server/api/methods.h"
 
 namespace keel::api {
 
@@ -178,10 +177,7 @@ void Leases(const CorePtr& core, const pb::LeaseLeasesRequest& /*message*/, cons
 class KeepAliveStream final : public net::CallHandler, public OpenStream {
  public:
   KeepAliveStream(CorePtr core, net::ServerCall call, const Caller& caller)
-      : core_(std::move(core)),
-        call_(call),
-        requires_leader_(caller.requires_leader),
-        origin_(caller.origin) {
+      : core_(std::move(core)), call_(call), caller_(caller) {
     core_->Add(this);
   }
   ~KeepAliveStream() override {
@@ -212,7 +208,7 @@ class KeepAliveStream final : public net::CallHandler, public OpenStream {
     Flush();
   }
   void End(const Status& why) override { call_.Finish(why); }
-  [[nodiscard]] bool requires_leader() const override { return requires_leader_; }
+  [[nodiscard]] bool requires_leader() const override { return caller_.requires_leader; }
 
  private:
   static constexpr size_t kWaitingMax = 1'024;
@@ -227,13 +223,22 @@ class KeepAliveStream final : public net::CallHandler, public OpenStream {
   void RenewIfPermitted(kv::LeaseId id, uint64_t number) {
     const ViewPtr view = core_->view();
     const kv::AuthState& auth = view->auth();
-    if (!auth.enabled() || auth.CheckRoot(origin_) == kv::KvError::kNone) return Renew(id, number);
-    core_->pool().Post([core = core_, view, origin = origin_, alive = alive_, this, id, number] {
-      Status refused = CheckAttached(*view, origin, id, kv::AuthState::Access::kWrite);
-      core->ToTransport([alive, this, id, number, refused = std::move(refused)] {
-        if (*alive) refused.ok() ? Renew(id, number) : End(refused);
-      });
-    });
+    if (!auth.enabled() || auth.CheckRoot(caller_.origin) == kv::KvError::kNone)
+      return Renew(id, number);
+    core_->pool().Post(
+        [core = core_, view, origin = caller_.origin, alive = alive_, this, id, number] {
+          Status refused = CheckAttached(*view, origin, id, kv::AuthState::Access::kWrite);
+          core->ToTransport([alive, this, id, number, refused = std::move(refused)] {
+            if (*alive) refused.ok() ? Renew(id, number) : Deny(id, refused);
+          });
+        });
+  }
+  // Only denied renewals go to the audit log: the others change no data, and would fill it.
+  void Deny(kv::LeaseId id, const Status& why) {
+    pb::LeaseKeepAliveRequest request;
+    request.set_id(static_cast<int64_t>(id.value()));
+    Accounting(core_.get(), caller_, &request).Audit(why);
+    End(why);
   }
   void Renew(kv::LeaseId id, uint64_t number) {
     core_->node().RenewLease(
@@ -272,8 +277,7 @@ class KeepAliveStream final : public net::CallHandler, public OpenStream {
 
   const CorePtr core_;
   const net::ServerCall call_;
-  const bool requires_leader_;
-  const kv::Origin origin_;
+  const Caller caller_;
   const std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
   std::deque<Waiting> waiting_;
   uint64_t first_ = 0;  // the number of waiting_.front()

@@ -2,8 +2,8 @@
 
 #include "api/v3lockpb/v3lock.pb.h"
 #include "server/api/add_services.h"
+#include "server/api/methods.h"
 #include "server/api/queued_call.h"
-#include "server/api/unary.h"
 
 namespace keel::api {
 

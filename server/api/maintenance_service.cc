@@ -9,9 +9,8 @@
 #include "kv/mvcc/hash_keys.h"
 #include "server/api/add_services.h"
 #include "server/api/members.h"
+#include "server/api/methods.h"
 #include "server/api/piece_stream.h"
-#include "server/api/streaming.h"
-#include "server/api/unary.h"
 
 namespace keel::api {
 

@@ -28,7 +28,15 @@ PieceStream::~PieceStream() {
 net::Flow PieceStream::OnMessage(std::string_view bytes) {
   if (requested_) return net::Flow::kMore;
   requested_ = true;
-  options_.begin(bytes, [alive = alive_, this](Result<std::unique_ptr<PieceSource>> source) {
+  const std::unique_ptr<google::protobuf::Message> request(options_.prototype->New());
+  Status why = net::ParseInto(bytes, request.get());
+  accounting_ = Accounting(core_.get(), options_.caller, request.get());
+  if (why.ok()) why = accounting_.CountRequest(bytes.size());
+  if (!why.ok()) {
+    End(why);
+    return net::Flow::kPause;
+  }
+  options_.begin(*request, [alive = alive_, this](Result<std::unique_ptr<PieceSource>> source) {
     if (*alive) OnSource(std::move(source));
   });
   return net::Flow::kMore;
@@ -45,12 +53,14 @@ void PieceStream::OnWritable() {
 
 void PieceStream::End(const Status& why) {
   ended_ = true;
+  accounting_.Audit(why);
   call_.Finish(why);
 }
 
 void PieceStream::OnSource(Result<std::unique_ptr<PieceSource>> source) {
   if (ended_) return;
   if (!source.ok()) return End(source.status());
+  accounting_.Audit({});
   work_ = std::make_shared<Work>();
   work_->source = std::move(*source);
   ReadAhead();
@@ -77,6 +87,7 @@ void PieceStream::OnPiece(Result<PieceSource::Piece> piece) {
   if (!piece.ok()) return End(piece.status());
   last_ = piece->last;
   for (Payload& message : piece->messages) {
+    accounting_.CountReply(message.size());
     outbox_bytes_ += message.size();
     outbox_.push_back(std::move(message));
   }

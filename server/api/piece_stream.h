@@ -11,7 +11,7 @@
 #include <vector>
 
 #include "net/rpc.h"
-#include "server/api/core.h"
+#include "server/api/methods.h"
 
 namespace keel::api {
 
@@ -36,9 +36,10 @@ class PieceStream final : public net::CallHandler, public OpenStream {
  public:
   using SourceDone = OnceCallback<Result<std::unique_ptr<PieceSource>>>;
   // Creates the source for a request. Calls `done` on the transport, now or later.
-  using Begin = std::function<void(std::string_view request, SourceDone done)>;
+  using Begin = std::function<void(google::protobuf::Message& request, SourceDone done)>;
   struct Options {
-    bool requires_leader = false;
+    Caller caller;
+    const google::protobuf::Message* prototype = nullptr;  // has the type of the request
     Begin begin;
     Executor* reads = nullptr;  // the executor on which the pieces are read
   };
@@ -49,7 +50,7 @@ class PieceStream final : public net::CallHandler, public OpenStream {
   void OnHalfClose() override;
   void OnWritable() override;
   void End(const Status& why) override;
-  [[nodiscard]] bool requires_leader() const override { return options_.requires_leader; }
+  [[nodiscard]] bool requires_leader() const override { return options_.caller.requires_leader; }
 
  private:
   void OnSource(Result<std::unique_ptr<PieceSource>> source);
@@ -60,6 +61,7 @@ class PieceStream final : public net::CallHandler, public OpenStream {
   const CorePtr core_;
   const net::ServerCall call_;
   const Options options_;
+  Accounting accounting_;
   const std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
   // Used only on the executor that reads the pieces.
   struct Work {

@@ -8,8 +8,8 @@
 #include <utility>
 
 #include "net/services/proto_call.h"
+#include "server/api/methods.h"
 #include "server/api/queue_waiter.h"
-#include "server/api/streaming.h"
 
 namespace keel::api {
 
@@ -37,32 +37,42 @@ class QueuedCall final : public net::CallHandler, public OpenStream {
       return net::Flow::kPause;
     }
     if (waiter_ != nullptr) return net::Flow::kMore;
+    *accounting_ = Accounting(dispatcher_->core().get(), caller_, &*request);
+    if (const Status why = accounting_->CountRequest(bytes.size()); !why.ok()) {
+      End(why);
+      return net::Flow::kPause;
+    }
     const QueueRequest queue_request = rules_.queue_request(*request);
-    waiter_ =
-        std::make_shared<QueueWaiter>(dispatcher_, caller_, queue_request,
-                                      [core = dispatcher_->core(), call = call_, rules = rules_,
-                                       queue_request](const Result<Turn>& turn) {
-                                        if (!turn.ok()) return call.Finish(turn.status());
-                                        call.Reply(rules.answer(*core, queue_request, *turn));
-                                      });
+    auto done = [core = dispatcher_->core(), call = call_, rules = rules_, accounting = accounting_,
+                 queue_request](const Result<Turn>& turn) {
+      accounting->Audit(turn.status());
+      if (!turn.ok()) return call.Finish(turn.status());
+      call.Reply(rules.answer(*core, queue_request, *turn));
+    };
+    waiter_ = std::make_shared<QueueWaiter>(dispatcher_, caller_, queue_request, std::move(done));
     waiter_->Start();
     return net::Flow::kMore;
   }
   void OnHalfClose() override {
     if (waiter_ == nullptr) End(Internal("the client sent no request message"));
   }
-  void OnCancelled(const Status& /*reason*/) override {
+  void OnCancelled(const Status& reason) override {
+    accounting_->Audit(reason);
     if (waiter_ != nullptr) waiter_->GiveUp();
   }
-  void End(const Status& why) override { call_.Finish(why); }
+  void End(const Status& why) override {
+    accounting_->Audit(why);
+    call_.Finish(why);
+  }
   [[nodiscard]] bool requires_leader() const override { return caller_.requires_leader; }
 
-  [[nodiscard]] static net::StreamingMethod Method(const std::shared_ptr<WatchDispatcher>& dispatcher,
-                                                   const Rules& rules) {
-    return Streaming(dispatcher->core(), {},
-                     [dispatcher, rules](const CorePtr&, net::ServerCall call, const Caller& caller) {
-                       return std::make_unique<QueuedCall>(dispatcher, call, caller, rules);
-                     });
+  [[nodiscard]] static net::StreamingMethod Method(
+      const std::shared_ptr<WatchDispatcher>& dispatcher, const Rules& rules) {
+    return Streaming(
+        dispatcher->core(), {},
+        [dispatcher, rules](const CorePtr&, net::ServerCall call, const Caller& caller) {
+          return std::make_unique<QueuedCall>(dispatcher, call, caller, rules);
+        });
   }
 
  private:
@@ -70,6 +80,7 @@ class QueuedCall final : public net::CallHandler, public OpenStream {
   const net::ServerCall call_;
   const Caller caller_;
   const Rules rules_;
+  const std::shared_ptr<Accounting> accounting_ = std::make_shared<Accounting>();
   std::shared_ptr<QueueWaiter> waiter_;
 };
 

@@ -114,17 +114,15 @@ Status CheckStream(const kv::RangeRequest& request) {
   return {};
 }
 
-void Begin(const CorePtr& core, const Caller& caller, std::string_view bytes,
+void Begin(const CorePtr& core, const Caller& caller, pb::RangeRequest* message,
            PieceStream::SourceDone done) {
-  Result<pb::RangeRequest> message = net::ParseMessage<pb::RangeRequest>(bytes);
-  if (!message.ok()) return std::move(done)(message.status());
   const bool serializable = message->serializable();
   if (!serializable) {
     if (Status why = core->CheckCaller(caller, Core::Learners::kRefused); !why.ok()) {
       return std::move(done)(std::move(why));
     }
   }
-  Result<kv::RangeRequest> request = ToRange(&*message);
+  Result<kv::RangeRequest> request = ToRange(message);
   if (!request.ok()) return std::move(done)(request.status());
   if (Status bad = CheckStream(*request); !bad.ok()) return std::move(done)(std::move(bad));
   auto start = [core, request = std::move(*request), origin = caller.origin,
@@ -143,12 +141,13 @@ void Begin(const CorePtr& core, const Caller& caller, std::string_view bytes,
 
 std::unique_ptr<net::CallHandler> MakeRangeStream(const CorePtr& core, net::ServerCall call,
                                                   const Caller& caller) {
-  auto begin = [core, caller](std::string_view bytes, PieceStream::SourceDone done) {
-    Begin(core, caller, bytes, std::move(done));
+  auto begin = [core, caller](google::protobuf::Message& request, PieceStream::SourceDone done) {
+    Begin(core, caller, static_cast<pb::RangeRequest*>(&request), std::move(done));
   };
   return std::make_unique<PieceStream>(
       core, call,
-      PieceStream::Options{.requires_leader = caller.requires_leader,
+      PieceStream::Options{.caller = caller,
+                           .prototype = &pb::RangeRequest::default_instance(),
                            .begin = std::move(begin),
                            .reads = &core->pool()});
 }

@@ -46,6 +46,10 @@ const ServiceCounts& Services::counts() const { return parts_->core->counts(); }
 
 uint64_t Services::slow_requests() const { return parts_->core->slow_requests().count(); }
 
+const AdmissionQueue& Services::admission(Lane lane) const { return parts_->core->admission(lane); }
+
+const RateLimiter& Services::rate_limiter() const { return parts_->core->rate_limiter(); }
+
 void Services::Stop() {
   parts_->is_stopped = true;
   parts_->health.SetAll(false);

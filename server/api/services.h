@@ -12,11 +12,15 @@
 #include <functional>
 #include <memory>
 #include <string>
+#include <vector>
 
 #include "base/clock.h"
 #include "base/executor.h"
 #include "base/histogram.h"
 #include "net/method_table.h"
+#include "server/api/admission.h"
+#include "server/api/audit.h"
+#include "server/api/rate_limits.h"
 #include "server/auth/jwt.h"
 #include "server/node/node.h"
 
@@ -38,6 +42,11 @@ struct ServiceOptions {
   uint64_t token_ttl_ms = 300'000;  // as --auth-token-ttl
   // As --bcrypt-cost; 0: passwords are hashed with yescrypt.
   unsigned long bcrypt_cost = 0;
+  AdmissionOptions admission;
+  std::vector<RateLimit> rate_limits;
+  // `audit` gets a line for each request that matches one of the rules. It must not block.
+  std::vector<AuditRule> audit_rules;
+  std::function<void(const std::string& line)> audit;
   // Seed for the ids that the server generates; 0: the operating system provides one.
   uint64_t id_seed = 0;
 };
@@ -88,6 +97,9 @@ class Services {
   // Called on the transport's executor. Number of unary calls that took
   // ServiceOptions::slow_request_ms or longer.
   [[nodiscard]] uint64_t slow_requests() const;
+  // These two are called on the transport's executor, for metrics.
+  [[nodiscard]] const AdmissionQueue& admission(Lane lane) const;
+  [[nodiscard]] const RateLimiter& rate_limiter() const;
 
  private:
   struct Parts;

@@ -1,6 +1,6 @@
 #include "api/keel/session.pb.h"
 #include "server/api/add_services.h"
-#include "server/api/unary.h"
+#include "server/api/methods.h"
 
 namespace keel::api {
 

@@ -133,10 +133,8 @@ class ChunkedSource final : public SnapshotSource {
 
 std::unique_ptr<net::CallHandler> MakeSnapshotStream(const CorePtr& core, net::ServerCall call,
                                                      const Caller& caller) {
-  auto begin = [core, in_chunks = caller.wants_chunks](std::string_view bytes,
+  auto begin = [core, in_chunks = caller.wants_chunks](google::protobuf::Message& /*request*/,
                                                        PieceStream::SourceDone done) {
-    const auto request = net::ParseMessage<pb::SnapshotRequest>(bytes);
-    if (!request.ok()) return std::move(done)(request.status());
     const ViewPtr view = core->view();
     pb::SnapshotResponse first;
     *first.mutable_header() = core->Header(view->revision());
@@ -147,7 +145,8 @@ std::unique_ptr<net::CallHandler> MakeSnapshotStream(const CorePtr& core, net::S
   };
   return std::make_unique<PieceStream>(
       core, call,
-      PieceStream::Options{.requires_leader = caller.requires_leader,
+      PieceStream::Options{.caller = caller,
+                           .prototype = &pb::SnapshotRequest::default_instance(),
                            .begin = std::move(begin),
                            .reads = &core->bulk()});
 }

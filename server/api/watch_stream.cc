@@ -5,7 +5,7 @@
 
 #include "net/services/proto_call.h"
 #include "server/api/add_services.h"
-#include "server/api/streaming.h"
+#include "server/api/methods.h"
 
 namespace keel::api {
 
@@ -84,9 +84,11 @@ void WatchStream::Create(const pb::WatchCreateRequest& request) {
     return Refuse("mvcc: watcher range is empty");
   }
   const ViewPtr view = core_->view();
-  if (const Status refused = CheckPermission(*view, keys); !refused.ok()) {
-    return Refuse(GoErrorText(refused));
-  }
+  Accounting accounting(core_.get(), caller_, &request);
+  Status refused = CheckPermission(*view, keys);
+  if (refused.ok()) refused = accounting.CountRequest(request.ByteSizeLong());
+  accounting.Audit(refused);
+  if (!refused.ok()) return Refuse(GoErrorText(refused));
   int64_t id = request.watch_id();
   if (id == 0) {
     while (watchers_.contains(next_id_)) ++next_id_;

@@ -40,6 +40,8 @@ TEST(Outcome, DependsOnTheErrorOfTheServer) {
   EXPECT_EQ(OutcomeOf(Status(), {}), Outcome::kFinal);
   EXPECT_EQ(OutcomeOf(Unavailable("etcdserver: no leader"), {}), Outcome::kNotDone);
   EXPECT_EQ(OutcomeOf(Unavailable("etcdserver: leader changed"), {}), Outcome::kNotDone);
+  EXPECT_EQ(OutcomeOf(ResourceExhausted("etcdserver: too many requests: a reason"), {}),
+            Outcome::kNotDone);
   EXPECT_EQ(OutcomeOf(ResourceExhausted("etcdserver: too many requests"), {}), Outcome::kNotDone);
   EXPECT_EQ(OutcomeOf(Unavailable("etcdserver: request timed out"), {}), Outcome::kUnknown);
   EXPECT_EQ(OutcomeOf(Unavailable("etcdserver: server stopped"), {}), Outcome::kUnknown);

@@ -1,0 +1,43 @@
+#include "server/api/accounting.h"
+
+#include <utility>
+
+namespace keel::api {
+
+Accounting::Accounting(Core* core, const Caller& caller, const google::protobuf::Message* request)
+    : core_(core) {
+  if (core->options().rate_limits.empty() && core->options().audit_rules.empty()) return;
+  const MethodInfo& method = *caller.method;
+  summary_ = std::make_unique<RequestSummary>(RequestSummary{
+      .method = method.path,
+      .request_class = request == nullptr ? method.usual : method.Classify(*request),
+      // While auth is off, a certificate still says who the client is.
+      .user = caller.origin.user.empty() ? caller.certificate_name : caller.origin.user,
+      .address = caller.address});
+  if (request != nullptr) summary_->Read(*request);
+}
+
+Status Accounting::CountRequest(size_t size_bytes) {
+  if (summary_ == nullptr || core_->options().rate_limits.empty()) return {};
+  const uint64_t now_us = core_->clock().MonotonicUs();
+  buckets_ = core_->rate_limiter().Find(*summary_, core_->view()->auth());
+  KEEL_RETURN_IF_ERROR(core_->rate_limiter().Check(buckets_, now_us));
+  RateLimiter::Charge(buckets_, {.requests = 1, .bytes = size_bytes}, now_us);
+  return {};
+}
+
+void Accounting::CountReply(size_t size_bytes) {
+  if (buckets_.empty()) return;
+  RateLimiter::Charge(buckets_, {.bytes = size_bytes}, core_->clock().MonotonicUs());
+}
+
+void Accounting::Audit(const Status& result) {
+  const std::unique_ptr<RequestSummary> summary = std::move(summary_);
+  if (summary == nullptr) return;
+  for (const AuditRule& rule : core_->options().audit_rules) {
+    if (!rule.Matches(*summary, result)) continue;
+    return core_->options().audit(FormatAuditLine(*summary, result, core_->clock().WallMs()));
+  }
+}
+
+}  // namespace keel::api

@@ -1,0 +1,32 @@
+// Counts one request towards its rate limits, and writes it to the audit log.
+//
+// Without limits and audit rules it does nothing. A stream has one for each request in it. It
+// belongs to the transport's executor, and its owner keeps the Core alive.
+#pragma once
+
+#include <cstddef>
+#include <memory>
+
+#include "server/api/core.h"
+
+namespace keel::api {
+
+class Accounting {
+ public:
+  Accounting() = default;
+  // `request` is null for a stream that is refused before its first message.
+  Accounting(Core* core, const Caller& caller, const google::protobuf::Message* request);
+
+  // Counts the request, or returns an error if one of its limits is used up.
+  [[nodiscard]] Status CountRequest(size_t size_bytes);
+  void CountReply(size_t size_bytes);
+  // Writes the line of the audit log, if a rule asks for it. Only the first call counts.
+  void Audit(const Status& result);
+
+ private:
+  Core* core_ = nullptr;
+  std::unique_ptr<RequestSummary> summary_;
+  RateLimiter::Buckets buckets_;
+};
+
+}  // namespace keel::api

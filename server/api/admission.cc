@@ -1,0 +1,173 @@
+#include "server/api/admission.h"
+
+#include <algorithm>
+#include <utility>
+#include <vector>
+
+#include "server/api/errors.h"
+
+namespace keel::api {
+
+namespace {
+
+constexpr uint64_t kAdmissionTickUs = 20'000;
+// A connection keeps its share for this many ticks after its last request.
+constexpr uint64_t kIdleTicksMax = 5;
+// A tick counts as at most this much busy time, because the process may have been paused.
+constexpr uint64_t kBusyTickUsMax = 100'000;
+// No share is smaller than this fraction of the whole, so that a busy client can still fill
+// batches beside a thousand quiet ones.
+constexpr size_t kSharesMax = 32;
+// All waiting requests may be this many times as large as the running ones.
+constexpr size_t kWaitingFactor = 16;
+// The time for which a request may wait in addition while the member finishes nothing.
+constexpr uint64_t kPauseUsMax = 4'000'000;
+
+}  // namespace
+
+void AdmissionQueue::Add(const Arrival& arrival, std::shared_ptr<Request> request) {
+  if (users_.empty()) TickLater();
+  User& user = users_[arrival.user];
+  Connection& connection = user.connections[arrival.connection];
+  connection.user = &user;
+  connection.used_in_tick = tick_;
+  request->cost_bytes_ = arrival.size_bytes + kOverheadBytes;
+  if (connection.waiters.empty() && total_.running_bytes < options_.running_bytes_max &&
+      HasRoom(user) && HasRoom(connection)) {
+    return Start(&connection, request.get());
+  }
+  if (!MayWait(connection)) return Refuse(request.get(), "its queue is full");
+  const uint64_t now_us = clock_->MonotonicUs();
+  const uint64_t queue_us = options_.queue_ms_max * 1'000;
+  uint64_t until_us = now_us + queue_us + kPauseUsMax;
+  // Half of the client's time is left for the work, or for the refusal to reach it.
+  if (arrival.deadline_us != 0) until_us = std::min(until_us, now_us / 2 + arrival.deadline_us / 2);
+  Count(&connection, &Usage::waiting_bytes, request->cost_bytes_);
+  connection.waiters.push_back({std::move(request), until_us, busy_us_ + queue_us});
+  MarkReady(&connection);
+  StartWaiters();
+}
+
+void AdmissionQueue::Finish(Request* request) {
+  Connection* const connection = std::exchange(request->running_on_, nullptr);
+  if (connection == nullptr) return;
+  Count(connection, &Usage::running_bytes, -request->cost_bytes_);
+  connection->used_in_tick = tick_;
+  finished_in_tick_ = true;
+  MarkReady(connection);
+  StartWaiters();
+}
+
+void AdmissionQueue::Clear() {
+  for (auto& [name, user] : users_) {
+    for (auto& [id, connection] : user.connections) {
+      Count(&connection, &Usage::waiting_bytes, -connection.waiting_bytes);
+      connection.waiters.clear();
+    }
+  }
+}
+
+// A user or connection without running requests always has room, however large its request is.
+bool AdmissionQueue::HasRoom(const User& user) const {
+  return user.running_bytes * std::min(users_.size(), kSharesMax) < options_.running_bytes_max;
+}
+
+bool AdmissionQueue::HasRoom(const Connection& connection) const {
+  const size_t shares = 2 * users_.size() * connection.user->connections.size();
+  return connection.running_bytes * std::min(shares, kSharesMax) < options_.running_bytes_max;
+}
+
+// The second half of the queue is only for those who have less than their share of the first.
+bool AdmissionQueue::MayWait(const Connection& connection) const {
+  const size_t half_bytes = options_.running_bytes_max * kWaitingFactor / 2;
+  if (total_.waiting_bytes < half_bytes) return true;
+  const size_t user_bytes = half_bytes / users_.size();
+  return total_.waiting_bytes < 2 * half_bytes && connection.user->waiting_bytes < 2 * user_bytes &&
+         connection.waiting_bytes < user_bytes / connection.user->connections.size();
+}
+
+void AdmissionQueue::Count(Connection* connection, size_t Usage::*counter, ptrdiff_t bytes) {
+  connection->*counter += bytes;
+  connection->user->*counter += bytes;
+  total_.*counter += bytes;
+}
+
+void AdmissionQueue::Start(Connection* connection, Request* request) {
+  request->running_on_ = connection;
+  Count(connection, &Usage::running_bytes, request->cost_bytes_);
+  request->Start();
+}
+
+// A connection or user without room has a running request, whose end calls this again.
+void AdmissionQueue::MarkReady(Connection* connection) {
+  User* const user = connection->user;
+  if (!connection->is_ready && !connection->waiters.empty() && HasRoom(*connection)) {
+    connection->is_ready = true;
+    user->ready.push_back(connection);
+  }
+  if (!user->is_ready && !user->ready.empty() && HasRoom(*user)) {
+    user->is_ready = true;
+    ready_.push_back(user);
+  }
+}
+
+void AdmissionQueue::StartWaiters() {
+  // A request may finish inside its Start.
+  if (std::exchange(is_starting_, true)) return;
+  while (!ready_.empty() && total_.running_bytes < options_.running_bytes_max) {
+    User* const user = ready_.front();
+    Connection* const connection = user->ready.front();
+    ready_.pop_front();
+    user->ready.pop_front();
+    user->is_ready = connection->is_ready = false;
+    if (!connection->waiters.empty()) {
+      const std::shared_ptr<Request> request = std::move(connection->waiters.front().request);
+      connection->waiters.pop_front();
+      Count(connection, &Usage::waiting_bytes, -request->cost_bytes_);
+      Start(connection, request.get());
+    }
+    MarkReady(connection);
+  }
+  is_starting_ = false;
+}
+
+void AdmissionQueue::Refuse(Request* request, const std::string& reason) {
+  ++refused_;
+  request->Refuse(TooManyRequests("this member is overloaded, and " + reason +
+                                  ": try again, with fewer requests at a time"));
+}
+
+void AdmissionQueue::TickLater() {
+  tick_began_us_ = clock_->MonotonicUs();
+  executor_->PostAfter(kAdmissionTickUs, alive_.Guard([this] { Tick(); }));
+}
+
+// Refuses the requests that have waited too long, and forgets idle connections and users.
+void AdmissionQueue::Tick() {
+  ++tick_;
+  const uint64_t now_us = clock_->MonotonicUs();
+  if (std::exchange(finished_in_tick_, false)) {
+    busy_us_ += std::min(now_us - tick_began_us_, kBusyTickUsMax);
+  }
+  std::vector<std::shared_ptr<Request>> late;
+  for (auto& [name, user] : users_) {
+    for (auto& entry : user.connections) {
+      entry.second.waiters.remove_if([&](const Waiter& waiter) {
+        if (now_us < waiter.until_us && busy_us_ < waiter.until_busy_us) return false;
+        Count(&entry.second, &Usage::waiting_bytes, -waiter.request->cost_bytes_);
+        late.push_back(waiter.request);
+        return true;
+      });
+    }
+    std::erase_if(user.connections, [this](const auto& entry) {
+      const Connection& connection = entry.second;
+      return connection.running_bytes + connection.waiting_bytes == 0 && !connection.is_ready &&
+             tick_ > connection.used_in_tick + kIdleTicksMax;
+    });
+  }
+  std::erase_if(users_, [](const auto& entry) { return entry.second.connections.empty(); });
+  if (!users_.empty()) TickLater();
+  for (const auto& request : late) Refuse(request.get(), "the request has waited too long");
+}
+
+}  // namespace keel::api

@@ -1,0 +1,124 @@
+// Decides when a request may start, so that an overloaded member stays fast and fair.
+//
+// The requests in progress may have a limited size together. Half of it is divided equally among
+// the active users, and a user's part among its active connections; the other half is room for
+// newcomers. Requests beyond a share wait. Users take turns, and so do the connections of a user. A
+// request that would wait too long is refused before it has had any effect.
+//
+// Belongs to the transport's executor. docs/operations.md ("Overload") has the operator's view.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <list>
+#include <memory>
+#include <string>
+#include <unordered_map>
+
+#include "base/clock.h"
+#include "base/executor.h"
+#include "base/status.h"
+#include "net/lifetime_token.h"
+
+namespace keel::api {
+
+struct AdmissionOptions {
+  size_t running_bytes_max = size_t{8} << 20;
+  // A request is refused when others have been served instead of it for this long.
+  uint64_t queue_ms_max = 1'000;
+};
+
+class AdmissionQueue {
+  struct Connection;
+
+ public:
+  // Each request counts as this much more than its size, since small ones cause work too.
+  static constexpr size_t kOverheadBytes = size_t{4} << 10;
+
+  // The queue calls either Start or Refuse, once. After Start, the owner must call Finish.
+  class Request {
+   public:
+    Request() = default;
+    Request(const Request&) = delete;
+    Request& operator=(const Request&) = delete;
+    virtual ~Request() = default;
+    virtual void Start() = 0;
+    virtual void Refuse(Status why) = 0;
+
+   private:
+    friend class AdmissionQueue;
+    Connection* running_on_ = nullptr;
+    size_t cost_bytes_ = 0;
+  };
+
+  AdmissionQueue(const AdmissionOptions& options, Executor* executor, const Clock* clock)
+      : options_(options), executor_(executor), clock_(clock) {}
+
+  struct Arrival {
+    const std::string& user;
+    uint64_t connection = 0;
+    size_t size_bytes = 0;
+    uint64_t deadline_us = 0;  // 0: the client has set none
+  };
+  // Starts or refuses the request, now or later.
+  void Add(const Arrival& arrival, std::shared_ptr<Request> request);
+  // Gives the request's room to the next ones. Does nothing if the request is not running.
+  void Finish(Request* request);
+  // Destroys the waiting requests without calling them.
+  void Clear();
+
+  [[nodiscard]] size_t running_bytes() const { return total_.running_bytes; }
+  [[nodiscard]] size_t waiting_bytes() const { return total_.waiting_bytes; }
+  [[nodiscard]] uint64_t refused() const { return refused_; }
+
+ private:
+  struct Usage {
+    size_t running_bytes = 0;
+    size_t waiting_bytes = 0;
+  };
+  struct Waiter {
+    std::shared_ptr<Request> request;
+    uint64_t until_us = 0;
+    uint64_t until_busy_us = 0;  // compared with busy_us_
+  };
+  struct User;
+  struct Connection : Usage {
+    User* user = nullptr;
+    std::list<Waiter> waiters;
+    bool is_ready = false;  // the connection is in user->ready
+    uint64_t used_in_tick = 0;
+  };
+  struct User : Usage {
+    std::unordered_map<uint64_t, Connection> connections;
+    std::list<Connection*> ready;  // connections that have a waiter and room in their share
+    bool is_ready = false;         // the user is in ready_
+  };
+
+  [[nodiscard]] bool HasRoom(const User& user) const;
+  [[nodiscard]] bool HasRoom(const Connection& connection) const;
+  [[nodiscard]] bool MayWait(const Connection& connection) const;
+  void Count(Connection* connection, size_t Usage::*counter, ptrdiff_t bytes);
+  void Start(Connection* connection, Request* request);
+  void MarkReady(Connection* connection);
+  void StartWaiters();
+  void Refuse(Request* request, const std::string& reason);
+  void TickLater();
+  void Tick();
+
+  const AdmissionOptions options_;
+  Executor* const executor_;
+  const Clock* const clock_;
+  std::unordered_map<std::string, User> users_;  // only those that were active lately
+  std::list<User*> ready_;  // users that have a ready connection and room in their share
+  Usage total_;
+  // This clock advances only while requests finish. A pause, such as an election, is no overload.
+  uint64_t busy_us_ = 0;
+  bool finished_in_tick_ = false;
+  uint64_t tick_ = 0;
+  uint64_t tick_began_us_ = 0;
+  bool is_starting_ = false;
+  uint64_t refused_ = 0;
+  net::LifetimeToken alive_;
+};
+
+}  // namespace keel::api

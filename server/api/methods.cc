@@ -1,0 +1,145 @@
+#include "server/api/methods.h"
+
+#include <string_view>
+
+namespace keel::api {
+
+// One unary call, from its request to its reply. Belongs to the transport's executor.
+class UnaryCall final : public AdmissionQueue::Request,
+                        public std::enable_shared_from_this<UnaryCall> {
+ public:
+  struct Method {
+    CorePtr core;
+    Core::Rules rules;
+    const google::protobuf::Message* prototype = nullptr;
+    UnaryHandler handle;
+    const MethodInfo* info = nullptr;  // set at the first call, which has the path
+  };
+
+  UnaryCall(std::shared_ptr<const Method> method, net::ServerCall call,
+            const net::CallContext& context)
+      : method_(std::move(method)),
+        call_(call),
+        deadline_us_(context.deadline_us),
+        caller_(CallerOf(context, method_->info)),
+        trace_(method_->info->path,
+               core().slow_requests().is_on() ? core().clock().MonotonicMs() : 0) {}
+
+  void Receive(std::string_view bytes) {
+    if (Status why = core().CheckCaller(caller_, method_->rules.learners); !why.ok()) {
+      return call_.Finish(std::move(why));
+    }
+    size_bytes_ = bytes.size();
+    request_.reset(method_->prototype->New());
+    if (Status why = net::ParseInto(bytes, request_.get()); !why.ok()) {
+      return call_.Finish(std::move(why));
+    }
+    if (!core().IsBehind(caller_)) return Admit();
+    core().Read(Core::Where::kTransport, [self = shared_from_this()](const Result<ViewPtr>& view) {
+      view.ok() ? self->Admit() : self->Refuse(view.status());
+    });
+  }
+
+  void Start() override {
+    if (has_waited_ && !call_.IsOpen()) return End(Cancelled("the client left before its turn"));
+    const std::unique_ptr<google::protobuf::Message> request = std::move(request_);
+    method_->handle(method_->core, *request, caller_, Reply(shared_from_this()));
+  }
+  void Refuse(Status why) override {
+    call_.Finish(why);
+    End(why);
+  }
+  void Answer(Payload message) {
+    accounting_.CountReply(message.size());
+    call_.Reply(std::move(message));
+    End({});
+  }
+
+  // Any role may call these two.
+  [[nodiscard]] Core& core() const { return *method_->core; }
+  [[nodiscard]] Trace* trace() { return &trace_; }
+
+ private:
+  void Admit() {
+    Status why = core().Authorise(method_->rules.access, &caller_);
+    accounting_ = Accounting(&core(), caller_, request_.get());
+    if (why.ok()) why = accounting_.CountRequest(size_bytes_);
+    if (!why.ok()) return Refuse(std::move(why));
+    // Clients of the JSON gateway share a connection id, and those of a Unix socket an address.
+    const uint64_t connection =
+        std::hash<std::string>()(caller_.address) ^ call_.id().connection.value();
+    queue_ = &core().admission(method_->info->Classify(*request_).lane);
+    queue_->Add({.user = caller_.origin.user,
+                 .connection = connection,
+                 .size_bytes = size_bytes_,
+                 .deadline_us = deadline_us_},
+                shared_from_this());
+    has_waited_ = true;
+  }
+
+  void End(const Status& result) {
+    accounting_.Audit(result);
+    SlowRequests& slow = core().slow_requests();
+    if (slow.is_on()) slow.OnAnswered(trace_, core().clock().MonotonicMs(), result.code());
+    if (queue_ != nullptr) queue_->Finish(this);
+  }
+
+  const std::shared_ptr<const Method> method_;
+  const net::ServerCall call_;
+  const uint64_t deadline_us_;
+  Caller caller_;
+  Trace trace_;
+  std::unique_ptr<google::protobuf::Message> request_;  // null once the handler has run
+  size_t size_bytes_ = 0;
+  Accounting accounting_;
+  AdmissionQueue* queue_ = nullptr;
+  bool has_waited_ = false;
+};
+
+void Reply::Send(const google::protobuf::Message& response) const {
+  Core& core = call_->core();
+  Payload message = net::SerializeMessage(response);
+  if (core.transport().IsCurrent()) return call_->Answer(std::move(message));
+  const auto bytes = static_cast<ptrdiff_t>(message.size());
+  core.AddAnswerBytes(bytes);
+  core.ToTransport([call = call_, message = std::move(message), bytes]() mutable {
+    call->core().AddAnswerBytes(-bytes);
+    call->Answer(std::move(message));
+  });
+}
+
+void Reply::Fail(Status status) const {
+  if (call_->core().transport().IsCurrent()) return call_->Refuse(std::move(status));
+  call_->core().ToTransport(
+      [call = call_, status = std::move(status)]() mutable { call->Refuse(std::move(status)); });
+}
+
+Trace* Reply::trace() const { return call_->trace(); }
+
+net::UnaryMethod Unary(const CorePtr& core, Core::Rules rules,
+                       const google::protobuf::Message& prototype, UnaryHandler handle) {
+  const auto method = std::make_shared<UnaryCall::Method>(
+      UnaryCall::Method{core, rules, &prototype, std::move(handle)});
+  return [method](net::ServerCall call, const net::CallContext& context, std::string_view bytes) {
+    if (method->info == nullptr) method->info = method->core->FindMethod(context.path);
+    std::make_shared<UnaryCall>(method, call, context)->Receive(bytes);
+  };
+}
+
+net::StreamingMethod Streaming(const CorePtr& core, Core::Rules rules, MakeStream make) {
+  return [core, rules, make = std::move(make)](
+             net::ServerCall call,
+             const net::CallContext& context) -> std::unique_ptr<net::CallHandler> {
+    Caller caller = CallerOf(context, core->FindMethod(context.path));
+    Status why = core->CheckStreamCaller(caller, rules.learners);
+    // The client asks again, and by then this member has caught up.
+    if (why.ok() && core->IsBehind(caller)) why = StatusOf(ApiError::kCatchingUp);
+    if (why.ok()) why = core->Authorise(rules.access, &caller);
+    if (why.ok()) return make(core, call, caller);
+    Accounting(core.get(), caller, nullptr).Audit(why);
+    call.Finish(std::move(why));
+    return nullptr;
+  };
+}
+
+}  // namespace keel::api

@@ -1,0 +1,64 @@
+// Limits the requests and bytes per second of a user, or on a key prefix (--rate-limits).
+//
+// Each member counts its own clients. A client may use the allowance of one second at once. The
+// size of a reply is known only afterwards, so a large one leaves a debt, and later requests are
+// refused until time has paid it. Belongs to the transport's executor.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "base/result.h"
+#include "kv/auth/auth_state.h"
+#include "server/api/request_summary.h"
+
+namespace keel::api {
+
+struct RateLimit {
+  std::string text;  // as the operator wrote it
+  bool is_prefix = false;
+  std::string name;  // a prefix, a user, or "*": each user but root without such a limit of its own
+  bool counts_bytes = false;
+  uint64_t per_second = 0;
+
+  // Parses "user:shop=500/s", "user:*=2MiB/s" or "prefix:/logs/=100/s".
+  [[nodiscard]] static Result<RateLimit> Parse(const std::string& text);
+};
+
+class RateLimiter {
+ public:
+  explicit RateLimiter(std::vector<RateLimit> limits) : limits_(std::move(limits)) {}
+
+  // The use of one limit. It lives as long as the limiter.
+  struct Bucket {
+    const RateLimit* limit = nullptr;
+    uint64_t paid_at_ns = 0;  // the time at which the limit has allowed all that was used
+  };
+  using Buckets = std::vector<Bucket*>;
+  struct Use {
+    uint64_t requests = 0;
+    uint64_t bytes = 0;
+  };
+
+  [[nodiscard]] Buckets Find(const RequestSummary& request, const kv::AuthState& auth);
+  // Returns an error that names a limit that is used up, if there is one.
+  [[nodiscard]] Status Check(const Buckets& buckets, uint64_t now_us);
+  static void Charge(const Buckets& buckets, const Use& use, uint64_t now_us);
+
+  [[nodiscard]] uint64_t refused() const { return refused_; }
+
+ private:
+  [[nodiscard]] bool Applies(const RateLimit& limit, const RequestSummary& request,
+                             const kv::AuthState& auth) const;
+
+  const std::vector<RateLimit> limits_;
+  // The user in the key is empty for a prefix, whose limit all users share.
+  std::map<std::pair<const RateLimit*, std::string>, Bucket> buckets_;
+  uint64_t refused_ = 0;
+};
+
+}  // namespace keel::api

@@ -3,6 +3,7 @@
 // gflags' own parser would exit at the first error, and would ignore unknown flags in a flag file,
 // even those that ask for TLS.
 #include <gflags/gflags.h>
+#include <regex.h>
 #include <yaml-cpp/yaml.h>
 
 #include <algorithm>
@@ -12,7 +13,6 @@
 #include <map>
 #include <numeric>
 #include <optional>
-#include <regex>
 #include <sstream>
 #include <string>
 #include <string_view>
@@ -125,12 +125,21 @@ size_t EditDistance(std::string_view from, std::string_view to) {
   return row.back();
 }
 
+// Uses the C library's regular expressions, because std::regex takes ten seconds to compile.
+bool MatchesPattern(const std::string& text, const char* pattern) {
+  regex_t compiled;
+  KEEL_CHECK(::regcomp(&compiled, pattern, REG_EXTENDED | REG_NOSUB) == 0) << pattern;
+  const bool matches = ::regexec(&compiled, text.c_str(), 0, nullptr, 0) == 0;
+  ::regfree(&compiled);
+  return matches;
+}
+
 // INVALID_ARGUMENT for a flag of etcd, unless it is switched off; NOT_FOUND for all others.
 Status RefuseFlag(const std::string& name, const std::string& value) {
   for (const auto& [pattern, reason] : kRefused) {
-    if (!std::regex_search(name, std::regex(pattern))) continue;
-    const bool is_off = std::regex_search(name, std::regex(kRefusedSwitches)) &&
-                        std::regex_match(value, std::regex("false|False|FALSE|f|F|0|off"));
+    if (!MatchesPattern(name, pattern)) continue;
+    const bool is_off = MatchesPattern(name, kRefusedSwitches) &&
+                        MatchesPattern(value, "^(false|False|FALSE|f|F|0|off)$");
     return is_off ? Status() : InvalidArgument(reason);
   }
   std::string hint = "keeld --help lists all flags";

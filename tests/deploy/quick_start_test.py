@@ -51,6 +51,8 @@ def main():
     with tempfile.TemporaryDirectory(prefix="keel_quick_start_") as folder:
         # The page writes files to the current directory; keep them out of the source tree.
         blocks = [block.replace("shop.keel", f"{folder}/shop.keel").replace("copy.keel-data", f"{folder}/copy") for block in blocks]
+        # The programs are built already, and a build must not replace them while other tests run.
+        blocks[0] = blocks[0].replace("./run build keelctl\n", "")
         environment = {name: value for name, value in os.environ.items() if not name.startswith(("KEEL", "ETCDCTL"))}
         environment |= {"KEEL_CLUSTER_DIRECTORY": f"{folder}/cluster", "KEEL_CLUSTER_PROGRAM": keeld,
                         "PATH": f"{os.path.dirname(keelctl)}:{os.environ['PATH']}"}

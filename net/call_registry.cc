@@ -57,12 +57,12 @@ void CallRegistry::Respond(CallId call, HttpResponse response) {
   if (HttpSink* sink = FindHttp(call)) sink->Respond(call, std::move(response));
 }
 
-void CallRegistry::BeginStream(CallId call, HttpResponse head, HttpStreamEvents events) {
-  if (HttpSink* sink = FindHttp(call)) {
-    sink->BeginStream(call, std::move(head), std::move(events));
-  } else {
-    events.on_gone();
-  }
+void CallRegistry::Subscribe(CallId call, HttpStreamEvents events) {
+  if (HttpSink* sink = FindHttp(call)) sink->Subscribe(call, std::move(events));
+}
+
+void CallRegistry::BeginStream(CallId call, HttpResponse head) {
+  if (HttpSink* sink = FindHttp(call)) sink->BeginStream(call, std::move(head));
 }
 
 WriteResult CallRegistry::WriteStream(CallId call, std::string_view bytes) {

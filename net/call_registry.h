@@ -30,7 +30,8 @@ class CallRegistry final : public CallSink, public HttpSink {
   [[nodiscard]] bool IsOpen(CallId call) const override;
 
   void Respond(CallId call, HttpResponse response) override;
-  void BeginStream(CallId call, HttpResponse head, HttpStreamEvents events) override;
+  void Subscribe(CallId call, HttpStreamEvents events) override;
+  void BeginStream(CallId call, HttpResponse head) override;
   [[nodiscard]] WriteResult WriteStream(CallId call, std::string_view bytes) override;
   void EndStream(CallId call) override;
 

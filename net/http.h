@@ -36,11 +36,10 @@ struct HttpResponse {
   std::string body;
 };
 
-// Callbacks for a streamed response. They are never called from inside one of HttpCall's functions.
+// Callbacks for a response that takes time. They never run inside one of HttpCall's functions.
 struct HttpStreamEvents {
-  std::function<void()>
-      on_writable;                // a Write was refused or filled the buffer, which has room now
-  std::function<void()> on_gone;  // the client left before the end; nothing follows
+  std::function<void()> on_writable;  // there is room again after a Write that found little or none
+  std::function<void()> on_gone;      // the client left before the end; nothing follows
 };
 
 class HttpSink {
@@ -51,7 +50,8 @@ class HttpSink {
   virtual ~HttpSink() = default;
 
   virtual void Respond(CallId call, HttpResponse response) = 0;
-  virtual void BeginStream(CallId call, HttpResponse head, HttpStreamEvents events) = 0;
+  virtual void Subscribe(CallId call, HttpStreamEvents events) = 0;
+  virtual void BeginStream(CallId call, HttpResponse head) = 0;
   [[nodiscard]] virtual WriteResult WriteStream(CallId call, std::string_view bytes) = 0;
   virtual void EndStream(CallId call) = 0;
 };
@@ -64,10 +64,10 @@ class HttpCall {
   // Responses after the first one are ignored.
   void Respond(HttpResponse response) const { sink_->Respond(id_, std::move(response)); }
 
-  // Instead of Respond: sends the head and its body now, and more of the body with each Write.
-  void Begin(HttpResponse head, HttpStreamEvents events) const {
-    sink_->BeginStream(id_, std::move(head), std::move(events));
-  }
+  // A handler that wants the events calls this before it returns.
+  void Subscribe(HttpStreamEvents events) const { sink_->Subscribe(id_, std::move(events)); }
+  // Instead of Respond, after Subscribe: sends the head and its body now, and more with each Write.
+  void Begin(HttpResponse head) const { sink_->BeginStream(id_, std::move(head)); }
   [[nodiscard]] WriteResult Write(std::string_view bytes) const {
     return sink_->WriteStream(id_, bytes);
   }

@@ -67,7 +67,7 @@ Http1Session::Http1Session(const Http1Options& options, Environment environment,
 
 Http1Session::~Http1Session() {
   environment_.registry->Remove(id_);
-  if (state_ == State::kStreaming) stream_.on_gone();
+  if (stream_.on_gone) stream_.on_gone();
 }
 
 // ---- Session ----
@@ -122,7 +122,13 @@ void Http1Session::StartDrain(uint64_t now_us) {
 bool Http1Session::WantsClose() const { return state_ == State::kClosing && answer_.empty(); }
 
 void Http1Session::OnTransportClosed(const Status&) {
-  if (std::exchange(state_, State::kClosing) == State::kStreaming) stream_.on_gone();
+  state_ = State::kClosing;
+  if (stream_.on_gone) std::exchange(stream_.on_gone, nullptr)();
+}
+
+Session::Held Http1Session::held() const {
+  const size_t body_bytes = parser_ == nullptr ? 0 : parser_->request.get().body().size();
+  return {.requests_bytes = input_.size() + body_bytes, .answers_bytes = answer_.size()};
 }
 
 // ---- receiving requests ----
@@ -153,7 +159,7 @@ void Http1Session::Parse() {
 }
 
 void Http1Session::Dispatch() {
-  const auto& message = parser_->request.get();
+  const auto message = std::exchange(parser_, nullptr)->request.release();
   const auto hosts = message.equal_range(http::field::host);
   const auto host_count = std::distance(hosts.first, hosts.second);
   if (host_count > 1 || (message.version() == 11 && host_count == 0)) return Refuse(400);
@@ -192,7 +198,7 @@ bool Http1Session::HandleAccess(CallId call, std::string_view method, std::strin
   if (!environment_.table->access().KnowsHost(host)) {
     Respond(call, {.status = 421,
                    .body = "this server does not know the host \"" + std::string(host) +
-                           "\": add it to --host-whitelist, or use TLS\n"});
+                           "\": add it to --host-whitelist\n"});
     return true;
   }
   if (method != "OPTIONS") return false;
@@ -219,15 +225,19 @@ void Http1Session::Respond(CallId call, HttpResponse response) {
 }
 
 void Http1Session::EndResponse() {
+  stream_ = {};
   state_ = keep_alive_ ? State::kIdle : State::kClosing;
   since_us_ = now_us_;
   if (!driving_) environment_.host->WantsFlush();
 }
 
-void Http1Session::BeginStream(CallId call, HttpResponse head, HttpStreamEvents events) {
+void Http1Session::Subscribe(CallId call, HttpStreamEvents events) {
+  if (IsCurrent(call, State::kAnswering)) stream_ = std::move(events);
+}
+
+void Http1Session::BeginStream(CallId call, HttpResponse head) {
   if (!IsCurrent(call, State::kAnswering)) return;
   state_ = State::kStreaming;
-  stream_ = std::move(events);
   stream_wants_room_ = false;
   if (!chunked_) keep_alive_ = false;
   FormatHead(head, chunked_ ? "\r\ntransfer-encoding: chunked" : "");
@@ -249,7 +259,6 @@ void Http1Session::EndStream(CallId call) {
   if (!IsCurrent(call, State::kStreaming)) return;
   if (chunked_) answer_.append("0\r\n\r\n");
   stream_wants_room_ = false;
-  stream_ = {};
   EndResponse();
 }
 

@@ -59,13 +59,12 @@ class Http1Session final : public Session, public HttpSink {
   [[nodiscard]] bool WantsClose() const override;
   void OnTransportClosed(const Status& reason) override;
   [[nodiscard]] Cut cut() const override { return cut_; }
-  [[nodiscard]] Held held() const override {
-    return {.requests_bytes = input_.size(), .answers_bytes = answer_.size()};
-  }
+  [[nodiscard]] Held held() const override;
 
   // ---- HttpSink ----
   void Respond(CallId call, HttpResponse response) override;
-  void BeginStream(CallId call, HttpResponse head, HttpStreamEvents events) override;
+  void Subscribe(CallId call, HttpStreamEvents events) override;
+  void BeginStream(CallId call, HttpResponse head) override;
   [[nodiscard]] WriteResult WriteStream(CallId call, std::string_view bytes) override;
   void EndStream(CallId call) override;
 

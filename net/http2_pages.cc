@@ -21,6 +21,7 @@ Http2Pages::~Http2Pages() {
 }
 
 void Http2Pages::Begin(StreamId stream, Metadata* fields) {
+  held_bytes_ += fields->ListBytes();
   std::swap(requests_[stream.value()].fields, *fields);
 }
 
@@ -90,22 +91,25 @@ void Http2Pages::SendHead(StreamId stream, const HttpResponse& response, std::st
   environment_.http2->Respond(stream, fields, end);
 }
 
-void Http2Pages::BeginStream(CallId call, HttpResponse head, HttpStreamEvents events) {
+void Http2Pages::Subscribe(CallId call, HttpStreamEvents events) {
   const auto found = requests_.find(call.stream.value());
-  if (found == requests_.end()) return events.on_gone();
-  found->second.events = std::move(events);
+  if (found != requests_.end()) found->second.events = std::move(events);
+}
+
+void Http2Pages::BeginStream(CallId call, HttpResponse head) {
+  if (!Has(call.stream)) return;
   SendHead(call.stream, head, "", /*end=*/false);
   if (!head.body.empty()) (void)WriteStream(call, head.body);
   environment_.host->WantsFlush();
 }
 
-Http2Pages::Request* Http2Pages::FindStreaming(StreamId stream) {
+Http2Pages::Request* Http2Pages::FindSubscribed(StreamId stream) {
   const auto found = requests_.find(stream.value());
   return found == requests_.end() || !found->second.events.on_gone ? nullptr : &found->second;
 }
 
 WriteResult Http2Pages::WriteStream(CallId call, std::string_view bytes) {
-  if (FindStreaming(call.stream) == nullptr) return WriteResult::kGone;
+  if (FindSubscribed(call.stream) == nullptr) return WriteResult::kGone;
   const WriteResult result =
       environment_.http2->Send(call.stream, {.body = Payload::Of(std::string(bytes))});
   environment_.host->WantsFlush();
@@ -113,21 +117,21 @@ WriteResult Http2Pages::WriteStream(CallId call, std::string_view bytes) {
 }
 
 void Http2Pages::EndStream(CallId call) {
-  if (FindStreaming(call.stream) == nullptr) return;
+  if (FindSubscribed(call.stream) == nullptr) return;
   environment_.http2->End(call.stream, {});
   Forget(call.stream);
   environment_.host->WantsFlush();
 }
 
 void Http2Pages::OnWritable(StreamId stream) {
-  const Request* const request = FindStreaming(stream);
+  const Request* const request = FindSubscribed(stream);
   if (request == nullptr) return;
   const std::function<void()> on_writable = request->events.on_writable;
   on_writable();
 }
 
 void Http2Pages::OnClosed(StreamId stream) {
-  const Request* const request = FindStreaming(stream);
+  const Request* const request = FindSubscribed(stream);
   const std::function<void()> on_gone =
       request == nullptr ? std::function<void()>() : request->events.on_gone;
   Forget(stream);
@@ -137,7 +141,7 @@ void Http2Pages::OnClosed(StreamId stream) {
 void Http2Pages::Forget(StreamId stream) {
   const auto found = requests_.find(stream.value());
   if (found == requests_.end()) return;
-  held_bytes_ -= found->second.body.size();
+  held_bytes_ -= found->second.fields.ListBytes() + found->second.body.size();
   requests_.erase(found);
 }
 

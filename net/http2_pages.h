@@ -37,11 +37,12 @@ class Http2Pages final : public HttpSink {
   void OnEnd(StreamId stream);
   void OnWritable(StreamId stream);
   void OnClosed(StreamId stream);
-  // Bytes of the bodies of unanswered requests.
+  // Bytes of the headers and bodies of unanswered requests.
   [[nodiscard]] size_t held_bytes() const { return held_bytes_; }
 
   void Respond(CallId call, HttpResponse response) override;
-  void BeginStream(CallId call, HttpResponse head, HttpStreamEvents events) override;
+  void Subscribe(CallId call, HttpStreamEvents events) override;
+  void BeginStream(CallId call, HttpResponse head) override;
   [[nodiscard]] WriteResult WriteStream(CallId call, std::string_view bytes) override;
   void EndStream(CallId call) override;
 
@@ -49,11 +50,11 @@ class Http2Pages final : public HttpSink {
   struct Request {
     Metadata fields;
     std::string body;
-    HttpStreamEvents events;  // set once the handler has begun a streamed response
+    HttpStreamEvents events;  // set once the handler has subscribed
   };
   // Sends the status, the type and `length`, which may be empty.
   void SendHead(StreamId stream, const HttpResponse& response, std::string_view length, bool end);
-  [[nodiscard]] Request* FindStreaming(StreamId stream);
+  [[nodiscard]] Request* FindSubscribed(StreamId stream);
   void Forget(StreamId stream);
 
   const Environment environment_;

@@ -219,7 +219,7 @@ void JsonGateway::Core::CallUnary(const MethodDescriptor* method, const std::str
                                   HttpCall call, const HttpRequest& request) {
   Result<Payload> message = FromJson(method->input_type(), request.body);
   if (!message.ok()) return call.Respond(ErrorResponse(message.status()));
-  net::CallUnary(
+  const ClientCallId id = net::CallUnary(
       channel_.get(), OptionsOf(path, request), std::move(*message),
       [self = shared_from_this(), type = method->output_type(), call](UnaryResult result) {
         if (self->is_closed_) return;
@@ -229,6 +229,11 @@ void JsonGateway::Core::CallUnary(const MethodDescriptor* method, const std::str
         }
         self->RespondFromPool(type, std::move(result.response), call);
       });
+  // A client that gives up waiting for a lock must leave the queue.
+  auto cancel = [self = shared_from_this(), id] {
+    if (!self->is_closed_) self->channel_->Cancel(id);
+  };
+  call.Subscribe({.on_writable = [] {}, .on_gone = std::move(cancel)});
 }
 
 void JsonGateway::Core::RespondFromPool(const Descriptor* type, std::string response,
@@ -256,11 +261,6 @@ struct StreamState {
   bool has_begun = false;
   std::string refused;  // a line for which there was no room
 
-  void Begin(const std::shared_ptr<StreamState>& self) {
-    has_begun = true;
-    call.Begin({.content_type = kJsonType}, {.on_writable = [self] { self->OnWritable(); },
-                                             .on_gone = [self] { self->Leave(); }});
-  }
   void OnWritable() {
     if (!refused.empty() && !Write(std::exchange(refused, {}))) return;
     if (channel != nullptr) channel->ResumeReads(id);
@@ -281,7 +281,7 @@ class StreamObserver final : public CallObserver {
   explicit StreamObserver(std::shared_ptr<StreamState> state) : state_(std::move(state)) {}
 
   Flow OnMessage(std::string_view message) override {
-    if (!state_->has_begun) state_->Begin(state_);
+    if (!std::exchange(state_->has_begun, true)) state_->call.Begin({.content_type = kJsonType});
     const Result<std::string> text = ToJson(state_->type, message);
     const std::string line =
         text.ok() ? "{\"result\":" + *text + "}\n" : StreamError(text.status());
@@ -316,7 +316,14 @@ void JsonGateway::Core::CallStream(const MethodDescriptor* method, const std::st
   auto state = std::make_shared<StreamState>(
       StreamState{.call = call, .type = method->output_type(), .channel = channel_.get()});
   state->id = channel_->Start(OptionsOf(path, request), std::make_unique<StreamObserver>(state));
-  for (Payload& message : messages) (void)channel_->Write(state->id, std::move(message));
+  call.Subscribe(
+      {.on_writable = [state] { state->OnWritable(); }, .on_gone = [state] { state->Leave(); }});
+  for (Payload& message : messages) {
+    if (channel_->Write(state->id, std::move(message)) != WriteResult::kRefused) continue;
+    state->Leave();
+    return call.Respond(ErrorResponse(
+        InvalidArgument("the body has too many messages: send them in several requests")));
+  }
   channel_->CloseWrites(state->id);
 }
 

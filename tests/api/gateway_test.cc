@@ -4,77 +4,24 @@
 #include <string>
 #include <vector>
 
-#include "net/services/json_gateway.h"
 #include "tests/api/support/api_cluster.h"
 
 namespace keel::api_test {
 namespace {
 
-// Keeps what one request is answered.
-class RecordingSink final : public net::HttpSink {
- public:
-  void Respond(net::CallId /*call*/, net::HttpResponse response) override {
-    status = response.status;
-    body = std::move(response.body);
-    is_done = true;
-  }
-  void BeginStream(net::CallId /*call*/, net::HttpResponse head,
-                   net::HttpStreamEvents stream_events) override {
-    status = head.status;
-    events = std::move(stream_events);
-  }
-  net::WriteResult WriteStream(net::CallId /*call*/, std::string_view bytes) override {
-    if (is_full) return net::WriteResult::kRefused;
-    body += bytes;
-    return net::WriteResult::kMore;
-  }
-  void EndStream(net::CallId /*call*/) override { is_done = true; }
-
-  int status = 0;
-  std::string body;
-  bool is_done = false;
-  bool is_full = false;
-  net::HttpStreamEvents events;
-};
-
 class GatewayTest : public testing::Test {
  protected:
-  GatewayTest()
-      : executor_(&cluster_.world(), {}),
-        clock_(&cluster_.world(), 0),
-        gateway_({.methods = &cluster_.server(0).methods(),
-                  .executor = &executor_,
-                  .pool = &executor_,
-                  .clock = &clock_}) {
-    gateway_.AddTo(&pages_);
-  }
-
-  void Post(const std::string& path, const std::string& body, RecordingSink* sink,
-            const std::string& token = "") {
-    const net::HttpTable::Match match = pages_.Find("POST", path);
-    ASSERT_NE(match.handler, nullptr) << path;
-    net::Metadata headers;
-    if (!token.empty()) headers.Add({"authorization", token});
-    (*match.handler)(net::HttpCall(sink, {}), {.method = "POST",
-                                               .path = path,
-                                               .query = {},
-                                               .headers = headers,
-                                               .body = body,
-                                               .peer = "10.0.0.1:1"});
-  }
   // Returns the HTTP status and the body of a request that has one answer.
-  std::string Ask(const std::string& path, const std::string& body, const std::string& token = "") {
+  std::string Fetch(const std::string& path, const std::string& body,
+                    const std::string& token = "") {
     RecordingSink sink;
-    Post(path, body, &sink, token);
+    gateway_.Post(path, body, &sink, token);
     EXPECT_TRUE(cluster_.RunUntil([&] { return sink.is_done; })) << path;
     return std::to_string(sink.status) + " " + sink.body;
   }
 
   ApiCluster cluster_;
-  node_test::SimExecutor executor_;
-  node_test::SimClock clock_;
-  net::HttpTable pages_;
-  net::JsonGateway gateway_;
+  Gateway gateway_ = cluster_.server(0).MakeGateway();
 };
 
 TEST_F(GatewayTest, HasEveryPathOfEtcdsGateway) {
@@ -129,16 +76,16 @@ TEST_F(GatewayTest, HasEveryPathOfEtcdsGateway) {
                            "election/leader",
                            "election/observe",
                            "election/resign"}) {
-    EXPECT_NE(pages_.Find("POST", std::string("/v3/") + path).handler, nullptr) << path;
+    EXPECT_NE(gateway_.pages().Find("POST", std::string("/v3/") + path).handler, nullptr) << path;
   }
 }
 
 // Zm9v is "foo" and YmFy is "bar".
 TEST_F(GatewayTest, PutsAndReads) {
-  EXPECT_NE(Ask("/v3/kv/put", R"({"key": "Zm9v", "value": "YmFy", "unknown": 1})")
+  EXPECT_NE(Fetch("/v3/kv/put", R"({"key": "Zm9v", "value": "YmFy", "unknown": 1})")
                 .find(R"("revision":"2")"),
             std::string::npos);
-  const std::string read = Ask("/v3/kv/range", R"({"key": "Zm9v"})");
+  const std::string read = Fetch("/v3/kv/range", R"({"key": "Zm9v"})");
   EXPECT_TRUE(read.starts_with("200 ")) << read;
   EXPECT_NE(read.find(R"("kvs":[{"key":"Zm9v","create_revision":"2","mod_revision":"2",)"
                       R"("version":"1","value":"YmFy"}],"count":"1")"),
@@ -147,25 +94,26 @@ TEST_F(GatewayTest, PutsAndReads) {
 }
 
 TEST_F(GatewayTest, FailuresHaveTheirHttpStatus) {
-  EXPECT_EQ(Ask("/v3/kv/range", "").substr(0, 4), "400 ");
-  const std::string failure = Ask("/v3/kv/range", "{}");
+  EXPECT_EQ(Fetch("/v3/kv/range", "").substr(0, 4), "400 ");
+  const std::string failure = Fetch("/v3/kv/range", "{}");
   EXPECT_NE(failure.find(R"("code":3)"), std::string::npos) << failure;
   EXPECT_NE(failure.find(R"("error":"etcdserver: key is not provided")"), std::string::npos);
   EXPECT_NE(failure.find(R"("message":"etcdserver: key is not provided")"), std::string::npos);
-  EXPECT_EQ(Ask("/v3/kv/range", "{").substr(0, 4), "400 ");
-  EXPECT_EQ(Ask("/v3/kv/range", R"({"key": "*"})").substr(0, 4), "400 ");
-  EXPECT_EQ(Ask("/v3/lease/revoke", R"({"ID": "77"})").substr(0, 4), "404 ");
+  EXPECT_EQ(Fetch("/v3/kv/range", "{").substr(0, 4), "400 ");
+  EXPECT_EQ(Fetch("/v3/kv/range", R"({"key": "*"})").substr(0, 4), "400 ");
+  EXPECT_EQ(Fetch("/v3/lease/revoke", R"({"ID": "77"})").substr(0, 4), "404 ");
 }
 
 TEST_F(GatewayTest, WatchesUntilTheClientLeaves) {
   RecordingSink watch;
-  Post("/v3/watch", R"({"create_request": {"key": "Zm9v"}} {"progress_request": {}})", &watch);
+  gateway_.Post("/v3/watch", R"({"create_request": {"key": "Zm9v"}} {"progress_request": {}})",
+                &watch);
   ASSERT_TRUE(cluster_.RunUntil([&] { return !watch.body.empty(); }));
   EXPECT_NE(watch.body.find(R"({"result":{"header":)"), std::string::npos);
   watch.body.clear();
   watch.is_full = true;
-  Ask("/v3/kv/put", R"({"key": "Zm9v", "value": "MQ=="})");
-  Ask("/v3/kv/put", R"({"key": "Zm9v", "value": "Mg=="})");
+  Fetch("/v3/kv/put", R"({"key": "Zm9v", "value": "MQ=="})");
+  Fetch("/v3/kv/put", R"({"key": "Zm9v", "value": "Mg=="})");
   cluster_.RunFor(1'000'000);
   EXPECT_EQ(watch.body, "");
   watch.is_full = false;
@@ -178,27 +126,41 @@ TEST_F(GatewayTest, WatchesUntilTheClientLeaves) {
       cluster_.RunUntil([&] { return cluster_.server(0).services().counts().watch_streams == 0; }));
 }
 
+TEST_F(GatewayTest, AClientThatLeavesNoLongerWaitsForALock) {
+  const auto contenders_are = [&](const std::string& count) {
+    cluster_.RunFor(1'000'000);
+    return Fetch("/v3/kv/range", R"({"key":"bA==","range_end":"bQ=="})")
+               .find(R"("count":")" + count) != std::string::npos;
+  };
+  ASSERT_TRUE(Fetch("/v3/lock/lock", R"({"name":"bA=="})").starts_with("200"));
+  RecordingSink second;
+  gateway_.Post("/v3/lock/lock", R"({"name":"bA=="})", &second);
+  ASSERT_TRUE(contenders_are("2"));
+  second.events.on_gone();
+  EXPECT_TRUE(contenders_are("1"));
+}
+
 TEST_F(GatewayTest, RenewsALease) {
-  Ask("/v3/lease/grant", R"({"ID": 7, "TTL": 60})");
+  Fetch("/v3/lease/grant", R"({"ID": 7, "TTL": 60})");
   RecordingSink renewal;
-  Post("/v3/lease/keepalive", R"({"ID": 7})", &renewal);
+  gateway_.Post("/v3/lease/keepalive", R"({"ID": 7})", &renewal);
   ASSERT_TRUE(cluster_.RunUntil([&] { return renewal.is_done; }));
   EXPECT_NE(renewal.body.find(R"("TTL":"60")"), std::string::npos) << renewal.body;
 }
 
 TEST_F(GatewayTest, TakesTheTokenFromTheAuthorizationHeader) {
-  Ask("/v3/auth/user/add", R"({"name": "root", "password": "pw"})");
-  Ask("/v3/auth/role/add", R"({"name": "root"})");
-  Ask("/v3/auth/user/grant", R"({"user": "root", "role": "root"})");
-  ASSERT_EQ(Ask("/v3/auth/enable", "{}").substr(0, 4), "200 ");
-  const std::string login = Ask("/v3/auth/authenticate", R"({"name": "root", "password": "pw"})");
+  Fetch("/v3/auth/user/add", R"({"name": "root", "password": "pw"})");
+  Fetch("/v3/auth/role/add", R"({"name": "root"})");
+  Fetch("/v3/auth/user/grant", R"({"user": "root", "role": "root"})");
+  ASSERT_EQ(Fetch("/v3/auth/enable", "{}").substr(0, 4), "200 ");
+  const std::string login = Fetch("/v3/auth/authenticate", R"({"name": "root", "password": "pw"})");
   const size_t begin = login.find(R"("token":")") + 9;
   const std::string token = login.substr(begin, login.find('"', begin) - begin);
   const std::string range = R"({"key": "Zm9v"})";
-  EXPECT_EQ(Ask("/v3/kv/range", range).substr(0, 4), "400 ");
-  EXPECT_EQ(Ask("/v3/kv/range", range, "x").substr(0, 4), "401 ");
-  EXPECT_EQ(Ask("/v3/kv/range", range, token).substr(0, 4), "200 ");
-  EXPECT_EQ(Ask("/v3/kv/range", range, "Bearer " + token).substr(0, 4), "200 ");
+  EXPECT_EQ(Fetch("/v3/kv/range", range).substr(0, 4), "400 ");
+  EXPECT_EQ(Fetch("/v3/kv/range", range, "x").substr(0, 4), "401 ");
+  EXPECT_EQ(Fetch("/v3/kv/range", range, token).substr(0, 4), "200 ");
+  EXPECT_EQ(Fetch("/v3/kv/range", range, "Bearer " + token).substr(0, 4), "200 ");
 }
 
 }  // namespace

@@ -213,7 +213,8 @@ TEST_F(Http1SessionTest, SendsAResponseThatGoesOnInChunks) {
   const HttpCall call = waiting_.front();
   int writable = 0;
   int gone = 0;
-  call.Begin({.body = "a"}, {.on_writable = [&] { ++writable; }, .on_gone = [&] { ++gone; }});
+  call.Subscribe({.on_writable = [&] { ++writable; }, .on_gone = [&] { ++gone; }});
+  call.Begin({.body = "a"});
   EXPECT_EQ(Take(session_.get()),
             "HTTP/1.1 200 OK\r\ncontent-type: text/plain; charset=utf-8\r\n"
             "transfer-encoding: chunked\r\n\r\n1\r\na\r\n");
@@ -233,11 +234,29 @@ TEST_F(Http1SessionTest, SendsAResponseThatGoesOnInChunks) {
 TEST_F(Http1SessionTest, TellsAStreamThatItsClientHasLeft) {
   SendRequest("GET /later HTTP/1.0\r\n\r\n");
   int gone = 0;
-  waiting_.front().Begin({.body = "a"}, {.on_writable = [] {}, .on_gone = [&] { ++gone; }});
+  waiting_.front().Subscribe({.on_writable = [] {}, .on_gone = [&] { ++gone; }});
+  waiting_.front().Begin({.body = "a"});
   EXPECT_TRUE(Take(session_.get()).ends_with("\r\nconnection: close\r\n\r\na"));
   session_->OnTransportClosed(Unavailable("reset"));
   session_.reset();
   EXPECT_EQ(gone, 1);
+}
+
+TEST_F(Http1SessionTest, TellsAHandlerThatItsClientHasLeftBeforeTheResponse) {
+  SendRequest("GET /later HTTP/1.0\r\n\r\n");
+  int gone = 0;
+  waiting_.front().Subscribe({.on_writable = [] {}, .on_gone = [&] { ++gone; }});
+  session_->OnTransportClosed(Unavailable("reset"));
+  session_.reset();
+  EXPECT_EQ(gone, 1);
+}
+
+TEST_F(Http1SessionTest, CountsAnUnfinishedBodyAsHeldMemory) {
+  SendRequest("POST /echo HTTP/1.1\r\nHost: me\r\nContent-Length: 50001\r\n\r\n" +
+              std::string(50'000, 'x'));
+  EXPECT_EQ(session_->held().requests_bytes, 50'000U);
+  SendRequest("x");
+  EXPECT_EQ(session_->held().requests_bytes, 0U);
 }
 
 TEST_F(Http1SessionTest, WebPagesNeedPermission) {

@@ -13,6 +13,7 @@
 #include "net/local_channel.h"
 #include "net/services/proto_call.h"
 #include "server/api/services.h"
+#include "tests/api/support/gateway.h"
 #include "tests/node/support/sim_cluster.h"
 
 namespace keel::api_test {
@@ -30,6 +31,7 @@ class Server {
   [[nodiscard]] net::LocalChannel& channel() { return *channel_; }
   [[nodiscard]] api::Services& services() { return *services_; }
   [[nodiscard]] net::MethodTable& methods() { return methods_; }
+  [[nodiscard]] Gateway MakeGateway() { return {&methods_, &transport_, &clock_}; }
 
  private:
   node_test::SimExecutor transport_;

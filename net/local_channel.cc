@@ -133,8 +133,12 @@ bool LocalChannel::IsOpen(CallId id) const {
 
 // ---- helpers ----
 
-std::string_view LocalChannel::PeerOf(const Call& call) const {
-  return call.options.peer.empty() ? options_.peer : call.options.peer;
+CallContext LocalChannel::ContextOf(const Call& call) const {
+  return {.path = call.options.path,
+          .metadata = call.request,
+          .peer = call.options.peer.empty() ? options_.peer : call.options.peer,
+          .certificate_name = options_.certificate_name,
+          .deadline_us = call.deadline_us};
 }
 
 LocalChannel::Call* LocalChannel::Find(uint64_t number) {
@@ -188,10 +192,7 @@ void LocalChannel::Begin(uint64_t number, Call* call) {
   }
   const auto* streaming = std::get_if<StreamingMethod>(call->method);
   if (streaming == nullptr) return;
-  call->handler = (*streaming)(ServerCall(this, IdOf(number)), {.path = call->options.path,
-                                                                .metadata = call->request,
-                                                                .peer = PeerOf(*call),
-                                                                .deadline_us = call->deadline_us});
+  call->handler = (*streaming)(ServerCall(this, IdOf(number)), ContextOf(*call));
   if (call->handler == nullptr && !call->down.ended) {
     Finish(IdOf(number), {.status = Internal("the method returned no handler for the call")});
   }
@@ -225,11 +226,7 @@ void LocalChannel::RunUnary(uint64_t number, Call* call) {
     return Finish(IdOf(number), {.status = Internal(wrong)});
   }
   const Payload request = TakeFront(&call->up.queue, &call->up.bytes);
-  std::get<UnaryMethod> (*call->method)(ServerCall(this, IdOf(number)),
-                                        {.path = call->options.path,
-                                         .metadata = call->request,
-                                         .peer = PeerOf(*call),
-                                         .deadline_us = call->deadline_us},
+  std::get<UnaryMethod> (*call->method)(ServerCall(this, IdOf(number)), ContextOf(*call),
                                         request.view());
 }
 

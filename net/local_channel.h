@@ -29,6 +29,7 @@ class LocalChannel final : public Channel, private CallSink {
     Executor* executor = nullptr;
     const Clock* clock = nullptr;
     std::string peer = "local";
+    std::string certificate_name = {};
     // Bound of each direction of each call. At this bound writes are refused until the queue is
     // half empty.
     size_t queue_bytes_max = 256 * 1024;
@@ -87,7 +88,7 @@ class LocalChannel final : public Channel, private CallSink {
   void ResumeReads(CallId call) override;
   [[nodiscard]] bool IsOpen(CallId call) const override;
 
-  [[nodiscard]] std::string_view PeerOf(const Call& call) const;
+  [[nodiscard]] CallContext ContextOf(const Call& call) const;
   [[nodiscard]] Call* Find(uint64_t number);
   // Returns the call if its handler may still reply, else null.
   [[nodiscard]] Call* FindServing(CallId call);

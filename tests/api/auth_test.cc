@@ -84,9 +84,7 @@ class AuthTest : public testing::Test {
     return metadata;
   }
   Status Put(const std::string& key, const net::Metadata& metadata, size_t at = 0) {
-    pb::PutRequest put;
-    put.set_key(key);
-    return cluster_.Call<pb::PutResponse>("/etcdserverpb.KV/Put", put, at, metadata).status;
+    return cluster_.Put(key, "", {.at = at, .metadata = metadata}).status;
   }
 
   ApiCluster cluster_{{.members = 3}};

@@ -12,10 +12,7 @@ namespace pb = etcdserverpb;
 class KvTest : public testing::Test {
  protected:
   Answered<pb::PutResponse> Put(const std::string& key, const std::string& value) {
-    pb::PutRequest request;
-    request.set_key(key);
-    request.set_value(value);
-    return Put(request);
+    return cluster_.Put(key, value);
   }
   Answered<pb::PutResponse> Put(const pb::PutRequest& request, const net::Metadata& metadata = {}) {
     return cluster_.Call<pb::PutResponse>("/etcdserverpb.KV/Put", request, 0, metadata);
@@ -343,10 +340,7 @@ TEST_F(KvTest, AReplyAboveTheSizeLimitFailsInsteadOfBeingTruncated) {
   options.services.max_response_bytes = 1'000;
   ApiCluster cluster(options);
   for (int i = 0; i < 5; ++i) {
-    pb::PutRequest put;
-    put.set_key("k" + std::to_string(i));
-    put.set_value(std::string(300, 'x'));
-    ASSERT_TRUE(cluster.Call<pb::PutResponse>("/etcdserverpb.KV/Put", put).status.ok());
+    ASSERT_TRUE(cluster.Put("k" + std::to_string(i), std::string(300, 'x')).status.ok());
   }
   pb::RangeRequest request;
   request.set_key("k");

@@ -34,10 +34,7 @@ Answered<pb::LeaseTimeToLiveResponse> TimeToLive(ApiCluster* cluster, int64_t id
 }
 
 Status PutUnder(ApiCluster* cluster, const std::string& key, int64_t lease) {
-  pb::PutRequest put;
-  put.set_key(key);
-  put.set_lease(lease);
-  return cluster->Call<pb::PutResponse>("/etcdserverpb.KV/Put", put).status;
+  return cluster->Put(key, "", {.lease = lease}).status;
 }
 
 int64_t CountOf(ApiCluster* cluster, const std::string& key) {

@@ -17,10 +17,7 @@ namespace pb = etcdserverpb;
 const std::string kMaintenanceService = "/etcdserverpb.Maintenance/";
 
 Status PutValue(ApiCluster* cluster, const std::string& key, const std::string& value) {
-  pb::PutRequest put;
-  put.set_key(key);
-  put.set_value(value);
-  return cluster->Call<pb::PutResponse>("/etcdserverpb.KV/Put", put).status;
+  return cluster->Put(key, value).status;
 }
 
 Answered<pb::AlarmResponse> Alarm(ApiCluster* cluster, pb::AlarmRequest::AlarmAction action,

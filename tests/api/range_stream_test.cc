@@ -20,10 +20,7 @@ constexpr size_t kPieceBytesMax = size_t{512} << 10;
 class RangeStreamTest : public testing::Test {
  protected:
   void Put(const std::string& key, const std::string& value) {
-    pb::PutRequest request;
-    request.set_key(key);
-    request.set_value(value);
-    const auto put = cluster_.Call<pb::PutResponse>("/etcdserverpb.KV/Put", request);
+    const auto put = cluster_.Put(key, value);
     ASSERT_TRUE(put.status.ok()) << put.status;
   }
   void PutMany(int count) {

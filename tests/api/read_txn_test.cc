@@ -37,11 +37,7 @@ class ReadTxnTest : public testing::Test {
  protected:
   Answered<pb::PutResponse> Put(const std::string& key, const std::string& value,
                                 int64_t lease = 0) {
-    pb::PutRequest put;
-    put.set_key(key);
-    put.set_value(value);
-    put.set_lease(lease);
-    return cluster_.Call<pb::PutResponse>("/etcdserverpb.KV/Put", put);
+    return cluster_.Put(key, value, {.lease = lease});
   }
   Answered<pb::TxnResponse> Txn(const pb::TxnRequest& txn) {
     return cluster_.Call<pb::TxnResponse>(kTxn, txn);
@@ -235,10 +231,7 @@ TEST_F(ReadTxnTest, AReplyAboveTheSizeLimitFailsInsteadOfBeingTruncated) {
   options.services.max_response_bytes = 1'000;
   ApiCluster cluster(options);
   for (const char* key : {"a", "b"}) {
-    pb::PutRequest put;
-    put.set_key(key);
-    put.set_value(std::string(600, 'x'));
-    ASSERT_TRUE(cluster.Call<pb::PutResponse>("/etcdserverpb.KV/Put", put).status.ok());
+    ASSERT_TRUE(cluster.Put(key, std::string(600, 'x')).status.ok());
   }
   pb::TxnRequest txn;
   *txn.add_success() = Get("a");

@@ -108,10 +108,7 @@ class SlowCluster {
                   .log = [this](const std::string& line) { lines_.push_back(line); }}) {}
 
   Status Put(size_t at, const std::string& key) {
-    pb::PutRequest request;
-    request.set_key(key);
-    request.set_value("secret");
-    return cluster_.Call<pb::PutResponse>("/etcdserverpb.KV/Put", request, at).status;
+    return cluster_.Put(key, "secret", {.at = at}).status;
   }
   Status Get(size_t at, const std::string& key) {
     pb::RangeRequest request;

@@ -21,10 +21,7 @@ class WatchTest : public testing::Test {
   explicit WatchTest(const ApiCluster::Options& options = {}) : cluster_(options) {}
 
   int64_t Put(const std::string& key, const std::string& value = "v") {
-    pb::PutRequest put;
-    put.set_key(key);
-    put.set_value(value);
-    const auto done = cluster_.Call<pb::PutResponse>("/etcdserverpb.KV/Put", put);
+    const auto done = cluster_.Put(key, value);
     EXPECT_TRUE(done.status.ok()) << done.status;
     return done.response.header().revision();
   }

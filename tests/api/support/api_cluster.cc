@@ -38,8 +38,15 @@ Server::Server(World* world, SimMember* member, const api::ServiceOptions& optio
                                                                           .pool = &pool_,
                                                                           .log = std::move(log)});
   services_->Register(&methods_);
+  Reconnect("");
+}
+
+void Server::Reconnect(const std::string& certificate_name) {
   channel_ = std::make_unique<net::LocalChannel>(
-      net::LocalChannel::Options{.methods = &methods_, .executor = &transport_, .clock = &clock_});
+      net::LocalChannel::Options{.methods = &methods_,
+                                 .executor = &transport_,
+                                 .clock = &clock_,
+                                 .certificate_name = certificate_name});
 }
 
 // The channel goes first, because it destroys the handlers, which use the services.
@@ -98,6 +105,16 @@ net::UnaryResult ApiCluster::CallBytes(const std::string& path, Payload request,
     return {.status = DeadlineExceeded("no reply within a minute"), .response = {}, .trailers = {}};
   }
   return std::move(**result);
+}
+
+Answered<etcdserverpb::PutResponse> ApiCluster::Put(const std::string& key,
+                                                    const std::string& value,
+                                                    const PutOptions& options) {
+  etcdserverpb::PutRequest put;
+  put.set_key(key);
+  put.set_value(value);
+  put.set_lease(options.lease);
+  return Call<etcdserverpb::PutResponse>("/etcdserverpb.KV/Put", put, options.at, options.metadata);
 }
 
 Stream::Stream(ApiCluster* cluster, const std::string& path, size_t at,

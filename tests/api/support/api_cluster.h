@@ -10,6 +10,7 @@
 #include <string>
 #include <vector>
 
+#include "api/etcdserverpb/kv.pb.h"
 #include "net/local_channel.h"
 #include "net/services/proto_call.h"
 #include "server/api/services.h"
@@ -29,6 +30,8 @@ class Server {
   ~Server();
 
   [[nodiscard]] net::LocalChannel& channel() { return *channel_; }
+  // Replaces the channel by one whose client has a certificate with this name; empty: none.
+  void Reconnect(const std::string& certificate_name);
   [[nodiscard]] api::Services& services() { return *services_; }
   [[nodiscard]] net::MethodTable& methods() { return methods_; }
   [[nodiscard]] Gateway MakeGateway() { return {&methods_, &transport_, &clock_}; }
@@ -94,6 +97,17 @@ class ApiCluster {
   }
   net::UnaryResult CallBytes(const std::string& path, Payload request, size_t at,
                              const net::Metadata& metadata);
+
+  struct PutOptions {
+    int64_t lease = 0;
+    size_t at = 0;
+    net::Metadata metadata;
+  };
+  Answered<etcdserverpb::PutResponse> Put(const std::string& key, const std::string& value,
+                                          const PutOptions& options);
+  Answered<etcdserverpb::PutResponse> Put(const std::string& key, const std::string& value = "v") {
+    return Put(key, value, {});
+  }
 
   void RunFor(uint64_t us) { world().RunFor(us); }
   bool RunUntil(const std::function<bool()>& done, uint64_t timeout_us = 20'000'000) {

@@ -20,7 +20,8 @@ current     |  9 | the conformance suites by the newest releases of the clients
 fuzz-peer   |  4 | a million malformed streams between members
 fuzz-grpc   |  9 | a million malformed gRPC calls
 fuzz-http1  |  4 | a million malformed HTTP/1.1 requests
-fuzz-tls    |  6 | a hundred thousand damaged TLS handshakes
+fuzz-json   |  5 | a million malformed requests to the JSON gateway
+fuzz-jwt    |  5 | a million malformed JSON Web Tokens
 sim-nodes   | 25 | two thousand seeds of whole nodes
 asan-unit   | 35 | unit tests and scenarios under the address and undefined-behaviour sanitizers
 tsan-unit   | 35 | unit tests and scenarios under the thread sanitizer
@@ -32,7 +33,8 @@ lint        |  6 | format, house rules, clang-tidy over every file
 fuzz-stream |  3 | a million malformed snapshot streams
 fuzz-vote   |  4 | a million malformed vote files
 fuzz-txn    | 12 | a million malformed commands
-fuzz-log    | 20 | a million malformed logs"
+fuzz-log    | 20 | a million malformed logs
+fuzz-tls    | 45 | a million damaged TLS handshakes"
 
 command_test() {
   local tier=default budget_minutes=0
@@ -98,7 +100,9 @@ stage_fuzz_log() { command_fuzz wal_record --runs 1000000; }
 stage_fuzz_http2() { command_fuzz net_http2 --runs 1000000; }
 stage_fuzz_grpc() { command_fuzz net_grpc --runs 1000000; }
 stage_fuzz_http1() { command_fuzz net_http1 --runs 1000000; }
-stage_fuzz_tls() { command_fuzz net_tls --runs 100000; }
+stage_fuzz_tls() { command_fuzz net_tls --runs 1000000; }
+stage_fuzz_json() { command_fuzz net_gateway --runs 1000000; }
+stage_fuzz_jwt() { command_fuzz auth_jwt --runs 1000000; }
 stage_current() { command_conformance --current; }
 stage_crash() { command_crash; }
 

@@ -10,7 +10,6 @@ the ratios mean something on a shared machine.
 """
 
 import argparse
-import os
 import pathlib
 import re
 import shutil
@@ -31,7 +30,6 @@ from cluster import Cluster, field
 from h2load import h2load
 
 VALUE_BYTES = 256
-TICKS = os.sysconf("SC_CLK_TCK")
 SHAPES = ((256, 1), (8, 64))
 # Random keys: processes of client-bench, and the requests that each has in flight.
 RANDOM_SHAPE = (4, 64)
@@ -60,22 +58,14 @@ class Side:
         for member in self.cluster.running():
             member.process.send_signal(number)
 
-    def cpu_seconds(self):
-        total = 0
-        for member in self.cluster.running():
-            text = pathlib.Path(f"/proc/{member.process.pid}/stat").read_text()
-            fields = text.rsplit(")", 1)[1].split()
-            total += int(fields[11]) + int(fields[12])
-        return total / TICKS
-
     def revision(self):
         status = self.cluster.etcdctl("endpoint", "status", "-w", "fields", endpoints=[self.cluster.leader()])
         return int(re.search(r'"Revision" : (\d+)', status.stdout)[1])
 
     def load(self, what, clients, streams, count):
-        before, revision = self.cpu_seconds(), self.revision()
+        before, revision = self.cluster.cpu_s(), self.revision()
         rate = h2load(self.cluster.leader(), *REQUESTS[what], count, clients, streams)
-        spent = self.cpu_seconds() - before
+        spent = self.cluster.cpu_s() - before
         wrote = self.revision() - revision
         if what == "put" and wrote != count:
             raise SystemExit(f"compare: {self.name}: {count} puts succeeded, but {wrote} keys were written")
@@ -85,13 +75,13 @@ class Side:
 
     def load_random(self, what, client, count):
         processes, in_flight = RANDOM_SHAPE
-        before = self.cpu_seconds()
+        before = self.cluster.cpu_s()
         command = [client, f"--endpoints={self.cluster.leader().endpoint}", f"--operation={what}",
                    f"--requests={count // processes}", f"--in_flight={in_flight}", f"--keys={RANDOM_KEYS}",
                    f"--value_bytes={RANDOM_VALUE_BYTES}", "--exactly_once=false"]
         running = [subprocess.Popen(command, stdout=subprocess.PIPE, text=True) for _ in range(processes)]
         outputs = [process.communicate(timeout=600)[0] for process in running]
-        spent = self.cpu_seconds() - before
+        spent = self.cluster.cpu_s() - before
         rates = [re.search(r"errors=0 per_second=(\d+)", output) for output in outputs]
         if not all(rates):
             raise SystemExit(f"compare: {self.name}: requests failed\n{''.join(outputs)}")

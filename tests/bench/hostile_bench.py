@@ -9,7 +9,6 @@ Usage: hostile_bench.py [--server PATH/TO/keeld] [--connections N] [--kind "head
 """
 
 import argparse
-import os
 import pathlib
 import re
 import socket
@@ -51,22 +50,16 @@ class Writer:
     def run(self, name, seconds):
         """Puts keys for some seconds, prints a row of the table and returns the 99th percentile."""
         took_ms, peak_bytes = [], 0
-        cpu_before_s, began = self.cpu_s(), time.monotonic()
+        cpu_before_s, began = self.member.cpu_s(), time.monotonic()
         while time.monotonic() < began + seconds:
             took_ms.append(self.put_ms())
             peak_bytes = max(peak_bytes, resident_bytes(self.member))
             time.sleep(PAUSE_S)
-        cpu = (self.cpu_s() - cpu_before_s) / (time.monotonic() - began)
+        cpu = (self.member.cpu_s() - cpu_before_s) / (time.monotonic() - began)
         p99_ms = statistics.quantiles(took_ms, n=100)[98]
         print(f"{name:16}{len(took_ms):8}{statistics.median(took_ms):10.1f}{p99_ms:10.1f}{max(took_ms):10.1f}"
               f"{cpu:12.2f}{mebibytes(peak_bytes):>12}", flush=True)
         return p99_ms
-
-    def cpu_s(self):
-        """Returns the CPU time that the process of the member has used."""
-        text = pathlib.Path(f"/proc/{self.member.process.pid}/stat").read_text(encoding="utf-8")
-        user, system = text.rsplit(") ", 1)[1].split()[11:13]
-        return (int(user) + int(system)) / os.sysconf("SC_CLK_TCK")
 
 
 def main():

@@ -113,6 +113,12 @@ class Member:
             raise AssertionError(f"{self.name} did not exit within {timeout_s} s after SIGTERM")
         return code
 
+    def cpu_s(self):
+        """Returns the CPU time that the process of the member has used."""
+        text = pathlib.Path(f"/proc/{self.process.pid}/stat").read_text(encoding="utf-8")
+        user, system = text.rsplit(") ", 1)[1].split()[11:13]
+        return (int(user) + int(system)) / os.sysconf("SC_CLK_TCK")
+
     def log(self):
         return self.log_path.read_text(encoding="utf-8", errors="replace") if self.log_path.exists() else ""
 
@@ -219,6 +225,9 @@ class Cluster:
 
     def leader(self, among=None):
         return wait_for("a member leads", lambda: next((one for one in among or self.running() if one.leads()), None))
+
+    def cpu_s(self):
+        return sum(member.cpu_s() for member in self.running())
 
     def others(self, member):
         return [one for one in self.members if one is not member]

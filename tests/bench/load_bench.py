@@ -1,0 +1,185 @@
+#!/usr/bin/python3
+"""Measures three members under puts of 1 KB to random keys. The servers share one core, and the load has another.
+
+  overload   more requests than the cluster can serve, and one hostile client beside others
+  security   the cost of TLS, of auth and of the audit log, and logins per second beside etcd
+  follower   the cost of a follower that is dead, stopped, or has a stuck disk, and is far behind
+"""
+
+import argparse
+import contextlib
+import ctypes
+import json
+import os
+import pathlib
+import signal
+import statistics
+import subprocess
+import sys
+import time
+
+sys.path += [f"{sys.path[0]}/../{folder}" for folder in ("support", "faults", "conformance")]
+
+import newest
+from calls import rpc
+from cluster import Cluster, field
+from h2load import h2load
+from many_clients_suite import mebibytes, resident_bytes
+from tls_suite import TlsCluster
+
+CORES = sorted(os.sched_getaffinity(0))
+PTRACE_DETACH, PTRACE_SEIZE, PTRACE_INTERRUPT = 17, 0x4206, 0x4207
+
+
+def pinned(cluster):
+    for member in cluster.members:
+        member.runner = ["taskset", "-c", str(CORES[0])]
+    return cluster
+
+
+def start_load(member, **flags):
+    if member.cluster.scheme == "https":
+        flags["certificates"] = member.cluster.authority.directory
+    command = ["build/bin/grpc-load", f"--url={member.client_url}", *(f"--{name}={flags[name]}" for name in flags)]
+    return subprocess.Popen(command, stdout=subprocess.PIPE)
+
+
+def result_of(process):
+    return argparse.Namespace(**json.loads(process.communicate(timeout=600)[0]))
+
+
+def load(member, **flags):
+    return result_of(start_load(member, **flags))
+
+
+def time_urgent_calls(member):
+    """Returns the longer of the times that a delete and a compaction take, and the Raft term."""
+    began = time.monotonic()
+    header = rpc.DeleteRangeResponse.FromString(member.call("/etcdserverpb.KV/DeleteRange", field(1, b"bench/1"), 30)).header
+    deleted = time.monotonic()
+    member.call("/etcdserverpb.KV/Compact", rpc.CompactionRequest(revision=header.revision).SerializeToString(), 30)
+    return max(deleted - began, time.monotonic() - deleted), header.raft_term
+
+
+def sustain(options, streams):
+    """Loads a new cluster, deletes and compacts meanwhile, prints a row and returns the puts per second."""
+    with pinned(Cluster(options.server)) as cluster:
+        leader = cluster.leader()
+        process, urgent, peak_bytes = start_load(leader, streams=streams, seconds=options.seconds), [], 0
+        end = time.monotonic() + options.seconds - 3
+        while time.monotonic() < end:
+            time.sleep(3)
+            urgent.append(time_urgent_calls(leader))
+            peak_bytes = max(peak_bytes, resident_bytes(leader))
+        result = result_of(process)
+    print(f"{8 * streams:11}{result.per_second:9}{result.p99_us / 1000:9.0f}{result.refused:9}{result.failed:8}"
+          f"{urgent[-1][1] - urgent[0][1]:11}{mebibytes(peak_bytes):>10}{1000 * max(urgent)[0]:24.0f}", flush=True)
+    return result.per_second
+
+
+def overload(options):
+    print("outstanding   puts/s   p99 ms  refused  failed  elections    memory  slowest delete/compact ms")
+    peak, *others = (sustain(options, streams) for streams in (128, 512, 2048))
+    print(f"goodput, compared with saturation: {others[0] / peak:.2f} at 4 times, {others[1] / peak:.2f} at 16 times")
+    print("p99 of other clients beside one that keeps 10,000 puts open, median of three:")
+    for streams, limits in ((64, ""), (1, ""), (1, "prefix:hostile/=100/s")):
+        pairs = []
+        for _ in range(3):
+            with pinned(Cluster(options.server, extra=[f"--rate-limits={limits}"])) as cluster:
+                leader = cluster.leader()
+                before = load(leader, streams=streams, seconds=3)
+                hostile = start_load(leader, connections=1, streams=10_000, prefix="hostile/", seconds=4)
+                time.sleep(1)
+                beside = load(leader, streams=streams, seconds=3)
+                result_of(hostile)
+                after = load(leader, streams=streams, seconds=3)
+            pairs.append(((before.p99_us + after.p99_us) / 2000, beside.p99_us / 1000))
+        alone_ms, beside_ms = map(statistics.median, zip(*pairs))
+        print(f"  8 connections x {streams:2}: {alone_ms:6.1f} ms alone, {beside_ms:6.1f} ms beside it, "
+              f"ratio {beside_ms / alone_ms:.2f}  {limits}", flush=True)
+
+
+def enable_auth(cluster):
+    """Returns the token of a user who may use the keys of the load."""
+    for command in ("user add root:root", "user grant-role root root", "user add bench:bench", "role add bench",
+                    "role grant-permission bench readwrite bench/ --prefix", "user grant-role bench bench", "auth enable"):
+        cluster.etcdctl(*command.split()).check_returncode()
+    reply = cluster.leader().call("/etcdserverpb.Auth/Authenticate", field(1, b"bench") + field(2, b"bench"), 30)
+    return rpc.AuthenticateResponse.FromString(reply).token
+
+
+def compare_with_plain(options, name, other):
+    """Loads two clusters at the same time, so that both meet the same noise, and compares their CPU time."""
+    with pinned(Cluster(options.server)) as plain, pinned(other):
+        sides = ((plain, ""), (other, enable_auth(other) if name == "auth" else ""))
+        for operation in ("put", "get"):
+            before = [cluster.cpu_s() for cluster, _ in sides]
+            loads = [start_load(cluster.leader(), operation=operation, token=token, seconds=15) for cluster, token in sides]
+            rates = [result_of(each).per_second / (cluster.cpu_s() - cpu_s)
+                     for each, (cluster, _), cpu_s in zip(loads, sides, before)]
+            print(f"{name:6}{operation}s per second of server CPU, compared with plain: {rates[1] / rates[0]:.2f}", flush=True)
+
+
+def security(options):
+    compare_with_plain(options, "TLS", TlsCluster(options.server))
+    compare_with_plain(options, "auth", Cluster(options.server))
+    compare_with_plain(options, "audit", Cluster(options.server, extra=["--audit-log-path=stdout", "--audit-log-rules=reads,writes"]))
+    tools = pathlib.Path("build/newest").resolve()
+    for program in (options.server, options.etcd or newest.etcd(newest.Go(tools), tools)[0]):
+        with pinned(Cluster(program)) as cluster:
+            enable_auth(cluster)
+            rate = load(cluster.leader(), operation="login", streams=1).per_second
+            print(f"logins per second of {pathlib.Path(program).name}: {rate}")
+
+
+@contextlib.contextmanager
+def out_of_order(member, how):
+    if how != "stuck disk":
+        member.process.send_signal(signal.SIGKILL if how == "dead" else signal.SIGSTOP)
+        yield
+        return
+    # Stop only the thread that writes the log, as a write that never returns would.
+    threads = pathlib.Path(f"/proc/{member.process.pid}/task").iterdir()
+    thread = next(int(each.name) for each in threads if (each / "comm").read_text() == "keel-wal\n")
+    ptrace = ctypes.CDLL(None).ptrace
+    if ptrace(PTRACE_SEIZE, thread, 0, 0) or ptrace(PTRACE_INTERRUPT, thread, 0, 0):
+        sys.exit("cannot stop a thread of the follower: allow ptrace, or run this as root")
+    try:
+        yield
+    finally:
+        ptrace(PTRACE_DETACH, thread, 0, 0)
+
+
+def follower(options):
+    print("follower     behind MB  idle leader's CPU    memory  p99 of puts  p99 of gets  (compared with before)")
+    for how in ("dead", "stopped", "stuck disk"):
+        with pinned(Cluster(options.server)) as cluster:
+            leader = cluster.leader()
+            before = {what: load(leader, operation=what, streams=1, seconds=2).p99_us for what in ("put", "get")}
+            with out_of_order(cluster.follower(), how):
+                for megabytes in (2, options.megabytes):
+                    h2load(leader, "/etcdserverpb.KV/Put", field(1, b"large") + field(2, b"v" * 100_000), 10 * megabytes, streams=8)
+                    time.sleep(5)
+                    cpu_s = leader.cpu_s()
+                    time.sleep(5)
+                    idle = (leader.cpu_s() - cpu_s) / 5
+                    ratios = [load(leader, operation=what, streams=1, seconds=2).p99_us / before[what] for what in before]
+                    print(f"{how:12}{megabytes:10}{idle:19.1%}{mebibytes(resident_bytes(leader)):>10}"
+                          f"{ratios[0]:13.2f}{ratios[1]:13.2f}", flush=True)
+
+
+def main():
+    subjects = {function.__name__: function for function in (overload, security, follower)}
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("subject", choices=subjects)
+    parser.add_argument("--server", default="build/bin/keeld")
+    parser.add_argument("--seconds", type=int, default=60, help="overload: length of each load, at least 4")
+    parser.add_argument("--megabytes", type=int, default=2000, help="follower: size of the writes that it misses")
+    parser.add_argument("--etcd", help="security: program to compare with; by default the current release is built")
+    options = parser.parse_args()
+    os.sched_setaffinity(0, CORES[-1:])
+    subjects[options.subject](options)
+
+
+if __name__ == "__main__":
+    main()

@@ -105,6 +105,7 @@ void Core::Propose(const Caller& caller, Proposal proposal, ProposeDone done) {
 }
 
 void Core::SubmitLater() {
+  KEEL_CHECK(transport().IsCurrent()) << "only the transport may propose and read";
   if (std::exchange(submit_scheduled_, true)) return;
   transport().Post([self = shared_from_this()] {
     self->submit_scheduled_ = false;
@@ -161,7 +162,7 @@ void Core::AwaitState(std::function<void()> on_held) {
   holds_state_ = !view()->applied().IsNone() && self != nullptr && !self->name.empty();
   if (holds_state_) return on_held();
   on_held_ = std::move(on_held);
-  CatchUp();
+  ToTransport([this] { CatchUp(); });
 }
 
 void Core::CatchUp() {
@@ -204,7 +205,8 @@ Status Core::Authorise(Access access, Caller* caller) {
   if (access == Access::kAnyone) return {};
   if (!caller->unidentified.ok()) return caller->unidentified;
   if (origin.user.empty()) return StatusOf(kv::KvError::kUserEmpty);
-  return access == Access::kRoot ? StatusOf(auth.CheckRoot(origin)) : Status();
+  const bool may = access == Access::kUser || auth.IsRoot(origin.user);
+  return may ? Status() : StatusOf(kv::KvError::kPermissionDenied);
 }
 
 Status Core::CheckStreamCaller(const Caller& caller, Learners learners) const {

@@ -140,11 +140,13 @@ void TimeToLive(const CorePtr& core, const pb::LeaseTimeToLiveRequest& message,
   core->node().LeaseRemaining(IdOf(message.id()), [core, message, origin = caller.origin,
                                                    reply](const node::LeaseQueryResult& left) {
     if (!left.led) return reply.Fail(StatusOf(ApiError::kNoLeader));
-    core->Read(Core::Where::kPool,
-               [core, message, origin, reply, left](const Result<ViewPtr>& view) {
-                 if (!view.ok()) return reply.Fail(view.status());
-                 AnswerTimeToLive(core, message, left, **view, origin, reply);
-               });
+    core->ToTransport([=] {
+      core->Read(Core::Where::kPool,
+                 [core, message, origin, reply, left](const Result<ViewPtr>& view) {
+                   if (!view.ok()) return reply.Fail(view.status());
+                   AnswerTimeToLive(core, message, left, **view, origin, reply);
+                 });
+    });
   });
 }
 
@@ -197,7 +199,8 @@ class KeepAliveStream final : public net::CallHandler, public OpenStream {
     *waiting.response.mutable_header() = core_->Header(core_->view()->revision());
     waiting.response.set_id(request->id());
     RenewIfPermitted(IdOf(request->id()), number);
-    return MayRead() ? net::Flow::kMore : net::Flow::kPause;
+    paused_ = !MayRead();
+    return paused_ ? net::Flow::kPause : net::Flow::kMore;
   }
   void OnHalfClose() override {
     half_closed_ = true;
@@ -259,7 +262,6 @@ class KeepAliveStream final : public net::CallHandler, public OpenStream {
   }
 
   void Flush() {
-    const bool was_paused = !MayRead();
     while (writable_ && !waiting_.empty() && waiting_.front().answered) {
       const net::WriteResult result = call_.Write(net::SerializeMessage(waiting_.front().response));
       if (result == net::WriteResult::kRefused) {
@@ -272,7 +274,7 @@ class KeepAliveStream final : public net::CallHandler, public OpenStream {
       ++first_;
     }
     if (half_closed_ && waiting_.empty()) return call_.Finish(Status());
-    if (was_paused && MayRead()) call_.ResumeReads();
+    if (MayRead() && std::exchange(paused_, false)) call_.ResumeReads();
   }
 
   const CorePtr core_;
@@ -282,6 +284,7 @@ class KeepAliveStream final : public net::CallHandler, public OpenStream {
   std::deque<Waiting> waiting_;
   uint64_t first_ = 0;  // the number of waiting_.front()
   bool writable_ = true;
+  bool paused_ = false;
   bool half_closed_ = false;
 };
 

@@ -1,5 +1,7 @@
 #include "server/api/request_summary.h"
 
+#include <google/protobuf/reflection.h>
+
 #include <algorithm>
 
 #include "api/etcdserverpb/kv.pb.h"

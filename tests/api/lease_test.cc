@@ -184,6 +184,22 @@ TEST(Lease, RepliesToManyRenewalsInOrder) {
   }
 }
 
+TEST(Lease, RenewalsContinueAfterTheClientHasReadSlowly) {
+  ApiCluster cluster;
+  pb::LeaseKeepAliveRequest renew;
+  renew.set_id(Grant(&cluster, 600).response.id());
+  Stream stream(&cluster, "/etcdserverpb.Lease/LeaseKeepAlive");
+  stream.Pause();
+  constexpr size_t kRenewals = 10'000;
+  for (size_t i = 0; i < kRenewals; ++i) {
+    stream.Send(renew);
+    if (i % 100 == 0) cluster.RunFor(100'000);
+  }
+  stream.Resume();
+  EXPECT_TRUE(cluster.RunUntil([&] { return stream.log().messages.size() == kRenewals; }))
+      << stream.log().messages.size();
+}
+
 TEST(Lease, AStreamThatRequiresALeaderEndsWithoutOne) {
   ApiCluster cluster({.members = 3});
   const size_t alone = cluster.FollowerAt();

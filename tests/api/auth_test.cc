@@ -1,7 +1,9 @@
 // Logins and permissions at the client API: who may call each method, and what becomes of open
 // streams when permissions change.
+#include <google/protobuf/util/json_util.h>
 #include <gtest/gtest.h>
 
+#include <algorithm>
 #include <map>
 #include <string>
 #include <vector>
@@ -12,83 +14,15 @@
 #include "api/etcdserverpb/lease.pb.h"
 #include "api/etcdserverpb/maintenance.pb.h"
 #include "api/etcdserverpb/watch.pb.h"
+#include "api/keel/http.pb.h"
 #include "api/v3electionpb/v3election.pb.h"
 #include "api/v3lockpb/v3lock.pb.h"
-#include "tests/api/support/api_cluster.h"
+#include "tests/api/auth_fixture.h"
 
 namespace keel::api_test {
 namespace {
 
 namespace pb = etcdserverpb;
-
-const std::string kAuth = "/etcdserverpb.Auth/";
-const Status kNoUser = InvalidArgument("etcdserver: user name is empty");
-const Status kBadToken = Unauthenticated("etcdserver: invalid auth token");
-const Status kDenied = PermissionDenied("etcdserver: permission denied");
-
-// A cluster with the users root, ann (who may read and write the keys that begin with "a") and bob
-// (who may do nothing).
-class AuthTest : public testing::Test {
- protected:
-  AuthTest() {
-    for (const char* user : {"root", "ann", "bob"}) {
-      pb::AuthUserAddRequest add;
-      add.set_name(user);
-      add.set_password(std::string(user) + "'s password");
-      Do<pb::AuthUserAddResponse>("UserAdd", add);
-    }
-    for (const char* role : {"root", "a"}) {
-      pb::AuthRoleAddRequest add;
-      add.set_name(role);
-      Do<pb::AuthRoleAddResponse>("RoleAdd", add);
-    }
-    Grant("root", "root");
-    Grant("ann", "a");
-    pb::AuthRoleGrantPermissionRequest permission;
-    permission.set_name("a");
-    permission.mutable_perm()->set_permtype(authpb::Permission::READWRITE);
-    permission.mutable_perm()->set_key("a");
-    permission.mutable_perm()->set_range_end("b");
-    Do<pb::AuthRoleGrantPermissionResponse>("RoleGrantPermission", permission);
-    Do<pb::AuthEnableResponse>("AuthEnable", pb::AuthEnableRequest());
-  }
-
-  template <class Response, class Request>
-  void Do(const std::string& method, const Request& request, const std::string& user = "") {
-    const auto done = cluster_.Call<Response>(kAuth + method, request, 0, As(user));
-    ASSERT_TRUE(done.status.ok()) << method << ": " << done.status;
-  }
-  void Grant(const std::string& user, const std::string& role) {
-    pb::AuthUserGrantRoleRequest grant;
-    grant.set_user(user);
-    grant.set_role(role);
-    Do<pb::AuthUserGrantRoleResponse>("UserGrantRole", grant);
-  }
-
-  Answered<pb::AuthenticateResponse> LogIn(const std::string& user, const std::string& password,
-                                           size_t at = 0) {
-    pb::AuthenticateRequest request;
-    request.set_name(user);
-    request.set_password(password);
-    return cluster_.Call<pb::AuthenticateResponse>(kAuth + "Authenticate", request, at);
-  }
-  net::Metadata As(const std::string& user) {
-    if (user.empty()) return {};
-    const auto login = LogIn(user, user + "'s password");
-    EXPECT_TRUE(login.status.ok()) << user << ": " << login.status;
-    return WithToken(login.response.token());
-  }
-  static net::Metadata WithToken(const std::string& token) {
-    net::Metadata metadata;
-    metadata.Add({"token", token});
-    return metadata;
-  }
-  Status Put(const std::string& key, const net::Metadata& metadata, size_t at = 0) {
-    return cluster_.Put(key, "", {.at = at, .metadata = metadata}).status;
-  }
-
-  ApiCluster cluster_{{.members = 3}};
-};
 
 // ---- every method ----
 
@@ -172,13 +106,16 @@ std::map<std::string, MethodRow> AllMethods() {
   return methods;
 }
 
-bool IsRefusedForIdentity(const Status& status) {
-  const std::string_view words = status.message();
-  return words.ends_with("user name is empty") || words.ends_with("invalid auth token") ||
-         words.ends_with("permission denied");
+// Returns the error about the caller's identity that `text` contains, if there is one. It looks for
+// the message, because the services of locks and elections lose the code, as in etcd.
+std::string_view RefusalIn(std::string_view text) {
+  for (const Status* refusal : {&kNoUser, &kBadToken, &kDenied}) {
+    if (text.find(refusal->message()) != std::string_view::npos) return refusal->message();
+  }
+  return {};
 }
 
-// Calls any method, and returns how it ended; OK if it goes on.
+// Calls any method, and returns how it ended; OK if the stream stays open.
 Status CallAny(ApiCluster* cluster, const std::string& path, const MethodRow& row,
                const net::Metadata& metadata) {
   const net::MethodTable::Method* const method = cluster->server(0).methods().Find(path);
@@ -194,29 +131,105 @@ Status CallAny(ApiCluster* cluster, const std::string& path, const MethodRow& ro
   return status;
 }
 
-TEST_F(AuthTest, EveryMethodIsOpenOnlyToThoseWhoMayCallIt) {
-  std::map<std::string, MethodRow> rows = AllMethods();
-  const net::Metadata ann = As("ann");
-  const net::Metadata bob = As("bob");
-  const net::Metadata root = As("root");
-  for (const std::string_view found : cluster_.server(0).methods().Paths()) {
-    const std::string path(found);
-    const MethodRow& row = rows[path];
-    const auto refusal = [&](const net::Metadata& metadata) {
-      const Status status = CallAny(&cluster_, path, row, metadata);
-      // The services of locks and elections lose the code, as in etcd.
-      return IsRefusedForIdentity(status) ? std::string(status.message()) : std::string();
+// Returns the methods of all services that the member has, from their descriptors.
+std::map<std::string, const google::protobuf::MethodDescriptor*> DescribeAll(ApiCluster* cluster) {
+  std::map<std::string, const google::protobuf::MethodDescriptor*> methods;
+  for (const std::string& name : cluster->server(0).methods().Services()) {
+    const auto* service =
+        google::protobuf::DescriptorPool::generated_pool()->FindServiceByName(name);
+    for (int i = 0; i < service->method_count(); ++i) {
+      methods["/" + name + "/" + service->method(i)->name()] = service->method(i);
+    }
+  }
+  return methods;
+}
+
+class EveryMethod : public AuthTest {
+ protected:
+  struct Client {
+    std::string name;
+    Who may = Who::kAnyone;
+    Status refusal;
+    std::string token;
+    std::string certificate;
+  };
+
+  EveryMethod()
+      : AuthTest({.token_ttl_ms = 100'000,
+                  .audit_rules = {*api::AuditRule::Parse("denied")},
+                  .audit = [this](const std::string& line) { denial_ = line; }}) {
+    const auto token = [&](const std::string& user) {
+      return std::string(*As(user).Find("token"));
     };
-    const bool open = row.who == Who::kAnyone;
-    EXPECT_EQ(refusal({}), open ? "" : kNoUser.message()) << path << " without a login";
-    EXPECT_EQ(refusal(WithToken("1.1.99.AA.AA")), open ? "" : kBadToken.message())
-        << path << " with a forged token";
-    const bool for_users = open || row.who == Who::kEveryUser;
-    EXPECT_EQ(refusal(bob), for_users ? "" : kDenied.message()) << path << " as bob";
-    EXPECT_EQ(refusal(ann), for_users || row.who == Who::kAnn ? "" : kDenied.message())
-        << path << " as ann";
-    if (path.ends_with("/AuthDisable")) continue;  // it would end the test
-    EXPECT_EQ(refusal(root), "") << path << " as root";
+    const std::string expired = token("root");
+    cluster_.RunFor(101'000'000);
+    clients_ = {{"no token", Who::kAnyone, kNoUser},
+                {"a forged token", Who::kAnyone, kBadToken, "1.1.99.AA.AA"},
+                {"an expired token", Who::kAnyone, kBadToken, expired},
+                {"bob", Who::kEveryUser, kDenied, token("bob")},
+                {"ann", Who::kAnn, kDenied, token("ann")},
+                {"bob's certificate", Who::kEveryUser, kDenied, "", "bob"},
+                {"ann's certificate", Who::kAnn, kDenied, "", "ann"},
+                {"root's certificate", Who::kRoot, {}, "", "root"},
+                {"root", Who::kRoot, {}, token("root")}};
+  }
+
+  // `call` returns the text of the error. A refusal must be in the audit log too.
+  void Expect(const std::string& path, const Client& client,
+              const std::function<std::string()>& call) {
+    const bool may = rows_[path].who <= client.may;
+    if (may && path.ends_with("/AuthDisable")) return;  // the other rows need auth
+    SCOPED_TRACE(path + " with " + client.name);
+    denial_.clear();
+    EXPECT_EQ(RefusalIn(call()), may ? "" : client.refusal.message());
+    EXPECT_TRUE(may || denial_.find(path) != std::string::npos) << denial_;
+  }
+
+  std::map<std::string, MethodRow> rows_ = AllMethods();
+  std::vector<Client> clients_;
+  std::string denial_;
+};
+
+TEST_F(EveryMethod, IsOpenOnlyToThoseWhoMayCallIt) {
+  for (const auto& method : DescribeAll(&cluster_)) {
+    const std::string& path = method.first;
+    ASSERT_NE(cluster_.server(0).methods().Find(path), nullptr) << path;
+    for (const Client& client : clients_) {
+      cluster_.RunFor(100'000);  // lets the last call end before its channel goes
+      cluster_.server(0).Reconnect(client.certificate);
+      Expect(path, client, [&] {
+        return CallAny(&cluster_, path, rows_[path], WithToken(client.token)).ToString();
+      });
+    }
+  }
+}
+
+TEST_F(EveryMethod, HasTheSameRulesInTheGateway) {
+  Gateway gateway = cluster_.server(0).MakeGateway();
+  for (const auto& [path, method] : DescribeAll(&cluster_)) {
+    const auto& urls = method->options().GetRepeatedExtension(api::http_path);
+    EXPECT_TRUE(!urls.empty() || path.starts_with("/grpc.") || path.starts_with("/keel.") ||
+                path.ends_with("/RangeStream"))
+        << path << " is missing in the gateway";
+    const std::unique_ptr<google::protobuf::Message> request(
+        google::protobuf::MessageFactory::generated_factory()
+            ->GetPrototype(method->input_type())
+            ->New());
+    ASSERT_TRUE(net::ParseInto(rows_[path].request.view(), request.get()).ok());
+    std::string json;
+    ASSERT_TRUE(google::protobuf::util::MessageToJsonString(*request, &json).ok());
+    for (const std::string& url : urls) {
+      for (const Client& client : clients_) {
+        if (!client.certificate.empty()) continue;
+        Expect(path, client, [&] {
+          RecordingSink sink;
+          gateway.Post(url, json, &sink, client.token);
+          if (!cluster_.RunUntil([&] { return sink.is_done; }, 2'000'000)) sink.events.on_gone();
+          cluster_.RunFor(1'000);
+          return sink.body;
+        });
+      }
+    }
   }
 }
 

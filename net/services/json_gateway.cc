@@ -5,6 +5,7 @@
 #include <google/protobuf/struct.pb.h>
 #include <google/protobuf/util/json_util.h>
 
+#include <algorithm>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -12,6 +13,7 @@
 #include <vector>
 
 #include "api/keel/http.pb.h"
+#include "base/bytes.h"
 #include "net/local_channel.h"
 
 namespace keel::net {
@@ -25,6 +27,10 @@ using google::protobuf::MethodDescriptor;
 
 // Converting more than this would hold up other clients.
 constexpr size_t kInlineBytesMax = size_t{64} << 10;
+// Protobuf's JSON parser takes time in proportion to the number of values times their depth, and it
+// runs before the client is known.
+constexpr int kJsonDepthMax = 64;
+constexpr int kJsonValuesMax = 20'000;
 constexpr const char* kJsonType = "application/json";
 
 // ---- messages ----
@@ -38,11 +44,10 @@ Result<Payload> FromJson(const Descriptor* type, std::string_view text) {
   const std::unique_ptr<Message> message = NewMessage(type);
   json::JsonParseOptions options;
   options.ignore_unknown_fields = true;
-  const auto parsed =
-      json::JsonStringToMessage(text.empty() ? "{}" : std::string(text), message.get(), options);
+  const auto parsed = json::JsonStringToMessage(std::string(text), message.get(), options);
   if (!parsed.ok()) {
     return InvalidArgument("the request is not a valid " + type->name() + ": " +
-                           std::string(parsed.message()));
+                           ToPrintable(std::string(parsed.message()), 500));
   }
   return Payload::Of(message->SerializeAsString());
 }
@@ -134,21 +139,28 @@ std::string StreamError(const Status& failure) {
 // ---- requests ----
 
 // Splits a body of several JSON objects, which a client sends to a method that takes a stream.
-std::vector<std::string_view> SplitObjects(std::string_view body) {
+// Refuses a body that would take too long to parse.
+Result<std::vector<std::string_view>> SplitObjects(std::string_view body) {
   std::vector<std::string_view> objects;
   size_t begin = 0;
   int depth = 0;
-  bool in_text = false;
+  int values = 0;
+  char quote = 0;  // the parser takes single quotes too
   for (size_t i = 0; i < body.size(); ++i) {
     const char c = body[i];
-    if (in_text) {
+    if (quote != 0) {
       if (c == '\\') ++i;
-      if (c == '"') in_text = false;
-    } else if (c == '"') {
-      in_text = true;
-    } else if (c == '{' || c == '[') {
-      ++depth;
-    } else if ((c == '}' || c == ']') && --depth == 0) {
+      if (c == quote) quote = 0;
+    } else if (c == '"' || c == '\'') {
+      quote = c;
+    } else if (c == '{' || c == '[' || c == ',') {
+      if (c != ',') ++depth;
+      if (depth > kJsonDepthMax || ++values > kJsonValuesMax) {
+        return InvalidArgument("the JSON has more than " + std::to_string(kJsonValuesMax) +
+                               " values or " + std::to_string(kJsonDepthMax) +
+                               " levels: send smaller requests, or use gRPC");
+      }
+    } else if ((c == '}' || c == ']') && depth > 0 && --depth == 0) {
       objects.push_back(body.substr(begin, i + 1 - begin));
       begin = i + 1;
     }
@@ -158,6 +170,26 @@ std::vector<std::string_view> SplitObjects(std::string_view body) {
     objects.push_back(body.substr(begin));
   }
   return objects;
+}
+
+// Returns at least one message.
+Result<std::vector<Payload>> ReadMessages(const MethodDescriptor* method, std::string_view body) {
+  KEEL_ASSIGN_OR_RETURN(std::vector<std::string_view> objects, SplitObjects(body));
+  if (objects.size() > 1 && !method->client_streaming()) {
+    return InvalidArgument("the body continues after its JSON object: send one request at a time");
+  }
+  std::vector<Payload> messages(std::max<size_t>(objects.size(), 1));
+  for (size_t i = 0; i < objects.size(); ++i) {
+    KEEL_ASSIGN_OR_RETURN(messages[i], FromJson(method->input_type(), objects[i]));
+  }
+  return messages;
+}
+
+// A browser sends a simple POST of any web page without asking first. CORS only hides the response.
+Status CheckOrigin(const HttpAccess& access, const Metadata& headers) {
+  const std::optional<std::string_view> origin = headers.Find("origin");
+  if (!origin.has_value() || !access.OriginFor(*origin).empty()) return {};
+  return PermissionDenied("web pages of this origin may not use the API: add it to --cors");
 }
 
 CallOptions OptionsOf(const std::string& path, const HttpRequest& request) {
@@ -197,12 +229,21 @@ class JsonGateway::Core final : public std::enable_shared_from_this<Core> {
   [[nodiscard]] LocalChannel& channel() { return *channel_; }
   [[nodiscard]] const Options& options() const { return options_; }
 
-  void CallUnary(const MethodDescriptor* method, const std::string& path, HttpCall call,
-                 const HttpRequest& request);
-  void CallStream(const MethodDescriptor* method, const std::string& path, HttpCall call,
-                  const HttpRequest& request);
+  void Call(const MethodDescriptor* method, CallOptions options, HttpCall call,
+            std::string_view body) {
+    Result<std::vector<Payload>> messages = ReadMessages(method, body);
+    if (!messages.ok()) return call.Respond(ErrorResponse(messages.status()));
+    if (method->server_streaming() || method->client_streaming()) {
+      return CallStream(method, std::move(options), call, std::move(*messages));
+    }
+    CallUnary(method, std::move(options), call, std::move(messages->front()));
+  }
 
  private:
+  void CallUnary(const MethodDescriptor* method, CallOptions options, HttpCall call,
+                 Payload message);
+  void CallStream(const MethodDescriptor* method, CallOptions options, HttpCall call,
+                  std::vector<Payload> messages);
   static void Respond(const Descriptor* type, const std::string& response, HttpCall call) {
     Result<std::string> text = ToJson(type, response);
     if (!text.ok()) return call.Respond(ErrorResponse(text.status()));
@@ -215,12 +256,10 @@ class JsonGateway::Core final : public std::enable_shared_from_this<Core> {
   std::unique_ptr<LocalChannel> channel_;
 };
 
-void JsonGateway::Core::CallUnary(const MethodDescriptor* method, const std::string& path,
-                                  HttpCall call, const HttpRequest& request) {
-  Result<Payload> message = FromJson(method->input_type(), request.body);
-  if (!message.ok()) return call.Respond(ErrorResponse(message.status()));
+void JsonGateway::Core::CallUnary(const MethodDescriptor* method, CallOptions options,
+                                  HttpCall call, Payload message) {
   const ClientCallId id = net::CallUnary(
-      channel_.get(), OptionsOf(path, request), std::move(*message),
+      channel_.get(), std::move(options), std::move(message),
       [self = shared_from_this(), type = method->output_type(), call](UnaryResult result) {
         if (self->is_closed_) return;
         if (!result.status.ok()) return call.Respond(ErrorResponse(result.status));
@@ -304,18 +343,11 @@ class StreamObserver final : public CallObserver {
 
 }  // namespace
 
-void JsonGateway::Core::CallStream(const MethodDescriptor* method, const std::string& path,
-                                   HttpCall call, const HttpRequest& request) {
-  std::vector<Payload> messages;
-  for (const std::string_view object : SplitObjects(request.body)) {
-    Result<Payload> message = FromJson(method->input_type(), object);
-    if (!message.ok()) return call.Respond(ErrorResponse(message.status()));
-    messages.push_back(std::move(*message));
-  }
-  if (messages.empty()) messages.emplace_back();
+void JsonGateway::Core::CallStream(const MethodDescriptor* method, CallOptions options,
+                                   HttpCall call, std::vector<Payload> messages) {
   auto state = std::make_shared<StreamState>(
       StreamState{.call = call, .type = method->output_type(), .channel = channel_.get()});
-  state->id = channel_->Start(OptionsOf(path, request), std::make_unique<StreamObserver>(state));
+  state->id = channel_->Start(std::move(options), std::make_unique<StreamObserver>(state));
   call.Subscribe(
       {.on_writable = [state] { state->OnWritable(); }, .on_gone = [state] { state->Leave(); }});
   for (Payload& message : messages) {
@@ -341,15 +373,17 @@ void JsonGateway::AddTo(HttpTable* pages) {
     name[name.find('/')] = '.';
     const MethodDescriptor* const method = pool->FindMethodByName(name);
     if (method == nullptr) continue;
-    const bool streams = method->server_streaming() || method->client_streaming();
-    const google::protobuf::MethodOptions& options = method->options();
-    for (int i = 0; i < options.ExtensionSize(api::http_path); ++i) {
-      pages->Add({.method = "POST", .path = options.GetExtension(api::http_path, i)},
-                 [core = core_, method, path, streams](HttpCall call, const HttpRequest& request) {
-                   if (core->is_closed()) return;
-                   streams ? core->CallStream(method, path, call, request)
-                           : core->CallUnary(method, path, call, request);
-                 });
+    const HttpHandler handler = [core = core_, method, path, pages](HttpCall call,
+                                                                    const HttpRequest& request) {
+      if (core->is_closed()) return;
+      const Status allowed = CheckOrigin(pages->access(), request.headers);
+      if (!allowed.ok()) return call.Respond(ErrorResponse(allowed));
+      core->Call(method, OptionsOf(path, request), call, request.body);
+    };
+    for (std::string url : method->options().GetRepeatedExtension(api::http_path)) {
+      pages->Add({.method = "POST", .path = url}, handler);
+      // Older clients use /v3beta/, which etcd still serves.
+      pages->Add({.method = "POST", .path = url.insert(url.find('/', 1), "beta")}, handler);
     }
   }
 }

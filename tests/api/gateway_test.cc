@@ -140,6 +140,28 @@ TEST_F(GatewayTest, AClientThatLeavesNoLongerWaitsForALock) {
   EXPECT_TRUE(contenders_are("1"));
 }
 
+TEST_F(GatewayTest, RefusesJsonThatWouldTakeLongToParse) {
+  const std::string deep = std::string(100, '[') + std::string(100, ']');
+  std::string wide;
+  for (int i = 0; i < 30'000; ++i) wide += "{}";
+  for (const std::string& body : {"{\"a\":" + deep + "}", "{'\"':" + deep + "}", wide}) {
+    EXPECT_NE(Fetch("/v3/kv/txn", body).find("send smaller requests"), std::string::npos);
+  }
+}
+
+TEST_F(GatewayTest, OnlyWebPagesOfAllowedOriginsMayWrite) {
+  gateway_.pages().SetAccess({.origins = {"http://good"}});
+  for (const std::string origin : {"http://evil", "null", "http://good"}) {
+    net::Metadata headers;
+    headers.Add({"origin", origin});
+    RecordingSink sink;
+    gateway_.Post("/v3beta/kv/put", R"({"key":"YQ=="})", &sink, "", headers);
+    ASSERT_TRUE(cluster_.RunUntil([&] { return sink.is_done; }));
+    EXPECT_EQ(sink.status, origin == "http://good" ? 200 : 403);
+  }
+  EXPECT_EQ(cluster_.Put("b").response.header().revision(), 3);
+}
+
 TEST_F(GatewayTest, RenewsALease) {
   Fetch("/v3/lease/grant", R"({"ID": 7, "TTL": 60})");
   RecordingSink renewal;

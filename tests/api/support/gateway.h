@@ -44,13 +44,12 @@ class Gateway {
     gateway_.AddTo(&pages_);
   }
 
-  [[nodiscard]] const net::HttpTable& pages() const { return pages_; }
+  [[nodiscard]] net::HttpTable& pages() { return pages_; }
 
   void Post(const std::string& path, std::string_view body, RecordingSink* sink,
-            const std::string& token = "") {
+            const std::string& token = "", net::Metadata headers = {}) {
     const net::HttpTable::Match match = pages_.Find("POST", path);
     KEEL_CHECK(match.handler != nullptr) << path;
-    net::Metadata headers;
     if (!token.empty()) headers.Add({"authorization", token});
     (*match.handler)(net::HttpCall(sink, {}), {.method = "POST",
                                                .path = path,

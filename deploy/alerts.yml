@@ -210,3 +210,22 @@ groups:
             The certificate of the {{ $labels.port }} port of {{ $labels.instance }} expires in
             {{ humanizeDuration $value }}. After that, nobody can connect. Write a new certificate
             and key over the old files; keeld reads them without a restart.
+
+      - alert: KeelOverloaded
+        expr: rate(keel_admission_refused_total[5m]) > 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: >-
+            {{ $labels.instance }} refuses requests in the lane {{ $labels.lane }}. Find the client
+            that sends too much and give it --rate-limits, or use faster machines.
+
+      - alert: KeelAuditLinesLost
+        expr: increase(keel_audit_lines_lost_total[10m]) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: >-
+            {{ $labels.instance }} cannot write its whole audit log. Check the disk of
+            --audit-log-path, or record less with --audit-log-rules.

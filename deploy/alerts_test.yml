@@ -454,3 +454,37 @@ tests:
                 The certificate of the peer port of bad expires in 1d 0h 0m 0s. After that, nobody
                 can connect. Write a new certificate and key over the old files; keeld reads them
                 without a restart.
+
+  - name: KeelOverloaded
+    interval: 1m
+    input_series:
+      - series: 'keel_admission_refused_total{job="keel", instance="bad", lane="writes"}'
+        values: 0+5x30
+      - series: 'keel_admission_refused_total{job="keel", instance="good", lane="writes"}'
+        values: 5x30
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: KeelOverloaded
+        exp_alerts:
+          - exp_labels: {severity: warning, job: keel, instance: bad, lane: writes}
+            exp_annotations:
+              summary: >-
+                bad refuses requests in the lane writes. Find the client
+                that sends too much and give it --rate-limits, or use faster machines.
+
+  - name: KeelAuditLinesLost
+    interval: 1m
+    input_series:
+      - series: 'keel_audit_lines_lost_total{job="keel", instance="bad"}'
+        values: 0+5x30
+      - series: 'keel_audit_lines_lost_total{job="keel", instance="good"}'
+        values: 5x30
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: KeelAuditLinesLost
+        exp_alerts:
+          - exp_labels: {severity: warning, job: keel, instance: bad}
+            exp_annotations:
+              summary: >-
+                bad cannot write its whole audit log. Check the disk of
+                --audit-log-path, or record less with --audit-log-rules.

@@ -13,10 +13,9 @@ namespace {
 
 constexpr std::string_view kKindNames[] = {"read", "write", "admin"};
 constexpr size_t kAuditTextBytesMax = 512;
-// A line leaves out further keys beyond this size. The limit for a denied request is lower, because
-// a client without any permission could otherwise push the older lines out of the log quickly.
-constexpr size_t kAuditLineBytesMax = size_t{1} << 20;
-constexpr size_t kDeniedLineBytesMax = size_t{4} << 10;
+// The line of a refused request leaves out further keys beyond this size, because a client without
+// any permission could otherwise push the older lines out of the log quickly.
+constexpr size_t kRefusedLineBytesMax = size_t{4} << 10;
 
 // Compares the messages, because the services for locks and elections replace the code.
 bool IsDenial(const Status& result) {
@@ -103,7 +102,10 @@ std::string FormatAuditLine(const RequestSummary& request, const Status& result,
     line += '}';
   }
   if (!request.keys.empty()) {
-    AddAccesses(&line, request.keys, is_denied ? kDeniedLineBytesMax : kAuditLineBytesMax);
+    const bool is_refused =
+        is_denied || result.code() == Code::kInvalidArgument ||
+        result.message().starts_with(StatusOf(ApiError::kTooManyRequests).message());
+    AddAccesses(&line, request.keys, is_refused ? kRefusedLineBytesMax : SIZE_MAX);
   }
   return line + "}\n";
 }

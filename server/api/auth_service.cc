@@ -1,3 +1,5 @@
+#include <list>
+#include <map>
 #include <memory>
 #include <string>
 #include <utility>
@@ -154,6 +156,26 @@ void RoleGet(const CorePtr& core, const pb::AuthRoleGetRequest& message, const C
 
 // ---- passwords ----
 
+// Runs the tasks of one key one after the other. Each ends by a call of Done, in a later task of
+// the transport. Admission limits how many can wait.
+class SerialTasks {
+ public:
+  void Add(const std::string& key, Task task) {
+    const auto [queue, is_first] = waiting_.try_emplace(key);
+    is_first ? std::move(task)() : queue->second.push_back(std::move(task));
+  }
+  void Done(const std::string& key) {
+    std::list<Task>& queue = waiting_.at(key);
+    if (queue.empty()) return void(waiting_.erase(key));
+    Task next = std::move(queue.front());
+    queue.pop_front();
+    std::move(next)();
+  }
+
+ private:
+  std::map<std::string, std::list<Task>> waiting_;
+};
+
 // Kept alive by the handlers, and by the hashes that are being computed.
 class Passwords final : public std::enable_shared_from_this<Passwords> {
  public:
@@ -179,45 +201,68 @@ class Passwords final : public std::enable_shared_from_this<Passwords> {
 
   void Authenticate(const pb::AuthenticateRequest& message, const Caller& caller,
                     const Reply& reply) {
-    core_->Read(Core::Where::kTransport,
-                [self = shared_from_this(), message, address = caller.address,
-                 reply](const Result<ViewPtr>& view) {
-                  if (!view.ok()) return reply.Fail(view.status());
-                  if (!(*view)->auth().enabled())
-                    return reply.Fail(StatusOf(ApiError::kAuthNotEnabled));
-                  self->Check(*view, message, address, reply);
-                });
+    const auth::LoginLimiter::Attempt attempt{.user = message.name(), .address = caller.address};
+    const auto login = std::make_shared<Login>(Login{.name = message.name(),
+                                                     .check = {.password = message.password()},
+                                                     .host = attempt.Host(),
+                                                     .key = attempt.Key(),
+                                                     .reply = reply});
+    core_->Read(Core::Where::kTransport, [self = shared_from_this(),
+                                          login](const Result<ViewPtr>& view) {
+      if (!view.ok()) return login->reply.Fail(view.status());
+      if (!(*view)->auth().enabled()) return login->reply.Fail(StatusOf(ApiError::kAuthNotEnabled));
+      self->attempts_.Add(login->key, [passwords = self.get(), login] { passwords->Check(login); });
+    });
   }
 
  private:
-  void Check(const ViewPtr& view, const pb::AuthenticateRequest& message,
-             const std::string& address, const Reply& reply) {
-    const std::string attempt =
-        limiter_.Begin({.user = message.name(), .address = address}, core_->clock().MonotonicMs());
-    if (attempt.empty()) return reply.Fail(StatusOf(ApiError::kTooManyLogins));
-    const kv::AuthState& auth = view->auth();
-    const auto user = auth.users().find(message.name());
-    hasher_.Verify(
-        {.password = message.password(),
-         .hash = user == auth.users().end() ? std::string() : user->second.password_hash},
-        [self = shared_from_this(), view, name = message.name(), attempt, reply](bool right) {
-          self->core_->ToTransport([self, view, name, attempt, reply, right] {
-            if (!right) return reply.Fail(StatusOf(ApiError::kAuthFailed));
-            self->limiter_.Succeed(attempt);
-            self->Answer(*view, name, reply);
-          });
-        });
+  struct Login {
+    std::string name;
+    auth::PasswordHasher::Check check;
+    std::string host;
+    std::string key;  // the host and the name
+    Reply reply;
+    auth::Tokens::Login token;
+  };
+  using LoginPtr = std::shared_ptr<Login>;
+
+  void Check(const LoginPtr& login) {
+    if (!limiter_.Begin(login->key, core_->clock().MonotonicMs())) {
+      return End(login, StatusOf(ApiError::kTooManyLogins));
+    }
+    const ViewPtr view = core_->view();
+    login->token = {
+        .user = login->name, .auth_revision = view->auth().revision(), .applied = view->applied()};
+    const auto& users = view->auth().users();
+    const auto user = users.find(login->name);
+    if (user != users.end()) login->check.hash = user->second.password_hash;
+    if (hasher_.IsKnownRight(login->check)) return End(login, {});
+    hashes_.Add(login->host, [this, login] {
+      const auto done = [self = shared_from_this(), login](bool right) {
+        self->core_->ToTransport([self, login] { self->hashes_.Done(login->host); });
+        self->End(login, right ? Status() : StatusOf(ApiError::kAuthFailed));
+      };
+      login->reply.IsWanted() ? hasher_.Verify(login->check, done) : done(false);
+    });
+  }
+
+  // Any role may call this.
+  void End(const LoginPtr& login, const Status& result) {
+    core_->ToTransport([self = shared_from_this(), login, result] {
+      if (result.ok()) self->limiter_.Succeed(login->key);
+      result.ok() ? self->Answer(login->token, login->reply) : login->reply.Fail(result);
+      self->attempts_.Done(login->key);
+    });
   }
 
   // The token belongs to the revision of the password that was checked: if the password has changed
   // meanwhile, no member accepts it.
-  void Answer(const kv::ReadView& view, const std::string& name, const Reply& reply) {
-    const Result<std::string> token = core_->tokens().Make(
-        {.user = name, .auth_revision = view.auth().revision(), .applied = view.applied()},
-        view.auth());
+  void Answer(const auth::Tokens::Login& login, const Reply& reply) {
+    const ViewPtr view = core_->view();
+    const Result<std::string> token = core_->tokens().Make(login, view->auth());
     if (!token.ok()) return reply.Fail(token.status());
     pb::AuthenticateResponse response;
-    *response.mutable_header() = core_->Header(view.revision());
+    *response.mutable_header() = core_->Header(view->revision());
     response.set_token(*token);
     reply.Send(response);
   }
@@ -225,6 +270,10 @@ class Passwords final : public std::enable_shared_from_this<Passwords> {
   const CorePtr core_;
   auth::PasswordHasher hasher_;
   auth::LoginLimiter limiter_;
+  // One attempt at a time for a user and host, so that the limiter knows how the last one ended.
+  SerialTasks attempts_;
+  // One hash at a time for a host, so that a host that guesses delays the others by one hash.
+  SerialTasks hashes_;
 };
 
 // A user without a password logs in by certificate. `hashedPassword` takes over a user of another

@@ -33,10 +33,9 @@ Core::Core(const ServiceOptions& options, const Services::Environment& environme
       prng_(SeedOf(options)),
       slow_requests_({.threshold_ms = options.slow_request_ms, .log = environment.log}),
       tokens_({.clock = environment.clock, .jwt = options.jwt, .ttl_ms = options.token_ttl_ms}),
-      admission_{{options.admission, environment.transport, environment.clock},
-                 {options.admission, environment.transport, environment.clock},
-                 {options.admission, environment.transport, environment.clock}},
-      rate_limiter_(options.rate_limits) {}
+      rate_limiter_(options.rate_limits) {
+  for (auto& queue : admission_) queue.emplace(options.admission, &transport(), &clock());
+}
 
 void Core::ToTransport(Task task) {
   bool first = false;
@@ -183,7 +182,10 @@ Status Core::CheckState() const {
 }
 
 bool Core::IsBehind(const Caller& caller) const {
-  return !caller.token.empty() && auth::Tokens::AppliedAtLogin(caller.token) > view()->applied();
+  if (caller.token.empty()) return false;
+  const ViewPtr now = view();
+  return auth::Tokens::AppliedAtLogin(caller.token) > now->applied() ||
+         tokens_.IsOfLaterUser(caller.token, now->auth());
 }
 
 Status Core::Authorise(Access access, Caller* caller) {
@@ -264,7 +266,7 @@ void Core::Stop() {
 
 void Core::Close() {
   closed_ = true;
-  for (AdmissionQueue& queue : admission_) queue.Clear();
+  for (auto& queue : admission_) queue->Clear();
 }
 
 void Core::WatchLeaderLater() {

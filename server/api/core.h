@@ -12,6 +12,7 @@
 #include <map>
 #include <memory>
 #include <mutex>
+#include <optional>
 #include <set>
 #include <string>
 #include <string_view>
@@ -134,7 +135,7 @@ class Core final : public std::enable_shared_from_this<Core> {
 
   // ---- limits and records of calls ----
   [[nodiscard]] AdmissionQueue& admission(Lane lane) {
-    return admission_[static_cast<size_t>(lane)];
+    return *admission_[static_cast<size_t>(lane)];
   }
   [[nodiscard]] RateLimiter& rate_limiter() { return rate_limiter_; }
   [[nodiscard]] SlowRequests& slow_requests() { return slow_requests_; }
@@ -166,7 +167,7 @@ class Core final : public std::enable_shared_from_this<Core> {
   SlowRequests slow_requests_;
   auth::Tokens tokens_;
   ServiceCounts counts_;
-  AdmissionQueue admission_[std::size(kLaneNames)];
+  std::optional<AdmissionQueue> admission_[std::size(kLaneNames)];
   RateLimiter rate_limiter_;
   std::map<std::string, MethodInfo, std::less<>> methods_;
   std::set<OpenStream*> streams_;

@@ -168,6 +168,7 @@ class ObserveStream final : public net::CallHandler, public OpenStream {
       v3electionpb::LeaderResponse response;
       *response.mutable_header() = core_->Header(at);
       Write(*elected, response.mutable_kv());
+      accounting_.CountReply(response.ByteSizeLong());
       const net::WriteResult result = call_.Write(net::SerializeMessage(response));
       if (result == net::WriteResult::kGone) return;
       writable_ = result == net::WriteResult::kMore;

@@ -18,7 +18,8 @@ class UnaryCall final : public AdmissionQueue::Request,
 
   UnaryCall(std::shared_ptr<const Method> method, net::ServerCall call,
             const net::CallContext& context)
-      : method_(std::move(method)),
+      : core_(method->core),
+        method_(std::move(method)),
         call_(call),
         deadline_us_(context.deadline_us),
         caller_(CallerOf(context, method_->info)),
@@ -41,9 +42,9 @@ class UnaryCall final : public AdmissionQueue::Request,
   }
 
   void Start() override {
-    if (has_waited_ && !call_.IsOpen()) return End(Cancelled("the client left before its turn"));
+    if (has_waited_ && !IsWanted()) return End(Cancelled("the client left before its turn"));
     const std::unique_ptr<google::protobuf::Message> request = std::move(request_);
-    method_->handle(method_->core, *request, caller_, Reply(shared_from_this()));
+    std::exchange(method_, nullptr)->handle(core_, *request, caller_, Reply(shared_from_this()));
   }
   void Refuse(Status why) override {
     call_.Finish(why);
@@ -54,9 +55,10 @@ class UnaryCall final : public AdmissionQueue::Request,
     call_.Reply(std::move(message));
     End({});
   }
+  [[nodiscard]] bool IsWanted() const { return call_.IsOpen(); }
 
   // Any role may call these two.
-  [[nodiscard]] Core& core() const { return *method_->core; }
+  [[nodiscard]] Core& core() const { return *core_; }
   [[nodiscard]] Trace* trace() { return &trace_; }
 
  private:
@@ -84,7 +86,9 @@ class UnaryCall final : public AdmissionQueue::Request,
     if (queue_ != nullptr) queue_->Finish(this);
   }
 
-  const std::shared_ptr<const Method> method_;
+  const CorePtr core_;
+  std::shared_ptr<const Method>
+      method_;  // null once the handler has run, since it may own the call
   const net::ServerCall call_;
   const uint64_t deadline_us_;
   Caller caller_;
@@ -113,6 +117,8 @@ void Reply::Fail(Status status) const {
   call_->core().ToTransport(
       [call = call_, status = std::move(status)]() mutable { call->Refuse(std::move(status)); });
 }
+
+bool Reply::IsWanted() const { return call_->IsWanted(); }
 
 Trace* Reply::trace() const { return call_->trace(); }
 

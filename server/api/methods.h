@@ -27,6 +27,8 @@ class Reply {
 
   void Send(const google::protobuf::Message& response) const;
   void Fail(Status status) const;
+  // Must be called on the transport. Returns false if the client no longer waits for the reply.
+  [[nodiscard]] bool IsWanted() const;
   // The trace lives as long as any copy of this Reply. Only the role that currently handles the
   // call may use it.
   [[nodiscard]] Trace* trace() const;

@@ -10,6 +10,8 @@ namespace keel::api {
 namespace {
 
 constexpr uint64_t kNsPerSecond = 1'000'000'000;
+// All users share the limit of a prefix, so one large reply must not lock them out for long.
+constexpr uint64_t kPrefixDebtNsMax = 10 * kNsPerSecond;
 constexpr std::pair<std::string_view, uint64_t> kRateUnits[] = {
     {"/s", 1},          {"B/s", 1},          {"KB/s", 1'000},
     {"KiB/s", 1 << 10}, {"MB/s", 1'000'000}, {"MiB/s", 1 << 20}};
@@ -84,6 +86,9 @@ void RateLimiter::Charge(const Buckets& buckets, const Use& use, uint64_t now_us
     const uint64_t amount = bucket->limit->counts_bytes ? use.bytes : use.requests;
     bucket->paid_at_ns = std::max(bucket->paid_at_ns, now_us * 1'000) +
                          amount * kNsPerSecond / bucket->limit->per_second;
+    if (bucket->limit->is_prefix) {
+      bucket->paid_at_ns = std::min(bucket->paid_at_ns, now_us * 1'000 + kPrefixDebtNsMax);
+    }
   }
 }
 

@@ -16,8 +16,9 @@ using Field = google::protobuf::FieldDescriptor;
 constexpr RequestClass kReadClass = {RequestKind::kRead, Lane::kReads, true};
 constexpr RequestClass kWriteClass = {RequestKind::kWrite, Lane::kWrites, true};
 constexpr RequestClass kDeleteClass = {RequestKind::kWrite, Lane::kUrgent, true};
-// A rate limit must not keep a client from finding the leader, or from keeping or releasing a lock.
-constexpr RequestClass kStatusClass = {RequestKind::kRead, Lane::kUrgent, false};
+// A rate limit must not keep a client from finding the leader, or from keeping or ending a lease.
+constexpr RequestClass kStatusClass = {RequestKind::kRead, Lane::kLocal, false};
+constexpr RequestClass kMembersClass = {RequestKind::kRead, Lane::kUrgent, false};
 constexpr RequestClass kReleaseClass = {RequestKind::kWrite, Lane::kUrgent, false};
 // Everybody can try to log in, so logins are not urgent.
 constexpr RequestClass kLoginClass = {RequestKind::kAdmin, Lane::kReads, false};
@@ -36,15 +37,15 @@ constexpr std::pair<std::string_view, RequestClass> kMethodClasses[] = {
     {"Lease/LeaseTimeToLive", kReadClass},
     {"Lease/LeaseLeases", kReadClass},
     {"Lock/Lock", kWriteClass},
-    {"Lock/Unlock", kReleaseClass},
+    {"Lock/Unlock", kDeleteClass},
     {"Election/Campaign", kWriteClass},
     {"Election/Proclaim", kWriteClass},
-    {"Election/Resign", kReleaseClass},
+    {"Election/Resign", kDeleteClass},
     {"Election/Leader", kReadClass},
     {"Election/Observe", kReadClass},
     {"Session/Open", kWriteClass},
     {"Session/Close", kReleaseClass},
-    {"Cluster/MemberList", kStatusClass},
+    {"Cluster/MemberList", kMembersClass},
     {"Maintenance/Status", kStatusClass},
     {"Auth/AuthStatus", kReadClass},
     {"Auth/Authenticate", kLoginClass},
@@ -100,7 +101,9 @@ std::string ArgumentText(const google::protobuf::Message& message, const Field* 
 }  // namespace
 
 MethodInfo MethodInfo::Of(std::string_view path) {
-  MethodInfo method{.path = std::string(path), .is_txn = path == "/etcdserverpb.KV/Txn"};
+  MethodInfo method{.path = std::string(path),
+                    .is_txn = path == "/etcdserverpb.KV/Txn",
+                    .is_range = path == "/etcdserverpb.KV/Range"};
   for (const auto& [name, request_class] : kMethodClasses) {
     if (path.ends_with(name)) method.usual = request_class;
   }
@@ -108,6 +111,9 @@ MethodInfo MethodInfo::Of(std::string_view path) {
 }
 
 RequestClass MethodInfo::Classify(const google::protobuf::Message& request) const {
+  if (is_range && static_cast<const etcdserverpb::RangeRequest&>(request).serializable()) {
+    return {RequestKind::kRead, Lane::kLocal, true};
+  }
   return is_txn ? ClassOfTxn(static_cast<const etcdserverpb::TxnRequest&>(request)) : usual;
 }
 

@@ -22,9 +22,9 @@ namespace keel::api {
 enum class RequestKind : uint8_t { kRead, kWrite, kAdmin };
 
 // Each lane has its own admission queue, so a flood in one does not keep the others waiting. Urgent
-// requests free space or locks, or let an operator see and repair the cluster.
-enum class Lane : uint8_t { kReads, kWrites, kUrgent };
-inline constexpr std::string_view kLaneNames[] = {"reads", "writes", "urgent"};
+// requests free space or locks, or let an operator repair the cluster. Local ones need no quorum.
+enum class Lane : uint8_t { kReads, kWrites, kUrgent, kLocal };
+inline constexpr std::string_view kLaneNames[] = {"reads", "writes", "urgent", "local"};
 
 struct RequestClass {
   RequestKind kind = RequestKind::kAdmin;
@@ -36,9 +36,10 @@ struct MethodInfo {
   std::string path;  // for example "/etcdserverpb.KV/Put"
   RequestClass usual;
   bool is_txn = false;
+  bool is_range = false;
 
   [[nodiscard]] static MethodInfo Of(std::string_view path);
-  // The class of a transaction depends on its operations.
+  // The class of a transaction or a range depends on its content.
   [[nodiscard]] RequestClass Classify(const google::protobuf::Message& request) const;
 };
 

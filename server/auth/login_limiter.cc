@@ -8,6 +8,7 @@ namespace {
 
 constexpr uint64_t kWrongMax = 10;
 constexpr uint64_t kLowerEveryMs = 1'000;
+constexpr size_t kKeyUserBytesMax = 256;
 constexpr size_t kBucketsMax = 100'000;
 
 }  // namespace
@@ -18,10 +19,15 @@ void LoginLimiter::Lower(Bucket* bucket, uint64_t now_ms) {
   bucket->since_ms = bucket->wrong == 0 ? now_ms : bucket->since_ms + steps * kLowerEveryMs;
 }
 
-std::string LoginLimiter::Begin(const Attempt& attempt, uint64_t now_ms) {
-  std::string key(attempt.address.substr(0, attempt.address.rfind(':')));
-  key += '\0';
-  key += attempt.user;
+std::string LoginLimiter::Attempt::Host() const {
+  return std::string(address.substr(0, address.rfind(':')));
+}
+
+std::string LoginLimiter::Attempt::Key() const {
+  return Host() + " " + std::string(user.substr(0, kKeyUserBytesMax));
+}
+
+bool LoginLimiter::Begin(const std::string& key, uint64_t now_ms) {
   if (buckets_.size() >= kBucketsMax) {
     std::erase_if(buckets_, [now_ms](const auto& entry) {
       Bucket bucket = entry.second;
@@ -32,9 +38,9 @@ std::string LoginLimiter::Begin(const Attempt& attempt, uint64_t now_ms) {
   }
   Bucket& bucket = buckets_.try_emplace(key, Bucket{.wrong = 0, .since_ms = now_ms}).first->second;
   Lower(&bucket, now_ms);
-  if (bucket.wrong >= kWrongMax) return {};
+  if (bucket.wrong >= kWrongMax) return false;
   ++bucket.wrong;
-  return key;
+  return true;
 }
 
 void LoginLimiter::Succeed(const std::string& key) {

@@ -15,10 +15,13 @@ class LoginLimiter {
   struct Attempt {
     std::string_view user;
     std::string_view address;  // with or without a port
+
+    [[nodiscard]] std::string Host() const;
+    // Attempts with the same key share a limit.
+    [[nodiscard]] std::string Key() const;
   };
-  // Returns a key for Succeed, or an empty text if the attempt must not be checked now. An attempt
-  // counts as wrong until it succeeds, so that many at the same time gain nothing.
-  [[nodiscard]] std::string Begin(const Attempt& attempt, uint64_t now_ms);
+  // Returns whether the attempt may be checked now. It counts as wrong until it succeeds.
+  [[nodiscard]] bool Begin(const std::string& key, uint64_t now_ms);
   void Succeed(const std::string& key);
 
  private:

@@ -41,6 +41,10 @@ class PasswordHasher {
   // These functions block for tens of milliseconds.
   [[nodiscard]] Result<std::string> HashNow(const std::string& password) const;
   [[nodiscard]] static bool VerifyNow(const Check& check);
+  // Returns whether Verify would say yes at once, because it has checked this password before.
+  [[nodiscard]] bool IsKnownRight(const Check& check) const {
+    return Remembers(Fingerprint(check));
+  }
 
  private:
   [[nodiscard]] std::string Fingerprint(const Check& check) const;

@@ -158,6 +158,13 @@ std::optional<uint64_t> Tokens::ToMonotonic(uint64_t wall_ms) const {
   return options_.clock->MonotonicMs() + (wall_ms - now_ms);
 }
 
+bool Tokens::IsOfLaterUser(std::string_view token, const kv::AuthState& auth) const {
+  if (options_.jwt == nullptr || !auth.enabled() || known_.contains(token)) return false;
+  const std::optional<Known> known = CheckJwt(token);
+  return known.has_value() && known->identity.auth_revision > auth.revision() &&
+         !auth.users().contains(known->identity.user);
+}
+
 Index Tokens::AppliedAtLogin(std::string_view token) {
   const auto index = ParseNumber<uint64_t>(token.substr(0, token.find('.')));
   return Index(index.value_or(0));

@@ -55,6 +55,8 @@ class Tokens {
   // Returns the index that a member must have applied to know the user and the key of a simple
   // token. It is none for other tokens. The token need not be genuine.
   [[nodiscard]] static Index AppliedAtLogin(std::string_view token);
+  // Returns whether the token is a genuine JSON Web Token of a user who was added after `auth`.
+  [[nodiscard]] bool IsOfLaterUser(std::string_view token, const kv::AuthState& auth) const;
 
  private:
   struct Known {

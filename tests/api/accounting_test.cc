@@ -107,6 +107,16 @@ TEST_F(AuditTest, AHugeDeniedRequestGivesAShortLine) {
   EXPECT_LT(lines.size(), 5'000U);
 }
 
+TEST_F(AuditTest, AWriteCannotHideBehindManyOtherKeys) {
+  pb::TxnRequest txn;
+  for (int i = 0; i < 8; ++i) {
+    pb::TxnRequest* const nested = txn.add_success()->mutable_request_txn();
+    for (int j = 0; j < 100; ++j) nested->add_compare()->set_key("a" + std::string(500, '\xff'));
+  }
+  txn.add_success()->mutable_request_put()->set_key("a/w/hidden");
+  EXPECT_NE(LinesOf("/etcdserverpb.KV/Txn", txn).find("a/w/hidden"), std::string::npos);
+}
+
 class RateLimitTest : public AuthTest {
  protected:
   RateLimitTest()
@@ -160,6 +170,17 @@ TEST_F(RateLimitTest, LargeRequestsAndRepliesLeaveADebt) {
   EXPECT_EQ(Passing("a/large/1", 5, ann_), 0);
   cluster_.RunFor(1'000'000);
   EXPECT_EQ(Passing("a/large/1", 5, ann_), 1);
+}
+
+TEST_F(RateLimitTest, OneRequestLocksAPrefixForAtMostTenSeconds) {
+  ASSERT_TRUE(cluster_.Put("a/large/1", std::string(900'000, 'v'), {.metadata = ann_}).status.ok());
+  v3lockpb::UnlockRequest unlock;  // this deletes any key
+  unlock.set_key("a/large/1");
+  EXPECT_EQ(cluster_.Call<v3lockpb::UnlockResponse>("/v3lockpb.Lock/Unlock", unlock, 0, ann_)
+                .status.code(),
+            Code::kResourceExhausted);
+  cluster_.RunFor(10'000'000);
+  EXPECT_EQ(Put("a/large/2", root_), Status());
 }
 
 TEST(RateLimit, InvalidLimitsAreRefused) {

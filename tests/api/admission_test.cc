@@ -170,5 +170,19 @@ TEST(Overload, DeletesPassWaitingPutsAndRefusedPutsHaveNoEffect) {
   EXPECT_EQ(cluster.Put("last").response.header().revision(), ends[Code::kOk] + 2);
 }
 
+TEST(Overload, SerializableReadsPassReadsThatWaitForAQuorum) {
+  ApiCluster cluster({.members = 3, .services = {.admission = {.running_bytes_max = 1}}});
+  cluster.Kill(1);
+  cluster.Kill(2);
+  etcdserverpb::RangeRequest get;
+  get.set_key("k");
+  Stream waiting(&cluster, "/etcdserverpb.KV/Range");
+  waiting.Send(get);
+  waiting.CloseWrites();
+  get.set_serializable(true);
+  EXPECT_TRUE(cluster.Call<etcdserverpb::RangeResponse>("/etcdserverpb.KV/Range", get).status.ok());
+  EXPECT_FALSE(waiting.log().done);
+}
+
 }  // namespace
 }  // namespace keel::api_test

@@ -271,6 +271,61 @@ TEST_F(AuthTest, GuessingIsSlowedDown) {
   EXPECT_TRUE(LogIn("bob", "bob's password").status.ok());
 }
 
+class JwtLogins : public AuthTest {
+ protected:
+  JwtLogins()
+      : AuthTest({.jwt = std::move(*auth::Jwt::Make({.method = "HS256", .private_key = "k"}))}) {}
+};
+
+TEST_F(JwtLogins, AMemberThatDoesNotKnowTheUserYetCatchesUp) {
+  const size_t behind = cluster_.LeaderAt() == 1 ? 2 : 1;
+  ASSERT_TRUE(cluster_.sim().RunUntilEqual());
+  cluster_.sim().at(behind).SetApplyStalled(true);
+  pb::AuthUserAddRequest add;
+  add.set_name("eve");
+  add.set_password("eve's password");
+  Do<pb::AuthUserAddResponse>("UserAdd", add, "root");
+  Stream call(&cluster_, "/etcdserverpb.Lease/LeaseLeases", behind, As("eve"));
+  call.SendBytes({});
+  call.CloseWrites();
+  cluster_.RunFor(10'000);
+  cluster_.sim().at(behind).SetApplyStalled(false);
+  ASSERT_TRUE(call.WaitDone());
+  EXPECT_EQ(call.log().status, Status());
+}
+
+class ConcurrentLogins : public AuthTest {
+ protected:
+  void Start(const std::string& user, const std::string& password, const std::string& address) {
+    pb::AuthenticateRequest request;
+    request.set_name(user);
+    request.set_password(password);
+    net::CallUnary(&cluster_.server(0).channel(), {.path = kAuth + "Authenticate", .peer = address},
+                   Encode(request),
+                   [this](const net::UnaryResult& end) { ends_.push_back(end.status.code()); });
+  }
+  void Await(size_t count) {
+    ASSERT_TRUE(cluster_.RunUntil([&] { return ends_.size() == count; }));
+  }
+
+  std::vector<Code> ends_;
+};
+
+TEST_F(ConcurrentLogins, OnlyWrongPasswordsCountAsGuesses) {
+  for (int i = 0; i < 50; ++i) Start("ann", "ann's password", "host:1");
+  for (int i = 0; i < 50; ++i) Start("bob", "guess", "host:1");
+  Await(100);
+  EXPECT_EQ(std::count(ends_.begin(), ends_.end(), Code::kOk), 50);
+  EXPECT_EQ(std::count(ends_.begin(), ends_.end(), Code::kResourceExhausted), 40);
+}
+
+TEST_F(ConcurrentLogins, AHostThatGuessesNamesDoesNotDelayOthers) {
+  for (int i = 0; i < 20; ++i) Start(std::to_string(i), "guess", "evil:" + std::to_string(i));
+  Start("ann", "ann's password", "good:1");
+  Await(21);
+  EXPECT_EQ(ends_[1], Code::kOk);
+}
+
 TEST(AuthOff, ClientsWithAUserNameLearnThatTheyNeedNone) {
   ApiCluster cluster;
   pb::AuthenticateRequest request;

@@ -97,20 +97,20 @@ TEST_F(TokensTest, ReadsEtcdsFlag) {
 
 TEST(LoginLimiter, SlowsDownWrongPasswordsOfOneUserAndAddress) {
   LoginLimiter limiter;
-  const LoginLimiter::Attempt guess{.user = "ann", .address = "10.0.0.1:1000"};
+  using Attempt = LoginLimiter::Attempt;
+  const std::string guess = Attempt{.user = "ann", .address = "10.0.0.1:1000"}.Key();
   for (int i = 0; i < 100; ++i) {
-    const std::string right = limiter.Begin(guess, 0);
-    ASSERT_FALSE(right.empty()) << "right passwords do not count";
-    limiter.Succeed(right);
+    ASSERT_TRUE(limiter.Begin(guess, 0)) << "right passwords do not count";
+    limiter.Succeed(guess);
   }
   int checked = 0;
-  for (int i = 0; i < 100; ++i) checked += limiter.Begin(guess, 0).empty() ? 0 : 1;
+  for (int i = 0; i < 100; ++i) checked += limiter.Begin(guess, 0) ? 1 : 0;
   EXPECT_EQ(checked, 10);
-  EXPECT_TRUE(limiter.Begin({.user = "ann", .address = "10.0.0.1:1001"}, 0).empty());
-  EXPECT_FALSE(limiter.Begin({.user = "ann", .address = "10.0.0.2:1000"}, 0).empty());
-  EXPECT_FALSE(limiter.Begin({.user = "bob", .address = "10.0.0.1:1000"}, 0).empty());
-  EXPECT_FALSE(limiter.Begin(guess, 1'000).empty());
-  EXPECT_TRUE(limiter.Begin(guess, 1'000).empty());
+  EXPECT_FALSE(limiter.Begin(Attempt{.user = "ann", .address = "10.0.0.1:1001"}.Key(), 0));
+  EXPECT_TRUE(limiter.Begin(Attempt{.user = "ann", .address = "10.0.0.2:1000"}.Key(), 0));
+  EXPECT_TRUE(limiter.Begin(Attempt{.user = "bob", .address = "10.0.0.1:1000"}.Key(), 0));
+  EXPECT_TRUE(limiter.Begin(guess, 1'000));
+  EXPECT_FALSE(limiter.Begin(guess, 1'000));
 }
 
 }  // namespace

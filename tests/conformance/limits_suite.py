@@ -1,0 +1,40 @@
+#!/usr/bin/env python3
+"""Tests the audit log and the rate limits of a real member, with etcdctl and keelctl."""
+
+import json
+import sys
+
+sys.path.append(sys.path[0] + "/../support")
+
+from auth_suite import b64, post, run
+from keelctl_calls import KEELCTL
+from suite import Suite, contains, equal
+
+SUITE = Suite("limits")
+
+
+@SUITE.case(nodes=1, starts=False)
+def the_audit_log_has_the_writes_of_grpc_and_the_gateway(cluster):
+    path = cluster.directory / "audit"
+    cluster.start(audit_log_path=path, audit_log_rules="writes")
+    run(cluster, "put", "a", "secret")
+    run(cluster, "get", "a")
+    post(cluster, "kv/deleterange", {"key": b64("a"), "range_end": b64("b")})
+    equal(cluster.members[0].stop(), 0)
+    lines = [json.loads(line) for line in path.read_text().splitlines()]
+    equal([line["keys"] for line in lines],
+          [[{"key": "a", "access": "write"}], [{"key": "a", "range_end": "b", "access": "write"}]])
+    equal({line["address"].split(":")[0] for line in lines}, {"127.0.0.1"})
+
+
+@SUITE.case(nodes=1, extra=["--rate-limits=prefix:slow/=1KB/s"])
+def a_rate_limit_names_itself_and_libkeel_waits_for_it(cluster):
+    put = {"key": b64("slow/1"), "value": b64("v" * 3000)}
+    replies = (post(cluster, "kv/put", put) for _ in range(100))
+    contains(next(body["message"] for status, body in replies if status == 429), "prefix:slow/=1KB/s")
+    done = cluster.run_client(KEELCTL, "--command-timeout=25s", "put", "slow/2", "v")
+    equal(done.stdout, "OK\n", done.stderr)
+
+
+if __name__ == "__main__":
+    SUITE.main("etcdctl")

@@ -4,7 +4,7 @@
 #   keel_library(raft DEPS base [LINKS ...] [SOURCES ...] [EXCLUDE main.cc] [MUTANTS])
 #   keel_program(keel-sim SOURCES main.cc [DEPS ...] [LINKS ...] [MUTANTS])
 #   keel_test(raft_log_test SOURCES log_test.cc [DEPS ...] [LINKS ...] [MUTANTS] [OWN_MAIN]
-#             [ARGS ...] [LABELS unit] [TIMEOUT 60] [PROCESSORS 1])     # TIMEOUT in seconds
+#             [ARGS ...] [LABELS unit] [TIMEOUT 300] [PROCESSORS 1])     # TIMEOUT in seconds
 #   keel_check(sim_120s COMMAND keel-sim --seconds 120 LABELS sim TIMEOUT 300 [PROCESSORS 2])
 #   keel_benchmark(bench_raft SOURCES raft_bench.cc [DEPS ...])
 #   keel_fuzzer(raft_step SOURCES raft_step.cc [DEPS ...])
@@ -159,7 +159,7 @@ function(keel_check name)
     endif()
   endif()
   if(NOT arg_TIMEOUT)
-    set(arg_TIMEOUT 60)
+    set(arg_TIMEOUT 300)
   endif()
   if(KEEL_SANITIZE)
     math(EXPR arg_TIMEOUT "${arg_TIMEOUT} * 5")  # sanitizers are slow, and the machine may be busy

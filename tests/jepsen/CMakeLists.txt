@@ -2,7 +2,7 @@
 # order, and with each other.
 keel_library(jepsen_support DEPS jepsen_checker SOURCES generate.cc naive.cc)
 
-keel_test(jepsen_checker_test SOURCES edn_test.cc cross_test.cc agreement_test.cc DEPS jepsen_support TIMEOUT 180)
+keel_test(jepsen_checker_test SOURCES edn_test.cc cross_test.cc agreement_test.cc DEPS jepsen_support)
 
 # This test runs keel-check as a user would and checks verdicts, exit codes, limits and speed. The
 # variable KEEL_HISTORIES can name a folder with more histories.

@@ -24,11 +24,11 @@ class DamageTest : public testing::Test {
  protected:
   // Writes numbered keys with values of at least `value_bytes`.
   void Fill(size_t value_bytes) {
-    value_bytes_ = value_bytes;
     for (uint64_t number = 1; number <= kWritesInAll; ++number) {
       WriteBatch batch;
       batch.Put("last", std::to_string(number));
-      batch.Put("key" + std::to_string(number), ValueOf(number));
+      batch.Put("key" + std::to_string(number),
+                values_.emplace_back(MakeValue(number, value_bytes)));
       KEEL_CHECK(world_.engine().Write(batch, Index(number)).ok());
       // Reopening LevelDB moves the data from the log to a table.
       if (number == kWritesInTable) KEEL_CHECK(world_.Reopen().ok());
@@ -36,11 +36,11 @@ class DamageTest : public testing::Test {
     world_.Close();
   }
 
-  std::string ValueOf(uint64_t number) const {
+  static std::string MakeValue(uint64_t number, size_t value_bytes) {
     std::string value = "value of " + std::to_string(number * 7919);
     // The bytes are random, so that LevelDB cannot compress them.
     Prng prng(number);
-    while (value.size() < value_bytes_) value.push_back(static_cast<char>(prng.Next()));
+    while (value.size() < value_bytes) value.push_back(static_cast<char>(prng.Next()));
     return value;
   }
 
@@ -58,7 +58,7 @@ class DamageTest : public testing::Test {
       if (found != (number <= last))
         *wrong = "write " + std::to_string(number) + " of " + std::to_string(last) + ": found " +
                  std::to_string(found);
-      if (found && value != ValueOf(number)) *wrong = "a value has changed";
+      if (found && value != values_[number]) *wrong = "a value has changed";
     }
     const auto iterator = engine->Iterate({});
     uint64_t count = 0;
@@ -88,7 +88,7 @@ class DamageTest : public testing::Test {
   }
 
   EngineWorld world_{EngineKind::kLevel};
-  size_t value_bytes_ = 0;
+  std::vector<std::string> values_{""};  // by number
   uint64_t tried_ = 0;
   uint64_t reported_ = 0;
 };

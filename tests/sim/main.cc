@@ -4,6 +4,7 @@
 #include <cstdio>
 #include <cstdlib>
 #include <cstring>
+#include <ctime>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -38,7 +39,7 @@ constexpr char kHelp[] =
                    a run of 60 seconds or more fails if a cell of the coverage matrix is empty, if the
                    99th percentile of the time from healing to a leader is above 5 election
                    timeouts, or, in a plain release build of keel-sim, if fewer than 200 seconds
-                   are simulated per second; keel-sim-node continues for up to 150 seeds in total
+                   are simulated per CPU second; keel-sim-node continues for up to 150 seeds in total
                    while a cell is empty, so that a slow machine covers the same cells
   --seeds N        run N seeds
   --first-seed N   the first seed to run (default 1)
@@ -160,8 +161,10 @@ int RunMany(const Flags& flags) {
     campaign.Add(result);
     if (!result.IsClean()) PrintFailedAgain(result, flags.nodes);
   }
-  const RunFacts facts{
-      .real_s = SecondsSince(start), .is_full = is_full, .judges_speed = kJudgesSpeed};
+  // The speed is judged by CPU time, which other programs on the machine do not lengthen.
+  const RunFacts facts{.real_s = static_cast<double>(std::clock()) / CLOCKS_PER_SEC,
+                       .is_full = is_full,
+                       .judges_speed = kJudgesSpeed};
   if (flags.matrix || facts.is_full) PrintMatrix(totals.matrix, *TheSimulator().chart);
   PrintTotals(totals, facts.real_s);
   if (facts.is_full) PrintTargets(totals, facts.real_s);

@@ -2,7 +2,7 @@
 # also run against etcd (`tests/conformance/go_suite.py --server etcd`), which shows whether the
 # suite itself is correct.
 if(TARGET keeld)
-  foreach(suite etcdctl auth python node go)
+  foreach(suite etcdctl auth tls_auth python node go)
     set(options "")
     if(suite STREQUAL node OR suite STREQUAL go)
       set(options --build-dir ${PROJECT_BINARY_DIR}/conformance)

@@ -18,7 +18,7 @@ HERE = pathlib.Path(__file__).resolve().parent
 FETCH_SECONDS = 300
 BUILD_SECONDS = 600
 
-GO_SOURCES = ("main.go", "cases.go", "watches.go")
+GO_SOURCES = ("main.go", "cases.go", "watches.go", "auth.go")
 # Debian's release uses import paths from before Go modules.
 RENAMED = (
     ("go.etcd.io/etcd/clientv3/concurrency", "go.etcd.io/etcd/client/v3/concurrency"),

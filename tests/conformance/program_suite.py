@@ -3,7 +3,10 @@ and requests faults by printing a line.
 
 The program gets the client URLs as arguments, prints a line for each case and ends with `cases:
 passed=N failed=N`. When it prints `kill-leader`, this suite kills the leader and then replies
-"done". When it prints `restart`, this suite starts the member again and replies "done"."""
+"done". When it prints `restart`, this suite starts the member again and replies "done".
+
+The program then runs a second time, against a cluster with TLS and auth. The environment variables
+TEST_CERTIFICATES (a directory), TEST_USER and TEST_PASSWORD select the cases for that cluster."""
 
 import argparse
 import pathlib
@@ -12,6 +15,7 @@ import subprocess
 
 from cluster import Cluster
 from suite import report, require
+from tls_cluster import PASSWORD, USER, AuthCluster
 
 LIMIT_SECONDS = 300
 
@@ -35,12 +39,13 @@ class ProgramSuite:
         parser.add_argument("--client", type=pathlib.Path, help="path of an existing client, used instead of the pinned one")
         options = parser.parse_args()
         require(*self.tools)
+        client = (options.client or self.prepare(pathlib.Path(options.build_dir).resolve())).resolve()
         with Cluster(options.server) as cluster:
-            client = options.client or self.prepare(pathlib.Path(options.build_dir).resolve())
-            passed, failed = self.follow(self.command(client.resolve(), cluster), cluster)
-            if failed or not passed:
-                cluster.print_logs()
-        report(self.name, passed, failed)
+            passed, failed = self.follow(self.command(client, cluster), cluster)
+        with AuthCluster(options.server) as cluster:
+            login = [f"TEST_CERTIFICATES={cluster.authority.directory}", f"TEST_USER={USER}", f"TEST_PASSWORD={PASSWORD}"]
+            auth_passed, auth_failed = self.follow(["env", *login, *self.command(client, cluster)], cluster)
+        report(self.name, passed + auth_passed, failed + auth_failed)
 
     def follow(self, command, cluster):
         passed, failed = 0, 1
@@ -63,8 +68,10 @@ class ProgramSuite:
                     self.answer(program)
                 elif match := re.match(r"cases: passed=(\d+) failed=(\d+)", line):
                     passed, failed = int(match[1]), int(match[2])
-            if program.wait() != 0:
+            if program.wait() != 0 or not passed:
                 failed = max(failed, 1)
+        if failed:
+            cluster.print_logs()
         return passed, failed
 
     @staticmethod

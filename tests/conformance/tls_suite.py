@@ -1,25 +1,21 @@
 #!/usr/bin/env python3
 """Tests a cluster that speaks TLS with clients of other projects: etcdctl, etcd3 for Python and
-openssl. It also changes the certificates and the schemes of the running cluster.
-
-openssl makes all certificates, so nothing here depends on Keel's own code for them."""
+openssl. It also changes the certificates and the schemes of the running cluster."""
 
 import pathlib
-import ssl
 import subprocess
 import sys
 
 import etcd3
-import grpc
 
 sys.path.append(sys.path[0] + "/../support")
 
 from adaptive_timeout import wait_for
-from cluster import ENVIRONMENT, Cluster
-from keelctl_calls import KEELCTL
+from cluster import ENVIRONMENT
+from keelctl_calls import KEELCTL, join_as_told
 from suite import Suite, contains, equal
+from tls_cluster import Authority, TlsCluster, client_flags
 
-DAY = 1
 SECURE_SUITES = {
     "ECDHE-ECDSA-AES256-GCM-SHA384",
     "ECDHE-ECDSA-CHACHA20-POLY1305",
@@ -28,72 +24,6 @@ SECURE_SUITES = {
     "TLS_CHACHA20_POLY1305_SHA256",
     "TLS_AES_128_GCM_SHA256",
 }
-
-
-class Authority:
-    """A CA in a directory, which issues certificates into the same directory."""
-
-    def __init__(self, directory, name="ca"):
-        self.directory = pathlib.Path(directory)
-        self.directory.mkdir(exist_ok=True)
-        self.name = name
-        self._openssl("-subj", f"/CN={name}", name=name)
-
-    def _openssl(self, *arguments, name):
-        subprocess.run(
-            ["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes",
-             "-days", str(DAY), "-keyout", self.path(f"{name}.key"), "-out", self.path(f"{name}.pem"), *arguments],
-            check=True, capture_output=True)
-
-    def path(self, name):
-        return str(self.directory / name)
-
-    def issue(self, name, hosts="IP:127.0.0.1,DNS:localhost", purposes="serverAuth,clientAuth"):
-        """Returns the paths of the certificate and its key."""
-        self._openssl(
-            "-CA", self.path(f"{self.name}.pem"), "-CAkey", self.path(f"{self.name}.key"), "-subj", f"/CN={name}",
-            "-addext", "basicConstraints=critical,CA:FALSE", "-addext", f"extendedKeyUsage={purposes}",
-            "-addext", f"subjectAltName={hosts}", name=name)
-        return self.path(f"{name}.pem"), self.path(f"{name}.key")
-
-
-class TlsCluster(Cluster):
-    """Three members with certificates, which ask their clients for certificates as well."""
-
-    scheme = "https"
-
-    def __init__(self, program):
-        super().__init__(program)
-        self.authority = Authority(self.directory / "certificates")
-        self.authority.issue("server")
-        self.authority.issue("client")
-        path = self.authority.path
-        self.extra = [
-            f"--{prefix}{flag}={path(file)}"
-            for prefix in ("", "peer-")
-            for flag, file in (("cert-file", "server.pem"), ("key-file", "server.key"), ("trusted-ca-file", "ca.pem"))
-        ] + ["--client-cert-auth", "--peer-client-cert-auth"]
-        self.tls = ssl.create_default_context(cafile=path("ca.pem"))
-        self.tls.load_cert_chain(path("client.pem"), path("client.key"))
-
-    def open_channel(self, endpoint):
-        ca, key, certificate = (pathlib.Path(self.authority.path(name)).read_bytes()
-                                for name in ("ca.pem", "client.key", "client.pem"))
-        return grpc.secure_channel(endpoint, grpc.ssl_channel_credentials(ca, key, certificate))
-
-    @property
-    def client_flags(self):
-        # With these flags, etcdctl would use TLS for endpoints without a scheme.
-        if self.members[0].client_url.startswith("http:"):
-            return []
-        return client_flags(self)
-
-
-def client_flags(cluster, ca="ca", client="client"):
-    path = cluster.authority.path
-    return [f"--cacert={path(ca)}.pem", f"--cert={path(client)}.pem", f"--key={path(client)}.key"]
-
-
 SUITE = Suite("tls", shared=True, make=TlsCluster)
 
 
@@ -246,6 +176,20 @@ def a_running_cluster_changes_to_plain_text_and_back(cluster):
             member.peer_url = member.peer_url.replace(f"{old}:", f"{new}:")
         restart_all(cluster, (new,), (new,))
         equal(run(cluster, "get", "tls/kept", "--print-value-only"), "x\n")
+
+
+@SUITE.case
+def keelctl_replaces_a_member_by_one_with_an_https_url(cluster):
+    run(cluster, "put", "tls/replaced", "x")
+    old, new = cluster.follower(), cluster.new_member("new")
+    old.kill()
+    cluster.members.remove(old)
+    process = cluster.start_client(KEELCTL, "member", "replace", old.name, new.peer_url, "--name=new", "--wait=200s")
+    code, output = join_as_told(process, new)
+    equal(code, 0, output)
+    wait_for("the new member to have the key", lambda: new.has("tls/replaced", "x"))
+    listed = run(cluster, "member", "list", endpoints=[new]).splitlines()
+    equal({line.split(", ")[3] for line in listed}, {member.peer_url for member in cluster.members})
 
 
 if __name__ == "__main__":

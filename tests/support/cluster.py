@@ -171,7 +171,7 @@ class Cluster:
     end. `extra` has flags for all servers."""
 
     # These four say how clients connect. A cluster with TLS replaces all of them, and names its
-    # certificates in `extra`; tests/conformance/tls_suite.py has one.
+    # certificates in `extra`; tls_cluster.py has one.
     scheme = "http"
     tls = None  # the ssl.SSLContext for HTTP
     client_flags = ()  # of etcdctl and keelctl, such as --cacert

@@ -60,9 +60,13 @@ func want(condition bool, format string, arguments ...interface{}) {
 
 func main() {
 	w := &world{urls: os.Args[1:], input: bufio.NewScanner(os.Stdin)}
-	w.client = connect(w.urls...)
+	chosen := authCases
+	if certificates == "" {
+		chosen = cases
+		w.client = connect(w.urls...)
+	}
 	passed, failed := 0, 0
-	for _, each := range cases {
+	for _, each := range chosen {
 		began := time.Now()
 		if err := run(each, w); err != nil {
 			failed++

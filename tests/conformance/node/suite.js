@@ -6,11 +6,14 @@
 "use strict";
 
 const assert = require("assert");
+const { once } = require("events");
+const fs = require("fs");
 const readline = require("readline");
-const { Etcd3, EtcdLockFailedError, GRPCDeadlineExceededError } = require("etcd3");
+const { Etcd3, EtcdLockFailedError, EtcdPermissionDeniedError, GRPCDeadlineExceededError } = require("etcd3");
 
 const hosts = process.argv.slice(2);
-const client = new Etcd3({ hosts });
+const certificates = process.env.TEST_CERTIFICATES;
+const client = new Etcd3(certificates ? optionsWithLogin() : { hosts });
 const cases = [];
 const test = (name, run) => cases.push({ name, run });
 const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
@@ -21,6 +24,15 @@ const ask = (what) =>
     answers.once("line", resolve);
     console.log(what);
   });
+
+function optionsWithLogin() {
+  const read = (name) => fs.readFileSync(`${certificates}/${name}`);
+  return {
+    hosts,
+    credentials: { rootCertificate: read("ca.pem"), certChain: read("client.pem"), privateKey: read("client.key") },
+    auth: { username: process.env.TEST_USER, password: process.env.TEST_PASSWORD },
+  };
+}
 
 async function eventually(what, condition, seconds = 20) {
   const end = Date.now() + 1000 * seconds;
@@ -169,10 +181,27 @@ test("a watch continues after the leader is killed, without gaps or duplicates",
   await watcher.cancel();
 });
 
+async function workWithTlsAndAuth() {
+  const watcher = await client.watch().key("app/js").create();
+  const event = once(watcher, "put");
+  const lease = client.lease(600, { autoKeepAlive: false });
+  await lease.put("app/js").value("1");
+  assert.strictEqual(await client.get("app/js").string(), "1");
+  assert.strictEqual((await event)[0].value.toString(), "1");
+  assert.strictEqual((await lease.keepaliveOnce()).TTL, "600");
+  await lease.revoke();
+  assert.strictEqual(await client.get("app/js").string(), null);
+  await assert.rejects(client.put("other").value("1").exec(), EtcdPermissionDeniedError);
+  await assert.rejects(client.get("other").string(), EtcdPermissionDeniedError);
+  await watcher.cancel();
+}
+
+const authCases = [{ name: "keys, watches and leases work with TLS and auth", run: workWithTlsAndAuth }];
+
 async function main() {
   let passed = 0;
   let failed = 0;
-  for (const { name, run } of cases) {
+  for (const { name, run } of certificates ? authCases : cases) {
     let timer;
     const late = new Promise((_, reject) => {
       timer = setTimeout(() => reject(new Error("took longer than 60 s")), 60000);

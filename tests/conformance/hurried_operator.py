@@ -37,7 +37,15 @@ from suite import contains, equal, option, report
 
 ATTEMPTS = 3
 KEYS = 2000
+SIGNALS = (signal.SIGINT, signal.SIGKILL)
 ADVICE = re.compile(r"`keelctl (member (?:add|remove) [^`]+)`")
+
+
+def write_export(path, prefix):
+    lines = [json.dumps({"keel_export": 1, "prefix": "", "revision": 9, "keys": KEYS})]
+    lines += [json.dumps({"key": f"{prefix}{key:05}", "value": "x" * 200}) for key in range(KEYS)]
+    lines.append(json.dumps({"end": True, "keys": KEYS}))
+    pathlib.Path(path).write_text("\n".join(lines) + "\n", encoding="utf-8")
 
 
 class Operator:
@@ -115,11 +123,11 @@ class Operator:
     def new_member(self):
         return self.cluster.new_member(f"s{self.seed}n{self.draw.randrange(1 << 32):x}")
 
-    def command(self, *arguments, within_s=0.0, starts=None, endpoints=None):
+    def command(self, *arguments, within_s=0.0, starts=None, endpoints=None, signals=(None, *SIGNALS)):
         """Runs keelctl and returns the exit code and the output. It starts the new member `starts`
         as soon as keelctl prints the flags for it. If `within_s` is not 0, a signal may end
         keelctl within that time."""
-        number = self.draw.choice((None, signal.SIGINT, signal.SIGKILL)) if within_s else None
+        number = self.draw.choice(signals) if within_s else None
         moment = time.monotonic() + self.draw.uniform(0, within_s)
         path = pathlib.Path(self.cluster.directory) / "said"
         print(f"  keelctl {' '.join(arguments)}" + (f", {number.name}" if number else ""), flush=True)
@@ -214,10 +222,7 @@ class Operator:
         path = os.path.join(self.cluster.directory, "keys.jsonl")
         for part in range(2):
             prefix = f"import/{self.seed}/{part}/"
-            lines = [json.dumps({"keel_export": 1, "prefix": "", "revision": 9, "keys": KEYS})]
-            lines += [json.dumps({"key": f"{prefix}{key:05}", "value": "x" * 200}) for key in range(KEYS)]
-            lines.append(json.dumps({"end": True, "keys": KEYS}))
-            pathlib.Path(path).write_text("\n".join(lines) + "\n", encoding="utf-8")
+            write_export(path, prefix)
             code = self.command("import", path, within_s=0.2)[0] if part == 0 else self.until_done("import", path, within_s=0.2)[0]
             if code == 0:
                 equal(len(run(self.cluster, "get", prefix, "--prefix", "--keys-only").split()), KEYS, "keys")
@@ -265,11 +270,30 @@ class Operator:
         if arguments[1] == "replace":
             equal(self.listed(), before)
 
+    def save_and_import_without_a_majority(self):
+        """The last member must still give a valid snapshot. An import must succeed only when it is
+        repeated with a majority."""
+        snapshot, export = (os.path.join(self.cluster.directory, f"{name}{self.seed}") for name in ("saved", "export"))
+        prefix = f"import/{self.seed}/"
+        write_export(export, prefix)
+        lost = self.lose(2, disks=False)
+        equal(self.until_done("snapshot", "save", snapshot, within_s=0.1)[0], 0, "exit code of the save")
+        run(self.cluster, "snapshot", "verify", snapshot)
+        # An import waits 30 s for a majority, which is too long for this operator.
+        code = self.command("import", export, within_s=2, signals=SIGNALS)[0]
+        equal(code == 0, False, "the import succeeded without a majority")
+        for member in lost:
+            member.start()
+        self.cluster.wait_healthy()
+        equal(self.until_done("import", export, within_s=0.2)[0], 0, "exit code of the import")
+        equal(len(run(self.cluster, "get", prefix, "--prefix", "--keys-only").split()), KEYS, "keys")
+
     def tell(self):
+        without_majority = [self.without_a_majority, self.save_and_import_without_a_majority]
         story = self.draw.choice([self.replace, self.replace, self.replace, self.replace_wrongly, self.add, self.remove,
-                                  self.carry_in, self.save_and_restore, None])
-        if story is None:
-            self.without_a_majority()
+                                  self.carry_in, self.save_and_restore, *without_majority])
+        if story in without_majority:
+            story()
         else:
             story(self.lose(1, disks=self.draw.random() < 0.7) if self.draw.random() < 0.5 else [])
         wait_for("three voters", self.repair)

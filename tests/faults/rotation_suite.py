@@ -1,0 +1,201 @@
+#!/usr/bin/env python3
+"""Replaces the CA, all certificates and a password again and again while clients write and read. No
+request may fail. Each rotation follows the steps of docs/security.md.
+
+Usage: rotation_suite.py [--server PATH/TO/keeld] [--only NAME] [--slow]"""
+
+import concurrent.futures
+import itertools
+import pathlib
+import socket
+import ssl
+import sys
+import threading
+
+import grpc
+
+sys.path.append(sys.path[0] + "/../support")
+
+from adaptive_timeout import wait_for
+from calls import rpc
+from suite import Suite, contains, equal
+from tls_cluster import PASSWORD, USER, AuthCluster, Authority
+
+SUITE = Suite("rotation", make=AuthCluster)
+TIMEOUT_S = 60
+PAUSE_S = 0.01
+# An election may fail requests, so a busy machine must not cause one. The default password hash
+# would take half of the time of the test.
+FLAGS = ("--election-timeout=5000", "--bcrypt-cost=4")
+# After these errors etcd's clients log in again and repeat the request.
+TOKEN_ERRORS = ("etcdserver: invalid auth token", "etcdserver: revision of auth store is old")
+
+
+def read(authority, name):
+    return pathlib.Path(authority.path(name)).read_bytes()
+
+
+def put_and_get(channel, key, value, metadata=()):
+    kv = rpc.KVStub(channel)
+    kv.Put(rpc.PutRequest(key=key.encode(), value=b"%d" % value), TIMEOUT_S, metadata)
+    equal(int(kv.Range(rpc.RangeRequest(key=key.encode()), TIMEOUT_S, metadata).kvs[0].value), value, key)
+
+
+class Rotation:
+    """Holds the current secrets and runs the clients, each on its own thread. A client is a generator
+    that yields after each round of one put and one get."""
+
+    def __init__(self, cluster):
+        self.cluster = cluster
+        self.credentials = None
+        self.set_credentials(read(cluster.authority, "ca.pem"), cluster.authority)
+        self.password = PASSWORD
+        self.password_lock = threading.Lock()  # no client logs in while the password changes
+        self.stopped = threading.Event()
+        clients = [self.use_new_connections(), *map(self.use_one_connection, cluster.members)]
+        self.rounds = [0] * len(clients)
+        self.pool = concurrent.futures.ThreadPoolExecutor(len(clients))
+        self.futures = [self.pool.submit(self.run_client, *each) for each in enumerate(clients)]
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, kind, error, trace):
+        self.stopped.set()
+        self.pool.shutdown()
+        self.raise_client_errors()
+
+    def set_credentials(self, trusted, authority):
+        self.credentials = grpc.ssl_channel_credentials(trusted, read(authority, "root.key"), read(authority, "root.pem"))
+
+    def connect(self, member):
+        return grpc.secure_channel(member.endpoint, self.credentials, [("grpc.use_local_subchannel_pool", 1)])
+
+    def run_client(self, number, client):
+        while not self.stopped.wait(PAUSE_S):
+            next(client)
+            self.rounds[number] += 1
+        client.close()
+
+    def use_new_connections(self):
+        for value, member in enumerate(itertools.cycle(self.cluster.members)):
+            with self.connect(member) as channel:
+                put_and_get(channel, "app/new", value)
+            yield
+
+    def use_one_connection(self, member):
+        """The channel keeps the first certificates, so it cannot reconnect if the member drops it."""
+        values = itertools.count()
+        with self.connect(member) as channel:
+            while True:
+                with self.password_lock:
+                    login = rpc.AuthenticateRequest(name=USER, password=self.password)
+                    token = rpc.AuthStub(channel).Authenticate(login, TIMEOUT_S).token
+                try:
+                    for value in values:
+                        put_and_get(channel, f"app/{member.name}", value, [("token", token)])
+                        yield
+                except grpc.RpcError as error:
+                    if error.details() not in TOKEN_ERRORS or login.password == self.password:
+                        raise
+
+    def raise_client_errors(self):
+        for future in self.futures:
+            if future.done():
+                future.result()
+
+    def wait_for_clients(self):
+        """Waits until every client has finished a round that began after this call."""
+        targets = [count + 2 for count in self.rounds]
+
+        def have_finished():
+            self.raise_client_errors()
+            return all(count >= target for count, target in zip(self.rounds, targets))
+
+        wait_for("a round of every client", have_finished, TIMEOUT_S, PAUSE_S)
+
+    def install(self, name, contents):
+        """Overwrites a file of the members in place, so they may also find it empty."""
+        pathlib.Path(self.cluster.authority.path(name)).write_bytes(contents)
+
+    def replace_certificates(self, old, new):
+        both = read(old, "ca.pem") + read(new, "ca.pem")
+        self.install("ca.pem", both)
+        self.set_credentials(both, old)
+        self.wait_for_clients()
+        for name in ("server.pem", "server.key"):
+            self.install(name, read(new, name))
+        self.set_credentials(both, new)
+        self.wait_for_clients()
+        # All members must have loaded the new certificate before the old CA is removed.
+        check_ports(self.cluster, new)
+        self.install("ca.pem", read(new, "ca.pem"))
+        self.set_credentials(read(new, "ca.pem"), new)
+
+    def replace_password(self, member, password):
+        with self.connect(member) as channel, self.password_lock:
+            self.password = password
+            rpc.AuthStub(channel).UserChangePassword(rpc.AuthUserChangePasswordRequest(name=USER, password=password), TIMEOUT_S)
+        self.wait_for_clients()
+
+
+def make_context(trusted, issuer):
+    context = ssl.create_default_context(cafile=trusted.path("ca.pem"))
+    context.load_cert_chain(issuer.path("root.pem"), issuer.path("root.key"))
+    # In TLS 1.3 the client's handshake ends before the server has checked the client's certificate.
+    context.maximum_version = ssl.TLSVersion.TLSv1_2
+    return context
+
+
+def try_handshakes(cluster, context):
+    """Yields for each client and peer port the error of a handshake, or None."""
+    for member in cluster.members:
+        for url in (member.client_url, member.peer_url):
+            with socket.create_connection(("127.0.0.1", int(url.rsplit(":", 1)[1])), TIMEOUT_S) as connection:
+                try:
+                    context.wrap_socket(connection, server_hostname="127.0.0.1").close()
+                    yield None
+                except OSError as error:
+                    yield error
+
+
+def check_ports(cluster, authority):
+    """Checks that all ports show and accept certificates of this CA."""
+    equal(set(try_handshakes(cluster, make_context(authority, authority))), {None}, "errors of handshakes")
+
+
+def rotate(cluster, count):
+    old = new = cluster.authority
+    with Rotation(cluster) as rotation:
+        for number in range(count):
+            old, new = new, Authority(cluster.directory / f"certificates-{number}")
+            new.issue("server")
+            new.issue("root")
+            rotation.replace_certificates(old, new)
+            rotation.replace_password(cluster.members[number % len(cluster.members)], f"password {number}")
+    print(f"  {count} rotations, {2 * sum(rotation.rounds)} requests, {rotation.rounds[0]} new connections")
+
+    equal(list(try_handshakes(cluster, make_context(new, old))).count(None), 0, "ports that accept the old CA")
+    for suffix in ("pem", "key"):
+        rotation.install(f"client.{suffix}", read(new, f"root.{suffix}"))
+    contains(cluster.etcdctl(f"--user={USER}:{PASSWORD}", "get", "app/new").stderr, "authentication failed")
+    # The members have kept their connections to each other. A restart makes them open new ones.
+    cluster.tls = make_context(new, new)
+    follower = cluster.follower()
+    follower.kill()
+    follower.start()
+    wait_for("a write through the restarted member", lambda: follower.put("app/restarted", "1"))
+
+
+@SUITE.case(extra=FLAGS)
+def no_request_fails_during_ten_rotations(cluster):
+    rotate(cluster, 10)
+
+
+@SUITE.case(extra=FLAGS, slow=True)
+def no_request_fails_during_a_thousand_rotations(cluster):
+    rotate(cluster, 1000)
+
+
+if __name__ == "__main__":
+    SUITE.main("openssl", "etcdctl")

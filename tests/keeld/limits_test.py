@@ -1,0 +1,62 @@
+#!/usr/bin/env python3
+"""Tests real members near the limits of --max-request-bytes and --quota-backend-bytes.
+
+Usage: limits_test.py [--server PATH/TO/keeld] [--only NAME]"""
+
+import secrets
+import sys
+
+sys.path += [sys.path[0] + "/../support", sys.path[0] + "/../faults"]
+
+from adaptive_timeout import wait_for
+from calls import Client
+from suite import Suite, check, contains
+
+SUITE = Suite("limits")
+TIMEOUT_S = 60
+MIB = 1 << 20
+QUOTA_BYTES = 8 * MIB
+
+
+def random_text(size_bytes):
+    return secrets.token_urlsafe(size_bytes)[:size_bytes]
+
+
+def put(client, key, value):
+    """Repeats the put until it succeeds, because an election or an alarm may refuse it for a while."""
+    wait_for("a put succeeds", lambda: client.tries(key, value, TIMEOUT_S), TIMEOUT_S)
+
+
+@SUITE.case(extra=(f"--max-request-bytes={16 * MIB}",))
+def a_put_of_15_mib_reaches_all_members(cluster):
+    """A follower forwards the put. The other follower is down and gets it later."""
+    value = random_text(15 * MIB)
+    follower, late = cluster.others(cluster.leader())
+    late.kill()
+    with Client([follower]) as client:
+        put(client, "large", value)
+    late.start()
+    cluster.wait_healthy()
+    for member in cluster.members:
+        with Client([member], TIMEOUT_S) as client:
+            check(client.get("large") == value, f"{member.name} has the value")
+
+
+@SUITE.case(nodes=1, extra=(f"--quota-backend-bytes={QUOTA_BYTES}",))
+def overwriting_one_key_does_not_fill_the_quota(cluster):
+    """Each round writes twice the quota. The member must free the space without an operator."""
+    member = cluster.members[0]
+    with Client([member], TIMEOUT_S) as client:
+        for _ in range(8):
+            for _ in range(64):
+                value = random_text(QUOTA_BYTES // 32)
+                put(client, "key", value)
+            wait_for("the size is within the quota", lambda: client.status(TIMEOUT_S).dbSize <= QUOTA_BYTES, TIMEOUT_S)
+        check(client.get("key") == value, "the key has its last value")
+    wait_for("the files of the store are small", lambda: sum(
+        file.stat().st_size for file in member.data_dir.rglob("*.ldb")) <= 2 * QUOTA_BYTES, TIMEOUT_S)
+    contains(member.log(), "event=quota_reached")
+
+
+if __name__ == "__main__":
+    SUITE.main()

@@ -12,10 +12,12 @@ import shutil
 import subprocess
 import sys
 import tempfile
+import textwrap
 
 sys.path.append(sys.path[0] + "/../support")
 
 from suite import Suite, check
+from tls_cluster import TlsCluster
 
 SUITE = Suite("deploy-files")
 ROOT = pathlib.Path(__file__).resolve().parents[2]
@@ -91,6 +93,29 @@ def keeld_accepts_the_example_flags(keeld):
     named = re.findall(r"^--([a-z-]+)=", (DEPLOY / "keeld.flags").read_text(), re.MULTILINE)
     for name in named:
         check(re.search(rf"^  --{name}\b", said, re.MULTILINE), f"keeld --help lists --{name}")
+
+
+@SUITE.case(make=TlsCluster, starts=False)
+def three_members_serve_with_the_example_flags(cluster):
+    """The test replaces only names, addresses and directories."""
+    certificates = cluster.authority.directory
+    for path in map(pathlib.Path, cluster.authority.issue("keel server")):
+        path.replace(path.with_stem("server"))
+    example = (DEPLOY / "keeld.flags").read_text()
+    check("http://" not in example, "all URLs of the example use TLS")
+    example = re.sub(r"^--(name|data-dir|initial-cluster|[a-z-]+-urls)=.*", "", example, flags=re.MULTILINE)
+    (certificates / "keeld.flags").write_text(example.replace("/etc/keel", str(certificates)))
+    cluster.extra = [f"--flagfile={certificates}/keeld.flags"]
+    cluster.start()
+    check(cluster.leader().fetch("/metrics", 30)[0] == 200, "a client with a certificate gets the metrics")
+
+
+@case
+def prometheus_accepts_the_example_configuration(_keeld):
+    example = re.search(r"^    rule_files:\n(    .*\n)+", (DEPLOY / "README.md").read_text(), re.MULTILINE)[0]
+    with tempfile.NamedTemporaryFile("w", suffix=".yml") as file:
+        print(textwrap.dedent(example), file=file, flush=True)
+        promtool("check", "config", "--syntax-only", file.name)
 
 
 if __name__ == "__main__":

@@ -16,6 +16,8 @@ import subprocess
 import sys
 import tempfile
 
+import grpc
+
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 sys.path += [str(ROOT / "tests" / "support"), str(ROOT / "tests" / "faults")]
 
@@ -25,8 +27,8 @@ from network import command, enter_own_network
 
 PAGE = ROOT / "docs" / "hosts.md"
 BLOCK = re.compile(r"^```sh\n# on ([a-e ]+): ([^\n]+)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
-TITLES = ["install", "start", "see that it is well", "add d", "join", "replace b, and leave it running", "take the place of b",
-          "who is who now", "upgrade", "save", "restore", "see what there is"]
+TITLES = ["make certificates", "install", "start", "see that it is well", "add d", "join", "replace b, and leave it running",
+          "take the place of b", "who is who now", "upgrade", "save", "restore", "see what there is"]
 HOSTS = "abcde"
 BLOCK_SECONDS = 120
 
@@ -182,17 +184,29 @@ class Page:
             raise AssertionError(output)
 
 
+def copy_certificates(hosts):
+    """Copies the certificates from the first host to the others. Returns the credentials of a client."""
+    first, *others = hosts.values()
+    for name in ("ca.pem", "server.pem", "server.key", "client.pem", "client.key"):
+        (first.folder / name).write_text(first.inside("cat", f"/opt/keel/certs/{name}"))
+        for host in others:
+            host.put(first.folder / name, f"/opt/keel/certs/{name}")
+    return grpc.ssl_channel_credentials(*((first.folder / name).read_bytes() for name in ("ca.pem", "client.key", "client.pem")))
+
+
 def carry_out(page, hosts, keeld, keelctl):
     for host in hosts.values():
         for source, target in ((keeld, "/opt/keel/keeld"), (keelctl, "/opt/keel/keelctl"), (keeld, "/opt/keel/new/keeld"),
                                (keelctl, "/opt/keel/new/keelctl"), (ROOT / "deploy/keeld.service", "/opt/keel/keeld.service"),
                                (pathlib.Path(__file__).with_name("systemctl"), "/usr/local/bin/systemctl")):
             host.put(source, target)
+    page.carry_out("make certificates")
+    credentials = copy_certificates(hosts)
     page.carry_out("install")
     page.carry_out("start")
     page.carry_out("see that it is well")
     started = [hosts[name] for name in "ac"]
-    with Load(started, writers=2, readers=1, pause_s=0.01) as load:
+    with Load(started, writers=2, readers=1, pause_s=0.01, credentials=credentials) as load:
         page.carry_out("add d")
         page.carry_out("join")
         load.wait_writes(20)

@@ -51,9 +51,15 @@ def describe(error):
 class Client:
     """A client with one connection to each member. Any thread may use it."""
 
-    def __init__(self, members, timeout_s=10.0, options=()):
+    def __init__(self, members, timeout_s=10.0, options=(), credentials=None):
         addresses = ",".join(member.endpoint for member in members)
-        self.channel = grpc.insecure_channel(f"ipv4:{addresses}", options=(*OPTIONS, *options))
+        options = (*OPTIONS, *options)
+        if credentials is None:
+            self.channel = grpc.insecure_channel(f"ipv4:{addresses}", options)
+        else:
+            # gRPC checks one name for all addresses of a channel.
+            name = ("grpc.ssl_target_name_override", "localhost")
+            self.channel = grpc.secure_channel(f"ipv4:{addresses}", credentials, (*options, name))
         self.timeout_s = timeout_s
         self.kv = rpc.KVStub(self.channel)
         self.lease = rpc.LeaseStub(self.channel)

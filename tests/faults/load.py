@@ -20,8 +20,9 @@ class Load:
     """`with Load(members) as load:` runs the clients until the end of the block. Afterwards call
     summary() and the demand methods."""
 
-    def __init__(self, members, writers=4, readers=2, prefix="load/", timeout_s=10.0, pause_s=0.0):
+    def __init__(self, members, writers=4, readers=2, prefix="load/", timeout_s=10.0, pause_s=0.0, credentials=None):
         self.members = list(members)
+        self.credentials = credentials
         self.prefix = prefix
         self.timeout_s = timeout_s
         self.pause_s = pause_s
@@ -52,7 +53,7 @@ class Load:
         self.errors.append((time.monotonic() - self.began, what))
 
     def _write(self, writer):
-        with Client(self.members, self.timeout_s) as client:
+        with Client(self.members, self.timeout_s, credentials=self.credentials) as client:
             number = 0
             while not self.ends.is_set():
                 key = f"{self.prefix}{writer}/{number:07}"
@@ -68,7 +69,7 @@ class Load:
 
     def _read(self, reader):
         choose = random.Random(reader)
-        with Client(self.members, self.timeout_s) as client:
+        with Client(self.members, self.timeout_s, credentials=self.credentials) as client:
             while not self.ends.is_set():
                 written = choose.choice(self.acknowledged)
                 if not written:
@@ -105,7 +106,7 @@ class Load:
         if self.lost:
             raise AssertionError(f"reads did not find acknowledged keys: {self.lost[:5]} of {len(self.lost)}")
         for member in members or self.members:
-            with Client([member]) as client:
+            with Client([member], credentials=self.credentials) as client:
                 found = client.keys(self.prefix)
             for keys in self.acknowledged:
                 missing = [key for key in keys if key not in found]

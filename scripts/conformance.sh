@@ -30,5 +30,6 @@ conformance_pinned() {
 conformance_current() {
   build release keeld keelctl
   ensure_packages conformance current
+  if (($# == 0)) || [[ " $* " == *" patroni "* ]]; then ensure_packages patroni; fi
   /usr/bin/python3 tests/conformance/current.py --server build/bin/keeld "$@"
 }

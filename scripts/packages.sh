@@ -7,9 +7,10 @@ readonly PACKAGES_BUILD="g++ cmake ninja-build ccache mold python3
   libgtest-dev libgmock-dev libbenchmark-dev python3-grpcio nghttp2-client pkg-config libedit-dev"
 # Debian's clients of etcd, for the conformance tests, and doxygen, which generates the SDK's
 # reference. nodejs and npm may also come from elsewhere.
-readonly PACKAGES_CONFORMANCE="etcd-client python3-etcd3 golang-go golang-etcd-server-dev doxygen"
+readonly PACKAGES_CONFORMANCE="etcd-client python3-etcd3 golang-go golang-etcd-server-dev curl doxygen"
 # The newest Python clients are installed in their own virtual environment.
 readonly PACKAGES_CURRENT="python3-venv"
+readonly PACKAGES_PATRONI="postgresql"
 # promtool is unpacked into this directory. Installing its package, prometheus, would start a
 # server.
 readonly TOOLS_DIRECTORY="build/tools"
@@ -44,6 +45,7 @@ packages_of() {
       command -v npm >/dev/null || say "nodejs npm"
       ;;
     current) say "${PACKAGES_CURRENT}" ;;
+    patroni) say "${PACKAGES_PATRONI}" ;;
     chaos) say "${PACKAGES_CHAOS}" ;;
     peers) say "${PACKAGES_PEERS}" ;;
     clang) say "${PACKAGES_CLANG}" ;;

@@ -15,6 +15,7 @@ import pathlib
 import re
 import subprocess
 import sys
+import tempfile
 import time
 
 import newest
@@ -92,11 +93,29 @@ class Run:
         program, releases = self.python("aetcd")
         return [program, HERE / "aetcd_suite.py"], {}, releases
 
+    def suite_etcd3_py(self):
+        # The client does not use grpcio, but the code that starts the cluster does.
+        program, found = newest.python_clients(self.build_dir, "etcd3-py", ["etcd3-py", "grpcio"])
+        return [program, HERE / "etcd3_py_suite.py"], {}, f"etcd3-py {found['etcd3-py']}"
+
+    def suite_sslyze(self):
+        program, found = newest.python_clients(self.build_dir, "sslyze", ["sslyze"])
+        suite = ["/usr/bin/python3", HERE / "sslyze_suite.py", "--sslyze", program.with_name("sslyze")]
+        return suite, {}, f"sslyze {found['sslyze']}"
+
+    def suite_patroni(self):
+        # Under root, Patroni runs as the user postgres, who may be unable to read the build directory.
+        folder = pathlib.Path(self.once("patroni", lambda: tempfile.TemporaryDirectory(prefix="keel-patroni-")).name)
+        folder.chmod(0o755)
+        program, found = newest.python_clients(folder, "patroni", ["patroni[etcd3,psycopg2-binary]"])
+        suite = ["/usr/bin/python3", HERE / "patroni_suite.py", "--patroni", program.with_name("patroni")]
+        return suite, {}, f"patroni {found['patroni']}"
+
     def judge(self, name):
         print(f"-- {name}: fetching and building", flush=True)
         began = time.monotonic()
         try:
-            command, extra, releases = getattr(self, f"suite_{name}")()
+            command, extra, releases = getattr(self, "suite_" + name.replace("-", "_"))()
         except (newest.NotFetched, subprocess.SubprocessError, OSError) as error:
             print(f"-- {name}: not fetched", flush=True)
             self.not_fetched += 1
@@ -140,7 +159,7 @@ class Run:
 
 
 def main():
-    names = [name.removeprefix("suite_") for name in vars(Run) if name.startswith("suite_")]
+    names = [name.removeprefix("suite_").replace("_", "-") for name in vars(Run) if name.startswith("suite_")]
     parser = argparse.ArgumentParser(description="Run the conformance suites with the newest clients.")
     parser.add_argument("--server", default="build/bin/keeld", help="server program to test (may be etcd)")
     parser.add_argument("--keelctl", default="build/bin/keelctl", help="path of keelctl, which is compared with etcdctl")

@@ -187,15 +187,15 @@ def grpcurl(go, build_dir):
     return build_program(go, build_dir, "grpcurl", f"{GRPCURL}/cmd/grpcurl", GRPCURL, GRPC)
 
 
-def python_clients(build_dir):
-    """Creates a virtual environment with the newest Python clients. Returns its interpreter and the
-    installed versions."""
-    folder = build_dir / "python"
+def python_clients(build_dir, name="python", packages=PYTHON_PACKAGES):
+    """Creates a virtual environment with the newest releases of the packages. Returns its interpreter
+    and the installed versions."""
+    folder = build_dir / name
     # Create the environment again, because pip keeps the installed releases if the index does not
     # respond.
     fetch("pip", ["/usr/bin/python3", "-m", "venv", "--clear", folder], build_dir)
     program = folder / "bin/python"
-    fetch("pip", [program, "-m", "pip", "--retries=1", "--timeout=20", "install", *PYTHON_PACKAGES], build_dir)
+    fetch("pip", [program, "-m", "pip", "--retries=1", "--timeout=20", "install", *packages], build_dir)
     listing = fetch("pip", [program, "-m", "pip", "list", "--format=json"], build_dir)
     return program, {each["name"]: each["version"] for each in json.loads(listing)}
 

@@ -4,8 +4,8 @@
 #   keel_library(raft DEPS base [LINKS ...] [SOURCES ...] [EXCLUDE main.cc] [MUTANTS])
 #   keel_program(keel-sim SOURCES main.cc [DEPS ...] [LINKS ...] [MUTANTS])
 #   keel_test(raft_log_test SOURCES log_test.cc [DEPS ...] [LINKS ...] [MUTANTS] [OWN_MAIN]
-#             [ARGS ...] [LABELS unit] [TIMEOUT 300] [PROCESSORS 1])     # TIMEOUT in seconds
-#   keel_check(sim_120s COMMAND keel-sim --seconds 120 LABELS sim TIMEOUT 300 [PROCESSORS 2])
+#             [ARGS ...] [LABELS unit] [TIMEOUT 300])     # TIMEOUT in seconds
+#   keel_check(sim_120s COMMAND keel-sim --seconds 120 LABELS sim TIMEOUT 300 [HEAVY])
 #   keel_benchmark(bench_raft SOURCES raft_bench.cc [DEPS ...])
 #   keel_fuzzer(raft_step SOURCES raft_step.cc [DEPS ...])
 #
@@ -150,7 +150,7 @@ endfunction()
 # Registers a command with ctest, unless its program is not part of this build. If a sanitizer finds
 # an error, the test must end and print its location.
 function(keel_check name)
-  cmake_parse_arguments(PARSE_ARGV 1 arg "" "TIMEOUT;PROCESSORS" "COMMAND;LABELS")
+  cmake_parse_arguments(PARSE_ARGV 1 arg "HEAVY" "TIMEOUT" "COMMAND;LABELS")
   list(GET arg_COMMAND 0 program)
   if(TARGET ${program})
     get_target_property(left_out ${program} EXCLUDE_FROM_ALL)
@@ -163,9 +163,6 @@ function(keel_check name)
   endif()
   if(KEEL_SANITIZE)
     math(EXPR arg_TIMEOUT "${arg_TIMEOUT} * 5")  # sanitizers are slow, and the machine may be busy
-  endif()
-  if(NOT arg_PROCESSORS)
-    set(arg_PROCESSORS 1)
   endif()
   set(sanitizer_options
     ASAN_OPTIONS=detect_stack_use_after_return=1
@@ -181,13 +178,16 @@ function(keel_check name)
     COST ${cost}
     LABELS "${arg_LABELS}"
     TIMEOUT ${arg_TIMEOUT}
-    PROCESSORS ${arg_PROCESSORS}
     ENVIRONMENT "${sanitizer_options}")
+  # Tests that load the disk or the network much run one at a time, beside lighter ones.
+  if(arg_HEAVY)
+    set_tests_properties(${name} PROPERTIES RESOURCE_LOCK machine)
+  endif()
 endfunction()
 
 function(keel_test name)
   cmake_parse_arguments(PARSE_ARGV 1 arg
-    "MUTANTS;OWN_MAIN" "TIMEOUT;PROCESSORS" "SOURCES;DEPS;LINKS;ARGS;LABELS")
+    "MUTANTS;OWN_MAIN" "TIMEOUT" "SOURCES;DEPS;LINKS;ARGS;LABELS")
   if(arg_MUTANTS AND KEEL_SANITIZE)
     return()
   endif()
@@ -206,7 +206,7 @@ function(keel_test name)
   keel_program(${name} SOURCES ${arg_SOURCES} DEPS ${arg_DEPS} ${flavour}
                LINKS ${arg_LINKS} ${framework})
   keel_check(${name} COMMAND ${name} ${arg_ARGS} LABELS ${arg_LABELS}
-             TIMEOUT ${arg_TIMEOUT} PROCESSORS ${arg_PROCESSORS})
+             TIMEOUT ${arg_TIMEOUT})
 endfunction()
 
 # Links jemalloc, the allocator of production. Messages are allocated on one thread and freed on

@@ -14,6 +14,7 @@
 
 #include "api/keel/http.pb.h"
 #include "base/bytes.h"
+#include "base/result.h"
 #include "net/local_channel.h"
 
 namespace keel::net {

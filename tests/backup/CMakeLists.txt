@@ -14,7 +14,7 @@ keel_check(backup_pages LABELS conformance TIMEOUT 120
 
 # This test checks the continuous archive of real clusters.
 keel_program(keel-archive-probe SOURCES archive_probe.cc DEPS restore backup kv net base_fs)
-keel_check(backup_archive LABELS conformance TIMEOUT 300 PROCESSORS 2
+keel_check(backup_archive LABELS conformance TIMEOUT 300 HEAVY
            COMMAND ${KEEL_SYSTEM_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/archive_suite.py
                    --server $<TARGET_FILE:keeld> --keelctl $<TARGET_FILE:keelctl>
                    --probe $<TARGET_FILE:keel-archive-probe>)

@@ -25,7 +25,7 @@ from calls import rpc
 from cluster import Cluster, field
 from h2load import h2load
 from many_clients_suite import mebibytes, resident_bytes
-from tls_suite import TlsCluster
+from tls_cluster import TlsCluster
 
 CORES = sorted(os.sched_getaffinity(0))
 PTRACE_DETACH, PTRACE_SEIZE, PTRACE_INTERRUPT = 17, 0x4206, 0x4207

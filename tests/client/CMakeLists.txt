@@ -15,7 +15,7 @@ if(TARGET keeld)
   set(suite ${KEEL_SYSTEM_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/sdk_suite.py
             --server $<TARGET_FILE:keeld> --programs ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
   keel_check(client_suite LABELS conformance TIMEOUT 2400 COMMAND ${suite})
-  keel_check(client_suite_slow LABELS slow TIMEOUT 2400 PROCESSORS 2 COMMAND ${suite} --slow)
+  keel_check(client_suite_slow LABELS slow TIMEOUT 2400 HEAVY COMMAND ${suite} --slow)
 endif()
 
 file(GLOB sources RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS *_test.cc)
@@ -24,7 +24,7 @@ keel_test(client_test SOURCES ${sources} DEPS keel_client)
 
 # This suite installs the library as a user does. Nobody installs a build with a sanitizer.
 if(TARGET keeld AND NOT KEEL_SANITIZE)
-  keel_check(client_package_suite LABELS conformance TIMEOUT 400 PROCESSORS 2
+  keel_check(client_package_suite LABELS conformance TIMEOUT 400 HEAVY
              COMMAND ${KEEL_SYSTEM_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/package_suite.py
                      --server $<TARGET_FILE:keeld> --build-dir ${PROJECT_BINARY_DIR})
 endif()

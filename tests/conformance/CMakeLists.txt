@@ -2,28 +2,22 @@
 # also run against etcd (`tests/conformance/go_suite.py --server etcd`), which shows whether the
 # suite itself is correct.
 if(TARGET keeld)
-  foreach(suite etcdctl auth tls_auth python node go)
+  foreach(suite etcdctl auth tls_auth limits python node go)
     set(options "")
     if(suite STREQUAL node OR suite STREQUAL go)
       set(options --build-dir ${PROJECT_BINARY_DIR}/conformance)
     endif()
     # Use Debian's own Python, because another Python does not find Debian's packages.
-    add_test(NAME conformance_${suite}
+    keel_check(conformance_${suite} LABELS conformance TIMEOUT 400
       COMMAND /usr/bin/python3 ${CMAKE_CURRENT_SOURCE_DIR}/${suite}_suite.py
-              --server $<TARGET_FILE:keeld> ${options}
-      WORKING_DIRECTORY ${PROJECT_SOURCE_DIR})
-    set_tests_properties(conformance_${suite} PROPERTIES
-      LABELS conformance TIMEOUT 400)
+              --server $<TARGET_FILE:keeld> ${options})
   endforeach()
   # These suites compare keelctl with etcdctl and test its failures, repeated commands, keelctl
   # doctor and TLS. If Debian's etcd is installed, two of them also run against etcd.
   foreach(suite keelctl keelctl_work keelctl_refusals keelctl_repeat keelctl_doctor tls)
-    add_test(NAME conformance_${suite}
+    keel_check(conformance_${suite} LABELS conformance TIMEOUT 400
       COMMAND /usr/bin/python3 ${CMAKE_CURRENT_SOURCE_DIR}/${suite}_suite.py
-              --server $<TARGET_FILE:keeld> --keelctl $<TARGET_FILE:keelctl>
-      WORKING_DIRECTORY ${PROJECT_SOURCE_DIR})
-    set_tests_properties(conformance_${suite} PROPERTIES
-      LABELS conformance TIMEOUT 400)
+              --server $<TARGET_FILE:keeld> --keelctl $<TARGET_FILE:keelctl>)
   endforeach()
   # This test interrupts and repeats commands as a hasty operator would. The short run uses fixed
   # seeds, and the long one random seeds.
@@ -33,19 +27,14 @@ if(TARGET keeld)
   keel_check(hurried_operator_slow LABELS slow TIMEOUT 900 COMMAND ${operator} --seconds 600)
   # This test checks how `./run conformance --current` reports a package registry that does not
   # respond. The run itself needs all registries, so it is not a test here.
-  add_test(NAME conformance_newest
-    COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/newest_test.py
-    WORKING_DIRECTORY ${PROJECT_SOURCE_DIR})
-  set_tests_properties(conformance_newest PROPERTIES LABELS conformance TIMEOUT 200)
+  keel_check(conformance_newest LABELS conformance TIMEOUT 200
+    COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/newest_test.py)
   find_program(KEEL_ETCD etcd)
   if(KEEL_ETCD)
     foreach(suite keelctl keelctl_work)
-      add_test(NAME conformance_${suite}_etcd
+      keel_check(conformance_${suite}_etcd LABELS conformance TIMEOUT 400
         COMMAND /usr/bin/python3 ${CMAKE_CURRENT_SOURCE_DIR}/${suite}_suite.py
-                --server ${KEEL_ETCD} --keelctl $<TARGET_FILE:keelctl>
-        WORKING_DIRECTORY ${PROJECT_SOURCE_DIR})
-      set_tests_properties(conformance_${suite}_etcd PROPERTIES
-        LABELS conformance TIMEOUT 400)
+                --server ${KEEL_ETCD} --keelctl $<TARGET_FILE:keelctl>)
     endforeach()
   endif()
 endif()

@@ -7,10 +7,10 @@ if(TARGET keeld)
     cmake_parse_arguments(PARSE_ARGV 1 arg "" "SECONDS;SLOW_SECONDS" "")
     set(program ${KEEL_SYSTEM_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/${suite}_suite.py
                 --server $<TARGET_FILE:keeld>)
-    keel_check(faults_${suite} LABELS conformance TIMEOUT ${arg_SECONDS} PROCESSORS 2
+    keel_check(faults_${suite} LABELS conformance TIMEOUT ${arg_SECONDS} HEAVY
                COMMAND ${program})
     if(arg_SLOW_SECONDS)
-      keel_check(faults_${suite}_slow LABELS slow TIMEOUT ${arg_SLOW_SECONDS} PROCESSORS 2
+      keel_check(faults_${suite}_slow LABELS slow TIMEOUT ${arg_SLOW_SECONDS} HEAVY
                  COMMAND ${program} --slow)
     endif()
   endfunction()

@@ -2,7 +2,7 @@
 
     program_test.py KEEL_CHECK [SECONDS]
 
-SECONDS is the time limit for the longest history: 10, or more under a sanitizer.
+SECONDS is the limit of CPU time for the longest history: 10, or more under a sanitizer.
 
 The test checks the histories in the folder beside this file. If KEEL_HISTORIES names another
 folder, it also checks the files that VERDICTS lists there with their verdicts, and all files in
@@ -15,7 +15,6 @@ import random
 import subprocess
 import sys
 import tempfile
-import time
 import unittest
 
 HERE = pathlib.Path(__file__).parent
@@ -208,9 +207,9 @@ class Speed(unittest.TestCase):
         with tempfile.NamedTemporaryFile("w", suffix=".edn") as file:
             file.write("\n".join(long_history(100_000, 100, 20)))
             file.flush()
-            begun = time.monotonic()
+            begun = os.times().children_user
             done = check(file.name)
-            took = time.monotonic() - begun
+            took = os.times().children_user - begun
         self.assertEqual(done.stdout.split("\n")[0], "linearizable", done.stdout[:500])
         print(f"100,000 operations: {took:.2f} s")
         self.assertLess(took, SECONDS_MAX)

@@ -13,9 +13,9 @@ keel_test(jepsen_nemesis_test SOURCES nemesis_test.cc DEPS jepsen_nemesis OWN_MA
 set(KEEL_CHAOS_SECONDS 120 CACHE STRING "Duration of the faults in the keel-jepsen test run, in seconds")
 if(TARGET keeld AND TARGET keelctl AND NOT KEEL_SANITIZE)
   math(EXPR KEEL_CHAOS_TIMEOUT "${KEEL_CHAOS_SECONDS} * 4 + 1200")
-  keel_check(chaos_slice LABELS chaos TIMEOUT ${KEEL_CHAOS_TIMEOUT} PROCESSORS 2
+  keel_check(chaos_slice LABELS chaos TIMEOUT ${KEEL_CHAOS_TIMEOUT} HEAVY
              COMMAND $<TARGET_FILE:keel-jepsen> --server $<TARGET_FILE:keeld> --time ${KEEL_CHAOS_SECONDS} --seed 1)
-  keel_check(chaos_cleanup LABELS chaos TIMEOUT 400 PROCESSORS 2
+  keel_check(chaos_cleanup LABELS chaos TIMEOUT 400 HEAVY
              COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/cleanup_suite.py
                      --jepsen $<TARGET_FILE:keel-jepsen> --server $<TARGET_FILE:keeld>)
   keel_check(chaos_page LABELS chaos TIMEOUT 300

@@ -15,6 +15,9 @@ constexpr int kTurnsMax = 4;
 constexpr uint64_t kTurnUs = 100;
 // Connections whose turns are longer on average wait for the others.
 constexpr uint64_t kShortTurnUs = 50;
+// A turn that empties the socket and moves less than this counts as short, however slow the
+// machine is. Otherwise one small request could wait for a thousand busy connections.
+constexpr size_t kSmallTurnBytes = 4096;
 // A few bytes can cause a lot of work. So a connection reads this much at first, and then as much
 // as it can work off in two turns.
 constexpr size_t kFirstReadBytes = 512;
@@ -102,13 +105,16 @@ void Connection::TakeTurn() {
   if (closed_) return;
   const uint64_t began_us = environment_.clock->MonotonicUs();
   turn_end_us_ = began_us + kTurnUs;
+  turn_bytes_ = 0;
   if (std::exchange(readable_, false)) {
     Read(began_us);
   } else {
     Flush();
   }
   // The system may interrupt this thread for long, so a single turn counts for little.
-  const uint64_t took_us = std::min(environment_.clock->MonotonicUs() - began_us, kTurnUs);
+  const uint64_t took_us = turn_bytes_ < kSmallTurnBytes
+                               ? 0
+                               : std::min(environment_.clock->MonotonicUs() - began_us, kTurnUs);
   average_turn_us_ = (7 * average_turn_us_ + took_us) / 8;
 }
 
@@ -123,6 +129,7 @@ void Connection::Read(uint64_t now_us) {
       if (closed_) return;
       break;
     }
+    turn_bytes_ += outcome.bytes == buffer.size() ? kSmallTurnBytes : outcome.bytes;
     Take({buffer.data(), outcome.bytes}, now_us);
     if (closed_) return;
     const uint64_t began_us = std::exchange(now_us, environment_.clock->MonotonicUs());
@@ -188,6 +195,7 @@ bool Connection::WriteSome() {
       stream_->WaitWritable();
       return false;
     }
+    turn_bytes_ += outcome.bytes;
     out_.Consume(outcome.bytes);
   }
   return true;

@@ -104,6 +104,7 @@ class Connection final : public SessionHost, private StreamOwner {
   // The average length of the last turns, and when the current one should end.
   uint64_t average_turn_us_;
   uint64_t turn_end_us_ = 0;
+  size_t turn_bytes_ = 0;  // read and written in the current turn
   size_t read_bytes_max_;
   bool waits_for_turn_ = false;
   bool readable_ = false;

@@ -14,6 +14,11 @@ namespace {
 constexpr size_t kSpareCallsMax = 32;
 // Calls with larger buffers are not reused, so that an idle connection costs little memory.
 constexpr size_t kSpareCallBytesMax = 4 * 1024;
+// Refusals cost time too, so a connection may cause 10,000 at once, then 2,500 a
+// second. No pause is long, since the connection also carries pings and lease renewals.
+constexpr uint64_t kUsPerRefusal = 400;
+constexpr uint64_t kRefusalBurstUs = 4'000'000;
+constexpr uint64_t kRefusalPauseUsMax = 100'000;
 
 }  // namespace
 
@@ -54,7 +59,11 @@ void GrpcServerSession::OnTime(uint64_t now_us) {
 
 uint64_t GrpcServerSession::NextWakeUs() const {
   const uint64_t deadline_us = deadlines_.empty() ? kNever : deadlines_.begin()->first;
-  return std::min(deadline_us, http2_.NextWakeUs());
+  return std::min({deadline_us, http2_.NextWakeUs(), WantsInput() ? kNever : ReadsAgainUs()});
+}
+
+uint64_t GrpcServerSession::ReadsAgainUs() const {
+  return refusals_paid_us_ - std::min(refusals_paid_us_, kRefusalBurstUs);
 }
 
 void GrpcServerSession::StartDrain(uint64_t now_us) {
@@ -335,6 +344,10 @@ void GrpcServerSession::Abort(StreamId stream, const Status& status) {
 void GrpcServerSession::Forget(StreamId stream, Code code) {
   Calls::node_type node = calls_.extract(stream.value());
   Call& call = node.mapped();
+  if (code == Code::kResourceExhausted) {
+    refusals_paid_us_ = std::min(std::max(refusals_paid_us_, now_us_) + kUsPerRefusal,
+                                 now_us_ + kRefusalBurstUs + kRefusalPauseUsMax);
+  }
   if (call.counts != nullptr) options_.counts->End(call.counts, code, call.began_us);
   if (call.deadline_us != 0) deadlines_.erase({call.deadline_us, stream.value()});
   http2_.Consume(stream, std::exchange(call.held_bytes, 0));

@@ -71,6 +71,7 @@ class GrpcServerSession final : public Session, public CallSink, private Http2Ev
   // ---- Session ----
   void Receive(std::string_view bytes, uint64_t now_us) override;
   void Produce(OutputQueue* out) override;
+  [[nodiscard]] bool WantsInput() const override { return ReadsAgainUs() <= now_us_; }
   void OnTime(uint64_t now_us) override;
   [[nodiscard]] uint64_t NextWakeUs() const override;
   void StartDrain(uint64_t now_us) override;
@@ -154,6 +155,8 @@ class GrpcServerSession final : public Session, public CallSink, private Http2Ev
   // returns.
   void Forget(StreamId stream, Code code);
   void Touch();
+  // A client that repeats refused calls without a pause is read more slowly.
+  [[nodiscard]] uint64_t ReadsAgainUs() const;
   // Must run before the outermost function returns.
   void EndDrive();
 
@@ -178,6 +181,7 @@ class GrpcServerSession final : public Session, public CallSink, private Http2Ev
   // Streams whose handlers called ResumeReads from inside one of their own functions.
   std::vector<StreamId> resumed_;
   uint64_t now_us_;
+  uint64_t refusals_paid_us_ = 0;  // the time by which all refusals so far are within their rate
   bool driving_ = false;
 };
 

@@ -55,6 +55,7 @@ struct Http1Session::Parser {
   }
 
   http::request_parser<http::string_body> request;
+  size_t taken_bytes = 0;
   bool sent_continue = false;
 };
 
@@ -145,6 +146,10 @@ void Http1Session::Parse() {
         parser_->request.put(boost::asio::buffer(input_.data(), input_.size()), error);
     input_.erase(0, taken);
     if (error && error != http::error::need_more) return Refuse(StatusOfError(error));
+    // Tiny chunks cost much time for little data.
+    parser_->taken_bytes += taken;
+    const size_t body_bytes = parser_->request.get().body().size();
+    if (parser_->taken_bytes > 2 * (body_bytes + options_.header_bytes_max)) return Refuse(413);
     if (parser_->request.is_done()) return Dispatch();
     if (parser_->request.is_header_done() && !parser_->sent_continue &&
         boost::beast::iequals(parser_->request.get()[http::field::expect], "100-continue")) {

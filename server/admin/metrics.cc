@@ -226,16 +226,17 @@ void Metrics::Finish(Scrape* scrape) {
 
 void Metrics::Send(std::shared_ptr<const std::string> page, std::vector<PageCallback> callbacks) {
   // Each reply copies the page, so many replies at once would delay other clients.
-  constexpr size_t kRepliesAtOnce = 8;
-  for (size_t i = 0; i < kRepliesAtOnce && !callbacks.empty(); ++i) {
+  constexpr uint64_t kReplyIntervalUs = 1'000;
+  if (!callbacks.empty()) {
     callbacks.back()(*page);
     callbacks.pop_back();
   }
   if (!callbacks.empty()) {
-    return environment_.client->Post(
-        [this, page = std::move(page), callbacks = std::move(callbacks)]() mutable {
-          Send(std::move(page), std::move(callbacks));
-        });
+    environment_.client->PostAfter(kReplyIntervalUs, [this, page = std::move(page),
+                                                      callbacks = std::move(callbacks)]() mutable {
+      Send(std::move(page), std::move(callbacks));
+    });
+    return;
   }
   collecting_ = !waiting_.empty();
   if (!collecting_) return;

@@ -20,6 +20,10 @@ constexpr uint64_t kBusyTickUsMax = 100'000;
 constexpr size_t kSharesMax = 32;
 // All waiting requests may be this many times as large as the running ones.
 constexpr size_t kWaitingFactor = 16;
+// A connection floods if a request of it has waited too long in a queue of this many shares. It
+// then may not wait at all, until it has kept to its share for kFloodTicks.
+constexpr size_t kFloodShares = 20;
+constexpr uint64_t kFloodTicks = 50;
 // The time for which a request may wait in addition while the member finishes nothing.
 constexpr uint64_t kPauseUsMax = 4'000'000;
 
@@ -35,6 +39,10 @@ void AdmissionQueue::Add(const Arrival& arrival, std::shared_ptr<Request> reques
   if (connection.waiters.empty() && total_.running_bytes < options_.running_bytes_max &&
       HasRoom(user) && HasRoom(connection)) {
     return Start(&connection, request.get());
+  }
+  if (tick_ < connection.floods_until_tick) {
+    connection.floods_until_tick = tick_ + kFloodTicks;
+    return Refuse(request.get(), "this connection has far more requests than its share");
   }
   if (!MayWait(connection)) return Refuse(request.get(), "its queue is full");
   const uint64_t now_us = clock_->MonotonicUs();
@@ -73,8 +81,12 @@ bool AdmissionQueue::HasRoom(const User& user) const {
 }
 
 bool AdmissionQueue::HasRoom(const Connection& connection) const {
+  return connection.running_bytes < ShareBytes(connection);
+}
+
+size_t AdmissionQueue::ShareBytes(const Connection& connection) const {
   const size_t shares = 2 * users_.size() * connection.user->connections.size();
-  return connection.running_bytes * std::min(shares, kSharesMax) < options_.running_bytes_max;
+  return std::max<size_t>(options_.running_bytes_max / std::min(shares, kSharesMax), 1);
 }
 
 // The second half of the queue is only for those who have less than their share of the first.
@@ -154,6 +166,9 @@ void AdmissionQueue::Tick() {
     for (auto& entry : user.connections) {
       entry.second.waiters.remove_if([&](const Waiter& waiter) {
         if (now_us < waiter.until_us && busy_us_ < waiter.until_busy_us) return false;
+        if (entry.second.waiting_bytes > kFloodShares * ShareBytes(entry.second)) {
+          entry.second.floods_until_tick = tick_ + kFloodTicks;
+        }
         Count(&entry.second, &Usage::waiting_bytes, -waiter.request->cost_bytes_);
         late.push_back(waiter.request);
         return true;
@@ -162,7 +177,8 @@ void AdmissionQueue::Tick() {
     std::erase_if(user.connections, [this](const auto& entry) {
       const Connection& connection = entry.second;
       return connection.running_bytes + connection.waiting_bytes == 0 && !connection.is_ready &&
-             tick_ > connection.used_in_tick + kIdleTicksMax;
+             tick_ >
+                 std::max(connection.used_in_tick + kIdleTicksMax, connection.floods_until_tick);
     });
   }
   std::erase_if(users_, [](const auto& entry) { return entry.second.connections.empty(); });

@@ -87,6 +87,7 @@ class AdmissionQueue {
     std::list<Waiter> waiters;
     bool is_ready = false;  // the connection is in user->ready
     uint64_t used_in_tick = 0;
+    uint64_t floods_until_tick = 0;
   };
   struct User : Usage {
     std::unordered_map<uint64_t, Connection> connections;
@@ -96,6 +97,7 @@ class AdmissionQueue {
 
   [[nodiscard]] bool HasRoom(const User& user) const;
   [[nodiscard]] bool HasRoom(const Connection& connection) const;
+  [[nodiscard]] size_t ShareBytes(const Connection& connection) const;
   [[nodiscard]] bool MayWait(const Connection& connection) const;
   void Count(Connection* connection, size_t Usage::*counter, ptrdiff_t bytes);
   void Start(Connection* connection, Request* request);

@@ -181,16 +181,14 @@ Status Core::CheckState() const {
   return holds_state_ ? Status() : StatusOf(ApiError::kCatchingUp);
 }
 
-bool Core::IsBehind(const Caller& caller) const {
+bool Core::IsBehind(const kv::ReadView& now, const Caller& caller) const {
   if (caller.token.empty()) return false;
-  const ViewPtr now = view();
-  return auth::Tokens::AppliedAtLogin(caller.token) > now->applied() ||
-         tokens_.IsOfLaterUser(caller.token, now->auth());
+  return auth::Tokens::AppliedAtLogin(caller.token) > now.applied() ||
+         tokens_.IsOfLaterUser(caller.token, now.auth());
 }
 
-Status Core::Authorise(Access access, Caller* caller) {
-  const ViewPtr now = view();
-  const kv::AuthState& auth = now->auth();
+Status Core::Authorise(const kv::ReadView& now, Access access, Caller* caller) {
+  const kv::AuthState& auth = now.auth();
   if (!auth.enabled()) return {};
   kv::Origin& origin = caller->origin;
   if (!caller->token.empty()) {

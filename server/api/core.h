@@ -108,9 +108,9 @@ class Core final : public std::enable_shared_from_this<Core> {
   };
   // Returns whether the client has logged in at a later state than this member has, so that the
   // member does not know its user yet.
-  [[nodiscard]] bool IsBehind(const Caller& caller) const;
+  [[nodiscard]] bool IsBehind(const kv::ReadView& now, const Caller& caller) const;
   // Finds out who the caller is, and returns an error if it may not call the method.
-  [[nodiscard]] Status Authorise(Access access, Caller* caller);
+  [[nodiscard]] Status Authorise(const kv::ReadView& now, Access access, Caller* caller);
   [[nodiscard]] const auth::Tokens& tokens() const { return tokens_; }
   // Passwords are hashed there.
   [[nodiscard]] Executor& logins() const {

@@ -35,9 +35,10 @@ class UnaryCall final : public AdmissionQueue::Request,
     if (Status why = net::ParseInto(bytes, request_.get()); !why.ok()) {
       return call_.Finish(std::move(why));
     }
-    if (!core().IsBehind(caller_)) return Admit();
+    const ViewPtr now = core().view();
+    if (!core().IsBehind(*now, caller_)) return Admit(*now);
     core().Read(Core::Where::kTransport, [self = shared_from_this()](const Result<ViewPtr>& view) {
-      view.ok() ? self->Admit() : self->Refuse(view.status());
+      view.ok() ? self->Admit(**view) : self->Refuse(view.status());
     });
   }
 
@@ -62,8 +63,8 @@ class UnaryCall final : public AdmissionQueue::Request,
   [[nodiscard]] Trace* trace() { return &trace_; }
 
  private:
-  void Admit() {
-    Status why = core().Authorise(method_->rules.access, &caller_);
+  void Admit(const kv::ReadView& now) {
+    Status why = core().Authorise(now, method_->rules.access, &caller_);
     accounting_ = Accounting(&core(), caller_, request_.get());
     if (why.ok()) why = accounting_.CountRequest(size_bytes_);
     if (!why.ok()) return Refuse(std::move(why));
@@ -139,8 +140,8 @@ net::StreamingMethod Streaming(const CorePtr& core, Core::Rules rules, MakeStrea
     Caller caller = CallerOf(context, core->FindMethod(context.path));
     Status why = core->CheckStreamCaller(caller, rules.learners);
     // The client asks again, and by then this member has caught up.
-    if (why.ok() && core->IsBehind(caller)) why = StatusOf(ApiError::kCatchingUp);
-    if (why.ok()) why = core->Authorise(rules.access, &caller);
+    if (why.ok() && core->IsBehind(*core->view(), caller)) why = StatusOf(ApiError::kCatchingUp);
+    if (why.ok()) why = core->Authorise(*core->view(), rules.access, &caller);
     if (why.ok()) return make(core, call, caller);
     Accounting(core.get(), caller, nullptr).Audit(why);
     call.Finish(std::move(why));

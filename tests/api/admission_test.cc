@@ -100,6 +100,20 @@ TEST_F(AdmissionTest, RefusesWhatWaitsTooLongWhileOthersAreServed) {
   EXPECT_THAT(flood.refusals.back(), testing::ContainsRegex("too many requests.*waited too long"));
 }
 
+TEST_F(AdmissionTest, AFloodIsRefusedAtOnceUntilItKeepsToItsShare) {
+  Sender other{.connection = 1, .repeats = true};
+  Sender flood{.connection = 2};
+  Send(&other, 16);
+  Send(&flood, 520);
+  Serve(400);
+  flood.refusals.clear();
+  Send(&flood, 20);
+  EXPECT_EQ(flood.refusals.size(), 4U);
+  Serve(1'100);
+  Send(&flood, 20);
+  EXPECT_EQ(flood.refusals.size(), 4U);
+}
+
 TEST_F(AdmissionTest, AnElectionIsNoOverload) {
   Sender sender;
   Send(&sender, 200);
@@ -142,7 +156,7 @@ TEST_F(AdmissionTest, RandomRequestsEndOnceAndStayWithinTheLimits) {
     Serve(prng.Below(prng.OneIn(100) ? 600 : 4));
     ASSERT_TRUE(queue_.waiting_bytes() == 0 || !running_.empty()) << "a request was forgotten";
   }
-  Serve(1'000);
+  Serve(2'000);
   for (const Sender& sender : senders) open -= sender.served + sender.refusals.size();
   EXPECT_EQ(open, 0U);
   EXPECT_EQ(queue_.running_bytes() + queue_.waiting_bytes(), 0U);

@@ -88,8 +88,8 @@ def overload(options):
             with pinned(Cluster(options.server, extra=[f"--rate-limits={limits}"])) as cluster:
                 leader = cluster.leader()
                 before = load(leader, streams=streams, seconds=3)
-                hostile = start_load(leader, connections=1, streams=10_000, prefix="hostile/", seconds=4)
-                time.sleep(1)
+                hostile = start_load(leader, connections=1, streams=10_000, prefix="hostile/", seconds=5)
+                time.sleep(2)
                 beside = load(leader, streams=streams, seconds=3)
                 result_of(hostile)
                 after = load(leader, streams=streams, seconds=3)

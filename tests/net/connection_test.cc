@@ -254,13 +254,34 @@ TEST_F(ConnectionTest, RespondsThoughThereIsNothingToReadWhenItsTurnComes) {
   pages_.Add({.method = "GET", .path = "/later"},
              [&](HttpCall call, const HttpRequest&) { later = call; });
   const std::string request = ExpensiveRequest();
-  for (int i = 0; i < 10; ++i) Arrive(request);
+  for (int i = 0; i < 1'000; ++i) line_.incoming += request;
+  while (!line_.incoming.empty()) Readable();
   Arrive("GET /later HTTP/1.1\r\nHost: me\r\n\r\n");
   line_.outgoing.clear();
   later.Respond({.body = "done"});
   line_.owner->OnReadable();
   executor_.Run();
   EXPECT_TRUE(line_.outgoing.ends_with("done"));
+}
+
+TEST_F(ConnectionTest, SingleSmallRequestsWaitForNoTurnEvenOnASlowMachine) {
+  const std::string request = ExpensiveRequest();
+  for (int i = 0; i < 20; ++i) Arrive(request);
+  line_.incoming += request;
+  line_.owner->OnReadable();
+  EXPECT_EQ(expensive_requests_, 21);
+}
+
+TEST_F(ConnectionTest, ReadsSlowlyFromAClientThatRepeatsRefusedCalls) {
+  Arrive(frames::Preface());
+  for (uint32_t i = 0; i <= 10'000; ++i) {
+    ASSERT_TRUE(connection_->session()->WantsInput());
+    Arrive(frames::Unary(1 + 2 * i, "/keel.test.Echo/Fail", "\x08"));
+  }
+  EXPECT_FALSE(connection_->session()->WantsInput());
+  executor_.Pass(1'000);
+  Arrive(frames::Unary(30'001, "/keel.test.Echo/Unary", "q"));
+  EXPECT_EQ(log_.unary, 1U);
 }
 
 TEST_F(ConnectionTest, ReportsThatThePeerHasClosed) {

@@ -259,6 +259,12 @@ TEST_F(Http1SessionTest, CountsAnUnfinishedBodyAsHeldMemory) {
   EXPECT_EQ(session_->held().requests_bytes, 0U);
 }
 
+TEST_F(Http1SessionTest, RefusesALongBodyOfTinyChunks) {
+  std::string request = "POST /echo HTTP/1.1\r\nHost: me\r\nTransfer-Encoding: chunked\r\n\r\n";
+  for (int i = 0; i < 20'000; ++i) request += "1\r\nx\r\n";
+  EXPECT_EQ(StatusOf(request), "413");
+}
+
 TEST_F(Http1SessionTest, WebPagesNeedPermission) {
   const std::string request = "GET /health HTTP/1.1\r\nHost: me:2379\r\nOrigin: http://a\r\n\r\n";
   const auto allows = [&](const std::string& origin) {

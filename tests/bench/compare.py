@@ -177,7 +177,7 @@ def main():
     parser.add_argument("--failovers", type=int, default=10)
     options = parser.parse_args()
     if options.peer == "etcd":
-        options.peer, release = newest.etcd(newest.Go(options.tools), options.tools)
+        options.peer, release = newest.etcd(newest.Go(options.tools.resolve()), options.tools.resolve())
         print(release)
     for tool in ("h2load", "etcdctl", *([options.peer] if options.peer else [])):
         if shutil.which(tool) is None:

@@ -104,7 +104,7 @@ endif()
 
 find_program(KEEL_MOLD mold)
 find_program(KEEL_LLD ld.lld)
-if(KEEL_MOLD)
+if(KEEL_MOLD AND NOT KEEL_SANITIZE)
   add_link_options(-fuse-ld=mold)
 elseif(KEEL_LLD)
   add_link_options(-fuse-ld=lld)

@@ -120,7 +120,7 @@ def test(directory, arguments):
     costs = {}
     for each in plan["tests"]:
         properties = {entry["name"]: entry["value"] for entry in each.get("properties", [])}
-        costs[each["name"]] = properties.get("COST", 1)
+        costs[each["name"]] = properties.get("COST", 1) * properties.get("PROCESSORS", 1)
     progress = Progress("testing", sum(costs.values()))
 
     def on_line(line):

@@ -83,7 +83,13 @@ def keelctl_works_and_says_what_is_wrong(cluster):
     refused = keelctl(cluster, "get", "tls/keel", ca="client")
     contains(refused.stderr, "is signed by no trusted CA")
     equal(len(refused.stderr.splitlines()), 1, refused.stderr)
-    wait_for_log(member, start, "the client refused the certificate of this server")
+
+    def is_logged():
+        # The log names one refused client every ten seconds, and may have just named another.
+        keelctl(cluster, "get", "tls/keel", ca="client")
+        return "the client refused the certificate of this server" in member.log()[start:]
+
+    wait_for("the log to name the refusal", is_logged, 60)
 
 
 @SUITE.case

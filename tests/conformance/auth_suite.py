@@ -20,7 +20,8 @@ ANN = ("--user", "ann:ann's password")
 
 def run(cluster, *arguments, fails_with=None):
     """Runs etcdctl and returns its output. `fails_with` is a part of the expected error."""
-    done = cluster.etcdctl(*arguments)
+    # Passwords are hashed with low priority, which takes seconds on a busy machine.
+    done = cluster.etcdctl("--dial-timeout=20s", "--command-timeout=20s", *arguments)
     if fails_with is None:
         assert done.returncode == 0, f"{arguments}: {done.stderr}"
         return done.stdout

@@ -6,6 +6,7 @@ import sys
 
 sys.path.append(sys.path[0] + "/../support")
 
+from adaptive_timeout import wait_for
 from auth_suite import b64, post, run
 from keelctl_calls import KEELCTL
 from suite import Suite, contains, equal
@@ -29,11 +30,19 @@ def the_audit_log_has_the_writes_of_grpc_and_the_gateway(cluster):
 
 @SUITE.case(nodes=1, extra=["--rate-limits=prefix:slow/=1KB/s"])
 def a_rate_limit_names_itself_and_libkeel_waits_for_it(cluster):
+    lines = cluster.directory / "lines"
+    run(cluster, "put", "slow/2", "v")
+    done = cluster.run_client(KEELCTL, "export")
+    equal(done.returncode, 0, done.stderr)
+    lines.write_text(done.stdout)
+    run(cluster, "del", "slow/2")
     put = {"key": b64("slow/1"), "value": b64("v" * 3000)}
     replies = (post(cluster, "kv/put", put) for _ in range(100))
     contains(next(body["message"] for status, body in replies if status == 429), "prefix:slow/=1KB/s")
-    done = cluster.run_client(KEELCTL, "--command-timeout=25s", "get", "slow/1", "--keys-only")
-    equal(done.stdout.strip(), "slow/1", done.stderr)
+    # Unlike put and get, import lets libkeel repeat its calls.
+    done = cluster.run_client(KEELCTL, "import", str(lines), timeout_s=60)
+    equal(done.returncode, 0, done.stderr)
+    wait_for("the imported key", lambda: cluster.members[0].has("slow/2", "v"))
 
 
 if __name__ == "__main__":

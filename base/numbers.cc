@@ -16,13 +16,13 @@ std::optional<uint64_t> ParseDurationNs(std::string_view text) {
                                                                           {"s", 1e9},
                                                                           {"m", 6e10},
                                                                           {"h", 3.6e12}}};
-  constexpr std::string_view kDigits = "0123456789.";
+  constexpr std::string_view kNumberCharacters = "0123456789.";
   if (text == "0") return 0;
   if (text.empty()) return std::nullopt;
   double total_ns = 0;
   while (!text.empty()) {
-    const size_t unit_at = std::min(text.find_first_not_of(kDigits), text.size());
-    const size_t end = std::min(text.find_first_of(kDigits, unit_at), text.size());
+    const size_t unit_at = std::min(text.find_first_not_of(kNumberCharacters), text.size());
+    const size_t end = std::min(text.find_first_of(kNumberCharacters, unit_at), text.size());
     const std::optional<double> number = ParseNumber<double>(text.substr(0, unit_at));
     const auto* const unit = std::find_if(kUnits.begin(), kUnits.end(), [&](const auto& each) {
       return each.first == text.substr(unit_at, end - unit_at);

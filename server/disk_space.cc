@@ -52,6 +52,16 @@ Result<DiskRoom> FindScarcestDisk(FileSystem* files, const std::vector<std::stri
   return *scarcest;
 }
 
+bool RememberLowDisk(FileSystem* files, const std::string& directory, bool is_low) {
+  const std::string path = directory + "/disk_was_low";
+  if (const Result<bool> exists = files->Exists(path); exists.ok() && *exists) return true;
+  // If the file is lost, an operator may have to clear the alarm after the next start.
+  if (is_low && files->OpenAppendable(path, OpenMode::kCreateOrKeep).ok()) {
+    (void)files->SyncDirectory(directory);
+  }
+  return is_low;
+}
+
 Result<bool> CreateStartReserve(FileSystem* files, const std::string& directory) {
   const std::string path = ReservePath(directory);
   KEEL_ASSIGN_OR_RETURN(const bool exists, files->Exists(path));

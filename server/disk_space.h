@@ -37,6 +37,10 @@ struct DiskRoom {
 [[nodiscard]] Result<DiskRoom> FindScarcestDisk(FileSystem* files,
                                                 const std::vector<std::string>& directories);
 
+// Returns whether the disk is nearly full or has ever been. An empty file in the data directory
+// records it.
+[[nodiscard]] bool RememberLowDisk(FileSystem* files, const std::string& directory, bool is_low);
+
 // Creates the reserve file in the data directory if the disk has plenty of space. Returns whether
 // the file exists now.
 [[nodiscard]] Result<bool> CreateStartReserve(FileSystem* files, const std::string& directory);

@@ -3,6 +3,7 @@
 #include <glog/logging.h>
 
 #include <algorithm>
+#include <bit>
 #include <utility>
 #include <variant>
 
@@ -15,6 +16,8 @@ namespace {
 // How many compactions in a row may fail to free a tenth of the quota before the alarm is raised.
 // Writes may use the space as fast as it is freed.
 constexpr int kCompactionsMax = 4;
+// Under the alarm, a compaction is repeated after this many polls, then after twice as many.
+constexpr uint64_t kFirstRetryPolls = 32;
 
 constexpr uint64_t kCheckOthersEveryUs = 1'000'000;
 
@@ -40,18 +43,15 @@ SizeLimits Lower(const SizeLimits& a, const SizeLimits& b) {
 QuotaPlan::Step QuotaPlan::Next(const Now& now) {
   const uint64_t quota_bytes = now.limits.quota_bytes;
   const bool is_full = now.size_bytes >= quota_bytes;
+  if (!now.is_raised) under_alarm_.reset();
   if (is_full && now.live_bytes >= quota_bytes && !now.is_raised) return {.action = Action::kRaise};
   if (now.is_compacting) {
-    // Data that is written during this compaction can be compacted later, even while the alarm is
-    // raised.
-    if (!now.is_raised) live_bytes_ = std::numeric_limits<uint64_t>::max();
     // Writes use the space faster than it is freed, so stop them before the disk is full.
     const bool is_far_beyond = now.size_bytes >= now.limits.stop_bytes;
     return {.action = is_far_beyond && !now.is_raised ? Action::kRaise : Action::kNone};
   }
   if (now.size_bytes < quota_bytes - quota_bytes / 10) {
     compactions_ = 0;
-    live_bytes_ = std::numeric_limits<uint64_t>::max();
     return {.action = now.is_raised ? Action::kLower : Action::kNone};
   }
   // The last proposal of a compaction was lost, so repeat it.
@@ -62,22 +62,30 @@ QuotaPlan::Step QuotaPlan::Next(const Now& now) {
   // Keep the newest revision: `etcdctl compact` fails for a revision that is already compacted, and
   // operators use it.
   const Revision last = std::max(Revision(now.revision.value() - 1), now.compacted);
-  // While the alarm is raised, deleted keys free space only after their history is compacted. That
-  // rewrites the state, so wait until the live data has shrunk by a hundredth of the quota.
-  if (now.is_raised) {
-    const bool has_shrunk =
-        now.live_bytes < live_bytes_ && now.live_bytes + quota_bytes / 100 <= live_bytes_;
-    return last > target_ && has_shrunk ? CompactHistory(last, now) : Step();
-  }
+  if (now.is_raised) return MayFreeMore(last, now) ? CompactHistory(last, now) : Step();
   if (compactions_ == kCompactionsMax) return {.action = Action::kRaise};
   if (compactions_++ > 0) return CompactHistory(last, now);
   const uint64_t kept = last.value() - now.compacted.value();
   return CompactHistory(Revision(last.value() - kept / 2), now);
 }
 
+// A compaction rewrites the state, so under the alarm it needs a reason: it is the first, or
+// deletes have shrunk the live data by a hundredth of the quota, or a long read may have ended that
+// kept the last one from freeing the space.
+bool QuotaPlan::MayFreeMore(Revision target, const Now& now) {
+  if (!under_alarm_) return true;
+  const uint64_t quota_bytes = now.limits.quota_bytes;
+  if (target > target_ && now.live_bytes + quota_bytes / 100 < under_alarm_->live_bytes)
+    return true;
+  const uint64_t polls = ++under_alarm_->idle_polls;
+  return now.live_bytes < quota_bytes && polls >= kFirstRetryPolls && std::has_single_bit(polls);
+}
+
 QuotaPlan::Step QuotaPlan::CompactHistory(Revision target, const Now& now) {
   target_ = target;
-  live_bytes_ = now.live_bytes;
+  if (now.is_raised) {
+    under_alarm_ = {now.live_bytes, under_alarm_ ? under_alarm_->idle_polls : 0};
+  }
   return {.action = Action::kCompactHistory, .target = target};
 }
 
@@ -85,7 +93,10 @@ void Quota::Poll() {
   options_.executor->PostAfter(options_.poll_every_us, [this] { Poll(); });
   options_.pool->Post([this] {
     const Result<DiskRoom> disk = FindScarcestDisk(options_.files, options_.directories);
-    options_.executor->Post([this, disk] {
+    const bool was_low =
+        RememberLowDisk(options_.files, options_.directories.front(), disk.ok() && disk->IsLow());
+    options_.executor->Post([this, disk, was_low] {
+      has_seen_low_disk_ |= was_low;
       if (disk.ok()) return WatchDisk(*disk);
       is_needed_ = false;
     });
@@ -125,7 +136,6 @@ void Quota::WatchDisk(const DiskRoom& disk) {
   disk_ = disk;
   const uint64_t enough_bytes = disk.free_bytes_min + (is_disk_low_ ? disk.free_bytes_min / 4 : 0);
   const bool is_low = disk.available_bytes < enough_bytes;
-  has_seen_low_disk_ |= is_low;
   if (std::exchange(is_disk_low_, is_low) != is_low) {
     const std::string values = " directory=" + disk.directory +
                                " available_bytes=" + std::to_string(disk.available_bytes) +
@@ -175,11 +185,8 @@ void Quota::Act(const QuotaPlan::Now& now) {
   QuotaPlan::Now current = now;
   current.is_compacting = is_compacting_;
   const QuotaPlan::Step step = plan_.Next(current);
-  // An alarm that was already raised at the start comes from an earlier boot.
-  if (!owns_alarm_.has_value()) owns_alarm_ = now.is_raised;
   if (step.action == QuotaPlan::Action::kNone) return;
   const bool lowers = step.action == QuotaPlan::Action::kLower;
-  if (lowers && options_.bytes == 0 && !*owns_alarm_) return;
   const bool shortens = step.action == QuotaPlan::Action::kCompactHistory;
   if (!shortens && is_setting_alarm_) return;
   const bool has_limit = now.limits != SizeLimits();
@@ -209,7 +216,6 @@ void Quota::CompactHistory(Revision target) {
 }
 
 void Quota::SetAlarm(bool raise) {
-  if (raise) owns_alarm_ = true;
   is_setting_alarm_ = true;
   Propose(
       kv::AlarmOp{

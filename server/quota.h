@@ -68,12 +68,17 @@ class QuotaPlan {
   [[nodiscard]] Step Next(const Now& now);
 
  private:
+  bool MayFreeMore(Revision target, const Now& now);
   Step CompactHistory(Revision target, const Now& now);
 
   int compactions_ = 0;  // compactions since there was last enough space
-  // Revision and live size at the last kCompactHistory.
-  Revision target_;
-  uint64_t live_bytes_ = std::numeric_limits<uint64_t>::max();
+  Revision target_;      // of the last kCompactHistory
+  // Set by the first compaction that began while the alarm was raised.
+  struct UnderAlarm {
+    uint64_t live_bytes = 0;  // at the last compaction
+    uint64_t idle_polls = 0;
+  };
+  std::optional<UnderAlarm> under_alarm_;
 };
 
 class Quota {
@@ -111,13 +116,12 @@ class Quota {
   QuotaPlan plan_;
   bool is_compacting_ = false;
   bool has_start_reserve_ = false;  // also true while the file is being created
-  // Whether this object raised the member's alarm. A client may raise it too.
-  std::optional<bool> owns_alarm_;
   bool is_setting_alarm_ = false;
   bool is_raised_ = false;  // whether the alarm was raised at the last poll
   DiskRoom disk_;
   bool is_disk_low_ = false;
-  // Without a quota, this object clears an alarm only if a nearly full disk caused it.
+  // Earlier boots count too. If this is false and there is no quota, an alarm comes from a client,
+  // and stays.
   bool has_seen_low_disk_ = false;
   bool is_checking_others_ = false;
   // Whether the disk is nearly full and the other members cannot form a quorum without this one.

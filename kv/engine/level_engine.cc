@@ -9,6 +9,7 @@ namespace keel::kv {
 namespace {
 
 constexpr int kFilterBitsPerKey = 10;
+constexpr std::string_view kUnusedKeySuffix = "\x01\xfe no key of the engine ends with this";
 
 void RaiseTo(std::atomic<uint64_t>* value, uint64_t least) {
   uint64_t seen = value->load();
@@ -210,6 +211,12 @@ Status LevelEngine::Defragment(std::string* from) {
   const leveldb::Slice last(end);
   // CompactRange waits for a background thread, which a deterministic engine does not have.
   if (!options_.deterministic) {
+    // LevelDB rewrites a table of its last level only if newer data overlaps it. So delete a key
+    // that does not exist at each end of the part.
+    WriteBatch ends;
+    ends.Delete(*from + std::string(kUnusedKeySuffix));
+    ends.Delete((end.empty() ? "\xff" : end) + std::string(kUnusedKeySuffix));
+    KEEL_RETURN_IF_ERROR(Write(ends, Index()));
     database_->CompactRange(from->empty() ? nullptr : &first, end.empty() ? nullptr : &last);
   }
   *from = end;

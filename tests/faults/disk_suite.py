@@ -200,6 +200,19 @@ def writes_are_refused_before_the_disk_is_full(cluster):
 
 
 @SUITE.case(make=SharedDiskCluster, nodes=1)
+def the_alarm_ends_if_space_was_freed_while_the_member_was_down(cluster):
+    member = cluster.members[0]
+    with open(cluster.filler, "wb") as file:
+        os.posix_fallocate(file.fileno(), 0, shutil.disk_usage(cluster.mount).free - (80 << 20))
+    wait_for("the alarm is raised", lambda: "NOSPACE" in cluster.etcdctl("alarm", "list").stdout, PATIENCE_S)
+    member.kill()
+    cluster.make_room()
+    member.start()
+    with Client([member]) as client:
+        wait_for("writes are accepted again", lambda: client.tries("after", "v", 5), PATIENCE_S)
+
+
+@SUITE.case(make=SharedDiskCluster, nodes=1)
 def old_revisions_make_room_for_new_ones(cluster):
     """The same keys are written until their history would not fit on the disk."""
     with Client(cluster.members, timeout_s=30) as client:

@@ -248,6 +248,27 @@ TEST(LevelLog, TruncatedLogGivesAPrefixOfItsRecords) {
   }
 }
 
+TEST(LevelDefragmentation, FreesRecordsThatAReaderKeptDuringTheLastRun) {
+  simfs::SimulatedFileSystem disk;
+  const auto engine =
+      LevelEngine::Open({.files = &disk, .directory = "/kv", .compress = false}).value();
+  WriteBatch puts;
+  WriteBatch deletes;
+  for (int i = 0; i < 1'000; ++i) {
+    puts.Put(std::to_string(i), std::string(1'000, 'v'));
+    deletes.Delete(std::to_string(i));
+  }
+  ASSERT_TRUE(engine->Write(puts, Index(1)).ok());
+  EngineSnapshotPtr reader = engine->Snapshot();
+  ASSERT_TRUE(engine->Write(deletes, Index(2)).ok());
+  std::string from;
+  ASSERT_TRUE(engine->Defragment(&from).ok());
+  EXPECT_GT(engine->SizeBytes(), 1'000'000U);
+  reader.reset();
+  ASSERT_TRUE(engine->Defragment(&from).ok());
+  EXPECT_LT(engine->SizeBytes(), 10'000U);
+}
+
 TEST(LevelDefragmentation, CompactsTheDataInSteps) {
   simfs::SimulatedFileSystem disk;
   auto engine = LevelEngine::Open(

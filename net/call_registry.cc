@@ -48,6 +48,11 @@ bool CallRegistry::IsOpen(CallId call) const {
   return sink != nullptr && sink->IsOpen(call);
 }
 
+bool CallRegistry::IsSending(CallId call) const {
+  const CallSink* sink = Find(call);
+  return sink != nullptr && sink->IsSending(call);
+}
+
 HttpSink* CallRegistry::FindHttp(CallId call) const {
   const auto found = http_.find(call.connection.value());
   return found == http_.end() ? nullptr : found->second;

@@ -28,6 +28,7 @@ class CallRegistry final : public CallSink, public HttpSink {
   void Finish(CallId call, Ending ending) override;
   void ResumeReads(CallId call) override;
   [[nodiscard]] bool IsOpen(CallId call) const override;
+  [[nodiscard]] bool IsSending(CallId call) const override;
 
   void Respond(CallId call, HttpResponse response) override;
   void Subscribe(CallId call, HttpStreamEvents events) override;

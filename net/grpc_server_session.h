@@ -86,6 +86,7 @@ class GrpcServerSession final : public Session, public CallSink, private Http2Ev
   void Finish(CallId call, Ending ending) override;
   void ResumeReads(CallId call) override;
   [[nodiscard]] bool IsOpen(CallId call) const override;
+  [[nodiscard]] bool IsSending(CallId call) const override { return http2_.HasQueued(call.stream); }
 
   [[nodiscard]] const Http2Session& http2() const { return http2_; }
   [[nodiscard]] size_t calls() const { return calls_.size(); }

@@ -69,6 +69,7 @@ class CallSink {
   virtual void Finish(CallId call, Ending ending) = 0;
   virtual void ResumeReads(CallId call) = 0;
   [[nodiscard]] virtual bool IsOpen(CallId call) const = 0;
+  [[nodiscard]] virtual bool IsSending(CallId /*call*/) const { return false; }
 };
 
 class ServerCall {
@@ -92,6 +93,8 @@ class ServerCall {
   void ResumeReads() const { sink_->ResumeReads(id_); }
   // Returns false when the client no longer waits, so that the handler can stop its work.
   [[nodiscard]] bool IsOpen() const { return sink_ != nullptr && sink_->IsOpen(id_); }
+  // Returns whether messages wait for the client to read. This may outlast the call.
+  [[nodiscard]] bool IsSending() const { return sink_->IsSending(id_); }
 
  private:
   CallSink* sink_ = nullptr;

@@ -11,7 +11,6 @@
 
 #include "base/clock.h"
 #include "base/executor.h"
-#include "base/executor.h"
 #include "net/lifetime_token.h"
 
 namespace keel::net {

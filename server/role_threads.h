@@ -2,7 +2,7 @@
 //
 // core: the Raft core and the peers' sockets. client: the clients' sockets, the services and the
 // health checks. wal: the log. apply: the state. pool: blocking work of the node. reads: blocking
-// reads of clients. logins: the hashing of passwords. bulk: snapshots for clients. The last two have
+// reads of clients. logins: the hashing of passwords. bulk: snapshots for clients, with
 // low priority. The member owns the threads; they start at once.
 #pragma once
 
@@ -63,7 +63,7 @@ struct RoleThreads {
         apply("keel-apply", clock),
         pool("keel-pool", clock),
         reads("keel-reads", clock),
-        logins("keel-logins", clock, RoleThread::kLowPriority),
+        logins("keel-logins", clock),
         bulk("keel-bulk", clock, RoleThread::kLowPriority) {}
 
   [[nodiscard]] node::Roles roles() {

@@ -20,9 +20,7 @@ constexpr uint64_t kBusyTickUsMax = 100'000;
 constexpr size_t kSharesMax = 32;
 // All waiting requests may be this many times as large as the running ones.
 constexpr size_t kWaitingFactor = 16;
-// A connection floods if a request of it has waited too long in a queue of this many shares. It
-// then may not wait at all, until it has kept to its share for kFloodTicks.
-constexpr size_t kFloodShares = 20;
+// A flood ends when its connection has kept to its share for this many ticks.
 constexpr uint64_t kFloodTicks = 50;
 // The time for which a request may wait in addition while the member finishes nothing.
 constexpr uint64_t kPauseUsMax = 4'000'000;
@@ -36,11 +34,13 @@ void AdmissionQueue::Add(const Arrival& arrival, std::shared_ptr<Request> reques
   connection.user = &user;
   connection.used_in_tick = tick_;
   request->cost_bytes_ = arrival.size_bytes + kOverheadBytes;
+  const size_t open_bytes = connection.running_bytes + connection.waiting_bytes;
+  connection.peak_bytes = std::max(connection.peak_bytes, open_bytes + request->cost_bytes_);
   if (connection.waiters.empty() && total_.running_bytes < options_.running_bytes_max &&
       HasRoom(user) && HasRoom(connection)) {
     return Start(&connection, request.get());
   }
-  if (tick_ < connection.floods_until_tick) {
+  if (Floods(connection) && open_bytes >= ShareBytes(connection)) {
     connection.floods_until_tick = tick_ + kFloodTicks;
     return Refuse(request.get(), "this connection has far more requests than its share");
   }
@@ -81,7 +81,36 @@ bool AdmissionQueue::HasRoom(const User& user) const {
 }
 
 bool AdmissionQueue::HasRoom(const Connection& connection) const {
+  if (Floods(connection) && connection.running_bytes >= modest_bytes_ / 8) return false;
   return connection.running_bytes < ShareBytes(connection);
+}
+
+// Without other clients, a flood harms nobody.
+bool AdmissionQueue::Floods(const Connection& connection) const {
+  return tick_ < connection.floods_until_tick && modest_bytes_ > 0;
+}
+
+// A flood is a queue of more requests than could ever run at once, and twice as large as the load
+// of all modest connections. It must last for most of the time that a request may wait.
+void AdmissionQueue::DetectFloods() {
+  const size_t others_bytes = std::exchange(modest_bytes_, 0);
+  for (auto& [name, user] : users_) {
+    for (auto& [id, connection] : user.connections) {
+      const bool is_large = connection.waiters.size() * kOverheadBytes > options_.running_bytes_max;
+      if (!is_large || others_bytes == 0 || connection.waiting_bytes < 2 * others_bytes) {
+        connection.floods_at_busy_us = 0;
+      } else if (connection.floods_at_busy_us == 0) {
+        connection.floods_at_busy_us = busy_us_ + options_.queue_ms_max * 1'000 * 3 / 4;
+      } else if (busy_us_ >= connection.floods_at_busy_us) {
+        connection.floods_until_tick = tick_ + kFloodTicks;
+      }
+      const size_t peak_bytes =
+          std::exchange(connection.peak_bytes, connection.running_bytes + connection.waiting_bytes);
+      if (!is_large && tick_ >= connection.floods_until_tick) {
+        modest_bytes_ += std::max(peak_bytes, kOverheadBytes);
+      }
+    }
+  }
 }
 
 size_t AdmissionQueue::ShareBytes(const Connection& connection) const {
@@ -161,14 +190,12 @@ void AdmissionQueue::Tick() {
   if (std::exchange(finished_in_tick_, false)) {
     busy_us_ += std::min(now_us - tick_began_us_, kBusyTickUsMax);
   }
+  DetectFloods();
   std::vector<std::shared_ptr<Request>> late;
   for (auto& [name, user] : users_) {
     for (auto& entry : user.connections) {
       entry.second.waiters.remove_if([&](const Waiter& waiter) {
         if (now_us < waiter.until_us && busy_us_ < waiter.until_busy_us) return false;
-        if (entry.second.waiting_bytes > kFloodShares * ShareBytes(entry.second)) {
-          entry.second.floods_until_tick = tick_ + kFloodTicks;
-        }
         Count(&entry.second, &Usage::waiting_bytes, -waiter.request->cost_bytes_);
         late.push_back(waiter.request);
         return true;

@@ -3,7 +3,8 @@
 // The requests in progress may have a limited size together. Half of it is divided equally among
 // the active users, and a user's part among its active connections; the other half is room for
 // newcomers. Requests beyond a share wait. Users take turns, and so do the connections of a user. A
-// request that would wait too long is refused before it has had any effect.
+// request that would wait too long is refused before it has had any effect. A connection that
+// floods may add only an eighth to the load of the others.
 //
 // Belongs to the transport's executor. docs/operations.md ("Overload") has the operator's view.
 #pragma once
@@ -87,6 +88,8 @@ class AdmissionQueue {
     std::list<Waiter> waiters;
     bool is_ready = false;  // the connection is in user->ready
     uint64_t used_in_tick = 0;
+    size_t peak_bytes = 0;           // the most that ran and waited in this tick
+    uint64_t floods_at_busy_us = 0;  // when a flood begins if the queue stays as it is; 0: never
     uint64_t floods_until_tick = 0;
   };
   struct User : Usage {
@@ -97,6 +100,8 @@ class AdmissionQueue {
 
   [[nodiscard]] bool HasRoom(const User& user) const;
   [[nodiscard]] bool HasRoom(const Connection& connection) const;
+  [[nodiscard]] bool Floods(const Connection& connection) const;
+  void DetectFloods();
   [[nodiscard]] size_t ShareBytes(const Connection& connection) const;
   [[nodiscard]] bool MayWait(const Connection& connection) const;
   void Count(Connection* connection, size_t Usage::*counter, ptrdiff_t bytes);
@@ -113,6 +118,7 @@ class AdmissionQueue {
   std::unordered_map<std::string, User> users_;  // only those that were active lately
   std::list<User*> ready_;  // users that have a ready connection and room in their share
   Usage total_;
+  size_t modest_bytes_ = 0;  // the load of the connections without a long queue, in the last tick
   // This clock advances only while requests finish. A pause, such as an election, is no overload.
   uint64_t busy_us_ = 0;
   bool finished_in_tick_ = false;

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "kv/mvcc/validate.h"
+#include "server/api/scan_queue.h"
 
 namespace keel::api {
 
@@ -33,9 +34,12 @@ Core::Core(const ServiceOptions& options, const Services::Environment& environme
       prng_(SeedOf(options)),
       slow_requests_({.threshold_ms = options.slow_request_ms, .log = environment.log}),
       tokens_({.clock = environment.clock, .jwt = options.jwt, .ttl_ms = options.token_ttl_ms}),
-      rate_limiter_(options.rate_limits) {
+      rate_limiter_(options.rate_limits),
+      scans_(std::make_unique<ScanQueue>(this)) {
   for (auto& queue : admission_) queue.emplace(options.admission, &transport(), &clock());
 }
+
+Core::~Core() = default;
 
 void Core::ToTransport(Task task) {
   bool first = false;
@@ -265,6 +269,7 @@ void Core::Stop() {
 void Core::Close() {
   closed_ = true;
   for (auto& queue : admission_) queue->Clear();
+  scans_.reset();
 }
 
 void Core::WatchLeaderLater() {

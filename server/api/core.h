@@ -42,6 +42,8 @@ class OpenStream {
   [[nodiscard]] virtual bool requires_leader() const = 0;
 };
 
+class ScanQueue;
+
 using ViewPtr = std::shared_ptr<const kv::ReadView>;
 using ProposeDone = OnceCallback<Result<node::Applied>>;
 using ViewDone = OnceCallback<Result<ViewPtr>>;
@@ -49,6 +51,7 @@ using ViewDone = OnceCallback<Result<ViewPtr>>;
 class Core final : public std::enable_shared_from_this<Core> {
  public:
   Core(const ServiceOptions& options, const Services::Environment& environment);
+  ~Core();
 
   [[nodiscard]] const ServiceOptions& options() const { return options_; }
   [[nodiscard]] const Clock& clock() const { return *environment_.clock; }
@@ -137,6 +140,7 @@ class Core final : public std::enable_shared_from_this<Core> {
   [[nodiscard]] AdmissionQueue& admission(Lane lane) {
     return *admission_[static_cast<size_t>(lane)];
   }
+  [[nodiscard]] ScanQueue& scans() { return *scans_; }
   [[nodiscard]] RateLimiter& rate_limiter() { return rate_limiter_; }
   [[nodiscard]] SlowRequests& slow_requests() { return slow_requests_; }
   // The result lives as long as this object.
@@ -169,6 +173,7 @@ class Core final : public std::enable_shared_from_this<Core> {
   ServiceCounts counts_;
   std::optional<AdmissionQueue> admission_[std::size(kLaneNames)];
   RateLimiter rate_limiter_;
+  std::unique_ptr<ScanQueue> scans_;  // null after Close
   std::map<std::string, MethodInfo, std::less<>> methods_;
   std::set<OpenStream*> streams_;
   bool watching_leader_ = false;

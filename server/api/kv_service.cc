@@ -10,6 +10,7 @@
 #include "server/api/add_services.h"
 #include "server/api/methods.h"
 #include "server/api/piece_stream.h"
+#include "server/api/scan_queue.h"
 #include "server/api/translate.h"
 
 namespace keel::api {
@@ -27,18 +28,16 @@ struct Reading {
 // Calls `answer` once with a view, on the executor that `how` names, perhaps at once.
 template <class Answer>
 void Read(const CorePtr& core, const Reading& how, const Reply& reply, Answer answer) {
-  if (!how.serializable) {
-    return core->Read(
-        how.where,
-        [reply, answer = std::move(answer)](const Result<ViewPtr>& view) mutable {
-          if (!view.ok()) return reply.Fail(view.status());
-          answer(**view);
-        },
-        reply.trace());
-  }
+  auto read = [core = core.get(), where = how.where, reply,
+               answer = std::move(answer)](const Result<ViewPtr>& view) mutable {
+    if (!view.ok()) return reply.Fail(view.status());
+    if (where == Core::Where::kTransport) return answer(**view);
+    // A waiting scan keeps no view, which would keep deleted data on the disk.
+    core->scans().Add(reply, std::move(answer));
+  };
+  if (!how.serializable) return core->Read(Core::Where::kTransport, std::move(read), reply.trace());
   if (Status why = core->CheckState(); !why.ok()) return reply.Fail(std::move(why));
-  if (how.where == Core::Where::kTransport) return answer(*core->view());
-  core->ToPool([view = core->view(), answer = std::move(answer)]() mutable { answer(*view); });
+  read(core->view());
 }
 
 // ---- ranges ----

@@ -63,17 +63,18 @@ class UnaryCall final : public AdmissionQueue::Request,
   [[nodiscard]] Trace* trace() { return &trace_; }
 
  private:
+  friend class Reply;
+
   void Admit(const kv::ReadView& now) {
     Status why = core().Authorise(now, method_->rules.access, &caller_);
     accounting_ = Accounting(&core(), caller_, request_.get());
     if (why.ok()) why = accounting_.CountRequest(size_bytes_);
     if (!why.ok()) return Refuse(std::move(why));
     // Clients of the JSON gateway share a connection id, and those of a Unix socket an address.
-    const uint64_t connection =
-        std::hash<std::string>()(caller_.address) ^ call_.id().connection.value();
+    connection_ = std::hash<std::string>()(caller_.address) ^ call_.id().connection.value();
     queue_ = &core().admission(method_->info->Classify(*request_).lane);
     queue_->Add({.user = caller_.origin.user,
-                 .connection = connection,
+                 .connection = connection_,
                  .size_bytes = size_bytes_,
                  .deadline_us = deadline_us_},
                 shared_from_this());
@@ -95,7 +96,9 @@ class UnaryCall final : public AdmissionQueue::Request,
   Caller caller_;
   Trace trace_;
   std::unique_ptr<google::protobuf::Message> request_;  // null once the handler has run
+  uint64_t connection_ = 0;
   size_t size_bytes_ = 0;
+  size_t reply_bytes_ = 0;
   Accounting accounting_;
   AdmissionQueue* queue_ = nullptr;
   bool has_waited_ = false;
@@ -104,6 +107,7 @@ class UnaryCall final : public AdmissionQueue::Request,
 void Reply::Send(const google::protobuf::Message& response) const {
   Core& core = call_->core();
   Payload message = net::SerializeMessage(response);
+  call_->reply_bytes_ = message.size();
   if (core.transport().IsCurrent()) return call_->Answer(std::move(message));
   const auto bytes = static_cast<ptrdiff_t>(message.size());
   core.AddAnswerBytes(bytes);
@@ -120,6 +124,17 @@ void Reply::Fail(Status status) const {
 }
 
 bool Reply::IsWanted() const { return call_->IsWanted(); }
+
+bool Reply::IsSending() const { return call_->call_.IsSending(); }
+
+size_t Reply::LeaveAdmission() const {
+  call_->queue_->Finish(call_.get());
+  return call_->size_bytes_ + AdmissionQueue::kOverheadBytes;
+}
+
+size_t Reply::size_bytes() const { return call_->reply_bytes_; }
+
+uint64_t Reply::connection() const { return call_->connection_; }
 
 Trace* Reply::trace() const { return call_->trace(); }
 

@@ -27,11 +27,20 @@ class Reply {
 
   void Send(const google::protobuf::Message& response) const;
   void Fail(Status status) const;
-  // Must be called on the transport. Returns false if the client no longer waits for the reply.
-  [[nodiscard]] bool IsWanted() const;
+  // The size of the message that was sent, or 0.
+  [[nodiscard]] size_t size_bytes() const;
+  [[nodiscard]] uint64_t connection() const;
   // The trace lives as long as any copy of this Reply. Only the role that currently handles the
   // call may use it.
   [[nodiscard]] Trace* trace() const;
+
+  // ---- only on the transport ----
+  // Returns false if the client no longer waits for the reply.
+  [[nodiscard]] bool IsWanted() const;
+  // Returns whether the reply waits for the client to read it.
+  [[nodiscard]] bool IsSending() const;
+  // Gives the request's room in the admission queue to others, and returns its size in bytes.
+  [[nodiscard]] size_t LeaveAdmission() const;
 
  private:
   std::shared_ptr<UnaryCall> call_;

@@ -73,7 +73,7 @@ TEST_F(AdmissionTest, ANewcomerStartsAtOnceBesideAFlood) {
 TEST_F(AdmissionTest, MoreRequestsGiveAConnectionNoLargerShare) {
   Sender greedy{.connection = 1, .repeats = true};
   Sender modest{.connection = 2, .repeats = true};
-  Send(&greedy, 120);
+  Send(&greedy, 75);
   Send(&modest, 20);
   Serve(4'000);
   EXPECT_NEAR(modest.served, 2'000, 50);
@@ -112,6 +112,28 @@ TEST_F(AdmissionTest, AFloodIsRefusedAtOnceUntilItKeepsToItsShare) {
   Serve(1'100);
   Send(&flood, 20);
   EXPECT_EQ(flood.refusals.size(), 4U);
+}
+
+TEST_F(AdmissionTest, AFloodAddsLittleToTheLoadOfQuietClients) {
+  Sender quiet{.connection = 1, .repeats = true};
+  Sender flood{.connection = 2};
+  Send(&quiet, 8);
+  for (int i = 0; i < 100; ++i) {
+    if (i == 50) quiet.served = flood.served = 0;
+    Send(&flood, 100);
+    Serve(20);
+  }
+  EXPECT_GT(quiet.served, 850);
+  EXPECT_GT(flood.served, 50);
+  EXPECT_TRUE(quiet.refusals.empty());
+}
+
+TEST_F(AdmissionTest, ALongQueueWithoutOtherClientsIsNoFlood) {
+  Sender bulk{.repeats = true};
+  Send(&bulk, 250);
+  Serve(2'000);
+  EXPECT_EQ(running_.size(), 32U);
+  EXPECT_TRUE(bulk.refusals.empty());
 }
 
 TEST_F(AdmissionTest, AnElectionIsNoOverload) {

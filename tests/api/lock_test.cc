@@ -142,7 +142,7 @@ TEST(Lock, ErrorsKeepTheirTextButHaveTheCodeUnknown) {
   EXPECT_EQ(refused->log().status, Unknown("etcdserver: mvcc: database space exceeded"));
 }
 
-TEST(Lock, WithoutALeaderClientsAreToldToTryAnotherMember) {
+TEST(Lock, WithoutALeaderTheErrorSaysToTryAnotherMember) {
   ApiCluster cluster({.members = 3});
   const size_t alone = cluster.FollowerAt();
   for (size_t i = 0; i < 3; ++i) {

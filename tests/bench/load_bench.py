@@ -2,6 +2,7 @@
 """Measures three members under puts of 1 KB to random keys. The servers share one core, and the load has another.
 
   overload   more requests than the cluster can serve, and one hostile client beside others
+  flood      only the hostile client
   security   the cost of TLS, of auth and of the audit log, and logins per second beside etcd
   follower   the cost of a follower that is dead, stopped, or has a stuck disk, and is far behind
 """
@@ -81,6 +82,10 @@ def overload(options):
     print("outstanding   puts/s   p99 ms  refused  failed  elections    memory  slowest delete/compact ms")
     peak, *others = (sustain(options, streams) for streams in (128, 512, 2048))
     print(f"goodput, compared with saturation: {others[0] / peak:.2f} at 4 times, {others[1] / peak:.2f} at 16 times")
+    flood(options)
+
+
+def flood(options):
     print("p99 of other clients beside one that keeps 10,000 puts open, median of three:")
     for streams, limits in ((64, ""), (1, ""), (1, "prefix:hostile/=100/s")):
         pairs = []
@@ -88,8 +93,9 @@ def overload(options):
             with pinned(Cluster(options.server, extra=[f"--rate-limits={limits}"])) as cluster:
                 leader = cluster.leader()
                 before = load(leader, streams=streams, seconds=3)
-                hostile = start_load(leader, connections=1, streams=10_000, prefix="hostile/", seconds=5)
-                time.sleep(2)
+                hostile = start_load(leader, connections=1, streams=10_000, prefix="hostile/", seconds=8)
+                os.setpriority(os.PRIO_PROCESS, hostile.pid, 19)  # it stands for another machine
+                load(leader, streams=streams, seconds=2)  # the member needs a moment to detect the flood
                 beside = load(leader, streams=streams, seconds=3)
                 result_of(hostile)
                 after = load(leader, streams=streams, seconds=3)
@@ -150,26 +156,31 @@ def out_of_order(member, how):
         ptrace(PTRACE_DETACH, thread, 0, 0)
 
 
+def p99_ratio(member, reference, operation):
+    """Loads two clusters at the same time, so that both meet the same noise."""
+    loads = [start_load(each, operation=operation, streams=1, seconds=4) for each in (member, reference)]
+    return result_of(loads[0]).p99_us / result_of(loads[1]).p99_us
+
+
 def follower(options):
-    print("follower     behind MB  idle leader's CPU    memory  p99 of puts  p99 of gets  (compared with before)")
+    print("follower     behind MB  idle leader's CPU    memory  p99 of puts  p99 of gets  (compared with a healthy cluster)")
     for how in ("dead", "stopped", "stuck disk"):
-        with pinned(Cluster(options.server)) as cluster:
-            leader = cluster.leader()
-            before = {what: load(leader, operation=what, streams=1, seconds=2).p99_us for what in ("put", "get")}
+        with pinned(Cluster(options.server)) as cluster, pinned(Cluster(options.server)) as healthy:
+            leader, reference = cluster.leader(), healthy.leader()
             with out_of_order(cluster.follower(), how):
                 for megabytes in (2, options.megabytes):
-                    h2load(leader, "/etcdserverpb.KV/Put", field(1, b"large") + field(2, b"v" * 100_000), 10 * megabytes, streams=8)
+                    for each in (reference, leader):
+                        h2load(each, "/etcdserverpb.KV/Put", field(1, b"large") + field(2, b"v" * 100_000), 10 * megabytes, streams=8)
                     time.sleep(5)
                     cpu_s = leader.cpu_s()
                     time.sleep(5)
                     idle = (leader.cpu_s() - cpu_s) / 5
-                    ratios = [load(leader, operation=what, streams=1, seconds=2).p99_us / before[what] for what in before]
                     print(f"{how:12}{megabytes:10}{idle:19.1%}{mebibytes(resident_bytes(leader)):>10}"
-                          f"{ratios[0]:13.2f}{ratios[1]:13.2f}", flush=True)
+                          f"{p99_ratio(leader, reference, 'put'):13.2f}{p99_ratio(leader, reference, 'get'):13.2f}", flush=True)
 
 
 def main():
-    subjects = {function.__name__: function for function in (overload, security, follower)}
+    subjects = {function.__name__: function for function in (overload, flood, security, follower)}
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("subject", choices=subjects)
     parser.add_argument("--server", default="build/bin/keeld")

@@ -295,7 +295,7 @@ TEST_F(TransportTest, AMemberOfAnotherClusterIsRefused) {
   EXPECT_FALSE(IsOpen(kA, kB));
 }
 
-TEST_F(TransportTest, AMemberThatWasRemovedWhileItWasDownIsTold) {
+TEST_F(TransportTest, AMemberThatWasRemovedWhileItWasDownIsNotified) {
   StartCluster(2);
   ASSERT_TRUE(UntilOpen(kA, kB));
   Kill(kB);
@@ -306,7 +306,7 @@ TEST_F(TransportTest, AMemberThatWasRemovedWhileItWasDownIsTold) {
 }
 
 // The connections of B were accepted while it was a member.
-TEST_F(TransportTest, ARemovedMemberIsToldAtOnce) {
+TEST_F(TransportTest, ARemovedMemberIsNotifiedAtOnce) {
   StartCluster(2);
   ASSERT_TRUE(UntilOpen(kA, kB));
   RemoveBOn(kA);

@@ -6,39 +6,51 @@ set(KEEL_PCH_HEADERS
   <algorithm> <array> <atomic> <chrono> <condition_variable> <cstdint> <cstring> <deque> <functional> <iostream>
   <limits> <map> <memory> <mutex> <optional> <random> <set> <span> <sstream> <string> <string_view> <thread>
   <tuple> <unordered_map> <unordered_set> <utility> <variant> <vector>
-  # These are the headers of generated messages and of Asio's core.
+  # These are the headers of generated messages.
   <google/protobuf/generated_enum_reflection.h> <google/protobuf/generated_message_reflection.h>
-  <google/protobuf/message.h> <google/protobuf/unknown_field_set.h>
+  <google/protobuf/message.h> <google/protobuf/unknown_field_set.h>)
+set(KEEL_PCH_ASIO_HEADERS
   <boost/asio/any_io_executor.hpp> <boost/asio/io_context.hpp> <boost/asio/ip/tcp.hpp> <boost/asio/post.hpp>
   <boost/asio/steady_timer.hpp>)
 
-# CMake attaches compiled headers to a target, and a target needs a source file.
-function(keel_make_pch name)
-  cmake_parse_arguments(PARSE_ARGV 1 arg "" "" "HEADERS;LINKS")
-  set(nothing ${PROJECT_BINARY_DIR}/generated/nothing.cc)
-  file(CONFIGURE OUTPUT ${nothing} CONTENT "")
-  add_library(${name} OBJECT ${nothing})
-  target_link_libraries(${name} PRIVATE ${arg_LINKS})
-  target_precompile_headers(${name} PRIVATE ${arg_HEADERS})
-endfunction()
+# Keel throws no exceptions, and the code for them takes a fifth of the compiler's time. Only these
+# folders need it: the SDK, because its users may throw, and the users of Asio and yaml-cpp.
+set(KEEL_FOLDERS_WITH_EXCEPTIONS
+  "^(base|api|net.*|client|server|tools/keelctl|examples.*|jepsen/(cluster|workload|nemesis|chaos)|tests/(net|client|examples|bench|tools|jepsen/chaos))$")
 
-# keel_use_pch(TARGET): lets the target use the compiled headers, or those of the tests if it links
-# GoogleTest.
+# keel_use_pch(TARGET): lets the target use the compiled headers that fit it: with or without
+# GoogleTest, and with or without exceptions.
 function(keel_use_pch name)
   if(NOT KEEL_PCH)
     return()
   endif()
-  if(NOT TARGET keel_pch)
-    find_package(GTest REQUIRED)
-    keel_make_pch(keel_pch HEADERS ${KEEL_PCH_HEADERS})
-    keel_make_pch(keel_pch_tests HEADERS ${KEEL_PCH_HEADERS} <gmock/gmock.h> <gtest/gtest.h>
-                  LINKS GTest::gmock GTest::gtest)
-    keel_optimise(keel_pch_tests -O0)
+  set(pch keel_pch)
+  set(headers ${KEEL_PCH_HEADERS})
+  set(options "")
+  set(framework "")
+  file(RELATIVE_PATH folder ${PROJECT_SOURCE_DIR} ${CMAKE_CURRENT_SOURCE_DIR})
+  if(folder MATCHES "${KEEL_FOLDERS_WITH_EXCEPTIONS}")
+    string(APPEND pch _asio)
+    list(APPEND headers ${KEEL_PCH_ASIO_HEADERS})
+  else()
+    list(APPEND options -fno-exceptions)
   endif()
   get_target_property(links ${name} LINK_LIBRARIES)
   if("GTest::gtest" IN_LIST links)
-    target_precompile_headers(${name} REUSE_FROM keel_pch_tests)
-  else()
-    target_precompile_headers(${name} REUSE_FROM keel_pch)
+    string(APPEND pch _tests)
+    list(APPEND headers <gmock/gmock.h> <gtest/gtest.h>)
+    list(APPEND options -O0)
+    set(framework GTest::gmock GTest::gtest)
   endif()
+  if(NOT TARGET ${pch})
+    # CMake attaches compiled headers to a target, and a target needs a source file.
+    set(nothing ${PROJECT_BINARY_DIR}/generated/nothing.cc)
+    file(CONFIGURE OUTPUT ${nothing} CONTENT "")
+    add_library(${pch} OBJECT ${nothing})
+    target_link_libraries(${pch} PRIVATE ${framework})
+    target_compile_options(${pch} PRIVATE ${options})
+    target_precompile_headers(${pch} PRIVATE ${headers})
+  endif()
+  target_compile_options(${name} PRIVATE ${options})
+  target_precompile_headers(${name} REUSE_FROM ${pch})
 endfunction()

@@ -179,9 +179,9 @@ function(keel_check name)
     LABELS "${arg_LABELS}"
     TIMEOUT ${arg_TIMEOUT}
     ENVIRONMENT "${sanitizer_options}")
-  # Tests that load the disk or the network much get two cores for themselves.
+  # Tests that load the disk or the network much run one at a time.
   if(arg_HEAVY)
-    set_tests_properties(${name} PROPERTIES PROCESSORS 2)
+    set_tests_properties(${name} PROPERTIES RESOURCE_LOCK heavy)
   endif()
 endfunction()
 

@@ -45,6 +45,9 @@ add_compile_options(
 
 if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
   add_compile_options(-Wthread-safety)
+  if(KEEL_UNITY)
+    add_compile_options(-Wno-shadow)  # it would compare the private names of different files
+  endif()
 else()
   # g++ 12 warns of impossible overlaps inside std::string (GCC bug 105651).
   add_compile_options(-Wno-restrict)

@@ -8,6 +8,7 @@ On a terminal it updates one line; otherwise it prints a line every 30 seconds. 
 tests is passed on. The exit code is that of the command.
 """
 
+import functools
 import json
 import os
 import re
@@ -30,6 +31,7 @@ def size_of(path):
         return BYTES_A_UNIT  # the file is not generated yet
 
 
+@functools.cache  # generated files must count the same before and after they exist
 def units_of_step(directory, step):
     """Estimates the work of a ninja step from the size of the files that it compiles."""
     if " object " not in f"{step} " or not step.endswith(".o"):
@@ -120,7 +122,7 @@ def test(directory, arguments):
     costs = {}
     for each in plan["tests"]:
         properties = {entry["name"]: entry["value"] for entry in each.get("properties", [])}
-        costs[each["name"]] = properties.get("COST", 1) * properties.get("PROCESSORS", 1)
+        costs[each["name"]] = properties.get("COST", 1)
     progress = Progress("testing", sum(costs.values()))
 
     def on_line(line):

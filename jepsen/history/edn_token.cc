@@ -1,14 +1,28 @@
 // Reads the tokens of EDN: numbers, names, characters and escapes.
+#include <regex.h>
+
 #include <algorithm>
 #include <cctype>
 #include <charconv>
 #include <numeric>
-#include <regex>
 
+#include "base/check.h"
 #include "jepsen/history/edn_reader.h"
 
 namespace keel::jepsen {
 namespace {
+
+// The C library's regular expressions compile much faster than std::regex.
+regex_t CompilePattern(const char* text) {
+  regex_t pattern;
+  KEEL_CHECK(::regcomp(&pattern, text, REG_EXTENDED | REG_NOSUB) == 0) << text;
+  return pattern;
+}
+
+bool MatchesPattern(const std::string& text, const regex_t& pattern) {
+  return text.find('\0') == std::string::npos &&
+         ::regexec(&pattern, text.c_str(), 0, nullptr, 0) == 0;
+}
 
 void AppendUtf8(uint32_t code, std::string* out) {
   if (code < 0x80) {
@@ -173,15 +187,16 @@ Result<Value> EdnReader::ReadNumber(std::string_view token, size_t start) {
   if (token[0] != '0' && token[0] != '-' && token[0] != '+' && ParseInteger(token, &plain)) {
     return Value::Integer(plain);  // fast path for most numbers; the patterns below are slow
   }
-  static const std::regex kInteger("[+-]?(0|[1-9][0-9]*)N?");
-  static const std::regex kReal("[+-]?(0|[1-9][0-9]*)(\\.[0-9]*)?([eE][+-]?[0-9]+)?M?");
+  static const regex_t kInteger = CompilePattern("^[+-]?(0|[1-9][0-9]*)N?$");
+  static const regex_t kReal =
+      CompilePattern("^[+-]?(0|[1-9][0-9]*)(\\.[0-9]*)?([eE][+-]?[0-9]+)?M?$");
   const std::string text(token);
-  if (int64_t integer = 0; std::regex_match(text, kInteger)) {
+  if (int64_t integer = 0; MatchesPattern(text, kInteger)) {
     const std::string_view digits = token.back() == 'N' ? token.substr(0, token.size() - 1) : token;
     if (ParseInteger(digits, &integer)) return Value::Integer(integer);
     return Number(std::string(digits.starts_with('+') ? digits.substr(1) : digits));
   }
-  if (!std::regex_match(text, kReal)) {
+  if (!MatchesPattern(text, kReal)) {
     return ErrorAt(start, "'" + text + "' is not a number");
   }
   // Write equal doubles in the same way. An exact decimal number (with M) keeps its text.

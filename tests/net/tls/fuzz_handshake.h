@@ -26,7 +26,7 @@
 
 namespace keel::net::tls {
 
-inline constexpr std::string_view kGreeting = "what the client says";
+inline constexpr std::string_view kGreeting = "hello from the client";
 
 // The certificates of both ends, made once.
 struct FuzzedEnds {

@@ -32,6 +32,7 @@ def replace_rejects_a_new_member_that_already_votes(cluster):
             result = keelctl(cluster, "member", "replace", first.name, url)
             equal((result.returncode, result.stdout), (CODES["arguments"], ""), result.stderr)
             contains(result.stderr, url)
+            equal("member remove" in result.stderr, False, result.stderr)
             equal(run(cluster, "member", "list"), before)
 
 
@@ -68,6 +69,10 @@ def an_interrupted_replacement_continues(cluster):
         said += line
     contains(end_client(process), "run the same command again")
     contains(run(cluster, "member", "list"), fresh.peer_url)
+    for mistyped in (cluster.members[2].name, "nobody"):
+        refused = keelctl(cluster, "member", "replace", mistyped, fresh.peer_url, "--wait=1s")
+        equal((refused.returncode, refused.stdout), (CODES["arguments"], ""), refused.stderr)
+        contains(refused.stderr, f"replaces {old.name}")
     code, said = join_as_told(cluster.start_client(KEELCTL, *replace), fresh)
     equal(code, 0, said)
     contains(said, f"removed {identity}\n")

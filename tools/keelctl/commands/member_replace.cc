@@ -3,15 +3,18 @@
 //
 // The old member is removed first only if there is no other way: it is down, and either the new
 // member uses its address, or the server refuses to add a member while a voter is down (etcd). The
-// command prints this before it does it. If an earlier run has added a learner at the new address,
-// the command continues with it. It never accepts a voter as the new member, because then it would
-// only remove the old one.
+// command prints this before it does it. It continues with a learner at the new address only if
+// an earlier run has added it for the same old member. It never accepts a voter as the new member,
+// because then it would only remove the old one.
 //
 // The command refuses to start without a majority, and relies only on the committed member list: a
 // removal that exists only in the leader's log would remove a healthy member when the others are
 // back.
 #include <algorithm>
 #include <chrono>
+#include <cstdlib>
+#include <filesystem>
+#include <fstream>
 #include <optional>
 #include <set>
 #include <thread>
@@ -103,6 +106,17 @@ std::string StartCommand(const pb::MemberListResponse& list, const pb::Member& a
          Join(cluster, ",") + "\n";
 }
 
+// Returns the file that names the member which the learner at `url` replaces. The cluster cannot
+// store this: etcd's members have no field for it.
+std::filesystem::path ReplacementFile(uint64_t cluster_id, const std::string& url) {
+  const char* const state = std::getenv("XDG_STATE_HOME");
+  const char* const home = std::getenv("HOME");
+  const std::string directory =
+      state != nullptr ? state : std::string(home != nullptr ? home : ".") + "/.local/state";
+  return directory + "/keelctl/replace-" + Hex(cluster_id) + "-" +
+         Hex(std::hash<std::string>()(url));
+}
+
 class Replacement {
  public:
   explicit Replacement(Context* context)
@@ -113,6 +127,8 @@ class Replacement {
   Status Find(const pb::MemberListResponse& list) {
     const pb::Member* existing = MemberAt(list, url_);
     if (existing != nullptr && existing->islearner()) added_ = *existing;
+    file_ = ReplacementFile(list.header().cluster_id(), url_);
+    if (added_) KEEL_RETURN_IF_ERROR(CheckOwnLearner());
     for (const pb::Member& member : list.members()) {
       // The new member may have the same name as the old one.
       if (!HasNameOrId(member, old_name_) || (added_ && added_->id() == member.id())) continue;
@@ -154,6 +170,10 @@ class Replacement {
   // Adds the new member as a learner, unless an earlier run has added it.
   Status Add() {
     if (added_) return {};
+    // Without the file, a second run only says how to finish by hand.
+    std::error_code ignored;
+    std::filesystem::create_directories(file_.parent_path(), ignored);
+    std::ofstream(file_) << old_->SerializeAsString();
     if (has_same_address_) {
       KEEL_RETURN_IF_ERROR(RemoveFirst("the new member uses its address"));
     }
@@ -235,13 +255,19 @@ class Replacement {
                 "`"};
   }
 
+  void Finish() {
+    std::error_code ignored;
+    std::filesystem::remove(file_, ignored);
+  }
+
   [[nodiscard]] const pb::Member& added() const { return *added_; }
 
   // Returns the new member's name for the command that starts it.
   [[nodiscard]] std::string NewName() const {
     const std::string& name = context_.flags().Text("name");
     if (!name.empty()) return name;
-    return (old_ && !old_->name().empty() ? old_->name() : "member") + "-new";
+    const std::string& old = old_ ? old_->name() : recorded_.name();
+    return (old.empty() ? "member" : old) + "-new";
   }
 
  private:
@@ -268,16 +294,38 @@ class Replacement {
     }
   }
 
+  // Returns whether an earlier run has begun to replace the same member by one at the same URL.
+  bool HasBegunBefore() {
+    std::ifstream file(file_);
+    return recorded_.ParseFromIstream(&file) && recorded_.id() != 0 &&
+           HasNameOrId(recorded_, old_name_);
+  }
+
+  Status CheckOwnLearner() {
+    if (HasBegunBefore()) return {};
+    const std::string learner = "the learner " + Hex(added_->id()) + " at " + url_;
+    if (recorded_.id() != 0) {
+      return InvalidArgument(learner + " replaces " + NameAndId(recorded_) + ", not " +
+                             Quote(old_name_) +
+                             ": name that member to continue; nothing was changed");
+    }
+    return InvalidArgument(learner +
+                           " was not added by `member replace` on this machine: use `member "
+                           "promote` and `member remove` instead; nothing was changed");
+  }
+
   // A voter already has the new address. This is allowed only if it is the old member and is down.
   Status CheckAddressOf(const pb::Member& voter) {
     if (!old_ || old_->id() != voter.id()) {
-      const std::string rest =
-          old_ ? NameAndId(*old_) + ", finish with `keelctl member remove " + Hex(old_->id()) + "`"
-               : Quote(old_name_) + ", there is nothing left to do";
-      return InvalidArgument(
-          NameAndId(voter) + " at " + url_ +
-          " is already a voter: use the peer URL of a new member; if an earlier run has replaced " +
-          rest);
+      std::string advice = "use the peer URL of a new member";
+      if (!old_) {
+        advice += "; if an earlier run has replaced " + Quote(old_name_) +
+                  ", there is nothing left to do";
+      } else if (HasBegunBefore()) {
+        advice = "an earlier run has added it, so finish with `keelctl member remove " +
+                 Hex(old_->id()) + "`";
+      }
+      return InvalidArgument(NameAndId(voter) + " at " + url_ + " is already a voter: " + advice);
     }
     if (IsUp(context_, voter)) {
       return InvalidArgument(
@@ -331,6 +379,8 @@ class Replacement {
   Context& context_;
   const std::string old_name_;
   const std::string url_;
+  std::filesystem::path file_;
+  pb::Member recorded_;  // the old member, as the file names it
   std::optional<pb::Member> old_;
   bool has_same_address_ = false;  // the new member uses the address of the old one
   bool is_old_removed_ = false;
@@ -404,7 +454,9 @@ ExitCode RunMemberReplace(Context& context) {
   }
   context.Out(Hex(replacement.added().id()) + " votes\n");
   const Status removed = replacement.RemoveOld();
-  return removed.ok() ? ExitCode::kSuccess : FailHalfway(context, removed);
+  if (!removed.ok()) return FailHalfway(context, removed);
+  replacement.Finish();
+  return ExitCode::kSuccess;
 }
 
 }  // namespace keel::ctl

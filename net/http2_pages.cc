@@ -48,6 +48,15 @@ void Http2Pages::OnEnd(StreamId stream) {
     const char* const text = match.status == 405 ? "method not allowed\n" : "not found\n";
     return Respond(call, {.status = match.status, .body = text});
   }
+  if (method != "POST") {
+    std::erase_if(gets_, [this](StreamId each) {
+      return !Has(each) && !environment_.http2->HasQueued(each);
+    });
+    if (gets_.size() == kUnreadPagesMax) {
+      return Respond(call, {.status = 429, .body = "read the earlier pages first\n"});
+    }
+    gets_.push_back(stream);
+  }
   (*match.handler)(HttpCall(environment_.registry, call),
                    {.method = method,
                     .path = path,

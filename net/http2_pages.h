@@ -9,6 +9,7 @@
 #include <string>
 #include <string_view>
 #include <unordered_map>
+#include <vector>
 
 #include "net/call_registry.h"
 #include "net/http.h"
@@ -47,6 +48,9 @@ class Http2Pages final : public HttpSink {
   void EndStream(CallId call) override;
 
  private:
+  // A page is much larger than its request, and needs no login.
+  static constexpr size_t kUnreadPagesMax = 16;
+
   struct Request {
     Metadata fields;
     std::string body;
@@ -60,6 +64,7 @@ class Http2Pages final : public HttpSink {
   const Environment environment_;
   const ConnectionId id_;
   std::unordered_map<uint64_t, Request> requests_;
+  std::vector<StreamId> gets_;  // their pages may be unfinished or unsent
   size_t held_bytes_ = 0;
 };
 

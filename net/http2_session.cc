@@ -58,6 +58,46 @@ void Http2Session::Receive(std::string_view bytes, uint64_t now_us) {
   now_us_ = now_us;
   if (dead_ || !failure_.empty()) return;
   keepalive_.OnReceived(now_us);
+  options_.role == Http2Role::kServer ? ParseRequests(bytes) : Parse(bytes);
+}
+
+// gRPC's C library may reset a cancelled call whose headers it has never sent. RFC 9113, 6.4 makes
+// that an error of the whole connection, but gRPC's servers ignore it. So such a frame gets an
+// unknown type, which nghttp2 skips. Only a reset of the very first stream stays an error.
+void Http2Session::ParseRequests(std::string_view bytes) {
+  constexpr size_t kHeadBytes = 9;
+  const auto number = [this](size_t begin, size_t end) {
+    uint32_t value = 0;
+    for (size_t i = begin; i < end; ++i) value = value << 8 | static_cast<uint8_t>(frame_head_[i]);
+    return value;
+  };
+  while (next_frame_at_ < bytes.size()) {
+    const std::string_view part = bytes.substr(next_frame_at_, kHeadBytes - frame_head_.size());
+    frame_head_ += part;
+    if (frame_head_.size() < kHeadBytes)
+      return Parse(bytes.substr(0, std::exchange(next_frame_at_, 0)));
+    const uint32_t stream = number(5, 9);
+    if (frame_head_[3] == NGHTTP2_HEADERS) newest_stream_ = std::max(newest_stream_, stream);
+    const bool is_skipped = frame_head_[3] == NGHTTP2_RST_STREAM && stream > newest_stream_;
+    if (is_skipped) {
+      frame_head_[3] = '\xff';
+      CloseForAbuse(flood_guard_.OnReset(now_us_));
+    }
+    next_frame_at_ += part.size();
+    if (is_skipped || part.size() < kHeadBytes) {
+      Parse(bytes.substr(0, next_frame_at_ - part.size()));
+      Parse(frame_head_);
+      bytes.remove_prefix(std::exchange(next_frame_at_, 0));
+    }
+    next_frame_at_ += number(0, 3);
+    frame_head_.clear();
+  }
+  next_frame_at_ -= bytes.size();
+  Parse(bytes);
+}
+
+void Http2Session::Parse(std::string_view bytes) {
+  if (dead_ || !failure_.empty() || bytes.empty()) return;
   const ssize_t taken = nghttp2_session_mem_recv(
       session_, reinterpret_cast<const uint8_t*>(bytes.data()), bytes.size());
   if (taken >= 0) {

@@ -179,6 +179,8 @@ class Http2Session {
   [[nodiscard]] bool NotifyWritable();
   void DropQueue(Stream* stream);
   void CreditConnection();
+  void ParseRequests(std::string_view bytes);
+  void Parse(std::string_view bytes);
   // Resets a stream whose request breaks the HTTP protocol.
   void Refuse(StreamId stream, Stream* state);
   void Fail(Http2Error error, std::string_view reason);
@@ -197,6 +199,10 @@ class Http2Session {
   Keepalive keepalive_;
 
   std::unordered_map<uint64_t, Stream> streams_;
+  // The position of ParseRequests. The first frame follows the client's preface.
+  size_t next_frame_at_ = 24;
+  std::string frame_head_;
+  uint32_t newest_stream_ = 1;
   // The header block that is being received.
   Metadata fields_;
   // Size of the current block, including the fields that were dropped.

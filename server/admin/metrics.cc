@@ -173,12 +173,32 @@ void Metrics::AddTo(net::HttpTable* table) {
 void Metrics::AddTo(net::MethodTable* table) {
   table->AddUnary("/keel.api.Metrics/Get",
                   [this](net::ServerCall call, const net::CallContext&, std::string_view) {
+                    if (!MayStart(call))
+                      return call.Finish(ResourceExhausted(
+                          "too many requests for metrics: read the earlier replies first"));
                     Request([call](const std::string& page) {
                       api::GetMetricsResponse response;
                       response.set_page(page);
                       call.Reply(net::SerializeMessage(response));
                     });
                   });
+}
+
+// A page is much larger than its request, and needs no login.
+bool Metrics::MayStart(const net::ServerCall& call) {
+  constexpr size_t kUnreadRepliesMax = 16;
+  const auto is_over = [](const net::ServerCall& each) {
+    return !each.IsOpen() && !each.IsSending();
+  };
+  if (!calls_.contains(call.id().connection)) {
+    std::erase_if(calls_,
+                  [&](const auto& entry) { return std::ranges::all_of(entry.second, is_over); });
+  }
+  std::vector<net::ServerCall>& unread = calls_[call.id().connection];
+  std::erase_if(unread, is_over);
+  if (unread.size() == kUnreadRepliesMax) return false;
+  unread.push_back(call);
+  return true;
 }
 
 void Metrics::Request(PageCallback callback) {

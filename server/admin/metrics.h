@@ -12,6 +12,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <memory>
 #include <string>
 #include <string_view>
@@ -100,6 +101,7 @@ class Metrics {
  private:
   using PageCallback = std::function<void(const std::string& page)>;
   struct Scrape;
+  [[nodiscard]] bool MayStart(const net::ServerCall& call);
   void Request(PageCallback callback);
   void Collect();
   void Finish(Scrape* scrape);
@@ -111,6 +113,7 @@ class Metrics {
 
   const Environment environment_;
   std::vector<PageCallback> waiting_;
+  std::map<net::ConnectionId, std::vector<net::ServerCall>> calls_;  // perhaps with unsent replies
   bool collecting_ = false;
 };
 

@@ -52,6 +52,13 @@ def asks_for_pages():
         yield b"GET /metrics HTTP/1.1\r\nHost: me\r\n\r\n"
 
 
+def asks_for_pages_over_http2():
+    yield begin(window_bytes=0)
+    for stream in itertools.islice(streams(), 0, 2_000, 2):
+        yield frame(HEADERS, END_HEADERS | END_STREAM, stream, b"\x82\x86\x04\x08/metrics\x01\x01x")
+        yield call(stream + 2, "/keel.api.Metrics/Get", b"")
+
+
 def asks_for_all_keys(window_bytes=WINDOW_BYTES_MAX):
     yield begin(window_bytes)
     for stream in itertools.islice(streams(), 80):
@@ -115,6 +122,7 @@ def repeats(piece):
 
 KINDS = {
     "pages": asks_for_pages,
+    "pages over HTTP/2": asks_for_pages_over_http2,
     "all keys": asks_for_all_keys,
     "all keys without room": lambda: asks_for_all_keys(window_bytes=0),
     "header bomb": sends_one_header_bomb,

@@ -316,6 +316,16 @@ def ranges_wait_while_their_clients_read_nothing(cluster):
         raise AssertionError(f"the member has read {ranges:.0f} ranges")
 
 
+@SUITE.case(nodes=1)
+def unread_pages_over_http2_cost_little(cluster):
+    member = cluster.members[0]
+    with Hostile(member, 4, kinds=["pages over HTTP/2"]) as hostile_clients:
+        hostile_clients.wait_until_stuck()
+        held = max(member.metric("keel_client_answers_bytes", 60) for _ in range(50))
+    if held > 32 << 20:
+        raise AssertionError(f"the member holds {mebibytes(held)} of replies")
+
+
 @SUITE.case(extra=KEEPALIVE)
 def connections_of_silent_clients_are_closed(cluster):
     """Connections on which nobody answers a ping are closed, whether or not the client ever sent a

@@ -248,6 +248,22 @@ TEST(Http2Session, AGoAwayFromGrpcGoIsANormalClose) {
   EXPECT_EQ(server.session.failure(), "");
 }
 
+TEST(Http2Session, IgnoresTheResetOfACallThatWasNeverSent) {
+  const std::string bytes =
+      frames::Headers(1, frames::GrpcRequest("/a.B/C")) + frames::RstStream(3, 8) +
+      frames::Headers(5, frames::GrpcRequest("/a.B/C")) +
+      frames::Headers(7, frames::GrpcRequest("/a.B/C")) + frames::RstStream(5, 8);
+  for (size_t step = 1; step <= bytes.size(); ++step) {
+    frames::Server server;
+    server.SendPreface();
+    for (size_t at = 0; at < bytes.size(); at += step)
+      server.session.Receive(bytes.substr(at, step), kNowUs);
+    (void)Produced(&server.session);
+    ASSERT_EQ(server.session.failure(), "") << step;
+    ASSERT_EQ(server.session.streams(), 2U) << step;
+  }
+}
+
 TEST(Http2Session, PingsASilentPeerThenGivesUp) {
   frames::Server server({.keepalive_interval_us = 1000, .keepalive_timeout_us = 100});
   server.SendPreface();

@@ -142,6 +142,8 @@ Status RefuseFlag(const std::string& name, const std::string& value) {
                         MatchesPattern(value, "^(false|False|FALSE|f|F|0|off)$");
     return is_off ? Status() : InvalidArgument(reason);
   }
+  if (name.find(' ') != std::string::npos)
+    return NotFound("unknown flag: write --NAME=VALUE, without a space");
   std::string hint = "keeld --help lists all flags";
   size_t distance_max = std::clamp<size_t>(name.size() / 3, 2, 3);
   for (const Flag& flag : Flags()) {

@@ -180,8 +180,7 @@ std::string EncodeCommand(const Command& command) {
 }
 
 std::string EncodeClusterCommand(Operation operation) {
-  return EncodeCommand(
-      {.origin = {.user = std::string(1, '\0')}, .operation = std::move(operation)});
+  return EncodeCommand({.origin = Origin::OfCluster(), .operation = std::move(operation)});
 }
 
 std::optional<Command> DecodeCommand(std::string_view bytes) {

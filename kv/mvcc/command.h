@@ -188,6 +188,7 @@ struct Origin {
   // Returns whether a member sent the command by itself, for instance to compact old history. No
   // client can claim this, because no user can have such a name.
   [[nodiscard]] bool IsCluster() const { return user == std::string_view("\0", 1); }
+  [[nodiscard]] static Origin OfCluster() { return {.user = std::string(1, '\0')}; }
   friend bool operator==(const Origin&, const Origin&) = default;
 };
 

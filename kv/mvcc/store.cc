@@ -227,8 +227,7 @@ Result<Outcome> Store::ApplyOperation(const LogEntry& entry, Command* command) {
     return Outcome{.error = sessions_.Open(op->id, command->origin.user, SessionScope())};
   }
   if (const auto* op = std::get_if<SessionCloseOp>(&operation)) {
-    sessions_.Close(op->id, SessionScope());
-    return Outcome();
+    return Outcome{.error = sessions_.Close(op->id, command->origin.user, SessionScope())};
   }
   if (const auto* op = std::get_if<AlarmOp>(&operation)) {
     alarms_.Apply(*op, layout_, &pending_.batch());

@@ -39,9 +39,12 @@ void SessionTable::Drop(Sessions::iterator at, const Scope& scope) {
   sessions_.erase(at);
 }
 
-void SessionTable::Close(SessionId id, const Scope& scope) {
+KvError SessionTable::Close(SessionId id, const std::string& user, const Scope& scope) {
   const auto found = sessions_.find(id);
-  if (found != sessions_.end()) Drop(found, scope);
+  if (found == sessions_.end()) return KvError::kNone;
+  if (found->second.user != user) return KvError::kSessionWrongUser;
+  Drop(found, scope);
+  return KvError::kNone;
 }
 
 void SessionTable::Expire(const Scope& scope) {

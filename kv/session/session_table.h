@@ -43,7 +43,7 @@ class SessionTable {
   };
 
   [[nodiscard]] KvError Open(SessionId id, const std::string& user, const Scope& scope);
-  void Close(SessionId id, const Scope& scope);
+  [[nodiscard]] KvError Close(SessionId id, const std::string& user, const Scope& scope);
   // Deletes all sessions that were unused for too long.
   void Expire(const Scope& scope);
 

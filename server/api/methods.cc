@@ -30,15 +30,11 @@ class UnaryCall final : public AdmissionQueue::Request,
     if (Status why = core().CheckCaller(caller_, method_->rules.learners); !why.ok()) {
       return call_.Finish(std::move(why));
     }
-    size_bytes_ = bytes.size();
-    request_.reset(method_->prototype->New());
-    if (Status why = net::ParseInto(bytes, request_.get()); !why.ok()) {
-      return call_.Finish(std::move(why));
-    }
     const ViewPtr now = core().view();
-    if (!core().IsBehind(*now, caller_)) return Admit(*now);
-    core().Read(Core::Where::kTransport, [self = shared_from_this()](const Result<ViewPtr>& view) {
-      view.ok() ? self->Admit(**view) : self->Refuse(view.status());
+    if (!core().IsBehind(*now, caller_)) return Admit(*now, bytes);
+    core().Read(Core::Where::kTransport, [self = shared_from_this(),
+                                          copy = std::string(bytes)](const Result<ViewPtr>& view) {
+      view.ok() ? self->Admit(**view, copy) : self->Refuse(view.status());
     });
   }
 
@@ -64,9 +60,19 @@ class UnaryCall final : public AdmissionQueue::Request,
 
  private:
   friend class Reply;
+  // Parsing can take far more time and memory than sending. A refused request is parsed only if it
+  // is small, so that the audit log can name its keys.
+  static constexpr size_t kRefusedParseBytesMax = 4096;
 
-  void Admit(const kv::ReadView& now) {
+  void Admit(const kv::ReadView& now, std::string_view bytes) {
     Status why = core().Authorise(now, method_->rules.access, &caller_);
+    size_bytes_ = bytes.size();
+    if (why.ok() || size_bytes_ <= kRefusedParseBytesMax) {
+      request_.reset(method_->prototype->New());
+      if (Status bad = net::ParseInto(bytes, request_.get()); !bad.ok()) {
+        return call_.Finish(std::move(bad));
+      }
+    }
     accounting_ = Accounting(&core(), caller_, request_.get());
     if (why.ok()) why = accounting_.CountRequest(size_bytes_);
     if (!why.ok()) return Refuse(std::move(why));

@@ -67,6 +67,7 @@ void QueueWaiter::OnJoined(const Result<node::Applied>& applied) {
   const auto& txn = std::get<kv::TxnResult>(applied->outcome.answer);
   if (txn.succeeded) {
     revision_ = applied->outcome.revision;
+    has_created_key_ = true;
     return given_up_ ? Leave() : Poll();
   }
   // A client with the same lease is already in the queue; this call shares its place.
@@ -130,6 +131,7 @@ void QueueWaiter::OnPreviousKey(const Result<std::string>& before, Revision at, 
 
 void QueueWaiter::Finish(Result<Turn> result) {
   follower_.reset();
+  if (!result.ok() && has_created_key_) Leave();
   if (!result.ok()) result = AsEtcdClientError(result.status());
   if (done_) std::move(done_)(std::move(result));
 }
@@ -148,7 +150,10 @@ void QueueWaiter::Leave() {
   kv::DeleteRangeOp remove;
   remove.keys.begin = key_;
   txn.success.emplace_back(std::move(remove));
-  core_->Propose(caller_, {.operation = std::move(txn), .essential = true},
+  // The user may have lost the permission with which it joined.
+  Caller member;
+  member.origin = kv::Origin::OfCluster();
+  core_->Propose(member, {.operation = std::move(txn), .essential = true},
                  [](const Result<node::Applied>&) {});
 }
 

@@ -15,6 +15,7 @@
 #include "api/etcdserverpb/maintenance.pb.h"
 #include "api/etcdserverpb/watch.pb.h"
 #include "api/keel/http.pb.h"
+#include "api/keel/session.pb.h"
 #include "api/v3electionpb/v3election.pb.h"
 #include "api/v3lockpb/v3lock.pb.h"
 #include "tests/api/auth_fixture.h"
@@ -260,6 +261,51 @@ TEST_F(AuthTest, ANewPasswordEndsTheLogin) {
   EXPECT_EQ(Put("a1", before), kBadToken);
   EXPECT_FALSE(LogIn("ann", "ann's password").status.ok());
   EXPECT_EQ(Put("a1", WithToken(LogIn("ann", "new").response.token())), Status());
+}
+
+TEST_F(AuthTest, AWaiterWhoseLoginHasEndedLeavesTheQueueOfALock) {
+  const std::string path = "/v3lockpb.Lock/Lock";
+  v3lockpb::LockRequest lock;
+  lock.set_name("a");
+  v3lockpb::UnlockRequest unlock;
+  unlock.set_key(cluster_.Call<v3lockpb::LockResponse>(path, lock, 0, As("root")).response.key());
+  Stream waiter(&cluster_, path, 0, As("ann"));
+  waiter.Send(lock);
+  waiter.CloseWrites();
+  cluster_.RunFor(200'000);
+  pb::AuthUserChangePasswordRequest change;
+  change.set_name("ann");
+  change.set_password("new");
+  Do<pb::AuthUserChangePasswordResponse>("UserChangePassword", change, "root");
+  (void)cluster_.Call<v3lockpb::UnlockResponse>("/v3lockpb.Lock/Unlock", unlock, 0, As("root"));
+  ASSERT_TRUE(waiter.WaitDone());
+  cluster_.RunFor(200'000);
+  pb::RangeRequest queue;
+  queue.set_key("a/");
+  queue.set_range_end("a0");
+  const auto left =
+      cluster_.Call<pb::RangeResponse>("/etcdserverpb.KV/Range", queue, 0, As("root"));
+  ASSERT_EQ(left.status, Status());
+  EXPECT_EQ(left.response.count(), 0);
+}
+
+TEST_F(AuthTest, OnlyItsUserMayCloseASession) {
+  const std::string path = "/keel.api.Session/";
+  api::CloseRequest close;
+  close.set_session(
+      cluster_.Call<api::OpenResponse>(path + "Open", api::OpenRequest(), 0, As("ann"))
+          .response.session());
+  EXPECT_FALSE(cluster_.Call<api::CloseResponse>(path + "Close", close, 0, As("bob")).status.ok());
+  EXPECT_TRUE(cluster_.Call<api::CloseResponse>(path + "Close", close, 0, As("ann")).status.ok());
+}
+
+TEST_F(AuthTest, ALargeRequestWithoutALoginIsNotParsed) {
+  pb::PutRequest no_txn;
+  no_txn.set_key(std::string(100'000, '\xff'));
+  const std::string path = "/etcdserverpb.KV/Txn";
+  EXPECT_EQ(cluster_.Call<pb::TxnResponse>(path, no_txn, 0, As("ann")).status.code(),
+            Code::kInternal);
+  EXPECT_EQ(cluster_.Call<pb::TxnResponse>(path, no_txn).status, kNoUser);
 }
 
 TEST_F(AuthTest, GuessingIsSlowedDown) {

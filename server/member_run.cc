@@ -331,6 +331,7 @@ Status Member::Stop() {
     gateway_.reset();
     servers_.clear();
     metrics_servers_.clear();
+    threads_->client.executor()->Stop();  // a late reply would use a server that is gone
   });
   threads_->core.Run([this] { transport_ == nullptr ? void() : transport_->Leave(); });
   if (archive_threads_ != nullptr) archive_threads_->Stop();

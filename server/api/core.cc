@@ -270,6 +270,7 @@ void Core::Close() {
   closed_ = true;
   for (auto& queue : admission_) queue->Clear();
   scans_.reset();
+  Drain();  // drops the waiting tasks, which keep this object alive
 }
 
 void Core::WatchLeaderLater() {

@@ -208,6 +208,7 @@ def the_alarm_ends_if_space_was_freed_while_the_member_was_down(cluster):
     member.kill()
     cluster.make_room()
     member.start()
+    wait_for("the member serves reads", lambda: member.fetch("/readyz")[0] == 200, PATIENCE_S)
     with Client([member]) as client:
         wait_for("writes are accepted again", lambda: client.tries("after", "v", 5), PATIENCE_S)
 

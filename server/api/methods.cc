@@ -1,8 +1,47 @@
 #include "server/api/methods.h"
 
+#include <google/protobuf/io/coded_stream.h>
+#include <google/protobuf/wire_format_lite.h>
+
 #include <string_view>
 
 namespace keel::api {
+
+namespace {
+
+// Counts the fields of an encoded message, nested ones included. Malformed input is left to the
+// parser.
+size_t CountFields(const google::protobuf::Descriptor& type,
+                   google::protobuf::io::CodedInputStream* in, size_t enough) {
+  using Wire = google::protobuf::internal::WireFormatLite;
+  size_t count = 0;
+  for (uint32_t tag = in->ReadTag(); tag != 0 && ++count < enough; tag = in->ReadTag()) {
+    const auto* field = type.FindFieldByNumber(Wire::GetTagFieldNumber(tag));
+    if (field == nullptr || field->message_type() == nullptr ||
+        Wire::GetTagWireType(tag) != Wire::WIRETYPE_LENGTH_DELIMITED) {
+      if (!Wire::SkipField(in, tag)) break;
+      continue;
+    }
+    if (!in->IncrementRecursionDepth()) break;
+    const auto limit = in->ReadLengthAndPushLimit();
+    count += CountFields(*field->message_type(), in, enough - count);
+    if (!in->DecrementRecursionDepthAndPopLimit(limit)) break;
+  }
+  return count;
+}
+
+// A field of two bytes can take a hundred once it is parsed.
+Status CheckFieldCount(const google::protobuf::Message& prototype, std::string_view bytes,
+                       size_t txn_ops_max) {
+  const size_t fields_max = 50'000 + 32 * std::min(txn_ops_max, bytes.size());
+  if (bytes.size() < 2 * fields_max) return {};
+  google::protobuf::io::CodedInputStream in(reinterpret_cast<const uint8_t*>(bytes.data()),
+                                            static_cast<int>(bytes.size()));
+  const bool fits = CountFields(*prototype.GetDescriptor(), &in, fields_max) < fields_max;
+  return fits ? Status() : StatusOf(kv::KvError::kTooManyOps);
+}
+
+}  // namespace
 
 // One unary call, from its request to its reply. Belongs to the transport's executor.
 class UnaryCall final : public AdmissionQueue::Request,
@@ -67,6 +106,7 @@ class UnaryCall final : public AdmissionQueue::Request,
   void Admit(const kv::ReadView& now, std::string_view bytes) {
     Status why = core().Authorise(now, method_->rules.access, &caller_);
     size_bytes_ = bytes.size();
+    if (why.ok()) why = CheckFieldCount(*method_->prototype, bytes, core().options().max_txn_ops);
     if (why.ok() || size_bytes_ <= kRefusedParseBytesMax) {
       request_.reset(method_->prototype->New());
       if (Status bad = net::ParseInto(bytes, request_.get()); !bad.ok()) {

@@ -220,5 +220,19 @@ TEST(Overload, SerializableReadsPassReadsThatWaitForAQuorum) {
   EXPECT_FALSE(waiting.log().done);
 }
 
+TEST(Admission, RefusesATransactionWithAVastNumberOfNestedFields) {
+  ApiCluster cluster({.members = 1});
+  etcdserverpb::TxnRequest txn;
+  txn.add_success()->mutable_request_range()->set_key("a");
+  const auto nest_and_send = [&] {
+    const etcdserverpb::TxnRequest inner = std::exchange(txn, {});
+    for (int i = 0; i < 30; ++i) *txn.add_success()->mutable_request_txn() = inner;
+    return cluster.Call<etcdserverpb::TxnResponse>("/etcdserverpb.KV/Txn", txn).status;
+  };
+  EXPECT_EQ(nest_and_send(), Status());
+  EXPECT_EQ(nest_and_send(), Status());
+  EXPECT_EQ(nest_and_send(), InvalidArgument("etcdserver: too many operations in txn request"));
+}
+
 }  // namespace
 }  // namespace keel::api_test

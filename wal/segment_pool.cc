@@ -100,7 +100,11 @@ Result<bool> SegmentPool::PrepareStep(uint64_t* next_number) {
   KEEL_RETURN_IF_ERROR(growing_->WriteZeros(grown_bytes_, step_bytes));
   // Each step is synced on its own. A single sync of the whole segment would block the disk for too
   // long.
-  KEEL_RETURN_IF_ERROR(growing_->Sync());
+  if (const Status synced = growing_->Sync(); !synced.ok()) {
+    // A failed sync is final even if the disk was only full, so it gets another code.
+    return synced.code() == Code::kResourceExhausted ? Unavailable(std::string(synced.message()))
+                                                     : synced;
+  }
   grown_bytes_ += step_bytes;
   if (grown_bytes_ < options_.segment_bytes) return false;
   growing_.reset();

@@ -90,6 +90,13 @@ TEST_F(LogTest, EntriesOfAFailedSyncAreDurableAfterARestart) {
   EXPECT_EQ(found_.entries.size(), found + 1);
 }
 
+TEST_F(LogTest, AFailedSyncOfASpareIsFinalAlsoOnAFullDisk) {
+  Open();
+  Break(OperationKind::kSync, ResourceExhausted("fdatasync: No space left on device"));
+  for (int step = 0; step < 2; ++step) (void)log_->Prepare();
+  EXPECT_TRUE(log_->has_failed());
+}
+
 TEST_F(LogTest, BatchNeedsOneWriteAndOneSync) {
   Open();
   int writes = 0;

@@ -160,9 +160,11 @@ bool LivenessPhase::Run() {
   });
   if (!answered) return false;
   if (!Await(kEndUs, "replicas-equal", [this] { return WhyNotEqual(); })) return false;
+  if (!AllMembersCanRead() || !StatesAreEqual() || !ArchiveIsWhole()) return false;
+  // This wait comes last, because a lease may still expire during the others.
   const bool watched =
       Await(kEndUs, "watch", [this] { return simulation_->watch_clients().WhyNotComplete(); });
-  return watched && AllMembersCanRead() && StatesAreEqual() && ArchiveIsWhole() && Judge();
+  return watched && Judge();
 }
 
 // Checks that the archive keeps up while clients write: no alarm is on, and no write waits for

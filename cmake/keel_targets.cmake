@@ -100,9 +100,6 @@ function(keel_add_library name suffix)
   target_link_libraries(${name}${suffix} ${scope} ${deps} ${arg_LINKS})
   if(arg_SOURCES)
     keel_use_pch(${name}${suffix})
-    if(suffix)
-      keel_optimise(${name}${suffix} -O1)
-    endif()
   endif()
   if(suffix)
     target_compile_definitions(${name}${suffix} ${scope} KEEL_MUTANTS=1)
@@ -145,7 +142,7 @@ function(keel_program name)
 endfunction()
 
 # keel_optimise(TARGET LEVEL): optimising takes two thirds of the compiler's time, so code whose speed
-# matters little gets a lower level: -O1, -Og, or -O0 for the bodies of tests.
+# matters little gets a lower level: -Og, or -O0 for the bodies of tests.
 function(keel_optimise name level)
   target_compile_options(${name} PRIVATE ${level})
 endfunction()

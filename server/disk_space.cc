@@ -78,7 +78,7 @@ Result<bool> CreateStartReserve(FileSystem* files, const std::string& directory)
 
 Result<bool> UseStartReserve(FileSystem* files, const std::string& directory) {
   KEEL_ASSIGN_OR_RETURN(const DiskSpace space, files->Space(directory));
-  if (space.available_bytes >= ShareDisk(space.total_bytes).start_reserve_bytes) return false;
+  if (space.available_bytes >= ShareDisk(space.total_bytes).free_bytes_min) return false;
   const Status removed = files->Remove(ReservePath(directory));
   if (removed.code() == Code::kNotFound) return false;
   if (!removed.ok()) return removed;

@@ -44,7 +44,7 @@ struct DiskRoom {
 // Creates the reserve file in the data directory if the disk has plenty of space. Returns whether
 // the file exists now.
 [[nodiscard]] Result<bool> CreateStartReserve(FileSystem* files, const std::string& directory);
-// Removes the reserve file if the disk has too little space for a start. Returns whether it did.
+// Removes the reserve file if the disk is nearly full. Returns whether it did.
 [[nodiscard]] Result<bool> UseStartReserve(FileSystem* files, const std::string& directory);
 
 // If `status` says that a full disk stopped the member, adds what to do about it.

@@ -23,6 +23,7 @@ void Member::LimitLog(node::NodeOptions* options) const {
   if (!space.ok()) return;
   const DiskShares shares = ShareDisk(space->total_bytes);
   options->segment_bytes = shares.segment_bytes;
+  options->log_kept_bytes_min = std::min(options->log_kept_bytes_min, shares.segment_bytes);
   options->log_kept_bytes_max = std::min(options->log_kept_bytes_max, shares.log_kept_bytes_max);
   options->archive_hold_bytes_max =
       std::min(options->archive_hold_bytes_max, shares.log_kept_bytes_max);
@@ -34,6 +35,7 @@ kv::LevelOptions Member::EngineOptions() {
     const DiskShares shares = ShareDisk(space->total_bytes);
     options.write_buffer_bytes = shares.write_buffer_bytes;
     options.table_bytes = shares.table_bytes;
+    options.defragment_bytes = 4 * shares.write_buffer_bytes;
   }
   return options;
 }

@@ -59,10 +59,10 @@ QuotaPlan::Step QuotaPlan::Next(const Now& now) {
   if (!now.is_raised && !is_full) return {};
   // Another member or a client has compacted the history. Freeing that space may be enough.
   if (now.compacted > target_) return CompactHistory(now.compacted, now);
-  // Keep the newest revision: `etcdctl compact` fails for a revision that is already compacted, and
-  // operators use it.
+  // Keep the newest revision at first: `etcdctl compact` fails for a revision that is already
+  // compacted, and operators use it.
   const Revision last = std::max(Revision(now.revision.value() - 1), now.compacted);
-  if (now.is_raised) return MayFreeMore(last, now) ? CompactHistory(last, now) : Step();
+  if (now.is_raised) return NextUnderAlarm(last, now);
   if (compactions_ == kCompactionsMax) return {.action = Action::kRaise};
   if (compactions_++ > 0) return CompactHistory(last, now);
   const uint64_t kept = last.value() - now.compacted.value();
@@ -70,15 +70,19 @@ QuotaPlan::Step QuotaPlan::Next(const Now& now) {
 }
 
 // A compaction rewrites the state, so under the alarm it needs a reason: it is the first, or
-// deletes have shrunk the live data by a hundredth of the quota, or a long read may have ended that
-// kept the last one from freeing the space.
-bool QuotaPlan::MayFreeMore(Revision target, const Now& now) {
-  if (!under_alarm_) return true;
+// deletes have shrunk the live data by a hundredth of the quota, or the live data would fit. In the
+// last case the space is held by a long read, or by keys that the newest revision has deleted.
+QuotaPlan::Step QuotaPlan::NextUnderAlarm(Revision target, const Now& now) {
+  if (!under_alarm_) return CompactHistory(target, now);
   const uint64_t quota_bytes = now.limits.quota_bytes;
-  if (target > target_ && now.live_bytes + quota_bytes / 100 < under_alarm_->live_bytes)
-    return true;
+  if (target > target_ && now.live_bytes + quota_bytes / 100 < under_alarm_->live_bytes) {
+    under_alarm_.reset();
+    return CompactHistory(target, now);
+  }
+  if (now.live_bytes >= quota_bytes) return {};
   const uint64_t polls = ++under_alarm_->idle_polls;
-  return now.live_bytes < quota_bytes && polls >= kFirstRetryPolls && std::has_single_bit(polls);
+  const bool is_due = polls >= kFirstRetryPolls && std::has_single_bit(polls);
+  return is_due ? CompactHistory(now.revision, now) : Step();
 }
 
 QuotaPlan::Step QuotaPlan::CompactHistory(Revision target, const Now& now) {
@@ -89,18 +93,31 @@ QuotaPlan::Step QuotaPlan::CompactHistory(Revision target, const Now& now) {
   return {.action = Action::kCompactHistory, .target = target};
 }
 
-void Quota::Poll() {
-  options_.executor->PostAfter(options_.poll_every_us, [this] { Poll(); });
-  options_.pool->Post([this] {
+void Quota::Start() {
+  PollDisk();
+  Poll();
+}
+
+void Quota::PollDisk() {
+  options_.pool->Post([this, is_known = has_seen_low_disk_, is_first = disk_.directory.empty()] {
     const Result<DiskRoom> disk = FindScarcestDisk(options_.files, options_.directories);
-    const bool was_low =
-        RememberLowDisk(options_.files, options_.directories.front(), disk.ok() && disk->IsLow());
+    const bool is_low = disk.ok() && disk->IsLow();
+    const bool was_low = !is_known && (is_first || is_low) &&
+                         RememberLowDisk(options_.files, options_.directories.front(), is_low);
     options_.executor->Post([this, disk, was_low] {
       has_seen_low_disk_ |= was_low;
+      // Fast writers could fill the rest of a small disk between two ordinary polls.
+      const bool is_near = disk.ok() && disk->available_bytes < 2 * disk->free_bytes_min;
+      options_.executor->PostAfter(options_.poll_every_us / (is_near && !is_raised_ ? 10 : 1),
+                                   [this] { PollDisk(); });
       if (disk.ok()) return WatchDisk(*disk);
       is_needed_ = false;
     });
   });
+}
+
+void Quota::Poll() {
+  options_.executor->PostAfter(options_.poll_every_us, [this] { Poll(); });
   options_.node->RunOnApply([this](const node::StateMachine& machine) {
     const kv::Store& store = machine.store();
     const NodeId self = options_.node->status().id;
@@ -221,7 +238,8 @@ void Quota::SetAlarm(bool raise) {
       kv::AlarmOp{
           .raise = raise, .kind = kv::AlarmKind::kNoSpace, .member = options_.node->status().id},
       [this](const node::ProposalOutcome&) {
-        options_.executor->Post([this] { is_setting_alarm_ = false; });
+        // The next poll learns the result.
+        options_.executor->PostAfter(options_.poll_every_us, [this] { is_setting_alarm_ = false; });
       });
 }
 

@@ -68,7 +68,7 @@ class QuotaPlan {
   [[nodiscard]] Step Next(const Now& now);
 
  private:
-  bool MayFreeMore(Revision target, const Now& now);
+  Step NextUnderAlarm(Revision target, const Now& now);
   Step CompactHistory(Revision target, const Now& now);
 
   int compactions_ = 0;  // compactions since there was last enough space
@@ -100,10 +100,11 @@ class Quota {
     uint64_t poll_every_us = 250'000;
   };
   explicit Quota(Options options) : options_(std::move(options)) {}
-  void Start() { Poll(); }
+  void Start();
 
  private:
   void Poll();
+  void PollDisk();
   void WatchDisk(const DiskRoom& disk);
   void CheckOthers();
   void KeepStartReserve();

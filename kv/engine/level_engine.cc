@@ -207,6 +207,16 @@ Status LevelEngine::Defragment(std::string* from) {
   // An iterator keeps all files that it may read, and the disk may have no space for them and their
   // new copies.
   at.reset();
+  // A full disk would stop the engine. LevelDB writes its buffer and this part, and the tables of
+  // other parts that overlap the ends, before it deletes anything.
+  const size_t neighbours_bytes = from->empty() && end.empty() ? 0 : 20 * options_.table_bytes;
+  const uint64_t needed_bytes = env_->log_bytes() + size_bytes + neighbours_bytes;
+  const Result<DiskSpace> space = options_.files->Space(options_.directory);
+  if (space.ok() && space->available_bytes < needed_bytes) {
+    return ResourceExhausted("defragmenting needs " + std::to_string(needed_bytes) +
+                             " free bytes in " + options_.directory +
+                             ": delete other files, or enlarge the disk");
+  }
   const leveldb::Slice first(*from);
   const leveldb::Slice last(end);
   // CompactRange waits for a background thread, which a deterministic engine does not have.

@@ -162,6 +162,16 @@ def delete(client, first, end):
     return client.kv.DeleteRange(request, timeout=30).deleted
 
 
+def wait_until_writable(cluster, client):
+    def is_writable():
+        for member in cluster.members:
+            if not member.is_running():
+                raise AssertionError(f"{member.name} has exited: {member.log().splitlines()[-1]}")
+        return client.tries("after", "v", 5)
+    wait_for("writes are accepted again", is_writable, PATIENCE_S)
+    wait_for("the alarm is lowered", lambda: not cluster.etcdctl("alarm", "list").stdout.strip(), PATIENCE_S)
+
+
 @SUITE.case(make=SharedDiskCluster)
 def writes_are_refused_before_the_disk_is_full(cluster):
     """All members keep running and serve reads and deletes. They also start when other files have
@@ -195,8 +205,15 @@ def writes_are_refused_before_the_disk_is_full(cluster):
 
         cluster.make_room()
         delete(client, "disk/", "disk0")
-        wait_for("writes are accepted again", lambda: client.tries("after", "v", 5), PATIENCE_S)
-        wait_for("the alarm is lowered", lambda: not cluster.etcdctl("alarm", "list").stdout.strip(), PATIENCE_S)
+        wait_until_writable(cluster, client)
+
+
+@SUITE.case(make=SharedDiskCluster)
+def a_single_delete_ends_the_alarm(cluster):
+    with Client(cluster.members, timeout_s=30) as client:
+        put_until_refused(client)
+        delete(client, "disk/", "disk0")
+        wait_until_writable(cluster, client)
 
 
 @SUITE.case(make=SharedDiskCluster, nodes=1)

@@ -126,8 +126,15 @@ TEST_F(QuotaPlanTest, CompactsUnderTheAlarmWhatWasWrittenAfterAShortCompaction) 
 TEST_F(QuotaPlanTest, RetriesLessAndLessOftenWhileTheAlarmStays) {
   is_raised_ = true;
   int compactions = 0;
-  for (int i = 0; i < 10'000; ++i) compactions += Next(1'100, 200) == CompactHistoryTo(199);
+  for (int i = 0; i < 10'000; ++i) compactions += Next(1'100, 200) != QuotaPlan::Step();
   EXPECT_EQ(compactions, 10);
+}
+
+// Under the alarm, no write may follow the delete.
+TEST_F(QuotaPlanTest, FreesInTheEndWhatTheNewestRevisionHasDeleted) {
+  is_raised_ = true;
+  for (int i = 0; i < 100; ++i) (void)Next(1'100, 200);
+  EXPECT_EQ(compacted_, Revision(200));
 }
 
 TEST_F(QuotaPlanTest, RepeatsALostCompaction) {
@@ -173,12 +180,13 @@ class StartReserveTest : public testing::Test {
   simfs::SimulatedFileSystem files_;
 };
 
-TEST_F(StartReserveTest, IsUsedOnlyByAStartOnAFullDisk) {
+TEST_F(StartReserveTest, IsUsedOnlyByAStartOnANearlyFullDisk) {
   files_.SetCapacity(100 * kMiB);
   EXPECT_TRUE(CreateStartReserve(&files_, "/data").value());
   EXPECT_TRUE(Exists());
   EXPECT_FALSE(UseStartReserve(&files_, "/data").value()) << "the disk has enough space";
-  files_.SetCapacity(files_.UsedBytes());
+  const auto file = files_.OpenWritable("/data/other", OpenMode::kCreateNew);
+  ASSERT_TRUE((*file)->Preallocate(70 * kMiB).ok());
   EXPECT_TRUE(UseStartReserve(&files_, "/data").value());
   EXPECT_FALSE(Exists());
 }

@@ -269,6 +269,21 @@ TEST(LevelDefragmentation, FreesRecordsThatAReaderKeptDuringTheLastRun) {
   EXPECT_LT(engine->SizeBytes(), 10'000U);
 }
 
+TEST(LevelDefragmentation, IsRefusedIfItWouldFillTheDisk) {
+  simfs::SimulatedFileSystem disk;
+  const auto engine =
+      LevelEngine::Open({.files = &disk, .directory = "/kv", .compress = false}).value();
+  WriteBatch puts;
+  for (int i = 0; i < 1'000; ++i) puts.Put(std::to_string(i), std::string(1'000, 'v'));
+  ASSERT_TRUE(engine->Write(puts, Index(1)).ok());
+  disk.SetCapacity(disk.UsedBytes() + 500'000);
+  std::string from;
+  EXPECT_EQ(engine->Defragment(&from).code(), Code::kResourceExhausted);
+  WriteBatch deletes;
+  deletes.Delete("1");
+  EXPECT_TRUE(engine->Write(deletes, Index(2)).ok());
+}
+
 TEST(LevelDefragmentation, CompactsTheDataInSteps) {
   simfs::SimulatedFileSystem disk;
   auto engine = LevelEngine::Open(

@@ -71,7 +71,7 @@ def judge(function, make, program):
             function(cluster)
     except Exception as error:  # pylint: disable=broad-except
         traceback.print_exc()
-        reason = (str(error).splitlines() or [type(error).__name__])[0][:200]
+        reason = " ".join(str(error).split())[:400] or type(error).__name__
         failure = f"{function.__name__}: {reason}"
     print(f"{'FAILED' if failure else 'ok':6} {time.monotonic() - began:6.2f} s  {function.__name__}", flush=True)
     return failure

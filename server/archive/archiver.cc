@@ -37,6 +37,7 @@ void Archiver::RunLater(uint64_t delay_ms) {
 }
 
 void Archiver::Poll() {
+  ReleaseWaitingBase();
   const ArchiveSource::SourceStatus source_status = environment_.source->Poll();
   if (!source_status.leads) {
     if (leading_) Forget();
@@ -88,7 +89,7 @@ void Archiver::RunAsLeader(const ArchiveSource::SourceStatus& source_status) {
     return RunLater(0);
   }
   if (IsBaseDue()) BeginBase(/*begins_chain=*/false);
-  if (source_status.applied > covered_ || at_->index < newest_base_) return Fetch(source_status);
+  if (source_status.applied > covered_ || IsBehindABase()) return Fetch(source_status);
   SetCovered(covered_, environment_.clock->MonotonicMs());
   MarkLater(source_status);
   PutTip(source_status);
@@ -130,7 +131,7 @@ void Archiver::OnEntries(const ArchiveSource::SourceStatus& source_status,
   const Index last = at_->index + taken.size();
   // Up to the newest base everything is archived, even entries without content, because a missing
   // index would look like a gap.
-  if (has_content || last < source_status.applied || at_->index < newest_base_) {
+  if (has_content || last < source_status.applied || IsBehindABase()) {
     if (!CheckStep(StoreSegment(source_status, std::move(taken)), "ship")) return;
     if (segments_since_maintenance_ >= options_.maintenance_every_segments)
       (void)CheckStep(PruneAndJoin(), "prune");

@@ -151,6 +151,8 @@ class Archiver {
   void ReportGap(Index behind, std::string_view reason);
   Status NoteGap(const backup::Catalogue& catalogue, const backup::ArchivePosition& behind);
   void BeginBase(bool begins_chain);
+  void ReleaseWaitingBase();
+  [[nodiscard]] bool IsBehindABase() const;
   void WriteBase(std::shared_ptr<backup::BaseWriter> writer, bool begins_chain);
   void OnBase(const backup::BasePosition& place, const Status& status, bool begins_chain);
   [[nodiscard]] bool IsSurelyAbsent(const backup::BasePosition& place) const;
@@ -169,8 +171,9 @@ class Archiver {
   bool leading_ = false;
   // Increases with each leadership; callbacks of an earlier one are ignored.
   uint64_t leadership_epoch_ = 0;
-  bool fetching_ = false;
   bool writing_base_ = false;
+  // A periodic base waits here until the segments have reached it, so that it leaves no gap.
+  std::shared_ptr<backup::BaseWriter> waiting_base_;
   // The position at which the archive ends. None until it has been found, or while a base is being
   // written.
   std::optional<backup::ArchivePosition> at_;

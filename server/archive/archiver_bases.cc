@@ -156,10 +156,30 @@ void Archiver::BeginBase(bool begins_chain) {
                                     .member_id = options_.member.value(),
                                     .saved_ms = environment_.clock->WallMs(),
                                     .key = options_.key});
-    environment_.base_executor->Post([this, writer = std::move(writer), begins_chain]() mutable {
-      WriteBase(std::move(writer), begins_chain);
-    });
+    if (begins_chain) {
+      environment_.base_executor->Post(
+          [this, writer] { WriteBase(writer, /*begins_chain=*/true); });
+    } else {
+      environment_.executor->Post([this, writer] { waiting_base_ = writer; });
+    }
   });
+}
+
+// A base that the segments cannot reach now is dropped, because it keeps deleted data on the disk.
+void Archiver::ReleaseWaitingBase() {
+  if (waiting_base_ == nullptr) return;
+  if (at_.has_value() && at_->index >= waiting_base_->place().index) {
+    environment_.base_executor->Post(
+        [this, writer = std::move(waiting_base_)] { WriteBase(writer, /*begins_chain=*/false); });
+  } else if (!at_.has_value() || failing_) {
+    waiting_base_.reset();
+    writing_base_ = false;
+  }
+}
+
+bool Archiver::IsBehindABase() const {
+  return at_->index < newest_base_ ||
+         (waiting_base_ != nullptr && at_->index < waiting_base_->place().index);
 }
 
 // Runs on the base's executor. Writes one piece, then waits long enough to keep to the bandwidth

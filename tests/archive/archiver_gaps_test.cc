@@ -138,16 +138,12 @@ TEST_F(ArchiverTest, ABaseWhoseSyncFailedIsUsedIfItExists) {
 
 TEST_F(ArchiverTest, ABaseAfterDeletedEntriesDoesNotHideTheGap) {
   PutFor(19'000);
-  // The leader writes a base, but dies before it writes the entries that lead to it.
-  files_.SetHook([](const simfs::Operation& operation) {
-    simfs::Fault fault;
-    if (operation.kind == simfs::OperationKind::kWrite && operation.path.ends_with(".kseg")) {
-      fault = {.kind = simfs::Fault::Kind::kError, .status = ResourceExhausted("no space")};
-    }
-    return fault;
-  });
+  const Index shipped = leader().archiver.counts().shipped;
   PutFor(6'000);
-  files_.SetHook({});
+  // Older versions could write a base, and die before they wrote the entries that lead to it.
+  for (const auto& segment : backup::Catalogue::Of(leader().store.List().value()).segments) {
+    ASSERT_TRUE(segment.first <= shipped || leader().store.Remove(segment.name).ok());
+  }
   const auto catalogue = backup::Catalogue::Of(members_[0]->store.List().value());
   ASSERT_EQ(catalogue.bases.size(), 2u);
   const Index end = catalogue.segments.back().last;

@@ -65,6 +65,13 @@ TEST_F(ArchiverTest, ChangesOfTheLeaderCauseNoGapAndNoOverlap) {
   }
 }
 
+// The cluster may be lost at any moment, also right after a base was written.
+TEST_F(ArchiverTest, APeriodicBaseIsNeverAheadOfTheSegments) {
+  PutFor(1'000);
+  while (leader().archiver.counts().bases < 2) world_.RunFor(kMs);
+  EXPECT_THAT(Verified().gaps, IsEmpty());
+}
+
 TEST_F(ArchiverTest, ADeposedLeaderThatKeepsWritingDoesNoHarm) {
   PutFor(700);
   Member& old = leader();

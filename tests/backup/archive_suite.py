@@ -222,6 +222,8 @@ def any_moment_can_be_restored(cluster):
         second.start()
         wait_for("a new leader accepts a write", lambda: writer.write(1) is None)
         writer.write(60)
+        wait_for("the archive has several bases", lambda: sum(
+            member.log().count("event=archive_base") for member in cluster.members) > 1)
         wait_until_archived(cluster)
         last = writer.writes[-1][2]
         wait_for("the watch has received the last write", lambda: max(model.changes, default=0) >= last)

@@ -53,6 +53,11 @@ bool CallRegistry::IsSending(CallId call) const {
   return sink != nullptr && sink->IsSending(call);
 }
 
+bool CallRegistry::CheckClientReads(CallId call) {
+  CallSink* sink = Find(call);
+  return sink == nullptr || sink->CheckClientReads(call);
+}
+
 HttpSink* CallRegistry::FindHttp(CallId call) const {
   const auto found = http_.find(call.connection.value());
   return found == http_.end() ? nullptr : found->second;

@@ -29,6 +29,7 @@ class CallRegistry final : public CallSink, public HttpSink {
   void ResumeReads(CallId call) override;
   [[nodiscard]] bool IsOpen(CallId call) const override;
   [[nodiscard]] bool IsSending(CallId call) const override;
+  [[nodiscard]] bool CheckClientReads(CallId call) override;
 
   void Respond(CallId call, HttpResponse response) override;
   void Subscribe(CallId call, HttpStreamEvents events) override;

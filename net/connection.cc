@@ -21,6 +21,8 @@ constexpr size_t kSmallTurnBytes = 4096;
 // A few bytes can cause a lot of work. So a connection reads this much at first, and then as much
 // as it can work off in two turns.
 constexpr size_t kFirstReadBytes = 512;
+// Input is full of wasteful frames if it has one in this many bytes.
+constexpr size_t kBytesPerWastefulFrame = 256;
 // This many reads take more bytes than a socket can hold.
 constexpr int kAvailableReadsMax = 100;
 constexpr uint64_t kStalledUs = 1'000'000;
@@ -93,7 +95,8 @@ void Connection::OnWritable() {
 
 void Connection::RequestTurn() {
   if (closed_ || waits_for_turn_) return;
-  if (environment_.turns == nullptr || average_turn_us_ <= kShortTurnUs) return TakeTurn();
+  const bool is_short = average_turn_us_ <= kShortTurnUs && !has_more_input_;
+  if (environment_.turns == nullptr || is_short) return TakeTurn();
   waits_for_turn_ = true;
   environment_.turns->Add(alive_.Guard([this] {
     waits_for_turn_ = false;
@@ -123,25 +126,40 @@ void Connection::Read(uint64_t now_us) {
   for (int turn = 0; turn < kTurnsMax && now_us < turn_end_us_; ++turn) {
     const std::span<char> buffer = environment_.receive_buffer.first(read_bytes_max_);
     const ByteStream::Outcome outcome = stream_->Read(buffer);
+    has_more_input_ = outcome.bytes == buffer.size();
     if (outcome.kind == ByteStream::Outcome::Kind::kClosed) return Close(outcome.reason);
     if (outcome.kind == ByteStream::Outcome::Kind::kWouldBlock) {
       Flush();  // a flush may have been requested while the connection waited for its turn
       if (closed_) return;
       break;
     }
-    turn_bytes_ += outcome.bytes == buffer.size() ? kSmallTurnBytes : outcome.bytes;
+    turn_bytes_ += has_more_input_ ? kSmallTurnBytes : outcome.bytes;
+    const uint64_t wasted_before = session_->wasteful_frames();
     Take({buffer.data(), outcome.bytes}, now_us);
     if (closed_) return;
     const uint64_t began_us = std::exchange(now_us, environment_.clock->MonotonicUs());
     if (now_us - began_us > 2 * kTurnUs) {
       read_bytes_max_ = std::max(read_bytes_max_ / 2, std::min(kFirstReadBytes, buffer_bytes));
-    } else if (outcome.bytes == buffer.size()) {
+    } else if (has_more_input_) {
       read_bytes_max_ = std::min(2 * read_bytes_max_, buffer_bytes);
     }
-    if (outcome.bytes < buffer.size() || !session_->WantsInput()) break;
+    if (!has_more_input_ || !session_->WantsInput()) break;
+    const uint64_t wasted = session_->wasteful_frames() - wasted_before;
+    if (environment_.slow_reads != nullptr && wasted * kBytesPerWastefulFrame >= outcome.bytes) {
+      return ReadLater();
+    }
   }
   reading_paused_ = !session_->WantsInput();
   if (!reading_paused_) stream_->WaitReadable();
+}
+
+void Connection::ReadLater() {
+  if (std::exchange(reads_later_, true)) return;
+  environment_.slow_reads->Add(alive_.Guard([this] {
+    reads_later_ = false;
+    readable_ = !reading_paused_;
+    TakeTurn();
+  }));
 }
 
 void Connection::Take(std::string_view bytes, uint64_t now_us) {

@@ -47,6 +47,8 @@ class Connection final : public SessionHost, private StreamOwner {
     std::function<void(ptrdiff_t change_bytes)> on_held;
     // Connections with long turns wait here. If it is null, they do not wait.
     TurnQueue* turns = nullptr;
+    // After input that was full of wasteful frames, the next read waits here. May be null.
+    TurnQueue* slow_reads = nullptr;
     uint64_t linger_us = 1'000'000;
     // The most bytes that the session receives before it may send. A value below the buffer's size
     // lets the peer work on the first responses while this side still reads the rest.
@@ -86,6 +88,7 @@ class Connection final : public SessionHost, private StreamOwner {
   void RequestTurn();
   void TakeTurn();
   void Read(uint64_t now_us);
+  void ReadLater();
   void Take(std::string_view bytes, uint64_t now_us);
   void Flush();
   // Returns false when the socket is full.
@@ -107,6 +110,8 @@ class Connection final : public SessionHost, private StreamOwner {
   size_t turn_bytes_ = 0;  // read and written in the current turn
   size_t read_bytes_max_;
   bool waits_for_turn_ = false;
+  bool has_more_input_ = false;  // the last read has filled its buffer
+  bool reads_later_ = false;
   bool readable_ = false;
   bool flush_posted_ = false;
   uint64_t blocked_since_us_ = 0;

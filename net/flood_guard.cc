@@ -14,10 +14,12 @@ FloodGuard::FloodGuard(const Http2Options& options)
       idle_frames_(options.idle_frames) {}
 
 const char* FloodGuard::OnReset(uint64_t now_us) {
+  ++wasteful_frames_;
   return resets_.Take(now_us) ? nullptr : close_reasons::kTooManyResets;
 }
 
 const char* FloodGuard::OnMalformed(uint64_t now_us) {
+  ++wasteful_frames_;
   return malformed_.Take(now_us) ? nullptr : close_reasons::kTooManyMalformed;
 }
 
@@ -26,6 +28,7 @@ const char* FloodGuard::OnSettings(uint64_t now_us) {
 }
 
 const char* FloodGuard::OnIdleFrame(uint64_t now_us) {
+  ++wasteful_frames_;
   return idle_frames_.Take(now_us) ? nullptr : close_reasons::kTooManyIdleFrames;
 }
 

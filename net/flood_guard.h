@@ -30,12 +30,18 @@ class FloodGuard {
   [[nodiscard]] const char* OnWindowUpdate(uint64_t now_us);
 
   // Called when a request arrives.
-  void OnRequest() { window_updates_left_ += window_updates_per_frame_; }
+  void OnRequest(bool is_wasteful) {
+    wasteful_frames_ += is_wasteful ? 1 : 0;
+    window_updates_left_ += window_updates_per_frame_;
+  }
   // Called when this side has sent headers or data.
   void OnWorkSent() {
     strikes_ = 0;
     window_updates_left_ += window_updates_per_frame_;
   }
+
+  // Counts resets, idle frames and wasteful requests, also within their limits.
+  [[nodiscard]] uint64_t wasteful_frames() const { return wasteful_frames_; }
 
  private:
   const uint64_t ping_interval_min_us_;
@@ -45,6 +51,7 @@ class FloodGuard {
   TokenBucket malformed_;
   TokenBucket settings_;
   TokenBucket idle_frames_;
+  uint64_t wasteful_frames_ = 0;
   uint64_t last_ping_us_ = 0;
   bool pinged_ = false;
   uint32_t strikes_ = 0;

@@ -95,6 +95,11 @@ Session::Held GrpcServerSession::held() const {
           .overhead_bytes = headers_bytes_ + http2_.overhead_bytes()};
 }
 
+bool GrpcServerSession::CheckClientReads(CallId /*call*/) {
+  if (http2_.Challenge()) Touch();
+  return http2_.peer_reads();
+}
+
 // ---- receiving requests ----
 
 void GrpcServerSession::OnHeaders(StreamId stream, Block block, Metadata* fields) {
@@ -345,6 +350,7 @@ void GrpcServerSession::Forget(StreamId stream, Code code) {
   Calls::node_type node = calls_.extract(stream.value());
   Call& call = node.mapped();
   if (code == Code::kResourceExhausted) {
+    ++refusals_;
     refusals_paid_us_ = std::min(std::max(refusals_paid_us_, now_us_) + kUsPerRefusal,
                                  now_us_ + kRefusalBurstUs + kRefusalPauseUsMax);
   }

@@ -72,6 +72,9 @@ class GrpcServerSession final : public Session, public CallSink, private Http2Ev
   void Receive(std::string_view bytes, uint64_t now_us) override;
   void Produce(OutputQueue* out) override;
   [[nodiscard]] bool WantsInput() const override { return ReadsAgainUs() <= now_us_; }
+  [[nodiscard]] uint64_t wasteful_frames() const override {
+    return http2_.wasteful_frames() + refusals_;
+  }
   void OnTime(uint64_t now_us) override;
   [[nodiscard]] uint64_t NextWakeUs() const override;
   void StartDrain(uint64_t now_us) override;
@@ -87,6 +90,7 @@ class GrpcServerSession final : public Session, public CallSink, private Http2Ev
   void ResumeReads(CallId call) override;
   [[nodiscard]] bool IsOpen(CallId call) const override;
   [[nodiscard]] bool IsSending(CallId call) const override { return http2_.HasQueued(call.stream); }
+  [[nodiscard]] bool CheckClientReads(CallId call) override;
 
   [[nodiscard]] const Http2Session& http2() const { return http2_; }
   [[nodiscard]] size_t calls() const { return calls_.size(); }
@@ -182,6 +186,7 @@ class GrpcServerSession final : public Session, public CallSink, private Http2Ev
   // Streams whose handlers called ResumeReads from inside one of their own functions.
   std::vector<StreamId> resumed_;
   uint64_t now_us_;
+  uint64_t refusals_ = 0;
   uint64_t refusals_paid_us_ = 0;  // the time by which all refusals so far are within their rate
   bool driving_ = false;
 };

@@ -107,6 +107,8 @@ uint64_t Http1Session::NextWakeUs() const {
       return since_us_ + options_.request_timeout_us;
     case State::kAnswering:
     case State::kStreaming:
+      // Without reading, the session would not notice that the client of a long call has left.
+      return stream_.on_gone && !WantsInput() ? since_us_ + options_.request_timeout_us : kNever;
     case State::kClosing:
       return kNever;
   }

@@ -141,7 +141,9 @@ void Http2Callbacks::OnHeadersFrame(Http2Session* self, const nghttp2_frame& fra
   const StreamId id = IdOf(frame.hd.stream_id);
   Http2Session::Stream* stream = self->Find(id);
   if (stream == nullptr || stream->malformed) return;
-  self->flood_guard_.OnRequest();
+  constexpr size_t kHpackTableBytes = 4096;
+  const bool may_never_read = self->challenge_.has_value() && !self->peer_reads_;
+  self->flood_guard_.OnRequest(may_never_read || self->block_bytes_ > 2 * kHpackTableBytes);
   // RequestRules cannot check a block that was too large, because it has not seen all fields.
   if (self->options_.role == Http2Role::kServer && !stream->rules.OnBlockEnd(EndsStream(frame)) &&
       !stream->block_too_large) {

@@ -52,6 +52,7 @@ void Http2Pages::OnEnd(StreamId stream) {
     std::erase_if(gets_, [this](StreamId each) {
       return !Has(each) && !environment_.http2->HasQueued(each);
     });
+    if (!gets_.empty()) environment_.http2->Challenge();
     if (gets_.size() == kUnreadPagesMax) {
       return Respond(call, {.status = 429, .body = "read the earlier pages first\n"});
     }

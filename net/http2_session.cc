@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <array>
+#include <bit>
 #include <utility>
 
 #include "base/check.h"
@@ -205,7 +206,17 @@ void Http2Session::OnGoAwaySent() {
   if (is_notice) (void)nghttp2_submit_ping(session_, NGHTTP2_FLAG_NONE, kDrainPing.data());
 }
 
+// FloodGuard allows too few replies to guess the microsecond.
+bool Http2Session::Challenge() {
+  if (challenge_.has_value()) return false;
+  challenge_ = std::bit_cast<std::array<uint8_t, 8>>(now_us_);
+  (void)nghttp2_submit_ping(session_, NGHTTP2_FLAG_NONE, challenge_->data());
+  return true;
+}
+
 void Http2Session::OnPong(const uint8_t* opaque) {
+  peer_reads_ |=
+      challenge_.has_value() && std::equal(challenge_->begin(), challenge_->end(), opaque);
   const bool ends_drain = draining_ && !goaway_sent_ && options_.role == Http2Role::kServer &&
                           std::equal(kDrainPing.begin(), kDrainPing.end(), opaque);
   if (!ends_drain) return;
@@ -314,8 +325,12 @@ bool Http2Session::HasQueued(StreamId stream) const {
 // ---- helpers ----
 
 Http2Session::Stream* Http2Session::Find(StreamId stream) {
-  const auto found = streams_.find(stream.value());
-  return found == streams_.end() ? nullptr : &found->second;
+  if (last_found_ == nullptr || last_found_->first != stream.value()) {
+    const auto found = streams_.find(stream.value());
+    if (found == streams_.end()) return nullptr;
+    last_found_ = &*found;
+  }
+  return &last_found_->second;
 }
 
 void Http2Session::Resume(StreamId stream, Stream* state) {
@@ -408,6 +423,7 @@ void Http2Session::Closed(StreamId stream, uint32_t error_code) {
   DropQueue(&found->second);
   held_bytes_ -= found->second.held_bytes;
   const bool announced = found->second.announced;
+  last_found_ = nullptr;
   streams_.erase(found);
   last_stream_us_ = now_us_;
   CreditConnection();

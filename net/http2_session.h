@@ -13,8 +13,10 @@
 // A gRPC session owns this object, on its executor. The events object outlives it.
 #pragma once
 
+#include <array>
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <span>
 #include <string>
 #include <string_view>
@@ -111,6 +113,10 @@ class Http2Session {
   void Consume(StreamId stream, size_t bytes);
 
   // ---- state ----
+  // Sends a ping that only a peer who reads can answer. Returns false if it was sent before.
+  bool Challenge();
+  [[nodiscard]] bool peer_reads() const { return peer_reads_; }
+  [[nodiscard]] uint64_t wasteful_frames() const { return flood_guard_.wasteful_frames(); }
   [[nodiscard]] size_t streams() const { return streams_.size(); }
   [[nodiscard]] bool TakesRequests() const;
   [[nodiscard]] bool HasQueued(StreamId stream) const;
@@ -199,6 +205,10 @@ class Http2Session {
   Keepalive keepalive_;
 
   std::unordered_map<uint64_t, Stream> streams_;
+  // Each header field and frame looks for its stream, which is usually the same as before.
+  std::pair<const uint64_t, Stream>* last_found_ = nullptr;
+  std::optional<std::array<uint8_t, 8>> challenge_;
+  bool peer_reads_ = false;
   // The position of ParseRequests. The first frame follows the client's preface.
   size_t next_frame_at_ = 24;
   std::string frame_head_;

@@ -60,8 +60,12 @@ Metadata::Field Metadata::operator[](size_t position) const {
 }
 
 std::optional<std::string_view> Metadata::Find(std::string_view name) const {
-  for (size_t i = 0; i < size(); ++i) {
-    if (const Field field = (*this)[i]; field.name == name) return field.value;
+  // Each call looks for a dozen names, most of which are absent.
+  for (const Entry& entry : entries_) {
+    if (entry.name_bytes != name.size()) continue;
+    const char* const begin = text_.data() + entry.begin;
+    if (std::string_view(begin, name.size()) != name) continue;
+    return std::string_view(begin + name.size(), entry.value_bytes);
   }
   return std::nullopt;
 }

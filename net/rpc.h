@@ -70,6 +70,8 @@ class CallSink {
   virtual void ResumeReads(CallId call) = 0;
   [[nodiscard]] virtual bool IsOpen(CallId call) const = 0;
   [[nodiscard]] virtual bool IsSending(CallId /*call*/) const { return false; }
+  // Returns whether the client has shown that it reads its connection. If not, it is asked to.
+  [[nodiscard]] virtual bool CheckClientReads(CallId /*call*/) { return true; }
 };
 
 class ServerCall {
@@ -95,6 +97,7 @@ class ServerCall {
   [[nodiscard]] bool IsOpen() const { return sink_ != nullptr && sink_->IsOpen(id_); }
   // Returns whether messages wait for the client to read. This may outlast the call.
   [[nodiscard]] bool IsSending() const { return sink_->IsSending(id_); }
+  [[nodiscard]] bool CheckClientReads() const { return sink_->CheckClientReads(id_); }
 
  private:
   CallSink* sink_ = nullptr;

@@ -11,6 +11,8 @@ namespace {
 
 // Smaller than a client's buffer, so that no connection delays a thousand others by much.
 constexpr size_t kServerReceiveBytes = 16 * 1024;
+// Wasteful connections together get about a twentieth of the thread.
+constexpr uint64_t kSlowReadsPauseUs = 5'000;
 
 }  // namespace
 
@@ -35,7 +37,8 @@ Server::Server(AsioExecutor* executor, ServerOptions options, Tables tables)
       options_(std::move(options)),
       tables_(tables),
       receive_buffer_(kServerReceiveBytes),
-      turns_(executor, &executor->clock()) {}
+      turns_(executor, &executor->clock()),
+      slow_reads_(executor, &executor->clock(), kSlowReadsPauseUs) {}
 
 Server::~Server() {
   executor_->Cancel(cut_timer_);
@@ -82,7 +85,8 @@ void Server::OnAccept(std::unique_ptr<ByteStream> stream) {
                                   .receive_buffer = receive_buffer_,
                                   .on_closed = [this, number](const Status&) { OnClosed(number); },
                                   .on_held = [this](ptrdiff_t change) { OnHeld(change); },
-                                  .turns = &turns_},
+                                  .turns = &turns_,
+                                  .slow_reads = &slow_reads_},
           make_session));
 }
 

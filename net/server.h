@@ -88,6 +88,7 @@ class Server {
   CallRegistry registry_;
   std::vector<char> receive_buffer_;
   TurnQueue turns_;
+  TurnQueue slow_reads_;
   std::unordered_map<uint64_t, std::unique_ptr<Connection>> connections_;
   std::unique_ptr<TcpListener> listener_;
   uint64_t accepted_ = 0;

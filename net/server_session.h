@@ -46,6 +46,9 @@ class ServerSession final : public Session {
   [[nodiscard]] bool WantsInput() const override {
     return chosen_ == nullptr || chosen_->WantsInput();
   }
+  [[nodiscard]] uint64_t wasteful_frames() const override {
+    return chosen_ == nullptr ? 0 : chosen_->wasteful_frames();
+  }
   void OnTime(uint64_t now_us) override;
   [[nodiscard]] uint64_t NextWakeUs() const override;
   void StartDrain(uint64_t now_us) override;

@@ -16,7 +16,9 @@ void TurnQueue::Add(Task turn) {
 }
 
 void TurnQueue::Post() {
-  executor_->Post(alive_.Guard([this] { Run(); }));
+  Task run = alive_.Guard([this] { Run(); });
+  if (pause_us_ == 0) return executor_->Post(std::move(run));
+  executor_->PostAfter(pause_us_, std::move(run));
 }
 
 void TurnQueue::Run() {

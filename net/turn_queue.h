@@ -17,7 +17,9 @@ namespace keel::net {
 
 class TurnQueue {
  public:
-  TurnQueue(Executor* executor, const Clock* clock) : executor_(executor), clock_(clock) {}
+  // The queue waits for `pause_us` before each run, which limits its share of the thread.
+  TurnQueue(Executor* executor, const Clock* clock, uint64_t pause_us = 0)
+      : executor_(executor), clock_(clock), pause_us_(pause_us) {}
 
   // Runs `turn` later, after the turns that were added before.
   void Add(Task turn);
@@ -28,6 +30,7 @@ class TurnQueue {
 
   Executor* const executor_;
   const Clock* const clock_;
+  const uint64_t pause_us_;
   std::deque<Task> turns_;
   LifetimeToken alive_;
 };

@@ -122,6 +122,11 @@ DEFINE_bool(enable_grpc_gateway, true, "Security: Serve the API as JSON over HTT
 DEFINE_string(
     cors, "",
     "Security: Web pages that may use the API, as origins such as https://HOST; * is all.");
+DEFINE_validator(cors, [](const char* /*flag*/, const std::string& list) {
+  return std::ranges::all_of(SplitList(list), [](const std::string& origin) {
+    return origin == "*" || (origin.find("://") != std::string::npos && !origin.ends_with('/'));
+  });
+});
 DEFINE_string(host_whitelist, "*",
               "Security: Names by which HTTP clients may address this member; * is all.");
 DEFINE_string(audit_log_path, "",

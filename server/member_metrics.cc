@@ -22,6 +22,7 @@ void Member::AddMetrics() {
       .clock = &clock_,
       .core = threads_->core.executor(),
       .client = threads_->client.executor(),
+      .printer = threads_->metrics.executor(),
       .core_counts = &core_counts_,
       .wal_syncs = &wal_syncs_,
       .state_syncs = &state_syncs_,

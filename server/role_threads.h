@@ -64,13 +64,15 @@ struct RoleThreads {
         pool("keel-pool", clock),
         reads("keel-reads", clock),
         logins("keel-logins", clock),
+        metrics("keel-metrics", clock),
         bulk("keel-bulk", clock, RoleThread::kLowPriority) {}
 
   [[nodiscard]] node::Roles roles() {
     return {core.executor(), wal.executor(), apply.executor(), pool.executor()};
   }
   void Stop() {
-    for (RoleThread* thread : {&client, &reads, &logins, &bulk, &pool, &apply, &wal, &core})
+    for (RoleThread* thread :
+         {&client, &reads, &logins, &metrics, &bulk, &pool, &apply, &wal, &core})
       thread->Stop();
   }
 
@@ -81,6 +83,7 @@ struct RoleThreads {
   RoleThread pool;
   RoleThread reads;
   RoleThread logins;
+  RoleThread metrics;
   RoleThread bulk;
 };
 

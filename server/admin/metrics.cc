@@ -241,7 +241,14 @@ void Metrics::Finish(Scrape* scrape) {
     if (part->has_value()) page.Append(std::move(**part));
   }
   AddFromClient(&page);
-  Send(std::make_shared<const std::string>(page.ToString()), std::move(scrape->callbacks));
+  environment_.printer->Post(
+      [this, page = std::move(page), callbacks = std::move(scrape->callbacks)]() mutable {
+        AddProcess(&page);
+        auto text = std::make_shared<const std::string>(page.ToString());
+        environment_.client->Post([this, text, callbacks = std::move(callbacks)]() mutable {
+          Send(text, std::move(callbacks));
+        });
+      });
 }
 
 void Metrics::Send(std::shared_ptr<const std::string> page, std::vector<PageCallback> callbacks) {
@@ -261,7 +268,7 @@ void Metrics::Send(std::shared_ptr<const std::string> page, std::vector<PageCall
   collecting_ = !waiting_.empty();
   if (!collecting_) return;
   // A page takes milliseconds, and clients may request pages without end.
-  constexpr uint64_t kPauseUs = 50'000;
+  constexpr uint64_t kPauseUs = 200'000;
   environment_.client->PostAfter(kPauseUs, [this] { Collect(); });
 }
 
@@ -391,7 +398,6 @@ void Metrics::AddFromClient(Page* page) const {
   page->Add({"keel_build_info", "1, with the version of Keel."}, 1,
             {{"version", environment_.version}});
   if (environment_.add_from_client) environment_.add_from_client(page);
-  AddProcess(page);
 }
 
 }  // namespace keel::admin

@@ -83,6 +83,7 @@ class Metrics {
     const Clock* clock = nullptr;
     Executor* core = nullptr;
     Executor* client = nullptr;
+    Executor* printer = nullptr;  // turns a page into text, which takes milliseconds
     const CoreCounts* core_counts = nullptr;
     const Histogram* wal_syncs = nullptr;
     const Histogram* state_syncs = nullptr;

@@ -173,6 +173,8 @@ bool Reply::IsWanted() const { return call_->IsWanted(); }
 
 bool Reply::IsSending() const { return call_->call_.IsSending(); }
 
+bool Reply::CheckClientReads() const { return call_->call_.CheckClientReads(); }
+
 size_t Reply::LeaveAdmission() const {
   call_->queue_->Finish(call_.get());
   return call_->size_bytes_ + AdmissionQueue::kOverheadBytes;

@@ -39,6 +39,7 @@ class Reply {
   [[nodiscard]] bool IsWanted() const;
   // Returns whether the reply waits for the client to read it.
   [[nodiscard]] bool IsSending() const;
+  [[nodiscard]] bool CheckClientReads() const;
   // Gives the request's room in the admission queue to others, and returns its size in bytes.
   [[nodiscard]] size_t LeaveAdmission() const;
 

@@ -12,7 +12,7 @@ namespace {
 constexpr size_t kScanTurnBytes = size_t{1} << 20;
 constexpr uint64_t kScanTurnUs = 2'000;
 constexpr size_t kScansPerTurn = 64;
-// The pause before the next look at a connection with unsent replies doubles up to the maximum.
+// The pause before the next look at a connection with unsent replies grows up to the maximum.
 constexpr uint64_t kScanPauseUsMin = 250;
 constexpr uint64_t kScanPauseUsMax = 64'000;
 // The requests of all clients that have stopped reading may take this much memory.
@@ -37,11 +37,21 @@ void ScanQueue::Continue(uint64_t id) {
   for (const Reply& reply : connection.unsent) {
     unsent_bytes += reply.size_bytes() + AdmissionQueue::kOverheadBytes;
   }
-  if (!connection.scans.empty() && unsent_bytes < kScanTurnBytes) return StartTurn(id, &connection);
-  connection.pause_us = std::clamp(2 * connection.pause_us, kScanPauseUsMin, kScanPauseUsMax);
+  if (unsent_bytes < kScanTurnBytes && IsWorthATurn(connection)) return StartTurn(id, &connection);
+  connection.pause_us = std::clamp(4 * connection.pause_us, kScanPauseUsMin, kScanPauseUsMax);
   if (connection.pause_us == kScanPauseUsMax) Park(&connection);
   connection.timer =
       core_->transport().PostAfter(connection.pause_us, alive_.Guard([this, id] { Continue(id); }));
+}
+
+// While many connections scan, each must first answer a ping, which takes one round trip in its
+// life. Otherwise a thousand clients that never read would each be given one large reply.
+bool ScanQueue::IsWorthATurn(const Connection& connection) {
+  constexpr size_t kTrustedConnectionsMax = 8;
+  if (connection.scans.empty()) return false;
+  return connections_.size() <= kTrustedConnectionsMax ||
+         connection.scans.front().reply.CheckClientReads() ||
+         turns_on_trust_.Take(core_->clock().MonotonicUs());
 }
 
 void ScanQueue::StartTurn(uint64_t id, Connection* connection) {

@@ -11,6 +11,7 @@
 #include <unordered_map>
 #include <vector>
 
+#include "net/token_bucket.h"
 #include "server/api/methods.h"
 
 namespace keel::api {
@@ -37,6 +38,7 @@ class ScanQueue {
   };
 
   void Continue(uint64_t id);
+  [[nodiscard]] bool IsWorthATurn(const Connection& connection);
   void StartTurn(uint64_t id, Connection* connection);
   void EndTurn(uint64_t id, std::vector<Scan> turn, size_t answered);
   void Park(Connection* connection);
@@ -44,6 +46,7 @@ class ScanQueue {
   Core* const core_;
   std::unordered_map<uint64_t, Connection> connections_;
   size_t parked_bytes_ = 0;
+  net::TokenBucket turns_on_trust_{{.burst = 1, .per_second = 1}};
   net::LifetimeToken alive_;
 };
 

@@ -85,24 +85,24 @@ def overload(options):
     flood(options)
 
 
+def p99_ms_of_neighbours(options, streams, is_flooded):
+    """The time is long enough for several compactions of LevelDB, which decide the 99th percentile."""
+    with pinned(Cluster(options.server)) as cluster, contextlib.ExitStack() as stack:
+        leader = cluster.leader()
+        if is_flooded:
+            hostile = stack.enter_context(start_load(leader, connections=1, streams=10_000, prefix="hostile/", seconds=60))
+            stack.callback(hostile.kill)
+            os.setpriority(os.PRIO_PROCESS, hostile.pid, 19)  # it stands for another machine
+        return load(leader, streams=streams, seconds=20).p99_us / 1000
+
+
 def flood(options):
     print("p99 of other clients beside one that keeps 10,000 puts open, median of three:")
-    for streams, limits in ((64, ""), (1, ""), (1, "prefix:hostile/=100/s")):
-        pairs = []
-        for _ in range(3):
-            with pinned(Cluster(options.server, extra=[f"--rate-limits={limits}"])) as cluster:
-                leader = cluster.leader()
-                before = load(leader, streams=streams, seconds=3)
-                hostile = start_load(leader, connections=1, streams=10_000, prefix="hostile/", seconds=8)
-                os.setpriority(os.PRIO_PROCESS, hostile.pid, 19)  # it stands for another machine
-                load(leader, streams=streams, seconds=2)  # the member needs a moment to detect the flood
-                beside = load(leader, streams=streams, seconds=3)
-                result_of(hostile)
-                after = load(leader, streams=streams, seconds=3)
-            pairs.append(((before.p99_us + after.p99_us) / 2000, beside.p99_us / 1000))
+    for streams in (64, 1):
+        pairs = [[p99_ms_of_neighbours(options, streams, is_flooded) for is_flooded in (False, True)] for _ in range(3)]
         alone_ms, beside_ms = map(statistics.median, zip(*pairs))
         print(f"  8 connections x {streams:2}: {alone_ms:6.1f} ms alone, {beside_ms:6.1f} ms beside it, "
-              f"ratio {beside_ms / alone_ms:.2f}  {limits}", flush=True)
+              f"ratio {beside_ms / alone_ms:.2f}", flush=True)
 
 
 def enable_auth(cluster):

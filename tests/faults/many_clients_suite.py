@@ -298,7 +298,7 @@ def large_ranges_reach_a_client_that_reads_slowly(cluster):
 
 @SUITE.case(nodes=1)
 def ranges_wait_while_their_clients_read_nothing(cluster):
-    """Forty clients request 80 ranges of 2 MB each, which is more than may run at once. The member reads one
+    """Forty clients request 80 ranges of 2 MB each, which is more than may run at once. The member reads at most one
     range for each of them, and still serves others."""
     member = cluster.members[0]
     with Client([member], timeout_s=60) as client:
@@ -307,13 +307,27 @@ def ranges_wait_while_their_clients_read_nothing(cluster):
         before = member.metric("etcd_mvcc_range_total")
         with Hostile(member, 40, kinds=["all keys without room"]) as hostile_clients:
             hostile_clients.wait_until_stuck()
-            wait_for("the first ranges are read", lambda: member.metric("etcd_mvcc_range_total") >= before + 40, 60)
+            wait_for("the first ranges are read", lambda: member.metric("etcd_mvcc_range_total") >= before + 10, 60)
             for _ in range(10):
                 client.keys("large/")
         wait_for("the server has closed the connections", lambda: member.metric("keel_client_connections") < 10)
         client.keys("large/")
     if (ranges := member.metric("etcd_mvcc_range_total") - before) > 60:
         raise AssertionError(f"the member has read {ranges:.0f} ranges")
+
+
+@SUITE.case(nodes=1)
+def a_client_that_reads_overtakes_those_that_never_do(cluster):
+    member = cluster.members[0]
+    with Client([member], timeout_s=60) as client:
+        for number in range(11):
+            client.put(f"large/{number:02}", "v" * 100_000)
+        with Hostile(member, 400, kinds=["all keys without room"]) as hostile_clients:
+            hostile_clients.wait_until_stuck()
+            for _ in range(20):
+                client.keys("large/")
+            if (ranges := member.metric("etcd_mvcc_range_total", 60)) > 200:
+                raise AssertionError(f"the member has read {ranges:.0f} ranges")
 
 
 @SUITE.case(nodes=1)

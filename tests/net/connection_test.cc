@@ -88,6 +88,7 @@ class ConnectionTest : public testing::Test {
                                 .receive_buffer = buffer_,
                                 .on_closed = [this](const Status& why) { closed_ = why; },
                                 .turns = &turns_,
+                                .slow_reads = &slow_reads_,
                                 .slice_bytes_max = slice_bytes_max},
         [this](SessionHost* host, std::string_view peer) {
           return std::make_unique<ServerSession>(
@@ -125,6 +126,7 @@ class ConnectionTest : public testing::Test {
 
   ManualExecutor executor_;
   TurnQueue turns_{&executor_, &executor_};
+  TurnQueue slow_reads_{&executor_, &executor_, /*pause_us=*/2'000};
   int expensive_requests_ = 0;
   TestServiceLog log_;
   MethodTable methods_;
@@ -282,6 +284,32 @@ TEST_F(ConnectionTest, ReadsSlowlyFromAClientThatRepeatsRefusedCalls) {
   executor_.Pass(1'000);
   Arrive(frames::Unary(30'001, "/keel.test.Echo/Unary", "q"));
   EXPECT_EQ(log_.unary, 1U);
+}
+
+TEST_F(ConnectionTest, ReadsSlowlyWhileTheInputIsFullOfResets) {
+  std::string input = frames::Preface();
+  for (uint32_t stream = 1; stream < 1'000; stream += 2) {
+    input += frames::Unary(stream, "/keel.test.Echo/Unary", "q") + frames::RstStream(stream, 8);
+  }
+  Arrive(input);
+  for (int i = 0; i < 100; ++i) Readable();
+  EXPECT_LT(log_.unary, 50U);
+  for (int i = 0; i < 100; ++i) executor_.Pass(2'000);
+  Arrive(frames::Unary(1'001, "/keel.test.Echo/Unary", "q"));
+  EXPECT_EQ(log_.unary, 501U);
+}
+
+TEST_F(ConnectionTest, EndsALongCallWhoseClientHasFilledTheInput) {
+  bool is_gone = false;
+  pages_.Add({.method = "GET", .path = "/lock"}, [&](HttpCall call, const HttpRequest&) {
+    call.Subscribe({.on_gone = [&] { is_gone = true; }});
+  });
+  Arrive("GET /lock HTTP/1.1\r\nHost: me\r\n\r\n" + std::string(1'000'000, 'x'));
+  for (int i = 0; i < 100; ++i) Readable();
+  EXPECT_FALSE(is_gone);
+  executor_.Pass(options_.http1.request_timeout_us);
+  EXPECT_TRUE(is_gone);
+  connection_.reset();
 }
 
 TEST_F(ConnectionTest, ReportsThatThePeerHasClosed) {

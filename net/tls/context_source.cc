@@ -40,6 +40,7 @@ std::shared_ptr<const Context> ContextSource::Current() {
     if (states == states_ && !IsRecent(states)) return context_;
     context = context_;
   }
+  const std::shared_ptr<const Context> before = context;
   Result<Files> files = ReadFiles(options_);
   Status failure = files.status();
   if (files.ok()) {
@@ -47,8 +48,14 @@ std::shared_ptr<const Context> ContextSource::Current() {
       Use(std::move(states), context);
       return context;
     }
-    Result<std::shared_ptr<const Context>> made = Context::Make(options_, *std::move(files));
+    Result<std::shared_ptr<const Context>> made = Context::Make(options_, *files);
     failure = made.status();
+    if (!made.ok() && files->crl != context->files().crl) {
+      // A revocation must not wait until the other files are mended.
+      Files mixed = context->files();
+      mixed.crl = files->crl;
+      made = Context::Make(options_, std::move(mixed));
+    }
     if (made.ok()) context = *std::move(made);
   }
   bool is_news = true;
@@ -58,7 +65,7 @@ std::shared_ptr<const Context> ContextSource::Current() {
     // Another thread may have created a context from the same files meanwhile.
     is_news = failure.ok() ? context_->files() != context->files() : refused_ != failure.message();
     refused_ = failure.message();
-    if (failure.ok()) context_ = context;
+    if (context != before) context_ = context;
   }
   if (is_news && on_change_) on_change_(failure, *context);
   return context;

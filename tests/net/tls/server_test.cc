@@ -224,6 +224,19 @@ TEST_F(TlsServerTest, ARevokedClientCannotGoOnWithAnOldSession) {
   EXPECT_THAT(std::string(CallOnce(&client).status.message()), HasSubstr("it was revoked"));
 }
 
+TEST_F(TlsServerTest, ARevocationCountsWhileTheKeyIsBroken) {
+  Options options = trust_.ServerOptions();
+  options.crl_file = trust_.Path("crl.pem");
+  trust_.Write("crl.pem", RevokeCertificates(trust_.ca, {}).value_or(""));
+  StartServer(options);
+  const std::unique_ptr<ContextSource> contexts = Open(trust_.ClientOptions());
+  Client client(contexts.get());
+  trust_.Write("server.key", MustIssue({.common_name = "other", .is_ca = true}).key);
+  const std::string& certificate = contexts->Current()->files().certificate;
+  trust_.Write("crl.pem", RevokeCertificates(trust_.ca, {certificate}).value_or(""));
+  EXPECT_THAT(std::string(CallOnce(&client).status.message()), HasSubstr("it was revoked"));
+}
+
 // Each round replaces the CA and both certificates like an operator: it adds the new CA to the
 // trusted ones, replaces the certificates, and removes the old CA.
 TEST_F(TlsServerTest, AHundredRotationsUnderLoadFailNoRequest) {

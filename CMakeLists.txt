@@ -16,3 +16,8 @@ foreach(folder base api raft wal kv net backup server client tools tests jepsen 
     add_subdirectory(${folder})
   endif()
 endforeach()
+
+# These libraries spend their time in OpenSSL, in LevelDB or on the disk.
+foreach(target backup backup_mutants restore archiver archiver_mutants base_fs grpc_api net_tls waldump_lib)
+  keel_optimise(${target} -O1)
+endforeach()

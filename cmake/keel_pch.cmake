@@ -9,14 +9,12 @@ set(KEEL_PCH_HEADERS
   # These are the headers of generated messages.
   <google/protobuf/generated_enum_reflection.h> <google/protobuf/generated_message_reflection.h>
   <google/protobuf/message.h> <google/protobuf/unknown_field_set.h>)
-set(KEEL_PCH_ASIO_HEADERS
-  <boost/asio/any_io_executor.hpp> <boost/asio/io_context.hpp> <boost/asio/ip/tcp.hpp> <boost/asio/post.hpp>
-  <boost/asio/steady_timer.hpp>)
 
 # Keel throws no exceptions, and the code for them takes a fifth of the compiler's time. Only these
-# folders need it: the SDK, because its users may throw, and the users of Asio and yaml-cpp.
+# folders need it: the SDK, because its users may throw, and the users of Asio and yaml-cpp. All
+# files that include Asio must agree, because its classes differ without exceptions.
 set(KEEL_FOLDERS_WITH_EXCEPTIONS
-  "^(base|api|net.*|client|server|tools/keelctl|examples.*|jepsen/(cluster|workload|nemesis|chaos)|tests/(net|client|examples|bench|tools|jepsen/chaos))$")
+  "^(base|api|net|net/tls|client|server|tools/keelctl|jepsen/workload|examples.*|tests/(net|client|examples|bench))$")
 
 # keel_use_pch(TARGET): lets the target use the compiled headers that fit it: with or without
 # GoogleTest, and with or without exceptions.
@@ -30,8 +28,7 @@ function(keel_use_pch name)
   set(framework "")
   file(RELATIVE_PATH folder ${PROJECT_SOURCE_DIR} ${CMAKE_CURRENT_SOURCE_DIR})
   if(folder MATCHES "${KEEL_FOLDERS_WITH_EXCEPTIONS}")
-    string(APPEND pch _asio)
-    list(APPEND headers ${KEEL_PCH_ASIO_HEADERS})
+    string(APPEND pch _exceptions)
   else()
     list(APPEND options -fno-exceptions)
   endif()

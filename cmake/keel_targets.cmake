@@ -142,7 +142,7 @@ function(keel_program name)
 endfunction()
 
 # keel_optimise(TARGET LEVEL): optimising takes two thirds of the compiler's time, so code whose speed
-# matters little gets a lower level: -Og, or -O0 for the bodies of tests.
+# matters little gets a lower level: -O1, -Og, or -O0 for the bodies of tests.
 function(keel_optimise name level)
   target_compile_options(${name} PRIVATE ${level})
 endfunction()

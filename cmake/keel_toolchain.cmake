@@ -101,7 +101,8 @@ if(KEEL_CCACHE AND NOT DEFINED CMAKE_CXX_COMPILER_LAUNCHER)
     # ccache stores compiled headers only with these settings, which say that they contain no macros
     # of ours and no time of day.
     list(PREPEND CMAKE_CXX_COMPILER_LAUNCHER
-         ${CMAKE_COMMAND} -E env CCACHE_SLOPPINESS=pch_defines,time_macros CCACHE_DEPEND=1 CCACHE_INODECACHE=1)
+         ${CMAKE_COMMAND} -E env CCACHE_SLOPPINESS=pch_defines,time_macros CCACHE_DEPEND=1 CCACHE_INODECACHE=1
+         GLIBC_TUNABLES=glibc.malloc.hugetlb=1)  # huge pages make the compiler faster
   endif()
 endif()
 

@@ -12,7 +12,8 @@ keel_library(keeld_parts EXCLUDE main.cc
              DEPS base base_fs net backup node archiver peer server_api admin LINKS yaml-cpp ${KEEL_GFLAGS} MUTANTS)
 # This library only starts, stops and observes the layers that serve requests.
 keel_optimise(keeld_parts -Og)
-keel_program(keeld SOURCES main.cc DEPS keeld_parts)
+# The linker takes the first copy of each inline function, so optimised libraries come first.
+keel_program(keeld SOURCES main.cc DEPS net server_api node kv raft keeld_parts)
 keel_link_allocator(keeld)
 target_compile_definitions(keeld_parts PUBLIC KEEL_VERSION="${PROJECT_VERSION}")
 

@@ -7,7 +7,7 @@ endforeach()
 # The simulators stay fully optimised, because their speed decides how many seeds they try.
 foreach(target api_support net_support net_test_server raft_scenarios client_load orders_load keel-archive-probe
                keel-kv-mutants keel-mutants keel-node-mutants keel-scenarios
-               keel-scenarios-mutants wal-sample raft_readme_example)
+               keel-scenarios-mutants keel-crash keel-crash-mutants keel-sim-node wal-sample raft_readme_example)
   if(TARGET ${target})
     keel_optimise(${target} -Og)
   endif()

@@ -1,5 +1,7 @@
 #include "jepsen/workload/client.h"
 
+#include "jepsen/workload/sdk.h"
+
 #include <algorithm>
 #include <array>
 
@@ -39,6 +41,8 @@ bool CertainlyNotDone(const Status& status) {
     return status.message().find(refusal) != std::string_view::npos;
   });
 }
+
+Client::~Client() = default;
 
 Client::Client(Network* network, size_t nodes, uint64_t seed)
     : network_(network), node_health_(nodes) {

@@ -14,10 +14,11 @@
 
 #include "base/result.h"
 #include "jepsen/cluster/network.h"
-#include "jepsen/workload/sdk.h"
 #include "net/asio_channel.h"
 
 namespace keel::jepsen {
+
+class Sdk;
 
 // The error message of a call that was not sent because its node was not connected.
 constexpr std::string_view kNotSent = "not connected, so the request was not sent";
@@ -28,6 +29,7 @@ constexpr std::string_view kNotSent = "not connected, so the request was not sen
 class Client {
  public:
   Client(Network* network, size_t nodes, uint64_t seed);
+  ~Client();
 
   struct Where {
     size_t node = 0;

@@ -1,3 +1,2 @@
-file(GLOB sources RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS *_test.cc)
-keel_test(base_test SOURCES ${sources} DEPS base)
-add_subdirectory(fs)
+file(GLOB sources RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS *_test.cc fs/*_test.cc ../simfs/*_test.cc)
+keel_test(base_test SOURCES ${sources} DEPS base base_fs simfs)

@@ -2,5 +2,3 @@
 # and the simulation of whole nodes. It is a separate library, so that its users do not depend on
 # raft's test support. Product programs must not link it.
 keel_library(simfs DEPS base MUTANTS EXCLUDE simulated_file_system_test.cc)
-
-keel_test(simfs_test SOURCES simulated_file_system_test.cc DEPS simfs)

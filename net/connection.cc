@@ -11,8 +11,6 @@ namespace {
 
 // The most reads, and the most writes, in one turn of a connection.
 constexpr int kTurnsMax = 4;
-// After this time the turn ends, even if there is more to read or write.
-constexpr uint64_t kTurnUs = 100;
 // Connections whose turns are longer on average wait for the others.
 constexpr uint64_t kShortTurnUs = 50;
 // A turn that empties the socket and moves less than this counts as short, however slow the
@@ -100,14 +98,14 @@ void Connection::RequestTurn() {
   waits_for_turn_ = true;
   environment_.turns->Add(alive_.Guard([this] {
     waits_for_turn_ = false;
-    TakeTurn();
+    TakeTurn(environment_.turns->TurnUs());
   }));
 }
 
-void Connection::TakeTurn() {
+void Connection::TakeTurn(uint64_t turn_us) {
   if (closed_) return;
   const uint64_t began_us = environment_.clock->MonotonicUs();
-  turn_end_us_ = began_us + kTurnUs;
+  turn_end_us_ = began_us + turn_us;
   turn_bytes_ = 0;
   if (std::exchange(readable_, false)) {
     Read(began_us);
@@ -115,13 +113,15 @@ void Connection::TakeTurn() {
     Flush();
   }
   // The system may interrupt this thread for long, so a single turn counts for little.
-  const uint64_t took_us = turn_bytes_ < kSmallTurnBytes
-                               ? 0
-                               : std::min(environment_.clock->MonotonicUs() - began_us, kTurnUs);
+  const uint64_t took_us =
+      turn_bytes_ < kSmallTurnBytes
+          ? 0
+          : std::min(environment_.clock->MonotonicUs() - began_us, TurnQueue::kTurnUs);
   average_turn_us_ = (7 * average_turn_us_ + took_us) / 8;
 }
 
 void Connection::Read(uint64_t now_us) {
+  const uint64_t turn_us = turn_end_us_ - now_us;
   const size_t buffer_bytes = environment_.receive_buffer.size();
   for (int turn = 0; turn < kTurnsMax && now_us < turn_end_us_; ++turn) {
     const std::span<char> buffer = environment_.receive_buffer.first(read_bytes_max_);
@@ -138,7 +138,7 @@ void Connection::Read(uint64_t now_us) {
     Take({buffer.data(), outcome.bytes}, now_us);
     if (closed_) return;
     const uint64_t began_us = std::exchange(now_us, environment_.clock->MonotonicUs());
-    if (now_us - began_us > 2 * kTurnUs) {
+    if (now_us - began_us > 2 * turn_us) {
       read_bytes_max_ = std::max(read_bytes_max_ / 2, std::min(kFirstReadBytes, buffer_bytes));
     } else if (has_more_input_) {
       read_bytes_max_ = std::min(2 * read_bytes_max_, buffer_bytes);

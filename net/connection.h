@@ -86,7 +86,8 @@ class Connection final : public SessionHost, private StreamOwner {
 
   // Works now, or after the others if the connection's turns are long.
   void RequestTurn();
-  void TakeTurn();
+  // After `turn_us` the turn ends, even if there is more to read or write.
+  void TakeTurn(uint64_t turn_us = TurnQueue::kTurnUs);
   void Read(uint64_t now_us);
   void ReadLater();
   void Take(std::string_view bytes, uint64_t now_us);

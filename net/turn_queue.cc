@@ -4,11 +4,10 @@
 
 namespace keel::net {
 
-namespace {
-
-constexpr uint64_t kRunUs = 200;
-
-}  // namespace
+uint64_t TurnQueue::TurnUs() const {
+  constexpr size_t kFewTurns = 16;
+  return pause_us_ == 0 && turns_.size() <= kFewTurns ? 10 * kTurnUs : kTurnUs;
+}
 
 void TurnQueue::Add(Task turn) {
   turns_.push_back(std::move(turn));
@@ -22,7 +21,7 @@ void TurnQueue::Post() {
 }
 
 void TurnQueue::Run() {
-  const uint64_t until_us = clock_->MonotonicUs() + kRunUs;
+  const uint64_t until_us = clock_->MonotonicUs() + 2 * TurnUs();
   // A turn stays in the queue while it runs, so that Add does not post a second run.
   do {
     std::move(turns_.front())();

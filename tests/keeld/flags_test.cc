@@ -195,6 +195,7 @@ TEST(Flags, EveryErrorSaysWhatToDo) {
   const std::vector<std::pair<std::vector<std::string>, std::string>> cases = {
       {{"--nmae=x"}, "unknown flag: did you mean --name?"},
       {{"--election-timeuot=1"}, "did you mean --election-timeout?"},
+      {{"--cors=example.com"}, "https://HOST"},
       {{"--cert-file=x"}, "--cert-file and --key-file go together"},
       {{"--tls-min-version=TLS1.1"}, "want a value such as TLS1.2"},
       {{"--self-signed-cert-validity=0"}, "from 1 to 100"},

@@ -13,7 +13,7 @@ TEST(TurnQueue, LetsOtherTasksRunBetweenLongTurns) {
   ManualExecutor executor;
   TurnQueue turns(&executor, &executor);
   std::string order;
-  for (int i = 0; i < 4; ++i) {
+  for (int i = 0; i < 40; ++i) {
     turns.Add([&] {
       executor.Spend(150);
       order += 'L';
@@ -21,7 +21,16 @@ TEST(TurnQueue, LetsOtherTasksRunBetweenLongTurns) {
   }
   executor.Post([&] { order += 's'; });
   executor.Run();
-  EXPECT_EQ(order, "LLsLL");
+  EXPECT_EQ(order, "LLs" + std::string(38, 'L'));
+}
+
+TEST(TurnQueue, FewConnectionsGetLongerTurns) {
+  ManualExecutor executor;
+  TurnQueue turns(&executor, &executor);
+  turns.Add([] {});
+  EXPECT_GT(turns.TurnUs(), TurnQueue::kTurnUs);
+  for (int i = 0; i < 100; ++i) turns.Add([] {});
+  EXPECT_EQ(turns.TurnUs(), TurnQueue::kTurnUs);
 }
 
 TEST(TurnQueue, ATurnMayAddTheNext) {

@@ -42,10 +42,10 @@ kv::LevelOptions Member::EngineOptions() {
 
 Status Member::MakeRoomToStart() {
   KEEL_ASSIGN_OR_RETURN(const bool is_full, UseStartReserve(&files_, config_.data_dir));
-  LOG_IF(WARNING, is_full)
-      << "event=start_reserve_used directory=" << config_.data_dir
-      << " reason=\"the disk is full, so the space that was reserved for a start is used: delete "
-         "keys or other files, or enlarge the disk\"";
+  LOG_IF(WARNING, is_full) << "event=start_reserve_used directory=" << config_.data_dir
+                           << " reason=\"the disk is nearly full, so the space that was reserved "
+                              "for a start is used: delete "
+                              "keys or other files, or enlarge the disk\"";
   return {};
 }
 

@@ -75,7 +75,7 @@ QuotaPlan::Step QuotaPlan::Next(const Now& now) {
 QuotaPlan::Step QuotaPlan::NextUnderAlarm(Revision target, const Now& now) {
   if (!under_alarm_) return CompactHistory(target, now);
   const uint64_t quota_bytes = now.limits.quota_bytes;
-  if (target > target_ && now.live_bytes + quota_bytes / 100 < under_alarm_->live_bytes) {
+  if (now.revision > target_ && now.live_bytes + quota_bytes / 100 < under_alarm_->live_bytes) {
     under_alarm_.reset();
     return CompactHistory(target, now);
   }
@@ -108,7 +108,7 @@ void Quota::PollDisk() {
       has_seen_low_disk_ |= was_low;
       // Fast writers could fill the rest of a small disk between two ordinary polls.
       const bool is_near = disk.ok() && disk->available_bytes < 2 * disk->free_bytes_min;
-      options_.executor->PostAfter(options_.poll_every_us / (is_near && !is_raised_ ? 10 : 1),
+      options_.executor->PostAfter(options_.poll_every_us / (is_near ? 10 : 1),
                                    [this] { PollDisk(); });
       if (disk.ok()) return WatchDisk(*disk);
       is_needed_ = false;
@@ -237,9 +237,12 @@ void Quota::SetAlarm(bool raise) {
   Propose(
       kv::AlarmOp{
           .raise = raise, .kind = kv::AlarmKind::kNoSpace, .member = options_.node->status().id},
-      [this](const node::ProposalOutcome&) {
-        // The next poll learns the result.
-        options_.executor->PostAfter(options_.poll_every_us, [this] { is_setting_alarm_ = false; });
+      [this, raise](const node::ProposalOutcome&) {
+        // Wait until a poll has seen a raised alarm, so that it is not proposed again.
+        options_.executor->PostAfter(raise ? options_.poll_every_us : 0, [this, raise] {
+          is_setting_alarm_ = false;
+          is_raised_ &= raise;
+        });
       });
 }
 

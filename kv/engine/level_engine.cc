@@ -1,5 +1,6 @@
 #include "kv/engine/level_engine.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "base/file_system.h"
@@ -196,11 +197,14 @@ uint64_t LevelEngine::SizeBytes() {
 }
 
 Status LevelEngine::Defragment(std::string* from) {
+  const Result<DiskSpace> space = options_.files->Space(options_.directory);
+  const uint64_t free_bytes = space.ok() ? space->available_bytes : UINT64_MAX;
+  const uint64_t part_bytes = std::min<uint64_t>(options_.defragment_bytes, free_bytes / 8 + 1);
   leveldb::ReadOptions read;
   read.fill_cache = false;
   std::unique_ptr<leveldb::Iterator> at(database_->NewIterator(read));
   size_t size_bytes = 0;
-  for (at->Seek(*from); at->Valid() && size_bytes < options_.defragment_bytes; at->Next()) {
+  for (at->Seek(*from); at->Valid() && size_bytes < part_bytes; at->Next()) {
     size_bytes += at->key().size() + at->value().size();
   }
   const std::string end = at->Valid() ? at->key().ToString() : "";
@@ -209,10 +213,10 @@ Status LevelEngine::Defragment(std::string* from) {
   at.reset();
   // A full disk would stop the engine. LevelDB writes its buffer and this part, and the tables of
   // other parts that overlap the ends, before it deletes anything.
-  const size_t neighbours_bytes = from->empty() && end.empty() ? 0 : 20 * options_.table_bytes;
+  const size_t neighbours_bytes =
+      from->empty() && end.empty() ? 0 : std::min<uint64_t>(10 * options_.table_bytes, SizeBytes());
   const uint64_t needed_bytes = env_->log_bytes() + size_bytes + neighbours_bytes;
-  const Result<DiskSpace> space = options_.files->Space(options_.directory);
-  if (space.ok() && space->available_bytes < needed_bytes) {
+  if (free_bytes < needed_bytes) {
     return ResourceExhausted("defragmenting needs " + std::to_string(needed_bytes) +
                              " free bytes in " + options_.directory +
                              ": delete other files, or enlarge the disk");

@@ -200,7 +200,7 @@ def writes_are_refused_before_the_disk_is_full(cluster):
             wait_for(f"{member.name} serves reads", lambda m=member: m.fetch("/readyz")[0] == 200, PATIENCE_S)
         if client.keys("disk/") != set(keys[quarter:]):
             raise AssertionError("a restart on a full disk lost keys")
-        if not any("reason=\"the disk is full" in one.log()[before[one.name]:] for one in cluster.members):
+        if not any("event=start_reserve_used" in one.log()[before[one.name]:] for one in cluster.members):
             raise AssertionError("no member has logged that its disk is full")
 
         cluster.make_room()

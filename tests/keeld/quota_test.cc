@@ -137,6 +137,15 @@ TEST_F(QuotaPlanTest, FreesInTheEndWhatTheNewestRevisionHasDeleted) {
   EXPECT_EQ(compacted_, Revision(200));
 }
 
+TEST_F(QuotaPlanTest, ADeleteIsFreedSoonHoweverOldTheAlarmIs) {
+  is_raised_ = true;
+  live_bytes_ = 950;
+  for (int i = 0; i < 5'000; ++i) (void)Next(1'100, 200);
+  live_bytes_ = 0;
+  for (int i = 0; i < 100; ++i) (void)Next(1'100, 201);
+  EXPECT_EQ(compacted_, Revision(201));
+}
+
 TEST_F(QuotaPlanTest, RepeatsALostCompaction) {
   EXPECT_EQ(Next(1'000, 100), CompactHistoryTo(50));
   compacted_ = Revision();

@@ -19,8 +19,10 @@ constexpr size_t kSmallTurnBytes = 4096;
 // A few bytes can cause a lot of work. So a connection reads this much at first, and then as much
 // as it can work off in two turns.
 constexpr size_t kFirstReadBytes = 512;
-// Input is full of wasteful frames if it has one in this many bytes.
-constexpr size_t kBytesPerWastefulFrame = 256;
+// Each byte of input earns a credit, up to a limit, and each wasteful frame costs some. So an
+// ordinary client may cancel thousands of calls at once.
+constexpr size_t kWastefulFrameCredits = 256;
+constexpr size_t kCreditsMax = 4'000 * kWastefulFrameCredits;
 // This many reads take more bytes than a socket can hold.
 constexpr int kAvailableReadsMax = 100;
 constexpr uint64_t kStalledUs = 1'000'000;
@@ -143,11 +145,11 @@ void Connection::Read(uint64_t now_us) {
     } else if (has_more_input_) {
       read_bytes_max_ = std::min(2 * read_bytes_max_, buffer_bytes);
     }
+    credits_ = std::min(credits_ + outcome.bytes, kCreditsMax);
+    const size_t cost = (session_->wasteful_frames() - wasted_before) * kWastefulFrameCredits;
+    credits_ -= std::min(credits_, cost);
     if (!has_more_input_ || !session_->WantsInput()) break;
-    const uint64_t wasted = session_->wasteful_frames() - wasted_before;
-    if (environment_.slow_reads != nullptr && wasted * kBytesPerWastefulFrame >= outcome.bytes) {
-      return ReadLater();
-    }
+    if (credits_ == 0 && environment_.slow_reads != nullptr) return ReadLater();
   }
   reading_paused_ = !session_->WantsInput();
   if (!reading_paused_) stream_->WaitReadable();

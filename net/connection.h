@@ -110,6 +110,7 @@ class Connection final : public SessionHost, private StreamOwner {
   uint64_t turn_end_us_ = 0;
   size_t turn_bytes_ = 0;  // read and written in the current turn
   size_t read_bytes_max_;
+  size_t credits_ = 0;  // pay for wasteful frames
   bool waits_for_turn_ = false;
   bool has_more_input_ = false;  // the last read has filled its buffer
   bool reads_later_ = false;

@@ -206,7 +206,7 @@ void Http2Session::OnGoAwaySent() {
   if (is_notice) (void)nghttp2_submit_ping(session_, NGHTTP2_FLAG_NONE, kDrainPing.data());
 }
 
-// FloodGuard allows too few replies to guess the microsecond.
+// The ping contains the current time. FloodGuard closes a peer that tries to guess it.
 bool Http2Session::Challenge() {
   if (challenge_.has_value()) return false;
   challenge_ = std::bit_cast<std::array<uint8_t, 8>>(now_us_);

@@ -70,7 +70,7 @@ class CallSink {
   virtual void ResumeReads(CallId call) = 0;
   [[nodiscard]] virtual bool IsOpen(CallId call) const = 0;
   [[nodiscard]] virtual bool IsSending(CallId /*call*/) const { return false; }
-  // Returns whether the client has shown that it reads its connection. If not, it is asked to.
+  // Returns whether the client has shown that it reads its connection. If not, sends it a ping.
   [[nodiscard]] virtual bool CheckClientReads(CallId /*call*/) { return true; }
 };
 

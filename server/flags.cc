@@ -124,7 +124,8 @@ DEFINE_string(
     "Security: Web pages that may use the API, as origins such as https://HOST; * is all.");
 DEFINE_validator(cors, [](const char* /*flag*/, const std::string& list) {
   return std::ranges::all_of(SplitList(list), [](const std::string& origin) {
-    return origin == "*" || (origin.find("://") != std::string::npos && !origin.ends_with('/'));
+    return origin == "*" || origin == "null" ||
+           (origin.find("://") != std::string::npos && !origin.ends_with('/'));
   });
 });
 DEFINE_string(host_whitelist, "*",

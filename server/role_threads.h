@@ -2,8 +2,8 @@
 //
 // core: the Raft core and the peers' sockets. client: the clients' sockets, the services and the
 // health checks. wal: the log. apply: the state. pool: blocking work of the node. reads: blocking
-// reads of clients. logins: the hashing of passwords. bulk: snapshots for clients, with
-// low priority. The member owns the threads; they start at once.
+// reads of clients. logins: the hashing of passwords. metrics: the text of /metrics. bulk:
+// snapshots for clients, with low priority. The member owns the threads; they start at once.
 #pragma once
 
 #include <thread>

@@ -14,6 +14,16 @@ constexpr int64_t kNsPerSecond = 1'000'000'000;
 
 int64_t Nanoseconds(const timespec& time) { return time.tv_sec * kNsPerSecond + time.tv_nsec; }
 
+// A revocation must not wait until the other files are fixed.
+std::shared_ptr<const Context> WithNewestCrl(const Options& options,
+                                             std::shared_ptr<const Context> context) {
+  const Result<Files> newest = ReadFiles({.crl_file = options.crl_file});
+  if (!newest.ok() || newest->crl == context->files().crl) return context;
+  Files files = context->files();
+  files.crl = newest->crl;
+  return Context::Make(options, std::move(files)).value_or(context);
+}
+
 }  // namespace
 
 ContextSource::ContextSource(const Options& options, OnChange on_change)
@@ -48,16 +58,11 @@ std::shared_ptr<const Context> ContextSource::Current() {
       Use(std::move(states), context);
       return context;
     }
-    Result<std::shared_ptr<const Context>> made = Context::Make(options_, *files);
+    Result<std::shared_ptr<const Context>> made = Context::Make(options_, *std::move(files));
     failure = made.status();
-    if (!made.ok() && files->crl != context->files().crl) {
-      // A revocation must not wait until the other files are mended.
-      Files mixed = context->files();
-      mixed.crl = files->crl;
-      made = Context::Make(options_, std::move(mixed));
-    }
     if (made.ok()) context = *std::move(made);
   }
+  if (!failure.ok()) context = WithNewestCrl(options_, context);
   bool is_news = true;
   {
     const std::lock_guard lock(mutex_);

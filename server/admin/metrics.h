@@ -2,10 +2,10 @@
 // others are named keel_*. docs/metrics.md lists them all.
 //
 // Metrics are collected only when a client requests the page: each role adds its part, and the page
-// is put together on the executor of the client port, to which this class belongs. If a role does
-// not answer within `timeout_us`, its metrics are left out and the page says so, because people
-// read the page most when something hangs. One page is collected at a time, and all requests that
-// arrive meanwhile share the next one. Metrics must outlive its HTTP table.
+// is printed on its own executor. This class belongs to the executor of the client port. If a role
+// does not answer within `timeout_us`, its metrics are left out and the page says so, because
+// people read the page most when something hangs. One page is collected at a time, and all requests
+// that arrive meanwhile share the next one. Metrics must outlive its HTTP table.
 #pragma once
 
 #include <prometheus/metric_family.h>

@@ -24,6 +24,7 @@ void ScanQueue::Add(const Reply& reply, std::function<void(const kv::ReadView&)>
   const uint64_t id = reply.connection();
   const auto [entry, is_new] = connections_.try_emplace(id);
   Connection& connection = entry->second;
+  if (is_new) connection.began_us = core_->clock().MonotonicUs();
   connection.scans.push_back({reply, std::move(answer)});
   if (is_new || (connection.scans.size() == 1 && !connection.timer.IsNone())) Continue(id);
 }
@@ -37,21 +38,21 @@ void ScanQueue::Continue(uint64_t id) {
   for (const Reply& reply : connection.unsent) {
     unsent_bytes += reply.size_bytes() + AdmissionQueue::kOverheadBytes;
   }
-  if (unsent_bytes < kScanTurnBytes && IsWorthATurn(connection)) return StartTurn(id, &connection);
+  if (unsent_bytes < kScanTurnBytes && TryAdmitTurn(connection)) return StartTurn(id, &connection);
   connection.pause_us = std::clamp(4 * connection.pause_us, kScanPauseUsMin, kScanPauseUsMax);
   if (connection.pause_us == kScanPauseUsMax) Park(&connection);
   connection.timer =
       core_->transport().PostAfter(connection.pause_us, alive_.Guard([this, id] { Continue(id); }));
 }
 
-// While many connections scan, each must first answer a ping, which takes one round trip in its
-// life. Otherwise a thousand clients that never read would each be given one large reply.
-bool ScanQueue::IsWorthATurn(const Connection& connection) {
+// While many connections scan, each must first answer a ping, once. Otherwise a thousand clients
+// that never read would each be given one large reply.
+bool ScanQueue::TryAdmitTurn(const Connection& connection) {
   constexpr size_t kTrustedConnectionsMax = 8;
   if (connection.scans.empty()) return false;
   return connections_.size() <= kTrustedConnectionsMax ||
          connection.scans.front().reply.CheckClientReads() ||
-         turns_on_trust_.Take(core_->clock().MonotonicUs());
+         unverified_turns_.Take(core_->clock().MonotonicUs());
 }
 
 void ScanQueue::StartTurn(uint64_t id, Connection* connection) {
@@ -100,6 +101,8 @@ void ScanQueue::Park(Connection* connection) {
       parked_bytes_ += scan.parked_bytes;
       continue;
     }
+    // The answer to the ping may still be on its way.
+    if (core_->clock().MonotonicUs() < connection->began_us + kUsPerSecond) return;
     const Reply reply = std::move(scan.reply);
     connection->scans.erase(connection->scans.begin() + i--);
     reply.Fail(TooManyRequests("this client does not read its replies: read them, then try again"));

@@ -33,12 +33,13 @@ class ScanQueue {
   struct Connection {
     std::deque<Scan> scans;
     std::vector<Reply> unsent;
+    uint64_t began_us = 0;
     uint64_t pause_us = 0;
     TimerId timer;
   };
 
   void Continue(uint64_t id);
-  [[nodiscard]] bool IsWorthATurn(const Connection& connection);
+  [[nodiscard]] bool TryAdmitTurn(const Connection& connection);
   void StartTurn(uint64_t id, Connection* connection);
   void EndTurn(uint64_t id, std::vector<Scan> turn, size_t answered);
   void Park(Connection* connection);
@@ -46,7 +47,7 @@ class ScanQueue {
   Core* const core_;
   std::unordered_map<uint64_t, Connection> connections_;
   size_t parked_bytes_ = 0;
-  net::TokenBucket turns_on_trust_{{.burst = 1, .per_second = 1}};
+  net::TokenBucket unverified_turns_{{.burst = 1, .per_second = 1}};
   net::LifetimeToken alive_;
 };
 

@@ -165,7 +165,7 @@ void Archiver::BeginBase(bool begins_chain) {
   });
 }
 
-// A base that the segments cannot reach now is dropped, because it keeps deleted data on the disk.
+// Drops the base if archiving has stopped, because its read view keeps deleted data on the disk.
 void Archiver::ReleaseWaitingBase() {
   if (waiting_base_ == nullptr) return;
   if (at_.has_value() && at_->index >= waiting_base_->place().index) {

@@ -68,7 +68,8 @@ TEST_F(ArchiverTest, ChangesOfTheLeaderCauseNoGapAndNoOverlap) {
 // The cluster may be lost at any moment, also right after a base was written.
 TEST_F(ArchiverTest, APeriodicBaseIsNeverAheadOfTheSegments) {
   PutFor(1'000);
-  while (leader().archiver.counts().bases < 2) world_.RunFor(kMs);
+  for (int i = 0; i < 60'000 && leader().archiver.counts().bases < 2; ++i) world_.RunFor(kMs);
+  ASSERT_EQ(leader().archiver.counts().bases, 2U);
   EXPECT_THAT(Verified().gaps, IsEmpty());
 }
 

@@ -86,7 +86,7 @@ def overload(options):
 
 
 def p99_ms_of_neighbours(options, streams, is_flooded):
-    """The time is long enough for several compactions of LevelDB, which decide the 99th percentile."""
+    """Runs long enough for several compactions of LevelDB, which decide the 99th percentile."""
     with pinned(Cluster(options.server)) as cluster, contextlib.ExitStack() as stack:
         leader = cluster.leader()
         if is_flooded:

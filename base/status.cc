@@ -69,11 +69,13 @@ std::string_view CodeName(Code code) {
 
 Status::Status(Code code, std::string message) {
   if (code == Code::kOk) return;
-  failure_ = std::make_unique<const Failure>(Failure{code, std::move(message)});
+  failure_.reset(new Failure{code, std::move(message)});
 }
 
 Status::Status(const Status& other)
-    : failure_(other.ok() ? nullptr : std::make_unique<const Failure>(*other.failure_)) {}
+    : failure_(other.ok() ? nullptr : new Failure(*other.failure_)) {}
+
+void Status::Deleter::operator()(const Failure* failure) const { delete failure; }
 
 Status& Status::operator=(const Status& other) {
   if (this != &other) *this = Status(other);

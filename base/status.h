@@ -77,31 +77,37 @@ class [[nodiscard]] Status {
     std::string message;
   };
 
-  std::unique_ptr<const Failure> failure_;
+  // Not inline, because nearly every function destroys a Status.
+  struct Deleter {
+    void operator()(const Failure* failure) const;
+  };
+
+  std::unique_ptr<const Failure, Deleter> failure_;
 };
 
 // One function per code makes call sites short.
-[[nodiscard]] Status Cancelled(std::string message);
-[[nodiscard]] Status Unknown(std::string message);
-[[nodiscard]] Status InvalidArgument(std::string message);
-[[nodiscard]] Status DeadlineExceeded(std::string message);
-[[nodiscard]] Status NotFound(std::string message);
-[[nodiscard]] Status AlreadyExists(std::string message);
-[[nodiscard]] Status PermissionDenied(std::string message);
-[[nodiscard]] Status ResourceExhausted(std::string message);
-[[nodiscard]] Status FailedPrecondition(std::string message);
-[[nodiscard]] Status Aborted(std::string message);
-[[nodiscard]] Status OutOfRange(std::string message);
-[[nodiscard]] Status Unimplemented(std::string message);
-[[nodiscard]] Status Internal(std::string message);
-[[nodiscard]] Status Unavailable(std::string message);
-[[nodiscard]] Status DataLoss(std::string message);
-[[nodiscard]] Status Unauthenticated(std::string message);
+// With `cold`, the compiler spends no time on optimising the code that builds a message.
+[[nodiscard, gnu::cold]] Status Cancelled(std::string message);
+[[nodiscard, gnu::cold]] Status Unknown(std::string message);
+[[nodiscard, gnu::cold]] Status InvalidArgument(std::string message);
+[[nodiscard, gnu::cold]] Status DeadlineExceeded(std::string message);
+[[nodiscard, gnu::cold]] Status NotFound(std::string message);
+[[nodiscard, gnu::cold]] Status AlreadyExists(std::string message);
+[[nodiscard, gnu::cold]] Status PermissionDenied(std::string message);
+[[nodiscard, gnu::cold]] Status ResourceExhausted(std::string message);
+[[nodiscard, gnu::cold]] Status FailedPrecondition(std::string message);
+[[nodiscard, gnu::cold]] Status Aborted(std::string message);
+[[nodiscard, gnu::cold]] Status OutOfRange(std::string message);
+[[nodiscard, gnu::cold]] Status Unimplemented(std::string message);
+[[nodiscard, gnu::cold]] Status Internal(std::string message);
+[[nodiscard, gnu::cold]] Status Unavailable(std::string message);
+[[nodiscard, gnu::cold]] Status DataLoss(std::string message);
+[[nodiscard, gnu::cold]] Status Unauthenticated(std::string message);
 
 // Returns the Status for a failed system call: the code that fits `error_number`, and the message
 // "<context>: <text of the error>". Full disks and quotas are RESOURCE_EXHAUSTED, missing files are
 // NOT_FOUND, and errors that fit no other code are INTERNAL.
-[[nodiscard]] Status ErrnoStatus(int error_number, std::string_view context);
+[[nodiscard, gnu::cold]] Status ErrnoStatus(int error_number, std::string_view context);
 
 }  // namespace keel
 

@@ -3,6 +3,7 @@
 # other builds detect files that forget an include.
 
 set(KEEL_PCH_HEADERS
+  ${PROJECT_SOURCE_DIR}/base/common_templates.h
   <algorithm> <array> <atomic> <chrono> <condition_variable> <cstdint> <cstring> <deque> <functional> <iostream>
   <limits> <map> <memory> <mutex> <optional> <random> <set> <span> <sstream> <string> <string_view> <thread>
   <tuple> <unordered_map> <unordered_set> <utility> <variant> <vector>

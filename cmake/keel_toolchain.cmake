@@ -33,6 +33,8 @@ if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
   # By default g++ collects garbage from the first megabytes on and frees almost nothing, which
   # takes a tenth of its time.
   add_compile_options("SHELL:--param ggc-min-heapsize=524288")
+  # These two passes take time and make the programs no faster.
+  add_compile_options(-fno-schedule-insns2 -fno-ipa-icf)
 endif()
 
 # -- Warnings ------------------------------------------------------------------------------------

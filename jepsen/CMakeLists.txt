@@ -5,6 +5,8 @@
 foreach(folder history checker report shim cluster workload nemesis chaos)
   add_subdirectory(${folder})
 endforeach()
+keel_optimise(jepsen_history -O1)
+keel_optimise(jepsen_checker -O1)
 keel_optimise(keel-jepsen -Og)
 foreach(library report cluster workload nemesis chaos)
   keel_optimise(jepsen_${library} -Og)

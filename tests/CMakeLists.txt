@@ -4,7 +4,12 @@ foreach(folder base simfs support raft wal kv auth net backup node peer api arch
   endif()
 endforeach()
 
-# The simulators stay fully optimised, because their speed decides how many seeds they try.
+# The simulators spend most of their time in the code that they test.
+foreach(target nodesim node_support kv_support raft_support sim simfs crash)
+  keel_optimise(${target} $<$<CXX_COMPILER_ID:GNU>:-fno-inline-functions>)
+endforeach()
+
+# The speed of these matters little.
 foreach(target api_support net_support net_test_server raft_scenarios client_load orders_load keel-archive-probe
                keel-kv-mutants keel-mutants keel-node-mutants keel-scenarios
                keel-scenarios-mutants keel-crash keel-crash-mutants keel-sim-node wal-sample raft_readme_example)

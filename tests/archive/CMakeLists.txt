@@ -5,6 +5,7 @@ keel_test(archiver_test SOURCES ${sources} DEPS archiver node_support kv_support
 
 # keel-archive-mutants checks that these tests find certain bugs; tests/nodesim finds the others.
 find_package(GTest REQUIRED)
-keel_program(keel-archive-mutants SOURCES mutant_hunt.cc ${sources} LINKS GTest::gmock GTest::gtest
+keel_program(keel-archive-mutants SOURCES mutant_hunt.cc LINKS GTest::gmock GTest::gtest
              DEPS archiver node_support kv_support simfs MUTANTS)
+target_sources(keel-archive-mutants PRIVATE $<TARGET_OBJECTS:archiver_test>)
 keel_check(archive_mutants COMMAND keel-archive-mutants LABELS mutants TIMEOUT 300)

@@ -133,6 +133,15 @@ class Pass {
       report_.gaps.push_back(*gap);
       return;
     }
+    // A deposed leader noted a gap while its successor continued. The next base ends that gap.
+    const auto base = std::ranges::lower_bound(catalogue_.bases, at.index, {}, &BaseObject::index);
+    const bool is_noted = std::ranges::any_of(catalogue_.late, [&](const SegmentObject& late) {
+      return late.first == gap->missing.first && late.last == at.index;
+    });
+    if (is_noted && base != catalogue_.bases.end()) {
+      report_.gaps.push_back(*report_.GapBefore({.index = base->index, .time_ms = base->time_ms}));
+      return;
+    }
     report_.problems.push_back(
         "the entries from index " + std::to_string(gap->missing.first.value()) + " to " +
         std::to_string(gap->missing.last.value()) + " are missing: segments were lost");

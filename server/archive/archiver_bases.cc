@@ -272,7 +272,13 @@ Status Archiver::PruneAndJoin() {
     }
     KEEL_ASSIGN_OR_RETURN(objects, environment_.store->List());
   }
-  auto parts = backup::JoinPlan(Catalogue::Of(objects));
+  const Catalogue catalogue = Catalogue::Of(objects);
+  // A lost segment, or the gap note of a deposed leader, may have cut the newest entries off.
+  if (at_.has_value() && at_->index > newest_base_) {
+    const auto chain = catalogue.ChainBehind(newest_base_);
+    if (chain.empty() || chain.back().last < at_->index) base_due_ms_ = 0;
+  }
+  auto parts = backup::JoinPlan(catalogue);
   // The newest segments are not joined, because the next leader may be reading them.
   if (parts.empty()) return {};
   return backup::JoinSegments({.store = environment_.store,

@@ -7,6 +7,7 @@
 #include <string>
 #include <vector>
 
+#include "backup/archive/position_record.h"
 #include "backup/archive/segment.h"
 #include "tests/archive/archiver_world.h"
 
@@ -180,6 +181,21 @@ TEST_F(ArchiverTest, ASegmentThatArrivesAfterItsGapIsIgnored) {
   Lead(0);
   PutFor(1'500);
   EXPECT_EQ(Verified().gaps.size(), 1u);
+}
+
+TEST_F(ArchiverTest, ALateGapNoteOfADeposedLeaderCausesANewBase) {
+  PutFor(1'000);
+  const auto last = backup::Catalogue::Of(leader().store.List().value()).segments.back();
+  const std::string bytes = leader().store.Get(last.name).value();
+  const auto behind = backup::OpenSegment({.name = last.name, .bytes = bytes})->trailer.last;
+  Lead(1);
+  PutFor(1'000);
+  const std::string note = backup::EncodeGapNote({.cluster_id = kCluster, .behind = behind});
+  ASSERT_TRUE(members_[0]->store.Put(backup::GapName(behind.index), note).ok());
+  PutFor(17'000);  // no periodic base is due yet
+  const auto report = Verified();
+  EXPECT_EQ(report.bases, 2U);
+  EXPECT_EQ(report.gaps.size(), 1U);
 }
 
 TEST_F(ArchiverTest, AnEmptiedArchiveStartsWithANewBase) {

@@ -1,5 +1,6 @@
 #include "backup/archive/retention.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "backup/archive/archive_reader.h"
@@ -30,6 +31,11 @@ std::vector<std::string> PrunePlan(const PruneOptions& options, const Catalogue&
   for (size_t i = catalogue.bases.size(); i-- > 0 && floor == nullptr;) {
     const BaseObject& base = catalogue.bases[i];
     if (catalogue.bases.size() - i < options.bases_min) continue;
+    // The entries after such a base may be missing, and only the older gap note explains why.
+    const bool is_in_gap = std::ranges::any_of(catalogue.late, [&](const SegmentObject& late) {
+      return late.first <= base.index && base.index < late.last;
+    });
+    if (is_in_gap) continue;
     const auto path = options.store->Fetch(base.name);
     if (!path.ok()) continue;
     // If this base is damaged, older bases are kept.

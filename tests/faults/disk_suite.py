@@ -92,6 +92,7 @@ def serve_while_full(cluster, load):
     big = "v" * VALUE_BYTES
     with Client(cluster.others(cluster.small)) as client:
         def has_stopped():
+            cluster.fill()  # the member frees space now and then
             client.put("disk", big)
             return not cluster.small.is_running()
         wait_for("the member with the full disk exits", has_stopped, PATIENCE_S, pause_s=0)
@@ -118,13 +119,11 @@ def a_full_disk_stops_one_member_alone(cluster):
         if small.leads():
             hand_over(small, rest[0])
         before = len(small.log())
-        cluster.fill()
         serve_while_full(cluster, load)
         demand_clear_words(cluster, before)
         for _ in range(3):
             before = len(small.log())
             small.start()
-            cluster.fill()
             serve_while_full(cluster, load)
             demand_clear_words(cluster, before)
         cluster.make_room()

@@ -29,7 +29,12 @@ uint64_t ClusterClock::TimeMs(const raft::Config& config, const Now& now) const 
   std::sort(walls_ms.begin(), walls_ms.end());
   const size_t silent = voters - walls_ms.size();
   const size_t median = (voters - 1) / 2;
-  return walls_ms[median - std::min(median, silent)];
+  const uint64_t median_ms = walls_ms[median - std::min(median, silent)];
+  // The other clocks seem slow by the delay of their messages. With their time, a write could be
+  // stamped before it was sent. So the leader's own clock is used while it is close to them.
+  constexpr uint64_t kCloseMs = 500;
+  const bool is_close = now.wall_ms <= median_ms + kCloseMs && median_ms <= now.wall_ms + kCloseMs;
+  return is_close ? now.wall_ms : median_ms;
 }
 
 }  // namespace keel::node

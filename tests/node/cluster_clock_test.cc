@@ -44,6 +44,10 @@ TEST_F(ClusterClockTest, AMinorityOfWrongClocksHasNoEffect) {
   }
 }
 
+TEST_F(ClusterClockTest, DelayedMessagesDoNotMakeTheTimeEarly) {
+  EXPECT_EQ(TimeOf({kTrueMs, kTrueMs - 20, kTrueMs - 30}), kTrueMs);
+}
+
 TEST_F(ClusterClockTest, UsesTheEarlierOfTwoClocks) {
   EXPECT_EQ(TimeOf({kAhead, kTrueMs}), kTrueMs);
   EXPECT_EQ(TimeOf({kTrueMs, kAhead, 0}), kTrueMs);

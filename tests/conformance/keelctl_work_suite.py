@@ -46,6 +46,8 @@ def a_watch_from_a_compacted_revision_ends(cluster):
     for number in range(4):
         revision = int(re.search(r'"revision":(\d+)', run(cluster, "put", "wc", str(number), "-w", "json")).group(1))
     equal(run(cluster, "compaction", str(revision)), f"compacted revision {revision}\n")
+    for member in cluster.running():
+        wait_for(f"{member.name} has applied the compaction", lambda m=member: m.has("wc", "3"))
     result = keelctl(cluster, "watch", "wc", f"--rev={revision - 2}")
     equal(result.returncode, 5, result.stderr)
     contains(result.stderr, "watch was canceled (etcdserver: mvcc: required revision has been compacted)")

@@ -152,6 +152,8 @@ def a_watch_from_a_compacted_revision_says_so(cluster):
     equal(run(cluster, "get", "old", f"--rev={revision - 1}", "--print-value-only"), "3\n")
     contains(fails(cluster, "compaction", str(revision - 1)), "compacted")
     contains(fails(cluster, "compaction", "99999999"), "future revision")
+    for member in cluster.running():
+        cluster.etcdctl("get", "old", endpoints=[member]).check_returncode()  # waits until the member has compacted
     result = cluster.etcdctl("watch", "old", f"--rev={revision - 3}")
     contains(result.stdout + result.stderr, "compacted")
 

@@ -32,6 +32,13 @@ class TlsServerTest : public testing::Test {
     EXPECT_TRUE(source.ok()) << source.status();
     return source.ok() ? *std::move(source) : nullptr;
   }
+  Options OptionsWithEmptyCrl() {
+    Options options = trust_.ServerOptions();
+    options.crl_file = trust_.Path("crl.pem");
+    trust_.Write("crl.pem", RevokeCertificates(trust_.ca, {}).value_or(""));
+    return options;
+  }
+
   void StartServer(const Options& options) {
     server_contexts_ = Open(options);
     StartServer(server_contexts_.get());
@@ -210,10 +217,7 @@ TEST_F(TlsServerTest, AClientWithTlsHearsThatThePortHasNone) {
 }
 
 TEST_F(TlsServerTest, ARevokedClientCannotGoOnWithAnOldSession) {
-  Options options = trust_.ServerOptions();
-  options.crl_file = trust_.Path("crl.pem");
-  trust_.Write("crl.pem", RevokeCertificates(trust_.ca, {}).value_or(""));
-  StartServer(options);
+  StartServer(OptionsWithEmptyCrl());
   const std::unique_ptr<ContextSource> contexts = Open(trust_.ClientOptions());
   Client client(contexts.get());
   EXPECT_TRUE(CallOnce(&client).status.ok());
@@ -225,10 +229,7 @@ TEST_F(TlsServerTest, ARevokedClientCannotGoOnWithAnOldSession) {
 }
 
 TEST_F(TlsServerTest, ARevocationCountsWhileTheKeyIsBroken) {
-  Options options = trust_.ServerOptions();
-  options.crl_file = trust_.Path("crl.pem");
-  trust_.Write("crl.pem", RevokeCertificates(trust_.ca, {}).value_or(""));
-  StartServer(options);
+  StartServer(OptionsWithEmptyCrl());
   const std::unique_ptr<ContextSource> contexts = Open(trust_.ClientOptions());
   Client client(contexts.get());
   trust_.Write("server.key", MustIssue({.common_name = "other", .is_ca = true}).key);

@@ -181,7 +181,7 @@ function(keel_check name)
     COST ${cost}
     LABELS "${arg_LABELS}"
     TIMEOUT ${arg_TIMEOUT}
-    ENVIRONMENT "${sanitizer_options};XDG_STATE_HOME=${PROJECT_BINARY_DIR}/state")
+    ENVIRONMENT "${sanitizer_options}")
   # Tests that load the disk or the network much run one at a time.
   if(arg_HEAVY)
     set_tests_properties(${name} PROPERTIES RESOURCE_LOCK heavy)

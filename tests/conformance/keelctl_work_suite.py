@@ -116,7 +116,7 @@ def a_snapshot_is_saved_whole_or_not_at_all(cluster):
     damaged = keelctl(cluster, "snapshot", "status", path)
     equal(damaged.returncode, CODES["error"])
     contains(damaged.stderr, "damaged")
-    nowhere = keelctl(cluster, "snapshot", "save", "/nonexistent/saved.db", endpoints=one)
+    nowhere = keelctl(cluster, "snapshot", "save", os.path.join(cluster.directory, "missing", "saved.db"), endpoints=one)
     equal((nowhere.returncode, len(nowhere.stderr.splitlines())), (6, 1))
 
 
@@ -175,7 +175,7 @@ def a_shell_runs_lines(cluster):
 @SUITE.case
 def an_edit_fails_if_the_key_changed_in_the_meantime(cluster):
     run(cluster, "put", "edited", "old")
-    environment = dict(os.environ, EDITOR="sed -i s/old/new/", VISUAL="", HOME="/nonexistent")
+    environment = dict(ENVIRONMENT, EDITOR="sed -i s/old/new/", VISUAL="")
     command = cluster.client_command(KEELCTL, "edit", "edited", endpoints=cluster.members[:1])
     equal(subprocess.run(command, env=environment, capture_output=True, check=False).returncode, 0)
     equal(run(cluster, "get", "edited"), "edited\nnew\n")

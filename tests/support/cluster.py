@@ -7,6 +7,7 @@ The servers use free ports and keep their data in a temporary directory. They ge
 etcd and Keel share, so `program` may also be etcd. A cluster stops its own processes by their
 process ids, and prints the end of their logs if the test fails."""
 
+import atexit
 import http.client
 import json
 import os
@@ -26,7 +27,10 @@ from ports import free_ports
 # Remove the user's settings for etcdctl and keelctl, because they would act as flags, and etcdctl
 # warns about unknown ones.
 ENVIRONMENT = {name: value for name, value in os.environ.items() if not name.startswith(("ETCDCTL_", "KEELCTL_"))}
-ENVIRONMENT["HOME"] = "/nonexistent"
+# keelctl reads its settings and writes its notes below the home directory.
+HOME = tempfile.TemporaryDirectory(prefix="keel-test-home-")  # pylint: disable=consider-using-with
+atexit.register(HOME.cleanup)
+ENVIRONMENT.update(HOME=HOME.name, XDG_CONFIG_HOME=HOME.name, XDG_STATE_HOME=HOME.name)
 LOG_LINES = 25
 # etcdctl prints a line for the environment, and keelctl a flag.
 INITIAL_CLUSTER = re.compile(r"""(?:--initial-cluster=|ETCD_INITIAL_CLUSTER=")([^\s"]+)""")

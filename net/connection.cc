@@ -13,6 +13,8 @@ namespace {
 constexpr int kTurnsMax = 4;
 // Connections whose turns are longer on average wait for the others.
 constexpr uint64_t kShortTurnUs = 50;
+// A new connection waits too, until it has had two short turns.
+constexpr uint64_t kFirstAverageUs = kShortTurnUs * 5 / 4;
 // A turn that empties the socket and moves less than this counts as short, however slow the
 // machine is. Otherwise one small request could wait for a thousand busy connections.
 constexpr size_t kSmallTurnBytes = 4096;
@@ -33,7 +35,7 @@ Connection::Connection(std::unique_ptr<ByteStream> stream, Environment environme
                        const MakeSession& make_session)
     : environment_(std::move(environment)),
       stream_(std::move(stream)),
-      average_turn_us_(kShortTurnUs),
+      average_turn_us_(kFirstAverageUs),
       read_bytes_max_(std::min(kFirstReadBytes, environment_.receive_buffer.size())) {
   stream_->SetOwner(this);
   session_ = make_session(this, stream_->peer());

@@ -5,8 +5,8 @@
 // turn of the loop leaves in one gathered write. While the socket is full, the session produces no
 // more. A connection that should close but cannot send its final data is cut after `linger_us`.
 //
-// All work happens in turns of limited length. A connection with short turns works at once; one
-// with long turns first waits in a TurnQueue, so that it does not delay the others.
+// All work happens in turns of limited length. A connection with short turns works at once. A new
+// one, or one with long turns, first waits in a TurnQueue, so that it does not delay the others.
 //
 // A server or a channel owns the connection, on one executor. `on_closed` tells the owner to
 // destroy it, in a later task and not from inside the callback.

@@ -108,6 +108,12 @@ class ConnectionTest : public testing::Test {
     return "GET /slow HTTP/1.1\r\nHost: me\r\n\r\n";
   }
 
+  // After these turns, the connection no longer counts as new.
+  void TakeShortTurns() {
+    for (int i = 0; i < 2; ++i) Arrive("GET /health HTTP/1.1\r\nHost: me\r\n\r\n");
+    line_.outgoing.clear();
+  }
+
   void Arrive(const std::string& bytes) {
     line_.incoming += bytes;
     Readable();
@@ -228,6 +234,7 @@ TEST_F(ConnectionTest, ReadsLittleAtATimeIfTheRequestsAreExpensive) {
 
 TEST_F(ConnectionTest, AShortRequestWaitsForOneBusyConnectionAndNotForAll) {
   const std::string request = ExpensiveRequest();
+  TakeShortTurns();
   std::array<Line, 100> busy;
   std::vector<std::unique_ptr<Connection>> connections;
   for (Line& line : busy) {
@@ -240,8 +247,7 @@ TEST_F(ConnectionTest, AShortRequestWaitsForOneBusyConnectionAndNotForAll) {
       if (std::exchange(line.waits_readable, false)) line.owner->OnReadable();
     }
   };
-  // Each connection is served at once until its requests have proved to be expensive.
-  for (int i = 0; i < 10; ++i) run_loop_once();
+  for (int i = 0; i < 200; ++i) run_loop_once();
   const int before = expensive_requests_;
   line_.incoming = "GET /health HTTP/1.1\r\nHost: me\r\n\r\n";
   run_loop_once();
@@ -249,6 +255,25 @@ TEST_F(ConnectionTest, AShortRequestWaitsForOneBusyConnectionAndNotForAll) {
   EXPECT_TRUE(line_.outgoing.starts_with("HTTP/1.1 200 OK"));
   EXPECT_GT(expensive_requests_, before);
   EXPECT_LE(expensive_requests_ - before, 512 / static_cast<int>(request.size()) + 1);
+}
+
+TEST_F(ConnectionTest, AShortRequestDoesNotWaitForAllNewConnections) {
+  const std::string request = ExpensiveRequest();
+  TakeShortTurns();
+  std::array<Line, 100> fresh;
+  std::vector<std::unique_ptr<Connection>> connections;
+  for (Line& line : fresh) connections.push_back(MakeConnection(&line));
+  executor_.Run();
+  for (Line& line : fresh) {
+    line.incoming = request;
+    line.owner->OnReadable();
+  }
+  line_.incoming = "GET /health HTTP/1.1\r\nHost: me\r\n\r\n";
+  line_.owner->OnReadable();
+  EXPECT_TRUE(line_.outgoing.starts_with("HTTP/1.1 200 OK"));
+  EXPECT_EQ(expensive_requests_, 0);
+  executor_.Run();
+  EXPECT_EQ(expensive_requests_, 100);
 }
 
 TEST_F(ConnectionTest, RespondsThoughThereIsNothingToReadWhenItsTurnComes) {

@@ -1,6 +1,8 @@
 #include "server/file_limit.h"
 
+#include <fcntl.h>
 #include <sys/resource.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <cerrno>
@@ -15,6 +17,11 @@ Result<FileLimit> RaiseFileLimit() {
   if (at_start != limit.rlim_max && ::setrlimit(RLIMIT_NOFILE, &limit) != 0) {
     return ErrnoStatus(errno, "setrlimit");
   }
+  // While Linux enlarges the table of files of a process with several threads, every thread that
+  // opens a file or accepts a connection waits for tens of milliseconds. The table never shrinks.
+  constexpr uint64_t kTableFiles = 32 * 1024;
+  const int last = static_cast<int>(std::min<uint64_t>(limit.rlim_cur, kTableFiles) - 1);
+  if (const int copy = ::fcntl(STDERR_FILENO, F_DUPFD, last); copy >= 0) ::close(copy);
   return FileLimit{.at_start = at_start, .now = limit.rlim_cur};
 }
 

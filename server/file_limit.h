@@ -20,7 +20,8 @@ struct FileLimit {
   uint64_t at_start = 0;
   uint64_t now = 0;
 };
-// Raises the soft limit to the hard one.
+// Raises the soft limit to the hard one, and makes room for many files in the kernel. This is
+// fastest before other threads start.
 [[nodiscard]] Result<FileLimit> RaiseFileLimit();
 
 // Returns the limit on client connections: at most `wanted`, and at most what the reserve leaves of

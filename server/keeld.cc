@@ -76,8 +76,7 @@ void TakeSignals(Inbox* inbox) {
 }
 
 // If the limit cannot be raised, keeld continues with fewer client connections.
-void BoundConnections(Config* config) {
-  const Result<FileLimit> limit = RaiseFileLimit();
+void BoundConnections(const Result<FileLimit>& limit, Config* config) {
   if (!limit.ok()) {
     LOG(WARNING) << "event=file_limit_unknown reason="
                  << node::QuoteValue(limit.status().message());
@@ -105,7 +104,7 @@ int Fail(const Status& why) {
   return kExitFailed;
 }
 
-int Run(Config config, Inbox* inbox) {
+int Run(Config config, const Result<FileLimit>& file_limit, Inbox* inbox) {
   LOG(INFO) << "event=starting version=" << KEEL_VERSION << " name=" << config.name
             << " data_dir=" << config.data_dir << " pid=" << ::getpid();
   for (const std::string& note : config.notes)
@@ -118,7 +117,7 @@ int Run(Config config, Inbox* inbox) {
     LOG(WARNING)
         << "event=insecure reason=\"anyone who can reach the ports can read and write all data\"";
   }
-  BoundConnections(&config);
+  BoundConnections(file_limit, &config);
   FreePorts ports;
   if (const Status chosen = ports.Choose(&config); !chosen.ok()) return Fail(chosen);
   LOG(INFO) << "event=addresses client_urls=" << node::QuoteValue(Joined(config.listen_client_urls))
@@ -179,6 +178,7 @@ int Main(int count, char** arguments) {
     std::fprintf(stderr, "keeld: %s\n", std::string(outputs.status().message()).c_str());
     return kExitUsage;
   }
+  const Result<FileLimit> file_limit = RaiseFileLimit();
   // The Inbox is never destroyed, because the thread that waits for signals uses it until the
   // process ends.
   static Inbox* const inbox = new Inbox;
@@ -187,7 +187,7 @@ int Main(int count, char** arguments) {
                       .level = config->log_level,
                       .format = config->log_format,
                       .outputs = std::move(*outputs)});
-  return Run(*config, inbox);
+  return Run(*config, file_limit, inbox);
 }
 
 }  // namespace keel::server

@@ -3,6 +3,10 @@
 #include <gtest/gtest.h>
 #include <sys/resource.h>
 
+#include <algorithm>
+#include <fstream>
+#include <string>
+
 namespace keel::server {
 namespace {
 
@@ -30,6 +34,17 @@ TEST(FileLimit, RaisesTheSoftLimitToTheHardLimit) {
   ASSERT_EQ(::getrlimit(RLIMIT_NOFILE, &after), 0);
   EXPECT_EQ(after.rlim_cur, before.rlim_max);
   ASSERT_EQ(::setrlimit(RLIMIT_NOFILE, &before), 0);
+}
+
+TEST(FileLimit, GrowsTheTableOfFilesInAdvance) {
+  const Result<FileLimit> raised = RaiseFileLimit();
+  ASSERT_TRUE(raised.ok()) << raised.status();
+  std::ifstream status("/proc/self/status");
+  std::string word;
+  while (status >> word && word != "FDSize:") continue;
+  uint64_t slots = 0;
+  status >> slots;
+  EXPECT_GE(slots, std::min<uint64_t>(raised->now, 20'000 + kFilesReserved));
 }
 
 }  // namespace

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <utility>
-#include <vector>
 
 #include "server/api/errors.h"
 
@@ -24,6 +23,7 @@ constexpr size_t kWaitingFactor = 16;
 constexpr uint64_t kFloodTicks = 50;
 // The time for which a request may wait in addition while the member finishes nothing.
 constexpr uint64_t kPauseUsMax = 4'000'000;
+constexpr size_t kRefusalsPerTask = 32;
 
 }  // namespace
 
@@ -52,6 +52,7 @@ void AdmissionQueue::Add(const Arrival& arrival, std::shared_ptr<Request> reques
   if (arrival.deadline_us != 0) until_us = std::min(until_us, now_us / 2 + arrival.deadline_us / 2);
   Count(&connection, &Usage::waiting_bytes, request->cost_bytes_);
   connection.waiters.push_back({std::move(request), until_us, busy_us_ + queue_us});
+  connection.until_us_min = std::min(connection.until_us_min, until_us);
   MarkReady(&connection);
   StartWaiters();
 }
@@ -67,6 +68,7 @@ void AdmissionQueue::Finish(Request* request) {
 }
 
 void AdmissionQueue::Clear() {
+  late_.clear();
   for (auto& [name, user] : users_) {
     for (auto& [id, connection] : user.connections) {
       Count(&connection, &Usage::waiting_bytes, -connection.waiting_bytes);
@@ -178,6 +180,36 @@ void AdmissionQueue::Refuse(Request* request, const std::string& reason) {
                                   ": try again, with fewer requests at a time"));
 }
 
+void AdmissionQueue::CollectLate(Connection* connection, uint64_t now_us) {
+  std::list<Waiter>& waiters = connection->waiters;
+  const auto remove = [&](std::list<Waiter>::iterator waiter) {
+    Count(connection, &Usage::waiting_bytes, -waiter->request->cost_bytes_);
+    late_.push_back(std::move(waiter->request));
+    return waiters.erase(waiter);
+  };
+  while (!waiters.empty() && waiters.front().until_busy_us <= busy_us_) remove(waiters.begin());
+  // Only the deadlines are out of order, and a search through all waiters takes milliseconds.
+  if (now_us < connection->until_us_min) return;
+  connection->until_us_min = UINT64_MAX;
+  for (auto waiter = waiters.begin(); waiter != waiters.end();) {
+    if (waiter->until_us <= now_us) {
+      waiter = remove(waiter);
+    } else {
+      connection->until_us_min = std::min(connection->until_us_min, waiter++->until_us);
+    }
+  }
+}
+
+// Thousands of requests may be late at once, so other tasks run between their refusals.
+void AdmissionQueue::RefuseLate() {
+  for (size_t i = 0; i < kRefusalsPerTask && !late_.empty(); ++i) {
+    const std::shared_ptr<Request> request = std::move(late_.front());
+    late_.pop_front();
+    Refuse(request.get(), "the request has waited too long");
+  }
+  if (!late_.empty()) executor_->Post(alive_.Guard([this] { RefuseLate(); }));
+}
+
 void AdmissionQueue::TickLater() {
   tick_began_us_ = clock_->MonotonicUs();
   executor_->PostAfter(kAdmissionTickUs, alive_.Guard([this] { Tick(); }));
@@ -191,16 +223,9 @@ void AdmissionQueue::Tick() {
     busy_us_ += std::min(now_us - tick_began_us_, kBusyTickUsMax);
   }
   DetectFloods();
-  std::vector<std::shared_ptr<Request>> late;
+  const bool is_refusing = !late_.empty();
   for (auto& [name, user] : users_) {
-    for (auto& entry : user.connections) {
-      entry.second.waiters.remove_if([&](const Waiter& waiter) {
-        if (now_us < waiter.until_us && busy_us_ < waiter.until_busy_us) return false;
-        Count(&entry.second, &Usage::waiting_bytes, -waiter.request->cost_bytes_);
-        late.push_back(waiter.request);
-        return true;
-      });
-    }
+    for (auto& entry : user.connections) CollectLate(&entry.second, now_us);
     std::erase_if(user.connections, [this](const auto& entry) {
       const Connection& connection = entry.second;
       return connection.running_bytes + connection.waiting_bytes == 0 && !connection.is_ready &&
@@ -210,7 +235,7 @@ void AdmissionQueue::Tick() {
   }
   std::erase_if(users_, [](const auto& entry) { return entry.second.connections.empty(); });
   if (!users_.empty()) TickLater();
-  for (const auto& request : late) Refuse(request.get(), "the request has waited too long");
+  if (!is_refusing) RefuseLate();
 }
 
 }  // namespace keel::api

@@ -86,7 +86,8 @@ class AdmissionQueue {
   struct Connection : Usage {
     User* user = nullptr;
     std::list<Waiter> waiters;
-    bool is_ready = false;  // the connection is in user->ready
+    uint64_t until_us_min = UINT64_MAX;  // no waiter has an earlier until_us
+    bool is_ready = false;               // the connection is in user->ready
     uint64_t used_in_tick = 0;
     size_t peak_bytes = 0;           // the most that ran and waited in this tick
     uint64_t floods_at_busy_us = 0;  // when a flood begins if the queue stays as it is; 0: never
@@ -109,6 +110,8 @@ class AdmissionQueue {
   void MarkReady(Connection* connection);
   void StartWaiters();
   void Refuse(Request* request, const std::string& reason);
+  void CollectLate(Connection* connection, uint64_t now_us);
+  void RefuseLate();
   void TickLater();
   void Tick();
 
@@ -117,6 +120,7 @@ class AdmissionQueue {
   const Clock* const clock_;
   std::unordered_map<std::string, User> users_;  // only those that were active lately
   std::list<User*> ready_;  // users that have a ready connection and room in their share
+  std::list<std::shared_ptr<Request>> late_;  // have waited too long, and are not refused yet
   Usage total_;
   size_t modest_bytes_ = 0;  // the load of the connections without a long queue, in the last tick
   // This clock advances only while requests finish. A pause, such as an election, is no overload.

@@ -100,6 +100,20 @@ TEST_F(AdmissionTest, RefusesWhatWaitsTooLongWhileOthersAreServed) {
   EXPECT_THAT(flood.refusals.back(), testing::ContainsRegex("too many requests.*waited too long"));
 }
 
+TEST_F(AdmissionTest, RefusesManyLateRequestsWithOtherTasksInBetween) {
+  Sender patient{.connection = 1};
+  Sender hurried{.connection = 1, .deadline_us = clock_.MonotonicUs() + 20'000};
+  Send(&patient, 40);
+  Send(&hurried, 400);
+  size_t refused_at_first = 0;
+  // This timer is due just after the first tick of the queue.
+  executor_.PostAfter(20'000, [&] { refused_at_first = hurried.refusals.size(); });
+  world_.RunFor(30'000);
+  EXPECT_THAT(refused_at_first, testing::AllOf(testing::Gt(0U), testing::Lt(100U)));
+  EXPECT_EQ(hurried.refusals.size(), 400U);
+  EXPECT_THAT(patient.refusals, testing::IsEmpty());
+}
+
 TEST_F(AdmissionTest, AFloodIsRefusedAtOnceUntilItKeepsToItsShare) {
   Sender other{.connection = 1, .repeats = true};
   Sender flood{.connection = 2};

@@ -13,6 +13,7 @@
 #include <utility>
 #include <vector>
 
+#include "base/payload.h"
 #include "net/rpc.h"
 
 namespace keel::net {
@@ -34,6 +35,10 @@ struct HttpResponse {
   int status = 200;
   std::string content_type = "text/plain; charset=utf-8";
   std::string body;
+  // Used if `body` is empty, for a page that many clients get without a copy for each.
+  Payload shared_body;
+
+  [[nodiscard]] std::string_view text() const { return body.empty() ? shared_body.view() : body; }
 };
 
 // Callbacks for a response that takes time. They never run inside one of HttpCall's functions.

@@ -292,8 +292,8 @@ void Http1Session::FormatHead(const HttpResponse& response, std::string_view len
 }
 
 void Http1Session::Format(const HttpResponse& response, bool with_body) {
-  FormatHead(response, "\r\ncontent-length: " + std::to_string(response.body.size()));
-  if (with_body) answer_.append(response.body);
+  FormatHead(response, "\r\ncontent-length: " + std::to_string(response.text().size()));
+  if (with_body) answer_.append(response.text());
 }
 
 }  // namespace keel::net

@@ -70,12 +70,13 @@ void Http2Pages::OnEnd(StreamId stream) {
 void Http2Pages::Respond(CallId call, HttpResponse response) {
   const auto found = requests_.find(call.stream.value());
   if (found == requests_.end()) return;
-  const bool has_body = !response.body.empty() && found->second.fields.Find(":method") != "HEAD";
-  SendHead(call.stream, response, std::to_string(response.body.size()), /*end=*/!has_body);
+  const Payload body =
+      response.body.empty() ? response.shared_body : Payload::Of(std::move(response.body));
+  const bool has_body = !body.empty() && found->second.fields.Find(":method") != "HEAD";
+  SendHead(call.stream, response, std::to_string(body.size()), /*end=*/!has_body);
   Forget(call.stream);
   if (has_body) {
-    (void)environment_.http2->Send(call.stream,
-                                   {.body = Payload::Of(std::move(response.body)), .last = true});
+    (void)environment_.http2->Send(call.stream, {.body = body, .last = true});
     environment_.http2->End(call.stream, {});
   }
   environment_.host->WantsFlush();

@@ -8,6 +8,7 @@
 #include <ctime>
 #include <filesystem>
 #include <fstream>
+#include <memory>
 #include <optional>
 #include <sstream>
 #include <utility>
@@ -164,8 +165,9 @@ struct Metrics::Scrape {
 
 void Metrics::AddTo(net::HttpTable* table) {
   table->Add({"GET", "/metrics"}, [this](net::HttpCall call, const net::HttpRequest&) {
-    Request([call](const std::string& page) {
-      call.Respond({.content_type = "text/plain; version=0.0.4; charset=utf-8", .body = page});
+    Request([call](const Printed& page) {
+      call.Respond(
+          {.content_type = "text/plain; version=0.0.4; charset=utf-8", .shared_body = page.text});
     });
   });
 }
@@ -176,11 +178,7 @@ void Metrics::AddTo(net::MethodTable* table) {
                     if (!MayStart(call))
                       return call.Finish(ResourceExhausted(
                           "too many requests for metrics: read the earlier replies first"));
-                    Request([call](const std::string& page) {
-                      api::GetMetricsResponse response;
-                      response.set_page(page);
-                      call.Reply(net::SerializeMessage(response));
-                    });
+                    Request([call](const Printed& page) { call.Reply(page.message); });
                   });
 }
 
@@ -244,18 +242,20 @@ void Metrics::Finish(Scrape* scrape) {
   environment_.printer->Post(
       [this, page = std::move(page), callbacks = std::move(scrape->callbacks)]() mutable {
         AddProcess(&page);
-        auto text = std::make_shared<const std::string>(page.ToString());
-        environment_.client->Post([this, text, callbacks = std::move(callbacks)]() mutable {
-          Send(text, std::move(callbacks));
+        api::GetMetricsResponse response;
+        response.set_page(page.ToString());
+        const Printed printed{Payload::Of(response.page()), net::SerializeMessage(response)};
+        environment_.client->Post([this, printed, callbacks = std::move(callbacks)]() mutable {
+          Send(printed, std::move(callbacks));
         });
       });
 }
 
-void Metrics::Send(std::shared_ptr<const std::string> page, std::vector<PageCallback> callbacks) {
-  // Each reply copies the page, so many replies at once would delay other clients.
+void Metrics::Send(Printed page, std::vector<PageCallback> callbacks) {
+  // Each reply writes the page to a socket, so many replies at once would delay other clients.
   constexpr uint64_t kReplyIntervalUs = 1'000;
   if (!callbacks.empty()) {
-    callbacks.back()(*page);
+    callbacks.back()(page);
     callbacks.pop_back();
   }
   if (!callbacks.empty()) {

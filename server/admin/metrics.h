@@ -13,7 +13,6 @@
 #include <cstdint>
 #include <functional>
 #include <map>
-#include <memory>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -21,6 +20,7 @@
 #include "base/clock.h"
 #include "base/executor.h"
 #include "base/histogram.h"
+#include "base/payload.h"
 #include "net/http.h"
 #include "net/method_table.h"
 #include "server/node/node.h"
@@ -100,13 +100,18 @@ class Metrics {
   void AddTo(net::MethodTable* table);
 
  private:
-  using PageCallback = std::function<void(const std::string& page)>;
+  // All requests for one page share these bytes.
+  struct Printed {
+    Payload text;
+    Payload message;  // the reply over gRPC
+  };
+  using PageCallback = std::function<void(const Printed& page)>;
   struct Scrape;
   [[nodiscard]] bool MayStart(const net::ServerCall& call);
   void Request(PageCallback callback);
   void Collect();
   void Finish(Scrape* scrape);
-  void Send(std::shared_ptr<const std::string> page, std::vector<PageCallback> callbacks);
+  void Send(Printed page, std::vector<PageCallback> callbacks);
   void AddFromCore(Page* page) const;
   void AddClocks(const raft::Config& config, Page* page) const;
   void AddFromApply(const node::StateMachine& machine, Page* page) const;

@@ -333,11 +333,16 @@ def a_client_that_reads_overtakes_those_that_never_do(cluster):
 @SUITE.case(nodes=1)
 def unread_pages_over_http2_cost_little(cluster):
     member = cluster.members[0]
-    with Hostile(member, 4, kinds=["pages over HTTP/2"]) as hostile_clients:
+    before = resident_bytes(member)
+    with Hostile(member, 100, kinds=["pages over HTTP/2"]) as hostile_clients:
         hostile_clients.wait_until_stuck()
-        held = max(member.metric("keel_client_answers_bytes", 60) for _ in range(50))
-    if held > 32 << 20:
+        page_bytes = len(member.fetch("/metrics", 60)[1])
+        wait_for("the pages are queued", lambda: member.metric("keel_client_answers_bytes", 60) > 3_000 * page_bytes * 0.9, 120)
+        held, grown = member.metric("keel_client_answers_bytes", 60), resident_bytes(member) - before
+    if held > 100 * 40 * page_bytes:
         raise AssertionError(f"the member holds {mebibytes(held)} of replies")
+    if grown > held / 2:
+        raise AssertionError(f"the member grew by {mebibytes(grown)}: replies of {mebibytes(held)} must share their pages")
 
 
 @SUITE.case(extra=KEEPALIVE)

@@ -3,7 +3,8 @@
 
 The other client puts small keys, one after the other: first alone, then while the hostile clients of
 tests/faults/hostile.py connect and send as much as the member accepts. They run in a process with low priority, because
-they stand for other machines. The last lines show the ratio of the latencies, and why the member closed connections.
+they stand for other machines. For reference, the client also writes to a member that nobody attacks. The last line shows
+why the attacked member closed connections.
 
 Usage: hostile_bench.py [--server PATH/TO/keeld] [--connections N] [--kind "header bomb"] [--seconds S]
 """
@@ -26,7 +27,7 @@ from hostile import KINDS  # noqa: E402  pylint: disable=wrong-import-position
 from http2 import Connection  # noqa: E402  pylint: disable=wrong-import-position
 from many_clients_suite import mebibytes, resident_bytes  # noqa: E402  pylint: disable=wrong-import-position
 
-PAUSE_S = 0.002
+PAUSE_S = 0.001
 
 
 class Writer:
@@ -47,19 +48,23 @@ class Writer:
         self.stream += 2
         return 1000 * (time.monotonic() - began)
 
-    def run(self, name, seconds):
-        """Puts keys for some seconds, prints a row of the table and returns the 99th percentile."""
-        took_ms, peak_bytes = [], 0
-        cpu_before_s, began = self.member.cpu_s(), time.monotonic()
-        while time.monotonic() < began + seconds:
-            took_ms.append(self.put_ms())
-            peak_bytes = max(peak_bytes, resident_bytes(self.member))
+
+def p99(values):
+    return statistics.quantiles(values, n=100)[98]
+
+
+def measure(name, seconds, writer, reference):
+    """Puts keys to both members in turn, so that both meet the same noise, and prints a row of the table."""
+    member, took_ms, reference_ms, peak_bytes = writer.member, [], [], 0
+    cpu_before_s, began = member.cpu_s(), time.monotonic()
+    while time.monotonic() < began + seconds:
+        for each, times_ms in ((writer, took_ms), (reference, reference_ms)):
+            peak_bytes = max(peak_bytes, resident_bytes(member))
             time.sleep(PAUSE_S)
-        cpu = (self.member.cpu_s() - cpu_before_s) / (time.monotonic() - began)
-        p99_ms = statistics.quantiles(took_ms, n=100)[98]
-        print(f"{name:16}{len(took_ms):8}{statistics.median(took_ms):10.1f}{p99_ms:10.1f}{max(took_ms):10.1f}"
-              f"{cpu:12.2f}{mebibytes(peak_bytes):>12}", flush=True)
-        return p99_ms
+            times_ms.append(each.put_ms())
+    cpu = (member.cpu_s() - cpu_before_s) / (time.monotonic() - began)
+    print(f"{name:16}{len(took_ms):6}{statistics.median(took_ms):8.1f}{p99(took_ms):8.1f}{max(took_ms):8.1f}"
+          f"{p99(reference_ms):18.1f}{p99(took_ms) / p99(reference_ms):7.2f}{cpu:11.2f}{mebibytes(peak_bytes):>10}", flush=True)
 
 
 def main():
@@ -70,23 +75,22 @@ def main():
     parser.add_argument("--seconds", type=int, default=10, help="length of each of the three phases; at most 18")
     options = parser.parse_args()
     seconds = min(options.seconds, 18)
-    with Cluster(options.server, nodes=1) as cluster:
+    with Cluster(options.server, nodes=1) as cluster, Cluster(options.server, nodes=1) as untouched:
         member = cluster.members[0]
         with Client([member], timeout_s=60) as client:
             for number in range(20):
                 client.put(f"large/{number:02}", "v" * 100_000)
-        print(f"{'':16}{'puts':>8}{'p50 ms':>10}{'p99 ms':>10}{'max ms':>10}{'CPU cores':>12}{'memory':>12}")
-        writer = Writer(member)
-        alone_ms = writer.run("alone", seconds)
-        command = ["nice", "-n19", sys.executable, FAULTS / "hostile.py", member.endpoint,
+        print("                  puts  p50 ms  p99 ms  max ms  reference p99 ms  ratio  CPU cores    memory")
+        writers = Writer(member), Writer(untouched.members[0])
+        measure("alone", seconds, *writers)
+        command = ["chrt", "--idle", "0", sys.executable, FAULTS / "hostile.py", member.endpoint,
                    f"--connections={options.connections}", *(f"--kind={kind}" for kind in options.kind)]
         with subprocess.Popen(command, stdout=subprocess.DEVNULL) as hostile:
             try:
-                first_ms = writer.run("they connect", seconds)
-                then_ms = writer.run("they continue", seconds)
+                measure("they connect", seconds, *writers)
+                measure("they continue", seconds, *writers)
             finally:
                 hostile.terminate()
-        print(f"p99, compared with alone: {first_ms / alone_ms:.2f}, then {then_ms / alone_ms:.2f}")
         cuts = re.findall(r'cut_total\{reason="(\w+)"\} ([1-9]\d*)', member.fetch("/metrics", 30)[1])
         print("closed connections:", ", ".join(f"{reason} {count}" for reason, count in cuts))
 

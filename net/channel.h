@@ -25,7 +25,7 @@ using ClientCallId = StrongId<struct ClientCallIdTag>;
 // repeat it.
 inline constexpr std::string_view kNeverSent = "keel-never-sent";
 // This trailer marks a call whose response the client could not read, for example because it was
-// too large. The status then comes from the client, and the server may have carried out the
+// too large. The status then comes from the client, and the server may have executed the
 // request.
 inline constexpr std::string_view kAnswerLost = "keel-answer-lost";
 

@@ -11,7 +11,7 @@ namespace {
 
 // The most reads, and the most writes, in one turn of a connection.
 constexpr int kTurnsMax = 4;
-// Connections whose turns are longer on average wait for the others.
+// A connection whose average turn is longer than this waits in the TurnQueue.
 constexpr uint64_t kShortTurnUs = 50;
 // A new connection waits too, until it has had two short turns.
 constexpr uint64_t kFirstAverageUs = kShortTurnUs * 5 / 4;
@@ -25,7 +25,7 @@ constexpr size_t kFirstReadBytes = 512;
 // ordinary client may cancel thousands of calls at once.
 constexpr size_t kWastefulFrameCredits = 256;
 constexpr size_t kCreditsMax = 4'000 * kWastefulFrameCredits;
-// This many reads take more bytes than a socket can hold.
+// Limits the reads of ReadAvailable. This many are enough to empty the socket's buffer.
 constexpr int kAvailableReadsMax = 100;
 constexpr uint64_t kStalledUs = 1'000'000;
 
@@ -116,7 +116,7 @@ void Connection::TakeTurn(uint64_t turn_us) {
   } else {
     Flush();
   }
-  // The system may interrupt this thread for long, so a single turn counts for little.
+  // The kernel may preempt this thread, so limit how much one slow turn raises the average.
   const uint64_t took_us =
       turn_bytes_ < kSmallTurnBytes
           ? 0
@@ -235,7 +235,8 @@ void Connection::ReportHeld() {
   environment_.on_held(static_cast<ptrdiff_t>(held_bytes) - static_cast<ptrdiff_t>(before));
 }
 
-// The timer is only moved forward: a timer that fires too early costs less than setting it again
+// Only moves the timer to an earlier time: a timer that fires too early costs less than setting it
+// again
 // for each call.
 void Connection::Arm() {
   const uint64_t wake_us = std::min(session_->NextWakeUs(), cut_us_);

@@ -84,7 +84,7 @@ class Connection final : public SessionHost, private StreamOwner {
   void OnReadable() override;
   void OnWritable() override;
 
-  // Works now, or after the others if the connection's turns are long.
+  // Takes a turn now, or waits in the TurnQueue if this connection's turns are long.
   void RequestTurn();
   // After `turn_us` the turn ends, even if there is more to read or write.
   void TakeTurn(uint64_t turn_us = TurnQueue::kTurnUs);
@@ -110,7 +110,7 @@ class Connection final : public SessionHost, private StreamOwner {
   uint64_t turn_end_us_ = 0;
   size_t turn_bytes_ = 0;  // read and written in the current turn
   size_t read_bytes_max_;
-  size_t credits_ = 0;  // pay for wasteful frames
+  size_t credits_ = 0;  // earned by each byte of input, spent on each wasteful frame
   bool waits_for_turn_ = false;
   bool has_more_input_ = false;  // the last read has filled its buffer
   bool reads_later_ = false;

@@ -110,7 +110,7 @@ class GrpcClientSession final : public Session, private Http2Events {
   void Deliver(StreamId stream);
   // Ends a call from this side, and resets the stream if it is still open.
   void Fail(StreamId stream, const Status& status);
-  // Ends a call whose response cannot be read. The server may have carried out the request.
+  // Ends a call whose response cannot be read. The server may have executed the request.
   void FailToRead(StreamId stream, const Status& status);
   void Done(StreamId stream, const Status& status, const Metadata& trailers);
   [[nodiscard]] Call* Find(StreamId stream);

@@ -13,7 +13,7 @@ namespace keel::net {
 
 namespace {
 
-// Distinguishes the ping of a drain from keepalive pings.
+// The server sends this ping when it shuts down. Keepalive pings have other bytes.
 constexpr std::array<uint8_t, 8> kDrainPing = {'d', 'r', 'a', 'i', 'n', 0, 0, 0};
 
 int32_t NumberOf(StreamId stream) { return static_cast<int32_t>(stream.value()); }

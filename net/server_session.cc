@@ -40,7 +40,7 @@ void ServerSession::Receive(std::string_view bytes, uint64_t now_us) {
   if (protocol == Protocol::kTls) {
     last_words_ = kAnswerToTls;
     return End({.word = close_reasons::kTlsOnPlainPort,
-                .detail = "the client speaks TLS on a port without: it must use http://"});
+                .detail = "the client speaks TLS on a plain-text port: it must use http://"});
   }
   Choose(protocol, now_us);
   chosen_->Receive(std::exchange(first_bytes_, {}), now_us);

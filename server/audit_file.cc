@@ -51,8 +51,8 @@ Status AuditFile::Rotate() {
   const auto name = [this](uint64_t age) {
     return age == 0 ? options_.path : options_.path + "." + std::to_string(age);
   };
-  // Only the files before the first free name move, so a rotation that fails deletes nothing more
-  // when it is repeated.
+  // Rename only the files up to the first unused number, so that retrying a failed rotation does
+  // not delete another old file.
   uint64_t age = 1;
   while (age < options_.old_files_max && ::access(name(age).c_str(), F_OK) == 0) ++age;
   for (; age > 0; --age) {

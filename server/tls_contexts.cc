@@ -36,7 +36,7 @@ Result<std::unique_ptr<ContextSource>> OpenFiles(const net::tls::Options& option
     } else {
       LOG(ERROR) << "event=tls_files_refused port=" << port
                  << " reason=" << node::QuoteValue(status.message())
-                 << " hint=\"the files before them stay in use\"";
+                 << " hint=\"the previous files stay in use\"";
     }
   });
 }

@@ -78,7 +78,7 @@ Status CheckCertificate(const Options& options, bool needs_ca, const std::string
   if (options.certificate_file.empty() != options.key_file.empty()) {
     return InvalidArgument(prefix + "cert-file and " + prefix + "key-file go together: set both");
   }
-  // With the CAs of the system, every owner of a domain could connect.
+  // Do not fall back to the system's CAs: anyone with a public certificate could connect.
   if (needs_ca && options.trusted_ca_file.empty()) {
     return InvalidArgument(prefix + "client-cert-auth needs " + prefix +
                            "trusted-ca-file, with the CAs that sign these certificates");

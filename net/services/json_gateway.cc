@@ -291,8 +291,8 @@ void JsonGateway::Core::RespondFromPool(const Descriptor* type, std::string resp
 
 namespace {
 
-// A call whose response goes on. The first message begins the HTTP response, so that a call that is
-// refused at once has the status of its failure.
+// The state of a call with a streamed response. The HTTP response begins only with the first
+// message, so that a call that is refused at once gets the HTTP status of its error.
 struct StreamState {
   HttpCall call;
   const Descriptor* type = nullptr;
@@ -328,7 +328,7 @@ class StreamObserver final : public CallObserver {
     return state_->Write(line) ? Flow::kMore : Flow::kPause;
   }
   void OnDone(const Status& status, const Metadata& /*trailers*/) override {
-    // Without a channel the client is gone, or the server is.
+    // The channel is null if the client has disconnected or the gateway is closed.
     if (std::exchange(state_->channel, nullptr) == nullptr) return;
     if (!state_->has_begun) {
       return state_->call.Respond(status.ok() ? HttpResponse{.content_type = kJsonType}

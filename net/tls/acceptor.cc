@@ -85,7 +85,7 @@ class Acceptor::Pending final : private StreamOwner {
   void OnHandshake(const Status& status, std::unique_ptr<Stream> stream) {
     if (status.ok()) return acceptor_->Finish(number_, std::move(stream));
     acceptor_->Fail(peer_, status);
-    stream_ = stream->TakeBeneath();
+    stream_ = stream->TakeInner();
     handshake_.reset();
     stream_->SetOwner(this);
     has_failed_ = true;

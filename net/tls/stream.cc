@@ -57,13 +57,13 @@ struct Stream::Io {
     BIO_clear_retry_flags(bio);
     if (size <= 0) return 0;
     Outcome outcome{.kind = Kind::kWouldBlock};
-    if (!self->beneath_is_empty_) {
-      outcome = self->beneath_->Read({into, static_cast<size_t>(size)});
-      self->beneath_is_empty_ = outcome.bytes < static_cast<size_t>(size);
+    if (!self->inner_is_empty_) {
+      outcome = self->inner_->Read({into, static_cast<size_t>(size)});
+      self->inner_is_empty_ = outcome.bytes < static_cast<size_t>(size);
     }
     if (outcome.kind == Kind::kDone) return static_cast<int>(outcome.bytes);
     if (outcome.kind == Kind::kWouldBlock) BIO_set_retry_read(bio);
-    if (outcome.kind == Kind::kClosed) self->beneath_closed_ = outcome.reason;
+    if (outcome.kind == Kind::kClosed) self->inner_closed_ = outcome.reason;
     return -1;
   }
   static int Write(BIO* bio, const char* from, int size) {
@@ -71,10 +71,10 @@ struct Stream::Io {
     BIO_clear_retry_flags(bio);
     if (size <= 0) return 0;
     const std::string_view bytes(from, static_cast<size_t>(size));
-    const Outcome outcome = self->beneath_->Write({&bytes, 1});
+    const Outcome outcome = self->inner_->Write({&bytes, 1});
     if (outcome.kind == Kind::kDone) return static_cast<int>(outcome.bytes);
     if (outcome.kind == Kind::kWouldBlock) BIO_set_retry_write(bio);
-    if (outcome.kind == Kind::kClosed) self->beneath_closed_ = outcome.reason;
+    if (outcome.kind == Kind::kClosed) self->inner_closed_ = outcome.reason;
     return -1;
   }
   static long Control(BIO*, int command, long, void*) { return command == BIO_CTRL_FLUSH ? 1 : 0; }
@@ -88,12 +88,12 @@ struct Stream::Io {
   }
 };
 
-Stream::Stream(Executor* executor, std::unique_ptr<ByteStream> beneath,
+Stream::Stream(Executor* executor, std::unique_ptr<ByteStream> inner,
                std::shared_ptr<const Context> context)
     : executor_(executor),
       context_(std::move(context)),
-      peer_(beneath->peer()),
-      beneath_(std::move(beneath)),
+      peer_(inner->peer()),
+      inner_(std::move(inner)),
       ssl_(SSL_new(context_->get())) {
   KEEL_CHECK(ssl_ != nullptr) << "SSL_new: " << TakeError("no memory");
   static BIO_METHOD* const method = Io::Make();  // never freed
@@ -107,12 +107,12 @@ Stream::Stream(Executor* executor, std::unique_ptr<ByteStream> beneath,
   SSL_set_verify(
       ssl_, wants_certificate ? SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT : SSL_VERIFY_NONE,
       nullptr);
-  beneath_->SetOwner(this);
+  inner_->SetOwner(this);
 }
 
-Stream::Stream(Executor* executor, std::unique_ptr<ByteStream> beneath,
+Stream::Stream(Executor* executor, std::unique_ptr<ByteStream> inner,
                std::shared_ptr<const Context> context, ClientEnd client)
-    : Stream(executor, std::move(beneath), std::move(context)) {
+    : Stream(executor, std::move(inner), std::move(context)) {
   on_session_ = std::move(client.on_session);
   const std::string& host = client.host;
   SSL_set_connect_state(ssl_);
@@ -154,7 +154,7 @@ int Stream::OnNewSession(ssl_st* ssl, ssl_session_st* session) {
 
 ByteStream::Outcome Stream::Handshake() {
   if (!failure_.ok()) return {.kind = Kind::kClosed, .reason = failure_};
-  beneath_is_empty_ = false;
+  inner_is_empty_ = false;
   ERR_clear_error();
   const int result = SSL_do_handshake(ssl_);
   if (result != 1) return Explain(result, &read_lacks_);
@@ -180,10 +180,10 @@ Status Stream::CheckExpiry() const {
 
 bool Stream::is_resumed() const { return SSL_session_reused(ssl_) == 1; }
 
-std::unique_ptr<ByteStream> Stream::TakeBeneath() {
+std::unique_ptr<ByteStream> Stream::TakeInner() {
   owner_ = nullptr;
-  if (beneath_ != nullptr) beneath_->SetOwner(nullptr);
-  return std::move(beneath_);
+  if (inner_ != nullptr) inner_->SetOwner(nullptr);
+  return std::move(inner_);
 }
 
 ByteStream::Outcome Stream::Explain(int result, Event* lacks) {
@@ -203,7 +203,7 @@ ByteStream::Outcome Stream::Explain(int result, Event* lacks) {
       } else if (const unsigned long error = ERR_peek_error(); error != 0) {
         failure_ = Unavailable(ExplainFailure(error, SSL_is_server(ssl_) == 1));
       } else {
-        failure_ = beneath_closed_.ok() ? Unavailable("unknown reason") : beneath_closed_;
+        failure_ = inner_closed_.ok() ? Unavailable("unknown reason") : inner_closed_;
         if (!is_open_) failure_ = failure_.WithContext("the TLS handshake did not finish");
       }
   }
@@ -215,7 +215,7 @@ ByteStream::Outcome Stream::Explain(int result, Event* lacks) {
 
 ByteStream::Outcome Stream::Read(std::span<char> into) {
   if (!failure_.ok()) return {.kind = Kind::kClosed, .reason = failure_};
-  beneath_is_empty_ = false;
+  inner_is_empty_ = false;
   size_t total = 0;
   while (total < into.size()) {
     size_t bytes = 0;
@@ -236,7 +236,7 @@ ByteStream::Outcome Stream::Read(std::span<char> into) {
 
 ByteStream::Outcome Stream::Peek(std::span<char> into) {
   if (!failure_.ok()) return {.kind = Kind::kClosed, .reason = failure_};
-  beneath_is_empty_ = false;
+  inner_is_empty_ = false;
   size_t bytes = 0;
   ERR_clear_error();
   const int result = SSL_peek_ex(ssl_, into.data(), into.size(), &bytes);
@@ -287,8 +287,8 @@ void Stream::WaitWritable() {
 }
 
 void Stream::WaitFor(Event event) {
-  if (beneath_ == nullptr) return;
-  event == Event::kReadable ? beneath_->WaitReadable() : beneath_->WaitWritable();
+  if (inner_ == nullptr) return;
+  event == Event::kReadable ? inner_->WaitReadable() : inner_->WaitWritable();
 }
 
 void Stream::Notify(Event ready) {
@@ -304,11 +304,11 @@ void Stream::Notify(Event ready) {
 
 void Stream::Close() {
   owner_ = nullptr;
-  if (beneath_ == nullptr) return;
+  if (inner_ == nullptr) return;
   // Tells the peer that no data is missing. It does not matter whether the peer receives this.
   if (is_open_ && failure_.ok()) SSL_shutdown(ssl_);
   ERR_clear_error();
-  beneath_->Close();
+  inner_->Close();
   if (failure_.ok()) failure_ = Unavailable("closed");
 }
 

@@ -34,9 +34,9 @@ class Stream final : public ByteStream, private StreamOwner {
   };
 
   // Creates the server's end.
-  Stream(Executor* executor, std::unique_ptr<ByteStream> beneath,
+  Stream(Executor* executor, std::unique_ptr<ByteStream> inner,
          std::shared_ptr<const Context> context);
-  Stream(Executor* executor, std::unique_ptr<ByteStream> beneath,
+  Stream(Executor* executor, std::unique_ptr<ByteStream> inner,
          std::shared_ptr<const Context> context, ClientEnd client);
   ~Stream() override;
 
@@ -45,7 +45,7 @@ class Stream final : public ByteStream, private StreamOwner {
   // Whether the handshake resumed an earlier session.
   [[nodiscard]] bool is_resumed() const;
   // Returns the lower stream after a failed handshake, so that the caller can still use it.
-  [[nodiscard]] std::unique_ptr<ByteStream> TakeBeneath();
+  [[nodiscard]] std::unique_ptr<ByteStream> TakeInner();
 
   void SetOwner(StreamOwner* owner) override { owner_ = owner; }
   [[nodiscard]] Outcome Read(std::span<char> into) override;
@@ -77,17 +77,17 @@ class Stream final : public ByteStream, private StreamOwner {
   Executor* const executor_;
   const std::shared_ptr<const Context> context_;
   const std::string peer_;
-  std::unique_ptr<ByteStream> beneath_;
+  std::unique_ptr<ByteStream> inner_;
   ssl_st* const ssl_;
   StreamOwner* owner_ = nullptr;
   std::unique_ptr<PeerCertificate> certificate_;
   OnSession on_session_;
-  std::string refusal_;    // why the peer's certificate was refused
-  Status beneath_closed_;  // why the lower stream ended
-  Status failure_;         // why this connection ended
+  std::string refusal_;  // why the peer's certificate was refused
+  Status inner_closed_;  // why the lower stream ended
+  Status failure_;       // why this connection ended
   // The size of the data in an encrypted record that was sent only in part.
   size_t write_bytes_ = 0;
-  bool beneath_is_empty_ = false;
+  bool inner_is_empty_ = false;
   // There may be data to read although the lower stream has none.
   bool has_more_ = false;
   bool waits_readable_ = false;

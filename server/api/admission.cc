@@ -17,11 +17,11 @@ constexpr uint64_t kBusyTickUsMax = 100'000;
 // No share is smaller than this fraction of the whole, so that a busy client can still fill
 // batches beside a thousand quiet ones.
 constexpr size_t kSharesMax = 32;
-// All waiting requests may be this many times as large as the running ones.
+// The waiting requests may total this many times running_bytes_max.
 constexpr size_t kWaitingFactor = 16;
 // A flood ends when its connection has kept to its share for this many ticks.
 constexpr uint64_t kFloodTicks = 50;
-// The time for which a request may wait in addition while the member finishes nothing.
+// The extra time that a request may wait while no request finishes, as during an election.
 constexpr uint64_t kPauseUsMax = 4'000'000;
 constexpr size_t kRefusalsPerTask = 32;
 
@@ -77,25 +77,25 @@ void AdmissionQueue::Clear() {
   }
 }
 
-// A user or connection without running requests always has room, however large its request is.
+// A user or connection without running requests may always start one, however large it is.
 bool AdmissionQueue::HasRoom(const User& user) const {
   return user.running_bytes * std::min(users_.size(), kSharesMax) < options_.running_bytes_max;
 }
 
 bool AdmissionQueue::HasRoom(const Connection& connection) const {
-  if (Floods(connection) && connection.running_bytes >= modest_bytes_ / 8) return false;
+  if (Floods(connection) && connection.running_bytes >= ordinary_bytes_ / 8) return false;
   return connection.running_bytes < ShareBytes(connection);
 }
 
 // Without other clients, a flood harms nobody.
 bool AdmissionQueue::Floods(const Connection& connection) const {
-  return tick_ < connection.floods_until_tick && modest_bytes_ > 0;
+  return tick_ < connection.floods_until_tick && ordinary_bytes_ > 0;
 }
 
 // A flood is a queue of more requests than could ever run at once, and twice as large as the load
-// of all modest connections. It must last for most of the time that a request may wait.
+// of all ordinary connections. It must last for most of the time that a request may wait.
 void AdmissionQueue::DetectFloods() {
-  const size_t others_bytes = std::exchange(modest_bytes_, 0);
+  const size_t others_bytes = std::exchange(ordinary_bytes_, 0);
   for (auto& [name, user] : users_) {
     for (auto& [id, connection] : user.connections) {
       const bool is_large = connection.waiters.size() * kOverheadBytes > options_.running_bytes_max;
@@ -109,7 +109,7 @@ void AdmissionQueue::DetectFloods() {
       const size_t peak_bytes =
           std::exchange(connection.peak_bytes, connection.running_bytes + connection.waiting_bytes);
       if (!is_large && tick_ >= connection.floods_until_tick) {
-        modest_bytes_ += std::max(peak_bytes, kOverheadBytes);
+        ordinary_bytes_ += std::max(peak_bytes, kOverheadBytes);
       }
     }
   }
@@ -120,7 +120,7 @@ size_t AdmissionQueue::ShareBytes(const Connection& connection) const {
   return std::max<size_t>(options_.running_bytes_max / std::min(shares, kSharesMax), 1);
 }
 
-// The second half of the queue is only for those who have less than their share of the first.
+// Once the queue is half full, it accepts only clients that use less than their fair share.
 bool AdmissionQueue::MayWait(const Connection& connection) const {
   const size_t half_bytes = options_.running_bytes_max * kWaitingFactor / 2;
   if (total_.waiting_bytes < half_bytes) return true;
@@ -188,7 +188,8 @@ void AdmissionQueue::CollectLate(Connection* connection, uint64_t now_us) {
     return waiters.erase(waiter);
   };
   while (!waiters.empty() && waiters.front().until_busy_us <= busy_us_) remove(waiters.begin());
-  // Only the deadlines are out of order, and a search through all waiters takes milliseconds.
+  // The waiters are not sorted by deadline. Scanning all of them takes milliseconds, so scan only
+  // when the earliest deadline has passed.
   if (now_us < connection->until_us_min) return;
   connection->until_us_min = UINT64_MAX;
   for (auto waiter = waiters.begin(); waiter != waiters.end();) {

@@ -25,7 +25,7 @@ namespace keel::api {
 
 struct AdmissionOptions {
   size_t running_bytes_max = size_t{8} << 20;
-  // A request is refused when others have been served instead of it for this long.
+  // The queue refuses a request that has waited this long while other requests were served.
   uint64_t queue_ms_max = 1'000;
 };
 
@@ -122,7 +122,7 @@ class AdmissionQueue {
   std::list<User*> ready_;  // users that have a ready connection and room in their share
   std::list<std::shared_ptr<Request>> late_;  // have waited too long, and are not refused yet
   Usage total_;
-  size_t modest_bytes_ = 0;  // the load of the connections without a long queue, in the last tick
+  size_t ordinary_bytes_ = 0;  // the load of the connections without a long queue, in the last tick
   // This clock advances only while requests finish. A pause, such as an election, is no overload.
   uint64_t busy_us_ = 0;
   bool finished_in_tick_ = false;

@@ -272,12 +272,13 @@ class Passwords final : public std::enable_shared_from_this<Passwords> {
   auth::LoginLimiter limiter_;
   // One attempt at a time for a user and host, so that the limiter knows how the last one ended.
   SerialTasks attempts_;
-  // One hash at a time for a host, so that a host that guesses delays the others by one hash.
+  // Hashes one password at a time for each host, so that a host that guesses passwords delays other
+  // logins by at most one hash.
   SerialTasks hashes_;
 };
 
-// A user without a password logs in by certificate. `hashedPassword` takes over a user of another
-// cluster, etcd's among them, whose password nobody knows.
+// A user without a password logs in by certificate. `hashedPassword` imports a user from another
+// Keel or etcd cluster when only the hash of the password is known.
 void UserAdd(const std::shared_ptr<Passwords>& passwords, const CorePtr& core,
              const pb::AuthUserAddRequest& message, const Caller& caller, const Reply& reply) {
   AuthOp op{.action = AuthAction::kUserAdd, .user = message.name()};

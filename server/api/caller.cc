@@ -35,7 +35,8 @@ Caller CallerOf(const net::CallContext& context, const MethodInfo* method) {
   caller.requires_leader = context.metadata.Find("hasleader") == std::string_view("true");
   caller.wants_chunks = context.metadata.Find("keel-snapshot") == std::string_view("chunks");
   caller.token = TokenOf(context.metadata);
-  // As in etcd, requests of the JSON gateway carry a token: its certificate may be a proxy's.
+  // As in etcd, ignore the client certificate of a JSON gateway request, because it may belong to a
+  // proxy. Such a request needs a token.
   if (!context.metadata.Find("grpcgateway-accept").has_value()) {
     caller.certificate_name = context.certificate_name;
   }

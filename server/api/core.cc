@@ -12,7 +12,7 @@ namespace {
 
 // A stream that requires a leader ends after this many election timeouts without one.
 constexpr int kLeaderlessTimeoutsMax = 3;
-// How often a member checks meanwhile whether it knows a leader.
+// The member checks this many times per election timeout whether it knows a leader.
 constexpr int kLeaderChecksPerTimeout = 4;
 constexpr uint64_t kCatchUpRetryUs = 10'000;
 // While finished replies that the transport has not taken yet are larger than this in total, no

@@ -202,7 +202,7 @@ net::StreamingMethod Streaming(const CorePtr& core, Core::Rules rules, MakeStrea
              const net::CallContext& context) -> std::unique_ptr<net::CallHandler> {
     Caller caller = CallerOf(context, core->FindMethod(context.path));
     Status why = core->CheckStreamCaller(caller, rules.learners);
-    // The client asks again, and by then this member has caught up.
+    // If this member is behind the client's login, refuse the stream. The client retries later.
     if (why.ok() && core->IsBehind(*core->view(), caller)) why = StatusOf(ApiError::kCatchingUp);
     if (why.ok()) why = core->Authorise(*core->view(), rules.access, &caller);
     if (why.ok()) return make(core, call, caller);

@@ -36,7 +36,7 @@ class RateLimiter {
   // The use of one limit. It lives as long as the limiter.
   struct Bucket {
     const RateLimit* limit = nullptr;
-    uint64_t paid_at_ns = 0;  // the time at which the limit has allowed all that was used
+    uint64_t paid_at_ns = 0;  // the time at which the rate catches up with all usage so far
   };
   using Buckets = std::vector<Bucket*>;
   struct Use {

@@ -8,11 +8,12 @@ namespace keel::api {
 
 namespace {
 
-// A turn ends at the first of these limits. None begins while as many bytes are unsent.
+// A connection's turn ends when it reaches one of these limits. No turn begins while the connection
+// has kScanTurnBytes of unsent replies.
 constexpr size_t kScanTurnBytes = size_t{1} << 20;
 constexpr uint64_t kScanTurnUs = 2'000;
 constexpr size_t kScansPerTurn = 64;
-// The pause before the next look at a connection with unsent replies grows up to the maximum.
+// The queue polls a connection with unsent replies, and backs off between these two delays.
 constexpr uint64_t kScanPauseUsMin = 250;
 constexpr uint64_t kScanPauseUsMax = 64'000;
 // The requests of all clients that have stopped reading may take this much memory.
@@ -90,8 +91,8 @@ void ScanQueue::EndTurn(uint64_t id, std::vector<Scan> turn, size_t answered) {
   Continue(id);
 }
 
-// The scans of a client that has stopped reading must not fill the room for running requests.
-// Their leaving may start other requests, which add scans to the end of the queue.
+// Takes the scans of a client that has stopped reading out of the admission queue, so that they do
+// not block other requests. That may start other requests, which append more scans.
 void ScanQueue::Park(Connection* connection) {
   for (size_t i = 0; i < connection->scans.size(); ++i) {
     Scan& scan = connection->scans[i];

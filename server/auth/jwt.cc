@@ -158,7 +158,7 @@ Result<Jwt::Key> Jwt::ReadKey(const Method& method, const std::string& pem, bool
   Key key(is_private ? PEM_read_bio_PrivateKey(source.get(), nullptr, nullptr, no_passphrase)
                      : PEM_read_bio_PUBKEY(source.get(), nullptr, nullptr, no_passphrase));
   const std::string which = is_private ? "priv-key" : "pub-key";
-  if (key == nullptr) return InvalidArgument(which + " is no PEM file with a key");
+  if (key == nullptr) return InvalidArgument(which + " is not a PEM file with a key");
   const int id = EVP_PKEY_get_base_id(key.get());
   bool fits = false;
   switch (method.kind) {

@@ -110,7 +110,7 @@ class Node final : public TransportSink {
   struct Request {
     std::string command;  // an encoded kv::Command
     // True for a request that frees space, or that must not wait for requests that need space. The
-    // limits on pending proposals are half as high again for it.
+    // limits on pending proposals are 50% higher for it.
     bool essential = false;
     bool local_only = false;
   };

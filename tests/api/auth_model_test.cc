@@ -160,7 +160,7 @@ class AuthModel : public AuthTest {
           Status());
       attached |= 1U << 2 * key;
     }
-    pb::LeaseRevokeRequest lease;  // the other requests about a lease have the same field
+    pb::LeaseRevokeRequest lease;  // also fits other lease requests: the id field is the same
     lease.set_id(leases_);
     cluster_.RunFor(100'000);  // a renewal is checked against the member's own state
     Compare(user, {.read = attached}, Send("Lease/LeaseTimeToLive", lease, user), lease);

@@ -18,12 +18,12 @@ namespace {
 
 using mutants::Mutant;
 
-struct Hunted {
+struct MutantCase {
   Mutant mutant = Mutant::kNone;
   std::string_view name;
 };
 
-constexpr Hunted kHunted[] = {
+constexpr MutantCase kMutantCases[] = {
 #define KEEL_HUNTED(name) \
   { Mutant::name, #name }
     KEEL_HUNTED(kArchiveBytesUnsynced), KEEL_HUNTED(kArchiveNameUnsynced),
@@ -54,9 +54,10 @@ int Hunt() {
   // Without a mutant the tests must pass, or the results below would mean nothing.
   bool all_are_found = !IsFound(Mutant::kNone);
   if (!all_are_found) std::printf("the tests fail without any mutant\n");
-  for (const Hunted& hunted : kHunted) {
-    const bool is_found = IsFound(hunted.mutant);
-    std::printf("%-24s %s\n", std::string(hunted.name).c_str(), is_found ? "killed" : "SURVIVED");
+  for (const MutantCase& mutant_case : kMutantCases) {
+    const bool is_found = IsFound(mutant_case.mutant);
+    std::printf("%-24s %s\n", std::string(mutant_case.name).c_str(),
+                is_found ? "killed" : "SURVIVED");
     all_are_found = all_are_found && is_found;
   }
   return all_are_found ? 0 : 1;

@@ -19,7 +19,7 @@ sys.path.append(str(ROOT / "tests" / "support"))
 from adaptive_timeout import wait_for
 from cluster import Cluster
 
-BLOCK = re.compile(r"^```sh\n# carried out: (\w+)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
+BLOCK = re.compile(r"^```sh\n# step: (\w+)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 
 
 def blocks(page):

@@ -381,7 +381,7 @@ TEST(Calls, EndWithTheirClient) {
   EXPECT_EQ(ended.get_future().get().code(), Code::kCancelled);
 }
 
-TEST(Calls, AMissingFileForTlsIsWhatEveryOperationSays) {
+TEST(Calls, EveryOperationReportsAMissingTlsFile) {
   const Client client({.tls = TlsOptions{.trusted_ca_file = "/none/ca.pem"}});
   EXPECT_NE(client.status().message().find("cannot read /none/ca.pem"), std::string::npos);
   EXPECT_EQ(Kv(&client).Put("k", "v").status(), client.status());

@@ -2,7 +2,7 @@
 // some requests twice, the second time at once or much later.
 //
 // The caller gets the error of a broken connection, which does not tell whether the request was
-// carried out. All other calls pass unchanged. The object belongs to its executor.
+// executed. All other calls pass unchanged. The object belongs to its executor.
 #pragma once
 
 #include <cstdint>

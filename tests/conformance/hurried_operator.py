@@ -136,7 +136,7 @@ class Operator:
                 stdin=subprocess.DEVNULL, stdout=output, stderr=output, env=ENVIRONMENT) as process:
             while process.poll() is None:
                 if starts is not None and starts not in self.cluster.running():
-                    self.start_as_told(starts, path.read_text(encoding="utf-8"))
+                    self.start_as_printed(starts, path.read_text(encoding="utf-8"))
                 if number is not None and time.monotonic() >= moment:
                     process.send_signal(number)
                     number = None
@@ -147,11 +147,11 @@ class Operator:
         said = path.read_text(encoding="utf-8")
         print("".join(f"    {line}\n" for line in said.splitlines()) + f"    exit code {process.returncode}", flush=True)
         if starts is not None and starts not in self.cluster.running():
-            self.start_as_told(starts, said)
+            self.start_as_printed(starts, said)
         self.said += said
         return process.returncode, said
 
-    def start_as_told(self, member, said):
+    def start_as_printed(self, member, said):
         if INITIAL_CLUSTER.search(said) and said.endswith("\n"):
             member.join(said)
 

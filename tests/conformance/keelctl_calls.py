@@ -33,7 +33,7 @@ def identity_of(cluster, member):
     return next(line.split(",")[0] for line in run(cluster, "member", "list").splitlines() if member.peer_url in line)
 
 
-def join_as_told(process, member):
+def join_as_printed(process, member):
     """Starts the new member with the --initial-cluster that `member replace` prints. Returns the
     exit code and the output."""
     said = ""

@@ -13,7 +13,7 @@ sys.path.append(sys.path[0] + "/../support")
 
 from adaptive_timeout import wait_for
 from cluster import Cluster, end_client
-from keelctl_calls import CODES, KEELCTL, identity_of, join_as_told, keelctl, run
+from keelctl_calls import CODES, KEELCTL, identity_of, join_as_printed, keelctl, run
 from suite import Suite, contains, equal
 
 SUITE = Suite("keelctl-repeat", shared=True)
@@ -44,7 +44,7 @@ def a_lost_disk_is_replaced_at_the_same_address(cluster):
     shutil.rmtree(lost.data_dir)
     wait_for("a leader", lambda: keelctl(cluster, "put", "meanwhile", "x").returncode == 0)
     process = cluster.start_client(KEELCTL, "member", "replace", lost.name, lost.peer_url, f"--name={lost.name}", "--wait=200s")
-    code, said = join_as_told(process, lost)
+    code, said = join_as_printed(process, lost)
     equal(code, 0, said)
     contains(said, f"removed {identity}\n")
     equal(names(cluster), ["n1", "n2", "n3"])
@@ -73,7 +73,7 @@ def an_interrupted_replacement_continues(cluster):
         refused = keelctl(cluster, "member", "replace", mistyped, fresh.peer_url, "--wait=1s")
         equal((refused.returncode, refused.stdout), (CODES["arguments"], ""), refused.stderr)
         contains(refused.stderr, f"replaces {old.name}")
-    code, said = join_as_told(cluster.start_client(KEELCTL, *replace), fresh)
+    code, said = join_as_printed(cluster.start_client(KEELCTL, *replace), fresh)
     equal(code, 0, said)
     contains(said, f"removed {identity}\n")
     cluster.members.remove(old)

@@ -15,7 +15,7 @@ sys.path.append(sys.path[0] + "/../support")
 
 from adaptive_timeout import wait_for
 from cluster import ENVIRONMENT, Cluster, end_client
-from keelctl_calls import CODES, ETCDCTL, KEELCTL, identity_of, join_as_told, keelctl, lines, poll, run
+from keelctl_calls import CODES, ETCDCTL, KEELCTL, identity_of, join_as_printed, keelctl, lines, poll, run
 from suite import Suite, contains, equal
 from terminal import Terminal, on_a_terminal
 
@@ -332,7 +332,7 @@ def replace(cluster, old, name):
     new member and the output."""
     fresh = cluster.new_member(name)
     process = cluster.start_client(KEELCTL, "member", "replace", old.name, fresh.peer_url, f"--name={name}", "--wait=200s")
-    code, said = join_as_told(process, fresh)
+    code, said = join_as_printed(process, fresh)
     equal(code, 0, said)
     contains(said, "--initial-cluster-token=")
     cluster.members.remove(old)

@@ -12,7 +12,7 @@ sys.path.append(sys.path[0] + "/../support")
 
 from adaptive_timeout import wait_for
 from cluster import ENVIRONMENT
-from keelctl_calls import KEELCTL, join_as_told
+from keelctl_calls import KEELCTL, join_as_printed
 from suite import Suite, contains, equal
 from tls_cluster import Authority, TlsCluster, client_flags
 
@@ -191,7 +191,7 @@ def keelctl_replaces_a_member_by_one_with_an_https_url(cluster):
     old.kill()
     cluster.members.remove(old)
     process = cluster.start_client(KEELCTL, "member", "replace", old.name, new.peer_url, "--name=new", "--wait=200s")
-    code, output = join_as_told(process, new)
+    code, output = join_as_printed(process, new)
     equal(code, 0, output)
     wait_for("the new member to have the key", lambda: new.has("tls/replaced", "x"))
     listed = run(cluster, "member", "list", endpoints=[new]).splitlines()

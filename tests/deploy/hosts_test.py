@@ -27,8 +27,8 @@ from network import command, enter_own_network
 
 PAGE = ROOT / "docs" / "hosts.md"
 BLOCK = re.compile(r"^```sh\n# on ([a-e ]+): ([^\n]+)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
-TITLES = ["make certificates", "install", "start", "see that it is well", "add d", "join", "replace b, and leave it running",
-          "take the place of b", "who is who now", "upgrade", "save", "restore", "see what there is"]
+TITLES = ["make certificates", "install", "start", "check the health", "add d", "join", "replace b, and leave it running",
+          "take the place of b", "list the members", "upgrade", "save", "restore", "check the data"]
 HOSTS = "abcde"
 BLOCK_SECONDS = 120
 
@@ -161,7 +161,7 @@ class Page:
     def block(self, title):
         return next((names.split(), text) for names, wanted, text in self.blocks if wanted == title)
 
-    def carry_out(self, title):
+    def run_step(self, title):
         """Runs the block on each of its hosts, one after the other, and returns the output."""
         names, text = self.block(title)
         output = "".join(ended(self.hosts[name].start(text), f"{title}, on {name}") for name in names)
@@ -177,7 +177,7 @@ class Page:
             if not line:
                 break
             begun += line
-        self.carry_out("take the place of b")
+        self.run_step("take the place of b")
         output = ended(waits, "replace b", begun)
         print("done: replace b", flush=True)
         if " votes\n" not in output:
@@ -194,34 +194,34 @@ def copy_certificates(hosts):
     return grpc.ssl_channel_credentials(*((first.folder / name).read_bytes() for name in ("ca.pem", "client.key", "client.pem")))
 
 
-def carry_out(page, hosts, keeld, keelctl):
+def follow_page(page, hosts, keeld, keelctl):
     for host in hosts.values():
         for source, target in ((keeld, "/opt/keel/keeld"), (keelctl, "/opt/keel/keelctl"), (keeld, "/opt/keel/new/keeld"),
                                (keelctl, "/opt/keel/new/keelctl"), (ROOT / "deploy/keeld.service", "/opt/keel/keeld.service"),
                                (pathlib.Path(__file__).with_name("systemctl"), "/usr/local/bin/systemctl")):
             host.put(source, target)
-    page.carry_out("make certificates")
+    page.run_step("make certificates")
     credentials = copy_certificates(hosts)
-    page.carry_out("install")
-    page.carry_out("start")
-    page.carry_out("see that it is well")
+    page.run_step("install")
+    page.run_step("start")
+    page.run_step("check the health")
     started = [hosts[name] for name in "ac"]
     with Load(started, writers=2, readers=1, pause_s=0.01, credentials=credentials) as load:
-        page.carry_out("add d")
-        page.carry_out("join")
+        page.run_step("add d")
+        page.run_step("join")
         load.wait_writes(20)
         hosts["b"].lose()
         page.replace()
-        page.carry_out("who is who now")
+        page.run_step("list the members")
         load.wait_writes(20)
         before = {name: hosts[name].keeld() for name in "acde"}
-        page.carry_out("upgrade")
+        page.run_step("upgrade")
         load.wait_writes(20)
         if any(hosts[name].keeld() in (None, pid) for name, pid in before.items()):
             raise AssertionError("a host still runs the process from before the upgrade")
     print(f"load during the test: {load.summary()}", flush=True)
     load.demand_nothing_lost([hosts[name] for name in "acde"])
-    page.carry_out("save")
+    page.run_step("save")
     snapshot = hosts["a"].folder / "latest.keel"
     with open(snapshot, "wb") as copy:
         subprocess.run(hosts["a"].entered("cat", "/var/backups/latest.keel"), stdout=copy, check=True)
@@ -229,8 +229,8 @@ def carry_out(page, hosts, keeld, keelctl):
         hosts[name].lose()
     for name in "cd":
         hosts[name].put(snapshot, "/var/backups/latest.keel")
-    page.carry_out("restore")
-    if not page.carry_out("see what there is").endswith("greeting\nhello\n"):
+    page.run_step("restore")
+    if not page.run_step("check the data").endswith("greeting\nhello\n"):
         raise AssertionError("the restored cluster does not have the key greeting")
     load.demand_nothing_lost([hosts[name] for name in "acd"])
 
@@ -245,7 +245,7 @@ def main():
         try:
             for host in hosts.values():
                 host.make()
-            carry_out(Page(hosts), hosts, keeld, keelctl)
+            follow_page(Page(hosts), hosts, keeld, keelctl)
             failed = False
         finally:
             for host in hosts.values():

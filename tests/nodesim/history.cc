@@ -44,7 +44,7 @@ std::string History::CheckSeen(const Op& op, const RevisionHistory& revision_his
 }
 
 std::string History::CheckOne(OpNumber number, const RevisionHistory& revision_history,
-                              std::vector<Judged>* judged) const {
+                              std::vector<PlacedOperation>* judged) const {
   const Op& op = At(number);
   const bool ok = op.outcome == Outcome::kOk;
   if (ok && op.revision > revision_history.last()) return "returned a revision that does not exist";
@@ -74,7 +74,7 @@ std::string History::CheckOne(OpNumber number, const RevisionHistory& revision_h
 
 std::vector<std::string> History::Check(const RevisionHistory& revision_history) const {
   std::vector<std::string> findings;
-  std::vector<Judged> judged;
+  std::vector<PlacedOperation> judged;
   for (OpNumber number = 1; number <= ops_.size() && findings.size() < kFindingsMax; ++number) {
     const std::string wrong = CheckOne(number, revision_history, &judged);
     if (!wrong.empty()) {
@@ -86,21 +86,24 @@ std::vector<std::string> History::Check(const RevisionHistory& revision_history)
   return findings;
 }
 
-void History::CheckOrder(std::vector<Judged> judged, std::vector<std::string>* findings) const {
-  const auto returned_us = [this](const Judged& one) {
+void History::CheckOrder(std::vector<PlacedOperation> judged,
+                         std::vector<std::string>* findings) const {
+  const auto returned_us = [this](const PlacedOperation& one) {
     const Op& op = At(one.op);
     return op.outcome == Outcome::kOk ? op.returned_us : UINT64_MAX;
   };
-  std::vector<Judged> by_return = judged;
-  std::stable_sort(by_return.begin(), by_return.end(), [&](const Judged& a, const Judged& b) {
-    return returned_us(a) < returned_us(b);
-  });
-  std::stable_sort(judged.begin(), judged.end(), [this](const Judged& a, const Judged& b) {
-    return At(a.op).invoked_us < At(b.op).invoked_us;
-  });
-  Judged floor;  // the latest place of all operations that have returned
+  std::vector<PlacedOperation> by_return = judged;
+  std::stable_sort(by_return.begin(), by_return.end(),
+                   [&](const PlacedOperation& a, const PlacedOperation& b) {
+                     return returned_us(a) < returned_us(b);
+                   });
+  std::stable_sort(judged.begin(), judged.end(),
+                   [this](const PlacedOperation& a, const PlacedOperation& b) {
+                     return At(a.op).invoked_us < At(b.op).invoked_us;
+                   });
+  PlacedOperation floor;  // the latest place of all operations that have returned
   size_t returned = 0;
-  for (const Judged& one : judged) {
+  for (const PlacedOperation& one : judged) {
     const Op& op = At(one.op);
     for (; returned < by_return.size() && returned_us(by_return[returned]) < op.invoked_us;
          ++returned) {

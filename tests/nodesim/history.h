@@ -44,16 +44,16 @@ class History {
   [[nodiscard]] std::vector<std::string> Check(const RevisionHistory& revision_history) const;
 
  private:
-  struct Judged {
+  struct PlacedOperation {
     OpNumber op = 0;
     Revision place;
     bool changes = false;
   };
 
   [[nodiscard]] std::string CheckOne(OpNumber number, const RevisionHistory& revision_history,
-                                     std::vector<Judged>* judged) const;
+                                     std::vector<PlacedOperation>* judged) const;
   [[nodiscard]] std::string CheckSeen(const Op& op, const RevisionHistory& revision_history) const;
-  void CheckOrder(std::vector<Judged> judged, std::vector<std::string>* findings) const;
+  void CheckOrder(std::vector<PlacedOperation> judged, std::vector<std::string>* findings) const;
 
   std::vector<Op> ops_;
 };

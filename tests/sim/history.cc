@@ -25,7 +25,7 @@ struct Replay {
 
 // An operation and the range of log positions where it may take effect: from `low` up to, but not
 // including, `end`.
-struct History::Judged {
+struct History::PlacedOperation {
   OpId op = 0;
   bool is_write = false;
   Index low;
@@ -63,7 +63,7 @@ std::vector<std::string> History::Check() const {
   }
   CheckOutcomes(place_of, &findings);
 
-  std::vector<Judged> judged;
+  std::vector<PlacedOperation> judged;
   for (OpId id = 1; id <= ops_.size(); ++id) {
     const Op& op = At(id);
     if (op.kind != OpKind::kRead) {
@@ -109,7 +109,7 @@ void History::CheckOutcomes(const std::vector<Index>& place_of,
 
 // Goes through the operations in the order in which they began, and gives each the earliest
 // position that real time allows.
-void History::CheckOrder(const std::vector<Judged>& judged,
+void History::CheckOrder(const std::vector<PlacedOperation>& judged,
                          std::vector<std::string>* findings) const {
   std::vector<uint32_t> by_return(judged.size());
   std::vector<Index> place(judged.size());

@@ -48,10 +48,11 @@ class History {
   [[nodiscard]] std::vector<std::string> Check() const;
 
  private:
-  struct Judged;
+  struct PlacedOperation;
 
   void CheckOutcomes(const std::vector<Index>& place_of, std::vector<std::string>* findings) const;
-  void CheckOrder(const std::vector<Judged>& judged, std::vector<std::string>* findings) const;
+  void CheckOrder(const std::vector<PlacedOperation>& judged,
+                  std::vector<std::string>* findings) const;
 
   std::vector<Op> ops_;
   std::vector<OpId> log_;  // by index; 0: the entry is not a command

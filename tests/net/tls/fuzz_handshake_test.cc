@@ -8,7 +8,7 @@
 namespace keel::net::tls {
 namespace {
 
-TEST(TlsHandshake, NoDamageOnTheWayIsBelieved) {
+TEST(TlsHandshake, DetectsAllDamageInTransit) {
   for (uint64_t seed = 0; seed < 500; ++seed) {
     Prng prng(seed);
     std::string input(prng.Below(200), '\0');

@@ -48,7 +48,7 @@ struct BulkWriter::State {
   mutable std::mutex mutex;
   std::condition_variable changed;
   // The mutex guards all members below.
-  // For each transaction from number `done` on: how many of its parts are not carried out yet.
+  // For each transaction from number `done` on: how many of its parts are not executed yet.
   std::deque<size_t> parts;
   uint64_t done = 0;
   size_t in_flight = 0;

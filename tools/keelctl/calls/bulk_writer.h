@@ -1,9 +1,9 @@
-// Sends many transactions at once, to load data. Each is carried out once, whichever member fails.
+// Sends many transactions at once, to load data. Each is executed once, whichever member fails.
 //
 // If the reply to a transaction is lost, the writer sends it again to another endpoint. Keel's
-// sessions keep it from being carried out twice; etcd has none, so the transactions must have the
-// same effect when they are carried out twice. A transaction that is larger than the server accepts
-// is split. Transactions are carried out in any order. After the first failure the writer sends
+// sessions keep it from being executed twice; etcd has none, so the transactions must have the
+// same effect when they are executed twice. A transaction that is larger than the server accepts
+// is split. Transactions are executed in any order. After the first failure the writer sends
 // nothing more. One thread.
 #pragma once
 
@@ -44,7 +44,7 @@ class BulkWriter {
   Status Send(const etcdserverpb::TxnRequest& request);
   // Waits for all transactions. Returns OK if all of them succeeded.
   Status Flush();
-  // The number of transactions carried out before the first one that is not.
+  // The number of transactions executed before the first one that is not.
   [[nodiscard]] uint64_t done() const;
 
  private:

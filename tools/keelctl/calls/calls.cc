@@ -190,7 +190,7 @@ bool IsCompacted(std::string_view words) {
   return words.find("required revision has been compacted") != std::string_view::npos;
 }
 
-std::string Words(const Status& status) {
+std::string DescribeFailure(const Status& status) {
   std::string words(status.message());
   if (client::IsOutcomeUnknown(status)) words.erase(0, words.find(": ") + 2);
   std::replace(words.begin(), words.end(), '\n', ' ');
@@ -202,7 +202,7 @@ std::string Words(const Status& status) {
     return "context deadline exceeded";
   }
   if (status.code() == Code::kUnimplemented) {
-    return "the server does not serve this" + (words.empty() ? "" : " (" + words + ")");
+    return "the server does not support this request" + (words.empty() ? "" : " (" + words + ")");
   }
   if (words.empty()) return std::string(CodeName(status.code()));
   return words;

@@ -122,7 +122,7 @@ enum class ReadOutcome : uint8_t { kMessage, kEnded, kTimeout, kInterrupted };
                                    google::protobuf::MessageLite* message, uint64_t timeout_us = 0);
 
 // Returns the message for a failure on one line, in etcdctl's wording.
-[[nodiscard]] std::string Words(const Status& status);
+[[nodiscard]] std::string DescribeFailure(const Status& status);
 // Returns whether the failed request never reached a server.
 [[nodiscard]] bool NeverSent(const Status& status);
 // Returns whether a server refused a transaction as too large. It may accept smaller parts.

@@ -53,7 +53,7 @@ ExitCode Context::Fail(const Status& status) const {
   if (endpoint_is_wrong && status.code() == Code::kUnimplemented) {
     return Fail(ExitCode::kBadFeature, status.message());
   }
-  std::string words = Words(status);
+  std::string words = DescribeFailure(status);
   if (status.code() == Code::kDeadlineExceeded) {
     words += ": no reply in time (run keelctl doctor to find out why)";
   }

@@ -69,7 +69,7 @@ class Puts {
                    if (answer.ok()) {
                      took_.push_back(took);
                    } else {
-                     ++errors_[Words(answer.status())];
+                     ++errors_[DescribeFailure(answer.status())];
                    }
                    --in_flight_;
                    changed_.notify_all();
@@ -224,7 +224,8 @@ ExitCode RunCheckPerf(Context& context) {
   Puts puts(&context.calls(), "", load->in_flight);
   const double took = PutSteadily(context, &puts, *load, seconds);
   if (const Status status = CleanUp(context, flags.Text("prefix")); !status.ok()) {
-    context.Out("FAIL: Cleanup failed during key deletion: ERROR(" + Words(status) + ")\n");
+    context.Out("FAIL: Cleanup failed during key deletion: ERROR(" + DescribeFailure(status) +
+                ")\n");
   }
   if (interrupt::StopRequested()) return context.Fail(ExitCode::kInterrupted, "interrupted");
   return JudgePerf(context, puts, static_cast<double>(puts.count()) / took, load->puts_per_second);

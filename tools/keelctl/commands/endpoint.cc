@@ -40,9 +40,9 @@ Result<std::vector<std::string>> EndpointsOf(Context& context) {
   if (!context.flags().Switch("cluster")) return context.endpoints();
   const auto members = MembersOf(context.calls());
   if (!members.ok()) {
-    return Status(
-        members.status().code(),
-        "failed to fetch endpoints from etcd cluster member list: " + Words(members.status()));
+    return Status(members.status().code(),
+                  "failed to fetch endpoints from etcd cluster member list: " +
+                      DescribeFailure(members.status()));
   }
   std::vector<std::string> endpoints;
   for (const pb::Member& member : members->members()) {
@@ -62,7 +62,7 @@ EndpointHealth HealthOf(Calls& calls, const std::string& endpoint) {
       static_cast<uint64_t>(std::chrono::duration_cast<std::chrono::nanoseconds>(took).count()));
   // If the user may not read this key, the cluster has still answered.
   if (!answer.ok() && answer.status().code() != Code::kPermissionDenied) {
-    health.error = Words(answer.status());
+    health.error = DescribeFailure(answer.status());
     return health;
   }
   const auto alarms = calls.At<pb::AlarmResponse>(endpoint, method::kAlarm, pb::AlarmRequest());
@@ -113,7 +113,7 @@ ExitCode RunEndpointStatus(Context& context) {
     }
     failed = true;
     context.terminal().Note("Failed to get the status of endpoint " + (*endpoints)[i] + " (" +
-                            Words(answers[i]->status()) + ")");
+                            DescribeFailure(answers[i]->status()) + ")");
   }
   const ExitCode printed = context.Print(PrintStatus(context.style(), all));
   return failed && printed == ExitCode::kSuccess ? ExitCode::kError : printed;
@@ -134,7 +134,7 @@ ExitCode RunEndpointHashKv(Context& context) {
     }
     failure = answer.status();
     context.terminal().Note("Failed to get the hash of endpoint " + endpoint + " (" +
-                            Words(failure) + ")");
+                            DescribeFailure(failure) + ")");
   }
   const ExitCode printed = context.Print(PrintHash(context.style(), all));
   return failure.ok() || printed != ExitCode::kSuccess ? printed : context.Fail(failure);
@@ -158,7 +158,7 @@ ExitCode RunDefrag(Context& context) {
     }
     failed = true;
     context.terminal().Note("Failed to defragment etcd member[" + endpoint + "] (" +
-                            Words(answer.status()) + ")");
+                            DescribeFailure(answer.status()) + ")");
   }
   return failed ? ExitCode::kError : ExitCode::kSuccess;
 }

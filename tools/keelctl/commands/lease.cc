@@ -46,7 +46,8 @@ ExitCode RunLeaseGrant(Context& context) {
   request.set_ttl(*ttl);
   const auto answer = context.calls().Any<pb::LeaseGrantResponse>(method::kLeaseGrant, request);
   if (!answer.ok()) {
-    return context.Fail(ExitCode::kError, "failed to grant lease (" + Words(answer.status()) + ")");
+    return context.Fail(ExitCode::kError,
+                        "failed to grant lease (" + DescribeFailure(answer.status()) + ")");
   }
   return context.Print(PrintGrant(context.style(), *answer));
 }
@@ -60,7 +61,7 @@ ExitCode RunLeaseRevoke(Context& context) {
   const auto answer = context.calls().Any<pb::LeaseRevokeResponse>(method::kLeaseRevoke, request);
   if (!answer.ok()) {
     return context.Fail(ExitCode::kError,
-                        "failed to revoke lease (" + Words(answer.status()) + ")");
+                        "failed to revoke lease (" + DescribeFailure(answer.status()) + ")");
   }
   return context.Print(PrintRevoke(context.style(), lease, *answer));
 }
@@ -76,14 +77,14 @@ ExitCode RunLeaseTimeToLive(Context& context) {
   request.set_keys(context.flags().Switch("keys"));
   const auto answer =
       context.calls().Any<pb::LeaseTimeToLiveResponse>(method::kLeaseTimeToLive, request);
-  if (!answer.ok()) return context.Fail(ExitCode::kBadConnection, Words(answer.status()));
+  if (!answer.ok()) return context.Fail(ExitCode::kBadConnection, DescribeFailure(answer.status()));
   return context.Print(PrintTimeToLive(context.style(), *answer, request.keys()));
 }
 
 ExitCode RunLeaseList(Context& context) {
   const auto answer =
       context.calls().Any<pb::LeaseLeasesResponse>(method::kLeaseLeases, pb::LeaseLeasesRequest());
-  if (!answer.ok()) return context.Fail(ExitCode::kBadConnection, Words(answer.status()));
+  if (!answer.ok()) return context.Fail(ExitCode::kBadConnection, DescribeFailure(answer.status()));
   return context.Print(PrintLeases(context.style(), *answer));
 }
 
@@ -106,7 +107,7 @@ ExitCode RunLeaseKeepAlive(Context& context) {
     if (!answer.ok()) {
       return interrupt::StopRequested()
                  ? context.Fail(answer.status())
-                 : context.Fail(ExitCode::kBadConnection, Words(answer.status()));
+                 : context.Fail(ExitCode::kBadConnection, DescribeFailure(answer.status()));
     }
     if (answer->ttl() <= 0) {
       if (once) {

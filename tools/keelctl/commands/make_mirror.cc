@@ -54,7 +54,7 @@ class Side {
   bool WaitToRetry(const Status& failure) {
     if (!has_answered_ || !MayPass(failure) || interrupt::StopRequested()) return false;
     if (delay_ == delay_.zero()) {
-      terminal_.Note("the " + name_ + " does not answer (" + Words(failure) +
+      terminal_.Note("the " + name_ + " does not answer (" + DescribeFailure(failure) +
                      "): trying again until it does");
     }
     delay_ = std::clamp(2 * delay_, kMirrorRetryDelayMin, kMirrorRetryDelayMax);
@@ -67,7 +67,7 @@ class Side {
     delay_ = delay_.zero();
   }
 
-  // Repeats the request until it is answered. Only for requests that may be carried out twice.
+  // Repeats the request until it is answered. Only for requests that may be executed twice.
   template <class Answer>
   Result<Answer> Call(std::string_view method, const Calls::Message& request) {
     while (true) {

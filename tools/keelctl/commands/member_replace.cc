@@ -192,7 +192,7 @@ class Replacement {
     if (status.code() == Code::kCancelled) {
       return Cancelled("interrupted; `keelctl member list` shows whether the new member was added");
     }
-    std::string words = "the new member was not added: " + Words(status);
+    std::string words = "the new member was not added: " + DescribeFailure(status);
     if (status.message().find("too many learner") != std::string_view::npos) {
       words += "; promote or remove the learner that `keelctl member list` shows first";
     }
@@ -248,9 +248,9 @@ class Replacement {
     const std::string id = Hex(old_->id());
     const bool is_unknown = IsTemporary(status) || status.code() == Code::kCancelled;
     return {status.code() == Code::kCancelled ? Code::kCancelled : Code::kUnknown,
-            (is_unknown ? "the removal of " + id + " is not confirmed (" + Words(status) +
+            (is_unknown ? "the removal of " + id + " is not confirmed (" + DescribeFailure(status) +
                               "), and may still take effect"
-                        : id + " was not removed: " + Words(status)) +
+                        : id + " was not removed: " + DescribeFailure(status)) +
                 "; if `keelctl member list` shows it, remove it with `keelctl member remove " + id +
                 "`"};
   }
@@ -406,7 +406,7 @@ ExitCode FailWithoutMembers(Context& context, const Status& status) {
                                                      status.code() == Code::kDeadlineExceeded);
   if (!lacks_majority) return context.Fail(status);
   return context.Fail(ExitCode::kError,
-                      "no majority of the members answers (" + Words(status) +
+                      "no majority of the members answers (" + DescribeFailure(status) +
                           "), so no member can be replaced; nothing was changed: start members "
                           "until more than half run, then run this again");
 }
@@ -439,10 +439,10 @@ ExitCode RunMemberReplace(Context& context) {
   if (const Status added = replacement.Add(); !added.ok()) return FailHalfway(context, added);
   const auto list = AwaitMembers(context);
   if (!list.ok()) {
-    return FailHalfway(context,
-                       {list.status().code(),
-                        "the new member was added, but the members cannot be listed (" +
-                            Words(list.status()) + "): run the same command again to continue"});
+    return FailHalfway(context, {list.status().code(),
+                                 "the new member was added, but the members cannot be listed (" +
+                                     DescribeFailure(list.status()) +
+                                     "): run the same command again to continue"});
   }
   context.Out("added " + Hex(replacement.added().id()) +
               " as a learner; if it is not running, start it with the --initial-cluster-token of "

@@ -98,7 +98,7 @@ ExitCode RunSnapshotSave(Context& context) {
   if ((*stream)->Write(pb::SnapshotRequest())) (*stream)->CloseWrites();
   if (const Status status = Receive(context, stream->get(), &saving, *rate); !status.ok()) {
     return NeverSent(status) ? context.Fail(status)
-                             : context.Fail(ExitCode::kInterrupted, Words(status));
+                             : context.Fail(ExitCode::kInterrupted, DescribeFailure(status));
   }
   context.Out("Snapshot saved at " + path + "\n");
   return ExitCode::kSuccess;

@@ -50,7 +50,7 @@ SurveyedMember QueryMember(Calls& calls, const std::string& endpoint, uint64_t t
                                                    {.timeout_us = timeout_us});
   member.answered_in_ms = MillisecondsSince(began);
   if (!status.ok()) {
-    member.reason = Words(status.status());
+    member.reason = DescribeFailure(status.status());
     return member;
   }
   member.answers = true;
@@ -110,7 +110,7 @@ void ReadThroughConsensus(Calls& calls, Survey* survey, uint64_t timeout_us) {
   if (answer.ok() || answer.status().code() == Code::kPermissionDenied) {
     survey->read_ms = MillisecondsSince(began);
   } else {
-    survey->read_reason = Words(answer.status());
+    survey->read_reason = DescribeFailure(answer.status());
   }
 }
 

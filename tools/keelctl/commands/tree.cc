@@ -22,8 +22,8 @@ namespace {
 constexpr std::chrono::milliseconds kWatchPollInterval(20);
 
 // Reads all keys under the command's prefix and shows a progress bar.
-Result<Walked> WalkShown(Context& context,
-                         const std::function<void(const mvccpb::KeyValue&)>& take) {
+Result<WalkResult> WalkShown(Context& context,
+                             const std::function<void(const mvccpb::KeyValue&)>& take) {
   const std::string prefix = context.words().empty() ? "" : context.words()[0];
   Progress progress(&context.terminal(), {.what = "read", .write = HumanCount});
   uint64_t done = 0;

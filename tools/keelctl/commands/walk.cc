@@ -7,10 +7,10 @@
 #include "tools/keelctl/output/printer.h"
 
 namespace keel::ctl {
-Result<Walked> WalkPrefix(Calls& calls, const WalkOptions& options,
-                          const std::function<void(uint64_t)>& total,
-                          const std::function<bool(const mvccpb::KeyValue&)>& take) {
-  Walked walked;
+Result<WalkResult> WalkPrefix(Calls& calls, const WalkOptions& options,
+                              const std::function<void(uint64_t)>& total,
+                              const std::function<bool(const mvccpb::KeyValue&)>& take) {
+  WalkResult walked;
   pb::RangeRequest request;
   request.set_key(options.prefix.empty() ? std::string(1, '\0') : options.prefix);
   request.set_range_end(PrefixEnd(options.prefix));

@@ -13,7 +13,7 @@ inline constexpr int64_t kPageKeysMax = 2000;
 // Far below the size limit of a message.
 inline constexpr size_t kPageBytes = size_t{4} << 20;
 
-struct Walked {
+struct WalkResult {
   int64_t revision = 0;
   uint64_t keys = 0;
 };
@@ -26,8 +26,8 @@ struct WalkOptions {
 
 // Calls `take` for each key with the prefix, in order, until it returns false. Calls `total` once
 // with the number of keys.
-[[nodiscard]] Result<Walked> WalkPrefix(Calls& calls, const WalkOptions& options,
-                                        const std::function<void(uint64_t)>& total,
-                                        const std::function<bool(const mvccpb::KeyValue&)>& take);
+[[nodiscard]] Result<WalkResult> WalkPrefix(
+    Calls& calls, const WalkOptions& options, const std::function<void(uint64_t)>& total,
+    const std::function<bool(const mvccpb::KeyValue&)>& take);
 
 }  // namespace keel::ctl

@@ -74,9 +74,8 @@ BulkWriter::~BulkWriter() = default;
 void BulkWriter::Start(uint64_t number, std::shared_ptr<const etcdserverpb::TxnRequest> request,
                        bool once) {
   std::string bytes = request->SerializeAsString();
-  const client::RawOptions options{
-      .retry = once ? client::Retry::kOnce : client::Retry::kIdempotent,
-      .metadata = options_.credentials};
+  const client::RawOptions options{.retry =
+                                       once ? client::Retry::kOnce : client::Retry::kIdempotent};
   client::StartRaw(*client_, std::string(method::kTxn), std::move(bytes), options,
                    [this, number, request = std::move(request),
                     once](const Result<std::string>& answer) mutable {

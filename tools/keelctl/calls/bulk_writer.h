@@ -30,7 +30,6 @@ class BulkWriter {
  public:
   struct Options {
     CallsOptions calls;
-    Calls::Metadata credentials;
     size_t in_flight_max = 16;
   };
   explicit BulkWriter(Options options);

@@ -3,9 +3,9 @@
 #include <algorithm>
 #include <chrono>
 #include <condition_variable>
+#include <mutex>
 #include <thread>
 
-#include "api/etcdserverpb/auth.pb.h"
 #include "api/etcdserverpb/maintenance.pb.h"
 #include "client/raw.h"
 #include "net/url.h"
@@ -37,6 +37,8 @@ client::Options ToClientOptions(const CallsOptions& options) {
   client::Options out;
   out.endpoints = options.endpoints;
   out.tls = options.tls;
+  out.user = options.user;
+  out.password = options.password;
   out.timeout = ToMilliseconds(options.command_timeout_us);
   out.connect_timeout = ToMilliseconds(options.dial_timeout_us);
   out.keepalive_interval = ToMilliseconds(options.keepalive_us);
@@ -51,47 +53,16 @@ Calls::Calls(CallsOptions options)
         client::Options out = ToClientOptions(options_);
         out.balance = client::Balance::kPickFirst;
         out.exactly_once = false;
-        out.credentials = [this] { return Credentials(); };
         return std::make_unique<client::Client>(std::move(out));
       }()) {}
 Calls::~Calls() = default;
 
-Calls::Metadata Calls::Credentials() const {
-  const std::lock_guard lock(token_mutex_);
-  if (token_.empty()) return {};
-  return {{"token", token_}};
-}
-
-Status Calls::Prepare() {
-  const std::lock_guard lock(prepare_mutex_);
-  if (is_prepared_) return {};
+Status Calls::CheckEndpoints() const {
   if (options_.endpoints.empty()) return InvalidArgument("no endpoint is given");
   for (const std::string& endpoint : options_.endpoints) {
     KEEL_RETURN_IF_ERROR(ParseEndpoint(endpoint).status());
   }
-  if (!options_.user.empty()) {
-    etcdserverpb::AuthenticateRequest request;
-    request.set_name(options_.user);
-    request.set_password(options_.password);
-    const auto answer = Await("", method::kAuthenticate, request, {});
-    const bool is_off = answer.status().message().find("not enabled") != std::string_view::npos;
-    if (!answer.ok() && !is_off) return answer.status();
-    etcdserverpb::AuthenticateResponse response;
-    if (answer.ok() && !response.ParseFromString(*answer)) {
-      return Internal("the answer cannot be read");
-    }
-    const std::lock_guard token_lock(token_mutex_);
-    token_ = response.token();
-  }
-  is_prepared_ = true;
   return {};
-}
-
-void Calls::LogOut() {
-  const std::lock_guard lock(prepare_mutex_);
-  is_prepared_ = false;
-  const std::lock_guard token_lock(token_mutex_);
-  token_.clear();
 }
 
 void Calls::Start(const std::string& endpoint, std::string_view method, std::string request,
@@ -127,21 +98,15 @@ Result<std::string> Calls::Await(const std::string& endpoint, std::string_view m
 
 Status Calls::Call(const std::string& endpoint, std::string_view method, const Message& request,
                    Message* answer, const Limits& limits) {
-  KEEL_RETURN_IF_ERROR(Prepare());
-  auto bytes = Await(endpoint, method, request, limits);
-  if (bytes.status().code() == Code::kUnauthenticated && !options_.user.empty()) {
-    // etcd forgets its tokens when it restarts.
-    LogOut();
-    KEEL_RETURN_IF_ERROR(Prepare());
-    bytes = Await(endpoint, method, request, limits);
-  }
+  KEEL_RETURN_IF_ERROR(CheckEndpoints());
+  const auto bytes = Await(endpoint, method, request, limits);
   if (!bytes.ok()) return bytes.status();
   return answer->ParseFromString(*bytes) ? Status() : Internal("the answer cannot be read");
 }
 
 Result<std::unique_ptr<client::RawStream>> Calls::Open(std::string_view method,
                                                        const Metadata& metadata) {
-  KEEL_RETURN_IF_ERROR(Prepare());
+  KEEL_RETURN_IF_ERROR(CheckEndpoints());
   return std::make_unique<client::RawStream>(
       *client_, std::string(method),
       client::RawOptions{.timeout = client::Milliseconds(0), .metadata = metadata});

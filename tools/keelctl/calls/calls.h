@@ -1,8 +1,8 @@
 // Calls etcd's API with Protobuf messages, through libkeel.
 //
-// libkeel chooses a member, uses it until it fails, and repeats a request only if the first one was
-// not sent. A call ends within the command's timeout, or with CANCELLED when the user interrupts
-// the command. Any thread may call this, except libkeel's own.
+// libkeel logs in, chooses a member, uses it until it fails, and repeats a request only if the
+// first one was not sent. A call ends within the command's timeout, or with CANCELLED when the user
+// interrupts the command. Any thread may call this, except libkeel's own.
 #pragma once
 
 #include <google/protobuf/message.h>
@@ -10,7 +10,6 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -85,34 +84,25 @@ class Calls {
   // any member may reply.
   void Start(const std::string& endpoint, std::string_view method, std::string request,
              const Limits& limits, std::function<void(Result<std::string>)> done);
-  // Opens a stream to any member. `metadata` is added to the credentials.
+  // Opens a stream to any member.
   [[nodiscard]] Result<std::unique_ptr<client::RawStream>> Open(std::string_view method,
                                                                 const Metadata& metadata = {});
 
   // Waits until a member knows a leader. Commands that run without a timeout call it first, so that
   // they fail if the cluster is down.
   [[nodiscard]] Status AwaitLeader();
-  // Checks the endpoints, and logs in if a user is given. Does nothing after a first success.
-  [[nodiscard]] Status Prepare();
-  // Discards the token, so that the next call logs in again.
-  void LogOut();
-  // Returns the metadata with which a server identifies the user. client() adds it to its calls.
-  [[nodiscard]] Metadata Credentials() const;
   [[nodiscard]] const client::Client& client() const { return *client_; }
 
   [[nodiscard]] const CallsOptions& options() const { return options_; }
 
  private:
+  [[nodiscard]] Status CheckEndpoints() const;
   Status Call(const std::string& endpoint, std::string_view method, const Message& request,
               Message* answer, const Limits& limits);
   [[nodiscard]] Result<std::string> Await(const std::string& endpoint, std::string_view method,
                                           const Message& request, const Limits& limits);
 
   const CallsOptions options_;
-  std::mutex prepare_mutex_;
-  bool is_prepared_ = false;  // under prepare_mutex_
-  mutable std::mutex token_mutex_;
-  std::string token_;  // under token_mutex_
   const std::unique_ptr<client::Client> client_;
 };
 

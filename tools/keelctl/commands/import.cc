@@ -70,8 +70,7 @@ class Import {
     if (!status.ok()) return status.status();
     cluster_id_ = status->header().cluster_id();
     KEEL_RETURN_IF_ERROR(FindStart());
-    bulk_.emplace(BulkWriter::Options{.calls = context_.calls().options(),
-                                      .credentials = context_.calls().Credentials()});
+    bulk_.emplace(BulkWriter::Options{.calls = context_.calls().options()});
     const Status done = PutAll();
     if (done.ok()) return {};
     // Wait for the transactions in flight, so that they are counted, unless the writer itself

@@ -59,7 +59,6 @@ class Side {
     }
     delay_ = std::clamp(2 * delay_, kMirrorRetryDelayMin, kMirrorRetryDelayMax);
     interrupt::SleepUntil(std::chrono::steady_clock::now() + delay_);
-    calls_.LogOut();
     return !interrupt::StopRequested();
   }
   void OnAnswer() {

@@ -80,26 +80,7 @@ std::vector<std::string> NormalizeUrls(const std::vector<std::string>& urls) {
   return addresses;
 }
 
-// "a=http://h:1", "b=http://h:2": a member with several URLs is named several times.
-Result<std::vector<node::MemberInfo>> ParseInitialCluster(const std::vector<std::string>& parts) {
-  std::vector<node::MemberInfo> members;
-  for (const std::string& part : parts) {
-    const size_t equals = part.find('=');
-    if (equals == std::string::npos || equals == 0) {
-      return InvalidArgument("invalid member \"" + part + "\": want NAME=URL");
-    }
-    const std::string name = part.substr(0, equals);
-    const std::string url = part.substr(equals + 1);
-    KEEL_RETURN_IF_ERROR(net::ParseUrl(url).status());
-    auto member = std::find_if(members.begin(), members.end(),
-                               [&](const auto& each) { return each.name == name; });
-    if (member == members.end()) member = members.insert(member, {.name = name});
-    member->peer_urls.push_back(url);
-  }
-  return members;
-}
-
-Status FillMembers(const std::vector<std::string>& initial_cluster, Config* config) {
+Status FillMembers(std::string_view initial_cluster, Config* config) {
   const std::vector<std::string>& own_urls = config->initial_advertise_peer_urls;
   if (initial_cluster.empty() && config->joins) {
     return InvalidArgument(
@@ -108,9 +89,12 @@ Status FillMembers(const std::vector<std::string>& initial_cluster, Config* conf
   }
   config->initial_members = {{.name = config->name, .peer_urls = own_urls}};
   if (!initial_cluster.empty()) {
-    Result<std::vector<node::MemberInfo>> members = ParseInitialCluster(initial_cluster);
-    if (!members.ok()) return members.status().WithContext("--initial-cluster");
-    config->initial_members = std::move(*members);
+    KEEL_ASSIGN_OR_RETURN(config->initial_members, node::ParseInitialCluster(initial_cluster));
+    for (const node::MemberInfo& member : config->initial_members) {
+      for (const std::string& url : member.peer_urls) {
+        KEEL_RETURN_IF_ERROR(net::ParseUrl(url).status().WithContext("--initial-cluster"));
+      }
+    }
   }
   for (node::MemberInfo& member : config->initial_members) {
     if (member.name != config->name) continue;
@@ -170,7 +154,7 @@ std::vector<net::Address> MergeTls(const std::vector<net::Address>& addresses) {
   return merged;
 }
 
-Status CompleteConfig(const std::vector<std::string>& initial_cluster, Config* config) {
+Status CompleteConfig(std::string_view initial_cluster, Config* config) {
   const PortRules client_rules = {
       .has_certificate = !config->client_tls.certificate_file.empty() || config->client_auto_tls,
       .certificate_flags = "--cert-file and --key-file, or --auto-tls",

@@ -6,6 +6,7 @@
 #include <cstdint>
 #include <memory>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "base/status.h"
@@ -123,11 +124,10 @@ struct Config {
   std::vector<std::string> notes;
 };
 
-// Parses the URLs, adds those that are left out, and takes the members from `initial_cluster`,
-// whose elements are NAME=URL. INVALID_ARGUMENT, with the flag's name, if a URL is invalid or may
+// Parses the URLs, adds those that are left out, and takes the members from `initial_cluster`.
+// Returns INVALID_ARGUMENT, with the flag's name, if a URL is invalid or may
 // not be used.
-[[nodiscard]] Status CompleteConfig(const std::vector<std::string>& initial_cluster,
-                                    Config* config);
+[[nodiscard]] Status CompleteConfig(std::string_view initial_cluster, Config* config);
 
 // Returns the addresses to listen on. An address that is listed with and without TLS serves both.
 [[nodiscard]] std::vector<net::Address> MergeTls(const std::vector<net::Address>& addresses);

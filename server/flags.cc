@@ -364,7 +364,7 @@ Result<Config> MakeConfig() {
   KEEL_RETURN_IF_ERROR(FillRetention(&config));
   KEEL_RETURN_IF_ERROR(FillAuditAndLimits(&config));
   LimitRequests(&config);
-  KEEL_RETURN_IF_ERROR(CompleteConfig(SplitList(FLAGS_initial_cluster), &config));
+  KEEL_RETURN_IF_ERROR(CompleteConfig(FLAGS_initial_cluster, &config));
   return config;
 }
 

@@ -33,6 +33,26 @@ bool ById(const MemberInfo& a, const MemberInfo& b) { return a.id < b.id; }
 
 }  // namespace
 
+Result<std::vector<MemberInfo>> ParseInitialCluster(std::string_view text) {
+  std::vector<MemberInfo> members;
+  while (!text.empty()) {
+    const std::string part(text.substr(0, text.find(',')));
+    text.remove_prefix(std::min(text.size(), part.size() + 1));
+    if (part.empty()) continue;
+    const size_t equals = part.find('=');
+    if (equals == std::string::npos || equals == 0) {
+      return InvalidArgument("--initial-cluster: invalid member \"" + part + "\": want NAME=URL");
+    }
+    const std::string name = part.substr(0, equals);
+    auto member = std::ranges::find(members, name, &MemberInfo::name);
+    if (member == members.end()) member = members.insert(member, {.name = name});
+    member->peer_urls.push_back(part.substr(equals + 1));
+  }
+  if (members.empty())
+    return InvalidArgument("--initial-cluster is empty: list all members as NAME=URL");
+  return members;
+}
+
 Membership::Membership(std::vector<MemberInfo> members) : members_(std::move(members)) {
   std::sort(members_.begin(), members_.end(), ById);
 }

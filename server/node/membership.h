@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "base/ids.h"
+#include "base/result.h"
 #include "raft/config.h"
 
 namespace keel::node {
@@ -27,6 +28,10 @@ struct MemberInfo {
 
   friend bool operator==(const MemberInfo&, const MemberInfo&) = default;
 };
+
+// Parses the value of --initial-cluster: "a=http://h:1,b=http://h:2". A member with several URLs is
+// named several times. The caller checks the URLs.
+[[nodiscard]] Result<std::vector<MemberInfo>> ParseInitialCluster(std::string_view text);
 
 class Membership {
  public:

@@ -110,6 +110,8 @@ def a_snapshot_is_saved_whole_or_not_at_all(cluster):
         return
     contains(run(cluster, "snapshot", "verify", path), "is complete and consistent")
     equal(len(status.stdout.split(", ")), 4, status.stderr)
+    invalid = keelctl(cluster, "snapshot", "restore", path, f"--data-dir={path}.data", "--initial-cluster=default=http://h:99999")
+    contains(invalid.stderr, "invalid port")
     with open(path, "r+b") as file:
         file.seek(100)
         file.write(b"damage")

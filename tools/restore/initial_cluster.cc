@@ -21,33 +21,6 @@ uint64_t Draw(std::string_view what, std::string_view seed) {
 
 }  // namespace
 
-Result<std::vector<node::MemberInfo>> ParseInitialCluster(std::string_view text) {
-  std::vector<node::MemberInfo> members;
-  while (!text.empty()) {
-    const std::string_view one = text.substr(0, text.find(','));
-    text.remove_prefix(std::min(text.size(), one.size() + 1));
-    const size_t equals = one.find('=');
-    const std::string name(one.substr(0, equals));
-    const std::string url(equals == std::string_view::npos ? std::string_view()
-                                                           : one.substr(equals + 1));
-    if (name.empty() || url.find("://") == std::string::npos) {
-      return InvalidArgument("--initial-cluster: \"" + std::string(one) +
-                             "\" is not NAME=http://HOST:PORT");
-    }
-    auto member = std::find_if(members.begin(), members.end(),
-                               [&](const node::MemberInfo& known) { return known.name == name; });
-    if (member == members.end()) {
-      member = members.insert(members.end(), node::MemberInfo{.id = {}, .name = name});
-    }
-    member->peer_urls.push_back(url);
-  }
-  if (members.empty())
-    return InvalidArgument("--initial-cluster is empty: list all members as NAME=http://HOST:PORT");
-  for (node::MemberInfo& member : members) std::ranges::sort(member.peer_urls);
-  std::ranges::sort(members, {}, &node::MemberInfo::name);
-  return members;
-}
-
 const node::MemberInfo* NewCluster::Find(std::string_view name) const {
   const auto found = std::ranges::find(members, name, &node::MemberInfo::name);
   return found == members.end() ? nullptr : &*found;
@@ -60,6 +33,9 @@ std::string NewCluster::ConfigEntry() const {
 }
 
 NewCluster GenerateCluster(std::vector<node::MemberInfo> members, const Origin& origin) {
+  // The order in --initial-cluster may differ between the machines.
+  for (node::MemberInfo& member : members) std::ranges::sort(member.peer_urls);
+  std::ranges::sort(members, {}, &node::MemberInfo::name);
   std::string seed;
   AppendLengthPrefixed(&seed, origin.token);
   AppendLengthPrefixed(&seed, origin.snapshot_sum);

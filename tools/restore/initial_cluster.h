@@ -1,4 +1,4 @@
-// Parses --initial-cluster for a restore, and computes the ids of the new cluster and its members.
+// Computes the ids of a restored cluster and its members.
 //
 // Each member is restored separately on its own machine, and all must get matching ids without
 // talking to each other. So the ids are computed from everything that determines the restored
@@ -11,14 +11,11 @@
 #include <string_view>
 #include <vector>
 
-#include "base/result.h"
 #include "server/node/membership.h"
 
 namespace keel::restore {
 
-// Parses "a=http://10.0.0.1:2380,b=http://10.0.0.2:2380". A name may appear again with another
-// address. Returns INVALID_ARGUMENT if the text is invalid.
-[[nodiscard]] Result<std::vector<node::MemberInfo>> ParseInitialCluster(std::string_view text);
+using node::ParseInitialCluster;
 
 struct NewCluster {
   uint64_t id = 0;

@@ -1,11 +1,13 @@
 // endpoint health, status, hashkv; defrag.
 #include <chrono>
 
+#include "net/url.h"
 #include "tools/keelctl/calls/calls.h"
 #include "tools/keelctl/calls/methods.h"
 #include "tools/keelctl/commands/all.h"
 #include "tools/keelctl/commands/endpoints.h"
 #include "tools/keelctl/text/units.h"
+#include "tools/restore/initial_cluster.h"
 
 namespace keel::ctl {
 namespace {
@@ -20,6 +22,19 @@ std::string AlarmNames(const pb::AlarmResponse& alarms) {
 }
 
 }  // namespace
+
+Result<std::string> InitialClusterOf(Context& context) {
+  const auto& flags = context.flags();
+  std::string text = flags.Text("initial-cluster");
+  if (text.empty()) text = flags.Text("name") + "=" + flags.Text("initial-advertise-peer-urls");
+  KEEL_ASSIGN_OR_RETURN(const auto members, restore::ParseInitialCluster(text));
+  for (const auto& member : members) {
+    for (const std::string& url : member.peer_urls) {
+      KEEL_RETURN_IF_ERROR(net::ParseUrl(url).status().WithContext("--initial-cluster"));
+    }
+  }
+  return text;
+}
 
 Result<pb::MemberListResponse> MembersOf(Calls& calls) {
   return calls.Any<pb::MemberListResponse>(method::kMemberList, pb::MemberListRequest());

@@ -7,6 +7,7 @@
 #include "tools/keelctl/command/progress.h"
 #include "tools/keelctl/commands/all.h"
 #include "tools/keelctl/commands/archive_words.h"
+#include "tools/keelctl/commands/endpoints.h"
 #include "tools/keelctl/commands/key_file.h"
 #include "tools/keelctl/output/json.h"
 #include "tools/keelctl/text/go_text.h"
@@ -79,13 +80,15 @@ ExitCode RunRestore(Context& context) {
   const auto archive = backup::FindArchive(
       &files, {.directory = flags.Text("archive"), .cluster = flags.Text("cluster-id")});
   if (!archive.ok()) return FailForArchive(context, archive.status());
+  const Result<std::string> initial_cluster = InitialClusterOf(context);
+  if (!initial_cluster.ok()) return context.Fail(initial_cluster.status());
   restore::ArchiveRestoreOptions options{
       .member = {.files = &files,
                  .clock = &clock,
                  .key = *key,
                  .name = flags.Text("name"),
                  .data_dir = flags.Text("data-dir"),
-                 .initial_cluster = flags.Text("initial-cluster"),
+                 .initial_cluster = *initial_cluster,
                  .token = flags.Text("initial-cluster-token"),
                  .bump_revision = static_cast<uint64_t>(flags.Integer("bump-revision")),
                  .mark_compacted = flags.Switch("mark-compacted")},
@@ -96,10 +99,6 @@ ExitCode RunRestore(Context& context) {
   }
   restore::RestoreOptions& member = options.member;
   if (member.data_dir.empty()) member.data_dir = member.name + ".keel";
-  // If this is the only member, --initial-cluster is not needed.
-  if (member.initial_cluster.empty()) {
-    member.initial_cluster = member.name + "=" + flags.Text("initial-advertise-peer-urls");
-  }
   auto progress = std::make_unique<Progress>(&context.terminal(), BytesOf("restored"));
   member.on_progress = [&](const restore::RestoreOptions::Progress& at) {
     if (at.total_bytes > 0) {

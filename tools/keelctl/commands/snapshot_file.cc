@@ -9,6 +9,7 @@
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/command/progress.h"
 #include "tools/keelctl/commands/all.h"
+#include "tools/keelctl/commands/endpoints.h"
 #include "tools/keelctl/commands/key_file.h"
 #include "tools/keelctl/output/json.h"
 #include "tools/keelctl/output/table.h"
@@ -151,20 +152,19 @@ ExitCode RunSnapshotRestore(Context& context) {
   if (!key.ok()) return context.Fail(ExitCode::kIo, key.status().message());
   PosixFileSystem files;
   net::SystemClock clock;
+  const Result<std::string> initial_cluster = InitialClusterOf(context);
+  if (!initial_cluster.ok()) return context.Fail(initial_cluster.status());
   restore::RestoreOptions options{.files = &files,
                                   .clock = &clock,
                                   .snapshot = context.words()[0],
                                   .key = *key,
                                   .name = flags.Text("name"),
                                   .data_dir = flags.Text("data-dir"),
-                                  .initial_cluster = flags.Text("initial-cluster"),
+                                  .initial_cluster = *initial_cluster,
                                   .token = flags.Text("initial-cluster-token"),
                                   .bump_revision = static_cast<uint64_t>(bump),
                                   .mark_compacted = flags.Switch("mark-compacted")};
-  const std::string& urls = flags.Text("initial-advertise-peer-urls");
   if (options.data_dir.empty()) options.data_dir = options.name + ".keel";
-  // If this is the only member, --initial-cluster is not needed.
-  if (options.initial_cluster.empty()) options.initial_cluster = options.name + "=" + urls;
   auto progress = std::make_unique<Progress>(&context.terminal(), Bytes("restored"));
   options.on_progress = [&](const restore::RestoreOptions::Progress& at) {
     progress->SetTotal(at.total_bytes);

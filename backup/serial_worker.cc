@@ -16,12 +16,12 @@ SerialWorker::~SerialWorker() {
   thread_.join();
 }
 
-Status SerialWorker::Add(Task task) {
+Status SerialWorker::Add(Job job) {
   {
     std::unique_lock lock(mutex_);
     changed_.wait(lock, [this] { return waiting_.size() < waiting_max_ || !failure_.ok(); });
     KEEL_RETURN_IF_ERROR(failure_);
-    waiting_.push_back(std::move(task));
+    waiting_.push_back(std::move(job));
   }
   changed_.notify_all();
   return {};
@@ -38,12 +38,12 @@ void SerialWorker::Run() {
   while (true) {
     changed_.wait(lock, [this] { return !waiting_.empty() || closing_; });
     if (waiting_.empty()) return;
-    const Task task = std::move(waiting_.front());
+    const Job job = std::move(waiting_.front());
     waiting_.pop_front();
     busy_ = true;
     lock.unlock();
     changed_.notify_all();
-    const Status done = task();
+    const Status done = job();
     lock.lock();
     busy_ = false;
     if (failure_.ok() && !done.ok()) failure_ = done;

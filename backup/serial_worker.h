@@ -1,8 +1,8 @@
-// Runs tasks in order on its own thread.
+// Runs jobs in order on its own thread.
 //
-// At most `waiting_max` tasks wait in the queue; at the limit Add blocks. After the first failure,
-// the remaining tasks are dropped, and every later Add and Wait returns that failure. One thread at
-// a time adds tasks. The destructor waits until all queued tasks are done.
+// At most `waiting_max` jobs wait in the queue; at the limit Add blocks. After the first failure,
+// the remaining jobs are dropped, and every later Add and Wait returns that failure. One thread at
+// a time adds jobs. The destructor waits until all queued jobs are done.
 #pragma once
 
 #include <condition_variable>
@@ -17,15 +17,15 @@ namespace keel::backup {
 
 class SerialWorker {
  public:
-  using Task = std::function<Status()>;
+  using Job = std::function<Status()>;
 
   explicit SerialWorker(size_t waiting_max);
   ~SerialWorker();
   SerialWorker(const SerialWorker&) = delete;
   SerialWorker& operator=(const SerialWorker&) = delete;
 
-  Status Add(Task task);
-  // Waits until all tasks are done.
+  Status Add(Job job);
+  // Waits until all jobs are done.
   Status Wait();
 
  private:
@@ -34,10 +34,10 @@ class SerialWorker {
   const size_t waiting_max_;
   std::mutex mutex_;
   std::condition_variable changed_;
-  std::deque<Task> waiting_;  // guarded by mutex_
-  bool busy_ = false;         // guarded by mutex_
-  bool closing_ = false;      // guarded by mutex_
-  Status failure_;            // guarded by mutex_
+  std::deque<Job> waiting_;  // guarded by mutex_
+  bool busy_ = false;        // guarded by mutex_
+  bool closing_ = false;     // guarded by mutex_
+  Status failure_;           // guarded by mutex_
   std::thread thread_;
 };
 

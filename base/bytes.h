@@ -14,6 +14,9 @@ namespace keel {
 // `shown_bytes_max` bytes of the input and counts the rest: "abc...(97 more)".
 [[nodiscard]] std::string ToPrintable(std::string_view bytes, size_t shown_bytes_max);
 
+// Puts a value for a log line in quotes and escapes it, so that the line stays one line.
+[[nodiscard]] std::string QuoteValue(std::string_view value);
+
 // Writes each byte as two lower-case digits: "00ff".
 [[nodiscard]] std::string Hex(std::string_view bytes);
 

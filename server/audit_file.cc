@@ -10,8 +10,8 @@
 #include <cstdio>
 #include <utility>
 
+#include "base/bytes.h"
 #include "base/timestamp.h"
-#include "server/node/quote_value.h"
 
 namespace keel::server {
 
@@ -100,7 +100,7 @@ void AuditFile::Write(std::string_view lines) {
   if (!written.ok()) {
     lost_ += std::count(lines.begin(), lines.end(), '\n');
     LOG_IF(ERROR, failures_.Allow(clock_->MonotonicUs()).has_value())
-        << "event=audit_log_failed reason=" << node::QuoteValue(written.message());
+        << "event=audit_log_failed reason=" << QuoteValue(written.message());
   } else if (const uint64_t lost = lost_; lost > lost_reported_) {
     const std::string note = R"({"time":")" + FormatTimestamp(clock_->WallMs()) +
                              R"(","lost_lines":)" + std::to_string(lost - lost_reported_) + "}\n";

@@ -12,6 +12,7 @@
 #include <thread>
 #include <vector>
 
+#include "base/bytes.h"
 #include "base/fs/posix_file_system.h"
 #include "base/mutant.h"
 #include "server/async_log.h"
@@ -22,7 +23,6 @@
 #include "server/free_ports.h"
 #include "server/inbox.h"
 #include "server/member.h"
-#include "server/node/quote_value.h"
 
 extern char** environ;
 
@@ -78,8 +78,7 @@ void TakeSignals(Inbox* inbox) {
 // If the limit cannot be raised, keeld continues with fewer client connections.
 void BoundConnections(const Result<FileLimit>& limit, Config* config) {
   if (!limit.ok()) {
-    LOG(WARNING) << "event=file_limit_unknown reason="
-                 << node::QuoteValue(limit.status().message());
+    LOG(WARNING) << "event=file_limit_unknown reason=" << QuoteValue(limit.status().message());
     return;
   }
   const uint64_t wanted = config->connections_max;
@@ -100,7 +99,7 @@ std::string Joined(const std::vector<std::string>& urls) {
 
 int Fail(const Status& why) {
   LOG(ERROR) << "event=failed code=" << CodeName(why.code())
-             << " reason=" << node::QuoteValue(why.message());
+             << " reason=" << QuoteValue(why.message());
   return kExitFailed;
 }
 
@@ -108,7 +107,7 @@ int Run(Config config, const Result<FileLimit>& file_limit, Inbox* inbox) {
   LOG(INFO) << "event=starting version=" << KEEL_VERSION << " name=" << config.name
             << " data_dir=" << config.data_dir << " pid=" << ::getpid();
   for (const std::string& note : config.notes)
-    LOG(WARNING) << "event=flag_note note=" << node::QuoteValue(note);
+    LOG(WARNING) << "event=flag_note note=" << QuoteValue(note);
   if (config.force_new_cluster) {
     LOG(WARNING) << "event=flag_note note=\"remove --force-new-cluster before the next start, "
                     "because each start with it removes all other members\"";
@@ -120,9 +119,9 @@ int Run(Config config, const Result<FileLimit>& file_limit, Inbox* inbox) {
   BoundConnections(file_limit, &config);
   FreePorts ports;
   if (const Status chosen = ports.Choose(&config); !chosen.ok()) return Fail(chosen);
-  LOG(INFO) << "event=addresses client_urls=" << node::QuoteValue(Joined(config.listen_client_urls))
-            << " peer_urls=" << node::QuoteValue(Joined(config.listen_peer_urls))
-            << " metrics_urls=" << node::QuoteValue(Joined(config.listen_metrics_urls));
+  LOG(INFO) << "event=addresses client_urls=" << QuoteValue(Joined(config.listen_client_urls))
+            << " peer_urls=" << QuoteValue(Joined(config.listen_peer_urls))
+            << " metrics_urls=" << QuoteValue(Joined(config.listen_metrics_urls));
   Member member(config, inbox);
   Status ending = member.Start();
   if (ending.ok()) {

@@ -12,9 +12,9 @@
 #include <utility>
 #include <variant>
 
+#include "base/bytes.h"
 #include "base/numbers.h"
 #include "net/close_reasons.h"
-#include "server/node/quote_value.h"
 
 namespace keel::server {
 
@@ -183,7 +183,7 @@ Status Member::Agree() {
     if (now_ms < last_ms + kWaitLogIntervalMs) return;
     last_ms = now_ms;
     LOG(WARNING) << "event=bootstrap_waits member=" << name
-                 << " reason=" << node::QuoteValue(why.message());
+                 << " reason=" << QuoteValue(why.message());
   };
   KEEL_RETURN_IF_ERROR(node::Bootstrap::Validate(options));
   LOG(INFO) << "event=bootstrap_begins members=" << options.initial.size()
@@ -212,7 +212,7 @@ Result<Identity> Member::FindIdentity(NodeId known) {
     Result<Identity> found = TryFindIdentity(known);
     if (found.ok() || found.status().code() != Code::kUnavailable) return found;
     if (attempt % kIdentityTriesBeforeLog == 1) {
-      LOG(WARNING) << "event=join_waits reason=" << node::QuoteValue(found.status().message());
+      LOG(WARNING) << "event=join_waits reason=" << QuoteValue(found.status().message());
     }
     const std::optional<Event> event = inbox_->TakeFor(std::chrono::milliseconds(kIdentityRetryMs));
     if (event.has_value())
@@ -320,7 +320,7 @@ void Member::LogLeader(NodeId leader, Term term) const {
   const std::string before = HexNumber(core_counts_.leader.value());
   if (leader.IsNone()) {
     LOG(WARNING) << "event=leader_lost leader=" << before << " term=" << term.value()
-                 << " msg=" << node::QuoteValue(self + " lost leader " + before + at_term);
+                 << " msg=" << QuoteValue(self + " lost leader " + before + at_term);
     return;
   }
   const std::string now = HexNumber(leader.value());
@@ -329,7 +329,7 @@ void Member::LogLeader(NodeId leader, Term term) const {
                                  : " changed leader from " + before + " to " + now;
   LOG(INFO) << "event=leader leader=" << now << " term=" << term.value()
             << (leader == record_.member ? " self=true" : "")
-            << " msg=" << node::QuoteValue(self + change + at_term);
+            << " msg=" << QuoteValue(self + change + at_term);
 }
 
 void Member::LogSlowApply(const node::AppliedBatch& batch) {

@@ -7,10 +7,10 @@
 #include <optional>
 #include <utility>
 
+#include "base/bytes.h"
 #include "base/numbers.h"
 #include "net/unix_socket.h"
 #include "server/member.h"
-#include "server/node/quote_value.h"
 
 namespace keel::server {
 
@@ -97,20 +97,20 @@ net::ServerOptions Member::ServerOptions(const net::Address& address) {
 }
 
 net::tls::AcceptorOptions Member::ClientTls() {
-  return {
-      .contexts = tls_->clients(), .on_failed = [this](std::string_view peer, const Status& why) {
-        ++tls_failure_count_;
-        const std::optional<uint64_t> left_out = tls_failures_.Allow(clock_.MonotonicUs());
-        if (!left_out.has_value()) return;
-        LOG(WARNING) << "event=client_tls_failed peer=" << peer
-                     << " reason=" << node::QuoteValue(why.message()) << " omitted=" << *left_out;
-      }};
+  return {.contexts = tls_->clients(),
+          .on_failed = [this](std::string_view peer, const Status& why) {
+            ++tls_failure_count_;
+            const std::optional<uint64_t> left_out = tls_failures_.Allow(clock_.MonotonicUs());
+            if (!left_out.has_value()) return;
+            LOG(WARNING) << "event=client_tls_failed peer=" << peer
+                         << " reason=" << QuoteValue(why.message()) << " omitted=" << *left_out;
+          }};
 }
 
 void Member::OnAcceptFailed(const Status& why) {
   const std::optional<uint64_t> left_out = accept_failures_.Allow(clock_.MonotonicUs());
   if (!left_out.has_value()) return;
-  LOG(WARNING) << "event=accept_failed reason=" << node::QuoteValue(why.message())
+  LOG(WARNING) << "event=accept_failed reason=" << QuoteValue(why.message())
                << " omitted=" << *left_out;
 }
 
@@ -119,7 +119,7 @@ void Member::OnCut(std::string_view peer, const net::Session::Cut& cut) {
   const std::optional<uint64_t> left_out = cut_log_throttle_.Allow(clock_.MonotonicUs());
   if (!left_out.has_value()) return;
   LOG(WARNING) << "event=client_cut peer=" << peer << " reason=" << cut.word
-               << " detail=" << node::QuoteValue(cut.detail) << " omitted=" << *left_out;
+               << " detail=" << QuoteValue(cut.detail) << " omitted=" << *left_out;
 }
 
 node::MemberInfo Member::Self() const {
@@ -268,8 +268,7 @@ void Member::LogWhenReady() {
 void Member::NotifySystemd() const {
   if (config_.notify_socket.empty()) return;
   const Status sent = net::SendToUnixSocket(config_.notify_socket, "READY=1");
-  LOG_IF(WARNING, !sent.ok()) << "event=systemd_not_notified reason="
-                              << node::QuoteValue(sent.message());
+  LOG_IF(WARNING, !sent.ok()) << "event=systemd_not_notified reason=" << QuoteValue(sent.message());
 }
 
 Status Member::StartMetrics() {
@@ -296,7 +295,7 @@ void Member::StartScheduling() {
           [](bool batches) {
             const Status set = ScheduleInBatches(batches);
             LOG_IF(WARNING, !set.ok())
-                << "event=no_batch_scheduling reason=" << node::QuoteValue(set.message());
+                << "event=no_batch_scheduling reason=" << QuoteValue(set.message());
           }});
   scheduling_->Start();
 }

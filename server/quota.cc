@@ -7,7 +7,7 @@
 #include <utility>
 #include <variant>
 
-#include "server/node/quote_value.h"
+#include "base/bytes.h"
 
 namespace keel::server {
 
@@ -192,7 +192,7 @@ void Quota::KeepStartReserve() {
   options_.bulk->Post([this] {
     const Result<bool> exists = CreateStartReserve(options_.files, options_.directories.front());
     LOG_IF(WARNING, !exists.ok()) << "event=no_start_reserve reason="
-                                  << node::QuoteValue(exists.status().message());
+                                  << QuoteValue(exists.status().message());
     // The disk has no room for the reserve file now, so a later poll tries again.
     if (exists.ok() && !*exists) options_.executor->Post([this] { has_start_reserve_ = false; });
   });
@@ -226,7 +226,7 @@ void Quota::CompactHistory(Revision target) {
     if (!std::holds_alternative<node::Applied>(outcome)) return finish();
     options_.node->Defragment(options_.bulk, [finish](const Status& freed) {
       LOG_IF(WARNING, !freed.ok())
-          << "event=defragment_failed reason=" << node::QuoteValue(freed.message());
+          << "event=defragment_failed reason=" << QuoteValue(freed.message());
       finish();
     });
   });

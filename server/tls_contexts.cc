@@ -11,9 +11,9 @@
 #include <utility>
 #include <vector>
 
+#include "base/bytes.h"
 #include "net/tls/issue.h"
 #include "net/url.h"
-#include "server/node/quote_value.h"
 
 namespace keel::server {
 
@@ -35,7 +35,7 @@ Result<std::unique_ptr<ContextSource>> OpenFiles(const net::tls::Options& option
                 << " certificate=" << context.options().certificate_file;
     } else {
       LOG(ERROR) << "event=tls_files_refused port=" << port
-                 << " reason=" << node::QuoteValue(status.message())
+                 << " reason=" << QuoteValue(status.message())
                  << " hint=\"the previous files stay in use\"";
     }
   });

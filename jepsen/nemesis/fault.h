@@ -19,6 +19,7 @@
 
 #include "base/prng.h"
 #include "jepsen/cluster/cluster.h"
+#include "jepsen/cluster/links.h"
 #include "jepsen/cluster/shims.h"
 #include "jepsen/workload/client.h"
 
@@ -203,5 +204,9 @@ std::unique_ptr<Fault> MakeBitFlip();
 std::unique_ptr<Fault> MakeClockJump();
 std::unique_ptr<Fault> MakeClockDrift();
 std::unique_ptr<Fault> MakeSnapshotRestore();
+
+// Returns whether a running node can exchange messages with enough running nodes to form a majority
+// of the cluster.
+[[nodiscard]] bool HasMajority(const Links& links, const std::vector<bool>& is_up);
 
 }  // namespace keel::jepsen

@@ -14,11 +14,8 @@ void Handshake::Continue() {
   const ByteStream::Outcome outcome = stream_->Handshake();
   if (outcome.kind == ByteStream::Outcome::Kind::kWouldBlock) return stream_->WaitReadable();
   stream_->SetOwner(nullptr);
-  executor_->Post(alive_.Guard([this, reason = outcome.reason] {
-    // The callback may destroy this handshake, and `done_` with it.
-    const Done done = done_;
-    done(reason, std::move(stream_));
-  }));
+  executor_->Post(
+      alive_.Guard([this, reason = outcome.reason] { done_(reason, std::move(stream_)); }));
 }
 
 }  // namespace keel::net::tls

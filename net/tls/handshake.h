@@ -1,9 +1,9 @@
 // Runs one TLS handshake. It has no time limit: its owner destroys it to give up. One executor.
 #pragma once
 
-#include <functional>
 #include <memory>
 
+#include "base/once_callback.h"
 #include "net/lifetime_token.h"
 #include "net/tls/stream.h"
 
@@ -13,7 +13,7 @@ class Handshake final : private StreamOwner {
  public:
   // Called once, in a later task, with the stream, even after a failure. The callback may destroy
   // the handshake.
-  using Done = std::function<void(const Status&, std::unique_ptr<Stream>)>;
+  using Done = OnceCallback<Status, std::unique_ptr<Stream>>;
 
   Handshake(Executor* executor, std::unique_ptr<Stream> stream, Done done);
 
@@ -24,7 +24,7 @@ class Handshake final : private StreamOwner {
 
   Executor* const executor_;
   std::unique_ptr<Stream> stream_;
-  const Done done_;
+  Done done_;
   LifetimeToken alive_;
 };
 

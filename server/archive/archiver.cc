@@ -5,11 +5,11 @@
 #include <variant>
 
 #include "backup/archive/position_record.h"
+#include "base/bytes.h"
 #include "base/mutant.h"
 #include "base/numbers.h"
 #include "kv/mvcc/command.h"
 #include "server/node/envelope.h"
-#include "server/node/quote_value.h"
 
 namespace keel::server {
 
@@ -222,7 +222,7 @@ bool Archiver::CheckStep(const Status& status, std::string_view what) {
   if (status.ok() == failing_) {
     failing_ = !status.ok();
     environment_.log(failing_, failing_ ? "event=archive_failed step=" + std::string(what) +
-                                              " reason=" + node::QuoteValue(status.ToString())
+                                              " reason=" + QuoteValue(status.ToString())
                                         : "event=archive_recovered step=" + std::string(what));
   }
   const std::lock_guard lock(counts_mutex_);

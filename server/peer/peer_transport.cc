@@ -5,10 +5,10 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/bytes.h"
 #include "base/check.h"
 #include "base/numbers.h"
 #include "net/url.h"
-#include "server/node/quote_value.h"
 #include "server/node/wire.h"
 #include "server/peer/identity_probe.h"
 
@@ -56,7 +56,7 @@ Result<std::unique_ptr<PeerTransport>> PeerTransport::Start(TransportOptions opt
             self->tls_failures_.Allow(self->executor_->clock().MonotonicUs());
         if (!left_out.has_value()) return;
         LOG(WARNING) << "event=peer_tls_failed address=" << peer
-                     << " reason=" << node::QuoteValue(why.message()) << " omitted=" << *left_out;
+                     << " reason=" << QuoteValue(why.message()) << " omitted=" << *left_out;
       }};
   for (const net::Address& address : self->options_.listen) {
     KEEL_ASSIGN_OR_RETURN(
@@ -261,7 +261,7 @@ void PeerTransport::OnCannotConnect(Peer* peer, const Status& why) {
   if (peer->last_failure == why.message()) return;
   peer->last_failure = why.message();
   LOG(WARNING) << "event=peer_cannot_connect peer=" << HexNumber(peer->id.value())
-               << " reason=" << node::QuoteValue(why.message());
+               << " reason=" << QuoteValue(why.message());
 }
 
 void PeerTransport::OnRejected(Peer* peer, node::Lane lane, const HelloReply& hello_reply) {
@@ -269,7 +269,7 @@ void PeerTransport::OnRejected(Peer* peer, node::Lane lane, const HelloReply& he
   if (hello_reply.refusal == Refusal::kNotReady) return;
   LOG(WARNING) << "event=peer_refused_connection peer=" << HexNumber(peer->id.value())
                << " lane=" << NameOf(lane) << " refusal=" << ToString(hello_reply.refusal)
-               << " reason=" << node::QuoteValue(hello_reply.reason);
+               << " reason=" << QuoteValue(hello_reply.reason);
   if (hello_reply.refusal == Refusal::kRemovedMember && environment_.on_removed) {
     environment_.on_removed(hello_reply.reason);
   }
@@ -349,7 +349,7 @@ HelloReply PeerTransport::CheckHello(uint64_t number, const Hello& hello) {
     LOG(WARNING) << "event=peer_refused peer=" << HexNumber(hello.from.value())
                  << " address=" << incoming_[number].address << " lane=" << NameOf(hello.lane)
                  << " refusal=" << ToString(hello_reply.refusal)
-                 << " reason=" << node::QuoteValue(hello_reply.reason);
+                 << " reason=" << QuoteValue(hello_reply.reason);
     return hello_reply;
   }
   if (peers_.size() >= 2 * raft::Config::kMembersMax && !peers_.contains(hello.from)) {

@@ -40,5 +40,12 @@ TEST(Hex, WritesTwoDigitsForEachByte) {
   EXPECT_EQ(Hex(std::string_view("\0\x0f\xa0\xff", 4)), "000fa0ff");
 }
 
+TEST(QuoteValue, EscapesQuotesAndLineBreaks) {
+  EXPECT_EQ(QuoteValue("plain"), "\"plain\"");
+  EXPECT_EQ(QuoteValue("the token \"a\""), R"("the token \"a\"")");
+  EXPECT_EQ(QuoteValue("a\\b"), R"("a\\b")");
+  EXPECT_EQ(QuoteValue("one\ntwo\r"), R"("one\ntwo ")");
+}
+
 }  // namespace
 }  // namespace keel

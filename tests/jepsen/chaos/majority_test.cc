@@ -1,6 +1,6 @@
-#include "jepsen/nemesis/majority.h"
-
 #include <gtest/gtest.h>
+
+#include "jepsen/nemesis/fault.h"
 
 namespace keel::jepsen {
 namespace {

@@ -39,7 +39,6 @@ inline constexpr std::string_view kCampaign = "/v3electionpb.Election/Campaign";
 inline constexpr std::string_view kObserve = "/v3electionpb.Election/Observe";
 inline constexpr std::string_view kResign = "/v3electionpb.Election/Resign";
 
-inline constexpr std::string_view kAuthenticate = "/etcdserverpb.Auth/Authenticate";
 inline constexpr std::string_view kAuthEnable = "/etcdserverpb.Auth/AuthEnable";
 inline constexpr std::string_view kAuthDisable = "/etcdserverpb.Auth/AuthDisable";
 inline constexpr std::string_view kAuthStatus = "/etcdserverpb.Auth/AuthStatus";

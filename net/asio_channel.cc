@@ -7,8 +7,8 @@ namespace keel::net {
 
 namespace {
 
-// This many bytes hold some hundred responses to puts. The client reacts to them while the
-// connection reads the next slice.
+// A slice holds a few hundred replies to puts. The client handles them while the connection reads
+// the next slice.
 constexpr size_t kSliceBytes = 8 * 1024;
 
 // The id of a call that found a connection holds the number of the connection in its high bits and

@@ -96,8 +96,8 @@ class AsioChannel final : public Channel {
 
   void OnConnected(Result<std::unique_ptr<ByteStream>> stream);
   void OnConnectFailed(const Status& reason);
-  // Returns the end of a timeout's error text: that the host's name does not resolve, if that is
-  // the cause.
+  // Returns a suffix for the error message of a timeout, which says that the host name does not
+  // resolve if that is the cause.
   [[nodiscard]] std::string ResolverHint() const;
   void OnLinkClosed(uint64_t number, const Status& reason);
   // Drops the current connection if it takes no new calls; its running calls finish first.

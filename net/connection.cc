@@ -13,16 +13,18 @@ namespace {
 constexpr int kTurnsMax = 4;
 // A connection whose average turn is longer than this waits in the TurnQueue.
 constexpr uint64_t kShortTurnUs = 50;
-// A new connection waits too, until it has had two short turns.
+// A new connection starts with this average, so it waits in the TurnQueue until it has had two
+// short turns.
 constexpr uint64_t kFirstAverageUs = kShortTurnUs * 5 / 4;
 // A turn that empties the socket and moves less than this counts as short, however slow the
 // machine is. Otherwise one small request could wait for a thousand busy connections.
 constexpr size_t kSmallTurnBytes = 4096;
-// A few bytes can cause a lot of work. So a connection reads this much at first, and then as much
-// as it can work off in two turns.
+// A few bytes of input can cause a lot of work, so a connection starts with reads of this size. It
+// then adapts the size to what it can process in the time of two turns.
 constexpr size_t kFirstReadBytes = 512;
-// Each byte of input earns a credit, up to a limit, and each wasteful frame costs some. So an
-// ordinary client may cancel thousands of calls at once.
+// Each byte of input earns one credit, up to a limit, and each wasteful frame costs this many. A
+// connection without credits is read more slowly. The limit lets an ordinary client cancel
+// thousands of calls at once.
 constexpr size_t kWastefulFrameCredits = 256;
 constexpr size_t kCreditsMax = 4'000 * kWastefulFrameCredits;
 // Limits the reads of ReadAvailable. This many are enough to empty the socket's buffer.

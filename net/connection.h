@@ -47,7 +47,8 @@ class Connection final : public SessionHost, private StreamOwner {
     std::function<void(ptrdiff_t change_bytes)> on_held;
     // Connections with long turns wait here. If it is null, they do not wait.
     TurnQueue* turns = nullptr;
-    // After input that was full of wasteful frames, the next read waits here. May be null.
+    // A connection that has received too many wasteful frames waits here before its next read. May
+    // be null.
     TurnQueue* slow_reads = nullptr;
     uint64_t linger_us = 1'000'000;
     // The most bytes that the session receives before it may send. A value below the buffer's size

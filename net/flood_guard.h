@@ -40,7 +40,8 @@ class FloodGuard {
     window_updates_left_ += window_updates_per_frame_;
   }
 
-  // Counts resets, idle frames and wasteful requests, also within their limits.
+  // Returns the number of resets, idle frames and wasteful requests, including those that stayed
+  // within their limits.
   [[nodiscard]] uint64_t wasteful_frames() const { return wasteful_frames_; }
 
  private:

@@ -11,7 +11,7 @@ namespace keel::net {
 namespace {
 
 constexpr uint64_t kCoarseTimeoutUs = 100'000;
-// Bounds of the memory that ended calls leave for new ones.
+// Limits on the memory that the session keeps from ended calls to reuse for new ones.
 constexpr size_t kSparesMax = 1024;
 constexpr size_t kSpareBytesMax = 1024;
 

@@ -14,8 +14,9 @@ namespace {
 constexpr size_t kSpareCallsMax = 32;
 // Calls with larger buffers are not reused, so that an idle connection costs little memory.
 constexpr size_t kSpareCallBytesMax = 4 * 1024;
-// Refusals cost time too, so a connection may cause 10,000 at once, then 2,500 a
-// second. No pause is long, since the connection also carries pings and lease renewals.
+// Refusing a call costs CPU time, so the session pauses reading when a connection exceeds a burst
+// of 10,000 refusals and then 2,500 per second. The pauses are short, because the connection also
+// carries pings and lease renewals.
 constexpr uint64_t kUsPerRefusal = 400;
 constexpr uint64_t kRefusalBurstUs = 4'000'000;
 constexpr uint64_t kRefusalPauseUsMax = 100'000;

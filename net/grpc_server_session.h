@@ -160,7 +160,8 @@ class GrpcServerSession final : public Session, public CallSink, private Http2Ev
   // returns.
   void Forget(StreamId stream, Code code);
   void Touch();
-  // A client that repeats refused calls without a pause is read more slowly.
+  // Returns the time at which reading may resume. This slows down a client that retries refused
+  // calls without a pause.
   [[nodiscard]] uint64_t ReadsAgainUs() const;
   // Must run before the outermost function returns.
   void EndDrive();

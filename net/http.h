@@ -35,7 +35,7 @@ struct HttpResponse {
   int status = 200;
   std::string content_type = "text/plain; charset=utf-8";
   std::string body;
-  // Used if `body` is empty, for a page that many clients get without a copy for each.
+  // Used if `body` is empty. It lets many clients receive the same page without a copy for each.
   Payload shared_body;
 
   [[nodiscard]] std::string_view text() const { return body.empty() ? shared_body.view() : body; }
@@ -71,7 +71,8 @@ class HttpCall {
 
   // A handler that wants the events calls this before it returns.
   void Subscribe(HttpStreamEvents events) const { sink_->Subscribe(id_, std::move(events)); }
-  // Instead of Respond, after Subscribe: sends the head and its body now, and more with each Write.
+  // Starts a streamed response: sends the head and its body now, and more with each Write. Call it
+  // after Subscribe, instead of Respond.
   void Begin(HttpResponse head) const { sink_->BeginStream(id_, std::move(head)); }
   [[nodiscard]] WriteResult Write(std::string_view bytes) const {
     return sink_->WriteStream(id_, bytes);
@@ -96,7 +97,8 @@ struct HttpAccess {
   static constexpr std::string_view kMethods = "POST, GET, OPTIONS, PUT, DELETE";
   static constexpr std::string_view kHeaders = "accept, content-type, authorization";
 
-  // Returns the origin that a response to a page of `origin` allows, or nothing.
+  // Returns the Access-Control-Allow-Origin value for a request from `origin`, or an empty string
+  // if that origin is not allowed.
   [[nodiscard]] std::string OriginFor(std::string_view origin) const;
   // `host` is the value of the header, with or without a port.
   [[nodiscard]] bool KnowsHost(std::string_view host) const;

@@ -107,7 +107,8 @@ uint64_t Http1Session::NextWakeUs() const {
       return since_us_ + options_.request_timeout_us;
     case State::kAnswering:
     case State::kStreaming:
-      // Without reading, the session would not notice that the client of a long call has left.
+      // While the session does not read, it cannot notice that the client of a long call has
+      // disconnected, so a timeout applies.
       return stream_.on_gone && !WantsInput() ? since_us_ + options_.request_timeout_us : kNever;
     case State::kClosing:
       return kNever;
@@ -148,7 +149,8 @@ void Http1Session::Parse() {
         parser_->request.put(boost::asio::buffer(input_.data(), input_.size()), error);
     input_.erase(0, taken);
     if (error && error != http::error::need_more) return Refuse(StatusOfError(error));
-    // Tiny chunks cost much time for little data.
+    // Refuse a body that is sent in tiny chunks, because parsing them costs much time for little
+    // data.
     parser_->taken_bytes += taken;
     const size_t body_bytes = parser_->request.get().body().size();
     if (parser_->taken_bytes > 2 * (body_bytes + options_.header_bytes_max)) return Refuse(413);

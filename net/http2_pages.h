@@ -48,7 +48,8 @@ class Http2Pages final : public HttpSink {
   void EndStream(CallId call) override;
 
  private:
-  // A page is much larger than its request, and needs no login.
+  // Limits the pages that a client has requested but not read. A page is much larger than its
+  // request and needs no login, so anyone could otherwise use up the server's memory.
   static constexpr size_t kUnreadPagesMax = 16;
 
   struct Request {
@@ -64,7 +65,7 @@ class Http2Pages final : public HttpSink {
   const Environment environment_;
   const ConnectionId id_;
   std::unordered_map<uint64_t, Request> requests_;
-  std::vector<StreamId> gets_;  // their pages may be unfinished or unsent
+  std::vector<StreamId> gets_;  // GET requests whose responses may be unfinished or unsent
   size_t held_bytes_ = 0;
 };
 

@@ -206,7 +206,8 @@ void Http2Session::OnGoAwaySent() {
   if (is_notice) (void)nghttp2_submit_ping(session_, NGHTTP2_FLAG_NONE, kDrainPing.data());
 }
 
-// The ping contains the current time. FloodGuard closes a peer that tries to guess it.
+// The ping's payload is the current time. If a peer tries to guess it, FloodGuard counts the
+// replies as a flood and the connection closes.
 bool Http2Session::Challenge() {
   if (challenge_.has_value()) return false;
   challenge_ = std::bit_cast<std::array<uint8_t, 8>>(now_us_);

@@ -113,7 +113,8 @@ class Http2Session {
   void Consume(StreamId stream, size_t bytes);
 
   // ---- state ----
-  // Sends a ping that only a peer who reads can answer. Returns false if it was sent before.
+  // Sends a ping to check that the peer reads the connection. Returns false if that ping was
+  // already sent.
   bool Challenge();
   [[nodiscard]] bool peer_reads() const { return peer_reads_; }
   [[nodiscard]] uint64_t wasteful_frames() const { return flood_guard_.wasteful_frames(); }
@@ -205,7 +206,8 @@ class Http2Session {
   Keepalive keepalive_;
 
   std::unordered_map<uint64_t, Stream> streams_;
-  // Each header field and frame looks for its stream, which is usually the same as before.
+  // Caches the last stream lookup, because consecutive header fields and frames usually belong to
+  // the same stream.
   std::pair<const uint64_t, Stream>* last_found_ = nullptr;
   std::optional<std::array<uint8_t, 8>> challenge_;
   bool peer_reads_ = false;

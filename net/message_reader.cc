@@ -29,8 +29,8 @@ void MessageReader::Append(std::string_view bytes) {
   Compact();
   const size_t needed = buffer_.size() + bytes.size();
   if (needed > buffer_.capacity()) {
-    // A peer can announce any length for free, so reserve memory only in proportion to what has
-    // arrived.
+    // Announcing a large message costs the peer nothing, so reserve memory only in proportion to
+    // the bytes that have arrived.
     const size_t whole = offset_ + announced_bytes().value_or(0);
     buffer_.reserve(std::max(needed, std::min(whole, needed * kRoomPerByte)));
   }

@@ -60,7 +60,7 @@ Metadata::Field Metadata::operator[](size_t position) const {
 }
 
 std::optional<std::string_view> Metadata::Find(std::string_view name) const {
-  // Each call looks for a dozen names, most of which are absent.
+  // Compare the lengths first: each call looks up a dozen names, and most of them are absent.
   for (const Entry& entry : entries_) {
     if (entry.name_bytes != name.size()) continue;
     const char* const begin = text_.data() + entry.begin;

@@ -95,7 +95,8 @@ class ServerCall {
   void ResumeReads() const { sink_->ResumeReads(id_); }
   // Returns false when the client no longer waits, so that the handler can stop its work.
   [[nodiscard]] bool IsOpen() const { return sink_ != nullptr && sink_->IsOpen(id_); }
-  // Returns whether messages wait for the client to read. This may outlast the call.
+  // Returns whether messages are waiting for the client to read them. This can still be true after
+  // the call has ended.
   [[nodiscard]] bool IsSending() const { return sink_->IsSending(id_); }
   [[nodiscard]] bool CheckClientReads() const { return sink_->CheckClientReads(id_); }
 

@@ -9,9 +9,11 @@ namespace keel::net {
 
 namespace {
 
-// Smaller than a client's buffer, so that no connection delays a thousand others by much.
+// This is smaller than a client's buffer, so that one read cannot delay the other connections for
+// long.
 constexpr size_t kServerReceiveBytes = 16 * 1024;
-// Wasteful connections together get about a twentieth of the thread.
+// This pause limits all connections that send wasteful frames to about 5% of the thread's time
+// together.
 constexpr uint64_t kSlowReadsPauseUs = 5'000;
 
 }  // namespace
@@ -116,7 +118,8 @@ void Server::OnHeld(ptrdiff_t change_bytes) {
   }));
 }
 
-// Clients that have stopped reading are closed first: a client that is only slow may hold as much.
+// Ranks stalled clients first for closing, because a client that reads slowly may hold just as much
+// memory as one that has stopped reading.
 static std::pair<bool, size_t> Rank(const Connection& connection) {
   return {connection.IsStalled(), connection.reported_held_bytes()};
 }

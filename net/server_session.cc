@@ -11,7 +11,8 @@ namespace keel::net {
 namespace {
 
 constexpr std::string_view kPreface = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
-// A TLS client reports that this is not TLS, and some clients show the text.
+// The reply to a TLS handshake on a port without TLS. The client reports a protocol error, and some
+// clients show this text.
 constexpr std::string_view kAnswerToTls =
     "HTTP/1.1 400 Bad Request\r\nConnection: close\r\n\r\n"
     "this port speaks plain text: use http://\n";

@@ -49,7 +49,7 @@ class Session {
   virtual void Receive(std::string_view bytes, uint64_t now_us) = 0;
   virtual void Produce(OutputQueue* out) = 0;
   [[nodiscard]] virtual bool WantsInput() const { return true; }
-  // Counts the frames that have cost work and were of no use, such as the reset of a call.
+  // Returns the number of frames that caused work without a useful result, such as stream resets.
   [[nodiscard]] virtual uint64_t wasteful_frames() const { return 0; }
   virtual void OnTime(uint64_t now_us) = 0;
   [[nodiscard]] virtual uint64_t NextWakeUs() const = 0;

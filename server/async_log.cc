@@ -91,7 +91,7 @@ void AsyncLog::Write(std::string lines, uint64_t dropped) const {
                             .message = note},
                            options_.format);
   }
-  // The process continues without an output that is closed.
+  // Ignore write errors, so that the process keeps running if an output is closed.
   for (const int output : options_.outputs) WriteFully(output, lines);
 }
 

@@ -9,8 +9,8 @@ namespace keel::server {
 namespace {
 
 constexpr uint64_t kRevisionPeriodMs = 300'000;  // as etcd
-// Number of samples within the retention time. Compaction may keep this part of the retention too
-// much.
+// Number of samples within the retention time. Compaction may keep up to one sample interval more
+// history than the retention requires.
 constexpr uint64_t kSamplesPerRetention = 10;
 constexpr uint64_t kLongestPeriodMs = 300'000;
 

@@ -116,7 +116,8 @@ bool HasTls(const std::vector<net::Address>& addresses) {
   });
 }
 
-// These cases are not errors, as in etcd.
+// Adds notes for the log about TLS flags that are partly or wholly unused. As in etcd, these are
+// not errors.
 void NoteUnusedTls(Config* config) {
   const bool clients_have_tls = HasTls(config->client_addresses) ||
                                 HasTls(config->http_addresses) || HasTls(config->metrics_addresses);

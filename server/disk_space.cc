@@ -17,9 +17,9 @@ std::string ReservePath(const std::string& directory) { return directory + "/sta
 }  // namespace
 
 // The free space must be enough for all writes until every member knows about the alarm, and for a
-// compaction of LevelDB, which writes new tables before it deletes the old ones. Its inputs can be
-// twelve write buffers or 25 tables, so both are small on a small disk. A start writes a segment of
-// the log and a write buffer.
+// compaction of LevelDB, which writes new tables before it deletes the old ones. A compaction can
+// read twelve write buffers or 25 tables, so both sizes are small on a small disk. A starting
+// member also needs space for one log segment and one write buffer.
 DiskShares ShareDisk(uint64_t total_bytes) {
   return {.segment_bytes = std::clamp(total_bytes / 64 / kMiB, uint64_t{4}, uint64_t{64}) * kMiB,
           .log_kept_bytes_max = total_bytes / 8,

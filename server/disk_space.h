@@ -1,8 +1,8 @@
 // How a member divides its disk between the log, the stored data and the space that stays free.
 //
-// Deletes, compactions and a start need disk space too. So writes are refused while enough is left
-// for them, and the data directory has a reserve file that a start on a full disk removes. All
-// functions that take a FileSystem block.
+// Deletes, compactions and restarts need disk space too, so the member refuses writes before the
+// disk is completely full. The data directory also has a reserve file, which the member deletes if
+// it starts on a full disk. All functions that take a FileSystem block.
 #pragma once
 
 #include <cstdint>

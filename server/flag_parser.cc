@@ -35,9 +35,9 @@ using Notes = std::vector<std::string>;
 constexpr const char* kSubjects[] = {"Member",  "Cluster", "TLS",      "Security",
                                      "Storage", "Archive", "Requests", "Process"};
 
-// Flags of etcd that have no effect here, accepted so that a member can move here with its flags.
-// Those from discovery-fallback on are in etcd's sample file, and matter with discovery or a
-// proxy, which are refused.
+// Flags of etcd that keeld accepts and ignores, so that an etcd configuration keeps working. The
+// flags from discovery-fallback on appear in etcd's sample file. They matter only with discovery or
+// a proxy, and keeld refuses both.
 constexpr const char* kIgnored = R"(
   snapshot-count snapshot-catchup-entries max-snapshots max-wals logger
   backend-bbolt-freelist-type backend-batch-interval backend-batch-limit compaction-batch-limit
@@ -66,7 +66,7 @@ constexpr std::pair<const char*, const char*> kRefused[] = {
 // The refused flags that are Boolean. keeld accepts them if they are false.
 constexpr const char* kRefusedSwitches = "fsync$|^debug$|^proxy$|tracing$|_auth$|auto_tls$";
 
-// The name as gflags has it, without the prefix of etcd's new flags.
+// Returns the name with underscores, as gflags spells it, and without etcd's "experimental" prefix.
 std::string NormalizeName(std::string name) {
   constexpr std::string_view kExperimental = "experimental_";
   std::replace(name.begin(), name.end(), '-', '_');
@@ -134,7 +134,8 @@ bool MatchesPattern(const std::string& text, const char* pattern) {
   return matches;
 }
 
-// INVALID_ARGUMENT for a flag of etcd, unless it is switched off; NOT_FOUND for all others.
+// Handles a flag that keeld does not define. Returns INVALID_ARGUMENT for a flag in kRefused, or OK
+// if that flag is switched off, and NOT_FOUND for any other flag.
 Status RefuseFlag(const std::string& name, const std::string& value) {
   for (const auto& [pattern, reason] : kRefused) {
     if (!MatchesPattern(name, pattern)) continue;

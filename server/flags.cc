@@ -33,7 +33,7 @@ bool IsStreamCount(const char* /*flag*/, uint64_t value) {
 bool IsBcryptCost(const char* /*flag*/, uint64_t value) {
   return value == 0 || (value >= 4 && value <= 31);
 }
-// etcd's levels that mean "error" here.
+// Returns whether `level` is one of etcd's log levels above "error". keeld treats them as "error".
 bool IsAboveError(const std::string& level) {
   return level == "dpanic" || level == "panic" || level == "fatal";
 }
@@ -252,7 +252,7 @@ Status FillRetention(Config* config) {
   const std::optional<uint64_t> number = ParseNumber<uint64_t>(retention);
   if (config->compaction_mode == CompactionMode::kRevision) {
     config->compaction_retention_revisions = number.value_or(0);
-    // "1h" is the default of the other mode.
+    // Accept "1h" too: it is the flag's default value, which is meant for the periodic mode.
     if (number.has_value() || retention == "1h") return {};
     return InvalidValue("--auto-compaction-retention", retention, "a number of revisions");
   }
@@ -292,7 +292,8 @@ Status FillAuditAndLimits(Config* config) {
   return ParseRules(FLAGS_rate_limits, &config->rate_limits).WithContext("--rate-limits");
 }
 
-// etcd takes any value, so one that is too large must not stop a member that moves here.
+// Lowers a --max-request-bytes that is too large instead of failing, because etcd accepts any value
+// and its configurations must keep working.
 void LimitRequests(Config* config) {
   if (config->request_bytes_max <= kRequestBytesMax) return;
   config->notes.push_back("--max-request-bytes " + std::to_string(config->request_bytes_max) +

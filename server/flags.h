@@ -21,8 +21,8 @@ using Environment = std::map<std::string, std::string>;  // maps variable names 
 [[nodiscard]] Result<Config> ParseFlags(const std::vector<std::string>& arguments,
                                         const Environment& environment);
 
-// The configuration that the current values of the flags describe: for ParseFlags. INVALID_ARGUMENT
-// if they do not go together.
+// Builds the configuration from the current values of the flags; ParseFlags calls it. Returns
+// INVALID_ARGUMENT if the flags conflict.
 [[nodiscard]] Result<Config> MakeConfig();
 
 // Fills the TLS options of `config` from the flags. MakeConfig calls it.

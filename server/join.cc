@@ -17,7 +17,7 @@ Result<Identity> FindSelf(const node::MemberDescription& answer, const JoiningMe
     return Unavailable("the member " + answer.name + " has not joined the cluster yet");
   }
   for (const node::MemberInfo& member : cluster.membership->members()) {
-    // The answering member has already removed it.
+    // Skip a member that the answering member has already removed from its config.
     if (cluster.config->Find(member.id) == nullptr) continue;
     const bool has_our_address =
         std::any_of(member.peer_urls.begin(), member.peer_urls.end(), [&](const std::string& url) {

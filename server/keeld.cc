@@ -59,8 +59,8 @@ sigset_t StopSignals() {
   return signals;
 }
 
-// Must run before any other thread starts, so that all threads leave signals to the one that waits
-// for them.
+// Must run before any other thread starts, so that all threads inherit the blocked signals and only
+// the signal thread receives them.
 void TakeSignals(Inbox* inbox) {
   ::signal(SIGPIPE, SIG_IGN);
   const sigset_t signals = StopSignals();

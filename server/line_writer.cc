@@ -52,7 +52,7 @@ void LineWriter::Loop() {
     const uint64_t dropped = std::exchange(dropped_, 0);
     lock.unlock();
     write_(std::move(lines), dropped);
-    // The pause collects the next lines, so that not each of them wakes this thread.
+    // Sleep so that lines accumulate, and this thread does not wake up for each one.
     std::this_thread::sleep_for(std::chrono::milliseconds(1));
   }
 }

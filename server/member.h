@@ -78,7 +78,7 @@ class Member {
   void LimitLog(node::NodeOptions* options) const;
   [[nodiscard]] kv::LevelOptions EngineOptions();
   [[nodiscard]] Status MakeRoomToStart();
-  // Tells those who ask whether this member's disk is nearly full.
+  // Sets whether this member reports a nearly full disk when other members probe it.
   void PublishDiskLow(bool is_low);
   // Calls `done` with whether the other members whose disks have room form a quorum.
   void CheckOtherDisks(std::function<void(bool)> done);

@@ -11,7 +11,7 @@
 
 namespace keel::server {
 
-// The log may have its own disk, which is mounted there.
+// The wal directory may be the mount point of a separate disk.
 std::vector<std::string> Member::DiskDirectories() const {
   return {config_.data_dir, config_.data_dir + "/wal"};
 }
@@ -62,7 +62,7 @@ void Member::CheckOtherDisks(std::function<void(bool)> done) {
       std::shared_ptr<const raft::Config> config;
       std::function<void(bool)> done;
       std::set<NodeId> with_room;
-      size_t awaited = 1;  // this function itself, until all are asked
+      size_t awaited = 1;  // starts at 1 so that the round stays open until all probes are sent
 
       void OnReply() {
         if (--awaited > 0) return;

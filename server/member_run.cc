@@ -138,8 +138,7 @@ std::string Member::DescribeSelf() const {
 
 void Member::OnMembers(std::shared_ptr<const node::Membership> members,
                        std::shared_ptr<const raft::Config> config) {
-  // The member stops before it has run, because its name was refused. There is nothing to report
-  // then.
+  // There is nothing to report if the member stops during its start because its name was refused.
   if (config == nullptr || members == nullptr || !self_description_.description.has_value()) return;
   node::MemberDescription& description = *self_description_.description;
   description.config = config->Encode(members->Encode());

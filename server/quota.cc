@@ -127,7 +127,7 @@ void Quota::Poll() {
         .revision = store.state().revision,
         .compacted = store.state().compacted,
         .is_raised = store.alarms().raised().contains({kv::AlarmKind::kNoSpace, self})};
-    // Older versions limited the live data with such a rule.
+    // Older versions enforced the quota with a rule for the empty prefix. The leader removes it.
     const bool has_rule = store.rules().rules().contains("");
     const bool is_corrupt = store.alarms().IsRaised(kv::AlarmKind::kCorrupt);
     options_.executor->Post([this, measured, has_rule, is_corrupt] {
@@ -147,8 +147,8 @@ void Quota::Poll() {
   });
 }
 
-// The disk has room again once a quarter more is free, so that a few bytes do not count as a
-// change.
+// A nearly full disk counts as having room again only at 25% above the minimum free space, so that
+// the state does not flip with every few bytes.
 void Quota::WatchDisk(const DiskRoom& disk) {
   disk_ = disk;
   const uint64_t enough_bytes = disk.free_bytes_min + (is_disk_low_ ? disk.free_bytes_min / 4 : 0);
@@ -169,8 +169,8 @@ void Quota::WatchDisk(const DiskRoom& disk) {
     return;
   }
   if (!is_checking_others_) CheckOthers();
-  // Writes come faster than space is freed. The plan may learn it too late, because the apply role
-  // is busy.
+  // Raise the alarm here if writes use space faster than it is freed. QuotaPlan may notice that too
+  // late, because its measurements wait for the busy apply role.
   const bool must_stop = disk.available_bytes < disk.free_bytes_min / 4 * 3;
   if (!must_stop || !is_needed_.value_or(false) || is_raised_ || is_setting_alarm_) return;
   LOG(WARNING) << "event=disk_alarm available_bytes=" << disk.available_bytes;
@@ -218,7 +218,8 @@ void Quota::Act(const QuotaPlan::Now& now) {
   SetAlarm(!lowers);
 }
 
-// Another member may have compacted further. Then there is still space to free on this one.
+// Frees the space even if another member has already compacted beyond `target`, because this
+// member's disk may still hold the old data.
 void Quota::CompactHistory(Revision target) {
   is_compacting_ = true;
   const auto finish = [this] { options_.executor->Post([this] { is_compacting_ = false; }); };

@@ -31,9 +31,9 @@ struct SizeLimits {
   // the size.
   static constexpr uint64_t kBufferedBytesMax = uint64_t{64} << 20;
 
-  // The member compacts the history.
+  // At this size the member compacts the history.
   uint64_t quota_bytes = std::numeric_limits<uint64_t>::max();
-  // The member raises the alarm even while it compacts.
+  // At this size the member raises the alarm, even while it is compacting.
   uint64_t stop_bytes = std::numeric_limits<uint64_t>::max();
 
   [[nodiscard]] static SizeLimits OfQuota(uint64_t quota_bytes);
@@ -121,8 +121,8 @@ class Quota {
   bool is_raised_ = false;  // whether the alarm was raised at the last poll
   DiskRoom disk_;
   bool is_disk_low_ = false;
-  // Earlier boots count too. If this is false and there is no quota, an alarm comes from a client,
-  // and stays.
+  // Whether the disk has ever been nearly full, in this boot or an earlier one. If not, and there
+  // is no quota, a client must have raised any NOSPACE alarm, so the member does not clear it.
   bool has_seen_low_disk_ = false;
   bool is_checking_others_ = false;
   // Whether the disk is nearly full and the other members cannot form a quorum without this one.

@@ -24,7 +24,7 @@ using net::tls::ContextSource;
 
 constexpr uint64_t kWatchIntervalUs = 1'000'000;
 constexpr int64_t kSecondsPerYear = int64_t{365} * 86'400;
-// A self-signed certificate that expires sooner is replaced at the start.
+// At startup, the member replaces a self-signed certificate that expires within this time.
 constexpr int64_t kLeftSecondsMin = int64_t{30} * 86'400;
 
 Result<std::unique_ptr<ContextSource>> OpenFiles(const net::tls::Options& options,

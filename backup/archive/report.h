@@ -43,7 +43,7 @@ struct ArchiveReport {
   void BeginWith(const BaseObject& oldest);
   // Returns the gap between the current end and `next`, if there is one.
   [[nodiscard]] std::optional<ArchiveGap> GapBefore(const ArchivePosition& next) const;
-  // A base after the last segment becomes the end.
+  // Makes the newest base the end of the archive if it comes after the last segment.
   void EndWith(const BaseObject& newest);
   // Called when a gap was noted at the end.
   void EndOpen();

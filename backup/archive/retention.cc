@@ -31,7 +31,8 @@ std::vector<std::string> PrunePlan(const PruneOptions& options, const Catalogue&
   for (size_t i = catalogue.bases.size(); i-- > 0 && floor == nullptr;) {
     const BaseObject& base = catalogue.bases[i];
     if (catalogue.bases.size() - i < options.bases_min) continue;
-    // The entries after such a base may be missing, and only the older gap note explains why.
+    // Skip a base that lies inside a late segment: the entries after it may be missing, and only
+    // the older gap note explains why.
     const bool is_in_gap = std::ranges::any_of(catalogue.late, [&](const SegmentObject& late) {
       return late.first <= base.index && base.index < late.last;
     });

@@ -46,7 +46,7 @@ struct ArchivedEntry {
 
   friend bool operator==(const ArchivedEntry&, const ArchivedEntry&) = default;
 };
-// Moves `at` behind the entry.
+// Moves `at` to the position after the entry.
 void Advance(const ArchivedEntry& entry, ArchivePosition* at);
 
 void AppendArchivedEntry(std::string* out, const ArchivedEntry& entry);
@@ -59,9 +59,9 @@ struct SegmentHeader {
   bool begins_chain = false;  // the segment follows a base, so it needs no earlier segment
   uint64_t written_ms = 0;
   bool is_encrypted = false;
-  // The two chain hashes are masked with the file's key. They are computed from the entries, so
-  // that anybody could test a guess at an entry by an unmasked hash. Encrypted segments of older
-  // versions have them unmasked.
+  // Whether the two chain hashes are masked with the file's key. The hashes are computed from the
+  // entries, so an attacker could use an unmasked one to check a guess of an entry's content.
+  // Encrypted segments of older versions have unmasked hashes.
   bool masks_chain = false;
   std::string salt;  // kSaltBytes bytes; empty unless encrypted
   uint32_t key_check = 0;

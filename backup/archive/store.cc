@@ -8,8 +8,8 @@ namespace keel::backup {
 
 namespace {
 
-// Names with this prefix are no objects, but files that are being written or that a crashed writer
-// left behind.
+// Files with this prefix are not objects. A writer is still writing them, or left them behind when
+// it crashed.
 constexpr std::string_view kStaging = ".staging-";
 
 }  // namespace

@@ -26,10 +26,10 @@ using google::protobuf::Descriptor;
 using google::protobuf::Message;
 using google::protobuf::MethodDescriptor;
 
-// Converting more than this would hold up other clients.
+// Larger responses are converted to JSON on the pool, so that they do not delay other clients.
 constexpr size_t kInlineBytesMax = size_t{64} << 10;
-// Protobuf's JSON parser takes time in proportion to the number of values times their depth, and it
-// runs before the client is known.
+// These limits bound the time of Protobuf's JSON parser, which grows with the number of values
+// times their depth. The parser runs before the client is authenticated.
 constexpr int kJsonDepthMax = 64;
 constexpr int kJsonValuesMax = 20'000;
 constexpr const char* kJsonType = "application/json";
@@ -166,7 +166,7 @@ Result<std::vector<std::string_view>> SplitObjects(std::string_view body) {
       begin = i + 1;
     }
   }
-  // The rest is white space, or an error that the parser names.
+  // The rest of the body is white space, or invalid JSON that the parser will report.
   if (body.find_first_not_of(" \t\r\n", begin) != std::string_view::npos) {
     objects.push_back(body.substr(begin));
   }
@@ -186,7 +186,8 @@ Result<std::vector<Payload>> ReadMessages(const MethodDescriptor* method, std::s
   return messages;
 }
 
-// A browser sends a simple POST of any web page without asking first. CORS only hides the response.
+// Refuses requests from origins that are not allowed. A browser sends a simple POST from any web
+// page without a preflight request, and CORS only hides the response from the page.
 Status CheckOrigin(const HttpAccess& access, const Metadata& headers) {
   const std::optional<std::string_view> origin = headers.Find("origin");
   if (!origin.has_value() || !access.OriginFor(*origin).empty()) return {};
@@ -211,7 +212,7 @@ CallOptions OptionsOf(const std::string& path, const HttpRequest& request) {
 
 // ---- calls ----
 
-// Kept alive by the handlers in the HttpTable. Once it is closed, nothing answers any more.
+// The handlers in the HttpTable keep this object alive. After Close, it sends no more responses.
 class JsonGateway::Core final : public std::enable_shared_from_this<Core> {
  public:
   explicit Core(const Options& options)

@@ -36,7 +36,7 @@ bool IsHandshake(std::string_view first_bytes) {
   constexpr std::string_view kRecord =
       "\x16\x03";  // the type of a handshake, and the major version
   if (first_bytes.substr(0, 2) != kRecord.substr(0, first_bytes.size())) return false;
-  // A frame between members may begin with the same two bytes, but then has 0 as its third.
+  // A frame of the peer protocol may begin with the same two bytes, but its third byte is then 0.
   return !first_bytes.empty() && (first_bytes.size() < 3 || first_bytes[2] != 0);
 }
 

@@ -14,7 +14,8 @@ constexpr int64_t kNsPerSecond = 1'000'000'000;
 
 int64_t Nanoseconds(const timespec& time) { return time.tv_sec * kNsPerSecond + time.tv_nsec; }
 
-// A revocation must not wait until the other files are fixed.
+// Returns `context` with the current revocation list, so that a revocation takes effect even while
+// the other files are invalid.
 std::shared_ptr<const Context> WithNewestCrl(const Options& options,
                                              std::shared_ptr<const Context> context) {
   const Result<Files> newest = ReadFiles({.crl_file = options.crl_file});

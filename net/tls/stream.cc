@@ -130,7 +130,7 @@ Stream::Stream(Executor* executor, std::unique_ptr<ByteStream> inner,
       rules, X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS | X509_CHECK_FLAG_NEVER_CHECK_SUBJECT);
   const int is_set = is_address ? X509_VERIFY_PARAM_set1_ip_asc(rules, host.c_str())
                                 : X509_VERIFY_PARAM_set1_host(rules, host.data(), host.size());
-  // OpenSSL would accept the certificate of any host.
+  // Without a valid host name, OpenSSL would accept a certificate for any host.
   if (verifies && (host.empty() || is_set != 1)) {
     failure_ = InvalidArgument("no valid host name to compare with the server's certificate");
   }

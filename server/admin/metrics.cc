@@ -182,7 +182,8 @@ void Metrics::AddTo(net::MethodTable* table) {
                   });
 }
 
-// A page is much larger than its request, and needs no login.
+// Limits the unread replies per connection. A page is much larger than its request and needs no
+// login, so anyone could otherwise use up the member's memory.
 bool Metrics::MayStart(const net::ServerCall& call) {
   constexpr size_t kUnreadRepliesMax = 16;
   const auto is_over = [](const net::ServerCall& each) {
@@ -267,7 +268,8 @@ void Metrics::Send(Printed page, std::vector<PageCallback> callbacks) {
   }
   collecting_ = !waiting_.empty();
   if (!collecting_) return;
-  // A page takes milliseconds, and clients may request pages without end.
+  // Pause before collecting the next page, because each one takes milliseconds and clients may
+  // request pages continuously.
   constexpr uint64_t kPauseUs = 200'000;
   environment_.client->PostAfter(kPauseUs, [this] { Collect(); });
 }

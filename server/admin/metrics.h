@@ -87,8 +87,8 @@ class Metrics {
     const CoreCounts* core_counts = nullptr;
     const Histogram* wal_syncs = nullptr;
     const Histogram* state_syncs = nullptr;
-    // Add metrics of other components: the first on the core's executor, the second on that of the
-    // client port.
+    // These callbacks add the metrics of other components. The first runs on the core's executor,
+    // the second on the executor of the client port.
     std::function<void(Page*)> add_from_core;
     std::function<void(Page*)> add_from_client;
     std::string version;
@@ -119,7 +119,8 @@ class Metrics {
 
   const Environment environment_;
   std::vector<PageCallback> waiting_;
-  std::map<net::ConnectionId, std::vector<net::ServerCall>> calls_;  // perhaps with unsent replies
+  // The calls of each connection whose replies may still be unsent.
+  std::map<net::ConnectionId, std::vector<net::ServerCall>> calls_;
   bool collecting_ = false;
 };
 

@@ -11,7 +11,7 @@ Accounting::Accounting(Core* core, const Caller& caller, const google::protobuf:
   summary_ = std::make_unique<RequestSummary>(RequestSummary{
       .method = method.path,
       .request_class = request == nullptr ? method.usual : method.Classify(*request),
-      // While auth is off, a certificate still says who the client is.
+      // While auth is off, use the name in the client's certificate as the user.
       .user = caller.origin.user.empty() ? caller.certificate_name : caller.origin.user,
       .address = caller.address});
   if (request != nullptr) summary_->Read(*request);

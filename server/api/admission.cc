@@ -14,8 +14,8 @@ constexpr uint64_t kAdmissionTickUs = 20'000;
 constexpr uint64_t kIdleTicksMax = 5;
 // A tick counts as at most this much busy time, because the process may have been paused.
 constexpr uint64_t kBusyTickUsMax = 100'000;
-// No share is smaller than this fraction of the whole, so that a busy client can still fill
-// batches beside a thousand quiet ones.
+// Each share is at least 1/kSharesMax of the total, so that a busy client can still fill batches
+// when a thousand mostly idle clients are active too.
 constexpr size_t kSharesMax = 32;
 // The waiting requests may total this many times running_bytes_max.
 constexpr size_t kWaitingFactor = 16;
@@ -48,7 +48,8 @@ void AdmissionQueue::Add(const Arrival& arrival, std::shared_ptr<Request> reques
   const uint64_t now_us = clock_->MonotonicUs();
   const uint64_t queue_us = options_.queue_ms_max * 1'000;
   uint64_t until_us = now_us + queue_us + kPauseUsMax;
-  // Half of the client's time is left for the work, or for the refusal to reach it.
+  // Wait for at most half of the time until the client's deadline. The other half is left for
+  // executing the request, or for the refusal to reach the client.
   if (arrival.deadline_us != 0) until_us = std::min(until_us, now_us / 2 + arrival.deadline_us / 2);
   Count(&connection, &Usage::waiting_bytes, request->cost_bytes_);
   connection.waiters.push_back({std::move(request), until_us, busy_us_ + queue_us});
@@ -87,13 +88,15 @@ bool AdmissionQueue::HasRoom(const Connection& connection) const {
   return connection.running_bytes < ShareBytes(connection);
 }
 
-// Without other clients, a flood harms nobody.
+// A connection counts as flooding only while other clients are active, because it harms nobody
+// otherwise.
 bool AdmissionQueue::Floods(const Connection& connection) const {
   return tick_ < connection.floods_until_tick && ordinary_bytes_ > 0;
 }
 
-// A flood is a queue of more requests than could ever run at once, and twice as large as the load
-// of all ordinary connections. It must last for most of the time that a request may wait.
+// Marks a connection as flooding if it has more waiting requests than could ever run at once, and
+// their size is at least twice the load of all ordinary connections. Both must hold for three
+// quarters of queue_ms_max.
 void AdmissionQueue::DetectFloods() {
   const size_t others_bytes = std::exchange(ordinary_bytes_, 0);
   for (auto& [name, user] : users_) {
@@ -141,7 +144,8 @@ void AdmissionQueue::Start(Connection* connection, Request* request) {
   request->Start();
 }
 
-// A connection or user without room has a running request, whose end calls this again.
+// Skipping a connection or user without room is safe: it has a running request, and Finish calls
+// this function again.
 void AdmissionQueue::MarkReady(Connection* connection) {
   User* const user = connection->user;
   if (!connection->is_ready && !connection->waiters.empty() && HasRoom(*connection)) {

@@ -63,7 +63,8 @@ class AdmissionQueue {
   };
   // Starts or refuses the request, now or later.
   void Add(const Arrival& arrival, std::shared_ptr<Request> request);
-  // Gives the request's room to the next ones. Does nothing if the request is not running.
+  // Frees the request's capacity and starts waiting requests. Does nothing if the request is not
+  // running.
   void Finish(Request* request);
   // Destroys the waiting requests without calling them.
   void Clear();
@@ -123,7 +124,8 @@ class AdmissionQueue {
   std::list<std::shared_ptr<Request>> late_;  // have waited too long, and are not refused yet
   Usage total_;
   size_t ordinary_bytes_ = 0;  // the load of the connections without a long queue, in the last tick
-  // This clock advances only while requests finish. A pause, such as an election, is no overload.
+  // This clock advances only while requests finish, so that a pause such as an election does not
+  // count as overload.
   uint64_t busy_us_ = 0;
   bool finished_in_tick_ = false;
   uint64_t tick_ = 0;

@@ -13,8 +13,8 @@ namespace {
 
 constexpr std::string_view kKindNames[] = {"read", "write", "admin"};
 constexpr size_t kAuditTextBytesMax = 512;
-// The line of a refused request leaves out further keys beyond this size, because a client without
-// any permission could otherwise push the older lines out of the log quickly.
+// The line for a refused request omits further keys once it has this size. Otherwise a client
+// without any permission could quickly rotate the older lines out of the log.
 constexpr size_t kRefusedLineBytesMax = size_t{4} << 10;
 
 // Compares the messages, because the services for locks and elections replace the code.
@@ -33,7 +33,7 @@ std::string* AddName(std::string* line, std::string_view name) {
   return &line->append("\"").append(name).append("\":");
 }
 
-// Keys may be any bytes, and JSON has only text, so other bytes than ASCII are written as \xNN.
+// Keys may contain any bytes, but JSON allows only text, so non-ASCII bytes are written as \xNN.
 void AddText(std::string* line, std::string_view bytes) {
   *line += '"';
   for (const char c : ToPrintable(bytes, kAuditTextBytesMax)) {
@@ -78,7 +78,7 @@ Result<AuditRule> AuditRule::Parse(const std::string& text) {
 bool AuditRule::Matches(const RequestSummary& request, const Status& result) const {
   const bool has_kind = kind.has_value() ? kind == request.request_class.kind : IsDenial(result);
   if (has_kind && !prefix.has_value()) return true;
-  // A write can read too: by a transaction, or by asking for the previous value.
+  // A write request can also read data, in a transaction or by asking for the previous value.
   return std::any_of(request.keys.begin(), request.keys.end(), [&](const KeyAccess& access) {
     if (prefix.has_value() && !access.Touches(*prefix)) return false;
     if (kind == RequestKind::kRead) return access.reads;

@@ -62,8 +62,8 @@ void RoleGrantPermission(const CorePtr& core, const pb::AuthRoleGrantPermissionR
 
 // ---- reads ----
 
-// Answers from a state that has every change that was acknowledged before. `write` fills the
-// response, or returns an error.
+// Replies from a state that includes every change acknowledged before the request. `write` fills
+// the response, or returns an error.
 template <class Response, class Write>
 void AnswerFromAuth(const CorePtr& core, const Reply& reply, Write write) {
   core->Read(Core::Where::kTransport, [core, reply, write](const Result<ViewPtr>& view) {
@@ -156,8 +156,8 @@ void RoleGet(const CorePtr& core, const pb::AuthRoleGetRequest& message, const C
 
 // ---- passwords ----
 
-// Runs the tasks of one key one after the other. Each ends by a call of Done, in a later task of
-// the transport. Admission limits how many can wait.
+// Runs tasks that have the same key one at a time. Each task must end by calling Done from a later
+// task of the transport. The admission queue limits how many tasks can wait.
 class SerialTasks {
  public:
   void Add(const std::string& key, Task task) {
@@ -185,7 +185,8 @@ class Passwords final : public std::enable_shared_from_this<Passwords> {
                  .method = core_->options().bcrypt_cost == 0 ? "$y$" : "$2b$",
                  .cost = core_->options().bcrypt_cost}) {}
 
-  // Adds a user, or changes a password: the command has its hash.
+  // Hashes the password, then proposes the command that adds the user or changes the password. The
+  // command contains only the hash.
   template <class Response>
   void SetPassword(const std::string& password, AuthOp op, const Caller& caller,
                    const Reply& reply) {
@@ -255,8 +256,8 @@ class Passwords final : public std::enable_shared_from_this<Passwords> {
     });
   }
 
-  // The token belongs to the revision of the password that was checked: if the password has changed
-  // meanwhile, no member accepts it.
+  // The token carries the auth revision at which the password was checked. If the password has
+  // changed since then, no member accepts the token.
   void Answer(const auth::Tokens::Login& login, const Reply& reply) {
     const ViewPtr view = core_->view();
     const Result<std::string> token = core_->tokens().Make(login, view->auth());

@@ -23,7 +23,7 @@ struct Caller {
   bool wants_chunks = false;
   // An error if the metadata is invalid.
   Status bad_metadata;
-  // With these a client proves who it is: the token of its login, or the name in its certificate.
+  // The client's credentials: the token from its login, or the name in its certificate.
   std::string token;
   std::string certificate_name;
   std::string address;

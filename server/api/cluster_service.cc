@@ -76,8 +76,8 @@ void TryChange(const CorePtr& core, const Change& change, uint64_t began_ms,
     core->ToTransport(
         [core, change, began_ms, done = std::move(done), boxed = std::move(boxed)]() mutable {
           if (const auto* unknown = std::get_if<node::Unknown>(boxed.get())) {
-            // A change that only sets names and addresses cannot be told from another client's
-            // change.
+            // If the change only sets names and addresses, the member list cannot show whether this
+            // request or another client made it.
             if (change.ops.empty()) return std::move(done)(StatusOf(*unknown));
             return AwaitChange(core, change, began_ms + kWaitTimeoutMs, StatusOf(*unknown),
                                std::move(done));
@@ -142,8 +142,8 @@ void List(const CorePtr& core, const pb::MemberListRequest& message, const Calle
   FindMembers(core, std::move(answer));
 }
 
-// This function draws the id of the new member. The process that starts at one of the addresses
-// takes it (docs/membership.md). Until then the member is a learner, so that no quorum depends on
+// Generates a random id for the new member. The process that starts at one of its addresses claims
+// that id (docs/membership.md). Until then the member is a learner, so that no quorum depends on
 // it.
 void Add(const CorePtr& core, const pb::MemberAddRequest& message, const Caller& /*caller*/,
          const Reply& reply) {

@@ -78,8 +78,8 @@ class Core final : public std::enable_shared_from_this<Core> {
   // ---- commands and reads ----
   struct Proposal {
     kv::Operation operation;
-    // True for an operation that frees space; the node's limits on pending proposals are half as
-    // high again for it.
+    // True for an operation that frees space. The node's limits on pending proposals are 50% higher
+    // for it.
     bool essential = false;
     // If not null, gets the times of the proposal's steps. `done` keeps it alive.
     Trace* trace = nullptr;
@@ -109,13 +109,13 @@ class Core final : public std::enable_shared_from_this<Core> {
     Learners learners = Learners::kRefused;
     Access access = Access::kUser;
   };
-  // Returns whether the client has logged in at a later state than this member has, so that the
-  // member does not know its user yet.
+  // Returns whether this member has not yet applied the state at which the client logged in, so
+  // that it may not know the client's user.
   [[nodiscard]] bool IsBehind(const kv::ReadView& now, const Caller& caller) const;
   // Finds out who the caller is, and returns an error if it may not call the method.
   [[nodiscard]] Status Authorise(const kv::ReadView& now, Access access, Caller* caller);
   [[nodiscard]] const auth::Tokens& tokens() const { return tokens_; }
-  // Passwords are hashed there.
+  // Returns the executor that hashes passwords.
   [[nodiscard]] Executor& logins() const {
     return environment_.logins != nullptr ? *environment_.logins : *environment_.pool;
   }

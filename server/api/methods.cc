@@ -30,7 +30,8 @@ size_t CountFields(const google::protobuf::Descriptor& type,
   return count;
 }
 
-// A field of two bytes can take a hundred once it is parsed.
+// Limits the number of fields, because a field of two bytes on the wire can take a hundred bytes of
+// memory after parsing.
 Status CheckFieldCount(const google::protobuf::Message& prototype, std::string_view bytes,
                        size_t txn_ops_max) {
   const size_t fields_max = 50'000 + 32 * std::min(txn_ops_max, bytes.size());
@@ -116,7 +117,8 @@ class UnaryCall final : public AdmissionQueue::Request,
     accounting_ = Accounting(&core(), caller_, request_.get());
     if (why.ok()) why = accounting_.CountRequest(size_bytes_);
     if (!why.ok()) return Refuse(std::move(why));
-    // Clients of the JSON gateway share a connection id, and those of a Unix socket an address.
+    // Identify the client by both its address and its connection id: clients of the JSON gateway
+    // share one connection id, and clients of a Unix socket share one address.
     connection_ = std::hash<std::string>()(caller_.address) ^ call_.id().connection.value();
     queue_ = &core().admission(method_->info->Classify(*request_).lane);
     queue_->Add({.user = caller_.origin.user,

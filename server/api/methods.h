@@ -40,7 +40,7 @@ class Reply {
   // Returns whether the reply waits for the client to read it.
   [[nodiscard]] bool IsSending() const;
   [[nodiscard]] bool CheckClientReads() const;
-  // Gives the request's room in the admission queue to others, and returns its size in bytes.
+  // Frees the request's capacity in the admission queue, and returns the request's size in bytes.
   [[nodiscard]] size_t LeaveAdmission() const;
 
  private:

@@ -92,8 +92,8 @@ void QueueWaiter::Proclaim() {
                  });
 }
 
-// Looks for the youngest key that is older than this one. Its owner is the next in the queue before
-// this client.
+// Looks for the newest key that is older than this client's key. Its owner is directly ahead of
+// this client in the queue.
 void QueueWaiter::Poll() {
   const ViewPtr now = core_->view();
   const kv::KeyRange queue = kv::PrefixRange(PrefixOf(request_.name));
@@ -150,7 +150,8 @@ void QueueWaiter::Leave() {
   kv::DeleteRangeOp remove;
   remove.keys.begin = key_;
   txn.success.emplace_back(std::move(remove));
-  // The user may have lost the permission with which it joined.
+  // Delete the key as the cluster, because the user may have lost write permission since it joined
+  // the queue.
   Caller member;
   member.origin = kv::Origin::OfCluster();
   core_->Propose(member, {.operation = std::move(txn), .essential = true},

@@ -1,8 +1,8 @@
 // Limits the requests and bytes per second of a user, or on a key prefix (--rate-limits).
 //
-// Each member counts its own clients. A client may use the allowance of one second at once. The
-// size of a reply is known only afterwards, so a large one leaves a debt, and later requests are
-// refused until time has paid it. Belongs to the transport's executor.
+// Each member counts its own clients. A client may use one second's allowance in a burst. The size
+// of a reply is known only afterwards, so a large one can exceed the allowance; later requests are
+// then refused until it has refilled. Belongs to the transport's executor.
 #pragma once
 
 #include <cstdint>
@@ -21,7 +21,9 @@ namespace keel::api {
 struct RateLimit {
   std::string text;  // as the operator wrote it
   bool is_prefix = false;
-  std::string name;  // a prefix, a user, or "*": each user but root without such a limit of its own
+  // A prefix, a user, or "*", which means every user except root who has no such limit of their
+  // own.
+  std::string name;
   bool counts_bytes = false;
   uint64_t per_second = 0;
 

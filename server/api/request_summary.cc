@@ -20,7 +20,7 @@ constexpr RequestClass kDeleteClass = {RequestKind::kWrite, Lane::kUrgent, true}
 constexpr RequestClass kStatusClass = {RequestKind::kRead, Lane::kLocal, false};
 constexpr RequestClass kMembersClass = {RequestKind::kRead, Lane::kUrgent, false};
 constexpr RequestClass kReleaseClass = {RequestKind::kWrite, Lane::kUrgent, false};
-// Everybody can try to log in, so logins are not urgent.
+// Logins do not use the urgent lane, because any client could flood it with login attempts.
 constexpr RequestClass kLoginClass = {RequestKind::kAdmin, Lane::kReads, false};
 
 // All other methods are administrative and urgent.

@@ -46,8 +46,8 @@ void ScanQueue::Continue(uint64_t id) {
       core_->transport().PostAfter(connection.pause_us, alive_.Guard([this, id] { Continue(id); }));
 }
 
-// While many connections scan, each must first answer a ping, once. Otherwise a thousand clients
-// that never read would each be given one large reply.
+// While many connections scan, each must answer one ping to show that it reads its replies.
+// Otherwise a thousand clients that never read would each be given one large reply.
 bool ScanQueue::TryAdmitTurn(const Connection& connection) {
   constexpr size_t kTrustedConnectionsMax = 8;
   if (connection.scans.empty()) return false;

@@ -303,7 +303,7 @@ void WatchStream::Deliver(int64_t watch_id, Watcher* watcher, Result<kv::Pulled>
   }
 }
 
-// ---- how far all watchers have come ----
+// ---- progress notifications ----
 
 // Answers a progress request only when every watcher has received all its events up to the reported
 // revision.
@@ -360,7 +360,8 @@ void WatchStream::Tick() {
 void AddWatch(const std::shared_ptr<WatchDispatcher>& dispatcher, net::MethodTable* methods) {
   methods->AddStreaming(
       "/etcdserverpb.Watch/Watch",
-      // As in etcd, a client that may not watch learns it as a reply to its request.
+      // As in etcd, anyone may open the stream. A client without permission gets the error in the
+      // reply to its watch request.
       Streaming(dispatcher->core(), {.access = Core::Access::kAnyone},
                 [dispatcher](const CorePtr&, net::ServerCall call, const Caller& caller) {
                   return std::make_unique<WatchStream>(dispatcher, call, caller);

@@ -71,7 +71,8 @@ class WatchStream final : public net::CallHandler, public OpenStream, public Wat
   const CorePtr core_;
   const net::ServerCall call_;
   const Caller caller_;
-  // The state of auth by which the watchers were permitted; a later one may permit less.
+  // The auth state against which the watchers' permissions were last checked. When it changes, the
+  // stream checks them again.
   Revision auth_revision_;
   bool auth_enabled_ = false;
   const std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);

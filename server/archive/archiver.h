@@ -74,7 +74,7 @@ class ArchiveSource {
 // For metrics and alarms.
 struct ArchiveCounts {
   bool leads = false;
-  // The longest time for which an entry that is not archived may have been committed.
+  // An upper bound on how long ago the oldest entry that is not archived yet was committed.
   uint64_t exposure_ms = 0;
   Index shipped;
   uint64_t segments = 0;

@@ -105,7 +105,8 @@ Result<std::optional<ArchivePosition>> Archiver::FindEnd(const Catalogue& catalo
 Status Archiver::ResumeAt(const ArchiveSource::SourceStatus& source_status,
                           const Catalogue& catalogue, const ArchivePosition& end) {
   const bool is_noted = catalogue.HasGapNote(end.index);
-  // A base that ends a gap lies after it.
+  // Wait until this member has applied the archive's last entry. After a noted gap, wait for one
+  // more entry, because the new base must come after the gap.
   if (end.index > source_status.applied || (is_noted && end.index == source_status.applied))
     return {};
   if (end.index < source_status.log_base || is_noted) {
@@ -273,13 +274,13 @@ Status Archiver::PruneAndJoin() {
     KEEL_ASSIGN_OR_RETURN(objects, environment_.store->List());
   }
   const Catalogue catalogue = Catalogue::Of(objects);
-  // A lost segment, or the gap note of a deposed leader, may have cut the newest entries off.
+  // Write a new base at once if the segments no longer lead from the newest base to the newest
+  // entries. A lost segment or the gap note of a deposed leader can cause that.
   if (at_.has_value() && at_->index > newest_base_) {
     const auto chain = catalogue.ChainBehind(newest_base_);
     if (chain.empty() || chain.back().last < at_->index) base_due_ms_ = 0;
   }
   auto parts = backup::JoinPlan(catalogue);
-  // The newest segments are not joined, because the next leader may be reading them.
   if (parts.empty()) return {};
   return backup::JoinSegments({.store = environment_.store,
                                .key = options_.key,

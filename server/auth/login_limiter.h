@@ -1,6 +1,6 @@
-// Slows down those who guess passwords: after ten wrong ones for the same user and from the same
-// address, one attempt a second is checked. Others are not affected, so nobody can lock a user out
-// from elsewhere. Belongs to the transport's executor.
+// Slows down password guessing: after ten wrong passwords for one user from one host, only one
+// attempt per second is checked. Other users and hosts are not affected, so an attacker cannot lock
+// a user out from another host. Belongs to the transport's executor.
 #pragma once
 
 #include <cstdint>

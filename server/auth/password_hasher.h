@@ -32,7 +32,7 @@ class PasswordHasher {
   void Hash(std::string password, std::function<void(Result<std::string>)> done);
   struct Check {
     std::string password;
-    // Without a hash the check fails, after as much time as one that has a hash.
+    // If this is empty, the check fails, but takes as long as a real check.
     std::string hash;
   };
   // Calls `done` at once if the hasher remembers the password, or else later on the executor.

@@ -270,7 +270,7 @@ def a_cluster_returns_to_the_moment_before_a_mistake(cluster):
 
 @SUITE.case(starts=False)
 def without_an_archive_writes_continue_until_there_is_a_gap(cluster):
-    """Without an archive, clients can write, the alarm is on, and the log grows to its limit; then there is a gap."""
+    """While the archive is unavailable, writes succeed and the alarm is on. A full log then causes a gap."""
     start(cluster, "--archive-hold-bytes=2000000", "--log-kept-bytes=1000000")
     one = cluster.members[0]
     wait_for("a put", lambda: one.put("early", "x"))

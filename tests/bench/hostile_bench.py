@@ -3,7 +3,7 @@
 
 The other client puts small keys, one after the other: first alone, then while the hostile clients of
 tests/faults/hostile.py connect and send as much as the member accepts. They run in a process with low priority, because
-they stand for other machines. For reference, the client also writes to a member that nobody attacks. The last line shows
+they simulate other machines. For reference, the client also writes to a member that nobody attacks. The last line shows
 why the attacked member closed connections.
 
 Usage: hostile_bench.py [--server PATH/TO/keeld] [--connections N] [--kind "header bomb"] [--seconds S]
@@ -54,7 +54,7 @@ def p99(values):
 
 
 def measure(name, seconds, writer, reference):
-    """Puts keys to both members in turn, so that both meet the same noise, and prints a row of the table."""
+    """Puts keys to both members in turn, so that background load affects them equally, and prints a row of the table."""
     member, took_ms, reference_ms, peak_bytes = writer.member, [], [], 0
     cpu_before_s, began = member.cpu_s(), time.monotonic()
     while time.monotonic() < began + seconds:

@@ -86,13 +86,13 @@ def overload(options):
 
 
 def p99_ms_of_neighbours(options, streams, is_flooded):
-    """Runs long enough for several compactions of LevelDB, which decide the 99th percentile."""
+    """Returns the p99 latency of ordinary clients. The load spans several LevelDB compactions, which dominate the p99."""
     with pinned(Cluster(options.server)) as cluster, contextlib.ExitStack() as stack:
         leader = cluster.leader()
         if is_flooded:
             hostile = stack.enter_context(start_load(leader, connections=1, streams=10_000, prefix="hostile/", seconds=60))
             stack.callback(hostile.kill)
-            os.setpriority(os.PRIO_PROCESS, hostile.pid, 19)  # it stands for another machine
+            os.setpriority(os.PRIO_PROCESS, hostile.pid, 19)  # simulates a client on another machine
         return load(leader, streams=streams, seconds=20).p99_us / 1000
 
 
@@ -115,7 +115,7 @@ def enable_auth(cluster):
 
 
 def compare_with_plain(options, name, other):
-    """Loads two clusters at the same time, so that both meet the same noise, and compares their CPU time."""
+    """Compares the CPU time of two clusters. It loads both at once, so that background load affects them equally."""
     with pinned(Cluster(options.server)) as plain, pinned(other):
         sides = ((plain, ""), (other, enable_auth(other) if name == "auth" else ""))
         for operation in ("put", "get"):
@@ -157,7 +157,7 @@ def out_of_order(member, how):
 
 
 def p99_ratio(member, reference, operation):
-    """Loads two clusters at the same time, so that both meet the same noise."""
+    """Returns the ratio of two clusters' p99 latencies, measured at once so that background load affects both equally."""
     loads = [start_load(each, operation=operation, streams=1, seconds=4) for each in (member, reference)]
     return result_of(loads[0]).p99_us / result_of(loads[1]).p99_us
 

@@ -132,7 +132,7 @@ class Run:
     @staticmethod
     def run_suite(command, extra):
         """Prints the output of the suite and returns the numbers of passed and failed cases. A
-        suite without its last line has failed."""
+        suite that prints no summary line counts as failed."""
         passed, failed = 0, 1
         command = ["timeout", "--kill-after=10", str(SUITE_SECONDS), *[str(word) for word in command]]
         with subprocess.Popen(

@@ -83,7 +83,7 @@ def a_frozen_member(cluster):
     wait_for("calm", lambda: doctor(cluster, PATIENT) == [])
 
 
-# Such a member serves gRPC alone on the port that it advertises.
+# With --listen-client-http-urls, a member serves only gRPC on its advertised port.
 @SUITE.case(nodes=1, starts=False, extra=("--listen-client-http-urls=http://127.0.0.1:0", "--quota-backend-bytes=100000"))
 def http_on_a_port_of_its_own(cluster):
     cluster.members[0].start()
@@ -117,7 +117,7 @@ def a_nearly_full_quota(cluster):
 
 
 def raise_alarm(cluster, kind):
-    """Raises an alarm, for which there is no command."""
+    """Raises an alarm over gRPC, because keelctl has no command for that."""
     with grpc.insecure_channel(cluster.members[0].endpoint) as channel:
         maintenance = rpc.MaintenanceStub(channel)
         member = maintenance.Status(rpc.StatusRequest()).header.member_id

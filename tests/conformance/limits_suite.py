@@ -39,7 +39,7 @@ def a_rate_limit_names_itself_and_libkeel_waits_for_it(cluster):
     put = {"key": b64("slow/1"), "value": b64("v" * 3000)}
     replies = (post(cluster, "kv/put", put) for _ in range(100))
     contains(next(body["message"] for status, body in replies if status == 429), "prefix:slow/=1KB/s")
-    # Unlike put and get, import lets libkeel repeat its calls.
+    # Unlike put and get, import retries calls that the rate limit refuses.
     done = cluster.run_client(KEELCTL, "import", str(lines), timeout_s=60)
     equal(done.returncode, 0, done.stderr)
     wait_for("the imported key", lambda: cluster.members[0].has("slow/2", "v"))

@@ -85,7 +85,7 @@ def keelctl_works_and_says_what_is_wrong(cluster):
     equal(len(refused.stderr.splitlines()), 1, refused.stderr)
 
     def is_logged():
-        # The log names one refused client every ten seconds, and may have just named another.
+        # Connect on every poll, because the member logs at most one refused client every ten seconds.
         keelctl(cluster, "get", "tls/keel", ca="client")
         return "the client refused the certificate of this server" in member.log()[start:]
 
@@ -126,7 +126,7 @@ def refused_clients_and_the_log_hear_the_reason(cluster):
     contains(s_client(cluster, "-ign_eof", client="stranger"), "unknown ca")
 
     def is_logged():
-        # The log names one refused client every ten seconds.
+        # Connect on every poll, because the member logs at most one refused client every ten seconds.
         s_client(cluster, client="stranger")
         return "(CN=stranger) is signed by no trusted CA" in member.log()
 

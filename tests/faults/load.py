@@ -30,7 +30,7 @@ class Load:
         self.reads = [0] * readers
         self.errors = []  # pairs of the seconds since the start and the error
         self.lost = []  # acknowledged keys that a read did not find
-        # for each acknowledged put, the seconds since the start at its call and its duration
+        # For each acknowledged put: when it was sent, in seconds since the start, and how long it took.
         self.puts = []
         self.ends = threading.Event()
         self.began = time.monotonic()

@@ -24,8 +24,8 @@ from tls_cluster import PASSWORD, USER, AuthCluster, Authority
 SUITE = Suite("rotation", make=AuthCluster)
 TIMEOUT_S = 60
 PAUSE_S = 0.01
-# An election may fail requests, so a busy machine must not cause one. The default password hash
-# would take half of the time of the test.
+# The long election timeout keeps a busy machine from causing an election, which could fail requests.
+# The low bcrypt cost saves time: the default password hash would take half of the test's run time.
 FLAGS = ("--election-timeout=5000", "--bcrypt-cost=4")
 # After these errors etcd's clients log in again and repeat the request.
 TOKEN_ERRORS = ("etcdserver: invalid auth token", "etcdserver: revision of auth store is old")
@@ -84,7 +84,7 @@ class Rotation:
             yield
 
     def use_one_connection(self, member):
-        """The channel keeps the first certificates, so it cannot reconnect if the member drops it."""
+        """Uses one channel with the original certificates, so it cannot reconnect if the member closes the connection."""
         values = itertools.count()
         with self.connect(member) as channel:
             while True:

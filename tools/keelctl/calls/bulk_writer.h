@@ -21,8 +21,9 @@ class Client;
 
 namespace keel::ctl {
 
-// Splits a transaction that a server has refused, see IsTooLarge. Returns the refusal and the key
-// if the transaction has only one. Requires a transaction without compares, or with one key.
+// Splits a transaction that a server has refused as too large (see IsTooLarge) into two halves. If
+// it has only one key, returns `refusal` with that key added to the message. The transaction must
+// have no compares, or only one key.
 [[nodiscard]] Result<std::array<etcdserverpb::TxnRequest, 2>> SplitTooLarge(
     const etcdserverpb::TxnRequest& request, const Status& refusal);
 
@@ -43,7 +44,7 @@ class BulkWriter {
   Status Send(const etcdserverpb::TxnRequest& request);
   // Waits for all transactions. Returns OK if all of them succeeded.
   Status Flush();
-  // The number of transactions executed before the first one that is not.
+  // Returns how many transactions, counted from the first, have been executed without a gap.
   [[nodiscard]] uint64_t done() const;
 
  private:

@@ -67,7 +67,7 @@ class Exchange final : private net::StreamOwner {
   }
   [[nodiscard]] const std::string& text() const { return text_; }
   [[nodiscard]] const std::string& head() const { return head_; }
-  // 0: there was no HTTP answer.
+  // Returns the offset of the body, or 0 if no HTTP response has arrived.
   [[nodiscard]] size_t body_at() const { return body_at_; }
 
  private:
@@ -84,7 +84,7 @@ class Exchange final : private net::StreamOwner {
   void OnReadable() override {
     std::array<char, 65536> buffer;
     const net::ByteStream::Outcome outcome = stream_->Read(buffer);
-    // Some answers end with the connection.
+    // Some servers mark the end of a response by closing the connection.
     if (outcome.kind == net::ByteStream::Outcome::Kind::kClosed) {
       return End(body_at_ == 0 ? outcome.reason : Status());
     }

@@ -9,7 +9,8 @@ namespace {
 
 constexpr std::chrono::milliseconds kSignalPollInterval(20);
 
-// The signal that came. SIGINT does not overwrite SIGTERM: the program must still end.
+// The signal that was received. SIGINT does not overwrite SIGTERM, because the program must still
+// exit.
 volatile std::sig_atomic_t stop_requested = 0;
 
 void OnSignal(int number) {

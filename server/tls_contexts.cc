@@ -133,7 +133,8 @@ void TlsContexts::Watch(Executor* executor) {
 peers::TlsOptions TlsContexts::peers() const {
   return {.accept = peers_.get(),
           .dial = dial_ == nullptr ? peers_.get() : dial_.get(),
-          .checks_hosts = config_.peer_checks_hosts};
+          .checks_hosts = config_.peer_checks_hosts,
+          .checks_common_name = !config_.peer_tls.allowed_names.empty()};
 }
 
 void TlsContexts::AddTo(admin::Page* page) const {

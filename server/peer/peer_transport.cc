@@ -369,7 +369,13 @@ HelloReply PeerTransport::CheckCertificate(const net::tls::PeerCertificate* show
                                            const Hello& hello) const {
   if (shown == nullptr || !options_.tls.checks_hosts) return {};
   const std::vector<std::string> hosts = shown->Hosts();
-  if (hosts.empty()) return {};
+  // The certificates of clients name no hosts, and the same CA may have signed them.
+  if (hosts.empty() && options_.tls.checks_common_name) return {};
+  if (hosts.empty()) {
+    return {.refusal = Refusal::kCertificate,
+            .reason = "the certificate of member " + HexNumber(hello.from.value()) +
+                      " names no host: issue one for its peer URLs, or set --peer-cert-allowed-cn"};
+  }
   const node::MemberInfo* const member = handshake_checker_.Find(hello.from);
   const auto is_for = [shown](const std::string& url) {
     const Result<net::Address> address = net::ParseUrl(url);

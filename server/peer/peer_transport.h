@@ -38,8 +38,10 @@ namespace keel::peers {
 struct TlsOptions {
   net::tls::ContextSource* accept = nullptr;
   net::tls::ContextSource* dial = nullptr;
-  // Refuse members whose certificate names hosts, but none of their peer URLs.
+  // Refuse members whose certificate is not valid for one of their peer URLs.
   bool checks_hosts = true;
+  // `accept` allows only certain common names, so a certificate may name no host at all.
+  bool checks_common_name = false;
 };
 
 struct TransportOptions {

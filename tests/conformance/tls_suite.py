@@ -147,6 +147,21 @@ def new_certificates_are_used_without_a_restart(cluster):
     equal(run(cluster, "put", "tls/rotated", "x"), "OK\n")
 
 
+@SUITE.case
+def the_certificate_of_a_client_does_not_make_a_member(cluster):
+    leader = cluster.leader()
+    member = cluster.others(leader)[0]
+    for hosts, reason in (("", "names no host"), ("DNS:other.example", "not for the peer URLs")):
+        certificate, key = cluster.authority.issue("impostor", hosts=hosts)
+        member.stop()
+        start = len(member.log())
+        member.start(peer_client_cert_file=certificate, peer_client_key_file=key)
+        wait_for_log(member, start, reason)
+    member.stop()
+    member.start()
+    cluster.wait_healthy()
+
+
 def restart_all(cluster, client_schemes, peer_schemes):
     """Restarts one member after the other, each of which then listens with these schemes."""
     def urls(schemes, url):

@@ -39,7 +39,7 @@ class Authority:
         self._openssl(
             "-CA", self.path(f"{self.name}.pem"), "-CAkey", self.path(f"{self.name}.key"), "-subj", f"/CN={name}",
             "-addext", "basicConstraints=critical,CA:FALSE", "-addext", f"extendedKeyUsage={purposes}",
-            "-addext", f"subjectAltName={hosts}", name=name)
+            *(("-addext", f"subjectAltName={hosts}") if hosts else ()), name=name)
         return self.path(f"{name}.pem"), self.path(f"{name}.key")
 
 

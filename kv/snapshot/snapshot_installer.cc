@@ -110,6 +110,9 @@ Status MakeRestored(Engine* engine, const RestoreOptions& options) {
       state.has_compacted = true;
     }
   }
+  // A new password ends the tokens of lower auth revisions. That must include those that the old
+  // cluster issued after the backup.
+  if (state.auth_enabled) state.auth_revision = state.auth_revision + options.bump_revision;
   batch.Put(key, EncodeState(state));
   KEEL_RETURN_IF_ERROR(engine->Write(batch, options.applied));
   return engine->Sync();

@@ -103,6 +103,18 @@ TEST_F(SnapshotTest, RefusesASnapshotOlderThanTheStore) {
   EXPECT_EQ(installer.Add(chunks[0]).code(), Code::kFailedPrecondition);
 }
 
+TEST_F(SnapshotTest, ANewPasswordAfterARestoreEndsLoginsFromAfterTheBackup) {
+  world_.Apply(AuthOp{.action = AuthAction::kUserAdd, .user = "root", .secret = "old"});
+  world_.Apply(AuthOp{.action = AuthAction::kUserGrantRole, .user = "root", .role = "root"});
+  world_.Apply(AuthOp{.action = AuthAction::kEnable});
+  const Origin later{.user = "root", .auth_revision = world_.store().state().auth_revision + 5};
+  ASSERT_TRUE(MakeRestored(&world_.engine(), {.applied = world_.store().state().applied}).ok());
+  world_.Restart();
+  world_.Apply(AuthOp{.action = AuthAction::kUserSetPassword, .user = "root", .secret = "new"},
+               {.user = "root", .auth_revision = world_.store().state().auth_revision});
+  EXPECT_EQ(world_.store().view()->auth().CheckUser(later), KvError::kAuthOldRevision);
+}
+
 TEST_F(SnapshotTest, RestoredStoreStartsWithHigherRevisions) {
   world_.Apply(ArchiveMarkOp{Index(2)});
   auto installer = Installer();

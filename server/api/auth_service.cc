@@ -295,6 +295,21 @@ void UserAdd(const std::shared_ptr<Passwords>& passwords, const CorePtr& core,
   passwords->SetPassword<pb::AuthUserAddResponse>(message.password(), std::move(op), caller, reply);
 }
 
+// As in etcd, a request without a password or hash locks the user out until the next change.
+void UserChangePassword(const std::shared_ptr<Passwords>& passwords, const CorePtr& core,
+                        const pb::AuthUserChangePasswordRequest& message, const Caller& caller,
+                        const Reply& reply) {
+  using Response = pb::AuthUserChangePasswordResponse;
+  AuthOp op{.action = AuthAction::kUserSetPassword, .user = message.name()};
+  if (!message.password().empty()) {
+    return passwords->SetPassword<Response>(message.password(), std::move(op), caller, reply);
+  }
+  const auto hash = net::DecodeBase64(message.hashedpassword());
+  if (!hash.has_value()) return reply.Fail(StatusOf(ApiError::kBadRequest));
+  op.secret = hash->empty() ? "!" : *hash;  // no password has the hash "!"
+  ProposeAuth<Response>(core, std::move(op), caller, reply);
+}
+
 void AddPasswords(const CorePtr& core, const std::string& service, net::MethodTable* methods) {
   const auto passwords = std::make_shared<Passwords>(core);
   methods->AddUnary(
@@ -314,11 +329,9 @@ void AddPasswords(const CorePtr& core, const std::string& service, net::MethodTa
       service + "UserChangePassword",
       Unary<pb::AuthUserChangePasswordRequest>(
           core, {.access = Core::Access::kRoot},
-          [passwords](const CorePtr&, const pb::AuthUserChangePasswordRequest& message,
+          [passwords](const CorePtr& shared, const pb::AuthUserChangePasswordRequest& message,
                       const Caller& caller, const Reply& reply) {
-            passwords->SetPassword<pb::AuthUserChangePasswordResponse>(
-                message.password(),
-                {.action = AuthAction::kUserSetPassword, .user = message.name()}, caller, reply);
+            UserChangePassword(passwords, shared, message, caller, reply);
           }));
 }
 

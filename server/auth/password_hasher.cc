@@ -38,6 +38,11 @@ Result<std::string> PasswordHasher::HashNow(const std::string& password) const {
   if (password.find('\0') != std::string::npos) {
     return InvalidArgument("invalid password: it contains a zero byte");
   }
+  if (password.size() >= CRYPT_MAX_PASSPHRASE_SIZE) {
+    return InvalidArgument("invalid password: it has " + std::to_string(password.size()) +
+                           " bytes, and the limit is " +
+                           std::to_string(CRYPT_MAX_PASSPHRASE_SIZE - 1));
+  }
   char setting[CRYPT_GENSALT_OUTPUT_SIZE];
   // Without random bytes from the caller, libxcrypt gets the salt from the system.
   if (crypt_gensalt_rn(options_.method.c_str(), options_.cost, nullptr, 0, setting,

@@ -75,6 +75,10 @@ TEST_F(PasswordHasherTest, CachesCorrectPasswordsUntilTheHashChanges) {
   EXPECT_EQ(right, false) << "the old password must fail after a change";
 }
 
+TEST_F(PasswordHasherTest, RefusesAPasswordThatIsTooLong) {
+  EXPECT_EQ(hasher_.HashNow(std::string(512, 'p')).status().code(), Code::kInvalidArgument);
+}
+
 TEST_F(PasswordHasherTest, RefusesPasswordsWithAZeroByte) {
   EXPECT_FALSE(hasher_.HashNow(std::string("a\0b", 3)).ok());
 }

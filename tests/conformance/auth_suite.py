@@ -121,6 +121,16 @@ def a_new_password_counts_at_once(cluster):
 
 
 @SUITE.case
+def a_change_without_a_password_lets_nobody_in(cluster):
+    token = post(cluster, "auth/authenticate", {"name": "root", "password": "root's password"})[1]["token"]
+    equal(post(cluster, "auth/user/changepw", {"name": "bob"}, token)[0], 200)
+    for password in ("", "!", "new"):
+        equal(post(cluster, "auth/authenticate", {"name": "bob", "password": password})[0], 400)
+    equal(post(cluster, "auth/user/changepw", {"name": "bob", "password": "newer"}, token)[0], 200)
+    equal(post(cluster, "auth/authenticate", {"name": "bob", "password": "newer"})[0], 200)
+
+
+@SUITE.case
 def auth_can_be_disabled(cluster):
     run(cluster, *ANN, "auth", "disable", fails_with="permission denied")
     run(cluster, *ROOT, "auth", "disable")

@@ -27,9 +27,6 @@ bool IsDuration(const char* /*flag*/, const std::string& value) {
 bool IsPositiveDuration(const char* /*flag*/, const std::string& value) {
   return ParseDurationNs(value).value_or(0) > 0;
 }
-bool IsStreamCount(const char* /*flag*/, uint64_t value) {
-  return value >= 1 && value <= 1'000'000;
-}
 bool IsBcryptCost(const char* /*flag*/, uint64_t value) {
   return value == 0 || (value >= 4 && value <= 31);
 }
@@ -186,8 +183,9 @@ DEFINE_uint64(max_txn_ops, 128,
               "Requests: Largest number of operations in a transaction, at least 1.");
 DEFINE_validator(max_txn_ops, IsPositive);
 DEFINE_uint64(max_concurrent_streams, 10'000,
-              "Requests: Largest number of open calls on a connection, from 1 to 1000000.");
-DEFINE_validator(max_concurrent_streams, IsStreamCount);
+              "Requests: Largest number of open calls on a connection, at least 1; more than "
+              "1000000 counts as 1000000.");
+DEFINE_validator(max_concurrent_streams, IsPositive);
 DEFINE_uint32(max_inflight_bytes, 8 << 20,
               "Requests: Largest size of the writes in progress, and likewise of the reads, at "
               "least 1; each counts as 4096 bytes more, and further ones wait.");
@@ -346,7 +344,7 @@ Result<Config> MakeConfig() {
       .archive_hold_bytes = FLAGS_archive_hold_bytes,
       .request_bytes_max = FLAGS_max_request_bytes,
       .txn_ops_max = FLAGS_max_txn_ops,
-      .streams_max = FLAGS_max_concurrent_streams,
+      .streams_max = std::min<uint64_t>(FLAGS_max_concurrent_streams, 1'000'000),
       .slow_request_ms = Milliseconds(FLAGS_warning_unary_request_duration),
       .slow_apply_ms = Milliseconds(FLAGS_warning_apply_duration),
       .watch_progress_interval_ms = Milliseconds(FLAGS_watch_progress_notify_interval),

@@ -83,6 +83,13 @@ Status CheckCertificate(const Options& options, bool needs_ca, const std::string
     return InvalidArgument(prefix + "client-cert-auth needs " + prefix +
                            "trusted-ca-file, with the CAs that sign these certificates");
   }
+  // Without a CA nobody has to show a certificate, so these flags would keep nobody out.
+  const bool restricts =
+      !options.crl_file.empty() || !options.allowed_names.empty() || !options.allowed_hosts.empty();
+  if (restricts && options.trusted_ca_file.empty()) {
+    return InvalidArgument("a revocation list or a list of allowed names needs " + prefix +
+                           "trusted-ca-file, with the CAs that sign the certificates");
+  }
   return {};
 }
 

@@ -10,6 +10,7 @@
 #include <openssl/hmac.h>
 #include <openssl/pem.h>
 #include <openssl/rsa.h>
+#include <openssl/x509.h>
 
 #include <algorithm>
 #include <array>
@@ -157,6 +158,12 @@ Result<Jwt::Key> Jwt::ReadKey(const Method& method, const std::string& pem, bool
   char no_passphrase[] = "";
   Key key(is_private ? PEM_read_bio_PrivateKey(source.get(), nullptr, nullptr, no_passphrase)
                      : PEM_read_bio_PUBKEY(source.get(), nullptr, nullptr, no_passphrase));
+  // As in etcd, the public key may be that of a certificate.
+  if (key == nullptr && !is_private && BIO_reset(source.get()) > 0) {
+    const std::unique_ptr<X509, decltype(&X509_free)> certificate(
+        PEM_read_bio_X509(source.get(), nullptr, nullptr, no_passphrase), X509_free);
+    if (certificate != nullptr) key.reset(X509_get_pubkey(certificate.get()));
+  }
   const std::string which = is_private ? "priv-key" : "pub-key";
   if (key == nullptr) return InvalidArgument(which + " is not a PEM file with a key");
   const int id = EVP_PKEY_get_base_id(key.get());

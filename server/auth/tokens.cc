@@ -48,7 +48,7 @@ Result<std::string> ReadFile(const std::string& path) {
 }  // namespace
 
 Status Tokens::ReadFlag(const std::string& value, Options* options) {
-  if (value == "simple") return {};
+  if (value.empty() || value == "simple") return {};
   const std::string known = "choose simple, or jwt,sign-method=RS256,priv-key=FILE,pub-key=FILE";
   if (value.substr(0, value.find(',')) != "jwt") {
     return InvalidArgument("invalid --auth-token \"" + value + "\": " + known);

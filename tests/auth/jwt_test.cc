@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "net/metadata.h"
+#include "net/tls/issue.h"
 
 namespace keel::auth {
 namespace {
@@ -79,6 +80,15 @@ TEST(Jwt, EveryMethodSignsWhatThePublicKeyVerifies) {
 }
 
 // RFC 8725, 2.1: a forger must not choose the method, least of all none.
+TEST(Jwt, ThePublicKeyMayBeInACertificate) {
+  const net::tls::KeyPair pair = net::tls::IssueCertificate({.common_name = "signer"}).value();
+  const std::string token =
+      Make({.method = "ES256", .private_key = pair.key})->Sign(kClaims).value();
+  const auto verifier = Make({.method = "ES256", .public_key = pair.certificate});
+  ASSERT_NE(verifier, nullptr);
+  EXPECT_TRUE(verifier->Verify(token).has_value());
+}
+
 TEST(Jwt, TheTokenDoesNotChooseTheMethod) {
   const KeyPair keys = MakeKey("RS256");
   const auto verifier = Make({.method = "RS256", .public_key = keys.public_key});

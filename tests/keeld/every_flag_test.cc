@@ -63,7 +63,7 @@ const Example kExamples[] = {
     {"archive-hold-bytes", "1", "0"},
     {"max-request-bytes", "1", "0"},
     {"max-txn-ops", "1", "0"},
-    {"max-concurrent-streams", "1000000", "1000001"},
+    {"max-concurrent-streams", "4294967295", "0"},
     {"warning-unary-request-duration", "0", "-1s"},
     {"warning-apply-duration", "1s", "1"},
     {"watch-progress-notify-interval", "1s", "1"},

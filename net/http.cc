@@ -18,9 +18,16 @@ std::string HttpAccess::OriginFor(std::string_view origin) const {
   return !origin.empty() && Contains(origins, origin) ? std::string(origin) : std::string();
 }
 
-bool HttpAccess::KnowsHost(std::string_view host) const {
+std::optional<HttpResponse> HttpAccess::Intercept(const Request& request) const {
+  const std::string_view host = request.host;
   const size_t end = host.starts_with('[') ? host.find(']') + 1 : host.find(':');
-  return Contains(hosts, host.substr(0, end));
+  if (!Contains(hosts, host.substr(0, end))) {
+    return HttpResponse{.status = 421,
+                        .body = "this server does not know the host \"" + std::string(host) +
+                                "\": add it to --host-whitelist\n"};
+  }
+  if (request.method == "OPTIONS") return HttpResponse();
+  return std::nullopt;
 }
 
 }  // namespace keel::net

@@ -7,6 +7,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <unordered_map>
@@ -100,8 +101,13 @@ struct HttpAccess {
   // Returns the Access-Control-Allow-Origin value for a request from `origin`, or an empty string
   // if that origin is not allowed.
   [[nodiscard]] std::string OriginFor(std::string_view origin) const;
-  // `host` is the value of the header, with or without a port.
-  [[nodiscard]] bool KnowsHost(std::string_view host) const;
+  // Returns the response to a request that needs no handler: one for an unknown host, or a CORS
+  // preflight. `host` is the value of the header, with or without a port.
+  struct Request {
+    std::string_view method;
+    std::string_view host;
+  };
+  [[nodiscard]] std::optional<HttpResponse> Intercept(const Request& request) const;
 };
 
 // Maps methods and paths to handlers. Filled at start and constant afterwards, as MethodTable is.

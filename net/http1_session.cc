@@ -188,7 +188,10 @@ void Http1Session::Dispatch() {
   }
   const CallId call{id_, StreamId(request_number_)};
   allowed_origin_ = environment_.table->access().OriginFor(View(message[http::field::origin]));
-  if (HandleAccess(call, method, View(message[http::field::host]))) return;
+  const std::string_view host = View(message[http::field::host]);
+  if (auto response = environment_.table->access().Intercept({.method = method, .host = host})) {
+    return Respond(call, *std::move(response));
+  }
   const HttpTable::Match match = environment_.table->Find(method, path);
   if (match.handler == nullptr) {
     const char* const text = match.status == 405 ? "method not allowed\n" : "not found\n";
@@ -201,18 +204,6 @@ void Http1Session::Dispatch() {
                     .headers = headers,
                     .body = message.body(),
                     .peer = environment_.peer});
-}
-
-bool Http1Session::HandleAccess(CallId call, std::string_view method, std::string_view host) {
-  if (!environment_.table->access().KnowsHost(host)) {
-    Respond(call, {.status = 421,
-                   .body = "this server does not know the host \"" + std::string(host) +
-                           "\": add it to --host-whitelist\n"});
-    return true;
-  }
-  if (method != "OPTIONS") return false;
-  Respond(call, {});
-  return true;
 }
 
 void Http1Session::Refuse(int status) {

@@ -88,8 +88,6 @@ class Http1Session final : public Session, public HttpSink {
   void FormatHead(const HttpResponse& response, std::string_view length);
   void AppendChunk(std::string_view bytes);
   void EndResponse();
-  // Refuses a request for a host that is not allowed, and answers CORS preflight requests.
-  [[nodiscard]] bool HandleAccess(CallId call, std::string_view method, std::string_view host);
   [[nodiscard]] bool IsCurrent(CallId call, State state) const {
     return state_ == state && call.stream.value() == request_number_;
   }

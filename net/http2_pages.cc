@@ -42,7 +42,11 @@ void Http2Pages::OnEnd(StreamId stream) {
   const std::string_view target = request.fields.Find(":path").value_or(std::string_view());
   const size_t question = std::min(target.find('?'), target.size());
   const std::string path(target.substr(0, question));
-  if (method == "OPTIONS") return Respond(call, {});
+  const std::string_view host =
+      request.fields.Find(":authority").value_or(request.fields.Find("host").value_or(""));
+  if (auto response = environment_.table->access().Intercept({.method = method, .host = host})) {
+    return Respond(call, *std::move(response));
+  }
   const HttpTable::Match match = environment_.table->Find(method, path);
   if (match.handler == nullptr) {
     const char* const text = match.status == 405 ? "method not allowed\n" : "not found\n";

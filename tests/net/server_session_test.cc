@@ -86,6 +86,15 @@ TEST_F(ServerSessionTest, ServesPagesOverHttp2) {
   EXPECT_EQ(bodies[9], "the body is too large\n");
 }
 
+TEST_F(ServerSessionTest, RefusesAnUnknownHostOverHttp2) {
+  pages_.SetAccess({.hosts = {"me"}});
+  const std::string request = frames::Headers(
+      1, {{":method", "GET"}, {":scheme", "https"}, {":path", "/health"}, {":authority", "evil"}},
+      frames::kEndHeaders | frames::kEndStream);
+  session_.Receive(frames::Preface() + request, kServerNowUs);
+  EXPECT_NE(Take(&session_).find("add it to --host-whitelist"), std::string::npos);
+}
+
 TEST_F(ServerSessionTest, ClosesWhenTheFirstBytesDoNotArriveInTime) {
   session_.Receive("PRI * HTTP", kServerNowUs);
   EXPECT_EQ(Take(&session_), "");

@@ -121,7 +121,9 @@ void Node::OnPeerMessage(NodeId from, PeerMessage message) {
       void operator()(const Forward& m) const { node.OnForward(from, m); }
       void operator()(const ForwardReply& m) const { node.OnForwardReply(from, m); }
       void operator()(SnapshotChunk& m) const {
-        node.receiver_.OnChunk(from, std::move(m), node.core_->applied());
+        // A member that has lost its state also needs a snapshot that ends where its log begins.
+        const Index applied = node.core_->state_lost() ? Index() : node.core_->applied();
+        node.receiver_.OnChunk(from, std::move(m), applied);
       }
       void operator()(const SnapshotAck& m) const { node.sender_.OnAck(from, m); }
       void operator()(const LeaseRequest& m) const { node.OnLeaseRequest(from, m); }

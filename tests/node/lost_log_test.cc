@@ -119,5 +119,25 @@ TEST(LostLog, ANewLogRemembersItsFirstIndexWithoutTheState) {
   EXPECT_EQ(lost.node().core().log().base(), base);
 }
 
+// The leader's snapshot then ends exactly where the member's log begins.
+TEST(LostLog, ALostStateIsRepairedWithoutANewWrite) {
+  SimCluster cluster({.seed = 13});
+  ASSERT_TRUE(cluster.RunUntilSettled());
+  ASSERT_TRUE(cluster.RunUntilEqual());
+  cluster.world().RunFor(5'000'000);  // the state becomes durable
+  SimMember& lost = AFollowerOf(&cluster);
+  lost.KillProcess();
+  LoseLog(&lost);
+  ASSERT_TRUE(lost.Start().ok());
+  cluster.world().RunFor(5'000'000);
+  ASSERT_EQ(lost.node().core().log().base().index, cluster.Leader()->node().core().commit());
+  lost.KillProcess();
+  ASSERT_TRUE(lost.LoseState().ok());
+  ASSERT_TRUE(lost.Start().ok());
+  ASSERT_TRUE(lost.node().core().state_lost());
+  EXPECT_TRUE(
+      cluster.world().RunUntil([&] { return !lost.node().core().state_lost(); }, 30'000'000));
+}
+
 }  // namespace
 }  // namespace keel::node_test

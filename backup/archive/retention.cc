@@ -43,7 +43,7 @@ std::vector<std::string> PrunePlan(const PruneOptions& options, const Catalogue&
     const auto header = ReadFileHeader(options.files, *path);
     const bool is_old = header.ok() && header->saved_ms <= options.from_ms &&
                         (!options.checks_log_time || base.time_ms <= options.from_ms);
-    if (is_old) floor = &base;
+    if (is_old && (!options.is_intact || options.is_intact(base))) floor = &base;
   }
   std::vector<std::string> names;
   if (floor == nullptr) return names;

@@ -5,6 +5,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <string>
 #include <vector>
 
@@ -22,6 +23,8 @@ struct PruneOptions {
   // Whether a base must also be old enough by log time, which never goes back. Log time stays ahead
   // permanently after one write with a time that is far in the future.
   bool checks_log_time = true;
+  // Reads a whole base before older ones are given up for it. If empty, only its header is read.
+  std::function<bool(const BaseObject&)> is_intact;
 };
 // Returns the objects that no restore to `from_ms` or later needs, in the order in which they must
 // be deleted. The age of a base comes from the clock of the leader that saved it.

@@ -21,6 +21,8 @@ class Pass {
   explicit Pass(const VerifyOptions& options) : options_(options) {}
 
   Result<ArchiveReport> Run() {
+    // Read the tip first: a running leader may add segments and a newer tip during the pass.
+    const Result<std::string> tip = options_.store->Get(std::string(kTipName));
     KEEL_ASSIGN_OR_RETURN(const auto objects, options_.store->List());
     catalogue_ = Catalogue::Of(objects);
     if (catalogue_.bases.empty() && catalogue_.segments.empty()) {
@@ -43,7 +45,7 @@ class Pass {
     HoldBasesToEntries();
     if (!catalogue_.bases.empty()) report_.EndWith(catalogue_.bases.back());
     ReadGapNotes();
-    ReadTip();
+    CheckTip(tip);
     return std::move(report_);
   }
 
@@ -210,13 +212,18 @@ class Pass {
     }
   }
 
-  void ReadTip() {
+  void CheckTip(const Result<std::string>& bytes) {
     report_.whole_until_ms = report_.end.time_ms;
-    if (!catalogue_.has_tip) return;
-    const auto bytes = options_.store->Get(std::string(kTipName));
+    if (bytes.status().code() == Code::kNotFound) return;
     const auto tip = bytes.ok() ? DecodeTip(*bytes) : Result<Tip>(bytes.status());
-    if (tip.ok()) return report_.ApplyTip(*tip);
-    report_.problems.emplace_back(tip.status().message());
+    if (!tip.ok()) return void(report_.problems.emplace_back(tip.status().message()));
+    report_.ApplyTip(*tip);
+    // Damage and gaps also end the archive early, and they are reported already.
+    const Index end = report_.end.index;
+    if (tip->at.index <= end || !report_.problems.empty() || catalogue_.HasGapNote(end)) return;
+    report_.problems.push_back("the entries from index " + std::to_string(end.value() + 1) +
+                               " to " + std::to_string(tip->at.index.value()) +
+                               " are missing: the newest segments were lost");
   }
 
   const VerifyOptions& options_;

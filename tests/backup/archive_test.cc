@@ -305,6 +305,33 @@ TEST_F(ArchiveTest, PruningKeepsAllObjectsOfTheRetentionTime) {
   EXPECT_EQ(archive.Verify()->begin.time_ms, 5'090u);
 }
 
+TEST_F(ArchiveTest, PruningKeepsAnOlderBaseIfTheNewerOneIsDamaged) {
+  ArchiveWorld archive(&files_, "/archive");
+  Fill(&archive);
+  archive.WriteBase(/*begins_chain=*/false);
+  const std::string name = archive.Listed().bases.back().name;
+  const std::string bytes = archive.store().Get(name).value();
+  ASSERT_TRUE(archive.store().Put(name, bytes.substr(0, bytes.size() - 1)).ok());
+  PruneOptions options{.files = &files_, .store = &archive.store(), .from_ms = 9'000};
+  options.is_intact = [&](const BaseObject& base) {
+    return CheckBase({.files = &files_, .store = &archive.store()}, base).ok();
+  };
+  EXPECT_THAT(PrunePlan(options, archive.Listed()), IsEmpty());
+}
+
+TEST_F(ArchiveTest, TheTipShowsThatTheNewestSegmentsWereLost) {
+  ArchiveWorld archive(&files_, "/archive");
+  Fill(&archive);
+  archive.Put("k", "v", 6'000);
+  const std::string newest = archive.Seal();
+  const Tip tip{.cluster_id = ArchiveWorld::kCluster, .at = archive.at(), .whole_until_ms = 7'000};
+  ASSERT_TRUE(archive.store().Put(std::string(kTipName), EncodeTip(tip)).ok());
+  EXPECT_THAT(archive.Verify()->problems, IsEmpty());
+  ASSERT_TRUE(archive.store().Remove(newest).ok());
+  EXPECT_THAT(archive.Verify()->problems,
+              testing::ElementsAre(testing::HasSubstr("newest segments")));
+}
+
 TEST_F(ArchiveTest, AFailedPutLeavesNoIncompleteObject) {
   ArchiveWorld archive(&files_, "/archive");
   Fill(&archive);

@@ -184,9 +184,22 @@ ExitCode RunArchivePrune(Context& context) {
   const uint64_t keep_ms = context.flags().DurationUs("keep") / 1000;
   const uint64_t now_ms = net::SystemClock().WallMs();
   const uint64_t from_ms = now_ms - std::min(now_ms, keep_ms);
+  const backup::VerifyOptions archive{
+      .files = &(*named)->files, .store = (*named)->store.get(), .key = (*named)->key};
+  Status unreadable;
+  const auto is_intact = [&](const backup::BaseObject& base) {
+    const Status checked = backup::CheckBase(archive, base).status();
+    if (checked.code() == Code::kDataLoss) {
+      context.terminal().Note(std::string(checked.message()) + ": keeping an older base");
+    } else if (!checked.ok()) {
+      unreadable = checked;
+    }
+    return checked.ok();
+  };
   const auto names = backup::PrunePlan(
-      {.files = &(*named)->files, .store = (*named)->store.get(), .from_ms = from_ms},
+      {.files = archive.files, .store = archive.store, .from_ms = from_ms, .is_intact = is_intact},
       (*named)->catalogue);
+  if (!unreadable.ok()) return FailForArchive(context, unreadable);
   const bool is_dry = context.flags().Switch("dry-run");
   // The old objects may be removed only because newer ones replace them, so make those durable
   // first.

@@ -143,6 +143,20 @@ def an_import_skips_only_lines_that_it_has_imported(cluster):
     run(cluster, "import", path)
     equal(count(cluster, "first/"), 1000, "after a deletion")
 
+    saved, changed = os.path.join(cluster.directory, "saved"), [(key, "changed") for key, _ in first]
+    run(cluster, "snapshot", "save", saved, endpoints=cluster.members[:1])
+    with Cluster(cluster.program, nodes=1, starts=False) as restored:
+        member = restored.members[0]
+        for damaged_line in (551, None):  # both restores make a cluster with the same id
+            shutil.rmtree(member.data_dir, ignore_errors=True)
+            run(cluster, "snapshot", "restore", saved, f"--name={member.name}", f"--data-dir={member.data_dir}",
+                f"--initial-cluster={restored.initial}", "--initial-cluster-token=test")
+            restored.start()
+            write_export(path, changed, damaged_line=damaged_line)
+            keelctl(restored, "import", path)
+            equal(run(restored, "get", "first/0000", "--print-value-only"), "changed\n", "after a restore")
+            member.kill()
+
     third = [(f"third/{number:04}", "x") for number in range(600)]
     write_export(path, third, damaged_line=551)
     keelctl(cluster, "import", path)

@@ -10,6 +10,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include <cstdlib>
 #include <deque>
 #include <fstream>
 #include <optional>
@@ -69,6 +70,7 @@ class Import {
         method::kStatus, pb::StatusRequest(), {.is_idempotent = true});
     if (!status.ok()) return status.status();
     cluster_id_ = status->header().cluster_id();
+    began_revision_ = status->header().revision();
     KEEL_RETURN_IF_ERROR(FindStart());
     bulk_.emplace(BulkWriter::Options{.calls = context_.calls().options()});
     const Status done = PutAll();
@@ -118,22 +120,26 @@ class Import {
                     " is incomplete: its last line is missing; export the keys again");
   }
 
-  // Returns the text of the progress file after the lines up to `position` have been imported.
+  // Returns the text of the progress file after the lines up to `position` have been imported,
+  // without the revision at its end.
   [[nodiscard]] std::string NoteOf(const Position& position) const {
     return std::to_string(position.lines) + " lines, checksum " + Hex(position.checksum) +
-           ", cluster " + Hex(cluster_id_) + (options_.only_new ? ", only new keys\n" : "\n");
+           ", cluster " + Hex(cluster_id_) + (options_.only_new ? ", only new keys" : "") +
+           ", began at revision ";
   }
 
-  // Returns whether the cluster has the key of this line.
-  Result<bool> HasKeyOf(const std::string& text) {
+  // Returns whether the key of this line was written after `revision`. A cluster that was restored
+  // again may have the same id, and the key with its old value.
+  Result<bool> WasImported(const std::string& text, int64_t revision) {
     KEEL_ASSIGN_OR_RETURN(const ExportLine line, ParseExportLine(text));
     if (line.kind != ExportLine::Kind::kKey) return true;
     pb::RangeRequest request;
     request.set_key(line.kv.key());
-    request.set_count_only(true);
+    request.set_keys_only(true);
+    request.set_min_mod_revision(revision + 1);
     const auto answer = context_.calls().Any<pb::RangeResponse>(method::kRange, request);
     if (!answer.ok()) return answer.status();
-    return answer->count() > 0;
+    return answer->kvs_size() > 0;
   }
 
   // Skips the lines that an earlier run has imported, if the file, the cluster and the flags are
@@ -154,19 +160,22 @@ class Import {
       last = text;
     }
     position.checksum = checksum.Digest();
-    if (*note != NoteOf(position)) {
+    const std::string expected = NoteOf(position);
+    if (!note->starts_with(expected)) {
       context_.terminal().Note(
           note_path_ +
           " belongs to another file, cluster or mode of import: starting with the first line");
       return {};
     }
-    KEEL_ASSIGN_OR_RETURN(const bool has_last_key, HasKeyOf(last));
-    if (!has_last_key) {
+    const int64_t revision = std::strtoll(note->c_str() + expected.size(), nullptr, 10);
+    KEEL_ASSIGN_OR_RETURN(const bool was_imported, WasImported(last, revision));
+    if (!was_imported) {
       context_.terminal().Note(
-          "the keys of the earlier run no longer exist: starting with the first line");
+          "the cluster lacks writes of the earlier run: starting with the first line");
       return {};
     }
     skipped_ = position.lines;
+    began_revision_ = revision;
     context_.terminal().Note("continuing after line " + std::to_string(skipped_) +
                              " (use --restart to start with the first line)");
     return {};
@@ -217,7 +226,7 @@ class Import {
   Status WriteNote() {
     Account();
     if (committed_.lines == 0) return {};
-    return WriteFile(note_path_, NoteOf(committed_));
+    return WriteFile(note_path_, NoteOf(committed_) + std::to_string(began_revision_) + "\n");
   }
 
   Status Finish(uint64_t expected) {
@@ -237,7 +246,8 @@ class Import {
   const std::string note_path_;
   Progress progress_;
   uint64_t cluster_id_ = 0;
-  uint64_t skipped_ = 0;  // lines whose keys are in
+  int64_t began_revision_ = 0;  // the cluster's revision before the first run
+  uint64_t skipped_ = 0;        // lines that an earlier run has imported
   Position read_;
   pb::TxnRequest request_;
   size_t batch_bytes_ = 0;

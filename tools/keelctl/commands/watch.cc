@@ -58,7 +58,8 @@ Result<WatchCommand> WatchRequestOf(const Context& context, const FlagValues& fl
   request.range.begin = words[0].empty() ? std::string(1, '\0') : words[0];
   if (words.size() == 2) request.range.end = words[1];
   if (prefix) request.range.end = PrefixEnd(words[0]);
-  request.start = Revision(static_cast<uint64_t>(std::max<int64_t>(flags.Integer("rev"), 0)));
+  if (flags.Integer("rev") < 0) return InvalidArgument("--rev must not be negative");
+  request.start = Revision(static_cast<uint64_t>(flags.Integer("rev")));
   request.previous = flags.Switch("prev-kv");
   request.progress = flags.Switch("progress-notify");
   // Like etcdctl, print only the reports that the server sends without a request.

@@ -18,6 +18,7 @@ class KeyWatcher final : public WatchTarget {
   ~KeyWatcher() override { Stop(); }
 
   // Starts to wait, or starts again. `on_change` is called once, later, and may call Await() again.
+  // It must not destroy this object.
   void Await(const kv::WatchRequest& request);
   void Stop();
 

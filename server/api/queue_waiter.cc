@@ -27,12 +27,10 @@ QueueWaiter::QueueWaiter(std::shared_ptr<WatchDispatcher> dispatcher, const Call
       // One call becomes several commands, which cannot share the sequence number of its session.
       caller_(WithoutSession(caller)),
       request_(std::move(queue_request)),
-      done_(std::move(done)) {}
+      done_(std::move(done)),
+      follower_(dispatcher_, [this] { Poll(); }) {}
 
-void QueueWaiter::Start() {
-  follower_ = std::make_unique<KeyWatcher>(dispatcher_, [this] { Poll(); });
-  request_.lease.IsNone() ? Grant() : Join();
-}
+void QueueWaiter::Start() { request_.lease.IsNone() ? Grant() : Join(); }
 
 void QueueWaiter::Grant() {
   request_.lease = kv::LeaseId(core_->GenerateId());
@@ -123,14 +121,14 @@ void QueueWaiter::OnPreviousKey(const Result<std::string>& before, Revision at, 
   if (!before->empty()) {
     kv::WatchRequest request{.keys = {.begin = *before}, .start = at.Next()};
     request.without_puts = true;
-    return follower_->Await(request);
+    return follower_.Await(request);
   }
   if (!has_key) return Finish(StatusOf(request_.expired));
   Finish(Turn{.key = key_, .revision = revision_, .lease = request_.lease, .now = at});
 }
 
 void QueueWaiter::Finish(Result<Turn> result) {
-  follower_.reset();
+  follower_.Stop();
   if (!result.ok() && has_created_key_) Leave();
   if (!result.ok()) result = AsEtcdClientError(result.status());
   if (done_) std::move(done_)(std::move(result));
@@ -140,7 +138,7 @@ void QueueWaiter::GiveUp() {
   if (given_up_ || !done_) return;
   given_up_ = true;
   done_ = Done();
-  follower_.reset();
+  follower_.Stop();
   if (!revision_.IsNone()) Leave();
 }
 

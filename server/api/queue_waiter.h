@@ -62,7 +62,7 @@ class QueueWaiter final : public std::enable_shared_from_this<QueueWaiter> {
   Done done_;
   std::string key_;
   Revision revision_;
-  std::unique_ptr<KeyWatcher> follower_;
+  KeyWatcher follower_;
   bool has_created_key_ = false;
   bool given_up_ = false;
 };

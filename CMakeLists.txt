@@ -11,13 +11,13 @@ include(keel_targets)
 enable_testing()
 
 # The layers, lowest first (docs/architecture.md). A folder joins the build when it exists.
-foreach(folder base api raft wal kv net backup server client tools tests jepsen examples)
+foreach(folder base api raft wal kv net backup encryption server client tools tests jepsen examples)
   if(EXISTS ${CMAKE_SOURCE_DIR}/${folder}/CMakeLists.txt)
     add_subdirectory(${folder})
   endif()
 endforeach()
 
-# These libraries spend their time in OpenSSL, in LevelDB or on the disk.
-foreach(target backup backup_mutants restore archiver archiver_mutants base_fs grpc_api net_tls waldump_lib)
+# These libraries spend their time in OpenSSL, in LevelDB, on the disk or in copying bytes.
+foreach(target backup backup_mutants restore archiver archiver_mutants base_fs grpc_api peer_api net_tls waldump_lib)
   keel_optimise(${target} -O1)
 endforeach()

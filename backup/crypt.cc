@@ -4,6 +4,8 @@
 #include <openssl/hmac.h>
 #include <openssl/rand.h>
 
+#include <utility>
+
 #include "base/check.h"
 #include "base/coding.h"
 
@@ -17,15 +19,6 @@ const unsigned char* Bytes(std::string_view text) {
   return reinterpret_cast<const unsigned char*>(text.data());
 }
 unsigned char* Bytes(std::string* text) { return reinterpret_cast<unsigned char*>(text->data()); }
-
-std::string Hmac(std::string_view key, std::string_view text) {
-  std::string sum(kSumBytes, '\0');
-  unsigned int size = 0;
-  KEEL_CHECK(HMAC(EVP_sha256(), key.data(), static_cast<int>(key.size()), Bytes(text), text.size(),
-                  Bytes(&sum), &size) != nullptr)
-      << "HMAC";
-  return sum;
-}
 
 std::string NonceOf(uint64_t number) {
   std::string nonce(kNonceBytes - sizeof(number), '\0');
@@ -63,27 +56,41 @@ std::string Sha256::Finish() const {
   return sum;
 }
 
-Result<std::string> ReadKeyFile(FileSystem* files, const std::string& path) {
-  KEEL_ASSIGN_OR_RETURN(const auto file, files->OpenReadable(path, AccessPattern::kSequential));
-  // One byte more than the longest key file is read, to detect longer files.
-  std::string text(2 * kKeyBytes + 2, '\0');
-  KEEL_ASSIGN_OR_RETURN(const size_t size, file->ReadAt(0, {text.data(), text.size()}));
-  text.resize(size);
-  if (text.size() == kKeyBytes) return text;
-  if (text.size() == 2 * kKeyBytes + 1 && text.back() == '\n') text.pop_back();
+std::string Hmac(std::string_view key, std::string_view text) {
+  std::string sum(kSumBytes, '\0');
+  unsigned int size = 0;
+  KEEL_CHECK(HMAC(EVP_sha256(), key.data(), static_cast<int>(key.size()), Bytes(text), text.size(),
+                  Bytes(&sum), &size) != nullptr)
+      << "HMAC";
+  return sum;
+}
+
+std::optional<std::string> ParseKey(std::string_view text) {
+  if (text.size() == kKeyBytes) return std::string(text);
+  if (text.ends_with('\n')) text.remove_suffix(1);
+  if (text.size() != 2 * kKeyBytes) return std::nullopt;
   std::string key;
-  for (size_t i = 0; i + 1 < text.size(); i += 2) {
+  for (size_t i = 0; i < text.size(); i += 2) {
     const int high = HexDigit(text[i]);
     const int low = HexDigit(text[i + 1]);
-    if (high < 0 || low < 0) break;
+    if (high < 0 || low < 0) return std::nullopt;
     key.push_back(static_cast<char>(high * 16 + low));
   }
-  if (text.size() != 2 * kKeyBytes || key.size() != kKeyBytes) {
+  return key;
+}
+
+Result<std::string> ReadKeyFile(FileSystem* files, const std::string& path) {
+  KEEL_ASSIGN_OR_RETURN(const auto file, files->OpenReadable(path, AccessPattern::kSequential));
+  std::string text(kKeyTextBytesMax, '\0');
+  KEEL_ASSIGN_OR_RETURN(const size_t size, file->ReadAt(0, {text.data(), text.size()}));
+  text.resize(size);
+  std::optional<std::string> key = ParseKey(text);
+  if (!key.has_value()) {
     return InvalidArgument(path +
                            " is no key file: want 32 random bytes or 64 hexadecimal digits "
                            "(create one with: openssl rand -hex 32)");
   }
-  return key;
+  return std::move(*key);
 }
 
 Result<std::string> RandomBytes(size_t size) {

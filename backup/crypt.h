@@ -9,6 +9,7 @@
 #include <array>
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 
@@ -40,9 +41,16 @@ class Sha256 {
   std::unique_ptr<evp_md_ctx_st, Free> context_;
 };
 
+// One byte more than the longest form of a key. A reader reads this much, to detect longer input.
+inline constexpr size_t kKeyTextBytesMax = 2 * kKeyBytes + 2;
+
+// Returns the key that `text` contains in one of the two forms of a key file.
+[[nodiscard]] std::optional<std::string> ParseKey(std::string_view text);
 // Returns INVALID_ARGUMENT if the file does not contain a key.
 [[nodiscard]] Result<std::string> ReadKeyFile(FileSystem* files, const std::string& path);
 [[nodiscard]] Result<std::string> RandomBytes(size_t size);
+// Returns the HMAC-SHA256 of `text`.
+[[nodiscard]] std::string Hmac(std::string_view key, std::string_view text);
 
 class Cipher {
  public:

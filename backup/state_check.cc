@@ -50,7 +50,7 @@ Status StateCheck::Add(const kv::SnapshotRecord& record) {
     case kv::Family::kSessions:
     case kv::Family::kOutcomes:
     case kv::Family::kAuth:
-    case kv::Family::kPrefixes:
+    case kv::Family::kQuota:
     case kv::Family::kFence:
     case kv::Family::kChain:
       break;
@@ -65,7 +65,8 @@ Status StateCheck::Add(const kv::SnapshotRecord& record) {
 bool StateCheck::AddData(const std::string& key, std::string_view value) {
   Revision revision;
   kv::DataRecord record;
-  if (!kv::ParseDataKey(key, &user_key_, &revision) || !kv::DecodeData(value, &record)) {
+  if (!kv::ParseDataKey(key, &user_key_, &revision) || !kv::DecodeData(value, &record) ||
+      record.has_pointer()) {
     return false;
   }
   const bool is_newest = versions_++ == 0 || user_key_ != key_;

@@ -1,6 +1,11 @@
 #include "base/checksum.h"
 
 #include <xxhash.h>
+// Where the library has this header, its functions use the widest vector instructions of the CPU.
+// The checksums are the same.
+#if defined(__x86_64__) && __has_include(<xxh_x86dispatch.h>)
+#include <xxh_x86dispatch.h>
+#endif
 
 #include "base/check.h"
 

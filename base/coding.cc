@@ -101,20 +101,11 @@ bool ByteReader::ReadVarint32(uint32_t* value) {
 }
 
 bool ByteReader::ReadVarint64(uint64_t* value) {
-  uint64_t result = 0;
-  for (size_t i = 0; i < rest_.size() && i < kVarint64BytesMax; ++i) {
-    const uint64_t byte = static_cast<unsigned char>(rest_[i]);
-    // The tenth byte can hold only the 64th bit.
-    if (i + 1 == kVarint64BytesMax && byte > 1) return Fail();
-    result |= (byte & 0x7f) << (7 * i);
-    if (byte & 0x80) continue;
-    // A last byte of zero means that the value has a shorter encoding, which is the only valid one.
-    if (byte == 0 && i > 0) return Fail();
-    *value = result;
-    rest_.remove_prefix(i + 1);
-    return true;
-  }
-  return Fail();
+  const char* const end = rest_.data() + rest_.size();
+  const char* const next = DecodeVarint64(rest_.data(), end, value);
+  if (next == nullptr) return Fail();
+  rest_ = {next, end};
+  return true;
 }
 
 bool ByteReader::ReadBytes(size_t size_bytes, std::string_view* value) {

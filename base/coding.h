@@ -38,6 +38,23 @@ inline char* EncodeVarint64(char* at, uint64_t value) {
   return at;
 }
 
+// Reads a varint from [at, end) and returns the position behind it. Returns null if the bytes are
+// no valid varint, or if `at` is null, so that a decoder may check only its last call.
+inline const char* DecodeVarint64(const char* at, const char* end, uint64_t* value) {
+  if (at == nullptr) return nullptr;
+  uint64_t result = 0;
+  for (int shift = 0; at != end && shift < 64; shift += 7) {
+    const uint64_t byte = static_cast<unsigned char>(*at++);
+    result |= (byte & 0x7f) << shift;
+    if (byte >= 0x80) continue;
+    // A last byte of zero is not the shortest form. The tenth byte can hold only the 64th bit.
+    if (shift != 0 && (byte == 0 || (shift == 63 && byte > 1))) return nullptr;
+    *value = result;
+    return at;
+  }
+  return nullptr;
+}
+
 // Reads or writes a number in place, for records whose checksum or length is known only after their
 // body. The caller guarantees that 4 or 8 bytes are at the pointer.
 void EncodeFixed32(char* at, uint32_t value);

@@ -52,6 +52,10 @@ class ReadableFile {
   // Fills `buffer` with the bytes from `offset` on and returns how many it read. It reads less than
   // the buffer holds only at the end of the file, and nothing past it.
   virtual Result<size_t> ReadAt(uint64_t offset, std::span<char> buffer) const = 0;
+  // Like ReadAt, but it may fail with UNAVAILABLE instead of waiting for the disk.
+  virtual Result<size_t> ReadCachedAt(uint64_t offset, std::span<char> buffer) const {
+    return ReadAt(offset, buffer);
+  }
   virtual Result<uint64_t> SizeBytes() const = 0;
 };
 
@@ -156,6 +160,11 @@ class FileSystem {
   };
   // Replaces an existing file at `to`.
   virtual Status Rename(const RenameOptions& options) = 0;
+  // Gives the file at `from` the second name `to` (a hard link). The file exists until its last
+  // name is removed. Fails if the two paths are on different file systems.
+  virtual Status Link(const RenameOptions& options) = 0;
+  // Returns whether the file has another name besides `path`.
+  virtual Result<bool> IsLinked(const std::string& path) = 0;
 
   // Makes the names in `directory` durable, as they were before the call began.
   virtual Status SyncDirectory(const std::string& directory) = 0;

@@ -69,6 +69,17 @@
   X(kRestoreRevision51, "a restore goes back to the backup's revision")                          \
   X(kNestedUnchecked63, "the keys of a nested transaction need no permission")                   \
   X(kOldCredentials63, "a changed password leaves earlier logins valid")                         \
+  X(kBatchOvertakes, "a small batch reaches LevelDB before an earlier one that waits")           \
+  X(kSyncSkipsWaiting, "a sync counts batches as durable that still wait in memory")             \
+  X(kPointerBeforeValue, "a pointer reaches the disk before its value is synced")                \
+  X(kLinkUnsynced, "a pointer reaches the disk before the name of its file")                     \
+  X(kCollectsOpenFile, "a value file is collected while it still gets values")                   \
+  X(kHistoryIsGarbage, "a value file is freed although an old version lives in it")              \
+  X(kDeletesBeforeSync, "a value file is deleted before the moved pointers are durable")         \
+  X(kDeletesFileInUse, "a value file is deleted while a read or a snapshot uses it")             \
+  X(kMoveUndoesCompaction, "moving a value brings back a version that a compaction has removed") \
+  X(kCountMissesChange, "a block's count misses the changes during its rebuilding")              \
+  X(kCachesOldVersion, "a reader of an old view puts its version into the cache")                \
   X(kLeaseEndsEarly, "a lease is revoked after two thirds of its time to live")
 
 // The bugs of the whole node, in server/node. Mutants without a number break a guarantee of Keel.
@@ -81,6 +92,7 @@
   X(kForwardAcceptedTwice58, "a forwarded proposal that the network duplicates is accepted twice") \
   X(kRetriesFailedSync60, "a sync that failed because the disk was full is retried")               \
   X(kLeaderClockAlone, "the leader stamps entries with its own wall clock alone")                  \
+  X(kRecyclesValues, "a segment is recycled while values live in it")                              \
   X(kOutcomeLost, "the outcome of a refused forwarded proposal is lost")                           \
   X(kMembersForgotten, "the log is compacted before its members are saved elsewhere")
 

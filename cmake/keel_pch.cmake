@@ -15,7 +15,7 @@ set(KEEL_PCH_HEADERS
 # folders need it: the SDK, because its users may throw, and the users of Asio and yaml-cpp. All
 # files that include Asio must agree, because its classes differ without exceptions.
 set(KEEL_FOLDERS_WITH_EXCEPTIONS
-  "^(base|api|net|net/tls|client|server|tools/keelctl|jepsen/workload|examples.*|tests/(net|client|examples|bench))$")
+  "^(base|api|net|net/tls|client|server|tools/keelctl|jepsen/workload|examples.*|tests/(net|client|bench))$")
 
 # keel_use_pch(TARGET): lets the target use the compiled headers that fit it: with or without
 # GoogleTest, and with or without exceptions.
@@ -32,6 +32,12 @@ function(keel_use_pch name)
     string(APPEND pch _exceptions)
   else()
     list(APPEND options -fno-exceptions)
+  endif()
+  if(folder STREQUAL "examples/shop")
+    # Its seven programs would each spend most of their time on these.
+    string(APPEND pch _shop)
+    set(headers <boost/asio/awaitable.hpp> <boost/asio/io_context.hpp> <boost/asio/steady_timer.hpp>
+                <boost/asio/use_awaitable.hpp> <nlohmann/json.hpp>)
   endif()
   get_target_property(links ${name} LINK_LIBRARIES)
   if("GTest::gtest" IN_LIST links)

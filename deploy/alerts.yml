@@ -181,6 +181,15 @@ groups:
             The log of {{ $labels.instance }} has lost entries that it may have acknowledged. The
             other members repair it automatically. If they do not, or if the disk reports errors,
             replace the member.
+      - alert: KeelValuesDamaged
+        expr: keel_damaged_value_files > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: >-
+            {{ $labels.instance }} has damaged values that no peer has repaired. Check its disk, and
+            see docs/recovery.md, Damaged values.
       - alert: KeelFailedProposals
         expr: increase(etcd_server_proposals_failed_total[15m]) > 5
         labels:

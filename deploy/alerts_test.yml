@@ -391,6 +391,25 @@ tests:
                 The log of bad has lost entries that it may have acknowledged. The other members
                 repair it automatically. If they do not, or if the disk reports errors, replace the
                 member.
+  - name: KeelValuesDamaged
+    interval: 1m
+    input_series:
+      - series: 'keel_damaged_value_files{job="keel", instance="bad"}'
+        values: 1x30
+      - series: 'keel_damaged_value_files{job="keel", instance="good"}'
+        values: 1 0x29
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: KeelValuesDamaged
+        exp_alerts:
+          - exp_labels:
+              severity: critical
+              job: keel
+              instance: bad
+            exp_annotations:
+              summary: >-
+                bad has damaged values that no peer has repaired. Check its disk, and see
+                docs/recovery.md, Damaged values.
   - name: KeelFailedProposals
     interval: 1m
     input_series:

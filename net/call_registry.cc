@@ -58,6 +58,19 @@ bool CallRegistry::CheckClientReads(CallId call) {
   return sink == nullptr || sink->CheckClientReads(call);
 }
 
+void CallRegistry::SetOnWritable(CallId call, std::function<void()> on_writable) {
+  if (CallSink* sink = Find(call)) sink->SetOnWritable(call, std::move(on_writable));
+}
+
+bool CallRegistry::TakesParts(CallId call) const {
+  const CallSink* sink = Find(call);
+  return sink != nullptr && sink->TakesParts(call);
+}
+
+void CallRegistry::BeginParts(CallId call, size_t message_bytes) {
+  if (CallSink* sink = Find(call)) sink->BeginParts(call, message_bytes);
+}
+
 HttpSink* CallRegistry::FindHttp(CallId call) const {
   const auto found = http_.find(call.connection.value());
   return found == http_.end() ? nullptr : found->second;

@@ -30,6 +30,9 @@ class CallRegistry final : public CallSink, public HttpSink {
   [[nodiscard]] bool IsOpen(CallId call) const override;
   [[nodiscard]] bool IsSending(CallId call) const override;
   [[nodiscard]] bool CheckClientReads(CallId call) override;
+  void SetOnWritable(CallId call, std::function<void()> on_writable) override;
+  [[nodiscard]] bool TakesParts(CallId call) const override;
+  void BeginParts(CallId call, size_t message_bytes) override;
 
   void Respond(CallId call, HttpResponse response) override;
   void Subscribe(CallId call, HttpStreamEvents events) override;

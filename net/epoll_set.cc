@@ -112,9 +112,9 @@ void EpollSet::NotifyReady() {
     const epoll_event& event = ready[static_cast<size_t>(i)];
     const Id id(event.data.u64);
     const uint32_t events = FromSystem(event.events);
+    Disarm(id, events);
     if ((events & kWritable) != 0) Notify(id, kWritable);
     if ((events & kReadable) != 0) Notify(id, kReadable);
-    Disarm(id, events);
   }
 }
 
@@ -126,7 +126,8 @@ void EpollSet::Notify(Id id, Event event) {
   slot->member->OnReady(event);
 }
 
-// If the set stayed armed for events that nobody waits for, it would be ready for ever.
+// If the set stayed armed for events that nobody waits for, it would be ready for ever. But most
+// members soon wait again, so an event is disarmed only when it is reported without being wanted.
 void EpollSet::Disarm(Id id, uint32_t events) {
   Slot* const slot = Find(id);
   if (slot != nullptr && (events & slot->armed & ~slot->requested) != 0) {

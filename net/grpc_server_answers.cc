@@ -1,8 +1,10 @@
 // This file holds the part of GrpcServerSession that frames responses.
+#include <array>
 #include <string>
 #include <utility>
 #include <vector>
 
+#include "base/check.h"
 #include "net/grpc_server_session.h"
 #include "net/grpc_wire.h"
 #include "net/gzip.h"
@@ -12,6 +14,8 @@ namespace keel::net {
 namespace {
 
 constexpr size_t kStatusMessageBytesMax = 8 * 1024;
+constexpr std::array<Metadata::Field, 2> kResponseHeaders = {
+    {{":status", "200"}, {"content-type", "application/grpc"}}};
 
 }  // namespace
 
@@ -26,6 +30,7 @@ WriteResult GrpcServerSession::Write(CallId id, Payload message) {
   Call* call = Find(id.stream);
   if (call == nullptr) return WriteResult::kGone;
   Touch();
+  if (call->missing_bytes > 0) return SendPart(id.stream, call, std::move(message));
   return SendMessage(id.stream, call, std::move(message), false);
 }
 
@@ -56,15 +61,53 @@ void GrpcServerSession::ResumeReads(CallId id) {
   EndDrive();
 }
 
-bool GrpcServerSession::IsOpen(CallId id) const { return calls_.contains(id.stream.value()); }
+bool GrpcServerSession::IsOpen(CallId id) const { return Find(id.stream) != nullptr; }
+
+void GrpcServerSession::SetOnWritable(CallId id, std::function<void()> on_writable) {
+  if (Call* call = Find(id.stream)) call->on_writable = std::move(on_writable);
+}
+
+// The size of a compressed message is known only at its end.
+bool GrpcServerSession::TakesParts(CallId id) const {
+  const Call* call = Find(id.stream);
+  return call != nullptr && !call->accepts_gzip;
+}
+
+void GrpcServerSession::BeginParts(CallId id, size_t message_bytes) {
+  Call* call = Find(id.stream);
+  if (call == nullptr) return;
+  KEEL_CHECK(call->missing_bytes == 0 && message_bytes > 0 && message_bytes <= kMessageBytesMax)
+      << "cannot begin a message of " << message_bytes << " bytes";
+  call->message_bytes = message_bytes;
+  call->missing_bytes = message_bytes;
+}
+
+WriteResult GrpcServerSession::SendPart(StreamId stream, Call* call, Payload part) {
+  const size_t part_bytes = part.size();
+  KEEL_CHECK(part_bytes > 0 && part_bytes <= call->missing_bytes)
+      << "a part has " << part_bytes << " bytes, but " << call->missing_bytes << " are missing";
+  if (!call->headers_sent) SendHeaders(stream, call, {});
+  const MessageHead head(call->message_bytes, false);
+  const bool is_first = call->missing_bytes == call->message_bytes;
+  const WriteResult result = http2_.Send(
+      stream, {.head = is_first ? head.view() : std::string_view(), .body = std::move(part)});
+  if (result != WriteResult::kMore && result != WriteResult::kFull) return result;
+  call->missing_bytes -= part_bytes;
+  if (call->missing_bytes == 0 && call->counts != nullptr) {
+    options_.counts->Send(call->counts, call->message_bytes);
+  }
+  return result;
+}
 
 void GrpcServerSession::SendHeaders(StreamId stream, Call* call, const Metadata& metadata) {
-  std::vector<Metadata::Field> fields = {{":status", "200"}, {"content-type", "application/grpc"}};
+  call->headers_sent = true;
+  if (metadata.empty() && !call->accepts_gzip)
+    return http2_.Respond(stream, kResponseHeaders, false);
+  std::vector<Metadata::Field> fields(kResponseHeaders.begin(), kResponseHeaders.end());
   if (call->accepts_gzip) fields.push_back({"grpc-encoding", "gzip"});
   for (size_t i = 0; i < metadata.size(); ++i) {
     if (Metadata::MaySend(metadata[i])) fields.push_back(metadata[i]);
   }
-  call->headers_sent = true;
   http2_.Respond(stream, fields, false);
 }
 
@@ -84,6 +127,13 @@ WriteResult GrpcServerSession::SendMessage(StreamId stream, Call* call, Payload 
 
 void GrpcServerSession::SendEnd(StreamId stream, const Call& call, const Status& status,
                                 const Metadata& trailers) {
+  // Clients report trailers within a message as INTERNAL, whatever their status. But they report
+  // REFUSED_STREAM as UNAVAILABLE, and try again.
+  if (call.missing_bytes > 0 && call.missing_bytes < call.message_bytes) {
+    const bool may_retry = status.code() == Code::kUnavailable;
+    return http2_.Reset(stream,
+                        may_retry ? Http2Error::kRefusedStream : Http2Error::kInternalError);
+  }
   // Cut long messages: a client that limits the size of headers would otherwise lose the status.
   const std::string text = PercentEncode(status.message().substr(0, kStatusMessageBytesMax));
   if (call.headers_sent) {
@@ -95,9 +145,8 @@ void GrpcServerSession::SendEnd(StreamId stream, const Call& call, const Status&
     }
     return http2_.End(stream, std::move(fields));
   }
-  std::vector<Metadata::Field> fields = {{":status", "200"},
-                                         {"content-type", "application/grpc"},
-                                         {"grpc-status", CodeNumber(status.code())}};
+  std::vector<Metadata::Field> fields(kResponseHeaders.begin(), kResponseHeaders.end());
+  fields.push_back({"grpc-status", CodeNumber(status.code())});
   if (!text.empty()) fields.push_back({"grpc-message", text});
   if (status.code() == Code::kUnimplemented) {
     fields.push_back({"grpc-accept-encoding", "identity,gzip"});

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <array>
+#include <functional>
 #include <optional>
 
 #include "base/bytes.h"
@@ -11,9 +12,6 @@ namespace keel::net {
 
 namespace {
 
-constexpr size_t kSpareCallsMax = 32;
-// Calls with larger buffers are not reused, so that an idle connection costs little memory.
-constexpr size_t kSpareCallBytesMax = 4 * 1024;
 // Refusing a call costs CPU time, so the session pauses reading when a connection exceeds a burst
 // of 10,000 refusals and then 2,500 per second. The pauses are short, because the connection also
 // carries pings and lease renewals.
@@ -37,6 +35,7 @@ GrpcServerSession::~GrpcServerSession() { environment_.registry->Remove(id_); }
 
 void GrpcServerSession::Receive(std::string_view bytes, uint64_t now_us) {
   now_us_ = now_us;
+  if (options_.counts != nullptr) received_us_ = options_.counts->NowUs();
   driving_ = true;
   http2_.Receive(bytes, now_us);
   EndDrive();
@@ -52,14 +51,18 @@ void GrpcServerSession::OnTime(uint64_t now_us) {
   now_us_ = now_us;
   driving_ = true;
   http2_.OnTime(now_us);
-  while (!deadlines_.empty() && deadlines_.begin()->first <= now_us) {
-    Abort(StreamId(deadlines_.begin()->second), DeadlineExceeded("the call's deadline has passed"));
+  while (!deadlines_.empty()) {
+    const auto [deadline_us, stream] = deadlines_.front();
+    if (deadline_us > now_us && Find(stream) != nullptr) break;
+    std::pop_heap(deadlines_.begin(), deadlines_.end(), std::greater<>());
+    deadlines_.pop_back();
+    Abort(stream, DeadlineExceeded("the call's deadline has passed"));
   }
   EndDrive();
 }
 
 uint64_t GrpcServerSession::NextWakeUs() const {
-  const uint64_t deadline_us = deadlines_.empty() ? kNever : deadlines_.begin()->first;
+  const uint64_t deadline_us = deadlines_.empty() ? kNever : deadlines_.front().first;
   return std::min({deadline_us, http2_.NextWakeUs(), WantsInput() ? kNever : ReadsAgainUs()});
 }
 
@@ -75,9 +78,11 @@ void GrpcServerSession::StartDrain(uint64_t now_us) {
 void GrpcServerSession::OnTransportClosed(const Status& reason) {
   driving_ = true;
   pages_.reset();
-  while (!calls_.empty()) {
-    const StreamId stream(calls_.begin()->first);
-    CallHandler* handler = calls_.begin()->second.handler.get();
+  for (const StreamId stream : calls_.Streams()) {
+    // A handler may end other calls when it is cancelled.
+    const Call* call = Find(stream);
+    if (call == nullptr) continue;
+    CallHandler* handler = call->handler.get();
     Forget(stream, Code::kCancelled);
     if (handler != nullptr) handler->OnCancelled(reason);
   }
@@ -107,27 +112,29 @@ void GrpcServerSession::OnHeaders(StreamId stream, Block block, Metadata* fields
   // gRPC defines no trailers for requests.
   if (block == Block::kTrailers || block == Block::kTrailersTooLarge) return;
   if (block != Block::kFirstTooLarge && ServeHttp(stream, fields)) return;
-  Call* call = nullptr;
-  if (spare_calls_.empty()) {
-    call = &calls_.try_emplace(stream.value()).first->second;
-  } else {
-    Calls::node_type node = std::move(spare_calls_.back());
-    spare_calls_.pop_back();
-    node.key() = stream.value();
-    call = &calls_.insert(std::move(node)).position->second;
-  }
-  std::swap(call->request, *fields);
+  Call* call = calls_.Add(stream);
+  // The copy has the exact size, and `fields` keeps its buffers for the next request.
+  call->request = *fields;
   headers_bytes_ += call->request.ListBytes();
   const Status admitted = block == Block::kFirstTooLarge
                               ? ResourceExhausted("the request's headers are too large")
                               : ParseRequestHeaders(call->request, call);
   if (options_.counts != nullptr) {
     call->counts = options_.counts->Begin(call->method, call->request);
-    call->began_us = options_.counts->NowUs();
+    call->began_us = received_us_;
   }
   if (!admitted.ok()) return Abort(stream, admitted);
-  if (call->deadline_us != 0) deadlines_.emplace(call->deadline_us, stream.value());
+  if (call->deadline_us != 0) AddDeadline(stream, call->deadline_us);
   Begin(stream, call);
+}
+
+void GrpcServerSession::AddDeadline(StreamId stream, uint64_t deadline_us) {
+  if (deadlines_.size() >= 2 * calls_.size()) {
+    std::erase_if(deadlines_, [this](const auto& entry) { return Find(entry.second) == nullptr; });
+    std::make_heap(deadlines_.begin(), deadlines_.end(), std::greater<>());
+  }
+  deadlines_.emplace_back(deadline_us, stream);
+  std::push_heap(deadlines_.begin(), deadlines_.end(), std::greater<>());
 }
 
 bool GrpcServerSession::ServeHttp(StreamId stream, Metadata* fields) {
@@ -191,8 +198,7 @@ void GrpcServerSession::Begin(StreamId stream, Call* call) {
   if (handler == nullptr)
     return Abort(stream, Internal("the method returned no handler for the call"));
   call->handler = std::move(handler);
-  headers_bytes_ -= call->request.ListBytes();
-  call->request.Clear();
+  ReleaseHeaders(call);
 }
 
 void GrpcServerSession::OnData(StreamId stream, std::string_view bytes) {
@@ -238,6 +244,10 @@ void GrpcServerSession::ReleaseRequest(Call* call) {
   reserved_bytes_ -= std::exchange(call->reserved_bytes, 0);
 }
 
+void GrpcServerSession::ReleaseHeaders(Call* call) {
+  headers_bytes_ -= std::exchange(call->request, {}).ListBytes();
+}
+
 void GrpcServerSession::OnEnd(StreamId stream) {
   Call* call = Find(stream);
   if (call == nullptr && IsPage(stream)) return pages_->OnEnd(stream);
@@ -250,7 +260,7 @@ void GrpcServerSession::OnEnd(StreamId stream) {
   // delays that turn for ever, and could make the queue grow by cancelling requests, so remove them
   // here.
   if (waiting_.size() <= 2 * calls_.size()) return;
-  std::erase_if(waiting_, [this](StreamId each) { return !calls_.contains(each.value()); });
+  std::erase_if(waiting_, [this](StreamId each) { return Find(each) == nullptr; });
 }
 
 bool GrpcServerSession::HasRoomForAnswers() const {
@@ -279,7 +289,11 @@ void GrpcServerSession::RunUnary(StreamId stream, Call* call) {
   const ServerCall handle(environment_.registry, {id_, stream});
   std::get<UnaryMethod> (*call->method)(handle, ContextOf(*call), message);
   // The method has copied the request, and its response may take long, so free the memory now.
-  if (call = Find(stream); call != nullptr) call->reader.Reset({});
+  // The allocator gives it to the next request while it is still in the processor's cache.
+  call = Find(stream);
+  if (call == nullptr) return;
+  call->reader.Clear();
+  ReleaseHeaders(call);
 }
 
 Result<MessageReader::Next> GrpcServerSession::ReadMessage(Call* call, std::string_view* message) {
@@ -316,7 +330,9 @@ void GrpcServerSession::Deliver(StreamId stream) {
 void GrpcServerSession::OnWritable(StreamId stream) {
   Call* call = Find(stream);
   if (call == nullptr && IsPage(stream)) return pages_->OnWritable(stream);
-  if (call != nullptr && call->handler != nullptr) call->handler->OnWritable();
+  if (call == nullptr) return;
+  if (call->handler != nullptr) return call->handler->OnWritable();
+  if (call->on_writable) call->on_writable();
 }
 
 void GrpcServerSession::OnClosed(StreamId stream, uint32_t error_code) {
@@ -335,8 +351,8 @@ void GrpcServerSession::OnClosed(StreamId stream, uint32_t error_code) {
 void GrpcServerSession::Abort(StreamId stream, const Status& status) {
   Call* call = Find(stream);
   if (call == nullptr) return;
-  if (http2_.HasQueued(stream)) {
-    // The status would wait behind data that the client does not read.
+  if (http2_.HasQueued(stream) || call->missing_bytes > 0) {
+    // The status would wait behind data that the client does not read, or cut a message short.
     http2_.Reset(stream, Http2Error::kCancel);
   } else {
     SendEnd(stream, *call, status, {});
@@ -348,19 +364,19 @@ void GrpcServerSession::Abort(StreamId stream, const Status& status) {
 }
 
 void GrpcServerSession::Forget(StreamId stream, Code code) {
-  Calls::node_type node = calls_.extract(stream.value());
-  Call& call = node.mapped();
+  std::unique_ptr<Call> call = calls_.Remove(stream);
   if (code == Code::kResourceExhausted) {
     ++refusals_;
     refusals_paid_us_ = std::min(std::max(refusals_paid_us_, now_us_) + kUsPerRefusal,
                                  now_us_ + kRefusalBurstUs + kRefusalPauseUsMax);
   }
-  if (call.counts != nullptr) options_.counts->End(call.counts, code, call.began_us);
-  if (call.deadline_us != 0) deadlines_.erase({call.deadline_us, stream.value()});
-  http2_.Consume(stream, std::exchange(call.held_bytes, 0));
-  ReleaseRequest(&call);
-  headers_bytes_ -= call.request.ListBytes();
-  past_calls_.push_back(std::move(node));
+  if (call->counts != nullptr) options_.counts->End(call->counts, code, call->began_us);
+  if (calls_.empty()) deadlines_ = decltype(deadlines_)();
+  http2_.Consume(stream, std::exchange(call->held_bytes, 0));
+  ReleaseRequest(call.get());
+  headers_bytes_ -= call->request.ListBytes();
+  const bool may_be_in_use = driving_ || call->handler != nullptr || call->on_writable;
+  if (may_be_in_use) past_calls_.push_back(std::move(call));
 }
 
 void GrpcServerSession::EndDrive() {
@@ -370,22 +386,8 @@ void GrpcServerSession::EndDrive() {
     environment_.host->WantsFlush();
   }
   driving_ = false;
-  for (Calls::node_type& node : std::exchange(past_calls_, {})) {
-    const bool is_large = node.mapped().reader.kept_bytes() > kSpareCallBytesMax;
-    if (spare_calls_.size() >= kSpareCallsMax || is_large) continue;
-    node.mapped().Clear();
-    spare_calls_.push_back(std::move(node));
-  }
-}
-
-void GrpcServerSession::Call::Clear() {
-  Metadata fields = std::move(request);
-  MessageReader kept = std::move(reader);
-  *this = Call();
-  request = std::move(fields);
-  request.Clear();
-  reader = std::move(kept);
-  reader.Reset({});
+  // A handler's destructor may end other calls, which adds to the list.
+  std::exchange(past_calls_, {}).clear();
 }
 
 CallContext GrpcServerSession::ContextOf(const Call& call) const {
@@ -394,11 +396,6 @@ CallContext GrpcServerSession::ContextOf(const Call& call) const {
           .peer = environment_.peer,
           .certificate_name = environment_.certificate_name,
           .deadline_us = call.deadline_us};
-}
-
-GrpcServerSession::Call* GrpcServerSession::Find(StreamId stream) {
-  const auto found = calls_.find(stream.value());
-  return found == calls_.end() ? nullptr : &found->second;
 }
 
 void GrpcServerSession::Touch() {

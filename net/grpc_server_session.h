@@ -16,11 +16,10 @@
 
 #include <cstdint>
 #include <deque>
+#include <functional>
 #include <memory>
-#include <set>
 #include <string>
 #include <string_view>
-#include <unordered_map>
 #include <utility>
 #include <vector>
 
@@ -32,6 +31,7 @@
 #include "net/method_table.h"
 #include "net/rpc.h"
 #include "net/session.h"
+#include "net/stream_table.h"
 
 namespace keel::net {
 
@@ -91,6 +91,9 @@ class GrpcServerSession final : public Session, public CallSink, private Http2Ev
   [[nodiscard]] bool IsOpen(CallId call) const override;
   [[nodiscard]] bool IsSending(CallId call) const override { return http2_.HasQueued(call.stream); }
   [[nodiscard]] bool CheckClientReads(CallId call) override;
+  void SetOnWritable(CallId call, std::function<void()> on_writable) override;
+  [[nodiscard]] bool TakesParts(CallId call) const override;
+  void BeginParts(CallId call, size_t message_bytes) override;
 
   [[nodiscard]] const Http2Session& http2() const { return http2_; }
   [[nodiscard]] size_t calls() const { return calls_.size(); }
@@ -101,8 +104,8 @@ class GrpcServerSession final : public Session, public CallSink, private Http2Ev
     CallCounts::MethodCounts* counts = nullptr;
     uint64_t began_us = 0;  // on the clock of `counts`
     std::unique_ptr<CallHandler> handler;
-    // The request's headers. A unary call keeps them until its request is complete; a streaming
-    // call drops them after its handler has been created.
+    std::function<void()> on_writable;  // only without a handler
+    // The request's headers, until the method or the handler's factory has run.
     Metadata request;
     MessageReader reader{{}};
     uint64_t deadline_us = 0;
@@ -111,16 +114,15 @@ class GrpcServerSession final : public Session, public CallSink, private Http2Ev
     // For a unary request that has not begun: the bytes received, and the bytes announced.
     size_t request_bytes = 0;
     size_t reserved_bytes = 0;
+    // For a response that is sent in parts: its size, and how much of it is still missing.
+    size_t message_bytes = 0;
+    size_t missing_bytes = 0;
     bool accepts_gzip = false;
     bool headers_sent = false;
     bool paused = false;
     bool peer_ended = false;
     bool half_close_delivered = false;
-
-    // Prepares the object for another request, but keeps the memory.
-    void Clear();
   };
-  using Calls = std::unordered_map<uint64_t, Call>;
 
   // ---- Http2Events ----
   void OnHeaders(StreamId stream, Block block, Metadata* fields) override;
@@ -144,13 +146,16 @@ class GrpcServerSession final : public Session, public CallSink, private Http2Ev
   void TakeUnary(StreamId stream, Call* call, std::string_view bytes);
   [[nodiscard]] Status CheckUnary(Call* call);
   void ReleaseRequest(Call* call);
+  void ReleaseHeaders(Call* call);
+  void AddDeadline(StreamId stream, uint64_t deadline_us);
   [[nodiscard]] CallContext ContextOf(const Call& call) const;
-  [[nodiscard]] Call* Find(StreamId stream);
+  [[nodiscard]] Call* Find(StreamId stream) const { return calls_.Find(stream); }
   [[nodiscard]] bool IsPage(StreamId stream) const {
     return pages_ != nullptr && pages_->Has(stream);
   }
   void SendHeaders(StreamId stream, Call* call, const Metadata& metadata);
   [[nodiscard]] WriteResult SendMessage(StreamId stream, Call* call, Payload message, bool last);
+  [[nodiscard]] WriteResult SendPart(StreamId stream, Call* call, Payload part);
   void SendEnd(StreamId stream, const Call& call, const Status& status, const Metadata& trailers);
   // Reads the next complete message and counts it.
   [[nodiscard]] Result<MessageReader::Next> ReadMessage(Call* call, std::string_view* message);
@@ -171,12 +176,12 @@ class GrpcServerSession final : public Session, public CallSink, private Http2Ev
   const ConnectionId id_;
   Http2Session http2_;
   std::unique_ptr<Http2Pages> pages_;  // created at the first request for a page
-  Calls calls_;
-  // Nodes of ended calls, whose memory new calls reuse.
-  std::vector<Calls::node_type> spare_calls_;
-  std::set<std::pair<uint64_t, uint64_t>> deadlines_;
+  StreamTable<Call> calls_;
+  // A heap with the earliest deadline first. Most calls end in time, so their entries are not
+  // removed one by one; the heap is cleaned when they are the majority.
+  std::vector<std::pair<uint64_t, StreamId>> deadlines_;
   // Ended calls whose handlers may still be running; destroyed when the outermost function returns.
-  std::vector<Calls::node_type> past_calls_;
+  std::vector<std::unique_ptr<Call>> past_calls_;
   // Totals of all calls.
   size_t requests_bytes_ = 0;
   size_t reserved_bytes_ = 0;
@@ -187,6 +192,7 @@ class GrpcServerSession final : public Session, public CallSink, private Http2Ev
   // Streams whose handlers called ResumeReads from inside one of their own functions.
   std::vector<StreamId> resumed_;
   uint64_t now_us_;
+  uint64_t received_us_ = 0;  // when the latest input arrived, on the clock of the CallCounts
   uint64_t refusals_ = 0;
   uint64_t refusals_paid_us_ = 0;  // the time by which all refusals so far are within their rate
   bool driving_ = false;

@@ -43,6 +43,18 @@ nghttp2_option* MakeOptions(const Http2Options& options) {
 
 }  // namespace
 
+nghttp2_nv Http2Fields::Convert(Metadata::Field field) {
+  nghttp2_nv nv{};
+  // nghttp2's interface predates const; it copies both and writes to neither.
+  nv.name = const_cast<uint8_t*>(reinterpret_cast<const uint8_t*>(field.name.data()));
+  nv.value = const_cast<uint8_t*>(reinterpret_cast<const uint8_t*>(field.value.data()));
+  nv.namelen = field.name.size();
+  nv.valuelen = field.value.size();
+  const bool keep = !IsSecret(field.name) && !IsFleeting(field.name);
+  nv.flags = keep ? NGHTTP2_NV_FLAG_NONE : NGHTTP2_NV_FLAG_NO_INDEX;
+  return nv;
+}
+
 nghttp2_session* Http2Callbacks::MakeSession(Http2Session* self, const Http2Options& options) {
   nghttp2_session_callbacks* callbacks = nullptr;
   KEEL_CHECK(nghttp2_session_callbacks_new(&callbacks) == 0) << "out of memory";
@@ -72,22 +84,6 @@ nghttp2_data_provider Http2Callbacks::DataProvider() {
   return provider;
 }
 
-std::vector<nghttp2_nv> Http2Callbacks::Fields(std::span<const Metadata::Field> fields) {
-  std::vector<nghttp2_nv> converted;
-  converted.reserve(fields.size());
-  for (const Metadata::Field& field : fields) {
-    nghttp2_nv& nv = converted.emplace_back();
-    // nghttp2's interface predates const; it copies both and writes to neither.
-    nv.name = const_cast<uint8_t*>(reinterpret_cast<const uint8_t*>(field.name.data()));
-    nv.value = const_cast<uint8_t*>(reinterpret_cast<const uint8_t*>(field.value.data()));
-    nv.namelen = field.name.size();
-    nv.valuelen = field.value.size();
-    const bool keep = !IsSecret(field.name) && !IsFleeting(field.name);
-    nv.flags = keep ? NGHTTP2_NV_FLAG_NONE : NGHTTP2_NV_FLAG_NO_INDEX;
-  }
-  return converted;
-}
-
 int Http2Callbacks::OnBeginHeaders(nghttp2_session* session, const nghttp2_frame* frame,
                                    void* user_data) {
   Http2Session* self = Self(user_data);
@@ -98,7 +94,8 @@ int Http2Callbacks::OnBeginHeaders(nghttp2_session* session, const nghttp2_frame
     if (stream != nullptr) stream->block_too_large = false;
     return 0;
   }
-  self->streams_.try_emplace(IdOf(frame->hd.stream_id).value());
+  // nghttp2 reports a request only if its stream is higher than all earlier ones.
+  self->streams_.Add(IdOf(frame->hd.stream_id));
   // Give all streams equal shares, so that a large response does not delay small ones (RFC 9218,
   // 10).
   nghttp2_extpri fair{};
@@ -300,9 +297,7 @@ ssize_t Http2Callbacks::ReadQueue(nghttp2_session* session, int32_t stream, uint
   *flags |= NGHTTP2_DATA_FLAG_EOF;
   if (!state->trailers.empty()) {
     *flags |= NGHTTP2_DATA_FLAG_NO_END_STREAM;
-    std::vector<Metadata::Field> fields;
-    for (size_t i = 0; i < state->trailers.size(); ++i) fields.push_back(state->trailers[i]);
-    const std::vector<nghttp2_nv> trailers = Fields(fields);
+    const Http2Fields trailers(state->trailers);
     if (nghttp2_submit_trailer(session, stream, trailers.data(), trailers.size()) != 0) {
       return NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE;
     }

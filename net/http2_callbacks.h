@@ -4,12 +4,38 @@
 
 #include <nghttp2/nghttp2.h>
 
-#include <span>
+#include <array>
+#include <cstddef>
 #include <vector>
 
 #include "net/http2_session.h"
 
 namespace keel::net {
+
+// A list of fields in the form that nghttp2 takes. It refers to their text, which nghttp2 copies.
+class Http2Fields {
+ public:
+  // `fields` is a Metadata or a span of Metadata::Field.
+  template <class Fields>
+  explicit Http2Fields(const Fields& fields) : size_(fields.size()) {
+    if (size_ > few_.size()) many_.resize(size_);
+    nghttp2_nv* const to = many_.empty() ? few_.data() : many_.data();
+    for (size_t i = 0; i < size_; ++i) to[i] = Convert(fields[i]);
+  }
+
+  [[nodiscard]] const nghttp2_nv* data() const {
+    return many_.empty() ? few_.data() : many_.data();
+  }
+  [[nodiscard]] size_t size() const { return size_; }
+
+ private:
+  [[nodiscard]] static nghttp2_nv Convert(Metadata::Field field);
+
+  const size_t size_;
+  // The headers and trailers of an ordinary response need no allocation.
+  std::array<nghttp2_nv, 4> few_{};
+  std::vector<nghttp2_nv> many_;
+};
 
 struct Http2Callbacks {
   // Creates a session whose callbacks go to `self`.
@@ -18,9 +44,6 @@ struct Http2Callbacks {
 
   // Returns the callback with which nghttp2 reads a stream's queue when it can send data.
   [[nodiscard]] static nghttp2_data_provider DataProvider();
-
-  // Converts fields for nghttp2, which copies them before the call that receives them returns.
-  [[nodiscard]] static std::vector<nghttp2_nv> Fields(std::span<const Metadata::Field> fields);
 
  private:
   static Http2Session* Self(void* user_data) { return static_cast<Http2Session*>(user_data); }

@@ -233,15 +233,15 @@ bool Http2Session::TakesRequests() const {
 
 Result<StreamId> Http2Session::Request(std::span<const Metadata::Field> fields) {
   if (!TakesRequests()) return Unavailable("the connection is closing");
-  const std::vector<nghttp2_nv> converted = Http2Callbacks::Fields(fields);
+  const Http2Fields converted(fields);
   const nghttp2_data_provider provider = Http2Callbacks::DataProvider();
   const int32_t stream = nghttp2_submit_request(session_, nullptr, converted.data(),
                                                 converted.size(), &provider, nullptr);
   if (stream < 0) return Unavailable(nghttp2_strerror(stream));
   const StreamId id(static_cast<uint64_t>(stream));
-  Stream& state = streams_.try_emplace(id.value()).first->second;
-  state.responded = true;
-  state.announced = true;
+  Stream* state = streams_.Add(id);
+  state->responded = true;
+  state->announced = true;
   return id;
 }
 
@@ -250,7 +250,7 @@ void Http2Session::Respond(StreamId stream, std::span<const Metadata::Field> fie
   if (state == nullptr || state->responded) return;
   state->responded = true;
   state->ended = end;
-  const std::vector<nghttp2_nv> converted = Http2Callbacks::Fields(fields);
+  const Http2Fields converted(fields);
   const nghttp2_data_provider provider = Http2Callbacks::DataProvider();
   const int result = nghttp2_submit_response(session_, NumberOf(stream), converted.data(),
                                              converted.size(), end ? nullptr : &provider);
@@ -302,7 +302,7 @@ void Http2Session::Reset(StreamId stream, Http2Error error) {
 }
 
 void Http2Session::Consume(StreamId stream, size_t bytes) {
-  Stream* state = Find(stream);
+  Stream* state = bytes == 0 ? nullptr : Find(stream);
   if (state == nullptr) return;
   KEEL_CHECK(bytes <= state->held_bytes) << "Consume was called for more bytes than were received";
   state->held_bytes -= bytes;
@@ -319,20 +319,11 @@ size_t Http2Session::overhead_bytes() const {
 }
 
 bool Http2Session::HasQueued(StreamId stream) const {
-  const auto found = streams_.find(stream.value());
-  return found != streams_.end() && found->second.queued_bytes > 0;
+  const Stream* state = Find(stream);
+  return state != nullptr && state->queued_bytes > 0;
 }
 
 // ---- helpers ----
-
-Http2Session::Stream* Http2Session::Find(StreamId stream) {
-  if (last_found_ == nullptr || last_found_->first != stream.value()) {
-    const auto found = streams_.find(stream.value());
-    if (found == streams_.end()) return nullptr;
-    last_found_ = &*found;
-  }
-  return &last_found_->second;
-}
 
 void Http2Session::Resume(StreamId stream, Stream* state) {
   if (!state->deferred) return;
@@ -419,16 +410,13 @@ void Http2Session::CreditConnection() {
 }
 
 void Http2Session::Closed(StreamId stream, uint32_t error_code) {
-  const auto found = streams_.find(stream.value());
-  if (found == streams_.end()) return;
-  DropQueue(&found->second);
-  held_bytes_ -= found->second.held_bytes;
-  const bool announced = found->second.announced;
-  last_found_ = nullptr;
-  streams_.erase(found);
+  const std::unique_ptr<Stream> state = streams_.Remove(stream);
+  if (state == nullptr) return;
+  DropQueue(state.get());
+  held_bytes_ -= state->held_bytes;
   last_stream_us_ = now_us_;
   CreditConnection();
-  if (announced) events_->OnClosed(stream, error_code);
+  if (state->announced) events_->OnClosed(stream, error_code);
 }
 
 void Http2Session::Refuse(StreamId stream, Stream* state) {

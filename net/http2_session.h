@@ -20,7 +20,6 @@
 #include <span>
 #include <string>
 #include <string_view>
-#include <unordered_map>
 #include <vector>
 
 #include "base/result.h"
@@ -33,6 +32,7 @@
 #include "net/output_queue.h"
 #include "net/request_rules.h"
 #include "net/rpc.h"
+#include "net/stream_table.h"
 
 struct nghttp2_session;
 
@@ -172,7 +172,7 @@ class Http2Session {
     RequestRules rules;
   };
 
-  [[nodiscard]] Stream* Find(StreamId stream);
+  [[nodiscard]] Stream* Find(StreamId stream) const { return streams_.Find(stream); }
   // Restarts a stream that nghttp2 suspended because it had no data.
   void Resume(StreamId stream, Stream* state);
   // Appends `bytes` of the stream's queue to the output.
@@ -205,10 +205,7 @@ class Http2Session {
   FloodGuard flood_guard_;
   Keepalive keepalive_;
 
-  std::unordered_map<uint64_t, Stream> streams_;
-  // Caches the last stream lookup, because consecutive header fields and frames usually belong to
-  // the same stream.
-  std::pair<const uint64_t, Stream>* last_found_ = nullptr;
+  StreamTable<Stream> streams_;
   std::optional<std::array<uint8_t, 8>> challenge_;
   bool peer_reads_ = false;
   // The position of ParseRequests. The first frame follows the client's preface.

@@ -131,6 +131,10 @@ bool LocalChannel::IsOpen(CallId id) const {
   return found != calls_.end() && !found->second->down.ended && found->second->cut.ok();
 }
 
+void LocalChannel::SetOnWritable(CallId id, std::function<void()> on_writable) {
+  if (Call* call = FindServing(id)) call->on_writable = std::move(on_writable);
+}
+
 // ---- helpers ----
 
 CallContext LocalChannel::ContextOf(const Call& call) const {
@@ -250,9 +254,10 @@ bool LocalChannel::NotifyWritable(Call* call) {
     return true;
   }
   if (call->down.wants_room && call->down.bytes <= options_.queue_bytes_max / 2 &&
-      !call->down.ended && call->handler != nullptr) {
+      !call->down.ended) {
     call->down.wants_room = false;
-    call->handler->OnWritable();
+    if (call->handler != nullptr) call->handler->OnWritable();
+    if (call->on_writable) call->on_writable();
     return true;
   }
   return false;

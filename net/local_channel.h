@@ -9,6 +9,7 @@
 
 #include <cstdint>
 #include <deque>
+#include <functional>
 #include <memory>
 #include <string>
 #include <unordered_map>
@@ -66,6 +67,7 @@ class LocalChannel final : public Channel, private CallSink {
     const MethodTable::Method* method = nullptr;
     std::unique_ptr<CallObserver> observer;
     std::unique_ptr<CallHandler> handler;
+    std::function<void()> on_writable;  // only without a handler
     MessageQueue up;
     MessageQueue down;
     Metadata headers;
@@ -87,6 +89,7 @@ class LocalChannel final : public Channel, private CallSink {
   void Finish(CallId call, Ending ending) override;
   void ResumeReads(CallId call) override;
   [[nodiscard]] bool IsOpen(CallId call) const override;
+  void SetOnWritable(CallId call, std::function<void()> on_writable) override;
 
   [[nodiscard]] CallContext ContextOf(const Call& call) const;
   [[nodiscard]] Call* Find(uint64_t number);

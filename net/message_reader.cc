@@ -19,6 +19,12 @@ uint32_t ReadBigEndian32(std::string_view bytes) {
   return value;
 }
 
+// Returns the size of the message at the start of `bytes`, including its prefix.
+std::optional<size_t> ReadAnnouncedBytes(std::string_view bytes) {
+  if (bytes.size() < MessageHead::kBytes) return std::nullopt;
+  return MessageHead::kBytes + ReadBigEndian32(bytes.substr(1));
+}
+
 }  // namespace
 
 MessageHead::MessageHead(size_t size, bool compressed)
@@ -31,8 +37,14 @@ void MessageReader::Append(std::string_view bytes) {
   if (needed > buffer_.capacity()) {
     // Announcing a large message costs the peer nothing, so reserve memory only in proportion to
     // the bytes that have arrived.
-    const size_t whole = offset_ + announced_bytes().value_or(0);
-    buffer_.reserve(std::max(needed, std::min(whole, needed * kRoomPerByte)));
+    const auto announced = buffer_.empty() ? ReadAnnouncedBytes(bytes) : announced_bytes();
+    const size_t whole = offset_ + announced.value_or(0);
+    if (whole >= needed) {
+      // A string that already has a buffer would at least double it.
+      std::string larger;
+      larger.reserve(std::min(whole, needed * kRoomPerByte));
+      larger.append(buffer_).swap(buffer_);
+    }
   }
   buffer_.append(bytes);
 }
@@ -59,6 +71,12 @@ void MessageReader::Reset(Options options) {
   failure_ = {};
 }
 
+void MessageReader::Clear() {
+  std::string().swap(buffer_);
+  offset_ = 0;
+  DropMessage();
+}
+
 Status MessageReader::CheckHead() const {
   const std::string_view rest = std::string_view(buffer_).substr(offset_);
   if (rest.empty()) return {};
@@ -80,9 +98,7 @@ void MessageReader::DropMessage() {
 }
 
 std::optional<size_t> MessageReader::announced_bytes() const {
-  const std::string_view rest = std::string_view(buffer_).substr(offset_);
-  if (rest.size() < MessageHead::kBytes) return std::nullopt;
-  return MessageHead::kBytes + ReadBigEndian32(rest.substr(1));
+  return ReadAnnouncedBytes(std::string_view(buffer_).substr(offset_));
 }
 
 Result<MessageReader::Next> MessageReader::Read(std::string_view* message) {

@@ -29,6 +29,9 @@ class MessageReader {
   // Restores the initial state, but keeps the memory.
   void Reset(Options options);
 
+  // Drops all bytes and frees their memory.
+  void Clear();
+
   void Append(std::string_view bytes);
 
   enum class Next : uint8_t { kMessage, kNeedMore };

@@ -31,9 +31,15 @@ bool IsValueByte(char c) { return c >= 0x20 && c <= 0x7e; }
 constexpr std::array<std::string_view, 6> kReserved = {
     "content-type", "te", "user-agent", "connection", "transfer-encoding", "host"};
 
+uint64_t FilterBitOf(std::string_view name) {
+  const size_t last = name.empty() ? 0 : static_cast<uint8_t>(name.back());
+  return uint64_t{1} << ((7 * name.size() + last) % 64);
+}
+
 }  // namespace
 
 void Metadata::Add(Field field) {
+  name_filter_ |= FilterBitOf(field.name);
   entries_.push_back({static_cast<uint32_t>(text_.size()), static_cast<uint32_t>(field.name.size()),
                       static_cast<uint32_t>(field.value.size())});
   text_.append(field.name).append(field.value);
@@ -50,17 +56,17 @@ void Metadata::Clear() {
   }
   text_.clear();
   entries_.clear();
+  name_filter_ = 0;
 }
 
 Metadata::Field Metadata::operator[](size_t position) const {
   const Entry& entry = entries_[position];
-  const std::string_view text(text_);
-  return {text.substr(entry.begin, entry.name_bytes),
-          text.substr(entry.begin + entry.name_bytes, entry.value_bytes)};
+  const char* const begin = text_.data() + entry.begin;
+  return {{begin, entry.name_bytes}, {begin + entry.name_bytes, entry.value_bytes}};
 }
 
 std::optional<std::string_view> Metadata::Find(std::string_view name) const {
-  // Compare the lengths first: each call looks up a dozen names, and most of them are absent.
+  if ((name_filter_ & FilterBitOf(name)) == 0) return std::nullopt;
   for (const Entry& entry : entries_) {
     if (entry.name_bytes != name.size()) continue;
     const char* const begin = text_.data() + entry.begin;

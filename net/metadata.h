@@ -58,6 +58,8 @@ class Metadata {
 
   std::string text_;
   std::vector<Entry> entries_;
+  // Each name sets one bit here. A call looks up a dozen names, and most of them are absent.
+  uint64_t name_filter_ = 0;
 };
 
 // Base64 as gRPC uses it: written without padding, read with or without.

@@ -2,9 +2,6 @@
 
 #include <nghttp2/nghttp2.h>
 
-#include <algorithm>
-#include <array>
-
 #include "base/numbers.h"
 
 namespace keel::net {
@@ -22,9 +19,8 @@ bool IsValue(std::string_view value) {
 // These fields belong to one HTTP/1.1 connection. They are invalid in HTTP/2 and allow request
 // smuggling through proxies.
 bool IsOfConnection(std::string_view name) {
-  constexpr std::array<std::string_view, 5> kNames = {
-      "connection", "keep-alive", "proxy-connection", "transfer-encoding", "upgrade"};
-  return std::find(kNames.begin(), kNames.end(), name) != kNames.end();
+  return name == "connection" || name == "keep-alive" || name == "proxy-connection" ||
+         name == "transfer-encoding" || name == "upgrade";
 }
 
 }  // namespace
@@ -41,9 +37,9 @@ RequestRules::Verdict RequestRules::OnField(std::string_view name, std::string_v
 }
 
 RequestRules::Verdict RequestRules::OnPseudo(std::string_view name, std::string_view value) {
-  if (regular_ || in_trailers_ || value.empty() || !IsValue(value)) return Verdict::kMalformed;
+  if (regular_ || in_trailers_ || value.empty()) return Verdict::kMalformed;
   uint8_t which = 0;
-  bool is_good = true;
+  bool is_good = false;
   if (name == ":method") {
     which = kMethod;
     is_good = nghttp2_check_method(Bytes(value), value.size()) != 0;
@@ -53,10 +49,12 @@ RequestRules::Verdict RequestRules::OnPseudo(std::string_view name, std::string_
               nghttp2_check_path(Bytes(value), value.size()) != 0;
   } else if (name == ":scheme") {
     which = kScheme;
+    is_good = IsValue(value);
   } else if (name == ":authority") {
     which = kAuthority;
+    is_good = IsValue(value);
   }
-  if (which == 0 || (pseudo_ & which) != 0 || !is_good) return Verdict::kMalformed;
+  if (!is_good || (pseudo_ & which) != 0) return Verdict::kMalformed;
   pseudo_ |= which;
   return Verdict::kKeep;
 }

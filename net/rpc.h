@@ -47,6 +47,9 @@ enum class Flow : uint8_t {
   kPause,  // deliver nothing until ResumeReads; flow control holds the peer back
 };
 
+// The largest message that gRPC's clients and Protobuf can read.
+inline constexpr size_t kMessageBytesMax = (size_t{1} << 31) - 1;
+
 // The transport's side of a ServerCall.
 class CallSink {
  public:
@@ -72,6 +75,9 @@ class CallSink {
   [[nodiscard]] virtual bool IsSending(CallId /*call*/) const { return false; }
   // Returns whether the client has shown that it reads its connection. If not, sends it a ping.
   [[nodiscard]] virtual bool CheckClientReads(CallId /*call*/) { return true; }
+  virtual void SetOnWritable(CallId call, std::function<void()> on_writable) = 0;
+  [[nodiscard]] virtual bool TakesParts(CallId /*call*/) const { return false; }
+  virtual void BeginParts(CallId /*call*/, size_t /*message_bytes*/) {}
 };
 
 class ServerCall {
@@ -99,6 +105,16 @@ class ServerCall {
   // the call has ended.
   [[nodiscard]] bool IsSending() const { return sink_->IsSending(id_); }
   [[nodiscard]] bool CheckClientReads() const { return sink_->CheckClientReads(id_); }
+
+  // Takes the place of CallHandler::OnWritable for a unary method that uses Write. Call it once.
+  void SetOnWritable(std::function<void()> on_writable) const {
+    sink_->SetOnWritable(id_, std::move(on_writable));
+  }
+  // Returns whether the transport can send a message before it has all of it.
+  [[nodiscard]] bool TakesParts() const { return sink_->TakesParts(id_); }
+  // Announces a message; the next calls of Write pass its parts. Requires TakesParts(). A call that
+  // ends within the message is reset: its client learns only whether the status was UNAVAILABLE.
+  void BeginParts(size_t message_bytes) const { sink_->BeginParts(id_, message_bytes); }
 
  private:
   CallSink* sink_ = nullptr;
@@ -140,8 +156,8 @@ class CallHandler {
   virtual void OnCancelled(const Status& /*reason*/) {}
 };
 
-// Handles a unary method. Called when the request is complete; replies now or later through Reply
-// or Finish. `request` is valid during the call.
+// Handles a method with one request. Called when the request is complete; replies now or later
+// through Reply, or through Write and Finish. `request` is valid during the call.
 using UnaryMethod =
     std::function<void(ServerCall call, const CallContext& context, std::string_view request)>;
 // Creates the handler of a streaming method. Null means that the function has already finished

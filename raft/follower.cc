@@ -1,5 +1,6 @@
 // Handles the leader's messages on a follower (Raft §5.3, §7), and repairs a damaged member.
 #include <algorithm>
+#include <string>
 #include <utility>
 
 #include "base/check.h"
@@ -54,14 +55,21 @@ void Raft::OnAppend(const Message& message, const AppendRequest& append) {
 // append does not undo a later one. Returns false if the append would truncate committed or
 // verified entries.
 bool Raft::AcceptEntries(const AppendRequest& append) {
+  // The payloads of a message may share one buffer. If the log keeps only some of them, it takes
+  // copies, so that a small entry does not hold memory that no limit counts.
+  bool keeps_all = true;
   for (const Entry& entry : append.entries) {
     if (entry.index <= commit_) {
       if (entry.index >= log_.base().index && !log_.Matches({entry.index, entry.term}))
         return false;
+      keeps_all = false;
       continue;
     }
     if (entry.index <= log_.last().index) {
-      if (log_.Matches({entry.index, entry.term})) continue;
+      if (log_.Matches({entry.index, entry.term})) {
+        keeps_all = false;
+        continue;
+      }
       if (entry.index <= verified_) return false;
       TruncateLog(entry.index);
     }
@@ -70,7 +78,9 @@ bool Raft::AcceptEntries(const AppendRequest& append) {
       members = Config::Decode(entry.payload.view()).config;
       if (HasForgottenItsVote(*members)) return false;
     }
-    log_.Append(entry);
+    Entry kept = entry;
+    if (!keeps_all) kept.payload = Payload::Of(std::string(entry.payload.view()));
+    log_.Append(std::move(kept));
     if (members != nullptr) {
       configs_.Append(entry.index, std::move(members));
       trace_("uses the config ", config(), " of entry ", entry.index);

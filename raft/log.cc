@@ -77,6 +77,9 @@ size_t Log::Slice(Index from, Index to, size_t bytes_max, std::vector<Entry>* ou
   KEEL_CHECK(IsCached(from)) << "the entry is not cached: fetch it from the driver";
   const size_t begin = from - cached_from_;
   const size_t end = std::min(to, last_.index) - cached_from_ + 1;
+  // The size limit may end the slice early, so a long range does not reserve all its room at once.
+  constexpr size_t kReservedEntriesMax = 512;
+  out->reserve(out->size() + std::min(end - begin, kReservedEntriesMax));
   size_t bytes = 0;
   for (size_t i = begin; i < end; ++i) {
     const size_t cost = CostBytes(cache_[i]);

@@ -47,7 +47,7 @@ struct Options {
   // Bytes of committed entries in one Output, which always has room for at least one entry.
   size_t committed_batch_bytes_max = 4u << 20;
   // Durable entries in memory for followers and the state machine. The core asks the driver for
-  // older entries.
+  // older entries. Entries that all of them have received may use only a sixteenth of this.
   size_t cache_bytes_max = 32u << 20;
   // Reads that wait for a round, for the term's first commit, or for the leader's reply. At the
   // limit further reads are refused with ReadRefusal::kTooMany.

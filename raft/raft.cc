@@ -71,6 +71,9 @@ void Raft::Step(std::span<const Input> inputs, Output& out) {
       // the log on disk.
       if (configs_.AnyLeaseReads()) lease_kept_until_ = now_ + options_.election_timeout_ms;
       ResetElectionTimer();
+      // The only voter has no leader to wait for.
+      const bool is_alone = config().VoterCount() == 1 && config().IsVoter(id());
+      if (is_alone && !configs_.AnyLeaseReads()) election_due_ = now_ + 1;
     }
     Handle(input.event);
   }
@@ -293,8 +296,13 @@ void Raft::Finish() {
   FillPersist();
   SendPersistedReplies();
   Settle();
-  log_.Evict(role_ == Role::kLeader ? tail_.settled : durability_.index(),
-             options_.cache_bytes_max);
+  const Index evictable = role_ == Role::kLeader ? tail_.settled : durability_.index();
+  log_.Evict(evictable, options_.cache_bytes_max);
+  // Entries that the state machine and all peers have received are needed only after a change of
+  // leader, so few of them stay. New entries then reuse memory that is still in the CPU's cache.
+  Index received = std::min(evictable, delivered_);
+  for (const Progress& peer : peers_) received = std::min(received, peer.match);
+  log_.Evict(received, options_.cache_bytes_max / 16);
   out_->wake_at = NextWake();
 }
 

@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "base/status.h"
+#include "encryption/master_key.h"
 #include "net/http.h"
 #include "net/tcp.h"
 #include "net/tls/options.h"
@@ -76,6 +77,8 @@ struct Config {
   uint64_t compaction_retention_revisions = 0;  // kRevision; 0: never compacted
   uint64_t quota_bytes = 0;                     // 0: no limit but the disk
   uint64_t log_kept_bytes = 0;                  // for members that are behind
+  encryption::KeySource encryption_key;
+  encryption::KeySource encryption_previous_key;
 
   // ---- the archive ----
   std::string archive;  // a directory; empty: there is no archive

@@ -13,8 +13,9 @@
 
 namespace keel::server {
 
-// LevelDB's tables (500), the segments of the log, the connections to the peers, and a reserve.
-inline constexpr uint64_t kFilesReserved = 700;
+// LevelDB's tables and the value files (500 each), the segments of the log, the connections to the
+// peers, and a reserve.
+inline constexpr uint64_t kFilesReserved = 1200;
 
 struct FileLimit {
   uint64_t at_start = 0;

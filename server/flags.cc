@@ -154,6 +154,17 @@ DEFINE_int64(quota_backend_bytes, 0,
 DEFINE_uint64(log_kept_bytes, uint64_t{1} << 30,
               "Storage: Bytes of log to keep for a member that is behind; if it needs more, it "
               "receives a snapshot.");
+DEFINE_string(encryption_key_file, "",
+              "Storage: File with the key that encrypts the log and the store (openssl rand -hex "
+              "32); by default they are not encrypted.");
+DEFINE_string(encryption_key_command, "",
+              "Storage: Shell command that prints this key, instead of --encryption-key-file.");
+DEFINE_string(encryption_previous_key_file, "",
+              "Storage: File with the key that encrypted the data directory so far; the start "
+              "replaces it by the new key.");
+DEFINE_string(encryption_previous_key_command, "",
+              "Storage: Shell command that prints the previous key, instead of "
+              "--encryption-previous-key-file.");
 
 DEFINE_string(archive, "",
               "Archive: Existing directory, the same for all members, to which the leader copies "
@@ -261,6 +272,20 @@ Status FillRetention(Config* config) {
                       "a duration such as 30m or 1h30m, or a number of hours");
 }
 
+Status FillEncryption(Config* config) {
+  config->encryption_key = {.file = FLAGS_encryption_key_file,
+                            .command = FLAGS_encryption_key_command};
+  config->encryption_previous_key = {.file = FLAGS_encryption_previous_key_file,
+                                     .command = FLAGS_encryption_previous_key_command,
+                                     .flag = "--encryption-previous-key"};
+  for (const auto* source : {&config->encryption_key, &config->encryption_previous_key}) {
+    if (source->file.empty() || source->command.empty()) continue;
+    return InvalidArgument(source->flag + "-file and " + source->flag +
+                           "-command are both set: remove one of them");
+  }
+  return {};
+}
+
 Status FillTokens(Config* config) {
   auth::Tokens::Options options{.ttl_ms = FLAGS_auth_token_ttl * 1'000};
   KEEL_RETURN_IF_ERROR(auth::Tokens::ReadFlag(FLAGS_auth_token, &options));
@@ -361,6 +386,7 @@ Result<Config> MakeConfig() {
   KEEL_RETURN_IF_ERROR(CheckElectionTimeout());
   KEEL_RETURN_IF_ERROR(FillTokens(&config));
   KEEL_RETURN_IF_ERROR(FillRetention(&config));
+  KEEL_RETURN_IF_ERROR(FillEncryption(&config));
   KEEL_RETURN_IF_ERROR(FillAuditAndLimits(&config));
   LimitRequests(&config);
   KEEL_RETURN_IF_ERROR(CompleteConfig(FLAGS_initial_cluster, &config));

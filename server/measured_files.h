@@ -53,6 +53,8 @@ class MeasuredFiles final : public FileSystem {
   }
   Status Remove(const std::string& path) override { return options_.base->Remove(path); }
   Status Rename(const RenameOptions& options) override { return options_.base->Rename(options); }
+  Status Link(const RenameOptions& options) override { return options_.base->Link(options); }
+  Result<bool> IsLinked(const std::string& path) override { return options_.base->IsLinked(path); }
   Status SyncDirectory(const std::string& directory) override {
     return options_.base->SyncDirectory(directory);
   }

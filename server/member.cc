@@ -36,7 +36,7 @@ uint64_t DrawRandom() {
 Member::Member(Config config, Inbox* inbox)
     : config_(std::move(config)),
       inbox_(inbox),
-      wal_measured_({.base = &disk_,
+      wal_measured_({.base = &encrypted_,
                      .clock = &clock_,
                      .prefix = config_.data_dir + "/wal/",
                      .syncs = &wal_syncs_,
@@ -127,6 +127,7 @@ Status Member::OpenDirectory() {
     return FailedPrecondition("--data-dir " + config_.data_dir +
                               " is a file: choose a directory; keeld creates it if necessary");
   }
+  KEEL_ASSIGN_OR_RETURN(const encryption::DirectoryOptions keys, LoadKeys());
   error.clear();
   if (directory.has_parent_path())
     std::filesystem::create_directories(directory.parent_path(), error);
@@ -147,6 +148,7 @@ Status Member::OpenDirectory() {
                                                           .random = id,
                                                           .wall_ms = clock_.WallMs()}));
   KEEL_RETURN_IF_ERROR(MakeRoomToStart());
+  KEEL_RETURN_IF_ERROR(StartEncryption(keys));
   boot_ = raft::BootId(member_files_->vote().boot);
   record_ = member_files_->record();
   LOG(INFO) << "event=directory_open path=" << config_.data_dir
@@ -251,6 +253,7 @@ Result<Identity> Member::TryFindIdentity(NodeId known) {
 Status Member::OpenNode() {
   KEEL_ASSIGN_OR_RETURN(
       states_, node::LevelEngineStorage::Open(EngineOptions(), member_files_->kv_directory()));
+  KEEL_RETURN_IF_ERROR(ConvertState());
   node::Node::Environment environment;
   environment.clock = &clock_;
   environment.roles = threads_->roles();
@@ -283,6 +286,8 @@ Status Member::OpenNode() {
               << " term=" << out.persist.snapshot->last.term.value();
   };
   environment.on_slow_apply = [this](const node::AppliedBatch& batch) { LogSlowApply(batch); };
+  environment.on_value_damaged = [this](const auto& names) { LogDamagedValues(names); };
+  environment.on_value_repaired = [this](const auto& name) { LogRepairedValue(name); };
   environment.on_members = [this](auto members, auto config) {
     OnMembers(std::move(members), std::move(config));
   };

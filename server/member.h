@@ -18,6 +18,8 @@
 
 #include "base/fs/posix_file_system.h"
 #include "base/log_throttle.h"
+#include "encryption/data_directory.h"
+#include "encryption/encrypted_files.h"
 #include "net/server.h"
 #include "net/services/json_gateway.h"
 #include "net/system_clock.h"
@@ -60,6 +62,9 @@ class Member {
  private:
   [[nodiscard]] Status CheckPorts();
   [[nodiscard]] Status OpenDirectory();
+  // Loads the master keys and checks that they open the data directory. Changes nothing.
+  [[nodiscard]] Result<encryption::DirectoryOptions> LoadKeys();
+  [[nodiscard]] Status StartEncryption(const encryption::DirectoryOptions& keys);
   [[nodiscard]] Status StartTransport();
   [[nodiscard]] Status BecomeMember();
   [[nodiscard]] Status Agree();
@@ -78,6 +83,9 @@ class Member {
   void LimitLog(node::NodeOptions* options) const;
   [[nodiscard]] kv::LevelOptions EngineOptions();
   [[nodiscard]] Status MakeRoomToStart();
+  [[nodiscard]] Status ConvertState();
+  void LogDamagedValues(const std::vector<node::ValueName>& names);
+  void LogRepairedValue(const node::ValueName& name);
   // Sets whether this member reports a nearly full disk when other members probe it.
   void PublishDiskLow(bool is_low);
   // Calls `done` with whether the other members whose disks have room form a quorum.
@@ -110,6 +118,7 @@ class Member {
   Inbox* const inbox_;
   const net::SystemClock clock_;
   PosixFileSystem disk_;
+  encryption::EncryptedFiles encrypted_{&disk_};
   Histogram wal_syncs_;
   std::atomic<uint64_t> wal_written_bytes_ = 0;
   Histogram state_syncs_;
@@ -166,6 +175,8 @@ class Member {
   SelfDescription self_description_;
   admin::CoreCounts core_counts_;
   LogThrottle slow_applies_logged_;
+  LogThrottle damaged_values_logged_;
+  LogThrottle repaired_values_logged_;
 };
 
 }  // namespace keel::server

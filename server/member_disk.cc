@@ -1,10 +1,12 @@
-// The part of Member that adapts to the size of its disks, and asks other members about theirs.
+// The part of Member that looks after its disks, and asks other members about theirs.
 #include <glog/logging.h>
 
 #include <algorithm>
 #include <set>
 #include <utility>
 
+#include "base/bytes.h"
+#include "kv/mvcc/value_collector.h"
 #include "raft/quorum.h"
 #include "server/disk_space.h"
 #include "server/member.h"
@@ -34,7 +36,10 @@ kv::LevelOptions Member::EngineOptions() {
   if (const Result<DiskSpace> space = files_.Space(config_.data_dir); space.ok()) {
     const DiskShares shares = ShareDisk(space->total_bytes);
     options.write_buffer_bytes = shares.write_buffer_bytes;
+    options.sync_every_bytes =
+        std::min<size_t>(options.sync_every_bytes, shares.write_buffer_bytes / 4);
     options.table_bytes = shares.table_bytes;
+    options.value_file_bytes = shares.segment_bytes;
     options.defragment_bytes = 4 * shares.write_buffer_bytes;
   }
   return options;
@@ -47,6 +52,46 @@ Status Member::MakeRoomToStart() {
                               "for a start is used: delete "
                               "keys or other files, or enlarge the disk\"";
   return {};
+}
+
+Status Member::ConvertState() {
+  KEEL_ASSIGN_OR_RETURN(const bool is_converting, member_files_->IsConverting());
+  if (!is_converting) return {};
+  KEEL_ASSIGN_OR_RETURN(const auto engine, states_->OpenActive());
+  const uint64_t state_bytes = engine->SizeBytes();
+  LOG(INFO) << "event=conversion_begins state_bytes=" << state_bytes;
+  const Status converted =
+      kv::ConvertToValueFiles(engine.get(), kv::Layout(0), [&](uint64_t moved_bytes) -> Status {
+        LOG(INFO) << "event=converting moved_bytes=" << moved_bytes
+                  << " state_bytes=" << state_bytes;
+        const std::optional<Event> event = inbox_->TakeFor({});
+        if (!event.has_value()) return {};
+        if (!event->status.ok()) return event->status;
+        return Cancelled("the process was asked to stop; the next start continues the conversion");
+      });
+  if (converted.code() == Code::kResourceExhausted || converted.code() == Code::kDataLoss) {
+    LOG(WARNING) << "event=conversion_postponed reason=" << QuoteValue(converted.message());
+    return {};
+  }
+  KEEL_RETURN_IF_ERROR(converted);
+  LOG(INFO) << "event=conversion_done state_bytes=" << engine->SizeBytes();
+  return member_files_->EndConversion();
+}
+
+void Member::LogDamagedValues(const std::vector<node::ValueName>& names) {
+  const std::optional<uint64_t> left_out = damaged_values_logged_.Allow(clock_.MonotonicUs());
+  if (!left_out.has_value()) return;
+  LOG(ERROR) << "event=value_damaged key=" << QuoteValue(ToPrintable(names.front().key, 256))
+             << " revision=" << names.front().mod.value() << " values=" << names.size()
+             << " omitted=" << *left_out
+             << " reason=\"this member asks its peers for a copy; check its disk\"";
+}
+
+void Member::LogRepairedValue(const node::ValueName& name) {
+  const std::optional<uint64_t> left_out = repaired_values_logged_.Allow(clock_.MonotonicUs());
+  if (!left_out.has_value()) return;
+  LOG(WARNING) << "event=value_repaired key=" << QuoteValue(ToPrintable(name.key, 256))
+               << " revision=" << name.mod.value() << " omitted=" << *left_out;
 }
 
 void Member::PublishDiskLow(bool is_low) {

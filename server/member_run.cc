@@ -176,6 +176,7 @@ Status Member::StartClients() {
                                    .clock = &clock_,
                                    .transport = client,
                                    .pool = threads_->reads.executor(),
+                                   .scans = threads_->ScanExecutors(),
                                    .logins = threads_->logins.executor(),
                                    .bulk = threads_->bulk.executor(),
                                    .log = [](const std::string& line) {

@@ -3,6 +3,8 @@
 #include <pthread.h>
 #include <unistd.h>
 
+#include <algorithm>
+
 namespace keel::server {
 
 RoleThread::RoleThread(const char* name, const Clock* clock, int niceness)
@@ -19,6 +21,35 @@ void RoleThread::Stop() {
   // Posted as a task, so that it runs after all queued tasks and not before Run() has started.
   executor_.Post([this] { executor_.Stop(); });
   thread_.join();
+}
+
+RoleThreads::RoleThreads(const Clock* clock)
+    : core("keel-core", clock),
+      client("keel-client", clock),
+      wal("keel-wal", clock),
+      apply("keel-apply", clock),
+      pool("keel-pool", clock),
+      reads("keel-reads", clock),
+      logins("keel-logins", clock),
+      metrics("keel-metrics", clock),
+      bulk("keel-bulk", clock, RoleThread::kLowPriority) {
+  // Scans may use half of the cores. One thread sends all their data, which limits the gain.
+  const unsigned count = std::clamp(std::thread::hardware_concurrency() / 2, 1U, 4U);
+  while (scans.size() < count) scans.emplace_back("keel-scan", clock, RoleThread::kLowPriority);
+}
+
+std::vector<Executor*> RoleThreads::ScanExecutors() {
+  std::vector<Executor*> executors;
+  for (RoleThread& thread : scans) executors.push_back(thread.executor());
+  return executors;
+}
+
+void RoleThreads::Stop() {
+  client.Stop();
+  for (RoleThread& thread : scans) thread.Stop();
+  for (RoleThread* thread : {&reads, &logins, &metrics, &bulk, &pool, &apply, &wal, &core}) {
+    thread->Stop();
+  }
 }
 
 }  // namespace keel::server

@@ -1,13 +1,16 @@
 // The threads on which the roles of one member run, and the order in which they end.
 //
 // core: the Raft core and the peers' sockets. client: the clients' sockets, the services and the
-// health checks. wal: the log. apply: the state. pool: blocking work of the node. reads: blocking
-// reads of clients. logins: the hashing of passwords. metrics: the text of /metrics. bulk:
-// snapshots for clients, with low priority. The member owns the threads; they start at once.
+// health checks. wal: the log. apply: the state. pool: blocking work of the node. reads: short
+// blocking reads of clients. scans: long ranges and hashes, with low priority. logins: the hashing
+// of passwords. metrics: the text of /metrics. bulk: snapshots for clients, with low priority. The
+// member owns the threads; they start at once.
 #pragma once
 
+#include <deque>
 #include <thread>
 #include <utility>
+#include <vector>
 
 #include "base/run_on.h"
 #include "net/asio_executor.h"
@@ -56,25 +59,13 @@ struct ArchiveThreads {
 };
 
 struct RoleThreads {
-  explicit RoleThreads(const Clock* clock)
-      : core("keel-core", clock),
-        client("keel-client", clock),
-        wal("keel-wal", clock),
-        apply("keel-apply", clock),
-        pool("keel-pool", clock),
-        reads("keel-reads", clock),
-        logins("keel-logins", clock),
-        metrics("keel-metrics", clock),
-        bulk("keel-bulk", clock, RoleThread::kLowPriority) {}
+  explicit RoleThreads(const Clock* clock);
 
   [[nodiscard]] node::Roles roles() {
     return {core.executor(), wal.executor(), apply.executor(), pool.executor()};
   }
-  void Stop() {
-    for (RoleThread* thread :
-         {&client, &reads, &logins, &metrics, &bulk, &pool, &apply, &wal, &core})
-      thread->Stop();
-  }
+  [[nodiscard]] std::vector<Executor*> ScanExecutors();
+  void Stop();
 
   RoleThread core;
   RoleThread client;
@@ -85,6 +76,7 @@ struct RoleThreads {
   RoleThread logins;
   RoleThread metrics;
   RoleThread bulk;
+  std::deque<RoleThread> scans;
 };
 
 }  // namespace keel::server

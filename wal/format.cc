@@ -103,14 +103,14 @@ Result<HeaderCopies> DecodeSegmentHeader(std::string_view bytes) {
 
 void AppendRecord(std::string* out, const Record& record, Chain* chain) {
   const size_t start = out->size();
-  AppendFixed64(out, 0);
-  AppendFixed64(out, chain->incarnation);
-  AppendFixed32(out, static_cast<uint32_t>(record.payload.size()));
-  out->push_back(static_cast<char>(record.type));
-  out->push_back(static_cast<char>(record.kind));
-  out->append(2, '\0');
-  AppendFixed64(out, record.term.value());
-  AppendFixed64(out, record.index.value());
+  std::array<char, kRecordHeaderBytes> header = {};
+  EncodeFixed64(&header[8], chain->incarnation);
+  EncodeFixed32(&header[16], static_cast<uint32_t>(record.payload.size()));
+  header[20] = static_cast<char>(record.type);
+  header[21] = static_cast<char>(record.kind);
+  EncodeFixed64(&header[24], record.term.value());
+  EncodeFixed64(&header[32], record.index.value());
+  out->append(header.data(), header.size());
   out->append(record.payload);
   out->resize(start + RecordBytes(record.payload.size()));
   const std::string_view checked = std::string_view(*out).substr(start + 8);

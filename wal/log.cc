@@ -16,6 +16,7 @@ constexpr size_t kCompactionBytes = kMarkBytes + kBaseRecordBytes;
 // Entries leave this many bytes free in a segment. Compactions free space on a full disk, so their
 // records need room, and so do the marks that seal the log.
 constexpr size_t kReserveBytes = 4 * (kCompactionBytes + kMarkBytes) + kMarkBytes;
+constexpr uint64_t kSmallBatchBytesMax = uint64_t{8} << 10;
 
 uint64_t IncarnationOf(uint64_t salt, uint64_t sequence) {
   const uint64_t incarnation = Checksum(SegmentName(sequence), salt);
@@ -137,7 +138,7 @@ void Log::AppendBatchMark(std::string* out, Tail* tail, size_t batch_bytes) cons
   tail->offset += kMarkBytes;
 }
 
-Status Log::Append(std::span<const EntryView> entries) {
+Status Log::Append(std::span<const EntryView> entries, Appended* appended) {
   KEEL_CHECK(thread_.IsCurrent() && !closed_);
   KEEL_RETURN_IF_ERROR(failure_);
   if (entries.empty()) return {};
@@ -175,6 +176,14 @@ Status Log::Append(std::span<const EntryView> entries) {
     places[i].sequence = segments_.back().header.sequence;
     map_.Append({entries[i].index, entries[i].term}, places[i]);
   }
+  if (appended != nullptr) {
+    *appended = {.path = segments_.back().path};
+    appended->payload_offsets.reserve(places.size());
+    for (const SparseIndex::Place& place : places) {
+      appended->payload_offsets.push_back(place.offset + kRecordHeaderBytes);
+    }
+  }
+  batch_bytes_mean_ = (15 * batch_bytes_mean_ + size_bytes) / 16;
   ++counters_.batches;
   counters_.entries += entries.size();
   return {};
@@ -218,6 +227,7 @@ Status Log::Close() {
 Result<bool> Log::Prepare() {
   KEEL_CHECK(thread_.IsCurrent() && !closed_);
   KEEL_RETURN_IF_ERROR(failure_);
+  if (batch_bytes_mean_ > kSmallBatchBytesMax) return true;
   Result<bool> done = pool_.PrepareStep(&next_sequence_);
   if (!done.ok()) return Failed(done.status());
   return done;
@@ -295,11 +305,14 @@ Status Log::DropSegments(size_t count) {
 }
 
 // Frees the unused space at the end of the previous segment. The change is not synced, because the
-// log is valid with either size.
-Status Log::ShrinkAbandoned() {
+// log is valid with either size. If a recovery has cut the log, the store may use values behind its
+// end.
+Status Log::ShrinkAbandoned(bool has_known_end) {
   Segment& segment = segments_[segments_.size() - 2];
   const uint64_t size_bytes = RoundUpToPage(segments_.back().header.previous.offset);
   if (size_bytes >= segment.size_bytes) return {};
+  KEEL_ASSIGN_OR_RETURN(const bool is_linked, files_->IsLinked(segment.path));
+  if (is_linked && !has_known_end) return {};
   KEEL_ASSIGN_OR_RETURN(const auto file, files_->OpenWritable(segment.path, OpenMode::kExisting));
   KEEL_RETURN_IF_ERROR(file->Truncate(size_bytes));
   segment.size_bytes = size_bytes;

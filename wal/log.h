@@ -17,7 +17,8 @@
 //
 // Invariants: the next Recover finds every entry for which Append returned OK, unless it was
 // replaced or compacted since; nothing is written after an offset where a recovery cut the log; a
-// file is written to only after its earlier name is durably removed.
+// file is written to only after its earlier name is durably removed; the entries in a segment
+// that has a second name are never changed, because the store reads values from it.
 #pragma once
 
 #include <cstdint>
@@ -64,7 +65,7 @@ class Log {
 
   // Appends entries. The index of each must be above the base and at most one greater than that of
   // its predecessor, which is the log's last entry at first. Terms never decrease.
-  Status Append(std::span<const EntryView> entries);
+  Status Append(std::span<const EntryView> entries, Appended* appended = nullptr);
 
   // Durably records that the last batch was durable, so that a recovery can distinguish damage to
   // it from a torn write. Does nothing if nothing was appended since the last Seal.
@@ -82,6 +83,7 @@ class Log {
 
   // Does one step of preparing the next segment, and returns true when nothing is left to do.
   // Preparation is optional, but a sync in an unprepared segment takes twice as long.
+  // It is skipped while batches are large, because writing the zeros then costs more than it saves.
   Result<bool> Prepare();
 
   // Returns a plan for reading entries first..last, which must be in the log. Any thread may run
@@ -138,7 +140,7 @@ class Log {
   // the log contained.
   Status ContinueRecovered(Recovered recovered);
   Status MakeDurable(const RecoveredSegment& newest);
-  Status ShrinkAbandoned();
+  Status ShrinkAbandoned(bool has_known_end);
   Status BeginAnew(const Position& base);
 
   // Appends records to `out` and moves the tail behind them.
@@ -185,6 +187,7 @@ class Log {
   Tail tail_;
   bool sealed_ = true;
   bool closed_ = false;
+  uint64_t batch_bytes_mean_ = 0;  // a moving average
   uint64_t next_sequence_;
   Status failure_;
   Counters counters_;

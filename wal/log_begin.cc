@@ -38,12 +38,14 @@ Status Log::MakeDirectory() {
 Status Log::ContinueRecovered(Recovered recovered) {
   NewSegment wanted = {.last = map_.last(), .base = map_.base()};
   std::vector<RecoveredSegment>& found = recovered.segments;
+  bool has_known_end = !recovered.report.damage && !recovered.report.cut;
   if (!found.empty() && found.back().end_offset == kFirstRecordOffset) {
     // The newest segment has no records. It is replaced, so that repeated restarts do not add
     // segments.
     wanted.previous = found.back().header.previous;
     recovered.garbage.push_back(found.back().header.sequence);
     found.pop_back();
+    has_known_end = false;  // an earlier start may have cut the log
   } else if (!found.empty()) {
     const RecoveredSegment& newest = found.back();
     wanted.previous = {newest.header.sequence, newest.end_offset, newest.end_checksum};
@@ -59,7 +61,7 @@ Status Log::ContinueRecovered(Recovered recovered) {
     KEEL_RETURN_IF_ERROR(files_->Remove(pool_.PathOf(name)));
   }
   KEEL_RETURN_IF_ERROR(pool_.SyncNames());
-  return abandoned_end == 0 ? Status() : ShrinkAbandoned();
+  return abandoned_end == 0 ? Status() : ShrinkAbandoned(has_known_end);
 }
 
 // Writes and syncs the last batch again. The process that wrote it may have died before the sync,

@@ -61,7 +61,9 @@ Status SegmentPool::GiveUp(const GivenUp& segment) {
   const std::string path = PathOf(SegmentName(segment.sequence));
   KEEL_ASSIGN_OR_RETURN(const uint64_t size_bytes, files_->SizeBytes(path));
   const bool has_place = spares_.size() + unsynced_spares_.size() < options_.spares_max;
-  if (!segment.may_recycle || !has_place || size_bytes != options_.segment_bytes) {
+  KEEL_ASSIGN_OR_RETURN(const bool is_linked, files_->IsLinked(path));
+  const bool is_in_use = !segment.may_recycle || (is_linked && !KEEL_MUTANT(kRecyclesValues));
+  if (is_in_use || !has_place || size_bytes != options_.segment_bytes) {
     return files_->Remove(path);
   }
   const std::string spare = SpareName(segment.sequence);

@@ -39,8 +39,8 @@ class SegmentPool {
   Result<Taken> Take(const Need& need);
 
   // Removes a segment that the log no longer needs. Its file becomes a spare if it has the right
-  // size and nobody reads it; otherwise it is deleted. The spare can be used after the next
-  // SyncNames.
+  // size, no other name and no reader; otherwise it is deleted. The spare can be used after the
+  // next SyncNames.
   struct GivenUp {
     uint64_t sequence = 0;
     bool may_recycle = true;

@@ -6,7 +6,9 @@
 #pragma once
 
 #include <cstdint>
+#include <string>
 #include <string_view>
+#include <vector>
 
 #include "base/ids.h"
 #include "base/status.h"
@@ -26,6 +28,12 @@ struct EntryView {
   Index index;
   uint8_t kind = 0;
   std::string_view payload;
+};
+
+// The place of a batch in the log's files.
+struct Appended {
+  std::string path;
+  std::vector<uint64_t> payload_offsets;  // one for each entry
 };
 
 // Receives the content of a log, in the order in which it was written.

@@ -88,6 +88,16 @@ Result<size_t> PosixFile::ReadAt(uint64_t offset, std::span<char> buffer) const 
   return done;
 }
 
+// A miss also makes the kernel start the read, so the misses of many callers overlap.
+Result<size_t> PosixFile::ReadCachedAt(uint64_t offset, std::span<char> buffer) const {
+  const iovec vector{buffer.data(), buffer.size()};
+  const ssize_t count = ::preadv2(descriptor_, &vector, 1, static_cast<off_t>(offset), RWF_NOWAIT);
+  if (count == static_cast<ssize_t>(buffer.size())) return buffer.size();
+  // Some file systems cannot tell what is cached.
+  if (count < 0 && errno != EAGAIN) return ReadAt(offset, buffer);
+  return Unavailable("the bytes are not cached");
+}
+
 Status PosixFile::WriteAt(uint64_t offset, std::span<const std::string_view> pieces) {
   std::vector<iovec> vectors;
   vectors.reserve(pieces.size());

@@ -32,6 +32,7 @@ class PosixFile {
   [[nodiscard]] const std::string& path() const { return path_; }
 
   [[nodiscard]] Result<size_t> ReadAt(uint64_t offset, std::span<char> buffer) const;
+  [[nodiscard]] Result<size_t> ReadCachedAt(uint64_t offset, std::span<char> buffer) const;
   Status WriteAt(uint64_t offset, std::span<const std::string_view> pieces);
   // Bypasses the page cache where the file system allows it.
   Status WriteZeros(uint64_t offset, uint64_t size_bytes);

@@ -30,6 +30,9 @@ class PosixReadable final : public ReadableFile {
   Result<size_t> ReadAt(uint64_t offset, std::span<char> buffer) const override {
     return file_.ReadAt(offset, buffer);
   }
+  Result<size_t> ReadCachedAt(uint64_t offset, std::span<char> buffer) const override {
+    return file_.ReadCachedAt(offset, buffer);
+  }
   Result<uint64_t> SizeBytes() const override { return file_.SizeBytes(); }
 
  private:
@@ -203,6 +206,18 @@ Status PosixFileSystem::Rename(const RenameOptions& options) {
     return ErrnoStatus(errno, "rename " + options.from + " to " + options.to);
   }
   return {};
+}
+
+Status PosixFileSystem::Link(const RenameOptions& options) {
+  if (::link(options.from.c_str(), options.to.c_str()) != 0) {
+    return ErrnoStatus(errno, "link " + options.from + " to " + options.to);
+  }
+  return {};
+}
+
+Result<bool> PosixFileSystem::IsLinked(const std::string& path) {
+  KEEL_ASSIGN_OR_RETURN(const struct stat facts, FactsOf(path));
+  return facts.st_nlink > 1;
 }
 
 Status PosixFileSystem::SyncDirectory(const std::string& directory) {

@@ -43,6 +43,8 @@ struct Core::Call {
   // An earlier attempt may have executed the request.
   bool maybe_executed = false;
   EndpointPool::Endpoint* failed_at = nullptr;
+  // The member at which the first attempt timed out.
+  EndpointPool::Endpoint* hung_at = nullptr;
   Status last_failure;
 
   // For Retry::kOnce: the session and the sequence number of the write. A sequence of 0 means none.

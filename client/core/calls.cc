@@ -63,7 +63,13 @@ void Core::TryCall(Call* call) {
   const uint64_t now_us = NowUs();
   if (call->deadline_us != 0 && now_us >= call->deadline_us) return GiveUp(call);
   if (login_.is_needed() && call->spec.path != kAuthenticate) return TryOnceLoggedIn(call);
-  EndpointPool::Endpoint* const endpoint = pool_.Pick(call->spec.route, call->failed_at);
+  EndpointPool::Endpoint* endpoint = pool_.Pick(call->spec.route, call->failed_at);
+  // While the others elect a successor, they time out too and still name the hung leader. Going
+  // back to it would waste the longest attempt so far.
+  if (endpoint != nullptr && endpoint == call->hung_at &&
+      call->attempt_timeouts < pool_.endpoints().size()) {
+    endpoint = pool_.Pick(call->spec.route, call->hung_at);
+  }
   if (endpoint == nullptr) {
     if (call->spec.route.kind == Route::Kind::kEndpoint) {
       return Finish(call, pool_.Parse(call->spec.route.endpoint).status());
@@ -200,7 +206,9 @@ void Core::OnUnknown(Call* call, const Status& status) {
     return GiveUp(call);
   }
   call->maybe_executed = true;
-  if (status.code() == Code::kDeadlineExceeded) ++call->attempt_timeouts;
+  if (status.code() == Code::kDeadlineExceeded && ++call->attempt_timeouts == 1) {
+    call->hung_at = call->failed_at;
+  }
   bool repeat = IsRepeatable(call->spec.retry) && call->spec.route.kind != Route::Kind::kEndpoint;
   if (IsAmbiguous(status) && ++call->ambiguous_failures >= kAmbiguousFailuresMax) repeat = false;
   if (repeat) return TryAgain(call, status, true);

@@ -13,6 +13,8 @@ namespace {
 
 constexpr uint64_t kSecondsMax = 7 * 24 * 3600;
 constexpr uint64_t kSeedMax = 1'000'000'000;
+// A transaction writes several values, and must stay below the servers' limit for a request.
+constexpr uint64_t kValueBytesMax = 200'000;
 
 Result<uint64_t> Number(const std::string& flag, const std::string& text) {
   const auto number = ParseNumber<uint64_t>(text);
@@ -88,6 +90,17 @@ Result<std::vector<net::Address>> Endpoints(const std::string& text) {
   return addresses;
 }
 
+Result<ValueSizes> ParseValueSizes(const std::string& text) {
+  const size_t dash = text.find('-');
+  const auto low = ParseNumber<uint64_t>(text.substr(0, dash));
+  const auto high = dash == std::string::npos ? low : ParseNumber<uint64_t>(text.substr(dash + 1));
+  if (!low || !high || *low > *high || *high > kValueBytesMax) {
+    return InvalidArgument("--value-bytes must be MIN-MAX, up to " +
+                           std::to_string(kValueBytesMax) + ", not '" + text + "'");
+  }
+  return ValueSizes{.bytes_min = *low, .bytes_max = *high};
+}
+
 std::optional<NetworkKind> NetworkOf(const std::string& name) {
   for (const auto kind :
        {NetworkKind::kLoopback, NetworkKind::kNamespaces, NetworkKind::kPackets}) {
@@ -97,12 +110,16 @@ std::optional<NetworkKind> NetworkOf(const std::string& name) {
 }
 
 Status Take(const std::string& flag, const std::string& value, ChaosArguments* arguments) {
-  const std::map<std::string, uint64_t*> numbers = {
-      {"--time", &arguments->seconds}, {"--seed", &arguments->seed}, {"--rate", &arguments->rate}};
+  const std::map<std::string, uint64_t*> numbers = {{"--time", &arguments->seconds},
+                                                    {"--seed", &arguments->seed},
+                                                    {"--rate", &arguments->rate},
+                                                    {"--history", &arguments->history_seconds}};
   if (const auto number = numbers.find(flag); number != numbers.end()) {
     KEEL_ASSIGN_OR_RETURN(*number->second, Number(flag, value));
   } else if (flag == "--nodes") {
     KEEL_ASSIGN_OR_RETURN(arguments->nodes, Number(flag, value));
+  } else if (flag == "--value-bytes") {
+    KEEL_ASSIGN_OR_RETURN(arguments->value_sizes, ParseValueSizes(value));
   } else if (flag == "--target") {
     if (value != "keel" && value != "etcd") {
       return InvalidArgument("--target must be keel or etcd, not '" + value + "'");
@@ -206,6 +223,7 @@ std::string ChaosHelpText() {
       "                   [--target keel|etcd] [--server PROGRAM] [--rate N] [--seed N] [--out "
       "DIR]\n"
       "                   [--network loopback|namespaces|packets] [--attach HOST:PORT,...]\n"
+      "                   [--value-bytes MIN-MAX] [--history S]\n"
       "\n"
       "Starts a cluster of real servers on this machine, runs clients against it, injects faults "
       "and\n"
@@ -214,6 +232,8 @@ std::string ChaosHelpText() {
       "\n"
       "  --time S            duration of the faults in seconds (60)\n"
       "  --rate N            operations per second of all workloads together (2000)\n"
+      "  --value-bytes MIN-MAX  pad values to a random size, and verify every byte that is read\n"
+      "  --history S         let the servers compact history that is older than S seconds\n"
       "  --seed N            seed of the faults and the clients; each run prints its seed\n"
       "  --network namespaces  give each node its own network namespace, with links that the "
       "kernel\n"
@@ -261,6 +281,13 @@ std::string ReplayCommand(const ChaosArguments& arguments) {
                         std::to_string(arguments.nodes) + " --rate " +
                         std::to_string(arguments.rate) + " --faults " + Joined(arguments.faults) +
                         " --workload " + Joined(arguments.workloads);
+  if (const ValueSizes& sizes = arguments.value_sizes; sizes.bytes_max > 0) {
+    command +=
+        " --value-bytes " + std::to_string(sizes.bytes_min) + "-" + std::to_string(sizes.bytes_max);
+  }
+  if (arguments.history_seconds > 0) {
+    command += " --history " + std::to_string(arguments.history_seconds);
+  }
   if (arguments.target != Target::kKeel) {
     command += " --target " + std::string(ToString(arguments.target));
   }

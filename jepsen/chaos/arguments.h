@@ -7,6 +7,7 @@
 
 #include "base/result.h"
 #include "jepsen/cluster/cluster.h"
+#include "jepsen/workload/padding.h"
 
 namespace keel::jepsen {
 
@@ -15,6 +16,8 @@ struct ChaosArguments {
   size_t nodes = 3;
   uint64_t seed = 0;  // 0 makes the parser choose a random seed
   uint64_t rate = 2000;
+  ValueSizes value_sizes;
+  uint64_t history_seconds = 0;  // 0 switches automatic compaction off
   Target target = Target::kKeel;
   NetworkKind network = NetworkKind::kLoopback;
   // client addresses of running servers; if empty, the run starts its own

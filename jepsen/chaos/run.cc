@@ -65,6 +65,13 @@ bool NeedsNetem(const ChaosArguments& arguments) {
   });
 }
 
+std::vector<std::string> MakeServerFlags(const ChaosArguments& arguments) {
+  const uint64_t seconds = arguments.history_seconds;
+  return {"--auto-compaction-retention=" + (seconds == 0 ? "0" : std::to_string(seconds) + "s"),
+          // The membership faults also change members while other members are down.
+          "--strict-reconfig-check=false"};
+}
+
 ScheduleOptions ScheduleOf(const ChaosArguments& arguments) {
   ScheduleOptions options{
       .seed = arguments.seed, .time_ms = arguments.seconds * 1000, .groups = {}};
@@ -86,6 +93,8 @@ std::vector<Driver::Load> MakeLoads(const ChaosArguments& arguments, Client* cli
     context.client = client;
     context.seed = seed;
     context.has_sessions = arguments.target == Target::kKeel;
+    context.server_compacts = arguments.history_seconds > 0;
+    if (entry.pads_values) context.value_sizes = arguments.value_sizes;
     context.scale = std::clamp<uint64_t>(arguments.rate / kRateOfScaleOne, 1, kScaleMax);
     loads.push_back(
         {.name = std::string(entry.name), .workload = entry.make(context), .weight = entry.weight});
@@ -170,6 +179,11 @@ Status Judge(const Driver& driver, const std::vector<Event>& nemesis, RunResult*
     auto report = load.workload->Judge(judged.paired);
     if (!report.ok()) return report.status().WithContext(load.name);
     judged.report = *std::move(report);
+    if (const std::string& error = load.workload->padding().first_error(); !error.empty()) {
+      judged.report.verdict = Verdict::kNotLinearizable;
+      judged.report.judgements.insert(judged.report.judgements.begin(),
+                                      Wrong("wrong-bytes", error, {}));
+    }
     result->workloads.push_back(std::move(judged));
   }
   return {};
@@ -209,10 +223,7 @@ RunResult RunChaos(const ChaosArguments& arguments, Interrupt* interrupt) {
                                  .needs_netem = NeedsNetem(arguments),
                                  .attached = arguments.attached,
                                  .seed = arguments.seed,
-                                 .flags = {"--auto-compaction-retention=0",
-                                           // The membership faults also change members while other
-                                           // members are down.
-                                           "--strict-reconfig-check=false"},
+                                 .flags = MakeServerFlags(arguments),
                                  .environment = [&](size_t node) {
                                    auto environment = (*shims)->EnvironmentOf(node);
                                    if (!arguments.mutant.empty()) {

@@ -48,6 +48,21 @@ std::string WorkloadLines(const RunResult& result) {
   return text;
 }
 
+// Shows whether the nodes noticed the flipped bits; otherwise the run has not tested their repair.
+std::string DamageLines(const RunResult& result) {
+  std::string text;
+  for (const char* event : {"event=log_damaged", "event=value_damaged", "event=value_repaired"}) {
+    size_t count = 0;
+    for (const auto& [name, log] : result.logs) {
+      for (size_t at = log.find(event); at != std::string::npos; at = log.find(event, at + 1)) {
+        count++;
+      }
+    }
+    if (count > 0) text += Line("lines with %s in the logs: %zu\n", event, count);
+  }
+  return text;
+}
+
 // Lists the faults that the run left out, so that nobody assumes that they were tested.
 std::string LeftOutLines(const ChaosArguments& arguments) {
   std::string text;
@@ -127,7 +142,7 @@ std::string Summary(const ChaosArguments& arguments, const RunResult& result) {
       static_cast<long long>(result.overlap.count()),
       static_cast<long long>(result.healed_after.count()), result.skipped);
   for (const std::string& note : result.notes) text += "note: " + note + "\n";
-  text += LeftOutLines(arguments);
+  text += DamageLines(result) + LeftOutLines(arguments);
   if (!result.status.ok()) text += "the run failed: " + result.status.ToString() + "\n";
   text += "replay: " + ReplayCommand(arguments) + "\n";
   text += "chaos: ops_ok=" + std::to_string(OkCount(result)) +

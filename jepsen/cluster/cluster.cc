@@ -24,6 +24,8 @@ constexpr auto kStartTimeout = milliseconds(60'000);
 // Most servers stop within this time. TakeStop polls slower servers again later.
 constexpr auto kStopPollInterval = milliseconds(200);
 constexpr auto kClusterPollEvery = milliseconds(5);
+// A server that exits gives its advice within this many bytes of the end of its log.
+constexpr std::streamoff kAdviceBytes = 4096;
 
 constexpr uint16_t kPeerPort = 2380;
 constexpr uint16_t kClientPort = 2379;
@@ -149,6 +151,7 @@ Status Cluster::Join(size_t node, const std::vector<size_t>& members) {
 
 Status Cluster::Wipe(size_t node) {
   nodes_[node].process = nullptr;
+  nodes_[node].is_damaged = false;
   NoteDown(node, /*has_given_up=*/false);
   std::error_code error;
   std::filesystem::remove_all(DataOf(node), error);
@@ -158,6 +161,10 @@ Status Cluster::Wipe(size_t node) {
 Status Cluster::Launch(size_t node, const Origin& origin) {
   Node& started = nodes_[node];
   started.process = nullptr;
+  KEEL_RETURN_IF_ERROR(FollowAdvice(node));
+  std::error_code error;
+  const uint64_t log_bytes = std::filesystem::file_size(LogOf(node), error);
+  started.log_begin = error ? 0 : log_bytes;
   KEEL_RETURN_IF_ERROR(AwaitFreePorts(node));
   Child::Options child{
       .arguments = CommandOf(node, origin), .environment = {}, .log_path = LogOf(node)};
@@ -169,6 +176,43 @@ Status Cluster::Launch(size_t node, const Origin& origin) {
   started.has_given_up = false;
   started.started_at = std::chrono::steady_clock::now();
   return {};
+}
+
+bool Cluster::MayLoseData(size_t node) const {
+  size_t affected = 0;
+  for (size_t i = 0; i < size(); i++) {
+    if (i == node || nodes_[i].is_damaged || nodes_[i].is_withdrawn) affected++;
+  }
+  return affected <= (size() - 1) / 2;
+}
+
+Cluster::Advice Cluster::ReadAdvice(size_t node) const {
+  if (!nodes_[node].is_damaged) return Advice::kNone;
+  std::ifstream file(LogOf(node), std::ios::ate);
+  file.seekg(std::max(static_cast<std::streamoff>(nodes_[node].log_begin),
+                      static_cast<std::streamoff>(file.tellg()) - kAdviceBytes));
+  Advice advice = Advice::kNone;
+  for (std::string line; std::getline(file, line);) {
+    const auto says = [&](const char* text) { return line.find(text) != std::string::npos; };
+    if (says("delete the store") || says("send it a new copy")) return Advice::kDeleteStore;
+    if (says("Restart this member")) advice = Advice::kRestart;
+  }
+  return advice;
+}
+
+Status Cluster::FollowAdvice(size_t node) {
+  const Advice advice = ReadAdvice(node);
+  if (advice == Advice::kNone) return {};
+  const bool deletes = advice == Advice::kDeleteStore;
+  notes_.push_back(NameOf(node) + " found damage and asked for " +
+                   (deletes ? "the deletion of its store" : "a restart"));
+  if (!deletes) return {};
+  std::error_code error;
+  std::filesystem::remove_all(DataOf(node) + "/kv", error);
+  // A member does not start without this directory.
+  if (!error) std::filesystem::create_directory(DataOf(node) + "/kv", error);
+  return error ? Internal("deleting the store of " + NameOf(node) + ": " + error.message())
+               : Status();
 }
 
 Status Cluster::AwaitFreePorts(size_t node) const {
@@ -214,7 +258,7 @@ Status Cluster::KillNodes(const std::vector<size_t>& nodes) {
   for (const size_t node : nodes) {
     const auto status = nodes_[node].process->WaitForEnd(For(kSignalTimeout));
     const bool is_killed = status && WIFSIGNALED(*status) && WTERMSIG(*status) == SIGKILL;
-    if (!is_killed && !(status && nodes_[node].may_end)) {
+    if (!is_killed && !(status && (nodes_[node].may_end || HasAdvice(node)))) {
       return Internal(NameOf(node) + " did not end by SIGKILL: " +
                       (status ? HowItEnded(*status) : std::string("it is still running")));
     }
@@ -247,7 +291,7 @@ Result<std::optional<Cluster::StopOutcome>> Cluster::TakeStop(size_t node) {
   // After a clean shutdown etcd sends SIGTERM to itself, so both results count as clean.
   const bool is_clean = status && ((WIFEXITED(*status) && WEXITSTATUS(*status) == 0) ||
                                    (WIFSIGNALED(*status) && WTERMSIG(*status) == SIGTERM));
-  if (!is_clean) {
+  if (!is_clean && !(status && HasAdvice(node))) {
     return Internal(NameOf(node) + " did not shut down cleanly after SIGTERM: " +
                     (status ? HowItEnded(*status) : std::string("it is still running")));
   }
@@ -261,6 +305,7 @@ Status Cluster::PauseNode(size_t node) {
   AdaptiveTimeout timeout = For(kSignalTimeout);
   while (paused.process->State() != 'T') {
     if (paused.may_end && TakeEnd(node, milliseconds(0))) return {};
+    if (paused.process->State() == 'Z' && HasAdvice(node)) return {};  // CheckAlive restarts it
     if (timeout.IsOver()) {
       return Internal(NameOf(node) + " did not stop after SIGSTOP");
     }
@@ -287,8 +332,13 @@ Status Cluster::CheckAlive() {
     const NodeState state = nodes_[i].state;
     if (state == NodeState::kDown || state == NodeState::kStopping) continue;
     if (nodes_[i].process->IsRunning()) continue;
-    if (!nodes_[i].may_end) return Ended(i);
-    TakeEnd(i, milliseconds(0));
+    if (nodes_[i].may_end) {
+      TakeEnd(i, milliseconds(0));
+    } else if (HasAdvice(i)) {
+      KEEL_RETURN_IF_ERROR(StartNode(i));
+    } else {
+      return Ended(i);
+    }
   }
   return {};
 }

@@ -11,6 +11,7 @@
 #include <functional>
 #include <memory>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "base/result.h"
@@ -108,11 +109,19 @@ class Cluster {
   // Sets whether the node may exit at any time, as a server does when its disk fails.
   void AllowEnd(size_t node, bool may_end) { nodes_[node].may_end = may_end; }
   // Returns an error if a running node has exited unexpectedly. A node for which AllowEnd is set is
-  // only marked as down.
+  // only marked as down, and a damaged node that has told the operator what to do is restarted.
   Status CheckAlive();
   // Waits for a node that may exit at any time. Returns its wait status if it has exited, and marks
   // it as down.
   std::optional<int> TakeEnd(size_t node, std::chrono::milliseconds timeout);
+
+  // Notes that the files of the node have damage that it may find at any later time. It may then
+  // exit with advice for the operator, which its next start follows. Wipe removes the mark.
+  void MarkDamaged(size_t node) { nodes_[node].is_damaged = true; }
+  // Returns whether a majority would still have undamaged data if this node lost some of its own.
+  [[nodiscard]] bool MayLoseData(size_t node) const;
+  // Returns what the cluster has done as the operator since the last call.
+  [[nodiscard]] std::vector<std::string> TakeNotes() { return std::exchange(notes_, {}); }
 
  private:
   struct Node {
@@ -120,6 +129,8 @@ class Cluster {
     bool may_end = false;
     bool has_given_up = false;
     bool is_withdrawn = false;
+    bool is_damaged = false;
+    uint64_t log_begin = 0;  // size of the log file at the last start
     std::optional<AdaptiveTimeout> stop_timeout;
     std::unique_ptr<Child> process;
     std::chrono::steady_clock::time_point started_at;
@@ -140,12 +151,18 @@ class Cluster {
   // Marks the node as down after an expected exit.
   void NoteDown(size_t node, bool has_given_up);
   [[nodiscard]] Status Ended(size_t node) const;
+  // Returns the advice in the last lines that a damaged node has logged since its start.
+  enum class Advice : uint8_t { kNone, kRestart, kDeleteStore };
+  [[nodiscard]] Advice ReadAdvice(size_t node) const;
+  [[nodiscard]] bool HasAdvice(size_t node) const { return ReadAdvice(node) != Advice::kNone; }
+  Status FollowAdvice(size_t node);
 
   const Options options_;
   std::unique_ptr<PortClaim> claim_;
   std::vector<Network::NodePorts> ports_;
   std::unique_ptr<Network> network_;
   std::vector<Node> nodes_;
+  std::vector<std::string> notes_;
 };
 
 }  // namespace keel::jepsen

@@ -1,5 +1,7 @@
 // Disk and clock faults, which use the fault library in the servers. The counters of the library
 // confirm that syncs failed, writes were refused or times were shifted.
+#include <sys/stat.h>
+
 #include <algorithm>
 #include <filesystem>
 #include <fstream>
@@ -115,8 +117,10 @@ class RefusingDisk : public Fault {
     ShimControl* control = arena->shims()->Of(*victim_);
     const uint64_t before = CounterOf(control).load();
     arena->cluster()->AllowEnd(*victim_, true);
-    SwitchOf(control) = 1;
-    if (Grows(arena, CounterOf(control), before)) return Effect::kConfirmed;
+    for (uint32_t level = 1; level <= LevelMax(); level++) {
+      SwitchOf(control) = level;
+      if (Grows(arena, CounterOf(control), before)) return Effect::kConfirmed;
+    }
     KEEL_RETURN_IF_ERROR(Stop(arena));  // the server made no such call in time
     return Effect::kNothing;
   }
@@ -130,6 +134,7 @@ class RefusingDisk : public Fault {
  protected:
   virtual std::atomic<uint32_t>& SwitchOf(ShimControl* control) = 0;
   virtual std::atomic<uint64_t>& CounterOf(ShimControl* control) = 0;
+  [[nodiscard]] virtual uint32_t LevelMax() const { return 1; }
 
  private:
   std::optional<size_t> victim_;
@@ -143,6 +148,8 @@ class SyncError final : public RefusingDisk {
 class DiskFull final : public RefusingDisk {
   std::atomic<uint32_t>& SwitchOf(ShimControl* control) override { return control->fails_writes; }
   std::atomic<uint64_t>& CounterOf(ShimControl* control) override { return control->failed_writes; }
+  // A server that writes only into preallocated files does not notice the first level.
+  [[nodiscard]] uint32_t LevelMax() const override { return 2; }
 };
 
 class SlowDisk final : public Fault {
@@ -200,7 +207,9 @@ class Bit {
     if (ByteThere() == damaged_) (void)Put(damaged_ ^ (1 << bit_));
   }
 
-  [[nodiscard]] bool IsInTable() const { return path_.ends_with(".ldb"); }
+  [[nodiscard]] bool IsReadOnDemand() const {
+    return path_.ends_with(".ldb") || path_.ends_with(".values");
+  }
   [[nodiscard]] const std::string& path() const { return path_; }
   [[nodiscard]] std::string Place() const {
     return std::filesystem::path(path_).filename().string() + " at " + std::to_string(offset_);
@@ -228,6 +237,29 @@ class Bit {
   int damaged_ = 0;  // the byte after the flip
 };
 
+// Copies a directory. Two names of one file stay so in the copy, because the store may link to a
+// segment that the log still writes.
+std::error_code CopyWithHardLinks(const std::filesystem::path& directory, const std::string& copy) {
+  std::error_code error;
+  std::filesystem::create_directory(copy, directory, error);
+  if (error) return error;
+  std::map<ino_t, std::filesystem::path> copies;
+  for (const auto& entry : std::filesystem::recursive_directory_iterator(directory, error)) {
+    const auto target = copy / entry.path().lexically_relative(directory);
+    struct stat status {};
+    if (::stat(entry.path().c_str(), &status) != 0) return {errno, std::generic_category()};
+    if (S_ISDIR(status.st_mode)) {
+      std::filesystem::create_directory(target, entry.path(), error);
+    } else if (const auto [first, is_new] = copies.emplace(status.st_ino, target); is_new) {
+      std::filesystem::copy_file(entry.path(), target, error);
+    } else {
+      std::filesystem::create_hard_link(first->second, target, error);
+    }
+    if (error) break;
+  }
+  return error;
+}
+
 // Flips a bit in a file of a stopped node. The node must either start and repair the damage, or
 // refuse to start and log the reason. A node that refused to start gets all its files back, because
 // it has not replied to anyone. A node that ran for a while only gets the bit back.
@@ -235,14 +267,12 @@ class BitFlip final : public Fault {
  public:
   Result<Effect> Start(FaultContext* arena, Prng* prng) override {
     const auto victim = Victim(arena, prng);
-    if (!victim) return Effect::kNothing;
+    if (!victim || !arena->cluster()->MayLoseData(*victim)) return Effect::kNothing;
     victim_ = *victim;
     Cluster* cluster = arena->cluster();
     KEEL_RETURN_IF_ERROR(cluster->KillNodes({victim_}));
     const std::string copy = cluster->DataOf(victim_) + ".copy";
-    std::error_code error;
-    std::filesystem::copy(cluster->DataOf(victim_), copy, std::filesystem::copy_options::recursive,
-                          error);
+    std::error_code error = CopyWithHardLinks(cluster->DataOf(victim_), copy);
     const bool is_flipped = !error && bit_.Choose(cluster->DataOf(victim_), prng) && bit_.Flip();
     cluster->AllowEnd(victim_, true);
     KEEL_RETURN_IF_ERROR(cluster->StartNode(victim_));
@@ -261,9 +291,9 @@ class BitFlip final : public Fault {
   }
 
   Status Stop(FaultContext* arena) override {
-    // The server reads a table only when a client requests its keys, so it could find the damage
-    // long after the fault. All other files are read at the start.
-    if (!has_refused_ && bit_.IsInTable()) bit_.FlipBack();
+    // The server reads tables and values only when a client requests them, so it could find the
+    // damage long after the fault. All other files are read at the start.
+    if (!has_refused_ && bit_.IsReadOnDemand()) bit_.FlipBack();
     const auto repair = [cluster = arena->cluster(), node = victim_, bit = bit_,
                          has_refused = has_refused_]() -> Status {
       if (!has_refused) bit.FlipBack();

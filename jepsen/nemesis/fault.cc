@@ -50,6 +50,8 @@ constexpr std::array kFaults = {
     FaultEntry{"disk-full", kDisk, "make writes fail with ENOSPC", &MakeDiskFull, true},
     FaultEntry{"slow-disk", kDisk, "slow down every sync", &MakeSlowDisk, true},
     FaultEntry{"bit-flip", kDisk, "flip a bit in the files of a killed node", &MakeBitFlip, true},
+    FaultEntry{"bit-rot", kDisk, "flip bits in the log and the values of a running node",
+               &MakeBitRot, true},
     FaultEntry{"clock-jump", kDisk, "set the wall clock wrong by up to an hour", &MakeClockJump,
                true},
     FaultEntry{"clock-drift", kDisk, "let the wall clock run up to 20 % too fast or too slow",

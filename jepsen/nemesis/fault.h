@@ -201,6 +201,7 @@ std::unique_ptr<Fault> MakeSyncError();
 std::unique_ptr<Fault> MakeDiskFull();
 std::unique_ptr<Fault> MakeSlowDisk();
 std::unique_ptr<Fault> MakeBitFlip();
+std::unique_ptr<Fault> MakeBitRot();
 std::unique_ptr<Fault> MakeClockJump();
 std::unique_ptr<Fault> MakeClockDrift();
 std::unique_ptr<Fault> MakeSnapshotRestore();

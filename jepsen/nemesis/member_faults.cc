@@ -132,6 +132,7 @@ class Replace final : public Fault {
       return Effect::kNothing;
     }
     const size_t node = victims[0];
+    if (!cluster->MayLoseData(node)) return Effect::kNothing;
     const uint64_t id = arena->MemberId(node);
     if (id == 0) return Effect::kNothing;
     replacement_ = std::make_shared<Replacement>(arena, node, id);

@@ -25,6 +25,7 @@ int64_t Nemesis::NowNs() const {
 }
 
 void Nemesis::LogNotes() {
+  for (std::string& note : arena_->cluster()->TakeNotes()) arena_->AddNote(std::move(note));
   for (std::string& note : arena_->TakeNotes()) {
     Note("note", note, NowNs());
     notes_.push_back(std::move(note));
@@ -71,6 +72,7 @@ Status Nemesis::FinishDeferredTasks() {
   AdaptiveTimeout timeout = arena_->cluster()->For(kDeferredTaskTimeout);
   size_t left = arena_->deferred_tasks().size();
   while (true) {
+    KEEL_RETURN_IF_ERROR(arena_->cluster()->CheckAlive());
     KEEL_RETURN_IF_ERROR(arena_->RunDeferredTasks());
     LogNotes();
     if (arena_->deferred_tasks().empty()) return {};

@@ -13,7 +13,8 @@ namespace keel::jepsen {
 struct ShimControl {
   // The next three fields affect only files in the data directory.
   std::atomic<uint32_t> fails_syncs;  // if not 0, fsync and fdatasync fail with EIO
-  // if not 0, writes that need more disk space fail with ENOSPC
+  // If 1, writes that make a file longer fail with ENOSPC. If 2, all writes do, as on a full file
+  // system that copies on write.
   std::atomic<uint32_t> fails_writes;
   std::atomic<uint64_t> slow_sync_us;
   // The library adds this offset to the wall clock. The monotonic clock stays correct.

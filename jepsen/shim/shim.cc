@@ -153,7 +153,7 @@ auto Change(int descriptor, int64_t offset, uint64_t bytes, const Work& work) ->
   if (seen == nullptr) return work();
   const bool grows =
       offset < 0 || static_cast<uint64_t>(offset) + bytes > static_cast<uint64_t>(status.st_size);
-  if (Control()->fails_writes != 0 && grows) {
+  if (Control()->fails_writes >= (grows ? 1U : 2U)) {
     Control()->failed_writes++;
     errno = ENOSPC;
     return -1;

@@ -82,7 +82,10 @@ class CompactionWorkload final : public Workload {
                            {.store = answer->header().revision(),
                             .mod = is_there ? answer->kvs(0).mod_revision() : 0,
                             .by_key = {}});
-            } else if (answer.status().message().find("compacted") != std::string_view::npos) {
+            } else if (!context_.server_compacts &&
+                       answer.status().message().find("compacted") != std::string_view::npos) {
+              // The judge knows only this workload's compactions, so it cannot check this reply if
+              // the server compacts too.
               answered.value = Value::Keyword("compacted");
               recorder_.Ok(*slot, answered);
             } else {

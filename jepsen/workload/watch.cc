@@ -35,8 +35,8 @@ struct Received {
 
 class WatchStream final : public net::CallObserver {
  public:
-  WatchStream(std::shared_ptr<Received> shared, Done on_end)
-      : received_(std::move(shared)), on_end_(std::move(on_end)) {}
+  WatchStream(std::shared_ptr<Received> shared, Padding* padding, Done on_end)
+      : received_(std::move(shared)), padding_(padding), on_end_(std::move(on_end)) {}
 
   net::Flow OnMessage(std::string_view message) override {
     etcdserverpb::WatchResponse response;
@@ -47,8 +47,10 @@ class WatchStream final : public net::CallObserver {
       received_->is_refused = true;
       received_->compacted = response.compact_revision();
     }
-    for (const auto& event : response.events()) {
+    for (auto& event : *response.mutable_events()) {
       const bool is_put = event.type() == mvccpb::Event::PUT;
+      if (is_put) padding_->Remove(event.mutable_kv());
+      if (event.has_prev_kv()) padding_->Remove(event.mutable_prev_kv());
       received_->events.push_back(
           Value::Vector({Value::Integer(event.kv().mod_revision()), Value::String(event.kv().key()),
                          is_put ? NumberOf(event.kv().value()) : Value::Nil()}));
@@ -64,6 +66,7 @@ class WatchStream final : public net::CallObserver {
 
  private:
   const std::shared_ptr<Received> received_;
+  Padding* const padding_;
   const Done on_end_;
 };
 
@@ -156,13 +159,15 @@ class WatchWorkload final : public Workload {
     end.back()++;
     create->set_range_end(end);
     create->set_start_revision(from);
+    create->set_prev_kv(padding_.is_on());
     net::CallOptions options;
     options.path = "/etcdserverpb.Watch/Watch";
     options.timeout_us = is_last ? kLastUsMax : context_.timeout_us;
     net::Channel* channel = client_->ChannelTo(slot->node);
     if (channel == nullptr) return;
     const net::ClientCallId stream = channel->Start(
-        std::move(options), std::make_unique<WatchStream>(shared, [this, slot, call, shared, done] {
+        std::move(options),
+        std::make_unique<WatchStream>(shared, &padding_, [this, slot, call, shared, done] {
           End(slot, call, *shared);
           if (!IsBrokenAtTheEnd(*slot)) return done();
           client_->executor()->PostAfter(kBetweenTriesUs, done);

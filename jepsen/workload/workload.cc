@@ -10,16 +10,18 @@ namespace {
 constexpr size_t kStickyClientEvery = 4;
 
 constexpr std::array kWorkloads = {
-    WorkloadEntry{"register", "put, get and compare-and-set of single keys", 25, &MakeRegister},
+    WorkloadEntry{"register", "put, get and compare-and-set of single keys", 25, &MakeRegister,
+                  true},
     WorkloadEntry{"set", "add elements to sets and read the sets", 10, &MakeSet},
-    WorkloadEntry{"append", "transactions that append to lists and read them", 15, &MakeAppend},
-    WorkloadEntry{"bank", "transfers between accounts with a constant total", 10, &MakeBank},
-    WorkloadEntry{"watch", "watches that reconnect and must not miss events", 14, &MakeWatch},
+    WorkloadEntry{"append", "transactions that append to lists and read them", 15, &MakeAppend,
+                  true},
+    WorkloadEntry{"bank", "transfers between accounts with a constant total", 10, &MakeBank, true},
+    WorkloadEntry{"watch", "watches that reconnect and must not miss events", 14, &MakeWatch, true},
     WorkloadEntry{"lease", "leases that must expire neither early nor late", 8, &MakeLease},
     WorkloadEntry{"lock", "locks with a fencing token", 8, &MakeLock},
     WorkloadEntry{"election", "elections, and proclamations of the leaders", 6, &MakeElection},
     WorkloadEntry{"session", "puts that must take effect exactly once", 10, &MakeSession},
-    WorkloadEntry{"compaction", "compaction, and reads at old revisions", 8, &MakeCompaction},
+    WorkloadEntry{"compaction", "compaction, and reads at old revisions", 8, &MakeCompaction, true},
 };
 
 }  // namespace
@@ -30,7 +32,8 @@ Workload::Workload(const Context& context, size_t slots)
     : context_(context),
       client_(context.client),
       prng_(context.seed),
-      recorder_(&context.client->clock(), slots * context.scale) {
+      recorder_(&context.client->clock(), slots * context.scale),
+      padding_(context.value_sizes) {
   for (size_t i = 0; i < slots * context.scale; i++) {
     slots_.push_back({.place = i, .process = static_cast<int64_t>(i), .node = i});
   }

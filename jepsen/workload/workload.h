@@ -18,6 +18,7 @@
 #include "base/prng.h"
 #include "jepsen/checker/check.h"
 #include "jepsen/workload/client.h"
+#include "jepsen/workload/padding.h"
 #include "jepsen/workload/recorder.h"
 
 namespace keel::jepsen {
@@ -33,7 +34,9 @@ class Workload {
     // Multiplies the number of clients and of the keys that they share. A higher rate needs more of
     // both.
     size_t scale = 1;
-    bool has_sessions = false;  // whether the server supports Keel's session service
+    bool has_sessions = false;     // whether the server supports Keel's session service
+    bool server_compacts = false;  // whether automatic compaction is on
+    ValueSizes value_sizes;
   };
 
   // `slots` is the number of clients at scale 1.
@@ -54,6 +57,7 @@ class Workload {
 
   [[nodiscard]] std::vector<Slot>& slots() { return slots_; }
   [[nodiscard]] const Recorder& recorder() const { return recorder_; }
+  [[nodiscard]] const Padding& padding() const { return padding_; }
 
  protected:
   using KeyValues = etcdserverpb::RangeResponse;
@@ -67,15 +71,20 @@ class Workload {
   // the next one that replies; one client in four stays with its node while it is connected, even
   // if replies are slow.
   template <class Response, class Request>
-  void SendRequest(Slot* slot, std::string_view path, const Request& request,
+  void SendRequest(Slot* slot, std::string_view path, Request request,
                    std::function<void(Result<Response>)> done) {
     slot->node = NodeFor(*slot);
+    padding_.Add(&request);
+    auto on_reply = [this, done = std::move(done)](Result<Response> reply) {
+      if (reply.ok()) padding_.Remove(&*reply);
+      done(std::move(reply));
+    };
     client_->SendRequest<Response>({.node = slot->node,
                                     .path = path,
                                     .timeout_us = context_.timeout_us,
                                     .metadata = {},
                                     .through_sdk = slot->place % 2 == 1},
-                                   request, std::move(done));
+                                   request, std::move(on_reply));
   }
   [[nodiscard]] size_t NodeFor(const Slot& slot);
   void Range(Slot* slot, const etcdserverpb::RangeRequest& request,
@@ -89,6 +98,7 @@ class Workload {
   Client* const client_;
   Prng prng_;
   Recorder recorder_;
+  Padding padding_;
 
  private:
   std::vector<Slot> slots_;
@@ -114,6 +124,7 @@ struct WorkloadEntry {
   std::string_view help;
   unsigned weight;  // share of all operations that this workload gets
   std::unique_ptr<Workload> (*make)(const Workload::Context& context);
+  bool pads_values = false;  // whether --value-bytes applies
 };
 [[nodiscard]] std::span<const WorkloadEntry> Workloads();
 

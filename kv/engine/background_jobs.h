@@ -4,7 +4,6 @@
 // destroyed. DeferredJobs keeps the jobs until RunAll, which runs them on the caller's thread. The
 // engine calls RunAll between writes, so that a simulation is deterministic. Any thread may call
 // Add, even while it holds a lock.
-// called from any thread, under any lock.
 #pragma once
 
 #include <condition_variable>

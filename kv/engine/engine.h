@@ -1,7 +1,8 @@
 // The storage engine: an ordered map of byte strings with atomic batches and snapshots.
 //
 // Production uses LevelDB (level_engine.h), and simulation an ordered map in memory
-// (memory_engine.h); the same tests run on both. Keys are ordered as unsigned bytes.
+// (memory_engine.h); the same tests run on both. Keys are ordered as unsigned bytes. Those that
+// begin with the byte ff belong to the engine itself.
 //
 // Threads: any thread may call every method. The engine serialises writes. The apply role is the
 // only writer of state; at the same time, compaction deletes records that can no longer be read.
@@ -26,6 +27,8 @@
 #include "kv/engine/write_batch.h"
 
 namespace keel::kv {
+
+class ValueFiles;
 
 // A snapshot keeps all data that it shows from being deleted.
 class EngineSnapshot {
@@ -88,6 +91,9 @@ class Engine {
   // Returns the log index up to which all writes survive a crash of the machine, so that the Raft
   // log may be compacted to it. It never goes back.
   [[nodiscard]] virtual Index durable() const = 0;
+
+  // Returns the files for large values, or null if the engine keeps all values in their records.
+  [[nodiscard]] virtual ValueFiles* values() { return nullptr; }
 
   // Returns the approximate space used on disk or in memory, for quotas of the machine and for
   // metrics.

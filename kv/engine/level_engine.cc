@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "base/file_system.h"
+#include "base/mutant.h"
 
 namespace keel::kv {
 
@@ -11,6 +12,12 @@ namespace {
 
 constexpr int kFilterBitsPerKey = 10;
 constexpr std::string_view kUnusedKeySuffix = "\x01\xfe no key of the engine ends with this";
+constexpr std::string_view kValueSizesKey = "\xffvalue-files";
+// A sync is also due after this many times `sync_every_bytes` of values, so that a start has little
+// of the Raft log to apply again.
+constexpr uint64_t kValueBytesPerLogByte = 16;
+// When this many times `sync_every_bytes` wait in memory, a writer passes them to LevelDB itself.
+constexpr size_t kWaitingSyncsMax = 4;
 
 void RaiseTo(std::atomic<uint64_t>* value, uint64_t least) {
   uint64_t seen = value->load();
@@ -22,14 +29,23 @@ void RaiseTo(std::atomic<uint64_t>* value, uint64_t least) {
 
 class LevelEngine::Held final : public EngineSnapshot {
  public:
-  explicit Held(leveldb::DB* database) : database_(database), snapshot_(database->GetSnapshot()) {}
+  explicit Held(const LevelEngine& engine)
+      : database_(engine.database_.get()), pin_(engine.values_.Pin()) {
+    // With the lock, LevelDB gets no batch that is newer than the waiting ones meanwhile.
+    const std::lock_guard lock(engine.waiting_mutex_);
+    waiting_ = engine.waiting_;
+    snapshot_ = database_->GetSnapshot();
+  }
   ~Held() override { database_->ReleaseSnapshot(snapshot_); }
 
   [[nodiscard]] const leveldb::Snapshot* get() const { return snapshot_; }
+  [[nodiscard]] const std::shared_ptr<const SortedRuns>& waiting() const { return waiting_; }
 
  private:
   leveldb::DB* const database_;
-  const leveldb::Snapshot* const snapshot_;
+  const std::shared_ptr<const void> pin_;  // taken before the snapshot
+  std::shared_ptr<const SortedRuns> waiting_;
+  const leveldb::Snapshot* snapshot_ = nullptr;
 };
 
 class LevelEngine::Cursor final : public EngineIterator {
@@ -38,13 +54,17 @@ class LevelEngine::Cursor final : public EngineIterator {
          std::unique_ptr<leveldb::Iterator> iterator)
       : engine_(engine), snapshot_(std::move(snapshot)), iterator_(std::move(iterator)) {}
 
-  void Seek(std::string_view key) override { iterator_->Seek(ToSlice(key)); }
-  void Next() override { iterator_->Next(); }
-  [[nodiscard]] bool Valid() const override { return iterator_->Valid(); }
-  [[nodiscard]] std::string_view key() const override {
-    const leveldb::Slice key = iterator_->key();
-    return {key.data(), key.size()};
+  void Seek(std::string_view key) override {
+    iterator_->Seek(ToSlice(key));
+    NotePosition(/*may_have_failed=*/true);
   }
+  void Next() override {
+    const uint64_t accesses = LevelEnv::TableAccesses();
+    iterator_->Next();
+    NotePosition(/*may_have_failed=*/LevelEnv::TableAccesses() != accesses);
+  }
+  [[nodiscard]] bool Valid() const override { return is_valid_; }
+  [[nodiscard]] std::string_view key() const override { return {key_.data(), key_.size()}; }
   [[nodiscard]] std::string_view value() const override {
     const leveldb::Slice value = iterator_->value();
     return {value.data(), value.size()};
@@ -52,12 +72,27 @@ class LevelEngine::Cursor final : public EngineIterator {
   Status status() const override { return engine_->Translate(iterator_->status()); }
 
  private:
+  // Callers ask for these several times at each position, and LevelDB answers through three layers.
+  void NotePosition(bool may_have_failed) {
+    // After a damaged block, LevelDB goes on with the next one as if no key were missing. Its
+    // status asks every table, which takes as long as the step itself.
+    is_valid_ = iterator_->Valid() && (!may_have_failed || iterator_->status().ok());
+    if (is_valid_) key_ = iterator_->key();
+  }
+
   const LevelEngine* const engine_;
   const EngineSnapshotPtr snapshot_;
   const std::unique_ptr<leveldb::Iterator> iterator_;
+  bool is_valid_ = false;
+  leveldb::Slice key_;
 };
 
-LevelEngine::LevelEngine(const LevelOptions& options) : options_(options) {
+LevelEngine::LevelEngine(const LevelOptions& options)
+    : options_(options),
+      values_({.files = options.files,
+               .directory = options.directory,
+               .inline_bytes_max = options.inline_bytes_max,
+               .file_bytes = options.value_file_bytes}) {
   if (options.deterministic) {
     jobs_ = std::make_unique<DeferredJobs>();
     syncs_ = std::make_unique<DeferredJobs>();
@@ -79,6 +114,7 @@ LevelEngine::LevelEngine(const LevelOptions& options) : options_(options) {
 LevelEngine::~LevelEngine() {
   syncs_->RunAll();
   syncs_.reset();
+  if (database_ != nullptr && !waiting()->empty()) (void)Sync();
   // Flushes LevelDB's log, because a database with an empty log opens without a replay. Every
   // CompactRange flushes first, and this range is empty. The call waits for a background thread,
   // which only ThreadedJobs has.
@@ -124,7 +160,10 @@ Status LevelEngine::OpenDatabase() {
   const leveldb::Status opened = leveldb::DB::Open(options, options_.directory, &database);
   database_.reset(database);
   jobs_->RunAll();
-  return opened.ok() ? Status::Ok() : Translate(opened).WithContext(options_.directory);
+  if (!opened.ok()) return Translate(opened).WithContext(options_.directory);
+  std::string sizes;
+  KEEL_RETURN_IF_ERROR(Get(kValueSizesKey, &sizes).status());
+  return values_.Load(sizes);
 }
 
 Status LevelEngine::Translate(const leveldb::Status& status) const {
@@ -146,6 +185,11 @@ leveldb::ReadOptions LevelEngine::ReadOptionsFor(const EngineSnapshot* snapshot)
 
 Result<bool> LevelEngine::Get(std::string_view key, std::string* value,
                               const EngineSnapshot* snapshot) {
+  const auto runs = snapshot == nullptr ? waiting() : static_cast<const Held*>(snapshot)->waiting();
+  if (const SortedRuns::Record* record = runs->Find(key)) {
+    if (!record->is_deletion()) *value = record->value;
+    return !record->is_deletion();
+  }
   const leveldb::Status status = database_->Get(ReadOptionsFor(snapshot), ToSlice(key), value);
   if (status.ok()) return true;
   if (status.IsNotFound()) return false;
@@ -154,12 +198,63 @@ Result<bool> LevelEngine::Get(std::string_view key, std::string* value,
 
 Status LevelEngine::Write(const WriteBatch& batch, Index applied) {
   if (const Status failed = env_->failure(); !failed.ok()) return failed;
+  const size_t waiting_bytes_max = kWaitingSyncsMax * options_.sync_every_bytes;
+  // Waiting would cost a huge batch two more copies.
+  const bool is_huge = batch.size_bytes() >= waiting_bytes_max;
+  if (is_huge) KEEL_RETURN_IF_ERROR(WriteWaiting());
+  const bool is_worth_sorting = !is_huge && batch.count() > options_.small_batch_records_max;
+  std::unique_lock lock(write_mutex_);
+  const auto before = waiting();
+  const bool waits_for_values = values_.has_unsynced() && !KEEL_MUTANT(kPointerBeforeValue);
+  const bool waits_its_turn = !before->empty() && !KEEL_MUTANT(kBatchOvertakes);
+  if (waits_for_values || waits_its_turn || is_worth_sorting) {
+    SetWaiting(before->With(batch));
+  } else {
+    KEEL_RETURN_IF_ERROR(WriteToDatabase(batch));
+  }
+  RaiseTo(&written_, applied.value());
+  lock.unlock();
+  const size_t waiting_bytes = waiting()->size_bytes();
+  if (waiting_bytes >= waiting_bytes_max) KEEL_RETURN_IF_ERROR(WriteWaiting());
+  const uint64_t value_bytes = values_.added_bytes() - synced_value_bytes_;
+  if (waiting_bytes + env_->unsynced_bytes() + value_bytes / kValueBytesPerLogByte >=
+      options_.sync_every_bytes) {
+    SyncInBackground();
+  }
+  return Status::Ok();
+}
+
+Status LevelEngine::WriteToDatabase(const WriteBatch& batch) {
   const leveldb::Status written = database_->Write(leveldb::WriteOptions(), batch.updates());
   if (!written.ok()) return env_->Latch(Translate(written));
-  RaiseTo(&written_, applied.value());
-  if (env_->unsynced_bytes() >= options_.sync_every_bytes) SyncInBackground();
   jobs_->RunAll();
-  return Status::Ok();
+  return {};
+}
+
+Status LevelEngine::WriteWaiting() {
+  const std::lock_guard one_at_a_time(write_waiting_mutex_);
+  if (const Status failed = env_->failure(); !failed.ok()) return failed;
+  std::unique_lock lock(write_mutex_);
+  const SortedRuns runs = waiting()->Marked();
+  if (runs.empty()) return {};
+  SetWaiting(runs);
+  lock.unlock();
+  KEEL_RETURN_IF_ERROR(env_->Latch(values_.Sync()));
+  KEEL_RETURN_IF_ERROR(WriteToDatabase(runs.ToBatch()));
+  lock.lock();
+  SetWaiting(waiting()->WithoutMarked());
+  return {};
+}
+
+std::shared_ptr<const SortedRuns> LevelEngine::waiting() const {
+  const std::lock_guard lock(waiting_mutex_);
+  return waiting_;
+}
+
+void LevelEngine::SetWaiting(SortedRuns runs) {
+  auto other = std::make_shared<const SortedRuns>(std::move(runs));
+  const std::lock_guard lock(waiting_mutex_);
+  waiting_.swap(other);
 }
 
 void LevelEngine::SyncInBackground() {
@@ -175,30 +270,43 @@ void LevelEngine::SyncInBackground() {
 Status LevelEngine::Sync() {
   // The position is read before the sync begins, because the sync may not cover later writes.
   const uint64_t covered = written_.load();
+  synced_value_bytes_ = values_.added_bytes();
+  if (!KEEL_MUTANT(kSyncSkipsWaiting)) KEEL_RETURN_IF_ERROR(WriteWaiting());
+  // The key belongs to no batch, so it may overtake the waiting batches.
+  if (const std::string sizes = values_.TakeSizes(); !sizes.empty()) {
+    WriteBatch batch;
+    batch.Put(kValueSizesKey, sizes);
+    KEEL_RETURN_IF_ERROR(WriteToDatabase(batch));
+  }
   KEEL_RETURN_IF_ERROR(env_->SyncLog());
   RaiseTo(&durable_, covered);
   return Status::Ok();
 }
 
-EngineSnapshotPtr LevelEngine::Snapshot() { return std::make_shared<const Held>(database_.get()); }
+EngineSnapshotPtr LevelEngine::Snapshot() { return std::make_shared<const Held>(*this); }
 
 std::unique_ptr<EngineIterator> LevelEngine::Iterate(const IterateOptions& options) {
-  leveldb::ReadOptions read = ReadOptionsFor(options.snapshot.get());
+  EngineSnapshotPtr snapshot = options.snapshot != nullptr ? options.snapshot : Snapshot();
+  const SortedRuns& runs = *static_cast<const Held&>(*snapshot).waiting();
+  leveldb::ReadOptions read = ReadOptionsFor(snapshot.get());
   read.fill_cache = options.fill_cache;
   std::unique_ptr<leveldb::Iterator> iterator(database_->NewIterator(read));
-  return std::make_unique<Cursor>(this, options.snapshot, std::move(iterator));
+  return runs.Over(std::make_unique<Cursor>(this, std::move(snapshot), std::move(iterator)));
 }
 
-uint64_t LevelEngine::SizeBytes() {
+uint64_t LevelEngine::SizeBytes() { return RecordBytes() + values_.SizeBytes(); }
+
+uint64_t LevelEngine::RecordBytes() {
   const leveldb::Range all("", "\xff\xff\xff\xff");
   uint64_t size_bytes = 0;
   database_->GetApproximateSizes(&all, 1, &size_bytes);
-  return size_bytes + env_->log_bytes();
+  return size_bytes + env_->log_bytes() + waiting()->size_bytes();
 }
 
 Status LevelEngine::Defragment(std::string* from) {
-  const Result<DiskSpace> space = options_.files->Space(options_.directory);
-  const uint64_t free_bytes = space.ok() ? space->available_bytes : UINT64_MAX;
+  // A full disk would stop the engine. If there is no room for this, the check below fails.
+  if (values_.AvailableBytes() > 2 * waiting()->size_bytes()) KEEL_RETURN_IF_ERROR(WriteWaiting());
+  const uint64_t free_bytes = values_.AvailableBytes();
   const uint64_t part_bytes = std::min<uint64_t>(options_.defragment_bytes, free_bytes / 8 + 1);
   leveldb::ReadOptions read;
   read.fill_cache = false;
@@ -214,8 +322,10 @@ Status LevelEngine::Defragment(std::string* from) {
   // A full disk would stop the engine. LevelDB writes its buffer and this part, and the tables of
   // other parts that overlap the ends, before it deletes anything.
   const size_t neighbours_bytes =
-      from->empty() && end.empty() ? 0 : std::min<uint64_t>(10 * options_.table_bytes, SizeBytes());
-  const uint64_t needed_bytes = env_->log_bytes() + size_bytes + neighbours_bytes;
+      from->empty() && end.empty() ? 0
+                                   : std::min<uint64_t>(10 * options_.table_bytes, RecordBytes());
+  const uint64_t needed_bytes =
+      2 * waiting()->size_bytes() + env_->log_bytes() + size_bytes + neighbours_bytes;
   if (free_bytes < needed_bytes) {
     return ResourceExhausted("defragmenting needs " + std::to_string(needed_bytes) +
                              " free bytes in " + options_.directory +
@@ -230,7 +340,7 @@ Status LevelEngine::Defragment(std::string* from) {
     WriteBatch ends;
     ends.Delete(*from + std::string(kUnusedKeySuffix));
     ends.Delete((end.empty() ? "\xff" : end) + std::string(kUnusedKeySuffix));
-    KEEL_RETURN_IF_ERROR(Write(ends, Index()));
+    KEEL_RETURN_IF_ERROR(WriteToDatabase(ends));
     database_->CompactRange(from->empty() ? nullptr : &first, end.empty() ? nullptr : &last);
   }
   *from = end;

@@ -1,8 +1,11 @@
 // The engine of production: LevelDB with the safety rules of docs/kv_layout.md.
 //
-// Writes go to LevelDB's log without a sync. The engine syncs the log in the background every
-// `sync_every_bytes`, and before LevelDB begins a new log; durable() returns the index that the
-// last sync covered. Open truncates torn tails (level_repair.h) and then opens the database with
+// A small batch goes to LevelDB's log at once, without a sync. A large one waits in memory
+// (sorted_runs.h), and so does one that may point to an unsynced value, and every batch after them.
+// Every `sync_every_bytes`, the engine syncs the values in the background, passes the waiting
+// batches to LevelDB, and syncs its log; durable() returns the index that the last sync covered.
+//
+// Open truncates torn tails (level_repair.h) and then opens the database with
 // paranoid checks. Every read verifies checksums, and DATA_LOSS names the file and the offset. With
 // `deterministic` set, the engine runs background jobs after each write, so that only LevelDB's use
 // of memory may vary. Any thread may use the engine.
@@ -23,6 +26,8 @@
 #include "kv/engine/engine.h"
 #include "kv/engine/level_env.h"
 #include "kv/engine/level_repair.h"
+#include "kv/engine/sorted_runs.h"
+#include "kv/engine/value_files.h"
 
 namespace keel::kv {
 
@@ -35,10 +40,14 @@ struct LevelOptions {
   size_t cache_bytes = size_t{16} << 20;
   size_t write_buffer_bytes = size_t{16} << 20;
   size_t table_bytes = size_t{4} << 20;
-  size_t sync_every_bytes = size_t{1} << 20;
+  size_t sync_every_bytes = size_t{1536} << 10;
+  size_t small_batch_records_max = 16;
   size_t defragment_bytes = size_t{64} << 20;  // live data that one call of Defragment rewrites
+  size_t inline_bytes_max = 256;               // larger values go into value files
+  uint64_t value_file_bytes = uint64_t{64} << 20;
   int open_files_max = 500;
   bool compress = true;
+  std::shared_ptr<const void> token;  // released when the engine has closed its files
 };
 
 class LevelEngine final : public Engine {
@@ -53,6 +62,7 @@ class LevelEngine final : public Engine {
   [[nodiscard]] std::unique_ptr<EngineIterator> Iterate(const IterateOptions& options) override;
   Status Sync() override;
   [[nodiscard]] Index durable() const override { return Index(durable_.load()); }
+  [[nodiscard]] ValueFiles* values() override { return &values_; }
   [[nodiscard]] uint64_t SizeBytes() override;
   Status Defragment(std::string* from) override;
 
@@ -69,10 +79,17 @@ class LevelEngine final : public Engine {
   [[nodiscard]] Status OpenDatabase();
   [[nodiscard]] Status Translate(const leveldb::Status& status) const;
   [[nodiscard]] leveldb::ReadOptions ReadOptionsFor(const EngineSnapshot* snapshot) const;
+  [[nodiscard]] uint64_t RecordBytes();
+  [[nodiscard]] Status WriteToDatabase(const WriteBatch& batch);
+  // Passes the waiting batches to LevelDB.
+  [[nodiscard]] Status WriteWaiting();
+  [[nodiscard]] std::shared_ptr<const SortedRuns> waiting() const;
+  void SetWaiting(SortedRuns runs);
   void SyncInBackground();
 
   const LevelOptions options_;
   // Each member must outlive the members after it.
+  ValueFiles values_;
   std::unique_ptr<BackgroundJobs> jobs_;
   std::unique_ptr<BackgroundJobs> syncs_;
   std::unique_ptr<LevelEnv> env_;
@@ -82,8 +99,16 @@ class LevelEngine final : public Engine {
   std::unique_ptr<leveldb::DB> database_;
   std::vector<TornTail> torn_;
 
+  // A thread that needs several of the mutexes takes them in this order.
+  std::mutex write_waiting_mutex_;  // held during WriteWaiting
+  std::mutex write_mutex_;          // held during a write, and by all callers of SetWaiting
+  mutable std::mutex waiting_mutex_;
+  // LevelDB has no write that is newer than these. Guarded by waiting_mutex_.
+  std::shared_ptr<const SortedRuns> waiting_ = std::make_shared<const SortedRuns>();
+
   std::atomic<uint64_t> written_ = 0;  // log index of the last finished write
   std::atomic<uint64_t> durable_ = 0;
+  std::atomic<uint64_t> synced_value_bytes_ = 0;  // values_.added_bytes() at the last sync
   std::atomic<bool> syncing_ = false;
 };
 

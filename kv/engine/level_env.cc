@@ -40,6 +40,17 @@ leveldb::Status ToLevel(const Status& status) {
   return leveldb::Status::IOError(text);
 }
 
+Status LogTail::Append(std::string_view bytes) {
+  *size_bytes_ += bytes.size();
+  return file_->Append(bytes);
+}
+
+Status LogTail::Sync() {
+  const std::lock_guard one_at_a_time(sync_mutex_);
+  if (failure_.ok()) failure_ = file_->Sync();
+  return failure_;
+}
+
 Status LevelEnv::failure() const {
   const std::lock_guard lock(mutex_);
   return failure_;
@@ -79,6 +90,7 @@ leveldb::Status LevelEnv::NewSequentialFile(const std::string& path,
 
 leveldb::Status LevelEnv::NewRandomAccessFile(const std::string& path,
                                               leveldb::RandomAccessFile** result) {
+  CountTableAccess();
   auto file = options_.files->OpenReadable(path, AccessPattern::kMixed);
   if (!file.ok()) return ToLevel(file.status());
   *result = NewLevelRandomAccessFile(std::move(file).value(), path).release();

@@ -33,17 +33,16 @@ class LogTail {
  public:
   explicit LogTail(std::unique_ptr<AppendableFile> file) : file_(std::move(file)) {}
 
-  Status Append(std::string_view bytes) {
-    *size_bytes_ += bytes.size();
-    return file_->Append(bytes);
-  }
-  Status Sync() { return file_->Sync(); }
+  Status Append(std::string_view bytes);
+  Status Sync();
   // The length of the log. It can be read even after the log was destroyed.
   using Size = std::shared_ptr<const std::atomic<uint64_t>>;
   [[nodiscard]] Size size_bytes() const { return size_bytes_; }
 
  private:
-  std::unique_ptr<AppendableFile> file_;
+  const std::unique_ptr<AppendableFile> file_;
+  std::mutex sync_mutex_;  // held during Sync
+  Status failure_;         // guarded by sync_mutex_
   const std::shared_ptr<std::atomic<uint64_t>> size_bytes_ =
       std::make_shared<std::atomic<uint64_t>>(0);
 };
@@ -74,6 +73,10 @@ class LevelEnv final : public leveldb::Env {
   // Returns the file and offset of this thread's last read of a table, because LevelDB's errors
   // name neither.
   [[nodiscard]] static std::string LastRead();
+
+  // Returns how often this thread has tried to open or read a table.
+  [[nodiscard]] static uint64_t TableAccesses();
+  static void CountTableAccess();
 
   // ---- leveldb::Env ----
   leveldb::Status NewSequentialFile(const std::string& path,

@@ -16,6 +16,7 @@ constexpr size_t kGatheredBytesMax = 64 * 1024;
 
 thread_local std::string last_path;
 thread_local uint64_t last_offset = 0;
+thread_local uint64_t table_accesses = 0;
 
 leveldb::Status FailedRead(const Status& failure, const std::string& path, uint64_t offset) {
   return ToLevel(
@@ -58,6 +59,7 @@ class RandomAccessFile final : public leveldb::RandomAccessFile {
     // tables.
     if (last_path != path_) last_path = path_;
     last_offset = offset;
+    LevelEnv::CountTableAccess();
     const auto read = file_->ReadAt(offset, std::span(scratch, n));
     if (!read.ok()) return FailedRead(read.status(), path_, offset);
     *result = leveldb::Slice(scratch, *read);
@@ -146,6 +148,10 @@ std::string LevelEnv::LastRead() {
   return last_path.empty() ? std::string()
                            : last_path + " at offset " + std::to_string(last_offset);
 }
+
+void LevelEnv::CountTableAccess() { ++table_accesses; }
+
+uint64_t LevelEnv::TableAccesses() { return table_accesses; }
 
 std::unique_ptr<leveldb::SequentialFile> NewLevelSequentialFile(std::unique_ptr<ReadableFile> file,
                                                                 std::string path) {

@@ -72,10 +72,11 @@ class Encoder {
 class Decoder {
  public:
   static constexpr bool kDecoding = true;
-  explicit Decoder(std::string_view bytes) : reader_(bytes) {}
+  explicit Decoder(std::string_view bytes) : size_bytes_(bytes.size()), reader_(bytes) {}
 
   [[nodiscard]] bool Finished() const { return ok_ && reader_.AtEnd(); }
   [[nodiscard]] bool ok() const { return ok_ && reader_.ok(); }
+  [[nodiscard]] size_t offset() const { return size_bytes_ - reader_.rest().size(); }
   void Fail() { ok_ = false; }
 
   void operator()(std::string& bytes) {
@@ -142,6 +143,7 @@ class Decoder {
     ((index == kIndexes ? Visit(*this, value.template emplace<kIndexes>()) : void()), ...);
   }
 
+  const size_t size_bytes_;
   ByteReader reader_;
   bool ok_ = true;
   int depth_ = 0;

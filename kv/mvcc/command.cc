@@ -8,6 +8,9 @@ bool operator==(const TxnOp& a, const TxnOp& b) {
   return a.compares == b.compares && a.success == b.success && a.failure == b.failure;
 }
 
+// The format and the flags come before the fields.
+constexpr size_t kCommandHeadBytes = 2;
+
 // Matches T and const T, so that one description serves both encoding and decoding.
 template <class T, class Named>
 concept Is = std::is_same_v<std::remove_const_t<T>, Named>;
@@ -32,6 +35,7 @@ template <class Codec>
 void Visit(Codec& a, Is<PutOp> auto& v) {
   a(v.key);
   a(v.value);
+  if constexpr (Codec::kDecoding) v.value_offset = kCommandHeadBytes + a.offset() - v.value.size();
   a(v.lease);
   a(v.prev_kv);
   a(v.ignore_value);
@@ -117,7 +121,7 @@ void Visit(Codec& a, Is<AlarmOp> auto& v) {
 }
 
 template <class Codec>
-void Visit(Codec& a, Is<PrefixRuleOp> auto& v) {
+void Visit(Codec& a, Is<LiveQuotaOp> auto& v) {
   a(v.prefix);
   a(v.quota_bytes);
   a(v.remove);
@@ -166,10 +170,27 @@ void VisitOrigin(Codec& a, auto& origin, uint8_t flags) {
   }
 }
 
+// Estimates the encoded size of the puts in an operation, so that the string does not copy their
+// values each time it grows. The estimate may be too low.
+size_t EstimateBytes(const Operation& operation) {
+  constexpr size_t kNumbersBytes = 24;
+  const auto size_of = [](const PutOp* put) {
+    return kNumbersBytes + (put == nullptr ? 0 : put->key.size() + put->value.size());
+  };
+  size_t size_bytes = size_of(std::get_if<PutOp>(&operation));
+  if (const auto* txn = std::get_if<TxnOp>(&operation)) {
+    for (const RequestOp& op : txn->success) size_bytes += size_of(std::get_if<PutOp>(&op));
+    for (const RequestOp& op : txn->failure) size_bytes += size_of(std::get_if<PutOp>(&op));
+  }
+  return size_bytes;
+}
+
 }  // namespace
 
 std::string EncodeCommand(const Command& command) {
+  constexpr size_t kOriginBytes = 32;
   std::string out;
+  out.reserve(kOriginBytes + command.origin.user.size() + EstimateBytes(command.operation));
   const uint8_t flags = OriginFlags(command.origin);
   out.push_back(static_cast<char>(kCommandFormat));
   out.push_back(static_cast<char>(flags));
@@ -184,12 +205,13 @@ std::string EncodeClusterCommand(Operation operation) {
 }
 
 std::optional<Command> DecodeCommand(std::string_view bytes) {
-  if (bytes.size() < 2 || bytes[0] != static_cast<char>(kCommandFormat)) return std::nullopt;
+  if (bytes.size() < kCommandHeadBytes || bytes[0] != static_cast<char>(kCommandFormat))
+    return std::nullopt;
   const auto flags = static_cast<uint8_t>(bytes[1]);
   if (flags > (kHasSession | kHasUser)) return std::nullopt;
   // The command is built inside the returned object, because moving it would be expensive.
   std::optional<Command> command(std::in_place);
-  Decoder decoder(bytes.substr(2));
+  Decoder decoder(bytes.substr(kCommandHeadBytes));
   VisitOrigin(decoder, command->origin, flags);
   if (!decoder.ok() || OriginFlags(command->origin) != flags) return std::nullopt;
   decoder.OneOf(command->operation);

@@ -26,8 +26,13 @@ struct PutOp {
   bool prev_kv = false;
   bool ignore_value = false;
   bool ignore_lease = false;
+  // The offset of the value in the encoded command. DecodeCommand sets it; 0: unknown.
+  size_t value_offset = 0;
 
-  friend bool operator==(const PutOp&, const PutOp&) = default;
+  friend bool operator==(const PutOp& a, const PutOp& b) {
+    return a.key == b.key && a.value == b.value && a.lease == b.lease && a.prev_kv == b.prev_kv &&
+           a.ignore_value == b.ignore_value && a.ignore_lease == b.ignore_lease;
+  }
 };
 
 struct DeleteRangeOp {
@@ -122,13 +127,12 @@ struct AlarmOp {
   friend bool operator==(const AlarmOp&, const AlarmOp&) = default;
 };
 
-// Counts the live keys and bytes under a prefix, and limits the bytes. The empty prefix covers all
-// keys.
-struct PrefixRuleOp {
-  std::string prefix;
+// See live_quota.h.
+struct LiveQuotaOp {
+  std::string prefix;        // always empty
   uint64_t quota_bytes = 0;  // 0: no limit
   bool remove = false;
-  friend bool operator==(const PrefixRuleOp&, const PrefixRuleOp&) = default;
+  friend bool operator==(const LiveQuotaOp&, const LiveQuotaOp&) = default;
 };
 
 // ---- the archive ----
@@ -174,7 +178,7 @@ struct AuthOp {
 // ---- the complete command ----
 using Operation = std::variant<PutOp, DeleteRangeOp, TxnOp, CompactOp, LeaseGrantOp, LeaseRevokeOp,
                                LeaseCheckpointOp, SessionOpenOp, SessionCloseOp, AlarmOp,
-                               PrefixRuleOp, AuthOp, ArchiveMarkOp>;
+                               LiveQuotaOp, AuthOp, ArchiveMarkOp>;
 
 // Names the sender of a command. Without a session, a command that is sent twice may take effect
 // twice.

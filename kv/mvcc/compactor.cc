@@ -3,15 +3,17 @@
 #include <string>
 
 #include "base/coding.h"
+#include "kv/engine/value_files.h"
+#include "kv/mvcc/revision_index.h"
 #include "kv/mvcc/state.h"
 #include "kv/mvcc/version_iterator.h"
 
 namespace keel::kv {
 
-Result<Revision> Compactor::ReadCursor() const {
+Result<Revision> Compactor::ReadCursor(const EngineSnapshot* snapshot) const {
   const std::string key = layout_.NameKey(Family::kState, kCompactedToName);
   std::string bytes;
-  KEEL_ASSIGN_OR_RETURN(const bool found, engine_->Get(key, &bytes));
+  KEEL_ASSIGN_OR_RETURN(const bool found, engine_->Get(key, &bytes, snapshot));
   uint64_t cursor = 0;
   ByteReader reader(bytes);
   if (found && !(reader.ReadVarint64(&cursor) && reader.AtEnd())) return UndecodableRecord(key);
@@ -23,22 +25,17 @@ Result<bool> Compactor::Step(Revision target, size_t records_max) {
   if (cursor >= target) return true;
   WriteBatch batch;
   const auto iterator = engine_->Iterate({.snapshot = nullptr, .fill_cache = false});
-  const std::string family = layout_.Prefix(Family::kRevisions);
   Revision reached = target;
   Revision last;
   size_t records = 0;
-  for (iterator->Seek(layout_.RevisionKey(cursor, 0));
-       iterator->Valid() && iterator->key().starts_with(family); iterator->Next()) {
-    Revision at;
-    uint32_t sub = 0;
-    RevisionRecord record;
-    if (!ParseRevisionKey(iterator->key(), &at, &sub) ||
-        !DecodeRevision(iterator->value(), &record)) {
-      return UndecodableRecord(iterator->key());
-    }
+  ChangeIterator changes(iterator.get(), layout_, cursor);
+  while (changes.Next()) {
+    const Revision at = changes->revision();
+    const RevisionRecord& record = changes->change();
     if (at > target) break;
-    // A step ends only between revisions, because its cursor is a revision.
-    if (++records > records_max && at != last) {
+    // A step ends only between revisions, because its cursor is a revision. It must get past the
+    // cursor, whose changes it reads again.
+    if (++records > records_max && at != last && last > cursor) {
       reached = last;
       break;
     }
@@ -46,14 +43,21 @@ Result<bool> Compactor::Step(Revision target, size_t records_max) {
     if (!record.previous.IsNone()) batch.Delete(layout_.DataKey(record.key, record.previous));
     // A reader or a watcher may still start at the target itself, so its record stays.
     if (at == target) continue;
-    batch.Delete(iterator->key());
+    if (changes->is_at_end()) batch.Delete(iterator->key());
     if (record.kind == EventKind::kDelete) batch.Delete(layout_.DataKey(record.key, at));
+  }
+  KEEL_RETURN_IF_ERROR(changes.status());
+  const std::string times_end = layout_.TimesKey(reached);
+  for (iterator->Seek(layout_.TimesKey(cursor)); iterator->Valid() && iterator->key() < times_end;
+       iterator->Next()) {
+    batch.Delete(iterator->key());
   }
   KEEL_RETURN_IF_ERROR(iterator->status());
   std::string value;
   AppendVarint64(&value, reached.value());
   batch.Put(layout_.NameKey(Family::kState, kCompactedToName), value);
   KEEL_RETURN_IF_ERROR(engine_->Write(batch, Index()));
+  if (ValueFiles* values = engine_->values()) values->CountGarbage(records);
   return reached >= target;
 }
 

@@ -12,6 +12,8 @@
 // write to the engine meanwhile.
 #pragma once
 
+#include <utility>
+
 #include "base/result.h"
 #include "kv/engine/engine.h"
 #include "kv/mvcc/layout.h"
@@ -20,20 +22,21 @@ namespace keel::kv {
 
 class Compactor {
  public:
-  // The pace while the store is in use: about 25,000 records per second, in steps too short to
-  // delay a waiting write noticeably.
-  static constexpr size_t kStepRecords = 50;
+  // The lowest pace while the store is in use: about 40,000 records per second, in steps too short
+  // to delay a waiting write noticeably.
+  static constexpr size_t kStepRecords = 100;
   static constexpr uint64_t kPauseUs = 2'000;
 
-  Compactor(Engine* engine, uint32_t group) : engine_(engine), layout_(group) {}
+  Compactor(Engine* engine, Layout layout) : engine_(engine), layout_(std::move(layout)) {}
 
   // Reads at most `records_max` records of the index towards `target`, a view's compacted revision.
   // Returns true when nothing is left to do.
   [[nodiscard]] Result<bool> Step(Revision target, size_t records_max);
 
- private:
-  [[nodiscard]] Result<Revision> ReadCursor() const;
+  // Returns the revision below which the compactor has deleted everything that it may.
+  [[nodiscard]] Result<Revision> ReadCursor(const EngineSnapshot* snapshot = nullptr) const;
 
+ private:
   Engine* const engine_;
   const Layout layout_;
 };

@@ -3,20 +3,26 @@
 #include <algorithm>
 #include <cstring>
 #include <limits>
+#include <span>
+#include <utility>
 
 #include "base/check.h"
 #include "base/checksum.h"
 #include "base/coding.h"
+#include "base/mutant.h"
 
 namespace keel::kv {
 
 namespace {
 
 // An entry consists of the key's length minus one (one byte), the key, and the numbers of its
-// metadata.
+// metadata: four revisions and ids, the value's size, and its file. If there is a file, the offset
+// and the checksum follow.
 constexpr size_t kKeyAt = 1;
-constexpr size_t kNumbers = 5;
-// This bit of the length byte says that the entry was overwritten since it was added or moved.
+constexpr size_t kNumbers = 6;
+constexpr size_t kFirstBuckets = 1024;
+constexpr uint64_t kKeysPerBucket = 10;
+// This bit of the length byte says that the entry was used since it was added or moved.
 constexpr size_t kAgainBit = 0x80;
 
 size_t ByteAt(const char* at) { return static_cast<unsigned char>(*at); }
@@ -35,20 +41,46 @@ uint64_t ReadNumber(const char** at) {
 
 }  // namespace
 
-// Allocates one bucket more than it uses, because alignment may take space from the first one.
 KeyMetadataCache::KeyMetadataCache(size_t bytes_max)
-    : bucket_count_(std::max<size_t>(1, bytes_max / sizeof(Bucket))),
-      memory_(std::calloc(bucket_count_ + 1, sizeof(Bucket))),
-      buckets_([this] {
-        KEEL_CHECK(memory_ != nullptr) << "cannot allocate the key metadata cache: out of memory";
-        void* at = memory_.get();
-        size_t room_bytes = (bucket_count_ + 1) * sizeof(Bucket);
-        return static_cast<Bucket*>(
-            std::align(alignof(Bucket), bucket_count_ * sizeof(Bucket), at, room_bytes));
-      }()) {
+    : buckets_max_(std::max<size_t>(1, bytes_max / sizeof(Bucket))) {
   static_assert(sizeof(Bucket) == kBucketBytes);
-  static_assert(kEntryBytesMax == kKeyAt + kKeyBytesMax + kNumbers * kVarint64BytesMax);
   static_assert(kEntryBytesMax <= std::numeric_limits<uint8_t>::max());
+  Allocate(std::min(kFirstBuckets, buckets_max_));
+}
+
+// Allocates one bucket more than it uses, because alignment may take space from the first one.
+void KeyMetadataCache::Allocate(size_t bucket_count) {
+  bucket_count_ = bucket_count;
+  memory_.reset(std::calloc(bucket_count + 1, sizeof(Bucket)));
+  KEEL_CHECK(memory_ != nullptr) << "cannot allocate the key metadata cache: out of memory";
+  void* at = memory_.get();
+  size_t room_bytes = (bucket_count + 1) * sizeof(Bucket);
+  buckets_ = static_cast<Bucket*>(
+      std::align(alignof(Bucket), bucket_count * sizeof(Bucket), at, room_bytes));
+}
+
+// Each bucket is split into a whole number of new ones, so its entries fit, and `changed_at` holds.
+void KeyMetadataCache::Reserve(uint64_t keys) {
+  is_too_small_ = keys > buckets_max_ * kKeysPerBucket;
+  const std::lock_guard lock(mutex_);
+  size_t count = bucket_count_;
+  while (count * kKeysPerBucket < keys && 2 * count <= buckets_max_) count *= 2;
+  if (count == bucket_count_) return;
+  const auto old_memory = std::move(memory_);
+  const std::span<const Bucket> old_buckets(buckets_, bucket_count_);
+  Allocate(count);
+  const size_t parts = count / old_buckets.size();
+  for (size_t number = 0; number < old_buckets.size(); ++number) {
+    const Bucket& old = old_buckets[number];
+    for (size_t part = 0; part < parts && old.changed_at != 0; ++part) {
+      buckets_[number * parts + part].changed_at = old.changed_at;
+    }
+    const char* entry = old.bytes;
+    for (size_t i = 0; i < old.count; entry += old.lengths[i++]) {
+      Append(PlaceOf({entry + kKeyAt, KeyBytesOf(entry)}).bucket, old.tags[i],
+             {entry, old.lengths[i]});
+    }
+  }
 }
 
 KeyMetadataCache::Place KeyMetadataCache::PlaceOf(std::string_view key) const {
@@ -107,6 +139,7 @@ void KeyMetadataCache::MakeRoom(Bucket* bucket, size_t bytes) {
   }
 }
 
+// Only the apply role moves the buckets, so it needs no lock to find one.
 void KeyMetadataCache::PrefetchFront(std::string_view key) const {
   if (!Takes(key)) return;
   const Bucket* bucket = PlaceOf(key).bucket;
@@ -116,6 +149,7 @@ void KeyMetadataCache::PrefetchFront(std::string_view key) const {
 
 void KeyMetadataCache::PrefetchEntry(std::string_view key) const {
   if (!Takes(key)) return;
+  const std::lock_guard lock(mutex_);
   const Place place = PlaceOf(key);
   const Bucket& bucket = *place.bucket;
   size_t at = 0;
@@ -128,34 +162,72 @@ void KeyMetadataCache::PrefetchEntry(std::string_view key) const {
     }
     at += bucket.lengths[i];
   }
+  // A new entry is appended.
+  __builtin_prefetch(bucket.bytes + at, 1);
+  __builtin_prefetch(bucket.bytes + std::min(at + 2 * key.size(), sizeof(bucket.bytes)), 1);
 }
 
-std::optional<KeyMetadata> KeyMetadataCache::Find(std::string_view key) const {
+std::optional<KeyMetadata> KeyMetadataCache::Find(std::string_view key) {
+  const std::lock_guard lock(mutex_);
+  return Lookup(key, /*marks=*/false);
+}
+
+std::optional<KeyMetadata> KeyMetadataCache::TryFind(std::string_view key) {
+  const std::unique_lock lock(mutex_, std::try_to_lock);
+  return lock.owns_lock() ? Lookup(key, /*marks=*/true) : std::nullopt;
+}
+
+std::optional<KeyMetadata> KeyMetadataCache::Lookup(std::string_view key, bool marks) {
   if (!Takes(key)) return std::nullopt;
   const Place place = PlaceOf(key);
   const Spot spot = FindIn(place, key);
   if (spot.number == place.bucket->count) return std::nullopt;
-  const char* next = place.bucket->bytes + spot.at + kKeyAt + key.size();
+  char* const entry = place.bucket->bytes + spot.at;
+  if (marks) *entry = static_cast<char>(ByteAt(entry) | kAgainBit);
+  const char* next = entry + kKeyAt + key.size();
   uint64_t numbers[kNumbers] = {};
   for (uint64_t& number : numbers) number = ReadNumber(&next);
-  return KeyMetadata{.mod = Revision(numbers[0]),
-                     .create = Revision(numbers[1]),
-                     .version = numbers[2],
-                     .lease = LeaseId(numbers[3]),
-                     .value_bytes = numbers[4]};
+  KeyMetadata head{.mod = Revision(numbers[0]),
+                   .create = Revision(numbers[1]),
+                   .version = numbers[2],
+                   .lease = LeaseId(numbers[3]),
+                   .value_bytes = numbers[4]};
+  if (numbers[5] == 0) return head;
+  const uint64_t offset = ReadNumber(&next);
+  head.pointer = {numbers[5], offset, static_cast<uint32_t>(head.value_bytes), DecodeFixed32(next)};
+  return head;
 }
 
 void KeyMetadataCache::Put(std::string_view key, const KeyMetadata& head) {
   if (!Takes(key)) return;
+  const std::lock_guard lock(mutex_);
+  const Place place = PlaceOf(key);
+  place.bucket->changed_at = std::max(place.bucket->changed_at, head.mod.value());
+  Insert(place, key, head);
+}
+
+void KeyMetadataCache::Offer(std::string_view key, const KeyMetadata& head, Revision seen_at) {
+  const std::unique_lock lock(mutex_, std::try_to_lock);
+  if (!Takes(key) || !lock.owns_lock()) return;
+  const Place place = PlaceOf(key);
+  if (place.bucket->changed_at <= seen_at.value() || KEEL_MUTANT(kCachesOldVersion))
+    Insert(place, key, head);
+}
+
+void KeyMetadataCache::Insert(const Place& place, std::string_view key, const KeyMetadata& head) {
   char bytes[kEntryBytesMax];
   bytes[0] = static_cast<char>(key.size() - 1);
   char* end = bytes + kKeyAt + key.copy(bytes + kKeyAt, key.size());
   for (const uint64_t number : {head.mod.value(), head.create.value(), head.version,
-                                head.lease.value(), head.value_bytes}) {
+                                head.lease.value(), head.value_bytes, head.pointer.file}) {
     end = EncodeVarint64(end, number);
   }
+  if (head.pointer.file != 0) {
+    end = EncodeVarint64(end, head.pointer.offset);
+    EncodeFixed32(end, head.pointer.checksum);
+    end += sizeof(uint32_t);
+  }
   const std::string_view entry(bytes, static_cast<size_t>(end - bytes));
-  const Place place = PlaceOf(key);
   Bucket& bucket = *place.bucket;
   if (const Spot spot = FindIn(place, key); spot.number != bucket.count) {
     if (bucket.lengths[spot.number] == entry.size()) {
@@ -169,9 +241,11 @@ void KeyMetadataCache::Put(std::string_view key, const KeyMetadata& head) {
   Append(&bucket, place.tag, entry);
 }
 
-void KeyMetadataCache::Erase(std::string_view key) {
+void KeyMetadataCache::Erase(std::string_view key, Revision at) {
   if (!Takes(key)) return;
+  const std::lock_guard lock(mutex_);
   const Place place = PlaceOf(key);
+  place.bucket->changed_at = std::max(place.bucket->changed_at, at.value());
   if (const Spot spot = FindIn(place, key); spot.number != place.bucket->count) {
     Cut(place.bucket, spot);
   }

@@ -1,19 +1,22 @@
-// A cache of metadata for keys that were written or looked up recently, in strictly bounded memory.
-// A put that finds its key here reads nothing from the engine.
+// A cache of the newest versions of keys that were written or read recently, without their values.
+// A put or a get that finds its key here does not search the engine.
 //
 // Buckets have a fixed size and contain packed entries, the oldest first. The front of a bucket,
 // which fits in a few cache lines, has the positions of its entries. A full bucket drops its oldest
-// entry, but if that entry was overwritten in place, it first becomes the newest, once. An ordinary
-// entry takes about 30 bytes, so a million keys fit even on a small machine. The cache may drop
-// entries at any time but is never outdated: its owner adds each key that it writes and erases each
-// key that it deletes. Memory pages are touched only as they fill. The cache belongs to the apply
-// role.
+// entry, but if that entry was used again, it first becomes the newest, once. The number of
+// buckets grows with the number of keys, up to a limit.
+//
+// The cache may drop entries at any time but is never outdated: the apply role adds each key that
+// it writes and erases each key that it deletes, before a view shows the change. Any thread may
+// call the functions for readers; they do nothing while another thread uses the cache.
 #pragma once
 
+#include <atomic>
 #include <cstddef>
 #include <cstdint>
 #include <cstdlib>
 #include <memory>
+#include <mutex>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -27,13 +30,24 @@ class KeyMetadataCache {
  public:
   explicit KeyMetadataCache(size_t bytes_max);
 
+  // ---- for the apply role ----
+  // Makes room for this many keys of ordinary length, if the limit allows it.
+  void Reserve(uint64_t keys);
   // Prefetch the data that Find will read, because this cache is larger than the processor's.
   // PrefetchFront loads the front of the key's bucket, and PrefetchEntry then loads the entry.
   void PrefetchFront(std::string_view key) const;
   void PrefetchEntry(std::string_view key) const;
-  [[nodiscard]] std::optional<KeyMetadata> Find(std::string_view key) const;
+  [[nodiscard]] std::optional<KeyMetadata> Find(std::string_view key);
   void Put(std::string_view key, const KeyMetadata& head);
-  void Erase(std::string_view key);
+  void Erase(std::string_view key, Revision at);
+
+  // ---- for readers ----
+  // The result may be newer than the reader's view.
+  [[nodiscard]] std::optional<KeyMetadata> TryFind(std::string_view key);
+  // Adds the version that was the newest at `seen_at`, unless the key may have changed since.
+  void Offer(std::string_view key, const KeyMetadata& head, Revision seen_at);
+  // Returns whether the last Reserve has asked for more keys than the limit allows.
+  [[nodiscard]] bool is_too_small() const { return is_too_small_.load(); }
 
  private:
   // Longer keys would leave room for too few entries in a bucket.
@@ -44,10 +58,13 @@ class KeyMetadataCache {
 
   // More ordinary entries than fit in a bucket.
   static constexpr size_t kEntriesMax = 40;
-  static constexpr size_t kEntryBytesMax = 1 + kKeyBytesMax + 5 * kVarint64BytesMax;
-  static constexpr size_t kFrontBytes = sizeof(uint16_t) + sizeof(uint8_t) + 2 * kEntriesMax;
+  static constexpr size_t kEntryBytesMax =
+      1 + kKeyBytesMax + 7 * kVarint64BytesMax + sizeof(uint32_t);
+  static constexpr size_t kFrontBytes =
+      sizeof(uint64_t) + sizeof(uint16_t) + sizeof(uint8_t) + 2 * kEntriesMax;
 
   struct alignas(64) Bucket {
+    uint64_t changed_at;     // no key of the bucket has changed after this revision
     uint16_t used;           // bytes of `bytes` in use
     uint8_t count;           // number of entries
     char tags[kEntriesMax];  // parts of the hashes; other keys of the bucket mostly differ here
@@ -80,9 +97,17 @@ class KeyMetadataCache {
   // the largest entries.
   static void MakeRoom(Bucket* bucket, size_t bytes);
 
-  const size_t bucket_count_;
-  const std::unique_ptr<void, Free> memory_;
-  Bucket* const buckets_;
+  // These require the mutex.
+  void Allocate(size_t bucket_count);
+  [[nodiscard]] std::optional<KeyMetadata> Lookup(std::string_view key, bool marks);
+  static void Insert(const Place& place, std::string_view key, const KeyMetadata& head);
+
+  const size_t buckets_max_;
+  std::atomic<bool> is_too_small_ = false;
+  mutable std::mutex mutex_;  // guards the members below and the buckets
+  size_t bucket_count_ = 0;
+  std::unique_ptr<void, Free> memory_;
+  Bucket* buckets_ = nullptr;
 };
 
 }  // namespace keel::kv

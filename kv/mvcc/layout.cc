@@ -1,5 +1,6 @@
 #include "kv/mvcc/layout.h"
 
+#include <algorithm>
 #include <bit>
 #include <cstring>
 
@@ -47,6 +48,7 @@ char* EncodeBigEndian32(char* at, uint32_t value) {
 // The flags of a data record. All other bits are zero.
 constexpr uint8_t kDeleted = 1;
 constexpr uint8_t kLeased = 2;
+constexpr uint8_t kPointer = 4;
 
 }  // namespace
 
@@ -58,9 +60,8 @@ void AppendBigEndian64(std::string* out, uint64_t value) {
 
 uint64_t DecodeBigEndian64(std::string_view bytes) {
   uint64_t value = 0;
-  for (size_t i = 0; i < kNumberBytes; ++i) {
-    value = (value << 8) | static_cast<unsigned char>(bytes[i]);
-  }
+  if (bytes.size() >= kNumberBytes) std::memcpy(&value, bytes.data(), kNumberBytes);
+  if constexpr (std::endian::native == std::endian::little) value = __builtin_bswap64(value);
   return value;
 }
 
@@ -107,18 +108,20 @@ std::string Layout::DataKey(std::string_view key, Revision revision) const {
   return out;
 }
 
-void Layout::SetRevisionKey(Revision revision, uint32_t sub, std::string* out) const {
+std::string Layout::DataEnd(const KeyRange& keys) const {
+  if (keys.IsSingle()) return DataPrefix(keys.begin + '\0');
+  if (!keys.IsOpen()) return DataPrefix(keys.end);
+  std::string end = Prefix(Family::kData);
+  ++end.back();
+  return end;
+}
+
+std::string Layout::RevisionKey(Revision revision, uint32_t sub) const {
   char bytes[kFamilyPrefixBytes + kNumberBytes + kSubBytes];
   char* end = EncodePrefix(Family::kRevisions, bytes);
   end = EncodeBigEndian64(end, revision.value());
   EncodeBigEndian32(end, sub);
-  out->assign(bytes, sizeof(bytes));
-}
-
-std::string Layout::RevisionKey(Revision revision, uint32_t sub) const {
-  std::string out;
-  SetRevisionKey(revision, sub, &out);
-  return out;
+  return std::string(bytes, sizeof(bytes));
 }
 
 std::string Layout::NumberKey(Family family, uint64_t number) const {
@@ -137,33 +140,49 @@ std::string Layout::AttachedKey(LeaseId lease, std::string_view key) const {
   return NumberKey(Family::kAttached, lease.value()).append(key);
 }
 
+std::string Layout::TimesKey(Revision last) const {
+  std::string out = NameKey(Family::kState, "times");
+  AppendBigEndian64(&out, last.value());
+  return out;
+}
+
 std::string Layout::NameKey(Family family, std::string_view name) const {
   return Prefix(family).append(name);
 }
 
-bool ParseDataKey(std::string_view bytes, std::string* key, Revision* revision) {
-  if (bytes.size() < kFamilyPrefixBytes + 2 + kNumberBytes) return false;
-  key->clear();
-  std::string_view escaped = bytes.substr(kFamilyPrefixBytes);
-  while (true) {
-    const size_t zero = escaped.find(kEscape);
-    if (zero == std::string_view::npos || zero + 1 >= escaped.size()) return false;
-    key->append(escaped.substr(0, zero));
-    const char mark = escaped[zero + 1];
+std::optional<std::string_view> KeyInDataPrefix(std::string_view prefix, std::string* buffer) {
+  if (prefix.size() < kFamilyPrefixBytes + 2) return std::nullopt;
+  const char* const end = prefix.data() + prefix.size() - 2;
+  if (end[0] != kEscape || end[1] != kTerminator) return std::nullopt;
+  std::string_view escaped(prefix.data() + kFamilyPrefixBytes, end);
+  size_t zero = escaped.find(kEscape);
+  if (zero == std::string_view::npos) return escaped;
+  for (buffer->clear(); zero != std::string_view::npos; zero = escaped.find(kEscape)) {
+    if (zero + 1 == escaped.size() || escaped[zero + 1] != kEscapedZero) return std::nullopt;
+    buffer->append(escaped.substr(0, zero + 1));
     escaped.remove_prefix(zero + 2);
-    if (mark == kTerminator) break;
-    if (mark != kEscapedZero) return false;
-    key->push_back(kEscape);
   }
-  if (escaped.size() != kNumberBytes) return false;
-  *revision = Revision(~DecodeBigEndian64(escaped));
+  return buffer->append(escaped);
+}
+
+bool ParseDataKey(std::string_view bytes, std::string* key, Revision* revision) {
+  if (bytes.size() < kNumberBytes) return false;
+  const size_t prefix_bytes = bytes.size() - kNumberBytes;
+  const auto found = KeyInDataPrefix(bytes.substr(0, prefix_bytes), key);
+  if (!found.has_value()) return false;
+  if (found->data() != key->data()) *key = *found;
+  *revision = Revision(~DecodeBigEndian64(bytes.substr(prefix_bytes)));
   return true;
 }
 
 std::optional<Revision> RevisionInDataKey(std::string_view bytes, std::string_view prefix) {
-  if (bytes.size() != prefix.size() + kNumberBytes || !bytes.starts_with(prefix)) {
+  if (bytes.size() != prefix.size() + kNumberBytes) return std::nullopt;
+  // Neighbouring keys mostly differ at their ends, and this comparison needs no call.
+  const size_t tail = prefix.size() - std::min(prefix.size(), kNumberBytes);
+  if (tail != 0 && std::memcmp(bytes.data() + tail, prefix.data() + tail, kNumberBytes) != 0) {
     return std::nullopt;
   }
+  if (!bytes.starts_with(prefix)) return std::nullopt;
   return Revision(~DecodeBigEndian64(bytes.substr(prefix.size())));
 }
 
@@ -174,12 +193,20 @@ void SetData(const DataRecord& record, std::string* out) {
     AppendVarint32(out, record.sub);
     return;
   }
-  char head[1 + 4 * kVarint64BytesMax];
-  head[0] = static_cast<char>(record.lease.IsNone() ? 0 : kLeased);
+  char head[1 + 8 * kVarint64BytesMax];
+  head[0] = static_cast<char>((record.lease.IsNone() ? 0 : kLeased) |
+                              (record.has_pointer() ? kPointer : 0));
   char* end = EncodeVarint64(head + 1, record.sub);
   end = EncodeVarint64(end, record.create.value());
   end = EncodeVarint64(end, record.version);
   if (!record.lease.IsNone()) end = EncodeVarint64(end, record.lease.value());
+  if (record.has_pointer()) {
+    end = EncodeVarint64(end, record.pointer.file);
+    end = EncodeVarint64(end, record.pointer.offset);
+    end = EncodeVarint64(end, record.pointer.size_bytes);
+    EncodeFixed32(end, record.pointer.checksum);
+    end += sizeof(uint32_t);
+  }
   out->reserve(record.value.size() + sizeof(head));
   out->append(head, static_cast<size_t>(end - head));
   out->append(record.value);
@@ -191,21 +218,45 @@ std::string EncodeData(const DataRecord& record) {
   return out;
 }
 
-bool DecodeData(std::string_view bytes, DataRecord* record) {
-  ByteReader reader(bytes);
-  uint8_t flags = 0;
+// Lists spend much of their time here, so this function uses no ByteReader.
+[[gnu::flatten]] bool DecodeData(std::string_view bytes, DataRecord* record) {
+  if (bytes.empty()) return false;
+  const auto flags = static_cast<uint8_t>(bytes.front());
+  const char* const end = bytes.data() + bytes.size();
+  uint64_t sub = 0;
+  const char* at = DecodeVarint64(bytes.data() + 1, end, &sub);
+  if (sub > UINT32_MAX) return false;
+  // A temporary record would be copied with wide loads, which wait for its narrow stores.
+  record->deleted = flags == kDeleted;
+  record->sub = static_cast<uint32_t>(sub);
+  record->create = Revision();
+  record->version = 0;
+  record->lease = LeaseId();
+  record->value = {};
+  record->pointer = {};
+  if (record->deleted) return at == end;
+  if ((flags & ~(kLeased | kPointer)) != 0) return false;
   uint64_t create = 0;
   uint64_t lease = 0;
-  if (!reader.ReadByte(&flags) || !reader.ReadVarint32(&record->sub)) return false;
-  record->deleted = flags == kDeleted;
-  if (record->deleted) return reader.AtEnd();
-  if (flags != 0 && flags != kLeased) return false;
-  if (!reader.ReadVarint64(&create) || !reader.ReadVarint64(&record->version)) return false;
-  if (flags == kLeased && (!reader.ReadVarint64(&lease) || lease == 0)) return false;
+  at = DecodeVarint64(at, end, &create);
+  at = DecodeVarint64(at, end, &record->version);
+  if ((flags & kLeased) != 0) at = DecodeVarint64(at, end, &lease);
+  if (at == nullptr || create == 0 || record->version == 0) return false;
+  if ((flags & kLeased) != 0 && lease == 0) return false;
   record->create = Revision(create);
   record->lease = LeaseId(lease);
-  record->value = reader.rest();
-  return create != 0 && record->version != 0;
+  if ((flags & kPointer) == 0) {
+    record->value = {at, end};
+    return true;
+  }
+  uint64_t size_bytes = 0;
+  at = DecodeVarint64(at, end, &record->pointer.file);
+  at = DecodeVarint64(at, end, &record->pointer.offset);
+  at = DecodeVarint64(at, end, &size_bytes);
+  if (at == nullptr || end - at != sizeof(uint32_t) || size_bytes > UINT32_MAX) return false;
+  record->pointer.size_bytes = static_cast<uint32_t>(size_bytes);
+  record->pointer.checksum = DecodeFixed32(at);
+  return record->has_pointer();
 }
 
 void SetRevision(const RevisionRecord& record, std::string* out) {

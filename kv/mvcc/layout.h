@@ -1,14 +1,14 @@
 // Defines every key and value that the store keeps in its engine; docs/kv_layout.md describes them.
 //
 // A key begins with the group's number (four bytes, big-endian) and a letter:
-//   d  data:      escaped key, inverted revision      -> flags, create, version, lease, sub, value
+//   d  data:      escaped key, inverted revision      -> metadata, and the value or a pointer
 //   r  revisions: revision, sub                       -> kind, previous revision, key
 //   l  leases:    id                                  -> ttl, remainder
 //   a  attached:  lease id, key                       -> nothing
 //   n  sessions:  id                                  -> user, log time of the last use, ...
 //   o  outcomes:  session id, sequence                -> an encoded Outcome
 //   u  auth:      a name                              -> users, roles, settings
-//   p  prefixes:  prefix                              -> quota, live keys, live bytes
+//   p  quota:     nothing                             -> quota, live keys, live bytes
 //   q  fence:     nothing                             -> nothing
 //   c  chain:     log index                           -> chain hash there
 //   s  state:     a name                              -> the store's own numbers
@@ -22,6 +22,7 @@
 #include <string_view>
 
 #include "base/ids.h"
+#include "kv/engine/value_pointer.h"
 #include "kv/mvcc/types.h"
 
 namespace keel::kv {
@@ -34,7 +35,7 @@ enum class Family : char {
   kSessions = 'n',
   kOutcomes = 'o',
   kAuth = 'u',
-  kPrefixes = 'p',
+  kQuota = 'p',
   kFence = 'q',
   kChain = 'c',
   kState = 's',
@@ -52,15 +53,17 @@ class Layout {
   // Returns the prefix of all versions of `key`, which no other key shares.
   [[nodiscard]] std::string DataPrefix(std::string_view key) const;
   [[nodiscard]] std::string DataKey(std::string_view key, Revision revision) const;
-  [[nodiscard]] std::string RevisionKey(Revision revision, uint32_t sub) const;
-  // Like the functions above, but they reuse the memory of *out, because every put writes one key
-  // of each kind.
+  // Like DataKey, but it reuses the memory of *out.
   void SetDataKey(std::string_view key, Revision revision, std::string* out) const;
-  void SetRevisionKey(Revision revision, uint32_t sub, std::string* out) const;
+  // Returns a bound that sorts after the versions of the keys in the range, and before later ones.
+  [[nodiscard]] std::string DataEnd(const KeyRange& keys) const;
+  [[nodiscard]] std::string RevisionKey(Revision revision, uint32_t sub) const;
   // Returns a key of a family whose names are numbers: leases, sessions and the chain.
   [[nodiscard]] std::string NumberKey(Family family, uint64_t number) const;
   [[nodiscard]] std::string OutcomeKey(SessionId session, uint64_t sequence) const;
   [[nodiscard]] std::string AttachedKey(LeaseId lease, std::string_view key) const;
+  // Returns the key of the times and users of a run of revisions that ends with `last`.
+  [[nodiscard]] std::string TimesKey(Revision last) const;
   [[nodiscard]] std::string NameKey(Family family, std::string_view name) const;
 
  private:
@@ -83,10 +86,16 @@ struct KeyMetadata {
   uint64_t version = 0;
   LeaseId lease;
   uint64_t value_bytes = 0;
+  // Where the value was, if it is large. The garbage collector may have moved it since.
+  ValuePointer pointer;
 
   friend bool operator==(const KeyMetadata&, const KeyMetadata&) = default;
 };
 
+// The reverse of DataPrefix. The result points into `prefix`, or into *buffer if the key has a zero
+// byte.
+[[nodiscard]] std::optional<std::string_view> KeyInDataPrefix(std::string_view prefix,
+                                                              std::string* buffer);
 // Extracts the user's key and the revision from a data key. Returns false if the bytes are no data
 // key.
 [[nodiscard]] bool ParseDataKey(std::string_view bytes, std::string* key, Revision* revision);
@@ -100,7 +109,23 @@ struct DataRecord {
   uint64_t version = 0;
   LeaseId lease;
   uint32_t sub = 0;
-  std::string_view value;
+  std::string_view value;  // empty if there is a pointer
+  ValuePointer pointer;
+
+  [[nodiscard]] bool has_pointer() const { return pointer.file != 0; }
+  [[nodiscard]] size_t value_bytes() const {
+    return has_pointer() ? pointer.size_bytes : value.size();
+  }
+  // Return the same version with the value itself, as snapshots have it, or with a pointer to it.
+  [[nodiscard]] DataRecord With(std::string_view bytes) const {
+    return {deleted, create, version, lease, sub, bytes, {}};
+  }
+  [[nodiscard]] DataRecord With(const ValuePointer& place) const {
+    return {deleted, create, version, lease, sub, {}, place};
+  }
+  [[nodiscard]] KeyMetadata MetadataAt(Revision mod) const {
+    return {mod, create, version, lease, value_bytes(), pointer};
+  }
 };
 [[nodiscard]] std::string EncodeData(const DataRecord& record);
 void SetData(const DataRecord& record, std::string* out);

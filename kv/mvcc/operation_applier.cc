@@ -29,7 +29,7 @@ Result<Outcome> OperationApplier::DeleteRange(const DeleteRangeOp& op) {
   return outcome;
 }
 
-Result<Outcome> OperationApplier::Txn(const TxnOp& op) {
+Result<Outcome> OperationApplier::Txn(TxnOp&& op) {
   // A transaction that may put keys is refused, even if its chosen branch puts none.
   if (parts_.no_space && Puts(op)) return Outcome{.error = KvError::kNoSpace};
   Path path;
@@ -39,7 +39,7 @@ Result<Outcome> OperationApplier::Txn(const TxnOp& op) {
   KEEL_ASSIGN_OR_RETURN(outcome.error, Check(op, path, &at));
   if (outcome.error != KvError::kNone) return outcome;
   at = 0;
-  KEEL_ASSIGN_OR_RETURN(outcome.answer, Run(op, path, &at));
+  KEEL_ASSIGN_OR_RETURN(outcome.answer, Run(std::move(op), path, &at));
   // etcd also counts only transactions with more than one operation.
   if (parts_.counts != nullptr && done_ > 1) parts_.counts->txns.Add();
   return outcome;
@@ -55,11 +55,14 @@ void OperationApplier::Count(Tally OperationCounts::*kind, uint64_t put_bytes) {
 Result<bool> OperationApplier::Holds(const Compare& compare) {
   bool any = false;
   bool all = true;
-  KEEL_RETURN_IF_ERROR(parts_.pending->ForEachLive(compare.keys, [&](const KeyValue& kv) {
+  const auto visit = [&](KeyValue kv) -> Result<bool> {
+    if (compare.target == CompareTarget::kValue)
+      KEEL_RETURN_IF_ERROR(parts_.pending->LoadValue(&kv));
     any = true;
     all = kv::Holds(compare, kv);
     return all;
-  }));
+  };
+  KEEL_RETURN_IF_ERROR(parts_.pending->ForEachLive(compare.keys, visit));
   if (any) return all;
   return MatchesMissingKey(compare);
 }
@@ -97,7 +100,7 @@ Result<KvError> OperationApplier::CheckPut(const PutOp& op) {
     if (!head.has_value()) return KvError::kKeyNotFound;
     if (op.ignore_value) value_bytes = head->value_bytes;
   }
-  const bool fits = parts_.rules->HasQuotaFor(op.key, op.key.size() + value_bytes);
+  const bool fits = parts_.quota->HasRoomFor(op.key.size() + value_bytes);
   return fits ? KvError::kNone : KvError::kNoSpace;
 }
 
@@ -116,27 +119,29 @@ Result<KvError> OperationApplier::Check(const TxnOp& op, const Path& path, size_
   return KvError::kNone;
 }
 
-Result<TxnResult> OperationApplier::Run(const TxnOp& op, const Path& path, size_t* at) {
+Result<TxnResult> OperationApplier::Run(TxnOp&& op, const Path& path, size_t* at) {
   TxnResult result{.succeeded = path[(*at)++], .results = {}};
-  for (const RequestOp& request : Branch(op, result.succeeded)) {
-    KEEL_ASSIGN_OR_RETURN(OpResult one, RunOp(request, path, at));
+  std::vector<RequestOp>& requests = result.succeeded ? op.success : op.failure;
+  result.results.reserve(requests.size());
+  for (RequestOp& request : requests) {
+    KEEL_ASSIGN_OR_RETURN(OpResult one, RunOp(std::move(request), path, at));
     result.results.push_back(std::move(one));
   }
   return result;
 }
 
-Result<OpResult> OperationApplier::RunOp(const RequestOp& op, const Path& path, size_t* at) {
-  if (const auto* put = std::get_if<PutOp>(&op)) {
-    KEEL_ASSIGN_OR_RETURN(PutResult result, RunPut(PutOp(*put)));
+Result<OpResult> OperationApplier::RunOp(RequestOp&& op, const Path& path, size_t* at) {
+  if (auto* put = std::get_if<PutOp>(&op)) {
+    KEEL_ASSIGN_OR_RETURN(PutResult result, RunPut(std::move(*put)));
     return OpResult(std::move(result));
   }
   if (const auto* remove = std::get_if<DeleteRangeOp>(&op)) {
     KEEL_ASSIGN_OR_RETURN(DeleteRangeResult result, RunDelete(*remove));
     return OpResult(std::move(result));
   }
-  if (const auto* nested = std::get_if<NestedTxn>(&op)) {
+  if (auto* nested = std::get_if<NestedTxn>(&op)) {
     NestedTxnResult result;
-    KEEL_ASSIGN_OR_RETURN(TxnResult inner, Run(nested->txn.front(), path, at));
+    KEEL_ASSIGN_OR_RETURN(TxnResult inner, Run(std::move(nested->txn.front()), path, at));
     result.txn.push_back(std::move(inner));
     return OpResult(std::move(result));
   }
@@ -150,13 +155,22 @@ Result<PutResult> OperationApplier::RunPut(PutOp&& op) {
   PutResult result;
   std::optional<KeyValue> old;
   if (op.prev_kv || op.ignore_value || op.ignore_lease) {
-    KEEL_ASSIGN_OR_RETURN(old, parts_.pending->Read(op.key));
+    KEEL_RETURN_IF_ERROR(parts_.pending->ForEachLive({.begin = op.key}, [&](KeyValue kv) {
+      old = std::move(kv);
+      return true;
+    }));
   }
-  if (op.ignore_value && old.has_value()) op.value = old->value;
+  if (old.has_value() && (op.prev_kv || op.ignore_value)) {
+    KEEL_RETURN_IF_ERROR(parts_.pending->LoadValue(&*old));
+  }
+  if (op.ignore_value && old.has_value()) {
+    op.value = old->value;
+    op.value_offset = 0;
+  }
   if (op.ignore_lease && old.has_value()) op.lease = old->lease;
-  Count(&OperationCounts::puts, op.key.size() + op.value.size());
-  KEEL_RETURN_IF_ERROR(parts_.pending->Put(std::move(op.key), std::move(op.value), op.lease));
   if (op.prev_kv) result.previous = std::move(old);
+  Count(&OperationCounts::puts, op.key.size() + op.value.size());
+  KEEL_RETURN_IF_ERROR(parts_.pending->Put(std::move(op)));
   return result;
 }
 
@@ -170,11 +184,12 @@ Result<DeleteRangeResult> OperationApplier::RunDelete(const DeleteRangeOp& op) {
   }
   // The keys are collected first, because a deletion changes the data that is being read.
   std::vector<KeyValue> found;
-  KEEL_RETURN_IF_ERROR(parts_.pending->ForEachLive(op.keys, [&](KeyValue kv) {
-    if (!op.prev_kv) kv.value.clear();
+  const auto visit = [&](KeyValue kv) -> Result<bool> {
+    if (op.prev_kv) KEEL_RETURN_IF_ERROR(parts_.pending->LoadValue(&kv));
     found.push_back(std::move(kv));
     return true;
-  }));
+  };
+  KEEL_RETURN_IF_ERROR(parts_.pending->ForEachLive(op.keys, visit));
   for (const KeyValue& kv : found) {
     KEEL_ASSIGN_OR_RETURN(const bool deleted, parts_.pending->Delete(kv.key));
     KEEL_CHECK(deleted) << "a live key could not be found for deletion";
@@ -191,12 +206,13 @@ Result<RangeResult> OperationApplier::RunRange(const RangeRequest& request) {
     return parts_.past->Range(request);
   }
   RangeAssembler assembler(request);
-  KEEL_RETURN_IF_ERROR(parts_.pending->ForEachLive(request.keys, [&](KeyValue kv) {
+  const auto visit = [&](KeyValue kv) -> Result<bool> {
     if (!assembler.Wants()) return true;
-    if (!assembler.needs_value()) kv.value.clear();
+    if (assembler.needs_value()) KEEL_RETURN_IF_ERROR(parts_.pending->LoadValue(&kv));
     assembler.Add(std::move(kv));
     return true;
-  }));
+  };
+  KEEL_RETURN_IF_ERROR(parts_.pending->ForEachLive(request.keys, visit));
   return assembler.Finish();
 }
 

@@ -25,7 +25,7 @@ class OperationApplier {
   struct Parts {
     PendingWrites* pending = nullptr;
     const LeaseTable* leases = nullptr;
-    PrefixRules* rules = nullptr;
+    LiveQuota* quota = nullptr;
     const StoreState* state = nullptr;
     // The state before the command, for reads of old revisions. Only commands for which
     // ReadsOldRevision is true need it.
@@ -38,7 +38,7 @@ class OperationApplier {
   // The outcomes have no revision yet; the store sets it.
   [[nodiscard]] Result<Outcome> Put(PutOp&& op);
   [[nodiscard]] Result<Outcome> DeleteRange(const DeleteRangeOp& op);
-  [[nodiscard]] Result<Outcome> Txn(const TxnOp& op);
+  [[nodiscard]] Result<Outcome> Txn(TxnOp&& op);
 
  private:
   // The results of the compares, in the order in which Txn visits the transactions. They select the
@@ -50,8 +50,8 @@ class OperationApplier {
   [[nodiscard]] Result<KvError> Check(const TxnOp& op, const Path& path, size_t* at);
   [[nodiscard]] Result<KvError> CheckPut(const PutOp& op);
   [[nodiscard]] KvError CheckRead(const RangeRequest& request) const;
-  [[nodiscard]] Result<TxnResult> Run(const TxnOp& op, const Path& path, size_t* at);
-  [[nodiscard]] Result<OpResult> RunOp(const RequestOp& op, const Path& path, size_t* at);
+  [[nodiscard]] Result<TxnResult> Run(TxnOp&& op, const Path& path, size_t* at);
+  [[nodiscard]] Result<OpResult> RunOp(RequestOp&& op, const Path& path, size_t* at);
   [[nodiscard]] Result<PutResult> RunPut(PutOp&& op);
   [[nodiscard]] Result<DeleteRangeResult> RunDelete(const DeleteRangeOp& op);
   [[nodiscard]] Result<RangeResult> RunRange(const RangeRequest& request);

@@ -8,6 +8,7 @@
 #include "base/check.h"
 #include "base/coding.h"
 #include "base/mutant.h"
+#include "kv/mvcc/key_blocks.h"
 #include "kv/mvcc/version_iterator.h"
 
 namespace keel::kv {
@@ -28,14 +29,6 @@ void AppendEffect(std::string* out, const Event& event) {
   out->append(numbers, static_cast<size_t>(end - numbers));
 }
 
-KeyMetadata HeadOf(const DataRecord& record, Revision mod) {
-  return KeyMetadata{.mod = mod,
-                     .create = record.create,
-                     .version = record.version,
-                     .lease = record.lease,
-                     .value_bytes = record.value.size()};
-}
-
 }  // namespace
 
 // Returns an iterator that is valid until the next Flush. The changes of this batch are in
@@ -48,6 +41,7 @@ EngineIterator& PendingWrites::iterator() {
 Result<std::optional<KeyMetadata>> PendingWrites::FindHead(std::string_view key) {
   if (const auto found = written_->find(key); found != written_->end()) return found->second.head;
   if (auto cached = parts_.heads->Find(key); cached.has_value()) return cached;
+  if (!parts_.blocks->MayExist(key)) return std::optional<KeyMetadata>();
   return SeekHead(key);
 }
 
@@ -64,53 +58,53 @@ Result<std::optional<KeyMetadata>> PendingWrites::SeekHead(std::string_view key)
   DataRecord record;
   if (!DecodeData(at.value(), &record)) return UndecodableRecord(at.key());
   if (record.deleted) return std::optional<KeyMetadata>();
-  const KeyMetadata head = HeadOf(record, *mod);
+  const KeyMetadata head = record.MetadataAt(*mod);
   parts_.heads->Put(key, head);
   return std::optional<KeyMetadata>(head);
 }
 
-Result<std::optional<KeyValue>> PendingWrites::Read(std::string_view key) {
-  if (const auto found = written_->find(key); found != written_->end()) {
-    if (!found->second.head.has_value()) return std::optional<KeyValue>();
-    return std::optional<KeyValue>(EventOf(found->second).kv);
+// The store's view is older than this read, so it keeps the value's file from being deleted.
+Status PendingWrites::LoadValue(KeyValue* kv) {
+  if (const auto found = written_->find(std::string_view(kv->key)); found != written_->end()) {
+    kv->value = EventOf(found->second).kv.value;
+    return {};
   }
-  KEEL_ASSIGN_OR_RETURN(const auto head, FindHead(key));
-  if (!head.has_value()) return std::optional<KeyValue>();
-  const std::string at = parts_.layout->DataKey(key, head->mod);
+  const std::string at = parts_.layout->DataKey(kv->key, kv->mod);
   std::string bytes;
   KEEL_ASSIGN_OR_RETURN(const bool there, parts_.engine->Get(at, &bytes));
   DataRecord record;
   if (!there || !DecodeData(bytes, &record) || record.deleted) return UndecodableRecord(at);
-  return std::optional<KeyValue>(ToKeyValue(key, head->mod, record, true));
+  ValueReader values(parts_.engine);
+  KEEL_ASSIGN_OR_RETURN(kv->value, ReadValue(&values, at, record));
+  return {};
 }
 
 Status PendingWrites::ForEachLive(const KeyRange& keys, const Visitor& visit) {
   if (keys.IsSingle()) {
-    KEEL_ASSIGN_OR_RETURN(auto kv, Read(keys.begin));
-    if (kv.has_value()) visit(std::move(*kv));
-    return Status::Ok();
+    KEEL_ASSIGN_OR_RETURN(const auto head, FindHead(keys.begin));
+    return head.has_value() ? visit(MetadataOf(keys.begin, *head)).status() : Status();
   }
   std::map<std::string_view, const Written*> mine;
   for (const auto& [key, written] : *written_) {
     if (keys.Contains(key)) mine.emplace(key, &written);
   }
+  VersionIterator walk(parts_.engine, *parts_.layout, keys);
+  bool has_stored = walk.Next();
   auto next = mine.begin();
-  // Visits this batch's keys that come before `key`. Returns false when the visitor wants no more.
-  const auto visit_mine = [&](const std::string* before) {
-    for (; next != mine.end() && (before == nullptr || next->first < *before); ++next) {
-      if (next->second->head.has_value() && !visit(EventOf(*next->second).kv)) return false;
+  for (bool wants_more = true; wants_more && (has_stored || next != mine.end());) {
+    if (next == mine.end() || (has_stored && walk.key() < next->first)) {
+      KEEL_ASSIGN_OR_RETURN(wants_more,
+                            visit(MetadataOf(walk.key(), walk.record().MetadataAt(walk.mod()))));
+      has_stored = walk.Next();
+      continue;
     }
-    return true;
-  };
-  VersionIterator walk(&iterator(), *parts_.layout, keys, Revision(~uint64_t{0}));
-  while (walk.Next()) {
-    if (!visit_mine(&walk.key())) return Status::Ok();
-    if (next != mine.end() && next->first == walk.key()) continue;
-    if (!visit(ToKeyValue(walk.key(), walk.mod(), walk.record(), true))) return Status::Ok();
+    // This batch has changed the key, so the engine's version is out of date.
+    if (has_stored && walk.key() == next->first) has_stored = walk.Next();
+    const auto& [key, written] = *next++;
+    if (!written->head.has_value()) continue;
+    KEEL_ASSIGN_OR_RETURN(wants_more, visit(MetadataOf(key, *written->head)));
   }
-  KEEL_RETURN_IF_ERROR(walk.status());
-  visit_mine(nullptr);
-  return Status::Ok();
+  return walk.status();
 }
 
 void PendingWrites::PutRecords(std::string_view key, const DataRecord& data,
@@ -119,24 +113,30 @@ void PendingWrites::PutRecords(std::string_view key, const DataRecord& data,
   parts_.layout->SetDataKey(key, at, &key_bytes_);
   SetData(data, &value_bytes_);
   batch_.Put(key_bytes_, value_bytes_);
-  parts_.layout->SetRevisionKey(at, sub_, &key_bytes_);
-  SetRevision(revision, &value_bytes_);
-  batch_.Put(key_bytes_, value_bytes_);
+  changes_.Add(at, sub_, revision, &batch_);
 }
 
-Status PendingWrites::Put(std::string&& key, std::string&& value, LeaseId lease) {
+Status PendingWrites::Put(PutOp&& op) {
+  std::string& key = op.key;
+  std::string& value = op.value;
+  const LeaseId lease = op.lease;
   KEEL_ASSIGN_OR_RETURN(const auto old, FindHead(key));
   const Revision at = parts_.state->revision.Next();
-  const KeyMetadata head{.mod = at,
-                         .create = old.has_value() ? old->create : at,
-                         .version = old.has_value() ? old->version + 1 : 1,
-                         .lease = lease,
-                         .value_bytes = value.size()};
+  KeyMetadata head{.mod = at,
+                   .create = old.has_value() ? old->create : at,
+                   .version = old.has_value() ? old->version + 1 : 1,
+                   .lease = lease,
+                   .value_bytes = value.size()};
   const Revision previous = old.has_value() ? old->mod : Revision();
-  PutRecords(
-      key,
-      {.create = head.create, .version = head.version, .lease = lease, .sub = sub_, .value = value},
-      {.kind = EventKind::kPut, .previous = previous, .key = key});
+  DataRecord data{.create = head.create, .version = head.version, .lease = lease, .sub = sub_};
+  if (values_.Takes(value)) {
+    const LogPlace place = op.value_offset == 0 ? LogPlace() : place_.Plus(op.value_offset);
+    KEEL_ASSIGN_OR_RETURN(data.pointer, values_.Add(value, place));
+    head.pointer = data.pointer;
+  } else {
+    data.value = value;
+  }
+  PutRecords(key, data, {.kind = EventKind::kPut, .previous = previous, .key = key});
   if (old.has_value() && old->lease != lease && !old->lease.IsNone()) {
     batch_.Delete(parts_.layout->AttachedKey(old->lease, key));
   }
@@ -147,8 +147,7 @@ Status PendingWrites::Put(std::string&& key, std::string&& value, LeaseId lease)
   const uint64_t come_bytes = key.size() + value.size();
   parts_.state->live_keys += old.has_value() ? 0 : 1;
   parts_.state->live_bytes += come_bytes - gone_bytes;
-  parts_.rules->UpdateUsage(
-      key, {.keys_come = !old.has_value(), .come_bytes = come_bytes, .gone_bytes = gone_bytes});
+  parts_.quota->OnChange();
   Record(head, Event{.kind = EventKind::kPut,
                      .kv = {.key = std::move(key),
                             .value = std::move(value),
@@ -170,7 +169,7 @@ Result<bool> PendingWrites::Delete(std::string_view key) {
   const uint64_t gone_bytes = key.size() + old->value_bytes;
   parts_.state->live_keys -= 1;
   parts_.state->live_bytes -= gone_bytes;
-  parts_.rules->UpdateUsage(key, {.keys_go = true, .come_bytes = 0, .gone_bytes = gone_bytes});
+  parts_.quota->OnChange();
   Record(std::nullopt, Event{.kind = EventKind::kDelete,
                              .kv = {.key = std::string(key), .value = {}, .create = {}, .mod = at},
                              .previous = old->mod});
@@ -186,7 +185,7 @@ void PendingWrites::Record(const std::optional<KeyMetadata>& head, Event event) 
   if (head.has_value()) {
     parts_.heads->Put(key, *head);
   } else {
-    parts_.heads->Erase(key);
+    parts_.heads->Erase(key, event.kv.mod);
   }
   if (sub_ == 0) {
     revisions_.push_back(std::make_shared<RevisionEvents>());
@@ -201,16 +200,20 @@ void PendingWrites::Record(const std::optional<KeyMetadata>& head, Event event) 
 }
 
 void PendingWrites::EndCommand() {
-  if (changed()) parts_.state->revision = parts_.state->revision.Next();
+  if (!changed()) return;
+  parts_.state->revision = parts_.state->revision.Next();
+  times_.Add(parts_.state->log_time_ms, user_);
   sub_ = 0;
 }
 
 Status PendingWrites::Flush(std::vector<std::shared_ptr<const RevisionEvents>>* events) {
   KEEL_CHECK(!changed()) << "Flush was called in the middle of a command";
+  changes_.Flush(&batch_);
+  times_.Flush(*parts_.layout, parts_.state->revision, &batch_);
   if (!KEEL_MUTANT(kAppliedApart40)) {
     batch_.Put(parts_.layout->NameKey(Family::kState, kStateName), EncodeState(*parts_.state));
   }
-  KEEL_RETURN_IF_ERROR(parts_.engine->Write(batch_, parts_.state->applied));
+  KEEL_RETURN_IF_ERROR(values_.Write(batch_, parts_.state->applied));
   if (KEEL_MUTANT(kAppliedApart40)) {
     WriteBatch late;
     late.Put(parts_.layout->NameKey(Family::kState, kStateName), EncodeState(*parts_.state));
@@ -219,9 +222,11 @@ Status PendingWrites::Flush(std::vector<std::shared_ptr<const RevisionEvents>>* 
   events->insert(events->end(), std::make_move_iterator(revisions_.begin()),
                  std::make_move_iterator(revisions_.end()));
   batch_.Clear();
+  const size_t keys = written_->size();
   written_.reset();
   arena_.release();
-  written_.emplace(&arena_);
+  // The next batch probably has as many keys.
+  written_.emplace(std::min(keys, kArenaStartBytes / 16), &arena_);
   revisions_.clear();
   iterator_.reset();
   return Status::Ok();

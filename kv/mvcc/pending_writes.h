@@ -18,13 +18,19 @@
 
 #include "base/result.h"
 #include "kv/engine/engine.h"
+#include "kv/engine/value_files.h"
+#include "kv/mvcc/command.h"
 #include "kv/mvcc/key_metadata_cache.h"
 #include "kv/mvcc/layout.h"
-#include "kv/mvcc/prefix_rules.h"
+#include "kv/mvcc/live_quota.h"
+#include "kv/mvcc/revision_index.h"
+#include "kv/mvcc/revision_times.h"
 #include "kv/mvcc/state.h"
 #include "kv/mvcc/types.h"
 
 namespace keel::kv {
+
+class KeyBlocks;
 
 class PendingWrites {
  public:
@@ -32,21 +38,30 @@ class PendingWrites {
     Engine* engine = nullptr;
     const Layout* layout = nullptr;
     KeyMetadataCache* heads = nullptr;
-    PrefixRules* rules = nullptr;
+    KeyBlocks* blocks = nullptr;
+    LiveQuota* quota = nullptr;
     StoreState* state = nullptr;
   };
-  explicit PendingWrites(const Parts& parts) : parts_(parts) {}
+  explicit PendingWrites(const Parts& parts)
+      : parts_(parts), values_(parts.engine), changes_(parts.layout) {}
 
   // ---- reads: they see the newest state, including this batch ----
   [[nodiscard]] Result<std::optional<KeyMetadata>> FindHead(std::string_view key);
-  [[nodiscard]] Result<std::optional<KeyValue>> Read(std::string_view key);
-  // Calls visit(kv) for each live key of the range in order, until it returns false.
-  using Visitor = std::function<bool(KeyValue kv)>;
+  // Calls visit(kv) for each live key of the range in order, until it returns false. `kv` has no
+  // value; LoadValue reads it.
+  using Visitor = std::function<Result<bool>(KeyValue kv)>;
   Status ForEachLive(const KeyRange& keys, const Visitor& visit);
+  Status LoadValue(KeyValue* kv);
 
   // ---- changes: all changes of a command have one revision ----
+  // `place` is that of the encoded command. Both views must stay valid while the command is
+  // applied.
+  void BeginCommand(const LogPlace& place, std::string_view user) {
+    place_ = place;
+    user_ = user;
+  }
   // The revision begins with the first change, and EndCommand makes it current.
-  Status Put(std::string&& key, std::string&& value, LeaseId lease);
+  Status Put(PutOp&& op);
   // Returns false if the key does not exist.
   [[nodiscard]] Result<bool> Delete(std::string_view key);
   [[nodiscard]] bool changed() const { return sub_ != 0; }
@@ -64,9 +79,11 @@ class PendingWrites {
   // Writes everything to the engine, appends the events to `events`, and starts an empty batch.
   Status Flush(std::vector<std::shared_ptr<const RevisionEvents>>* events);
   [[nodiscard]] bool empty() const { return batch_.empty(); }
+  // See ValueWriter::CloseFiles. Requires that no key has changed since the last Flush.
+  void CloseValueFiles() { values_.CloseFiles(); }
 
  private:
-  static constexpr size_t kArenaStartBytes = size_t{32} << 10;
+  static constexpr size_t kArenaStartBytes = size_t{128} << 10;
 
   struct Written {
     std::optional<KeyMetadata> head;  // none: the key was deleted
@@ -91,6 +108,11 @@ class PendingWrites {
 
   const Parts parts_;
   WriteBatch batch_;
+  ValueWriter values_;
+  ChangePacker changes_;
+  RevisionTimes times_;
+  LogPlace place_;
+  std::string_view user_;
   // This memory is enough for most batches.
   std::unique_ptr<std::byte[]> arena_start_ =
       std::make_unique_for_overwrite<std::byte[]>(kArenaStartBytes);

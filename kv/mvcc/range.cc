@@ -4,15 +4,16 @@
 
 namespace keel::kv {
 
-namespace {
-
 bool HasBounds(const RangeRequest& request) {
   return !request.min_mod.IsNone() || !request.max_mod.IsNone() || !request.min_create.IsNone() ||
          !request.max_create.IsNone();
 }
 
-bool NeedsWhole(const RangeRequest& request) {
-  return request.sort_order != SortOrder::kNone || HasBounds(request);
+bool IsHidden(const RangeRequest& request, VersionRevisions version) {
+  return (!request.min_mod.IsNone() && version.mod < request.min_mod) ||
+         (!request.max_mod.IsNone() && version.mod > request.max_mod) ||
+         (!request.min_create.IsNone() && version.create < request.min_create) ||
+         (!request.max_create.IsNone() && version.create > request.max_create);
 }
 
 bool Less(const KeyValue& a, const KeyValue& b, SortTarget target) {
@@ -31,8 +32,6 @@ bool Less(const KeyValue& a, const KeyValue& b, SortTarget target) {
   return false;
 }
 
-}  // namespace
-
 KvError CheckRange(const RangeRequest& request) {
   if (request.keys.begin.empty()) return KvError::kEmptyKey;
   if (request.sort_order > SortOrder::kDescend || request.sort_target > SortTarget::kValue) {
@@ -43,7 +42,7 @@ KvError CheckRange(const RangeRequest& request) {
 
 RangeAssembler::RangeAssembler(const RangeRequest& request)
     : request_(request),
-      whole_(NeedsWhole(request)),
+      whole_(request.sort_order != SortOrder::kNone || HasBounds(request)),
       needs_value_(!request.count_only &&
                    (!request.keys_only || request.sort_target == SortTarget::kValue)) {
   // One key more than the limit is fetched, to find out whether there are more.
@@ -60,15 +59,8 @@ bool RangeAssembler::Wants() {
   return true;
 }
 
-bool RangeAssembler::IsHidden(const KeyValue& kv) const {
-  return (!request_.min_mod.IsNone() && kv.mod < request_.min_mod) ||
-         (!request_.max_mod.IsNone() && kv.mod > request_.max_mod) ||
-         (!request_.min_create.IsNone() && kv.create < request_.min_create) ||
-         (!request_.max_create.IsNone() && kv.create > request_.max_create);
-}
-
 void RangeAssembler::Add(KeyValue kv) {
-  if (IsHidden(kv)) return;
+  if (IsHidden(request_, {.create = kv.create, .mod = kv.mod})) return;
   // The extra key that only shows that there are more is not part of the reply.
   const bool is_returned = whole_ || request_.limit == 0 || result_.kvs.size() < request_.limit;
   if (is_returned) fetched_bytes_ += kv.key.size() + kv.value.size();

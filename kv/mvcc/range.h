@@ -2,7 +2,7 @@
 // order, count and size limit exactly as etcd's executeRange does.
 //
 // The caller calls Wants for each live key, and Add with the key's version if Wants returned true.
-// One thread uses the object.
+// One thread uses the object. It serves transactions that write; RangeReader reads from a view.
 #pragma once
 
 #include <cstdint>
@@ -13,6 +13,17 @@ namespace keel::kv {
 
 // Returns the error of the request itself, independent of the stored data.
 [[nodiscard]] KvError CheckRange(const RangeRequest& request);
+
+// Returns whether the request has a bound on revisions.
+[[nodiscard]] bool HasBounds(const RangeRequest& request);
+// Returns whether such a bound removes a version with these revisions from the result.
+struct VersionRevisions {
+  Revision create;
+  Revision mod;
+};
+[[nodiscard]] bool IsHidden(const RangeRequest& request, VersionRevisions version);
+// Returns whether `a` has the smaller value in the field `target`.
+[[nodiscard]] bool Less(const KeyValue& a, const KeyValue& b, SortTarget target);
 
 class RangeAssembler {
  public:
@@ -26,7 +37,6 @@ class RangeAssembler {
   [[nodiscard]] RangeResult Finish();
 
  private:
-  [[nodiscard]] bool IsHidden(const KeyValue& kv) const;
   void SortKvs();
 
   const RangeRequest& request_;

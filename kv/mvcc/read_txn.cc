@@ -5,92 +5,91 @@
 
 #include "base/check.h"
 #include "kv/mvcc/txn.h"
-#include "kv/mvcc/version_iterator.h"
 
 namespace keel::kv {
 
-namespace {
+TxnReader::TxnReader(const ReadView& view, const TxnOp& txn, uint64_t bytes_max)
+    : view_(view), bytes_max_(bytes_max == 0 ? UINT64_MAX : bytes_max) {
+  open_.push_back({.txn = &txn});
+  outcome_.revision = view.revision();
+}
 
-// Runs one transaction on one view. Because the data cannot change meanwhile, each compare can be
-// evaluated when it is reached, and errors need not be found before the first operation.
-class Reader {
- public:
-  Reader(const ReadView& view, uint64_t bytes_max)
-      : view_(view), is_bounded_(bytes_max != 0), bytes_left_(bytes_max) {}
-
-  [[nodiscard]] Result<TxnResult> Run(const TxnOp& txn) {
-    TxnResult result{.succeeded = true, .results = {}};
-    for (const Compare& compare : txn.compares) {
-      KEEL_ASSIGN_OR_RETURN(result.succeeded, HoldsNow(compare));
-      if (!result.succeeded) break;
-    }
-    for (const RequestOp& op : result.succeeded ? txn.success : txn.failure) {
-      KEEL_ASSIGN_OR_RETURN(OpResult one, RunOp(op));
-      if (error_ != KvError::kNone) break;
-      result.results.push_back(std::move(one));
-    }
-    return result;
+Result<size_t> TxnReader::Step() {
+  OpenTxn& open = open_.back();
+  if (open.result.succeeded && open.next_compare < open.txn->compares.size()) {
+    return StepCompare(&open);
   }
-  [[nodiscard]] KvError error() const { return error_; }
-
- private:
-  [[nodiscard]] Result<bool> HoldsNow(const Compare& compare) const {
-    if (compare.keys.IsSingle()) {
-      KEEL_ASSIGN_OR_RETURN(const auto kv, view_.Get(compare.keys.begin, view_.revision()));
-      return kv.has_value() ? Holds(compare, *kv) : MatchesMissingKey(compare);
-    }
-    const auto iterator = view_.Iterate(true);
-    VersionIterator walk(iterator.get(), view_.layout(), compare.keys, view_.revision());
-    const bool with_value = compare.target == CompareTarget::kValue;
-    bool any = false;
-    bool all = true;
-    while (all && walk.Next()) {
-      any = true;
-      all = Holds(compare, ToKeyValue(walk.key(), walk.mod(), walk.record(), with_value));
-    }
-    KEEL_RETURN_IF_ERROR(walk.status());
-    return any ? all : MatchesMissingKey(compare);
+  const auto& branch = open.result.succeeded ? open.txn->success : open.txn->failure;
+  if (open.result.results.size() == branch.size()) {
+    Close();
+    return size_t{0};
   }
-
-  [[nodiscard]] Result<OpResult> RunOp(const RequestOp& op) {
-    if (const auto* nested = std::get_if<NestedTxn>(&op)) {
-      NestedTxnResult result;
-      KEEL_ASSIGN_OR_RETURN(TxnResult inner, Run(nested->txn.front()));
-      result.txn.push_back(std::move(inner));
-      return OpResult(std::move(result));
-    }
-    const auto* range = std::get_if<RangeRequest>(&op);
-    KEEL_CHECK(range != nullptr) << "ReadTxn got a transaction that writes";
-    KEEL_ASSIGN_OR_RETURN(RangeResult result, RunRange(*range));
-    return OpResult(std::move(result));
+  const RequestOp& op = branch[open.result.results.size()];
+  if (const auto* nested = std::get_if<NestedTxn>(&op)) {
+    open_.push_back({.txn = &nested->txn.front()});
+    return size_t{0};
   }
+  const auto* range = std::get_if<RangeRequest>(&op);
+  KEEL_CHECK(range != nullptr) << "ReadTxn got a transaction that writes";
+  return StepRange(*range, &open);
+}
 
-  [[nodiscard]] Result<RangeResult> RunRange(RangeRequest request) {
+Result<size_t> TxnReader::StepCompare(OpenTxn* open) {
+  const Compare& compare = open->txn->compares[open->next_compare];
+  const bool with_value = compare.target == CompareTarget::kValue;
+  const bool is_first = !compared_.has_value();
+  std::optional<KeyValue> kv;
+  if (compare.keys.IsSingle()) {
+    KEEL_ASSIGN_OR_RETURN(kv, view_.Get(compare.keys.begin, view_.revision(), with_value));
+  } else {
+    if (is_first) compared_.emplace(view_, compare.keys, view_.revision());
+    if (compared_->Next()) {
+      KEEL_ASSIGN_OR_RETURN(kv, compared_->ToKeyValue(with_value));
+    }
+    KEEL_RETURN_IF_ERROR(compared_->status());
+  }
+  bool& holds = open->result.succeeded;
+  holds = kv.has_value() ? Holds(compare, *kv) : !is_first || MatchesMissingKey(compare);
+  if (!holds || !kv.has_value() || compare.keys.IsSingle()) {
+    compared_.reset();
+    ++open->next_compare;
+  }
+  return kv.has_value() ? kv->value.size() : 0;
+}
+
+Result<size_t> TxnReader::StepRange(const RangeRequest& request, OpenTxn* open) {
+  if (!range_.has_value()) {
     // At least one byte is passed, because 0 would mean no limit.
-    if (is_bounded_) request.bytes_max = std::max<uint64_t>(bytes_left_, 1);
-    KEEL_ASSIGN_OR_RETURN(RangeResult result, view_.Range(request));
-    error_ = result.error;
-    uint64_t bytes = 0;
-    for (const KeyValue& kv : result.kvs) bytes += kv.key.size() + kv.value.size();
-    if (is_bounded_ && bytes > bytes_left_) error_ = KvError::kAnswerTooLarge;
-    bytes_left_ -= std::min(bytes, bytes_left_);
-    return result;
+    range_.emplace(view_, request, std::max<uint64_t>(bytes_max_ - result_bytes_, 1));
   }
+  KEEL_ASSIGN_OR_RETURN(const size_t bytes, range_->Step());
+  if (!range_->done()) return bytes;
+  result_bytes_ += range_->result_bytes();
+  held_bytes_ += range_->held_bytes();
+  RangeResult result = range_->TakeResult();
+  range_.reset();
+  outcome_.error = result_bytes_ > bytes_max_ ? KvError::kAnswerTooLarge : result.error;
+  open->result.results.emplace_back(std::move(result));
+  if (outcome_.error != KvError::kNone) open_.clear();
+  return bytes;
+}
 
-  const ReadView& view_;
-  const bool is_bounded_;
-  uint64_t bytes_left_;
-  KvError error_ = KvError::kNone;
-};
-
-}  // namespace
+void TxnReader::Close() {
+  TxnResult result = std::move(open_.back().result);
+  open_.pop_back();
+  if (open_.empty()) {
+    outcome_.answer = std::move(result);
+    return;
+  }
+  NestedTxnResult nested;
+  nested.txn.push_back(std::move(result));
+  open_.back().result.results.emplace_back(std::move(nested));
+}
 
 Result<Outcome> ReadTxn(const ReadView& view, const TxnOp& txn, uint64_t bytes_max) {
-  Reader reader(view, bytes_max);
-  KEEL_ASSIGN_OR_RETURN(TxnResult result, reader.Run(txn));
-  Outcome outcome{.error = reader.error(), .revision = view.revision()};
-  if (outcome.error == KvError::kNone) outcome.answer = std::move(result);
-  return outcome;
+  TxnReader reader(view, txn, bytes_max);
+  while (!reader.done()) KEEL_RETURN_IF_ERROR(reader.Step().status());
+  return reader.TakeOutcome();
 }
 
 }  // namespace keel::kv

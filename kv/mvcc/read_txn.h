@@ -1,14 +1,17 @@
 // Runs read-only transactions on a view, without a log entry.
 //
 // The outcome is the one that a logged transaction would have at the view's revision. Reads of the
-// view may block for the disk. Any thread may call ReadTxn.
+// view may block for the disk. Any thread may call ReadTxn; one at a time may use a TxnReader.
 #pragma once
 
 #include <cstdint>
+#include <optional>
+#include <vector>
 
 #include "base/result.h"
 #include "kv/mvcc/command.h"
 #include "kv/mvcc/outcome.h"
+#include "kv/mvcc/range_reader.h"
 #include "kv/mvcc/read_view.h"
 
 namespace keel::kv {
@@ -17,5 +20,44 @@ namespace keel::kv {
 // the keys and values of the result exceed `bytes_max`, the transaction is refused and never cut
 // short; 0 means no limit.
 [[nodiscard]] Result<Outcome> ReadTxn(const ReadView& view, const TxnOp& txn, uint64_t bytes_max);
+
+// Does the work of ReadTxn in steps. It borrows the view and the transaction.
+//
+// Because the data cannot change meanwhile, each compare can be evaluated when it is reached, and
+// errors need not be found before the first operation.
+class TxnReader {
+ public:
+  TxnReader(const ReadView& view, const TxnOp& txn, uint64_t bytes_max);
+
+  // Handles at most one key, and returns the number of bytes that it has read. Requires !done().
+  [[nodiscard]] Result<size_t> Step();
+  [[nodiscard]] bool done() const { return open_.empty(); }
+  // Requires done().
+  [[nodiscard]] Outcome TakeOutcome() { return std::move(outcome_); }
+  [[nodiscard]] size_t held_bytes() const {
+    return held_bytes_ + (range_.has_value() ? range_->held_bytes() : 0);
+  }
+
+ private:
+  struct OpenTxn {
+    const TxnOp* txn = nullptr;
+    size_t next_compare = 0;
+    TxnResult result = {.succeeded = true, .results = {}};
+  };
+
+  [[nodiscard]] Result<size_t> StepCompare(OpenTxn* open);
+  [[nodiscard]] Result<size_t> StepRange(const RangeRequest& request, OpenTxn* open);
+  void Close();
+
+  const ReadView& view_;
+  const uint64_t bytes_max_;
+  std::vector<OpenTxn> open_;  // the transaction, and the nested ones that have begun
+  std::optional<VersionIterator> compared_;
+  std::optional<RangeCollector> range_;
+  // Totals of the finished ranges.
+  uint64_t result_bytes_ = 0;
+  size_t held_bytes_ = 0;
+  Outcome outcome_;
+};
 
 }  // namespace keel::kv

@@ -5,10 +5,26 @@
 
 #include "base/check.h"
 #include "base/mutant.h"
-#include "kv/mvcc/range.h"
+#include "kv/mvcc/key_metadata_cache.h"
+#include "kv/mvcc/revision_index.h"
 #include "kv/mvcc/version_iterator.h"
 
 namespace keel::kv {
+
+namespace {
+
+bool TryReadValue(Engine* engine, const ValuePointer& pointer, bool may_wait, std::string* value) {
+  ValueReader values(engine);
+  std::string_view found;
+  if (!(may_wait ? values.TryRead(pointer, &found) : values.ReadCached(pointer, &found)))
+    return false;
+  *value = found;
+  return true;
+}
+
+Status NotCached() { return Unavailable("the key or its value is not cached"); }
+
+}  // namespace
 
 std::unique_ptr<EngineIterator> ReadView::Iterate(bool fill_cache) const {
   return options_.engine->Iterate({.snapshot = options_.snapshot, .fill_cache = fill_cache});
@@ -19,76 +35,69 @@ KvError ReadView::CheckRevision(Revision at) const {
   return at < compacted() ? KvError::kCompacted : KvError::kNone;
 }
 
-Result<RangeResult> ReadView::Range(const RangeRequest& request) const {
-  if (const KvError bad = CheckRange(request); bad != KvError::kNone) {
-    return RangeResult{.error = bad};
+Result<std::optional<KeyValue>> ReadView::Get(std::string_view key, Revision at, bool with_value,
+                                              ReadEffort effort) const {
+  const bool may_wait = effort == ReadEffort::kWait;
+  const std::optional<KeyMetadata> head = options_.heads->TryFind(key);
+  if (head.has_value() && head->mod <= at) {
+    std::optional<KeyValue> kv = MetadataOf(key, *head);
+    if (!with_value || head->value_bytes == 0) return kv;
+    if (head->pointer.file == 0) return VersionAt(key, head->mod);
+    if (TryReadValue(engine(), head->pointer, may_wait, &kv->value)) return kv;
+    if (!may_wait) return NotCached();
   }
-  const Revision at = request.revision.IsNone() ? revision() : request.revision;
-  if (const KvError bad = CheckRevision(at); bad != KvError::kNone) {
-    return RangeResult{.error = bad};
-  }
-  RangeAssembler assembler(request);
-  if (request.keys.IsSingle()) {
-    KEEL_ASSIGN_OR_RETURN(auto kv, Get(request.keys.begin, at));
-    if (kv.has_value() && assembler.Wants()) assembler.Add(std::move(*kv));
-    return assembler.Finish();
-  }
-  const auto iterator = Iterate(true);
-  VersionIterator walk(iterator.get(), layout(), request.keys, at);
-  while (walk.Next()) {
-    if (!assembler.Wants()) continue;
-    assembler.Add(ToKeyValue(walk.key(), walk.mod(), walk.record(), assembler.needs_value()));
-  }
-  KEEL_RETURN_IF_ERROR(walk.status());
-  return assembler.Finish();
-}
-
-Result<std::optional<KeyValue>> ReadView::Get(std::string_view key, Revision at) const {
+  if (effort == ReadEffort::kCached && options_.heads->is_too_small()) return NotCached();
   const auto iterator = Iterate(true);
   const std::string prefix = layout().DataPrefix(key);
   std::string target = prefix;
   AppendBigEndian64(&target, ~at.value());
   iterator->Seek(target);
-  if (!iterator->Valid()) {
-    KEEL_RETURN_IF_ERROR(iterator->status());
-    return std::optional<KeyValue>();
-  }
-  const auto mod = RevisionInDataKey(iterator->key(), prefix);
+  KEEL_RETURN_IF_ERROR(iterator->status());
+  const auto mod = iterator->Valid() ? RevisionInDataKey(iterator->key(), prefix) : std::nullopt;
   if (!mod.has_value()) return std::optional<KeyValue>();
   DataRecord record;
   if (!DecodeData(iterator->value(), &record)) return UndecodableRecord(iterator->key());
   if (record.deleted) return std::optional<KeyValue>();
-  return std::optional<KeyValue>(ToKeyValue(key, *mod, record, true));
+  if (at == revision()) options_.heads->Offer(key, record.MetadataAt(*mod), at);
+  std::optional<KeyValue> kv = MetadataOf(key, record.MetadataAt(*mod));
+  if (!with_value) return kv;
+  if (!may_wait && record.has_pointer()) {
+    if (TryReadValue(engine(), record.pointer, may_wait, &kv->value)) return kv;
+    return NotCached();
+  }
+  ValueReader values(engine());
+  KEEL_ASSIGN_OR_RETURN(kv->value, ReadValue(&values, iterator->key(), record));
+  return kv;
 }
 
 Result<std::optional<KeyValue>> ReadView::VersionAt(std::string_view key, Revision mod) const {
   const std::string at = layout().DataKey(key, mod);
   std::string bytes;
-  KEEL_ASSIGN_OR_RETURN(const bool found,
-                        options_.engine->Get(at, &bytes, options_.snapshot.get()));
+  KEEL_ASSIGN_OR_RETURN(const bool found, engine()->Get(at, &bytes, snapshot()));
   if (!found) return std::optional<KeyValue>();
   DataRecord record;
   if (!DecodeData(bytes, &record)) return UndecodableRecord(at);
   if (record.deleted) return std::optional<KeyValue>();
-  return std::optional<KeyValue>(ToKeyValue(key, mod, record, true));
+  std::optional<KeyValue> kv = MetadataOf(key, record.MetadataAt(mod));
+  ValueReader values(engine());
+  KEEL_ASSIGN_OR_RETURN(kv->value, ReadValue(&values, at, record));
+  return kv;
+}
+
+Result<std::optional<RevisionOrigin>> ReadView::OriginOf(Revision revision) const {
+  return RevisionTimes::Find(Iterate(true).get(), layout(), revision);
 }
 
 Status ReadView::ReadRevisions(Revision from, size_t bytes_max, const KeyRange& keys,
                                std::vector<RevisionEvents>* found, Revision* next) const {
   const auto iterator = Iterate(false);
-  const std::string family = layout().Prefix(Family::kRevisions);
   size_t bytes = 0;
   Revision current;
   *next = revision().Next();
-  for (iterator->Seek(layout().RevisionKey(from, 0));
-       iterator->Valid() && iterator->key().starts_with(family); iterator->Next()) {
-    Revision at;
-    uint32_t sub = 0;
-    RevisionRecord record;
-    if (!ParseRevisionKey(iterator->key(), &at, &sub) ||
-        !DecodeRevision(iterator->value(), &record)) {
-      return UndecodableRecord(iterator->key());
-    }
+  ChangeIterator changes(iterator.get(), layout(), from);
+  while (changes.Next()) {
+    const Revision at = changes->revision();
+    const RevisionRecord& record = changes->change();
     if (at != current && bytes >= bytes_max) {
       *next = at;
       return Status::Ok();
@@ -113,39 +122,7 @@ Status ReadView::ReadRevisions(Revision from, size_t bytes_max, const KeyRange& 
     if (found->empty() || found->back().revision != at) found->push_back({at, {}});
     found->back().events.push_back(std::move(event));
   }
-  return iterator->status();
-}
-
-RangeStream::RangeStream(std::shared_ptr<const ReadView> view, RangeRequest request)
-    : view_(std::move(view)), rest_(std::move(request)) {
-  if (rest_.revision.IsNone()) rest_.revision = view_->revision();
-}
-
-Result<RangeStream::Piece> RangeStream::Next(uint64_t bytes_max) {
-  KvError bad = CheckRange(rest_);
-  if (bad == KvError::kNone) bad = view_->CheckRevision(rest_.revision);
-  if (bad != KvError::kNone) return Piece{.result = {.error = bad}, .last = true};
-  Piece piece;
-  const auto iterator = view_->Iterate(false);
-  VersionIterator walk(iterator.get(), view_->layout(), rest_.keys, rest_.revision);
-  uint64_t bytes = 0;
-  while (walk.Next()) {
-    const bool wanted = !rest_.count_only && (rest_.limit == 0 || given_ < rest_.limit);
-    if (wanted && !piece.result.kvs.empty() && bytes >= bytes_max) {
-      rest_.keys.begin = walk.key();
-      return piece;
-    }
-    ++count_;
-    if (!wanted) continue;
-    ++given_;
-    piece.result.kvs.push_back(ToKeyValue(walk.key(), walk.mod(), walk.record(), !rest_.keys_only));
-    bytes += piece.result.kvs.back().key.size() + piece.result.kvs.back().value.size();
-  }
-  KEEL_RETURN_IF_ERROR(walk.status());
-  piece.last = true;
-  piece.result.count = count_;
-  piece.result.more = !rest_.count_only && count_ > given_;
-  return piece;
+  return changes.status();
 }
 
 }  // namespace keel::kv

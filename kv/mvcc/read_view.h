@@ -14,9 +14,13 @@
 #include "kv/auth/auth_state.h"
 #include "kv/engine/engine.h"
 #include "kv/mvcc/layout.h"
+#include "kv/mvcc/revision_times.h"
 #include "kv/mvcc/types.h"
 
 namespace keel::kv {
+
+class KeyBlocks;
+class KeyMetadataCache;
 
 class ReadView {
  public:
@@ -30,6 +34,8 @@ class ReadView {
     Revision revision;
     Revision compacted;
     std::shared_ptr<const AuthState> auth;
+    std::shared_ptr<const KeyBlocks> blocks;
+    std::shared_ptr<KeyMetadataCache> heads;
   };
   explicit ReadView(Options options) : options_(std::move(options)) {}
 
@@ -43,18 +49,27 @@ class ReadView {
   // the view for a client.
   [[nodiscard]] const AuthState& auth() const { return *options_.auth; }
   [[nodiscard]] const Layout& layout() const { return options_.layout; }
+  [[nodiscard]] const EngineSnapshot* snapshot() const { return options_.snapshot.get(); }
+  [[nodiscard]] const KeyBlocks& blocks() const { return *options_.blocks; }
+  [[nodiscard]] Engine* engine() const { return options_.engine; }
   // Returns the error that a read at revision `at` would have.
   [[nodiscard]] KvError CheckRevision(Revision at) const;
   [[nodiscard]] std::unique_ptr<EngineIterator> Iterate(bool fill_cache) const;
 
-  // A refused request has its error in the result; a Status means that the disk failed.
+  // A refused request has its error in the result; a Status means that the disk failed. See
+  // range_reader.h.
   [[nodiscard]] Result<RangeResult> Range(const RangeRequest& request) const;
 
   // Returns the version of `key` that a reader at `at` sees, or nothing if there is none. Requires
   // compacted() <= at <= revision().
-  [[nodiscard]] Result<std::optional<KeyValue>> Get(std::string_view key, Revision at) const;
+  [[nodiscard]] Result<std::optional<KeyValue>> Get(std::string_view key, Revision at,
+                                                    bool with_value = true,
+                                                    ReadEffort effort = ReadEffort::kWait) const;
   // Returns the version written at exactly `mod`, or nothing if it was compacted or was a deletion.
   [[nodiscard]] Result<std::optional<KeyValue>> VersionAt(std::string_view key, Revision mod) const;
+
+  // Returns when and by whom a revision was made, or nothing if this member has no record of it.
+  [[nodiscard]] Result<std::optional<RevisionOrigin>> OriginOf(Revision revision) const;
 
   // Reads whole revisions from `from` on until `bytes_max` is reached, but at least one, and sets
   // *next to the first revision not read. Only events of keys in `keys` are returned. Requires from
@@ -64,29 +79,6 @@ class ReadView {
 
  private:
   const Options options_;
-};
-
-// Reads a range in parts. Each Next continues after the previous part, always at the same revision.
-class RangeStream {
- public:
-  // Ignores sort orders and revision bounds, because they need the whole result.
-  RangeStream(std::shared_ptr<const ReadView> view, RangeRequest request);
-
-  struct Piece {
-    // An error ends the stream. `count` and `more` describe the whole range and are valid only in
-    // the last part.
-    RangeResult result;
-    bool last = false;
-  };
-  // Returns as many of the next keys as fit in `bytes_max`, but at least one. Must not be called
-  // after the last part.
-  [[nodiscard]] Result<Piece> Next(uint64_t bytes_max);
-
- private:
-  const std::shared_ptr<const ReadView> view_;
-  RangeRequest rest_;
-  uint64_t given_ = 0;
-  uint64_t count_ = 0;
 };
 
 }  // namespace keel::kv

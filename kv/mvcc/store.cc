@@ -20,6 +20,8 @@ namespace keel::kv {
 namespace {
 
 constexpr size_t kDecodedAhead = 8;
+// Decoding more would push the first entries out of the processor's cache before they are applied.
+constexpr size_t kDecodedBytesMax = size_t{32} << 10;
 
 void Decode(const LogEntry& entry, std::optional<Command>* command) {
   command->reset();
@@ -43,28 +45,33 @@ bool IsOfLeases(const Operation& operation) {
 
 }  // namespace
 
-Store::Store(StoreOptions options)
+Store::Store(StoreOptions options, const StoreState& state)
     : options_(std::move(options)),
       layout_(options_.group),
-      key_metadata_(options_.head_cache_bytes),
+      state_(state),
+      key_metadata_(std::make_shared<KeyMetadataCache>(options_.head_cache_bytes)),
+      blocks_(std::make_shared<KeyBlocks>(layout_, state, options_.block_keys_min)),
       sessions_(options_.sessions),
       pending_({.engine = options_.engine,
                 .layout = &layout_,
-                .heads = &key_metadata_,
-                .rules = &rules_,
+                .heads = key_metadata_.get(),
+                .blocks = blocks_.get(),
+                .quota = &quota_,
                 .state = &state_}) {}
 
 Result<std::unique_ptr<Store>> Store::Open(StoreOptions options) {
-  std::unique_ptr<Store> store(new Store(std::move(options)));
+  const std::string key = Layout(options.group).NameKey(Family::kState, kStateName);
+  std::string bytes;
+  StoreState state;
+  KEEL_ASSIGN_OR_RETURN(const bool found, options.engine->Get(key, &bytes));
+  if (found && !DecodeState(bytes, &state)) return UndecodableRecord(key);
+  std::unique_ptr<Store> store(new Store(std::move(options), state));
   KEEL_RETURN_IF_ERROR(store->Load());
   return store;
 }
 
 Status Store::Load() {
-  const std::string key = layout_.NameKey(Family::kState, kStateName);
-  std::string bytes;
-  KEEL_ASSIGN_OR_RETURN(const bool found, options_.engine->Get(key, &bytes));
-  if (found && !DecodeState(bytes, &state_)) return UndecodableRecord(key);
+  key_metadata_->Reserve(state_.live_keys);
   std::string fence;
   KEEL_ASSIGN_OR_RETURN(const bool fenced,
                         options_.engine->Get(layout_.Prefix(Family::kFence), &fence));
@@ -84,7 +91,7 @@ Status Store::Load() {
   auto auth = std::make_shared<AuthState>();
   KEEL_RETURN_IF_ERROR(auth->Load(options_.engine, layout_, state_));
   auth_ = std::move(auth);
-  KEEL_RETURN_IF_ERROR(rules_.Load(options_.engine, layout_));
+  KEEL_RETURN_IF_ERROR(quota_.Load(options_.engine, layout_));
   KEEL_RETURN_IF_ERROR(alarms_.Load(options_.engine, layout_));
   const std::string membership = layout_.NameKey(Family::kState, kMembershipName);
   KEEL_RETURN_IF_ERROR(options_.engine->Get(membership, &membership_).status());
@@ -106,7 +113,9 @@ ReadView Store::MakeView() const {
                    .log_time_ms = state_.log_time_ms,
                    .revision = state_.revision,
                    .compacted = state_.compacted,
-                   .auth = auth_});
+                   .auth = auth_,
+                   .blocks = blocks_,
+                   .heads = key_metadata_});
 }
 
 void Store::Publish() {
@@ -129,33 +138,44 @@ Status Store::Apply(std::span<const LogEntry> entries, std::vector<Outcome>* out
   if (entries.empty()) return Status::Ok();
   // Several entries are decoded first, so that the memory accesses of their keys overlap.
   std::array<std::optional<Command>, kDecodedAhead> commands;
-  for (size_t from = 0; from < entries.size(); from += kDecodedAhead) {
-    const auto next = entries.subspan(from, std::min(kDecodedAhead, entries.size() - from));
-    for (size_t i = 0; i < next.size(); ++i) Decode(next[i], &commands[i]);
-    Prefetch(std::span(commands).first(next.size()));
-    for (size_t i = 0; i < next.size(); ++i) {
-      KEEL_RETURN_IF_ERROR(ApplyOne(next[i], &commands[i], outcomes));
+  while (!entries.empty()) {
+    size_t count = 0;
+    for (size_t bytes = 0;
+         count < std::min(kDecodedAhead, entries.size()) && bytes < kDecodedBytesMax; ++count) {
+      Decode(entries[count], &commands[count]);
+      bytes += entries[count].payload.size();
     }
+    Prefetch(std::span(commands).first(count));
+    for (size_t i = 0; i < count; ++i) {
+      KEEL_RETURN_IF_ERROR(ApplyOne(entries[i], &commands[i], outcomes));
+    }
+    entries = entries.subspan(count);
   }
   return Flush();
 }
 
 void Store::Prefetch(std::span<const std::optional<Command>> commands) const {
-  const auto put_of = [](const std::optional<Command>& command) {
-    return command.has_value() ? std::get_if<PutOp>(&command->operation) : nullptr;
+  const auto for_each_put = [&](const auto& visit) {
+    for (const auto& command : commands) {
+      if (!command.has_value()) continue;
+      if (const auto* put = std::get_if<PutOp>(&command->operation)) visit(put->key);
+      const auto* txn = std::get_if<TxnOp>(&command->operation);
+      if (txn == nullptr) continue;
+      for (const RequestOp& op : txn->success) {
+        if (const auto* put = std::get_if<PutOp>(&op)) visit(put->key);
+      }
+    }
   };
-  for (const auto& command : commands) {
-    if (const PutOp* put = put_of(command)) key_metadata_.PrefetchFront(put->key);
-  }
-  for (const auto& command : commands) {
-    if (const PutOp* put = put_of(command)) key_metadata_.PrefetchEntry(put->key);
-  }
+  for_each_put([this](std::string_view key) { key_metadata_->PrefetchFront(key); });
+  for_each_put([this](std::string_view key) { key_metadata_->PrefetchEntry(key); });
 }
 
 Status Store::Flush() {
-  rules_.Save(layout_, &pending_.batch());
+  quota_.Save(layout_, &pending_.batch());
   std::vector<std::shared_ptr<const RevisionEvents>> events;
   KEEL_RETURN_IF_ERROR(pending_.Flush(&events));
+  blocks_->Update(events, state_);
+  key_metadata_->Reserve(state_.live_keys);
   Publish();
   if (options_.on_revisions && !events.empty()) options_.on_revisions(events);
   return Status::Ok();
@@ -214,6 +234,8 @@ Result<Outcome> Store::CheckAndApply(const LogEntry& entry, Command* command) {
   if (alarms_.IsRaised(AlarmKind::kCorrupt) && !lowers_alarm) {
     return Outcome{.error = KvError::kCorrupt};
   }
+  const Origin& origin = command->origin;
+  pending_.BeginCommand(entry.place, origin.IsCluster() ? std::string_view() : origin.user);
   Result<Outcome> outcome = ApplyOperation(entry, command);
   if (outcome.ok()) pending_.EndCommand();
   return outcome;
@@ -233,9 +255,10 @@ Result<Outcome> Store::ApplyOperation(const LogEntry& entry, Command* command) {
     alarms_.Apply(*op, layout_, &pending_.batch());
     return Outcome();
   }
-  if (const auto* op = std::get_if<PrefixRuleOp>(&operation)) {
-    KEEL_ASSIGN_OR_RETURN(const KvError refused, SetRule(*op));
-    return Outcome{.error = refused};
+  if (const auto* op = std::get_if<LiveQuotaOp>(&operation)) {
+    if (!op->prefix.empty()) return Outcome{.error = KvError::kBadCommand};
+    quota_.Apply(*op);
+    return Outcome();
   }
   if (const auto* op = std::get_if<ArchiveMarkOp>(&operation)) {
     MarkArchived(*op);
@@ -267,7 +290,7 @@ Result<Outcome> Store::ApplyLeaseOperation(const LogEntry& entry, const Operatio
 Result<Outcome> Store::ApplyKeyOperation(Operation* operation) {
   OperationApplier::Parts parts{.pending = &pending_,
                                 .leases = &leases_,
-                                .rules = &rules_,
+                                .quota = &quota_,
                                 .state = &state_,
                                 .no_space = IsFull(),
                                 .counts = options_.counts};
@@ -277,14 +300,14 @@ Result<Outcome> Store::ApplyKeyOperation(Operation* operation) {
   if (const auto* op = std::get_if<DeleteRangeOp>(operation)) {
     return OperationApplier(parts).DeleteRange(*op);
   }
-  const auto* op = std::get_if<TxnOp>(operation);
+  auto* op = std::get_if<TxnOp>(operation);
   KEEL_CHECK(op != nullptr) << "ApplyKeyOperation does not know the operation";
   std::optional<ReadView> past;
   if (ReadsOldRevision(*op)) {
     past.emplace(MakeView());
     parts.past = &*past;
   }
-  return OperationApplier(parts).Txn(*op);
+  return OperationApplier(parts).Txn(std::move(*op));
 }
 
 KvError Store::Compact(const CompactOp& op) {
@@ -302,29 +325,6 @@ void Store::MarkArchived(const ArchiveMarkOp& op) {
   std::string value;
   AppendFixed64(&value, archived_.value());
   pending_.batch().Put(layout_.NameKey(Family::kState, kArchivedName), value);
-}
-
-Result<KvError> Store::SetRule(const PrefixRuleOp& op) {
-  if (op.remove) {
-    rules_.Remove(op.prefix);
-    return KvError::kNone;
-  }
-  const auto found = rules_.rules().find(op.prefix);
-  PrefixRule rule;
-  if (found != rules_.rules().end()) {
-    rule = found->second;
-  } else {
-    if (rules_.rules().size() >= PrefixRules::kRulesMax) return KvError::kTooManyPrefixRules;
-    KEEL_RETURN_IF_ERROR(pending_.ForEachLive(PrefixRange(op.prefix), [&rule](const KeyValue& kv) {
-      rule.live_keys += 1;
-      rule.live_bytes += kv.key.size() + kv.value.size();
-      return true;
-    }));
-  }
-  rule.quota_bytes = op.quota_bytes;
-  rule.full = false;
-  rules_.Set(op.prefix, rule);
-  return KvError::kNone;
 }
 
 KvError Store::ChangeAuth(const AuthOp& op) {

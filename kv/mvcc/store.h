@@ -27,13 +27,15 @@
 #include "kv/lease/lease_table.h"
 #include "kv/mvcc/alarms.h"
 #include "kv/mvcc/command.h"
+#include "kv/mvcc/key_blocks.h"
 #include "kv/mvcc/key_metadata_cache.h"
+#include "kv/mvcc/live_quota.h"
 #include "kv/mvcc/operation_counts.h"
 #include "kv/mvcc/outcome.h"
 #include "kv/mvcc/pending_writes.h"
-#include "kv/mvcc/prefix_rules.h"
 #include "kv/mvcc/read_view.h"
 #include "kv/mvcc/state.h"
+#include "kv/mvcc/value_collector.h"
 #include "kv/session/session_table.h"
 
 namespace keel::kv {
@@ -47,12 +49,14 @@ struct LogEntry {
   uint64_t stamped_ms =
       0;  // the cluster's time, from the leader; log time is the greatest one so far
   std::string_view payload;
+  LogPlace place;  // of the payload; without one, large values are copied
 };
 
 struct StoreOptions {
   Engine* engine = nullptr;  // outlives the store
   uint32_t group = 0;
-  size_t head_cache_bytes = size_t{44} << 20;
+  size_t head_cache_bytes = size_t{128} << 20;
+  size_t block_keys_min = 256;  // see key_blocks.h
   SessionLimits sessions;
   OperationCounts* counts = nullptr;  // may be null
   // Apply calls this for each run of new revisions, once they are in the engine and visible to
@@ -73,6 +77,11 @@ class Store {
   // Replaces view(). The old view's snapshot would keep the engine from freeing data that a
   // Compactor has deleted.
   void RenewView() { Publish(); }
+  // Lets the garbage collector have the value files to which Apply adds.
+  void CloseValueFiles() { pending_.CloseValueFiles(); }
+  // These two are for background work; their headers name their threads.
+  [[nodiscard]] ValueCollector& collector() { return collector_; }
+  [[nodiscard]] KeyBlocks& blocks() const { return *blocks_; }
 
   // Returns a view of the state after the last Apply. Any thread may call it.
   [[nodiscard]] std::shared_ptr<const ReadView> view() const;
@@ -81,12 +90,12 @@ class Store {
   [[nodiscard]] const LeaseTable& leases() const { return leases_; }
   [[nodiscard]] const SessionTable& sessions() const { return sessions_; }
   [[nodiscard]] const AuthState& auth() const { return *auth_; }
-  [[nodiscard]] const PrefixRules& rules() const { return rules_; }
+  [[nodiscard]] const LiveQuota& quota() const { return quota_; }
   [[nodiscard]] const Alarms& alarms() const { return alarms_; }
   // Returns whether an alarm or the quota for all keys stops growth. The quota's block ends
   // automatically after enough deletes.
   [[nodiscard]] bool IsFull() const {
-    return alarms_.IsRaised(AlarmKind::kNoSpace) || rules_.IsWholeFull();
+    return alarms_.IsRaised(AlarmKind::kNoSpace) || quota_.is_full();
   }
   [[nodiscard]] const Layout& layout() const { return layout_; }
   [[nodiscard]] Engine& engine() const { return *options_.engine; }
@@ -102,7 +111,7 @@ class Store {
   [[nodiscard]] Result<uint64_t> ChainHashAt(Index index) const;
 
  private:
-  explicit Store(StoreOptions options);
+  Store(StoreOptions options, const StoreState& state);
   [[nodiscard]] Status Load();
 
   // Prefetches the memory that the commands' puts will read first.
@@ -119,7 +128,6 @@ class Store {
   [[nodiscard]] Result<Outcome> ApplyKeyOperation(Operation* operation);
   [[nodiscard]] KvError Compact(const CompactOp& op);
   void MarkArchived(const ArchiveMarkOp& op);
-  [[nodiscard]] Result<KvError> SetRule(const PrefixRuleOp& op);
   void UpdateChainHash(const LogEntry& entry, const Outcome& outcome);
   Status Flush();
   void Publish();
@@ -131,8 +139,10 @@ class Store {
   const Layout layout_;
   ThreadChecker thread_;
   StoreState state_;
-  KeyMetadataCache key_metadata_;
-  PrefixRules rules_;
+  // Views share these two.
+  const std::shared_ptr<KeyMetadataCache> key_metadata_;
+  const std::shared_ptr<KeyBlocks> blocks_;
+  LiveQuota quota_{&state_};
   LeaseTable leases_;
   SessionTable sessions_;
   std::shared_ptr<const AuthState> auth_;  // replaced by each change; views keep theirs
@@ -140,6 +150,7 @@ class Store {
   std::string membership_;
   Index archived_;
   PendingWrites pending_;
+  ValueCollector collector_{options_.engine, layout_};
 
   mutable std::mutex view_mutex_;
   std::shared_ptr<const ReadView> view_;  // guarded by view_mutex_

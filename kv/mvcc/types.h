@@ -52,6 +52,13 @@ struct KeyRange {
 enum class SortOrder : uint8_t { kNone = 0, kAscend = 1, kDescend = 2 };
 enum class SortTarget : uint8_t { kKey = 0, kVersion = 1, kCreate = 2, kMod = 3, kValue = 4 };
 
+// Limits the time that a read of a single key may take. The read fails if it needs more effort.
+enum class ReadEffort : uint8_t {
+  kCached,  // in a store that is too large for the metadata cache, the key must be in that cache
+  kSearch,  // it searches the engine, and only starts the read of a large value from the disk
+  kWait,    // it also waits for that value
+};
+
 struct RangeRequest {
   KeyRange keys;
   Revision revision;
@@ -68,6 +75,7 @@ struct RangeRequest {
   // The largest total size of the result's keys and values; 0 means no limit. A larger result is
   // refused and not cut short, because etcd's clients would not notice missing keys.
   uint64_t bytes_max = 0;
+  ReadEffort effort = ReadEffort::kWait;
 
   friend bool operator==(const RangeRequest&, const RangeRequest&) = default;
 };

@@ -66,8 +66,9 @@ bool Join(const Touched& more, Touched* all) {
   }
   // This is stricter than etcd, which lets a nested transaction delete a key that an earlier one
   // has put. Here a revision changes a key at most once, as etcd's documentation says.
-  for (const std::string_view key : all->puts) {
-    if (more.Deletes(key)) return false;
+  for (const KeyRange* range : more.deletes) {
+    const auto first = all->puts.lower_bound(range->begin);
+    if (first != all->puts.end() && range->Contains(*first)) return false;
   }
   all->puts.insert(more.puts.begin(), more.puts.end());
   all->deletes.insert(all->deletes.end(), more.deletes.begin(), more.deletes.end());
@@ -77,8 +78,11 @@ bool Join(const Touched& more, Touched* all) {
 std::optional<Touched> CollectTouched(const std::vector<RequestOp>& ops) {
   Touched all;
   for (const RequestOp& op : ops) {
+    if (const auto* put = std::get_if<PutOp>(&op)) {
+      if (all.Deletes(put->key) || !all.puts.insert(put->key).second) return std::nullopt;
+      continue;
+    }
     Touched one;
-    if (const auto* put = std::get_if<PutOp>(&op)) one.puts.insert(put->key);
     if (const auto* remove = std::get_if<DeleteRangeOp>(&op)) one.deletes.push_back(&remove->keys);
     if (const auto* nested = std::get_if<NestedTxn>(&op)) {
       auto branches = CollectBranches(nested->txn.front());
@@ -88,6 +92,20 @@ std::optional<Touched> CollectTouched(const std::vector<RequestOp>& ops) {
     if (!Join(one, &all)) return std::nullopt;
   }
   return all;
+}
+
+// A quick check for the usual transaction. Returns false if CollectTouched must decide.
+bool HasOnlyDistinctPuts(const std::vector<RequestOp>& ops) {
+  std::vector<size_t> hashes;
+  hashes.reserve(ops.size());
+  for (const RequestOp& op : ops) {
+    if (std::holds_alternative<RangeRequest>(op)) continue;
+    const auto* put = std::get_if<PutOp>(&op);
+    if (put == nullptr) return false;
+    hashes.push_back(std::hash<std::string>()(put->key));
+  }
+  std::ranges::sort(hashes);
+  return std::ranges::adjacent_find(hashes) == hashes.end();
 }
 
 KvError CheckShape(const TxnOp& txn, uint64_t ops_max) {
@@ -108,6 +126,7 @@ KvError CheckShape(const TxnOp& txn, uint64_t ops_max) {
 
 KvError ValidateTxn(const TxnOp& txn, const CommandLimits& limits) {
   if (const KvError bad = CheckShape(txn, limits.txn_ops_max); bad != KvError::kNone) return bad;
+  if (HasOnlyDistinctPuts(txn.success) && HasOnlyDistinctPuts(txn.failure)) return KvError::kNone;
   return CollectBranches(txn).has_value() ? KvError::kNone : KvError::kDuplicateKey;
 }
 

@@ -1,6 +1,11 @@
 #include "kv/mvcc/version_iterator.h"
 
+#include <algorithm>
+#include <cstring>
+#include <utility>
+
 #include "base/bytes.h"
+#include "kv/mvcc/read_view.h"
 
 namespace keel::kv {
 
@@ -8,15 +13,22 @@ namespace {
 // Up to about this many records, stepping is cheaper than seeking.
 constexpr int kStepsMax = 8;
 constexpr size_t kShownBytesMax = 64;
+constexpr size_t kPrefetchKeysMax = 64;
+constexpr size_t kPrefetchBytesMax = size_t{1} << 20;
 }  // namespace
 
-KeyValue ToKeyValue(std::string_view key, Revision mod, const DataRecord& record, bool with_value) {
+Result<std::string_view> ReadValue(ValueReader* values, std::string_view record_key,
+                                   const DataRecord& record) {
+  if (!record.has_pointer()) return record.value;
+  return values->Read(record_key, record.pointer);
+}
+
+KeyValue MetadataOf(std::string_view key, const KeyMetadata& head) {
   return KeyValue{.key = std::string(key),
-                  .value = with_value ? std::string(record.value) : std::string(),
-                  .create = record.create,
-                  .mod = mod,
-                  .version = record.version,
-                  .lease = record.lease};
+                  .create = head.create,
+                  .mod = head.mod,
+                  .version = head.version,
+                  .lease = head.lease};
 }
 
 Status UndecodableRecord(std::string_view engine_key) {
@@ -26,77 +38,120 @@ Status UndecodableRecord(std::string_view engine_key) {
       "peers send it a new copy");
 }
 
-VersionIterator::VersionIterator(EngineIterator* iterator, const Layout& layout,
-                                 const KeyRange& keys, Revision at)
-    : iterator_(iterator),
-      layout_(layout),
-      keys_(keys),
-      at_(at),
-      family_(layout.Prefix(Family::kData)) {}
-
-bool VersionIterator::Fail(std::string_view what) {
-  failure_ = UndecodableRecord(what);
-  return false;
-}
-
-void VersionIterator::SkipKey() {
-  for (int step = 0; step < kStepsMax; ++step) {
-    iterator_->Next();
-    if (!iterator_->Valid() || !iterator_->key().starts_with(prefix_)) return;
-  }
-  // No version is older than revision 0, whose inverse is all ones.
-  std::string last = prefix_;
-  AppendBigEndian64(&last, ~uint64_t{0});
-  iterator_->Seek(last);
-}
-
-bool VersionIterator::SeekToVersion() {
-  for (int step = 0; iterator_->Valid(); ++step) {
-    const auto revision = RevisionInDataKey(iterator_->key(), prefix_);
-    if (!revision.has_value()) return false;
-    if (*revision <= at_) {
-      mod_ = *revision;
-      return true;
-    }
-    if (step == kStepsMax) {
-      iterator_->Seek(layout_.DataKey(key_, at_));
-    } else {
-      iterator_->Next();
-    }
-  }
-  return false;
-}
-
-bool VersionIterator::Next() {
-  if (!failure_.ok()) return false;
-  bool on_next_key = !started_;
-  if (!started_) {
-    started_ = true;
-    iterator_->Seek(layout_.DataPrefix(keys_.begin));
-  } else {
-    SkipKey();
-    on_next_key = true;
-  }
-  while (iterator_->Valid()) {
-    const std::string_view at = iterator_->key();
-    if (!at.starts_with(family_)) return false;
-    if (on_next_key || !at.starts_with(prefix_)) {
-      Revision newest;
-      if (!ParseDataKey(at, &key_, &newest)) return Fail(at);
-      if (!keys_.Contains(key_)) return false;
-      prefix_.assign(at.substr(0, at.size() - 8));
-    }
-    on_next_key = false;
-    if (!SeekToVersion()) {
-      on_next_key = true;
+std::optional<Revision> SeekVersion(EngineIterator* iterator, std::string_view prefix,
+                                    Revision at) {
+  for (int step = 0; iterator->Valid(); ++step) {
+    const std::optional<Revision> revision = RevisionInDataKey(iterator->key(), prefix);
+    if (!revision.has_value() || *revision <= at) return revision;
+    if (step < kStepsMax) {
+      iterator->Next();
       continue;
     }
-    if (!DecodeData(iterator_->value(), &record_)) return Fail(iterator_->key());
-    if (!record_.deleted) return true;
-    SkipKey();
-    on_next_key = true;
+    std::string target(prefix);
+    AppendBigEndian64(&target, ~at.value());
+    iterator->Seek(target);
+  }
+  return std::nullopt;
+}
+
+VersionIterator::VersionIterator(const ReadView& view, const KeyRange& keys, Revision at,
+                                 bool fill_cache)
+    : VersionIterator(view,
+                      Bounds{view.layout().DataPrefix(keys.begin), view.layout().DataEnd(keys)}, at,
+                      fill_cache) {}
+
+VersionIterator::VersionIterator(const ReadView& view, Bounds records, Revision at, bool fill_cache)
+    : view_(&view),
+      iterator_(view.Iterate(fill_cache)),
+      values_(view.engine()),
+      at_(at),
+      records_(std::move(records)) {}
+
+VersionIterator::VersionIterator(Engine* engine, const Layout& layout, const KeyRange& keys)
+    : iterator_(engine->Iterate({})),
+      values_(engine),
+      at_(UINT64_MAX),
+      records_{layout.DataPrefix(keys.begin), layout.DataEnd(keys)} {}
+
+bool VersionIterator::Fail() {
+  failure_ = UndecodableRecord(iterator_->key());
+  return false;
+}
+
+// Lists spend most of their time here, and the compiler would leave the small functions as calls.
+[[gnu::flatten]] bool VersionIterator::Next() {
+  if (!failure_.ok()) return false;
+  if (prefix_.empty()) {
+    iterator_->Seek(records_.begin);
+  } else if (is_at_key_) {
+    iterator_->Next();
+  }
+  is_at_key_ = false;
+  if (prefetched_ != 0) --prefetched_;
+  while (iterator_->Valid()) {
+    const std::string_view at = iterator_->key();
+    if (!prefix_.empty() && RevisionInDataKey(at, prefix_).has_value()) {
+      // No version has revision 0, so this skips the rest of the previous key.
+      if (SeekVersion(iterator_.get(), prefix_, Revision()).has_value()) return Fail();
+      continue;
+    }
+    if (at >= records_.end) return false;
+    if (at.size() <= sizeof(uint64_t)) return Fail();
+    const size_t prefix_bytes = at.size() - sizeof(uint64_t);
+    if (prefix_.size() != prefix_bytes) prefix_.resize(prefix_bytes);
+    std::memcpy(prefix_.data(), at.data(), prefix_bytes);
+    const auto key = KeyInDataPrefix(prefix_, &key_buffer_);
+    if (!key.has_value()) return Fail();
+    key_ = *key;
+    mod_ = Revision(~DecodeBigEndian64({at.data() + prefix_bytes, sizeof(uint64_t)}));
+    if (mod_ > at_) {
+      const std::optional<Revision> older = SeekVersion(iterator_.get(), prefix_, at_);
+      if (!older.has_value()) continue;
+      mod_ = *older;
+    }
+    if (!DecodeData(iterator_->value(), &record_)) return Fail();
+    is_at_key_ = !record_.deleted;
+    if (is_at_key_) return true;
   }
   return false;
+}
+
+void VersionIterator::StopFillingCache() {
+  std::unique_ptr<EngineIterator> other = view_->Iterate(/*fill_cache=*/false);
+  other->Seek(iterator_->key());
+  // After a failure the old iterator stays, and reports the failure if it meets it too.
+  DataRecord record;
+  if (!other->Valid() || !DecodeData(other->value(), &record)) return;
+  record_ = record;
+  iterator_ = std::move(other);
+}
+
+void VersionIterator::PrefetchValues() {
+  prefetch_keys_ = std::min(2 * prefetch_keys_, kPrefetchKeysMax);
+  VersionIterator ahead(*view_, Bounds{prefix_, records_.end}, at_, /*fill_cache=*/true);
+  for (size_t bytes = 0; prefetched_ < prefetch_keys_ && bytes < kPrefetchBytesMax && ahead.Next();
+       ++prefetched_) {
+    if (!ahead.record_.has_pointer()) continue;
+    bytes += ahead.record_.pointer.size_bytes;
+    std::string_view unused;
+    (void)ahead.values_.ReadCached(ahead.record_.pointer, &unused);
+  }
+}
+
+Result<std::string_view> VersionIterator::value() {
+  if (record_.has_pointer() && view_ != nullptr && prefetched_ == 0) {
+    if (std::string_view cached; values_.ReadCached(record_.pointer, &cached)) return cached;
+    PrefetchValues();
+  }
+  return ReadValue(&values_, iterator_->key(), record_);
+}
+
+Result<KeyValue> VersionIterator::ToKeyValue(bool with_value) {
+  KeyValue kv = MetadataOf(key_, record_.MetadataAt(mod_));
+  if (with_value) {
+    KEEL_ASSIGN_OR_RETURN(kv.value, value());
+  }
+  return kv;
 }
 
 }  // namespace keel::kv

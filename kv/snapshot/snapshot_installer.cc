@@ -8,7 +8,7 @@
 namespace keel::kv {
 
 SnapshotInstaller::SnapshotInstaller(Options options)
-    : options_(std::move(options)), layout_(options_.group) {}
+    : options_(std::move(options)), layout_(options_.group), values_(options_.engine.get()) {}
 
 Status SnapshotInstaller::Add(std::string_view chunk) {
   KEEL_RETURN_IF_ERROR(failure_);
@@ -42,11 +42,27 @@ Status SnapshotInstaller::AddBody(const ChunkBody& body) {
     if (record_count_ > 0 && record.key <= last_key_) {
       return DataLoss("the records of a snapshot are out of order");
     }
-    batch.Put(layout_.group_prefix() + std::string(record.key), record.value);
+    KEEL_RETURN_IF_ERROR(AddRecord(record, &batch));
     last_key_ = record.key;
     ++record_count_;
   }
-  return options_.engine->Write(batch, Index());
+  return values_.Write(batch, Index());
+}
+
+Status SnapshotInstaller::AddRecord(const SnapshotRecord& record, WriteBatch* batch) {
+  const std::string key = layout_.group_prefix() + std::string(record.key);
+  DataRecord data;
+  const bool is_data = record.key.starts_with(static_cast<char>(Family::kData));
+  if (is_data && (!DecodeData(record.value, &data) || data.has_pointer())) {
+    return DataLoss("a version in a snapshot cannot be decoded");
+  }
+  if (!values_.Takes(data.value)) {
+    batch->Put(key, record.value);
+    return {};
+  }
+  KEEL_ASSIGN_OR_RETURN(const ValuePointer pointer, values_.Add(data.value));
+  batch->Put(key, EncodeData(data.With(pointer)));
+  return {};
 }
 
 Status SnapshotInstaller::CheckState() {
@@ -68,6 +84,7 @@ Result<std::unique_ptr<Engine>> SnapshotInstaller::Finish() {
   KEEL_RETURN_IF_ERROR(failure_);
   if (!ended_) return FailedPrecondition("the snapshot is incomplete");
   KEEL_RETURN_IF_ERROR(CheckState());
+  values_.CloseFiles();
   if (!KEEL_MUTANT(kSnapshotUnsynced39)) {
     // An empty batch makes the snapshot's index the one that the engine reports as durable.
     KEEL_RETURN_IF_ERROR(options_.engine->Write(WriteBatch(), header_.applied));

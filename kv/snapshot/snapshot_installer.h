@@ -13,6 +13,7 @@
 
 #include "base/result.h"
 #include "kv/engine/engine.h"
+#include "kv/engine/value_files.h"
 #include "kv/mvcc/layout.h"
 #include "kv/snapshot/snapshot_format.h"
 
@@ -41,10 +42,12 @@ class SnapshotInstaller {
 
  private:
   Status AddBody(const ChunkBody& body);
+  Status AddRecord(const SnapshotRecord& record, WriteBatch* batch);
   [[nodiscard]] Status CheckState();
 
   Options options_;
   const Layout layout_;
+  ValueWriter values_;
   SnapshotHeader header_;
   uint64_t chain_ = 0;
   uint64_t chunk_count_ = 0;

@@ -2,10 +2,14 @@
 
 #include <utility>
 
+#include "kv/mvcc/compactor.h"
+#include "kv/mvcc/revision_index.h"
+#include "kv/mvcc/version_iterator.h"
+
 namespace keel::kv {
 
 SnapshotReader::SnapshotReader(std::shared_ptr<const ReadView> view, const Options& options)
-    : view_(std::move(view)), options_(options), marks_(1) {}
+    : view_(std::move(view)), options_(options), marks_(1), values_(view_->engine()) {}
 
 Status SnapshotReader::ResumeAt(uint64_t chunk) {
   if (chunk >= marks_.size()) {
@@ -30,7 +34,9 @@ Result<std::string> SnapshotReader::Next() {
     chunk = SealChunk(EncodeEndBody(mark.record_count), &mark.chain);
     mark.ended = true;
   } else {
-    KEEL_ASSIGN_OR_RETURN(chunk, NextRecords(&mark));
+    Result<std::string> records = NextRecords(&mark);
+    if (!records.ok()) iterator_.reset();  // another try begins at the mark
+    KEEL_ASSIGN_OR_RETURN(chunk, std::move(records));
   }
   marks_.push_back(std::move(mark));
   return chunk;
@@ -39,6 +45,8 @@ Result<std::string> SnapshotReader::Next() {
 Result<std::string> SnapshotReader::NextRecords(Mark* mark) {
   const std::string& group = view_->layout().group_prefix();
   if (iterator_ == nullptr) {
+    KEEL_ASSIGN_OR_RETURN(
+        compacted_to_, Compactor(view_->engine(), view_->layout()).ReadCursor(view_->snapshot()));
     iterator_ = view_->Iterate(false);
     iterator_->Seek(mark->next_key);
   }
@@ -49,14 +57,42 @@ Result<std::string> SnapshotReader::NextRecords(Mark* mark) {
   for (; iterator_->Valid() && iterator_->key().starts_with(group); iterator_->Next()) {
     more = chunk.size() >= bytes_wanted;
     if (more) break;
-    AppendRecord(&chunk,
-                 {.key = iterator_->key().substr(group.size()), .value = iterator_->value()});
-    ++mark->record_count;
+    KEEL_RETURN_IF_ERROR(AppendCurrent(&chunk, mark));
   }
   KEEL_RETURN_IF_ERROR(iterator_->status());
   mark->next_key = more ? std::string(iterator_->key()) : std::string();
   FinishChunk(&chunk, &mark->chain);
   return chunk;
+}
+
+Status SnapshotReader::AppendCurrent(std::string* chunk, Mark* mark) {
+  const std::string_view key = iterator_->key();
+  const size_t group_bytes = view_->layout().group_prefix().size();
+  const auto append = [&](std::string_view record_key, std::string_view record) {
+    AppendRecord(chunk, {.key = record_key.substr(group_bytes), .value = record});
+    ++mark->record_count;
+  };
+  const auto family = static_cast<Family>(key[group_bytes]);
+  if (family == Family::kRevisions) {
+    ChangeUnpacker changes;
+    for (changes.Reset(key, iterator_->value()); changes.Next();) {
+      if (changes.revision() < compacted_to_) continue;
+      SetRevision(changes.change(), &record_);
+      append(view_->layout().RevisionKey(changes.revision(), changes.sub()), record_);
+    }
+    return changes.has_failed() ? UndecodableRecord(key) : Status();
+  }
+  DataRecord data;
+  if (family == Family::kData && !DecodeData(iterator_->value(), &data))
+    return UndecodableRecord(key);
+  if (!data.has_pointer()) {
+    append(key, iterator_->value());
+    return {};
+  }
+  KEEL_ASSIGN_OR_RETURN(const std::string_view value, values_.Read(key, data.pointer));
+  SetData(data.With(value), &record_);
+  append(key, record_);
+  return {};
 }
 
 }  // namespace keel::kv

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "base/result.h"
+#include "kv/engine/value_files.h"
 #include "kv/mvcc/read_view.h"
 #include "kv/snapshot/snapshot_format.h"
 
@@ -40,11 +41,17 @@ class SnapshotReader {
   };
 
   [[nodiscard]] Result<std::string> NextRecords(Mark* mark);
+  // Appends the iterator's record in the form that snapshots have: with its value in the place of a
+  // pointer, or as one record for each change.
+  Status AppendCurrent(std::string* chunk, Mark* mark);
 
   const std::shared_ptr<const ReadView> view_;
   const Options options_;
   std::vector<Mark> marks_;  // one for each chunk read, and one for the next
   std::unique_ptr<EngineIterator> iterator_;
+  Revision compacted_to_;  // a packed record may still have earlier changes
+  ValueReader values_;
+  std::string record_;
 };
 
 }  // namespace keel::kv

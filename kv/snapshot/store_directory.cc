@@ -34,6 +34,12 @@ Status StoreDirectory::WriteActive(uint64_t number) {
 
 Result<StoreDirectory> StoreDirectory::Open(FileSystem* files, std::string root) {
   StoreDirectory directory(files, std::move(root));
+  // An operator may have deleted a damaged store.
+  KEEL_ASSIGN_OR_RETURN(const bool has_root, files->Exists(directory.root_));
+  if (!has_root) {
+    KEEL_RETURN_IF_ERROR(files->CreateDirectory(directory.root_));
+    KEEL_RETURN_IF_ERROR(files->SyncDirectory(DirectoryOf(directory.root_)));
+  }
   KEEL_ASSIGN_OR_RETURN(const auto names, files->List(directory.root_));
   KEEL_ASSIGN_OR_RETURN(const bool exists, files->Exists(directory.root_ + "/ACTIVE"));
   if (exists) {
@@ -64,6 +70,8 @@ Status StoreDirectory::ClearIncoming() {
   KEEL_ASSIGN_OR_RETURN(const bool exists, files_->Exists(incoming()));
   return exists ? RemoveTree(files_, incoming()) : Status::Ok();
 }
+
+Status StoreDirectory::Remove(const std::string& store) { return RemoveTree(files_, store); }
 
 Status StoreDirectory::Activate() {
   KEEL_RETURN_IF_ERROR(WriteActive(number_ + 1));

@@ -15,7 +15,7 @@ namespace keel::kv {
 
 class StoreDirectory {
  public:
-  // Finds the active store in the existing directory `root` and deletes leftovers. If there was
+  // Finds the active store in the directory `root` and deletes leftovers. If there was
   // never a store, it chooses a name for one.
   [[nodiscard]] static Result<StoreDirectory> Open(FileSystem* files, std::string root);
 
@@ -27,6 +27,8 @@ class StoreDirectory {
   Status ClearIncoming();
   // Durably makes the incoming store the active one. Its files must already be durable.
   Status Activate();
+  // Deletes a store that was active earlier.
+  Status Remove(const std::string& store);
 
  private:
   StoreDirectory(FileSystem* files, std::string root) : files_(files), root_(std::move(root)) {}

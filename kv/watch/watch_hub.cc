@@ -18,6 +18,9 @@ constexpr size_t kRoundMembers = 1'024;
 // How many events and watchers of a revision are prefetched. Further ones are adjacent in memory.
 constexpr size_t kPrefetchedMax = 8;
 
+// Larger revisions are not searched for a previous version, because that would delay the writer.
+constexpr size_t kSearchedEventsMax = 1'024;
+
 size_t CostBytes(const RevisionEvents& revision) {
   size_t bytes = sizeof(RevisionEvents);
   for (const Event& event : revision.events) {
@@ -34,35 +37,45 @@ bool Wanted(const WatchRequest& request, bool prefix, const Event& event) {
                 : request.keys.Contains(event.kv.key);
 }
 
-// Appends the events of a revision that the watcher wants, and returns their size in bytes.
-size_t Pick(const WatchRequest& request, bool prefix,
-            const std::shared_ptr<const RevisionEvents>& revision, Pulled* pulled) {
+EventIndexes Pick(const WatchRequest& request, bool prefix, const RevisionEvents& revision) {
   EventIndexes picked;
-  size_t bytes = 0;
-  for (uint32_t i = 0; i < revision->events.size(); ++i) {
-    const Event& event = revision->events[i];
-    if (!Wanted(request, prefix, event)) continue;
-    picked.Add(i);
-    bytes += event.kv.key.size() + event.kv.value.size();
+  for (uint32_t i = 0; i < revision.events.size(); ++i) {
+    if (Wanted(request, prefix, revision.events[i])) picked.Add(i);
   }
-  if (picked.empty()) return 0;
-  pulled->revisions.push_back({.revision = revision, .picked = std::move(picked), .previous = {}});
+  return picked;
+}
+
+size_t PayloadBytes(const KeyValue& kv) { return kv.key.size() + kv.value.size(); }
+
+size_t PayloadBytes(const WatchedRevision& watched) {
+  size_t bytes = 0;
+  for (size_t i = 0; i < watched.picked.size(); ++i) {
+    bytes += PayloadBytes(watched.revision->events[watched.picked[i]].kv);
+  }
+  for (const auto& previous : watched.previous) {
+    if (previous != nullptr) bytes += PayloadBytes(*previous);
+  }
   return bytes;
 }
 
-Status FillPrevious(const ReadView& view, Pulled* pulled) {
-  for (WatchedRevision& watched : pulled->revisions) {
-    for (size_t i = 0; i < watched.picked.size(); ++i) {
-      const Event& event = watched.revision->events[watched.picked[i]];
-      std::optional<KeyValue> previous;
-      // The compacted revision decides, not whether the compactor has already deleted the version.
-      if (!event.previous.IsNone() && event.kv.mod.Prev() >= view.compacted()) {
-        KEEL_ASSIGN_OR_RETURN(previous, view.VersionAt(event.kv.key, event.previous));
-      }
-      watched.previous.push_back(std::move(previous));
-    }
+// The compacted revision decides, not whether the compactor has already deleted the version.
+bool HasPrevious(const Event& event, const ReadView& view) {
+  return !event.previous.IsNone() && event.kv.mod.Prev() >= view.compacted();
+}
+
+// Reads the previous versions that `watched` lacks, and returns their positions in it.
+Result<std::vector<size_t>> ReadPrevious(const ReadView& view, WatchedRevision* watched) {
+  std::vector<size_t> positions;
+  watched->previous.resize(watched->picked.size());
+  for (size_t i = 0; i < watched->picked.size(); ++i) {
+    const Event& event = watched->revision->events[watched->picked[i]];
+    if (watched->previous[i] != nullptr || !HasPrevious(event, view)) continue;
+    KEEL_ASSIGN_OR_RETURN(auto previous, view.VersionAt(event.kv.key, event.previous));
+    if (!previous.has_value()) continue;
+    watched->previous[i] = std::make_shared<const KeyValue>(std::move(*previous));
+    positions.push_back(i);
   }
-  return Status::Ok();
+  return positions;
 }
 
 }  // namespace
@@ -93,11 +106,15 @@ void WatchHub::Publish(std::span<const std::shared_ptr<const RevisionEvents>> re
     KEEL_CHECK(revision->revision == current_.Next())
         << "revision " << revision->revision.value() << " after " << current_.value();
     current_ = revision->revision;
-    ring_.push_back(revision);
-    ring_bytes_ += CostBytes(*revision);
+    ring_.push_back({.revision = revision, .previous = {}, .bytes = CostBytes(*revision)});
+    ring_bytes_ += ring_.back().bytes;
   }
+  TrimRing();
+}
+
+void WatchHub::TrimRing() {
   while (ring_bytes_ > options_.ring_bytes_max && !ring_.empty()) {
-    ring_bytes_ -= CostBytes(*ring_.front());
+    ring_bytes_ -= ring_.front().bytes;
     ring_.pop_front();
   }
 }
@@ -185,7 +202,7 @@ void WatchHub::Remove(WatcherId id) {
 }
 
 bool WatchHub::InRing(Revision next) const {
-  return next > current_ || (!ring_.empty() && next >= ring_.front()->revision);
+  return next > current_ || (!ring_.empty() && next >= ring_.front().revision->revision);
 }
 
 void WatchHub::SetAsleep(Watcher* watcher, bool asleep) {
@@ -194,68 +211,140 @@ void WatchHub::SetAsleep(Watcher* watcher, bool asleep) {
   asleep ? ++asleep_ : --asleep_;
 }
 
-bool WatchHub::NeedsDisk(WatcherId watcher) const {
-  const std::lock_guard lock(mutex_);
-  const Watcher& at = At(watcher);
-  return at.request.previous || !InRing(at.next);
+std::shared_ptr<const KeyValue> WatchHub::FindPrevious(const RingEntry& entry,
+                                                       uint32_t index) const {
+  if (!entry.previous.empty() && entry.previous[index] != nullptr) return entry.previous[index];
+  const Event& event = entry.revision->events[index];
+  if (!InRing(event.previous)) return nullptr;
+  const auto& earlier = ring_[event.previous - ring_.front().revision->revision].revision;
+  const std::vector<Event>& events = earlier->events;
+  // Transactions often write the same keys in the same order, so the search begins at `index`.
+  for (size_t i = 0; i < std::min(events.size(), kSearchedEventsMax); ++i) {
+    const KeyValue& kv = events[(index + i) % events.size()].kv;
+    if (kv.key == event.kv.key) return {earlier, &kv};
+  }
+  return nullptr;
 }
 
-void WatchHub::PullFromRing(Watcher* watcher, Revision upto, size_t bytes_max, Pulled* pulled) {
-  const Revision end = std::min(upto, current_);
-  const Revision last = std::min(end, watcher->last);
+void WatchHub::KeepPrevious(const WatchedRevision& watched, const std::vector<size_t>& positions) {
+  const Revision revision = watched.revision->revision;
+  if (revision > current_ || !InRing(revision)) return;
+  RingEntry& entry = ring_[revision - ring_.front().revision->revision];
   size_t bytes = 0;
-  while (watcher->next <= last && (pulled->revisions.empty() || bytes < bytes_max)) {
-    const auto& revision = ring_[watcher->next - ring_.front()->revision];
-    bytes += Pick(watcher->request, watcher->prefix, revision, pulled);
-    watcher->next = watcher->next.Next();
+  if (entry.previous.empty()) {
+    entry.previous.resize(entry.revision->events.size());
+    bytes += entry.previous.size() * sizeof(entry.previous[0]);
+  }
+  for (const size_t i : positions) {
+    std::shared_ptr<const KeyValue>& kept = entry.previous[watched.picked[i]];
+    if (kept != nullptr) continue;
+    kept = watched.previous[i];
+    bytes += sizeof(KeyValue) + PayloadBytes(*kept);
+  }
+  entry.bytes += bytes;
+  ring_bytes_ += bytes;
+  TrimRing();
+}
+
+std::optional<WatchedRevision> WatchHub::PullFromRing(Watcher* watcher, Pulling* pulling) {
+  const Revision end = std::min(pulling->view.revision(), current_);
+  const Revision last = std::min(end, watcher->last);
+  std::vector<WatchedRevision>& revisions = pulling->pulled.revisions;
+  for (; watcher->next <= last && (revisions.empty() || pulling->bytes < pulling->bytes_max);
+       watcher->next = watcher->next.Next()) {
+    const RingEntry& entry = ring_[watcher->next - ring_.front().revision->revision];
+    EventIndexes picked = Pick(watcher->request, watcher->prefix, *entry.revision);
+    if (picked.empty()) continue;
+    WatchedRevision watched{
+        .revision = entry.revision, .picked = std::move(picked), .previous = {}};
+    bool is_complete = true;
+    for (size_t i = 0; watcher->request.previous && i < watched.picked.size(); ++i) {
+      const uint32_t index = watched.picked[i];
+      const bool exists = HasPrevious(entry.revision->events[index], pulling->view);
+      watched.previous.push_back(exists ? FindPrevious(entry, index) : nullptr);
+      if (exists && watched.previous.back() == nullptr) is_complete = false;
+    }
+    if (!is_complete) return watched;
+    pulling->bytes += PayloadBytes(watched);
+    revisions.push_back(std::move(watched));
   }
   // No later revision concerns the watcher, so it skips all of them.
   if (watcher->next > last) watcher->next = std::max(watcher->next, end.Next());
   SetAsleep(watcher, watcher->next > current_);
-  pulled->synced = watcher->asleep;
+  pulling->pulled.synced = watcher->asleep;
+  return std::nullopt;
 }
 
-Status WatchHub::PullFromView(const WatchRequest& request, const ReadView& view, size_t bytes_max,
-                              Revision* next, Pulled* pulled) const {
-  if (*next < view.compacted()) {
-    pulled->compacted = view.compacted();
-    return Status::Ok();
-  }
+Status WatchHub::PullFromView(WatcherId id, const WatchRequest& request, Revision next,
+                              Pulling* pulling) {
+  const ReadView& view = pulling->view;
+  Pulled& pulled = pulling->pulled;
   std::vector<RevisionEvents> found;
-  KEEL_RETURN_IF_ERROR(view.ReadRevisions(*next, bytes_max, request.keys, &found, next));
-  for (RevisionEvents& revision : found) {
-    Pick(request, false, std::make_shared<const RevisionEvents>(std::move(revision)), pulled);
+  if (next < view.compacted()) {
+    pulled.compacted = view.compacted();
+  } else {
+    KEEL_RETURN_IF_ERROR(view.ReadRevisions(next, pulling->bytes_max, request.keys, &found, &next));
   }
+  for (RevisionEvents& revision : found) {
+    // Previous versions can make the revisions much larger than ReadRevisions has counted.
+    if (request.previous && !pulled.revisions.empty() && pulling->bytes >= pulling->bytes_max) {
+      next = revision.revision;
+      break;
+    }
+    WatchedRevision watched{
+        .revision = {}, .picked = Pick(request, false, revision), .previous = {}};
+    if (watched.picked.empty()) continue;
+    watched.revision = std::make_shared<const RevisionEvents>(std::move(revision));
+    if (request.previous) KEEL_RETURN_IF_ERROR(ReadPrevious(view, &watched).status());
+    pulling->bytes += PayloadBytes(watched);
+    pulled.revisions.push_back(std::move(watched));
+  }
+  const std::lock_guard lock(mutex_);
+  Watcher& watcher = At(id);
+  watcher.next = KEEL_MUTANT(kWatchTwice48) ? next.Prev() : next;
+  SetAsleep(&watcher, !pulled.compacted.has_value() && watcher.next > current_);
+  pulled.synced = watcher.asleep;
   return Status::Ok();
 }
 
+std::optional<Pulled> WatchHub::PullFromMemory(WatcherId id, const ReadView& view,
+                                               size_t bytes_max) {
+  const std::lock_guard lock(mutex_);
+  Watcher& watcher = At(id);
+  if (!InRing(watcher.next)) return std::nullopt;
+  Pulling pulling{.view = view, .bytes_max = bytes_max};
+  const bool needs_disk = PullFromRing(&watcher, &pulling).has_value();
+  if (needs_disk && pulling.pulled.revisions.empty()) return std::nullopt;
+  return std::move(pulling.pulled);
+}
+
 Result<Pulled> WatchHub::Pull(WatcherId id, const ReadView& view, size_t bytes_max) {
-  Pulled pulled;
-  WatchRequest request;
-  Revision next;
-  bool from_ring = false;
-  {
-    const std::lock_guard lock(mutex_);
-    Watcher& watcher = At(id);
-    if (KEEL_MUTANT(kWatchGap48) && !ring_.empty()) {
-      watcher.next = std::max(watcher.next, ring_.front()->revision);
-    }
-    from_ring = InRing(watcher.next);
-    if (from_ring) PullFromRing(&watcher, view.revision(), bytes_max, &pulled);
-    if (from_ring && !watcher.request.previous) return pulled;
-    request = watcher.request;
-    next = watcher.next;
+  Pulling pulling{.view = view, .bytes_max = bytes_max};
+  std::unique_lock lock(mutex_);
+  if (KEEL_MUTANT(kWatchGap48) && !ring_.empty()) {
+    At(id).next = std::max(At(id).next, ring_.front().revision->revision);
   }
-  if (!from_ring) {
-    KEEL_RETURN_IF_ERROR(PullFromView(request, view, bytes_max, &next, &pulled));
-    const std::lock_guard lock(mutex_);
-    Watcher& watcher = At(id);
-    watcher.next = KEEL_MUTANT(kWatchTwice48) ? next.Prev() : next;
-    SetAsleep(&watcher, !pulled.compacted.has_value() && watcher.next > current_);
-    pulled.synced = watcher.asleep;
+  if (!InRing(At(id).next)) {
+    const Watcher copy = At(id);
+    lock.unlock();
+    KEEL_RETURN_IF_ERROR(PullFromView(id, copy.request, copy.next, &pulling));
+    return std::move(pulling.pulled);
   }
-  if (request.previous) KEEL_RETURN_IF_ERROR(FillPrevious(view, &pulled));
-  return pulled;
+  while (InRing(At(id).next)) {
+    std::optional<WatchedRevision> incomplete = PullFromRing(&At(id), &pulling);
+    if (!incomplete.has_value()) break;
+    lock.unlock();
+    const Result<std::vector<size_t>> positions = ReadPrevious(view, &*incomplete);
+    // The next pull reports the failure, so that the revisions before it are not lost.
+    if (!positions.ok() && !pulling.pulled.revisions.empty()) break;
+    KEEL_RETURN_IF_ERROR(positions.status());
+    lock.lock();
+    KeepPrevious(*incomplete, *positions);
+    At(id).next = incomplete->revision->revision.Next();
+    pulling.bytes += PayloadBytes(*incomplete);
+    pulling.pulled.revisions.push_back(std::move(*incomplete));
+  }
+  return std::move(pulling.pulled);
 }
 
 WatchHub::Position WatchHub::PositionOf(WatcherId watcher) const {

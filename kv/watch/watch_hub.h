@@ -10,9 +10,11 @@
 // leads the watcher back to the ring. Whether a revision is compacted depends on the view that is
 // read (etcd 15271, 17529, 18089).
 //
+// The previous version of a changed key comes from the ring too. If it is older than the ring, the
+// first watcher that needs it reads it from a view, and the ring keeps it for the others.
+//
 // Threads: Publish and Reset belong to the apply role. Any thread may call the other functions, but
-// only one Pull per watcher at a time. If NeedsDisk is true, Pull will read from the disk and must
-// run on the thread pool.
+// only one pull per watcher at a time. Pull may block for the disk; PullFromMemory does not.
 #pragma once
 
 #include <cstdint>
@@ -74,9 +76,9 @@ class EventIndexes {
 struct WatchedRevision {
   std::shared_ptr<const RevisionEvents> revision;
   EventIndexes picked;  // indexes of the wanted events
-  // The previous version for each picked event, if the watcher wants them. It is empty if the key
+  // The previous version for each picked event, if the watcher wants them. It is null if the key
   // was created or the version is compacted.
-  std::vector<std::optional<KeyValue>> previous;
+  std::vector<std::shared_ptr<const KeyValue>> previous;
 };
 
 struct Pulled {
@@ -107,7 +109,9 @@ class WatchHub {
   // Returns the next revisions of a watcher: as many as fit in `bytes_max`, but at least one if
   // there is one. It returns no revision that is newer than `view`.
   [[nodiscard]] Result<Pulled> Pull(WatcherId watcher, const ReadView& view, size_t bytes_max);
-  [[nodiscard]] bool NeedsDisk(WatcherId watcher) const;
+  // Like Pull, but stops where it would need the disk. Returns nothing if that is at once.
+  [[nodiscard]] std::optional<Pulled> PullFromMemory(WatcherId watcher, const ReadView& view,
+                                                     size_t bytes_max);
 
   struct Position {
     bool synced = false;
@@ -133,6 +137,21 @@ class WatchHub {
     WatchRequest request;
   };
 
+  struct RingEntry {
+    std::shared_ptr<const RevisionEvents> revision;
+    // The previous versions that were read from a view: empty, or one element for each event.
+    std::vector<std::shared_ptr<const KeyValue>> previous;
+    size_t bytes = 0;
+  };
+
+  // The state of one pull.
+  struct Pulling {
+    const ReadView& view;
+    size_t bytes_max = 0;
+    size_t bytes = 0;
+    Pulled pulled = {};
+  };
+
   // Wakes the watchers that the first revisions concern, and returns the number of revisions
   // handled.
   [[nodiscard]] size_t WakeSome(std::span<const std::shared_ptr<const RevisionEvents>> revisions);
@@ -141,14 +160,21 @@ class WatchHub {
   [[nodiscard]] const Watcher& At(WatcherId watcher) const;
   [[nodiscard]] bool InRing(Revision next) const;
   void SetAsleep(Watcher* watcher, bool asleep);
-  // Reads from the ring. The caller holds the lock.
-  void PullFromRing(Watcher* watcher, Revision upto, size_t bytes_max, Pulled* pulled);
-  [[nodiscard]] Status PullFromView(const WatchRequest& request, const ReadView& view,
-                                    size_t bytes_max, Revision* next, Pulled* pulled) const;
+  void TrimRing();
+  // Returns the previous version of an event in the ring, or null if it is not in memory.
+  [[nodiscard]] std::shared_ptr<const KeyValue> FindPrevious(const RingEntry& entry,
+                                                             uint32_t index) const;
+  void KeepPrevious(const WatchedRevision& watched, const std::vector<size_t>& positions);
+  // Reads from the ring, up to the first revision that lacks a previous version, and returns that
+  // revision. The caller holds the lock.
+  [[nodiscard]] std::optional<WatchedRevision> PullFromRing(Watcher* watcher, Pulling* pulling);
+  // Is called without the lock.
+  [[nodiscard]] Status PullFromView(WatcherId id, const WatchRequest& request, Revision next,
+                                    Pulling* pulling);
 
   const Options options_;
-  mutable std::mutex mutex_;  // guards all members below; not held during reads of the engine
-  std::deque<std::shared_ptr<const RevisionEvents>> ring_;  // contiguous revisions up to current_
+  mutable std::mutex mutex_;    // guards all members below; not held during reads of the engine
+  std::deque<RingEntry> ring_;  // contiguous revisions up to current_
   size_t ring_bytes_ = 0;
   Revision current_;
   std::vector<Watcher> watchers_;

@@ -357,6 +357,9 @@ void Metrics::AddFromApply(const node::StateMachine& machine, Page* page) const 
              "Same value as the total size: the engine does not know how much a defragmentation "
              "would free."},
             size_bytes);
+  const kv::ValueFiles* const values = machine.store().engine().values();
+  page->Add({"keel_damaged_value_files", "Value files with damage that is not repaired yet."},
+            Of(values == nullptr ? 0 : values->FindDamagedFiles().count));
   page->Add({"keel_live_bytes", "Size of the live keys and their newest values in bytes."},
             Of(state.live_bytes));
   page->Add({"etcd_debugging_mvcc_keys_total", "Number of live keys."}, Of(state.live_keys));

@@ -19,11 +19,22 @@ constexpr uint64_t kCatchUpRetryUs = 10'000;
 // further range is read.
 constexpr size_t kAnswerBytesMax = size_t{64} << 20;
 constexpr uint64_t kAnswerRoomPollUs = 1'000;
+// When this many reads wait for the node, further ones are refused.
+constexpr size_t kPendingReadsMax = 65'536;
 
 uint64_t SeedOf(const ServiceOptions& options) {
   if (options.id_seed != 0) return options.id_seed;
   std::random_device device;
   return (uint64_t{device()} << 32) ^ device();
+}
+
+etcdserverpb::ResponseHeader MakeHeader(const node::NodeStatus& status, Revision revision) {
+  etcdserverpb::ResponseHeader header;
+  header.set_cluster_id(status.cluster_id);
+  header.set_member_id(status.id.value());
+  header.set_revision(static_cast<int64_t>(revision.value()));
+  header.set_raft_term(status.term.value());
+  return header;
 }
 
 }  // namespace
@@ -35,20 +46,21 @@ Core::Core(const ServiceOptions& options, const Services::Environment& environme
       slow_requests_({.threshold_ms = options.slow_request_ms, .log = environment.log}),
       tokens_({.clock = environment.clock, .jwt = options.jwt, .ttl_ms = options.token_ttl_ms}),
       rate_limiter_(options.rate_limits),
-      scans_(std::make_unique<ScanQueue>(this)) {
+      scans_(std::make_unique<ScanQueue>(this, environment.scans)) {
   for (auto& queue : admission_) queue.emplace(options.admission, &transport(), &clock());
 }
 
 Core::~Core() = default;
 
+// `task` may hold the last reference to this object, and may have run as soon as the lock is free.
 void Core::ToTransport(Task task) {
-  bool first = false;
+  CorePtr self;
   {
     const std::lock_guard lock(mutex_);
-    first = tasks_.empty();
+    if (tasks_.empty()) self = shared_from_this();
     tasks_.push_back(std::move(task));
   }
-  if (first) transport().Post([self = shared_from_this()] { self->Drain(); });
+  if (self != nullptr) transport().Post([self] { self->Drain(); });
 }
 
 void Core::Drain() {
@@ -57,25 +69,39 @@ void Core::Drain() {
     const std::lock_guard lock(mutex_);
     tasks.swap(tasks_);
   }
+  // The tasks acknowledge writes, so nothing that was read before them may be used from now on.
+  ClearCache();
+  draining_ = true;
   for (Task& task : tasks) {
     if (!closed_) std::move(task)();
   }
+  draining_ = false;
+}
+
+ViewPtr Core::CachedView() {
+  if (!submit_scheduled_) return view();
+  if (cached_view_ == nullptr) cached_view_ = view();
+  return cached_view_;
+}
+
+const node::NodeStatus& Core::CachedStatus() const {
+  const bool is_in_batch = submit_scheduled_ || draining_;
+  if (!is_in_batch || !cached_status_.has_value()) cached_status_ = node().status();
+  return *cached_status_;
+}
+
+void Core::ClearCache() {
+  cached_status_.reset();
+  cached_view_.reset();
 }
 
 etcdserverpb::ResponseHeader Core::Header(Revision revision) const {
-  const node::NodeStatus status = node().status();
-  etcdserverpb::ResponseHeader header;
-  header.set_cluster_id(status.cluster_id);
-  header.set_member_id(status.id.value());
-  header.set_revision(static_cast<int64_t>(revision.value()));
-  header.set_raft_term(status.term.value());
-  return header;
+  return transport().IsCurrent() ? MakeHeader(CachedStatus(), revision)
+                                 : MakeHeader(node().status(), revision);
 }
 
 void Core::Propose(const Caller& caller, Proposal proposal, ProposeDone done) {
-  kv::Command command;
-  command.origin = caller.origin;
-  command.operation = std::move(proposal.operation);
+  const kv::Command command{.origin = caller.origin, .operation = std::move(proposal.operation)};
   const kv::KvError bad = kv::ValidateCommand(command, {.txn_ops_max = options_.max_txn_ops});
   if (bad != kv::KvError::kNone) return std::move(done)(StatusOf(bad));
   node::Node::Request request{.command = kv::EncodeCommand(command),
@@ -88,7 +114,10 @@ void Core::Propose(const Caller& caller, Proposal proposal, ProposeDone done) {
     // The outcome is on the heap because g++ 12 wrongly reports a variant that is moved within a
     // lambda as uninitialised.
     auto boxed = std::make_unique<node::ProposalOutcome>(std::move(outcome));
-    self->ToTransport([self, done = std::move(done), trace, boxed = std::move(boxed)]() mutable {
+    // The reference moves back to the transport, so that only one thread writes its count.
+    Core& core = *self;
+    core.ToTransport([self = std::move(self), done = std::move(done), trace,
+                      boxed = std::move(boxed)]() mutable {
       if (trace != nullptr) self->Note(*boxed, trace);
       if (const auto* dropped = std::get_if<node::Dropped>(boxed.get())) {
         return std::move(done)(StatusOf(*dropped));
@@ -110,10 +139,28 @@ void Core::Propose(const Caller& caller, Proposal proposal, ProposeDone done) {
 void Core::SubmitLater() {
   KEEL_CHECK(transport().IsCurrent()) << "only the transport may propose and read";
   if (std::exchange(submit_scheduled_, true)) return;
-  transport().Post([self = shared_from_this()] {
-    self->submit_scheduled_ = false;
-    self->node().Submit(std::exchange(self->request_batch_, {}));
-  });
+  ClearCache();
+  transport().Post([self = shared_from_this()] { self->Submit(); });
+}
+
+void Core::Submit() {
+  submit_scheduled_ = false;
+  cached_view_.reset();
+  if (!readers_.empty()) {
+    auto on_outcome = [self = shared_from_this(), readers = std::exchange(readers_, {})](
+                          const node::ReadOutcome& outcome, const node::ReadTimes& times) mutable {
+      const auto* view = std::get_if<ViewPtr>(&outcome);
+      auto result = view != nullptr
+                        ? Result<ViewPtr>(*view)
+                        : Result<ViewPtr>(StatusOf(std::get<raft::ReadRefusal>(outcome)));
+      self->ToTransport(
+          [self, readers = std::move(readers), result = std::move(result), times]() mutable {
+            self->AnswerReaders(std::move(readers), result, times);
+          });
+    };
+    request_batch_.reads.emplace_back(std::move(on_outcome));
+  }
+  node().Submit(std::exchange(request_batch_, {}));
 }
 
 void Core::Note(const node::ProposalOutcome& outcome, Trace* trace) const {
@@ -137,23 +184,27 @@ void Core::RunOnPool(Task task) {
 }
 
 void Core::Read(Where where, ViewDone done, Trace* trace) {
-  request_batch_.reads.emplace_back([self = shared_from_this(), where, trace,
-                                     done = std::move(done)](const node::ReadOutcome& outcome,
-                                                             const node::ReadTimes& times) mutable {
-    if (trace != nullptr) trace->Note(times);
-    const auto* view = std::get_if<ViewPtr>(&outcome);
-    auto result = view != nullptr ? Result<ViewPtr>(*view)
-                                  : Result<ViewPtr>(StatusOf(std::get<raft::ReadRefusal>(outcome)));
-    auto task = [done = std::move(done), result = std::move(result)]() mutable {
-      std::move(done)(std::move(result));
-    };
-    if (where == Where::kPool) {
-      self->ToPool(std::move(task));
-    } else {
-      self->ToTransport(std::move(task));
-    }
-  });
   SubmitLater();
+  Reader reader{.where = where, .done = std::move(done), .trace = trace};
+  if (++pending_reads_ <= kPendingReadsMax) return readers_.push_back(std::move(reader));
+  ToTransport([this, reader = std::move(reader)]() mutable {
+    std::vector<Reader> refused;
+    refused.push_back(std::move(reader));
+    AnswerReaders(std::move(refused), StatusOf(raft::ReadRefusal::kTooMany), {});
+  });
+}
+
+void Core::AnswerReaders(std::vector<Reader> readers, const Result<ViewPtr>& view,
+                         const node::ReadTimes& times) {
+  pending_reads_ -= readers.size();
+  for (Reader& reader : readers) {
+    if (reader.trace != nullptr) reader.trace->Note(times);
+    if (reader.where == Where::kPool) {
+      ToPool([done = std::move(reader.done), view]() mutable { std::move(done)(view); });
+    } else {
+      std::move(reader.done)(view);
+    }
+  }
 }
 
 // If this member has applied the entry that contains its own name, it has had the cluster's data
@@ -222,7 +273,7 @@ Status Core::CheckStreamCaller(const Caller& caller, Learners learners) const {
 Status Core::CheckCaller(const Caller& caller, Learners learners) const {
   if (!caller.bad_metadata.ok()) return caller.bad_metadata;
   if (!caller.requires_leader && learners == Learners::kServed && holds_state_) return {};
-  const node::NodeStatus status = node().status();
+  const node::NodeStatus& status = CachedStatus();
   if (caller.requires_leader && status.leader.IsNone()) return StatusOf(ApiError::kNoLeader);
   const raft::Member* self = status.config == nullptr ? nullptr : status.config->Find(status.id);
   if (self != nullptr && self->IsVoter()) return {};

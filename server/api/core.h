@@ -93,6 +93,9 @@ class Core final : public std::enable_shared_from_this<Core> {
   void Read(Where where, ViewDone done, Trace* trace = nullptr);
   // The newest state on this member, which may be older than that of other members.
   [[nodiscard]] ViewPtr view() const { return node().view(); }
+  // Returns a view for checking the caller of a request. The requests of one batch share it, so it
+  // may be a little older than view(). It has every write that this member has acknowledged.
+  [[nodiscard]] ViewPtr CachedView();
 
   // Checks at the start whether this member has the cluster's data. A new member starts with an
   // empty state and must not serve reads from it. Calls `on_held` on the transport, now or later.
@@ -156,11 +159,23 @@ class Core final : public std::enable_shared_from_this<Core> {
   void Close();
 
  private:
+  struct Reader {
+    Where where = Where::kTransport;
+    ViewDone done;
+    Trace* trace = nullptr;
+  };
+
   void Drain();
   void RunOnPool(Task task);
   void CatchUp();
   // Submits all requests of one round of the transport together, which wakes the node only once.
   void SubmitLater();
+  void Submit();
+  void AnswerReaders(std::vector<Reader> readers, const Result<ViewPtr>& view,
+                     const node::ReadTimes& times);
+  // Returns the node's status, which is read once for each batch of requests or replies.
+  [[nodiscard]] const node::NodeStatus& CachedStatus() const;
+  void ClearCache();
   void Note(const node::ProposalOutcome& outcome, Trace* trace) const;
   void EndStreams(const Status& why, bool all);
   void WatchLeaderLater();
@@ -183,9 +198,17 @@ class Core final : public std::enable_shared_from_this<Core> {
   bool stopped_ = false;
   bool closed_ = false;
   node::Node::RequestBatch request_batch_;
+  // These share one read of the node, which begins after all of them have arrived.
+  std::vector<Reader> readers_;
+  size_t pending_reads_ = 0;  // readers that have not been answered
   bool submit_scheduled_ = false;
+  bool draining_ = false;
+  // Reading these from the node takes locks and reference counts that its threads use too.
+  mutable std::optional<node::NodeStatus> cached_status_;
+  ViewPtr cached_view_;  // null unless submit_scheduled_, because a view keeps old data on the disk
 
-  std::atomic<size_t> answer_bytes_ = 0;
+  // Other threads write the members below, so they start a new cache line.
+  alignas(64) std::atomic<size_t> answer_bytes_ = 0;
   std::mutex mutex_;
   std::vector<Task> tasks_;  // guarded by mutex_
 };

@@ -77,7 +77,7 @@ void Leader(const CorePtr& core, const v3electionpb::LeaderRequest& message, con
                                   origin = caller.origin](const Result<ViewPtr>& view) {
     if (!view.ok()) return reply.Fail(view.status());
     auto elected = FindElected(**view, name, origin);
-    if (!elected.ok()) return reply.Fail(Unmapped(elected.status()));
+    if (!elected.ok()) return reply.Fail(ReadFailure(elected.status()));
     if (!elected->has_value()) return reply.Fail(StatusOf(ApiError::kElectionNoLeader));
     v3electionpb::LeaderResponse response;
     *response.mutable_header() = core->Header((*view)->revision());

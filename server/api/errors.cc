@@ -145,6 +145,11 @@ Status TooManyRequests(const std::string& reason) {
 
 Status Unmapped(const Status& failure) { return Unknown(std::string(failure.message())); }
 
+Status ReadFailure(const Status& failure) {
+  if (failure.code() != Code::kDataLoss) return Unmapped(failure);
+  return Unavailable(std::string(failure.message()));
+}
+
 std::string GoErrorText(const Status& failure) {
   std::string name;
   bool begins_word = true;

@@ -81,6 +81,9 @@ enum class ApiError : uint8_t {
 // For errors that etcd's clients do not know, such as a failed disk: returns UNKNOWN with the
 // original message, as etcd does. INTERNAL would make some clients retry for ever.
 [[nodiscard]] Status Unmapped(const Status& failure);
+// For a failed read of the store. DATA_LOSS becomes UNAVAILABLE, so that the client tries again:
+// other members have the value, and this one fetches it from them. Other errors are unmapped.
+[[nodiscard]] Status ReadFailure(const Status& failure);
 // The failure as Go's gRPC library writes it: etcd's clients compare the reason for which a watch
 // is canceled with such texts.
 [[nodiscard]] std::string GoErrorText(const Status& failure);

@@ -1,5 +1,6 @@
 #include "server/api/key_watcher.h"
 
+#include <optional>
 #include <utility>
 
 namespace keel::api {
@@ -29,11 +30,13 @@ void KeyWatcher::OnReady(int64_t watch_id) { ready_ |= watch_id == number_; }
 void KeyWatcher::Pump() {
   while (ready_ && !pulling_ && !watcher_.IsNone()) {
     ready_ = false;
-    if (dispatcher_->hub().NeedsDisk(watcher_)) {
+    std::optional<kv::Pulled> pulled =
+        dispatcher_->hub().PullFromMemory(watcher_, *dispatcher_->core()->view(), kPullBytesMax);
+    if (!pulled.has_value()) {
       pulling_ = true;
       return dispatcher_->PullOnPool(watcher_, kPullBytesMax);
     }
-    OnPullResult(dispatcher_->hub().Pull(watcher_, *dispatcher_->core()->view(), kPullBytesMax));
+    OnPullResult(std::move(*pulled));
   }
 }
 

@@ -1,4 +1,7 @@
-#include <algorithm>
+#include <google/protobuf/arena.h>
+
+#include <memory>
+#include <optional>
 #include <utility>
 
 #include "api/etcdserverpb/kv.pb.h"
@@ -9,7 +12,7 @@
 #include "kv/mvcc/validate.h"
 #include "server/api/add_services.h"
 #include "server/api/methods.h"
-#include "server/api/piece_stream.h"
+#include "server/api/range_scan.h"
 #include "server/api/scan_queue.h"
 #include "server/api/translate.h"
 
@@ -19,40 +22,53 @@ namespace pb = etcdserverpb;
 
 namespace {
 
-// How to read a request: whether an old state is good enough, and on which executor.
-struct Reading {
-  bool serializable = false;
-  Core::Where where = Core::Where::kPool;
-};
-
-// Calls `answer` once with a view, on the executor that `how` names, perhaps at once.
+// Calls `answer` on the transport, perhaps at once, with a view that is new enough.
 template <class Answer>
-void Read(const CorePtr& core, const Reading& how, const Reply& reply, Answer answer) {
-  auto read = [core = core.get(), where = how.where, reply,
-               answer = std::move(answer)](const Result<ViewPtr>& view) mutable {
+void Read(const CorePtr& core, bool serializable, const Reply& reply, Answer answer) {
+  auto read = [reply, answer = std::move(answer)](const Result<ViewPtr>& view) mutable {
     if (!view.ok()) return reply.Fail(view.status());
-    if (where == Core::Where::kTransport) return answer(**view);
-    // A waiting scan keeps no view, which would keep deleted data on the disk.
-    core->scans().Add(reply, std::move(answer));
+    answer(**view);
   };
-  if (!how.serializable) return core->Read(Core::Where::kTransport, std::move(read), reply.trace());
+  if (!serializable) return core->Read(Core::Where::kTransport, std::move(read), reply.trace());
   if (Status why = core->CheckState(); !why.ok()) return reply.Fail(std::move(why));
   read(core->view());
 }
 
+// The scan gets its view when it starts, because a view keeps deleted data on the disk.
+void QueueScan(const CorePtr& core, bool serializable, const Reply& reply,
+               std::unique_ptr<Scan> scan) {
+  Read(core, serializable, reply,
+       [core, reply, scan = std::move(scan)](const kv::ReadView& /*view*/) mutable {
+         core->scans().Add(reply, std::move(scan));
+       });
+}
+
+void NoteRead(const CorePtr& core, const Reply& reply) {
+  if (!core->slow_requests().is_on()) return;
+  reply.trace()->NoteEnd(Trace::Stage::kRead, core->clock().MonotonicMs());
+}
+
 // ---- ranges ----
 
-// Must run where `view` may be read, because it can block on the disk.
-void AnswerRange(const CorePtr& core, const kv::ReadView& view, const kv::RangeRequest& request,
-                 const kv::Origin& origin, const Reply& reply) {
+// Runs first on the transport, where waiting for the disk would delay all clients. If the read
+// fails there, the pool repeats it with more effort. A read that has to wait for its value goes to
+// the end of the pool's queue once, so that the disk reads the values of many gets at the same
+// time.
+void AnswerSingleKey(const CorePtr& core, const kv::ReadView& view, kv::RangeRequest request,
+                     const kv::Origin& origin, const Reply& reply) {
   const kv::KvError refused =
       view.auth().CheckKeys(origin, request.keys, kv::AuthState::Access::kRead);
   if (refused != kv::KvError::kNone) return reply.Fail(StatusOf(refused));
   Result<kv::RangeResult> result = view.Range(request);
-  if (core->slow_requests().is_on()) {
-    reply.trace()->NoteEnd(Trace::Stage::kRead, core->clock().MonotonicMs());
+  if (!result.ok() && request.effort != kv::ReadEffort::kWait) {
+    request.effort =
+        request.effort == kv::ReadEffort::kCached ? kv::ReadEffort::kSearch : kv::ReadEffort::kWait;
+    return core->ToPool([core, request = std::move(request), origin, reply]() mutable {
+      AnswerSingleKey(core, *core->view(), std::move(request), origin, reply);
+    });
   }
-  if (!result.ok()) return reply.Fail(Unmapped(result.status()));
+  NoteRead(core, reply);
+  if (!result.ok()) return reply.Fail(ReadFailure(result.status()));
   if (result->error != kv::KvError::kNone) return reply.Fail(StatusOf(result->error));
   core->CountRead(1);
   pb::RangeResponse response;
@@ -61,25 +77,50 @@ void AnswerRange(const CorePtr& core, const kv::ReadView& view, const kv::RangeR
   reply.Send(response);
 }
 
+Result<kv::RangeRequest> AcceptRange(const CorePtr& core, pb::RangeRequest* message,
+                                     const Caller& caller, const Reply& reply) {
+  reply.trace()->SetKey(message->key());
+  if (!message->serializable()) {
+    KEEL_RETURN_IF_ERROR(core->CheckCaller(caller, Core::Learners::kRefused));
+  }
+  KEEL_ASSIGN_OR_RETURN(kv::RangeRequest request, ToRange(message));
+  KEEL_RETURN_IF_ERROR(StatusOf(kv::CheckRange(request)));
+  request.bytes_max = core->options().max_response_bytes;
+  return request;
+}
+
 void Range(const CorePtr& core, pb::RangeRequest& message, const Caller& caller,
            const Reply& reply) {
-  reply.trace()->SetKey(message.key());
-  const bool serializable = message.serializable();
-  if (!serializable) {
-    if (Status why = core->CheckCaller(caller, Core::Learners::kRefused); !why.ok()) {
-      return reply.Fail(std::move(why));
-    }
-  }
-  Result<kv::RangeRequest> request = ToRange(&message);
+  Result<kv::RangeRequest> request = AcceptRange(core, &message, caller, reply);
   if (!request.ok()) return reply.Fail(request.status());
-  if (const kv::KvError bad = kv::CheckRange(*request); bad != kv::KvError::kNone) {
-    return reply.Fail(StatusOf(bad));
+  if (!request->keys.IsSingle()) {
+    const auto format = reply.call().TakesParts() ? RangeFormat::kParts : RangeFormat::kWhole;
+    return QueueScan(core, message.serializable(), reply,
+                     MakeRangeScan(core.get(), std::move(*request), caller.origin, format));
   }
-  request->bytes_max = core->options().max_response_bytes;
-  const auto where = request->keys.IsSingle() ? Core::Where::kTransport : Core::Where::kPool;
-  Read(core, {.serializable = serializable, .where = where}, reply,
+  request->effort = kv::ReadEffort::kCached;
+  Read(core, message.serializable(), reply,
        [core, request = std::move(*request), origin = caller.origin,
-        reply](const kv::ReadView& view) { AnswerRange(core, view, request, origin, reply); });
+        reply](const kv::ReadView& view) mutable {
+         AnswerSingleKey(core, view, std::move(request), origin, reply);
+       });
+}
+
+// Refuses the same requests as etcd, with its messages.
+void RangeStream(const CorePtr& core, pb::RangeRequest& message, const Caller& caller,
+                 const Reply& reply) {
+  Result<kv::RangeRequest> request = AcceptRange(core, &message, caller, reply);
+  if (!request.ok()) return reply.Fail(request.status());
+  const bool by_key =
+      request->sort_order == kv::SortOrder::kAscend && request->sort_target == kv::SortTarget::kKey;
+  if (request->sort_order != kv::SortOrder::kNone && !by_key) {
+    return reply.Fail(Unimplemented("RangeStream does not support custom sort orders"));
+  }
+  if (kv::HasBounds(*request)) {
+    return reply.Fail(Unimplemented("RangeStream does not support revision filters"));
+  }
+  QueueScan(core, message.serializable(), reply,
+            MakeRangeScan(core.get(), std::move(*request), caller.origin, RangeFormat::kStream));
 }
 
 // ---- changes ----
@@ -97,11 +138,11 @@ std::string_view KeyOf(const pb::TxnRequest& message) {
 void Put(const CorePtr& core, pb::PutRequest& message, const Caller& caller, const Reply& reply) {
   reply.trace()->SetKey(message.key());
   core->Propose(caller, {.operation = ToPut(&message), .trace = reply.trace()},
-                [core, reply](Result<node::Applied> applied) {
+                [reply](Result<node::Applied> applied) {
                   if (!applied.ok()) return reply.Fail(applied.status());
                   kv::Outcome& outcome = applied->outcome;
                   pb::PutResponse response;
-                  *response.mutable_header() = core->Header(outcome.revision);
+                  *response.mutable_header() = reply.core().Header(outcome.revision);
                   Write(std::move(std::get<kv::PutResult>(outcome.answer)), &response);
                   reply.Send(response);
                 });
@@ -112,11 +153,11 @@ void DeleteRange(const CorePtr& core, pb::DeleteRangeRequest& message, const Cal
   reply.trace()->SetKey(message.key());
   core->Propose(caller,
                 {.operation = ToDeleteRange(&message), .essential = true, .trace = reply.trace()},
-                [core, reply](Result<node::Applied> applied) {
+                [reply](Result<node::Applied> applied) {
                   if (!applied.ok()) return reply.Fail(applied.status());
                   kv::Outcome& outcome = applied->outcome;
                   pb::DeleteRangeResponse response;
-                  *response.mutable_header() = core->Header(outcome.revision);
+                  *response.mutable_header() = reply.core().Header(outcome.revision);
                   Write(std::move(std::get<kv::DeleteRangeResult>(outcome.answer)), &response);
                   reply.Send(response);
                 });
@@ -127,18 +168,20 @@ void DeleteRange(const CorePtr& core, pb::DeleteRangeRequest& message, const Cal
 // A transaction with this many single-key reads or fewer is fast enough to run on the transport.
 constexpr uint64_t kTransportReadsMax = 4;
 
-void SendTxn(const Core& core, kv::Outcome&& outcome, const Reply& reply) {
-  pb::TxnResponse response;
+Payload EncodeTxn(const Core& core, kv::Outcome&& outcome) {
+  // The response has three small objects for each operation.
+  google::protobuf::Arena arena;
+  auto& response = *google::protobuf::Arena::CreateMessage<pb::TxnResponse>(&arena);
   *response.mutable_header() = core.Header(outcome.revision);
   Write(std::move(std::get<kv::TxnResult>(outcome.answer)), outcome.revision, &response);
-  reply.Send(response);
+  return net::SerializeMessage(response);
 }
 
 void ProposeTxn(const CorePtr& core, kv::TxnOp&& txn, const Caller& caller, const Reply& reply) {
   core->Propose(caller, {.operation = std::move(txn), .trace = reply.trace()},
-                [core, reply](Result<node::Applied> applied) {
+                [reply](Result<node::Applied> applied) {
                   if (!applied.ok()) return reply.Fail(applied.status());
-                  SendTxn(*core, std::move(applied->outcome), reply);
+                  reply.Send(EncodeTxn(reply.core(), std::move(applied->outcome)));
                 });
 }
 
@@ -151,21 +194,53 @@ uint64_t CountRanges(const kv::TxnResult& txn) {
   return ranges;
 }
 
-// Answers a read-only transaction. Must run where `view` may be read, because it can block on the
-// disk.
-void AnswerTxn(const CorePtr& core, const kv::ReadView& view, const kv::TxnOp& txn,
-               const kv::Origin& origin, const Reply& reply) {
+Result<Payload> EncodeReadTxn(Core* core, kv::Outcome&& outcome) {
+  KEEL_RETURN_IF_ERROR(StatusOf(outcome.error));
+  core->CountRead(CountRanges(std::get<kv::TxnResult>(outcome.answer)));
+  return EncodeTxn(*core, std::move(outcome));
+}
+
+void AnswerSmallTxn(const CorePtr& core, const kv::ReadView& view, const kv::TxnOp& txn,
+                    const kv::Origin& origin, const Reply& reply) {
   const kv::KvError refused = kv::AuthoriseReads(view.auth(), origin, txn);
   if (refused != kv::KvError::kNone) return reply.Fail(StatusOf(refused));
   auto outcome = kv::ReadTxn(view, txn, core->options().max_response_bytes);
-  if (core->slow_requests().is_on()) {
-    reply.trace()->NoteEnd(Trace::Stage::kRead, core->clock().MonotonicMs());
-  }
-  if (!outcome.ok()) return reply.Fail(Unmapped(outcome.status()));
-  if (outcome->error != kv::KvError::kNone) return reply.Fail(StatusOf(outcome->error));
-  core->CountRead(CountRanges(std::get<kv::TxnResult>(outcome->answer)));
-  SendTxn(*core, std::move(*outcome), reply);
+  NoteRead(core, reply);
+  if (!outcome.ok()) return reply.Fail(ReadFailure(outcome.status()));
+  Result<Payload> message = EncodeReadTxn(core.get(), std::move(*outcome));
+  if (!message.ok()) return reply.Fail(message.status());
+  reply.Send(std::move(*message));
 }
+
+// A read-only transaction over ranges or many keys. Its reply is collected in memory.
+class TxnScan final : public Scan {
+ public:
+  TxnScan(Core* core, kv::TxnOp txn, kv::Origin origin)
+      : core_(core), txn_(std::move(txn)), origin_(std::move(origin)) {}
+
+  [[nodiscard]] Status Start(const kv::ReadView& view) override {
+    reader_.emplace(view, txn_, core_->options().max_response_bytes);
+    return StatusOf(kv::AuthoriseReads(view.auth(), origin_, txn_));
+  }
+  [[nodiscard]] Status Continue(Slice* slice, Output* output) override {
+    while (!reader_->done()) {
+      if (slice->is_over()) return {};
+      const Result<size_t> bytes = reader_->Step();
+      if (!bytes.ok()) return ReadFailure(bytes.status());
+      slice->CountStep(*bytes);
+    }
+    KEEL_ASSIGN_OR_RETURN(Payload message, EncodeReadTxn(core_, reader_->TakeOutcome()));
+    output->EndWith(std::move(message));
+    return {};
+  }
+  [[nodiscard]] size_t held_bytes() const override { return reader_->held_bytes(); }
+
+ private:
+  Core* const core_;
+  const kv::TxnOp txn_;
+  const kv::Origin origin_;
+  std::optional<kv::TxnReader> reader_;
+};
 
 void Txn(const CorePtr& core, pb::TxnRequest& message, const Caller& caller, const Reply& reply) {
   reply.trace()->SetKey(KeyOf(message));
@@ -179,13 +254,13 @@ void Txn(const CorePtr& core, pb::TxnRequest& message, const Caller& caller, con
   }
   const kv::KvError bad = kv::ValidateTxn(*txn, {.txn_ops_max = core->options().max_txn_ops});
   if (bad != kv::KvError::kNone) return reply.Fail(StatusOf(bad));
-  const bool is_small = reads.single_keys && reads.count <= kTransportReadsMax;
-  Read(core,
-       {.serializable = IsSerializable(message),
-        .where = is_small ? Core::Where::kTransport : Core::Where::kPool},
-       reply,
+  if (!reads.single_keys || reads.count > kTransportReadsMax) {
+    return QueueScan(core, IsSerializable(message), reply,
+                     std::make_unique<TxnScan>(core.get(), std::move(*txn), caller.origin));
+  }
+  Read(core, IsSerializable(message), reply,
        [core, txn = std::move(*txn), origin = caller.origin, reply](const kv::ReadView& view) {
-         AnswerTxn(core, view, txn, origin, reply);
+         AnswerSmallTxn(core, view, txn, origin, reply);
        });
 }
 
@@ -219,8 +294,9 @@ void AddKv(const CorePtr& core, net::MethodTable* methods) {
   methods->AddUnary("/etcdserverpb.KV/Txn", Unary<pb::TxnRequest>(core, {}, Txn));
   methods->AddUnary("/etcdserverpb.KV/Compact",
                     Unary<pb::CompactionRequest>(core, {.access = Core::Access::kRoot}, Compact));
-  methods->AddStreaming("/etcdserverpb.KV/RangeStream",
-                        Streaming(core, {.learners = Core::Learners::kServed}, MakeRangeStream));
+  methods->AddUnary(
+      "/etcdserverpb.KV/RangeStream",
+      Unary<pb::RangeRequest>(core, {.learners = Core::Learners::kServed}, RangeStream));
 }
 
 }  // namespace keel::api

@@ -1,6 +1,8 @@
 #include <algorithm>
 #include <charconv>
 #include <iterator>
+#include <memory>
+#include <optional>
 #include <utility>
 #include <vector>
 
@@ -11,6 +13,7 @@
 #include "server/api/members.h"
 #include "server/api/methods.h"
 #include "server/api/piece_stream.h"
+#include "server/api/scan_queue.h"
 
 namespace keel::api {
 
@@ -111,8 +114,8 @@ void GetStatus(const CorePtr& core, const pb::StatusRequest& /*message*/, const 
       *response.mutable_header() = core->Header(core->view()->revision());
       response.set_version(std::string(kEtcdVersion));
       response.set_storageversion(std::string(kEtcdVersion));
-      // LevelDB reuses free space by itself, so a defragmentation would gain little. Both sizes are
-      // equal.
+      // A member frees garbage by itself, so nobody needs to decide on a defragmentation. Both
+      // sizes are equal.
       const auto bytes = static_cast<int64_t>(core->node().StateBytes());
       response.set_dbsize(bytes);
       response.set_dbsizeinuse(bytes);
@@ -130,7 +133,7 @@ void GetStatus(const CorePtr& core, const pb::StatusRequest& /*message*/, const 
   });
 }
 
-// LevelDB frees deleted data by itself, but only after some time. This does it at once.
+// A member frees deleted data by itself, but only after some time. This does it at once.
 void Defragment(const CorePtr& core, const pb::DefragmentRequest& /*message*/,
                 const Caller& /*caller*/, const Reply& reply) {
   core->node().Defragment(&core->bulk(), [reply](const Status& done) {
@@ -144,41 +147,72 @@ void Defragment(const CorePtr& core, const pb::DefragmentRequest& /*message*/,
 
 uint32_t Fold(uint64_t hash) { return static_cast<uint32_t>(hash ^ (hash >> 32)); }
 
+Payload EncodeHash(const kv::KeysHash& hash, const pb::ResponseHeader& header) {
+  pb::HashResponse response;
+  *response.mutable_header() = header;
+  response.set_hash(Fold(hash.hash));
+  return net::SerializeMessage(response);
+}
+
+Payload EncodeHashKv(const kv::KeysHash& hash, const pb::ResponseHeader& header) {
+  pb::HashKVResponse response;
+  *response.mutable_header() = header;
+  response.set_hash(Fold(hash.hash));
+  response.set_hash_revision(static_cast<int64_t>(hash.at.value()));
+  // -1 means that nothing was ever compacted.
+  response.set_compact_revision(
+      hash.compacted.IsNone() ? -1 : static_cast<int64_t>(hash.compacted.value()));
+  return net::SerializeMessage(response);
+}
+
+class HashScan final : public Scan {
+ public:
+  using Encode = Payload (*)(const kv::KeysHash&, const pb::ResponseHeader&);
+  HashScan(Core* core, Revision at, Histogram* durations, Encode encode)
+      : core_(core), at_(at), durations_(durations), encode_(encode) {}
+
+  [[nodiscard]] Status Start(const kv::ReadView& view) override {
+    began_us_ = core_->clock().MonotonicUs();
+    header_ = core_->Header(view.revision());
+    hasher_.emplace(view, at_);
+    return {};
+  }
+  [[nodiscard]] Status Continue(Slice* slice, Output* output) override {
+    while (!hasher_->done()) {
+      if (slice->is_over()) return {};
+      const Result<size_t> bytes = hasher_->Step();
+      if (!bytes.ok()) return ReadFailure(bytes.status());
+      slice->CountStep(*bytes);
+    }
+    durations_->Add(core_->clock().MonotonicUs() - began_us_);
+    KEEL_RETURN_IF_ERROR(StatusOf(hasher_->result().error));
+    output->EndWith(encode_(hasher_->result(), header_));
+    return {};
+  }
+
+ private:
+  Core* const core_;
+  const Revision at_;
+  Histogram* const durations_;
+  const Encode encode_;
+  uint64_t began_us_ = 0;
+  pb::ResponseHeader header_;
+  std::optional<kv::KeysHasher> hasher_;
+};
+
 void Hash(const CorePtr& core, const pb::HashRequest& /*message*/, const Caller& /*caller*/,
           const Reply& reply) {
   if (Status why = core->CheckState(); !why.ok()) return reply.Fail(std::move(why));
-  core->pool().Post([core, reply, view = core->view()] {
-    const uint64_t began_us = core->clock().MonotonicUs();
-    const Result<kv::KeysHash> hash = kv::HashKeys(*view, Revision());
-    core->counts().hashes.Add(core->clock().MonotonicUs() - began_us);
-    if (!hash.ok()) return reply.Fail(Unmapped(hash.status()));
-    pb::HashResponse response;
-    *response.mutable_header() = core->Header(view->revision());
-    response.set_hash(Fold(hash->hash));
-    reply.Send(response);
-  });
+  core->scans().Add(reply, std::make_unique<HashScan>(core.get(), Revision(),
+                                                      &core->counts().hashes, EncodeHash));
 }
 
 void HashKv(const CorePtr& core, const pb::HashKVRequest& message, const Caller& /*caller*/,
             const Reply& reply) {
   if (Status why = core->CheckState(); !why.ok()) return reply.Fail(std::move(why));
   const Revision at(static_cast<uint64_t>(std::max<int64_t>(message.revision(), 0)));
-  core->pool().Post([core, reply, at, view = core->view()] {
-    const uint64_t began_us = core->clock().MonotonicUs();
-    const Result<kv::KeysHash> hash = kv::HashKeys(*view, at);
-    core->counts().revision_hashes.Add(core->clock().MonotonicUs() - began_us);
-    if (!hash.ok()) return reply.Fail(Unmapped(hash.status()));
-    if (hash->error != kv::KvError::kNone) return reply.Fail(StatusOf(hash->error));
-    pb::HashKVResponse response;
-    *response.mutable_header() = core->Header(view->revision());
-    response.set_hash(Fold(hash->hash));
-    response.set_hash_revision(static_cast<int64_t>(hash->at.value()));
-    // -1 means that nothing was ever compacted.
-    const Revision compacted = hash->compacted;
-    response.set_compact_revision(compacted.IsNone() ? -1
-                                                     : static_cast<int64_t>(compacted.value()));
-    reply.Send(response);
-  });
+  core->scans().Add(reply, std::make_unique<HashScan>(
+                               core.get(), at, &core->counts().revision_hashes, EncodeHashKv));
 }
 
 // ---- leadership ----

@@ -1,8 +1,11 @@
 #include "server/api/methods.h"
 
+#include <google/protobuf/arena.h>
 #include <google/protobuf/io/coded_stream.h>
 #include <google/protobuf/wire_format_lite.h>
 
+#include <array>
+#include <cstddef>
 #include <string_view>
 
 namespace keel::api {
@@ -44,6 +47,21 @@ Status CheckFieldCount(const google::protobuf::Message& prototype, std::string_v
 
 }  // namespace
 
+// Holds a parsed request in an arena, because a transaction consists of hundreds of small objects.
+class ParsedRequest {
+ public:
+  explicit ParsedRequest(const google::protobuf::Message& prototype)
+      : arena_(first_block_.data(), first_block_.size()), message_(prototype.New(&arena_)) {}
+
+  [[nodiscard]] google::protobuf::Message* message() const { return message_; }
+
+ private:
+  // This is enough for a request about one key.
+  alignas(std::max_align_t) std::array<char, 512> first_block_;
+  google::protobuf::Arena arena_;
+  google::protobuf::Message* const message_;
+};
+
 // One unary call, from its request to its reply. Belongs to the transport's executor.
 class UnaryCall final : public AdmissionQueue::Request,
                         public std::enable_shared_from_this<UnaryCall> {
@@ -70,7 +88,7 @@ class UnaryCall final : public AdmissionQueue::Request,
     if (Status why = core().CheckCaller(caller_, method_->rules.learners); !why.ok()) {
       return call_.Finish(std::move(why));
     }
-    const ViewPtr now = core().view();
+    const ViewPtr now = core().CachedView();
     if (!core().IsBehind(*now, caller_)) return Admit(*now, bytes);
     core().Read(Core::Where::kTransport, [self = shared_from_this(),
                                           copy = std::string(bytes)](const Result<ViewPtr>& view) {
@@ -80,8 +98,9 @@ class UnaryCall final : public AdmissionQueue::Request,
 
   void Start() override {
     if (has_waited_ && !IsWanted()) return End(Cancelled("the client left before its turn"));
-    const std::unique_ptr<google::protobuf::Message> request = std::move(request_);
-    std::exchange(method_, nullptr)->handle(core_, *request, caller_, Reply(shared_from_this()));
+    const std::unique_ptr<ParsedRequest> request = std::move(request_);
+    std::exchange(method_, nullptr)
+        ->handle(core_, *request->message(), caller_, Reply(shared_from_this()));
   }
   void Refuse(Status why) override {
     call_.Finish(why);
@@ -108,19 +127,21 @@ class UnaryCall final : public AdmissionQueue::Request,
     Status why = core().Authorise(now, method_->rules.access, &caller_);
     size_bytes_ = bytes.size();
     if (why.ok()) why = CheckFieldCount(*method_->prototype, bytes, core().options().max_txn_ops);
+    google::protobuf::Message* message = nullptr;
     if (why.ok() || size_bytes_ <= kRefusedParseBytesMax) {
-      request_.reset(method_->prototype->New());
-      if (Status bad = net::ParseInto(bytes, request_.get()); !bad.ok()) {
+      request_ = std::make_unique<ParsedRequest>(*method_->prototype);
+      message = request_->message();
+      if (Status bad = net::ParseInto(bytes, message); !bad.ok()) {
         return call_.Finish(std::move(bad));
       }
     }
-    accounting_ = Accounting(&core(), caller_, request_.get());
+    accounting_ = Accounting(&core(), caller_, message);
     if (why.ok()) why = accounting_.CountRequest(size_bytes_);
     if (!why.ok()) return Refuse(std::move(why));
     // Identify the client by both its address and its connection id: clients of the JSON gateway
     // share one connection id, and clients of a Unix socket share one address.
     connection_ = std::hash<std::string>()(caller_.address) ^ call_.id().connection.value();
-    queue_ = &core().admission(method_->info->Classify(*request_).lane);
+    queue_ = &core().admission(method_->info->Classify(*message).lane);
     queue_->Add({.user = caller_.origin.user,
                  .connection = connection_,
                  .size_bytes = size_bytes_,
@@ -143,7 +164,7 @@ class UnaryCall final : public AdmissionQueue::Request,
   const uint64_t deadline_us_;
   Caller caller_;
   Trace trace_;
-  std::unique_ptr<google::protobuf::Message> request_;  // null once the handler has run
+  std::unique_ptr<ParsedRequest> request_;  // null once the handler has run
   uint64_t connection_ = 0;
   size_t size_bytes_ = 0;
   size_t reply_bytes_ = 0;
@@ -153,8 +174,11 @@ class UnaryCall final : public AdmissionQueue::Request,
 };
 
 void Reply::Send(const google::protobuf::Message& response) const {
+  Send(net::SerializeMessage(response));
+}
+
+void Reply::Send(Payload message) const {
   Core& core = call_->core();
-  Payload message = net::SerializeMessage(response);
   call_->reply_bytes_ = message.size();
   if (core.transport().IsCurrent()) return call_->Answer(std::move(message));
   const auto bytes = static_cast<ptrdiff_t>(message.size());
@@ -173,9 +197,21 @@ void Reply::Fail(Status status) const {
 
 bool Reply::IsWanted() const { return call_->IsWanted(); }
 
-bool Reply::IsSending() const { return call_->call_.IsSending(); }
+const net::ServerCall& Reply::call() const { return call_->call_; }
 
-bool Reply::CheckClientReads() const { return call_->call_.CheckClientReads(); }
+net::WriteResult Reply::Write(const Payload& piece) const {
+  const net::WriteResult result = call_->call_.Write(piece);
+  if (result == net::WriteResult::kMore || result == net::WriteResult::kFull) {
+    call_->accounting_.CountReply(piece.size());
+    call_->reply_bytes_ = piece.size();
+  }
+  return result;
+}
+
+void Reply::Finish() const {
+  call_->call_.Finish(Status());
+  call_->End({});
+}
 
 size_t Reply::LeaveAdmission() const {
   call_->queue_->Finish(call_.get());
@@ -185,6 +221,8 @@ size_t Reply::LeaveAdmission() const {
 size_t Reply::size_bytes() const { return call_->reply_bytes_; }
 
 uint64_t Reply::connection() const { return call_->connection_; }
+
+Core& Reply::core() const { return call_->core(); }
 
 Trace* Reply::trace() const { return call_->trace(); }
 

@@ -19,17 +19,20 @@ namespace keel::api {
 
 class UnaryCall;
 
-// Sends the reply of one unary call; its handler must send one. It can be copied, and any role may
-// use it. The caller's thread encodes the message.
+// Sends the reply of a call with one request; its handler must send one. It can be copied, and any
+// role may use it. The caller's thread encodes the message.
 class Reply {
  public:
   explicit Reply(std::shared_ptr<UnaryCall> call) : call_(std::move(call)) {}
 
   void Send(const google::protobuf::Message& response) const;
+  void Send(Payload message) const;
   void Fail(Status status) const;
-  // The size of the message that was sent, or 0.
+  // The size of the last message or piece that was sent, or 0.
   [[nodiscard]] size_t size_bytes() const;
   [[nodiscard]] uint64_t connection() const;
+  // The Core lives as long as any copy of this Reply.
+  [[nodiscard]] Core& core() const;
   // The trace lives as long as any copy of this Reply. Only the role that currently handles the
   // call may use it.
   [[nodiscard]] Trace* trace() const;
@@ -37,9 +40,11 @@ class Reply {
   // ---- only on the transport ----
   // Returns false if the client no longer waits for the reply.
   [[nodiscard]] bool IsWanted() const;
-  // Returns whether the reply waits for the client to read it.
-  [[nodiscard]] bool IsSending() const;
-  [[nodiscard]] bool CheckClientReads() const;
+  // Gives access to flow control. The call must be written to and ended through this Reply.
+  [[nodiscard]] const net::ServerCall& call() const;
+  // Sends one of several messages, or a part of the one message. Finish follows the last piece.
+  [[nodiscard]] net::WriteResult Write(const Payload& piece) const;
+  void Finish() const;
   // Frees the request's capacity in the admission queue, and returns the request's size in bytes.
   [[nodiscard]] size_t LeaveAdmission() const;
 

@@ -12,6 +12,8 @@ namespace {
 constexpr size_t kAheadBytesMax = size_t{1} << 20;
 // The second read starts while the result of the first is on its way to the transport.
 constexpr int kReadsMax = 2;
+// The source's view keeps deleted data on the disk, so a client may not pause for longer.
+constexpr uint64_t kPieceStallUs = 120 * kUsPerSecond;
 
 }  // namespace
 
@@ -22,6 +24,7 @@ PieceStream::PieceStream(CorePtr core, net::ServerCall call, Options options)
 
 PieceStream::~PieceStream() {
   core_->Remove(this);
+  core_->transport().Cancel(stall_timer_);
   *alive_ = false;
 }
 
@@ -48,6 +51,7 @@ void PieceStream::OnHalfClose() {
 
 void PieceStream::OnWritable() {
   writable_ = true;
+  core_->transport().Cancel(std::exchange(stall_timer_, {}));
   Flush();
 }
 
@@ -107,6 +111,16 @@ void PieceStream::Flush() {
   }
   ReadAhead();
   if (last_ && outbox_.empty() && !ended_) End(Status());
+  if (!writable_ && !ended_ && stall_timer_.IsNone()) WatchProgress();
+}
+
+void PieceStream::WatchProgress() {
+  stall_timer_ = core_->transport().PostAfter(kPieceStallUs, [alive = alive_, this] {
+    if (!*alive || ended_) return;
+    stall_timer_ = TimerId();
+    work_.reset();
+    End(Unavailable("the client has not read its reply for two minutes"));
+  });
 }
 
 }  // namespace keel::api

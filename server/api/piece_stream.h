@@ -57,6 +57,8 @@ class PieceStream final : public net::CallHandler, public OpenStream {
   void ReadAhead();
   void OnPiece(Result<PieceSource::Piece> piece);
   void Flush();
+  // Ends the call if the client takes nothing for two minutes.
+  void WatchProgress();
 
   const CorePtr core_;
   const net::ServerCall call_;
@@ -71,6 +73,7 @@ class PieceStream final : public net::CallHandler, public OpenStream {
   std::shared_ptr<Work> work_;
   std::deque<Payload> outbox_;
   size_t outbox_bytes_ = 0;
+  TimerId stall_timer_;
   bool requested_ = false;
   bool writable_ = true;
   int reads_ = 0;  // reads that have been posted and have not returned yet
@@ -78,10 +81,7 @@ class PieceStream final : public net::CallHandler, public OpenStream {
   bool ended_ = false;
 };
 
-// These create the handlers of KV.RangeStream and Maintenance.Snapshot.
-[[nodiscard]] std::unique_ptr<net::CallHandler> MakeRangeStream(const CorePtr& core,
-                                                                net::ServerCall call,
-                                                                const Caller& caller);
+// Creates the handler of Maintenance.Snapshot.
 [[nodiscard]] std::unique_ptr<net::CallHandler> MakeSnapshotStream(const CorePtr& core,
                                                                    net::ServerCall call,
                                                                    const Caller& caller);

@@ -105,7 +105,7 @@ void QueueWaiter::Poll() {
     request.max_create = self->revision_.Prev();
     request.keys_only = true;
     Result<kv::RangeResult> found = view->Range(request);
-    const auto own = view->Get(self->key_, view->revision());
+    const auto own = view->Get(self->key_, view->revision(), false);
     const bool has_key = own.ok() && own->has_value() && (*own)->create == self->revision_;
     auto before = std::make_shared<Result<std::string>>(
         found.ok() ? Result<std::string>(found->kvs.empty() ? "" : found->kvs.front().key)

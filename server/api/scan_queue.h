@@ -1,38 +1,42 @@
-// Runs reads of many keys on the pool, but only as fast as their clients take the replies.
+// Starts scans, but only as fast as their clients take the replies.
 //
-// A request of a few bytes can cause a reply of many megabytes. So the scans of a connection run in
-// short turns, between those of other connections, and wait while its earlier replies are unsent.
-// A scan whose client has left is skipped. Belongs to the transport's executor.
+// A request of a few bytes can cause a reply of many megabytes. So the scans of a connection start
+// on the pool in short turns, between those of other connections, and wait while its earlier
+// replies are unsent. Most scans end within their turn; the others move on to LongScans. A scan
+// whose client has left is skipped. Belongs to the transport's executor.
 #pragma once
 
 #include <deque>
-#include <functional>
 #include <memory>
 #include <unordered_map>
 #include <vector>
 
 #include "net/token_bucket.h"
-#include "server/api/methods.h"
+#include "server/api/long_scans.h"
 
 namespace keel::api {
 
-class ScanQueue {
+class ScanQueue final : private LongScans::Owner {
  public:
-  explicit ScanQueue(Core* core) : core_(core) {}
+  // `executors` continue the long scans; if there is none, the pool does.
+  ScanQueue(Core* core, const std::vector<Executor*>& executors)
+      : core_(core), long_scans_(core, executors, this) {}
 
-  // Calls `answer` on the pool, with the newest view at that time. It must send `reply`.
-  void Add(const Reply& reply, std::function<void(const kv::ReadView&)> answer);
+  // Starts `scan` with the newest view at that time, and sends its output to `reply`.
+  void Add(const Reply& reply, std::unique_ptr<Scan> scan);
 
  private:
-  struct Scan {
+  struct Waiter {
     Reply reply;
-    std::function<void(const kv::ReadView&)> answer;
+    std::unique_ptr<ScanWork> work;
     size_t parked_bytes = 0;  // not 0 if the scan has given up its room in the admission queue
   };
-  // A connection exists while it has either a turn on the pool or a timer.
+  // A connection exists while it has a turn on the pool, a timer or a long scan.
   struct Connection {
-    std::deque<Scan> scans;
+    std::deque<Waiter> waiters;
     std::vector<Reply> unsent;
+    size_t long_scans = 0;
+    bool has_turn = false;
     uint64_t began_us = 0;
     uint64_t pause_us = 0;
     TimerId timer;
@@ -41,10 +45,18 @@ class ScanQueue {
   void Continue(uint64_t id);
   [[nodiscard]] bool TryAdmitTurn(const Connection& connection);
   void StartTurn(uint64_t id, Connection* connection);
-  void EndTurn(uint64_t id, std::vector<Scan> turn, size_t answered);
-  void Park(Connection* connection);
+  // Runs on the pool. Returns the number of scans that have started.
+  [[nodiscard]] static size_t RunTurn(const Core& core, const ViewPtr& view,
+                                      std::vector<Waiter>* turn);
+  void EndTurn(uint64_t id, std::vector<Waiter> turn, size_t started);
+  void ParkWaiters(Connection* connection);
+
+  // ---- LongScans::Owner ----
+  [[nodiscard]] size_t Park(const Reply& reply) override;
+  void OnEnded(const Reply& reply, size_t parked_bytes) override;
 
   Core* const core_;
+  LongScans long_scans_;
   std::unordered_map<uint64_t, Connection> connections_;
   size_t parked_bytes_ = 0;
   net::TokenBucket unverified_turns_{{.burst = 1, .per_second = 1}};

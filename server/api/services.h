@@ -32,8 +32,8 @@ struct ServiceOptions {
   uint64_t watch_progress_interval_ms = 600'000;  // 0: this default; values below 100 become 100
   uint64_t election_timeout_ms = 1'000;           // the shortest lease is 1.5 times as long
   uint64_t quota_bytes = 0;                       // --quota-backend-bytes, which Status reports
-  // Largest total size of the keys and values in one response. Beyond it the call fails, and the
-  // error tells the client to set a limit.
+  // Largest total size of the keys and values in a response that must be complete in memory. Beyond
+  // it the call fails, and the error tells the client to set a limit.
   size_t max_response_bytes = size_t{512} << 20;
   // Unary calls that take this long are logged and counted; 0: none.
   uint64_t slow_request_ms = 300;
@@ -69,7 +69,9 @@ class Services {
     node::Node* node = nullptr;
     const Clock* clock = nullptr;
     Executor* transport = nullptr;  // runs the handlers and sends the responses
-    Executor* pool = nullptr;       // for blocking work: large ranges and hashes
+    Executor* pool = nullptr;       // for short work that may block
+    // Continue ranges and hashes that take more than one slice; none: use the pool.
+    std::vector<Executor*> scans = {};
     // Hashes passwords; null: use the pool.
     Executor* logins = nullptr;
     // For long work with low priority, such as snapshots; null: use the pool.

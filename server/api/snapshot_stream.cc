@@ -43,7 +43,7 @@ class SnapshotSource : public PieceSource {
 
   [[nodiscard]] Result<Piece> Next() override {
     Result<std::string> chunk = reader_.Next();
-    if (!chunk.ok()) return Unmapped(chunk.status());
+    if (!chunk.ok()) return ReadFailure(chunk.status());
     Piece piece;
     piece.last = chunk->empty();
     Add(*chunk, &piece);

@@ -2,6 +2,7 @@
 
 #include <limits>
 #include <utility>
+#include <vector>
 
 #include "server/api/errors.h"
 
@@ -16,26 +17,36 @@ uint64_t Natural(int64_t number) { return number > 0 ? static_cast<uint64_t>(num
 
 int64_t Signed(uint64_t number) { return static_cast<int64_t>(number); }
 
-Result<kv::RequestOp> ToRequestOp(pb::RequestOp* from) {
-  switch (from->request_case()) {
-    case pb::RequestOp::kRequestRange: {
-      KEEL_ASSIGN_OR_RETURN(kv::RangeRequest range, ToRange(from->mutable_request_range()));
-      return kv::RequestOp(std::move(range));
+// Builds each operation in its place, because moving the variant is expensive.
+Status ToRequestOps(google::protobuf::RepeatedPtrField<pb::RequestOp>* from,
+                    std::vector<kv::RequestOp>* to) {
+  to->reserve(static_cast<size_t>(from->size()));
+  for (pb::RequestOp& op : *from) {
+    switch (op.request_case()) {
+      case pb::RequestOp::kRequestRange: {
+        KEEL_ASSIGN_OR_RETURN(kv::RangeRequest range, ToRange(op.mutable_request_range()));
+        to->emplace_back(std::move(range));
+        break;
+      }
+      case pb::RequestOp::kRequestPut:
+        to->emplace_back(ToPut(op.mutable_request_put()));
+        break;
+      case pb::RequestOp::kRequestDeleteRange:
+        to->emplace_back(ToDeleteRange(op.mutable_request_delete_range()));
+        break;
+      case pb::RequestOp::kRequestTxn: {
+        KEEL_ASSIGN_OR_RETURN(kv::TxnOp txn, ToTxn(op.mutable_request_txn()));
+        kv::NestedTxn nested;
+        nested.txn.push_back(std::move(txn));
+        to->emplace_back(std::move(nested));
+        break;
+      }
+      case pb::RequestOp::REQUEST_NOT_SET:
+        to->emplace_back();
+        break;
     }
-    case pb::RequestOp::kRequestPut:
-      return kv::RequestOp(ToPut(from->mutable_request_put()));
-    case pb::RequestOp::kRequestDeleteRange:
-      return kv::RequestOp(ToDeleteRange(from->mutable_request_delete_range()));
-    case pb::RequestOp::kRequestTxn: {
-      KEEL_ASSIGN_OR_RETURN(kv::TxnOp txn, ToTxn(from->mutable_request_txn()));
-      kv::NestedTxn nested;
-      nested.txn.push_back(std::move(txn));
-      return kv::RequestOp(std::move(nested));
-    }
-    case pb::RequestOp::REQUEST_NOT_SET:
-      break;
   }
-  return kv::RequestOp();
+  return {};
 }
 
 // Sets the number of a comparison. The store's numbers are never negative, so a comparison with a
@@ -179,9 +190,7 @@ Result<kv::RangeRequest> ToRange(pb::RangeRequest* from) {
 }
 
 kv::PutOp ToPut(pb::PutRequest* from) {
-  kv::PutOp to;
-  to.key = std::move(*from->mutable_key());
-  to.value = std::move(*from->mutable_value());
+  kv::PutOp to{.key = std::move(*from->mutable_key()), .value = std::move(*from->mutable_value())};
   to.lease = kv::LeaseId(static_cast<uint64_t>(from->lease()));
   to.prev_kv = from->prev_kv();
   to.ignore_value = from->ignore_value();
@@ -205,14 +214,8 @@ Result<kv::TxnOp> ToTxn(pb::TxnRequest* from) {
     KEEL_ASSIGN_OR_RETURN(kv::Compare translated, ToCompare(&compare));
     to.compares.push_back(std::move(translated));
   }
-  for (pb::RequestOp& op : *from->mutable_success()) {
-    KEEL_ASSIGN_OR_RETURN(kv::RequestOp translated, ToRequestOp(&op));
-    to.success.push_back(std::move(translated));
-  }
-  for (pb::RequestOp& op : *from->mutable_failure()) {
-    KEEL_ASSIGN_OR_RETURN(kv::RequestOp translated, ToRequestOp(&op));
-    to.failure.push_back(std::move(translated));
-  }
+  KEEL_RETURN_IF_ERROR(ToRequestOps(from->mutable_success(), &to.success));
+  KEEL_RETURN_IF_ERROR(ToRequestOps(from->mutable_failure(), &to.failure));
   return to;
 }
 

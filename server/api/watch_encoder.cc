@@ -12,40 +12,37 @@ namespace {
 
 // Encodes an event as a field of a WatchResponse, by encoding a response that contains only this
 // event. Encoded fields can be concatenated into a larger message.
-std::string FieldOf(const kv::Event& event, const std::optional<kv::KeyValue>& previous) {
+std::string FieldOf(const kv::Event& event, const kv::KeyValue* previous) {
   pb::WatchResponse carrier;
   mvccpb::Event* to = carrier.add_events();
   to->set_type(event.kind == kv::EventKind::kPut ? mvccpb::Event::PUT : mvccpb::Event::DELETE);
   Write(event.kv, to->mutable_kv());
-  if (previous.has_value()) Write(*previous, to->mutable_prev_kv());
+  if (previous != nullptr) Write(*previous, to->mutable_prev_kv());
   return carrier.SerializeAsString();
 }
 
 }  // namespace
 
-const std::string& WatchEncoder::EventOf(const std::shared_ptr<const kv::RevisionEvents>& revision,
-                                         uint32_t at) {
-  auto found = cache_.find(revision.get());
-  if (found == cache_.end()) {
-    while (bytes_ > options_.cache_bytes_max && !order_.empty()) {
-      const auto oldest = cache_.find(order_.front());
-      bytes_ -= oldest->second.bytes;
-      cache_.erase(oldest);
-      order_.pop_front();
-    }
-    CachedEvents kept{.revision = revision, .events = {}};
-    kept.events.resize(revision->events.size());
-    found = cache_.emplace(revision.get(), std::move(kept)).first;
-    order_.push_back(revision.get());
+size_t WatchEncoder::CachedEvent::size_bytes() const {
+  constexpr size_t kMapNodeBytes = 96;
+  return sizeof(CachedEvent) + kMapNodeBytes + key.capacity() + field.capacity();
+}
+
+const std::string& WatchEncoder::EventOf(const kv::Event& event, const kv::KeyValue* previous) {
+  const EventId id{
+      .revision = event.kv.mod, .key = event.kv.key, .has_previous = previous != nullptr};
+  if (const auto found = cache_.find(id); found != cache_.end()) return found->second->field;
+  while (bytes_ > options_.cache_bytes_max) {
+    bytes_ -= events_.front().size_bytes();
+    cache_.erase(events_.front().id);
+    events_.pop_front();
   }
-  CachedEvents& kept = found->second;
-  std::string& event = kept.events[at];
-  if (event.empty()) {
-    event = FieldOf(revision->events[at], std::nullopt);
-    kept.bytes += event.size();
-    bytes_ += event.size();
-  }
-  return event;
+  CachedEvent& cached = events_.emplace_back(
+      CachedEvent{.key = event.kv.key, .id = id, .field = FieldOf(event, previous)});
+  cached.id.key = cached.key;
+  cache_.emplace(cached.id, &cached);
+  bytes_ += cached.size_bytes();
+  return cached.field;
 }
 
 std::vector<Payload> WatchEncoder::Encode(const pb::WatchResponse& head,
@@ -71,13 +68,8 @@ std::vector<Payload> WatchEncoder::Encode(const pb::WatchResponse& head,
   };
   for (const kv::WatchedRevision& watched : revisions) {
     for (size_t i = 0; i < watched.picked.size(); ++i) {
-      const uint32_t at = watched.picked[i];
-      const bool has_previous = i < watched.previous.size() && watched.previous[i].has_value();
-      if (has_previous) {
-        add(FieldOf(watched.revision->events[at], watched.previous[i]));
-      } else {
-        add(EventOf(watched.revision, at));
-      }
+      const kv::KeyValue* previous = watched.previous.empty() ? nullptr : watched.previous[i].get();
+      add(EventOf(watched.revision->events[watched.picked[i]], previous));
     }
   }
   responses.push_back(Payload::Of(whole_head + events));

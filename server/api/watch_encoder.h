@@ -6,8 +6,8 @@
 #pragma once
 
 #include <deque>
-#include <memory>
 #include <string>
+#include <string_view>
 #include <unordered_map>
 #include <vector>
 
@@ -30,21 +30,37 @@ class WatchEncoder {
   [[nodiscard]] std::vector<Payload> Encode(const etcdserverpb::WatchResponse& head,
                                             const std::vector<kv::WatchedRevision>& revisions,
                                             bool fragment);
+  // Returns the memory of the cache, which exceeds its limit by at most one event.
+  [[nodiscard]] size_t cache_bytes() const { return bytes_; }
 
  private:
-  struct CachedEvents {
-    // Owns the revision, so that its address, the key of the cache, cannot be reused.
-    std::shared_ptr<const kv::RevisionEvents> revision;
-    std::vector<std::string> events;
-    size_t bytes = 0;
+  // A revision changes each key at most once.
+  struct EventId {
+    Revision revision;
+    std::string_view key;
+    bool has_previous = false;
+
+    friend bool operator==(const EventId&, const EventId&) = default;
   };
-  // Returns the event encoded as a field of a response.
-  [[nodiscard]] const std::string& EventOf(
-      const std::shared_ptr<const kv::RevisionEvents>& revision, uint32_t at);
+  struct Hash {
+    size_t operator()(const EventId& id) const {
+      return std::hash<std::string_view>()(id.key) + 2 * id.revision.value() + id.has_previous;
+    }
+  };
+  // Holds only copies, so that it keeps no revision in memory.
+  struct CachedEvent {
+    std::string key;
+    EventId id;  // points to `key`
+    std::string field;
+
+    [[nodiscard]] size_t size_bytes() const;
+  };
+  // Returns the event encoded as a field of a response. `previous` may be null.
+  [[nodiscard]] const std::string& EventOf(const kv::Event& event, const kv::KeyValue* previous);
 
   const Options options_;
-  std::unordered_map<const kv::RevisionEvents*, CachedEvents> cache_;
-  std::deque<const kv::RevisionEvents*> order_;
+  std::deque<CachedEvent> events_;  // oldest first
+  std::unordered_map<EventId, const CachedEvent*, Hash> cache_;
   size_t bytes_ = 0;
 };
 

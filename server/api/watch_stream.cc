@@ -1,6 +1,7 @@
 #include "server/api/watch_stream.h"
 
 #include <algorithm>
+#include <optional>
 #include <utility>
 
 #include "net/services/proto_call.h"
@@ -250,7 +251,10 @@ void WatchStream::PullNext(ViewPtr* view) {
   const auto found = watchers_.find(id);
   if (found == watchers_.end() || !found->second.queued) return;
   Watcher& watcher = found->second;
-  if (dispatcher_->hub().NeedsDisk(watcher.hub)) {
+  if (*view == nullptr) *view = core_->view();
+  std::optional<kv::Pulled> pulled =
+      dispatcher_->hub().PullFromMemory(watcher.hub, **view, kStreamPullBytesMax);
+  if (!pulled.has_value()) {
     if (pool_busy_) return disk_queue_.push_back(id);
     watcher.queued = false;
     watcher.pulling = true;
@@ -258,11 +262,9 @@ void WatchStream::PullNext(ViewPtr* view) {
     return dispatcher_->PullOnPool(watcher.hub, kStreamPullBytesMax);
   }
   watcher.queued = false;
-  if (*view == nullptr) *view = core_->view();
-  Result<kv::Pulled> pulled = dispatcher_->hub().Pull(watcher.hub, **view, kStreamPullBytesMax);
-  // There are events after the view, so the next pull must take a newer one.
-  if (pulled.ok() && !pulled->synced) view->reset();
-  Deliver(id, &watcher, std::move(pulled));
+  // There may be events after the view, so the next pull must take a newer one.
+  if (!pulled->synced) view->reset();
+  Deliver(id, &watcher, std::move(*pulled));
 }
 
 void WatchStream::FreePool() {
@@ -282,7 +284,7 @@ void WatchStream::OnPulled(int64_t watch_id, Result<kv::Pulled> pulled) {
 }
 
 void WatchStream::Deliver(int64_t watch_id, Watcher* watcher, Result<kv::Pulled> pulled) {
-  if (!pulled.ok()) return End(Unmapped(pulled.status()));
+  if (!pulled.ok()) return End(ReadFailure(pulled.status()));
   CancelForbidden(*core_->view());
   if (!watchers_.contains(watch_id)) return;
   if (!pulled->revisions.empty()) {

@@ -4,6 +4,14 @@
 
 namespace keel::node {
 
+namespace {
+
+// A member waits half a minute for the repair of a value that an entry needs.
+constexpr uint64_t kRepairRetryUs = 200'000;
+constexpr int kRepairRetriesMax = 150;
+
+}  // namespace
+
 ApplyLoop::ApplyLoop(Options options)
     : options_(std::move(options)),
       leases_({.apply = options_.roles.apply,
@@ -69,6 +77,10 @@ void ApplyLoop::QueryLease(const LeaseRequest& request, LeaseQueryDone done) {
   // every lease that a client knows is found.
   options_.roles.apply->Post([this, request, reply = std::move(reply)]() mutable {
     options_.roles.apply->Post([this, request, reply = std::move(reply)]() mutable {
+      // Entries wait for a repair, so this member may not know the lease yet. The sender asks
+      // again.
+      if (!damage_.ok() && !machine_->store().leases().Contains(request.lease))
+        return std::move(reply)(LeaseQueryResult{});
       if (request.renews) return leases_.Renew(request.lease, std::move(reply));
       std::move(reply)(leases_.Remaining(request.lease));
     });
@@ -110,15 +122,37 @@ void ApplyLoop::Drain() {
       queue_.pop_front();
     }
     const uint64_t began_us = options_.clock->MonotonicUs();
-    Result<AppliedBatch> applied = machine_->Apply(batch);
+    Result<AppliedBatch> applied = machine_->Apply(batch, options_.places->Take(batch));
     if (!applied.ok()) return OnFailure(applied.status());
-    applied->entries = batch.size();
-    applied->took_us = options_.clock->MonotonicUs() - began_us;
-    leases_.OnApplied(applied->term);
-    options_.roles.node->Post([this, applied = std::move(*applied)]() mutable {
-      options_.on_applied(std::move(applied));
-    });
+    const Status damage = applied->damage;
+    queue_.insert(queue_.begin(), batch.begin() + static_cast<ptrdiff_t>(applied->entries),
+                  batch.end());
+    if (applied->entries != 0) {
+      damage_ = Status();
+      applied->took_us = options_.clock->MonotonicUs() - began_us;
+      leases_.OnApplied(applied->term);
+      options_.roles.node->Post([this, applied = std::move(*applied)]() mutable {
+        options_.on_applied(std::move(applied));
+      });
+    }
+    if (!damage.ok()) return RetryLater(damage);
   }
+}
+
+void ApplyLoop::RetryLater(const Status& damage) {
+  // The message names the value. If it is another one, the last repair has succeeded.
+  if (std::exchange(damage_, damage) != damage) retries_ = 0;
+  if (++retries_ > kRepairRetriesMax) {
+    const std::string_view message = damage.message();
+    return OnFailure(DataLoss(std::string(message.substr(0, message.rfind(';'))) +
+                              ", and no peer has sent a copy of it. If the other members are "
+                              "healthy, delete the store (kv/ in "
+                              "the data directory) and restart this member, so that they send it a "
+                              "new copy. If it is the only member, "
+                              "delete nothing, and restore a backup into a new directory"));
+  }
+  scheduled_ = true;
+  options_.roles.apply->PostAfter(kRepairRetryUs, [this] { Drain(); });
 }
 
 void ApplyLoop::OnFailure(const Status& status) {

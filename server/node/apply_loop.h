@@ -4,7 +4,7 @@
 // Entries that arrive while one batch is being applied form the next batch, up to a limit in bytes.
 // ApplyLoop owns the StateMachine and the LeaseManager. Its public methods are called on the node
 // role and only post tasks; the callbacks run on the node role. After a failure, which is reported
-// once, it applies nothing more.
+// once, it applies nothing more. If an entry needs a damaged value, the loop waits for its repair.
 #pragma once
 
 #include <deque>
@@ -24,6 +24,7 @@ class ApplyLoop {
   struct Options {
     Roles roles;
     const Clock* clock = nullptr;
+    LogPlaces* places = nullptr;
     size_t batch_bytes_max = size_t{4} << 20;
     uint64_t lease_tick_ms = 500;
     std::function<void(AppliedBatch)> on_applied;
@@ -54,6 +55,7 @@ class ApplyLoop {
 
  private:
   void Drain();
+  void RetryLater(const Status& damage);
   void OnFailure(const Status& status);
 
   const Options options_;
@@ -61,6 +63,8 @@ class ApplyLoop {
   LeaseManager leases_;
   std::deque<raft::Entry> queue_;
   bool scheduled_ = false;
+  Status damage_;    // not OK while the next entry waits for a repair
+  int retries_ = 0;  // for that damage
   bool ended_ = false;
 };
 

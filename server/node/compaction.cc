@@ -11,7 +11,11 @@ void CompactionLoop::Advance(StateMachine* machine) {
   const Revision target = machine->view()->compacted();
   if (target <= freed_) return OnFreed(freed_);
   running_ = true;
-  StepLater({.machine = machine, .target = target, .state = state_}, 0);
+  StepLater({.machine = machine,
+             .target = target,
+             .state = state_,
+             .matched_changes = machine->changes()},
+            0);
 }
 
 void CompactionLoop::StepLater(const Walk& walk, uint64_t pause_us) {
@@ -22,7 +26,14 @@ void CompactionLoop::StepLater(const Walk& walk, uint64_t pause_us) {
       const Status failure = finished.status();
       return options_.roles.node->Post([this, failure] { options_.on_failed(failure); });
     }
-    if (!*finished) return StepLater(walk, kv::Compactor::kPauseUs);
+    if (!*finished) {
+      // The pause is skipped while writes outpace the compactor.
+      const uint64_t changes = walk.machine->changes();
+      Walk next = walk;
+      next.matched_changes =
+          std::min(changes, walk.matched_changes + kv::Compactor::kStepRecords / 2);
+      return StepLater(next, next.matched_changes < changes ? 0 : kv::Compactor::kPauseUs);
+    }
     options_.roles.apply->Post([this, walk] {
       walk.machine->RenewView();
       options_.roles.node->Post([this, walk] { OnWalked(walk); });

@@ -1,7 +1,8 @@
 // Deletes compacted versions from this member's store while the member serves requests.
 //
 // The log decides which revisions are compacted, and each member deletes them at its own pace: one
-// bounded step on the pool, then a pause, then the next step. CompactionLoop belongs to the node
+// bounded step on the pool, then a pause, then the next step. It skips pauses as needed to stay
+// twice as fast as the writers. CompactionLoop belongs to the node
 // role; only the steps run on the pool. A disk failure is reported once, on the node role.
 #pragma once
 
@@ -49,6 +50,7 @@ class CompactionLoop {
     StateMachine* machine = nullptr;
     Revision target;
     uint64_t state = 0;
+    uint64_t matched_changes = 0;  // the steps have kept up with StateMachine::changes() up to here
   };
   void StepLater(const Walk& walk, uint64_t pause_us);
   void OnWalked(const Walk& walk);

@@ -28,6 +28,8 @@ class EngineStorage {
   virtual Result<std::unique_ptr<kv::Engine>> OpenIncoming() = 0;
   // Makes the incoming engine's state the active one, durably. That state must already be durable.
   virtual Status ActivateIncoming() = 0;
+  // Deletes the replaced states whose engines are closed. Returns whether none is left.
+  virtual Result<bool> RemoveReplaced() { return true; }
 };
 
 }  // namespace keel::node

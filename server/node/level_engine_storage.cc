@@ -12,9 +12,11 @@ Result<std::unique_ptr<LevelEngineStorage>> LevelEngineStorage::Open(
   return std::unique_ptr<LevelEngineStorage>(new LevelEngineStorage(options, std::move(directory)));
 }
 
-Result<std::unique_ptr<kv::Engine>> LevelEngineStorage::OpenAt(const std::string& path) const {
+Result<std::unique_ptr<kv::Engine>> LevelEngineStorage::OpenAt(const std::string& path) {
   kv::LevelOptions options = options_;
   options.directory = path;
+  options.token = std::make_shared<char>();
+  engines_[path] = options.token;
   KEEL_ASSIGN_OR_RETURN(std::unique_ptr<kv::Engine> engine, kv::LevelEngine::Open(options));
   return engine;
 }
@@ -26,6 +28,23 @@ Result<std::unique_ptr<kv::Engine>> LevelEngineStorage::OpenActive() {
 Result<std::unique_ptr<kv::Engine>> LevelEngineStorage::OpenIncoming() {
   KEEL_RETURN_IF_ERROR(directory_.ClearIncoming());
   return OpenAt(directory_.incoming());
+}
+
+Status LevelEngineStorage::ActivateIncoming() {
+  const std::string old = directory_.active();
+  KEEL_RETURN_IF_ERROR(directory_.Activate());
+  replaced_.push_back(old);
+  return {};
+}
+
+Result<bool> LevelEngineStorage::RemoveReplaced() {
+  while (!replaced_.empty() && engines_[replaced_.back()].expired()) {
+    const std::string path = std::move(replaced_.back());
+    replaced_.pop_back();
+    engines_.erase(path);
+    KEEL_RETURN_IF_ERROR(directory_.Remove(path));
+  }
+  return replaced_.empty();
 }
 
 }  // namespace keel::node

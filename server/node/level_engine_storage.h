@@ -5,7 +5,9 @@
 // (engine_storage.h).
 #pragma once
 
+#include <map>
 #include <string>
+#include <vector>
 
 #include "kv/engine/level_engine.h"
 #include "kv/snapshot/store_directory.h"
@@ -15,21 +17,24 @@ namespace keel::node {
 
 class LevelEngineStorage final : public EngineStorage {
  public:
-  // `options.directory` is ignored: the stores are directories below `root`, which must exist.
+  // `options.directory` is ignored: the stores are directories below `root`.
   [[nodiscard]] static Result<std::unique_ptr<LevelEngineStorage>> Open(
       const kv::LevelOptions& options, const std::string& root);
 
   Result<std::unique_ptr<kv::Engine>> OpenActive() override;
   Result<std::unique_ptr<kv::Engine>> OpenIncoming() override;
-  Status ActivateIncoming() override { return directory_.Activate(); }
+  Status ActivateIncoming() override;
+  Result<bool> RemoveReplaced() override;
 
  private:
   LevelEngineStorage(const kv::LevelOptions& options, kv::StoreDirectory directory)
       : options_(options), directory_(std::move(directory)) {}
-  [[nodiscard]] Result<std::unique_ptr<kv::Engine>> OpenAt(const std::string& path) const;
+  [[nodiscard]] Result<std::unique_ptr<kv::Engine>> OpenAt(const std::string& path);
 
   const kv::LevelOptions options_;
   kv::StoreDirectory directory_;
+  std::map<std::string, std::weak_ptr<const void>> engines_;  // their tokens, by directory
+  std::vector<std::string> replaced_;
 };
 
 }  // namespace keel::node

@@ -125,9 +125,12 @@ Status MemberFiles::Make() {
   KEEL_ASSIGN_OR_RETURN(vote_, wal::VoteFile::Create(files_, VoteOptions()));
   const Status made = files_->CreateDirectory(kv_directory());
   if (!made.ok() && made.code() != Code::kAlreadyExists) return made;
-  KEEL_RETURN_IF_ERROR(
-      Replace("VERSION", std::string(kVersionPrefix) + std::to_string(kLayoutVersion) + "\n"));
+  KEEL_RETURN_IF_ERROR(WriteVersion());
   return SyncParentOf(files_, options_.directory);
+}
+
+Status MemberFiles::WriteVersion() {
+  return Replace("VERSION", std::string(kVersionPrefix) + std::to_string(kLayoutVersion) + "\n");
 }
 
 Status MemberFiles::CheckUnfinished() {
@@ -217,7 +220,10 @@ Status MemberFiles::Load() {
   }
   if (!vote.ok()) return vote.status();
   vote_ = std::move(*vote);
-  return {};
+  if (number == kLayoutVersion) return {};
+  // From here on, earlier versions of Keel refuse the directory.
+  KEEL_RETURN_IF_ERROR(Replace("converting", ""));
+  return WriteVersion();
 }
 
 Status MemberFiles::Save(const MemberRecord& record) {

@@ -5,6 +5,8 @@
 //   member    the member record below, replaced as a whole
 //   vote      term and vote (wal/vote_file.h), and the count of the member's starts
 //   wal/ kv/  the log, and the state
+//   converting
+//             exists until the state of layout 1 is converted
 //   restoring/
 //             what an unfinished restore has built so far; it moves VERSION to its place last
 //   start_reserve
@@ -26,7 +28,7 @@
 
 namespace keel::node {
 
-inline constexpr uint32_t kLayoutVersion = 1;
+inline constexpr uint32_t kLayoutVersion = 2;  // layout 1 had no value files
 inline constexpr char kRestoringName[] = "restoring";
 
 // How far the member has come in joining a cluster.
@@ -84,6 +86,10 @@ class MemberFiles {
   [[nodiscard]] std::unique_ptr<wal::VoteFile> TakeVoteFile() { return std::move(vote_); }
   [[nodiscard]] const wal::VoteRecord& vote() const { return vote_->record(); }
 
+  // Returns whether the state may still have layout 1, which works but is slower.
+  [[nodiscard]] Result<bool> IsConverting() { return files_->Exists(PathOf("converting")); }
+  Status EndConversion() { return files_->Remove(PathOf("converting")); }
+
   [[nodiscard]] std::string wal_directory() const { return options_.directory + "/wal"; }
   [[nodiscard]] std::string kv_directory() const { return options_.directory + "/kv"; }
 
@@ -97,6 +103,7 @@ class MemberFiles {
   [[nodiscard]] Status ClearUnfinished();
   [[nodiscard]] Result<bool> IsWrittenByKeel(const std::string& name, std::string_view magic);
   [[nodiscard]] Status Load();
+  [[nodiscard]] Status WriteVersion();
   [[nodiscard]] Status Replace(const std::string& name, const std::string& bytes);
   [[nodiscard]] Result<std::string> Read(const std::string& name);
   [[nodiscard]] std::string PathOf(const std::string& name) const;

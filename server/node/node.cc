@@ -74,11 +74,15 @@ void Node::AwaitCompaction(OnceCallback<Status> done) {
 
 void Node::Defragment(Executor* executor, OnceCallback<Status> done) {
   environment_.roles.node->Post([this] { sender_.FreeStalled(Index(UINT64_MAX)); });
-  AwaitCompaction([this, executor, done = std::move(done)](const Status& status) mutable {
+  auto rewrite = [this, executor, done = std::move(done)](const Status& status) mutable {
     if (!status.ok()) return std::move(done)(status);
     executor->Post([this, executor, done = std::move(done)]() mutable {
       defragmentation_.Request(executor, std::move(done));
     });
+  };
+  AwaitCompaction([this, rewrite = std::move(rewrite)](const Status& status) mutable {
+    if (!status.ok()) return rewrite(status);
+    maintenance_.FreeSpace(&apply_.machine(), std::move(rewrite));
   });
 }
 
@@ -131,6 +135,8 @@ void Node::OnPeerMessage(NodeId from, PeerMessage message) {
       void operator()(const MemberChangeRequest& m) const { node.members_->OnRequest(from, m); }
       void operator()(const MemberChangeReply& m) const { node.members_->OnReply(m); }
       void operator()(const ChainHashes& m) const { node.OnChainHashes(from, m); }
+      void operator()(ValueRequest& m) const { node.OnValueRequest(from, std::move(m)); }
+      void operator()(ValueReply& m) const { node.OnValueReply(std::move(m)); }
     };
     std::visit(Visitor{*this, from}, *boxed);
   });
@@ -167,6 +173,7 @@ void Node::FinishStop() {
   reads_.Shutdown();
   lease_requests_.Shutdown();
   compaction_.Shutdown();
+  maintenance_.Shutdown();
   members_->Shutdown();
   inputs_.clear();
   deferred_messages_.clear();

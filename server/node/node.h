@@ -38,6 +38,7 @@
 #include "server/node/lease_request_tracker.h"
 #include "server/node/linearizable_reads.h"
 #include "server/node/log_sizes.h"
+#include "server/node/maintenance.h"
 #include "server/node/member_files.h"
 #include "server/node/membership_manager.h"
 #include "server/node/options.h"
@@ -88,6 +89,10 @@ class Node final : public TransportSink {
     // Called on the node role when a batch of entries took NodeOptions::slow_apply_ms or longer.
     // May be null.
     std::function<void(const AppliedBatch&)> on_slow_apply;
+    // Called on the node role when reads have found damaged values, and when one is repaired. Both
+    // may be null.
+    std::function<void(const std::vector<ValueName>&)> on_value_damaged;
+    std::function<void(const ValueName&)> on_value_repaired;
     raft::TraceSink* trace_sink = nullptr;
     // Called on the node role, for invariant checkers: with the inputs before each step, with the
     // output after it, and with the id of the newest durable write, before messages that waited for
@@ -264,6 +269,11 @@ class Node final : public TransportSink {
   void ClearAlarmsOfRemoved(const kv::Alarms::Raised& raised);
   void ProposeAlarm(const kv::AlarmOp& alarm, bool* is_proposed);
 
+  // ---- node_values.cc ----
+  void RequestDamagedValues();
+  void OnValueRequest(NodeId from, ValueRequest request);
+  void OnValueReply(ValueReply reply);
+
   // ---- node_snapshots.cc ----
   [[nodiscard]] SnapshotSender::Options SenderOptions();
   [[nodiscard]] SnapshotReceiver::Options ReceiverOptions();
@@ -283,6 +293,7 @@ class Node final : public TransportSink {
   void TrySave(std::shared_ptr<ConfigSave> save);
   void OnSaved(ConfigSave* save, const Status& status);
   void EndInstall();
+  void RemoveOldStateLater();
 
   // ---- node.cc: shutdown ----
   void BeginStop(OnceCallback<Status> done);
@@ -296,11 +307,13 @@ class Node final : public TransportSink {
   const raft::BootId boot_;
   std::unique_ptr<raft::Raft> core_;
   std::unique_ptr<MembershipManager> members_;
+  LogPlaces places_;
   std::unique_ptr<WalWriter> writer_;
   ApplyLoop apply_;
   Defragmentation defragmentation_{
       [this](std::string* from) { return apply_.machine().Defragment(from); }};
   CompactionLoop compaction_;
+  MaintenanceLoop maintenance_;
   PendingProposals pending_;
   LinearizableReads reads_;
   SnapshotSender sender_;

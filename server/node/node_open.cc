@@ -77,6 +77,8 @@ Node::Node(NodeOptions options, Environment environment, std::unique_ptr<MemberF
       apply_(ApplyOptions()),
       compaction_({.roles = environment_.roles,
                    .on_failed = [this](const Status& status) { OnFailed(status); }}),
+      maintenance_({.roles = environment_.roles,
+                    .on_failed = [this](const Status& status) { OnFailed(status); }}),
       pending_({.self = options_.raft.id,
                 .boot = boot_,
                 .proposals_bytes_max = options_.proposals_bytes_max,
@@ -266,6 +268,7 @@ MemberInfo Node::FindSelf(const std::map<Index, raft::Entry>& configs,
 
 WalWriter::Options Node::WriterOptions() {
   return {.roles = environment_.roles,
+          .places = &places_,
           .seal_after_us = options_.seal_after_us,
           .full_disk_retry_us = options_.full_disk_retry_us,
           .on_done = [this](raft::PersistId id) { OnPersisted(id); },
@@ -285,6 +288,7 @@ MembershipManager::Options Node::MembershipOptions() {
 ApplyLoop::Options Node::ApplyOptions() {
   return {.roles = environment_.roles,
           .clock = environment_.clock,
+          .places = &places_,
           .batch_bytes_max = options_.apply_batch_bytes_max,
           .lease_tick_ms = options_.lease_tick_ms,
           .on_applied = [this](AppliedBatch batch) { OnApplied(std::move(batch)); },

@@ -71,6 +71,8 @@ void Node::ProposeLocally() {
   const uint64_t stamped_ms = StampMs();
   Batch batch{.from = core_->id(), .boot = boot_};
   raft::Propose propose{.batch = next_batch_};
+  batch.sequences.reserve(taken.size());
+  propose.payloads.reserve(taken.size());
   for (const PendingProposals::Submitted& proposal : taken) {
     batch.sequences.push_back(proposal.sequence);
     propose.payloads.push_back(
@@ -135,6 +137,7 @@ void Node::OnProposalResult(const raft::ProposalResult& result) {
   batches_.erase(found);
   const bool own = batch.from == core_->id();
   ForwardReply reply{.boot = batch.boot, .term = result.term};
+  reply.items.reserve(batch.sequences.size());
   for (size_t i = 0; i < batch.sequences.size(); ++i) {
     ForwardReply::Item item{.sequence = batch.sequences[i]};
     if (i < result.accepted) {

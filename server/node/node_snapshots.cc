@@ -98,9 +98,18 @@ void Node::FinishInstall(const std::string& membership) {
   const raft::SnapshotMeta& meta = *held_persists_.front().snapshot;
   members_->Update(membership, meta.last.index);
   compaction_.Reset();
+  RemoveOldStateLater();
   corruption_checker_.ForgetOwn();
   SaveConfig(meta.last, meta.config->Encode(members_->membership()->Encode()),
              [this] { EndInstall(); });
+}
+
+// Readers may still use the old state. If it cannot be removed, the next start does that.
+void Node::RemoveOldStateLater() {
+  environment_.roles.pool->PostAfter(kUsPerSecond, [this] {
+    const Result<bool> is_removed = environment_.states->RemoveReplaced();
+    if (is_removed.ok() && !*is_removed) RemoveOldStateLater();
+  });
 }
 
 void Node::EndInstall() {

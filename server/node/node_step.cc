@@ -43,13 +43,14 @@ void Node::Step() {
   if (environment_.on_inputs) environment_.on_inputs(*core_, stepping_);
   core_->Step(stepping_, out_);
   if (environment_.on_step) environment_.on_step(*core_, out_);
-  HandleOutput();
   // The step may have committed the entries for which a batch of proposals waits; then submit the
-  // batch.
+  // batch. That step is posted before the messages are sent, so that the new commit index and the
+  // new entries leave in one write to each peer.
   if (batch_until_us_ != 0 && !IsBatching()) {
     FlushBatch();
     ScheduleStep();
   }
+  HandleOutput();
 }
 
 // Carries out the output in the order that raft/io.h demands.
@@ -269,6 +270,8 @@ void Node::RunPeriodicTasks() {
   sender_.RunPeriodicTasks();
   lease_requests_.RunPeriodicTasks(now_ms);
   compaction_.Advance(&apply_.machine());
+  maintenance_.Advance(&apply_.machine());
+  RequestDamagedValues();
   time_offset_ms_.store(StampMs() - environment_.clock->MonotonicMs(), std::memory_order_relaxed);
   if (pending_.HasHeld() && now_ms >= proposals_wait_until_ms_) ScheduleStep();
   if (now_ms >= log_compaction_requested_ms_ + options_.retention_every_ms) {

@@ -60,7 +60,8 @@ struct NodeOptions {
   uint64_t archive_hold_bytes_max = 0;
 
   // ---- the state ----
-  size_t apply_batch_bytes_max = size_t{4} << 20;
+  // Clients get their replies after each batch, and a small one stays in the processor's cache.
+  size_t apply_batch_bytes_max = size_t{256} << 10;
   uint64_t slow_apply_ms = 100;  // batches that take this long are counted as slow; 0: none
   size_t watch_ring_bytes_max = size_t{16} << 20;
   kv::SessionLimits sessions;

@@ -130,8 +130,29 @@ struct ChainHashes {
   friend bool operator==(const ChainHashes&, const ChainHashes&) = default;
 };
 
-using PeerMessage =
-    std::variant<CoreMessage, Forward, ForwardReply, SnapshotChunk, SnapshotAck, LeaseRequest,
-                 LeaseReply, MemberChangeRequest, MemberChangeReply, ChainHashes>;
+struct ValueName {
+  std::string key;
+  Revision mod;
+
+  friend bool operator==(const ValueName&, const ValueName&) = default;
+};
+
+// Asks for copies of damaged values. The peer sends a reply for each one that it has.
+struct ValueRequest {
+  std::vector<ValueName> names;
+
+  friend bool operator==(const ValueRequest&, const ValueRequest&) = default;
+};
+
+struct ValueReply {
+  ValueName name;
+  Payload value;
+
+  friend bool operator==(const ValueReply&, const ValueReply&) = default;
+};
+
+using PeerMessage = std::variant<CoreMessage, Forward, ForwardReply, SnapshotChunk, SnapshotAck,
+                                 LeaseRequest, LeaseReply, MemberChangeRequest, MemberChangeReply,
+                                 ChainHashes, ValueRequest, ValueReply>;
 
 }  // namespace keel::node

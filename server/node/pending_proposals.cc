@@ -77,7 +77,7 @@ void PendingProposals::OnAppended(uint64_t sequence, const raft::Position& posit
   if (found == entries_.end() || found->second.stage != Stage::kProposed) return;
   found->second.stage = Stage::kInLog;
   found->second.position = position;
-  in_log_.emplace(position.index, sequence);
+  in_log_.emplace_hint(in_log_.end(), position.index, sequence);
   if (KEEL_MUTANT(kRepliedBeforeCommit8)) {
     Finish(found, Applied{.index = position.index, .term = position.term});
   }

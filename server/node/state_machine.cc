@@ -1,5 +1,6 @@
 #include "server/node/state_machine.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "base/check.h"
@@ -16,22 +17,28 @@ Result<std::unique_ptr<StateMachine>> StateMachine::Open(Options options,
   return machine;
 }
 
-Status StateMachine::OpenStore(std::unique_ptr<kv::Engine> engine) {
-  std::shared_ptr<kv::Engine> shared = std::move(engine);
+Status StateMachine::OpenStore(std::shared_ptr<kv::Engine> engine) {
   kv::StoreOptions options;
-  options.engine = shared.get();
+  options.engine = engine.get();
   options.sessions = options_.sessions;
   options.counts = &counts_;
-  options.on_revisions = [this](auto revisions) { hub_->Publish(revisions); };
+  options.on_revisions = [this](auto revisions) {
+    size_t changes = 0;
+    for (const auto& revision : revisions) changes += revision->events.size();
+    changes_.fetch_add(changes, std::memory_order_relaxed);
+    hub_->Publish(revisions);
+  };
   options.on_lease = options_.on_lease;
-  KEEL_ASSIGN_OR_RETURN(std::shared_ptr<kv::Store> store, kv::Store::Open(std::move(options)));
+  KEEL_ASSIGN_OR_RETURN(auto opened, kv::Store::Open(std::move(options)));
+  std::shared_ptr<kv::Store> store(
+      opened.release(), [engine](kv::Store* unused) { std::default_delete<kv::Store>()(unused); });
   {
     const std::lock_guard lock(mutex_);
     store_.swap(store);
-    engine_.swap(shared);
   }
+  engine_ = std::move(engine);
   archived_.store(store_->archived().value(), std::memory_order_relaxed);
-  return {};  // destroys the old store and then the old engine, unless a view still uses them
+  return {};  // destroys the old store and then the old engine, unless they are still in use
 }
 
 Status StateMachine::Install(std::unique_ptr<kv::Engine> engine) {
@@ -40,61 +47,39 @@ Status StateMachine::Install(std::unique_ptr<kv::Engine> engine) {
   return {};
 }
 
+std::shared_ptr<kv::Store> StateMachine::ShareStore() const {
+  const std::lock_guard lock(mutex_);
+  return store_;
+}
+
 std::shared_ptr<const kv::ReadView> StateMachine::view() const {
   struct Held {
-    std::shared_ptr<kv::Engine> engine;  // outlives the view
+    std::shared_ptr<kv::Store> store;  // outlives the view
     std::shared_ptr<const kv::ReadView> view;
   };
   auto held = std::make_shared<Held>();
-  {
-    const std::lock_guard lock(mutex_);
-    held->engine = engine_;
-    held->view = store_->view();
-  }
+  held->store = ShareStore();
+  held->view = held->store->view();
   const kv::ReadView* view = held->view.get();
   return {std::move(held), view};
 }
 
 Status StateMachine::Defragment(std::string* from) {
-  std::shared_ptr<kv::Engine> engine;
-  {
-    const std::lock_guard lock(mutex_);
-    engine = engine_;
-  }
-  return engine->Defragment(from);
+  return ShareStore()->engine().Defragment(from);
 }
 
-Status StateMachine::Sync() {
-  std::shared_ptr<kv::Engine> engine;
-  {
-    const std::lock_guard lock(mutex_);
-    engine = engine_;
-  }
-  return engine->Sync();
-}
+Status StateMachine::Sync() { return ShareStore()->engine().Sync(); }
 
 Result<bool> StateMachine::Compact(Revision target, size_t records_max) {
-  std::shared_ptr<kv::Engine> engine;
-  {
-    const std::lock_guard lock(mutex_);
-    engine = engine_;
-  }
-  return kv::Compactor(engine.get(), /*group=*/0).Step(target, records_max);
+  const std::shared_ptr<kv::Store> store = ShareStore();
+  // A snapshot may have replaced the state by one that is compacted less far.
+  target = std::min(target, store->view()->compacted());
+  return kv::Compactor(&store->engine(), kv::Layout(0)).Step(target, records_max);
 }
 
-uint64_t StateMachine::SizeBytes() const {
-  std::shared_ptr<kv::Engine> engine;
-  {
-    const std::lock_guard lock(mutex_);
-    engine = engine_;
-  }
-  return engine->SizeBytes();
-}
+uint64_t StateMachine::SizeBytes() const { return ShareStore()->engine().SizeBytes(); }
 
-Index StateMachine::durable() const {
-  const std::lock_guard lock(mutex_);
-  return engine_->durable();
-}
+Index StateMachine::durable() const { return ShareStore()->engine().durable(); }
 
 kv::LogEntry StateMachine::Decode(const raft::Entry& entry, ProposalId* id) {
   using Kind = kv::LogEntry::Kind;
@@ -122,7 +107,22 @@ kv::LogEntry StateMachine::Decode(const raft::Entry& entry, ProposalId* id) {
   return decoded;
 }
 
-Result<AppliedBatch> StateMachine::Apply(std::span<const raft::Entry> entries) {
+Status StateMachine::ApplyToStore(std::span<const kv::LogEntry> entries, Status* damage) {
+  const kv::ValueFiles* const values = engine_->values();
+  const uint64_t damaged_reads = values == nullptr ? 0 : values->damaged_reads();
+  outcomes_.clear();
+  Status applied = store_->Apply(entries, &outcomes_);
+  if (applied.code() != Code::kDataLoss || values == nullptr ||
+      values->damaged_reads() == damaged_reads) {
+    return applied;
+  }
+  // The store has stopped in the middle of a command. A new one begins at the last written batch.
+  *damage = std::move(applied);
+  return OpenStore(engine_);
+}
+
+Result<AppliedBatch> StateMachine::Apply(std::span<const raft::Entry> entries,
+                                         std::span<const LogPlaces::Place> places) {
   AppliedBatch batch;
   std::vector<kv::LogEntry> decoded;
   std::vector<ProposalId> ids(entries.size());
@@ -130,10 +130,16 @@ Result<AppliedBatch> StateMachine::Apply(std::span<const raft::Entry> entries) {
   configs_.clear();
   configs_.reserve(entries.size());  // the entries point into its strings, which must not move
   for (size_t i = 0; i < entries.size(); ++i) decoded.push_back(Decode(entries[i], &ids[i]));
-  outcomes_.clear();
-  KEEL_RETURN_IF_ERROR(store_->Apply(decoded, &outcomes_));
-  KEEL_CHECK(outcomes_.size() == entries.size())
-      << "the store must return one outcome for each entry";
+  for (size_t i = 0; i < places.size(); ++i) {
+    if (places[i].path == nullptr || decoded[i].kind != kv::LogEntry::Kind::kCommand) continue;
+    // The command is the end of the entry.
+    const size_t envelope_bytes = entries[i].payload.size() - decoded[i].payload.size();
+    decoded[i].place = {*places[i].path, places[i].offset + envelope_bytes};
+  }
+  KEEL_RETURN_IF_ERROR(ApplyToStore(decoded, &batch.damage));
+  batch.entries = store_->state().applied - entries.front().index.Prev();
+  entries = entries.first(batch.entries);
+  if (entries.empty()) return batch;
   archived_.store(store_->archived().value(), std::memory_order_relaxed);
   for (size_t i = 0; i < entries.size(); ++i) {
     if (ids[i].proposer != options_.self || ids[i].boot != options_.boot) continue;

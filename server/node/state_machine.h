@@ -22,6 +22,7 @@
 #include "kv/watch/watch_hub.h"
 #include "raft/io.h"
 #include "server/node/envelope.h"
+#include "server/node/log_places.h"
 #include "server/node/membership.h"
 #include "server/node/outcome.h"
 
@@ -38,6 +39,7 @@ struct AppliedBatch {
   Term term;  // of the last entry
   bool members_changed = false;
   size_t entries = 0;
+  Status damage;  // if not OK, a damaged value has stopped the batch after `entries`
   uint64_t took_us = 0;
   // The chain hashes at those indexes of the batch at which all members record theirs.
   std::vector<kv::ChainHash> chain;
@@ -57,18 +59,23 @@ class StateMachine {
   [[nodiscard]] static Result<std::unique_ptr<StateMachine>> Open(
       Options options, std::unique_ptr<kv::Engine> engine);
 
-  // The entries must directly follow the last applied one.
-  [[nodiscard]] Result<AppliedBatch> Apply(std::span<const raft::Entry> entries);
+  // The entries must directly follow the last applied one. `places` is empty or has one for each.
+  [[nodiscard]] Result<AppliedBatch> Apply(std::span<const raft::Entry> entries,
+                                           std::span<const LogPlaces::Place> places = {});
   // Replaces the state by that of a snapshot.
   Status Install(std::unique_ptr<kv::Engine> engine);
   // Any thread. The view keeps its engine alive.
   [[nodiscard]] std::shared_ptr<const kv::ReadView> view() const;
+  // Any thread. The result keeps the store and its engine alive.
+  [[nodiscard]] std::shared_ptr<kv::Store> ShareStore() const;
   [[nodiscard]] kv::WatchHub& hub() { return *hub_; }
   // Any thread. The last entry whose effect survives a crash.
   [[nodiscard]] Index durable() const;
   // Deletes up to `records_max` compacted records. Returns true if no version that is compacted at
   // `target` is left. Blocks. Any thread may call it, but only one at a time.
   [[nodiscard]] Result<bool> Compact(Revision target, size_t records_max);
+  // Any thread. The number of puts and deletions of keys since the start.
+  [[nodiscard]] uint64_t changes() const { return changes_.load(std::memory_order_relaxed); }
   // Any thread. The archive contains the log up to here.
   [[nodiscard]] Index archived() const { return Index(archived_.load(std::memory_order_relaxed)); }
   // Any thread. The approximate size of the state on disk.
@@ -90,16 +97,18 @@ class StateMachine {
 
  private:
   explicit StateMachine(Options options) : options_(std::move(options)) {}
-  [[nodiscard]] Status OpenStore(std::unique_ptr<kv::Engine> engine);
+  [[nodiscard]] Status OpenStore(std::shared_ptr<kv::Engine> engine);
+  // Returns an error if the member must stop, and sets *damage if a later try may succeed.
+  [[nodiscard]] Status ApplyToStore(std::span<const kv::LogEntry> entries, Status* damage);
   [[nodiscard]] kv::LogEntry Decode(const raft::Entry& entry, ProposalId* id);
 
   const Options options_;
   kv::OperationCounts counts_;
-  // Replaced together. mutex_ guards both pointers for readers on other threads.
   std::shared_ptr<kv::Engine> engine_;
-  std::shared_ptr<kv::Store> store_;
+  std::shared_ptr<kv::Store> store_;  // also owns engine_; mutex_ guards it for other threads
   mutable std::mutex mutex_;
   std::atomic<uint64_t> archived_ = 0;
+  std::atomic<uint64_t> changes_ = 0;
   std::unique_ptr<kv::WatchHub> hub_;
   std::vector<std::string> configs_;  // of the current batch; its entries point into these strings
   std::vector<kv::Outcome> outcomes_;

@@ -130,7 +130,10 @@ Status WalWriter::Commit() {
     KEEL_RETURN_IF_ERROR(CutForSnapshot());
     group_.front().persist.snapshot.reset();
   }
+  size_t count = 0;
+  for (const Item& item : group_) count += item.persist.entries.size();
   std::vector<wal::EntryView> entries;
+  entries.reserve(count);
   for (const Item& item : group_) {
     for (const raft::Entry& entry : item.persist.entries) {
       entries.push_back({.term = entry.term,
@@ -139,7 +142,11 @@ Status WalWriter::Commit() {
                          .payload = entry.payload.view()});
     }
   }
-  return entries.empty() ? Status() : log_->Append(entries);
+  if (entries.empty()) return {};
+  wal::Appended appended;
+  KEEL_RETURN_IF_ERROR(log_->Append(entries, &appended));
+  options_.places->Add(entries, appended);
+  return {};
 }
 
 Status WalWriter::CutForSnapshot() {

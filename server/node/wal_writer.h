@@ -23,6 +23,7 @@
 #include "base/once_callback.h"
 #include "base/status.h"
 #include "raft/io.h"
+#include "server/node/log_places.h"
 #include "server/node/roles.h"
 #include "wal/log.h"
 #include "wal/vote_file.h"
@@ -33,6 +34,7 @@ class WalWriter {
  public:
   struct Options {
     Roles roles;
+    LogPlaces* places = nullptr;
     uint64_t seal_after_us = 10'000;
     uint64_t full_disk_retry_us = 200'000;
     std::function<void(raft::PersistId)> on_done;  // this write and all earlier ones are durable

@@ -1,7 +1,9 @@
 #include "server/node/wire.h"
 
 #include "api/keel/peer.pb.h"
+#include "base/check.h"
 #include "raft/config.h"
+#include "server/node/wire_entries.h"
 
 namespace keel::node {
 
@@ -36,17 +38,8 @@ void Write(const raft::VoteReply& m, peer::CoreMessage* out) {
   to->set_round(m.round);
 }
 
-void Write(const raft::AppendRequest& m, peer::CoreMessage* out) {
-  peer::AppendRequest* to = out->mutable_append_request();
-  Write(m.prev, to->mutable_prev());
-  to->set_commit(m.commit.value());
-  for (const raft::Entry& entry : m.entries) {
-    peer::Entry* added = to->add_entries();
-    added->set_term(entry.term.value());
-    added->set_index(entry.index.value());
-    added->set_kind(static_cast<uint32_t>(entry.kind));
-    added->set_payload(entry.payload.view().data(), entry.payload.size());
-  }
+void Write(const raft::AppendRequest& /*m*/, peer::CoreMessage* /*out*/) {
+  KEEL_CHECK(false) << "an AppendRequest must be encoded by EncodeEntriesFrame";
 }
 
 void Write(const raft::AppendReply& m, peer::CoreMessage* out) {
@@ -202,14 +195,33 @@ void Write(const MemberChangeReply& m, peer::Frame* frame) {
   Write(m.position, to->mutable_position());
 }
 
+void Write(const ValueName& from, peer::Value* to) {
+  to->set_key(from.key);
+  to->set_mod(from.mod.value());
+}
+
+void Write(const ValueRequest& m, peer::Frame* frame) {
+  frame->mutable_chain_hashes();  // see peer.proto
+  for (const ValueName& name : m.names) Write(name, frame->add_wanted_values());
+}
+
+void Write(const ValueReply& m, peer::Frame* frame) {
+  Write(m.name, frame->mutable_value());
+  frame->mutable_value()->set_value(m.value.view().data(), m.value.size());
+}
+
 }  // namespace
 
-void AppendFrame(const PeerMessage& message, uint32_t group, std::string* out) {
+std::vector<Payload> EncodeFrame(const PeerMessage& message, uint32_t group) {
+  const auto* core = std::get_if<CoreMessage>(&message);
+  if (core != nullptr && std::holds_alternative<raft::AppendRequest>(core->message.body)) {
+    return EncodeEntriesFrame(*core, group);
+  }
   peer::Frame frame;
   frame.set_version(kPeerFormat);
   frame.set_group(group);
   std::visit([&frame](const auto& m) { Write(m, &frame); }, message);
-  frame.AppendToString(out);
+  return {Payload::Of(frame.SerializeAsString())};
 }
 
 }  // namespace keel::node

@@ -2,23 +2,23 @@
 //
 // DecodeFrame() treats its input as untrusted. It returns nothing if the bytes are no frame, belong
 // to another version or group, or contain an unknown kind, health or refusal. The core itself
-// checks its messages for plausibility (raft::IsWellFormed). The payloads of decoded messages own
-// their bytes. Pure functions; any thread may call them.
+// checks its messages for plausibility (raft::IsWellFormed). The payloads of decoded entries may
+// share the memory of their frame. Pure functions; any thread may call them.
 #pragma once
 
 #include <cstdint>
 #include <optional>
-#include <string>
-#include <string_view>
+#include <vector>
 
+#include "base/payload.h"
 #include "server/node/peer_message.h"
 
 namespace keel::node {
 
 inline constexpr uint32_t kPeerFormat = 1;
 
-// Appends the encoded frame to `*out`.
-void AppendFrame(const PeerMessage& message, uint32_t group, std::string* out);
-[[nodiscard]] std::optional<PeerMessage> DecodeFrame(std::string_view bytes, uint32_t group);
+// Returns the bytes of the frame in pieces, so that large entries need not be copied.
+[[nodiscard]] std::vector<Payload> EncodeFrame(const PeerMessage& message, uint32_t group);
+[[nodiscard]] std::optional<PeerMessage> DecodeFrame(const Payload& encoded, uint32_t group);
 
 }  // namespace keel::node

@@ -1,10 +1,12 @@
 // Decodes messages from other members. The bytes are untrusted.
 #include <climits>
+#include <string_view>
 #include <utility>
 
 #include "api/keel/peer.pb.h"
 #include "raft/config.h"
 #include "server/node/wire.h"
+#include "server/node/wire_entries.h"
 
 namespace keel::node {
 
@@ -233,16 +235,29 @@ std::optional<PeerMessage> Message(peer::ChainHashes* from) {
   return to;
 }
 
+ValueName Read(const peer::Value& from) { return {from.key(), Revision(from.mod())}; }
+
 }  // namespace
 
-std::optional<PeerMessage> DecodeFrame(std::string_view bytes, uint32_t group) {
+std::optional<PeerMessage> DecodeFrame(const Payload& encoded, uint32_t group) {
+  if (std::optional<CoreMessage> append = DecodeEntriesFrame(encoded, group)) {
+    return *std::move(append);
+  }
+  const std::string_view bytes = encoded.view();
   peer::Frame frame;
   if (bytes.size() > INT_MAX ||
       !frame.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) {
     return std::nullopt;
   }
   if (frame.version() != kPeerFormat || frame.group() != group) return std::nullopt;
+  if (frame.wanted_values_size() != 0) {
+    ValueRequest request;
+    for (const peer::Value& value : frame.wanted_values()) request.names.push_back(Read(value));
+    return request;
+  }
   switch (frame.body_case()) {
+    case peer::Frame::kValue:
+      return ValueReply{Read(frame.value()), Take(frame.mutable_value()->mutable_value())};
     case peer::Frame::kCore:
       return Message(frame.mutable_core());
     case peer::Frame::kForward:

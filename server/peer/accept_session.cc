@@ -40,7 +40,7 @@ void AcceptSession::Receive(std::string_view bytes, uint64_t now_us) {
 void AcceptSession::OnFrame(const FrameReader::Frame& frame) {
   if (!hello_.has_value()) return OnFirst(frame);
   if (frame.kind == FrameKind::kPing) {
-    AppendWireFrame(FrameKind::kPong, frame.body, &out_);
+    AppendWireFrame(FrameKind::kPong, frame.body.view(), &out_);
     return environment_.host->WantsFlush();
   }
   if (frame.kind != FrameKind::kMessage) {
@@ -58,7 +58,7 @@ void AcceptSession::OnFirst(const FrameReader::Frame& frame) {
     return End();
   }
   std::optional<Hello> hello;
-  if (frame.kind == FrameKind::kHello) hello = DecodeHello(frame.body);
+  if (frame.kind == FrameKind::kHello) hello = DecodeHello(frame.body.view());
   if (!hello.has_value()) return Reject(DataLoss("the peer's first frame is not a valid greeting"));
   const HelloReply hello_reply = environment_.check_hello(*hello);
   AppendWireFrame(FrameKind::kHelloReply, EncodeHelloReply(hello_reply), &out_);

@@ -12,6 +12,7 @@
 #include <optional>
 #include <string>
 
+#include "base/payload.h"
 #include "net/session.h"
 #include "server/peer/dial_session.h"
 #include "server/peer/framing.h"
@@ -25,7 +26,7 @@ class AcceptSession final : public net::Session {
     net::SessionHost* host = nullptr;
     std::function<HelloReply(const Hello&)> check_hello;
     // Gets the body of a message frame. Returns false if it is invalid, which ends the connection.
-    std::function<bool(NodeId from, std::string_view body)> on_message;
+    std::function<bool(NodeId from, const Payload& body)> on_message;
     // Returns this member's encoded MemberDescription. If it is empty, because the member does not
     // know its identity yet, the connection just ends.
     std::function<std::string()> describe_self;

@@ -35,14 +35,14 @@ void DialSession::Receive(std::string_view bytes, uint64_t now_us) {
 void DialSession::OnFrame(const FrameReader::Frame& frame, uint64_t now_us) {
   if (state_ == State::kOpen && frame.kind == FrameKind::kPong && frame.body.size() == 8) {
     awaits_pong_ = false;
-    const uint64_t sent_us = DecodeFixed64(frame.body.data());
+    const uint64_t sent_us = DecodeFixed64(frame.body.view().data());
     if (sent_us <= now_us && environment_.on_pong) environment_.on_pong(now_us - sent_us);
     return;
   }
   if (state_ != State::kHandshake || frame.kind != FrameKind::kHelloReply) {
     return End(DataLoss("the peer sent an unexpected frame"));
   }
-  const std::optional<HelloReply> hello_reply = DecodeHelloReply(frame.body);
+  const std::optional<HelloReply> hello_reply = DecodeHelloReply(frame.body.view());
   if (!hello_reply.has_value())
     return End(DataLoss("the peer's reply to the greeting cannot be decoded"));
   if (hello_reply->refusal == Refusal::kNone) {
@@ -62,8 +62,9 @@ void DialSession::Produce(net::OutputQueue* out) {
   control_.clear();
   while (state_ == State::kOpen && !environment_.queue->empty() &&
          out->size_bytes() < options_.output_bytes_max) {
-    const Payload frame = environment_.queue->Pop();
-    out->AppendShared(frame, frame.view());
+    const WireFrame frame = environment_.queue->Pop();
+    out->Append(frame.header);
+    for (const Payload& piece : frame.body) out->AppendShared(piece, piece.view());
   }
   output_seen_ = out->size_bytes();
   if (state_ == State::kClosing) has_sent_all_ = out->empty();

@@ -1,5 +1,8 @@
 #include "server/peer/framing.h"
 
+#include <algorithm>
+#include <utility>
+
 #include "base/checksum.h"
 #include "base/coding.h"
 
@@ -7,9 +10,36 @@ namespace keel::peers {
 
 namespace {
 
+// A header alone reserves at most this much memory. It is enough for a full batch of entries.
+constexpr size_t kReservedBodyBytesMax = size_t{1280} << 10;
+
+// Moves bytes from the front of *from until *to has `size_bytes`, and returns whether it has them.
+bool FillTo(size_t size_bytes, std::string_view* from, std::string* to) {
+  const std::string_view part = from->substr(0, size_bytes - to->size());
+  to->append(part);
+  from->remove_prefix(part.size());
+  return to->size() == size_bytes;
+}
+
+uint64_t SeedOf(FrameKind kind, size_t body_bytes) {
+  return (uint64_t{body_bytes} << 8) | static_cast<uint64_t>(kind);
+}
+
 uint32_t ChecksumOf(FrameKind kind, std::string_view body) {
-  const uint64_t seed = (uint64_t{body.size()} << 8) | static_cast<uint64_t>(kind);
-  return Checksum32(body, seed);
+  return Checksum32(body, SeedOf(kind, body.size()));
+}
+
+size_t TotalBytes(const std::vector<Payload>& pieces) {
+  size_t size_bytes = 0;
+  for (const Payload& piece : pieces) size_bytes += piece.size();
+  return size_bytes;
+}
+
+uint32_t ChecksumOf(FrameKind kind, const std::vector<Payload>& body) {
+  if (body.size() == 1) return ChecksumOf(kind, body.front().view());
+  StreamingChecksum checksum(SeedOf(kind, TotalBytes(body)));
+  for (const Payload& piece : body) checksum.Append(piece.view());
+  return static_cast<uint32_t>(checksum.Digest());
 }
 
 bool IsKind(uint8_t byte) {
@@ -19,60 +49,63 @@ bool IsKind(uint8_t byte) {
 
 }  // namespace
 
-size_t BeginFrame(std::string* out) {
-  const size_t begin = out->size();
-  out->append(kFrameHeaderBytes, '\0');
-  return begin;
-}
+size_t WireFrame::size_bytes() const { return header.size() + TotalBytes(body); }
 
-void EndFrame(FrameKind kind, size_t begin, std::string* out) {
-  const std::string_view body = std::string_view(*out).substr(begin + kFrameHeaderBytes);
-  const uint32_t checksum = ChecksumOf(kind, body);
-  EncodeFixed32(out->data() + begin, static_cast<uint32_t>(body.size()));
-  (*out)[begin + 4] = static_cast<char>(kind);
-  EncodeFixed32(out->data() + begin + 5, checksum);
+WireFrame MakeWireFrame(FrameKind kind, std::vector<Payload> body) {
+  std::string header;
+  AppendFixed32(&header, static_cast<uint32_t>(TotalBytes(body)));
+  header.push_back(static_cast<char>(kind));
+  AppendFixed32(&header, ChecksumOf(kind, body));
+  return {.header = std::move(header), .body = std::move(body)};
 }
 
 void AppendWireFrame(FrameKind kind, std::string_view body, std::string* out) {
-  const size_t begin = BeginFrame(out);
+  out->append(MakeWireFrame(kind, {Payload::Slice(nullptr, body)}).header);
   out->append(body);
-  EndFrame(kind, begin, out);
 }
 
 void FrameReader::Append(std::string_view bytes) {
   if (!reason_.ok()) return;
-  if (begin_ > 0) {
-    buffer_.erase(0, begin_);
-    begin_ = 0;
+  buffered_bytes_ += bytes.size();
+  while (!bytes.empty() && reason_.ok()) {
+    if (header_.size() < kFrameHeaderBytes) reason_ = ReadHeader(&bytes);
+    if (header_.size() == kFrameHeaderBytes && reason_.ok()) reason_ = ReadBody(&bytes);
   }
-  buffer_.append(bytes);
+}
+
+Status FrameReader::ReadHeader(std::string_view* bytes) {
+  if (!FillTo(kFrameHeaderBytes, bytes, &header_)) return {};
+  const size_t length = DecodeFixed32(header_.data());
+  const auto kind = static_cast<uint8_t>(header_[4]);
+  if (!IsKind(kind)) return DataLoss("the peer sent a frame of an unknown kind");
+  const bool is_message = static_cast<FrameKind>(kind) == FrameKind::kMessage;
+  // Check the length before waiting for the body, so that a wrong length cannot cost memory.
+  if (length > (is_message ? message_bytes_max_ : kSmallBodyBytesMax)) {
+    return DataLoss("the peer sent a frame that is too large");
+  }
+  body_.reserve(std::min(length, kReservedBodyBytesMax));
+  return {};
+}
+
+Status FrameReader::ReadBody(std::string_view* bytes) {
+  if (!FillTo(DecodeFixed32(header_.data()), bytes, &body_)) return {};
+  const auto kind = static_cast<FrameKind>(header_[4]);
+  if (DecodeFixed32(header_.data() + 5) != ChecksumOf(kind, body_)) {
+    return DataLoss("the peer sent a frame with a wrong checksum");
+  }
+  // A body above the reserved size has grown in steps, and nobody would count the unused memory.
+  if (body_.size() > kReservedBodyBytesMax) body_.shrink_to_fit();
+  complete_.push_back({.kind = kind, .body = Payload::Of(std::exchange(body_, {}))});
+  header_.clear();
+  return {};
 }
 
 FrameReader::Outcome FrameReader::Next(Frame* frame) {
-  if (!reason_.ok()) return Outcome::kBroken;
-  const std::string_view rest = std::string_view(buffer_).substr(begin_);
-  if (rest.size() < kFrameHeaderBytes) return Outcome::kNeedsMore;
-  const size_t length = DecodeFixed32(rest.data());
-  const uint8_t kind = static_cast<uint8_t>(rest[4]);
-  if (!IsKind(kind)) return Break("the peer sent a frame of an unknown kind");
-  frame->kind = static_cast<FrameKind>(kind);
-  const size_t bound = frame->kind == FrameKind::kMessage ? message_bytes_max_ : kSmallBodyBytesMax;
-  // Check the length before waiting for the body, so that a wrong length cannot cost memory.
-  if (length > bound) return Break("the peer sent a frame that is too large");
-  if (rest.size() < kFrameHeaderBytes + length) return Outcome::kNeedsMore;
-  frame->body = rest.substr(kFrameHeaderBytes, length);
-  if (DecodeFixed32(rest.data() + 5) != ChecksumOf(frame->kind, frame->body)) {
-    return Break("the peer sent a frame with a wrong checksum");
-  }
-  begin_ += kFrameHeaderBytes + length;
+  if (complete_.empty()) return reason_.ok() ? Outcome::kNeedsMore : Outcome::kBroken;
+  *frame = std::move(complete_.front());
+  complete_.pop_front();
+  buffered_bytes_ -= kFrameHeaderBytes + frame->body.size();
   return Outcome::kFrame;
-}
-
-FrameReader::Outcome FrameReader::Break(const char* what) {
-  reason_ = DataLoss(what);
-  buffer_.clear();
-  begin_ = 0;
-  return Outcome::kBroken;
 }
 
 }  // namespace keel::peers

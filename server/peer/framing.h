@@ -3,16 +3,19 @@
 //   length of the body (fixed32) | kind (one byte) | checksum of the other three (fixed32) | body
 //
 // The checksum detects errors that TCP's own checksum misses, and data that does not come from a
-// member. After an invalid frame, the connection ends. A reader buffers at most one body, within a
-// size limit, and only as much of it as has arrived. The class belongs to a session and runs on its
-// executor.
+// member. After an invalid frame, the connection ends. A reader copies each body once, into memory
+// of its own that decoded messages can share. It holds at most one incomplete body, within a size
+// limit. The class belongs to a session and runs on its executor.
 #pragma once
 
 #include <cstddef>
 #include <cstdint>
+#include <deque>
 #include <string>
 #include <string_view>
+#include <vector>
 
+#include "base/payload.h"
 #include "base/status.h"
 
 namespace keel::peers {
@@ -31,18 +34,21 @@ inline constexpr size_t kFrameHeaderBytes = 9;
 // Limit for all kinds except kMessage.
 inline constexpr size_t kSmallBodyBytesMax = size_t{256} << 10;
 
-// Reserves space for a header at the end of *out and returns its position. The caller then appends
-// the body.
-[[nodiscard]] size_t BeginFrame(std::string* out);
-// Fills in the header at `begin`. The body ends at the end of *out.
-void EndFrame(FrameKind kind, size_t begin, std::string* out);
+// A frame to send. Its body is in pieces, which it may share with other frames.
+struct WireFrame {
+  std::string header;
+  std::vector<Payload> body;
+
+  [[nodiscard]] size_t size_bytes() const;
+};
+[[nodiscard]] WireFrame MakeWireFrame(FrameKind kind, std::vector<Payload> body);
 void AppendWireFrame(FrameKind kind, std::string_view body, std::string* out);
 
 class FrameReader {
  public:
   struct Frame {
     FrameKind kind = FrameKind::kPing;
-    std::string_view body;  // valid until the next call
+    Payload body;
   };
   enum class Outcome : uint8_t { kFrame, kNeedsMore, kBroken };
 
@@ -53,14 +59,20 @@ class FrameReader {
   [[nodiscard]] Outcome Next(Frame* frame);
   // The error, if the stream is broken.
   [[nodiscard]] const Status& reason() const { return reason_; }
-  [[nodiscard]] size_t buffered_bytes() const { return buffer_.size() - begin_; }
+  // The number of received bytes that Next() has not returned yet.
+  [[nodiscard]] size_t buffered_bytes() const { return buffered_bytes_; }
 
  private:
-  [[nodiscard]] Outcome Break(const char* what);
+  // These two functions move bytes from the front of *bytes to the incomplete frame.
+  [[nodiscard]] Status ReadHeader(std::string_view* bytes);
+  [[nodiscard]] Status ReadBody(std::string_view* bytes);
 
   const size_t message_bytes_max_;
-  std::string buffer_;
-  size_t begin_ = 0;  // start of the unread data in buffer_
+  std::deque<Frame> complete_;
+  // The parts of the incomplete frame.
+  std::string header_;
+  std::string body_;
+  size_t buffered_bytes_ = 0;
   Status reason_;
 };
 

@@ -12,7 +12,7 @@ void IdentityProbeSession::Receive(std::string_view bytes, uint64_t /*now_us*/) 
   if (outcome == FrameReader::Outcome::kNeedsMore) return;
   if (outcome == FrameReader::Outcome::kBroken) return End(reader_.reason());
   std::optional<node::MemberDescription> answer;
-  if (frame.kind == FrameKind::kAnswer) answer = node::DecodeMemberDescription(frame.body);
+  if (frame.kind == FrameKind::kAnswer) answer = node::DecodeMemberDescription(frame.body.view());
   if (!answer.has_value())
     return End(DataLoss("the member's description of itself cannot be decoded"));
   End(*std::move(answer));

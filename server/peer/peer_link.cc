@@ -40,7 +40,7 @@ void PeerLink::RetryNow() {
   if (!dialing_ && connection_ == nullptr) DialLater(0);
 }
 
-void PeerLink::Send(std::string frame) {
+void PeerLink::Send(WireFrame frame) {
   const bool can_send = CanSend();
   if (!can_send || !queue_.Push(std::move(frame))) {
     return environment_.on_lost(can_send ? ResourceExhausted("the queue to the peer is full")

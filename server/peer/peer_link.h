@@ -11,7 +11,6 @@
 #include <functional>
 #include <memory>
 #include <span>
-#include <string>
 #include <vector>
 
 #include "base/prng.h"
@@ -66,7 +65,7 @@ class PeerLink {
   void SetAddresses(std::vector<net::Address> addresses);
   // Tells the link that the peer is alive, so it reconnects now instead of after the delay.
   void RetryNow();
-  void Send(std::string frame);
+  void Send(WireFrame frame);
 
   // True if there is a connection or an attempt is running. Otherwise messages are lost.
   [[nodiscard]] bool CanSend() const { return dialing_ || connection_ != nullptr; }

@@ -219,16 +219,13 @@ void PeerTransport::Send(NodeId to, node::Lane lane, node::PeerMessage message) 
   PeerLink* const link = (lane == node::Lane::kUrgent ? peer->urgent : peer->bulk).get();
   // Do not encode a message that would be lost.
   if (!link->CanSend()) return NoteLost(peer, /*refused=*/false);
-  std::string frame;
-  const size_t begin = BeginFrame(&frame);
-  node::AppendFrame(message, options_.group, &frame);
-  if (frame.size() - kFrameHeaderBytes > options_.link.session.message_bytes_max) {
+  WireFrame frame = MakeWireFrame(FrameKind::kMessage, node::EncodeFrame(message, options_.group));
+  if (frame.size_bytes() - kFrameHeaderBytes > options_.link.session.message_bytes_max) {
     LOG(ERROR) << "event=peer_message_too_large peer=" << HexNumber(to.value())
-               << " bytes=" << frame.size();
+               << " bytes=" << frame.size_bytes();
     return NoteLost(peer, /*refused=*/false);
   }
-  EndFrame(FrameKind::kMessage, begin, &frame);
-  peer->counts.sent_bytes += frame.size();
+  peer->counts.sent_bytes += frame.size_bytes();
   link->Send(std::move(frame));
 }
 
@@ -316,7 +313,7 @@ void PeerTransport::OnAccept(std::unique_ptr<net::ByteStream> stream) {
             .host = host,
             .check_hello = [this, number](const Hello& hello) { return CheckHello(number, hello); },
             .on_message = [this](NodeId from,
-                                 std::string_view body) { return OnMessage(from, body); },
+                                 const Payload& body) { return OnMessage(from, body); },
             .describe_self = environment_.describe_self,
             .on_protocol_error =
                 [this, number](const Status& what) {
@@ -401,7 +398,7 @@ void PeerTransport::ReplaceConnectionOf(const Hello& hello, uint64_t number) {
   }
 }
 
-bool PeerTransport::OnMessage(NodeId from, std::string_view body) {
+bool PeerTransport::OnMessage(NodeId from, const Payload& body) {
   std::optional<node::PeerMessage> message = node::DecodeFrame(body, options_.group);
   if (!message.has_value()) return false;
   const auto peer = peers_.find(from);

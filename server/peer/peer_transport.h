@@ -132,7 +132,7 @@ class PeerTransport final : public node::Transport, public node::MemberProber {
   [[nodiscard]] HelloReply CheckCertificate(const net::tls::PeerCertificate* shown,
                                             const Hello& hello) const;
   void ReplaceConnectionOf(const Hello& hello, uint64_t number);
-  [[nodiscard]] bool OnMessage(NodeId from, std::string_view body);
+  [[nodiscard]] bool OnMessage(NodeId from, const Payload& body);
   void OnIncomingClosed(uint64_t number);
 
   const TransportOptions options_;

@@ -6,10 +6,9 @@
 
 #include <cstddef>
 #include <deque>
-#include <string>
 #include <utility>
 
-#include "base/payload.h"
+#include "server/peer/framing.h"
 
 namespace keel::peers {
 
@@ -18,16 +17,16 @@ class SendQueue {
   explicit SendQueue(size_t bytes_max) : bytes_max_(bytes_max) {}
 
   // Returns false if the queue is full. An empty queue accepts a frame of any size.
-  [[nodiscard]] bool Push(std::string frame) {
-    if (!frames_.empty() && size_bytes_ + frame.size() > bytes_max_) return false;
-    size_bytes_ += frame.size();
-    frames_.push_back(Payload::Of(std::move(frame)));
+  [[nodiscard]] bool Push(WireFrame frame) {
+    if (!frames_.empty() && size_bytes_ + frame.size_bytes() > bytes_max_) return false;
+    size_bytes_ += frame.size_bytes();
+    frames_.push_back(std::move(frame));
     return true;
   }
-  [[nodiscard]] Payload Pop() {
-    Payload frame = std::move(frames_.front());
+  [[nodiscard]] WireFrame Pop() {
+    WireFrame frame = std::move(frames_.front());
     frames_.pop_front();
-    size_bytes_ -= frame.size();
+    size_bytes_ -= frame.size_bytes();
     return frame;
   }
   void Clear() {
@@ -39,7 +38,7 @@ class SendQueue {
 
  private:
   const size_t bytes_max_;
-  std::deque<Payload> frames_;
+  std::deque<WireFrame> frames_;
   size_t size_bytes_ = 0;
 };
 

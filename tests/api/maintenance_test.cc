@@ -256,6 +256,21 @@ TEST(Maintenance, ASnapshotCanBeSentWithOneChunkInEachMessage) {
 
 // A newer tool may request a format that this server does not know. It then gets the format that
 // etcd's clients read.
+TEST(Maintenance, ASnapshotEndsIfItsClientStopsReading) {
+  ApiCluster cluster;
+  for (int i = 0; i < 10; ++i) {
+    ASSERT_TRUE(PutValue(&cluster, "k" + std::to_string(i), std::string(1'000'000, 'x')).ok());
+  }
+  Stream stream(&cluster, kMaintenanceService + "Snapshot");
+  stream.Pause();
+  stream.Send(pb::SnapshotRequest());
+  stream.CloseWrites();
+  cluster.RunFor(130'000'000);
+  stream.Resume();
+  ASSERT_TRUE(stream.WaitDone());
+  EXPECT_EQ(stream.log().status.code(), Code::kUnavailable);
+}
+
 TEST(Maintenance, AnUnknownSnapshotFormatGivesThePlainStream) {
   ApiCluster cluster;
   ASSERT_TRUE(PutValue(&cluster, "k", "v").ok());

@@ -229,6 +229,7 @@ TEST_F(RangeStreamTest, ACancelledStreamLeavesNothingBehind) {
   Stream stream(&cluster_, kMethod);
   stream.Pause();
   stream.Send(Everything());
+  stream.CloseWrites();
   cluster_.RunFor(1'000'000);
   stream.Cancel();
   cluster_.RunFor(1'000'000);

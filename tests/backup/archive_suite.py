@@ -337,12 +337,13 @@ def a_lost_cluster_loses_only_the_last_moments(cluster):
     finally:
         stopped.set()
         writer.join()
+    last = acknowledged[-1][1]  # writes go on until the last member is killed
     acknowledged = [one for one in acknowledged if one[0] <= died]
     with Probe(cluster) as probe:
         got = probe.ask("latest")
     restored = int(got["keys"]["counter"])
     lost = [when for when, number in acknowledged if number > restored]
-    check(restored <= acknowledged[-1][1] + 1, f"{restored} was never written")
+    check(restored <= last + 1, f"{restored} was never written")
     check(restored > acknowledged[0][1], "the archive must contain some of the writes")
     # The test only prints the exposure, because it depends on the machine.
     print(f"  {len(acknowledged)} writes in {died - acknowledged[0][0]} ms; the exposure was {max(exposures):.3f} s at "

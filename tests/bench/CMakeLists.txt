@@ -15,6 +15,9 @@ find_library(KEEL_GFLAGS gflags REQUIRED)
 keel_program(client-bench SOURCES client_bench.cc DEPS keel_client LINKS ${KEEL_GFLAGS})
 # The load of load_bench.py.
 keel_program(grpc-load SOURCES grpc_load.cc DEPS net api LINKS ${KEEL_GFLAGS})
+# The load of data_bench.py.
+keel_program(data-load SOURCES data_load.cc DEPS net api LINKS ${KEEL_GFLAGS})
 
 # Only `./run bench` builds these programs.
-set_target_properties(kv-layout-bench kv-open-bench client-bench grpc-load PROPERTIES EXCLUDE_FROM_ALL TRUE)
+set_target_properties(kv-layout-bench kv-open-bench client-bench grpc-load data-load
+                      PROPERTIES EXCLUDE_FROM_ALL TRUE)

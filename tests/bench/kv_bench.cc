@@ -256,7 +256,7 @@ void BM_CompactionBesideWrites(benchmark::State& state) {
     const auto start = std::chrono::steady_clock::now();
     double compacted_s = 0;
     std::thread pool([&] {
-      Compactor compactor(world.engine.get(), 0);
+      Compactor compactor(world.engine.get(), kv::Layout(0));
       while (!compactor.Step(target, Compactor::kStepRecords).value()) {
         std::this_thread::sleep_for(std::chrono::microseconds(Compactor::kPauseUs));
       }

@@ -3,7 +3,8 @@
 
   overload   more requests than the cluster can serve, and one hostile client beside others
   flood      only the hostile client
-  security   the cost of TLS, of auth and of the audit log, and logins per second beside etcd
+  security   the cost of TLS, of auth, of the audit log and of encryption, and logins per second beside etcd
+  encryption only the cost of encryption at rest
   follower   the cost of a follower that is dead, stopped, or has a stuck disk, and is far behind
 """
 
@@ -114,22 +115,29 @@ def enable_auth(cluster):
     return rpc.AuthenticateResponse.FromString(reply).token
 
 
-def compare_with_plain(options, name, other):
+def compare_with_plain(options, name, other, seconds=15):
     """Compares the CPU time of two clusters. It loads both at once, so that background load affects them equally."""
     with pinned(Cluster(options.server)) as plain, pinned(other):
         sides = ((plain, ""), (other, enable_auth(other) if name == "auth" else ""))
         for operation in ("put", "get"):
             before = [cluster.cpu_s() for cluster, _ in sides]
-            loads = [start_load(cluster.leader(), operation=operation, token=token, seconds=15) for cluster, token in sides]
+            loads = [start_load(cluster.leader(), operation=operation, token=token, seconds=seconds) for cluster, token in sides]
             rates = [result_of(each).per_second / (cluster.cpu_s() - cpu_s)
                      for each, (cluster, _), cpu_s in zip(loads, sides, before)]
-            print(f"{name:6}{operation}s per second of server CPU, compared with plain: {rates[1] / rates[0]:.2f}", flush=True)
+            print(f"{name:11}{operation}s per second of server CPU, compared with plain: {rates[1] / rates[0]:.2f} "
+                  f"({1e6 / seconds / rates[1]:.1f} µs against {1e6 / seconds / rates[0]:.1f} µs each)", flush=True)
+
+
+def encryption(options):
+    flag = f"--encryption-key-command=echo {os.urandom(32).hex()}"
+    compare_with_plain(options, "encryption", Cluster(options.server, extra=[flag]), min(options.seconds, 15))
 
 
 def security(options):
     compare_with_plain(options, "TLS", TlsCluster(options.server))
     compare_with_plain(options, "auth", Cluster(options.server))
     compare_with_plain(options, "audit", Cluster(options.server, extra=["--audit-log-path=stdout", "--audit-log-rules=reads,writes"]))
+    encryption(options)
     tools = pathlib.Path("build/newest").resolve()
     for program in (options.server, options.etcd or newest.etcd(newest.Go(tools), tools)[0]):
         with pinned(Cluster(program)) as cluster:
@@ -180,11 +188,11 @@ def follower(options):
 
 
 def main():
-    subjects = {function.__name__: function for function in (overload, flood, security, follower)}
+    subjects = {function.__name__: function for function in (overload, flood, security, encryption, follower)}
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("subject", choices=subjects)
     parser.add_argument("--server", default="build/bin/keeld")
-    parser.add_argument("--seconds", type=int, default=60, help="overload: length of each load, at least 4")
+    parser.add_argument("--seconds", type=int, default=60, help="overload: length of each load, at least 4; encryption: the same, up to 15")
     parser.add_argument("--megabytes", type=int, default=2000, help="follower: size of the writes that it misses")
     parser.add_argument("--etcd", help="security: program to compare with; by default the current release is built")
     options = parser.parse_args()

@@ -6,6 +6,7 @@
 #include "base/checksum.h"
 #include "kv/engine/memory_engine.h"
 #include "kv/mvcc/compactor.h"
+#include "kv/snapshot/snapshot_reader.h"
 #include "tests/kv/support/random_commands.h"
 
 namespace keel::crash {
@@ -20,7 +21,20 @@ kv::LevelOptions OptionsOn(FileSystem* files) {
           .deterministic = true,
           .cache_bytes = size_t{64} << 10,
           .write_buffer_bytes = size_t{64} << 10,
-          .sync_every_bytes = size_t{3} << 10};
+          .sync_every_bytes = size_t{3} << 10,
+          .inline_bytes_max = 6,
+          .value_file_bytes = 4'000};
+}
+
+Status CollectGarbage(kv::Store* store) {
+  store->CloseValueFiles();
+  kv::ValueCollector& collector = store->collector();
+  KEEL_RETURN_IF_ERROR(collector.Begin(kv::ValueCollector::Effort::kThorough));
+  while (collector.is_running()) KEEL_RETURN_IF_ERROR(collector.Step(50));
+  store->RenewView();
+  kv::ValueFiles* const values = store->engine().values();
+  while (values->CanDelete()) KEEL_RETURN_IF_ERROR(values->DeleteRetired());
+  return {};
 }
 
 }  // namespace
@@ -30,6 +44,11 @@ KvWorkload::~KvWorkload() = default;
 
 Result<uint64_t> KvWorkload::KeysChecksum(const kv::Store& store) {
   KEEL_ASSIGN_OR_RETURN(const auto range, store.view()->Range({.keys = kv::PrefixRange("")}));
+  // The snapshot reads the values of the history too.
+  kv::SnapshotReader reader(store.view(), {.chunk_bytes = 8'000});
+  for (std::string chunk = "first"; !chunk.empty();) {
+    KEEL_ASSIGN_OR_RETURN(chunk, reader.Next());
+  }
   uint64_t checksum = range.count;
   for (const kv::KeyValue& kv : range.kvs) {
     checksum = Checksum(kv.key, checksum);
@@ -38,13 +57,14 @@ Result<uint64_t> KvWorkload::KeysChecksum(const kv::Store& store) {
   return checksum;
 }
 
-Status KvWorkload::ApplyBatch(kv::Store* store, const Batch& batch) {
+Status KvWorkload::ApplyBatch(kv::Store* store, const Batch& batch, kv::LogSegments* log) {
   std::vector<kv::LogEntry> entries;
   Index index = store->state().applied;
   for (const std::string& payload : batch.payloads) {
     index = index.Next();
     entries.push_back({.index = index, .term = Term(1), .payload = payload});
   }
+  if (log != nullptr) log->Append(entries);
   std::vector<kv::Outcome> outcomes;
   return store->Apply(entries, &outcomes);
 }
@@ -61,10 +81,10 @@ void KvWorkload::Record() {
       batch.payloads.push_back(kv::EncodeCommand(random.Next(
           {.revision = state.revision, .compacted = state.compacted, .term = Term(1)})));
     }
-    // A large value makes LevelDB rotate its logs and create tables.
+    // A long key makes LevelDB rotate its logs and create tables.
     if (i > 0) {
-      batch.payloads.push_back(
-          kv::EncodeCommand({{}, kv::PutOp{.key = "heavy", .value = std::string(3'000, 'h')}}));
+      batch.payloads.push_back(kv::EncodeCommand(
+          {{}, kv::PutOp{.key = std::string(1'500, 'h'), .value = std::string(300, 'v')}}));
     }
     KEEL_CHECK(ApplyBatch(store->get(), batch).ok());
     batch.after = {.state = (*store)->state(), .keys_checksum = KeysChecksum(**store).value()};
@@ -74,31 +94,41 @@ void KvWorkload::Record() {
 
 std::string KvWorkload::Run(simfs::SimulatedFileSystem* files) {
   size_t next = 1;
+  kv::LogSegments log(files, 8'000);
   while (next < batches_.size()) {
-    if (std::string failure = RunOn(files, &next); !failure.empty()) return failure;
+    if (std::string failure = RunOn(files, &log, &next); !failure.empty()) return failure;
   }
   return {};
 }
 
 // Simulates one run of the process: it opens the store, applies a third of the batches and closes
 // the store.
-std::string KvWorkload::RunOn(simfs::SimulatedFileSystem* files, size_t* next) {
+std::string KvWorkload::RunOn(simfs::SimulatedFileSystem* files, kv::LogSegments* log,
+                              size_t* next) {
+  log->Restart();
   auto engine = kv::LevelEngine::Open(OptionsOn(files));
   if (!engine.ok()) return engine.status().ToString();
   engine_ = engine->get();
   auto store = kv::Store::Open({.engine = engine_});
   if (!store.ok()) return store.status().ToString();
-  kv::Compactor compactor(engine_, 0);
+  kv::Compactor compactor(engine_, kv::Layout(0));
   const size_t stop = std::min(batches_.size(), *next + options_.batches / 3 + 1);
   for (; *next < stop; ++*next) {
     issued_ = *next;
-    if (const Status applied = ApplyBatch(store->get(), batches_[*next]); !applied.ok()) {
+    // Some batches have no places, as after a start.
+    if (const Status applied =
+            ApplyBatch(store->get(), batches_[*next], *next % 4 == 0 ? nullptr : log);
+        !applied.ok()) {
       return applied.ToString();
     }
     durable_ = std::max(durable_, engine_->durable());
     if (*next % 3 != 0) continue;
     const auto done = compactor.Step((*store)->state().compacted, 10);
     if (!done.ok()) return done.status().ToString();
+    if (const Status collected = *next % 6 == 0 ? CollectGarbage(store->get()) : Status();
+        !collected.ok()) {
+      return collected.ToString();
+    }
     if (*next % 9 != 0) continue;
     if (const Status synced = engine_->Sync(); !synced.ok()) return synced.ToString();
     durable_ = std::max(durable_, engine_->durable());

@@ -1,4 +1,5 @@
-// A workload for the store on LevelDB: random commands, partial compactions, syncs and restarts.
+// A workload for the store on LevelDB: random commands, partial compactions, garbage collection,
+// syncs and restarts.
 //
 // The workload first applies the same log to an in-memory store and records the state after each
 // batch. After a crash the store must open with one of these states, must not have lost a durable
@@ -11,6 +12,7 @@
 #include "kv/engine/level_engine.h"
 #include "kv/mvcc/store.h"
 #include "tests/crash/workload.h"
+#include "tests/kv/support/log_segments.h"
 
 namespace keel::crash {
 
@@ -40,9 +42,11 @@ class KvWorkload final : public Workload {
   };
 
   void Record();
-  [[nodiscard]] std::string RunOn(simfs::SimulatedFileSystem* files, size_t* next);
+  [[nodiscard]] std::string RunOn(simfs::SimulatedFileSystem* files, kv::LogSegments* log,
+                                  size_t* next);
   [[nodiscard]] std::string CheckAt(kv::Store* store, size_t batches_done) const;
-  [[nodiscard]] static Status ApplyBatch(kv::Store* store, const Batch& batch);
+  [[nodiscard]] static Status ApplyBatch(kv::Store* store, const Batch& batch,
+                                         kv::LogSegments* log = nullptr);
   [[nodiscard]] static Result<uint64_t> KeysChecksum(const kv::Store& store);
 
   const KvWorkloadOptions options_;

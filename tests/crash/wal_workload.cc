@@ -35,6 +35,7 @@ WalWorkload::~WalWorkload() = default;
 
 std::string WalWorkload::Run(simfs::SimulatedFileSystem* files) {
   files_ = files;
+  if (options_.log_files == nullptr) options_.log_files = files;
   Status status = files_->CreateDirectory("/node");
   if (status.ok()) status = files_->SyncDirectory("/");
   if (!status.ok()) return Expect(status, "creating the directory");
@@ -156,15 +157,15 @@ std::string WalWorkload::Start() {
   AcknowledgeVote(votes_->record());
 
   wal::Collector collector;
-  auto recovered = wal::Recover(files_, WalOptions(), &collector);
+  auto recovered = wal::Recover(options_.log_files, WalOptions(), &collector);
   if (!recovered.ok()) return Expect(recovered.status(), "recovering");
   if (recovered->report.damage) return recovered->report.damage->ToString();
   const auto& found = collector.contents();
   if (std::find(allowed_logs_.begin(), allowed_logs_.end(), found) == allowed_logs_.end()) {
     return "found " + found.ToString() + " after " + acked().ToString();
   }
-  auto log =
-      wal::Log::Begin(files_, WalOptions(), {std::move(recovered).value(), votes_->record().boot});
+  auto log = wal::Log::Begin(options_.log_files, WalOptions(),
+                             {std::move(recovered).value(), votes_->record().boot});
   if (!log.ok()) return Expect(log.status(), "opening the log");
   log_ = std::move(log).value();
   Acknowledge(found);
@@ -233,7 +234,7 @@ std::string WalWorkload::EndWithALie() {
 
 std::string WalWorkload::CheckLie() {
   wal::Collector collector;
-  const auto recovered = wal::Recover(files_, WalOptions(), &collector);
+  const auto recovered = wal::Recover(options_.log_files, WalOptions(), &collector);
   if (!recovered.ok()) {
     const bool names_file =
         recovered.status().message().find(WalOptions().directory) != std::string_view::npos;

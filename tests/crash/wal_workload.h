@@ -27,6 +27,8 @@ struct WalWorkloadOptions {
   bool ends_with_a_lie = false;
   // Adds crashes, failed syncs and full disks to the work, besides the crashes of the enumerator.
   bool has_faults = true;
+  // If set, the log uses this file system, which lies on top of the simulated disk.
+  FileSystem* log_files = nullptr;
 };
 
 class WalWorkload final : public Workload {

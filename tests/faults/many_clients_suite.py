@@ -297,6 +297,30 @@ def large_ranges_reach_a_client_that_reads_slowly(cluster):
 
 
 @SUITE.case(nodes=1)
+def a_range_of_200_mb_is_sent_as_it_is_read(cluster):
+    """The member's memory does not grow with the size of the reply."""
+    member = cluster.members[0]
+
+    def heap_bytes():
+        # Files that are mapped into memory do not count.
+        return int(re.search(r"RssAnon:\s+(\d+)", pathlib.Path(f"/proc/{member.process.pid}/status").read_text())[1]) << 10
+
+    with Client([member], timeout_s=60) as client:
+        for number in range(200):
+            client.put(f"large/{number:03}", f"{number:04}" * 250_000)
+        before = peak = heap_bytes()
+        reply = client.kv.Range.future(rpc.RangeRequest(key=b"large/", range_end=b"large0"), timeout=120)
+        while not reply.done():
+            peak = max(peak, heap_bytes())
+            time.sleep(0.002)
+        if [each.value == b"%04d" % number * 250_000 for number, each in enumerate(reply.result().kvs)] != [True] * 200:
+            raise AssertionError("the reply differs from what was written")
+    print(f"  heap {mebibytes(before)}, at most {mebibytes(peak)} during the read")
+    if peak - before > 100 << 20:
+        raise AssertionError(f"the memory of the member grew by {mebibytes(peak - before)}")
+
+
+@SUITE.case(nodes=1)
 def ranges_wait_while_their_clients_read_nothing(cluster):
     """Forty clients request 80 ranges of 2 MB each, which is more than may run at once. The member reads at most one
     range for each of them, and still serves others."""

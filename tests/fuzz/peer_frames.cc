@@ -57,7 +57,7 @@ void Accept(const peers::SessionOptions& options, std::string_view bytes, size_t
                                      return peers::HelloReply{};
                                    },
                                .on_message =
-                                   [&](NodeId, std::string_view body) {
+                                   [&](NodeId, const Payload& body) {
                                      KEEL_CHECK(greeted)
                                          << "a message was accepted before the handshake";
                                      return node::DecodeFrame(body, 0).has_value();
@@ -71,7 +71,7 @@ void Accept(const peers::SessionOptions& options, std::string_view bytes, size_t
 void Dial(const peers::SessionOptions& options, std::string_view bytes, size_t piece) {
   Host host;
   peers::SendQueue queue(1000);
-  KEEL_CHECK(queue.Push("a frame")) << "an empty queue must accept a frame of any size";
+  KEEL_CHECK(queue.Push({.header = "a frame"})) << "an empty queue must accept a frame of any size";
   peers::DialSession dial(options, {.cluster_id = 1, .from = NodeId(1), .to = NodeId(2)},
                           {.host = &host,
                            .queue = &queue,

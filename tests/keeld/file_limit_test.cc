@@ -13,7 +13,7 @@ namespace {
 TEST(FileLimit, ReservesFilesForTheStateTheLogAndThePeers) {
   EXPECT_EQ(ConnectionsMax(1'000'000, 20'000), 20'000u);
   EXPECT_EQ(ConnectionsMax(10'000, 20'000), 10'000 - kFilesReserved);
-  EXPECT_EQ(ConnectionsMax(1024, 20'000), 1024 - kFilesReserved);
+  EXPECT_EQ(ConnectionsMax(4096, 20'000), 4096 - kFilesReserved);
 }
 
 TEST(FileLimit, GivesClientsAQuarterOfALowLimit) {

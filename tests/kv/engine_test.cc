@@ -131,6 +131,11 @@ TEST_P(EngineTest, AgreesWithAMapAfterRandomWritesAndReopens) {
       }
     }
     ASSERT_TRUE(engine().Write(batch, Index(round)).ok());
+    const std::string probe = "k" + std::to_string(prng.Below(200));
+    ASSERT_EQ(Get(probe), expected.contains(probe) ? std::optional(expected[probe]) : std::nullopt);
+    if (prng.OneIn(10)) {
+      ASSERT_EQ(All(nullptr, probe), (std::map(expected.lower_bound(probe), expected.end())));
+    }
     if (prng.OneIn(40)) snapshots.emplace_back(engine().Snapshot(), expected);
     if (prng.OneIn(100) && !snapshots.empty()) {
       const auto& [snapshot, then] = snapshots[prng.Below(snapshots.size())];

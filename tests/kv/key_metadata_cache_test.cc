@@ -18,14 +18,17 @@ TEST(KeyMetadataCache, ReturnsTheLatestMetadataOrNothing) {
   for (int i = 0; i < 20'000; ++i) {
     const std::string key(1 + prng.Below(3) * 60, static_cast<char>('a' + prng.Below(26)));
     if (prng.OneIn(5)) {
-      cache.Erase(key);
+      cache.Erase(key, Revision(1));
       truth.erase(key);
     } else if (prng.OneIn(2)) {
-      const KeyMetadata head{.mod = Revision(prng.Next()),
-                             .create = Revision(prng.Below(1'000)),
-                             .version = prng.Below(300),
-                             .lease = LeaseId(prng.Next()),
-                             .value_bytes = prng.Below(100'000)};
+      KeyMetadata head{.mod = Revision(prng.Next()),
+                       .create = Revision(prng.Below(1'000)),
+                       .version = prng.Below(300),
+                       .lease = LeaseId(prng.Next()),
+                       .value_bytes = prng.Below(100'000)};
+      if (prng.OneIn(2))
+        head.pointer = {1 + prng.Below(300), prng.Next(), static_cast<uint32_t>(head.value_bytes),
+                        static_cast<uint32_t>(prng.Next())};
       cache.Put(key, head);
       truth[key] = head;
     }
@@ -41,6 +44,19 @@ TEST(KeyMetadataCache, ReturnsTheLatestMetadataOrNothing) {
 // These tests use a cache with a single bucket, so that only the bytes of the keys tell them apart.
 std::string NumberedKey(int number) { return "key-" + std::to_string(100'000 + number); }
 constexpr KeyMetadata kHead{.mod = Revision(1'000), .create = Revision(900), .version = 2};
+
+TEST(KeyMetadataCache, GrowingKeepsTheEntriesAndStillRefusesOldVersions) {
+  KeyMetadataCache cache(16 << 20);
+  for (int i = 0; i < 5'000; ++i) cache.Put(NumberedKey(i), kHead);
+  cache.Erase("gone", Revision(2'000));
+  cache.Reserve(100'000);
+  for (int i = 5'000; i < 100'000; ++i) cache.Put(NumberedKey(i), kHead);
+  for (int i = 0; i < 100'000; ++i) ASSERT_EQ(cache.TryFind(NumberedKey(i)), kHead) << i;
+  cache.Offer("gone", kHead, Revision(1'999));
+  EXPECT_EQ(cache.Find("gone"), std::nullopt);
+  cache.Offer("gone", kHead, Revision(2'000));
+  EXPECT_EQ(cache.Find("gone"), kHead);
+}
 
 TEST(KeyMetadataCache, EvictsTheOldestKeyFirst) {
   KeyMetadataCache cache(1);

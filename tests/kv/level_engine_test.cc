@@ -4,8 +4,10 @@
 
 #include <gtest/gtest.h>
 
+#include <atomic>
 #include <optional>
 #include <string>
+#include <thread>
 #include <vector>
 
 #include "kv/engine/level_log.h"
@@ -150,6 +152,70 @@ TEST_F(LevelEngineTest, FlippedBitInATableIsReportedWithItsFile) {
   EXPECT_NE(seen.message().find("offset"), std::string_view::npos) << seen;
 }
 
+// LevelDB's iterator skips a damaged block and stays valid. A caller would take its keys for
+// missing.
+TEST_F(LevelEngineTest, IteratorStopsAtADamagedBlock) {
+  for (uint64_t number = 1; number <= 100; ++number) ASSERT_TRUE(Write(number).ok());
+  ASSERT_TRUE(world_.Reopen().ok());
+  ASSERT_EQ(Files(".ldb").size(), 1u);
+  ASSERT_TRUE(world_.disk().FlipBit(Files(".ldb").front(), 8 * 20).ok());
+  const auto iterator = world_.engine().Iterate({});
+  iterator->Seek("key1");
+  EXPECT_FALSE(iterator->Valid());
+  EXPECT_EQ(iterator->status().code(), Code::kDataLoss);
+}
+
+TEST_F(LevelEngineTest, IteratorStopsWhenItStepsIntoADamagedBlock) {
+  for (uint64_t number = 100; number < 200; ++number) ASSERT_TRUE(Write(number).ok());
+  ASSERT_TRUE(world_.Reopen().ok());
+  const std::string table = Files(".ldb").at(0);
+  ASSERT_TRUE(world_.disk().FlipBit(table, 8 * (world_.disk().SizeBytes(table).value() / 2)).ok());
+  // This batch waits in memory. Its keys come after the damage, so they must not be shown either.
+  WriteBatch batch;
+  for (int i = 0; i < 20; ++i) batch.Put("later" + std::to_string(i), "v");
+  ASSERT_TRUE(world_.engine().Write(batch, Index()).ok());
+  const auto iterator = world_.engine().Iterate({});
+  uint64_t number = 100;
+  for (iterator->Seek("key"); iterator->Valid(); iterator->Next()) {
+    ASSERT_EQ(iterator->key(), "key" + std::to_string(number++));
+  }
+  EXPECT_GT(number, 100u);
+  EXPECT_EQ(iterator->status().code(), Code::kDataLoss);
+}
+
+// Each batch gives a run of keys the same new value. Large batches wait in memory, and small ones
+// mostly do not, while another thread passes the waiting ones to LevelDB.
+TEST(LevelThreads, ReadersSeeWholeBatchesInOrderWhileTheyMoveToLevelDb) {
+  simfs::SimulatedFileSystem disk;
+  const auto engine =
+      LevelEngine::Open({.files = &disk, .directory = "/kv", .sync_every_bytes = 1024}).value();
+  constexpr uint64_t kBatches = 20'000;
+  std::atomic<uint64_t> written = 0;
+  std::thread writer([&] {
+    for (uint64_t number = 1; number <= kBatches; ++number) {
+      WriteBatch batch;
+      for (uint64_t i = 0; i < (number % 50 == 0 ? 30 : 2); ++i) {
+        batch.Put("k" + std::to_string(100 + i), std::to_string(number));
+      }
+      EXPECT_TRUE(engine->Write(batch, Index(number)).ok());
+      written = number;
+    }
+  });
+  for (uint64_t before = 0; before < kBatches && !HasFailure(); before = written) {
+    const auto iterator = engine->Iterate({});
+    std::vector<uint64_t> seen;
+    for (iterator->Seek("k"); iterator->Valid(); iterator->Next()) {
+      seen.push_back(std::stoull(std::string(iterator->value())));
+    }
+    const uint64_t newest = seen.empty() ? 0 : seen.front();
+    std::vector<uint64_t> expected(newest >= 50 ? 30 : newest > 0 ? 2 : 0, newest / 50 * 50);
+    if (newest > 0) expected[0] = expected[1] = newest;
+    EXPECT_GE(newest, before);
+    EXPECT_EQ(seen, expected);
+  }
+  writer.join();
+}
+
 TEST_F(LevelEngineTest, EngineStopsWritingAfterAFailedSync) {
   ASSERT_TRUE(Write(1).ok());
   world_.disk().SetHook([](const simfs::Operation& operation) {
@@ -259,6 +325,7 @@ TEST(LevelDefragmentation, FreesRecordsThatAReaderKeptDuringTheLastRun) {
     deletes.Delete(std::to_string(i));
   }
   ASSERT_TRUE(engine->Write(puts, Index(1)).ok());
+  ASSERT_TRUE(engine->Sync().ok());
   EngineSnapshotPtr reader = engine->Snapshot();
   ASSERT_TRUE(engine->Write(deletes, Index(2)).ok());
   std::string from;
@@ -276,12 +343,26 @@ TEST(LevelDefragmentation, IsRefusedIfItWouldFillTheDisk) {
   WriteBatch puts;
   for (int i = 0; i < 1'000; ++i) puts.Put(std::to_string(i), std::string(1'000, 'v'));
   ASSERT_TRUE(engine->Write(puts, Index(1)).ok());
+  ASSERT_TRUE(engine->Sync().ok());
   disk.SetCapacity(disk.UsedBytes() + 500'000);
   std::string from;
   EXPECT_EQ(engine->Defragment(&from).code(), Code::kResourceExhausted);
   WriteBatch deletes;
   deletes.Delete("1");
   EXPECT_TRUE(engine->Write(deletes, Index(2)).ok());
+}
+
+TEST(LevelDefragmentation, IsRefusedIfTheWaitingBatchesWouldFillTheDisk) {
+  simfs::SimulatedFileSystem disk;
+  const auto engine = LevelEngine::Open({.files = &disk, .directory = "/kv"}).value();
+  WriteBatch puts;
+  for (int i = 0; i < 1'000; ++i) puts.Put(std::to_string(i), std::string(1'000, 'v'));
+  ASSERT_TRUE(engine->Write(puts, Index(1)).ok());
+  disk.SetCapacity(disk.UsedBytes() + 500'000);
+  std::string from;
+  EXPECT_EQ(engine->Defragment(&from).code(), Code::kResourceExhausted);
+  disk.SetCapacity(10'000'000);
+  EXPECT_TRUE(engine->Sync().ok());
 }
 
 TEST(LevelDefragmentation, CompactsTheDataInSteps) {

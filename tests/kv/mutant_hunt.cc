@@ -55,7 +55,7 @@ std::string CheckImage(const simfs::Image& image, LevelOptions options, uint64_t
 
 // Writes numbered keys into LevelDB and simulates crashes during the disk operations. With
 // `from_start` it simulates a crash right after the database is created.
-std::string EngineHunt(bool from_start) {
+std::string EngineHunt(bool from_start, bool has_large_batches = false) {
   simfs::SimulatedFileSystem disk;
   const LevelOptions options{.files = &disk,
                              .directory = "/kv",
@@ -94,6 +94,7 @@ std::string EngineHunt(bool from_start) {
     WriteBatch batch;
     batch.Put("last", std::to_string(number));
     batch.Put("key" + std::to_string(number), std::string(700, 'v'));
+    for (int i = 0; has_large_batches && number % 70 == 0 && i < 20; ++i) batch.Delete("none");
     if (const Status written = (*engine)->Write(batch, Index(number)); !written.ok()) {
       return written.ToString();
     }
@@ -143,7 +144,7 @@ std::string RevisionHunt() {
   world.Put("b", "1");
   world.Apply(DeleteRangeOp{.keys = PrefixRange("b")});
   world.Apply(CompactOp{.revision = Revision(5)});
-  Compactor compactor(&world.engine(), 0);
+  Compactor compactor(&world.engine(), Layout(0));
   // Even if compaction removes the records of the newest revision, the store must keep the revision
   // number.
   WriteBatch batch;
@@ -304,6 +305,34 @@ std::string OldCredentialsHunt() {
              : "a login outlived the change of its password";
 }
 
+// Writes a pointer to one value, and simulates crashes before and after a sync.
+std::string PointerHunt(bool is_in_log) {
+  simfs::SimulatedFileSystem disk;
+  const std::string value(1'000, 'v');
+  const auto segment = disk.OpenAppendable("/segment", OpenMode::kCreateNew).value();
+  if (!segment->Append(value).ok() || !segment->Sync().ok()) return "the log failed";
+  LevelOptions options{.files = &disk, .directory = "/kv", .deterministic = true};
+  const auto engine = LevelEngine::Open(options).value();
+  ValueWriter writer(engine.get());
+  const ValuePointer pointer = writer.Add(value, {.path = is_in_log ? "/segment" : ""}).value();
+  WriteBatch batch;
+  batch.Put("record", "has the pointer");
+  for (const bool syncs : {false, true}) {
+    const Status written = syncs ? engine->Sync() : writer.Write(batch, Index(1));
+    if (!written.ok()) return written.ToString();
+    for (const auto& loss : disk.Losses({.seeds = 32})) {
+      simfs::SimulatedFileSystem after(disk.ImageAfter(loss));
+      options.files = &after;
+      const auto opened = LevelEngine::Open(options).value();
+      std::string record;
+      if (!opened->Get("record", &record).value()) continue;
+      const Status read = ValueReader(opened.get()).Read("record", pointer).status();
+      if (!read.ok()) return read.ToString();
+    }
+  }
+  return {};
+}
+
 struct HuntTarget {
   Mutant mutant;
   const char* name;
@@ -312,7 +341,9 @@ struct HuntTarget {
 
 std::vector<HuntTarget> AllHuntTargets() {
   const Hunt model = [] { return ModelHunt(EngineKind::kMemory); };
+  const Hunt level = [] { return ModelHunt(EngineKind::kLevel); };
   const Hunt engine = [] { return EngineHunt(false); };
+  const Hunt waiting = [] { return EngineHunt(false, /*has_large_batches=*/true); };
   return {
       {Mutant::kRotatesUnsynced46, "kRotatesUnsynced46", engine},
       {Mutant::kCurrentUnsynced46, "kCurrentUnsynced46", [] { return EngineHunt(true); }},
@@ -331,6 +362,17 @@ std::vector<HuntTarget> AllHuntTargets() {
       {Mutant::kRestoreRevision51, "kRestoreRevision51", RestoreHunt},
       {Mutant::kNestedUnchecked63, "kNestedUnchecked63", NestedPermissionHunt},
       {Mutant::kOldCredentials63, "kOldCredentials63", OldCredentialsHunt},
+      {Mutant::kBatchOvertakes, "kBatchOvertakes", waiting},
+      {Mutant::kSyncSkipsWaiting, "kSyncSkipsWaiting", waiting},
+      {Mutant::kPointerBeforeValue, "kPointerBeforeValue", [] { return PointerHunt(false); }},
+      {Mutant::kLinkUnsynced, "kLinkUnsynced", [] { return PointerHunt(true); }},
+      {Mutant::kCollectsOpenFile, "kCollectsOpenFile", level},
+      {Mutant::kHistoryIsGarbage, "kHistoryIsGarbage", level},
+      {Mutant::kDeletesBeforeSync, "kDeletesBeforeSync", level},
+      {Mutant::kDeletesFileInUse, "kDeletesFileInUse", level},
+      {Mutant::kMoveUndoesCompaction, "kMoveUndoesCompaction", level},
+      {Mutant::kCountMissesChange, "kCountMissesChange", model},
+      {Mutant::kCachesOldVersion, "kCachesOldVersion", model},
       {Mutant::kLeaseEndsEarly, "kLeaseEndsEarly", EarlyEndHunt},
   };
 }

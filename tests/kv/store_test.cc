@@ -52,13 +52,13 @@ TEST(Store, EveryStoreHasAFenceKeyBeforeItsRevisions) {
   const std::string revisions = world.store().layout().Prefix(Family::kRevisions);
   EXPECT_LT(fence, revisions);
   for (const Family family :
-       {Family::kLeases, Family::kSessions, Family::kOutcomes, Family::kPrefixes}) {
+       {Family::kLeases, Family::kSessions, Family::kOutcomes, Family::kQuota}) {
     EXPECT_LT(world.store().layout().Prefix(family), fence);
   }
   world.Put("a", "1");
   const auto next = [&] {
     const auto iterator = world.engine().Iterate({});
-    iterator->Seek(world.store().layout().Prefix(Family::kPrefixes));
+    iterator->Seek(world.store().layout().Prefix(Family::kQuota));
     return iterator->Valid() ? std::string(iterator->key()) : std::string();
   };
   EXPECT_EQ(next(), fence);
@@ -87,7 +87,7 @@ TEST(Store, RestartKeepsTheWholeState) {
   world.Apply(SessionOpenOp{.id = SessionId(7)});
   world.Apply(PutOp{.key = "b", .value = "2"}, InSession(1));
   world.Apply(AuthOp{.action = AuthAction::kUserAdd, .user = "root", .secret = "x"});
-  world.Apply(PrefixRuleOp{.prefix = "a", .quota_bytes = 100});
+  world.Apply(LiveQuotaOp{.quota_bytes = 100});
   world.Apply(ArchiveMarkOp{Index(3)});
   world.Apply(AlarmOp{.raise = true, .kind = AlarmKind::kCorrupt, .member = NodeId(9)});
   const StoreState before = world.store().state();
@@ -96,7 +96,7 @@ TEST(Store, RestartKeepsTheWholeState) {
   EXPECT_TRUE(world.store().leases().Contains(LeaseId(1)));
   EXPECT_TRUE(world.store().sessions().Contains(SessionId(7)));
   EXPECT_TRUE(world.store().auth().users().contains("root"));
-  EXPECT_EQ(world.store().rules().rules().at("a").live_bytes, 2u);
+  EXPECT_TRUE(world.store().quota().is_set());
   EXPECT_TRUE(world.store().alarms().IsRaised(AlarmKind::kCorrupt));
   EXPECT_EQ(world.store().archived(), Index(3));
 }
@@ -203,7 +203,7 @@ TEST(HashKeys, DoesNotChangeDuringACompaction) {
   const uint64_t at_30 = hash_at(30);
   const uint64_t at_40 = hash_at(40);
   EXPECT_NE(at_30, at_40);
-  Compactor compactor(&world.engine(), 0);
+  Compactor compactor(&world.engine(), Layout(0));
   for (const uint64_t compacted : {uint64_t{12}, uint64_t{30}}) {
     world.Apply(CompactOp{.revision = Revision(compacted)});
     bool is_freed = false;
@@ -325,7 +325,7 @@ TEST(Alarms, NoSpaceRefusesTransactionsWithAPutInAnyBranch) {
 TEST(Alarms, FullTotalQuotaRefusesTheSameCommands) {
   StoreWorld world;
   world.Put("a", std::string(97, 'x'));
-  world.Apply(PrefixRuleOp{.prefix = "", .quota_bytes = 100});
+  world.Apply(LiveQuotaOp{.quota_bytes = 100});
   EXPECT_EQ(world.Put("b", "1234").error, KvError::kNoSpace);
   TxnOp guarded;
   guarded.success.emplace_back(DeleteRangeOp{.keys = PrefixRange("a")});
@@ -353,26 +353,23 @@ TEST(Alarms, CorruptRefusesAllWrites) {
   EXPECT_EQ(world.Apply(DeleteRangeOp{.keys = PrefixRange("a")}).error, KvError::kCorrupt);
 }
 
-TEST(PrefixRules, FullQuotaRefusesPutsUntilKeysAreDeleted) {
+TEST(LiveQuota, FullQuotaRefusesPutsUntilKeysAreDeleted) {
   StoreWorld world;
   world.Put("t/0", std::string(97, 'x'));
-  world.Apply(PrefixRuleOp{.prefix = "t/", .quota_bytes = 1000});
+  world.Apply(LiveQuotaOp{.quota_bytes = 1000});
   for (int i = 1; i <= 9; ++i) {
     EXPECT_EQ(world.Put("t/" + std::to_string(i), std::string(97, 'x')).error, KvError::kNone);
   }
   EXPECT_EQ(world.Put("t/x", "y").error, KvError::kNoSpace);
-  EXPECT_TRUE(world.store().rules().rules().at("t/").full);
-  EXPECT_EQ(world.Put("u/x", "y").error, KvError::kNone)
-      << "keys with other prefixes have no quota";
+  EXPECT_TRUE(world.store().quota().is_full());
   EXPECT_EQ(world.Apply(DeleteRangeOp{.keys = PrefixRange("t/0")}).error, KvError::kNone);
-  EXPECT_FALSE(world.store().rules().rules().at("t/").full);
+  EXPECT_FALSE(world.store().quota().is_full());
   EXPECT_EQ(world.Put("t/x", "y").error, KvError::kNone);
-  EXPECT_EQ(world.store().rules().rules().at("t/").live_keys, 10u);
 }
 
-TEST(PrefixRules, EmptyPrefixCountsAllKeys) {
+TEST(LiveQuota, RefusesOnlyThePutThatIsTooLarge) {
   StoreWorld world;
-  world.Apply(PrefixRuleOp{.prefix = "", .quota_bytes = 10});
+  world.Apply(LiveQuotaOp{.quota_bytes = 10});
   EXPECT_EQ(world.Put("k", std::string(20, 'x')).error, KvError::kNoSpace);
   EXPECT_EQ(world.Put("k", "x").error, KvError::kNone);
 }

@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 
 #include <algorithm>
+#include <optional>
 #include <set>
 #include <string>
 #include <vector>
@@ -32,6 +33,9 @@ class WatchHubTest : public testing::Test {
     EXPECT_TRUE(pulled.ok()) << pulled.status();
     return std::move(*pulled);
   }
+  std::optional<Pulled> PullFromMemory(WatcherId watcher) {
+    return hub_.PullFromMemory(watcher, *world_.store().view(), 1 << 20);
+  }
 
   StoreWorld world_;
   Counter counter_;
@@ -57,7 +61,7 @@ TEST_F(WatchHubTest, SlowWatcherNeedsNoMemoryAndMissesNoEvent) {
   const WatcherId watcher = hub_.Add({.keys = PrefixRange("")}, &counter_);
   for (int i = 0; i < 200; ++i) Put("k" + std::to_string(i), std::string(100, 'x'));
   EXPECT_LE(hub_.ring_bytes(), 2'000u);
-  EXPECT_TRUE(hub_.NeedsDisk(watcher));
+  EXPECT_FALSE(PullFromMemory(watcher).has_value());
   Revision expected(2);
   bool synced = false;
   while (!synced) {
@@ -77,7 +81,7 @@ TEST_F(WatchHubTest, CompactedStartRevisionIsReported) {
   const WatcherId before = hub_.Add({.keys = PrefixRange(""), .start = Revision(49)}, &counter_);
   EXPECT_EQ(Pull(before).compacted, Revision(50));
   const WatcherId at = hub_.Add({.keys = PrefixRange(""), .start = Revision(50)}, &counter_);
-  while (!Compactor(&world_.engine(), 0).Step(Revision(50), 10).value()) {
+  while (!Compactor(&world_.engine(), Layout(0)).Step(Revision(50), 10).value()) {
   }
   const Pulled pulled = Pull(at);
   ASSERT_FALSE(pulled.compacted.has_value());
@@ -138,9 +142,45 @@ TEST_F(WatchHubTest, PreviousValueIsMissingForNewKeysAndCompactedRevisions) {
       hub_.Add({.keys = PrefixRange(""), .start = Revision(2), .previous = true}, &counter_);
   const Pulled pulled = Pull(watcher);
   ASSERT_EQ(pulled.revisions.size(), 3u);
-  EXPECT_FALSE(pulled.revisions[0].previous[0].has_value());
-  EXPECT_FALSE(pulled.revisions[1].previous[0].has_value()) << "revision 2 is compacted";
+  EXPECT_EQ(pulled.revisions[0].previous[0], nullptr);
+  EXPECT_EQ(pulled.revisions[1].previous[0], nullptr) << "revision 2 is compacted";
   EXPECT_EQ(pulled.revisions[2].previous[0]->value, "2");
+}
+
+TEST_F(WatchHubTest, PreviousValueComesFromTheRing) {
+  Put("a", "1");
+  const WatcherId watcher = hub_.Add({.keys = PrefixRange("a"), .previous = true}, &counter_);
+  Put("a", "2");
+  const std::optional<Pulled> pulled = PullFromMemory(watcher);
+  ASSERT_TRUE(pulled.has_value());
+  EXPECT_TRUE(pulled->synced);
+  EXPECT_EQ(pulled->revisions.at(0).previous.at(0)->value, "1");
+}
+
+TEST_F(WatchHubTest, PreviousValueOlderThanTheRingIsReadOnceAndCounted) {
+  Put("a", std::string(500, 'x'));
+  Put("too large for the ring", std::string(3'000, 'x'));
+  const WatchRequest request{.keys = PrefixRange("a"), .previous = true};
+  const WatcherId first = hub_.Add(request, &counter_);
+  const WatcherId second = hub_.Add(request, &counter_);
+  Put("a1", "new");
+  Put("a", "new");
+  const std::optional<Pulled> before = PullFromMemory(first);
+  ASSERT_TRUE(before.has_value());
+  EXPECT_EQ(before->revisions.size(), 1u);
+  EXPECT_FALSE(before->synced);
+  EXPECT_FALSE(PullFromMemory(first).has_value());
+  const size_t ring_bytes = hub_.ring_bytes();
+  const Pulled read = Pull(first);
+  EXPECT_TRUE(read.synced);
+  EXPECT_EQ(read.revisions.at(0).previous.at(0)->value.size(), 500u);
+  EXPECT_GT(hub_.ring_bytes(), ring_bytes + 500);
+  const std::optional<Pulled> shared = PullFromMemory(second);
+  ASSERT_TRUE(shared.has_value());
+  ASSERT_EQ(shared->revisions.size(), 2u);
+  EXPECT_EQ(shared->revisions[1].previous.at(0), read.revisions[0].previous[0]);
+  Put("too large for the ring", std::string(3'000, 'x'));
+  EXPECT_EQ(hub_.ring_bytes(), 0u);
 }
 
 TEST(IntervalIndex, FindsTheSameRangesAsAFullScan) {

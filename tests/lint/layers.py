@@ -18,6 +18,7 @@ LAYERS = {
     "backup": 2,
     "server/auth": 2,
     "server/node": 2,
+    "encryption": 3,
     "server/archive": 3,
     "server/peer": 3,
     "server/api": 3,
@@ -28,7 +29,7 @@ LAYERS = {
 # Folders outside the layers, each with the complete list of folders that it may include.
 VISITORS = {
     "client": {"base", "api", "net"},
-    "tools": {"base", "api", "net", "client", "wal", "kv", "backup", "tools/restore"},
+    "tools": {"base", "api", "net", "client", "wal", "kv", "backup", "encryption", "tools/restore"},
     # A restore creates the data directory of a member with the node's own code.
     "tools/restore": {"base", "raft", "wal", "kv", "backup", "server/node"},
     "jepsen": {"base", "api", "net", "client", "wal", "kv"},
@@ -53,7 +54,7 @@ BANNED_CALLS_IN_CORE = re.compile(
 
 # Only code from server/ up may use logging and flags. Lower layers report by Status and by CHECK.
 BANNED_BELOW_SERVER = ("glog/", "gflags/")
-BELOW_SERVER = ("base", "api", "raft", "wal", "kv", "net", "backup", "client")
+BELOW_SERVER = ("base", "api", "raft", "wal", "kv", "net", "backup", "encryption", "client")
 
 INCLUDE = re.compile(r'\s*#\s*include\s*([<"])([^>"]+)[>"]')
 

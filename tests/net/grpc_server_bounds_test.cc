@@ -27,6 +27,57 @@ TEST_F(GrpcServerSessionTest, ASlowReaderUsesBoundedMemory) {
   EXPECT_EQ(session_->http2().queued_bytes(), 0u);
 }
 
+TEST_F(GrpcServerSessionTest, AMessageInPartsIsSentAtThePaceOfTheClient) {
+  Open({.http2 = {.stream_queue_bytes_max = 100'000}});
+  session_->Receive(frames::Unary(1, "/keel.test.Echo/Never", "q"), kNowUs);
+  const ServerCall call = log_.waiting.at(0);
+  constexpr size_t kMessageBytes = 1'000'000;
+  std::string sent;
+  const auto send = [&] {
+    while (sent.size() < kMessageBytes) {
+      const std::string part(40'000, static_cast<char>('a' + sent.size() / 40'000));
+      if (call.Write(Payload::Of(part)) == WriteResult::kRefused) return;
+      sent += part;
+    }
+    call.Finish(Status());
+  };
+  ASSERT_TRUE(call.TakesParts());
+  call.SetOnWritable(send);
+  call.BeginParts(kMessageBytes);
+  send();
+  Collect();
+  EXPECT_LT(sent.size(), 250'000u);
+  EXPECT_EQ(SendRequest(OpenWindows({1})).Status(), "0 ");
+  EXPECT_TRUE(answers_[1].data == frames::Message(sent));
+}
+
+TEST_F(GrpcServerSessionTest, ACallThatEndsWithinAMessageIsReset) {
+  Open();
+  const std::pair<Status, Http2Error> cases[] = {
+      {Unavailable("try again"), Http2Error::kRefusedStream},
+      {Unknown("the disk failed"), Http2Error::kInternalError},
+      {Status(), Http2Error::kInternalError}};
+  uint32_t stream = 1;
+  for (const auto& [status, error] : cases) {
+    session_->Receive(frames::Unary(stream, "/keel.test.Echo/Never", "q"), kNowUs);
+    const ServerCall call = log_.waiting.back();
+    call.BeginParts(10);
+    ASSERT_EQ(call.Write(Payload::Of("half")), WriteResult::kMore);
+    Collect();
+    call.Finish(status);
+    EXPECT_EQ(Take(session_.get()), frames::RstStream(stream, static_cast<uint32_t>(error)));
+    stream += 2;
+  }
+}
+
+TEST_F(GrpcServerSessionTest, ACompressedResponseCannotBeSentInParts) {
+  std::vector<Metadata::Field> fields = frames::GrpcRequest("/keel.test.Echo/Never");
+  fields.push_back({"grpc-encoding", "gzip"});
+  SendRequest(frames::Headers(1, fields) +
+              frames::Data(1, frames::Message("q"), frames::kEndStream));
+  EXPECT_FALSE(log_.waiting.at(0).TakesParts());
+}
+
 TEST_F(GrpcServerSessionTest, LastMessagesAreSentAlthoughTheQueueIsFull) {
   Open({.http2 = {.connection_queue_bytes_max = 100'000}});
   for (const uint32_t stream : {1, 3, 5}) {

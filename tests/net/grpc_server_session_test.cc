@@ -192,6 +192,33 @@ TEST_F(GrpcServerSessionTest, EndsACallAtItsDeadline) {
   EXPECT_EQ(Take(session_.get()), "");
 }
 
+TEST_F(GrpcServerSessionTest, KeepsTheDeadlinesOfOpenCallsWhileOthersEnd) {
+  Open();
+  uint32_t stream = 1;
+  const auto begin_call = [&](std::string_view timeout) {
+    std::vector<Metadata::Field> fields = frames::GrpcRequest("/keel.test.Echo/Never");
+    fields.push_back({"grpc-timeout", timeout});
+    session_->Receive(frames::Headers(stream, fields) +
+                          frames::Data(stream, frames::Message("q"), frames::kEndStream),
+                      kNowUs);
+    stream += 2;
+  };
+  begin_call("300m");
+  begin_call("200m");
+  for (int i = 0; i < 21; ++i) {
+    begin_call("100m");
+    log_.waiting.back().Reply(Payload::Of("in time"));
+  }
+  session_->OnTime(kNowUs + 100'000);
+  EXPECT_EQ(session_->calls(), 2u);
+  EXPECT_EQ(session_->NextWakeUs(), kNowUs + 200'000);
+  session_->OnTime(kNowUs + 200'000);
+  EXPECT_TRUE(log_.waiting[0].IsOpen());
+  EXPECT_FALSE(log_.waiting[1].IsOpen());
+  session_->OnTime(kNowUs + 300'000);
+  EXPECT_EQ(session_->calls(), 0u);
+}
+
 TEST_F(GrpcServerSessionTest, LateRepliesHaveNoEffect) {
   Open();
   session_->Receive(frames::Unary(1, "/keel.test.Echo/Never", "q") +

@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 
 #include "base/prng.h"
+#include "server/node/wire_entries.h"
 
 namespace keel::node {
 namespace {
@@ -57,20 +58,22 @@ std::vector<PeerMessage> EveryKind() {
                                      raft::ConfigRefusal::kIdUsedBefore, At(4, 5)});
   all.emplace_back(MemberChangeReply{raft::BootId(2), 4, MemberChangeReply::Outcome::kRefused,
                                      raft::kLastConfigRefusal, At(4, 5)});
+  all.emplace_back(ValueRequest{{{"a", Revision(1)}, {std::string(1, 0), Revision(UINT64_MAX)}}});
+  all.emplace_back(ValueReply{{"a", Revision(2)}, Payload::Of("value")});
   all.emplace_back(ChainHashes{{{Index(1024), UINT64_MAX}, {Index(UINT64_MAX), 0}}});
   return all;
 }
 
 std::string Bytes(const PeerMessage& message) {
   std::string bytes;
-  AppendFrame(message, 3, &bytes);
+  for (const Payload& piece : EncodeFrame(message, 3)) bytes.append(piece.view());
   return bytes;
 }
 
 TEST(Wire, DecodesEveryKindOfMessage) {
   for (const PeerMessage& message : EveryKind()) {
     const std::string bytes = Bytes(message);
-    const std::optional<PeerMessage> back = DecodeFrame(bytes, 3);
+    const std::optional<PeerMessage> back = DecodeFrame(Payload::Of(bytes), 3);
     ASSERT_TRUE(back.has_value()) << message.index();
     EXPECT_EQ(back->index(), message.index());
     // The bytes contain every field, so equal bytes mean equal messages.
@@ -83,14 +86,85 @@ TEST(Wire, DecodesEveryKindOfMessage) {
   }
 }
 
+// Protobuf ignores field 15 of a frame, but it makes DecodeFrame use the generated code.
+std::optional<PeerMessage> DecodeWithProtobuf(const std::string& bytes) {
+  return DecodeFrame(Payload::Of(bytes + "\x78\x01"), 3);
+}
+
+// Returns numbers of every length, and often zero, which Protobuf leaves out.
+uint64_t AnyNumber(Prng& prng) { return prng.OneIn(4) ? 0 : prng.Next() >> prng.Below(64); }
+
+CoreMessage AnyAppend(Prng& prng) {
+  raft::AppendRequest append{.prev = {Index(AnyNumber(prng)), Term(AnyNumber(prng))},
+                             .commit = Index(AnyNumber(prng))};
+  for (uint64_t count = prng.Below(4); count > 0; --count) {
+    const size_t size_bytes = prng.OneIn(4) ? 0 : prng.Below(prng.OneIn(8) ? 20'000 : 200);
+    const std::string payload(size_bytes, static_cast<char>(prng.Next()));
+    append.entries.push_back({.term = Term(AnyNumber(prng)),
+                              .index = Index(AnyNumber(prng)),
+                              .kind = static_cast<raft::EntryKind>(prng.Below(3)),
+                              .payload = Payload::Of(payload)});
+  }
+  return {.message = {.from = NodeId(AnyNumber(prng)),
+                      .to = NodeId(AnyNumber(prng)),
+                      .term = Term(AnyNumber(prng)),
+                      .body = std::move(append)},
+          .wall_ms = AnyNumber(prng)};
+}
+
+TEST(Wire, EncodesAndDecodesEntriesAsProtobufDoes) {
+  Prng prng(5);
+  for (int i = 0; i < 5'000; ++i) {
+    const CoreMessage sent = AnyAppend(prng);
+    std::string bytes = Bytes(sent);
+    const std::optional<PeerMessage> parsed = DecodeWithProtobuf(bytes);
+    ASSERT_TRUE(parsed.has_value());
+    const auto& same = std::get<CoreMessage>(*parsed);
+    EXPECT_EQ(raft::ToString(same.message), raft::ToString(sent.message));
+    EXPECT_EQ(same.wall_ms, sent.wall_ms);
+    EXPECT_EQ(std::get<raft::AppendRequest>(same.message.body).entries,
+              std::get<raft::AppendRequest>(sent.message.body).entries);
+
+    const bool is_damaged = prng.OneIn(2);
+    if (is_damaged) bytes[prng.Below(bytes.size())] = static_cast<char>(prng.Next());
+    const std::optional<CoreMessage> decoded = DecodeEntriesFrame(Payload::Of(bytes), 3);
+    ASSERT_TRUE(decoded.has_value() || is_damaged);
+    if (!decoded.has_value()) continue;
+    const std::optional<PeerMessage> wanted = DecodeWithProtobuf(bytes);
+    ASSERT_TRUE(wanted.has_value());
+    EXPECT_EQ(Bytes(*decoded), Bytes(*wanted));
+  }
+}
+
+TEST(Wire, ALargeEntryIsEncodedWithoutACopy) {
+  const Payload large = Payload::Of(std::string(100'000, 'x'));
+  const std::vector<Payload> pieces =
+      EncodeFrame(Core(raft::AppendRequest{.entries = {{.payload = large}}}), 3);
+  ASSERT_EQ(pieces.size(), 3u);
+  EXPECT_TRUE(pieces[1].view().data() == large.view().data());
+}
+
+TEST(Wire, EntriesShareTheMemoryOfTheirFrame) {
+  raft::AppendRequest append;
+  append.entries.push_back({.term = Term(2), .index = Index(5), .payload = Payload::Of("value")});
+  Payload frame = Payload::Of(Bytes(Core(append)));
+  const char* const place = frame.view().data() + frame.view().find("value");
+  const std::optional<PeerMessage> decoded = DecodeFrame(frame, 3);
+  frame = Payload();
+  ASSERT_TRUE(decoded.has_value());
+  const auto& back = std::get<raft::AppendRequest>(std::get<CoreMessage>(*decoded).message.body);
+  EXPECT_EQ(back.entries, append.entries);
+  EXPECT_TRUE(back.entries.at(0).payload.view().data() == place);
+}
+
 TEST(Wire, RefusesFramesOfAnotherGroupOrVersion) {
   const std::string bytes = Bytes(SnapshotAck{.transfer = 1});
-  EXPECT_TRUE(DecodeFrame(bytes, 3).has_value());
-  EXPECT_FALSE(DecodeFrame(bytes, 4).has_value());
+  EXPECT_TRUE(DecodeFrame(Payload::Of(bytes), 3).has_value());
+  EXPECT_FALSE(DecodeFrame(Payload::Of(bytes), 4).has_value());
   std::string newer = bytes;
   newer[1] = 2;
-  EXPECT_FALSE(DecodeFrame(newer, 3).has_value());
-  EXPECT_FALSE(DecodeFrame("", 3).has_value());
+  EXPECT_FALSE(DecodeFrame(Payload::Of(newer), 3).has_value());
+  EXPECT_FALSE(DecodeFrame(Payload::Of(""), 3).has_value());
 }
 
 TEST(Wire, SurvivesDamagedBytes) {
@@ -102,7 +176,7 @@ TEST(Wire, SurvivesDamagedBytes) {
       for (uint64_t flips = prng.Below(4); flips > 0 && !damaged.empty(); --flips) {
         damaged[prng.Below(damaged.size())] = static_cast<char>(prng.Next());
       }
-      const std::optional<PeerMessage> decoded = DecodeFrame(damaged, 3);
+      const std::optional<PeerMessage> decoded = DecodeFrame(Payload::Of(damaged), 3);
       if (!decoded.has_value()) continue;
       const auto* core = std::get_if<CoreMessage>(&*decoded);
       if (core != nullptr) (void)raft::IsWellFormed(core->message);

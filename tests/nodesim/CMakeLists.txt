@@ -12,6 +12,7 @@ keel_program(keel-node-mutants SOURCES ../sim/mutants_main.cc ../sim/mutant_hunt
 # With the C library's allocator, a quarter of a simulation's time goes to allocations.
 keel_link_allocator(keel-sim-node)
 keel_link_allocator(keel-node-mutants)
+set_target_properties(keel-node-mutants PROPERTIES EXCLUDE_FROM_ALL TRUE)  # see scripts/test.sh
 
 file(GLOB nodesim_tests RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS *_test.cc)
 keel_test(nodesim_test SOURCES ${nodesim_tests} DEPS nodesim node_support node sim raft base
@@ -19,4 +20,3 @@ keel_test(nodesim_test SOURCES ${nodesim_tests} DEPS nodesim node_support node s
 
 keel_check(sim_nodes_quick COMMAND keel-sim-node --seeds 4 LABELS quick sim TIMEOUT 300)
 keel_check(sim_nodes_120s COMMAND keel-sim-node --seconds 120 LABELS sim TIMEOUT 3000)
-keel_check(nodes_mutants COMMAND keel-node-mutants --seconds 2000 --seconds-per-mutant 900 LABELS mutants TIMEOUT 2400)

@@ -32,6 +32,11 @@ node_test::SimCluster::Options Simulation::ClusterOptions() {
           .on_environment =
               [this](SimMember* member, node::Node::Environment* environment) {
                 checker_feed_.AddHooks(member, environment);
+                environment->on_value_damaged = [this, member](const auto& names) {
+                  if (SlotOf(member->id()).may_have_damaged_values) return;
+                  checker_.Report("values-intact", member->id(),
+                                  "a value of " + names.front().key + " is damaged");
+                };
               },
           .on_opened =
               [this](SimMember* member) {
@@ -271,13 +276,21 @@ void Simulation::ManageMember(MemberSlot& slot) {
   if (member.failure().ok()) return;
   // A failed LevelDB write stops the member for good, so a full disk explains the failure.
   const bool is_full = profile_.level_engine && member.failure().code() == Code::kResourceExhausted;
-  if (!slot.may_fail && !is_full) {
+  // No peer had a copy of a damaged value, so the member tells its operator to delete the store.
+  const bool must_lose_state =
+      slot.may_have_damaged_values &&
+      member.failure().message().find("no peer has sent a copy") != std::string::npos;
+  if (!slot.may_fail && !is_full && !must_lose_state) {
     return checker_.Report("fails-for-a-reason", member.id(), member.failure().ToString());
   }
   if (slot.restart_us == 0) slot.restart_us = now_us() + tracker_.prng().Below(500'000);
   if (now_us() < slot.restart_us) return;
   slot.may_fail = false;
   Kill(slot, member.AnyLossNow());
+  if (must_lose_state) {
+    MarkDataLoss(slot);
+    KEEL_CHECK(member.LoseState().ok());
+  }
   StartLater(slot, tracker_.prng().Below(1'000'000));
 }
 

@@ -48,11 +48,12 @@ class Simulation final : private sim::PhaseListener {
   // ---- members ----
   struct MemberSlot {
     SimMember* member = nullptr;
-    bool is_retired = false;     // the member was removed permanently
-    bool is_starting = false;    // down, with a start planned
-    bool is_stopping = false;    // target to stop
-    bool may_fail = false;       // its disk was made to fail, so the member may stop
-    bool has_lost_data = false;  // its disk lost data, or is about to
+    bool is_retired = false;               // the member was removed permanently
+    bool is_starting = false;              // down, with a start planned
+    bool is_stopping = false;              // target to stop
+    bool may_fail = false;                 // its disk was made to fail, so the member may stop
+    bool has_lost_data = false;            // its disk lost data, or is about to
+    bool may_have_damaged_values = false;  // its disk has ever lost data
     // The start at which the data was lost. A later start must repair it.
     uint64_t lost_data_at_start = 0;
     uint64_t restart_us = 0;  // when to restart after a failure; 0 means not planned
@@ -62,7 +63,7 @@ class Simulation final : private sim::PhaseListener {
   MemberSlot& AddJoiner();
   // Marks a member whose disk loses data once it is down, and which must be repaired afterwards.
   void MarkDataLoss(MemberSlot& slot) {
-    slot.has_lost_data = true;
+    slot.has_lost_data = slot.may_have_damaged_values = true;
     slot.lost_data_at_start = slot.member->starts();
   }
   void Kill(MemberSlot& slot, const simfs::Loss& loss);

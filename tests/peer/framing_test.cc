@@ -28,7 +28,7 @@ std::vector<Seen> ReadAll(std::string_view bytes, const std::vector<size_t>& cut
     begin = end;
     FrameReader::Frame frame;
     while (reader.Next(&frame) == FrameReader::Outcome::kFrame) {
-      seen.push_back({frame.kind, std::string(frame.body)});
+      seen.push_back({frame.kind, std::string(frame.body.view())});
     }
   };
   for (const size_t cut : cuts) read(cut);
@@ -84,6 +84,50 @@ TEST(Framing, ReadsNothingAfterABrokenFrame) {
   Status reason;
   EXPECT_TRUE(ReadAll(bytes, {}, &reason).empty());
   EXPECT_FALSE(reason.ok());
+}
+
+TEST(Framing, ReturnsTheFramesBeforeABrokenOne) {
+  std::string bytes;
+  AppendWireFrame(FrameKind::kPing, "first", &bytes);
+  AppendWireFrame(FrameKind::kPing, "second", &bytes);
+  bytes.back() ^= 1;
+  Status reason;
+  EXPECT_EQ(ReadAll(bytes, {}, &reason), (std::vector<Seen>{{FrameKind::kPing, "first"}}));
+  EXPECT_FALSE(reason.ok());
+}
+
+TEST(Framing, TheHeaderDoesNotDependOnThePiecesOfTheBody) {
+  Prng prng(3);
+  for (int i = 0; i < 2'000; ++i) {
+    std::vector<Payload> pieces;
+    std::string body;
+    for (uint64_t count = prng.Below(5); count > 0; --count) {
+      std::string piece(prng.Below(prng.OneIn(2) ? 100 : 3'000), '\0');
+      for (char& byte : piece) byte = static_cast<char>(prng.Next());
+      body += piece;
+      pieces.push_back(Payload::Of(piece));
+    }
+    std::string whole;
+    AppendWireFrame(FrameKind::kMessage, body, &whole);
+    const WireFrame frame = MakeWireFrame(FrameKind::kMessage, pieces);
+    ASSERT_EQ(frame.header, whole.substr(0, kFrameHeaderBytes));
+    ASSERT_EQ(frame.size_bytes(), whole.size());
+  }
+}
+
+TEST(Framing, ALargeBodyOutlivesItsReader) {
+  const std::string body(size_t{3} << 20, 'x');
+  std::string bytes;
+  AppendWireFrame(FrameKind::kMessage, body, &bytes);
+  FrameReader::Frame frame;
+  {
+    FrameReader reader(body.size());
+    for (size_t at = 0; at < bytes.size(); at += 100'000) reader.Append(bytes.substr(at, 100'000));
+    EXPECT_EQ(reader.buffered_bytes(), bytes.size());
+    ASSERT_EQ(reader.Next(&frame), FrameReader::Outcome::kFrame);
+    EXPECT_EQ(reader.buffered_bytes(), 0u);
+  }
+  EXPECT_TRUE(frame.body.view() == body);
 }
 
 TEST(Framing, ReadsManyFramesInRandomPieces) {

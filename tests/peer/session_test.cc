@@ -19,6 +19,10 @@ std::string MessageFrame(std::string_view body) {
   return frame;
 }
 
+WireFrame QueuedFrame(const std::string& body) {
+  return MakeWireFrame(FrameKind::kMessage, {Payload::Of(body)});
+}
+
 // A dialing session and an accepting one, with a connection that the test controls.
 struct Pair final : net::SessionHost {
   void WantsFlush() override {}
@@ -30,10 +34,10 @@ struct Pair final : net::SessionHost {
             .host = this,
             .check_hello = [this](const Hello&) { return verdict; },
             .on_message =
-                [this](NodeId from, std::string_view body) {
+                [this](NodeId from, const Payload& body) {
                   EXPECT_EQ(from, kDialer);
-                  messages.emplace_back(body);
-                  return body != "nonsense";
+                  messages.emplace_back(body.view());
+                  return body.view() != "nonsense";
                 },
             .describe_self = [this] { return description; },
             .on_protocol_error = [this](const Status& what) { offence = what; }},
@@ -99,7 +103,7 @@ TEST(PeerSession, DeliversMessagesInOrderForEveryPieceSize) {
     std::vector<std::string> want;
     for (int i = 0; i < 50; ++i) {
       want.push_back("message " + std::to_string(i) + std::string(i * 20, '.'));
-      EXPECT_TRUE(pair.queue.Push(MessageFrame(want.back())));
+      EXPECT_TRUE(pair.queue.Push(QueuedFrame(want.back())));
     }
     pair.Move(piece);
     EXPECT_EQ(pair.messages, want);
@@ -110,7 +114,7 @@ TEST(PeerSession, DeliversMessagesInOrderForEveryPieceSize) {
 TEST(PeerSession, SendsNothingBeforeItIsAccepted) {
   Pair pair;
   pair.Make();
-  EXPECT_TRUE(pair.queue.Push(MessageFrame("early")));
+  EXPECT_TRUE(pair.queue.Push(QueuedFrame("early")));
   net::OutputQueue out;
   pair.dial->Produce(&out);
   EXPECT_FALSE(pair.queue.empty());
@@ -121,7 +125,7 @@ TEST(PeerSession, TellsARefusedMemberTheReasonAndReadsNothingFromIt) {
   Pair pair;
   pair.verdict = {.refusal = Refusal::kCluster, .reason = "this is another cluster"};
   pair.Make();
-  EXPECT_TRUE(pair.queue.Push(MessageFrame("secret")));
+  EXPECT_TRUE(pair.queue.Push(QueuedFrame("secret")));
   pair.Move();
   EXPECT_EQ(pair.refusal, pair.verdict);
   EXPECT_TRUE(pair.messages.empty());
@@ -152,8 +156,8 @@ TEST(PeerSession, BuffersNoMoreThanAHelloFromAnUnknownPeer) {
 TEST(PeerSession, ClosesAfterAnUnreadableMessage) {
   Pair pair;
   pair.Make();
-  EXPECT_TRUE(pair.queue.Push(MessageFrame("nonsense")));
-  EXPECT_TRUE(pair.queue.Push(MessageFrame("after")));
+  EXPECT_TRUE(pair.queue.Push(QueuedFrame("nonsense")));
+  EXPECT_TRUE(pair.queue.Push(QueuedFrame("after")));
   pair.Move();
   EXPECT_EQ(pair.messages, std::vector<std::string>{"nonsense"});
   EXPECT_TRUE(pair.accept->WantsClose());
@@ -183,7 +187,7 @@ TEST(PeerSession, RoundTripsAreMeasuredOnABusyConnectionToo) {
   pair.Move();
   EXPECT_EQ(pair.round_trip_us, 3'000'000u);
   for (int step = 0; step < 20; ++step) {
-    EXPECT_TRUE(pair.queue.Push(MessageFrame("heartbeat")));
+    EXPECT_TRUE(pair.queue.Push(QueuedFrame("heartbeat")));
     pair.Pass(100'000);
     pair.Move();
   }
@@ -210,7 +214,7 @@ TEST(PeerSession, ASlowConnectionThatStillTransfersBytesIsKept) {
   pair.Make();
   pair.Move();
   for (int i = 0; i < 100; ++i) {
-    EXPECT_TRUE(pair.queue.Push(MessageFrame(std::string(5'000, 'x'))));
+    EXPECT_TRUE(pair.queue.Push(QueuedFrame(std::string(5'000, 'x'))));
   }
   for (int step = 0; step < 60; ++step) {
     pair.Pass(500'000);
@@ -244,13 +248,17 @@ TEST(PeerSession, RepliesToAnIdentityRequestAndCloses) {
   EXPECT_TRUE(pair.accept->WantsClose());
 }
 
+WireFrame FrameOfSize(size_t size_bytes) {
+  return QueuedFrame(std::string(size_bytes - kFrameHeaderBytes, 'x'));
+}
+
 TEST(SendQueue, RefusesNewMessagesAtItsLimit) {
   SendQueue queue(100);
-  EXPECT_TRUE(queue.Push(std::string(200, 'a')));
-  EXPECT_FALSE(queue.Push("b"));
-  EXPECT_EQ(queue.Pop().size(), 200u);
-  EXPECT_TRUE(queue.Push(std::string(60, 'c')));
-  EXPECT_FALSE(queue.Push(std::string(60, 'd')));
+  EXPECT_TRUE(queue.Push(FrameOfSize(200)));
+  EXPECT_FALSE(queue.Push(FrameOfSize(10)));
+  EXPECT_EQ(queue.Pop().size_bytes(), 200u);
+  EXPECT_TRUE(queue.Push(FrameOfSize(60)));
+  EXPECT_FALSE(queue.Push(FrameOfSize(60)));
   EXPECT_EQ(queue.size_bytes(), 60u);
 }
 

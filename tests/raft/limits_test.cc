@@ -1,5 +1,6 @@
 #include <gtest/gtest.h>
 
+#include <memory>
 #include <string>
 
 #include "tests/support/builders.h"
@@ -157,6 +158,35 @@ TEST(Limits, UnappliedEntriesAreLimited) {
   cluster->node(2_node).apply_paused = false;
   cluster->Settle();
   EXPECT_EQ(cluster->node(2_node).state.commands.size(), 100u);
+}
+
+TEST(Limits, FewEntriesStayCachedOnceAllMembersHaveThem) {
+  const Options options{.cache_bytes_max = 16'000};
+  auto cluster = ClusterWithLeader(options);
+  const std::vector<std::string> commands(50, std::string(52, 'x'));
+  cluster->Propose(1_node, commands);
+  cluster->Settle();
+  for (NodeId id : Ids({1, 2, 3})) EXPECT_EQ(cluster->core(id).log().cached_bytes(), 1'000u);
+  cluster->Crash(3_node);
+  cluster->Propose(1_node, commands);
+  cluster->Settle();
+  EXPECT_EQ(cluster->core(1_node).log().cached_bytes(), 5'000u) << "member 3 still needs them";
+  EXPECT_EQ(cluster->violations(), kNoViolations);
+}
+
+TEST(Limits, TheRestOfARepeatedAppendDoesNotHoldTheWholeMessage) {
+  Raft core({.id = 1_node, .boot = BootId(1), .seed = 1},
+            InitialState({.last = {}, .config = Shared(Voters({1, 2, 3}))}));
+  const auto buffer = std::make_shared<const std::string>("old and new");
+  Output out;
+  AppendRequest append{.entries = {MakeEntry(1, 1)}};
+  core.Step(std::vector<Input>{{Instant(1), Message{2_node, 1_node, 1_term, append}}}, out);
+  append.entries.push_back(
+      {.term = 1_term, .index = 2_index, .payload = Payload::Slice(buffer, *buffer)});
+  core.Step(std::vector<Input>{{Instant(1), Message{2_node, 1_node, 1_term, append}}}, out);
+  append.entries.clear();
+  EXPECT_EQ(core.log().At(2_index).payload.view(), *buffer);
+  EXPECT_EQ(buffer.use_count(), 1);
 }
 
 // cockroach 90314: the memory for a dead follower must not grow with the number of entries that it

@@ -23,8 +23,8 @@ struct KnownMutant {
 [[nodiscard]] const std::vector<KnownMutant>& KnownMutants();
 
 struct HuntLimits {
-  uint64_t seconds = 60;
-  uint64_t seeds = 20'000;
+  uint64_t seconds = 0;  // 0: no limit
+  uint64_t seeds = 500;
 };
 
 struct Kill {

@@ -18,7 +18,7 @@ constexpr char kHelp[] =
   --only NAME             test only this mutant
   --list                  list all mutants
   --seconds S             stop after S seconds; mutants that were not tested count as survivors
-  --seconds-per-mutant S  seconds to run seeds before the scenarios are tried (default 60)
+  --seeds-per-mutant N    seeds to run before the scenarios are tried (default 500)
   --scenarios FOLDER      folder of the scenarios, which test only the Raft core (default tests/scenarios)
   --help                  print this help
 
@@ -53,9 +53,9 @@ bool Parse(int argc, char** argv, Flags* flags) {
     } else if (name == "--seconds") {
       flags->seconds = std::strtoull(argv[++i], nullptr, 10);
       if (flags->seconds == 0) return false;
-    } else if (name == "--seconds-per-mutant") {
-      flags->limits.seconds = std::strtoull(argv[++i], nullptr, 10);
-      if (flags->limits.seconds == 0) return false;
+    } else if (name == "--seeds-per-mutant") {
+      flags->limits.seeds = std::strtoull(argv[++i], nullptr, 10);
+      if (flags->limits.seeds == 0) return false;
     } else {
       return false;
     }

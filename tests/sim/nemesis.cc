@@ -27,6 +27,14 @@ Micros Nemesis::Act() {
   const Micros next = world_->profile().fault_every.Pick(prng_);
   if (is_over_) return next;
   (void)ReplaceWiped();
+  if (const Host* leader = world_->Leader()) {
+    for (const raft::Member& member : leader->core().config().members()) {
+      // A member that has joined since the last call was a learner meanwhile.
+      const bool is_new = was_no_voter_at_.try_emplace(member.id).second &&
+                          member.id.value() > world_->profile().voters;
+      if (is_new || !member.votes) was_no_voter_at_[member.id] = world_->now();
+    }
+  }
   if (world_->profile().long_faults) {
     if (active_.empty()) (void)Start(PickLasting());
     return next;

@@ -9,6 +9,7 @@
 
 #include <array>
 #include <functional>
+#include <map>
 #include <vector>
 
 #include "base/prng.h"
@@ -104,6 +105,7 @@ class Nemesis {
   std::vector<Cell> aims_;
   size_t aim_ = 0;
   Micros aim_since_ = 0;
+  std::map<NodeId, Micros> was_no_voter_at_;  // the last time, as far as Act has seen it
   bool strikes_ = false;  // the phase of the aim has begun, and a kStrike event is scheduled
   bool is_over_ = false;
   std::vector<Active> active_;

@@ -191,6 +191,10 @@ bool Nemesis::StartWipe() {
   // A voter that is being demoted must not be wiped, because as a learner with an empty disk it
   // would look like a new member.
   if (!world_->Leader()->core().config().Find(host->id())->votes) return false;
+  // For the same reason, no message may still be on its way that was sent to it as a learner.
+  const auto learner = was_no_voter_at_.find(host->id());
+  if (learner == was_no_voter_at_.end()) return false;
+  if (learner->second != 0 && world_->now() < learner->second + 5 * kSecond) return false;
   // The member that replaces this one needs a free slot.
   if (world_->hosts().size() + 4 > kSlotsMax) return false;
   TakeDown(*host, FaultKind::kWipe, Duration());

@@ -1,7 +1,6 @@
 #include "tests/simfs/disk.h"
 
 #include <algorithm>
-#include <functional>
 #include <unordered_map>
 #include <utility>
 
@@ -116,20 +115,41 @@ Names NamesAfter(const Node& directory, const Survival& survival) {
   return names;
 }
 
-void Collect(const Node& directory, const std::string& path, const Survival& survival,
-             Image* image) {
-  for (const auto& [name, node] : NamesAfter(directory, survival)) {
-    const std::string child = path + "/" + name;
-    if (node->is_directory) {
-      image->directories.insert(child);
-      Collect(*node, child, survival, image);
-    } else if (node->file_changes.empty()) {
-      image->files[child] = node->durable_bytes;
-    } else {
-      image->files[child] = Replay(*node, survival).Run();
+// Builds an image from the names and bytes of a disk.
+class ImageBuilder {
+ public:
+  // A null `survival` keeps all changes.
+  explicit ImageBuilder(const Survival* survival) : survival_(survival) {}
+
+  Image Build(const Node& root) {
+    Collect(root, "");
+    return std::move(image_);
+  }
+
+ private:
+  void Collect(const Node& directory, const std::string& path) {
+    const Names names = survival_ == nullptr ? directory.names : NamesAfter(directory, *survival_);
+    for (const auto& [name, node] : names) {
+      const std::string child = path + "/" + name;
+      if (node->is_directory) {
+        image_.directories.insert(child);
+        Collect(*node, child);
+      } else if (const auto [first, is_new] = first_names_.emplace(node->id, child); !is_new) {
+        image_.links[child] = first->second;
+        image_.files[child] = image_.files[first->second];
+      } else if (survival_ == nullptr) {
+        image_.files[child] = node->bytes;
+      } else {
+        image_.files[child] =
+            node->file_changes.empty() ? node->durable_bytes : Replay(*node, *survival_).Run();
+      }
     }
   }
-}
+
+  const Survival* const survival_;
+  std::map<uint64_t, std::string> first_names_;  // by the id of the node
+  Image image_;
+};
 
 // Collects every node that has a name now or on the durable disk.
 void ForEachNode(const Node& directory, std::map<uint64_t, const Node*>* found) {
@@ -169,11 +189,16 @@ Disk::Disk(const Image& image) : Disk() {
     file->bytes = std::const_pointer_cast<std::string>(bytes);  // copied before the first write
     file->durable_bytes = file->bytes;
   }
+  for (const auto& [path, first] : image.links) {
+    // A test may have removed one of the names from the image, or replaced its bytes.
+    const std::string* const bytes = image.Find(path);
+    if (bytes != nullptr && bytes == image.Find(first)) Link(*PlaceOf(path), *Find(first));
+  }
   std::map<uint64_t, const Node*> nodes;
   ForEachNode(*root_, &nodes);
-  for (const auto& [id, node] : nodes) {
-    if (node->is_directory) SyncDirectory(const_cast<Node*>(node));
-  }
+  // A sync frees the files that links have replaced.
+  std::erase_if(nodes, [](const auto& entry) { return !entry.second->is_directory; });
+  for (const auto& [id, node] : nodes) SyncDirectory(const_cast<Node*>(node));
   SyncDirectory(root_.get());
 }
 
@@ -211,18 +236,26 @@ Result<Disk::Place> Disk::PlaceOf(std::string_view path) const {
 }
 
 void Disk::SetName(Node* directory, NameChange change) {
+  if (const auto old = directory->names.find(change.name); old != directory->names.end()) {
+    --old->second->name_count;
+  }
   if (change.now == nullptr) {
     directory->names.erase(change.name);
   } else {
     directory->names[change.name] = change.now;
+    ++change.now->name_count;
   }
   directory->name_changes.push_back(std::move(change));
 }
 
 NodeRef Disk::Create(const Place& place, bool is_directory) {
   NodeRef node = NewNode(is_directory);
-  SetName(place.directory.get(), {++newest_change_, place.name, node});
+  Link(place, node);
   return node;
+}
+
+void Disk::Link(const Place& place, const NodeRef& file) {
+  SetName(place.directory.get(), {++newest_change_, place.name, file});
 }
 
 void Disk::Remove(const Place& place) {
@@ -309,28 +342,11 @@ void Disk::FlipBit(Node* file, uint64_t bit) {
 }
 
 Image Disk::ImageAfter(const Loss& loss) const {
-  Image image;
-  Collect(*root_, "", Survival(loss, {.newest = newest_change_}), &image);
-  return image;
+  const Survival survival(loss, {.newest = newest_change_});
+  return ImageBuilder(&survival).Build(*root_);
 }
 
-Image Disk::ImageNow() const {
-  Image image;
-  const std::function<void(const Node&, const std::string&)> visit = [&](const Node& directory,
-                                                                         const std::string& path) {
-    for (const auto& [name, node] : directory.names) {
-      const std::string child = path + "/" + name;
-      if (node->is_directory) {
-        image.directories.insert(child);
-        visit(*node, child);
-      } else {
-        image.files[child] = node->bytes;
-      }
-    }
-  };
-  visit(*root_, "");
-  return image;
-}
+Image Disk::ImageNow() const { return ImageBuilder(nullptr).Build(*root_); }
 
 std::vector<uint64_t> Disk::Unsynced() const {
   std::map<uint64_t, const Node*> nodes;

@@ -46,6 +46,7 @@ struct NameChange {
 struct Node {
   uint64_t id = 0;
   bool is_directory = false;
+  int name_count = 0;  // its current names
 
   std::shared_ptr<std::string> bytes = std::make_shared<std::string>();
   std::shared_ptr<std::string> durable_bytes = bytes;
@@ -74,6 +75,7 @@ class Disk {
 
   // ---- changes, visible at once and durable after a sync ----
   NodeRef Create(const Place& place, bool is_directory);
+  void Link(const Place& place, const NodeRef& file);
   void Remove(const Place& place);
   struct Move {
     Place from;

@@ -17,6 +17,8 @@ struct Image {
   // Absolute paths such as "/data/wal", without the root.
   std::set<std::string> directories;
   std::map<std::string, std::shared_ptr<const std::string>> files;
+  // Hard links: for each further name of a file, its first name. `files` has both.
+  std::map<std::string, std::string> links;
 
   [[nodiscard]] uint64_t Hash() const;
   // Returns the bytes of a file, or null if there is no such file.

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <array>
+#include <bit>
 #include <span>
 #include <utility>
 
@@ -21,6 +22,11 @@ class Readable final : public ReadableFile {
   explicit Readable(SimulatedFile file) : file_(std::move(file)) {}
   Result<size_t> ReadAt(uint64_t offset, std::span<char> buffer) const override {
     return file_.ReadAt(offset, buffer);
+  }
+  // Half of the places count as cached, so that simulations take both paths.
+  Result<size_t> ReadCachedAt(uint64_t offset, std::span<char> buffer) const override {
+    if (std::popcount(offset) % 2 == 1) return Unavailable("the bytes are not cached");
+    return ReadAt(offset, buffer);
   }
   Result<uint64_t> SizeBytes() const override { return file_.SizeBytes(); }
 
@@ -277,6 +283,23 @@ Status SimulatedFileSystem::Rename(const RenameOptions& options) {
   KEEL_ASSIGN_OR_RETURN(const Disk::Place to, state_->disk.PlaceOf(options.to));
   if (options.from != options.to) state_->disk.Rename({from, to});
   return {};
+}
+
+Status SimulatedFileSystem::Link(const RenameOptions& options) {
+  const Fault fault = state_->Announce({OperationKind::kCreate, options.to});
+  if (fault.kind == Fault::Kind::kError) return fault.status;
+  const std::lock_guard lock(state_->mutex);
+  KEEL_ASSIGN_OR_RETURN(const NodeRef node, state_->disk.Find(options.from));
+  KEEL_ASSIGN_OR_RETURN(const Disk::Place to, state_->disk.PlaceOf(options.to));
+  if (state_->disk.Find(options.to).ok()) return AlreadyExists("link " + options.to + ": exists");
+  state_->disk.Link(to, node);
+  return {};
+}
+
+Result<bool> SimulatedFileSystem::IsLinked(const std::string& path) {
+  const std::lock_guard lock(state_->mutex);
+  KEEL_ASSIGN_OR_RETURN(const NodeRef node, state_->disk.Find(path));
+  return node->name_count > 1;
 }
 
 Status SimulatedFileSystem::SyncDirectory(const std::string& directory) {

@@ -122,6 +122,8 @@ class SimulatedFileSystem final : public FileSystem {
   Status RemoveDirectory(const std::string& directory) override;
   Status Remove(const std::string& path) override;
   Status Rename(const RenameOptions& options) override;
+  Status Link(const RenameOptions& options) override;
+  Result<bool> IsLinked(const std::string& path) override;
   Status SyncDirectory(const std::string& directory) override;
   Result<std::unique_ptr<FileLock>> Lock(const std::string& path) override;
   Result<DiskSpace> Space(const std::string& path) override;

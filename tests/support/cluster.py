@@ -161,6 +161,10 @@ class Member:
         except grpc.RpcError:
             return False
 
+    def await_values(self, pairs):
+        for key, value in pairs.items():
+            wait_for(f"{self.name} returns {key}", lambda: self.has(key, value))
+
     def has(self, key, value):
         """Returns whether a linearizable read finds this value."""
         try:

@@ -21,6 +21,8 @@ running; the end of its log then keeps changing.
   --to INDEX           with --records: only entries up to this index
   --payload-bytes N    show at most N bytes of each payload (32)
   --hex                show payloads in hexadecimal
+  --encryption-key-file FILE, --encryption-key-command COMMAND
+                       the key of an encrypted log, as keeld gets it
   --help               this page
 
 Examples:
@@ -51,7 +53,9 @@ bool TakeSwitch(std::string_view option, Arguments* arguments) {
   return false;
 }
 
-bool TakeNumber(std::string_view option, std::string_view value, Arguments* arguments) {
+bool TakeValue(std::string_view option, std::string_view value, Arguments* arguments) {
+  if (option == "--encryption-key-file") return !(arguments->key.file = value).empty();
+  if (option == "--encryption-key-command") return !(arguments->key.command = value).empty();
   if (option == "--from") return TakeNumber(value, &arguments->first_index);
   if (option == "--to") return TakeNumber(value, &arguments->last_index);
   return option == "--payload-bytes" && TakeNumber(value, &arguments->payload_bytes_max);
@@ -69,7 +73,7 @@ std::optional<Arguments> ParseArguments(int argc, char** argv) {
       arguments.path = word;
       continue;
     }
-    if (next == argc || !TakeNumber(word, argv[next++], &arguments)) {
+    if (next == argc || !TakeValue(word, argv[next++], &arguments)) {
       std::fprintf(stderr, "waldump: invalid argument %s; run waldump --help\n",
                    std::string(word).c_str());
       return std::nullopt;

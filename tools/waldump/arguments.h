@@ -6,6 +6,8 @@
 #include <optional>
 #include <string>
 
+#include "encryption/master_key.h"
+
 namespace keel::waldump {
 
 struct Arguments {
@@ -16,6 +18,7 @@ struct Arguments {
   uint64_t last_index = UINT64_MAX;
   size_t payload_bytes_max = 32;
   bool shows_hex = false;
+  encryption::KeySource key;
 };
 
 // Returns nothing and prints the error on stderr if the command line is invalid.

@@ -5,8 +5,11 @@
 #include <cstdio>
 #include <memory>
 #include <optional>
+#include <utility>
 
 #include "base/bytes.h"
+#include "encryption/data_directory.h"
+#include "encryption/encrypted_files.h"
 #include "wal/format.h"
 #include "wal/record_scanner.h"
 #include "wal/recovery.h"
@@ -235,11 +238,41 @@ Dump DumpVote(FileSystem* files, const std::string& path) {
   return dump;
 }
 
+// Returns the data directory of a log. It does not simply append "/..", because the log's directory
+// may be a symbolic link to another disk.
+std::string DataDirectoryOf(std::string log) {
+  while (log.size() > 1 && log.back() == '/') log.pop_back();
+  return log.ends_with('.') ? log + "/.." : DirectoryOf(log);
+}
+
+Status UnlockLog(FileSystem* disk, const Arguments& arguments, encryption::EncryptedFiles* files) {
+  KEEL_ASSIGN_OR_RETURN(const bool is_encrypted,
+                        encryption::HasEncryptedFiles(disk, arguments.path));
+  if (!is_encrypted) return {};
+  KEEL_ASSIGN_OR_RETURN(const std::string key, encryption::LoadKey(disk, arguments.key));
+  if (key.empty()) {
+    return Unauthenticated(arguments.path +
+                           " is encrypted: give the member's key with --encryption-key-file or "
+                           "--encryption-key-command");
+  }
+  const std::string path = encryption::KeyRingPath(DataDirectoryOf(arguments.path));
+  KEEL_ASSIGN_OR_RETURN(encryption::KeyRing ring,
+                        encryption::ReadKeyRing(disk, {.path = path, .master_key = key}));
+  if (!ring.is_complete) {
+    return FailedPrecondition(arguments.path +
+                              " is encrypted only in part: start keeld to finish the encryption");
+  }
+  files->Enable(std::move(ring), {arguments.path});
+  return {};
+}
+
 }  // namespace
 
 Dump DumpPath(FileSystem* files, const Arguments& arguments) {
-  if (files->List(arguments.path).ok()) return LogDump(files, arguments).Run();
-  return DumpVote(files, arguments.path);
+  if (!files->List(arguments.path).ok()) return DumpVote(files, arguments.path);
+  encryption::EncryptedFiles decrypted(files);
+  const Status unlocked = UnlockLog(files, arguments, &decrypted);
+  return unlocked.ok() ? LogDump(&decrypted, arguments).Run() : Unreadable(unlocked);
 }
 
 }  // namespace keel::waldump

@@ -34,11 +34,15 @@ class Server {
   void Reconnect(const std::string& certificate_name);
   [[nodiscard]] api::Services& services() { return *services_; }
   [[nodiscard]] net::MethodTable& methods() { return methods_; }
+  [[nodiscard]] node_test::SimExecutor& transport() { return transport_; }
+  [[nodiscard]] node_test::SimExecutor& pool() { return pool_; }
+  [[nodiscard]] node_test::SimExecutor& scans() { return scans_; }
   [[nodiscard]] Gateway MakeGateway() { return {&methods_, &transport_, &clock_}; }
 
  private:
   node_test::SimExecutor transport_;
   node_test::SimExecutor pool_;
+  node_test::SimExecutor scans_;
   node_test::SimClock clock_;
   std::unique_ptr<api::Services> services_;
   net::MethodTable methods_;

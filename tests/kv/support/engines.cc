@@ -30,7 +30,10 @@ LevelOptions EngineWorld::options() {
           // short test.
           .write_buffer_bytes = size_t{64} << 10,
           .table_bytes = size_t{1} << 20,
-          .sync_every_bytes = size_t{16} << 10};
+          .sync_every_bytes = size_t{16} << 10,
+          .small_batch_records_max = 5,
+          .inline_bytes_max = 6,
+          .value_file_bytes = 2'000};
 }
 
 Status EngineWorld::Reopen() {

@@ -6,6 +6,7 @@
 
 #include "base/bytes.h"
 #include "base/check.h"
+#include "kv/mvcc/range_reader.h"
 #include "kv/mvcc/read_txn.h"
 #include "kv/mvcc/txn.h"
 #include "kv/mvcc/validate.h"
@@ -43,12 +44,14 @@ ModelWorld::~ModelWorld() { DropStore(); }
 
 void ModelWorld::DropStore() {
   watched_.clear();
+  old_view_.reset();
+  segments_.Restart();
   hub_.reset();
   store_.reset();
 }
 
 std::string ModelWorld::OpenStore() {
-  StoreOptions options{.engine = &world_.engine(), .head_cache_bytes = 2'000};
+  StoreOptions options{.engine = &world_.engine(), .head_cache_bytes = 2'000, .block_keys_min = 3};
   options.on_revisions = [this](auto revisions) { hub_->Publish(revisions); };
   auto store = Store::Open(std::move(options));
   if (!store.ok()) return store.status().ToString();
@@ -71,19 +74,18 @@ LogEntry ModelWorld::EntryOf(const Logged& logged) const {
 }
 
 std::string ModelWorld::Run(uint64_t operations) {
+  // Each round takes each of these steps with a chance of one in so many.
+  const std::pair<uint64_t, std::string (ModelWorld::*)()> steps[] = {
+      {1, &ModelWorld::ApplyBatch},   {1, &ModelWorld::CheckReads},
+      {1, &ModelWorld::CheckCount},   {3, &ModelWorld::CheckWatches},
+      {10, &ModelWorld::CompactSome}, {3, &ModelWorld::RebuildSome},
+      {2, &ModelWorld::CollectSome},  {12, &ModelWorld::CheckOldView},
+      {40, &ModelWorld::Restart}};
   while (log_.size() < operations) {
-    if (std::string failure = ApplyBatch(); !failure.empty()) return failure;
-    if (std::string failure = CheckReads(); !failure.empty()) return failure;
     if (random_.prng().OneIn(4)) Watch();
-    if (random_.prng().OneIn(3)) {
-      if (std::string failure = CheckWatches(); !failure.empty()) return failure;
-    }
-    if (random_.prng().OneIn(10)) {
-      if (std::string failure = CompactSome(); !failure.empty()) return failure;
-    }
-    if (random_.prng().OneIn(60)) {
-      if (std::string failure = CheckState(); !failure.empty()) return failure;
-      if (std::string failure = Restart(); !failure.empty()) return failure;
+    for (const auto& [one_in, step] : steps) {
+      if (!random_.prng().OneIn(one_in)) continue;
+      if (std::string failure = (this->*step)(); !failure.empty()) return failure;
     }
   }
   return CheckState();
@@ -103,6 +105,7 @@ std::string ModelWorld::ApplyBatch() {
     log_.push_back(std::move(logged));
   }
   for (size_t i = first; i < log_.size(); ++i) entries.push_back(EntryOf(log_[i]));
+  if (world_.kind() == EngineKind::kLevel) segments_.Append(entries);
   std::vector<Outcome> outcomes;
   const Status applied = store_->Apply(entries, &outcomes);
   if (!applied.ok()) return applied.ToString();
@@ -130,7 +133,7 @@ std::string ModelWorld::CheckReads() {
     }
   }
   if (std::string failure = CheckReadTxn(); !failure.empty()) return failure;
-  return random_.prng().OneIn(5) ? CheckStream() : std::string();
+  return random_.prng().OneIn(5) ? CheckRewind() : std::string();
 }
 
 // ReadTxn must give the same result as a transaction in the log. The model has only one
@@ -154,24 +157,34 @@ std::string ModelWorld::CheckReadTxn() {
          std::string(KvErrorText(expected.error));
 }
 
-std::string ModelWorld::CheckStream() {
-  RangeRequest request{.keys = random_.NextKeys(), .revision = random_.NextRevision(hints())};
-  if (random_.prng().OneIn(2)) request.limit = random_.prng().Below(8);
-  request.keys_only = random_.prng().OneIn(4);
-  request.count_only = random_.prng().OneIn(8);
-  RangeStream stream(store_->view(), request);
-  const RangeResult expected = model_.Range(request);
+// A reader that skips to the end and rewinds must give the same result as one that does not.
+std::string ModelWorld::CheckRewind() {
+  const RangeRequest request = random_.NextRange(hints());
+  const auto view = store_->view();
+  RangeReader reader(*view, request, 0);
+  const uint64_t mark_at = random_.prng().Below(4);
+  bool has_rewound = false;
   RangeResult all;
-  for (bool last = false; !last;) {
-    auto piece = stream.Next(random_.prng().Below(60));
-    if (!piece.ok()) return piece.status().ToString();
-    last = piece->last;
-    if (!last && piece->result.kvs.empty())
-      return At("empty piece before the end of a stream", log_.size());
-    piece->result.kvs.insert(piece->result.kvs.begin(), all.kvs.begin(), all.kvs.end());
-    all = std::move(piece->result);
+  for (auto step = reader.Next(); step != RangeReader::Step::kEnd; step = reader.Next()) {
+    if (step != RangeReader::Step::kKey) continue;
+    if (all.kvs.size() == mark_at && !std::exchange(has_rewound, true)) {
+      reader.Mark();
+      while (step != RangeReader::Step::kEnd) step = reader.Next();
+      reader.Rewind();
+      continue;
+    }
+    const Result<std::string_view> value = reader.ReadValue();
+    if (!value.ok()) return value.status().ToString();
+    const RangeReader::Entry& entry = reader.entry();
+    all.kvs.push_back({std::string(entry.key), std::string(*value), entry.create, entry.mod,
+                       entry.version, entry.lease});
   }
-  return all == expected ? std::string() : At("different result of a range stream", log_.size());
+  if (!reader.status().ok()) return reader.status().ToString();
+  all.error = reader.error();
+  all.count = reader.count();
+  all.more = reader.more();
+  if (all == model_.Range(request)) return {};
+  return At("different result of a range that was read twice", log_.size());
 }
 
 std::string ModelWorld::CheckState() {
@@ -185,7 +198,7 @@ std::string ModelWorld::CheckState() {
   if (store_->leases().leases().size() != model_.leases().size()) {
     return At("different number of leases", log_.size());
   }
-  return {};
+  return ReadSnapshot(store_->view());
 }
 
 void ModelWorld::Watch() {
@@ -223,7 +236,11 @@ std::string ModelWorld::CheckWatch(Watched* watched) {
   const Revision from = watched->next;
   std::vector<WatchedRevision> given;
   while (true) {
-    auto pulled = hub_->Pull(watched->id, *store_->view(), random_.prng().Below(200));
+    const size_t bytes_max = random_.prng().Below(200);
+    std::optional<Pulled> quick;
+    if (bytes_max % 2 == 0) quick = hub_->PullFromMemory(watched->id, *store_->view(), bytes_max);
+    auto pulled = quick.has_value() ? Result<Pulled>(std::move(*quick))
+                                    : hub_->Pull(watched->id, *store_->view(), bytes_max);
     if (!pulled.ok()) return pulled.status().ToString();
     if (pulled->compacted.has_value()) {
       // The hub may report a compaction only after it has delivered all events that it still had.
@@ -255,14 +272,16 @@ std::string ModelWorld::CheckWatch(Watched* watched) {
     for (size_t i = 0; i < wanted.size(); ++i) {
       if (got.revision->events[got.picked[i]] != wanted[i]) return "the event differs";
       const auto before = model_.Before(wanted[i].kv.key, expected.revision);
-      if (request.previous && got.previous[i] != before) return "the previous value differs";
+      if (!request.previous) continue;
+      const bool is_same = got.previous[i] == nullptr ? !before : *got.previous[i] == before;
+      if (!is_same) return "the previous value differs";
     }
   }
   return at == given.size() ? std::string() : "the watcher got too many events";
 }
 
 std::string ModelWorld::CompactSome() {
-  Compactor compactor(&world_.engine(), 0);
+  Compactor compactor(&world_.engine(), Layout(0));
   const uint64_t steps = random_.prng().Below(4);
   for (uint64_t i = 0; i < steps; ++i) {
     const auto done = compactor.Step(store_->view()->compacted(), 1 + random_.prng().Below(30));
@@ -272,6 +291,7 @@ std::string ModelWorld::CompactSome() {
 }
 
 std::string ModelWorld::Restart() {
+  if (std::string failure = CheckState(); !failure.empty()) return failure;
   const Index durable = world_.engine().durable();
   DropStore();
   if (world_.kind() == EngineKind::kMemory || crashes_.OneIn(3)) {

@@ -1,5 +1,6 @@
 // Runs a store and the model side by side with random commands, reads, watches, partial
-// compactions, restarts and crashes. The model test and the hunt for mutants use it.
+// compactions, garbage collection, restarts and crashes. The model test and the hunt for mutants
+// use it.
 //
 // The seed decides the whole run. Run stops at the first difference and describes it. One thread.
 #pragma once
@@ -12,6 +13,7 @@
 #include "kv/mvcc/store.h"
 #include "kv/watch/watch_hub.h"
 #include "tests/kv/support/engines.h"
+#include "tests/kv/support/log_segments.h"
 #include "tests/kv/support/model.h"
 #include "tests/kv/support/random_commands.h"
 
@@ -42,7 +44,7 @@ class ModelWorld {
   [[nodiscard]] std::string ApplyBatch();
   [[nodiscard]] std::string CheckReads();
   [[nodiscard]] std::string CheckReadTxn();
-  [[nodiscard]] std::string CheckStream();
+  [[nodiscard]] std::string CheckRewind();
   [[nodiscard]] std::string CheckState();
   [[nodiscard]] std::string CheckWatches();
   [[nodiscard]] std::string CheckWatch(Watched* watched);
@@ -50,6 +52,12 @@ class ModelWorld {
   [[nodiscard]] std::string Restart();
   [[nodiscard]] std::string Replay();
   [[nodiscard]] std::string OpenStore();
+  // These five are in model_maintenance.cc.
+  [[nodiscard]] std::string RebuildSome();
+  [[nodiscard]] std::string CollectSome();
+  [[nodiscard]] std::string CheckOldView();
+  [[nodiscard]] std::string CheckCount();
+  [[nodiscard]] static std::string ReadSnapshot(const std::shared_ptr<const ReadView>& view);
   void Watch();
   void DropStore();
   [[nodiscard]] LogEntry EntryOf(const Logged& logged) const;
@@ -58,11 +66,14 @@ class ModelWorld {
   RandomCommands random_;
   Prng crashes_;  // a separate generator, because crashes differ between the engines
   EngineWorld world_;
+  LogSegments segments_{&world_.disk(), 3'000};
   Model model_;
   std::vector<Logged> log_;
   std::unique_ptr<WatchHub> hub_;
   std::unique_ptr<Store> store_;
   std::vector<std::unique_ptr<Watched>> watched_;
+  std::shared_ptr<const ReadView> old_view_;
+  RangeResult old_range_;
 };
 
 }  // namespace keel::kv

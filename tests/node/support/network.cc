@@ -67,7 +67,7 @@ void Network::Send(NodeId from, NodeId to, node::Lane lane, node::PeerMessage me
   if (link_faults_.lost_per_mille > 0 && prng.Chance(link_faults_.lost_per_mille, 1000)) return;
   // Encode each message, so that every run also tests the format.
   std::string bytes;
-  node::AppendFrame(message, /*group=*/0, &bytes);
+  for (const Payload& piece : node::EncodeFrame(message, /*group=*/0)) bytes.append(piece.view());
   if (link_faults_.doubled_per_mille > 0 && prng.Chance(link_faults_.doubled_per_mille, 1000)) {
     Post(from, to, due_us + prng.Below(4 * latency_.most_us), bytes);
   }
@@ -91,8 +91,8 @@ void Network::Deliver(NodeId from, NodeId to, uint64_t epoch, const std::string&
   const auto sink = sinks_.find(to);
   if (sink == sinks_.end() || epoch != epochs_[Link(from, to)]) return;
   ++delivered_;
-  std::optional<node::PeerMessage> message = node::DecodeFrame(bytes, /*group=*/0);
-  KEEL_CHECK(message.has_value()) << "a message that AppendFrame wrote cannot be decoded";
+  std::optional<node::PeerMessage> message = node::DecodeFrame(Payload::Of(bytes), /*group=*/0);
+  KEEL_CHECK(message.has_value()) << "a message that EncodeFrame wrote cannot be decoded";
   sink->second->OnPeerMessage(from, std::move(*message));
 }
 

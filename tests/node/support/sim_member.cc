@@ -24,6 +24,9 @@ kv::LevelOptions LevelOptionsOf(FileSystem* files, const Clock* clock) {
           .write_buffer_bytes = 64 << 10,
           .table_bytes = 32 << 10,
           .sync_every_bytes = 8 << 10,
+          .small_batch_records_max = 5,
+          .inline_bytes_max = 24,
+          .value_file_bytes = 16 << 10,
           .open_files_max = 100};
 }
 
@@ -187,7 +190,10 @@ void SimMember::AfterDisk(Task task) { wal_role_->Post(std::move(task)); }
 Status SimMember::LoseState() {
   states_.Wipe();
   if (!options_.level_engine) return {};
-  return RemoveTree(&files_, std::string(kDirectory) + "/kv");
+  const std::string root = std::string(kDirectory) + "/kv";
+  if (!files_.Exists(root).value()) return {};
+  KEEL_RETURN_IF_ERROR(RemoveTree(&files_, root));
+  return files_.RemoveDirectory(root);
 }
 
 }  // namespace keel::node_test

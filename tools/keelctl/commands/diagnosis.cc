@@ -273,6 +273,12 @@ void CheckElections(const Case& c) {
 
 void CheckDamage(const Case& c) {
   for (const SurveyedMember& each : c.after.members) {
+    if (each.metrics.ValueOr("keel_damaged_value_files", 0) >= 1) {
+      c.Find({.name = "values-damaged",
+              .what = "member " + each.name() + " has damaged values",
+              .meaning = "reads and backups that need them fail until a peer has sent a copy",
+              .advice = "check its disk; if it persists, see docs/recovery.md, Damaged values"});
+    }
     if (each.metrics.ValueOr("keel_raft_damaged", 0) < 1) continue;
     c.Find({.name = "log-damaged",
             .what = "the log of member " + each.name() +

@@ -1,0 +1,203 @@
+#include "kv/engine/sorted_runs.h"
+
+#include <algorithm>
+#include <span>
+#include <string>
+#include <utility>
+
+namespace keel::kv {
+
+namespace {
+
+using SortedRecords = std::span<const SortedRuns::Record>;
+
+// A merge prefetches the key of the record that is this far ahead.
+constexpr size_t kRecordsPrefetched = 6;
+
+SortedRecords RecordsFrom(SortedRecords records, std::string_view key) {
+  return {std::ranges::lower_bound(records, key, {}, &SortedRuns::Record::key), records.end()};
+}
+
+void DropFirstRecord(SortedRecords* records) {
+  *records = records->subspan(1);
+  if (records->size() <= kRecordsPrefetched) return;
+  const std::string_view key = (*records)[kRecordsPrefetched].key;
+  __builtin_prefetch(key.data());
+  __builtin_prefetch(key.data() + key.size());
+}
+
+}  // namespace
+
+struct SortedRuns::Run {
+  std::vector<Record> records;                            // each key once
+  std::vector<std::shared_ptr<const std::string>> bytes;  // the buffers that the records point into
+  size_t size_bytes = 0;
+};
+
+SortedRuns::RunPtr SortedRuns::Sort(const WriteBatch& batch) {
+  auto run = std::make_shared<Run>();
+  auto bytes = std::make_shared<std::string>();
+  bytes->reserve(batch.size_bytes());  // so the copies never move
+  const auto copy = [&](std::string_view text) {
+    const char* const at = bytes->data() + bytes->size();
+    bytes->append(text);
+    return std::string_view(at, text.size());
+  };
+  std::vector<Record>& records = run->records;
+  records.reserve(batch.count());
+  batch.ForEach(
+      [&](std::string_view key, std::string_view value) {
+        records.push_back({copy(key), copy(value)});
+      },
+      [&](std::string_view key) {
+        records.push_back({copy(key), {}});
+      });
+  // The last operation for a key wins, so it must come first.
+  std::ranges::reverse(records);
+  std::ranges::stable_sort(records, {}, &Record::key);
+  const auto has_same_key = [](const Record& a, const Record& b) { return a.key == b.key; };
+  records.erase(std::unique(records.begin(), records.end(), has_same_key), records.end());
+  run->size_bytes = batch.size_bytes();
+  run->bytes.push_back(std::move(bytes));
+  return run;
+}
+
+SortedRuns::RunPtr SortedRuns::Merge(const Run& older, const Run& newer) {
+  auto run = std::make_shared<Run>();
+  run->size_bytes = older.size_bytes + newer.size_bytes;
+  run->bytes = older.bytes;
+  run->bytes.insert(run->bytes.end(), newer.bytes.begin(), newer.bytes.end());
+  run->records.reserve(older.records.size() + newer.records.size());
+  SortedRecords old_rest = older.records;
+  SortedRecords new_rest = newer.records;
+  while (!old_rest.empty() && !new_rest.empty()) {
+    const int order = old_rest.front().key.compare(new_rest.front().key);
+    run->records.push_back(order < 0 ? old_rest.front() : new_rest.front());
+    if (order <= 0) DropFirstRecord(&old_rest);
+    if (order >= 0) DropFirstRecord(&new_rest);
+  }
+  const SortedRecords rest = old_rest.empty() ? new_rest : old_rest;
+  run->records.insert(run->records.end(), rest.begin(), rest.end());
+  return run;
+}
+
+SortedRuns SortedRuns::With(const WriteBatch& batch) const {
+  SortedRuns result = *this;
+  RunPtr run = Sort(batch);
+  // Sizes count hidden records too. Otherwise each write of one key would merge all runs.
+  while (result.runs_.size() > marked_ && result.runs_.back()->size_bytes < 2 * run->size_bytes) {
+    run = Merge(*result.runs_.back(), *run);
+    result.runs_.pop_back();
+  }
+  result.runs_.push_back(std::move(run));
+  return result;
+}
+
+SortedRuns SortedRuns::Marked() const {
+  SortedRuns result = *this;
+  result.marked_ = runs_.size();
+  return result;
+}
+
+SortedRuns SortedRuns::WithoutMarked() const {
+  SortedRuns result;
+  result.runs_.assign(runs_.begin() + static_cast<ptrdiff_t>(marked_), runs_.end());
+  return result;
+}
+
+const SortedRuns::Record* SortedRuns::Find(std::string_view key) const {
+  for (auto run = runs_.rbegin(); run != runs_.rend(); ++run) {
+    const SortedRecords rest = RecordsFrom((*run)->records, key);
+    if (!rest.empty() && rest.front().key == key) return &rest.front();
+  }
+  return nullptr;
+}
+
+WriteBatch SortedRuns::ToBatch() const {
+  WriteBatch batch;
+  if (runs_.empty()) return batch;
+  RunPtr all = runs_.back();
+  for (auto run = runs_.rbegin() + 1; run != runs_.rend(); ++run) all = Merge(**run, *all);
+  for (SortedRecords rest = all->records; !rest.empty(); DropFirstRecord(&rest)) {
+    const Record& record = rest.front();
+    record.is_deletion() ? batch.Delete(record.key) : batch.Put(record.key, record.value);
+  }
+  return batch;
+}
+
+size_t SortedRuns::size_bytes() const {
+  size_t sum = 0;
+  for (const RunPtr& run : runs_) sum += run->size_bytes;
+  return sum;
+}
+
+class SortedRuns::Iterator final : public EngineIterator {
+ public:
+  Iterator(std::vector<RunPtr> runs, std::unique_ptr<EngineIterator> older)
+      : runs_(std::move(runs)), older_(std::move(older)), rests_(runs_.size()) {}
+
+  void Seek(std::string_view key) override {
+    older_->Seek(key);
+    for (size_t i = 0; i < runs_.size(); ++i) rests_[i] = RecordsFrom(runs_[i]->records, key);
+    FindFirst();
+    Choose();
+  }
+  void Next() override {
+    shows_first_ ? DropFirst() : older_->Next();
+    Choose();
+  }
+  [[nodiscard]] bool Valid() const override { return shows_first_ || older_->Valid(); }
+  [[nodiscard]] std::string_view key() const override {
+    return shows_first_ ? first_->key : older_->key();
+  }
+  [[nodiscard]] std::string_view value() const override {
+    return shows_first_ ? first_->value : older_->value();
+  }
+  Status status() const override { return older_->status(); }
+
+ private:
+  void FindFirst() {
+    first_ = nullptr;
+    for (const SortedRecords& rest : rests_) {
+      if (rest.empty() || (first_ != nullptr && first_->key < rest.front().key)) continue;
+      first_ = &rest.front();
+    }
+  }
+  void DropFirst() {
+    for (SortedRecords& rest : rests_) {
+      if (!rest.empty() && rest.front().key == first_->key) DropFirstRecord(&rest);
+    }
+    FindFirst();
+  }
+  // Skips what is hidden or deleted, and decides which of the two sides has the next key.
+  void Choose() {
+    shows_first_ = false;
+    while (first_ != nullptr) {
+      // After a failure, the keys that come before first_ are unknown.
+      if (!older_->Valid() && !older_->status().ok()) return;
+      const int order = older_->Valid() ? older_->key().compare(first_->key) : 1;
+      if (order < 0) return;
+      if (order == 0) {
+        older_->Next();
+      } else if (first_->is_deletion()) {
+        DropFirst();
+      } else {
+        shows_first_ = true;
+        return;
+      }
+    }
+  }
+
+  const std::vector<RunPtr> runs_;
+  const std::unique_ptr<EngineIterator> older_;
+  std::vector<SortedRecords> rests_;  // the unread records of each run
+  const Record* first_ = nullptr;     // the newest record of the lowest key in rests_
+  bool shows_first_ = false;
+};
+
+std::unique_ptr<EngineIterator> SortedRuns::Over(std::unique_ptr<EngineIterator> older) const {
+  if (runs_.empty()) return older;
+  return std::make_unique<Iterator>(runs_, std::move(older));
+}
+
+}  // namespace keel::kv

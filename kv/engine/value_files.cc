@@ -1,0 +1,386 @@
+#include "kv/engine/value_files.h"
+
+#include <algorithm>
+#include <span>
+#include <utility>
+
+#include "base/coding.h"
+#include "base/mutant.h"
+#include "base/numbers.h"
+
+namespace keel::kv {
+
+namespace {
+
+constexpr std::string_view kValueFileSuffix = ".values";
+// Beyond this number of open files, the one that was opened first is closed.
+constexpr size_t kHandlesMax = 500;
+// Limits of the queue of damaged values. Others are queued when they are read again.
+constexpr size_t kDamagedMax = 4096;
+constexpr uint64_t kDamagedBytesMax = uint64_t{4} << 20;
+// This many bytes of garbage count as one record.
+constexpr uint64_t kBytesPerRecord = 4096;
+constexpr size_t kWriteBufferBytes = size_t{256} << 10;
+// Two values follow each other if no more than the rest of a log entry lies between them.
+constexpr uint64_t kGapBytesMax = 512;
+constexpr size_t kValueReadAheadBytesMax = size_t{128} << 10;
+
+}  // namespace
+
+// ---- ValueFiles ----
+
+std::string ValueFiles::PathOf(uint64_t file) const {
+  return options_.directory + "/" + std::to_string(file) + std::string(kValueFileSuffix);
+}
+
+Status ValueFiles::Load(std::string_view sizes) {
+  KEEL_ASSIGN_OR_RETURN(const auto names, options_.files->List(options_.directory));
+  const std::lock_guard lock(mutex_);
+  for (std::string_view name : names) {
+    if (!name.ends_with(kValueFileSuffix)) continue;
+    name.remove_suffix(kValueFileSuffix.size());
+    if (const auto number = ParseNumber<uint64_t>(name)) files_.try_emplace(*number);
+  }
+  ByteReader reader(sizes);
+  reader.ReadVarint64(&next_number_);
+  uint64_t number = 0;
+  uint64_t value_bytes = 0;
+  while (reader.ReadVarint64(&number) && reader.ReadVarint64(&value_bytes)) {
+    if (files_.contains(number)) files_[number].value_bytes = value_bytes;
+  }
+  if (!files_.empty()) next_number_ = std::max(next_number_, files_.rbegin()->first + 1);
+  return {};
+}
+
+std::string ValueFiles::TakeSizes() {
+  const std::lock_guard lock(mutex_);
+  std::string sizes;
+  if (!std::exchange(sizes_changed_, false)) return sizes;
+  AppendVarint64(&sizes, next_number_);
+  for (const auto& [number, file] : files_) {
+    AppendVarint64(&sizes, number);
+    AppendVarint64(&sizes, file.value_bytes);
+  }
+  return sizes;
+}
+
+uint64_t ValueFiles::SizeBytes() const {
+  const std::lock_guard lock(mutex_);
+  uint64_t size_bytes = 0;
+  for (const auto& [number, file] : files_) size_bytes += file.value_bytes;
+  return size_bytes;
+}
+
+uint64_t ValueFiles::AvailableBytes() const {
+  const Result<DiskSpace> space = options_.files->Space(options_.directory);
+  return space.ok() ? space->available_bytes : UINT64_MAX;
+}
+
+uint64_t ValueFiles::AddFile() {
+  const std::lock_guard lock(mutex_);
+  files_[next_number_].is_open = true;
+  return next_number_++;
+}
+
+void ValueFiles::CountValues(uint64_t file, uint64_t value_bytes) {
+  if (value_bytes == 0) return;
+  added_bytes_ += value_bytes;
+  const std::lock_guard lock(mutex_);
+  files_[file].value_bytes += value_bytes;
+  sizes_changed_ = true;
+}
+
+void ValueFiles::RaiseSize(uint64_t file, uint64_t value_bytes) {
+  const std::lock_guard lock(mutex_);
+  uint64_t& known_bytes = files_.at(file).value_bytes;
+  sizes_changed_ |= known_bytes < value_bytes;
+  known_bytes = std::max(known_bytes, value_bytes);
+}
+
+void ValueFiles::CloseFile(uint64_t number) {
+  const std::lock_guard lock(mutex_);
+  File& file = files_[number];
+  file.is_open = false;
+  if (file.is_damaged) RequestCollection();
+  // A segment with few values is mostly garbage from the start.
+  const bool is_sparse = file.value_bytes < options_.file_bytes / 2;
+  if (is_sparse) CountGarbage(1 + options_.file_bytes / kBytesPerRecord);
+}
+
+void ValueFiles::NoteAppend(const std::shared_ptr<AppendableFile>& file) {
+  const std::lock_guard lock(mutex_);
+  if (std::ranges::find(unsynced_, file) == unsynced_.end()) unsynced_.push_back(file);
+  ++appends_;
+}
+
+Status ValueFiles::Sync() {
+  const std::lock_guard one_at_a_time(sync_mutex_);
+  std::unique_lock lock(mutex_);
+  const auto files = std::exchange(unsynced_, {});
+  const uint64_t covered = appends_.load();
+  lock.unlock();
+  for (const auto& file : files) {
+    if (sync_failure_.ok()) sync_failure_ = file->Sync();
+  }
+  if (sync_failure_.ok()) synced_appends_ = covered;
+  return sync_failure_;
+}
+
+Result<std::map<uint64_t, ValueFiles::Usage>> ValueFiles::ListClosed() const {
+  std::map<uint64_t, Usage> closed;
+  std::unique_lock lock(mutex_);
+  for (const auto& [number, file] : files_) {
+    if ((file.is_open && !KEEL_MUTANT(kCollectsOpenFile)) || file.is_retired) continue;
+    closed[number] = {.value_bytes = file.value_bytes, .is_damaged = file.is_damaged};
+  }
+  lock.unlock();
+  for (auto& [number, usage] : closed) {
+    const Result<uint64_t> size_bytes = options_.files->SizeBytes(PathOf(number));
+    if (!size_bytes.ok() && size_bytes.status().code() != Code::kNotFound) {
+      return size_bytes.status();
+    }
+    usage.disk_bytes = size_bytes.ok() ? *size_bytes : 0;
+  }
+  return closed;
+}
+
+std::shared_ptr<const void> ValueFiles::Pin() const {
+  const std::lock_guard lock(mutex_);
+  return pin_;
+}
+
+void ValueFiles::Retire(std::vector<uint64_t> files) {
+  const std::lock_guard lock(mutex_);
+  for (const uint64_t number : files) files_.at(number).is_retired = true;
+  retired_.push_back({.pin = pin_, .files = std::move(files)});
+  pin_ = std::make_shared<char>();
+}
+
+bool ValueFiles::has_retired() const {
+  const std::lock_guard lock(mutex_);
+  return !retired_.empty();
+}
+
+// An old pin also protects the files that were retired later, so the queue is taken in order.
+bool ValueFiles::CanDelete() const {
+  const std::lock_guard lock(mutex_);
+  return !retired_.empty() && (retired_.front().pin.expired() || KEEL_MUTANT(kDeletesFileInUse));
+}
+
+// One call deletes one file, because that can take long. Its space is free only after the sync.
+Status ValueFiles::DeleteRetired() {
+  if (!CanDelete()) return {};
+  std::unique_lock lock(mutex_);
+  const uint64_t number = retired_.front().files.back();
+  retired_.front().files.pop_back();
+  if (retired_.front().files.empty()) retired_.pop_front();
+  const auto file = files_.extract(number);  // its handle is closed without the lock
+  std::erase(with_handle_, number);
+  sizes_changed_ = true;
+  lock.unlock();
+  const Status removed = options_.files->Remove(PathOf(number));
+  if (!removed.ok()) return removed.code() == Code::kNotFound ? Status() : removed;
+  return options_.files->SyncDirectory(options_.directory);
+}
+
+Result<std::shared_ptr<const ReadableFile>> ValueFiles::OpenHandle(uint64_t number) {
+  std::unique_lock lock(mutex_);
+  auto found = files_.find(number);
+  if (found != files_.end() && found->second.handle != nullptr) return found->second.handle;
+  lock.unlock();
+  KEEL_ASSIGN_OR_RETURN(std::shared_ptr<const ReadableFile> handle,
+                        options_.files->OpenReadable(PathOf(number), AccessPattern::kRandom));
+  lock.lock();
+  found = files_.find(number);
+  if (found == files_.end() || found->second.handle != nullptr) return handle;
+  found->second.handle = handle;
+  with_handle_.push_back(number);
+  if (with_handle_.size() > kHandlesMax) {
+    files_.at(with_handle_.front()).handle = nullptr;
+    with_handle_.pop_front();
+  }
+  return handle;
+}
+
+void ValueFiles::NoteDamage(std::string_view record_key, const ValuePointer& pointer) {
+  ++damaged_reads_;
+  const std::lock_guard lock(mutex_);
+  // A file that is missing gets an entry too, so that the collector finds its other values.
+  if (!std::exchange(files_[pointer.file].is_damaged, true)) RequestCollection();
+  if (damaged_.size() >= kDamagedMax || damaged_bytes_ >= kDamagedBytesMax) return;
+  if (damaged_.emplace(record_key).second) damaged_bytes_ += record_key.size() + pointer.size_bytes;
+}
+
+ValueFiles::DamagedFiles ValueFiles::FindDamagedFiles() const {
+  DamagedFiles damaged;
+  const std::lock_guard lock(mutex_);
+  for (const auto& [number, file] : files_) {
+    damaged.count += file.is_damaged && !file.is_retired;
+    damaged.has_open |= file.is_damaged && file.is_open;
+  }
+  return damaged;
+}
+
+std::set<std::string> ValueFiles::TakeDamaged() {
+  const std::lock_guard lock(mutex_);
+  damaged_bytes_ = 0;
+  return std::exchange(damaged_, {});
+}
+
+// ---- ValueWriter ----
+
+Result<ValuePointer> ValueWriter::Add(std::string_view value, const LogPlace& place) {
+  ValuePointer pointer{.size_bytes = static_cast<uint32_t>(value.size()),
+                       .checksum = ValuePointer::ChecksumOf(value)};
+  if (!place.path.empty() && place.path != segment_path_) {
+    KEEL_RETURN_IF_ERROR(LinkSegment(place.path));
+  }
+  if (!place.path.empty() && segment_.number != 0) {
+    pointer.file = segment_.number;
+    pointer.offset = place.offset;
+    segment_.uncounted_bytes += value.size();
+    return pointer;
+  }
+  if (own_file_ == nullptr || own_bytes_ >= values_->options_.file_bytes) {
+    KEEL_RETURN_IF_ERROR(CreateFile());
+  }
+  pointer.file = own_.number;
+  pointer.offset = own_bytes_;
+  own_bytes_ += value.size();
+  own_.uncounted_bytes += value.size();
+  buffer_.append(value);
+  if (buffer_.size() >= kWriteBufferBytes) KEEL_RETURN_IF_ERROR(AppendBuffer());
+  return pointer;
+}
+
+Status ValueWriter::LinkSegment(std::string_view path) {
+  StopAdding(&segment_);
+  segment_path_ = path;
+  segment_.number = values_->AddFile();
+  const Status linked = values_->options_.files->Link(
+      {.from = segment_path_, .to = values_->PathOf(segment_.number)});
+  if (linked.ok()) return KEEL_MUTANT(kLinkUnsynced) ? Status() : SyncNames();
+  // Probably the log is on another disk. The values of this segment are copied.
+  StopAdding(&segment_);
+  return {};
+}
+
+Status ValueWriter::CreateFile() {
+  KEEL_RETURN_IF_ERROR(AppendBuffer());
+  StopAdding(&own_);
+  own_file_ = nullptr;
+  own_bytes_ = 0;
+  own_.number = values_->AddFile();
+  KEEL_ASSIGN_OR_RETURN(own_file_, values_->options_.files->OpenAppendable(
+                                       values_->PathOf(own_.number), OpenMode::kCreateNew));
+  return SyncNames();
+}
+
+// A failed sync is final even if the disk was only full, so it gets another code.
+Status ValueWriter::SyncNames() {
+  Status synced = values_->options_.files->SyncDirectory(values_->options_.directory);
+  if (synced.code() != Code::kResourceExhausted) return synced;
+  return Unavailable(std::string(synced.message()));
+}
+
+Status ValueWriter::AppendBuffer() {
+  if (buffer_.empty()) return {};
+  Status appended = own_file_->Append(buffer_);
+  buffer_.clear();
+  if (buffer_.capacity() > 4 * kWriteBufferBytes) buffer_.shrink_to_fit();
+  if (!appended.ok()) {
+    own_file_ = nullptr;  // its length is unknown now
+    return appended;
+  }
+  values_->NoteAppend(own_file_);
+  return {};
+}
+
+Status ValueWriter::Write(const WriteBatch& batch, Index applied) {
+  KEEL_RETURN_IF_ERROR(AppendBuffer());
+  for (OpenFile* file : {&segment_, &own_}) {
+    const uint64_t bytes = std::exchange(file->uncounted_bytes, 0);
+    if (bytes != 0) values_->CountValues(file->number, bytes);
+  }
+  KEEL_RETURN_IF_ERROR(engine_->Write(batch, applied));
+  CloseStopped();
+  return {};
+}
+
+void ValueWriter::StopAdding(OpenFile* file) {
+  if (file->number == 0) return;
+  values_->CountValues(file->number, file->uncounted_bytes);
+  stopped_.push_back(std::exchange(*file, {}).number);
+}
+
+void ValueWriter::CloseStopped() {
+  for (const uint64_t file : stopped_) values_->CloseFile(file);
+  stopped_.clear();
+}
+
+void ValueWriter::CloseFiles() {
+  StopAdding(&segment_);
+  StopAdding(&own_);
+  segment_path_.clear();
+  own_file_ = nullptr;
+  buffer_.clear();
+  CloseStopped();
+}
+
+// ---- ValueReader ----
+
+Result<std::string_view> ValueReader::Read(std::string_view record_key,
+                                           const ValuePointer& pointer) {
+  if (values_ == nullptr) return DataLoss("a record points to a value file, but there are none");
+  std::string_view value;
+  // The buffer may have been filled before the value was written, so a mismatch proves nothing yet.
+  const Status filled = Find(pointer, &value) ? Status() : Fill(pointer);
+  last_end_ = pointer.offset + pointer.size_bytes;
+  if (value.data() != nullptr || (filled.ok() && Find(pointer, &value))) return value;
+  const Code code = filled.code();
+  if (!filled.ok() && code != Code::kNotFound && code != Code::kDataLoss) return filled;
+  values_->NoteDamage(record_key, pointer);
+  return DataLoss(values_->PathOf(pointer.file) + " at offset " + std::to_string(pointer.offset) +
+                  ": a value is damaged" +
+                  (filled.ok() ? "" : " (" + std::string(filled.message()) + ")") +
+                  "; this member asks its peers for a copy, so try again");
+}
+
+bool ValueReader::ReadCached(const ValuePointer& pointer, std::string_view* value) {
+  if (values_ == nullptr) return false;
+  const bool is_found =
+      Find(pointer, value) || (Fill(pointer, /*may_wait=*/false).ok() && Find(pointer, value));
+  if (is_found) last_end_ = pointer.offset + pointer.size_bytes;
+  return is_found;
+}
+
+bool ValueReader::Find(const ValuePointer& pointer, std::string_view* value) const {
+  if (pointer.file != file_ || pointer.offset < offset_ ||
+      pointer.offset - offset_ > filled_bytes_) {
+    return false;
+  }
+  const std::string_view found = std::string_view(buffer_.data(), filled_bytes_)
+                                     .substr(pointer.offset - offset_, pointer.size_bytes);
+  if (!pointer.Matches(found)) return false;
+  *value = found;
+  return true;
+}
+
+Status ValueReader::Fill(const ValuePointer& pointer, bool may_wait) {
+  const bool follows = pointer.file == file_ && pointer.offset - last_end_ <= kGapBytesMax;
+  const size_t ahead_bytes = follows ? std::min(4 * filled_bytes_, kValueReadAheadBytesMax) : 0;
+  filled_bytes_ = 0;
+  if (pointer.file != file_) {
+    KEEL_ASSIGN_OR_RETURN(handle_, values_->OpenHandle(pointer.file));
+    file_ = pointer.file;
+  }
+  const size_t wanted_bytes = std::max<size_t>(pointer.size_bytes, ahead_bytes);
+  if (buffer_.size() < wanted_bytes) buffer_.resize(wanted_bytes);
+  offset_ = pointer.offset;
+  const std::span into(buffer_.data(), wanted_bytes);
+  KEEL_ASSIGN_OR_RETURN(filled_bytes_, may_wait ? handle_->ReadAt(offset_, into)
+                                                : handle_->ReadCachedAt(offset_, into));
+  return {};
+}
+
+}  // namespace keel::kv

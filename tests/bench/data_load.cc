@@ -1,0 +1,421 @@
+// The client of data_bench.py. It writes and reads keys like those of Kubernetes with values of
+// 1 KB, checks every reply, and prints its measurements as JSON.
+#include <gflags/gflags.h>
+#include <unistd.h>
+
+#include <map>
+#include <numeric>
+
+#include "api/etcdserverpb/kv.pb.h"
+#include "api/etcdserverpb/watch.pb.h"
+#include "net/server.h"
+#include "net/services/proto_call.h"
+#include "net/url.h"
+#include "tests/bench/data_client.h"
+
+DEFINE_string(url, "http://127.0.0.1:2379", "client URL of the member");
+DEFINE_string(mode, "put",
+              "put, get, watch (puts and their events), count, page, keys, read (--read_keys at a "
+              "time), list (all pages, beside writes), or serve (answer puts at once)");
+DEFINE_uint64(keys, 1'000'000, "number of keys");
+DEFINE_string(order, "uniform",
+              "uniform, hot (1 % of the keys get 90 % of the calls), or each key once: shuffled or "
+              "sorted");
+DEFINE_uint64(first, 0, "shuffled and sorted: number of keys to skip");
+DEFINE_uint64(count, 0, "number of puts or reads; 0 is no limit");
+DEFINE_double(seconds, 600, "time after which no more calls start");
+DEFINE_uint64(in_flight, 512, "largest number of open puts or gets");
+DEFINE_uint64(rate, 0, "puts or gets per second; with 0, each call that ends starts the next");
+DEFINE_uint64(batch, 1, "puts in each call; more than 1 makes it a transaction");
+DEFINE_uint64(read_keys, 200'000, "read: keys in each reply");
+DEFINE_int64(revision, 0, "count: revision to read");
+DEFINE_uint64(present, 0, "count: number of keys at that revision; 0 means --keys");
+
+namespace keel::bench {
+namespace {
+
+using etcdserverpb::RangeRequest;
+using net::SerializeMessage;
+
+constexpr const char* kPut = "/etcdserverpb.KV/Put";
+constexpr const char* kRange = "/etcdserverpb.KV/Range";
+constexpr uint64_t kPageKeys = 500;
+// A prime above any number of keys, so that its multiples visit each key once.
+constexpr uint64_t kShuffleStep = 2'654'435'761;
+// The writer beside a list keeps this many keys of its own between the others.
+constexpr size_t kExtraKeys = 100;
+
+uint64_t Percentile(std::vector<uint64_t> values, size_t percent) {
+  std::sort(values.begin(), values.end());
+  return values.empty() ? 0 : values[values.size() * percent / 100];
+}
+
+// Every reply has its header in field 1, and the header has the revision in field 3.
+uint64_t ReadRevision(std::string_view reply) {
+  FieldReader fields(reply);
+  if (!fields.Find(1)) Fail("a reply has no header");
+  FieldReader header(fields.bytes());
+  if (!header.Find(3)) Fail("a reply has no revision");
+  return header.integer();
+}
+
+// Checks that the replies to ranges have every key from a given number on, in order, each with a
+// value that was written for it.
+class RangeChecker {
+ public:
+  struct Reply {
+    uint64_t keys = 0;
+    uint64_t count = 0;
+    bool has_more = false;
+  };
+
+  RangeChecker(uint64_t first, bool has_values) : next_(first), has_values_(has_values) {}
+
+  Reply Check(std::string_view message) {
+    Reply reply;
+    for (FieldReader fields(message); fields.Next();) {
+      if (fields.number() == etcdserverpb::RangeResponse::kKvsFieldNumber) {
+        CheckKeyValue(fields.bytes());
+        ++reply.keys;
+      } else if (fields.number() == etcdserverpb::RangeResponse::kMoreFieldNumber) {
+        reply.has_more = fields.integer() != 0;
+      } else if (fields.number() == etcdserverpb::RangeResponse::kCountFieldNumber) {
+        reply.count = fields.integer();
+      }
+    }
+    return reply;
+  }
+
+  [[nodiscard]] uint64_t next() const { return next_; }
+  [[nodiscard]] const std::string& last_key() const { return last_key_; }
+
+ private:
+  void CheckKeyValue(std::string_view message) {
+    std::string_view key;
+    std::string_view value;
+    for (FieldReader fields(message); fields.Next();) {
+      if (fields.number() == mvccpb::KeyValue::kKeyFieldNumber) key = fields.bytes();
+      if (fields.number() == mvccpb::KeyValue::kValueFieldNumber) value = fields.bytes();
+    }
+    // An extra key is the key before it with a suffix.
+    const bool is_extra = key.size() > kKeyPattern.size();
+    const std::string wanted = KeySpace{FLAGS_keys}.Key(is_extra ? next_ - 1 : next_++);
+    if (!key.starts_with(wanted) || key <= last_key_) {
+      Fail("the key after '" + last_key_ + "' is " + std::string(key) + ", want " + wanted);
+    }
+    last_key_ = key;
+    if (!has_values_) return Expect("the size of a value", value.size(), 0);
+    Expect("the number in a value", ReadValueHead(value).key_number, next_ - 1);
+  }
+
+  uint64_t next_;
+  const bool has_values_;
+  std::string last_key_;
+};
+
+class DataLoad {
+ public:
+  explicit DataLoad(const net::Address& address) : client_(address) {}
+
+  void Put() {
+    RunLoad([this](Load* load, Load::Step step) {
+      const bool is_single = FLAGS_batch == 1;
+      client_.Call(client_.NextChannel(), is_single ? kPut : "/etcdserverpb.KV/Txn",
+                   is_single ? SerializeMessage(MakePut(ChooseKey(), step)) : MakeTxn(step),
+                   [load, step](std::string_view reply) {
+                     (void)ReadRevision(reply);
+                     load->Finish(step);
+                   });
+    });
+  }
+
+  void Get() {
+    RunLoad([this](Load* load, Load::Step step) {
+      const uint64_t number = ChooseKey();
+      RangeRequest request;
+      request.set_key(keys_.Key(number));
+      client_.Call(client_.NextChannel(), kRange, SerializeMessage(request),
+                   [load, step, number](std::string_view reply) {
+                     Expect("the number of keys", RangeChecker(number, true).Check(reply).keys, 1);
+                     load->Finish(step);
+                   });
+    });
+  }
+
+  // Measures the time from the moment at which a put is due until its event arrives.
+  void Watch() {
+    etcdserverpb::WatchRequest request;
+    request.mutable_create_request()->set_key(keys_.Key(0));
+    request.mutable_create_request()->set_range_end(keys_.Key(keys_.size));
+    request.mutable_create_request()->set_prev_kv(true);
+    client_.executor().Post([&] {
+      net::Channel* const channel = client_.separate_channel();
+      auto observer = std::make_unique<ForwardingObserver>(
+          [this](std::string_view reply) { OnWatchReply(reply); },
+          [](const Status& status) { Fail("the watch ended: " + status.ToString()); });
+      const auto call = channel->Start({.path = "/etcdserverpb.Watch/Watch"}, std::move(observer));
+      (void)channel->Write(call, SerializeMessage(request));
+    });
+    client_.WaitUntil([this] { return is_watching_; });
+    Put();
+    client_.WaitUntil([this] { return event_took_us_.size() >= chosen_; });
+    if (client_.retries() == 0) Expect("the number of events", event_took_us_.size(), chosen_);
+    results_["watch_p99_us"] = Percentile(event_took_us_, 99);
+  }
+
+  void Count() {
+    RangeRequest request = MakeRange(0, keys_.size);
+    request.set_count_only(true);
+    request.set_revision(FLAGS_revision);
+    while (WantsRead()) {
+      ReadAndCheck(request, 0, {.count = FLAGS_present == 0 ? keys_.size : FLAGS_present});
+    }
+  }
+
+  void ReadFirstPage() {
+    RangeRequest request = MakeRange(0, keys_.size);
+    request.set_limit(kPageKeys);
+    while (WantsRead()) ReadAndCheck(request, 0, {.keys = kPageKeys, .count = keys_.size});
+  }
+
+  void ReadKeys() {
+    RangeRequest request = MakeRange(0, keys_.size);
+    request.set_keys_only(true);
+    while (WantsRead()) ReadAndCheck(request, 0, {.keys = keys_.size, .count = keys_.size});
+  }
+
+  // Reads one part of the keys after the other, and begins again after the last.
+  void ReadValues() {
+    for (uint64_t first = 0; WantsRead();) {
+      const uint64_t size = std::min(FLAGS_read_keys, keys_.size - first);
+      ReadAndCheck(MakeRange(first, first + size), first, {.keys = size, .count = size});
+      first = (first + size) % keys_.size;
+    }
+  }
+
+  // Lists the keys as Kubernetes does: all pages at the revision of the first.
+  void List() {
+    Load writer(&client_, {.in_flight = FLAGS_in_flight, .per_second = FLAGS_rate},
+                [this](Load* load, Load::Step step) { ChangeKey(load, step); });
+    writer.Start();
+    client_.WaitUntil([&] { return writer.took_us().size() >= kExtraKeys; });
+    ReadPages();
+    writer.Stop();
+    client_.WaitUntil([&] { return writer.is_idle(); });
+    results_["writes"] = writer.took_us().size();
+    // Later reads expect exactly --keys keys.
+    Load(&client_, {.operations = extra_keys_.size(), .in_flight = kExtraKeys},
+         [this](Load* load, Load::Step step) { DeleteExtraKey(load, step); })
+        .Run();
+  }
+
+  // Ends the process, because the destructors would report the open calls as failed.
+  [[noreturn]] void PrintAndExit() {
+    if (!read_took_us_.empty()) {
+      RecordTimes(read_took_us_);
+      results_["elapsed_us"] =
+          std::accumulate(read_took_us_.begin(), read_took_us_.end(), uint64_t{0});
+    }
+    std::cout << "{\"retries\":" << client_.retries();
+    for (const auto& [name, value] : results_) std::cout << ",\"" << name << "\":" << value;
+    std::cout << "}\n" << std::flush;
+    std::_Exit(0);
+  }
+
+ private:
+  static uint64_t LengthUs() { return static_cast<uint64_t>(FLAGS_seconds * 1e6); }
+
+  uint64_t ChooseKey() {
+    const uint64_t position = FLAGS_first + chosen_++;
+    if (FLAGS_order == "sorted") return position;
+    if (FLAGS_order == "shuffled") return position * kShuffleStep % keys_.size;
+    // Every hundredth key is hot, so that the hot keys are not neighbours.
+    if (FLAGS_order == "hot" && !prng_.OneIn(10)) return prng_.Below(keys_.size / 100) * 100;
+    return prng_.Below(keys_.size);
+  }
+
+  etcdserverpb::PutRequest MakePut(uint64_t number, const Load::Step& step) {
+    etcdserverpb::PutRequest put;
+    put.set_key(keys_.Key(number));
+    put.set_value(MakeValue({.key_number = number, .due_us = step.due_us}, &prng_));
+    return put;
+  }
+
+  Payload MakeTxn(const Load::Step& step) {
+    etcdserverpb::TxnRequest txn;
+    for (uint64_t i = 0; i < FLAGS_batch && chosen_ < FLAGS_count; ++i) {
+      *txn.add_success()->mutable_request_put() = MakePut(ChooseKey(), step);
+    }
+    return SerializeMessage(txn);
+  }
+
+  [[nodiscard]] RangeRequest MakeRange(uint64_t first, uint64_t end) const {
+    RangeRequest request;
+    request.set_key(keys_.Key(first));
+    request.set_range_end(keys_.Key(end));
+    return request;
+  }
+
+  void RunLoad(Load::Operation operation) {
+    const uint64_t calls = (FLAGS_count + FLAGS_batch - 1) / FLAGS_batch;
+    Load load(&client_,
+              {.operations = calls == 0 ? UINT64_MAX : calls,
+               .length_us = LengthUs(),
+               .in_flight = FLAGS_in_flight,
+               .per_second = FLAGS_rate},
+              std::move(operation));
+    load.Run();
+    RecordTimes(load.took_us());
+    results_["count"] = chosen_;
+    results_["elapsed_us"] = load.elapsed_us();
+  }
+
+  void RecordTimes(const std::vector<uint64_t>& took_us) {
+    results_["calls"] = took_us.size();
+    results_["p50_us"] = Percentile(took_us, 50);
+    results_["p99_us"] = Percentile(took_us, 99);
+  }
+
+  void OnWatchReply(std::string_view message) {
+    const uint64_t now_us = client_.NowUs();
+    const auto reply = net::ParseMessage<etcdserverpb::WatchResponse>(message);
+    if (!reply.ok() || reply->canceled()) Fail("the server has cancelled the watch");
+    is_watching_ = true;
+    for (const mvccpb::Event& event : reply->events()) {
+      const ValueHead head = ReadValueHead(event.kv().value());
+      if (event.kv().key() != keys_.Key(head.key_number)) Fail("an event has a wrong value");
+      Expect("the number in a previous value", ReadValueHead(event.prev_kv().value()).key_number,
+             head.key_number);
+      if (event.kv().mod_revision() <= event_revision_) Fail("events are out of order");
+      event_revision_ = event.kv().mod_revision();
+      event_took_us_.push_back(now_us - head.due_us);
+    }
+  }
+
+  [[nodiscard]] bool WantsRead() const {
+    if (read_took_us_.empty()) return true;
+    return read_took_us_.size() != FLAGS_count && client_.NowUs() - reads_began_us_ < LengthUs();
+  }
+
+  // Waits for the reply. The recorded time does not include `check`.
+  void Read(const RangeRequest& request, const ForwardingObserver::OnReply& check) {
+    const uint64_t began_us = client_.NowUs();
+    if (read_took_us_.empty()) reads_began_us_ = began_us;
+    client_.executor().Post([&] {
+      client_.Call(client_.separate_channel(), kRange, SerializeMessage(request),
+                   [&](std::string_view reply) {
+                     read_took_us_.push_back(client_.NowUs() - began_us);
+                     check(reply);
+                     client_.executor().Stop();
+                   });
+    });
+    client_.executor().Run();
+  }
+
+  void ReadAndCheck(const RangeRequest& request, uint64_t first, RangeChecker::Reply wanted) {
+    Read(request, [&](std::string_view message) {
+      const RangeChecker::Reply reply = RangeChecker(first, !request.keys_only()).Check(message);
+      Expect("the number of keys", reply.keys, wanted.keys);
+      Expect("the count", reply.count, wanted.count);
+    });
+  }
+
+  void ReadPages() {
+    RangeRequest request = MakeRange(0, keys_.size);
+    request.set_limit(kPageKeys);
+    RangeChecker checker(0, true);
+    uint64_t left = 0;
+    do {
+      Read(request, [&](std::string_view message) {
+        const RangeChecker::Reply page = checker.Check(message);
+        if (request.revision() == 0) {
+          request.set_revision(static_cast<int64_t>(ReadRevision(message)));
+          left = page.count;
+        }
+        Expect("the count beside a page", page.count, left);
+        Expect("the number of keys in a page", page.keys, std::min(left, kPageKeys));
+        left -= page.keys;
+        Expect("the flag `more`", page.has_more ? 1 : 0, left > 0 ? 1 : 0);
+      });
+      request.set_key(checker.last_key() + '\0');
+    } while (left > 0 && WantsRead());
+    if (left == 0) Expect("the number of listed keys", checker.next(), keys_.size);
+    results_["count"] = checker.next();
+  }
+
+  // Creates, overwrites and deletes keys in turn.
+  void ChangeKey(Load* load, const Load::Step& step) {
+    if (step.number % 3 == 2 && extra_keys_.size() > kExtraKeys) return DeleteExtraKey(load, step);
+    etcdserverpb::PutRequest put = MakePut(ChooseKey(), step);
+    const bool creates = step.number % 3 == 0;
+    if (creates) put.mutable_key()->append("-" + std::to_string(step.number));
+    client_.Call(client_.NextChannel(), kPut, SerializeMessage(put),
+                 [this, load, step, creates, key = put.key()](std::string_view /*reply*/) {
+                   if (creates) extra_keys_.push_back(key);
+                   load->Finish(step);
+                 });
+  }
+
+  void DeleteExtraKey(Load* load, const Load::Step& step) {
+    etcdserverpb::DeleteRangeRequest request;
+    request.set_key(extra_keys_.front());
+    extra_keys_.pop_front();
+    client_.Call(client_.NextChannel(), "/etcdserverpb.KV/DeleteRange", SerializeMessage(request),
+                 [load, step](std::string_view /*reply*/) { load->Finish(step); });
+  }
+
+  Client client_;
+  const KeySpace keys_{FLAGS_keys};
+  Prng prng_{static_cast<uint64_t>(::getpid())};
+  uint64_t chosen_ = 0;
+  std::deque<std::string> extra_keys_;
+  uint64_t reads_began_us_ = 0;
+  std::vector<uint64_t> read_took_us_;
+  bool is_watching_ = false;
+  int64_t event_revision_ = 0;
+  std::vector<uint64_t> event_took_us_;
+  std::map<std::string, uint64_t> results_;
+};
+
+// Answers every put at once, to measure how many puts the client can send.
+void Serve(const net::Address& address) {
+  const net::SystemClock clock;
+  net::AsioExecutor executor(&clock);
+  etcdserverpb::PutResponse reply;
+  reply.mutable_header()->set_revision(1);
+  net::MethodTable methods;
+  methods.AddUnary(kPut,
+                   [bytes = SerializeMessage(reply)](net::ServerCall call, const net::CallContext&,
+                                                     std::string_view) { call.Reply(bytes); });
+  const net::HttpTable pages;
+  const auto server = net::Server::Start(&executor, {.address = address}, {&methods, &pages});
+  if (!server.ok()) Fail(server.status().ToString());
+  executor.PostAfter(static_cast<uint64_t>(FLAGS_seconds * 1e6), [&] { executor.Stop(); });
+  executor.Run();
+}
+
+void RunMode() {
+  const auto address = net::ParseUrl(FLAGS_url);
+  if (!address.ok()) Fail(address.status().ToString());
+  if (FLAGS_mode == "serve") return Serve(*address);
+  const std::map<std::string, void (DataLoad::*)()> modes = {
+      {"put", &DataLoad::Put},         {"get", &DataLoad::Get},
+      {"watch", &DataLoad::Watch},     {"count", &DataLoad::Count},
+      {"keys", &DataLoad::ReadKeys},   {"page", &DataLoad::ReadFirstPage},
+      {"read", &DataLoad::ReadValues}, {"list", &DataLoad::List}};
+  if (!modes.contains(FLAGS_mode)) Fail("unknown --mode " + FLAGS_mode + "; see --help");
+  if (FLAGS_batch > 1 && FLAGS_count == 0) Fail("--batch needs --count");
+  if (FLAGS_keys < kPageKeys || FLAGS_batch == 0) Fail("want --keys >= 500 and --batch >= 1");
+  DataLoad load(*address);
+  (load.*modes.at(FLAGS_mode))();
+  load.PrintAndExit();
+}
+
+}  // namespace
+}  // namespace keel::bench
+
+int main(int argc, char** argv) {
+  gflags::ParseCommandLineFlags(&argc, &argv, true);
+  keel::bench::RunMode();
+  return 0;
+}

@@ -1,0 +1,198 @@
+"""One side of data_bench.py: a cluster, the loads that data-load puts on it, and its costs."""
+
+import argparse
+import contextlib
+import ctypes
+import json
+import mmap
+import os
+import pathlib
+import re
+import signal
+import subprocess
+import sys
+import time
+
+import grpc
+from etcd3 import etcdrpc as rpc
+
+from adaptive_timeout import wait_for
+from cluster import Cluster, field
+
+KEY_BYTES = len("/registry/pods/ns123/p000000456")
+PUT_BYTES = KEY_BYTES + 1024
+ETCD_QUOTA_BYTES = 64 << 30
+CALL_TIMEOUT_S = 300
+ATTEMPTS_MAX = 10
+# A load with a fixed number of calls fails if it is slower than this.
+PUTS_PER_SECOND_MIN = 200
+SETTLE_S_MAX = 30
+IDLE_CPU_SHARE = 0.1
+IDLE_BYTES_PER_SECOND = 256 << 10
+BEGAN = time.monotonic()
+
+
+def show_progress(text):
+    minutes, seconds = divmod(int(time.monotonic() - BEGAN), 60)
+    print(f"  [{minutes}:{seconds:02}] {text}", file=sys.stderr, flush=True)
+
+
+@contextlib.contextmanager
+def start_client(program, url, **flags):
+    """Runs data-load until the end of the block."""
+    command = [program, f"--url={url}", *(f"--{name}={value}" for name, value in flags.items())]
+    with subprocess.Popen(command, stdout=subprocess.PIPE) as process:
+        try:
+            yield process
+        finally:
+            process.kill()
+
+
+def run_client(program, url, **flags):
+    """Returns the measurements of data-load, with `rate` in puts or gets per second."""
+    with start_client(program, url, **flags) as process:
+        output = process.communicate(timeout=flags["seconds"] + CALL_TIMEOUT_S)[0]
+    if process.returncode != 0:
+        sys.exit(f"data_bench: this load failed: {' '.join(process.args)}")
+    result = argparse.Namespace(**json.loads(output))
+    result.rate = 1e6 * getattr(result, "count", 0) / result.elapsed_us
+    if result.retries:
+        show_progress(f"the client had to repeat {result.retries} calls")
+    return result
+
+
+def read_proc_number(member, file, name):
+    text = pathlib.Path(f"/proc/{member.process.pid}/{file}").read_text(encoding="utf-8")
+    return int(re.search(rf"^{name}:\s+(\d+)", text, re.MULTILINE)[1])
+
+
+def is_etcd(program):
+    return subprocess.run([program, "--version"], capture_output=True, check=False).stdout.startswith(b"etcd")
+
+
+@contextlib.contextmanager
+def locked_in_memory(paths):
+    """Keeps the files in the kernel's cache until the end of the block. Raises OSError if that is not possible."""
+    available_kib = int(re.search(r"MemAvailable:\s+(\d+)", pathlib.Path("/proc/meminfo").read_text(encoding="utf-8"))[1])
+    size_bytes = sum(path.stat().st_size for path in paths)
+    if size_bytes > 0.8 * 1024 * available_kib:
+        raise OSError(f"{size_bytes / 1e9:.1f} GB of files do not fit into the free memory")
+    # Python's mmap can neither lock a mapping nor tell the address of a read-only one.
+    libc = ctypes.CDLL(None, use_errno=True)
+    libc.mmap.restype = ctypes.c_void_p
+    with contextlib.ExitStack() as mappings:
+        for path in paths:
+            with open(path, "rb") as file:
+                size = ctypes.c_size_t(os.fstat(file.fileno()).st_size)
+                if size.value == 0:
+                    continue
+                address = ctypes.c_void_p(libc.mmap(None, size, mmap.PROT_READ, mmap.MAP_SHARED, file.fileno(), ctypes.c_long(0)))
+            mappings.callback(libc.munmap, address, size)
+            if libc.mlock(address, size) != 0:
+                raise OSError(f"cannot lock {path}: {os.strerror(ctypes.get_errno())}; see `ulimit -l`")
+        yield
+
+
+class Side:
+    """A cluster that is stopped (SIGSTOP) except during its turns. `with` starts and removes it."""
+
+    def __init__(self, program, client, keys, nodes=3):
+        self.client = client
+        self.keys = keys
+        self.name = pathlib.Path(program).name
+        quota = [f"--quota-backend-bytes={ETCD_QUOTA_BYTES}"] if is_etcd(program) else []
+        self.cluster = Cluster(program, nodes, extra=["--auto-compaction-retention=0", *quota])
+        self.leader = None
+        self.compacted = 0
+
+    def __enter__(self):
+        self.cluster.__enter__()
+        self.signal(signal.SIGSTOP)
+        return self
+
+    def __exit__(self, kind, error, trace):
+        self.cluster.__exit__(None if kind is KeyboardInterrupt else kind, error, trace)
+
+    def signal(self, number):
+        for member in self.cluster.running():
+            member.process.send_signal(number)
+
+    @contextlib.contextmanager
+    def turn(self, label):
+        show_progress(f"{self.name}: {label}")
+        self.signal(signal.SIGCONT)
+        # The members may elect a new leader after the pause.
+        for member in self.cluster.members:
+            wait_for("a write after the pause", lambda m=member: m.put("warm", "x"), 120)
+        self.leader = self.cluster.leader()
+        yield
+        self.signal(signal.SIGSTOP)
+
+    def start(self, mode, **flags):
+        return start_client(self.client, self.leader.client_url, mode=mode, keys=self.keys, **flags)
+
+    def run(self, mode, **flags):
+        """Adds `cpu_us`, the CPU time of all members for each put or get, to the measurements."""
+        before_s = self.cluster.cpu_s()
+        result = run_client(self.client, self.leader.client_url, mode=mode, keys=self.keys, **flags)
+        result.cpu_us = 1e6 * (self.cluster.cpu_s() - before_s) / getattr(result, "count", 1)
+        return result
+
+    def create_keys(self, first, end, **flags):
+        result = self.run("put", first=first, count=end - first, seconds=60 + (end - first) / PUTS_PER_SECOND_MIN, **flags)
+        if result.count != end - first:
+            sys.exit(f"data_bench: {self.name} took fewer than {PUTS_PER_SECOND_MIN} puts a second")
+        return result
+
+    def call(self, path, request):
+        """Repeats the call if an election interrupts it, which happens to an overloaded cluster."""
+        for _ in range(ATTEMPTS_MAX - 1):
+            try:
+                return self.leader.call(path, request, CALL_TIMEOUT_S)
+            except grpc.RpcError as error:
+                if error.code() == grpc.StatusCode.OUT_OF_RANGE:
+                    return b""  # an earlier attempt of a compaction has succeeded
+                if error.code() != grpc.StatusCode.UNAVAILABLE:
+                    raise
+                time.sleep(1)
+        return self.leader.call(path, request, CALL_TIMEOUT_S)
+
+    def revision(self):
+        reply = self.call("/etcdserverpb.KV/Range", field(1, b"warm"))
+        return rpc.RangeResponse.FromString(reply).header.revision
+
+    def compact(self, revision, physical=False):
+        if revision > self.compacted:
+            request = rpc.CompactionRequest(revision=revision, physical=physical)
+            self.call("/etcdserverpb.KV/Compact", request.SerializeToString())
+            self.compacted = revision
+
+    def written_bytes(self):
+        """Returns the bytes that an average member has written to its disk."""
+        members = self.cluster.members
+        return sum(read_proc_number(member, "io", "write_bytes") for member in members) / len(members)
+
+    def files(self):
+        return [path for path in self.leader.data_dir.rglob("*") if path.is_file()]
+
+    def cache_files(self):
+        """Reads the leader's files, because some machines drop the cached pages of a side while it waits for its turn."""
+        buffer = bytearray(1 << 20)
+        for path in self.files():
+            with contextlib.suppress(FileNotFoundError), open(path, "rb", buffering=0) as file:
+                while file.readinto(buffer):
+                    pass
+
+    def disk_bytes(self):
+        """Returns the size of the leader's files. Unlike a sum of sizes, du counts a hard link once."""
+        listing = subprocess.run(["du", "-sk", self.leader.data_dir], capture_output=True, check=False).stdout
+        return 1024 * int(listing.split()[0])
+
+    def settle(self):
+        """Waits for the work that the members have put off, so that it counts for the load that caused it."""
+        for _ in range(SETTLE_S_MAX):
+            cpu_s, written_bytes = self.cluster.cpu_s(), self.written_bytes()
+            time.sleep(1)
+            if self.cluster.cpu_s() - cpu_s < IDLE_CPU_SHARE and self.written_bytes() - written_bytes < IDLE_BYTES_PER_SECOND:
+                return
+        show_progress(f"{self.name} is still busy {SETTLE_S_MAX} s after the load")

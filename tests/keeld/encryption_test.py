@@ -1,0 +1,149 @@
+#!/usr/bin/env python3
+"""Tests encryption at rest with real keeld processes: no plaintext on disk, restarts, wrong keys and rotation.
+
+Usage: encryption_test.py [--server PATH/TO/keeld] [--waldump PATH/TO/waldump] [--only NAME]"""
+
+import hashlib
+import os
+import subprocess
+import sys
+
+sys.path.append(sys.path[0] + "/../support")
+
+from adaptive_timeout import wait_for, wait_for_end
+from suite import Suite, check, contains, equal, option
+
+SUITE = Suite("encryption")
+WALDUMP = option("--waldump", "build/bin/waldump")
+MARKER = "confidential"
+
+
+def new_key(cluster, name):
+    path = cluster.directory / name
+    path.write_text(os.urandom(32).hex() + "\n")
+    return path
+
+
+def write(member, batch):
+    """Writes small and large values, and returns them by key."""
+    pairs = {f"{MARKER}-key/{batch}/{size}": f"{MARKER}-value" + os.urandom(size).hex() for size in (1, 500, 50_000)}
+    for key, value in pairs.items():
+        wait_for("a put succeeds", lambda: member.put(key, value))
+    return pairs
+
+
+def files_of(member):
+    return sorted(path for path in member.data_dir.rglob("*") if path.is_file())
+
+
+def files_with(member, text):
+    return [str(path.relative_to(member.data_dir)) for path in files_of(member) if text.encode() in path.read_bytes()]
+
+
+def fingerprint(member):
+    return {path: (path.stat().st_mtime_ns, hashlib.md5(path.read_bytes()).digest()) for path in files_of(member)}
+
+
+def check_refusal(member, message, **flags):
+    logged = len(member.log())
+    member.start(**flags)
+    check(wait_for_end(member.process, 30) not in (None, 0), f"keeld fails with {flags}")
+    contains(member.log()[logged:], message)
+
+
+def waldump(member, *options):
+    return subprocess.run([WALDUMP, "--records", "--payload-bytes", "100", *options, f"{member.data_dir}/wal/"],
+                          capture_output=True, text=True, check=False)
+
+
+@SUITE.case(starts=False)
+def no_file_contains_plaintext_after_restarts_and_kills(cluster):
+    key = new_key(cluster, "key")
+    pairs = {}
+    for batch, end in enumerate(("kill", "stop", "kill")):
+        cluster.start(encryption_key_file=key)
+        pairs |= write(cluster.members[0], batch)
+        for member in cluster.members:
+            member.await_values(pairs)
+        for member in cluster.members:
+            getattr(member, end)()
+    for member in cluster.members:
+        equal(files_with(member, MARKER), [], "files with plaintext")
+        equal(files_with(member, key.read_text().strip()), [], "files with the key")
+
+
+@SUITE.case(nodes=1)
+def a_plain_directory_is_encrypted_at_the_first_start_with_a_key(cluster):
+    member = cluster.members[0]
+    pairs = write(member, 0)
+    member.stop()
+    cluster.start()
+    pairs |= write(member, 1)
+    member.kill()
+    equal({path.split("/")[0] for path in files_with(member, MARKER)}, {"kv", "wal"}, "plaintext before")
+    secret = new_key(cluster, "key").read_text().strip()
+    cluster.start(encryption_key_command=f"echo {secret}")
+    member.await_values(pairs)
+    member.stop()
+    equal(files_with(member, MARKER), [], "files with plaintext")
+    contains(member.log(), "event=encrypting_directory")
+    check(secret not in member.log(), "the log does not contain the key")
+
+
+@SUITE.case(nodes=1, starts=False)
+def a_missing_or_wrong_key_changes_nothing(cluster):
+    member, key, other = cluster.members[0], new_key(cluster, "key"), new_key(cluster, "other")
+    check_refusal(member, "exit code 3", encryption_key_command="exit 3")
+    check(not member.data_dir.exists(), "no directory is created without the key")
+    cluster.start(encryption_key_file=key)
+    pairs = write(member, 0)
+    member.stop()
+    before = fingerprint(member)
+    check_refusal(member, "is encrypted: give its key with --encryption-key-file")
+    check_refusal(member, "is encrypted with another key", encryption_key_file=other)
+    check_refusal(member, "is encrypted with another key", encryption_key_file=other, encryption_previous_key_file=other)
+    check_refusal(member, "--encryption-key-file: ", encryption_key_file=cluster.directory / "missing")
+    check_refusal(member, "exit code 1", encryption_key_command=f"cat {key}; false")
+    check_refusal(member, "printed no key", encryption_key_command=f"cat {key} {key}")
+    check_refusal(member, "remove one of them", encryption_key_file=key, encryption_key_command=f"cat {key}")
+    check(fingerprint(member) == before, "no file has changed")
+    check(key.read_text().strip() not in member.log(), "the log does not contain the key")
+    cluster.start(encryption_key_file=key)
+    member.await_values(pairs)
+
+
+@SUITE.case(nodes=1, starts=False)
+def after_a_rotation_only_the_new_key_opens_the_directory(cluster):
+    member, old, new = cluster.members[0], new_key(cluster, "old"), new_key(cluster, "new")
+    cluster.start(encryption_key_file=old)
+    pairs = write(member, 0)
+    member.kill()
+    cluster.start(encryption_key_file=new, encryption_previous_key_command=f"cat {old}")
+    pairs |= write(member, 1)
+    member.kill()
+    check_refusal(member, "is encrypted with another key", encryption_key_file=old)
+    old.unlink()
+    cluster.start(encryption_key_file=new, encryption_previous_key_command=f"cat {old}")
+    member.await_values(pairs)
+    equal(member.log().count("event=encryption_key_rotated"), 1, "rotations")
+
+
+@SUITE.case(nodes=1, starts=False)
+def waldump_needs_the_key(cluster):
+    member, key = cluster.members[0], new_key(cluster, "key")
+    cluster.start(encryption_key_file=key)
+    write(member, 0)
+    member.stop()
+    for options in (["--encryption-key-file", key], ["--encryption-key-command", f"cat {key}"]):
+        dump = waldump(member, *options)
+        equal(dump.returncode, 0, dump.stderr)
+        contains(dump.stdout, f"{MARKER}-key/0/1")
+    for options, message in (([], "is encrypted: give the member's key"),
+                             (["--encryption-key-file", new_key(cluster, "other")], "another key")):
+        dump = waldump(member, *options)
+        equal(dump.returncode, 3, dump.stdout)
+        contains(dump.stderr, message)
+
+
+if __name__ == "__main__":
+    SUITE.main()

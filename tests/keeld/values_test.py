@@ -1,0 +1,112 @@
+#!/usr/bin/env python3
+"""Tests the value files with real keeld processes: repair, a log on another disk, and freeing space.
+
+Usage: values_test.py [--server PATH/TO/keeld] [--only NAME]"""
+
+import os
+import pathlib
+import shutil
+import sys
+import tempfile
+
+import grpc
+
+sys.path.append(sys.path[0] + "/../support")
+
+from adaptive_timeout import wait_for
+from cluster import field
+from suite import Suite, check, contains, equal
+
+SUITE = Suite("values")
+
+
+def write(member, count, size=2_000):
+    pairs = {f"key/{number}": os.urandom(size // 2).hex() for number in range(count)}
+    for key, value in pairs.items():
+        wait_for("a put succeeds", lambda: member.put(key, value))
+    return pairs
+
+
+def value_files(member):
+    return sorted(member.data_dir.glob("kv/*/*.values"))
+
+
+@SUITE.case
+def values_that_the_kernel_has_not_cached_are_read_at_the_first_try(cluster):
+    member = cluster.leader()
+    pairs = write(member, 20, size=20_000)
+    for key, value in pairs.items():
+        for path in value_files(member):
+            with open(path, "rb") as file:
+                os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+        contains(member.call("/etcdserverpb.KV/Range", field(1, key.encode())), value.encode())
+
+
+@SUITE.case
+def a_damaged_value_is_named_and_fetched_from_a_peer(cluster):
+    member = cluster.follower()
+    pairs = write(member, 20)
+    path = value_files(member)[0]
+    equal(path.stat().st_nlink, 2, "names of a value file that is a segment of the log")
+    with open(path, "r+b") as file:
+        offset = file.read(1 << 20).index(pairs["key/7"].encode())
+        file.seek(offset + 100)
+        file.write(b"!")
+    try:
+        member.call("/etcdserverpb.KV/Range", field(1, b"key/7"), 30)
+        check(False, "the read of a damaged value fails")
+    except grpc.RpcError as error:
+        equal(error.code(), grpc.StatusCode.UNAVAILABLE, "the code of the error")
+        contains(error.details(), f"{path.name} at offset {offset}")
+    member.await_values(pairs)
+    wait_for("the log reports the repair", lambda: "event=value_repaired" in member.log())
+    # The next start finds the damage in the log too, and cuts the log there. The values behind it stay.
+    member.kill()
+    member.start()
+    member.await_values(pairs)
+
+
+@SUITE.case(nodes=1)
+def a_member_keeps_its_values_when_the_log_moves_to_another_file_system(cluster):
+    member = cluster.members[0]
+    pairs = write(member, 5)
+    member.stop()
+    with tempfile.TemporaryDirectory(dir="/dev/shm") as other:
+        wal = member.data_dir / "wal"
+        shutil.move(wal, other)
+        wal.symlink_to(pathlib.Path(other) / "wal")
+        cluster.start()
+        pairs |= write(member, 3)
+        member.kill()
+        cluster.start()
+        member.await_values(pairs)
+        member.stop()
+
+
+@SUITE.case(nodes=1)
+def defrag_frees_the_space_of_compacted_values(cluster):
+    member = cluster.members[0]
+    for _ in range(4):
+        pairs = write(member, 10, 200_000)
+    equal(cluster.etcdctl("compact", "41").returncode, 0, "exit code of compact")
+    equal(cluster.etcdctl("--command-timeout=25s", "defrag").returncode, 0, "exit code of defrag")
+    wait_for("only the live values are left", lambda: sum(path.stat().st_size for path in value_files(member)) == 2_000_000)
+    member.await_values(pairs)
+
+
+@SUITE.case(nodes=1)
+def a_directory_of_the_first_layout_is_converted_once(cluster):
+    member = cluster.members[0]
+    pairs = write(member, 5, 100)  # small values are stored as in that layout
+    member.stop()
+    (member.data_dir / "VERSION").write_text("keel 1\n")
+    for _ in range(2):
+        cluster.start()
+        member.await_values(pairs)
+        member.stop()
+    equal(member.log().count("event=conversion_done"), 1, "conversions")
+    equal((member.data_dir / "VERSION").read_text(), "keel 2\n", "VERSION")
+
+
+if __name__ == "__main__":
+    SUITE.main("etcdctl")

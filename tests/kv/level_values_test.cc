@@ -1,0 +1,360 @@
+// Tests of the value files: what reaches the disk, what is freed, and what damage does.
+#include <gtest/gtest.h>
+
+#include <string>
+#include <vector>
+
+#include "base/prng.h"
+#include "kv/engine/level_engine.h"
+#include "kv/engine/level_env.h"
+#include "kv/mvcc/compactor.h"
+#include "kv/mvcc/hash_keys.h"
+#include "kv/snapshot/snapshot_installer.h"
+#include "kv/snapshot/snapshot_reader.h"
+#include "tests/kv/support/log_segments.h"
+#include "tests/kv/support/store_world.h"
+#include "tests/simfs/simulated_file_system.h"
+
+namespace keel::kv {
+namespace {
+
+class ValuesTest : public testing::Test {
+ protected:
+  static constexpr uint64_t kValueBytes = 1024;
+  static constexpr uint64_t kSegmentBytes = 64 << 10;
+
+  ValuesTest() { Open(); }
+
+  void Open(size_t inline_bytes_max = 256) {
+    store_.reset();
+    engine_.reset();
+    engine_ = LevelEngine::Open({.files = &disk_,
+                                 .directory = "/kv",
+                                 .deterministic = true,
+                                 .inline_bytes_max = inline_bytes_max,
+                                 .value_file_bytes = kSegmentBytes})
+                  .value();
+    store_ = Store::Open({.engine = engine_.get()}).value();
+    log_.Restart();
+  }
+  // Applies the operation to the store and to one in memory.
+  void Apply(const Operation& operation) {
+    const std::string payload = EncodeCommand({.operation = operation});
+    LogEntry entry{.index = store_->state().applied.Next(),
+                   .term = Term(1),
+                   .stamped_ms = memory_.now_ms,
+                   .payload = payload};
+    log_.Append({&entry, 1});
+    std::vector<Outcome> outcomes;
+    const Status applied = store_->Apply({&entry, 1}, &outcomes);
+    ASSERT_TRUE(applied.ok()) << applied;
+    ASSERT_EQ(outcomes.front(), memory_.ApplyBytes(payload));
+  }
+  void Put(uint64_t key, uint64_t value_bytes = kValueBytes) {
+    std::string value(value_bytes, '\0');
+    for (char& byte : value) byte = static_cast<char>(prng_.Next());
+    Apply(PutOp{.key = "k" + std::to_string(key), .value = value});
+  }
+  void Load(uint64_t keys) {
+    for (uint64_t key = 0; key < keys; ++key) Put(key * 7919 % keys);
+  }
+  void Compact() {
+    Apply(CompactOp{store_->state().revision});
+    ASSERT_TRUE(
+        Compactor(engine_.get(), Layout(0)).Step(store_->state().compacted, SIZE_MAX).value());
+  }
+  // Returns the bytes that are then used on the disk.
+  uint64_t LoadAndDeleteHalf() {
+    Load(2'000);
+    for (uint64_t key = 0; key < 2'000; key += 2) Apply(DeleteRangeOp{{"k" + std::to_string(key)}});
+    Compact();
+    EXPECT_TRUE(engine_->Sync().ok());
+    return disk_.UsedBytes();
+  }
+  void Collect(ValueCollector::Effort effort) {
+    if (effort == ValueCollector::Effort::kThorough) store_->CloseValueFiles();
+    ValueCollector& collector = store_->collector();
+    int rounds = 0;
+    do {
+      ASSERT_LT(++rounds, 50);
+      ASSERT_TRUE(collector.Begin(effort).ok());
+      while (collector.is_running()) ASSERT_TRUE(collector.Step(100).ok());
+      store_->RenewView();
+      while (values().CanDelete()) ASSERT_TRUE(values().DeleteRetired().ok());
+    } while (collector.wants_another_round());
+  }
+  void ExpectSameKeys() {
+    const auto hash = HashKeys(*store_->view(), {});
+    ASSERT_TRUE(hash.ok()) << hash.status();
+    EXPECT_EQ(*hash, HashKeys(*memory_.store().view(), {}).value());
+  }
+  // Counts the bytes that are read from or written to the value files from now on.
+  void CountBytes(simfs::OperationKind kind) {
+    counted_bytes_ = 0;
+    disk_.SetHook([this, kind](const simfs::Operation& operation) {
+      if (operation.kind == kind && operation.path.ends_with(".values")) {
+        counted_bytes_ += operation.size_bytes;
+      }
+      return simfs::Fault();
+    });
+  }
+  // Repairs the damaged values that reads have found, as a peer would. Returns their number.
+  size_t RepairDamaged() {
+    size_t repaired = 0;
+    for (const std::string& record_key : values().TakeDamaged()) {
+      std::string key;
+      Revision mod;
+      EXPECT_TRUE(ParseDataKey(record_key, &key, &mod));
+      const std::string value = memory_.store().view()->VersionAt(key, mod).value()->value;
+      EXPECT_FALSE(store_->collector().Repair(key, mod, value.substr(1) + "x").value());
+      repaired += store_->collector().Repair(key, mod, value).value();
+    }
+    store_->RenewView();
+    return repaired;
+  }
+  ValueFiles& values() { return *engine_->values(); }
+
+  Prng prng_{1};
+  uint64_t counted_bytes_ = 0;
+  simfs::SimulatedFileSystem disk_;
+  LogSegments log_{&disk_, kSegmentBytes};
+  StoreWorld memory_;
+  std::unique_ptr<LevelEngine> engine_;
+  std::unique_ptr<Store> store_;
+};
+
+TEST_F(ValuesTest, ValuesInTheLogAreNotWrittenAgain) {
+  CountBytes(simfs::OperationKind::kWrite);
+  Load(500);
+  TxnOp txn;
+  for (const char* key : {"a", "b"}) txn.success.emplace_back(PutOp{key, std::string(999, *key)});
+  Apply(txn);
+  Collect(ValueCollector::Effort::kOrdinary);
+  EXPECT_EQ(counted_bytes_, 0u);
+  EXPECT_LT(engine_->SizeBytes(), 500 * kValueBytes * 5 / 4);
+  EXPECT_GT(engine_->SizeBytes(), 500 * kValueBytes);
+  ExpectSameKeys();
+}
+
+TEST_F(ValuesTest, ValuesAreCopiedIfTheLogCannotBeLinked) {
+  bool fails = false;
+  disk_.SetHook([&](const simfs::Operation& operation) {
+    const bool is_first =
+        operation.kind == simfs::OperationKind::kCreate && operation.path.ends_with("/1.values");
+    fails |= is_first;
+    return is_first ? simfs::Fault{simfs::Fault::Kind::kError, 0, Unavailable("EXDEV")}
+                    : simfs::Fault();
+  });
+  Load(100);
+  disk_.SetHook(nullptr);
+  EXPECT_TRUE(fails);
+  Open();
+  ExpectSameKeys();
+}
+
+TEST_F(ValuesTest, CountsAndKeysReadNoValue) {
+  Load(500);
+  Open();
+  CountBytes(simfs::OperationKind::kRead);
+  const KeyRange all = PrefixRange("k");
+  EXPECT_EQ(store_->view()->Range({.keys = all, .count_only = true})->count, 500u);
+  EXPECT_EQ(store_->view()->Range({.keys = all, .keys_only = true})->kvs.size(), 500u);
+  EXPECT_EQ(store_->view()->Range({.keys = {"k1"}, .keys_only = true})->kvs.size(), 1u);
+  TxnOp txn{.compares = {{.keys = all, .result = CompareResult::kGreater}}};
+  txn.success.emplace_back(DeleteRangeOp{.keys = PrefixRange("k2")});
+  Apply(txn);
+  EXPECT_EQ(counted_bytes_, 0u);
+  EXPECT_EQ(store_->view()->Range({.keys = all, .limit = 10})->kvs.size(), 10u);
+  EXPECT_GE(counted_bytes_, 10 * kValueBytes);
+  EXPECT_LE(counted_bytes_, 20 * kValueBytes);
+}
+
+TEST_F(ValuesTest, GarbageStaysBelowTheLiveValuesAndLittleIsCopied) {
+  constexpr uint64_t kKeys = 1'000;
+  Load(kKeys);
+  CountBytes(simfs::OperationKind::kWrite);
+  for (int round = 0; round < 20; ++round) {
+    for (uint64_t i = 0; i < kKeys / 2; ++i) Put(prng_.Below(kKeys));
+    Compact();
+    Collect(ValueCollector::Effort::kOrdinary);
+    EXPECT_LE(values().SizeBytes(), 2 * kKeys * kValueBytes + 2 * kSegmentBytes);
+  }
+  EXPECT_LT(counted_bytes_, 10 * kKeys * kValueBytes / 3);
+  ExpectSameKeys();
+  Collect(ValueCollector::Effort::kThorough);
+  EXPECT_LE(values().SizeBytes(), kKeys * kValueBytes * 51 / 50);
+  const uint64_t size_bytes = values().SizeBytes();
+  ASSERT_TRUE(engine_->Sync().ok());
+  Open();
+  EXPECT_EQ(values().SizeBytes(), size_bytes);
+  ExpectSameKeys();
+}
+
+TEST_F(ValuesTest, ANearlyFullDiskIsFreedInRounds) {
+  const uint64_t used_bytes = LoadAndDeleteHalf();
+  disk_.SetCapacity(used_bytes + 4 * kSegmentBytes);
+  Collect(ValueCollector::Effort::kThorough);
+  EXPECT_LT(disk_.UsedBytes(), used_bytes - 700 * kValueBytes);
+  ExpectSameKeys();
+}
+
+TEST_F(ValuesTest, NothingMoreIsCopiedWhileAReaderKeepsTheLastRoundsFiles) {
+  const uint64_t used_bytes = LoadAndDeleteHalf();
+  disk_.SetCapacity(used_bytes + 12 * kSegmentBytes);
+  auto reader = store_->view();
+  Collect(ValueCollector::Effort::kThorough);
+  EXPECT_LT(disk_.UsedBytes(), used_bytes + 4 * kSegmentBytes);
+  reader.reset();
+  while (values().CanDelete()) ASSERT_TRUE(values().DeleteRetired().ok());
+  EXPECT_TRUE(store_->collector().IsDue());
+}
+
+TEST_F(ValuesTest, CollectingEndsIfTheDiskHasNoRoomToFreeAnyFile) {
+  Load(500);
+  for (uint64_t key = 0; key < 500; ++key) {
+    if (key % 3 != 0) Apply(DeleteRangeOp{{"k" + std::to_string(key)}});
+  }
+  Apply(PutOp{.key = "k0", .ignore_value = true});  // a small file without garbage
+  Compact();
+  disk_.SetCapacity(disk_.UsedBytes() + kSegmentBytes / 2);
+  Collect(ValueCollector::Effort::kThorough);
+  ExpectSameKeys();
+}
+
+TEST_F(ValuesTest, EveryFlippedByteIsHarmlessOrNamedAndRepaired) {
+  for (uint64_t key = 0; key < 6; ++key) Put(key, 300);
+  Apply(PutOp{.key = "k0", .ignore_value = true});  // goes into a file of the store's own
+  ASSERT_TRUE(engine_->Sync().ok());
+  const simfs::Image image = disk_.ImageNow();
+  size_t repaired = 0;
+  for (const auto& [path, bytes] : image.files) {
+    for (size_t at = 0; path.ends_with(".values") && at < bytes->size(); ++at) {
+      store_.reset();
+      engine_.reset();
+      disk_.Restore(image);
+      ASSERT_TRUE(disk_.FlipBit(path, 8 * at + at % 8).ok());
+      Open();
+      if (const Status read = HashKeys(*store_->view(), {}).status(); !read.ok()) {
+        ASSERT_EQ(read.code(), Code::kDataLoss);
+        ASSERT_TRUE(read.message().starts_with(path + " at offset ")) << read;
+        ASSERT_EQ(RepairDamaged(), 1u);
+        ++repaired;
+      }
+      ASSERT_NO_FATAL_FAILURE(ExpectSameKeys());
+    }
+  }
+  EXPECT_EQ(repaired, 6u * 300);
+}
+
+// The simulated disk has half of the values in its cache.
+TEST_F(ValuesTest, AReadThatMayNotWaitFailsWithoutReportingDamage) {
+  Load(100);
+  const auto view = store_->view();
+  int failed = 0;
+  for (int i = 0; i < 100; ++i) {
+    const KeyRange key{"k" + std::to_string(i)};
+    const auto result = view->Range({.keys = key, .effort = ReadEffort::kSearch});
+    failed += !result.ok();
+    if (!result.ok()) continue;
+    EXPECT_EQ(*result, view->Range({.keys = key}).value());
+  }
+  EXPECT_GT(failed, 20);
+  EXPECT_LT(failed, 80);
+  EXPECT_EQ(values().damaged_reads(), 0u);
+}
+
+TEST_F(ValuesTest, OnlyALargeStoreRefusesToSearchForAnUncachedKey) {
+  Load(100);
+  RangeRequest request{.keys = {"k7"}, .keys_only = true, .effort = ReadEffort::kCached};
+  Open();
+  const RangeResult expected = store_->view()->Range(request).value();
+  ASSERT_EQ(expected.kvs.size(), 1u);
+
+  store_ = Store::Open({.engine = engine_.get(), .head_cache_bytes = 4096}).value();
+  const auto view = store_->view();
+  EXPECT_EQ(view->Range(request).status().code(), Code::kUnavailable);
+  request.effort = ReadEffort::kSearch;
+  EXPECT_EQ(view->Range(request).value(), expected);
+  request.effort = ReadEffort::kCached;
+  EXPECT_EQ(view->Range(request).value(), expected) << "the search has cached the key";
+}
+
+TEST_F(ValuesTest, OnlyTheBeginningOfALongRangeFillsTheCache) {
+  for (uint64_t key = 0; key < 21'000; ++key) Put(key, 8);
+  Open();
+  const RangeRequest request{.keys = PrefixRange("k")};
+  const RangeResult expected = memory_.store().view()->Range(request).value();
+  const auto count_table_reads = [&] {
+    const uint64_t before = LevelEnv::TableAccesses();
+    EXPECT_TRUE(store_->view()->Range(request).value() == expected);
+    return LevelEnv::TableAccesses() - before;
+  };
+  const uint64_t first_reads = count_table_reads();
+  const uint64_t second_reads = count_table_reads();
+  EXPECT_GT(second_reads, 0u);
+  EXPECT_LT(second_reads, first_reads / 10);
+}
+
+TEST_F(ValuesTest, OneReadFindsAllValuesOfALostFile) {
+  Load(200);
+  ASSERT_TRUE(disk_.Remove(values().PathOf(1)).ok());
+  Open();
+  EXPECT_EQ(store_->view()->Get("k0", store_->state().revision).status().code(), Code::kDataLoss);
+  EXPECT_TRUE(store_->collector().IsDue());
+  Collect(ValueCollector::Effort::kOrdinary);
+  EXPECT_GT(RepairDamaged(), 50u);
+  ExpectSameKeys();
+}
+
+TEST_F(ValuesTest, SnapshotsHaveTheValuesAndNoPointers) {
+  for (int round = 0; round < 2; ++round) Load(100);
+  SnapshotReader reader(store_->view(), {.chunk_bytes = 10'000});
+  SnapshotReader expected(memory_.store().view(), {.chunk_bytes = 10'000});
+  SnapshotInstaller installer(
+      {.engine = LevelEngine::Open({.files = &disk_, .directory = "/new", .deterministic = true})
+                     .value()});
+  while (!installer.complete()) {
+    const std::string chunk = reader.Next().value();
+    ASSERT_EQ(chunk, expected.Next().value());
+    ASSERT_TRUE(installer.Add(chunk).ok());
+  }
+  const auto engine = installer.Finish().value();
+  EXPECT_EQ(engine->values()->SizeBytes(), 200 * kValueBytes);
+  EXPECT_EQ(HashKeys(*Store::Open({.engine = engine.get()}).value()->view(), {}).value(),
+            HashKeys(*store_->view(), {}).value());
+}
+
+TEST_F(ValuesTest, ConversionSurvivesACrashAtAnyMoment) {
+  Open(SIZE_MAX);
+  for (int round = 0; round < 2; ++round) Load(30);
+  ASSERT_TRUE(engine_->Sync().ok());
+  Open();
+  ASSERT_EQ(values().SizeBytes(), 0u);
+  const KeysHash expected = HashKeys(*store_->view(), {}).value();
+  const auto convert = [](Engine* engine) {
+    return ConvertToValueFiles(engine, Layout(0), [](uint64_t) { return Status(); });
+  };
+  size_t images = 0;
+  disk_.SetCapacity(disk_.UsedBytes() + 300'000);  // makes the pieces small
+  disk_.SetHook([&](const simfs::Operation& operation) {
+    if (!simfs::ChangesDisk(operation.kind)) return simfs::Fault();
+    for (const simfs::Loss& loss : disk_.Losses({.seeds = 1, .cuts_max = 3})) {
+      simfs::SimulatedFileSystem after(disk_.ImageAfter(loss));
+      const auto engine =
+          LevelEngine::Open({.files = &after, .directory = "/kv", .deterministic = true}).value();
+      EXPECT_TRUE(convert(engine.get()).ok());
+      EXPECT_EQ(HashKeys(*Store::Open({.engine = engine.get()}).value()->view(), {}).value(),
+                expected);
+      ++images;
+    }
+    return simfs::Fault();
+  });
+  const Status converted = convert(engine_.get());
+  disk_.SetHook(nullptr);
+  ASSERT_TRUE(converted.ok()) << converted;
+  EXPECT_EQ(values().SizeBytes(), 60 * kValueBytes);
+  EXPECT_GT(images, 30u);
+}
+
+}  // namespace
+}  // namespace keel::kv

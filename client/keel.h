@@ -12,6 +12,7 @@
 #include "client/options.h"          // IWYU pragma: export
 #include "client/pages.h"            // IWYU pragma: export
 #include "client/pipeline.h"         // IWYU pragma: export
+#include "client/sharded_kv.h"       // IWYU pragma: export
 #include "client/txn.h"              // IWYU pragma: export
 #include "client/typed.h"            // IWYU pragma: export
 #include "client/types.h"            // IWYU pragma: export

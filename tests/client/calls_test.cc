@@ -1,6 +1,7 @@
 // Tests which calls the client repeats, with members that the test simulates.
 #include <gtest/gtest.h>
 
+#include <atomic>
 #include <boost/asio/bind_cancellation_slot.hpp>
 #include <boost/asio/cancellation_signal.hpp>
 #include <chrono>
@@ -221,6 +222,24 @@ Options PickFirstOptions(FakeMembers* members, size_t count) {
   options.balance = Balance::kPickFirst;
   options.discover = false;
   return options;
+}
+
+TEST(Calls, ACallDoesNotReturnToAHungLeaderWhileTheOthersElectANewOne) {
+  FakeMembers members(3);
+  std::atomic<int> hung = 0;  // 0 until the leader hangs; then counts the requests
+  members.Serve(kPut, [&](const ReceivedRequest& received) {
+    // The followers still name member 0 as their leader, and cannot serve the second attempt yet.
+    return hung > 0 && (++hung <= 3 || received.member == 0) ? Answer{.silent = true} : PutDone();
+  });
+  Options options = members.ClientOptions();
+  options.timeout = std::chrono::minutes(5);
+  options.attempt_timeout = Milliseconds(100);
+  const Client client(options);
+  while (Kv(&client).Put("k", "v").ok() && !client.Endpoints().front().leader) continue;
+  const size_t before = members.RequestsTo(kPut).size();
+  hung = 1;
+  ASSERT_TRUE(Kv(&client).Put("k", "v").ok());
+  EXPECT_NE(members.RequestsTo(kPut).at(before + 2).member, 0U);
 }
 
 TEST(Calls, PickFirstKeepsToTheFirstVoterThatKnowsALeaderUntilItFails) {

@@ -20,6 +20,7 @@ import time
 sys.path.append(sys.path[0] + "/../support")
 
 from adaptive_timeout import wait_for_end
+from cluster import Cluster
 from suite import Suite, option
 
 SUITE = Suite("sdk")
@@ -121,7 +122,17 @@ def load(cluster, mode, *arguments):
 @SUITE.case
 def the_whole_api_works_with_healthy_members(cluster):
     env = {"KEEL_ENDPOINTS": endpoints(cluster)}
-    Program("client_live_test", "--gtest_brief=1", env=env).expect_success()
+    Program("client_live_test", "--gtest_brief=1", "--gtest_filter=-Sharding.*", env=env).expect_success()
+
+
+@SUITE.case
+def keys_move_between_clusters_while_members_are_killed(cluster):
+    with Cluster(cluster.program, nodes=1) as second, Cluster(cluster.program, nodes=1) as third:
+        env = {"KEEL_CLUSTERS": " ".join(map(endpoints, (cluster, second, third)))}
+        program = Program("client_live_test", "--gtest_brief=1", "--gtest_filter=Sharding.*", env=env)
+        kill_in_turn(cluster, program, 2.0)
+        program.expect_success()
+        assert "] 0 tests" not in program.output
 
 
 @SUITE.case

@@ -50,6 +50,7 @@ COMMANDS = {
     "user list": ("", ()), "user delete": ("name", ()), "user passwd": ("name --interactive=false", ()), "user grant-role": ("name role", ()),
     "user revoke-role": ("name role", ()), "role add": ("role", ()), "role get": ("role", ()), "role list": ("", ()),
     "role delete": ("role", ()), "role grant-permission": ("role read key", ()), "role revoke-permission": ("role key", ()),
+    "shard add": (f"orders/ {NOBODY}", ()), "shard list": ("orders/", ()),
     "version": ("", (OFFLINE, ALONE)), "completion": ("bash", (OFFLINE, ALONE)), "man": ("", (OFFLINE, ALONE)),
 }
 

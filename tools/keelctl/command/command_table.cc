@@ -93,6 +93,11 @@ constexpr std::string_view kPlanDetails =
     "Values that are not given are taken from the cluster at --endpoints, if it answers: the\n"
     "number of keys, their sizes and, with --measure, the rate of writes. Without a cluster,\n"
     "set --writes and --keys. The forecast is for one member; every member stores all data.\n";
+constexpr std::string_view kShardDetails =
+    "For keys that programs store with libkeel's ShardedKv under this prefix. --endpoints names\n"
+    "the home cluster. Your certificate and user, and those of the programs, must be valid in all\n"
+    "clusters. Programs can read and write meanwhile. If the command is interrupted, run it "
+    "again.\n";
 constexpr std::array<Flag, 10> kMirrorFlags = {{
     {"prefix", 0, Kind::kText, "", "copy only keys that begin with this prefix"},
     {"dest-prefix", 0, Kind::kText, "", "the prefix that replaces it in the destination"},
@@ -270,7 +275,7 @@ constexpr auto kCommands = std::to_array<Command>({
      "index, raft applied index, errors.\n",
      kClusterFlags, RunEndpointStatus},
     {"endpoint hashkv", "",
-     "Shows a hash of the keys and their history for each endpoint, to compare them", "",
+     "Shows a hash of the keys at one revision for each endpoint, to compare them", "",
      kHashKvFlags, RunEndpointHashKv},
     {"alarm list", "", "Lists all alarms", "", {}, RunAlarmList},
     {"alarm disarm", "", "Clears all alarms", "", {}, RunAlarmDisarm},
@@ -314,6 +319,13 @@ constexpr auto kCommands = std::to_array<Command>({
      kImportDetails, kImportFlags, RunImport},
     {"make-mirror", "[options] <destination>",
      "Copies keys to another cluster and keeps them up to date", "", kMirrorFlags, RunMakeMirror},
+    {"shard add",
+     "<prefix> <endpoints>",
+     "Adds a cluster to the shards, and moves keys to it",
+     kShardDetails,
+     {},
+     RunShardAdd},
+    {"shard list", "<prefix>", "Lists the shards with their numbers of keys", "", {}, RunShardList},
     {"cert", "[options]", "Makes a CA and certificates for TLS", kCertDetails, kCertFlags, RunCert},
     {"check perf", "[options]", "Checks the performance of the cluster under load", "", kPerfFlags,
      RunCheckPerf},
@@ -375,6 +387,7 @@ constexpr auto kGroups = std::to_array<Group>({
     {"alarm", "Alarm related commands"},
     {"snapshot", "Snapshots of the store"},
     {"archive", "The continuous archive"},
+    {"shard", "The clusters over which ShardedKv spreads keys"},
     {"check", "Checks of the cluster's properties"},
     {"auth", "Enable or disable authentication"},
     {"user", "User related commands"},

@@ -47,6 +47,8 @@ ExitCode RunArchivePrune(Context& context);
 ExitCode RunExport(Context& context);
 ExitCode RunImport(Context& context);
 ExitCode RunMakeMirror(Context& context);
+ExitCode RunShardAdd(Context& context);
+ExitCode RunShardList(Context& context);
 ExitCode RunCert(Context& context);
 ExitCode RunCheckPerf(Context& context);
 ExitCode RunCheckDatascale(Context& context);

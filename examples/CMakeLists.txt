@@ -1,2 +1,2 @@
-# Small programs from which a user can start.
-add_subdirectory(orders)
+# Programs from which a user can start.
+add_subdirectory(shop)

@@ -4,15 +4,16 @@
 readonly PACKAGES_BUILD="g++ cmake ninja-build ccache mold python3
   libxxhash-dev libleveldb-dev libcrypt-dev libssl-dev openssl libnghttp2-dev libboost1.81-dev zlib1g-dev libzstd-dev
   libjemalloc-dev libprotobuf-dev protobuf-compiler libgoogle-glog-dev libgflags-dev prometheus-cpp-dev libyaml-cpp-dev
-  libgtest-dev libgmock-dev libbenchmark-dev python3-grpcio nghttp2-client pkg-config libedit-dev"
+  libgtest-dev libgmock-dev libbenchmark-dev python3-grpcio nghttp2-client pkg-config libedit-dev nlohmann-json3-dev"
 # Debian's clients of etcd, for the conformance tests, and doxygen, which generates the SDK's
 # reference. nodejs and npm may also come from elsewhere.
 readonly PACKAGES_CONFORMANCE="etcd-client python3-etcd3 golang-go golang-etcd-server-dev curl doxygen"
 # The newest Python clients are installed in their own virtual environment.
 readonly PACKAGES_CURRENT="python3-venv"
 readonly PACKAGES_PATRONI="postgresql"
-# promtool is unpacked into this directory. Installing its package, prometheus, would start a
-# server.
+# The libraries that HAProxy and nginx need.
+readonly PACKAGES_SHOP="liblua5.3-0 libopentracing-c-wrapper0 libpcre2-8-0"
+# Programs whose packages would start a server are not installed, but unpacked into this directory.
 readonly TOOLS_DIRECTORY="build/tools"
 # A browser, which tests the report pages of a chaos run, and the tools that create its network
 # namespaces.
@@ -47,6 +48,7 @@ packages_of() {
     current) say "${PACKAGES_CURRENT}" ;;
     patroni) say "${PACKAGES_PATRONI}" ;;
     chaos) say "${PACKAGES_CHAOS}" ;;
+    shop) say "${PACKAGES_SHOP}" ;;
     peers) say "${PACKAGES_PEERS}" ;;
     clang) say "${PACKAGES_CLANG}" ;;
     format) say "${PACKAGES_FORMAT}" ;;
@@ -73,27 +75,32 @@ ensure_packages() {
     done
   done
   ((${#missing[@]} == 0)) || install_packages "${missing[@]}"
-  if [[ " $* " == *" conformance "* ]]; then unpack_promtool; fi
+  if [[ " $* " == *" conformance "* ]]; then unpack prometheus usr/bin/promtool; fi
+  if [[ " $* " == *" shop "* ]]; then
+    unpack prometheus usr/bin/prometheus
+    unpack haproxy usr/sbin/haproxy
+    unpack nginx usr/sbin/nginx
+  fi
 }
 
-# Unpacks promtool from Debian's package into build/tools, where the tests look for it.
-unpack_promtool() {
-  if command -v promtool >/dev/null || [[ -x "${TOOLS_DIRECTORY}/usr/bin/promtool" ]]; then return; fi
+# unpack PACKAGE PROGRAM: unpacks a Debian package into build/tools, unless the program exists.
+unpack() {
+  if [[ -x "/$2" || -x "${TOOLS_DIRECTORY}/$2" ]]; then return; fi
   if ((!MAY_INSTALL)); then
-    say "run: promtool is missing: run without --no-install, or install the package prometheus" >&2
+    say "run: ${2##*/} is missing: run without --no-install, or install the package $1" >&2
     exit 1
   fi
   local -a as_root=()
   ((EUID == 0)) || as_root=(sudo)
-  apt-cache show prometheus >/dev/null 2>&1 || "${as_root[@]}" apt-get update </dev/null >&2
-  say "+ apt-get download prometheus (unpacks only promtool into ${TOOLS_DIRECTORY})" >&2
+  apt-cache show "$1" >/dev/null 2>&1 || "${as_root[@]}" apt-get update </dev/null >&2
+  say "+ apt-get download $1 (unpacked into ${TOOLS_DIRECTORY}, not installed)" >&2
   mkdir -p "${TOOLS_DIRECTORY}"
   (
     cd "${TOOLS_DIRECTORY}"
-    rm -f prometheus_*.deb
-    apt-get download prometheus </dev/null >&2
-    dpkg-deb --fsys-tarfile prometheus_*.deb | tar --extract ./usr/bin/promtool
-    rm -f prometheus_*.deb
+    rm -f "$1"_*.deb
+    apt-get download "$1" </dev/null >&2
+    dpkg-deb --extract "$1"_*.deb .
+    rm -f "$1"_*.deb
   )
 }
 

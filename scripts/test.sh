@@ -7,7 +7,7 @@
 # a budget.
 readonly STAGES="\
 release     | 25 | everything that ./run test runs
-mutants     |  9 | every known bug, put back in, is caught
+mutants     |  9 | the simulators catch every known bug that is put back in
 includes    |  9 | each file compiles alone, so it includes what it uses
 asan-sim    |  4 | 500 seeds under the address and undefined-behaviour sanitizers
 tsan-sim    |  4 | 500 seeds under the thread sanitizer
@@ -60,12 +60,13 @@ command_test() {
 # tests that are not labelled slow. Ends with ctest's summary.
 test_preset() {
   build "$1"
-  if (($# == 1)); then ensure_packages conformance chaos; fi
+  if (($# == 1)); then ensure_packages conformance chaos shop; fi
   local -a selection=(--label-exclude '^slow$')
   if (($# > 1)); then selection+=(--label-regex "$2"); fi
   local code=0
+  # Many tests wait for servers much of the time, so one more test runs than there are cores.
   python3 -B scripts/progress.py test "$(directory_of "$1")" --output-on-failure --no-tests=error \
-    --parallel "$(jobs)" "${selection[@]}" || code=$?
+    --parallel "$(($(jobs) + 1))" "${selection[@]}" || code=$?
   ((code == 0)) || tell_failures "$1"
   return "${code}"
 }
@@ -134,7 +135,7 @@ sum_of_sims() {
 
 stage_faults() {
   build release
-  ensure_packages conformance
+  ensure_packages conformance shop
   ctest --preset release --label-regex '^slow$'
 }
 
@@ -150,13 +151,11 @@ stage_planted() {
 stage_asan_sim() { simulate asan-ubsan --seeds 500; }
 stage_tsan_sim() { simulate tsan --seeds 500; }
 
+# ./run test hunts the mutants of the store, the disk and the archive, which need no simulator.
 stage_mutants() {
-  build release keel-mutants keel-node-mutants keel-archive-mutants keel-crash-mutants keel-kv-mutants
+  build release keel-mutants keel-node-mutants
   build/bin/keel-mutants
   build/bin/keel-node-mutants
-  build/bin/keel-archive-mutants
-  build/bin/keel-crash-mutants
-  build/bin/keel-kv-mutants
 }
 
 stage_clang() {

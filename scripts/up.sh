@@ -183,7 +183,8 @@ wait_until_healthy() {
   local nodes="$1" number deadline=$((SECONDS + UP_PATIENCE_SECONDS))
   for ((number = 1; number <= nodes; ++number)); do
     until is_healthy "${number}"; do
-      if [[ -z "$(pid_of_member "${number}")" ]]; then
+      # pid_of_member would miss a process that has not executed keeld yet.
+      if ! kill -0 "$(<"$(member_directory "${number}")/pid")" 2>/dev/null; then
         tail -n 3 "$(member_directory "${number}")/log" >&2
         die "member n${number} has ended; its log: $(member_directory "${number}")/log"
       fi

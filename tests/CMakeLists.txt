@@ -1,4 +1,4 @@
-foreach(folder base simfs support raft wal kv auth net backup node peer api archive keeld client examples deploy conformance faults crash tools scenarios sim nodesim jepsen lint bench fuzz)
+foreach(folder base simfs support raft wal kv auth net backup node peer api archive keeld client shop deploy conformance faults crash tools scenarios sim nodesim jepsen lint bench fuzz)
   if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/${folder}/CMakeLists.txt)
     add_subdirectory(${folder})
   endif()
@@ -10,7 +10,7 @@ foreach(target nodesim node_support kv_support raft_support sim simfs crash)
 endforeach()
 
 # The speed of these matters little.
-foreach(target api_support net_support net_test_server raft_scenarios client_load orders_load keel-archive-probe
+foreach(target api_support net_support net_test_server raft_scenarios client_load keel-archive-probe
                keel-kv-mutants keel-mutants keel-node-mutants keel-scenarios
                keel-scenarios-mutants keel-crash keel-crash-mutants keel-sim-node wal-sample raft_readme_example)
   if(TARGET ${target})

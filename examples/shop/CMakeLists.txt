@@ -1,0 +1,21 @@
+# The shop (docs/shop.md). Each service is a folder and a program: user/ becomes shop-user.
+find_package(nlohmann_json 3.11 REQUIRED)
+find_package(OpenSSL REQUIRED)
+find_library(KEEL_GFLAGS gflags REQUIRED)
+find_library(KEEL_CRYPT crypt REQUIRED)
+
+# Optimising would triple the time of the build. In a unity build g++ 12 wrongly warns of coroutines that
+# use private types.
+add_compile_options(-O0 $<$<CXX_COMPILER_ID:GNU>:-Wno-subobject-linkage>)
+
+file(GLOB sources RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS common/*.cc queue/*.cc)
+keel_library(shop_common SOURCES ${sources} DEPS keel_client
+             LINKS nlohmann_json::nlohmann_json OpenSSL::Crypto ${KEEL_GFLAGS} ${KEEL_CRYPT})
+set_source_files_properties(common/http.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)  # Beast takes as long as the rest
+
+add_custom_target(shop)
+foreach(service user order payment article bank agent operator)
+  file(GLOB sources RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS ${service}/*.cc)
+  keel_program(shop-${service} SOURCES ${sources} DEPS shop_common)
+  add_dependencies(shop shop-${service})
+endforeach()

@@ -1,0 +1,93 @@
+// The article service: publishes and edits articles, and serves them from a cache. It stores no
+// history of its own: the earlier versions of an article are Keel's earlier revisions of its key.
+//
+//   article/texts/ID         an Article
+//   article/list/TIME-ID     its entry in the list, without the text
+#include "examples/shop/common/service.h"
+
+namespace shop {
+namespace {
+
+const std::string kTexts = "article/texts/";
+const std::string kList = "article/list/";
+constexpr size_t kVersionsListedMax = 20;
+
+struct Article {
+  std::string id;
+  std::string title;
+  std::string text;
+  std::string language;
+  std::string author;
+  int64_t version = 0;
+  int64_t published_ms = 0;
+  int64_t edited_ms = 0;
+};
+SHOP_JSON(Article, id, title, text, language, author, version, published_ms, edited_ms)
+
+// `version` in the request is the version that the author has edited, or 0 for a new article.
+Async<Json> PutArticle(const Request& request, Transaction& txn) {
+  const std::optional<Json> stored = co_await txn.Get(kTexts + request.id);
+  const Article old = stored ? stored->get<Article>() : Article{.published_ms = NowMs()};
+  const Article article{.id = request.id,
+                        .title = request.Text("title", 200),
+                        .text = request.Text("text", 16'000),
+                        .language = request.Text("language", 8),
+                        .author = request.user.sub,
+                        .version = request.Number("version", INT32_MAX) + 1,
+                        .published_ms = old.published_ms,
+                        .edited_ms = NowMs()};
+  const bool is_repeated =
+      article.version == old.version && article.title == old.title && article.text == old.text;
+  if (is_repeated) co_return old;
+  if (article.version != old.version + 1) {
+    throw Error(409, "edited_meanwhile",
+                "the article is at version " + std::to_string(old.version) + ": read it again");
+  }
+  txn.Put(kTexts + article.id, article);
+  Json entry = article;
+  entry.erase("text");
+  txn.Put(kList + SortableTime(article.published_ms) + "-" + article.id, entry);
+  co_return article;
+}
+
+Async<Json> ListArticles(const Request& request, Transaction& txn) {
+  return ListNewestFirst(request, txn, kList);
+}
+
+Async<Json> GetArticle(Cache* cache, const Request& request, Transaction& txn) {
+  const std::optional<Json> article = co_await cache->Get(txn.context(), request.id);
+  if (!article) throw Error(404, "not_found", "there is no such article");
+  co_return *article;
+}
+
+// Each version is the value of the key just before the revision that wrote the next one.
+Async<Json> ListVersions(const Request& request, Transaction& txn) {
+  Json versions = Json::array();
+  client::GetRequest read{.range = client::KeyRange::One(kTexts + request.id)};
+  while (versions.size() < kVersionsListedMax) {
+    const client::Kv kv(Keel(), {.timeout = txn.context().TimeLeft()});
+    keel::Result<client::GetResult> result = co_await kv.Get(read, use_awaitable);
+    // Keel has compacted the older revisions.
+    if (result.status().code() == keel::Code::kOutOfRange) break;
+    const client::GetResult found = ValueOrThrow(std::move(result));
+    if (found.kvs.empty()) break;
+    versions.push_back(Json::parse(found.kvs[0].value));
+    read.revision = found.kvs[0].mod_revision.Prev();
+  }
+  if (versions.empty()) throw Error(404, "not_found", "there is no such article");
+  co_return Json{{"items", versions}};
+}
+
+}  // namespace
+}  // namespace shop
+
+int main(int argc, char** argv) {
+  using namespace shop;
+  Service service("article", argc, argv);
+  Cache cache(kTexts);
+  service.Route("GET /api/articles", Access::kAnyone, ListArticles);
+  service.Route("GET /api/articles/*", Access::kAnyone, std::bind_front(GetArticle, &cache));
+  service.Route("PUT /api/articles/*", Access::kClerk, PutArticle);
+  service.Route("GET /api/articles/*/history", Access::kAnyone, ListVersions);
+  service.Run();
+}

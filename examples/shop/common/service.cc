@@ -1,0 +1,296 @@
+#include "examples/shop/common/service.h"
+
+#include <gflags/gflags.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <boost/asio/signal_set.hpp>
+#include <cstdlib>
+#include <iostream>
+#include <iterator>
+
+DEFINE_string(host, "127.0.0.1", "IPv4 address at which the balancer reaches this instance.");
+DEFINE_uint32(port, 0, "Port on which to listen; 0: any free port.");
+DEFINE_int32(weight, 10, "This instance's share of the requests, from 1 to 256.");
+DEFINE_uint32(timeout_ms, 1100, "Time for one request; keep it below the balancer's timeout.");
+DEFINE_uint32(lease_seconds, 3,
+              "Time after which a silent instance loses its place and its tasks.");
+DEFINE_validator(port, [](const char*, uint32_t port) { return port <= 65535; });
+DEFINE_validator(weight, [](const char*, int32_t weight) { return weight >= 1 && weight <= 256; });
+
+namespace shop {
+
+namespace {
+
+// After leaving the registry, an instance serves this long, so that the balancer can react.
+constexpr Duration kDrainTime = 1s;
+constexpr Duration kShutdownTimeout = 30s;
+constexpr int kRequestsInFlightMax = 1000;
+constexpr uint64_t kPageSize = 20;
+// Each call earns a fifth of a retry. So retries cannot multiply the load of a failing service.
+constexpr double kRetriesPerCall = 0.2;
+constexpr double kRetryBudgetMax = 10;
+constexpr int kCallAttemptsMax = 3;
+
+client::Seconds LeaseTtl() { return client::Seconds(std::max(FLAGS_lease_seconds, 1U)); }
+
+Error BadRequest(const std::string& message) { return {400, "bad_request", message}; }
+
+std::string HeaderOf(const HttpRequest& http, const std::string& name) {
+  const auto found = http.headers.find(name);
+  return found == http.headers.end() ? "" : found->second;
+}
+
+// Sets `id` to the part of the request line that the pattern has as *.
+bool Matches(const std::string& pattern, const std::string& line, std::string* id) {
+  const size_t star = pattern.find('*');
+  if (star == std::string::npos) return pattern == line;
+  if (line.size() < pattern.size() || !line.starts_with(pattern.substr(0, star)) ||
+      !line.ends_with(pattern.substr(star + 1))) {
+    return false;
+  }
+  *id = line.substr(star, line.size() - pattern.size() + 1);
+  return IsName(*id);
+}
+
+Async<Claims> Authorize(const Request& request, Transaction& txn, Access access) {
+  const std::string scheme = "Bearer ";
+  const std::string header = HeaderOf(request.http, "authorization");
+  if (!header.starts_with(scheme)) throw Error(401, "login_needed", "log in first");
+  const Claims user = co_await VerifyToken(txn, header.substr(scheme.size()));
+  if (access == Access::kClerk && user.role != "clerk") {
+    throw Error(403, "clerks_only", "only a clerk may do this");
+  }
+  co_return user;
+}
+
+Async<> CountWhileRunning(Async<> work, int* count) {
+  const Counted counted(count);
+  co_await std::move(work);
+}
+
+}  // namespace
+
+int64_t LengthOf(const std::string& text) {
+  return std::count_if(text.begin(), text.end(), [](char byte) { return (byte & 0xc0) != 0x80; });
+}
+
+std::string Request::Text(const std::string& field, int64_t length_max) const {
+  const auto found = body.find(field);
+  std::string text = found != body.end() && found->is_string() ? found->get<std::string>() : "";
+  if (text.empty() || LengthOf(text) > length_max || text.find('\0') != std::string::npos) {
+    throw BadRequest("'" + field + "' must be a text of 1 to " + std::to_string(length_max) +
+                     " characters");
+  }
+  return text;
+}
+
+int64_t Request::Number(const std::string& field, int64_t max) const {
+  const auto found = body.find(field);
+  if (found == body.end() || !found->is_number_unsigned() ||
+      found->get<uint64_t>() > static_cast<uint64_t>(max)) {
+    throw BadRequest("'" + field + "' must be a whole number from 0 to " + std::to_string(max));
+  }
+  return *found;
+}
+
+std::string Request::Parameter(const std::string& name) const {
+  std::string query = http.target;
+  std::replace(query.begin(), query.end(), '?', '&');
+  const size_t found = query.find("&" + name + "=");
+  if (found == std::string::npos) return "";
+  const size_t begin = found + name.size() + 2;
+  std::string value = query.substr(begin, query.find('&', begin) - begin);
+  if (!value.empty() && !IsName(value)) throw BadRequest("the parameter '" + name + "' is invalid");
+  return value;
+}
+
+std::string Request::IdempotencyKey() const {
+  std::string key = HeaderOf(http, "idempotency-key");
+  if (!IsName(key)) throw BadRequest("set the header Idempotency-Key to a new UUID in lower case");
+  return key;
+}
+
+Async<Json> ListNewestFirst(const Request& request, Transaction& txn, std::string prefix) {
+  const Page page{.after = request.Parameter("after"), .limit = kPageSize, .newest_first = true};
+  const Entries entries = co_await txn.List(prefix, page);
+  Json reply = {{"items", Json::array()}};
+  for (auto each = entries.rbegin(); each != entries.rend(); ++each) {
+    reply["items"].push_back(each->second);
+  }
+  if (entries.size() == kPageSize) reply["next"] = entries.begin()->first;
+  co_return reply;
+}
+
+void RefuseToStart(const std::string& reason) {
+  std::cerr << "cannot start: " << reason << "; --help lists the flags\n";
+  std::_Exit(2);
+}
+
+Service::Service(std::string name, int argc, char** argv)
+    : name_(std::move(name)), retry_budget_(kRetryBudgetMax) {
+  gflags::SetUsageMessage("the shop's " + name_ + " service; see docs/shop.md");
+  gflags::ParseCommandLineFlags(&argc, &argv, true);
+  try {
+    if (!Keel()->status().ok()) ThrowUnavailable(Keel()->status());
+    server_ = std::make_unique<HttpServer>(
+        FLAGS_host, FLAGS_port, [this](HttpRequest http) { return Handle(std::move(http)); });
+  } catch (const std::exception& error) {
+    RefuseToStart(error.what());
+  }
+  registry_key_ = kRegistry + name_ + "/" + server_->address();
+}
+
+void Service::Route(std::string pattern, Access access, Handler handler) {
+  endpoints_.push_back({std::move(pattern), access, std::move(handler)});
+}
+
+void Service::Run() {
+  Log("started", {{"service", name_}, {"address", server_->address()}, {"pid", getpid()}});
+  boost::asio::signal_set signals(EventLoop(), SIGTERM, SIGINT);
+  signals.async_wait([this](boost::system::error_code, int) { Spawn(Stop()); });
+  Repeat("register", [this] { return StayRegistered(); });
+  EventLoop().run();
+  // All state is in Keel, so nothing has to be saved or closed.
+  std::_Exit(0);
+}
+
+Async<HttpReply> Service::Handle(HttpRequest http) {
+  if (http.target == "/livez") co_return HttpReply{200, "{}"};
+  if (http.target == "/readyz") co_return HttpReply{IsReady() ? 200 : 503, "{}"};
+  if (http.target == "/metrics") co_return HttpReply{200, MetricsPage(), "text/plain"};
+
+  const auto began = std::chrono::steady_clock::now();
+  const std::string given_id = HeaderOf(http, "x-request-id");
+  const Context context(IsName(given_id) ? given_id : RandomHex(8), Duration(FLAGS_timeout_ms));
+  Request request{.http = std::move(http)};
+  std::string route = "none";
+  int status = 200;
+  Json body;
+  try {
+    body = co_await Dispatch(context, request, route);
+  } catch (const Error& error) {
+    status = error.status;
+    body = {{"code", error.code}, {"message", error.what()}};
+  } catch (const std::exception& error) {
+    Log("failed", {{"request_id", context.request_id}, {"error", error.what()}});
+    status = 500;
+    body = {{"code", "internal"}, {"message", "the shop has a bug: see its log"}};
+  }
+  const std::chrono::duration<double> took = std::chrono::steady_clock::now() - began;
+  ++Metric("shop_requests_total{route=\"" + route + "\",status=\"" + std::to_string(status) +
+           "\"}");
+  Metric("shop_request_seconds_total{route=\"" + route + "\"}") += took.count();
+  Json line = {{"request_id", context.request_id},
+               {"route", route},
+               {"status", status},
+               {"user", request.user.sub},
+               {"took_ms", std::chrono::round<Duration>(took).count()}};
+  if (status != 200) line["error"] = body["message"];
+  Log("request", std::move(line));
+  co_return HttpReply{status, body.dump(-1, ' ', false, Json::error_handler_t::replace)};
+}
+
+Async<Json> Service::Dispatch(Context context, Request& request, std::string& route) {
+  const HttpRequest& http = request.http;
+  const std::string line = http.method + " " + http.target.substr(0, http.target.find('?'));
+  const auto endpoint = std::find_if(endpoints_.begin(), endpoints_.end(), [&](const auto& each) {
+    return Matches(each.pattern, line, &request.id);
+  });
+  if (endpoint == endpoints_.end()) throw Error(404, "not_found", "there is no such route");
+  route = endpoint->pattern;
+  if (server_->busy() > kRequestsInFlightMax) {
+    throw Error(503, "unavailable", "the service is overloaded: try again");
+  }
+  request.body = Json::parse(http.body.empty() ? "{}" : http.body, nullptr, false);
+  if (!request.body.is_object()) throw BadRequest("the body must be a JSON object");
+
+  Json reply;
+  co_await Transact(context, [&](Transaction& txn) -> Async<> {
+    if (endpoint->access != Access::kAnyone) {
+      request.user = co_await Authorize(request, txn, endpoint->access);
+    }
+    reply = co_await endpoint->handler(request, txn);
+  });
+  co_return reply;
+}
+
+Async<Json> Service::Call(Context context, std::string service, std::string path, Json body) {
+  Transaction txn(context);
+  const Entries instances = co_await txn.List(kRegistry + service + "/");
+  if (instances.empty()) throw Error(503, "unavailable", "no instance of " + service + " runs");
+  const HttpRequest request{.method = "POST",
+                            .target = std::move(path),
+                            .headers = {{"x-request-id", context.request_id}},
+                            .body = body.dump()};
+  retry_budget_ = std::min(retry_budget_ + kRetriesPerCall, kRetryBudgetMax);
+  const size_t first = calls_++;
+  for (int attempt = 0;; ++attempt) {
+    const std::string address =
+        std::next(instances.begin(), (first + attempt) % instances.size())->first;
+    const Duration timeout = std::min(context.TimeLeft(), Duration(FLAGS_timeout_ms));
+    try {
+      const HttpReply reply = co_await Fetch(address, request, timeout);
+      if (reply.status == 200) co_return Json::parse(reply.body);
+      throw std::runtime_error(reply.body);
+    } catch (const std::exception& error) {
+      if (attempt + 1 == kCallAttemptsMax || retry_budget_ < 1) {
+        throw Error(503, "unavailable", service + " at " + address + ": " + error.what());
+      }
+    }
+    --retry_budget_;
+    ++Metric("shop_retries_total");
+  }
+}
+
+// Registers this instance and renews its lease. Returns when the lease is lost.
+Async<> Service::StayRegistered() {
+  if (is_stopping_) co_return co_await Sleep(kShutdownTimeout);
+  const client::Leases leases(Keel());
+  const client::GrantRequest grant{.ttl = LeaseTtl()};
+  const client::RenewRequest renew{ValueOrThrow(co_await leases.Grant(grant, use_awaitable)).id};
+  static const Instance instance{.address = server_->address(),
+                                 .weight = FLAGS_weight,
+                                 .pid = getpid(),
+                                 .started_ms = NowMs()};
+  Transaction txn(Context("", LeaseTtl()));
+  txn.Put(registry_key_, instance, renew.id);
+  co_await txn.Commit();
+  lease_ = renew.id;
+  renewed_ = std::chrono::steady_clock::now();
+  while (true) {
+    co_await Sleep(Duration(LeaseTtl()) / 4);
+    const keel::Result<client::RenewResult> renewed = co_await leases.Renew(renew, use_awaitable);
+    if (!renewed.ok()) continue;
+    if (renewed->ttl == 0s) break;
+    renewed_ = std::chrono::steady_clock::now();
+  }
+  lease_ = {};
+  if (!is_stopping_) Log("lease_lost", {{"key", registry_key_}});
+}
+
+bool Service::IsReady() const {
+  return !is_stopping_ && !lease_.IsNone() &&
+         std::chrono::steady_clock::now() - renewed_ < LeaseTtl();
+}
+
+void Service::SpawnAndFinish(Async<> work) {
+  Spawn(CountWhileRunning(std::move(work), &background_work_));
+}
+
+Async<> Service::Stop() {
+  is_stopping_ = true;
+  const auto deadline = std::chrono::steady_clock::now() + kShutdownTimeout;
+  // If Keel cannot be reached, the key and the lease expire by themselves.
+  const client::Kv kv(Keel());
+  (void)co_await kv.Delete(registry_key_, use_awaitable);
+  co_await Sleep(kDrainTime);
+  server_->Close();
+  while (server_->busy() + background_work_ > 0 && std::chrono::steady_clock::now() < deadline) {
+    co_await Sleep(10ms);
+  }
+  Log("stopped", {{"unfinished", server_->busy() + background_work_}});
+  EventLoop().stop();
+}
+
+}  // namespace shop

@@ -1,0 +1,106 @@
+// The frame of every service: routes, login, /livez, /readyz, /metrics, the entry in the registry,
+// calls to other services, and graceful shutdown. A process has one Service.
+//
+//   services/NAME/ADDRESS  a running instance; the key has a lease that the instance renews
+//
+// The balancer repeats a request at another instance if it gets no reply, so every handler must be
+// idempotent.
+#pragma once
+
+#include <functional>
+#include <map>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "examples/shop/common/http.h"
+#include "examples/shop/common/store.h"
+#include "examples/shop/common/tokens.h"
+
+namespace shop {
+
+inline const std::string kRegistry = "services/";
+
+struct Instance {
+  std::string address;
+  int weight = 1;
+  int64_t pid = 0;
+  int64_t started_ms = 0;
+};
+SHOP_JSON(Instance, address, weight, pid, started_ms)
+
+// Returns the number of characters in UTF-8 text.
+[[nodiscard]] int64_t LengthOf(const std::string& text);
+
+// The methods throw an Error with status 400 if the request is malformed.
+struct Request {
+  // Return fields of the body.
+  [[nodiscard]] std::string Text(const std::string& field, int64_t length_max) const;
+  [[nodiscard]] int64_t Number(const std::string& field, int64_t max) const;
+  // Returns a parameter of the query, or an empty string. Its value must be a name (IsName).
+  [[nodiscard]] std::string Parameter(const std::string& name) const;
+  // The client chooses this key, and repeats it when it repeats the request.
+  [[nodiscard]] std::string IdempotencyKey() const;
+
+  HttpRequest http;
+  std::string id;  // the part of the path that the route has as *
+  Json body;
+  Claims user;  // empty if the route is for anyone
+};
+
+// Returns {"items": [...], "next": KEY}. The parameter `after=KEY` asks for the next page.
+Async<Json> ListNewestFirst(const Request& request, Transaction& txn, std::string prefix);
+
+[[noreturn]] void RefuseToStart(const std::string& reason);
+
+enum class Access : uint8_t { kAnyone, kCustomer, kClerk };
+
+class Service {
+ public:
+  // The service commits the transaction before it sends the reply. After a conflict with another
+  // transaction, it runs the handler again.
+  using Handler = std::function<Async<Json>(const Request&, Transaction&)>;
+
+  // Parses the flags.
+  Service(std::string name, int argc, char** argv);
+
+  // `pattern` is a method and a path, such as "GET /api/orders/*".
+  void Route(std::string pattern, Access access, Handler handler);
+  // Serves until SIGTERM or SIGINT, finishes the work that has begun, and ends the process.
+  [[noreturn]] void Run();
+
+  // Posts to an instance of another service, and tries others while the retry budget lasts.
+  Async<Json> Call(Context context, std::string service, std::string path, Json body);
+
+  // The lease of this instance, or none while it is not registered.
+  [[nodiscard]] client::LeaseId lease() const { return lease_; }
+  [[nodiscard]] bool is_stopping() const { return is_stopping_; }
+  // Runs a coroutine in the background. A shutdown waits for it.
+  void SpawnAndFinish(Async<> work);
+
+ private:
+  struct Endpoint {
+    std::string pattern;
+    Access access;
+    Handler handler;
+  };
+
+  Async<HttpReply> Handle(HttpRequest http);
+  Async<Json> Dispatch(Context context, Request& request, std::string& route);
+  Async<> StayRegistered();
+  Async<> Stop();
+  [[nodiscard]] bool IsReady() const;
+
+  const std::string name_;
+  std::vector<Endpoint> endpoints_;
+  std::unique_ptr<HttpServer> server_;
+  std::string registry_key_;
+  client::LeaseId lease_;
+  std::chrono::steady_clock::time_point renewed_;
+  bool is_stopping_ = false;
+  int background_work_ = 0;
+  double retry_budget_ = 0;
+  size_t calls_ = 0;
+};
+
+}  // namespace shop

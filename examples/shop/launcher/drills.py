@@ -1,0 +1,211 @@
+"""Drills: each one disturbs the open shop while customers buy, and then checks the books. A drill raises
+ShopError if the shop breaks a promise."""
+
+import itertools
+import random
+import signal
+import time
+
+from books import close_books
+from customers import Customers
+from processes import ShopError, wait_for
+from shop import say
+
+AVAILABILITY_PERCENT_MIN = 99.9
+INTERRUPTION_S_MAX = 2
+FREEZE_S = 3
+# The keys that never expire.
+KEPT_PREFIXES = ("orders/", "payment/", "bank/", "user/accounts/", "user/mails/")
+PUBLIC_SERVICES = ("user", "order", "payment", "article")
+
+
+def require(condition, message):
+    if not condition:
+        raise ShopError(message)
+
+
+def require_no_failure(customers):
+    require(not customers.failures, f"{len(customers.failures)} requests failed: {customers.failures[:3]}")
+
+
+def chaos(shop, checks_goals=True):
+    """Kills or freezes a member or an instance every few seconds."""
+    choose = random.Random(shop.options.seed)
+    targets = ["leader", "leader", "leader", "follower", "agent", "bank", "order", "payment", *PUBLIC_SERVICES]
+    faults = list(itertools.product(("killed", "frozen"), targets))
+    choose.shuffle(faults)
+    with Customers(shop) as customers:
+        customers.wait_for_orders(5)
+        end = time.monotonic() + shop.options.time
+        for fault, target in itertools.takewhile(lambda _: time.monotonic() < end, itertools.cycle(faults)):
+            if target in ("leader", "follower"):
+                leader = shop.home.leader()
+                process = leader if target == "leader" else choose.choice([one for one in shop.home.members if one is not leader])
+            else:
+                process = shop.agent if target == "agent" else choose.choice(shop.instances[target])
+            shop.report(fault, process.name + (" (leader)" if target == "leader" else ""))
+            if fault == "killed":
+                killed = process.popen
+                process.send(signal.SIGKILL)
+                killed.wait()
+            else:
+                process.send(signal.SIGSTOP)
+                time.sleep(choose.uniform(1, 2 * FREEZE_S - 1))
+                process.send(signal.SIGCONT)
+            shop.wait_until_complete()
+            time.sleep(choose.uniform(1, 2))
+            customers.wait_for_orders(1)
+    close_books(shop, customers)
+    if checks_goals:
+        require(customers.availability_percent() >= AVAILABILITY_PERCENT_MIN and customers.longest_wait_s <= INTERRUPTION_S_MAX,
+                f"the goals are {AVAILABILITY_PERCENT_MIN}% and {INTERRUPTION_S_MAX} s; is this machine busy with other work?")
+
+
+def redundancy(shop):
+    """Kills one instance of every service and the leader of Keel, and does not start them again."""
+    with Customers(shop) as customers:
+        for process in [*(instances[0] for instances in shop.instances.values()), None]:
+            customers.wait_for_orders(4)
+            process = process or shop.home.leader()
+            shop.report("killed", process.name)
+            process.stop(signal.SIGKILL)
+        customers.wait_for_orders(15)
+    close_books(shop, customers)
+    require_no_failure(customers)
+
+
+def upgrade(shop):
+    """Stops and starts every instance and every member, one after the other."""
+    with Customers(shop) as customers:
+        for process in [*shop.running_instances(), *shop.home.members]:
+            shop.report("upgraded", process.name)
+            require(process.stop() == 0, f"{process.name} did not stop cleanly: see {process.log_path}")
+            process.start()
+            shop.wait_until_complete()
+            customers.wait_for_orders(2)
+    close_books(shop, customers)
+    require_no_failure(customers)
+
+
+def balancing(shop):
+    """Adds an instance with three times the weight, and counts where requests go."""
+    added = shop.add_instance("article", "--weight=30")
+    shop.report("joined", added.name)
+    shop.wait_until_complete()
+    api = shop.api()
+
+    def served(process):
+        return process.log_path.read_text().count('"route":"GET /api/articles"')
+    wait_for("the new instance gets requests", lambda: api.expect("GET", "/api/articles") and served(added))
+    instances = [process for process in shop.instances["article"] if process.is_wanted]
+    before = [served(process) for process in instances]
+    for _ in range(200):
+        api.expect("GET", "/api/articles")
+    shares = [served(process) - count for process, count in zip(instances, before)]
+    say(f"with the weights 10, 10 and 30, the instances served {shares} of 200 requests")
+    if shop.options.balance == "round-robin":
+        require(min(shares) >= 20 and shares[2] >= 2 * max(shares[:2]), "the shares do not follow the weights")
+    added.stop()
+
+
+def detection(shop):
+    """Kills an instance, and waits for the alert, also on the operator's page."""
+    def has_arrived(status):
+        return [alert["status"] for alert in shop.alerts if alert["labels"].get("of") == "payment"][-1:] == [status]
+
+    def series():
+        return [each["metric"] for each in shop.clerk().expect("GET", "/api/operator/status")["series"] or []]
+    wait_for("Prometheus has data", lambda: any(each["__name__"] == "shop:orders_per_second" for each in series()))
+    wait_for("earlier alerts have ended", lambda: not has_arrived("firing"))
+    process = shop.instances["payment"][0]
+    shop.report("killed", process.name)
+    process.stop(signal.SIGKILL)
+    wait_for("the alert arrives", lambda: has_arrived("firing"))
+    wait_for("the page shows the alert", lambda: any(each.get("alertname") == "ShopServiceHasNoSpare" for each in series()))
+    shop.report("restarted", process.start().name)
+    wait_for("the alert is resolved", lambda: has_arrived("resolved"))
+
+
+def backup(shop):
+    """Deletes all data while customers buy, and restores a chosen second from the archive."""
+    with Customers(shop) as customers:
+        customers.wait_for_orders(15)
+        chosen_s = int(time.time()) + 1
+        wait_for("two more seconds have passed", lambda: time.time() > chosen_s + 2)
+        customers.wait_for_orders(10)
+        customers.is_abandoned.set()
+        say("killing everything, and deleting the data of all members")
+        for cluster in shop.clusters:
+            cluster.destroy()
+        running = shop.running_instances()
+        for process in running:
+            process.stop(signal.SIGKILL)
+        say(f"restoring {time.strftime('%H:%M:%S', time.localtime(chosen_s))}")
+        for cluster in shop.clusters:
+            cluster.restore(chosen_s * 1000)
+        for process in running:
+            process.start()
+        shop.wait_until_complete()
+    books = close_books(shop, customers, chosen_s)
+    later = [order for order in books.orders.values() if order["placed_ms"] > (chosen_s + 1) * 1000]
+    require(not later, f"{len(later)} restored orders are newer than the chosen second")
+    say(f"{len(books.orders)} of {len(customers.accepted)} orders were placed before that second; the shop opens again")
+    wait_for("the balancer serves the shop", shop.fill_shelves)
+    with Customers(shop) as customers:
+        customers.wait_for_orders(10)
+    close_books(shop, customers)
+
+
+def sharding(shop):
+    """Adds a second Keel cluster for the orders, and moves its share while customers buy."""
+    second = shop.add_cluster()
+    with Customers(shop) as customers:
+        customers.wait_for_orders(40)
+        shop.report("joined", second.name)
+        print(shop.home.keelctl("shard", "add", "orders/", second.endpoints), end="")
+        customers.wait_for_orders(15)
+    print(shop.home.keelctl("shard", "list", "orders/"), end="")
+    books = close_books(shop, customers)
+    require(all(books.orders_by_shard), "a cluster has no orders")
+    require_no_failure(customers)
+
+
+def access(shop):
+    """Tries what a customer, and a service with its Keel user, must not be able to do."""
+    customer = shop.api()
+    customer.token = customer.expect("POST", "/api/users", {"name": "curious", "password": "a long password"})["token"]
+    for who, api, method, path, status in (("a guest", shop.api(), "GET", "/api/orders", 401),
+                                           ("a customer", customer, "GET", "/api/payments/ledger", 403),
+                                           ("a customer", customer, "POST", "/bank-answers", 404)):
+        got = api.call(method, path).status
+        say(f"{who} calls {method} {path}: {got}")
+        require(got == status, f"expected {status}")
+    for service, *command in (("article", "get", "user/signing-key"), ("order", "put", "payment/ledger/1", "{}"),
+                              ("payment", "put", "tokens/keys/1", "{}"), ("article", "put", "services/user/1", "{}")):
+        try:
+            result = "allowed: " + shop.home.keelctl(*command, user=service)
+        except ShopError as error:
+            result = str(error)
+        say(f"the {service} service runs keelctl {' '.join(command)}: {result}")
+        require("permission denied" in result, "Keel has allowed it")
+
+
+def capacity(shop):
+    """Measures the shop's writes while customers buy, and forecasts disk, memory and network."""
+    with Customers(shop) as customers:
+        customers.wait_for_orders(10)
+
+        def count():
+            kept = sum(shop.home.count(prefix) for prefix in KEPT_PREFIXES)
+            return time.monotonic(), len(customers.accepted), shop.home.metric("etcd_mvcc_put_total"), kept
+        before = count()
+        customers.wait_for_orders(40)
+        seconds, orders, puts, new_keys = (now - then for now, then in zip(count(), before))
+    arguments = ["plan", f"--writes={round(puts / seconds)}", f"--new-keys={new_keys / puts:.2f}", "--history=24h"]
+    say(f"{orders / seconds:.1f} orders a second; each makes {puts / orders:.0f} puts and leaves {new_keys / orders:.1f} keys")
+    print("\nkeelctl", *arguments)
+    print(shop.home.keelctl(*arguments))
+
+
+DRILLS = {drill.__name__: drill for drill in
+          (chaos, redundancy, detection, upgrade, balancing, capacity, backup, access, sharding)}

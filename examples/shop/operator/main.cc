@@ -1,0 +1,86 @@
+// The operator service: everything that the operator's page shows. It reads the registry and the
+// dead letters from Keel, and the rates and alerts from Prometheus.
+//
+//   operator/events/ID  something that has happened, such as a fault; it expires after an hour
+#include <gflags/gflags.h>
+
+#include "examples/shop/queue/queue.h"
+
+DEFINE_string(prometheus, "127.0.0.1:9090", "Address of Prometheus, as IP:PORT.");
+
+namespace shop {
+namespace {
+
+const std::string kEvents = "operator/events/";
+const Queue* const kQueues[] = {&kOrderQueue, &kPaymentQueue, &kMailQueue};
+
+// deploy/shop_alerts.yml defines the series that begin with shop:. This is their query,
+// URL-encoded:
+// {__name__=~"shop:.*|ALERTS"}
+const std::string kSeriesQuery = "/api/v1/query?query=%7B__name__%3D~%22shop%3A.*%7CALERTS%22%7D";
+
+Async<Json> ListDeadLetters(Transaction& txn) {
+  Json letters = Json::array();
+  for (const Queue* queue : kQueues) {
+    const Entries dead = co_await queue->ListDead(txn);
+    Metric("shop_dead_letters{queue=\"" + queue->name() + "\"}") = static_cast<double>(dead.size());
+    for (const auto& [id, task] : dead) {
+      letters.push_back({{"id", id}, {"queue", queue->name()}, {"error", task["error"]}});
+    }
+  }
+  co_return letters;
+}
+
+// Returns null if Prometheus is down, so that the page still shows the rest.
+Async<Json> QuerySeries() {
+  const HttpRequest query{.method = "GET", .target = kSeriesQuery};
+  try {
+    const HttpReply reply = co_await Fetch(FLAGS_prometheus, query, 500ms);
+    co_return Json::parse(reply.body).at("data").at("result");
+  } catch (const std::exception&) {
+    co_return nullptr;
+  }
+}
+
+Async<Json> GetStatus(const Request& request, Transaction& txn) {
+  const Entries instances = co_await txn.List(kRegistry);
+  const Json events = co_await ListNewestFirst(request, txn, kEvents);
+  const Json dead_letters = co_await ListDeadLetters(txn);
+  const Json series = co_await QuerySeries();
+  co_return Json{{"instances", instances},
+                 {"events", events["items"]},
+                 {"dead_letters", dead_letters},
+                 {"series", series}};
+}
+
+Async<Json> PutEvent(const Request& request, Transaction& txn) {
+  const Json event = {{"time_ms", request.Number("time_ms", INT64_MAX)},
+                      {"kind", request.Text("kind", 64)},
+                      {"subject", request.Text("subject", 200)}};
+  co_await txn.PutFor(1h, kEvents + request.id, event);
+  co_return event;
+}
+
+Async<Json> ReviveTask(const Request& request, Transaction& txn) {
+  for (const Queue* queue : kQueues) co_await queue->Revive(txn, request.id);
+  co_return Json::object();
+}
+
+Async<> CountDeadLetters() {
+  Transaction txn(Context("", 5s));
+  co_await ListDeadLetters(txn);
+  co_await Sleep(2s);
+}
+
+}  // namespace
+}  // namespace shop
+
+int main(int argc, char** argv) {
+  using namespace shop;
+  Service service("operator", argc, argv);
+  service.Route("GET /api/operator/status", Access::kClerk, GetStatus);
+  service.Route("PUT /api/operator/events/*", Access::kClerk, PutEvent);
+  service.Route("POST /api/operator/dead-letters/*", Access::kClerk, ReviveTask);
+  Repeat("count dead letters", CountDeadLetters);
+  service.Run();
+}

@@ -1,0 +1,78 @@
+// The order service: the catalogue, carts and orders.
+//
+// In the home cluster, where one transaction can change all of them:
+//
+//   order/items/ITEM         an Item
+//   order/carts/USER         a Cart
+//   order/holds/ITEM/USER    how many of the item that cart holds; the cart and its holds have a
+//                            lease, so an abandoned cart gives its stock back by itself
+//   order/requests/USER/KEY  the order that an idempotency key has placed; it expires after a day
+//
+// In the user's shard, because there are more every day:
+//
+//   USER/ORDER               an Order
+#pragma once
+
+#include <map>
+#include <string>
+
+#include "examples/shop/queue/queue.h"
+
+namespace shop {
+
+inline const std::string kItems = "order/items/";
+inline const std::string kCarts = "order/carts/";
+inline const std::string kHolds = "order/holds/";
+inline const std::string kRequests = "order/requests/";
+
+struct Item {
+  std::string name;
+  std::string name_zh;
+  std::string picture;
+  int64_t cents = 0;
+  // How many the shop has ever had, and how many of them are in orders.
+  int64_t supplied = 0;
+  int64_t sold = 0;
+};
+SHOP_JSON(Item, name, name_zh, picture, cents, supplied, sold)
+
+// The count of each item.
+using Cart = std::map<std::string, int64_t>;
+
+struct Order {
+  std::string id;
+  std::string user;
+  Cart items;
+  int64_t cents = 0;
+  int64_t placed_ms = 0;
+  // These follow the invoice (payment/invoice.h).
+  std::string status = "open";
+  int64_t sequence = 0;
+};
+SHOP_JSON(Order, id, user, items, cents, placed_ms, status, sequence)
+
+// ---- cart.cc ----
+Async<Json> ListItems(const Request& request, Transaction& txn);
+Async<Json> PutItem(const Request& request, Transaction& txn);
+Async<Json> GetCart(const Request& request, Transaction& txn);
+Async<Json> PutCart(const Request& request, Transaction& txn);
+// Returns the field "items" of the request.
+[[nodiscard]] Cart CartIn(const Request& request);
+// Returns the item if `count` of it are neither sold nor in the cart of another user.
+Async<Item> RequireStock(Transaction& txn, std::string user, std::string item_id, int64_t count);
+// Replaces the user's cart and its holds. An empty cart is deleted.
+Async<> ReplaceCart(Transaction& txn, std::string user, Cart cart);
+
+// ---- place_order.cc ----
+Async<Json> PlaceOrder(const Request& request, Transaction& txn);
+
+// ---- history.cc ----
+Async<Json> ListOrders(const Request& request, Transaction& txn);
+Async<Json> GetOrder(const Request& request, Transaction& txn);
+// Writes a new order, or a newer status, to the user's shard, and returns the stored order.
+Async<Order> StoreOrder(Context context, Order change);
+// The task of the order queue: stores a change, and takes back the stock of an order that has
+// ended.
+Async<> ApplyChange(const Json& change, Transaction& txn);
+
+}  // namespace shop

@@ -1,0 +1,131 @@
+// The payment service: pays each order once, refunds it, and keeps the ledger.
+//
+// A request only changes the invoice and queues a task. A worker then asks the bank, and repeats
+// the same transfer until it has an answer. One transaction records that answer in the invoice and
+// the ledger, and queues the mail and the report to the order service.
+//
+//   payment/invoices/ORDER  an Invoice
+//   payment/ledger/ID       the amounts that one transfer adds to the accounts; their sum is zero
+#include "examples/shop/bank/transfer.h"
+#include "examples/shop/payment/invoice.h"
+#include "examples/shop/queue/queue.h"
+
+namespace shop {
+namespace {
+
+const std::string kLedger = "payment/ledger/";
+constexpr int64_t kBankFeePercent = 2;
+
+bool IsUnpaid(const Invoice& invoice) {
+  return invoice.status == "open" || invoice.status == "refused";
+}
+
+void SetStatus(Transaction& txn, Invoice* invoice, std::string status) {
+  invoice->status = std::move(status);
+  ++invoice->sequence;
+  txn.Put(kInvoices + invoice->order, *invoice);
+  kOrderQueue.Push(txn, {{"id", invoice->order},
+                         {"user", invoice->user},
+                         {"status", invoice->status},
+                         {"sequence", invoice->sequence}});
+}
+
+void BeginTransfer(Transaction& txn, Invoice* invoice, const Transfer& transfer) {
+  invoice->transfer = transfer.id;
+  SetStatus(txn, invoice, transfer.cents > 0 ? "paying" : "refunding");
+  kPaymentQueue.Push(txn, {{"transfer", transfer}});
+}
+
+Async<Json> Pay(const Request& request, Transaction& txn) {
+  Invoice invoice = co_await txn.Require(kInvoices + request.id, "order");
+  if (invoice.user != request.user.sub) throw Error(404, "not_found", "there is no such order");
+  if (invoice.status == "cancelled") {
+    throw Error(409, "cancelled", "the order was not paid in time: order again");
+  }
+  const Transfer transfer{.id = invoice.order + "/pay/" + request.IdempotencyKey(),
+                          .order = invoice.order,
+                          .cents = invoice.cents,
+                          .card = request.Text("card", 32)};
+  if (IsUnpaid(invoice) && invoice.transfer != transfer.id) BeginTransfer(txn, &invoice, transfer);
+  co_return invoice;
+}
+
+Async<Json> Refund(const Request& request, Transaction& txn) {
+  Invoice invoice = co_await txn.Require(kInvoices + request.id, "order");
+  if (invoice.status == "paid") {
+    const Transfer transfer{.id = invoice.order + "/refund",
+                            .order = invoice.order,
+                            .cents = -invoice.cents,
+                            .card = "good"};
+    BeginTransfer(txn, &invoice, transfer);
+  } else if (invoice.status != "refunding" && invoice.status != "refunded") {
+    throw Error(409, "not_paid", "the order is " + invoice.status + ", so it cannot be refunded");
+  }
+  co_return invoice;
+}
+
+// Double entry: the bank keeps its fee and pays out the rest. A refund reverses all three amounts.
+void Book(Transaction& txn, const Transfer& transfer) {
+  const int64_t fee = transfer.cents * kBankFeePercent / 100;
+  const Json accounts = {{"bank", transfer.cents - fee}, {"fees", fee}, {"sales", -transfer.cents}};
+  txn.Put(kLedger + NewId(), {{"order", transfer.order}, {"accounts", accounts}});
+}
+
+bool IsWaitingFor(const Invoice& invoice, const Transfer& transfer) {
+  const int64_t cents = invoice.status == "paying" ? invoice.cents : -invoice.cents;
+  return (invoice.status == "paying" || invoice.status == "refunding") &&
+         invoice.transfer == transfer.id && cents == transfer.cents;
+}
+
+// Only the first answer to the invoice's current transfer counts.
+Async<> RecordAnswer(Transaction& txn, Transfer answer) {
+  Invoice invoice = co_await txn.Require(kInvoices + answer.order, "order");
+  if (!IsWaitingFor(invoice, answer)) co_return;
+  const bool is_refund = invoice.status == "refunding";
+  if (is_refund && !answer.accepted) throw std::runtime_error("the bank has refused a refund");
+  SetStatus(txn, &invoice, is_refund ? "refunded" : answer.accepted ? "paid" : "refused");
+  if (!answer.accepted) co_return;
+  Book(txn, answer);
+  kMailQueue.Push(txn,
+                  {{"user", invoice.user}, {"order", invoice.order}, {"status", invoice.status}});
+}
+
+// The balancer does not forward this route: it is for the bank alone.
+Async<Json> ReceiveAnswer(const Request& request, Transaction& txn) {
+  co_await RecordAnswer(txn, request.body);
+  co_return Json::object();
+}
+
+Async<> CancelIfUnpaid(Transaction& txn, std::string order) {
+  Invoice invoice = co_await txn.Require(kInvoices + order, "order");
+  if (IsUnpaid(invoice)) SetStatus(txn, &invoice, "cancelled");
+  // The bank may still refuse.
+  if (invoice.status == "paying") kPaymentQueue.Push(txn, {{"expire", order}}, 10s);
+}
+
+Async<> RunTask(Service* service, const Json& task, Transaction& txn) {
+  if (task.contains("expire")) co_return co_await CancelIfUnpaid(txn, task["expire"]);
+  const Transfer transfer = task.at("transfer");
+  const Invoice invoice = co_await txn.Require(kInvoices + transfer.order, "order");
+  if (!IsWaitingFor(invoice, transfer)) co_return;
+  const Json answer = co_await service->Call(txn.context(), "bank", "/transfers", transfer);
+  co_await RecordAnswer(txn, answer);
+}
+
+Async<Json> ListLedger(const Request& request, Transaction& txn) {
+  return ListNewestFirst(request, txn, kLedger);
+}
+
+}  // namespace
+}  // namespace shop
+
+int main(int argc, char** argv) {
+  using namespace shop;
+  Service service("payment", argc, argv);
+  service.Route("POST /api/payments/*", Access::kCustomer, Pay);
+  service.Route("POST /api/payments/*/refund", Access::kClerk, Refund);
+  service.Route("GET /api/payments/ledger", Access::kClerk, ListLedger);
+  service.Route("POST /bank-answers", Access::kAnyone, ReceiveAnswer);
+  const Worker worker(&service, kPaymentQueue, std::bind_front(RunTask, &service));
+  service.Run();
+}

@@ -251,6 +251,25 @@ def the_agent_repeats_a_reload_that_the_balancer_has_missed(shop):
 
 
 @case
+def the_agent_notices_that_the_balancer_has_loaded_an_old_list(shop):
+    """A slow reload may end after the list has changed again."""
+    shop.wait_until_complete()
+    servers, api = shop.directory / "servers.conf", shop.api()
+    current = servers.read_text()
+    servers.with_suffix(".old").write_text(current.replace(api.call("GET", "/server-list").body, "old-list"))
+    servers.with_suffix(".old").rename(servers)
+
+    def has_old_list():
+        shop.supervisor.processes["balancer"].send(signal.SIGUSR2)
+        time.sleep(0.3)
+        return shop.api().call("GET", "/server-list").body == "old-list"
+    wait_for("the balancer has the old list", has_old_list)
+    servers.with_suffix(".old").write_text(current)
+    servers.with_suffix(".old").rename(servers)
+    shop.wait_until_complete()
+
+
+@case
 def the_history_comes_in_pages_newest_first(shop):
     api, item = new_customer(shop), new_item(shop, 100)
     placed = [place(api, item).body["id"] for _ in range(25)]

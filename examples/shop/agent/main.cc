@@ -86,8 +86,14 @@ std::optional<Instance> ParseInstance(const std::string& address, const Json& en
   return Instance{.address = address, .weight = weight.get<int>()};
 }
 
-// Returns the version of the server list.
-Async<std::string> WriteFiles() {
+struct Progress {
+  uint64_t changes = 0;  // of the registry
+  uint64_t changes_written = 0;
+  std::string servers;
+  std::string version;  // of the server list; never used twice, even if a list comes back
+};
+
+Async<> WriteFiles(Progress* progress) {
   Transaction txn(Context("", 5s));
   const Entries entries = co_await txn.List(kRegistry);
   std::map<std::string, Instances> by_service{{"bank", {}}};
@@ -108,40 +114,32 @@ Async<std::string> WriteFiles() {
   for (const auto& [service, instances] : by_service) {
     Metric("shop_instances{of=\"" + service + "\"}") = static_cast<double>(instances.size());
   }
-  const std::string version = "v" + std::to_string(std::hash<std::string>()(servers.str()));
-  WriteVersion(version, servers);
+  if (servers.str() != progress->servers) progress->version = "v" + RandomHex(8);
+  progress->servers = servers.str();
+  WriteVersion(progress->version, servers);
   Replace(FLAGS_servers_file, servers.str());
   Replace(FLAGS_targets_file, targets.dump(2));
-  co_return version;
 }
 
-struct Progress {
-  uint64_t changes = 0;  // of the registry
-  uint64_t changes_written = 0;
-  std::string version_written;
-  std::string version_loaded;
-};
-
 // The first pause joins changes that come close together into one reload. HAProxy ignores a signal
-// during a reload, so the agent repeats it until the balancer has the right version.
+// during a reload, and a slow reload may bring back an old list. So the agent always asks the
+// balancer which version it has.
 Async<> Publish(Progress* progress) {
   co_await Sleep(200ms);
   if (const uint64_t changes = progress->changes; changes != progress->changes_written) {
-    progress->version_written = co_await WriteFiles();
-    progress->version_loaded.clear();
+    co_await WriteFiles(progress);
     progress->changes_written = changes;
   }
-  if (progress->version_loaded == progress->version_written) co_return;
+  if (progress->version.empty()) co_return;
   const HttpRequest question{.method = "GET", .target = "/server-list"};
   const HttpReply reply = co_await Fetch(FLAGS_balancer_address, question, 5s);
-  progress->version_loaded = reply.body;
-  if (progress->version_loaded == progress->version_written) co_return;
+  if (reply.body == progress->version) co_return;
   pid_t pid = 0;
   std::ifstream(FLAGS_pid_file) >> pid;
   if (pid <= 1 || kill(pid, FLAGS_balancer == "haproxy" ? SIGUSR2 : SIGHUP) != 0) {
     throw std::runtime_error("cannot signal the balancer's process in " + FLAGS_pid_file);
   }
-  Log("reloading", {{"version", progress->version_written}});
+  Log("reloading", {{"version", progress->version}});
   co_await Sleep(300ms);
 }
 

@@ -7,7 +7,7 @@
 # a budget.
 readonly STAGES="\
 release     | 25 | everything that ./run test runs
-mutants     |  9 | the simulators catch every known bug that is put back in
+mutants     |  9 | the simulators catch every known bug that is put back in, and cover every fault
 includes    |  9 | each file compiles alone, so it includes what it uses
 asan-sim    |  4 | 500 seeds under the address and undefined-behaviour sanitizers
 tsan-sim    |  4 | 500 seeds under the thread sanitizer
@@ -152,10 +152,17 @@ stage_asan_sim() { simulate asan-ubsan --seeds 500; }
 stage_tsan_sim() { simulate tsan --seeds 500; }
 
 # ./run test hunts the mutants of the store, the disk and the archive, which need no simulator.
+# Beside the hunts, whole nodes are simulated until every fault has met every phase.
 stage_mutants() {
-  build release keel-mutants keel-node-mutants
-  build/bin/keel-mutants
-  build/bin/keel-node-mutants
+  build release keel-mutants keel-node-mutants keel-sim-node
+  mkdir -p build/logs
+  build/bin/keel-sim-node --seconds 120 >build/logs/mutants.sim.log 2>&1 &
+  local simulation=$! code=0
+  build/bin/keel-mutants || code=$?
+  build/bin/keel-node-mutants || code=$?
+  wait "${simulation}" || code=$?
+  cat build/logs/mutants.sim.log
+  return "${code}"
 }
 
 stage_clang() {

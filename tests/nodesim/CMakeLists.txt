@@ -19,4 +19,5 @@ keel_test(nodesim_test SOURCES ${nodesim_tests} DEPS nodesim node_support node s
           TIMEOUT 300)
 
 keel_check(sim_nodes_quick COMMAND keel-sim-node --seeds 4 LABELS quick sim TIMEOUT 300)
-keel_check(sim_nodes_120s COMMAND keel-sim-node --seconds 120 LABELS sim TIMEOUT 3000)
+# The stage `mutants` runs seeds until every fault has met every phase.
+keel_check(sim_nodes COMMAND keel-sim-node --seeds 30 LABELS sim TIMEOUT 3000)

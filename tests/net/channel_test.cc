@@ -225,9 +225,12 @@ TYPED_TEST(ChannelTest, APausedReaderHoldsTheServerBack) {
 }
 
 TYPED_TEST(ChannelTest, EndsACallAtItsDeadline) {
-  CallOptions options = this->To("Never");
-  options.timeout_us = 20'000;
-  EXPECT_EQ(this->SendRequest(std::move(options), "q").status.code(), Code::kDeadlineExceeded);
+  // On a busy machine, the deadline may pass before the call reaches the server.
+  for (uint64_t timeout_us = 20'000; this->transport_.log.waiting.empty(); timeout_us *= 2) {
+    CallOptions options = this->To("Never");
+    options.timeout_us = timeout_us;
+    ASSERT_EQ(this->SendRequest(std::move(options), "q").status.code(), Code::kDeadlineExceeded);
+  }
   this->transport_.RunUntil([&] { return !this->transport_.log.waiting[0].IsOpen(); });
   this->transport_.log.waiting[0].Reply(Payload::Of("late"));
   EXPECT_TRUE(this->SendRequest(this->To("Unary"), "x").status.ok());

@@ -6,6 +6,8 @@
 
 #include <algorithm>
 #include <cerrno>
+#include <fstream>
+#include <sstream>
 
 namespace keel::server {
 
@@ -28,6 +30,24 @@ Result<FileLimit> RaiseFileLimit() {
 size_t ConnectionsMax(uint64_t files_max, size_t wanted) {
   const uint64_t left = files_max > kFilesReserved ? files_max - kFilesReserved : 0;
   return std::min<uint64_t>(wanted, std::max(left, files_max / 4));
+}
+
+uint64_t MemoryLimitBytes(const MemorySources& sources) {
+  uint64_t lowest = sources.machine_bytes;
+  std::istringstream lines(sources.cgroups);
+  for (std::string line; std::getline(lines, line);) {
+    const bool is_v1 = line.find(":memory:") != std::string::npos;
+    if (!is_v1 && !line.starts_with("0::")) continue;
+    const std::string group =
+        line.substr(line.find(is_v1 ? ":memory:" : "0::") + (is_v1 ? 8 : 3)) + "/";
+    for (size_t end = 0; (end = group.find('/', end)) != std::string::npos;) {
+      const std::string parent = group.substr(0, ++end);
+      std::ifstream file(is_v1 ? sources.root + "/memory" + parent + "memory.limit_in_bytes"
+                               : sources.root + parent + "memory.max");
+      if (uint64_t bytes = 0; file >> bytes) lowest = std::min(lowest, bytes);
+    }
+  }
+  return lowest;
 }
 
 }  // namespace keel::server

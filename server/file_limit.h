@@ -1,4 +1,5 @@
 // Raises the limit on open files and sockets, and computes how many of them clients may use.
+// Also finds the limit on memory.
 //
 // The usual soft limit of 1024 exists for programs that use select(); the hard limit is what the
 // administrator allows. Some files are reserved for the state, the log and the peers: if the store
@@ -8,6 +9,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <string>
 
 #include "base/result.h"
 
@@ -28,5 +30,14 @@ struct FileLimit {
 // Returns the limit on client connections: at most `wanted`, and at most what the reserve leaves of
 // `files_max`. If `files_max` is too small for the reserve, clients get a quarter of it.
 [[nodiscard]] size_t ConnectionsMax(uint64_t files_max, size_t wanted);
+
+// Returns the memory of the machine, or the lowest limit of the process's control groups.
+// `cgroups` is the text of /proc/self/cgroup, and `root` the directory /sys/fs/cgroup.
+struct MemorySources {
+  uint64_t machine_bytes = 0;
+  std::string cgroups;
+  std::string root;
+};
+[[nodiscard]] uint64_t MemoryLimitBytes(const MemorySources& sources);
 
 }  // namespace keel::server

@@ -3,6 +3,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <fstream>
 #include <future>
 #include <optional>
 #include <utility>
@@ -10,6 +11,7 @@
 #include "base/bytes.h"
 #include "base/numbers.h"
 #include "net/unix_socket.h"
+#include "server/file_limit.h"
 #include "server/member.h"
 
 namespace keel::server {
@@ -26,8 +28,13 @@ constexpr uint64_t kReadyRetryUs = 100'000;
 constexpr auto kStopTimeout = std::chrono::seconds(20);
 
 uint64_t MemoryBytes() {
-  return static_cast<uint64_t>(::sysconf(_SC_PHYS_PAGES)) *
-         static_cast<uint64_t>(::sysconf(_SC_PAGESIZE));
+  std::string cgroups;
+  std::ifstream file("/proc/self/cgroup");
+  std::getline(file, cgroups, '\0');
+  return MemoryLimitBytes(
+      {.machine_bytes = static_cast<uint64_t>(::sysconf(_SC_PHYS_PAGES) * ::sysconf(_SC_PAGESIZE)),
+       .cgroups = cgroups,
+       .root = "/sys/fs/cgroup"});
 }
 
 api::ServiceOptions ServiceOptionsOf(const Config& config, AuditFile* audit) {
@@ -84,7 +91,8 @@ net::ServerOptions Member::ServerOptions(const net::Address& address) {
   options.connections_max = std::max<size_t>(
       config_.connections_max / (config_.client_addresses.size() + config_.http_addresses.size()),
       1);
-  options.held_bytes_max = std::max(options.held_bytes_max, MemoryBytes() / 4) /
+  const uint64_t memory_bytes = MemoryBytes();
+  options.held_bytes_max = std::clamp(options.held_bytes_max, memory_bytes / 4, memory_bytes / 2) /
                            (config_.client_addresses.size() + config_.http_addresses.size());
   options.tls = ClientTls();
   options.tls.handshakes_max = std::clamp<size_t>(config_.connections_max / 10, 10, 1'000);

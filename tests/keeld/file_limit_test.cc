@@ -1,7 +1,11 @@
 #include "server/file_limit.h"
 
 #include <gtest/gtest.h>
+
 #include <sys/resource.h>
+#include <cstdlib>
+#include <filesystem>
+#include <fstream>
 
 #include <algorithm>
 #include <fstream>
@@ -9,6 +13,21 @@
 
 namespace keel::server {
 namespace {
+
+TEST(MemoryLimit, IsTheLowestOfTheMachineAndAllControlGroups) {
+  std::string root = testing::TempDir() + "keel-cgroup-XXXXXX";
+  ASSERT_NE(::mkdtemp(root.data()), nullptr);
+  std::filesystem::create_directories(root + "/pods/keel");
+  std::filesystem::create_directories(root + "/memory");
+  std::ofstream(root + "/pods/keel/memory.max") << "max\n";
+  std::ofstream(root + "/pods/memory.max") << "500\n";
+  std::ofstream(root + "/memory/memory.limit_in_bytes") << "300\n";
+  EXPECT_EQ(MemoryLimitBytes({1000, "0::/pods/keel\n", root}), 500u);
+  EXPECT_EQ(MemoryLimitBytes({400, "0::/pods/keel\n", root}), 400u);
+  EXPECT_EQ(MemoryLimitBytes({1000, "5:cpu:/\n4:memory:/hidden\n0::/\n", root}), 300u);
+  EXPECT_EQ(MemoryLimitBytes({1000, "0::/\n", root}), 1000u);
+  std::filesystem::remove_all(root);
+}
 
 TEST(FileLimit, ReservesFilesForTheStateTheLogAndThePeers) {
   EXPECT_EQ(ConnectionsMax(1'000'000, 20'000), 20'000u);

@@ -112,8 +112,9 @@ DEFINE_string(
 DEFINE_uint64(auth_token_ttl, 300,
               "Security: Seconds after its last use for which a simple token is valid.");
 DEFINE_validator(auth_token_ttl, IsPositive);
-DEFINE_uint64(bcrypt_cost, 0,
-              "Security: Hash new passwords with bcrypt at this cost, 4 to 31; 0 uses yescrypt.");
+DEFINE_uint64(bcrypt_cost, 10,
+              "Security: Cost of bcrypt for new passwords, 4 to 31; 0 uses yescrypt, which etcd "
+              "cannot verify.");
 DEFINE_validator(bcrypt_cost, IsBcryptCost);
 DEFINE_bool(enable_grpc_gateway, true, "Security: Serve the API as JSON over HTTP under /v3/ too.");
 DEFINE_string(

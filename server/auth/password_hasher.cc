@@ -15,7 +15,10 @@ namespace {
 
 // Passwords of unknown users are checked against this value. That takes as long as a real check, so
 // the duration does not reveal which users exist.
-constexpr const char* kDummyHash = "$y$j9T$F5Jx5fExrKuPp53xLKQ..1$";
+constexpr const char* kDummyHash = "$2b$10$F5Jx5fExrKuPp53xLKQ..e";
+constexpr const char* kYescrypt = "$y$";
+// bcrypt would ignore the rest of a longer password.
+constexpr size_t kBcryptBytesMax = 72;
 
 // Returns the hash of `password` according to `setting`, or an empty text on failure. crypt_data is
 // too large for the stack, and it is erased because it contains secrets.
@@ -45,8 +48,9 @@ Result<std::string> PasswordHasher::HashNow(const std::string& password) const {
   }
   char setting[CRYPT_GENSALT_OUTPUT_SIZE];
   // Without random bytes from the caller, libxcrypt gets the salt from the system.
-  if (crypt_gensalt_rn(options_.method.c_str(), options_.cost, nullptr, 0, setting,
-                       sizeof(setting)) == nullptr) {
+  const bool is_long = password.size() > kBcryptBytesMax;
+  if (crypt_gensalt_rn(is_long ? kYescrypt : options_.method.c_str(), is_long ? 0 : options_.cost,
+                       nullptr, 0, setting, sizeof(setting)) == nullptr) {
     return Internal("libxcrypt cannot create a salt for the method " + options_.method);
   }
   std::string hash = Crypt(password, setting);

@@ -1,11 +1,12 @@
 // Hashes and checks passwords with libxcrypt. This is slow on purpose, so it runs on an executor of
 // its own and never on one that others wait for.
 //
-// New hashes use yescrypt by default, each with its own salt; Verify accepts every method that
-// libxcrypt supports, bcrypt among them. The hasher remembers correct passwords as keyed checksums
-// in bounded memory, so that a client that logs in for every request does not need a new hash each
-// time. A new password has a new hash, which makes the old entry useless. The executor outlives the
-// hasher, and the hasher outlives the tasks that it has posted. Any thread may use it.
+// Each hash has its own salt. Passwords that are too long for bcrypt always use yescrypt. Verify
+// accepts every method that libxcrypt supports, bcrypt among them. The hasher remembers correct
+// passwords as keyed checksums in bounded memory, so that a client that logs in for every request
+// does not need a new hash each time. A new password has a new hash, which makes the old entry
+// useless. The executor outlives the hasher, and the hasher outlives the tasks that it has posted.
+// Any thread may use it.
 #pragma once
 
 #include <functional>

@@ -79,6 +79,13 @@ TEST_F(PasswordHasherTest, RefusesAPasswordThatIsTooLong) {
   EXPECT_EQ(hasher_.HashNow(std::string(512, 'p')).status().code(), Code::kInvalidArgument);
 }
 
+TEST_F(PasswordHasherTest, TheEndOfAPasswordCountsBeyondTheLimitOfBcrypt) {
+  const std::string begin(72, 'p');
+  const std::string hash = hasher_.HashNow(begin + "a").value();
+  EXPECT_TRUE(PasswordHasher::VerifyNow({.password = begin + "a", .hash = hash}));
+  EXPECT_FALSE(PasswordHasher::VerifyNow({.password = begin + "b", .hash = hash}));
+}
+
 TEST_F(PasswordHasherTest, RefusesPasswordsWithAZeroByte) {
   EXPECT_FALSE(hasher_.HashNow(std::string("a\0b", 3)).ok());
 }

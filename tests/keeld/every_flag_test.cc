@@ -40,7 +40,7 @@ const Example kExamples[] = {
     {"max-learners", "0", "-1"},
     {"auth-token", "simple", "jwt"},
     {"auth-token-ttl", "1", "0"},
-    {"bcrypt-cost", "10", "3"},
+    {"bcrypt-cost", "12", "3"},
     {"enable-grpc-gateway", "false", "maybe"},
     {"cors", "*"},
     {"host-whitelist", "localhost"},

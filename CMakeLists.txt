@@ -18,6 +18,6 @@ foreach(folder base api raft wal kv net backup encryption server client tools te
 endforeach()
 
 # These libraries spend their time in OpenSSL, in LevelDB, on the disk or in copying bytes.
-foreach(target backup backup_mutants restore archiver archiver_mutants base_fs grpc_api peer_api net_tls waldump_lib)
+foreach(target backup backup_mutants etcd_files restore etcd_restore archiver archiver_mutants base_fs grpc_api peer_api net_tls waldump_lib)
   keel_optimise(${target} -O1)
 endforeach()

@@ -65,6 +65,7 @@ keel_protos(api DEPS grpc_api PROTOS
   authpb/auth.proto
   etcdserverpb/auth.proto
   etcdserverpb/cluster.proto
+  etcdserverpb/files.proto
   etcdserverpb/header.proto
   etcdserverpb/kv.proto
   etcdserverpb/lease.proto
@@ -73,6 +74,7 @@ keel_protos(api DEPS grpc_api PROTOS
   keel/http.proto
   keel/metrics.proto
   keel/session.proto
+  keel/standby.proto
   mvccpb/kv.proto
   v3electionpb/v3election.proto
   v3lockpb/v3lock.proto)

@@ -3,4 +3,9 @@
 find_package(OpenSSL REQUIRED)
 find_library(KEEL_ZSTD zstd REQUIRED)
 file(GLOB_RECURSE sources RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS *.cc)
+set(etcd_sources ${sources})
+list(FILTER etcd_sources INCLUDE REGEX "^etcd/")
+list(FILTER sources EXCLUDE REGEX "^etcd/")
 keel_library(backup DEPS base kv LINKS OpenSSL::Crypto ${KEEL_ZSTD} SOURCES ${sources} MUTANTS)
+# etcd's files need Protobuf.
+keel_library(etcd_files DEPS base kv backup api SOURCES ${etcd_sources} MUTANTS)

@@ -83,8 +83,6 @@ bool StateCheck::AddData(const std::string& key, std::string_view value) {
   } else if (newer_.version > 1 &&
              (newer_.create != record.create || newer_.version != record.version + 1)) {
     return false;
-  } else if (newer_.version <= 1) {
-    return false;
   }
   newer_ = {.deleted = record.deleted, .create = record.create, .version = record.version};
   newest_ = std::max(newest_, revision);

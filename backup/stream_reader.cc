@@ -15,9 +15,6 @@ namespace keel::backup {
 namespace {
 
 constexpr size_t kReadBytes = size_t{1} << 20;
-// A bbolt meta page begins with a page number and the flags 4, followed by its magic number.
-constexpr size_t kBoltMagicOffset = 16;
-constexpr std::string_view kBoltMagic = "\xed\xda\x0c\xed";
 
 // Returns at most `size` bytes, and fewer at the end of the file.
 Result<std::string> ReadAt(const ReadableFile& file, uint64_t offset, size_t size) {
@@ -29,10 +26,6 @@ Result<std::string> ReadAt(const ReadableFile& file, uint64_t offset, size_t siz
 }
 
 }  // namespace
-
-bool IsBoltFile(std::string_view begin) {
-  return begin.size() > kBoltMagicOffset && begin.substr(kBoltMagicOffset).starts_with(kBoltMagic);
-}
 
 Result<std::unique_ptr<ChunkSource>> OpenSnapshotFile(const OpenOptions& options) {
   std::string begin;
@@ -53,15 +46,6 @@ Result<std::unique_ptr<StreamReader>> StreamReader::Open(const OpenOptions& opti
   std::unique_ptr<StreamReader> reader(new StreamReader(options));
   KEEL_ASSIGN_OR_RETURN(reader->file_,
                         options.files->OpenReadable(options.path, AccessPattern::kSequential));
-  KEEL_ASSIGN_OR_RETURN(const std::string begin, ReadAt(*reader->file_, 0, kReadBytes));
-  if (IsBoltFile(begin)) {
-    return Unimplemented(
-        options.path +
-        ": this is a file of etcd (a bbolt database), not a snapshot of Keel. To move its keys, "
-        "run `keelctl --endpoints=ETCD export --output=keys.jsonl` against an etcd that serves "
-        "them (`etcdutl snapshot restore` makes its data directory of this file), then `keelctl "
-        "--endpoints=KEEL import keys.jsonl`");
-  }
   KEEL_RETURN_IF_ERROR(reader->LookThrough());
   // A stream is never encrypted.
   KEEL_RETURN_IF_ERROR(OpenCipher({.file = options.path, .key = options.key}).status());

@@ -1,5 +1,5 @@
-// Reads a stream of Maintenance.Snapshot that one of etcd's clients has saved as a file, without
-// Keel's header.
+// Reads a file that one of etcd's clients has saved from an early version of Keel, which sent its
+// chunks instead of a database of etcd.
 //
 // Open reads the whole file once, for its checksum and its compacted revision. Next reads it again,
 // chunk by chunk. One thread at a time uses the reader.
@@ -13,12 +13,8 @@
 
 namespace keel::backup {
 
-// Returns whether a file or stream that begins with these bytes is a database of etcd (bbolt).
-[[nodiscard]] bool IsBoltFile(std::string_view begin);
-
 class StreamReader final : public ChunkSource {
  public:
-  // Returns UNIMPLEMENTED for a snapshot that etcd has written.
   [[nodiscard]] static Result<std::unique_ptr<StreamReader>> Open(const OpenOptions& options);
 
   Result<std::string> Next() override;

@@ -1,5 +1,7 @@
 #include "base/checksum.h"
 
+#include <array>
+
 #include <xxhash.h>
 // Where the library has this header, its functions use the widest vector instructions of the CPU.
 // The checksums are the same.
@@ -10,6 +12,22 @@
 #include "base/check.h"
 
 namespace keel {
+
+uint32_t Crc32c(std::string_view bytes, uint32_t before) {
+  static constexpr std::array<uint32_t, 256> kTable = [] {
+    std::array<uint32_t, 256> table{};
+    for (uint32_t i = 0; i < table.size(); ++i) {
+      uint32_t crc = i;
+      for (int bit = 0; bit < 8; ++bit) crc = (crc >> 1) ^ ((crc & 1) != 0 ? 0x82f63b78u : 0u);
+      table[i] = crc;
+    }
+    return table;
+  }();
+  uint32_t crc = ~before;
+  for (const char c : bytes)
+    crc = kTable[(crc ^ static_cast<unsigned char>(c)) & 0xff] ^ (crc >> 8);
+  return ~crc;
+}
 
 uint64_t Checksum(std::string_view bytes, uint64_t seed) {
   return XXH3_64bits_withSeed(bytes.data(), bytes.size(), seed);

@@ -13,6 +13,10 @@ struct XXH3_state_s;
 
 namespace keel {
 
+// Returns the CRC-32C that the files of LevelDB and etcd use. `before` is that of the earlier
+// bytes.
+[[nodiscard]] uint32_t Crc32c(std::string_view bytes, uint32_t before = 0);
+
 [[nodiscard]] uint64_t Checksum(std::string_view bytes, uint64_t seed = 0);
 [[nodiscard]] uint32_t Checksum32(std::string_view bytes, uint64_t seed = 0);
 

@@ -140,6 +140,15 @@ groups:
             {{ $labels.instance }} has raised the alarm CORRUPT, so writes fail. Compare the members
             (etcdctl endpoint hashkv), replace those that differ from the majority, then run:
             etcdctl alarm disarm.
+      - alert: KeelStandbyBehind
+        expr: (keel_clock_seconds - keel_standby_complete_time_seconds > 60) and keel_standby == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: >-
+            The standby {{ $labels.instance }} is more than a minute behind its source. Check that
+            keelctl standby follow is running, and read its messages.
       - alert: KeelArchiveBehind
         expr: keel_archive_alarm == 1
         for: 1m

@@ -290,6 +290,30 @@ tests:
                 bad has raised the alarm CORRUPT, so writes fail. Compare the members (etcdctl
                 endpoint hashkv), replace those that differ from the majority, then run: etcdctl
                 alarm disarm.
+  - name: KeelStandbyBehind
+    interval: 1m
+    input_series:
+      - {series: 'keel_clock_seconds{job="keel", instance="bad"}', values: 1000+60x30}
+      - {series: 'keel_standby_complete_time_seconds{job="keel", instance="bad"}', values: 999x30}
+      - {series: 'keel_standby{job="keel", instance="bad"}', values: 1x30}
+      - {series: 'keel_clock_seconds{job="keel", instance="good"}', values: 1000+60x30}
+      - {series: 'keel_standby_complete_time_seconds{job="keel", instance="good"}', values: 999+60x30}
+      - {series: 'keel_standby{job="keel", instance="good"}', values: 1x30}
+      - {series: 'keel_clock_seconds{job="keel", instance="primary"}', values: 1000+60x30}
+      - {series: 'keel_standby_complete_time_seconds{job="keel", instance="primary"}', values: 0x30}
+      - {series: 'keel_standby{job="keel", instance="primary"}', values: 0x30}
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: KeelStandbyBehind
+        exp_alerts:
+          - exp_labels:
+              severity: warning
+              job: keel
+              instance: bad
+            exp_annotations:
+              summary: >-
+                The standby bad is more than a minute behind its source. Check that keelctl standby
+                follow is running, and read its messages.
   - name: KeelArchiveBehind
     interval: 1m
     input_series:

@@ -75,7 +75,10 @@ ensure_packages() {
     done
   done
   ((${#missing[@]} == 0)) || install_packages "${missing[@]}"
-  if [[ " $* " == *" conformance "* ]]; then unpack prometheus usr/bin/promtool; fi
+  if [[ " $* " == *" conformance "* ]]; then
+    unpack prometheus usr/bin/promtool
+    unpack etcd-server usr/bin/etcd
+  fi
   if [[ " $* " == *" shop "* ]]; then
     unpack prometheus usr/bin/prometheus
     unpack haproxy usr/sbin/haproxy

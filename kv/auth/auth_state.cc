@@ -99,6 +99,10 @@ KvError AuthState::Apply(const AuthOp& op, StoreState* state, const Layout& layo
 KvError AuthState::Change(const AuthOp& op, StoreState* state) {
   revision_ = state->auth_revision.Next();
   if (op.action == AuthAction::kEnable) return Enable(op, state);
+  if (op.action == AuthAction::kSetTokenKey) {
+    if (token_key_.empty()) token_key_ = op.secret;
+    return KvError::kNone;
+  }
   if (op.action == AuthAction::kDisable && !state->auth_enabled) return KvError::kNone;
   const KvError refused = ChangeRecords(op, state);
   if (refused == KvError::kNone) state->auth_revision = revision_;
@@ -118,6 +122,7 @@ KvError AuthState::Enable(const AuthOp& op, StoreState* state) {
 KvError AuthState::ChangeRecords(const AuthOp& op, StoreState* state) {
   switch (op.action) {
     case AuthAction::kEnable:
+    case AuthAction::kSetTokenKey:
       break;
     case AuthAction::kDisable:
       state->auth_enabled = false;
@@ -227,8 +232,8 @@ void AuthState::SaveUser(const std::string& name, const Layout& layout, WriteBat
 }
 
 void AuthState::Save(const AuthOp& op, const Layout& layout, WriteBatch* batch) const {
-  if (op.action == AuthAction::kEnable) {
-    batch->Put(layout.NameKey(Family::kAuth, std::string(kTokenKeyName)), token_key_);
+  if (op.action == AuthAction::kEnable || op.action == AuthAction::kSetTokenKey) {
+    return batch->Put(layout.NameKey(Family::kAuth, std::string(kTokenKeyName)), token_key_);
   }
   const bool of_role = op.action >= AuthAction::kRoleAdd;
   if (!of_role && op.action >= AuthAction::kUserAdd) SaveUser(op.user, layout, batch);
@@ -241,6 +246,60 @@ void AuthState::Save(const AuthOp& op, const Layout& layout, WriteBatch* batch) 
   }
   batch->Delete(key);
   for (const auto& [name, user] : users_) SaveUser(name, layout, batch);
+}
+
+std::optional<AuthState> AuthState::MakeSuccessor(const CopiedAuth& copy) const {
+  std::optional<AuthState> next(std::in_place);
+  StoreState numbers;
+  for (const AuthOp& op : copy.ops) {
+    if (next->Change(op, &numbers) != KvError::kNone) return std::nullopt;
+  }
+  next->enabled_ = numbers.auth_enabled;
+  next->revision_ = copy.revision;
+  next->token_key_ = token_key_;
+  for (auto& [name, user] : next->users_) {
+    const auto old = users_.find(name);
+    const bool is_same = old != users_.end() && old->second.password_hash == user.password_hash;
+    user.credentials_since =
+        is_same ? std::min(old->second.credentials_since, copy.revision) : copy.revision;
+  }
+  return next;
+}
+
+CopiedAuth AuthState::Copy() const {
+  CopiedAuth copy{.revision = revision_};
+  for (const auto& [name, role] : roles_) {
+    copy.ops.push_back({.action = AuthAction::kRoleAdd, .role = name});
+    for (const Permission& permission : role.permissions) {
+      copy.ops.push_back(
+          {.action = AuthAction::kRoleGrantPermission, .role = name, .permission = permission});
+    }
+  }
+  for (const auto& [name, user] : users_) {
+    copy.ops.push_back(
+        {.action = AuthAction::kUserAdd, .user = name, .secret = user.password_hash});
+    for (const std::string& role : user.roles) {
+      copy.ops.push_back({.action = AuthAction::kUserGrantRole, .user = name, .role = role});
+    }
+  }
+  if (enabled_) copy.ops.push_back({.action = AuthAction::kEnable});
+  return copy;
+}
+
+void AuthState::SaveOver(const AuthState& old, StoreState* state, const Layout& layout,
+                         WriteBatch* batch) const {
+  state->auth_enabled = enabled_;
+  state->auth_revision = revision_;
+  for (const auto& [name, user] : old.users_) {
+    if (!users_.contains(name)) SaveUser(name, layout, batch);
+  }
+  for (const auto& [name, user] : users_) SaveUser(name, layout, batch);
+  for (const auto& [name, role] : old.roles_) {
+    if (!roles_.contains(name)) batch->Delete(layout.NameKey(Family::kAuth, RoleName(name)));
+  }
+  for (const auto& [name, role] : roles_) {
+    batch->Put(layout.NameKey(Family::kAuth, RoleName(name)), EncodeRole(role));
+  }
 }
 
 KvError AuthState::CheckUser(const Origin& origin) const {

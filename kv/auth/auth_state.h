@@ -12,6 +12,7 @@
 #pragma once
 
 #include <map>
+#include <optional>
 #include <set>
 #include <string>
 #include <string_view>
@@ -55,6 +56,14 @@ class AuthState {
   // Applies a change and adds the changed records to the batch. A refused change has no effect.
   [[nodiscard]] KvError Apply(const AuthOp& op, StoreState* state, const Layout& layout,
                               WriteBatch* batch);
+
+  // Returns the users and roles of another cluster as the state that follows this one, or nothing
+  // if they are invalid. Tokens stay valid for users whose password is the same.
+  [[nodiscard]] std::optional<AuthState> MakeSuccessor(const CopiedAuth& copy) const;
+  [[nodiscard]] CopiedAuth Copy() const;
+  // Replaces the records of `old` by those of this state, and updates *state.
+  void SaveOver(const AuthState& old, StoreState* state, const Layout& layout,
+                WriteBatch* batch) const;
 
   // Each check returns kNone if auth is off or the request comes from the cluster itself.
   // Returns an error unless the origin names a user whose credentials are still valid.

@@ -18,8 +18,7 @@ void LeaseTable::Remove(LeaseId id, const Layout& layout, WriteBatch* batch) {
   batch->Delete(layout.NumberKey(Family::kLeases, id.value()));
 }
 
-Status LeaseTable::Load(Engine* engine, const Layout& layout) {
-  const auto iterator = engine->Iterate({});
+Status LeaseTable::Load(EngineIterator* iterator, const Layout& layout) {
   const std::string family = layout.Prefix(Family::kLeases);
   for (iterator->Seek(family); iterator->Valid() && iterator->key().starts_with(family);
        iterator->Next()) {

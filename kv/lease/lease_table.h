@@ -29,7 +29,7 @@ class LeaseTable {
   void Set(LeaseId id, const Lease& lease, const Layout& layout, WriteBatch* batch);
   void Remove(LeaseId id, const Layout& layout, WriteBatch* batch);
 
-  Status Load(Engine* engine, const Layout& layout);
+  Status Load(EngineIterator* iterator, const Layout& layout);
 
  private:
   std::map<LeaseId, Lease> leases_;

@@ -1,5 +1,6 @@
 #include "kv/mvcc/command.h"
 
+#include "base/checksum.h"
 #include "kv/mvcc/codec.h"
 
 namespace keel::kv {
@@ -134,12 +135,48 @@ void Visit(Codec& a, Is<ArchiveMarkOp> auto& v) {
 
 template <class Codec>
 void Visit(Codec& a, Is<AuthOp> auto& v) {
-  a.Limited(v.action, AuthAction::kRoleRevokePermission);
+  a.Limited(v.action, AuthAction::kSetTokenKey);
   a(v.user);
   a(v.role);
   a(v.secret);
   a.Limited(v.permission.kind, PermissionKind::kReadWrite);
   Visit(a, v.permission.keys);
+}
+
+template <class Codec>
+void Visit(Codec& a, Is<CopyOp> auto& v) {
+  a(v.part);
+  a(v.parts);
+  a(v.checksum);
+  a(v.bytes);
+}
+
+template <class Codec>
+void Visit(Codec& a, Is<PromoteOp> auto& v) {
+  a(v.bump_revision);
+}
+
+template <class Codec>
+void Visit(Codec& a, Is<CopiedLease> auto& v) {
+  a(v.id);
+  a(v.ttl_s);
+  a(v.remaining_s);
+}
+
+template <class Codec>
+void Visit(Codec& a, Is<SourceUpdate> auto& v) {
+  a(v.source_id);
+  a(v.after);
+  a(v.through);
+  a.Many(v.changes);
+  a.Many(v.leases);
+  a(v.has_all_leases);
+  a(v.auth.revision);
+  a.Many(v.auth.ops);
+  a(v.is_loading);
+  a(v.compacted);
+  a(v.source_revision);
+  a(v.complete_at_ms);
 }
 
 namespace {
@@ -217,6 +254,30 @@ std::optional<Command> DecodeCommand(std::string_view bytes) {
   decoder.OneOf(command->operation);
   if (!decoder.Finished()) return std::nullopt;
   return command;
+}
+
+std::vector<CopyOp> EncodeUpdate(const SourceUpdate& update, size_t part_bytes_max) {
+  std::string bytes(1, static_cast<char>(kCommandFormat));
+  Encoder encoder(&bytes);
+  Visit(encoder, update);
+  const uint64_t checksum = Checksum(bytes);
+  std::vector<CopyOp> parts((bytes.size() - 1) / part_bytes_max + 1);
+  for (size_t i = 0; i < parts.size(); ++i) {
+    parts[i] = {.part = i,
+                .parts = parts.size(),
+                .checksum = checksum,
+                .bytes = bytes.substr(i * part_bytes_max, part_bytes_max)};
+  }
+  return parts;
+}
+
+std::optional<SourceUpdate> DecodeUpdate(std::string_view bytes) {
+  if (!bytes.starts_with(static_cast<char>(kCommandFormat))) return std::nullopt;
+  std::optional<SourceUpdate> update(std::in_place);
+  Decoder decoder(bytes.substr(1));
+  Visit(decoder, *update);
+  if (!decoder.Finished()) return std::nullopt;
+  return update;
 }
 
 }  // namespace keel::kv

@@ -80,6 +80,8 @@ struct CompactOp {
 };
 
 // ---- leases ----
+inline constexpr uint64_t kLeaseTtlMax = 9'000'000'000;
+
 struct LeaseGrantOp {
   LeaseId id;  // chosen by the server that proposes the grant
   uint64_t ttl_s = 0;
@@ -163,22 +165,70 @@ enum class AuthAction : uint8_t {
   kRoleDelete = 8,
   kRoleGrantPermission = 9,
   kRoleRevokePermission = 10,
+  // Sets the key for tokens if there is none. Users that were copied from elsewhere come without
+  // it.
+  kSetTokenKey = 11,
 };
 struct AuthOp {
   AuthAction action = AuthAction::kEnable;
   std::string user;
   std::string role;
   // For a user: the hash of the password in libxcrypt's format, or empty if the user may log in
-  // only by certificate. For kEnable: a random key with which members sign tokens.
+  // only by certificate. For kEnable and kSetTokenKey: a random key with which members sign tokens.
   std::string secret;
   Permission permission;
   friend bool operator==(const AuthOp&, const AuthOp&) = default;
 };
 
+// ---- a standby: see standby.h ----
+struct CopiedLease {
+  LeaseId id;
+  uint64_t ttl_s = 0;
+  uint64_t remaining_s = 0;  // 0: the whole TTL
+};
+
+struct CopiedAuth {
+  Revision revision;
+  std::vector<AuthOp> ops;  // they create the users and roles from nothing
+};
+
+// Brings a standby from one revision of its source to a later one, or to the same.
+struct SourceUpdate {
+  uint64_t source_id = 0;  // the id of the source cluster
+  Revision after;          // the standby must be at this revision
+  Revision through;        // its revision afterwards
+  // Whole revisions in ascending order. Version 0 stands for a deletion.
+  std::vector<KeyValue> changes;
+  std::vector<CopiedLease> leases;
+  bool has_all_leases = false;  // the standby drops other leases, once they have no keys
+  CopiedAuth auth;              // ignored if its revision is none or old
+  // True while the first copy is incomplete. It lacks the history up to `compacted`.
+  bool is_loading = false;
+  Revision compacted;
+  Revision source_revision;  // the newest revision of the source that the sender knows
+  // The update completes all writes that the source acknowledged before this time; 0: unknown.
+  uint64_t complete_at_ms = 0;
+};
+
+// A part of an encoded SourceUpdate, which may be larger than a log entry. The last part applies
+// it.
+struct CopyOp {
+  uint64_t part = 0;
+  uint64_t parts = 1;
+  uint64_t checksum = 0;  // of all parts
+  std::string bytes;
+  friend bool operator==(const CopyOp&, const CopyOp&) = default;
+};
+
+struct PromoteOp {
+  uint64_t bump_revision = 0;  // unless it is 0, the history is marked as compacted too
+  friend bool operator==(const PromoteOp&, const PromoteOp&) = default;
+};
+
 // ---- the complete command ----
 using Operation = std::variant<PutOp, DeleteRangeOp, TxnOp, CompactOp, LeaseGrantOp, LeaseRevokeOp,
                                LeaseCheckpointOp, SessionOpenOp, SessionCloseOp, AlarmOp,
-                               LiveQuotaOp, AuthOp, ArchiveMarkOp>;
+                               LiveQuotaOp, AuthOp, ArchiveMarkOp, CopyOp, PromoteOp>;
 
 // Names the sender of a command. Without a session, a command that is sent twice may take effect
 // twice.
@@ -209,5 +259,9 @@ inline constexpr int kNestingMax = 16;
 [[nodiscard]] std::string EncodeClusterCommand(Operation operation);
 // Returns nothing if the bytes are no valid command or have an unknown format.
 [[nodiscard]] std::optional<Command> DecodeCommand(std::string_view bytes);
+
+// Encodes the update, and cuts it into parts of at most `part_bytes_max`.
+[[nodiscard]] std::vector<CopyOp> EncodeUpdate(const SourceUpdate& update, size_t part_bytes_max);
+[[nodiscard]] std::optional<SourceUpdate> DecodeUpdate(std::string_view bytes);
 
 }  // namespace keel::kv

@@ -52,7 +52,14 @@ namespace keel::kv {
   X(kPermissionDenied, 51, kPermissionDenied, "permission denied")                                \
   X(kAuthOldRevision, 52, kInvalidArgument, "revision of auth store is old")                      \
   X(kInvalidAuthManagement, 53, kInvalidArgument, "invalid auth management")                      \
-  X(kTooManyPrefixRules, 60, kResourceExhausted, "too many prefix rules")
+  X(kTooManyPrefixRules, 60, kResourceExhausted, "too many prefix rules")                         \
+  X(kStandby, 70, kFailedPrecondition,                                                            \
+    "this cluster is a standby: write to its source, or promote it")                              \
+  X(kNotStandby, 71, kFailedPrecondition, "this cluster is not a standby")                        \
+  X(kStandbyIsLoading, 72, kFailedPrecondition, "the standby has no complete copy yet")           \
+  X(kStandbyHasMoved, 73, kAborted, "the standby is at another revision than the update")         \
+  X(kOtherSource, 74, kFailedPrecondition, "this cluster is a standby of another source")         \
+  X(kUpdateDoesNotFit, 75, kDataLoss, "the source's changes contradict the standby's data")
 
 enum class KvError : uint8_t {
 #define KEEL_KV_ERROR_NAME(name, number, code, text) name = number,

@@ -96,7 +96,8 @@ void KeyBlocks::Update(std::span<const std::shared_ptr<const RevisionEvents>> re
   std::vector<std::pair<const Event*, Blocks::iterator>> changes;
   for (const auto& revision : revisions) {
     for (const Event& event : revision->events) {
-      if (!event.previous.IsNone() && event.kind == EventKind::kPut) continue;
+      // Neither an update nor the copy of a deletion without an earlier version changes a count.
+      if (event.previous.IsNone() != (event.kind == EventKind::kPut)) continue;
       changes.emplace_back(&event, BlockOf(event.kv.key));
       changes.back().second->second.Prefetch(event.kv.key);
     }
@@ -250,6 +251,9 @@ class KeyBlocks::Reader {
       DataRecord record;
       if (!DecodeData(iterator_->value(), &record)) return UndecodableRecord(iterator_->key());
       if (read == 0) key->is_live = !record.deleted;
+      // A copy from etcd may have replaced this key by a new one, without a deletion between them.
+      if (read > 0 && changes_.back().second && !record.deleted)
+        changes_.emplace_back(at.Next(), false);
       const Revision changed = record.deleted ? *mod : record.create;
       if (read == kChangesPerKeyMax) key->base = std::max(key->base, changed);
       if (changed <= key->base) break;

@@ -19,6 +19,11 @@ void LeaseApplier::Set(LeaseId id, const Lease& lease) {
   NotifyLeaseChange(id);
 }
 
+void LeaseApplier::Remove(LeaseId id) {
+  parts_.leases->Remove(id, *parts_.layout, &parts_.pending->batch());
+  NotifyLeaseChange(id);
+}
+
 Outcome LeaseApplier::Grant(const LeaseGrantOp& op) {
   if (parts_.is_full) return {.error = KvError::kNoSpace};
   if (parts_.leases->Contains(op.id)) return {.error = KvError::kLeaseExists};
@@ -43,8 +48,7 @@ Result<KvError> LeaseApplier::Revoke(const LeaseRevokeOp& op, Term term) {
       KEEL_ASSIGN_OR_RETURN(const bool deleted, parts_.pending->Delete(key));
       KEEL_CHECK(deleted) << "a missing key is attached to a lease";
     }
-    parts_.leases->Remove(id, *parts_.layout, &parts_.pending->batch());
-    NotifyLeaseChange(id);
+    Remove(id);
     if (parts_.counts != nullptr) parts_.counts->leases_revoked.Add();
     // The keys of each lease are deleted at a revision of their own, as if the leases had been
     // revoked separately.

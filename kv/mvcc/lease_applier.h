@@ -34,9 +34,11 @@ class LeaseApplier {
   // engine.
   [[nodiscard]] Result<KvError> Revoke(const LeaseRevokeOp& op, Term term);
   void Checkpoint(const LeaseCheckpointOp& op);
+  // These two check nothing. A lease that is removed must have no keys.
+  void Set(LeaseId id, const Lease& lease);
+  void Remove(LeaseId id);
 
  private:
-  void Set(LeaseId id, const Lease& lease);
   void NotifyLeaseChange(LeaseId id) const;
 
   const Parts parts_;

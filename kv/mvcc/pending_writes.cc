@@ -117,16 +117,19 @@ void PendingWrites::PutRecords(std::string_view key, const DataRecord& data,
 }
 
 Status PendingWrites::Put(PutOp&& op) {
+  KEEL_ASSIGN_OR_RETURN(const auto old, FindHead(op.key));
+  if (!old.has_value()) return PutVersion(std::move(op), old, parts_.state->revision.Next(), 1);
+  return PutVersion(std::move(op), old, old->create, old->version + 1);
+}
+
+Status PendingWrites::PutVersion(PutOp&& op, const std::optional<KeyMetadata>& old, Revision create,
+                                 uint64_t version) {
   std::string& key = op.key;
   std::string& value = op.value;
   const LeaseId lease = op.lease;
-  KEEL_ASSIGN_OR_RETURN(const auto old, FindHead(key));
   const Revision at = parts_.state->revision.Next();
-  KeyMetadata head{.mod = at,
-                   .create = old.has_value() ? old->create : at,
-                   .version = old.has_value() ? old->version + 1 : 1,
-                   .lease = lease,
-                   .value_bytes = value.size()};
+  KeyMetadata head{
+      .mod = at, .create = create, .version = version, .lease = lease, .value_bytes = value.size()};
   const Revision previous = old.has_value() ? old->mod : Revision();
   DataRecord data{.create = head.create, .version = head.version, .lease = lease, .sub = sub_};
   if (values_.Takes(value)) {
@@ -162,18 +165,43 @@ Status PendingWrites::Put(PutOp&& op) {
 Result<bool> PendingWrites::Delete(std::string_view key) {
   KEEL_ASSIGN_OR_RETURN(const auto old, FindHead(key));
   if (!old.has_value()) return false;
-  const Revision at = parts_.state->revision.Next();
-  PutRecords(key, {.deleted = true, .sub = sub_},
-             {.kind = EventKind::kDelete, .previous = old->mod, .key = key});
   if (!old->lease.IsNone()) batch_.Delete(parts_.layout->AttachedKey(old->lease, key));
   const uint64_t gone_bytes = key.size() + old->value_bytes;
   parts_.state->live_keys -= 1;
   parts_.state->live_bytes -= gone_bytes;
   parts_.quota->OnChange();
+  PutDeletion(key, old->mod);
+  return true;
+}
+
+void PendingWrites::PutDeletion(std::string_view key, Revision previous) {
+  const Revision at = parts_.state->revision.Next();
+  PutRecords(key, {.deleted = true, .sub = sub_},
+             {.kind = EventKind::kDelete, .previous = previous, .key = key});
   Record(std::nullopt, Event{.kind = EventKind::kDelete,
                              .kv = {.key = std::string(key), .value = {}, .create = {}, .mod = at},
-                             .previous = old->mod});
-  return true;
+                             .previous = previous});
+}
+
+void PendingWrites::SkipTo(Revision last) {
+  KEEL_CHECK(!changed() && last >= parts_.state->revision);
+  if (last == parts_.state->revision) return;
+  // These records count revisions one by one.
+  changes_.Flush(&batch_);
+  times_.Flush(*parts_.layout, parts_.state->revision, &batch_);
+  parts_.state->revision = last;
+}
+
+Status PendingWrites::Copy(KeyValue&& version) {
+  if (version.version == 0) {
+    KEEL_ASSIGN_OR_RETURN(const bool has_existed, Delete(version.key));
+    if (!has_existed) PutDeletion(version.key, Revision());
+    return {};
+  }
+  KEEL_ASSIGN_OR_RETURN(const auto old, FindHead(version.key));
+  return PutVersion(
+      {.key = std::move(version.key), .value = std::move(version.value), .lease = version.lease},
+      old, version.create, version.version);
 }
 
 // The cache gets the new metadata at once, while the key's bucket is in the processor's cache. This

@@ -64,6 +64,10 @@ class PendingWrites {
   Status Put(PutOp&& op);
   // Returns false if the key does not exist.
   [[nodiscard]] Result<bool> Delete(std::string_view key);
+  // For a standby: the next revision follows `last`, which is not below the current one.
+  void SkipTo(Revision last);
+  // For a standby: writes a version of the source, even if its earlier versions are compacted.
+  Status Copy(KeyValue&& version);
   [[nodiscard]] bool changed() const { return sub_ != 0; }
   // Returns the revision that reads of the current command see.
   [[nodiscard]] Revision revision() const {
@@ -99,6 +103,9 @@ class PendingWrites {
 
   [[nodiscard]] EngineIterator& iterator();
   [[nodiscard]] Result<std::optional<KeyMetadata>> SeekHead(std::string_view key);
+  Status PutVersion(PutOp&& op, const std::optional<KeyMetadata>& old, Revision create,
+                    uint64_t version);
+  void PutDeletion(std::string_view key, Revision previous);
   void Record(const std::optional<KeyMetadata>& head, Event event);
   // Writes the two records of a change: the key's data and the entry in the revision index.
   void PutRecords(std::string_view key, const DataRecord& data, const RevisionRecord& revision);

@@ -31,6 +31,7 @@ std::unique_ptr<EngineIterator> ReadView::Iterate(bool fill_cache) const {
 }
 
 KvError ReadView::CheckRevision(Revision at) const {
+  if (options_.is_loading) return KvError::kStandbyIsLoading;
   if (at > revision()) return KvError::kFutureRevision;
   return at < compacted() ? KvError::kCompacted : KvError::kNone;
 }

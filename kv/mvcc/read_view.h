@@ -33,6 +33,7 @@ class ReadView {
     uint64_t log_time_ms = 0;
     Revision revision;
     Revision compacted;
+    bool is_loading = false;  // the store is a standby with half of its first copy
     std::shared_ptr<const AuthState> auth;
     std::shared_ptr<const KeyBlocks> blocks;
     std::shared_ptr<KeyMetadataCache> heads;

@@ -31,7 +31,11 @@ void Decode(const LogEntry& entry, std::optional<Command>* command) {
 // Returns whether the command reads data from the engine that earlier commands of the batch may
 // have changed.
 bool NeedsEngine(const Command& command, bool auth_enabled) {
-  if (std::holds_alternative<LeaseRevokeOp>(command.operation)) return true;
+  if (std::holds_alternative<LeaseRevokeOp>(command.operation) ||
+      std::holds_alternative<CopyOp>(command.operation) ||
+      std::holds_alternative<PromoteOp>(command.operation)) {
+    return true;
+  }
   if (auth_enabled && ReadsAttachedKeys(command)) return true;
   const auto* txn = std::get_if<TxnOp>(&command.operation);
   return txn != nullptr && ReadsOldRevision(*txn);
@@ -57,7 +61,14 @@ Store::Store(StoreOptions options, const StoreState& state)
                 .heads = key_metadata_.get(),
                 .blocks = blocks_.get(),
                 .quota = &quota_,
-                .state = &state_}) {}
+                .state = &state_}),
+      standby_({.engine = options_.engine,
+                .layout = &layout_,
+                .pending = &pending_,
+                .store = &state_,
+                .quota = &quota_,
+                .leases = &leases_,
+                .auth = &auth_}) {}
 
 Result<std::unique_ptr<Store>> Store::Open(StoreOptions options) {
   const std::string key = Layout(options.group).NameKey(Family::kState, kStateName);
@@ -86,13 +97,14 @@ Status Store::Load() {
       (void)ParseRevisionKey(iterator->key(), &state_.revision, &sub);
     }
   }
-  KEEL_RETURN_IF_ERROR(leases_.Load(options_.engine, layout_));
+  KEEL_RETURN_IF_ERROR(leases_.Load(options_.engine->Iterate({}).get(), layout_));
   KEEL_RETURN_IF_ERROR(sessions_.Load(options_.engine, layout_));
   auto auth = std::make_shared<AuthState>();
   KEEL_RETURN_IF_ERROR(auth->Load(options_.engine, layout_, state_));
   auth_ = std::move(auth);
   KEEL_RETURN_IF_ERROR(quota_.Load(options_.engine, layout_));
   KEEL_RETURN_IF_ERROR(alarms_.Load(options_.engine, layout_));
+  KEEL_RETURN_IF_ERROR(standby_.Load());
   const std::string membership = layout_.NameKey(Family::kState, kMembershipName);
   KEEL_RETURN_IF_ERROR(options_.engine->Get(membership, &membership_).status());
   std::string archived;
@@ -113,6 +125,7 @@ ReadView Store::MakeView() const {
                    .log_time_ms = state_.log_time_ms,
                    .revision = state_.revision,
                    .compacted = state_.compacted,
+                   .is_loading = standby().has_value() && standby()->is_loading,
                    .auth = auth_,
                    .blocks = blocks_,
                    .heads = key_metadata_});
@@ -234,6 +247,9 @@ Result<Outcome> Store::CheckAndApply(const LogEntry& entry, Command* command) {
   if (alarms_.IsRaised(AlarmKind::kCorrupt) && !lowers_alarm) {
     return Outcome{.error = KvError::kCorrupt};
   }
+  if (standby().has_value() && !IsAllowedInStandby(*command)) {
+    return Outcome{.error = KvError::kStandby};
+  }
   const Origin& origin = command->origin;
   pending_.BeginCommand(entry.place, origin.IsCluster() ? std::string_view() : origin.user);
   Result<Outcome> outcome = ApplyOperation(entry, command);
@@ -267,17 +283,30 @@ Result<Outcome> Store::ApplyOperation(const LogEntry& entry, Command* command) {
   if (const auto* op = std::get_if<AuthOp>(&operation)) {
     return Outcome{.error = ChangeAuth(*op)};
   }
+  if (const auto* op = std::get_if<CopyOp>(&operation)) {
+    pending_.BeginCommand({}, {});  // the sender is not the author of these changes
+    KEEL_ASSIGN_OR_RETURN(const KvError refused, standby_.Copy(*op, MakeLeaseApplier(), IsFull()));
+    return Outcome{.error = refused};
+  }
+  if (const auto* op = std::get_if<PromoteOp>(&operation)) {
+    KEEL_ASSIGN_OR_RETURN(const KvError refused, standby_.Promote(*op));
+    return Outcome{.error = refused};
+  }
   return ApplyKeyOperation(&command->operation);
 }
 
+LeaseApplier Store::MakeLeaseApplier() {
+  return LeaseApplier({.pending = &pending_,
+                       .leases = &leases_,
+                       .engine = options_.engine,
+                       .layout = &layout_,
+                       .is_full = IsFull(),
+                       .counts = options_.counts,
+                       .on_lease = &options_.on_lease});
+}
+
 Result<Outcome> Store::ApplyLeaseOperation(const LogEntry& entry, const Operation& operation) {
-  LeaseApplier executor({.pending = &pending_,
-                         .leases = &leases_,
-                         .engine = options_.engine,
-                         .layout = &layout_,
-                         .is_full = IsFull(),
-                         .counts = options_.counts,
-                         .on_lease = &options_.on_lease});
+  LeaseApplier executor = MakeLeaseApplier();
   if (const auto* op = std::get_if<LeaseGrantOp>(&operation)) return executor.Grant(*op);
   if (const auto* op = std::get_if<LeaseRevokeOp>(&operation)) {
     KEEL_ASSIGN_OR_RETURN(const KvError refused, executor.Revoke(*op, entry.term));

@@ -34,6 +34,7 @@
 #include "kv/mvcc/outcome.h"
 #include "kv/mvcc/pending_writes.h"
 #include "kv/mvcc/read_view.h"
+#include "kv/mvcc/standby.h"
 #include "kv/mvcc/state.h"
 #include "kv/mvcc/value_collector.h"
 #include "kv/session/session_table.h"
@@ -92,6 +93,8 @@ class Store {
   [[nodiscard]] const AuthState& auth() const { return *auth_; }
   [[nodiscard]] const LiveQuota& quota() const { return quota_; }
   [[nodiscard]] const Alarms& alarms() const { return alarms_; }
+  [[nodiscard]] const std::optional<StandbyState>& standby() const { return standby_.state(); }
+  [[nodiscard]] bool IsNew() const { return standby_.IsStoreNew(); }
   // Returns whether an alarm or the quota for all keys stops growth. The quota's block ends
   // automatically after enough deletes.
   [[nodiscard]] bool IsFull() const {
@@ -133,6 +136,7 @@ class Store {
   void Publish();
 
   [[nodiscard]] SessionTable::Scope SessionScope();
+  [[nodiscard]] LeaseApplier MakeLeaseApplier();
   [[nodiscard]] ReadView MakeView() const;
 
   const StoreOptions options_;
@@ -150,6 +154,7 @@ class Store {
   std::string membership_;
   Index archived_;
   PendingWrites pending_;
+  Standby standby_;
   ValueCollector collector_{options_.engine, layout_};
 
   mutable std::mutex view_mutex_;

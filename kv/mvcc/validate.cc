@@ -13,8 +13,6 @@ namespace keel::kv {
 
 namespace {
 
-constexpr uint64_t kLeaseTtlMax = 9'000'000'000;
-
 KvError CheckPut(const PutOp& put) {
   if (put.key.empty()) return KvError::kEmptyKey;
   if (put.ignore_value && !put.value.empty()) return KvError::kValueProvided;

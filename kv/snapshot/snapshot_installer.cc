@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "base/mutant.h"
+#include "kv/mvcc/standby.h"
 #include "kv/mvcc/state.h"
 
 namespace keel::kv {
@@ -101,10 +102,18 @@ Status MakeRestored(Engine* engine, const RestoreOptions& options) {
   std::string bytes;
   KEEL_ASSIGN_OR_RETURN(const bool found, engine->Get(key, &bytes));
   if (found && !DecodeState(bytes, &state)) return DataLoss("the backup's state cannot be decoded");
+  Standby standby({.engine = engine, .layout = &layout});
+  KEEL_RETURN_IF_ERROR(standby.Load());
+  if (standby.state().has_value() && standby.state()->is_loading) {
+    return FailedPrecondition(
+        "at that moment the cluster was a standby with only a part of its first copy: restore a "
+        "later moment");
+  }
   WriteBatch batch;
   const auto iterator = engine->Iterate({});
-  for (const Family family : {Family::kSessions, Family::kOutcomes, Family::kChain}) {
-    const std::string prefix = layout.Prefix(family);
+  for (const std::string& prefix :
+       {layout.Prefix(Family::kSessions), layout.Prefix(Family::kOutcomes),
+        layout.Prefix(Family::kChain), layout.NameKey(Family::kState, kStandbyName)}) {
     for (iterator->Seek(prefix); iterator->Valid() && iterator->key().starts_with(prefix);
          iterator->Next()) {
       batch.Delete(iterator->key());

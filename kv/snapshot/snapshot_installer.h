@@ -71,7 +71,7 @@ struct RestoreOptions {
   // The new membership in the format of server/; empty if there is none yet.
   std::string membership;
 };
-// Deletes sessions, outcomes, alarms, the archive's mark and the old membership.
+// Deletes sessions, outcomes, alarms, the archive's mark, the old membership and a standby's state.
 Status MakeRestored(Engine* engine, const RestoreOptions& options);
 
 }  // namespace keel::kv

@@ -99,7 +99,7 @@ class WatchHub {
   WatchHub(const Options& options, Revision current);
 
   void Publish(std::span<const std::shared_ptr<const RevisionEvents>> revisions);
-  // Empties the ring after a snapshot has replaced the store.
+  // Empties the ring after a snapshot has replaced the store, or its revision has jumped.
   void Reset(Revision current);
 
   // The listener must outlive the watcher.

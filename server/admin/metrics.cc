@@ -92,6 +92,17 @@ void AddAlarms(const kv::Store& store, Page* page) {
   page->Add(name, store.alarms().IsRaised(kv::AlarmKind::kCorrupt) ? 1 : 0, {{"alarm", "CORRUPT"}});
 }
 
+void AddStandby(const kv::Store& store, Page* page) {
+  const std::optional<kv::StandbyState>& standby = store.standby();
+  page->Add({"keel_standby", "1 in a standby, otherwise 0."}, standby.has_value() ? 1 : 0);
+  const kv::StandbyState state = standby.value_or(kv::StandbyState());
+  page->Add({"keel_standby_complete_time_seconds",
+             "The standby has all writes that its source acknowledged before this time; 0: none."},
+            Of(state.complete_at_ms) / 1000);
+  page->Add({"keel_standby_source_revision", "The newest known revision of the standby's source."},
+            Of(state.source_revision.value()));
+}
+
 // Adds the hash of the state, so that Prometheus can compare the members. The hash changes rarely,
 // so members that are scraped one after the other usually show the hash of the same index. Only 32
 // bits are reported, because a number in Prometheus cannot hold more exactly.
@@ -376,6 +387,7 @@ void Metrics::AddFromApply(const node::StateMachine& machine, Page* page) const 
              "Index of the newest entry whose effect would survive a crash without the log."},
             Of(machine.durable().value()));
   AddAlarms(machine.store(), page);
+  AddStandby(machine.store(), page);
   AddHash(machine.store(), page);
 }
 

@@ -42,4 +42,7 @@ void AddElection(const std::shared_ptr<WatchDispatcher>& dispatcher, net::Method
 // the client sends it (docs/api.md).
 void AddSession(const CorePtr& core, net::MethodTable* methods);
 
+// keel.api.Standby: copies another cluster into this one, and promotes it (kv/mvcc/standby.h).
+void AddStandby(const CorePtr& core, net::MethodTable* methods);
+
 }  // namespace keel::api

@@ -208,12 +208,13 @@ class Passwords final : public std::enable_shared_from_this<Passwords> {
                                                      .host = attempt.Host(),
                                                      .key = attempt.Key(),
                                                      .reply = reply});
-    core_->Read(Core::Where::kTransport, [self = shared_from_this(),
-                                          login](const Result<ViewPtr>& view) {
-      if (!view.ok()) return login->reply.Fail(view.status());
-      if (!(*view)->auth().enabled()) return login->reply.Fail(StatusOf(ApiError::kAuthNotEnabled));
-      self->attempts_.Add(login->key, [passwords = self.get(), login] { passwords->Check(login); });
-    });
+    core_->Read(
+        Core::Where::kTransport, [self = shared_from_this(), login](const Result<ViewPtr>& view) {
+          if (!view.ok()) return login->reply.Fail(view.status());
+          if (!(*view)->auth().enabled())
+            return login->reply.Fail(StatusOf(ApiError::kAuthNotEnabled));
+          (*view)->auth().token_key().empty() ? self->MakeTokenKey(login) : self->Enqueue(login);
+        });
   }
 
  private:
@@ -226,6 +227,19 @@ class Passwords final : public std::enable_shared_from_this<Passwords> {
     auth::Tokens::Login token;
   };
   using LoginPtr = std::shared_ptr<Login>;
+
+  // Users that were copied from another cluster come without a key for tokens.
+  void MakeTokenKey(const LoginPtr& login) {
+    kv::AuthOp op{.action = kv::AuthAction::kSetTokenKey, .secret = auth::RandomSecret()};
+    core_->Propose({.origin = kv::Origin::OfCluster()}, {.operation = std::move(op)},
+                   [self = shared_from_this(), login](const Result<node::Applied>& applied) {
+                     applied.ok() ? self->Enqueue(login) : login->reply.Fail(applied.status());
+                   });
+  }
+
+  void Enqueue(const LoginPtr& login) {
+    attempts_.Add(login->key, [this, login] { Check(login); });
+  }
 
   void Check(const LoginPtr& login) {
     if (!limiter_.Begin(login->key, core_->clock().MonotonicMs())) {

@@ -16,7 +16,7 @@ namespace pb = etcdserverpb;
 
 namespace {
 
-constexpr int64_t kTtlMax = 9'000'000'000;
+constexpr auto kTtlMax = static_cast<int64_t>(kv::kLeaseTtlMax);
 
 kv::LeaseId IdOf(int64_t id) { return kv::LeaseId(static_cast<uint64_t>(id)); }
 

@@ -1,12 +1,10 @@
 // Maintenance.Snapshot: sends the complete state at one revision, while writes continue.
 //
-// The data is in Keel's snapshot format (docs/kv_layout.md), in blobs of 32 KiB, padded with zeros
-// to a multiple of 512 bytes. A last blob of 32 bytes is the SHA-256 hash of everything before it.
-// A client that requests chunks gets one chunk per message and no hash, since the chunks have their
-// own checksums. The data is read on an executor with low priority, at most 1 MiB ahead of the
-// client. Belongs to the transport's executor.
+// etcd's clients get a database of etcd in blobs of 32 KiB, and then its SHA-256 hash. A client
+// that requests chunks gets Keel's format (docs/kv_layout.md): one chunk per message and no hash,
+// since the chunks have their own checksums. The data is read on an executor with low priority, at
+// most 1 MiB ahead of the client. Belongs to the transport's executor.
 #include <algorithm>
-#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -14,6 +12,7 @@
 #include "api/etcdserverpb/maintenance.pb.h"
 #include "api/version.h"
 #include "backup/crypt.h"
+#include "backup/etcd/database_writer.h"
 #include "base/coding.h"
 #include "kv/snapshot/snapshot_format.h"
 #include "kv/snapshot/snapshot_reader.h"
@@ -27,44 +26,32 @@ namespace pb = etcdserverpb;
 namespace {
 
 constexpr size_t kBlobBytes = size_t{32} << 10;
-constexpr size_t kPaddedTo = 512;
 using backup::kSumBytes;
 // The Protobuf tag of the blob: field number and wire type "length-delimited".
 constexpr char kBlobTag = pb::SnapshotResponse::kBlobFieldNumber << 3 | 2;
 
 class SnapshotSource : public PieceSource {
  public:
-  SnapshotSource(CorePtr core, ViewPtr view, pb::SnapshotResponse first)
-      : core_(std::move(core)),
-        began_us_(core_->clock().MonotonicUs()),
-        reader_(std::move(view), {}),
-        left_(core_->node().StateBytes()),
-        first_(std::move(first)) {}
+  SnapshotSource(CorePtr core, Revision revision)
+      : core_(std::move(core)), began_us_(core_->clock().MonotonicUs()) {
+    *first_.mutable_header() = core_->Header(revision);
+  }
 
   [[nodiscard]] Result<Piece> Next() override {
-    Result<std::string> chunk = reader_.Next();
-    if (!chunk.ok()) return ReadFailure(chunk.status());
     Piece piece;
-    piece.last = chunk->empty();
-    Add(*chunk, &piece);
+    if (const Status read = Read(&piece); !read.ok()) return ReadFailure(read);
     if (piece.last) core_->counts().snapshots.Add(core_->clock().MonotonicUs() - began_us_);
     return piece;
   }
 
  protected:
-  // Adds messages to `piece` as soon as they are full. The last call has an empty chunk.
-  virtual void Add(std::string_view chunk, Piece* piece) = 0;
+  virtual Status Read(Piece* piece) = 0;
 
-  // Builds the next message. Near the end, `known` is the exact number of bytes that follow this
-  // blob. Before that, the message has an estimate, which never grows and leaves room for the final
-  // hash.
-  [[nodiscard]] Payload Message(std::string_view blob, std::optional<uint64_t> known = {}) {
-    left_ = std::max<uint64_t>(left_ - std::min<uint64_t>(left_, blob.size()), kSumBytes);
-    if (known.has_value()) left_ = std::min(left_, *known);
+  [[nodiscard]] Payload Message(std::string_view blob, uint64_t remaining_bytes) {
     pb::SnapshotResponse response;
     std::swap(response, first_);
     response.set_version(std::string(kEtcdVersion));
-    response.set_remaining_bytes(left_);
+    response.set_remaining_bytes(remaining_bytes);
     // Append the blob by hand; Protobuf would copy it twice.
     const std::string rest = response.SerializeAsString();
     std::string bytes;
@@ -78,55 +65,50 @@ class SnapshotSource : public PieceSource {
  private:
   const CorePtr core_;
   const uint64_t began_us_;
-  kv::SnapshotReader reader_;
-  uint64_t left_ = 0;
   pb::SnapshotResponse first_;
 };
 
-// The format that etcd's clients save: blobs of equal size, then the SHA-256 hash.
-class PlainSource final : public SnapshotSource {
+class EtcdSource final : public SnapshotSource {
  public:
-  using SnapshotSource::SnapshotSource;
+  EtcdSource(CorePtr core, const ViewPtr& view)
+      : SnapshotSource(std::move(core), view->revision()), writer_(view) {}
 
  private:
-  void Add(std::string_view chunk, Piece* piece) override {
-    pending_ += chunk;
-    const bool last = piece->last;
-    if (last) {
-      const size_t total = sent_bytes_ + pending_.size();
-      pending_.append((kPaddedTo - total % kPaddedTo) % kPaddedTo, '\0');
+  Status Read(Piece* piece) override {
+    KEEL_ASSIGN_OR_RETURN(const std::string bytes, writer_.Next());
+    sum_.Add(bytes);
+    for (std::string_view rest = bytes; !rest.empty();) {
+      const std::string_view blob = rest.substr(0, kBlobBytes);
+      rest.remove_prefix(blob.size());
+      piece->messages.push_back(Message(blob, rest.size() + writer_.rest_bytes() + kSumBytes));
     }
-    size_t at = 0;
-    while (pending_.size() - at >= kBlobBytes || (last && at < pending_.size())) {
-      const std::string_view blob = std::string_view(pending_).substr(at, kBlobBytes);
-      at += blob.size();
-      sent_bytes_ += blob.size();
-      sum_.Add(blob);
-      std::optional<uint64_t> known;
-      if (last) known = pending_.size() - at + kSumBytes;
-      piece->messages.push_back(Message(blob, known));
-    }
-    pending_.erase(0, at);
-    if (last) piece->messages.push_back(Message(sum_.Finish(), 0));
+    piece->last = writer_.done();
+    if (piece->last) piece->messages.push_back(Message(sum_.Finish(), 0));
+    return {};
   }
 
+  backup::EtcdDatabaseWriter writer_;
   backup::Sha256 sum_;
-  std::string pending_;
-  uint64_t sent_bytes_ = 0;
 };
 
-// The format that keelctl requests: one chunk per message. Each chunk has a checksum that includes
-// the previous one, so no hash of the whole is needed.
 class ChunkedSource final : public SnapshotSource {
  public:
-  using SnapshotSource::SnapshotSource;
+  ChunkedSource(const CorePtr& core, const ViewPtr& view)
+      : SnapshotSource(core, view->revision()),
+        reader_(view, {}),
+        left_bytes_(core->node().StateBytes()) {}
 
  private:
-  void Add(std::string_view chunk, Piece* piece) override {
-    if (chunk.empty()) return;
-    const bool ends = kv::KindOf(chunk) == kv::ChunkBody::Kind::kEnd;
-    piece->messages.push_back(Message(chunk, ends ? std::optional<uint64_t>(0) : std::nullopt));
+  Status Read(Piece* piece) override {
+    KEEL_ASSIGN_OR_RETURN(const std::string chunk, reader_.Next());
+    piece->last = kv::KindOf(chunk) == kv::ChunkBody::Kind::kEnd;
+    left_bytes_ -= std::min<uint64_t>(left_bytes_, chunk.size());
+    piece->messages.push_back(Message(chunk, piece->last ? 0 : std::max<uint64_t>(left_bytes_, 1)));
+    return {};
   }
+
+  kv::SnapshotReader reader_;
+  uint64_t left_bytes_;  // an estimate
 };
 
 }  // namespace
@@ -136,12 +118,11 @@ std::unique_ptr<net::CallHandler> MakeSnapshotStream(const CorePtr& core, net::S
   auto begin = [core, in_chunks = caller.wants_chunks](google::protobuf::Message& /*request*/,
                                                        PieceStream::SourceDone done) {
     const ViewPtr view = core->view();
-    pb::SnapshotResponse first;
-    *first.mutable_header() = core->Header(view->revision());
-    if (in_chunks) {
-      return std::move(done)(std::make_unique<ChunkedSource>(core, view, std::move(first)));
+    if (const Status refused = StatusOf(view->CheckRevision(view->revision())); !refused.ok()) {
+      return std::move(done)(refused);
     }
-    std::move(done)(std::make_unique<PlainSource>(core, view, std::move(first)));
+    if (in_chunks) return std::move(done)(std::make_unique<ChunkedSource>(core, view));
+    std::move(done)(std::make_unique<EtcdSource>(core, view));
   };
   return std::make_unique<PieceStream>(
       core, call,

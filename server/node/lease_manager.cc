@@ -8,6 +8,7 @@ void LeaseManager::SetTerm(Term term) {
   if (term == term_) return;
   term_ = term;
   clock_.reset();
+  is_standby_leader_ = false;
   auto waiters = std::move(waiters_);
   waiters_.clear();
   for (auto& [id, waiting] : waiters) {
@@ -16,7 +17,10 @@ void LeaseManager::SetTerm(Term term) {
 }
 
 void LeaseManager::OnApplied(Term term) {
-  if (term_.IsNone() || term != term_ || clock_ != nullptr) return;
+  if (term_.IsNone() || term != term_) return;
+  is_standby_leader_ = options_.store().standby().has_value();
+  if (is_standby_leader_) clock_.reset();
+  if (is_standby_leader_ || clock_ != nullptr) return;
   clock_ = std::make_unique<kv::LeaseClock>(
       kv::LeaseClock::Options{.now_ms = options_.clock->MonotonicMs(), .term = term_},
       options_.store().leases().leases());
@@ -130,6 +134,7 @@ void LeaseManager::AnswerWaiters(kv::LeaseId id) {
 }
 
 LeaseQueryResult LeaseManager::Remaining(kv::LeaseId id) const {
+  if (is_standby_leader_) return {.led = true, .found = TtlOf(id) != 0, .seconds = TtlOf(id)};
   if (clock_ == nullptr) return {};
   const int64_t left_s = clock_->RemainingS(id, options_.clock->MonotonicMs());
   if (left_s < 0) return {.led = true};

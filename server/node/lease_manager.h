@@ -6,6 +6,7 @@
 // remaining time of its last checkpoint. A proposal to revoke leases carries the leader's term and
 // is never forwarded (etcd 15247). Each renewal gets exactly one reply: at once, or after the log
 // has cleared a checkpoint, or after a pending revocation has been applied or dropped (pitfall 57).
+// A standby has no clock: its leases keep their full time until it is promoted.
 // LeaseManager belongs to the apply role.
 #pragma once
 
@@ -60,6 +61,7 @@ class LeaseManager {
   // Renewals that wait for the result of a revocation.
   std::map<kv::LeaseId, std::vector<LeaseQueryDone>> waiters_;
   bool ticking_ = false;
+  bool is_standby_leader_ = false;
 };
 
 }  // namespace keel::node

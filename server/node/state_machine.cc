@@ -13,7 +13,8 @@ Result<std::unique_ptr<StateMachine>> StateMachine::Open(Options options,
   std::unique_ptr<StateMachine> machine(new StateMachine(std::move(options)));
   KEEL_RETURN_IF_ERROR(machine->OpenStore(std::move(engine)));
   const kv::WatchHub::Options hub{.ring_bytes_max = machine->options_.watch_ring_bytes_max};
-  machine->hub_ = std::make_unique<kv::WatchHub>(hub, machine->store_->state().revision);
+  machine->published_ = machine->store_->state().revision;
+  machine->hub_ = std::make_unique<kv::WatchHub>(hub, machine->published_);
   return machine;
 }
 
@@ -26,7 +27,10 @@ Status StateMachine::OpenStore(std::shared_ptr<kv::Engine> engine) {
     size_t changes = 0;
     for (const auto& revision : revisions) changes += revision->events.size();
     changes_.fetch_add(changes, std::memory_order_relaxed);
-    hub_->Publish(revisions);
+    // A standby skips revisions: those that its source has compacted, and at its promotion.
+    const Revision last = revisions.back()->revision;
+    last - published_ == revisions.size() ? hub_->Publish(revisions) : hub_->Reset(last);
+    published_ = last;
   };
   options.on_lease = options_.on_lease;
   KEEL_ASSIGN_OR_RETURN(auto opened, kv::Store::Open(std::move(options)));
@@ -43,8 +47,13 @@ Status StateMachine::OpenStore(std::shared_ptr<kv::Engine> engine) {
 
 Status StateMachine::Install(std::unique_ptr<kv::Engine> engine) {
   KEEL_RETURN_IF_ERROR(OpenStore(std::move(engine)));
-  hub_->Reset(store_->state().revision);
+  ResetHub();
   return {};
+}
+
+void StateMachine::ResetHub() {
+  published_ = store_->state().revision;
+  hub_->Reset(published_);
 }
 
 std::shared_ptr<kv::Store> StateMachine::ShareStore() const {
@@ -137,6 +146,7 @@ Result<AppliedBatch> StateMachine::Apply(std::span<const raft::Entry> entries,
     decoded[i].place = {*places[i].path, places[i].offset + envelope_bytes};
   }
   KEEL_RETURN_IF_ERROR(ApplyToStore(decoded, &batch.damage));
+  if (store_->state().revision != published_) ResetHub();
   batch.entries = store_->state().applied - entries.front().index.Prev();
   entries = entries.first(batch.entries);
   if (entries.empty()) return batch;

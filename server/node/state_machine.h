@@ -98,6 +98,7 @@ class StateMachine {
  private:
   explicit StateMachine(Options options) : options_(std::move(options)) {}
   [[nodiscard]] Status OpenStore(std::shared_ptr<kv::Engine> engine);
+  void ResetHub();
   // Returns an error if the member must stop, and sets *damage if a later try may succeed.
   [[nodiscard]] Status ApplyToStore(std::span<const kv::LogEntry> entries, Status* damage);
   [[nodiscard]] kv::LogEntry Decode(const raft::Entry& entry, ProposalId* id);
@@ -110,6 +111,7 @@ class StateMachine {
   std::atomic<uint64_t> archived_ = 0;
   std::atomic<uint64_t> changes_ = 0;
   std::unique_ptr<kv::WatchHub> hub_;
+  Revision published_;                // the hub's revision
   std::vector<std::string> configs_;  // of the current batch; its entries point into these strings
   std::vector<kv::Outcome> outcomes_;
 };

@@ -6,6 +6,7 @@
 #include "api/etcdserverpb/kv.pb.h"
 #include "api/etcdserverpb/lease.pb.h"
 #include "api/etcdserverpb/maintenance.pb.h"
+#include "backup/etcd/bolt_reader.h"
 #include "kv/snapshot/snapshot_format.h"
 #include "tests/api/support/api_cluster.h"
 
@@ -193,10 +194,10 @@ TEST(Maintenance, ASnapshotIsCompleteAndEndsWithItsChecksum) {
     pb::SnapshotResponse response;
     ASSERT_TRUE(response.ParseFromString(stream.log().messages[i]));
     EXPECT_EQ(response.has_header(), i == 0);
-    EXPECT_LE(response.remaining_bytes(), remaining);
+    EXPECT_TRUE(i == 0 || response.remaining_bytes() == remaining - response.blob().size());
     remaining = response.remaining_bytes();
     blobs.push_back(response.blob());
-    EXPECT_TRUE(i + 2 >= stream.log().messages.size() || response.blob().size() == 32u << 10);
+    EXPECT_LE(response.blob().size(), 32u << 10);
     file += response.blob();
   }
   EXPECT_EQ(remaining, 0u);
@@ -206,18 +207,8 @@ TEST(Maintenance, ASnapshotIsCompleteAndEndsWithItsChecksum) {
   unsigned char sum[SHA256_DIGEST_LENGTH];
   SHA256(reinterpret_cast<const unsigned char*>(body.data()), body.size(), sum);
   EXPECT_EQ(blobs.back(), std::string(reinterpret_cast<const char*>(sum), sizeof sum));
-  // The snapshot ends before the padding of zeros.
-  uint64_t chain = 0;
-  size_t at = 0;
-  kv::ChunkBody chunk;
-  do {
-    uint32_t length = 0;
-    for (size_t i = 0; i < 4; ++i) length |= uint32_t{static_cast<uint8_t>(body[at + i])} << 8 * i;
-    const std::string_view bytes(body.data() + at, kv::kChunkHeaderBytes + length);
-    ASSERT_TRUE(kv::OpenChunk(bytes, &chain, &chunk).ok());
-    at += bytes.size();
-  } while (chunk.kind != kv::ChunkBody::Kind::kEnd);
-  EXPECT_EQ(body.find_first_not_of('\0', at), std::string::npos);
+  EXPECT_TRUE(backup::IsBoltFile(body));
+  EXPECT_GT(body.size(), 100u * 10'000);
 }
 
 // With this metadata, each message holds one chunk with its checksum.
@@ -254,8 +245,6 @@ TEST(Maintenance, ASnapshotCanBeSentWithOneChunkInEachMessage) {
   EXPECT_EQ(remaining, 0u);
 }
 
-// A newer tool may request a format that this server does not know. It then gets the format that
-// etcd's clients read.
 TEST(Maintenance, ASnapshotEndsIfItsClientStopsReading) {
   ApiCluster cluster;
   for (int i = 0; i < 10; ++i) {
@@ -271,7 +260,9 @@ TEST(Maintenance, ASnapshotEndsIfItsClientStopsReading) {
   EXPECT_EQ(stream.log().status.code(), Code::kUnavailable);
 }
 
-TEST(Maintenance, AnUnknownSnapshotFormatGivesThePlainStream) {
+// A newer tool may request a format that this server does not know. It then gets the format that
+// etcd's clients read.
+TEST(Maintenance, AnUnknownSnapshotFormatGivesADatabaseOfEtcd) {
   ApiCluster cluster;
   ASSERT_TRUE(PutValue(&cluster, "k", "v").ok());
   net::Metadata metadata;
@@ -280,11 +271,10 @@ TEST(Maintenance, AnUnknownSnapshotFormatGivesThePlainStream) {
   stream.Send(pb::SnapshotRequest());
   stream.CloseWrites();
   ASSERT_TRUE(stream.WaitDone());
-  ASSERT_EQ(stream.log().messages.size(), 2u);
+  ASSERT_GE(stream.log().messages.size(), 2u);
   pb::SnapshotResponse response;
   ASSERT_TRUE(response.ParseFromString(stream.log().messages[0]));
-  EXPECT_EQ(response.blob().size() % 512, 0u);
-  EXPECT_FALSE(kv::IsOneChunk(response.blob()));
+  EXPECT_TRUE(backup::IsBoltFile(response.blob()));
 }
 
 }  // namespace

@@ -101,17 +101,6 @@ TEST_F(SnapshotFileTest, AnEncryptedFileHidesItsContentsAndRequiresItsKey) {
   EXPECT_THAT(std::string(other.status().message()), HasSubstr("another key"));
 }
 
-TEST_F(SnapshotFileTest, RefusesAFileOfEtcdAndExplainsHowToImportTheKeys) {
-  std::string page(4096, '\0');
-  page.replace(16, 4, "\xed\xda\x0c\xed");
-  WriteBytes(&files_, kSnapshotPath, page);
-  const auto source = OpenSnapshotFile({.files = &files_, .path = kSnapshotPath});
-  EXPECT_EQ(source.status().code(), Code::kUnimplemented);
-  for (const char* words : {"file of etcd", "keelctl --endpoints=ETCD export", "import"}) {
-    EXPECT_THAT(std::string(source.status().message()), HasSubstr(words));
-  }
-}
-
 TEST_F(SnapshotFileTest, RefusesAnUnknownFormatAndNamesIt) {
   std::string bytes = Saved();
   EncodeFixed32(bytes.data() + kFileMagic.size(), kFileFormat + 1);

@@ -50,6 +50,8 @@ COMMANDS = {
     "user list": ("", ()), "user delete": ("name", ()), "user passwd": ("name --interactive=false", ()), "user grant-role": ("name role", ()),
     "user revoke-role": ("name role", ()), "role add": ("role", ()), "role get": ("role", ()), "role list": ("", ()),
     "role delete": ("role", ()), "role grant-permission": ("role read key", ()), "role revoke-permission": ("role key", ()),
+    "migrate": (f"--from={NOBODY} --dry-run", ()), "standby promote": ("", ()),
+    "standby follow": (f"--archive={NO_FILE} --work-dir={{folder}}/work", ()),
     "shard add": (f"orders/ {NOBODY}", ()), "shard list": ("orders/", ()),
     "version": ("", (OFFLINE, ALONE)), "completion": ("bash", (OFFLINE, ALONE)), "man": ("", (OFFLINE, ALONE)),
 }

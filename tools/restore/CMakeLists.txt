@@ -1,2 +1,4 @@
 # Creates data directories from snapshots and archives.
-keel_library(restore DEPS base raft wal kv backup node MUTANTS)
+set(etcd_sources etcd_request.cc etcd_restore.cc store_image.cc)
+keel_library(restore DEPS base raft wal kv backup node EXCLUDE ${etcd_sources} MUTANTS)
+keel_library(etcd_restore DEPS restore etcd_files api_translate SOURCES ${etcd_sources})

@@ -64,6 +64,12 @@ class Replayer {
       KEEL_RETURN_IF_ERROR(Take(entries));
       if (options_.on_progress) KEEL_RETURN_IF_ERROR(options_.on_progress());
     }
+    if (const Revision end = machine_->store().state().revision;
+        ReachedRevision() && end != options_.target.revision) {
+      return OutOfRange("the cluster was a standby, and went from revision " +
+                        std::to_string(before_.value()) + " to " + std::to_string(end.value()) +
+                        " in one step: choose one of these two");
+    }
     KEEL_RETURN_IF_ERROR(machine_->Sync());
     replayed_.state = machine_->store().state();
     return replayed_;
@@ -97,28 +103,34 @@ class Replayer {
   }
 
   Status Apply(std::span<const backup::ArchivedEntry> entries) {
-    std::vector<raft::Entry> batch;
-    Index index = machine_->store().state().applied;
-    for (const backup::ArchivedEntry& archived : entries) {
-      index = index.Next();
-      KEEL_ASSIGN_OR_RETURN(raft::Entry entry, ToLogEntry(archived, index));
-      batch.push_back(std::move(entry));
-    }
-    KEEL_RETURN_IF_ERROR(machine_->Apply(batch).status());
+    before_ = machine_->store().state().revision;
     replayed_.time_ms = entries.back().time_ms;
     replayed_.entries += entries.size();
-    // The time that the leader has archived must equal the time that applying the entry gives.
-    if (machine_->store().state().log_time_ms == replayed_.time_ms) return {};
-    return DataLoss("entry " + std::to_string(index.value()) +
-                    " has another time in the archive than in its log entry");
+    return ApplyArchived(entries, machine_.get());
   }
 
   ReplayOptions options_;
   std::unique_ptr<node::StateMachine> machine_;
   Replayed replayed_;
+  Revision before_;  // the revision before the last entries
 };
 
 }  // namespace
+
+Status ApplyArchived(std::span<const backup::ArchivedEntry> entries, node::StateMachine* machine) {
+  std::vector<raft::Entry> batch;
+  Index index = machine->store().state().applied;
+  for (const backup::ArchivedEntry& archived : entries) {
+    index = index.Next();
+    KEEL_ASSIGN_OR_RETURN(raft::Entry entry, ToLogEntry(archived, index));
+    batch.push_back(std::move(entry));
+  }
+  KEEL_RETURN_IF_ERROR(machine->Apply(batch).status());
+  // The time that the leader has archived must equal the time that applying the entry gives.
+  if (machine->store().state().log_time_ms == entries.back().time_ms) return {};
+  return DataLoss("entry " + std::to_string(index.value()) +
+                  " has another time in the archive than in its log entry");
+}
 
 Result<Replayed> Replay(ReplayOptions options) { return Replayer(std::move(options)).Run(); }
 

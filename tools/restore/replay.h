@@ -5,13 +5,21 @@
 
 #include <functional>
 #include <memory>
+#include <span>
 
 #include "backup/archive/archive_reader.h"
 #include "kv/engine/engine.h"
 #include "kv/mvcc/state.h"
 #include "tools/restore/target.h"
 
+namespace keel::node {
+class StateMachine;
+}
+
 namespace keel::restore {
+
+// Applies at least one entry. The first must directly follow the machine's last one.
+Status ApplyArchived(std::span<const backup::ArchivedEntry> entries, node::StateMachine* machine);
 
 struct ReplayOptions {
   std::unique_ptr<kv::Engine> engine;

@@ -19,6 +19,11 @@ uint64_t RevisionsAtMost(const backup::ArchivedEntry& entry) {
   if (!envelope.has_value()) return 0;
   const auto command = kv::DecodeCommand(envelope->command);
   if (!command.has_value()) return 0;
+  // These two can create any number.
+  if (std::holds_alternative<kv::CopyOp>(command->operation) ||
+      std::holds_alternative<kv::PromoteOp>(command->operation)) {
+    return INT64_MAX;
+  }
   const auto* revoke = std::get_if<kv::LeaseRevokeOp>(&command->operation);
   return revoke == nullptr ? 1 : revoke->ids.size();
 }

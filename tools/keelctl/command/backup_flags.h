@@ -2,6 +2,7 @@
 #pragma once
 
 #include <array>
+#include <cstdint>
 #include <string_view>
 
 #include "tools/keelctl/command/flags.h"
@@ -33,7 +34,7 @@ inline constexpr std::array<Flag, 2> kSnapshotSaveFlags = {{
     kKeyFileFlag,
 }};
 inline constexpr std::array<Flag, 1> kSnapshotFileFlags = {kKeyFileFlag};
-inline constexpr std::array<Flag, 8> kRestoreFlags = {{
+inline constexpr std::array<Flag, 10> kRestoreFlags = {{
     {"name", 0, FlagKind::kText, "default", "the member's name"},
     {"data-dir", 0, FlagKind::kText, "", "the directory to create (default: NAME.keel)"},
     {"initial-cluster", 0, FlagKind::kText, "",
@@ -47,10 +48,20 @@ inline constexpr std::array<Flag, 8> kRestoreFlags = {{
     {"mark-compacted", 0, FlagKind::kSwitch, "true",
      "mark the old history as compacted, so that clients do not read it"},
     kKeyFileFlag,
+    // `restore` has only the flags above.
+    {"skip-hash-check", 0, FlagKind::kSwitch, "false",
+     "accept a database file of etcd that has no checksum"},
+    {"with-uncommitted", 0, FlagKind::kSwitch, "false",
+     "also apply the entries of etcd's log that its member did not know to be committed"},
 }};
+inline constexpr int64_t kBumpRevisionMax = 1'000'000'000'000'000'000;
+inline constexpr std::string_view kBadBumpRevision =
+    "--bump-revision must not be negative or above 10^18";
 inline constexpr std::string_view kRestoreDetails =
     "Run it for each member with the same file and flags, except --name and --data-dir, and then\n"
     "start all of them. The members' ids are computed from the file and the flags, so to restore\n"
-    "the same file a second time, choose another --initial-cluster-token.\n";
+    "the same file a second time, choose another --initial-cluster-token.\n"
+    "A snapshot of etcd, or the data directory of a stopped etcd, keeps its revisions and "
+    "history.\n";
 
 }  // namespace keel::ctl

@@ -4,6 +4,7 @@
 #include "tools/keelctl/command/archive_flags.h"
 #include "tools/keelctl/command/backup_flags.h"
 #include "tools/keelctl/command/command.h"
+#include "tools/keelctl/command/standby_flags.h"
 #include "tools/keelctl/commands/all.h"
 #include "tools/keelctl/commands/requests.h"
 
@@ -319,6 +320,13 @@ constexpr auto kCommands = std::to_array<Command>({
      kImportDetails, kImportFlags, RunImport},
     {"make-mirror", "[options] <destination>",
      "Copies keys to another cluster and keeps them up to date", "", kMirrorFlags, RunMakeMirror},
+    {"migrate", "--from <endpoints> --to <endpoints> [options]",
+     "Moves a running etcd to Keel, with the same revisions", kMigrateDetails, kMigrateFlags,
+     RunMigrate},
+    {"standby follow", "--from <endpoints> | --archive <directory> [options]",
+     "Keeps a standby cluster up to date", kFollowDetails, kFollowFlags, RunStandbyFollow},
+    {"standby promote", "[options]", "Makes a standby take writes", kPromoteDetails, kPromoteFlags,
+     RunStandbyPromote},
     {"shard add",
      "<prefix> <endpoints>",
      "Adds a cluster to the shards, and moves keys to it",
@@ -387,6 +395,7 @@ constexpr auto kGroups = std::to_array<Group>({
     {"alarm", "Alarm related commands"},
     {"snapshot", "Snapshots of the store"},
     {"archive", "The continuous archive"},
+    {"standby", "A second cluster that follows the first"},
     {"shard", "The clusters over which ShardedKv spreads keys"},
     {"check", "Checks of the cluster's properties"},
     {"auth", "Enable or disable authentication"},

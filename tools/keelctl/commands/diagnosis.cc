@@ -116,7 +116,12 @@ void CheckAlarms(const Case& c) {
   std::set<std::pair<int, uint64_t>> seen;
   for (const auto& alarm : c.after.alarms) {
     if (!seen.insert({alarm.alarm(), alarm.memberid()}).second) continue;
-    if (alarm.alarm() == etcdserverpb::CORRUPT) {
+    if (alarm.alarm() == etcdserverpb::CORRUPT && alarm.memberid() == 0) {
+      c.Find({.name = "alarm-corrupt",
+              .what = "a client has raised CORRUPT, as `keelctl migrate --switch` does",
+              .meaning = "writes are refused; another cluster has probably taken over",
+              .advice = "use that cluster; run `keelctl alarm disarm` only if it takes no writes"});
+    } else if (alarm.alarm() == etcdserverpb::CORRUPT) {
       c.Find({.name = "alarm-corrupt",
               .what = "member " + Hex(alarm.memberid()) + " has raised CORRUPT",
               .meaning = "members hold different data; writes are refused",
@@ -386,6 +391,21 @@ void CheckArchive(const Case& c) {
   }
 }
 
+void CheckStandby(const Case& c) {
+  constexpr double kLagSecondsMax = 60;
+  const SurveyedMember* leader = c.after.leader();
+  if (leader == nullptr || leader->metrics.ValueOr("keel_standby", 0) == 0) return;
+  const double complete = leader->metrics.ValueOr("keel_standby_complete_time_seconds", 0);
+  const double lag = leader->metrics.ValueOr("keel_clock_seconds", 0) - complete;
+  if (lag <= kLagSecondsMax) return;
+  c.Find({.severity = Severity::kWarning,
+          .name = "standby-behind",
+          .what = complete == 0 ? "the standby has not caught up yet"
+                                : "the standby is " + HumanSeconds(lag) + " behind its source",
+          .meaning = "if the source is lost now, its later writes are lost too",
+          .advice = "check that `keelctl standby follow` is running, and read its messages"});
+}
+
 void CheckHistory(const Case& c) {
   const SurveyedMember* leader = c.after.leader();
   if (leader == nullptr || leader->metrics.empty()) return;
@@ -400,10 +420,10 @@ void CheckHistory(const Case& c) {
               "compact (`keelctl compaction REVISION`), or run with --auto-compaction-retention"});
 }
 
-constexpr std::array<void (*)(const Case&), 16> kChecks = {
-    CheckQuorum,  CheckMembers,   CheckAlarms,  CheckDamage, CheckHashes, CheckIdentity,
-    CheckNetwork, CheckLag,       CheckQuota,   CheckDisk,   CheckClocks, CheckElections,
-    CheckSize,    CheckResources, CheckHistory, CheckArchive};
+constexpr std::array<void (*)(const Case&), 17> kChecks = {
+    CheckQuorum,  CheckMembers,   CheckAlarms,  CheckDamage,  CheckHashes, CheckIdentity,
+    CheckNetwork, CheckLag,       CheckQuota,   CheckDisk,    CheckClocks, CheckElections,
+    CheckSize,    CheckResources, CheckStandby, CheckHistory, CheckArchive};
 
 }  // namespace
 

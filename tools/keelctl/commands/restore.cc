@@ -4,6 +4,7 @@
 #include "base/timestamp.h"
 #include "net/system_clock.h"
 #include "tools/keelctl/calls/interrupt.h"
+#include "tools/keelctl/command/backup_flags.h"
 #include "tools/keelctl/command/progress.h"
 #include "tools/keelctl/commands/all.h"
 #include "tools/keelctl/commands/archive_words.h"
@@ -94,8 +95,8 @@ ExitCode RunRestore(Context& context) {
                  .mark_compacted = flags.Switch("mark-compacted")},
       .archive = *archive,
       .target = *target};
-  if (flags.Integer("bump-revision") < 0) {
-    return context.Fail(ExitCode::kBadFeature, "--bump-revision must not be negative");
+  if (flags.Integer("bump-revision") < 0 || flags.Integer("bump-revision") > kBumpRevisionMax) {
+    return context.Fail(ExitCode::kBadFeature, kBadBumpRevision);
   }
   restore::RestoreOptions& member = options.member;
   if (member.data_dir.empty()) member.data_dir = member.name + ".keel";

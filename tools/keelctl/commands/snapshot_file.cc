@@ -1,12 +1,15 @@
 // snapshot status, verify, restore: the commands that work on a snapshot file and need no member.
-#include <filesystem>
+#include <unordered_set>
 
 #include "backup/chunk_source.h"
+#include "backup/etcd/database.h"
 #include "backup/snapshot_check.h"
+#include "base/checksum.h"
 #include "base/coding.h"
 #include "base/fs/posix_file_system.h"
 #include "net/system_clock.h"
 #include "tools/keelctl/calls/interrupt.h"
+#include "tools/keelctl/command/backup_flags.h"
 #include "tools/keelctl/command/progress.h"
 #include "tools/keelctl/commands/all.h"
 #include "tools/keelctl/commands/endpoints.h"
@@ -15,7 +18,7 @@
 #include "tools/keelctl/output/table.h"
 #include "tools/keelctl/text/go_text.h"
 #include "tools/keelctl/text/units.h"
-#include "tools/restore/restore.h"
+#include "tools/restore/etcd_restore.h"
 
 namespace keel::ctl {
 namespace {
@@ -28,11 +31,44 @@ Progress::Options Bytes(std::string what) {
 struct CheckedSnapshot {
   backup::FileSummary file;
   backup::SnapshotFindings found;
+  uint32_t hash = 0;
 };
+
+Result<CheckedSnapshot> CheckEtcdSnapshot(FileSystem* files, const std::string& path) {
+  KEEL_ASSIGN_OR_RETURN(
+      const auto database,
+      backup::EtcdDatabase::Open({.files = files, .path = path, .requires_sum = false}));
+  const backup::EtcdDatabase::Facts& facts = database->facts();
+  CheckedSnapshot checked{.file = {.is_stream = true, .file_bytes = facts.file_bytes},
+                          .found = {.state = {.applied = facts.applied,
+                                              .applied_term = facts.applied_term,
+                                              .compacted = facts.compacted},
+                                    .leases = facts.leases.size()}};
+  std::unordered_set<uint64_t> live;
+  const auto count = [&](const kv::KeyValue& version) {
+    ++checked.found.versions;
+    checked.file.raw_bytes += version.key.size() + version.value.size();
+    version.version == 0 ? (void)live.erase(Checksum(version.key))
+                         : (void)live.insert(Checksum(version.key));
+    return interrupt::StopRequested() ? Cancelled("interrupted") : Status();
+  };
+  KEEL_ASSIGN_OR_RETURN(checked.found.state.revision, database->ForEachVersion(count));
+  KEEL_ASSIGN_OR_RETURN(checked.hash, database->Hash());
+  checked.found.state.live_keys = live.size();
+  checked.found.header = {facts.applied, facts.applied_term, checked.found.state.revision};
+  return checked;
+}
+
+uint32_t ShortHash(const std::string& sum) {
+  uint32_t hash = 0;
+  for (size_t i = 0; i < 4; ++i) hash = hash << 8 | static_cast<uint8_t>(sum[i]);
+  return hash;
+}
 
 // Reads and checks the complete file.
 Result<CheckedSnapshot> CheckSnapshot(Context& context, const std::string& path) {
   PosixFileSystem files;
+  if (backup::EtcdDatabase::Recognises(&files, path)) return CheckEtcdSnapshot(&files, path);
   KEEL_ASSIGN_OR_RETURN(const std::string key, KeyOf(context));
   KEEL_ASSIGN_OR_RETURN(auto source,
                         backup::OpenSnapshotFile({.files = &files, .path = path, .key = key}));
@@ -43,7 +79,8 @@ Result<CheckedSnapshot> CheckSnapshot(Context& context, const std::string& path)
     return interrupt::StopRequested() ? Cancelled("interrupted") : Status();
   });
   if (!found.ok()) return found.status();
-  return CheckedSnapshot{.file = source->summary(), .found = *found};
+  return CheckedSnapshot{
+      .file = source->summary(), .found = *found, .hash = ShortHash(source->summary().sum)};
 }
 
 // Prints an error and adds the path of the file if the message does not contain it.
@@ -63,14 +100,8 @@ ExitCode FailFor(Context& context, const std::string& path, const Status& status
   }
 }
 
-uint64_t ShortHash(const std::string& sum) {
-  uint64_t hash = 0;
-  for (size_t i = 0; i < 4; ++i) hash = hash << 8 | static_cast<uint8_t>(sum[i]);
-  return hash;
-}
-
 Printed PrintSummary(const Style& style, const CheckedSnapshot& snapshot) {
-  const uint64_t hash = ShortHash(snapshot.file.sum);
+  const uint64_t hash = snapshot.hash;
   const std::vector<std::string> row = {
       Hex(hash, 8), std::to_string(snapshot.found.header.revision.value()),
       std::to_string(snapshot.found.versions), HumanBytes(snapshot.file.file_bytes)};
@@ -120,6 +151,29 @@ std::string Findings(const CheckedSnapshot& snapshot) {
          " in " + HumanBytes(snapshot.file.file_bytes) + "\n";
 }
 
+Result<restore::Restored> RestoreAny(Context& context, const restore::RestoreOptions& member) {
+  if (!restore::IsEtcdData(member.files, member.snapshot)) return restore::Restore(member);
+  const FlagValues& flags = context.flags();
+  restore::EtcdRestoreOptions options{.member = member,
+                                      .skips_hash_check = flags.Switch("skip-hash-check"),
+                                      .applies_uncommitted = flags.Switch("with-uncommitted")};
+  if (flags.IsSet("bump-revision")) options.bump_revision = member.bump_revision;
+  if (flags.IsSet("mark-compacted")) options.mark_compacted = member.mark_compacted;
+  KEEL_ASSIGN_OR_RETURN(const restore::RestoredEtcd restored, restore::RestoreEtcd(options));
+  if (restored.applied_entries != 0) {
+    context.terminal().Note("applied " + std::to_string(restored.applied_entries) +
+                            " requests from etcd's log that its database lacked");
+  }
+  if (restored.uncommitted_entries != 0) {
+    context.terminal().Note(
+        "left out the last " + std::to_string(restored.uncommitted_entries) +
+        " entries of etcd's log, because this member did not know them to be committed. If it was "
+        "the leader and has crashed, they may include acknowledged writes: --with-uncommitted "
+        "applies them");
+  }
+  return restored.member;
+}
+
 }  // namespace
 
 ExitCode RunSnapshotStatus(Context& context) {
@@ -147,7 +201,8 @@ ExitCode RunSnapshotRestore(Context& context) {
   }
   const FlagValues& flags = context.flags();
   const int64_t bump = flags.Integer("bump-revision");
-  if (bump < 0) return context.Fail(ExitCode::kBadFeature, "--bump-revision must not be negative");
+  if (bump < 0 || bump > kBumpRevisionMax)
+    return context.Fail(ExitCode::kBadFeature, kBadBumpRevision);
   const auto key = KeyOf(context);
   if (!key.ok()) return context.Fail(ExitCode::kIo, key.status().message());
   PosixFileSystem files;
@@ -171,7 +226,7 @@ ExitCode RunSnapshotRestore(Context& context) {
     progress->Update(at.done_bytes);
     return interrupt::StopRequested() ? Cancelled("interrupted; nothing was created") : Status();
   };
-  const auto restored = restore::Restore(options);
+  const auto restored = RestoreAny(context, options);
   progress.reset();
   if (!restored.ok()) return FailFor(context, options.snapshot, restored.status());
   context.Out("Restored " + options.name + ", member " + Hex(restored->member_id, 1) +

@@ -1,11 +1,74 @@
 #include "tools/keelctl/commands/snapshot_saver.h"
 
+#include <algorithm>
+#include <chrono>
 #include <utility>
 
-#include "backup/stream_reader.h"
+#include "backup/etcd/bolt_reader.h"
+#include "client/raw.h"
 #include "kv/snapshot/snapshot_format.h"
+#include "tools/keelctl/calls/interrupt.h"
+#include "tools/keelctl/calls/methods.h"
+#include "tools/keelctl/command/progress.h"
+#include "tools/keelctl/text/units.h"
 
 namespace keel::ctl {
+namespace {
+
+// Limits the rate of a transfer by waiting after each piece. The member sends no faster than this
+// side reads.
+class Pace {
+ public:
+  explicit Pace(uint64_t bytes_per_s) : bytes_per_s_(bytes_per_s) {}
+  void Wait(uint64_t bytes_so_far) const {
+    if (bytes_per_s_ == 0) return;
+    const auto due = std::chrono::microseconds(static_cast<int64_t>(
+        1e6 * static_cast<double>(bytes_so_far) / static_cast<double>(bytes_per_s_)));
+    interrupt::SleepUntil(began_ + due);
+  }
+
+ private:
+  const uint64_t bytes_per_s_;
+  const std::chrono::steady_clock::time_point began_ = std::chrono::steady_clock::now();
+};
+
+}  // namespace
+
+Status ReceiveSnapshot(const SnapshotTransfer& transfer, SnapshotSaver* saver) {
+  Calls::Metadata metadata;
+  if (transfer.wants_chunks) metadata.emplace_back("keel-snapshot", "chunks");
+  KEEL_ASSIGN_OR_RETURN(const auto stream, transfer.calls->Open(method::kSnapshot, metadata));
+  // If the stream has ended, the loop finds out why.
+  if (stream->Write(etcdserverpb::SnapshotRequest())) stream->CloseWrites();
+  Progress progress(transfer.terminal, {.what = "saved", .write = [](double bytes) {
+                                          return HumanBytes(static_cast<uint64_t>(bytes));
+                                        }});
+  const Pace pace(transfer.bytes_per_s);
+  etcdserverpb::SnapshotResponse answer;
+  // Without --command-timeout a snapshot may take any time, but the member must not be silent for
+  // too long.
+  const uint64_t silence_us =
+      std::max<uint64_t>(transfer.calls->options().command_timeout_us, 30'000'000);
+  while (true) {
+    // ReadNext notices a signal only when no message is waiting.
+    if (interrupt::StopRequested()) return Cancelled("interrupted; no file was saved");
+    switch (ReadNext(stream.get(), &answer, silence_us)) {
+      case ReadOutcome::kTimeout:
+        return DeadlineExceeded("the member has stopped sending");
+      case ReadOutcome::kInterrupted:
+        return Cancelled("interrupted; no file was saved");
+      case ReadOutcome::kEnded:
+        KEEL_RETURN_IF_ERROR(stream->status());
+        return saver->Finish();
+      case ReadOutcome::kMessage:
+        break;
+    }
+    KEEL_RETURN_IF_ERROR(saver->Add(answer));
+    progress.SetTotal(saver->size_bytes() + answer.remaining_bytes());
+    progress.Update(saver->size_bytes());
+    pace.Wait(saver->size_bytes());
+  }
+}
 
 SnapshotSaver::SnapshotSaver(Options options) : options_(std::move(options)) {}
 

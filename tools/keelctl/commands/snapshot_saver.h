@@ -17,6 +17,8 @@
 #include "backup/snapshot_writer.h"
 #include "base/clock.h"
 #include "base/fs/posix_file_system.h"
+#include "tools/keelctl/calls/calls.h"
+#include "tools/keelctl/command/terminal.h"
 
 namespace keel::ctl {
 
@@ -55,5 +57,14 @@ class SnapshotSaver {
   std::unique_ptr<backup::PartFile> raw_;
   backup::StreamSum sum_;
 };
+
+struct SnapshotTransfer {
+  Calls* calls = nullptr;
+  Terminal* terminal = nullptr;  // shows the progress
+  uint64_t bytes_per_s = 0;      // 0: no limit
+  bool wants_chunks = false;     // otherwise Keel too sends a database of etcd
+};
+// Passes the snapshot of a member to a saver that has begun, and finishes it.
+Status ReceiveSnapshot(const SnapshotTransfer& transfer, SnapshotSaver* saver);
 
 }  // namespace keel::ctl

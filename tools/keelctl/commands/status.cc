@@ -60,6 +60,24 @@ std::string Verdict(const Terminal& terminal, const Survey& survey) {
   return words + "\n" + Join(names, ", ") + ": keelctl doctor says what to do";
 }
 
+// Returns how many seconds of its source's writes a standby may lack, or nothing before it has
+// caught up once.
+std::optional<double> StandbyLagOf(const Metrics& metrics) {
+  const double complete = metrics.ValueOr("keel_standby_complete_time_seconds", 0);
+  if (complete == 0) return std::nullopt;
+  return std::max(0.0, metrics.ValueOr("keel_clock_seconds", 0) - complete);
+}
+
+std::string StandbyLine(const SurveyedMember& member) {
+  if (member.metrics.ValueOr("keel_standby", 0) == 0) return "";
+  const std::optional<double> lag = StandbyLagOf(member.metrics);
+  const double behind = member.metrics.ValueOr("keel_standby_source_revision", 0) -
+                        static_cast<double>(member.status.header().revision());
+  return "standby, refuses writes   " +
+         (lag ? "lag at most " + Fixed(*lag, 1) + " s" : "has not caught up yet") +
+         (behind > 0 ? "   " + HumanCount(behind) + " revisions behind" : "") + "\n";
+}
+
 std::string AsJson(const Survey& survey) {
   JsonArray members;
   for (const SurveyedMember& each : survey.members) {
@@ -80,8 +98,12 @@ std::string AsJson(const Survey& survey) {
   JsonArray findings;
   for (const Finding& each : Diagnose(survey, survey)) findings.Add(JsonString(each.name));
   const SurveyedMember* leader = survey.leader();
-  return JsonObject()
-             .Text("leader", leader == nullptr ? "" : leader->name())
+  JsonObject object;
+  if (leader != nullptr && leader->metrics.ValueOr("keel_standby", 0) != 0) {
+    const std::optional<double> lag = StandbyLagOf(leader->metrics);
+    object.Raw("standbyLagSeconds", lag ? Fixed(*lag, 3) : "null");
+  }
+  return object.Text("leader", leader == nullptr ? "" : leader->name())
              .Raw("members", members.End())
              .Raw("alarms", alarms.End())
              .Raw("findings", findings.End())
@@ -127,7 +149,8 @@ std::string StatusScreen(const Terminal& terminal, const Survey& survey) {
                             Fixed(100 * UsedBytes(*source) / quota, 0) + "%)"
                       : "") +
            "   revision " + std::to_string(source->status.header().revision()) + "   leases " +
-           MetricOf(*source, "etcd_debugging_lease_leases", HumanCount) + "\n";
+           MetricOf(*source, "etcd_debugging_lease_leases", HumanCount) + "\n" +
+           StandbyLine(*source);
   }
   out += "read " + (survey.read_ms ? Fixed(*survey.read_ms, 1) + " ms through consensus"
                                    : terminal.Paint(Colour::kRed, "fails: " + survey.read_reason));

@@ -15,6 +15,7 @@ Result<WalkResult> WalkPrefix(Calls& calls, const WalkOptions& options,
   request.set_key(options.prefix.empty() ? std::string(1, '\0') : options.prefix);
   request.set_range_end(PrefixEnd(options.prefix));
   request.set_serializable(options.serializable);
+  request.set_revision(options.revision);
   request.set_limit(16);
   while (true) {
     if (interrupt::StopRequested()) return Cancelled("interrupted");
@@ -26,7 +27,7 @@ Result<WalkResult> WalkPrefix(Calls& calls, const WalkOptions& options,
       continue;
     }
     if (walked.revision == 0) {
-      walked.revision = page->header().revision();
+      walked.revision = options.revision != 0 ? options.revision : page->header().revision();
       total(static_cast<uint64_t>(page->count()));
     }
     for (const mvccpb::KeyValue& kv : page->kvs()) {

@@ -22,6 +22,7 @@ struct WalkOptions {
   std::string prefix;
   // Read from a single member. This works without a majority, and the result may be out of date.
   bool serializable = false;
+  int64_t revision = 0;  // 0: the current one
 };
 
 // Calls `take` for each key with the prefix, in order, until it returns false. Calls `total` once

@@ -1,0 +1,80 @@
+#include <algorithm>
+#include <utility>
+
+#include "api/keel/standby.pb.h"
+#include "server/api/add_services.h"
+#include "server/api/methods.h"
+
+namespace keel::api {
+
+namespace {
+
+// Room for the other fields of a command, and for the name of its user.
+constexpr size_t kCopyOverheadBytes = 512;
+
+void ReportStandby(const CorePtr& core, const kv::Store& store, const Reply& reply) {
+  StandbyResponse response;
+  *response.mutable_header() = core->Header(store.state().revision);
+  response.set_is_new(store.IsNew());
+  response.set_auth_revision(store.auth().revision().value());
+  response.set_auth_enabled(store.auth().enabled());
+  response.set_part_bytes_max(std::max(core->options().max_request_bytes, 2 * kCopyOverheadBytes) -
+                              kCopyOverheadBytes);
+  if (const std::optional<kv::StandbyState>& standby = store.standby()) {
+    response.set_is_standby(true);
+    response.set_source_id(standby->source_id);
+    response.set_is_loading(standby->is_loading);
+    response.set_compacted(standby->compacted.value());
+    response.set_source_revision(standby->source_revision.value());
+    response.set_complete_at_ms(standby->complete_at_ms);
+  }
+  reply.Send(response);
+}
+
+void GetStandbyStatus(const CorePtr& core, const StandbyStatusRequest& /*message*/,
+                      const Caller& /*caller*/, const Reply& reply) {
+  core->Read(Core::Where::kTransport, [core, reply](const Result<ViewPtr>& view) {
+    if (!view.ok()) return reply.Fail(view.status());
+    core->node().RunOnApply([core, reply](const node::StateMachine& machine) {
+      ReportStandby(core, machine.store(), reply);
+    });
+  });
+}
+
+void ChangeStandby(const CorePtr& core, kv::Operation operation, const Caller& caller,
+                   const Reply& reply) {
+  core->Propose(caller, {.operation = std::move(operation), .trace = reply.trace()},
+                [core, reply](const Result<node::Applied>& applied) {
+                  if (!applied.ok()) return reply.Fail(applied.status());
+                  StandbyResponse response;
+                  *response.mutable_header() = core->Header(applied->outcome.revision);
+                  reply.Send(response);
+                });
+}
+
+void CopyToStandby(const CorePtr& core, const CopyRequest& message, const Caller& caller,
+                   const Reply& reply) {
+  ChangeStandby(core,
+                kv::CopyOp{.part = message.part(),
+                           .parts = message.parts(),
+                           .checksum = message.checksum(),
+                           .bytes = message.data()},
+                caller, reply);
+}
+
+void PromoteStandby(const CorePtr& core, const PromoteRequest& message, const Caller& caller,
+                    const Reply& reply) {
+  ChangeStandby(core, kv::PromoteOp{message.bump_revision()}, caller, reply);
+}
+
+}  // namespace
+
+void AddStandby(const CorePtr& core, net::MethodTable* methods) {
+  constexpr Core::Rules kRoot{.access = Core::Access::kRoot};
+  const std::string service = "/keel.api.Standby/";
+  methods->AddUnary(service + "Status", Unary<StandbyStatusRequest>(core, kRoot, GetStandbyStatus));
+  methods->AddUnary(service + "Copy", Unary<CopyRequest>(core, kRoot, CopyToStandby));
+  methods->AddUnary(service + "Promote", Unary<PromoteRequest>(core, kRoot, PromoteStandby));
+}
+
+}  // namespace keel::api

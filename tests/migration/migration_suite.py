@@ -1,0 +1,366 @@
+#!/usr/bin/python3
+"""Moves data between real clusters of etcd and Keel in every way, and compares all of it at each step.
+
+    tests/migration/migration_suite.py --server build/bin/keeld [--etcd PATH] [--etcdutl PATH] [--keys N]
+
+By default it uses Debian's etcd, whose etcdctl also restores snapshots."""
+
+import contextlib
+import json
+import pathlib
+import shutil
+import signal
+import subprocess
+import sys
+import time
+
+HERE = pathlib.Path(__file__).resolve().parent
+sys.path.append(str(HERE.parent / "support"))
+
+from adaptive_timeout import wait_for
+from cluster import ENVIRONMENT, Cluster
+from contents import AS_ROOT, PASSWORDS, Client, Writer, add_users, check_logins, failure_of, fill, put_op, same
+from suite import Suite, contains, equal, option
+
+ETCD = option("--etcd", shutil.which("etcd") or str(HERE.parents[1] / "build/tools/usr/bin/etcd"))
+ETCDUTL = option("--etcdutl", "etcdctl")
+KEYS = int(option("--keys", "2000"))
+COMMAND_S = 600
+SUITE = Suite("migration")
+
+
+def run(*command, succeeds=True):
+    done = subprocess.run([str(word) for word in command], capture_output=True, text=True, timeout=COMMAND_S,
+                          env=ENVIRONMENT, check=False)
+    equal(done.returncode == 0, succeeds, f"{command}: {done.stdout}{done.stderr}")
+    return done.stdout if succeeds else done.stderr
+
+
+def keelctl_of(keel):
+    return pathlib.Path(keel.program).with_name("keelctl")
+
+
+def endpoints(cluster):
+    return ",".join(member.endpoint for member in cluster.members)
+
+
+def save(cluster, path):
+    run("etcdctl", f"--endpoints={cluster.members[0].endpoint}", f"--command-timeout={COMMAND_S}s", AS_ROOT,
+        "snapshot", "save", path)
+    return path
+
+
+def restore(tool, source, cluster, *flags):
+    for member in cluster.members:
+        run(tool, "snapshot", "restore", source, f"--name={member.name}", f"--data-dir={member.data_dir}", *flags,
+            f"--initial-cluster={cluster.initial}", f"--initial-advertise-peer-urls={member.peer_url}",
+            "--initial-cluster-token=test")
+    cluster.start()
+
+
+def contents_of(cluster, compacted):
+    return Client(cluster.members[-1]).contents(compacted)
+
+
+def status_of(tool, path):
+    status = json.loads(run(tool, "snapshot", "status", path, "--write-out=json"))
+    return status["hash"], status["revision"]
+
+
+@contextlib.contextmanager
+def copying(keel, *words):
+    """Runs `migrate` or `standby follow` in the background. Its output is in the attribute `log`."""
+    log = keel.directory / f"copy-{time.monotonic_ns()}.log"
+    command = [keelctl_of(keel), *words, f"--to={endpoints(keel)}", f"--work-dir={keel.directory}/work", AS_ROOT]
+    with open(log, "wb") as out, subprocess.Popen(command, stdout=out, stderr=out, env=ENVIRONMENT) as process:
+        process.log = log
+        try:
+            yield process
+        finally:
+            process.kill()
+            print(log.read_text())
+
+
+def wait_until_equal(keel, source, copier, revision=None):
+    """Waits for a revision, by default for the source's current one."""
+    revision = revision or Client(source.running()[0]).revision()
+
+    def has_it():
+        assert copier.poll() is None, copier.log.read_text()
+        return all((member.metric("etcd_debugging_mvcc_current_revision") or 0) >= revision for member in keel.running())
+    wait_for(f"the standby has revision {revision}", has_it, COMMAND_S, pause_s=0.1)
+
+
+@SUITE.case(starts=False)
+def snapshots_go_from_etcd_to_keel_and_back(keel):
+    with Cluster(ETCD, nodes=1) as etcd:
+        compacted = fill(Client(etcd.members[0]), KEYS)
+        wanted = contents_of(etcd, compacted)
+        file = save(etcd, keel.directory / "etcd.db")
+    equal(status_of(keelctl_of(keel), file), status_of(ETCDUTL, file))
+    restore(keelctl_of(keel), file, keel)
+    same(contents_of(keel, compacted), wanted)
+    check_logins(keel.members[0])
+    with Writer(keel.members[0], KEYS) as writer:
+        writer.wait_for_writes()
+    Client(keel.members[0]).call("UserAdd", name="bob", password=PASSWORDS["bob"])
+    wanted = contents_of(keel, compacted)
+    own = keel.directory / "own.keel"
+    run(keelctl_of(keel), f"--endpoints={keel.members[0].endpoint}", AS_ROOT, "snapshot", "save", own)
+    run(keelctl_of(keel), "snapshot", "verify", own)
+    file = save(keel, keel.directory / "keel.db")
+    equal(status_of(ETCDUTL, file), status_of(keelctl_of(keel), file))
+    with Cluster(ETCD, nodes=1, starts=False) as etcd:
+        restore(ETCDUTL, file, etcd)
+        same(contents_of(etcd, compacted), wanted)
+        check_logins(etcd.members[0])
+        assert Client(etcd.members[0], "bob").metadata
+        # etcd must also be able to split, merge and free the pages that Keel has written.
+        client = Client(etcd.members[0])
+        client.call("DeleteRange", key=b"/registry/pods/ns1", range_end=b"/registry/pods/ns8")
+        client.call("Compact", revision=client.revision(), physical=True)
+        status_of(ETCDUTL, save(etcd, keel.directory / "again.db"))
+    # A file of Keel is a backup, whoever has saved it: old revisions must not return.
+    with Cluster(keel.program, nodes=1, starts=False) as other:
+        restore(keelctl_of(keel), file, other)
+        equal(Client(other.members[0]).revision(), wanted["revision"] + 1_000_000_000)
+        file = save(other, keel.directory / "bumped.db")
+    with Cluster(ETCD, nodes=1, starts=False) as etcd:
+        restore(ETCDUTL, file, etcd)
+        client = Client(etcd.members[0])
+        equal((client.revision(), client.keys() == wanted["keys"]), (wanted["revision"] + 1_000_000_000, True))
+
+
+@SUITE.case(nodes=1, starts=False)
+def a_data_directory_keeps_the_writes_that_are_only_in_its_log(keel):
+    with Cluster(ETCD, nodes=1) as etcd:
+        member = etcd.members[0]
+        compacted = fill(Client(member), KEYS)
+        database = member.data_dir / "member/snap/db"
+        restoring = [keelctl_of(keel), "snapshot", "restore", member.data_dir, f"--data-dir={keel.directory}/refused"]
+        contains(run(*restoring, succeeds=False), "etcd is running")
+        member.stop()
+        old = shutil.copy(database, etcd.directory / "old.db")
+        etcd.start()
+        with Writer(member, KEYS) as writer:
+            writer.wait_for_writes(50)
+        client = Client(member)
+        assert failure_of(lambda: Client(member, "ann").put(b"forbidden"))
+        assert failure_of(lambda: client.put(b"without its lease", lease=1))
+        client.call("RoleAdd", name="late")
+        client.call("UserGrantRole", user="ann", role="late")
+        assert failure_of(lambda: client.call("Txn", success=[put_op(b"a", b"1", lease=1)]))
+        Client(member).put(b"the last write")
+        wanted = contents_of(etcd, compacted)
+        member.kill()
+        shutil.copy(old, database)  # as if etcd had written nothing to it since
+        restore(keelctl_of(keel), member.data_dir, keel)
+        same(contents_of(keel, compacted), wanted)
+        log = max((member.data_dir / "member/wal").glob("*.wal"))
+        whole = log.read_bytes()
+        sector = whole.index(b"the last write") // 512 * 512 - 2048
+        for damaged in (whole.replace(b"without its lease", b"without its leash"), whole[:whole.index(b"the last write")],
+                        whole[:sector] + bytes(512) + whole[sector + 512:]):
+            log.write_bytes(damaged)
+            contains(run(*restoring, succeeds=False), f"{log.name} is damaged: byte ")
+        assert not (keel.directory / "refused").exists()
+
+
+@SUITE.case(nodes=1, starts=False)
+def entries_that_etcd_has_not_committed_are_left_out(keel):
+    with Cluster(ETCD) as etcd:
+        leader = etcd.leader()
+        for key in ("first", "second"):
+            wait_for("a put", lambda each=key: leader.put(each, "committed"))
+        for member in etcd.others(leader):
+            member.process.send_signal(signal.SIGSTOP)
+        assert not leader.put("third", "never committed")
+        wait_for("the entry is in the log",
+                 lambda: b"never committed" in max((leader.data_dir / "member/wal").glob("*.wal")).read_bytes()[:100_000])
+        leader.kill()
+        restore(keelctl_of(keel), leader.data_dir, keel)
+        assert keel.members[0].has("second", "committed") and not keel.members[0].has("third", "never committed")
+        with Cluster(keel.program, nodes=1, starts=False) as other:
+            restore(keelctl_of(keel), leader.data_dir, other, "--with-uncommitted")
+            assert other.members[0].has("third", "never committed")
+
+
+@SUITE.case
+def a_running_etcd_is_migrated_through_interruptions(keel):
+    with Cluster(ETCD, nodes=1) as etcd:
+        compacted = fill(Client(etcd.members[0]), KEYS)
+        migrate = ["migrate", f"--from={endpoints(etcd)}"]
+        direct = [keelctl_of(keel), *migrate, f"--to={endpoints(keel)}", f"--work-dir={keel.directory}/work", AS_ROOT]
+        contains(run(*direct, "--dry-run"), "a new cluster")
+        equal(keel.members[0].metric("keel_standby"), 0)
+        with Writer(etcd.members[0], KEYS) as writer:
+            with copying(keel, *migrate):
+                wait_for("the copy begins", lambda: keel.members[0].metric("etcd_debugging_mvcc_keys_total"), COMMAND_S)
+            with copying(keel, *migrate) as copier:
+                wait_for("both are compared", lambda: "has caught up" in copier.log.read_text() or copier.poll(), COMMAND_S)
+                contains(failure_of(lambda: Client(keel.members[0]).put(b"early")), "standby")
+                leader = keel.leader()
+                leader.kill()
+                writer.wait_for_writes()
+                wait_until_equal(keel, etcd, copier)
+                leader.start()
+                copier.send_signal(signal.SIGINT)
+                assert copier.wait() != 0
+            keel.wait_healthy()
+            writer.wait_for_writes()
+            report = json.loads(run(*direct, "--switch", "--write-out=json"))
+            wait_for("the source refuses writes", lambda: writer.failure)
+        print(report)
+        contains(writer.failure, "corrupt cluster")
+        assert writer.acknowledged[-1] <= report["revision"]
+        same(contents_of(keel, compacted), contents_of(etcd, compacted))
+        check_logins(keel.members[1])
+        equal(Client(keel.members[0]).put(b"late"), report["revision"] + 1)
+        contains(run(*direct, succeeds=False), "use a new cluster")
+        assert not (keel.directory / "work").exists()
+        contains(run(keelctl_of(keel), "migrate", f"--from={endpoints(keel)}", f"--to={endpoints(etcd)}", "--dry-run",
+                     AS_ROOT, succeeds=False), "make-mirror")
+
+
+def follow_and_promote(keel, source, flag):
+    """Changes everything at the source while the standby follows, then loses the source."""
+    client = Client(source.members[0])
+    compacted = fill(client, KEYS, is_etcd=False)
+    with copying(keel, "standby", "follow", flag) as copier:
+        wait_until_equal(keel, source, copier)
+        client.call("UserAdd", name="bob", password=PASSWORDS["bob"])
+        # One revision that is larger than any request.
+        for part in range(3):
+            client.call("Txn", success=[put_op(b"long/%d/%d" % (part, each) + b"x" * 10_000, b"") for each in range(100)])
+        client.call("DeleteRange", key=b"long/", range_end=b"long0")
+        with Writer(source.members[0], KEYS) as writer:
+            writer.wait_for_writes()
+        since = time.time()
+        client.put(b"last", b"copied")
+        wait_until_equal(keel, source, copier)
+        wait_for("the standby is complete", lambda: keel.members[0].metric("keel_standby_complete_time_seconds") > since)
+        wanted = contents_of(source, compacted)
+        del wanted["is compacted"]  # a standby compacts by its own flags
+        wait_for("ended leases are dropped", lambda: len(Client(keel.members[0]).lease_ids()) == len(wanted["leases"]))
+        same(contents_of(keel, compacted), wanted)
+        contains(run(keelctl_of(keel), f"--endpoints={endpoints(keel)}", AS_ROOT, "status"), "lag at most")
+        client.put(b"short-lived", lease=client.call("LeaseGrant", TTL=5).ID)
+        wait_until_equal(keel, source, copier)
+        source.members[0].kill()
+        standby = Client(keel.members[0])
+        keys, revision = standby.keys(), standby.revision()
+        # This client has seen revisions of the source that the standby never got.
+        with standby.watch(revision + 5) as replies:
+            contains(run(keelctl_of(keel), f"--endpoints={endpoints(keel)}", AS_ROOT, "standby", "promote"), "Promoted")
+            equal(next(replies).compact_revision, revision + 1_000_000_000)
+        equal(copier.wait(COMMAND_S), 0)
+    assert standby.put(b"first write") > revision + 1_000_000_000
+    wait_for("the lease expires", lambda: not standby.call("Range", key=b"short-lived").count)
+    equal([each for each in set(keys) - set(standby.keys()) if b"short-lived" not in each], [])
+
+
+@SUITE.case(nodes=1, starts=False)
+def a_range_that_a_role_has_twice_permits_both_kinds_of_access(keel):
+    with Cluster(ETCD, nodes=1) as etcd:
+        for words in ("role add both", "role grant-permission both read /a", "role grant-permission both read /a /b",
+                      "role grant-permission both write /a /b"):
+            equal(etcd.etcdctl(*words.split()).returncode, 0)
+        equal(len(Client(etcd.members[0]).call("RoleGet", role="both").perm), 3)
+        restore(keelctl_of(keel), save(etcd, keel.directory / "etcd.db"), keel)
+    equal([(each.range_end, each.permType) for each in Client(keel.members[0]).call("RoleGet", role="both").perm],
+          [(b"", 0), (b"/b", 2)])
+
+
+@SUITE.case(nodes=1, starts=False)
+def a_restore_from_the_archive_of_a_standby_never_passes_its_revision(keel):
+    archive = keel.directory / "archive"
+    archive.mkdir()
+    keel.start(f"--archive={archive}")
+    wait_for("the first base", lambda: list(archive.glob("*/base-*")))
+    with Cluster(keel.program, nodes=1) as source:
+        for value in "abc":
+            assert source.members[0].put("key", value, COMMAND_S)
+        run(keelctl_of(keel), "migrate", f"--from={endpoints(source)}", f"--to={endpoints(keel)}", "--switch",
+            f"--work-dir={keel.directory}/work")
+    restoring = [keelctl_of(keel), "restore", f"--archive={archive}", f"--data-dir={keel.directory}/restored"]
+    wait_for("the copy is archived", lambda: "from revision 1 to 4" in run(*restoring, "--to-revision=3", succeeds=False))
+
+
+@SUITE.case
+def a_standby_follows_a_running_cluster(keel):
+    with Cluster(keel.program, nodes=1) as source:
+        follow_and_promote(keel, source, f"--from={endpoints(source)}")
+
+
+@SUITE.case(nodes=1)
+def a_standby_follows_an_archive(keel):
+    (keel.directory / "archive").mkdir()
+    with Cluster(keel.program, nodes=1, extra=[f"--archive={keel.directory}/archive"]) as source:
+        wait_for("the first base", lambda: list(keel.directory.glob("archive/*/base-*")))
+        follow_and_promote(keel, source, f"--archive={keel.directory}/archive")
+
+
+@SUITE.case(nodes=1)
+def a_standby_keeps_its_leases_and_says_when_the_source_has_compacted_too_much(keel):
+    with Cluster(keel.program, nodes=1) as source:
+        client = Client(source.members[0])
+        follow = ["standby", "follow", f"--from={endpoints(source)}"]
+        with copying(keel, *follow) as copier:
+            wait_for("it follows", lambda: "has caught up" in copier.log.read_text())
+            client.put(b"leased", lease=client.call("LeaseGrant", TTL=2).ID)
+            wait_until_equal(keel, source, copier)
+        keys = Client(keel.members[0]).keys()
+        client.put(b"a later lease", lease=client.call("LeaseGrant", TTL=4).ID)
+        wait_for("both leases end at the source", lambda: not client.keys())
+        equal(Client(keel.members[0]).keys(), keys)
+        client.call("Compact", revision=client.revision())
+        with copying(keel, *follow) as copier:
+            assert copier.wait(COMMAND_S) != 0
+            contains(copier.log.read_text(), "delete its data directories")
+
+
+@SUITE.case(nodes=1)
+def a_standby_does_not_follow_a_source_that_was_created_anew(keel):
+    with Cluster(keel.program, nodes=1) as source:
+        member = source.members[0]
+        assert member.put("key", "old", COMMAND_S)
+        with copying(keel, "standby", "follow", f"--from={member.endpoint}") as copier:
+            wait_for("it follows", lambda: "has caught up" in copier.log.read_text())
+            with Cluster(keel.program, nodes=1) as third, copying(third, "standby", "follow", f"--from={endpoints(keel)}") as chained:
+                assert chained.wait(COMMAND_S) != 0
+                contains(chained.log.read_text(), "a standby itself")
+            copier.send_signal(signal.SIGSTOP)
+            member.kill()
+            shutil.rmtree(member.data_dir)
+            source.start()
+            assert member.put("key", "new", COMMAND_S) and member.put("other", "new", COMMAND_S)
+            copier.send_signal(signal.SIGCONT)
+            assert copier.wait(COMMAND_S) != 0
+            contains(copier.log.read_text(), "created anew")
+    equal(Client(keel.members[0]).revision(), 2)
+
+
+@SUITE.case(nodes=1)
+def a_switch_works_beside_a_follower_and_after_a_new_password(keel):
+    with Cluster(keel.program, nodes=1) as source:
+        client = Client(source.members[0])
+        add_users(client)
+        follow = ["standby", "follow", f"--from={endpoints(source)}"]
+        with copying(keel, *follow) as copier:
+            wait_for("it follows", lambda: "has caught up" in copier.log.read_text())
+        client.call("UserChangePassword", name="root", password="another password")
+        follow.append("--from-user=root:another password")
+        with copying(keel, *follow) as copier, Writer(source.members[0], KEYS, "another password") as writer:
+            writer.wait_for_writes()
+            wait_until_equal(keel, source, copier, writer.acknowledged[-1])
+            run(keelctl_of(keel), "migrate", *follow[2:], f"--to={endpoints(keel)}", AS_ROOT, "--switch",
+                f"--work-dir={keel.directory}/other")
+            equal(copier.wait(COMMAND_S), 0)
+        equal(Client(keel.members[0], password="another password").keys(), writer.client.keys())
+        with Cluster(keel.program, nodes=1) as third, copying(third, "migrate", *follow[2:]) as again:
+            assert again.wait(COMMAND_S) != 0
+            contains(again.log.read_text(), "switched over already")
+
+
+if __name__ == "__main__":
+    SUITE.main("etcdctl", ETCD)

@@ -1,0 +1,57 @@
+// Keeps a local store at the end of an archive that another cluster is still writing.
+//
+// The store begins at a base and is never compacted, so it has every change since then. Opening it
+// again at a newer base frees the space. The calls block; one thread at a time may make them.
+#pragma once
+
+#include <memory>
+#include <string>
+
+#include "backup/archive/archive_reader.h"
+#include "kv/mvcc/store.h"
+#include "tools/restore/restore.h"
+
+namespace keel::node {
+class StateMachine;
+}
+
+namespace keel::restore {
+
+class ArchiveFollower {
+ public:
+  // Of `scratch`, only `files`, `clock`, `key`, `on_progress` and `data_dir` are used. That
+  // directory is replaced, and removed in the end.
+  ArchiveFollower(RestoreOptions scratch, const std::string& archive);
+  ~ArchiveFollower();
+
+  [[nodiscard]] Result<uint64_t> ReadClusterId();
+  // Applies the next segment, and returns whether there was one. Before that, it may open the store
+  // at a base that has the changes from revision `needed` on; if that is none, at the newest base.
+  // Returns OUT_OF_RANGE if the archive has lost those changes.
+  [[nodiscard]] Result<bool> Advance(Revision needed);
+
+  // These require an Advance that has succeeded.
+  [[nodiscard]] const kv::Store& store() const;
+  [[nodiscard]] std::shared_ptr<const kv::ReadView> view() const;
+  // Returns the time before which all writes of the cluster are in the store.
+  [[nodiscard]] uint64_t complete_at_ms() const { return complete_at_ms_; }
+  // Closes the store, so that the next Advance opens it again.
+  void Close();
+
+ private:
+  [[nodiscard]] Result<std::unique_ptr<backup::ChunkSource>> OpenBase(
+      const backup::BaseObject& base);
+  // Returns whether a newer base has the needed changes, and opens the store there.
+  [[nodiscard]] Result<bool> OpenStore(const backup::Catalogue& catalogue, Revision needed);
+  void ReadTip();
+
+  const RestoreOptions scratch_;
+  backup::DirectoryStore archive_;
+  uint64_t cluster_id_ = 0;
+  std::unique_ptr<node::StateMachine> machine_;
+  Index base_;
+  backup::JoinPosition position_;
+  uint64_t complete_at_ms_ = 0;
+};
+
+}  // namespace keel::restore

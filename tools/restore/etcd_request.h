@@ -1,0 +1,16 @@
+// Translates an entry of etcd's log into the command that has the same effect.
+#pragma once
+
+#include <optional>
+
+#include "api/etcdserverpb/files.pb.h"
+#include "base/result.h"
+#include "kv/mvcc/store.h"
+
+namespace keel::restore {
+
+// Returns nothing if the entry has no effect on this store.
+[[nodiscard]] Result<std::optional<kv::Command>> ToCommand(const etcdserverpb::RaftEntry& entry,
+                                                           const kv::Store& store);
+
+}  // namespace keel::restore

@@ -1,0 +1,31 @@
+"""Finds the programs of Kubernetes, and fetches them with micromamba if they are missing."""
+
+import pathlib
+import shutil
+import subprocess
+import sys
+
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+FETCHED = ROOT / "build" / "tools" / "kubernetes"
+PACKAGES = ("kubernetes-server", "kubernetes-client", "kubernetes-helm")
+
+
+def find(name):
+    """Returns the path of kube-apiserver, kube-controller-manager, kubeadm, kubectl or helm."""
+    if path := shutil.which(name) or shutil.which(name, path=FETCHED / "bin"):
+        return path
+    if shutil.which("micromamba"):
+        subprocess.run(["micromamba", "create", "--quiet", "--yes", "--prefix", FETCHED, "--channel", "conda-forge",
+                        *PACKAGES], stdin=subprocess.DEVNULL, stdout=sys.stderr, check=False)
+    return shutil.which(name, path=FETCHED / "bin") or sys.exit(
+        f"{name} is missing: put it on the PATH, or install micromamba, which fetches {', '.join(PACKAGES)}")
+
+
+def run(*command, stdin=None, timeout_s=300, **options):
+    """Runs a command and returns its output. Raises an AssertionError with its messages if it fails."""
+    words = [str(word) for word in command]
+    done = subprocess.run(words, input=stdin or "", capture_output=True, text=True, timeout=timeout_s, check=False,
+                          **options)
+    if done.returncode != 0:
+        raise AssertionError(f"{' '.join(words)} exited with {done.returncode}: {done.stderr[-2000:]}{done.stdout[-2000:]}")
+    return done.stdout

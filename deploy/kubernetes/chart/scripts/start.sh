@@ -1,0 +1,81 @@
+#!/bin/sh
+# Starts the member of a pod: first makes sure that the cluster knows it, then becomes keeld.
+# The arguments are flags of keeld. The StatefulSet sets POD, RELEASE, DOMAIN and RESTORE_FILE.
+set -eu
+trap 'exit 0' TERM
+
+data=/var/lib/keel/data
+peer_url="https://$POD.$DOMAIN:2380"
+# This file outlives the container, but not the pod.
+started=/run/keel/started
+
+# keeld creates its log and its store only after it has become a member. A restore creates them too.
+has_data() { [ -d "$data/wal" ] || [ -e "$data/kv/ACTIVE" ]; }
+
+# The number of replicas is in a file, because a change of the pod's template would restart all pods.
+read_replicas() {
+  replicas=$(cat /etc/keel/scripts/replicas)
+  endpoints='' initial_cluster=''
+  for ordinal in $(seq 0 $((replicas - 1))); do
+    name="$RELEASE-$ordinal"
+    endpoints="${endpoints:+$endpoints,}https://$name.$DOMAIN:2379"
+    initial_cluster="${initial_cluster:+$initial_cluster,}$name=https://$name.$DOMAIN:2380"
+  done
+}
+
+# The new member starts as a learner, and the leader promotes it when it has caught up.
+# $1 is the line of the member list with this pod's URL, if there is one.
+add_member() {
+  case "$1" in
+    *", unstarted, "*) return 0 ;;
+    ?*)
+      echo "$POD has lost its data: replacing the member ${1%%,*}"
+      keelctl --endpoints="$endpoints" member remove "${1%%,*}" || return 1
+      ;;
+  esac
+  keelctl --endpoints="$endpoints" member add "$POD" --peer-urls="$peer_url" >/dev/null
+}
+
+# Sets `state` to the value for --initial-cluster-state. Fails if the caller should try again.
+choose_state() {
+  state=existing
+  if ! has_data && [ "${POD##*-}" -ge "$replicas" ]; then
+    echo "$POD is not one of the release's $replicas replicas: scale with helm upgrade --set replicas=N"
+    return 1
+  fi
+  if ! members=$(keelctl --endpoints="$endpoints" member list); then
+    # No majority answers. This cannot create a second cluster: keeld starts a new cluster only after
+    # all of its members have reported that they are empty.
+    has_data || state=new
+    return 0
+  fi
+  member=$(echo "$members" | grep -F ", $peer_url,") || true
+  if has_data; then
+    [ -z "$member" ] || return 0
+    # A scale-down removes the member before it deletes the pod, which must not join again meanwhile.
+    if [ -e "$started" ]; then
+      echo "$POD was removed from the cluster: to let it join again, delete the pod"
+      exit 1
+    fi
+    echo "$POD has the data of a removed member: moving it to $data.removed"
+    rm -rf "$data.removed" && mv "$data" "$data.removed" || exit 1
+  fi
+  # An interrupted first start leaves an id behind that the cluster does not know.
+  rm -rf "$data" || exit 1
+  add_member "$member"
+}
+
+restore() {
+  rm -rf "$data" "$data.restoring"
+  keelctl snapshot restore "$RESTORE_FILE" ${BACKUP_KEY_FILE:+"--key-file=$BACKUP_KEY_FILE"} \
+    --name="$POD" --data-dir="$data.restoring" --initial-cluster="$POD=$peer_url" \
+    --initial-cluster-token="$DOMAIN"
+  mv "$data.restoring" "$data"
+}
+
+if [ -n "${RESTORE_FILE:-}" ] && ! has_data; then restore; fi
+until read_replicas && choose_state; do sleep 1; done
+touch "$started"
+exec keeld --name="$POD" --data-dir="$data" \
+  --advertise-client-urls="https://$POD.$DOMAIN:2379" --initial-advertise-peer-urls="$peer_url" \
+  --initial-cluster="$initial_cluster" --initial-cluster-state="$state" --initial-cluster-token="$DOMAIN" "$@"

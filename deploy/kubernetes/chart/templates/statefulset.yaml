@@ -1,0 +1,137 @@
+{{- if lt (int .Values.replicas) 1 }}
+{{- fail (printf "invalid replicas %v: want 1 or more" .Values.replicas) }}
+{{- end }}
+{{- if and .Values.backup.restore (ne (int .Values.replicas) 1) }}
+{{- fail "backup.restore needs replicas=1: restore one member, then clear backup.restore and scale up" }}
+{{- end }}
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: {{ .Release.Name }}
+  labels: {{- include "keel.labels" . | nindent 4 }}
+spec:
+  replicas: {{ int .Values.replicas }}
+  serviceName: {{ .Release.Name }}-members
+  # No member is ready without a majority, so the pods must not wait for each other.
+  podManagementPolicy: Parallel
+  selector:
+    matchLabels: {{- include "keel.memberLabels" . | nindent 6 }}
+  template:
+    metadata:
+      labels: {{- include "keel.memberLabels" . | nindent 8 }}
+      annotations: {{ toJson .Values.podAnnotations }}
+    spec:
+      {{- include "keel.pod" . | nindent 6 }}
+      {{- with .Values.priorityClassName }}
+      priorityClassName: {{ . }}
+      {{- end }}
+      terminationGracePeriodSeconds: 60
+      {{- if .Values.affinity }}
+      affinity: {{ toJson .Values.affinity }}
+      {{- else }}
+      affinity:
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              podAffinityTerm:
+                topologyKey: kubernetes.io/hostname
+                labelSelector:
+                  matchLabels: {{- include "keel.memberLabels" . | nindent 20 }}
+      {{- end }}
+      containers:
+        - name: keel
+          {{- include "keel.container" . | nindent 10 }}
+          command: [/bin/sh, /etc/keel/scripts/start.sh]
+          args:
+            - --listen-client-urls=https://0.0.0.0:2379
+            - --listen-peer-urls=https://0.0.0.0:2380
+            - --listen-metrics-urls=http://0.0.0.0:2381
+            - --cert-file=/etc/keel/member-tls/tls.crt
+            - --key-file=/etc/keel/member-tls/tls.key
+            - --trusted-ca-file=/etc/keel/member-tls/ca.crt
+            - --client-cert-auth
+            - --peer-cert-file=/etc/keel/member-tls/tls.crt
+            - --peer-key-file=/etc/keel/member-tls/tls.key
+            - --peer-trusted-ca-file=/etc/keel/member-tls/ca.crt
+            - --peer-client-cert-auth
+            - --peer-cert-allowed-cn={{ .Release.Name }}-member
+            {{- range .Values.extraArgs }}
+            - {{ quote . }}
+            {{- end }}
+          env:
+            - name: POD
+              valueFrom: {fieldRef: {fieldPath: metadata.name}}
+            - {name: DOMAIN, value: {{ include "keel.domain" . }}}
+            {{- include "keel.env" . | nindent 12 }}
+            {{- if .Values.backup.restore }}
+            - {name: RESTORE_FILE, value: "/backups/{{ .Values.backup.restore }}"}
+            {{- include "keel.backupEnv" . | nindent 12 }}
+            {{- end }}
+          ports:
+            - {name: client, containerPort: 2379}
+            - {name: peer, containerPort: 2380}
+            - {name: metrics, containerPort: 2381}
+          # The port of the probes opens only after a restore, and after the first start has found all members.
+          startupProbe:
+            httpGet: {port: metrics, path: /livez}
+            periodSeconds: 2
+            timeoutSeconds: 5
+            failureThreshold: 1800
+          livenessProbe:
+            httpGet: {port: metrics, path: /livez}
+            periodSeconds: 10
+            timeoutSeconds: 5
+            failureThreshold: 8
+          # A learner is not ready, so it gets no clients, and a rolling update waits until it votes.
+          readinessProbe:
+            httpGet: {port: metrics, path: /readyz}
+            periodSeconds: 2
+            timeoutSeconds: 5
+            failureThreshold: 3
+          resources: {{ toJson .Values.resources }}
+          volumeMounts:
+            - {name: data, mountPath: /var/lib/keel}
+            - {name: run, mountPath: /run/keel}
+            - {name: member-tls, mountPath: /etc/keel/member-tls, readOnly: true}
+            {{- include "keel.mounts" . | nindent 12 }}
+            {{- if .Values.backup.restore }}
+            {{- include "keel.backupMounts" . | nindent 12 }}
+            {{- end }}
+      volumes:
+        - name: run
+          emptyDir: {}
+        - name: member-tls
+          secret: {secretName: {{ .Release.Name }}-member, defaultMode: 0440}
+        {{- include "keel.volumes" . | nindent 8 }}
+        {{- if .Values.backup.restore }}
+        {{- include "keel.backupVolumes" . | nindent 8 }}
+        {{- end }}
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        {{- with .Values.storage.className }}
+        storageClassName: {{ . }}
+        {{- end }}
+        resources:
+          requests: {storage: {{ .Values.storage.size }}}
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: {{ .Release.Name }}
+  labels: {{- include "keel.labels" . | nindent 4 }}
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: {{- include "keel.memberLabels" . | nindent 6 }}
+---
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ .Release.Name }}-scripts
+  labels: {{- include "keel.labels" . | nindent 4 }}
+data:
+  replicas: "{{ int .Values.replicas }}"
+  {{- (.Files.Glob "scripts/*").AsConfig | nindent 2 }}

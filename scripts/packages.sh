@@ -18,6 +18,8 @@ readonly TOOLS_DIRECTORY="build/tools"
 # A browser, which tests the report pages of a chaos run, and the tools that create its network
 # namespaces.
 readonly PACKAGES_CHAOS="chromium iproute2 nftables"
+# The tests of Kubernetes run pods with these. tests/kubernetes/programs.py finds Kubernetes itself.
+readonly PACKAGES_KUBERNETES="busybox curl iproute2 python3-etcd3 python3-yaml"
 readonly PACKAGES_PEERS="etcd-server"
 readonly PACKAGES_CLANG="clang lld libclang-rt-dev"
 readonly PACKAGES_FORMAT="clang-format"
@@ -49,6 +51,7 @@ packages_of() {
     patroni) say "${PACKAGES_PATRONI}" ;;
     chaos) say "${PACKAGES_CHAOS}" ;;
     shop) say "${PACKAGES_SHOP}" ;;
+    kubernetes) say "${PACKAGES_KUBERNETES}" ;;
     peers) say "${PACKAGES_PEERS}" ;;
     clang) say "${PACKAGES_CLANG}" ;;
     format) say "${PACKAGES_FORMAT}" ;;

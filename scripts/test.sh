@@ -17,6 +17,7 @@ crash       |  3 | a crash at every disk operation: more than fifty thousand dis
 fuzz-http2  |  9 | a million malformed HTTP/2 streams
 fuzz-values |  3 | a million malformed stored values
 current     |  9 | the conformance suites by the newest releases of the clients
+kubernetes  | 15 | Keel under kubeadm and kube-apiserver, and the Helm chart with the real controllers
 fuzz-peer   |  4 | a million malformed streams between members
 fuzz-grpc   |  9 | a million malformed gRPC calls
 fuzz-http1  |  4 | a million malformed HTTP/1.1 requests
@@ -142,6 +143,14 @@ stage_faults() {
 stage_chaos() {
   build release keeld keelctl keel-jepsen
   build/bin/keel-jepsen --time 600 --nodes 5 --faults all --out build/chaos
+}
+
+stage_kubernetes() {
+  ((EUID == 0)) || die "the stage kubernetes needs root for its namespaces: run it with sudo"
+  build release keeld keelctl
+  ensure_packages kubernetes
+  /usr/bin/python3 -B tests/kubernetes/kubeadm_suite.py --server build/bin/keeld
+  /usr/bin/python3 -B tests/kubernetes/chart_suite.py --server build/bin/keeld
 }
 
 stage_planted() {

@@ -7,7 +7,8 @@ import sys
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 FETCHED = ROOT / "build" / "tools" / "kubernetes"
-PACKAGES = ("kubernetes-server", "kubernetes-client", "kubernetes-helm")
+# kubeadm changes the flags of its static pod between releases, and deploy/kubernetes follows this one.
+PACKAGES = ("kubernetes-server=1.34", "kubernetes-client=1.34", "kubernetes-helm=4")
 
 
 def find(name):

@@ -1,0 +1,202 @@
+#!/usr/bin/env python3
+"""Tests the Helm chart with the real helm, kube-apiserver and controllers. kubelet.py runs the pods.
+
+Usage: chart_suite.py [--server PATH/TO/keeld] [--only NAME]
+
+keelctl must be beside keeld. The suite needs root for its namespaces."""
+
+import re
+import secrets
+import sys
+
+sys.path += [sys.path[0] + "/../support", sys.path[0] + "/../faults"]
+
+import programs
+from adaptive_timeout import wait_for
+from calls import Client
+from containers import VERSION
+from network import enter_own_network
+from release import CHART, SERVICE, WAIT_S, new_release
+from suite import Suite, check, contains, equal
+
+SUITE = Suite("kubernetes-chart", make=new_release)
+AFFINITY = "affinity.podAntiAffinity.requiredDuringSchedulingIgnoredDuringExecution[0]"
+EVERY_OPTION = ("backup.claim=backups,backup.keySecret=key,storage.className=fast,priorityClassName=high,tls.create=false,"
+                "extraArgs={--log-format=json},nodeSelector.disk=ssd,tolerations[0].operator=Exists,podAnnotations.a=b,"
+                f"image.pullSecrets[0].name=registry,{AFFINITY}.topologyKey=zone,{AFFINITY}.labelSelector.matchLabels.a=b")
+CLAIM = {"metadata": {"name": "backups"},
+         "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}}
+
+
+def pods(count):
+    return [f"keel-{ordinal}" for ordinal in range(count)]
+
+
+def member_urls(count):
+    return ",".join(f"https://{name}.keel-members.test.svc.cluster.local:2379" for name in pods(count))
+
+
+def fails_with(text, function, *arguments):
+    try:
+        function(*arguments)
+    except AssertionError as error:
+        contains(str(error), text)
+    else:
+        raise AssertionError(f"{arguments} succeeded, want the error {text!r}")
+
+
+@SUITE.case
+def the_api_server_accepts_every_manifest(release):
+    release.helm("lint", "--strict", CHART)
+    contains(release.helm("show", "chart", CHART), f"\nappVersion: {VERSION}\n")
+    for settings in ("replicas=3", EVERY_OPTION, "replicas=1,backup.claim=backups,backup.keySecret=key,backup.restore=a"):
+        manifests = release.helm("template", "keel", CHART, f"--set={settings}")
+        accepted = release.kubectl("apply", "--dry-run=server", "--validate=strict", "--warnings-as-errors", "--filename=-",
+                                   stdin=manifests)
+        equal(accepted.count("(server dry run)"), manifests.count("\nkind: "), accepted)
+    release.server.kubectl("apply", "--dry-run=server", "--validate=strict", "--warnings-as-errors",
+                           f"--filename={CHART.parent / 'kubeadm' / 'etcd.yaml'}")
+    fails_with("invalid replicas 0", release.helm, "template", CHART, "--set=replicas=0")
+    fails_with("needs replicas=1", release.helm, "template", CHART, "--set=backup.restore=a")
+
+
+@SUITE.case
+def helm_scales_the_cluster_under_writes(release):
+    release.install("replicas=3")
+    contains(release.container("keel-0").execute("keelctl", "status"), "healthy")
+    first = release.members()
+    workers = [release.kubelet.worker(name) for name in pods(3)]
+    with release.under_load("3 to 5", pods(5)):
+        release.upgrade("replicas=5")
+    five = release.members()
+    for name in ("keel-3", "keel-4"):
+        check(re.search(f'event=members .* learn [^"]*{five[name]}', workers[0].log()), f"{name} joins as a learner")
+    release.keelctl("move-leader", five["keel-4"], endpoints=member_urls(5))
+    with release.under_load("5 to 3, with the leader", pods(3)):
+        release.upgrade("replicas=3")
+    equal(release.members(), first)
+    with release.under_load("rollback to 5, on the old volumes", pods(5)):
+        release.helm("rollback", "keel")
+        release.wait_ready()
+    check(release.members()["keel-4"] != five["keel-4"], "a removed member comes back with a new id")
+    check(all(release.kubelet.worker(worker.name) is worker and worker.restarts == 0 for worker in workers),
+          "scaling restarts none of the first pods")
+    with release.under_load("5 to 1", pods(1)):
+        release.upgrade("replicas=1")
+
+
+@SUITE.case
+def restarts_keep_the_members(release):
+    release.install("replicas=3")
+    members = release.members()
+    with release.under_load("rolling restart", pods(3)), release.replacing(*pods(3)):
+        release.kubectl("rollout", "restart", "statefulset/keel")
+    with release.under_load("new flags", pods(3)), release.replacing(*pods(3)):
+        release.upgrade("extraArgs={--max-txn-ops=256}")
+    with release.under_load("all pods at once", pods(3)), release.replacing(*pods(3)):
+        release.kubectl("delete", "pod", *pods(3))
+    equal(release.members(), members)
+
+
+@SUITE.case
+def a_pod_that_lost_its_volume_replaces_its_member(release):
+    release.install("replicas=3")
+    before = release.members()
+    with release.under_load("lost volume", pods(3)), release.replacing("keel-0"):
+        release.kubectl("delete", "pvc", "data-keel-0", "--wait=false")
+        release.kubectl("delete", "pod", "keel-0")
+    after = release.members()
+    equal([name for name in pods(3) if after[name] != before[name]], ["keel-0"])
+    # The empty pod finds no cluster at first, and must neither start one nor stay out.
+    with release.under_load("lost volume while all pods are down", pods(3)), release.replacing(*pods(3)):
+        release.kubectl("scale", "statefulset/keel", "--replicas=0")
+        release.kubectl("delete", "pvc", "data-keel-0")
+        release.wait_ready()
+        release.kubectl("scale", "statefulset/keel", "--replicas=1")
+        wait_for("keel-0 tries a first start", lambda: "event=bootstrap_begins" in release.kubelet.worker("keel-0").log(), WAIT_S)
+        release.kubectl("scale", "statefulset/keel", "--replicas=3")
+    equal([name for name, member in sorted(release.members().items()) if after[name] != member], ["keel-0"])
+
+
+@SUITE.case
+def a_majority_of_empty_pods_starts_no_second_cluster(release):
+    release.install("replicas=3")
+    release.kubectl("scale", "statefulset/keel", "--replicas=1")
+    release.kubectl("delete", "pvc", "data-keel-1", "data-keel-2")
+    release.kubectl("scale", "statefulset/keel", "--replicas=3")
+    for name in ("keel-1", "keel-2"):
+        wait_for(f"{name} refuses to start", lambda: "already running" in release.kubelet.worker(name).log(), WAIT_S)
+
+
+@SUITE.case
+def only_helm_changes_the_members(release):
+    release.install("replicas=3")
+    release.kubectl("scale", "statefulset/keel", "--replicas=4")
+    wait_for("keel-3 refuses to join", lambda: "scale with helm" in release.kubelet.worker("keel-3").log(), WAIT_S)
+    release.kubectl("scale", "statefulset/keel", "--replicas=3")
+    release.wait_ready()
+    release.keelctl("member", "remove", release.members()["keel-2"])
+    wait_for("keel-2 stays out", lambda: "delete the pod" in release.kubelet.worker("keel-2").log(), WAIT_S)
+    wait_for("the service drops keel-2", lambda: len(release.kubelet.backends) == 2, WAIT_S)
+    equal(sorted(release.members()), pods(2))
+    with release.replacing("keel-2"):
+        release.kubectl("delete", "pod", "keel-2")
+    equal(sorted(release.members()), pods(3))
+    release.upgrade("replicas=4", "--force-conflicts")  # kubectl scale has become the owner of the field
+    equal(sorted(release.members()), pods(4))
+
+
+@SUITE.case
+def the_disruption_budget_allows_one_eviction(release):
+    def evict(name, query=""):
+        return release.server.request("POST", f"{release.kubelet.prefix}/pods/{name}/eviction{query}",
+                                      {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": name}})[0]
+    release.install("replicas=3")
+    wait_for("a pod may be evicted", lambda: evict("keel-0", "?dryRun=All") == 201, WAIT_S, pause_s=0.3)
+    release.keelctl("member", "remove", release.members()["keel-2"])
+    wait_for("no pod may be evicted while one is not ready", lambda: evict("keel-0", "?dryRun=All") == 429, WAIT_S, pause_s=0.3)
+
+
+@SUITE.case
+def an_upgrade_renews_certificates_and_works_with_auth(release):
+    release.install("replicas=1")
+    old_credentials = release.credentials()
+    for command in ("user add root --no-password", "user grant-role root root", "user add client --no-password",
+                    "role add all", "role grant-permission all readwrite 1 --prefix", "user grant-role client all",
+                    "auth enable"):
+        release.keelctl(*command.split())
+    with release.under_load("1 to 3 with auth", pods(3)):
+        release.upgrade("replicas=3")
+    wait_for("keel-0 loads its new certificate", lambda: "event=tls_files_reloaded" in release.container("keel-0").log(), WAIT_S)
+    with Client([SERVICE], credentials=old_credentials) as client:
+        client.put("1", "the CA is the same")
+
+
+@SUITE.case
+def a_backup_restores_a_new_release(release):
+    release.server.call("POST", f"{release.kubelet.prefix}/persistentvolumeclaims", CLAIM)
+    release.kubectl("create", "secret", "generic", "key", f"--from-literal=key={secrets.token_hex(32)}")
+    # The schedule is February 31, so that only the jobs of this test run.
+    settings = "backup.claim=backups,backup.keySecret=key,backup.keep=2,backup.schedule=0 0 31 2 *"
+    release.install(settings)
+    saved = []
+    for number in range(3):
+        release.keelctl("put", "backup", str(number))
+        release.kubectl("create", "job", f"backup-{number}", "--from=cronjob/keel-backup")
+        release.kubectl("wait", f"job/backup-{number}", "--for=condition=complete", f"--timeout={WAIT_S}s")
+        files = sorted(path.name for path in release.kubelet.claim_directory("backups").glob("*.keel*"))
+        saved.append(files[-1])
+        release.kubectl("delete", "job", f"backup-{number}")
+    equal(files, saved[1:], "the job keeps the newest two snapshots")
+    fails_with("encrypted", programs.run, release.kubelet.image / "usr/bin/keelctl", "snapshot", "verify",
+               release.kubelet.claim_directory("backups") / saved[-1])
+    release.uninstall()
+    release.install(f"{settings},replicas=1,backup.restore={saved[-1]}")
+    with release.under_load("1 to 3 after a restore", pods(3)):
+        release.upgrade("replicas=3,backup.restore=")
+    equal(release.keelctl("get", "backup", "--print-value-only"), "2\n")
+
+
+if __name__ == "__main__":
+    enter_own_network()
+    SUITE.main("busybox", "curl", "openssl")

@@ -80,7 +80,7 @@ def systemd_accepts_the_unit(keeld):
     with tempfile.TemporaryDirectory(prefix="keeld_unit_") as directory:
         copy = pathlib.Path(directory, "keeld.service")
         copy.write_text(unit.replace("/usr/bin/keeld ", f"{keeld} "))
-        code, said = run(program, "verify", str(copy))
+        code, said = run(program, "verify", "--man=no", str(copy))
     complaints = [line for line in said.splitlines() if "keeld.service" in line]
     check(code == 0 and not complaints, said)
 

@@ -21,6 +21,9 @@ readonly PACKAGES_CHAOS="chromium iproute2 nftables"
 # The tests of Kubernetes run pods with these. tests/kubernetes/programs.py finds Kubernetes itself.
 readonly PACKAGES_KUBERNETES="busybox curl iproute2 python3-etcd3 python3-yaml"
 readonly PACKAGES_PEERS="etcd-server"
+readonly PACKAGES_PACKAGING="build-essential debhelper"
+# These tools test Keel's Debian packages in a clean system, and read its image.
+readonly PACKAGES_PACKAGING_TEST="debootstrap systemd-container skopeo"
 readonly PACKAGES_CLANG="clang lld libclang-rt-dev"
 readonly PACKAGES_FORMAT="clang-format"
 readonly PACKAGES_LINT="clang-tidy"
@@ -53,6 +56,8 @@ packages_of() {
     shop) say "${PACKAGES_SHOP}" ;;
     kubernetes) say "${PACKAGES_KUBERNETES}" ;;
     peers) say "${PACKAGES_PEERS}" ;;
+    packaging) say "${PACKAGES_PACKAGING}" ;;
+    packaging-test) say "${PACKAGES_PACKAGING_TEST}" ;;
     clang) say "${PACKAGES_CLANG}" ;;
     format) say "${PACKAGES_FORMAT}" ;;
     lint) say "${PACKAGES_LINT}" ;;
@@ -89,6 +94,13 @@ ensure_packages() {
   fi
 }
 
+# ensure_package_lists PACKAGE: fetches apt's lists of packages, unless apt knows the package.
+ensure_package_lists() {
+  local -a as_root=()
+  ((EUID == 0)) || as_root=(sudo)
+  apt-cache show "$1" >/dev/null 2>&1 || "${as_root[@]}" apt-get update </dev/null >&2
+}
+
 # unpack PACKAGE PROGRAM: unpacks a Debian package into build/tools, unless the program exists.
 unpack() {
   if [[ -x "/$2" || -x "${TOOLS_DIRECTORY}/$2" ]]; then return; fi
@@ -96,9 +108,7 @@ unpack() {
     say "run: ${2##*/} is missing: run without --no-install, or install the package $1" >&2
     exit 1
   fi
-  local -a as_root=()
-  ((EUID == 0)) || as_root=(sudo)
-  apt-cache show "$1" >/dev/null 2>&1 || "${as_root[@]}" apt-get update </dev/null >&2
+  ensure_package_lists "$1"
   say "+ apt-get download $1 (unpacked into ${TOOLS_DIRECTORY}, not installed)" >&2
   mkdir -p "${TOOLS_DIRECTORY}"
   (

@@ -1,0 +1,63 @@
+#!/usr/bin/env python3
+"""Makes the Debian packages and their SBOM from the release build, with the rules in deploy/debian.
+
+Usage: debs.py OUTPUT_DIRECTORY"""
+
+import email
+import email.utils
+import os
+import pathlib
+import re
+import shutil
+import sys
+import tempfile
+import time
+
+from common import ROOT, Deb, dependency_names, project_version, run, source_time_s
+from sbom import write_sbom
+
+
+def write_changelog(debian, time_s):
+    """The version contains the time of the commit, so that apt upgrades to every later commit."""
+    version = project_version() + time.strftime("-%Y%m%d.%H%M%S", time.gmtime(time_s))
+    maintainer = re.search(r"^Maintainer: (.*)", (debian / "control").read_text(), re.MULTILINE)[1]
+    date = email.utils.formatdate(time_s).replace("-0000", "+0000")
+    (debian / "changelog").write_text(f"keel ({version}) unstable; urgency=medium\n\n"
+                                      f"  * CHANGELOG.md lists the changes.\n\n -- {maintainer}  {date}\n")
+
+
+def build_packages(scratch):
+    source = scratch / "keel"
+    shutil.copytree(ROOT / "deploy" / "debian", source / "debian")
+    (source / "tree").symlink_to(ROOT)
+    write_changelog(source / "debian", source_time_s())
+    # The caller's locale, umask and options for dpkg must not change the output.
+    environment = {"PATH": os.environ["PATH"], "LC_ALL": "C.UTF-8"}
+    run("dpkg-buildpackage", "--build=binary", "--no-sign", cwd=source, env=environment, umask=0o022)
+    return sorted(scratch.glob("*.deb"))
+
+
+def installed_dependencies(debs):
+    """Returns the control fields of the libraries against which the packages were built."""
+    names = {name for deb in debs for name in dependency_names(deb.fields) if name.startswith(("lib", "zlib"))}
+    architecture = debs[0].fields["Architecture"]
+    return [email.message_from_string(run("dpkg-query", "--status", f"{name}:{architecture}"))
+            for name in sorted(names)]
+
+
+def main(output):
+    output.mkdir(parents=True, exist_ok=True)
+    for old in output.glob("*keel*"):
+        old.unlink()
+    with tempfile.TemporaryDirectory(prefix="keel_debs_") as scratch:
+        debs = [Deb(pathlib.Path(shutil.copy(path, output))) for path in build_packages(pathlib.Path(scratch))]
+    sbom = output / f"keel-{project_version()}-debs.cdx.json"
+    write_sbom(sbom, "application", [(deb.fields, deb.path) for deb in debs] +
+               [(fields, None) for fields in installed_dependencies(debs)])
+    print(*(deb.path for deb in debs), sbom, sep="\n")
+
+
+if __name__ == "__main__":
+    if len(sys.argv) != 2:
+        sys.exit(__doc__)
+    main(pathlib.Path(sys.argv[1]))

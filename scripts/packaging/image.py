@@ -1,0 +1,201 @@
+#!/usr/bin/env python3
+"""Makes the container image and its SBOM from Keel's Debian packages and those that they need.
+
+Usage: image.py DIRECTORY      (the output directory of debs.py)
+
+The packages are only unpacked: no maintainer script runs, so this needs neither root nor Docker."""
+
+import gzip
+import io
+import json
+import pathlib
+import posixpath
+import re
+import subprocess
+import sys
+import tarfile
+import tempfile
+import time
+
+from common import ROOT, Deb, dependency_names, project_version, run, sha256, source_time_s
+from sbom import write_sbom
+
+DOWNLOADS = ROOT / "build" / "downloads"
+USER_ID = 65532
+DATA_DIRECTORY = "var/lib/keel"
+# These directories are links into /usr, as on every current Debian system.
+MERGED = ("bin", "sbin", "lib", "lib64")
+# The image needs no documents except the licenses, and no tables of character sets.
+UNUSED = re.compile(r"usr/share/(doc/[^/]+/(?!copyright$)|(man|info|locale|lintian|gcc|gdb|initramfs-tools"
+                    r"|bash-completion|zsh|fish)(/|$))|usr/lib/([^/]+/gconv|systemd|sysusers\.d)(/|$)|etc/keel/")
+# Of base-files the image needs the name of the release, for scanners, and the texts of the licenses.
+USED_OF_BASE_FILES = re.compile(r"(etc|usr/lib)/os-release|etc/debian_version|usr/share/(common-licenses|doc)/")
+TEXT_FILES = {
+    "etc/passwd": f"root:x:0:0::/:/bin/sh\nkeel:x:{USER_ID}:{USER_ID}::/{DATA_DIRECTORY}:/bin/sh\n",
+    "etc/group": f"root:x:0:\nkeel:x:{USER_ID}:\n",
+    "etc/nsswitch.conf": "passwd: files\ngroup: files\nhosts: files dns\n",
+}
+# Debian's names of architectures, where OCI has other ones.
+ARCHITECTURES = {"i386": "386", "armhf": "arm", "ppc64el": "ppc64le"}
+MEDIA_TYPE = "application/vnd.oci.image."
+
+
+class Archive:
+    """A tar archive whose bytes do not depend on the order of additions, the clock or the user."""
+
+    def __init__(self):
+        self.entries = {}  # path -> (header, content)
+
+    def add(self, path, content=b"", *, kind=tarfile.REGTYPE, mode=0o644, target="", owner=0):
+        header = tarfile.TarInfo(path)
+        header.type, header.mode, header.linkname = kind, mode, target
+        header.size, header.uid, header.gid = len(content), owner, owner
+        self.entries[path] = (header, content)
+        parent = posixpath.dirname(path)
+        if parent and parent not in self.entries:
+            self.add_directory(parent)
+
+    def add_directory(self, path, mode=0o755, owner=0):
+        self.add(path, kind=tarfile.DIRTYPE, mode=mode, owner=owner)
+
+    def add_link(self, path, target):
+        self.add(path, kind=tarfile.SYMTYPE, mode=0o777, target=target)
+
+    def serialize(self, time_s):
+        output = io.BytesIO()
+        with tarfile.open(fileobj=output, mode="w", format=tarfile.PAX_FORMAT) as tar:
+            for _, (header, content) in sorted(self.entries.items()):
+                header.mtime = time_s
+                tar.addfile(header, io.BytesIO(content))
+        return output.getvalue()
+
+
+def download_packages(keel):
+    """Downloads BusyBox, base-files and all libraries that the packages `keel` need."""
+    libraries = {name for deb in keel for name in dependency_names(deb.fields) if name.startswith(("lib", "zlib"))}
+    # With an empty status file, apt plans an installation on an empty system.
+    apt = ["apt-get", "-o", "Dir::State::status=/dev/null", "-o", "Dir::Cache::pkgcache="]
+    plan = run(*apt, "--simulate", "--no-install-recommends", "install", "busybox", *sorted(libraries))
+    names = ["base-files", *re.findall(r"^Inst (\S+)", plan, re.MULTILINE)]
+    # apt prints only the files that the current directory lacks, so it runs in an empty one.
+    with tempfile.TemporaryDirectory(prefix="keel_image_") as empty:
+        listed = run(*apt, "--print-uris", "download", *names, cwd=empty)
+    DOWNLOADS.mkdir(parents=True, exist_ok=True)
+    run(*apt, "download", *names, cwd=DOWNLOADS)
+    return [Deb(DOWNLOADS / name) for name in sorted(line.split()[1] for line in listed.splitlines())]
+
+
+def unpack_package(deb, layer):
+    data = subprocess.run(["dpkg-deb", "--fsys-tarfile", deb.path], stdout=subprocess.PIPE, check=True).stdout
+    with tarfile.open(fileobj=io.BytesIO(data)) as tar:
+        for entry in tar:
+            path = posixpath.normpath(entry.name)
+            if path.split("/")[0] in MERGED:
+                path = f"usr/{path}"
+            if entry.isdir() or UNUSED.match(path):
+                continue
+            if deb.name == "base-files" and not USED_OF_BASE_FILES.match(path):
+                continue
+            if entry.issym():
+                layer.add_link(path, entry.linkname)
+            else:
+                layer.add(path, tar.extractfile(entry).read(), mode=entry.mode & 0o755)
+
+
+def link_busybox_tools(layer):
+    with tempfile.TemporaryDirectory(dir=DOWNLOADS) as directory:
+        busybox = pathlib.Path(directory, "busybox")
+        busybox.write_bytes(layer.entries["usr/bin/busybox"][1])
+        busybox.chmod(0o755)
+        for tool in run(busybox, "--list").split():
+            if f"usr/bin/{tool}" not in layer.entries:
+                layer.add_link(f"usr/bin/{tool}", "busybox")
+
+
+def make_layer(debs):
+    layer = Archive()
+    for deb in debs:
+        unpack_package(deb, layer)
+    link_busybox_tools(layer)
+    for name in MERGED:
+        layer.add_directory(f"usr/{name}")
+        layer.add_link(name, f"usr/{name}")
+    for name in ("dev", "proc", "run", "sys", "etc/keel"):
+        layer.add_directory(name)
+    layer.add_directory("tmp", mode=0o1777)
+    # This is also the working directory, so every user must be able to enter it.
+    layer.add_directory(DATA_DIRECTORY, owner=USER_ID)
+    for path, text in TEXT_FILES.items():
+        layer.add(path, text.encode())
+    # Scanners read the list of packages from dpkg's database.
+    status = "\n".join(deb.control.replace("\n", "\nStatus: install ok installed\n", 1) for deb in debs)
+    layer.add("var/lib/dpkg/status", status.encode())
+    return layer
+
+
+def make_config(layer_tar, architecture, time_s):
+    created = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(time_s))
+    labels = {"title": "keel", "version": project_version(), "licenses": "Apache-2.0"}
+    return {
+        "created": created,
+        "architecture": ARCHITECTURES.get(architecture, architecture),
+        "os": "linux",
+        "config": {
+            "User": f"{USER_ID}:{USER_ID}",
+            "Entrypoint": ["/usr/bin/keeld"],
+            "WorkingDir": f"/{DATA_DIRECTORY}",
+            "Env": ["PATH=/usr/bin"],
+            "ExposedPorts": {"2379/tcp": {}, "2380/tcp": {}},
+            "Labels": {f"org.opencontainers.image.{name}": value for name, value in labels.items()},
+        },
+        "rootfs": {"type": "layers", "diff_ids": [f"sha256:{sha256(layer_tar)}"]},
+        "history": [{"created": created, "created_by": "./run image"}],
+    }
+
+
+def make_image(layer_tar, architecture, time_s):
+    """Returns an archive with both OCI's index.json and Docker's manifest.json.
+
+    The marker file `oci-layout` is left out on purpose. With it, containerd stores the short name
+    as it is, and Kubernetes, which expands short names, does not find the image. Without it,
+    containerd reads manifest.json and expands the name in the same way."""
+    image = Archive()
+    name = f"keel:{project_version()}"
+
+    def add_blob(kind, content):
+        image.add(f"blobs/sha256/{sha256(content)}", content)
+        return {"mediaType": MEDIA_TYPE + kind, "digest": f"sha256:{sha256(content)}", "size": len(content)}
+
+    def path_of(blob):
+        return "blobs/" + blob["digest"].replace(":", "/")
+
+    layer = add_blob("layer.v1.tar+gzip", gzip.compress(layer_tar, compresslevel=6, mtime=0))
+    config = add_blob("config.v1+json", json.dumps(make_config(layer_tar, architecture, time_s)).encode())
+    manifest = add_blob("manifest.v1+json", json.dumps(
+        {"schemaVersion": 2, "mediaType": MEDIA_TYPE + "manifest.v1+json", "config": config, "layers": [layer]}
+    ).encode())
+    manifest["annotations"] = {"org.opencontainers.image.ref.name": name}
+    image.add("index.json", json.dumps({"schemaVersion": 2, "manifests": [manifest]}).encode())
+    image.add("manifest.json", json.dumps(
+        [{"Config": path_of(config), "RepoTags": [name], "Layers": [path_of(layer)]}]).encode())
+    return image
+
+
+def main(directory):
+    keel = [Deb(path) for path in sorted(directory.glob("keel-*.deb"))]
+    if [deb.name for deb in keel] != ["keel-client", "keel-server"]:
+        sys.exit(f"{directory} must contain one keel-client and one keel-server package: run ./run package")
+    debs = keel + download_packages(keel)
+    time_s = source_time_s()
+    image = make_image(make_layer(debs).serialize(time_s), keel[0].fields["Architecture"], time_s)
+    archive = directory / f"keel-{project_version()}-image.tar"
+    archive.write_bytes(image.serialize(time_s))
+    sbom = archive.with_suffix(".cdx.json")
+    write_sbom(sbom, "container", [(deb.fields, deb.path) for deb in debs])
+    print(archive, sbom, sep="\n")
+
+
+if __name__ == "__main__":
+    if len(sys.argv) != 2:
+        sys.exit(__doc__)
+    main(pathlib.Path(sys.argv[1]))

@@ -18,6 +18,7 @@ fuzz-http2  |  9 | a million malformed HTTP/2 streams
 fuzz-values |  3 | a million malformed stored values
 current     |  9 | the conformance suites by the newest releases of the clients
 kubernetes  | 15 | Keel under kubeadm and kube-apiserver, and the Helm chart with the real controllers
+packages    | 12 | the Debian packages install, upgrade under load and purge in a clean system; the image starts
 fuzz-peer   |  4 | a million malformed streams between members
 fuzz-grpc   |  9 | a million malformed gRPC calls
 fuzz-http1  |  4 | a million malformed HTTP/1.1 requests
@@ -138,6 +139,12 @@ stage_faults() {
   build release
   ensure_packages conformance shop
   ctest --preset release --label-regex '^slow$'
+}
+
+stage_packages() {
+  command_image
+  ensure_packages packaging-test
+  /usr/bin/python3 -B tests/deploy/packages_test.py
 }
 
 stage_chaos() {

@@ -12,7 +12,8 @@ namespace keel::admin {
 
 namespace {
 
-// The labels of one method, and its counts.
+// The labels of one method, and its counts. The labels are sorted as in etcd, because scripts
+// search the page for whole lines.
 struct Labels {
   std::vector<Page::Label> labels;
   const net::CallCounts::MethodCounts* counts = nullptr;
@@ -40,9 +41,9 @@ std::vector<Labels> LabelsOf(const net::CallCounts& counts, const net::MethodTab
                           std::string_view path) {
     // "/package.Service/Method"
     const size_t slash = path.find('/', 1);
-    all.push_back({{{"grpc_type", std::move(type)},
+    all.push_back({{{"grpc_method", std::string(path.substr(slash + 1))},
                     {"grpc_service", std::string(path.substr(1, slash - 1))},
-                    {"grpc_method", std::string(path.substr(slash + 1))}},
+                    {"grpc_type", std::move(type)}},
                    &of});
   };
   for (const std::string_view path : methods.Paths()) {
@@ -62,7 +63,7 @@ void AddHandled(const std::vector<Labels>& methods, Page* page) {
       const uint64_t count = method.counts->ended.at(code);
       if (count == 0 && code != 0) continue;
       std::vector<Page::Label> labels = method.labels;
-      labels.push_back({"grpc_code", CodeLabel(static_cast<Code>(code))});
+      labels.insert(labels.begin(), {"grpc_code", CodeLabel(static_cast<Code>(code))});
       page->Add(
           {"grpc_server_handled_total", "Finished calls, by status code.", Page::Kind::kCounter},
           static_cast<double>(count), labels);

@@ -313,9 +313,9 @@ def metrics_count_what_clients_do(cluster):
                         'etcd_server_request_duration_seconds_count{type="Txn",success="true"}': 2,
                         }.items():
         check(moved(name) == count, f"{name} increases by {count}, not {moved(name)}")
-    of_put = 'grpc_type="unary",grpc_service="etcdserverpb.KV",grpc_method="Put"'
+    of_put = 'grpc_method="Put",grpc_service="etcdserverpb.KV",grpc_type="unary"'
     for name in ["started_total{%s}", "msg_received_total{%s}", "msg_sent_total{%s}",
-                 'handled_total{%s,grpc_code="OK"}', "handling_seconds_count{%s}"]:
+                 'handled_total{grpc_code="OK",%s}', "handling_seconds_count{%s}"]:
         check(moved("grpc_server_" + name % of_put) == 2, name)
     batches = 'etcd_server_apply_duration_seconds_count{version="v3",op="Batch",success="true"}'
     check(moved(batches) > 0, "the duration of applied batches is measured")
@@ -330,7 +330,7 @@ def metrics_count_what_clients_do(cluster):
 def check_watch_counts(member, samples_of):
     """Open watch streams, watchers and sent events are counted."""
     open_streams = "etcd_debugging_mvcc_watch_stream_total"
-    of_watch = 'grpc_type="bidi_stream",grpc_service="etcdserverpb.Watch",grpc_method="Watch"'
+    of_watch = 'grpc_method="Watch",grpc_service="etcdserverpb.Watch",grpc_type="bidi_stream"'
     before = samples_of(member)
     with grpc.insecure_channel(member.endpoint) as channel:
         asked = threading.Event()
@@ -355,7 +355,7 @@ def check_watch_counts(member, samples_of):
     check(after[events] - before[events] == 2, "two events are counted")
     started = f"grpc_server_started_total{{{of_watch}}}"
     ended = sum(value for name, value in after.items()
-                if name.startswith(f"grpc_server_handled_total{{{of_watch}"))
+                if name.startswith("grpc_server_handled_total") and of_watch in name)
     check(after[started] == ended == 1, "the cancelled stream counts as handled")
 
 

@@ -201,19 +201,20 @@ TEST(Metrics, CountsCallsByMethodAndCode) {
   admin::AddCalls(calls, methods, &page);
   const std::string text = page.ToString();
   const std::string of_put =
-      R"({grpc_type="unary",grpc_service="etcdserverpb.KV",grpc_method="Put")";
+      R"(grpc_method="Put",grpc_service="etcdserverpb.KV",grpc_type="unary")";
   const std::string of_watch =
-      R"({grpc_type="bidi_stream",grpc_service="etcdserverpb.Watch",grpc_method="Watch")";
+      R"(grpc_method="Watch",grpc_service="etcdserverpb.Watch",grpc_type="bidi_stream")";
   for (const std::string& line :
-       {"grpc_server_started_total" + of_put + "} 2\n",
-        "grpc_server_handled_total" + of_put + ",grpc_code=\"OK\"} 1\n",
-        "grpc_server_handled_total" + of_put + ",grpc_code=\"ResourceExhausted\"} 1\n",
-        "grpc_server_msg_received_total" + of_put + "} 1\n",
-        "grpc_server_msg_sent_total" + of_put + "} 1\n",
-        "grpc_server_started_total" + of_watch + "} 1\n",
-        "grpc_server_handled_total" + of_watch + ",grpc_code=\"OK\"} 0\n",
-        std::string(R"(grpc_server_started_total{grpc_type="server_stream",)"),
-        std::string(R"(grpc_method="unknown",grpc_code="Unimplemented"} 1)"),
+       {"grpc_server_started_total{" + of_put + "} 2\n",
+        "grpc_server_handled_total{grpc_code=\"OK\"," + of_put + "} 1\n",
+        "grpc_server_handled_total{grpc_code=\"ResourceExhausted\"," + of_put + "} 1\n",
+        "grpc_server_msg_received_total{" + of_put + "} 1\n",
+        "grpc_server_msg_sent_total{" + of_put + "} 1\n",
+        "grpc_server_started_total{" + of_watch + "} 1\n",
+        "grpc_server_handled_total{grpc_code=\"OK\"," + of_watch + "} 0\n",
+        std::string(R"(,grpc_type="server_stream"} )"),
+        std::string(R"({grpc_code="Unimplemented",grpc_method="unknown",)"
+                    R"(grpc_service="unknown",grpc_type="unary"} 1)"),
         std::string(R"(_requests_total{type="unary",client_api_version="3.5.9"} 1)"),
         std::string(R"(_requests_total{type="unary",client_api_version="unknown"} 2)"),
         std::string(R"(_requests_total{type="stream",client_api_version="3.5.9"} 1)"),
@@ -263,10 +264,10 @@ TEST(Metrics, MeasuresCallsByMethodAndSuccess) {
   admin::Page every_method;
   admin::AddHandlingTimes(calls, methods, &every_method);
   const std::string handling = every_method.ToString();
-  for (
-      const char* const line :
-      {R"(grpc_method="Compact"} 2)", R"(grpc_method="Status"} 1)",
-       R"(grpc_server_handling_seconds_bucket{grpc_type="unary",grpc_service="etcdserverpb.KV")"}) {
+  for (const char* const line :
+       {R"(grpc_method="Compact",grpc_service="etcdserverpb.KV",grpc_type="unary"} 2)",
+        R"(grpc_method="Status",grpc_service="etcdserverpb.Maintenance",grpc_type="unary"} 1)",
+        R"(grpc_server_handling_seconds_bucket{grpc_method="Compact",)"}) {
     EXPECT_NE(handling.find(line), std::string::npos) << line << '\n' << handling;
   }
 }

@@ -20,10 +20,8 @@ double Rate(const SurveyedMember& now, const SurveyedMember& before, std::string
 
 double CallRate(const SurveyedMember& now, const SurveyedMember& before, const std::string& method,
                 double seconds) {
-  const std::string name =
-      "grpc_server_handled_total{grpc_type=\"unary\",grpc_service=\"etcdserverpb.KV\","
-      "grpc_method=\"" +
-      method + "\",grpc_code=\"OK\"}";
+  const std::string name = "grpc_server_handled_total{grpc_code=\"OK\",grpc_method=\"" + method +
+                           "\",grpc_service=\"etcdserverpb.KV\",grpc_type=\"unary\"}";
   return std::max(0.0, (now.metrics.ValueOr(name, 0) - before.metrics.ValueOr(name, 0)) / seconds);
 }
 

@@ -66,10 +66,15 @@ Status WriteFile(const std::string& path, const std::string& contents,
   return FailedPrecondition("--auto-tls: cannot write " + path + ": " + error.message());
 }
 
+// A common name has at most 64 characters, but the name of a member may be longer.
+std::string CommonNameOf(const Config& config) {
+  return config.name.size() <= 64 ? config.name : "keeld";
+}
+
 Status MakeSelfSigned(const Config& config, const net::tls::Options& options) {
   KEEL_ASSIGN_OR_RETURN(
       const net::tls::KeyPair pair,
-      net::tls::IssueCertificate({.common_name = config.name,
+      net::tls::IssueCertificate({.common_name = CommonNameOf(config),
                                   .hosts = HostsOf(config.advertise_client_urls),
                                   .valid_s = config.self_signed_years * kSecondsPerYear}));
   std::error_code error;
@@ -93,7 +98,7 @@ Result<std::unique_ptr<TlsContexts>> TlsContexts::Open(const Config& config) {
     KEEL_ASSIGN_OR_RETURN(opened->peers_, OpenFiles(config.peer_tls, "peer"));
   } else if (config.peer_auto_tls) {
     KEEL_ASSIGN_OR_RETURN(net::tls::KeyPair pair,
-                          net::tls::IssueCertificate({.common_name = config.name}));
+                          net::tls::IssueCertificate({.common_name = CommonNameOf(config)}));
     KEEL_ASSIGN_OR_RETURN(
         auto context, Context::Make(config.peer_tls, {.certificate = std::move(pair.certificate),
                                                       .key = std::move(pair.key)}));

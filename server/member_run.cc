@@ -53,6 +53,13 @@ api::ServiceOptions ServiceOptionsOf(const Config& config, AuditFile* audit) {
           .audit = [audit](const std::string& line) { audit->Add(line); }};
 }
 
+// Returns whether this member is new and has not claimed its id yet, or waits to become a voter.
+bool IsJoining(const node::NodeStatus& status) {
+  const node::MemberInfo* info = status.membership->Find(status.id);
+  const raft::Member* self = status.config == nullptr ? nullptr : status.config->Find(status.id);
+  return info == nullptr || info->name.empty() || self == nullptr || self->promote_when_caught_up;
+}
+
 }  // namespace
 
 node::NodeOptions Member::NodeOptions() const {
@@ -255,14 +262,14 @@ Status Member::StartServers(net::AsioExecutor* client) {
   return {};
 }
 
-// Scripts written for etcd wait for this message before they write, so log it only after a majority
-// has answered a read.
+// Scripts written for etcd wait for this message before they write or promote a learner, so log it
+// only after a majority has answered a read and this member has joined.
 void Member::LogWhenReady() {
   node_->Read([this](const node::ReadOutcome& outcome, const node::ReadTimes&) {
     const bool is_ready = std::holds_alternative<std::shared_ptr<const kv::ReadView>>(outcome);
     net::AsioExecutor* const client = threads_->client.executor();
     client->Post([this, client, is_ready] {
-      if (!is_ready || !services_->holds_state()) {
+      if (!is_ready || !services_->holds_state() || IsJoining(node_->status())) {
         return void(client->PostAfter(kReadyRetryUs, [this] { LogWhenReady(); }));
       }
       LOG(INFO) << "event=ready msg=\"ready to serve client requests\"";

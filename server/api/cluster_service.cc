@@ -17,7 +17,8 @@ using Change = node::MemberChange;
 using Urls = google::protobuf::RepeatedPtrField<std::string>;
 
 constexpr uint64_t kWaitTimeoutMs = 5'000;
-// A leader that was just elected has not heard from all members yet.
+// A leader that was just elected has not heard from all members yet, and a learner that has just
+// started may be one reply behind.
 constexpr uint64_t kHealthTimeoutMs = 500;
 constexpr uint64_t kRetryUs = 50'000;
 
@@ -31,6 +32,7 @@ uint64_t TimeoutMs(const node::Dropped& dropped) {
     case raft::ConfigRefusal::kTransferring:
       return kWaitTimeoutMs;
     case raft::ConfigRefusal::kUnhealthy:
+    case raft::ConfigRefusal::kLearnerBehind:
       return kHealthTimeoutMs;
     default:
       return 0;

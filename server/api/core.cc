@@ -280,8 +280,10 @@ Status Core::CheckCaller(const Caller& caller, Learners learners) const {
   // This member is new, and the cluster already had data when it was added.
   if (!holds_state_) return StatusOf(ApiError::kCatchingUp);
   if (learners == Learners::kServed || self == nullptr || !self->learns) return {};
-  return StatusOf(self->promote_when_caught_up ? ApiError::kCatchingUp
-                                               : ApiError::kNotSupportedForLearner);
+  const node::MemberInfo* info = status.membership->Find(status.id);
+  const bool will_vote =
+      self->promote_when_caught_up || (info != nullptr && info->votes_once_started);
+  return StatusOf(will_vote ? ApiError::kCatchingUp : ApiError::kNotSupportedForLearner);
 }
 
 const MethodInfo* Core::FindMethod(std::string_view path) {

@@ -52,16 +52,21 @@ Result<std::vector<net::Address>> ParseListenUrls(std::string_view flag,
 }
 
 // Advertises the listen URLs if the user gave no URLs to advertise. Port 0 is allowed only if both
-// lists are equal, because FreePorts then replaces it in both.
+// lists are equal, because FreePorts then replaces it in both. An address such as 0.0.0.0 is an
+// error; with `notes`, it is only a note if the user gave it.
 Status CompleteAdvertisedUrls(std::string_view flag, const std::vector<std::string>& listen,
-                              std::vector<std::string>* urls) {
+                              std::vector<std::string>* urls,
+                              std::vector<std::string>* notes = nullptr) {
+  const bool allows_any_host = notes != nullptr && !urls->empty();
   if (urls->empty()) *urls = listen;
   for (const std::string& url : *urls) {
     const Result<net::Address> address = net::ParseUrl(url, {.allows_port_zero = *urls == listen});
     if (!address.ok()) return InvalidFlag(flag, address.status());
     if (address->host == "0.0.0.0" || address->host == "::") {
-      return InvalidArgument(std::string(flag) + ": others cannot reach " + url +
-                             ": name an address of this machine");
+      const std::string problem =
+          std::string(flag) + ": others cannot reach " + url + ": name an address of this machine";
+      if (!allows_any_host) return InvalidArgument(problem);
+      notes->push_back(problem);
     }
   }
   return {};
@@ -80,34 +85,20 @@ std::vector<std::string> NormalizeUrls(const std::vector<std::string>& urls) {
   return addresses;
 }
 
-Status FillMembers(std::string_view initial_cluster, Config* config) {
-  const std::vector<std::string>& own_urls = config->initial_advertise_peer_urls;
-  if (initial_cluster.empty() && config->joins) {
+Status CheckDiscovery(std::string_view initial_cluster, const Config& config) {
+  if (config.discovery_addresses.empty()) return {};
+  if (!initial_cluster.empty() || config.joins) {
     return InvalidArgument(
-        "--initial-cluster-state existing needs --initial-cluster, with every member and this "
-        "one: etcdctl member add prints it");
+        "--discovery-endpoints only starts a new cluster, and replaces --initial-cluster: set one "
+        "of them");
   }
-  config->initial_members = {{.name = config->name, .peer_urls = own_urls}};
-  if (!initial_cluster.empty()) {
-    KEEL_ASSIGN_OR_RETURN(config->initial_members, node::ParseInitialCluster(initial_cluster));
-    for (const node::MemberInfo& member : config->initial_members) {
-      for (const std::string& url : member.peer_urls) {
-        KEEL_RETURN_IF_ERROR(net::ParseUrl(url).status().WithContext("--initial-cluster"));
-      }
-    }
+  for (const net::Address& address : config.discovery_addresses) {
+    if (address.tls != net::Address::Tls::kOff || IsLoopback(address) || config.insecure) continue;
+    return InvalidArgument("--discovery-endpoints: " + address.ToString() +
+                           " is beyond loopback and has no TLS, so others could choose the "
+                           "members: use https://, or add --insecure");
   }
-  for (node::MemberInfo& member : config->initial_members) {
-    if (member.name != config->name) continue;
-    if (NormalizeUrls(member.peer_urls) != NormalizeUrls(own_urls)) {
-      return InvalidArgument("--initial-cluster has " + member.peer_urls[0] + " for " +
-                             config->name + ", but --initial-advertise-peer-urls has " +
-                             own_urls[0] + ": they must be the same");
-    }
-    member.client_urls = config->advertise_client_urls;
-    return {};
-  }
-  return InvalidArgument("--initial-cluster does not name this member, \"" + config->name +
-                         "\": correct --name or --initial-cluster");
+  return {};
 }
 
 bool HasTls(const std::vector<net::Address>& addresses) {
@@ -138,6 +129,36 @@ void NoteUnusedTls(Config* config) {
 }
 
 }  // namespace
+
+Status FillMembers(std::string_view initial_cluster, Config* config) {
+  const std::vector<std::string>& own_urls = config->initial_advertise_peer_urls;
+  if (initial_cluster.empty() && config->joins) {
+    return InvalidArgument(
+        "--initial-cluster-state existing needs --initial-cluster, with every member and this "
+        "one: etcdctl member add prints it");
+  }
+  config->initial_members = {{.name = config->name, .peer_urls = own_urls}};
+  if (!initial_cluster.empty()) {
+    KEEL_ASSIGN_OR_RETURN(config->initial_members, node::ParseInitialCluster(initial_cluster));
+    for (const node::MemberInfo& member : config->initial_members) {
+      for (const std::string& url : member.peer_urls) {
+        KEEL_RETURN_IF_ERROR(net::ParseUrl(url).status().WithContext("--initial-cluster"));
+      }
+    }
+  }
+  for (node::MemberInfo& member : config->initial_members) {
+    if (member.name != config->name) continue;
+    if (NormalizeUrls(member.peer_urls) != NormalizeUrls(own_urls)) {
+      return InvalidArgument("--initial-cluster has " + member.peer_urls[0] + " for " +
+                             config->name + ", but --initial-advertise-peer-urls has " +
+                             own_urls[0] + ": they must be the same");
+    }
+    member.client_urls = config->advertise_client_urls;
+    return {};
+  }
+  return InvalidArgument("--initial-cluster does not name this member, \"" + config->name +
+                         "\": correct --name or --initial-cluster");
+}
 
 std::vector<net::Address> MergeTls(const std::vector<net::Address>& addresses) {
   std::vector<net::Address> merged;
@@ -180,13 +201,14 @@ Status CompleteConfig(std::string_view initial_cluster, Config* config) {
       config->metrics_addresses,
       ParseListenUrls("--listen-metrics-urls", config->listen_metrics_urls, metrics_rules));
   NoteUnusedTls(config);
+  // Many containers of etcd advertise 0.0.0.0, and most clients never use the advertised URLs.
   KEEL_RETURN_IF_ERROR(CompleteAdvertisedUrls("--advertise-client-urls", config->listen_client_urls,
-                                              &config->advertise_client_urls));
+                                              &config->advertise_client_urls, &config->notes));
   KEEL_RETURN_IF_ERROR(CompleteAdvertisedUrls("--initial-advertise-peer-urls",
                                               config->listen_peer_urls,
                                               &config->initial_advertise_peer_urls));
   config->initial_cluster_status = FillMembers(initial_cluster, config);
-  return {};
+  return CheckDiscovery(initial_cluster, *config);
 }
 
 }  // namespace keel::server

@@ -36,14 +36,15 @@ constexpr const char* kSubjects[] = {"Member",  "Cluster", "TLS",      "Security
                                      "Storage", "Archive", "Requests", "Process"};
 
 // Flags of etcd that keeld accepts and ignores, so that an etcd configuration keeps working. The
-// flags from discovery-fallback on appear in etcd's sample file. They matter only with discovery or
-// a proxy, and keeld refuses both.
+// flags from discovery-fallback on appear in etcd's sample file. They matter only with v2 discovery
+// or a proxy, and keeld refuses both.
 constexpr const char* kIgnored = R"(
   snapshot-count snapshot-catchup-entries max-snapshots max-wals logger
   backend-bbolt-freelist-type backend-batch-interval backend-batch-limit compaction-batch-limit
   compaction-sleep-interval corrupt-check-time compact-hash-check-time downgrade-check-time
   bootstrap-defrag-threshold-megabytes raft-read-timeout raft-write-timeout log-package-levels
-  log-rotation-config-json feature-gates v2-deprecation
+  log-rotation-config-json feature-gates v2-deprecation discovery-dial-timeout
+  discovery-request-timeout discovery-keepalive-time discovery-keepalive-timeout
   discovery-fallback proxy-failure-wait proxy-refresh-interval proxy-dial-timeout
   proxy-write-timeout proxy-read-timeout client-cert-file client-key-file)";
 constexpr const char* kIgnoredSwitches = R"(
@@ -62,7 +63,8 @@ constexpr std::pair<const char*, const char*> kRefused[] = {
     {"^proxy$", "not supported, since clients connect to all members themselves: leave it out"},
     {"v2v3$", "the API before etcd 3 is not supported: leave it out"},
     {"^enable_distributed_tracing$", "replaced by --warning-unary-request-duration"},
-    {"^discovery", "not supported: name the members with --initial-cluster"}};
+    {"^discovery_(user|password)$", "not supported: log in with --discovery-cert"},
+    {"^discovery", "not supported: use --initial-cluster or --discovery-endpoints"}};
 // The refused flags that are Boolean. keeld accepts them if they are false.
 constexpr const char* kRefusedSwitches = "fsync$|^debug$|^proxy$|tracing$|_auth$|auto_tls$";
 
@@ -79,7 +81,8 @@ std::vector<Flag> Flags() {
   gflags::GetAllFlags(&flags);
   std::erase_if(flags, [](const Flag& flag) {
     return !flag.filename.ends_with("server/flags.cc") &&
-           !flag.filename.ends_with("server/tls_flags.cc");
+           !flag.filename.ends_with("server/tls_flags.cc") &&
+           !flag.filename.ends_with("server/discovery_flags.cc");
   });
   for (const auto& [names, type] :
        {std::pair(kIgnored, "string"), std::pair(kIgnoredSwitches, "bool")}) {
@@ -227,9 +230,10 @@ A duration is written as 90s, 1h30m or 250ms.
          kIgnoredSwitches;
 }
 
+// Scripts for etcd look for the words "etcd Version:".
 std::string VersionText() {
-  return std::string("keeld ") + KEEL_VERSION + "\nserves the API of etcd " +
-         std::string(kEtcdVersion) + '\n';
+  return std::string("keeld ") + KEEL_VERSION + "\netcd Version: " + std::string(kEtcdVersion) +
+         '\n';
 }
 
 // Replaces a flag file by the arguments in it. Stops at --help and --version, and sets

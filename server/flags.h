@@ -28,6 +28,9 @@ using Environment = std::map<std::string, std::string>;  // maps variable names 
 // Fills the TLS options of `config` from the flags. MakeConfig calls it.
 [[nodiscard]] Status SetTls(Config* config);
 
+// Fills the discovery options of `config` from the flags. MakeConfig calls it.
+[[nodiscard]] Status SetDiscovery(Config* config);
+
 // Splits a list at its commas and drops empty elements.
 [[nodiscard]] std::vector<std::string> SplitList(const std::string& list);
 

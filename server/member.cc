@@ -15,6 +15,7 @@
 #include "base/bytes.h"
 #include "base/numbers.h"
 #include "net/close_reasons.h"
+#include "server/discovery.h"
 
 namespace keel::server {
 
@@ -167,12 +168,22 @@ Status Member::BecomeMember() {
   return member_files_->Save(record_);
 }
 
+Result<std::vector<node::MemberInfo>> Member::FindInitialMembers() {
+  if (config_.discovery_addresses.empty()) return config_.initial_members;
+  KEEL_ASSIGN_OR_RETURN(const std::string members,
+                        DiscoverCluster(config_, record_.member, inbox_));
+  LOG(INFO) << "event=discovery_done members=" << QuoteValue(members);
+  Config discovered = config_;
+  KEEL_RETURN_IF_ERROR(FillMembers(members, &discovered).WithContext("discovery"));
+  return discovered.initial_members;
+}
+
 // The static bootstrap: all members agree on their ids before any of them votes.
 Status Member::Agree() {
   node::Bootstrap::Options options;
   options.roles = threads_->roles();
   options.name = config_.name;
-  options.initial = config_.initial_members;
+  KEEL_ASSIGN_OR_RETURN(options.initial, FindInitialMembers());
   options.files = member_files_.get();
   options.member_prober = transport_.get();
   options.on_unresponsive = [this, logged_ms = std::map<std::string, uint64_t>(),

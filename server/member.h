@@ -67,6 +67,7 @@ class Member {
   [[nodiscard]] Status StartEncryption(const encryption::DirectoryOptions& keys);
   [[nodiscard]] Status StartTransport();
   [[nodiscard]] Status BecomeMember();
+  [[nodiscard]] Result<std::vector<node::MemberInfo>> FindInitialMembers();
   [[nodiscard]] Status Agree();
   [[nodiscard]] Result<Identity> FindIdentity(NodeId known);
   [[nodiscard]] Result<Identity> TryFindIdentity(NodeId known);

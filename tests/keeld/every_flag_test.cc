@@ -24,7 +24,7 @@ const Example kExamples[] = {
     {"name", "a", ""},
     {"data-dir", "/d"},
     {"listen-client-urls", "http://127.0.0.1:1,http://[::1]:1", "http://127.0.0.1"},
-    {"advertise-client-urls", "http://10.0.0.1:1", "http://0.0.0.0:1"},
+    {"advertise-client-urls", "http://10.0.0.1:1", "10.0.0.1:1"},
     {"listen-client-http-urls", "http://127.0.0.1:1", "127.0.0.1:1"},
     {"listen-metrics-urls", "http://0.0.0.0:1", "https://0.0.0.0:1"},
     {"listen-peer-urls", "http://127.0.0.1:1", ","},

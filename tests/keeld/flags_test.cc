@@ -231,6 +231,10 @@ TEST(Flags, EveryErrorSaysWhatToDo) {
       {{"--log-outputs="}, "stderr, stdout or files"},
       {{"--metrics=all"}, "basic, or extensive"},
       {{"--discovery-srv=x"}, "--initial-cluster"},
+      {{"--discovery-token=t"}, "go together"},
+      {{"--discovery-token=t", "--discovery-endpoints=10.0.0.1:1"}, "--insecure"},
+      {{"--discovery-token=t", "--discovery-endpoints=localhost:1", "--initial-cluster=x"},
+       "set one of them"},
       {{"--unsafe-no-fsync"}, "lose acknowledged writes"},
       {{"--wal-dir=off"}, "--data-dir"},
       {{"--listen-metrics-urls=x"}, "http://HOST:PORT"},
@@ -368,7 +372,7 @@ TEST(Flags, InitialClusterMayNameAMemberMoreThanOnce) {
 TEST(Flags, VersionNamesThatOfKeelAndOfEtcdsApi) {
   const std::string text = Parse({"--version"})->text_to_print;
   EXPECT_NE(text.find("keeld " KEEL_VERSION "\n"), std::string::npos) << text;
-  EXPECT_NE(text.find("API of etcd 3."), std::string::npos) << text;
+  EXPECT_NE(text.find("\netcd Version: 3."), std::string::npos) << text;
 }
 
 }  // namespace

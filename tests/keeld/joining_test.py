@@ -1,0 +1,115 @@
+#!/usr/bin/env python3
+"""Tests how keeld processes form and join a cluster in the ways that scripts for etcd use.
+
+Usage: joining_test.py [--server PATH/TO/keeld] [--only NAME]"""
+
+import json
+import sys
+import urllib.request
+
+sys.path.append(sys.path[0] + "/../support")
+
+from adaptive_timeout import wait_for
+from suite import Suite, check
+
+SUITE = Suite("joining")
+READY = "ready to serve client requests"
+
+
+def post(member, path, **request):
+    with urllib.request.urlopen(f"{member.client_url}/v3/{path}", json.dumps(request).encode(), timeout=10) as reply:
+        return json.load(reply)
+
+
+def wait_ready(member):
+    wait_for(f"{member.name} is ready", lambda: READY in member.log(), pause_s=0.002)
+
+
+def start_registry(cluster, size):
+    """Starts the first member as a discovery cluster. Returns it, and the flags for the others."""
+    registry = cluster.members[0]
+    registry.start(initial_cluster=None)
+    wait_ready(registry)
+    if size is not None:
+        check(registry.put("/_etcd/registry/t/_config/size", size), "the size is stored")
+    return registry, {"initial_cluster": None, "discovery_endpoints": registry.client_url, "discovery_token": "t"}
+
+
+def check_refused(member, words, **flags):
+    member.start(**flags)
+    check(member.process.wait(timeout=20) != 0, "keeld exits with an error")
+    check(words in member.log(), f"the log contains {words!r}")
+
+
+def join(cluster, is_learner):
+    """Adds the second member to the first. Returns its id as soon as it reports that it is ready."""
+    first, second = cluster.members
+    first.start(initial_cluster=None)
+    wait_ready(first)
+    added = post(first, "cluster/member/add", peerURLs=[second.peer_url], isLearner=is_learner)
+    second.start(initial_cluster_state="existing")
+    wait_ready(second)
+    return added["member"]["ID"]
+
+
+@SUITE.case(nodes=2, starts=False)
+def a_new_member_takes_writes_once_it_is_ready(cluster):
+    join(cluster, is_learner=False)
+    check(cluster.members[1].put("a", "x", timeout_s=10), "the first put succeeds")
+
+
+@SUITE.case(nodes=2, starts=False)
+def a_learner_can_be_promoted_once_it_is_ready(cluster):
+    learner = join(cluster, is_learner=True)
+    members = post(cluster.members[0], "cluster/member/promote", ID=learner)["members"]
+    check(not any(member.get("isLearner") for member in members), "both members vote")
+
+
+@SUITE.case(nodes=4, starts=False)
+def members_find_each_other_by_discovery(cluster):
+    registry, flags = start_registry(cluster, "2")
+    first, second, late = cluster.members[1:]
+    first.start(**flags)
+    wait_for("the first member has registered", lambda: "event=discovery_waits" in first.log())
+    check(first.stop() == 0, "a member that waits can be stopped")
+    for member in (first, second):
+        member.start(**flags)
+    cluster.wait_healthy([first, second])
+    check(first.put("a", "x", timeout_s=10) and second.has("a", "x"), "both are in one cluster")
+    check_refused(late, "already has its 2 members", **flags)
+    registry.kill()
+    first.kill()
+    first.start(**flags)
+    wait_for("a member restarts without the discovery cluster", lambda: first.has("a", "x"))
+
+
+@SUITE.case(nodes=3, starts=False)
+def discovery_refuses_a_name_that_is_used_twice(cluster):
+    _, flags = start_registry(cluster, "2")
+    cluster.members[1].start(name="twin", **flags)
+    check_refused(cluster.members[2], "twin is registered twice", name="twin", **flags)
+
+
+@SUITE.case(nodes=2, starts=False)
+def discovery_needs_the_size_of_the_cluster(cluster):
+    _, flags = start_registry(cluster, None)
+    check_refused(cluster.members[1], "/_etcd/registry/t/_config/size", **flags)
+
+
+@SUITE.case(nodes=1, starts=False)
+def a_member_with_a_long_name_makes_its_certificates(cluster):
+    member = cluster.members[0]
+    member.start("--auto-tls", "--peer-auto-tls", name="n" * 65, initial_cluster=None)
+    wait_ready(member)
+
+
+@SUITE.case(nodes=1, starts=False)
+def a_member_may_advertise_any_address_to_clients(cluster):
+    member = cluster.members[0]
+    member.start(advertise_client_urls="http://0.0.0.0:2379")
+    wait_ready(member)
+    check("others cannot reach http://0.0.0.0:2379" in member.log(), "the log has a warning")
+
+
+if __name__ == "__main__":
+    SUITE.main()

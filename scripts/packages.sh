@@ -8,8 +8,9 @@ readonly PACKAGES_BUILD="g++ cmake ninja-build ccache mold python3
 # Debian's clients of etcd, for the conformance tests, and doxygen, which generates the SDK's
 # reference. nodejs and npm may also come from elsewhere.
 readonly PACKAGES_CONFORMANCE="etcd-client python3-etcd3 golang-go golang-etcd-server-dev curl doxygen"
-# The newest Python clients are installed in their own virtual environment.
-readonly PACKAGES_CURRENT="python3-venv"
+# The newest Python clients are installed in their own virtual environment. The tests of etcd
+# and Kubernetes run in network namespaces.
+readonly PACKAGES_CURRENT="python3-venv iproute2"
 readonly PACKAGES_PATRONI="postgresql"
 # The libraries that HAProxy and nginx need.
 readonly PACKAGES_SHOP="liblua5.3-0 libopentracing-c-wrapper0 libpcre2-8-0"

@@ -16,9 +16,9 @@ fuzz-raft   |  4 | a million malformed inputs for the core
 crash       |  3 | a crash at every disk operation: more than fifty thousand disk images
 fuzz-http2  |  9 | a million malformed HTTP/2 streams
 fuzz-values |  3 | a million malformed stored values
-current     |  9 | the conformance suites by the newest releases of the clients
 kubernetes  | 15 | Keel under kubeadm and kube-apiserver, and the Helm chart with the real controllers
 packages    | 12 | the Debian packages install, upgrade under load and purge in a clean system; the image starts
+current     | 40 | the conformance suites by the newest clients, and the tests of etcd and Kubernetes
 fuzz-peer   |  4 | a million malformed streams between members
 fuzz-grpc   |  9 | a million malformed gRPC calls
 fuzz-http1  |  4 | a million malformed HTTP/1.1 requests

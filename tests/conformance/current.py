@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Implements `./run conformance --current`: it runs the suites with the newest releases of the
-clients, and compares keelctl with the etcdctl release that it follows.
+clients, and compares keelctl with the etcdctl release that it follows. It also runs the tests of
+etcd and of Kubernetes' storage layer (upstream.py).
 
 The program downloads and builds each client (newest.py) and runs its suite against three members
 of --server. At the end it prints a table of the suites and releases, and one line for scripts:
@@ -13,15 +14,18 @@ import argparse
 import os
 import pathlib
 import re
+import shutil
 import subprocess
 import sys
 import tempfile
 import time
 
 import newest
+import upstream
 
 HERE = pathlib.Path(__file__).resolve().parent
 SUITE_SECONDS = 400
+UPSTREAM_SECONDS = 3600
 
 
 class Run:
@@ -111,6 +115,32 @@ class Run:
         suite = ["/usr/bin/python3", HERE / "patroni_suite.py", "--patroni", program.with_name("patroni")]
         return suite, {}, f"patroni {found['patroni']}"
 
+    def upstream_suite(self, name, package, release, *flags):
+        program = upstream.compile_tests(self.go(), package, *flags)
+        suite = ["/usr/bin/python3", HERE / "upstream_suite.py", "--name", name, "--program", program]
+        return [*suite, "--logs", self.build_dir / "logs" / name], {}, release
+
+    def etcd_suite(self, package):
+        server = pathlib.Path(shutil.which(self.options.server) or self.options.server).resolve()
+        folder, release = self.once("etcd", lambda: upstream.etcd_tests(self.go(), self.build_dir, server))
+        return self.upstream_suite(f"etcd-{package}", folder / package, release, "-tags=e2e")
+
+    def kubernetes_suite(self, package):
+        folder, release = self.once("kubernetes", lambda: upstream.kubernetes_tests(self.go(), self.build_dir))
+        return self.upstream_suite(f"kubernetes-{package}", folder / package, release)
+
+    def suite_kubernetes_etcd3(self):
+        return self.kubernetes_suite("etcd3")
+
+    def suite_kubernetes_cacher(self):
+        return self.kubernetes_suite("cacher")
+
+    def suite_etcd_common(self):
+        return self.etcd_suite("common")
+
+    def suite_etcd_e2e(self):
+        return self.etcd_suite("e2e")
+
     def judge(self, name):
         print(f"-- {name}: fetching and building", flush=True)
         began = time.monotonic()
@@ -134,7 +164,8 @@ class Run:
         """Prints the output of the suite and returns the numbers of passed and failed cases. A
         suite that prints no summary line counts as failed."""
         passed, failed = 0, 1
-        command = ["timeout", "--kill-after=10", str(SUITE_SECONDS), *[str(word) for word in command]]
+        seconds = UPSTREAM_SECONDS if HERE / "upstream_suite.py" in command else SUITE_SECONDS
+        command = ["timeout", "--kill-after=10", str(seconds), *[str(word) for word in command]]
         with subprocess.Popen(
             command, env=dict(os.environ, PYTHONDONTWRITEBYTECODE="1", **extra), stdin=subprocess.DEVNULL,
             stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
@@ -148,9 +179,9 @@ class Run:
         return passed, failed
 
     def close(self):
-        print(f"\n{'suite':9} {'result':12} {'seconds':>7}  releases")
+        print(f"\n{'suite':17} {'result':12} {'seconds':>7}  releases")
         for name, verdict, seconds, releases in self.rows:
-            print(f"{name:9} {verdict:12} {seconds:7.0f}  {releases}")
+            print(f"{name:17} {verdict:12} {seconds:7.0f}  {releases}")
         for reason, names in self.reasons.items():
             print(f"\nNOT FETCHED, so these suites did not run: {', '.join(names)}\n{reason}")
         print(f"conformance: suites={len(self.rows)} passed={self.passed} failed={self.failed} "

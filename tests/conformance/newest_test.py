@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """Checks that `./run conformance --current` fails if a registry does not respond, and that the
-error says what to do.
+error says what to do. Also checks how it judges the tests of other projects.
 
 Environment variables point the package managers to a loopback port without a server."""
 
@@ -12,6 +12,7 @@ import tempfile
 import unittest
 
 import newest
+import upstream_suite
 
 HERE = pathlib.Path(__file__).resolve().parent
 NOWHERE = "http://127.0.0.1:1"
@@ -28,6 +29,30 @@ class Toolchains(unittest.TestCase):
         self.assertEqual(newest.newest_toolchain(versions, "linux-amd64"), "v0.0.1-go1.26.10.linux-amd64")
         self.assertEqual(newest.newest_toolchain(versions, "linux-arm64"), "v0.0.1-go1.27.1.linux-arm64")
         self.assertIsNone(newest.newest_toolchain(versions, "plan9-386"))
+
+
+class UpstreamVerdicts(unittest.TestCase):
+    def verdict(self, *results):
+        exceptions = upstream_suite.parse_exceptions("differs: why\n    TestA/known*\ninternals: why\n    TestA/log\n")
+        return upstream_suite.judge("TestA", "".join(f"--- {result} (0.1s)\n" for result in results), exceptions)[0]
+
+    def test_only_listed_failures_are_accepted(self):
+        self.assertEqual(self.verdict("FAIL: TestA", "FAIL: TestA/known_1", "PASS: TestA/new"), "differs")
+        self.assertEqual(self.verdict("FAIL: TestA", "FAIL: TestA/known_1", "FAIL: TestA/new"), "failed")
+        self.assertEqual(self.verdict("FAIL: TestA", "PASS: TestA/new"), "failed")
+
+    def test_a_difference_is_not_hidden_by_internals(self):
+        self.assertEqual(self.verdict("FAIL: TestA", "FAIL: TestA/log", "FAIL: TestA/known_1"), "differs")
+
+    def test_a_listed_test_must_not_pass(self):
+        self.assertEqual(self.verdict("PASS: TestA", "PASS: TestA/known_1"), "failed")
+
+    def test_a_test_without_a_result_fails(self):
+        self.assertEqual(self.verdict(), "failed")
+
+    def test_a_test_passes_only_if_a_part_of_it_ran(self):
+        self.assertEqual(self.verdict("PASS: TestA"), "passed")
+        self.assertEqual(self.verdict("PASS: TestA", "SKIP: TestA/new"), "skipped")
 
 
 class SilentRegistries(unittest.TestCase):

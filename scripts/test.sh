@@ -158,6 +158,7 @@ stage_kubernetes() {
   ensure_packages kubernetes
   /usr/bin/python3 -B tests/kubernetes/kubeadm_suite.py --server build/bin/keeld
   /usr/bin/python3 -B tests/kubernetes/chart_suite.py --server build/bin/keeld
+  /usr/bin/python3 -B tests/kubernetes/migration_suite.py --server build/bin/keeld
 }
 
 stage_planted() {

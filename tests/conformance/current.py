@@ -24,6 +24,7 @@ import newest
 import upstream
 
 HERE = pathlib.Path(__file__).resolve().parent
+MIGRATION = HERE.parent / "migration/migration_suite.py"
 SUITE_SECONDS = 400
 UPSTREAM_SECONDS = 3600
 
@@ -115,6 +116,11 @@ class Run:
         suite = ["/usr/bin/python3", HERE / "patroni_suite.py", "--patroni", program.with_name("patroni")]
         return suite, {}, f"patroni {found['patroni']}"
 
+    def suite_migration(self):
+        etcd, releases = newest.etcd(self.go(), self.build_dir)
+        etcdutl, _ = newest.build_program(self.go(), self.build_dir, "etcdutl", newest.ETCDUTL)
+        return ["/usr/bin/python3", MIGRATION, "--etcd", etcd, "--etcdutl", etcdutl, "--keys", "100000"], {}, releases
+
     def upstream_suite(self, name, package, release, *flags):
         program = upstream.compile_tests(self.go(), package, *flags)
         suite = ["/usr/bin/python3", HERE / "upstream_suite.py", "--name", name, "--program", program]
@@ -164,7 +170,7 @@ class Run:
         """Prints the output of the suite and returns the numbers of passed and failed cases. A
         suite that prints no summary line counts as failed."""
         passed, failed = 0, 1
-        seconds = UPSTREAM_SECONDS if HERE / "upstream_suite.py" in command else SUITE_SECONDS
+        seconds = UPSTREAM_SECONDS if {HERE / "upstream_suite.py", MIGRATION} & set(command) else SUITE_SECONDS
         command = ["timeout", "--kill-after=10", str(seconds), *[str(word) for word in command]]
         with subprocess.Popen(
             command, env=dict(os.environ, PYTHONDONTWRITEBYTECODE="1", **extra), stdin=subprocess.DEVNULL,

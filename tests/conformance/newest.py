@@ -27,6 +27,7 @@ RENAMED = (
 )
 GO_CLIENT = "go.etcd.io/etcd/client/v3"
 ETCDCTL = "go.etcd.io/etcd/etcdctl/v3"
+ETCDUTL = "go.etcd.io/etcd/etcdutl/v3"
 ETCD = "go.etcd.io/etcd/server/v3"
 # keelctl reproduces the output of this release byte for byte, in every format that it supports.
 ETCDCTL_MODEL = "v3.5.9"

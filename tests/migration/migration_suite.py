@@ -1,13 +1,16 @@
 #!/usr/bin/python3
 """Moves data between real clusters of etcd and Keel in every way, and compares all of it at each step.
 
-    tests/migration/migration_suite.py --server build/bin/keeld [--etcd PATH] [--etcdutl PATH] [--keys N]
+    tests/migration/migration_suite.py --server build/bin/keeld [--etcd PATH] [--etcdutl PATH] [--keys N] [--slow]
 
-By default it uses Debian's etcd, whose etcdctl also restores snapshots."""
+By default it uses Debian's etcd, whose etcdctl also restores snapshots. --slow measures the loss of a primary."""
 
+import concurrent.futures
 import contextlib
+import itertools
 import json
 import pathlib
+import random
 import shutil
 import signal
 import subprocess
@@ -19,7 +22,7 @@ sys.path.append(str(HERE.parent / "support"))
 
 from adaptive_timeout import wait_for
 from cluster import ENVIRONMENT, Cluster
-from contents import AS_ROOT, PASSWORDS, Client, Writer, add_users, check_logins, failure_of, fill, put_op, same
+from contents import ALL, AS_ROOT, PASSWORDS, Client, Writer, add_users, check_logins, failure_of, fill, put_op, same
 from suite import Suite, contains, equal, option
 
 ETCD = option("--etcd", shutil.which("etcd") or str(HERE.parents[1] / "build/tools/usr/bin/etcd"))
@@ -300,6 +303,52 @@ def a_standby_follows_an_archive(keel):
         follow_and_promote(keel, source, f"--archive={keel.directory}/archive")
 
 
+def lose_the_source_under_load(keel, source, flag):
+    """Prints what a disaster costs, and checks the promise that `standby promote` makes."""
+    acknowledged = {}  # times by key
+
+    def write(number):
+        client = Client(source.members[number % 3])
+        for key in (b"%d/%d" % (number, each) for each in itertools.count()):
+            if failure_of(lambda key=key: client.put(key, bytes(1000))):
+                return
+            acknowledged[key] = time.time()
+    with copying(keel, "standby", "follow", flag) as copier, concurrent.futures.ThreadPoolExecutor(8) as pool:
+        try:
+            wait_for("it follows", lambda: "has caught up" in copier.log.read_text())
+            began = time.time()
+            pool.map(write, range(8))
+            wait_for("it has copied some writes", lambda: keel.members[0].metric("keel_standby_complete_time_seconds") > began + 2)
+            time.sleep(random.random())
+        finally:
+            for member in source.members:
+                member.process.kill()
+        lost_at = time.time()
+        report = json.loads(run(keelctl_of(keel), f"--endpoints={endpoints(keel)}", "standby", "promote", "-w", "json"))
+        standby = Client(keel.members[0])
+        standby.put(b"first write")
+        took_s = time.time() - lost_at
+    kept = {kv.key for kv in standby.call("Range", keys_only=True, **ALL).kvs}
+    lost = [when for key, when in acknowledged.items() if key not in kept]
+    assert all(when * 1000 >= report["completeAtMs"] for when in lost)
+    print(f"{len(acknowledged) / (lost_at - began):.0f} puts a second; lost {len(lost)} of the last "
+          f"{lost_at - min(lost, default=lost_at):.3f} s; first write after {took_s:.3f} s")
+
+
+@SUITE.case(slow=True)
+def a_disaster_with_a_running_source(keel):
+    with Cluster(keel.program) as source:
+        lose_the_source_under_load(keel, source, f"--from={endpoints(source)}")
+
+
+@SUITE.case(slow=True)
+def a_disaster_with_an_archive(keel):
+    (keel.directory / "archive").mkdir()
+    with Cluster(keel.program, extra=[f"--archive={keel.directory}/archive"]) as source:
+        wait_for("the first base", lambda: list(keel.directory.glob("archive/*/base-*")))
+        lose_the_source_under_load(keel, source, f"--archive={keel.directory}/archive")
+
+
 @SUITE.case(nodes=1)
 def a_standby_keeps_its_leases_and_says_when_the_source_has_compacted_too_much(keel):
     with Cluster(keel.program, nodes=1) as source:
@@ -321,7 +370,8 @@ def a_standby_keeps_its_leases_and_says_when_the_source_has_compacted_too_much(k
 
 @SUITE.case(nodes=1)
 def a_standby_does_not_follow_a_source_that_was_created_anew(keel):
-    with Cluster(keel.program, nodes=1) as source:
+    """etcd computes its cluster id from its flags, so the new cluster has the same one."""
+    with Cluster(ETCD, nodes=1) as source:
         member = source.members[0]
         assert member.put("key", "old", COMMAND_S)
         with copying(keel, "standby", "follow", f"--from={member.endpoint}") as copier:

@@ -65,6 +65,12 @@ def contents_of(cluster, compacted):
     return Client(cluster.members[-1]).contents(compacted)
 
 
+def check_the_way_back(keel, compacted, wanted):
+    with Cluster(ETCD, nodes=1, starts=False) as etcd:
+        restore(ETCDUTL, save(keel, etcd.directory / "keel.db"), etcd)
+        same(contents_of(etcd, compacted), wanted)
+
+
 def status_of(tool, path):
     status = json.loads(run(tool, "snapshot", "status", path, "--write-out=json"))
     return status["hash"], status["revision"]
@@ -159,6 +165,7 @@ def a_data_directory_keeps_the_writes_that_are_only_in_its_log(keel):
         shutil.copy(old, database)  # as if etcd had written nothing to it since
         restore(keelctl_of(keel), member.data_dir, keel)
         same(contents_of(keel, compacted), wanted)
+        check_the_way_back(keel, compacted, wanted)
         log = max((member.data_dir / "member/wal").glob("*.wal"))
         whole = log.read_bytes()
         sector = whole.index(b"the last write") // 512 * 512 - 2048
@@ -216,7 +223,9 @@ def a_running_etcd_is_migrated_through_interruptions(keel):
         print(report)
         contains(writer.failure, "corrupt cluster")
         assert writer.acknowledged[-1] <= report["revision"]
-        same(contents_of(keel, compacted), contents_of(etcd, compacted))
+        wanted = contents_of(etcd, compacted)
+        same(contents_of(keel, compacted), wanted)
+        check_the_way_back(keel, compacted, wanted)
         check_logins(keel.members[1])
         equal(Client(keel.members[0]).put(b"late"), report["revision"] + 1)
         contains(run(*direct, succeeds=False), "use a new cluster")

@@ -110,6 +110,7 @@ Status Member::StartTransport() {
       .commit = [this] { return node_ == nullptr ? Index() : node_->core().commit(); },
       .on_removed =
           [this](const std::string& reason) {
+            is_removed_ = true;
             Fail(FailedPrecondition(
                 reason + ": this member no longer belongs to the cluster; delete " +
                 config_.data_dir + " before you start a new member on this machine"));
@@ -274,6 +275,7 @@ Status Member::OpenNode() {
   environment.on_failed = [this](const Status& status) { Fail(status); };
   environment.on_notice = [this](const raft::Notice& notice) {
     if (notice.kind == raft::NoticeKind::kRemoved) {
+      is_removed_ = true;
       Fail(FailedPrecondition("this member was removed from its cluster: delete " +
                               config_.data_dir + " before you start a new member on this machine"));
     } else if (notice.kind == raft::NoticeKind::kPeerWiped) {

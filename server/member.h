@@ -122,6 +122,7 @@ class Member {
   encryption::EncryptedFiles encrypted_{&disk_};
   Histogram wal_syncs_;
   std::atomic<uint64_t> wal_written_bytes_ = 0;
+  std::atomic<bool> is_removed_ = false;
   Histogram state_syncs_;
   MeasuredFiles wal_measured_;
   MeasuredFiles files_;

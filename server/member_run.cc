@@ -321,6 +321,7 @@ Status Member::Stop() {
   if (threads_ == nullptr) return {};
   const auto drained = std::make_shared<std::promise<void>>();
   threads_->client.Run([&] {
+    if (services_ != nullptr && is_removed_) services_->NoteRemoval();
     if (services_ != nullptr) services_->Stop();
     auto left = std::make_shared<size_t>(servers_.size());
     if (*left == 0) drained->set_value();

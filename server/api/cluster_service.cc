@@ -1,4 +1,5 @@
 #include <algorithm>
+#include <memory>
 #include <utility>
 
 #include "server/api/add_services.h"
@@ -168,10 +169,52 @@ void Add(const CorePtr& core, const pb::MemberAddRequest& message, const Caller&
   });
 }
 
+// A member that removes itself can no longer read through consensus, and may never get the leader's
+// reply. So it answers as soon as either the leader or a peer confirms the removal.
+class OwnRemoval : public std::enable_shared_from_this<OwnRemoval> {
+ public:
+  OwnRemoval(CorePtr core, Reply reply) : core_(std::move(core)), reply_(std::move(reply)) {}
+
+  void Start(const Change& change) {
+    TryChange(core_, change, core_->clock().MonotonicMs(),
+              [self = shared_from_this()](const Status& status) { self->End(status); });
+    Poll();
+  }
+
+ private:
+  void Poll() {
+    if (core_->is_removed()) End({});
+    if (has_ended_) return;
+    core_->transport().PostAfter(kRetryUs, [self = shared_from_this()] { self->Poll(); });
+  }
+
+  void End(const Status& status) {
+    if (std::exchange(has_ended_, true)) return;
+    if (!status.ok() && !core_->is_removed()) return reply_.Fail(status);
+    FindMembers(core_, [self = shared_from_this()](const Members& members) {
+      pb::MemberRemoveResponse response;
+      *response.mutable_header() = self->core_->Header(Revision());
+      pb::MemberRemoveResponse all;
+      members.Write(all.mutable_members());
+      for (const pb::Member& member : all.members()) {
+        if (member.id() != response.header().member_id()) *response.add_members() = member;
+      }
+      self->reply_.Send(response);
+    });
+  }
+
+  const CorePtr core_;
+  const Reply reply_;
+  bool has_ended_ = false;
+};
+
 void Remove(const CorePtr& core, const pb::MemberRemoveRequest& message, const Caller& /*caller*/,
             const Reply& reply) {
   Change change;
   change.ops.push_back({.kind = ConfigOpKind::kRemove, .id = NodeId(message.id())});
+  if (NodeId(message.id()) == core->node().status().id) {
+    return std::make_shared<OwnRemoval>(core, reply)->Start(change);
+  }
   ChangeAndAnswer(core, change, reply, pb::MemberRemoveResponse());
 }
 

@@ -149,6 +149,10 @@ class Core final : public std::enable_shared_from_this<Core> {
   // The result lives as long as this object.
   [[nodiscard]] const MethodInfo* FindMethod(std::string_view path);
 
+  // A member may hear of its removal from a peer, without ever applying that change.
+  void NoteRemoval() { is_removed_ = true; }
+  [[nodiscard]] bool is_removed() const { return is_removed_; }
+
   // ---- open streams ----
   void Add(OpenStream* stream);
   void Remove(OpenStream* stream);
@@ -196,6 +200,7 @@ class Core final : public std::enable_shared_from_this<Core> {
   bool holds_state_ = false;
   std::function<void()> on_held_;
   bool stopped_ = false;
+  bool is_removed_ = false;
   bool closed_ = false;
   node::Node::RequestBatch request_batch_;
   // These share one read of the node, which begins after all of them have arrived.

@@ -51,6 +51,8 @@ const AdmissionQueue& Services::admission(Lane lane) const { return parts_->core
 
 const RateLimiter& Services::rate_limiter() const { return parts_->core->rate_limiter(); }
 
+void Services::NoteRemoval() { parts_->core->NoteRemoval(); }
+
 void Services::Stop() {
   parts_->is_stopped = true;
   parts_->health.SetAll(false);

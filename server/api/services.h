@@ -94,6 +94,8 @@ class Services {
   // Called on the transport's executor. Ends all streams with UNAVAILABLE and a message that makes
   // clients switch to another member.
   void Stop();
+  // Called on the transport's executor when the cluster has removed this member.
+  void NoteRemoval();
   // Called on the transport's executor.
   [[nodiscard]] const ServiceCounts& counts() const;
   // Called on the transport's executor. Number of unary calls that took

@@ -111,5 +111,21 @@ def a_member_may_advertise_any_address_to_clients(cluster):
     check("others cannot reach http://0.0.0.0:2379" in member.log(), "the log has a warning")
 
 
+@SUITE.case(nodes=4)
+def a_member_that_removes_itself_confirms_that(cluster):
+    for choose in (cluster.follower, cluster.leader):
+        member = choose()
+        own_id = post(member, "maintenance/status")["header"]["member_id"]
+        # Only a refusal is tried again: the leader may not have heard from every member yet.
+        while True:
+            removed = cluster.etcdctl("member", "remove", f"{int(own_id):x}", "-w", "json", endpoints=[member])
+            if "unhealthy cluster" not in removed.stderr:
+                break
+        check(removed.returncode == 0, removed.stderr)
+        wait_for("the member exits", lambda one=member: not one.is_running())
+        left = [each["ID"] for each in json.loads(removed.stdout)["members"]]
+        check(len(left) == len(cluster.running()) and int(own_id) not in left, removed.stdout)
+
+
 if __name__ == "__main__":
     SUITE.main()

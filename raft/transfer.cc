@@ -1,5 +1,6 @@
 // Moves leadership: by transfers, by resignation, and because of priorities (dissertation §3.10).
 #include <algorithm>
+#include <tuple>
 
 #include "raft/raft.h"
 
@@ -65,23 +66,18 @@ bool Raft::IsFitToLead(const Progress& peer) const {
          peer.health == Health::kWhole && !peer.wants_snapshot;
 }
 
-// Returns the peer with the longest log that can lead, and among equals the one with the highest
-// priority.
+// Returns the peer with the longest log that can lead. Among equals it prefers one whose connection
+// is intact, because a member that has just stopped still counts as active, and then the one with
+// the highest priority.
 NodeId Raft::BestSuccessor() const {
-  NodeId best;
-  Index best_match;
-  uint32_t best_priority = 0;
+  const auto rank = [this](const Progress& peer) {
+    return std::tuple(peer.match, !peer.connection_broke, config().Find(peer.id)->priority);
+  };
+  const Progress* best = nullptr;
   for (const Progress& peer : peers_) {
-    if (!IsFitToLead(peer)) continue;
-    const uint32_t priority = config().Find(peer.id)->priority;
-    const bool is_better = best.IsNone() || peer.match > best_match ||
-                           (peer.match == best_match && priority > best_priority);
-    if (!is_better) continue;
-    best = peer.id;
-    best_match = peer.match;
-    best_priority = priority;
+    if (IsFitToLead(peer) && (best == nullptr || rank(peer) > rank(*best))) best = &peer;
   }
-  return best;
+  return best == nullptr ? NodeId() : best->id;
 }
 
 // Transfers leadership to a caught-up peer of higher priority, but not too often.

@@ -1,10 +1,11 @@
 #!/usr/bin/env python3
-"""Tests how keeld processes form and join a cluster in the ways that scripts for etcd use.
+"""Tests how keeld processes form, join and leave a cluster in the ways that scripts for etcd use.
 
 Usage: joining_test.py [--server PATH/TO/keeld] [--only NAME]"""
 
 import json
 import sys
+import time
 import urllib.request
 
 sys.path.append(sys.path[0] + "/../support")
@@ -63,6 +64,21 @@ def a_learner_can_be_promoted_once_it_is_ready(cluster):
     learner = join(cluster, is_learner=True)
     members = post(cluster.members[0], "cluster/member/promote", ID=learner)["members"]
     check(not any(member.get("isLearner") for member in members), "both members vote")
+
+
+@SUITE.case(nodes=5, extra=["--election-timeout=3000"])
+def a_leader_does_not_hand_over_to_a_member_that_has_just_stopped(cluster):
+    leader = cluster.leader()
+    check(leader.put("a", "x", timeout_s=10), "a put succeeds")
+    for member in cluster.members:
+        wait_for(f"{member.name} has the put", lambda: member.has("a", "x"))
+    # Among equal followers, the leader would choose the one with the lowest id.
+    stopped = min(cluster.others(leader), key=lambda one: int(post(one, "maintenance/status")["header"]["member_id"]))
+    check(stopped.stop() == 0, "the follower stops")
+    began = time.monotonic()
+    leader.process.terminate()
+    cluster.leader(among=[one for one in cluster.others(leader) if one is not stopped])
+    check(time.monotonic() - began < 2, "another member leads without an election timeout")
 
 
 @SUITE.case(nodes=4, starts=False)

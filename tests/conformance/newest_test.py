@@ -33,7 +33,8 @@ class Toolchains(unittest.TestCase):
 
 class UpstreamVerdicts(unittest.TestCase):
     def verdict(self, *results):
-        exceptions = upstream_suite.parse_exceptions("differs: why\n    TestA/known*\ninternals: why\n    TestA/log\n")
+        exceptions = upstream_suite.parse_exceptions(
+            "differs: why\n    TestA/known*\ninternals: why\n    TestA/log\nvaries: why\n    TestA/race\n")
         return upstream_suite.judge("TestA", "".join(f"--- {result} (0.1s)\n" for result in results), exceptions)[0]
 
     def test_only_listed_failures_are_accepted(self):
@@ -46,6 +47,10 @@ class UpstreamVerdicts(unittest.TestCase):
 
     def test_a_listed_test_must_not_pass(self):
         self.assertEqual(self.verdict("PASS: TestA", "PASS: TestA/known_1"), "failed")
+
+    def test_a_test_that_varies_never_counts_as_passed(self):
+        for result in ("PASS", "FAIL"):
+            self.assertEqual(self.verdict(f"{result}: TestA", f"{result}: TestA/race"), "differs")
 
     def test_a_test_without_a_result_fails(self):
         self.assertEqual(self.verdict(), "failed")

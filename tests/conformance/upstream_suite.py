@@ -11,7 +11,9 @@ subtests, in which * stands for any text. KIND is one of:
     internals   The test needs etcd itself: its log texts, files, failpoints, proxies or old
                 releases. Or it uses no server. It does not run; if only a subtest is named, the
                 test runs and its other subtests must pass.
-    differs     Keel behaves differently from etcd. The test runs and must fail."""
+    differs     Keel behaves differently from etcd. The test runs and must fail.
+    varies      Like differs, but timing decides whether the test notices. It may pass, and always
+                counts as differs."""
 
 import argparse
 import collections
@@ -39,8 +41,8 @@ def parse_exceptions(text):
             continue
         if not line.startswith(" "):
             kind, _, reason = line.partition(": ")
-        if kind not in ("internals", "differs") or not reason:
-            raise ValueError(f"want `internals: REASON` or `differs: REASON` at: {line}")
+        if kind not in ("internals", "differs", "varies") or not reason:
+            raise ValueError(f"want `KIND: REASON` with a known kind at: {line}")
         if line.startswith(" "):
             exceptions.append(Listed(line.strip(), kind, reason))
     return exceptions
@@ -55,8 +57,8 @@ def find_exception(exceptions, name):
 
 
 def judge(test, output, exceptions):
-    """Returns the verdict on one test and its reason. The verdict is passed, skipped, failed, or
-    the kind of an exception."""
+    """Returns the verdict on one test and its reason. The verdict is passed, skipped, failed,
+    internals or differs."""
     results = {name: word for word, name in re.findall(r"^ *--- (PASS|FAIL|SKIP): (\S+)", output, re.MULTILINE)}
     # A test fails with each of its subtests, so only the innermost results count.
     innermost = {name: word for name, word in results.items()
@@ -66,11 +68,13 @@ def judge(test, output, exceptions):
         failures = [test]  # the program crashed or ran out of time
     if unlisted := [name for name in failures if not find_exception(exceptions, name)]:
         return "failed", " ".join(unlisted)
-    if failures:
-        listed = min((find_exception(exceptions, name) for name in failures), key=lambda each: each.kind != "differs")
-        return listed.kind, listed.reason
-    if any(find_exception(exceptions, name) for name, word in innermost.items() if word == "PASS"):
-        return "failed", "it passes: remove it from the list of exceptions"
+    passes = (find_exception(exceptions, name) for name, word in innermost.items() if word == "PASS")
+    listed_passes = [listed for listed in passes if listed]
+    if stale := [listed.pattern for listed in listed_passes if listed.kind != "varies"]:
+        return "failed", f"{stale[0]} passes: remove it from the list of exceptions"
+    if found := [find_exception(exceptions, name) for name in failures] + listed_passes:
+        listed = min(found, key=lambda each: each.kind == "internals")
+        return "internals" if listed.kind == "internals" else "differs", listed.reason
     if not any(word == "PASS" and (name != test or len(results) == 1) for name, word in results.items()):
         return "skipped", "it skips itself"
     return "passed", ""

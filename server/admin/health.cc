@@ -1,5 +1,7 @@
 #include "server/admin/health.h"
 
+#include <sys/resource.h>
+
 #include <algorithm>
 #include <span>
 #include <utility>
@@ -130,6 +132,13 @@ void Health::AddTo(net::HttpTable* table) {
   AddProbesTo(table);
   table->Add({"GET", "/version"},
              [](net::HttpCall call, const net::HttpRequest&) { call.Respond(VersionResponse()); });
+  // etcd's other variables describe Go's runtime, its Raft library and its command line.
+  table->Add({"GET", "/debug/vars"}, [](net::HttpCall call, const net::HttpRequest&) {
+    rlimit limit{};
+    ::getrlimit(RLIMIT_NOFILE, &limit);
+    call.Respond({.content_type = "application/json",
+                  .body = "{\"file_descriptor_limit\":" + std::to_string(limit.rlim_cur) + "}"});
+  });
 }
 
 void Health::AddProbesTo(net::HttpTable* table) {

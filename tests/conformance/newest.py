@@ -34,6 +34,8 @@ ETCDCTL_MODEL = "v3.5.9"
 GRPCURL = "github.com/fullstorydev/grpcurl"
 GRPC = "google.golang.org/grpc"
 TOOLCHAIN = "golang.org/toolchain"
+# Raise this when a client needs a newer Go.
+GO_RELEASE = "go1.27.3"
 PYTHON_PACKAGES = ("etcd3", "etcd-sdk-python", "aetcd", "grpcio", "protobuf")
 NODE_PACKAGES = ("etcd3", "@grpc/grpc-js")
 
@@ -69,19 +71,8 @@ def fetch(tool, command, folder, environment=None):
     return done.stdout
 
 
-def newest_toolchain(versions, platform):
-    """Returns the highest release among versions such as `v0.0.1-goX.Y.Z.OS-ARCH`, without betas
-    and release candidates."""
-    found = []
-    for version in versions:
-        match = re.fullmatch(rf"v0\.0\.1-go(\d+)\.(\d+)(?:\.(\d+))?\.{re.escape(platform)}", version)
-        if match:
-            found.append((tuple(int(part or 0) for part in match.groups()), version))
-    return max(found)[1] if found else None
-
-
 class Go:
-    """The newest Go release. The Go on this machine downloads it through the module proxy."""
+    """The Go of GO_RELEASE. The Go on this machine downloads it through the module proxy."""
 
     def __init__(self, tools):
         self.tools = pathlib.Path(tools).resolve()
@@ -102,15 +93,13 @@ class Go:
         if ask("env", "GOSUMDB").strip() == "off":
             raise NotFetched(f"GOSUMDB is off, so the Go toolchain cannot be verified\n{HOW_TO_GET['go']}")
         platform = "-".join(ask("env", "GOOS", "GOARCH").split())
-        version = newest_toolchain(ask("list", "-m", "-versions", TOOLCHAIN).split(), platform)
-        if version is None:
-            raise NotFetched(f"the proxy has no {TOOLCHAIN} for {platform}\n{HOW_TO_GET['go']}")
+        version = f"v0.0.1-{GO_RELEASE}.{platform}"
         # Go checks the toolchain against the checksum database before it unpacks it, like every
         # module.
         answer = json.loads(ask("mod", "download", "-json", f"{TOOLCHAIN}@{version}"))
         root = pathlib.Path(answer["Dir"])
         make_runnable(root)
-        return str(root / "bin/go"), version.removeprefix("v0.0.1-").removesuffix(f".{platform}")
+        return str(root / "bin/go"), GO_RELEASE
 
     def fetch(self, folder, *words):
         return fetch("go", [self.program, *words], folder, self.environment)

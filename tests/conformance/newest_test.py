@@ -21,16 +21,6 @@ SILENT = {
 }
 
 
-class Toolchains(unittest.TestCase):
-    def test_chooses_the_highest_release_and_ignores_candidates(self):
-        versions = [f"v0.0.1-go{v}" for v in (
-            "1.9.7.linux-amd64", "1.26.10.linux-amd64", "1.26.9.linux-amd64", "1.27rc1.linux-amd64",
-            "1.27.1.linux-arm64", "1.20.linux-amd64")]
-        self.assertEqual(newest.newest_toolchain(versions, "linux-amd64"), "v0.0.1-go1.26.10.linux-amd64")
-        self.assertEqual(newest.newest_toolchain(versions, "linux-arm64"), "v0.0.1-go1.27.1.linux-arm64")
-        self.assertIsNone(newest.newest_toolchain(versions, "plan9-386"))
-
-
 class UpstreamVerdicts(unittest.TestCase):
     def verdict(self, *results):
         exceptions = upstream_suite.parse_exceptions(

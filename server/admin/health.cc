@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <span>
+#include <sstream>
 #include <utility>
 
 #include "api/version.h"
@@ -80,6 +81,21 @@ bool CanRead(const node::StateMachine& machine) {
   return view != nullptr && view->Get("health", view->revision()).ok();
 }
 
+// Returns the variables of etcd that do not describe Go's runtime, except the command line, which
+// may contain secrets.
+std::string Variables(const node::NodeStatus& status) {
+  constexpr const char* kStates[] = {"Follower", "PreCandidate", "Candidate", "Leader"};
+  rlimit limit{};
+  ::getrlimit(RLIMIT_NOFILE, &limit);
+  std::ostringstream out;
+  out << R"({"file_descriptor_limit":)" << limit.rlim_cur << R"(,"raft.status":{"id":")" << std::hex
+      << status.id.value() << R"(","lead":")" << status.leader.value() << std::dec << R"(","term":)"
+      << status.term.value() << R"(,"commit":)" << status.commit.value() << R"(,"applied":)"
+      << status.applied.value() << R"(,"raftState":"State)"
+      << kStates[static_cast<size_t>(status.role)] << R"("}})";
+  return out.str();
+}
+
 }  // namespace
 
 std::vector<std::string> QueryValues(const std::string& query, std::string_view name) {
@@ -132,12 +148,9 @@ void Health::AddTo(net::HttpTable* table) {
   AddProbesTo(table);
   table->Add({"GET", "/version"},
              [](net::HttpCall call, const net::HttpRequest&) { call.Respond(VersionResponse()); });
-  // etcd's other variables describe Go's runtime, its Raft library and its command line.
-  table->Add({"GET", "/debug/vars"}, [](net::HttpCall call, const net::HttpRequest&) {
-    rlimit limit{};
-    ::getrlimit(RLIMIT_NOFILE, &limit);
-    call.Respond({.content_type = "application/json",
-                  .body = "{\"file_descriptor_limit\":" + std::to_string(limit.rlim_cur) + "}"});
+  table->Add({"GET", "/debug/vars"}, [this](net::HttpCall call, const net::HttpRequest&) {
+    call.Respond(
+        {.content_type = "application/json", .body = Variables(environment_.node->status())});
   });
 }
 

@@ -38,7 +38,8 @@ def all_members_return_the_same_value(cluster):
         check(member.has("a", "one"), f"{member.name} reads the value")
         check(member.fetch("/readyz?verbose")[0] == 200, f"{member.name} is ready")
         check("3.6" in member.fetch("/version")[1], "/version names the API version")
-        check(json.loads(member.fetch("/debug/vars")[1])["file_descriptor_limit"] > 0, "/debug/vars is JSON")
+        variables = json.loads(member.fetch("/debug/vars")[1])
+        check(variables["file_descriptor_limit"] > 0 and variables["raft.status"]["commit"] > 0, "/debug/vars is JSON")
         check(member.fetch("/nothing")[0] == 404, "an unknown page returns 404")
     check(sum(one.leads() for one in cluster.members) == 1, "exactly one member leads")
 

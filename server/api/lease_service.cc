@@ -95,8 +95,8 @@ Status AddKeys(const kv::ReadView& view, kv::LeaseId id, pb::LeaseTimeToLiveResp
   return iterator->status();
 }
 
-// Reading a lease needs permission to read the keys that are attached to it, and renewing it
-// permission to write them.
+// Listing a lease or its keys needs permission to read those keys, and renewing it permission to
+// write them.
 Status CheckAttached(const kv::ReadView& view, const kv::Origin& origin, kv::LeaseId id,
                      kv::AuthState::Access access) {
   const kv::AuthState& auth = view.auth();
@@ -115,8 +115,10 @@ Status CheckAttached(const kv::ReadView& view, const kv::Origin& origin, kv::Lea
 void AnswerTimeToLive(const CorePtr& core, const pb::LeaseTimeToLiveRequest& message,
                       const node::LeaseQueryResult& left, const kv::ReadView& view,
                       const kv::Origin& origin, const Reply& reply) {
-  Status refused = CheckAttached(view, origin, IdOf(message.id()), kv::AuthState::Access::kRead);
-  if (!refused.ok()) return reply.Fail(std::move(refused));
+  if (message.keys()) {
+    Status refused = CheckAttached(view, origin, IdOf(message.id()), kv::AuthState::Access::kRead);
+    if (!refused.ok()) return reply.Fail(std::move(refused));
+  }
   pb::LeaseTimeToLiveResponse response;
   *response.mutable_header() = core->Header(view.revision());
   response.set_id(message.id());

@@ -434,8 +434,9 @@ TEST_F(AuthTest, LeasesFollowThePermissionsOfTheirKeys) {
   grant.set_ttl(600);
   ASSERT_TRUE(cluster_.Call<pb::LeaseGrantResponse>("/etcdserverpb.Lease/LeaseGrant", grant, 0, ann)
                   .status.ok());
-  const auto time_to_live = [&](const net::Metadata& metadata) {
+  const auto time_to_live = [&](const net::Metadata& metadata, bool with_keys = true) {
     pb::LeaseTimeToLiveRequest request;
+    request.set_keys(with_keys);
     request.set_id(7);
     return cluster_
         .Call<pb::LeaseTimeToLiveResponse>("/etcdserverpb.Lease/LeaseTimeToLive", request, 0,
@@ -455,6 +456,7 @@ TEST_F(AuthTest, LeasesFollowThePermissionsOfTheirKeys) {
   put.set_lease(7);
   ASSERT_TRUE(cluster_.Call<pb::PutResponse>("/etcdserverpb.KV/Put", put, 0, root).status.ok());
   EXPECT_EQ(time_to_live(ann), kDenied);
+  EXPECT_EQ(time_to_live(ann, /*with_keys=*/false), Status());
   EXPECT_EQ(keep_alive(ann), kDenied);
   EXPECT_EQ(keep_alive(root), Status());
 }

@@ -400,6 +400,15 @@ def a_standby_does_not_follow_a_source_that_was_created_anew(keel):
 
 
 @SUITE.case(nodes=1)
+def a_promoted_cluster_without_keys_does_not_become_a_standby_again(keel):
+    with Cluster(keel.program, nodes=1) as source, copying(keel, "standby", "follow", f"--from={endpoints(source)}") as copier:
+        wait_for("it follows", lambda: "has caught up" in copier.log.read_text())
+        run(keelctl_of(keel), f"--endpoints={endpoints(keel)}", "standby", "promote", "--bump-revision=0")
+        wait_for("the copier ends", lambda: copier.poll() == 0)
+    assert keel.members[0].put("key", "value", COMMAND_S)
+
+
+@SUITE.case(nodes=1)
 def a_switch_works_beside_a_follower_and_after_a_new_password(keel):
     with Cluster(keel.program, nodes=1) as source:
         client = Client(source.members[0])

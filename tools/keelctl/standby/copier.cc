@@ -41,13 +41,11 @@ bool IsEnabled(const kv::CopiedAuth& auth) {
 // This pass also finds damage in the image before anything is sent.
 Result<uint64_t> CountVersions(const restore::StoreImage& image, Revision after) {
   uint64_t count = 0;
-  KEEL_RETURN_IF_ERROR(image
-                           .for_each_version([&](const kv::KeyValue& version) {
-                             count += version.mod > after ? 1 : 0;
-                             return interrupt::StopRequested() ? Cancelled("interrupted")
-                                                               : Status();
-                           })
-                           .status());
+  const auto add = [&](const kv::KeyValue& version) {
+    count += version.mod > after ? 1 : 0;
+    return interrupt::StopRequested() ? Cancelled("interrupted") : Status();
+  };
+  KEEL_RETURN_IF_ERROR(image.for_each_version(add).status());
   return count;
 }
 
@@ -128,13 +126,13 @@ Result<api::StandbyResponse> Copier::Connect() {
 
 Status Copier::Resume() {
   KEEL_ASSIGN_OR_RETURN(const api::StandbyResponse standby, Connect());
-  if (was_standby_ && !standby.is_standby() && !standby.is_new()) {
+  if (standby.header().cluster_id() == standby_id_ && !standby.is_standby()) {
     return AlreadyExists("the standby has been promoted");
   }
   KEEL_ASSIGN_OR_RETURN(source_id_, BlameSource(source_.ReadId()));
   KEEL_RETURN_IF_ERROR(CheckTarget(standby, source_id_));
   has_begun_ = true;
-  was_standby_ = standby.is_standby();
+  if (standby.is_standby()) standby_id_ = standby.header().cluster_id();
   part_bytes_max_ = standby.part_bytes_max();
   revision_ = Revision(static_cast<uint64_t>(standby.header().revision()));
   auth_ = {Revision(standby.auth_revision()), standby.auth_enabled()};
@@ -266,8 +264,8 @@ Status Copier::Send(kv::SourceUpdate update) {
     const auto reply = target_->Any<api::StandbyResponse>(method::kStandbyCopy, request);
     if (!reply.ok())
       return Status(reply.status().code(), "the standby: " + DescribeFailure(reply.status()));
+    standby_id_ = reply->header().cluster_id();
   }
-  was_standby_ = true;
   revision_ = update.through;
   if (update.has_all_leases) ttls_.clear();
   for (const kv::CopiedLease& lease : update.leases) ttls_[lease.id] = lease.ttl_s;

@@ -60,8 +60,8 @@ class Copier {
   Terminal& terminal_;
   const Options options_;
   std::unique_ptr<Calls> target_;
-  bool has_begun_ = false;  // both sides have answered
-  bool was_standby_ = false;
+  bool has_begun_ = false;   // both sides have answered
+  uint64_t standby_id_ = 0;  // the target's id, once it has been a standby
   // The members below are valid only after Resume, and until a failure.
   bool is_resumed_ = false;
   uint64_t source_id_ = 0;

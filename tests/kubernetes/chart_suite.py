@@ -144,6 +144,11 @@ def only_helm_changes_the_members(release):
     equal(sorted(release.members()), pods(3))
     release.upgrade("replicas=4", "--force-conflicts")  # kubectl scale has become the owner of the field
     equal(sorted(release.members()), pods(4))
+    release.upgrade("replicas=3")
+    release.kubectl("scale", "statefulset/keel", "--replicas=4")
+    wait_for("keel-3 refuses to join with its old volume",
+             lambda: "scale with helm" in release.kubelet.worker("keel-3").log(), WAIT_S)
+    equal(sorted(release.members()), pods(3))
 
 
 @SUITE.case

@@ -36,13 +36,16 @@ add_member() {
   keelctl --endpoints="$endpoints" member add "$POD" --peer-urls="$peer_url" >/dev/null
 }
 
+is_wanted() {
+  [ "${POD##*-}" -ge "$replicas" ] || return 0
+  echo "$POD is not one of the release's $replicas replicas: scale with helm upgrade --set replicas=N"
+  return 1
+}
+
 # Sets `state` to the value for --initial-cluster-state. Fails if the caller should try again.
 choose_state() {
   state=existing
-  if ! has_data && [ "${POD##*-}" -ge "$replicas" ]; then
-    echo "$POD is not one of the release's $replicas replicas: scale with helm upgrade --set replicas=N"
-    return 1
-  fi
+  has_data || is_wanted || return 1
   if ! members=$(keelctl --endpoints="$endpoints" member list); then
     # No majority answers. This cannot create a second cluster: keeld starts a new cluster only after
     # all of its members have reported that they are empty.
@@ -57,6 +60,7 @@ choose_state() {
       echo "$POD was removed from the cluster: to let it join again, delete the pod"
       exit 1
     fi
+    is_wanted || return 1
     echo "$POD has the data of a removed member: moving it to $data.removed"
     rm -rf "$data.removed" && mv "$data" "$data.removed" || exit 1
   fi
@@ -73,7 +77,8 @@ restore() {
   mv "$data.restoring" "$data"
 }
 
-if [ -n "${RESTORE_FILE:-}" ] && ! has_data; then restore; fi
+# Further pods would each restore a cluster of their own.
+if [ -n "${RESTORE_FILE:-}" ] && [ "$POD" = "$RELEASE-0" ] && ! has_data; then restore; fi
 until read_replicas && choose_state; do sleep 1; done
 touch "$started"
 exec keeld --name="$POD" --data-dir="$data" \

@@ -13,8 +13,8 @@ namespace keel::auth {
 
 namespace {
 
-// Passwords of unknown users are checked against this value. That takes as long as a real check, so
-// the duration does not reveal which users exist.
+// Passwords of unknown users are checked against this value. That takes as long as a real check at
+// the default cost, so the duration does not reveal which users exist.
 constexpr const char* kDummyHash = "$2b$10$F5Jx5fExrKuPp53xLKQ..e";
 constexpr const char* kYescrypt = "$y$";
 // bcrypt would ignore the rest of a longer password.

@@ -29,6 +29,7 @@ bool IsWorthRetrying(const Status& status) {
   return status.code() == Code::kUnavailable || status.code() == Code::kDeadlineExceeded ||
          status.code() == Code::kUnauthenticated ||
          status.message().find("too many requests") != std::string_view::npos ||
+         status.message().starts_with("the standby: etcdserver: authentication failed") ||
          HasMessage(status, kv::KvError::kStandbyHasMoved) ||
          HasMessage(status, kv::KvError::kNotStandby) ||
          HasMessage(status, kv::KvError::kAuthOldRevision);

@@ -33,7 +33,7 @@ class LiveSource final : public Source {
       : calls_(*calls), terminal_(terminal), work_directory_(work_directory) {}
 
   Result<uint64_t> ReadId() override {
-    KEEL_ASSIGN_OR_RETURN(const auto header, ReadHeader(kRepeatable));
+    KEEL_ASSIGN_OR_RETURN(const auto header, ReadHeader(id_ == 0 ? kRepeatable : kImpatient));
     const auto own = calls_.Any<api::StandbyResponse>(method::kStandbyStatus,
                                                       api::StandbyStatusRequest(), kRepeatable);
     if (own.ok() && own->is_standby()) {

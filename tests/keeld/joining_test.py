@@ -5,7 +5,6 @@ Usage: joining_test.py [--server PATH/TO/keeld] [--only NAME]"""
 
 import json
 import sys
-import time
 import urllib.request
 
 sys.path.append(sys.path[0] + "/../support")
@@ -62,23 +61,8 @@ def a_new_member_takes_writes_once_it_is_ready(cluster):
 @SUITE.case(nodes=2, starts=False)
 def a_learner_can_be_promoted_once_it_is_ready(cluster):
     learner = join(cluster, is_learner=True)
-    members = post(cluster.members[0], "cluster/member/promote", ID=learner)["members"]
+    members = wait_for("the promotion", lambda: post(cluster.members[0], "cluster/member/promote", ID=learner))["members"]
     check(not any(member.get("isLearner") for member in members), "both members vote")
-
-
-@SUITE.case(nodes=5, extra=["--election-timeout=3000"])
-def a_leader_does_not_hand_over_to_a_member_that_has_just_stopped(cluster):
-    leader = cluster.leader()
-    check(leader.put("a", "x", timeout_s=10), "a put succeeds")
-    for member in cluster.members:
-        wait_for(f"{member.name} has the put", lambda: member.has("a", "x"))
-    # Among equal followers, the leader would choose the one with the lowest id.
-    stopped = min(cluster.others(leader), key=lambda one: int(post(one, "maintenance/status")["header"]["member_id"]))
-    check(stopped.stop() == 0, "the follower stops")
-    began = time.monotonic()
-    leader.process.terminate()
-    cluster.leader(among=[one for one in cluster.others(leader) if one is not stopped])
-    check(time.monotonic() - began < 2, "another member leads without an election timeout")
 
 
 @SUITE.case(nodes=4, starts=False)
@@ -91,7 +75,8 @@ def members_find_each_other_by_discovery(cluster):
     for member in (first, second):
         member.start(**flags)
     cluster.wait_healthy([first, second])
-    check(first.put("a", "x", timeout_s=10) and second.has("a", "x"), "both are in one cluster")
+    wait_for("a put", lambda: first.put("a", "x"))
+    second.await_values({"a": "x"})
     check_refused(late, "already has its 2 members", **flags)
     registry.kill()
     first.kill()

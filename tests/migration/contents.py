@@ -46,6 +46,19 @@ class Client:
     def put(self, key, value=b"", **fields):
         return self.call("Put", key=key, value=value, **fields).header.revision
 
+    @contextlib.contextmanager
+    def leased(self, key):
+        """Puts a key with a short lease, and renews that until the block ends."""
+        lease, is_ended = self.call("LeaseGrant", TTL=5).ID, threading.Event()
+        renewals = (pb.LeaseKeepAliveRequest(ID=lease) for _ in iter(lambda: is_ended.wait(0.2), True))
+        replies = self.stubs[1].LeaseKeepAlive(renewals, metadata=self.metadata)
+        try:
+            self.put(key, lease=lease)
+            yield
+        finally:
+            is_ended.set()
+            replies.cancel()
+
     def revision(self):
         return self.call("Range", key=b"a").header.revision
 

@@ -90,9 +90,13 @@ def copying(keel, *words):
             print(log.read_text())
 
 
-def wait_until_equal(keel, source, copier, revision=None):
-    """Waits for a revision, by default for the source's current one."""
-    revision = revision or Client(source.running()[0]).revision()
+def complete_time_of(keel):
+    return keel.members[0].metric("keel_standby_complete_time_seconds") or 0
+
+
+def wait_until_equal(keel, source, copier):
+    """Waits for the source's current revision."""
+    revision = Client(source.running()[0]).revision()
 
     def has_it():
         assert copier.poll() is None, copier.log.read_text()
@@ -178,7 +182,7 @@ def a_data_directory_keeps_the_writes_that_are_only_in_its_log(keel):
 
 @SUITE.case(nodes=1, starts=False)
 def entries_that_etcd_has_not_committed_are_left_out(keel):
-    with Cluster(ETCD) as etcd:
+    with Cluster(ETCD, extra=["--election-timeout=5000"]) as etcd:
         leader = etcd.leader()
         for key in ("first", "second"):
             wait_for("a put", lambda each=key: leader.put(each, "committed"))
@@ -202,7 +206,7 @@ def a_running_etcd_is_migrated_through_interruptions(keel):
         migrate = ["migrate", f"--from={endpoints(etcd)}"]
         direct = [keelctl_of(keel), *migrate, f"--to={endpoints(keel)}", f"--work-dir={keel.directory}/work", AS_ROOT]
         contains(run(*direct, "--dry-run"), "a new cluster")
-        equal(keel.members[0].metric("keel_standby"), 0)
+        equal(keel.members[0].metric("keel_standby", COMMAND_S), 0)
         with Writer(etcd.members[0], KEYS) as writer:
             with copying(keel, *migrate):
                 wait_for("the copy begins", lambda: keel.members[0].metric("etcd_debugging_mvcc_keys_total"), COMMAND_S)
@@ -250,15 +254,15 @@ def follow_and_promote(keel, source, flag):
         since = time.time()
         client.put(b"last", b"copied")
         wait_until_equal(keel, source, copier)
-        wait_for("the standby is complete", lambda: keel.members[0].metric("keel_standby_complete_time_seconds") > since)
+        wait_for("the standby is complete", lambda: complete_time_of(keel) > since)
         wanted = contents_of(source, compacted)
         del wanted["is compacted"]  # a standby compacts by its own flags
         wait_for("ended leases are dropped", lambda: len(Client(keel.members[0]).lease_ids()) == len(wanted["leases"]))
         same(contents_of(keel, compacted), wanted)
         contains(run(keelctl_of(keel), f"--endpoints={endpoints(keel)}", AS_ROOT, "status"), "lag at most")
-        client.put(b"short-lived", lease=client.call("LeaseGrant", TTL=5).ID)
-        wait_until_equal(keel, source, copier)
-        source.members[0].kill()
+        with client.leased(b"short-lived"):
+            wait_until_equal(keel, source, copier)
+            source.members[0].kill()
         standby = Client(keel.members[0])
         keys, revision = standby.keys(), standby.revision()
         # This client has seen revisions of the source that the standby never got.
@@ -327,7 +331,7 @@ def lose_the_source_under_load(keel, source, flag):
             wait_for("it follows", lambda: "has caught up" in copier.log.read_text())
             began = time.time()
             pool.map(write, range(8))
-            wait_for("it has copied some writes", lambda: keel.members[0].metric("keel_standby_complete_time_seconds") > began + 2)
+            wait_for("it has copied some writes", lambda: complete_time_of(keel) > began + 2)
             time.sleep(random.random())
         finally:
             for member in source.members:
@@ -363,12 +367,12 @@ def a_standby_keeps_its_leases_and_says_when_the_source_has_compacted_too_much(k
     with Cluster(keel.program, nodes=1) as source:
         client = Client(source.members[0])
         follow = ["standby", "follow", f"--from={endpoints(source)}"]
-        with copying(keel, *follow) as copier:
+        with client.leased(b"leased"), copying(keel, *follow) as copier:
             wait_for("it follows", lambda: "has caught up" in copier.log.read_text())
-            client.put(b"leased", lease=client.call("LeaseGrant", TTL=2).ID)
-            wait_until_equal(keel, source, copier)
         keys = Client(keel.members[0]).keys()
-        client.put(b"a later lease", lease=client.call("LeaseGrant", TTL=4).ID)
+        equal(len(keys), 1)
+        with client.leased(b"a later lease"):
+            pass
         wait_for("both leases end at the source", lambda: not client.keys())
         equal(Client(keel.members[0]).keys(), keys)
         client.call("Compact", revision=client.revision())
@@ -420,7 +424,7 @@ def a_switch_works_beside_a_follower_and_after_a_new_password(keel):
         follow.append("--from-user=root:another password")
         with copying(keel, *follow) as copier, Writer(source.members[0], KEYS, "another password") as writer:
             writer.wait_for_writes()
-            wait_until_equal(keel, source, copier, writer.acknowledged[-1])
+            wait_for("it has the new password", lambda: "has caught up" in copier.log.read_text(), COMMAND_S)
             run(keelctl_of(keel), "migrate", *follow[2:], f"--to={endpoints(keel)}", AS_ROOT, "--switch",
                 f"--work-dir={keel.directory}/other")
             equal(copier.wait(COMMAND_S), 0)

@@ -102,6 +102,16 @@ TEST(Transfer, InactivePeerIsNotChosen) {
   EXPECT_EQ(cluster->leader(), 3_node);
 }
 
+// The member still counts as active, and its id would win the tie.
+TEST(Transfer, APeerThatHasJustStoppedIsNotChosen) {
+  auto cluster = ClusterWithLeader();
+  cluster->Crash(2_node);
+  cluster->LosePeer(1_node, 2_node, false);
+  cluster->Transfer(1_node, NodeId());
+  cluster->Settle();
+  EXPECT_EQ(cluster->leader(), 3_node);
+}
+
 // A transfer to a member with a higher priority starts without a request, so it must not produce a
 // result.
 TEST(Transfer, OnlyRequestedTransfersHaveAResult) {

@@ -163,7 +163,10 @@ class AuthModel : public AuthTest {
     pb::LeaseRevokeRequest lease;  // also fits other lease requests: the id field is the same
     lease.set_id(leases_);
     cluster_.RunFor(100'000);  // a renewal is checked against the member's own state
-    Compare(user, {.read = attached}, Send("Lease/LeaseTimeToLive", lease, user), lease);
+    pb::LeaseTimeToLiveRequest time;
+    time.set_id(leases_);
+    time.set_keys(true);
+    Compare(user, {.read = attached}, Send("Lease/LeaseTimeToLive", time, user), time);
     Compare(user, {.write = attached}, Send("Lease/LeaseKeepAlive", lease, user), lease);
     Compare(user, {.write = attached}, Send("Lease/LeaseRevoke", lease, user), lease);
   }

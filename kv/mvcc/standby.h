@@ -52,7 +52,7 @@ class Standby {
   // Returns whether the store has never had keys, and has no leases or users.
   [[nodiscard]] bool IsStoreNew() const;
 
-  // Both require that all earlier changes of the batch are in the engine.
+  // Before Copy or Promote, the caller must write the batch's earlier changes to the engine.
   [[nodiscard]] Result<KvError> Copy(const CopyOp& op, LeaseApplier leases, bool is_full);
   [[nodiscard]] Result<KvError> Promote(const PromoteOp& op);
 

@@ -28,7 +28,7 @@ MERGED = ("bin", "sbin", "lib", "lib64")
 # The image needs no documents except the licenses, and no tables of character sets.
 UNUSED = re.compile(r"usr/share/(doc/[^/]+/(?!copyright$)|(man|info|locale|lintian|gcc|gdb|initramfs-tools"
                     r"|bash-completion|zsh|fish)(/|$))|usr/lib/([^/]+/gconv|systemd|sysusers\.d)(/|$)|etc/keel/")
-# Of base-files the image needs the name of the release, for scanners, and the texts of the licenses.
+# The image takes two things from base-files: the release's name, which scanners read, and the licenses.
 USED_OF_BASE_FILES = re.compile(r"(etc|usr/lib)/os-release|etc/debian_version|usr/share/(common-licenses|doc)/")
 TEXT_FILES = {
     "etc/passwd": f"root:x:0:0::/:/bin/sh\nkeel:x:{USER_ID}:{USER_ID}::/{DATA_DIRECTORY}:/bin/sh\n",

@@ -113,7 +113,7 @@ TEST(Standby, ACopyAnswersLikeItsSourceAtEveryRevision) {
       const RangeRequest all{.keys = PrefixRange(""), .revision = at, .limit = at.value() % 3};
       ASSERT_EQ(*standby.store().view()->Range(all), *source.store().view()->Range(all));
     }
-    // Both go on in the same way, also when leases end.
+    // Revoking a lease must delete the same keys in the source and in the copy.
     for (const auto& [id, lease] : std::map(source.store().leases().leases())) {
       ASSERT_EQ(standby.Apply(LeaseRevokeOp{{id}}), source.Apply(LeaseRevokeOp{{id}}));
     }

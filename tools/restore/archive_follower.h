@@ -19,8 +19,8 @@ namespace keel::restore {
 
 class ArchiveFollower {
  public:
-  // Of `scratch`, only `files`, `clock`, `key`, `on_progress` and `data_dir` are used. That
-  // directory is replaced, and removed in the end.
+  // The follower builds its store in `scratch.data_dir`. It deletes that directory before and
+  // after.
   ArchiveFollower(RestoreOptions scratch, const std::string& archive);
   ~ArchiveFollower();
 

@@ -64,7 +64,7 @@ class Source {
   [[nodiscard]] virtual Result<kv::CopiedAuth> ReadAuth() = 0;
 };
 
-// Both keep temporary files in `work_directory`, which exists.
+// A source keeps temporary files in `work_directory`, which the caller must create.
 [[nodiscard]] std::unique_ptr<Source> MakeLiveSource(Calls* calls, Terminal* terminal,
                                                      const std::string& work_directory);
 struct ArchiveSourceOptions {

@@ -42,6 +42,9 @@ void AddElection(const std::shared_ptr<WatchDispatcher>& dispatcher, net::Method
 // the client sends it (docs/api.md).
 void AddSession(const CorePtr& core, net::MethodTable* methods);
 
+// keel.api.History: lists the changes of keys, and finds the revision at a time.
+void AddHistory(const CorePtr& core, net::MethodTable* methods);
+
 // keel.api.Standby: copies another cluster into this one, and promotes it (kv/mvcc/standby.h).
 void AddStandby(const CorePtr& core, net::MethodTable* methods);
 

@@ -45,6 +45,8 @@ constexpr std::pair<std::string_view, RequestClass> kMethodClasses[] = {
     {"Election/Observe", kReadClass},
     {"Session/Open", kWriteClass},
     {"Session/Close", kReleaseClass},
+    {"History/Changes", kReadClass},
+    {"History/RevisionAt", kReadClass},
     {"Standby/Status", kReadClass},
     {"Standby/Copy", kWriteClass},
     {"Cluster/MemberList", kMembersClass},

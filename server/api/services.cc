@@ -31,6 +31,7 @@ void Services::Register(net::MethodTable* methods) {
   AddLock(dispatcher, methods);
   AddElection(dispatcher, methods);
   AddSession(core, methods);
+  AddHistory(core, methods);
   AddStandby(core, methods);
   AddCluster(core, methods);
   AddMaintenance(core, methods);

@@ -63,6 +63,7 @@ std::map<std::string, MethodRow> KeyMethods() {
   resign.mutable_leader()->set_key("a1/1");
   return {{"/etcdserverpb.KV/Range", {Who::kAnn, Encode(range)}},
           {"/etcdserverpb.KV/RangeStream", {Who::kAnn, Encode(range)}},
+          {"/keel.api.History/Changes", {Who::kAnn, Encode(range)}},  // the same field has the key
           {"/etcdserverpb.KV/Put", {Who::kAnn, Encode(put)}},
           {"/etcdserverpb.KV/DeleteRange", {Who::kAnn, Encode(remove)}},
           {"/etcdserverpb.KV/Txn", {Who::kAnn, Encode(txn)}},
@@ -85,11 +86,11 @@ std::map<std::string, MethodRow> AllMethods() {
   pb::AuthUserAddRequest user;
   user.set_name("eve");
   methods["/etcdserverpb.Auth/UserAdd"] = {Who::kRoot, Encode(user)};
-  for (const char* path :
-       {"/etcdserverpb.Lease/LeaseGrant", "/etcdserverpb.Lease/LeaseRevoke",
-        "/etcdserverpb.Lease/LeaseTimeToLive", "/etcdserverpb.Lease/LeaseLeases",
-        "/etcdserverpb.Lease/LeaseKeepAlive", "/etcdserverpb.Cluster/MemberList",
-        "/etcdserverpb.Maintenance/Status", "/keel.api.Session/Open", "/keel.api.Session/Close"}) {
+  for (const char* path : {"/etcdserverpb.Lease/LeaseGrant", "/etcdserverpb.Lease/LeaseRevoke",
+                           "/etcdserverpb.Lease/LeaseTimeToLive", "/etcdserverpb.Lease/LeaseLeases",
+                           "/etcdserverpb.Lease/LeaseKeepAlive", "/etcdserverpb.Cluster/MemberList",
+                           "/etcdserverpb.Maintenance/Status", "/keel.api.Session/Open",
+                           "/keel.api.Session/Close", "/keel.api.History/RevisionAt"}) {
     methods[path] = {Who::kEveryUser, {}};
   }
   for (const char* path :

@@ -2,3 +2,4 @@
 find_library(KEEL_XXHASH xxhash REQUIRED)
 keel_library(base LINKS ${KEEL_XXHASH} MUTANTS)
 add_subdirectory(fs)
+add_subdirectory(process)

@@ -7,9 +7,9 @@
 #include <filesystem>
 #include <thread>
 
+#include "base/process/temp_directory.h"
 #include "jepsen/chaos/attach.h"
 #include "jepsen/cluster/shims.h"
-#include "jepsen/cluster/temp_directory.h"
 
 namespace keel::jepsen {
 namespace {
@@ -202,7 +202,7 @@ RunResult RunChaos(const ChaosArguments& arguments, Interrupt* interrupt) {
     fail(server.status());
     return result;
   }
-  auto temp_directory = TempDirectory::Start();
+  auto temp_directory = TempDirectory::Start("keel-jepsen");
   if (!temp_directory.ok()) {
     fail(temp_directory.status());
     return result;

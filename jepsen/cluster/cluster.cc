@@ -10,8 +10,8 @@
 #include <fstream>
 #include <thread>
 
+#include "base/process/ports.h"
 #include "jepsen/cluster/ping.h"
-#include "jepsen/cluster/ports.h"
 
 namespace keel::jepsen {
 namespace {

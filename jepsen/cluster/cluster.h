@@ -14,11 +14,11 @@
 #include <utility>
 #include <vector>
 
+#include "base/process/child.h"
+#include "base/process/ports.h"
 #include "base/result.h"
 #include "jepsen/cluster/adaptive_timeout.h"
-#include "jepsen/cluster/child.h"
 #include "jepsen/cluster/network.h"
-#include "jepsen/cluster/ports.h"
 
 namespace keel::jepsen {
 

@@ -8,9 +8,9 @@
 #include <tuple>
 
 #include "base/numbers.h"
+#include "base/process/ports.h"
 #include "jepsen/cluster/adaptive_timeout.h"
 #include "jepsen/cluster/command.h"
-#include "jepsen/cluster/ports.h"
 #include "jepsen/nemesis/fault.h"
 #include "jepsen/workload/workload.h"
 

@@ -1,4 +1,4 @@
-#include "jepsen/cluster/ports.h"
+#include "base/process/ports.h"
 
 #include <gtest/gtest.h>
 

@@ -1,4 +1,4 @@
-#include "jepsen/cluster/ports.h"
+#include "base/process/ports.h"
 
 #include <arpa/inet.h>
 #include <netinet/in.h>
@@ -13,7 +13,7 @@
 
 #include "base/prng.h"
 
-namespace keel::jepsen {
+namespace keel {
 namespace {
 
 // Test servers use the ports below this one.
@@ -32,7 +32,7 @@ uint64_t OutgoingBegin() {
 // the process ends, even after a crash. Returns a negative number if another process has reserved
 // the port.
 int Mark(uint16_t port) {
-  const std::string name = "keel-jepsen-port-" + std::to_string(port);
+  const std::string name = "keel-port-" + std::to_string(port);
   sockaddr_un address{};
   address.sun_family = AF_UNIX;
   std::memcpy(&address.sun_path[1], name.data(), name.size());
@@ -89,4 +89,4 @@ bool PortClaim::Take(uint16_t port) {
   return mark >= 0;
 }
 
-}  // namespace keel::jepsen
+}  // namespace keel

@@ -1,4 +1,4 @@
-#include "jepsen/cluster/child.h"
+#include "base/process/child.h"
 
 #include <fcntl.h>
 #include <sched.h>
@@ -9,13 +9,11 @@
 #include <cerrno>
 #include <csignal>
 #include <fstream>
-#include <thread>
 
-namespace keel::jepsen {
+namespace keel {
 namespace {
 
 constexpr int kChildNotStarted = 127;
-constexpr auto kChildPollEvery = std::chrono::milliseconds(2);
 
 std::vector<char*> Pointers(std::vector<std::string>* texts) {
   std::vector<char*> pointers;
@@ -29,12 +27,14 @@ struct Given {
   int log = -1;
   int network = -1;
   pid_t parent = 0;
+  bool is_isolated = false;
 };
 [[noreturn]] void ExecProgram(char* const* arguments, char* const* environment,
                               const Given& given) {
   ::prctl(PR_SET_PDEATHSIG, SIGKILL);
   if (::getppid() != given.parent) ::_exit(kChildNotStarted);
   if (given.network >= 0 && ::setns(given.network, CLONE_NEWNET) != 0) ::_exit(kChildNotStarted);
+  if (given.is_isolated) ::setsid();
   sigset_t none;
   ::sigemptyset(&none);
   ::sigprocmask(SIG_SETMASK, &none, nullptr);
@@ -53,7 +53,7 @@ struct Given {
 Result<std::unique_ptr<Child>> Child::Start(const Options& options) {
   std::vector<std::string> arguments = options.arguments;
   std::vector<std::string> environment;
-  for (char** variable = ::environ; *variable != nullptr; variable++) {
+  for (char** variable = ::environ; *variable != nullptr && !options.is_isolated; variable++) {
     environment.emplace_back(*variable);
   }
   environment.insert(environment.end(), options.environment.begin(), options.environment.end());
@@ -64,7 +64,10 @@ Result<std::unique_ptr<Child>> Child::Start(const Options& options) {
   if (log < 0) return ErrnoStatus(errno, "opening " + options.log_path);
   const std::vector<char*> argument_pointers = Pointers(&arguments);
   const std::vector<char*> environment_pointers = Pointers(&environment);
-  const Given given{.log = log, .network = options.network, .parent = ::getpid()};
+  const Given given{.log = log,
+                    .network = options.network,
+                    .parent = ::getpid(),
+                    .is_isolated = options.is_isolated};
   const pid_t pid = ::fork();
   if (pid == 0) ExecProgram(argument_pointers.data(), environment_pointers.data(), given);
   const int fork_error = errno;
@@ -94,11 +97,6 @@ Status Child::Send(int signal_number) const {
   return {};
 }
 
-std::optional<int> Child::WaitForEnd(AdaptiveTimeout timeout) {
-  while (IsRunning() && !timeout.IsOver()) std::this_thread::sleep_for(kChildPollEvery);
-  return ended_;
-}
-
 char Child::State() const {
   std::ifstream file("/proc/" + std::to_string(pid_) + "/stat");
   std::string text;
@@ -108,4 +106,4 @@ char Child::State() const {
   return end == std::string::npos || end + 2 >= text.size() ? ' ' : text[end + 2];
 }
 
-}  // namespace keel::jepsen
+}  // namespace keel

@@ -13,12 +13,12 @@
 
 #include "base/result.h"
 
-namespace keel::jepsen {
+namespace keel {
 
 class TempDirectory {
  public:
-  // Creates a new directory in TMPDIR, or in /tmp.
-  static Result<std::unique_ptr<TempDirectory>> Start();
+  // Creates a new directory in TMPDIR, or in /tmp. Its name begins with `stem`.
+  static Result<std::unique_ptr<TempDirectory>> Start(const std::string& stem);
   TempDirectory(const TempDirectory&) = delete;
   TempDirectory& operator=(const TempDirectory&) = delete;
   ~TempDirectory();
@@ -34,4 +34,4 @@ class TempDirectory {
   const pid_t helper_;
 };
 
-}  // namespace keel::jepsen
+}  // namespace keel

@@ -10,9 +10,9 @@
 
 #include "base/result.h"
 
-namespace keel::jepsen {
+namespace keel {
 
-// Reserves ports against other runs of keel-jepsen on this machine until it is destroyed.
+// Reserves ports against other claims on this machine until it is destroyed.
 class PortClaim {
  public:
   static Result<std::unique_ptr<PortClaim>> Make(size_t count);
@@ -33,4 +33,4 @@ class PortClaim {
 // Returns whether a server could listen on this port now.
 [[nodiscard]] bool IsPortFree(const std::string& host, uint16_t port);
 
-}  // namespace keel::jepsen
+}  // namespace keel

@@ -1,4 +1,4 @@
-#include "jepsen/cluster/temp_directory.h"
+#include "base/process/temp_directory.h"
 
 #include <fcntl.h>
 #include <sys/wait.h>
@@ -12,7 +12,7 @@
 #include <filesystem>
 #include <thread>
 
-namespace keel::jepsen {
+namespace keel {
 namespace {
 
 constexpr int kRemovalTriesMax = 100;
@@ -45,9 +45,9 @@ void RemoveForGood(const std::string& directory) {
 
 }  // namespace
 
-Result<std::unique_ptr<TempDirectory>> TempDirectory::Start() {
+Result<std::unique_ptr<TempDirectory>> TempDirectory::Start(const std::string& stem) {
   const char* parent = std::getenv("TMPDIR");
-  std::string name = std::string(parent == nullptr ? "/tmp" : parent) + "/keel-jepsen-XXXXXX";
+  std::string name = std::string(parent == nullptr ? "/tmp" : parent) + "/" + stem + "-XXXXXX";
   std::array<int, 2> ends{};
   if (::pipe2(ends.data(), O_CLOEXEC) != 0) return ErrnoStatus(errno, "pipe");
   // Create the directory before the fork, so that the helper knows its name. A crash between the
@@ -75,4 +75,4 @@ TempDirectory::~TempDirectory() {
   }
 }
 
-}  // namespace keel::jepsen
+}  // namespace keel

@@ -7,15 +7,16 @@
 
 #include <sys/types.h>
 
+#include <chrono>
 #include <memory>
 #include <optional>
 #include <string>
+#include <thread>
 #include <vector>
 
 #include "base/result.h"
-#include "jepsen/cluster/adaptive_timeout.h"
 
-namespace keel::jepsen {
+namespace keel {
 
 class Child {
  public:
@@ -24,6 +25,8 @@ class Child {
     std::vector<std::string> environment;  // NAME=VALUE pairs, added to the environment of the tool
     std::string log_path;                  // file to which the output of the process is appended
     int network = -1;  // descriptor of a network namespace; -1 selects that of the tool
+    // The process gets neither the environment of the tool nor the signals of its terminal.
+    bool is_isolated = false;
   };
   static Result<std::unique_ptr<Child>> Start(const Options& options);
 
@@ -35,16 +38,22 @@ class Child {
   [[nodiscard]] bool IsRunning();
   Status Send(int signal_number) const;
   // Returns the wait status, or nothing if the process is still running when the timeout expires.
-  std::optional<int> WaitForEnd(AdaptiveTimeout timeout);
+  template <class Timeout>
+  std::optional<int> WaitForEnd(Timeout timeout) {
+    while (IsRunning() && !timeout.IsOver()) std::this_thread::sleep_for(kPollInterval);
+    return ended_;
+  }
   // Returns the state from /proc: R, S, D, T (stopped) or Z, or a space if the process no longer
   // exists.
   [[nodiscard]] char State() const;
 
  private:
+  static constexpr std::chrono::milliseconds kPollInterval{2};
+
   explicit Child(pid_t pid) : pid_(pid) {}
 
   const pid_t pid_;
   std::optional<int> ended_;  // the wait status, set when the process has been reaped
 };
 
-}  // namespace keel::jepsen
+}  // namespace keel

@@ -2,9 +2,11 @@
 #pragma once
 
 #include "client/acquire_options.h"  // IWYU pragma: export
+#include "client/changes.h"          // IWYU pragma: export
 #include "client/client.h"           // IWYU pragma: export
 #include "client/cluster.h"          // IWYU pragma: export
 #include "client/election.h"         // IWYU pragma: export
+#include "client/history.h"          // IWYU pragma: export
 #include "client/kv.h"               // IWYU pragma: export
 #include "client/lease.h"            // IWYU pragma: export
 #include "client/lock.h"             // IWYU pragma: export

@@ -30,4 +30,11 @@ bool IsOutcomeUnknown(const Status& status) {
   return !status.ok() && status.message().starts_with(kOutcomeUnknown);
 }
 
+bool IsTooLarge(const Status& status) {
+  const std::string_view words = status.message();
+  return words.find("too many operations in txn request") != std::string_view::npos ||
+         words.find("request is too large") != std::string_view::npos ||
+         words.find("message larger than max") != std::string_view::npos;
+}
+
 }  // namespace keel::client

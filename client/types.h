@@ -58,5 +58,7 @@ struct KeyRange {
 // Status begins with "outcome unknown". Any other error of a write means that it did not take
 // effect, except CANCELLED, which the caller has requested.
 [[nodiscard]] bool IsOutcomeUnknown(const Status& status);
+// Returns whether a server refused a transaction as too large. It may accept smaller parts.
+[[nodiscard]] bool IsTooLarge(const Status& status);
 
 }  // namespace keel::client

@@ -87,7 +87,7 @@ void BulkWriter::Start(uint64_t number, std::shared_ptr<const etcdserverpb::TxnR
 }
 
 void BulkWriter::OnAnswer(uint64_t number, const etcdserverpb::TxnRequest& request, Status status) {
-  if (IsTooLarge(status)) {
+  if (client::IsTooLarge(status)) {
     const auto halves = SplitTooLarge(request, status);
     if (halves.ok()) {
       {

@@ -144,13 +144,6 @@ bool NeverSent(const Status& status) {
          (words.starts_with("connecting to ") || words.starts_with("no endpoint answers"));
 }
 
-bool IsTooLarge(const Status& status) {
-  const std::string_view words = status.message();
-  return words.find("too many operations in txn request") != std::string_view::npos ||
-         words.find("request is too large") != std::string_view::npos ||
-         words.find("message larger than max") != std::string_view::npos;
-}
-
 bool IsCompacted(std::string_view words) {
   return words.find("required revision has been compacted") != std::string_view::npos;
 }

@@ -115,8 +115,6 @@ enum class ReadOutcome : uint8_t { kMessage, kEnded, kTimeout, kInterrupted };
 [[nodiscard]] std::string DescribeFailure(const Status& status);
 // Returns whether the failed request never reached a server.
 [[nodiscard]] bool NeverSent(const Status& status);
-// Returns whether a server refused a transaction as too large. It may accept smaller parts.
-[[nodiscard]] bool IsTooLarge(const Status& status);
 // Whether an error message says that the requested revision has been compacted.
 [[nodiscard]] bool IsCompacted(std::string_view words);
 

@@ -14,6 +14,7 @@
 #include <unordered_set>
 #include <utility>
 
+#include "client/types.h"
 #include "client/watch.h"
 #include "tools/keelctl/calls/bulk_writer.h"
 #include "tools/keelctl/calls/interrupt.h"
@@ -297,7 +298,7 @@ class Mirror {
   Status Send(const pb::TxnRequest& request) {
     const auto answer = to_.Call<pb::TxnResponse>(method::kTxn, request);
     if (answer.ok()) total_ += request.success_size();
-    if (!IsTooLarge(answer.status())) return answer.status();
+    if (!client::IsTooLarge(answer.status())) return answer.status();
     KEEL_ASSIGN_OR_RETURN(const auto halves, SplitTooLarge(request, answer.status()));
     for (const pb::TxnRequest& half : halves) KEEL_RETURN_IF_ERROR(Send(half));
     return {};

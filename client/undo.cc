@@ -1,0 +1,138 @@
+// Plans and writes an undo (client/history.h).
+#include <algorithm>
+#include <map>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "client/history.h"
+#include "client/lease.h"
+
+namespace keel::client {
+
+namespace {
+
+// Authors and times only help the reader of a plan, so the search for them is short.
+constexpr int kOriginPagesMax = 20;
+
+bool HasKey(const std::vector<Change>& changes, const std::string& key) {
+  return std::ranges::binary_search(changes, key, {}, &Change::key);
+}
+
+// A key with a lease is a lock or says that a program is alive. Only that program should create or
+// delete it.
+bool InterferesWithLease(const Change& change) {
+  const LeaseId current = change.before.has_value() ? change.before->lease : LeaseId();
+  if (!change.after.has_value()) return !current.IsNone();
+  return !change.after->lease.IsNone() && change.after->lease != current;
+}
+
+}  // namespace
+
+Status History::FindLastChanges(UndoPlan* plan) const {
+  const auto note = [plan](HistoryEntry entry) {
+    if (HasKey(plan->changes, entry.change.key)) {
+      plan->last_changes.try_emplace(std::move(entry.change.key), std::move(entry.origin));
+    }
+    return plan->last_changes.size() < plan->changes.size();
+  };
+  HistoryRequest request{.range = plan->range,
+                         .revision_min = plan->until.Next(),
+                         .revision_max = plan->read_at,
+                         .keys_only = true};
+  // The changes after `until` decide which keys are left alone, so none of them may be missing.
+  if (plan->until < plan->read_at) {
+    KEEL_ASSIGN_OR_RETURN(const Origin start, VisitChanges(request, note));
+    if (start.revision > plan->until && plan->last_changes.size() < plan->changes.size()) {
+      return OutOfRange("revision " + std::to_string(plan->until.value()) +
+                        " is before the kept history");
+    }
+  }
+  request.revision_min = plan->to.Next();
+  request.revision_max = plan->until;
+  for (int i = 0; i < kOriginPagesMax && plan->last_changes.size() < plan->changes.size(); ++i) {
+    Result<HistoryPage> page = ListChanges(request);
+    if (!page.ok()) break;
+    KEEL_RETURN_IF_ERROR(ReportRead(page->entries.size()));
+    for (HistoryEntry& entry : page->entries) note(std::move(entry));
+    request.page_token = std::move(page->next_page_token);
+    if (request.page_token.empty()) break;
+  }
+  return {};
+}
+
+Status History::SkipProtectedKeys(UndoPlan* plan) const {
+  using Reason = UndoPlan::Reason;
+  std::map<LeaseId, bool> is_alive = {{LeaseId(), true}};
+  for (Change& change : std::exchange(plan->changes, {})) {
+    const LeaseId lease = change.after.has_value() ? change.after->lease : LeaseId();
+    if (!is_alive.contains(lease)) {
+      KEEL_ASSIGN_OR_RETURN(const TimeToLiveResult found,
+                            Leases(client_, options_.view).TimeToLive({.id = lease}));
+      KEEL_RETURN_IF_ERROR(ReportRead(0));
+      is_alive[lease] = found.left.count() >= 0;
+    }
+    const auto last = plan->last_changes.find(change.key);
+    const bool is_changed = last != plan->last_changes.end() && last->second.revision > plan->until;
+    if (!is_alive[lease]) {
+      plan->skipped.push_back({std::move(change), Reason::kLeaseEnded});
+    } else if (!plan->force && (is_changed || InterferesWithLease(change))) {
+      plan->skipped.push_back(
+          {std::move(change), is_changed ? Reason::kChangedSince : Reason::kHasLease});
+    } else {
+      plan->changes.push_back(std::move(change));
+    }
+  }
+  return {};
+}
+
+Result<UndoPlan> History::PlanUndo(const UndoRequest& request) const {
+  UndoPlan plan{.range = request.range, .force = request.force};
+  KEEL_ASSIGN_OR_RETURN(plan.read_at, ReadCurrentRevision(request.range));
+  KEEL_ASSIGN_OR_RETURN(plan.to, ResolveBefore(request.to, plan.read_at));
+  KEEL_ASSIGN_OR_RETURN(plan.until, ResolveBefore(request.until, plan.read_at));
+  if (plan.until < plan.to) {
+    return InvalidArgument("the changes to undo end at revision " +
+                           std::to_string(plan.until.value()) + ", before they begin at " +
+                           std::to_string(plan.to.value()));
+  }
+  KEEL_ASSIGN_OR_RETURN(plan.changes, DiffRevisions(plan.range, plan.read_at, plan.to));
+  if (plan.changes.empty()) return plan;
+  KEEL_RETURN_IF_ERROR(FindLastChanges(&plan));
+  KEEL_RETURN_IF_ERROR(SkipProtectedKeys(&plan));
+  return plan;
+}
+
+WriteReport History::Undo(const UndoPlan& plan, std::function<bool(size_t)> on_progress) const {
+  WriteOptions options{.on_conflict = plan.force ? WriteOptions::OnConflict::kOverwrite
+                                                 : WriteOptions::OnConflict::kSkip,
+                       .on_progress = std::move(on_progress)};
+  const auto creates = [](const Change& change) { return !change.before.has_value(); };
+  if (plan.force || std::ranges::none_of(plan.changes, creates)) {
+    return WriteChanges(MakeKv(), plan.changes, options);
+  }
+  // A transaction cannot see that a missing key was created and deleted again. The history can.
+  std::map<std::string, bool> is_deleted;
+  const Result<Origin> visited =
+      VisitChanges({.range = plan.range, .revision_min = plan.read_at.Next(), .keys_only = true},
+                   [&](const HistoryEntry& entry) {
+                     if (HasKey(plan.changes, entry.change.key)) {
+                       is_deleted.try_emplace(entry.change.key, !entry.change.after.has_value());
+                     }
+                     return true;
+                   });
+  if (!visited.ok() && visited.status().code() != Code::kUnimplemented) {
+    return {.status = visited.status()};
+  }
+  std::vector<Change> changes;
+  std::vector<Change> conflicts;
+  for (const Change& change : plan.changes) {
+    (creates(change) && is_deleted[change.key] ? conflicts : changes).push_back(change);
+  }
+  WriteReport report = WriteChanges(MakeKv(), changes, options);
+  report.conflicts.insert(report.conflicts.end(), conflicts.begin(), conflicts.end());
+  std::ranges::sort(report.conflicts, {}, &Change::key);
+  return report;
+}
+
+}  // namespace keel::client

@@ -53,6 +53,8 @@ COMMANDS = {
     "migrate": (f"--from={NOBODY} --dry-run", ()), "standby promote": ("", ()),
     "standby follow": (f"--archive={NO_FILE} --work-dir={{folder}}/work", ()),
     "shard add": (f"orders/ {NOBODY}", ()), "shard list": ("orders/", ()),
+    "history": ("key", ()), "diff": ("key --from=1", ()), "undo": ("--prefix=key --to-revision=1", ()),
+    "demo": ("surplus", ()),  # demo_suite.py runs it without an argument
     "version": ("", (OFFLINE, ALONE)), "completion": ("bash", (OFFLINE, ALONE)), "man": ("", (OFFLINE, ALONE)),
 }
 

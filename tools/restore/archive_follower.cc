@@ -50,6 +50,7 @@ Result<bool> ArchiveFollower::OpenStore(const backup::Catalogue& catalogue, Revi
     KEEL_ASSIGN_OR_RETURN(BuiltState built, BuildState(scratch_, file.get(), scratch_.data_dir));
     KEEL_ASSIGN_OR_RETURN(machine_, node::StateMachine::Open({}, std::move(built.engine)));
     base_ = base->index;
+    oldest_ = std::max(file->summary().compacted, Revision(1));
     position_ = {.at = {.index = base->index, .term = base->term, .time_ms = base->time_ms}};
     complete_at_ms_ = base->time_ms;
     return true;

@@ -30,9 +30,12 @@ class ArchiveFollower {
   // Returns OUT_OF_RANGE if the archive has lost those changes.
   [[nodiscard]] Result<bool> Advance(Revision needed);
 
+  [[nodiscard]] bool is_open() const { return machine_ != nullptr; }
   // These require an Advance that has succeeded.
   [[nodiscard]] const kv::Store& store() const;
   [[nodiscard]] std::shared_ptr<const kv::ReadView> view() const;
+  // Returns the oldest revision whose versions are all in the store, whatever the view says.
+  [[nodiscard]] Revision oldest() const { return oldest_; }
   // Returns the time before which all writes of the cluster are in the store.
   [[nodiscard]] uint64_t complete_at_ms() const { return complete_at_ms_; }
   // Closes the store, so that the next Advance opens it again.
@@ -50,6 +53,7 @@ class ArchiveFollower {
   uint64_t cluster_id_ = 0;
   std::unique_ptr<node::StateMachine> machine_;
   Index base_;
+  Revision oldest_;
   backup::JoinPosition position_;
   uint64_t complete_at_ms_ = 0;
 };

@@ -4,6 +4,7 @@
 #include "tools/keelctl/command/archive_flags.h"
 #include "tools/keelctl/command/backup_flags.h"
 #include "tools/keelctl/command/command.h"
+#include "tools/keelctl/command/history_flags.h"
 #include "tools/keelctl/command/standby_flags.h"
 #include "tools/keelctl/commands/all.h"
 #include "tools/keelctl/commands/requests.h"
@@ -190,6 +191,8 @@ constexpr std::string_view kLockDetails =
     "program has ETCD_LOCK_KEY and ETCD_LOCK_REV in its environment.\n";
 
 constexpr auto kCommands = std::to_array<Command>({
+    {"demo", "[options]", "Starts a temporary cluster with sample data, and gives a tour",
+     kDemoDetails, kDemoFlags, RunDemo},
     {"status",
      "",
      "Shows the cluster on one screen",
@@ -232,6 +235,13 @@ constexpr auto kCommands = std::to_array<Command>({
      kTxnFlags, RunTxn},
     {"watch", "[options] [key or prefix] [range_end] [--] [exec-command arg1 arg2 ...]",
      "Shows changes of keys as they happen", kWatchDetails, kWatchFlags, RunWatch},
+    {"history", "[options] <key or prefix>", "Shows who changed keys, when, and how",
+     kHistoryDetails, kHistoryFlags, RunHistory},
+    {"diff", "<prefix> --from <moment> [--to <moment>] [options]",
+     "Shows how the keys under a prefix differ between two moments", kDiffDetails, kDiffFlags,
+     RunDiff},
+    {"undo", "--prefix <prefix> | <key>  --to-time <time> | --to-revision <revision> [options]",
+     "Brings back the old contents of keys, after a preview", kUndoDetails, kUndoFlags, RunUndo},
     {"compaction", "[options] <revision>", "Compacts the history before a revision", "",
      kCompactionFlags, RunCompaction},
     {"lease grant",

@@ -10,6 +10,9 @@ ExitCode RunGet(Context& context);
 ExitCode RunDelete(Context& context);
 ExitCode RunTxn(Context& context);
 ExitCode RunWatch(Context& context);
+ExitCode RunHistory(Context& context);
+ExitCode RunDiff(Context& context);
+ExitCode RunUndo(Context& context);
 ExitCode RunCompaction(Context& context);
 
 ExitCode RunLeaseGrant(Context& context);
@@ -73,6 +76,7 @@ ExitCode RunRoleDelete(Context& context);
 ExitCode RunRoleGrant(Context& context);
 ExitCode RunRoleRevoke(Context& context);
 
+ExitCode RunDemo(Context& context);
 ExitCode RunStatus(Context& context);
 ExitCode RunDoctor(Context& context);
 ExitCode RunTree(Context& context);

@@ -17,13 +17,13 @@ std::string Shown(std::string_view name) {
   return out;
 }
 
-using Child = std::pair<const std::string*, const PrefixTree::Node*>;
+using NamedNode = std::pair<const std::string*, const PrefixTree::Node*>;
 
-std::vector<Child> ChildrenOf(const PrefixTree::Node& node, bool by_size) {
-  std::vector<Child> out;
+std::vector<NamedNode> ChildrenOf(const PrefixTree::Node& node, bool by_size) {
+  std::vector<NamedNode> out;
   for (const auto& [name, child] : node.children) out.emplace_back(&name, child.get());
   if (by_size) {
-    std::stable_sort(out.begin(), out.end(), [](const Child& a, const Child& b) {
+    std::stable_sort(out.begin(), out.end(), [](const NamedNode& a, const NamedNode& b) {
       return a.second->totals.bytes > b.second->totals.bytes;
     });
   }

@@ -66,8 +66,8 @@ struct Changes {
 };
 
 // Counts the changes under the prefix for the given time.
-Status CountChanges(Context& context, uint64_t duration_us,
-                    const std::function<Changes*(const std::string&)>& changes_of) {
+Status CountEvents(Context& context, uint64_t duration_us,
+                   const std::function<Changes*(const std::string&)>& changes_of) {
   const std::string prefix = context.words().empty() ? "" : context.words()[0];
   client::Watcher watcher(&context.calls().client(), {.range = client::KeyRange::Prefix(prefix)});
   const auto end = std::chrono::steady_clock::now() + std::chrono::microseconds(duration_us);
@@ -169,7 +169,7 @@ ExitCode RunStats(Context& context) {
   if (!walked.ok()) return context.Fail(walked.status());
   const uint64_t duration_us = context.flags().DurationUs("watch-for");
   if (duration_us > 0) {
-    const Status status = CountChanges(context, duration_us, [&](const std::string& key) {
+    const Status status = CountEvents(context, duration_us, [&](const std::string& key) {
       return &rows[PrefixTree::PrefixOf(key, separator, depth)].second;
     });
     if (!status.ok()) return context.Fail(status);

@@ -19,15 +19,6 @@ constexpr int64_t kFormat = 1;
 constexpr std::string_view kBase64Digits =
     "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
 
-bool IsText(std::string_view bytes) {
-  while (!bytes.empty()) {
-    const CodePoint point = DecodeUtf8(bytes);
-    if (!point.valid) return false;
-    bytes.remove_prefix(point.bytes);
-  }
-  return true;
-}
-
 std::optional<std::string> FromBase64(std::string_view text) {
   if (text.size() % 4 != 0) return std::nullopt;
   while (text.ends_with('=')) text.remove_suffix(1);
@@ -47,7 +38,7 @@ std::optional<std::string> FromBase64(std::string_view text) {
 }
 
 void AddBytes(JsonObject* object, const std::string& name, const std::string& bytes) {
-  if (IsText(bytes)) {
+  if (IsUtf8(bytes)) {
     object->Text(name, bytes);
   } else {
     object->Text(name + "64", Base64(bytes));

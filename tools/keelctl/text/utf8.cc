@@ -38,6 +38,15 @@ CodePoint DecodeUtf8(std::string_view text) {
   return {.value = value, .bytes = bytes, .valid = true};
 }
 
+bool IsUtf8(std::string_view bytes) {
+  while (!bytes.empty()) {
+    const CodePoint point = DecodeUtf8(bytes);
+    if (!point.valid) return false;
+    bytes.remove_prefix(point.bytes);
+  }
+  return true;
+}
+
 void AppendUtf8(std::string* out, uint32_t value) {
   const auto put = [out](uint32_t byte) { out->push_back(static_cast<char>(byte)); };
   if (value < 0x80) {

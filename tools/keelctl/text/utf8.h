@@ -17,6 +17,7 @@ struct CodePoint {
 
 // Decodes the code point at the start of `text`, which must not be empty.
 [[nodiscard]] CodePoint DecodeUtf8(std::string_view text);
+[[nodiscard]] bool IsUtf8(std::string_view bytes);
 void AppendUtf8(std::string* out, uint32_t value);
 
 // Returns how many columns `text` needs on a terminal: two for a wide character, otherwise one.

@@ -1,0 +1,286 @@
+#!/usr/bin/env python3
+"""Tests `keelctl history`, `diff` and `undo` with real members: their output, other clients that write
+meanwhile, leases, large undos, the archive, users, and etcd as the server if it is installed."""
+
+import base64
+import json
+import shutil
+import signal
+import sys
+import urllib.error
+import urllib.request
+
+sys.path.append(sys.path[0] + "/../support")
+
+from adaptive_timeout import wait_for
+from cluster import Cluster, end_client, field
+from keelctl_calls import CODES, KEELCTL, keelctl, lines, run
+from suite import Suite, check, contains, equal
+from tls_cluster import PASSWORD, USER, AuthCluster, client_flags
+
+SUITE = Suite("keelctl-history", make=lambda program, **options: Cluster(program, nodes=1, **options))
+
+
+def as_json(cluster, *arguments):
+    return json.loads(run(cluster, *arguments, "-w", "json"))
+
+
+def decode(text):
+    return base64.b64decode(text).decode("latin-1")
+
+
+def put(cluster, key, value, *more):
+    return str(as_json(cluster, "put", key, value, *more)["header"]["revision"])
+
+
+def put_many(cluster, pairs, per_txn=100):
+    puts = [field(2, field(2, field(1, key) + field(2, value))) for key, value in pairs.items()]
+    for at in range(0, len(puts), per_txn):
+        cluster.members[0].call("/etcdserverpb.KV/Txn", b"".join(puts[at : at + per_txn]), 60)
+    return str(as_json(cluster, "get", "x")["header"]["revision"])
+
+
+def contents(cluster, prefix):
+    found = as_json(cluster, "get", "--prefix", prefix).get("kvs", [])
+    return {decode(one["key"]): decode(one.get("value", "")) for one in found}
+
+
+def summary(changes):
+    return [(decode(one["key"]), *(decode(one[side]["value"]) if side in one else None for side in ("before", "after")))
+            for one in changes]
+
+
+def history(cluster, *arguments):
+    return summary(as_json(cluster, "history", *arguments)["changes"])
+
+
+def fails(cluster, code, words, *arguments, **options):
+    result = keelctl(cluster, *arguments, **options)
+    equal(result.returncode, code, f"keelctl {' '.join(arguments)}: {result.stderr}")
+    contains(result.stderr, words)
+
+
+def await_question(cluster, *arguments):
+    """Starts an undo, and returns it when it has shown its preview."""
+    process = cluster.start_client(KEELCTL, "undo", *arguments)
+    while "[y/N]" not in (line := process.stdout.readline()):
+        check(line, "the undo asks before it ends")
+    return process
+
+
+@SUITE.case
+def history_lists_a_key_or_a_prefix(cluster):
+    first = put(cluster, "app/a", "1")
+    put(cluster, "app/ab", "x")
+    put(cluster, "other", "x")
+    second = put(cluster, "app/a", "2")
+    run(cluster, "del", "--prefix", "app/")
+    of_key = [("app/a", "2", None), ("app/a", "1", "2"), ("app/a", None, "1")]
+    equal(history(cluster, "app/a"), of_key)
+    for arguments in (["app/"], ["app"], ["app/a", "--prefix"]):
+        equal(history(cluster, *arguments), [of_key[0], ("app/ab", "x", None), of_key[1], ("app/ab", None, "x"), of_key[2]])
+    equal(history(cluster, "app/a", "--from", first, "--to", second), of_key[1:2])
+    equal(history(cluster, "app/a", "--limit=2", "--from=1h"), of_key[:2])
+    when = as_json(cluster, "history", "app/a")["changes"][1]["time"]
+    equal(run(cluster, "history", "app/a", "--to", when, "--limit=1"), f"revision {second}, {when}\n~ app/a\n    - 1\n    + 2\n")
+    run(cluster, "compaction", second)
+    result = keelctl(cluster, "history", "app/a")
+    equal(result.stdout.count("revision"), 1)
+    contains(result.stderr, f"begins after revision {second}, {when}")
+
+
+@SUITE.case
+def the_gateway_serves_pages_and_refuses_bad_requests(cluster):
+    def post(path, **body):
+        try:
+            with urllib.request.urlopen(f"{cluster.members[0].client_url}/v3/history/{path}", json.dumps(body).encode()) as reply:
+                return json.load(reply)
+        except urllib.error.HTTPError as error:
+            return json.load(error)
+    put(cluster, "k", "first")
+    put(cluster, "k", "second")
+    page = post("changes", key="aw==", limit=1, value_bytes_max=3)
+    newest = page["changes"][0]
+    equal((summary(page["changes"]), newest["after"]["value_size"]), ([("k", "fir", "sec")], "6"))
+    page = post("changes", key="aw==", page_token=page["next_page_token"], max_revision=99)
+    equal((summary(page["changes"]), page.get("next_page_token")), ([("k", None, "first")], None))
+    equal([post("revision", time_ms=time_ms)["revision"] for time_ms in (5, newest["time_ms"])], ["1", "3"])
+    contains(post("changes", key="aw==", page_token="////")["message"], "invalid page_token")
+    contains(post("changes", key="aw==", limit=-1)["message"], "must not be negative")
+    contains(post("changes")["message"], "key is not provided")
+
+
+@SUITE.case
+def diff_shows_changed_lines_and_escapes_control_characters(cluster):
+    text = "".join(f"line {number}\n" for number in range(20))
+    before = put_many(cluster, {b"c/text": text.encode(), b"c/same": b"1", b"c/gone": b"", b"c/blob": bytes(range(200))})
+    put(cluster, "c/same", "2")
+    run(cluster, "del", "c/gone")
+    after = put_many(cluster, {b"c/text": text.replace("line 9\n", "nine\n").encode(), b"c/same": b"1",
+                               b"c/\x1b[2J\xff": b"\x1b]0;title\x07", b"c/blob": bytes(range(1, 201))})
+    shown = run(cluster, "diff", "c/", "--from", before)
+    contains(shown, '+ "c/\\x1b[2J\\xff"\n    + "\\x1b]0;title\\a"\n~ c/blob\n    - (binary, 200 B')
+    contains(shown, "- c/gone\n    - (empty)\n~ c/text\n      ...\n      line 7\n      line 8\n    - line 9\n    + nine\n"
+                    f"      line 10\n      line 11\n      ...\n\nFrom revision {before} to {after}: 1 created, 2 changed, 1 deleted.\n")
+    equal(summary(as_json(cluster, "diff", "c/g", "--from", after, "--to", before)["changes"]), [("c/gone", None, "")])
+    fails(cluster, CODES["error"], "does not exist yet", "diff", "c/", "--from=999")
+    fails(cluster, CODES["feature"], "is not a moment", "diff", "c/", "--from=2026-11-21T12:00:00")
+
+
+@SUITE.case
+def an_undo_asks_and_is_one_revision_that_watchers_see(cluster):
+    good = put_many(cluster, {b"app/a": b"1", b"app/b": b"1"})
+    when = as_json(cluster, "history", "app/a")["changes"][0]["time"]
+    put_many(cluster, {b"app/a": b"2", b"app/c": b"2", b"apple": b"2"})
+    run(cluster, "del", "app/b")
+    bad = put(cluster, "app/a", "3")
+    undo = ("undo", "--prefix", "app/", "--to-time", when)
+    contains(run(cluster, *undo, "--dry-run"), f"~ app/a  (undoes revision {bad}, ")
+    fails(cluster, CODES["error"], "add --yes", *undo, stdin="")
+    fails(cluster, CODES["error"], "nothing was written", *undo, "--force", stdin="\n")
+    fails(cluster, CODES["feature"], "not supported", *undo, "--yes", "-w", "table")
+    fails(cluster, CODES["feature"], "use --to-revision", "undo", "--prefix=app/", "--to-time=1790000000", "--yes")
+    fails(cluster, CODES["arguments"], "either --prefix", "undo", "--to-revision=1", "--yes")
+    watch = cluster.start_client(KEELCTL, "watch", "--prefix", "app", f"--rev={int(bad) + 1}")
+    try:
+        contains(run(cluster, *undo, stdin="y\n"), f"Restored 3 keys as revision {int(bad) + 1}.")
+        equal("".join(lines(watch, 9)), "PUT\napp/a\n1\nPUT\napp/b\n1\nDELETE\napp/c\n\n")
+    finally:
+        end_client(watch)
+    contains(run(cluster, *undo), f"back to {good}: no changes.")
+    run(cluster, "undo", "app/a", "--to-revision", bad, "-y")
+    equal(contents(cluster, "app"), {"app/a": "3", "app/b": "1", "apple": "2"})
+
+
+@SUITE.case
+def keys_that_were_touched_since_are_left_alone_unless_forced(cluster):
+    good = put_many(cluster, {b"k/changed": b"good", b"k/quiet": b"good", b"k/flicker": b"good"})
+    for force in ((), ("--force",)):
+        put_many(cluster, {b"k/changed": b"bad", b"k/quiet": b"bad"})
+        run(cluster, "del", "k/flicker", "k/o")
+        undo = await_question(cluster, "--prefix=k/", "--to-revision", good, *force)
+        put_many(cluster, {b"k/changed": b"theirs", b"k/flicker": b"theirs", b"k/new": b"theirs"})
+        run(cluster, "del", "k/flicker")
+        said = undo.communicate("y\n", timeout=60)[0]
+        equal(undo.returncode, 0 if force else CODES["error"], said)
+        contains(said, "overwritten)\n    - theirs\n    + good\n" if force else "! k/changed is left alone")
+        equal(contents(cluster, "k/"), {"k/quiet": "good", "k/new": "theirs",
+                                        **({"k/changed": "good", "k/flicker": "good"} if force else {"k/changed": "theirs"})})
+    bad = put_many(cluster, {b"k/changed": b"bad", b"k/quiet": b"bad"})
+    put(cluster, "k/changed", "repaired")
+    done = as_json(cluster, "undo", "--prefix=k/", "--to-revision", good, "--until", bad, "--yes")
+    equal([(decode(one["key"]), one["reason"]) for one in done["skipped"]], [("k/changed", "changed_since")])
+    equal(summary(done["written"]), [("k/new", "theirs", None), ("k/quiet", "bad", "good")])
+
+
+@SUITE.case
+def keys_with_leases_are_neither_created_nor_deleted(cluster):
+    alive, ended = (run(cluster, "lease", "grant", "3600").split()[1] for _ in range(2))
+    put(cluster, "l/dead", "old", "--lease", ended)
+    put(cluster, "l/released", "old", "--lease", alive)
+    good = put(cluster, "l/value", "old", "--lease", alive)
+    run(cluster, "lease", "revoke", ended)
+    run(cluster, "del", "l/released")
+    put(cluster, "l/taken", "new", "--lease", alive)
+    put(cluster, "l/value", "new", "--lease", alive)
+    undo = ("undo", "--prefix=l/", "--to-revision", good, "--yes")
+    equal([one["reason"] for one in as_json(cluster, *undo)["skipped"]], ["lease_ended", "has_lease", "has_lease"])
+    equal(contents(cluster, "l/"), {"l/taken": "new", "l/value": "old"})
+    contains(run(cluster, *undo, "--force"), "! l/dead is left alone: its lease has ended")
+    equal(contents(cluster, "l/"), {"l/released": "old", "l/value": "old"})
+    run(cluster, "lease", "revoke", alive)
+    equal(contents(cluster, "l/"), {})
+
+
+@SUITE.case
+def a_large_undo_takes_few_revisions(cluster):
+    good = put_many(cluster, {b"big/%05d" % number: b"%d" % number * 300 for number in range(0, 6000, 2)})
+    wanted = contents(cluster, "big/")
+    run(cluster, "del", "big/01000", "big/05000")
+    put_many(cluster, {b"big/%05d" % number: b"bad" for number in range(0, 6000, 7)})
+    small = as_json(cluster, "undo", "--prefix=big/01", "--to-revision", good, "--yes")
+    equal((len(small["written"]), len(small["revisions"])), (572, 1))
+    equal(len(as_json(cluster, "undo", "--prefix=big/", "--to-revision", good, "--yes")["revisions"]), 2)
+    check(contents(cluster, "big/") == wanted, "the old contents are back")
+
+
+@SUITE.case(extra=["--max-txn-ops=5"])
+def an_interrupted_undo_says_how_to_finish_it(cluster):
+    good = put_many(cluster, {b"k/%04d" % number: b"good" for number in range(600)}, per_txn=5)
+    run(cluster, "del", "--prefix", "k/")
+    undo = await_question(cluster, "--prefix=k/", "--to-revision", good)
+    undo.stdin.write("y\n")
+    undo.stdin.flush()
+    # The undo runs in steps until it has written a key, so that it cannot finish first.
+    def step():
+        undo.send_signal(signal.SIGCONT)
+        cluster.members[0].put("pace", "")
+        undo.send_signal(signal.SIGSTOP)
+        return cluster.members[0].has("k/0000", "good")
+    wait_for("the first write of the undo", step, pause_s=0)
+    undo.send_signal(signal.SIGINT)
+    undo.send_signal(signal.SIGCONT)
+    said = undo.communicate(timeout=60)[0]
+    equal(undo.returncode, 5, said)
+    put(cluster, "k/0599", "theirs")
+    run(cluster, "undo", "--prefix=k/", "--yes", *said.split("again with")[1].split())
+    check(contents(cluster, "k/") == {f"k/{number:04}": "good" if number < 599 else "theirs" for number in range(600)}, said)
+
+
+@SUITE.case(starts=False)
+def the_archive_has_what_the_cluster_has_compacted(cluster):
+    archive, key = cluster.directory / "archive", cluster.directory / "key"
+    archive.mkdir()
+    key.write_text("5a" * 32)
+    key.chmod(0o600)
+    cluster.start(f"--archive={archive}", f"--archive-key-file={key}", "--archive-interval=20ms", "--archive-base-interval=200ms")
+    revisions = []
+    for number in range(4):
+        revisions.append(put(cluster, "app/k", str(number) * 2000))
+        whole = as_json(cluster, "history", "app/", f"--archive={archive}", f"--key-file={key}") if number else None
+        run(cluster, "compaction", put(cluster, f"app/{number}", "new"))
+        bases = set(archive.glob("*/base*"))
+        wait_for("a new base", lambda: put(cluster, "pace", "") and set(archive.glob("*/base*")) - bases)
+    equal([one[2][0] for one in summary(whole["changes"])], list("3n2n1n0"))
+    old = (f"--archive={archive}", f"--key-file={key}")
+    when = whole["changes"][4]["time"]
+    undo = ("undo", "--prefix=app/", "--yes")
+    fails(cluster, CODES["error"], "add --archive", *undo, "--to-time", when)
+    fails(cluster, CODES["error"], "add --archive", *undo, "--to-revision", revisions[1])
+    fails(cluster, CODES["error"], "encrypted", *undo, "--to-time", when, old[0])
+    fails(cluster, CODES["error"], "has no archive", *undo, "--to-time", when, f"--archive={cluster.directory}")
+    equal(summary(as_json(cluster, "diff", "app/", "--from", revisions[0], "--to", when, *old)["changes"]),
+          [("app/0", None, "new"), ("app/k", "0" * 2000, "1" * 2000)])
+    run(cluster, *undo, "--to-time", when, *old)
+    equal(contents(cluster, "app/"), {"app/0": "new", "app/k": "1" * 2000})
+
+
+@SUITE.case(make=AuthCluster, nodes=1, starts=False)
+def users_see_who_changed_only_the_keys_that_they_may_read(cluster):
+    archive = f"--archive={cluster.directory / 'archive'}"
+    (cluster.directory / "archive").mkdir()
+    cluster.start(archive)
+    root, user = client_flags(cluster, client="root"), [f"--user={USER}:{PASSWORD}", "--command-timeout=30s"]
+    put(cluster, "secret", "s", *root)
+    good = put(cluster, "app/k", "1", *root)
+    run(cluster, "compaction", put(cluster, "app/k", "2", *user), *root)
+    run(cluster, "undo", "--prefix=app/", "--to-revision", good, "--yes", archive, *user)
+    equal([one["user"] for one in as_json(cluster, "history", "app/", archive, *user)["changes"]], [USER, USER, "root"])
+    for arguments in (["history", "secret"], ["history", ""], ["diff", "", "--from=1", "--to", good],
+                      ["undo", "--prefix=secret", "--to-revision=1", "--dry-run"]):
+        fails(cluster, CODES["error"], "permission denied", *arguments, archive, *user)
+
+
+def with_etcd_revisions_work_and_times_need_keel(cluster):
+    good = put(cluster, "k", "1")
+    run(cluster, "del", "k")
+    fails(cluster, CODES["error"], "need Keel", "history", "k")
+    fails(cluster, CODES["error"], "need Keel", "undo", "k", "--to-time=1m")
+    run(cluster, "undo", "k", "--to-revision", good, "--yes")
+    equal(contents(cluster, "k"), {"k": "1"})
+
+
+if __name__ == "__main__":
+    if shutil.which("etcd"):
+        SUITE.case(with_etcd_revisions_work_and_times_need_keel, make=lambda _: Cluster("etcd", nodes=1))
+    SUITE.main("openssl")

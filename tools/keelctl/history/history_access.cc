@@ -1,0 +1,95 @@
+#include "tools/keelctl/history/history_access.h"
+
+#include <chrono>
+#include <utility>
+
+#include "base/timestamp.h"
+#include "tools/keelctl/calls/interrupt.h"
+#include "tools/keelctl/commands/key_file.h"
+#include "tools/keelctl/history/archive_history.h"
+#include "tools/keelctl/history/moment.h"
+#include "tools/keelctl/output/print_changes.h"
+#include "tools/keelctl/text/units.h"
+
+namespace keel::ctl {
+
+ExitCode HistoryAccess::Run(Context& context, ExitCode (*command)(Context&, HistoryAccess&)) {
+  const auto nothing = [] { return std::string(); };
+  const Printed format = Show(context.style(), {.simple = nothing, .json = nothing});
+  if (!format.ok()) return context.Print(format);
+  HistoryAccess access(&context);
+  if (const Status opened = access.Open(); !opened.ok()) {
+    return context.Fail(ExitCode::kIo, opened.message());
+  }
+  return command(context, access);
+}
+
+Status HistoryAccess::Open() {
+  std::string directory = context_->flags().Text("archive");
+  if (directory.empty()) directory = context_->Variable("KEELCTL_ARCHIVE");
+  if (!directory.empty()) {
+    KEEL_ASSIGN_OR_RETURN(std::string key, KeyOf(*context_));
+    KEEL_ASSIGN_OR_RETURN(work_directory_, TempDirectory::Start("keelctl-archive"));
+    archive_ = std::make_unique<ArchiveHistory>(ArchiveHistory::Options{
+        .directory = std::move(directory),
+        .key = std::move(key),
+        .work_directory = work_directory_->directory(),
+        .read_cluster_id = [this]() -> Result<uint64_t> {
+          KEEL_ASSIGN_OR_RETURN(const auto found, history_->FindRevision({}));
+          return found.header.cluster_id;
+        },
+        .on_progress = [this] { return CountRead(1) ? Status() : Cancelled("interrupted"); }});
+  }
+  // Unlike the client of other commands, this one has a session, so it can repeat a write.
+  client::Options options = ToClientOptions(context_->calls().options());
+  options.balance = client::Balance::kPickFirst;
+  client_ = std::make_unique<client::Client>(std::move(options));
+  history_.emplace(client_.get(),
+                   client::HistoryOptions{.archive = archive_.get(),
+                                          .on_read = [this](size_t n) { return CountRead(n); }});
+  return {};
+}
+
+bool HistoryAccess::CountRead(size_t count) {
+  if (!progress_.has_value()) {
+    progress_.emplace(&context_->terminal(),
+                      Progress::Options{.what = "read", .write = HumanCount});
+    read_ = 0;
+  }
+  progress_->Update(read_ += count);
+  return !interrupt::StopRequested();
+}
+
+ExitCode HistoryAccess::Fail(const Status& status) {
+  EndProgress();
+  if (status.code() == Code::kUnimplemented) {
+    return context_->Fail(ExitCode::kError, status.message());
+  }
+  if (status.code() != Code::kOutOfRange) return context_->Fail(status);
+  std::string words(status.message());
+  if (has_archive()) {
+    return context_->Fail(ExitCode::kError, words + ": keelctl archive status shows what it has");
+  }
+  if (const auto found = history_->FindRevision({}); found.ok()) {
+    words += ", which begins at " + DescribeOrigin(found->start);
+  }
+  return context_->Fail(ExitCode::kError,
+                        words + ": choose a later moment, or add --archive with keeld's archive");
+}
+
+Result<client::Moment> MomentOf(const Context& context, std::string_view flag) {
+  if (!context.flags().IsSet(flag)) return client::Moment();
+  const auto now = std::chrono::duration_cast<std::chrono::milliseconds>(
+      std::chrono::system_clock::now().time_since_epoch());
+  auto moment = ParseMoment(context.flags().Text(flag), static_cast<uint64_t>(now.count()));
+  if (!moment.ok()) return moment.status().WithContext("--" + std::string(flag));
+  return moment;
+}
+
+std::string DescribeOrigin(const client::Origin& origin) {
+  return "revision " + std::to_string(origin.revision.value()) +
+         (origin.time_ms == 0 ? "" : ", " + FormatTimestamp(origin.time_ms)) +
+         (origin.user.empty() ? "" : ", by " + Printable(origin.user));
+}
+
+}  // namespace keel::ctl

@@ -1,0 +1,49 @@
+// The common part of `history`, `diff` and `undo`: libkeel's History with the command's archive,
+// its progress and interruptions, and the wording of moments and errors. One thread may use it.
+#pragma once
+
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "base/process/temp_directory.h"
+#include "client/history.h"
+#include "tools/keelctl/command/command.h"
+#include "tools/keelctl/command/progress.h"
+
+namespace keel::ctl {
+
+class HistoryAccess {
+ public:
+  // Checks the output format and the flags of the archive, and runs `command` with the access.
+  static ExitCode Run(Context& context, ExitCode (*command)(Context&, HistoryAccess&));
+
+  [[nodiscard]] const client::History& history() const { return *history_; }
+  [[nodiscard]] const client::Client& client() const { return *client_; }
+  [[nodiscard]] bool has_archive() const { return archive_ != nullptr; }
+  // Removes the progress bar. Call it before printing.
+  void EndProgress() { progress_.reset(); }
+  // Prints the error; for a moment before the kept history, with the way to reach it.
+  ExitCode Fail(const Status& status);
+
+ private:
+  explicit HistoryAccess(Context* context) : context_(context) {}
+  [[nodiscard]] Status Open();
+  [[nodiscard]] bool CountRead(size_t count);
+
+  Context* const context_;
+  std::unique_ptr<TempDirectory> work_directory_;
+  std::unique_ptr<client::Client> client_;
+  std::unique_ptr<client::Archive> archive_;
+  std::optional<client::History> history_;
+  std::optional<Progress> progress_;
+  uint64_t read_ = 0;
+};
+
+// Returns the moment in a flag, or now if the flag is not set.
+[[nodiscard]] Result<client::Moment> MomentOf(const Context& context, std::string_view flag);
+// Returns "revision 12, 2026-11-21T12:00:00.123Z, by ann" without the unknown parts.
+[[nodiscard]] std::string DescribeOrigin(const client::Origin& origin);
+
+}  // namespace keel::ctl

@@ -162,6 +162,18 @@ WriteResult LocalChannel::Put(MessageQueue* lane, Payload message) const {
   return WriteResult::kFull;
 }
 
+Payload LocalChannel::TakeRequest(Call* call) const {
+  Payload message = TakeFront(&call->up.queue, &call->up.bytes);
+  if (call->counts != nullptr) options_.counts->Receive(call->counts, message.size());
+  return message;
+}
+
+Payload LocalChannel::TakeReply(Call* call) const {
+  Payload message = TakeFront(&call->down.queue, &call->down.bytes);
+  if (call->counts != nullptr) options_.counts->Send(call->counts, message.size());
+  return message;
+}
+
 void LocalChannel::PostStep(uint64_t number, Call* call) {
   if (call->posted) return;
   call->posted = true;
@@ -190,6 +202,10 @@ void LocalChannel::Step(uint64_t number) {
 void LocalChannel::Begin(uint64_t number, Call* call) {
   call->begun = true;
   call->method = options_.methods->Find(call->options.path);
+  if (options_.counts != nullptr) {
+    call->counts = options_.counts->Begin(call->method, call->request);
+    call->began_us = options_.counts->NowUs();
+  }
   if (call->method == nullptr) {
     return Finish(IdOf(number),
                   {.status = options_.methods->UnimplementedStatus(call->options.path)});
@@ -212,7 +228,7 @@ bool LocalChannel::StepUp(uint64_t number, Call* call) {
     return true;
   }
   if (!up.paused && !up.queue.empty()) {
-    const Payload message = TakeFront(&up.queue, &up.bytes);
+    const Payload message = TakeRequest(call);
     if (call->handler->OnMessage(message.view()) == Flow::kPause) up.paused = true;
     return true;
   }
@@ -229,7 +245,7 @@ void LocalChannel::RunUnary(uint64_t number, Call* call) {
                                   : "a unary request carries more than one message";
     return Finish(IdOf(number), {.status = Internal(wrong)});
   }
-  const Payload request = TakeFront(&call->up.queue, &call->up.bytes);
+  const Payload request = TakeRequest(call);
   std::get<UnaryMethod> (*call->method)(ServerCall(this, IdOf(number)), ContextOf(*call),
                                         request.view());
 }
@@ -242,7 +258,7 @@ bool LocalChannel::StepDown(Call* call) {
     return true;
   }
   if (down.paused || down.queue.empty()) return false;
-  const Payload message = TakeFront(&down.queue, &down.bytes);
+  const Payload message = TakeReply(call);
   if (call->observer->OnMessage(message.view()) == Flow::kPause) down.paused = true;
   return true;
 }
@@ -267,6 +283,10 @@ void LocalChannel::End(uint64_t number) {
   const std::unique_ptr<Call> call = std::move(calls_.at(number));
   calls_.erase(number);
   options_.executor->Cancel(call->deadline_timer);
+  if (call->counts != nullptr) {
+    const Status& result = call->cut.ok() ? call->ending.status : call->cut;
+    options_.counts->End(call->counts, result.code(), call->began_us);
+  }
   if (call->cut.ok()) return call->observer->OnDone(call->ending.status, call->ending.trailers);
   if (call->handler != nullptr && !call->down.ended) call->handler->OnCancelled(call->cut);
   call->observer->OnDone(call->cut, {});

@@ -16,6 +16,7 @@
 
 #include "base/clock.h"
 #include "base/executor.h"
+#include "net/call_counts.h"
 #include "net/channel.h"
 #include "net/lifetime_token.h"
 #include "net/method_table.h"
@@ -35,6 +36,8 @@ class LocalChannel final : public Channel, private CallSink {
     // half empty.
     size_t queue_bytes_max = 256 * 1024;
     size_t message_bytes_max = 2 * 1024 * 1024;
+    // Counts the calls; must outlive the channel. May be null.
+    CallCounts* counts = nullptr;
   };
 
   explicit LocalChannel(Options options) : options_(std::move(options)) {}
@@ -76,6 +79,8 @@ class LocalChannel final : public Channel, private CallSink {
     Status cut;
     uint64_t deadline_us = 0;
     TimerId deadline_timer;
+    CallCounts::MethodCounts* counts = nullptr;
+    uint64_t began_us = 0;  // on the clock of `counts`
     bool begun = false;
     bool headers_sent = false;
     bool headers_delivered = false;
@@ -96,6 +101,9 @@ class LocalChannel final : public Channel, private CallSink {
   // Returns the call if its handler may still reply, else null.
   [[nodiscard]] Call* FindServing(CallId call);
   [[nodiscard]] WriteResult Put(MessageQueue* lane, Payload message) const;
+  // Each removes and counts the next message of its direction.
+  [[nodiscard]] Payload TakeRequest(Call* call) const;
+  [[nodiscard]] Payload TakeReply(Call* call) const;
   void PostStep(uint64_t number, Call* call);
   void CutOff(uint64_t number, const Status& reason);
   // Runs all steps of a call that are possible now.

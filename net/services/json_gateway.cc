@@ -200,7 +200,7 @@ CallOptions OptionsOf(const std::string& path, const HttpRequest& request) {
   constexpr std::string_view kForwarded = "grpc-metadata-";
   for (size_t i = 0; i < request.headers.size(); ++i) {
     const Metadata::Field field = request.headers[i];
-    if (field.name == "authorization") options.metadata.Add(field);
+    if (field.name == "authorization" || field.name == "traceparent") options.metadata.Add(field);
     if (field.name.starts_with(kForwarded)) {
       options.metadata.Add({field.name.substr(kForwarded.size()), field.value});
     }
@@ -221,7 +221,8 @@ class JsonGateway::Core final : public std::enable_shared_from_this<Core> {
             LocalChannel::Options{.methods = options.methods,
                                   .executor = options.executor,
                                   .clock = options.clock,
-                                  .message_bytes_max = options.message_bytes_max})) {}
+                                  .message_bytes_max = options.message_bytes_max,
+                                  .counts = options.counts})) {}
 
   void Close() {
     is_closed_ = true;

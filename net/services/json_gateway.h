@@ -16,6 +16,7 @@
 
 #include "base/clock.h"
 #include "base/executor.h"
+#include "net/call_counts.h"
 #include "net/http.h"
 #include "net/method_table.h"
 
@@ -29,6 +30,7 @@ class JsonGateway {
     Executor* pool = nullptr;  // converts large messages, which takes long
     const Clock* clock = nullptr;
     size_t message_bytes_max = 2 * 1024 * 1024;
+    CallCounts* counts = nullptr;  // may be null
   };
   explicit JsonGateway(const Options& options);
   JsonGateway(const JsonGateway&) = delete;

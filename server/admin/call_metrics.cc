@@ -57,11 +57,18 @@ std::vector<Labels> LabelsOf(const net::CallCounts& counts, const net::MethodTab
   return all;
 }
 
+// etcd's alerts and dashboard count these codes as failures. Their series exist from the start,
+// because Prometheus would otherwise show no rate of failures, and miss the first ones.
+constexpr Code kCodesAlwaysShown[] = {
+    Code::kOk,       Code::kUnknown,     Code::kFailedPrecondition, Code::kResourceExhausted,
+    Code::kInternal, Code::kUnavailable, Code::kDataLoss,           Code::kDeadlineExceeded};
+
 void AddHandled(const std::vector<Labels>& methods, Page* page) {
   for (const Labels& method : methods) {
     for (size_t code = 0; code < net::CallCounts::kCodes; ++code) {
       const uint64_t count = method.counts->ended.at(code);
-      if (count == 0 && code != 0) continue;
+      if (count == 0 && std::ranges::count(kCodesAlwaysShown, static_cast<Code>(code)) == 0)
+        continue;
       std::vector<Page::Label> labels = method.labels;
       labels.insert(labels.begin(), {"grpc_code", CodeLabel(static_cast<Code>(code))});
       page->Add(

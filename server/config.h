@@ -5,6 +5,7 @@
 
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -29,6 +30,16 @@ namespace keel::server {
 inline constexpr uint64_t kRequestBytesMax = uint64_t{16} << 20;
 
 enum class CompactionMode : uint8_t { kPeriodic, kRevision };
+
+struct TracingConfig {
+  net::Address collector;
+  std::string path;
+  std::string headers;  // lines that each end in "\r\n"
+  net::tls::Options tls;
+  std::string service_name;
+  std::string instance_id;
+  uint64_t samples_per_million = 0;
+};
 
 struct Config {
   std::string text_to_print;  // if not empty: print this, the help or the version, and exit
@@ -110,6 +121,7 @@ struct Config {
   LogFormat log_format = LogFormat::kConsole;
   std::vector<std::string> log_outputs;
   bool extensive_metrics = false;
+  std::optional<TracingConfig> tracing;  // none: tracing is off
 
   // The socket on which systemd waits to hear that this member is ready; empty: there is none.
   std::string notify_socket;

@@ -32,8 +32,8 @@ using Flag = gflags::CommandLineFlagInfo;
 using Notes = std::vector<std::string>;
 
 // The first words of the descriptions, in the order of the help.
-constexpr const char* kSubjects[] = {"Member",  "Cluster", "TLS",      "Security",
-                                     "Storage", "Archive", "Requests", "Process"};
+constexpr const char* kSubjects[] = {"Member",  "Cluster",  "TLS",     "Security", "Storage",
+                                     "Archive", "Requests", "Tracing", "Process"};
 
 // Flags of etcd that keeld accepts and ignores, so that an etcd configuration keeps working. The
 // flags from discovery-fallback on appear in etcd's sample file. They matter only with v2 discovery
@@ -62,11 +62,10 @@ constexpr std::pair<const char*, const char*> kRefused[] = {
     {"^debug$", "replaced by --log-level debug"},
     {"^proxy$", "not supported, since clients connect to all members themselves: leave it out"},
     {"v2v3$", "the API before etcd 3 is not supported: leave it out"},
-    {"^enable_distributed_tracing$", "replaced by --warning-unary-request-duration"},
     {"^discovery_(user|password)$", "not supported: log in with --discovery-cert"},
     {"^discovery", "not supported: use --initial-cluster or --discovery-endpoints"}};
 // The refused flags that are Boolean. keeld accepts them if they are false.
-constexpr const char* kRefusedSwitches = "fsync$|^debug$|^proxy$|tracing$|_auth$|auto_tls$";
+constexpr const char* kRefusedSwitches = "fsync$|^debug$|^proxy$|_auth$|auto_tls$";
 
 // Returns the name with underscores, as gflags spells it, and without etcd's "experimental" prefix.
 std::string NormalizeName(std::string name) {
@@ -82,6 +81,7 @@ std::vector<Flag> Flags() {
   std::erase_if(flags, [](const Flag& flag) {
     return !flag.filename.ends_with("server/flags.cc") &&
            !flag.filename.ends_with("server/tls_flags.cc") &&
+           !flag.filename.ends_with("server/tracing_flags.cc") &&
            !flag.filename.ends_with("server/discovery_flags.cc");
   });
   for (const auto& [names, type] :

@@ -385,6 +385,7 @@ Result<Config> MakeConfig() {
   };
   KEEL_RETURN_IF_ERROR(SetTls(&config));
   KEEL_RETURN_IF_ERROR(SetDiscovery(&config));
+  KEEL_RETURN_IF_ERROR(SetTracing(&config));
   KEEL_RETURN_IF_ERROR(CheckElectionTimeout());
   KEEL_RETURN_IF_ERROR(FillTokens(&config));
   KEEL_RETURN_IF_ERROR(FillRetention(&config));

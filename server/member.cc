@@ -60,6 +60,9 @@ Status Member::Start() {
   if (!config_.audit_file.path.empty()) {
     KEEL_ASSIGN_OR_RETURN(audit_, AuditFile::Open(config_.audit_file, &clock_));
   }
+  if (config_.tracing.has_value()) {
+    KEEL_ASSIGN_OR_RETURN(traces_, TraceExporter::Start(*config_.tracing, &clock_, DrawRandom()));
+  }
   threads_ = std::make_unique<RoleThreads>(&clock_);
   KEEL_RETURN_IF_ERROR(StartTransport());
   KEEL_RETURN_IF_ERROR(OpenDirectory());

@@ -42,6 +42,7 @@
 #include "server/role_threads.h"
 #include "server/scheduling.h"
 #include "server/tls_contexts.h"
+#include "server/trace_exporter.h"
 
 namespace keel::server {
 
@@ -131,7 +132,8 @@ class Member {
   node::MemberRecord record_;
 
   std::unique_ptr<TlsContexts> tls_;
-  std::unique_ptr<AuditFile> audit_;  // null without --audit-log-path
+  std::unique_ptr<AuditFile> audit_;       // null without --audit-log-path
+  std::unique_ptr<TraceExporter> traces_;  // null without --enable-distributed-tracing
   // These fields are in an order in which each one outlives those below it. The threads end before
   // all of them.
   std::unique_ptr<node::LevelEngineStorage> states_;

@@ -158,6 +158,12 @@ void Member::AddLimits(admin::Page* page) const {
   page->Add({"keel_audit_lines_lost_total", "Lines of the audit log that could not be written.",
              Kind::kCounter},
             audit_ == nullptr ? 0 : static_cast<double>(audit_->lost()));
+  page->Add({"keel_traces_exported_total", "Traced requests that the collector has accepted.",
+             Kind::kCounter},
+            traces_ == nullptr ? 0 : static_cast<double>(traces_->exported()));
+  page->Add({"keel_traces_dropped_total", "Traced requests that did not reach the collector.",
+             Kind::kCounter},
+            traces_ == nullptr ? 0 : static_cast<double>(traces_->dropped()));
 }
 
 void Member::AddConnections(admin::Page* page) const {

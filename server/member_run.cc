@@ -37,7 +37,8 @@ uint64_t MemoryBytes() {
        .root = "/sys/fs/cgroup"});
 }
 
-api::ServiceOptions ServiceOptionsOf(const Config& config, AuditFile* audit) {
+api::ServiceOptions ServiceOptionsOf(const Config& config, AuditFile* audit,
+                                     TraceExporter* traces) {
   return {.max_request_bytes = config.request_bytes_max,
           .max_txn_ops = config.txn_ops_max,
           .watch_progress_interval_ms = config.watch_progress_interval_ms,
@@ -50,7 +51,8 @@ api::ServiceOptions ServiceOptionsOf(const Config& config, AuditFile* audit) {
           .admission = config.admission,
           .rate_limits = config.rate_limits,
           .audit_rules = config.audit_rules,
-          .audit = [audit](const std::string& line) { audit->Add(line); }};
+          .audit = [audit](const std::string& line) { audit->Add(line); },
+          .tracer = traces == nullptr ? nullptr : traces->tracer()};
 }
 
 // Returns whether this member is new and has not claimed its id yet, or waits to become a voter.
@@ -186,7 +188,7 @@ Status Member::StartClients() {
   net::AsioExecutor* const client = threads_->client.executor();
   const Status started = threads_->client.Run([&]() -> Status {
     services_ = std::make_unique<api::Services>(
-        ServiceOptionsOf(config_, audit_.get()),
+        ServiceOptionsOf(config_, audit_.get(), traces_.get()),
         api::Services::Environment{.node = node_.get(),
                                    .clock = &clock_,
                                    .transport = client,
@@ -205,7 +207,8 @@ Status Member::StartClients() {
           .executor = client,
           .pool = threads_->reads.executor(),
           .clock = &clock_,
-          .message_bytes_max = config_.request_bytes_max + kMessageOverheadBytes});
+          .message_bytes_max = config_.request_bytes_max + kMessageOverheadBytes,
+          .counts = &calls_});
       gateway_->AddTo(&http_);
     }
     health_ = std::make_unique<admin::Health>(admin::Health::Environment{

@@ -6,6 +6,7 @@ namespace keel::api {
 
 Accounting::Accounting(Core* core, const Caller& caller, const google::protobuf::Message* request)
     : core_(core) {
+  if (Tracer* const tracer = core->options().tracer) span_ = tracer->Begin(caller);
   if (core->options().rate_limits.empty() && core->options().audit_rules.empty()) return;
   const MethodInfo& method = *caller.method;
   summary_ = std::make_unique<RequestSummary>(RequestSummary{
@@ -31,7 +32,12 @@ void Accounting::CountReply(size_t size_bytes) {
   RateLimiter::Charge(buckets_, {.bytes = size_bytes}, core_->clock().MonotonicUs());
 }
 
+void Accounting::EndSpan(Code code, const Trace* stages) {
+  core_->options().tracer->End(std::move(span_), code, stages);
+}
+
 void Accounting::Audit(const Status& result) {
+  if (has_span()) EndSpan(result.code(), nullptr);
   const std::unique_ptr<RequestSummary> summary = std::move(summary_);
   if (summary == nullptr) return;
   for (const AuditRule& rule : core_->options().audit_rules) {

@@ -1,13 +1,14 @@
-// Counts one request towards its rate limits, and writes it to the audit log.
+// Counts one request towards its rate limits, writes it to the audit log, and records its span.
 //
-// Without limits and audit rules it does nothing. A stream has one for each request in it. It
-// belongs to the transport's executor, and its owner keeps the Core alive.
+// Without limits, audit rules and tracing it does nothing. A stream has one for each request in it.
+// It belongs to the transport's executor, and its owner keeps the Core alive.
 #pragma once
 
 #include <cstddef>
 #include <memory>
 
 #include "server/api/core.h"
+#include "server/api/tracer.h"
 
 namespace keel::api {
 
@@ -20,13 +21,19 @@ class Accounting {
   // Counts the request, or returns an error if one of its limits is used up.
   [[nodiscard]] Status CountRequest(size_t size_bytes);
   void CountReply(size_t size_bytes);
-  // Writes the line of the audit log, if a rule asks for it. Only the first call counts.
+  // Writes the line of the audit log, if a rule asks for it, and ends the span. Only the first call
+  // counts.
   void Audit(const Status& result);
+
+  [[nodiscard]] bool has_span() const { return span_ != nullptr; }
+  // Requires has_span(). `stages` may be null.
+  void EndSpan(Code code, const Trace* stages);
 
  private:
   Core* core_ = nullptr;
   std::unique_ptr<RequestSummary> summary_;
   RateLimiter::Buckets buckets_;
+  std::unique_ptr<RequestSpan> span_;
 };
 
 }  // namespace keel::api

@@ -10,6 +10,7 @@
 #include "kv/mvcc/command.h"
 #include "net/rpc.h"
 #include "server/api/request_summary.h"
+#include "server/api/trace_context.h"
 
 namespace keel::api {
 
@@ -29,6 +30,8 @@ struct Caller {
   std::string address;
   // An error if auth is on and the token is invalid.
   Status unidentified;
+  // The span of the client. It is read only while tracing is on.
+  TraceContext trace_parent;
 };
 
 // Reads the metadata of a call. `keel-session` and `keel-sequence` make a command take effect once,

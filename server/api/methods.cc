@@ -45,6 +45,14 @@ Status CheckFieldCount(const google::protobuf::Message& prototype, std::string_v
   return fits ? Status() : StatusOf(kv::KvError::kTooManyOps);
 }
 
+Caller ReadCaller(const Core& core, const net::CallContext& context, const MethodInfo* method) {
+  Caller caller = CallerOf(context, method);
+  if (core.options().tracer != nullptr) {
+    caller.trace_parent = TraceContext::Parse(context.metadata.Find("traceparent").value_or(""));
+  }
+  return caller;
+}
+
 }  // namespace
 
 // Holds a parsed request in an arena, because a transaction consists of hundreds of small objects.
@@ -80,13 +88,13 @@ class UnaryCall final : public AdmissionQueue::Request,
         method_(std::move(method)),
         call_(call),
         deadline_us_(context.deadline_us),
-        caller_(CallerOf(context, method_->info)),
+        caller_(ReadCaller(core(), context, method_->info)),
         trace_(method_->info->path,
                core().slow_requests().is_on() ? core().clock().MonotonicMs() : 0) {}
 
   void Receive(std::string_view bytes) {
     if (Status why = core().CheckCaller(caller_, method_->rules.learners); !why.ok()) {
-      return call_.Finish(std::move(why));
+      return Reject(std::move(why));
     }
     const ViewPtr now = core().CachedView();
     if (!core().IsBehind(*now, caller_)) return Admit(*now, bytes);
@@ -108,6 +116,10 @@ class UnaryCall final : public AdmissionQueue::Request,
   }
   void Answer(Payload message) {
     accounting_.CountReply(message.size());
+    if (accounting_.has_span() && !IsWanted()) {
+      const bool is_late = deadline_us_ != 0 && core().clock().MonotonicUs() >= deadline_us_;
+      accounting_.EndSpan(is_late ? Code::kDeadlineExceeded : Code::kCancelled, &trace_);
+    }
     call_.Reply(std::move(message));
     End({});
   }
@@ -123,6 +135,14 @@ class UnaryCall final : public AdmissionQueue::Request,
   // is small, so that the audit log can name its keys.
   static constexpr size_t kRefusedParseBytesMax = 4096;
 
+  // Ends a call that this member did not look into. It has a span, but no line in the audit log.
+  void Reject(Status why) {
+    if (Tracer* const tracer = core().options().tracer) {
+      if (auto span = tracer->Begin(caller_)) tracer->End(std::move(span), why.code(), nullptr);
+    }
+    call_.Finish(std::move(why));
+  }
+
   void Admit(const kv::ReadView& now, std::string_view bytes) {
     Status why = core().Authorise(now, method_->rules.access, &caller_);
     size_bytes_ = bytes.size();
@@ -132,7 +152,7 @@ class UnaryCall final : public AdmissionQueue::Request,
       request_ = std::make_unique<ParsedRequest>(*method_->prototype);
       message = request_->message();
       if (Status bad = net::ParseInto(bytes, message); !bad.ok()) {
-        return call_.Finish(std::move(bad));
+        return Reject(std::move(bad));
       }
     }
     accounting_ = Accounting(&core(), caller_, message);
@@ -151,6 +171,7 @@ class UnaryCall final : public AdmissionQueue::Request,
   }
 
   void End(const Status& result) {
+    if (accounting_.has_span()) accounting_.EndSpan(result.code(), &trace_);
     accounting_.Audit(result);
     SlowRequests& slow = core().slow_requests();
     if (slow.is_on()) slow.OnAnswered(trace_, core().clock().MonotonicMs(), result.code());
@@ -240,7 +261,7 @@ net::StreamingMethod Streaming(const CorePtr& core, Core::Rules rules, MakeStrea
   return [core, rules, make = std::move(make)](
              net::ServerCall call,
              const net::CallContext& context) -> std::unique_ptr<net::CallHandler> {
-    Caller caller = CallerOf(context, core->FindMethod(context.path));
+    Caller caller = ReadCaller(*core, context, core->FindMethod(context.path));
     Status why = core->CheckStreamCaller(caller, rules.learners);
     // If this member is behind the client's login, refuse the stream. The client retries later.
     if (why.ok() && core->IsBehind(*core->view(), caller)) why = StatusOf(ApiError::kCatchingUp);

@@ -26,6 +26,8 @@
 
 namespace keel::api {
 
+class Tracer;
+
 struct ServiceOptions {
   size_t max_request_bytes = size_t{3} << 19;     // 1.5 MiB, the default of --max-request-bytes
   size_t max_txn_ops = 128;                       // the default of --max-txn-ops
@@ -47,6 +49,8 @@ struct ServiceOptions {
   // `audit` gets a line for each request that matches one of the rules. It must not block.
   std::vector<AuditRule> audit_rules;
   std::function<void(const std::string& line)> audit;
+  // Must outlive the services; null: no request is traced.
+  Tracer* tracer = nullptr;
   // Seed for the ids that the server generates; 0: the operating system provides one.
   uint64_t id_seed = 0;
 };

@@ -7,9 +7,6 @@ namespace keel::api {
 
 namespace {
 
-constexpr std::array<std::string_view, Trace::kStages> kStageNames = {
-    "queue_ms", "leader_ms", "commit_ms", "index_ms", "apply_ms", "read_ms"};
-
 void AppendEscaped(std::string_view bytes, std::string* to) {
   constexpr char kDigits[] = "0123456789abcdef";
   for (const char c : bytes) {
@@ -62,7 +59,7 @@ std::string Trace::ToString(uint64_t now_ms, Code code) const {
   for (size_t stage = 0; stage < kStages; ++stage) {
     if (ended_ms_[stage] == 0) continue;
     const uint64_t ended_ms = std::max(ended_ms_[stage], before_ms);
-    line += ' ' + std::string(kStageNames[stage]) + '=' + std::to_string(ended_ms - before_ms);
+    line += ' ' + std::string(kStageNames[stage]) + "_ms=" + std::to_string(ended_ms - before_ms);
     before_ms = ended_ms;
     has_stages = true;
   }

@@ -31,6 +31,8 @@ class Trace {
     kRead,    // waiting for a thread that may block, and reading
   };
   static constexpr size_t kStages = 6;
+  static constexpr std::array<std::string_view, kStages> kStageNames = {"queue", "leader", "commit",
+                                                                        "index", "apply",  "read"};
   static constexpr size_t kKeyBytesMax = 32;
 
   Trace(std::string_view method, uint64_t began_ms) : method_(method), began_ms_(began_ms) {}
@@ -42,6 +44,8 @@ class Trace {
   void NoteEnd(Stage stage, uint64_t now_ms) { ended_ms_[static_cast<size_t>(stage)] = now_ms; }
 
   [[nodiscard]] uint64_t began_ms() const { return began_ms_; }
+  // Returns 0 if the call did not reach the stage.
+  [[nodiscard]] uint64_t ended_ms(size_t stage) const { return ended_ms_[stage]; }
   // Returns "event=slow_request method=... code=... took_ms=..." with the duration of each stage.
   [[nodiscard]] std::string ToString(uint64_t now_ms, Code code) const;
 

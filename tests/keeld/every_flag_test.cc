@@ -74,6 +74,15 @@ const Example kExamples[] = {
     {"grpc-keepalive-min-time", "1s", "1"},
     {"grpc-keepalive-interval", "1s", "1"},
     {"grpc-keepalive-timeout", "1s", "1"},
+    {"enable-distributed-tracing", "true", "maybe"},
+    {"distributed-tracing-address", "https://collector.example/otlp/v1/traces", "http://a:0"},
+    {"distributed-tracing-sampling-rate", "1000000", "1000001"},
+    {"distributed-tracing-service-name", "config"},
+    {"distributed-tracing-instance-id", "a"},
+    {"distributed-tracing-headers", "authorization=Basic YQ==,x-tenant=1", "authorization"},
+    {"distributed-tracing-cacert", "/c"},
+    {"distributed-tracing-cert", "/c"},
+    {"distributed-tracing-key", "/k"},
     {"batch-scheduling", "false", "maybe"},
     {"config-file", "/dev/null", "/none"},
     {"metrics", "extensive", "all"},
@@ -91,8 +100,10 @@ std::string WithUnderscores(std::string name) {
 std::vector<gflags::CommandLineFlagInfo> DefinedFlags() {
   std::vector<gflags::CommandLineFlagInfo> flags;
   gflags::GetAllFlags(&flags);
-  std::erase_if(flags,
-                [](const auto& flag) { return !flag.filename.ends_with("server/flags.cc"); });
+  std::erase_if(flags, [](const auto& flag) {
+    return !flag.filename.ends_with("server/flags.cc") &&
+           !flag.filename.ends_with("server/tracing_flags.cc");
+  });
   return flags;
 }
 

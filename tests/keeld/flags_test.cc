@@ -242,7 +242,7 @@ TEST(Flags, EveryErrorSaysWhatToDo) {
       {{"--listen-peer-urls=https://127.0.0.1:2381"}, "set --peer-cert-file and --peer-key-file"},
       {{"--proxy=on"}, "clients connect to all members"},
       {{"--experimental-enable-v2v3=/v2"}, "not supported"},
-      {{"--experimental-enable-distributed-tracing"}, "--warning-unary-request-duration"},
+      {{"--distributed-tracing-address=ftp://collector"}, "want http://HOST:PORT"},
       {{"--auth-token=jwt"}, "unknown sign-method"},
       {{"--auth-token=basic"}, "choose simple, or jwt"},
       {{"--bcrypt-cost=3"}, "4 to 31"},
@@ -279,7 +279,7 @@ TEST(Flags, ChecksMembershipChangesByDefault) {
 }
 
 TEST(Flags, SuggestsOnlySimilarFlags) {
-  EXPECT_EQ(ErrorOf({"--experimental-distributed-tracing-address=x"}).find("did you mean"),
+  EXPECT_EQ(ErrorOf({"--experimental-something-else-entirely=x"}).find("did you mean"),
             std::string::npos);
   EXPECT_NE(ErrorOf({"--initial-cluster-tokn=x"}).find("did you mean --initial-cluster-token?"),
             std::string::npos);

@@ -6,8 +6,9 @@ readonly PACKAGES_BUILD="g++ cmake ninja-build ccache mold python3
   libjemalloc-dev libprotobuf-dev protobuf-compiler libgoogle-glog-dev libgflags-dev prometheus-cpp-dev libyaml-cpp-dev
   libgtest-dev libgmock-dev libbenchmark-dev python3-grpcio nghttp2-client pkg-config libedit-dev nlohmann-json3-dev"
 # Debian's clients of etcd, for the conformance tests, and doxygen, which generates the SDK's
-# reference. nodejs and npm may also come from elsewhere.
-readonly PACKAGES_CONFORMANCE="etcd-client python3-etcd3 golang-go golang-etcd-server-dev curl doxygen"
+# reference. jsonnet evaluates etcd's mixin, and pip fetches OpenTelemetry's messages. nodejs and npm
+# may also come from elsewhere.
+readonly PACKAGES_CONFORMANCE="etcd-client python3-etcd3 golang-go golang-etcd-server-dev curl doxygen jsonnet python3-pip"
 # The newest Python clients are installed in their own virtual environment. The tests of etcd
 # and Kubernetes run in network namespaces.
 readonly PACKAGES_CURRENT="python3-venv iproute2"
@@ -21,6 +22,7 @@ readonly TOOLS_DIRECTORY="build/tools"
 readonly PACKAGES_CHAOS="chromium iproute2 nftables"
 # The tests of Kubernetes run pods with these. tests/kubernetes/programs.py finds Kubernetes itself.
 readonly PACKAGES_KUBERNETES="busybox curl iproute2 python3-etcd3 python3-yaml"
+readonly PACKAGES_DOCS="mkdocs-material doxygen protobuf-compiler libprotobuf-dev python3-protobuf"
 readonly PACKAGES_PEERS="etcd-server"
 readonly PACKAGES_PACKAGING="build-essential debhelper"
 # These tools test Keel's Debian packages in a clean system, and read its image.
@@ -56,6 +58,7 @@ packages_of() {
     chaos) say "${PACKAGES_CHAOS}" ;;
     shop) say "${PACKAGES_SHOP}" ;;
     kubernetes) say "${PACKAGES_KUBERNETES}" ;;
+    docs) say "${PACKAGES_DOCS}" ;;
     peers) say "${PACKAGES_PEERS}" ;;
     packaging) say "${PACKAGES_PACKAGING}" ;;
     packaging-test) say "${PACKAGES_PACKAGING_TEST}" ;;
@@ -87,6 +90,7 @@ ensure_packages() {
   if [[ " $* " == *" conformance "* ]]; then
     unpack prometheus usr/bin/promtool
     unpack etcd-server usr/bin/etcd
+    unpack etcd-server usr/share/doc/etcd-server/etcd-mixin/mixin.libsonnet.gz
   fi
   if [[ " $* " == *" shop "* ]]; then
     unpack prometheus usr/bin/prometheus
@@ -102,9 +106,9 @@ ensure_package_lists() {
   apt-cache show "$1" >/dev/null 2>&1 || "${as_root[@]}" apt-get update </dev/null >&2
 }
 
-# unpack PACKAGE PROGRAM: unpacks a Debian package into build/tools, unless the program exists.
+# unpack PACKAGE FILE: unpacks a Debian package into build/tools, unless its file exists.
 unpack() {
-  if [[ -x "/$2" || -x "${TOOLS_DIRECTORY}/$2" ]]; then return; fi
+  if [[ -e "/$2" || -e "${TOOLS_DIRECTORY}/$2" ]]; then return; fi
   if ((!MAY_INSTALL)); then
     say "run: ${2##*/} is missing: run without --no-install, or install the package $1" >&2
     exit 1

@@ -6,6 +6,9 @@ keel_check(deploy_files LABELS conformance
 keel_check(deploy_pages LABELS conformance TIMEOUT 120
            COMMAND ${KEEL_SYSTEM_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/pages_test.py
                    $<TARGET_FILE:keeld>)
+keel_check(deploy_monitoring LABELS conformance TIMEOUT 300
+           COMMAND ${KEEL_SYSTEM_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/monitoring_test.py
+                   --server $<TARGET_FILE:keeld>)
 keel_check(deploy_up LABELS conformance TIMEOUT 300 HEAVY
            COMMAND ${KEEL_SYSTEM_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/up_test.py
                    $<TARGET_FILE:keeld> $<TARGET_FILE:keelctl>)

@@ -12,7 +12,6 @@ import shutil
 import subprocess
 import sys
 import tempfile
-import textwrap
 
 sys.path.append(sys.path[0] + "/../support")
 
@@ -112,9 +111,9 @@ def three_members_serve_with_the_example_flags(cluster):
 
 @case
 def prometheus_accepts_the_example_configuration(_keeld):
-    example = re.search(r"^    rule_files:\n(    .*\n)+", (DEPLOY / "README.md").read_text(), re.MULTILINE)[0]
+    example = re.search(r"```yaml\n(.*?)```", (DEPLOY / "README.md").read_text(), re.DOTALL)[1]
     with tempfile.NamedTemporaryFile("w", suffix=".yml") as file:
-        print(textwrap.dedent(example), file=file, flush=True)
+        print(example, file=file, flush=True)
         promtool("check", "config", "--syntax-only", file.name)
 
 

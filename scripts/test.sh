@@ -18,6 +18,7 @@ fuzz-http2  |  9 | a million malformed HTTP/2 streams
 fuzz-values |  3 | a million malformed stored values
 kubernetes  | 15 | Keel under kubeadm and kube-apiserver, and the Helm chart with the real controllers
 packages    | 12 | the Debian packages install, upgrade under load and purge in a clean system; the image starts
+docs        | 10 | the long commands of the documentation start: chaos, simulations, benchmarks, the shop
 current     | 40 | the conformance suites by the newest clients, and the tests of etcd and Kubernetes
 fuzz-peer   |  4 | a million malformed streams between members
 fuzz-grpc   |  9 | a million malformed gRPC calls
@@ -62,7 +63,7 @@ command_test() {
 # tests that are not labelled slow. Ends with ctest's summary.
 test_preset() {
   build "$1"
-  if (($# == 1)); then ensure_packages conformance chaos shop; fi
+  if (($# == 1)); then ensure_packages conformance chaos shop docs; fi
   local -a selection=(--label-exclude '^slow$')
   if (($# > 1)); then selection+=(--label-regex "$2"); fi
   local code=0
@@ -108,6 +109,13 @@ stage_fuzz_json() { command_fuzz net_gateway --runs 1000000; }
 stage_fuzz_jwt() { command_fuzz auth_jwt --runs 1000000; }
 stage_current() { command_conformance --current; }
 stage_crash() { command_crash; }
+
+# The pages run without the network and keep no files, so their programs and packages must exist before.
+stage_docs() {
+  build release all keeld-mutants data-load
+  ensure_packages conformance chaos shop peers
+  /usr/bin/python3 -B tests/docs/pages_suite.py --slow
+}
 
 # Runs one process per core and prints the sum of both runs. The stage fails if a cell of the matrix
 # is empty in either run.

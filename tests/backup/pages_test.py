@@ -18,17 +18,14 @@ sys.path.append(str(ROOT / "tests" / "support"))
 
 from adaptive_timeout import wait_for
 from cluster import Cluster
+from pages import shell_blocks
 
-BLOCK = re.compile(r"^```sh\n# step: (\w+)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
-
-
-def blocks(page):
-    return BLOCK.findall((ROOT / "docs" / page).read_text(encoding="utf-8"))
+STEP = re.compile(r"# step: (\w+)\n(.*)", re.DOTALL)
 
 
 def run_blocks(page, expected, environment, between):
     """Runs the blocks of the page in order. `between` maps the name of a block to a function that runs before it."""
-    found = blocks(page)
+    found = [STEP.fullmatch(block.script).groups() for block in shell_blocks(page, __file__)]
     if [name for name, _ in found] != expected:
         raise AssertionError(f"{page} has the blocks {[name for name, _ in found]}, not {expected}")
     for name, text in found:
@@ -61,7 +58,7 @@ def main():
         for number in range(100):
             wait_for("a put", lambda: cluster.members[0].put(f"k{number}", f"v{number}"))
         wait_until_archived(cluster)
-        run_blocks("backup.md", ["key", "save", "archive", "export"], environment, {})
+        run_blocks("docs/backup.md", ["key", "save", "archive", "export"], environment, {})
 
         def lose_all_data():
             for member in cluster.members:
@@ -79,7 +76,7 @@ def main():
             wait_until_archived(cluster)
             lose_all_data()
 
-        run_blocks("recovery.md", ["verify", "restore", "check", "archive", "point"], environment,
+        run_blocks("docs/recovery.md", ["verify", "restore", "check", "archive", "point"], environment,
                   {"verify": lose_all_data, "check": start, "archive": mistake})
         cluster.start(f"--archive={archives[1]}", initial_cluster_token="after-the-mistake")
         for number in range(100):

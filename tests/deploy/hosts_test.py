@@ -24,9 +24,10 @@ sys.path += [str(ROOT / "tests" / "support"), str(ROOT / "tests" / "faults")]
 from adaptive_timeout import wait_for
 from load import Load
 from network import command, enter_own_network
+from pages import shell_blocks
 
-PAGE = ROOT / "docs" / "hosts.md"
-BLOCK = re.compile(r"^```sh\n# on ([a-e ]+): ([^\n]+)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
+PAGE = "docs/hosts.md"
+BLOCK = re.compile(r"# on ([a-e ]+): ([^\n]+)\n(.*)", re.DOTALL)
 TITLES = ["make certificates", "install", "start", "check the health", "add d", "join", "replace b, and leave it running",
           "take the place of b", "list the members", "upgrade", "save", "restore", "check the data"]
 HOSTS = "abcde"
@@ -153,10 +154,10 @@ def ended(process, title, output=""):
 class Page:
     def __init__(self, hosts):
         self.hosts = hosts
-        self.blocks = BLOCK.findall(PAGE.read_text(encoding="utf-8"))
+        self.blocks = [BLOCK.fullmatch(block.script).groups() for block in shell_blocks(PAGE, __file__)]
         titles = [title for _, title, _ in self.blocks]
-        if titles != TITLES or PAGE.read_text(encoding="utf-8").count("```sh") != len(TITLES):
-            raise AssertionError(f"{PAGE.name} has the blocks {titles}, not {TITLES}")
+        if titles != TITLES:
+            raise AssertionError(f"{PAGE} has the blocks {titles}, not {TITLES}")
 
     def block(self, title):
         return next((names.split(), text) for names, wanted, text in self.blocks if wanted == title)

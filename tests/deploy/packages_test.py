@@ -24,6 +24,7 @@ sys.path += [str(ROOT / "tests" / "support"), str(PACKAGING)]
 from adaptive_timeout import wait_for
 from clean_system import ENVIRONMENT, TIMEOUT_S, CleanSystem, run
 from common import source_time_s
+from pages import shell_blocks
 from suite import Suite, check, contains, equal
 
 PACKAGES = ROOT / "build" / "packages"
@@ -121,6 +122,7 @@ def the_installation_does_not_start_the_service(system):
     equal(service_property(system, "ActiveState"), "inactive")
     equal(service_property(system, "UnitFileState"), "disabled")
     contains(system.run("zcat /usr/share/man/man1/keeld.1.gz"), r"\fB\-\-data\-dir\fR")
+    contains(system.run("cat /usr/share/doc/keel-server/examples/dashboard.json"), '"uid": "keel"')
     contains(system.run("bash -c '. /usr/share/bash-completion/completions/keelctl; complete -p'"), "keelctl")
 
 
@@ -194,7 +196,9 @@ def a_purge_keeps_only_the_data_and_the_keys(system):
     contains(system.run("apt-get purge --yes keel-server keel-client libkeel-dev"), "/var/lib/keel was kept")
     equal(system.run("find /etc /usr /var/lib -iname '*keel*' | sort").split(), ["/etc/keel", "/var/lib/keel"])
     equal(system.run("ls /etc/keel"), "server.key")
-    system.run("apt-get install --yes /srv/new/keel-*.deb; systemctl start keeld")
+    [install] = shell_blocks("docs/packages.md", __file__)
+    system.path("/etc/apt/apt.conf.d/yes").write_text('APT::Get::Assume-Yes "true";\n')
+    system.run(f'cd /srv; mkdir build; cp -r new build/packages; editor() {{ test -w "$1"; }}\n{install.script}')
     wait_until_healthy(system)
     contains(system.run("keelctl get greeting"), "greeting")
 

@@ -15,8 +15,11 @@ import sys
 import tempfile
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-PAGE = ROOT / "docs" / "quick_start.md"
-BLOCK = re.compile(r"^```sh\n(.*?)^```$", re.MULTILINE | re.DOTALL)
+sys.path.append(str(ROOT / "tests" / "support"))
+
+from pages import shell_blocks
+
+PAGE = "docs/quick_start.md"
 PATIENCE_S = 280
 # Regular expressions that the output of each block must match.
 SHOWN = [
@@ -47,12 +50,10 @@ def main():
     if os.geteuid() != 0:
         sys.exit("quick start: namespaces need root: sudo ctest -R deploy_quick_start, or sudo this program")
     keeld, keelctl = map(os.path.abspath, sys.argv[1:3])
-    blocks = BLOCK.findall(PAGE.read_text(encoding="utf-8"))
+    blocks = [block.script for block in shell_blocks(PAGE, __file__)]
     with tempfile.TemporaryDirectory(prefix="keel_quick_start_") as folder:
         # The page writes files to the current directory; keep them out of the source tree.
         blocks = [block.replace("shop.keel", f"{folder}/shop.keel").replace("copy.keel-data", f"{folder}/copy") for block in blocks]
-        # The programs are built already, and a build must not replace them while other tests run.
-        blocks[0] = blocks[0].replace("./run build keelctl\n", "")
         environment = {name: value for name, value in os.environ.items() if not name.startswith(("KEEL", "ETCDCTL"))}
         environment |= {"KEEL_CLUSTER_DIRECTORY": f"{folder}/cluster", "KEEL_CLUSTER_PROGRAM": keeld,
                         "PATH": f"{os.path.dirname(keelctl)}:{os.environ['PATH']}"}
@@ -64,7 +65,7 @@ def main():
             problems.append(f"block {number} does not print {missing}:\n{block}---- but:\n{text}")
     if problems:
         sys.exit("FAILED  " + "\n".join(problems))
-    print(f"ok      the {len(shown)} blocks of {PAGE.name}")
+    print(f"ok      the {len(shown)} blocks of {PAGE}")
 
 
 if __name__ == "__main__":

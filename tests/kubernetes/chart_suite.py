@@ -16,6 +16,7 @@ from adaptive_timeout import wait_for
 from calls import Client
 from containers import VERSION
 from network import enter_own_network
+from pages import shell_blocks
 from release import CHART, SERVICE, WAIT_S, new_release
 from suite import Suite, check, contains, equal
 
@@ -200,6 +201,24 @@ def a_backup_restores_a_new_release(release):
     with release.under_load("1 to 3 after a restore", pods(3)):
         release.upgrade("replicas=3,backup.restore=")
     equal(release.keelctl("get", "backup", "--print-value-only"), "2\n")
+
+
+@SUITE.case
+def the_commands_of_the_documentation_work(release):
+    install, scale, back_up, restore = shell_blocks("docs/kubernetes.md", __file__)
+    contains(release.run_block(install, IMAGE="keel"), "healthy")
+    release.run_block(scale)
+    release.wait_ready()
+    equal(sorted(release.members()), pods(5))
+    release.keelctl("put", "greeting", "hello")
+    release.server.call("POST", f"{release.kubelet.prefix}/persistentvolumeclaims", CLAIM)
+    release.run_block(back_up)
+    release.kubectl("wait", "job/first-backup", "--for=condition=complete", f"--timeout={WAIT_S}s")
+    release.keelctl("put", "greeting", "too late")
+    release.run_block(restore, FILE=max(release.kubelet.claim_directory("backups").glob("*.keel")).name)
+    release.wait_ready()
+    equal(sorted(release.members()), pods(3))
+    equal(release.keelctl("get", "greeting", "--print-value-only"), "hello\n")
 
 
 if __name__ == "__main__":

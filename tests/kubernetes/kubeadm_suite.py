@@ -21,6 +21,7 @@ import programs
 from adaptive_timeout import wait_for
 from containers import VERSION, Container, Network, make_image
 from network import enter_own_network
+from pages import shell_blocks
 from suite import Suite, check, contains, equal
 
 DEPLOY = programs.ROOT / "deploy" / "kubernetes" / "kubeadm"
@@ -189,7 +190,9 @@ def kubeadm_grows_and_shrinks_a_control_plane(nodes):
     join(second, first)
     join(third, first)
     equal(voters(first), ["cp1", "cp2", "cp3"])
-    contains(first.keelctl("status"), "healthy")
+    [block] = shell_blocks("docs/kubernetes.md", __file__)
+    [command] = block.commands
+    contains(first.containers["etcd"].execute(*command.partition(" -- ")[2].split()), "healthy")
     first.kubectl("create", "configmap", "with-three-members")
 
     first.kubeadm("certs", "renew", "all", "--config=/kubeadm.yaml")

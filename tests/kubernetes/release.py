@@ -4,6 +4,7 @@ import base64
 import contextlib
 import os
 import pathlib
+import re
 import subprocess
 import types
 
@@ -59,6 +60,22 @@ class Release:
         return programs.run(programs.find("helm"), f"--kubeconfig={self.server.kubeconfig}",
                             f"--namespace={self.namespace}", *arguments,
                             env={"PATH": os.environ["PATH"], "HOME": str(self.server.directory)})
+
+    def run_block(self, block, **variables):
+        """Runs a block of the documentation, and returns the output of its last command."""
+        folder = self.server.directory
+        if not (folder / "deploy").exists():
+            (folder / "deploy").symlink_to(CHART.parents[1])
+        functions = "".join(f'{name}() {{ {programs.find(name)} --namespace={self.namespace} "$@"; }}; '
+                            for name in ("helm", "kubectl"))
+        environment = {"PATH": os.environ["PATH"], "HOME": str(folder), "KUBECONFIG": str(self.server.kubeconfig), **variables}
+        for command in block.commands:
+            # Only a real kubelet could serve kubectl exec.
+            if found := re.fullmatch(r"kubectl exec (\S+) -- (.*)", command):
+                output = self.container(found[1]).execute(*found[2].split())
+            else:
+                output = programs.run("bash", "-euc", functions + command, cwd=folder, env=environment)
+        return output
 
     def install(self, settings):
         self.helm("install", "keel", CHART, "--wait", f"--set={settings}")

@@ -12,10 +12,8 @@
 #include <boost/asio/use_awaitable.hpp>
 #include <boost/asio/use_future.hpp>
 #include <chrono>
-#include <cstdlib>
 #include <future>
 #include <set>
-#include <sstream>
 #include <string>
 #include <thread>
 #include <vector>
@@ -23,6 +21,7 @@
 #include "api/etcdserverpb/maintenance.pb.h"
 #include "client/keel.h"
 #include "client/raw.h"
+#include "tests/client/live_options.h"
 
 namespace keel::client {
 namespace {
@@ -33,14 +32,6 @@ using std::chrono::seconds;
 constexpr seconds kLongTtl{3'600};
 
 void Pause() { std::this_thread::sleep_for(std::chrono::milliseconds(5)); }
-
-Options LiveOptions() {
-  Options options{.endpoints = {}, .timeout = std::chrono::minutes(10)};
-  const char* const given = std::getenv("KEEL_ENDPOINTS");
-  std::stringstream text(given == nullptr ? "" : given);
-  for (std::string each; std::getline(text, each, ',');) options.endpoints.push_back(each);
-  return options;
-}
 
 class Live : public testing::Test {
  protected:

@@ -122,7 +122,14 @@ def load(cluster, mode, *arguments):
 @SUITE.case
 def the_whole_api_works_with_healthy_members(cluster):
     env = {"KEEL_ENDPOINTS": endpoints(cluster)}
-    Program("client_live_test", "--gtest_brief=1", "--gtest_filter=-Sharding.*", env=env).expect_success()
+    Program("client_live_test", "--gtest_brief=1", "--gtest_filter=-Sharding.*:UndoModel.*", env=env).expect_success()
+
+
+@SUITE.case
+def a_thousand_undos_lose_no_write_that_they_did_not_announce(cluster):
+    program = Program("client_live_test", "--gtest_filter=UndoModel.*", env={"KEEL_ENDPOINTS": endpoints(cluster)})
+    program.expect_success()
+    assert "] 0 tests" not in program.output
 
 
 @SUITE.case

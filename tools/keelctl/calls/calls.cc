@@ -53,6 +53,7 @@ Calls::Calls(CallsOptions options)
         client::Options out = ToClientOptions(options_);
         out.balance = client::Balance::kPickFirst;
         out.exactly_once = false;
+        const interrupt::BlockedSignals blocked;
         return std::make_unique<client::Client>(std::move(out));
       }()) {}
 Calls::~Calls() = default;

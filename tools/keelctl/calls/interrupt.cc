@@ -42,4 +42,14 @@ void SleepUntil(std::chrono::steady_clock::time_point time) {
 
 void Forget() { stop_requested = 0; }
 
+BlockedSignals::BlockedSignals() {
+  sigset_t signals;
+  sigemptyset(&signals);
+  sigaddset(&signals, SIGINT);
+  sigaddset(&signals, SIGTERM);
+  pthread_sigmask(SIG_BLOCK, &signals, &before_);
+}
+
+BlockedSignals::~BlockedSignals() { pthread_sigmask(SIG_SETMASK, &before_, nullptr); }
+
 }  // namespace keel::ctl::interrupt

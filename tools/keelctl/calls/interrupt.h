@@ -5,6 +5,7 @@
 #pragma once
 
 #include <chrono>
+#include <csignal>
 
 namespace keel::ctl::interrupt {
 
@@ -17,5 +18,18 @@ void Install();
 void SleepUntil(std::chrono::steady_clock::time_point time);
 // Clears the interrupt, so that the shell can continue with the next command.
 void Forget();
+
+// Threads that start while this object exists leave the signals to the main thread. The shell needs
+// that: it checks for Ctrl-C as soon as libedit has passed the signal on.
+class BlockedSignals {
+ public:
+  BlockedSignals();
+  ~BlockedSignals();
+  BlockedSignals(const BlockedSignals&) = delete;
+  BlockedSignals& operator=(const BlockedSignals&) = delete;
+
+ private:
+  sigset_t before_{};
+};
 
 }  // namespace keel::ctl::interrupt

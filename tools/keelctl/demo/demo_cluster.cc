@@ -80,8 +80,11 @@ Status DemoCluster::StartMembers() {
              .log_path = LogPath(member.name),
              .is_isolated = true}));
   }
-  // After a restore the cluster has another id, and the old client's session is gone.
-  client_ = std::make_unique<client::Client>(client::Options{.endpoints = Endpoints()});
+  {
+    // After a restore the cluster has another id, and the old client's session is gone.
+    const interrupt::BlockedSignals blocked;
+    client_ = std::make_unique<client::Client>(client::Options{.endpoints = Endpoints()});
+  }
   return WaitInDemo("the members", [this]() -> Result<bool> {
     for (const Member& member : members_) {
       if (member.process->IsRunning()) continue;

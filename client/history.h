@@ -68,9 +68,9 @@ struct FindRevisionResult {
   Origin start;
 };
 
-// A source of the revisions that the cluster has compacted. keelctl has one that reads the
-// continuous archive. History calls it on the caller's thread, with whole keys, and only after the
-// cluster has allowed the user to read the range. OUT_OF_RANGE means that it begins later.
+// A source of the revisions that the cluster has compacted, such as OpenArchive() returns
+// (client/archive.h). History calls it on the caller's thread, with whole keys, and reads keys only
+// after the cluster has allowed the user to read them. OUT_OF_RANGE means that it begins later.
 class Archive {
  public:
   using Visitor = std::function<bool(HistoryEntry)>;

@@ -1,3 +1,3 @@
-foreach(folder restore keelctl waldump)
+foreach(folder restore archive keelctl waldump)
   add_subdirectory(${folder})
 endforeach()

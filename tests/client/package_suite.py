@@ -32,6 +32,7 @@ foreach(program {programs})
   add_executable(${{program}} ${{program}}.cc)
   target_link_libraries(${{program}} PRIVATE Keel::keel)
 endforeach()
+target_link_libraries(archive PRIVATE Keel::archive)
 """
 
 
@@ -66,7 +67,8 @@ def build(build_dir, programs):
     prefix, source, out = package / "prefix", package / "source", package / "out"
     shutil.rmtree(prefix, ignore_errors=True)
     source.mkdir(parents=True, exist_ok=True)
-    run("cmake", "--install", build_dir, "--component", "sdk", "--prefix", prefix)
+    for component in ("sdk", "archive"):
+        run("cmake", "--install", build_dir, "--component", component, "--prefix", prefix)
     for name, text in programs.items():
         assert ENDPOINT in text
         text = "#include <cstdlib>\n" + text.replace(ENDPOINT, 'std::getenv("KEEL_TEST_ENDPOINT")')
@@ -93,10 +95,12 @@ def main():
     programs, outputs = page_blocks()
     out, with_pkg_config = build(options.build_dir.resolve(), programs)
     failed = 0
-    with Cluster(options.server) as cluster:
+    with Cluster(options.server, starts=False) as cluster:
+        (cluster.directory / "archive").mkdir()
+        cluster.start(archive=cluster.directory / "archive")
         environment = {**os.environ, "KEEL_TEST_ENDPOINT": cluster.members[0].endpoint}
         for name, program in [*((name, out / name) for name in programs), ("first", with_pkg_config)]:
-            printed = run(program, env=environment)
+            printed = run(program, env=environment, cwd=cluster.directory)
             same = printed == outputs[name]
             failed += not same
             print(f"{'ok' if same else 'FAILED':6} {program.name}" + ("" if same else f"\n{printed}"), flush=True)

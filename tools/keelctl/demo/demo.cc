@@ -8,11 +8,11 @@
 #include <utility>
 #include <vector>
 
+#include "client/archive.h"
 #include "client/kv.h"
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/commands/all.h"
 #include "tools/keelctl/demo/demo_cluster.h"
-#include "tools/keelctl/history/archive_history.h"
 #include "tools/keelctl/text/file.h"
 #include "tools/keelctl/text/go_text.h"
 
@@ -184,11 +184,12 @@ Status Tour::Restore() {
   KEEL_ASSIGN_OR_RETURN(const client::Header header, ReadHeader());
   {
     // Reading waits until the archive has the last write.
-    ArchiveHistory archive({.directory = cluster_.archive(),
-                            .work_directory = cluster_.directory(),
-                            .read_cluster_id = [&] { return header.cluster_id; }});
+    KEEL_ASSIGN_OR_RETURN(
+        const auto archive,
+        client::OpenArchive(&cluster_.client(), {.directory = cluster_.archive(),
+                                                 .work_directory = cluster_.directory()}));
     const Status archived = WaitInDemo("the archive", [&] {
-      return archive.Read(client::KeyRange::One("shop"), header.revision).ok();
+      return archive->Read(client::KeyRange::One("shop"), header.revision).ok();
     });
     KEEL_RETURN_IF_ERROR(archived);
   }

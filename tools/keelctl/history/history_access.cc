@@ -4,9 +4,8 @@
 #include <utility>
 
 #include "base/timestamp.h"
+#include "client/archive.h"
 #include "tools/keelctl/calls/interrupt.h"
-#include "tools/keelctl/commands/key_file.h"
-#include "tools/keelctl/history/archive_history.h"
 #include "tools/keelctl/history/moment.h"
 #include "tools/keelctl/output/print_changes.h"
 #include "tools/keelctl/text/units.h"
@@ -28,22 +27,20 @@ Status HistoryAccess::Open() {
   std::string directory = context_->flags().Text("archive");
   if (directory.empty()) directory = context_->Variable("KEELCTL_ARCHIVE");
   if (!directory.empty()) {
-    KEEL_ASSIGN_OR_RETURN(std::string key, KeyOf(*context_));
     KEEL_ASSIGN_OR_RETURN(work_directory_, TempDirectory::Start("keelctl-archive"));
-    archive_ = std::make_unique<ArchiveHistory>(ArchiveHistory::Options{
-        .directory = std::move(directory),
-        .key = std::move(key),
-        .work_directory = work_directory_->directory(),
-        .read_cluster_id = [this]() -> Result<uint64_t> {
-          KEEL_ASSIGN_OR_RETURN(const auto found, history_->FindRevision({}));
-          return found.header.cluster_id;
-        },
-        .on_progress = [this] { return CountRead(1) ? Status() : Cancelled("interrupted"); }});
   }
   // Unlike the client of other commands, this one has a session, so it can repeat a write.
   client::Options options = ToClientOptions(context_->calls().options());
   options.balance = client::Balance::kPickFirst;
   client_ = std::make_unique<client::Client>(std::move(options));
+  if (!directory.empty()) {
+    KEEL_ASSIGN_OR_RETURN(
+        archive_,
+        client::OpenArchive(client_.get(), {.directory = directory,
+                                            .key_file = context_->flags().Text("key-file"),
+                                            .work_directory = work_directory_->directory(),
+                                            .on_progress = [this] { return CountRead(1); }}));
+  }
   history_.emplace(client_.get(),
                    client::HistoryOptions{.archive = archive_.get(),
                                           .on_read = [this](size_t n) { return CountRead(n); }});

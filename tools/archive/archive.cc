@@ -1,34 +1,42 @@
-#include "tools/keelctl/history/archive_history.h"
+// An archive has commands, not their effects. So a base is unpacked into the work directory, and
+// the commands are applied to it as far as needed.
+#include "client/archive.h"
 
 #include <algorithm>
 #include <chrono>
+#include <optional>
 #include <thread>
 #include <utility>
+#include <vector>
 
 #include "backup/archive/find.h"
+#include "backup/crypt.h"
+#include "base/fs/posix_file_system.h"
 #include "base/numbers.h"
 #include "base/timestamp.h"
 #include "kv/mvcc/key_history.h"
 #include "kv/mvcc/version_iterator.h"
+#include "net/system_clock.h"
+#include "tools/restore/archive_follower.h"
 
-namespace keel::ctl {
+namespace keel::client {
 namespace {
 
 // The archive is a moment behind the cluster, and its segments are merged now and then.
 constexpr int kArchiveWaitsMax = 100;
 constexpr std::chrono::milliseconds kArchiveWait(50);
 
-client::KeyValue ToClientKeyValue(std::string key, kv::KeyValue kv) {
+KeyValue ToClientKeyValue(std::string key, kv::KeyValue kv) {
   return {.key = std::move(key),
           .value = std::move(kv.value),
           .create_revision = kv.create,
           .mod_revision = kv.mod,
           .version = kv.version,
-          .lease = client::LeaseId(kv.lease.value())};
+          .lease = LeaseId(kv.lease.value())};
 }
 
-client::HistoryEntry ToHistoryEntry(kv::PastChange past) {
-  client::Change change{.key = past.key};
+HistoryEntry ToHistoryEntry(kv::PastChange past) {
+  Change change{.key = past.key};
   if (past.before.has_value())
     change.before = ToClientKeyValue(past.key, std::move(past.before->kv));
   if (past.after.has_value()) change.after = ToClientKeyValue(past.key, std::move(past.after->kv));
@@ -36,11 +44,41 @@ client::HistoryEntry ToHistoryEntry(kv::PastChange past) {
           .change = std::move(change)};
 }
 
-}  // namespace
+class ArchiveHistory final : public Archive {
+ public:
+  ArchiveHistory(const Client* client, ArchiveOptions options, std::string key)
+      : client_(client), options_(std::move(options)), key_(std::move(key)) {}
+
+  [[nodiscard]] Result<Revision> FindRevision(uint64_t time_ms) override;
+  [[nodiscard]] Result<std::vector<KeyValue>> Read(const KeyRange& range, Revision at) override;
+  [[nodiscard]] Result<Origin> VisitChanges(const HistoryRequest& request,
+                                            const Visitor& visit) override;
+
+ private:
+  [[nodiscard]] Status Open();
+  [[nodiscard]] Status ReportProgress() const {
+    return !options_.on_progress || options_.on_progress() ? Status() : Cancelled("interrupted");
+  }
+  // Makes the store contain every version from `oldest` on, and applies commands until `is_reached`
+  // returns true.
+  [[nodiscard]] Status Replay(Revision oldest, const std::function<bool()>& is_reached);
+  [[nodiscard]] Status ReplayTo(Revision oldest, Revision newest);
+  // Returns false if `visit` has ended the list.
+  [[nodiscard]] Result<bool> VisitStore(const HistoryRequest& request, const Visitor& visit);
+
+  const Client* const client_;
+  const ArchiveOptions options_;
+  const std::string key_;
+  PosixFileSystem files_;
+  net::SystemClock clock_;
+  backup::Catalogue catalogue_;
+  std::optional<restore::ArchiveFollower> follower_;
+};
 
 Status ArchiveHistory::Open() {
   if (follower_.has_value()) return {};
-  KEEL_ASSIGN_OR_RETURN(const uint64_t cluster_id, options_.read_cluster_id());
+  KEEL_ASSIGN_OR_RETURN(const FindRevisionResult reply, History(client_).FindRevision({}));
+  const uint64_t cluster_id = reply.header.cluster_id;
   KEEL_ASSIGN_OR_RETURN(const std::string directory,
                         backup::FindArchive(&files_, {.directory = options_.directory,
                                                       .cluster = HexNumber(cluster_id)}));
@@ -48,12 +86,11 @@ Status ArchiveHistory::Open() {
   KEEL_ASSIGN_OR_RETURN(const auto objects, store.List());
   catalogue_ = backup::Catalogue::Of(objects);
   follower_.emplace(
-      restore::RestoreOptions{
-          .files = &files_,
-          .clock = &clock_,
-          .key = options_.key,
-          .data_dir = options_.work_directory + "/store",
-          .on_progress = [this](const auto&) { return options_.on_progress(); }},
+      restore::RestoreOptions{.files = &files_,
+                              .clock = &clock_,
+                              .key = key_,
+                              .data_dir = options_.work_directory + "/keel-archive-store",
+                              .on_progress = [this](const auto&) { return ReportProgress(); }},
       directory);
   const Result<uint64_t> found = follower_->ReadClusterId();
   if (found.ok() && *found == cluster_id) return {};
@@ -67,7 +104,7 @@ Status ArchiveHistory::Replay(Revision oldest, const std::function<bool()>& is_r
   if (follower_->is_open() && follower_->oldest() <= oldest && is_reached()) return {};
   follower_->Close();
   for (int waits = 0; !follower_->is_open() || !is_reached();) {
-    KEEL_RETURN_IF_ERROR(options_.on_progress());
+    KEEL_RETURN_IF_ERROR(ReportProgress());
     const Result<bool> has_advanced = follower_->Advance(oldest);
     if (has_advanced.ok() && *has_advanced) continue;
     if (has_advanced.status().code() != Code::kUnavailable) {
@@ -102,14 +139,13 @@ Result<Revision> ArchiveHistory::FindRevision(uint64_t time_ms) {
   return OutOfRange("the archive does not reach back to " + FormatTimestamp(time_ms));
 }
 
-Result<std::vector<client::KeyValue>> ArchiveHistory::Read(const client::KeyRange& range,
-                                                           Revision at) {
+Result<std::vector<KeyValue>> ArchiveHistory::Read(const KeyRange& range, Revision at) {
   KEEL_RETURN_IF_ERROR(ReplayTo(at, at));
   const auto view = follower_->view();
   kv::VersionIterator versions(*view, {range.begin, range.end}, at);
-  std::vector<client::KeyValue> keys;
+  std::vector<KeyValue> keys;
   while (versions.Next()) {
-    KEEL_RETURN_IF_ERROR(options_.on_progress());
+    KEEL_RETURN_IF_ERROR(ReportProgress());
     KEEL_ASSIGN_OR_RETURN(kv::KeyValue kv, versions.ToKeyValue(/*with_value=*/true));
     keys.push_back(ToClientKeyValue(std::string(versions.key()), std::move(kv)));
   }
@@ -117,12 +153,11 @@ Result<std::vector<client::KeyValue>> ArchiveHistory::Read(const client::KeyRang
   return keys;
 }
 
-Result<bool> ArchiveHistory::VisitStore(const client::HistoryRequest& request,
-                                        const Visitor& visit) {
+Result<bool> ArchiveHistory::VisitStore(const HistoryRequest& request, const Visitor& visit) {
   const auto view = follower_->view();
   std::optional<kv::ChangePosition> start = kv::ChangePosition{request.revision_max};
   while (start.has_value()) {
-    KEEL_RETURN_IF_ERROR(options_.on_progress());
+    KEEL_RETURN_IF_ERROR(ReportProgress());
     kv::ChangePageReader page(*view,
                               {.keys = {request.range.begin, request.range.end},
                                .start = *start,
@@ -139,10 +174,9 @@ Result<bool> ArchiveHistory::VisitStore(const client::HistoryRequest& request,
 }
 
 // Each round goes back by one base or more.
-Result<client::Origin> ArchiveHistory::VisitChanges(const client::HistoryRequest& request,
-                                                    const Visitor& visit) {
-  client::HistoryRequest rest = request;
-  client::Origin start{.revision = request.revision_max};
+Result<Origin> ArchiveHistory::VisitChanges(const HistoryRequest& request, const Visitor& visit) {
+  HistoryRequest rest = request;
+  Origin start{.revision = request.revision_max};
   while (start.revision > std::max(request.revision_min.Prev(), Revision(1))) {
     const Status replayed = ReplayTo(start.revision.Prev(), start.revision);
     if (replayed.code() == Code::kOutOfRange) break;  // the archive begins here, or has a gap
@@ -156,4 +190,19 @@ Result<client::Origin> ArchiveHistory::VisitChanges(const client::HistoryRequest
   return start;
 }
 
-}  // namespace keel::ctl
+}  // namespace
+
+Result<std::unique_ptr<Archive>> OpenArchive(const Client* client, ArchiveOptions options) {
+  if (options.directory.empty() || options.work_directory.empty()) {
+    return InvalidArgument("ArchiveOptions needs a directory and a work_directory");
+  }
+  std::string key;
+  if (!options.key_file.empty()) {
+    PosixFileSystem files;
+    KEEL_ASSIGN_OR_RETURN(key, backup::ReadKeyFile(&files, options.key_file));
+  }
+  return std::unique_ptr<Archive>(
+      std::make_unique<ArchiveHistory>(client, std::move(options), std::move(key)));
+}
+
+}  // namespace keel::client

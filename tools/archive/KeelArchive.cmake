@@ -1,0 +1,7 @@
+# KeelConfig.cmake includes this file, if it is installed. It defines the target Keel::archive.
+find_library(Keel_LEVELDB leveldb)
+find_library(Keel_ZSTD zstd)
+add_library(Keel::archive STATIC IMPORTED)
+set_target_properties(Keel::archive PROPERTIES
+  IMPORTED_LOCATION "${CMAKE_CURRENT_LIST_DIR}/../../libkeel_archive.a"
+  INTERFACE_LINK_LIBRARIES "Keel::keel;${Keel_LEVELDB};${Keel_ZSTD};OpenSSL::Crypto")

@@ -83,7 +83,7 @@ class FaultyChannel final : public net::Channel {
   void ResumeReads(net::ClientCallId call) override { inner_->ResumeReads(call); }
 
  private:
-  // The ids of lost calls start here, above all ids of the inner channel.
+  // The ids of lost calls have this bit. The inner channel uses the highest bit, but not this one.
   static constexpr uint64_t kLostIds = uint64_t{1} << 62;
 
   struct Copy {
@@ -109,7 +109,7 @@ class FaultyChannel final : public net::Channel {
     const std::unique_ptr<net::CallObserver> inner_;
   };
 
-  static bool IsLost(net::ClientCallId call) { return call.value() >= kLostIds; }
+  static bool IsLost(net::ClientCallId call) { return (call.value() & kLostIds) != 0; }
 
   net::ClientCallId LoseRequest(std::unique_ptr<net::CallObserver> observer) {
     ++counts_->requests_lost;

@@ -125,7 +125,7 @@ def the_whole_api_works_with_healthy_members(cluster):
     Program("client_live_test", "--gtest_brief=1", "--gtest_filter=-Sharding.*:UndoModel.*", env=env).expect_success()
 
 
-@SUITE.case
+@SUITE.case(nodes=1)
 def a_thousand_undos_lose_no_write_that_they_did_not_announce(cluster):
     program = Program("client_live_test", "--gtest_filter=UndoModel.*", env={"KEEL_ENDPOINTS": endpoints(cluster)})
     program.expect_success()

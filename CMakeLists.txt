@@ -11,7 +11,7 @@ include(keel_targets)
 enable_testing()
 
 # The layers, lowest first (docs/architecture.md). A folder joins the build when it exists.
-foreach(folder base api raft wal kv net backup encryption server client tools tests jepsen examples)
+foreach(folder base api raft wal kv net config backup encryption server client tools tests jepsen examples)
   if(EXISTS ${CMAKE_SOURCE_DIR}/${folder}/CMakeLists.txt)
     add_subdirectory(${folder})
   endif()

@@ -15,6 +15,7 @@ LAYERS = {
     "wal": 1,
     "kv": 1,
     "net": 1,
+    "config": 1,
     "backup": 2,
     "server/auth": 2,
     "server/node": 2,
@@ -29,7 +30,7 @@ LAYERS = {
 # Folders outside the layers, each with the complete list of folders that it may include.
 VISITORS = {
     "client": {"base", "api", "net"},
-    "tools": {"base", "api", "net", "client", "wal", "kv", "backup", "encryption", "tools/restore"},
+    "tools": {"base", "api", "net", "config", "client", "wal", "kv", "backup", "encryption", "tools/restore"},
     # A restore creates the data directory of a member with the node's own code, and translates etcd's requests.
     "tools/restore": {"base", "api", "raft", "wal", "kv", "backup", "server/node", "server/api"},
     "jepsen": {"base", "api", "net", "client", "wal", "kv"},
@@ -54,7 +55,7 @@ BANNED_CALLS_IN_CORE = re.compile(
 
 # Only code from server/ up may use logging and flags. Lower layers report by Status and by CHECK.
 BANNED_BELOW_SERVER = ("glog/", "gflags/")
-BELOW_SERVER = ("base", "api", "raft", "wal", "kv", "net", "backup", "encryption", "client")
+BELOW_SERVER = ("base", "api", "raft", "wal", "kv", "net", "config", "backup", "encryption", "client")
 
 INCLUDE = re.compile(r'\s*#\s*include\s*([<"])([^>"]+)[>"]')
 

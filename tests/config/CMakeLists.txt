@@ -1,0 +1,1 @@
+keel_test(config_test SOURCES schema_test.cc DEPS config)

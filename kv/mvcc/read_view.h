@@ -33,6 +33,7 @@ class ReadView {
     uint64_t log_time_ms = 0;
     Revision revision;
     Revision compacted;
+    Revision schemas_changed;
     bool is_loading = false;  // the store is a standby with half of its first copy
     std::shared_ptr<const AuthState> auth;
     std::shared_ptr<const KeyBlocks> blocks;
@@ -46,6 +47,8 @@ class ReadView {
   [[nodiscard]] uint64_t log_time_ms() const { return options_.log_time_ms; }
   [[nodiscard]] Revision revision() const { return options_.revision; }
   [[nodiscard]] Revision compacted() const { return options_.compacted; }
+  // No key under kSchemaPrefix has changed after this revision.
+  [[nodiscard]] Revision schemas_changed() const { return options_.schemas_changed; }
   // Returns the users and permissions of this view. The caller must check them before it reads from
   // the view for a client.
   [[nodiscard]] const AuthState& auth() const { return *options_.auth; }

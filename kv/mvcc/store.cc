@@ -8,6 +8,7 @@
 #include "base/checksum.h"
 #include "base/coding.h"
 #include "base/mutant.h"
+#include "base/schema_prefix.h"
 #include "kv/auth/authorise.h"
 #include "kv/mvcc/lease_applier.h"
 #include "kv/mvcc/operation_applier.h"
@@ -125,6 +126,7 @@ ReadView Store::MakeView() const {
                    .log_time_ms = state_.log_time_ms,
                    .revision = state_.revision,
                    .compacted = state_.compacted,
+                   .schemas_changed = schemas_changed_,
                    .is_loading = standby().has_value() && standby()->is_loading,
                    .auth = auth_,
                    .blocks = blocks_,
@@ -188,6 +190,11 @@ Status Store::Flush() {
   std::vector<std::shared_ptr<const RevisionEvents>> events;
   KEEL_RETURN_IF_ERROR(pending_.Flush(&events));
   blocks_->Update(events, state_);
+  for (const auto& revision : events) {
+    for (const Event& event : revision->events) {
+      if (event.kv.key.starts_with(kSchemaPrefix)) schemas_changed_ = revision->revision;
+    }
+  }
   key_metadata_->Reserve(state_.live_keys);
   Publish();
   if (options_.on_revisions && !events.empty()) options_.on_revisions(events);

@@ -153,6 +153,7 @@ class Store {
   Alarms alarms_;
   std::string membership_;
   Index archived_;
+  Revision schemas_changed_ = state_.revision;  // see ReadView
   PendingWrites pending_;
   Standby standby_;
   ValueCollector collector_{options_.engine, layout_};

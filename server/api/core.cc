@@ -5,6 +5,7 @@
 
 #include "kv/mvcc/validate.h"
 #include "server/api/scan_queue.h"
+#include "server/api/schema_gate.h"
 
 namespace keel::api {
 
@@ -46,7 +47,8 @@ Core::Core(const ServiceOptions& options, const Services::Environment& environme
       slow_requests_({.threshold_ms = options.slow_request_ms, .log = environment.log}),
       tokens_({.clock = environment.clock, .jwt = options.jwt, .ttl_ms = options.token_ttl_ms}),
       rate_limiter_(options.rate_limits),
-      scans_(std::make_unique<ScanQueue>(this, environment.scans)) {
+      scans_(std::make_unique<ScanQueue>(this, environment.scans)),
+      schema_gate_(std::make_unique<SchemaGate>(this)) {
   for (auto& queue : admission_) queue.emplace(options.admission, &transport(), &clock());
 }
 
@@ -84,6 +86,12 @@ ViewPtr Core::CachedView() {
   return cached_view_;
 }
 
+const kv::ReadView& Core::BatchView() {
+  SubmitLater();
+  if (cached_view_ == nullptr) cached_view_ = view();
+  return *cached_view_;
+}
+
 const node::NodeStatus& Core::CachedStatus() const {
   const bool is_in_batch = submit_scheduled_ || draining_;
   if (!is_in_batch || !cached_status_.has_value()) cached_status_ = node().status();
@@ -101,25 +109,44 @@ etcdserverpb::ResponseHeader Core::Header(Revision revision) const {
 }
 
 void Core::Propose(const Caller& caller, Proposal proposal, ProposeDone done) {
-  const kv::Command command{.origin = caller.origin, .operation = std::move(proposal.operation)};
+  kv::Command command{.origin = caller.origin, .operation = std::move(proposal.operation)};
   const kv::KvError bad = kv::ValidateCommand(command, {.txn_ops_max = options_.max_txn_ops});
   if (bad != kv::KvError::kNone) return std::move(done)(StatusOf(bad));
-  node::Node::Request request{.command = kv::EncodeCommand(command),
-                              .essential = proposal.essential};
-  if (request.command.size() > options_.max_request_bytes) {
+  std::string encoded = kv::EncodeCommand(command);
+  if (encoded.size() > options_.max_request_bytes) {
     return std::move(done)(StatusOf(ApiError::kRequestTooLarge));
   }
+  Delivery delivery{.essential = proposal.essential, .trace = proposal.trace};
+  const std::optional<node::WriteCheck> check = schema_gate_->TryPass(command.operation);
+  if (!check.has_value()) {
+    return schema_gate_->CheckAndPropose(std::move(command), delivery, std::move(done));
+  }
+  delivery.check = *check;
+  delivery.returns_to_gate = true;
+  Deliver(std::move(encoded), delivery, std::move(done));
+}
+
+void Core::Deliver(std::string command, const Delivery& delivery, ProposeDone done) {
+  node::Node::Request request{
+      .command = std::move(command), .essential = delivery.essential, .check = delivery.check};
   auto on_outcome = [self = shared_from_this(), done = std::move(done),
-                     trace = proposal.trace](node::ProposalOutcome outcome) mutable {
+                     delivery](node::ProposalOutcome outcome) mutable {
     // The outcome is on the heap because g++ 12 wrongly reports a variant that is moved within a
     // lambda as uninitialised.
     auto boxed = std::make_unique<node::ProposalOutcome>(std::move(outcome));
     // The reference moves back to the transport, so that only one thread writes its count.
     Core& core = *self;
-    core.ToTransport([self = std::move(self), done = std::move(done), trace,
+    core.ToTransport([self = std::move(self), done = std::move(done), delivery,
                       boxed = std::move(boxed)]() mutable {
-      if (trace != nullptr) self->Note(*boxed, trace);
+      if (delivery.trace != nullptr) self->Note(*boxed, delivery.trace);
       if (const auto* dropped = std::get_if<node::Dropped>(boxed.get())) {
+        if (dropped->reason == node::DropReason::kOutOfDate && delivery.returns_to_gate) {
+          std::optional<kv::Command> again = kv::DecodeCommand(dropped->command.view());
+          if (!again.has_value()) return std::move(done)(StatusOf(kv::KvError::kBadCommand));
+          return self->schema_gate_->CheckAndPropose(
+              *std::move(again), {.essential = delivery.essential, .trace = delivery.trace},
+              std::move(done));
+        }
         return std::move(done)(StatusOf(*dropped));
       }
       if (const auto* unknown = std::get_if<node::Unknown>(boxed.get())) {
@@ -323,6 +350,7 @@ void Core::Close() {
   closed_ = true;
   for (auto& queue : admission_) queue->Clear();
   scans_.reset();
+  schema_gate_->Clear();
   Drain();  // drops the waiting tasks, which keep this object alive
 }
 

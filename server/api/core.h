@@ -43,6 +43,7 @@ class OpenStream {
 };
 
 class ScanQueue;
+class SchemaGate;
 
 using ViewPtr = std::shared_ptr<const kv::ReadView>;
 using ProposeDone = OnceCallback<Result<node::Applied>>;
@@ -87,6 +88,18 @@ class Core final : public std::enable_shared_from_this<Core> {
   // Proposes the operation. Calls `done` once, on the transport, now or later: with the result if
   // the operation was applied and not refused, otherwise with the error.
   void Propose(const Caller& caller, Proposal proposal, ProposeDone done);
+  // For the SchemaGate: proposes an encoded command without further checks.
+  struct Delivery {
+    bool essential = false;
+    Trace* trace = nullptr;
+    node::WriteCheck check;
+    // If the check is out of date, the command goes to the gate, and `done` does not hear of it.
+    bool returns_to_gate = false;
+  };
+  void Deliver(std::string command, const Delivery& delivery, ProposeDone done);
+  [[nodiscard]] static bool IsOutOfDate(const Status& status) {
+    return !status.ok() && status == StatusOf(ApiError::kCheckOutOfDate);
+  }
   enum class Where : uint8_t { kTransport, kPool };
   // Passes a view to `done` that contains every write that was acknowledged before the call. `done`
   // runs on the role that `where` names.
@@ -96,6 +109,8 @@ class Core final : public std::enable_shared_from_this<Core> {
   // Returns a view for checking the caller of a request. The requests of one batch share it, so it
   // may be a little older than view(). It has every write that this member has acknowledged.
   [[nodiscard]] ViewPtr CachedView();
+  // The same for a request that joins the batch. The result is valid during the current task.
+  [[nodiscard]] const kv::ReadView& BatchView();
 
   // Checks at the start whether this member has the cluster's data. A new member starts with an
   // empty state and must not serve reads from it. Calls `on_held` on the transport, now or later.
@@ -193,6 +208,7 @@ class Core final : public std::enable_shared_from_this<Core> {
   std::optional<AdmissionQueue> admission_[std::size(kLaneNames)];
   RateLimiter rate_limiter_;
   std::unique_ptr<ScanQueue> scans_;  // null after Close
+  std::unique_ptr<SchemaGate> schema_gate_;
   std::map<std::string, MethodInfo, std::less<>> methods_;
   std::set<OpenStream*> streams_;
   bool watching_leader_ = false;

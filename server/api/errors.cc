@@ -41,6 +41,8 @@ ApiError ErrorOf(node::DropReason reason) {
       return ApiError::kRequestTooLarge;
     case node::DropReason::kSuperseded:
       return ApiError::kLeaderChanged;
+    case node::DropReason::kOutOfDate:
+      return ApiError::kCheckOutOfDate;
     case node::DropReason::kShuttingDown:
       return ApiError::kStopped;
     case node::DropReason::kConfigRefused:

@@ -51,6 +51,7 @@ namespace keel::api {
   X(kWrongDowngradeVersion, kInvalidArgument, "wrong downgrade target version format")          \
   X(kInvalidDowngradeTarget, kInvalidArgument, "invalid downgrade target version")              \
   X(kNoInflightDowngrade, kFailedPrecondition, "no inflight downgrade job")                     \
+  X(kCheckOutOfDate, kAborted, "the schemas may have changed since the write was checked")      \
   X(kBadSession, kInvalidArgument, "invalid session metadata")                                  \
   X(kBadRequest, kInvalidArgument, "malformed request")
 

@@ -48,6 +48,7 @@
 #include "server/node/snapshot_sender.h"
 #include "server/node/transport.h"
 #include "server/node/wal_writer.h"
+#include "server/node/write_fence.h"
 
 namespace keel::node {
 
@@ -118,6 +119,7 @@ class Node final : public TransportSink {
     // limits on pending proposals are 50% higher for it.
     bool essential = false;
     bool local_only = false;
+    WriteCheck check;
   };
   void Propose(Request request, ProposalDone done);
   // Returns a view that contains every write that any member acknowledged before the call.
@@ -315,6 +317,7 @@ class Node final : public TransportSink {
   CompactionLoop compaction_;
   MaintenanceLoop maintenance_;
   PendingProposals pending_;
+  WriteFence fence_;
   LinearizableReads reads_;
   SnapshotSender sender_;
   SnapshotReceiver receiver_;

@@ -21,7 +21,8 @@ void Node::TakeProposal(QueuedRequest queued) {
   pending_.Add({.command = Payload::Of(std::move(queued.request.command)),
                 .essential = queued.request.essential,
                 .local_only = queued.request.local_only,
-                .done = std::move(queued.done)},
+                .done = std::move(queued.done),
+                .check = queued.request.check},
                NowMs());
   if (core_->role() == raft::Role::kLeader && IsBatching()) return ContinueBatching();
   ScheduleStep();
@@ -74,12 +75,17 @@ void Node::ProposeLocally() {
   batch.sequences.reserve(taken.size());
   propose.payloads.reserve(taken.size());
   for (const PendingProposals::Submitted& proposal : taken) {
+    if (!fence_.Admit(proposal.check)) {
+      pending_.OnOutOfDate(proposal.sequence);
+      continue;
+    }
     batch.sequences.push_back(proposal.sequence);
     propose.payloads.push_back(
         Payload::Of(EncodeEnvelope({.id = {core_->id(), boot_, proposal.sequence},
                                     .stamped_ms = stamped_ms,
                                     .command = proposal.command.view()})));
   }
+  if (batch.sequences.empty()) return;
   batches_.emplace(next_batch_++, std::move(batch));
   inputs_.push_back({raft::Instant(NowMs()), std::move(propose)});
 }
@@ -91,7 +97,7 @@ void Node::ForwardTo(NodeId leader) {
     if (taken.empty()) return;
     Forward forward{.boot = boot_};
     for (PendingProposals::Submitted& proposal : taken) {
-      forward.items.push_back({proposal.sequence, std::move(proposal.command)});
+      forward.items.push_back({proposal.sequence, std::move(proposal.command), proposal.check});
     }
     environment_.transport->Send(leader, Lane::kBulk, std::move(forward));
   }
@@ -106,14 +112,22 @@ void Node::OnForward(NodeId from, const Forward& forward) {
   const uint64_t stamped_ms = StampMs();
   Batch batch{.from = from, .boot = forward.boot};
   raft::Propose propose{.batch = next_batch_};
+  ForwardReply out_of_date{.boot = forward.boot};
   for (const Forward::Item& item : forward.items) {
     if (item.sequence <= last_forward.sequence && !KEEL_MUTANT(kForwardAcceptedTwice58)) continue;
     last_forward.sequence = item.sequence;
+    if (!fence_.Admit(item.check)) {
+      out_of_date.items.push_back({.sequence = item.sequence, .is_out_of_date = true});
+      continue;
+    }
     batch.sequences.push_back(item.sequence);
     propose.payloads.push_back(
         Payload::Of(EncodeEnvelope({.id = {from, forward.boot, item.sequence},
                                     .stamped_ms = stamped_ms,
                                     .command = item.command.view()})));
+  }
+  if (!out_of_date.items.empty()) {
+    environment_.transport->Send(from, Lane::kBulk, std::move(out_of_date));
   }
   if (batch.sequences.empty()) return;
   batches_.emplace(next_batch_++, std::move(batch));
@@ -159,6 +173,10 @@ void Node::OnForwardReply(NodeId /*from*/, const ForwardReply& reply) {
   for (const ForwardReply::Item& item : reply.items) {
     if (!item.index.IsNone()) {
       pending_.OnAppended(item.sequence, {item.index, reply.term});
+      continue;
+    }
+    if (item.is_out_of_date) {
+      pending_.OnOutOfDate(item.sequence);
       continue;
     }
     pending_.Refused(item.sequence, item.refusal, NowMs());

@@ -42,6 +42,7 @@ void Node::Step() {
   stepping_.swap(inputs_);
   if (environment_.on_inputs) environment_.on_inputs(*core_, stepping_);
   core_->Step(stepping_, out_);
+  fence_.OnStep(core_->log().last().index, core_->role() == raft::Role::kLeader);
   if (environment_.on_step) environment_.on_step(*core_, out_);
   // The step may have committed the entries for which a batch of proposals waits; then submit the
   // batch. That step is posted before the messages are sent, so that the new commit index and the

@@ -16,6 +16,8 @@ std::string_view ToString(DropReason reason) {
       return "shutting down";
     case DropReason::kConfigRefused:
       return "config refused";
+    case DropReason::kOutOfDate:
+      return "out of date";
   }
   return "?";
 }

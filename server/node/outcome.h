@@ -11,6 +11,7 @@
 
 #include "base/ids.h"
 #include "base/once_callback.h"
+#include "base/payload.h"
 #include "kv/mvcc/outcome.h"
 #include "raft/io.h"
 
@@ -38,6 +39,7 @@ enum class DropReason : uint8_t {
   kSuperseded,     // an entry of another leader replaced it in the log
   kShuttingDown,   // this node is shutting down and had not submitted it
   kConfigRefused,  // the membership change is not allowed; Dropped::config gives the reason
+  kOutOfDate,      // the leader's WriteFence has refused it
 };
 [[nodiscard]] std::string_view ToString(DropReason reason);
 
@@ -45,6 +47,7 @@ struct Dropped {
   DropReason reason = DropReason::kNoLeader;
   raft::ConfigRefusal config = raft::ConfigRefusal::kNone;
   ProposalTimes times;
+  Payload command;  // for kOutOfDate, so that the proposer need not keep a copy
 };
 
 enum class UnknownReason : uint8_t {

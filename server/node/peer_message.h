@@ -15,6 +15,7 @@
 #include "raft/io.h"
 #include "raft/message.h"
 #include "server/node/outcome.h"
+#include "server/node/write_fence.h"
 
 namespace keel::node {
 
@@ -31,6 +32,7 @@ struct Forward {
   struct Item {
     uint64_t sequence = 0;
     Payload command;
+    WriteCheck check;
 
     friend bool operator==(const Item&, const Item&) = default;
   };
@@ -47,6 +49,7 @@ struct ForwardReply {
     uint64_t sequence = 0;
     Index index;  // none: refused
     raft::ProposalRefusal refusal = raft::ProposalRefusal::kNone;
+    bool is_out_of_date = false;  // refused by the WriteFence
 
     friend bool operator==(const Item&, const Item&) = default;
   };

@@ -27,6 +27,7 @@ void PendingProposals::Add(Proposal proposal, uint64_t now_ms) {
   size_bytes_ += cost;
   Hold({.command = std::move(proposal.command),
         .done = std::move(proposal.done),
+        .check = proposal.check,
         .local_only = proposal.local_only,
         .added_ms = now_ms});
 }
@@ -67,7 +68,7 @@ std::vector<PendingProposals::Submitted> PendingProposals::Take(const Leader& le
     entry.deadline_ms = now_ms + options_.proposal_timeout_ms;
     entry.why = UnknownReason::kTimedOut;
     deadlines_[entry.deadline_ms].push_back(found->first);
-    taken.push_back({found->first, entry.command});
+    taken.push_back({found->first, entry.command, entry.check});
   }
   return taken;
 }
@@ -104,6 +105,13 @@ void PendingProposals::Refused(uint64_t sequence, raft::ProposalRefusal refusal,
     case raft::ProposalRefusal::kApplyBacklog:
       return Finish(found, Dropped{DropReason::kOverloaded});
   }
+}
+
+void PendingProposals::OnOutOfDate(uint64_t sequence) {
+  const auto found = entries_.find(sequence);
+  if (found == entries_.end() || found->second.stage != Stage::kProposed) return;
+  --failed_count_;  // the proposer tries again, so no client sees a failure
+  Finish(found, Dropped{.reason = DropReason::kOutOfDate, .command = found->second.command});
 }
 
 void PendingProposals::Finish(Entries::iterator found, ProposalOutcome outcome) {

@@ -31,6 +31,7 @@
 #include "raft/types.h"
 #include "server/node/envelope.h"
 #include "server/node/outcome.h"
+#include "server/node/write_fence.h"
 
 namespace keel::node {
 
@@ -52,6 +53,7 @@ class PendingProposals {
     bool essential = false;
     bool local_only = false;  // never forwarded: dropped if this node does not lead
     ProposalDone done;
+    WriteCheck check;
   };
   // Holds the proposal, or drops it if a limit is reached.
   void Add(Proposal proposal, uint64_t now_ms);
@@ -65,6 +67,7 @@ class PendingProposals {
   struct Submitted {
     uint64_t sequence = 0;
     Payload command;
+    WriteCheck check;
   };
   [[nodiscard]] std::vector<Submitted> Take(const Leader& leader, size_t size_bytes_max,
                                             uint64_t now_ms);
@@ -74,6 +77,7 @@ class PendingProposals {
   // Called with the replies of the leader.
   void OnAppended(uint64_t sequence, const raft::Position& position);
   void Refused(uint64_t sequence, raft::ProposalRefusal refusal, uint64_t now_ms);
+  void OnOutOfDate(uint64_t sequence);
 
   // OnApplied() ends the proposal whose entry was applied. OnAppliedThrough() must be called after
   // it with the last applied entry. It ends the proposals whose index another entry has taken, and
@@ -102,6 +106,7 @@ class PendingProposals {
   struct Entry {
     Payload command;
     ProposalDone done;
+    WriteCheck check;
     bool local_only = false;
     Stage stage = Stage::kHeld;
     uint64_t added_ms = 0;

@@ -111,6 +111,8 @@ void Write(const Forward& m, peer::Frame* frame) {
     peer::Forward::Item* added = to->add_items();
     added->set_sequence(item.sequence);
     added->set_command(item.command.view().data(), item.command.size());
+    added->set_check_kind(static_cast<uint32_t>(item.check.kind));
+    added->set_check_applied(item.check.applied.value());
   }
 }
 
@@ -123,6 +125,7 @@ void Write(const ForwardReply& m, peer::Frame* frame) {
     added->set_sequence(item.sequence);
     added->set_index(item.index.value());
     added->set_refusal(static_cast<uint32_t>(item.refusal));
+    added->set_is_out_of_date(item.is_out_of_date);
   }
 }
 

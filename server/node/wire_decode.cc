@@ -1,4 +1,5 @@
 // Decodes messages from other members. The bytes are untrusted.
+#include <algorithm>
 #include <climits>
 #include <string_view>
 #include <utility>
@@ -150,7 +151,12 @@ std::optional<PeerMessage> Message(peer::CoreMessage* core) {
 std::optional<PeerMessage> Message(peer::Forward* from) {
   Forward to{.boot = raft::BootId(from->boot())};
   for (peer::Forward::Item& item : *from->mutable_items()) {
-    to.items.push_back({.sequence = item.sequence(), .command = Take(item.mutable_command())});
+    // A kind of a later version counts as the strictest one.
+    const auto kind = std::min(item.check_kind(), static_cast<uint32_t>(WriteCheck::Kind::kSchema));
+    to.items.push_back(
+        {.sequence = item.sequence(),
+         .command = Take(item.mutable_command()),
+         .check = {static_cast<WriteCheck::Kind>(kind), Index(item.check_applied())}});
   }
   return to;
 }
@@ -163,7 +169,8 @@ std::optional<PeerMessage> Message(peer::ForwardReply* from) {
     }
     to.items.push_back({.sequence = item.sequence(),
                         .index = Index(item.index()),
-                        .refusal = static_cast<raft::ProposalRefusal>(item.refusal())});
+                        .refusal = static_cast<raft::ProposalRefusal>(item.refusal()),
+                        .is_out_of_date = item.is_out_of_date()});
   }
   return to;
 }

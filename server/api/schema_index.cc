@@ -1,0 +1,334 @@
+#include "server/api/schema_index.h"
+
+#include <algorithm>
+#include <iterator>
+#include <utility>
+#include <variant>
+
+#include "base/schema_prefix.h"
+#include "kv/mvcc/txn.h"
+#include "server/api/errors.h"
+
+namespace keel::api {
+
+namespace {
+
+using KeyAccessKind = kv::AuthState::Access;
+using SchemaScope = config::SchemaTarget::Scope;
+
+constexpr size_t kSchemasMax = 1'000;
+// At this limit the index forgets all compiled schemas.
+constexpr size_t kCompiledSchemasMax = 128;
+// A transaction with more possible results for one tree is refused.
+constexpr size_t kTreeOutcomesMax = 16;
+
+// Returns whether `test` is true for a put or a delete in any branch of an operation.
+template <class Variant, class Test>
+bool AnyWrite(const Variant& operation, const Test& test);
+
+template <class Test>
+bool AnyWrite(const kv::TxnOp& txn, const Test& test) {
+  const auto within = [&](const kv::RequestOp& op) { return AnyWrite(op, test); };
+  return std::any_of(txn.success.begin(), txn.success.end(), within) ||
+         std::any_of(txn.failure.begin(), txn.failure.end(), within);
+}
+
+const kv::TxnOp* TxnIn(const kv::Operation& operation) {
+  return std::get_if<kv::TxnOp>(&operation);
+}
+const kv::TxnOp* TxnIn(const kv::RequestOp& op) {
+  const auto* nested = std::get_if<kv::NestedTxn>(&op);
+  return nested == nullptr ? nullptr : &nested->txn.front();
+}
+
+// `test` takes a put and the range of a delete; one of them is null.
+template <class Variant, class Test>
+bool AnyWrite(const Variant& operation, const Test& test) {
+  if (const auto* put = std::get_if<kv::PutOp>(&operation)) return test(put, nullptr);
+  if (const auto* op = std::get_if<kv::DeleteRangeOp>(&operation)) return test(nullptr, &op->keys);
+  const kv::TxnOp* txn = TxnIn(operation);
+  return txn != nullptr && AnyWrite(*txn, test);
+}
+
+bool Overlaps(const kv::KeyRange& a, const kv::KeyRange& b) {
+  return a.Contains(b.begin) || b.Contains(a.begin);
+}
+
+template <class Operation>
+bool WritesInto(const Operation& operation, const kv::KeyRange& keys) {
+  return AnyWrite(operation, [&](const kv::PutOp* put, const kv::KeyRange* deleted) {
+    return put != nullptr ? keys.Contains(put->key) : Overlaps(*deleted, keys);
+  });
+}
+
+// Returns the first failure of `check` for the puts that write a key of the range.
+template <class CheckPut>
+Status CheckPuts(const kv::Operation& operation, const kv::KeyRange& keys, const CheckPut& check) {
+  Status status;
+  AnyWrite(operation, [&](const kv::PutOp* put, const kv::KeyRange* /*deleted*/) {
+    if (put != nullptr && keys.Contains(put->key)) status = check(*put);
+    return !status.ok();
+  });
+  return status;
+}
+
+Status AsViolation(const Status& status) {
+  return status.WithContext("etcdserver: schema violation");
+}
+
+Status RefuseLease(const kv::PutOp& put) {
+  return put.lease.IsNone() ? Status() : config::LeaseNotAllowed(put.key);
+}
+
+Status CheckNewSchema(const kv::PutOp& put, config::Budget* budget) {
+  KEEL_RETURN_IF_ERROR(RefuseLease(put));
+  if (put.ignore_value) return {};
+  KEEL_RETURN_IF_ERROR(config::SchemaTarget::FromKey(put.key).status());
+  return config::Schema::Compile(put.value, budget).status();
+}
+
+// Finds the contents that a tree may have after an operation.
+class TreeOutcomes {
+ public:
+  // The puts and deletes of one path through a transaction.
+  using Write = std::variant<const kv::PutOp*, const kv::KeyRange*>;
+  using Paths = std::vector<std::vector<Write>>;
+
+  // `stored` has all keys of the tree, in order.
+  TreeOutcomes(std::string prefix, std::vector<kv::KeyValue> stored)
+      : prefix_(std::move(prefix)), keys_(kv::PrefixRange(prefix_)), stored_(std::move(stored)) {}
+
+  // Extends each path by the operation. Returns false if there are too many.
+  template <class Variant>
+  bool Follow(const Variant& operation, Paths* paths) const {
+    if (!WritesInto(operation, keys_)) return true;
+    if (const kv::TxnOp* txn = TxnIn(operation)) return FollowTxn(*txn, paths);
+    const auto* put = std::get_if<kv::PutOp>(&operation);
+    for (std::vector<Write>& path : *paths) {
+      path.push_back(put ? Write(put) : Write(&std::get<kv::DeleteRangeOp>(operation).keys));
+    }
+    return true;
+  }
+
+  // A path never puts a key that it deletes, so the order of its writes does not matter.
+  [[nodiscard]] config::Keys Apply(const std::vector<Write>& path) const {
+    std::vector<int> ranges_begun(stored_.size() + 1);
+    config::Keys keys;
+    for (const Write& write : path) {
+      if (const auto* deleted = std::get_if<const kv::KeyRange*>(&write)) {
+        const auto [begin, end] = Find(**deleted);
+        ++ranges_begun[begin];
+        --ranges_begun[end];
+      } else if (const kv::PutOp& put = *std::get<const kv::PutOp*>(write); !put.ignore_value) {
+        keys.emplace(put.key.substr(prefix_.size()), put.value);
+      }
+    }
+    int open_ranges = 0;
+    for (size_t i = 0; i < stored_.size(); ++i) {
+      open_ranges += ranges_begun[i];
+      if (open_ranges == 0) keys.emplace(stored_[i].key.substr(prefix_.size()), stored_[i].value);
+    }
+    return keys;
+  }
+
+ private:
+  // Returns the positions in stored_ at which the range begins and ends.
+  [[nodiscard]] std::pair<size_t, size_t> Find(const kv::KeyRange& range) const {
+    const auto begin = std::partition_point(stored_.begin(), stored_.end(),
+                                            [&](const auto& kv) { return kv.key < range.begin; });
+    const auto end = std::partition_point(begin, stored_.end(),
+                                          [&](const auto& kv) { return range.Contains(kv.key); });
+    return {begin - stored_.begin(), end - stored_.begin()};
+  }
+
+  // The fence keeps the tree from changing, so compares of its single keys have a known result.
+  // Any other compare may have either.
+  bool FollowTxn(const kv::TxnOp& txn, Paths* paths) const {
+    bool may_succeed = true;
+    bool may_fail = false;
+    for (const kv::Compare& compare : txn.compares) {
+      if (!compare.keys.IsSingle() || !keys_.Contains(compare.keys.begin)) {
+        may_fail = true;
+        continue;
+      }
+      const auto [begin, end] = Find(compare.keys);
+      may_succeed &=
+          begin == end ? kv::MatchesMissingKey(compare) : kv::Holds(compare, stored_[begin]);
+    }
+    const auto follow = [this](const std::vector<kv::RequestOp>& ops, Paths* extended) {
+      return std::all_of(ops.begin(), ops.end(),
+                         [&](const auto& op) { return Follow(op, extended); });
+    };
+    if (!may_succeed || !may_fail) return follow(may_succeed ? txn.success : txn.failure, paths);
+    Paths failed = *paths;
+    if (!follow(txn.success, paths) || !follow(txn.failure, &failed)) return false;
+    paths->insert(paths->end(), failed.begin(), failed.end());
+    return paths->size() <= kTreeOutcomesMax;
+  }
+
+  const std::string prefix_;
+  const kv::KeyRange keys_;
+  const std::vector<kv::KeyValue> stored_;
+};
+
+Status CheckTreeWrite(const kv::ReadView& view, const kv::Command& command,
+                      const config::PrefixSchema& schema, config::Budget* budget) {
+  const std::string& prefix = schema.target.prefix;
+  const kv::KeyRange keys = kv::PrefixRange(prefix);
+  // The result of the check says something about all keys of the tree.
+  if (view.auth().CheckKeys(command.origin, keys, KeyAccessKind::kRead) != kv::KvError::kNone) {
+    return PermissionDenied("etcdserver: permission denied: " + config::QuoteName(prefix) +
+                            " has a schema for the whole tree, so its writers need permission to "
+                            "read all of it");
+  }
+  KEEL_RETURN_IF_ERROR(AsViolation(CheckPuts(command.operation, keys, RefuseLease)));
+  const auto* remove = std::get_if<kv::DeleteRangeOp>(&command.operation);
+  if (remove != nullptr && remove->keys == keys) return {};  // even if the tree is too large
+  Result<kv::RangeResult> stored =
+      view.Range({.keys = keys,
+                  .limit = config::kTreeKeysMax,
+                  .bytes_max = config::kTreeBytesMax + config::kTreeKeysMax * prefix.size()});
+  if (!stored.ok()) return ReadFailure(stored.status());
+  if (stored->more || stored->error == kv::KvError::kAnswerTooLarge) {
+    return AsViolation(config::TreeTooLarge(prefix));
+  }
+  KEEL_RETURN_IF_ERROR(StatusOf(stored->error));
+  const TreeOutcomes outcomes(prefix, std::move(stored->kvs));
+  TreeOutcomes::Paths paths(1);
+  if (!outcomes.Follow(command.operation, &paths)) {
+    return AsViolation(InvalidArgument("the transaction has more than " +
+                                       std::to_string(kTreeOutcomesMax) + " possible results for " +
+                                       config::QuoteName(prefix) + ": use fewer branches"));
+  }
+  for (const auto& path : paths) {
+    if (path.empty()) continue;
+    KEEL_RETURN_IF_ERROR(AsViolation(schema.CheckTree(outcomes.Apply(path), budget)));
+  }
+  return {};
+}
+
+// Apply decides about permissions. This check only keeps strangers from probing a schema.
+Status CheckMayWrite(const kv::AuthState& auth, const kv::Command& command) {
+  kv::KvError refused = kv::KvError::kNone;
+  AnyWrite(command.operation, [&](const kv::PutOp* put, const kv::KeyRange* deleted) {
+    refused = auth.CheckKeys(command.origin, put ? kv::KeyRange{.begin = put->key} : *deleted,
+                             KeyAccessKind::kWrite);
+    return refused != kv::KvError::kNone;
+  });
+  return StatusOf(refused);
+}
+
+}  // namespace
+
+Result<std::shared_ptr<const SchemaIndex>> SchemaIndex::Load(const kv::ReadView& view) {
+  const kv::KeyRange schemas = kv::PrefixRange(kSchemaPrefix);
+  const Result<kv::RangeResult> found = view.Range({.keys = schemas, .keys_only = true});
+  if (!found.ok()) return ReadFailure(found.status());
+  // The index of a loading standby would be incomplete, and a standby takes no writes anyway.
+  if (found->error == kv::KvError::kStandbyIsLoading) return StatusOf(kv::KvError::kStandby);
+  KEEL_RETURN_IF_ERROR(StatusOf(found->error));
+  const auto index = std::make_shared<SchemaIndex>();
+  index->changed_ = view.schemas_changed();
+  if (!found->kvs.empty()) index->trees_and_schemas_.push_back(schemas);
+  std::vector<std::string> prefixes = {std::string(kSchemaPrefix)};
+  for (const kv::KeyValue& kv : found->kvs) {
+    const Result<config::SchemaTarget> target = config::SchemaTarget::FromKey(kv.key);
+    if (!target.ok()) continue;
+    const kv::KeyRange keys = kv::PrefixRange(target->prefix);
+    if (target->scope == SchemaScope::kTree) index->trees_and_schemas_.push_back(keys);
+    index->entries_.push_back({.target = *target, .keys = keys, .mod = kv.mod});
+    prefixes.push_back(target->prefix);
+  }
+  std::sort(prefixes.begin(), prefixes.end());
+  for (std::string& prefix : prefixes) {
+    const bool is_inner = !index->roots_.empty() && prefix.starts_with(index->roots_.back());
+    if (!is_inner) index->roots_.push_back(std::move(prefix));
+  }
+  return index;
+}
+
+bool SchemaIndex::MayAffect(std::string_view key) const {
+  const auto after = std::upper_bound(roots_.begin(), roots_.end(), key);
+  return after != roots_.begin() && key.starts_with(*std::prev(after));
+}
+
+bool SchemaIndex::MayAffect(const kv::KeyRange& deleted) const {
+  if (deleted.IsSingle() && !MayAffect(deleted.begin)) return false;
+  return std::any_of(trees_and_schemas_.begin(), trees_and_schemas_.end(),
+                     [&](const kv::KeyRange& keys) { return Overlaps(deleted, keys); });
+}
+
+bool SchemaIndex::MayAffect(const kv::Operation& operation) const {
+  return AnyWrite(operation, [this](const kv::PutOp* put, const kv::KeyRange* deleted) {
+    return put != nullptr ? MayAffect(std::string_view(put->key)) : MayAffect(*deleted);
+  });
+}
+
+node::WriteCheck::Kind SchemaIndex::Classify(const kv::Operation& operation) const {
+  using Kind = node::WriteCheck::Kind;
+  if (!MayAffect(operation)) return Kind::kPlain;
+  if (WritesInto(operation, kv::PrefixRange(kSchemaPrefix))) return Kind::kSchema;
+  const auto is_written = [&](const kv::KeyRange& keys) { return WritesInto(operation, keys); };
+  return std::ranges::any_of(trees_and_schemas_, is_written) ? Kind::kTree : Kind::kPlain;
+}
+
+Result<SchemaIndex::Compiled> SchemaIndex::Compile(const kv::ReadView& view,
+                                                   const Entry& entry) const {
+  const std::lock_guard lock(mutex_);
+  if (const auto found = compiled_.find(&entry); found != compiled_.end()) return found->second;
+  const auto stored = view.Get(entry.target.Key(), view.revision());
+  if (!stored.ok()) return ReadFailure(stored.status());
+  KEEL_CHECK(stored->has_value()) << "the view lacks a schema of its index";
+  config::Budget budget;
+  Result<config::Schema> schema = config::Schema::Compile((*stored)->value, &budget);
+  // A member of another version has accepted it, or it was copied from another cluster.
+  if (!schema.ok()) {
+    return FailedPrecondition("etcdserver: this member cannot use the schema for " +
+                              config::QuoteName(entry.target.prefix) +
+                              "; replace or remove it: " + std::string(schema.status().message()));
+  }
+  if (compiled_.size() == kCompiledSchemasMax) compiled_.clear();
+  return compiled_[&entry] = std::make_shared<const config::PrefixSchema>(
+             config::PrefixSchema{.target = entry.target, .schema = *std::move(schema)});
+}
+
+Status SchemaIndex::CheckEntry(const kv::ReadView& view, const kv::Command& command,
+                               const Entry& entry, config::Budget* budget) const {
+  KEEL_ASSIGN_OR_RETURN(const Compiled schema, Compile(view, entry));
+  if (entry.target.scope == SchemaScope::kTree)
+    return CheckTreeWrite(view, command, *schema, budget);
+  return AsViolation(CheckPuts(command.operation, entry.keys, [&](const kv::PutOp& put) {
+    return put.ignore_value ? Status() : schema->CheckValue({put.key, put.value}, budget);
+  }));
+}
+
+Result<std::vector<kv::Compare>> SchemaIndex::Check(const kv::ReadView& view,
+                                                    const kv::Command& command) const {
+  std::vector<kv::Compare> compares;
+  if (!MayAffect(command.operation)) return compares;
+  KEEL_RETURN_IF_ERROR(CheckMayWrite(view.auth(), command));
+  config::Budget budget;
+  size_t count = entries_.size();
+  const Status new_schemas =
+      CheckPuts(command.operation, kv::PrefixRange(kSchemaPrefix), [&](const kv::PutOp& put) {
+        const auto is_replaced = [&](const Entry& entry) { return entry.target.Key() == put.key; };
+        if (std::ranges::none_of(entries_, is_replaced) && ++count > kSchemasMax) {
+          return InvalidArgument("a cluster can have at most " + std::to_string(kSchemasMax));
+        }
+        return CheckNewSchema(put, &budget);
+      });
+  KEEL_RETURN_IF_ERROR(new_schemas.WithContext(config::kInvalidSchema).WithContext("etcdserver"));
+  for (const Entry& entry : entries_) {
+    if (!WritesInto(command.operation, entry.keys)) continue;
+    KEEL_RETURN_IF_ERROR(CheckEntry(view, command, entry, &budget));
+    // Apply would refuse a compare of a key that the user may not read.
+    kv::KeyRange key{.begin = entry.target.Key()};
+    if (view.auth().CheckKeys(command.origin, key, KeyAccessKind::kRead) != kv::KvError::kNone)
+      continue;
+    compares.push_back(
+        {.keys = std::move(key), .target = kv::CompareTarget::kMod, .number = entry.mod.value()});
+  }
+  return compares;
+}
+
+}  // namespace keel::api

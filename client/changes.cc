@@ -52,8 +52,9 @@ Txn SquareTxn(std::span<const Change> changes, OnConflict on_conflict) {
   for (size_t begin = 0; begin < changes.size(); begin += side) {
     Txn row;
     for (const Change& change : changes.subspan(begin, std::min(side, changes.size() - begin))) {
-      row.Then(on_conflict == OnConflict::kSkip ? Txn::Step(GuardedTxn({&change, 1}))
-                                                : WriteStep(change, /*previous=*/true));
+      row.Then(on_conflict == OnConflict::kSkip
+                   ? Txn::Step(GuardedTxn({&change, 1}))
+                   : WriteStep(change, /*previous=*/on_conflict == OnConflict::kOverwrite));
     }
     square.Then(std::move(row));
   }
@@ -92,14 +93,18 @@ size_t CountFitting(std::span<const Change> changes, size_t count_max, OnConflic
   return count;
 }
 
+bool MayHaveRun(const Status& status) {
+  return IsOutcomeUnknown(status) || status.code() == Code::kCancelled;
+}
+
+Status ConflictError() { return Aborted("another client has changed keys since they were read"); }
+
 Status WriteOneTxn(const Kv& kv, std::span<const Change> changes, OnConflict on_conflict,
                    WriteReport* report) {
   const bool stops = on_conflict == OnConflict::kStop;
   Result<TxnResult> result =
       kv.Commit(stops ? GuardedTxn(changes) : SquareTxn(changes, on_conflict));
-  if (IsOutcomeUnknown(result.status()) || result.status().code() == Code::kCancelled) {
-    report->unknown.assign(changes.begin(), changes.end());
-  }
+  if (MayHaveRun(result.status())) report->unknown.assign(changes.begin(), changes.end());
   KEEL_RETURN_IF_ERROR(result.status());
   std::vector<TxnResult::Answer*> answers;
   CollectAnswers(&*result, &answers);
@@ -121,8 +126,7 @@ Status WriteOneTxn(const Kv& kv, std::span<const Change> changes, OnConflict on_
     }
   }
   if (report->written.size() > written_before) report->revisions.push_back(result->header.revision);
-  return result->succeeded ? Status()
-                           : Aborted("another client has changed keys since they were read");
+  return result->succeeded ? Status() : ConflictError();
 }
 
 }  // namespace
@@ -165,6 +169,32 @@ WriteReport WriteChanges(const Kv& kv, std::span<const Change> changes,
       report.status = std::move(status);
       finished += count;
     }
+  }
+  return report;
+}
+
+WriteReport WriteAtOnce(const Kv& kv, std::span<const Change> changes,
+                        const AtOnceOptions& options) {
+  WriteReport report;
+  if (changes.empty()) return report;
+  if (changes.size() <= kFlatChangesMax && !options.only_checks) {
+    report.status = WriteOneTxn(kv, changes, OnConflict::kStop, &report);
+    if (!IsTooLarge(report.status) || !report.unknown.empty()) return report;
+  }
+  // No revision is below zero, so that compare never holds.
+  const Revision limit = options.only_checks ? Revision() : options.read_at.Next();
+  const KeyRange keys{.begin = changes.front().key, .end = changes.back().key + '\0'};
+  const Result<TxnResult> result =
+      kv.Commit(SquareTxn(changes, OnConflict::kStop).If(ModRevisionOf(keys) < limit));
+  report.status = result.status();
+  if (options.only_checks) return report;
+  if (!result.ok()) {
+    if (MayHaveRun(result.status())) report.unknown.assign(changes.begin(), changes.end());
+  } else if (result->succeeded) {
+    report.written.assign(changes.begin(), changes.end());
+    report.revisions.push_back(result->header.revision);
+  } else {
+    report.status = ConflictError();
   }
   return report;
 }

@@ -5,6 +5,7 @@
 #include "client/changes.h"          // IWYU pragma: export
 #include "client/client.h"           // IWYU pragma: export
 #include "client/cluster.h"          // IWYU pragma: export
+#include "client/config_snapshot.h"  // IWYU pragma: export
 #include "client/election.h"         // IWYU pragma: export
 #include "client/history.h"          // IWYU pragma: export
 #include "client/kv.h"               // IWYU pragma: export

@@ -55,6 +55,8 @@ COMMANDS = {
     "shard add": (f"orders/ {NOBODY}", ()), "shard list": ("orders/", ()),
     "history": ("key", ()), "diff": ("key --from=1", ()), "undo": ("--prefix=key --to-revision=1", ()),
     "demo": ("surplus", ()),  # demo_suite.py runs it without an argument
+    "apply": ("-f {folder}/keys.jsonl --format=json", ()), "render": ("--env=app/ --exec=true", ()),
+    "schema set": ("app/ {folder}/keys.jsonl", ()), "schema show": ("app/", ()), "schema list": ("", ()), "schema remove": ("app/", ()),
     "version": ("", (OFFLINE, ALONE)), "completion": ("bash", (OFFLINE, ALONE)), "man": ("", (OFFLINE, ALONE)),
 }
 

@@ -1,6 +1,10 @@
-// Runs another program for the user: an editor, or the command given to `watch` or `lock`.
+// Runs another program for the user: an editor, or the command given to `watch`, `lock` or
+// `render`.
 #pragma once
 
+#include <sys/types.h>
+
+#include <cstdint>
 #include <string>
 #include <vector>
 
@@ -12,5 +16,13 @@ namespace keel::ctl {
 // The program inherits the standard streams and the environment, plus `variables` (NAME=VALUE).
 [[nodiscard]] Result<int> RunProgram(const std::vector<std::string>& words,
                                      const std::vector<std::string>& variables);
+
+enum class ProgramSession : uint8_t { kShared, kOwn };
+// Starts the program like RunProgram, but does not wait for it.
+[[nodiscard]] Result<pid_t> StartProgram(const std::vector<std::string>& words,
+                                         const std::vector<std::string>& variables,
+                                         ProgramSession session);
+// Converts the status from waitpid to an exit code as RunProgram does.
+[[nodiscard]] int ExitCodeOfStatus(int status);
 
 }  // namespace keel::ctl

@@ -4,6 +4,7 @@
 #include "tools/keelctl/command/archive_flags.h"
 #include "tools/keelctl/command/backup_flags.h"
 #include "tools/keelctl/command/command.h"
+#include "tools/keelctl/command/config_flags.h"
 #include "tools/keelctl/command/history_flags.h"
 #include "tools/keelctl/command/standby_flags.h"
 #include "tools/keelctl/commands/all.h"
@@ -244,6 +245,16 @@ constexpr auto kCommands = std::to_array<Command>({
      "Brings back the old contents of keys, after a preview", kUndoDetails, kUndoFlags, RunUndo},
     {"compaction", "[options] <revision>", "Compacts the history before a revision", "",
      kCompactionFlags, RunCompaction},
+    {"apply", "-f <file or directory> [options]",
+     "Makes keys match YAML, JSON, TOML or properties files", kApplyDetails, kApplyFlags, RunApply},
+    {"render", "[options] <template>[:<destination>]... [-- program]",
+     "Keeps files and a program's environment in step with keys", kRenderDetails, kRenderFlags,
+     RunRender},
+    {"schema set", "[options] <prefix> <file>", "Sets the JSON Schema of a prefix",
+     kSchemaSetDetails, kSchemaSetFlags, RunSchemaSet},
+    {"schema show", "<prefix>", "Prints the schema of a prefix", "", {}, RunSchemaShow},
+    {"schema list", "", "Lists the prefixes that have schemas", "", {}, RunSchemaList},
+    {"schema remove", "<prefix>", "Removes the schema of a prefix", "", {}, RunSchemaRemove},
     {"lease grant",
      "<ttl>",
      "Creates a lease with a time to live in seconds",
@@ -399,6 +410,7 @@ constexpr auto kCommands = std::to_array<Command>({
 });
 
 constexpr auto kGroups = std::to_array<Group>({
+    {"schema", "JSON Schemas, which keep broken config out of a prefix"},
     {"lease", "Lease related commands"},
     {"member", "Membership related commands"},
     {"endpoint", "Endpoint related commands"},
@@ -415,10 +427,12 @@ constexpr auto kGroups = std::to_array<Group>({
 
 // Fills in the flags of put, get and del, which txn uses too.
 std::vector<Command> Complete() {
+  static std::vector<Flag> get_flags(GetFlags().begin(), GetFlags().end());
+  get_flags.insert(get_flags.end(), kGetTreeFlags.begin(), kGetTreeFlags.end());
   std::vector<Command> commands(kCommands.begin(), kCommands.end());
   for (Command& command : commands) {
     if (command.run == RunPut) command.flags = PutFlags();
-    if (command.run == RunGet) command.flags = GetFlags();
+    if (command.run == RunGet) command.flags = get_flags;
     if (command.run == RunDelete) command.flags = DeleteFlags();
   }
   return commands;

@@ -133,7 +133,7 @@ Status FlagValues::Set(std::string_view name, std::string_view value) {
   KEEL_CHECK(found != values_.end()) << "flag " << std::string(name) << " is not declared";
   KEEL_RETURN_IF_ERROR(CheckValue(*found->second.flag, value));
   found->second.text = value;
-  found->second.set = true;
+  found->second.given.emplace_back(value);
   return {};
 }
 
@@ -143,7 +143,10 @@ const FlagValues::Value& FlagValues::At(std::string_view name) const {
   return found->second;
 }
 
-bool FlagValues::IsSet(std::string_view name) const { return At(name).set; }
+bool FlagValues::IsSet(std::string_view name) const { return !At(name).given.empty(); }
+const std::vector<std::string>& FlagValues::All(std::string_view name) const {
+  return At(name).given;
+}
 const std::string& FlagValues::Text(std::string_view name) const { return At(name).text; }
 bool FlagValues::Switch(std::string_view name) const { return IsTrue(At(name).text); }
 int64_t FlagValues::Integer(std::string_view name) const {

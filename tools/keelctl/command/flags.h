@@ -45,12 +45,14 @@ class FlagValues {
   [[nodiscard]] int64_t Integer(std::string_view name) const;
   [[nodiscard]] uint64_t DurationUs(std::string_view name) const;
   [[nodiscard]] std::vector<std::string> List(std::string_view name) const;
+  // Returns every value of a flag that may be repeated.
+  [[nodiscard]] const std::vector<std::string>& All(std::string_view name) const;
 
  private:
   struct Value {
     const Flag* flag;
     std::string text;
-    bool set = false;
+    std::vector<std::string> given;
   };
   [[nodiscard]] const Value& At(std::string_view name) const;
 

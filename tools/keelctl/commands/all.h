@@ -15,6 +15,15 @@ ExitCode RunDiff(Context& context);
 ExitCode RunUndo(Context& context);
 ExitCode RunCompaction(Context& context);
 
+ExitCode RunApply(Context& context);
+// Runs `get` with --tree.
+ExitCode RunGetTree(Context& context);
+ExitCode RunSchemaSet(Context& context);
+ExitCode RunSchemaShow(Context& context);
+ExitCode RunSchemaList(Context& context);
+ExitCode RunSchemaRemove(Context& context);
+ExitCode RunRender(Context& context);
+
 ExitCode RunLeaseGrant(Context& context);
 ExitCode RunLeaseRevoke(Context& context);
 ExitCode RunLeaseTimeToLive(Context& context);

@@ -16,6 +16,7 @@ ExitCode RunPut(Context& context) {
 }
 
 ExitCode RunGet(Context& context) {
+  if (context.flags().Switch("tree") || context.flags().IsSet("output")) return RunGetTree(context);
   const auto request = RangeRequestOf(context.flags(), context.words());
   if (!request.ok()) return context.Fail(CodeFor(request.status()), request.status().message());
   const bool simple = context.style().format == Format::kSimple;

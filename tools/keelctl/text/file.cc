@@ -1,11 +1,14 @@
 #include "tools/keelctl/text/file.h"
 
 #include <fcntl.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <array>
 #include <cerrno>
 #include <cstdio>
+#include <cstdlib>
+#include <filesystem>
 
 namespace keel::ctl {
 namespace {
@@ -54,6 +57,49 @@ Status WriteFile(const std::string& path, const std::string& text) {
     return status;
   }
   return SyncDirectoryOf(path);
+}
+
+Result<std::unique_ptr<StagedFile>> StagedFile::IfDifferent(const std::string& path,
+                                                            const Contents& contents) {
+  struct stat old {};
+  const bool exists = stat(path.c_str(), &old) == 0;
+  if (exists && !S_ISREG(old.st_mode)) return FailedPrecondition(path + " is not a regular file");
+  const mode_t mask = umask(077);
+  umask(mask);
+  const mode_t mode = contents.mode.value_or(exists ? old.st_mode & 0777 : 0666 & ~mask);
+  if (const auto text = ReadFile(path);
+      text.ok() && *text == contents.text && mode == (old.st_mode & 0777)) {
+    return std::unique_ptr<StagedFile>();
+  }
+  std::error_code error;
+  const std::filesystem::path target = std::filesystem::weakly_canonical(path, error);
+  if (error) return ErrnoStatus(error.value(), path);
+  // The name is hidden, so that patterns such as conf.d/* do not match it.
+  std::string name = target.parent_path() / ("." + target.filename().string() + ".XXXXXX");
+  const int file = mkostemp(name.data(), O_CLOEXEC);
+  if (file < 0) return ErrnoStatus(errno, path);
+  auto staged = std::make_unique<StagedFile>();
+  staged->target_ = target;
+  staged->staged_ = name;
+  // Only root may give a file away, but a member of its group may keep the group.
+  if (exists && fchown(file, old.st_uid, old.st_gid) != 0) {
+    [[maybe_unused]] const int ignored = fchown(file, static_cast<uid_t>(-1), old.st_gid);
+  }
+  Status status =
+      fchmod(file, mode) == 0 ? WriteAll(file, contents.text, path) : ErrnoStatus(errno, path);
+  if (close(file) != 0 && status.ok()) status = ErrnoStatus(errno, path);
+  KEEL_RETURN_IF_ERROR(status);
+  return staged;
+}
+
+StagedFile::~StagedFile() {
+  if (!staged_.empty()) unlink(staged_.c_str());
+}
+
+Status StagedFile::Commit() {
+  if (std::rename(staged_.c_str(), target_.c_str()) != 0) return ErrnoStatus(errno, target_);
+  staged_.clear();
+  return SyncDirectoryOf(target_);
 }
 
 Status SyncDirectoryOf(const std::string& path) {

@@ -1,0 +1,300 @@
+#!/usr/bin/env python3
+"""Tests keelctl apply, get --tree, schema and render with real members, and schemas with etcdctl."""
+
+import concurrent.futures
+import contextlib
+import json
+import os
+import shutil
+import signal
+import subprocess
+import sys
+
+sys.path.append(sys.path[0] + "/../support")
+
+import yaml
+
+from adaptive_timeout import wait_for
+from cluster import ENVIRONMENT, Cluster, field
+from keelctl_calls import KEELCTL, keelctl, run
+from suite import Suite, check, contains, equal
+from tls_cluster import PASSWORD, USER, AuthCluster, client_flags
+
+SUITE = Suite("keelctl-config")
+CONFIG = {"db": {"host": "db.example", "port": 5432}, "motd": "two\nlines\n", "none": None, "on": "no", "名字": "é",
+          "servers": [{"name": "a", "tags": ["1", 2]}], "empty": {}}
+SCHEMA = {"type": "object", "required": ["db"], "properties": {"db": {
+    "required": ["host", "port"], "additionalProperties": False,
+    "properties": {"host": {"type": "string"}, "port": {"type": "integer", "maximum": 65535}}}}}
+# It logs its start with two variables and each HUP with its file, and exits with 7 at TERM.
+PROGRAM = """
+import os, signal, sys
+signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGHUP, signal.SIGTERM, signal.SIGUSR1})
+print("started", os.environ.get("DB_HOST"), os.environ.get("HOME"), flush=True)
+while (number := signal.sigwait({signal.SIGHUP, signal.SIGTERM, signal.SIGUSR1})) != signal.SIGTERM:
+    print(signal.Signals(number).name, open(sys.argv[1]).read(), flush=True)
+sys.exit(7)
+"""
+
+
+def write(cluster, name, content):
+    path = cluster.directory / name
+    path.parent.mkdir(parents=True, exist_ok=True)
+    path.write_bytes(content if isinstance(content, bytes) else (content if isinstance(content, str) else json.dumps(content)).encode())
+    return str(path)
+
+
+def fails(result, *parts):
+    check(result.returncode > 0, f"{result.args} fails: {result.stdout}")
+    for part in parts:
+        contains(result.stdout + result.stderr, part)
+
+
+def revision(cluster):
+    return json.loads(run(cluster, "get", "x", "-w", "json"))["header"]["revision"]
+
+
+def tree(cluster, prefix, *more):
+    return json.loads(run(cluster, "get", "--tree", prefix, "-o", "json", *more))
+
+
+def apply(cluster, prefix, content, *more):
+    return keelctl(cluster, "apply", "-f", "-", "--prefix", prefix, *more, stdin=json.dumps(content, ensure_ascii=False))
+
+
+@contextlib.contextmanager
+def rendering(cluster, *arguments):
+    """Runs render, and yields it with a function that waits for a text in its output."""
+    log = cluster.directory / "render.log"
+    with open(log, "wb") as out, subprocess.Popen(cluster.client_command(KEELCTL, "render", "--wait=1ms", *arguments),
+                                                  stdin=subprocess.DEVNULL, stdout=out, stderr=out, env=ENVIRONMENT) as process:
+        try:
+            yield process, lambda text: wait_for(f"render prints {text!r}", lambda: text in log.read_text(), 60)
+        except AssertionError:
+            print(log.read_text())
+            raise
+        finally:
+            process.send_signal(signal.SIGCONT)
+            process.terminate()
+
+
+@SUITE.case(nodes=1)
+def apply_previews_writes_one_revision_and_prunes(cluster):
+    path = write(cluster, "app.yaml", yaml.safe_dump(CONFIG))
+    lease = run(cluster, "lease", "grant", "600").split()[1]
+    for words in (("app/old", "1"), ("app/db/port", "1"), ("apple", "1"), ("app/alive", "1", f"--lease={lease}")):
+        run(cluster, "put", *words)
+    before = revision(cluster)
+    preview = run(cluster, "apply", "-f", path, "--prefix", "app", "--prune", "--dry-run")
+    for part in ("- app/old", "~ app/db/port", "+ 5432", "7 created, 1 changed, 1 deleted", "not pruned: 1"):
+        contains(preview, part)
+    equal(revision(cluster), before)
+    run(cluster, "apply", "-f", path, "--prefix", "app")
+    equal(tree(cluster, "app"), {**CONFIG, "old": 1, "alive": 1})
+    run(cluster, "apply", "-f", path, "--prefix", "app", "--prune")
+    contains(run(cluster, "apply", "-f", path, "--prefix", "app", "--prune"), "no changes")
+    equal(revision(cluster), before + 2)
+    equal(yaml.safe_load(run(cluster, "get", "--tree", "", "-o", "yaml")), {"app": {**CONFIG, "alive": 1}, "apple": 1})
+    equal(tree(cluster, "app/db", f"--rev={before}"), {"port": 1})
+    fails(keelctl(cluster, "apply", "-f", path, "--prune"), "needs --prefix")
+    fails(keelctl(cluster, "apply", "-f", "-", "--prefix", "app", "--prune", stdin=""), "no keys")
+    fails(keelctl(cluster, "apply", "-f", path, "-f", write(cluster, "bad.toml", "a =")), "bad.toml: line 1")
+    equal(revision(cluster), before + 2)
+
+
+@SUITE.case(nodes=1)
+def a_directory_and_binary_keys_survive_the_round_trip(cluster):
+    for name, content in {"db.toml": "port = 1", "web/a.properties": "x.y=2", "web/logo.png": bytes(range(256)) * 8,
+                          "list.json": [1], ".git/HEAD": "x"}.items():
+        write(cluster, "conf/" + name, content)
+    run(cluster, "apply", "-f", str(cluster.directory / "conf"), "--prefix", "a/")
+    equal(run(cluster, "get", "a/", "--prefix", "--keys-only").split(), ["a/db/port", "a/list", "a/web/a/x/y", "a/web/logo.png"])
+    for key in (b"a/db", b"a/", b"a//x/", b"a/\xff\x00"):
+        cluster.members[0].call("/etcdserverpb.KV/Put", field(1, key) + field(2, key))
+    text = run(cluster, "get", "--tree", "a/", "-o", "yaml")
+    equal(yaml.safe_load(text)["web"]["logo.png"], bytes(range(256)) * 8)
+    contains(run(cluster, "apply", "-f", "-", "--prefix", "a/", "--prune", stdin=text), "no changes")
+    contains(run(cluster, "apply", "-f", "-", "--prefix", "b/", stdin=text), "8 created")
+    fails(keelctl(cluster, "get", "--tree", "a/", "-o", "json"), "use -o yaml")
+    equal(apply(cluster, "c/", {"x": {"b": 1, "a": {"c": 2}}}, "--depth=1").returncode, 0)
+    equal(run(cluster, "get", "c/x", "--print-value-only"), '{"a":{"c":2},"b":1}\n')
+
+
+@SUITE.case(nodes=1)
+def apply_is_atomic_beside_other_writers_or_says_that_it_cannot_be(cluster):
+    for count in (20, 1000):
+        prefix = f"race{count}/"
+        def attempt(number, prefix=prefix, count=count):
+            return apply(cluster, prefix, {f"k{key}": (number + key % 2) % 3 * 1000 + number for key in range(count)}, "-w", "json")
+        with concurrent.futures.ThreadPoolExecutor(4) as pool:
+            results = list(pool.map(attempt, range(8)))
+        # Each apply that succeeds must have seen the one before it.
+        last = None
+        for report in sorted((json.loads(r.stdout) for r in results if r.returncode == 0), key=lambda r: r["revisions"]):
+            equal({change.get("before", {}).get("mod_revision") for change in report["changes"]}, {last})
+            (last,) = report["revisions"]
+        check(last is not None, "one apply succeeds")
+        for result in results:
+            check(result.returncode == 0 or "nothing was written" in result.stderr, result.stderr)
+    large = {f"k{key}": "v" * 1024 for key in range(2000)}
+    fails(apply(cluster, "large/", large), "--split", "nothing was written")
+    equal(tree(cluster, "large/"), {})
+    contains(apply(cluster, "large/", large, "--split").stdout, "2000 created in ")
+    equal(tree(cluster, "large/"), large)
+
+
+@SUITE.case
+def schemas_refuse_broken_writes_of_etcdctl_at_every_member(cluster):
+    schema = write(cluster, "schema.yaml", yaml.safe_dump(SCHEMA))
+    run(cluster, "put", "each/old", "{}")
+    fails(keelctl(cluster, "schema", "set", "each/", schema), '"each/old" at /db is required', "not set")
+    equal(run(cluster, "schema", "list"), "no schemas\n")
+    contains(run(cluster, "schema", "set", "each/", schema, "--force"), "violations: 1")
+    equal(json.loads(run(cluster, "schema", "show", "each/")), SCHEMA)
+    good, bad = json.dumps(CONFIG), json.dumps({"db": {"host": "h", "port": 70000}})
+    for member in cluster.members:
+        fails(cluster.etcdctl("put", "each/a", bad, endpoints=[member]), '"each/a" at /db/port must be at most 65535', "/port/maximum")
+        fails(cluster.etcdctl("txn", stdin='mod("x") > "0"\n\n\nput other 1\nput each/a junk\n\n', endpoints=[member]), "must be JSON")
+        equal(cluster.etcdctl("put", "each/a", good, endpoints=[member]).stdout, "OK\n")
+    fails(cluster.etcdctl("put", "__keel/schemas/values/x/", '{"$ref":"http://127.0.0.1:1/"}'), "invalid schema")
+    fails(cluster.etcdctl("put", "each/a", stdin="[" * 1_000_000), "nesting")
+    equal(run(cluster, "get", "other"), "")
+    run(cluster, "schema", "remove", "each/")
+    equal(cluster.etcdctl("put", "each/a", bad).stdout, "OK\n")
+    fails(keelctl(cluster, "schema", "remove", "each/"), "has no schema")
+
+
+@SUITE.case
+def a_tree_stays_valid_through_apply_etcdctl_and_undo(cluster):
+    schema = write(cluster, "schema.json", SCHEMA)
+    equal(apply(cluster, "app/", CONFIG).returncode, 0)
+    fails(keelctl(cluster, "schema", "set", "app/", schema), "add --tree")
+    run(cluster, "schema", "set", "app", schema, "--tree")
+    contains(run(cluster, "schema", "list"), "tree")
+    before = revision(cluster)
+    lease = run(cluster, "lease", "grant", "600").split()[1]
+    fails(cluster.etcdctl("put", "app/db/port", "http"), '"app/db/port" must be of type')
+    fails(cluster.etcdctl("put", "app/db/prot", "1"), '"app/db/prot" is not allowed')
+    fails(cluster.etcdctl("del", "app/db/host"), '"app/db/host" is required')
+    fails(cluster.etcdctl("put", "app/db/host", "h", f"--lease={lease}"), "no lease")
+    for more in (["--dry-run"], []):
+        fails(apply(cluster, "app/", {"db": {"port": 1}}, "--prune", *more), "is required")
+    equal(revision(cluster), before)
+    # The required keys come last, so a part of this change would be refused.
+    equal(cluster.etcdctl("del", "app/", "--prefix").returncode, 0)
+    equal(apply(cluster, "app/", {**CONFIG, "a": {str(key): "v" * 1024 for key in range(300)}}).returncode, 0)
+    with concurrent.futures.ThreadPoolExecutor(6) as pool:
+        equal(all(pool.map(lambda n: cluster.members[n % 3].put("app/db/port", str(n), 30), range(60))), True)
+    run(cluster, "undo", "--prefix", "app/", f"--to-revision={before}", "--yes")
+    equal(tree(cluster, "app/"), CONFIG)
+
+
+@SUITE.case(make=AuthCluster, nodes=1)
+def all_commands_keep_to_a_role(cluster):
+    root, user = client_flags(cluster, client="root"), [f"--user={USER}:{PASSWORD}"]
+    schema = write(cluster, "schema.json", SCHEMA)
+    fails(keelctl(cluster, *user, "schema", "set", "app/", schema), "permission denied")
+    for prefix in ("app/", "secret/"):
+        run(cluster, *root, "schema", "set", prefix, schema, "--tree")
+    equal(apply(cluster, "app/", CONFIG, *user).returncode, 0)
+    fails(keelctl(cluster, *user, "put", "app/db/port", "x"), "schema violation")
+    equal(keelctl(cluster, *user, "put", "secret/a", "x").stderr, "Error: etcdserver: permission denied\n")
+    cluster.run_as_root("role", "grant-permission", "app", "readwrite", "secret/a")
+    fails(keelctl(cluster, *user, "put", "secret/a", "x"), "permission to read all")
+    for words in (["schema", "remove", "app/"], ["schema", "list"], ["get", "--tree", ""], ["render", "--env=secret/", "--exec=env"]):
+        fails(keelctl(cluster, *user, *words), "permission denied")
+    with rendering(cluster, *user, write(cluster, "a.tmpl", 'port={{ key "app/db/port" }}') + ":-") as (_, shows):
+        shows("port=5432")
+        run(cluster, *user, "put", "app/db/port", "6")
+        shows("port=6")
+
+
+@SUITE.case(make=lambda _: Cluster(shutil.which("etcd") or "build/tools/usr/bin/etcd", nodes=1))
+def etcd_takes_apply_and_render_but_no_schema(cluster):
+    large = {f"k{key}": key for key in range(500)}
+    equal(apply(cluster, "app/", large).returncode, 0)
+    equal((tree(cluster, "app/"), revision(cluster)), (large, 2))
+    equal(run(cluster, "render", "--env=app/", "--exec=echo $K7"), "7\n")
+    fails(keelctl(cluster, "schema", "set", "app/", write(cluster, "schema.json", {})), "need Keel")
+    equal(revision(cluster), 2)
+
+
+@SUITE.case(nodes=1)
+def render_once_writes_files_and_passes_exit_codes_on(cluster):
+    template, out = write(cluster, "app.conf.tmpl", 'port={{ key "app/port" }}'), cluster.directory / "app.conf"
+    fails(keelctl(cluster, "render", template, "--once"), 'line 1: key: "app/port" does not exist')
+    run(cluster, "put", "app/port", "1")
+    run(cluster, "render", template, "--once", "--mode=0640")
+    equal(keelctl(cluster, "render", template, "--once", "--reload=exit 3").returncode, 0, "nothing has changed")
+    run(cluster, "put", "app/port", "2")
+    fails(keelctl(cluster, "render", template, "--once", "--check=grep -q port=1 $KEEL_FILE"), "--check refused")
+    with open(out, encoding="utf-8") as opened:
+        equal(keelctl(cluster, "render", template, "--once", "--reload=exit 3").returncode, 3)
+        equal((opened.read(), out.read_text(), out.stat().st_mode & 0o777), ("port=1", "port=2", 0o640))
+    equal([name for name in os.listdir(cluster.directory) if name.startswith(".")], [])
+    equal(keelctl(cluster, "render", template, "--exec=exit 42").returncode, 42)
+    equal(keelctl(cluster, "render", "--env=app", "--once", "--", "sh", "-c", "kill -$PORT $$").returncode, 130)
+
+
+@SUITE.case
+def render_follows_keys_through_errors_a_failover_and_a_compaction(cluster):
+    template = write(cluster, "app.conf.tmpl", '{{ key "file/a" }}+{{ range ls "list/" }}{{ parseInt .Value }}{{ end }}')
+    out = cluster.directory / "app.conf"
+    program = f"{sys.executable} {write(cluster, 'program.py', PROGRAM)} {out}"
+    apply(cluster, "env/", {"db": {"host": "one"}, "home": "/new"})
+    with rendering(cluster, template, "--env=env/", "--signal=HUP", "--exec", program) as (process, shows):
+        shows('"file/a" does not exist')
+        run(cluster, "put", "file/a", "1")
+        shows("started one /new")
+        run(cluster, "put", "list/x", "junk")
+        shows("must be a whole number")
+        process.send_signal(signal.SIGUSR1)
+        shows("SIGUSR1 1+\n")
+        run(cluster, "put", "list/x", "2")
+        shows("SIGHUP 1+2\n")
+        # The first member has render's watches. They miss a change that is then compacted.
+        process.send_signal(signal.SIGSTOP)
+        run(cluster, "move-leader", next(line.split(",")[0] for line in run(cluster, "member", "list").splitlines() if " n1," in line))
+        cluster.members[0].kill()
+        wait_for("a put after the failover", lambda: cluster.members[1].put("file/a", "3"))
+        run(cluster, "put", "other", "1")
+        run(cluster, "compaction", str(revision(cluster)))
+        process.send_signal(signal.SIGCONT)
+        shows("SIGHUP 3+2\n")
+        run(cluster, "put", "env/db/host", "two")
+        shows("started two /new")
+        process.terminate()
+        equal(process.wait(60), 7)
+
+
+@SUITE.case(nodes=1)
+def render_never_shows_half_of_a_transaction(cluster):
+    template = write(cluster, "a.tmpl", "".join(f'{{{{ key "k/{key}" }}}} ' for key in range(30)) + "\n")
+    def put_all(number):
+        puts = (field(2, field(2, field(1, f"k/{key}".encode()) + field(2, str(number).encode()))) for key in range(30))
+        cluster.members[0].call("/etcdserverpb.KV/Txn", b"".join(puts), 30)
+    put_all(0)
+    with rendering(cluster, template + ":-") as (_, shows):
+        log, number = cluster.directory / "render.log", 0
+        while log.read_text().count("\n") < 10 and number < 20_000:
+            put_all(number := number + 1)
+        shows(f"{number} " * 30)
+    equal({len(set(line.split())) for line in log.read_text().splitlines()}, {1})
+
+
+@SUITE.case(nodes=1)
+def a_restart_ends_every_process_of_a_program_that_ignores_term(cluster):
+    run(cluster, "put", "app/n", "1")
+    template, pids = write(cluster, "a.tmpl", '{{ key "app/n" }}'), cluster.directory / "pids"
+    program = f"trap '' TERM; sleep 600 & echo $! >> {pids}; trap - TERM; echo run $(cat {cluster.directory}/a); wait"
+    with rendering(cluster, template, "--kill-timeout=100ms", "--exec", program) as (process, shows):
+        shows("run 1")
+        run(cluster, "put", "app/n", "2")
+        shows("run 2")
+        process.terminate()
+        equal(process.wait(60), 128 + signal.SIGTERM)
+    equal([os.path.exists(f"/proc/{pid}") for pid in pids.read_text().split()], [False, False])
+
+
+if __name__ == "__main__":
+    SUITE.main("etcdctl")

@@ -1,0 +1,193 @@
+#include <yaml.h>
+
+#include <algorithm>
+#include <map>
+#include <optional>
+#include <set>
+#include <utility>
+
+#include "net/metadata.h"
+#include "tools/keelctl/config/formats.h"
+
+namespace keel::ctl {
+namespace {
+
+// Limits the copies that aliases make, which can grow exponentially.
+constexpr size_t kAliasBytesMax = size_t{256} << 20;
+
+std::string YamlText(const yaml_char_t* text) {
+  return text == nullptr ? "" : reinterpret_cast<const char*>(text);
+}
+
+// Only JSON's numbers count as numbers, so that 0755 and 1_000 stay as they are written.
+config::Value ReadPlainScalar(const std::string& text) {
+  using config::Value;
+  if (text.empty()) return {.as_string = std::make_shared<const Value>(Value::String(""))};
+  if (text == "~" || text == "null" || text == "Null" || text == "NULL") return {};
+  if (text == "true" || text == "True" || text == "TRUE") return Value::Bool(true);
+  if (text == "false" || text == "False" || text == "FALSE") return Value::Bool(false);
+  const bool is_number = text.find_first_not_of("0123456789+-.eE") == std::string::npos &&
+                         config::ParseJson(text).ok();
+  return is_number ? Value::Number(text) : Value::String(text);
+}
+
+class YamlReader {
+ public:
+  explicit YamlReader(std::string_view text) {
+    yaml_parser_initialize(&parser_);
+    yaml_parser_set_input_string(&parser_, reinterpret_cast<const unsigned char*>(text.data()),
+                                 text.size());
+  }
+  ~YamlReader() {
+    yaml_event_delete(&event_);
+    yaml_parser_delete(&parser_);
+  }
+  YamlReader(const YamlReader&) = delete;
+  YamlReader& operator=(const YamlReader&) = delete;
+
+  Result<std::vector<config::Value>> ReadDocuments() {
+    std::vector<config::Value> documents;
+    while (event_.type != YAML_STREAM_END_EVENT) {
+      KEEL_RETURN_IF_ERROR(Next());
+      if (event_.type != YAML_DOCUMENT_START_EVENT) continue;
+      KEEL_RETURN_IF_ERROR(Next());
+      KEEL_ASSIGN_OR_RETURN(documents.emplace_back(), ReadNode(0));
+    }
+    return documents;
+  }
+
+ private:
+  using Value = config::Value;
+  struct Anchor {
+    Value value;
+    size_t size_bytes = 0;
+    size_t height = 0;
+  };
+
+  static Status Error(const yaml_mark_t& mark, std::string_view words) {
+    return InvalidArgument("line " + std::to_string(mark.line + 1) + ", column " +
+                           std::to_string(mark.column + 1) + ": " + std::string(words));
+  }
+  Status Error(std::string_view words) const { return Error(event_.start_mark, words); }
+
+  Status Next() {
+    yaml_event_delete(&event_);
+    if (yaml_parser_parse(&parser_, &event_) != 0) return {};
+    const std::string problem = parser_.problem == nullptr ? "out of memory" : parser_.problem;
+    if (parser_.error != YAML_READER_ERROR) return Error(parser_.problem_mark, problem);
+    return InvalidArgument("byte " + std::to_string(parser_.problem_offset) + ": " + problem);
+  }
+
+  static void Measure(const Value& value, size_t depth, Anchor* anchor) {
+    anchor->size_bytes += sizeof(config::Member) + value.text.size();
+    anchor->height = std::max(anchor->height, depth);
+    for (const Value& item : value.items) Measure(item, depth + 1, anchor);
+    for (const config::Member& member : value.members) {
+      anchor->size_bytes += member.name.size();
+      Measure(member.value, depth + 1, anchor);
+    }
+  }
+
+  Status CountCopy(const Anchor& anchor, size_t depth) {
+    alias_bytes_ += anchor.size_bytes;
+    const bool fits =
+        alias_bytes_ <= kAliasBytesMax && depth + anchor.height <= kFileLimits.depth_max;
+    return fits ? Status() : Error("the aliases expand to too much data");
+  }
+
+  // Reads the node that begins with the current event.
+  Result<Value> ReadNode(size_t depth) {
+    if (depth > kFileLimits.depth_max) return Error("too many levels of nesting");
+    if (event_.type == YAML_ALIAS_EVENT) {
+      const auto found = anchors_.find(YamlText(event_.data.alias.anchor));
+      if (found == anchors_.end()) return Error("the alias has no anchor before it");
+      KEEL_RETURN_IF_ERROR(CountCopy(found->second, depth));
+      return found->second.value;
+    }
+    // The events of scalars, lists and maps all begin with these two fields.
+    const std::string name = YamlText(event_.data.scalar.anchor);
+    const std::string tag = YamlText(event_.data.scalar.tag);
+    if (!tag.empty() && tag != "!" && !tag.starts_with("tag:yaml.org,2002:")) {
+      return Error("the tag " + config::QuoteName(tag) + " is not supported");
+    }
+    Result<Value> value = event_.type == YAML_SCALAR_EVENT           ? ReadScalar(false)
+                          : event_.type == YAML_SEQUENCE_START_EVENT ? ReadList(depth)
+                                                                     : ReadMap(depth);
+    if (value.ok() && !name.empty()) {
+      Anchor& anchor = anchors_[name] = {.value = *value};
+      Measure(*value, 0, &anchor);
+      KEEL_RETURN_IF_ERROR(CountCopy(anchor, depth));
+    }
+    return value;
+  }
+
+  Result<Value> ReadScalar(bool is_name) {
+    const auto& scalar = event_.data.scalar;
+    std::string text(reinterpret_cast<const char*>(scalar.value), scalar.length);
+    const std::string tag = YamlText(scalar.tag);
+    if (tag == "tag:yaml.org,2002:binary") {
+      std::erase_if(text, [](char c) { return c == ' ' || c == '\n'; });
+      std::optional<std::string> bytes = net::DecodeBase64(text);
+      if (!bytes.has_value()) return Error("!!binary needs base64");
+      return Value::String(*std::move(bytes));
+    }
+    const bool is_string =
+        tag.empty() ? scalar.style != YAML_PLAIN_SCALAR_STYLE : tag == "!" || tag == YAML_STR_TAG;
+    return is_name || is_string ? Value::String(std::move(text)) : ReadPlainScalar(text);
+  }
+
+  Result<Value> ReadList(size_t depth) {
+    std::vector<Value> items;
+    while (true) {
+      KEEL_RETURN_IF_ERROR(Next());
+      if (event_.type == YAML_SEQUENCE_END_EVENT) return Value::List(std::move(items));
+      KEEL_ASSIGN_OR_RETURN(items.emplace_back(), ReadNode(depth + 1));
+    }
+  }
+
+  Result<Value> ReadMap(size_t depth) {
+    std::vector<config::Member> members;
+    std::set<std::string> names;
+    std::vector<Value> merged;
+    while (true) {
+      KEEL_RETURN_IF_ERROR(Next());
+      if (event_.type == YAML_MAPPING_END_EVENT) break;
+      if (event_.type != YAML_SCALAR_EVENT) return Error("a name must be a scalar");
+      KEEL_ASSIGN_OR_RETURN(const Value name, ReadScalar(true));
+      const bool merges = name.text == "<<" && event_.data.scalar.plain_implicit != 0;
+      if (!merges && !names.insert(name.text).second) {
+        return Error("the name " + config::QuoteName(name.text) + " occurs twice");
+      }
+      KEEL_RETURN_IF_ERROR(Next());
+      KEEL_ASSIGN_OR_RETURN(Value value, ReadNode(depth + 1));
+      if (!merges) {
+        members.push_back({name.text, std::move(value)});
+        continue;
+      }
+      for (Value& map : value.kind == Value::Kind::kList ? value.items : std::vector{value}) {
+        if (map.kind != Value::Kind::kMap) return Error("<< needs a map or a list of maps");
+        merged.push_back(std::move(map));
+      }
+    }
+    for (Value& map : merged) {
+      for (config::Member& member : map.members) {
+        if (names.insert(member.name).second) members.push_back(std::move(member));
+      }
+    }
+    return Value::Map(std::move(members));
+  }
+
+  yaml_parser_t parser_{};
+  yaml_event_t event_{};
+  std::map<std::string, Anchor> anchors_;
+  size_t alias_bytes_ = 0;
+};
+
+}  // namespace
+
+Result<std::vector<config::Value>> ParseYaml(std::string_view text) {
+  if (text.empty()) return std::vector<config::Value>();
+  return YamlReader(text).ReadDocuments();
+}
+
+}  // namespace keel::ctl

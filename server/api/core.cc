@@ -38,6 +38,15 @@ etcdserverpb::ResponseHeader MakeHeader(const node::NodeStatus& status, Revision
   return header;
 }
 
+uint8_t AnswerKindOf(const kv::Operation& operation) {
+  kv::OutcomeValue answer;
+  if (std::holds_alternative<kv::PutOp>(operation)) answer = kv::PutResult();
+  if (std::holds_alternative<kv::DeleteRangeOp>(operation)) answer = kv::DeleteRangeResult();
+  if (std::holds_alternative<kv::TxnOp>(operation)) answer = kv::TxnResult();
+  if (std::holds_alternative<kv::LeaseGrantOp>(operation)) answer = kv::LeaseResult();
+  return static_cast<uint8_t>(answer.index());
+}
+
 }  // namespace
 
 Core::Core(const ServiceOptions& options, const Services::Environment& environment)
@@ -117,6 +126,7 @@ void Core::Propose(const Caller& caller, Proposal proposal, ProposeDone done) {
     return std::move(done)(StatusOf(ApiError::kRequestTooLarge));
   }
   Delivery delivery{.essential = proposal.essential, .trace = proposal.trace};
+  if (!command.origin.session.IsNone()) delivery.answer_kind = AnswerKindOf(command.operation);
   const std::optional<node::WriteCheck> check = schema_gate_->TryPass(command.operation);
   if (!check.has_value()) {
     return schema_gate_->CheckAndPropose(std::move(command), delivery, std::move(done));
@@ -143,9 +153,7 @@ void Core::Deliver(std::string command, const Delivery& delivery, ProposeDone do
         if (dropped->reason == node::DropReason::kOutOfDate && delivery.returns_to_gate) {
           std::optional<kv::Command> again = kv::DecodeCommand(dropped->command.view());
           if (!again.has_value()) return std::move(done)(StatusOf(kv::KvError::kBadCommand));
-          return self->schema_gate_->CheckAndPropose(
-              *std::move(again), {.essential = delivery.essential, .trace = delivery.trace},
-              std::move(done));
+          return self->schema_gate_->CheckAndPropose(*std::move(again), delivery, std::move(done));
         }
         return std::move(done)(StatusOf(*dropped));
       }
@@ -155,6 +163,11 @@ void Core::Deliver(std::string command, const Delivery& delivery, ProposeDone do
       auto& applied = std::get<node::Applied>(*boxed);
       if (applied.outcome.error != kv::KvError::kNone) {
         return std::move(done)(StatusOf(applied.outcome.error));
+      }
+      // The client has used this sequence number for another kind of request before.
+      if (delivery.answer_kind.has_value() &&
+          applied.outcome.answer.index() != *delivery.answer_kind) {
+        return std::move(done)(StatusOf(ApiError::kBadSession));
       }
       std::move(done)(std::move(applied));
     });

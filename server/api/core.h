@@ -93,6 +93,8 @@ class Core final : public std::enable_shared_from_this<Core> {
     bool essential = false;
     Trace* trace = nullptr;
     node::WriteCheck check;
+    // In a session: the alternative of kv::OutcomeValue that the handler expects.
+    std::optional<uint8_t> answer_kind;
     // If the check is out of date, the command goes to the gate, and `done` does not hear of it.
     bool returns_to_gate = false;
   };

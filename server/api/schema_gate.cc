@@ -63,6 +63,7 @@ std::optional<node::WriteCheck> SchemaGate::TryPass(const kv::Operation& operati
 }
 
 void SchemaGate::CheckAndPropose(kv::Command command, Core::Delivery delivery, ProposeDone done) {
+  delivery.returns_to_gate = false;
   CatchUp(std::make_shared<Write>(
       Write{.core = core_->shared_from_this(),
             .command = std::move(command),
@@ -123,7 +124,7 @@ void SchemaGate::Refuse(const WritePtr& write, const Status& why) {
   const kv::Origin& origin = write->command.origin;
   if (origin.session.IsNone() || why.code() == Code::kUnavailable) return Finish(write, why);
   core_->Deliver(kv::EncodeCommand({.origin = origin, .operation = kv::SessionOpenOp()}),
-                 {.trace = write->delivery.trace},
+                 {.trace = write->delivery.trace, .answer_kind = write->delivery.answer_kind},
                  [this, write, why](Result<node::Applied> applied) {
                    const bool is_first = applied.status() == StatusOf(kv::KvError::kBadCommand);
                    is_first ? Finish(write, why) : Finish(write, std::move(applied));

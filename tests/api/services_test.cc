@@ -29,6 +29,18 @@ Answered<pb::PutResponse> PutWithMetadata(ApiCluster* cluster, const net::Metada
   return cluster->Call<pb::PutResponse>("/etcdserverpb.KV/Put", put, at, metadata);
 }
 
+TEST(Sessions, ASequenceNumberOfAnotherKindOfRequestIsRefused) {
+  ApiCluster cluster;
+  const auto opened = cluster.Call<api::OpenResponse>("/keel.api.Session/Open", api::OpenRequest());
+  const net::Metadata first = InSession(opened.response.session(), 1);
+  ASSERT_TRUE(PutWithMetadata(&cluster, first).status.ok());
+  pb::DeleteRangeRequest remove;
+  remove.set_key("k");
+  EXPECT_EQ(cluster.Call<pb::DeleteRangeResponse>("/etcdserverpb.KV/DeleteRange", remove, 0, first)
+                .status,
+            InvalidArgument("etcdserver: invalid session metadata"));
+}
+
 TEST(Sessions, ARepeatedCommandTakesEffectOnce) {
   ApiCluster cluster({.members = 3});
   const auto opened = cluster.Call<api::OpenResponse>("/keel.api.Session/Open", api::OpenRequest());

@@ -62,12 +62,25 @@ Status PrefixSchema::CheckValue(const Entry& entry, Budget* budget) const {
   return violation ? DescribeViolation(target, entry.key, violation->path, *violation) : Status();
 }
 
-Status PrefixSchema::CheckTree(const Keys& keys, Budget* budget) const {
+Status PrefixSchema::CheckTree(Keys keys, Budget* budget) const {
   if (keys.empty()) return {};
   size_t size_bytes = 0;
   for (const auto& [name, value] : keys) size_bytes += name.size() + value.size();
   if (keys.size() > kTreeKeysMax || size_bytes > kTreeBytesMax) return TreeTooLarge(target.prefix);
   budget->Spend(size_bytes / 2 + 32 * keys.size());
+  // The keys below a key with a value would get names that no rule for that level sees.
+  for (auto at = keys.begin(); at != keys.end();) {
+    const auto below = keys.lower_bound(at->first + "/");
+    if (below == keys.end() || !below->first.starts_with(at->first + "/")) {
+      ++at;
+    } else if (at->second == "{}") {
+      at = keys.erase(at);
+    } else {
+      return DescribeViolation(
+          target, target.prefix + at->first, {},
+          {.rule = "#", .problem = "must not have both a value and keys below it"});
+    }
+  }
   const std::optional<Violation> violation = schema.Check(BuildTree(keys, Parse::kAll), budget);
   if (!violation.has_value()) return {};
   // The path leads to a key, and then into its value.

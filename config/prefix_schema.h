@@ -45,7 +45,7 @@ struct PrefixSchema {
   };
   Status CheckValue(const Entry& entry, Budget* budget) const;
   // A tree without keys is valid, so that a config can be deleted.
-  Status CheckTree(const Keys& keys, Budget* budget) const;
+  Status CheckTree(Keys keys, Budget* budget) const;
 
   SchemaTarget target;
   Schema schema;

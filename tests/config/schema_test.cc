@@ -113,6 +113,14 @@ TEST(Schema, AKeyOfATreeIsAStringOnlyIfTheSchemaWantsOne) {
   EXPECT_THAT(TreeError(schema, {{"on", "yes"}}), HasSubstr("\"boolean\""));
 }
 
+TEST(Schema, AValueAboveOtherKeysDoesNotHideThem) {
+  const std::string schema = R"({"properties":{"on":{"additionalProperties":{"type":"boolean"}}}})";
+  EXPECT_EQ(TreeError(schema, {{"on", "{}"}, {"on/a", "true"}}), "");
+  EXPECT_THAT(TreeError(schema, {{"on", "{}"}, {"on/a", "junk"}}), HasSubstr("\"boolean\""));
+  EXPECT_THAT(TreeError(schema, {{"on", "1"}, {"on-", "1"}, {"on/a", "junk"}}),
+              HasSubstr("both a value and keys below"));
+}
+
 TEST(Schema, RefusesSchemasThatItCannotEnforce) {
   const std::pair<std::string, const char*> cases[] = {
       {R"({"$ref":"http://127.0.0.1:1/x"})", "fetches no other schemas"},

@@ -102,9 +102,10 @@ Result<Violations> FindViolations(Context& context, const config::PrefixSchema& 
       [&](uint64_t total) { progress.SetTotal(total); }, take);
   KEEL_RETURN_IF_ERROR(walked.status());
   config::Budget budget;
-  const Status as_tree = schema.CheckTree(tree, &budget);
+  const bool has_tree = !tree.empty();
+  const Status as_tree = schema.CheckTree(std::move(tree), &budget);
   if (is_tree) note(as_tree);
-  found.suggests_tree = !is_tree && !tree.empty() && as_tree.ok();
+  found.suggests_tree = !is_tree && has_tree && as_tree.ok();
   return found;
 }
 

@@ -72,6 +72,7 @@ class Release:
         for command in block.commands:
             # Only a real kubelet could serve kubectl exec.
             if found := re.fullmatch(r"kubectl exec (\S+) -- (.*)", command):
+                self.wait_ready()
                 output = self.container(found[1]).execute(*found[2].split())
             else:
                 output = programs.run("bash", "-euc", functions + command, cwd=folder, env=environment)

@@ -94,8 +94,8 @@ def run_blocks(blocks, keeld, timeout_s=TIMEOUT_S):
         pathlib.Path(folder, "steps").write_text("".join(steps))
         # The first shell is the init process: it collects the processes that the page leaves behind.
         done = subprocess.run(
-            ["unshare", "--net", "--pid", "--fork", "--kill-child", "--mount-proc", "bash", "-c", '"$@"; exit', "init",
-             "timeout", "--kill-after=5", str(timeout_s), "bash", STEPS, folder],
+            ["setpriv", "--pdeathsig=KILL", "unshare", "--net", "--pid", "--fork", "--kill-child", "--mount-proc",
+             "bash", "-c", '"$@"; exit', "init", "timeout", "--kill-after=5", str(timeout_s), "bash", STEPS, folder],
             cwd=ROOT, env=environment, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
             text=True, errors="replace", check=False)
     if done.returncode != 0:

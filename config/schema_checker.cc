@@ -19,13 +19,22 @@ namespace {
 constexpr size_t kCheckDepthMax = 500;
 // The costs of the slower operations, in steps of a Budget.
 constexpr size_t kStepsPerNumber = 16;
+constexpr size_t kStepsPerExtremeNumber = 300;
 constexpr size_t kStepsPerMatch = 4;
 constexpr size_t kBytesPerStep = 16;
 constexpr size_t kInstructionsPerStep = 4;
 
+// The conversion of a number such as 1e-4000 takes microseconds.
+size_t StepsToRead(const std::string& number) {
+  const size_t digits = number.find_last_of("eE+-");
+  const bool is_extreme = digits != std::string::npos && digits != 0 && number.size() - digits > 3;
+  return kStepsPerNumber + number.size() + (is_extreme ? kStepsPerExtremeNumber : 0);
+}
+
 void AppendCanonical(const Value& value, Budget* budget, std::string* out) {
   const bool is_number = value.kind == Value::Kind::kNumber;
-  if (!budget->Spend((is_number ? kStepsPerNumber : 2) + value.text.size() / kBytesPerStep)) return;
+  if (!budget->Spend(is_number ? StepsToRead(value.text) : 2 + value.text.size() / kBytesPerStep))
+    return;
   const auto append = [out](std::string_view text) {
     out->append(std::to_string(text.size())).append(":").append(text);
   };
@@ -225,7 +234,7 @@ class SchemaChecker {
   }
 
   long double ReadNumber(const Value& value) {
-    return Spend(kStepsPerNumber + value.text.size()) ? NumberOf(value) : 0;
+    return Spend(StepsToRead(value.text)) ? NumberOf(value) : 0;
   }
 
   static bool HoldsForNumber(const Rule& rule, long double number) {

@@ -151,6 +151,8 @@ TEST(Schema, HostileInputEndsWithAnError) {
               HasSubstr("must match"));
   EXPECT_THAT(ValueError(R"({"pattern":"a[ab]{900}c"})", "\"" + Repeat("ab", 500'000) + "\""),
               HasSubstr("too much work"));
+  EXPECT_THAT(ValueError(R"({"items":{"maximum":1}})", "[" + Repeat("1e-4940,", 50'000) + "1]"),
+              HasSubstr("too much work"));
   // `not` must not turn a check that was cut short into a success.
   EXPECT_THAT(ValueError(R"({"not":{"$ref":"#"}})", "1"), HasSubstr("circle"));
   std::string doubling = R"({"not":{"$ref":"#/d/0"},"d":[)";

@@ -8,6 +8,7 @@
 #include <cstdint>
 #include <functional>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <unordered_map>
@@ -38,6 +39,8 @@ struct HttpResponse {
   std::string body;
   // Used if `body` is empty. It lets many clients receive the same page without a copy for each.
   Payload shared_body;
+  // More header fields, with names in lower case. They must be constants.
+  std::span<const Metadata::Field> headers;
 
   [[nodiscard]] std::string_view text() const { return body.empty() ? shared_body.view() : body; }
 };
@@ -94,6 +97,9 @@ struct HttpAccess {
   // The names by which clients may address this server. A page on the Internet can point its own
   // name at a private address; it is refused here if its name is not in the list (CVE-2018-5702).
   std::vector<std::string> hosts = {"*"};
+  // Set if this server has a console: the names under which it may be opened without TLS, besides
+  // localhost and IP addresses. "*" has no special meaning here.
+  std::optional<std::vector<std::string>> console_hosts;
 
   static constexpr std::string_view kMethods = "POST, GET, OPTIONS, PUT, DELETE";
   static constexpr std::string_view kHeaders = "accept, content-type, authorization";
@@ -101,6 +107,8 @@ struct HttpAccess {
   // Returns the Access-Control-Allow-Origin value for a request from `origin`, or an empty string
   // if that origin is not allowed.
   [[nodiscard]] std::string OriginFor(std::string_view origin) const;
+  // Returns whether a request comes from this server's own console.
+  [[nodiscard]] bool IsFromConsole(const Metadata& headers) const;
   // Returns the response to a request that needs no handler: one for an unknown host, or a CORS
   // preflight. `host` is the value of the header, with or without a port.
   struct Request {

@@ -275,6 +275,9 @@ void Http1Session::FormatHead(const HttpResponse& response, std::string_view len
   answer_.append("HTTP/1.1 ").append(std::to_string(response.status)).append(" ");
   answer_.append(View(reason)).append("\r\ncontent-type: ").append(response.content_type);
   answer_.append(length);
+  for (const Metadata::Field& field : response.headers) {
+    answer_.append("\r\n").append(field.name).append(": ").append(field.value);
+  }
   if (!allowed_origin_.empty()) {
     answer_.append("\r\naccess-control-allow-origin: ").append(allowed_origin_);
     answer_.append("\r\naccess-control-allow-methods: ").append(HttpAccess::kMethods);

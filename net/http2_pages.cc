@@ -98,6 +98,7 @@ void Http2Pages::SendHead(StreamId stream, const HttpResponse& response, std::st
   std::vector<Metadata::Field> fields = {{":status", status},
                                          {"content-type", response.content_type}};
   if (!length.empty()) fields.push_back({"content-length", length});
+  fields.insert(fields.end(), response.headers.begin(), response.headers.end());
   if (!allowed_origin.empty()) {
     fields.push_back({"access-control-allow-origin", allowed_origin});
     fields.push_back({"access-control-allow-methods", HttpAccess::kMethods});

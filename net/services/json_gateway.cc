@@ -191,6 +191,7 @@ Result<std::vector<Payload>> ReadMessages(const MethodDescriptor* method, std::s
 Status CheckOrigin(const HttpAccess& access, const Metadata& headers) {
   const std::optional<std::string_view> origin = headers.Find("origin");
   if (!origin.has_value() || !access.OriginFor(*origin).empty()) return {};
+  if (access.IsFromConsole(headers)) return {};
   return PermissionDenied("web pages of this origin may not use the API: add it to --cors");
 }
 

@@ -71,6 +71,7 @@ keel_protos(api DEPS grpc_api PROTOS
   etcdserverpb/lease.proto
   etcdserverpb/maintenance.proto
   etcdserverpb/watch.proto
+  keel/console.proto
   keel/history.proto
   keel/http.proto
   keel/metrics.proto

@@ -213,6 +213,8 @@ print_cluster() {
   fi
   cat <<NEXT
 
+In a browser${tls_options:+ that has a client certificate (docs/console.md)}:
+  $(url_of "$(client_port_of 1)")/console
 With Keel's command line:
   ./run build keelctl
   export KEELCTL_ENDPOINTS=${endpoints}${tls_variables}

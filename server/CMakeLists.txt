@@ -1,5 +1,5 @@
 # The folders of the server, lowest layer first.
-foreach(folder auth node archive peer api admin)
+foreach(folder auth node archive peer api admin console)
   if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/${folder}/CMakeLists.txt)
     add_subdirectory(${folder})
   endif()
@@ -9,7 +9,8 @@ endforeach()
 find_package(yaml-cpp REQUIRED)
 find_library(KEEL_GFLAGS gflags REQUIRED)
 keel_library(keeld_parts EXCLUDE main.cc
-             DEPS base base_fs net backup encryption node archiver peer server_api admin LINKS yaml-cpp ${KEEL_GFLAGS} MUTANTS)
+             DEPS base base_fs net backup encryption node archiver peer server_api admin console
+             LINKS yaml-cpp ${KEEL_GFLAGS} MUTANTS)
 # This library only starts, stops and observes the layers that serve requests.
 keel_optimise(keeld_parts -Og)
 # The linker takes the first copy of each inline function, so optimised libraries come first.

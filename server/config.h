@@ -81,6 +81,7 @@ struct Config {
   uint64_t token_ttl_ms = 0;
   uint64_t bcrypt_cost = 0;  // 0: yescrypt
   bool has_gateway = false;
+  bool has_console = false;
   net::HttpAccess web_access;
   AuditFile::Options audit_file;  // without a path there is no audit log
   std::vector<api::AuditRule> audit_rules;

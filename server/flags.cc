@@ -117,6 +117,7 @@ DEFINE_uint64(bcrypt_cost, 10,
               "cannot verify.");
 DEFINE_validator(bcrypt_cost, IsBcryptCost);
 DEFINE_bool(enable_grpc_gateway, true, "Security: Serve the API as JSON over HTTP under /v3/ too.");
+DEFINE_bool(enable_console, true, "Security: Serve the web console at /console.");
 DEFINE_string(
     cors, "",
     "Security: Web pages that may use the API, as origins such as https://HOST; * is all.");
@@ -357,6 +358,7 @@ Result<Config> MakeConfig() {
       .learners_max = FLAGS_max_learners,
       .bcrypt_cost = FLAGS_bcrypt_cost,
       .has_gateway = FLAGS_enable_grpc_gateway,
+      .has_console = FLAGS_enable_console,
       .web_access = {.origins = SplitList(FLAGS_cors), .hosts = SplitList(FLAGS_host_whitelist)},
       .compaction_mode = FLAGS_auto_compaction_mode == "revision" ? CompactionMode::kRevision
                                                                   : CompactionMode::kPeriodic,

@@ -33,6 +33,7 @@
 #include "server/config.h"
 #include "server/inbox.h"
 #include "server/join.h"
+#include "server/load_sampler.h"
 #include "server/measured_files.h"
 #include "server/node/level_engine_storage.h"
 #include "server/node/node.h"
@@ -79,6 +80,12 @@ class Member {
   void AddArchive(admin::Page* page) const;
   [[nodiscard]] Status StartClients();
   [[nodiscard]] Status StartServers(net::AsioExecutor* client);
+  void StartConsole();
+  // These two are called on the core's executor.
+  void FetchReport(const node::MemberInfo& member, OnceCallback<Result<std::string>> done);
+  [[nodiscard]] std::string EncodeReport() const;
+  // Returns an encoded ListArchiveResponse. Blocks.
+  [[nodiscard]] Result<std::string> ListArchive();
 
   [[nodiscard]] node::NodeOptions NodeOptions() const;
   [[nodiscard]] std::vector<std::string> DiskDirectories() const;
@@ -144,6 +151,7 @@ class Member {
   std::unique_ptr<net::JsonGateway> gateway_;
   std::unique_ptr<admin::Health> health_;
   std::unique_ptr<admin::Metrics> metrics_;
+  std::unique_ptr<LoadSampler> sampler_;
   std::unique_ptr<Compactor> compactor_;
   std::unique_ptr<node::Publisher> publisher_;
   std::unique_ptr<Quota> quota_;
@@ -175,6 +183,7 @@ class Member {
   struct SelfDescription {
     std::unique_ptr<node::Bootstrap> bootstrap;
     std::optional<node::MemberDescription> description;
+    std::string sampled_report;  // the newest one from the LoadSampler
   };
   SelfDescription self_description_;
   admin::CoreCounts core_counts_;

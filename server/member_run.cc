@@ -146,8 +146,10 @@ node::MemberInfo Member::Self() const {
 }
 
 std::string Member::DescribeSelf() const {
-  if (self_description_.description.has_value())
-    return node::EncodeMemberDescription(*self_description_.description);
+  if (std::optional<node::MemberDescription> description = self_description_.description) {
+    description->report = EncodeReport();
+    return node::EncodeMemberDescription(*description);
+  }
   if (self_description_.bootstrap != nullptr)
     return node::EncodeMemberDescription(self_description_.bootstrap->DescribeSelf());
   return {};
@@ -201,6 +203,7 @@ Status Member::StartClients() {
                                    }});
     services_->Register(&methods_);
     http_.SetAccess(config_.web_access);
+    StartConsole();
     if (config_.has_gateway) {
       gateway_ = std::make_unique<net::JsonGateway>(net::JsonGateway::Options{
           .methods = &methods_,
@@ -361,6 +364,7 @@ Status Member::Stop() {
   quota_.reset();
   publisher_.reset();
   compactor_.reset();
+  sampler_.reset();
   metrics_.reset();
   health_.reset();
   services_.reset();

@@ -51,6 +51,9 @@ constexpr std::pair<std::string_view, RequestClass> kMethodClasses[] = {
     {"Standby/Copy", kWriteClass},
     {"Cluster/MemberList", kMembersClass},
     {"Maintenance/Status", kStatusClass},
+    {"Console/GetCluster", kStatusClass},
+    {"Console/ListSlowRequests", kStatusClass},
+    {"Console/ListArchive", kStatusClass},
     {"Auth/AuthStatus", kReadClass},
     {"Auth/Authenticate", kLoginClass},
 };

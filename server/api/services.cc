@@ -3,6 +3,7 @@
 #include "net/services/health_service.h"
 #include "net/services/reflection_service.h"
 #include "server/api/add_services.h"
+#include "server/api/console_service.h"
 #include "server/api/core.h"
 #include "server/api/watch_dispatcher.h"
 
@@ -40,6 +41,14 @@ void Services::Register(net::MethodTable* methods) {
   core->AwaitState([parts = parts_.get()] {
     if (!parts->is_stopped) parts->health.SetAll(true);
   });
+}
+
+void Services::RegisterConsole(ConsoleSources sources, net::MethodTable* methods) {
+  AddConsole(parts_->core, std::move(sources), methods);
+}
+
+const std::deque<SlowRequestRecord>& Services::recent_slow_requests() const {
+  return parts_->core->slow_requests().recent();
 }
 
 bool Services::holds_state() const { return parts_->core->holds_state(); }

@@ -9,6 +9,7 @@
 #include <atomic>
 #include <cstddef>
 #include <cstdint>
+#include <deque>
 #include <functional>
 #include <memory>
 #include <string>
@@ -27,6 +28,8 @@
 namespace keel::api {
 
 class Tracer;
+struct ConsoleSources;
+struct SlowRequestRecord;
 
 struct ServiceOptions {
   size_t max_request_bytes = size_t{3} << 19;     // 1.5 MiB, the default of --max-request-bytes
@@ -92,6 +95,7 @@ class Services {
   // Adds all services to the table, including health and reflection. Must be called once, before
   // the table is used.
   void Register(net::MethodTable* methods);
+  void RegisterConsole(ConsoleSources sources, net::MethodTable* methods);
   // Called on the transport's executor. Returns false while a new member is still fetching the
   // cluster's data. Until then reads fail with UNAVAILABLE.
   [[nodiscard]] bool holds_state() const;
@@ -105,6 +109,7 @@ class Services {
   // Called on the transport's executor. Number of unary calls that took
   // ServiceOptions::slow_request_ms or longer.
   [[nodiscard]] uint64_t slow_requests() const;
+  [[nodiscard]] const std::deque<SlowRequestRecord>& recent_slow_requests() const;
   // These two are called on the transport's executor, for metrics.
   [[nodiscard]] const AdmissionQueue& admission(Lane lane) const;
   [[nodiscard]] const RateLimiter& rate_limiter() const;

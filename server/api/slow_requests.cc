@@ -53,18 +53,31 @@ std::string Trace::ToString(uint64_t now_ms, Code code) const {
     AppendEscaped({key_.data(), key_bytes_}, &line);
     line += key_is_cut_ ? "...\"" : "\"";
   }
+  const SlowRequestRecord record = ToRecord(now_ms, code);
+  for (const auto& [name, took_ms] : record.stages) {
+    line += ' ' + std::string(name) + "_ms=" + std::to_string(took_ms);
+  }
+  return line;
+}
+
+SlowRequestRecord Trace::ToRecord(uint64_t now_ms, Code code) const {
+  SlowRequestRecord record{.method = method_,
+                           .code = code,
+                           .took_ms = now_ms - began_ms_,
+                           .key = {key_.data(), key_bytes_},
+                           .key_is_cut = key_is_cut_};
   // Each role reads the clock itself, so a stage may seem to end before the previous one.
   uint64_t before_ms = began_ms_;
-  bool has_stages = false;
   for (size_t stage = 0; stage < kStages; ++stage) {
     if (ended_ms_[stage] == 0) continue;
     const uint64_t ended_ms = std::max(ended_ms_[stage], before_ms);
-    line += ' ' + std::string(kStageNames[stage]) + "_ms=" + std::to_string(ended_ms - before_ms);
+    record.stages.emplace_back(kStageNames[stage], ended_ms - before_ms);
     before_ms = ended_ms;
-    has_stages = true;
   }
-  if (has_stages) line += " answer_ms=" + std::to_string(std::max(now_ms, before_ms) - before_ms);
-  return line;
+  if (!record.stages.empty()) {
+    record.stages.emplace_back("answer", std::max(now_ms, before_ms) - before_ms);
+  }
+  return record;
 }
 
 void SlowRequests::Log(const Trace& trace, uint64_t now_ms, Code code) {
@@ -79,6 +92,9 @@ void SlowRequests::Log(const Trace& trace, uint64_t now_ms, Code code) {
     return;
   }
   ++lines_;
+  if (recent_.size() == kRecentMax) recent_.pop_front();
+  recent_.push_back(trace.ToRecord(now_ms, code));
+  if (options_.clock != nullptr) recent_.back().wall_ms = options_.clock->WallMs();
   std::string line = trace.ToString(now_ms, code);
   if (left_out_ > 0) line += " omitted=" + std::to_string(std::exchange(left_out_, 0));
   options_.log(line);

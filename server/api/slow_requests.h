@@ -9,15 +9,29 @@
 
 #include <array>
 #include <cstdint>
+#include <deque>
 #include <functional>
 #include <string>
 #include <string_view>
+#include <utility>
+#include <vector>
 
+#include "base/clock.h"
 #include "base/status.h"
 #include "server/node/linearizable_reads.h"
 #include "server/node/outcome.h"
 
 namespace keel::api {
+
+struct SlowRequestRecord {
+  std::string_view method;
+  Code code = Code::kOk;
+  uint64_t wall_ms = 0;  // when the call ended
+  uint64_t took_ms = 0;
+  std::string key;  // its first bytes
+  bool key_is_cut = false;
+  std::vector<std::pair<std::string_view, uint64_t>> stages;  // names and durations
+};
 
 class Trace {
  public:
@@ -46,6 +60,7 @@ class Trace {
   [[nodiscard]] uint64_t began_ms() const { return began_ms_; }
   // Returns 0 if the call did not reach the stage.
   [[nodiscard]] uint64_t ended_ms(size_t stage) const { return ended_ms_[stage]; }
+  [[nodiscard]] SlowRequestRecord ToRecord(uint64_t now_ms, Code code) const;
   // Returns "event=slow_request method=... code=... took_ms=..." with the duration of each stage.
   [[nodiscard]] std::string ToString(uint64_t now_ms, Code code) const;
 
@@ -64,6 +79,7 @@ class SlowRequests {
     uint64_t threshold_ms = 0;  // 0: no request counts as slow
     uint64_t lines_per_s_max = 10;
     std::function<void(const std::string& line)> log;  // must not block; may be null
+    const Clock* clock = nullptr;                      // for the times of recent(); may be null
   };
   explicit SlowRequests(Options options) : options_(std::move(options)) {}
 
@@ -73,8 +89,12 @@ class SlowRequests {
     if (now_ms >= trace.began_ms() + options_.threshold_ms) Log(trace, now_ms, code);
   }
   [[nodiscard]] uint64_t count() const { return count_; }
+  // The calls that were logged last, oldest first.
+  [[nodiscard]] const std::deque<SlowRequestRecord>& recent() const { return recent_; }
 
  private:
+  static constexpr size_t kRecentMax = 50;
+
   void Log(const Trace& trace, uint64_t now_ms, Code code);
 
   const Options options_;
@@ -82,6 +102,7 @@ class SlowRequests {
   uint64_t second_began_ms_ = 0;
   uint64_t lines_ = 0;  // lines written in the current second
   uint64_t left_out_ = 0;
+  std::deque<SlowRequestRecord> recent_;
 };
 
 }  // namespace keel::api

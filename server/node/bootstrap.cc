@@ -36,6 +36,7 @@ std::string EncodeMemberDescription(const MemberDescription& description) {
   message.set_phase(static_cast<uint32_t>(description.phase));
   message.set_config(description.config);
   message.set_is_disk_low(description.is_disk_low);
+  message.set_report(description.report);
   for (const std::string& url : description.client_urls) message.add_client_urls(url);
   return message.SerializeAsString();
 }
@@ -58,7 +59,8 @@ std::optional<MemberDescription> DecodeMemberDescription(std::string_view bytes)
       .phase = static_cast<MemberPhase>(message.phase()),
       .client_urls = {message.client_urls().begin(), message.client_urls().end()},
       .config = message.config(),
-      .is_disk_low = message.is_disk_low()};
+      .is_disk_low = message.is_disk_low(),
+      .report = message.report()};
 }
 
 Status Bootstrap::Validate(const Options& options) {

@@ -38,6 +38,7 @@ struct MemberDescription {
   // Members that join the cluster use it.
   std::string config;
   bool is_disk_low = false;  // its disk is nearly full
+  std::string report;        // an encoded api::MemberReport, for the console; may be empty
 
   friend bool operator==(const MemberDescription&, const MemberDescription&) = default;
 };

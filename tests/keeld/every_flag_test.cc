@@ -42,6 +42,7 @@ const Example kExamples[] = {
     {"auth-token-ttl", "1", "0"},
     {"bcrypt-cost", "12", "3"},
     {"enable-grpc-gateway", "false", "maybe"},
+    {"enable-console", "false", "maybe"},
     {"cors", "*"},
     {"host-whitelist", "localhost"},
     {"audit-log-path", "/a"},

@@ -24,6 +24,7 @@ LAYERS = {
     "server/peer": 3,
     "server/api": 3,
     "server/admin": 3,
+    "server/console": 3,
     "server": 4,
 }
 

@@ -1,0 +1,225 @@
+#include "server/api/console_service.h"
+
+#include <algorithm>
+#include <map>
+#include <optional>
+#include <utility>
+#include <vector>
+
+#include "api/keel/console.pb.h"
+#include "server/api/members.h"
+#include "server/api/methods.h"
+
+namespace keel::api {
+
+namespace {
+
+// Shares one running fetch, and for a short time its result, among all calls.
+class SharedFetch : public std::enable_shared_from_this<SharedFetch> {
+ public:
+  struct Options {
+    std::function<void(ConsoleSources::Done)> fetch;
+    uint64_t reuse_ms = 0;  // a result that is younger is not fetched again
+    uint64_t wait_ms = 0;   // after this time, a call gets the previous result
+  };
+  // Empty while the first fetch runs.
+  using Fetched = std::optional<Result<std::string>>;
+
+  void Get(const CorePtr& core, const Options& options, std::function<void(const Fetched&)> done) {
+    const uint64_t age_ms = core->clock().MonotonicMs() - fetched_ms_;
+    if (fetched_.has_value() && age_ms < options.reuse_ms) return done(fetched_);
+    if (age_ms > kExpiryMs) fetched_.reset();
+    waiting_.push_back(std::move(done));
+    const auto self = shared_from_this();
+    if (waiting_.size() == 1) {
+      core->transport().PostAfter(options.wait_ms * 1'000, [self, round = round_] {
+        if (self->round_ == round) self->Answer();
+      });
+    }
+    if (std::exchange(is_running_, true)) return;
+    options.fetch([self, core](Result<std::string> result) {
+      core->ToTransport([self, core, result = std::move(result)] {
+        self->is_running_ = false;
+        self->fetched_ = result;
+        self->fetched_ms_ = core->clock().MonotonicMs();
+        self->Answer();
+      });
+    });
+  }
+
+ private:
+  static constexpr uint64_t kExpiryMs = 15'000;
+
+  void Answer() {
+    ++round_;
+    for (const auto& done : std::exchange(waiting_, {})) done(fetched_);
+  }
+
+  Fetched fetched_;
+  uint64_t fetched_ms_ = 0;
+  bool is_running_ = false;
+  uint64_t round_ = 0;
+  std::vector<std::function<void(const Fetched&)>> waiting_;  // the admission queue limits it
+};
+
+void WriteStore(const kv::Store& store, GetClusterResponse* response) {
+  response->set_keys(store.state().live_keys);
+  response->set_leases(store.leases().leases().size());
+  response->set_compact_revision(store.state().compacted.value());
+  response->set_is_standby(store.standby().has_value());
+  for (const auto& [kind, member] : store.alarms().raised()) {
+    etcdserverpb::AlarmMember* const alarm = response->add_alarms();
+    alarm->set_memberid(member.value());
+    alarm->set_alarm(kind == kv::AlarmKind::kCorrupt ? etcdserverpb::CORRUPT
+                                                     : etcdserverpb::NOSPACE);
+  }
+}
+
+void WriteReport(const SharedFetch::Fetched& fetched, GetClusterResponse::Member* member) {
+  if (!fetched.has_value()) return member->set_error("no answer yet");
+  if (!fetched->ok()) return member->set_error(std::string(fetched->status().message()));
+  if ((*fetched)->empty()) return;
+  if (!member->mutable_report()->ParseFromString(**fetched)) member->clear_report();
+}
+
+class ConsoleService : public std::enable_shared_from_this<ConsoleService> {
+ public:
+  explicit ConsoleService(ConsoleSources sources) : sources_(std::move(sources)) {}
+
+  void GetCluster(const CorePtr& core, const GetClusterRequest& request, const Caller& caller,
+                  const Reply& reply) {
+    const auto response = std::make_shared<GetClusterResponse>();
+    const ViewPtr view = core->view();
+    response->set_auth_enabled(view->auth().enabled());
+    response->set_is_root(view->auth().CheckRoot(caller.origin) == kv::KvError::kNone);
+    if (response->is_root()) response->set_cluster_token(sources_.cluster_token);
+    const auto samples_max = static_cast<int>(std::min<uint32_t>(request.samples_max(), 1'000));
+    FetchMembers(core, response, [core, reply, response, samples_max] {
+      for (GetClusterResponse::Member& member : *response->mutable_members()) {
+        if (!member.has_report()) continue;
+        member.mutable_report()->clear_slow_requests();
+        auto* const samples = member.mutable_report()->mutable_samples();
+        samples->DeleteSubrange(0, std::max(samples->size() - samples_max, 0));
+      }
+      core->node().RunOnApply([core, reply, response](const node::StateMachine& machine) {
+        *response->mutable_header() = core->Header(machine.store().state().revision);
+        WriteStore(machine.store(), response.get());
+        core->pool().Post([reply, response] { reply.Send(*response); });
+      });
+    });
+  }
+
+  void ListSlowRequests(const CorePtr& core, const Reply& reply) {
+    const auto cluster = std::make_shared<GetClusterResponse>();
+    FetchMembers(core, cluster, [core, reply, cluster] {
+      const uint64_t self = core->node().status().id.value();
+      ListSlowRequestsResponse response;
+      response.set_threshold_ms(core->options().slow_request_ms);
+      for (const SlowRequestRecord& record : core->slow_requests().recent()) {
+        SlowRequest* const added = response.add_requests();
+        WriteSlowRequest(record, added);
+        added->set_member(self);
+        added->set_key(record.key);
+        added->set_key_is_cut(record.key_is_cut);
+      }
+      for (const GetClusterResponse::Member& member : cluster->members()) {
+        if (member.member().id() == self) continue;
+        for (const SlowRequest& request : member.report().slow_requests()) {
+          SlowRequest* const added = response.add_requests();
+          *added = request;
+          added->set_member(member.member().id());
+        }
+      }
+      reply.Send(response);
+    });
+  }
+
+  void ListArchive(const CorePtr& core, const Reply& reply) {
+    archive_->Get(core, {.fetch = sources_.list_archive, .reuse_ms = 3'000, .wait_ms = 5'000},
+                  [reply](const SharedFetch::Fetched& fetched) {
+                    if (!fetched.has_value()) {
+                      return reply.Fail(Unavailable(
+                          "the archive's directory does not answer: check its disk or mount"));
+                    }
+                    if (!fetched->ok()) return reply.Fail(fetched->status());
+                    reply.Send(Payload::Of(std::string(**fetched)));
+                  });
+  }
+
+ private:
+  // Adds the members and their reports to `response`, and then calls `done`.
+  void FetchMembers(const CorePtr& core, const std::shared_ptr<GetClusterResponse>& response,
+                    std::function<void()> done) {
+    FindMembers(core, [self = shared_from_this(), core, response,
+                       done = std::move(done)](const Members& members) {
+      std::erase_if(self->reports_, [&](const auto& entry) { return !members.Has(entry.first); });
+      etcdserverpb::MemberListResponse list;
+      members.Write(list.mutable_members());
+      if (list.members().empty()) return done();
+      const auto missing = std::make_shared<int>(list.members_size());
+      for (const etcdserverpb::Member& listed : list.members()) {
+        const NodeId id(listed.id());
+        GetClusterResponse::Member* const member = response->add_members();
+        *member->mutable_member() = listed;
+        member->set_votes(members.config->IsVoter(id));
+        self->FetchReport(core, members.InfoOf(id),
+                          [member, missing, done](const SharedFetch::Fetched& fetched) {
+                            WriteReport(fetched, member);
+                            if (--*missing == 0) done();
+                          });
+      }
+    });
+  }
+
+  void FetchReport(const CorePtr& core, const node::MemberInfo& member,
+                   std::function<void(const SharedFetch::Fetched&)> done) {
+    std::shared_ptr<SharedFetch>& report = reports_[member.id];
+    if (report == nullptr) report = std::make_shared<SharedFetch>();
+    const auto fetch = [&](ConsoleSources::Done fetched) {
+      sources_.fetch_report(member, std::move(fetched));
+    };
+    // The wait is so short that a frozen member does not make this call a slow request.
+    report->Get(core, {.fetch = fetch, .reuse_ms = 500, .wait_ms = 200}, std::move(done));
+  }
+
+  const ConsoleSources sources_;
+  std::map<NodeId, std::shared_ptr<SharedFetch>> reports_;
+  const std::shared_ptr<SharedFetch> archive_ = std::make_shared<SharedFetch>();
+};
+
+}  // namespace
+
+void WriteSlowRequest(const SlowRequestRecord& record, SlowRequest* to) {
+  to->set_time_ms(record.wall_ms);
+  to->set_method(std::string(record.method));
+  to->set_code(std::string(CodeName(record.code)));
+  to->set_took_ms(record.took_ms);
+  for (const auto& [name, took_ms] : record.stages) {
+    SlowRequest::Stage* const stage = to->add_stages();
+    stage->set_name(std::string(name));
+    stage->set_took_ms(took_ms);
+  }
+}
+
+void AddConsole(const CorePtr& core, ConsoleSources sources, net::MethodTable* methods) {
+  constexpr Core::Rules kUser{.learners = Core::Learners::kServed};
+  constexpr Core::Rules kRoot{.learners = Core::Learners::kServed, .access = Core::Access::kRoot};
+  const auto console = std::make_shared<ConsoleService>(std::move(sources));
+  const auto get_cluster = [console](const CorePtr& shared, const GetClusterRequest& request,
+                                     const Caller& caller, const Reply& reply) {
+    console->GetCluster(shared, request, caller, reply);
+  };
+  const auto list_slow = [console](const CorePtr& shared, const auto&, const Caller&,
+                                   const Reply& reply) {
+    console->ListSlowRequests(shared, reply);
+  };
+  const auto list_archive = [console](const CorePtr& shared, const auto&, const Caller&,
+                                      const Reply& reply) { console->ListArchive(shared, reply); };
+  const std::string service = "/keel.api.Console/";
+  methods->AddUnary(service + "GetCluster", Unary<GetClusterRequest>(core, kUser, get_cluster));
+  methods->AddUnary(service + "ListSlowRequests",
+                    Unary<ListSlowRequestsRequest>(core, kRoot, list_slow));
+  methods->AddUnary(service + "ListArchive", Unary<ListArchiveRequest>(core, kRoot, list_archive));
+}
+
+}  // namespace keel::api

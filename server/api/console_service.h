@@ -1,0 +1,39 @@
+// keel.api.Console: the state of all members, their slow requests and the archive.
+//
+// Other members and the archive's directory may hang. So all calls share one fetch from each, and
+// wait for it only briefly. The service belongs to the transport's executor.
+#pragma once
+
+#include <functional>
+#include <memory>
+#include <string>
+
+#include "base/once_callback.h"
+#include "base/result.h"
+#include "net/method_table.h"
+#include "server/node/membership.h"
+
+namespace keel::api {
+
+class Core;
+class SlowRequest;
+struct SlowRequestRecord;
+
+// The parts of a member that the service reads. The functions are called on the transport's
+// executor, must not block, and may call `done` on any thread.
+struct ConsoleSources {
+  using Done = OnceCallback<Result<std::string>>;
+  // Returns an encoded MemberReport, or an empty string if the member's version has none.
+  std::function<void(const node::MemberInfo& member, Done done)> fetch_report;
+  // Returns an encoded ListArchiveResponse.
+  std::function<void(Done done)> list_archive;
+  std::string cluster_token;
+};
+
+void AddConsole(const std::shared_ptr<Core>& core, ConsoleSources sources,
+                net::MethodTable* methods);
+
+// Fills all fields except the member and the key.
+void WriteSlowRequest(const SlowRequestRecord& record, SlowRequest* to);
+
+}  // namespace keel::api

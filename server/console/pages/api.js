@@ -1,0 +1,122 @@
+// Calls the JSON gateway of the member that served the page, as the user who has logged in.
+//
+// The token is sent in a header and never in a cookie, so other sites cannot use it. It lasts as
+// long as the tab. The password is not stored.
+import { fromBase64, t } from './text.js';
+
+const GATEWAY = new URL('../v3/', import.meta.url);
+const TIMEOUT_MS = 15_000; // for calls without a signal; longer than the timeouts of the server
+
+export const session = {
+  user: sessionStorage.getItem('keel-user') ?? '',
+  token: sessionStorage.getItem('keel-token') ?? '',
+  askForLogin: null, // app.js sets it to a function that resolves after a login
+};
+
+const EXPLANATIONS = [
+  ['permission denied', t('Your roles do not allow this. Ask an administrator for the permission.')],
+  ['authentication failed', t('The name or the password is wrong.')],
+  ['too many wrong passwords', t('Too many wrong passwords. Try again in a second.')],
+  ['no leader', t('The cluster has no leader. Start the members that are down.')],
+  ['timed out', t('The request timed out. It may still take effect, so check before you repeat it.')],
+  ['database space exceeded', t('The cluster is out of space. See the alarms.')],
+  ['request is too large', t('The request is larger than --max-request-bytes allows.')],
+  ['unhealthy cluster', t('Too few members would be up after this change. Start the members that are down.')],
+  ['member URLs are invalid', t('The URL must look like https://10.0.0.4:2380.')],
+  ['URLs already exists', t('A member already has this URL.')],
+  ['already exists', t('This name already exists.')],
+  ['in sync with leader', t('The learner has not caught up yet. Start it, or wait.')],
+  ['root user does not', t('First add the user root, and give it the role root.')],
+  ['for learner', t('This member is a learner. Open the console of a voter.')],
+  ['of this origin', t('Open the console by IP address or with TLS, or add this host name to --host-whitelist.')],
+];
+
+function toError({ message = '', code }) {
+  const explained = EXPLANATIONS.find(([words]) => message.includes(words));
+  return Object.assign(new Error(explained?.[1] ?? message.replace('etcdserver: ', '')), { code });
+}
+
+const needsLogin = ({ message = '' }) => /invalid auth token|user name is empty|auth store is old/.test(message);
+
+// Returns the successful response. A request that was refused for lack of a login had no effect,
+// so it is sent again after the login.
+async function post(path, requests, signal) {
+  for (;;) {
+    const token = path === 'auth/authenticate' ? '' : session.token;
+    const headers = { 'keel-console': '1', ...(token && { authorization: token }) };
+    const body = requests.map((request) => JSON.stringify(request)).join('');
+    const request = { method: 'POST', headers, body, signal: signal ?? AbortSignal.timeout(TIMEOUT_MS) };
+    const response = await fetch(new URL(path, GATEWAY), request).catch((error) => {
+      throw signal?.aborted ? error : new Error(t('The member does not answer.'));
+    });
+    if (response.ok) return response;
+    if (response.status === 413) throw toError({ message: 'request is too large' });
+    if (response.status === 404 && !response.headers.get('content-type')?.includes('json')) {
+      throw new Error(t('This member does not support this yet. Upgrade it.'));
+    }
+    const failure = await response.json().catch(() => ({ message: `HTTP ${response.status}` }));
+    if (!needsLogin(failure)) throw toError(failure);
+    if (token === session.token) await session.askForLogin();
+  }
+}
+
+export const call = async (path, request = {}, signal = undefined) => (await post(path, [request], signal)).json();
+
+// Yields the messages of a streaming method.
+export async function* stream(path, requests, signal) {
+  const reader = (await post(path, requests, signal)).body.pipeThrough(new TextDecoderStream()).getReader();
+  let rest = '';
+  for (let chunk = await reader.read(); !chunk.done; chunk = await reader.read()) {
+    const lines = chunk.value.split('\n');
+    lines[0] = rest + lines[0];
+    rest = lines.pop();
+    for (const line of lines) {
+      const { result, error } = JSON.parse(line);
+      if (error) throw toError(error);
+      yield result;
+    }
+  }
+}
+
+export async function logIn(name, password) {
+  const { token } = await call('auth/authenticate', { name, password });
+  Object.assign(session, { user: name, token });
+  sessionStorage.setItem('keel-user', name);
+  sessionStorage.setItem('keel-token', token);
+}
+
+export function logOut() {
+  sessionStorage.clear();
+  location.reload();
+}
+
+// ---- ranges of keys: `from` is included and `to` is not ----
+
+// This character sorts after every byte.
+export const NO_END = '\u0100';
+
+export function rangeOfPrefix(prefix) {
+  const stem = prefix.replace(/\xff+$/, '');
+  const to = stem ? stem.slice(0, -1) + String.fromCharCode(stem.charCodeAt(stem.length - 1) + 1) : NO_END;
+  return { from: prefix || '\0', to };
+}
+
+export const rangeOfKey = (key) => ({ from: key, to: `${key}\0` });
+
+export function encodeRange({ from, to }) {
+  return to === `${from}\0` ? { key: btoa(from) } : { key: btoa(from), range_end: btoa(to === NO_END ? '\0' : to) };
+}
+
+export function decodeRange(message) {
+  const [from, to] = [fromBase64(message.key) || '\0', fromBase64(message.range_end)];
+  return to ? { from, to: to === '\0' ? NO_END : to } : rangeOfKey(from);
+}
+
+// Runs the operations only if each key still has its revision; 0 means that it does not exist.
+// Returns whether they ran.
+export async function writeIfUnchanged(writes) {
+  const compare = writes.map(({ key, revision }) => ({ key: btoa(key), target: 'MOD', mod_revision: revision ?? 0 }));
+  const success = writes.map(({ key, value, lease }) =>
+    value === null ? { request_delete_range: { key: btoa(key) } } : { request_put: { key: btoa(key), value: btoa(value), lease } });
+  return (await call('kv/txn', { compare, success })).succeeded === true;
+}

@@ -1,0 +1,111 @@
+// Shows the archive and the commands that restore from it, and downloads a snapshot.
+import { call, stream } from './api.js';
+import { cluster, onCluster } from './cluster.js';
+import { formatBytes, formatCount, formatId, formatMicros, formatTime, fromBase64, number, quoteForShell, t, toArray } from './text.js';
+import {
+  button, card, command, download, empty, field, fill, h, heading, input, meter, needsRoot, note,
+  patch, renewable, show, table, tile, toast,
+} from './ui.js';
+
+// A listing reads the whole directory, so it is repeated only now and then.
+const RELIST_MS = 30_000;
+const PARTS_PER_BLOB = 64; // the browser can move blobs to its disk, but not arrays
+
+const timeOf = (base) => (base.time_ms ? formatTime(base.time_ms) : t('before the first write'));
+
+function archiveTiles({ bases = [], segments, size_bytes }) {
+  const state = cluster.leader?.report?.archive;
+  const level = !state ? 'warn' : state.has_alarm ? 'bad' : 'good';
+  const behind = state && t('{time} behind the cluster', { time: formatMicros(1000 * number(state.exposure_ms)) });
+  return h('div.tiles',
+    tile(t('Archive'), h(`span.health.${level}`, { good: t('Up to date'), warn: t('Unknown'), bad: t('Failing') }[level]), behind),
+    tile(t('Oldest revision'), bases[0] ? formatCount(bases[0].revision) : '–', bases[0] && timeOf(bases[0])),
+    tile(t('Full snapshots'), formatCount(bases.length), bases[0] && t('last: {time}', { time: timeOf(bases.at(-1)) })),
+    tile(t('Size'), formatBytes(size_bytes), t('Segments: {count}', { count: formatCount(segments) })));
+}
+
+function restoreCard({ directory, is_encrypted }) {
+  const shown = h('div');
+  const draw = (time) => {
+    const flags = [
+      `--archive=${quoteForShell(directory)} --cluster-id=${formatId(cluster.header.cluster_id)}`,
+      ...(is_encrypted ? ['--key-file=KEY_FILE'] : []),
+      Number.isNaN(time.getTime()) ? '--latest' : `--to-time=${time.toISOString()}`,
+      '--name=NAME --data-dir=DIRECTORY --initial-cluster=MEMBERS --initial-cluster-token=NEW_TOKEN',
+    ];
+    fill(shown, command(`keelctl restore ${flags.join(' \\\n  ')}`));
+  };
+  const moment = input({ type: 'datetime-local', step: 1, oninput: () => draw(new Date(moment.value)) });
+  draw(new Date(moment.value));
+  return card(t('Restore a moment'), null, h('div.body',
+    h('p', t('A restore makes a new cluster: stop all members, and run this for each one. For a few keys, use their history instead.')),
+    field(t('Moment, in your time zone'), moment), shown));
+}
+
+function snapshotCard(signal) {
+  const status = h('div.actions');
+  const nextSignal = renewable(signal);
+  const drawIdle = () => patch(status, button(t('Download a snapshot'), save, { kind: 'plain', symbol: 'download' }));
+  const save = async () => {
+    const blobs = [];
+    const parts = [];
+    let size = 0;
+    let revision;
+    let remaining = Infinity;
+    const drawProgress = () =>
+      patch(status, button(t('Cancel'), nextSignal), meter(size / (size + remaining)), h('small', formatBytes(size)));
+    try {
+      drawProgress();
+      for await (const message of stream('maintenance/snapshot', [{}], nextSignal())) {
+        parts.push(toArray(fromBase64(message.blob)));
+        revision ??= message.header.revision;
+        size += parts.at(-1).length;
+        remaining = number(message.remaining_bytes);
+        if (parts.length < PARTS_PER_BLOB) continue;
+        blobs.push(new Blob(parts.splice(0)));
+        drawProgress();
+      }
+      if (remaining > 0) throw new Error(t('The member does not answer.'));
+      download(`keel-revision-${revision}.db`, [...blobs, ...parts]);
+      toast(t('Saved.'));
+    } finally {
+      drawIdle();
+    }
+  };
+  drawIdle();
+  return card(t('Snapshot'), null, h('div.body',
+    h('p', t('One unencrypted file with all keys, leases and users. For regular backups, use keelctl snapshot save.')), status));
+}
+
+function drawArchive(archive) {
+  if (!archive.directory) {
+    const hint = t('With --archive=DIRECTORY on all members, every write is saved within a second, and you can restore any moment.');
+    return h('section.card', empty('archive', t('There is no archive'), hint));
+  }
+  const toRow = (base) => ({ cells: [timeOf(base), formatCount(base.revision), formatBytes(base.size_bytes)] });
+  return [
+    archiveTiles(archive),
+    archive.gaps && note('warn', t('The archive has gaps, whose moments cannot be restored. keelctl archive status lists them.')),
+    archive.bases && card(t('Full snapshots'), h('small.mono', archive.directory),
+      table([t('Time'), t('Revision'), t('Size')], archive.bases.toReversed().map(toRow))),
+  ];
+}
+
+export function backupsPage(root, _, signal) {
+  const title = heading(t('Backups'), t('The archive receives every write. A snapshot is one file with the whole state.'));
+  if (!cluster.is_root) return fill(root, title, needsRoot());
+  const content = h('div.stack');
+  const restore = h('div.stack');
+  let listing;
+  let listedMs = 0;
+  fill(root, title, content, restore, snapshotCard(signal));
+  onCluster(signal, () => show(content, async () => {
+    if (Date.now() - listedMs > RELIST_MS) [listing, listedMs] = [call('console/archive', {}, signal), Date.now()];
+    const archive = await listing.catch((error) => {
+      listedMs = 0;
+      throw error;
+    });
+    if (archive.directory && !restore.firstChild) fill(restore, restoreCard(archive));
+    return drawArchive(archive);
+  }, signal));
+}

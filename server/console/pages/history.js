@@ -1,0 +1,132 @@
+// Lists the changes of a key or folder by revision, and undoes a revision after a preview.
+import { call, encodeRange, writeIfUnchanged } from './api.js';
+import { mayWrite } from './cluster.js';
+import { escapeBytes, formatCount, formatTime, fromBase64, number, t } from './text.js';
+import { badge, button, checkbox, dialog, empty, failure, h, keyLink, note, patch, renewable, toast } from './ui.js';
+import { diff } from './value.js';
+
+const CHANGES_PER_PAGE = 20;
+const REQUESTS_PER_PAGE = 20; // a request may find nothing, because its work is limited
+const SHOWN_BYTES_MAX = 16384;
+const KEYS_SHOWN_MAX = 3; // of one revision
+const UNDONE_KEYS_MAX = 128; // the default of --max-txn-ops
+
+const sideOf = (version) => version && { bytes: fromBase64(version.value), size: version.value_size && number(version.value_size) };
+
+export function kindOf({ before, after }) {
+  if (!after) return badge(t('Deleted'), 'bad');
+  return before ? badge(t('Changed'), 'accent') : badge(t('Created'), 'good');
+}
+
+// ---- undo ----
+
+// Returns all changes of a revision in the range, with whole values.
+async function readRevision(range, revision) {
+  const changes = [];
+  const request = { ...encodeRange(range), min_revision: revision, max_revision: revision, limit: UNDONE_KEYS_MAX + 1 };
+  do {
+    const page = await call('history/changes', request);
+    changes.push(...(page.changes ?? []));
+    request.page_token = page.next_page_token;
+    if (changes.length > UNDONE_KEYS_MAX) {
+      throw new Error(t('This revision changed more than {count} keys. Undo it with keelctl undo.', { count: UNDONE_KEYS_MAX }));
+    }
+  } while (request.page_token);
+  if (changes.length === 0) throw new Error(t('This revision was compacted. keelctl undo can read it from the archive.'));
+  return changes;
+}
+
+async function planUndo({ key, before, after }) {
+  const current = (await call('kv/range', { key })).kvs?.[0];
+  const hasLease = before?.lease && number((await call('lease/timetolive', { ID: before.lease })).TTL) > 0;
+  const isChangedSince = current?.mod_revision !== after?.mod_revision;
+  const preview = h('div.change',
+    h('div.subject', h('span.mono', escapeBytes(fromBase64(key))), kindOf({ before: current, after: before })),
+    isChangedSince && note('warn', t('This key has changed again since. The undo overwrites the later changes.')),
+    before?.lease && !hasLease && note('warn', t('Its lease has ended, so the key comes back without one and will not expire.')),
+    diff(sideOf(current), sideOf(before)));
+  const value = before ? fromBase64(before.value) : null;
+  const lease = hasLease ? before.lease : undefined;
+  return { isChangedSince, preview, key: fromBase64(key), revision: current?.mod_revision, value, lease };
+}
+
+async function undo(range, revision) {
+  const writes = await Promise.all((await readRevision(range, revision)).map(planUndo));
+  const content = [
+    h('p', t('The undo is a new revision, which watchers see and which you can undo too. It makes these changes:')),
+    writes.map(({ preview }) => preview),
+    writes.some(({ isChangedSince }) => isChangedSince) && checkbox(t('Overwrite the later changes'), { required: true }),
+  ];
+  const submit = async () => {
+    if (!(await writeIfUnchanged(writes))) throw new Error(t('Somebody has changed this key meanwhile. Close this dialog and look again.'));
+  };
+  const name = { revision: formatCount(revision) };
+  const isUndone = await dialog({ title: t('Undo revision {revision}', name), content, action: t('Undo'), submit, style: 'wide' });
+  if (isUndone) toast(t('Revision {revision} is undone.', name));
+  return isUndone;
+}
+
+// ---- the list ----
+
+function groupByRevision(changes) {
+  const groups = [];
+  for (const change of changes) {
+    if (groups.at(-1)?.[0].revision === change.revision) groups.at(-1).push(change);
+    else groups.push([change]);
+  }
+  return groups;
+}
+
+// Returns { element, reload }. The element is empty until the first reload.
+export function historyOf(range, { onChange, signal, showsKeys }) {
+  const element = h('div.history');
+  const nextSignal = renewable(signal);
+
+  const drawRevision = (changes, mayContinue) => {
+    const [{ revision, time_ms, user }] = changes;
+    const disabled = !changes.every(({ key }) => mayWrite(fromBase64(key)));
+    const drawChange = (change) => h('div.change',
+      showsKeys && h('div.subject', keyLink(fromBase64(change.key)), kindOf(change)), diff(sideOf(change.before), sideOf(change.after)));
+    const hidden = changes.length - KEYS_SHOWN_MAX;
+    return h('li', { 'data-id': revision },
+      h('header', h('strong', t('Revision {revision}', { revision: formatCount(revision) })), !showsKeys && kindOf(changes[0]),
+        h('span.who', [user, time_ms && formatTime(time_ms)].filter(Boolean).join(' · ')),
+        button(t('Undo'), () => undo(range, revision).then(onChange), { kind: 'quiet', symbol: 'undo', disabled })),
+      changes.slice(0, KEYS_SHOWN_MAX).map(drawChange),
+      hidden > 0 && h('p.cut', t('and {count} more', { count: formatCount(hidden) + (mayContinue ? '+' : '') })));
+  };
+
+  const draw = (list) => {
+    const groups = groupByRevision(list.changes);
+    const isCompacted = !list.token && number(list.start?.revision) > 1;
+    patch(element,
+      h('ol', groups.map((changes) => drawRevision(changes, list.token && changes === groups.at(-1)))),
+      groups.length === 0 && !list.token && empty('clock', t('No changes in the kept history')),
+      list.token && h('footer', button(t('Show older changes'), () => loadMore(list))),
+      isCompacted && h('footer',
+        h('small', t('Changes up to revision {revision} are compacted. keelctl history can read them from the archive.',
+        { revision: formatCount(list.start.revision) }))));
+  };
+
+  const loadMore = async (list) => {
+    if (list.isLoading) return;
+    list.isLoading = true;
+    const wanted = list.changes.length + CHANGES_PER_PAGE;
+    try {
+      for (let request = 0; request < REQUESTS_PER_PAGE && list.changes.length < wanted; request += 1) {
+        const limits = { limit: CHANGES_PER_PAGE, value_bytes_max: SHOWN_BYTES_MAX, page_token: list.token };
+        const page = await call('history/changes', { ...encodeRange(range), ...limits }, list.signal);
+        list.changes.push(...(page.changes ?? []));
+        Object.assign(list, { token: page.next_page_token, start: page.start });
+        if (!list.token) break;
+      }
+      draw(list);
+    } catch (error) {
+      if (!list.signal.aborted) patch(element, failure(error, reload));
+    }
+    list.isLoading = false;
+  };
+
+  const reload = () => loadMore({ changes: [], signal: nextSignal() });
+  return { element, reload };
+}

@@ -1,0 +1,283 @@
+// The key browser: folders and search results on the left, a key or a folder's history on the right.
+//
+// It never loads more than it shows. A listing skips over large folders, and a search reads only
+// names and pauses after each batch.
+import { encodeRange, rangeOfKey, rangeOfPrefix } from './api.js';
+import { cluster, loadPermissions, mayWrite, mayWriteAnything, onCluster, readableRanges, readKeys } from './cluster.js';
+import { deleteKey, editKey } from './editor.js';
+import { historyOf } from './history.js';
+import { escapeBytes, formatBytes, formatCount, formatId, fromBase64, number, t, unescapeBytes } from './text.js';
+import { button, card, empty, facts, failure, fill, folderOf, h, heading, icon, input, link, note, patch, renewable } from './ui.js';
+import { valueCard } from './value.js';
+
+const ROWS_PER_BATCH = 100;
+const REQUESTS_PER_BATCH = 40;
+const LISTED_PER_REQUEST = 200;
+const SEARCHED_PER_REQUEST = 5000;
+const TYPING_PAUSE_MS = 150;
+
+const linkTo = ({ folder, key = '', find = '' }) =>
+  link('keys', { folder: escapeBytes(folder), key: escapeBytes(key), find: escapeBytes(find) });
+
+// Yields the names in the ranges, one page for each request. The caller may set `page.next` to
+// continue at a later key.
+async function* readNames(ranges, limit, signal) {
+  let next = '';
+  for (const range of ranges) {
+    for (let from = next > range.from ? next : range.from; from < range.to; from = next) {
+      const response = await readKeys({ ...encodeRange({ from, to: range.to }), keys_only: true, limit }, signal);
+      const keys = (response.kvs ?? []).map(({ key }) => fromBase64(key));
+      const page = { keys, isFull: Boolean(response.more), next: response.more ? `${keys.at(-1)}\0` : range.to };
+      yield page;
+      next = page.next;
+    }
+  }
+}
+
+async function countKeys(prefix, signal) {
+  const counts = await Promise.all(readableRanges(prefix).map((range) => readKeys({ ...encodeRange(range), count_only: true }, signal)));
+  return counts.reduce((total, { count }) => total + number(count), 0);
+}
+
+// Yields lists of rows: { key } for a key, and { folder, count } for a folder.
+async function* listFolder(folder, signal) {
+  const ranges = readableRanges(folder);
+  for await (const page of readNames(ranges, LISTED_PER_REQUEST, signal)) {
+    const rows = [];
+    for (const key of page.keys) {
+      const child = key.slice(0, key.indexOf('/', folder.length) + 1);
+      if (!child) rows.push({ key });
+      else if (rows.at(-1)?.folder === child) rows.at(-1).count += 1;
+      else rows.push({ folder: child, count: 1 });
+    }
+    const last = rows.at(-1);
+    if (last?.folder && (page.isFull || ranges.length > 1)) {
+      last.count = await countKeys(last.folder, signal);
+      page.next = rangeOfPrefix(last.folder).to;
+    }
+    yield { rows };
+  }
+}
+
+// Yields the keys that begin with the text, which is fast, and then those that contain it.
+async function* searchFolder(folder, text, signal) {
+  const prefix = text.startsWith(folder) ? text : folder + text;
+  for await (const { keys } of readNames(readableRanges(prefix), ROWS_PER_BATCH, signal)) yield { rows: keys.map((key) => ({ key })) };
+  const wanted = text.toLowerCase();
+  let searched = 0;
+  for await (const { keys } of readNames(readableRanges(folder), SEARCHED_PER_REQUEST, signal)) {
+    const found = keys.filter((key) => !key.startsWith(prefix) && key.toLowerCase().includes(wanted, folder.length));
+    searched += keys.length;
+    yield { rows: found.map((key) => ({ key })), searched };
+  }
+}
+
+class KeyList {
+  element = h('div.rows');
+
+  constructor(signal) {
+    this.nextSignal = renewable(signal);
+  }
+
+  // Until it is loaded, the new list leaves the old one on the screen.
+  open(place) {
+    const signal = this.nextSignal();
+    const source = place.find ? searchFolder(place.folder, place.find, signal) : listFolder(place.folder, signal);
+    this.place = place;
+    this.list = { source, signal, rows: [], shown: 0, requests: 0 };
+    return this.loadMore(this.list);
+  }
+
+  async loadMore(list) {
+    if (list.isLoading) return;
+    list.isLoading = true;
+    list.shown = Math.min(list.shown, list.rows.length) + ROWS_PER_BATCH;
+    try {
+      for (let request = 0; request < REQUESTS_PER_BATCH && !list.isDone && list.rows.length <= list.shown; request += 1) {
+        const { value, done } = await list.source.next();
+        list.rows.push(...(value?.rows ?? []));
+        Object.assign(list, { isDone: done, searched: value?.searched ?? list.searched, requests: list.requests + 1 });
+        if (this.place.find) this.draw(list);
+      }
+    } catch (error) {
+      list.error = error;
+    }
+    list.isLoading = false;
+    this.draw(list);
+  }
+
+  // Only a short list follows the cluster by itself.
+  refresh() {
+    if (this.list.isDone && !this.place.find && this.list.requests < 10 && this.list.rows.length <= ROWS_PER_BATCH) this.open(this.place);
+  }
+
+  draw(list = this.list) {
+    if (list.signal.aborted) return;
+    const { folder, key } = this.place;
+    const toLink = (row) => {
+      const name = escapeBytes((row.folder ?? row.key).slice(folder.length) || row.key);
+      const href = linkTo(row.folder ? { folder: row.folder } : { ...this.place, key: row.key });
+      return h('a', { href, title: name, 'aria-current': row.key === key && 'true' },
+        icon(row.folder ? 'folder' : 'key'), h('span.mono', name), row.folder && h('small', formatCount(row.count)));
+    };
+    const hasMore = !list.error && (!list.isDone || list.rows.length > list.shown);
+    patch(this.element,
+      list.rows.slice(0, list.shown).map(toLink),
+      list.isDone && list.rows.length === 0 && this.describeEmpty(),
+      list.error && failure(list.error, () => this.open(this.place)),
+      hasMore && h('footer',
+        list.searched && h('small', t('{count} keys searched', { count: formatCount(list.searched) })),
+        button(this.place.find ? t('Search further') : t('Show more'), () => this.loadMore(list), { disabled: list.isLoading })));
+  }
+
+  describeEmpty() {
+    if (readableRanges(this.place.folder).length === 0) return empty('lock', t('Your roles may not read these keys'));
+    if (this.place.find) return empty('search', t('No key matches'));
+    return empty('folder', t('No keys here'), t('A slash in the name of a key makes a folder.'));
+  }
+}
+
+function breadcrumbs(folder) {
+  const folders = [...folder.matchAll(/[^/]*\/|[^/]+$/g)].map((part) => [part[0], folder.slice(0, part.index + part[0].length)]);
+  return [
+    h('a', { href: linkTo({ folder: '' }) }, t('All keys')),
+    folders.map(([name, path]) => h('a.mono', { href: linkTo({ folder: path }) }, escapeBytes(name))),
+  ];
+}
+
+function describeKey(place, kv, onChange) {
+  const { key } = place;
+  const value = kv && fromBase64(kv.value);
+  const disabled = !mayWrite(key);
+  const actions = kv && [
+    button(t('Delete'), () => deleteKey(key, kv).then(onChange), { kind: 'caution', disabled }),
+    button(t('Edit'), () => editKey(key, kv).then(onChange), { disabled }),
+  ];
+  const back = h('a.back', { href: linkTo({ ...place, key: '' }), 'aria-label': t('Back') }, icon('back'));
+  return h('section.card.key',
+    h('header', back, h('h2.mono', escapeBytes(key)), h('div.actions', actions)),
+    disabled && note('neutral', t('Your roles may read this key, but not change it.')),
+    !kv && empty('key', t('This key does not exist'), t('If it was deleted, you can undo that in its history.')),
+    kv && facts(
+      [t('Size'), formatBytes(value.length)],
+      [t('Version'), formatCount(kv.version)],
+      [t('Created at revision'), formatCount(kv.create_revision)],
+      [t('Changed at revision'), formatCount(kv.mod_revision)],
+      [t('Lease'), kv.lease ? h('a.mono', { href: link('leases', { id: formatId(kv.lease) }) }, formatId(kv.lease)) : t('none')]),
+    kv && valueCard(key, value));
+}
+
+// Shows a key with its history, and returns a function that shows it again if it has changed.
+function showKey(parent, place, onChange, signal) {
+  const request = encodeRange(rangeOfKey(place.key));
+  const summary = h('div');
+  const changes = historyOf(rangeOfKey(place.key), { onChange, signal });
+  let shownRevision = null;
+  fill(parent, summary, card(t('History'), null, changes.element));
+  return async function refresh() {
+    try {
+      // The value may be large, so it is read again only if it has changed.
+      const newest = shownRevision !== null && (await readKeys({ ...request, keys_only: true }, signal));
+      if (newest && newest.kvs?.[0].mod_revision === shownRevision) return;
+      const kv = (await readKeys(request, signal)).kvs?.[0];
+      shownRevision = kv?.mod_revision;
+      fill(summary, describeKey(place, kv, onChange));
+      changes.reload();
+    } catch (error) {
+      if (signal.aborted || shownRevision !== null) return;
+      fill(summary, h('section.card', failure(error, refresh)));
+    }
+  };
+}
+
+// A busy folder would move under the reader's eyes, so its history is reloaded only on request.
+function showFolderHistory(parent, { folder }, onChange, signal) {
+  const ranges = readableRanges(folder);
+  const changes = ranges.length === 1 && historyOf(ranges[0], { onChange, signal, showsKeys: true });
+  const actions = changes && [
+    h('a.button.quiet', { href: link('watch', { prefix: escapeBytes(folder) }) }, icon('watch'), t('Watch')),
+    button(t('Reload'), changes.reload, { kind: 'quiet' }),
+  ];
+  fill(parent, card(t('Recent changes'), actions, changes ? changes.element : empty('folder', t('Choose a folder or a key'))));
+  if (changes) changes.reload();
+}
+
+function moveFocus(event) {
+  const step = { ArrowDown: 1, ArrowUp: -1 }[event.key];
+  const stops = [...event.currentTarget.querySelectorAll('input, .rows a')];
+  if (!step || event.isComposing) return;
+  event.preventDefault();
+  stops[stops.indexOf(event.target) + step]?.focus();
+}
+
+export function keysPage(root, parameters, signal) {
+  const list = new KeyList(signal);
+  const nextDetailSignal = renewable(signal);
+  const path = h('nav.path', { 'aria-label': t('Folders') });
+  const detail = h('div.detail.stack');
+  let place = {};
+  let refreshKey = null;
+  let typing;
+
+  const showDetail = () => {
+    refreshKey = (place.key ? showKey : showFolderHistory)(detail, place, onChange, nextDetailSignal());
+    refreshKey?.();
+  };
+  const onChange = (hasChanged) => {
+    if (!hasChanged) return;
+    list.open(place);
+    if (refreshKey) refreshKey();
+    else showDetail();
+  };
+  const go = (next) => {
+    const previous = place;
+    place = next;
+    root.classList.toggle('has-key', place.key !== '');
+    if (unescapeBytes(search.value) !== place.find) search.value = escapeBytes(place.find);
+    patch(path, breadcrumbs(place.folder));
+    if (place.folder !== previous.folder || place.find !== previous.find) {
+      list.open(place);
+    } else {
+      list.place = place;
+      list.draw();
+    }
+    if (place.key !== previous.key || place.folder !== previous.folder) showDetail();
+  };
+  const find = () => {
+    if (signal.aborted) return;
+    history.replaceState(null, '', linkTo({ ...place, find: unescapeBytes(search.value) }));
+    go({ ...place, find: unescapeBytes(search.value) });
+  };
+  const oninput = () => {
+    clearTimeout(typing);
+    typing = setTimeout(() => ready.then(find), TYPING_PAUSE_MS);
+  };
+  const createKey = async () => {
+    const key = await editKey(place.folder, null);
+    if (!key) return;
+    onChange(true);
+    location.hash = linkTo({ folder: folderOf(key), key });
+  };
+
+  const search = input({ type: 'search', placeholder: t('Find a key'), 'aria-label': t('Find a key'), oninput });
+  const searchBox = h('div.search', icon('search'), search, h('kbd', '/'));
+  const create = button(t('New key'), createKey, { kind: 'primary', symbol: 'plus', disabled: true });
+  fill(root, heading(t('Keys'), t('Read and change keys, see who changed them, and undo it.'), create),
+    h('div.browser', h('section.card.list', { onkeydown: moveFocus }, searchBox, path, list.element), detail));
+
+  // Without a leader the roles cannot be read; the permissions from the last visit then apply.
+  const ready = loadPermissions().catch(() => {}).then(() => (create.disabled = !mayWriteAnything()));
+  const update = ({ folder = '', key = '', find: text }) => {
+    const typed = place.folder === undefined ? search.value : '';
+    go({ folder: unescapeBytes(folder), key: unescapeBytes(key), find: unescapeBytes(text ?? typed) });
+  };
+  let revision = cluster.header.revision;
+  ready.then(() => update(parameters));
+  onCluster(signal, () => {
+    if (revision === cluster.header.revision || !list.list) return;
+    revision = cluster.header.revision;
+    list.refresh();
+    refreshKey?.();
+  });
+  return (next) => ready.then(() => update(next));
+}

@@ -24,6 +24,7 @@ sys.path += [str(HERE.parent / "support"), str(HERE.parents[1] / "examples/shop/
 import drills
 import shop_api
 from books import Books
+from browser import browser_command
 from customers import Customers
 from main import DRILL_FLAGS, parse
 from ports import free_ports
@@ -60,13 +61,7 @@ SUITE = Suite(f"shop-{SET}", shared=True, make=TestShop)
 
 
 def a_customer_buys_in_a_browser_while_the_leader_is_killed(shop):
-    folder = shop.options.programs.parent / "playwright"
-    folder.mkdir(exist_ok=True)
-    for name in ("package.json", "browser.mjs"):
-        shutil.copy(HERE / name, folder)
-    subprocess.run(["npm", "install", "--no-package-lock", "--no-audit", "--no-fund", "--ignore-scripts"],
-                   cwd=folder, check=True, timeout=600)
-    command = ["node", folder / "browser.mjs", shutil.which("chromium"), shop.https_url, shop.clerk_password, SCREENSHOTS]
+    command = [*browser_command(shop.options.programs.parent, HERE / "browser.mjs"), shop.https_url, shop.clerk_password, SCREENSHOTS]
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as browser:
         for line in browser.stdout:
             equal(line, "kill the leader\n")

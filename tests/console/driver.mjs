@@ -1,0 +1,83 @@
+// Opens the console in Chromium, and watches every page for errors, violations of its
+// Content-Security-Policy and requests to other servers. The first arguments of a script are
+// Chromium's path and the URL of a member.
+import assert from 'node:assert/strict';
+import { createInterface } from 'node:readline';
+import { chromium, request } from 'playwright-core';
+
+export const [executablePath, url, ...rest] = process.argv.slice(2);
+export const PHONE = { viewport: { width: 375, height: 720 }, isMobile: true, hasTouch: true };
+export const problems = [];
+
+const browser = await chromium.launch({ executablePath, args: ['--disable-gpu'], timeout: 300_000 });
+const client = await request.newContext({ ignoreHTTPSErrors: true, timeout: 120_000 });
+const answers = createInterface({ input: process.stdin })[Symbol.asyncIterator]();
+
+// Lets the Python script do something to a member, and waits until it is done.
+export async function ask(...words) {
+  console.log(`ask ${JSON.stringify(words)}`);
+  await answers.next();
+}
+
+// Another client of the cluster. Keys and values are strings or buffers.
+export const base64 = (bytes) => Buffer.from(bytes).toString('base64');
+export const other = {
+  token: '',
+  async call(path, data = {}) {
+    const response = await client.post(`${url}/v3/${path}`, { data, headers: this.token ? { authorization: this.token } : {} });
+    assert.ok(response.ok(), await response.text());
+    return response.json();
+  },
+  async logIn(name, password) {
+    this.token = '';
+    this.token = (await this.call('auth/authenticate', { name, password })).token;
+  },
+  put: (key, value, lease) => other.call('kv/put', { key: base64(key), value: base64(value), lease }),
+  read: async (key) => (await other.call('kv/range', { key: base64(key) })).kvs?.[0],
+  async get(key, encoding = 'utf8') {
+    const kv = await this.read(key);
+    return kv ? Buffer.from(kv.value ?? '', 'base64').toString(encoding) : null;
+  },
+  async putAll(keys, valueOf) {
+    const batches = Array.from({ length: Math.ceil(keys.length / 128) }, (_, at) => keys.slice(128 * at, 128 * at + 128));
+    const toPut = (key) => ({ request_put: { key: base64(key), value: base64(valueOf(key)) } });
+    await Promise.all(batches.map((batch) => this.call('kv/txn', { success: batch.map(toPut) })));
+  },
+};
+
+export async function open(route = '', options = {}) {
+  const page = await browser.newPage({ ignoreHTTPSErrors: true, locale: 'en', viewport: { width: 1280, height: 860 }, reducedMotion: 'reduce', ...options });
+  page.setDefaultTimeout(Number(process.env.CONSOLE_TIMEOUT_MS ?? 120_000));
+  page.on('pageerror', (error) => problems.push(error.stack));
+  page.on('console', (message) => /Content.Security.Policy|Trusted/.test(message.text()) && problems.push(message.text()));
+  page.on('request', (sent) => sent.url().replace(/^blob:/, '').startsWith(`${url}/`) || problems.push(`a request to ${sent.url()}`));
+  page.on('dialog', (dialog) => problems.push(`a script has opened "${dialog.message()}"`));
+  page.dialog = page.getByRole('dialog');
+  page.button = (name, within = page) => within.getByRole('button', { name, exact: true }).first();
+  page.click = (name, within) => page.button(name, within).click();
+  page.follow = (name) => page.getByRole('link', { name }).first().click();
+  page.see = (text, within = page) => within.getByText(text).filter({ visible: true }).first().waitFor();
+  page.type = (label, text) => page.getByLabel(label, { exact: true }).fill(text);
+  page.row = (text) => page.getByRole('row').filter({ hasText: text });
+  page.go = (to) => page.goto(`${url}/console#/${to}`);
+  // Submits the dialog and waits until it has closed.
+  page.confirm = async (name) => {
+    const dialog = await page.dialog.elementHandle();
+    await page.click(name, page.dialog);
+    await dialog.waitForElementState('hidden');
+  };
+  page.logIn = async (name, password) => {
+    await page.locator('[name=name]').fill(name);
+    await page.locator('[name=password]').fill(password);
+    await page.keyboard.press('Enter');
+  };
+  await page.go(route);
+  return page;
+}
+
+export const closePages = () => Promise.all(browser.contexts().map((context) => context.close()));
+
+export async function finish(exitCode = 0) {
+  await browser.close();
+  process.exit(exitCode);
+}

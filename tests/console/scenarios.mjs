@@ -1,0 +1,331 @@
+// Uses the console as people do. console_suite.py runs it:
+//   node scenarios.mjs CHROMIUM URL GROUP [WORD]
+import assert from 'node:assert/strict';
+import { createHash, randomBytes } from 'node:crypto';
+import { readFile } from 'node:fs/promises';
+import { ask, base64, closePages, finish, open, other, PHONE, problems, rest, url } from './driver.mjs';
+
+const PAGES = ['overview', 'keys', 'watch', 'leases', 'access', 'alarms', 'backups', 'slow'];
+const limits = (perMinute) => `{"id":12345678901234567890,"per_minute":${perMinute},"burst":20}`;
+const revisionItem = (page, { header }) => page.getByRole('listitem').filter({ hasText: new RegExp(`Revision ${Number(header.revision).toLocaleString('en')}(?!\\d)`) });
+
+async function save(page, name) {
+  const [download] = await Promise.all([page.waitForEvent('download'), page.click(name)]);
+  return readFile(await download.path());
+}
+
+const withoutLogin = {
+  async 'a key is found by keyboard, and a change in its history is undone'() {
+    await other.putAll(Array.from({ length: 6000 }, (_, at) => `carts/${String(at).padStart(5, '0')}`), () => 'x'.repeat(1024));
+    await other.put('config/shop/limits', limits(600));
+    await other.put('config/shop/limits', limits(6));
+    const page = await open();
+    await page.see('Healthy');
+    await page.keyboard.press('/');
+    await page.getByRole('link', { name: 'carts/ 6,000' }).waitFor();
+    await page.keyboard.type('LIMIT');
+    await page.locator('.rows').getByRole('link', { name: 'config/shop/limits' }).waitFor();
+    await page.keyboard.press('ArrowDown');
+    await page.keyboard.press('Enter');
+    await page.see('12345678901234567890', page.locator('.value'));
+    await page.see('"per_minute": 600', page.locator('.history del'));
+    await page.button('Undo').press('Enter');
+    await page.see('"per_minute": 600', page.dialog.locator('ins'));
+    assert.equal(await other.get('config/shop/limits'), limits(6), 'the preview has changed the key');
+    await page.confirm('Undo');
+    await page.see('600', page.locator('.value'));
+    assert.equal(await other.get('config/shop/limits'), limits(600));
+
+    await page.go('keys?folder=carts/');
+    await page.click('Show more');
+    await page.locator('.rows a').nth(199).waitFor();
+    assert.equal(await page.locator('.rows a').count(), 200);
+  },
+
+  async 'no edit or undo loses a write that it did not announce'() {
+    await other.put('race/key', 'one');
+    const second = await other.put('race/key', 'two');
+    const page = await open('keys?folder=race/&key=race/key');
+    await page.click('Edit');
+    await page.type('Value', 'mine');
+    await other.put('race/key', 'theirs');
+    await page.click('Save');
+    await page.see('theirs', page.dialog);
+    assert.equal(await other.get('race/key'), 'theirs');
+    await page.confirm('Save');
+    assert.equal(await other.get('race/key'), 'mine');
+
+    await page.see('mine', page.locator('.history'));
+    await page.click('Undo', revisionItem(page, second));
+    await page.see('This key has changed again since.');
+    await page.click('Undo', page.dialog);
+    await page.getByLabel('Overwrite the later changes').check();
+    assert.equal(await other.get('race/key'), 'mine');
+    await other.put('race/key', 'after the preview');
+    await page.click('Undo', page.dialog);
+    await page.see('Somebody has changed this key meanwhile.');
+    assert.equal(await other.get('race/key'), 'after the preview');
+  },
+
+  async 'the deletion of a folder is undone as a whole'() {
+    const keys = Array.from({ length: 30 }, (_, at) => `flags/${at}`);
+    await other.putAll(keys, (key) => key.repeat(3000));
+    await other.call('kv/deleterange', { key: base64('flags/'), range_end: base64('flags0') });
+    const page = await open('keys?folder=flags/');
+    await page.click('Undo');
+    await page.confirm('Undo');
+    for (const key of keys) assert.equal(await other.get(key), key.repeat(3000));
+  },
+
+  async 'binary keys, large values and leases survive an edit'() {
+    const key = Buffer.from('bin/\xff\x00\\\xe2\x80\xae\xe9\x94\xae', 'latin1');
+    const { ID } = await other.call('lease/grant', { TTL: 3600, ID: '-5' });
+    await other.put(key, Buffer.from('a\r\n\xfe\\x41\x00', 'latin1'), ID);
+    const large = randomBytes(1_400_000);
+    await other.put('bin/large', large);
+    const page = await open('keys?folder=bin/');
+    await page.locator('.rows').getByRole('link', { name: String.raw`\xff\x00\\\xe2\x80\xae键` }).click();
+    await page.see('61 0d 0a fe', page.locator('.value'));
+    await page.click('Edit');
+    await page.keyboard.press('Control+End');
+    await page.keyboard.type(String.raw`\xff`);
+    await page.confirm('Save');
+    assert.equal(await other.get(key, 'latin1'), 'a\r\n\xfe\\x41\x00\xff');
+    assert.equal((await other.read(key)).lease, ID);
+
+    await page.follow('large');
+    await page.see('Only the first 4 KiB of 1.34 MiB');
+    assert.ok(large.equals(await save(page, 'Download')));
+    await page.click('Delete');
+    await page.confirm('Delete');
+    await page.see('Deleted', page.locator('.history'));
+    await page.click('Undo');
+    await page.confirm('Undo');
+    assert.equal(await other.get('bin/large', 'hex'), large.toString('hex'));
+
+    await page.go('leases?id=fffffffffffffffb');
+    await page.click('Revoke');
+    await page.confirm('Revoke');
+    assert.equal(await other.get(key), null);
+  },
+
+  async 'names, keys and values from others stay text'() {
+    const attack = `"'><img src=x onerror=alert(1)><script>alert(2)<\\script>{name}`;
+    const shown = attack.slice(0, 32);
+    await other.call('auth/role/add', { name: attack });
+    await other.call('auth/user/add', { name: attack, password: 'x' });
+    await other.call('auth/role/grant', { name: attack, perm: { key: base64(attack) } });
+    // Without the policy, so that it cannot hide a mistake of the page.
+    const page = await open('watch?prefix=xss/', { bypassCSP: true });
+    const check = async (within) => {
+      await page.see(shown, within);
+      assert.equal(await page.locator('body script, img:not(.logo), [onerror], a[href^=javascript]').count(), 0);
+    };
+    await page.see('Live');
+    const { ID } = await other.call('lease/grant', { TTL: 3600 });
+    await other.put(`xss/${attack}`, JSON.stringify({ [attack]: attack }), ID);
+    await other.put('xss/javascript:alert(3)', attack);
+    await check(page.row('javascript:alert(3)'));
+    await page.follow(shown);
+    for (const part of ['.rows', '.value', '.history']) await check(page.locator(part));
+    await page.click('Undo');
+    await check(page.dialog);
+    await page.keyboard.press('Escape');
+    for (const name of ['Leases', 'Users and roles']) {
+      await page.follow(name);
+      await check(page.getByRole('table'));
+    }
+    await page.go(`keys?folder=${encodeURIComponent(attack)}`);
+    await check(page.locator('.path'));
+  },
+
+  async 'the browser enforces the policy'() {
+    const page = await open();
+    await page.see('Healthy');
+    const violated = await page.evaluate(async () => {
+      const directives = new Set();
+      const all = new Promise((resolve) => addEventListener('securitypolicyviolation', (event) => {
+        if (directives.add(event.effectiveDirective).size === 4) resolve([...directives].sort());
+      }));
+      fetch('http://127.0.0.2:9/').catch(() => {});
+      new Image().src = 'data:image/png,x';
+      document.body.setAttribute('style', 'color: red');
+      await Promise.resolve().then(() => (document.body.innerHTML = '<b>')).catch(() => {});
+      return all;
+    });
+    assert.deepEqual(violated, ['connect-src', 'img-src', 'require-trusted-types-for', 'style-src-attr']);
+    await page.close();
+    assert.ok(problems.splice(0).length > 0, 'the driver has not noticed the violations');
+  },
+
+  async 'every page fits a phone, in Chinese and in the dark'() {
+    const page = await open('', { ...PHONE, locale: 'zh-CN', colorScheme: 'dark' });
+    const contents = ['.plot', '.rows a', '.badge.good', 'table', 'table', '.problem', '.command', 'table'];
+    for (const [at, route] of [...PAGES, 'keys?key=config/shop/limits'].entries()) {
+      await page.go(route);
+      await page.locator(`.page.${route.split('?')[0]} ${contents[at] ?? '.diff'}`).first().waitFor();
+      assert.match(await page.locator('h1').textContent(), /^\p{Script=Han}+$/u);
+      assert.equal(await page.evaluate(() => document.documentElement.scrollWidth), PHONE.viewport.width, `${route} is too wide`);
+    }
+    const background = () => page.evaluate(() => getComputedStyle(document.body).backgroundColor);
+    const dark = await background();
+    await page.click('切换深色与浅色');
+    await page.click('English');
+    await page.see('History');
+    assert.notEqual(await background(), dark);
+  },
+
+  async 'a snapshot is complete, and an alarm is explained and cleared'() {
+    const page = await open('backups');
+    await page.see('Up to date');
+    const snapshot = await save(page, 'Download a snapshot');
+    assert.deepEqual(snapshot.subarray(-32), createHash('sha256').update(snapshot.subarray(0, -32)).digest());
+    await other.call('maintenance/alarm', { action: 'ACTIVATE', alarm: 'NOSPACE' });
+    await page.go('alarms');
+    await page.see('Delete keys that you do not need.');
+    await page.click('Clear the alarm');
+    await page.confirm('Clear the alarm');
+    assert.equal((await other.call('maintenance/alarm')).alarms, undefined);
+  },
+
+  async 'a member is added with the command that the page shows'() {
+    const page = await open();
+    await page.click('Add a member');
+    await page.type('Peer URL', 'nonsense');
+    await page.click('Add');
+    await page.see('The URL must look like');
+    await page.type('Peer URL', process.env.NEW_PEER_URL);
+    await page.confirm('Add');
+    await page.type('Client URL', process.env.NEW_CLIENT_URL);
+    await page.see('Not started');
+    await ask('run', await page.dialog.locator('pre').textContent());
+    await page.confirm('Close');
+    await page.see('4 of 4 voters are up');
+    await page.see('3 / 3', page.row('n4'));
+    await page.see('free', page.row('n4'));
+  },
+
+  async 'the page works without a quorum, and a watch misses nothing during a restart'() {
+    const [watching, page] = [await open('watch?prefix=restart/'), await open('alarms')];
+    await watching.see('Live');
+    await ask('kill', 'n1');
+    await page.see('The member does not answer.');
+    await ask('put', 'restart/missed');
+    await ask('start', 'n1');
+    await watching.see('restart/missed');
+    await ask('kill', 'n2', 'n3');
+    await page.see('n2 is unreachable');
+    await page.see('There is no leader');
+    await page.go('keys?key=config/shop/limits');
+    await page.see('per_minute', page.locator('.value'));
+  },
+};
+
+const withLogin = {
+  async 'root switches logins on, and adds a user who may only read'() {
+    await other.call('auth/user/add', { name: 'root', password: 'secret' });
+    await other.call('auth/user/grant', { user: 'root', role: 'root' });
+    for (const key of ['app/colour', 'secrets/token', 'team/ann/note', 'team/bob/note']) await other.put(key, `value of ${key}`);
+    const page = await open('access');
+    assert.equal(await page.evaluate(() => performance.getEntriesByType('navigation')[0].nextHopProtocol), 'h2');
+    await page.click('Require a login');
+    await page.confirm('Require a login');
+    await page.logIn('root', 'wrong');
+    await page.see('The name or the password is wrong.');
+    await page.logIn('root', 'secret');
+    await page.click('Add a role');
+    await page.type('Name', 'reader');
+    await page.confirm('Add');
+    for (const prefix of ['app/', 'team/ann/']) {
+      await page.click('Give reader a permission');
+      await page.type('Key or prefix', prefix);
+      await page.confirm('Add');
+      await page.see(`${prefix}*`);
+    }
+    await page.click('Add a user');
+    await page.type('Name', 'ann');
+    await page.type('Password', 'password of ann');
+    await page.confirm('Add');
+    await page.click('Give ann a role');
+    await page.confirm('Add');
+    await page.see('reader', page.row('ann').first());
+    await page.go('keys?key=app/colour');
+    await page.click('Edit');
+    await page.type('Value', 'blue');
+    await page.confirm('Save');
+    await page.see(/^root · /);
+    await page.go('slow');
+    await page.see('Authenticate');
+  },
+
+  async 'a role that may not write sees only its keys, and changes nothing'() {
+    const page = await open();
+    await page.logIn('ann', 'password of ann');
+    assert.ok(await page.button('Add a member').isDisabled());
+    await page.follow('Keys');
+    await page.follow('team/');
+    await page.see('ann/', page.locator('.rows'));
+    assert.equal(await page.locator('.rows a').count(), 1);
+    await page.follow('All keys');
+    await page.type('Find a key', 'o');
+    await page.see('team/ann/note', page.locator('.rows'));
+    assert.deepEqual(await page.locator('.rows a').allTextContents(), ['app/colour', 'team/ann/note']);
+    await page.go('keys?key=secrets/token');
+    await page.see('Your roles do not allow this.');
+    await page.go('keys?key=app/colour');
+    await page.see('Your roles may read this key, but not change it.');
+    for (const name of ['New key', 'Edit', 'Delete', 'Undo']) assert.ok(await page.button(name).isDisabled(), name);
+    // The server refuses it too.
+    await page.button('Undo').evaluate((button) => button.onclick() && null);
+    await page.click('Undo', page.dialog);
+    await page.see('Your roles do not allow this.', page.dialog);
+    await page.keyboard.press('Escape');
+    await other.logIn('root', 'secret');
+    assert.equal(await other.get('app/colour'), 'blue');
+    await page.go('watch');
+    await page.see('Live');
+    for (const key of ['secrets/new', 'app/new', 'team/ann/new']) await other.put(key, 'x');
+    await page.see('team/ann/new');
+    await page.see('app/new');
+    await page.see('Events: 2');
+    for (const route of ['backups', 'slow']) {
+      await page.go(route);
+      await page.see('This page needs the role root', page.locator(`.${route}`));
+    }
+  },
+
+  async 'an expired login loses no edit, and the logout forgets the token'() {
+    const page = await open('keys?key=app/colour');
+    await other.call('auth/user/add', { name: 'bob', password: 'old' });
+    await other.call('auth/user/grant', { user: 'bob', role: 'root' });
+    await page.logIn('bob', 'old');
+    await page.click('Edit');
+    await page.type('Value', 'green');
+    await other.call('auth/user/changepw', { name: 'bob', password: 'new' });
+    await page.see('Your login has expired.');
+    await page.logIn('bob', 'new');
+    await page.getByText('Your login has expired.').waitFor({ state: 'detached' });
+    await page.confirm('Save');
+    assert.equal(await other.get('app/colour'), 'green');
+    assert.deepEqual(await page.context().cookies(url), []);
+    await page.click('Log out');
+    await page.see('Log in to Keel');
+    assert.equal(await page.evaluate(() => sessionStorage.length + localStorage.length), 0);
+  },
+};
+
+// The scenarios of a group build on each other, so the first failure ends the run.
+const [group, word = ''] = rest;
+for (const [name, scenario] of Object.entries({ withoutLogin, withLogin }[group]).filter(([each]) => each.includes(word))) {
+  const beganMs = Date.now();
+  try {
+    await scenario();
+    await closePages();
+    assert.deepEqual(problems, []);
+    console.log(`  ok ${((Date.now() - beganMs) / 1000).toFixed(1).padStart(5)} s  ${name}`);
+  } catch (error) {
+    console.log(`FAILED ${name}: ${error.stack} ${problems.join('\n')}`);
+    await finish(1);
+  }
+}
+await finish();

@@ -1,0 +1,62 @@
+#!/usr/bin/python3
+"""Makes the pictures of docs/console.md, from a cluster with the data and the load of a small shop.
+
+    tests/console/screenshots.py [--folder docs/console] [--seconds 60] [--all yes]
+
+With --all it takes every page in several sizes, themes and languages, for a review of the design.
+The fonts are those of Debian's packages fonts-inter and fonts-wqy-microhei.
+"""
+
+import math
+import random
+import signal
+import threading
+import time
+
+import grpc
+
+import console_suite
+from cluster import field
+from suite import option
+
+
+def make_load(member, stop):
+    with member.cluster.open_channel(member.endpoint) as channel:
+        put, get = (channel.unary_unary(f"/etcdserverpb.KV/{method}") for method in ("Put", "Range"))
+        token = [("token", console_suite.call(member, "auth/authenticate", {"name": "checkout", "password": "checkout"})["token"])]
+        phase = random.uniform(0, 6)
+        while not stop.wait(0.012 + 0.006 * math.sin(time.time() / 5 + phase)):
+            key = field(1, b"carts/%05d" % random.randrange(12_000))
+            cart = b'{"items":["teapot","green-tea"],"total_cents":%d}' % random.randrange(500, 9000)
+            try:
+                if random.random() < 0.3:
+                    put(key + field(2, cart), metadata=token)
+                else:
+                    get(key, metadata=token)
+            except grpc.RpcError:
+                return
+
+
+def main():
+    arguments = option("--folder", "docs/console"), option("--seconds", "60"), option("--all", "")
+    stop = threading.Event()
+    with console_suite.ArchivedCluster(option("--server", "build/bin/keeld"), extra=["--warning-unary-request-duration=100ms"]) as cluster:
+        def load():
+            # After a restart, the charts do not show the writes that have filled the cluster.
+            for member in cluster.members:
+                member.stop()
+            cluster.start()
+            for member in cluster.members:
+                threading.Thread(target=make_load, args=(member, stop), daemon=True).start()
+
+        def stall():
+            leader = cluster.leader()
+            leader.process.send_signal(signal.SIGSTOP)
+            time.sleep(random.uniform(0.15, 0.4))
+            leader.process.send_signal(signal.SIGCONT)
+        console_suite.browse(cluster, "screenshots.mjs", *arguments, actions={"load": load, "stall": stall, "kill": cluster.members[2].kill})
+        stop.set()
+
+
+if __name__ == "__main__":
+    main()

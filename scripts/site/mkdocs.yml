@@ -34,6 +34,7 @@ nav:
       - Overview: README.md
       - Quick start: docs/quick_start.md
       - Keel as a config store: docs/config.md
+      - The console: docs/console.md
       - keelctl: docs/keelctl.md
       - The example shop: docs/shop.md
       - Changes: CHANGELOG.md
@@ -77,4 +78,5 @@ nav:
       - Known bugs: docs/pitfalls.md
   - 中文:
       - 简介: README.zh-CN.md
+      - 控制台: docs/console.zh-CN.md
       - 示例商店: docs/shop.zh-CN.md

@@ -72,6 +72,9 @@ const withoutLogin = {
     await other.putAll(keys, (key) => key.repeat(3000));
     await other.call('kv/deleterange', { key: base64('flags/'), range_end: base64('flags0') });
     const page = await open('keys?folder=flags/');
+    await page.see('and 17+ more');
+    await page.click('Show older changes');
+    await page.see('Created', page.locator('.history'));
     await page.click('Undo');
     await page.confirm('Undo');
     for (const key of keys) assert.equal(await other.get(key), key.repeat(3000));
@@ -160,7 +163,7 @@ const withoutLogin = {
 
   async 'every page fits a phone, in Chinese and in the dark'() {
     const page = await open('', { ...PHONE, locale: 'zh-CN', colorScheme: 'dark' });
-    const contents = ['.plot', '.rows a', '.badge.good', 'table', 'table', '.problem', '.command', 'table'];
+    const contents = ['.plot', '.rows a', '.badge.good', 'table', 'table', '.problem', '.command', '.stages span'];
     for (const [at, route] of [...PAGES, 'keys?key=config/shop/limits'].entries()) {
       await page.go(route);
       await page.locator(`.page.${route.split('?')[0]} ${contents[at] ?? '.diff'}`).first().waitFor();

@@ -93,16 +93,16 @@ export function historyOf(range, { onChange, signal, showsKeys }) {
         h('span.who', [user, time_ms && formatTime(time_ms)].filter(Boolean).join(' · ')),
         button(t('Undo'), () => undo(range, revision).then(onChange), { kind: 'quiet', symbol: 'undo', disabled })),
       changes.slice(0, KEYS_SHOWN_MAX).map(drawChange),
-      hidden > 0 && h('p.cut', t('and {count} more', { count: formatCount(hidden) + (mayContinue ? '+' : '') })));
+      hidden > 0 && h('p.cut', t('and {count} more', { count: formatCount(hidden) + (mayContinue || changes.at(-1).isCut ? '+' : '') })));
   };
 
   const draw = (list) => {
     const groups = groupByRevision(list.changes);
-    const isCompacted = !list.token && number(list.start?.revision) > 1;
+    const isCompacted = !list.hasMore && number(list.start?.revision) > 1;
     patch(element,
-      h('ol', groups.map((changes) => drawRevision(changes, list.token && changes === groups.at(-1)))),
-      groups.length === 0 && !list.token && empty('clock', t('No changes in the kept history')),
-      list.token && h('footer', button(t('Show older changes'), () => loadMore(list))),
+      h('ol', groups.map((changes) => drawRevision(changes, list.hasMore && changes === groups.at(-1)))),
+      groups.length === 0 && !list.hasMore && empty('clock', t('No changes in the kept history')),
+      list.hasMore && h('footer', button(t('Show older changes'), () => loadMore(list))),
       isCompacted && h('footer',
         h('small', t('Changes up to revision {revision} are compacted. keelctl history can read them from the archive.',
         { revision: formatCount(list.start.revision) }))));
@@ -114,11 +114,16 @@ export function historyOf(range, { onChange, signal, showsKeys }) {
     const wanted = list.changes.length + CHANGES_PER_PAGE;
     try {
       for (let request = 0; request < REQUESTS_PER_PAGE && list.changes.length < wanted; request += 1) {
-        const limits = { limit: CHANGES_PER_PAGE, value_bytes_max: SHOWN_BYTES_MAX, page_token: list.token };
+        const limits = { limit: CHANGES_PER_PAGE, value_bytes_max: SHOWN_BYTES_MAX, page_token: list.token, max_revision: list.newest };
         const page = await call('history/changes', { ...encodeRange(range), ...limits }, list.signal);
         list.changes.push(...(page.changes ?? []));
-        Object.assign(list, { token: page.next_page_token, start: page.start });
-        if (!list.token) break;
+        Object.assign(list, { token: page.next_page_token, hasMore: Boolean(page.next_page_token), start: page.start });
+        if (!list.hasMore) break;
+        // The rest of a large revision would not be shown, so skip it.
+        const last = groupByRevision(list.changes).at(-1) ?? [];
+        if (last.length < CHANGES_PER_PAGE || last.at(-1).isCut) continue;
+        last.at(-1).isCut = true;
+        Object.assign(list, { token: undefined, newest: last[0].revision - 1 });
       }
       draw(list);
     } catch (error) {

@@ -76,7 +76,7 @@ void WriteStore(const kv::Store& store, GetClusterResponse* response) {
 }
 
 void WriteReport(const SharedFetch::Fetched& fetched, GetClusterResponse::Member* member) {
-  if (!fetched.has_value()) return member->set_error("no answer yet");
+  if (!fetched.has_value()) return member->set_is_pending(true);
   if (!fetched->ok()) return member->set_error(std::string(fetched->status().message()));
   if ((*fetched)->empty()) return;
   if (!member->mutable_report()->ParseFromString(**fetched)) member->clear_report();

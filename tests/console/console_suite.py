@@ -150,14 +150,16 @@ def reports_respect_roles_and_survive_a_frozen_member(cluster):
         puts = [each for each in call(member, "console/slow", authorization=root)["requests"] if each["method"].endswith("/Put")]
         return len({each["member"] for each in puts}) == 2 and puts
     frozen.process.send_signal(signal.SIGSTOP)
-    keys = {base64.b64decode(each.get("key", "")).decode() for each in wait_for("slow puts of two members", slow_puts, pause_s=0.3)}
-    equal(keys, {member.name, ""}, "only the member's own requests have keys")
+    puts = wait_for("slow puts of two members", slow_puts, pause_s=0.3)
+    equal({base64.b64decode(each.get("key", "")).decode() for each in puts}, {member.name, ""}, "only its own requests have keys")
+    for stage in puts[0]["stages"]:
+        contains((PAGES / "slow.js").read_text(encoding="utf-8"), f"  {stage['name']}: {{")
 
     def state_with_lag():
         state = call(member, "console/cluster", {"samples_max": 1}, authorization=ann)
         named = {each["member"]["name"]: each for each in state["members"]}
         lags = {link["peer"]: int(link.get("lag", 0)) for link in named[leader.name]["report"]["links"]}
-        return "error" in named[frozen.name] and lags[named[frozen.name]["member"]["ID"]] > 0 and state
+        return "error" in named[frozen.name] and "report" in named[member.name] and lags[named[frozen.name]["member"]["ID"]] > 0 and state
     state = wait_for("the leader's report of the frozen member's lag", state_with_lag)
     equal([len(each["report"]["samples"]) for each in state["members"] if "report" in each], [1, 1])
     equal(re.findall("cluster_token|slow_requests|is_root", json.dumps(state)), [], "fields that are only for root")

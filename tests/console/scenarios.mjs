@@ -163,7 +163,7 @@ const withoutLogin = {
 
   async 'every page fits a phone, in Chinese and in the dark'() {
     const page = await open('', { ...PHONE, locale: 'zh-CN', colorScheme: 'dark' });
-    const contents = ['.plot', '.rows a', '.badge.good', 'table', 'table', '.problem', '.command', '.stages span'];
+    const contents = ['.plot', '.rows a', '.badge.good', 'table', 'table', '.problem', '.command', 'table'];
     for (const [at, route] of [...PAGES, 'keys?key=config/shop/limits'].entries()) {
       await page.go(route);
       await page.locator(`.page.${route.split('?')[0]} ${contents[at] ?? '.diff'}`).first().waitFor();
@@ -258,7 +258,7 @@ const withLogin = {
     await page.confirm('Save');
     await page.see(/^root · /);
     await page.go('slow');
-    await page.see('Authenticate');
+    await page.see('GetCluster', page.getByRole('table'));
   },
 
   async 'a role that may not write sees only its keys, and changes nothing'() {

@@ -5,6 +5,7 @@ import { sleep } from './ui.js';
 
 export const WINDOW_MS = 300_000; // the members keep their samples this long
 const POLL_MS = 2000;
+const TRIES_MAX = 10;
 const HIDDEN_POLL_MS = 30_000; // often enough to keep the token valid
 
 // The fields of GetClusterResponse (api/keel/console.proto), with `members` as toMember returns
@@ -31,7 +32,7 @@ function mergeSamples(id, report) {
   return Object.assign(history, { samples: [...older, ...report.samples], seenMs: Date.now() });
 }
 
-function toMember({ member, report, error, votes }, selfId) {
+function toMember({ member, report, error, votes, is_pending }, selfId) {
   return {
     id: member.ID,
     name: member.name ?? t('new member'),
@@ -41,7 +42,7 @@ function toMember({ member, report, error, votes }, selfId) {
     hasStarted: Boolean(member.name),
     isLearner: Boolean(member.isLearner),
     isSelf: member.ID === selfId,
-    isUp: !error,
+    isUp: !error && !is_pending,
     votes: Boolean(votes),
     error,
     report, // missing if the member is down or runs an older version
@@ -65,7 +66,13 @@ function update(response) {
 export async function poll() {
   const samples_max = Math.ceil(Math.min(Date.now() - polledMs, WINDOW_MS) / POLL_MS) + 1;
   try {
-    update(await call('console/cluster', { samples_max }));
+    let response;
+    // A distant member may need several tries, and must not seem unreachable meanwhile.
+    for (let tries = 0; tries < TRIES_MAX; tries += 1) {
+      response = await call('console/cluster', { samples_max });
+      if (!response.members?.some((member) => member.is_pending)) break;
+    }
+    update(response);
   } catch (error) {
     cluster.error = error;
   }

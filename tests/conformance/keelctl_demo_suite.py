@@ -62,8 +62,8 @@ def the_tour_has_five_steps_and_ends_at_a_prompt(place):
             terminal.type(b"\n", after=f"[Enter] step {step} of 5")
         terminal.type(b"", after="[Enter] step 4 of 5")
         equal(len(place.members()), 2, "members after the kill")
-        with urllib.request.urlopen(re.search(r"Console +(\S+)/console", terminal.shown)[1] + "/version", timeout=30) as page:
-            equal(page.status, 200)
+        with urllib.request.urlopen(re.search(r"Console +(\S+)", terminal.shown)[1], timeout=30) as page:
+            contains(page.headers["Content-Type"], "text/html")
         for step in (4, 5):
             terminal.type(b"\n", after=f"[Enter] step {step} of 5")
         # Ctrl-C clears the line, and must not reach the members.

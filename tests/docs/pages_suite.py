@@ -7,6 +7,7 @@ The blocks of a page run in order in one shell. CONTRIBUTING.md, "Commands in th
 other programs must be beside keeld. The suite needs root for its namespaces."""
 
 import contextlib
+import functools
 import os
 import pathlib
 import re
@@ -121,6 +122,35 @@ def a_test_runs_every_block_of_commands(_keeld):
     print(f"       blocks={len(blocks)} slow={sum('slow' in block.notes for block in blocks)}; not run:", *left_out,
           *(f"{line}: {reason}" for line, reason in pages.LEFT_OUT.items()), sep="\n         ")
     check(len(left_out) <= CANNOT_RUN_MAX, f"at most {CANNOT_RUN_MAX} blocks cannot run")
+
+
+@SUITE.case
+def commands_within_sentences_name_real_commands_and_flags(keeld):
+    """Most of them are incomplete, so they are compared with the help instead of being run."""
+    @functools.cache
+    def help_of(*command):
+        done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
+        return done.stdout if done.returncode == 0 else ""
+
+    problems = []
+    for page in pages.all_pages():
+        text = re.sub(r"```.*?```", "", (ROOT / page).read_text(encoding="utf-8"), flags=re.DOTALL)
+        for program, rest in re.findall(r"`(keelctl|keeld|\./run)\s([^`|]+)[`|]", text):
+            wanted = re.findall(r"(?<!\S)--[a-z-]+", rest)
+            words = [word for word in rest.split() if re.fullmatch(r"[a-z][a-z-]*", word)]
+            if program == "keelctl":
+                # Ask for the longest command that exists, because the next word may be an argument.
+                helps = (help_of(keeld.with_name(program), *words[:count], "--help") for count in (2, 1))
+                found = next(filter(None, helps), "")
+                wanted += words[:2 if "Commands:" in found else 1]
+            elif program == "keeld":
+                found = help_of(keeld, "--help")
+            else:
+                found = help_of("./run", "help")
+                wanted = words[:1]  # many commands pass their flags to other programs
+            problems += [f"{page}: `{program} {rest}`: {word}" for word in wanted
+                         if word != "--help" and not re.search(rf"{word}(?![a-z-])", found)]
+    equal(problems, [], "not in the help")
 
 
 @SUITE.case

@@ -139,8 +139,8 @@ def every_query_of_the_dashboard_has_data(monitored):
         for variable in DASHBOARD["templating"]["list"][1:]:
             series, label = re.fullmatch(r"label_values\((.*), (\w+)\)", variable["query"]).groups()
             monitored.wait_for_data([f'count by ({label}) ({series}) and on ({label}) {{__name__="up", {label}!=""}}'])
-    if not load.errors:
-        monitored.wait_until_shown("Keys", [sum(map(len, load.acknowledged))])
+    with Client(monitored.cluster.members) as client:
+        monitored.wait_until_shown("Keys", [len(client.keys(load.prefix))])
     for title, value in (("Leader", 1), ("Members up", 3), ("Members down", 0), ("Alarms", 0)):
         monitored.wait_until_shown(title, [value])
 

@@ -38,10 +38,13 @@ def page_of_files(path):
 
 
 def adapt(text):
-    """Translates the Markdown of the tree into that of MkDocs, which wants four spaces in lists, and one word after ```."""
+    """Translates the Markdown of the tree into that of MkDocs, which wants an empty line before a list, four spaces
+    within it, and one word after ```."""
     parts = FENCED.split(re.sub(r"^ *<!--.*?-->\n", "", text, flags=re.MULTILINE | re.DOTALL))
     for at, part in enumerate(parts):
         if at % 2 == 0:
+            part = re.sub(r"^((?!- |\d+\. )\S.*\n)(?=- |1\. )", r"\1\n", part, flags=re.MULTILINE)
+            part = re.sub(r"(\n\n(?: +\S.*\n)+)(?=- |\d+\. )", r"\1\n", part)  # after an item's second paragraph
             parts[at] = re.sub(r"^ {2,3}(?=\S)", "    ", part, flags=re.MULTILINE)
         else:
             padding = " " * (-part.index("`") % 4)
@@ -122,6 +125,7 @@ def build(site):
         folder = pathlib.Path(scratch)
         sources = Sources(folder / "sources")
         shutil.copytree(HERE / "theme", folder / "theme")
+        shutil.copy(ROOT / "server/console/pages/icon.svg", folder / "theme" / "keel.svg")
         settings = write_settings(folder, sources)
         doxyfile = (ROOT / "docs" / "Doxyfile").read_text(encoding="utf-8")
         run("Doxygen", ["doxygen", "-"], cwd=ROOT / "docs", input=f'{doxyfile}\nHTML_OUTPUT = "{folder}/sdk"\n')

@@ -2,3 +2,6 @@
 keel_check(docs_pages LABELS conformance TIMEOUT 600
            COMMAND ${KEEL_SYSTEM_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/pages_suite.py
                    --server $<TARGET_FILE:keeld>)
+keel_check(docs_site LABELS conformance TIMEOUT 600
+           COMMAND ${KEEL_SYSTEM_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/site_test.py
+                   --server $<TARGET_FILE:keeld>)

@@ -1,0 +1,31 @@
+// Reads the documentation site from files. site_test.py runs it.
+//   node site.mjs CHROMIUM URL
+import assert from 'node:assert/strict';
+import { chromium } from 'playwright-core';
+
+const [executablePath, url] = process.argv.slice(2);
+const browser = await chromium.launch({ executablePath, args: ['--disable-gpu'], timeout: 300_000 });
+const page = await browser.newPage({ viewport: { width: 1400, height: 900 } });
+page.setDefaultTimeout(180_000);
+const problems = [];
+page.on('pageerror', (error) => problems.push(error.message));
+page.on('request', (request) => request.url().startsWith(url) || request.url().startsWith('blob:') || problems.push(request.url()));
+
+await page.goto(`${url}/index.html`);
+const search = page.getByRole('textbox', { name: 'Search' });
+await search.pressSequentially('--rate-limits');
+await page.locator('.md-search-result a[href*="operations.html"][href$="#rate-limits"]').waitFor();
+await search.clear();
+await search.pressSequentially('grantedTTL');
+await page.locator('.md-search-result a[href*="reference/lease.html"][href*="LeaseTimeToLiveResponse"]').click();
+await page.getByRole('cell', { name: 'the TTL after each renewal' }).waitFor();
+
+await page.getByRole('link', { name: 'Reference of the SDK' }).click();
+await page.getByRole('link', { name: 'Watcher', exact: true }).waitFor();
+
+await page.setViewportSize({ width: 390, height: 800 });
+await page.goto(`${url}/docs/operations.html`);
+assert.ok(await page.evaluate(() => document.documentElement.scrollWidth <= innerWidth), 'the page is wider than a phone');
+
+await browser.close();
+assert.deepEqual(problems, []);

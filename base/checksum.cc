@@ -10,23 +10,45 @@
 #endif
 
 #include "base/check.h"
+#include "base/coding.h"
 
 namespace keel {
 
-uint32_t Crc32c(std::string_view bytes, uint32_t before) {
+namespace {
+
+uint32_t UpdateCrcByTable(std::string_view bytes, uint32_t crc) {
   static constexpr std::array<uint32_t, 256> kTable = [] {
     std::array<uint32_t, 256> table{};
     for (uint32_t i = 0; i < table.size(); ++i) {
-      uint32_t crc = i;
-      for (int bit = 0; bit < 8; ++bit) crc = (crc >> 1) ^ ((crc & 1) != 0 ? 0x82f63b78u : 0u);
-      table[i] = crc;
+      uint32_t entry = i;
+      for (int bit = 0; bit < 8; ++bit) entry = (entry >> 1) ^ ((entry & 1) != 0 ? 0x82f63b78u : 0);
+      table[i] = entry;
     }
     return table;
   }();
-  uint32_t crc = ~before;
-  for (const char c : bytes)
+  for (const char c : bytes) {
     crc = kTable[(crc ^ static_cast<unsigned char>(c)) & 0xff] ^ (crc >> 8);
-  return ~crc;
+  }
+  return crc;
+}
+
+#if defined(__x86_64__)
+// The processor's instruction is twenty times as fast as the table.
+[[gnu::target("sse4.2")]] uint32_t UpdateCrcByProcessor(std::string_view bytes, uint64_t crc) {
+  for (; bytes.size() >= sizeof(uint64_t); bytes.remove_prefix(sizeof(uint64_t))) {
+    crc = __builtin_ia32_crc32di(crc, DecodeFixed64(bytes.data()));
+  }
+  return UpdateCrcByTable(bytes, static_cast<uint32_t>(crc));
+}
+#endif
+
+}  // namespace
+
+uint32_t Crc32c(std::string_view bytes, uint32_t before) {
+#if defined(__x86_64__)
+  if (__builtin_cpu_supports("sse4.2")) return ~UpdateCrcByProcessor(bytes, ~before);
+#endif
+  return ~UpdateCrcByTable(bytes, ~before);
 }
 
 uint64_t Checksum(std::string_view bytes, uint64_t seed) {

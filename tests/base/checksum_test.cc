@@ -19,6 +19,18 @@ std::string RandomBytes(size_t size_bytes) {
   return bytes;
 }
 
+// One byte at a time takes the table; longer pieces take the processor's instruction.
+TEST(Checksum, Crc32cIsTheSameInPiecesOfAnyLength) {
+  EXPECT_EQ(Crc32c("123456789"), 0xe3069283u);
+  const std::string bytes = RandomBytes(100);
+  uint32_t bytewise = 0;
+  for (size_t length = 1; length <= bytes.size(); ++length) {
+    bytewise = Crc32c(bytes.substr(length - 1, 1), bytewise);
+    EXPECT_EQ(Crc32c(bytes.substr(0, length)), bytewise) << length;
+    EXPECT_EQ(Crc32c(bytes.substr(length), bytewise), Crc32c(bytes)) << length;
+  }
+}
+
 // Files and messages contain these checksums, so they must never change.
 TEST(Checksum, ValuesNeverChange) {
   EXPECT_EQ(Checksum(""), 0x2d06800538d394c2u);

@@ -140,6 +140,8 @@ Result<std::unique_ptr<ReadableFile>> PosixFileSystem::OpenReadable(const std::s
   KEEL_ASSIGN_OR_RETURN(PosixFile file, PosixFile::Open(path, {.flags = O_RDONLY}));
   // The advice is optional, so a failure is ignored.
   (void)::posix_fadvise(file.descriptor(), 0, 0, AdviceOf(pattern));
+  // Otherwise every small read checks the file's time of access. Only its owner may ask for this.
+  if (pattern != AccessPattern::kSequential) (void)::fcntl(file.descriptor(), F_SETFL, O_NOATIME);
   return std::make_unique<PosixReadable>(std::move(file));
 }
 

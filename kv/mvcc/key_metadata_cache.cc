@@ -1,5 +1,7 @@
 #include "kv/mvcc/key_metadata_cache.h"
 
+#include <sys/mman.h>
+
 #include <algorithm>
 #include <cstring>
 #include <limits>
@@ -48,16 +50,19 @@ KeyMetadataCache::KeyMetadataCache(size_t bytes_max)
   Allocate(std::min(kFirstBuckets, buckets_max_));
 }
 
-// Allocates one bucket more than it uses, because alignment may take space from the first one.
+// Accesses are random, so with small pages nearly each would also miss the processor's page table
+// cache. The kernel may ignore the advice.
 void KeyMetadataCache::Allocate(size_t bucket_count) {
+  const size_t size_bytes = bucket_count * sizeof(Bucket);
+  void* const zeros =
+      ::mmap(nullptr, size_bytes, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+  KEEL_CHECK(zeros != MAP_FAILED) << "cannot allocate the key metadata cache: out of memory";
+  (void)::madvise(zeros, size_bytes, MADV_HUGEPAGE);
   bucket_count_ = bucket_count;
-  memory_.reset(std::calloc(bucket_count + 1, sizeof(Bucket)));
-  KEEL_CHECK(memory_ != nullptr) << "cannot allocate the key metadata cache: out of memory";
-  void* at = memory_.get();
-  size_t room_bytes = (bucket_count + 1) * sizeof(Bucket);
-  buckets_ = static_cast<Bucket*>(
-      std::align(alignof(Bucket), bucket_count * sizeof(Bucket), at, room_bytes));
+  buckets_ = {static_cast<Bucket*>(zeros), Unmap{size_bytes}};
 }
+
+void KeyMetadataCache::Unmap::operator()(Bucket* buckets) const { ::munmap(buckets, size_bytes); }
 
 // Each bucket is split into a whole number of new ones, so its entries fit, and `changed_at` holds.
 void KeyMetadataCache::Reserve(uint64_t keys) {
@@ -66,8 +71,8 @@ void KeyMetadataCache::Reserve(uint64_t keys) {
   size_t count = bucket_count_;
   while (count * kKeysPerBucket < keys && 2 * count <= buckets_max_) count *= 2;
   if (count == bucket_count_) return;
-  const auto old_memory = std::move(memory_);
-  const std::span<const Bucket> old_buckets(buckets_, bucket_count_);
+  const auto old_memory = std::move(buckets_);
+  const std::span<const Bucket> old_buckets(old_memory.get(), bucket_count_);
   Allocate(count);
   const size_t parts = count / old_buckets.size();
   for (size_t number = 0; number < old_buckets.size(); ++number) {

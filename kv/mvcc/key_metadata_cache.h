@@ -14,7 +14,6 @@
 #include <atomic>
 #include <cstddef>
 #include <cstdint>
-#include <cstdlib>
 #include <memory>
 #include <mutex>
 #include <optional>
@@ -71,8 +70,9 @@ class KeyMetadataCache {
     uint8_t lengths[kEntriesMax];  // length of each entry in bytes
     char bytes[kBucketBytes - kFrontBytes];
   };
-  struct Free {
-    void operator()(void* memory) const { std::free(memory); }
+  struct Unmap {
+    size_t size_bytes;
+    void operator()(Bucket* buckets) const;
   };
   struct Place {
     Bucket* bucket = nullptr;
@@ -106,8 +106,7 @@ class KeyMetadataCache {
   std::atomic<bool> is_too_small_ = false;
   mutable std::mutex mutex_;  // guards the members below and the buckets
   size_t bucket_count_ = 0;
-  std::unique_ptr<void, Free> memory_;
-  Bucket* buckets_ = nullptr;
+  std::unique_ptr<Bucket[], Unmap> buckets_;
 };
 
 }  // namespace keel::kv

@@ -269,6 +269,7 @@ Status Member::OpenNode() {
   KEEL_ASSIGN_OR_RETURN(
       states_, node::LevelEngineStorage::Open(EngineOptions(), member_files_->kv_directory()));
   KEEL_RETURN_IF_ERROR(ConvertState());
+  states_->OpenActiveInBackground();
   node::Node::Environment environment;
   environment.clock = &clock_;
   environment.roles = threads_->roles();

@@ -21,8 +21,12 @@ Result<std::unique_ptr<kv::Engine>> LevelEngineStorage::OpenAt(const std::string
   return engine;
 }
 
+void LevelEngineStorage::OpenActiveInBackground() {
+  opening_ = std::async(std::launch::async, [this] { return OpenAt(directory_.active()); });
+}
+
 Result<std::unique_ptr<kv::Engine>> LevelEngineStorage::OpenActive() {
-  return OpenAt(directory_.active());
+  return opening_.valid() ? opening_.get() : OpenAt(directory_.active());
 }
 
 Result<std::unique_ptr<kv::Engine>> LevelEngineStorage::OpenIncoming() {

@@ -5,6 +5,7 @@
 // (engine_storage.h).
 #pragma once
 
+#include <future>
 #include <map>
 #include <string>
 #include <vector>
@@ -21,6 +22,10 @@ class LevelEngineStorage final : public EngineStorage {
   [[nodiscard]] static Result<std::unique_ptr<LevelEngineStorage>> Open(
       const kv::LevelOptions& options, const std::string& root);
 
+  // Starts the work of the next OpenActive on another thread. After a crash, LevelDB's recovery
+  // takes about as long as that of the Raft log.
+  void OpenActiveInBackground();
+
   Result<std::unique_ptr<kv::Engine>> OpenActive() override;
   Result<std::unique_ptr<kv::Engine>> OpenIncoming() override;
   Status ActivateIncoming() override;
@@ -35,6 +40,7 @@ class LevelEngineStorage final : public EngineStorage {
   kv::StoreDirectory directory_;
   std::map<std::string, std::weak_ptr<const void>> engines_;  // their tokens, by directory
   std::vector<std::string> replaced_;
+  std::future<Result<std::unique_ptr<kv::Engine>>> opening_;  // uses the members above
 };
 
 }  // namespace keel::node

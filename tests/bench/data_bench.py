@@ -245,25 +245,28 @@ def puts(sides, options):
 
 
 def isolation(sides, options):
-    def measure(side):
-        def watch():
-            return [side.run("watch", rate=MODERATE_RATE, seconds=options.seconds) for _ in range(options.rounds)]
+    def watch(side):
+        return side.run("watch", rate=MODERATE_RATE, seconds=options.seconds)
 
+    def measure_round(side):
         side.settle()
         first = side.revision()
-        alone = watch()
+        alone = watch(side)
         # Each compaction has new work, and none reaches a revision that the reader or the watcher needs.
         targets = iter(range(first, side.revision(), MODERATE_RATE))
         show_progress(f"{side.name}: the same beside reads, hashes and compactions")
-        with (side.start("read", read_keys=FULL_READ_KEYS, seconds=options.rounds * (options.seconds + CALL_TIMEOUT_S)) as reader,
-              repeating(lambda: side.call("/etcdserverpb.Maintenance/HashKV", b""), 0) as hashes,
+        with (side.start("read", read_keys=FULL_READ_KEYS, seconds=options.seconds + CALL_TIMEOUT_S) as reader,
+              repeating(lambda: side.call("/etcdserverpb.Maintenance/HashKV", b""), 0),
               repeating(lambda: side.compact(next(targets, 0), physical=True), 1)):
-            disturbed = watch()
+            disturbed = watch(side)
             if reader.poll() is not None:
                 sys.exit(f"data_bench: the reader of {side.name} has failed")
             reader.kill()
-        show_progress(f"{side.name} finished {len(hashes)} hashes")
         return alone, disturbed
+
+    def measure(side):
+        # The two measurements alternate, because the latency of a shared disk changes from minute to minute.
+        return tuple(zip(*(measure_round(side) for _ in range(options.rounds))))
 
     def measure_or_give_up(side):
         try:

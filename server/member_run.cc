@@ -197,6 +197,7 @@ Status Member::StartClients() {
                                    .pool = threads_->reads.executor(),
                                    .scans = threads_->ScanExecutors(),
                                    .logins = threads_->logins.executor(),
+                                   .schema_checks = threads_->schemas.executor(),
                                    .bulk = threads_->bulk.executor(),
                                    .log = [](const std::string& line) {
                                      LOG(WARNING) << line << " msg=\"request stats\"";

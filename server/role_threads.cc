@@ -31,6 +31,7 @@ RoleThreads::RoleThreads(const Clock* clock)
       pool("keel-pool", clock),
       reads("keel-reads", clock),
       logins("keel-logins", clock),
+      schemas("keel-schemas", clock),
       metrics("keel-metrics", clock),
       bulk("keel-bulk", clock, RoleThread::kLowPriority) {
   // Scans may use half of the cores. One thread sends all their data, which limits the gain.
@@ -47,7 +48,8 @@ std::vector<Executor*> RoleThreads::ScanExecutors() {
 void RoleThreads::Stop() {
   client.Stop();
   for (RoleThread& thread : scans) thread.Stop();
-  for (RoleThread* thread : {&reads, &logins, &metrics, &bulk, &pool, &apply, &wal, &core}) {
+  for (RoleThread* thread :
+       {&reads, &logins, &schemas, &metrics, &bulk, &pool, &apply, &wal, &core}) {
     thread->Stop();
   }
 }

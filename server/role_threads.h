@@ -3,8 +3,8 @@
 // core: the Raft core and the peers' sockets. client: the clients' sockets, the services and the
 // health checks. wal: the log. apply: the state. pool: blocking work of the node. reads: short
 // blocking reads of clients. scans: long ranges and hashes, with low priority. logins: the hashing
-// of passwords. metrics: the text of /metrics. bulk: snapshots for clients, with low priority. The
-// member owns the threads; they start at once.
+// of passwords. schemas: the checks of writes. metrics: the text of /metrics. bulk: snapshots for
+// clients, with low priority. The member owns the threads; they start at once.
 #pragma once
 
 #include <deque>
@@ -74,6 +74,7 @@ struct RoleThreads {
   RoleThread pool;
   RoleThread reads;
   RoleThread logins;
+  RoleThread schemas;
   RoleThread metrics;
   RoleThread bulk;
   std::deque<RoleThread> scans;

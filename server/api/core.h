@@ -58,6 +58,9 @@ class Core final : public std::enable_shared_from_this<Core> {
   [[nodiscard]] const Clock& clock() const { return *environment_.clock; }
   [[nodiscard]] Executor& transport() const { return *environment_.transport; }
   [[nodiscard]] Executor& pool() const { return *environment_.pool; }
+  [[nodiscard]] Executor& schema_checks() const {
+    return environment_.schema_checks != nullptr ? *environment_.schema_checks : pool();
+  }
   [[nodiscard]] Executor& bulk() const {
     return environment_.bulk != nullptr ? *environment_.bulk : *environment_.pool;
   }

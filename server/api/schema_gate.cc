@@ -85,14 +85,24 @@ void SchemaGate::CatchUp(const WritePtr& write) {
 void SchemaGate::Check(const WritePtr& write, const ViewPtr& view) {
   if (const Status status = UpdateIndex(*view); !status.ok()) return Finish(write, status);
   const node::WriteCheck::Kind kind = index_->Classify(write->command.operation);
-  if (kind != node::WriteCheck::Kind::kPlain && !std::exchange(write->is_queued, true)) {
+  if (kind != node::WriteCheck::Kind::kPlain && !write->is_queued) {
+    // A user without permission must not take the turns of others.
+    const Status allowed = CheckMayWrite(view->auth(), write->command);
+    if (!allowed.ok()) return Refuse(write, allowed);
+    write->is_queued = true;
     tree_writes_.push_back(write);
     if (tree_writes_.size() > 1) return;
   }
   write->delivery.check = {.kind = kind, .applied = view->applied()};
   if (!index_->MayAffect(write->command.operation)) return Propose(write, {});
-  core_->ToPool([this, write = write, view, index = index_]() mutable {
-    auto compares = index->Check(*view, write->command);
+  // A check can take tenths of a second, which would delay all lists on the thread for reads.
+  core_->schema_checks().Post([this, core = write->core, write = write, view,
+                               index = index_]() mutable {
+    Result<std::vector<kv::Compare>> compares =
+        Unavailable("too many writes wait for the check of their schema: try again");
+    if (core->clock().MonotonicMs() <= write->deadline_ms) {
+      compares = index->Check(*view, write->command);
+    }
     // The write holds the client's call, so its last reference must end on the transport.
     core_->ToTransport([this, write = std::move(write), compares = std::move(compares)]() mutable {
       compares.ok() ? Propose(write, *std::move(compares)) : Refuse(write, compares.status());

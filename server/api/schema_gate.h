@@ -1,8 +1,8 @@
 // Checks every write against the schemas before it is proposed.
 //
 // A write outside all schemas costs one search in a short list. Any other write waits for a
-// linearizable read, is checked on the pool, and is proposed as a transaction that compares the
-// revisions of its schemas. If that compare fails, or the leader finds that the check is out of
+// linearizable read, is checked on another thread, and is proposed as a transaction that compares
+// the revisions of its schemas. If that compare fails, or the leader finds that the check is out of
 // date (server/node/write_fence.h), the write had no effect and is checked again. Apply never
 // reads a schema, so members of different versions cannot disagree.
 //

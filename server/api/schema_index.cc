@@ -207,7 +207,8 @@ Status CheckTreeWrite(const kv::ReadView& view, const kv::Command& command,
   return {};
 }
 
-// Apply decides about permissions. This check only keeps strangers from probing a schema.
+}  // namespace
+
 Status CheckMayWrite(const kv::AuthState& auth, const kv::Command& command) {
   kv::KvError refused = kv::KvError::kNone;
   AnyWrite(command.operation, [&](const kv::PutOp* put, const kv::KeyRange* deleted) {
@@ -217,8 +218,6 @@ Status CheckMayWrite(const kv::AuthState& auth, const kv::Command& command) {
   });
   return StatusOf(refused);
 }
-
-}  // namespace
 
 Result<std::shared_ptr<const SchemaIndex>> SchemaIndex::Load(const kv::ReadView& view) {
   const kv::KeyRange schemas = kv::PrefixRange(kSchemaPrefix);

@@ -81,6 +81,8 @@ class Services {
     std::vector<Executor*> scans = {};
     // Hashes passwords; null: use the pool.
     Executor* logins = nullptr;
+    // Checks writes against their schemas. Null: the pool.
+    Executor* schema_checks = nullptr;
     // For long work with low priority, such as snapshots; null: use the pool.
     Executor* bulk = nullptr;
     // Writes a line to the log of the process. Called on the transport's executor; must not block.

@@ -7,12 +7,10 @@ The server reaches its store through a proxy, which stands for a load balancer, 
 the suite builds the newest etcd."""
 
 import concurrent.futures
-import contextlib
 import itertools
 import json
 import pathlib
 import shutil
-import socket
 import sys
 import threading
 import time
@@ -24,7 +22,7 @@ import newest
 import programs
 from adaptive_timeout import wait_for
 from apiserver import ApiServer, Store
-from ports import free_ports
+from proxy import Proxy
 from suite import Suite, equal, option
 from tls_cluster import TlsCluster
 
@@ -33,46 +31,6 @@ OBJECTS = int(option("--objects", "5000"))
 MAPS = "/api/v1/namespaces/default/configmaps"
 LEASES = "/apis/coordination.k8s.io/v1/namespaces/default/leases"
 SUITE = Suite("kubernetes-migration", make=TlsCluster)
-
-
-class Proxy:
-    """Forwards TCP connections to the members of a cluster in turn."""
-
-    def __init__(self, cluster):
-        self.port, = free_ports(1)
-        self.listener = socket.create_server(("127.0.0.1", self.port))
-        self.sockets = []
-        self.lock = threading.Lock()
-        self.switch_to(cluster)
-        threading.Thread(target=self.accept, daemon=True).start()
-
-    def switch_to(self, cluster):
-        with self.lock:
-            self.ports = itertools.cycle([int(member.endpoint.rpartition(":")[2]) for member in cluster.members])
-            self.shut(*self.sockets)
-            self.sockets = []
-
-    @staticmethod
-    def shut(*sockets):
-        for each in sockets:
-            with contextlib.suppress(OSError):
-                each.shutdown(socket.SHUT_RDWR)
-
-    def accept(self):
-        with contextlib.suppress(OSError):
-            while client := self.listener.accept()[0]:
-                with self.lock:
-                    server = socket.create_connection(("127.0.0.1", next(self.ports)))
-                    self.sockets += [client, server]
-                for pair in ((client, server), (server, client)):
-                    pair[0].setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-                    threading.Thread(target=self.forward, args=pair, daemon=True).start()
-
-    def forward(self, source, target):
-        with contextlib.suppress(OSError):
-            while data := source.recv(1 << 16):
-                target.sendall(data)
-        self.shut(source, target)
 
 
 def config_map(name):

@@ -1,8 +1,6 @@
 #include "base/process/child.h"
 
 #include <fcntl.h>
-#include <sched.h>
-#include <sys/prctl.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -10,70 +8,23 @@
 #include <csignal>
 #include <fstream>
 
+#include "base/process/spawn.h"
+
 namespace keel {
-namespace {
-
-constexpr int kChildNotStarted = 127;
-
-std::vector<char*> Pointers(std::vector<std::string>* texts) {
-  std::vector<char*> pointers;
-  for (std::string& text : *texts) pointers.push_back(text.data());
-  pointers.push_back(nullptr);
-  return pointers;
-}
-
-// The child process uses this between fork and exec, where it must not lock or allocate.
-struct Given {
-  int log = -1;
-  int network = -1;
-  pid_t parent = 0;
-  bool is_isolated = false;
-};
-[[noreturn]] void ExecProgram(char* const* arguments, char* const* environment,
-                              const Given& given) {
-  ::prctl(PR_SET_PDEATHSIG, SIGKILL);
-  if (::getppid() != given.parent) ::_exit(kChildNotStarted);
-  if (given.network >= 0 && ::setns(given.network, CLONE_NEWNET) != 0) ::_exit(kChildNotStarted);
-  if (given.is_isolated) ::setsid();
-  sigset_t none;
-  ::sigemptyset(&none);
-  ::sigprocmask(SIG_SETMASK, &none, nullptr);
-  ::signal(SIGPIPE, SIG_DFL);
-  const int nothing = ::open("/dev/null", O_RDONLY);
-  ::dup2(nothing, STDIN_FILENO);
-  ::dup2(given.log, STDOUT_FILENO);
-  ::dup2(given.log, STDERR_FILENO);
-  ::close_range(STDERR_FILENO + 1, ~0U, 0);
-  ::execve(arguments[0], arguments, environment);
-  ::_exit(kChildNotStarted);
-}
-
-}  // namespace
 
 Result<std::unique_ptr<Child>> Child::Start(const Options& options) {
-  std::vector<std::string> arguments = options.arguments;
-  std::vector<std::string> environment;
-  for (char** variable = ::environ; *variable != nullptr && !options.is_isolated; variable++) {
-    environment.emplace_back(*variable);
-  }
-  environment.insert(environment.end(), options.environment.begin(), options.environment.end());
-  if (::access(arguments.front().c_str(), X_OK) != 0) {
-    return ErrnoStatus(errno, "starting " + arguments.front());
-  }
   const int log = ::open(options.log_path.c_str(), O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0644);
   if (log < 0) return ErrnoStatus(errno, "opening " + options.log_path);
-  const std::vector<char*> argument_pointers = Pointers(&arguments);
-  const std::vector<char*> environment_pointers = Pointers(&environment);
-  const Given given{.log = log,
-                    .network = options.network,
-                    .parent = ::getpid(),
-                    .is_isolated = options.is_isolated};
-  const pid_t pid = ::fork();
-  if (pid == 0) ExecProgram(argument_pointers.data(), environment_pointers.data(), given);
-  const int fork_error = errno;
+  const Result<pid_t> pid = Spawn({.arguments = options.arguments,
+                                   .environment = options.environment,
+                                   .inherits_environment = !options.is_isolated,
+                                   .has_own_session = options.is_isolated,
+                                   .death_signal = SIGKILL,
+                                   .log = log,
+                                   .network = options.network});
   ::close(log);
-  if (pid < 0) return ErrnoStatus(fork_error, "fork");
-  return std::unique_ptr<Child>(new Child(pid));
+  if (!pid.ok()) return pid.status().WithContext("cannot start a program");
+  return std::unique_ptr<Child>(new Child(*pid));
 }
 
 Child::~Child() {

@@ -21,7 +21,7 @@ namespace keel {
 class Child {
  public:
   struct Options {
-    std::vector<std::string> arguments;    // the path of the program, then its arguments
+    std::vector<std::string> arguments;    // the program, then its arguments
     std::vector<std::string> environment;  // NAME=VALUE pairs, added to the environment of the tool
     std::string log_path;                  // file to which the output of the process is appended
     int network = -1;  // descriptor of a network namespace; -1 selects that of the tool
@@ -36,6 +36,8 @@ class Child {
 
   [[nodiscard]] pid_t pid() const { return pid_; }
   [[nodiscard]] bool IsRunning();
+  // Whether IsRunning() has seen the process end with exit code 0.
+  [[nodiscard]] bool has_succeeded() const { return ended_ == 0; }
   Status Send(int signal_number) const;
   // Returns the wait status, or nothing if the process is still running when the timeout expires.
   template <class Timeout>

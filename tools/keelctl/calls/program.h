@@ -1,10 +1,6 @@
-// Runs another program for the user: an editor, or the command given to `watch`, `lock` or
-// `render`.
+// Runs another program for the user: an editor, or the command given to `watch` or `lock`.
 #pragma once
 
-#include <sys/types.h>
-
-#include <cstdint>
 #include <string>
 #include <vector>
 
@@ -17,11 +13,6 @@ namespace keel::ctl {
 [[nodiscard]] Result<int> RunProgram(const std::vector<std::string>& words,
                                      const std::vector<std::string>& variables);
 
-enum class ProgramSession : uint8_t { kShared, kOwn };
-// Starts the program like RunProgram, but does not wait for it.
-[[nodiscard]] Result<pid_t> StartProgram(const std::vector<std::string>& words,
-                                         const std::vector<std::string>& variables,
-                                         ProgramSession session);
 // Converts the status from waitpid to an exit code as RunProgram does.
 [[nodiscard]] int ExitCodeOfStatus(int status);
 

@@ -9,13 +9,13 @@
 
 #include "client/config_snapshot.h"
 #include "tools/keelctl/calls/interrupt.h"
-#include "tools/keelctl/calls/program.h"
 #include "tools/keelctl/commands/all.h"
 #include "tools/keelctl/config/config_files.h"
-#include "tools/keelctl/render/child.h"
+#include "tools/keelctl/render/supervisor.h"
 #include "tools/keelctl/render/template.h"
 #include "tools/keelctl/text/file.h"
 #include "tools/keelctl/text/go_text.h"
+#include "tools/keelctl/text/shell_command.h"
 #include "tools/keelctl/text/units.h"
 
 namespace keel::ctl {
@@ -23,6 +23,7 @@ namespace {
 
 constexpr std::chrono::milliseconds kRenderPollInterval(20);
 constexpr std::chrono::seconds kRenderRetryInterval(1);
+constexpr std::chrono::seconds kCheckRetryIntervalMax(30);
 // Linux starts no program with a longer variable.
 constexpr size_t kVariableBytesMax = (size_t{128} << 10) - 1;
 
@@ -131,30 +132,44 @@ class Renderer {
       : context_(*context), flags_(context->flags()), plan_(std::move(plan)) {
     if (plan_.program.empty()) return;
     child_.emplace(
-        Child::Options{plan_.program, ToMilliseconds(flags_.DurationUs("kill-timeout"))});
+        Supervisor::Options{plan_.program, ToMilliseconds(flags_.DurationUs("kill-timeout"))});
   }
 
   ExitCode Run() {
     const bool is_once = flags_.Switch("once");
+    std::chrono::seconds check_delay = kRenderRetryInterval;
     for (bool is_first = true;; is_first = false) {
       client::ConfigSnapshot snapshot(&context_.calls().client());
       const Result<Output> output = RenderAll(&snapshot);
       const Status status = output.ok() ? Install(*output, snapshot.revision()) : output.status();
       if (exit_code_.has_value()) return *exit_code_;
-      // Only a change of the keys can cure a mistake in them. Other failures may pass.
-      const bool needs_change = snapshot.status().ok() && status.code() == Code::kInvalidArgument;
+      if (snapshot.status().ok() && status.code() == Code::kCancelled) {
+        if (is_once) return context_.Fail(ExitCode::kInterrupted, status.message());
+        context_.terminal().Note(std::string(status.message()));
+        return AwaitChild();
+      }
+      // A change of the keys may cure a mistake in them, or a refusal by --check.
+      const bool is_refused = snapshot.status().ok() && status.code() == Code::kAborted;
+      const bool blames_keys =
+          is_refused || (snapshot.status().ok() && status.code() == Code::kInvalidArgument);
       if (!status.ok() &&
-          (is_once || (is_first && !needs_change && !IsCompacted(status.message())))) {
+          (is_once || (is_first && !blames_keys && !IsCompacted(status.message())))) {
         if (!snapshot.status().ok()) return context_.Fail(snapshot.status());
-        return context_.Fail(needs_change ? ExitCode::kError : ExitCode::kIo, status.message());
+        return context_.Fail(blames_keys ? ExitCode::kError : ExitCode::kIo, status.message());
       }
       if (is_once) return child_.has_value() ? AwaitChild() : ExitCode::kSuccess;
       if (!status.ok() && status != last_failure_) {
         context_.terminal().Note("not rendered, waiting: " + std::string(status.message()));
       }
       last_failure_ = status;
-      if (const auto code = AwaitChange(status.ok() || needs_change ? &snapshot : nullptr))
-        return *code;
+      const bool watches = status.ok() || blames_keys;
+      Clock::time_point due =
+          watches ? Clock::time_point::max() : Clock::now() + kRenderRetryInterval;
+      // A check may also fail for a reason that passes, such as a name that does not resolve.
+      if (is_refused) due = Clock::now() + check_delay;
+      check_delay =
+          is_refused ? std::min(2 * check_delay, kCheckRetryIntervalMax) : kRenderRetryInterval;
+      if (const auto code = AwaitChange(watches ? &snapshot : nullptr, due)) return *code;
     }
   }
 
@@ -180,7 +195,7 @@ class Renderer {
     return output;
   }
 
-  // No file is replaced before all of them are written and checked.
+  // No file is replaced before all of them are written and checked. ABORTED: --check refused one.
   Status Install(const Output& output, Revision revision) {
     std::map<std::string, std::unique_ptr<StagedFile>> staged;
     const std::string* shown = &shown_;
@@ -196,15 +211,16 @@ class Renderer {
       KEEL_ASSIGN_OR_RETURN(const int code, RunHook("check", {"KEEL_FILE=" + file->path(),
                                                               "KEEL_DESTINATION=" + path}));
       if (code != 0)
-        return InvalidArgument("--check refused the new " + path + " with exit code " +
-                               std::to_string(code));
+        return Aborted("--check refused the new " + path + " with exit code " +
+                       std::to_string(code));
       staged[path] = std::move(file);
     }
     const std::string at =
         revision.IsNone() ? "" : " at revision " + std::to_string(revision.value());
     for (const auto& [path, file] : staged) {
-      KEEL_RETURN_IF_ERROR(file->Commit());
+      // Commit can fail after it has replaced the file.
       must_notify_ = true;
+      KEEL_RETURN_IF_ERROR(file->Commit());
       context_.terminal().Note("wrote " + path + at);
     }
     if (*shown != shown_) context_.Out(shown_ = *shown);
@@ -214,7 +230,9 @@ class Renderer {
   // Runs the command of a flag, and returns its exit code.
   Result<int> RunHook(std::string_view flag, const std::vector<std::string>& variables) const {
     if (!flags_.IsSet(flag)) return 0;
-    return RunProgram(ShellWords(flags_.Text(flag)), variables);
+    const Result<int> code = RunUntilStopped(ShellWords(flags_.Text(flag)), variables);
+    if (!code.ok()) return code.status().WithContext("--" + std::string(flag));
+    return *code;
   }
 
   Status Notify(const std::vector<std::string>& variables) {
@@ -239,19 +257,18 @@ class Renderer {
     return {};
   }
 
-  // Waits until it is time to render again: after a change, or without a snapshot after a second.
+  // Waits until it is time to render again: at `due`, or after a change if there is a snapshot.
   // Returns an exit code if keelctl must end instead.
-  std::optional<ExitCode> AwaitChange(client::ConfigSnapshot* snapshot) {
-    Clock::time_point due =
-        snapshot == nullptr ? Clock::now() + kRenderRetryInterval : Clock::time_point::max();
+  std::optional<ExitCode> AwaitChange(client::ConfigSnapshot* snapshot, Clock::time_point due) {
     do {
       if (interrupt::StopRequested()) return AwaitChild();
       if (const auto code = child_ ? child_->Poll() : std::nullopt)
         return static_cast<ExitCode>(*code);
-      if (due != Clock::time_point::max()) {
+      if (snapshot == nullptr) {
         interrupt::SleepUntil(std::min(due, Clock::now() + kRenderPollInterval));
       } else if (snapshot->WaitForChange(kRenderPollInterval)) {
         due = Clock::now() + ToMilliseconds(flags_.DurationUs("wait"));
+        snapshot = nullptr;
       }
     } while (Clock::now() < due || interrupt::StopRequested());
     return std::nullopt;
@@ -268,7 +285,7 @@ class Renderer {
   Context& context_;
   const FlagValues& flags_;
   const RenderPlan plan_;
-  std::optional<Child> child_;
+  std::optional<Supervisor> child_;
   std::vector<std::string> variables_;  // of the running program
   std::string shown_;                   // the last text for standard output
   bool must_notify_ = false;            // a file has changed since the last Notify

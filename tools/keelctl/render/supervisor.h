@@ -1,8 +1,9 @@
-// The program that `render` runs and supervises.
+// Runs the program of `render`, and its hooks.
 //
-// The program has a session of its own, so that a restart ends all of its processes. While a Child
-// exists, keelctl passes its signals on: INT and TERM to the program's process group, and
-// HUP, QUIT, USR1, USR2 and WINCH to the program. Only one Child may exist, on the main thread.
+// Each has a session of its own, so that keelctl can end all of its processes, and gets TERM if
+// keelctl is killed. While a Supervisor exists, keelctl passes its signals on: INT and TERM to the
+// program's process group, and HUP, QUIT, USR1, USR2 and WINCH to the program. Only one Supervisor
+// may exist. Use everything here on the main thread.
 #pragma once
 
 #include <chrono>
@@ -16,22 +17,23 @@ namespace keel::ctl {
 
 // Parses "HUP" or "SIGHUP".
 [[nodiscard]] Result<int> ParseSignal(const std::string& name);
-// Returns the words that run `command` by the shell. If it is one program, that program replaces
-// the shell, so that it gets the signals.
-[[nodiscard]] std::vector<std::string> ShellWords(const std::string& command);
+// Runs a command and returns its exit code. If keelctl must stop first, it kills the command's
+// processes and returns CANCELLED. `variables` are NAME=VALUE.
+[[nodiscard]] Result<int> RunUntilStopped(const std::vector<std::string>& words,
+                                          const std::vector<std::string>& variables);
 
-class Child {
+class Supervisor {
  public:
   struct Options {
     std::vector<std::string> words;
     // The time between TERM and KILL when the program is stopped.
     std::chrono::milliseconds kill_timeout{0};
   };
-  explicit Child(Options options);
+  explicit Supervisor(Options options);
   // Stops the program, and the processes that it has left in its group.
-  ~Child();
-  Child(const Child&) = delete;
-  Child& operator=(const Child&) = delete;
+  ~Supervisor();
+  Supervisor(const Supervisor&) = delete;
+  Supervisor& operator=(const Supervisor&) = delete;
 
   // `variables` are NAME=VALUE. The program must not run.
   Status Start(const std::vector<std::string>& variables);

@@ -1,17 +1,16 @@
-#include "tools/keelctl/render/child.h"
+#include "tools/keelctl/render/supervisor.h"
 
 #include <sys/prctl.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include <algorithm>
 #include <atomic>
 #include <cerrno>
 #include <csignal>
-#include <cstdlib>
 #include <thread>
 #include <utility>
 
+#include "base/process/spawn.h"
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/calls/program.h"
 #include "tools/keelctl/text/go_text.h"
@@ -38,31 +37,13 @@ void PassSignalOn(int number) {
   errno = error;
 }
 
-bool IsProgram(const std::string& word) {
-  if (word.find('/') != std::string::npos) return access(word.c_str(), X_OK) == 0;
-  const char* const path = std::getenv("PATH");
-  return std::ranges::any_of(
-      Split(path == nullptr ? "" : path, ':'), [&](const std::string& folder) {
-        return !word.empty() && access((folder + "/" + word).c_str(), X_OK) == 0;
-      });
-}
-
-bool HasSeveralCommands(std::string_view command) {
-  char quote = 0;
-  for (size_t i = 0; i < command.size(); ++i) {
-    const char c = command[i];
-    const bool is_redirection = c == '&' && i > 0 && command[i - 1] == '>';
-    if (c == '\\' && quote != '\'') {
-      ++i;
-    } else if (quote != 0) {
-      if (c == quote) quote = 0;
-    } else if (c == '\'' || c == '"') {
-      quote = c;
-    } else if (std::string_view(";&|\n").find(c) != std::string::npos && !is_redirection) {
-      return true;
-    }
-  }
-  return false;
+Result<pid_t> SpawnInSession(const std::vector<std::string>& words,
+                             const std::vector<std::string>& variables) {
+  // After KILL, a server with worker processes would leave them behind.
+  return Spawn({.arguments = words,
+                .environment = variables,
+                .has_own_session = true,
+                .death_signal = SIGTERM});
 }
 
 }  // namespace
@@ -75,13 +56,22 @@ Result<int> ParseSignal(const std::string& name) {
                          ": want HUP, INT, QUIT, TERM, USR1, USR2 or WINCH");
 }
 
-std::vector<std::string> ShellWords(const std::string& command) {
-  const bool is_one_program =
-      !HasSeveralCommands(command) && IsProgram(command.substr(0, command.find_first_of(" \t")));
-  return {"/bin/sh", "-c", (is_one_program ? "exec " : "") + command};
+Result<int> RunUntilStopped(const std::vector<std::string>& words,
+                            const std::vector<std::string>& variables) {
+  KEEL_ASSIGN_OR_RETURN(const pid_t pid, SpawnInSession(words, variables));
+  while (!interrupt::StopRequested()) {
+    int status = 0;
+    const pid_t ended = waitpid(pid, &status, WNOHANG);
+    if (ended < 0) return ErrnoStatus(errno, words[0]);
+    if (ended == pid) return ExitCodeOfStatus(status);
+    std::this_thread::sleep_for(kChildPollInterval);
+  }
+  kill(-pid, SIGKILL);
+  while (waitpid(-pid, nullptr, 0) > 0) continue;
+  return Cancelled("interrupted");
 }
 
-Child::Child(Options options) : options_(std::move(options)) {
+Supervisor::Supervisor(Options options) : options_(std::move(options)) {
   prctl(PR_SET_CHILD_SUBREAPER, 1);
   struct sigaction action {};
   action.sa_handler = PassSignalOn;
@@ -91,21 +81,21 @@ Child::Child(Options options) : options_(std::move(options)) {
   for (const auto& [name, number] : kPassedSignals) sigaction(number, &action, nullptr);
 }
 
-Child::~Child() {
+Supervisor::~Supervisor() {
   Stop();
   prctl(PR_SET_CHILD_SUBREAPER, 0);
   for (const auto& [name, number] : kPassedSignals)
     sigaction(number, &earlier_actions[number], nullptr);
 }
 
-Status Child::Start(const std::vector<std::string>& variables) {
-  KEEL_ASSIGN_OR_RETURN(child_pid, StartProgram(options_.words, variables, ProgramSession::kOwn));
+Status Supervisor::Start(const std::vector<std::string>& variables) {
+  KEEL_ASSIGN_OR_RETURN(child_pid, SpawnInSession(options_.words, variables));
   // The signal came too early for the handler to pass it on.
   if (interrupt::StopRequested()) kill(-child_pid, SIGTERM);
   return {};
 }
 
-void Child::Stop() {
+void Supervisor::Stop() {
   const pid_t group = child_pid;
   if (group == 0) return;
   kill(-group, SIGTERM);
@@ -120,13 +110,13 @@ void Child::Stop() {
   child_pid = 0;
 }
 
-void Child::Signal(int number) const {
+void Supervisor::Signal(int number) const {
   if (is_started()) kill(child_pid, number);
 }
 
-bool Child::is_started() const { return child_pid != 0; }
+bool Supervisor::is_started() const { return child_pid != 0; }
 
-std::optional<int> Child::Poll() {
+std::optional<int> Supervisor::Poll() {
   int status = 0;
   // As a subreaper, this process must also collect the orphans of the program.
   for (pid_t ended = 0; is_started() && (ended = waitpid(-1, &status, WNOHANG)) > 0;) {

@@ -1,0 +1,13 @@
+// Prepares a command line of the user for /bin/sh. A pure function; any thread may call it.
+#pragma once
+
+#include <string>
+#include <vector>
+
+namespace keel::ctl {
+
+// Returns the words that run `command` by the shell. If it is one program, that program replaces
+// the shell, so that it gets the signals.
+[[nodiscard]] std::vector<std::string> ShellWords(std::string command);
+
+}  // namespace keel::ctl

@@ -95,6 +95,21 @@ def a_user_can_leave_the_tour_and_keeld_may_be_in_the_path(place):
 
 
 @SUITE.case
+def a_restore_that_fails_ends_the_tour(place):
+    program = pathlib.Path(shutil.copy(KEELCTL, place.directory))
+    with subprocess.Popen(place.client_command(f"PATH={place.keeld.parent}", program, "demo"), stdin=subprocess.PIPE,
+                          stdout=subprocess.PIPE, stderr=subprocess.STDOUT, env=ENVIRONMENT, text=True) as demo:
+        print("\n" * 3, file=demo.stdin, flush=True)
+        check(any("Restored 2 keys" in line for line in demo.stdout), "the tour reaches its fourth step")
+        # The demo restores the second member by starting its own program again.
+        program.unlink()
+        program.write_text("#!/bin/sh\necho the disk is full; exit 1\n")
+        program.chmod(0o755)
+        contains(demo.communicate("\n", timeout=200)[0], "the restore of n2 failed: the disk is full")
+        equal(demo.returncode, 1)
+
+
+@SUITE.case
 def every_signal_ends_the_members_and_deletes_their_data(place):
     for number, options in ((signal.SIGINT, []), (signal.SIGTERM, ["--no-tour"]), (signal.SIGHUP, []), (signal.SIGKILL, [])):
         with subprocess.Popen(place.client_command(KEELCTL, "demo", *options), stdin=subprocess.PIPE, stdout=subprocess.PIPE,

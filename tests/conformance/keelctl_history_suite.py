@@ -4,8 +4,10 @@ meanwhile, leases, large undos, the archive, users, and etcd as the server if it
 
 import base64
 import json
+import pathlib
 import shutil
 import signal
+import subprocess
 import sys
 import urllib.error
 import urllib.request
@@ -13,8 +15,9 @@ import urllib.request
 sys.path.append(sys.path[0] + "/../support")
 
 from adaptive_timeout import wait_for
-from cluster import Cluster, end_client, field
+from cluster import ENVIRONMENT, Cluster, end_client, field
 from keelctl_calls import CODES, KEELCTL, keelctl, lines, run
+from proxy import Proxy
 from suite import Suite, check, contains, equal
 from tls_cluster import PASSWORD, USER, AuthCluster, client_flags
 
@@ -193,6 +196,22 @@ def keys_with_leases_are_neither_created_nor_deleted(cluster):
 
 
 @SUITE.case
+def undo_warns_of_a_prefix_without_a_slash_and_leaves_signals_to_its_main_thread(cluster):
+    good = put(cluster, "other", "x")
+    put_many(cluster, {b"app/a": b"1", b"apple/a": b"1"})
+    undo = ("undo", "--to-revision", good, "--dry-run")
+    warning = 'also covers 1 key outside "app/", such as "apple/a"'
+    contains(run(cluster, *undo, "--prefix=app"), warning)
+    contains(keelctl(cluster, *undo, "--prefix=app", "-w", "json").stderr, warning)
+    for prefix in ("app/", "apple", "ap", ""):
+        check("Warning" not in run(cluster, *undo, f"--prefix={prefix}"), f"no warning for {prefix!r}")
+    with await_question(cluster, "--prefix=app/", "--to-revision", good) as asking:
+        masks = {int(task.name): int((task / "status").read_text().split("SigBlk:")[1].split()[0], 16)
+                 for task in pathlib.Path(f"/proc/{asking.pid}/task").iterdir()}
+        equal([task for task, mask in masks.items() if not mask >> (signal.SIGINT - 1) & 1], [asking.pid])
+
+
+@SUITE.case
 def a_large_undo_takes_few_revisions(cluster):
     good = put_many(cluster, {b"big/%05d" % number: b"%d" % number * 300 for number in range(0, 6000, 2)})
     wanted = contents(cluster, "big/")
@@ -208,19 +227,15 @@ def a_large_undo_takes_few_revisions(cluster):
 def an_interrupted_undo_says_how_to_finish_it(cluster):
     good = put_many(cluster, {b"k/%04d" % number: b"good" for number in range(600)}, per_txn=5)
     run(cluster, "del", "--prefix", "k/")
-    undo = await_question(cluster, "--prefix=k/", "--to-revision", good)
-    undo.stdin.write("y\n")
-    undo.stdin.flush()
-    # The undo runs in steps until it has written a key, so that it cannot finish first.
-    def step():
-        undo.send_signal(signal.SIGCONT)
-        cluster.members[0].put("pace", "")
-        undo.send_signal(signal.SIGSTOP)
-        return cluster.members[0].has("k/0000", "good")
-    wait_for("the first write of the undo", step, pause_s=0)
-    undo.send_signal(signal.SIGINT)
-    undo.send_signal(signal.SIGCONT)
-    said = undo.communicate(timeout=60)[0]
+    # The request after the first write waits until the undo has the signal, so it cannot finish first.
+    sent = []
+    def interrupt(_):
+        if not sent and cluster.members[0].has("k/0000", "good"):
+            sent.append(signal.SIGINT)
+            undo.send_signal(signal.SIGINT)
+    command = cluster.client_command(KEELCTL, "undo", "--prefix=k/", "--to-revision", good, "--yes", endpoints=[Proxy(cluster, interrupt)])
+    with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, env=ENVIRONMENT) as undo:
+        said = undo.communicate(timeout=60)[0]
     equal(undo.returncode, 5, said)
     put(cluster, "k/0599", "theirs")
     run(cluster, "undo", "--prefix=k/", "--yes", *said.split("again with")[1].split())

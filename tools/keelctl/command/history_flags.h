@@ -51,7 +51,8 @@ inline constexpr std::array<Flag, 9> kUndoFlags = {{
 inline constexpr std::string_view kUndoDetails =
     "Shows a preview, asks, and writes the old contents as a new revision, so watchers follow and\n"
     "the undo can be undone. A key that another client changes after the preview is left alone,\n"
-    "and the exit code is then 1. Keys with leases are neither created nor deleted.\n";
+    "and the exit code is then 1. Keys with leases are neither created nor deleted.\n"
+    "--prefix app also covers apple/; write app/ for the keys under app/ alone.\n";
 
 inline constexpr std::array<Flag, 1> kDemoFlags = {
     {{"no-tour", 0, FlagKind::kSwitch, "false", "skip the tour, and go to the prompt"}}};

@@ -71,6 +71,21 @@ std::string PreviewText(const Terminal& terminal, const UndoPlan& plan) {
          ".\n";
 }
 
+// `apply --prefix app` means app/, so a user may expect the same here. Returns "" if all is well.
+std::string PrefixWarning(const std::string& prefix, const UndoPlan& plan) {
+  if (prefix.empty() || prefix.ends_with('/')) return "";
+  const std::string directory = prefix + "/";
+  const auto is_outside = [&](const client::Change& change) {
+    return !change.key.starts_with(directory);
+  };
+  const auto outside = static_cast<size_t>(std::ranges::count_if(plan.changes, is_outside));
+  if (outside == 0 || outside == plan.changes.size()) return "";
+  return "Warning: --prefix " + Quote(prefix) + " also covers " + KeyCount(outside) + " outside " +
+         Quote(directory) + ", such as " +
+         Quote(std::ranges::find_if(plan.changes, is_outside)->key) +
+         ". To leave such keys alone, use --prefix " + Quote(directory) + ".";
+}
+
 // Returns the writes of a forced undo that have replaced another version than the preview showed.
 std::vector<client::Change> FindOverwritten(const UndoPlan& plan,
                                             const client::WriteReport& report) {
@@ -171,6 +186,10 @@ ExitCode Undo(Context& context, HistoryAccess& access) {
   const bool asks = writes && !context.flags().Switch("yes");
   if (!is_json) context.Out(PreviewText(terminal, *plan));
   if (is_json && asks) terminal.Note(PreviewText(terminal, *plan));
+  if (const std::string warning = PrefixWarning(context.flags().Text("prefix"), *plan);
+      !warning.empty()) {
+    is_json ? terminal.Note(warning) : context.Out(terminal.Paint(Colour::kYellow, warning) + "\n");
+  }
   if (const ExitCode answer = asks ? AskToUndo(context) : ExitCode::kSuccess;
       answer != ExitCode::kSuccess) {
     return answer;

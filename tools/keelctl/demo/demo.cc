@@ -176,6 +176,10 @@ Status Tour::RestoreMembers(const std::string& revision) {
     KEEL_ASSIGN_OR_RETURN(const auto restore, cluster_.StartKeelctl(words, member.name));
     const Status ended = WaitInDemo("the restore", [&] { return !restore->IsRunning(); });
     KEEL_RETURN_IF_ERROR(ended);
+    if (!restore->has_succeeded()) {
+      return Aborted("the restore of " + member.name +
+                     " failed: " + cluster_.LastLogLine(member.name));
+    }
   }
   return {};
 }

@@ -35,11 +35,6 @@ client::ViewOptions AtMember(const DemoCluster::Member& member) {
   return {.timeout = kDemoProbeTimeout, .target = client::Target::At(member.endpoint)};
 }
 
-std::string LastLogLine(const std::string& path) {
-  const Result<std::string> log = ReadFile(path);
-  return log.ok() ? Split(Trim(*log), '\n').back() : "";
-}
-
 }  // namespace
 
 Result<std::unique_ptr<DemoCluster>> DemoCluster::Start(const std::string& path) {
@@ -88,7 +83,7 @@ Status DemoCluster::StartMembers() {
   return WaitInDemo("the members", [this]() -> Result<bool> {
     for (const Member& member : members_) {
       if (member.process->IsRunning()) continue;
-      return Unavailable(member.name + " has stopped: " + LastLogLine(LogPath(member.name)));
+      return Unavailable(member.name + " has stopped: " + LastLogLine(member.name));
     }
     for (const Member& member : members_) {
       if (!client::Kv(client_.get(), AtMember(member)).Get("shop").ok()) return false;
@@ -118,6 +113,11 @@ Result<std::unique_ptr<Child>> DemoCluster::StartKeelctl(std::vector<std::string
                        .environment = {"KEELCTL_ENDPOINTS=" + Join(Endpoints(), ",")},
                        .log_path = LogPath(name),
                        .is_isolated = true});
+}
+
+std::string DemoCluster::LastLogLine(const std::string& name) const {
+  const Result<std::string> log = ReadFile(LogPath(name));
+  return log.ok() ? Split(Trim(*log), '\n').back() : "";
 }
 
 std::vector<std::string> DemoCluster::Endpoints() const {

@@ -44,6 +44,7 @@ class DemoCluster {
   [[nodiscard]] std::string LogPath(const std::string& name) const {
     return directory() + "/" + name + ".log";
   }
+  [[nodiscard]] std::string LastLogLine(const std::string& name) const;
   [[nodiscard]] std::vector<std::string> Endpoints() const;
   [[nodiscard]] std::string InitialCluster() const;
 

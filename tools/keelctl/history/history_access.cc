@@ -32,7 +32,10 @@ Status HistoryAccess::Open() {
   // Unlike the client of other commands, this one has a session, so it can repeat a write.
   client::Options options = ToClientOptions(context_->calls().options());
   options.balance = client::Balance::kPickFirst;
-  client_ = std::make_unique<client::Client>(std::move(options));
+  {
+    const interrupt::BlockedSignals blocked;
+    client_ = std::make_unique<client::Client>(std::move(options));
+  }
   if (!directory.empty()) {
     KEEL_ASSIGN_OR_RETURN(
         archive_,

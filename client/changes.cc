@@ -34,8 +34,9 @@ Txn::Step WriteStep(const Change& change, bool previous) {
 }
 
 // Writes all of the changes, or else reads all of their keys.
-Txn GuardedTxn(std::span<const Change> changes) {
+Txn GuardedTxn(std::span<const Change> changes, std::span<const KeyValue> unchanged = {}) {
   Txn txn;
+  for (const KeyValue& kv : unchanged) txn.If(ModRevisionOf(kv.key) == kv.mod_revision);
   for (const Change& change : changes) {
     txn.If(ModRevisionOf(change.key) == ExpectedRevision(change));
     txn.Then(WriteStep(change, /*previous=*/false));
@@ -100,10 +101,10 @@ bool MayHaveRun(const Status& status) {
 Status ConflictError() { return Aborted("another client has changed keys since they were read"); }
 
 Status WriteOneTxn(const Kv& kv, std::span<const Change> changes, OnConflict on_conflict,
-                   WriteReport* report) {
+                   std::span<const KeyValue> unchanged, WriteReport* report) {
   const bool stops = on_conflict == OnConflict::kStop;
   Result<TxnResult> result =
-      kv.Commit(stops ? GuardedTxn(changes) : SquareTxn(changes, on_conflict));
+      kv.Commit(stops ? GuardedTxn(changes, unchanged) : SquareTxn(changes, on_conflict));
   if (MayHaveRun(result.status())) report->unknown.assign(changes.begin(), changes.end());
   KEEL_RETURN_IF_ERROR(result.status());
   std::vector<TxnResult::Answer*> answers;
@@ -162,7 +163,8 @@ WriteReport WriteChanges(const Kv& kv, std::span<const Change> changes,
     }
     const std::span<const Change> rest = changes.subspan(finished);
     const size_t count = CountFitting(rest, count_max, options.on_conflict);
-    Status status = WriteOneTxn(kv, rest.first(count), options.on_conflict, &report);
+    Status status =
+        WriteOneTxn(kv, rest.first(count), options.on_conflict, /*unchanged=*/{}, &report);
     if (IsTooLarge(status) && count > 1 && report.unknown.empty()) {
       count_max = (count + 1) / 2;
     } else {
@@ -177,13 +179,18 @@ WriteReport WriteAtOnce(const Kv& kv, std::span<const Change> changes,
                         const AtOnceOptions& options) {
   WriteReport report;
   if (changes.empty()) return report;
-  if (changes.size() <= kFlatChangesMax && !options.only_checks) {
-    report.status = WriteOneTxn(kv, changes, OnConflict::kStop, &report);
+  if (changes.size() + options.unchanged.size() <= kFlatChangesMax && !options.only_checks) {
+    report.status = WriteOneTxn(kv, changes, OnConflict::kStop, options.unchanged, &report);
     if (!IsTooLarge(report.status) || !report.unknown.empty()) return report;
   }
   // No revision is below zero, so that compare never holds.
   const Revision limit = options.only_checks ? Revision() : options.read_at.Next();
-  const KeyRange keys{.begin = changes.front().key, .end = changes.back().key + '\0'};
+  KeyRange keys{.begin = changes.front().key, .end = changes.back().key};
+  if (!options.unchanged.empty()) {
+    keys.begin = std::min(keys.begin, options.unchanged.front().key);
+    keys.end = std::max(keys.end, options.unchanged.back().key);
+  }
+  keys.end += '\0';
   const Result<TxnResult> result =
       kv.Commit(SquareTxn(changes, OnConflict::kStop).If(ModRevisionOf(keys) < limit));
   report.status = result.status();

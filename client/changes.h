@@ -75,14 +75,18 @@ struct AtOnceOptions {
   Revision read_at;
   // The server checks the size, the permissions and the schemas, but writes nothing.
   bool only_checks = false;
+  // Keys that already have the wanted contents, as they were read, sorted by key. They are not
+  // written, but a change of one is a conflict that the report does not list.
+  std::span<const KeyValue> unchanged;
 };
 
 // Writes all changes in one transaction, or none: ABORTED after a conflict, and a status for which
 // IsTooLarge() is true if they do not fit. With a server's default limits, 4,096 changes fit. The
 // changes must be sorted by key.
 //
-// Above 128 changes, one compare guards all keys from the first to the last. A put of any key in
-// that range is then a conflict, a delete is none, and the report lists no conflicts.
+// Above 128 changes and unchanged keys, one compare guards all keys from the first to the last. A
+// put of any key in that range is then a conflict, a delete is none, and the report lists no
+// conflicts.
 [[nodiscard]] WriteReport WriteAtOnce(const Kv& kv, std::span<const Change> changes,
                                       const AtOnceOptions& options);
 

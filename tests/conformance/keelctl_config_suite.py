@@ -5,6 +5,7 @@ import concurrent.futures
 import contextlib
 import json
 import os
+import pathlib
 import shutil
 import signal
 import subprocess
@@ -17,6 +18,7 @@ import yaml
 from adaptive_timeout import wait_for
 from cluster import ENVIRONMENT, Cluster, field
 from keelctl_calls import KEELCTL, keelctl, run
+from proxy import Proxy
 from suite import Suite, check, contains, equal
 from tls_cluster import PASSWORD, USER, AuthCluster, client_flags
 
@@ -58,16 +60,23 @@ def tree(cluster, prefix, *more):
     return json.loads(run(cluster, "get", "--tree", prefix, "-o", "json", *more))
 
 
-def apply(cluster, prefix, content, *more):
-    return keelctl(cluster, "apply", "-f", "-", "--prefix", prefix, *more, stdin=json.dumps(content, ensure_ascii=False))
+def apply(cluster, prefix, content, *more, **options):
+    return keelctl(cluster, "apply", "-f", "-", "--prefix", prefix, *more, stdin=json.dumps(content, ensure_ascii=False), **options)
+
+
+def has_ended(pid):
+    try:
+        return pathlib.Path(f"/proc/{pid}/stat").read_text().rpartition(") ")[2].startswith("Z")
+    except OSError:
+        return True
 
 
 @contextlib.contextmanager
-def rendering(cluster, *arguments):
+def rendering(cluster, *arguments, wrapper=()):
     """Runs render, and yields it with a function that waits for a text in its output."""
     log = cluster.directory / "render.log"
-    with open(log, "wb") as out, subprocess.Popen(cluster.client_command(KEELCTL, "render", "--wait=1ms", *arguments),
-                                                  stdin=subprocess.DEVNULL, stdout=out, stderr=out, env=ENVIRONMENT) as process:
+    command = [*wrapper, *cluster.client_command(KEELCTL, "render", "--wait=1ms", *arguments)]
+    with open(log, "wb") as out, subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=out, stderr=out, env=ENVIRONMENT) as process:
         try:
             yield process, lambda text: wait_for(f"render prints {text!r}", lambda: text in log.read_text(), 60)
         except AssertionError:
@@ -90,16 +99,55 @@ def apply_previews_writes_one_revision_and_prunes(cluster):
         contains(preview, part)
     equal(revision(cluster), before)
     run(cluster, "apply", "-f", path, "--prefix", "app")
-    equal(tree(cluster, "app"), {**CONFIG, "old": 1, "alive": 1})
+    equal(tree(cluster, "app"), {**CONFIG, "old": 1})
     run(cluster, "apply", "-f", path, "--prefix", "app", "--prune")
     contains(run(cluster, "apply", "-f", path, "--prefix", "app", "--prune"), "no changes")
     equal(revision(cluster), before + 2)
-    equal(yaml.safe_load(run(cluster, "get", "--tree", "", "-o", "yaml")), {"app": {**CONFIG, "alive": 1}, "apple": 1})
+    equal(yaml.safe_load(run(cluster, "get", "--tree", "", "-o", "yaml")), {"app": CONFIG, "apple": 1})
+    saved = keelctl(cluster, "get", "--tree", "app")
+    contains(saved.stderr, "keys with a lease, left out: 1")
+    contains(run(cluster, "apply", "-f", "-", "--prefix", "app", "--prune", stdin=saved.stdout), "no changes; keys with a lease, not pruned: 1")
+    equal(run(cluster, "render", write(cluster, "a.tmpl", '{{ (config "app").alive }}') + ":-", "--once"), "1")
     equal(tree(cluster, "app/db", f"--rev={before}"), {"port": 1})
     fails(keelctl(cluster, "apply", "-f", path, "--prune"), "needs --prefix")
     fails(keelctl(cluster, "apply", "-f", "-", "--prefix", "app", "--prune", stdin=""), "no keys")
     fails(keelctl(cluster, "apply", "-f", path, "-f", write(cluster, "bad.toml", "a =")), "bad.toml: line 1")
     equal(revision(cluster), before + 2)
+
+
+@SUITE.case(nodes=1)
+def prune_refuses_empty_inputs_and_an_empty_prefix(cluster):
+    path = write(cluster, "conf/web.yaml", "port: 80")
+    conf, prune = os.path.dirname(path), ("apply", "--prefix=app/", "--prune")
+    run(cluster, "put", "app/db/host", "h")
+    before = revision(cluster)
+    fails(keelctl(cluster, *prune, "-f", path, "-f", "-", stdin=""), "standard input has no keys")
+    (cluster.directory / "empty").mkdir()
+    fails(keelctl(cluster, *prune, "-f", path, "-f", str(cluster.directory / "empty")), "empty has no keys")
+    for name, text in (("db.yaml", ""), ("db.yaml", "# later\n---\n"), ("db.toml", ""), ("db.properties", "# later\n"), ("db.json", "")):
+        empty = write(cluster, "conf/" + name, text)
+        fails(keelctl(cluster, *prune, "-f", conf), name)
+        os.remove(empty)
+    fails(keelctl(cluster, "apply", "-f", conf, "--prefix", "", "--prune"), "--whole-store")
+    equal(revision(cluster), before)
+    write(cluster, "conf/db.yaml", "")
+    run(cluster, "apply", "--prefix=app/", "-f", conf)
+    write(cluster, "conf/db.yaml", "{}")
+    contains(run(cluster, *prune, "-f", conf), "1 deleted")
+    run(cluster, "apply", "-f", conf, "--prune", "--whole-store")
+    equal(tree(cluster, ""), {"web": {"port": 80}})
+
+
+@SUITE.case(nodes=1)
+def apply_notices_a_write_of_a_key_that_it_leaves_unchanged(cluster):
+    for count, other in ((2, "k000"), (128, "k127"), (300, "k000"), (300, "k299")):
+        prefix, old = f"{count}{other}/", {f"k{key:03}": 0 for key in range(count)}
+        equal(apply(cluster, prefix, old).returncode, 0)
+        def overtake(data, prefix=prefix, content={**old, other: "theirs"}):
+            if b"mine" in data:
+                apply(cluster, prefix, content)
+        fails(apply(cluster, prefix, {**old, "k001": "mine"}, endpoints=[Proxy(cluster, overtake)]), "another client", "nothing was written")
+        equal(tree(cluster, prefix), {**old, other: "theirs"})
 
 
 @SUITE.case(nodes=1)
@@ -201,6 +249,10 @@ def all_commands_keep_to_a_role(cluster):
     equal(keelctl(cluster, *user, "put", "secret/a", "x").stderr, "Error: etcdserver: permission denied\n")
     cluster.run_as_root("role", "grant-permission", "app", "readwrite", "secret/a")
     fails(keelctl(cluster, *user, "put", "secret/a", "x"), "permission to read all")
+    # Without a prefix, apply reads neither the whole store nor the keys that only begin with a name.
+    cluster.run_as_root("role", "grant-permission", "app", "readwrite", "zone")
+    for expected in ("2 created", "no changes"):
+        contains(apply(cluster, "", {"app": {**CONFIG, "new": 1}, "zone": 1}, *user).stdout, expected)
     for words in (["schema", "remove", "app/"], ["schema", "list"], ["get", "--tree", ""], ["render", "--env=secret/", "--exec=env"]):
         fails(keelctl(cluster, *user, *words), "permission denied")
     with rendering(cluster, *user, write(cluster, "a.tmpl", 'port={{ key "app/db/port" }}') + ":-") as (_, shows):
@@ -276,10 +328,12 @@ def render_never_shows_half_of_a_transaction(cluster):
     put_all(0)
     with rendering(cluster, template + ":-") as (_, shows):
         log, number = cluster.directory / "render.log", 0
-        while log.read_text().count("\n") < 10 and number < 20_000:
+        def rendered():
+            return [line.split() for line in log.read_text().splitlines() if line.replace(" ", "").isdigit()]
+        while len(rendered()) < 10 and number < 20_000:
             put_all(number := number + 1)
         shows(f"{number} " * 30)
-    equal({len(set(line.split())) for line in log.read_text().splitlines()}, {1})
+    equal({len(set(values)) for values in rendered()}, {1})
 
 
 @SUITE.case(nodes=1)
@@ -294,6 +348,50 @@ def a_restart_ends_every_process_of_a_program_that_ignores_term(cluster):
         process.terminate()
         equal(process.wait(60), 128 + signal.SIGTERM)
     equal([os.path.exists(f"/proc/{pid}") for pid in pids.read_text().split()], [False, False])
+
+
+@SUITE.case(nodes=1)
+def a_single_program_replaces_the_shell(cluster):
+    script = write(cluster, "my bin/show", '#!/bin/sh\necho "$PPID $PORT"\n')
+    os.chmod(script, 0o755)
+    variables = {**ENVIRONMENT, "HOME": os.path.dirname(script), "BIN": script, "PORT": "1"}
+    for command, port in (("PORT=80 ~/show", "80"), ('"$BIN" x', "1"), (f"'{script}' 'a;b' 2>&1\n", "1"), ('PATH="$HOME" show', "1"),
+                          ('A=${B:-a b} \\\n PORT="$(echo "8 0" | cat)" "$BIN"', "8 0"), ('PORT=2; exec "$BIN"', "2")):
+        with subprocess.Popen(cluster.client_command(KEELCTL, "render", "--env=app", "--once", "--exec", command),
+                              stdout=subprocess.PIPE, text=True, env=variables) as process:
+            equal(process.communicate(timeout=60)[0], f"{process.pid} {port}\n", command)
+    equal(run(cluster, "render", "--env=app", "--once", "--exec=env true && (echo both)"), "both\n")
+    fails(keelctl(cluster, "render", "--env=app", "--", "/none"), "/none")
+
+
+@SUITE.case(nodes=1)
+def neither_a_program_nor_a_hook_outlives_render(cluster):
+    template, pids = write(cluster, "a.tmpl", "text"), cluster.directory / "pids"
+    one, several = f"echo $$ > {pids}; echo began; exec sleep 600", f"trap '' TERM; sleep 600 & echo $! > {pids}; echo began; wait"
+    for flags, number, code in ((["--exec", one], signal.SIGKILL, -9), (["--check", several], signal.SIGTERM, 0),
+                                (["--reload", several], signal.SIGTERM, 0), (["--once", "--reload", several], signal.SIGINT, 5)):
+        (cluster.directory / "a").unlink(missing_ok=True)
+        with rendering(cluster, template, *flags) as (process, shows):
+            shows("began")
+            process.send_signal(number)
+            equal(process.wait(60), code, str(flags))
+        wait_for(f"the end of {flags}", lambda: has_ended(int(pids.read_text())))
+    equal([name for name in os.listdir(cluster.directory) if name.startswith(".")], [])
+
+
+@SUITE.case(nodes=1)
+def render_repeats_a_failed_check_and_reloads_after_a_failed_sync(cluster):
+    template, out, flag = write(cluster, "a.tmpl", "text"), cluster.directory / "out", cluster.directory / "flag"
+    # A directory that cannot be read takes a file, but cannot be synced. Root needs to drop its privileges for that.
+    out.mkdir(0o300)
+    wrapper = ["setpriv", "--inh-caps=-all", "--bounding-set=-dac_override,-dac_read_search"] if os.geteuid() == 0 else []
+    with rendering(cluster, f"{template}:{out}/a", "--check", f"test -e {flag}",
+                   "--reload", f"echo reloaded $(cat {out}/a)", wrapper=wrapper) as (_, shows):
+        shows("--check refused")
+        flag.touch()
+        shows("Permission denied")
+        shows("reloaded text")
+    out.chmod(0o700)
 
 
 if __name__ == "__main__":

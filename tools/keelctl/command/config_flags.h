@@ -9,13 +9,14 @@
 
 namespace keel::ctl {
 
-inline constexpr std::array<Flag, 7> kApplyFlags = {{
+inline constexpr std::array<Flag, 8> kApplyFlags = {{
     {"file", 'f', FlagKind::kText, "",
      "a file, a directory, or - for standard input; may be repeated"},
     {"prefix", 0, FlagKind::kText, "", "the prefix of the keys, such as app/"},
     {"dry-run", 0, FlagKind::kSwitch, "false", "show and check the changes, but write nothing"},
     {"prune", 0, FlagKind::kSwitch, "false",
      "delete the keys under the prefix that the files do not have"},
+    {"whole-store", 0, FlagKind::kSwitch, "false", "allow --prune without a prefix"},
     {"format", 0, FlagKind::kText, "",
      "yaml, json, toml or properties (default: by the extension)"},
     {"depth", 0, FlagKind::kInteger, "0",
@@ -25,9 +26,9 @@ inline constexpr std::array<Flag, 7> kApplyFlags = {{
 }};
 inline constexpr std::string_view kApplyDetails =
     "Each level of a map is a level of the key, and a list is one key with JSON. In a directory,\n"
-    "db.yaml sets the keys under db/, and a file of any other type is one key. All changes are "
-    "one\n"
-    "transaction, which fails if another client has changed the keys since they were read.\n"
+    "db.yaml sets the keys under db/, and a file of any other type is one key. All changes are\n"
+    "one transaction, which fails if another client has put one of the keys since they were read.\n"
+    "--prune refuses empty inputs, and keeps keys with a lease.\n"
     "`keelctl get --tree PREFIX` prints keys in the same form.\n"
     "\n"
     "Example:\n"
@@ -35,7 +36,7 @@ inline constexpr std::string_view kApplyDetails =
 
 inline constexpr std::array<Flag, 2> kGetTreeFlags = {{
     {"tree", 0, FlagKind::kSwitch, "false",
-     "print the keys under the prefix as one document, which `apply` reads"},
+     "print the keys under the prefix as a document for `apply`, except those with a lease"},
     {"output", 'o', FlagKind::kText, "yaml", "the format of --tree: yaml or json"},
 }};
 
@@ -70,6 +71,7 @@ inline constexpr std::string_view kRenderDetails =
     "app.conf.tmpl is written to app.conf, unless a destination follows the colon; - is standard\n"
     "output. All files show one revision, and each is replaced atomically. After an error the old\n"
     "files stay. The program gets keelctl's signals, and keelctl ends with its exit code.\n"
+    "A --check that fails is repeated; a --reload is not.\n"
     "\n"
     "Templates have Go's syntax, as in consul-template:\n"
     "  port = {{ key \"app/port\" }}\n"

@@ -30,8 +30,11 @@ Status CheckApplyFlags(const Context& context) {
   if (!flags.IsSet("file") || !context.words().empty()) {
     return InvalidArgument("apply takes its files by -f: keelctl apply -f app.yaml --prefix app/");
   }
-  if (flags.Switch("prune") && !flags.IsSet("prefix")) {
-    return InvalidArgument("--prune needs --prefix; with --prefix '' it deletes all other keys");
+  // An empty prefix is more often an unset variable than a wish to prune everything.
+  if (flags.Switch("prune") && flags.Text("prefix").empty() && !flags.Switch("whole-store")) {
+    return InvalidArgument(
+        "--prune needs --prefix with a value; to delete all other keys of the cluster, add "
+        "--whole-store");
   }
   return flags.Integer("depth") < 0 ? InvalidArgument("--depth must not be negative") : Status();
 }
@@ -43,13 +46,13 @@ Result<config::Keys> ReadWantedKeys(const Context& context) {
   const bool reads_input = std::ranges::count(flags.All("file"), "-") != 0;
   ConfigFiles files(
       {.format = reads_input && !flags.IsSet("format") ? "yaml" : flags.Text("format"),
-       .depth = depth == 0 ? SIZE_MAX : depth});
+       .depth = depth == 0 ? SIZE_MAX : depth,
+       .refuses_empty = flags.Switch("prune")});
   for (const std::string& path : flags.All("file")) {
     KEEL_RETURN_IF_ERROR(path != "-"
                              ? files.AddPath(path)
                              : files.AddFile({"standard input", context.terminal().ReadAll()}));
   }
-  // An empty input is more often a failed pipe than a wish to delete everything.
   if (files.keys().empty()) {
     return InvalidArgument("the files have no keys; to delete all keys, use keelctl del --prefix");
   }
@@ -63,17 +66,31 @@ Result<config::Keys> ReadWantedKeys(const Context& context) {
 
 struct ApplyPlan {
   std::vector<client::Change> changes;
+  std::vector<client::KeyValue> unchanged;  // wanted keys that already have their value
   Revision read_at;
   size_t leased_kept = 0;  // keys that --prune leaves, because a running program owns them
 };
 
+// Returns sorted ranges that hold the keys: a narrow one for each top-level name.
+std::vector<WalkOptions> RangesOfKeys(const config::Keys& keys) {
+  std::vector<WalkOptions> ranges;
+  for (const auto& [key, value] : keys) {
+    const size_t slash = key.find('/');
+    if (ranges.empty() || slash == std::string::npos ||
+        !ranges.back().prefix.starts_with(key.substr(0, slash + 1))) {
+      ranges.push_back({.prefix = key, .is_one_key = true});
+      continue;
+    }
+    std::string& prefix = ranges.back().prefix;
+    prefix.erase(std::ranges::mismatch(prefix, key).in1, prefix.end());
+    ranges.back().is_one_key = false;
+  }
+  return ranges;
+}
+
 Result<ApplyPlan> PlanApply(Context& context, const config::Keys& wanted) {
   const bool prunes = context.flags().Switch("prune");
-  std::string prefix = AsDirectory(context.flags().Text("prefix"));
-  if (!prunes) {
-    const std::string& first = wanted.begin()->first;
-    prefix.assign(first.begin(), std::ranges::mismatch(first, wanted.rbegin()->first).in1);
-  }
+  const std::string prefix = AsDirectory(context.flags().Text("prefix"));
   ApplyPlan plan;
   std::vector<client::KeyValue> before;
   std::map<std::string, client::LeaseId> leases;
@@ -81,7 +98,8 @@ Result<ApplyPlan> PlanApply(Context& context, const config::Keys& wanted) {
   uint64_t count = 0;
   const auto take = [&](const mvccpb::KeyValue& kv) {
     progress.Update(++count);
-    if (!wanted.contains(kv.key())) {
+    const auto found = wanted.find(kv.key());
+    if (found == wanted.end()) {
       if (!prunes || IsForeignSchema(kv, prefix)) return true;
       if (kv.lease() != 0) {
         ++plan.leased_kept;
@@ -95,12 +113,20 @@ Result<ApplyPlan> PlanApply(Context& context, const config::Keys& wanted) {
                       .version = static_cast<uint64_t>(kv.version()),
                       .lease = client::LeaseId(kv.lease())});
     if (kv.lease() != 0) leases[kv.key()] = before.back().lease;
+    if (found != wanted.end() && found->second == kv.value()) {
+      plan.unchanged.push_back({.key = kv.key(), .mod_revision = before.back().mod_revision});
+    }
     return true;
   };
-  KEEL_ASSIGN_OR_RETURN(const WalkResult walked,
-                        WalkPrefix(
-                            context.calls(), {.prefix = prefix},
-                            [&](uint64_t total) { progress.SetTotal(total); }, take));
+  const auto add_total = [&](uint64_t total) { progress.SetTotal(count + total); };
+  std::vector<WalkOptions> ranges = RangesOfKeys(wanted);
+  if (prunes) ranges.assign(1, WalkOptions{.prefix = prefix});
+  for (WalkOptions& range : ranges) {
+    range.revision = static_cast<int64_t>(plan.read_at.value());
+    KEEL_ASSIGN_OR_RETURN(const WalkResult walked,
+                          WalkPrefix(context.calls(), range, add_total, take));
+    plan.read_at = Revision(walked.revision);
+  }
   std::vector<client::KeyValue> after;
   for (const auto& [key, value] : wanted) {
     after.push_back({.key = key,
@@ -108,15 +134,15 @@ Result<ApplyPlan> PlanApply(Context& context, const config::Keys& wanted) {
                      .lease = leases.contains(key) ? leases[key] : client::LeaseId()});
   }
   plan.changes = client::DiffKeys(std::move(before), std::move(after));
-  plan.read_at = Revision(walked.revision);
   return plan;
 }
 
 client::WriteReport WritePlan(Context& context, const ApplyPlan& plan) {
   const bool is_dry = context.flags().Switch("dry-run");
   const client::Kv kv(&context.calls().client());
-  client::WriteReport report =
-      client::WriteAtOnce(kv, plan.changes, {.read_at = plan.read_at, .only_checks = is_dry});
+  client::WriteReport report = client::WriteAtOnce(
+      kv, plan.changes,
+      {.read_at = plan.read_at, .only_checks = is_dry, .unchanged = plan.unchanged});
   if (is_dry && report.status.code() == Code::kPermissionDenied) {
     context.terminal().Note("you may not write these keys, so no schema was checked");
     return {};
@@ -228,6 +254,7 @@ ExitCode RunGetTree(Context& context) {
   }
   const std::string prefix = context.words().empty() ? "" : AsDirectory(context.words()[0]);
   config::Keys keys;
+  size_t leased = 0;
   Progress progress(&context.terminal(), {.what = "reading", .write = HumanCount});
   const auto walked = WalkPrefix(
       context.calls(),
@@ -236,8 +263,13 @@ ExitCode RunGetTree(Context& context) {
        .revision = std::max<int64_t>(0, flags.Integer("rev"))},
       [&](uint64_t total) { progress.SetTotal(total); },
       [&](const mvccpb::KeyValue& kv) {
-        if (!IsForeignSchema(kv, prefix)) keys.emplace(kv.key().substr(prefix.size()), kv.value());
-        progress.Update(keys.size());
+        // A file has no leases, so applying it would turn a lock into a permanent key.
+        if (kv.lease() != 0) {
+          ++leased;
+        } else if (!IsForeignSchema(kv, prefix)) {
+          keys.emplace(kv.key().substr(prefix.size()), kv.value());
+        }
+        progress.Update(keys.size() + leased);
         return true;
       });
   if (!walked.ok()) return context.Fail(walked.status());
@@ -249,6 +281,10 @@ ExitCode RunGetTree(Context& context) {
   }
   const config::Value tree = config::BuildTree(keys, config::Parse::kReversible);
   context.Out(format == "yaml" ? ToYaml(tree) : ToJson(tree, config::JsonStyle::kIndented) + "\n");
+  if (leased != 0) {
+    context.terminal().Note("keys with a lease, left out: " + std::to_string(leased) +
+                            "; get --prefix without -o shows them");
+  }
   return ExitCode::kSuccess;
 }
 

@@ -13,7 +13,7 @@ Result<WalkResult> WalkPrefix(Calls& calls, const WalkOptions& options,
   WalkResult walked;
   pb::RangeRequest request;
   request.set_key(options.prefix.empty() ? std::string(1, '\0') : options.prefix);
-  request.set_range_end(PrefixEnd(options.prefix));
+  if (!options.is_one_key) request.set_range_end(PrefixEnd(options.prefix));
   request.set_serializable(options.serializable);
   request.set_revision(options.revision);
   request.set_limit(16);

@@ -20,6 +20,7 @@ struct WalkResult {
 
 struct WalkOptions {
   std::string prefix;
+  bool is_one_key = false;  // read only the key that equals `prefix`
   // Read from a single member. This works without a majority, and the result may be out of date.
   bool serializable = false;
   int64_t revision = 0;  // 0: the current one

@@ -9,6 +9,16 @@
 #include "tools/keelctl/text/utf8.h"
 
 namespace keel::ctl {
+namespace {
+
+// An empty input is more often a failed pipe or download than a wish to delete its keys.
+Status EmptyInputError(const std::string& path) {
+  return InvalidArgument(path +
+                         " has no keys, so --prune would delete those that it should set: "
+                         "leave it out if you want that");
+}
+
+}  // namespace
 
 std::string FormatOfFile(const std::string& path) {
   if (path.ends_with(".yml")) return "yaml";
@@ -59,6 +69,7 @@ Status ConfigFiles::AddDirectory(const std::string& path, const Names& names) {
     if (!name.starts_with('.') && !name.ends_with('~')) entries.push_back(at->path());
   }
   if (error) return ErrnoStatus(error.value(), path);
+  if (options_.refuses_empty && names.empty() && entries.empty()) return EmptyInputError(path);
   std::sort(entries.begin(), entries.end());
   for (const std::filesystem::path& entry : entries) {
     const std::filesystem::file_status kind = std::filesystem::status(entry, error);
@@ -84,6 +95,14 @@ Status ConfigFiles::AddDirectory(const std::string& path, const Names& names) {
 Status ConfigFiles::AddDocuments(const File& file, const std::string& format, Names names) {
   const auto documents = ParseDocuments(format, file.text);
   if (!documents.ok()) return documents.status().WithContext(file.path);
+  // TOML and properties read an empty text as an empty map.
+  const auto is_blank = [&](const config::Value& document) {
+    return format == "yaml" || format == "json" ? document.as_string != nullptr
+                                                : document.members.empty();
+  };
+  if (options_.refuses_empty && std::ranges::all_of(*documents, is_blank)) {
+    return EmptyInputError(file.path);
+  }
   for (const config::Value& document : *documents) {
     const bool is_map = document.kind == config::Value::Kind::kMap;
     const bool is_spread = is_map && names.size() < options_.depth;

@@ -29,6 +29,8 @@ class ConfigFiles {
     std::string format;  // of single files; empty: their extension says it
     // Maps below this many levels are stored as JSON in one key.
     size_t depth = SIZE_MAX;
+    // An empty directory, or a file without a document, is an error. An explicit {} is a document.
+    bool refuses_empty = false;
   };
   explicit ConfigFiles(Options options) : options_(std::move(options)) {}
 

@@ -6,6 +6,7 @@ import { fromBase64, t } from './text.js';
 
 const GATEWAY = new URL('../v3/', import.meta.url);
 const TIMEOUT_MS = 15_000; // for calls without a signal; longer than the timeouts of the server
+const READS = /^console\/|\b(authenticate|changes|get|leases|list|range|snapshot|timetolive|watch)$/; // all other paths may write
 
 export const session = {
   user: sessionStorage.getItem('keel-user') ?? '',
@@ -13,12 +14,13 @@ export const session = {
   askForLogin: null, // app.js sets it to a function that resolves after a login
 };
 
+const UNKNOWN_OUTCOME = t('The request got no reply. It may still take effect, so check before you repeat it.');
 const EXPLANATIONS = [
   ['permission denied', t('Your roles do not allow this. Ask an administrator for the permission.')],
   ['authentication failed', t('The name or the password is wrong.')],
   ['too many wrong passwords', t('Too many wrong passwords. Try again in a second.')],
   ['no leader', t('The cluster has no leader. Start the members that are down.')],
-  ['timed out', t('The request timed out. It may still take effect, so check before you repeat it.')],
+  ['timed out', UNKNOWN_OUTCOME],
   ['database space exceeded', t('The cluster is out of space. See the alarms.')],
   ['request is too large', t('The request is larger than --max-request-bytes allows.')],
   ['unhealthy cluster', t('Too few members would be up after this change. Start the members that are down.')],
@@ -36,6 +38,10 @@ function toError({ message = '', code }) {
   return Object.assign(new Error(explained?.[1] ?? message.replace('etcdserver: ', '')), { code });
 }
 
+const noReply = (path, signal) => (error) => {
+  throw signal?.aborted ? error : new Error(READS.test(path) ? t('The member does not answer.') : UNKNOWN_OUTCOME);
+};
+
 const needsLogin = ({ message = '' }) => /invalid auth token|user name is empty|auth store is old/.test(message);
 
 // Returns the successful response. A request that was refused for lack of a login had no effect,
@@ -46,9 +52,7 @@ async function post(path, requests, signal) {
     const headers = { 'keel-console': '1', ...(token && { authorization: token }) };
     const body = requests.map((request) => JSON.stringify(request)).join('');
     const request = { method: 'POST', headers, body, signal: signal ?? AbortSignal.timeout(TIMEOUT_MS) };
-    const response = await fetch(new URL(path, GATEWAY), request).catch((error) => {
-      throw signal?.aborted ? error : new Error(t('The member does not answer.'));
-    });
+    const response = await fetch(new URL(path, GATEWAY), request).catch(noReply(path, signal));
     if (response.ok) return response;
     if (response.status === 413) throw toError({ message: 'request is too large' });
     if (response.status === 404 && !response.headers.get('content-type')?.includes('json')) {
@@ -60,7 +64,8 @@ async function post(path, requests, signal) {
   }
 }
 
-export const call = async (path, request = {}, signal = undefined) => (await post(path, [request], signal)).json();
+export const call = async (path, request = {}, signal = undefined) =>
+  (await post(path, [request], signal)).json().catch(noReply(path, signal));
 
 // Yields the messages of a streaming method.
 export async function* stream(path, requests, signal) {
@@ -119,4 +124,8 @@ export async function writeIfUnchanged(writes) {
   const success = writes.map(({ key, value, lease }) =>
     value === null ? { request_delete_range: { key: btoa(key) } } : { request_put: { key: btoa(key), value: btoa(value), lease } });
   return (await call('kv/txn', { compare, success })).succeeded === true;
+}
+
+export async function writeOrFail(writes) {
+  if (!(await writeIfUnchanged(writes))) throw new Error(t('Somebody has changed this key meanwhile. Close this dialog and look again.'));
 }

@@ -1,5 +1,5 @@
 // Creates, edits and deletes keys. No write overwrites a change that the user has not seen.
-import { call, writeIfUnchanged } from './api.js';
+import { call, writeIfUnchanged, writeOrFail } from './api.js';
 import { encodeUtf8, escapeBytes, formatBytes, fromArray, fromBase64, t, unescapeBytes } from './text.js';
 import { checkbox, confirmDanger, dialog, field, fill, h, input, toast } from './ui.js';
 import { diff, isJson, textOf } from './value.js';
@@ -20,7 +20,7 @@ function valueFields(bytes) {
   const area = h('textarea.mono', { rows: 12, spellcheck: 'false', autocapitalize: 'off', disabled: isLarge, placeholder });
   if (!isLarge) area.value = usesEscapes ? escapeLines(bytes) : plainText(bytes);
   area.onkeydown = (event) => {
-    if (event.key === 'Enter' && (event.ctrlKey || event.metaKey)) area.form.requestSubmit();
+    if (event.key === 'Enter' && (event.ctrlKey || event.metaKey) && !event.repeat) area.form.requestSubmit();
   };
   const typed = () => (usesEscapes ? unescapeBytes(area.value) : encodeUtf8(area.value));
   const switchEscapes = ({ target }) => {
@@ -70,10 +70,7 @@ export async function editKey(name, kv) {
 }
 
 export async function deleteKey(key, kv) {
-  const submit = async () => {
-    if (await writeIfUnchanged([{ key, revision: kv.mod_revision, value: null }])) return;
-    throw new Error(t('Somebody has changed this key meanwhile. Close this dialog and look again.'));
-  };
+  const submit = () => writeOrFail([{ key, revision: kv.mod_revision, value: null }]);
   const title = t('Delete {name}?', { name: escapeBytes(key) });
   const isDeleted = await confirmDanger(title, t('You can undo this until the history is compacted.'), t('Delete'), submit);
   if (isDeleted) toast(t('Deleted.'));

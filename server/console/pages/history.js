@@ -1,5 +1,5 @@
 // Lists the changes of a key or folder by revision, and undoes a revision after a preview.
-import { call, encodeRange, writeIfUnchanged } from './api.js';
+import { call, encodeRange, writeOrFail } from './api.js';
 import { mayWrite } from './cluster.js';
 import { escapeBytes, formatCount, formatTime, fromBase64, number, t } from './text.js';
 import { badge, button, checkbox, dialog, empty, failure, h, keyLink, note, patch, renewable, toast } from './ui.js';
@@ -36,30 +36,36 @@ async function readRevision(range, revision) {
   return changes;
 }
 
+// A key with a lease is a lock or says that a program is alive. The rules are those of client/undo.cc.
 async function planUndo({ key, before, after }) {
+  const subject = (kind) => h('div.subject', h('span.mono', escapeBytes(fromBase64(key))), kind);
+  const lease = before?.lease;
+  if (lease && number((await call('lease/timetolive', { ID: lease })).TTL) < 0) {
+    const reason = note('neutral', t('Its old lease has ended, so nothing would ever delete this key.'));
+    return { isSkipped: true, preview: h('div.change', subject(badge(t('Skipped'))), reason) };
+  }
   const current = (await call('kv/range', { key })).kvs?.[0];
-  const hasLease = before?.lease && number((await call('lease/timetolive', { ID: before.lease })).TTL) > 0;
   const isChangedSince = current?.mod_revision !== after?.mod_revision;
-  const preview = h('div.change',
-    h('div.subject', h('span.mono', escapeBytes(fromBase64(key))), kindOf({ before: current, after: before })),
+  const interferesWithLease = before ? lease && lease !== current?.lease : current?.lease;
+  const preview = h('div.change', subject(kindOf({ before: current, after: before })),
     isChangedSince && note('warn', t('This key has changed again since. The undo overwrites the later changes.')),
-    before?.lease && !hasLease && note('warn', t('Its lease has ended, so the key comes back without one and will not expire.')),
+    interferesWithLease && note('warn', t('This key belongs to a lease. If it is a lock, the undo may change who holds it.')),
     diff(sideOf(current), sideOf(before)));
   const value = before ? fromBase64(before.value) : null;
-  const lease = hasLease ? before.lease : undefined;
-  return { isChangedSince, preview, key: fromBase64(key), revision: current?.mod_revision, value, lease };
+  return { isChangedSince, interferesWithLease, preview, key: fromBase64(key), revision: current?.mod_revision, value, lease };
 }
 
 async function undo(range, revision) {
-  const writes = await Promise.all((await readRevision(range, revision)).map(planUndo));
+  const plans = await Promise.all((await readRevision(range, revision)).map(planUndo));
+  const writes = plans.filter(({ isSkipped }) => !isSkipped);
   const content = [
-    h('p', t('The undo is a new revision, which watchers see and which you can undo too. It makes these changes:')),
-    writes.map(({ preview }) => preview),
+    h('p', writes.length === 0 ? t('Nothing can be undone.')
+      : t('The undo is a new revision, which watchers see and which you can undo too. It makes these changes:')),
+    plans.map(({ preview }) => preview),
     writes.some(({ isChangedSince }) => isChangedSince) && checkbox(t('Overwrite the later changes'), { required: true }),
+    writes.some(({ interferesWithLease }) => interferesWithLease) && checkbox(t('Change the keys with leases'), { required: true }),
   ];
-  const submit = async () => {
-    if (!(await writeIfUnchanged(writes))) throw new Error(t('Somebody has changed this key meanwhile. Close this dialog and look again.'));
-  };
+  const submit = writes.length > 0 && (() => writeOrFail(writes));
   const name = { revision: formatCount(revision) };
   const isUndone = await dialog({ title: t('Undo revision {revision}', name), content, action: t('Undo'), submit, style: 'wide' });
   if (isUndone) toast(t('Revision {revision} is undone.', name));

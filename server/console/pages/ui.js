@@ -173,7 +173,11 @@ export function dialog({ title, content, action, submit, kind = 'primary', style
     }
     confirm.ariaBusy = null;
   };
-  const form = h('form', { onsubmit }, h('h2', title), h('div.content', content), problem, h('footer', cancel, confirm));
+  // A held Enter would submit again, and so accept a warning before anyone has read it.
+  const onkeydown = (event) => {
+    if (event.key === 'Enter' && event.repeat && event.target.type !== 'textarea') event.preventDefault();
+  };
+  const form = h('form', { onsubmit, onkeydown }, h('h2', title), h('div.content', content), problem, h('footer', cancel, confirm));
   const element = h(`dialog.${style}`, { 'aria-label': title }, form);
   document.body.append(element);
   element.showModal();

@@ -37,7 +37,7 @@ async function follow(feed, ranges, signal) {
         if (message.created) nextRevisions[at] ||= number(message.header.revision) + 1;
         if (message.events) nextRevisions[at] = number(message.events.at(-1).kv.mod_revision) + 1;
         addEvents(feed, message.events ?? []);
-        Object.assign(feed, { state: 'live', problem: null });
+        Object.assign(feed, { state: nextRevisions.includes(0) ? 'connecting' : 'live', problem: null });
       }
     } catch (error) {
       feed.problem = error instanceof TypeError ? t('The member does not answer.') : error.message;

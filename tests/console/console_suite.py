@@ -28,7 +28,9 @@ from tls_cluster import TlsCluster
 PAGES = HERE.parents[1] / "server/console/pages"
 SCENARIO = option("--scenario", "")
 SUITE = Suite("console", parallel=3)  # the cases mostly wait
-EVERY_REQUEST_IS_SLOW = "--warning-unary-request-duration=1ms"
+# Nearly every request counts as slow. The long election timeout keeps a busy machine from causing an
+# election, which would fail requests.
+FLAGS = ("--warning-unary-request-duration=1ms", "--election-timeout=3000")
 
 
 class ArchivedCluster(Cluster):
@@ -132,7 +134,7 @@ def only_the_console_itself_may_call_the_gateway(cluster):
     check("keel-console" not in allowed and "*" not in allowed, "no preflight allows the console's header")
 
 
-@SUITE.case(make=ArchivedCluster, extra=[EVERY_REQUEST_IS_SLOW])
+@SUITE.case(make=ArchivedCluster, extra=FLAGS)
 def reports_respect_roles_and_survive_a_frozen_member(cluster):
     leader = cluster.leader()
     member, frozen = cluster.others(leader)
@@ -165,7 +167,7 @@ def reports_respect_roles_and_survive_a_frozen_member(cluster):
     equal(re.findall("cluster_token|slow_requests|is_root", json.dumps(state)), [], "fields that are only for root")
 
 
-@SUITE.case(make=ArchivedCluster, extra=[EVERY_REQUEST_IS_SLOW])
+@SUITE.case(make=ArchivedCluster, extra=FLAGS)
 def in_a_browser_without_a_login(cluster):
     new = cluster.new_member("n4")
     named = {member.name: member for member in cluster.members}
@@ -183,7 +185,7 @@ def in_a_browser_without_a_login(cluster):
            environment={"NEW_PEER_URL": new.peer_url, "NEW_CLIENT_URL": new.client_url})
 
 
-@SUITE.case(make=BrowserTlsCluster, extra=[EVERY_REQUEST_IS_SLOW])
+@SUITE.case(make=BrowserTlsCluster, extra=FLAGS)
 def in_a_browser_with_tls_and_logins(cluster):
     browse(cluster, "scenarios.mjs", "withLogin", SCENARIO)
 

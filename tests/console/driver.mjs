@@ -41,7 +41,7 @@ export const other = {
   async putAll(keys, valueOf) {
     const batches = Array.from({ length: Math.ceil(keys.length / 128) }, (_, at) => keys.slice(128 * at, 128 * at + 128));
     const toPut = (key) => ({ request_put: { key: base64(key), value: base64(valueOf(key)) } });
-    await Promise.all(batches.map((batch) => this.call('kv/txn', { success: batch.map(toPut) })));
+    for (const batch of batches) await this.call('kv/txn', { success: batch.map(toPut) });
   },
 };
 

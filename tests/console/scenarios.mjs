@@ -23,7 +23,7 @@ const withoutLogin = {
     await page.see('Healthy');
     await page.keyboard.press('/');
     await page.getByRole('link', { name: 'carts/ 6,000' }).waitFor();
-    await page.keyboard.type('LIMIT');
+    await page.keyboard.insertText('LIMIT'); // slow typing would start several searches, and each redraws the list
     await page.locator('.rows').getByRole('link', { name: 'config/shop/limits' }).waitFor();
     await page.keyboard.press('ArrowDown');
     await page.keyboard.press('Enter');
@@ -65,6 +65,89 @@ const withoutLogin = {
     await page.click('Undo', page.dialog);
     await page.see('Somebody has changed this key meanwhile.');
     assert.equal(await other.get('race/key'), 'after the preview');
+  },
+
+  async 'a held Enter does not overwrite a conflict'() {
+    await other.put('held/key', 'one');
+    const page = await open('keys?folder=held/&key=held/key');
+    // The first press meets the conflict, and the second is a repeat.
+    const hold = async (warning) => {
+      await page.keyboard.down('Enter');
+      await page.see(warning, page.dialog);
+      await page.evaluate(() => addEventListener('submit', () => (window.wasRepeated = true), { capture: true, once: true }));
+      await page.keyboard.down('Enter');
+      await page.keyboard.up('Enter');
+      assert.equal(await page.evaluate(() => window.wasRepeated), undefined, 'the form was submitted again');
+      assert.equal(await other.get('held/key'), 'theirs');
+    };
+    await page.click('Edit');
+    await page.type('Value', 'mine');
+    await other.put('held/key', 'theirs');
+    await page.keyboard.down('Control');
+    await hold('Somebody has changed this key meanwhile');
+    await page.keyboard.press('Enter');
+    await page.keyboard.up('Control');
+    await page.see('mine', page.locator('.value'));
+
+    await other.put('held/key', 'theirs');
+    await page.reload();
+    await page.click('New key');
+    await page.type('Key', 'held/key');
+    await hold('This key already exists');
+  },
+
+  async 'a write whose reply is lost may have taken effect, and the page says so'() {
+    for (const [locale, edit, saveIt, warning] of [['en', 'Edit', 'Save', 'may still take effect'], ['zh-CN', '编辑', '保存', '仍可能生效']]) {
+      await other.put('lost/key', 'old');
+      const page = await open('keys?folder=lost/&key=lost/key', { locale });
+      await page.click(edit);
+      await page.locator('textarea').fill(locale);
+      await page.route('**/kv/txn', async (route) => {
+        const response = await route.fetch();
+        await (locale === 'en' ? route.abort('connectionreset') : route.fulfill({ response, body: '{"header":' }));
+      });
+      await page.click(saveIt, page.dialog);
+      await page.see(warning, page.dialog);
+      assert.equal(await other.get('lost/key'), locale);
+    }
+  },
+
+  async 'an undo takes or gives a lock only with consent, and never revives an expired one'() {
+    const { ID } = await other.call('lease/grant', { TTL: 3600 });
+    const taken = await other.put('locks/a', 'owner', ID);
+    const page = await open('keys?folder=locks/');
+    const preview = async (revision) => {
+      await page.reload();
+      await page.click('Undo', revisionItem(page, revision));
+    };
+    const undoWithConsent = async (revision) => {
+      await preview(revision);
+      await page.see('This key belongs to a lease.', page.dialog);
+      assert.equal(await page.dialog.locator('form').evaluate((form) => form.checkValidity()), false);
+      await page.getByLabel('Change the keys with leases').check();
+      await page.confirm('Undo');
+      return other.call('kv/range', { key: base64('locks/a') });
+    };
+    const released = await undoWithConsent(taken);
+    assert.equal(released.kvs, undefined);
+    assert.equal((await undoWithConsent(released)).kvs[0].lease, ID);
+
+    // A change of the value alone needs no consent.
+    await preview(await other.put('locks/a', 'changed', ID));
+    await page.confirm('Undo');
+    assert.deepEqual([await other.get('locks/a'), (await other.read('locks/a')).lease], ['owner', ID]);
+
+    await other.put('locks/b', 'owner', ID);
+    await other.put('locks/plain', 'x');
+    const deleted = await other.call('kv/deleterange', { key: base64('locks/b'), range_end: base64('locks0') });
+    const ended = await other.call('lease/revoke', { ID });
+    await preview(deleted);
+    await page.see('Its old lease has ended', page.dialog);
+    await page.confirm('Undo');
+    assert.deepEqual([await other.get('locks/b'), await other.get('locks/plain')], [null, 'x']);
+    await preview(ended);
+    await page.see('Nothing can be undone.', page.dialog);
+    assert.deepEqual(await page.dialog.getByRole('button').allTextContents(), ['Close']);
   },
 
   async 'the deletion of a folder is undone as a whole'() {
@@ -211,6 +294,7 @@ const withoutLogin = {
   async 'the page works without a quorum, and a watch misses nothing during a restart'() {
     const [watching, page] = [await open('watch?prefix=restart/'), await open('alarms')];
     await watching.see('Live');
+    await page.see('Logins are off');
     await ask('kill', 'n1');
     await page.see('The member does not answer.');
     await ask('put', 'restart/missed');
@@ -236,6 +320,7 @@ const withLogin = {
     await page.logIn('root', 'wrong');
     await page.see('The name or the password is wrong.');
     await page.logIn('root', 'secret');
+    await page.getByText('Logins are off').waitFor({ state: 'detached' }); // the buttons move then
     await page.click('Add a role');
     await page.type('Name', 'reader');
     await page.confirm('Add');
@@ -258,7 +343,7 @@ const withLogin = {
     await page.confirm('Save');
     await page.see(/^root · /);
     await page.go('slow');
-    await page.see('GetCluster', page.getByRole('table'));
+    await page.see(/Authenticate|GetCluster/, page.getByRole('table'));
   },
 
   async 'a role that may not write sees only its keys, and changes nothing'() {
@@ -270,6 +355,7 @@ const withLogin = {
     await page.see('ann/', page.locator('.rows'));
     assert.equal(await page.locator('.rows a').count(), 1);
     await page.follow('All keys');
+    await page.see('app/', page.locator('.rows'));
     await page.type('Find a key', 'o');
     await page.see('team/ann/note', page.locator('.rows'));
     assert.deepEqual(await page.locator('.rows a').allTextContents(), ['app/colour', 'team/ann/note']);

@@ -87,6 +87,7 @@ struct Subschema {
 struct CompiledSchema {
   Value source;
   std::deque<Subschema> subschemas;  // the first is the root
+  size_t memory_bytes_max = 0;
 };
 
 // Returns a text that is the same for values that JSON Schema calls equal, such as 1 and 1.0.

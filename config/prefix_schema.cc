@@ -81,7 +81,8 @@ Status PrefixSchema::CheckTree(Keys keys, Budget* budget) const {
           {.rule = "#", .problem = "must not have both a value and keys below it"});
     }
   }
-  const std::optional<Violation> violation = schema.Check(BuildTree(keys, Parse::kAll), budget);
+  const Value tree = schema.ChooseTypes(BuildTree(keys, Parse::kAll), budget);
+  const std::optional<Violation> violation = schema.Check(tree, budget);
   if (!violation.has_value()) return {};
   // The path leads to a key, and then into its value.
   std::span<const std::string> path = violation->path;

@@ -50,6 +50,13 @@ class Schema {
 
   // Returns the first violation, if there is one. A check that uses up the budget is one too.
   [[nodiscard]] std::optional<Violation> Check(const Value& value, Budget* budget) const;
+  // Gives each key of a tree (tree.h) one type, so that Check sees an ordinary document. A value
+  // becomes a string if a `type`, `enum` or `const` accepts only the string, and none only the
+  // JSON.
+  [[nodiscard]] Value ChooseTypes(Value tree, Budget* budget) const;
+
+  // Estimates the memory that the schema may take. Patterns grow while they are used.
+  [[nodiscard]] size_t memory_bytes_max() const;
 
  private:
   std::shared_ptr<const CompiledSchema> compiled_;

@@ -5,7 +5,9 @@
 #include <cmath>
 #include <cstdio>
 #include <cstdlib>
+#include <set>
 #include <utility>
+#include <vector>
 
 #include "base/bytes.h"
 #include "config/compiled_schema.h"
@@ -21,6 +23,7 @@ constexpr size_t kCheckDepthMax = 500;
 constexpr size_t kStepsPerNumber = 16;
 constexpr size_t kStepsPerExtremeNumber = 300;
 constexpr size_t kStepsPerMatch = 4;
+constexpr size_t kStepsPerVote = 8;
 constexpr size_t kBytesPerStep = 16;
 constexpr size_t kInstructionsPerStep = 4;
 
@@ -120,20 +123,39 @@ class SchemaChecker {
     return std::move(violation_);
   }
 
+  // Returns the values of the tree's keys that count as strings. It replaces Run.
+  std::set<const Value*> FindStrings(const Subschema& root, const Value& tree) {
+    is_voting_ = true;
+    Try(root, tree);
+    std::set<const Value*> strings;
+    for (const Vote& vote : votes_) {
+      if (vote.is_for_string) strings.insert(vote.value);
+    }
+    for (const Vote& vote : votes_) {
+      if (!vote.is_for_string) strings.erase(vote.value);
+    }
+    return strings;
+  }
+
  private:
+  // A rule accepts the value of a key only as a string, or only as JSON.
+  struct Vote {
+    const Value* value = nullptr;
+    bool is_for_string = false;
+  };
+
   bool Spend(size_t steps) { return budget_->Spend(steps) && !is_too_deep_; }
 
-  bool Check(const Subschema& schema, const Value& given) {
+  bool Check(const Subschema& schema, const Value& value) {
     is_too_deep_ |= depth_ == kCheckDepthMax;
     if (!Spend(1 + schema.rules.size())) return false;
     ++depth_;
-    const bool is_string = given.as_string != nullptr && WantsString(schema, given, depth_);
-    const Value& value = is_string ? *given.as_string : given;
     bool holds = true;
     for (size_t i = 0; holds && i < schema.rules.size(); ++i) {
       const Rule& rule = schema.rules[i];
       if (rule.applies_to != Value::Kind::kNull && rule.applies_to != value.kind) continue;
-      holds = Holds(schema, rule, value) || Fail(schema, rule);
+      holds = is_voting_ ? MayHold(schema, rule, value)
+                         : Holds(schema, rule, value) || Fail(schema, rule);
     }
     --depth_;
     return holds;
@@ -165,19 +187,63 @@ class SchemaChecker {
     return holds;
   }
 
-  // Returns whether the schema wants a string instead of the JSON that the value of a key is.
-  bool WantsString(const Subschema& schema, const Value& value, size_t depth) {
-    if (depth >= kCheckDepthMax || !Spend(1 + schema.rules.size())) return false;
-    for (const Rule& rule : schema.rules) {
-      if (rule.keyword == Keyword::kType || rule.keyword == Keyword::kEnum) {
-        if (!Holds(schema, rule, value) && Holds(schema, rule, *value.as_string)) return true;
-      } else if (rule.keyword == Keyword::kRef || rule.keyword == Keyword::kAllOf) {
-        for (const Subschema* part : rule.subschemas) {
-          if (WantsString(*part, value, depth + 1)) return true;
-        }
-      }
+  // Collects the votes of a rule. Returns false only if it fails whatever types the keys get.
+  bool MayHold(const Subschema& schema, const Rule& rule, const Value& value) {
+    const bool has_keys = value.kind == Value::Kind::kMap && value.as_string == nullptr;
+    switch (rule.keyword) {
+      case Keyword::kEnum:
+        return has_keys || CastVote(schema, rule, value);
+      case Keyword::kType:
+        return CastVote(schema, rule, value);
+      case Keyword::kFalse:
+      case Keyword::kRef:
+      case Keyword::kAllOf:
+        return Holds(schema, rule, value);
+      case Keyword::kAnyOf:
+      case Keyword::kOneOf:
+        return std::ranges::count_if(rule.subschemas, [&](const Subschema* part) {
+                 return VoteInAlternative(*part, value);
+               }) != 0;
+      case Keyword::kIf:
+        VoteInCondition(schema, *rule.subschemas[0], value);
+        return true;
+      default:
+        return !has_keys || rule.applies_to != Value::Kind::kMap || Holds(schema, rule, value);
     }
-    return false;
+  }
+
+  bool CastVote(const Subschema& schema, const Rule& rule, const Value& value) {
+    const bool as_json = Holds(schema, rule, value);
+    const bool as_string = value.as_string ? Holds(schema, rule, *value.as_string) : as_json;
+    if (as_json != as_string && Spend(kStepsPerVote)) votes_.push_back({&value, as_string});
+    return as_json || as_string;
+  }
+
+  // An alternative that cannot match loses its votes.
+  bool VoteInAlternative(const Subschema& alternative, const Value& value) {
+    const size_t before = votes_.size();
+    const bool may_match = Check(alternative, value);
+    if (!may_match) votes_.resize(before);
+    return may_match;
+  }
+
+  // The branch that the JSON selects votes. So do `if` and `then` if a string may select them.
+  void VoteInCondition(const Subschema& schema, const Subschema& condition, const Value& value) {
+    const auto vote_in = [&](Keyword keyword) {
+      const Rule* branch = schema.Find(keyword);
+      return branch == nullptr || VoteInAlternative(*branch->subschemas[0], value);
+    };
+    is_voting_ = false;
+    const bool as_json = Try(condition, value);
+    is_voting_ = true;
+    vote_in(as_json ? Keyword::kThen : Keyword::kElse);
+    const size_t before = votes_.size();
+    if (as_json || !VoteInAlternative(condition, value)) return;
+    bool wants_string = false;
+    for (size_t i = before; i < votes_.size() && Spend(1); ++i) {
+      wants_string |= votes_[i].is_for_string;
+    }
+    if (!wants_string || !vote_in(Keyword::kThen)) votes_.resize(before);
   }
 
   bool Holds(const Subschema& schema, const Rule& rule, const Value& value) {
@@ -357,7 +423,19 @@ class SchemaChecker {
   size_t trials_ = 0;  // running calls of Try
   bool is_too_deep_ = false;
   std::optional<Violation> violation_;
+  bool is_voting_ = false;
+  std::vector<Vote> votes_;
 };
+
+void TurnIntoStrings(const std::set<const Value*>& strings, Value* level) {
+  for (Member& member : level->members) {
+    if (member.value.as_string == nullptr) {
+      TurnIntoStrings(strings, &member.value);
+    } else if (strings.contains(&member.value)) {
+      member.value = Value::String(member.value.as_string->text);
+    }
+  }
+}
 
 }  // namespace
 
@@ -375,6 +453,11 @@ std::string PointerStep(std::string_view name) {
     step += c == '~' ? "~0" : c == '/' ? "~1" : std::string(1, c);
   }
   return step;
+}
+
+Value Schema::ChooseTypes(Value tree, Budget* budget) const {
+  TurnIntoStrings(SchemaChecker(budget).FindStrings(compiled_->subschemas.front(), tree), &tree);
+  return tree;
 }
 
 std::optional<Violation> Schema::Check(const Value& value, Budget* budget) const {

@@ -23,6 +23,9 @@ constexpr size_t kPatternBytesMax = size_t{4} << 10;
 constexpr int64_t kPatternMemoryBytesMax = 512 << 10;
 constexpr size_t kStepsPerInstruction = 20;
 constexpr size_t kLocationBytesMax = 200;
+// Three bytes of JSON, "{},", can become a Value and a Subschema with its location.
+constexpr size_t kMemoryBytesPerJsonByte = 128;
+constexpr const char* kTooComplex = "it is too complex";
 
 enum class Argument : uint8_t {
   kTypes,
@@ -207,6 +210,9 @@ class SchemaCompiler {
       return InvalidArgument(
           "$ref is not supported in a schema with an inner $id: remove that $id");
     }
+    // The values of an enum may be incomplete then.
+    if (budget_->is_used_up()) return InvalidArgument(kTooComplex);
+    compiled_->memory_bytes_max += patterns_.size() * static_cast<size_t>(kPatternMemoryBytesMax);
     return {};
   }
 
@@ -223,7 +229,7 @@ class SchemaCompiler {
 
   Status CompileRules(Subschema* subschema) {
     const Value& source = *subschema->source;
-    if (!budget_->Spend(std::size(kKeywords))) return InvalidArgument("it is too complex");
+    if (!budget_->Spend(std::size(kKeywords))) return InvalidArgument(kTooComplex);
     if (source.kind == Kind::kBool) {
       if (source.text == "false") subschema->rules.emplace_back();
       return {};
@@ -363,12 +369,16 @@ Result<Schema> Schema::Compile(std::string_view json, Budget* budget) {
   if (json.size() > kSchemaBytesMax) {
     return InvalidArgument("it is larger than " + std::to_string(kSchemaBytesMax >> 10) + " KiB");
   }
+  if (!budget->Spend(json.size() / 2)) return InvalidArgument(kTooComplex);
   const auto compiled = std::make_shared<CompiledSchema>();
+  compiled->memory_bytes_max = json.size() * kMemoryBytesPerJsonByte;
   KEEL_ASSIGN_OR_RETURN(compiled->source, ParseJson(json));
   KEEL_RETURN_IF_ERROR(SchemaCompiler(compiled.get(), budget).Run());
   Schema schema;
   schema.compiled_ = compiled;
   return schema;
 }
+
+size_t Schema::memory_bytes_max() const { return compiled_->memory_bytes_max; }
 
 }  // namespace keel::config

@@ -113,6 +113,68 @@ TEST(Schema, AKeyOfATreeIsAStringOnlyIfTheSchemaWantsOne) {
   EXPECT_THAT(TreeError(schema, {{"on", "yes"}}), HasSubstr("\"boolean\""));
 }
 
+TEST(Schema, AllRulesSeeAKeyOfATreeWithTheSameType) {
+  struct Case {
+    std::string schema;
+    const char* good;
+    const char* bad;
+  };
+  const auto of_key = [](const std::string& rules) {
+    return R"({"properties":{"v":)" + rules + "}}";
+  };
+  const std::string text = of_key(R"({"type":"string"})");
+  const std::string brief = of_key(R"({"maxLength":3})");
+  const Case cases[] = {
+      {of_key(R"({"anyOf":[{"type":"string"},{"type":"null"}],"pattern":"^[a-z]$"})"), "null",
+       "123"},
+      {R"({"allOf":[)" + text + "," + brief + "]}", "123", "12345"},
+      {R"({"allOf":[)" + brief + "," + text + "]}", "123", "12345"},
+      {of_key(R"({"oneOf":[{"type":"integer"},{"type":"string","maxLength":2}]})"), "80", "abc"},
+      {of_key(R"({"oneOf":[{"type":"integer","maximum":99},{"type":"string"}]})"), "80", "100"},
+      {of_key(R"({"not":{"type":"string"}})"), "80", "abc"},
+      {of_key(R"({"if":{"type":"string"},"then":false})"), "80", "abc"},
+      {of_key(R"({"if":{"type":"string"},"else":{"type":"integer","minimum":9}})"), "80", "8"},
+      {of_key(R"({"type":["integer","string"],"enum":["1"]})"), "1", "2"},
+      {R"({"patternProperties":{"v":{"type":"string"}},"not":{"const":{"v":"1"}}})", "2", "1"},
+      {R"({"additionalProperties":{"type":"string","maxLength":7}})", R"({"a":1})", "[1,2,3,4]"},
+      {R"({"if":{"properties":{"v":{"const":"2"}}},"then":{"maxProperties":5,"properties":{
+          "v":{"pattern":"x"}}}})",
+       "1", "2"},
+  };
+  for (const auto& [schema, good, bad] : cases) {
+    EXPECT_EQ(TreeError(schema, {{"v", good}}), "") << schema;
+    EXPECT_THAT(TreeError(schema, {{"v", bad}}), testing::StartsWith("key ")) << schema;
+  }
+}
+
+TEST(Schema, OnlyTheAlternativeThatOtherKeysSelectChoosesAType) {
+  for (const char* schema :
+       {R"({"oneOf":[{"properties":{"id":{"type":"integer","minimum":9},"kind":{"const":"port"}}},
+          {"properties":{"id":{"type":"string","maxLength":1},"kind":{"const":"name"}}}]})",
+        R"({"if":{"properties":{"kind":{"const":"port"}}},
+          "then":{"properties":{"id":{"type":"integer","minimum":9}}},
+          "else":{"properties":{"id":{"type":"string","maxLength":1}}}})"}) {
+    EXPECT_EQ(TreeError(schema, {{"kind", "port"}, {"id", "80"}}), "");
+    EXPECT_EQ(TreeError(schema, {{"kind", "name"}, {"id", "8"}}), "");
+    EXPECT_NE(TreeError(schema, {{"kind", "port"}, {"id", "8"}}), "");
+    EXPECT_NE(TreeError(schema, {{"kind", "name"}, {"id", "80"}}), "");
+  }
+}
+
+TEST(Schema, TheLargestTreeFitsIntoTheBudget) {
+  Keys keys;
+  while (keys.size() < kTreeKeysMax) keys["server-" + std::to_string(keys.size())] = "8080";
+  EXPECT_EQ(TreeError(R"({"additionalProperties":false,"patternProperties":{"^[a-z0-9-]+$":{
+      "anyOf":[{"type":"string"},{"type":"null"}],"pattern":"^[0-9]+$"}}})",
+                      keys),
+            "");
+}
+
+TEST(Schema, ASchemaIsNotCompiledInPartWhenTheBudgetEnds) {
+  EXPECT_THAT(ValueError("{\"enum\":[" + Repeat("1e-300,", 35'000) + "1]}", "1"),
+              HasSubstr("schema: it is too complex"));
+}
+
 TEST(Schema, AValueAboveOtherKeysDoesNotHideThem) {
   const std::string schema = R"({"properties":{"on":{"additionalProperties":{"type":"boolean"}}}})";
   EXPECT_EQ(TreeError(schema, {{"on", "{}"}, {"on/a", "true"}}), "");
@@ -161,6 +223,9 @@ TEST(Schema, HostileInputEndsWithAnError) {
     doubling += "{\"allOf\":[" + next + "," + next + "]},";
   }
   EXPECT_THAT(ValueError(doubling + "true]}", "1"), HasSubstr("too much work"));
+  doubling.replace(0, doubling.find(",\"d\""), R"({"$ref":"#/d/0")");
+  EXPECT_THAT(TreeError(doubling + "true]}", {{"v", "1"}}), HasSubstr("too much work"));
+  EXPECT_THAT(TreeError(R"({"anyOf":[{"$ref":"#"}]})", {{"v", "1"}}), HasSubstr("circle"));
 }
 
 TEST(Schema, ALargeHonestValuePasses) {

@@ -212,6 +212,21 @@ def schemas_refuse_broken_writes_of_etcdctl_at_every_member(cluster):
     fails(keelctl(cluster, "schema", "remove", "each/"), "has no schema")
 
 
+@SUITE.case(nodes=1)
+def an_export_with_schemas_can_be_imported(cluster):
+    config = {f"k{key}": key for key in range(250)}
+    equal(apply(cluster, "app/", config).returncode, 0)
+    run(cluster, "schema", "set", "app/", write(cluster, "all.json", {"required": list(config)}), "--tree")
+    run(cluster, "put", "a/old", "junk")
+    run(cluster, "schema", "set", "a/", write(cluster, "any.json", {}), "--force")
+    saved = write(cluster, "export.jsonl", run(cluster, "export"))
+    equal(cluster.etcdctl("del", "", "--from-key").stdout, "253\n")
+    contains(run(cluster, "import", saved), "Imported 253 keys")
+    equal(tree(cluster, "app/"), config)
+    fails(keelctl(cluster, "del", "app/k7"), "is required")
+    fails(keelctl(cluster, "put", "a/new", "junk"), "must be JSON")
+
+
 @SUITE.case
 def a_tree_stays_valid_through_apply_etcdctl_and_undo(cluster):
     schema = write(cluster, "schema.json", SCHEMA)

@@ -6,6 +6,9 @@
 // again, which changes only their versions. It also contains a checksum of those lines, the cluster
 // id, and whether existing keys were skipped. If one of these differs, the next run starts with the
 // first line.
+//
+// Schemas are written last, because they could refuse a part of a tree, or keys older than they
+// are.
 #include <unistd.h>
 
 #include <algorithm>
@@ -14,8 +17,10 @@
 #include <deque>
 #include <fstream>
 #include <optional>
+#include <vector>
 
 #include "base/checksum.h"
+#include "base/schema_prefix.h"
 #include "tools/keelctl/calls/bulk_writer.h"
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/calls/methods.h"
@@ -106,7 +111,10 @@ class Import {
                                " is not a valid export: its header is missing or appears twice");
       }
       if (line->kind == ExportLine::Kind::kEnd) return Finish(line->key_count);
-      const bool is_new = line->kind == ExportLine::Kind::kKey && read_.lines >= skipped_;
+      const bool is_key = line->kind == ExportLine::Kind::kKey;
+      const bool is_schema = is_key && line->kv.key().starts_with(kSchemaPrefix);
+      if (is_schema) schemas_.push_back(line->kv);
+      const bool is_new = is_key && !is_schema && read_.lines >= skipped_;
       if (is_new && !HasRoomFor(line->kv)) KEEL_RETURN_IF_ERROR(Commit());
       if (is_new) Add(line->kv);
       if (line->kind == ExportLine::Kind::kHeader) progress_.SetTotal(line->key_count);
@@ -114,7 +122,7 @@ class Import {
       checksum.Append("\n");
       read_ = {.lines = read_.lines + 1,
                .checksum = checksum.Digest(),
-               .keys = read_.keys + (line->kind == ExportLine::Kind::kKey ? 1 : 0)};
+               .keys = read_.keys + (is_key ? 1 : 0)};
     }
     return DataLoss(options_.path +
                     " is incomplete: its last line is missing; export the keys again");
@@ -236,6 +244,11 @@ class Import {
     }
     if (!request_.success().empty()) KEEL_RETURN_IF_ERROR(Commit());
     KEEL_RETURN_IF_ERROR(bulk_->Flush());
+    for (const mvccpb::KeyValue& schema : schemas_) {
+      Add(schema);
+      KEEL_RETURN_IF_ERROR(Commit());
+      KEEL_RETURN_IF_ERROR(bulk_->Flush());
+    }
     Account();
     unlink(note_path_.c_str());
     return {};
@@ -249,6 +262,7 @@ class Import {
   int64_t began_revision_ = 0;  // the cluster's revision before the first run
   uint64_t skipped_ = 0;        // lines that an earlier run has imported
   Position read_;
+  std::vector<mvccpb::KeyValue> schemas_;
   pb::TxnRequest request_;
   size_t batch_bytes_ = 0;
   std::optional<BulkWriter> bulk_;

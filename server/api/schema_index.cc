@@ -2,6 +2,8 @@
 
 #include <algorithm>
 #include <iterator>
+#include <optional>
+#include <set>
 #include <utility>
 #include <variant>
 
@@ -18,9 +20,9 @@ using SchemaScope = config::SchemaTarget::Scope;
 
 constexpr size_t kSchemasMax = 1'000;
 // At this limit the index forgets all compiled schemas.
-constexpr size_t kCompiledSchemasMax = 128;
-// A transaction with more possible results for one tree is refused.
-constexpr size_t kTreeOutcomesMax = 16;
+constexpr size_t kCompiledBytesMax = size_t{512} << 20;
+// A transaction with more possible results for one schema is refused.
+constexpr size_t kOutcomesMax = 16;
 
 // Returns whether `test` is true for a put or a delete in any branch of an operation.
 template <class Variant, class Test>
@@ -54,6 +56,11 @@ bool Overlaps(const kv::KeyRange& a, const kv::KeyRange& b) {
   return a.Contains(b.begin) || b.Contains(a.begin);
 }
 
+bool Covers(const kv::KeyRange& outer, const kv::KeyRange& prefix) {
+  return outer.Contains(prefix.begin) &&
+         (outer.IsOpen() || (!outer.IsSingle() && !prefix.IsOpen() && prefix.end <= outer.end));
+}
+
 template <class Operation>
 bool WritesInto(const Operation& operation, const kv::KeyRange& keys) {
   return AnyWrite(operation, [&](const kv::PutOp* put, const kv::KeyRange* deleted) {
@@ -80,36 +87,69 @@ Status RefuseLease(const kv::PutOp& put) {
   return put.lease.IsNone() ? Status() : config::LeaseNotAllowed(put.key);
 }
 
-Status CheckNewSchema(const kv::PutOp& put, config::Budget* budget) {
-  KEEL_RETURN_IF_ERROR(RefuseLease(put));
-  if (put.ignore_value) return {};
-  KEEL_RETURN_IF_ERROR(config::SchemaTarget::FromKey(put.key).status());
-  return config::Schema::Compile(put.value, budget).status();
-}
-
-// Finds the contents that a tree may have after an operation.
-class TreeOutcomes {
+// Finds what an operation may do to one schema and to the keys under its prefix.
+class SchemaOutcomes {
  public:
-  // The puts and deletes of one path through a transaction.
   using Write = std::variant<const kv::PutOp*, const kv::KeyRange*>;
-  using Paths = std::vector<std::vector<Write>>;
+  // One path through the branches of a transaction.
+  struct Path {
+    std::vector<Write> writes;    // under the prefix; deletes only in a tree
+    std::optional<Write> schema;  // its last put or delete
+  };
+  using Paths = std::vector<Path>;
 
-  // `stored` has all keys of the tree, in order.
-  TreeOutcomes(std::string prefix, std::vector<kv::KeyValue> stored)
-      : prefix_(std::move(prefix)), keys_(kv::PrefixRange(prefix_)), stored_(std::move(stored)) {}
+  explicit SchemaOutcomes(const config::SchemaTarget& target)
+      : prefix_(target.prefix),
+        keys_(kv::PrefixRange(prefix_)),
+        schema_key_{.begin = target.Key()},
+        is_tree_(target.scope == SchemaScope::kTree) {}
+
+  // Only a tree that already has its schema is fenced against other writes.
+  Status ReadTree(const kv::ReadView& view, bool is_fenced) {
+    Result<kv::RangeResult> stored =
+        view.Range({.keys = keys_,
+                    .limit = config::kTreeKeysMax,
+                    .bytes_max = config::kTreeBytesMax + config::kTreeKeysMax * prefix_.size()});
+    if (!stored.ok()) return ReadFailure(stored.status());
+    is_too_large_ = stored->more || stored->error == kv::KvError::kAnswerTooLarge;
+    if (is_too_large_) return {};
+    stored_ = std::move(stored->kvs);
+    knows_compares_ = is_fenced;
+    return StatusOf(stored->error);
+  }
 
   // Extends each path by the operation. Returns false if there are too many.
   template <class Variant>
   bool Follow(const Variant& operation, Paths* paths) const {
-    if (!WritesInto(operation, keys_)) return true;
-    if (const kv::TxnOp* txn = TxnIn(operation)) return FollowTxn(*txn, paths);
+    const bool writes_keys = WritesInto(operation, keys_);
+    const bool writes_schema = WritesInto(operation, schema_key_);
+    if (!writes_keys && !writes_schema) return true;
+    if (const kv::TxnOp* txn = TxnIn(operation)) return FollowTxn(*txn, writes_schema, paths);
     const auto* put = std::get_if<kv::PutOp>(&operation);
-    for (std::vector<Write>& path : *paths) {
-      path.push_back(put ? Write(put) : Write(&std::get<kv::DeleteRangeOp>(operation).keys));
+    const Write write = put ? Write(put) : Write(&std::get<kv::DeleteRangeOp>(operation).keys);
+    for (Path& path : *paths) {
+      if (writes_keys && (put || is_tree_)) path.writes.push_back(write);
+      if (writes_schema && !(put && put->ignore_value)) path.schema = write;
     }
     return true;
   }
 
+  Status Check(const Path& path, const config::PrefixSchema& schema, config::Budget* budget) const {
+    bool deletes_all = false;
+    for (const Write& write : path.writes) {
+      if (const auto* deleted = std::get_if<const kv::KeyRange*>(&write)) {
+        deletes_all |= Covers(**deleted, keys_);
+      } else if (const kv::PutOp& put = *std::get<const kv::PutOp*>(write); is_tree_) {
+        KEEL_RETURN_IF_ERROR(RefuseLease(put));
+      } else if (!put.ignore_value) {
+        KEEL_RETURN_IF_ERROR(schema.CheckValue({put.key, put.value}, budget));
+      }
+    }
+    if (is_too_large_ && !deletes_all) return config::TreeTooLarge(prefix_);
+    return is_tree_ ? schema.CheckTree(Apply(path.writes), budget) : Status();
+  }
+
+ private:
   // A path never puts a key that it deletes, so the order of its writes does not matter.
   [[nodiscard]] config::Keys Apply(const std::vector<Write>& path) const {
     std::vector<int> ranges_begun(stored_.size() + 1);
@@ -131,7 +171,6 @@ class TreeOutcomes {
     return keys;
   }
 
- private:
   // Returns the positions in stored_ at which the range begins and ends.
   [[nodiscard]] std::pair<size_t, size_t> Find(const kv::KeyRange& range) const {
     const auto begin = std::partition_point(stored_.begin(), stored_.end(),
@@ -141,13 +180,13 @@ class TreeOutcomes {
     return {begin - stored_.begin(), end - stored_.begin()};
   }
 
-  // The fence keeps the tree from changing, so compares of its single keys have a known result.
+  // The fence keeps a tree from changing, so compares of its single keys have a known result.
   // Any other compare may have either.
-  bool FollowTxn(const kv::TxnOp& txn, Paths* paths) const {
+  bool FollowTxn(const kv::TxnOp& txn, bool writes_schema, Paths* paths) const {
     bool may_succeed = true;
     bool may_fail = false;
     for (const kv::Compare& compare : txn.compares) {
-      if (!compare.keys.IsSingle() || !keys_.Contains(compare.keys.begin)) {
+      if (!knows_compares_ || !compare.keys.IsSingle() || !keys_.Contains(compare.keys.begin)) {
         may_fail = true;
         continue;
       }
@@ -160,52 +199,23 @@ class TreeOutcomes {
                          [&](const auto& op) { return Follow(op, extended); });
     };
     if (!may_succeed || !may_fail) return follow(may_succeed ? txn.success : txn.failure, paths);
+    // Values do not depend on each other, so one path can hold both branches.
+    if (!is_tree_ && !writes_schema)
+      return follow(txn.success, paths) && follow(txn.failure, paths);
     Paths failed = *paths;
     if (!follow(txn.success, paths) || !follow(txn.failure, &failed)) return false;
     paths->insert(paths->end(), failed.begin(), failed.end());
-    return paths->size() <= kTreeOutcomesMax;
+    return paths->size() <= kOutcomesMax;
   }
 
   const std::string prefix_;
   const kv::KeyRange keys_;
-  const std::vector<kv::KeyValue> stored_;
+  const kv::KeyRange schema_key_;
+  const bool is_tree_;
+  std::vector<kv::KeyValue> stored_;  // all keys of a tree, in order, unless it is too large
+  bool is_too_large_ = false;
+  bool knows_compares_ = false;
 };
-
-Status CheckTreeWrite(const kv::ReadView& view, const kv::Command& command,
-                      const config::PrefixSchema& schema, config::Budget* budget) {
-  const std::string& prefix = schema.target.prefix;
-  const kv::KeyRange keys = kv::PrefixRange(prefix);
-  // The result of the check says something about all keys of the tree.
-  if (view.auth().CheckKeys(command.origin, keys, KeyAccessKind::kRead) != kv::KvError::kNone) {
-    return PermissionDenied("etcdserver: permission denied: " + config::QuoteName(prefix) +
-                            " has a schema for the whole tree, so its writers need permission to "
-                            "read all of it");
-  }
-  KEEL_RETURN_IF_ERROR(AsViolation(CheckPuts(command.operation, keys, RefuseLease)));
-  const auto* remove = std::get_if<kv::DeleteRangeOp>(&command.operation);
-  if (remove != nullptr && remove->keys == keys) return {};  // even if the tree is too large
-  Result<kv::RangeResult> stored =
-      view.Range({.keys = keys,
-                  .limit = config::kTreeKeysMax,
-                  .bytes_max = config::kTreeBytesMax + config::kTreeKeysMax * prefix.size()});
-  if (!stored.ok()) return ReadFailure(stored.status());
-  if (stored->more || stored->error == kv::KvError::kAnswerTooLarge) {
-    return AsViolation(config::TreeTooLarge(prefix));
-  }
-  KEEL_RETURN_IF_ERROR(StatusOf(stored->error));
-  const TreeOutcomes outcomes(prefix, std::move(stored->kvs));
-  TreeOutcomes::Paths paths(1);
-  if (!outcomes.Follow(command.operation, &paths)) {
-    return AsViolation(InvalidArgument("the transaction has more than " +
-                                       std::to_string(kTreeOutcomesMax) + " possible results for " +
-                                       config::QuoteName(prefix) + ": use fewer branches"));
-  }
-  for (const auto& path : paths) {
-    if (path.empty()) continue;
-    KEEL_RETURN_IF_ERROR(AsViolation(schema.CheckTree(outcomes.Apply(path), budget)));
-  }
-  return {};
-}
 
 }  // namespace
 
@@ -271,34 +281,89 @@ node::WriteCheck::Kind SchemaIndex::Classify(const kv::Operation& operation) con
   return std::ranges::any_of(trees_and_schemas_, is_written) ? Kind::kTree : Kind::kPlain;
 }
 
-Result<SchemaIndex::Compiled> SchemaIndex::Compile(const kv::ReadView& view,
-                                                   const Entry& entry) const {
+// The state of one call of Check.
+struct SchemaIndex::Job {
+  Status AddSchema(const kv::PutOp& put) {
+    KEEL_RETURN_IF_ERROR(RefuseLease(put));
+    if (put.ignore_value) return {};
+    KEEL_ASSIGN_OR_RETURN(const auto target, config::SchemaTarget::FromKey(put.key));
+    KEEL_ASSIGN_OR_RETURN(const auto schema, config::Schema::Compile(put.value, &budget));
+    new_schemas[&put] = std::make_shared<const config::PrefixSchema>(
+        config::PrefixSchema{.target = target, .schema = schema});
+    return {};
+  }
+
+  const kv::ReadView& view;
+  const kv::Command& command;
+  config::Budget budget;
+  std::map<const kv::PutOp*, Compiled> new_schemas;
+};
+
+Result<SchemaIndex::Compiled> SchemaIndex::Compile(const kv::ReadView& view, const Entry& entry,
+                                                   config::Budget* budget) const {
   const std::lock_guard lock(mutex_);
   if (const auto found = compiled_.find(&entry); found != compiled_.end()) return found->second;
   const auto stored = view.Get(entry.target.Key(), view.revision());
   if (!stored.ok()) return ReadFailure(stored.status());
   KEEL_CHECK(stored->has_value()) << "the view lacks a schema of its index";
-  config::Budget budget;
-  Result<config::Schema> schema = config::Schema::Compile((*stored)->value, &budget);
+  Result<config::Schema> schema = config::Schema::Compile((*stored)->value, budget);
+  if (budget->is_used_up()) {
+    return AsViolation(InvalidArgument("loading the schema for " + entry.target.Describe() +
+                                       " is too much work for this write: try again, write less "
+                                       "at once, or simplify the schemas"));
+  }
   // A member of another version has accepted it, or it was copied from another cluster.
   if (!schema.ok()) {
     return FailedPrecondition("etcdserver: this member cannot use the schema for " +
                               config::QuoteName(entry.target.prefix) +
                               "; replace or remove it: " + std::string(schema.status().message()));
   }
-  if (compiled_.size() == kCompiledSchemasMax) compiled_.clear();
+  if (compiled_bytes_ + schema->memory_bytes_max() > kCompiledBytesMax) {
+    compiled_.clear();
+    compiled_bytes_ = 0;
+  }
+  compiled_bytes_ += schema->memory_bytes_max();
   return compiled_[&entry] = std::make_shared<const config::PrefixSchema>(
              config::PrefixSchema{.target = entry.target, .schema = *std::move(schema)});
 }
 
-Status SchemaIndex::CheckEntry(const kv::ReadView& view, const kv::Command& command,
-                               const Entry& entry, config::Budget* budget) const {
-  KEEL_ASSIGN_OR_RETURN(const Compiled schema, Compile(view, entry));
-  if (entry.target.scope == SchemaScope::kTree)
-    return CheckTreeWrite(view, command, *schema, budget);
-  return AsViolation(CheckPuts(command.operation, entry.keys, [&](const kv::PutOp& put) {
-    return put.ignore_value ? Status() : schema->CheckValue({put.key, put.value}, budget);
-  }));
+Status SchemaIndex::CheckTarget(const config::SchemaTarget& target, const Entry* stored,
+                                Job* job) const {
+  const kv::Command& command = job->command;
+  const kv::KeyRange keys = kv::PrefixRange(target.prefix);
+  if (!WritesInto(command.operation, keys)) return {};
+  SchemaOutcomes outcomes(target);
+  if (target.scope == SchemaScope::kTree) {
+    // The result of the check says something about all keys of the tree.
+    if (job->view.auth().CheckKeys(command.origin, keys, KeyAccessKind::kRead) !=
+        kv::KvError::kNone) {
+      return PermissionDenied("etcdserver: permission denied: " + config::QuoteName(target.prefix) +
+                              " has a schema for the whole tree, so its writers need permission to "
+                              "read all of it");
+    }
+    const auto* remove = std::get_if<kv::DeleteRangeOp>(&command.operation);
+    if (remove != nullptr && Covers(remove->keys, keys)) return {};
+    KEEL_RETURN_IF_ERROR(outcomes.ReadTree(job->view, stored != nullptr));
+  }
+  SchemaOutcomes::Paths paths(1);
+  if (!outcomes.Follow(command.operation, &paths)) {
+    return AsViolation(InvalidArgument("the transaction has more than " +
+                                       std::to_string(kOutcomesMax) + " possible results for " +
+                                       config::QuoteName(target.prefix) + ": use fewer branches"));
+  }
+  for (const SchemaOutcomes::Path& path : paths) {
+    if (path.writes.empty()) continue;
+    Compiled schema;
+    if (path.schema.has_value()) {
+      const auto* put = std::get_if<const kv::PutOp*>(&*path.schema);
+      if (put != nullptr) schema = job->new_schemas.at(*put);
+    } else if (stored != nullptr) {
+      KEEL_ASSIGN_OR_RETURN(schema, Compile(job->view, *stored, &job->budget));
+    }
+    if (schema == nullptr) continue;
+    KEEL_RETURN_IF_ERROR(AsViolation(outcomes.Check(path, *schema, &job->budget)));
+  }
+  return {};
 }
 
 Result<std::vector<kv::Compare>> SchemaIndex::Check(const kv::ReadView& view,
@@ -306,20 +371,25 @@ Result<std::vector<kv::Compare>> SchemaIndex::Check(const kv::ReadView& view,
   std::vector<kv::Compare> compares;
   if (!MayAffect(command.operation)) return compares;
   KEEL_RETURN_IF_ERROR(CheckMayWrite(view.auth(), command));
-  config::Budget budget;
-  size_t count = entries_.size();
+  Job job{.view = view, .command = command};
+  std::set<std::string_view> added;  // the keys of schemas that do not exist yet
   const Status new_schemas =
       CheckPuts(command.operation, kv::PrefixRange(kSchemaPrefix), [&](const kv::PutOp& put) {
         const auto is_replaced = [&](const Entry& entry) { return entry.target.Key() == put.key; };
-        if (std::ranges::none_of(entries_, is_replaced) && ++count > kSchemasMax) {
+        if (std::ranges::none_of(entries_, is_replaced) && added.insert(put.key).second &&
+            entries_.size() + added.size() > kSchemasMax) {
           return InvalidArgument("a cluster can have at most " + std::to_string(kSchemasMax));
         }
-        return CheckNewSchema(put, &budget);
+        return job.AddSchema(put);
       });
   KEEL_RETURN_IF_ERROR(new_schemas.WithContext(config::kInvalidSchema).WithContext("etcdserver"));
+  for (const std::string_view key : added) {
+    const Result<config::SchemaTarget> target = config::SchemaTarget::FromKey(key);
+    if (target.ok()) KEEL_RETURN_IF_ERROR(CheckTarget(*target, nullptr, &job));
+  }
   for (const Entry& entry : entries_) {
     if (!WritesInto(command.operation, entry.keys)) continue;
-    KEEL_RETURN_IF_ERROR(CheckEntry(view, command, entry, &budget));
+    KEEL_RETURN_IF_ERROR(CheckTarget(entry.target, &entry, &job));
     // Apply would refuse a compare of a key that the user may not read.
     kv::KeyRange key{.begin = entry.target.Key()};
     if (view.auth().CheckKeys(command.origin, key, KeyAccessKind::kRead) != kv::KvError::kNone)

@@ -37,7 +37,8 @@ class SchemaIndex {
   [[nodiscard]] node::WriteCheck::Kind Classify(const kv::Operation& operation) const;
 
   // Returns why the command must not be proposed, or else the compares that hold as long as its
-  // schemas do not change. Requires IsOf(view).
+  // schemas do not change. The command's writes must satisfy the schemas as the command leaves
+  // them; setting a schema alone checks no key. Requires IsOf(view).
   [[nodiscard]] Result<std::vector<kv::Compare>> Check(const kv::ReadView& view,
                                                        const kv::Command& command) const;
 
@@ -48,12 +49,14 @@ class SchemaIndex {
     Revision mod;
   };
   using Compiled = std::shared_ptr<const config::PrefixSchema>;
+  struct Job;
 
   [[nodiscard]] bool MayAffect(std::string_view key) const;
   [[nodiscard]] bool MayAffect(const kv::KeyRange& deleted) const;
-  [[nodiscard]] Result<Compiled> Compile(const kv::ReadView& view, const Entry& entry) const;
-  Status CheckEntry(const kv::ReadView& view, const kv::Command& command, const Entry& entry,
-                    config::Budget* budget) const;
+  [[nodiscard]] Result<Compiled> Compile(const kv::ReadView& view, const Entry& entry,
+                                         config::Budget* budget) const;
+  // Checks the command's writes under one prefix. `stored` is null if it has no schema yet.
+  Status CheckTarget(const config::SchemaTarget& target, const Entry* stored, Job* job) const;
 
   Revision changed_;
   std::vector<Entry> entries_;
@@ -64,6 +67,7 @@ class SchemaIndex {
 
   mutable std::mutex mutex_;
   mutable std::map<const Entry*, Compiled> compiled_;  // guarded by mutex_
+  mutable size_t compiled_bytes_ = 0;                  // guarded by mutex_
 };
 
 }  // namespace keel::api

@@ -5,6 +5,7 @@
 
 #include "api/etcdserverpb/kv.pb.h"
 #include "api/keel/session.pb.h"
+#include "config/prefix_schema.h"
 #include "tests/api/support/api_cluster.h"
 
 namespace keel::api_test {
@@ -35,6 +36,127 @@ etcdserverpb::RangeResponse ReadKey(ApiCluster* cluster, const std::string& key)
                                                                  cluster->LeaderAt());
   EXPECT_TRUE(answer.status.ok()) << answer.status;
   return answer.response;
+}
+
+using Ops = std::vector<etcdserverpb::RequestOp>;
+
+etcdserverpb::RequestOp MakePut(const std::string& key, const std::string& value) {
+  etcdserverpb::RequestOp op;
+  op.mutable_request_put()->set_key(key);
+  op.mutable_request_put()->set_value(value);
+  return op;
+}
+
+etcdserverpb::RequestOp MakeDelete(const std::string& key, const std::string& end = "") {
+  etcdserverpb::RequestOp op;
+  op.mutable_request_delete_range()->set_key(key);
+  op.mutable_request_delete_range()->set_range_end(end);
+  return op;
+}
+
+// Its compare holds, but the check cannot know that.
+etcdserverpb::RequestOp MakeBranches(const Ops& success, const Ops& failure = {}) {
+  etcdserverpb::RequestOp op;
+  op.mutable_request_txn()->add_compare()->set_key("missing");
+  op.mutable_request_txn()->mutable_success()->Add(success.begin(), success.end());
+  op.mutable_request_txn()->mutable_failure()->Add(failure.begin(), failure.end());
+  return op;
+}
+
+Status RunOps(ApiCluster* cluster, const Ops& ops) {
+  etcdserverpb::TxnRequest txn;
+  txn.mutable_success()->Add(ops.begin(), ops.end());
+  return cluster->Call<etcdserverpb::TxnResponse>("/etcdserverpb.KV/Txn", txn).status;
+}
+
+// Returns a schema that accepts every number. Each pattern has at least `size` bytes.
+std::string SchemaWithPatterns(int count, size_t size) {
+  std::string json = R"({"allOf":[)";
+  for (int i = 0; i < count; ++i) {
+    json += R"({"pattern":")" + std::string(size, 'a') + std::to_string(i) + "\"},";
+  }
+  return json + "true]}";
+}
+
+TEST(SchemaGate, ATransactionMustSatisfyTheSchemasThatItLeavesBehind) {
+  for (const std::string key : {kValuesSchemaKey, kTreeSchemaKey}) {
+    SCOPED_TRACE(key);
+    const auto set = [&](const std::string& type) {
+      const std::string rule = R"({"type":")" + type + "\"}";
+      return MakePut(key, key == kTreeSchemaKey ? R"({"properties":{"a":)" + rule + "}}" : rule);
+    };
+    const auto number = MakePut("app/a", "1");
+    const auto list = MakePut("app/a", "[]");
+    ApiCluster cluster;
+    EXPECT_THAT(RunOps(&cluster, {set("integer"), list}), IsViolation());
+    EXPECT_THAT(RunOps(&cluster, {list, MakeBranches({set("integer")})}), IsViolation());
+    EXPECT_EQ(RunOps(&cluster, {MakeBranches({set("integer"), number}, {list})}), Status());
+    EXPECT_THAT(RunOps(&cluster, {number, set("array")}), IsViolation());
+    // The old schema counts on every path that keeps it.
+    EXPECT_THAT(RunOps(&cluster, {MakeBranches({list}, {set("array")})}), IsViolation());
+    EXPECT_THAT(RunOps(&cluster, {list, MakeBranches({}, {MakeDelete(key)})}), IsViolation());
+    auto touch = MakePut(key, "");
+    touch.mutable_request_put()->set_ignore_value(true);
+    EXPECT_THAT(RunOps(&cluster, {list, touch}), IsViolation());
+    EXPECT_EQ(RunOps(&cluster, {list, set("array")}), Status());
+    EXPECT_EQ(RunOps(&cluster, {number, MakeDelete(key)}), Status());
+    // `schema set --force` does this.
+    EXPECT_EQ(RunOps(&cluster, {set("array")}), Status());
+  }
+}
+
+TEST(SchemaGate, ValuesMayBeWrittenInAnyNumberOfBranches) {
+  ApiCluster cluster;
+  Ops ops = {MakePut(kValuesSchemaKey, kIntegers)};
+  for (int i = 0; i < 20; ++i)
+    ops.push_back(MakeBranches({MakePut("app/" + std::to_string(i), "1")}));
+  EXPECT_EQ(RunOps(&cluster, ops), Status());
+  ops.push_back(MakeBranches({}, {MakePut("app/a", "text")}));
+  EXPECT_THAT(RunOps(&cluster, ops), IsViolation());
+}
+
+TEST(SchemaGate, AnyRangeThatCoversATreeDeletesItEvenIfItIsTooLarge) {
+  ApiCluster cluster;
+  const std::string open(1, '\0');
+  const auto remove = [&](const etcdserverpb::RequestOp& op, bool in_txn) {
+    if (in_txn) return RunOps(&cluster, {op});
+    return cluster
+        .Call<etcdserverpb::DeleteRangeResponse>("/etcdserverpb.KV/DeleteRange",
+                                                 op.request_delete_range())
+        .status;
+  };
+  for (const bool in_txn : {false, true}) {
+    for (const auto& all : {MakeDelete(open, open), MakeDelete("a", "b")}) {
+      ASSERT_EQ(RunOps(&cluster, {MakeDelete(kTreeSchemaKey)}), Status());
+      for (const char* key : {"app/a", "app/b", "app/c"}) {
+        ASSERT_TRUE(cluster.Put(key, std::string(config::kTreeBytesMax / 2, 'v')).status.ok());
+      }
+      ASSERT_TRUE(cluster.Put(kTreeSchemaKey, R"({"required":["c"]})").status.ok());
+      EXPECT_THAT(remove(MakeDelete("a", "app/c"), in_txn), IsViolation());
+      EXPECT_THAT(remove(MakeDelete("app/b", open), in_txn), IsViolation());
+      EXPECT_EQ(remove(all, in_txn), Status());
+      EXPECT_EQ(ReadKey(&cluster, "app/c").count(), 0);
+    }
+  }
+}
+
+TEST(SchemaGate, LoadingSchemasCountsAsWorkAndPatternsFillTheCache) {
+  ApiCluster cluster;
+  // Each takes more than half of a write's budget to compile.
+  for (const std::string prefix : {"app/", "app/a"}) {
+    ASSERT_TRUE(
+        cluster.Put("__keel/schemas/values/" + prefix, SchemaWithPatterns(7, 4000)).status.ok());
+  }
+  const std::string others[] = {"b", "c", "d", "e"};
+  for (const std::string& prefix : others) {
+    ASSERT_TRUE(
+        cluster.Put("__keel/schemas/values/" + prefix, SchemaWithPatterns(256, 1)).status.ok());
+  }
+  const auto put = [&] { return std::string(cluster.Put("app/a", "1").status.message()); };
+  EXPECT_THAT(put(), testing::HasSubstr("too much work"));
+  EXPECT_EQ(put(), "");
+  for (const std::string& key : others) ASSERT_TRUE(cluster.Put(key, "1").status.ok());
+  EXPECT_THAT(put(), testing::HasSubstr("too much work"));
 }
 
 TEST(SchemaGate, AMemberThatHasNotHeardOfASchemaCannotBreakIt) {

@@ -364,7 +364,9 @@ std::string Cluster::LogTail(size_t node, size_t lines) const {
   std::deque<std::string> last;
   std::string line;
   while (std::getline(file, line)) {
-    last.push_back(line);
+    // A node in trouble has many slow requests, and in an excerpt they would hide the cause.
+    if (lines == SIZE_MAX || line.find("event=slow_request") == std::string::npos)
+      last.push_back(line);
     if (last.size() > lines) last.pop_front();
   }
   std::string text;

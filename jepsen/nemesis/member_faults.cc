@@ -8,7 +8,10 @@
 #include <thread>
 
 #include "api/etcdserverpb/cluster.pb.h"
+#include "api/etcdserverpb/kv.pb.h"
+#include "api/etcdserverpb/maintenance.pb.h"
 #include "jepsen/nemesis/fault.h"
+#include "jepsen/workload/workload.h"
 
 namespace keel::jepsen {
 namespace {
@@ -49,7 +52,7 @@ class Replacement {
       if (MemberAt(*members, i) != members->end()) nodes.push_back(i);
     }
     KEEL_RETURN_IF_ERROR(arena_->cluster()->Join(node_, nodes));
-    if (at->name().empty() || at->islearner()) return false;
+    if (at->name().empty() || !IsPromoted()) return false;
     arena_->cluster()->Readmit(node_);
     return true;
   }
@@ -65,6 +68,24 @@ class Replacement {
       return std::find(member.peerurls().begin(), member.peerurls().end(), url) !=
              member.peerurls().end();
     });
+  }
+
+  // The member list shows a voter from the start. But until the promotion is committed, a majority
+  // needs the old members, and none of them may lose data.
+  bool IsPromoted() {
+    const auto status = arena_->SendRequest<etcdserverpb::StatusResponse>(
+        {.node = node_,
+         .path = "/etcdserverpb.Maintenance/Status",
+         .timeout_us = kListTimeoutUs,
+         .metadata = {}},
+        etcdserverpb::StatusRequest());
+    if (!status.ok() || status->islearner()) return false;
+    // The first write commits the promotion, and the second the end of a joint config.
+    const etcdserverpb::PutRequest put = PutOf("/chaos/probe", "");
+    const auto write = [&] {
+      return Change<etcdserverpb::PutResponse>("/etcdserverpb.KV/Put", put).ok();
+    };
+    return write() && write();
   }
 
   // Sends the change to the node that has just confirmed the member list, because that node can

@@ -5,6 +5,30 @@
 
 namespace keel::sim {
 
+namespace {
+
+// Returns whether the log has a config in which the member could be elected without another voter
+// of `now`. A disk that silently loses the later entries would bring that config back.
+bool HasOutdatedMajority(const raft::Disk& disk, NodeId self, const raft::Config& now) {
+  const auto is_outdated = [&](const raft::Config& config) {
+    size_t voters = 0;
+    size_t unaware = 0;
+    for (const raft::Member& member : config.members()) {
+      voters += member.votes;
+      unaware += member.votes && (member.id == self || !now.IsVoter(member.id));
+    }
+    return unaware > voters / 2;
+  };
+  for (Index index = disk.last(); index > disk.base().last.index; index = index.Prev()) {
+    const raft::Entry& entry = disk.At(index);
+    if (entry.kind != raft::EntryKind::kConfig) continue;
+    if (is_outdated(*raft::Config::Decode(entry.payload.view()).config)) return true;
+  }
+  return is_outdated(*disk.base().config);
+}
+
+}  // namespace
+
 Host* Nemesis::PickUp() {
   const size_t count = world_->hosts().size();
   const size_t first = prng_.Below(count);
@@ -171,6 +195,8 @@ bool Nemesis::StartLyingDisk() {
     if (disk.last() < last || disk.base().last.index >= last) return false;
     if (log.TermAt(last) != disk.At(last).term) return false;
   }
+  if (HasOutdatedMajority(host->disk(), host->id(), world_->Leader()->core().config()))
+    return false;
   TakeDown(*host, FaultKind::kLyingDisk, Duration());
   host->DamageLog(prng_, /*is_marked=*/false);
   return true;

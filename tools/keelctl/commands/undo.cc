@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "client/history.h"
+#include "client/kv.h"
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/commands/all.h"
 #include "tools/keelctl/history/history_access.h"
@@ -16,6 +17,9 @@ namespace keel::ctl {
 namespace {
 
 using client::UndoPlan;
+
+// More changes never share a transaction, so a dry run does not send them.
+constexpr size_t kCheckedChangesMax = 2'000;
 
 struct SkipWords {
   std::string_view json;
@@ -153,6 +157,20 @@ ExitCode AskToUndo(const Context& context) {
   return context.Fail(ExitCode::kError, "nothing was written, because the answer was not y");
 }
 
+// Lets the cluster check the result of the undo against its schemas. It writes nothing.
+Status CheckUndo(const Context& context, const client::Kv& kv, const UndoPlan& plan) {
+  if (plan.changes.size() <= kCheckedChangesMax) {
+    Status status = client::WriteAtOnce(kv, plan.changes, {.only_checks = true}).status;
+    if (status.code() == Code::kPermissionDenied) {
+      context.terminal().Note("you may not write these keys, so no schema was checked");
+      return {};
+    }
+    if (!client::IsTooLarge(status)) return status;
+  }
+  context.terminal().Note("the changes need several transactions, so no schema was checked");
+  return {};
+}
+
 ExitCode ExplainUndoEnd(const Context& context, const UndoPlan& plan,
                         const client::WriteReport& report) {
   if (report.status.ok()) {
@@ -203,6 +221,8 @@ ExitCode Undo(Context& context, HistoryAccess& access) {
       return !interrupt::StopRequested();
     });
     access.EndProgress();
+  } else {
+    report.status = CheckUndo(context, client::Kv(&access.client()), *plan);
   }
   context.Out(is_json ? UndoJson(*plan, report) : ReportText(terminal, *plan, report));
   return ExplainUndoEnd(context, *plan, report);

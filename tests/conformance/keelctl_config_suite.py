@@ -129,6 +129,7 @@ def prune_refuses_empty_inputs_and_an_empty_prefix(cluster):
         fails(keelctl(cluster, *prune, "-f", conf), name)
         os.remove(empty)
     fails(keelctl(cluster, "apply", "-f", conf, "--prefix", "", "--prune"), "--whole-store")
+    fails(apply(cluster, "app/", {}, "--prune"), "use keelctl del --prefix")
     equal(revision(cluster), before)
     write(cluster, "conf/db.yaml", "")
     run(cluster, "apply", "--prefix=app/", "-f", conf)
@@ -166,6 +167,8 @@ def a_directory_and_binary_keys_survive_the_round_trip(cluster):
     fails(keelctl(cluster, "get", "--tree", "a/", "-o", "json"), "use -o yaml")
     equal(apply(cluster, "c/", {"x": {"b": 1, "a": {"c": 2}}}, "--depth=1").returncode, 0)
     equal(run(cluster, "get", "c/x", "--print-value-only"), '{"a":{"c":2},"b":1}\n')
+    run(cluster, "apply", "-f", "-", "--prefix", "d/", stdin="list: [0x1f, +1, .5, 1., 1.5]")
+    equal(tree(cluster, "d/"), {"list": ["0x1f", "+1", ".5", "1.", 1.5]})
 
 
 @SUITE.case(nodes=1)
@@ -250,6 +253,61 @@ def a_tree_stays_valid_through_apply_etcdctl_and_undo(cluster):
         equal(all(pool.map(lambda n: cluster.members[n % 3].put("app/db/port", str(n), 30), range(60))), True)
     run(cluster, "undo", "--prefix", "app/", f"--to-revision={before}", "--yes")
     equal(tree(cluster, "app/"), CONFIG)
+
+
+@SUITE.case(nodes=1)
+def a_large_undo_restores_a_missing_schema_last(cluster):
+    shop = {"db": CONFIG["db"]}
+    # With the schema or without it, the first 2,000 changes end inside the tree.
+    for count, more in ((1998, []), (1999, []), (1998, ["--force"])):
+        equal(apply(cluster, "data/", {f"k{key}": 1 for key in range(count)}, "--prune").returncode, 0)
+        equal(apply(cluster, "shop/", shop).returncode, 0)
+        run(cluster, "schema", "set", "shop/", write(cluster, "schema.json", SCHEMA), "--tree")
+        undo = ("undo", "--prefix=", f"--to-revision={revision(cluster)}", *more)
+        run(cluster, "del", "--prefix", "")
+        contains(keelctl(cluster, *undo, "--dry-run").stderr, "no schema was checked")
+        contains(run(cluster, *undo, "-y"), f"Restored {count + 3} keys")
+        equal(tree(cluster, "shop/"), shop)
+        fails(keelctl(cluster, "del", "shop/db/host"), "is required")
+
+
+@SUITE.case(nodes=1)
+def an_undo_is_not_refused_by_the_schemas_that_it_takes_back(cluster):
+    schema = "__keel/schemas/tree/w/"
+    run(cluster, "put", "w/port", "1")
+    run(cluster, "put", schema, '{"required":["port"]}')
+    run(cluster, "put", "v/a", "junk")
+    undo = ("undo", "--prefix=", f"--to-revision={revision(cluster)}")
+    def migrate():
+        run(cluster, "txn", stdin=f'\nput {schema} {json.dumps(json.dumps({"required": ["listen"]}))}\ndel w/port\nput w/listen 2\n\n\n')
+        run(cluster, "put", "v/a", "1")
+        run(cluster, "put", "__keel/schemas/values/v/", "{}")
+    for count, more, result in ((1, [], "as revision"), (1, ["--force"], "as revision"), (300, [], "in 2 transactions")):
+        migrate()
+        equal(apply(cluster, "data/", {f"k{key}": 1 for key in range(count)}).returncode, 0)
+        run(cluster, *undo, "--dry-run")
+        contains(run(cluster, *undo, "-y", *more), f"Restored {count + 5} keys {result}")
+        contains(run(cluster, *undo), "no changes")
+    # Another client writes after the preview. If the rest is valid it is restored, and otherwise none of it.
+    for key, said, restored in (("v/a", "v/a is left alone", {"port": 1}), (schema, "schema violation", {"listen": 2})):
+        migrate()
+        def overtake(data, key=key, pending=[True]):
+            if b"junk" in data and pending and pending.pop():
+                run(cluster, "put", key, '{"required": ["listen"]}')
+        fails(keelctl(cluster, *undo, "-y", endpoints=[Proxy(cluster, overtake)]), said)
+        equal((tree(cluster, "w/"), tree(cluster, "")["v"]["a"] == "junk"), (restored, False))
+
+
+@SUITE.case(nodes=1)
+def a_dry_undo_is_checked_by_the_schemas(cluster):
+    equal(apply(cluster, "app/", {"db": {"host": "h", "port": 70000}}).returncode, 0)
+    bad = revision(cluster)
+    run(cluster, "put", "app/db/port", "1")
+    run(cluster, "schema", "set", "app/", write(cluster, "schema.json", SCHEMA), "--tree")
+    run(cluster, "put", "app/db/port", "2")
+    fails(keelctl(cluster, "undo", "--prefix=app/", f"--to-revision={bad}", "--dry-run"), "+ 70000", "must be at most 65535")
+    contains(run(cluster, "undo", "--prefix=app/", f"--to-revision={bad + 1}", "--dry-run"), "1 changed")
+    equal(revision(cluster), bad + 3)
 
 
 @SUITE.case(make=AuthCluster, nodes=1)

@@ -278,9 +278,9 @@ TEST_F(Live, ElectionsHaveOneLeader) {
   Result<Election> first = Election::Campaign(&client_, "primary", "alice", options);
   ASSERT_TRUE(first.ok()) << first.status();
   ASSERT_TRUE(first->Proclaim("alice again").ok());
-  std::future<Status> second = std::async(std::launch::async, [&] {
-    return Election::Campaign(&client_, "primary", "bob", options).status();
-  });
+  // The future keeps the election, because an observer can miss a leader that resigns at once.
+  std::future<Result<Election>> second = std::async(
+      std::launch::async, [&] { return Election::Campaign(&client_, "primary", "bob", options); });
   std::vector<std::string> seen;
   std::promise<void> is_observed;
   std::thread resigns([&] {

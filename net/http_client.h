@@ -40,7 +40,8 @@ class HttpClient {
 
   // Returns the reply, whatever its code is, or the reason why none arrived.
   [[nodiscard]] Result<Reply> Send(const Request& request);
-  // Any thread. After the delay, the current request and all later ones fail with CANCELLED.
+  // After the delay, the current request and all later ones fail with CANCELLED. Any thread may
+  // call it.
   void CloseAfter(uint64_t delay_us);
 
  private:

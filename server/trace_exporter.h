@@ -38,7 +38,7 @@ class TraceExporter {
   TraceExporter& operator=(const TraceExporter&) = delete;
 
   [[nodiscard]] api::Tracer* tracer() { return &tracer_; }
-  // Both count requests. Any thread.
+  // Return the number of requests whose traces were sent or dropped. Any thread may call them.
   [[nodiscard]] uint64_t exported() const { return exported_.load(std::memory_order_relaxed); }
   [[nodiscard]] uint64_t dropped() const { return dropped_.load(std::memory_order_relaxed); }
 

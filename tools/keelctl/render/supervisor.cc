@@ -118,7 +118,7 @@ bool Supervisor::is_started() const { return child_pid != 0; }
 
 std::optional<int> Supervisor::Poll() {
   int status = 0;
-  // As a subreaper, this process must also collect the orphans of the program.
+  // keelctl inherits the processes that the program leaves behind, so it waits for those too.
   for (pid_t ended = 0; is_started() && (ended = waitpid(-1, &status, WNOHANG)) > 0;) {
     if (ended == child_pid) return ExitCodeOfStatus(status);
   }

@@ -216,18 +216,14 @@ def a_key_ends_top(cluster):
 def ctrl_c_clears_a_line_of_the_shell(cluster):
     with Terminal(cluster, "shell") as terminal:
         terminal.type(b"put taken back", after="keel> ")
-        # A signal that arrives while the shell is drawing the line has no effect. Press the keys
-        # again, as a user would.
         terminal.type(b"\x03", after="put taken back")
-        while terminal.shown.count("keel> ") < 2:
-            if terminal.has_output(1):
-                terminal.read()
-            else:
-                terminal.type(b"\x03", after="")
-        terminal.type(b"put kept line\n", after="keel> ", times=2)
+        # Some of these signals arrive after the prompt is drawn, but before the shell waits for a key.
+        for prompts in range(2, 500):
+            terminal.type(b"\x03", after="keel> ", times=prompts)
+        terminal.type("put kept 茶\n".encode(), after="keel> ", times=500)
         terminal.type(b"exit\n", after="OK")
         equal(terminal.end(), 0)
-    equal((run(cluster, "get", "taken"), run(cluster, "get", "kept")), ("", "kept\nline\n"))
+    equal((run(cluster, "get", "taken"), run(cluster, "get", "kept")), ("", "kept\n茶\n"))
 
 
 @SUITE.case

@@ -3,10 +3,14 @@
 #ifdef KEEL_HAVE_LIBEDIT
 #include <editline/readline.h>
 #endif
+#include <poll.h>
 #include <unistd.h>
 
+#include <cerrno>
+#include <clocale>
 #include <cstdlib>
 #include <cstring>
+#include <cwchar>
 
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/calls/methods.h"
@@ -94,6 +98,26 @@ char** CompleteWord(const char* word, int /*start*/, int end) {
   return rl_completion_matches(word, NextMatch);
 }
 
+// libedit itself would miss a Ctrl-C that arrives just before it waits for a key.
+int ReadCharacter(FILE* /*input*/) {
+  constexpr int kSignalPollMs = 50;
+  std::mbstate_t state{};
+  while (!interrupt::StopRequested()) {
+    pollfd input = {.fd = STDIN_FILENO, .events = POLLIN, .revents = 0};
+    if (poll(&input, 1, kSignalPollMs) <= 0) continue;
+    char byte = 0;
+    const ssize_t got = read(STDIN_FILENO, &byte, 1);
+    if (got < 0 && errno == EINTR) continue;
+    if (got <= 0) break;
+    wchar_t character = 0;
+    const size_t used = std::mbrtowc(&character, &byte, 1, &state);
+    if (used <= 1) return character;
+    const bool is_invalid = used == static_cast<size_t>(-1);
+    if (is_invalid) state = {};
+  }
+  return EOF;
+}
+
 std::string HistoryPath(const Context& context) {
   const std::string home = context.Variable("HOME");
   return home.empty() ? "" : home + "/.keelctl_history";
@@ -103,7 +127,10 @@ class Prompt {
  public:
   explicit Prompt(Context* context) : history_(HistoryPath(*context)) {
     completion.context = context;
+    // In the default locale, libedit drops all characters that are not ASCII.
+    (void)std::setlocale(LC_CTYPE, "C.UTF-8");
     rl_readline_name = "keelctl";
+    rl_getc_function = ReadCharacter;
     using_history();
     stifle_history(1000);
     if (!history_.empty()) read_history(history_.c_str());

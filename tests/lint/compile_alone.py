@@ -22,6 +22,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 PROTOBUF = "google/protobuf/message.h"
 LARGE_HEADERS = {"gtest/gtest.h", "gmock/gmock.h", "boost/asio/any_io_executor.hpp", PROTOBUF,
                  "functional", "memory", "sstream", "string", "vector", "map"}
+GENERATED = (".pb.cc", "/embedded_files.cc")
 INCLUDE = re.compile(r'^#include ["<](.*?)[">]', re.MULTILINE)
 
 
@@ -58,7 +59,7 @@ def main():
     parser.add_argument("--jobs", type=int, default=1)
     arguments = parser.parse_args()
     with open(arguments.compile_commands, encoding="utf-8") as file:
-        entries = {entry["file"]: entry for entry in json.load(file) if not entry["file"].endswith(".pb.cc")}
+        entries = {entry["file"]: entry for entry in json.load(file) if not entry["file"].endswith(GENERATED)}
     groups = collections.defaultdict(list)
     for path, entry in entries.items():
         groups[large_headers_of(pathlib.Path(path))].append(entry)

@@ -15,9 +15,12 @@ find_library(KEEL_GFLAGS gflags REQUIRED)
 keel_program(client-bench SOURCES client_bench.cc DEPS keel_client LINKS ${KEEL_GFLAGS})
 # The load of load_bench.py.
 keel_program(grpc-load SOURCES grpc_load.cc DEPS net api LINKS ${KEEL_GFLAGS})
-# The load of data_bench.py.
+# The load of data_side.py.
 keel_program(data-load SOURCES data_load.cc DEPS net api LINKS ${KEEL_GFLAGS})
+find_library(KEEL_NGHTTP2 nghttp2 REQUIRED)
+keel_program(echo-server SOURCES echo_server.cc LINKS ${KEEL_NGHTTP2})
+keel_link_allocator(echo-server)
 
 # Only `./run bench` builds these programs.
-set_target_properties(kv-layout-bench kv-open-bench client-bench grpc-load data-load
+set_target_properties(kv-layout-bench kv-open-bench client-bench grpc-load data-load echo-server
                       PROPERTIES EXCLUDE_FROM_ALL TRUE)

@@ -1,208 +1,275 @@
 #!/usr/bin/python3
-"""Compares Keel with etcd: the same load on the same machine, in turns, with the CPU time of the servers.
+"""Compares Keel with etcd: the same load on the same machine, in turns, with Keel's goal beside each row.
 
-Starts three servers of each kind on loopback and loads them in turns; the servers that wait are stopped (SIGSTOP), so
-that they cost nothing. Two kinds of load: h2load sends one small key again and again, which shows what the servers can
-do at most, and libkeel sends random keys with random values of 1 KB. The table shows medians and their ratios. Only
-the ratios mean something on a shared machine.
+Starts three members of each side on loopback; the side that waits is stopped. Values have 256 bytes, and "8x64" means
+8 connections with 64 open calls each. The table shows medians. On a shared machine, only the ratios mean something.
 
-`--peer etcd` builds the current release of etcd through Go's module proxy; `--peer PATH` takes a program.
+  put       h2load puts one key again and again
+  latency   h2load sends one put at a time
+  get       linearizable gets of that key, also as a share of the rate of a bare echo on nghttp2
+  memory    resident memory after --keys keys were loaded in random order
+  restart   from the start of all three members with these keys to the first write
+  random    puts and gets of random ones of these keys, by a client that checks every reply
+  failover  from kill -9 of the leader to the next write through another member
 """
 
 import argparse
-import pathlib
-import re
-import shutil
-import signal
+import contextlib
+import select
+import socket
 import statistics
 import subprocess
 import sys
+import tempfile
 import time
 
-import etcd3
-import grpc
+sys.path += [f"{sys.path[0]}/../{folder}" for folder in ("support", "faults", "conformance")]
 
-sys.path += [sys.path[0] + "/../support", sys.path[0] + "/../conformance"]
-
-import newest
+import http2
 from adaptive_timeout import wait_for
-from cluster import Cluster, field
+from cluster import field
+from data_side import (BULK, CALL_TIMEOUT_S, find_programs, is_listening, make_parser, read_proc_number, require, run_main,
+                       start_sides, take_turns)
 from h2load import h2load
+from ports import free_ports
+from report import divide, medians, print_heading, print_row
 
+SECTIONS = ("put", "latency", "get", "memory", "restart", "random", "failover")
 VALUE_BYTES = 256
-SHAPES = ((256, 1), (8, 64))
-# Random keys: processes of client-bench, and the requests that each has in flight.
-RANDOM_SHAPE = (4, 64)
-RANDOM_KEYS = 100_000
-RANDOM_VALUE_BYTES = 1024
-# The timeouts for one attempt of a write; tests/faults/leaders_suite.py uses the same two.
-FAILOVER_DEADLINES_S = (0.1, 2.0)
-
-
 REQUESTS = {
     "put": ("/etcdserverpb.KV/Put", field(1, b"bench/key") + field(2, b"v" * VALUE_BYTES)),
     "get": ("/etcdserverpb.KV/Range", field(1, b"bench/key")),
 }
+# For each number of connections and of calls on each: the goals for the rate of puts, their CPU time, and gets.
+GOALS = {
+    (8, 64): ("ratio >= 6", "ratio <= 1/8", ">= 0.7"),
+    (256, 1): ("ratio >= 4.5", "ratio <= 1/6", ">= 0.85"),
+}
+RETRY_S = 0.001
+SETTLE_STEP_S = 0.25
 
 
-class Side:
-    """One kind of server: its cluster and its measurements."""
+class Echo:
+    """echo-server, which takes its turns like a side."""
 
-    def __init__(self, name, program):
-        self.name = name
-        self.cluster = Cluster(program)
-        self.rates = {}
-        self.costs = {}
+    name = "echo"
 
-    def signal(self, number):
-        for member in self.cluster.running():
-            member.process.send_signal(number)
+    def __init__(self, program):
+        self.port, = free_ports(1)
+        self.client_url = f"http://127.0.0.1:{self.port}"
+        self.process = subprocess.Popen([program, str(self.port)])  # pylint: disable=consider-using-with
 
-    def revision(self):
-        status = self.cluster.etcdctl("endpoint", "status", "-w", "fields", endpoints=[self.cluster.leader()])
-        return int(re.search(r'"Revision" : (\d+)', status.stdout)[1])
+    def turn(self, _label):
+        wait_for("the echo server", lambda: is_listening(self.port))
+        return contextlib.nullcontext()
 
-    def load(self, what, clients, streams, count):
-        before, revision = self.cluster.cpu_s(), self.revision()
-        rate = h2load(self.cluster.leader(), *REQUESTS[what], count, clients, streams)
-        spent = self.cluster.cpu_s() - before
-        wrote = self.revision() - revision
-        if what == "put" and wrote != count:
-            raise SystemExit(f"compare: {self.name}: {count} puts succeeded, but {wrote} keys were written")
-        shape = (what, clients, streams)
-        self.rates.setdefault(shape, []).append(rate)
-        self.costs.setdefault(shape, []).append(1e6 * spent / count)
-
-    def load_random(self, what, client, count):
-        processes, in_flight = RANDOM_SHAPE
-        before = self.cluster.cpu_s()
-        command = [client, f"--endpoints={self.cluster.leader().endpoint}", f"--operation={what}",
-                   f"--requests={count // processes}", f"--in_flight={in_flight}", f"--keys={RANDOM_KEYS}",
-                   f"--value_bytes={RANDOM_VALUE_BYTES}", "--exactly_once=false"]
-        running = [subprocess.Popen(command, stdout=subprocess.PIPE, text=True) for _ in range(processes)]
-        outputs = [process.communicate(timeout=600)[0] for process in running]
-        spent = self.cluster.cpu_s() - before
-        rates = [re.search(r"errors=0 per_second=(\d+)", output) for output in outputs]
-        if not all(rates):
-            raise SystemExit(f"compare: {self.name}: requests failed\n{''.join(outputs)}")
-        shape = (f"{what} random", processes, in_flight)
-        self.rates.setdefault(shape, []).append(sum(int(rate[1]) for rate in rates))
-        self.costs.setdefault(shape, []).append(1e6 * spent / count)
+    def close(self):
+        self.process.kill()
+        self.process.wait()
 
 
-def take_turns(sides, rounds, label, load):
-    """Calls `load(side)` `rounds` times for each side; the other side is stopped meanwhile."""
-    for turn in range(rounds):
-        for side in sides if turn % 2 == 0 else sides[::-1]:
-            print(f"{label} round {turn + 1}/{rounds}: {side.name}", file=sys.stderr)
-            side.signal(signal.SIGCONT)
-            wait_for("a write", lambda s=side: s.cluster.etcdctl("put", "warm", "x").returncode == 0)
-            load(side)
-            if len(sides) > 1:
-                side.signal(signal.SIGSTOP)
+def count_for(seconds, server, operation, shape):
+    """Warms the server up, and returns the number of requests that take about this long."""
+    count_min = shape[0] * shape[1]
+    rate = h2load(server, *REQUESTS[operation], max(100, 8 * count_min), *shape)
+    return max(count_min, round(rate * seconds))
 
 
-def throughput(sides, options):
-    count = options.requests
-    for what in REQUESTS:
-        for clients, streams in SHAPES:
-            take_turns(sides, options.rounds, f"{what} {clients}x{streams}",
-                       lambda side, w=what, c=clients, s=streams: side.load(w, c, s, count))
-        take_turns(sides, options.rounds, f"{what} random keys",
-                   lambda side, w=what: side.load_random(w, options.client, count))
-    for side in sides:
-        side.signal(signal.SIGCONT)
+def with_cpu(side, load):
+    """Adds `cpu_us` to the result of `load`. It includes the work that the members put off until after the load."""
+    side.settle(SETTLE_STEP_S)
+    before_s = side.cluster.cpu_s()
+    result = load()
+    side.settle(SETTLE_STEP_S)
+    result.cpu_us = 1e6 * (side.cluster.cpu_s() - before_s) / result.count
+    return result
 
 
-def print_table(sides):
-    print(f"{'load':18}" + "".join(f"{s.name + ' ops/s':>16}{s.name + ' µs CPU/op':>20}" for s in sides) +
-          ("      rate ratio   CPU ratio" if len(sides) > 1 else ""))
-    for shape in sides[0].rates:
-        rates = [statistics.median(s.rates[shape]) for s in sides]
-        costs = [statistics.median(s.costs[shape]) for s in sides]
-        row = f"{shape[0]} {shape[1]}x{shape[2]:<6}".ljust(18)
-        row += "".join(f"{r:16,.0f}{c:20.1f}" for r, c in zip(rates, costs))
-        if len(sides) > 1:
-            row += f"{rates[0] / rates[1]:16.2f}{costs[0] / costs[1]:12.2f}"
-        print(row)
+def send_one_key(side, operation, shape, count, flags=()):
+    revision = side.revision()
+    rate = h2load(side.leader, *REQUESTS[operation], count, *shape, VALUE_BYTES if operation == "get" else 0, flags)
+    written = side.revision() - revision
+    if operation == "put" and written != count:
+        sys.exit(f"bench: {side.name} has answered {count} puts, but has written {written}")
+    return argparse.Namespace(rate=rate, count=count)
 
 
-def connect(member, deadline_s):
-    host, port = member.endpoint.split(":")
-    return etcd3.client(host=host, port=int(port), timeout=deadline_s)
+def measure_one_key(side, operation, shape, seconds):
+    if isinstance(side, Echo):
+        count = count_for(seconds, side, operation, shape)
+        return argparse.Namespace(rate=h2load(side, *REQUESTS[operation], count, *shape, reply_bytes_min=5))
+    side.call(*REQUESTS["put"])
+    count = count_for(seconds, side.leader, operation, shape)
+    return with_cpu(side, lambda: send_one_key(side, operation, shape, count))
 
 
-def wrote(client):
-    """Tries one write with the client's deadline. Returns whether it succeeded."""
-    try:
-        client.put("after", "x")
-        return True
-    except (etcd3.exceptions.Etcd3Exception, grpc.RpcError):
-        return False
+def print_load(label, results, rate_goal="", cpu_goal=""):
+    print_row(f"{label}, a second", medians(results, "rate"), rate_goal)
+    print_row("  CPU of all members, µs each", medians(results, "cpu_us"), cpu_goal)
 
 
-def gap_of(side, deadline_s):
-    """Returns the seconds from a SIGKILL of the leader to the next successful write through another member."""
-    cluster = side.cluster
-    leader = cluster.leader()
-    client = connect(next(m for m in cluster.running() if m is not leader), deadline_s)
-    wait_for("a write before the failover", lambda: wrote(client))
-    began = time.monotonic()
-    leader.kill()
-    while not wrote(client):
-        if time.monotonic() - began > 30:
-            raise SystemExit(f"compare: {side.name}: no write within 30 s of the leader's death")
-    gap = time.monotonic() - began
+def put(sides, options):
+    for shape, goals in GOALS.items():
+        label = "put {}x{}".format(*shape)
+        results = take_turns(sides, options.rounds, label, lambda side: measure_one_key(side, "put", shape, options.seconds))
+        print_load(label, results, *goals[:2])
+
+
+def latency(sides, options):
+    def measure(side):
+        with tempfile.NamedTemporaryFile("r") as log:
+            count = count_for(options.seconds, side.leader, "put", (1, 1))
+            send_one_key(side, "put", (1, 1), count, [f"--log-file={log.name}"])
+            return argparse.Namespace(p50_us=statistics.median(int(line.split()[2]) for line in log))
+
+    print_row("put 1x1, median latency, µs", medians(take_turns(sides, options.rounds, "put 1x1", measure), "p50_us"), "ratio <= 0.5")
+
+
+def get(sides, options):
+    with contextlib.closing(Echo(options.echo)) as echo:
+        for shape, goals in GOALS.items():
+            label = "linearizable get {}x{}".format(*shape)
+            *results, echoes = take_turns([*sides, echo], options.rounds, label,
+                                          lambda side: measure_one_key(side, "get", shape, options.seconds))
+            print_load(label, results)
+            echo_rate, = medians([echoes], "rate")
+            print_row(f"  share of a bare nghttp2 echo ({echo_rate:,.0f} a second)",
+                      divide(medians(results, "rate"), [echo_rate] * len(sides)), goals[2])
+
+
+def load_keys(side):
+    side.create_keys(0, side.keys, order="shuffled", value_bytes=VALUE_BYTES, **BULK)
+    side.settle()
+    return {name: max(read_proc_number(member, "status", name) for member in side.cluster.members) * 1024 / 1e6
+            for name in ("VmRSS", "RssAnon", "VmHWM")}
+
+
+def print_memory(loads):
+    for label, name, goal in (("resident memory of the largest member, MB", "VmRSS", "ratio <= 1/8"),
+                              ("  without mapped files", "RssAnon", ""), ("  peak during the load", "VmHWM", "")):
+        print_row(label, [each[0][name] for each in loads], goal)
+
+
+def random(sides, options):
+    for operation in REQUESTS:
+        for (connections, streams), goals in GOALS.items():
+            def load(side):
+                return side.run(operation, connections=connections, in_flight=connections * streams,
+                                value_bytes=VALUE_BYTES, seconds=options.seconds)
+
+            def measure(side):
+                side.cache_files()
+                return with_cpu(side, lambda: load(side))
+
+            label = f"{operation} of random keys {connections}x{streams}"
+            print_load(label, take_turns(sides, options.rounds, label, measure), *(goals[:2] if operation == "put" else ()))
+
+
+def connect(member):
+    connection = wait_for(f"{member.name} accepts a connection", lambda: http2.Connection(member), CALL_TIMEOUT_S, RETRY_S)
+    connection.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+    connection.begin()
+    return connection
+
+
+def await_write(connection, patience_s=0, stream=1):
+    """Sends puts until one succeeds. A put that fails, or has no reply after `patience_s`, is followed by the next within
+    1 ms or 2% of the time so far. A gRPC library would add its own pauses to the time that is measured."""
+    began = sent = due = time.monotonic()
+    while (now := time.monotonic()) < began + CALL_TIMEOUT_S:
+        pause_s = max(RETRY_S, (now - began) / 50)
+        if now >= due:
+            stream += 2
+            connection.call(stream, REQUESTS["put"][0], field(1, b"after") + field(2, b"x"), ends=True)
+            sent, due = now, now + max(pause_s, patience_s)
+        elif connection.buffer or select.select([connection.socket], [], [], due - now)[0]:
+            kind, flags, which, payload = connection.read_frame()
+            if kind == http2.DATA and payload:  # an error has no message
+                return stream
+            if which == stream and (kind == http2.RST_STREAM or flags & http2.END_STREAM):
+                due = sent + pause_s
+    sys.exit(f"bench: no write has succeeded within {CALL_TIMEOUT_S} s")
+
+
+def restart(sides, options):
+    def measure(side, end):
+        members = side.cluster.members
+        for member in members:
+            getattr(member.process, end)()
+        for member in members:
+            member.process.wait(CALL_TIMEOUT_S)
+        began = time.monotonic()
+        for member in members:
+            member.start()
+        with contextlib.closing(connect(members[0])) as connection:
+            await_write(connection)
+            result = argparse.Namespace(seconds=time.monotonic() - began)
+        side.cluster.wait_healthy(timeout_s=CALL_TIMEOUT_S)
+        return result
+
+    for name, end in (("kill -9", "kill"), ("SIGTERM", "terminate")):
+        results = take_turns(sides, options.rounds, f"restart after {name}", lambda side: measure(side, end))
+        print_row(f"restart of all three to the first write, after {name}, s", medians(results, "seconds"), "<= 0.3")
+
+
+def fail_over(side, survivor, patience_s):
+    """Returns the milliseconds from the kill to the next write."""
+    leader = side.cluster.leader()
+    with contextlib.closing(connect(side.cluster.others(leader)[survivor])) as connection:
+        stream = await_write(connection, CALL_TIMEOUT_S)
+        began = time.monotonic()
+        leader.process.kill()
+        await_write(connection, patience_s, stream)
+        gap_ms = 1000 * (time.monotonic() - began)
+    leader.process.wait()
     leader.start()
-    cluster.wait_healthy([leader])
-    return gap
+    side.cluster.wait_healthy(timeout_s=CALL_TIMEOUT_S)
+    side.settle(SETTLE_STEP_S)
+    return gap_ms
 
 
-def failover(side, times):
-    """Measures with a short and a long deadline per attempt, because an attempt may wait for the dead leader."""
-    for deadline_s in FAILOVER_DEADLINES_S:
-        found = [1000 * gap_of(side, deadline_s) for _ in range(times)]
-        print(f"failover of {side.name}, {1000 * deadline_s:.0f} ms an attempt: median {statistics.median(found):.0f} ms, "
-              f"worst {max(found):.0f} ms, of {times}")
+def failover(sides, options):
+    def measure(times, patience_s):
+        turns = take_turns(sides, 1, f"{times} failovers", lambda side: [fail_over(side, n % 2, patience_s) for n in range(times)])
+        return [each[0] for each in turns]
+
+    gaps = measure(options.failovers, 0)
+    print_row("next write after kill -9 of the leader, ms", [statistics.median(each) for each in gaps], "<= 20")
+    print_row(f"  the worst of {options.failovers}", [max(each) for each in gaps])
+    print_row("  for a client that waits up to 2 s for each reply", [statistics.median(each) for each in measure(options.rounds, 2)])
+
+
+def parse_options():
+    parser = make_parser(__doc__, SECTIONS)
+    parser.add_argument("--echo", default="build/bin/echo-server")
+    parser.add_argument("--keys", type=int, default=500_000)
+    parser.add_argument("--rounds", type=int, default=3)
+    parser.add_argument("--seconds", type=float, default=3, help="length of one round")
+    parser.add_argument("--failovers", type=int, default=10)
+    options = parser.parse_args()
+    if options.keys < 1000 or min(options.rounds, options.failovers, options.seconds) <= 0:
+        parser.error("want at least 1000 keys, and --rounds, --failovers and --seconds above 0")
+    return options
 
 
 def main():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--server", default="build/bin/keeld")
-    parser.add_argument("--peer", default="etcd", help="etcd, the path of a program, or empty for none")
-    parser.add_argument("--client", default="build/bin/client-bench")
-    parser.add_argument("--tools", default="build/newest", type=pathlib.Path, help="where the current etcd is built")
-    parser.add_argument("--rounds", type=int, default=3)
-    parser.add_argument("--requests", type=int, default=20000)
-    parser.add_argument("--failovers", type=int, default=10)
-    options = parser.parse_args()
-    if options.peer == "etcd":
-        options.peer, release = newest.etcd(newest.Go(options.tools.resolve()), options.tools.resolve())
-        print(release)
-    for tool in ("h2load", "etcdctl", *([options.peer] if options.peer else [])):
-        if shutil.which(tool) is None:
-            sys.exit(f"compare: {tool} is missing; Debian has it in nghttp2-client, etcd-client or etcd-server")
-    sides = [Side(pathlib.Path(options.server).name, options.server)]
-    if options.peer:
-        sides.append(Side(pathlib.Path(options.peer).name, options.peer))
-    try:
-        for side in sides:
-            side.cluster.__enter__()
-        if options.rounds:
-            throughput(sides, options)
-            print_table(sides)
-        if options.failovers:
-            for side in sides:
-                # The other cluster stays stopped, as in the throughput test.
-                for other in sides:
-                    other.signal(signal.SIGCONT if other is side else signal.SIGSTOP)
-                wait_for("a write", lambda s=side: s.cluster.etcdctl("put", "warm", "x").returncode == 0)
-                failover(side, options.failovers)
-    finally:
-        for side in sides:
-            side.signal(signal.SIGCONT)
-            side.cluster.close()
+    options = parse_options()
+    programs = find_programs(options)
+    require("h2load", *([options.echo] if "get" in options.only else []))
+    with_one_key, with_many_keys = ([section for section in sections if section.__name__ in options.only]
+                                    for sections in ((put, latency, get), (restart, random, failover)))
+    if with_one_key:
+        with start_sides(programs, options.client, options.keys) as sides:
+            print_heading("One key", sides)
+            for section in with_one_key:
+                section(sides, options)
+    if with_many_keys or "memory" in options.only:
+        with start_sides(programs, options.client, options.keys) as sides:
+            print_heading(f"{options.keys:,} keys", sides)
+            print_memory(take_turns(sides, 1, "loading the keys", load_keys))
+            for section in with_many_keys:
+                section(sides, options)
 
 
 if __name__ == "__main__":
-    main()
+    run_main(main)

@@ -14,101 +14,29 @@ reads, puts and isolation include load. The default run needs about 25 GB of dis
 """
 
 import argparse
-import concurrent.futures
 import contextlib
 import math
 import os
-import pathlib
-import shutil
-import signal
-import socket
-import statistics
 import subprocess
 import sys
-import tempfile
-import threading
 import time
 
 import grpc
 
 sys.path += [sys.path[0] + "/../support", sys.path[0] + "/../conformance"]
 
-import newest
 from adaptive_timeout import wait_for
-from data_side import CALL_TIMEOUT_S, PUT_BYTES, Side, is_etcd, locked_in_memory, read_proc_number, run_client, show_progress, start_client
+from data_side import (BULK, CALL_TIMEOUT_S, PUT_BYTES, Side, find_programs, is_etcd, is_listening, locked_in_memory, make_parser,
+                       read_proc_number, repeating, run_client, run_main, show_progress, start_client, start_sides, take_turns)
 from ports import free_ports
+from report import divide, medians, print_heading, print_row
 
 SECTIONS = ("load", "reads", "puts", "isolation", "large")
-BULK = {"batch": 100, "in_flight": 8}
 FULL_READ_KEYS = 200_000
 SMALL_KEYS = 10_000
 # Puts per second beside a list, and in the section isolation.
 MODERATE_RATE = 300
 COMPACTION_INTERVAL_S = 5
-LABEL_WIDTH = 58
-
-
-def format_number(number):
-    return f"{number:,.0f}" if abs(number) >= 100 else f"{number:.3g}"
-
-
-def print_heading(title, sides):
-    names = "".join(f"{side.name[:13]:>14}" for side in sides)
-    print(f"\n{title:{LABEL_WIDTH}}{names}{'ratio' if len(sides) > 1 else '':>9}  goal", flush=True)
-
-
-def print_row(label, values, goal=""):
-    """`goal` is like "<= 1.5" for the first value, or "ratio >= 4" for its ratio to the second."""
-    ratio = values[0] / values[1] if len(values) > 1 and values[1] else None
-    judged = ratio if goal.startswith("ratio") else values[0]
-    if goal and judged is not None:
-        sign, limit = goal.split()[-2:]
-        is_met = judged >= float(limit) if sign == ">=" else judged <= float(limit)
-        goal += ": met" if is_met else ": MISSED"
-    cells = "".join(f"{format_number(value):>14}" for value in values)
-    print(f"{label:{LABEL_WIDTH}}{cells}{'' if ratio is None else format_number(ratio):>9}  {goal}".rstrip(), flush=True)
-
-
-def medians(results, name, scale=1):
-    """`results` has a list of measurements for each side."""
-    return [scale * statistics.median(getattr(result, name) for result in each) for each in results]
-
-
-def divide(numerators, denominators):
-    return [a / b for a, b in zip(numerators, denominators)]
-
-
-def take_turns(sides, rounds, label, measure):
-    """Calls `measure(side)` `rounds` times for each side, and returns a list of results for each side."""
-    results = {side: [] for side in sides}
-    for number in range(rounds):
-        for side in sides if number % 2 == 0 else sides[::-1]:
-            with side.turn(label + (f", round {number + 1}/{rounds}" if rounds > 1 else "")):
-                results[side].append(measure(side))
-    return list(results.values())
-
-
-@contextlib.contextmanager
-def repeating(action, pause_s):
-    """Calls `action` again and again in a thread until the end of the block. Yields a list of its results."""
-    is_over, results, outcome = threading.Event(), [], concurrent.futures.Future()
-
-    def repeat():
-        try:
-            while not is_over.is_set():
-                results.append(action())
-                is_over.wait(pause_s)
-            outcome.set_result(None)
-        except Exception as error:  # pylint: disable=broad-except
-            outcome.set_exception(error)
-
-    # An interrupted run does not wait for the thread.
-    threading.Thread(target=repeat, daemon=True).start()
-    try:
-        yield results
-    finally:
-        is_over.set()
-    outcome.result()
 
 
 def measure_client_limit(options):
@@ -117,11 +45,6 @@ def measure_client_limit(options):
     with start_client(options.client, url, mode="serve", seconds=CALL_TIMEOUT_S):
         wait_for("the server that answers at once", lambda: is_listening(port))
         return run_client(options.client, url, mode="put", seconds=min(options.seconds, 3)).rate
-
-
-def is_listening(port):
-    with socket.socket() as probe:
-        return probe.connect_ex(("127.0.0.1", port)) == 0
 
 
 def load_part(sides, rounds, label, numbers, **flags):
@@ -368,17 +291,12 @@ def large(programs, options):
 
 
 def parse_options():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--server", default="build/bin/keeld")
-    parser.add_argument("--peer", default="etcd", help="etcd (builds the current release), the path of a program, or empty")
-    parser.add_argument("--client", default="build/bin/data-load")
+    parser = make_parser(__doc__, SECTIONS)
     parser.add_argument("--keys", type=int, default=1_000_000)
     parser.add_argument("--large-keys", type=int, default=10_000_000)
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--seconds", type=float, default=10, help="length of one round")
     parser.add_argument("--history", type=float, default=60, help="puts: seconds of history, and of the warm-up")
-    parser.add_argument("--only", nargs="+", choices=SECTIONS, default=SECTIONS, metavar="SECTION")
-    parser.add_argument("--directory", type=pathlib.Path, help="where the members keep their data; not a tmpfs")
     options = parser.parse_args()
     if min(options.keys, options.large_keys) < 1000 or not 1 <= options.rounds <= 100 or min(options.seconds, options.history) <= 0:
         parser.error("want at least 1000 keys, 1 to 100 rounds, and times above 0")
@@ -387,26 +305,12 @@ def parse_options():
 
 def main():
     options = parse_options()
-    signal.signal(signal.SIGTERM, signal.default_int_handler)
-    if options.directory:
-        free_ports(1)  # reserves a block of ports in the usual directory, where other tests see it
-        options.directory.mkdir(parents=True, exist_ok=True)
-        tempfile.tempdir = str(options.directory.resolve())
     compares = set(options.only) != {"large"}
-    if options.peer == "etcd" and compares:
-        show_progress("building the current etcd")
-        tools = pathlib.Path("build/newest").resolve()
-        options.peer, release = newest.etcd(newest.Go(tools), tools)
-        print(release)
-    programs = [options.server] + ([options.peer] if options.peer not in ("", "etcd") else [])
-    for program in (*programs, options.client):
-        if shutil.which(program) is None:
-            sys.exit(f"data_bench: cannot find the program {program}")
+    if options.peer == "etcd" and not compares:
+        options.peer = ""
+    programs = find_programs(options)
     if compares:
-        with contextlib.ExitStack() as stack:
-            sides = [stack.enter_context(Side(program, options.client, options.keys)) for program in programs]
-            if len(sides) > 1 and sides[0].name == sides[1].name:
-                sides[1].name = "peer"
+        with start_sides(programs, options.client, options.keys) as sides:
             during_load = load(sides, options)
             if "reads" in options.only:
                 reads(sides, options, during_load)
@@ -419,8 +323,4 @@ def main():
 
 
 if __name__ == "__main__":
-    try:
-        main()
-    except KeyboardInterrupt:
-        show_progress("interrupted; the servers and their data are removed")
-        sys.exit(130)
+    run_main(main)

@@ -4,6 +4,8 @@
 // Everything runs on the one thread of the program. A wrong reply ends the program.
 #pragma once
 
+#include <gflags/gflags.h>
+
 #include <algorithm>
 #include <cstdlib>
 #include <cstring>
@@ -20,9 +22,11 @@
 #include "net/asio_channel.h"
 #include "net/system_clock.h"
 
+DECLARE_uint64(value_bytes);
+DECLARE_uint64(connections);
+
 namespace keel::bench {
 
-inline constexpr size_t kValueBytes = 1024;
 inline constexpr std::string_view kKeyPattern = "/registry/pods/ns000/p000000000";
 
 [[noreturn]] inline void Fail(const std::string& why) {
@@ -58,17 +62,17 @@ struct ValueHead {
 };
 
 inline std::string MakeValue(const ValueHead& head, Prng* prng) {
-  std::string value(kValueBytes, '\0');
+  std::string value(FLAGS_value_bytes, '\0');
   std::memcpy(value.data(), &head, sizeof(head));
-  for (size_t at = sizeof(head); at < kValueBytes; at += sizeof(uint64_t)) {
+  for (size_t at = sizeof(head); at < value.size(); at += sizeof(uint64_t)) {
     const uint64_t word = prng->Next();
-    std::memcpy(&value[at], &word, sizeof(word));
+    std::memcpy(&value[at], &word, std::min(sizeof(word), value.size() - at));
   }
   return value;
 }
 
 inline ValueHead ReadValueHead(std::string_view value) {
-  Expect("the size of a value", value.size(), kValueBytes);
+  Expect("the size of a value", value.size(), FLAGS_value_bytes);
   ValueHead head;
   std::memcpy(&head, value.data(), sizeof(head));
   return head;
@@ -152,7 +156,7 @@ class Client {
     options.grpc.http2.stream_window_bytes = kWindowBytes;
     options.grpc.http2.connection_window_bytes = kWindowBytes;
     options.grpc.http2.held_bytes_max = size_t{4} * kWindowBytes;
-    for (size_t i = 0; i <= kSharedConnections; ++i) channels_.emplace_back(&executor_, options);
+    for (size_t i = 0; i <= FLAGS_connections; ++i) channels_.emplace_back(&executor_, options);
     for (net::AsioChannel& channel : channels_) {
       executor_.Post([&channel] { channel.Connect(); });
     }
@@ -181,7 +185,7 @@ class Client {
     }
   }
 
-  [[nodiscard]] net::Channel* NextChannel() { return &channels_[++turn_ % kSharedConnections]; }
+  [[nodiscard]] net::Channel* NextChannel() { return &channels_[++turn_ % FLAGS_connections]; }
   // A connection that NextChannel never returns, for a second client such as a watcher.
   [[nodiscard]] net::Channel* separate_channel() { return &channels_.back(); }
   [[nodiscard]] net::AsioExecutor& executor() { return executor_; }
@@ -189,7 +193,6 @@ class Client {
   [[nodiscard]] uint64_t retries() const { return retries_; }
 
  private:
-  static constexpr size_t kSharedConnections = 8;
   static constexpr uint32_t kWindowBytes = 16 << 20;
   static constexpr uint64_t kTimeoutUs = 120 * kUsPerSecond;
   static constexpr uint64_t kWaitUsMax = 60 * kUsPerSecond;

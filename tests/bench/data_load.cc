@@ -18,6 +18,8 @@ DEFINE_string(mode, "put",
               "put, get, watch (puts and their events), count, page, keys, read (--read_keys at a "
               "time), list (all pages, beside writes), or serve (answer puts at once)");
 DEFINE_uint64(keys, 1'000'000, "number of keys");
+DEFINE_uint64(value_bytes, 1024, "size of each value");
+DEFINE_uint64(connections, 8, "number of connections, which the calls use in turn");
 DEFINE_string(order, "uniform",
               "uniform, hot (1 % of the keys get 90 % of the calls), or each key once: shuffled or "
               "sorted");
@@ -406,6 +408,9 @@ void RunMode() {
   if (!modes.contains(FLAGS_mode)) Fail("unknown --mode " + FLAGS_mode + "; see --help");
   if (FLAGS_batch > 1 && FLAGS_count == 0) Fail("--batch needs --count");
   if (FLAGS_keys < kPageKeys || FLAGS_batch == 0) Fail("want --keys >= 500 and --batch >= 1");
+  if (FLAGS_value_bytes < sizeof(ValueHead) || FLAGS_connections == 0) {
+    Fail("want --value_bytes >= 16 and --connections >= 1");
+  }
   DataLoad load(*address);
   (load.*modes.at(FLAGS_mode))();
   load.PrintAndExit();

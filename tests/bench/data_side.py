@@ -1,6 +1,7 @@
-"""One side of data_bench.py: a cluster, the loads that data-load puts on it, and its costs."""
+"""The common part of the benchmarks that compare two servers: a cluster of each, the loads of data-load, and their costs."""
 
 import argparse
+import concurrent.futures
 import contextlib
 import ctypes
 import json
@@ -8,19 +9,26 @@ import mmap
 import os
 import pathlib
 import re
+import shutil
 import signal
+import socket
 import subprocess
 import sys
+import tempfile
+import threading
 import time
 
 import grpc
 from etcd3 import etcdrpc as rpc
 
+import newest
 from adaptive_timeout import wait_for
 from cluster import Cluster, field
+from ports import free_ports
 
 KEY_BYTES = len("/registry/pods/ns123/p000000456")
 PUT_BYTES = KEY_BYTES + 1024
+BULK = {"batch": 100, "in_flight": 8}
 ETCD_QUOTA_BYTES = 64 << 30
 CALL_TIMEOUT_S = 300
 ATTEMPTS_MAX = 10
@@ -53,7 +61,7 @@ def run_client(program, url, **flags):
     with start_client(program, url, **flags) as process:
         output = process.communicate(timeout=flags["seconds"] + CALL_TIMEOUT_S)[0]
     if process.returncode != 0:
-        sys.exit(f"data_bench: this load failed: {' '.join(process.args)}")
+        sys.exit(f"bench: this load failed: {' '.join(process.args)}")
     result = argparse.Namespace(**json.loads(output))
     result.rate = 1e6 * getattr(result, "count", 0) / result.elapsed_us
     if result.retries:
@@ -64,6 +72,11 @@ def run_client(program, url, **flags):
 def read_proc_number(member, file, name):
     text = pathlib.Path(f"/proc/{member.process.pid}/{file}").read_text(encoding="utf-8")
     return int(re.search(rf"^{name}:\s+(\d+)", text, re.MULTILINE)[1])
+
+
+def is_listening(port):
+    with socket.socket() as probe:
+        return probe.connect_ex(("127.0.0.1", port)) == 0
 
 
 def is_etcd(program):
@@ -141,7 +154,7 @@ class Side:
     def create_keys(self, first, end, **flags):
         result = self.run("put", first=first, count=end - first, seconds=60 + (end - first) / PUTS_PER_SECOND_MIN, **flags)
         if result.count != end - first:
-            sys.exit(f"data_bench: {self.name} took fewer than {PUTS_PER_SECOND_MIN} puts a second")
+            sys.exit(f"bench: {self.name} took fewer than {PUTS_PER_SECOND_MIN} puts a second")
         return result
 
     def call(self, path, request):
@@ -188,11 +201,95 @@ class Side:
         listing = subprocess.run(["du", "-sk", self.leader.data_dir], capture_output=True, check=False).stdout
         return 1024 * int(listing.split()[0])
 
-    def settle(self):
+    def settle(self, step_s=1):
         """Waits for the work that the members have put off, so that it counts for the load that caused it."""
-        for _ in range(SETTLE_S_MAX):
+        for _ in range(int(SETTLE_S_MAX / step_s)):
             cpu_s, written_bytes = self.cluster.cpu_s(), self.written_bytes()
-            time.sleep(1)
-            if self.cluster.cpu_s() - cpu_s < IDLE_CPU_SHARE and self.written_bytes() - written_bytes < IDLE_BYTES_PER_SECOND:
+            time.sleep(step_s)
+            if (self.cluster.cpu_s() - cpu_s < IDLE_CPU_SHARE * step_s
+                    and self.written_bytes() - written_bytes < IDLE_BYTES_PER_SECOND * step_s):
                 return
         show_progress(f"{self.name} is still busy {SETTLE_S_MAX} s after the load")
+
+
+@contextlib.contextmanager
+def start_sides(programs, client, keys, **settings):
+    with contextlib.ExitStack() as stack:
+        sides = [stack.enter_context(Side(program, client, keys, **settings)) for program in programs]
+        if len(sides) > 1 and sides[0].name == sides[1].name:
+            sides[1].name = "peer"
+        yield sides
+
+
+def take_turns(sides, rounds, label, measure):
+    """Calls `measure(side)` `rounds` times for each side, and returns a list of results for each side."""
+    results = {side: [] for side in sides}
+    for number in range(rounds):
+        for side in sides if number % 2 == 0 else sides[::-1]:
+            with side.turn(label + (f", round {number + 1}/{rounds}" if rounds > 1 else "")):
+                results[side].append(measure(side))
+    return list(results.values())
+
+
+@contextlib.contextmanager
+def repeating(action, pause_s):
+    """Calls `action` again and again in a thread until the end of the block. Yields a list of its results."""
+    is_over, results, outcome = threading.Event(), [], concurrent.futures.Future()
+
+    def repeat():
+        try:
+            while not is_over.is_set():
+                results.append(action())
+                is_over.wait(pause_s)
+            outcome.set_result(None)
+        except Exception as error:  # pylint: disable=broad-except
+            outcome.set_exception(error)
+
+    # An interrupted run does not wait for the thread.
+    threading.Thread(target=repeat, daemon=True).start()
+    try:
+        yield results
+    finally:
+        is_over.set()
+    outcome.result()
+
+
+def make_parser(description, sections, peer="etcd"):
+    parser = argparse.ArgumentParser(description=description, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--server", default="build/bin/keeld")
+    parser.add_argument("--peer", default=peer, help="etcd (builds the current release), the path of an etcd or a keeld, or empty")
+    parser.add_argument("--client", default="build/bin/data-load")
+    parser.add_argument("--only", nargs="+", choices=sections, default=sections, metavar="SECTION")
+    parser.add_argument("--directory", type=pathlib.Path, help="where the members keep their data; not a tmpfs")
+    return parser
+
+
+def find_programs(options):
+    """Acts on the options of `make_parser`, and returns the server of each side."""
+    if options.directory:
+        free_ports(1)  # reserves a block of ports in the usual directory, where other tests see it
+        options.directory.mkdir(parents=True, exist_ok=True)
+        tempfile.tempdir = str(options.directory.resolve())
+    if options.peer == "etcd":
+        show_progress("building the current etcd")
+        tools = pathlib.Path("build/newest").resolve()
+        options.peer, release = newest.etcd(newest.Go(tools), tools)
+        print(release)
+    programs = [options.server] + ([options.peer] if options.peer else [])
+    require(*programs, options.client)
+    return programs
+
+
+def require(*programs):
+    for program in programs:
+        if shutil.which(program) is None:
+            sys.exit(f"bench: cannot find the program {program}")
+
+
+def run_main(main):
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    try:
+        main()
+    except KeyboardInterrupt:
+        show_progress("interrupted; the servers and their data are removed")
+        sys.exit(130)

@@ -157,7 +157,7 @@ void GrpcClientSession::NotifyWritable(StreamId stream) {
 
 // ---- the response ----
 
-void GrpcClientSession::OnHeaders(StreamId stream, Block block, Metadata* fields) {
+void GrpcClientSession::OnHeaders(StreamId stream, Block block, SharedMetadata fields) {
   Call* call = Find(stream);
   if (call == nullptr) return;
   if (block == Block::kFirstTooLarge || block == Block::kTrailersTooLarge) {

@@ -98,7 +98,7 @@ class GrpcClientSession final : public Session, private Http2Events {
   using Deadlines = std::set<std::pair<uint64_t, uint64_t>>;
 
   // ---- Http2Events ----
-  void OnHeaders(StreamId stream, Block block, Metadata* fields) override;
+  void OnHeaders(StreamId stream, Block block, SharedMetadata fields) override;
   void OnData(StreamId stream, std::string_view bytes) override;
   void OnEnd(StreamId stream) override;
   void OnWritable(StreamId stream) override;

@@ -108,19 +108,18 @@ bool GrpcServerSession::CheckClientReads(CallId /*call*/) {
 
 // ---- receiving requests ----
 
-void GrpcServerSession::OnHeaders(StreamId stream, Block block, Metadata* fields) {
+void GrpcServerSession::OnHeaders(StreamId stream, Block block, SharedMetadata fields) {
   // gRPC defines no trailers for requests.
   if (block == Block::kTrailers || block == Block::kTrailersTooLarge) return;
-  if (block != Block::kFirstTooLarge && ServeHttp(stream, fields)) return;
+  if (block != Block::kFirstTooLarge && ServeHttp(stream, *fields)) return;
   Call* call = calls_.Add(stream);
-  // The copy has the exact size, and `fields` keeps its buffers for the next request.
-  call->request = *fields;
-  headers_bytes_ += call->request.ListBytes();
+  call->request = std::move(fields);
+  headers_bytes_ += call->request->ListBytes();
   const Status admitted = block == Block::kFirstTooLarge
                               ? ResourceExhausted("the request's headers are too large")
-                              : ParseRequestHeaders(call->request, call);
+                              : ParseRequestHeaders(*call->request, call);
   if (options_.counts != nullptr) {
-    call->counts = options_.counts->Begin(call->method, call->request);
+    call->counts = options_.counts->Begin(call->method, *call->request);
     call->began_us = received_us_;
   }
   if (!admitted.ok()) return Abort(stream, admitted);
@@ -137,11 +136,11 @@ void GrpcServerSession::AddDeadline(StreamId stream, uint64_t deadline_us) {
   std::push_heap(deadlines_.begin(), deadlines_.end(), std::greater<>());
 }
 
-bool GrpcServerSession::ServeHttp(StreamId stream, Metadata* fields) {
-  const bool is_post = fields->Find(":method") == "POST";
-  const std::string_view type = fields->Find("content-type").value_or(std::string_view());
+bool GrpcServerSession::ServeHttp(StreamId stream, const Metadata& fields) {
+  const bool is_post = fields.Find(":method") == "POST";
+  const std::string_view type = fields.Find("content-type").value_or(std::string_view());
   if (is_post && IsGrpcContentType(type)) return false;
-  const std::string_view path = fields->Find(":path").value_or(std::string_view());
+  const std::string_view path = fields.Find(":path").value_or(std::string_view());
   if (environment_.http != nullptr && environment_.methods->Find(path) == nullptr) {
     if (pages_ == nullptr) {
       pages_ = std::make_unique<Http2Pages>(
@@ -245,7 +244,7 @@ void GrpcServerSession::ReleaseRequest(Call* call) {
 }
 
 void GrpcServerSession::ReleaseHeaders(Call* call) {
-  headers_bytes_ -= std::exchange(call->request, {}).ListBytes();
+  if (call->request != nullptr) headers_bytes_ -= std::exchange(call->request, {})->ListBytes();
 }
 
 void GrpcServerSession::OnEnd(StreamId stream) {
@@ -374,7 +373,7 @@ void GrpcServerSession::Forget(StreamId stream, Code code) {
   if (calls_.empty()) deadlines_ = decltype(deadlines_)();
   http2_.Consume(stream, std::exchange(call->held_bytes, 0));
   ReleaseRequest(call.get());
-  headers_bytes_ -= call->request.ListBytes();
+  if (call->request != nullptr) headers_bytes_ -= call->request->ListBytes();
   const bool may_be_in_use = driving_ || call->handler != nullptr || call->on_writable;
   if (may_be_in_use) past_calls_.push_back(std::move(call));
 }
@@ -391,8 +390,8 @@ void GrpcServerSession::EndDrive() {
 }
 
 CallContext GrpcServerSession::ContextOf(const Call& call) const {
-  return {.path = call.request.Find(":path").value_or(std::string_view()),
-          .metadata = call.request,
+  return {.path = call.request->Find(":path").value_or(std::string_view()),
+          .metadata = *call.request,
           .peer = environment_.peer,
           .certificate_name = environment_.certificate_name,
           .deadline_us = call.deadline_us};

@@ -106,7 +106,7 @@ class GrpcServerSession final : public Session, public CallSink, private Http2Ev
     std::unique_ptr<CallHandler> handler;
     std::function<void()> on_writable;  // only without a handler
     // The request's headers, until the method or the handler's factory has run.
-    Metadata request;
+    SharedMetadata request;
     MessageReader reader{{}};
     uint64_t deadline_us = 0;
     // Bytes that OnData delivered and that were not yet consumed.
@@ -125,7 +125,7 @@ class GrpcServerSession final : public Session, public CallSink, private Http2Ev
   };
 
   // ---- Http2Events ----
-  void OnHeaders(StreamId stream, Block block, Metadata* fields) override;
+  void OnHeaders(StreamId stream, Block block, SharedMetadata fields) override;
   void OnData(StreamId stream, std::string_view bytes) override;
   void OnEnd(StreamId stream) override;
   void OnWritable(StreamId stream) override;
@@ -136,7 +136,7 @@ class GrpcServerSession final : public Session, public CallSink, private Http2Ev
   [[nodiscard]] Status ParseRequestHeaders(const Metadata& fields, Call* call);
   // Answers a client that does not speak gRPC: with a page if one exists, or else with a plain HTTP
   // status. Returns false if the request is gRPC.
-  [[nodiscard]] bool ServeHttp(StreamId stream, Metadata* fields);
+  [[nodiscard]] bool ServeHttp(StreamId stream, const Metadata& fields);
   void Begin(StreamId stream, Call* call);
   void Deliver(StreamId stream);
   void RunUnary(StreamId stream, Call* call);

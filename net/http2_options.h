@@ -21,10 +21,10 @@ struct Http2Options {
   uint32_t streams_max = 10'000;
   // Size of one header block, as RFC 9113 counts it. A larger request fails with an error status.
   uint32_t header_list_bytes_max = 16 * 1024;
-  // A block larger than this many times header_list_bytes_max closes the connection. In HPACK one
+  // A block larger than this closes the connection. In HPACK one
   // byte can stand for a 4 KiB field, and every field must be decoded to keep the compression table
   // right.
-  static constexpr uint32_t kHeaderListTimesMax = 16;
+  [[nodiscard]] size_t DecodedHeaderBytesMax() const { return size_t{16} * header_list_bytes_max; }
   // Most CONTINUATION frames in one header block; at one more the connection closes.
   uint32_t continuations_max = 8;
 

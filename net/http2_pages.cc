@@ -20,9 +20,9 @@ Http2Pages::~Http2Pages() {
   }
 }
 
-void Http2Pages::Begin(StreamId stream, Metadata* fields) {
-  held_bytes_ += fields->ListBytes();
-  std::swap(requests_[stream.value()].fields, *fields);
+void Http2Pages::Begin(StreamId stream, const Metadata& fields) {
+  held_bytes_ += fields.ListBytes();
+  requests_[stream.value()].fields = fields;
 }
 
 void Http2Pages::OnData(StreamId stream, std::string_view bytes) {

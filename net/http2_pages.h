@@ -31,8 +31,7 @@ class Http2Pages final : public HttpSink {
   explicit Http2Pages(Environment environment);
   ~Http2Pages() override;
 
-  // Begins a request and takes its headers out of `fields`.
-  void Begin(StreamId stream, Metadata* fields);
+  void Begin(StreamId stream, const Metadata& fields);
   [[nodiscard]] bool Has(StreamId stream) const { return requests_.contains(stream.value()); }
   void OnData(StreamId stream, std::string_view bytes);
   void OnEnd(StreamId stream);

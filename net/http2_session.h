@@ -1,5 +1,5 @@
-// One HTTP/2 connection, server or client side, without a socket. It uses nghttp2, with limits,
-// flow control and a clock of its own.
+// One HTTP/2 connection, server or client side, without a socket. It has limits,
+// flow control and a clock of its own. http2_receive.cc parses frames, http2_send.cc builds them.
 //
 // Receive takes bytes and calls Http2Events; Produce returns the bytes to send. Events run only
 // inside Receive, Produce and OnTime. An event may call the commands below, but not these three.
@@ -13,19 +13,22 @@
 // A gRPC session owns this object, on its executor. The events object outlives it.
 #pragma once
 
-#include <array>
 #include <cstdint>
+#include <deque>
 #include <memory>
 #include <optional>
 #include <span>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "base/result.h"
 #include "base/status.h"
 #include "net/close_reasons.h"
 #include "net/flood_guard.h"
+#include "net/hpack.h"
+#include "net/http2_frames.h"
 #include "net/http2_options.h"
 #include "net/keepalive.h"
 #include "net/metadata.h"
@@ -34,19 +37,9 @@
 #include "net/rpc.h"
 #include "net/stream_table.h"
 
-struct nghttp2_session;
-
 namespace keel::net {
 
-// The HTTP/2 error codes that the sessions use (RFC 9113, 7).
-enum class Http2Error : uint32_t {
-  kNoError = 0,
-  kProtocolError = 1,
-  kInternalError = 2,
-  kRefusedStream = 7,
-  kCancel = 8,
-  kEnhanceYourCalm = 11,
-};
+using SharedMetadata = std::shared_ptr<const Metadata>;
 
 class Http2Events {
  public:
@@ -63,9 +56,7 @@ class Http2Events {
   Http2Events& operator=(const Http2Events&) = delete;
   virtual ~Http2Events() = default;
 
-  // `fields` belongs to the session, which overwrites it with the next block. The receiver may swap
-  // it away.
-  virtual void OnHeaders(StreamId stream, Block block, Metadata* fields) = 0;
+  virtual void OnHeaders(StreamId stream, Block block, SharedMetadata fields) = 0;
   virtual void OnData(StreamId stream, std::string_view bytes) = 0;
   // The peer has closed its side of the stream.
   virtual void OnEnd(StreamId stream) = 0;
@@ -81,7 +72,6 @@ class Http2Session {
   Http2Session(const Http2Options& options, Http2Events* events, uint64_t now_us);
   Http2Session(const Http2Session&) = delete;
   Http2Session& operator=(const Http2Session&) = delete;
-  ~Http2Session();
 
   // ---- functions that the connection calls (see session.h) ----
   void Receive(std::string_view bytes, uint64_t now_us);
@@ -135,8 +125,6 @@ class Http2Session {
   [[nodiscard]] const std::string& goaway_text() const { return goaway_text_; }
 
  private:
-  friend struct Http2Callbacks;
-
   struct Chunk {
     char head[kHeadBytesMax];
     uint8_t head_bytes = 0;
@@ -152,11 +140,19 @@ class Http2Session {
     size_t front_sent = 0;
     size_t queued_bytes = 0;
     size_t held_bytes = 0;
+    // The peer's window for this stream is its initial window plus this.
+    int64_t send_credit_bytes = 0;
+    // Received bytes that no WINDOW_UPDATE has returned yet, including held_bytes.
+    size_t received_bytes = 0;
     Metadata trailers;
-    bool responded = false;
-    bool ended = false;
-    bool reset = false;
-    bool deferred = false;
+    bool headers_sent = false;
+    bool ended = false;     // no more data may be queued
+    bool end_sent = false;  // a frame has ended this side
+    bool peer_ended = false;
+    // Set if this side has reset the stream. Its only further event is OnClosed.
+    std::optional<Http2Error> reset;
+    bool is_in_sending = false;
+    bool is_in_ending = false;
     // The stream expects OnWritable: `wants_room` if its own queue was full, `starved` if the
     // connection's was; then it is in `starved_`.
     bool wants_room = false;
@@ -164,65 +160,130 @@ class Http2Session {
     // The events object knows the stream.
     bool announced = false;
     bool got_headers = false;
-    // The current header block exceeds its size limit.
-    bool block_too_large = false;
-    // Server only: the request broke the HTTP protocol and the stream is being reset, so it has no
-    // more events.
-    bool malformed = false;
-    RequestRules rules;
+    RequestRules rules;  // server only
+  };
+
+  // A header block whose frames are arriving.
+  struct OpenBlock {
+    http2::FrameHead head;
+    uint32_t continuations = 0;
+    std::string bytes = {};
   };
 
   [[nodiscard]] Stream* Find(StreamId stream) const { return streams_.Find(stream); }
-  // Restarts a stream that nghttp2 suspended because it had no data.
-  void Resume(StreamId stream, Stream* state);
+  [[nodiscard]] bool is_server() const { return options_.role == Http2Role::kServer; }
+  [[nodiscard]] bool is_working() const { return !dead_ && failure_.empty(); }
+  // Returns whether nobody has opened this stream yet.
+  [[nodiscard]] bool IsIdle(StreamId stream) const {
+    return stream.value() % 2 == 0 || stream > newest_stream_;
+  }
+
+  // ---- http2_receive.cc ----
+  // Removes the next frame from `bytes`. If it is incomplete, keeps its beginning and returns
+  // nothing.
+  [[nodiscard]] std::optional<std::string_view> TakeFrame(std::string_view* bytes);
+  void OnFrame(const http2::FrameHead& head, std::string_view payload);
+  void OnDataFrame(const http2::FrameHead& head, std::string_view payload);
+  void OnHeadersFrame(const http2::FrameHead& head, std::string_view payload);
+  void OnContinuation(const http2::FrameHead& head, std::string_view payload);
+  void OnBlock(const http2::FrameHead& head, std::string_view bytes);
+  // Returns null if the stream is refused or ignored.
+  [[nodiscard]] Stream* Accept(StreamId stream);
+  // Returns false if the headers or trailers of a request are malformed. Drops invalid values.
+  [[nodiscard]] static bool CheckRequest(Stream* state, bool is_too_large,
+                                         std::shared_ptr<DecodedBlock>* block);
+  void OnEnd(StreamId stream, Stream* state);
+  void OnReset(StreamId stream, uint32_t error_code);
+  void OnSettings(const http2::FrameHead& head, std::string_view payload);
+  void ApplySetting(http2::Setting setting, uint32_t value);
+  void OnPing(const http2::FrameHead& head, std::string_view payload);
+  void OnGoAway(std::string_view payload);
+  void OnWindowUpdate(StreamId stream, uint32_t bytes);
+  // Resets a stream on which the peer broke the protocol.
+  void Refuse(StreamId stream, Http2Error error = Http2Error::kProtocolError);
+  void CreditStream(StreamId stream, Stream* state);
+  void CreditConnection();
+
+  // ---- http2_send.cc ----
+  void QueueFrame(const http2::FrameHead& head, std::string_view payload);
+  void QueueHeaders(StreamId stream, std::string_view block, bool end);
+  void QueueReset(StreamId stream, Http2Error error);
+  void QueueGoAway(Http2Error error, std::string_view reason, StreamId last_stream);
+  void FlushFrames(OutputQueue* out);
+  // Does the next step of Produce. Returns false if there is none.
+  [[nodiscard]] bool ProduceNext(OutputQueue* out);
+  void Open(StreamId stream, Stream* state, const Metadata& fields, OutputQueue* out);
+  // Adds the stream to `sending_` or `ending_` if it can make progress.
+  void Schedule(StreamId stream, Stream* state);
+  void Enqueue(StreamId stream, std::deque<StreamId>* turns) const;
+  [[nodiscard]] int64_t SendWindowOf(const Stream& state) const {
+    return peer_stream_window_bytes_ + state.send_credit_bytes;
+  }
+  void SendData(StreamId stream, Stream* state, OutputQueue* out);
+  void SendEnd(StreamId stream, Stream* state);
   // Appends `bytes` of the stream's queue to the output.
-  void TakeQueued(Stream* stream, size_t bytes);
+  void TakeQueued(Stream* stream, size_t bytes, OutputQueue* out);
   // Adds the stream to those that get OnWritable when the connection has room.
   void Starve(StreamId stream, Stream* state);
   // Returns whether the connection's queue has room for `data`.
   [[nodiscard]] bool HasRoomFor(const Data& data) const;
-  void NoteRoom(StreamId stream, Stream* state);
   // Returns true if an event ran, because the event may have queued more data.
   [[nodiscard]] bool NotifyWritable();
   void DropQueue(Stream* stream);
-  void CreditConnection();
-  void ParseRequests(std::string_view bytes);
-  void Parse(std::string_view bytes);
-  // Resets a stream whose request breaks the HTTP protocol.
-  void Refuse(StreamId stream, Stream* state);
+
+  // ---- http2_session.cc ----
+  void Close(StreamId stream, uint32_t error_code);
   void Fail(Http2Error error, std::string_view reason);
   void CloseForAbuse(const char* offence);
   // Closes the connection without a GOAWAY, because the peer does not read.
   void GiveUp(std::string_view reason);
-  void OnGoAwaySent();
-  void OnPong(const uint8_t* opaque);
-  void SendGoAway(Http2Error error, std::string_view reason, int32_t last_stream);
-  void Closed(StreamId stream, uint32_t error_code);
+  void SendLastGoAway(Http2Error error, std::string_view reason);
 
   const Http2Options options_;
   Http2Events* const events_;
-  nghttp2_session* session_ = nullptr;
   FloodGuard flood_guard_;
   Keepalive keepalive_;
+  HeaderDecoder decoder_;
+  HeaderEncoder encoder_;
 
   StreamTable<Stream> streams_;
-  std::optional<std::array<uint8_t, 8>> challenge_;
-  bool peer_reads_ = false;
-  // The position of ParseRequests. The first frame follows the client's preface.
-  size_t next_frame_at_ = 24;
-  std::string frame_head_;
-  uint32_t newest_stream_ = 1;
-  // The header block that is being received.
-  Metadata fields_;
-  // Size of the current block, including the fields that were dropped.
-  size_t block_bytes_ = 0;
-  size_t queued_bytes_ = 0;
-  size_t held_bytes_ = 0;
-  // Received bytes that were not yet returned to the connection's window.
-  size_t owed_bytes_ = 0;
-  // Streams that get OnWritable when the connection has room.
-  std::vector<StreamId> starved_;
+  StreamId newest_stream_;         // whose headers were sent or received
+  StreamId last_accepted_stream_;  // as the last GOAWAY names it
+  // Client only: the requests whose headers have not been sent.
+  std::deque<std::pair<StreamId, Metadata>> unopened_;
+  size_t unopened_count_ = 0;  // of those that were not cancelled
+  uint64_t next_request_ = 1;
 
+  // ---- receiving ----
+  std::string_view missing_preface_;
+  std::string partial_frame_;
+  std::optional<OpenBlock> open_block_;
+  size_t held_bytes_ = 0;
+  // Received bytes that no WINDOW_UPDATE has returned to the connection's window yet.
+  size_t received_bytes_ = 0;
+
+  // ---- sending ----
+  // Frames without data that wait for the output, in order.
+  std::string frames_;
+  size_t waiting_frames_ = 0;
+  size_t waiting_headers_ = 0;
+  size_t waiting_replies_ = 0;  // to pings and settings
+  // Streams that have data and a window for it, in the order of their turns.
+  std::deque<StreamId> sending_;
+  // Streams that only need their last frames, or to be closed.
+  std::deque<StreamId> ending_;
+  // Streams that get OnWritable when the connection has room.
+  std::deque<StreamId> starved_;
+  size_t queued_bytes_ = 0;
+  int64_t send_window_bytes_ = http2::kFirstWindowBytes;
+  int64_t peer_stream_window_bytes_ = http2::kFirstWindowBytes;
+  // RFC 9113, 6.5.2 recommends that a server allows at least this many.
+  uint32_t peer_streams_max_ = 100;
+
+  // The server sends this ping when it shuts down. Other pings have other bytes.
+  static constexpr std::string_view kDrainPing = "draining";
+  std::string challenge_;  // the payload of that ping, or empty
+  bool peer_reads_ = false;
   uint64_t now_us_;
   const uint64_t started_us_;
   uint64_t last_stream_us_;
@@ -231,12 +292,11 @@ class Http2Session {
   bool goaway_sent_ = false;
   bool goaway_received_ = false;
   bool settings_received_ = false;
+  bool settings_acknowledged_ = false;
   bool dead_ = false;
   std::string goaway_text_;
   std::string failure_;
   std::string_view failure_reason_ = close_reasons::kProtocolError;
-  // Only set while Produce runs.
-  OutputQueue* out_ = nullptr;
 };
 
 }  // namespace keel::net

@@ -38,6 +38,14 @@ uint64_t FilterBitOf(std::string_view name) {
 
 }  // namespace
 
+Metadata::Metadata(std::span<const Field> fields) {
+  size_t text_bytes = 0;
+  for (const Field& field : fields) text_bytes += field.name.size() + field.value.size();
+  text_.reserve(text_bytes);
+  entries_.reserve(fields.size());
+  for (const Field& field : fields) Add(field);
+}
+
 void Metadata::Add(Field field) {
   name_filter_ |= FilterBitOf(field.name);
   entries_.push_back({static_cast<uint32_t>(text_.size()), static_cast<uint32_t>(field.name.size()),

@@ -10,6 +10,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -24,6 +25,7 @@ class Metadata {
   };
 
   Metadata() = default;
+  explicit Metadata(std::span<const Field> fields);
 
   void Add(Field field);
   // `field.value` may hold any bytes; the name must end in "-bin".

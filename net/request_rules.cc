@@ -68,11 +68,10 @@ RequestRules::Verdict RequestRules::OnLength(std::string_view value) {
   return Verdict::kKeep;
 }
 
-bool RequestRules::OnBlockEnd(bool ends_stream) {
+bool RequestRules::OnBlockEnd() {
   constexpr uint8_t kNeeded = kMethod | kScheme | kPath;
-  const bool is_good = in_trailers_ ? ends_stream : (pseudo_ & kNeeded) == kNeeded;
   in_trailers_ = true;
-  return is_good;
+  return (pseudo_ & kNeeded) == kNeeded;
 }
 
 bool RequestRules::OnData(uint64_t bytes) {

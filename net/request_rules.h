@@ -1,8 +1,8 @@
 // Checks the headers of an HTTP/2 request field by field (RFC 9113, 8.2 and 8.3), and the length of
 // the body against content-length.
 //
-// The server does not use nghttp2's own check, because it refuses an :authority that contains a
-// slash. Go's etcd client sends such an :authority when a user names an endpoint by its URL.
+// An :authority may contain a slash, because Go's etcd client sends one when a user names an
+// endpoint by its URL.
 //
 // A plain value; each stream has one.
 #pragma once
@@ -23,7 +23,7 @@ class RequestRules {
 
   [[nodiscard]] Verdict OnField(std::string_view name, std::string_view value);
   // Called at the end of a header block. Returns false if the request is malformed.
-  [[nodiscard]] bool OnBlockEnd(bool ends_stream);
+  [[nodiscard]] bool OnBlockEnd();
   [[nodiscard]] bool OnData(uint64_t bytes);
   [[nodiscard]] bool OnEnd() const;
 

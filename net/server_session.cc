@@ -4,13 +4,14 @@
 #include <utility>
 
 #include "net/close_reasons.h"
+#include "net/http2_frames.h"
 #include "net/tls/acceptor.h"
 
 namespace keel::net {
 
 namespace {
 
-constexpr std::string_view kPreface = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
+using http2::kPreface;
 // The reply to a TLS handshake on a port without TLS. The client reports a protocol error, and some
 // clients show this text.
 constexpr std::string_view kAnswerToTls =

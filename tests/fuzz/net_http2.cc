@@ -27,7 +27,7 @@ constexpr Http2Options kOptions = {.streams_max = 8,
 
 class Events final : public Http2Events {
  public:
-  void OnHeaders(StreamId stream, Block block, Metadata* fields) override {
+  void OnHeaders(StreamId stream, Block block, SharedMetadata fields) override {
     KEEL_CHECK(fields->ListBytes() <= kOptions.header_list_bytes_max);
     const bool is_first = block == Block::kFirst || block == Block::kFirstTooLarge;
     if (is_first) KEEL_CHECK(open.insert(stream).second);

@@ -1,4 +1,4 @@
-# Layer 1: HTTP/2, gRPC and HTTP/1.1 as sessions without I/O, and the Asio code that connects them to
+# Layer 1: HTTP/2, gRPC and HTTP/1.1 as sessions without I/O, and the event loop that connects them to
 # sockets. This folder does not depend on raft, wal or kv. Only its .cc files include Asio, Beast and
 # nghttp2.
 find_library(KEEL_NGHTTP2 nghttp2 REQUIRED)

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <boost/asio/post.hpp>
-#include <chrono>
 #include <iterator>
 #include <limits>
 
@@ -20,12 +19,18 @@ constexpr uint64_t kLongestWaitUs = 1'000'000;
 
 }  // namespace
 
-AsioExecutor::AsioExecutor(const Clock* clock)
-    : clock_(clock), armed_us_(kNever), io_(std::make_unique<Io>()) {}
+AsioExecutor::AsioExecutor(const Clock* clock, Loop loop)
+    : clock_(clock), io_(std::make_unique<Io>()) {
+  if (loop == Loop::kOwn) return;
+  io_->asio.emplace(io_->sockets);
+  AwaitSocketsInAsio();
+  PostTurnToAsio();
+}
 
 // Destroying a task may post and cancel other tasks. So the loop moves all tasks out of the members
 // before it destroys them, and repeats until none is left.
 AsioExecutor::~AsioExecutor() {
+  io_->resolver.reset();  // it posts its results
   while (true) {
     std::vector<Task> tasks;
     std::map<Due, Task> timers;
@@ -37,70 +42,115 @@ AsioExecutor::~AsioExecutor() {
   }
 }
 
-void AsioExecutor::Run() {
-  io_->context.restart();
-  io_->context.run();
+void AsioExecutor::Run() { RunLoop(/*may_block=*/true); }
+
+void AsioExecutor::RunReady() { RunLoop(/*may_block=*/false); }
+
+void AsioExecutor::Stop() {
+  is_stopped_ = true;
+  io_->asio.has_value() ? io_->asio->context.stop() : io_->sockets.Wake();
 }
 
-void AsioExecutor::RunReady() {
-  io_->context.restart();
-  io_->context.poll();
+void AsioExecutor::RunLoop(bool may_block) {
+  is_stopped_ = false;
+  const std::thread::id before = thread_.exchange(std::this_thread::get_id());
+  if (io_->asio.has_value()) {
+    io_->asio->context.restart();
+    may_block ? io_->asio->context.run() : io_->asio->context.poll();
+  } else {
+    RunOwnLoop(may_block);
+  }
+  thread_ = before;
 }
 
-void AsioExecutor::Stop() { io_->context.stop(); }
+void AsioExecutor::RunOwnLoop(bool may_block) {
+  while (!is_stopped_) {
+    const bool is_idle = TakeTurn();
+    if (is_stopped_ || (!is_idle && io_->sockets.empty())) continue;
+    const bool has_events = io_->sockets.Poll(is_idle && may_block);
+    if (is_idle) {
+      const std::lock_guard lock(mutex_);
+      is_idle_ = false;
+    }
+    io_->sockets.NotifyReady();
+    if (is_idle && !has_events && !may_block) return;
+  }
+}
+
+void AsioExecutor::AwaitSocketsInAsio() {
+  io_->asio->set.async_wait(boost::asio::posix::stream_descriptor::wait_read,
+                            [this](const boost::system::error_code& error) {
+                              if (error) return;
+                              io_->sockets.Poll(/*may_block=*/false);
+                              io_->sockets.NotifyReady();
+                              if (!io_->sockets.has_timer()) Wake(std::unique_lock(mutex_));
+                              AwaitSocketsInAsio();
+                            });
+}
+
+void AsioExecutor::PostTurnToAsio() {
+  boost::asio::post(io_->asio->context, [this] {
+    if (!TakeTurn()) PostTurnToAsio();
+  });
+}
+
+// The woken thread often runs at once, and must not find the lock taken.
+void AsioExecutor::Wake(std::unique_lock<std::mutex> lock) {
+  if (!std::exchange(is_idle_, false)) return;
+  lock.unlock();
+  io_->asio.has_value() ? PostTurnToAsio() : io_->sockets.Wake();
+}
 
 void AsioExecutor::Post(Task task) {
-  bool first = false;
+  std::unique_lock lock(mutex_);
+  posted_.push_back(std::move(task));
+  Wake(std::move(lock));
+}
+
+bool AsioExecutor::TakeTurn() {
+  RunTimers();
+  RunPosted();
+  const uint64_t now_us = clock_->MonotonicUs();
+  uint64_t due_us = kNever;
   {
     const std::lock_guard lock(mutex_);
-    posted_.push_back(std::move(task));
-    first = !std::exchange(awaits_run_, true);
+    if (!timers_.empty()) due_us = timers_.begin()->first.first;
+    if (!posted_.empty() || due_us <= now_us) return false;
+    is_idle_ = true;
   }
-  if (first) boost::asio::post(io_->context, [this] { RunPosted(); });
+  // A timer that is already set for an earlier time stays, because most timers are cancelled.
+  if (due_us < (io_->sockets.has_timer() ? armed_us_ : kNever)) {
+    armed_us_ = due_us;
+    io_->sockets.SetTimer(std::min(due_us - now_us, kLongestWaitUs));
+  }
+  return true;
 }
 
 void AsioExecutor::RunPosted() {
   {
     const std::lock_guard lock(mutex_);
     running_.swap(posted_);
-    awaits_run_ = false;
   }
   size_t next = 0;
-  while (next < running_.size() && !io_->context.stopped()) std::move(running_[next++])();
+  while (next < running_.size() && !is_stopped_) std::move(running_[next++])();
   if (next < running_.size()) PutBack(std::span(running_).subspan(next));
   running_.clear();
 }
 
 void AsioExecutor::PutBack(std::span<Task> tasks) {
-  bool first = false;
-  {
-    const std::lock_guard lock(mutex_);
-    posted_.insert(posted_.begin(), std::move_iterator(tasks.begin()),
-                   std::move_iterator(tasks.end()));
-    first = !std::exchange(awaits_run_, true);
-  }
-  if (first) boost::asio::post(io_->context, [this] { RunPosted(); });
+  const std::lock_guard lock(mutex_);
+  posted_.insert(posted_.begin(), std::move_iterator(tasks.begin()),
+                 std::move_iterator(tasks.end()));
 }
 
 TimerId AsioExecutor::PostAfter(uint64_t delay_us, Task task) {
   const uint64_t now_us = clock_->MonotonicUs();
   const uint64_t due_us = delay_us < kNever - now_us ? now_us + delay_us : kNever - 1;
-  uint64_t number = 0;
-  bool first = false;
-  {
-    const std::lock_guard lock(mutex_);
-    number = ++last_timer_;
-    const auto placed = timers_.emplace(Due(due_us, number), std::move(task)).first;
-    due_us_of_.emplace(number, due_us);
-    first = placed == timers_.begin();
-  }
-  if (first) {
-    if (IsCurrent()) {
-      Arm();
-    } else {
-      boost::asio::post(io_->context, [this] { Arm(); });
-    }
-  }
+  std::unique_lock lock(mutex_);
+  const uint64_t number = ++last_timer_;
+  const auto placed = timers_.emplace(Due(due_us, number), std::move(task)).first;
+  due_us_of_.emplace(number, due_us);
+  if (placed == timers_.begin()) Wake(std::move(lock));
   return TimerId(number);
 }
 
@@ -116,39 +166,17 @@ bool AsioExecutor::Cancel(TimerId timer) {
 }
 
 bool AsioExecutor::IsCurrent() const {
-  return io_->context.get_executor().running_in_this_thread();
-}
-
-void AsioExecutor::Arm() {
-  uint64_t due_us = kNever;
-  {
-    const std::lock_guard lock(mutex_);
-    if (!timers_.empty()) due_us = timers_.begin()->first.first;
-  }
-  if (due_us >= armed_us_) return;
-  armed_us_ = due_us;
-  const uint64_t now_us = clock_->MonotonicUs();
-  const uint64_t wait_us = due_us > now_us ? std::min(due_us - now_us, kLongestWaitUs) : 0;
-  io_->timer.expires_after(std::chrono::microseconds(wait_us));
-  io_->timer.async_wait([this](const boost::system::error_code& error) {
-    if (error) return;
-    armed_us_ = kNever;
-    RunTimers();
-    Arm();
-  });
+  return thread_.load(std::memory_order_relaxed) == std::this_thread::get_id();
 }
 
 void AsioExecutor::RunTimers() {
   const uint64_t now_us = clock_->MonotonicUs();
   uint64_t newest = 0;
-  {
-    const std::lock_guard lock(mutex_);
-    newest = last_timer_;
-  }
   while (true) {
     Task task;
     {
       const std::lock_guard lock(mutex_);
+      if (newest == 0) newest = last_timer_;
       // Timers that were set during this round wait for the next one, so that timers without delay
       // cannot starve I/O.
       if (timers_.empty() || timers_.begin()->first > Due(now_us, newest)) return;

@@ -1,4 +1,5 @@
-// An Executor on Asio: one thread that runs an io_context, with timers that follow the given Clock.
+// An Executor with an event loop: one thread that serves tasks, sockets, and timers that follow the
+// given Clock. The loop can run inside Asio's, for a program that adds Asio operations of its own.
 //
 // Any thread may create the executor; Run binds it to the calling thread until Stop. Any thread may
 // call Post, PostAfter and Stop; only the executor's own tasks may call the rest. The destructor
@@ -8,8 +9,8 @@
 // Tasks that are posted while the thread is busy form one batch: they wake the thread once, and
 // sockets are served between two batches.
 //
-// Timers use the Clock, not Asio's clock, so a test can skew them. If Asio's timer fires before the
-// Clock reaches the due time, the executor sets it again.
+// Timers use the Clock, not the system's, so a test can skew them. If the system's timer fires
+// before the Clock reaches the due time, the executor sets it again.
 #pragma once
 
 #include <atomic>
@@ -18,6 +19,7 @@
 #include <memory>
 #include <mutex>
 #include <span>
+#include <thread>
 #include <unordered_map>
 #include <utility>
 #include <vector>
@@ -29,8 +31,10 @@ namespace keel::net {
 
 class AsioExecutor final : public Executor {
  public:
+  // With Asio's loop, each wake-up costs several more system calls.
+  enum class Loop : uint8_t { kOwn, kAsio };
   // `clock` must outlive the executor.
-  explicit AsioExecutor(const Clock* clock);
+  explicit AsioExecutor(const Clock* clock, Loop loop = Loop::kOwn);
   ~AsioExecutor() override;
 
   // Runs tasks until Stop is called. Run may be called again afterwards.
@@ -53,24 +57,33 @@ class AsioExecutor final : public Executor {
   // The due time, and a number that orders timers with equal due times.
   using Due = std::pair<uint64_t, uint64_t>;
 
+  void RunLoop(bool may_block);
+  void RunOwnLoop(bool may_block);
+  void AwaitSocketsInAsio();
+  void PostTurnToAsio();
+  // Makes an idle loop take another turn, and releases the lock.
+  void Wake(std::unique_lock<std::mutex> lock);
+  // Runs the timers that are due and one batch of tasks. Returns whether the loop is idle now.
+  [[nodiscard]] bool TakeTurn();
+  void RunTimers();
   void RunPosted();
   // Puts tasks that Stop left over in front of the queue, so that the next Run starts with them.
   void PutBack(std::span<Task> tasks);
-  void Arm();
-  void RunTimers();
 
   const Clock* const clock_;
+  std::atomic<std::thread::id> thread_;  // the one that runs the loop
+  std::atomic<bool> is_stopped_ = false;
   // Guards the five members below, because any thread may post. Held only for a few instructions.
   std::mutex mutex_;
   std::vector<Task> posted_;
-  bool awaits_run_ = false;  // a run of posted_ is scheduled with Asio
+  bool is_idle_ = false;  // the loop takes no further turn unless it is woken
   std::map<Due, Task> timers_;
   std::unordered_map<uint64_t, uint64_t> due_us_of_;
   uint64_t last_timer_ = 0;
   // Only the executor's thread uses these two: the batch that runs now, whose memory is reused, and
-  // the due time for which Asio's timer is set.
+  // the due time for which the system's timer is set.
   std::vector<Task> running_;
-  uint64_t armed_us_;
+  uint64_t armed_us_ = 0;
   std::unique_ptr<Io> io_;
 };
 

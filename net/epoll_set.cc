@@ -1,19 +1,25 @@
 #include "net/epoll_set.h"
 
-#include <sys/epoll.h>
+#include <sys/eventfd.h>
+#include <sys/timerfd.h>
+#include <unistd.h>
 
-#include <array>
+#include <algorithm>
 #include <cerrno>
 #include <cstring>
+#include <span>
+#include <utility>
 
 #include "base/check.h"
+#include "base/clock.h"
 
 namespace keel::net {
 
 namespace {
 
-// The most events that are delivered in one turn of the loop, so that other work gets its turn.
-constexpr size_t kEventsPerWait = 128;
+// No socket has these ids, because generations begin at 1.
+constexpr uint64_t kWakeId = 0;
+constexpr uint64_t kTimerId = 1;
 
 // epoll reports a broken socket even if no event is requested; EPOLLONESHOT limits that to one
 // report.
@@ -33,20 +39,30 @@ uint32_t FromSystem(uint32_t mask) {
   return events;
 }
 
-int MakeSet() {
-  const int set = ::epoll_create1(EPOLL_CLOEXEC);
-  KEEL_CHECK(set >= 0) << "epoll_create1: " << std::strerror(errno);
-  return set;
+int CheckOpened(int descriptor) {
+  KEEL_CHECK(descriptor >= 0) << "cannot create an event loop: " << std::strerror(errno);
+  return descriptor;
+}
+
+void AddDescriptor(int set, int descriptor, epoll_event event) {
+  const int result = ::epoll_ctl(set, EPOLL_CTL_ADD, descriptor, &event);
+  KEEL_CHECK(result == 0) << "epoll_ctl: " << std::strerror(errno);
 }
 
 }  // namespace
 
-EpollSet::EpollSet(boost::asio::io_context* context) : set_(*context, MakeSet()) { Wait(); }
+EpollSet::EpollSet()
+    : set_(CheckOpened(::epoll_create1(EPOLL_CLOEXEC))),
+      wake_(CheckOpened(::eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK))),
+      timer_(CheckOpened(::timerfd_create(CLOCK_MONOTONIC, TFD_CLOEXEC))) {
+  // With EPOLLET each write and each expiry is reported once, so these two are never read.
+  AddDescriptor(set_, wake_, {.events = EPOLLIN | EPOLLET, .data = {.u64 = kWakeId}});
+  AddDescriptor(set_, timer_, {.events = EPOLLIN | EPOLLET, .data = {.u64 = kTimerId}});
+}
 
 EpollSet::~EpollSet() {
-  for (const Slot& slot : slots_)
-    KEEL_CHECK(slot.member == nullptr)
-        << "a socket is still in the set: remove it before the set is destroyed";
+  KEEL_CHECK(empty()) << "a socket is still in the set: remove it before the set is destroyed";
+  for (const int descriptor : {timer_, wake_, set_}) ::close(descriptor);
 }
 
 EpollSet::Id EpollSet::Add(int descriptor, Member* member) {
@@ -60,16 +76,14 @@ EpollSet::Id EpollSet::Add(int descriptor, Member* member) {
   slot.member = member;
   slot.descriptor = descriptor;
   const Id id = IdOf(index);
-  epoll_event event{.events = ToSystem(kNone), .data = {.u64 = id.value()}};
-  const int result = ::epoll_ctl(set_.native_handle(), EPOLL_CTL_ADD, descriptor, &event);
-  KEEL_CHECK(result == 0) << "epoll_ctl: " << std::strerror(errno);
+  AddDescriptor(set_, descriptor, {.events = ToSystem(kNone), .data = {.u64 = id.value()}});
   return id;
 }
 
 void EpollSet::Remove(Id id) {
   Slot* slot = Find(id);
   if (slot == nullptr) return;
-  (void)::epoll_ctl(set_.native_handle(), EPOLL_CTL_DEL, slot->descriptor, nullptr);
+  (void)::epoll_ctl(set_, EPOLL_CTL_DEL, slot->descriptor, nullptr);
   *slot = Slot{.generation = slot->generation + 1};
   free_.push_back(IndexOf(id));
 }
@@ -93,24 +107,31 @@ EpollSet::Slot* EpollSet::Find(Id id) {
 void EpollSet::Arm(Id id, Slot* slot, uint32_t events) {
   slot->armed = events;
   epoll_event event{.events = ToSystem(events), .data = {.u64 = id.value()}};
-  (void)::epoll_ctl(set_.native_handle(), EPOLL_CTL_MOD, slot->descriptor, &event);
+  (void)::epoll_ctl(set_, EPOLL_CTL_MOD, slot->descriptor, &event);
 }
 
-void EpollSet::Wait() {
-  set_.async_wait(boost::asio::posix::stream_descriptor::wait_read,
-                  [this](const boost::system::error_code& error) {
-                    if (error) return;
-                    NotifyReady();
-                    Wait();
-                  });
+void EpollSet::Wake() const { (void)::eventfd_write(wake_, 1); }
+
+void EpollSet::SetTimer(uint64_t delay_us) {
+  itimerspec time{};
+  time.it_value.tv_sec = static_cast<time_t>(delay_us / kUsPerSecond);
+  time.it_value.tv_nsec = static_cast<long>(delay_us % kUsPerSecond * 1000);
+  const int result = ::timerfd_settime(timer_, 0, &time, nullptr);
+  KEEL_CHECK(result == 0) << "timerfd_settime: " << std::strerror(errno);
+  has_timer_ = true;
+}
+
+bool EpollSet::Poll(bool may_block) {
+  const int count = ::epoll_wait(set_, ready_.data(), kEventsPerPoll, may_block ? -1 : 0);
+  ready_count_ = static_cast<size_t>(std::max(count, 0));
+  return count > 0;
 }
 
 void EpollSet::NotifyReady() {
-  std::array<epoll_event, kEventsPerWait> ready;
-  const int count = ::epoll_wait(set_.native_handle(), ready.data(), kEventsPerWait, 0);
-  for (int i = 0; i < count; ++i) {
-    const epoll_event& event = ready[static_cast<size_t>(i)];
+  for (const epoll_event& event : std::span(ready_).first(std::exchange(ready_count_, 0))) {
     const Id id(event.data.u64);
+    if (id.value() == kTimerId) has_timer_ = false;
+    if (id.value() == kTimerId || id.value() == kWakeId) continue;
     const uint32_t events = FromSystem(event.events);
     Disarm(id, events);
     if ((events & kWritable) != 0) Notify(id, kWritable);

@@ -1,16 +1,15 @@
-// Reports which sockets can be read or written. It keeps them in one epoll set, and Asio waits for
-// that set as if it were a single socket.
+// Waits until a socket can be read or written, a timer expires, or another thread wakes the set.
 //
-// A socket is added once and stays armed while its owner keeps waiting. Asio alone would register
-// every wait with the system again, which costs a system call for each request.
+// A socket is added once and stays armed while its owner keeps waiting, so a request costs no
+// system call to register the next wait.
 //
-// Only .cc files of net/ include this header, because it shows Asio. The set lives on one executor
-// and outlives its members. It notifies a member from the loop only, never from inside a call of
-// that member, and never after Remove.
+// The set lives on one executor and outlives its members. It notifies a member from the loop only,
+// never from inside a call of that member, and never after Remove.
 #pragma once
 
-#include <boost/asio/io_context.hpp>
-#include <boost/asio/posix/stream_descriptor.hpp>
+#include <sys/epoll.h>
+
+#include <array>
 #include <cstdint>
 #include <vector>
 
@@ -35,7 +34,7 @@ class EpollSet {
   };
   using Id = StrongId<struct EpollSetIdTag>;
 
-  explicit EpollSet(boost::asio::io_context* context);
+  EpollSet();
   ~EpollSet();
   EpollSet(const EpollSet&) = delete;
   EpollSet& operator=(const EpollSet&) = delete;
@@ -46,7 +45,26 @@ class EpollSet {
   // Requests one notification for each of `events`, in addition to those requested before.
   void WaitFor(Id id, uint32_t events);
 
+  // Collects the events that are ready. If `may_block`, it first waits for one, for Wake or for the
+  // timer. Returns whether there was any.
+  bool Poll(bool may_block);
+  // Passes the events of the last Poll to the members.
+  void NotifyReady();
+
+  // Ends the current or the next Poll. Any thread may call it.
+  void Wake() const;
+  // Ends a Poll after the delay, which must not be 0. Replaces the earlier timer.
+  void SetTimer(uint64_t delay_us);
+  [[nodiscard]] bool has_timer() const { return has_timer_; }
+
+  [[nodiscard]] bool empty() const { return free_.size() == slots_.size(); }
+  // Is readable while Poll would find an event.
+  [[nodiscard]] int descriptor() const { return set_; }
+
  private:
+  // The most events that are delivered in one turn of the loop, so that other work gets its turn.
+  static constexpr size_t kEventsPerPoll = 128;
+
   struct Slot {
     Member* member = nullptr;
     int descriptor = -1;
@@ -61,12 +79,15 @@ class EpollSet {
   // Returns null if the member was removed.
   [[nodiscard]] Slot* Find(Id id);
   void Arm(Id id, Slot* slot, uint32_t events);
-  void Wait();
-  void NotifyReady();
   void Notify(Id id, Event event);
   void Disarm(Id id, uint32_t events);
 
-  boost::asio::posix::stream_descriptor set_;
+  const int set_;
+  const int wake_;
+  const int timer_;
+  bool has_timer_ = false;
+  std::array<epoll_event, kEventsPerPoll> ready_{};
+  size_t ready_count_ = 0;
   std::vector<Slot> slots_;
   std::vector<uint32_t> free_;
 };

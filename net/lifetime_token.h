@@ -26,6 +26,8 @@ class LifetimeToken {
       if (!token.expired()) callback(std::forward<Arguments>(arguments)...);
     };
   }
+  // Any thread may ask the result whether the object is gone, to avoid needless work.
+  [[nodiscard]] std::weak_ptr<const void> Watch() const { return token_; }
 
  private:
   std::shared_ptr<const char> token_ = std::make_shared<const char>('\0');

@@ -1,5 +1,4 @@
-// Resolves host names for code that uses the system's socket calls itself. TcpConnector resolves
-// its own. Any thread.
+// Resolves host names for the system's socket calls. Any thread.
 #pragma once
 
 #include <sys/socket.h>

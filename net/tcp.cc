@@ -1,18 +1,59 @@
 #include "net/tcp.h"
 
-#include <boost/asio/connect.hpp>
-#include <boost/asio/ip/tcp.hpp>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include <boost/asio/post.hpp>
+#include <cerrno>
 #include <utility>
+#include <vector>
 
 #include "net/asio_io.h"
 #include "net/lifetime_token.h"
+#include "net/resolve.h"
 #include "net/tcp_stream.h"
 #include "net/unix_socket.h"
 
 namespace keel::net {
 
-using boost::asio::ip::tcp;
-using ErrorCode = boost::system::error_code;
+namespace {
+
+constexpr int kSocketFlags = SOCK_NONBLOCK | SOCK_CLOEXEC;
+
+Status SocketStatus(int error_number, std::string_view context) {
+  return Unavailable(std::string(ErrnoStatus(error_number, context).message()));
+}
+
+}  // namespace
+
+// Owns a socket that listens or connects, and waits for its events.
+class WaitingSocket : private EpollSet::Member {
+ public:
+  explicit WaitingSocket(AsioExecutor* executor) : set_(&executor->io().sockets) {}
+  ~WaitingSocket() override { Close(); }
+
+  // Returns false if `descriptor` is negative.
+  bool Adopt(int descriptor) {
+    descriptor_ = descriptor;
+    if (is_open()) id_ = set_->Add(descriptor, this);
+    return is_open();
+  }
+  [[nodiscard]] int Release() {
+    set_->Remove(id_);
+    return std::exchange(descriptor_, -1);
+  }
+  void Close() {
+    if (is_open()) ::close(Release());
+  }
+  void WaitFor(EpollSet::Event event) { set_->WaitFor(id_, event); }
+  [[nodiscard]] int descriptor() const { return descriptor_; }
+  [[nodiscard]] bool is_open() const { return descriptor_ >= 0; }
+
+ private:
+  EpollSet* const set_;
+  int descriptor_ = -1;
+  EpollSet::Id id_;
+};
 
 std::string Address::ToString() const {
   if (!path.empty()) return "unix:" + path;
@@ -22,18 +63,16 @@ std::string Address::ToString() const {
 
 // ---- listening ----
 
-struct TcpListener::Impl {
+struct TcpListener::Impl final : WaitingSocket {
   Impl(AsioExecutor* on, const Options& with, OnAccept callback)
-      : executor(on),
+      : WaitingSocket(on),
+        executor(on),
         options(with),
         on_accept(std::move(callback)),
-        acceptor(on->io().context),
         handshakes(on, &on->clock(), HandshakeOptions(with), on_accept) {}
-  ~Impl() {
+  ~Impl() override {
     executor->Cancel(retry);
-    if (acceptor.is_open() && !options.address.path.empty()) {
-      RemoveUnixSocket(options.address.path);
-    }
+    if (is_open() && !options.address.path.empty()) RemoveUnixSocket(options.address.path);
   }
 
   [[nodiscard]] static tls::AcceptorOptions HandshakeOptions(const Options& options) {
@@ -41,75 +80,68 @@ struct TcpListener::Impl {
     tls.allows_plain_text = options.address.tls == Address::Tls::kOptional;
     return tls;
   }
-  [[nodiscard]] Status Open();
-  [[nodiscard]] Status OpenUnix();
-  void Accept();
+  // Returns the address with the port that the system chose.
+  [[nodiscard]] Result<Address> Open();
+  void OnReady(EpollSet::Event event) override;
 
   AsioExecutor* const executor;
   const Options options;
   const OnAccept on_accept;
-  tcp::acceptor acceptor;
   tls::Acceptor handshakes;
   TimerId retry;
-  LifetimeToken alive;
 };
 
-// Asio's TCP acceptor works on any listening descriptor: it uses the protocol only to open one.
-Status TcpListener::Impl::OpenUnix() {
-  KEEL_ASSIGN_OR_RETURN(const int descriptor,
-                        ListenOnUnixSocket(options.address.path, options.backlog));
-  ErrorCode error;
-  acceptor.assign(tcp::v4(), descriptor, error);
-  return error ? SocketStatus(error, "listening on " + options.address.ToString()) : Status();
-}
-
-Status TcpListener::Impl::Open() {
-  if (options.address.tls != Address::Tls::kOff && options.tls.contexts == nullptr) {
-    return FailedPrecondition("listening on " + options.address.ToString() +
-                              ": TLS needs a certificate");
+Result<Address> TcpListener::Impl::Open() {
+  Address bound = options.address;
+  const std::string where = "listening on " + bound.ToString();
+  if (bound.tls != Address::Tls::kOff && options.tls.contexts == nullptr) {
+    return FailedPrecondition(where + ": TLS needs a certificate");
   }
-  if (!options.address.path.empty()) return OpenUnix();
-  const std::string where = "listening on " + options.address.ToString();
-  ErrorCode error;
-  const auto host = boost::asio::ip::make_address(options.address.host, error);
-  if (error) return InvalidArgument(where + ": not a numeric address");
-  const tcp::endpoint endpoint(host, options.address.port);
-  acceptor.open(endpoint.protocol(), error);
-  if (!error) acceptor.set_option(tcp::acceptor::reuse_address(true), error);
-  if (!error) acceptor.bind(endpoint, error);
-  if (!error) acceptor.listen(options.backlog, error);
-  if (error) return SocketStatus(error, where);
-  return {};
+  if (!bound.path.empty()) {
+    KEEL_ASSIGN_OR_RETURN(const int listening, ListenOnUnixSocket(bound.path, options.backlog));
+    Adopt(listening);
+    return bound;
+  }
+  Result<SocketAddress> local = ParseNumericAddress(bound);
+  if (!local.ok()) return InvalidArgument(where + ": not a numeric address");
+  const int on = 1;
+  if (!Adopt(::socket(local->storage.ss_family, SOCK_STREAM | kSocketFlags, 0)) ||
+      ::setsockopt(descriptor(), SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on)) != 0 ||
+      ::bind(descriptor(), local->get(), local->size_bytes) != 0 ||
+      ::listen(descriptor(), options.backlog) != 0 ||
+      ::getsockname(descriptor(), local->get(), &local->size_bytes) != 0) {
+    return SocketStatus(errno, where);
+  }
+  bound.port = local->ToAddress().port;
+  return bound;
 }
 
-void TcpListener::Impl::Accept() {
-  acceptor.async_accept(alive.Guard([this](const ErrorCode& error, tcp::socket socket) {
-    if (error == boost::asio::error::operation_aborted) return;
-    if (!error) {
-      auto stream = std::make_unique<TcpStream>(&executor->io().sockets, std::move(socket));
-      if (options.address.tls != Address::Tls::kOff) {
-        handshakes.Accept(std::move(stream));
-      } else {
-        on_accept(std::move(stream));
-      }
-      return Accept();
+void TcpListener::Impl::OnReady(EpollSet::Event /*event*/) {
+  const int accepted = ::accept4(descriptor(), nullptr, nullptr, kSocketFlags);
+  const int error = errno;
+  if (accepted >= 0) {
+    auto stream = std::make_unique<TcpStream>(&executor->io().sockets, accepted);
+    if (options.address.tls != Address::Tls::kOff) {
+      handshakes.Accept(std::move(stream));
+    } else {
+      on_accept(std::move(stream));
     }
+  } else if (error != EAGAIN && error != EINTR && error != ECONNABORTED && error != EPROTO) {
     if (options.on_failed) options.on_failed(SocketStatus(error, "accepting"));
     // Most likely the process has no file descriptors left; trying again at once would use all CPU
     // time.
-    retry = executor->PostAfter(options.retry_us, [this] { Accept(); });
-  }));
+    retry = executor->PostAfter(options.retry_us, [this] { WaitFor(EpollSet::kReadable); });
+    return;
+  }
+  WaitFor(EpollSet::kReadable);
 }
 
 Result<std::unique_ptr<TcpListener>> TcpListener::Listen(AsioExecutor* executor,
                                                          const Options& options,
                                                          OnAccept on_accept) {
   auto impl = std::make_unique<Impl>(executor, options, std::move(on_accept));
-  KEEL_RETURN_IF_ERROR(impl->Open());
-  ErrorCode ignored;
-  Address bound = options.address;
-  if (bound.path.empty()) bound.port = impl->acceptor.local_endpoint(ignored).port();
-  impl->Accept();
+  KEEL_ASSIGN_OR_RETURN(Address bound, impl->Open());
+  impl->WaitFor(EpollSet::kReadable);
   return std::unique_ptr<TcpListener>(new TcpListener(std::move(impl), std::move(bound)));
 }
 
@@ -120,18 +152,22 @@ TcpListener::~TcpListener() = default;
 
 // ---- connecting ----
 
-struct TcpConnector::Impl {
-  Impl(AsioExecutor* on, OnConnect callback, tls::Client* client)
-      : executor(on),
+struct TcpConnector::Impl final : WaitingSocket {
+  Impl(AsioExecutor* on, Address to, OnConnect callback, tls::Client* client)
+      : WaitingSocket(on),
+        executor(on),
         on_connect(std::move(callback)),
         tls(client),
-        resolver(on->io().context),
-        socket(on->io().context) {}
+        address(std::move(to)) {}
 
-  void Start(const Address& address);
-  void StartUnix();
+  void Start();
+  void ConnectToPath();
+  void ResolveName();
+  // Tries the next of the host's addresses. `error` says why the previous one has failed.
+  void ConnectToNext(int error = 0);
+  void OnReady(EpollSet::Event event) override;
   // Continues once the socket is connected.
-  void Open();
+  void Open(int connected);
   // Calls `on_connect` once. The callback may destroy the connector.
   void Complete(Result<std::unique_ptr<ByteStream>> outcome) {
     const OnConnect callback = std::exchange(on_connect, {});
@@ -141,17 +177,17 @@ struct TcpConnector::Impl {
   AsioExecutor* const executor;
   OnConnect on_connect;
   tls::Client* const tls;
-  Address address;
-  tcp::resolver resolver;
-  tcp::socket socket;
+  const Address address;
+  std::vector<SocketAddress> candidates;
+  size_t next_candidate = 0;
   bool refused = false;
-  bool is_resolving = true;
+  bool is_resolving = false;
   std::unique_ptr<tls::Handshake> handshake;
   LifetimeToken alive;
 };
 
-void TcpConnector::Impl::Open() {
-  auto stream = std::make_unique<TcpStream>(&executor->io().sockets, std::move(socket));
+void TcpConnector::Impl::Open(int connected) {
+  auto stream = std::make_unique<TcpStream>(&executor->io().sockets, connected);
   if (address.tls == Address::Tls::kOff)
     return Complete(std::unique_ptr<ByteStream>(std::move(stream)));
   const std::string where = address.ToString();
@@ -165,46 +201,67 @@ void TcpConnector::Impl::Open() {
                            });
 }
 
-// Connecting to a Unix socket succeeds or fails at once, so nothing waits here.
-void TcpConnector::Impl::StartUnix() {
-  executor->Post(alive.Guard([this] {
-    const Result<int> descriptor = ConnectToUnixSocket(address.path);
-    refused = !descriptor.ok() && descriptor.status().code() == Code::kUnavailable;
-    if (!descriptor.ok()) return Complete(descriptor.status());
-    ErrorCode error;
-    socket.assign(tcp::v4(), *descriptor, error);
-    if (error) return Complete(SocketStatus(error, "connecting to " + address.ToString()));
-    Open();
-  }));
+void TcpConnector::Impl::Start() {
+  if (!address.path.empty()) return ConnectToPath();
+  const Result<SocketAddress> numeric = ParseNumericAddress(address);
+  if (!numeric.ok()) return ResolveName();
+  candidates = {*numeric};
+  ConnectToNext();
 }
 
-void TcpConnector::Impl::Start(const Address& to) {
-  address = to;
-  if (!address.path.empty()) return StartUnix();
-  const std::string where = "connecting to " + address.ToString();
-  resolver.async_resolve(
-      address.host, std::to_string(address.port),
-      alive.Guard([this, where, host = address.host](const ErrorCode& error,
-                                                     const tcp::resolver::results_type& found) {
-        is_resolving = false;
-        if (error) {
-          return Complete(Unavailable(where + ": the name \"" + host + "\" does not resolve (" +
-                                      error.message() + "): check its spelling, and DNS"));
-        }
-        boost::asio::async_connect(
-            socket, found,
-            alive.Guard([this, where](const ErrorCode& failure, const tcp::endpoint&) {
-              refused = failure == boost::asio::error::connection_refused;
-              if (failure) return Complete(SocketStatus(failure, where));
-              Open();
-            }));
-      }));
+// Connecting to a Unix socket succeeds or fails at once, so nothing waits here.
+void TcpConnector::Impl::ConnectToPath() {
+  const Result<int> connected = ConnectToUnixSocket(address.path);
+  refused = !connected.ok() && connected.status().code() == Code::kUnavailable;
+  connected.ok() ? Open(*connected) : Complete(connected.status());
+}
+
+void TcpConnector::Impl::ResolveName() {
+  auto done = alive.Guard([this](Result<std::vector<SocketAddress>> found) {
+    is_resolving = false;
+    if (!found.ok()) {
+      return Complete(found.status().WithContext("connecting to " + address.ToString()));
+    }
+    candidates = *std::move(found);
+    ConnectToNext();
+  });
+  is_resolving = true;
+  auto& resolver = executor->io().resolver;
+  if (!resolver.has_value()) resolver.emplace(1);
+  // While DNS is slow, attempts time out faster than it answers, so cancelled ones are skipped.
+  boost::asio::post(*resolver, [on = executor, name = address, attempt = alive.Watch(), done] {
+    if (attempt.expired()) return;
+    on->Post([then = done, found = Resolve(name)]() mutable { then(std::move(found)); });
+  });
+}
+
+void TcpConnector::Impl::ConnectToNext(int error) {
+  while (next_candidate < candidates.size()) {
+    const SocketAddress& to = candidates[next_candidate++];
+    if (Adopt(::socket(to.storage.ss_family, SOCK_STREAM | kSocketFlags, 0)) &&
+        (::connect(descriptor(), to.get(), to.size_bytes) == 0 || errno == EINPROGRESS)) {
+      return WaitFor(EpollSet::kWritable);
+    }
+    error = errno;
+    Close();
+  }
+  refused = error == ECONNREFUSED;
+  Complete(SocketStatus(error, "connecting to " + address.ToString()));
+}
+
+void TcpConnector::Impl::OnReady(EpollSet::Event /*event*/) {
+  int error = 0;
+  socklen_t size_bytes = sizeof(error);
+  if (::getsockopt(descriptor(), SOL_SOCKET, SO_ERROR, &error, &size_bytes) != 0) error = errno;
+  if (error == 0) return Open(Release());
+  Close();
+  ConnectToNext(error);
 }
 
 TcpConnector::TcpConnector(AsioExecutor* executor, const Address& address, OnConnect on_connect,
                            tls::Client* tls)
-    : impl_(std::make_unique<Impl>(executor, std::move(on_connect), tls)) {
-  impl_->Start(address);
+    : impl_(std::make_unique<Impl>(executor, address, std::move(on_connect), tls)) {
+  executor->Post(impl_->alive.Guard([this] { impl_->Start(); }));
 }
 
 TcpConnector::~TcpConnector() = default;

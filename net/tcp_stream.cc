@@ -1,5 +1,7 @@
 #include "net/tcp_stream.h"
 
+#include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <sys/socket.h>
 #include <sys/uio.h>
 #include <unistd.h>
@@ -9,6 +11,7 @@
 #include <cerrno>
 #include <utility>
 
+#include "net/resolve.h"
 #include "net/tcp.h"
 #include "net/unix_socket.h"
 
@@ -31,23 +34,22 @@ ByteStream::Outcome Received(ssize_t bytes) {
   return {.kind = ByteStream::Outcome::Kind::kClosed, .reason = Unavailable("closed by the peer")};
 }
 
-std::string PeerOf(boost::asio::ip::tcp::socket& socket) {
-  boost::system::error_code error;
-  if (IsUnixSocket(socket.native_handle())) return "unix";
-  const auto endpoint = socket.remote_endpoint(error);
-  if (error) return "unknown";
-  return Address{.host = endpoint.address().to_string(), .port = endpoint.port()}.ToString();
+std::string PeerOf(int descriptor) {
+  SocketAddress peer{.size_bytes = sizeof(sockaddr_storage)};
+  if (IsUnixSocket(descriptor)) return "unix";
+  if (::getpeername(descriptor, peer.get(), &peer.size_bytes) != 0) return "unknown";
+  return peer.ToAddress().ToString();
 }
 
 }  // namespace
 
-TcpStream::TcpStream(EpollSet* ready, boost::asio::ip::tcp::socket socket)
-    : ready_(ready), peer_(PeerOf(socket)) {
-  boost::system::error_code ignored;
-  socket.non_blocking(true, ignored);
-  socket.set_option(boost::asio::ip::tcp::no_delay(true), ignored);
-  descriptor_ = socket.release(ignored);
-  id_ = ready_->Add(descriptor_, this);
+TcpStream::TcpStream(EpollSet* ready, int descriptor)
+    : ready_(ready),
+      peer_(PeerOf(descriptor)),
+      descriptor_(descriptor),
+      id_(ready_->Add(descriptor, this)) {
+  const int on = 1;
+  (void)::setsockopt(descriptor, IPPROTO_TCP, TCP_NODELAY, &on, sizeof(on));
 }
 
 TcpStream::~TcpStream() { TcpStream::Close(); }

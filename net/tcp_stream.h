@@ -1,7 +1,6 @@
-// The ByteStream of a TCP socket; included by .cc files of net/ only, as it shows Asio.
+// The ByteStream of a TCP socket. It belongs to the executor of its EpollSet.
 #pragma once
 
-#include <boost/asio/ip/tcp.hpp>
 #include <string>
 #include <vector>
 
@@ -12,9 +11,9 @@ namespace keel::net {
 
 class TcpStream final : public ByteStream, private EpollSet::Member {
  public:
-  // Takes over an open socket from Asio. From then on `ready` waits for its events; `ready` must
-  // outlive the stream.
-  TcpStream(EpollSet* ready, boost::asio::ip::tcp::socket socket);
+  // Takes over an open, non-blocking socket. `ready` waits for its events and must outlive
+  // the stream.
+  TcpStream(EpollSet* ready, int descriptor);
   ~TcpStream() override;
 
   void SetOwner(StreamOwner* owner) override { owner_ = owner; }

@@ -1,5 +1,4 @@
-// Unix sockets through system calls, because the Asio types that this code uses can open only TCP
-// sockets. No state; any thread.
+// Opens and removes Unix sockets. No state; any thread.
 #pragma once
 
 #include <string>

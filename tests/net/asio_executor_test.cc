@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 
 #include <atomic>
+#include <functional>
 #include <memory>
 #include <thread>
 #include <vector>
@@ -20,9 +21,13 @@ class HandClock final : public Clock {
   std::atomic<uint64_t> now_us = 1'000'000;
 };
 
-TEST(AsioExecutor, RunsTasksInOrderAndNeverInsidePost) {
+class AsioExecutorTest : public testing::TestWithParam<AsioExecutor::Loop> {};
+INSTANTIATE_TEST_SUITE_P(Loops, AsioExecutorTest,
+                         testing::Values(AsioExecutor::Loop::kOwn, AsioExecutor::Loop::kAsio));
+
+TEST_P(AsioExecutorTest, RunsTasksInOrderAndNeverInsidePost) {
   const SystemClock clock;
-  AsioExecutor executor(&clock);
+  AsioExecutor executor(&clock, GetParam());
   std::vector<int> order;
   for (int i = 0; i < 5; ++i) {
     executor.Post([&order, i] { order.push_back(i); });
@@ -38,9 +43,9 @@ TEST(AsioExecutor, RunsTasksInOrderAndNeverInsidePost) {
   EXPECT_EQ(order, (std::vector<int>{0, 1, 2, 3, 4, 5, 6}));
 }
 
-TEST(AsioExecutor, RunsTasksFromOtherThreads) {
+TEST_P(AsioExecutorTest, RunsTasksFromOtherThreads) {
   const SystemClock clock;
-  AsioExecutor executor(&clock);
+  AsioExecutor executor(&clock, GetParam());
   int count = 0;
   std::vector<std::jthread> threads;
   for (int t = 0; t < 4; ++t) {
@@ -56,9 +61,27 @@ TEST(AsioExecutor, RunsTasksFromOtherThreads) {
   EXPECT_EQ(count, 4000);
 }
 
-TEST(AsioExecutor, TimersFollowTheGivenClockInOrder) {
+// Each task arrives while the other loop is about to sleep. A lost wake-up would stop both.
+TEST_P(AsioExecutorTest, LosesNoWakeUp) {
+  const SystemClock clock;
+  AsioExecutor left(&clock, GetParam());
+  AsioExecutor right(&clock, GetParam());
+  int hops = 0;
+  std::function<void()> hop = [&] {
+    if (++hops < 4000) return (hops % 2 == 0 ? left : right).Post([&] { hop(); });
+    left.Stop();
+    right.Stop();
+  };
+  left.Post([&] { hop(); });
+  std::thread other([&] { right.Run(); });
+  left.Run();
+  other.join();
+  EXPECT_EQ(hops, 4000);
+}
+
+TEST_P(AsioExecutorTest, TimersFollowTheGivenClockInOrder) {
   HandClock clock;
-  AsioExecutor executor(&clock);
+  AsioExecutor executor(&clock, GetParam());
   std::vector<int> order;
   executor.PostAfter(200, [&] { order.push_back(2); });
   executor.PostAfter(100, [&] { order.push_back(0); });
@@ -76,9 +99,9 @@ TEST(AsioExecutor, TimersFollowTheGivenClockInOrder) {
   EXPECT_TRUE(executor.Cancel(far));
 }
 
-TEST(AsioExecutor, CancelReportsWhetherTheTimerHadRun) {
+TEST_P(AsioExecutorTest, CancelReportsWhetherTheTimerHadRun) {
   HandClock clock;
-  AsioExecutor executor(&clock);
+  AsioExecutor executor(&clock, GetParam());
   int ran = 0;
   const TimerId first = executor.PostAfter(10, [&] { ++ran; });
   const TimerId second = executor.PostAfter(10, [&] {
@@ -100,9 +123,9 @@ TEST(AsioExecutor, CancelReportsWhetherTheTimerHadRun) {
   EXPECT_FALSE(executor.Cancel(third));
 }
 
-TEST(AsioExecutor, ATimerWithoutDelayDoesNotStarveTheRest) {
+TEST_P(AsioExecutorTest, ATimerWithoutDelayDoesNotStarveTheRest) {
   const SystemClock clock;
-  AsioExecutor executor(&clock);
+  AsioExecutor executor(&clock, GetParam());
   int rounds = 0;
   std::function<void()> again = [&] {
     if (++rounds < 1000) executor.PostAfter(0, [&] { again(); });
@@ -114,17 +137,17 @@ TEST(AsioExecutor, ATimerWithoutDelayDoesNotStarveTheRest) {
   EXPECT_TRUE(posted_ran);
 }
 
-TEST(AsioExecutor, WakesForAnEarlierTimerFromAnotherThread) {
+TEST_P(AsioExecutorTest, WakesForAnEarlierTimerFromAnotherThread) {
   const SystemClock clock;
-  AsioExecutor executor(&clock);
+  AsioExecutor executor(&clock, GetParam());
   executor.PostAfter(3'600'000'000, [] {});
   std::jthread other([&] { executor.PostAfter(1000, [&] { executor.Stop(); }); });
   executor.Run();
 }
 
-TEST(AsioExecutor, StopKeepsTheRemainingTasksInOrder) {
+TEST_P(AsioExecutorTest, StopKeepsTheRemainingTasksInOrder) {
   const SystemClock clock;
-  AsioExecutor executor(&clock);
+  AsioExecutor executor(&clock, GetParam());
   std::vector<int> order;
   executor.Post([&] { order.push_back(0); });
   executor.Post([&] {
@@ -140,7 +163,7 @@ TEST(AsioExecutor, StopKeepsTheRemainingTasksInOrder) {
   EXPECT_EQ(order, (std::vector<int>{0, 1, 2, 3, 4}));
 }
 
-TEST(AsioExecutor, DestroyedTasksMayStillPost) {
+TEST_P(AsioExecutorTest, DestroyedTasksMayStillPost) {
   const SystemClock clock;
   const auto owned = std::make_shared<int>(1);
   struct PostsAtItsEnd {
@@ -156,17 +179,17 @@ TEST(AsioExecutor, DestroyedTasksMayStillPost) {
     }
   };
   {
-    AsioExecutor executor(&clock);
+    AsioExecutor executor(&clock, GetParam());
     executor.Post([last = std::make_unique<PostsAtItsEnd>(&executor, owned)] { (void)*last; });
   }
   EXPECT_EQ(owned.use_count(), 1);
 }
 
-TEST(AsioExecutor, DestroysTasksThatNeverRan) {
+TEST_P(AsioExecutorTest, DestroysTasksThatNeverRan) {
   const SystemClock clock;
   const auto owned = std::make_shared<int>(1);
   {
-    AsioExecutor executor(&clock);
+    AsioExecutor executor(&clock, GetParam());
     executor.Post([owned] { (void)*owned; });
     executor.PostAfter(0, [owned] { (void)*owned; });
     EXPECT_EQ(owned.use_count(), 3);

@@ -74,14 +74,12 @@ class EpollSetTest : public testing::Test {
  protected:
   // Returns the number of turns that the loop ran. A set that stays ready would never stop.
   size_t Turn() {
-    context_.restart();
     size_t turns = 0;
-    while (turns < 100 && context_.poll_one() > 0) ++turns;
+    for (; turns < 100 && set_.Poll(/*may_block=*/false); ++turns) set_.NotifyReady();
     return turns;
   }
 
-  boost::asio::io_context context_{1};
-  EpollSet set_{&context_};
+  EpollSet set_;
 };
 
 using Events = std::vector<EpollSet::Event>;
@@ -189,6 +187,19 @@ TEST_F(EpollSetTest, ANewMemberDoesNotGetTheEventsOfARemovedOne) {
   ASSERT_NE(newcomer, nullptr);
   EXPECT_EQ(leaver.received.size(), 1u);
   EXPECT_EQ(newcomer->received, Events());
+}
+
+TEST_F(EpollSetTest, EachWakeAndEachTimerEndsOnePoll) {
+  for (int round = 0; round < 3; ++round) {
+    set_.Wake();
+    EXPECT_EQ(Turn(), 1u);
+    set_.SetTimer(1);
+    EXPECT_TRUE(set_.has_timer());
+    EXPECT_TRUE(set_.Poll(/*may_block=*/true));
+    set_.NotifyReady();
+    EXPECT_FALSE(set_.has_timer());
+    EXPECT_EQ(Turn(), 0u);
+  }
 }
 
 TEST_F(EpollSetTest, NotifiesMoreMembersThanFitInOneTurn) {

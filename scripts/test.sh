@@ -112,7 +112,7 @@ stage_crash() { command_crash; }
 
 # The pages run without the network and keep no files, so their programs and packages must exist before.
 stage_docs() {
-  build release all keeld-mutants data-load
+  build release all keeld-mutants
   ensure_packages conformance chaos shop peers
   /usr/bin/python3 -B tests/docs/pages_suite.py --slow
 }

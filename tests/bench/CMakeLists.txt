@@ -13,14 +13,25 @@ keel_link_allocator(kv-open-bench)
 # libkeel with h2load.
 find_library(KEEL_GFLAGS gflags REQUIRED)
 keel_program(client-bench SOURCES client_bench.cc DEPS keel_client LINKS ${KEEL_GFLAGS})
-# The load of load_bench.py.
-keel_program(grpc-load SOURCES grpc_load.cc DEPS net api LINKS ${KEEL_GFLAGS})
-# The load of data_side.py.
-keel_program(data-load SOURCES data_load.cc DEPS net api LINKS ${KEEL_GFLAGS})
+# The load generator of data_side.py.
+keel_program(data-load SOURCES data_load.cc data_workloads.cc DEPS net api LINKS ${KEEL_GFLAGS})
+keel_link_allocator(data-load)
 find_library(KEEL_NGHTTP2 nghttp2 REQUIRED)
 keel_program(echo-server SOURCES echo_server.cc LINKS ${KEEL_NGHTTP2})
 keel_link_allocator(echo-server)
 
 # Only `./run bench` builds these programs.
-set_target_properties(kv-layout-bench kv-open-bench client-bench grpc-load data-load echo-server
-                      PROPERTIES EXCLUDE_FROM_ALL TRUE)
+set_target_properties(kv-layout-bench kv-open-bench client-bench PROPERTIES EXCLUDE_FROM_ALL TRUE)
+
+if(KEEL_SANITIZE OR NOT TARGET keeld)
+  set_target_properties(data-load echo-server PROPERTIES EXCLUDE_FROM_ALL TRUE)
+else()
+  # profile_bench.py loads this library into the servers. It cannot work beside a sanitizer's allocator.
+  add_library(count-allocations SHARED count_allocations.cc)
+  target_link_libraries(count-allocations PRIVATE ${CMAKE_DL_LIBS})
+  set_target_properties(count-allocations PROPERTIES LIBRARY_OUTPUT_DIRECTORY ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
+
+  find_program(KEEL_SYSTEM_PYTHON python3 PATHS /usr/bin NO_DEFAULT_PATH REQUIRED)
+  keel_check(bench_smoke LABELS conformance TIMEOUT 300 HEAVY
+             COMMAND ${KEEL_SYSTEM_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/smoke_test.py $<TARGET_FILE_DIR:keeld>)
+endif()

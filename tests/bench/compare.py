@@ -28,8 +28,7 @@ sys.path += [f"{sys.path[0]}/../{folder}" for folder in ("support", "faults", "c
 import http2
 from adaptive_timeout import wait_for
 from cluster import field
-from data_side import (BULK, CALL_TIMEOUT_S, find_programs, is_listening, make_parser, read_proc_number, require, run_main,
-                       start_sides, take_turns)
+from data_side import (BULK, CALL_TIMEOUT_S, find_programs, is_listening, make_parser, require, run_main, start_sides, take_turns)
 from h2load import h2load
 from ports import free_ports
 from report import divide, medians, print_heading, print_row
@@ -140,8 +139,7 @@ def get(sides, options):
 def load_keys(side):
     side.create_keys(0, side.keys, order="shuffled", value_bytes=VALUE_BYTES, **BULK)
     side.settle()
-    return {name: max(read_proc_number(member, "status", name) for member in side.cluster.members) * 1024 / 1e6
-            for name in ("VmRSS", "RssAnon", "VmHWM")}
+    return {name: side.memory_bytes(name) / 1e6 for name in ("VmRSS", "RssAnon", "VmHWM")}
 
 
 def print_memory(loads):

@@ -26,7 +26,7 @@ import grpc
 sys.path += [sys.path[0] + "/../support", sys.path[0] + "/../conformance"]
 
 from adaptive_timeout import wait_for
-from data_side import (BULK, CALL_TIMEOUT_S, PUT_BYTES, Side, find_programs, is_etcd, is_listening, locked_in_memory, make_parser,
+from data_side import (BULK, CALL_TIMEOUT_S, PUT_BYTES, History, Side, find_programs, is_etcd, is_listening, locked_in_memory, make_parser,
                        read_proc_number, repeating, run_client, run_main, show_progress, start_client, start_sides, take_turns)
 from ports import free_ports
 from report import divide, medians, print_heading, print_row
@@ -36,7 +36,6 @@ FULL_READ_KEYS = 200_000
 SMALL_KEYS = 10_000
 # Puts per second beside a list, and in the section isolation.
 MODERATE_RATE = 300
-COMPACTION_INTERVAL_S = 5
 
 
 def measure_client_limit(options):
@@ -123,30 +122,6 @@ def reads(sides, options, during_load):
             print(f"  {side.name} listed {count / side.keys:.0%} in the time limit (2 x --seconds); its figure is a lower estimate")
     measure("count at an old revision: before those writes", "count", before_lists.get, count=3)
     measure("count at an old revision: during the bulk load", "count", during_load.get, count=3)
-
-
-class History:
-    """Keeps the history of a side's last seconds under load. Time in which the side waits does not count."""
-
-    def __init__(self, side, seconds):
-        self.side = side
-        self.kept_s = seconds
-        self.loaded_s = 0
-        self.revisions = []  # (seconds under load, revision)
-
-    def overwrite(self, **flags):
-        began = time.monotonic()
-        written_bytes = self.side.written_bytes()
-        with repeating(lambda: self.compact(self.loaded_s + time.monotonic() - began), COMPACTION_INTERVAL_S):
-            result = self.side.run("put", **flags)
-        result.written_bytes = self.side.written_bytes() - written_bytes
-        result.disk_bytes = self.side.disk_bytes()
-        self.loaded_s += time.monotonic() - began
-        return result
-
-    def compact(self, now_s):
-        self.revisions.append((now_s, self.side.revision()))
-        self.side.compact(max((revision for at_s, revision in self.revisions if at_s <= now_s - self.kept_s), default=0))
 
 
 def puts(sides, options):
@@ -242,11 +217,7 @@ def warm_up(side, seconds):
 
 
 def fill(side):
-    step = max(side.keys // 10, SMALL_KEYS)
-    for first in range(0, side.keys, step):
-        end = min(first + step, side.keys)
-        result = side.create_keys(first, end, order="sorted", **BULK)
-        show_progress(f"{side.name}: {end:,} of {side.keys:,} keys, {result.rate:,.0f} a second")
+    side.fill()
     side.settle()
 
 

@@ -1,131 +1,53 @@
-// The parts of data-load that all its modes share: the keys and values, a client that repeats
-// refused calls, and a load with a fixed rate or a fixed number of open calls.
+// The parts of data-load that all its modes share: a client that repeats refused calls, and a load
+// with a fixed rate or a fixed number of open calls.
 //
-// Everything runs on the one thread of the program. A wrong reply ends the program.
+// Everything runs on the one thread of the program.
 #pragma once
 
 #include <gflags/gflags.h>
+#include <unistd.h>
 
 #include <algorithm>
-#include <cstdlib>
-#include <cstring>
 #include <deque>
 #include <functional>
 #include <iostream>
+#include <map>
 #include <memory>
+#include <span>
 #include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
 
-#include "base/prng.h"
 #include "net/asio_channel.h"
 #include "net/system_clock.h"
+#include "tests/bench/data_keys.h"
 
-DECLARE_uint64(value_bytes);
+DECLARE_uint64(batch);
 DECLARE_uint64(connections);
+DECLARE_uint64(count);
+DECLARE_uint64(in_flight);
+DECLARE_uint64(rate);
+DECLARE_double(seconds);
+DECLARE_string(token);
+DECLARE_uint64(windows);
 
 namespace keel::bench {
 
-inline constexpr std::string_view kKeyPattern = "/registry/pods/ns000/p000000000";
+inline constexpr const char* kPut = "/etcdserverpb.KV/Put";
+inline constexpr const char* kRange = "/etcdserverpb.KV/Range";
+inline constexpr const char* kWatch = "/etcdserverpb.Watch/Watch";
 
-[[noreturn]] inline void Fail(const std::string& why) {
-  std::cerr << "data-load: " << why << "\n";
-  std::_Exit(1);
+// The measurements that data-load prints.
+using Results = std::map<std::string, uint64_t>;
+
+inline uint64_t LengthUs() { return static_cast<uint64_t>(FLAGS_seconds * 1e6); }
+
+inline net::CallOptions MakeCallOptions(const char* path, uint64_t timeout_us) {
+  net::CallOptions options{.path = path, .timeout_us = timeout_us};
+  if (!FLAGS_token.empty()) options.metadata.Add({"token", FLAGS_token});
+  return options;
 }
-
-inline void Expect(const char* what, uint64_t found, uint64_t wanted) {
-  if (found == wanted) return;
-  Fail(std::string(what) + " is " + std::to_string(found) + ", want " + std::to_string(wanted));
-}
-
-// Spreads `size` keys over 1,000 namespaces, so that the keys sort like their numbers.
-struct KeySpace {
-  uint64_t size = 0;
-
-  // The number `size` gives the end of the range of all keys.
-  [[nodiscard]] std::string Key(uint64_t number) const {
-    std::string key(kKeyPattern);
-    const auto write = [&key](size_t end, uint64_t digits) {
-      for (; digits > 0; digits /= 10) key[--end] = static_cast<char>('0' + digits % 10);
-    };
-    write(kKeyPattern.rfind('/'), std::min<uint64_t>(number * 1000 / size, 999));
-    write(key.size(), number);
-    return key;
-  }
-};
-
-// The first bytes of each value. Random bytes follow, so that no server can compress it.
-struct ValueHead {
-  uint64_t key_number = 0;
-  uint64_t due_us = 0;  // when the put was due to be sent
-};
-
-inline std::string MakeValue(const ValueHead& head, Prng* prng) {
-  std::string value(FLAGS_value_bytes, '\0');
-  std::memcpy(value.data(), &head, sizeof(head));
-  for (size_t at = sizeof(head); at < value.size(); at += sizeof(uint64_t)) {
-    const uint64_t word = prng->Next();
-    std::memcpy(&value[at], &word, std::min(sizeof(word), value.size() - at));
-  }
-  return value;
-}
-
-inline ValueHead ReadValueHead(std::string_view value) {
-  Expect("the size of a value", value.size(), FLAGS_value_bytes);
-  ValueHead head;
-  std::memcpy(&head, value.data(), sizeof(head));
-  return head;
-}
-
-// Reads the fields of a Protobuf message in place. The generated parser copies every key and value,
-// which takes about as long as a fast server needs to send them.
-class FieldReader {
- public:
-  explicit FieldReader(std::string_view message) : rest_(message) {}
-
-  // Moves to the next field. Returns false at the end of the message.
-  bool Next() {
-    if (rest_.empty()) return false;
-    const uint64_t tag = ReadVarint();
-    number_ = tag >> 3;
-    integer_ = ReadVarint();
-    if ((tag & 7) == 0) return true;
-    if ((tag & 7) != 2 || integer_ > rest_.size()) Fail("a reply is not a valid message");
-    bytes_ = rest_.substr(0, integer_);
-    rest_.remove_prefix(integer_);
-    return true;
-  }
-
-  // Moves to the next field with this number. Returns false if there is none.
-  bool Find(uint64_t number) {
-    while (Next()) {
-      if (number_ == number) return true;
-    }
-    return false;
-  }
-
-  [[nodiscard]] uint64_t number() const { return number_; }
-  [[nodiscard]] uint64_t integer() const { return integer_; }
-  [[nodiscard]] std::string_view bytes() const { return bytes_; }
-
- private:
-  uint64_t ReadVarint() {
-    uint64_t value = 0;
-    for (unsigned shift = 0; shift < 64 && !rest_.empty(); shift += 7) {
-      const auto byte = static_cast<uint8_t>(rest_.front());
-      rest_.remove_prefix(1);
-      value |= uint64_t{byte & 127U} << shift;
-      if (byte < 128) return value;
-    }
-    Fail("a reply ends inside a number");
-  }
-
-  std::string_view rest_;
-  uint64_t number_ = 0;
-  uint64_t integer_ = 0;
-  std::string_view bytes_;
-};
 
 // Passes on the messages of a call without copying them.
 class ForwardingObserver final : public net::CallObserver {
@@ -147,11 +69,31 @@ class ForwardingObserver final : public net::CallObserver {
   const std::function<void(const Status&)> on_done_;
 };
 
+// A call with many messages in each direction. Its end is a failure.
+class Stream {
+ public:
+  Stream(net::Channel* channel, const char* path, ForwardingObserver::OnReply on_reply)
+      : channel_(channel),
+        call_(channel->Start(
+            MakeCallOptions(path, 0),
+            std::make_unique<ForwardingObserver>(std::move(on_reply), [path](const Status& status) {
+              Fail(std::string(path) + " has ended: " + status.ToString());
+            }))) {}
+
+  void Write(Payload message) const {
+    if (channel_->Write(call_, std::move(message)) == net::WriteResult::kRefused) {
+      Fail("the server does not read its stream");
+    }
+  }
+
+ private:
+  net::Channel* channel_;
+  net::ClientCallId call_;
+};
+
 class Client {
  public:
-  explicit Client(const net::Address& address) {
-    net::AsioChannelOptions options;
-    options.address = address;
+  explicit Client(net::AsioChannelOptions options) {
     options.grpc.message_bytes_max = size_t{2} << 30;
     options.grpc.http2.stream_window_bytes = kWindowBytes;
     options.grpc.http2.connection_window_bytes = kWindowBytes;
@@ -189,6 +131,7 @@ class Client {
   // A connection that NextChannel never returns, for a second client such as a watcher.
   [[nodiscard]] net::Channel* separate_channel() { return &channels_.back(); }
   [[nodiscard]] net::AsioExecutor& executor() { return executor_; }
+  [[nodiscard]] Prng* prng() { return &prng_; }
   [[nodiscard]] uint64_t NowUs() const { return clock_.MonotonicUs(); }
   [[nodiscard]] uint64_t retries() const { return retries_; }
 
@@ -215,7 +158,7 @@ class Client {
         },
         [this, call](const Status& status) { OnDone(call, status); });
     const net::ClientCallId id =
-        call->channel->Start({.path = call->path, .timeout_us = kTimeoutUs}, std::move(observer));
+        call->channel->Start(MakeCallOptions(call->path, kTimeoutUs), std::move(observer));
     (void)call->channel->Write(id, call->request);
     call->channel->CloseWrites(id);
   }
@@ -234,6 +177,7 @@ class Client {
   const net::SystemClock clock_;
   net::AsioExecutor executor_{&clock_};
   std::deque<net::AsioChannel> channels_;
+  Prng prng_{static_cast<uint64_t>(::getpid())};
   uint64_t turn_ = 0;
   uint64_t retries_ = 0;
 };
@@ -257,7 +201,12 @@ class Load {
   using Operation = std::function<void(Load*, Step)>;
 
   Load(Client* client, const Options& options, Operation operation)
-      : client_(client), options_(options), operation_(std::move(operation)) {}
+      : client_(client), options_(options), operation_(std::move(operation)) {
+    // Growing a long vector would stall the client, and would count as latency.
+    if (options.length_us != UINT64_MAX) {
+      took_us_.reserve((options.length_us / kUsPerSecond + 1) * options.per_second);
+    }
+  }
 
   void Start() {
     began_us_ = client_->NowUs();
@@ -286,7 +235,7 @@ class Load {
     while (started_ < options_.operations && started_ - took_us_.size() < options_.in_flight) {
       const uint64_t rate = options_.per_second;
       const uint64_t due_us = rate == 0 ? now_us : began_us_ + started_ * kUsPerSecond / rate;
-      if (due_us - began_us_ >= options_.length_us) {
+      if (started_ > 0 && due_us - began_us_ >= options_.length_us) {
         Stop();
       } else if (due_us > now_us) {
         return WakeAfter(due_us - now_us);
@@ -294,12 +243,14 @@ class Load {
         operation_(this, {.number = started_++, .due_us = due_us});
       }
     }
-    if (stops_executor_ && is_idle()) client_->executor().Stop();
+    if (!is_idle()) return;
+    (void)client_->executor().Cancel(timer_);
+    if (stops_executor_) client_->executor().Stop();
   }
 
   void WakeAfter(uint64_t delay_us) {
     if (std::exchange(has_timer_, true)) return;
-    client_->executor().PostAfter(delay_us, [this] {
+    timer_ = client_->executor().PostAfter(delay_us, [this] {
       has_timer_ = false;
       StartDueOperations();
     });
@@ -311,9 +262,41 @@ class Load {
   uint64_t began_us_ = 0;
   uint64_t ended_us_ = 0;
   uint64_t started_ = 0;
+  TimerId timer_;
   bool has_timer_ = false;
   bool stops_executor_ = false;
   std::vector<uint64_t> took_us_;
 };
+
+inline void RecordTimes(std::span<const uint64_t> took_us, const std::string& prefix,
+                        Results* results) {
+  std::vector<uint64_t> sorted(took_us.begin(), took_us.end());
+  std::sort(sorted.begin(), sorted.end());
+  (*results)[prefix + "calls"] = sorted.size();
+  for (const auto& [name, per_mille] :
+       Results{{"p50_us", 500}, {"p99_us", 990}, {"p999_us", 999}}) {
+    (*results)[prefix + name] = sorted.empty() ? 0 : sorted[sorted.size() * per_mille / 1000];
+  }
+}
+
+// Runs the operation within the limits that the flags give.
+inline Results RunLoad(Client* client, Load::Operation operation) {
+  const uint64_t calls = (FLAGS_count + FLAGS_batch - 1) / FLAGS_batch;
+  Load load(client,
+            {.operations = calls == 0 ? UINT64_MAX : calls,
+             .length_us = LengthUs(),
+             .in_flight = FLAGS_in_flight,
+             .per_second = FLAGS_rate},
+            std::move(operation));
+  load.Run();
+  const std::span<const uint64_t> took_us = load.took_us();
+  Results results = {{"count", took_us.size()}, {"elapsed_us", load.elapsed_us()}};
+  RecordTimes(took_us, "", &results);
+  for (uint64_t i = 0; i < FLAGS_windows; ++i) {
+    const size_t size = took_us.size() / FLAGS_windows;
+    RecordTimes(took_us.subspan(i * size, size), "window" + std::to_string(i) + "_", &results);
+  }
+  return results;
+}
 
 }  // namespace keel::bench

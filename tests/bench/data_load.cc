@@ -1,7 +1,6 @@
-// The client of data_bench.py. It writes and reads keys like those of Kubernetes with values of
-// 1 KB, checks every reply, and prints its measurements as JSON.
+// The load generator of the benchmarks. It writes and reads keys like those of Kubernetes, checks
+// every reply, and prints its measurements as JSON.
 #include <gflags/gflags.h>
-#include <unistd.h>
 
 #include <map>
 #include <numeric>
@@ -10,25 +9,34 @@
 #include "api/etcdserverpb/watch.pb.h"
 #include "net/server.h"
 #include "net/services/proto_call.h"
+#include "net/tls/client.h"
 #include "net/url.h"
 #include "tests/bench/data_client.h"
+#include "tests/bench/data_workloads.h"
 
 DEFINE_string(url, "http://127.0.0.1:2379", "client URL of the member");
+DEFINE_string(certificates, "", "for https: directory with ca.pem, client.pem and client.key");
+DEFINE_string(token, "", "token of a login");
 DEFINE_string(mode, "put",
               "put, get, watch (puts and their events), count, page, keys, read (--read_keys at a "
-              "time), list (all pages, beside writes), or serve (answer puts at once)");
+              "time), list (all pages, beside writes), serve (answer puts at once), or one of "
+              "data_workloads.h: fanout, grant, renew, ycsb, flood");
 DEFINE_uint64(keys, 1'000'000, "number of keys");
 DEFINE_uint64(value_bytes, 1024, "size of each value");
 DEFINE_uint64(connections, 8, "number of connections, which the calls use in turn");
 DEFINE_string(order, "uniform",
               "uniform, hot (1 % of the keys get 90 % of the calls), or each key once: shuffled or "
               "sorted");
-DEFINE_uint64(first, 0, "shuffled and sorted: number of keys to skip");
+DEFINE_uint64(first, 0,
+              "shuffled, sorted and grant: number of keys or leases to skip; ycsb: number of "
+              "earlier inserts");
 DEFINE_uint64(count, 0, "number of puts or reads; 0 is no limit");
 DEFINE_double(seconds, 600, "time after which no more calls start");
 DEFINE_uint64(in_flight, 512, "largest number of open puts or gets");
 DEFINE_uint64(rate, 0, "puts or gets per second; with 0, each call that ends starts the next");
 DEFINE_uint64(batch, 1, "puts in each call; more than 1 makes it a transaction");
+DEFINE_bool(leased, false, "put: attach each key to its own lease, which the mode grant has made");
+DEFINE_uint64(windows, 0, "also print the latencies of this many equal parts of the calls");
 DEFINE_uint64(read_keys, 200'000, "read: keys in each reply");
 DEFINE_int64(revision, 0, "count: revision to read");
 DEFINE_uint64(present, 0, "count: number of keys at that revision; 0 means --keys");
@@ -39,88 +47,18 @@ namespace {
 using etcdserverpb::RangeRequest;
 using net::SerializeMessage;
 
-constexpr const char* kPut = "/etcdserverpb.KV/Put";
-constexpr const char* kRange = "/etcdserverpb.KV/Range";
 constexpr uint64_t kPageKeys = 500;
-// A prime above any number of keys, so that its multiples visit each key once.
-constexpr uint64_t kShuffleStep = 2'654'435'761;
 // The writer beside a list keeps this many keys of its own between the others.
 constexpr size_t kExtraKeys = 100;
 
-uint64_t Percentile(std::vector<uint64_t> values, size_t percent) {
-  std::sort(values.begin(), values.end());
-  return values.empty() ? 0 : values[values.size() * percent / 100];
-}
-
-// Every reply has its header in field 1, and the header has the revision in field 3.
-uint64_t ReadRevision(std::string_view reply) {
-  FieldReader fields(reply);
-  if (!fields.Find(1)) Fail("a reply has no header");
-  FieldReader header(fields.bytes());
-  if (!header.Find(3)) Fail("a reply has no revision");
-  return header.integer();
-}
-
-// Checks that the replies to ranges have every key from a given number on, in order, each with a
-// value that was written for it.
-class RangeChecker {
- public:
-  struct Reply {
-    uint64_t keys = 0;
-    uint64_t count = 0;
-    bool has_more = false;
-  };
-
-  RangeChecker(uint64_t first, bool has_values) : next_(first), has_values_(has_values) {}
-
-  Reply Check(std::string_view message) {
-    Reply reply;
-    for (FieldReader fields(message); fields.Next();) {
-      if (fields.number() == etcdserverpb::RangeResponse::kKvsFieldNumber) {
-        CheckKeyValue(fields.bytes());
-        ++reply.keys;
-      } else if (fields.number() == etcdserverpb::RangeResponse::kMoreFieldNumber) {
-        reply.has_more = fields.integer() != 0;
-      } else if (fields.number() == etcdserverpb::RangeResponse::kCountFieldNumber) {
-        reply.count = fields.integer();
-      }
-    }
-    return reply;
-  }
-
-  [[nodiscard]] uint64_t next() const { return next_; }
-  [[nodiscard]] const std::string& last_key() const { return last_key_; }
-
- private:
-  void CheckKeyValue(std::string_view message) {
-    std::string_view key;
-    std::string_view value;
-    for (FieldReader fields(message); fields.Next();) {
-      if (fields.number() == mvccpb::KeyValue::kKeyFieldNumber) key = fields.bytes();
-      if (fields.number() == mvccpb::KeyValue::kValueFieldNumber) value = fields.bytes();
-    }
-    // An extra key is the key before it with a suffix.
-    const bool is_extra = key.size() > kKeyPattern.size();
-    const std::string wanted = KeySpace{FLAGS_keys}.Key(is_extra ? next_ - 1 : next_++);
-    if (!key.starts_with(wanted) || key <= last_key_) {
-      Fail("the key after '" + last_key_ + "' is " + std::string(key) + ", want " + wanted);
-    }
-    last_key_ = key;
-    if (!has_values_) return Expect("the size of a value", value.size(), 0);
-    Expect("the number in a value", ReadValueHead(value).key_number, next_ - 1);
-  }
-
-  uint64_t next_;
-  const bool has_values_;
-  std::string last_key_;
-};
-
 class DataLoad {
  public:
-  explicit DataLoad(const net::Address& address) : client_(address) {}
+  explicit DataLoad(const net::AsioChannelOptions& options) : client_(options) {}
+
+  void Run(Results (*workload)(Client*)) { results_ = workload(&client_); }
 
   void Put() {
-    RunLoad([this](Load* load, Load::Step step) {
+    Measure([this](Load* load, Load::Step step) {
       const bool is_single = FLAGS_batch == 1;
       client_.Call(client_.NextChannel(), is_single ? kPut : "/etcdserverpb.KV/Txn",
                    is_single ? SerializeMessage(MakePut(ChooseKey(), step)) : MakeTxn(step),
@@ -132,7 +70,7 @@ class DataLoad {
   }
 
   void Get() {
-    RunLoad([this](Load* load, Load::Step step) {
+    Measure([this](Load* load, Load::Step step) {
       const uint64_t number = ChooseKey();
       RangeRequest request;
       request.set_key(keys_.Key(number));
@@ -151,18 +89,15 @@ class DataLoad {
     request.mutable_create_request()->set_range_end(keys_.Key(keys_.size));
     request.mutable_create_request()->set_prev_kv(true);
     client_.executor().Post([&] {
-      net::Channel* const channel = client_.separate_channel();
-      auto observer = std::make_unique<ForwardingObserver>(
-          [this](std::string_view reply) { OnWatchReply(reply); },
-          [](const Status& status) { Fail("the watch ended: " + status.ToString()); });
-      const auto call = channel->Start({.path = "/etcdserverpb.Watch/Watch"}, std::move(observer));
-      (void)channel->Write(call, SerializeMessage(request));
+      Stream(client_.separate_channel(), kWatch, [this](std::string_view reply) {
+        OnWatchReply(reply);
+      }).Write(SerializeMessage(request));
     });
     client_.WaitUntil([this] { return is_watching_; });
     Put();
     client_.WaitUntil([this] { return event_took_us_.size() >= chosen_; });
     if (client_.retries() == 0) Expect("the number of events", event_took_us_.size(), chosen_);
-    results_["watch_p99_us"] = Percentile(event_took_us_, 99);
+    RecordTimes(event_took_us_, "watch_", &results_);
   }
 
   void Count() {
@@ -214,7 +149,7 @@ class DataLoad {
   // Ends the process, because the destructors would report the open calls as failed.
   [[noreturn]] void PrintAndExit() {
     if (!read_took_us_.empty()) {
-      RecordTimes(read_took_us_);
+      RecordTimes(read_took_us_, "", &results_);
       results_["elapsed_us"] =
           std::accumulate(read_took_us_.begin(), read_took_us_.end(), uint64_t{0});
     }
@@ -225,21 +160,21 @@ class DataLoad {
   }
 
  private:
-  static uint64_t LengthUs() { return static_cast<uint64_t>(FLAGS_seconds * 1e6); }
-
   uint64_t ChooseKey() {
     const uint64_t position = FLAGS_first + chosen_++;
     if (FLAGS_order == "sorted") return position;
     if (FLAGS_order == "shuffled") return position * kShuffleStep % keys_.size;
     // Every hundredth key is hot, so that the hot keys are not neighbours.
-    if (FLAGS_order == "hot" && !prng_.OneIn(10)) return prng_.Below(keys_.size / 100) * 100;
-    return prng_.Below(keys_.size);
+    if (FLAGS_order == "hot" && !client_.prng()->OneIn(10))
+      return client_.prng()->Below(keys_.size / 100) * 100;
+    return client_.prng()->Below(keys_.size);
   }
 
   etcdserverpb::PutRequest MakePut(uint64_t number, const Load::Step& step) {
     etcdserverpb::PutRequest put;
     put.set_key(keys_.Key(number));
-    put.set_value(MakeValue({.key_number = number, .due_us = step.due_us}, &prng_));
+    put.set_value(MakeValue({.key_number = number, .due_us = step.due_us}, client_.prng()));
+    if (FLAGS_leased) put.set_lease(LeaseOf(number));
     return put;
   }
 
@@ -258,24 +193,9 @@ class DataLoad {
     return request;
   }
 
-  void RunLoad(Load::Operation operation) {
-    const uint64_t calls = (FLAGS_count + FLAGS_batch - 1) / FLAGS_batch;
-    Load load(&client_,
-              {.operations = calls == 0 ? UINT64_MAX : calls,
-               .length_us = LengthUs(),
-               .in_flight = FLAGS_in_flight,
-               .per_second = FLAGS_rate},
-              std::move(operation));
-    load.Run();
-    RecordTimes(load.took_us());
+  void Measure(Load::Operation operation) {
+    results_ = RunLoad(&client_, std::move(operation));
     results_["count"] = chosen_;
-    results_["elapsed_us"] = load.elapsed_us();
-  }
-
-  void RecordTimes(const std::vector<uint64_t>& took_us) {
-    results_["calls"] = took_us.size();
-    results_["p50_us"] = Percentile(took_us, 50);
-    results_["p99_us"] = Percentile(took_us, 99);
   }
 
   void OnWatchReply(std::string_view message) {
@@ -368,7 +288,6 @@ class DataLoad {
 
   Client client_;
   const KeySpace keys_{FLAGS_keys};
-  Prng prng_{static_cast<uint64_t>(::getpid())};
   uint64_t chosen_ = 0;
   std::deque<std::string> extra_keys_;
   uint64_t reads_began_us_ = 0;
@@ -376,7 +295,7 @@ class DataLoad {
   bool is_watching_ = false;
   int64_t event_revision_ = 0;
   std::vector<uint64_t> event_took_us_;
-  std::map<std::string, uint64_t> results_;
+  Results results_;
 };
 
 // Answers every put at once, to measure how many puts the client can send.
@@ -396,6 +315,17 @@ void Serve(const net::Address& address) {
   executor.Run();
 }
 
+std::unique_ptr<net::tls::ContextSource> OpenCertificates() {
+  if (FLAGS_certificates.empty()) return nullptr;
+  const net::tls::Options files{.certificate_file = FLAGS_certificates + "/client.pem",
+                                .key_file = FLAGS_certificates + "/client.key",
+                                .trusted_ca_file = FLAGS_certificates + "/ca.pem",
+                                .protocols = {"h2"}};
+  auto contexts = net::tls::ContextSource::Open(files, nullptr);
+  if (!contexts.ok()) Fail(contexts.status().ToString());
+  return std::move(*contexts);
+}
+
 void RunMode() {
   const auto address = net::ParseUrl(FLAGS_url);
   if (!address.ok()) Fail(address.status().ToString());
@@ -405,14 +335,31 @@ void RunMode() {
       {"watch", &DataLoad::Watch},     {"count", &DataLoad::Count},
       {"keys", &DataLoad::ReadKeys},   {"page", &DataLoad::ReadFirstPage},
       {"read", &DataLoad::ReadValues}, {"list", &DataLoad::List}};
-  if (!modes.contains(FLAGS_mode)) Fail("unknown --mode " + FLAGS_mode + "; see --help");
+  const std::map<std::string, Results (*)(Client*)> workloads = {{"fanout", FanOut},
+                                                                 {"grant", GrantLeases},
+                                                                 {"renew", RenewLeases},
+                                                                 {"ycsb", RunYcsb},
+                                                                 {"flood", Flood}};
+  if (!modes.contains(FLAGS_mode) && !workloads.contains(FLAGS_mode))
+    Fail("unknown --mode " + FLAGS_mode + "; see --help");
   if (FLAGS_batch > 1 && FLAGS_count == 0) Fail("--batch needs --count");
-  if (FLAGS_keys < kPageKeys || FLAGS_batch == 0) Fail("want --keys >= 500 and --batch >= 1");
+  const uint64_t keys_min = FLAGS_mode == "page" || FLAGS_order == "hot" ? kPageKeys : 1;
+  if (FLAGS_keys < keys_min || FLAGS_batch == 0)
+    Fail("want --keys >= " + std::to_string(keys_min) + " and --batch >= 1");
   if (FLAGS_value_bytes < sizeof(ValueHead) || FLAGS_connections == 0) {
     Fail("want --value_bytes >= 16 and --connections >= 1");
   }
-  DataLoad load(*address);
-  (load.*modes.at(FLAGS_mode))();
+  const auto contexts = OpenCertificates();
+  net::tls::Client tls(contexts.get());
+  net::AsioChannelOptions options;
+  options.address = *address;
+  options.tls = &tls;
+  DataLoad load(options);
+  if (modes.contains(FLAGS_mode)) {
+    (load.*modes.at(FLAGS_mode))();
+  } else {
+    load.Run(workloads.at(FLAGS_mode));
+  }
   load.PrintAndExit();
 }
 

@@ -34,6 +34,7 @@ CALL_TIMEOUT_S = 300
 ATTEMPTS_MAX = 10
 # A load with a fixed number of calls fails if it is slower than this.
 PUTS_PER_SECOND_MIN = 200
+COMPACTION_INTERVAL_S = 5
 SETTLE_S_MAX = 30
 IDLE_CPU_SHARE = 0.1
 IDLE_BYTES_PER_SECOND = 256 << 10
@@ -57,11 +58,19 @@ def start_client(program, url, **flags):
 
 
 def run_client(program, url, **flags):
-    """Returns the measurements of data-load, with `rate` in puts or gets per second."""
     with start_client(program, url, **flags) as process:
-        output = process.communicate(timeout=flags["seconds"] + CALL_TIMEOUT_S)[0]
+        return await_result(process, flags["seconds"])
+
+
+def await_result(process, seconds):
+    output = process.communicate(timeout=seconds + CALL_TIMEOUT_S)[0]
     if process.returncode != 0:
         sys.exit(f"bench: this load failed: {' '.join(process.args)}")
+    return parse_result(output)
+
+
+def parse_result(output):
+    """Returns the measurements of data-load, with `rate` in operations per second."""
     result = argparse.Namespace(**json.loads(output))
     result.rate = 1e6 * getattr(result, "count", 0) / result.elapsed_us
     if result.retries:
@@ -141,8 +150,8 @@ class Side:
         yield
         self.signal(signal.SIGSTOP)
 
-    def start(self, mode, **flags):
-        return start_client(self.client, self.leader.client_url, mode=mode, keys=self.keys, **flags)
+    def start(self, mode, member=None, **flags):
+        return start_client(self.client, (member or self.leader).client_url, mode=mode, keys=self.keys, **flags)
 
     def run(self, mode, **flags):
         """Adds `cpu_us`, the CPU time of all members for each put or get, to the measurements."""
@@ -156,6 +165,16 @@ class Side:
         if result.count != end - first:
             sys.exit(f"bench: {self.name} took fewer than {PUTS_PER_SECOND_MIN} puts a second")
         return result
+
+    def fill(self, **flags):
+        """Creates all keys in their order, by transactions. Returns the keys per second."""
+        step, elapsed_us = max(self.keys // 10, 100_000), 0
+        for first in range(0, self.keys, step):
+            end = min(first + step, self.keys)
+            result = self.create_keys(first, end, order="sorted", **BULK, **flags)
+            elapsed_us += result.elapsed_us
+            show_progress(f"{self.name}: {end:,} of {self.keys:,} keys, {result.rate:,.0f} a second")
+        return 1e6 * self.keys / elapsed_us
 
     def call(self, path, request):
         """Repeats the call if an election interrupts it, which happens to an overloaded cluster."""
@@ -185,6 +204,10 @@ class Side:
         members = self.cluster.members
         return sum(read_proc_number(member, "io", "write_bytes") for member in members) / len(members)
 
+    def memory_bytes(self, name="VmRSS"):
+        """Returns a figure of /proc/PID/status for the member that has the largest."""
+        return 1024 * max(read_proc_number(member, "status", name) for member in self.cluster.members)
+
     def files(self):
         return [path for path in self.leader.data_dir.rglob("*") if path.is_file()]
 
@@ -212,10 +235,34 @@ class Side:
         show_progress(f"{self.name} is still busy {SETTLE_S_MAX} s after the load")
 
 
+class History:
+    """Keeps the history of a side's last seconds under load. Time in which the side waits does not count."""
+
+    def __init__(self, side, seconds):
+        self.side = side
+        self.kept_s = seconds
+        self.loaded_s = 0
+        self.revisions = []  # (seconds under load, revision)
+
+    def overwrite(self, **flags):
+        began = time.monotonic()
+        written_bytes = self.side.written_bytes()
+        with repeating(lambda: self.compact(self.loaded_s + time.monotonic() - began), COMPACTION_INTERVAL_S):
+            result = self.side.run("put", **flags)
+        result.written_bytes = self.side.written_bytes() - written_bytes
+        result.disk_bytes = self.side.disk_bytes()
+        self.loaded_s += time.monotonic() - began
+        return result
+
+    def compact(self, now_s):
+        self.revisions.append((now_s, self.side.revision()))
+        self.side.compact(max((revision for at_s, revision in self.revisions if at_s <= now_s - self.kept_s), default=0))
+
+
 @contextlib.contextmanager
-def start_sides(programs, client, keys, **settings):
+def start_sides(programs, client, keys, make=Side):
     with contextlib.ExitStack() as stack:
-        sides = [stack.enter_context(Side(program, client, keys, **settings)) for program in programs]
+        sides = [stack.enter_context(make(program, client, keys)) for program in programs]
         if len(sides) > 1 and sides[0].name == sides[1].name:
             sides[1].name = "peer"
         yield sides
@@ -278,6 +325,15 @@ def find_programs(options):
     programs = [options.server] + ([options.peer] if options.peer else [])
     require(*programs, options.client)
     return programs
+
+
+def describe_machine():
+    model = re.search(r"model name\s*: (.*)", pathlib.Path("/proc/cpuinfo").read_text(encoding="utf-8"))
+    return f"{len(os.sched_getaffinity(0))} cores, {model[1] if model else os.uname().machine}"
+
+
+def read_version(program):
+    return subprocess.run([program, "--version"], capture_output=True, text=True, check=False).stdout.partition("\n")[0]
 
 
 def require(*programs):

@@ -11,7 +11,6 @@
 import argparse
 import contextlib
 import ctypes
-import json
 import os
 import pathlib
 import signal
@@ -25,6 +24,7 @@ sys.path += [f"{sys.path[0]}/../{folder}" for folder in ("support", "faults", "c
 import newest
 from calls import rpc
 from cluster import Cluster, field
+from data_side import parse_result
 from h2load import h2load
 from many_clients_suite import mebibytes, resident_bytes
 from tls_cluster import TlsCluster
@@ -39,15 +39,16 @@ def pinned(cluster):
     return cluster
 
 
-def start_load(member, **flags):
+def start_load(member, streams=64, seconds=5, **flags):
+    flags.update(mode="flood", keys=100_000, in_flight=streams, seconds=seconds)
     if member.cluster.scheme == "https":
         flags["certificates"] = member.cluster.authority.directory
-    command = ["build/bin/grpc-load", f"--url={member.client_url}", *(f"--{name}={flags[name]}" for name in flags)]
+    command = ["build/bin/data-load", f"--url={member.client_url}", *(f"--{name}={flags[name]}" for name in flags)]
     return subprocess.Popen(command, stdout=subprocess.PIPE)
 
 
 def result_of(process):
-    return argparse.Namespace(**json.loads(process.communicate(timeout=600)[0]))
+    return parse_result(process.communicate(timeout=600)[0])
 
 
 def load(member, **flags):
@@ -74,9 +75,9 @@ def sustain(options, streams):
             urgent.append(time_urgent_calls(leader))
             peak_bytes = max(peak_bytes, resident_bytes(leader))
         result = result_of(process)
-    print(f"{8 * streams:11}{result.per_second:9}{result.p99_us / 1000:9.0f}{result.refused:9}{result.failed:8}"
+    print(f"{8 * streams:11}{result.rate:9.0f}{result.p99_us / 1000:9.0f}{result.refused:9}{result.failed:8}"
           f"{urgent[-1][1] - urgent[0][1]:11}{mebibytes(peak_bytes):>10}{1000 * max(urgent)[0]:24.0f}", flush=True)
-    return result.per_second
+    return result.rate
 
 
 def overload(options):
@@ -122,7 +123,7 @@ def compare_with_plain(options, name, other, seconds=15):
         for operation in ("put", "get"):
             before = [cluster.cpu_s() for cluster, _ in sides]
             loads = [start_load(cluster.leader(), operation=operation, token=token, seconds=seconds) for cluster, token in sides]
-            rates = [result_of(each).per_second / (cluster.cpu_s() - cpu_s)
+            rates = [result_of(each).rate / (cluster.cpu_s() - cpu_s)
                      for each, (cluster, _), cpu_s in zip(loads, sides, before)]
             print(f"{name:11}{operation}s per second of server CPU, compared with plain: {rates[1] / rates[0]:.2f} "
                   f"({1e6 / seconds / rates[1]:.1f} µs against {1e6 / seconds / rates[0]:.1f} µs each)", flush=True)
@@ -142,8 +143,8 @@ def security(options):
     for program in (options.server, options.etcd or newest.etcd(newest.Go(tools), tools)[0]):
         with pinned(Cluster(program)) as cluster:
             enable_auth(cluster)
-            rate = load(cluster.leader(), operation="login", streams=1).per_second
-            print(f"logins per second of {pathlib.Path(program).name}: {rate}")
+            rate = load(cluster.leader(), operation="login", streams=1).rate
+            print(f"logins per second of {pathlib.Path(program).name}: {rate:.0f}")
 
 
 @contextlib.contextmanager

@@ -1,0 +1,331 @@
+#include "tests/bench/data_workloads.h"
+
+#include <cmath>
+#include <set>
+#include <unordered_map>
+
+#include "api/etcdserverpb/auth.pb.h"
+#include "api/etcdserverpb/lease.pb.h"
+#include "api/etcdserverpb/watch.pb.h"
+#include "net/services/proto_call.h"
+
+DECLARE_uint64(first);
+DEFINE_uint64(watchers, 10'000, "fanout: number of watchers");
+DEFINE_int64(ttl, 60, "grant: time to live, in seconds");
+DEFINE_uint64(leases, 100'000, "renew: number of leases");
+DEFINE_string(workload, "A", "ycsb: A to F");
+DEFINE_string(operation, "put", "flood: put or get of random keys, or login as bench:bench");
+DEFINE_string(prefix, "bench/", "flood: prefix of the keys");
+
+namespace keel::bench {
+namespace {
+
+using net::SerializeMessage;
+
+Payload EncodePut(const std::string& key, const ValueHead& head, Prng* prng) {
+  etcdserverpb::PutRequest put;
+  put.set_key(key);
+  put.set_value(MakeValue(head, prng));
+  return SerializeMessage(put);
+}
+
+// Returns the bytes of a field that the message must have.
+std::string_view ReadField(std::string_view message, uint64_t number) {
+  FieldReader fields(message);
+  if (!fields.Find(number)) Fail("a reply lacks field " + std::to_string(number));
+  return fields.bytes();
+}
+
+class Watchers {
+ public:
+  explicit Watchers(Client* client) : client_(client), revisions_(FLAGS_watchers + 1) {}
+
+  Results Run() {
+    client_->executor().Post([this] { Create(); });
+    client_->WaitUntil([this] { return created_ == FLAGS_watchers; });
+    return RunLoad(client_, [this](Load* load, Load::Step step) {
+      load_ = load;
+      missing_[step.number] = FLAGS_watchers;
+      client_->Call(
+          client_->separate_channel(), kPut,
+          EncodePut(key_, {.key_number = step.number, .due_us = step.due_us}, client_->prng()),
+          [](std::string_view /*reply*/) {});
+    });
+  }
+
+ private:
+  void Create() {
+    std::vector<Stream> streams;
+    while (streams.size() < FLAGS_connections) {
+      streams.emplace_back(client_->NextChannel(), kWatch,
+                           [this](std::string_view reply) { OnReply(reply); });
+    }
+    etcdserverpb::WatchRequest request;
+    request.mutable_create_request()->set_key(key_);
+    for (uint64_t id = 1; id <= FLAGS_watchers; ++id) {
+      request.mutable_create_request()->set_watch_id(static_cast<int64_t>(id));
+      streams[id % streams.size()].Write(SerializeMessage(request));
+    }
+  }
+
+  void OnReply(std::string_view message) {
+    using Reply = etcdserverpb::WatchResponse;
+    uint64_t id = 0;
+    for (FieldReader fields(message); fields.Next();) {
+      if (fields.number() == Reply::kWatchIdFieldNumber) id = fields.integer();
+      if (fields.number() == Reply::kCreatedFieldNumber) created_ += fields.integer();
+      if (fields.number() == Reply::kCanceledFieldNumber) Fail("the server has cancelled a watch");
+      if (fields.number() == Reply::kEventsFieldNumber) {
+        OnEvent(id, ReadField(fields.bytes(), mvccpb::Event::kKvFieldNumber));
+      }
+    }
+  }
+
+  // Revisions that rise for each watcher, and a full count for each put, prove that every watcher
+  // has every event once.
+  void OnEvent(uint64_t id, std::string_view key_value) {
+    FieldReader fields(key_value);
+    if (id == 0 || id > FLAGS_watchers || !fields.Find(mvccpb::KeyValue::kModRevisionFieldNumber)) {
+      Fail("an event has no watcher or no revision");
+    }
+    if (std::exchange(revisions_[id], fields.integer()) >= fields.integer())
+      Fail("events are out of order");
+    const ValueHead head = ReadValueHead(ReadField(key_value, mvccpb::KeyValue::kValueFieldNumber));
+    const auto put = missing_.find(head.key_number);
+    if (put == missing_.end()) Fail("a put has too many events");
+    if (--put->second > 0) return;
+    missing_.erase(put);
+    load_->Finish({.number = head.key_number, .due_us = head.due_us});
+  }
+
+  Client* const client_;
+  const std::string key_ = "/fanout/" + std::to_string(::getpid());
+  Load* load_ = nullptr;
+  uint64_t created_ = 0;
+  std::vector<uint64_t> revisions_;                 // of the last event of each watcher
+  std::unordered_map<uint64_t, uint64_t> missing_;  // events that each open put waits for
+};
+
+// Draws ranks with YCSB's skew, by the method in Gray et al., "Quickly Generating Billion-Record
+// Synthetic Databases". Rank 0 is the most frequent.
+class Zipfian {
+ public:
+  explicit Zipfian(uint64_t size)
+      : size_(size),
+        zeta_(Zeta(size)),
+        eta_((1 - std::pow(2 / static_cast<double>(size), 1 - kSkew)) / (1 - zeta2_ / zeta_)) {}
+
+  uint64_t Draw(Prng* prng) const {
+    const double uniform = static_cast<double>(prng->Next() >> 11) * 0x1p-53;
+    if (uniform * zeta_ < 1) return 0;
+    if (uniform * zeta_ < zeta2_) return 1;
+    const double share = std::pow(eta_ * uniform - eta_ + 1, 1 / (1 - kSkew));
+    return std::min(static_cast<uint64_t>(static_cast<double>(size_) * share), size_ - 1);
+  }
+
+ private:
+  static constexpr double kSkew = 0.99;
+
+  static double Zeta(uint64_t size) {
+    double sum = 0;
+    for (uint64_t i = 1; i <= size; ++i) sum += std::pow(static_cast<double>(i), -kSkew);
+    return sum;
+  }
+
+  const uint64_t size_;
+  const double zeta2_ = Zeta(2);
+  const double zeta_;
+  const double eta_;
+};
+
+class Ycsb {
+ public:
+  explicit Ycsb(Client* client) : client_(client) {}
+
+  Results Run() {
+    struct Mix {
+      uint64_t read_percent;
+      void (Ycsb::*read)(Done);
+      void (Ycsb::*write)(Done);
+    };
+    const std::map<std::string, Mix> mixes = {
+        {"A", {50, &Ycsb::Read, &Ycsb::Update}},  {"B", {95, &Ycsb::Read, &Ycsb::Update}},
+        {"C", {100, &Ycsb::Read, &Ycsb::Update}}, {"D", {95, &Ycsb::ReadLatest, &Ycsb::Insert}},
+        {"E", {95, &Ycsb::Scan, &Ycsb::Insert}},  {"F", {50, &Ycsb::Read, &Ycsb::ReadAndUpdate}}};
+    if (!mixes.contains(FLAGS_workload))
+      Fail("unknown --workload " + FLAGS_workload + "; want A to F");
+    const Mix& mix = mixes.at(FLAGS_workload);
+    Results results = RunLoad(client_, [&](Load* load, Load::Step step) {
+      const bool reads = client_->prng()->Below(100) < mix.read_percent;
+      (this->*(reads ? mix.read : mix.write))([load, step] { load->Finish(step); });
+    });
+    results["inserted"] = end_ - keys_.size;
+    return results;
+  }
+
+ private:
+  using Done = std::function<void()>;
+  static constexpr uint64_t kScanKeysMax = 100;
+
+  // Scatters the frequent records over all keys.
+  uint64_t Choose() { return ranks_.Draw(client_->prng()) * kShuffleStep % keys_.size; }
+  // All records below this number exist.
+  [[nodiscard]] uint64_t present() const { return inserting_.empty() ? end_ : *inserting_.begin(); }
+
+  void Read(Done done) { Get(Choose(), 1, std::move(done)); }
+  void ReadLatest(Done done) {
+    Get(present() - 1 - ranks_.Draw(client_->prng()), 1, std::move(done));
+  }
+  void Update(Done done) { Put(Choose(), std::move(done)); }
+
+  void Scan(Done done) {
+    const uint64_t first = Choose();
+    Get(first, std::min(1 + client_->prng()->Below(kScanKeysMax), present() - first),
+        std::move(done));
+  }
+
+  void ReadAndUpdate(Done done) {
+    const uint64_t number = Choose();
+    Get(number, 1, [this, number, done = std::move(done)] { Put(number, done); });
+  }
+
+  void Insert(Done done) {
+    const uint64_t number = end_++;
+    inserting_.insert(number);
+    Put(number, [this, number, done = std::move(done)] {
+      inserting_.erase(number);
+      done();
+    });
+  }
+
+  void Get(uint64_t first, uint64_t count, Done done) {
+    etcdserverpb::RangeRequest request;
+    request.set_key(keys_.Key(first));
+    if (count > 1) request.set_range_end(keys_.Key(first + count));
+    client_->Call(client_->NextChannel(), kRange, SerializeMessage(request),
+                  [first, count, done = std::move(done)](std::string_view reply) {
+                    Expect("the number of keys", RangeChecker(first, true).Check(reply).keys,
+                           count);
+                    done();
+                  });
+  }
+
+  void Put(uint64_t number, Done done) {
+    client_->Call(client_->NextChannel(), kPut,
+                  EncodePut(keys_.Key(number), {.key_number = number}, client_->prng()),
+                  [done = std::move(done)](std::string_view /*reply*/) { done(); });
+  }
+
+  Client* const client_;
+  const KeySpace keys_{FLAGS_keys};
+  const Zipfian ranks_{FLAGS_keys};
+  uint64_t end_ = FLAGS_keys + FLAGS_first;
+  std::set<uint64_t> inserting_;
+};
+
+class OpenCalls {
+ public:
+  explicit OpenCalls(Client* client) : client_(client) {}
+
+  Results Run() {
+    net::AsioExecutor& executor = client_->executor();
+    executor.Post([this] {
+      for (uint64_t i = 0; i < FLAGS_connections * FLAGS_in_flight; ++i)
+        Call(client_->NextChannel());
+    });
+    executor.PostAfter(kUsPerSecond, [this] { took_us_.clear(); });
+    executor.PostAfter(kUsPerSecond + LengthUs(), [&executor] { executor.Stop(); });
+    executor.Run();
+    Results results = {{"count", took_us_.size()},
+                       {"elapsed_us", LengthUs()},
+                       {"refused", refused_},
+                       {"failed", failed_}};
+    RecordTimes(took_us_, "", &results);
+    return results;
+  }
+
+ private:
+  [[nodiscard]] std::pair<const char*, Payload> MakeRequest() const {
+    if (FLAGS_operation == "login") {
+      etcdserverpb::AuthenticateRequest login;
+      login.set_name("bench");
+      login.set_password("bench");
+      return {"/etcdserverpb.Auth/Authenticate", SerializeMessage(login)};
+    }
+    const std::string key = FLAGS_prefix + std::to_string(client_->prng()->Below(FLAGS_keys));
+    if (FLAGS_operation == "put") return {kPut, EncodePut(key, {}, client_->prng())};
+    etcdserverpb::RangeRequest get;
+    get.set_key(key);
+    return {kRange, SerializeMessage(get)};
+  }
+
+  void Call(net::Channel* channel) {
+    auto [path, request] = MakeRequest();
+    net::CallOptions options = MakeCallOptions(path, 5 * kUsPerSecond);
+    options.wait_for_ready = true;
+    auto done = [this, channel, began_us = client_->NowUs()](const net::UnaryResult& result) {
+      if (result.status.ok()) {
+        took_us_.push_back(client_->NowUs() - began_us);
+      } else if (result.status.code() == Code::kResourceExhausted) {
+        ++refused_;
+      } else if (++failed_ == 1) {
+        std::cerr << "the first failure: " << result.status << "\n";
+      }
+      Call(channel);
+    };
+    net::CallUnary(channel, std::move(options), std::move(request), std::move(done));
+  }
+
+  Client* const client_;
+  std::vector<uint64_t> took_us_;
+  uint64_t refused_ = 0;
+  uint64_t failed_ = 0;
+};
+
+}  // namespace
+
+Results FanOut(Client* client) {
+  if (FLAGS_watchers == 0) Fail("want --watchers >= 1");
+  return Watchers(client).Run();
+}
+
+Results GrantLeases(Client* client) {
+  return RunLoad(client, [client](Load* load, Load::Step step) {
+    etcdserverpb::LeaseGrantRequest request;
+    request.set_id(LeaseOf(FLAGS_first + step.number));
+    request.set_ttl(FLAGS_ttl);
+    client->Call(client->NextChannel(), "/etcdserverpb.Lease/LeaseGrant", SerializeMessage(request),
+                 [load, step](std::string_view /*reply*/) { load->Finish(step); });
+  });
+}
+
+Results RenewLeases(Client* client) {
+  if (FLAGS_leases == 0) Fail("want --leases >= 1");
+  std::vector<Stream> streams;
+  std::multimap<int64_t, Load::Step> open;
+  return RunLoad(client, [&](Load* load, Load::Step step) {
+    while (streams.size() < FLAGS_connections) {
+      streams.emplace_back(client->NextChannel(), "/etcdserverpb.Lease/LeaseKeepAlive",
+                           [&open, load](std::string_view message) {
+                             const auto reply =
+                                 net::ParseMessage<etcdserverpb::LeaseKeepAliveResponse>(message);
+                             if (!reply.ok() || !open.contains(reply->id()))
+                               Fail("a renewal has a wrong reply");
+                             if (reply->ttl() <= 0)
+                               Fail("lease " + std::to_string(reply->id()) + " has expired");
+                             load->Finish(open.extract(open.lower_bound(reply->id())).mapped());
+                           });
+    }
+    const uint64_t number = step.number % FLAGS_leases;
+    etcdserverpb::LeaseKeepAliveRequest request;
+    request.set_id(LeaseOf(number));
+    open.emplace(request.id(), step);
+    streams[number % streams.size()].Write(SerializeMessage(request));
+  });
+}
+
+Results RunYcsb(Client* client) { return Ycsb(client).Run(); }
+
+Results Flood(Client* client) { return OpenCalls(client).Run(); }
+
+}  // namespace keel::bench

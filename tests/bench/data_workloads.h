@@ -1,0 +1,32 @@
+// The modes of data-load beyond plain puts and reads. Each checks its replies, and ends the program
+// if one is wrong. The client's executor must not run after one of them has returned.
+#pragma once
+
+#include <cstdint>
+
+#include "tests/bench/data_client.h"
+
+namespace keel::bench {
+
+// Returns the id of the lease that belongs to a key. The id 0 would mean no lease.
+inline int64_t LeaseOf(uint64_t key_number) { return static_cast<int64_t>(key_number + 1); }
+
+// Puts a key that --watchers watch, with one stream on each connection. A put counts as finished
+// when the last watcher has its event.
+Results FanOut(Client* client);
+
+// Grants --count leases, from --first on.
+Results GrantLeases(Client* client);
+
+// Renews the first --leases in turn, with one stream on each connection.
+Results RenewLeases(Client* client);
+
+// Runs a core workload of the Yahoo! Cloud Serving Benchmark on --keys records. A record is one
+// value, and a scan names the end of its range.
+Results RunYcsb(Client* client);
+
+// Keeps --in_flight calls open on each connection. Unlike the other modes it never backs off: each
+// call that ends, also by a refusal, starts the next. The first second is a warm-up.
+Results Flood(Client* client);
+
+}  // namespace keel::bench

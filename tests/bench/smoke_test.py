@@ -1,0 +1,58 @@
+#!/usr/bin/python3
+"""Runs the benchmarks at tiny sizes, so that they keep working. No check depends on a speed.
+
+    smoke_test.py build/bin
+"""
+
+import concurrent.futures
+import json
+import pathlib
+import re
+import subprocess
+import sys
+import tempfile
+
+sys.path.append(sys.path[0] + "/../support")
+
+from suite import check, contains, equal, judge, report
+
+PROGRAMS = pathlib.Path(sys.argv[1])
+
+
+def bench(script, arguments, code=0):
+    command = [sys.executable, "-B", f"{sys.path[0]}/{script}", f"--server={PROGRAMS}/keeld", f"--client={PROGRAMS}/data-load",
+               "--peer=", "--keys=1000", *arguments.split()]
+    result = subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
+    equal(result.returncode, code, result.stdout[-2000:])
+    return result.stdout
+
+
+def the_comparison_judges_its_goals(_directory):
+    output = bench("compare.py", f"--echo={PROGRAMS}/echo-server --rounds=1 --seconds=0.01 --failovers=1")
+    for row in ("share of a bare nghttp2 echo", "after kill -9, s", "after SIGTERM, s", "next write after kill -9"):
+        check(re.search(rf"{row}.*: (met|MISSED)$", output, re.MULTILINE), f"'{row}' has a verdict in {output}")
+
+
+def every_scenario_draws_plots(directory):
+    bench("scenarios_bench.py", f"--page={directory}/page.html --rounds=1 --seconds=0.02 --watchers=150 --leases=200 "
+                                "--lease-seconds=0.1 --large-keys=1000 --rate=200 --steady-seconds=0.2")
+    sections = pathlib.Path(directory, "page.html").read_text(encoding="utf-8").split("<h2>")[1:]
+    equal(["<rect" in section for section in sections], [True] * 8)
+    contains(sections[-1], "<polyline")
+
+
+def the_check_finds_more_allocations(directory):
+    path = pathlib.Path(directory, "figures.json")
+    arguments = f"--figures={path} --quick --requests=1000 --only random-put-8x64"
+    contains(bench("profile_bench.py", f"--record {arguments}"), "keel-wal")
+    kept = json.loads(path.read_text(encoding="utf-8"))
+    kept["loads"]["random-put-8x64"]["allocations"][""] /= 100
+    path.write_text(json.dumps(kept), encoding="utf-8")
+    contains(bench("profile_bench.py", f"--check {arguments}", code=1), "the last release: allocations of random-put-8x64")
+
+
+if __name__ == "__main__":
+    CASES = (every_scenario_draws_plots, the_comparison_judges_its_goals, the_check_finds_more_allocations)
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        ERRORS = [error for error in pool.map(lambda case: judge(case, tempfile.TemporaryDirectory, None), CASES) if error]
+    report("bench", len(CASES) - len(ERRORS), len(ERRORS), ERRORS)

@@ -33,12 +33,20 @@ def the_comparison_judges_its_goals(_directory):
         check(re.search(rf"{row}.*: (met|MISSED)$", output, re.MULTILINE), f"'{row}' has a verdict in {output}")
 
 
-def every_scenario_draws_plots(directory):
+def draw(directory, names):
     bench("scenarios_bench.py", f"--page={directory}/page.html --rounds=1 --seconds=0.02 --watchers=150 --leases=200 "
-                                "--lease-seconds=0.1 --large-keys=1000 --rate=200 --steady-seconds=0.2")
+                                f"--lease-seconds=0.1 --large-keys=1000 --rate=200 --steady-seconds=0.2 --only {names}")
     sections = pathlib.Path(directory, "page.html").read_text(encoding="utf-8").split("<h2>")[1:]
-    equal(["<rect" in section for section in sections], [True] * 8)
-    contains(sections[-1], "<polyline")
+    equal(["<rect" in section for section in sections], [True] * len(names.split()))
+    return sections
+
+
+def scenarios_of_clients_draw_plots(directory):
+    draw(directory, "watchers leases ycsb threads")
+
+
+def scenarios_of_sizes_and_times_draw_plots(directory):
+    contains(draw(directory, "values keys distance steady")[-1], "<polyline")
 
 
 def the_check_finds_more_allocations(directory):
@@ -52,7 +60,8 @@ def the_check_finds_more_allocations(directory):
 
 
 if __name__ == "__main__":
-    CASES = (every_scenario_draws_plots, the_comparison_judges_its_goals, the_check_finds_more_allocations)
+    CASES = (the_comparison_judges_its_goals, scenarios_of_clients_draw_plots, scenarios_of_sizes_and_times_draw_plots,
+             the_check_finds_more_allocations)
     with concurrent.futures.ThreadPoolExecutor() as pool:
         ERRORS = [error for error in pool.map(lambda case: judge(case, tempfile.TemporaryDirectory, None), CASES) if error]
     report("bench", len(CASES) - len(ERRORS), len(ERRORS), ERRORS)

@@ -6,7 +6,7 @@ one key, unless the name says random. A role is the name of a thread.
 
 System calls need perf and the right to use it. Instructions are those in user space. If the machine has no counter for
 them, callgrind counts them, and its files stay in build/bench/ for callgrind_annotate. Its loads are too short
-to include the compactions of LevelDB.
+to include the compactions of LevelDB, and opening 256 connections is a noticeable part of them.
 
 --check compares with the figures of the last release, and fails if allocations or instructions have grown by more than
 a fifth. Its other ratios depend on the machine. --record replaces the figures of the loads that ran.

@@ -110,7 +110,8 @@
   X(kWalStaleRecords55, "old records in a recycled segment are read as new ones")                  \
   X(kWalSequenceReused55, "a sequence number that a lost rename had used is reused")               \
   X(kVoteOneSlot56, "each vote goes into one slot only, in turn")                                  \
-  X(kVoteOneSync56, "both slots of the vote are made durable by one sync")                         \
+  X(kVoteOneSync56, "all slots of the vote are made durable by one sync")                          \
+  X(kVoteSamePair56, "each vote overwrites the pair of slots that has the last one")               \
   X(kVoteUnsynced, "a vote is granted without a sync")
 
 // The bugs of the continuous archive, in backup/archive and server/archive. They break guarantees

@@ -1,5 +1,6 @@
 #include "wal/vote_file.h"
 
+#include <algorithm>
 #include <array>
 #include <utility>
 
@@ -39,9 +40,15 @@ Status CheckOwner(const VoteSlot& slot, const VoteFile::Options& options) {
 }
 
 struct SlotsRead {
-  std::array<std::optional<VoteSlot>, 2> slots;
+  std::array<std::optional<VoteSlot>, std::size(kVoteSlotOffsets)> slots;
 
-  // Returns the slot that was saved last, or none. Slots with equal counts have the same record.
+  // Returns the number of an invalid slot, or else of the one that was saved first.
+  [[nodiscard]] size_t Oldest() const {
+    const auto count_of = [](const auto& slot) { return slot ? slot->save_count : 0; };
+    return static_cast<size_t>(std::ranges::min_element(slots, {}, count_of) - slots.begin());
+  }
+
+  // Returns the slot that was saved last, or none.
   [[nodiscard]] const VoteSlot* Newest() const {
     const VoteSlot* newest = nullptr;
     for (const auto& slot : slots) {
@@ -111,13 +118,13 @@ Result<std::unique_ptr<VoteFile>> VoteFile::Create(FileSystem* files, const Opti
   if (exists)
     return AlreadyExists(options.path +
                          ": the file exists, so this member has started before: open it instead");
-  // The file has a temporary name until it is complete, so that every vote file has two valid
-  // slots.
+  // The file has a temporary name until it is complete, so that every vote file has a valid slot.
   const std::string draft = options.path + ".new";
   KEEL_ASSIGN_OR_RETURN(auto file, files->OpenWritable(draft, OpenMode::kCreateOrEmpty));
   KEEL_RETURN_IF_ERROR(file->Preallocate(kVoteFileBytes));
   std::unique_ptr<VoteFile> votes(new VoteFile(std::move(file), options));
-  KEEL_RETURN_IF_ERROR(votes->Write({.boot = std::max<uint64_t>(1, options.boot_min)}, 0));
+  KEEL_RETURN_IF_ERROR(
+      votes->Write({.boot = std::max<uint64_t>(1, options.boot_min)}, {0, 1, 2, 3}));
   KEEL_RETURN_IF_ERROR(files->Rename({.from = draft, .to = options.path}));
   KEEL_RETURN_IF_ERROR(SyncName(files, options.path));
   return votes;
@@ -130,7 +137,7 @@ Result<std::unique_ptr<VoteFile>> VoteFile::Open(FileSystem* files, const Option
   if (newest == nullptr) {
     return DataLoss(
         options.path +
-        ": neither slot (offsets 0 and 4096) holds a valid vote. This member might vote "
+        ": no slot (offsets 0, 4096, 8192 and 12288) holds a valid vote. This member might vote "
         "twice if it started; replace it: `keelctl member replace`");
   }
   for (const auto& slot : read.slots) {
@@ -138,43 +145,53 @@ Result<std::unique_ptr<VoteFile>> VoteFile::Open(FileSystem* files, const Option
   }
   // An earlier start may have crashed before it made the name durable.
   KEEL_RETURN_IF_ERROR(SyncName(files, options.path));
+  // Earlier versions made a file of two slots.
+  KEEL_RETURN_IF_ERROR(file->Preallocate(kVoteFileBytes));
   std::unique_ptr<VoteFile> votes(new VoteFile(std::move(file), options));
   votes->save_count_ = newest->save_count;
-  votes->slots_repaired_ = read.slots[0] && read.slots[1] ? 0 : 1;
+  votes->slots_repaired_ =
+      static_cast<int>(std::ranges::count(read.slots, false, &std::optional<VoteSlot>::has_value));
   VoteRecord record = newest->record;
   record.boot = std::max(record.boot + 1, options.boot_min);
-  // The newest slot is overwritten last, because it may be the only one with the latest vote.
-  const bool newest_is_first = read.slots[0] && newest == &*read.slots[0];
-  KEEL_RETURN_IF_ERROR(votes->Write(record, newest_is_first ? 1 : 0));
+  // The newest slots may be only in the page cache, so either pair may have the last durable vote.
+  // That is why the first pair is written one slot at a time.
+  const size_t oldest = read.Oldest();
+  KEEL_RETURN_IF_ERROR(votes->Write(record, {oldest}));
+  KEEL_RETURN_IF_ERROR(votes->Write(record, {oldest ^ 2}));
+  KEEL_RETURN_IF_ERROR(votes->Write(record, {oldest ^ 1, oldest ^ 3}));
   return votes;
 }
 
-Status VoteFile::Write(const VoteRecord& record, int first_slot) {
+Status VoteFile::Write(const VoteRecord& record, std::initializer_list<size_t> slots) {
   KEEL_RETURN_IF_ERROR(failure_);
-  const std::string bytes = EncodeVoteSlot({.group = options_.group,
-                                            .member = options_.member,
-                                            .save_count = ++save_count_,
-                                            .record = record});
-  const std::string_view piece = bytes;
-  for (int i = 0; i < 2; ++i) {
-    int slot = (first_slot + i) % 2;
-    if (KEEL_MUTANT(kVoteOneSlot56) && save_count_ > 1) {
-      slot = static_cast<int>(save_count_ % 2);
-    }
-    Status status = file_->WriteAt(kVoteSlotOffsets[slot], {&piece, 1});
-    const bool is_skipped =
-        (KEEL_MUTANT(kVoteOneSync56) && i == 0) || (KEEL_MUTANT(kVoteUnsynced) && save_count_ > 1);
-    if (status.ok() && !is_skipped) status = file_->Sync();
-    if (!status.ok()) {
-      // Every failure is final, even RESOURCE_EXHAUSTED: the slots were allocated with the file, so
-      // freeing disk space would not help.
-      failure_ = status;
-      return status;
-    }
+  std::string page = EncodeVoteSlot({.group = options_.group,
+                                     .member = options_.member,
+                                     .save_count = ++save_count_,
+                                     .record = record});
+  page.resize(kFilePageBytes);  // the kernel would read the rest of a page first
+  const std::string_view piece = page;
+  // Every failure is final, even RESOURCE_EXHAUSTED: the slots were allocated with the file, so
+  // freeing disk space would not help.
+  for (const size_t slot : slots) {
+    failure_ = file_->WriteAt(kVoteSlotOffsets[slot], {&piece, 1});
+    KEEL_RETURN_IF_ERROR(failure_);
   }
+  if (!KEEL_MUTANT(kVoteUnsynced) || save_count_ == 1) failure_ = file_->Sync();
+  KEEL_RETURN_IF_ERROR(failure_);
   record_ = record;
   return {};
 }
+
+Status VoteFile::WriteNextPair(const VoteRecord& record) {
+  const size_t pair = next_pair_;
+  if (!KEEL_MUTANT(kVoteSamePair56)) next_pair_ ^= 1;
+  is_mirrored_ = record == record_;
+  if (KEEL_MUTANT(kVoteOneSlot56)) return Write(record, {pair});
+  if (KEEL_MUTANT(kVoteOneSync56)) return Write(record, {0, 1, 2, 3});
+  return Write(record, {pair, pair + 2});
+}
+
+Status VoteFile::Mirror() { return is_mirrored_ ? failure_ : WriteNextPair(record_); }
 
 Status VoteFile::Save(const Ballot& ballot) {
   KEEL_CHECK(ballot.term >= record_.term) << "cannot save an older term than the stored one";
@@ -183,19 +200,21 @@ Status VoteFile::Save(const Ballot& ballot) {
   VoteRecord record = record_;
   record.term = ballot.term;
   record.vote = ballot.vote;
-  return Write(record, 0);
+  return WriteNextPair(record);
 }
 
 Status VoteFile::SetDamaged(bool is_damaged) {
   VoteRecord record = record_;
   record.is_damaged = is_damaged;
-  return Write(record, 0);
+  KEEL_RETURN_IF_ERROR(WriteNextPair(record));
+  return Mirror();
 }
 
 Status VoteFile::SetHasLog(bool has_log) {
   VoteRecord record = record_;
   record.has_log = has_log;
-  return Write(record, 0);
+  KEEL_RETURN_IF_ERROR(WriteNextPair(record));
+  return Mirror();
 }
 
 }  // namespace keel::wal

@@ -1,10 +1,11 @@
 // Stores a member's term and vote, with other facts that must never go back.
 //
-// The file has two slots, and every save writes the same record to both, the second only after the
-// first is durable. So a crash can tear only one slot, and later damage to one slot loses nothing,
-// because the other has the same record. (If saves used the slots in turn, damage could bring an
-// older vote back.) Open uses the valid record that was saved last. If neither slot is valid, the
-// member does not start, because it might vote twice.
+// The file has two pairs of slots. A save writes the same record to both slots of a pair with one
+// sync, and the pairs take turns. So a crash can tear only the pair that does not have the last
+// vote, and later damage to one slot loses nothing. Damage to a whole pair would look like a torn
+// save and bring an older vote back, so the owner soon calls Mirror, when nobody waits for it.
+// Open uses the valid record that was saved last. If no slot is valid, the member does not start,
+// because it might vote twice.
 //
 // Owner and thread: the file belongs to the WAL role; every call blocks until its changes are
 // durable. A failed save is final: every later call fails with the same Status, and the node stops.
@@ -15,6 +16,7 @@
 #pragma once
 
 #include <cstdint>
+#include <initializer_list>
 #include <memory>
 #include <optional>
 #include <string>
@@ -54,9 +56,9 @@ class VoteFile {
   // Creates the file at a member's first start. Returns ALREADY_EXISTS if it exists.
   static Result<std::unique_ptr<VoteFile>> Create(FileSystem* files, const Options& options);
   // Opens the file of a member that has started before. Returns NOT_FOUND if it is missing,
-  // DATA_LOSS if neither slot is valid (the member must then be replaced), and FAILED_PRECONDITION
+  // DATA_LOSS if no slot is valid (the member must then be replaced), and FAILED_PRECONDITION
   // if the file belongs to another member or a newer version of Keel wrote it. On return the new
-  // boot count is durable, and both slots have the same record.
+  // boot count is durable, and all slots have the same record.
   static Result<std::unique_ptr<VoteFile>> Open(FileSystem* files, const Options& options);
 
   VoteFile(const VoteFile&) = delete;
@@ -66,8 +68,8 @@ class VoteFile {
   // Returns whether a write or sync has failed permanently. Nothing is written after that.
   [[nodiscard]] bool has_failed() const { return !failure_.ok(); }
   [[nodiscard]] const VoteRecord& record() const { return record_; }
-  // Returns how many slots could not be read at opening, 0 or 1. If it is 1, either a crash tore a
-  // save, which is harmless, or the disk is failing.
+  // Returns how many slots could not be read at opening. If there are any, a crash tore a save or
+  // the file had only two slots, which is harmless, or the disk is failing.
   [[nodiscard]] int slots_repaired() const { return slots_repaired_; }
 
   // A term and the vote in it; the vote is none when only the term changes.
@@ -76,19 +78,25 @@ class VoteFile {
     NodeId vote;
   };
   Status Save(const Ballot& ballot);
+  // Copies the last save to the other pair of slots, unless that has it already.
+  Status Mirror();
+  // These two write both pairs.
   Status SetDamaged(bool is_damaged);
   Status SetHasLog(bool has_log);
 
  private:
   VoteFile(std::unique_ptr<WritableFile> file, const Options& options);
 
-  // Writes `record` to both slots, beginning with `first_slot`.
-  Status Write(const VoteRecord& record, int first_slot);
+  // Writes `record` to the slots with these numbers, with one sync.
+  Status Write(const VoteRecord& record, std::initializer_list<size_t> slots);
+  Status WriteNextPair(const VoteRecord& record);
 
   std::unique_ptr<WritableFile> file_;
   Options options_;
   VoteRecord record_;
   uint64_t save_count_ = 0;
+  size_t next_pair_ = 0;
+  bool is_mirrored_ = true;
   int slots_repaired_ = 0;
   Status failure_;
 };
@@ -96,8 +104,10 @@ class VoteFile {
 // ---- the format, for readers of the file; docs/wal_format.md describes it ----
 
 inline constexpr size_t kVoteSlotBytes = 96;
-inline constexpr uint64_t kVoteSlotOffsets[] = {0, 4096};
-inline constexpr uint64_t kVoteFileBytes = 8192;
+// Slots 0 and 2 are one pair, 1 and 3 the other. Earlier versions know only the first two slots,
+// and so find every save.
+inline constexpr uint64_t kVoteSlotOffsets[] = {0, 4096, 8192, 12288};
+inline constexpr uint64_t kVoteFileBytes = 16384;
 
 struct VoteSlot {
   uint32_t format_version = 1;

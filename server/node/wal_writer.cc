@@ -10,6 +10,9 @@ namespace keel::node {
 
 namespace {
 
+// By then the election and the writes that have waited for it are usually over.
+constexpr uint64_t kMirrorVoteAfterUs = 100'000;
+
 wal::Position ToWal(const raft::Position& position) {
   return {.index = position.index, .term = position.term};
 }
@@ -63,7 +66,10 @@ void WalWriter::Run(Task task) { options_.roles.wal->Post(std::move(task)); }
 void WalWriter::Close(OnceCallback<Status> done) {
   options_.roles.wal->Post([this, done = std::move(done)]() mutable {
     Status status;
-    if (!failed_ && !closed_) status = log_->Close();
+    if (!failed_ && !closed_) {
+      status = vote_->Mirror();
+      if (status.ok()) status = log_->Close();
+    }
     closed_ = true;
     options_.roles.node->Post(
         [status, done = std::move(done)]() mutable { std::move(done)(std::move(status)); });
@@ -125,6 +131,7 @@ Status WalWriter::Commit() {
     KEEL_RETURN_IF_ERROR(
         vote_->Save({.term = voted->persist.vote->term, .vote = voted->persist.vote->candidate}));
     for (Item& item : group_) item.persist.vote.reset();
+    MirrorVoteLater();
   }
   if (group_.front().persist.snapshot.has_value()) {
     KEEL_RETURN_IF_ERROR(CutForSnapshot());
@@ -180,6 +187,13 @@ void WalWriter::SealLater() {
     if (writes != writes_ || scheduled_) return SealLater();
     const Status status = log_->Seal();
     if (IsFinal(status)) OnFailure(status);
+  });
+}
+
+void WalWriter::MirrorVoteLater() {
+  options_.roles.wal->PostAfter(kMirrorVoteAfterUs, [this] {
+    if (failed_ || closed_) return;
+    if (const Status status = vote_->Mirror(); !status.ok()) OnFailure(status);
   });
 }
 

@@ -87,6 +87,7 @@ class WalWriter {
   [[nodiscard]] bool IsFinal(const Status& status) const;
   void OnFailure(const Status& status);
   void SealLater();
+  void MirrorVoteLater();
   void PrepareLater();
   void Plan(const Fetch& fetch, OnceCallback<std::vector<raft::Entry>> done);
 

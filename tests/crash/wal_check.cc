@@ -178,8 +178,15 @@ std::string CheckRot(SimulatedFileSystem* files, const LogContents& sealed, uint
          ", but no damage was reported";
 }
 
+void DamageVoteSlot(SimulatedFileSystem* files, uint64_t slot, uint64_t seed) {
+  const uint64_t offset = wal::kVoteSlotOffsets[slot % std::size(wal::kVoteSlotOffsets)];
+  (void)files->FlipBit(VoteOptions().path, (offset + seed % wal::kVoteSlotBytes) * 8);
+}
+
 std::string CheckVotes(SimulatedFileSystem* files, const WalExpectation& expectation,
                        uint64_t seed) {
+  // Even in addition to a crash, one damaged slot must not lose the vote.
+  if (seed / 8 % 2 == 0) DamageVoteSlot(files, seed / 16, seed);
   VoteRecord record;
   {
     const auto votes = VoteFile::Open(files, VoteOptions());
@@ -197,15 +204,13 @@ std::string CheckVotes(SimulatedFileSystem* files, const WalExpectation& expecta
     return "the vote file has an unexpected vote of term " + std::to_string(record.term.value());
   }
   if (record.boot <= allowed.front().boot) return "the boot number decreased";
-  // Damages one slot. The other slot must still contain the same vote.
-  const uint64_t slot = wal::kVoteSlotOffsets[seed % 2];
-  (void)files->FlipBit(VoteOptions().path, (slot + seed / 2 % wal::kVoteSlotBytes) * 8);
+  // After a start, each slot alone must have the vote.
+  for (uint64_t i = 0; i < 3; ++i) DamageVoteSlot(files, seed + i, seed / 4);
   const auto again = VoteFile::Open(files, VoteOptions());
-  if (!again.ok())
-    return "opening the vote file with one damaged slot: " + again.status().ToString();
-  if (!same_vote((*again)->record())) return "the vote changed after one slot was damaged";
+  if (!again.ok()) return "opening the vote file with damaged slots: " + again.status().ToString();
+  if (!same_vote((*again)->record())) return "the vote changed after slots were damaged";
   if ((*again)->record().boot <= record.boot)
-    return "the boot number decreased after one slot was damaged";
+    return "the boot number decreased after slots were damaged";
   return {};
 }
 

@@ -294,7 +294,9 @@ std::string WalWorkload::SaveVote() {
   const Status status = votes_->Save({.term = next.term, .vote = next.vote});
   if (!status.ok()) return Expect(status, "saving a vote");
   AcknowledgeVote(votes_->record());
-  return {};
+  if (prng_.OneIn(2)) return {};
+  const Status mirrored = votes_->Mirror();
+  return mirrored.ok() ? "" : Expect(mirrored, "mirroring a vote");
 }
 
 std::string WalWorkload::PrepareSome() {

@@ -1,7 +1,7 @@
 // Fuzzes the vote file: it must be refused, or open, save a vote and still contain this vote after
 // a crash.
 //
-// If the first byte is odd, both slots get correct checksums, because otherwise almost every input
+// If the first byte is odd, the slots get correct checksums, because otherwise almost every input
 // would be refused.
 #include <cstddef>
 #include <cstdint>
@@ -27,14 +27,17 @@ void PutRight(std::string* bytes, uint64_t offset) {
   EncodeFixed64(slot + kVoteSlotBytes - 8, Checksum({slot, kVoteSlotBytes - 8}));
 }
 
-// The input contains the two slots directly after each other, so that a short input fills both.
+// The input contains the slots directly after each other, so that a short input fills them all.
 std::string FileOf(std::string_view input) {
   const bool puts_right = !input.empty() && input[0] % 2 == 1;
   if (!input.empty()) input.remove_prefix(1);
-  std::string bytes(input.substr(0, kVoteSlotBytes));
-  if (input.size() > kVoteSlotBytes) {
-    bytes.resize(kVoteSlotOffsets[1]);
-    bytes.append(input.substr(kVoteSlotBytes));
+  std::string bytes;
+  for (uint64_t offset : kVoteSlotOffsets) {
+    if (input.empty()) break;
+    const std::string_view slot = input.substr(0, kVoteSlotBytes);
+    bytes.resize(offset);
+    bytes.append(slot);
+    input.remove_prefix(slot.size());
   }
   if (puts_right) {
     for (uint64_t offset : kVoteSlotOffsets) PutRight(&bytes, offset);

@@ -66,10 +66,12 @@ TEST_F(WalDump, ShowsAVoteFile) {
     ASSERT_EQ((*votes)->Save({.term = Term(5), .vote = NodeId(42)}), Status::Ok());
   }
   EXPECT_THAT(Run({.path = "/vote"}).text,
-              HasSubstr("waldump: term=5 vote=2a boot=1 damaged=0 log=0 slots=2"));
+              HasSubstr("waldump: term=5 vote=2a boot=1 damaged=0 log=0 slots=4"));
   ASSERT_EQ(files_->FlipBit("/vote", 100), Status::Ok());
-  EXPECT_THAT(Run({.path = "/vote"}).text, HasSubstr("slots=1"));
-  ASSERT_EQ(files_->FlipBit("/vote", 4096 * 8 + 100), Status::Ok());
+  EXPECT_THAT(Run({.path = "/vote"}).text, HasSubstr("slots=3"));
+  for (const uint64_t offset : {4096, 8192, 12288}) {
+    ASSERT_EQ(files_->FlipBit("/vote", offset * 8 + 100), Status::Ok());
+  }
   const Dump dump = Run({.path = "/vote"});
   EXPECT_EQ(dump.code, ExitCode::kDamaged);
   EXPECT_THAT(dump.text, HasSubstr("keelctl member replace"));

@@ -7,6 +7,7 @@
 
 #include <memory>
 #include <string>
+#include <utility>
 
 #include "tests/simfs/simulated_file_system.h"
 
@@ -86,7 +87,7 @@ TEST_F(VoteFileTest, EveryOpenIncreasesTheBootNumber) {
   }
 }
 
-TEST_F(VoteFileTest, SaveWritesAndSyncsBothSlots) {
+TEST_F(VoteFileTest, SaveSyncsOnceAndThePairsTakeTurns) {
   Create();
   std::string trace;
   files_->SetHook([&trace](const Operation& operation) {
@@ -97,7 +98,41 @@ TEST_F(VoteFileTest, SaveWritesAndSyncsBothSlots) {
     return Fault{};
   });
   ASSERT_EQ(Save(1, 7), Status::Ok());
-  EXPECT_EQ(trace, "w0 s w4096 s ");
+  EXPECT_EQ(std::exchange(trace, ""), "w0 w8192 s ");
+  ASSERT_EQ(Save(2, 7), Status::Ok());
+  EXPECT_EQ(std::exchange(trace, ""), "w4096 w12288 s ");
+  for (int i = 0; i < 2; ++i) ASSERT_EQ(votes_->Mirror(), Status::Ok());
+  EXPECT_EQ(trace, "w0 w8192 s ");
+}
+
+TEST_F(VoteFileTest, AfterMirrorAnySingleSlotHasTheVote) {
+  Create();
+  ASSERT_EQ(Save(6, 3), Status::Ok());
+  ASSERT_EQ(votes_->Mirror(), Status::Ok());
+  const Image image = files_->ImageNow();
+  for (const uint64_t kept : kVoteSlotOffsets) {
+    files_ = std::make_unique<SimulatedFileSystem>(image);
+    for (const uint64_t offset : kVoteSlotOffsets) {
+      if (offset != kept) Flip(offset + 20);
+    }
+    Open();
+    EXPECT_EQ(votes_->record().vote, NodeId(3)) << kept;
+  }
+}
+
+// Earlier versions made such a file, and read only these slots of a longer one.
+TEST_F(VoteFileTest, FirstTwoSlotsAloneHaveEverySave) {
+  Create();
+  for (uint64_t term = 1; term <= 4; ++term) {
+    ASSERT_EQ(Save(term, 3), Status::Ok());
+    SimulatedFileSystem copy(files_->ImageNow());
+    ASSERT_EQ(copy.OpenWritable("/node/vote", OpenMode::kExisting).value()->Truncate(8192),
+              Status::Ok());
+    const auto votes = VoteFile::Open(&copy, options_);
+    ASSERT_TRUE(votes.ok()) << votes.status();
+    EXPECT_EQ((*votes)->record().term, Term(term));
+    EXPECT_EQ(copy.SizeBytes("/node/vote").value(), kVoteFileBytes);
+  }
 }
 
 TEST_F(VoteFileTest, OneDamagedSlotLosesNoVote) {
@@ -119,21 +154,21 @@ TEST_F(VoteFileTest, OneDamagedSlotLosesNoVote) {
 TEST_F(VoteFileTest, OpenRepairsADamagedSlot) {
   Create();
   ASSERT_EQ(Save(6, 3), Status::Ok());
-  Flip(20);
-  Open();
-  Flip(4096 + 20);
-  Open();
+  for (const uint64_t offset : kVoteSlotOffsets) {
+    Flip(offset + 20);
+    Open();
+    EXPECT_EQ(votes_->slots_repaired(), 1);
+  }
   EXPECT_EQ(votes_->record().term, Term(6));
 }
 
 TEST_F(VoteFileTest, OpenFailsWithoutAValidSlot) {
   Create();
-  Flip(20);
-  Flip(4096 + 20);
+  for (const uint64_t offset : kVoteSlotOffsets) Flip(offset + 20);
   const Status status = VoteFile::Open(files_.get(), options_).status();
   EXPECT_EQ(status.code(), Code::kDataLoss);
   EXPECT_THAT(status.message(), HasSubstr("/node/vote"));
-  EXPECT_THAT(status.message(), HasSubstr("offsets 0 and 4096"));
+  EXPECT_THAT(status.message(), HasSubstr("offsets 0, 4096, 8192 and 12288"));
   EXPECT_THAT(status.message(), HasSubstr("keelctl member replace"));
 }
 
@@ -162,6 +197,26 @@ TEST_F(VoteFileTest, CrashLeavesTheOldOrTheNewVote) {
   });
   ASSERT_EQ(Save(6, 1), Status::Ok());
   EXPECT_GT(states, 20);
+}
+
+// The next start reads the save from the page cache, although the disk does not have it.
+TEST_F(VoteFileTest, CrashOfTheStartAfterAnUnsyncedSaveKeepsTheLastDurableVote) {
+  Create();
+  ASSERT_EQ(Save(5, 2), Status::Ok());
+  files_->SetHook([](const Operation& operation) {
+    return operation.kind == OperationKind::kSync ? Fault{.kind = Fault::Kind::kLost} : Fault{};
+  });
+  ASSERT_EQ(Save(6, 1), Status::Ok());
+  files_->SetHook([&](const Operation& operation) {
+    if (!ChangesDisk(operation.kind)) return Fault{};
+    for (const Loss& loss : files_->Losses({.seeds = 100})) {
+      SimulatedFileSystem after(files_->ImageAfter(loss));
+      const auto votes = VoteFile::Open(&after, options_);
+      EXPECT_TRUE(votes.ok() && (*votes)->record().term >= Term(5)) << loss.ToString();
+    }
+    return Fault{};
+  });
+  Open();
 }
 
 TEST_F(VoteFileTest, FileStopsAfterAFailedSync) {

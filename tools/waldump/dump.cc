@@ -227,7 +227,7 @@ Dump DumpVote(FileSystem* files, const std::string& path) {
   if (!newest) {
     dump.code = ExitCode::kDamaged;
     dump.text.append(
-        "DAMAGED. Neither slot is valid: the member might vote twice if it started. Replace it: "
+        "DAMAGED. No slot is valid: the member might vote twice if it started. Replace it: "
         "`keelctl member replace`\nwaldump: slots=0\n");
     return dump;
   }

@@ -219,7 +219,7 @@ def read_vote(path):
     with open(path, "rb") as file:
         data = file.read()
     newest = None
-    for at in (0, 4096):
+    for at in (0, 4096, 8192, 12288):
         raw = data[at:at + 96]
         if len(raw) < 96 or raw[:8] != b"KEELVOTE":
             continue

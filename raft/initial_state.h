@@ -23,6 +23,9 @@ class InitialState {
   // Adds the next entry of the log. Entries must be contiguous, and a config entry must decode.
   // About `cache_bytes_max` of the newest entries stay in memory.
   void Add(Entry entry, size_t cache_bytes_max = size_t{32} << 20);
+  // Adds entries of one term up to `last`, none of them a config. The core fetches their content
+  // when it needs it.
+  void AddUncached(Position last) { log_.AppendUncached(last); }
 
   Vote vote;
   // The driver's state is durable up to this index. If it is before the base, the state is lost,

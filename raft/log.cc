@@ -38,6 +38,16 @@ void Log::Append(Entry entry) {
   cache_.push_back(std::move(entry));
 }
 
+void Log::AppendUncached(Position last) {
+  KEEL_CHECK(last.index > last_.index) << "the new entries must follow the last one";
+  KEEL_CHECK(last.term >= last_.term) << "an entry cannot have a lower term than its predecessor";
+  Evict(last_.index, 0);
+  if (runs_.empty() || runs_.back().term != last.term)
+    runs_.push_back({last_.index.Next(), last.term});
+  last_ = last;
+  cached_from_ = last.index.Next();
+}
+
 void Log::TruncateFrom(Index from) {
   KEEL_CHECK(from > base_.index) << "cannot truncate entries below the base: they are committed";
   if (from > last_.index) return;

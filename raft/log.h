@@ -36,6 +36,8 @@ class Log {
 
   // Requires entry.index == last().index + 1 and a term that is not lower than the last one.
   void Append(Entry entry);
+  // Appends entries of `last.term` up to `last.index` without their content, and empties the cache.
+  void AppendUncached(Position last);
   // Removes `from` and all later entries. Requires from > base().index.
   void TruncateFrom(Index from);
   // Makes `index` the base. Requires base().index <= index <= last().index.

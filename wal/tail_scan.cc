@@ -1,6 +1,7 @@
 #include "wal/tail_scan.h"
 
 #include <algorithm>
+#include <cstring>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -36,9 +37,13 @@ class Finder {
  private:
   // Searches `bytes`, which begin at `offset` of the file, for marks.
   Status Look(std::string_view bytes, uint64_t offset) {
+    char wanted[sizeof(uint64_t)];
+    EncodeFixed64(wanted, options_.incarnation);
     for (size_t at = 0; at + kRecordHeaderBytes <= bytes.size(); at += kRecordAlignment) {
-      const uint64_t incarnation = DecodeFixed64(bytes.data() + at + 8);
-      if (options_.incarnation != 0 && incarnation != options_.incarnation) continue;
+      // This runs millions of times in a start, and the comparison needs no call.
+      const char* const field = bytes.data() + at + 8;
+      if (std::memcmp(field, wanted, sizeof(wanted)) != 0 && options_.incarnation != 0) continue;
+      const uint64_t incarnation = DecodeFixed64(field);
       if (options_.incarnation != 0) tail_scan_.has_trace = true;
       if (offset + at < next_offset_) continue;
       const std::optional<Mark> mark = DecodeLooseMark(bytes.substr(at), options_.incarnation);

@@ -14,17 +14,17 @@ Status LogReader::OnEntry(const wal::EntryView& view) {
                               " in the log has a kind that this version of Keel does not know: run "
                               "the newer version that wrote it");
   }
-  raft::Entry entry{.term = view.term,
-                    .index = view.index,
-                    .kind = static_cast<raft::EntryKind>(view.kind),
-                    .payload = Payload::Of(std::string(view.payload))};
-  const bool has_gap = entry.index <= log_.base().index || entry.index > log_.last().index.Next();
-  if (has_gap) log_.Reset({entry.index.Prev(), Term()});
-  if (entry.index <= log_.last().index) log_.TruncateFrom(entry.index);
-  configs_.erase(configs_.lower_bound(entry.index), configs_.end());
-  if (entry.kind == raft::EntryKind::kConfig) configs_.emplace(entry.index, entry);
-  log_.Append(std::move(entry));
-  log_.Evict(log_.last().index, cache_bytes_max_);
+  const bool has_gap = view.index <= log_.base().index || view.index > log_.last().index.Next();
+  if (has_gap) log_.Reset({view.index.Prev(), Term()});
+  if (view.index <= log_.last().index) log_.TruncateFrom(view.index);
+  if (!configs_.empty()) configs_.erase(configs_.lower_bound(view.index), configs_.end());
+  if (view.kind == static_cast<uint8_t>(raft::EntryKind::kConfig)) {
+    configs_.emplace(view.index, raft::Entry{.term = view.term,
+                                             .index = view.index,
+                                             .kind = raft::EntryKind::kConfig,
+                                             .payload = Payload::Of(std::string(view.payload))});
+  }
+  log_.AppendUncached({view.index, view.term});
   return {};
 }
 
@@ -48,17 +48,15 @@ raft::InitialState LogReader::Finish(std::shared_ptr<const raft::Config> config)
   KEEL_CHECK(log_.base().index == base_.index)
       << "the recovered log must begin right after its base";
   raft::InitialState restored({.last = base_, .config = std::move(config)});
-  for (Index index = log_.first(); index <= log_.last().index; index = index.Next()) {
-    if (log_.IsCached(index)) {
-      restored.Add(log_.At(index), cache_bytes_max_);
-      continue;
+  while (restored.log().last().index < log_.last().index) {
+    const Index next = restored.log().last().index.Next();
+    const auto next_config = configs_.lower_bound(next);
+    const Index end = next_config == configs_.end() ? log_.last().index : next_config->first.Prev();
+    if (end < next) {
+      restored.Add(next_config->second);
+    } else {
+      restored.AddUncached(log_.LastAtOrBelow(end, *log_.TermAt(next)));
     }
-    // This entry is too old for the cache. The core keeps its index and term, and reads the payload
-    // from disk when it needs it.
-    const auto config_entry = configs_.find(index);
-    raft::Entry entry{.term = *log_.TermAt(index), .index = index};
-    if (config_entry != configs_.end()) entry = config_entry->second;
-    restored.Add(std::move(entry), 0);
   }
   return restored;
 }

@@ -1,8 +1,8 @@
 // Reads the log during a recovery, record by record, and builds the initial state of the core.
 //
-// It stores one item for each run of entries with the same term, all config entries, and the newest
-// entries up to a limit, so a start needs no more memory than the running core. One thread uses it,
-// during one start.
+// It stores one item for each run of entries with the same term, and all config entries. The core
+// reads other entries from disk if it needs them, which is faster than copying all of them here.
+// One thread uses it, during one start.
 #pragma once
 
 #include <map>
@@ -15,8 +15,6 @@ namespace keel::node {
 
 class LogReader final : public wal::LogVisitor {
  public:
-  explicit LogReader(size_t cache_bytes_max) : cache_bytes_max_(cache_bytes_max) {}
-
   Status OnEntry(const wal::EntryView& entry) override;
   void OnBase(const wal::Position& base) override;
   void OnCleared(const wal::Position& base) override;
@@ -27,7 +25,6 @@ class LogReader final : public wal::LogVisitor {
   [[nodiscard]] raft::InitialState Finish(std::shared_ptr<const raft::Config> config) const;
 
  private:
-  const size_t cache_bytes_max_;
   raft::Position base_;
   // After a compaction, the segments may start with entries before the record that sets the base.
   // Until that record is read, log_ begins after base_, and the term before its first entry is

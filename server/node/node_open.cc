@@ -107,7 +107,7 @@ Node::Node(NodeOptions options, Environment environment, std::unique_ptr<MemberF
 
 Status Node::OpenLog(Opened* opened) {
   opened->vote = files_->TakeVoteFile();
-  opened->reader = std::make_unique<LogReader>(options_.raft.cache_bytes_max);
+  opened->reader = std::make_unique<LogReader>();
   KEEL_ASSIGN_OR_RETURN(
       opened->recovered,
       wal::Recover(environment_.files, LogOptionsOf(options_, *files_), opened->reader.get()));

@@ -46,6 +46,18 @@ TEST(InitialState, LongLogStaysWithinTheCacheLimit) {
   EXPECT_FALSE(past.log().IsCached(Index(1)));
 }
 
+TEST(InitialState, UncachedEntriesHaveTheirTerms) {
+  InitialState past({.last = {}, .config = Shared(Voters({1}))});
+  past.Add(MakeEntry(1, 1));
+  past.AddUncached(At(10, 1));
+  past.AddUncached(At(20, 3));
+  past.Add(MakeEntry(21, 3));
+  EXPECT_EQ(past.log().TermAt(Index(10)), 1_term);
+  EXPECT_EQ(past.log().TermAt(Index(11)), 3_term);
+  EXPECT_EQ(past.log().cached_from(), Index(21));
+  EXPECT_EQ(past.log().At(Index(21)).index, Index(21));
+}
+
 TEST(RestoredDeathTest, RefusesAnInvalidConfigEntry) {
   InitialState past;
   Entry entry = MakeEntry(1, 1, "nonsense");

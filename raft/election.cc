@@ -11,6 +11,9 @@ namespace keel::raft {
 namespace {
 
 constexpr std::string_view kLogIsBehind = "the log is not up to date";
+// In a fast election, a member gives a pre-vote at least this many campaign gaps to be answered,
+// and another candidate twice as many to win.
+constexpr DurationMs kReplyGaps = 10;
 
 }  // namespace
 
@@ -20,24 +23,37 @@ void Raft::ResetElectionTimer() {
   election_due_ = now_ + timeout_ms + spread_ms + PriorityRank() * timeout_ms / 2;
 }
 
-// Called when the leader's process has ended. Other voters may notice this later and refuse until
-// then. A pre-vote changes no state, so the member may soon try again.
-void Raft::ShortenElectionTimeout() {
-  const DurationMs jitter_ms = options_.dead_leader_jitter_ms;
-  election_due_ = now_ + 1 + prng_.Below(jitter_ms + 1) + PriorityRank() * jitter_ms;
+// Called when there is probably no leader: its process has ended, or this member has just started.
+// The voters take turns by priority and id, so that the first one need not wait.
+void Raft::BeginFastElection() {
+  const Member* self = config().Find(id());
+  if (self == nullptr || !MayCampaign()) return;
+  const auto is_ahead = [&](const Member& other) {
+    if (!other.IsVoter() || other.id == leader_) return false;
+    return other.priority != self->priority ? other.priority > self->priority : other.id < id();
+  };
+  const auto turn = static_cast<DurationMs>(std::ranges::count_if(config().members(), is_ahead));
+  fast_election_ = {.since = now_, .until = now_ + options_.election_timeout_ms};
+  election_due_ = now_ + 1 + turn * options_.campaign_gap_ms;
 }
 
-// Followers that find their leader dead campaign at the same time, and the delays between them are
-// shorter than the write of a vote. Two members that win the pre-vote would split the votes, and
-// the term would end without a leader. So a member that grants a pre-vote waits for the other
-// candidate; if two grant each other's, the one with the higher id waits.
+// A pre-vote changes no state, so a member may soon try again. Replies to the earlier one then no
+// longer count, so the callers' delays grow until they exceed any round trip.
+void Raft::RepeatPreVoteWithin(DurationMs delay_ms) {
+  if (IsElectionFast()) election_due_ = std::min(election_due_, now_ + delay_ms);
+}
+
+// The delays between the campaigns of a fast election may be shorter than the write of a vote. Two
+// members that win the pre-vote would split the votes, and the term would end without a leader. So
+// a member that grants a pre-vote waits for the other candidate; if two grant each other's, the one
+// with the higher id waits.
 void Raft::YieldTo(NodeId other) {
   if (role_ == Role::kPreCandidate) {
     if (other < id()) return;
     BecomeFollower(term(), NodeId(), "a candidate with a lower id campaigns at the same time");
   }
-  const DurationMs jitter_ms = options_.dead_leader_jitter_ms;
-  election_due_ = now_ + 2 * jitter_ms + prng_.Below(jitter_ms + 1);
+  const DurationMs reply_ms = kReplyGaps * options_.campaign_gap_ms;
+  election_due_ = now_ + 2 * reply_ms + (now_ - fast_election_.since) + prng_.Below(reply_ms + 1);
 }
 
 bool Raft::MayCampaign() const {
@@ -112,7 +128,9 @@ void Raft::RequestVotes(bool pre, bool forced) {
   verified_ = commit_;
   heal_from_ = Index();
   ResetElectionTimer();
-  if (pre && now_ < fast_campaign_until_) ShortenElectionTimeout();
+  if (pre) {
+    RepeatPreVoteWithin(kReplyGaps * options_.campaign_gap_ms + (now_ - fast_election_.since));
+  }
   const VoteRequest request{.pre = pre,
                             .forced = forced,
                             .for_term = pre ? term().Next() : term(),
@@ -149,7 +167,11 @@ void Raft::OnVoteRequest(const Message& message, const VoteRequest& request) {
   }
   if (request.pre) {
     if (KEEL_MUTANT(kPreVoteDeadlock25) && request.for_term <= term()) return;
-    if (reply.granted && now_ < fast_campaign_until_) YieldTo(message.from);
+    if (reply.granted && IsElectionFast()) YieldTo(message.from);
+    // The sender may have been down or sticky when this member asked it, and would now agree.
+    if (objection == kLogIsBehind && role_ == Role::kPreCandidate) {
+      RepeatPreVoteWithin(options_.campaign_gap_ms);
+    }
     return Send(message.from, reply);
   }
   // A member that ignores a candidate does not adopt its term either; this protects a working
@@ -207,6 +229,8 @@ void Raft::OnVoteReply(const Message& message, const VoteReply& reply) {
   if (reply.removed) return OnRemoved();
   RecordBallot(message.from, reply.granted);
   CountBallots();
+  // The voter may notice a little later that the leader's process has ended.
+  if (reply.pre && !reply.granted) RepeatPreVoteWithin(1 + (now_ - fast_election_.since));
 }
 
 void Raft::RecordBallot(NodeId voter, bool granted) {
@@ -225,10 +249,8 @@ void Raft::CountBallots() {
     return Ballot::kMissing;
   });
   if (verdict == VoteResult::kLost) {
-    const bool was_pre = role_ == Role::kPreCandidate;
     BecomeFollower(term(), NodeId(), "the campaign is lost");
     ResetElectionTimer();
-    if (was_pre && now_ < fast_campaign_until_) ShortenElectionTimeout();
   } else if (verdict == VoteResult::kWon && role_ == Role::kPreCandidate) {
     StartElection(/*forced=*/false);
   } else if (verdict == VoteResult::kWon && role_ == Role::kCandidate) {

@@ -25,7 +25,7 @@ bool Raft::AcceptLeader(const Message& message) {
   }
   leader_is_dead_ = false;
   log_is_needed_ = false;
-  fast_campaign_until_ = Instant();
+  fast_election_ = {};
   heard_at_ = now_;
   ResetElectionTimer();
   return true;

@@ -23,8 +23,11 @@ struct Options {
   // The largest drift between two members' clocks within an election timeout, in percent. Leases
   // are shortened by twice this.
   uint32_t clock_drift_percent_max = 10;
-  // A follower that knows that its leader's process has ended campaigns within this time.
-  DurationMs dead_leader_jitter_ms = 50;
+  // When the leader's process has ended, the voters campaign one after the other, this far apart.
+  DurationMs campaign_gap_ms = 5;
+  // Whether a member that starts asks for pre-votes without waiting for an election timeout. The
+  // members that hear from a leader refuse them.
+  bool campaigns_at_start = false;
   // A snapshot offer that has neither succeeded nor failed after this time is repeated.
   DurationMs snapshot_timeout_ms = 60'000;
 

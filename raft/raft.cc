@@ -73,7 +73,9 @@ void Raft::Step(std::span<const Input> inputs, Output& out) {
       ResetElectionTimer();
       // The only voter has no leader to wait for.
       const bool is_alone = config().VoterCount() == 1 && config().IsVoter(id());
-      if (is_alone && !configs_.AnyLeaseReads()) election_due_ = now_ + 1;
+      if ((is_alone || options_.campaigns_at_start) && !configs_.AnyLeaseReads()) {
+        BeginFastElection();
+      }
     }
     Handle(input.event);
   }
@@ -263,9 +265,7 @@ void Raft::OnPeerLost(const PeerLost& lost) {
   if (leader_is_dead_ || role_ != Role::kFollower) return;
   leader_is_dead_ = true;
   trace_("finds that the leader's process has ended");
-  if (!MayCampaign()) return;
-  fast_campaign_until_ = now_ + options_.election_timeout_ms;
-  ShortenElectionTimeout();
+  BeginFastElection();
 }
 
 void Raft::Send(NodeId to, Body body) {

@@ -111,7 +111,9 @@ class Raft {
 
   // ---- election.cc ----
   void ResetElectionTimer();
-  void ShortenElectionTimeout();
+  void BeginFastElection();
+  [[nodiscard]] bool IsElectionFast() const { return now_ < fast_election_.until; }
+  void RepeatPreVoteWithin(DurationMs delay_ms);
   void YieldTo(NodeId other);
   [[nodiscard]] bool MayCampaign() const;
   [[nodiscard]] uint32_t PriorityRank() const;
@@ -268,7 +270,12 @@ class Raft {
   bool leader_is_dead_ = false;  // the leader's process has ended: stickiness does not apply
   // a candidate with a shorter log was refused, and no leader has appeared since
   bool log_is_needed_ = false;
-  Instant fast_campaign_until_;  // failed campaigns are repeated quickly before this time
+  // The time in which this member expects that there is no leader, and repeats pre-votes quickly.
+  struct FastElection {
+    Instant since;
+    Instant until;
+  };
+  FastElection fast_election_;
   bool damaged_ = false;
   bool removed_ = false;
   uint64_t dropped_message_count_ = 0;

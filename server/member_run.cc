@@ -69,6 +69,7 @@ node::NodeOptions Member::NodeOptions() const {
   options.directory = config_.data_dir;
   options.raft.heartbeat_ms = config_.heartbeat_ms;
   options.raft.election_timeout_ms = config_.election_ms;
+  options.raft.campaigns_at_start = true;
   // This limit is the same on all members, whatever their --max-request-bytes, because any of them
   // may become the leader.
   options.raft.entry_bytes_max = kRequestBytesMax + kEntryOverheadBytesMax;

@@ -231,6 +231,7 @@ class Node final : public TransportSink {
   void SendCoreMessage(raft::Message message);
   void SendMessages();
   void FinishReads();
+  void RetryReads();
   void StartFetches();
   void UpdateLeadership();
   void ScheduleTick();

@@ -148,11 +148,13 @@ void Node::FinishReads() {
   }
   if (must_retry) {
     // Retry after a delay: without a leader, an immediate retry would only loop.
-    environment_.roles.node->PostAfter(kPeriodicTasksEveryMs * 1000, [this] {
-      std::vector<raft::ReadId> ids = reads_.RetryRefused();
-      if (!ids.empty()) Feed(raft::ReadRequest{std::move(ids)});
-    });
+    environment_.roles.node->PostAfter(kPeriodicTasksEveryMs * 1000, [this] { RetryReads(); });
   }
+}
+
+void Node::RetryReads() {
+  std::vector<raft::ReadId> ids = reads_.RetryRefused();
+  if (!ids.empty()) Feed(raft::ReadRequest{std::move(ids)});
 }
 
 void Node::StartFetches() {
@@ -236,6 +238,7 @@ void Node::UpdateLeadership() {
   leading_ = leads;
   proposals_wait_until_ms_ = 0;
   lease_requests_.SetLeader(leader_);
+  if (!leader_.IsNone()) RetryReads();
   if (pending_.HasHeld()) ScheduleStep();
 }
 

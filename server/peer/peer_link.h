@@ -25,7 +25,8 @@ namespace keel::peers {
 struct LinkOptions {
   SessionOptions session;
   uint64_t connect_timeout_us = 2'000'000;
-  uint64_t backoff_min_us = 20'000;
+  // Short, because a dying process may accept one more connection before it refuses them.
+  uint64_t backoff_min_us = 2'000;
   uint64_t backoff_max_us = 1'000'000;
   // Shortest delay after the peer has refused this member.
   uint64_t refused_backoff_min_us = 500'000;

@@ -80,6 +80,7 @@ NodeProfile MakeNodeProfile(uint64_t seed, uint32_t voters) {
   if (profile.archive.is_on) {
     profile.node.archive_hold_bytes_max = prng.OneIn(2) ? prng.Between(16, 64) << 10 : 1u << 20;
   }
+  profile.node.raft.campaigns_at_start = !prng.OneIn(3);
   return profile;
 }
 

@@ -69,6 +69,7 @@ Profile MakeProfile(uint64_t seed, uint32_t voters) {
   profile.astray_percent = static_cast<uint32_t>(prng.Between(3, 20));
   profile.reads_astray_percent = prng.OneIn(3) ? 90 : profile.astray_percent;
   profile.client_timeout = prng.Between(2, 6) * kSecond;
+  profile.options.campaigns_at_start = !prng.OneIn(3);
   return profile;
 }
 

@@ -1,3 +1,9 @@
 #include "server/keeld.h"
 
+// Options of jemalloc, which the environment variable MALLOC_CONF overrides. By default it keeps
+// free memory for ten seconds, and an idle process keeps it forever.
+extern "C" {
+const char* malloc_conf = "background_thread:true,max_background_threads:1,dirty_decay_ms:1000";
+}
+
 int main(int count, char** arguments) { return keel::server::Main(count, arguments); }

@@ -88,6 +88,10 @@ class Engine {
   // Makes all writes durable that have returned.
   virtual Status Sync() = 0;
 
+  // Moves many recent writes from memory to their final place on disk, in the background. That
+  // frees memory and shortens the next start. It is meant for pauses between writes.
+  virtual Status FlushWriteBuffer() { return {}; }
+
   // Returns the log index up to which all writes survive a crash of the machine, so that the Raft
   // log may be compacted to it. It never goes back.
   [[nodiscard]] virtual Index durable() const = 0;

@@ -18,6 +18,10 @@ constexpr std::string_view kValueSizesKey = "\xffvalue-files";
 constexpr uint64_t kValueBytesPerLogByte = 16;
 // When this many times `sync_every_bytes` wait in memory, a writer passes them to LevelDB itself.
 constexpr size_t kWaitingSyncsMax = 4;
+// FlushWriteBuffer leaves a buffer alone that is less than this part full, because small tables
+// cause more compactions. It needs free space of this many buffers for the compaction it may start.
+constexpr size_t kFlushedPartMin = 8;
+constexpr uint64_t kFlushFreeBuffersMin = 32;
 
 void RaiseTo(std::atomic<uint64_t>* value, uint64_t least) {
   uint64_t seen = value->load();
@@ -281,6 +285,19 @@ Status LevelEngine::Sync() {
   KEEL_RETURN_IF_ERROR(env_->SyncLog());
   RaiseTo(&durable_, covered);
   return Status::Ok();
+}
+
+Status LevelEngine::FlushWriteBuffer() {
+  const uint64_t buffer_bytes = options_.write_buffer_bytes;
+  if (env_->newest_log_bytes() + waiting()->size_bytes() < buffer_bytes / kFlushedPartMin)
+    return {};
+  if (values_.AvailableBytes() < kFlushFreeBuffersMin * buffer_bytes) return {};
+  KEEL_RETURN_IF_ERROR(Sync());
+  // Without a batch, LevelDB begins a new buffer. CompactRange does that too, but then waits.
+  const leveldb::Status begun = database_->Write(leveldb::WriteOptions(), nullptr);
+  if (!begun.ok()) return env_->Latch(Translate(begun));
+  jobs_->RunAll();
+  return {};
 }
 
 EngineSnapshotPtr LevelEngine::Snapshot() { return std::make_shared<const Held>(*this); }

@@ -61,6 +61,7 @@ class LevelEngine final : public Engine {
   [[nodiscard]] EngineSnapshotPtr Snapshot() override;
   [[nodiscard]] std::unique_ptr<EngineIterator> Iterate(const IterateOptions& options) override;
   Status Sync() override;
+  Status FlushWriteBuffer() override;
   [[nodiscard]] Index durable() const override { return Index(durable_.load()); }
   [[nodiscard]] ValueFiles* values() override { return &values_; }
   [[nodiscard]] uint64_t SizeBytes() override;

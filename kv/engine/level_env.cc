@@ -80,6 +80,11 @@ uint64_t LevelEnv::log_bytes() const {
   return size_bytes;
 }
 
+uint64_t LevelEnv::newest_log_bytes() const {
+  const std::lock_guard lock(mutex_);
+  return log_ == nullptr ? 0 : log_->size_bytes()->load();
+}
+
 leveldb::Status LevelEnv::NewSequentialFile(const std::string& path,
                                             leveldb::SequentialFile** result) {
   auto file = options_.files->OpenReadable(path, AccessPattern::kSequential);

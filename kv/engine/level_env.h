@@ -69,6 +69,8 @@ class LevelEnv final : public leveldb::Env {
 
   // Returns the total length of all existing logs, whose content is not in tables yet.
   [[nodiscard]] uint64_t log_bytes() const;
+  // Returns the size of the newest log, which has the content of the write buffer.
+  [[nodiscard]] uint64_t newest_log_bytes() const;
 
   // Returns the file and offset of this thread's last read of a table, because LevelDB's errors
   // name neither.

@@ -92,7 +92,7 @@ bool ReadEdit(std::string_view record, ManifestLogs* logs) {
 
 }  // namespace
 
-LevelLogScan ScanLevelLog(std::string_view file) {
+LevelLogScan ScanLevelLog(std::string_view file, size_t record_bytes_max) {
   LevelLogScan scan;
   std::string record;
   bool inside = false;
@@ -114,7 +114,7 @@ LevelLogScan ScanLevelLog(std::string_view file) {
       return scan;
     }
     if (begins) record.clear();
-    record.append(fragment.payload);
+    record.append(fragment.payload.substr(0, record_bytes_max - record.size()));
     at += kHeaderBytes + fragment.payload.size();
     inside = fragment.type == kFirst || fragment.type == kMiddle;
     if (inside) continue;

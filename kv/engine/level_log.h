@@ -22,7 +22,8 @@ struct LevelLogScan {
   uint64_t good_bytes = 0;
   std::string error_text;
 };
-[[nodiscard]] LevelLogScan ScanLevelLog(std::string_view file);
+// The result has only the first `record_bytes_max` bytes of each record.
+[[nodiscard]] LevelLogScan ScanLevelLog(std::string_view file, size_t record_bytes_max = SIZE_MAX);
 
 // The facts about logs in the records of a MANIFEST.
 struct ManifestLogs {

@@ -55,9 +55,10 @@ Status Damage(const std::string& path, uint64_t offset, std::string_view error_t
 // Reads a file in log format. A null `torn` means that a damaged end is an error; otherwise the
 // damaged end is truncated and added to `torn`.
 Result<std::vector<std::string>> ReadRecords(FileSystem* files, const std::string& path,
-                                             std::vector<TornTail>* torn) {
+                                             std::vector<TornTail>* torn,
+                                             size_t record_bytes_max = SIZE_MAX) {
   KEEL_ASSIGN_OR_RETURN(const std::string bytes, ReadWholeFile(files, path));
-  LevelLogScan scan = ScanLevelLog(bytes);
+  LevelLogScan scan = ScanLevelLog(bytes, record_bytes_max);
   if (scan.good_bytes == bytes.size()) return std::move(scan.records);
   if (torn == nullptr) return Damage(path, scan.good_bytes, scan.error_text);
   if (!KEEL_MUTANT(kTornTailKept46)) KEEL_RETURN_IF_ERROR(Cut(files, path, scan.good_bytes));
@@ -104,7 +105,8 @@ Status CheckLogs(FileSystem* files, const std::string& directory, const Listing&
     if (number < manifest.log_number && number != manifest.previous_log_number) continue;
     const std::string path = directory + "/" + name;
     const bool newest = number == listing.logs.rbegin()->first;
-    KEEL_ASSIGN_OR_RETURN(const auto records, ReadRecords(files, path, newest ? torn : nullptr));
+    KEEL_ASSIGN_OR_RETURN(const auto records,
+                          ReadRecords(files, path, newest ? torn : nullptr, kBatchHeaderBytes));
     KEEL_RETURN_IF_ERROR(CheckJoin(path, records, &next_sequence, first));
     first = first && records.empty();
   }

@@ -23,7 +23,6 @@ namespace {
 constexpr size_t kKeyAt = 1;
 constexpr size_t kNumbers = 6;
 constexpr size_t kFirstBuckets = 1024;
-constexpr uint64_t kKeysPerBucket = 10;
 // This bit of the length byte says that the entry was used since it was added or moved.
 constexpr size_t kAgainBit = 0x80;
 
@@ -66,7 +65,8 @@ void KeyMetadataCache::Unmap::operator()(Bucket* buckets) const { ::munmap(bucke
 
 // Each bucket is split into a whole number of new ones, so its entries fit, and `changed_at` holds.
 void KeyMetadataCache::Reserve(uint64_t keys) {
-  is_too_small_ = keys > buckets_max_ * kKeysPerBucket;
+  keys_ = keys;
+  if (!is_enlarged_) keys = std::min(keys, kSmallKeys);
   const std::lock_guard lock(mutex_);
   size_t count = bucket_count_;
   while (count * kKeysPerBucket < keys && 2 * count <= buckets_max_) count *= 2;

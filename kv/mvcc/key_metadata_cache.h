@@ -3,8 +3,10 @@
 //
 // Buckets have a fixed size and contain packed entries, the oldest first. The front of a bucket,
 // which fits in a few cache lines, has the positions of its entries. A full bucket drops its oldest
-// entry, but if that entry was used again, it first becomes the newest, once. The number of
-// buckets grows with the number of keys, up to a limit.
+// entry, but if that entry was used again, it first becomes the newest, once.
+//
+// Keys that are only created gain nothing from the cache, so it stays small until it has missed as
+// many keys as it has room for. After Enlarge it grows with the number of keys, up to a limit.
 //
 // The cache may drop entries at any time but is never outdated: the apply role adds each key that
 // it writes and erases each key that it deletes, before a view shows the change. Any thread may
@@ -32,6 +34,8 @@ class KeyMetadataCache {
   // ---- for the apply role ----
   // Makes room for this many keys of ordinary length, if the limit allows it.
   void Reserve(uint64_t keys);
+  // Raises the limit of Reserve to `bytes_max`.
+  void Enlarge() { is_enlarged_ = true; }
   // Prefetch the data that Find will read, because this cache is larger than the processor's.
   // PrefetchFront loads the front of the key's bucket, and PrefetchEntry then loads the entry.
   void PrefetchFront(std::string_view key) const;
@@ -45,10 +49,20 @@ class KeyMetadataCache {
   [[nodiscard]] std::optional<KeyMetadata> TryFind(std::string_view key);
   // Adds the version that was the newest at `seen_at`, unless the key may have changed since.
   void Offer(std::string_view key, const KeyMetadata& head, Revision seen_at);
-  // Returns whether the last Reserve has asked for more keys than the limit allows.
-  [[nodiscard]] bool is_too_small() const { return is_too_small_.load(); }
+  // Returns whether the last Reserve has asked for more keys than `bytes_max` allows.
+  [[nodiscard]] bool is_too_small() const { return keys_ > buckets_max_ * kKeysPerBucket; }
+  // Counts a key that exists and was not found here.
+  void CountMiss() { ++misses_; }
+  [[nodiscard]] uint64_t misses() const { return misses_; }
+  [[nodiscard]] bool wants_enlarging() const {
+    return !is_enlarged_ && misses_ >= kSmallKeys && keys_ > kSmallKeys;
+  }
 
  private:
+  static constexpr uint64_t kKeysPerBucket = 10;
+  // The limits before Enlarge.
+  static constexpr size_t kSmallBuckets = 2048;
+  static constexpr uint64_t kSmallKeys = kSmallBuckets * kKeysPerBucket;
   // Longer keys would leave room for too few entries in a bucket.
   static constexpr size_t kKeyBytesMax = 128;
   // Large enough that few buckets overflow while others have room: keys spread less evenly over
@@ -103,7 +117,9 @@ class KeyMetadataCache {
   static void Insert(const Place& place, std::string_view key, const KeyMetadata& head);
 
   const size_t buckets_max_;
-  std::atomic<bool> is_too_small_ = false;
+  std::atomic<uint64_t> keys_ = 0;  // of the last Reserve
+  std::atomic<uint64_t> misses_ = 0;
+  std::atomic<bool> is_enlarged_ = false;
   mutable std::mutex mutex_;  // guards the members below and the buckets
   size_t bucket_count_ = 0;
   std::unique_ptr<Bucket[], Unmap> buckets_;

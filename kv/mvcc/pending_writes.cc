@@ -32,9 +32,9 @@ void AppendEffect(std::string* out, const Event& event) {
 }  // namespace
 
 // Returns an iterator that is valid until the next Flush. The changes of this batch are in
-// written_, not in the engine.
+// written_, not in the engine. The keys that it finds are cached, so their blocks need not be.
 EngineIterator& PendingWrites::iterator() {
-  if (iterator_ == nullptr) iterator_ = parts_.engine->Iterate({});
+  if (iterator_ == nullptr) iterator_ = parts_.engine->Iterate({.fill_cache = false});
   return *iterator_;
 }
 
@@ -59,6 +59,7 @@ Result<std::optional<KeyMetadata>> PendingWrites::SeekHead(std::string_view key)
   if (!DecodeData(at.value(), &record)) return UndecodableRecord(at.key());
   if (record.deleted) return std::optional<KeyMetadata>();
   const KeyMetadata head = record.MetadataAt(*mod);
+  parts_.heads->CountMiss();
   parts_.heads->Put(key, head);
   return std::optional<KeyMetadata>(head);
 }

@@ -59,7 +59,10 @@ Result<std::optional<KeyValue>> ReadView::Get(std::string_view key, Revision at,
   DataRecord record;
   if (!DecodeData(iterator->value(), &record)) return UndecodableRecord(iterator->key());
   if (record.deleted) return std::optional<KeyValue>();
-  if (at == revision()) options_.heads->Offer(key, record.MetadataAt(*mod), at);
+  if (at == revision()) {
+    if (!head.has_value()) options_.heads->CountMiss();
+    options_.heads->Offer(key, record.MetadataAt(*mod), at);
+  }
   std::optional<KeyValue> kv = MetadataOf(key, record.MetadataAt(*mod));
   if (!with_value) return kv;
   if (!may_wait && record.has_pointer()) {

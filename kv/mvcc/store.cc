@@ -144,6 +144,26 @@ std::shared_ptr<const ReadView> Store::view() const {
   return view_;
 }
 
+void Store::EnlargeKeyCache() {
+  key_metadata_->Enlarge();
+  key_metadata_->Reserve(state_.live_keys);
+}
+
+Result<std::optional<std::string>> Store::FillKeyCache(const std::string& from,
+                                                       size_t keys_max) const {
+  // Unused keys would push the used ones out.
+  if (key_metadata_->is_too_small()) return std::optional<std::string>();
+  const std::shared_ptr<const ReadView> seen = view();
+  const KeyRange rest{.begin = from, .end = std::string(1, '\0')};
+  VersionIterator keys(*seen, rest, seen->revision(), /*fill_cache=*/false);
+  for (size_t count = 0; keys.Next(); ++count) {
+    if (count == keys_max) return std::optional<std::string>(keys.key());
+    key_metadata_->Offer(keys.key(), keys.record().MetadataAt(keys.mod()), seen->revision());
+  }
+  KEEL_RETURN_IF_ERROR(keys.status());
+  return std::optional<std::string>();
+}
+
 SessionTable::Scope Store::SessionScope() {
   return {.layout = &layout_, .batch = &pending_.batch(), .log_time_ms = state_.log_time_ms};
 }

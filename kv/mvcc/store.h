@@ -15,6 +15,7 @@
 #include <functional>
 #include <memory>
 #include <mutex>
+#include <optional>
 #include <span>
 #include <string>
 #include <vector>
@@ -80,6 +81,13 @@ class Store {
   void RenewView() { Publish(); }
   // Lets the garbage collector have the value files to which Apply adds.
   void CloseValueFiles() { pending_.CloseValueFiles(); }
+  // Gives the cache of key metadata room for all keys.
+  void EnlargeKeyCache();
+  [[nodiscard]] const KeyMetadataCache& key_cache() const { return *key_metadata_; }
+  // Reads up to `keys_max` keys from `from` on into that cache, which is much faster than a search
+  // for each. Returns the key at which to continue, if any. Any thread may call it.
+  [[nodiscard]] Result<std::optional<std::string>> FillKeyCache(const std::string& from,
+                                                                size_t keys_max) const;
   // These two are for background work; their headers name their threads.
   [[nodiscard]] ValueCollector& collector() { return collector_; }
   [[nodiscard]] KeyBlocks& blocks() const { return *blocks_; }

@@ -113,7 +113,10 @@ void WatchHub::Publish(std::span<const std::shared_ptr<const RevisionEvents>> re
 }
 
 void WatchHub::TrimRing() {
-  while (ring_bytes_ > options_.ring_bytes_max && !ring_.empty()) {
+  size_t bytes_max = options_.ring_bytes_max;
+  if (free_.size() == watchers_.size())
+    bytes_max = std::min(bytes_max, options_.unwatched_ring_bytes_max);
+  while (ring_bytes_ > bytes_max && !ring_.empty()) {
     ring_bytes_ -= ring_.front().bytes;
     ring_.pop_front();
   }

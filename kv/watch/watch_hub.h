@@ -94,6 +94,8 @@ class WatchHub {
  public:
   struct Options {
     size_t ring_bytes_max = size_t{16} << 20;
+    // The limit while there is no watcher. The first one may start a little in the past.
+    size_t unwatched_ring_bytes_max = size_t{512} << 10;
   };
   // `current` is the store's revision.
   WatchHub(const Options& options, Revision current);

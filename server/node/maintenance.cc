@@ -9,6 +9,8 @@ namespace {
 // A step takes about a millisecond.
 constexpr size_t kMaintenanceStepRecords = 4096;
 constexpr uint64_t kMaintenancePauseUs = 1'000;
+// The writes have paused if this many calls of Advance, about 100 ms, have found no new entry.
+constexpr uint64_t kIdleCallsBeforeFlush = 2;
 
 bool CanDeleteFiles(const kv::Store& store) {
   return store.engine().values() != nullptr && store.engine().values()->CanDelete();
@@ -17,12 +19,15 @@ bool CanDeleteFiles(const kv::Store& store) {
 }  // namespace
 
 void MaintenanceLoop::Advance(StateMachine* machine) {
-  if (running_ || stopped_) return;
+  if (stopped_) return;
+  FlushWhenIdle(machine);
+  if (running_) return;
   Run run{
       .machine = machine, .store = machine->ShareStore(), .is_thorough = !next_waiters_.empty()};
   run.must_begin = run.is_thorough || run.store->collector().IsDue();
-  if (!run.must_begin && !run.store->blocks().needs_rebuild() && !CanDeleteFiles(*run.store))
-    return;
+  const bool has_work = run.must_begin || run.store->blocks().needs_rebuild() ||
+                        run.store->key_cache().wants_enlarging() || CanDeleteFiles(*run.store);
+  if (!has_work) return;
   running_ = true;
   current_waiters_ = std::exchange(next_waiters_, {});
   is_thorough_wanted_ = false;
@@ -30,6 +35,17 @@ void MaintenanceLoop::Advance(StateMachine* machine) {
   options_.roles.apply->Post([this, run] {
     run.store->CloseValueFiles();
     options_.roles.pool->Post([this, run] { Step(run); });
+  });
+}
+
+void MaintenanceLoop::FlushWhenIdle(StateMachine* machine) {
+  const Index applied = machine->view()->applied();
+  idle_calls_ = std::exchange(applied_seen_, applied) == applied ? idle_calls_ + 1 : 0;
+  if (idle_calls_ != kIdleCallsBeforeFlush) return;
+  options_.roles.pool->Post([this, store = machine->ShareStore()] {
+    if (stopped_) return;
+    const Status status = store->engine().FlushWriteBuffer();
+    if (!status.ok()) options_.roles.node->Post([this, status] { options_.on_failed(status); });
   });
 }
 
@@ -42,6 +58,10 @@ Result<bool> MaintenanceLoop::Work(Run* run) const {
   kv::Store& store = *run->store;
   kv::ValueCollector& collector = store.collector();
   if (store.blocks().needs_rebuild()) KEEL_RETURN_IF_ERROR(store.blocks().Rebuild(&store.engine()));
+  if (run->fill_from.has_value()) {
+    KEEL_ASSIGN_OR_RETURN(run->fill_from,
+                          store.FillKeyCache(*run->fill_from, kMaintenanceStepRecords));
+  }
   if (CanDeleteFiles(store)) {
     KEEL_RETURN_IF_ERROR(store.engine().values()->DeleteRetired());
     return true;
@@ -49,7 +69,9 @@ Result<bool> MaintenanceLoop::Work(Run* run) const {
   if (std::exchange(run->must_begin, false) || collector.wants_another_round()) {
     KEEL_RETURN_IF_ERROR(collector.Begin(run->is_thorough ? Effort::kThorough : Effort::kOrdinary));
   }
-  if (!collector.is_running()) return !run->is_thorough && store.blocks().needs_rebuild();
+  if (!collector.is_running()) {
+    return run->fill_from.has_value() || (!run->is_thorough && store.blocks().needs_rebuild());
+  }
   KEEL_RETURN_IF_ERROR(collector.Step(kMaintenanceStepRecords));
   run->must_renew_view = !collector.is_running();
   return true;
@@ -57,6 +79,13 @@ Result<bool> MaintenanceLoop::Work(Run* run) const {
 
 void MaintenanceLoop::Step(Run run) {
   if (stopped_) return;
+  if (run.store->key_cache().wants_enlarging()) {
+    run.fill_from = "";
+    return options_.roles.apply->Post([this, run = std::move(run)] {
+      run.store->EnlargeKeyCache();
+      options_.roles.pool->Post([this, run] { Step(run); });
+    });
+  }
   const Result<bool> has_more = Work(&run);
   const bool gives_way = !run.is_thorough && is_thorough_wanted_;
   if (!has_more.ok() || !*has_more || gives_way) {

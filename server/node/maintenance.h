@@ -1,5 +1,6 @@
-// Runs the store's background work other than compaction: it rebuilds the blocks of keys, collects
-// the garbage of the value files, and deletes files that are no longer used.
+// Runs the store's background work other than compaction: it rebuilds the blocks of keys, fills the
+// cache of key metadata, collects the garbage of the value files, deletes unused files, and flushes
+// the write buffer when the writes pause.
 //
 // The work runs on the pool in short steps with pauses. MaintenanceLoop belongs to the node role. A
 // disk failure is reported there.
@@ -8,6 +9,8 @@
 #include <atomic>
 #include <functional>
 #include <memory>
+#include <optional>
+#include <string>
 #include <vector>
 
 #include "base/once_callback.h"
@@ -39,7 +42,9 @@ class MaintenanceLoop {
     bool is_thorough = false;
     bool must_begin = false;       // a round of the collector
     bool must_renew_view = false;  // the store's view may keep the files of the last round
+    std::optional<std::string> fill_from = {};  // the next key for the cache of key metadata
   };
+  void FlushWhenIdle(StateMachine* machine);
   // Returns true if there is more to do.
   [[nodiscard]] Result<bool> Work(Run* run) const;
   void Step(Run run);
@@ -49,6 +54,8 @@ class MaintenanceLoop {
   std::atomic<bool> stopped_ = false;
   std::atomic<bool> is_thorough_wanted_ = false;  // makes an ordinary run give way
   bool running_ = false;
+  Index applied_seen_;
+  uint64_t idle_calls_ = 0;
   std::vector<OnceCallback<Status>> next_waiters_;     // for the next thorough run
   std::vector<OnceCallback<Status>> current_waiters_;  // for the one that is running
 };

@@ -130,7 +130,8 @@ std::string KvWorkload::RunOn(simfs::SimulatedFileSystem* files, kv::LogSegments
       return collected.ToString();
     }
     if (*next % 9 != 0) continue;
-    if (const Status synced = engine_->Sync(); !synced.ok()) return synced.ToString();
+    const Status synced = *next % 18 == 0 ? engine_->Sync() : engine_->FlushWriteBuffer();
+    if (!synced.ok()) return synced.ToString();
     durable_ = std::max(durable_, engine_->durable());
   }
   engine_ = nullptr;

@@ -49,6 +49,7 @@ TEST(KeyMetadataCache, GrowingKeepsTheEntriesAndStillRefusesOldVersions) {
   KeyMetadataCache cache(16 << 20);
   for (int i = 0; i < 5'000; ++i) cache.Put(NumberedKey(i), kHead);
   cache.Erase("gone", Revision(2'000));
+  cache.Enlarge();
   cache.Reserve(100'000);
   for (int i = 5'000; i < 100'000; ++i) cache.Put(NumberedKey(i), kHead);
   for (int i = 0; i < 100'000; ++i) ASSERT_EQ(cache.TryFind(NumberedKey(i)), kHead) << i;

@@ -57,6 +57,30 @@ TEST_F(WatchHubTest, IdleWatcherIsNotifiedOnceUntilItPulls) {
   EXPECT_EQ(counter_.woken.size(), 2u);
 }
 
+TEST_F(WatchHubTest, RingIsSmallWhileNobodyWatches) {
+  WatchHub hub({.ring_bytes_max = 100'000, .unwatched_ring_bytes_max = 5'000}, Revision(1));
+  const auto put_many = [&] {
+    world_.events.clear();
+    for (int i = 0; i < 50; ++i) world_.Put("a", std::string(1'000, 'v'));
+    hub.Publish(world_.events);
+  };
+  put_many();
+  EXPECT_LE(hub.ring_bytes(), 5'000u);
+  const WatcherId watcher = hub.Add({.keys = PrefixRange("a"), .start = Revision(2)}, &counter_);
+  put_many();
+  EXPECT_GT(hub.ring_bytes(), 50'000u);
+  size_t revisions = 0;
+  for (bool synced = false; !synced;) {
+    const Pulled pulled = hub.Pull(watcher, *world_.store().view(), 1 << 20).value();
+    revisions += pulled.revisions.size();
+    synced = pulled.synced;
+  }
+  EXPECT_EQ(revisions, 100u);
+  hub.Remove(watcher);
+  put_many();
+  EXPECT_LE(hub.ring_bytes(), 5'000u);
+}
+
 TEST_F(WatchHubTest, SlowWatcherNeedsNoMemoryAndMissesNoEvent) {
   const WatcherId watcher = hub_.Add({.keys = PrefixRange("")}, &counter_);
   for (int i = 0; i < 200; ++i) Put("k" + std::to_string(i), std::string(100, 'x'));

@@ -48,7 +48,8 @@
   X(kVoteRequestEarly53, "vote requests leave before the candidate's own vote is durable")       \
   X(kWipedMemberRejoins54, "a wiped member comes back under its old id")                         \
   X(kHeartbeatResends59, "each heartbeat reply makes the leader resend the entries")             \
-  X(kLeadsWithoutProgress61, "a leader whose entries reach no majority stays leader")
+  X(kLeadsWithoutProgress61, "a leader whose entries reach no majority stays leader")            \
+  X(kSkipsAcknowledgement68, "no empty append is acknowledged, even if the leader waits for it")
 
 // The bugs of the replicated state, in kv/.
 #define KEEL_KV_MUTANT_LIST(X)                                                                   \
@@ -91,6 +92,7 @@
   X(kForwardedAgain58, "a forwarded proposal is forwarded again after a leader change")            \
   X(kForwardAcceptedTwice58, "a forwarded proposal that the network duplicates is accepted twice") \
   X(kRetriesFailedSync60, "a sync that failed because the disk was full is retried")               \
+  X(kSliceOutlivesFrame69, "received entries point into a buffer that the next frame overwrites")  \
   X(kLeaderClockAlone, "the leader stamps entries with its own wall clock alone")                  \
   X(kRecyclesValues, "a segment is recycled while values live in it")                              \
   X(kOutcomeLost, "the outcome of a refused forwarded proposal is lost")                           \

@@ -34,11 +34,14 @@ bool Raft::AcceptLeader(const Message& message) {
 void Raft::OnAppend(const Message& message, const AppendRequest& append) {
   if (!AcceptLeader(message)) return;
   const Index last_sent = append.prev.index + append.entries.size();
+  const bool wants_reply =
+      KEEL_MUTANT(kSkipsAcknowledgement68) ? !append.entries.empty() : !append.is_commit_notice;
   if (last_sent <= commit_) {
     // All of these entries are committed here, so they equal the leader's log (leader
     // completeness).
     Verify(commit_);
-    return Acknowledge(message.from, commit_, /*entries_came=*/true);
+    if (wants_reply) Acknowledge(message.from, commit_, /*entries_came=*/true);
+    return;
   }
   if (append.prev.index >= commit_ && !log_.Matches(append.prev)) {
     return Refuse(message.from, append.prev);
@@ -48,7 +51,7 @@ void Raft::OnAppend(const Message& message, const AppendRequest& append) {
   CommitTo(
       std::min(append.commit, KEEL_MUTANT(kCommitBeyondVerified6) ? log_.last().index : verified_));
   const Index match = KEEL_MUTANT(kSuccessThenTruncated8) ? log_.last().index : last_sent;
-  Acknowledge(message.from, match, !append.entries.empty());
+  if (wants_reply) Acknowledge(message.from, match, !append.entries.empty());
 }
 
 // Appends the new entries. Truncates the log only at an entry that differs, so that a delayed
@@ -141,14 +144,16 @@ void Raft::OnHeartbeat(const Message& message, const HeartbeatRequest& heartbeat
     heal_from_ = heartbeat.healed_from;
     MaybeHeal();
   }
-  Send(message.from, HeartbeatReply{.round = heartbeat.round,
-                                    .keeps_lease = keeps_lease,
-                                    .health = health(),
-                                    .boot = options_.boot,
-                                    // A member without its state has no committed entries.
-                                    .commit = state_lost_ ? Index() : commit_,
-                                    .received = verified_,
-                                    .applied = applied_});
+  Send(message.from,
+       HeartbeatReply{.round = heartbeat.round,
+                      .keeps_lease = keeps_lease,
+                      .health = health(),
+                      .boot = options_.boot,
+                      // A member without its state has no committed entries.
+                      .commit = state_lost_ ? Index() : commit_,
+                      .received = verified_,
+                      .applied = applied_,
+                      .is_disk_idle = durability_.IsIdle() && log_.last().index < unsaved_from_});
 }
 
 void Raft::OnInstallSnapshot(const Message& message, const InstallSnapshot& install) {

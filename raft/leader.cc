@@ -21,7 +21,7 @@ void Raft::BecomeLeader() {
   yield_not_before_ = now_ + 2 * options_.election_timeout_ms;
   lease_.poisoned = false;
   lease_.until = Instant();
-  round_ = 0;
+  round_ = round_confirmed_ = 0;
   lease_.rounds_sent.clear();
   commit_at_broadcast_ = commit_;
   peers_.clear();
@@ -44,7 +44,8 @@ void Raft::LeaderTick() {
   if (IsApplyStalled() && IsAppliedFurtherElsewhere()) return Resign("it cannot apply entries");
   if (now_ >= quorum_check_due_) CheckQuorum();
   if (role_ != Role::kLeader) return;
-  if (now_ >= heartbeat_due_) Broadcast();
+  const bool is_round_late = !quick_round_due_.IsNone() && now_ >= quick_round_due_;
+  if (now_ >= heartbeat_due_ || is_round_late) Broadcast();
   for (Progress& peer : peers_) {
     const bool waits_for_snapshot = peer.state == FlowState::kSnapshot;
     if (waits_for_snapshot && now_ >= peer.snapshot_requested_at + options_.snapshot_timeout_ms) {
@@ -111,15 +112,22 @@ bool Raft::ReachesMajority() {
          }) == VoteResult::kWon;
 }
 
-// Sends a heartbeat to every peer. This starts a round that confirms reads and extends the lease.
+// Sends a heartbeat to every peer.
 void Raft::Broadcast() {
-  ++round_;
   heartbeat_due_ = now_ + options_.heartbeat_ms;
   commit_at_broadcast_ = commit_;
+  quick_round_due_ = Instant();
+  BeginRound(/*only_quick_peers=*/false);
+}
+
+// A round of heartbeats confirms reads and extends the lease.
+void Raft::BeginRound(bool only_quick_peers) {
+  ++round_;
   lease_.rounds_sent.push_back({round_, now_});
   reads_.BeginRound(round_);
   const Index majority = MajorityMatch();
   for (const Progress& peer : peers_) {
+    if (only_quick_peers && !peer.is_quick) continue;
     const Index known = KEEL_MUTANT(kCommitBeyondVerified6) ? commit_ : peer.match;
     HeartbeatRequest heartbeat{.commit = std::min(commit_, known), .round = round_};
     // Tells a damaged peer when it counts as healthy again: once a majority without it holds
@@ -145,6 +153,7 @@ void Raft::OnHeartbeatReply(const Message& message, const HeartbeatReply& reply)
     peer->heard_at = now_;
     peer->received = reply.received;
     peer->applied = reply.applied;
+    peer->is_disk_idle = reply.is_disk_idle;
     peer->round_acked = std::max(peer->round_acked, reply.round);
     if (reply.keeps_lease) peer->round_leased = std::max(peer->round_leased, reply.round);
     ConfirmRounds();

@@ -75,7 +75,7 @@ bool IsWellFormed(const Message& message) {
           [](const VoteReply& m) { return InRange(m.for_term); },
           [&](const AppendRequest& m) {
             return InRange(m.prev) && m.prev.term <= message.term && InRange(m.commit) &&
-                   AreContiguous(m, message.term);
+                   AreContiguous(m, message.term) && (!m.is_commit_notice || m.entries.empty());
           },
           [](const AppendReply& m) {
             return InRange(m.match) && InRange(m.refused) && InRange(m.hint);
@@ -123,6 +123,7 @@ std::string ToString(const Message& message) {
                    Write(out, m.prev);
                    out << ", commit " << m.commit.value();
                    WriteEntries(out, m.entries);
+                   if (m.is_commit_notice) out << ", commit notice";
                  },
                  [&](const AppendReply& m) {
                    out << (m.success ? "append reply" : "append refused") << in_term;

@@ -43,6 +43,9 @@ struct AppendRequest {
   Position prev;
   Index commit;
   std::vector<Entry> entries;
+  // The append has no entries and only reports the commit index. The leader expects no
+  // acknowledgement.
+  bool is_commit_notice = false;
 };
 
 struct AppendReply {
@@ -71,6 +74,7 @@ struct HeartbeatReply {
   Index commit;
   Index received;  // its log equals the leader's up to here, durable or not; none: unknown
   Index applied;   // index that its state machine has applied
+  bool is_disk_idle = false;  // it has sent the acknowledgements for all that it has received
 };
 
 // Tells the receiver to campaign at once (dissertation §3.10).

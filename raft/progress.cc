@@ -39,6 +39,8 @@ bool Progress::IsPaused(size_t inflight_messages_max, size_t inflight_bytes_max)
 bool Progress::IsReached(Index last) const {
   if (snapshot_failed) return false;
   if (state == FlowState::kSnapshot || answered || received > received_before) return true;
+  // Its acknowledgement was lost, and the appends that ask for it again do not arrive.
+  if (is_disk_idle && match < received) return false;
   // A probe carries the entry `next`, if there is one.
   return received >= (state == FlowState::kProbe ? std::min(next, last) : next.Prev());
 }

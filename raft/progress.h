@@ -7,11 +7,11 @@
 // Invariants: match < next; the entries in flight are in [match + 1, next - 1] and within their
 // limits.
 //
-// The leader expects a reply to every message, and waits for it with one timer per peer. When the
-// timer expires, the leader asks the peer for its position with an empty append. It sends entries
-// again only when the reply shows that they are missing. The wait doubles while no reply comes. So
-// a dead peer, or a peer with a stuck disk, costs only a few bytes from time to time, however far
-// behind it is.
+// The leader expects a reply to every message except commit notices, and waits for it with one
+// timer per peer. When the timer expires, the leader asks the peer for its position with an empty
+// append. It sends entries again only when the reply shows that they are missing. The wait doubles
+// while no reply comes. So a dead peer, or a peer with a stuck disk, costs only a few bytes from
+// time to time, however far behind it is.
 #pragma once
 
 #include <deque>
@@ -74,6 +74,8 @@ struct Progress {
   Index received;           // its log equals the leader's up to here, durable or not; none: unknown
   Index received_before;    // the value of `received` at the last quorum check
   Index applied;            // index that its state machine has applied
+  bool is_disk_idle = false;  // as its last heartbeat reply says
+  bool is_quick = false;      // it is among the voters that were first to confirm the last round
   uint64_t round_acked = 0;   // the newest broadcast that the peer replied to
   uint64_t round_leased = 0;  // the newest broadcast for which it promised a lease
 

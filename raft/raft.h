@@ -153,6 +153,7 @@ class Raft {
   [[nodiscard]] bool ReachesMajority();
   [[nodiscard]] bool IsAppliedFurtherElsewhere() const;
   void Broadcast();
+  void BeginRound(bool only_quick_peers);
   void OnPropose(const Propose& propose);
   [[nodiscard]] ProposalRefusal CheckProposal(const Payload& payload) const;
   void AppendOwn(EntryKind kind, Payload payload);
@@ -171,6 +172,7 @@ class Raft {
   void Replicate(Progress& peer);
   [[nodiscard]] bool IsSendable(Progress& peer);
   void SendAppend(Progress& peer, bool with_entries);
+  void SendCommitNotice(Progress& peer);
   void SendEntries(Progress& peer, std::vector<Entry> entries, size_t bytes);
   [[nodiscard]] DurationMs RetryMs() const;
   void ProbeAgain(Progress& peer);
@@ -204,6 +206,7 @@ class Raft {
   void AnswerReads(const PendingReads& reads, Index index);
   void RefuseReads(const PendingReads& reads, ReadRefusal reason);
   void ReleaseHeldReads();
+  void BeginReadRound();
   void ConfirmRounds();
   void ForwardReads(std::vector<ReadId> ids);
   void DropForwardedReads(ReadRefusal reason);
@@ -321,6 +324,8 @@ class Raft {
   Index commit_at_check_;  // the commit and last index at the last quorum check
   Index last_at_check_;
   uint64_t round_ = 0;
+  uint64_t round_confirmed_ = 0;
+  Instant quick_round_due_;  // none: no round that went to only some peers is open
   struct RoundSent {
     uint64_t round = 0;
     Instant at;

@@ -18,6 +18,7 @@ void Raft::Replicate(Progress& peer) {
     const bool has_entries = peer.next <= log_.last().index;
     const bool has_commit = commit_ > peer.commit_sent && peer.health != Health::kEmpty;
     if (!has_entries && !has_commit) return;
+    if (!has_entries && peer.state == FlowState::kReplicate) return SendCommitNotice(peer);
     const Index next_before = peer.next;
     SendAppend(peer, has_entries);
     if (peer.fetching || (has_entries && peer.next == next_before)) return;
@@ -47,6 +48,12 @@ void Raft::SendAppend(Progress& peer, bool with_entries) {
   const size_t bytes =
       log_.Slice(peer.next, log_.last().index, options_.message_bytes_max, &entries);
   SendEntries(peer, std::move(entries), bytes);
+}
+
+// Needs no reply timer: if the notice is lost, the next heartbeat repeats the commit index.
+void Raft::SendCommitNotice(Progress& peer) {
+  peer.commit_sent = commit_;
+  Send(peer.id, AppendRequest{.prev = log_.last(), .commit = commit_, .is_commit_notice = true});
 }
 
 void Raft::SendEntries(Progress& peer, std::vector<Entry> entries, size_t bytes) {

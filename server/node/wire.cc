@@ -71,6 +71,7 @@ void Write(const raft::HeartbeatReply& m, peer::CoreMessage* out) {
   to->set_commit(m.commit.value());
   to->set_received(m.received.value());
   to->set_applied(m.applied.value());
+  to->set_is_disk_idle(m.is_disk_idle);
 }
 
 void Write(const raft::TimeoutNow& /*m*/, peer::CoreMessage* out) { out->mutable_timeout_now(); }
@@ -215,10 +216,10 @@ void Write(const ValueReply& m, peer::Frame* frame) {
 
 }  // namespace
 
-std::vector<Payload> EncodeFrame(const PeerMessage& message, uint32_t group) {
+std::vector<Payload> EncodeFrame(const PeerMessage& message, uint32_t group, EncodedEntries* last) {
   const auto* core = std::get_if<CoreMessage>(&message);
   if (core != nullptr && std::holds_alternative<raft::AppendRequest>(core->message.body)) {
-    return EncodeEntriesFrame(*core, group);
+    return EncodeEntriesFrame(*core, group, last);
   }
   peer::Frame frame;
   frame.set_version(kPeerFormat);

@@ -17,8 +17,19 @@ namespace keel::node {
 
 inline constexpr uint32_t kPeerFormat = 1;
 
-// Returns the bytes of the frame in pieces, so that large entries need not be copied.
-[[nodiscard]] std::vector<Payload> EncodeFrame(const PeerMessage& message, uint32_t group);
+// The entries of a leader's last append. The next follower usually gets the same ones. A leader
+// never changes its own log, so its term and the indexes identify them.
+struct EncodedEntries {
+  Term leader_term;
+  Index first;
+  size_t count = 0;
+  std::vector<Payload> pieces;
+};
+
+// Returns the bytes of the frame in pieces, so that large entries need not be copied. A sender
+// passes the same `last` to all calls.
+[[nodiscard]] std::vector<Payload> EncodeFrame(const PeerMessage& message, uint32_t group,
+                                               EncodedEntries* last);
 [[nodiscard]] std::optional<PeerMessage> DecodeFrame(const Payload& encoded, uint32_t group);
 
 }  // namespace keel::node

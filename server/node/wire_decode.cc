@@ -48,7 +48,9 @@ std::optional<raft::Body> Body(peer::VoteReply* from) {
 }
 
 std::optional<raft::Body> Body(peer::AppendRequest* from) {
-  raft::AppendRequest to{.prev = Read(from->prev()), .commit = Index(from->commit())};
+  raft::AppendRequest to{.prev = Read(from->prev()),
+                         .commit = Index(from->commit()),
+                         .is_commit_notice = from->is_commit_notice()};
   to.entries.reserve(static_cast<size_t>(from->entries_size()));
   for (peer::Entry& entry : *from->mutable_entries()) {
     if (entry.kind() > static_cast<uint32_t>(raft::EntryKind::kConfig)) return std::nullopt;
@@ -85,7 +87,8 @@ std::optional<raft::Body> Body(peer::HeartbeatReply* from) {
                           .boot = raft::BootId(from->boot()),
                           .commit = Index(from->commit()),
                           .received = Index(from->received()),
-                          .applied = Index(from->applied())};
+                          .applied = Index(from->applied()),
+                          .is_disk_idle = from->is_disk_idle()};
   if (!Read(from->health(), &to.health)) return std::nullopt;
   return to;
 }

@@ -1,5 +1,6 @@
 #include "server/node/wire_entries.h"
 
+#include <bit>
 #include <memory>
 #include <string>
 #include <string_view>
@@ -7,6 +8,7 @@
 #include <variant>
 
 #include "base/coding.h"
+#include "base/mutant.h"
 #include "server/node/wire.h"
 
 namespace keel::node {
@@ -50,6 +52,10 @@ class FieldWriter {
   void Bytes(int field, const Payload& bytes) {
     if (bytes.empty()) return;
     Put(TagOf(field, WireType::kBytes), bytes.size());
+    Encoded(bytes);
+  }
+  // Writes bytes as they are.
+  void Encoded(const Payload& bytes) {
     if (bytes.size() < kSharedPayloadBytesMin) return Put(bytes.view());
     size_bytes_ += bytes.size();
     is_one_piece_ = false;
@@ -62,17 +68,31 @@ class FieldWriter {
     FieldWriter counter;
     write(counter);
     Put(TagOf(field, WireType::kBytes), counter.size_bytes_);
-    if (out_ == nullptr) {
-      size_bytes_ += counter.size_bytes_;
-      is_one_piece_ &= counter.is_one_piece_;
-      return;
-    }
-    if (counter.is_one_piece_) out_->tail.reserve(out_->tail.size() + counter.size_bytes_);
+    if (out_ == nullptr) return Count(counter);
+    Reserve(counter);
+    write(*this);
+  }
+  // Writes the fields that `write` passes to the FieldWriter that it gets.
+  void Fields(const auto& write) {
+    FieldWriter counter;
+    write(counter);
+    Reserve(counter);
     write(*this);
   }
 
  private:
+  void Count(const FieldWriter& counter) {
+    size_bytes_ += counter.size_bytes_;
+    is_one_piece_ &= counter.is_one_piece_;
+  }
+  void Reserve(const FieldWriter& counter) {
+    if (counter.is_one_piece_) out_->tail.reserve(out_->tail.size() + counter.size_bytes_);
+  }
   void Put(char tag, uint64_t number) {
+    if (out_ == nullptr) {
+      size_bytes_ += 1 + (static_cast<size_t>(std::bit_width(number | 1)) + 6) / 7;
+      return;
+    }
     char bytes[1 + kVarint64BytesMax] = {tag};
     Put({bytes, EncodeVarint64(bytes + 1, number)});
   }
@@ -121,20 +141,44 @@ class FieldReader {
   ByteReader reader_;
 };
 
-void WriteAppendFields(const raft::AppendRequest& append, FieldWriter& out) {
+void EncodeEntries(Term leader_term, const std::vector<raft::Entry>& entries,
+                   EncodedEntries* last) {
+  const Index first = entries.front().index;
+  if (last->leader_term == leader_term && last->first == first && last->count == entries.size())
+    return;
+  EncodedPieces out;
+  FieldWriter(&out).Fields([&entries](FieldWriter& append) {
+    for (const raft::Entry& entry : entries) {
+      append.Nested(3, [&entry](FieldWriter& fields) {
+        fields.Varint(1, entry.term.value());
+        fields.Varint(2, entry.index.value());
+        fields.Varint(3, static_cast<uint64_t>(entry.kind));
+        fields.Bytes(4, entry.payload);
+      });
+    }
+  });
+  out.FinishPiece();
+  *last = {leader_term, first, entries.size(), std::move(out.pieces)};
+}
+
+void WriteAppendFields(const raft::AppendRequest& append, const EncodedEntries& entries,
+                       FieldWriter& out) {
   out.Nested(1, [&append](FieldWriter& prev) {
     prev.Varint(1, append.prev.index.value());
     prev.Varint(2, append.prev.term.value());
   });
   out.Varint(2, append.commit.value());
-  for (const raft::Entry& entry : append.entries) {
-    out.Nested(3, [&entry](FieldWriter& fields) {
-      fields.Varint(1, entry.term.value());
-      fields.Varint(2, entry.index.value());
-      fields.Varint(3, static_cast<uint64_t>(entry.kind));
-      fields.Bytes(4, entry.payload);
-    });
+  if (!append.entries.empty()) {
+    for (const Payload& piece : entries.pieces) out.Encoded(piece);
   }
+  out.Varint(4, append.is_commit_notice ? 1 : 0);
+}
+
+// For a mutant. The buffer never moves, so its stale slices have wrong bytes but valid addresses.
+std::string_view CopyToReusedBuffer(const Payload& frame) {
+  static char buffer[1 << 16];
+  if (frame.size() > sizeof(buffer)) return frame.view();
+  return {buffer, frame.view().copy(buffer, frame.size())};
 }
 
 // `bytes` is a part of `frame`.
@@ -151,18 +195,25 @@ bool ReadAppendFields(const Payload& frame, std::string_view bytes, raft::Append
     const uint64_t kind = fields.Varint(3);
     const std::string_view payload = fields.Bytes(4).value_or("");
     if (!fields.AtEnd() || kind > static_cast<uint64_t>(raft::EntryKind::kConfig)) return false;
+    // Most entries of a batch have about the same size.
+    if (append->entries.empty())
+      append->entries.reserve(bytes.size() / (entry->size() + raft::kEntryOverheadBytes) * 5 / 4 +
+                              1);
     append->entries.push_back({.term = term,
                                .index = index,
                                .kind = static_cast<raft::EntryKind>(kind),
                                .payload = Payload::Slice(owner, payload)});
   }
+  append->is_commit_notice = in.Varint(4) != 0;
   return prev.AtEnd() && in.AtEnd();
 }
 
 }  // namespace
 
-std::vector<Payload> EncodeEntriesFrame(const CoreMessage& core, uint32_t group) {
+std::vector<Payload> EncodeEntriesFrame(const CoreMessage& core, uint32_t group,
+                                        EncodedEntries* last) {
   const auto& append = std::get<raft::AppendRequest>(core.message.body);
+  if (!append.entries.empty()) EncodeEntries(core.message.term, append.entries, last);
   EncodedPieces out;
   FieldWriter frame(&out);
   frame.Varint(1, kPeerFormat);
@@ -171,7 +222,7 @@ std::vector<Payload> EncodeEntriesFrame(const CoreMessage& core, uint32_t group)
     fields.Fixed64(1, core.message.from.value());
     fields.Fixed64(2, core.message.to.value());
     fields.Varint(3, core.message.term.value());
-    fields.Nested(6, [&append](FieldWriter& body) { WriteAppendFields(append, body); });
+    fields.Nested(6, [&](FieldWriter& body) { WriteAppendFields(append, *last, body); });
     fields.Fixed64(14, core.wall_ms);
   });
   out.FinishPiece();
@@ -179,7 +230,7 @@ std::vector<Payload> EncodeEntriesFrame(const CoreMessage& core, uint32_t group)
 }
 
 std::optional<CoreMessage> DecodeEntriesFrame(const Payload& frame, uint32_t group) {
-  FieldReader in(frame.view());
+  FieldReader in(KEEL_MUTANT(kSliceOutlivesFrame69) ? CopyToReusedBuffer(frame) : frame.view());
   if (in.Varint(1) != kPeerFormat || in.Varint(2) != group) return std::nullopt;
   FieldReader fields(in.Bytes(3).value_or(""));
   const NodeId from(fields.Fixed64(1));

@@ -12,11 +12,13 @@
 
 #include "base/payload.h"
 #include "server/node/peer_message.h"
+#include "server/node/wire.h"
 
 namespace keel::node {
 
 // The body of `core` must be an AppendRequest. Each large payload becomes a piece of the result.
-[[nodiscard]] std::vector<Payload> EncodeEntriesFrame(const CoreMessage& core, uint32_t group);
+[[nodiscard]] std::vector<Payload> EncodeEntriesFrame(const CoreMessage& core, uint32_t group,
+                                                      EncodedEntries* last);
 
 // Decodes an AppendRequest whose payloads are slices of `frame`. Returns nothing unless the frame
 // has only known fields, in the order of their numbers; the generated code must decode all others.

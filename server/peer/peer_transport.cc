@@ -219,7 +219,8 @@ void PeerTransport::Send(NodeId to, node::Lane lane, node::PeerMessage message) 
   PeerLink* const link = (lane == node::Lane::kUrgent ? peer->urgent : peer->bulk).get();
   // Do not encode a message that would be lost.
   if (!link->CanSend()) return NoteLost(peer, /*refused=*/false);
-  WireFrame frame = MakeWireFrame(FrameKind::kMessage, node::EncodeFrame(message, options_.group));
+  WireFrame frame = MakeWireFrame(FrameKind::kMessage,
+                                  node::EncodeFrame(message, options_.group, &encoded_entries_));
   if (frame.size_bytes() - kFrameHeaderBytes > options_.link.session.message_bytes_max) {
     LOG(ERROR) << "event=peer_message_too_large peer=" << HexNumber(to.value())
                << " bytes=" << frame.size_bytes();

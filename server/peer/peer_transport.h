@@ -28,6 +28,7 @@
 #include "net/tcp.h"
 #include "server/node/bootstrap.h"
 #include "server/node/transport.h"
+#include "server/node/wire.h"
 #include "server/peer/accept_session.h"
 #include "server/peer/handshake.h"
 #include "server/peer/peer_link.h"
@@ -140,6 +141,7 @@ class PeerTransport final : public node::Transport, public node::MemberProber {
   net::AsioExecutor* const executor_;
   std::unique_ptr<net::tls::Client> tls_client_;
   std::vector<char> receive_buffer_;
+  node::EncodedEntries encoded_entries_;
   Prng prng_;
   HandshakeChecker handshake_checker_;
   node::TransportSink* sink_ = nullptr;

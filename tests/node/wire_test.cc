@@ -66,7 +66,8 @@ std::vector<PeerMessage> EveryKind() {
 
 std::string Bytes(const PeerMessage& message) {
   std::string bytes;
-  for (const Payload& piece : EncodeFrame(message, 3)) bytes.append(piece.view());
+  EncodedEntries last;
+  for (const Payload& piece : EncodeFrame(message, 3, &last)) bytes.append(piece.view());
   return bytes;
 }
 
@@ -97,6 +98,7 @@ uint64_t AnyNumber(Prng& prng) { return prng.OneIn(4) ? 0 : prng.Next() >> prng.
 CoreMessage AnyAppend(Prng& prng) {
   raft::AppendRequest append{.prev = {Index(AnyNumber(prng)), Term(AnyNumber(prng))},
                              .commit = Index(AnyNumber(prng))};
+  append.is_commit_notice = prng.OneIn(4);
   for (uint64_t count = prng.Below(4); count > 0; --count) {
     const size_t size_bytes = prng.OneIn(4) ? 0 : prng.Below(prng.OneIn(8) ? 20'000 : 200);
     const std::string payload(size_bytes, static_cast<char>(prng.Next()));
@@ -138,10 +140,35 @@ TEST(Wire, EncodesAndDecodesEntriesAsProtobufDoes) {
 
 TEST(Wire, ALargeEntryIsEncodedWithoutACopy) {
   const Payload large = Payload::Of(std::string(100'000, 'x'));
+  EncodedEntries last;
   const std::vector<Payload> pieces =
-      EncodeFrame(Core(raft::AppendRequest{.entries = {{.payload = large}}}), 3);
+      EncodeFrame(Core(raft::AppendRequest{.entries = {{.payload = large}}}), 3, &last);
   ASSERT_EQ(pieces.size(), 3u);
   EXPECT_TRUE(pieces[1].view().data() == large.view().data());
+}
+
+TEST(Wire, FollowersShareTheBytesOfTheSameEntriesAndOfNoOthers) {
+  EncodedEntries last;
+  const auto encode = [&last](Term term, Index first, size_t count, NodeId to) {
+    raft::AppendRequest append{.commit = Index(to.value())};
+    for (size_t i = 0; i < count; ++i) {
+      const std::string value(1'000, static_cast<char>(term.value()));
+      append.entries.push_back({.term = term, .index = first + i, .payload = Payload::Of(value)});
+    }
+    const CoreMessage core{.message = {.to = to, .term = term, .body = std::move(append)}};
+    std::vector<Payload> pieces = EncodeFrame(core, 3, &last);
+    std::string bytes;
+    for (const Payload& piece : pieces) bytes.append(piece.view());
+    EXPECT_EQ(bytes, Bytes(core));
+    return pieces;
+  };
+  const std::vector<Payload> one = encode(Term(2), Index(5), 20, NodeId(2));
+  encode(Term(2), Index(25), 0, NodeId(2));
+  const std::vector<Payload> other = encode(Term(2), Index(5), 20, NodeId(3));
+  EXPECT_TRUE(one.at(1).view().data() == other.at(1).view().data());
+  encode(Term(3), Index(5), 20, NodeId(3));
+  encode(Term(3), Index(6), 20, NodeId(3));
+  encode(Term(3), Index(6), 21, NodeId(3));
 }
 
 TEST(Wire, EntriesShareTheMemoryOfTheirFrame) {

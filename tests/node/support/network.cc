@@ -9,6 +9,7 @@
 namespace keel::node_test {
 
 void Network::SetSink(NodeId id, node::TransportSink* sink) {
+  encoded_entries_.erase(id);
   if (sink != nullptr) {
     sinks_[id] = sink;
     return;
@@ -67,7 +68,8 @@ void Network::Send(NodeId from, NodeId to, node::Lane lane, node::PeerMessage me
   if (link_faults_.lost_per_mille > 0 && prng.Chance(link_faults_.lost_per_mille, 1000)) return;
   // Encode each message, so that every run also tests the format.
   std::string bytes;
-  for (const Payload& piece : node::EncodeFrame(message, /*group=*/0)) bytes.append(piece.view());
+  for (const Payload& piece : node::EncodeFrame(message, /*group=*/0, &encoded_entries_[from]))
+    bytes.append(piece.view());
   if (link_faults_.doubled_per_mille > 0 && prng.Chance(link_faults_.doubled_per_mille, 1000)) {
     Post(from, to, due_us + prng.Below(4 * latency_.most_us), bytes);
   }

@@ -14,6 +14,7 @@
 #include <utility>
 
 #include "server/node/transport.h"
+#include "server/node/wire.h"
 #include "tests/node/support/world.h"
 
 namespace keel::node_test {
@@ -83,6 +84,7 @@ class Network {
   // Increased when a connection is lost; messages with an older number do not arrive.
   std::map<std::pair<NodeId, NodeId>, uint64_t> epochs_;
   std::map<std::pair<std::pair<NodeId, NodeId>, node::Lane>, uint64_t> last_due_us_;
+  std::map<NodeId, node::EncodedEntries> encoded_entries_;  // of each running process
   uint64_t delivered_ = 0;
 };
 

@@ -13,10 +13,12 @@
 
 #include <cstdint>
 #include <optional>
-#include <string>
+#include <span>
 #include <string_view>
+#include <vector>
 
 #include "base/ids.h"
+#include "base/payload.h"
 #include "raft/types.h"
 
 namespace keel::node {
@@ -37,7 +39,8 @@ struct Envelope {
 
 inline constexpr uint8_t kEnvelopeFormat = 1;
 
-[[nodiscard]] std::string EncodeEnvelope(const Envelope& envelope);
+// Returns one payload for each envelope. Small neighbours share a buffer.
+[[nodiscard]] std::vector<Payload> EncodeEnvelopes(std::span<const Envelope> envelopes);
 // The command in the result points into `bytes`. Returns nothing if `bytes` is not a valid
 // envelope.
 [[nodiscard]] std::optional<Envelope> DecodeEnvelope(std::string_view bytes);

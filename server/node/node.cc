@@ -15,7 +15,7 @@ void Node::Start() {
 void Node::Propose(Request request, ProposalDone done) {
   environment_.roles.node->Post(
       [this, queued = QueuedRequest{std::move(request), std::move(done)}]() mutable {
-        TakeProposal(std::move(queued));
+        TakeProposals({&queued, 1});
       });
 }
 
@@ -26,7 +26,7 @@ void Node::Read(ReadDone done) {
 
 void Node::Submit(RequestBatch batch) {
   environment_.roles.node->Post([this, batch = std::move(batch)]() mutable {
-    for (QueuedRequest& queued : batch.proposals) TakeProposal(std::move(queued));
+    TakeProposals(batch.proposals);
     for (ReadDone& done : batch.reads) TakeRead(std::move(done));
   });
 }
@@ -169,6 +169,7 @@ void Node::MaybeFinishStop() {
 void Node::FinishStop() {
   if (shutdown_.is_closed()) return;
   shutdown_.Close();
+  notices_.Reset();
   pending_.Shutdown();
   reads_.Shutdown();
   lease_requests_.Shutdown();

@@ -31,6 +31,7 @@
 #include "raft/raft.h"
 #include "server/node/apply_loop.h"
 #include "server/node/cluster_clock.h"
+#include "server/node/commit_notices.h"
 #include "server/node/compaction.h"
 #include "server/node/corruption_checker.h"
 #include "server/node/defragmentation.h"
@@ -134,6 +135,9 @@ class Node final : public TransportSink {
     std::vector<ReadDone> reads;
   };
   void Submit(RequestBatch batch);
+  // Runs `task` on the node role. If a callback calls this, the task follows all outcomes that are
+  // reported together with that one.
+  void Post(Task task) { environment_.roles.node->Post(std::move(task)); }
   // May be called on any member: a follower forwards the change to the leader, once. If another
   // change is still running, this one is refused; retry it later.
   void ChangeMembers(MemberChange change, ProposalDone done);
@@ -145,6 +149,12 @@ class Node final : public TransportSink {
   void Stop(OnceCallback<Status> done);
 
   [[nodiscard]] NodeStatus status() const;
+  // Parts of status() that need no lock.
+  [[nodiscard]] NodeId id() const { return options_.raft.id; }
+  [[nodiscard]] uint64_t cluster_id() const { return cluster_id_; }
+  [[nodiscard]] Term term() const { return published_term_.load(std::memory_order_relaxed); }
+  // Grows when the leader, the config or the membership in status() has changed.
+  [[nodiscard]] uint64_t cluster_version() const { return cluster_version_.load(); }
   // The newest state on this node, which may be older than that of other members.
   [[nodiscard]] std::shared_ptr<const kv::ReadView> view() const { return apply_.machine().view(); }
   [[nodiscard]] kv::WatchHub& hub() { return apply_.machine().hub(); }
@@ -247,7 +257,7 @@ class Node final : public TransportSink {
   [[nodiscard]] Index RetentionTarget() const;
 
   // ---- node_proposals.cc ----
-  void TakeProposal(QueuedRequest queued);
+  void TakeProposals(std::span<QueuedRequest> proposals);
   void SubmitProposals();
   [[nodiscard]] bool IsBatching() const;
   void ContinueBatching();
@@ -319,6 +329,11 @@ class Node final : public TransportSink {
   MaintenanceLoop maintenance_;
   PendingProposals pending_;
   WriteFence fence_;
+  CommitNotices notices_{
+      {.executor = environment_.roles.node,
+       .clock = environment_.clock,
+       .delay_us = options_.commit_notice_delay_us,
+       .send = [this](raft::Message next) { SendCoreMessage(std::move(next)); }}};
   LinearizableReads reads_;
   SnapshotSender sender_;
   SnapshotReceiver receiver_;
@@ -389,6 +404,9 @@ class Node final : public TransportSink {
 
   mutable std::mutex status_mutex_;
   NodeStatus status_;  // guarded by status_mutex_
+  // Other threads read these for each request, so they do not share a cache line with the status.
+  alignas(64) std::atomic<Term> published_term_;
+  std::atomic<uint64_t> cluster_version_ = 0;
 };
 
 }  // namespace keel::node

@@ -13,17 +13,22 @@ constexpr uint64_t kRefusedRetryMs = 20;
 
 }  // namespace
 
-void Node::TakeProposal(QueuedRequest queued) {
-  // The entry is larger than the command, because it has an envelope around it.
-  if (queued.request.command.size() + 64 > options_.raft.entry_bytes_max) {
-    return std::move(queued.done)(Dropped{DropReason::kTooLarge});
+void Node::TakeProposals(std::span<QueuedRequest> proposals) {
+  if (proposals.empty()) return;
+  const uint64_t now_ms = NowMs();
+  for (QueuedRequest& queued : proposals) {
+    // The entry is larger than the command, because it has an envelope around it.
+    if (queued.request.command.size() + 64 > options_.raft.entry_bytes_max) {
+      std::move(queued.done)(Dropped{DropReason::kTooLarge});
+      continue;
+    }
+    pending_.Add({.command = std::move(queued.request.command),
+                  .essential = queued.request.essential,
+                  .local_only = queued.request.local_only,
+                  .done = std::move(queued.done),
+                  .check = queued.request.check},
+                 now_ms);
   }
-  pending_.Add({.command = Payload::Of(std::move(queued.request.command)),
-                .essential = queued.request.essential,
-                .local_only = queued.request.local_only,
-                .done = std::move(queued.done),
-                .check = queued.request.check},
-               NowMs());
   if (core_->role() == raft::Role::kLeader && IsBatching()) return ContinueBatching();
   ScheduleStep();
 }
@@ -71,21 +76,21 @@ void Node::ProposeLocally() {
   if (taken.empty()) return;
   const uint64_t stamped_ms = StampMs();
   Batch batch{.from = core_->id(), .boot = boot_};
-  raft::Propose propose{.batch = next_batch_};
+  std::vector<Envelope> envelopes;
   batch.sequences.reserve(taken.size());
-  propose.payloads.reserve(taken.size());
+  envelopes.reserve(taken.size());
   for (const PendingProposals::Submitted& proposal : taken) {
     if (!fence_.Admit(proposal.check)) {
       pending_.OnOutOfDate(proposal.sequence);
       continue;
     }
     batch.sequences.push_back(proposal.sequence);
-    propose.payloads.push_back(
-        Payload::Of(EncodeEnvelope({.id = {core_->id(), boot_, proposal.sequence},
-                                    .stamped_ms = stamped_ms,
-                                    .command = proposal.command.view()})));
+    envelopes.push_back({.id = {core_->id(), boot_, proposal.sequence},
+                         .stamped_ms = stamped_ms,
+                         .command = proposal.command.view()});
   }
   if (batch.sequences.empty()) return;
+  raft::Propose propose{.batch = next_batch_, .payloads = EncodeEnvelopes(envelopes)};
   batches_.emplace(next_batch_++, std::move(batch));
   inputs_.push_back({raft::Instant(NowMs()), std::move(propose)});
 }
@@ -111,7 +116,7 @@ void Node::OnForward(NodeId from, const Forward& forward) {
   if (forward.boot > last_forward.boot) last_forward = {.boot = forward.boot};
   const uint64_t stamped_ms = StampMs();
   Batch batch{.from = from, .boot = forward.boot};
-  raft::Propose propose{.batch = next_batch_};
+  std::vector<Envelope> envelopes;
   ForwardReply out_of_date{.boot = forward.boot};
   for (const Forward::Item& item : forward.items) {
     if (item.sequence <= last_forward.sequence && !KEEL_MUTANT(kForwardAcceptedTwice58)) continue;
@@ -121,17 +126,16 @@ void Node::OnForward(NodeId from, const Forward& forward) {
       continue;
     }
     batch.sequences.push_back(item.sequence);
-    propose.payloads.push_back(
-        Payload::Of(EncodeEnvelope({.id = {from, forward.boot, item.sequence},
-                                    .stamped_ms = stamped_ms,
-                                    .command = item.command.view()})));
+    envelopes.push_back({.id = {from, forward.boot, item.sequence},
+                         .stamped_ms = stamped_ms,
+                         .command = item.command.view()});
   }
   if (!out_of_date.items.empty()) {
     environment_.transport->Send(from, Lane::kBulk, std::move(out_of_date));
   }
   if (batch.sequences.empty()) return;
+  Feed(raft::Propose{.batch = next_batch_, .payloads = EncodeEnvelopes(envelopes)});
   batches_.emplace(next_batch_++, std::move(batch));
-  Feed(std::move(propose));
 }
 
 // Tells the sender that the core did not get any of these commands and never will.
@@ -165,6 +169,7 @@ void Node::OnProposalResult(const raft::ProposalResult& result) {
     reply.items.push_back(item);
   }
   if (own) return OnForwardReply(core_->id(), reply);
+  if (result.accepted > 0) notices_.Await(batch.from, result.first + (result.accepted - 1));
   environment_.transport->Send(batch.from, Lane::kBulk, std::move(reply));
 }
 

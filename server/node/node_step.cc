@@ -111,7 +111,7 @@ void Node::SendCoreMessage(raft::Message message) {
 }
 
 void Node::SendMessages() {
-  for (raft::Message& message : out_.send_now) SendCoreMessage(std::move(message));
+  for (raft::Message& message : out_.send_now) notices_.Send(std::move(message));
   if (KEEL_MUTANT(kSendsBeforeSync3)) {
     for (raft::Message& message : out_.send_after_persist) SendCoreMessage(std::move(message));
     return;
@@ -177,7 +177,7 @@ void Node::OnApplied(AppliedBatch batch) {
     pending_.OnApplied(own.sequence, std::move(own.applied));
   }
   pending_.OnAppliedThrough({batch.through, batch.term});
-  reads_.OnApplied(view(), now_ms);
+  if (reads_.size() > 0) reads_.OnApplied(view(), now_ms);
   if (!batch.chain.empty()) BroadcastChainHashes(std::move(batch.chain));
   ClearAlarmsOfRemoved(batch.alarms);
   if (batch.members_changed) {
@@ -228,6 +228,7 @@ void Node::UpdateLeadership() {
   if (leads != leading_ || core_->term() != term_) {
     apply_.SetLeaderTerm(leads ? core_->term() : Term());
   }
+  notices_.Reset();
   if (!leads) {
     sender_.Clear();
     snapshots_wanted_.clear();
@@ -329,7 +330,13 @@ void Node::CompactLog() {
 }
 
 void Node::PublishStatus() {
+  std::shared_ptr<const raft::Config> config = core_->configs().At(core_->log().last().index);
   const std::lock_guard lock(status_mutex_);
+  if (status_.leader != leader_ || status_.config != config ||
+      status_.membership != members_->membership()) {
+    ++cluster_version_;
+  }
+  if (status_.term != core_->term()) published_term_ = core_->term();
   status_.id = core_->id();
   status_.cluster_id = cluster_id_;
   status_.role = core_->role();
@@ -342,7 +349,7 @@ void Node::PublishStatus() {
   status_.log_base = core_->log().base().index;
   status_.archived = apply_.machine().archived();
   status_.log_bytes = log_bytes_;
-  status_.config = core_->configs().At(core_->log().last().index);
+  status_.config = std::move(config);
   status_.committed_config = core_->configs().At(core_->commit());
   status_.membership = members_->membership();
 }

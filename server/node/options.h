@@ -15,7 +15,7 @@ namespace keel::node {
 struct NodeOptions {
   std::string directory;  // the member's data directory
   // Node::Open() fills in the id, boot and seed.
-  raft::Options raft;
+  raft::Options raft{.quick_round_ms = 2};
   uint64_t seed = 0;  // combined with the member's id and boot into the seed of the core
 
   // ---- proposals (server/node/pending_proposals.h) ----
@@ -28,6 +28,8 @@ struct NodeOptions {
   // entries are committed, or it has this many, or the first has waited batch_wait_us.
   size_t proposals_per_batch_max = 64;
   uint64_t batch_wait_us = 2'000;
+  // How long a commit notice may wait for the next append (server/node/commit_notices.h).
+  uint64_t commit_notice_delay_us = 1'000;
   // How long this node holds a proposal while there is no leader. Then it is Dropped with
   // kNoLeader.
   uint64_t leader_timeout_ms = 5'000;

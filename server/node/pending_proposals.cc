@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "base/check.h"
 #include "base/mutant.h"
 
 namespace keel::node {
@@ -15,139 +14,157 @@ constexpr size_t kOverheadBytes = 256;
 
 }  // namespace
 
+PendingProposals::Entry* PendingProposals::Find(uint64_t sequence) const {
+  if (sequence < first_sequence_ || sequence >= next_sequence()) return nullptr;
+  return ring_[sequence - first_sequence_].get();
+}
+
+Payload PendingProposals::CommandOf(uint64_t sequence) const {
+  const EntryPtr& entry = ring_[sequence - first_sequence_];
+  return Payload::Slice(entry, entry->command);
+}
+
+void PendingProposals::ForEach(const auto& visit) {
+  for (uint64_t sequence = first_sequence_, end = next_sequence(); sequence < end; ++sequence) {
+    if (Entry* const entry = Find(sequence)) visit(sequence, *entry);
+  }
+}
+
 void PendingProposals::Add(Proposal proposal, uint64_t now_ms) {
   if (stopped_) return std::move(proposal.done)(Dropped{DropReason::kShuttingDown});
   const size_t cost = proposal.command.size() + kOverheadBytes;
   // Proposals that free space must be accepted even when there is none.
   const auto bound = [&](size_t max) { return proposal.essential ? max + max / 2 : max; };
-  if (entries_.size() >= bound(options_.proposals_max) ||
+  if (count_ >= bound(options_.proposals_max) ||
       size_bytes_ + cost > bound(options_.proposals_bytes_max)) {
     return std::move(proposal.done)(Dropped{DropReason::kOverloaded});
   }
   size_bytes_ += cost;
-  Hold({.command = std::move(proposal.command),
-        .done = std::move(proposal.done),
-        .check = proposal.check,
-        .local_only = proposal.local_only,
-        .added_ms = now_ms});
+  Hold(std::make_shared<Entry>(Entry{.command = std::move(proposal.command),
+                                     .done = std::move(proposal.done),
+                                     .check = proposal.check,
+                                     .local_only = proposal.local_only,
+                                     .added_ms = now_ms}));
 }
 
-void PendingProposals::Hold(Entry entry) {
-  const uint64_t sequence = next_sequence_++;
-  entry.stage = Stage::kHeld;
-  entry.submitted_ms = 0;
-  entry.deadline_ms = entry.added_ms + options_.leader_timeout_ms;
-  deadlines_[entry.deadline_ms].push_back(sequence);
-  held_.push_back(sequence);
-  entries_.emplace(sequence, std::move(entry));
+void PendingProposals::Hold(EntryPtr entry) {
+  entry->stage = Stage::kHeld;
+  entry->submitted_ms = 0;
+  SetDeadline(entry.get(), entry->added_ms + options_.leader_timeout_ms);
+  ring_.push_back(std::move(entry));
+  ++count_;
+  ++held_count_;
+}
+
+PendingProposals::EntryPtr PendingProposals::Remove(uint64_t sequence) {
+  EntryPtr entry = std::move(ring_[sequence - first_sequence_]);
+  for (; !ring_.empty() && ring_.front() == nullptr; ++first_sequence_) ring_.pop_front();
+  --count_;
+  if (entry->stage == Stage::kHeld) --held_count_;
+  return entry;
+}
+
+void PendingProposals::SetDeadline(Entry* entry, uint64_t deadline_ms) {
+  entry->deadline_ms = deadline_ms;
+  first_deadline_ms_ = std::min(first_deadline_ms_, deadline_ms);
 }
 
 std::vector<PendingProposals::Submitted> PendingProposals::Take(const Leader& leader,
                                                                 size_t size_bytes_max,
                                                                 uint64_t now_ms) {
   std::vector<Submitted> taken;
+  taken.reserve(held_count_);
   size_t size_bytes = 0;
-  while (!held_.empty()) {
-    const auto found = entries_.find(held_.front());
-    if (found == entries_.end()) {  // it has timed out
-      held_.pop_front();
+  for (; held_count_ > 0; ++first_held_) {
+    Entry* const entry = Find(first_held_);
+    if (entry == nullptr) continue;  // it has timed out
+    if (entry->local_only && leader.id != options_.self) {
+      Finish(first_held_, Dropped{DropReason::kNoLeader});
       continue;
     }
-    Entry& entry = found->second;
-    if (entry.local_only && leader.id != options_.self) {
-      held_.pop_front();
-      Finish(found, Dropped{DropReason::kNoLeader});
-      continue;
-    }
-    size_bytes += entry.command.size() + raft::kEntryOverheadBytes;
+    size_bytes += entry->command.size() + raft::kEntryOverheadBytes;
     if (!taken.empty() && size_bytes > size_bytes_max) break;
-    held_.pop_front();
-    entry.stage = Stage::kProposed;
-    entry.leader = leader;
-    entry.submitted_ms = now_ms;
-    entry.deadline_ms = now_ms + options_.proposal_timeout_ms;
-    entry.why = UnknownReason::kTimedOut;
-    deadlines_[entry.deadline_ms].push_back(found->first);
-    taken.push_back({found->first, entry.command, entry.check});
+    --held_count_;
+    entry->stage = Stage::kProposed;
+    entry->leader = leader;
+    entry->submitted_ms = now_ms;
+    entry->why = UnknownReason::kTimedOut;
+    SetDeadline(entry, now_ms + options_.proposal_timeout_ms);
+    taken.push_back({first_held_, CommandOf(first_held_), entry->check});
   }
   return taken;
 }
 
 void PendingProposals::OnAppended(uint64_t sequence, const raft::Position& position) {
-  const auto found = entries_.find(sequence);
-  if (found == entries_.end() || found->second.stage != Stage::kProposed) return;
-  found->second.stage = Stage::kInLog;
-  found->second.position = position;
-  in_log_.emplace_hint(in_log_.end(), position.index, sequence);
+  Entry* const entry = Find(sequence);
+  if (entry == nullptr || entry->stage != Stage::kProposed) return;
+  entry->stage = Stage::kInLog;
+  entry->position = position;
+  const std::pair place(position.index, sequence);
+  if (in_log_.empty() || in_log_.back() < place) {
+    in_log_.push_back(place);
+  } else {
+    in_log_.insert(std::upper_bound(in_log_.begin(), in_log_.end(), place), place);
+  }
   if (KEEL_MUTANT(kRepliedBeforeCommit8)) {
-    Finish(found, Applied{.index = position.index, .term = position.term});
+    Finish(sequence, Applied{.index = position.index, .term = position.term});
   }
 }
 
 void PendingProposals::Refused(uint64_t sequence, raft::ProposalRefusal refusal, uint64_t now_ms) {
-  const auto found = entries_.find(sequence);
-  if (found == entries_.end() || found->second.stage != Stage::kProposed) return;
+  const Entry* const entry = Find(sequence);
+  if (entry == nullptr || entry->stage != Stage::kProposed) return;
   switch (refusal) {
     case raft::ProposalRefusal::kNotLeader:
-    case raft::ProposalRefusal::kTransferring: {
-      Entry entry = std::move(found->second);
-      entries_.erase(found);
-      if (KEEL_MUTANT(kOutcomeLost)) return;
-      if (entry.local_only || now_ms >= entry.added_ms + options_.leader_timeout_ms) {
-        return End(std::move(entry), Dropped{DropReason::kNoLeader});
+    case raft::ProposalRefusal::kTransferring:
+      if (KEEL_MUTANT(kOutcomeLost)) return (void)Remove(sequence);
+      if (entry->local_only || now_ms >= entry->added_ms + options_.leader_timeout_ms) {
+        return Finish(sequence, Dropped{DropReason::kNoLeader});
       }
-      return Hold(std::move(entry));
-    }
+      return Hold(Remove(sequence));
     case raft::ProposalRefusal::kTooLarge:
-      return Finish(found, Dropped{DropReason::kTooLarge});
+      return Finish(sequence, Dropped{DropReason::kTooLarge});
     case raft::ProposalRefusal::kNone:
     case raft::ProposalRefusal::kUncommittedFull:
     case raft::ProposalRefusal::kApplyBacklog:
-      return Finish(found, Dropped{DropReason::kOverloaded});
+      return Finish(sequence, Dropped{DropReason::kOverloaded});
   }
 }
 
 void PendingProposals::OnOutOfDate(uint64_t sequence) {
-  const auto found = entries_.find(sequence);
-  if (found == entries_.end() || found->second.stage != Stage::kProposed) return;
+  const Entry* const entry = Find(sequence);
+  if (entry == nullptr || entry->stage != Stage::kProposed) return;
   --failed_count_;  // the proposer tries again, so no client sees a failure
-  Finish(found, Dropped{.reason = DropReason::kOutOfDate, .command = found->second.command});
+  Finish(sequence, Dropped{.reason = DropReason::kOutOfDate, .command = CommandOf(sequence)});
 }
 
-void PendingProposals::Finish(Entries::iterator found, ProposalOutcome outcome) {
-  Entry entry = std::move(found->second);
-  if (entry.stage == Stage::kInLog) in_log_.erase({entry.position.index, found->first});
-  entries_.erase(found);
-  End(std::move(entry), std::move(outcome));
-}
-
-void PendingProposals::End(Entry entry, ProposalOutcome outcome) {
-  size_bytes_ -= entry.command.size() + kOverheadBytes;
+void PendingProposals::Finish(uint64_t sequence, ProposalOutcome outcome) {
+  const EntryPtr entry = Remove(sequence);
+  size_bytes_ -= entry->command.size() + kOverheadBytes;
   if (!std::holds_alternative<Applied>(outcome)) ++failed_count_;
   std::visit(
       [&entry](auto& ended) {
-        ended.times.requested_ms = entry.added_ms;
-        ended.times.submitted_ms = entry.submitted_ms;
+        ended.times.requested_ms = entry->added_ms;
+        ended.times.submitted_ms = entry->submitted_ms;
       },
       outcome);
-  std::move(entry.done)(std::move(outcome));
+  std::move(entry->done)(std::move(outcome));
 }
 
 void PendingProposals::OnApplied(uint64_t sequence, Applied applied) {
-  const auto found = entries_.find(sequence);
-  if (found == entries_.end()) {
+  if (Find(sequence) == nullptr) {
     ++late_count_;
     return;
   }
-  Finish(found, std::move(applied));
+  Finish(sequence, std::move(applied));
 }
 
 void PendingProposals::OnAppliedThrough(const raft::Position& last) {
-  while (!in_log_.empty() && in_log_.begin()->first <= last.index) {
-    const auto found = entries_.find(in_log_.begin()->second);
-    KEEL_CHECK(found != entries_.end()) << "a proposal in the log is missing from the table";
+  while (!in_log_.empty() && in_log_.front().first <= last.index) {
+    const uint64_t sequence = in_log_.front().second;
+    in_log_.pop_front();
     // Another entry was applied at this proposal's index, so the proposal can never be applied.
-    Finish(found, Dropped{DropReason::kSuperseded});
+    if (Find(sequence) != nullptr) Finish(sequence, Dropped{DropReason::kSuperseded});
   }
   if (!lost_term_.IsNone() && lost_term_ < last.term) EndLostBefore(last.term);
 }
@@ -157,19 +174,18 @@ void PendingProposals::OnAppliedThrough(const raft::Position& last) {
 // if that leader is elected again.
 void PendingProposals::EndLostBefore(Term term) {
   lost_term_ = Term();
-  for (const uint64_t sequence : Sequences()) {
-    const auto found = entries_.find(sequence);
-    if (found == entries_.end() || !found->second.leader_lost) continue;
-    const bool is_in_log = found->second.stage == Stage::kInLog;
-    const Term term_in_log = is_in_log ? found->second.position.term : found->second.leader.term;
+  ForEach([&](uint64_t sequence, const Entry& entry) {
+    if (!entry.leader_lost) return;
+    const bool is_in_log = entry.stage == Stage::kInLog;
+    const Term term_in_log = is_in_log ? entry.position.term : entry.leader.term;
     if (term_in_log >= term) {
       NoteLost(term_in_log);
     } else if (is_in_log) {
-      Finish(found, Dropped{DropReason::kSuperseded});
-    } else if (found->second.link_lost) {
-      Finish(found, Unknown{found->second.why});
+      Finish(sequence, Dropped{DropReason::kSuperseded});
+    } else if (entry.link_lost) {
+      Finish(sequence, Unknown{entry.why});
     }
-  }
+  });
 }
 
 void PendingProposals::NoteLost(Term term) {
@@ -177,74 +193,49 @@ void PendingProposals::NoteLost(Term term) {
 }
 
 void PendingProposals::OnSnapshotInstalled() {
-  for (const uint64_t sequence : Sequences()) {
-    const auto found = entries_.find(sequence);
-    if (found == entries_.end() || found->second.stage == Stage::kHeld) continue;
-    Finish(found, Unknown{UnknownReason::kReplacedBySnapshot});
-  }
-}
-
-// Sorted, so that a simulation gives the same result each time.
-std::vector<uint64_t> PendingProposals::Sequences() const {
-  std::vector<uint64_t> sequences;
-  sequences.reserve(entries_.size());
-  for (const auto& [sequence, entry] : entries_) sequences.push_back(sequence);
-  std::sort(sequences.begin(), sequences.end());
-  return sequences;
+  ForEach([&](uint64_t sequence, const Entry& entry) {
+    if (entry.stage != Stage::kHeld) Finish(sequence, Unknown{UnknownReason::kReplacedBySnapshot});
+  });
 }
 
 void PendingProposals::OnLeaderLost(NodeId leader, UnknownReason reason, uint64_t now_ms) {
   const uint64_t deadline_ms = now_ms + options_.settle_ms;
-  for (const uint64_t sequence : Sequences()) {
-    Entry& entry = entries_.at(sequence);
-    if (entry.stage == Stage::kHeld || entry.leader.id != leader) continue;
+  ForEach([&](uint64_t sequence, Entry& entry) {
+    if (entry.stage == Stage::kHeld || entry.leader.id != leader) return;
     if (KEEL_MUTANT(kForwardedAgain58) && reason == UnknownReason::kLeaderChanged) {
-      if (entry.stage == Stage::kInLog) in_log_.erase({entry.position.index, sequence});
-      Entry again = std::move(entry);
-      entries_.erase(sequence);
-      Hold(std::move(again));
-      continue;
+      return Hold(Remove(sequence));
     }
     entry.leader_lost = true;
     entry.link_lost = entry.link_lost || reason == UnknownReason::kLinkLost;
     NoteLost(entry.leader.term);
-    if (deadline_ms >= entry.deadline_ms) continue;
-    entry.deadline_ms = deadline_ms;
+    if (deadline_ms >= entry.deadline_ms) return;
+    SetDeadline(&entry, deadline_ms);
     entry.why = reason;
-    deadlines_[deadline_ms].push_back(sequence);
-  }
+  });
 }
 
-uint64_t PendingProposals::Settle(uint64_t now_ms) {
-  while (!deadlines_.empty() && deadlines_.begin()->first <= now_ms) {
-    const std::vector<uint64_t> due = std::move(deadlines_.begin()->second);
-    const uint64_t deadline_ms = deadlines_.begin()->first;
-    deadlines_.erase(deadlines_.begin());
-    for (const uint64_t sequence : due) {
-      const auto found = entries_.find(sequence);
-      if (found == entries_.end() || found->second.deadline_ms != deadline_ms) continue;
-      if (found->second.stage == Stage::kHeld) {
-        Finish(found, Dropped{DropReason::kNoLeader});
-      } else {
-        Finish(found, Unknown{found->second.why});
-      }
+void PendingProposals::Settle(uint64_t now_ms) {
+  if (now_ms < first_deadline_ms_) return;
+  first_deadline_ms_ = UINT64_MAX;
+  ForEach([&](uint64_t sequence, const Entry& entry) {
+    if (now_ms < entry.deadline_ms) {
+      first_deadline_ms_ = std::min(first_deadline_ms_, entry.deadline_ms);
+    } else if (entry.stage == Stage::kHeld) {
+      Finish(sequence, Dropped{DropReason::kNoLeader});
+    } else {
+      Finish(sequence, Unknown{entry.why});
     }
-  }
-  if (entries_.empty()) deadlines_.clear();
-  return deadlines_.empty() ? 0 : deadlines_.begin()->first;
+  });
+  // If this node applies nothing, the indexes of ended proposals must not pile up.
+  std::erase_if(in_log_, [this](const auto& place) { return Find(place.second) == nullptr; });
 }
 
 void PendingProposals::Shutdown() {
   stopped_ = true;
-  for (const uint64_t sequence : Sequences()) {
-    const auto found = entries_.find(sequence);
-    if (found == entries_.end()) continue;
-    if (found->second.stage == Stage::kHeld) {
-      Finish(found, Dropped{DropReason::kShuttingDown});
-    } else {
-      Finish(found, Unknown{UnknownReason::kShuttingDown});
-    }
-  }
+  ForEach([&](uint64_t sequence, const Entry& entry) {
+    if (entry.stage == Stage::kHeld) return Finish(sequence, Dropped{DropReason::kShuttingDown});
+    Finish(sequence, Unknown{UnknownReason::kShuttingDown});
+  });
 }
 
 }  // namespace keel::node

@@ -20,9 +20,8 @@
 
 #include <cstdint>
 #include <deque>
-#include <map>
-#include <set>
-#include <unordered_map>
+#include <memory>
+#include <string>
 #include <utility>
 #include <vector>
 
@@ -49,7 +48,7 @@ class PendingProposals {
   explicit PendingProposals(const Options& options) : options_(options) {}
 
   struct Proposal {
-    Payload command;
+    std::string command;
     bool essential = false;
     bool local_only = false;  // never forwarded: dropped if this node does not lead
     ProposalDone done;
@@ -71,8 +70,8 @@ class PendingProposals {
   };
   [[nodiscard]] std::vector<Submitted> Take(const Leader& leader, size_t size_bytes_max,
                                             uint64_t now_ms);
-  [[nodiscard]] bool HasHeld() const { return !held_.empty(); }
-  [[nodiscard]] size_t held() const { return held_.size(); }
+  [[nodiscard]] bool HasHeld() const { return held_count_ > 0; }
+  [[nodiscard]] size_t held() const { return held_count_; }
 
   // Called with the replies of the leader.
   void OnAppended(uint64_t sequence, const raft::Position& position);
@@ -90,12 +89,12 @@ class PendingProposals {
   // Must be called when `leader` has lost the leadership or the connection to it has broken.
   void OnLeaderLost(NodeId leader, UnknownReason reason, uint64_t now_ms);
 
-  // Ends the proposals that have timed out. Returns the next deadline, or 0 if there is none.
-  uint64_t Settle(uint64_t now_ms);
+  // Ends the proposals that have timed out.
+  void Settle(uint64_t now_ms);
   // Ends all proposals because this node is shutting down. Later ones end at once.
   void Shutdown();
 
-  [[nodiscard]] size_t size() const { return entries_.size(); }
+  [[nodiscard]] size_t size() const { return count_; }
   [[nodiscard]] size_t size_bytes() const { return size_bytes_; }
   [[nodiscard]] uint64_t late_count() const { return late_count_; }
   // Number of proposals that were Dropped or Unknown.
@@ -104,7 +103,7 @@ class PendingProposals {
  private:
   enum class Stage : uint8_t { kHeld, kProposed, kInLog };
   struct Entry {
-    Payload command;
+    std::string command;
     ProposalDone done;
     WriteCheck check;
     bool local_only = false;
@@ -119,24 +118,33 @@ class PendingProposals {
     raft::Position position;
     UnknownReason why = UnknownReason::kTimedOut;  // the reason to report if the deadline passes
   };
-  using Entries = std::unordered_map<uint64_t, Entry>;
+  // An entry is shared so that a Payload of its command can keep it alive.
+  using EntryPtr = std::shared_ptr<Entry>;
 
-  void Finish(Entries::iterator found, ProposalOutcome outcome);
-  void End(Entry entry, ProposalOutcome outcome);
-  void Hold(Entry entry);
+  [[nodiscard]] uint64_t next_sequence() const { return first_sequence_ + ring_.size(); }
+  // Returns null if the proposal has ended.
+  [[nodiscard]] Entry* Find(uint64_t sequence) const;
+  [[nodiscard]] Payload CommandOf(uint64_t sequence) const;
+  // Calls `visit(sequence, entry)` for each proposal, oldest first. It may end or add proposals.
+  void ForEach(const auto& visit);
+  void Hold(EntryPtr entry);
+  [[nodiscard]] EntryPtr Remove(uint64_t sequence);
+  void SetDeadline(Entry* entry, uint64_t deadline_ms);
+  void Finish(uint64_t sequence, ProposalOutcome outcome);
   void EndLostBefore(Term term);
   void NoteLost(Term term);
-  [[nodiscard]] std::vector<uint64_t> Sequences() const;
 
   const Options options_;
-  uint64_t next_sequence_ = 1;
-  Entries entries_;  // by sequence
-  std::deque<uint64_t> held_;
-  // Several leaders in turn may have assigned the same index to different proposals.
-  std::set<std::pair<Index, uint64_t>> in_log_;
-  // The sequence numbers by deadline. Proposals that have ended or got another deadline are
-  // skipped.
-  std::map<uint64_t, std::vector<uint64_t>> deadlines_;
+  // The proposals by sequence number; null for those that ended before an older one.
+  std::deque<EntryPtr> ring_;
+  uint64_t first_sequence_ = 1;
+  uint64_t first_held_ = 1;  // all proposals from here on are held
+  size_t count_ = 0;
+  size_t held_count_ = 0;
+  // Indexes with their sequence numbers, sorted. Several leaders in turn may have assigned the same
+  // index to different proposals. Those that have ended are skipped.
+  std::deque<std::pair<Index, uint64_t>> in_log_;
+  uint64_t first_deadline_ms_ = UINT64_MAX;  // no proposal times out before this
   Term lost_term_;  // the earliest term of a lost leader that has proposals; none: there is none
   size_t size_bytes_ = 0;
   uint64_t late_count_ = 0;

@@ -16,7 +16,7 @@ class PendingTest : public testing::Test {
   std::vector<ProposalOutcome>& Propose(std::string command, bool local_only = false) {
     outcomes_.push_back(std::make_unique<std::vector<ProposalOutcome>>());
     auto* kept = outcomes_.back().get();
-    pending_.Add({.command = Payload::Of(std::move(command)),
+    pending_.Add({.command = std::move(command),
                   .local_only = local_only,
                   .done = [kept](const ProposalOutcome& outcome) { kept->push_back(outcome); }},
                  now_ms_);
@@ -64,6 +64,40 @@ TEST_F(PendingTest, IsDroppedIfAnotherEntryTakesItsIndex) {
   EXPECT_TRUE(outcomes.empty());
   pending_.OnAppliedThrough({Index(5), Term(2)});
   EXPECT_EQ(Why(outcomes), DropReason::kSuperseded);
+}
+
+TEST_F(PendingTest, ALaterLeaderMayAssignALowerIndex) {
+  auto& first = Propose("a");
+  pending_.OnAppended(TakeOne(), {Index(9), Term(2)});
+  auto& second = Propose("b");
+  pending_.OnAppended(TakeOne(), {Index(5), Term(3)});
+  pending_.OnAppliedThrough({Index(5), Term(4)});
+  EXPECT_TRUE(first.empty());
+  EXPECT_EQ(Why(second), DropReason::kSuperseded);
+}
+
+TEST_F(PendingTest, ProposalsEndInAnyOrderAndEachAtItsOwnDeadline) {
+  auto& oldest = Propose("a");
+  TakeOne();
+  for (int i = 0; i < 100; ++i) {
+    Propose("b");
+    pending_.OnApplied(TakeOne(), {});
+  }
+  auto& early = Propose("c");
+  now_ms_ += 60;
+  auto& late = Propose("d");
+  pending_.Settle(now_ms_ + 40);
+  EXPECT_EQ(Why(early), DropReason::kNoLeader);
+  EXPECT_EQ(pending_.held(), 1u);
+  const auto taken = pending_.Take({kOther, Term(2)}, SIZE_MAX, now_ms_);
+  ASSERT_EQ(taken.size(), 1u);
+  pending_.Settle(now_ms_ + 440);
+  EXPECT_EQ(oldest.size(), 1u);
+  EXPECT_TRUE(late.empty());
+  pending_.Settle(now_ms_ + 500);
+  EXPECT_EQ(late.size(), 1u);
+  EXPECT_EQ(pending_.size(), 0u);
+  EXPECT_EQ(taken[0].command.view(), "d") << "the command must outlive its proposal";
 }
 
 TEST_F(PendingTest, WaitsForALeaderAndIsThenDropped) {
@@ -184,10 +218,9 @@ TEST_F(PendingTest, AtTheLimitOnlyEssentialProposalsAreAccepted) {
   for (int i = 0; i < 4; ++i) Propose("a");
   EXPECT_EQ(Why(Propose("b")), DropReason::kOverloaded);
   bool called = false;
-  pending_.Add({.command = Payload::Of("c"),
-                .essential = true,
-                .done = [&](const ProposalOutcome&) { called = true; }},
-               now_ms_);
+  pending_.Add(
+      {.command = "c", .essential = true, .done = [&](const ProposalOutcome&) { called = true; }},
+      now_ms_);
   EXPECT_FALSE(called);
 }
 

@@ -1,5 +1,6 @@
 #include "server/api/core.h"
 
+#include <algorithm>
 #include <random>
 #include <utility>
 
@@ -22,20 +23,12 @@ constexpr size_t kAnswerBytesMax = size_t{64} << 20;
 constexpr uint64_t kAnswerRoomPollUs = 1'000;
 // When this many reads wait for the node, further ones are refused.
 constexpr size_t kPendingReadsMax = 65'536;
+constexpr size_t kReservedOutcomesMax = 256;
 
 uint64_t SeedOf(const ServiceOptions& options) {
   if (options.id_seed != 0) return options.id_seed;
   std::random_device device;
   return (uint64_t{device()} << 32) ^ device();
-}
-
-etcdserverpb::ResponseHeader MakeHeader(const node::NodeStatus& status, Revision revision) {
-  etcdserverpb::ResponseHeader header;
-  header.set_cluster_id(status.cluster_id);
-  header.set_member_id(status.id.value());
-  header.set_revision(static_cast<int64_t>(revision.value()));
-  header.set_raft_term(status.term.value());
-  return header;
 }
 
 uint8_t AnswerKindOf(const kv::Operation& operation) {
@@ -83,12 +76,10 @@ void Core::Drain() {
     tasks.swap(tasks_);
   }
   // The tasks acknowledge writes, so nothing that was read before them may be used from now on.
-  ClearCache();
-  draining_ = true;
+  cached_view_.reset();
   for (Task& task : tasks) {
     if (!closed_) std::move(task)();
   }
-  draining_ = false;
 }
 
 ViewPtr Core::CachedView() {
@@ -104,19 +95,18 @@ const kv::ReadView& Core::BatchView() {
 }
 
 const node::NodeStatus& Core::CachedStatus() const {
-  const bool is_in_batch = submit_scheduled_ || draining_;
-  if (!is_in_batch || !cached_status_.has_value()) cached_status_ = node().status();
-  return *cached_status_;
-}
-
-void Core::ClearCache() {
-  cached_status_.reset();
-  cached_view_.reset();
+  const uint64_t version = node().cluster_version();
+  if (std::exchange(cached_version_, version) != version) cached_status_ = node().status();
+  return cached_status_;
 }
 
 etcdserverpb::ResponseHeader Core::Header(Revision revision) const {
-  return transport().IsCurrent() ? MakeHeader(CachedStatus(), revision)
-                                 : MakeHeader(node().status(), revision);
+  etcdserverpb::ResponseHeader header;
+  header.set_cluster_id(node().cluster_id());
+  header.set_member_id(node().id().value());
+  header.set_revision(static_cast<int64_t>(revision.value()));
+  header.set_raft_term(node().term().value());
+  return header;
 }
 
 void Core::Propose(const Caller& caller, Proposal proposal, ProposeDone done) {
@@ -143,45 +133,63 @@ void Core::Deliver(std::string command, const Delivery& delivery, ProposeDone do
       .command = std::move(command), .essential = delivery.essential, .check = delivery.check};
   auto on_outcome = [self = shared_from_this(), done = std::move(done),
                      delivery](node::ProposalOutcome outcome) mutable {
-    // The outcome is on the heap because g++ 12 wrongly reports a variant that is moved within a
-    // lambda as uninitialised.
-    auto boxed = std::make_unique<node::ProposalOutcome>(std::move(outcome));
+    Ended& ended = self->CollectOutcome();
     // The reference moves back to the transport, so that only one thread writes its count.
-    Core& core = *self;
-    core.ToTransport([self = std::move(self), done = std::move(done), delivery,
-                      boxed = std::move(boxed)]() mutable {
-      if (delivery.trace != nullptr) self->Note(*boxed, delivery.trace);
-      if (const auto* dropped = std::get_if<node::Dropped>(boxed.get())) {
-        if (dropped->reason == node::DropReason::kOutOfDate && delivery.returns_to_gate) {
-          std::optional<kv::Command> again = kv::DecodeCommand(dropped->command.view());
-          if (!again.has_value()) return std::move(done)(StatusOf(kv::KvError::kBadCommand));
-          return self->schema_gate_->CheckAndPropose(*std::move(again), delivery, std::move(done));
-        }
-        return std::move(done)(StatusOf(*dropped));
-      }
-      if (const auto* unknown = std::get_if<node::Unknown>(boxed.get())) {
-        return std::move(done)(StatusOf(*unknown));
-      }
-      auto& applied = std::get<node::Applied>(*boxed);
-      if (applied.outcome.error != kv::KvError::kNone) {
-        return std::move(done)(StatusOf(applied.outcome.error));
-      }
-      // The client has used this sequence number for another kind of request before.
-      if (delivery.answer_kind.has_value() &&
-          applied.outcome.answer.index() != *delivery.answer_kind) {
-        return std::move(done)(StatusOf(ApiError::kBadSession));
-      }
-      std::move(done)(std::move(applied));
-    });
+    ended.core = std::move(self);
+    ended.done = std::move(done);
+    ended.delivery = delivery;
+    ended.outcome = std::move(outcome);
   };
   request_batch_.proposals.push_back({std::move(request), std::move(on_outcome)});
   SubmitLater();
 }
 
+Core::Ended& Core::CollectOutcome() {
+  if (collected_ == nullptr) {
+    auto batch = std::make_unique<std::vector<Ended>>();
+    batch->reserve(std::min(node().pending().size() + 1, kReservedOutcomesMax));
+    collected_ = batch.get();
+    node().Post([this, batch = std::move(batch)]() mutable {
+      collected_ = nullptr;
+      ToTransport([this, all = std::move(batch)] {
+        for (Ended& ended : *all) Answer(&ended);
+      });
+    });
+  }
+  return collected_->emplace_back();
+}
+
+void Core::Answer(Ended* ended) {
+  if (closed_) return;
+  const Delivery& delivery = ended->delivery;
+  ProposeDone done = std::move(ended->done);
+  if (delivery.trace != nullptr) Note(ended->outcome, delivery.trace);
+  if (const auto* dropped = std::get_if<node::Dropped>(&ended->outcome)) {
+    if (dropped->reason == node::DropReason::kOutOfDate && delivery.returns_to_gate) {
+      std::optional<kv::Command> again = kv::DecodeCommand(dropped->command.view());
+      if (!again.has_value()) return std::move(done)(StatusOf(kv::KvError::kBadCommand));
+      return schema_gate_->CheckAndPropose(*std::move(again), delivery, std::move(done));
+    }
+    return std::move(done)(StatusOf(*dropped));
+  }
+  if (const auto* unknown = std::get_if<node::Unknown>(&ended->outcome)) {
+    return std::move(done)(StatusOf(*unknown));
+  }
+  auto& applied = std::get<node::Applied>(ended->outcome);
+  if (applied.outcome.error != kv::KvError::kNone) {
+    return std::move(done)(StatusOf(applied.outcome.error));
+  }
+  // The client has used this sequence number for another kind of request before.
+  if (delivery.answer_kind.has_value() && applied.outcome.answer.index() != *delivery.answer_kind) {
+    return std::move(done)(StatusOf(ApiError::kBadSession));
+  }
+  std::move(done)(std::move(applied));
+}
+
 void Core::SubmitLater() {
   KEEL_CHECK(transport().IsCurrent()) << "only the transport may propose and read";
   if (std::exchange(submit_scheduled_, true)) return;
-  ClearCache();
+  cached_view_.reset();
   transport().Post([self = shared_from_this()] { self->Submit(); });
 }
 

@@ -189,6 +189,16 @@ class Core final : public std::enable_shared_from_this<Core> {
     Trace* trace = nullptr;
   };
 
+  struct Ended {
+    std::shared_ptr<Core> core;
+    ProposeDone done;
+    Delivery delivery;
+    node::ProposalOutcome outcome;
+  };
+
+  // Node role. Returns the place for an outcome in the next batch for the transport.
+  [[nodiscard]] Ended& CollectOutcome();
+  void Answer(Ended* ended);
   void Drain();
   void RunOnPool(Task task);
   void CatchUp();
@@ -197,9 +207,8 @@ class Core final : public std::enable_shared_from_this<Core> {
   void Submit();
   void AnswerReaders(std::vector<Reader> readers, const Result<ViewPtr>& view,
                      const node::ReadTimes& times);
-  // Returns the node's status, which is read once for each batch of requests or replies.
+  // Returns the node's status, of which only the leader, the config and the membership are current.
   [[nodiscard]] const node::NodeStatus& CachedStatus() const;
-  void ClearCache();
   void Note(const node::ProposalOutcome& outcome, Trace* trace) const;
   void EndStreams(const Status& why, bool all);
   void WatchLeaderLater();
@@ -228,15 +237,16 @@ class Core final : public std::enable_shared_from_this<Core> {
   std::vector<Reader> readers_;
   size_t pending_reads_ = 0;  // readers that have not been answered
   bool submit_scheduled_ = false;
-  bool draining_ = false;
   // Reading these from the node takes locks and reference counts that its threads use too.
-  mutable std::optional<node::NodeStatus> cached_status_;
+  mutable node::NodeStatus cached_status_;
+  mutable std::optional<uint64_t> cached_version_;
   ViewPtr cached_view_;  // null unless submit_scheduled_, because a view keeps old data on the disk
 
   // Other threads write the members below, so they start a new cache line.
   alignas(64) std::atomic<size_t> answer_bytes_ = 0;
   std::mutex mutex_;
-  std::vector<Task> tasks_;  // guarded by mutex_
+  std::vector<Task> tasks_;                  // guarded by mutex_
+  std::vector<Ended>* collected_ = nullptr;  // for the node role; a posted task owns it
 };
 
 using CorePtr = std::shared_ptr<Core>;

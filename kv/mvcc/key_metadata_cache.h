@@ -6,7 +6,8 @@
 // entry, but if that entry was used again, it first becomes the newest, once.
 //
 // Keys that are only created gain nothing from the cache, so it stays small until it has missed as
-// many keys as it has room for. After Enlarge it grows with the number of keys, up to a limit.
+// many keys as it has room for, or until the keys are too many to read them all in later. After
+// Enlarge it grows with the number of keys, up to a limit.
 //
 // The cache may drop entries at any time but is never outdated: the apply role adds each key that
 // it writes and erases each key that it deletes, before a view shows the change. Any thread may
@@ -55,8 +56,11 @@ class KeyMetadataCache {
   void CountMiss() { ++misses_; }
   [[nodiscard]] uint64_t misses() const { return misses_; }
   [[nodiscard]] bool wants_enlarging() const {
-    return !is_enlarged_ && misses_ >= kSmallKeys && keys_ > kSmallKeys;
+    return !is_enlarged_ && keys_ > kSmallKeys && (misses_ >= kSmallKeys || is_too_small());
   }
+  [[nodiscard]] bool is_enlarged() const { return is_enlarged_; }
+  // Returns whether most keys would stay if all were added. Reserve leaves half of a bucket free.
+  [[nodiscard]] bool fits_most_keys() const { return keys_ <= 2 * buckets_max_ * kKeysPerBucket; }
 
  private:
   static constexpr uint64_t kKeysPerBucket = 10;

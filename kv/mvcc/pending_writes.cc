@@ -32,9 +32,11 @@ void AppendEffect(std::string* out, const Event& event) {
 }  // namespace
 
 // Returns an iterator that is valid until the next Flush. The changes of this batch are in
-// written_, not in the engine. The keys that it finds are cached, so their blocks need not be.
+// written_, not in the engine. While the cache of keys is small, searches are too rare to need the
+// engine's cache.
 EngineIterator& PendingWrites::iterator() {
-  if (iterator_ == nullptr) iterator_ = parts_.engine->Iterate({.fill_cache = false});
+  if (iterator_ == nullptr)
+    iterator_ = parts_.engine->Iterate({.fill_cache = parts_.heads->is_enlarged()});
   return *iterator_;
 }
 

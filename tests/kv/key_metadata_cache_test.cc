@@ -59,6 +59,19 @@ TEST(KeyMetadataCache, GrowingKeepsTheEntriesAndStillRefusesOldVersions) {
   EXPECT_EQ(cache.Find("gone"), kHead);
 }
 
+TEST(KeyMetadataCache, LargeStoreGetsALargeCacheWithoutMisses) {
+  KeyMetadataCache cache(16 << 20);
+  cache.Reserve(100'000);
+  EXPECT_FALSE(cache.wants_enlarging());
+  cache.Reserve(200'000);
+  EXPECT_TRUE(cache.wants_enlarging());
+  EXPECT_TRUE(cache.fits_most_keys());
+  cache.Enlarge();
+  cache.Reserve(1'000'000);
+  EXPECT_FALSE(cache.wants_enlarging());
+  EXPECT_FALSE(cache.fits_most_keys());
+}
+
 TEST(KeyMetadataCache, EvictsTheOldestKeyFirst) {
   KeyMetadataCache cache(1);
   int last = 0;

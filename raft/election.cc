@@ -168,6 +168,10 @@ void Raft::OnVoteRequest(const Message& message, const VoteRequest& request) {
   if (request.pre) {
     if (KEEL_MUTANT(kPreVoteDeadlock25) && request.for_term <= term()) return;
     if (reply.granted && IsElectionFast()) YieldTo(message.from);
+    // The sender has probably just started, and its clients wait until it knows the leader.
+    if (role_ == Role::kLeader && Peer(message.from) != nullptr) {
+      heartbeat_due_ = std::min(heartbeat_due_, now_ + 1);
+    }
     // The sender may have been down or sticky when this member asked it, and would now agree.
     if (objection == kLogIsBehind && role_ == Role::kPreCandidate) {
       RepeatPreVoteWithin(options_.campaign_gap_ms);

@@ -83,6 +83,7 @@ void PeerLink::OnConnect(Result<std::unique_ptr<net::ByteStream>> stream) {
   if (!stream.ok()) {
     refused_in_a_row_ = is_refusal ? refused_in_a_row_ + 1 : 0;
     const bool all_refused = refused_in_a_row_ >= addresses_.size();
+    if (all_refused) short_lived_ = 0;  // the next connection is to a new process
     if (all_refused && !std::exchange(unreachable_reported_, true)) environment_.on_unreachable();
     if (!is_refusal) environment_.on_cannot_connect(stream.status());
     return Fail(stream.status(), !queue_.empty());

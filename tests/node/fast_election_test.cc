@@ -75,6 +75,8 @@ TEST(FastElection, ClusterHasALeaderSoonAfterAMajorityHasStarted) {
     cluster.world().RunFor(cluster.world().prng().Below(900'000));
     ASSERT_EQ(cluster.at((seed + 1) % 3).Start(), Status::Ok());
     EXPECT_TRUE(cluster.RunUntilSettled(50'000));
+    cluster.StartAll();
+    EXPECT_TRUE(cluster.RunUntilSettled(40'000)) << "the last member waits for a heartbeat";
   }
 }
 

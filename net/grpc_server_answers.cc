@@ -134,6 +134,9 @@ void GrpcServerSession::SendEnd(StreamId stream, const Call& call, const Status&
     return http2_.Reset(stream,
                         may_retry ? Http2Error::kRefusedStream : Http2Error::kInternalError);
   }
+  if (call.headers_sent && status.ok() && trailers.empty()) {
+    return http2_.End(stream, ok_trailers_);
+  }
   // Cut long messages: a client that limits the size of headers would otherwise lose the status.
   const std::string text = PercentEncode(status.message().substr(0, kStatusMessageBytesMax));
   if (call.headers_sent) {
@@ -143,7 +146,7 @@ void GrpcServerSession::SendEnd(StreamId stream, const Call& call, const Status&
     for (size_t i = 0; i < trailers.size(); ++i) {
       if (Metadata::MaySend(trailers[i])) fields.Add(trailers[i]);
     }
-    return http2_.End(stream, std::move(fields));
+    return http2_.End(stream, std::make_shared<const Metadata>(std::move(fields)));
   }
   std::vector<Metadata::Field> fields(kResponseHeaders.begin(), kResponseHeaders.end());
   fields.push_back({"grpc-status", CodeNumber(status.code())});

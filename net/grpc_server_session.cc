@@ -18,6 +18,7 @@ namespace {
 constexpr uint64_t kUsPerRefusal = 400;
 constexpr uint64_t kRefusalBurstUs = 4'000'000;
 constexpr uint64_t kRefusalPauseUsMax = 100'000;
+constexpr Metadata::Field kOkTrailers[] = {{"grpc-status", "0"}};
 
 }  // namespace
 
@@ -27,6 +28,7 @@ GrpcServerSession::GrpcServerSession(const GrpcServerOptions& options, Environme
       environment_(std::move(environment)),
       id_(environment_.registry->Add(static_cast<CallSink*>(this))),
       http2_(options_.http2, this, now_us),
+      ok_trailers_(std::make_shared<const Metadata>(kOkTrailers)),
       now_us_(now_us) {}
 
 GrpcServerSession::~GrpcServerSession() { environment_.registry->Remove(id_); }

@@ -175,6 +175,7 @@ class GrpcServerSession final : public Session, public CallSink, private Http2Ev
   const Environment environment_;
   const ConnectionId id_;
   Http2Session http2_;
+  const SharedMetadata ok_trailers_;
   std::unique_ptr<Http2Pages> pages_;  // created at the first request for a page
   StreamTable<Call> calls_;
   // A heap with the earliest deadline first. Most calls end in time, so their entries are not

@@ -71,7 +71,7 @@ WriteResult Http2Session::Send(StreamId stream, Data data) {
   return WriteResult::kFull;
 }
 
-void Http2Session::End(StreamId stream, Metadata trailers) {
+void Http2Session::End(StreamId stream, SharedMetadata trailers) {
   Stream* state = Find(stream);
   if (state == nullptr || state->ended) return;
   state->ended = true;
@@ -202,7 +202,7 @@ void Http2Session::SendData(StreamId stream, Stream* state, OutputQueue* out) {
   const size_t bytes =
       std::min({static_cast<size_t>(window_bytes), state->queued_bytes, http2::kFrameBytesMax});
   const bool is_last = state->ended && bytes == state->queued_bytes;
-  state->end_sent = is_last && state->trailers.empty();
+  state->end_sent = is_last && state->trailers == nullptr;
   const http2::FrameHead head{http2::Type::kData, state->end_sent ? http2::kEndStream : uint8_t{0},
                               stream};
   out->Append({head.Encode(bytes).data(), http2::FrameHead::kBytes});
@@ -222,10 +222,10 @@ void Http2Session::SendEnd(StreamId stream, Stream* state) {
   state->is_in_ending = false;
   if (state->reset.has_value()) return Close(stream, static_cast<uint32_t>(*state->reset));
   if (!std::exchange(state->end_sent, true)) {
-    if (state->trailers.empty()) {
+    if (state->trailers == nullptr) {
       QueueFrame({http2::Type::kData, http2::kEndStream, stream}, {});
     } else {
-      QueueHeaders(stream, encoder_.Encode(state->trailers), /*end=*/true);
+      QueueHeaders(stream, encoder_.Encode(*state->trailers), /*end=*/true);
     }
   }
   if (!state->peer_ended) {

@@ -96,8 +96,8 @@ class Http2Session {
   };
   static constexpr size_t kHeadBytesMax = 8;
   [[nodiscard]] WriteResult Send(StreamId stream, Data data);
-  // Closes this side of the stream after the queued data. Empty `trailers` are not sent.
-  void End(StreamId stream, Metadata trailers);
+  // Closes this side of the stream after the queued data. `trailers` may be null.
+  void End(StreamId stream, SharedMetadata trailers);
   void Reset(StreamId stream, Http2Error error);
   // Called when the handler has consumed `bytes` of the data from OnData.
   void Consume(StreamId stream, size_t bytes);
@@ -144,7 +144,7 @@ class Http2Session {
     int64_t send_credit_bytes = 0;
     // Received bytes that no WINDOW_UPDATE has returned yet, including held_bytes.
     size_t received_bytes = 0;
-    Metadata trailers;
+    SharedMetadata trailers;
     bool headers_sent = false;
     bool ended = false;     // no more data may be queued
     bool end_sent = false;  // a frame has ended this side

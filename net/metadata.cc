@@ -31,11 +31,6 @@ bool IsValueByte(char c) { return c >= 0x20 && c <= 0x7e; }
 constexpr std::array<std::string_view, 6> kReserved = {
     "content-type", "te", "user-agent", "connection", "transfer-encoding", "host"};
 
-uint64_t FilterBitOf(std::string_view name) {
-  const size_t last = name.empty() ? 0 : static_cast<uint8_t>(name.back());
-  return uint64_t{1} << ((7 * name.size() + last) % 64);
-}
-
 }  // namespace
 
 Metadata::Metadata(std::span<const Field> fields) {
@@ -65,23 +60,6 @@ void Metadata::Clear() {
   text_.clear();
   entries_.clear();
   name_filter_ = 0;
-}
-
-Metadata::Field Metadata::operator[](size_t position) const {
-  const Entry& entry = entries_[position];
-  const char* const begin = text_.data() + entry.begin;
-  return {{begin, entry.name_bytes}, {begin + entry.name_bytes, entry.value_bytes}};
-}
-
-std::optional<std::string_view> Metadata::Find(std::string_view name) const {
-  if ((name_filter_ & FilterBitOf(name)) == 0) return std::nullopt;
-  for (const Entry& entry : entries_) {
-    if (entry.name_bytes != name.size()) continue;
-    const char* const begin = text_.data() + entry.begin;
-    if (std::string_view(begin, name.size()) != name) continue;
-    return std::string_view(begin + name.size(), entry.value_bytes);
-  }
-  return std::nullopt;
 }
 
 std::optional<std::string> Metadata::FindBinary(std::string_view name) const {

@@ -35,10 +35,23 @@ class Metadata {
 
   [[nodiscard]] size_t size() const { return entries_.size(); }
   [[nodiscard]] bool empty() const { return entries_.empty(); }
-  [[nodiscard]] Field operator[](size_t position) const;
+  [[nodiscard]] Field operator[](size_t position) const {
+    const Entry& entry = entries_[position];
+    const char* const begin = text_.data() + entry.begin;
+    return {{begin, entry.name_bytes}, {begin + entry.name_bytes, entry.value_bytes}};
+  }
 
   // Returns the first value under `name`.
-  [[nodiscard]] std::optional<std::string_view> Find(std::string_view name) const;
+  [[nodiscard]] std::optional<std::string_view> Find(std::string_view name) const {
+    if ((name_filter_ & FilterBitOf(name)) == 0) return std::nullopt;
+    for (const Entry& entry : entries_) {
+      if (entry.name_bytes != name.size()) continue;
+      const char* const begin = text_.data() + entry.begin;
+      if (std::string_view(begin, name.size()) != name) continue;
+      return std::string_view(begin + name.size(), entry.value_bytes);
+    }
+    return std::nullopt;
+  }
   // Returns the first value under `name`, decoded, or nothing if it is not base64.
   [[nodiscard]] std::optional<std::string> FindBinary(std::string_view name) const;
 
@@ -57,6 +70,11 @@ class Metadata {
     uint32_t name_bytes;
     uint32_t value_bytes;
   };
+
+  [[nodiscard]] static uint64_t FilterBitOf(std::string_view name) {
+    const size_t last = name.empty() ? 0 : static_cast<uint8_t>(name.back());
+    return uint64_t{1} << ((7 * name.size() + last) % 64);
+  }
 
   std::string text_;
   std::vector<Entry> entries_;

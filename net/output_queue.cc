@@ -1,5 +1,6 @@
 #include "net/output_queue.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "base/check.h"
@@ -8,8 +9,9 @@ namespace keel::net {
 
 namespace {
 
-// When a block has grown to this size, a new one begins.
-constexpr size_t kBlockBytes = 64 * 1024;
+// A block is large only if it follows a full one.
+constexpr size_t kFirstBlockBytes = 2 * 1024;
+constexpr size_t kBlockBytes = 28 * 1024;
 
 }  // namespace
 
@@ -22,8 +24,11 @@ void OutputQueue::Append(std::string_view bytes) {
   if (bytes.empty()) return;
   size_bytes_ += bytes.size();
   auto* block = pieces_.empty() ? nullptr : std::get_if<std::string>(&pieces_.back());
-  if (block == nullptr || block->size() >= kBlockBytes) {
+  // A new block costs less than copying a full one.
+  if (block == nullptr || block->capacity() - block->size() < bytes.size()) {
+    const size_t size_bytes = block == nullptr ? kFirstBlockBytes : kBlockBytes;
     block = &std::get<std::string>(pieces_.emplace_back(std::exchange(spare_, {})));
+    block->reserve(std::max(size_bytes, bytes.size()));
   }
   block->append(bytes);
 }

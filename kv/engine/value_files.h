@@ -194,6 +194,8 @@ class ValueReader {
   [[nodiscard]] bool TryRead(const ValuePointer& pointer, std::string_view* value) {
     return Fill(pointer).ok() && Find(pointer, value);
   }
+  // Hands over the value that the only read of this reader has returned.
+  [[nodiscard]] std::string TakeValue() && { return std::move(buffer_); }
   // Like TryRead, but if the kernel has not cached the value, it only starts the read and fails.
   [[nodiscard]] bool ReadCached(const ValuePointer& pointer, std::string_view* value);
 

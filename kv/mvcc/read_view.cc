@@ -18,7 +18,7 @@ bool TryReadValue(Engine* engine, const ValuePointer& pointer, bool may_wait, st
   std::string_view found;
   if (!(may_wait ? values.TryRead(pointer, &found) : values.ReadCached(pointer, &found)))
     return false;
-  *value = found;
+  *value = std::move(values).TakeValue();
   return true;
 }
 

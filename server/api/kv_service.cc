@@ -13,6 +13,7 @@
 #include "server/api/add_services.h"
 #include "server/api/methods.h"
 #include "server/api/range_scan.h"
+#include "server/api/reply_encoding.h"
 #include "server/api/scan_queue.h"
 #include "server/api/translate.h"
 
@@ -43,84 +44,92 @@ void QueueScan(const CorePtr& core, bool serializable, const Reply& reply,
        });
 }
 
-void NoteRead(const CorePtr& core, const Reply& reply) {
-  if (!core->slow_requests().is_on()) return;
-  reply.trace()->NoteEnd(Trace::Stage::kRead, core->clock().MonotonicMs());
+void NoteRead(const Reply& reply) {
+  Core& core = reply.core();
+  if (!core.slow_requests().is_on()) return;
+  reply.trace()->NoteEnd(Trace::Stage::kRead, core.clock().MonotonicMs());
 }
 
 // ---- ranges ----
+
+struct SingleKeyRead {
+  kv::RangeRequest request;
+  kv::Origin origin;
+  Reply reply;
+};
 
 // Runs first on the transport, where waiting for the disk would delay all clients. If the read
 // fails there, the pool repeats it with more effort. A read that has to wait for its value goes to
 // the end of the pool's queue once, so that the disk reads the values of many gets at the same
 // time.
-void AnswerSingleKey(const CorePtr& core, const kv::ReadView& view, kv::RangeRequest request,
-                     const kv::Origin& origin, const Reply& reply) {
+void AnswerSingleKey(const kv::ReadView& view, std::unique_ptr<SingleKeyRead> read) {
+  auto& [request, origin, reply] = *read;
+  Core& core = reply.core();
   const kv::KvError refused =
       view.auth().CheckKeys(origin, request.keys, kv::AuthState::Access::kRead);
   if (refused != kv::KvError::kNone) return reply.Fail(StatusOf(refused));
-  Result<kv::RangeResult> result = view.Range(request);
+  const Result<kv::RangeResult> result = view.Range(request);
   if (!result.ok() && request.effort != kv::ReadEffort::kWait) {
     request.effort =
         request.effort == kv::ReadEffort::kCached ? kv::ReadEffort::kSearch : kv::ReadEffort::kWait;
-    return core->ToPool([core, request = std::move(request), origin, reply]() mutable {
-      AnswerSingleKey(core, *core->view(), std::move(request), origin, reply);
+    return core.ToPool([&core, read = std::move(read)]() mutable {
+      AnswerSingleKey(*core.view(), std::move(read));
     });
   }
-  NoteRead(core, reply);
+  NoteRead(reply);
   if (!result.ok()) return reply.Fail(ReadFailure(result.status()));
   if (result->error != kv::KvError::kNone) return reply.Fail(StatusOf(result->error));
-  core->CountRead(1);
-  pb::RangeResponse response;
-  *response.mutable_header() = core->Header(view.revision());
-  Write(std::move(*result), &response);
-  reply.Send(response);
+  core.CountRead(1);
+  reply.Send(EncodeRange(core.Header(view.revision()), *result));
 }
 
-Result<kv::RangeRequest> AcceptRange(const CorePtr& core, pb::RangeRequest* message,
-                                     const Caller& caller, const Reply& reply) {
+Status AcceptRange(const CorePtr& core, pb::RangeRequest* message, const Caller& caller,
+                   const Reply& reply, kv::RangeRequest* request) {
   reply.trace()->SetKey(message->key());
   if (!message->serializable()) {
     KEEL_RETURN_IF_ERROR(core->CheckCaller(caller, Core::Learners::kRefused));
   }
-  KEEL_ASSIGN_OR_RETURN(kv::RangeRequest request, ToRange(message));
-  KEEL_RETURN_IF_ERROR(StatusOf(kv::CheckRange(request)));
-  request.bytes_max = core->options().max_response_bytes;
-  return request;
+  KEEL_RETURN_IF_ERROR(ToRange(message, request));
+  request->bytes_max = core->options().max_response_bytes;
+  return StatusOf(kv::CheckRange(*request));
 }
 
 void Range(const CorePtr& core, pb::RangeRequest& message, const Caller& caller,
            const Reply& reply) {
-  Result<kv::RangeRequest> request = AcceptRange(core, &message, caller, reply);
-  if (!request.ok()) return reply.Fail(request.status());
-  if (!request->keys.IsSingle()) {
+  std::unique_ptr<SingleKeyRead> read(new SingleKeyRead{{}, caller.origin, reply});
+  kv::RangeRequest& request = read->request;
+  if (Status why = AcceptRange(core, &message, caller, reply, &request); !why.ok()) {
+    return reply.Fail(std::move(why));
+  }
+  if (!request.keys.IsSingle()) {
     const auto format = reply.call().TakesParts() ? RangeFormat::kParts : RangeFormat::kWhole;
     return QueueScan(core, message.serializable(), reply,
-                     MakeRangeScan(core.get(), std::move(*request), caller.origin, format));
+                     MakeRangeScan(core.get(), std::move(request), caller.origin, format));
   }
-  request->effort = kv::ReadEffort::kCached;
+  request.effort = kv::ReadEffort::kCached;
   Read(core, message.serializable(), reply,
-       [core, request = std::move(*request), origin = caller.origin,
-        reply](const kv::ReadView& view) mutable {
-         AnswerSingleKey(core, view, std::move(request), origin, reply);
+       [read = std::move(read)](const kv::ReadView& view) mutable {
+         AnswerSingleKey(view, std::move(read));
        });
 }
 
 // Refuses the same requests as etcd, with its messages.
 void RangeStream(const CorePtr& core, pb::RangeRequest& message, const Caller& caller,
                  const Reply& reply) {
-  Result<kv::RangeRequest> request = AcceptRange(core, &message, caller, reply);
-  if (!request.ok()) return reply.Fail(request.status());
+  kv::RangeRequest request;
+  if (Status why = AcceptRange(core, &message, caller, reply, &request); !why.ok()) {
+    return reply.Fail(std::move(why));
+  }
   const bool by_key =
-      request->sort_order == kv::SortOrder::kAscend && request->sort_target == kv::SortTarget::kKey;
-  if (request->sort_order != kv::SortOrder::kNone && !by_key) {
+      request.sort_order == kv::SortOrder::kAscend && request.sort_target == kv::SortTarget::kKey;
+  if (request.sort_order != kv::SortOrder::kNone && !by_key) {
     return reply.Fail(Unimplemented("RangeStream does not support custom sort orders"));
   }
-  if (kv::HasBounds(*request)) {
+  if (kv::HasBounds(request)) {
     return reply.Fail(Unimplemented("RangeStream does not support revision filters"));
   }
   QueueScan(core, message.serializable(), reply,
-            MakeRangeScan(core.get(), std::move(*request), caller.origin, RangeFormat::kStream));
+            MakeRangeScan(core.get(), std::move(request), caller.origin, RangeFormat::kStream));
 }
 
 // ---- changes ----
@@ -141,9 +150,12 @@ void Put(const CorePtr& core, pb::PutRequest& message, const Caller& caller, con
                 [reply](Result<node::Applied> applied) {
                   if (!applied.ok()) return reply.Fail(applied.status());
                   kv::Outcome& outcome = applied->outcome;
+                  const pb::ResponseHeader header = reply.core().Header(outcome.revision);
+                  auto& put = std::get<kv::PutResult>(outcome.answer);
+                  if (!put.previous.has_value()) return reply.Send(EncodeRange(header, {}));
                   pb::PutResponse response;
-                  *response.mutable_header() = reply.core().Header(outcome.revision);
-                  Write(std::move(std::get<kv::PutResult>(outcome.answer)), &response);
+                  *response.mutable_header() = header;
+                  Write(std::move(put), &response);
                   reply.Send(response);
                 });
 }
@@ -205,7 +217,7 @@ void AnswerSmallTxn(const CorePtr& core, const kv::ReadView& view, const kv::Txn
   const kv::KvError refused = kv::AuthoriseReads(view.auth(), origin, txn);
   if (refused != kv::KvError::kNone) return reply.Fail(StatusOf(refused));
   auto outcome = kv::ReadTxn(view, txn, core->options().max_response_bytes);
-  NoteRead(core, reply);
+  NoteRead(reply);
   if (!outcome.ok()) return reply.Fail(ReadFailure(outcome.status()));
   Result<Payload> message = EncodeReadTxn(core.get(), std::move(*outcome));
   if (!message.ok()) return reply.Fail(message.status());

@@ -1,7 +1,6 @@
 #include "server/api/range_scan.h"
 
 #include <algorithm>
-#include <bit>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -9,10 +8,9 @@
 #include <vector>
 
 #include "api/etcdserverpb/kv.pb.h"
-#include "base/check.h"
-#include "base/coding.h"
 #include "kv/mvcc/range_reader.h"
 #include "net/rpc.h"
+#include "server/api/reply_encoding.h"
 
 namespace keel::api {
 
@@ -30,34 +28,6 @@ constexpr size_t kRangePieceBytes = size_t{256} << 10;
 // A piece is filled with zeros ahead of its keys, this far at most.
 constexpr size_t kPieceGrowthBytesMax = size_t{4} << 10;
 
-// ---- Protobuf's wire format; all field numbers are below 16, so each tag has one byte ----
-
-char NumberTag(int field) { return static_cast<char>(field << 3); }
-char BytesTag(int field) { return static_cast<char>(field << 3 | 2); }
-
-// Divides the number of bits by 7 and rounds up, without a division.
-size_t VarintBytes(uint64_t number) { return (9 * std::bit_width(number | 1) + 64) / 64; }
-// Fields that are zero or empty are left out.
-size_t NumberFieldBytes(uint64_t number) { return number == 0 ? 0 : 1 + VarintBytes(number); }
-size_t BytesFieldBytes(uint64_t size) { return NumberFieldBytes(size) + size; }
-
-char* PutField(char* at, char tag, uint64_t number) {
-  if (number == 0) return at;
-  *at = tag;
-  return EncodeVarint64(at + 1, number);
-}
-
-// Returns the size of the entry as a KeyValue.
-[[gnu::flatten]] size_t KeyValueBytes(const RangeEntry& entry) {
-  return BytesFieldBytes(entry.key.size()) + NumberFieldBytes(entry.create.value()) +
-         NumberFieldBytes(entry.mod.value()) + NumberFieldBytes(entry.version) +
-         BytesFieldBytes(entry.value_bytes) + NumberFieldBytes(entry.lease.value());
-}
-
-char* PutBytesField(char* at, int field, std::string_view bytes) {
-  return std::copy(bytes.begin(), bytes.end(), PutField(at, BytesTag(field), bytes.size()));
-}
-
 // Collects a part of a reply. It encodes keys in place, because appends to a string are slow.
 class ReplyPiece {
  public:
@@ -65,7 +35,9 @@ class ReplyPiece {
   void Reserve(size_t size_bytes) { bytes_.reserve(size_bytes); }
   void Append(std::string_view bytes) { bytes.copy(Extend(bytes.size()), bytes.size()); }
   // Appends the entry as a field of a RangeResponse. `value` has entry.value_bytes bytes.
-  void AppendKeyValue(const RangeEntry& entry, std::string_view value);
+  void AppendKeyValue(const RangeEntry& entry, std::string_view value) {
+    PutKeyValueField(Extend(KeyValueFieldBytes(entry)), entry, value);
+  }
   // Returns the bytes, and leaves the piece empty.
   [[nodiscard]] std::string Take() {
     bytes_.resize(std::exchange(size_, 0));
@@ -83,29 +55,6 @@ class ReplyPiece {
   std::string bytes_;  // only the first size_ bytes are in use
   size_t size_ = 0;
 };
-
-[[gnu::flatten]] void ReplyPiece::AppendKeyValue(const RangeEntry& entry, std::string_view value) {
-  using Fields = mvccpb::KeyValue;
-  KEEL_CHECK(value.size() == entry.value_bytes) << "a value has another size than its record says";
-  const size_t size_bytes = KeyValueBytes(entry);
-  char* at = Extend(BytesFieldBytes(size_bytes));
-  at = PutField(at, BytesTag(pb::RangeResponse::kKvsFieldNumber), size_bytes);
-  at = PutBytesField(at, Fields::kKeyFieldNumber, entry.key);
-  at = PutField(at, NumberTag(Fields::kCreateRevisionFieldNumber), entry.create.value());
-  at = PutField(at, NumberTag(Fields::kModRevisionFieldNumber), entry.mod.value());
-  at = PutField(at, NumberTag(Fields::kVersionFieldNumber), entry.version);
-  at = PutBytesField(at, Fields::kValueFieldNumber, value);
-  PutField(at, NumberTag(Fields::kLeaseFieldNumber), entry.lease.value());
-}
-
-// Returns a RangeStreamResponse whose range_response consists of these encoded fields.
-Payload StreamMessageOf(std::string_view head, std::string_view rest) {
-  std::string message(1, BytesTag(pb::RangeStreamResponse::kRangeResponseFieldNumber));
-  message.reserve(1 + kVarint64BytesMax + head.size() + rest.size());
-  AppendVarint64(&message, head.size() + rest.size());
-  message.append(head).append(rest);
-  return Payload::Of(std::move(message));
-}
 
 class RangeScan final : public Scan {
  public:
@@ -194,7 +143,7 @@ Result<size_t> RangeScan::TakeEntry(const Slice& slice) {
     }
   }
   if (phase_ == Phase::kMeasuring) {
-    measured_bytes_ += BytesFieldBytes(KeyValueBytes(entry));
+    measured_bytes_ += KeyValueFieldBytes(entry);
     if (measured_bytes_ > net::kMessageBytesMax) return StatusOf(kv::KvError::kAnswerTooLarge);
     return size_t{0};
   }

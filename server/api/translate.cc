@@ -24,7 +24,8 @@ Status ToRequestOps(google::protobuf::RepeatedPtrField<pb::RequestOp>* from,
   for (pb::RequestOp& op : *from) {
     switch (op.request_case()) {
       case pb::RequestOp::kRequestRange: {
-        KEEL_ASSIGN_OR_RETURN(kv::RangeRequest range, ToRange(op.mutable_request_range()));
+        kv::RangeRequest range;
+        KEEL_RETURN_IF_ERROR(ToRange(op.mutable_request_range(), &range));
         to->emplace_back(std::move(range));
         break;
       }
@@ -169,24 +170,24 @@ void WriteOps(kv::TxnResult&& from, Revision after, Revision* now, pb::TxnRespon
 
 }  // namespace
 
-Result<kv::RangeRequest> ToRange(pb::RangeRequest* from) {
+Status ToRange(pb::RangeRequest* from, kv::RangeRequest* to) {
   if (!pb::RangeRequest::SortOrder_IsValid(from->sort_order()) ||
       !pb::RangeRequest::SortTarget_IsValid(from->sort_target())) {
     return StatusOf(kv::KvError::kInvalidSortOption);
   }
-  kv::RangeRequest to;
-  to.keys = {std::move(*from->mutable_key()), std::move(*from->mutable_range_end())};
-  to.revision = Revision(Natural(from->revision()));
-  to.limit = Natural(from->limit());
-  to.sort_order = static_cast<kv::SortOrder>(from->sort_order());
-  to.sort_target = static_cast<kv::SortTarget>(from->sort_target());
-  to.keys_only = from->keys_only();
-  to.count_only = from->count_only();
-  to.min_mod = Revision(Natural(from->min_mod_revision()));
-  to.max_mod = Revision(Natural(from->max_mod_revision()));
-  to.min_create = Revision(Natural(from->min_create_revision()));
-  to.max_create = Revision(Natural(from->max_create_revision()));
-  return to;
+  to->keys.begin = std::move(*from->mutable_key());
+  if (!from->range_end().empty()) to->keys.end = std::move(*from->mutable_range_end());
+  to->revision = Revision(Natural(from->revision()));
+  to->limit = Natural(from->limit());
+  to->sort_order = static_cast<kv::SortOrder>(from->sort_order());
+  to->sort_target = static_cast<kv::SortTarget>(from->sort_target());
+  to->keys_only = from->keys_only();
+  to->count_only = from->count_only();
+  to->min_mod = Revision(Natural(from->min_mod_revision()));
+  to->max_mod = Revision(Natural(from->max_mod_revision()));
+  to->min_create = Revision(Natural(from->min_create_revision()));
+  to->max_create = Revision(Natural(from->max_create_revision()));
+  return {};
 }
 
 kv::PutOp ToPut(pb::PutRequest* from) {

@@ -10,7 +10,7 @@
 
 namespace keel::api {
 
-[[nodiscard]] Result<kv::RangeRequest> ToRange(etcdserverpb::RangeRequest* from);
+[[nodiscard]] Status ToRange(etcdserverpb::RangeRequest* from, kv::RangeRequest* to);
 [[nodiscard]] kv::PutOp ToPut(etcdserverpb::PutRequest* from);
 [[nodiscard]] kv::DeleteRangeOp ToDeleteRange(etcdserverpb::DeleteRangeRequest* from);
 [[nodiscard]] Result<kv::TxnOp> ToTxn(etcdserverpb::TxnRequest* from);

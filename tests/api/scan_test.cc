@@ -97,7 +97,9 @@ class ScanTest : public testing::Test {
     pb::RangeRequest single;
     single.set_key("missing");
     pb::RangeResponse response = cluster_.Call<pb::RangeResponse>(kScanRange, single).response;
-    api::Write(view()->Range(api::ToRange(&request).value()).value(), &response);
+    kv::RangeRequest range;
+    EXPECT_TRUE(api::ToRange(&request, &range).ok());
+    api::Write(view()->Range(range).value(), &response);
     return response.SerializeAsString();
   }
 

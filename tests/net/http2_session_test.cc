@@ -79,7 +79,7 @@ TEST(Http2Session, SendsTheFramesOfAResponseInOrder) {
             WriteResult::kMore);
   Metadata trailers;
   trailers.Add({"grpc-status", "0"});
-  server.session.End(stream, trailers);
+  server.session.End(stream, std::make_shared<Metadata>(trailers));
   const std::vector<frames::Frame> sent = server.Frames();
   ASSERT_EQ(sent.size(), 3u);
   EXPECT_EQ(sent[0].type, frames::kHeaders);

@@ -6,6 +6,7 @@
 #include <fstream>
 #include <future>
 #include <optional>
+#include <random>
 #include <utility>
 
 #include "base/bytes.h"
@@ -74,6 +75,9 @@ node::NodeOptions Member::NodeOptions() const {
   // may become the leader.
   options.raft.entry_bytes_max = kRequestBytesMax + kEntryOverheadBytesMax;
   options.seed = clock_.WallUs();
+  options.key_cache_bytes_max = std::min<uint64_t>(options.key_cache_bytes_max, MemoryBytes() / 8);
+  std::random_device device;
+  for (uint64_t& half : options.key_cache_secret) half = uint64_t{device()} << 32 | device();
   options.reconfig = {.strict = config_.strict_reconfig, .learners_max = config_.learners_max};
   options.force_new_cluster = config_.force_new_cluster;
   options.slow_apply_ms = config_.slow_apply_ms;

@@ -54,7 +54,8 @@ Store::Store(StoreOptions options, const StoreState& state)
     : options_(std::move(options)),
       layout_(options_.group),
       state_(state),
-      key_metadata_(std::make_shared<KeyMetadataCache>(options_.head_cache_bytes)),
+      key_metadata_(std::make_shared<KeyMetadataCache>(options_.head_cache_bytes,
+                                                       options_.head_cache_secret)),
       blocks_(std::make_shared<KeyBlocks>(layout_, state, options_.block_keys_min)),
       sessions_(options_.sessions),
       pending_({.engine = options_.engine,
@@ -83,7 +84,7 @@ Result<std::unique_ptr<Store>> Store::Open(StoreOptions options) {
 }
 
 Status Store::Load() {
-  key_metadata_->Reserve(state_.live_keys);
+  key_metadata_->SetKeysInStore(state_.live_keys);
   std::string fence;
   KEEL_ASSIGN_OR_RETURN(const bool fenced,
                         options_.engine->Get(layout_.Prefix(Family::kFence), &fence));
@@ -144,15 +145,12 @@ std::shared_ptr<const ReadView> Store::view() const {
   return view_;
 }
 
-void Store::EnlargeKeyCache() {
-  key_metadata_->Enlarge();
-  key_metadata_->Reserve(state_.live_keys);
-}
+void Store::EnlargeKeyCache() { key_metadata_->Enlarge(); }
 
 Result<std::optional<std::string>> Store::FillKeyCache(const std::string& from,
                                                        size_t keys_max) const {
   // Unused keys would push the used ones out.
-  if (!key_metadata_->fits_most_keys()) return std::optional<std::string>();
+  if (!key_metadata_->has_room_for_all()) return std::optional<std::string>();
   const std::shared_ptr<const ReadView> seen = view();
   const KeyRange rest{.begin = from, .end = std::string(1, '\0')};
   VersionIterator keys(*seen, rest, seen->revision(), /*fill_cache=*/false);
@@ -215,7 +213,7 @@ Status Store::Flush() {
       if (event.kv.key.starts_with(kSchemaPrefix)) schemas_changed_ = revision->revision;
     }
   }
-  key_metadata_->Reserve(state_.live_keys);
+  key_metadata_->SetKeysInStore(state_.live_keys);
   Publish();
   if (options_.on_revisions && !events.empty()) options_.on_revisions(events);
   return Status::Ok();

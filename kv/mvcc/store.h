@@ -12,6 +12,7 @@
 // store must then be opened again.
 #pragma once
 
+#include <array>
 #include <functional>
 #include <memory>
 #include <mutex>
@@ -57,7 +58,9 @@ struct LogEntry {
 struct StoreOptions {
   Engine* engine = nullptr;  // outlives the store
   uint32_t group = 0;
+  // See key_metadata_cache.h.
   size_t head_cache_bytes = size_t{128} << 20;
+  std::array<uint64_t, 2> head_cache_secret = {};
   size_t block_keys_min = 256;  // see key_blocks.h
   SessionLimits sessions;
   OperationCounts* counts = nullptr;  // may be null

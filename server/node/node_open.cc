@@ -141,6 +141,8 @@ Status Node::OpenState() {
   return apply_.Open({.self = options_.raft.id,
                       .boot = boot_,
                       .watch_ring_bytes_max = options_.watch_ring_bytes_max,
+                      .key_cache_bytes_max = options_.key_cache_bytes_max,
+                      .key_cache_secret = options_.key_cache_secret,
                       .sessions = options_.sessions},
                      std::move(engine));
 }

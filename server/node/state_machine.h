@@ -52,6 +52,8 @@ class StateMachine {
     NodeId self;
     raft::BootId boot;
     size_t watch_ring_bytes_max = size_t{16} << 20;
+    size_t key_cache_bytes_max = size_t{128} << 20;
+    std::array<uint64_t, 2> key_cache_secret = {};
     kv::SessionLimits sessions;
     // Called for each change of a lease when it is applied; null if the lease is gone.
     std::function<void(kv::LeaseId, const kv::Lease*)> on_lease;

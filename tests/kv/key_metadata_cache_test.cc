@@ -6,9 +6,23 @@
 #include <string>
 
 #include "base/prng.h"
+#include "kv/mvcc/sip_hash.h"
 
 namespace keel::kv {
 namespace {
+
+// The results are those of `openssl mac -macopt c-rounds:1 -macopt d-rounds:3 SIPHASH`.
+TEST(SipHash, AgreesWithOpenSsl) {
+  const auto hash_of_first = [](char size) {
+    std::string bytes;
+    for (char byte = 0; byte < size; ++byte) bytes += byte;
+    return SipHash(bytes, {0x0706050403020100, 0x0f0e0d0c0b0a0908});
+  };
+  EXPECT_EQ(hash_of_first(0), (Bits128{0xbea58827b2bc7ee7, 0x013030dd6adb62fd}));
+  EXPECT_EQ(hash_of_first(7), (Bits128{0xc3e0aaf223b98410, 0x77ab4808c82e2fa6}));
+  EXPECT_EQ(hash_of_first(8), (Bits128{0xb4dae3d5e1fe12aa, 0x99c7f935ab164f72}));
+  EXPECT_EQ(hash_of_first(31), (Bits128{0x8b853c5b1c96ea42, 0x1090a7df50e5c317}));
+}
 
 TEST(KeyMetadataCache, ReturnsTheLatestMetadataOrNothing) {
   Prng prng(2);
@@ -41,17 +55,18 @@ TEST(KeyMetadataCache, ReturnsTheLatestMetadataOrNothing) {
   EXPECT_GT(found, 1'000u);
 }
 
-// These tests use a cache with a single bucket, so that only the bytes of the keys tell them apart.
+// These tests use a cache with a single bucket, so that all keys compete for it.
 std::string NumberedKey(int number) { return "key-" + std::to_string(100'000 + number); }
 constexpr KeyMetadata kHead{.mod = Revision(1'000), .create = Revision(900), .version = 2};
 
-TEST(KeyMetadataCache, GrowingKeepsTheEntriesAndStillRefusesOldVersions) {
+TEST(KeyMetadataCache, AnEnlargedCacheHasRoomForAllAndStillRefusesOldVersions) {
   KeyMetadataCache cache(16 << 20);
-  for (int i = 0; i < 5'000; ++i) cache.Put(NumberedKey(i), kHead);
   cache.Erase("gone", Revision(2'000));
+  cache.SetKeysInStore(100'000);
+  EXPECT_FALSE(cache.has_room_for_all());
   cache.Enlarge();
-  cache.Reserve(100'000);
-  for (int i = 5'000; i < 100'000; ++i) cache.Put(NumberedKey(i), kHead);
+  EXPECT_TRUE(cache.has_room_for_all());
+  for (int i = 0; i < 100'000; ++i) cache.Put(NumberedKey(i), kHead);
   for (int i = 0; i < 100'000; ++i) ASSERT_EQ(cache.TryFind(NumberedKey(i)), kHead) << i;
   cache.Offer("gone", kHead, Revision(1'999));
   EXPECT_EQ(cache.Find("gone"), std::nullopt);
@@ -114,14 +129,14 @@ TEST(KeyMetadataCache, EvictsOverwrittenKeysIfThereAreNoOthers) {
   EXPECT_EQ(cache.Find(NumberedKey(last - 1)), kHead);
 }
 
-TEST(KeyMetadataCache, StoresKeysUpToTheMaximumLength) {
+TEST(KeyMetadataCache, StoresKeysOfAnyLength) {
   KeyMetadataCache cache(1);
   const KeyMetadata large{.mod = Revision(~uint64_t{0}),
                           .create = Revision(~uint64_t{0}),
                           .version = ~uint64_t{0},
                           .lease = LeaseId(~uint64_t{0}),
                           .value_bytes = ~size_t{0}};
-  for (size_t bytes = 1; bytes <= 128; ++bytes) {
+  for (size_t bytes = 1; bytes <= 300; ++bytes) {
     const std::string key(bytes, 'k');
     cache.Put(key, kHead);
     EXPECT_EQ(cache.Find(key), kHead) << bytes;
@@ -130,13 +145,11 @@ TEST(KeyMetadataCache, StoresKeysUpToTheMaximumLength) {
     cache.Put(key, large);
     EXPECT_EQ(cache.Find(key), large) << bytes;
   }
-  cache.Put(std::string(129, 'k'), kHead);
-  EXPECT_EQ(cache.Find(std::string(129, 'k')), std::nullopt);
 }
 
-TEST(KeyMetadataCache, NeedsAboutFortyBytesPerTypicalKey) {
+TEST(KeyMetadataCache, NeedsAboutThirtyBytesPerKeyWithASmallValue) {
   constexpr size_t kKeys = 10'000;
-  KeyMetadataCache cache(kKeys * 44);
+  KeyMetadataCache cache(kKeys * 30);
   const auto key = [](size_t i) { return "key-" + std::to_string(1'000'000'000'000 + i); };
   for (size_t i = 0; i < kKeys; ++i) {
     cache.Put(key(i), {.mod = Revision(1'000'000 + i),

@@ -8,6 +8,7 @@ namespace keel::api {
 namespace {
 
 constexpr uint64_t kLongSliceUs = 2'000;
+constexpr uint64_t kYieldEveryUs = 100;
 // No slice begins while a scan has this much output that the transport has not taken.
 constexpr size_t kOutboxBytesMax = size_t{512} << 10;
 // The thread of a single scan is idle between its slices, so that scan gets this many times the two
@@ -131,7 +132,8 @@ void LongScans::PostSlice(uint64_t id, Running* running) {
   ++worker->slices;
   const Slice::Options options{.clock = &core_->clock(),
                                .duration_us = LimitFactor() * kLongSliceUs,
-                               .has_spare_memory = held_bytes_ < kSpareHeldBytesMax};
+                               .has_spare_memory = held_bytes_ < kSpareHeldBytesMax,
+                               .yield_every_us = kYieldEveryUs};
   worker->executor->Post([this, core = core_->shared_from_this(), id, worker, options,
                           work = std::move(running->work)]() mutable {
     work->RunSlice(options);

@@ -31,6 +31,14 @@ constexpr uint64_t kMissesBeforeEnlarging = 20'000;
 
 size_t LengthOf(uint8_t length) { return length & (kUsedAgain - 1U); }
 
+// A thread holds the mutex for less time than a search of the engine takes, unless it is preempted.
+std::unique_lock<std::mutex> LockSoon(std::mutex* mutex) {
+  constexpr int kTriesMax = 200;
+  std::unique_lock lock(*mutex, std::try_to_lock);
+  for (int tries = 1; tries < kTriesMax && !lock.owns_lock(); ++tries) (void)lock.try_lock();
+  return lock;
+}
+
 // Reads a number that Insert wrote, so it needs no validation.
 uint64_t ReadNumber(const char** at) {
   uint64_t number = 0;
@@ -135,8 +143,8 @@ void KeyMetadataCache::MakeRoom(Bucket* bucket, size_t bytes) {
 }
 
 // Only the apply role replaces the buckets, so it needs no lock to find one.
-void KeyMetadataCache::PrefetchFront(std::string_view key) const {
-  const Bucket& bucket = BucketOf(HashOf(key));
+void KeyMetadataCache::PrefetchFront(const Hash& hash) const {
+  const Bucket& bucket = BucketOf(hash);
   __builtin_prefetch(&bucket);
   __builtin_prefetch(bucket.lengths + kEntriesMax - 1);
 }
@@ -161,7 +169,7 @@ std::optional<KeyMetadata> KeyMetadataCache::Find(std::string_view key) {
 
 std::optional<KeyMetadata> KeyMetadataCache::TryFind(std::string_view key) {
   const Hash hash = HashOf(key);
-  const std::unique_lock lock(mutex_, std::try_to_lock);
+  const std::unique_lock lock = LockSoon(&mutex_);
   return lock.owns_lock() ? Lookup(hash, /*marks=*/true) : std::nullopt;
 }
 
@@ -192,8 +200,27 @@ void KeyMetadataCache::Put(std::string_view key, const KeyMetadata& head) {
 
 void KeyMetadataCache::Offer(std::string_view key, const KeyMetadata& head, Revision seen_at) {
   const Hash hash = HashOf(key);
-  const std::unique_lock lock(mutex_, std::try_to_lock);
-  if (!lock.owns_lock()) return;
+  const std::unique_lock lock = LockSoon(&mutex_);
+  if (lock.owns_lock()) InsertIfNewest(hash, head, seen_at);
+}
+
+void KeyMetadataCache::OfferAll(std::span<const std::pair<std::string, KeyMetadata>> keys,
+                                Revision seen_at) {
+  constexpr size_t kAhead = 16;
+  std::array<Hash, kAhead> hashes;
+  for (size_t i = 0; i < keys.size() + kAhead; ++i) {
+    Hash& hash = hashes[i % kAhead];
+    if (i >= kAhead) {
+      const std::lock_guard lock(mutex_);
+      InsertIfNewest(hash, keys[i - kAhead].second, seen_at);
+    }
+    if (i >= keys.size()) continue;
+    hash = HashOf(keys[i].first);
+    PrefetchFront(hash);
+  }
+}
+
+void KeyMetadataCache::InsertIfNewest(const Hash& hash, const KeyMetadata& head, Revision seen_at) {
   Bucket& bucket = BucketOf(hash);
   const bool is_newest = bucket.changed_at <= seen_at.value() && emptied_at_ <= seen_at;
   if (is_newest || KEEL_MUTANT(kCachesOldVersion)) Insert(&bucket, hash, head);

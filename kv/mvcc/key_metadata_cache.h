@@ -12,7 +12,7 @@
 //
 // The cache may drop entries at any time but is never outdated: the apply role adds each key that
 // it writes and erases each key that it deletes, before a view shows the change. Any thread may
-// call the functions for readers; they do nothing while another thread uses the cache.
+// call the functions for readers; they give up if another thread uses the cache for long.
 #pragma once
 
 #include <array>
@@ -22,7 +22,10 @@
 #include <memory>
 #include <mutex>
 #include <optional>
+#include <span>
+#include <string>
 #include <string_view>
+#include <utility>
 
 #include "kv/mvcc/layout.h"
 
@@ -39,7 +42,7 @@ class KeyMetadataCache {
   void Enlarge();
   // Prefetch the data that Find will read, because this cache is larger than the processor's.
   // PrefetchFront loads the front of the key's bucket, and PrefetchEntry then loads the entry.
-  void PrefetchFront(std::string_view key) const;
+  void PrefetchFront(std::string_view key) const { PrefetchFront(HashOf(key)); }
   void PrefetchEntry(std::string_view key) const;
   [[nodiscard]] std::optional<KeyMetadata> Find(std::string_view key);
   void Put(std::string_view key, const KeyMetadata& head);
@@ -50,6 +53,8 @@ class KeyMetadataCache {
   [[nodiscard]] std::optional<KeyMetadata> TryFind(std::string_view key);
   // Adds the version that was the newest at `seen_at`, unless the key may have changed since.
   void Offer(std::string_view key, const KeyMetadata& head, Revision seen_at);
+  // Offers many keys, and waits for the cache if necessary. Enlarge must not run meanwhile.
+  void OfferAll(std::span<const std::pair<std::string, KeyMetadata>> keys, Revision seen_at);
   // Counts a key that exists and was not found here.
   void CountMiss() { ++misses_; }
   [[nodiscard]] uint64_t misses() const { return misses_; }
@@ -94,6 +99,7 @@ class KeyMetadataCache {
 
   [[nodiscard]] static Buckets Allocate(size_t bucket_count);
   [[nodiscard]] Hash HashOf(std::string_view key) const;
+  void PrefetchFront(const Hash& hash) const;
   // Returns the position of the key's entry, or the end of all entries if it has none.
   [[nodiscard]] static Spot FindIn(const Bucket& bucket, const Hash& hash);
   static void Cut(Bucket* bucket, const Spot& spot);
@@ -106,6 +112,7 @@ class KeyMetadataCache {
 
   // These require the mutex.
   [[nodiscard]] Bucket& BucketOf(const Hash& hash) const;
+  void InsertIfNewest(const Hash& hash, const KeyMetadata& head, Revision seen_at);
   [[nodiscard]] Bucket& BucketToChange(const Hash& hash, Revision at);
   [[nodiscard]] std::optional<KeyMetadata> Lookup(const Hash& hash, bool marks);
 

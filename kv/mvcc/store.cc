@@ -154,12 +154,15 @@ Result<std::optional<std::string>> Store::FillKeyCache(const std::string& from,
   const std::shared_ptr<const ReadView> seen = view();
   const KeyRange rest{.begin = from, .end = std::string(1, '\0')};
   VersionIterator keys(*seen, rest, seen->revision(), /*fill_cache=*/false);
-  for (size_t count = 0; keys.Next(); ++count) {
-    if (count == keys_max) return std::optional<std::string>(keys.key());
-    key_metadata_->Offer(keys.key(), keys.record().MetadataAt(keys.mod()), seen->revision());
+  std::vector<std::pair<std::string, KeyMetadata>> found;
+  found.reserve(keys_max);
+  bool has_more = keys.Next();
+  for (; has_more && found.size() < keys_max; has_more = keys.Next()) {
+    found.emplace_back(keys.key(), keys.record().MetadataAt(keys.mod()));
   }
   KEEL_RETURN_IF_ERROR(keys.status());
-  return std::optional<std::string>();
+  key_metadata_->OfferAll(found, seen->revision());
+  return has_more ? std::optional<std::string>(keys.key()) : std::nullopt;
 }
 
 SessionTable::Scope Store::SessionScope() {

@@ -26,7 +26,6 @@ constexpr size_t kCacheEntryBytesMax =
 // This bit of a length says that the entry was used since it was added or moved.
 constexpr uint8_t kUsedAgain = 0x80;
 static_assert(kCacheEntryBytesMax < kUsedAgain);
-constexpr size_t kFirstBuckets = 1024;
 constexpr uint64_t kMissesBeforeEnlarging = 20'000;
 
 size_t LengthOf(uint8_t length) { return length & (kUsedAgain - 1U); }
@@ -73,12 +72,15 @@ KeyMetadataCache::Buckets KeyMetadataCache::Allocate(size_t bucket_count) {
 void KeyMetadataCache::Unmap::operator()(Bucket* buckets) const { ::munmap(buckets, size_bytes); }
 
 bool KeyMetadataCache::wants_enlarging() const {
-  return misses_ >= kMissesBeforeEnlarging && !has_room_for_all() && bucket_count_ < buckets_max_;
+  if (keys_ <= bucket_count_ * kKeysPerBucket || bucket_count_ == buckets_max_) return false;
+  return misses_ >= kMissesBeforeEnlarging || is_store_large();
 }
 
 // Moving millions of entries would stop all writes for a second, and need both copies in memory.
 void KeyMetadataCache::Enlarge() {
-  const size_t count = std::clamp<size_t>(keys_ * 3 / 2 / kKeysPerBucket, 1, buckets_max_);
+  // A large store grows in large steps, because each step reads all keys again.
+  const uint64_t keys = is_store_large() ? 3 * keys_ : 3 * keys_ / 2;
+  const size_t count = std::clamp<size_t>(keys / kKeysPerBucket, 1, buckets_max_);
   Buckets other = Allocate(count);
   const std::lock_guard lock(mutex_);
   buckets_.swap(other);

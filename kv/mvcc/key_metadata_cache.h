@@ -8,7 +8,8 @@
 // which fits in a few cache lines, has the positions of its entries. A full bucket drops its oldest
 // entry, but if that entry was used again, it first becomes the newest, once.
 //
-// Keys that are only created gain nothing from the cache, so it grows only after many misses.
+// Keys that are only created gain nothing from the cache, so it grows only after many misses, or
+// when the store is so large that filling the cache later would take many seconds.
 //
 // The cache may drop entries at any time but is never outdated: the apply role adds each key that
 // it writes and erases each key that it deletes, before a view shows the change. Any thread may
@@ -58,12 +59,15 @@ class KeyMetadataCache {
   // Counts a key that exists and was not found here.
   void CountMiss() { ++misses_; }
   [[nodiscard]] uint64_t misses() const { return misses_; }
-  [[nodiscard]] uint64_t keys_in_store() const { return keys_; }
-  [[nodiscard]] bool has_room_for_all() const { return keys_ <= bucket_count_ * kKeysPerBucket; }
+  // The records of a smaller store are usually in memory, so a search does not wait for the disk.
+  [[nodiscard]] bool is_store_large() const { return keys_ > 1'300'000; }
+  [[nodiscard]] bool is_enlarged() const { return bucket_count_ > kFirstBuckets; }
+  [[nodiscard]] bool fits_most_keys() const { return keys_ <= 2 * bucket_count_ * kKeysPerBucket; }
   [[nodiscard]] bool wants_enlarging() const;
 
  private:
   static constexpr uint64_t kKeysPerBucket = 22;
+  static constexpr size_t kFirstBuckets = 1024;
   // Large enough that few buckets overflow while others have room: keys spread less evenly over
   // small buckets, and each dropped key costs its next put a seek.
   static constexpr size_t kBucketBytes = 1024;

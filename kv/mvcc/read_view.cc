@@ -13,9 +13,6 @@ namespace keel::kv {
 
 namespace {
 
-// The records of so few keys are usually in memory, so a search does not wait for the disk.
-constexpr uint64_t kSmallStoreKeysMax = 1'300'000;
-
 bool TryReadValue(Engine* engine, const ValuePointer& pointer, bool may_wait, std::string* value) {
   ValueReader values(engine);
   std::string_view found;
@@ -50,8 +47,7 @@ Result<std::optional<KeyValue>> ReadView::Get(std::string_view key, Revision at,
     if (TryReadValue(engine(), head->pointer, may_wait, &kv->value)) return kv;
     if (!may_wait) return NotCached();
   }
-  if (effort == ReadEffort::kCached && options_.heads->keys_in_store() > kSmallStoreKeysMax)
-    return NotCached();
+  if (effort == ReadEffort::kCached && options_.heads->is_store_large()) return NotCached();
   const auto iterator = Iterate(true);
   const std::string prefix = layout().DataPrefix(key);
   std::string target = prefix;

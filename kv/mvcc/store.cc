@@ -150,7 +150,7 @@ void Store::EnlargeKeyCache() { key_metadata_->Enlarge(); }
 Result<std::optional<std::string>> Store::FillKeyCache(const std::string& from,
                                                        size_t keys_max) const {
   // Unused keys would push the used ones out.
-  if (!key_metadata_->has_room_for_all()) return std::optional<std::string>();
+  if (!key_metadata_->fits_most_keys()) return std::optional<std::string>();
   const std::shared_ptr<const ReadView> seen = view();
   const KeyRange rest{.begin = from, .end = std::string(1, '\0')};
   VersionIterator keys(*seen, rest, seen->revision(), /*fill_cache=*/false);

@@ -63,9 +63,9 @@ TEST(KeyMetadataCache, AnEnlargedCacheHasRoomForAllAndStillRefusesOldVersions) {
   KeyMetadataCache cache(16 << 20);
   cache.Erase("gone", Revision(2'000));
   cache.SetKeysInStore(100'000);
-  EXPECT_FALSE(cache.has_room_for_all());
+  EXPECT_FALSE(cache.fits_most_keys());
   cache.Enlarge();
-  EXPECT_TRUE(cache.has_room_for_all());
+  EXPECT_TRUE(cache.fits_most_keys());
   for (int i = 0; i < 100'000; ++i) cache.Put(NumberedKey(i), kHead);
   for (int i = 0; i < 100'000; ++i) ASSERT_EQ(cache.TryFind(NumberedKey(i)), kHead) << i;
   cache.Offer("gone", kHead, Revision(1'999));
@@ -76,14 +76,12 @@ TEST(KeyMetadataCache, AnEnlargedCacheHasRoomForAllAndStillRefusesOldVersions) {
 
 TEST(KeyMetadataCache, LargeStoreGetsALargeCacheWithoutMisses) {
   KeyMetadataCache cache(16 << 20);
-  cache.Reserve(100'000);
+  cache.SetKeysInStore(1'000'000);
   EXPECT_FALSE(cache.wants_enlarging());
-  cache.Reserve(200'000);
+  cache.SetKeysInStore(2'000'000);
   EXPECT_TRUE(cache.wants_enlarging());
-  EXPECT_TRUE(cache.fits_most_keys());
   cache.Enlarge();
-  cache.Reserve(1'000'000);
-  EXPECT_FALSE(cache.wants_enlarging());
+  EXPECT_FALSE(cache.wants_enlarging()) << "the cache has reached its limit";
   EXPECT_FALSE(cache.fits_most_keys());
 }
 

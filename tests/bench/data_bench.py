@@ -151,16 +151,19 @@ def isolation(sides, options):
         first = side.revision()
         alone = watch(side)
         # Each compaction has new work, and none reaches a revision that the reader or the watcher needs.
-        targets = iter(range(first, side.revision(), MODERATE_RATE))
+        targets = iter(range(first, side.revision(), MODERATE_RATE // 2))
         show_progress(f"{side.name}: the same beside reads, hashes and compactions")
-        with (side.start("read", read_keys=FULL_READ_KEYS, seconds=options.seconds + CALL_TIMEOUT_S) as reader,
+        with (side.start("read", read_keys=FULL_READ_KEYS, seconds=2 * options.seconds + CALL_TIMEOUT_S) as reader,
               repeating(lambda: side.call("/etcdserverpb.Maintenance/HashKV", b""), 0),
               repeating(lambda: side.compact(next(targets, 0), physical=True), 1)):
             disturbed = watch(side)
+            # The reader's own work delays every process that shares the cores with it.
+            os.sched_setscheduler(reader.pid, os.SCHED_IDLE, os.sched_param(0))
+            remote = watch(side)
             if reader.poll() is not None:
                 sys.exit(f"data_bench: the reader of {side.name} has failed")
             reader.kill()
-        return alone, disturbed
+        return alone, disturbed, remote
 
     def measure(side):
         # The two measurements alternate, because the latency of a shared disk changes from minute to minute.
@@ -173,15 +176,16 @@ def isolation(sides, options):
             if side is sides[0]:
                 raise
             print(f"  {side.name} has no figures, because it stopped answering: {str(error)[:200]}")
-            return ([argparse.Namespace(p99_us=math.nan, watch_p99_us=math.nan)],) * 2
+            return ([argparse.Namespace(p99_us=math.nan, watch_p99_us=math.nan)],) * 3
 
     print_heading(f"{MODERATE_RATE} puts/s, alone and beside reads, hashes, compactions", sides)
-    alone, disturbed = zip(*(each[0] for each in take_turns(sides, 1, "puts and a watch", measure_or_give_up)))
+    alone, disturbed, remote = zip(*(each[0] for each in take_turns(sides, 1, "puts and a watch", measure_or_give_up)))
     for label, name in (("puts", "p99_us"), ("watch events with prev_kv", "watch_p99_us")):
         before, during = medians(alone, name, 1e-3), medians(disturbed, name, 1e-3)
         print_row(f"p99 of {label}, alone, ms", before)
         print_row(f"p99 of {label}, beside them, ms", during)
         print_row("  as a multiple", divide(during, before), "<= 1.5")
+        print_row("  the same if the reader gets only idle CPU time", divide(medians(remote, name, 1e-3), before))
 
 
 def restart_under_load(side, seconds):

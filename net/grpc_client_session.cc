@@ -173,7 +173,7 @@ Status GrpcClientSession::CheckResponse(const Metadata& fields, Call* call) {
   const std::string_view http_status = fields.Find(":status").value_or(std::string_view());
   if (http_status != "200") {
     return {CodeOfHttpStatus(http_status),
-            "the server answered with HTTP status " + std::string(http_status)};
+            "the server answered with HTTP status " + ToPrintable(http_status, kShownBytesMax)};
   }
   const std::string_view type = fields.Find("content-type").value_or(std::string_view());
   if (!IsGrpcContentType(type)) {

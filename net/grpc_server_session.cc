@@ -116,7 +116,7 @@ void GrpcServerSession::OnHeaders(StreamId stream, Block block, SharedMetadata f
   if (block != Block::kFirstTooLarge && ServeHttp(stream, *fields)) return;
   Call* call = calls_.Add(stream);
   call->request = std::move(fields);
-  headers_bytes_ += call->request->ListBytes();
+  headers_bytes_ += call->request->MemoryBytes();
   const Status admitted = block == Block::kFirstTooLarge
                               ? ResourceExhausted("the request's headers are too large")
                               : ParseRequestHeaders(*call->request, call);
@@ -246,7 +246,7 @@ void GrpcServerSession::ReleaseRequest(Call* call) {
 }
 
 void GrpcServerSession::ReleaseHeaders(Call* call) {
-  if (call->request != nullptr) headers_bytes_ -= std::exchange(call->request, {})->ListBytes();
+  if (call->request != nullptr) headers_bytes_ -= std::exchange(call->request, {})->MemoryBytes();
 }
 
 void GrpcServerSession::OnEnd(StreamId stream) {
@@ -375,7 +375,7 @@ void GrpcServerSession::Forget(StreamId stream, Code code) {
   if (calls_.empty()) deadlines_ = decltype(deadlines_)();
   http2_.Consume(stream, std::exchange(call->held_bytes, 0));
   ReleaseRequest(call.get());
-  if (call->request != nullptr) headers_bytes_ -= call->request->ListBytes();
+  if (call->request != nullptr) headers_bytes_ -= call->request->MemoryBytes();
   const bool may_be_in_use = driving_ || call->handler != nullptr || call->on_writable;
   if (may_be_in_use) past_calls_.push_back(std::move(call));
 }

@@ -13,7 +13,7 @@ namespace {
 
 constexpr size_t kHpackTableBytes = 4096;
 // Limits the memory of an idle connection.
-constexpr size_t kRememberedListBytesMax = 2048;
+constexpr size_t kCachedListBytesMax = 2048;
 constexpr size_t kBytesPerField = 32;
 
 // Removes an integer whose first byte has the bits of `mask` (RFC 7541, 5.1), and returns it.
@@ -90,25 +90,25 @@ HeaderDecoder::HeaderDecoder(Limits limits) : limits_(limits) {
 HeaderDecoder::~HeaderDecoder() { nghttp2_hd_inflate_del(inflater_); }
 
 std::shared_ptr<DecodedBlock> HeaderDecoder::Decode(std::string_view block) {
-  for (const Remembered& each : remembered_) {
+  for (const CacheEntry& each : cache_) {
     if (!block.empty() && each.block == block) return each.decoded;
   }
-  Remembered& place = remembered_[oldest_];
-  place.block.clear();
-  std::shared_ptr<DecodedBlock> decoded = std::move(place.decoded);
+  CacheEntry& entry = cache_[oldest_];
+  entry.block.clear();
+  std::shared_ptr<DecodedBlock> decoded = std::move(entry.decoded);
   if (decoded.use_count() != 1) decoded = std::make_shared<DecodedBlock>();
   decoded->fields.Clear();
   decoded->list_bytes = 0;
   decoded->rules.reset();
   if (!Inflate(block, decoded.get())) return nullptr;
   if (decoded->list_bytes > limits_.decoded_bytes_max) return decoded;
-  const bool is_small = decoded->list_bytes <= kRememberedListBytesMax;
-  if (is_small) place.decoded = decoded;
+  const bool is_small = decoded->list_bytes <= kCachedListBytesMax;
+  if (is_small) entry.decoded = decoded;
   if (ChangesTable(block)) {
-    for (Remembered& each : remembered_) each.block.clear();
+    for (CacheEntry& each : cache_) each.block.clear();
   } else if (is_small) {
-    place.block = block;
-    oldest_ = (oldest_ + 1) % kRememberedBlocks;
+    entry.block = block;
+    oldest_ = (oldest_ + 1) % kCachedBlocks;
   }
   return decoded;
 }
@@ -142,28 +142,28 @@ HeaderEncoder::~HeaderEncoder() { nghttp2_hd_deflate_del(deflater_); }
 
 template <class Fields>
 std::string_view HeaderEncoder::EncodeFields(const Fields& fields) {
-  for (const Remembered& each : remembered_) {
+  for (const CacheEntry& each : cache_) {
     if (AreEqual(each.fields, fields)) return each.block;
   }
-  Remembered& place = remembered_[oldest_];
-  place.fields.Clear();
-  if (place.block.capacity() > 2 * kRememberedListBytesMax) std::string().swap(place.block);
+  CacheEntry& entry = cache_[oldest_];
+  entry.fields.Clear();
+  if (entry.block.capacity() > 2 * kCachedListBytesMax) std::string().swap(entry.block);
   std::vector<nghttp2_nv> converted(fields.size());
   for (size_t i = 0; i < fields.size(); ++i) converted[i] = Convert(fields[i]);
-  place.block.resize(nghttp2_hd_deflate_bound(deflater_, converted.data(), converted.size()));
-  const bool is_small = place.block.size() <= kRememberedListBytesMax;
+  entry.block.resize(nghttp2_hd_deflate_bound(deflater_, converted.data(), converted.size()));
+  const bool is_small = entry.block.size() <= kCachedListBytesMax;
   const ssize_t size =
-      nghttp2_hd_deflate_hd(deflater_, reinterpret_cast<uint8_t*>(place.block.data()),
-                            place.block.size(), converted.data(), converted.size());
+      nghttp2_hd_deflate_hd(deflater_, reinterpret_cast<uint8_t*>(entry.block.data()),
+                            entry.block.size(), converted.data(), converted.size());
   KEEL_CHECK(size >= 0) << nghttp2_strerror(static_cast<int>(size));
-  place.block.resize(static_cast<size_t>(size));
-  if (ChangesTable(place.block)) {
-    Forget();
+  entry.block.resize(static_cast<size_t>(size));
+  if (ChangesTable(entry.block)) {
+    ClearCache();
   } else if (is_small) {
-    for (size_t i = 0; i < fields.size(); ++i) place.fields.Add(fields[i]);
-    oldest_ = (oldest_ + 1) % kRememberedBlocks;
+    for (size_t i = 0; i < fields.size(); ++i) entry.fields.Add(fields[i]);
+    oldest_ = (oldest_ + 1) % kCachedBlocks;
   }
-  return place.block;
+  return entry.block;
 }
 
 std::string_view HeaderEncoder::Encode(std::span<const Metadata::Field> fields) {
@@ -174,11 +174,11 @@ std::string_view HeaderEncoder::Encode(const Metadata& fields) { return EncodeFi
 
 void HeaderEncoder::LimitTable(size_t size_bytes) {
   KEEL_CHECK(nghttp2_hd_deflate_change_table_size(deflater_, size_bytes) == 0) << "out of memory";
-  Forget();
+  ClearCache();
 }
 
-void HeaderEncoder::Forget() {
-  for (Remembered& each : remembered_) each.fields.Clear();
+void HeaderEncoder::ClearCache() {
+  for (CacheEntry& each : cache_) each.fields.Clear();
 }
 
 }  // namespace keel::net

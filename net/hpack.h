@@ -23,7 +23,7 @@ struct nghttp2_hd_inflater;
 
 namespace keel::net {
 
-inline constexpr size_t kRememberedBlocks = 4;
+inline constexpr size_t kCachedBlocks = 4;
 
 struct DecodedBlock {
   Metadata fields;
@@ -48,7 +48,7 @@ class HeaderDecoder {
   [[nodiscard]] std::shared_ptr<DecodedBlock> Decode(std::string_view block);
 
  private:
-  struct Remembered {
+  struct CacheEntry {
     std::string block;  // empty if only the memory of `decoded` is kept
     std::shared_ptr<DecodedBlock> decoded;
   };
@@ -57,7 +57,7 @@ class HeaderDecoder {
 
   const Limits limits_;
   nghttp2_hd_inflater* inflater_ = nullptr;
-  std::array<Remembered, kRememberedBlocks> remembered_;
+  std::array<CacheEntry, kCachedBlocks> cache_;
   size_t oldest_ = 0;
 };
 
@@ -75,17 +75,17 @@ class HeaderEncoder {
   void LimitTable(size_t size_bytes);
 
  private:
-  struct Remembered {
+  struct CacheEntry {
     Metadata fields;  // empty if the block must not be used again
     std::string block;
   };
 
   template <class Fields>
   [[nodiscard]] std::string_view EncodeFields(const Fields& fields);
-  void Forget();
+  void ClearCache();
 
   nghttp2_hd_deflater* deflater_ = nullptr;
-  std::array<Remembered, kRememberedBlocks> remembered_;
+  std::array<CacheEntry, kCachedBlocks> cache_;
   size_t oldest_ = 0;
 };
 

@@ -29,9 +29,9 @@ namespace http2 {
 inline constexpr std::string_view kPreface = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 // Every peer accepts frames of this size, and this side neither sends nor accepts larger ones.
 inline constexpr size_t kFrameBytesMax = 16'384;
-inline constexpr int64_t kFirstWindowBytes = 65'535;
+inline constexpr int64_t kDefaultWindowBytes = 65'535;
 // The largest window and the largest id of a stream.
-inline constexpr uint32_t kNumberMax = 0x7fff'ffff;
+inline constexpr uint32_t kUint31Max = 0x7fff'ffff;
 
 enum class Type : uint8_t {
   kData = 0,
@@ -74,7 +74,7 @@ enum class Setting : uint16_t {
           static_cast<char>(number >> 8), static_cast<char>(number)};
 }
 
-struct FrameHead {
+struct FrameHeader {
   static constexpr size_t kBytes = 9;
 
   Type type = Type::kData;
@@ -85,10 +85,10 @@ struct FrameHead {
   [[nodiscard]] static size_t PayloadBytesOf(std::string_view frame) {
     return ReadNumber({frame.data(), 3});
   }
-  [[nodiscard]] static FrameHead Of(std::string_view frame) {
+  [[nodiscard]] static FrameHeader Of(std::string_view frame) {
     return {.type = static_cast<Type>(frame[3]),
             .flags = static_cast<uint8_t>(frame[4]),
-            .stream = StreamId(ReadNumber({frame.data() + 5, 4}) & kNumberMax)};
+            .stream = StreamId(ReadNumber({frame.data() + 5, 4}) & kUint31Max)};
   }
   [[nodiscard]] std::array<char, kBytes> Encode(size_t payload_bytes) const {
     const auto byte = [](uint64_t number) { return static_cast<char>(number); };

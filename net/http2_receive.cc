@@ -10,7 +10,7 @@ namespace keel::net {
 
 namespace {
 
-using http2::FrameHead;
+using http2::FrameHeader;
 using http2::Type;
 
 // A peer that reads has at most one ping and one SETTINGS frame unanswered.
@@ -22,14 +22,14 @@ constexpr size_t kPriorityBytes = 5;
 constexpr size_t kWastefulListBytes = 8192;
 
 // Returns whether a frame of this type may be sent on this stream, or on the whole connection.
-bool IsInPlace(const FrameHead& head) {
+bool HasValidStream(const FrameHeader& head) {
   if (head.type == Type::kWindowUpdate || head.type > Type::kContinuation) return true;
   const bool is_of_connection =
       head.type == Type::kSettings || head.type == Type::kPing || head.type == Type::kGoAway;
   return is_of_connection == head.stream.IsNone();
 }
 
-bool HasValidSize(const FrameHead& head, size_t size_bytes) {
+bool HasValidSize(const FrameHeader& head, size_t size_bytes) {
   switch (head.type) {
     case Type::kPriority:
       return size_bytes == kPriorityBytes;
@@ -48,7 +48,7 @@ bool HasValidSize(const FrameHead& head, size_t size_bytes) {
 }
 
 // Returns false if the padding is longer than the frame.
-bool RemovePadding(const FrameHead& head, std::string_view* payload) {
+bool RemovePadding(const FrameHeader& head, std::string_view* payload) {
   if (!head.Has(http2::kPadded)) return true;
   if (payload->empty()) return false;
   const size_t padding_bytes = static_cast<uint8_t>(payload->front());
@@ -58,8 +58,8 @@ bool RemovePadding(const FrameHead& head, std::string_view* payload) {
 }
 
 // Reads the first four bytes without their highest bit.
-uint32_t ReadFirstNumber(std::string_view payload) {
-  return http2::ReadNumber(payload.substr(0, 4)) & http2::kNumberMax;
+uint32_t ReadUint31(std::string_view payload) {
+  return http2::ReadNumber(payload.substr(0, 4)) & http2::kUint31Max;
 }
 
 }  // namespace
@@ -77,7 +77,7 @@ void Http2Session::Receive(std::string_view bytes, uint64_t now_us) {
   while (!bytes.empty() && is_working()) {
     const std::optional<std::string_view> frame = TakeFrame(&bytes);
     if (!frame.has_value()) break;
-    OnFrame(FrameHead::Of(*frame), frame->substr(FrameHead::kBytes));
+    OnFrame(FrameHeader::Of(*frame), frame->substr(FrameHeader::kBytes));
     if (!partial_frame_.empty()) std::string().swap(partial_frame_);
   }
   if (waiting_replies_ > kWaitingRepliesMax ||
@@ -92,29 +92,31 @@ std::optional<std::string_view> Http2Session::TakeFrame(std::string_view* bytes)
     bytes->remove_prefix(taken.size());
     return taken;
   };
-  const bool is_split = !partial_frame_.empty() || bytes->size() < FrameHead::kBytes;
-  if (is_split && partial_frame_.size() < FrameHead::kBytes) {
-    partial_frame_ += take(FrameHead::kBytes - partial_frame_.size());
-    if (partial_frame_.size() < FrameHead::kBytes) return std::nullopt;
+  const bool is_split = !partial_frame_.empty() || bytes->size() < FrameHeader::kBytes;
+  if (is_split && partial_frame_.size() < FrameHeader::kBytes) {
+    partial_frame_ += take(FrameHeader::kBytes - partial_frame_.size());
+    if (partial_frame_.size() < FrameHeader::kBytes) return std::nullopt;
   }
-  const size_t payload_bytes = FrameHead::PayloadBytesOf(is_split ? partial_frame_ : *bytes);
+  const size_t payload_bytes = FrameHeader::PayloadBytesOf(is_split ? partial_frame_ : *bytes);
   if (payload_bytes > http2::kFrameBytesMax) {
     Fail(Http2Error::kFrameSizeError, "a frame is larger than 16384 bytes");
     return std::nullopt;
   }
-  const size_t frame_bytes = FrameHead::kBytes + payload_bytes;
+  const size_t frame_bytes = FrameHeader::kBytes + payload_bytes;
   if (!is_split && bytes->size() >= frame_bytes) return take(frame_bytes);
   partial_frame_ += take(frame_bytes - partial_frame_.size());
   if (partial_frame_.size() < frame_bytes) return std::nullopt;
   return partial_frame_;
 }
 
-void Http2Session::OnFrame(const FrameHead& head, std::string_view payload) {
+void Http2Session::OnFrame(const FrameHeader& head, std::string_view payload) {
   if (!settings_received_ && (head.type != Type::kSettings || head.Has(http2::kAck))) {
     return Fail(Http2Error::kProtocolError, "the first frame is not SETTINGS");
   }
-  if (!IsInPlace(head) || open_block_.has_value() != (head.type == Type::kContinuation)) {
-    return Fail(Http2Error::kProtocolError, "a frame is out of place");
+  if (!HasValidStream(head) || open_block_.has_value() != (head.type == Type::kContinuation)) {
+    return Fail(Http2Error::kProtocolError,
+                "unexpected frame of type " + std::to_string(static_cast<int>(head.type)) +
+                    " on stream " + std::to_string(head.stream.value()));
   }
   if (!HasValidSize(head, payload.size())) {
     return Fail(Http2Error::kFrameSizeError, "a frame has the wrong size for its type");
@@ -135,11 +137,11 @@ void Http2Session::OnFrame(const FrameHead& head, std::string_view payload) {
     case Type::kGoAway:
       return OnGoAway(payload);
     case Type::kWindowUpdate:
-      return OnWindowUpdate(head.stream, ReadFirstNumber(payload));
+      return OnWindowUpdate(head.stream, ReadUint31(payload));
     case Type::kPushPromise:
       return Fail(Http2Error::kProtocolError, "PUSH_PROMISE is not allowed");
     case Type::kPriority:
-      if (ReadFirstNumber(payload) != head.stream.value()) break;
+      if (ReadUint31(payload) != head.stream.value()) break;
       return Fail(Http2Error::kProtocolError, "a stream depends on itself");
   }
   // Priorities and frames of unknown types have no effect [5.5].
@@ -148,7 +150,7 @@ void Http2Session::OnFrame(const FrameHead& head, std::string_view payload) {
 
 // ---- data ----
 
-void Http2Session::OnDataFrame(const FrameHead& head, std::string_view payload) {
+void Http2Session::OnDataFrame(const FrameHeader& head, std::string_view payload) {
   const size_t frame_bytes = payload.size();
   if (IsIdle(head.stream) || !RemovePadding(head, &payload)) {
     return Fail(Http2Error::kProtocolError, "DATA has an unknown stream or too much padding");
@@ -164,14 +166,14 @@ void Http2Session::OnDataFrame(const FrameHead& head, std::string_view payload) 
   if (state == nullptr || state->reset.has_value() || !is_working()) return CreditConnection();
   // A peer that has not seen this side's settings yet assumes the default window [6.9.2].
   const size_t window_bytes = std::max<size_t>(
-      options_.stream_window_bytes, settings_acknowledged_ ? 0 : http2::kFirstWindowBytes);
+      options_.stream_window_bytes, settings_acknowledged_ ? 0 : http2::kDefaultWindowBytes);
   state->received_bytes += frame_bytes;
   if (state->peer_ended) {
-    Refuse(head.stream, Http2Error::kStreamClosed);
+    ResetForViolation(head.stream, Http2Error::kStreamClosed);
   } else if (state->received_bytes > window_bytes) {
-    Refuse(head.stream, Http2Error::kFlowControlError);
+    ResetForViolation(head.stream, Http2Error::kFlowControlError);
   } else if (!state->got_headers || !state->rules.OnData(payload.size())) {
-    Refuse(head.stream);
+    ResetForViolation(head.stream);
   }
   if (state->reset.has_value()) return CreditConnection();
   state->held_bytes += payload.size();
@@ -185,7 +187,7 @@ void Http2Session::OnDataFrame(const FrameHead& head, std::string_view payload) 
 
 void Http2Session::OnEnd(StreamId stream, Stream* state) {
   if (state->reset.has_value() || !is_working()) return;
-  if (!state->rules.OnEnd()) return Refuse(stream);
+  if (!state->rules.OnEnd()) return ResetForViolation(stream);
   events_->OnEnd(stream);
   // A server closes a stream only when its response leaves, so that a client that reads nothing
   // reaches the limit of streams.
@@ -224,21 +226,21 @@ void Http2Session::OnWindowUpdate(StreamId stream, uint32_t bytes) {
   }
   if (stream.IsNone()) {
     send_window_bytes_ += bytes;
-    if (send_window_bytes_ <= http2::kNumberMax) return;
+    if (send_window_bytes_ <= http2::kUint31Max) return;
     return Fail(Http2Error::kFlowControlError, "the window of the connection is too large");
   }
   Stream* state = Find(stream);
   if (state == nullptr || state->reset.has_value()) return;
   state->send_credit_bytes += bytes;
-  if (SendWindowOf(*state) > http2::kNumberMax) {
-    return Refuse(stream, Http2Error::kFlowControlError);
+  if (SendWindowOf(*state) > http2::kUint31Max) {
+    return ResetForViolation(stream, Http2Error::kFlowControlError);
   }
   Schedule(stream, state);
 }
 
 // ---- headers ----
 
-void Http2Session::OnHeadersFrame(const FrameHead& head, std::string_view payload) {
+void Http2Session::OnHeadersFrame(const FrameHeader& head, std::string_view payload) {
   const size_t priority_bytes = head.Has(http2::kHasPriority) ? kPriorityBytes : 0;
   if (!RemovePadding(head, &payload) || payload.size() < priority_bytes) {
     return Fail(Http2Error::kProtocolError, "HEADERS is too short for its flags");
@@ -246,7 +248,7 @@ void Http2Session::OnHeadersFrame(const FrameHead& head, std::string_view payloa
   if (is_server() ? head.stream.value() % 2 == 0 : IsIdle(head.stream)) {
     return Fail(Http2Error::kProtocolError, "only clients open streams, with odd numbers");
   }
-  if (priority_bytes > 0 && ReadFirstNumber(payload) == head.stream.value()) {
+  if (priority_bytes > 0 && ReadUint31(payload) == head.stream.value()) {
     return Fail(Http2Error::kProtocolError, "a stream depends on itself");
   }
   payload.remove_prefix(priority_bytes);
@@ -254,7 +256,7 @@ void Http2Session::OnHeadersFrame(const FrameHead& head, std::string_view payloa
   open_block_ = {.head = head, .bytes = std::string(payload)};
 }
 
-void Http2Session::OnContinuation(const FrameHead& head, std::string_view payload) {
+void Http2Session::OnContinuation(const FrameHeader& head, std::string_view payload) {
   if (head.stream != open_block_->head.stream) {
     return Fail(Http2Error::kProtocolError, "CONTINUATION belongs to another stream");
   }
@@ -268,7 +270,7 @@ void Http2Session::OnContinuation(const FrameHead& head, std::string_view payloa
 }
 
 // Even a block that is ignored must be decoded, because it may change the compression table.
-void Http2Session::OnBlock(const FrameHead& head, std::string_view bytes) {
+void Http2Session::OnBlock(const FrameHeader& head, std::string_view bytes) {
   std::shared_ptr<DecodedBlock> block = decoder_.Decode(bytes);
   if (block == nullptr) return Fail(Http2Error::kCompressionError, "a header block is invalid");
   if (block->list_bytes > options_.DecodedHeaderBytesMax()) {
@@ -279,12 +281,12 @@ void Http2Session::OnBlock(const FrameHead& head, std::string_view bytes) {
   const bool may_never_read = !challenge_.empty() && !peer_reads_;
   flood_guard_.OnRequest(is_ignored || may_never_read || block->list_bytes > kWastefulListBytes);
   if (is_ignored) return;
-  if (state->peer_ended) return Refuse(head.stream, Http2Error::kStreamClosed);
+  if (state->peer_ended) return ResetForViolation(head.stream, Http2Error::kStreamClosed);
   const bool is_too_large = block->list_bytes > options_.header_list_bytes_max;
   const bool ends_stream = head.Has(http2::kEndStream);
-  if (state->got_headers && !ends_stream) return Refuse(head.stream);
+  if (state->got_headers && !ends_stream) return ResetForViolation(head.stream);
   if (is_server()) {
-    if (!CheckRequest(state, is_too_large, &block)) return Refuse(head.stream);
+    if (!CheckRequest(state, is_too_large, &block)) return ResetForViolation(head.stream);
   } else if (!ends_stream && block->fields.Find(":status").value_or("").starts_with('1')) {
     // Such a response precedes the real one and has no meaning in gRPC.
     return CloseForAbuse(flood_guard_.OnIdleFrame(now_us_));
@@ -341,18 +343,21 @@ bool Http2Session::CheckRequest(Stream* state, bool is_too_large,
 // ---- resets ----
 
 // gRPC's C library may reset a cancelled call whose headers it has never sent. That is an error of
-// the whole connection [6.4], but gRPC's servers ignore it, and so does this one after a first
-// stream.
+// the whole connection [6.4], but gRPC's servers ignore it. So does this one, except for stream 1.
 void Http2Session::OnReset(StreamId stream, uint32_t error_code) {
   if (IsIdle(stream) && (!is_server() || stream == StreamId(1))) {
     return Fail(Http2Error::kProtocolError, "RST_STREAM has an unknown stream");
   }
   // A server ends a complete response in this way if the request is still open.
-  if (is_server() || error_code != 0) CloseForAbuse(flood_guard_.OnReset(now_us_));
+  if (error_code == 0 && harmless_resets_left_ > 0) {
+    --harmless_resets_left_;
+  } else {
+    CloseForAbuse(flood_guard_.OnReset(now_us_));
+  }
   Close(stream, error_code);
 }
 
-void Http2Session::Refuse(StreamId stream, Http2Error error) {
+void Http2Session::ResetForViolation(StreamId stream, Http2Error error) {
   Reset(stream, error);
   // A peer can cause these resets as cheaply as it can reset streams itself, so they count too.
   CloseForAbuse(flood_guard_.OnMalformed(now_us_));
@@ -360,7 +365,7 @@ void Http2Session::Refuse(StreamId stream, Http2Error error) {
 
 // ---- frames of the whole connection ----
 
-void Http2Session::OnSettings(const FrameHead& head, std::string_view payload) {
+void Http2Session::OnSettings(const FrameHeader& head, std::string_view payload) {
   if (head.Has(http2::kAck)) {
     if (!std::exchange(settings_acknowledged_, true)) return;
     return CloseForAbuse(flood_guard_.OnIdleFrame(now_us_));
@@ -378,7 +383,7 @@ void Http2Session::OnSettings(const FrameHead& head, std::string_view payload) {
   if (peer_stream_window_bytes_ <= old_window_bytes) return;
   for (const StreamId stream : streams_.Streams()) {
     Stream* state = Find(stream);
-    if (SendWindowOf(*state) > http2::kNumberMax) {
+    if (SendWindowOf(*state) > http2::kUint31Max) {
       return Fail(Http2Error::kFlowControlError, "the window of a stream is too large");
     }
     Schedule(stream, state);
@@ -395,7 +400,7 @@ void Http2Session::ApplySetting(http2::Setting setting, uint32_t value) {
       return;
     case http2::Setting::kInitialWindowSize:
       peer_stream_window_bytes_ = value;
-      if (value <= http2::kNumberMax) return;
+      if (value <= http2::kUint31Max) return;
       return Fail(Http2Error::kFlowControlError, "the initial window is too large");
     case http2::Setting::kEnablePush:
       if (value <= (is_server() ? 1U : 0U)) return;
@@ -408,7 +413,7 @@ void Http2Session::ApplySetting(http2::Setting setting, uint32_t value) {
   }
 }
 
-void Http2Session::OnPing(const FrameHead& head, std::string_view payload) {
+void Http2Session::OnPing(const FrameHeader& head, std::string_view payload) {
   if (!head.Has(http2::kAck)) {
     CloseForAbuse(flood_guard_.OnPing(now_us_));
     ++waiting_replies_;
@@ -427,7 +432,7 @@ void Http2Session::OnGoAway(std::string_view payload) {
   if (http2::ReadNumber(payload.substr(4, 4)) != 0) goaway_text_ = payload.substr(8);
   events_->OnGoAway();
   if (is_server()) return;
-  const StreamId last = std::min(StreamId(ReadFirstNumber(payload)), newest_stream_);
+  const StreamId last = std::min(StreamId(ReadUint31(payload)), newest_stream_);
   for (const StreamId stream : streams_.Streams()) {
     if (stream > last) Close(stream, static_cast<uint32_t>(Http2Error::kRefusedStream));
   }

@@ -11,6 +11,7 @@ namespace {
 
 // An idle connection keeps a buffer of this size for its frames.
 constexpr size_t kKeptFramesBytes = 4096;
+constexpr size_t kRequestHeaderBytesMax = 64 * 1024;
 
 StreamId PopFront(std::deque<StreamId>* streams) {
   const StreamId first = streams->front();
@@ -24,13 +25,19 @@ StreamId PopFront(std::deque<StreamId>* streams) {
 
 Result<StreamId> Http2Session::Request(std::span<const Metadata::Field> fields) {
   if (!TakesRequests()) return Unavailable("the connection is closing");
+  Metadata kept(fields);
+  // Servers answer far larger headers by closing the connection, with all other calls on it.
+  if (kept.ListBytes() > kRequestHeaderBytesMax) {
+    return ResourceExhausted("the call's metadata has " + std::to_string(kept.ListBytes()) +
+                             " bytes: send at most " + std::to_string(kRequestHeaderBytesMax));
+  }
   const StreamId stream(std::exchange(next_request_, next_request_ + 2));
   streams_.Add(stream)->announced = true;
   ++unopened_count_;
   if (unopened_.size() > 2 * unopened_count_) {
     std::erase_if(unopened_, [this](const auto& each) { return Find(each.first) == nullptr; });
   }
-  unopened_.emplace_back(stream, Metadata(fields));
+  unopened_.emplace_back(stream, std::move(kept));
   return stream;
 }
 
@@ -52,7 +59,7 @@ WriteResult Http2Session::Send(StreamId stream, Data data) {
   Stream* state = Find(stream);
   if (state == nullptr || state->ended || dead_) return WriteResult::kGone;
   if (!HasRoomFor(data)) {
-    Starve(stream, state);
+    QueueWritableEvent(stream, state);
     return WriteResult::kRefused;
   }
   if (!data.last && state->queued_bytes >= options_.stream_queue_bytes_max) {
@@ -92,15 +99,15 @@ void Http2Session::Reset(StreamId stream, Http2Error error) {
 
 // ---- frames without data ----
 
-void Http2Session::QueueFrame(const http2::FrameHead& head, std::string_view payload) {
+void Http2Session::QueueFrame(const http2::FrameHeader& head, std::string_view payload) {
   // A GOAWAY with an error is the last frame.
   if (!failure_.empty()) return;
-  frames_.append(head.Encode(payload.size()).data(), http2::FrameHead::kBytes).append(payload);
+  frames_.append(head.Encode(payload.size()).data(), http2::FrameHeader::kBytes).append(payload);
   ++waiting_frames_;
 }
 
 void Http2Session::QueueHeaders(StreamId stream, std::string_view block, bool end) {
-  http2::FrameHead head{http2::Type::kHeaders, end ? http2::kEndStream : uint8_t{0}, stream};
+  http2::FrameHeader head{http2::Type::kHeaders, end ? http2::kEndStream : uint8_t{0}, stream};
   for (; block.size() > http2::kFrameBytesMax; block.remove_prefix(http2::kFrameBytesMax)) {
     QueueFrame(head, block.substr(0, http2::kFrameBytesMax));
     head = {http2::Type::kContinuation, 0, stream};
@@ -130,7 +137,7 @@ void Http2Session::FlushFrames(OutputQueue* out) {
   waiting_replies_ = 0;
 }
 
-// ---- the turns of the streams ----
+// ---- scheduling of the streams ----
 
 void Http2Session::Produce(OutputQueue* out) {
   while (is_working() && out->size_bytes() < options_.output_bytes_max) {
@@ -168,6 +175,7 @@ bool Http2Session::ProduceNext(OutputQueue* out) {
 void Http2Session::Open(StreamId stream, Stream* state, const Metadata& fields, OutputQueue* out) {
   QueueHeaders(stream, encoder_.Encode(fields), /*end=*/false);
   newest_stream_ = stream;
+  ++harmless_resets_left_;
   --unopened_count_;
   state->headers_sent = true;
   if (state->queued_bytes == 0 || send_window_bytes_ <= 0) return Schedule(stream, state);
@@ -203,9 +211,9 @@ void Http2Session::SendData(StreamId stream, Stream* state, OutputQueue* out) {
       std::min({static_cast<size_t>(window_bytes), state->queued_bytes, http2::kFrameBytesMax});
   const bool is_last = state->ended && bytes == state->queued_bytes;
   state->end_sent = is_last && state->trailers == nullptr;
-  const http2::FrameHead head{http2::Type::kData, state->end_sent ? http2::kEndStream : uint8_t{0},
-                              stream};
-  out->Append({head.Encode(bytes).data(), http2::FrameHead::kBytes});
+  const http2::FrameHeader head{http2::Type::kData,
+                                state->end_sent ? http2::kEndStream : uint8_t{0}, stream};
+  out->Append({head.Encode(bytes).data(), http2::FrameHeader::kBytes});
   TakeQueued(state, bytes, out);
   send_window_bytes_ -= static_cast<int64_t>(bytes);
   state->send_credit_bytes -= static_cast<int64_t>(bytes);
@@ -213,7 +221,7 @@ void Http2Session::SendData(StreamId stream, Stream* state, OutputQueue* out) {
   if (is_last) return SendEnd(stream, state);
   if (state->wants_room && state->queued_bytes <= options_.stream_queue_bytes_max / 2) {
     state->wants_room = false;
-    Starve(stream, state);
+    QueueWritableEvent(stream, state);
   }
   Schedule(stream, state);
 }
@@ -279,7 +287,7 @@ void Http2Session::TakeQueued(Stream* stream, size_t bytes, OutputQueue* out) {
   }
 }
 
-void Http2Session::Starve(StreamId stream, Stream* state) {
+void Http2Session::QueueWritableEvent(StreamId stream, Stream* state) {
   if (std::exchange(state->starved, true)) return;
   Enqueue(stream, &starved_);
 }

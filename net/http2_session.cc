@@ -50,7 +50,7 @@ Http2Session::Http2Session(const Http2Options& options, Http2Events* events, uin
     frames_ = http2::kPreface;
   }
   QueueFrame({.type = http2::Type::kSettings}, EncodeSettings(options));
-  const int64_t more_bytes = options.connection_window_bytes - http2::kFirstWindowBytes;
+  const int64_t more_bytes = options.connection_window_bytes - http2::kDefaultWindowBytes;
   KEEL_CHECK(more_bytes >= 0) << "a connection's window cannot be smaller than at its start";
   if (more_bytes > 0) {
     QueueFrame({.type = http2::Type::kWindowUpdate}, http2::EncodeNumber(more_bytes));
@@ -116,7 +116,7 @@ void Http2Session::StartDrain(uint64_t now_us) {
   if (!is_server()) return SendLastGoAway(Http2Error::kNoError, {});
   // First announce the shutdown. The client answers the ping after all streams that it opened
   // before it saw the announcement. Then a second GOAWAY names the last one.
-  QueueGoAway(Http2Error::kNoError, {}, StreamId(http2::kNumberMax));
+  QueueGoAway(Http2Error::kNoError, {}, StreamId(http2::kUint31Max));
   QueueFrame({.type = http2::Type::kPing}, kDrainPing);
   drain_until_us_ = now_us + options_.drain_grace_us;
 }
@@ -132,7 +132,7 @@ bool Http2Session::Challenge() {
 
 bool Http2Session::TakesRequests() const {
   return !is_server() && is_working() && !draining_ && !goaway_received_ &&
-         next_request_ <= http2::kNumberMax;
+         next_request_ <= http2::kUint31Max;
 }
 
 size_t Http2Session::overhead_bytes() const {

@@ -165,7 +165,7 @@ class Http2Session {
 
   // A header block whose frames are arriving.
   struct OpenBlock {
-    http2::FrameHead head;
+    http2::FrameHeader head;
     uint32_t continuations = 0;
     std::string bytes = {};
   };
@@ -182,11 +182,11 @@ class Http2Session {
   // Removes the next frame from `bytes`. If it is incomplete, keeps its beginning and returns
   // nothing.
   [[nodiscard]] std::optional<std::string_view> TakeFrame(std::string_view* bytes);
-  void OnFrame(const http2::FrameHead& head, std::string_view payload);
-  void OnDataFrame(const http2::FrameHead& head, std::string_view payload);
-  void OnHeadersFrame(const http2::FrameHead& head, std::string_view payload);
-  void OnContinuation(const http2::FrameHead& head, std::string_view payload);
-  void OnBlock(const http2::FrameHead& head, std::string_view bytes);
+  void OnFrame(const http2::FrameHeader& head, std::string_view payload);
+  void OnDataFrame(const http2::FrameHeader& head, std::string_view payload);
+  void OnHeadersFrame(const http2::FrameHeader& head, std::string_view payload);
+  void OnContinuation(const http2::FrameHeader& head, std::string_view payload);
+  void OnBlock(const http2::FrameHeader& head, std::string_view bytes);
   // Returns null if the stream is refused or ignored.
   [[nodiscard]] Stream* Accept(StreamId stream);
   // Returns false if the headers or trailers of a request are malformed. Drops invalid values.
@@ -194,18 +194,18 @@ class Http2Session {
                                          std::shared_ptr<DecodedBlock>* block);
   void OnEnd(StreamId stream, Stream* state);
   void OnReset(StreamId stream, uint32_t error_code);
-  void OnSettings(const http2::FrameHead& head, std::string_view payload);
+  void OnSettings(const http2::FrameHeader& head, std::string_view payload);
   void ApplySetting(http2::Setting setting, uint32_t value);
-  void OnPing(const http2::FrameHead& head, std::string_view payload);
+  void OnPing(const http2::FrameHeader& head, std::string_view payload);
   void OnGoAway(std::string_view payload);
   void OnWindowUpdate(StreamId stream, uint32_t bytes);
   // Resets a stream on which the peer broke the protocol.
-  void Refuse(StreamId stream, Http2Error error = Http2Error::kProtocolError);
+  void ResetForViolation(StreamId stream, Http2Error error = Http2Error::kProtocolError);
   void CreditStream(StreamId stream, Stream* state);
   void CreditConnection();
 
   // ---- http2_send.cc ----
-  void QueueFrame(const http2::FrameHead& head, std::string_view payload);
+  void QueueFrame(const http2::FrameHeader& head, std::string_view payload);
   void QueueHeaders(StreamId stream, std::string_view block, bool end);
   void QueueReset(StreamId stream, Http2Error error);
   void QueueGoAway(Http2Error error, std::string_view reason, StreamId last_stream);
@@ -224,7 +224,7 @@ class Http2Session {
   // Appends `bytes` of the stream's queue to the output.
   void TakeQueued(Stream* stream, size_t bytes, OutputQueue* out);
   // Adds the stream to those that get OnWritable when the connection has room.
-  void Starve(StreamId stream, Stream* state);
+  void QueueWritableEvent(StreamId stream, Stream* state);
   // Returns whether the connection's queue has room for `data`.
   [[nodiscard]] bool HasRoomFor(const Data& data) const;
   // Returns true if an event ran, because the event may have queued more data.
@@ -247,11 +247,13 @@ class Http2Session {
   HeaderEncoder encoder_;
 
   StreamTable<Stream> streams_;
-  StreamId newest_stream_;         // whose headers were sent or received
-  StreamId last_accepted_stream_;  // as the last GOAWAY names it
-  // Client only: the requests whose headers have not been sent.
+  StreamId newest_stream_;         // the highest stream that the peer knows
+  StreamId last_accepted_stream_;  // the stream that the last GOAWAY names
+  // Client only: the requests that wait for their headers to be sent. The count leaves out those
+  // that were cancelled.
   std::deque<std::pair<StreamId, Metadata>> unopened_;
-  size_t unopened_count_ = 0;  // of those that were not cancelled
+  size_t unopened_count_ = 0;
+  uint64_t harmless_resets_left_ = 0;  // one for each request
   uint64_t next_request_ = 1;
 
   // ---- receiving ----
@@ -275,14 +277,14 @@ class Http2Session {
   // Streams that get OnWritable when the connection has room.
   std::deque<StreamId> starved_;
   size_t queued_bytes_ = 0;
-  int64_t send_window_bytes_ = http2::kFirstWindowBytes;
-  int64_t peer_stream_window_bytes_ = http2::kFirstWindowBytes;
+  int64_t send_window_bytes_ = http2::kDefaultWindowBytes;
+  int64_t peer_stream_window_bytes_ = http2::kDefaultWindowBytes;
   // RFC 9113, 6.5.2 recommends that a server allows at least this many.
   uint32_t peer_streams_max_ = 100;
 
   // The server sends this ping when it shuts down. Other pings have other bytes.
   static constexpr std::string_view kDrainPing = "draining";
-  std::string challenge_;  // the payload of that ping, or empty
+  std::string challenge_;  // the payload of the ping that Challenge has sent
   bool peer_reads_ = false;
   uint64_t now_us_;
   const uint64_t started_us_;

@@ -52,7 +52,7 @@ void Metadata::AddBinary(Field field) { Add({field.name, EncodeBase64(field.valu
 
 void Metadata::Clear() {
   constexpr size_t kKeptBytes = 4 * 1024;
-  if (text_.capacity() + entries_.capacity() * sizeof(Entry) > kKeptBytes) {
+  if (MemoryBytes() > kKeptBytes) {
     Metadata fresh;
     std::swap(*this, fresh);
     return;

@@ -1,10 +1,9 @@
 // A list of names and values: the headers or trailers of a call, as they are on the wire.
 //
-// All text lies in one string, so a reused list needs no allocation; a session reuses one list for
-// every block that it receives. Names are lower case. A value under a name that ends in "-bin" is
-// base64 on the wire; AddBinary and FindBinary convert it. The list keeps duplicates and their
-// order. It is a plain value for one thread at a time; the views that it returns are valid until it
-// changes.
+// All text lies in one string, so a reused list needs no allocation. Names are lower case. A value
+// under a name that ends in "-bin" is base64 on the wire; AddBinary and FindBinary convert it. The
+// list keeps duplicates and their order. It is a plain value for one thread at a time; the views
+// that it returns are valid until it changes.
 #pragma once
 
 #include <cstddef>
@@ -57,6 +56,10 @@ class Metadata {
 
   // The size as HTTP/2 counts it: names, values and 32 bytes for each field (RFC 9113, 6.5.2).
   [[nodiscard]] size_t ListBytes() const { return text_.size() + entries_.size() * 32; }
+
+  [[nodiscard]] size_t MemoryBytes() const {
+    return text_.capacity() + entries_.capacity() * sizeof(Entry);
+  }
 
   // Returns whether a program may send this field. The name must be a lower-case token that neither
   // HTTP/2 nor gRPC reserves. The value must be printable ASCII without leading or trailing spaces.

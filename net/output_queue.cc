@@ -9,7 +9,7 @@ namespace keel::net {
 
 namespace {
 
-// A block is large only if it follows a full one.
+// A block that follows a full one is twice as large, within these limits.
 constexpr size_t kFirstBlockBytes = 2 * 1024;
 constexpr size_t kBlockBytes = 28 * 1024;
 
@@ -26,7 +26,8 @@ void OutputQueue::Append(std::string_view bytes) {
   auto* block = pieces_.empty() ? nullptr : std::get_if<std::string>(&pieces_.back());
   // A new block costs less than copying a full one.
   if (block == nullptr || block->capacity() - block->size() < bytes.size()) {
-    const size_t size_bytes = block == nullptr ? kFirstBlockBytes : kBlockBytes;
+    const size_t size_bytes =
+        block == nullptr ? kFirstBlockBytes : std::min(2 * block->capacity(), kBlockBytes);
     block = &std::get<std::string>(pieces_.emplace_back(std::exchange(spare_, {})));
     block->reserve(std::max(size_bytes, bytes.size()));
   }
@@ -61,8 +62,9 @@ void OutputQueue::Consume(size_t bytes) {
     }
     bytes -= left;
     front_offset_ = 0;
-    if (auto* block = std::get_if<std::string>(&front);
-        block != nullptr && spare_.capacity() == 0 && block->capacity() <= kShareBytesMin) {
+    if (auto* block = std::get_if<std::string>(&front); block != nullptr &&
+                                                        spare_.capacity() < kFirstBlockBytes &&
+                                                        block->capacity() <= kShareBytesMin) {
       // An idle connection keeps one small block and frees the rest.
       block->clear();
       spare_ = std::move(*block);

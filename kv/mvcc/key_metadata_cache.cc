@@ -31,7 +31,7 @@ constexpr uint64_t kMissesBeforeEnlarging = 20'000;
 size_t LengthOf(uint8_t length) { return length & (kUsedAgain - 1U); }
 
 // A thread holds the mutex for less time than a search of the engine takes, unless it is preempted.
-std::unique_lock<std::mutex> LockSoon(std::mutex* mutex) {
+std::unique_lock<std::mutex> TryLockSpinning(std::mutex* mutex) {
   constexpr int kTriesMax = 200;
   std::unique_lock lock(*mutex, std::try_to_lock);
   for (int tries = 1; tries < kTriesMax && !lock.owns_lock(); ++tries) (void)lock.try_lock();
@@ -171,7 +171,7 @@ std::optional<KeyMetadata> KeyMetadataCache::Find(std::string_view key) {
 
 std::optional<KeyMetadata> KeyMetadataCache::TryFind(std::string_view key) {
   const Hash hash = HashOf(key);
-  const std::unique_lock lock = LockSoon(&mutex_);
+  const std::unique_lock lock = TryLockSpinning(&mutex_);
   return lock.owns_lock() ? Lookup(hash, /*marks=*/true) : std::nullopt;
 }
 
@@ -202,7 +202,7 @@ void KeyMetadataCache::Put(std::string_view key, const KeyMetadata& head) {
 
 void KeyMetadataCache::Offer(std::string_view key, const KeyMetadata& head, Revision seen_at) {
   const Hash hash = HashOf(key);
-  const std::unique_lock lock = LockSoon(&mutex_);
+  const std::unique_lock lock = TryLockSpinning(&mutex_);
   if (lock.owns_lock()) InsertIfNewest(hash, head, seen_at);
 }
 

@@ -152,7 +152,7 @@ void Put(const CorePtr& core, pb::PutRequest& message, const Caller& caller, con
                   kv::Outcome& outcome = applied->outcome;
                   const pb::ResponseHeader header = reply.core().Header(outcome.revision);
                   auto& put = std::get<kv::PutResult>(outcome.answer);
-                  if (!put.previous.has_value()) return reply.Send(EncodeRange(header, {}));
+                  if (!put.previous.has_value()) return reply.Send(EncodeHeaderOnly(header));
                   pb::PutResponse response;
                   *response.mutable_header() = header;
                   Write(std::move(put), &response);

@@ -19,9 +19,13 @@ namespace keel::api {
 // Writes that field and returns its end. `value` has entry.value_bytes bytes.
 char* PutKeyValueField(char* at, const kv::RangeReader::Entry& entry, std::string_view value);
 
-// Returns a RangeResponse. With an empty result it is also any other reply that has only a header.
+// Returns a RangeResponse.
 [[nodiscard]] Payload EncodeRange(const etcdserverpb::ResponseHeader& header,
                                   const kv::RangeResult& result);
+// Every reply has its header in the same field.
+[[nodiscard]] inline Payload EncodeHeaderOnly(const etcdserverpb::ResponseHeader& header) {
+  return EncodeRange(header, {});
+}
 // Returns a RangeStreamResponse whose range_response consists of these encoded fields.
 [[nodiscard]] Payload StreamMessageOf(std::string_view head, std::string_view rest);
 

@@ -57,6 +57,16 @@ class GrpcClientSessionTest : public testing::Test {
   bool answer_lost_ = false;
 };
 
+TEST_F(GrpcClientSessionTest, HugeMetadataFailsOnlyItsOwnCall) {
+  CallLog log;
+  std::unique_ptr<CallObserver> observer = Observe(&log);
+  CallOptions options{.path = "/a.B/C"};
+  options.metadata.Add({"token", std::string(300'000, 't')});
+  EXPECT_EQ(session_.Start({.options = options}, &observer, kClientNowUs).status().code(),
+            Code::kResourceExhausted);
+  EXPECT_EQ(Take(&session_), "");
+}
+
 TEST_F(GrpcClientSessionTest, SendsTheHeadersOfTheProtocol) {
   CallLog log;
   CallOptions options{.path = "/a.B/C"};

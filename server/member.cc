@@ -147,12 +147,17 @@ Status Member::OpenDirectory() {
     KEEL_ASSIGN_OR_RETURN(const Identity identity, FindIdentity(NodeId()));
     id = identity.member.value();
   }
-  KEEL_ASSIGN_OR_RETURN(member_files_,
-                        node::MemberFiles::Open(&files_, {.directory = config_.data_dir,
-                                                          .cluster_token = config_.token,
-                                                          .random = id,
-                                                          .wall_ms = clock_.WallMs()}));
-  KEEL_RETURN_IF_ERROR(MakeRoomToStart());
+  const auto open = [&] {
+    return node::MemberFiles::Open(&files_, {.directory = config_.data_dir,
+                                             .cluster_token = config_.token,
+                                             .random = id,
+                                             .wall_ms = clock_.WallMs()});
+  };
+  auto opened = open();
+  // The vote file of an earlier version grows when it is opened.
+  const bool lacks_space = is_made && opened.status().code() == Code::kResourceExhausted;
+  if (opened.ok() || lacks_space) KEEL_RETURN_IF_ERROR(MakeRoomToStart());
+  KEEL_ASSIGN_OR_RETURN(member_files_, lacks_space ? open() : std::move(opened));
   KEEL_RETURN_IF_ERROR(StartEncryption(keys));
   boot_ = raft::BootId(member_files_->vote().boot);
   record_ = member_files_->record();

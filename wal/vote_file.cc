@@ -146,7 +146,8 @@ Result<std::unique_ptr<VoteFile>> VoteFile::Open(FileSystem* files, const Option
   // An earlier start may have crashed before it made the name durable.
   KEEL_RETURN_IF_ERROR(SyncName(files, options.path));
   // Earlier versions made a file of two slots.
-  KEEL_RETURN_IF_ERROR(file->Preallocate(kVoteFileBytes));
+  KEEL_ASSIGN_OR_RETURN(const uint64_t size_bytes, file->SizeBytes());
+  if (size_bytes < kVoteFileBytes) KEEL_RETURN_IF_ERROR(file->Preallocate(kVoteFileBytes));
   std::unique_ptr<VoteFile> votes(new VoteFile(std::move(file), options));
   votes->save_count_ = newest->save_count;
   votes->slots_repaired_ =

@@ -192,6 +192,9 @@ def writes_are_refused_before_the_disk_is_full(cluster):
         cluster.fill()
         for member in cluster.members:
             member.kill()
+        # The first member has the short vote file of an earlier version.
+        os.truncate(cluster.members[0].data_dir / "vote", 8192)
+        cluster.fill()
         before = {member.name: len(member.log()) for member in cluster.members}
         for member in cluster.members:
             member.start()

@@ -9,8 +9,10 @@ namespace {
 // A step takes about a millisecond.
 constexpr size_t kMaintenanceStepRecords = 4096;
 constexpr uint64_t kMaintenancePauseUs = 1'000;
-// The writes have paused if this many calls of Advance, about 100 ms, have found no new entry.
+// The writes have paused if this many periodic calls, about 100 ms, have found no new entry.
 constexpr uint64_t kIdleCallsBeforeFlush = 2;
+// Bursts of writes make at most one small table in this many calls.
+constexpr uint64_t kCallsBetweenFlushes = 100;
 
 bool CanDeleteFiles(const kv::Store& store) {
   return store.engine().values() != nullptr && store.engine().values()->CanDelete();
@@ -20,7 +22,6 @@ bool CanDeleteFiles(const kv::Store& store) {
 
 void MaintenanceLoop::Advance(StateMachine* machine) {
   if (stopped_) return;
-  FlushWhenIdle(machine);
   if (running_) return;
   Run run{
       .machine = machine, .store = machine->ShareStore(), .is_thorough = !next_waiters_.empty()};
@@ -38,10 +39,14 @@ void MaintenanceLoop::Advance(StateMachine* machine) {
   });
 }
 
-void MaintenanceLoop::FlushWhenIdle(StateMachine* machine) {
+void MaintenanceLoop::FlushWhenIdle(StateMachine* machine, Index last_in_log) {
   const Index applied = machine->view()->applied();
-  idle_calls_ = std::exchange(applied_seen_, applied) == applied ? idle_calls_ + 1 : 0;
-  if (idle_calls_ != kIdleCallsBeforeFlush) return;
+  const bool is_idle = std::exchange(applied_seen_, applied) == applied && applied >= last_in_log;
+  idle_calls_ = is_idle ? idle_calls_ + 1 : 0;
+  if (calls_until_flush_ > 0) --calls_until_flush_;
+  if (idle_calls_ < kIdleCallsBeforeFlush || calls_until_flush_ > 0 || flushed_ == applied) return;
+  flushed_ = applied;
+  calls_until_flush_ = kCallsBetweenFlushes;
   options_.roles.pool->Post([this, store = machine->ShareStore()] {
     if (stopped_) return;
     const Status status = store->engine().FlushWriteBuffer();
@@ -87,7 +92,7 @@ void MaintenanceLoop::Step(Run run) {
     });
   }
   const Result<bool> has_more = Work(&run);
-  const bool gives_way = !run.is_thorough && is_thorough_wanted_;
+  const bool gives_way = !run.is_thorough && is_thorough_wanted_ && !run.fill_from.has_value();
   if (!has_more.ok() || !*has_more || gives_way) {
     return options_.roles.node->Post(
         [this, run = std::move(run), status = has_more.status()] { OnEnded(run, status); });

@@ -29,6 +29,8 @@ class MaintenanceLoop {
 
   // Starts the work that is due. The node calls it periodically.
   void Advance(StateMachine* machine);
+  // Frees the engine's write buffer when the writes pause. The node calls it periodically too.
+  void FlushWhenIdle(StateMachine* machine, Index last_in_log);
   // Frees the space of all values that the compactor has deleted by now, as far as no reader still
   // uses it, and then calls `done` on the node role.
   void FreeSpace(StateMachine* machine, OnceCallback<Status> done);
@@ -44,7 +46,6 @@ class MaintenanceLoop {
     bool must_renew_view = false;  // the store's view may keep the files of the last round
     std::optional<std::string> fill_from = {};  // the next key for the cache of key metadata
   };
-  void FlushWhenIdle(StateMachine* machine);
   // Returns true if there is more to do.
   [[nodiscard]] Result<bool> Work(Run* run) const;
   void Step(Run run);
@@ -55,7 +56,9 @@ class MaintenanceLoop {
   std::atomic<bool> is_thorough_wanted_ = false;  // makes an ordinary run give way
   bool running_ = false;
   Index applied_seen_;
+  Index flushed_;
   uint64_t idle_calls_ = 0;
+  uint64_t calls_until_flush_ = 0;
   std::vector<OnceCallback<Status>> next_waiters_;     // for the next thorough run
   std::vector<OnceCallback<Status>> current_waiters_;  // for the one that is running
 };

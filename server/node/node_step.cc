@@ -276,6 +276,7 @@ void Node::RunPeriodicTasks() {
   lease_requests_.RunPeriodicTasks(now_ms);
   compaction_.Advance(&apply_.machine());
   maintenance_.Advance(&apply_.machine());
+  maintenance_.FlushWhenIdle(&apply_.machine(), core_->log().last().index);
   RequestDamagedValues();
   time_offset_ms_.store(StampMs() - environment_.clock->MonotonicMs(), std::memory_order_relaxed);
   if (pending_.HasHeld() && now_ms >= proposals_wait_until_ms_) ScheduleStep();

@@ -71,7 +71,7 @@ TEST(MaintenanceLoop, EmptiesTheWriteBufferWhenTheWritesPause) {
     cluster.world().RunFor(10'000);
   }
   EXPECT_EQ(bytes_in(".ldb"), 0u);
-  cluster.world().RunFor(300'000);
+  cluster.world().RunFor(6'000'000);
   EXPECT_GT(bytes_in(".ldb"), 0u);
   EXPECT_LT(bytes_in(".log"), 1'000u);
 }

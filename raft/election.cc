@@ -46,11 +46,11 @@ void Raft::RepeatPreVoteWithin(DurationMs delay_ms) {
 // The delays between the campaigns of a fast election may be shorter than the write of a vote. Two
 // members that win the pre-vote would split the votes, and the term would end without a leader. So
 // a member that grants a pre-vote waits for the other candidate; if two grant each other's, the one
-// with the higher id waits.
+// with the lower id waits.
 void Raft::YieldTo(NodeId other) {
   if (role_ == Role::kPreCandidate) {
     if (other < id()) return;
-    BecomeFollower(term(), NodeId(), "a candidate with a lower id campaigns at the same time");
+    BecomeFollower(term(), NodeId(), "a candidate with a higher id campaigns at the same time");
   }
   const DurationMs reply_ms = kReplyGaps * options_.campaign_gap_ms;
   election_due_ = now_ + 2 * reply_ms + (now_ - fast_election_.since) + prng_.Below(reply_ms + 1);

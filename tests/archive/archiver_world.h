@@ -35,11 +35,13 @@ class Log {
     state_.term = term;
     state_.now_ms = stamped_ms;
     state_.ApplyBytes(command);
-    entries_.push_back(
-        {.term = term,
-         .index = Index(entries_.size() + 1),
-         .payload = Payload::Of(node::EncodeEnvelope(
-             {.id = {.proposer = NodeId(1)}, .stamped_ms = stamped_ms, .command = command}))});
+    entries_.push_back({.term = term,
+                        .index = Index(entries_.size() + 1),
+                        .payload = node::EncodeEnvelopes(
+                                       std::vector<node::Envelope>{{.id = {.proposer = NodeId(1)},
+                                                                    .stamped_ms = stamped_ms,
+                                                                    .command = command}})
+                                       .front()});
     committed_us_[entries_.back().index] = world_->now_us();
   }
   [[nodiscard]] Index last() const { return Index(entries_.size()); }

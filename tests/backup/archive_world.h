@@ -43,10 +43,10 @@ class ArchiveWorld {
     const std::string command = kv::EncodeCommand({.operation = std::move(operation)});
     world_.now_ms = stamped_ms;
     world_.ApplyBytes(command);
-    const std::string payload =
-        node::EncodeEnvelope({.id = {.proposer = NodeId(3), .boot = raft::BootId(1)},
-                              .stamped_ms = stamped_ms,
-                              .command = command});
+    const node::Envelope envelope{.id = {.proposer = NodeId(3), .boot = raft::BootId(1)},
+                                  .stamped_ms = stamped_ms,
+                                  .command = command};
+    const std::string payload(node::EncodeEnvelopes({&envelope, 1}).front().view());
     const kv::StoreState& state = world_.store().state();
     pending_.push_back({.term = world_.term, .time_ms = state.log_time_ms, .payload = payload});
     Note();

@@ -47,7 +47,8 @@ Result<std::optional<KeyValue>> ReadView::Get(std::string_view key, Revision at,
     if (TryReadValue(engine(), head->pointer, may_wait, &kv->value)) return kv;
     if (!may_wait) return NotCached();
   }
-  if (effort == ReadEffort::kCached && options_.heads->is_store_large()) return NotCached();
+  const bool may_search = !options_.heads->is_store_large() && options_.heads->fits_most_keys();
+  if (effort == ReadEffort::kCached && !may_search) return NotCached();
   const auto iterator = Iterate(true);
   const std::string prefix = layout().DataPrefix(key);
   std::string target = prefix;

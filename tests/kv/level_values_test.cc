@@ -264,7 +264,7 @@ TEST_F(ValuesTest, AReadThatMayNotWaitFailsWithoutReportingDamage) {
 }
 
 TEST_F(ValuesTest, OnlyALargeStoreRefusesToSearchForAnUncachedKey) {
-  Load(100);
+  Load(200);
   RangeRequest request{.keys = {"k7"}, .keys_only = true, .effort = ReadEffort::kCached};
   Open();
   const RangeResult expected = store_->view()->Range(request).value();

@@ -268,7 +268,8 @@ TEST(Cluster, AJoiningMemberRefusesRequestsUntilItHasTheState) {
     answer = read();
   }
   ASSERT_TRUE(answer.status.ok()) << answer.status;
-  EXPECT_TRUE(is_added);
+  // The leader may apply the change later than the new member.
+  EXPECT_TRUE(cluster.RunUntil([&] { return is_added; }, 1'000'000));
   EXPECT_EQ(answer.response.count(), 1);
   EXPECT_EQ(answer.response.header().revision(), 2);
   Status status = fetching;

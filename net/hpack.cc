@@ -65,8 +65,9 @@ nghttp2_nv Convert(Metadata::Field field) {
   const auto bytes = [](std::string_view text) {
     return const_cast<uint8_t*>(reinterpret_cast<const uint8_t*>(text.data()));
   };
+  const auto flags = BelongsInTable(field.name) ? NGHTTP2_NV_FLAG_NONE : NGHTTP2_NV_FLAG_NO_INDEX;
   return {bytes(field.name), bytes(field.value), field.name.size(), field.value.size(),
-          BelongsInTable(field.name) ? NGHTTP2_NV_FLAG_NONE : NGHTTP2_NV_FLAG_NO_INDEX};
+          static_cast<uint8_t>(flags)};
 }
 
 // Begins at the end, where the fields of two calls are most likely to differ.

@@ -9,6 +9,7 @@ namespace {
 
 constexpr uint64_t kLongSliceUs = 2'000;
 constexpr uint64_t kYieldEveryUs = 100;
+constexpr uint64_t kWritesAreRecentUs = 50'000;
 // No slice begins while a scan has this much output that the transport has not taken.
 constexpr size_t kOutboxBytesMax = size_t{512} << 10;
 // The thread of a single scan is idle between its slices, so that scan gets this many times the two
@@ -127,13 +128,21 @@ bool LongScans::HasMemory(uint64_t id, const Running& running) {
   return id == privileged_id_;
 }
 
+// Yielding slows a scan down, so scans do it only while clients write.
+bool LongScans::HasRecentWrites() {
+  const uint64_t now_us = core_->clock().MonotonicUs();
+  const Revision revision = core_->view()->revision();
+  if (std::exchange(seen_revision_, revision) != revision) seen_write_us_ = now_us;
+  return now_us < seen_write_us_ + kWritesAreRecentUs;
+}
+
 void LongScans::PostSlice(uint64_t id, Running* running) {
   Worker* const worker = &*std::ranges::min_element(workers_, {}, &Worker::slices);
   ++worker->slices;
   const Slice::Options options{.clock = &core_->clock(),
                                .duration_us = LimitFactor() * kLongSliceUs,
                                .has_spare_memory = held_bytes_ < kSpareHeldBytesMax,
-                               .yield_every_us = kYieldEveryUs};
+                               .yield_every_us = HasRecentWrites() ? kYieldEveryUs : UINT32_MAX};
   worker->executor->Post([this, core = core_->shared_from_this(), id, worker, options,
                           work = std::move(running->work)]() mutable {
     work->RunSlice(options);

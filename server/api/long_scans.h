@@ -82,6 +82,7 @@ class LongScans {
   void Flush(Running* running);
   [[nodiscard]] uint64_t LimitFactor() const;
   [[nodiscard]] bool HasMemory(uint64_t id, const Running& running);
+  [[nodiscard]] bool HasRecentWrites();
   void PostSlice(uint64_t id, Running* running);
   void End(Iterator at, Status status);
   void CheckLater();
@@ -94,6 +95,8 @@ class LongScans {
   uint64_t last_id_ = 0;
   size_t held_bytes_ = 0;       // of all scans and outboxes
   uint64_t privileged_id_ = 0;  // the scan that may grow although memory is short
+  Revision seen_revision_;
+  uint64_t seen_write_us_ = 0;
   bool is_checking_ = false;
   net::LifetimeToken alive_;
 };

@@ -64,6 +64,7 @@ nav:
       - The Raft core: raft/README.md
       - Network: docs/net.md
       - Values: docs/values.md
+      - Performance: docs/performance.md
       - Formats:
           - The log: docs/wal_format.md
           - The store: docs/kv_layout.md

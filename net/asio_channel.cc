@@ -41,7 +41,7 @@ class AsioChannel::Followed final : public CallObserver {
   std::unique_ptr<CallObserver> inner_;
 };
 
-AsioChannel::AsioChannel(AsioExecutor* executor, AsioChannelOptions options)
+AsioChannel::AsioChannel(EventLoop* executor, AsioChannelOptions options)
     : executor_(executor),
       options_(std::move(options)),
       jitter_(options_.seed),

@@ -21,9 +21,9 @@
 #include <vector>
 
 #include "base/prng.h"
-#include "net/asio_executor.h"
 #include "net/channel.h"
 #include "net/connection.h"
+#include "net/event_loop.h"
 #include "net/grpc_client_session.h"
 #include "net/lifetime_token.h"
 #include "net/tcp.h"
@@ -49,7 +49,7 @@ class AsioChannel final : public Channel {
  public:
   enum class State : uint8_t { kIdle, kConnecting, kReady, kBackoff };
 
-  AsioChannel(AsioExecutor* executor, AsioChannelOptions options);
+  AsioChannel(EventLoop* executor, AsioChannelOptions options);
   ~AsioChannel() override;
 
   // Starts to connect if the channel is idle.
@@ -111,7 +111,7 @@ class AsioChannel final : public Channel {
   // Returns no session if the call still waits or has ended.
   [[nodiscard]] SessionStream FindStream(ClientCallId id) const;
 
-  AsioExecutor* const executor_;
+  EventLoop* const executor_;
   const AsioChannelOptions options_;
   Prng jitter_;
   State state_ = State::kIdle;

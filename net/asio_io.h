@@ -1,4 +1,4 @@
-// The parts of an AsioExecutor that show Asio or epoll. Only .cc files include this header.
+// The parts of an EventLoop that show Asio or epoll. Only .cc files include this header.
 #pragma once
 
 #include <boost/asio/io_context.hpp>
@@ -6,12 +6,12 @@
 #include <boost/asio/thread_pool.hpp>
 #include <optional>
 
-#include "net/asio_executor.h"
 #include "net/epoll_set.h"
+#include "net/event_loop.h"
 
 namespace keel::net {
 
-struct AsioExecutor::Io {
+struct EventLoop::Io {
   // Asio waits for the set as if it were a single socket.
   struct Asio {
     explicit Asio(const EpollSet& sockets) : set(context, sockets.descriptor()) {}

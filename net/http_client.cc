@@ -16,7 +16,7 @@ constexpr size_t kHttpReplyBytesMax = size_t{16} << 20;
 // Sends one request and collects the reply. Stops the executor when it has a result.
 class HttpExchange final : private StreamOwner {
  public:
-  HttpExchange(AsioExecutor* executor, std::string request)
+  HttpExchange(EventLoop* executor, std::string request)
       : executor_(executor), request_(std::move(request)), unsent_(request_) {}
 
   // Must run on the executor.
@@ -85,7 +85,7 @@ class HttpExchange final : private StreamOwner {
     executor_->Stop();
   }
 
-  AsioExecutor* const executor_;
+  EventLoop* const executor_;
   const std::string request_;
   std::string_view unsent_;
   TimerId timer_;

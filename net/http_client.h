@@ -10,7 +10,7 @@
 #include <string_view>
 
 #include "base/result.h"
-#include "net/asio_executor.h"
+#include "net/event_loop.h"
 #include "net/system_clock.h"
 #include "net/tcp.h"
 #include "net/tls/context_source.h"
@@ -51,7 +51,7 @@ class HttpClient {
   const SystemClock clock_;
   std::unique_ptr<tls::ContextSource> contexts_;
   std::unique_ptr<tls::Client> tls_;
-  AsioExecutor executor_{&clock_};
+  EventLoop executor_{&clock_};
   bool is_closed_ = false;
 };
 

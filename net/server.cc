@@ -18,7 +18,7 @@ constexpr uint64_t kSlowReadsPauseUs = 5'000;
 
 }  // namespace
 
-Result<std::unique_ptr<Server>> Server::Start(AsioExecutor* executor, ServerOptions options,
+Result<std::unique_ptr<Server>> Server::Start(EventLoop* executor, ServerOptions options,
                                               Tables tables) {
   std::unique_ptr<Server> server(new Server(executor, std::move(options), tables));
   Server* const self = server.get();
@@ -34,7 +34,7 @@ Result<std::unique_ptr<Server>> Server::Start(AsioExecutor* executor, ServerOpti
   return server;
 }
 
-Server::Server(AsioExecutor* executor, ServerOptions options, Tables tables)
+Server::Server(EventLoop* executor, ServerOptions options, Tables tables)
     : executor_(executor),
       options_(std::move(options)),
       tables_(tables),

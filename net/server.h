@@ -57,7 +57,7 @@ class Server {
     Session::Held held;
   };
 
-  [[nodiscard]] static Result<std::unique_ptr<Server>> Start(AsioExecutor* executor,
+  [[nodiscard]] static Result<std::unique_ptr<Server>> Start(EventLoop* executor,
                                                              ServerOptions options, Tables tables);
   Server(const Server&) = delete;
   Server& operator=(const Server&) = delete;
@@ -72,7 +72,7 @@ class Server {
   void Drain(uint64_t grace_us, std::function<void()> on_drained);
 
  private:
-  Server(AsioExecutor* executor, ServerOptions options, Tables tables);
+  Server(EventLoop* executor, ServerOptions options, Tables tables);
 
   void OnAccept(std::unique_ptr<ByteStream> stream);
   void OnClosed(uint64_t number);
@@ -81,7 +81,7 @@ class Server {
   void CutLargest();
   void CutAll();
 
-  AsioExecutor* const executor_;
+  EventLoop* const executor_;
   const ServerOptions options_;
   const Tables tables_;
   Address address_;

@@ -29,7 +29,7 @@ Status SocketStatus(int error_number, std::string_view context) {
 // Owns a socket that listens or connects, and waits for its events.
 class WaitingSocket : private EpollSet::Member {
  public:
-  explicit WaitingSocket(AsioExecutor* executor) : set_(&executor->io().sockets) {}
+  explicit WaitingSocket(EventLoop* executor) : set_(&executor->io().sockets) {}
   ~WaitingSocket() override { Close(); }
 
   // Returns false if `descriptor` is negative.
@@ -64,7 +64,7 @@ std::string Address::ToString() const {
 // ---- listening ----
 
 struct TcpListener::Impl final : WaitingSocket {
-  Impl(AsioExecutor* on, const Options& with, OnAccept callback)
+  Impl(EventLoop* on, const Options& with, OnAccept callback)
       : WaitingSocket(on),
         executor(on),
         options(with),
@@ -84,7 +84,7 @@ struct TcpListener::Impl final : WaitingSocket {
   [[nodiscard]] Result<Address> Open();
   void OnReady(EpollSet::Event event) override;
 
-  AsioExecutor* const executor;
+  EventLoop* const executor;
   const Options options;
   const OnAccept on_accept;
   tls::Acceptor handshakes;
@@ -136,7 +136,7 @@ void TcpListener::Impl::OnReady(EpollSet::Event /*event*/) {
   WaitFor(EpollSet::kReadable);
 }
 
-Result<std::unique_ptr<TcpListener>> TcpListener::Listen(AsioExecutor* executor,
+Result<std::unique_ptr<TcpListener>> TcpListener::Listen(EventLoop* executor,
                                                          const Options& options,
                                                          OnAccept on_accept) {
   auto impl = std::make_unique<Impl>(executor, options, std::move(on_accept));
@@ -153,7 +153,7 @@ TcpListener::~TcpListener() = default;
 // ---- connecting ----
 
 struct TcpConnector::Impl final : WaitingSocket {
-  Impl(AsioExecutor* on, Address to, OnConnect callback, tls::Client* client)
+  Impl(EventLoop* on, Address to, OnConnect callback, tls::Client* client)
       : WaitingSocket(on),
         executor(on),
         on_connect(std::move(callback)),
@@ -174,7 +174,7 @@ struct TcpConnector::Impl final : WaitingSocket {
     callback(std::move(outcome));
   }
 
-  AsioExecutor* const executor;
+  EventLoop* const executor;
   OnConnect on_connect;
   tls::Client* const tls;
   const Address address;
@@ -258,7 +258,7 @@ void TcpConnector::Impl::OnReady(EpollSet::Event /*event*/) {
   ConnectToNext(error);
 }
 
-TcpConnector::TcpConnector(AsioExecutor* executor, const Address& address, OnConnect on_connect,
+TcpConnector::TcpConnector(EventLoop* executor, const Address& address, OnConnect on_connect,
                            tls::Client* tls)
     : impl_(std::make_unique<Impl>(executor, address, std::move(on_connect), tls)) {
   executor->Post(impl_->alive.Guard([this] { impl_->Start(); }));

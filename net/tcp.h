@@ -1,4 +1,4 @@
-// TCP on an AsioExecutor: listening, connecting, and the ByteStream of an open connection, with or
+// TCP on an EventLoop: listening, connecting, and the ByteStream of an open connection, with or
 // without TLS. An address can also be a Unix socket.
 //
 // Sockets are non-blocking and send without delay (TCP_NODELAY). Everything runs on the given
@@ -12,8 +12,8 @@
 #include <string>
 
 #include "base/result.h"
-#include "net/asio_executor.h"
 #include "net/byte_stream.h"
+#include "net/event_loop.h"
 #include "net/tls/acceptor.h"
 #include "net/tls/client.h"
 
@@ -50,7 +50,7 @@ class TcpListener {
   };
   using OnAccept = std::function<void(std::unique_ptr<ByteStream>)>;
 
-  [[nodiscard]] static Result<std::unique_ptr<TcpListener>> Listen(AsioExecutor* executor,
+  [[nodiscard]] static Result<std::unique_ptr<TcpListener>> Listen(EventLoop* executor,
                                                                    const Options& options,
                                                                    OnAccept on_accept);
   TcpListener(const TcpListener&) = delete;
@@ -75,7 +75,7 @@ class TcpConnector {
 
   // `on_connect` is called once, in a later task, unless the connector is destroyed first. An
   // address with TLS needs `tls`, which must outlive the connector.
-  TcpConnector(AsioExecutor* executor, const Address& address, OnConnect on_connect,
+  TcpConnector(EventLoop* executor, const Address& address, OnConnect on_connect,
                tls::Client* tls = nullptr);
   TcpConnector(const TcpConnector&) = delete;
   TcpConnector& operator=(const TcpConnector&) = delete;

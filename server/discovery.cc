@@ -126,7 +126,7 @@ class DiscoveryAttempt {
   const Config& config_;
   const std::string prefix_;
   const net::SystemClock clock_;
-  net::AsioExecutor executor_{&clock_};
+  net::EventLoop executor_{&clock_};
   net::AsioChannel channel_;
 };
 

@@ -77,7 +77,7 @@ Status Member::Start() {
 // Checks the ports before anything is created, because a port that is already in use is the most
 // common mistake.
 Status Member::CheckPorts() {
-  net::AsioExecutor probe(&clock_);
+  net::EventLoop probe(&clock_);
   for (const auto& [flag, addresses] :
        {std::pair("--listen-client-urls", &config_.client_addresses),
         std::pair("--listen-client-http-urls", &config_.http_addresses),

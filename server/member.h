@@ -79,7 +79,7 @@ class Member {
   [[nodiscard]] Status StartArchive();
   void AddArchive(admin::Page* page) const;
   [[nodiscard]] Status StartClients();
-  [[nodiscard]] Status StartServers(net::AsioExecutor* client);
+  [[nodiscard]] Status StartServers(net::EventLoop* client);
   void StartConsole();
   // These two are called on the core's executor.
   void FetchReport(const node::MemberInfo& member, OnceCallback<Result<std::string>> done);

@@ -192,7 +192,7 @@ void Member::RunNode() {
 Status Member::StartClients() {
   KEEL_RETURN_IF_ERROR(tls_->OpenSelfSigned());
   tls_->Watch(threads_->pool.executor());
-  net::AsioExecutor* const client = threads_->client.executor();
+  net::EventLoop* const client = threads_->client.executor();
   const Status started = threads_->client.Run([&]() -> Status {
     services_ = std::make_unique<api::Services>(
         ServiceOptionsOf(config_, audit_.get(), traces_.get()),
@@ -257,7 +257,7 @@ Status Member::StartClients() {
   return {};
 }
 
-Status Member::StartServers(net::AsioExecutor* client) {
+Status Member::StartServers(net::EventLoop* client) {
   const auto start = [&](const net::Address& address, net::Server::Tables tables) -> Status {
     KEEL_ASSIGN_OR_RETURN(auto server, net::Server::Start(client, ServerOptions(address), tables));
     servers_.push_back(std::move(server));
@@ -279,7 +279,7 @@ Status Member::StartServers(net::AsioExecutor* client) {
 void Member::LogWhenReady() {
   node_->Read([this](const node::ReadOutcome& outcome, const node::ReadTimes&) {
     const bool is_ready = std::holds_alternative<std::shared_ptr<const kv::ReadView>>(outcome);
-    net::AsioExecutor* const client = threads_->client.executor();
+    net::EventLoop* const client = threads_->client.executor();
     client->Post([this, client, is_ready] {
       if (!is_ready || !services_->holds_state() || IsJoining(node_->status())) {
         return void(client->PostAfter(kReadyRetryUs, [this] { LogWhenReady(); }));

@@ -13,7 +13,7 @@
 #include <vector>
 
 #include "base/run_on.h"
-#include "net/asio_executor.h"
+#include "net/event_loop.h"
 #include "server/node/roles.h"
 
 namespace keel::server {
@@ -29,7 +29,7 @@ class RoleThread {
   RoleThread(const RoleThread&) = delete;
   RoleThread& operator=(const RoleThread&) = delete;
 
-  [[nodiscard]] net::AsioExecutor* executor() { return &executor_; }
+  [[nodiscard]] net::EventLoop* executor() { return &executor_; }
   // Ends the thread after the running task. Tasks that have not run are destroyed with this object.
   void Stop();
 
@@ -40,7 +40,7 @@ class RoleThread {
   }
 
  private:
-  net::AsioExecutor executor_;
+  net::EventLoop executor_;
   std::thread thread_;
 };
 

@@ -31,7 +31,7 @@
 #include "client/core/session.h"
 #include "client/options.h"
 #include "client/raw.h"
-#include "net/asio_executor.h"
+#include "net/event_loop.h"
 #include "net/system_clock.h"
 #include "net/tls/client.h"
 
@@ -76,7 +76,7 @@ class Core {
 
   [[nodiscard]] const Options& options() const { return options_; }
   [[nodiscard]] const Status& status() const { return bad_options_; }
-  [[nodiscard]] net::AsioExecutor& executor() { return *executor_; }
+  [[nodiscard]] net::EventLoop& executor() { return *executor_; }
   [[nodiscard]] uint64_t NowUs() const { return clock_.MonotonicUs(); }
 
   // ---- any thread ----
@@ -172,7 +172,7 @@ class Core {
 
   std::unique_ptr<net::tls::ContextSource> tls_contexts_;
   std::unique_ptr<net::tls::Client> tls_;
-  std::unique_ptr<net::AsioExecutor> executor_;
+  std::unique_ptr<net::EventLoop> executor_;
   EndpointPool pool_;
   MemberDiscovery member_discovery_;
   std::thread thread_;

@@ -48,7 +48,7 @@ class Network {
   ~Network();
   void Stop();
 
-  [[nodiscard]] net::AsioExecutor* executor() { return &executor_; }
+  [[nodiscard]] net::EventLoop* executor() { return &executor_; }
   [[nodiscard]] const Clock& clock() const { return clock_; }
   // Returns the address at which clients and other nodes reach the node.
   [[nodiscard]] const NodePorts& PortsOf(size_t node) const { return proxied_[node]; }
@@ -89,7 +89,7 @@ class Network {
 
   const std::unique_ptr<NamespaceNetwork> namespace_network_;
   net::SystemClock clock_;
-  net::AsioExecutor executor_{&clock_};
+  net::EventLoop executor_{&clock_};
   const std::vector<NodePorts> real_;
   std::vector<NodePorts> proxied_;
   Links links_;

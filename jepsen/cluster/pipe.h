@@ -23,7 +23,7 @@ namespace keel::jepsen {
 class Pipe {
  public:
   struct Options {
-    net::AsioExecutor* executor = nullptr;
+    net::EventLoop* executor = nullptr;
     const Links* links = nullptr;
     LinkCounters* counters = nullptr;
     Links::Way way;        // from the end that connects to the end that accepts

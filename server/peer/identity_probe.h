@@ -54,7 +54,7 @@ class IdentityProbeSession final : public net::Session {
 class IdentityProbe {
  public:
   struct Options {
-    net::AsioExecutor* executor = nullptr;
+    net::EventLoop* executor = nullptr;
     net::tls::Client* tls = nullptr;  // for addresses with TLS
     std::span<char> receive_buffer;
     std::vector<net::Address> addresses;

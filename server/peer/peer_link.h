@@ -40,7 +40,7 @@ struct LinkOptions {
 class PeerLink {
  public:
   struct Environment {
-    net::AsioExecutor* executor = nullptr;
+    net::EventLoop* executor = nullptr;
     net::tls::Client* tls = nullptr;  // for addresses with TLS
     std::span<char> receive_buffer;
     const LinkOptions* options = nullptr;

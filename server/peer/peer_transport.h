@@ -11,7 +11,7 @@
 // in between are reported at the end of that time. A peer whose addresses all refuse connections is
 // reported once, until its urgent lane is open again.
 //
-// Everything belongs to one AsioExecutor, which is also the node role. Destroy the transport on it,
+// Everything belongs to one EventLoop, which is also the node role. Destroy the transport on it,
 // or after it has ended. The sink must outlive the transport, or Leave() must be called first.
 #pragma once
 
@@ -73,7 +73,7 @@ struct PeerCounts {
 class PeerTransport final : public node::Transport, public node::MemberProber {
  public:
   struct Environment {
-    net::AsioExecutor* executor = nullptr;
+    net::EventLoop* executor = nullptr;
     // Returns this member's encoded MemberDescription; empty while it is unknown.
     std::function<std::string()> describe_self;
     // Returns the last entry that this member knows to be committed.
@@ -138,7 +138,7 @@ class PeerTransport final : public node::Transport, public node::MemberProber {
 
   const TransportOptions options_;
   const Environment environment_;
-  net::AsioExecutor* const executor_;
+  net::EventLoop* const executor_;
   std::unique_ptr<net::tls::Client> tls_client_;
   std::vector<char> receive_buffer_;
   node::EncodedEntries encoded_entries_;

@@ -130,7 +130,7 @@ class Client {
   [[nodiscard]] net::Channel* NextChannel() { return &channels_[++turn_ % FLAGS_connections]; }
   // A connection that NextChannel never returns, for a second client such as a watcher.
   [[nodiscard]] net::Channel* separate_channel() { return &channels_.back(); }
-  [[nodiscard]] net::AsioExecutor& executor() { return executor_; }
+  [[nodiscard]] net::EventLoop& executor() { return executor_; }
   [[nodiscard]] Prng* prng() { return &prng_; }
   [[nodiscard]] uint64_t NowUs() const { return clock_.MonotonicUs(); }
   [[nodiscard]] uint64_t retries() const { return retries_; }
@@ -175,7 +175,7 @@ class Client {
   }
 
   const net::SystemClock clock_;
-  net::AsioExecutor executor_{&clock_};
+  net::EventLoop executor_{&clock_};
   std::deque<net::AsioChannel> channels_;
   Prng prng_{static_cast<uint64_t>(::getpid())};
   uint64_t turn_ = 0;

@@ -301,7 +301,7 @@ class DataLoad {
 // Answers every put at once, to measure how many puts the client can send.
 void Serve(const net::Address& address) {
   const net::SystemClock clock;
-  net::AsioExecutor executor(&clock);
+  net::EventLoop executor(&clock);
   etcdserverpb::PutResponse reply;
   reply.mutable_header()->set_revision(1);
   net::MethodTable methods;

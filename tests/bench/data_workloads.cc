@@ -228,7 +228,7 @@ class OpenCalls {
   explicit OpenCalls(Client* client) : client_(client) {}
 
   Results Run() {
-    net::AsioExecutor& executor = client_->executor();
+    net::EventLoop& executor = client_->executor();
     executor.Post([this] {
       for (uint64_t i = 0; i < FLAGS_connections * FLAGS_in_flight; ++i)
         Call(client_->NextChannel());

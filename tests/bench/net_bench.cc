@@ -68,7 +68,7 @@ BENCHMARK(BM_SessionsPush);
 // Client and server share one thread and are connected over loopback.
 void BM_LoopbackUnary(benchmark::State& state) {
   const SystemClock clock;
-  AsioExecutor executor(&clock);
+  EventLoop executor(&clock);
   TestServiceLog log;
   MethodTable table;
   HttpTable pages;

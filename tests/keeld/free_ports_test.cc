@@ -31,7 +31,7 @@ TEST(FreePorts, ReplacePortZeroInAddressesAndUrls) {
   EXPECT_TRUE(config.listen_metrics_urls.at(0).starts_with("http://[::1]:"));
   // A server can listen on the reserved port.
   const net::SystemClock clock;
-  net::AsioExecutor executor(&clock);
+  net::EventLoop executor(&clock);
   const auto listener = net::TcpListener::Listen(&executor, {.address = chosen},
                                                  [](std::unique_ptr<net::ByteStream>) {});
   EXPECT_TRUE(listener.ok()) << listener.status();

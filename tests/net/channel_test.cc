@@ -69,7 +69,7 @@ class SocketTransport final : public Transport {
 
  private:
   SystemClock clock_;
-  AsioExecutor executor_{&clock_};
+  EventLoop executor_{&clock_};
   HttpTable pages_;
   std::unique_ptr<Server> server_;
   std::unique_ptr<AsioChannel> channel_;

@@ -25,7 +25,7 @@ namespace {
 // A client without a protocol: it sends the given bytes and records what it receives.
 class RawClient final : private StreamOwner {
  public:
-  RawClient(AsioExecutor* executor, const Address& address, std::string says, bool reads = true)
+  RawClient(EventLoop* executor, const Address& address, std::string says, bool reads = true)
       : says_(std::move(says)),
         connector_(executor, address, [this, reads](Result<std::unique_ptr<ByteStream>> stream) {
           if (!stream.ok()) {
@@ -92,7 +92,7 @@ class ServerTest : public testing::Test {
   static CallOptions Unary() { return {.path = "/keel.test.Echo/Unary"}; }
 
   SystemClock clock_;
-  AsioExecutor executor_{&clock_};
+  EventLoop executor_{&clock_};
   TestServiceLog log_;
   MethodTable methods_;
   HttpTable pages_;

@@ -20,7 +20,7 @@ int main(int argc, char** argv) {
   using namespace keel;
   using namespace keel::net;
   const SystemClock clock;
-  AsioExecutor executor(&clock);
+  EventLoop executor(&clock);
   TestServiceLog log;
   MethodTable methods;
   HttpTable pages;

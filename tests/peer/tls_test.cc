@@ -107,7 +107,7 @@ class PeerTlsTest : public testing::Test {
   }
 
   net::SystemClock clock_;
-  net::AsioExecutor executor_{&clock_};
+  net::EventLoop executor_{&clock_};
   const net::tls::Trust trust_;
   std::string scheme_ = "https";
   std::map<NodeId, Member> members_;

@@ -139,7 +139,7 @@ class TransportTest : public testing::Test {
   }
 
   net::SystemClock clock_;
-  net::AsioExecutor executor_{&clock_};
+  net::EventLoop executor_{&clock_};
   TransportOptions options_;
   std::string removed_;
   std::map<NodeId, Member> members_;

@@ -85,7 +85,7 @@ class TlsServerTest : public testing::Test {
   }
 
   SystemClock clock_;
-  AsioExecutor executor_{&clock_};
+  EventLoop executor_{&clock_};
   TestServiceLog log_;
   MethodTable methods_;
   HttpTable pages_;

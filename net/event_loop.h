@@ -29,13 +29,13 @@
 
 namespace keel::net {
 
-class AsioExecutor final : public Executor {
+class EventLoop final : public Executor {
  public:
   // With Asio's loop, each wake-up costs several more system calls.
   enum class Loop : uint8_t { kOwn, kAsio };
   // `clock` must outlive the executor.
-  explicit AsioExecutor(const Clock* clock, Loop loop = Loop::kOwn);
-  ~AsioExecutor() override;
+  explicit EventLoop(const Clock* clock, Loop loop = Loop::kOwn);
+  ~EventLoop() override;
 
   // Runs tasks until Stop is called. Run may be called again afterwards.
   void Run();

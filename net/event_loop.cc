@@ -1,4 +1,4 @@
-#include "net/asio_executor.h"
+#include "net/event_loop.h"
 
 #include <algorithm>
 #include <boost/asio/post.hpp>
@@ -19,8 +19,7 @@ constexpr uint64_t kLongestWaitUs = 1'000'000;
 
 }  // namespace
 
-AsioExecutor::AsioExecutor(const Clock* clock, Loop loop)
-    : clock_(clock), io_(std::make_unique<Io>()) {
+EventLoop::EventLoop(const Clock* clock, Loop loop) : clock_(clock), io_(std::make_unique<Io>()) {
   if (loop == Loop::kOwn) return;
   io_->asio.emplace(io_->sockets);
   AwaitSocketsInAsio();
@@ -29,7 +28,7 @@ AsioExecutor::AsioExecutor(const Clock* clock, Loop loop)
 
 // Destroying a task may post and cancel other tasks. So the loop moves all tasks out of the members
 // before it destroys them, and repeats until none is left.
-AsioExecutor::~AsioExecutor() {
+EventLoop::~EventLoop() {
   io_->resolver.reset();  // it posts its results
   while (true) {
     std::vector<Task> tasks;
@@ -42,16 +41,16 @@ AsioExecutor::~AsioExecutor() {
   }
 }
 
-void AsioExecutor::Run() { RunLoop(/*may_block=*/true); }
+void EventLoop::Run() { RunLoop(/*may_block=*/true); }
 
-void AsioExecutor::RunReady() { RunLoop(/*may_block=*/false); }
+void EventLoop::RunReady() { RunLoop(/*may_block=*/false); }
 
-void AsioExecutor::Stop() {
+void EventLoop::Stop() {
   is_stopped_ = true;
   io_->asio.has_value() ? io_->asio->context.stop() : io_->sockets.Wake();
 }
 
-void AsioExecutor::RunLoop(bool may_block) {
+void EventLoop::RunLoop(bool may_block) {
   is_stopped_ = false;
   const std::thread::id before = thread_.exchange(std::this_thread::get_id());
   if (io_->asio.has_value()) {
@@ -63,7 +62,7 @@ void AsioExecutor::RunLoop(bool may_block) {
   thread_ = before;
 }
 
-void AsioExecutor::RunOwnLoop(bool may_block) {
+void EventLoop::RunOwnLoop(bool may_block) {
   while (!is_stopped_) {
     const bool is_idle = TakeTurn();
     if (is_stopped_ || (!is_idle && io_->sockets.empty())) continue;
@@ -77,7 +76,7 @@ void AsioExecutor::RunOwnLoop(bool may_block) {
   }
 }
 
-void AsioExecutor::AwaitSocketsInAsio() {
+void EventLoop::AwaitSocketsInAsio() {
   io_->asio->set.async_wait(boost::asio::posix::stream_descriptor::wait_read,
                             [this](const boost::system::error_code& error) {
                               if (error) return;
@@ -88,26 +87,26 @@ void AsioExecutor::AwaitSocketsInAsio() {
                             });
 }
 
-void AsioExecutor::PostTurnToAsio() {
+void EventLoop::PostTurnToAsio() {
   boost::asio::post(io_->asio->context, [this] {
     if (!TakeTurn()) PostTurnToAsio();
   });
 }
 
 // The woken thread often runs at once, and must not find the lock taken.
-void AsioExecutor::Wake(std::unique_lock<std::mutex> lock) {
+void EventLoop::Wake(std::unique_lock<std::mutex> lock) {
   if (!std::exchange(is_idle_, false)) return;
   lock.unlock();
   io_->asio.has_value() ? PostTurnToAsio() : io_->sockets.Wake();
 }
 
-void AsioExecutor::Post(Task task) {
+void EventLoop::Post(Task task) {
   std::unique_lock lock(mutex_);
   posted_.push_back(std::move(task));
   Wake(std::move(lock));
 }
 
-bool AsioExecutor::TakeTurn() {
+bool EventLoop::TakeTurn() {
   RunTimers();
   RunPosted();
   const uint64_t now_us = clock_->MonotonicUs();
@@ -126,7 +125,7 @@ bool AsioExecutor::TakeTurn() {
   return true;
 }
 
-void AsioExecutor::RunPosted() {
+void EventLoop::RunPosted() {
   {
     const std::lock_guard lock(mutex_);
     running_.swap(posted_);
@@ -137,13 +136,13 @@ void AsioExecutor::RunPosted() {
   running_.clear();
 }
 
-void AsioExecutor::PutBack(std::span<Task> tasks) {
+void EventLoop::PutBack(std::span<Task> tasks) {
   const std::lock_guard lock(mutex_);
   posted_.insert(posted_.begin(), std::move_iterator(tasks.begin()),
                  std::move_iterator(tasks.end()));
 }
 
-TimerId AsioExecutor::PostAfter(uint64_t delay_us, Task task) {
+TimerId EventLoop::PostAfter(uint64_t delay_us, Task task) {
   const uint64_t now_us = clock_->MonotonicUs();
   const uint64_t due_us = delay_us < kNever - now_us ? now_us + delay_us : kNever - 1;
   std::unique_lock lock(mutex_);
@@ -154,7 +153,7 @@ TimerId AsioExecutor::PostAfter(uint64_t delay_us, Task task) {
   return TimerId(number);
 }
 
-bool AsioExecutor::Cancel(TimerId timer) {
+bool EventLoop::Cancel(TimerId timer) {
   Task cancelled;  // is destroyed after the lock is released
   const std::lock_guard lock(mutex_);
   const auto found = due_us_of_.find(timer.value());
@@ -165,11 +164,11 @@ bool AsioExecutor::Cancel(TimerId timer) {
   return true;
 }
 
-bool AsioExecutor::IsCurrent() const {
+bool EventLoop::IsCurrent() const {
   return thread_.load(std::memory_order_relaxed) == std::this_thread::get_id();
 }
 
-void AsioExecutor::RunTimers() {
+void EventLoop::RunTimers() {
   const uint64_t now_us = clock_->MonotonicUs();
   uint64_t newest = 0;
   while (true) {

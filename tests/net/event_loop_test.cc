@@ -1,4 +1,4 @@
-#include "net/asio_executor.h"
+#include "net/event_loop.h"
 
 #include <gtest/gtest.h>
 
@@ -21,13 +21,13 @@ class HandClock final : public Clock {
   std::atomic<uint64_t> now_us = 1'000'000;
 };
 
-class AsioExecutorTest : public testing::TestWithParam<AsioExecutor::Loop> {};
-INSTANTIATE_TEST_SUITE_P(Loops, AsioExecutorTest,
-                         testing::Values(AsioExecutor::Loop::kOwn, AsioExecutor::Loop::kAsio));
+class EventLoopTest : public testing::TestWithParam<EventLoop::Loop> {};
+INSTANTIATE_TEST_SUITE_P(Loops, EventLoopTest,
+                         testing::Values(EventLoop::Loop::kOwn, EventLoop::Loop::kAsio));
 
-TEST_P(AsioExecutorTest, RunsTasksInOrderAndNeverInsidePost) {
+TEST_P(EventLoopTest, RunsTasksInOrderAndNeverInsidePost) {
   const SystemClock clock;
-  AsioExecutor executor(&clock, GetParam());
+  EventLoop executor(&clock, GetParam());
   std::vector<int> order;
   for (int i = 0; i < 5; ++i) {
     executor.Post([&order, i] { order.push_back(i); });
@@ -43,9 +43,9 @@ TEST_P(AsioExecutorTest, RunsTasksInOrderAndNeverInsidePost) {
   EXPECT_EQ(order, (std::vector<int>{0, 1, 2, 3, 4, 5, 6}));
 }
 
-TEST_P(AsioExecutorTest, RunsTasksFromOtherThreads) {
+TEST_P(EventLoopTest, RunsTasksFromOtherThreads) {
   const SystemClock clock;
-  AsioExecutor executor(&clock, GetParam());
+  EventLoop executor(&clock, GetParam());
   int count = 0;
   std::vector<std::jthread> threads;
   for (int t = 0; t < 4; ++t) {
@@ -62,10 +62,10 @@ TEST_P(AsioExecutorTest, RunsTasksFromOtherThreads) {
 }
 
 // Each task arrives while the other loop is about to sleep. A lost wake-up would stop both.
-TEST_P(AsioExecutorTest, LosesNoWakeUp) {
+TEST_P(EventLoopTest, LosesNoWakeUp) {
   const SystemClock clock;
-  AsioExecutor left(&clock, GetParam());
-  AsioExecutor right(&clock, GetParam());
+  EventLoop left(&clock, GetParam());
+  EventLoop right(&clock, GetParam());
   int hops = 0;
   std::function<void()> hop = [&] {
     if (++hops < 4000) return (hops % 2 == 0 ? left : right).Post([&] { hop(); });
@@ -79,9 +79,9 @@ TEST_P(AsioExecutorTest, LosesNoWakeUp) {
   EXPECT_EQ(hops, 4000);
 }
 
-TEST_P(AsioExecutorTest, TimersFollowTheGivenClockInOrder) {
+TEST_P(EventLoopTest, TimersFollowTheGivenClockInOrder) {
   HandClock clock;
-  AsioExecutor executor(&clock, GetParam());
+  EventLoop executor(&clock, GetParam());
   std::vector<int> order;
   executor.PostAfter(200, [&] { order.push_back(2); });
   executor.PostAfter(100, [&] { order.push_back(0); });
@@ -99,9 +99,9 @@ TEST_P(AsioExecutorTest, TimersFollowTheGivenClockInOrder) {
   EXPECT_TRUE(executor.Cancel(far));
 }
 
-TEST_P(AsioExecutorTest, CancelReportsWhetherTheTimerHadRun) {
+TEST_P(EventLoopTest, CancelReportsWhetherTheTimerHadRun) {
   HandClock clock;
-  AsioExecutor executor(&clock, GetParam());
+  EventLoop executor(&clock, GetParam());
   int ran = 0;
   const TimerId first = executor.PostAfter(10, [&] { ++ran; });
   const TimerId second = executor.PostAfter(10, [&] {
@@ -123,9 +123,9 @@ TEST_P(AsioExecutorTest, CancelReportsWhetherTheTimerHadRun) {
   EXPECT_FALSE(executor.Cancel(third));
 }
 
-TEST_P(AsioExecutorTest, ATimerWithoutDelayDoesNotStarveTheRest) {
+TEST_P(EventLoopTest, ATimerWithoutDelayDoesNotStarveTheRest) {
   const SystemClock clock;
-  AsioExecutor executor(&clock, GetParam());
+  EventLoop executor(&clock, GetParam());
   int rounds = 0;
   std::function<void()> again = [&] {
     if (++rounds < 1000) executor.PostAfter(0, [&] { again(); });
@@ -137,17 +137,17 @@ TEST_P(AsioExecutorTest, ATimerWithoutDelayDoesNotStarveTheRest) {
   EXPECT_TRUE(posted_ran);
 }
 
-TEST_P(AsioExecutorTest, WakesForAnEarlierTimerFromAnotherThread) {
+TEST_P(EventLoopTest, WakesForAnEarlierTimerFromAnotherThread) {
   const SystemClock clock;
-  AsioExecutor executor(&clock, GetParam());
+  EventLoop executor(&clock, GetParam());
   executor.PostAfter(3'600'000'000, [] {});
   std::jthread other([&] { executor.PostAfter(1000, [&] { executor.Stop(); }); });
   executor.Run();
 }
 
-TEST_P(AsioExecutorTest, StopKeepsTheRemainingTasksInOrder) {
+TEST_P(EventLoopTest, StopKeepsTheRemainingTasksInOrder) {
   const SystemClock clock;
-  AsioExecutor executor(&clock, GetParam());
+  EventLoop executor(&clock, GetParam());
   std::vector<int> order;
   executor.Post([&] { order.push_back(0); });
   executor.Post([&] {
@@ -163,13 +163,13 @@ TEST_P(AsioExecutorTest, StopKeepsTheRemainingTasksInOrder) {
   EXPECT_EQ(order, (std::vector<int>{0, 1, 2, 3, 4}));
 }
 
-TEST_P(AsioExecutorTest, DestroyedTasksMayStillPost) {
+TEST_P(EventLoopTest, DestroyedTasksMayStillPost) {
   const SystemClock clock;
   const auto owned = std::make_shared<int>(1);
   struct PostsAtItsEnd {
-    AsioExecutor* executor;
+    EventLoop* executor;
     std::shared_ptr<int> owned;
-    PostsAtItsEnd(AsioExecutor* on, std::shared_ptr<int> what)
+    PostsAtItsEnd(EventLoop* on, std::shared_ptr<int> what)
         : executor(on), owned(std::move(what)) {}
     PostsAtItsEnd(const PostsAtItsEnd&) = delete;
     PostsAtItsEnd& operator=(const PostsAtItsEnd&) = delete;
@@ -179,17 +179,17 @@ TEST_P(AsioExecutorTest, DestroyedTasksMayStillPost) {
     }
   };
   {
-    AsioExecutor executor(&clock, GetParam());
+    EventLoop executor(&clock, GetParam());
     executor.Post([last = std::make_unique<PostsAtItsEnd>(&executor, owned)] { (void)*last; });
   }
   EXPECT_EQ(owned.use_count(), 1);
 }
 
-TEST_P(AsioExecutorTest, DestroysTasksThatNeverRan) {
+TEST_P(EventLoopTest, DestroysTasksThatNeverRan) {
   const SystemClock clock;
   const auto owned = std::make_shared<int>(1);
   {
-    AsioExecutor executor(&clock, GetParam());
+    EventLoop executor(&clock, GetParam());
     executor.Post([owned] { (void)*owned; });
     executor.PostAfter(0, [owned] { (void)*owned; });
     EXPECT_EQ(owned.use_count(), 3);

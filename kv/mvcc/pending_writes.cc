@@ -36,13 +36,13 @@ void AppendEffect(std::string* out, const Event& event) {
 // engine's cache.
 EngineIterator& PendingWrites::iterator() {
   if (iterator_ == nullptr)
-    iterator_ = parts_.engine->Iterate({.fill_cache = parts_.heads->is_enlarged()});
+    iterator_ = parts_.engine->Iterate({.fill_cache = parts_.key_cache->is_enlarged()});
   return *iterator_;
 }
 
 Result<std::optional<KeyMetadata>> PendingWrites::FindHead(std::string_view key) {
   if (const auto found = written_->find(key); found != written_->end()) return found->second.head;
-  if (auto cached = parts_.heads->Find(key); cached.has_value()) return cached;
+  if (auto cached = parts_.key_cache->Find(key); cached.has_value()) return cached;
   if (!parts_.blocks->MayExist(key)) return std::optional<KeyMetadata>();
   return SeekHead(key);
 }
@@ -61,8 +61,8 @@ Result<std::optional<KeyMetadata>> PendingWrites::SeekHead(std::string_view key)
   if (!DecodeData(at.value(), &record)) return UndecodableRecord(at.key());
   if (record.deleted) return std::optional<KeyMetadata>();
   const KeyMetadata head = record.MetadataAt(*mod);
-  parts_.heads->CountMiss();
-  parts_.heads->Put(key, head);
+  parts_.key_cache->CountMiss();
+  parts_.key_cache->Put(key, head);
   return std::optional<KeyMetadata>(head);
 }
 
@@ -214,9 +214,9 @@ void PendingWrites::Record(const std::optional<KeyMetadata>& head, Event event) 
   AppendEffect(&effects_, event);
   const std::string_view key = event.kv.key;
   if (head.has_value()) {
-    parts_.heads->Put(key, *head);
+    parts_.key_cache->Put(key, *head);
   } else {
-    parts_.heads->Erase(key, event.kv.mod);
+    parts_.key_cache->Erase(key, event.kv.mod);
   }
   if (sub_ == 0) {
     revisions_.push_back(std::make_shared<RevisionEvents>());

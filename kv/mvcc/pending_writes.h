@@ -20,7 +20,7 @@
 #include "kv/engine/engine.h"
 #include "kv/engine/value_files.h"
 #include "kv/mvcc/command.h"
-#include "kv/mvcc/key_metadata_cache.h"
+#include "kv/mvcc/key_cache.h"
 #include "kv/mvcc/layout.h"
 #include "kv/mvcc/live_quota.h"
 #include "kv/mvcc/revision_index.h"
@@ -37,7 +37,7 @@ class PendingWrites {
   struct Parts {
     Engine* engine = nullptr;
     const Layout* layout = nullptr;
-    KeyMetadataCache* heads = nullptr;
+    KeyCache* key_cache = nullptr;
     KeyBlocks* blocks = nullptr;
     LiveQuota* quota = nullptr;
     StoreState* state = nullptr;

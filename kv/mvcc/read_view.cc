@@ -5,7 +5,7 @@
 
 #include "base/check.h"
 #include "base/mutant.h"
-#include "kv/mvcc/key_metadata_cache.h"
+#include "kv/mvcc/key_cache.h"
 #include "kv/mvcc/revision_index.h"
 #include "kv/mvcc/version_iterator.h"
 
@@ -39,7 +39,7 @@ KvError ReadView::CheckRevision(Revision at) const {
 Result<std::optional<KeyValue>> ReadView::Get(std::string_view key, Revision at, bool with_value,
                                               ReadEffort effort) const {
   const bool may_wait = effort == ReadEffort::kWait;
-  const std::optional<KeyMetadata> head = options_.heads->TryFind(key);
+  const std::optional<KeyMetadata> head = options_.key_cache->TryFind(key);
   if (head.has_value() && head->mod <= at) {
     std::optional<KeyValue> kv = MetadataOf(key, *head);
     if (!with_value || head->value_bytes == 0) return kv;
@@ -47,7 +47,8 @@ Result<std::optional<KeyValue>> ReadView::Get(std::string_view key, Revision at,
     if (TryReadValue(engine(), head->pointer, may_wait, &kv->value)) return kv;
     if (!may_wait) return NotCached();
   }
-  const bool may_search = !options_.heads->is_store_large() && options_.heads->fits_most_keys();
+  const bool may_search =
+      !options_.key_cache->is_store_large() && options_.key_cache->fits_most_keys();
   if (effort == ReadEffort::kCached && !may_search) return NotCached();
   const auto iterator = Iterate(true);
   const std::string prefix = layout().DataPrefix(key);
@@ -61,8 +62,8 @@ Result<std::optional<KeyValue>> ReadView::Get(std::string_view key, Revision at,
   if (!DecodeData(iterator->value(), &record)) return UndecodableRecord(iterator->key());
   if (record.deleted) return std::optional<KeyValue>();
   if (at == revision()) {
-    if (!head.has_value()) options_.heads->CountMiss();
-    options_.heads->Offer(key, record.MetadataAt(*mod), at);
+    if (!head.has_value()) options_.key_cache->CountMiss();
+    options_.key_cache->Offer(key, record.MetadataAt(*mod), at);
   }
   std::optional<KeyValue> kv = MetadataOf(key, record.MetadataAt(*mod));
   if (!with_value) return kv;

@@ -20,7 +20,7 @@
 namespace keel::kv {
 
 class KeyBlocks;
-class KeyMetadataCache;
+class KeyCache;
 
 class ReadView {
  public:
@@ -37,7 +37,7 @@ class ReadView {
     bool is_loading = false;  // the store is a standby with half of its first copy
     std::shared_ptr<const AuthState> auth;
     std::shared_ptr<const KeyBlocks> blocks;
-    std::shared_ptr<KeyMetadataCache> heads;
+    std::shared_ptr<KeyCache> key_cache;
   };
   explicit ReadView(Options options) : options_(std::move(options)) {}
 

@@ -54,13 +54,13 @@ Store::Store(StoreOptions options, const StoreState& state)
     : options_(std::move(options)),
       layout_(options_.group),
       state_(state),
-      key_metadata_(std::make_shared<KeyMetadataCache>(options_.head_cache_bytes,
-                                                       options_.head_cache_secret)),
+      key_cache_(
+          std::make_shared<KeyCache>(options_.key_cache_bytes_max, options_.key_cache_secret)),
       blocks_(std::make_shared<KeyBlocks>(layout_, state, options_.block_keys_min)),
       sessions_(options_.sessions),
       pending_({.engine = options_.engine,
                 .layout = &layout_,
-                .heads = key_metadata_.get(),
+                .key_cache = key_cache_.get(),
                 .blocks = blocks_.get(),
                 .quota = &quota_,
                 .state = &state_}),
@@ -84,7 +84,7 @@ Result<std::unique_ptr<Store>> Store::Open(StoreOptions options) {
 }
 
 Status Store::Load() {
-  key_metadata_->SetKeysInStore(state_.live_keys);
+  key_cache_->SetKeysInStore(state_.live_keys);
   std::string fence;
   KEEL_ASSIGN_OR_RETURN(const bool fenced,
                         options_.engine->Get(layout_.Prefix(Family::kFence), &fence));
@@ -131,7 +131,7 @@ ReadView Store::MakeView() const {
                    .is_loading = standby().has_value() && standby()->is_loading,
                    .auth = auth_,
                    .blocks = blocks_,
-                   .heads = key_metadata_});
+                   .key_cache = key_cache_});
 }
 
 void Store::Publish() {
@@ -145,12 +145,12 @@ std::shared_ptr<const ReadView> Store::view() const {
   return view_;
 }
 
-void Store::EnlargeKeyCache() { key_metadata_->Enlarge(); }
+void Store::EnlargeKeyCache() { key_cache_->Enlarge(); }
 
 Result<std::optional<std::string>> Store::FillKeyCache(const std::string& from,
                                                        size_t keys_max) const {
   // Unused keys would push the used ones out.
-  if (!key_metadata_->fits_most_keys()) return std::optional<std::string>();
+  if (!key_cache_->fits_most_keys()) return std::optional<std::string>();
   const std::shared_ptr<const ReadView> seen = view();
   const KeyRange rest{.begin = from, .end = std::string(1, '\0')};
   VersionIterator keys(*seen, rest, seen->revision(), /*fill_cache=*/false);
@@ -161,7 +161,7 @@ Result<std::optional<std::string>> Store::FillKeyCache(const std::string& from,
     found.emplace_back(keys.key(), keys.record().MetadataAt(keys.mod()));
   }
   KEEL_RETURN_IF_ERROR(keys.status());
-  key_metadata_->OfferAll(found, seen->revision());
+  key_cache_->OfferAll(found, seen->revision());
   return has_more ? std::optional<std::string>(keys.key()) : std::nullopt;
 }
 
@@ -202,8 +202,8 @@ void Store::Prefetch(std::span<const std::optional<Command>> commands) const {
       }
     }
   };
-  for_each_put([this](std::string_view key) { key_metadata_->PrefetchFront(key); });
-  for_each_put([this](std::string_view key) { key_metadata_->PrefetchEntry(key); });
+  for_each_put([this](std::string_view key) { key_cache_->PrefetchFront(key); });
+  for_each_put([this](std::string_view key) { key_cache_->PrefetchEntry(key); });
 }
 
 Status Store::Flush() {
@@ -216,7 +216,7 @@ Status Store::Flush() {
       if (event.kv.key.starts_with(kSchemaPrefix)) schemas_changed_ = revision->revision;
     }
   }
-  key_metadata_->SetKeysInStore(state_.live_keys);
+  key_cache_->SetKeysInStore(state_.live_keys);
   Publish();
   if (options_.on_revisions && !events.empty()) options_.on_revisions(events);
   return Status::Ok();

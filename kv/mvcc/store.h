@@ -30,7 +30,7 @@
 #include "kv/mvcc/alarms.h"
 #include "kv/mvcc/command.h"
 #include "kv/mvcc/key_blocks.h"
-#include "kv/mvcc/key_metadata_cache.h"
+#include "kv/mvcc/key_cache.h"
 #include "kv/mvcc/live_quota.h"
 #include "kv/mvcc/operation_counts.h"
 #include "kv/mvcc/outcome.h"
@@ -58,9 +58,9 @@ struct LogEntry {
 struct StoreOptions {
   Engine* engine = nullptr;  // outlives the store
   uint32_t group = 0;
-  // See key_metadata_cache.h.
-  size_t head_cache_bytes = size_t{128} << 20;
-  std::array<uint64_t, 2> head_cache_secret = {};
+  // See key_cache.h.
+  size_t key_cache_bytes_max = size_t{128} << 20;
+  std::array<uint64_t, 2> key_cache_secret = {};
   size_t block_keys_min = 256;  // see key_blocks.h
   SessionLimits sessions;
   OperationCounts* counts = nullptr;  // may be null
@@ -84,9 +84,9 @@ class Store {
   void RenewView() { Publish(); }
   // Lets the garbage collector have the value files to which Apply adds.
   void CloseValueFiles() { pending_.CloseValueFiles(); }
-  // Gives the cache of key metadata room for all keys.
+  // Gives the key cache room for all keys.
   void EnlargeKeyCache();
-  [[nodiscard]] const KeyMetadataCache& key_cache() const { return *key_metadata_; }
+  [[nodiscard]] const KeyCache& key_cache() const { return *key_cache_; }
   // Reads up to `keys_max` keys from `from` on into that cache, which is much faster than a search
   // for each. Returns the key at which to continue, if any. Any thread may call it.
   [[nodiscard]] Result<std::optional<std::string>> FillKeyCache(const std::string& from,
@@ -155,7 +155,7 @@ class Store {
   ThreadChecker thread_;
   StoreState state_;
   // Views share these two.
-  const std::shared_ptr<KeyMetadataCache> key_metadata_;
+  const std::shared_ptr<KeyCache> key_cache_;
   const std::shared_ptr<KeyBlocks> blocks_;
   LiveQuota quota_{&state_};
   LeaseTable leases_;

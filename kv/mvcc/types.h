@@ -54,7 +54,7 @@ enum class SortTarget : uint8_t { kKey = 0, kVersion = 1, kCreate = 2, kMod = 3,
 
 // Limits the time that a read of a single key may take. The read fails if it needs more effort.
 enum class ReadEffort : uint8_t {
-  kCached,  // in a large store, the key must be in the metadata cache
+  kCached,  // in a large store, the key must be in the key cache
   kSearch,  // it searches the engine, and only starts the read of a large value from the disk
   kWait,    // it also waits for that value
 };

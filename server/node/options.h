@@ -67,7 +67,7 @@ struct NodeOptions {
   size_t apply_batch_bytes_max = size_t{256} << 10;
   uint64_t slow_apply_ms = 100;  // batches that take this long are counted as slow; 0: none
   size_t watch_ring_bytes_max = size_t{16} << 20;
-  // See kv/mvcc/key_metadata_cache.h. This size is enough for eleven million keys.
+  // See kv/mvcc/key_cache.h. This size is enough for eleven million keys.
   size_t key_cache_bytes_max = size_t{512} << 20;
   std::array<uint64_t, 2> key_cache_secret = {};
   kv::SessionLimits sessions;

@@ -21,8 +21,8 @@ Result<std::unique_ptr<StateMachine>> StateMachine::Open(Options options,
 Status StateMachine::OpenStore(std::shared_ptr<kv::Engine> engine) {
   kv::StoreOptions options;
   options.engine = engine.get();
-  options.head_cache_bytes = options_.key_cache_bytes_max;
-  options.head_cache_secret = options_.key_cache_secret;
+  options.key_cache_bytes_max = options_.key_cache_bytes_max;
+  options.key_cache_secret = options_.key_cache_secret;
   options.sessions = options_.sessions;
   options.counts = &counts_;
   options.on_revisions = [this](auto revisions) {

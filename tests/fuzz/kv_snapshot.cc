@@ -37,7 +37,7 @@ void Sealed(std::string_view input) {
   }
   auto engine = installer.Finish();
   if (!engine.ok()) return;
-  const auto store = Store::Open({.engine = engine->get(), .head_cache_bytes = 4096});
+  const auto store = Store::Open({.engine = engine->get(), .key_cache_bytes_max = 4096});
   if (store.ok()) KEEL_CHECK((*store)->state().applied == installer.header().applied);
 }
 

@@ -37,7 +37,7 @@ std::vector<std::string> PreparedState() {
 // each input would take longer than the input itself.
 WriteBatch PreparedRecords() {
   MemoryEngine engine;
-  auto store = Store::Open({.engine = &engine, .head_cache_bytes = 4096});
+  auto store = Store::Open({.engine = &engine, .key_cache_bytes_max = 4096});
   KEEL_CHECK(store.ok());
   std::vector<Outcome> outcomes;
   for (const std::string& payload : PreparedState()) {
@@ -55,7 +55,7 @@ WriteBatch PreparedRecords() {
 void RunRubbish(const std::string& input) {
   static MemoryEngine& engine = *new MemoryEngine();
   static Store& store =
-      *Store::Open({.engine = &engine, .head_cache_bytes = 4096}).value().release();
+      *Store::Open({.engine = &engine, .key_cache_bytes_max = 4096}).value().release();
   const StoreState before = store.state();
   std::vector<Outcome> outcomes;
   KEEL_CHECK(ApplyOne(&store, input, &outcomes).ok());
@@ -71,7 +71,7 @@ void Run(std::string_view input) {
   static const WriteBatch kRecords = PreparedRecords();
   MemoryEngine engine;
   KEEL_CHECK(engine.Write(kRecords, Index()).ok());
-  auto opened = Store::Open({.engine = &engine, .head_cache_bytes = 4096});
+  auto opened = Store::Open({.engine = &engine, .key_cache_bytes_max = 4096});
   KEEL_CHECK(opened.ok());
   Store& store = **opened;
   std::vector<Outcome> outcomes;

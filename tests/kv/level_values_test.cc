@@ -270,7 +270,7 @@ TEST_F(ValuesTest, OnlyALargeStoreRefusesToSearchForAnUncachedKey) {
   const RangeResult expected = store_->view()->Range(request).value();
   ASSERT_EQ(expected.kvs.size(), 1u);
 
-  store_ = Store::Open({.engine = engine_.get(), .head_cache_bytes = 4096}).value();
+  store_ = Store::Open({.engine = engine_.get(), .key_cache_bytes_max = 4096}).value();
   const auto view = store_->view();
   EXPECT_EQ(view->Range(request).status().code(), Code::kUnavailable);
   request.effort = ReadEffort::kSearch;

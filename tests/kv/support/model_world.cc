@@ -51,7 +51,8 @@ void ModelWorld::DropStore() {
 }
 
 std::string ModelWorld::OpenStore() {
-  StoreOptions options{.engine = &world_.engine(), .head_cache_bytes = 2'000, .block_keys_min = 3};
+  StoreOptions options{
+      .engine = &world_.engine(), .key_cache_bytes_max = 2'000, .block_keys_min = 3};
   options.on_revisions = [this](auto revisions) { hub_->Publish(revisions); };
   auto store = Store::Open(std::move(options));
   if (!store.ok()) return store.status().ToString();

@@ -32,10 +32,10 @@
 
 namespace keel::kv {
 
-class KeyMetadataCache {
+class KeyCache {
  public:
   // The secret must be random wherever strangers can choose keys.
-  explicit KeyMetadataCache(size_t bytes_max, const std::array<uint64_t, 2>& secret = {});
+  explicit KeyCache(size_t bytes_max, const std::array<uint64_t, 2>& secret = {});
 
   // ---- for the apply role ----
   void SetKeysInStore(uint64_t keys) { keys_ = keys; }

@@ -1,4 +1,4 @@
-#include "kv/mvcc/key_metadata_cache.h"
+#include "kv/mvcc/key_cache.h"
 
 #include <gtest/gtest.h>
 
@@ -24,9 +24,9 @@ TEST(SipHash, AgreesWithOpenSsl) {
   EXPECT_EQ(hash_of_first(31), (Bits128{0x8b853c5b1c96ea42, 0x1090a7df50e5c317}));
 }
 
-TEST(KeyMetadataCache, ReturnsTheLatestMetadataOrNothing) {
+TEST(KeyCache, ReturnsTheLatestMetadataOrNothing) {
   Prng prng(2);
-  KeyMetadataCache cache(4'096);
+  KeyCache cache(4'096);
   std::map<std::string, KeyMetadata> truth;
   uint64_t found = 0;
   for (int i = 0; i < 20'000; ++i) {
@@ -59,8 +59,8 @@ TEST(KeyMetadataCache, ReturnsTheLatestMetadataOrNothing) {
 std::string NumberedKey(int number) { return "key-" + std::to_string(100'000 + number); }
 constexpr KeyMetadata kHead{.mod = Revision(1'000), .create = Revision(900), .version = 2};
 
-TEST(KeyMetadataCache, AnEnlargedCacheHasRoomForAllAndStillRefusesOldVersions) {
-  KeyMetadataCache cache(16 << 20);
+TEST(KeyCache, AnEnlargedCacheHasRoomForAllAndStillRefusesOldVersions) {
+  KeyCache cache(16 << 20);
   cache.Erase("gone", Revision(2'000));
   cache.SetKeysInStore(100'000);
   EXPECT_FALSE(cache.fits_most_keys());
@@ -74,8 +74,8 @@ TEST(KeyMetadataCache, AnEnlargedCacheHasRoomForAllAndStillRefusesOldVersions) {
   EXPECT_EQ(cache.Find("gone"), kHead);
 }
 
-TEST(KeyMetadataCache, LargeStoreGetsALargeCacheWithoutMisses) {
-  KeyMetadataCache cache(16 << 20);
+TEST(KeyCache, LargeStoreGetsALargeCacheWithoutMisses) {
+  KeyCache cache(16 << 20);
   cache.SetKeysInStore(1'000'000);
   EXPECT_FALSE(cache.wants_enlarging());
   cache.SetKeysInStore(2'000'000);
@@ -85,8 +85,8 @@ TEST(KeyMetadataCache, LargeStoreGetsALargeCacheWithoutMisses) {
   EXPECT_FALSE(cache.fits_most_keys());
 }
 
-TEST(KeyMetadataCache, EvictsTheOldestKeyFirst) {
-  KeyMetadataCache cache(1);
+TEST(KeyCache, EvictsTheOldestKeyFirst) {
+  KeyCache cache(1);
   int last = 0;
   for (; cache.Find(NumberedKey(0)).has_value() || last == 0; ++last) {
     cache.Put(NumberedKey(last), kHead);
@@ -95,8 +95,8 @@ TEST(KeyMetadataCache, EvictsTheOldestKeyFirst) {
   for (int i = 1; i < last; ++i) EXPECT_TRUE(cache.Find(NumberedKey(i)).has_value()) << i;
 }
 
-TEST(KeyMetadataCache, OverwrittenKeyStaysLongerThanOthers) {
-  KeyMetadataCache cache(1);
+TEST(KeyCache, OverwrittenKeyStaysLongerThanOthers) {
+  KeyCache cache(1);
   KeyMetadata newer = kHead;
   newer.mod = newer.mod.Next();
   cache.Put(NumberedKey(0), kHead);
@@ -116,8 +116,8 @@ TEST(KeyMetadataCache, OverwrittenKeyStaysLongerThanOthers) {
   EXPECT_GT(last, held + 10);
 }
 
-TEST(KeyMetadataCache, EvictsOverwrittenKeysIfThereAreNoOthers) {
-  KeyMetadataCache cache(1);
+TEST(KeyCache, EvictsOverwrittenKeysIfThereAreNoOthers) {
+  KeyCache cache(1);
   int last = 0;
   for (; cache.Find(NumberedKey(0)).has_value() || last == 0; ++last) {
     cache.Put(NumberedKey(last), kHead);
@@ -127,8 +127,8 @@ TEST(KeyMetadataCache, EvictsOverwrittenKeysIfThereAreNoOthers) {
   EXPECT_EQ(cache.Find(NumberedKey(last - 1)), kHead);
 }
 
-TEST(KeyMetadataCache, StoresKeysOfAnyLength) {
-  KeyMetadataCache cache(1);
+TEST(KeyCache, StoresKeysOfAnyLength) {
+  KeyCache cache(1);
   const KeyMetadata large{.mod = Revision(~uint64_t{0}),
                           .create = Revision(~uint64_t{0}),
                           .version = ~uint64_t{0},
@@ -145,9 +145,9 @@ TEST(KeyMetadataCache, StoresKeysOfAnyLength) {
   }
 }
 
-TEST(KeyMetadataCache, NeedsAboutThirtyBytesPerKeyWithASmallValue) {
+TEST(KeyCache, NeedsAboutThirtyBytesPerKeyWithASmallValue) {
   constexpr size_t kKeys = 10'000;
-  KeyMetadataCache cache(kKeys * 30);
+  KeyCache cache(kKeys * 30);
   const auto key = [](size_t i) { return "key-" + std::to_string(1'000'000'000'000 + i); };
   for (size_t i = 0; i < kKeys; ++i) {
     cache.Put(key(i), {.mod = Revision(1'000'000 + i),

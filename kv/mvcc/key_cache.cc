@@ -1,4 +1,4 @@
-#include "kv/mvcc/key_metadata_cache.h"
+#include "kv/mvcc/key_cache.h"
 
 #include <sys/mman.h>
 
@@ -50,7 +50,7 @@ uint64_t ReadNumber(const char** at) {
 
 }  // namespace
 
-KeyMetadataCache::KeyMetadataCache(size_t bytes_max, const std::array<uint64_t, 2>& secret)
+KeyCache::KeyCache(size_t bytes_max, const std::array<uint64_t, 2>& secret)
     : buckets_max_(std::max<size_t>(1, bytes_max / sizeof(Bucket))),
       secret_(secret),
       bucket_count_(std::min(kFirstBuckets, buckets_max_)),
@@ -60,24 +60,24 @@ KeyMetadataCache::KeyMetadataCache(size_t bytes_max, const std::array<uint64_t, 
 
 // Accesses are random, so with small pages nearly each would also miss the processor's page table
 // cache. The kernel may ignore the advice.
-KeyMetadataCache::Buckets KeyMetadataCache::Allocate(size_t bucket_count) {
+KeyCache::Buckets KeyCache::Allocate(size_t bucket_count) {
   const size_t size_bytes = bucket_count * sizeof(Bucket);
   void* const zeros =
       ::mmap(nullptr, size_bytes, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
-  KEEL_CHECK(zeros != MAP_FAILED) << "cannot allocate the key metadata cache: out of memory";
+  KEEL_CHECK(zeros != MAP_FAILED) << "cannot allocate the key cache: out of memory";
   (void)::madvise(zeros, size_bytes, MADV_HUGEPAGE);
   return {static_cast<Bucket*>(zeros), Unmap{size_bytes}};
 }
 
-void KeyMetadataCache::Unmap::operator()(Bucket* buckets) const { ::munmap(buckets, size_bytes); }
+void KeyCache::Unmap::operator()(Bucket* buckets) const { ::munmap(buckets, size_bytes); }
 
-bool KeyMetadataCache::wants_enlarging() const {
+bool KeyCache::wants_enlarging() const {
   if (keys_ <= bucket_count_ * kKeysPerBucket || bucket_count_ == buckets_max_) return false;
   return misses_ >= kMissesBeforeEnlarging || is_store_large();
 }
 
 // Moving millions of entries would stop all writes for a second, and need both copies in memory.
-void KeyMetadataCache::Enlarge() {
+void KeyCache::Enlarge() {
   // A large store grows in large steps, because each step reads all keys again.
   const uint64_t keys = is_store_large() ? 3 * keys_ : 3 * keys_ / 2;
   const size_t count = std::clamp<size_t>(keys / kKeysPerBucket, 1, buckets_max_);
@@ -89,22 +89,22 @@ void KeyMetadataCache::Enlarge() {
   misses_ = 0;
 }
 
-KeyMetadataCache::Hash KeyMetadataCache::HashOf(std::string_view key) const {
+KeyCache::Hash KeyCache::HashOf(std::string_view key) const {
   return std::bit_cast<Hash>(SipHash(key, secret_));
 }
 
-KeyMetadataCache::Bucket& KeyMetadataCache::BucketOf(const Hash& hash) const {
+KeyCache::Bucket& KeyCache::BucketOf(const Hash& hash) const {
   return buckets_[(uint64_t{hash.bucket} * bucket_count_) >> 32];
 }
 
-KeyMetadataCache::Bucket& KeyMetadataCache::BucketToChange(const Hash& hash, Revision at) {
+KeyCache::Bucket& KeyCache::BucketToChange(const Hash& hash, Revision at) {
   Bucket& bucket = BucketOf(hash);
   bucket.changed_at = std::max(bucket.changed_at, at.value());
   last_change_ = std::max(last_change_, at);
   return bucket;
 }
 
-KeyMetadataCache::Spot KeyMetadataCache::FindIn(const Bucket& bucket, const Hash& hash) {
+KeyCache::Spot KeyCache::FindIn(const Bucket& bucket, const Hash& hash) {
   Spot spot;
   for (; spot.number < bucket.count; spot.at += LengthOf(bucket.lengths[spot.number++])) {
     if (bucket.tags[spot.number] != hash.tag) continue;
@@ -113,7 +113,7 @@ KeyMetadataCache::Spot KeyMetadataCache::FindIn(const Bucket& bucket, const Hash
   return spot;
 }
 
-void KeyMetadataCache::Cut(Bucket* bucket, const Spot& spot) {
+void KeyCache::Cut(Bucket* bucket, const Spot& spot) {
   const size_t length = LengthOf(bucket->lengths[spot.number]);
   const size_t behind = spot.at + length;
   const size_t others = bucket->count - spot.number - 1;
@@ -124,7 +124,7 @@ void KeyMetadataCache::Cut(Bucket* bucket, const Spot& spot) {
   --bucket->count;
 }
 
-void KeyMetadataCache::Append(Bucket* bucket, char tag, std::string_view entry) {
+void KeyCache::Append(Bucket* bucket, char tag, std::string_view entry) {
   entry.copy(bucket->bytes + bucket->used, entry.size());
   bucket->tags[bucket->count] = tag;
   bucket->lengths[bucket->count] = static_cast<uint8_t>(entry.size());
@@ -132,7 +132,7 @@ void KeyMetadataCache::Append(Bucket* bucket, char tag, std::string_view entry) 
   ++bucket->count;
 }
 
-void KeyMetadataCache::MakeRoom(Bucket* bucket, size_t bytes) {
+void KeyCache::MakeRoom(Bucket* bucket, size_t bytes) {
   while (bucket->count == kEntriesMax || bucket->used + bytes > sizeof(bucket->bytes)) {
     const char tag = bucket->tags[0];
     const bool again = (bucket->lengths[0] & kUsedAgain) != 0;
@@ -145,13 +145,13 @@ void KeyMetadataCache::MakeRoom(Bucket* bucket, size_t bytes) {
 }
 
 // Only the apply role replaces the buckets, so it needs no lock to find one.
-void KeyMetadataCache::PrefetchFront(const Hash& hash) const {
+void KeyCache::PrefetchFront(const Hash& hash) const {
   const Bucket& bucket = BucketOf(hash);
   __builtin_prefetch(&bucket);
   __builtin_prefetch(bucket.lengths + kEntriesMax - 1);
 }
 
-void KeyMetadataCache::PrefetchEntry(std::string_view key) const {
+void KeyCache::PrefetchEntry(std::string_view key) const {
   const Hash hash = HashOf(key);
   const std::lock_guard lock(mutex_);
   const Bucket& bucket = BucketOf(hash);
@@ -163,19 +163,19 @@ void KeyMetadataCache::PrefetchEntry(std::string_view key) const {
   __builtin_prefetch(bucket.bytes + std::min(at + 3 * kHashBytes, sizeof(bucket.bytes)), 1);
 }
 
-std::optional<KeyMetadata> KeyMetadataCache::Find(std::string_view key) {
+std::optional<KeyMetadata> KeyCache::Find(std::string_view key) {
   const Hash hash = HashOf(key);
   const std::lock_guard lock(mutex_);
   return Lookup(hash, /*marks=*/false);
 }
 
-std::optional<KeyMetadata> KeyMetadataCache::TryFind(std::string_view key) {
+std::optional<KeyMetadata> KeyCache::TryFind(std::string_view key) {
   const Hash hash = HashOf(key);
   const std::unique_lock lock = TryLockSpinning(&mutex_);
   return lock.owns_lock() ? Lookup(hash, /*marks=*/true) : std::nullopt;
 }
 
-std::optional<KeyMetadata> KeyMetadataCache::Lookup(const Hash& hash, bool marks) {
+std::optional<KeyMetadata> KeyCache::Lookup(const Hash& hash, bool marks) {
   Bucket& bucket = BucketOf(hash);
   const Spot spot = FindIn(bucket, hash);
   if (spot.number == bucket.count) return std::nullopt;
@@ -194,20 +194,20 @@ std::optional<KeyMetadata> KeyMetadataCache::Lookup(const Hash& hash, bool marks
   return head;
 }
 
-void KeyMetadataCache::Put(std::string_view key, const KeyMetadata& head) {
+void KeyCache::Put(std::string_view key, const KeyMetadata& head) {
   const Hash hash = HashOf(key);
   const std::lock_guard lock(mutex_);
   Insert(&BucketToChange(hash, head.mod), hash, head);
 }
 
-void KeyMetadataCache::Offer(std::string_view key, const KeyMetadata& head, Revision seen_at) {
+void KeyCache::Offer(std::string_view key, const KeyMetadata& head, Revision seen_at) {
   const Hash hash = HashOf(key);
   const std::unique_lock lock = TryLockSpinning(&mutex_);
   if (lock.owns_lock()) InsertIfNewest(hash, head, seen_at);
 }
 
-void KeyMetadataCache::OfferAll(std::span<const std::pair<std::string, KeyMetadata>> keys,
-                                Revision seen_at) {
+void KeyCache::OfferAll(std::span<const std::pair<std::string, KeyMetadata>> keys,
+                        Revision seen_at) {
   constexpr size_t kAhead = 16;
   std::array<Hash, kAhead> hashes;
   for (size_t i = 0; i < keys.size() + kAhead; ++i) {
@@ -222,13 +222,13 @@ void KeyMetadataCache::OfferAll(std::span<const std::pair<std::string, KeyMetada
   }
 }
 
-void KeyMetadataCache::InsertIfNewest(const Hash& hash, const KeyMetadata& head, Revision seen_at) {
+void KeyCache::InsertIfNewest(const Hash& hash, const KeyMetadata& head, Revision seen_at) {
   Bucket& bucket = BucketOf(hash);
   const bool is_newest = bucket.changed_at <= seen_at.value() && emptied_at_ <= seen_at;
   if (is_newest || KEEL_MUTANT(kCachesOldVersion)) Insert(&bucket, hash, head);
 }
 
-void KeyMetadataCache::Insert(Bucket* bucket, const Hash& hash, const KeyMetadata& head) {
+void KeyCache::Insert(Bucket* bucket, const Hash& hash, const KeyMetadata& head) {
   char bytes[kCacheEntryBytesMax];
   char* end = std::copy_n(hash.rest, kHashBytes, bytes);
   for (const uint64_t number :
@@ -254,7 +254,7 @@ void KeyMetadataCache::Insert(Bucket* bucket, const Hash& hash, const KeyMetadat
   Append(bucket, hash.tag, entry);
 }
 
-void KeyMetadataCache::Erase(std::string_view key, Revision at) {
+void KeyCache::Erase(std::string_view key, Revision at) {
   const Hash hash = HashOf(key);
   const std::lock_guard lock(mutex_);
   Bucket& bucket = BucketToChange(hash, at);

@@ -1,16 +1,11 @@
 #include "kv/mvcc/key_cache.h"
 
-#include <sys/mman.h>
-
 #include <algorithm>
-#include <bit>
 #include <cstring>
 #include <utility>
 
-#include "base/check.h"
 #include "base/coding.h"
 #include "base/mutant.h"
-#include "kv/mvcc/sip_hash.h"
 
 namespace keel::kv {
 
@@ -50,26 +45,13 @@ uint64_t ReadNumber(const char** at) {
 
 }  // namespace
 
-KeyCache::KeyCache(size_t bytes_max, const std::array<uint64_t, 2>& secret)
+KeyCache::KeyCache(size_t bytes_max, const Bits128& secret)
     : buckets_max_(std::max<size_t>(1, bytes_max / sizeof(Bucket))),
       secret_(secret),
       bucket_count_(std::min(kFirstBuckets, buckets_max_)),
-      buckets_(Allocate(bucket_count_)) {
+      buckets_(MakeHugeArray<Bucket>(bucket_count_)) {
   static_assert(sizeof(Bucket) == kBucketBytes && sizeof(Hash::rest) == kHashBytes);
 }
-
-// Accesses are random, so with small pages nearly each would also miss the processor's page table
-// cache. The kernel may ignore the advice.
-KeyCache::Buckets KeyCache::Allocate(size_t bucket_count) {
-  const size_t size_bytes = bucket_count * sizeof(Bucket);
-  void* const zeros =
-      ::mmap(nullptr, size_bytes, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
-  KEEL_CHECK(zeros != MAP_FAILED) << "cannot allocate the key cache: out of memory";
-  (void)::madvise(zeros, size_bytes, MADV_HUGEPAGE);
-  return {static_cast<Bucket*>(zeros), Unmap{size_bytes}};
-}
-
-void KeyCache::Unmap::operator()(Bucket* buckets) const { ::munmap(buckets, size_bytes); }
 
 bool KeyCache::wants_enlarging() const {
   if (keys_ <= bucket_count_ * kKeysPerBucket || bucket_count_ == buckets_max_) return false;
@@ -81,16 +63,12 @@ void KeyCache::Enlarge() {
   // A large store grows in large steps, because each step reads all keys again.
   const uint64_t keys = is_store_large() ? 3 * keys_ : 3 * keys_ / 2;
   const size_t count = std::clamp<size_t>(keys / kKeysPerBucket, 1, buckets_max_);
-  Buckets other = Allocate(count);
+  HugeArray<Bucket> other = MakeHugeArray<Bucket>(count);
   const std::lock_guard lock(mutex_);
   buckets_.swap(other);
   bucket_count_ = count;
   emptied_at_ = last_change_;
   misses_ = 0;
-}
-
-KeyCache::Hash KeyCache::HashOf(std::string_view key) const {
-  return std::bit_cast<Hash>(SipHash(key, secret_));
 }
 
 KeyCache::Bucket& KeyCache::BucketOf(const Hash& hash) const {
@@ -144,16 +122,18 @@ void KeyCache::MakeRoom(Bucket* bucket, size_t bytes) {
   }
 }
 
-// Only the apply role replaces the buckets, so it needs no lock to find one.
-void KeyCache::PrefetchFront(const Hash& hash) const {
-  const Bucket& bucket = BucketOf(hash);
+void KeyCache::PrefetchFront(const Bits128& key_hash) const {
+  const std::unique_lock lock(mutex_, std::try_to_lock);
+  if (!lock.owns_lock()) return;
+  const Bucket& bucket = BucketOf(Split(key_hash));
   __builtin_prefetch(&bucket);
   __builtin_prefetch(bucket.lengths + kEntriesMax - 1);
 }
 
-void KeyCache::PrefetchEntry(std::string_view key) const {
-  const Hash hash = HashOf(key);
-  const std::lock_guard lock(mutex_);
+void KeyCache::PrefetchEntry(const Bits128& key_hash) const {
+  const Hash hash = Split(key_hash);
+  const std::unique_lock lock(mutex_, std::try_to_lock);
+  if (!lock.owns_lock()) return;
   const Bucket& bucket = BucketOf(hash);
   size_t at = 0;
   for (size_t i = 0; i < bucket.count && bucket.tags[i] != hash.tag; ++i) {
@@ -163,14 +143,14 @@ void KeyCache::PrefetchEntry(std::string_view key) const {
   __builtin_prefetch(bucket.bytes + std::min(at + 3 * kHashBytes, sizeof(bucket.bytes)), 1);
 }
 
-std::optional<KeyMetadata> KeyCache::Find(std::string_view key) {
-  const Hash hash = HashOf(key);
+std::optional<KeyMetadata> KeyCache::Find(const Bits128& key_hash) {
+  const Hash hash = Split(key_hash);
   const std::lock_guard lock(mutex_);
   return Lookup(hash, /*marks=*/false);
 }
 
-std::optional<KeyMetadata> KeyCache::TryFind(std::string_view key) {
-  const Hash hash = HashOf(key);
+std::optional<KeyMetadata> KeyCache::TryFind(const Bits128& key_hash) {
+  const Hash hash = Split(key_hash);
   const std::unique_lock lock = TryLockSpinning(&mutex_);
   return lock.owns_lock() ? Lookup(hash, /*marks=*/true) : std::nullopt;
 }
@@ -194,31 +174,24 @@ std::optional<KeyMetadata> KeyCache::Lookup(const Hash& hash, bool marks) {
   return head;
 }
 
-void KeyCache::Put(std::string_view key, const KeyMetadata& head) {
-  const Hash hash = HashOf(key);
+void KeyCache::Put(const Bits128& key_hash, const KeyMetadata& head) {
+  const Hash hash = Split(key_hash);
   const std::lock_guard lock(mutex_);
   Insert(&BucketToChange(hash, head.mod), hash, head);
 }
 
-void KeyCache::Offer(std::string_view key, const KeyMetadata& head, Revision seen_at) {
-  const Hash hash = HashOf(key);
+void KeyCache::Offer(const Bits128& key_hash, const KeyMetadata& head, Revision seen_at) {
+  const Hash hash = Split(key_hash);
   const std::unique_lock lock = TryLockSpinning(&mutex_);
   if (lock.owns_lock()) InsertIfNewest(hash, head, seen_at);
 }
 
-void KeyCache::OfferAll(std::span<const std::pair<std::string, KeyMetadata>> keys,
-                        Revision seen_at) {
+void KeyCache::OfferAll(std::span<const std::pair<Bits128, KeyMetadata>> keys, Revision seen_at) {
   constexpr size_t kAhead = 16;
-  std::array<Hash, kAhead> hashes;
-  for (size_t i = 0; i < keys.size() + kAhead; ++i) {
-    Hash& hash = hashes[i % kAhead];
-    if (i >= kAhead) {
-      const std::lock_guard lock(mutex_);
-      InsertIfNewest(hash, keys[i - kAhead].second, seen_at);
-    }
-    if (i >= keys.size()) continue;
-    hash = HashOf(keys[i].first);
-    PrefetchFront(hash);
+  for (size_t i = 0; i < keys.size(); ++i) {
+    if (i + kAhead < keys.size()) PrefetchFront(keys[i + kAhead].first);
+    const std::lock_guard lock(mutex_);
+    InsertIfNewest(Split(keys[i].first), keys[i].second, seen_at);
   }
 }
 
@@ -254,8 +227,8 @@ void KeyCache::Insert(Bucket* bucket, const Hash& hash, const KeyMetadata& head)
   Append(bucket, hash.tag, entry);
 }
 
-void KeyCache::Erase(std::string_view key, Revision at) {
-  const Hash hash = HashOf(key);
+void KeyCache::Erase(const Bits128& key_hash, Revision at) {
+  const Hash hash = Split(key_hash);
   const std::lock_guard lock(mutex_);
   Bucket& bucket = BucketToChange(hash, at);
   if (const Spot spot = FindIn(bucket, hash); spot.number != bucket.count) Cut(&bucket, spot);

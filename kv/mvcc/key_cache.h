@@ -16,46 +16,49 @@
 // call the functions for readers; they give up if another thread uses the cache for long.
 #pragma once
 
-#include <array>
 #include <atomic>
+#include <bit>
 #include <cstddef>
 #include <cstdint>
-#include <memory>
 #include <mutex>
 #include <optional>
 #include <span>
-#include <string>
 #include <string_view>
 #include <utility>
 
+#include "kv/mvcc/huge_array.h"
 #include "kv/mvcc/layout.h"
+#include "kv/mvcc/sip_hash.h"
 
 namespace keel::kv {
 
 class KeyCache {
  public:
   // The secret must be random wherever strangers can choose keys.
-  explicit KeyCache(size_t bytes_max, const std::array<uint64_t, 2>& secret = {});
+  explicit KeyCache(size_t bytes_max, const Bits128& secret = {});
+
+  // Any thread may call it. The other functions take its result instead of the key.
+  [[nodiscard]] Bits128 HashOf(std::string_view key) const { return SipHash(key, secret_); }
+  // Prefetch the data that a search will read, because this cache is larger than the processor's.
+  // PrefetchFront loads the front of the key's bucket, and PrefetchEntry then loads the entry.
+  void PrefetchFront(const Bits128& key_hash) const;
+  void PrefetchEntry(const Bits128& key_hash) const;
 
   // ---- for the apply role ----
   void SetKeysInStore(uint64_t keys) { keys_ = keys; }
   // Empties the cache and gives it room for more keys than the store has, up to `bytes_max`.
   void Enlarge();
-  // Prefetch the data that Find will read, because this cache is larger than the processor's.
-  // PrefetchFront loads the front of the key's bucket, and PrefetchEntry then loads the entry.
-  void PrefetchFront(std::string_view key) const { PrefetchFront(HashOf(key)); }
-  void PrefetchEntry(std::string_view key) const;
-  [[nodiscard]] std::optional<KeyMetadata> Find(std::string_view key);
-  void Put(std::string_view key, const KeyMetadata& head);
-  void Erase(std::string_view key, Revision at);
+  [[nodiscard]] std::optional<KeyMetadata> Find(const Bits128& key_hash);
+  void Put(const Bits128& key_hash, const KeyMetadata& head);
+  void Erase(const Bits128& key_hash, Revision at);
 
   // ---- for readers ----
   // The result may be newer than the reader's view.
-  [[nodiscard]] std::optional<KeyMetadata> TryFind(std::string_view key);
+  [[nodiscard]] std::optional<KeyMetadata> TryFind(const Bits128& key_hash);
   // Adds the version that was the newest at `seen_at`, unless the key may have changed since.
-  void Offer(std::string_view key, const KeyMetadata& head, Revision seen_at);
+  void Offer(const Bits128& key_hash, const KeyMetadata& head, Revision seen_at);
   // Offers many keys, and waits for the cache if necessary. Enlarge must not run meanwhile.
-  void OfferAll(std::span<const std::pair<std::string, KeyMetadata>> keys, Revision seen_at);
+  void OfferAll(std::span<const std::pair<Bits128, KeyMetadata>> keys, Revision seen_at);
   // Counts a key that exists and was not found here.
   void CountMiss() { ++misses_; }
   [[nodiscard]] uint64_t misses() const { return misses_; }
@@ -84,12 +87,7 @@ class KeyCache {
     uint8_t lengths[kEntriesMax];  // length of each entry in bytes, and the bit kUsedAgain
     char bytes[kBucketBytes - kFrontBytes];
   };
-  struct Unmap {
-    size_t size_bytes;
-    void operator()(Bucket* buckets) const;
-  };
-  using Buckets = std::unique_ptr<Bucket[], Unmap>;
-  // The 128 bits of a key's hash.
+  // The parts of a key's hash.
   struct Hash {
     uint32_t bucket;
     char tag;
@@ -101,9 +99,7 @@ class KeyCache {
     size_t at = 0;
   };
 
-  [[nodiscard]] static Buckets Allocate(size_t bucket_count);
-  [[nodiscard]] Hash HashOf(std::string_view key) const;
-  void PrefetchFront(const Hash& hash) const;
+  [[nodiscard]] static Hash Split(const Bits128& key_hash) { return std::bit_cast<Hash>(key_hash); }
   // Returns the position of the key's entry, or the end of all entries if it has none.
   [[nodiscard]] static Spot FindIn(const Bucket& bucket, const Hash& hash);
   static void Cut(Bucket* bucket, const Spot& spot);
@@ -121,12 +117,12 @@ class KeyCache {
   [[nodiscard]] std::optional<KeyMetadata> Lookup(const Hash& hash, bool marks);
 
   const size_t buckets_max_;
-  const std::array<uint64_t, 2> secret_;
+  const Bits128 secret_;
   std::atomic<uint64_t> keys_ = 0;
   std::atomic<uint64_t> misses_ = 0;  // since the last Enlarge
   std::atomic<size_t> bucket_count_;  // changes only with the mutex
   mutable std::mutex mutex_;          // guards the members below and the buckets
-  Buckets buckets_;
+  HugeArray<Bucket> buckets_;
   Revision last_change_;
   Revision emptied_at_;  // the buckets know nothing of the changes up to this one
 };

@@ -40,14 +40,17 @@ EngineIterator& PendingWrites::iterator() {
   return *iterator_;
 }
 
-Result<std::optional<KeyMetadata>> PendingWrites::FindHead(std::string_view key) {
-  if (const auto found = written_->find(key); found != written_->end()) return found->second.head;
-  if (auto cached = parts_.key_cache->Find(key); cached.has_value()) return cached;
+Result<std::optional<KeyMetadata>> PendingWrites::FindHead(std::string_view key,
+                                                           const Bits128& key_hash) {
+  if (const auto found = written_->find(key_hash); found != written_->end())
+    return found->second.head;
+  if (auto cached = parts_.key_cache->Find(key_hash); cached.has_value()) return cached;
   if (!parts_.blocks->MayExist(key)) return std::optional<KeyMetadata>();
-  return SeekHead(key);
+  return SeekHead(key, key_hash);
 }
 
-Result<std::optional<KeyMetadata>> PendingWrites::SeekHead(std::string_view key) {
+Result<std::optional<KeyMetadata>> PendingWrites::SeekHead(std::string_view key,
+                                                           const Bits128& key_hash) {
   const std::string prefix = parts_.layout->DataPrefix(key);
   EngineIterator& at = iterator();
   at.Seek(prefix);
@@ -62,13 +65,13 @@ Result<std::optional<KeyMetadata>> PendingWrites::SeekHead(std::string_view key)
   if (record.deleted) return std::optional<KeyMetadata>();
   const KeyMetadata head = record.MetadataAt(*mod);
   parts_.key_cache->CountMiss();
-  parts_.key_cache->Put(key, head);
+  parts_.key_cache->Put(key_hash, head);
   return std::optional<KeyMetadata>(head);
 }
 
 // The store's view is older than this read, so it keeps the value's file from being deleted.
 Status PendingWrites::LoadValue(KeyValue* kv) {
-  if (const auto found = written_->find(std::string_view(kv->key)); found != written_->end()) {
+  if (const auto found = written_->find(HashOf(kv->key)); found != written_->end()) {
     kv->value = EventOf(found->second).kv.value;
     return {};
   }
@@ -88,7 +91,8 @@ Status PendingWrites::ForEachLive(const KeyRange& keys, const Visitor& visit) {
     return head.has_value() ? visit(MetadataOf(keys.begin, *head)).status() : Status();
   }
   std::map<std::string_view, const Written*> mine;
-  for (const auto& [key, written] : *written_) {
+  for (const auto& [key_hash, written] : *written_) {
+    const std::string& key = EventOf(written).kv.key;
     if (keys.Contains(key)) mine.emplace(key, &written);
   }
   VersionIterator walk(parts_.engine, *parts_.layout, keys);
@@ -120,12 +124,15 @@ void PendingWrites::PutRecords(std::string_view key, const DataRecord& data,
 }
 
 Status PendingWrites::Put(PutOp&& op) {
-  KEEL_ASSIGN_OR_RETURN(const auto old, FindHead(op.key));
-  if (!old.has_value()) return PutVersion(std::move(op), old, parts_.state->revision.Next(), 1);
-  return PutVersion(std::move(op), old, old->create, old->version + 1);
+  const Bits128 key_hash = HashOf(op.key);
+  KEEL_ASSIGN_OR_RETURN(const auto old, FindHead(op.key, key_hash));
+  if (old.has_value())
+    return PutVersion(std::move(op), key_hash, old, old->create, old->version + 1);
+  return PutVersion(std::move(op), key_hash, old, parts_.state->revision.Next(), 1);
 }
 
-Status PendingWrites::PutVersion(PutOp&& op, const std::optional<KeyMetadata>& old, Revision create,
+Status PendingWrites::PutVersion(PutOp&& op, const Bits128& key_hash,
+                                 const std::optional<KeyMetadata>& old, Revision create,
                                  uint64_t version) {
   std::string& key = op.key;
   std::string& value = op.value;
@@ -154,14 +161,15 @@ Status PendingWrites::PutVersion(PutOp&& op, const std::optional<KeyMetadata>& o
   parts_.state->live_keys += old.has_value() ? 0 : 1;
   parts_.state->live_bytes += come_bytes - gone_bytes;
   parts_.quota->OnChange();
-  Record(head, Event{.kind = EventKind::kPut,
-                     .kv = {.key = std::move(key),
-                            .value = std::move(value),
-                            .create = head.create,
-                            .mod = at,
-                            .version = head.version,
-                            .lease = lease},
-                     .previous = previous});
+  Record(key_hash, head,
+         Event{.kind = EventKind::kPut,
+               .kv = {.key = std::move(key),
+                      .value = std::move(value),
+                      .create = head.create,
+                      .mod = at,
+                      .version = head.version,
+                      .lease = lease},
+               .previous = previous});
   return Status::Ok();
 }
 
@@ -181,9 +189,10 @@ void PendingWrites::PutDeletion(std::string_view key, Revision previous) {
   const Revision at = parts_.state->revision.Next();
   PutRecords(key, {.deleted = true, .sub = sub_},
              {.kind = EventKind::kDelete, .previous = previous, .key = key});
-  Record(std::nullopt, Event{.kind = EventKind::kDelete,
-                             .kv = {.key = std::string(key), .value = {}, .create = {}, .mod = at},
-                             .previous = previous});
+  Record(HashOf(key), std::nullopt,
+         Event{.kind = EventKind::kDelete,
+               .kv = {.key = std::string(key), .value = {}, .create = {}, .mod = at},
+               .previous = previous});
 }
 
 void PendingWrites::SkipTo(Revision last) {
@@ -201,22 +210,23 @@ Status PendingWrites::Copy(KeyValue&& version) {
     if (!has_existed) PutDeletion(version.key, Revision());
     return {};
   }
-  KEEL_ASSIGN_OR_RETURN(const auto old, FindHead(version.key));
+  const Bits128 key_hash = HashOf(version.key);
+  KEEL_ASSIGN_OR_RETURN(const auto old, FindHead(version.key, key_hash));
   return PutVersion(
       {.key = std::move(version.key), .value = std::move(version.value), .lease = version.lease},
-      old, version.create, version.version);
+      key_hash, old, version.create, version.version);
 }
 
 // The cache gets the new metadata at once, while the key's bucket is in the processor's cache. This
 // is safe, because reads look in written_ first until the batch is written, and after a failed
 // batch the store is unusable.
-void PendingWrites::Record(const std::optional<KeyMetadata>& head, Event event) {
+void PendingWrites::Record(const Bits128& key_hash, const std::optional<KeyMetadata>& head,
+                           Event event) {
   AppendEffect(&effects_, event);
-  const std::string_view key = event.kv.key;
   if (head.has_value()) {
-    parts_.key_cache->Put(key, *head);
+    parts_.key_cache->Put(key_hash, *head);
   } else {
-    parts_.key_cache->Erase(key, event.kv.mod);
+    parts_.key_cache->Erase(key_hash, event.kv.mod);
   }
   if (sub_ == 0) {
     revisions_.push_back(std::make_shared<RevisionEvents>());
@@ -225,7 +235,7 @@ void PendingWrites::Record(const std::optional<KeyMetadata>& head, Event event) 
   std::vector<Event>& events = revisions_.back()->events;
   const Written written{
       .head = head, .revision_at = revisions_.size() - 1, .event_at = events.size()};
-  written_->insert_or_assign(std::pmr::string(key, &arena_), written);
+  written_->insert_or_assign(key_hash, written);
   events.push_back(std::move(event));
   ++sub_;
 }

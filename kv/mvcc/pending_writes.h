@@ -46,7 +46,9 @@ class PendingWrites {
       : parts_(parts), values_(parts.engine), changes_(parts.layout) {}
 
   // ---- reads: they see the newest state, including this batch ----
-  [[nodiscard]] Result<std::optional<KeyMetadata>> FindHead(std::string_view key);
+  [[nodiscard]] Result<std::optional<KeyMetadata>> FindHead(std::string_view key) {
+    return FindHead(key, HashOf(key));
+  }
   // Calls visit(kv) for each live key of the range in order, until it returns false. `kv` has no
   // value; LoadValue reads it.
   using Visitor = std::function<Result<bool>(KeyValue kv)>;
@@ -94,19 +96,22 @@ class PendingWrites {
     size_t revision_at = 0;           // position of the event with the value
     size_t event_at = 0;
   };
-  struct Hash {
-    using is_transparent = void;
-    size_t operator()(std::string_view key) const { return std::hash<std::string_view>()(key); }
+  struct FirstHalf {
+    size_t operator()(const Bits128& key_hash) const noexcept { return key_hash[0]; }
   };
   // Allocated from the arena, because a batch makes many small allocations and frees them together.
-  using WrittenMap = std::pmr::unordered_map<std::pmr::string, Written, Hash, std::equal_to<>>;
+  using WrittenMap = std::pmr::unordered_map<Bits128, Written, FirstHalf>;
 
+  [[nodiscard]] Bits128 HashOf(std::string_view key) const { return parts_.key_cache->HashOf(key); }
+  [[nodiscard]] Result<std::optional<KeyMetadata>> FindHead(std::string_view key,
+                                                            const Bits128& key_hash);
   [[nodiscard]] EngineIterator& iterator();
-  [[nodiscard]] Result<std::optional<KeyMetadata>> SeekHead(std::string_view key);
-  Status PutVersion(PutOp&& op, const std::optional<KeyMetadata>& old, Revision create,
-                    uint64_t version);
+  [[nodiscard]] Result<std::optional<KeyMetadata>> SeekHead(std::string_view key,
+                                                            const Bits128& key_hash);
+  Status PutVersion(PutOp&& op, const Bits128& key_hash, const std::optional<KeyMetadata>& old,
+                    Revision create, uint64_t version);
   void PutDeletion(std::string_view key, Revision previous);
-  void Record(const std::optional<KeyMetadata>& head, Event event);
+  void Record(const Bits128& key_hash, const std::optional<KeyMetadata>& head, Event event);
   // Writes the two records of a change: the key's data and the entry in the revision index.
   void PutRecords(std::string_view key, const DataRecord& data, const RevisionRecord& revision);
   [[nodiscard]] const Event& EventOf(const Written& written) const {

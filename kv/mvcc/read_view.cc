@@ -7,13 +7,14 @@
 #include "base/mutant.h"
 #include "kv/mvcc/key_cache.h"
 #include "kv/mvcc/revision_index.h"
+#include "kv/mvcc/value_cache.h"
 #include "kv/mvcc/version_iterator.h"
 
 namespace keel::kv {
 
 namespace {
 
-bool TryReadValue(Engine* engine, const ValuePointer& pointer, bool may_wait, std::string* value) {
+bool TryReadFile(Engine* engine, const ValuePointer& pointer, bool may_wait, std::string* value) {
   ValueReader values(engine);
   std::string_view found;
   if (!(may_wait ? values.TryRead(pointer, &found) : values.ReadCached(pointer, &found)))
@@ -36,15 +37,38 @@ KvError ReadView::CheckRevision(Revision at) const {
   return at < compacted() ? KvError::kCompacted : KvError::kNone;
 }
 
+void ReadView::Prefetch(std::string_view key) const {
+  thread_local Bits128 key_hash;
+  options_.key_cache->PrefetchEntry(key_hash);
+  options_.value_cache->PrefetchValue(key_hash);
+  key_hash = options_.key_cache->HashOf(key);
+  options_.key_cache->PrefetchFront(key_hash);
+  options_.value_cache->PrefetchIndex(key_hash);
+}
+
+Result<bool> ReadView::TryReadValue(const KeyMetadata& head, bool may_wait, KeyValue* kv) const {
+  if (head.pointer.file != 0) return TryReadFile(engine(), head.pointer, may_wait, &kv->value);
+  KEEL_ASSIGN_OR_RETURN(std::optional<KeyValue> version, VersionAt(kv->key, head.mod));
+  if (!version.has_value()) return UndecodableRecord(layout().DataKey(kv->key, head.mod));
+  kv->value = std::move(version->value);
+  return true;
+}
+
 Result<std::optional<KeyValue>> ReadView::Get(std::string_view key, Revision at, bool with_value,
                                               ReadEffort effort) const {
   const bool may_wait = effort == ReadEffort::kWait;
-  const std::optional<KeyMetadata> head = options_.key_cache->TryFind(key);
+  const Bits128 key_hash = options_.key_cache->HashOf(key);
+  const std::optional<KeyMetadata> head = options_.key_cache->TryFind(key_hash);
   if (head.has_value() && head->mod <= at) {
     std::optional<KeyValue> kv = MetadataOf(key, *head);
     if (!with_value || head->value_bytes == 0) return kv;
-    if (head->pointer.file == 0) return VersionAt(key, head->mod);
-    if (TryReadValue(engine(), head->pointer, may_wait, &kv->value)) return kv;
+    const ValueCache::Id id{key_hash, head->mod};
+    if (options_.value_cache->Find(id, &kv->value)) return kv;
+    KEEL_ASSIGN_OR_RETURN(const bool is_read, TryReadValue(*head, may_wait, &*kv));
+    if (is_read) {
+      options_.value_cache->Offer(id, kv->value);
+      return kv;
+    }
     if (!may_wait) return NotCached();
   }
   const bool may_search =
@@ -63,12 +87,12 @@ Result<std::optional<KeyValue>> ReadView::Get(std::string_view key, Revision at,
   if (record.deleted) return std::optional<KeyValue>();
   if (at == revision()) {
     if (!head.has_value()) options_.key_cache->CountMiss();
-    options_.key_cache->Offer(key, record.MetadataAt(*mod), at);
+    options_.key_cache->Offer(key_hash, record.MetadataAt(*mod), at);
   }
   std::optional<KeyValue> kv = MetadataOf(key, record.MetadataAt(*mod));
   if (!with_value) return kv;
   if (!may_wait && record.has_pointer()) {
-    if (TryReadValue(engine(), record.pointer, may_wait, &kv->value)) return kv;
+    if (TryReadFile(engine(), record.pointer, may_wait, &kv->value)) return kv;
     return NotCached();
   }
   ValueReader values(engine());

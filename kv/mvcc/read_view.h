@@ -21,6 +21,7 @@ namespace keel::kv {
 
 class KeyBlocks;
 class KeyCache;
+class ValueCache;
 
 class ReadView {
  public:
@@ -38,6 +39,7 @@ class ReadView {
     std::shared_ptr<const AuthState> auth;
     std::shared_ptr<const KeyBlocks> blocks;
     std::shared_ptr<KeyCache> key_cache;
+    std::shared_ptr<ValueCache> value_cache;
   };
   explicit ReadView(Options options) : options_(std::move(options)) {}
 
@@ -69,6 +71,9 @@ class ReadView {
   [[nodiscard]] Result<std::optional<KeyValue>> Get(std::string_view key, Revision at,
                                                     bool with_value = true,
                                                     ReadEffort effort = ReadEffort::kWait) const;
+  // Prefetches the memory that a later Get of the key will read. That takes two steps, so each call
+  // also does the second step for the key of the thread's previous call.
+  void Prefetch(std::string_view key) const;
   // Returns the version written at exactly `mod`, or nothing if it was compacted or was a deletion.
   [[nodiscard]] Result<std::optional<KeyValue>> VersionAt(std::string_view key, Revision mod) const;
 
@@ -82,6 +87,10 @@ class ReadView {
                        std::vector<RevisionEvents>* found, Revision* next) const;
 
  private:
+  // Reads the value of a version that the key cache has. Returns false if that needs more effort.
+  [[nodiscard]] Result<bool> TryReadValue(const KeyMetadata& head, bool may_wait,
+                                          KeyValue* kv) const;
+
   const Options options_;
 };
 

@@ -56,6 +56,7 @@ Store::Store(StoreOptions options, const StoreState& state)
       state_(state),
       key_cache_(
           std::make_shared<KeyCache>(options_.key_cache_bytes_max, options_.key_cache_secret)),
+      value_cache_(std::make_shared<ValueCache>(options_.key_cache_bytes_max / 4)),
       blocks_(std::make_shared<KeyBlocks>(layout_, state, options_.block_keys_min)),
       sessions_(options_.sessions),
       pending_({.engine = options_.engine,
@@ -131,7 +132,8 @@ ReadView Store::MakeView() const {
                    .is_loading = standby().has_value() && standby()->is_loading,
                    .auth = auth_,
                    .blocks = blocks_,
-                   .key_cache = key_cache_});
+                   .key_cache = key_cache_,
+                   .value_cache = value_cache_});
 }
 
 void Store::Publish() {
@@ -154,11 +156,11 @@ Result<std::optional<std::string>> Store::FillKeyCache(const std::string& from,
   const std::shared_ptr<const ReadView> seen = view();
   const KeyRange rest{.begin = from, .end = std::string(1, '\0')};
   VersionIterator keys(*seen, rest, seen->revision(), /*fill_cache=*/false);
-  std::vector<std::pair<std::string, KeyMetadata>> found;
+  std::vector<std::pair<Bits128, KeyMetadata>> found;
   found.reserve(keys_max);
   bool has_more = keys.Next();
   for (; has_more && found.size() < keys_max; has_more = keys.Next()) {
-    found.emplace_back(keys.key(), keys.record().MetadataAt(keys.mod()));
+    found.emplace_back(key_cache_->HashOf(keys.key()), keys.record().MetadataAt(keys.mod()));
   }
   KEEL_RETURN_IF_ERROR(keys.status());
   key_cache_->OfferAll(found, seen->revision());
@@ -190,20 +192,20 @@ Status Store::Apply(std::span<const LogEntry> entries, std::vector<Outcome>* out
   return Flush();
 }
 
-void Store::Prefetch(std::span<const std::optional<Command>> commands) const {
-  const auto for_each_put = [&](const auto& visit) {
-    for (const auto& command : commands) {
-      if (!command.has_value()) continue;
-      if (const auto* put = std::get_if<PutOp>(&command->operation)) visit(put->key);
-      const auto* txn = std::get_if<TxnOp>(&command->operation);
-      if (txn == nullptr) continue;
-      for (const RequestOp& op : txn->success) {
-        if (const auto* put = std::get_if<PutOp>(&op)) visit(put->key);
-      }
-    }
+void Store::Prefetch(std::span<const std::optional<Command>> commands) {
+  prefetched_.clear();
+  const auto add = [this](const PutOp* put) {
+    if (put != nullptr)
+      key_cache_->PrefetchFront(prefetched_.emplace_back(key_cache_->HashOf(put->key)));
   };
-  for_each_put([this](std::string_view key) { key_cache_->PrefetchFront(key); });
-  for_each_put([this](std::string_view key) { key_cache_->PrefetchEntry(key); });
+  for (const auto& command : commands) {
+    if (!command.has_value()) continue;
+    add(std::get_if<PutOp>(&command->operation));
+    const auto* txn = std::get_if<TxnOp>(&command->operation);
+    if (txn == nullptr) continue;
+    for (const RequestOp& op : txn->success) add(std::get_if<PutOp>(&op));
+  }
+  for (const Bits128& key_hash : prefetched_) key_cache_->PrefetchEntry(key_hash);
 }
 
 Status Store::Flush() {

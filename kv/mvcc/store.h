@@ -38,6 +38,7 @@
 #include "kv/mvcc/read_view.h"
 #include "kv/mvcc/standby.h"
 #include "kv/mvcc/state.h"
+#include "kv/mvcc/value_cache.h"
 #include "kv/mvcc/value_collector.h"
 #include "kv/session/session_table.h"
 
@@ -58,7 +59,7 @@ struct LogEntry {
 struct StoreOptions {
   Engine* engine = nullptr;  // outlives the store
   uint32_t group = 0;
-  // See key_cache.h.
+  // See key_cache.h. The ValueCache gets a quarter of this size in addition.
   size_t key_cache_bytes_max = size_t{128} << 20;
   std::array<uint64_t, 2> key_cache_secret = {};
   size_t block_keys_min = 256;  // see key_blocks.h
@@ -129,7 +130,7 @@ class Store {
   [[nodiscard]] Status Load();
 
   // Prefetches the memory that the commands' puts will read first.
-  void Prefetch(std::span<const std::optional<Command>> commands) const;
+  void Prefetch(std::span<const std::optional<Command>> commands);
   // Moves the strings out of the command.
   Status ApplyOne(const LogEntry& entry, std::optional<Command>* command,
                   std::vector<Outcome>* outcomes);
@@ -154,8 +155,9 @@ class Store {
   const Layout layout_;
   ThreadChecker thread_;
   StoreState state_;
-  // Views share these two.
+  // Views share these three.
   const std::shared_ptr<KeyCache> key_cache_;
+  const std::shared_ptr<ValueCache> value_cache_;
   const std::shared_ptr<KeyBlocks> blocks_;
   LiveQuota quota_{&state_};
   LeaseTable leases_;
@@ -165,6 +167,7 @@ class Store {
   std::string membership_;
   Index archived_;
   Revision schemas_changed_ = state_.revision;  // see ReadView
+  std::vector<Bits128> prefetched_;             // kept to reuse its memory
   PendingWrites pending_;
   Standby standby_;
   ValueCollector collector_{options_.engine, layout_};

@@ -107,6 +107,7 @@ void Range(const CorePtr& core, pb::RangeRequest& message, const Caller& caller,
                      MakeRangeScan(core.get(), std::move(request), caller.origin, format));
   }
   request.effort = kv::ReadEffort::kCached;
+  if (!message.serializable()) core->BatchView().Prefetch(request.keys.begin);
   Read(core, message.serializable(), reply,
        [read = std::move(read)](const kv::ReadView& view) mutable {
          AnswerSingleKey(view, std::move(read));

@@ -24,13 +24,15 @@ TEST(SipHash, AgreesWithOpenSsl) {
   EXPECT_EQ(hash_of_first(31), (Bits128{0x8b853c5b1c96ea42, 0x1090a7df50e5c317}));
 }
 
+Bits128 NumberedKey(uint64_t number) { return SipHash("key-" + std::to_string(number), {}); }
+
 TEST(KeyCache, ReturnsTheLatestMetadataOrNothing) {
   Prng prng(2);
   KeyCache cache(4'096);
-  std::map<std::string, KeyMetadata> truth;
+  std::map<Bits128, KeyMetadata> truth;
   uint64_t found = 0;
-  for (int i = 0; i < 20'000; ++i) {
-    const std::string key(1 + prng.Below(3) * 60, static_cast<char>('a' + prng.Below(26)));
+  for (uint64_t i = 0; i < 20'000; ++i) {
+    const Bits128 key = NumberedKey(prng.Below(78));
     if (prng.OneIn(5)) {
       cache.Erase(key, Revision(1));
       truth.erase(key);
@@ -56,22 +58,22 @@ TEST(KeyCache, ReturnsTheLatestMetadataOrNothing) {
 }
 
 // These tests use a cache with a single bucket, so that all keys compete for it.
-std::string NumberedKey(int number) { return "key-" + std::to_string(100'000 + number); }
 constexpr KeyMetadata kHead{.mod = Revision(1'000), .create = Revision(900), .version = 2};
 
 TEST(KeyCache, AnEnlargedCacheHasRoomForAllAndStillRefusesOldVersions) {
   KeyCache cache(16 << 20);
-  cache.Erase("gone", Revision(2'000));
+  const Bits128 gone = SipHash("gone", {});
+  cache.Erase(gone, Revision(2'000));
   cache.SetKeysInStore(100'000);
   EXPECT_FALSE(cache.fits_most_keys());
   cache.Enlarge();
   EXPECT_TRUE(cache.fits_most_keys());
-  for (int i = 0; i < 100'000; ++i) cache.Put(NumberedKey(i), kHead);
-  for (int i = 0; i < 100'000; ++i) ASSERT_EQ(cache.TryFind(NumberedKey(i)), kHead) << i;
-  cache.Offer("gone", kHead, Revision(1'999));
-  EXPECT_EQ(cache.Find("gone"), std::nullopt);
-  cache.Offer("gone", kHead, Revision(2'000));
-  EXPECT_EQ(cache.Find("gone"), kHead);
+  for (uint64_t i = 0; i < 100'000; ++i) cache.Put(NumberedKey(i), kHead);
+  for (uint64_t i = 0; i < 100'000; ++i) ASSERT_EQ(cache.TryFind(NumberedKey(i)), kHead) << i;
+  cache.Offer(gone, kHead, Revision(1'999));
+  EXPECT_EQ(cache.Find(gone), std::nullopt);
+  cache.Offer(gone, kHead, Revision(2'000));
+  EXPECT_EQ(cache.Find(gone), kHead);
 }
 
 TEST(KeyCache, LargeStoreGetsALargeCacheWithoutMisses) {
@@ -87,12 +89,12 @@ TEST(KeyCache, LargeStoreGetsALargeCacheWithoutMisses) {
 
 TEST(KeyCache, EvictsTheOldestKeyFirst) {
   KeyCache cache(1);
-  int last = 0;
+  uint64_t last = 0;
   for (; cache.Find(NumberedKey(0)).has_value() || last == 0; ++last) {
     cache.Put(NumberedKey(last), kHead);
   }
-  EXPECT_GT(last, 20);
-  for (int i = 1; i < last; ++i) EXPECT_TRUE(cache.Find(NumberedKey(i)).has_value()) << i;
+  EXPECT_GT(last, 20u);
+  for (uint64_t i = 1; i < last; ++i) EXPECT_TRUE(cache.Find(NumberedKey(i)).has_value()) << i;
 }
 
 TEST(KeyCache, OverwrittenKeyStaysLongerThanOthers) {
@@ -103,12 +105,12 @@ TEST(KeyCache, OverwrittenKeyStaysLongerThanOthers) {
   cache.Put(NumberedKey(1), kHead);
   // the new entry has the same size and replaces the old one in place
   cache.Put(NumberedKey(0), newer);
-  int last = 2;
+  uint64_t last = 2;
   for (; cache.Find(NumberedKey(1)).has_value(); ++last) cache.Put(NumberedKey(last), kHead);
   EXPECT_EQ(cache.Find(NumberedKey(0)), newer);
   // The overwritten key survives only one round: when all other keys have been evicted, it is the
   // oldest again.
-  const int held = last;
+  const uint64_t held = last;
   for (; cache.Find(NumberedKey(0)).has_value(); ++last) {
     ASSERT_LT(last, 3 * held) << "the cache never evicts the overwritten key";
     cache.Put(NumberedKey(last), kHead);
@@ -118,45 +120,41 @@ TEST(KeyCache, OverwrittenKeyStaysLongerThanOthers) {
 
 TEST(KeyCache, EvictsOverwrittenKeysIfThereAreNoOthers) {
   KeyCache cache(1);
-  int last = 0;
+  uint64_t last = 0;
   for (; cache.Find(NumberedKey(0)).has_value() || last == 0; ++last) {
     cache.Put(NumberedKey(last), kHead);
     cache.Put(NumberedKey(last), kHead);
-    ASSERT_LT(last, 1'000);
+    ASSERT_LT(last, 1'000u);
   }
   EXPECT_EQ(cache.Find(NumberedKey(last - 1)), kHead);
 }
 
-TEST(KeyCache, StoresKeysOfAnyLength) {
+TEST(KeyCache, StoresTheLargestNumbers) {
   KeyCache cache(1);
   const KeyMetadata large{.mod = Revision(~uint64_t{0}),
                           .create = Revision(~uint64_t{0}),
                           .version = ~uint64_t{0},
                           .lease = LeaseId(~uint64_t{0}),
                           .value_bytes = ~size_t{0}};
-  for (size_t bytes = 1; bytes <= 300; ++bytes) {
-    const std::string key(bytes, 'k');
-    cache.Put(key, kHead);
-    EXPECT_EQ(cache.Find(key), kHead) << bytes;
-    cache.Put(key, kHead);
-    EXPECT_EQ(cache.Find(key), kHead) << bytes;
-    cache.Put(key, large);
-    EXPECT_EQ(cache.Find(key), large) << bytes;
+  for (uint64_t i = 0; i < 300; ++i) {
+    cache.Put(NumberedKey(i), kHead);
+    EXPECT_EQ(cache.Find(NumberedKey(i)), kHead) << i;
+    cache.Put(NumberedKey(i), large);
+    EXPECT_EQ(cache.Find(NumberedKey(i)), large) << i;
   }
 }
 
 TEST(KeyCache, NeedsAboutThirtyBytesPerKeyWithASmallValue) {
   constexpr size_t kKeys = 10'000;
   KeyCache cache(kKeys * 30);
-  const auto key = [](size_t i) { return "key-" + std::to_string(1'000'000'000'000 + i); };
   for (size_t i = 0; i < kKeys; ++i) {
-    cache.Put(key(i), {.mod = Revision(1'000'000 + i),
-                       .create = Revision(i + 1),
-                       .version = 2,
-                       .value_bytes = 256});
+    cache.Put(NumberedKey(i), {.mod = Revision(1'000'000 + i),
+                               .create = Revision(i + 1),
+                               .version = 2,
+                               .value_bytes = 256});
   }
   size_t held = 0;
-  for (size_t i = 0; i < kKeys; ++i) held += cache.Find(key(i)).has_value() ? 1 : 0;
+  for (size_t i = 0; i < kKeys; ++i) held += cache.Find(NumberedKey(i)).has_value() ? 1 : 0;
   EXPECT_GT(held, kKeys * 9 / 10);
 }
 

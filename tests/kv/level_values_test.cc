@@ -263,6 +263,27 @@ TEST_F(ValuesTest, AReadThatMayNotWaitFailsWithoutReportingDamage) {
   EXPECT_EQ(values().damaged_reads(), 0u);
 }
 
+TEST_F(ValuesTest, FrequentGetsReadNoFileAndSeeEachChange) {
+  Load(50);
+  const auto get_all = [this](Revision at) {
+    for (int key = 0; key < 50; ++key) {
+      const RangeRequest request{.keys = {"k" + std::to_string(key)}, .revision = at};
+      ASSERT_EQ(store_->view()->Range(request).value(),
+                memory_.store().view()->Range(request).value());
+    }
+  };
+  const Revision loaded = store_->state().revision;
+  get_all({});
+  get_all({});
+  CountBytes(simfs::OperationKind::kRead);
+  get_all({});
+  EXPECT_EQ(counted_bytes_, 0u);
+  Load(25);
+  Apply(DeleteRangeOp{{"k30"}});
+  for (int round = 0; round < 3; ++round) get_all({});
+  get_all(loaded);
+}
+
 TEST_F(ValuesTest, OnlyALargeStoreRefusesToSearchForAnUncachedKey) {
   Load(200);
   RangeRequest request{.keys = {"k7"}, .keys_only = true, .effort = ReadEffort::kCached};

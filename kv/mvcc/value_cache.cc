@@ -1,0 +1,77 @@
+#include "kv/mvcc/value_cache.h"
+
+#include <algorithm>
+#include <cstring>
+
+namespace keel::kv {
+
+namespace {
+
+constexpr size_t kRingBytesPerLine = 2'048;
+// For a larger value the system call hardly matters.
+constexpr size_t kCachedValueBytesMax = size_t{32} << 10;
+constexpr size_t kPrefetchedValueBytesMax = size_t{2} << 10;
+constexpr size_t kProcessorLineBytes = 64;
+
+uint16_t TagOf(const Bits128& key_hash) { return static_cast<uint16_t>(key_hash[1]); }
+
+}  // namespace
+
+ValueCache::ValueCache(size_t ring_bytes)
+    : ring_bytes_(std::clamp<size_t>(ring_bytes, kRingBytesPerLine, UINT32_MAX)),
+      line_count_(ring_bytes_ / kRingBytesPerLine),
+      index_(MakeHugeArray<Line>(line_count_)),
+      ring_(MakeHugeArray<char>(ring_bytes_)) {}
+
+ValueCache::Slot& ValueCache::Touch(const Bits128& key_hash) {
+  Line& line = LineOf(key_hash);
+  const auto found = std::ranges::find(line.begin(), line.end() - 1, TagOf(key_hash), &Slot::tag);
+  const Slot slot = found->tag == TagOf(key_hash) ? *found : Slot{TagOf(key_hash), 0, 0};
+  std::copy_backward(line.begin(), found, found + 1);
+  return line.front() = slot;
+}
+
+bool ValueCache::Find(const Id& id, std::string* value) {
+  const std::lock_guard lock(mutex_);
+  Slot& slot = Touch(id.key_hash);
+  if (slot.value_bytes == 0 || std::memcmp(&ring_[slot.place], &id, sizeof(id)) != 0) return false;
+  value->assign(&ring_[slot.place + sizeof(id)], slot.value_bytes);
+  // A value that is still in use moves away before the ring overwrites it.
+  const size_t bytes_before = slot.place + (slot.place < end_ ? ring_bytes_ : 0) - end_;
+  if (bytes_before < ring_bytes_ / 4) Append(id, *value, &slot);
+  return true;
+}
+
+void ValueCache::Offer(const Id& id, std::string_view value) {
+  if (value.empty() || value.size() > std::min(kCachedValueBytesMax, ring_bytes_ / 8)) return;
+  const auto revision = static_cast<uint32_t>(id.mod.value());
+  const std::lock_guard lock(mutex_);
+  Slot& slot = Touch(id.key_hash);
+  if (slot.value_bytes == 0 && slot.place == revision) return Append(id, value, &slot);
+  slot.value_bytes = 0;
+  slot.place = revision;
+}
+
+void ValueCache::Append(const Id& id, std::string_view value, Slot* slot) {
+  if (end_ + sizeof(id) + value.size() > ring_bytes_) end_ = 0;
+  slot->value_bytes = static_cast<uint16_t>(value.size());
+  slot->place = static_cast<uint32_t>(end_);
+  std::memcpy(&ring_[end_], &id, sizeof(id));
+  value.copy(&ring_[end_ + sizeof(id)], value.size());
+  end_ += sizeof(id) + value.size();
+}
+
+void ValueCache::PrefetchValue(const Bits128& key_hash) const {
+  const std::lock_guard lock(mutex_);
+  const Line& line = LineOf(key_hash);
+  const auto slot = std::ranges::find(line, TagOf(key_hash), &Slot::tag);
+  if (slot == line.end() || slot->value_bytes == 0) return;
+  const size_t size_bytes = std::min(sizeof(Id) + slot->value_bytes, kPrefetchedValueBytesMax);
+  // The get is answered after many others have arrived, so the second-level cache is near enough.
+  for (size_t at = 0; at < size_bytes; at += kProcessorLineBytes) {
+    __builtin_prefetch(&ring_[slot->place + at], 0, 2);
+  }
+  __builtin_prefetch(&ring_[slot->place + size_bytes - 1], 0, 2);
+}
+
+}  // namespace keel::kv

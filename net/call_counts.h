@@ -7,6 +7,7 @@
 #pragma once
 
 #include <array>
+#include <atomic>
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -64,7 +65,7 @@ class CallCounts {
   // `began_us` is NowUs() at the start of the call.
   void End(MethodCounts* method, Code code, uint64_t began_us = 0) {
     ++method->ended.at(static_cast<size_t>(code));
-    if (code == Code::kOk) ++succeeded_;
+    if (code == Code::kOk) succeeded_.store(succeeded() + 1, std::memory_order_relaxed);
     if (clock_ == nullptr) return;
     (code == Code::kOk ? method->succeeded : method->failed).Add(NowUs() - began_us);
   }
@@ -78,8 +79,8 @@ class CallCounts {
   // Sizes of messages before compression.
   [[nodiscard]] uint64_t received_bytes() const { return received_bytes_; }
   [[nodiscard]] uint64_t sent_bytes() const { return sent_bytes_; }
-  // Successful calls of all methods together.
-  [[nodiscard]] uint64_t succeeded() const { return succeeded_; }
+  // Successful calls of all methods together. Any thread may call this.
+  [[nodiscard]] uint64_t succeeded() const { return succeeded_.load(std::memory_order_relaxed); }
 
  private:
   [[nodiscard]] ClientCounts* KindOf(const Metadata& fields);
@@ -90,7 +91,7 @@ class CallCounts {
   std::map<std::string, ClientCounts, std::less<>> kinds_;
   uint64_t received_bytes_ = 0;
   uint64_t sent_bytes_ = 0;
-  uint64_t succeeded_ = 0;
+  std::atomic<uint64_t> succeeded_ = 0;
 };
 
 }  // namespace keel::net

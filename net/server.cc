@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/check.h"
 #include "net/close_reasons.h"
 
 namespace keel::net {
@@ -15,19 +16,41 @@ constexpr size_t kServerReceiveBytes = 16 * 1024;
 // This pause limits all connections that send wasteful frames to about 5% of the thread's time
 // together.
 constexpr uint64_t kSlowReadsPauseUs = 5'000;
+constexpr uint64_t kHeldPollUs = 20'000;
 
 }  // namespace
+
+ServerGroup::ServerGroup(const std::vector<EventLoop*>& executors) {
+  for (EventLoop* executor : executors) slots_.emplace_back().executor = executor;
+}
+
+ServerGroup::Slot* ServerGroup::SlotOf(const EventLoop* executor) {
+  const auto found = std::ranges::find(slots_, executor, &Slot::executor);
+  KEEL_CHECK(found != slots_.end()) << "the server's executor is not in its group";
+  return &*found;
+}
+
+ServerGroup::Slot* ServerGroup::ChooseSlot() {
+  size_t best = next_slot_;
+  for (size_t step = 1; step < slots_.size(); ++step) {
+    const size_t other = (next_slot_ + step) % slots_.size();
+    if (slots_[other].ticket.use_count() < slots_[best].ticket.use_count()) best = other;
+  }
+  next_slot_ = (best + 1) % slots_.size();
+  return &slots_[best];
+}
 
 Result<std::unique_ptr<Server>> Server::Start(EventLoop* executor, ServerOptions options,
                                               Tables tables) {
   std::unique_ptr<Server> server(new Server(executor, std::move(options), tables));
   Server* const self = server.get();
-  auto listener = TcpListener::Listen(
+  if (self->slot_ != &self->group_->slots_.front()) return server;
+  auto listener = TcpListener::ListenForSockets(
       executor,
       {.address = self->options_.address,
        .on_failed = self->options_.on_accept_failed,
        .tls = self->options_.tls},
-      [self](std::unique_ptr<ByteStream> stream) { self->OnAccept(std::move(stream)); });
+      [self](AcceptedSocket socket) { self->Assign(std::move(socket)); });
   if (!listener.ok()) return listener.status();
   self->listener_ = std::move(listener).value();
   self->address_ = self->listener_->address();
@@ -38,15 +61,31 @@ Server::Server(EventLoop* executor, ServerOptions options, Tables tables)
     : executor_(executor),
       options_(std::move(options)),
       tables_(tables),
+      group_(options_.group != nullptr ? options_.group
+                                       : std::make_shared<ServerGroup>(std::vector{executor})),
+      slot_(group_->SlotOf(executor)),
+      held_share_bytes_(options_.held_bytes_max / group_->slots_.size()),
+      address_(options_.address),
       receive_buffer_(kServerReceiveBytes),
       turns_(executor, &executor->clock()),
-      slow_reads_(executor, &executor->clock(), kSlowReadsPauseUs) {}
+      slow_reads_(executor, &executor->clock(), kSlowReadsPauseUs),
+      acceptor_(std::make_unique<TcpAcceptor>(
+          executor, options_.address, options_.tls,
+          [this](std::unique_ptr<ByteStream> stream) { OnAccept(std::move(stream)); })) {
+  slot_->server = this;
+}
 
 Server::~Server() {
   executor_->Cancel(cut_timer_);
-  listener_.reset();
+  StopAccepting();
   on_drained_ = nullptr;
   connections_.clear();
+}
+
+void Server::StopAccepting() {
+  slot_->server = nullptr;
+  listener_.reset();
+  acceptor_.reset();
 }
 
 Server::Counts Server::counts() const {
@@ -60,8 +99,19 @@ Server::Counts Server::counts() const {
   return counts;
 }
 
+void Server::Assign(AcceptedSocket socket) {
+  ServerGroup::Slot* const slot = group_->ChooseSlot();
+  if (slot == slot_) return acceptor_->Accept(std::move(socket), slot->ticket);
+  slot->executor->Post(
+      [group = group_, slot, ticket = slot->ticket, socket = std::move(socket)]() mutable {
+        if (slot->server != nullptr)
+          slot->server->acceptor_->Accept(std::move(socket), std::move(ticket));
+      });
+}
+
 void Server::OnAccept(std::unique_ptr<ByteStream> stream) {
-  if (connections_.size() >= options_.connections_max) {
+  if (group_->connections_++ >= options_.connections_max) {
+    --group_->connections_;
     ++refused_;
     return stream->Close();
   }
@@ -79,17 +129,17 @@ void Server::OnAccept(std::unique_ptr<ByteStream> stream) {
                                            executor_->clock().MonotonicUs());
   };
   connections_.emplace(
-      number,
-      std::make_unique<Connection>(
-          std::move(stream),
-          Connection::Environment{.executor = executor_,
-                                  .clock = &executor_->clock(),
-                                  .receive_buffer = receive_buffer_,
-                                  .on_closed = [this, number](const Status&) { OnClosed(number); },
-                                  .on_held = [this](ptrdiff_t change) { OnHeld(change); },
-                                  .turns = &turns_,
-                                  .slow_reads = &slow_reads_},
-          make_session));
+      number, std::make_unique<Connection>(
+                  std::move(stream),
+                  Connection::Environment{.executor = executor_,
+                                          .clock = &executor_->clock(),
+                                          .receive_buffer = receive_buffer_,
+                                          .on_closed = [this, number, ticket = slot_->ticket](
+                                                           const Status&) { OnClosed(number); },
+                                          .on_held = [this](ptrdiff_t change) { OnHeld(change); },
+                                          .turns = &turns_,
+                                          .slow_reads = &slow_reads_},
+                  make_session));
 }
 
 void Server::OnClosed(uint64_t number) {
@@ -100,7 +150,7 @@ void Server::OnClosed(uint64_t number) {
   }
   // The connection is still running, so a later task destroys it.
   executor_->Post(alive_.Guard([this, number] {
-    connections_.erase(number);
+    group_->connections_ -= connections_.erase(number);
     if (connections_.empty() && on_drained_) {
       executor_->Cancel(std::exchange(cut_timer_, {}));
       std::exchange(on_drained_, {})();
@@ -109,8 +159,31 @@ void Server::OnClosed(uint64_t number) {
 }
 
 void Server::OnHeld(ptrdiff_t change_bytes) {
-  held_bytes_ += static_cast<size_t>(change_bytes);
-  if (held_bytes_ <= options_.held_bytes_max || std::exchange(cut_posted_, true)) return;
+  slot_->held_bytes.store(slot_->held_bytes + static_cast<size_t>(change_bytes),
+                          std::memory_order_relaxed);
+  if (IsOverShare()) CheckHeld();
+}
+
+bool Server::MustCut() const {
+  size_t total_bytes = 0;
+  for (const ServerGroup::Slot& slot : group_->slots_) {
+    const size_t held_bytes = slot.held_bytes;
+    if (held_bytes > slot_->held_bytes) return false;
+    total_bytes += held_bytes;
+  }
+  return total_bytes > options_.held_bytes_max;
+}
+
+// A server may use the memory that the others of its group leave. They do not report when they need
+// it again, so this server polls while it holds more than its share.
+void Server::CheckHeld() {
+  if (!std::exchange(is_polling_held_, true)) {
+    executor_->PostAfter(kHeldPollUs, alive_.Guard([this] {
+      is_polling_held_ = false;
+      if (IsOverShare()) CheckHeld();
+    }));
+  }
+  if (!MustCut() || std::exchange(cut_posted_, true)) return;
   // The connection that reports the change is still running, so a later task closes connections.
   executor_->Post(alive_.Guard([this] {
     cut_posted_ = false;
@@ -125,7 +198,7 @@ static std::pair<bool, size_t> Rank(const Connection& connection) {
 }
 
 void Server::CutLargest() {
-  while (held_bytes_ > options_.held_bytes_max) {
+  while (MustCut()) {
     const auto largest = std::max_element(
         connections_.begin(), connections_.end(),
         [](const auto& one, const auto& other) { return Rank(*one.second) < Rank(*other.second); });
@@ -138,7 +211,7 @@ void Server::CutLargest() {
 }
 
 void Server::Drain(uint64_t grace_us, std::function<void()> on_drained) {
-  listener_.reset();
+  StopAccepting();
   on_drained_ = std::move(on_drained);
   if (connections_.empty()) {
     executor_->Post(alive_.Guard([this] {

@@ -7,10 +7,16 @@
 // too much memory, the server closes those that hold the most. These belong to clients that do not
 // read their responses or do not finish their requests. The server is destroyed on its executor, or
 // after the executor has stopped.
+//
+// To serve one address with several threads, start a server on each and give all the same
+// ServerGroup. The first one listens, and passes each socket to the server with the fewest
+// connections, where it stays. The limits on connections and memory hold for the group together.
 #pragma once
 
+#include <atomic>
 #include <cstddef>
 #include <cstdint>
+#include <deque>
 #include <functional>
 #include <memory>
 #include <string_view>
@@ -28,6 +34,34 @@
 
 namespace keel::net {
 
+class Server;
+
+// The state that the servers of one address share. It has a slot for each executor.
+class ServerGroup {
+ public:
+  explicit ServerGroup(const std::vector<EventLoop*>& executors);
+
+ private:
+  friend class Server;
+  // Each slot has its own cache line, because every request changes held_bytes.
+  struct alignas(64) Slot {
+    EventLoop* executor = nullptr;
+    Server* server = nullptr;  // belongs to the executor; null if it takes no connections
+    // Each connection holds a copy from the moment at which it is assigned, so the count of
+    // references includes sockets on their way and TLS handshakes.
+    const std::shared_ptr<const void> ticket = std::make_shared<char>();
+    std::atomic<size_t> held_bytes = 0;  // only the executor writes it
+  };
+
+  [[nodiscard]] Slot* SlotOf(const EventLoop* executor);
+  // Only the listening server may call this.
+  [[nodiscard]] Slot* ChooseSlot();
+
+  std::deque<Slot> slots_;
+  size_t next_slot_ = 0;  // slots with equally many connections take turns
+  std::atomic<size_t> connections_ = 0;
+};
+
 struct ServerOptions {
   Address address;
   ServerSessionOptions session;
@@ -41,6 +75,8 @@ struct ServerOptions {
   std::function<void(std::string_view peer, const Session::Cut&)> on_cut;
   // For an address with TLS.
   tls::AcceptorOptions tls;
+  // Null: the server is alone. The server on the group's first executor must start last.
+  std::shared_ptr<ServerGroup> group;
 };
 
 class Server {
@@ -63,6 +99,7 @@ class Server {
   Server& operator=(const Server&) = delete;
   ~Server();
 
+  // Only the listening server of a group knows a port that the system has chosen.
   [[nodiscard]] const Address& address() const { return address_; }
   [[nodiscard]] Counts counts() const;
 
@@ -74,27 +111,38 @@ class Server {
  private:
   Server(EventLoop* executor, ServerOptions options, Tables tables);
 
+  void Assign(AcceptedSocket socket);
   void OnAccept(std::unique_ptr<ByteStream> stream);
   void OnClosed(uint64_t number);
   void OnHeld(ptrdiff_t change_bytes);
+  // Returns whether this server holds more than its equal share of the group's memory.
+  [[nodiscard]] bool IsOverShare() const { return slot_->held_bytes > held_share_bytes_; }
+  // Returns whether the group holds too much memory, and this server the most.
+  [[nodiscard]] bool MustCut() const;
+  void CheckHeld();
   // Closes the connections that hold the most memory until the total is within its bound.
   void CutLargest();
   void CutAll();
+  void StopAccepting();
 
   EventLoop* const executor_;
   const ServerOptions options_;
   const Tables tables_;
+  const std::shared_ptr<ServerGroup> group_;
+  ServerGroup::Slot* const slot_;
+  const size_t held_share_bytes_;
   Address address_;
   CallRegistry registry_;
   std::vector<char> receive_buffer_;
   TurnQueue turns_;
   TurnQueue slow_reads_;
   std::unordered_map<uint64_t, std::unique_ptr<Connection>> connections_;
+  std::unique_ptr<TcpAcceptor> acceptor_;
   std::unique_ptr<TcpListener> listener_;
   uint64_t accepted_ = 0;
   uint64_t refused_ = 0;
-  size_t held_bytes_ = 0;
   bool cut_posted_ = false;
+  bool is_polling_held_ = false;
   TimerId cut_timer_;
   std::function<void()> on_drained_;
   LifetimeToken alive_;

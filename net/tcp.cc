@@ -63,31 +63,40 @@ std::string Address::ToString() const {
 
 // ---- listening ----
 
+AcceptedSocket::~AcceptedSocket() {
+  if (descriptor_ >= 0) ::close(descriptor_);
+}
+
+TcpAcceptor::TcpAcceptor(EventLoop* executor, const Address& address, tls::AcceptorOptions tls,
+                         tls::Acceptor::OnAccept on_accept)
+    : executor_(executor), on_accept_(std::move(on_accept)) {
+  if (address.tls == Address::Tls::kOff) return;
+  tls.allows_plain_text = address.tls == Address::Tls::kOptional;
+  handshakes_ =
+      std::make_unique<tls::Acceptor>(executor, &executor->clock(), std::move(tls), on_accept_);
+}
+
+void TcpAcceptor::Accept(AcceptedSocket socket, std::shared_ptr<const void> ticket) {
+  auto stream = std::make_unique<TcpStream>(&executor_->io().sockets, socket.Release());
+  if (handshakes_ == nullptr) return on_accept_(std::move(stream));
+  handshakes_->Accept(std::move(stream), std::move(ticket));
+}
+
 struct TcpListener::Impl final : WaitingSocket {
-  Impl(EventLoop* on, const Options& with, OnAccept callback)
-      : WaitingSocket(on),
-        executor(on),
-        options(with),
-        on_accept(std::move(callback)),
-        handshakes(on, &on->clock(), HandshakeOptions(with), on_accept) {}
+  Impl(EventLoop* on, const Options& with, OnSocket callback)
+      : WaitingSocket(on), executor(on), options(with), on_socket(std::move(callback)) {}
   ~Impl() override {
     executor->Cancel(retry);
     if (is_open() && !options.address.path.empty()) RemoveUnixSocket(options.address.path);
   }
 
-  [[nodiscard]] static tls::AcceptorOptions HandshakeOptions(const Options& options) {
-    tls::AcceptorOptions tls = options.tls;
-    tls.allows_plain_text = options.address.tls == Address::Tls::kOptional;
-    return tls;
-  }
   // Returns the address with the port that the system chose.
   [[nodiscard]] Result<Address> Open();
   void OnReady(EpollSet::Event event) override;
 
   EventLoop* const executor;
   const Options options;
-  const OnAccept on_accept;
-  tls::Acceptor handshakes;
+  const OnSocket on_socket;
   TimerId retry;
 };
 
@@ -120,12 +129,7 @@ void TcpListener::Impl::OnReady(EpollSet::Event /*event*/) {
   const int accepted = ::accept4(descriptor(), nullptr, nullptr, kSocketFlags);
   const int error = errno;
   if (accepted >= 0) {
-    auto stream = std::make_unique<TcpStream>(&executor->io().sockets, accepted);
-    if (options.address.tls != Address::Tls::kOff) {
-      handshakes.Accept(std::move(stream));
-    } else {
-      on_accept(std::move(stream));
-    }
+    on_socket(AcceptedSocket(accepted));
   } else if (error != EAGAIN && error != EINTR && error != ECONNABORTED && error != EPROTO) {
     if (options.on_failed) options.on_failed(SocketStatus(error, "accepting"));
     // Most likely the process has no file descriptors left; trying again at once would use all CPU
@@ -139,7 +143,17 @@ void TcpListener::Impl::OnReady(EpollSet::Event /*event*/) {
 Result<std::unique_ptr<TcpListener>> TcpListener::Listen(EventLoop* executor,
                                                          const Options& options,
                                                          OnAccept on_accept) {
-  auto impl = std::make_unique<Impl>(executor, options, std::move(on_accept));
+  const auto acceptor =
+      std::make_shared<TcpAcceptor>(executor, options.address, options.tls, std::move(on_accept));
+  return ListenForSockets(executor, options, [acceptor](AcceptedSocket socket) {
+    acceptor->Accept(std::move(socket));
+  });
+}
+
+Result<std::unique_ptr<TcpListener>> TcpListener::ListenForSockets(EventLoop* executor,
+                                                                   const Options& options,
+                                                                   OnSocket on_socket) {
+  auto impl = std::make_unique<Impl>(executor, options, std::move(on_socket));
   KEEL_ASSIGN_OR_RETURN(Address bound, impl->Open());
   impl->WaitFor(EpollSet::kReadable);
   return std::unique_ptr<TcpListener>(new TcpListener(std::move(impl), std::move(bound)));

@@ -10,6 +10,7 @@
 #include <functional>
 #include <memory>
 #include <string>
+#include <utility>
 
 #include "base/result.h"
 #include "net/byte_stream.h"
@@ -33,6 +34,34 @@ struct Address {
   friend bool operator==(const Address&, const Address&) = default;
 };
 
+// Owns a socket that no event loop serves yet, so it may move to another thread.
+class AcceptedSocket {
+ public:
+  explicit AcceptedSocket(int descriptor) : descriptor_(descriptor) {}
+  AcceptedSocket(AcceptedSocket&& other) noexcept : descriptor_(other.Release()) {}
+  ~AcceptedSocket();
+
+  [[nodiscard]] int Release() { return std::exchange(descriptor_, -1); }
+
+ private:
+  int descriptor_;
+};
+
+// Makes streams of accepted sockets, after their handshake if the address has TLS.
+class TcpAcceptor {
+ public:
+  TcpAcceptor(EventLoop* executor, const Address& address, tls::AcceptorOptions tls,
+              tls::Acceptor::OnAccept on_accept);
+
+  // Holds `ticket` until the handshake has ended.
+  void Accept(AcceptedSocket socket, std::shared_ptr<const void> ticket = nullptr);
+
+ private:
+  EventLoop* const executor_;
+  const tls::Acceptor::OnAccept on_accept_;
+  std::unique_ptr<tls::Acceptor> handshakes_;  // null without TLS
+};
+
 // Accepts connections until it is destroyed. When the process has no file descriptors left, the
 // listener waits and tries again. It creates the file of a Unix socket, and its destructor removes
 // it.
@@ -53,6 +82,11 @@ class TcpListener {
   [[nodiscard]] static Result<std::unique_ptr<TcpListener>> Listen(EventLoop* executor,
                                                                    const Options& options,
                                                                    OnAccept on_accept);
+  // The same for a caller that passes the sockets to a TcpAcceptor itself.
+  using OnSocket = std::function<void(AcceptedSocket)>;
+  [[nodiscard]] static Result<std::unique_ptr<TcpListener>> ListenForSockets(EventLoop* executor,
+                                                                             const Options& options,
+                                                                             OnSocket on_socket);
   TcpListener(const TcpListener&) = delete;
   TcpListener& operator=(const TcpListener&) = delete;
   ~TcpListener();

@@ -42,8 +42,10 @@ bool IsHandshake(std::string_view first_bytes) {
 
 class Acceptor::Pending final : private StreamOwner {
  public:
-  Pending(Acceptor* acceptor, uint64_t number, std::unique_ptr<ByteStream> stream)
+  Pending(Acceptor* acceptor, uint64_t number, std::unique_ptr<ByteStream> stream,
+          std::shared_ptr<const void> ticket)
       : acceptor_(acceptor),
+        ticket_(std::move(ticket)),
         number_(number),
         give_up_us_(acceptor->clock_->MonotonicUs() + acceptor->options_.timeout_us),
         peer_(stream->peer()),
@@ -113,6 +115,7 @@ class Acceptor::Pending final : private StreamOwner {
   }
 
   Acceptor* const acceptor_;
+  const std::shared_ptr<const void> ticket_;
   const uint64_t number_;
   const uint64_t give_up_us_;
   const std::string peer_;
@@ -130,13 +133,14 @@ Acceptor::Acceptor(Executor* executor, const Clock* clock, AcceptorOptions optio
 
 Acceptor::~Acceptor() { executor_->Cancel(timer_); }
 
-void Acceptor::Accept(std::unique_ptr<ByteStream> stream) {
+void Acceptor::Accept(std::unique_ptr<ByteStream> stream, std::shared_ptr<const void> ticket) {
   if (pending_.size() >= options_.handshakes_max) {
     pending_.begin()->second->GiveUp("too many clients have not finished their TLS handshake");
     pending_.erase(pending_.begin());
   }
   const uint64_t number = next_number_++;
-  pending_.emplace(number, std::make_unique<Pending>(this, number, std::move(stream)));
+  pending_.emplace(number,
+                   std::make_unique<Pending>(this, number, std::move(stream), std::move(ticket)));
   Arm();
 }
 

@@ -44,7 +44,8 @@ class Acceptor {
   Acceptor(const Acceptor&) = delete;
   Acceptor& operator=(const Acceptor&) = delete;
 
-  void Accept(std::unique_ptr<ByteStream> stream);
+  // Holds `ticket` until the handshake has ended.
+  void Accept(std::unique_ptr<ByteStream> stream, std::shared_ptr<const void> ticket = nullptr);
   [[nodiscard]] size_t handshakes() const { return pending_.size(); }
 
  private:

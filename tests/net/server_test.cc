@@ -99,6 +99,84 @@ class ServerTest : public testing::Test {
   std::unique_ptr<Server> server_;
 };
 
+// Two servers share an address. The test's thread runs both of their loops.
+class ServerGroupTest : public ServerTest {
+ protected:
+  void StartServers(ServerOptions options = {}) {
+    options.group = std::make_shared<ServerGroup>(std::vector{&executor_, &other_loop_});
+    other_ = Server::Start(&other_loop_, options, {&methods_, &pages_}).value();
+    StartServer(options);
+  }
+  void RunBothUntil(const std::function<bool()>& done) {
+    RunUntil([&] {
+      other_loop_.RunReady();
+      return done();
+    });
+  }
+  // Adds a client whose call waits in log_.waiting. It reads no reply.
+  void AddCaller() {
+    clients_.push_back(std::make_unique<RawClient>(
+        &executor_, server_->address(),
+        frames::Preface() + frames::Unary(1, "/keel.test.Echo/Never", "q")));
+    RunBothUntil([&] { return log_.waiting.size() == clients_.size(); });
+  }
+
+  EventLoop other_loop_{&clock_};
+  std::unique_ptr<Server> other_;
+  std::vector<std::unique_ptr<RawClient>> clients_;
+};
+
+TEST_F(ServerGroupTest, GivesAConnectionToTheServerWithTheFewest) {
+  StartServers();
+  for (int i = 0; i < 6; ++i) AddCaller();
+  EXPECT_EQ(other_->counts().open, 3u);
+  for (const int i : {1, 3, 5}) clients_[i].reset();
+  RunBothUntil([&] { return other_->counts().open == 0; });
+  for (int i = 0; i < 3; ++i) AddCaller();
+  EXPECT_EQ(other_->counts().open, 3u);
+}
+
+TEST_F(ServerGroupTest, CountsTheSocketsThatABusyServerHasNotTakenYet) {
+  StartServers();
+  for (int i = 0; i < 6; ++i) {
+    clients_.push_back(std::make_unique<RawClient>(&executor_, server_->address(), ""));
+  }
+  RunUntil([&] { return server_->counts().open == 3; });
+  RunBothUntil([&] { return server_->counts().open + other_->counts().open == 6; });
+  EXPECT_EQ(other_->counts().open, 3u);
+}
+
+TEST_F(ServerGroupTest, LimitsTheConnectionsOfAllServersTogether) {
+  StartServers({.connections_max = 3});
+  for (int i = 0; i < 3; ++i) AddCaller();
+  RawClient refused(&executor_, server_->address(), "");
+  RunBothUntil([&] { return refused.closed; });
+  clients_[0].reset();
+  RunBothUntil([&] { return server_->counts().open == 1; });
+  AddCaller();
+}
+
+TEST_F(ServerGroupTest, AServerMayUseTheMemoryOfAnotherUntilThatNeedsIt) {
+  StartServers({.held_bytes_max = 8'000'000});
+  for (int i = 0; i < 2; ++i) AddCaller();
+  log_.waiting[0].Reply(Payload::Of(std::string(7'000'000, 'x')));
+  const uint64_t until_us = clock_.MonotonicUs() + 50'000;
+  RunBothUntil([&] { return clock_.MonotonicUs() >= until_us; });
+  EXPECT_EQ(server_->counts().open, 1u);
+  log_.waiting[1].Reply(Payload::Of(std::string(5'000'000, 'x')));
+  RunBothUntil([&] { return clients_[0]->closed; });
+  EXPECT_EQ(other_->counts().open, 1u);
+}
+
+TEST_F(ServerGroupTest, ClosesASocketThatReachesADrainedServer) {
+  StartServers();
+  AddCaller();
+  other_->Drain(0, [] {});
+  RawClient late(&executor_, server_->address(), "");
+  RunBothUntil([&] { return late.closed; });
+  EXPECT_EQ(other_->counts().accepted, 0u);
+}
+
 TEST_F(ServerTest, ServesBothProtocolsOnOnePort) {
   StartServer();
   RawClient probe(&executor_, server_->address(), "GET /health HTTP/1.1\r\nHost: me\r\n\r\n");

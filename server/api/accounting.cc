@@ -22,14 +22,12 @@ Status Accounting::CountRequest(size_t size_bytes) {
   if (summary_ == nullptr || core_->options().rate_limits.empty()) return {};
   const uint64_t now_us = core_->clock().MonotonicUs();
   buckets_ = core_->rate_limiter().Find(*summary_, core_->view()->auth());
-  KEEL_RETURN_IF_ERROR(core_->rate_limiter().Check(buckets_, now_us));
-  RateLimiter::Charge(buckets_, {.requests = 1, .bytes = size_bytes}, now_us);
-  return {};
+  return core_->rate_limiter().TryCharge(buckets_, {.requests = 1, .bytes = size_bytes}, now_us);
 }
 
 void Accounting::CountReply(size_t size_bytes) {
   if (buckets_.empty()) return;
-  RateLimiter::Charge(buckets_, {.bytes = size_bytes}, core_->clock().MonotonicUs());
+  core_->rate_limiter().Charge(buckets_, {.bytes = size_bytes}, core_->clock().MonotonicUs());
 }
 
 void Accounting::EndSpan(Code code, const Trace* stages) {

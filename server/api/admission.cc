@@ -28,7 +28,10 @@ constexpr size_t kRefusalsPerTask = 32;
 }  // namespace
 
 void AdmissionQueue::Add(const Arrival& arrival, std::shared_ptr<Request> request) {
-  if (users_.empty()) TickLater();
+  if (users_.empty()) {
+    SetActiveQueues(++group_->active_queues);
+    TickLater();
+  }
   User& user = users_[arrival.user];
   Connection& connection = user.connections[arrival.connection];
   connection.user = &user;
@@ -36,8 +39,8 @@ void AdmissionQueue::Add(const Arrival& arrival, std::shared_ptr<Request> reques
   request->cost_bytes_ = arrival.size_bytes + kOverheadBytes;
   const size_t open_bytes = connection.running_bytes + connection.waiting_bytes;
   connection.peak_bytes = std::max(connection.peak_bytes, open_bytes + request->cost_bytes_);
-  if (connection.waiters.empty() && total_.running_bytes < options_.running_bytes_max &&
-      HasRoom(user) && HasRoom(connection)) {
+  if (connection.waiters.empty() && total_.running_bytes < room_bytes_ && HasRoom(user) &&
+      HasRoom(connection)) {
     return Start(&connection, request.get());
   }
   if (Floods(connection) && open_bytes >= ShareBytes(connection)) {
@@ -78,9 +81,14 @@ void AdmissionQueue::Clear() {
   }
 }
 
+void AdmissionQueue::SetActiveQueues(size_t count) {
+  active_queues_ = count;
+  room_bytes_ = std::max<size_t>(options_.running_bytes_max / count, 1);
+}
+
 // A user or connection without running requests may always start one, however large it is.
 bool AdmissionQueue::HasRoom(const User& user) const {
-  return user.running_bytes * std::min(users_.size(), kSharesMax) < options_.running_bytes_max;
+  return user.running_bytes * std::min(users_.size(), kSharesMax) < room_bytes_;
 }
 
 bool AdmissionQueue::HasRoom(const Connection& connection) const {
@@ -98,7 +106,8 @@ bool AdmissionQueue::Floods(const Connection& connection) const {
 // their size is at least twice the load of all ordinary connections. Both must hold for three
 // quarters of queue_ms_max.
 void AdmissionQueue::DetectFloods() {
-  const size_t others_bytes = std::exchange(ordinary_bytes_, 0);
+  const size_t others_bytes = ordinary_bytes_;
+  size_t own_bytes = 0;
   for (auto& [name, user] : users_) {
     for (auto& [id, connection] : user.connections) {
       const bool is_large = connection.waiters.size() * kOverheadBytes > options_.running_bytes_max;
@@ -112,23 +121,26 @@ void AdmissionQueue::DetectFloods() {
       const size_t peak_bytes =
           std::exchange(connection.peak_bytes, connection.running_bytes + connection.waiting_bytes);
       if (!is_large && tick_ >= connection.floods_until_tick) {
-        ordinary_bytes_ += std::max(peak_bytes, kOverheadBytes);
+        own_bytes += std::max(peak_bytes, kOverheadBytes);
       }
     }
   }
+  const size_t before_bytes = std::exchange(own_ordinary_bytes_, own_bytes);
+  ordinary_bytes_ = (group_->ordinary_bytes += own_bytes - before_bytes);
 }
 
 size_t AdmissionQueue::ShareBytes(const Connection& connection) const {
-  const size_t shares = 2 * users_.size() * connection.user->connections.size();
+  const size_t shares = 2 * active_queues_ * users_.size() * connection.user->connections.size();
   return std::max<size_t>(options_.running_bytes_max / std::min(shares, kSharesMax), 1);
 }
 
 // Once the queue is half full, it accepts only clients that use less than their fair share.
 bool AdmissionQueue::MayWait(const Connection& connection) const {
   const size_t half_bytes = options_.running_bytes_max * kWaitingFactor / 2;
-  if (total_.waiting_bytes < half_bytes) return true;
-  const size_t user_bytes = half_bytes / users_.size();
-  return total_.waiting_bytes < 2 * half_bytes && connection.user->waiting_bytes < 2 * user_bytes &&
+  const size_t waiting_bytes = group_->waiting_bytes;
+  if (waiting_bytes < half_bytes) return true;
+  const size_t user_bytes = half_bytes / (active_queues_ * users_.size());
+  return waiting_bytes < 2 * half_bytes && connection.user->waiting_bytes < 2 * user_bytes &&
          connection.waiting_bytes < user_bytes / connection.user->connections.size();
 }
 
@@ -136,6 +148,7 @@ void AdmissionQueue::Count(Connection* connection, size_t Usage::*counter, ptrdi
   connection->*counter += bytes;
   connection->user->*counter += bytes;
   total_.*counter += bytes;
+  if (counter == &Usage::waiting_bytes) group_->waiting_bytes += bytes;
 }
 
 void AdmissionQueue::Start(Connection* connection, Request* request) {
@@ -161,7 +174,7 @@ void AdmissionQueue::MarkReady(Connection* connection) {
 void AdmissionQueue::StartWaiters() {
   // A request may finish inside its Start.
   if (std::exchange(is_starting_, true)) return;
-  while (!ready_.empty() && total_.running_bytes < options_.running_bytes_max) {
+  while (!ready_.empty() && total_.running_bytes < room_bytes_) {
     User* const user = ready_.front();
     Connection* const connection = user->ready.front();
     ready_.pop_front();
@@ -239,7 +252,13 @@ void AdmissionQueue::Tick() {
     });
   }
   std::erase_if(users_, [](const auto& entry) { return entry.second.connections.empty(); });
-  if (!users_.empty()) TickLater();
+  if (users_.empty()) {
+    --group_->active_queues;
+    group_->ordinary_bytes -= std::exchange(own_ordinary_bytes_, 0);
+  } else {
+    SetActiveQueues(group_->active_queues);
+    TickLater();
+  }
   if (!is_refusing) RefuseLate();
 }
 

@@ -6,9 +6,13 @@
 // request that would wait too long is refused before it has had any effect. A connection that
 // floods may add only an eighth to the load of the others.
 //
+// With several transports, each has a queue for the lane. The queues that have clients divide the
+// size equally, so a single client gets as much as with one transport.
+//
 // Belongs to the transport's executor. docs/operations.md ("Overload") has the operator's view.
 #pragma once
 
+#include <atomic>
 #include <cstddef>
 #include <cstdint>
 #include <list>
@@ -52,8 +56,16 @@ class AdmissionQueue {
     size_t cost_bytes_ = 0;
   };
 
-  AdmissionQueue(const AdmissionOptions& options, Executor* executor, const Clock* clock)
-      : options_(options), executor_(executor), clock_(clock) {}
+  // The sums over the queues of one lane. Any thread may use it.
+  struct Group {
+    std::atomic<size_t> active_queues = 0;
+    std::atomic<size_t> ordinary_bytes = 0;
+    std::atomic<size_t> waiting_bytes = 0;
+  };
+  // `group` must outlive the queue.
+  AdmissionQueue(const AdmissionOptions& options, Executor* executor, const Clock* clock,
+                 Group* group)
+      : options_(options), executor_(executor), clock_(clock), group_(group) {}
 
   struct Arrival {
     const std::string& user;
@@ -100,6 +112,7 @@ class AdmissionQueue {
     bool is_ready = false;         // the user is in ready_
   };
 
+  void SetActiveQueues(size_t count);
   [[nodiscard]] bool HasRoom(const User& user) const;
   [[nodiscard]] bool HasRoom(const Connection& connection) const;
   [[nodiscard]] bool Floods(const Connection& connection) const;
@@ -119,11 +132,18 @@ class AdmissionQueue {
   const AdmissionOptions options_;
   Executor* const executor_;
   const Clock* const clock_;
+  Group* const group_;
+  // Both are updated at each tick.
+  size_t active_queues_ = 1;
+  size_t room_bytes_ = 0;                        // this queue's part of running_bytes_max
   std::unordered_map<std::string, User> users_;  // only those that were active lately
   std::list<User*> ready_;  // users that have a ready connection and room in their share
   std::list<std::shared_ptr<Request>> late_;  // have waited too long, and are not refused yet
   Usage total_;
-  size_t ordinary_bytes_ = 0;  // the load of the connections without a long queue, in the last tick
+  // The load of the connections without a long queue, in the last tick: of the group, and of this
+  // queue.
+  size_t ordinary_bytes_ = 0;
+  size_t own_ordinary_bytes_ = 0;
   // This clock advances only while requests finish, so that a pause such as an election does not
   // count as overload.
   uint64_t busy_us_ = 0;

@@ -1,5 +1,3 @@
-#include <list>
-#include <map>
 #include <memory>
 #include <string>
 #include <utility>
@@ -156,42 +154,18 @@ void RoleGet(const CorePtr& core, const pb::AuthRoleGetRequest& message, const C
 
 // ---- passwords ----
 
-// Runs tasks that have the same key one at a time. Each task must end by calling Done from a later
-// task of the transport. The admission queue limits how many tasks can wait.
-class SerialTasks {
- public:
-  void Add(const std::string& key, Task task) {
-    const auto [queue, is_first] = waiting_.try_emplace(key);
-    is_first ? std::move(task)() : queue->second.push_back(std::move(task));
-  }
-  void Done(const std::string& key) {
-    std::list<Task>& queue = waiting_.at(key);
-    if (queue.empty()) return void(waiting_.erase(key));
-    Task next = std::move(queue.front());
-    queue.pop_front();
-    std::move(next)();
-  }
-
- private:
-  std::map<std::string, std::list<Task>> waiting_;
-};
-
 // Kept alive by the handlers, and by the hashes that are being computed.
 class Passwords final : public std::enable_shared_from_this<Passwords> {
  public:
-  explicit Passwords(CorePtr core)
-      : core_(std::move(core)),
-        hasher_({.executor = &core_->logins(),
-                 .method = core_->options().bcrypt_cost == 0 ? "$y$" : "$2b$",
-                 .cost = core_->options().bcrypt_cost}) {}
+  explicit Passwords(CorePtr core) : core_(std::move(core)), shared_(core_->shared()) {}
 
   // Hashes the password, then proposes the command that adds the user or changes the password. The
   // command contains only the hash.
   template <class Response>
   void SetPassword(const std::string& password, AuthOp op, const Caller& caller,
                    const Reply& reply) {
-    hasher_.Hash(password, [self = shared_from_this(), op = std::move(op), caller,
-                            reply](const Result<std::string>& hash) mutable {
+    shared_.hasher.Hash(password, [self = shared_from_this(), op = std::move(op), caller,
+                                   reply](const Result<std::string>& hash) mutable {
       if (!hash.ok()) return reply.Fail(hash.status());
       op.secret = *hash;
       self->core_->ToTransport([self, op = std::move(op), caller, reply]() mutable {
@@ -238,11 +212,12 @@ class Passwords final : public std::enable_shared_from_this<Passwords> {
   }
 
   void Enqueue(const LoginPtr& login) {
-    attempts_.Add(login->key, [this, login] { Check(login); });
+    shared_.login_attempts.Run(login->key, core_.get(),
+                               [self = shared_from_this(), login] { self->Check(login); });
   }
 
   void Check(const LoginPtr& login) {
-    if (!limiter_.Begin(login->key, core_->clock().MonotonicMs())) {
+    if (!shared_.login_limiter.Begin(login->key, core_->clock().MonotonicMs())) {
       return End(login, StatusOf(ApiError::kTooManyLogins));
     }
     const ViewPtr view = core_->view();
@@ -251,22 +226,25 @@ class Passwords final : public std::enable_shared_from_this<Passwords> {
     const auto& users = view->auth().users();
     const auto user = users.find(login->name);
     if (user != users.end()) login->check.hash = user->second.password_hash;
-    if (hasher_.IsKnownRight(login->check)) return End(login, {});
-    hashes_.Add(login->host, [this, login] {
-      const auto done = [self = shared_from_this(), login](bool right) {
-        self->core_->ToTransport([self, login] { self->hashes_.Done(login->host); });
-        self->End(login, right ? Status() : StatusOf(ApiError::kAuthFailed));
-      };
-      login->reply.IsWanted() ? hasher_.Verify(login->check, done) : done(false);
-    });
+    if (shared_.hasher.IsKnownRight(login->check)) return End(login, {});
+    shared_.login_hashes.Run(login->host, core_.get(),
+                             [self = shared_from_this(), login] { self->Verify(login); });
+  }
+
+  void Verify(const LoginPtr& login) {
+    const auto done = [self = shared_from_this(), login](bool right) {
+      self->core_->ToTransport([self, login] { self->shared_.login_hashes.Leave(login->host); });
+      self->End(login, right ? Status() : StatusOf(ApiError::kAuthFailed));
+    };
+    login->reply.IsWanted() ? shared_.hasher.Verify(login->check, done) : done(false);
   }
 
   // Any role may call this.
   void End(const LoginPtr& login, const Status& result) {
     core_->ToTransport([self = shared_from_this(), login, result] {
-      if (result.ok()) self->limiter_.Succeed(login->key);
+      if (result.ok()) self->shared_.login_limiter.Succeed(login->key);
       result.ok() ? self->Answer(login->token, login->reply) : login->reply.Fail(result);
-      self->attempts_.Done(login->key);
+      self->shared_.login_attempts.Leave(login->key);
     });
   }
 
@@ -283,13 +261,7 @@ class Passwords final : public std::enable_shared_from_this<Passwords> {
   }
 
   const CorePtr core_;
-  auth::PasswordHasher hasher_;
-  auth::LoginLimiter limiter_;
-  // One attempt at a time for a user and host, so that the limiter knows how the last one ended.
-  SerialTasks attempts_;
-  // Hashes one password at a time for each host, so that a host that guesses passwords delays other
-  // logins by at most one hash.
-  SerialTasks hashes_;
+  SharedState& shared_;
 };
 
 // A user without a password logs in by certificate. `hashedPassword` imports a user from another

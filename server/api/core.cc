@@ -17,8 +17,8 @@ constexpr int kLeaderlessTimeoutsMax = 3;
 // The member checks this many times per election timeout whether it knows a leader.
 constexpr int kLeaderChecksPerTimeout = 4;
 constexpr uint64_t kCatchUpRetryUs = 10'000;
-// While finished replies that the transport has not taken yet are larger than this in total, no
-// further range is read.
+// While finished replies that the transport has not taken yet are larger than its share of this,
+// no further range is read.
 constexpr size_t kAnswerBytesMax = size_t{64} << 20;
 constexpr uint64_t kAnswerRoomPollUs = 1'000;
 // When this many reads wait for the node, further ones are refused.
@@ -42,18 +42,18 @@ uint8_t AnswerKindOf(const kv::Operation& operation) {
 
 }  // namespace
 
-Core::Core(const ServiceOptions& options, const Services::Environment& environment)
+Core::Core(const ServiceOptions& options, const Services::Environment& environment,
+           std::shared_ptr<SharedState> shared)
     : options_(options),
       environment_(environment),
+      shared_(std::move(shared)),
       prng_(SeedOf(options)),
-      slow_requests_({.threshold_ms = options.slow_request_ms,
-                      .log = environment.log,
-                      .clock = environment.clock}),
-      tokens_({.clock = environment.clock, .jwt = options.jwt, .ttl_ms = options.token_ttl_ms}),
-      rate_limiter_(options.rate_limits),
       scans_(std::make_unique<ScanQueue>(this, environment.scans)),
       schema_gate_(std::make_unique<SchemaGate>(this)) {
-  for (auto& queue : admission_) queue.emplace(options.admission, &transport(), &clock());
+  ++shared_->transports;
+  for (size_t lane = 0; lane < std::size(admission_); ++lane) {
+    admission_[lane].emplace(options.admission, &transport(), &clock(), &shared_->admission[lane]);
+  }
 }
 
 Core::~Core() = default;
@@ -76,21 +76,27 @@ void Core::Drain() {
     tasks.swap(tasks_);
   }
   // The tasks acknowledge writes, so nothing that was read before them may be used from now on.
-  cached_view_.reset();
+  ++shared_->answer_rounds;
   for (Task& task : tasks) {
     if (!closed_) std::move(task)();
   }
 }
 
+void Core::UpdateCachedView() {
+  const uint64_t round = shared_->answer_rounds;
+  if (std::exchange(cached_round_, round) != round || cached_view_ == nullptr)
+    cached_view_ = view();
+}
+
 ViewPtr Core::CachedView() {
   if (!submit_scheduled_) return view();
-  if (cached_view_ == nullptr) cached_view_ = view();
+  UpdateCachedView();
   return cached_view_;
 }
 
 const kv::ReadView& Core::BatchView() {
   SubmitLater();
-  if (cached_view_ == nullptr) cached_view_ = view();
+  UpdateCachedView();
   return *cached_view_;
 }
 
@@ -226,7 +232,8 @@ void Core::ToPool(Task task) {
 }
 
 void Core::RunOnPool(Task task) {
-  if (answer_bytes_.load(std::memory_order_relaxed) <= kAnswerBytesMax) return std::move(task)();
+  const size_t waiting_bytes = answer_bytes_.load(std::memory_order_relaxed);
+  if (waiting_bytes * shared_->transports <= kAnswerBytesMax) return std::move(task)();
   pool().PostAfter(kAnswerRoomPollUs,
                    [self = shared_from_this(), task = std::move(task)]() mutable {
                      self->RunOnPool(std::move(task));
@@ -263,8 +270,10 @@ void Core::AnswerReaders(std::vector<Reader> readers, const Result<ViewPtr>& vie
 void Core::AwaitState(std::function<void()> on_held) {
   const node::NodeStatus status = node().status();
   const node::MemberInfo* self = status.membership->Find(status.id);
-  holds_state_ = !view()->applied().IsNone() && self != nullptr && !self->name.empty();
-  if (holds_state_) return on_held();
+  if (!view()->applied().IsNone() && self != nullptr && !self->name.empty()) {
+    shared_->holds_state = true;
+  }
+  if (holds_state()) return on_held();
   on_held_ = std::move(on_held);
   ToTransport([this] { CatchUp(); });
 }
@@ -273,8 +282,8 @@ void Core::CatchUp() {
   Read(Where::kTransport, [weak = weak_from_this()](const Result<ViewPtr>& view) {
     const CorePtr self = weak.lock();
     if (self == nullptr || self->closed_) return;
-    self->holds_state_ = view.ok();
-    if (view.ok()) return std::exchange(self->on_held_, nullptr)();
+    if (view.ok()) self->shared_->holds_state = true;
+    if (self->holds_state()) return std::exchange(self->on_held_, nullptr)();
     self->transport().PostAfter(kCatchUpRetryUs, [weak] {
       const CorePtr core = weak.lock();
       if (core != nullptr && !core->closed_) core->CatchUp();
@@ -283,13 +292,13 @@ void Core::CatchUp() {
 }
 
 Status Core::CheckState() const {
-  return holds_state_ ? Status() : StatusOf(ApiError::kCatchingUp);
+  return holds_state() ? Status() : StatusOf(ApiError::kCatchingUp);
 }
 
 bool Core::IsBehind(const kv::ReadView& now, const Caller& caller) const {
   if (caller.token.empty()) return false;
   return auth::Tokens::AppliedAtLogin(caller.token) > now.applied() ||
-         tokens_.IsOfLaterUser(caller.token, now.auth());
+         tokens().IsOfLaterUser(caller.token, now.auth());
 }
 
 Status Core::Authorise(const kv::ReadView& now, Access access, Caller* caller) {
@@ -297,7 +306,7 @@ Status Core::Authorise(const kv::ReadView& now, Access access, Caller* caller) {
   if (!auth.enabled()) return {};
   kv::Origin& origin = caller->origin;
   if (!caller->token.empty()) {
-    if (auto identity = tokens_.Check(caller->token, auth)) {
+    if (auto identity = shared_->tokens.Check(caller->token, auth)) {
       origin.user = std::move(identity->user);
       origin.auth_revision = identity->auth_revision;
     } else {
@@ -322,13 +331,13 @@ Status Core::CheckStreamCaller(const Caller& caller, Learners learners) const {
 
 Status Core::CheckCaller(const Caller& caller, Learners learners) const {
   if (!caller.bad_metadata.ok()) return caller.bad_metadata;
-  if (!caller.requires_leader && learners == Learners::kServed && holds_state_) return {};
+  if (!caller.requires_leader && learners == Learners::kServed && holds_state()) return {};
   const node::NodeStatus& status = CachedStatus();
   if (caller.requires_leader && status.leader.IsNone()) return StatusOf(ApiError::kNoLeader);
   const raft::Member* self = status.config == nullptr ? nullptr : status.config->Find(status.id);
   if (self != nullptr && self->IsVoter()) return {};
   // This member is new, and the cluster already had data when it was added.
-  if (!holds_state_) return StatusOf(ApiError::kCatchingUp);
+  if (!holds_state()) return StatusOf(ApiError::kCatchingUp);
   if (learners == Learners::kServed || self == nullptr || !self->learns) return {};
   const node::MemberInfo* info = status.membership->Find(status.id);
   const bool will_vote =
@@ -373,7 +382,10 @@ void Core::Close() {
   closed_ = true;
   for (auto& queue : admission_) queue->Clear();
   scans_.reset();
-  schema_gate_->Clear();
+  for (SerialTasks* tasks :
+       {&shared_->login_attempts, &shared_->login_hashes, &shared_->tree_writes}) {
+    tasks->Clear();
+  }
   Drain();  // drops the waiting tasks, which keep this object alive
 }
 

@@ -3,7 +3,7 @@
 //
 // All running requests share the Core, so that late callbacks of the node still find it. After the
 // services are destroyed, tasks for the transport are dropped. The methods belong to the
-// transport's executor unless the comment says "any role".
+// transport's executor unless the comment says "any role". Each transport has its own Core.
 #pragma once
 
 #include <atomic>
@@ -26,6 +26,7 @@
 #include "server/api/caller.h"
 #include "server/api/errors.h"
 #include "server/api/services.h"
+#include "server/api/shared_state.h"
 #include "server/api/slow_requests.h"
 #include "server/auth/tokens.h"
 
@@ -51,7 +52,8 @@ using ViewDone = OnceCallback<Result<ViewPtr>>;
 
 class Core final : public std::enable_shared_from_this<Core> {
  public:
-  Core(const ServiceOptions& options, const Services::Environment& environment);
+  Core(const ServiceOptions& options, const Services::Environment& environment,
+       std::shared_ptr<SharedState> shared);
   ~Core();
 
   [[nodiscard]] const ServiceOptions& options() const { return options_; }
@@ -65,6 +67,7 @@ class Core final : public std::enable_shared_from_this<Core> {
     return environment_.bulk != nullptr ? *environment_.bulk : *environment_.pool;
   }
   [[nodiscard]] node::Node& node() const { return *environment_.node; }
+  [[nodiscard]] SharedState& shared() const { return *shared_; }
 
   // ---- any role ----
   // Posts a task to the transport. Tasks that are posted before the transport runs share one
@@ -112,15 +115,16 @@ class Core final : public std::enable_shared_from_this<Core> {
   // The newest state on this member, which may be older than that of other members.
   [[nodiscard]] ViewPtr view() const { return node().view(); }
   // Returns a view for checking the caller of a request. The requests of one batch share it, so it
-  // may be a little older than view(). It has every write that this member has acknowledged.
+  // may be a little older than view(). It has every write that this member has acknowledged, on
+  // any transport.
   [[nodiscard]] ViewPtr CachedView();
-  // The same for a request that joins the batch. The result is valid during the current task.
+  // The same for a request that joins the batch. The result is valid until the next call of either.
   [[nodiscard]] const kv::ReadView& BatchView();
 
   // Checks at the start whether this member has the cluster's data. A new member starts with an
   // empty state and must not serve reads from it. Calls `on_held` on the transport, now or later.
   void AwaitState(std::function<void()> on_held);
-  [[nodiscard]] bool holds_state() const { return holds_state_; }
+  [[nodiscard]] bool holds_state() const { return shared_->holds_state; }
   // Returns kCatchingUp until this member has the cluster's data. Check this before answering from
   // view().
   [[nodiscard]] Status CheckState() const;
@@ -137,11 +141,7 @@ class Core final : public std::enable_shared_from_this<Core> {
   [[nodiscard]] bool IsBehind(const kv::ReadView& now, const Caller& caller) const;
   // Finds out who the caller is, and returns an error if it may not call the method.
   [[nodiscard]] Status Authorise(const kv::ReadView& now, Access access, Caller* caller);
-  [[nodiscard]] const auth::Tokens& tokens() const { return tokens_; }
-  // Returns the executor that hashes passwords.
-  [[nodiscard]] Executor& logins() const {
-    return environment_.logins != nullptr ? *environment_.logins : *environment_.pool;
-  }
+  [[nodiscard]] const auth::Tokens& tokens() const { return shared_->tokens; }
 
   // Why this member does not serve `caller` now; OK if it does.
   [[nodiscard]] Status CheckCaller(const Caller& caller, Learners learners) const;
@@ -164,8 +164,8 @@ class Core final : public std::enable_shared_from_this<Core> {
     return *admission_[static_cast<size_t>(lane)];
   }
   [[nodiscard]] ScanQueue& scans() { return *scans_; }
-  [[nodiscard]] RateLimiter& rate_limiter() { return rate_limiter_; }
-  [[nodiscard]] SlowRequests& slow_requests() { return slow_requests_; }
+  [[nodiscard]] RateLimiter& rate_limiter() { return shared_->rate_limiter; }
+  [[nodiscard]] SlowRequests& slow_requests() { return shared_->slow_requests; }
   // The result lives as long as this object.
   [[nodiscard]] const MethodInfo* FindMethod(std::string_view path);
 
@@ -200,6 +200,7 @@ class Core final : public std::enable_shared_from_this<Core> {
   [[nodiscard]] Ended& CollectOutcome();
   void Answer(Ended* ended);
   void Drain();
+  void UpdateCachedView();
   void RunOnPool(Task task);
   void CatchUp();
   // Submits all requests of one round of the transport together, which wakes the node only once.
@@ -215,19 +216,16 @@ class Core final : public std::enable_shared_from_this<Core> {
 
   const ServiceOptions options_;
   const Services::Environment environment_;
+  const std::shared_ptr<SharedState> shared_;
   Prng prng_;
-  SlowRequests slow_requests_;
-  auth::Tokens tokens_;
   ServiceCounts counts_;
   std::optional<AdmissionQueue> admission_[std::size(kLaneNames)];
-  RateLimiter rate_limiter_;
   std::unique_ptr<ScanQueue> scans_;  // null after Close
   std::unique_ptr<SchemaGate> schema_gate_;
   std::map<std::string, MethodInfo, std::less<>> methods_;
   std::set<OpenStream*> streams_;
   bool watching_leader_ = false;
   int leaderless_checks_ = 0;  // consecutive checks without a leader
-  bool holds_state_ = false;
   std::function<void()> on_held_;
   bool stopped_ = false;
   bool is_removed_ = false;
@@ -241,6 +239,7 @@ class Core final : public std::enable_shared_from_this<Core> {
   mutable node::NodeStatus cached_status_;
   mutable std::optional<uint64_t> cached_version_;
   ViewPtr cached_view_;  // null unless submit_scheduled_, because a view keeps old data on the disk
+  uint64_t cached_round_ = 0;  // SharedState::answer_rounds before cached_view_ was taken
 
   // Other threads write the members below, so they start a new cache line.
   alignas(64) std::atomic<size_t> answer_bytes_ = 0;

@@ -46,7 +46,7 @@ Status UnreadReplies() {
 }
 
 LongScans::LongScans(Core* core, const std::vector<Executor*>& executors, Owner* owner)
-    : core_(core), owner_(owner) {
+    : core_(core), owner_(owner), shared_(core->shared().scans) {
   for (Executor* executor : executors) workers_.push_back({.executor = executor});
   if (workers_.empty()) workers_.push_back({.executor = &core->pool()});
 }
@@ -64,7 +64,7 @@ void LongScans::Add(const Reply& reply, std::unique_ptr<ScanWork> work) {
     reply.Send(std::move(output.pieces.front()));
     return owner_->OnEnded(reply, 0);
   }
-  const uint64_t id = ++last_id_;
+  const uint64_t id = ++shared_.last_id;
   running_.emplace(id, Running{.reply = reply});
   reply.call().SetOnWritable(alive_.Guard([this, id] { Continue(id); }));
   CheckLater();
@@ -80,12 +80,12 @@ void LongScans::OnSlice(uint64_t id, std::unique_ptr<ScanWork> work) {
   if (output.message_bytes != 0) running.reply.call().BeginParts(output.message_bytes);
   for (Payload& piece : output.pieces) {
     running.outbox_bytes += piece.size();
-    held_bytes_ += piece.size();
+    shared_.held_bytes += piece.size();
     running.outbox.push_back(std::move(piece));
   }
   running.grows = work->held_bytes() > running.held_bytes && output.pieces.empty();
-  held_bytes_ -= std::exchange(running.held_bytes, work->held_bytes());
-  held_bytes_ += running.held_bytes;
+  shared_.held_bytes -= std::exchange(running.held_bytes, work->held_bytes());
+  shared_.held_bytes += running.held_bytes;
   running.progress_us = core_->clock().MonotonicUs();
   running.work = std::move(work);
   Continue(id);
@@ -110,13 +110,13 @@ void LongScans::Flush(Running* running) {
     const net::WriteResult result = running->reply.Write(running->outbox.front());
     if (result == net::WriteResult::kRefused || result == net::WriteResult::kGone) return;
     running->outbox_bytes -= running->outbox.front().size();
-    held_bytes_ -= running->outbox.front().size();
+    shared_.held_bytes -= running->outbox.front().size();
     running->outbox.pop_front();
     running->progress_us = core_->clock().MonotonicUs();
   }
 }
 
-bool LongScans::is_short_of_memory() const { return held_bytes_ >= kScansHeldBytesMax; }
+bool LongScans::is_short_of_memory() const { return shared_.held_bytes >= kScansHeldBytesMax; }
 
 uint64_t LongScans::LimitFactor() const { return running_.size() == 1 ? kSingleScanFactor : 1; }
 
@@ -124,8 +124,8 @@ uint64_t LongScans::LimitFactor() const { return running_.size() == 1 ? kSingleS
 bool LongScans::HasMemory(uint64_t id, const Running& running) {
   const bool is_large = running.grows && running.held_bytes > kSmallHeldBytesMax;
   if (!is_large || !is_short_of_memory()) return true;
-  if (!running_.contains(privileged_id_)) privileged_id_ = id;
-  return id == privileged_id_;
+  uint64_t holder = 0;
+  return shared_.privileged_id.compare_exchange_strong(holder, id) || holder == id;
 }
 
 // Yielding slows a scan down, so scans do it only while clients write.
@@ -141,7 +141,7 @@ void LongScans::PostSlice(uint64_t id, Running* running) {
   ++worker->slices;
   const Slice::Options options{.clock = &core_->clock(),
                                .duration_us = LimitFactor() * kLongSliceUs,
-                               .has_spare_memory = held_bytes_ < kSpareHeldBytesMax,
+                               .has_spare_memory = shared_.held_bytes < kSpareHeldBytesMax,
                                .yield_every_us = HasRecentWrites() ? kYieldEveryUs : UINT32_MAX};
   worker->executor->Post([this, core = core_->shared_from_this(), id, worker, options,
                           work = std::move(running->work)]() mutable {
@@ -156,8 +156,9 @@ void LongScans::PostSlice(uint64_t id, Running* running) {
 
 void LongScans::End(Iterator at, Status status) {
   Running running = std::move(at->second);
+  if (shared_.privileged_id == at->first) shared_.privileged_id = 0;
   running_.erase(at);
-  held_bytes_ -= running.held_bytes + running.outbox_bytes;
+  shared_.held_bytes -= running.held_bytes + running.outbox_bytes;
   // Freeing many keys takes too long for the transport.
   if (running.work != nullptr && running.held_bytes > kSmallHeldBytesMax) {
     workers_.front().executor->Post([work = std::move(running.work)] {});

@@ -90,11 +90,9 @@ class LongScans {
 
   Core* const core_;
   Owner* const owner_;
+  SharedState::Scans& shared_;
   std::vector<Worker> workers_;
   std::map<uint64_t, Running> running_;
-  uint64_t last_id_ = 0;
-  size_t held_bytes_ = 0;       // of all scans and outboxes
-  uint64_t privileged_id_ = 0;  // the scan that may grow although memory is short
   Revision seen_revision_;
   uint64_t seen_write_us_ = 0;
   bool is_checking_ = false;

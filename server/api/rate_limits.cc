@@ -62,6 +62,7 @@ RateLimiter::Buckets RateLimiter::Find(const RequestSummary& request, const kv::
   if (!request.request_class.is_rate_limited) return found;
   for (const RateLimit& limit : limits_) {
     if (!Applies(limit, request, auth)) continue;
+    const std::lock_guard lock(mutex_);
     Bucket& bucket = buckets_[{&limit, limit.is_prefix ? std::string() : request.user}];
     bucket.limit = &limit;
     found.push_back(&bucket);
@@ -69,7 +70,9 @@ RateLimiter::Buckets RateLimiter::Find(const RequestSummary& request, const kv::
   return found;
 }
 
-Status RateLimiter::Check(const Buckets& buckets, uint64_t now_us) {
+Status RateLimiter::TryCharge(const Buckets& buckets, const Use& use, uint64_t now_us) {
+  if (buckets.empty()) return {};
+  const std::lock_guard lock(mutex_);
   const uint64_t allowed_until_ns = now_us * 1'000 + kNsPerSecond;
   for (const Bucket* bucket : buckets) {
     if (bucket->paid_at_ns < allowed_until_ns) continue;
@@ -78,10 +81,16 @@ Status RateLimiter::Check(const Buckets& buckets, uint64_t now_us) {
     return TooManyRequests("the rate limit " + bucket->limit->text + " is used up: try again in " +
                            std::to_string(wait_ms) + " ms");
   }
+  AddUse(buckets, use, now_us);
   return {};
 }
 
 void RateLimiter::Charge(const Buckets& buckets, const Use& use, uint64_t now_us) {
+  const std::lock_guard lock(mutex_);
+  AddUse(buckets, use, now_us);
+}
+
+void RateLimiter::AddUse(const Buckets& buckets, const Use& use, uint64_t now_us) {
   for (Bucket* bucket : buckets) {
     const uint64_t amount = bucket->limit->counts_bytes ? use.bytes : use.requests;
     bucket->paid_at_ns = std::max(bucket->paid_at_ns, now_us * 1'000) +

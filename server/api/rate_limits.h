@@ -2,11 +2,13 @@
 //
 // Each member counts its own clients. A client may use one second's allowance in a burst. The size
 // of a reply is known only afterwards, so a large one can exceed the allowance; later requests are
-// then refused until it has refilled. Belongs to the transport's executor.
+// then refused until it has refilled. Any thread may use the limiter.
 #pragma once
 
+#include <atomic>
 #include <cstdint>
 #include <map>
+#include <mutex>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -47,20 +49,22 @@ class RateLimiter {
   };
 
   [[nodiscard]] Buckets Find(const RequestSummary& request, const kv::AuthState& auth);
-  // Returns an error that names a limit that is used up, if there is one.
-  [[nodiscard]] Status Check(const Buckets& buckets, uint64_t now_us);
-  static void Charge(const Buckets& buckets, const Use& use, uint64_t now_us);
+  // Charges the buckets, or returns an error that names a limit that is used up.
+  [[nodiscard]] Status TryCharge(const Buckets& buckets, const Use& use, uint64_t now_us);
+  void Charge(const Buckets& buckets, const Use& use, uint64_t now_us);
 
   [[nodiscard]] uint64_t refused() const { return refused_; }
 
  private:
+  static void AddUse(const Buckets& buckets, const Use& use, uint64_t now_us);
   [[nodiscard]] bool Applies(const RateLimit& limit, const RequestSummary& request,
                              const kv::AuthState& auth) const;
 
   const std::vector<RateLimit> limits_;
+  std::mutex mutex_;  // guards the buckets
   // The user in the key is empty for a prefix, whose limit all users share.
   std::map<std::pair<const RateLimit*, std::string>, Bucket> buckets_;
-  uint64_t refused_ = 0;
+  std::atomic<uint64_t> refused_ = 0;
 };
 
 }  // namespace keel::api

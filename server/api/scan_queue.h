@@ -6,6 +6,7 @@
 // whose client has left is skipped. Belongs to the transport's executor.
 #pragma once
 
+#include <atomic>
 #include <deque>
 #include <memory>
 #include <unordered_map>
@@ -58,7 +59,7 @@ class ScanQueue final : private LongScans::Owner {
   Core* const core_;
   LongScans long_scans_;
   std::unordered_map<uint64_t, Connection> connections_;
-  size_t parked_bytes_ = 0;
+  std::atomic<size_t>& parked_bytes_ = core_->shared().scans.parked_bytes;
   net::TokenBucket unverified_turns_{{.burst = 1, .per_second = 1}};
   net::LifetimeToken alive_;
 };

@@ -1,5 +1,6 @@
 #include "server/api/schema_gate.h"
 
+#include <mutex>
 #include <utility>
 #include <variant>
 
@@ -11,6 +12,8 @@ namespace {
 constexpr uint64_t kSchemaCheckTimeoutMs = 10'000;
 // Without a pause between its writes to trees, the leader would always be faster than the others.
 constexpr uint64_t kTreeWritePauseUsMax = 3'000;
+// The writes to all trees share one turn.
+constexpr char kAllTrees[] = "";
 
 // Returns a transaction that runs the put, delete or transaction if the compares hold.
 kv::TxnOp AddCompares(kv::Operation operation, std::vector<kv::Compare> compares) {
@@ -47,7 +50,15 @@ struct SchemaGate::Write {
 
 Status SchemaGate::UpdateIndex(const kv::ReadView& view) {
   if (index_ != nullptr && index_->IsOf(view)) return {};
-  KEEL_ASSIGN_OR_RETURN(index_, SchemaIndex::Load(view));
+  SharedState& shared = core_->shared();
+  std::unique_lock lock(shared.schemas_mutex);
+  if (shared.schemas == nullptr || !shared.schemas->IsOf(view)) {
+    lock.unlock();
+    KEEL_ASSIGN_OR_RETURN(auto loaded, SchemaIndex::Load(view));
+    lock.lock();
+    shared.schemas.swap(loaded);
+  }
+  index_ = shared.schemas;
   return {};
 }
 
@@ -90,8 +101,8 @@ void SchemaGate::Check(const WritePtr& write, const ViewPtr& view) {
     const Status allowed = CheckMayWrite(view->auth(), write->command);
     if (!allowed.ok()) return Refuse(write, allowed);
     write->is_queued = true;
-    tree_writes_.push_back(write);
-    if (tree_writes_.size() > 1) return;
+    SerialTasks& turns = core_->shared().tree_writes;
+    if (!turns.Enter(kAllTrees, core_, [this, write] { CatchUp(write); })) return;
   }
   write->delivery.check = {.kind = kind, .applied = view->applied()};
   if (!index_->MayAffect(write->command.operation)) return Propose(write, {});
@@ -143,15 +154,14 @@ void SchemaGate::Refuse(const WritePtr& write, const Status& why) {
 
 void SchemaGate::Finish(const WritePtr& write, Result<node::Applied> result) {
   std::move(write->done)(std::move(result));
-  if (!write->is_queued || tree_writes_.empty()) return;
-  if (tree_writes_.size() == 1) return tree_writes_.clear();
-  // The finished write stays first during the pause, so that new ones wait too.
+  if (!write->is_queued) return;
+  SerialTasks& turns = core_->shared().tree_writes;
+  if (!turns.HasWaiters(kAllTrees)) return turns.Leave(kAllTrees);
+  // The finished write keeps its turn during the pause, so that new ones wait too.
   core_->transport().PostAfter(core_->GenerateId() % kTreeWritePauseUsMax,
-                               [this, alive = core_->weak_from_this()] {
+                               [alive = core_->weak_from_this()] {
                                  const CorePtr core = alive.lock();
-                                 if (core == nullptr || tree_writes_.empty()) return;
-                                 tree_writes_.pop_front();
-                                 if (!tree_writes_.empty()) CatchUp(tree_writes_.front());
+                                 if (core != nullptr) core->shared().tree_writes.Leave(kAllTrees);
                                });
 }
 

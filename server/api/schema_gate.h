@@ -9,7 +9,6 @@
 // The Core owns the gate, which belongs to the transport's executor.
 #pragma once
 
-#include <deque>
 #include <memory>
 #include <optional>
 #include <vector>
@@ -27,8 +26,6 @@ class SchemaGate {
   // must go through CheckAndPropose.
   [[nodiscard]] std::optional<node::WriteCheck> TryPass(const kv::Operation& operation);
   void CheckAndPropose(kv::Command command, Core::Delivery delivery, ProposeDone done);
-  // Drops the waiting writes.
-  void Clear() { tree_writes_.clear(); }
 
  private:
   struct Write;
@@ -43,9 +40,6 @@ class SchemaGate {
 
   Core* const core_;
   std::shared_ptr<const SchemaIndex> index_;
-  // Writes to trees take turns, because each makes the checks of the others out of date. The first
-  // one runs. Admission limits their number.
-  std::deque<WritePtr> tree_writes_;
 };
 
 }  // namespace keel::api

@@ -5,11 +5,23 @@
 #include "server/api/add_services.h"
 #include "server/api/console_service.h"
 #include "server/api/core.h"
+#include "server/api/shared_state.h"
 #include "server/api/watch_dispatcher.h"
 
 namespace keel::api {
 
+SharedState::SharedState(const ServiceOptions& options, const Services::Environment& environment)
+    : tokens({.clock = environment.clock, .jwt = options.jwt, .ttl_ms = options.token_ttl_ms}),
+      rate_limiter(options.rate_limits),
+      slow_requests({.threshold_ms = options.slow_request_ms,
+                     .log = environment.log,
+                     .clock = environment.clock}),
+      hasher({.executor = environment.logins != nullptr ? environment.logins : environment.pool,
+              .method = options.bcrypt_cost == 0 ? "$y$" : "$2b$",
+              .cost = options.bcrypt_cost}) {}
+
 struct Services::Parts {
+  std::shared_ptr<SharedState> shared;
   CorePtr core;
   net::HealthService health;
   bool is_stopped = false;
@@ -17,7 +29,10 @@ struct Services::Parts {
 
 Services::Services(const ServiceOptions& options, const Environment& environment)
     : parts_(std::make_unique<Parts>()) {
-  parts_->core = std::make_shared<Core>(options, environment);
+  parts_->shared = environment.sibling != nullptr
+                       ? environment.sibling->parts_->shared
+                       : std::make_shared<SharedState>(options, environment);
+  parts_->core = std::make_shared<Core>(options, environment, parts_->shared);
 }
 
 Services::~Services() { parts_->core->Close(); }
@@ -47,7 +62,7 @@ void Services::RegisterConsole(ConsoleSources sources, net::MethodTable* methods
   AddConsole(parts_->core, std::move(sources), methods);
 }
 
-const std::deque<SlowRequestRecord>& Services::recent_slow_requests() const {
+std::deque<SlowRequestRecord> Services::recent_slow_requests() const {
   return parts_->core->slow_requests().recent();
 }
 

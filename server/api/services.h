@@ -4,6 +4,9 @@
 // validates the request and passes it to the node. The node's callback encodes the response and
 // posts it back to the transport. Nothing here blocks. The Services are created once the node is
 // open. They must outlive the transport's sessions and be destroyed before the node.
+//
+// A member with several client threads has Services for each; shared_state.h lists what they share.
+// None of them may be destroyed while the transport of another one runs.
 #pragma once
 
 #include <atomic>
@@ -88,6 +91,9 @@ class Services {
     // Writes a line to the log of the process. Called on the transport's executor; must not block.
     // May be null.
     std::function<void(const std::string& line)> log;
+    // Services of the same node on another transport, with the same options; null: there are none
+    // yet.
+    const Services* sibling = nullptr;
   };
   Services(const ServiceOptions& options, const Environment& environment);
   ~Services();
@@ -108,12 +114,13 @@ class Services {
   void NoteRemoval();
   // Called on the transport's executor.
   [[nodiscard]] const ServiceCounts& counts() const;
-  // Called on the transport's executor. Number of unary calls that took
-  // ServiceOptions::slow_request_ms or longer.
-  [[nodiscard]] uint64_t slow_requests() const;
-  [[nodiscard]] const std::deque<SlowRequestRecord>& recent_slow_requests() const;
-  // These two are called on the transport's executor, for metrics.
+  // Called on the transport's executor.
   [[nodiscard]] const AdmissionQueue& admission(Lane lane) const;
+
+  // ---- any thread; these include the siblings ----
+  // Number of unary calls that took ServiceOptions::slow_request_ms or longer.
+  [[nodiscard]] uint64_t slow_requests() const;
+  [[nodiscard]] std::deque<SlowRequestRecord> recent_slow_requests() const;
   [[nodiscard]] const RateLimiter& rate_limiter() const;
 
  private:

@@ -3,14 +3,15 @@
 //
 // A Trace belongs to one call. The role that currently handles the call writes to it: it records
 // the end of each stage, and the trace is formatted only if the call turns out to be slow. Of the
-// client's data, a trace keeps only the first bytes of a key. SlowRequests belongs to the
-// transport's executor.
+// client's data, a trace keeps only the first bytes of a key. Any thread may use SlowRequests.
 #pragma once
 
 #include <array>
+#include <atomic>
 #include <cstdint>
 #include <deque>
 #include <functional>
+#include <mutex>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -90,7 +91,7 @@ class SlowRequests {
   }
   [[nodiscard]] uint64_t count() const { return count_; }
   // The calls that were logged last, oldest first.
-  [[nodiscard]] const std::deque<SlowRequestRecord>& recent() const { return recent_; }
+  [[nodiscard]] std::deque<SlowRequestRecord> recent() const;
 
  private:
   static constexpr size_t kRecentMax = 50;
@@ -98,7 +99,8 @@ class SlowRequests {
   void Log(const Trace& trace, uint64_t now_ms, Code code);
 
   const Options options_;
-  uint64_t count_ = 0;
+  std::atomic<uint64_t> count_ = 0;
+  mutable std::mutex mutex_;  // guards the members below
   uint64_t second_began_ms_ = 0;
   uint64_t lines_ = 0;  // lines written in the current second
   uint64_t left_out_ = 0;

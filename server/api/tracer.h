@@ -2,13 +2,14 @@
 //
 // A request with a `traceparent` is traced if its client has sampled it; of the others, a random
 // share is. A span has no keys, values, passwords, tokens or error messages, because the people who
-// read traces have no role in Keel. The Tracer belongs to the transport's executor.
+// read traces have no role in Keel. Any thread may use the Tracer.
 #pragma once
 
 #include <array>
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <mutex>
 #include <string>
 #include <utility>
 
@@ -54,7 +55,8 @@ class Tracer {
 
  private:
   const Options options_;
-  Prng prng_;
+  std::mutex mutex_;
+  Prng prng_;  // guarded by mutex_
 };
 
 }  // namespace keel::api

@@ -14,6 +14,8 @@ constexpr size_t kBucketsMax = 100'000;
 }  // namespace
 
 void LoginLimiter::Lower(Bucket* bucket, uint64_t now_ms) {
+  // Another thread may have read the clock later, and taken the lock earlier.
+  if (now_ms < bucket->since_ms) return;
   const uint64_t steps = (now_ms - bucket->since_ms) / kLowerEveryMs;
   bucket->wrong -= std::min(bucket->wrong, steps);
   bucket->since_ms = bucket->wrong == 0 ? now_ms : bucket->since_ms + steps * kLowerEveryMs;
@@ -28,6 +30,7 @@ std::string LoginLimiter::Attempt::Key() const {
 }
 
 bool LoginLimiter::Begin(const std::string& key, uint64_t now_ms) {
+  const std::lock_guard lock(mutex_);
   if (buckets_.size() >= kBucketsMax) {
     std::erase_if(buckets_, [now_ms](const auto& entry) {
       Bucket bucket = entry.second;
@@ -44,6 +47,7 @@ bool LoginLimiter::Begin(const std::string& key, uint64_t now_ms) {
 }
 
 void LoginLimiter::Succeed(const std::string& key) {
+  const std::lock_guard lock(mutex_);
   const auto found = buckets_.find(key);
   if (found == buckets_.end()) return;
   if (found->second.wrong > 0) --found->second.wrong;

@@ -1,9 +1,10 @@
 // Slows down password guessing: after ten wrong passwords for one user from one host, only one
 // attempt per second is checked. Other users and hosts are not affected, so an attacker cannot lock
-// a user out from another host. Belongs to the transport's executor.
+// a user out from another host. Any thread may use it.
 #pragma once
 
 #include <cstdint>
+#include <mutex>
 #include <string>
 #include <string_view>
 #include <unordered_map>
@@ -31,7 +32,8 @@ class LoginLimiter {
   };
   static void Lower(Bucket* bucket, uint64_t now_ms);
 
-  std::unordered_map<std::string, Bucket> buckets_;
+  std::mutex mutex_;
+  std::unordered_map<std::string, Bucket> buckets_;  // guarded by mutex_
 };
 
 }  // namespace keel::auth

@@ -95,17 +95,24 @@ Result<std::string> Tokens::Make(const Login& login, const kv::AuthState& auth) 
   return text + "." + Signature(auth.token_key(), text);
 }
 
+void Tokens::UseKeyOf(const kv::AuthState& auth) {
+  if (token_key_ == auth.token_key()) return;
+  known_.clear();
+  token_key_ = auth.token_key();
+}
+
 std::optional<Tokens::Identity> Tokens::Check(std::string_view token, const kv::AuthState& auth) {
-  if (token_key_ != auth.token_key()) {
-    known_.clear();
-    token_key_ = auth.token_key();
-  }
   const uint64_t now_ms = options_.clock->MonotonicMs();
+  std::unique_lock lock(mutex_);
+  UseKeyOf(auth);
   auto found = known_.find(token);
   if (found == known_.end()) {
+    lock.unlock();
     std::optional<Known> checked =
         options_.jwt != nullptr ? CheckJwt(token) : CheckSimple(token, auth);
     if (!checked.has_value()) return std::nullopt;
+    lock.lock();
+    UseKeyOf(auth);
     // This happens so rarely that forgetting all entries costs little.
     if (known_.size() >= kKnownMax) known_.clear();
     found = known_.emplace(token, std::move(*checked)).first;
@@ -159,7 +166,8 @@ std::optional<uint64_t> Tokens::ToMonotonic(uint64_t wall_ms) const {
 }
 
 bool Tokens::IsOfLaterUser(std::string_view token, const kv::AuthState& auth) const {
-  if (options_.jwt == nullptr || !auth.enabled() || known_.contains(token)) return false;
+  if (options_.jwt == nullptr || !auth.enabled()) return false;
+  if (const std::lock_guard lock(mutex_); known_.contains(token)) return false;
   const std::optional<Known> known = CheckJwt(token);
   return known.has_value() && known->identity.auth_revision > auth.revision() &&
          !auth.users().contains(known->identity.user);

@@ -5,12 +5,12 @@
 // token is good for --auth-token-ttl after its last use at this member. With `--auth-token=jwt,...`
 // tokens are signed with keys from files and expire when they say so.
 //
-// Checked tokens are remembered, so that most requests cost one look-up. Belongs to the transport's
-// executor.
+// Checked tokens are remembered, so that most requests cost one look-up. Any thread may use it.
 #pragma once
 
 #include <cstdint>
 #include <memory>
+#include <mutex>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -68,6 +68,8 @@ class Tokens {
     size_t operator()(std::string_view text) const { return std::hash<std::string_view>()(text); }
   };
 
+  // Forgets the known tokens if `auth` has another key. The caller holds the lock.
+  void UseKeyOf(const kv::AuthState& auth);
   [[nodiscard]] std::optional<Known> CheckSimple(std::string_view token,
                                                  const kv::AuthState& auth) const;
   [[nodiscard]] std::optional<Known> CheckJwt(std::string_view token) const;
@@ -76,7 +78,8 @@ class Tokens {
   [[nodiscard]] std::optional<uint64_t> ToMonotonic(uint64_t wall_ms) const;
 
   const Options options_;
-  std::string token_key_;  // the key under which the simple tokens in known_ were checked
+  mutable std::mutex mutex_;  // guards the members below; not held while a signature is checked
+  std::string token_key_;     // the key under which the simple tokens in known_ were checked
   std::unordered_map<std::string, Known, Hash, std::equal_to<>> known_;
 };
 

@@ -23,6 +23,7 @@ class AdmissionTest : public testing::Test {
     uint64_t connection = 0;
     size_t size_bytes = 0;
     uint64_t deadline_us = 0;
+    size_t thread = 0;
     bool repeats = false;  // sends a new request for each one that was served
     int served = 0;
     std::vector<std::string> refusals;
@@ -37,8 +38,9 @@ class AdmissionTest : public testing::Test {
 
   void Send(Sender* sender, uint64_t count) {
     for (uint64_t i = 0; i < count; ++i) {
-      queue_.Add({sender->user, sender->connection, sender->size_bytes, sender->deadline_us},
-                 std::make_shared<Job>(this, sender));
+      queues_[sender->thread].Add(
+          {sender->user, sender->connection, sender->size_bytes, sender->deadline_us},
+          std::make_shared<Job>(this, sender));
     }
   }
   void Serve(uint64_t ms) {
@@ -48,7 +50,7 @@ class AdmissionTest : public testing::Test {
       const std::shared_ptr<Job> job = running_.front();
       running_.pop_front();
       ++job->sender->served;
-      queue_.Finish(job.get());
+      queues_[job->sender->thread].Finish(job.get());
       Send(job->sender, job->sender->repeats ? 1 : 0);
     }
   }
@@ -56,8 +58,11 @@ class AdmissionTest : public testing::Test {
   World world_{1};
   node_test::SimExecutor executor_{&world_, {}};
   node_test::SimClock clock_{&world_, 0};
-  AdmissionQueue queue_{
-      {.running_bytes_max = kRoomBytes, .queue_ms_max = 300}, &executor_, &clock_};
+  static constexpr api::AdmissionOptions kOptions{.running_bytes_max = kRoomBytes,
+                                                  .queue_ms_max = 300};
+  AdmissionQueue::Group group_;
+  AdmissionQueue queues_[2] = {{kOptions, &executor_, &clock_, &group_},
+                               {kOptions, &executor_, &clock_, &group_}};
   std::deque<std::shared_ptr<Job>> running_;
 };
 
@@ -128,9 +133,34 @@ TEST_F(AdmissionTest, AFloodIsRefusedAtOnceUntilItKeepsToItsShare) {
   EXPECT_EQ(flood.refusals.size(), 4U);
 }
 
-TEST_F(AdmissionTest, AFloodAddsLittleToTheLoadOfQuietClients) {
+TEST_F(AdmissionTest, BusyThreadsDivideTheRoomAndAnIdleOneLeavesIt) {
+  Sender first{.connection = 1, .repeats = true};
+  Sender second{.connection = 2, .thread = 1, .repeats = true};
+  Send(&first, 60);
+  Send(&second, 60);
+  Serve(200);
+  EXPECT_EQ(running_.size(), 32U) << "as many as for two connections on one thread";
+  EXPECT_EQ(queues_[0].running_bytes(), queues_[1].running_bytes());
+  second.repeats = false;
+  Serve(500);
+  EXPECT_EQ(queues_[0].running_bytes(), kRoomBytes / 2);
+}
+
+TEST_F(AdmissionTest, TheLimitOnWaitingRequestsHoldsForAllThreadsTogether) {
+  Sender first{.connection = 1};
+  Sender second{.connection = 2, .thread = 1};
+  Send(&first, 2'000);
+  Send(&second, 2'000);
+  EXPECT_EQ(queues_[0].waiting_bytes() + queues_[1].waiting_bytes(), 12 * kRoomBytes);
+}
+
+// The parameter is the thread of the flood.
+class AdmissionFloodTest : public AdmissionTest, public testing::WithParamInterface<size_t> {};
+INSTANTIATE_TEST_SUITE_P(OnThread, AdmissionFloodTest, testing::Values(0, 1));
+
+TEST_P(AdmissionFloodTest, AFloodAddsLittleToTheLoadOfQuietClients) {
   Sender quiet{.connection = 1, .repeats = true};
-  Sender flood{.connection = 2};
+  Sender flood{.connection = 2, .thread = GetParam()};
   Send(&quiet, 8);
   for (int i = 0; i < 100; ++i) {
     if (i == 50) quiet.served = flood.served = 0;
@@ -187,15 +217,15 @@ TEST_F(AdmissionTest, RandomRequestsEndOnceAndStayWithinTheLimits) {
     const uint64_t count = prng.Below(prng.OneIn(30) ? 400 : 4);
     Send(&senders[prng.Below(senders.size())], count);
     open += count;
-    ASSERT_LT(queue_.running_bytes(), kRoomBytes + 65'000);
-    ASSERT_LT(queue_.waiting_bytes(), 16 * kRoomBytes + 65'000);
+    ASSERT_LT(queues_[0].running_bytes(), kRoomBytes + 65'000);
+    ASSERT_LT(queues_[0].waiting_bytes(), 16 * kRoomBytes + 65'000);
     Serve(prng.Below(prng.OneIn(100) ? 600 : 4));
-    ASSERT_TRUE(queue_.waiting_bytes() == 0 || !running_.empty()) << "a request was forgotten";
+    ASSERT_TRUE(queues_[0].waiting_bytes() == 0 || !running_.empty()) << "a request was forgotten";
   }
   Serve(2'000);
   for (const Sender& sender : senders) open -= sender.served + sender.refusals.size();
   EXPECT_EQ(open, 0U);
-  EXPECT_EQ(queue_.running_bytes() + queue_.waiting_bytes(), 0U);
+  EXPECT_EQ(queues_[0].running_bytes() + queues_[0].waiting_bytes(), 0U);
   EXPECT_FALSE(world_.RunOne()) << "an idle queue has a timer";
 }
 

@@ -1,0 +1,39 @@
+#include "server/api/serial_tasks.h"
+
+#include <utility>
+
+#include "server/api/core.h"
+
+namespace keel::api {
+
+bool SerialTasks::Enter(const std::string& key, Core* core, Task later) {
+  const std::lock_guard lock(mutex_);
+  const auto [queue, is_first] = waiters_.try_emplace(key);
+  if (!is_first) queue->second.push_back({core->shared_from_this(), std::move(later)});
+  return is_first;
+}
+
+void SerialTasks::Leave(const std::string& key) {
+  std::unique_lock lock(mutex_);
+  const auto queue = waiters_.find(key);
+  if (queue == waiters_.end()) return;
+  if (queue->second.empty()) return void(waiters_.erase(queue));
+  Waiter next = std::move(queue->second.front());
+  queue->second.pop_front();
+  lock.unlock();
+  next.core->ToTransport(std::move(next.task));
+}
+
+bool SerialTasks::HasWaiters(const std::string& key) const {
+  const std::lock_guard lock(mutex_);
+  const auto queue = waiters_.find(key);
+  return queue != waiters_.end() && !queue->second.empty();
+}
+
+void SerialTasks::Clear() {
+  std::map<std::string, std::list<Waiter>> dropped;
+  const std::lock_guard lock(mutex_);
+  dropped.swap(waiters_);
+}
+
+}  // namespace keel::api

@@ -1,0 +1,63 @@
+// The state that exists once for a member, however many transports serve its clients.
+//
+// Each transport has its own Services and Core. Only what a client could otherwise notice or evade
+// by opening another connection is here. The Cores own it together; any thread may use every part.
+#pragma once
+
+#include <atomic>
+#include <cstddef>
+#include <cstdint>
+#include <iterator>
+#include <memory>
+#include <mutex>
+
+#include "server/api/admission.h"
+#include "server/api/rate_limits.h"
+#include "server/api/serial_tasks.h"
+#include "server/api/services.h"
+#include "server/api/slow_requests.h"
+#include "server/auth/login_limiter.h"
+#include "server/auth/password_hasher.h"
+#include "server/auth/tokens.h"
+
+namespace keel::api {
+
+class SchemaIndex;
+
+struct SharedState {
+  SharedState(const ServiceOptions& options, const Services::Environment& environment);
+
+  // Grows before a transport answers clients, and so ends the use of cached views on all others.
+  // Every request reads it, so it has its own cache line.
+  alignas(64) std::atomic<uint64_t> answer_rounds = 0;
+  alignas(64) std::atomic<bool> holds_state = false;
+  std::atomic<size_t> transports = 0;
+  AdmissionQueue::Group admission[std::size(kLaneNames)];
+
+  alignas(64) auth::Tokens tokens;
+  RateLimiter rate_limiter;
+  SlowRequests slow_requests;
+
+  auth::PasswordHasher hasher;
+  auth::LoginLimiter login_limiter;
+  // One attempt at a time for a user and host, so that the limiter knows how the last one ended.
+  SerialTasks login_attempts;
+  // Hashes one password at a time for each host, so that a host that guesses passwords delays other
+  // logins by at most one hash.
+  SerialTasks login_hashes;
+  // Writes to trees take turns, because each makes the schema checks of the others out of date.
+  SerialTasks tree_writes;
+  // The index that was loaded last. The transports share it, so that a schema is compiled once.
+  std::mutex schemas_mutex;
+  std::shared_ptr<const SchemaIndex> schemas;  // guarded by schemas_mutex
+
+  struct Scans {
+    std::atomic<uint64_t> last_id = 0;
+    std::atomic<size_t> held_bytes = 0;       // of all long scans and their outboxes
+    std::atomic<uint64_t> privileged_id = 0;  // the scan that may grow although memory is short
+    std::atomic<size_t> parked_bytes = 0;     // of the requests of clients that do not read
+  };
+  Scans scans;
+};
+
+}  // namespace keel::api

@@ -167,10 +167,17 @@ function(keel_check name)
   if(KEEL_SANITIZE)
     math(EXPR arg_TIMEOUT "${arg_TIMEOUT} * 5")  # sanitizers are slow, and the machine may be busy
   endif()
-  set(sanitizer_options
+  set(environment
     ASAN_OPTIONS=detect_stack_use_after_return=1
     UBSAN_OPTIONS=print_stacktrace=1
     TSAN_OPTIONS=halt_on_error=1:second_deadlock_stack=1)
+  # On two cores keeld has one client thread, so these tests ask for more.
+  set(threaded chaos_slice client_suite console_suite conformance_auth conformance_etcdctl
+      conformance_go conformance_keelctl_config conformance_python conformance_tls conformance_tls_auth
+      faults_leaders faults_many_clients faults_rotation keeld_joining keeld_tracing)
+  if(name IN_LIST threaded)
+    list(APPEND environment KEEL_CLIENT_THREADS=3)
+  endif()
   add_test(NAME ${name} COMMAND ${arg_COMMAND} WORKING_DIRECTORY ${PROJECT_SOURCE_DIR})
   file(STRINGS ${PROJECT_SOURCE_DIR}/tests/costs.txt cost REGEX "^[0-9]+ ${name}$")
   string(REGEX REPLACE " .*" "" cost "${cost}")
@@ -181,7 +188,7 @@ function(keel_check name)
     COST ${cost}
     LABELS "${arg_LABELS}"
     TIMEOUT ${arg_TIMEOUT}
-    ENVIRONMENT "${sanitizer_options}")
+    ENVIRONMENT "${environment}")
   # Tests that load the disk or the network much run one at a time.
   if(arg_HEAVY)
     set_tests_properties(${name} PROPERTIES RESOURCE_LOCK heavy)

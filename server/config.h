@@ -117,6 +117,7 @@ struct Config {
   uint64_t keepalive_timeout_ms = 0;
 
   // ---- this process ----
+  uint64_t client_threads = 0;  // 0: depends on the cores
   bool batch_scheduling = false;
   std::string log_level;
   LogFormat log_format = LogFormat::kConsole;

@@ -1,6 +1,7 @@
 #include "server/file_limit.h"
 
 #include <fcntl.h>
+#include <sched.h>
 #include <sys/resource.h>
 #include <unistd.h>
 
@@ -8,8 +9,48 @@
 #include <cerrno>
 #include <fstream>
 #include <sstream>
+#include <thread>
+#include <vector>
 
 namespace keel::server {
+
+namespace {
+
+constexpr char kCgroupRoot[] = "/sys/fs/cgroup";
+
+std::string ReadOwnCgroups() {
+  std::string cgroups;
+  std::ifstream file("/proc/self/cgroup");
+  std::getline(file, cgroups, '\0');
+  return cgroups;
+}
+
+struct Cgroup {
+  bool is_v1 = false;
+  std::string directory;  // below the root, with a slash at both ends
+};
+
+// Returns the groups in which `controller` limits the process, with all their parents.
+std::vector<Cgroup> FindCgroups(const std::string& cgroups, const char* controller) {
+  std::vector<Cgroup> found;
+  std::istringstream lines(cgroups);
+  // A line is "NUMBER:CONTROLLERS:PATH", and lists no controllers in version 2.
+  for (std::string number, controllers, path; std::getline(lines, number, ':') &&
+                                              std::getline(lines, controllers, ':') &&
+                                              std::getline(lines, path);) {
+    const bool is_v1 =
+        ("," + controllers + ",").find(std::string(",") + controller + ",") != std::string::npos;
+    if (!is_v1 && !controllers.empty()) continue;
+    const std::string mount = is_v1 ? std::string("/") + controller : "";
+    path += '/';
+    for (size_t end = 0; (end = path.find('/', end)) != std::string::npos;) {
+      found.push_back({is_v1, mount + path.substr(0, ++end)});
+    }
+  }
+  return found;
+}
+
+}  // namespace
 
 Result<FileLimit> RaiseFileLimit() {
   rlimit limit{};
@@ -34,20 +75,45 @@ size_t ConnectionsMax(uint64_t files_max, size_t wanted) {
 
 uint64_t MemoryLimitBytes(const MemorySources& sources) {
   uint64_t lowest = sources.machine_bytes;
-  std::istringstream lines(sources.cgroups);
-  for (std::string line; std::getline(lines, line);) {
-    const bool is_v1 = line.find(":memory:") != std::string::npos;
-    if (!is_v1 && !line.starts_with("0::")) continue;
-    const std::string group =
-        line.substr(line.find(is_v1 ? ":memory:" : "0::") + (is_v1 ? 8 : 3)) + "/";
-    for (size_t end = 0; (end = group.find('/', end)) != std::string::npos;) {
-      const std::string parent = group.substr(0, ++end);
-      std::ifstream file(is_v1 ? sources.root + "/memory" + parent + "memory.limit_in_bytes"
-                               : sources.root + parent + "memory.max");
-      if (uint64_t bytes = 0; file >> bytes) lowest = std::min(lowest, bytes);
-    }
+  for (const Cgroup& group : FindCgroups(sources.cgroups, "memory")) {
+    std::ifstream file(sources.root + group.directory +
+                       (group.is_v1 ? "memory.limit_in_bytes" : "memory.max"));
+    if (uint64_t bytes = 0; file >> bytes) lowest = std::min(lowest, bytes);
   }
   return lowest;
+}
+
+uint64_t CoreLimit(const CoreSources& sources) {
+  uint64_t lowest = sources.machine_cores;
+  for (const Cgroup& group : FindCgroups(sources.cgroups, "cpu")) {
+    const std::string directory = sources.root + group.directory;
+    // Without a limit, the quota is -1 or "max".
+    int64_t quota_us = 0;
+    int64_t period_us = 0;
+    if (group.is_v1) {
+      std::ifstream(directory + "cpu.cfs_quota_us") >> quota_us;
+      std::ifstream(directory + "cpu.cfs_period_us") >> period_us;
+    } else {
+      std::ifstream(directory + "cpu.max") >> quota_us >> period_us;
+    }
+    if (quota_us > 0 && period_us > 0) lowest = std::min<uint64_t>(lowest, quota_us / period_us);
+  }
+  return std::max<uint64_t>(lowest, 1);
+}
+
+uint64_t MemoryBytes() {
+  return MemoryLimitBytes(
+      {.machine_bytes = static_cast<uint64_t>(::sysconf(_SC_PHYS_PAGES) * ::sysconf(_SC_PAGESIZE)),
+       .cgroups = ReadOwnCgroups(),
+       .root = kCgroupRoot});
+}
+
+uint64_t Cores() {
+  uint64_t cores = std::thread::hardware_concurrency();
+  if (cpu_set_t allowed; ::sched_getaffinity(0, sizeof(allowed), &allowed) == 0) {
+    cores = CPU_COUNT(&allowed);
+  }
+  return CoreLimit({.machine_cores = cores, .cgroups = ReadOwnCgroups(), .root = kCgroupRoot});
 }
 
 }  // namespace keel::server

@@ -1,5 +1,5 @@
 // Raises the limit on open files and sockets, and computes how many of them clients may use.
-// Also finds the limit on memory.
+// Also finds the limits on memory and cores.
 //
 // The usual soft limit of 1024 exists for programs that use select(); the hard limit is what the
 // administrator allows. Some files are reserved for the state, the log and the peers: if the store
@@ -39,5 +39,18 @@ struct MemorySources {
   std::string root;
 };
 [[nodiscard]] uint64_t MemoryLimitBytes(const MemorySources& sources);
+
+// Returns the cores that the process may run on, or the lowest CPU quota of its control groups in
+// whole cores, but at least 1.
+struct CoreSources {
+  uint64_t machine_cores = 0;
+  std::string cgroups;
+  std::string root;
+};
+[[nodiscard]] uint64_t CoreLimit(const CoreSources& sources);
+
+// The same two limits for this process.
+[[nodiscard]] uint64_t MemoryBytes();
+[[nodiscard]] uint64_t Cores();
 
 }  // namespace keel::server

@@ -62,38 +62,42 @@ LoadSampler::LoadSampler(Environment environment)
 
 LoadSampler::~LoadSampler() = default;
 
-// The next sample is scheduled only after this one, so tasks cannot pile up behind a stuck disk.
-void LoadSampler::Sample() {
-  environment_.background->Post(
-      [this, now = ReadCounters(), slow = environment_.services->recent_slow_requests()] {
-        AddSample(now);
-        ReadDisk();
-        report_->clear_slow_requests();
-        for (const api::SlowRequestRecord& record : slow) {
-          api::WriteSlowRequest(record, report_->add_slow_requests());
-        }
-        environment_.publish(report_->SerializeAsString());
-        environment_.client->Post(
-            [this] { environment_.client->PostAfter(kSampleIntervalUs, [this] { Sample(); }); });
-      });
+void LoadSampler::ReadPorts(size_t first, const Counters& sum) {
+  if (first == environment_.ports->size()) return Sample(sum);
+  const ClientPort* const port = &environment_.ports->at(first);
+  port->executor()->Post([this, first, port, now = sum]() mutable {
+    const api::ServiceCounts& served = port->services->counts();
+    now.reads += served.ranges.load(std::memory_order_relaxed);
+    now.events += served.events;
+    for (const char* path : kTimedMethods) {
+      const auto& calls = port->calls.Of(port->methods.Find(path));
+      AddBuckets(calls.succeeded, now.requests);
+      AddBuckets(calls.failed, now.requests);
+    }
+    ReadPorts(first + 1, now);
+  });
 }
 
-LoadSampler::Counters LoadSampler::ReadCounters() const {
+// The next sample is scheduled only after this one, so tasks cannot pile up behind a stuck disk.
+void LoadSampler::Sample(Counters now) {
   const kv::OperationCounts& applied = environment_.node->operations();
-  const api::ServiceCounts& served = environment_.services->counts();
-  Counters now{.monotonic_us = environment_.clock->MonotonicUs(),
-               .cpu_us = static_cast<uint64_t>(std::clock()),
-               .reads = applied.ranges.value() + served.ranges.load(std::memory_order_relaxed),
-               .writes = applied.puts.value() + applied.deletes.value(),
-               .events = served.events};
+  now.monotonic_us = environment_.clock->MonotonicUs();
   static_assert(CLOCKS_PER_SEC == 1'000'000);
-  for (const char* path : kTimedMethods) {
-    const auto& calls = environment_.calls->Of(environment_.methods->Find(path));
-    AddBuckets(calls.succeeded, now.requests);
-    AddBuckets(calls.failed, now.requests);
-  }
+  now.cpu_us = static_cast<uint64_t>(std::clock());
+  now.reads += applied.ranges.value();
+  now.writes = applied.puts.value() + applied.deletes.value();
   AddBuckets(*environment_.wal_syncs, now.syncs);
-  return now;
+  environment_.background->Post([this, now] {
+    AddSample(now);
+    ReadDisk();
+    const ClientPort& port = environment_.ports->front();
+    report_->clear_slow_requests();
+    for (const api::SlowRequestRecord& record : port.services->recent_slow_requests()) {
+      api::WriteSlowRequest(record, report_->add_slow_requests());
+    }
+    environment_.publish(report_->SerializeAsString());
+    port.executor()->PostAfter(kSampleIntervalUs, [this] { Start(); });
+  });
 }
 
 void LoadSampler::AddSample(const Counters& now) {

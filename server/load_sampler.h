@@ -1,12 +1,13 @@
 // Measures the load of a member every two seconds and keeps five minutes of samples, so that the
 // console's charts are full when somebody opens them.
 //
-// It reads the counters on the executor of the client port. Everything that blocks, and the samples
-// themselves, belong to `background`. It must be destroyed after both executors have stopped.
+// It reads the counters on one client thread after the other. Everything that blocks, and the
+// samples themselves, belong to `background`. It must be destroyed after all these have stopped.
 #pragma once
 
 #include <array>
 #include <cstdint>
+#include <deque>
 #include <functional>
 #include <memory>
 #include <string>
@@ -15,8 +16,7 @@
 #include "base/clock.h"
 #include "base/executor.h"
 #include "base/histogram.h"
-#include "net/call_counts.h"
-#include "server/api/services.h"
+#include "server/client_port.h"
 
 namespace keel::api {
 class MemberReport;
@@ -28,12 +28,9 @@ class LoadSampler {
  public:
   struct Environment {
     const Clock* clock = nullptr;
-    Executor* client = nullptr;
+    const std::deque<ClientPort>* ports = nullptr;
     Executor* background = nullptr;
     node::Node* node = nullptr;
-    const api::Services* services = nullptr;
-    const net::MethodTable* methods = nullptr;
-    const net::CallCounts* calls = nullptr;
     const Histogram* wal_syncs = nullptr;
     std::vector<std::string> disk_directories;
     // Called on `background` with an encoded MemberReport that has the samples, the disk, the start
@@ -43,8 +40,7 @@ class LoadSampler {
   explicit LoadSampler(Environment environment);
   ~LoadSampler();
 
-  // Called on the executor of the client port.
-  void Start() { Sample(); }
+  void Start() { ReadPorts(0, {}); }
 
  private:
   using Buckets = std::array<uint64_t, Histogram::kBuckets + 1>;
@@ -59,8 +55,9 @@ class LoadSampler {
     Buckets syncs{};
   };
 
-  void Sample();
-  [[nodiscard]] Counters ReadCounters() const;
+  // Adds the counters of the ports from `first` on to `sum`, and then takes the sample.
+  void ReadPorts(size_t first, const Counters& sum);
+  void Sample(Counters now);
   void AddSample(const Counters& now);
   void ReadDisk();
 

@@ -16,6 +16,7 @@
 #include "base/numbers.h"
 #include "net/close_reasons.h"
 #include "server/discovery.h"
+#include "server/file_limit.h"
 
 namespace keel::server {
 
@@ -24,6 +25,13 @@ namespace {
 constexpr uint64_t kIdentityRetryMs = 500;
 constexpr int kIdentityTriesBeforeLog = 10;
 constexpr uint64_t kWaitLogIntervalMs = 5'000;
+
+// The other half of the cores is for Raft, the log, the state and scans. These roles have one
+// thread each, so beyond eight client threads they are the limit.
+size_t CountClientThreads(const Config& config) {
+  if (config.client_threads != 0) return config.client_threads;
+  return std::clamp<size_t>(Cores() / 2, 1, 8);
+}
 
 uint64_t DrawRandom() {
   std::random_device device;
@@ -63,7 +71,7 @@ Status Member::Start() {
   if (config_.tracing.has_value()) {
     KEEL_ASSIGN_OR_RETURN(traces_, TraceExporter::Start(*config_.tracing, &clock_, DrawRandom()));
   }
-  threads_ = std::make_unique<RoleThreads>(&clock_);
+  threads_ = std::make_unique<RoleThreads>(&clock_, CountClientThreads(config_));
   KEEL_RETURN_IF_ERROR(StartTransport());
   KEEL_RETURN_IF_ERROR(OpenDirectory());
   KEEL_RETURN_IF_ERROR(BecomeMember());

@@ -9,9 +9,12 @@
 #pragma once
 
 #include <atomic>
+#include <deque>
 #include <functional>
+#include <future>
 #include <map>
 #include <memory>
+#include <mutex>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -21,7 +24,6 @@
 #include "encryption/data_directory.h"
 #include "encryption/encrypted_files.h"
 #include "net/server.h"
-#include "net/services/json_gateway.h"
 #include "net/system_clock.h"
 #include "server/admin/call_metrics.h"
 #include "server/admin/health.h"
@@ -29,6 +31,7 @@
 #include "server/api/services.h"
 #include "server/archive/archive_source.h"
 #include "server/archive/archiver.h"
+#include "server/client_port.h"
 #include "server/compactor.h"
 #include "server/config.h"
 #include "server/inbox.h"
@@ -79,8 +82,16 @@ class Member {
   [[nodiscard]] Status StartArchive();
   void AddArchive(admin::Page* page) const;
   [[nodiscard]] Status StartClients();
-  [[nodiscard]] Status StartServers(net::EventLoop* client);
-  void StartConsole();
+  // These two are called on the port's thread.
+  void StartServices(size_t thread);
+  void StartConsole(ClientPort* port);
+  [[nodiscard]] Status ServeAddress(const net::Address& address, bool serves_grpc);
+  [[nodiscard]] Status StartServers();
+  // Starts the periodic tasks. They run on the first client thread, and so does this function.
+  void StartTasks();
+  void StartSampler();
+  // Ends all streams and closes the connections. The result is ready when none is left.
+  [[nodiscard]] std::future<void> DrainClients();
   // These two are called on the core's executor.
   void FetchReport(const node::MemberInfo& member, OnceCallback<Result<std::string>> done);
   [[nodiscard]] std::string EncodeReport() const;
@@ -116,12 +127,14 @@ class Member {
   void Fail(Status why);
   [[nodiscard]] Status StartMetrics();
   void StartScheduling();
-  void AddMetrics();
+  void CreateMetrics();
   void AddPeers(admin::Page* page) const;
   void AddSnapshots(admin::Page* page) const;
-  void AddServices(admin::Page* page) const;
+  // Called on the first client thread.
+  void AddShared(admin::Page* page) const;
   void AddLimits(admin::Page* page) const;
-  void AddConnections(admin::Page* page) const;
+  // Called on each client thread; the page shows the sums.
+  void AddPort(size_t thread, admin::Page* page) const;
 
   const Config config_;
   Inbox* const inbox_;
@@ -147,9 +160,6 @@ class Member {
   std::unique_ptr<RoleThreads> threads_;
   std::unique_ptr<peers::PeerTransport> transport_;
   std::unique_ptr<node::Node> node_;
-  std::unique_ptr<api::Services> services_;
-  std::unique_ptr<net::JsonGateway> gateway_;
-  std::unique_ptr<admin::Health> health_;
   std::unique_ptr<admin::Metrics> metrics_;
   std::unique_ptr<LoadSampler> sampler_;
   std::unique_ptr<Compactor> compactor_;
@@ -160,9 +170,8 @@ class Member {
   std::unique_ptr<NodeArchiveSource> archive_source_;
   std::unique_ptr<Archiver> archiver_;
   std::unique_ptr<ArchiveThreads> archive_threads_;
-  // Belongs to the executor of the client port.
-  net::CallCounts calls_{"client-api-version", &clock_};
-  // These belong to the executor of the client port.
+  // Guards the five members below, which all client threads use.
+  mutable std::mutex failures_mutex_;
   LogThrottle accept_failures_;
   LogThrottle cut_log_throttle_;
   LogThrottle tls_failures_;
@@ -170,13 +179,12 @@ class Member {
   // The number of closed connections by reason. Every reason is present from the start, so that
   // Prometheus can compute a rate from the first event on.
   std::map<std::string_view, uint64_t> cuts_;
-  net::MethodTable methods_;
-  net::HttpTable http_;
   // For --listen-client-http-urls and --listen-metrics-urls.
   const net::MethodTable no_methods_;
   const net::HttpTable no_pages_;  // for the client URLs if --listen-client-http-urls is set
+  std::deque<ClientPort> ports_;
+  // These two belong to the first client thread.
   net::HttpTable metrics_pages_;
-  std::vector<std::unique_ptr<net::Server>> servers_;
   std::vector<std::unique_ptr<net::Server>> metrics_servers_;
 
   // How this member describes itself to others. Belongs to the core's executor.

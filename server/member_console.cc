@@ -34,15 +34,12 @@ void WriteLink(const peers::PeerCounts& counts, const raft::Raft& core,
 }  // namespace
 
 // A member without a console takes samples too, because the consoles of other members show them.
-void Member::StartConsole() {
+void Member::StartSampler() {
   sampler_ = std::make_unique<LoadSampler>(LoadSampler::Environment{
       .clock = &clock_,
-      .client = threads_->client.executor(),
+      .ports = &ports_,
       .background = threads_->metrics.executor(),
       .node = node_.get(),
-      .services = services_.get(),
-      .methods = &methods_,
-      .calls = &calls_,
       .wal_syncs = &wal_syncs_,
       .disk_directories = DiskDirectories(),
       .publish = [this](std::string report) {
@@ -50,15 +47,18 @@ void Member::StartConsole() {
             [this, report = std::move(report)] { self_description_.sampled_report = report; });
       }});
   sampler_->Start();
-  if (!config_.has_console || !config_.has_gateway) return console::AddDisabledRoute(&http_);
-  console::AddRoutes(&http_);
-  net::HttpAccess access = http_.access();
+}
+
+void Member::StartConsole(ClientPort* port) {
+  if (!config_.has_console || !config_.has_gateway) return console::AddDisabledRoute(&port->http);
+  console::AddRoutes(&port->http);
+  net::HttpAccess access = port->http.access();
   access.console_hosts = access.hosts;
   for (const std::string& url : config_.advertise_client_urls) {
     const Result<net::Address> address = net::ParseUrl(url);
     if (address.ok()) access.console_hosts->push_back(address->host);
   }
-  http_.SetAccess(std::move(access));
+  port->http.SetAccess(std::move(access));
   const auto fetch_report = [this](const node::MemberInfo& member, api::ConsoleSources::Done done) {
     threads_->core.executor()->Post(
         [this, member, done = std::move(done)]() mutable { FetchReport(member, std::move(done)); });
@@ -68,7 +68,7 @@ void Member::StartConsole() {
     archive_threads_->base.executor()->Post(
         [this, done = std::move(done)]() mutable { std::move(done)(ListArchive()); });
   };
-  services_->RegisterConsole({fetch_report, list_archive, config_.token}, &methods_);
+  port->services->RegisterConsole({fetch_report, list_archive, config_.token}, &port->methods);
 }
 
 void Member::FetchReport(const node::MemberInfo& member, OnceCallback<Result<std::string>> done) {

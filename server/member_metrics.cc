@@ -14,24 +14,120 @@ namespace {
 
 using Kind = admin::Page::Kind;
 
+void AddCounter(admin::Page* page, const std::string& name, const char* help, uint64_t value) {
+  page->Add({name, help, Kind::kCounter}, static_cast<double>(value));
+}
+
+// These metrics also appear under their old names, because existing dashboards use them.
+void AddMvccCounter(admin::Page* page, const std::string& name, const char* help, uint64_t value) {
+  AddCounter(page, "etcd_mvcc_" + name, help, value);
+  AddCounter(page, "etcd_debugging_mvcc_" + name, help, value);
+}
+
+// Both the applied commands and the services count these, and the page shows the sum.
+struct ReadCounts {
+  uint64_t ranges = 0;
+  uint64_t txns = 0;
+};
+void AddReads(const ReadCounts& reads, admin::Page* page) {
+  AddMvccCounter(page, "range_total", "Ranges that this member has read.", reads.ranges);
+  AddMvccCounter(page, "txn_total", "Transactions with more than one operation.", reads.txns);
+}
+
+// Adds the counts of the operations that went through the log.
+void AddApplied(const kv::OperationCounts& done, admin::Page* page) {
+  AddMvccCounter(page, "put_total", "Puts that this member has applied.", done.puts.value());
+  AddMvccCounter(page, "delete_total", "Deletions that this member has applied.",
+                 done.deletes.value());
+  AddReads({.ranges = done.ranges.value(), .txns = done.txns.value()}, page);
+  AddCounter(page, "etcd_debugging_mvcc_total_put_size_in_bytes",
+             "Bytes of the keys and values of all puts.", done.put_bytes.value());
+  AddCounter(page, "etcd_debugging_lease_granted_total", "Granted leases.",
+             done.leases_granted.value());
+  AddCounter(page, "etcd_debugging_lease_revoked_total",
+             "Leases that were revoked or have expired.", done.leases_revoked.value());
+  AddCounter(page, "etcd_debugging_lease_renewed_total",
+             "Renewals of leases by this member as the leader.", done.leases_renewed.value());
+  AddCounter(page, "etcd_debugging_server_lease_expired_total",
+             "Leases that expired while this member was the leader.", done.leases_expired.value());
+}
+
+void AddServed(const api::ServiceCounts& served, admin::Page* page) {
+  AddReads({.ranges = served.ranges, .txns = served.txns}, page);
+  AddCounter(page, "etcd_debugging_mvcc_events_total", "Events sent to watchers.", served.events);
+  page->Add({"etcd_debugging_mvcc_watch_stream_total", "Open watch streams."},
+            static_cast<double>(served.watch_streams));
+  page->Add({"etcd_mvcc_hash_duration_seconds", "Duration of Hash."}, served.hashes);
+  page->Add({"etcd_mvcc_hash_rev_duration_seconds", "Duration of HashKV."}, served.revision_hashes);
+  page->Add({"etcd_disk_backend_snapshot_duration_seconds",
+             "Duration of the snapshots that clients have downloaded."},
+            served.snapshots);
+}
+
+void AddLanes(const api::Services& services, admin::Page* page) {
+  const auto by_lane = [&](const char* name, const char* help, Kind kind, auto value) {
+    for (size_t lane = 0; lane < std::size(api::kLaneNames); ++lane) {
+      const api::AdmissionQueue& queue = services.admission(static_cast<api::Lane>(lane));
+      page->Add({name, help, kind}, static_cast<double>((queue.*value)()),
+                {{"lane", std::string(api::kLaneNames[lane])}});
+    }
+  };
+  by_lane("keel_admission_running_bytes", "Size of the requests in progress.", Kind::kGauge,
+          &api::AdmissionQueue::running_bytes);
+  by_lane("keel_admission_waiting_bytes", "Size of the requests that wait for their turn.",
+          Kind::kGauge, &api::AdmissionQueue::waiting_bytes);
+  by_lane("keel_admission_refused_total", "Requests that were refused because of overload.",
+          Kind::kCounter, &api::AdmissionQueue::refused);
+}
+
+void AddConnections(const ClientPort& port, size_t thread, admin::Page* page) {
+  net::Server::Counts sum;
+  for (const auto& server : port.servers) {
+    const net::Server::Counts counts = server->counts();
+    sum.accepted += counts.accepted;
+    sum.refused += counts.refused;
+    sum.open += counts.open;
+    sum.held.requests_bytes += counts.held.requests_bytes;
+    sum.held.answers_bytes += counts.held.answers_bytes;
+    sum.held.overhead_bytes += counts.held.overhead_bytes;
+  }
+  page->Add({"keel_client_connections", "Open client connections."}, static_cast<double>(sum.open));
+  page->Add({"keel_client_thread_connections", "Open connections of each client thread."},
+            static_cast<double>(sum.open), {{"thread", std::to_string(thread)}});
+  page->Add({"keel_client_requests_bytes",
+             "Bytes of received requests that are not being processed yet."},
+            static_cast<double>(sum.held.requests_bytes));
+  page->Add({"keel_client_answers_bytes", "Bytes of responses that wait to be sent."},
+            static_cast<double>(sum.held.answers_bytes));
+  page->Add({"keel_client_overhead_bytes",
+             "Approximate memory for open calls in bytes, without their requests and responses."},
+            static_cast<double>(sum.held.overhead_bytes));
+  page->Add(
+      {"keel_client_connections_accepted_total", "Accepted client connections.", Kind::kCounter},
+      static_cast<double>(sum.accepted));
+  page->Add({"keel_client_connections_refused_total",
+             "Client connections that were refused because of the limit.", Kind::kCounter},
+            static_cast<double>(sum.refused));
+}
+
 }  // namespace
 
-void Member::AddMetrics() {
+void Member::CreateMetrics() {
+  std::vector<Executor*> clients;
+  for (const ClientPort& port : ports_) clients.push_back(port.executor());
   metrics_ = std::make_unique<admin::Metrics>(admin::Metrics::Environment{
       .node = node_.get(),
       .clock = &clock_,
       .core = threads_->core.executor(),
-      .client = threads_->client.executor(),
+      .clients = std::move(clients),
       .printer = threads_->metrics.executor(),
       .core_counts = &core_counts_,
       .wal_syncs = &wal_syncs_,
       .state_syncs = &state_syncs_,
       .add_from_core = [this](admin::Page* page) { AddPeers(page); },
-      .add_from_client = [this](admin::Page* page) { AddConnections(page); },
+      .add_from_client = [this](admin::Page* page) { AddShared(page); },
+      .add_from_each_client = [this](size_t thread, admin::Page* page) { AddPort(thread, page); },
       .version = KEEL_VERSION});
-  metrics_->AddTo(&methods_);
-  metrics_->AddTo(&http_);
-  metrics_->AddTo(&metrics_pages_);
 }
 
 void Member::AddPeers(admin::Page* page) const {
@@ -100,61 +196,10 @@ void Member::AddSnapshots(admin::Page* page) const {
       [](const Counts& counts) { return counts.is_under_way ? 1 : 0; });
 }
 
-// Adds the counts of clients' operations: those that went through the log, and reads.
-void Member::AddServices(admin::Page* page) const {
-  const kv::OperationCounts& done = node_->operations();
-  const api::ServiceCounts& served = services_->counts();
-  const auto count = [page](const char* name, const char* help, uint64_t value) {
-    page->Add({name, help, Kind::kCounter}, static_cast<double>(value));
-  };
-  const uint64_t ranges = done.ranges.value() + served.ranges.load(std::memory_order_relaxed);
-  const uint64_t txns = done.txns.value() + served.txns.load(std::memory_order_relaxed);
-  // These metrics also appear under their old names, because existing dashboards use them.
-  for (const std::string_view group : {"etcd_mvcc_", "etcd_debugging_mvcc_"}) {
-    const auto both = [&](const char* name, const char* help, uint64_t value) {
-      count((std::string(group) + name).c_str(), help, value);
-    };
-    both("put_total", "Puts that this member has applied.", done.puts.value());
-    both("delete_total", "Deletions that this member has applied.", done.deletes.value());
-    both("range_total", "Ranges that this member has read.", ranges);
-    both("txn_total", "Transactions with more than one operation.", txns);
-  }
-  count("etcd_debugging_mvcc_total_put_size_in_bytes", "Bytes of the keys and values of all puts.",
-        done.put_bytes.value());
-  count("etcd_debugging_mvcc_events_total", "Events sent to watchers.", served.events);
-  page->Add({"etcd_debugging_mvcc_watch_stream_total", "Open watch streams."},
-            static_cast<double>(served.watch_streams));
-  count("etcd_debugging_lease_granted_total", "Granted leases.", done.leases_granted.value());
-  count("etcd_debugging_lease_revoked_total", "Leases that were revoked or have expired.",
-        done.leases_revoked.value());
-  count("etcd_debugging_lease_renewed_total", "Renewals of leases by this member as the leader.",
-        done.leases_renewed.value());
-  count("etcd_debugging_server_lease_expired_total",
-        "Leases that expired while this member was the leader.", done.leases_expired.value());
-  page->Add({"etcd_mvcc_hash_duration_seconds", "Duration of Hash."}, served.hashes);
-  page->Add({"etcd_mvcc_hash_rev_duration_seconds", "Duration of HashKV."}, served.revision_hashes);
-  page->Add({"etcd_disk_backend_snapshot_duration_seconds",
-             "Duration of the snapshots that clients have downloaded."},
-            served.snapshots);
-}
-
 void Member::AddLimits(admin::Page* page) const {
-  const auto by_lane = [&](const char* name, const char* help, Kind kind, auto value) {
-    for (size_t lane = 0; lane < std::size(api::kLaneNames); ++lane) {
-      const api::AdmissionQueue& queue = services_->admission(static_cast<api::Lane>(lane));
-      page->Add({name, help, kind}, static_cast<double>((queue.*value)()),
-                {{"lane", std::string(api::kLaneNames[lane])}});
-    }
-  };
-  by_lane("keel_admission_running_bytes", "Size of the requests in progress.", Kind::kGauge,
-          &api::AdmissionQueue::running_bytes);
-  by_lane("keel_admission_waiting_bytes", "Size of the requests that wait for their turn.",
-          Kind::kGauge, &api::AdmissionQueue::waiting_bytes);
-  by_lane("keel_admission_refused_total", "Requests that were refused because of overload.",
-          Kind::kCounter, &api::AdmissionQueue::refused);
   page->Add({"keel_rate_limited_total", "Requests that were refused because of --rate-limits.",
              Kind::kCounter},
-            static_cast<double>(services_->rate_limiter().refused()));
+            static_cast<double>(ports_.front().services->rate_limiter().refused()));
   page->Add({"keel_audit_lines_lost_total", "Lines of the audit log that could not be written.",
              Kind::kCounter},
             audit_ == nullptr ? 0 : static_cast<double>(audit_->lost()));
@@ -166,13 +211,9 @@ void Member::AddLimits(admin::Page* page) const {
             traces_ == nullptr ? 0 : static_cast<double>(traces_->dropped()));
 }
 
-void Member::AddConnections(admin::Page* page) const {
+void Member::AddShared(admin::Page* page) const {
   AddArchive(page);
   tls_->AddTo(page);
-  page->Add(
-      {"keel_client_tls_failures_total", "TLS handshakes of clients that failed.", Kind::kCounter},
-      static_cast<double>(tls_failure_count_));
-  health_->AddTo(page);
   // Without a quota the metric is infinite, so that etcd's alerts, which divide the size by the
   // quota, never fire.
   page->Add({"etcd_server_quota_backend_bytes",
@@ -188,49 +229,36 @@ void Member::AddConnections(admin::Page* page) const {
   }
   page->Add({"etcd_disk_wal_write_bytes_total", "Bytes written to the log."},
             static_cast<double>(wal_written_bytes_.load(std::memory_order_relaxed)));
-  admin::AddCalls(calls_, methods_, page);
-  admin::AddRequestTimes(calls_, methods_, page);
-  if (config_.extensive_metrics) admin::AddHandlingTimes(calls_, methods_, page);
-  const auto promoted = static_cast<size_t>(Code::kOk);
-  const auto* const promote = methods_.Find("/etcdserverpb.Cluster/MemberPromote");
-  page->Add({"etcd_server_learner_promote_successes", "Learners that this member has promoted.",
-             Kind::kCounter},
-            static_cast<double>(calls_.Of(promote).ended.at(promoted)));
-  AddServices(page);
+  AddApplied(node_->operations(), page);
   AddLimits(page);
   page->Add({"keel_slow_requests_total",
              "Calls that took --warning-unary-request-duration or longer.", Kind::kCounter},
-            static_cast<double>(services_->slow_requests()));
-  net::Server::Counts sum;
-  for (const auto& server : servers_) {
-    const net::Server::Counts counts = server->counts();
-    sum.accepted += counts.accepted;
-    sum.refused += counts.refused;
-    sum.open += counts.open;
-    sum.held.requests_bytes += counts.held.requests_bytes;
-    sum.held.answers_bytes += counts.held.answers_bytes;
-    sum.held.overhead_bytes += counts.held.overhead_bytes;
-  }
-  page->Add({"keel_client_connections", "Open client connections."}, static_cast<double>(sum.open));
-  page->Add({"keel_client_requests_bytes",
-             "Bytes of received requests that are not being processed yet."},
-            static_cast<double>(sum.held.requests_bytes));
-  page->Add({"keel_client_answers_bytes", "Bytes of responses that wait to be sent."},
-            static_cast<double>(sum.held.answers_bytes));
-  page->Add({"keel_client_overhead_bytes",
-             "Approximate memory for open calls in bytes, without their requests and responses."},
-            static_cast<double>(sum.held.overhead_bytes));
+            static_cast<double>(ports_.front().services->slow_requests()));
+  const std::lock_guard lock(failures_mutex_);
   page->Add(
-      {"keel_client_connections_accepted_total", "Accepted client connections.", Kind::kCounter},
-      static_cast<double>(sum.accepted));
-  page->Add({"keel_client_connections_refused_total",
-             "Client connections that were refused because of the limit.", Kind::kCounter},
-            static_cast<double>(sum.refused));
+      {"keel_client_tls_failures_total", "TLS handshakes of clients that failed.", Kind::kCounter},
+      static_cast<double>(tls_failure_count_));
   for (const auto& [reason, count] : cuts_) {
     page->Add({"keel_client_connections_cut_total",
                "Client connections that this member has closed, by reason.", Kind::kCounter},
               static_cast<double>(count), {{"reason", std::string(reason)}});
   }
+}
+
+void Member::AddPort(size_t thread, admin::Page* page) const {
+  const ClientPort& port = ports_[thread];
+  port.health->AddTo(page);
+  admin::AddCalls(port.calls, port.methods, page);
+  admin::AddRequestTimes(port.calls, port.methods, page);
+  if (config_.extensive_metrics) admin::AddHandlingTimes(port.calls, port.methods, page);
+  const auto promoted = static_cast<size_t>(Code::kOk);
+  const auto* const promote = port.methods.Find("/etcdserverpb.Cluster/MemberPromote");
+  page->Add({"etcd_server_learner_promote_successes", "Learners that this member has promoted.",
+             Kind::kCounter},
+            static_cast<double>(port.calls.Of(promote).ended.at(promoted)));
+  AddServed(port.services->counts(), page);
+  AddLanes(*port.services, page);
+  AddConnections(port, thread, page);
 }
 
 }  // namespace keel::server

@@ -1,9 +1,8 @@
 // Runs a member after its start, and stops it.
 #include <glog/logging.h>
-#include <unistd.h>
 
 #include <algorithm>
-#include <fstream>
+#include <atomic>
 #include <future>
 #include <optional>
 #include <random>
@@ -27,16 +26,6 @@ constexpr uint64_t kMessageOverheadBytes = uint64_t{512} << 10;
 constexpr uint64_t kDrainGraceUs = 2'000'000;
 constexpr uint64_t kReadyRetryUs = 100'000;
 constexpr auto kStopTimeout = std::chrono::seconds(20);
-
-uint64_t MemoryBytes() {
-  std::string cgroups;
-  std::ifstream file("/proc/self/cgroup");
-  std::getline(file, cgroups, '\0');
-  return MemoryLimitBytes(
-      {.machine_bytes = static_cast<uint64_t>(::sysconf(_SC_PHYS_PAGES) * ::sysconf(_SC_PAGESIZE)),
-       .cgroups = cgroups,
-       .root = "/sys/fs/cgroup"});
-}
 
 api::ServiceOptions ServiceOptionsOf(const Config& config, AuditFile* audit,
                                      TraceExporter* traces) {
@@ -109,18 +98,19 @@ net::ServerOptions Member::ServerOptions(const net::Address& address) {
   options.held_bytes_max = std::clamp(options.held_bytes_max, memory_bytes / 4, memory_bytes / 2) /
                            (config_.client_addresses.size() + config_.http_addresses.size());
   options.tls = ClientTls();
-  options.tls.handshakes_max = std::clamp<size_t>(config_.connections_max / 10, 10, 1'000);
+  options.tls.handshakes_max =
+      std::max<size_t>(std::min<size_t>(config_.connections_max / 10, 1'000) / ports_.size(), 10);
   options.on_accept_failed = [this](const Status& why) { OnAcceptFailed(why); };
   options.on_cut = [this](std::string_view peer, const net::Session::Cut& cut) {
     OnCut(peer, cut);
   };
-  grpc.counts = &calls_;
   return options;
 }
 
 net::tls::AcceptorOptions Member::ClientTls() {
   return {.contexts = tls_->clients(),
           .on_failed = [this](std::string_view peer, const Status& why) {
+            const std::lock_guard lock(failures_mutex_);
             ++tls_failure_count_;
             const std::optional<uint64_t> left_out = tls_failures_.Allow(clock_.MonotonicUs());
             if (!left_out.has_value()) return;
@@ -130,6 +120,7 @@ net::tls::AcceptorOptions Member::ClientTls() {
 }
 
 void Member::OnAcceptFailed(const Status& why) {
+  const std::lock_guard lock(failures_mutex_);
   const std::optional<uint64_t> left_out = accept_failures_.Allow(clock_.MonotonicUs());
   if (!left_out.has_value()) return;
   LOG(WARNING) << "event=accept_failed reason=" << QuoteValue(why.message())
@@ -137,6 +128,7 @@ void Member::OnAcceptFailed(const Status& why) {
 }
 
 void Member::OnCut(std::string_view peer, const net::Session::Cut& cut) {
+  const std::lock_guard lock(failures_mutex_);
   ++cuts_[cut.word];
   const std::optional<uint64_t> left_out = cut_log_throttle_.Allow(clock_.MonotonicUs());
   if (!left_out.has_value()) return;
@@ -192,84 +184,107 @@ void Member::RunNode() {
 Status Member::StartClients() {
   KEEL_RETURN_IF_ERROR(tls_->OpenSelfSigned());
   tls_->Watch(threads_->pool.executor());
-  net::EventLoop* const client = threads_->client.executor();
-  const Status started = threads_->client.Run([&]() -> Status {
-    services_ = std::make_unique<api::Services>(
-        ServiceOptionsOf(config_, audit_.get(), traces_.get()),
-        api::Services::Environment{.node = node_.get(),
-                                   .clock = &clock_,
-                                   .transport = client,
-                                   .pool = threads_->reads.executor(),
-                                   .scans = threads_->ScanExecutors(),
-                                   .logins = threads_->logins.executor(),
-                                   .schema_checks = threads_->schemas.executor(),
-                                   .bulk = threads_->bulk.executor(),
-                                   .log = [](const std::string& line) {
-                                     LOG(WARNING) << line << " msg=\"request stats\"";
-                                   }});
-    services_->Register(&methods_);
-    http_.SetAccess(config_.web_access);
-    StartConsole();
-    if (config_.has_gateway) {
-      gateway_ = std::make_unique<net::JsonGateway>(net::JsonGateway::Options{
-          .methods = &methods_,
-          .executor = client,
-          .pool = threads_->reads.executor(),
-          .clock = &clock_,
-          .message_bytes_max = config_.request_bytes_max + kMessageOverheadBytes,
-          .counts = &calls_});
-      gateway_->AddTo(&http_);
-    }
-    health_ = std::make_unique<admin::Health>(admin::Health::Environment{
-        .node = node_.get(), .executor = client, .serves_clients = [this] {
-          return services_->holds_state();
-        }});
-    health_->AddTo(&http_);
-    health_->AddProbesTo(&metrics_pages_);
-    AddMetrics();
-    compactor_ = std::make_unique<Compactor>(
-        CompactionPlan::Options{.mode = config_.compaction_mode,
-                                .retention_ms = config_.compaction_retention_ms,
-                                .retention_revisions = config_.compaction_retention_revisions},
-        Compactor::Environment{.node = node_.get(), .clock = &clock_, .executor = client});
-    compactor_->Start();
-    quota_ = std::make_unique<Quota>(Quota::Options{
-        .node = node_.get(),
-        .executor = client,
-        .bulk = threads_->bulk.executor(),
-        .pool = threads_->reads.executor(),
-        .bytes = config_.quota_bytes,
-        .files = &disk_,
-        .directories = DiskDirectories(),
-        .on_disk_low = [this](bool is_low) { PublishDiskLow(is_low); },
-        .check_others =
-            [this](std::function<void(bool)> done) { CheckOtherDisks(std::move(done)); }});
-    quota_->Start();
-    StartScheduling();
-    return StartServers(client);
-  });
-  if (!started.ok()) return started.WithContext("--listen-client-urls");
+  for (RoleThread& thread : threads_->clients) ports_.emplace_back(&thread, &clock_);
+  CreateMetrics();
+  for (size_t i = 0; i < ports_.size(); ++i) ports_[i].thread->Run([&] { StartServices(i); });
+  ports_.front().thread->Run([this] { StartTasks(); });
+  KEEL_RETURN_IF_ERROR(StartServers().WithContext("--listen-client-urls"));
   KEEL_RETURN_IF_ERROR(StartMetrics());
   for (const auto* const urls : {&config_.listen_client_urls, &config_.listen_client_http_urls}) {
     for (const std::string& url : *urls) LOG(INFO) << "event=serving_clients url=" << url;
   }
-  client->Post([this] { LogWhenReady(); });
+  LogWhenReady();
   return {};
 }
 
-Status Member::StartServers(net::EventLoop* client) {
-  const auto start = [&](const net::Address& address, net::Server::Tables tables) -> Status {
-    KEEL_ASSIGN_OR_RETURN(auto server, net::Server::Start(client, ServerOptions(address), tables));
-    servers_.push_back(std::move(server));
-    return {};
-  };
-  const bool has_http = !config_.http_addresses.empty();
+void Member::StartServices(size_t thread) {
+  ClientPort* const port = &ports_[thread];
+  port->services = std::make_unique<api::Services>(
+      ServiceOptionsOf(config_, audit_.get(), traces_.get()),
+      api::Services::Environment{
+          .node = node_.get(),
+          .clock = &clock_,
+          .transport = port->executor(),
+          .pool = threads_->reads.executor(),
+          .scans = threads_->ScanExecutors(thread),
+          .logins = threads_->logins.executor(),
+          .schema_checks = threads_->schemas.executor(),
+          .bulk = threads_->bulk.executor(),
+          .log = [](const std::string& line) { LOG(WARNING) << line << " msg=\"request stats\""; },
+          .sibling = ports_.front().services.get()});
+  port->services->Register(&port->methods);
+  port->http.SetAccess(config_.web_access);
+  StartConsole(port);
+  if (config_.has_gateway) {
+    port->gateway = std::make_unique<net::JsonGateway>(net::JsonGateway::Options{
+        .methods = &port->methods,
+        .executor = port->executor(),
+        .pool = threads_->reads.executor(),
+        .clock = &clock_,
+        .message_bytes_max = config_.request_bytes_max + kMessageOverheadBytes,
+        .counts = &port->calls});
+    port->gateway->AddTo(&port->http);
+  }
+  port->health = std::make_unique<admin::Health>(admin::Health::Environment{
+      .node = node_.get(), .executor = port->executor(), .serves_clients = [port] {
+        return port->services->holds_state();
+      }});
+  port->health->AddTo(&port->http);
+  metrics_->AddTo(&port->methods, port->executor());
+  metrics_->AddTo(&port->http, port->executor());
+}
+
+void Member::StartTasks() {
+  net::EventLoop* const client = ports_.front().executor();
+  StartSampler();
+  compactor_ = std::make_unique<Compactor>(
+      CompactionPlan::Options{.mode = config_.compaction_mode,
+                              .retention_ms = config_.compaction_retention_ms,
+                              .retention_revisions = config_.compaction_retention_revisions},
+      Compactor::Environment{.node = node_.get(), .clock = &clock_, .executor = client});
+  compactor_->Start();
+  quota_ = std::make_unique<Quota>(Quota::Options{
+      .node = node_.get(),
+      .executor = client,
+      .bulk = threads_->bulk.executor(),
+      .pool = threads_->reads.executor(),
+      .bytes = config_.quota_bytes,
+      .files = &disk_,
+      .directories = DiskDirectories(),
+      .on_disk_low = [this](bool is_low) { PublishDiskLow(is_low); },
+      .check_others =
+          [this](std::function<void(bool)> done) { CheckOtherDisks(std::move(done)); }});
+  quota_->Start();
+  StartScheduling();
+}
+
+Status Member::StartServers() {
   for (const net::Address& address : MergeTls(config_.client_addresses)) {
-    KEEL_RETURN_IF_ERROR(
-        start(address, {.methods = &methods_, .http = has_http ? &no_pages_ : &http_}));
+    KEEL_RETURN_IF_ERROR(ServeAddress(address, /*serves_grpc=*/true));
   }
   for (const net::Address& address : MergeTls(config_.http_addresses)) {
-    KEEL_RETURN_IF_ERROR(start(address, {.methods = &no_methods_, .http = &http_}));
+    KEEL_RETURN_IF_ERROR(ServeAddress(address, /*serves_grpc=*/false));
+  }
+  return {};
+}
+
+Status Member::ServeAddress(const net::Address& address, bool serves_grpc) {
+  const bool serves_http = !serves_grpc || config_.http_addresses.empty();
+  std::vector<net::EventLoop*> executors;
+  for (const ClientPort& port : ports_) executors.push_back(port.executor());
+  net::ServerOptions options = ServerOptions(address);
+  options.group = std::make_shared<net::ServerGroup>(executors);
+  // The first server listens, so it starts last.
+  for (auto port = ports_.rbegin(); port != ports_.rend(); ++port) {
+    options.session.grpc.counts = &port->calls;
+    const net::Server::Tables tables{.methods = serves_grpc ? &port->methods : &no_methods_,
+                                     .http = serves_http ? &port->http : &no_pages_};
+    const Status started = port->thread->Run([&]() -> Status {
+      KEEL_ASSIGN_OR_RETURN(auto server, net::Server::Start(port->executor(), options, tables));
+      port->servers.push_back(std::move(server));
+      return {};
+    });
+    KEEL_RETURN_IF_ERROR(started);
   }
   return {};
 }
@@ -279,9 +294,9 @@ Status Member::StartServers(net::EventLoop* client) {
 void Member::LogWhenReady() {
   node_->Read([this](const node::ReadOutcome& outcome, const node::ReadTimes&) {
     const bool is_ready = std::holds_alternative<std::shared_ptr<const kv::ReadView>>(outcome);
-    net::EventLoop* const client = threads_->client.executor();
+    net::EventLoop* const client = ports_.front().executor();
     client->Post([this, client, is_ready] {
-      if (!is_ready || !services_->holds_state() || IsJoining(node_->status())) {
+      if (!is_ready || !ports_.front().services->holds_state() || IsJoining(node_->status())) {
         return void(client->PostAfter(kReadyRetryUs, [this] { LogWhenReady(); }));
       }
       LOG(INFO) << "event=ready msg=\"ready to serve client requests\"";
@@ -299,10 +314,13 @@ void Member::NotifySystemd() const {
 }
 
 Status Member::StartMetrics() {
-  return threads_->client.Run([&]() -> Status {
+  const ClientPort& port = ports_.front();
+  return port.thread->Run([&]() -> Status {
+    port.health->AddProbesTo(&metrics_pages_);
+    metrics_->AddTo(&metrics_pages_, port.executor());
     for (const net::Address& address : MergeTls(config_.metrics_addresses)) {
       auto server = net::Server::Start(
-          threads_->client.executor(),
+          port.executor(),
           {.address = address, .connections_max = kMetricsConnectionsMax, .tls = ClientTls()},
           {.methods = &no_methods_, .http = &metrics_pages_});
       if (!server.ok()) return server.status().WithContext("--listen-metrics-urls");
@@ -315,9 +333,14 @@ Status Member::StartMetrics() {
 void Member::StartScheduling() {
   if (!config_.batch_scheduling || !HasDefaultScheduling()) return;
   scheduling_ = std::make_unique<Scheduling>(Scheduling::Options{
-      .executor = threads_->client.executor(),
+      .executor = ports_.front().executor(),
       // Calls that fail do not count: with SCHED_BATCH, a flood of them would delay other clients.
-      .work_done = [this] { return calls_.succeeded() + node_->status().applied.value(); },
+      .work_done =
+          [this] {
+            uint64_t done = node_->status().applied.value();
+            for (const ClientPort& port : ports_) done += port.calls.succeeded();
+            return done;
+          },
       .set =
           [](bool batches) {
             const Status set = ScheduleInBatches(batches);
@@ -327,24 +350,33 @@ void Member::StartScheduling() {
   scheduling_->Start();
 }
 
+std::future<void> Member::DrainClients() {
+  const auto drained = std::make_shared<std::promise<void>>();
+  // The count starts at 1, so that it reaches 0 only after all servers have been added.
+  const auto left = std::make_shared<std::atomic<size_t>>(1);
+  const auto count_down = [drained, left] {
+    if (--*left == 0) drained->set_value();
+  };
+  std::future<void> future = drained->get_future();
+  for (ClientPort& port : ports_) {
+    port.thread->Run([&] {
+      if (is_removed_) port.services->NoteRemoval();
+      port.services->Stop();
+      *left += port.servers.size();
+      for (const auto& server : port.servers) server->Drain(kDrainGraceUs, count_down);
+    });
+  }
+  count_down();
+  return future;
+}
+
 // The services first tell clients to use other members, while the node transfers its leadership.
 // The node serves the remaining clients until they have disconnected. Both steps have a timeout.
 Status Member::Stop() {
   if (threads_ == nullptr) return {};
-  const auto drained = std::make_shared<std::promise<void>>();
-  threads_->client.Run([&] {
-    if (services_ != nullptr && is_removed_) services_->NoteRemoval();
-    if (services_ != nullptr) services_->Stop();
-    auto left = std::make_shared<size_t>(servers_.size());
-    if (*left == 0) drained->set_value();
-    for (const auto& server : servers_) {
-      server->Drain(kDrainGraceUs, [drained, left] {
-        if (--*left == 0) drained->set_value();
-      });
-    }
-  });
+  const std::future<void> drained = DrainClients();
   if (node_ != nullptr) node_->TransferLeadership(NodeId(), [](raft::TransferOutcome) {});
-  drained->get_future().wait_for(kStopTimeout);
+  drained.wait_for(kStopTimeout);
   Status stopped;
   if (node_ != nullptr) {
     const auto answer = std::make_shared<std::promise<Status>>();
@@ -354,12 +386,14 @@ Status Member::Stop() {
                   ? future.get()
                   : DeadlineExceeded("the node did not stop within 20 s");
   }
-  threads_->client.Run([this] {
-    gateway_.reset();
-    servers_.clear();
-    metrics_servers_.clear();
-    threads_->client.executor()->Stop();  // a late reply would use a server that is gone
-  });
+  for (ClientPort& port : ports_) {
+    port.thread->Run([&] {
+      port.gateway.reset();
+      port.servers.clear();
+      if (&port == &ports_.front()) metrics_servers_.clear();
+      port.executor()->Stop();  // a late reply would use a server that is gone
+    });
+  }
   threads_->core.Run([this] { transport_ == nullptr ? void() : transport_->Leave(); });
   if (archive_threads_ != nullptr) archive_threads_->Stop();
   threads_->Stop();
@@ -372,8 +406,10 @@ Status Member::Stop() {
   compactor_.reset();
   sampler_.reset();
   metrics_.reset();
-  health_.reset();
-  services_.reset();
+  for (ClientPort& port : ports_) {
+    port.health.reset();
+    port.services.reset();
+  }
   node_.reset();
   transport_.reset();
   self_description_ = {};

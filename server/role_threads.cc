@@ -23,9 +23,8 @@ void RoleThread::Stop() {
   thread_.join();
 }
 
-RoleThreads::RoleThreads(const Clock* clock)
+RoleThreads::RoleThreads(const Clock* clock, size_t client_threads)
     : core("keel-core", clock),
-      client("keel-client", clock),
       wal("keel-wal", clock),
       apply("keel-apply", clock),
       pool("keel-pool", clock),
@@ -34,19 +33,22 @@ RoleThreads::RoleThreads(const Clock* clock)
       schemas("keel-schemas", clock),
       metrics("keel-metrics", clock),
       bulk("keel-bulk", clock, RoleThread::kLowPriority) {
+  while (clients.size() < client_threads) clients.emplace_back("keel-client", clock);
   // Scans may use half of the cores. One thread sends all their data, which limits the gain.
   const unsigned count = std::clamp(std::thread::hardware_concurrency() / 2, 1U, 4U);
   while (scans.size() < count) scans.emplace_back("keel-scan", clock, RoleThread::kLowPriority);
 }
 
-std::vector<Executor*> RoleThreads::ScanExecutors() {
+std::vector<Executor*> RoleThreads::ScanExecutors(size_t client_thread) {
   std::vector<Executor*> executors;
-  for (RoleThread& thread : scans) executors.push_back(thread.executor());
+  for (size_t i = 0; i < scans.size(); ++i) {
+    executors.push_back(scans[(client_thread + i) % scans.size()].executor());
+  }
   return executors;
 }
 
 void RoleThreads::Stop() {
-  client.Stop();
+  for (RoleThread& thread : clients) thread.Stop();
   for (RoleThread& thread : scans) thread.Stop();
   for (RoleThread* thread :
        {&reads, &logins, &schemas, &metrics, &bulk, &pool, &apply, &wal, &core}) {

@@ -1,10 +1,11 @@
 // The threads on which the roles of one member run, and the order in which they end.
 //
-// core: the Raft core and the peers' sockets. client: the clients' sockets, the services and the
-// health checks. wal: the log. apply: the state. pool: blocking work of the node. reads: short
-// blocking reads of clients. scans: long ranges and hashes, with low priority. logins: the hashing
-// of passwords. schemas: the checks of writes. metrics: the text of /metrics. bulk: snapshots for
-// clients, with low priority. The member owns the threads; they start at once.
+// core: the Raft core and the peers' sockets. clients: the clients' sockets, the services and the
+// health checks; each connection stays on one. wal: the log. apply: the state. pool: blocking work
+// of the node. reads: short blocking reads of clients. scans: long ranges and hashes, with low
+// priority. logins: the hashing of passwords. schemas: the checks of writes. metrics: the text of
+// /metrics. bulk: snapshots for clients, with low priority. The member owns the threads; they start
+// at once.
 #pragma once
 
 #include <deque>
@@ -59,16 +60,17 @@ struct ArchiveThreads {
 };
 
 struct RoleThreads {
-  explicit RoleThreads(const Clock* clock);
+  RoleThreads(const Clock* clock, size_t client_threads);
 
   [[nodiscard]] node::Roles roles() {
     return {core.executor(), wal.executor(), apply.executor(), pool.executor()};
   }
-  [[nodiscard]] std::vector<Executor*> ScanExecutors();
+  // The list begins with another thread for each client thread, which prefers its first entry.
+  [[nodiscard]] std::vector<Executor*> ScanExecutors(size_t client_thread);
   void Stop();
 
   RoleThread core;
-  RoleThread client;
+  std::deque<RoleThread> clients;
   RoleThread wal;
   RoleThread apply;
   RoleThread pool;

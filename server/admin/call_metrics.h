@@ -1,6 +1,6 @@
 // Metrics of the calls on the client port, under the names that gRPC and etcd use: grpc_server_*,
-// etcd_server_client_* and etcd_network_client_*. The functions must run on the executor of the
-// client port, as the counts belong to it.
+// etcd_server_client_* and etcd_network_client_*. The functions must run on the client thread
+// to which the counts belong.
 #pragma once
 
 #include <string>

@@ -5,7 +5,7 @@
 // requests and is a voter; a full quota does not matter, because reads still work.
 // `/health?serializable=true` checks only this member. The names of the checks are etcd's, and each
 // check also has its own page. Every request is answered within `timeout_us`, even if the node
-// hangs. Health belongs to the executor of the client port and must outlive its HTTP table.
+// hangs. Each client thread has its own Health, which must outlive its HTTP table.
 #pragma once
 
 #include <cstdint>
@@ -46,7 +46,7 @@ class Health {
  public:
   struct Environment {
     node::Node* node = nullptr;
-    Executor* executor = nullptr;  // the executor of the client port
+    Executor* executor = nullptr;  // of the client thread
     uint64_t timeout_us = 2'000'000;
     // Returns whether clients are served. A new member fetches the cluster's data first. May be
     // empty.

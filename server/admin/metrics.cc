@@ -8,6 +8,7 @@
 #include <ctime>
 #include <filesystem>
 #include <fstream>
+#include <map>
 #include <memory>
 #include <optional>
 #include <sstream>
@@ -27,6 +28,41 @@ using Kind = Page::Kind;
 
 double Seconds(uint64_t us) { return static_cast<double>(us) / 1e6; }
 double Of(uint64_t value) { return static_cast<double>(value); }
+
+// Limits the unread replies per connection. A page is much larger than its request and needs no
+// login, so anyone could otherwise use up the member's memory.
+class UnreadPages {
+ public:
+  [[nodiscard]] bool TryAdd(const net::ServerCall& call) {
+    constexpr size_t kUnreadRepliesMax = 16;
+    const auto is_over = [](const net::ServerCall& each) {
+      return !each.IsOpen() && !each.IsSending();
+    };
+    if (!calls_.contains(call.id().connection)) {
+      std::erase_if(calls_,
+                    [&](const auto& entry) { return std::ranges::all_of(entry.second, is_over); });
+    }
+    std::vector<net::ServerCall>& unread = calls_[call.id().connection];
+    std::erase_if(unread, is_over);
+    if (unread.size() == kUnreadRepliesMax) return false;
+    unread.push_back(call);
+    return true;
+  }
+
+ private:
+  // The calls of each connection whose replies may still be unsent.
+  std::map<net::ConnectionId, std::vector<net::ServerCall>> calls_;
+};
+
+void AddValues(const prometheus::ClientMetric& from, prometheus::ClientMetric* to) {
+  to->counter.value += from.counter.value;
+  to->gauge.value += from.gauge.value;
+  to->histogram.sample_count += from.histogram.sample_count;
+  to->histogram.sample_sum += from.histogram.sample_sum;
+  for (size_t i = 0; i < from.histogram.bucket.size(); ++i) {
+    to->histogram.bucket[i].cumulative_count += from.histogram.bucket[i].cumulative_count;
+  }
+}
 
 // Returns when this process started. The kernel counts that time from the boot of the machine.
 double StartedSeconds() {
@@ -166,67 +202,90 @@ void Page::Append(Page page) {
   for (prometheus::MetricFamily& family : page.families_) families_.push_back(std::move(family));
 }
 
+void Page::Merge(Page page) {
+  for (prometheus::MetricFamily& family : page.families_) {
+    const auto same = std::ranges::find(families_, family.name, &prometheus::MetricFamily::name);
+    if (same == families_.end()) {
+      families_.push_back(std::move(family));
+      continue;
+    }
+    std::map<std::vector<prometheus::ClientMetric::Label>, size_t> positions;
+    for (size_t i = 0; i < same->metric.size(); ++i) positions[same->metric[i].label] = i;
+    for (prometheus::ClientMetric& metric : family.metric) {
+      const auto found = positions.find(metric.label);
+      if (found == positions.end()) {
+        same->metric.push_back(std::move(metric));
+      } else {
+        AddValues(metric, &same->metric[found->second]);
+      }
+    }
+  }
+}
+
 // A page that is being collected. It is sent when all roles have answered or at the timeout.
 struct Metrics::Scrape {
   std::vector<PageCallback> callbacks;
   std::optional<Page> core;
   std::optional<Page> apply;
+  std::vector<Page> clients;
+  size_t parts_missing = 0;
   bool answered = false;
 };
 
-void Metrics::AddTo(net::HttpTable* table) {
-  table->Add({"GET", "/metrics"}, [this](net::HttpCall call, const net::HttpRequest&) {
-    Request([call](const Printed& page) {
+void Metrics::AddTo(net::HttpTable* table, Executor* transport) {
+  table->Add({"GET", "/metrics"}, [this, transport](net::HttpCall call, const net::HttpRequest&) {
+    Request(transport, [call](const Printed& page) {
       call.Respond(
           {.content_type = "text/plain; version=0.0.4; charset=utf-8", .shared_body = page.text});
     });
   });
 }
 
-void Metrics::AddTo(net::MethodTable* table) {
-  table->AddUnary("/keel.api.Metrics/Get",
-                  [this](net::ServerCall call, const net::CallContext&, std::string_view) {
-                    if (!MayStart(call))
-                      return call.Finish(ResourceExhausted(
-                          "too many requests for metrics: read the earlier replies first"));
-                    Request([call](const Printed& page) { call.Reply(page.message); });
-                  });
+void Metrics::AddTo(net::MethodTable* table, Executor* transport) {
+  const auto unread = std::make_shared<UnreadPages>();
+  table->AddUnary(
+      "/keel.api.Metrics/Get",
+      [this, transport, unread](net::ServerCall call, const net::CallContext&, std::string_view) {
+        if (!unread->TryAdd(call))
+          return call.Finish(
+              ResourceExhausted("too many requests for metrics: read the earlier replies first"));
+        Request(transport, [call](const Printed& page) { call.Reply(page.message); });
+      });
 }
 
-// Limits the unread replies per connection. A page is much larger than its request and needs no
-// login, so anyone could otherwise use up the member's memory.
-bool Metrics::MayStart(const net::ServerCall& call) {
-  constexpr size_t kUnreadRepliesMax = 16;
-  const auto is_over = [](const net::ServerCall& each) {
-    return !each.IsOpen() && !each.IsSending();
-  };
-  if (!calls_.contains(call.id().connection)) {
-    std::erase_if(calls_,
-                  [&](const auto& entry) { return std::ranges::all_of(entry.second, is_over); });
-  }
-  std::vector<net::ServerCall>& unread = calls_[call.id().connection];
-  std::erase_if(unread, is_over);
-  if (unread.size() == kUnreadRepliesMax) return false;
-  unread.push_back(call);
-  return true;
-}
-
-void Metrics::Request(PageCallback callback) {
-  waiting_.push_back(std::move(callback));
-  if (!collecting_) Collect();
+void Metrics::Request(Executor* transport, PageCallback callback) {
+  client().Post([this, transport, callback = std::move(callback)] {
+    waiting_.emplace_back([transport, callback](const Printed& page) {
+      transport->Post([callback, page] { callback(page); });
+    });
+    if (!collecting_) Collect();
+  });
 }
 
 void Metrics::Collect() {
   collecting_ = true;
   auto scrape = std::make_shared<Scrape>();
   scrape->callbacks = std::exchange(waiting_, {});
-  environment_.client->PostAfter(environment_.timeout_us, [this, scrape] { Finish(scrape.get()); });
+  client().PostAfter(environment_.timeout_us, [this, scrape] { Finish(scrape.get()); });
+  scrape->parts_missing = 2 + environment_.clients.size();
+  // `part` is null for a client thread.
   const auto hand_in = [this, scrape](std::optional<Page> Scrape::*part, Page page) {
-    environment_.client->Post([this, scrape, part, page = std::move(page)]() mutable {
-      scrape.get()->*part = std::move(page);
-      if (scrape->core.has_value() && scrape->apply.has_value()) Finish(scrape.get());
+    client().Post([this, scrape, part, page = std::move(page)]() mutable {
+      if (part == nullptr) {
+        scrape->clients.push_back(std::move(page));
+      } else {
+        scrape.get()->*part = std::move(page);
+      }
+      if (--scrape->parts_missing == 0) Finish(scrape.get());
     });
   };
+  for (size_t thread = 0; thread < environment_.clients.size(); ++thread) {
+    environment_.clients[thread]->Post([this, hand_in, thread] {
+      Page page;
+      environment_.add_from_each_client(thread, &page);
+      hand_in(nullptr, std::move(page));
+    });
+  }
   environment_.core->Post([this, hand_in] {
     Page page;
     AddFromCore(&page);
@@ -247,20 +306,24 @@ void Metrics::Finish(Scrape* scrape) {
       "0 if a role did not answer in time; its metrics are then missing from this page."};
   page.Add(answers, scrape->core.has_value() ? 1 : 0, {{"role", "core"}});
   page.Add(answers, scrape->apply.has_value() ? 1 : 0, {{"role", "apply"}});
+  // Prometheus would take a sum without one of the threads for a restart.
+  if (scrape->clients.size() < environment_.clients.size()) scrape->clients.clear();
+  page.Add(answers, scrape->clients.empty() ? 0 : 1, {{"role", "client"}});
   for (std::optional<Page>* part : {&scrape->core, &scrape->apply}) {
     if (part->has_value()) page.Append(std::move(**part));
   }
   AddFromClient(&page);
-  environment_.printer->Post(
-      [this, page = std::move(page), callbacks = std::move(scrape->callbacks)]() mutable {
-        AddProcess(&page);
-        api::GetMetricsResponse response;
-        response.set_page(page.ToString());
-        const Printed printed{Payload::Of(response.page()), net::SerializeMessage(response)};
-        environment_.client->Post([this, printed, callbacks = std::move(callbacks)]() mutable {
-          Send(printed, std::move(callbacks));
-        });
-      });
+  environment_.printer->Post([this, page = std::move(page), clients = std::move(scrape->clients),
+                              callbacks = std::move(scrape->callbacks)]() mutable {
+    for (Page& part : clients) page.Merge(std::move(part));
+    AddProcess(&page);
+    api::GetMetricsResponse response;
+    response.set_page(page.ToString());
+    const Printed printed{Payload::Of(response.page()), net::SerializeMessage(response)};
+    client().Post([this, printed, callbacks = std::move(callbacks)]() mutable {
+      Send(printed, std::move(callbacks));
+    });
+  });
 }
 
 void Metrics::Send(Printed page, std::vector<PageCallback> callbacks) {
@@ -271,10 +334,10 @@ void Metrics::Send(Printed page, std::vector<PageCallback> callbacks) {
     callbacks.pop_back();
   }
   if (!callbacks.empty()) {
-    environment_.client->PostAfter(kReplyIntervalUs, [this, page = std::move(page),
-                                                      callbacks = std::move(callbacks)]() mutable {
-      Send(std::move(page), std::move(callbacks));
-    });
+    client().PostAfter(kReplyIntervalUs,
+                       [this, page = std::move(page), callbacks = std::move(callbacks)]() mutable {
+                         Send(std::move(page), std::move(callbacks));
+                       });
     return;
   }
   collecting_ = !waiting_.empty();
@@ -282,7 +345,7 @@ void Metrics::Send(Printed page, std::vector<PageCallback> callbacks) {
   // Pause before collecting the next page, because each one takes milliseconds and clients may
   // request pages continuously.
   constexpr uint64_t kPauseUs = 200'000;
-  environment_.client->PostAfter(kPauseUs, [this] { Collect(); });
+  client().PostAfter(kPauseUs, [this] { Collect(); });
 }
 
 void Metrics::AddFromCore(Page* page) const {

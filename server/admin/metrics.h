@@ -2,7 +2,7 @@
 // others are named keel_*. docs/metrics.md lists them all.
 //
 // Metrics are collected only when a client requests the page: each role adds its part, and the page
-// is printed on its own executor. This class belongs to the executor of the client port. If a role
+// is printed on its own executor. This class belongs to the first client thread. If a role
 // does not answer within `timeout_us`, its metrics are left out and the page says so, because
 // people read the page most when something hangs. One page is collected at a time, and all requests
 // that arrive meanwhile share the next one. Metrics must outlive its HTTP table.
@@ -12,7 +12,6 @@
 
 #include <cstdint>
 #include <functional>
-#include <map>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -44,6 +43,8 @@ class Page {
   void Add(const Name& name, const Histogram& histogram, const std::vector<Label>& labels = {});
   // Appends the metrics of another page. The two pages must have no name in common.
   void Append(Page page);
+  // Adds the values of another page to those with the same name and labels, and appends the others.
+  void Merge(Page page);
   [[nodiscard]] std::string ToString() const;
 
  private:
@@ -82,22 +83,24 @@ class Metrics {
     node::Node* node = nullptr;
     const Clock* clock = nullptr;
     Executor* core = nullptr;
-    Executor* client = nullptr;
+    std::vector<Executor*> clients;
     Executor* printer = nullptr;  // turns a page into text, which takes milliseconds
     const CoreCounts* core_counts = nullptr;
     const Histogram* wal_syncs = nullptr;
     const Histogram* state_syncs = nullptr;
-    // These callbacks add the metrics of other components. The first runs on the core's executor,
-    // the second on the executor of the client port.
+    // These callbacks add the metrics of other components. They run on the core's executor, on the
+    // first client thread, and on each client thread. The page shows the sums of the last one.
     std::function<void(Page*)> add_from_core;
     std::function<void(Page*)> add_from_client;
+    std::function<void(size_t thread, Page*)> add_from_each_client;
     std::string version;
     uint64_t timeout_us = 2'000'000;
   };
   explicit Metrics(Environment environment) : environment_(std::move(environment)) {}
 
-  void AddTo(net::HttpTable* table);
-  void AddTo(net::MethodTable* table);
+  // `transport` is the client thread that serves the table.
+  void AddTo(net::HttpTable* table, Executor* transport);
+  void AddTo(net::MethodTable* table, Executor* transport);
 
  private:
   // All requests for one page share these bytes.
@@ -107,8 +110,9 @@ class Metrics {
   };
   using PageCallback = std::function<void(const Printed& page)>;
   struct Scrape;
-  [[nodiscard]] bool MayStart(const net::ServerCall& call);
-  void Request(PageCallback callback);
+  [[nodiscard]] Executor& client() const { return *environment_.clients.front(); }
+  // Is called on `transport`, and calls `callback` there.
+  void Request(Executor* transport, PageCallback callback);
   void Collect();
   void Finish(Scrape* scrape);
   void Send(Printed page, std::vector<PageCallback> callbacks);
@@ -119,8 +123,6 @@ class Metrics {
 
   const Environment environment_;
   std::vector<PageCallback> waiting_;
-  // The calls of each connection whose replies may still be unsent.
-  std::map<net::ConnectionId, std::vector<net::ServerCall>> calls_;
   bool collecting_ = false;
 };
 

@@ -19,6 +19,9 @@ keel_check(keeld_values LABELS conformance TIMEOUT 180
 keel_check(keeld_limits LABELS conformance TIMEOUT 300
            COMMAND ${KEEL_SYSTEM_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/limits_test.py
                    --server $<TARGET_FILE:keeld>)
+keel_check(keeld_threads LABELS conformance TIMEOUT 300
+           COMMAND ${KEEL_SYSTEM_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/threads_test.py
+                   --server $<TARGET_FILE:keeld>)
 keel_check(keeld_tracing LABELS conformance TIMEOUT 300
            COMMAND ${KEEL_SYSTEM_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/tracing_test.py
                    --server $<TARGET_FILE:keeld>)

@@ -84,6 +84,7 @@ const Example kExamples[] = {
     {"distributed-tracing-cacert", "/c"},
     {"distributed-tracing-cert", "/c"},
     {"distributed-tracing-key", "/k"},
+    {"client-threads", "3", "65"},
     {"batch-scheduling", "false", "maybe"},
     {"config-file", "/dev/null", "/none"},
     {"metrics", "extensive", "all"},

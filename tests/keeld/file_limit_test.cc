@@ -29,6 +29,27 @@ TEST(MemoryLimit, IsTheLowestOfTheMachineAndAllControlGroups) {
   std::filesystem::remove_all(root);
 }
 
+TEST(CoreLimit, IsTheLowestOfTheMachineAndAllControlGroups) {
+  std::string root = testing::TempDir() + "keel-cgroup-XXXXXX";
+  ASSERT_NE(::mkdtemp(root.data()), nullptr);
+  for (const char* group : {"/pods/keel", "/small", "/cpu/docker"}) {
+    std::filesystem::create_directories(root + group);
+  }
+  std::ofstream(root + "/pods/keel/cpu.max") << "max 100000\n";
+  std::ofstream(root + "/pods/cpu.max") << "450000 100000\n";
+  std::ofstream(root + "/small/cpu.max") << "10000 100000\n";
+  std::ofstream(root + "/cpu/cpu.cfs_quota_us") << "-1\n";
+  std::ofstream(root + "/cpu/cpu.cfs_period_us") << "100000\n";
+  std::ofstream(root + "/cpu/docker/cpu.cfs_quota_us") << "300000\n";
+  std::ofstream(root + "/cpu/docker/cpu.cfs_period_us") << "50000\n";
+  EXPECT_EQ(CoreLimit({64, "0::/pods/keel\n", root}), 4u);
+  EXPECT_EQ(CoreLimit({2, "0::/pods/keel\n", root}), 2u);
+  EXPECT_EQ(CoreLimit({64, "0::/small\n", root}), 1u);
+  EXPECT_EQ(CoreLimit({64, "4:cpu,cpuacct:/docker\n0::/\n", root}), 6u);
+  EXPECT_EQ(CoreLimit({64, "5:cpuset:/docker\n4:cpu:/\n", root}), 64u);
+  std::filesystem::remove_all(root);
+}
+
 TEST(FileLimit, ReservesFilesForTheStateTheLogAndThePeers) {
   EXPECT_EQ(ConnectionsMax(1'000'000, 20'000), 20'000u);
   EXPECT_EQ(ConnectionsMax(10'000, 20'000), 10'000 - kFilesReserved);

@@ -1,0 +1,37 @@
+// Everything with which one client thread serves its connections.
+//
+// The member has one for each client thread, to which it belongs. server/api/shared_state.h has
+// what the threads share. Each field outlives those below it.
+#pragma once
+
+#include <memory>
+#include <vector>
+
+#include "base/clock.h"
+#include "net/call_counts.h"
+#include "net/http.h"
+#include "net/method_table.h"
+#include "net/server.h"
+#include "net/services/json_gateway.h"
+#include "server/admin/health.h"
+#include "server/api/services.h"
+#include "server/role_threads.h"
+
+namespace keel::server {
+
+struct ClientPort {
+  ClientPort(RoleThread* on, const Clock* clock) : thread(on), calls("client-api-version", clock) {}
+
+  [[nodiscard]] net::EventLoop* executor() const { return thread->executor(); }
+
+  RoleThread* const thread;
+  std::unique_ptr<api::Services> services;
+  std::unique_ptr<net::JsonGateway> gateway;
+  std::unique_ptr<admin::Health> health;
+  net::CallCounts calls;
+  net::MethodTable methods;
+  net::HttpTable http;
+  std::vector<std::unique_ptr<net::Server>> servers;  // one for each address
+};
+
+}  // namespace keel::server

@@ -19,6 +19,11 @@ using Kind = ByteStream::Outcome::Kind;
 
 constexpr size_t kRecordBytesMax = SSL3_RT_MAX_PLAIN_LENGTH;
 
+// ERR_clear_error costs 2,000 instructions even if there is no error.
+void ClearErrors() {
+  if (ERR_peek_error() != 0) ERR_clear_error();
+}
+
 // Returns the first `bytes` of the spans as one string, because a TLS record per small span would
 // cost more than the copy. The result is valid until the next call on this thread.
 std::string_view Join(std::span<const std::string_view> spans, size_t bytes) {
@@ -155,7 +160,7 @@ int Stream::OnNewSession(ssl_st* ssl, ssl_session_st* session) {
 ByteStream::Outcome Stream::Handshake() {
   if (!failure_.ok()) return {.kind = Kind::kClosed, .reason = failure_};
   inner_is_empty_ = false;
-  ERR_clear_error();
+  ClearErrors();
   const int result = SSL_do_handshake(ssl_);
   if (result != 1) return Explain(result, &read_lacks_);
   if (X509* const shown = SSL_get0_peer_certificate(ssl_);
@@ -207,7 +212,7 @@ ByteStream::Outcome Stream::Explain(int result, Event* lacks) {
         if (!is_open_) failure_ = failure_.WithContext("the TLS handshake did not finish");
       }
   }
-  ERR_clear_error();
+  ClearErrors();
   return {.kind = Kind::kClosed, .reason = failure_};
 }
 
@@ -219,11 +224,15 @@ ByteStream::Outcome Stream::Read(std::span<char> into) {
   size_t total = 0;
   while (total < into.size()) {
     size_t bytes = 0;
-    ERR_clear_error();
+    ClearErrors();
     const int result = SSL_read_ex(ssl_, into.data() + total, into.size() - total, &bytes);
     if (result == 1) {
       total += bytes;
-      continue;
+      if (!inner_is_empty_ || SSL_has_pending(ssl_) == 1) continue;
+      // Another SSL_read_ex would allocate a buffer only to find no data.
+      has_more_ = false;
+      read_lacks_ = Event::kReadable;
+      return {.bytes = total};
     }
     Outcome outcome = Explain(result, &read_lacks_);
     // Return the data first, and the failure at the next call.
@@ -238,7 +247,7 @@ ByteStream::Outcome Stream::Peek(std::span<char> into) {
   if (!failure_.ok()) return {.kind = Kind::kClosed, .reason = failure_};
   inner_is_empty_ = false;
   size_t bytes = 0;
-  ERR_clear_error();
+  ClearErrors();
   const int result = SSL_peek_ex(ssl_, into.data(), into.size(), &bytes);
   return result == 1 ? Outcome{.bytes = bytes} : Explain(result, &read_lacks_);
 }
@@ -256,7 +265,7 @@ ByteStream::Outcome Stream::Write(std::span<const std::string_view> spans) {
     const size_t size = write_bytes_ != 0 ? write_bytes_ : std::min(left, kRecordBytesMax);
     const std::string_view record = Join(rest, size);
     size_t bytes = 0;
-    ERR_clear_error();
+    ClearErrors();
     const int result = SSL_write_ex(ssl_, record.data(), record.size(), &bytes);
     if (result != 1) {
       Outcome outcome = Explain(result, &write_lacks_);
@@ -307,7 +316,7 @@ void Stream::Close() {
   if (inner_ == nullptr) return;
   // Tells the peer that no data is missing. It does not matter whether the peer receives this.
   if (is_open_ && failure_.ok()) SSL_shutdown(ssl_);
-  ERR_clear_error();
+  ClearErrors();
   inner_->Close();
   if (failure_.ok()) failure_ = Unavailable("closed");
 }

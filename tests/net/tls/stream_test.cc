@@ -2,6 +2,8 @@
 #include "net/tls/stream.h"
 
 #include <gtest/gtest.h>
+#include <openssl/err.h>
+#include <openssl/ssl.h>
 
 #include <optional>
 
@@ -163,6 +165,13 @@ TEST_F(StreamTest, WaitsForTheRestWhereItReadsLessThanHasArrived) {
   End end(server_.get(), "", 1);
   executor_.Run();
   EXPECT_EQ(end.received, "lo");
+}
+
+TEST_F(StreamTest, IgnoresErrorsThatOtherCodeHasLeftOnItsThread) {
+  Connect();
+  ERR_raise(ERR_LIB_SSL, SSL_R_BAD_LENGTH);
+  std::string buffer(10, '\0');
+  EXPECT_EQ(server_->Read(buffer).kind, Kind::kWouldBlock);
 }
 
 TEST_F(StreamTest, ResumesTheLastSessionWithAServer) {

@@ -205,10 +205,9 @@ void Connection::Flush() {
 }
 
 bool Connection::WriteSome() {
-  std::vector<std::string_view> spans;
   while (!out_.empty()) {
-    out_.Gather(kSpansMax, &spans);
-    const ByteStream::Outcome outcome = stream_->Write(spans);
+    out_.Gather(kSpansMax, &spans_);
+    const ByteStream::Outcome outcome = stream_->Write(spans_);
     if (outcome.kind == ByteStream::Outcome::Kind::kClosed) {
       Close(outcome.reason);
       return false;

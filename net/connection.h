@@ -103,6 +103,7 @@ class Connection final : public SessionHost, private StreamOwner {
   std::unique_ptr<ByteStream> stream_;
   std::unique_ptr<Session> session_;
   OutputQueue out_;
+  std::vector<std::string_view> spans_;  // of one write; a member so that its memory is reused
   uint64_t armed_us_ = Session::kNever;
   uint64_t cut_us_ = Session::kNever;
   TimerId timer_;

@@ -17,6 +17,13 @@ constexpr size_t kStatusMessageBytesMax = 8 * 1024;
 constexpr std::array<Metadata::Field, 2> kResponseHeaders = {
     {{":status", "200"}, {"content-type", "application/grpc"}}};
 
+// All calls share these trailers. They are never freed, so the pointer needs no reference count.
+SharedMetadata OkTrailers() {
+  static constexpr Metadata::Field kFields[] = {{"grpc-status", "0"}};
+  static const Metadata* const trailers = new Metadata(kFields);
+  return {SharedMetadata(), trailers};
+}
+
 }  // namespace
 
 void GrpcServerSession::SendMetadata(CallId id, const Metadata& metadata) {
@@ -135,7 +142,7 @@ void GrpcServerSession::SendEnd(StreamId stream, const Call& call, const Status&
                         may_retry ? Http2Error::kRefusedStream : Http2Error::kInternalError);
   }
   if (call.headers_sent && status.ok() && trailers.empty()) {
-    return http2_.End(stream, ok_trailers_);
+    return http2_.End(stream, OkTrailers());
   }
   // Cut long messages: a client that limits the size of headers would otherwise lose the status.
   const std::string text = PercentEncode(status.message().substr(0, kStatusMessageBytesMax));

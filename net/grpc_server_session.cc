@@ -18,7 +18,6 @@ namespace {
 constexpr uint64_t kUsPerRefusal = 400;
 constexpr uint64_t kRefusalBurstUs = 4'000'000;
 constexpr uint64_t kRefusalPauseUsMax = 100'000;
-constexpr Metadata::Field kOkTrailers[] = {{"grpc-status", "0"}};
 
 }  // namespace
 
@@ -28,7 +27,6 @@ GrpcServerSession::GrpcServerSession(const GrpcServerOptions& options, Environme
       environment_(std::move(environment)),
       id_(environment_.registry->Add(static_cast<CallSink*>(this))),
       http2_(options_.http2, this, now_us),
-      ok_trailers_(std::make_shared<const Metadata>(kOkTrailers)),
       now_us_(now_us) {}
 
 GrpcServerSession::~GrpcServerSession() { environment_.registry->Remove(id_); }
@@ -264,6 +262,19 @@ void GrpcServerSession::OnEnd(StreamId stream) {
   std::erase_if(waiting_, [this](StreamId each) { return Find(each) == nullptr; });
 }
 
+// Most unary requests arrive in one frame, and their method can read them there without a copy.
+bool GrpcServerSession::OnLastData(StreamId stream, std::string_view bytes) {
+  Call* call = Find(stream);
+  if (call == nullptr || call->handler != nullptr) return false;
+  if (!waiting_.empty() || !HasRoomForAnswers()) return false;
+  const std::optional<std::string_view> message = call->reader.ReadInPlace(bytes);
+  if (!message) return false;
+  http2_.Consume(stream, bytes.size());
+  if (call->counts != nullptr) options_.counts->Receive(call->counts, message->size());
+  RunMethod(stream, call, *message);
+  return true;
+}
+
 bool GrpcServerSession::HasRoomForAnswers() const {
   return http2_.queued_bytes() < options_.answers_bytes_max;
 }
@@ -287,8 +298,12 @@ void GrpcServerSession::RunUnary(StreamId stream, Call* call) {
   if (*next == MessageReader::Next::kNeedMore) {
     return Abort(stream, Internal("the request ended before its message"));
   }
+  RunMethod(stream, call, message);
+}
+
+void GrpcServerSession::RunMethod(StreamId stream, Call* call, std::string_view request) {
   const ServerCall handle(environment_.registry, {id_, stream});
-  std::get<UnaryMethod> (*call->method)(handle, ContextOf(*call), message);
+  std::get<UnaryMethod> (*call->method)(handle, ContextOf(*call), request);
   // The method has copied the request, and its response may take long, so free the memory now.
   // The allocator gives it to the next request while it is still in the processor's cache.
   call = Find(stream);

@@ -25,6 +25,7 @@
 
 #include "net/call_counts.h"
 #include "net/call_registry.h"
+#include "net/free_list.h"
 #include "net/http2_pages.h"
 #include "net/http2_session.h"
 #include "net/message_reader.h"
@@ -99,7 +100,7 @@ class GrpcServerSession final : public Session, public CallSink, private Http2Ev
   [[nodiscard]] size_t calls() const { return calls_.size(); }
 
  private:
-  struct Call {
+  struct Call final : UsesFreeList<Call> {
     const MethodTable::Method* method = nullptr;
     CallCounts::MethodCounts* counts = nullptr;
     uint64_t began_us = 0;  // on the clock of `counts`
@@ -128,6 +129,7 @@ class GrpcServerSession final : public Session, public CallSink, private Http2Ev
   void OnHeaders(StreamId stream, Block block, SharedMetadata fields) override;
   void OnData(StreamId stream, std::string_view bytes) override;
   void OnEnd(StreamId stream) override;
+  [[nodiscard]] bool OnLastData(StreamId stream, std::string_view bytes) override;
   void OnWritable(StreamId stream) override;
   void OnClosed(StreamId stream, uint32_t error_code) override;
   void OnGoAway() override {}
@@ -140,6 +142,7 @@ class GrpcServerSession final : public Session, public CallSink, private Http2Ev
   void Begin(StreamId stream, Call* call);
   void Deliver(StreamId stream);
   void RunUnary(StreamId stream, Call* call);
+  void RunMethod(StreamId stream, Call* call, std::string_view request);
   [[nodiscard]] bool HasRoomForAnswers() const;
   // Runs waiting unary requests while there is room for their responses.
   void RunWaiting();
@@ -175,14 +178,13 @@ class GrpcServerSession final : public Session, public CallSink, private Http2Ev
   const Environment environment_;
   const ConnectionId id_;
   Http2Session http2_;
-  const SharedMetadata ok_trailers_;
   std::unique_ptr<Http2Pages> pages_;  // created at the first request for a page
   StreamTable<Call> calls_;
   // A heap with the earliest deadline first. Most calls end in time, so their entries are not
   // removed one by one; the heap is cleaned when they are the majority.
-  std::vector<std::pair<uint64_t, StreamId>> deadlines_;
+  FreeListVector<std::pair<uint64_t, StreamId>> deadlines_;
   // Ended calls whose handlers may still be running; destroyed when the outermost function returns.
-  std::vector<std::unique_ptr<Call>> past_calls_;
+  FreeListVector<std::unique_ptr<Call>> past_calls_;
   // Totals of all calls.
   size_t requests_bytes_ = 0;
   size_t reserved_bytes_ = 0;

@@ -181,6 +181,8 @@ void Http2Session::OnDataFrame(const FrameHeader& head, std::string_view payload
   state->peer_ended = head.Has(http2::kEndStream);
   CreditConnection();
   if (payload.size() < frame_bytes) CreditStream(head.stream, state);
+  const bool ends_request = is_server() && state->peer_ended && state->rules.OnEnd();
+  if (ends_request && events_->OnLastData(head.stream, payload)) return;
   if (!payload.empty()) events_->OnData(head.stream, payload);
   if (state->peer_ended) OnEnd(head.stream, state);
 }

@@ -27,6 +27,7 @@
 #include "base/status.h"
 #include "net/close_reasons.h"
 #include "net/flood_guard.h"
+#include "net/free_list.h"
 #include "net/hpack.h"
 #include "net/http2_frames.h"
 #include "net/http2_options.h"
@@ -60,6 +61,10 @@ class Http2Events {
   virtual void OnData(StreamId stream, std::string_view bytes) = 0;
   // The peer has closed its side of the stream.
   virtual void OnEnd(StreamId stream) = 0;
+  // Offers a server the data that ends a request. If this returns false, OnData and OnEnd follow.
+  [[nodiscard]] virtual bool OnLastData(StreamId /*stream*/, std::string_view /*bytes*/) {
+    return false;
+  }
   // The queue has room again after Send returned kFull or kRefused.
   virtual void OnWritable(StreamId stream) = 0;
   virtual void OnClosed(StreamId stream, uint32_t error_code) = 0;
@@ -133,9 +138,9 @@ class Http2Session {
     [[nodiscard]] size_t size() const { return head_bytes + body.size(); }
   };
 
-  struct Stream {
+  struct Stream final : UsesFreeList<Stream> {
     // Chunks from `first` on are queued; `front_sent` bytes of that chunk are already sent.
-    std::vector<Chunk> queue;
+    FreeListVector<Chunk> queue;
     size_t first = 0;
     size_t front_sent = 0;
     size_t queued_bytes = 0;

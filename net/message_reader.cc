@@ -116,6 +116,14 @@ Result<MessageReader::Next> MessageReader::Read(std::string_view* message) {
   return Next::kMessage;
 }
 
+std::optional<std::string_view> MessageReader::ReadInPlace(std::string_view bytes) const {
+  if (buffered_bytes() > 0 || !failure_.ok()) return std::nullopt;
+  if (ReadAnnouncedBytes(bytes) != bytes.size() || bytes[0] != 0) return std::nullopt;
+  bytes.remove_prefix(MessageHead::kBytes);
+  if (bytes.size() > options_.message_bytes_max) return std::nullopt;
+  return bytes;
+}
+
 Result<MessageReader::Next> MessageReader::Decode(std::string_view body,
                                                   std::string_view* message) {
   Result<std::string> decoded = Gunzip(body, options_.message_bytes_max);

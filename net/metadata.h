@@ -40,8 +40,9 @@ class Metadata {
     return {{begin, entry.name_bytes}, {begin + entry.name_bytes, entry.value_bytes}};
   }
 
-  // Returns the first value under `name`.
-  [[nodiscard]] std::optional<std::string_view> Find(std::string_view name) const {
+  // Returns the first value under `name`. Inlining computes the filter bit of a constant name.
+  [[nodiscard, gnu::always_inline]] std::optional<std::string_view> Find(
+      std::string_view name) const {
     if ((name_filter_ & FilterBitOf(name)) == 0) return std::nullopt;
     for (const Entry& entry : entries_) {
       if (entry.name_bytes != name.size()) continue;

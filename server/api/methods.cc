@@ -8,6 +8,8 @@
 #include <cstddef>
 #include <string_view>
 
+#include "net/free_list.h"
+
 namespace keel::api {
 
 namespace {
@@ -56,7 +58,7 @@ Caller ReadCaller(const Core& core, const net::CallContext& context, const Metho
 }  // namespace
 
 // Holds a parsed request in an arena, because a transaction consists of hundreds of small objects.
-class ParsedRequest {
+class ParsedRequest final : public net::UsesFreeList<ParsedRequest> {
  public:
   explicit ParsedRequest(const google::protobuf::Message& prototype)
       : arena_(first_block_.data(), first_block_.size()), message_(prototype.New(&arena_)) {}
@@ -253,7 +255,8 @@ net::UnaryMethod Unary(const CorePtr& core, Core::Rules rules,
       UnaryCall::Method{core, rules, &prototype, std::move(handle)});
   return [method](net::ServerCall call, const net::CallContext& context, std::string_view bytes) {
     if (method->info == nullptr) method->info = method->core->FindMethod(context.path);
-    std::make_shared<UnaryCall>(method, call, context)->Receive(bytes);
+    std::allocate_shared<UnaryCall>(net::FreeListAllocator<UnaryCall>(), method, call, context)
+        ->Receive(bytes);
   };
 }
 

@@ -94,6 +94,20 @@ TEST_F(GrpcServerSessionTest, RefusesUnaryRequestsWithoutExactlyOneMessage) {
   EXPECT_EQ(log_.unary, 0u);
 }
 
+TEST_F(GrpcServerSessionTest, DoesNotRunAWholeRequestWithTheWrongContentLength) {
+  const auto request = [](uint32_t stream, std::string_view length) {
+    std::vector<Metadata::Field> fields = frames::GrpcRequest("/keel.test.Echo/Never");
+    fields.push_back({"content-length", length});
+    return frames::Headers(stream, fields) +
+           frames::Data(stream, frames::Message("hello"), frames::kEndStream);
+  };
+  EXPECT_TRUE(SendRequest(request(1, "11")).reset);
+  EXPECT_EQ(log_.waiting.size(), 0u);
+  EXPECT_FALSE(SendRequest(request(3, "10"), 3).reset);
+  EXPECT_EQ(log_.waiting.size(), 1u);
+  EXPECT_EQ(session_->held().requests_bytes, 0u);
+}
+
 TEST_F(GrpcServerSessionTest, RefusesALargeMessageBeforeItHasArrived) {
   Open({.message_bytes_max = 1000});
   const Answer answer =

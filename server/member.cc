@@ -26,8 +26,8 @@ constexpr uint64_t kIdentityRetryMs = 500;
 constexpr int kIdentityTriesBeforeLog = 10;
 constexpr uint64_t kWaitLogIntervalMs = 5'000;
 
-// The other half of the cores is for Raft, the log, the state and scans. These roles have one
-// thread each, so beyond eight client threads they are the limit.
+// The other half of the cores is for Raft, the log, the state and scans. The number is limited
+// because each further thread makes the batches for the node smaller.
 size_t CountClientThreads(const Config& config) {
   if (config.client_threads != 0) return config.client_threads;
   return std::clamp<size_t>(Cores() / 2, 1, 8);

@@ -4,7 +4,7 @@
 // space, it raises the NOSPACE alarm, and all members refuse writes that need space. It clears its
 // own alarm when there is space again. Each member watches its own disk; compactions and alarms go
 // through the log. QuotaPlan decides and has no clock. Quota carries out the decisions and belongs
-// to the executor of the client port.
+// to the first client thread.
 //
 // The full disk of one member must not stop the others. So a member acts on its nearly full disk
 // only if the other members with enough disk space do not form a quorum.

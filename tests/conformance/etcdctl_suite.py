@@ -341,7 +341,7 @@ def the_checks_of_etcdctl_run_without_errors(cluster):
     # Whether the rate is high enough depends on the machine, but no request may fail.
     said = out.stderr + out.stdout
     contains(said, " writes/s")
-    equal("too many errors" in said, False, said[-2000:])
+    equal("too many errors" in said, False, said[-350:])
 
 
 if __name__ == "__main__":

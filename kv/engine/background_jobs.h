@@ -25,9 +25,6 @@ class BackgroundJobs {
   virtual void Add(Task job) = 0;
   // Runs all deferred jobs and the jobs that they add. It does nothing if a thread runs the jobs.
   virtual void RunAll() = 0;
-  // Returns whether a waiting caller may sleep. It may do so only if another thread makes progress
-  // meanwhile.
-  [[nodiscard]] virtual bool may_sleep() const = 0;
 };
 
 class ThreadedJobs final : public BackgroundJobs {
@@ -38,7 +35,6 @@ class ThreadedJobs final : public BackgroundJobs {
 
   void Add(Task job) override;
   void RunAll() override {}
-  [[nodiscard]] bool may_sleep() const override { return true; }
 
  private:
   void Loop();
@@ -54,7 +50,6 @@ class DeferredJobs final : public BackgroundJobs {
  public:
   void Add(Task job) override;
   void RunAll() override;
-  [[nodiscard]] bool may_sleep() const override { return false; }
 
  private:
   std::mutex mutex_;

@@ -2,13 +2,12 @@
 
 #include <leveldb/slice.h>
 
-#include <chrono>
 #include <cstring>
-#include <thread>
 
 #include "base/file_system.h"
 #include "base/mutant.h"
 #include "kv/engine/level_files.h"
+#include "kv/engine/level_repair.h"
 
 namespace keel::kv {
 
@@ -40,8 +39,8 @@ leveldb::Status ToLevel(const Status& status) {
   return leveldb::Status::IOError(text);
 }
 
-Status LogTail::Append(std::string_view bytes) {
-  *size_bytes_ += bytes.size();
+Status LogTail::Append(std::string_view bytes, size_t original_bytes) {
+  *size_bytes_ += original_bytes;
   return file_->Append(bytes);
 }
 
@@ -80,6 +79,11 @@ uint64_t LevelEnv::log_bytes() const {
   return size_bytes;
 }
 
+bool LevelEnv::has_full_buffer() const {
+  const std::lock_guard lock(mutex_);
+  return logs_.size() > 1;
+}
+
 uint64_t LevelEnv::newest_log_bytes() const {
   const std::lock_guard lock(mutex_);
   return log_ == nullptr ? 0 : log_->size_bytes()->load();
@@ -87,6 +91,11 @@ uint64_t LevelEnv::newest_log_bytes() const {
 
 leveldb::Status LevelEnv::NewSequentialFile(const std::string& path,
                                             leveldb::SequentialFile** result) {
+  if (EndsWith(path, ".log")) {
+    const Result<std::string> bytes = ReadWholeFile(options_.files, path);
+    if (bytes.ok()) *result = NewLevelLogReader(*bytes).release();
+    return ToLevel(bytes.status());
+  }
   auto file = options_.files->OpenReadable(path, AccessPattern::kSequential);
   if (!file.ok()) return ToLevel(file.status());
   *result = NewLevelSequentialFile(std::move(file).value(), path).release();
@@ -192,7 +201,13 @@ leveldb::Status LevelEnv::UnlockFile(leveldb::FileLock* lock) {
 }
 
 void LevelEnv::Schedule(void (*function)(void*), void* argument) {
-  options_.jobs->Add([function, argument] { function(argument); });
+  thread_local bool is_in_job = false;
+  options_.jobs->Add([this, function, argument, follows = is_in_job] {
+    if (options_.before_job) options_.before_job(follows);
+    is_in_job = true;
+    function(argument);
+    is_in_job = false;
+  });
 }
 
 void LevelEnv::StartThread(void (*function)(void*), void* argument) {
@@ -210,11 +225,6 @@ leveldb::Status LevelEnv::NewLogger(const std::string& /*path*/, leveldb::Logger
 
 uint64_t LevelEnv::NowMicros() {
   return options_.clock == nullptr ? 0 : options_.clock->MonotonicUs();
-}
-
-void LevelEnv::SleepForMicroseconds(int micros) {
-  // LevelDB calls this to slow a writer down while its compactions catch up.
-  if (options_.jobs->may_sleep()) std::this_thread::sleep_for(std::chrono::microseconds(micros));
 }
 
 }  // namespace keel::kv

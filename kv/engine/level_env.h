@@ -6,6 +6,7 @@
 //   essential (google/leveldb 195).
 // - Files are read by position and never mapped, so that a bad sector causes a Status and not a
 //   SIGBUS.
+// - Logs are compressed (level_log.h). All their sizes here are those before the compression.
 // - A failed write or sync is final: the Env stores the failure, and every later write returns it.
 //
 // LevelDB schedules one background job at a time, under its own mutex. The job goes to
@@ -16,6 +17,7 @@
 #include <leveldb/env.h>
 
 #include <atomic>
+#include <functional>
 #include <map>
 #include <memory>
 #include <mutex>
@@ -33,9 +35,9 @@ class LogTail {
  public:
   explicit LogTail(std::unique_ptr<AppendableFile> file) : file_(std::move(file)) {}
 
-  Status Append(std::string_view bytes);
+  Status Append(std::string_view bytes, size_t original_bytes);
   Status Sync();
-  // The length of the log. It can be read even after the log was destroyed.
+  // The length of the log without compression. It can be read even after the log was destroyed.
   using Size = std::shared_ptr<const std::atomic<uint64_t>>;
   [[nodiscard]] Size size_bytes() const { return size_bytes_; }
 
@@ -53,6 +55,9 @@ class LevelEnv final : public leveldb::Env {
     FileSystem* files = nullptr;
     BackgroundJobs* jobs = nullptr;
     const Clock* clock = nullptr;  // null: LevelDB measures no durations
+    // Called on the thread of the jobs before each of them. `follows` says that the previous job
+    // has scheduled it.
+    std::function<void(bool follows)> before_job = nullptr;
   };
   explicit LevelEnv(const Options& options) : options_(options) {}
 
@@ -65,7 +70,14 @@ class LevelEnv final : public leveldb::Env {
 
   // Returns the number of bytes written to logs since the last SyncLog began.
   [[nodiscard]] uint64_t unsynced_bytes() const { return unsynced_bytes_.load(); }
-  void CountUnsynced(size_t bytes) { unsynced_bytes_ += bytes; }
+  void CountUnsynced(size_t bytes) {
+    unsynced_bytes_ += bytes;
+    written_bytes_ += bytes;
+  }
+  // Returns the number of bytes written to logs since the start.
+  [[nodiscard]] uint64_t written_bytes() const { return written_bytes_.load(); }
+  // Returns whether a full write buffer has not become a table yet, so that its log still exists.
+  [[nodiscard]] bool has_full_buffer() const;
 
   // Returns the total length of all existing logs, whose content is not in tables yet.
   [[nodiscard]] uint64_t log_bytes() const;
@@ -101,7 +113,8 @@ class LevelEnv final : public leveldb::Env {
   leveldb::Status GetTestDirectory(std::string* path) override;
   leveldb::Status NewLogger(const std::string& path, leveldb::Logger** logger) override;
   uint64_t NowMicros() override;
-  void SleepForMicroseconds(int micros) override;
+  // LevelDB slows writers down from eight new tables on, which CompactionDelay allows on purpose.
+  void SleepForMicroseconds(int /*micros*/) override {}
 
  private:
   leveldb::Status NewLog(const std::string& path, leveldb::WritableFile** result);
@@ -112,6 +125,7 @@ class LevelEnv final : public leveldb::Env {
   std::map<std::string, LogTail::Size> logs_;  // by path; guarded by mutex_
   Status failure_;                             // guarded by mutex_
   std::atomic<uint64_t> unsynced_bytes_ = 0;
+  std::atomic<uint64_t> written_bytes_ = 0;
 };
 
 // Converts a Status to LevelDB's; codes that LevelDB does not have become IOError.

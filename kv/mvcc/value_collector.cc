@@ -127,7 +127,7 @@ uint64_t ValueCollector::ChooseFiles() {
   for (const auto& [share, number] : by_share) {
     const File& file = files_.at(number);
     const bool has_dead_values = file.live_bytes < file.usage.value_bytes / 50 * 49;
-    const bool is_wanted = share < 0.125 || (share < 0.5 && disk_bytes > 2 * live_bytes) ||
+    const bool is_wanted = share < 0.02 || (share < 0.5 && disk_bytes > 2 * live_bytes) ||
                            file.usage.is_damaged ||
                            (effort_ == Effort::kThorough && (share < 0.5 || has_dead_values));
     if (is_wanted && copied_bytes + file.live_bytes <= budget_bytes) {

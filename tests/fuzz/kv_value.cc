@@ -44,7 +44,8 @@ void Keys(std::string_view input) {
 void Logs(std::string_view input) {
   const LevelLogScan scan = ScanLevelLog(input);
   KEEL_CHECK(scan.good_bytes <= input.size());
-  KEEL_CHECK((scan.good_bytes == input.size()) == scan.complaint.empty());
+  KEEL_CHECK((scan.good_bytes == input.size()) == scan.error_text.empty());
+  KEEL_CHECK(ScanLevelLog(ExpandLevelLog(input)).records == scan.records);
   ManifestLogs logs;
   (void)ReadManifestLogs(scan.records, &logs);
   (void)ReadManifestLogs({std::string(input)}, &logs);

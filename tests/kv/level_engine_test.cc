@@ -314,6 +314,46 @@ TEST(LevelLog, TruncatedLogGivesAPrefixOfItsRecords) {
   }
 }
 
+// The batches end at all distances from the ends of blocks, and some cannot be compressed.
+TEST(LevelLog, CompressedBatchesAreReadAgainAndDamageIsFound) {
+  simfs::SimulatedFileSystem disk;
+  const LevelOptions options{.files = &disk, .directory = "/kv", .deterministic = true};
+  auto engine = LevelEngine::Open(options).value();
+  Prng prng(4);
+  std::vector<std::string> values;
+  for (size_t i = 0; i < 60; ++i) {
+    // With its key and headers, a value of 32,741 bytes fills a block.
+    std::string& value = values.emplace_back(i < 40 ? 32'741 - i % 10 : prng.Below(90'000), 'x');
+    for (size_t at = 0; at < value.size(); at += i % 7 == 6 ? 1 : 40) {
+      value[at] = static_cast<char>(prng.Next());
+    }
+    WriteBatch batch;
+    batch.Put("k" + std::to_string(10 + i), value);
+    ASSERT_TRUE(engine->Write(batch, Index()).ok());
+  }
+  engine.reset();
+  std::string log;
+  for (const auto& [path, bytes] : disk.ImageNow().files) {
+    if (path.ends_with(".log")) log = *bytes;
+  }
+  EXPECT_LT(log.size(), ExpandLevelLog(log).size() / 3);
+  const LevelLogScan whole = ScanLevelLog(log);
+  for (int i = 0; i < 100; ++i) {
+    std::string damaged = log;
+    damaged[prng.Below(log.size())] ^= static_cast<char>(1 << prng.Below(8));
+    const LevelLogScan part = ScanLevelLog(damaged);
+    ASSERT_EQ(part.records.size() < whole.records.size(), !part.error_text.empty());
+    ASSERT_TRUE(std::equal(part.records.begin(), part.records.end(), whole.records.begin()));
+  }
+  engine = LevelEngine::Open(options).value();
+  EXPECT_TRUE(engine->torn().empty());
+  for (size_t i = 0; i < values.size(); ++i) {
+    std::string value;
+    ASSERT_TRUE(engine->Get("k" + std::to_string(10 + i), &value).value());
+    ASSERT_TRUE(value == values[i]) << i;
+  }
+}
+
 TEST(LevelDefragmentation, FreesRecordsThatAReaderKeptDuringTheLastRun) {
   simfs::SimulatedFileSystem disk;
   const auto engine =

@@ -44,6 +44,11 @@ class KeyBlocks {
   };
   [[nodiscard]] Counted Count(const KeyRange& keys, Revision at) const;
 
+  // Returns a key after the beginning of the range that divides it roughly in halves, unless the
+  // range seems to have fewer than `keys_min` keys.
+  [[nodiscard]] std::optional<std::string> FindMiddle(const KeyRange& keys,
+                                                      uint64_t keys_min) const;
+
   [[nodiscard]] bool needs_rebuild() const { return needs_rebuild_.load(); }
   // Reads a few thousand keys from the engine, if a block needs it.
   Status Rebuild(Engine* engine);

@@ -123,24 +123,25 @@ void KeyCache::MakeRoom(Bucket* bucket, size_t bytes) {
 }
 
 void KeyCache::PrefetchFront(const Bits128& key_hash) const {
-  const std::unique_lock lock(mutex_, std::try_to_lock);
-  if (!lock.owns_lock()) return;
   const Bucket& bucket = BucketOf(Split(key_hash));
   __builtin_prefetch(&bucket);
   __builtin_prefetch(bucket.lengths + kEntriesMax - 1);
 }
 
-void KeyCache::PrefetchEntry(const Bits128& key_hash) const {
-  const Hash hash = Split(key_hash);
+void KeyCache::Prefetch(std::span<const Bits128> key_hashes) const {
   const std::unique_lock lock(mutex_, std::try_to_lock);
   if (!lock.owns_lock()) return;
-  const Bucket& bucket = BucketOf(hash);
-  size_t at = 0;
-  for (size_t i = 0; i < bucket.count && bucket.tags[i] != hash.tag; ++i) {
-    at += LengthOf(bucket.lengths[i]);
+  for (const Bits128& key_hash : key_hashes) PrefetchFront(key_hash);
+  for (const Bits128& key_hash : key_hashes) {
+    const Hash hash = Split(key_hash);
+    const Bucket& bucket = BucketOf(hash);
+    size_t at = 0;
+    for (size_t i = 0; i < bucket.count && bucket.tags[i] != hash.tag; ++i) {
+      at += LengthOf(bucket.lengths[i]);
+    }
+    __builtin_prefetch(bucket.bytes + at, 1);
+    __builtin_prefetch(bucket.bytes + std::min(at + 3 * kHashBytes, sizeof(bucket.bytes)), 1);
   }
-  __builtin_prefetch(bucket.bytes + at, 1);
-  __builtin_prefetch(bucket.bytes + std::min(at + 3 * kHashBytes, sizeof(bucket.bytes)), 1);
 }
 
 std::optional<KeyMetadata> KeyCache::Find(const Bits128& key_hash) {
@@ -187,11 +188,13 @@ void KeyCache::Offer(const Bits128& key_hash, const KeyMetadata& head, Revision 
 }
 
 void KeyCache::OfferAll(std::span<const std::pair<Bits128, KeyMetadata>> keys, Revision seen_at) {
-  constexpr size_t kAhead = 16;
-  for (size_t i = 0; i < keys.size(); ++i) {
-    if (i + kAhead < keys.size()) PrefetchFront(keys[i + kAhead].first);
+  constexpr size_t kKeysPerLock = 16;
+  while (!keys.empty()) {
+    const auto some = keys.first(std::min(keys.size(), kKeysPerLock));
+    keys = keys.subspan(some.size());
     const std::lock_guard lock(mutex_);
-    InsertIfNewest(Split(keys[i].first), keys[i].second, seen_at);
+    for (const auto& [key_hash, head] : some) PrefetchFront(key_hash);
+    for (const auto& [key_hash, head] : some) InsertIfNewest(Split(key_hash), head, seen_at);
   }
 }
 

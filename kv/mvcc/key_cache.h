@@ -39,10 +39,9 @@ class KeyCache {
 
   // Any thread may call it. The other functions take its result instead of the key.
   [[nodiscard]] Bits128 HashOf(std::string_view key) const { return SipHash(key, secret_); }
-  // Prefetch the data that a search will read, because this cache is larger than the processor's.
-  // PrefetchFront loads the front of the key's bucket, and PrefetchEntry then loads the entry.
-  void PrefetchFront(const Bits128& key_hash) const;
-  void PrefetchEntry(const Bits128& key_hash) const;
+  // Prefetches the entries of the keys. This cache is larger than the processor's, which can wait
+  // for several places in the time of one.
+  void Prefetch(std::span<const Bits128> key_hashes) const;
 
   // ---- for the apply role ----
   void SetKeysInStore(uint64_t keys) { keys_ = keys; }
@@ -112,6 +111,7 @@ class KeyCache {
 
   // These require the mutex.
   [[nodiscard]] Bucket& BucketOf(const Hash& hash) const;
+  void PrefetchFront(const Bits128& key_hash) const;
   void InsertIfNewest(const Hash& hash, const KeyMetadata& head, Revision seen_at);
   [[nodiscard]] Bucket& BucketToChange(const Hash& hash, Revision at);
   [[nodiscard]] std::optional<KeyMetadata> Lookup(const Hash& hash, bool marks);

@@ -1,6 +1,7 @@
 #include "kv/mvcc/read_view.h"
 
 #include <algorithm>
+#include <array>
 #include <utility>
 
 #include "base/check.h"
@@ -37,13 +38,14 @@ KvError ReadView::CheckRevision(Revision at) const {
   return at < compacted() ? KvError::kCompacted : KvError::kNone;
 }
 
-void ReadView::Prefetch(std::string_view key) const {
-  thread_local Bits128 key_hash;
-  options_.key_cache->PrefetchEntry(key_hash);
-  options_.value_cache->PrefetchValue(key_hash);
-  key_hash = options_.key_cache->HashOf(key);
-  options_.key_cache->PrefetchFront(key_hash);
-  options_.value_cache->PrefetchIndex(key_hash);
+void ReadView::Prefetch(std::span<const std::string_view> keys) const {
+  // Small caches are in the processor's anyway.
+  if (keys.size() < 2 || !options_.key_cache->is_enlarged()) return;
+  KEEL_CHECK(keys.size() <= kPrefetchedKeysMax);
+  std::array<Bits128, kPrefetchedKeysMax> hashes;
+  for (size_t i = 0; i < keys.size(); ++i) hashes[i] = options_.key_cache->HashOf(keys[i]);
+  options_.key_cache->Prefetch({hashes.data(), keys.size()});
+  options_.value_cache->Prefetch({hashes.data(), keys.size()});
 }
 
 Result<bool> ReadView::TryReadValue(const KeyMetadata& head, bool may_wait, KeyValue* kv) const {

@@ -7,6 +7,7 @@
 
 #include <memory>
 #include <optional>
+#include <span>
 #include <string>
 #include <vector>
 
@@ -71,9 +72,9 @@ class ReadView {
   [[nodiscard]] Result<std::optional<KeyValue>> Get(std::string_view key, Revision at,
                                                     bool with_value = true,
                                                     ReadEffort effort = ReadEffort::kWait) const;
-  // Prefetches the memory that a later Get of the key will read. That takes two steps, so each call
-  // also does the second step for the key of the thread's previous call.
-  void Prefetch(std::string_view key) const;
+  // Prefetches the memory that gets of these keys will read.
+  static constexpr size_t kPrefetchedKeysMax = 16;
+  void Prefetch(std::span<const std::string_view> keys) const;
   // Returns the version written at exactly `mod`, or nothing if it was compacted or was a deletion.
   [[nodiscard]] Result<std::optional<KeyValue>> VersionAt(std::string_view key, Revision mod) const;
 

@@ -195,8 +195,7 @@ Status Store::Apply(std::span<const LogEntry> entries, std::vector<Outcome>* out
 void Store::Prefetch(std::span<const std::optional<Command>> commands) {
   prefetched_.clear();
   const auto add = [this](const PutOp* put) {
-    if (put != nullptr)
-      key_cache_->PrefetchFront(prefetched_.emplace_back(key_cache_->HashOf(put->key)));
+    if (put != nullptr) prefetched_.push_back(key_cache_->HashOf(put->key));
   };
   for (const auto& command : commands) {
     if (!command.has_value()) continue;
@@ -205,7 +204,7 @@ void Store::Prefetch(std::span<const std::optional<Command>> commands) {
     if (txn == nullptr) continue;
     for (const RequestOp& op : txn->success) add(std::get_if<PutOp>(&op));
   }
-  for (const Bits128& key_hash : prefetched_) key_cache_->PrefetchEntry(key_hash);
+  key_cache_->Prefetch(prefetched_);
 }
 
 Status Store::Flush() {

@@ -61,17 +61,26 @@ void ValueCache::Append(const Id& id, std::string_view value, Slot* slot) {
   end_ += sizeof(id) + value.size();
 }
 
-void ValueCache::PrefetchValue(const Bits128& key_hash) const {
+void ValueCache::Prefetch(std::span<const Bits128> key_hashes) const {
   const std::lock_guard lock(mutex_);
-  const Line& line = LineOf(key_hash);
-  const auto slot = std::ranges::find(line, TagOf(key_hash), &Slot::tag);
-  if (slot == line.end() || slot->value_bytes == 0) return;
-  const size_t size_bytes = std::min(sizeof(Id) + slot->value_bytes, kPrefetchedValueBytesMax);
-  // The get is answered after many others have arrived, so the second-level cache is near enough.
-  for (size_t at = 0; at < size_bytes; at += kProcessorLineBytes) {
-    __builtin_prefetch(&ring_[slot->place + at], 0, 2);
-  }
-  __builtin_prefetch(&ring_[slot->place + size_bytes - 1], 0, 2);
+  for (const Bits128& key_hash : key_hashes) __builtin_prefetch(&LineOf(key_hash), 1);
+  const auto for_each_value = [&](const auto& visit) {
+    for (const Bits128& key_hash : key_hashes) {
+      const Line& line = LineOf(key_hash);
+      const auto slot = std::ranges::find(line, TagOf(key_hash), &Slot::tag);
+      if (slot == line.end() || slot->value_bytes == 0) continue;
+      visit(&ring_[slot->place],
+            std::min(sizeof(Id) + slot->value_bytes, kPrefetchedValueBytesMax));
+    }
+  };
+  // The ends come first, so that the processor looks up the addresses of all pages together.
+  for_each_value([](const char* bytes, size_t size) {
+    __builtin_prefetch(bytes);
+    __builtin_prefetch(bytes + size - 1);
+  });
+  for_each_value([](const char* bytes, size_t size) {
+    for (size_t at = 0; at < size; at += kProcessorLineBytes) __builtin_prefetch(bytes + at, 0, 2);
+  });
 }
 
 }  // namespace keel::kv

@@ -13,6 +13,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <mutex>
+#include <span>
 #include <string>
 #include <string_view>
 
@@ -36,9 +37,8 @@ class ValueCache {
   // Reports a value that Find has missed.
   void Offer(const Id& id, std::string_view value);
 
-  // These two prefetch what Find will read. The second needs the memory that the first loads.
-  void PrefetchIndex(const Bits128& key_hash) const { __builtin_prefetch(&LineOf(key_hash)); }
-  void PrefetchValue(const Bits128& key_hash) const;
+  // Prefetches the memory that Find will read for these keys.
+  void Prefetch(std::span<const Bits128> key_hashes) const;
 
  private:
   struct Slot {

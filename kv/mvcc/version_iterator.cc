@@ -100,9 +100,11 @@ bool VersionIterator::Fail() {
     const size_t prefix_bytes = at.size() - sizeof(uint64_t);
     if (prefix_.size() != prefix_bytes) prefix_.resize(prefix_bytes);
     std::memcpy(prefix_.data(), at.data(), prefix_bytes);
-    const auto key = KeyInDataPrefix(prefix_, &key_buffer_);
+    // Reading the copy at once would make the processor wait until it is stored.
+    const auto key = KeyInDataPrefix(at.substr(0, prefix_bytes), &key_buffer_);
     if (!key.has_value()) return Fail();
-    key_ = *key;
+    const bool is_in_buffer = key->data() == key_buffer_.data();
+    key_ = {is_in_buffer ? key->data() : prefix_.data() + kFamilyPrefixBytes, key->size()};
     mod_ = Revision(~DecodeBigEndian64({at.data() + prefix_bytes, sizeof(uint64_t)}));
     if (mod_ > at_) {
       const std::optional<Revision> older = SeekVersion(iterator_.get(), prefix_, at_);

@@ -1,6 +1,7 @@
 #include "server/api/core.h"
 
 #include <algorithm>
+#include <array>
 #include <random>
 #include <utility>
 
@@ -146,6 +147,7 @@ void Core::Deliver(std::string command, const Delivery& delivery, ProposeDone do
     ended.delivery = delivery;
     ended.outcome = std::move(outcome);
   };
+  ++open_writes_;
   request_batch_.proposals.push_back({std::move(request), std::move(on_outcome)});
   SubmitLater();
 }
@@ -166,6 +168,7 @@ Core::Ended& Core::CollectOutcome() {
 }
 
 void Core::Answer(Ended* ended) {
+  --open_writes_;
   if (closed_) return;
   const Delivery& delivery = ended->delivery;
   ProposeDone done = std::move(ended->done);
@@ -240,9 +243,9 @@ void Core::RunOnPool(Task task) {
                    });
 }
 
-void Core::Read(Where where, ViewDone done, Trace* trace) {
+void Core::Read(Where where, ViewDone done, Trace* trace, std::string_view key) {
   SubmitLater();
-  Reader reader{.where = where, .done = std::move(done), .trace = trace};
+  Reader reader{.where = where, .done = std::move(done), .trace = trace, .key = key};
   if (++pending_reads_ <= kPendingReadsMax) return readers_.push_back(std::move(reader));
   ToTransport([this, reader = std::move(reader)]() mutable {
     std::vector<Reader> refused;
@@ -251,10 +254,21 @@ void Core::Read(Where where, ViewDone done, Trace* trace) {
   });
 }
 
+// Takes as many of the first readers as the view prefetches at once.
+void Core::PrefetchKeys(const kv::ReadView& view, std::span<const Reader> readers) {
+  std::array<std::string_view, kv::ReadView::kPrefetchedKeysMax> keys;
+  const size_t count = std::min(keys.size(), readers.size());
+  for (size_t i = 0; i < count; ++i) keys[i] = readers[i].key;
+  view.Prefetch({keys.data(), count});
+}
+
 void Core::AnswerReaders(std::vector<Reader> readers, const Result<ViewPtr>& view,
                          const node::ReadTimes& times) {
   pending_reads_ -= readers.size();
-  for (Reader& reader : readers) {
+  for (size_t i = 0; i < readers.size(); ++i) {
+    if (view.ok() && i % kv::ReadView::kPrefetchedKeysMax == 0)
+      PrefetchKeys(**view, std::span(readers).subspan(i));
+    Reader& reader = readers[i];
     if (reader.trace != nullptr) reader.trace->Note(times);
     if (reader.where == Where::kPool) {
       ToPool([done = std::move(reader.done), view]() mutable { std::move(done)(view); });

@@ -14,6 +14,7 @@
 #include <mutex>
 #include <optional>
 #include <set>
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -105,13 +106,15 @@ class Core final : public std::enable_shared_from_this<Core> {
     bool returns_to_gate = false;
   };
   void Deliver(std::string command, const Delivery& delivery, ProposeDone done);
+  // The number of delivered commands that have no outcome yet. Any role may read it.
+  [[nodiscard]] const std::atomic<size_t>& open_writes() const { return open_writes_; }
   [[nodiscard]] static bool IsOutOfDate(const Status& status) {
     return !status.ok() && status == StatusOf(ApiError::kCheckOutOfDate);
   }
   enum class Where : uint8_t { kTransport, kPool };
   // Passes a view to `done` that contains every write that was acknowledged before the call. `done`
-  // runs on the role that `where` names.
-  void Read(Where where, ViewDone done, Trace* trace = nullptr);
+  // runs on the role that `where` names. If it will get a key, it owns that, and `key` shows it.
+  void Read(Where where, ViewDone done, Trace* trace = nullptr, std::string_view key = {});
   // The newest state on this member, which may be older than that of other members.
   [[nodiscard]] ViewPtr view() const { return node().view(); }
   // Returns a view for checking the caller of a request. The requests of one batch share it, so it
@@ -187,6 +190,7 @@ class Core final : public std::enable_shared_from_this<Core> {
     Where where = Where::kTransport;
     ViewDone done;
     Trace* trace = nullptr;
+    std::string_view key;
   };
 
   struct Ended {
@@ -206,6 +210,7 @@ class Core final : public std::enable_shared_from_this<Core> {
   // Submits all requests of one round of the transport together, which wakes the node only once.
   void SubmitLater();
   void Submit();
+  static void PrefetchKeys(const kv::ReadView& view, std::span<const Reader> readers);
   void AnswerReaders(std::vector<Reader> readers, const Result<ViewPtr>& view,
                      const node::ReadTimes& times);
   // Returns the node's status, of which only the leader, the config and the membership are current.
@@ -234,6 +239,7 @@ class Core final : public std::enable_shared_from_this<Core> {
   // These share one read of the node, which begins after all of them have arrived.
   std::vector<Reader> readers_;
   size_t pending_reads_ = 0;  // readers that have not been answered
+  std::atomic<size_t> open_writes_ = 0;
   bool submit_scheduled_ = false;
   // Reading these from the node takes locks and reference counts that its threads use too.
   mutable node::NodeStatus cached_status_;

@@ -25,12 +25,14 @@ namespace {
 
 // Calls `answer` on the transport, perhaps at once, with a view that is new enough.
 template <class Answer>
-void Read(const CorePtr& core, bool serializable, const Reply& reply, Answer answer) {
+void Read(const CorePtr& core, bool serializable, const Reply& reply, Answer answer,
+          std::string_view key = {}) {
   auto read = [reply, answer = std::move(answer)](const Result<ViewPtr>& view) mutable {
     if (!view.ok()) return reply.Fail(view.status());
     answer(**view);
   };
-  if (!serializable) return core->Read(Core::Where::kTransport, std::move(read), reply.trace());
+  if (!serializable)
+    return core->Read(Core::Where::kTransport, std::move(read), reply.trace(), key);
   if (Status why = core->CheckState(); !why.ok()) return reply.Fail(std::move(why));
   read(core->view());
 }
@@ -107,11 +109,13 @@ void Range(const CorePtr& core, pb::RangeRequest& message, const Caller& caller,
                      MakeRangeScan(core.get(), std::move(request), caller.origin, format));
   }
   request.effort = kv::ReadEffort::kCached;
-  if (!message.serializable()) core->BatchView().Prefetch(request.keys.begin);
-  Read(core, message.serializable(), reply,
-       [read = std::move(read)](const kv::ReadView& view) mutable {
-         AnswerSingleKey(view, std::move(read));
-       });
+  const std::string_view key = request.keys.begin;
+  Read(
+      core, message.serializable(), reply,
+      [read = std::move(read)](const kv::ReadView& view) mutable {
+        AnswerSingleKey(view, std::move(read));
+      },
+      key);
 }
 
 // Refuses the same requests as etcd, with its messages.

@@ -10,6 +10,10 @@ namespace {
 constexpr uint64_t kLongSliceUs = 2'000;
 constexpr uint64_t kYieldEveryUs = 100;
 constexpr uint64_t kWritesAreRecentUs = 50'000;
+// A scan that has run for this long gives way to writes, for at most this long before each slice.
+constexpr uint64_t kGiveWayAfterUs = 20'000;
+constexpr uint64_t kGiveWayUsMax = 6'000;
+constexpr uint64_t kGiveWayPollUs = 500;
 // No slice begins while a scan has this much output that the transport has not taken.
 constexpr size_t kOutboxBytesMax = size_t{512} << 10;
 // The thread of a single scan is idle between its slices, so that scan gets this many times the two
@@ -65,7 +69,7 @@ void LongScans::Add(const Reply& reply, std::unique_ptr<ScanWork> work) {
     return owner_->OnEnded(reply, 0);
   }
   const uint64_t id = ++shared_.last_id;
-  running_.emplace(id, Running{.reply = reply});
+  running_.emplace(id, Running{.reply = reply, .began_us = core_->clock().MonotonicUs()});
   reply.call().SetOnWritable(alive_.Guard([this, id] { Continue(id); }));
   CheckLater();
   OnSlice(id, std::move(work));
@@ -95,6 +99,7 @@ void LongScans::Continue(uint64_t id) {
   const auto at = running_.find(id);
   if (at == running_.end()) return;
   Running& running = at->second;
+  if (GiveWay(id, &running)) return;
   Flush(&running);
   if (running.work == nullptr) return;
   if (!running.reply.IsWanted()) return End(at, Cancelled("the client left during the read"));
@@ -103,6 +108,24 @@ void LongScans::Continue(uint64_t id) {
   } else if (running.outbox_bytes < LimitFactor() * kOutboxBytesMax && HasMemory(id, running)) {
     PostSlice(id, &running);
   }
+}
+
+bool LongScans::MayGiveWay(const Running& running) const {
+  return core_->options().scans_give_way &&
+         core_->clock().MonotonicUs() >= running.began_us + kGiveWayAfterUs;
+}
+
+bool LongScans::GiveWay(uint64_t id, Running* running) {
+  if (core_->open_writes() == 0 || !MayGiveWay(*running)) return false;
+  const uint64_t now_us = core_->clock().MonotonicUs();
+  if (running->paused_at_us == 0) running->paused_at_us = now_us;
+  if (now_us >= running->paused_at_us + kGiveWayUsMax) return false;
+  if (std::exchange(running->has_timer, true)) return true;
+  core_->transport().PostAfter(kGiveWayPollUs, alive_.Guard([this, id] {
+    if (const auto at = running_.find(id); at != running_.end()) at->second.has_timer = false;
+    Continue(id);
+  }));
+  return true;
 }
 
 void LongScans::Flush(Running* running) {
@@ -139,10 +162,14 @@ bool LongScans::HasRecentWrites() {
 void LongScans::PostSlice(uint64_t id, Running* running) {
   Worker* const worker = &*std::ranges::min_element(workers_, {}, &Worker::slices);
   ++worker->slices;
-  const Slice::Options options{.clock = &core_->clock(),
-                               .duration_us = LimitFactor() * kLongSliceUs,
-                               .has_spare_memory = shared_.held_bytes < kSpareHeldBytesMax,
-                               .yield_every_us = HasRecentWrites() ? kYieldEveryUs : UINT32_MAX};
+  Slice::Options options{.clock = &core_->clock(),
+                         .duration_us = LimitFactor() * kLongSliceUs,
+                         .has_spare_memory = shared_.held_bytes < kSpareHeldBytesMax,
+                         .yield_every_us = HasRecentWrites() ? kYieldEveryUs : UINT32_MAX};
+  running->paused_at_us = 0;
+  // If the pause has ended in spite of a write, the scan gets a whole slice.
+  if (MayGiveWay(*running) && core_->open_writes() == 0)
+    options.open_writes = &core_->open_writes();
   worker->executor->Post([this, core = core_->shared_from_this(), id, worker, options,
                           work = std::move(running->work)]() mutable {
     work->RunSlice(options);

@@ -3,7 +3,11 @@
 // The slices run on executors with low priority, where the scans take turns. After each slice a
 // scan returns to the transport. There it ends if its client has left, and waits while the
 // transport has no room for its output. A scan that has waited too long fails, because its view
-// keeps deleted data on the disk. Belongs to the transport's executor.
+// keeps deleted data on the disk.
+//
+// A low priority does not cover the sending and the client's work, which on a small machine compete
+// with writes too. So there a long scan pauses for a few milliseconds while a write is in progress.
+// Belongs to the transport's executor.
 #pragma once
 
 #include <deque>
@@ -66,7 +70,10 @@ class LongScans {
     size_t outbox_bytes = 0;
     size_t held_bytes = 0;  // of the scan, after its last slice
     bool grows = false;     // that slice has increased held_bytes
+    uint64_t began_us = 0;
     uint64_t progress_us = 0;
+    uint64_t paused_at_us = 0;  // when it began to give way to writes; 0 if it does not
+    bool has_timer = false;
     size_t parked_bytes = 0;
   };
   struct Worker {
@@ -79,6 +86,9 @@ class LongScans {
   void OnSlice(uint64_t id, std::unique_ptr<ScanWork> work);
   // Does what is possible now: sends pieces, ends the call, or posts the next slice.
   void Continue(uint64_t id);
+  [[nodiscard]] bool MayGiveWay(const Running& running) const;
+  // Returns whether the scan pauses for a write. A timer then continues it.
+  [[nodiscard]] bool GiveWay(uint64_t id, Running* running);
   void Flush(Running* running);
   [[nodiscard]] uint64_t LimitFactor() const;
   [[nodiscard]] bool HasMemory(uint64_t id, const Running& running);

@@ -3,6 +3,7 @@
 // The ScanQueue owns it. Its slices run one at a time, on any executor that may block.
 #pragma once
 
+#include <atomic>
 #include <cstddef>
 #include <cstdint>
 #include <thread>
@@ -27,6 +28,8 @@ class Slice {
     // The thread lets waiting threads run every so often. Otherwise the kernel may keep them
     // waiting until its next tick, for milliseconds, in spite of this thread's low priority.
     uint64_t yield_every_us = UINT32_MAX;
+    // If not null, the slice ends as soon as this is not 0.
+    const std::atomic<size_t>* open_writes = nullptr;
   };
   explicit Slice(const Options& options)
       : options_(options),
@@ -39,13 +42,14 @@ class Slice {
     if (work_ < next_check_) return;
     next_check_ = work_ + kWorkPerCheck;
     const uint64_t now_us = options_.clock->MonotonicUs();
-    is_over_ = work_ >= kWorkMax || now_us >= until_us_;
+    is_over_ = work_ >= kWorkMax || now_us >= until_us_ ||
+               (options_.open_writes != nullptr && options_.open_writes->load() != 0);
     if (now_us < yielded_us_ + options_.yield_every_us) return;
     std::this_thread::yield();
     yielded_us_ = options_.clock->MonotonicUs();
   }
   [[nodiscard]] bool is_over() const { return is_over_; }
-  [[nodiscard]] bool has_spare_memory() const { return options_.has_spare_memory; }
+  [[nodiscard]] const Options& options() const { return options_; }
 
  private:
   // Work is counted in bytes. Its limit bounds the output of a slice, and ends slices in simulated

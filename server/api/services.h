@@ -43,6 +43,8 @@ struct ServiceOptions {
   // Largest total size of the keys and values in a response that must be complete in memory. Beyond
   // it the call fails, and the error tells the client to set a limit.
   size_t max_response_bytes = size_t{512} << 20;
+  // Long scans pause while a write is in progress. This is for machines with few cores.
+  bool scans_give_way = false;
   // Unary calls that take this long are logged and counted; 0: none.
   uint64_t slow_request_ms = 300;
   // Signs and checks tokens with keys from files; null: simple tokens.

@@ -47,9 +47,11 @@ void MaintenanceLoop::FlushWhenIdle(StateMachine* machine, Index last_in_log) {
   if (idle_calls_ < kIdleCallsBeforeFlush || calls_until_flush_ > 0 || flushed_ == applied) return;
   flushed_ = applied;
   calls_until_flush_ = kCallsBetweenFlushes;
-  options_.roles.pool->Post([this, store = machine->ShareStore()] {
+  options_.roles.pool->Post([this, machine] {
     if (stopped_) return;
-    const Status status = store->engine().FlushWriteBuffer();
+    const Status status = machine->ShareStore()->engine().FlushWriteBuffer();
+    // The old view keeps the waiting batches in memory, and its scans would read them too.
+    options_.roles.apply->Post([machine] { machine->RenewView(); });
     if (!status.ok()) options_.roles.node->Post([this, status] { options_.on_failed(status); });
   });
 }

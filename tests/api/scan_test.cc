@@ -104,7 +104,7 @@ class ScanTest : public testing::Test {
   }
 
   std::deque<PartsCall> calls_;
-  ApiCluster cluster_;
+  ApiCluster cluster_{{.services = {.scans_give_way = true}}};
 };
 
 pb::RangeRequest RandomScan(Prng* prng, int64_t revision) {
@@ -153,6 +153,57 @@ TEST_F(ScanTest, RandomRangesHaveTheBytesThatProtobufGives) {
     ASSERT_TRUE(whole.response == expected);
   }
   EXPECT_GT(in_parts, 30);
+}
+
+TEST_F(ScanTest, LongListsOfKeysAreRightWhereverTheirHalvesMeet) {
+  for (int batch = 0; batch < 400; ++batch) {
+    pb::TxnRequest txn;
+    for (int i = 0; i < 100; ++i) {
+      const std::string number = std::to_string(100'000 + (100 * batch + i) * 7919 % 40'000);
+      txn.add_success()->mutable_request_put()->set_key("k" + number + std::string(i % 3, '\0'));
+    }
+    ASSERT_TRUE(cluster_.Call<pb::TxnResponse>("/etcdserverpb.KV/Txn", txn).status.ok());
+  }
+  cluster_.RunFor(5'000'000);
+  pb::RangeRequest request = AllKeys();
+  request.set_keys_only(true);
+  for (const int64_t revision : {0, 390, 300, 2}) {
+    request.set_revision(revision);
+    for (const bool is_other_thread_late : {false, true}) {
+      const std::string expected = Expected(request);
+      server().scans().SetStalled(true);
+      const PartsCall& call = Start(kScanRange, request);
+      cluster_.RunFor(100'000);
+      server().pool().SetStalled(is_other_thread_late);
+      server().scans().SetStalled(false);
+      ASSERT_EQ(Await(call), Status());
+      server().pool().SetStalled(false);
+      ASSERT_TRUE(call.bytes == expected) << "revision " << revision;
+      // Such a small reply is sent in parts only if it was made in halves.
+      EXPECT_EQ(call.announced_bytes, revision == 2 ? 0 : expected.size());
+    }
+  }
+}
+
+TEST_F(ScanTest, ALongScanPausesForAWriteButNotForEver) {
+  PutLarge();
+  const auto time_scan_us = [this](bool has_open_write) {
+    server().scans().SetStalled(true);
+    const PartsCall& call = Start(kScanRange, AllKeys());
+    cluster_.RunFor(100'000);
+    cluster_.sim().at(0).SetDiskStalled(has_open_write);
+    pb::PutRequest put;
+    put.set_key("other");
+    Start("/etcdserverpb.KV/Put", put);
+    cluster_.RunFor(100'000);
+    const uint64_t began_us = cluster_.world().now_us();
+    server().scans().SetStalled(false);
+    EXPECT_EQ(Await(call, 1'000'000), Status());
+    cluster_.sim().at(0).SetDiskStalled(false);
+    return cluster_.world().now_us() - began_us;
+  };
+  const uint64_t alone_us = time_scan_us(false);
+  EXPECT_GT(time_scan_us(true), alone_us + 10'000);
 }
 
 TEST_F(ScanTest, ShortReadsDoNotWaitForLongOnes) {

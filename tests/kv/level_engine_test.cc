@@ -4,12 +4,14 @@
 
 #include <gtest/gtest.h>
 
+#include <algorithm>
 #include <atomic>
 #include <optional>
 #include <string>
 #include <thread>
 #include <vector>
 
+#include "base/prng.h"
 #include "kv/engine/level_log.h"
 #include "tests/kv/support/engines.h"
 

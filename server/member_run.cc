@@ -6,7 +6,6 @@
 #include <future>
 #include <optional>
 #include <random>
-#include <thread>
 #include <utility>
 
 #include "base/bytes.h"
@@ -27,7 +26,7 @@ constexpr uint64_t kMessageOverheadBytes = uint64_t{512} << 10;
 constexpr uint64_t kDrainGraceUs = 2'000'000;
 constexpr uint64_t kReadyRetryUs = 100'000;
 // With more cores, a write finds a free one beside a scan and its client.
-constexpr unsigned kFewCoresMax = 4;
+constexpr uint64_t kFewCoresMax = 4;
 constexpr auto kStopTimeout = std::chrono::seconds(20);
 
 api::ServiceOptions ServiceOptionsOf(const Config& config, AuditFile* audit,
@@ -37,7 +36,7 @@ api::ServiceOptions ServiceOptionsOf(const Config& config, AuditFile* audit,
           .watch_progress_interval_ms = config.watch_progress_interval_ms,
           .election_timeout_ms = config.election_ms,
           .quota_bytes = config.quota_bytes,
-          .scans_give_way = std::thread::hardware_concurrency() <= kFewCoresMax,
+          .scans_give_way = Cores() <= kFewCoresMax,
           .slow_request_ms = config.slow_request_ms,
           .jwt = config.jwt,
           .token_ttl_ms = config.token_ttl_ms,

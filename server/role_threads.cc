@@ -5,6 +5,8 @@
 
 #include <algorithm>
 
+#include "server/file_limit.h"
+
 namespace keel::server {
 
 RoleThread::RoleThread(const char* name, const Clock* clock, int niceness)
@@ -35,7 +37,7 @@ RoleThreads::RoleThreads(const Clock* clock, size_t client_threads)
       bulk("keel-bulk", clock, RoleThread::kLowPriority) {
   while (clients.size() < client_threads) clients.emplace_back("keel-client", clock);
   // Scans may use half of the cores. One thread sends all their data, which limits the gain.
-  const unsigned count = std::clamp(std::thread::hardware_concurrency() / 2, 1U, 4U);
+  const uint64_t count = std::clamp<uint64_t>(Cores() / 2, 1, 4);
   while (scans.size() < count) scans.emplace_back("keel-scan", clock, RoleThread::kLowPriority);
 }
 

@@ -8,6 +8,7 @@
 
 #include "net/epoll_set.h"
 #include "net/event_loop.h"
+#include "net/send_batch.h"
 
 namespace keel::net {
 
@@ -23,6 +24,7 @@ struct EventLoop::Io {
   };
 
   EpollSet sockets;
+  SendBatch sends;
   std::optional<Asio> asio;  // only for Loop::kAsio
   // The thread that waits for DNS. It starts with the first name.
   std::optional<boost::asio::thread_pool> resolver;

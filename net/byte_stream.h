@@ -61,6 +61,9 @@ class ByteStream {
   virtual void WaitReadable() = 0;
   virtual void WaitWritable() = 0;
   virtual void Close() = 0;
+  // Lets Write return kWouldBlock until the end of the loop's turn, when the writes of many streams
+  // leave together. Close still sends such bytes.
+  virtual void AllowBatching() {}
 
   // The address of the other end.
   [[nodiscard]] virtual std::string_view peer() const = 0;

@@ -133,7 +133,11 @@ void Connection::Read(uint64_t now_us) {
     const std::span<char> buffer = environment_.receive_buffer.first(read_bytes_max_);
     const ByteStream::Outcome outcome = stream_->Read(buffer);
     has_more_input_ = outcome.bytes == buffer.size();
-    if (outcome.kind == ByteStream::Outcome::Kind::kClosed) return Close(outcome.reason);
+    if (outcome.kind == ByteStream::Outcome::Kind::kClosed) {
+      // The peer may still read, and the output may only wait for a batch of sends.
+      (void)WriteSome();
+      return Close(outcome.reason);
+    }
     if (outcome.kind == ByteStream::Outcome::Kind::kWouldBlock) {
       Flush();  // a flush may have been requested while the connection waited for its turn
       if (closed_) return;

@@ -50,6 +50,11 @@ void EventLoop::Stop() {
   io_->asio.has_value() ? io_->asio->context.stop() : io_->sockets.Wake();
 }
 
+Status EventLoop::UseIoUring(size_t direct_sends) {
+  KEEL_CHECK(!io_->asio.has_value()) << "Asio's loop takes no turn after it has served sockets";
+  return io_->sends.Open(direct_sends);
+}
+
 void EventLoop::RunLoop(bool may_block) {
   is_stopped_ = false;
   const std::thread::id before = thread_.exchange(std::this_thread::get_id());
@@ -109,6 +114,7 @@ void EventLoop::Post(Task task) {
 bool EventLoop::TakeTurn() {
   RunTimers();
   RunPosted();
+  io_->sends.Submit();
   const uint64_t now_us = clock_->MonotonicUs();
   uint64_t due_us = kNever;
   {

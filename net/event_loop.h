@@ -26,6 +26,7 @@
 
 #include "base/clock.h"
 #include "base/executor.h"
+#include "base/status.h"
 
 namespace keel::net {
 
@@ -42,6 +43,10 @@ class EventLoop final : public Executor {
   // Runs the tasks that are ready now, then returns.
   void RunReady();
   void Stop();
+  // Lets the servers of this loop batch their sends with io_uring (net/send_batch.h). After an
+  // error they work as before. The first `direct_sends` of each turn are not batched, so that a few
+  // clients see no delay.
+  [[nodiscard]] Status UseIoUring(size_t direct_sends = 4);
 
   void Post(Task task) override;
   TimerId PostAfter(uint64_t delay_us, Task task) override;

@@ -115,6 +115,7 @@ void Server::OnAccept(std::unique_ptr<ByteStream> stream) {
     ++refused_;
     return stream->Close();
   }
+  stream->AllowBatching();
   const uint64_t number = ++accepted_;
   const tls::PeerCertificate* const shown = stream->certificate();
   const std::string name = shown == nullptr ? "" : shown->common_name();

@@ -77,7 +77,8 @@ TcpAcceptor::TcpAcceptor(EventLoop* executor, const Address& address, tls::Accep
 }
 
 void TcpAcceptor::Accept(AcceptedSocket socket, std::shared_ptr<const void> ticket) {
-  auto stream = std::make_unique<TcpStream>(&executor_->io().sockets, socket.Release());
+  auto stream = std::make_unique<TcpStream>(&executor_->io().sockets, &executor_->io().sends,
+                                            socket.Release());
   if (handshakes_ == nullptr) return on_accept_(std::move(stream));
   handshakes_->Accept(std::move(stream), std::move(ticket));
 }
@@ -201,7 +202,8 @@ struct TcpConnector::Impl final : WaitingSocket {
 };
 
 void TcpConnector::Impl::Open(int connected) {
-  auto stream = std::make_unique<TcpStream>(&executor->io().sockets, connected);
+  auto stream =
+      std::make_unique<TcpStream>(&executor->io().sockets, &executor->io().sends, connected);
   if (address.tls == Address::Tls::kOff)
     return Complete(std::unique_ptr<ByteStream>(std::move(stream)));
   const std::string where = address.ToString();

@@ -43,8 +43,9 @@ std::string PeerOf(int descriptor) {
 
 }  // namespace
 
-TcpStream::TcpStream(EpollSet* ready, int descriptor)
+TcpStream::TcpStream(EpollSet* ready, SendBatch* batch, int descriptor)
     : ready_(ready),
+      batch_(batch),
       peer_(PeerOf(descriptor)),
       descriptor_(descriptor),
       id_(ready_->Add(descriptor, this)) {
@@ -63,6 +64,28 @@ ByteStream::Outcome TcpStream::Peek(std::span<char> into) {
 }
 
 ByteStream::Outcome TcpStream::Write(std::span<const std::string_view> spans) {
+  LeaveBatch();
+  if (std::exchange(waits_for_batch_, false)) WaitWritable();
+  if (const std::optional<size_t> bytes = std::exchange(batch_sent_bytes_, std::nullopt)) {
+    // If the socket took nothing, another send shows why.
+    return *bytes > 0 ? Outcome{.bytes = *bytes} : Send(spans);
+  }
+  if (may_batch_) batch_position_ = batch_->Add(this, descriptor_, spans);
+  return batch_position_.has_value() ? Outcome{.kind = Outcome::Kind::kWouldBlock} : Send(spans);
+}
+
+void TcpStream::LeaveBatch() {
+  if (!batch_position_.has_value()) return;
+  batch_sent_bytes_ = batch_->Finish(*batch_position_);
+  batch_position_.reset();
+}
+
+void TcpStream::OnSent() {
+  LeaveBatch();
+  if (std::exchange(waits_for_batch_, false)) OnReady(EpollSet::kWritable);
+}
+
+ByteStream::Outcome TcpStream::Send(std::span<const std::string_view> spans) const {
   if (spans.size() == 1) {
     const ssize_t bytes =
         ::send(descriptor_, spans.front().data(), spans.front().size(), MSG_NOSIGNAL);
@@ -85,7 +108,10 @@ ByteStream::Outcome TcpStream::Write(std::span<const std::string_view> spans) {
 
 void TcpStream::WaitReadable() { ready_->WaitFor(id_, EpollSet::kReadable); }
 
-void TcpStream::WaitWritable() { ready_->WaitFor(id_, EpollSet::kWritable); }
+void TcpStream::WaitWritable() {
+  waits_for_batch_ = batch_position_.has_value();
+  if (!waits_for_batch_) ready_->WaitFor(id_, EpollSet::kWritable);
+}
 
 void TcpStream::OnReady(EpollSet::Event event) {
   if (owner_ == nullptr) return;
@@ -96,6 +122,8 @@ void TcpStream::OnReady(EpollSet::Event event) {
 void TcpStream::Close() {
   owner_ = nullptr;
   if (descriptor_ < 0) return;
+  LeaveBatch();
+  may_batch_ = false;
   ready_->Remove(id_);
   ::close(std::exchange(descriptor_, -1));
 }

@@ -227,6 +227,8 @@ DEFINE_uint32(client_threads, 0,
               "Process: Number of threads that serve clients, at most 64; 0 is one for every two "
               "cores that the process may use, and at most 8.");
 DEFINE_validator(client_threads, [](const char* /*flag*/, uint32_t value) { return value <= 64; });
+DEFINE_bool(io_uring, true,
+            "Process: Send to many clients at once with io_uring, if the system has it.");
 DEFINE_bool(batch_scheduling, true,
             "Process: Favor throughput over latency under high load (SCHED_BATCH).");
 DEFINE_string(config_file, "",
@@ -384,6 +386,7 @@ Result<Config> MakeConfig() {
       .keepalive_interval_ms = Milliseconds(FLAGS_grpc_keepalive_interval),
       .keepalive_timeout_ms = Milliseconds(FLAGS_grpc_keepalive_timeout),
       .client_threads = FLAGS_client_threads,
+      .uses_io_uring = FLAGS_io_uring,
       .batch_scheduling = FLAGS_batch_scheduling,
       .log_level = IsAboveError(FLAGS_log_level) ? "error" : FLAGS_log_level,
       .log_format = FLAGS_log_format == "json" ? LogFormat::kJson : LogFormat::kConsole,

@@ -82,6 +82,7 @@ class Member {
   [[nodiscard]] Status StartArchive();
   void AddArchive(admin::Page* page) const;
   [[nodiscard]] Status StartClients();
+  void StartIoUring();
   // These two are called on the port's thread.
   void StartServices(size_t thread);
   void StartConsole(ClientPort* port);

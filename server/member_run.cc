@@ -188,6 +188,7 @@ Status Member::StartClients() {
   KEEL_RETURN_IF_ERROR(tls_->OpenSelfSigned());
   tls_->Watch(threads_->pool.executor());
   for (RoleThread& thread : threads_->clients) ports_.emplace_back(&thread, &clock_);
+  StartIoUring();
   CreateMetrics();
   for (size_t i = 0; i < ports_.size(); ++i) ports_[i].thread->Run([&] { StartServices(i); });
   ports_.front().thread->Run([this] { StartTasks(); });
@@ -198,6 +199,15 @@ Status Member::StartClients() {
   }
   LogWhenReady();
   return {};
+}
+
+void Member::StartIoUring() {
+  Status status = config_.uses_io_uring ? Status() : Unavailable("--io-uring is false");
+  for (const ClientPort& port : ports_) {
+    if (status.ok()) status = port.thread->Run([&] { return port.executor()->UseIoUring(); });
+  }
+  LOG(INFO) << "event=client_io with="
+            << (status.ok() ? "io_uring" : "epoll reason=" + QuoteValue(status.message()));
 }
 
 void Member::StartServices(size_t thread) {

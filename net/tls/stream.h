@@ -54,6 +54,7 @@ class Stream final : public ByteStream, private StreamOwner {
   void WaitReadable() override;
   void WaitWritable() override;
   void Close() override;
+  void AllowBatching() override { inner_->AllowBatching(); }
   [[nodiscard]] std::string_view peer() const override { return peer_; }
   [[nodiscard]] const PeerCertificate* certificate() const override { return certificate_.get(); }
 

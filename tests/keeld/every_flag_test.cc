@@ -85,6 +85,7 @@ const Example kExamples[] = {
     {"distributed-tracing-cert", "/c"},
     {"distributed-tracing-key", "/k"},
     {"client-threads", "3", "65"},
+    {"io-uring", "false", "maybe"},
     {"batch-scheduling", "false", "maybe"},
     {"config-file", "/dev/null", "/none"},
     {"metrics", "extensive", "all"},

@@ -23,6 +23,7 @@ from etcd3.etcdrpc import auth_pb2
 from adaptive_timeout import wait_for
 from calls import Client, rpc
 from cluster import field
+from h2load import h2load
 from suite import Suite, check, contains, equal
 from tls_cluster import TlsCluster
 
@@ -112,6 +113,17 @@ def the_default_follows_the_cores_of_the_process(cluster):
     member.runner = ["taskset", "--cpu-list", ",".join(map(str, sorted(os.sched_getaffinity(0))[:3]))]
     cluster.start()
     equal(len(series(member, "keel_client_thread_connections{.*}")), 1, "the threads on at most three cores")
+
+
+@SUITE.case(nodes=1, starts=False, extra=(FLAG,))
+def many_connections_get_their_replies_with_and_without_io_uring(cluster):
+    member = cluster.members[0]
+    for flag, line in (("true", "event=client_io with="), ("false", 'event=client_io with=epoll reason="--io-uring is false"')):
+        cluster.start(f"--io-uring={flag}")
+        contains(member.log(), line)
+        member.put("key", "v" * 1000)
+        h2load(member, "/etcdserverpb.KV/Range", field(1, b"key"), 5000, connections=200, streams=1, reply_bytes_min=1000)
+        equal(member.stop(TIMEOUT_S), 0, "the exit code")
 
 
 @case(make=TlsCluster, nodes=3)

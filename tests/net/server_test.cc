@@ -60,11 +60,13 @@ class RawClient final : private StreamOwner {
   TcpConnector connector_;
 };
 
-class ServerTest : public testing::Test {
+// The parameter says whether the server batches its sends, if the system has io_uring.
+class ServerTest : public testing::TestWithParam<bool> {
  protected:
   ServerTest() {
     AddTestService(&methods_, &log_);
     AddTestPages(&pages_);
+    if (GetParam()) (void)executor_.UseIoUring(/*direct_sends=*/0);
   }
 
   void StartServer(ServerOptions options = {}) {
@@ -126,7 +128,10 @@ class ServerGroupTest : public ServerTest {
   std::vector<std::unique_ptr<RawClient>> clients_;
 };
 
-TEST_F(ServerGroupTest, GivesAConnectionToTheServerWithTheFewest) {
+INSTANTIATE_TEST_SUITE_P(IoUring, ServerTest, testing::Bool());
+INSTANTIATE_TEST_SUITE_P(IoUring, ServerGroupTest, testing::Bool());
+
+TEST_P(ServerGroupTest, GivesAConnectionToTheServerWithTheFewest) {
   StartServers();
   for (int i = 0; i < 6; ++i) AddCaller();
   EXPECT_EQ(other_->counts().open, 3u);
@@ -136,7 +141,7 @@ TEST_F(ServerGroupTest, GivesAConnectionToTheServerWithTheFewest) {
   EXPECT_EQ(other_->counts().open, 3u);
 }
 
-TEST_F(ServerGroupTest, CountsTheSocketsThatABusyServerHasNotTakenYet) {
+TEST_P(ServerGroupTest, CountsTheSocketsThatABusyServerHasNotTakenYet) {
   StartServers();
   for (int i = 0; i < 6; ++i) {
     clients_.push_back(std::make_unique<RawClient>(&executor_, server_->address(), ""));
@@ -146,7 +151,7 @@ TEST_F(ServerGroupTest, CountsTheSocketsThatABusyServerHasNotTakenYet) {
   EXPECT_EQ(other_->counts().open, 3u);
 }
 
-TEST_F(ServerGroupTest, LimitsTheConnectionsOfAllServersTogether) {
+TEST_P(ServerGroupTest, LimitsTheConnectionsOfAllServersTogether) {
   StartServers({.connections_max = 3});
   for (int i = 0; i < 3; ++i) AddCaller();
   RawClient refused(&executor_, server_->address(), "");
@@ -156,7 +161,7 @@ TEST_F(ServerGroupTest, LimitsTheConnectionsOfAllServersTogether) {
   AddCaller();
 }
 
-TEST_F(ServerGroupTest, AServerMayUseTheMemoryOfAnotherUntilThatNeedsIt) {
+TEST_P(ServerGroupTest, AServerMayUseTheMemoryOfAnotherUntilThatNeedsIt) {
   StartServers({.held_bytes_max = 8'000'000});
   for (int i = 0; i < 2; ++i) AddCaller();
   log_.waiting[0].Reply(Payload::Of(std::string(7'000'000, 'x')));
@@ -168,7 +173,7 @@ TEST_F(ServerGroupTest, AServerMayUseTheMemoryOfAnotherUntilThatNeedsIt) {
   EXPECT_EQ(other_->counts().open, 1u);
 }
 
-TEST_F(ServerGroupTest, ClosesASocketThatReachesADrainedServer) {
+TEST_P(ServerGroupTest, ClosesASocketThatReachesADrainedServer) {
   StartServers();
   AddCaller();
   other_->Drain(0, [] {});
@@ -177,7 +182,7 @@ TEST_F(ServerGroupTest, ClosesASocketThatReachesADrainedServer) {
   EXPECT_EQ(other_->counts().accepted, 0u);
 }
 
-TEST_F(ServerTest, ServesBothProtocolsOnOnePort) {
+TEST_P(ServerTest, ServesBothProtocolsOnOnePort) {
   StartServer();
   RawClient probe(&executor_, server_->address(), "GET /health HTTP/1.1\r\nHost: me\r\n\r\n");
   RunUntil([&] { return probe.received.ends_with("}"); });
@@ -187,7 +192,7 @@ TEST_F(ServerTest, ServesBothProtocolsOnOnePort) {
   EXPECT_EQ(server_->counts().accepted, 2u);
 }
 
-TEST_F(ServerTest, ReportsThatItsPortIsTaken) {
+TEST_P(ServerTest, ReportsThatItsPortIsTaken) {
   StartServer();
   auto second = Server::Start(&executor_, {.address = server_->address()}, {&methods_, &pages_});
   EXPECT_EQ(second.status().code(), Code::kUnavailable);
@@ -196,7 +201,7 @@ TEST_F(ServerTest, ReportsThatItsPortIsTaken) {
   EXPECT_EQ(nameless.status().code(), Code::kInvalidArgument);
 }
 
-TEST_F(ServerTest, ServesAUnixSocket) {
+TEST_P(ServerTest, ServesAUnixSocket) {
   const std::string path = testing::TempDir() + "keel_net_" + std::to_string(::getpid());
   // The socket file stands for one that a killed process has left.
   const Result<int> left = ListenOnUnixSocket(path, 1);
@@ -214,7 +219,7 @@ TEST_F(ServerTest, ServesAUnixSocket) {
   EXPECT_EQ(ConnectToUnixSocket(path).status().code(), Code::kUnavailable);
 }
 
-TEST_F(ServerTest, KeepsAFileThatIsNotASocket) {
+TEST_P(ServerTest, KeepsAFileThatIsNotASocket) {
   const std::string path = testing::TempDir() + "keel_file_" + std::to_string(::getpid());
   std::ofstream(path) << "words";
   EXPECT_EQ(ListenOnUnixSocket(path, 1).status().code(), Code::kFailedPrecondition);
@@ -222,7 +227,7 @@ TEST_F(ServerTest, KeepsAFileThatIsNotASocket) {
   EXPECT_EQ(ListenOnUnixSocket(std::string(200, 'x'), 1).status().code(), Code::kInvalidArgument);
 }
 
-TEST_F(ServerTest, ClosesConnectionsBeyondItsLimit) {
+TEST_P(ServerTest, ClosesConnectionsBeyondItsLimit) {
   StartServer({.connections_max = 2});
   RawClient first(&executor_, server_->address(), "");
   RawClient second(&executor_, server_->address(), "");
@@ -233,7 +238,7 @@ TEST_F(ServerTest, ClosesConnectionsBeyondItsLimit) {
   EXPECT_FALSE(first.closed);
 }
 
-TEST_F(ServerTest, ClosesTheLargestConnectionsWhenAllHoldTooMuchMemory) {
+TEST_P(ServerTest, ClosesTheLargestConnectionsWhenAllHoldTooMuchMemory) {
   constexpr size_t kHeldBytesMax = 8'000'000;
   constexpr size_t kClients = 20;
   std::vector<std::string> cuts;
@@ -257,7 +262,7 @@ TEST_F(ServerTest, ClosesTheLargestConnectionsWhenAllHoldTooMuchMemory) {
       << "only as many connections are closed as necessary, and only large ones";
 }
 
-TEST_F(ServerTest, ClosesFurtherClientsAfterOneThatReadsNothing) {
+TEST_P(ServerTest, ClosesFurtherClientsAfterOneThatReadsNothing) {
   constexpr size_t kHeldBytesMax = 30'000'000;
   size_t cuts = 0;
   StartServer({.held_bytes_max = kHeldBytesMax,
@@ -291,7 +296,7 @@ TEST_F(ServerTest, ClosesFurtherClientsAfterOneThatReadsNothing) {
   EXPECT_GE(cuts, 6u);
 }
 
-TEST_F(ServerTest, ReportsThatAcceptFailedAndTriesAgain) {
+TEST_P(ServerTest, ReportsThatAcceptFailedAndTriesAgain) {
   rlimit before{};
   ASSERT_EQ(::getrlimit(RLIMIT_NOFILE, &before), 0);
   std::vector<Status> failures;
@@ -315,7 +320,7 @@ TEST_F(ServerTest, ReportsThatAcceptFailedAndTriesAgain) {
   EXPECT_NE(failures[0].message().find("Too many open files"), std::string::npos) << failures[0];
 }
 
-TEST_F(ServerTest, ReportsWhichClientsItClosesAndWhy) {
+TEST_P(ServerTest, ReportsWhichClientsItClosesAndWhy) {
   std::vector<std::string> cuts;
   StartServer({.on_cut = [&](std::string_view peer, const Session::Cut& cut) {
     EXPECT_TRUE(peer.starts_with("127.0.0.1:")) << peer;
@@ -338,7 +343,7 @@ TEST_F(ServerTest, ReportsWhichClientsItClosesAndWhy) {
   EXPECT_EQ(cuts, (std::vector<std::string>{"too_many_pings", "protocol_error"}));
 }
 
-TEST_F(ServerTest, ClosesAnUnknownProtocolAndServesOthers) {
+TEST_P(ServerTest, ClosesAnUnknownProtocolAndServesOthers) {
   StartServer();
   RawClient nonsense(&executor_, server_->address(), "\x16\x03\x01 no such protocol\r\n\r\n");
   RunUntil([&] { return nonsense.closed; });
@@ -347,7 +352,7 @@ TEST_F(ServerTest, ClosesAnUnknownProtocolAndServesOthers) {
   EXPECT_TRUE(SendRequest(channel.get(), Unary(), "hi").status.ok());
 }
 
-TEST_F(ServerTest, ADrainLetsRunningCallsFinish) {
+TEST_P(ServerTest, ADrainLetsRunningCallsFinish) {
   StartServer();
   const auto channel = Dial();
   CallLog log;
@@ -367,7 +372,7 @@ TEST_F(ServerTest, ADrainLetsRunningCallsFinish) {
   EXPECT_EQ(SendRequest(channel.get(), Unary(), "hi").status.code(), Code::kUnavailable);
 }
 
-TEST_F(ServerTest, ADrainClosesCallsThatDoNotFinishInTime) {
+TEST_P(ServerTest, ADrainClosesCallsThatDoNotFinishInTime) {
   StartServer();
   const auto channel = Dial();
   CallLog log;
@@ -382,7 +387,7 @@ TEST_F(ServerTest, ADrainClosesCallsThatDoNotFinishInTime) {
   EXPECT_EQ(log_.cancelled, 1u);
 }
 
-TEST_F(ServerTest, AChannelReconnectsWhenItsServerIsBack) {
+TEST_P(ServerTest, AChannelReconnectsWhenItsServerIsBack) {
   StartServer();
   const Address address = server_->address();
   const auto channel = Dial({.backoff_us_min = 1'000, .backoff_us_max = 4'000});
@@ -409,7 +414,7 @@ TEST_F(ServerTest, AChannelReconnectsWhenItsServerIsBack) {
   EXPECT_EQ(result.response, "patience");
 }
 
-TEST_F(ServerTest, ACallThatWaitsForAConnectionKeepsItsDeadline) {
+TEST_P(ServerTest, ACallThatWaitsForAConnectionKeepsItsDeadline) {
   StartServer();
   const auto channel = Dial({.backoff_us_min = 1'000, .backoff_us_max = 2'000});
   server_.reset();
@@ -420,7 +425,7 @@ TEST_F(ServerTest, ACallThatWaitsForAConnectionKeepsItsDeadline) {
             Code::kDeadlineExceeded);
 }
 
-TEST_F(ServerTest, AChannelLimitsTheCallsThatWaitForAConnection) {
+TEST_P(ServerTest, AChannelLimitsTheCallsThatWaitForAConnection) {
   StartServer();
   const auto channel = Dial({.pending_calls_max = 3});
   int refused = 0;
@@ -435,7 +440,7 @@ TEST_F(ServerTest, AChannelLimitsTheCallsThatWaitForAConnection) {
   EXPECT_EQ(served, 3);
 }
 
-TEST_F(ServerTest, DestroyingAChannelEndsItsCalls) {
+TEST_P(ServerTest, DestroyingAChannelEndsItsCalls) {
   StartServer();
   auto channel = Dial();
   CallLog running;
@@ -453,7 +458,7 @@ TEST_F(ServerTest, DestroyingAChannelEndsItsCalls) {
   RunUntil([&] { return log_.cancelled == 1; });
 }
 
-TEST_F(ServerTest, ServesManyIdleConnections) {
+TEST_P(ServerTest, ServesManyIdleConnections) {
   StartServer();
   std::vector<std::unique_ptr<AsioChannel>> channels;
   for (int i = 0; i < 200; ++i) {

@@ -187,6 +187,16 @@ TEST_F(ConnectionTest, WaitsWhileTheSocketIsFull) {
   EXPECT_TRUE(line_.waits_readable) << "the connection must keep reading while its socket is full";
 }
 
+TEST_F(ConnectionTest, SendsItsWaitingOutputWhenThePeerClosesItsSide) {
+  line_.writable_bytes = 0;
+  Arrive("GET /health HTTP/1.1\r\nHost: me\r\n\r\n");
+  line_.writable_bytes = SIZE_MAX;
+  line_.peer_closed = true;
+  Readable();
+  EXPECT_TRUE(line_.closed);
+  EXPECT_TRUE(line_.outgoing.starts_with("HTTP/1.1 200 OK")) << line_.outgoing;
+}
+
 TEST_F(ConnectionTest, PipelinedHttpRequestsWaitInTheSocketWhileTheClientReadsNothing) {
   const std::string request = "GET /health HTTP/1.1\r\nHost: me\r\n\r\n";
   const size_t count = 10'000;

@@ -44,7 +44,7 @@ struct LevelOptions {
   size_t sync_every_bytes = size_t{1536} << 10;
   size_t small_batch_records_max = 16;
   size_t defragment_bytes = size_t{64} << 20;  // live data that one call of Defragment rewrites
-  size_t inline_bytes_max = 256;               // larger values go into value files
+  size_t inline_bytes_max = 128;               // larger values go into value files
   uint64_t value_file_bytes = uint64_t{64} << 20;
   int open_files_max = 500;
   bool compress = true;

@@ -1,35 +1,11 @@
 #include "base/coding.h"
 
 #include <bit>
-#include <cstring>
 #include <limits>
 
 namespace keel {
 
 namespace {
-
-// Writes the same bytes on little-endian and big-endian machines.
-template <class Int>
-void EncodeLittleEndian(char* at, Int value) {
-  if constexpr (std::endian::native == std::endian::little) {
-    std::memcpy(at, &value, sizeof(Int));
-  } else {
-    for (size_t i = 0; i < sizeof(Int); ++i) at[i] = static_cast<char>(value >> (8 * i));
-  }
-}
-
-template <class Int>
-Int DecodeLittleEndian(const char* at) {
-  Int value = 0;
-  if constexpr (std::endian::native == std::endian::little) {
-    std::memcpy(&value, at, sizeof(Int));
-    return value;
-  }
-  for (size_t i = 0; i < sizeof(Int); ++i) {
-    value |= static_cast<Int>(static_cast<unsigned char>(at[i])) << (8 * i);
-  }
-  return value;
-}
 
 template <class Int>
 void AppendLittleEndian(std::string* out, Int value) {
@@ -39,11 +15,6 @@ void AppendLittleEndian(std::string* out, Int value) {
 }
 
 }  // namespace
-
-void EncodeFixed32(char* at, uint32_t value) { EncodeLittleEndian(at, value); }
-void EncodeFixed64(char* at, uint64_t value) { EncodeLittleEndian(at, value); }
-uint32_t DecodeFixed32(const char* at) { return DecodeLittleEndian<uint32_t>(at); }
-uint64_t DecodeFixed64(const char* at) { return DecodeLittleEndian<uint64_t>(at); }
 
 void AppendFixed32(std::string* out, uint32_t value) { AppendLittleEndian(out, value); }
 void AppendFixed64(std::string* out, uint64_t value) { AppendLittleEndian(out, value); }
@@ -71,13 +42,6 @@ bool ByteReader::Fail() {
   return false;
 }
 
-bool ByteReader::ReadByte(uint8_t* value) {
-  if (rest_.empty()) return Fail();
-  *value = static_cast<uint8_t>(rest_.front());
-  rest_.remove_prefix(1);
-  return true;
-}
-
 bool ByteReader::ReadFixed32(uint32_t* value) {
   std::string_view bytes;
   if (!ReadBytes(sizeof(*value), &bytes)) return false;
@@ -97,14 +61,6 @@ bool ByteReader::ReadVarint32(uint32_t* value) {
   if (!ReadVarint64(&wide)) return false;
   if (wide > std::numeric_limits<uint32_t>::max()) return Fail();
   *value = static_cast<uint32_t>(wide);
-  return true;
-}
-
-bool ByteReader::ReadVarint64(uint64_t* value) {
-  const char* const end = rest_.data() + rest_.size();
-  const char* const next = DecodeVarint64(rest_.data(), end, value);
-  if (next == nullptr) return Fail();
-  rest_ = {next, end};
   return true;
 }
 

@@ -10,8 +10,10 @@
 // end. Nothing here is shared between threads; readers borrow their input.
 #pragma once
 
+#include <bit>
 #include <cstddef>
 #include <cstdint>
+#include <cstring>
 #include <string>
 #include <string_view>
 
@@ -55,12 +57,39 @@ inline const char* DecodeVarint64(const char* at, const char* end, uint64_t* val
   return nullptr;
 }
 
+// Writes the same bytes on little-endian and big-endian machines.
+template <class Int>
+void EncodeLittleEndian(char* at, Int value) {
+  if constexpr (std::endian::native == std::endian::little) {
+    std::memcpy(at, &value, sizeof(Int));
+  } else {
+    for (size_t i = 0; i < sizeof(Int); ++i) at[i] = static_cast<char>(value >> (8 * i));
+  }
+}
+
+template <class Int>
+Int DecodeLittleEndian(const char* at) {
+  Int value = 0;
+  if constexpr (std::endian::native == std::endian::little) {
+    std::memcpy(&value, at, sizeof(Int));
+    return value;
+  }
+  for (size_t i = 0; i < sizeof(Int); ++i) {
+    value |= static_cast<Int>(static_cast<unsigned char>(at[i])) << (8 * i);
+  }
+  return value;
+}
+
 // Reads or writes a number in place, for records whose checksum or length is known only after their
 // body. The caller guarantees that 4 or 8 bytes are at the pointer.
-void EncodeFixed32(char* at, uint32_t value);
-void EncodeFixed64(char* at, uint64_t value);
-[[nodiscard]] uint32_t DecodeFixed32(const char* at);
-[[nodiscard]] uint64_t DecodeFixed64(const char* at);
+inline void EncodeFixed32(char* at, uint32_t value) { EncodeLittleEndian(at, value); }
+inline void EncodeFixed64(char* at, uint64_t value) { EncodeLittleEndian(at, value); }
+[[nodiscard]] inline uint32_t DecodeFixed32(const char* at) {
+  return DecodeLittleEndian<uint32_t>(at);
+}
+[[nodiscard]] inline uint64_t DecodeFixed64(const char* at) {
+  return DecodeLittleEndian<uint64_t>(at);
+}
 
 // A cursor over bytes from a disk or a network.
 //
@@ -93,5 +122,20 @@ class ByteReader {
   std::string_view rest_;
   bool ok_ = true;
 };
+
+inline bool ByteReader::ReadByte(uint8_t* value) {
+  if (rest_.empty()) return Fail();
+  *value = static_cast<uint8_t>(rest_.front());
+  rest_.remove_prefix(1);
+  return true;
+}
+
+inline bool ByteReader::ReadVarint64(uint64_t* value) {
+  const char* const end = rest_.data() + rest_.size();
+  const char* const next = DecodeVarint64(rest_.data(), end, value);
+  if (next == nullptr) return Fail();
+  rest_ = {next, end};
+  return true;
+}
 
 }  // namespace keel

@@ -57,6 +57,9 @@ class ReadableFile {
     return ReadAt(offset, buffer);
   }
   virtual Result<uint64_t> SizeBytes() const = 0;
+  // Returns an offset from which on the file has only zeros, such as space that was allocated and
+  // never written. It may be later than the first such offset.
+  virtual Result<uint64_t> FindEndOfData() const { return SizeBytes(); }
 };
 
 // A file that only grows at its end, for logs whose length is that of their content (LevelDB's).

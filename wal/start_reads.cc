@@ -17,6 +17,7 @@ class ExplainingFile final : public ReadableFile {
     return count;
   }
   Result<uint64_t> SizeBytes() const override { return file_->SizeBytes(); }
+  Result<uint64_t> FindEndOfData() const override { return file_->FindEndOfData(); }
 
  private:
   const std::unique_ptr<ReadableFile> file_;

@@ -27,7 +27,9 @@ class Finder {
     const uint64_t step_bytes = std::min(kStepBytesMax, end_offset_ - options_.from_offset);
     // Each step also reads the beginning of the next one, because a mark may cross the border.
     std::string buffer(step_bytes + kMarkBytes, '\0');
-    for (uint64_t offset = options_.from_offset; offset < end_offset_; offset += step_bytes) {
+    // Most of a new segment was never written, and reading that would be most of a start.
+    KEEL_ASSIGN_OR_RETURN(const uint64_t data_end, file_.FindEndOfData());
+    for (uint64_t offset = options_.from_offset; offset < data_end; offset += step_bytes) {
       KEEL_ASSIGN_OR_RETURN(const size_t count, file_.ReadAt(offset, buffer));
       KEEL_RETURN_IF_ERROR(Look(std::string_view(buffer).substr(0, count), offset));
     }

@@ -34,6 +34,14 @@ class PosixReadable final : public ReadableFile {
     return file_.ReadCachedAt(offset, buffer);
   }
   Result<uint64_t> SizeBytes() const override { return file_.SizeBytes(); }
+  Result<uint64_t> FindEndOfData() const override {
+    for (off_t end = 0;;) {
+      const off_t data = ::lseek(file_.descriptor(), end, SEEK_DATA);
+      if (data < 0 && errno == ENXIO) return static_cast<uint64_t>(end);
+      end = data < 0 ? data : ::lseek(file_.descriptor(), data, SEEK_HOLE);
+      if (end <= data) return SizeBytes();  // the file system does not know
+    }
+  }
 
  private:
   PosixFile file_;

@@ -114,6 +114,20 @@ TEST_P(FileSystemContract, PreallocateOnlyExtendsTheFile) {
   EXPECT_EQ(file->SizeBytes().value_or(0), 7u);
 }
 
+TEST_P(FileSystemContract, TheEndOfDataIsBehindEveryWriteWhetherSyncedOrNot) {
+  Write("a", "hello");
+  const auto file = OpenWritable("a", OpenMode::kExisting);
+  ASSERT_EQ(file->Preallocate(1'000 * kFilePageBytes), Status::Ok());
+  const auto reader = files_->OpenReadable(At("a"), AccessPattern::kSequential).value();
+  const std::string_view piece = "x";
+  for (const uint64_t page : {1, 300, 301, 700}) {
+    ASSERT_EQ(file->WriteAt(page * kFilePageBytes, {&piece, 1}), Status::Ok());
+    EXPECT_GT(reader->FindEndOfData().value(), page * kFilePageBytes);
+    ASSERT_EQ(file->Sync(), Status::Ok());
+    EXPECT_GT(reader->FindEndOfData().value(), page * kFilePageBytes);
+  }
+}
+
 TEST_P(FileSystemContract, WriteZerosOverwritesData) {
   const uint64_t size_bytes = 300 * kFilePageBytes;  // more than one system call writes
   Write("a", std::string(size_bytes, 'x') + "tail");

@@ -222,7 +222,7 @@ Status MemberFiles::Load() {
   vote_ = std::move(*vote);
   if (number == kLayoutVersion) return {};
   // From here on, earlier versions of Keel refuse the directory.
-  KEEL_RETURN_IF_ERROR(Replace("converting", ""));
+  if (number == 1) KEEL_RETURN_IF_ERROR(Replace("converting", ""));
   return WriteVersion();
 }
 

@@ -28,7 +28,8 @@
 
 namespace keel::node {
 
-inline constexpr uint32_t kLayoutVersion = 2;  // layout 1 had no value files
+// Layout 2 added the value files, and layout 3 the compression of LevelDB's log.
+inline constexpr uint32_t kLayoutVersion = 3;
 inline constexpr char kRestoringName[] = "restoring";
 
 // How far the member has come in joining a cluster.

@@ -105,7 +105,7 @@ def a_directory_of_the_first_layout_is_converted_once(cluster):
         member.await_values(pairs)
         member.stop()
     equal(member.log().count("event=conversion_done"), 1, "conversions")
-    equal((member.data_dir / "VERSION").read_text(), "keel 2\n", "VERSION")
+    equal((member.data_dir / "VERSION").read_text(), "keel 3\n", "VERSION")
 
 
 if __name__ == "__main__":

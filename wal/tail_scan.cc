@@ -27,7 +27,7 @@ class Finder {
     const uint64_t step_bytes = std::min(kStepBytesMax, end_offset_ - options_.from_offset);
     // Each step also reads the beginning of the next one, because a mark may cross the border.
     std::string buffer(step_bytes + kMarkBytes, '\0');
-    // Most of a new segment was never written, and reading that would be most of a start.
+    // Most of a new segment was never written, and reading that would dominate the start.
     KEEL_ASSIGN_OR_RETURN(const uint64_t data_end, file_.FindEndOfData());
     for (uint64_t offset = options_.from_offset; offset < data_end; offset += step_bytes) {
       KEEL_ASSIGN_OR_RETURN(const size_t count, file_.ReadAt(offset, buffer));

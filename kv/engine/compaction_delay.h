@@ -17,7 +17,7 @@ class CompactionDelay {
   struct Sample {
     uint64_t now_us = 0;
     uint64_t written_bytes = 0;  // to all of LevelDB's logs so far
-    size_t new_tables = 0;       // in level 0
+    size_t level0_tables = 0;
     bool has_full_buffer = false;
   };
   // Returns whether the next job should wait. The caller then asks again after a pause.
@@ -27,18 +27,18 @@ class CompactionDelay {
       busy_until_us_ = sample.now_us + kBusyUs;
     }
     if (sample.has_full_buffer || is_compacting_) return false;
-    is_compacting_ = sample.new_tables < kNewTablesMin || sample.new_tables >= kNewTablesMax ||
-                     sample.now_us >= busy_until_us_;
+    is_compacting_ = sample.level0_tables < kLevel0TablesMin ||
+                     sample.level0_tables >= kLevel0TablesMax || sample.now_us >= busy_until_us_;
     return !is_compacting_;
   }
   // Reports that LevelDB has no further job. Until then, compactions that have begun go on.
   void NoteIdle() { is_compacting_ = false; }
 
  private:
-  // With fewer, the job is about another level.
-  static constexpr size_t kNewTablesMin = 4;
+  // With fewer tables, LevelDB compacts another level.
+  static constexpr size_t kLevel0TablesMin = 4;
   // LevelDB stops writes at twelve.
-  static constexpr size_t kNewTablesMax = 10;
+  static constexpr size_t kLevel0TablesMax = 10;
   // The load is high while each second brings this much, or about 3,000 puts.
   static constexpr uint64_t kBusyBytes = uint64_t{256} << 10;
   static constexpr uint64_t kBusyUs = 1'000'000;

@@ -14,8 +14,9 @@ namespace keel::kv {
 namespace {
 
 constexpr int kFilterBitsPerKey = 10;
-// Twice the default, because most of a record is its key, and that is much like the one before.
-constexpr int kKeysBetweenWholeKeys = 32;
+// Twice the default, because most of a record is its key, and neighbouring keys share long
+// prefixes.
+constexpr int kBlockRestartInterval = 32;
 constexpr auto kDelayStep = std::chrono::milliseconds(10);
 constexpr std::string_view kUnusedKeySuffix = "\x01\xfe no key of the engine ends with this";
 constexpr std::string_view kValueSizesKey = "\xffvalue-files";
@@ -112,13 +113,14 @@ LevelEngine::LevelEngine(const LevelOptions& options)
     // Raft log cannot be compacted before the sync.
     syncs_ = std::make_unique<ThreadedJobs>("keel-sync");
   }
-  env_ = std::make_unique<LevelEnv>(LevelEnv::Options{.files = options.files,
-                                                      .jobs = jobs_.get(),
-                                                      .clock = options.clock,
-                                                      .before_job = [this](bool follows) {
-                                                        while (ShouldDelayJob(follows))
-                                                          std::this_thread::sleep_for(kDelayStep);
-                                                      }});
+  env_ =
+      std::make_unique<LevelEnv>(LevelEnv::Options{.files = options.files,
+                                                   .jobs = jobs_.get(),
+                                                   .clock = options.clock,
+                                                   .before_job = [this](bool continues_previous) {
+                                                     while (ShouldDelayJob(continues_previous))
+                                                       std::this_thread::sleep_for(kDelayStep);
+                                                   }});
   leveldb::Logger* logger = nullptr;
   (void)env_->NewLogger({}, &logger);
   logger_.reset(logger);
@@ -127,7 +129,7 @@ LevelEngine::LevelEngine(const LevelOptions& options)
 }
 
 LevelEngine::~LevelEngine() {
-  AddHurries(1);
+  SuspendDelay(1);
   syncs_->RunAll();
   syncs_.reset();
   if (database_ != nullptr && !waiting()->empty()) (void)Sync();
@@ -168,7 +170,7 @@ Status LevelEngine::OpenDatabase() {
   options.paranoid_checks = true;
   options.write_buffer_size = options_.write_buffer_bytes;
   options.max_file_size = options_.table_bytes;
-  options.block_restart_interval = kKeysBetweenWholeKeys;
+  options.block_restart_interval = kBlockRestartInterval;
   options.max_open_files = options_.open_files_max;
   options.block_cache = cache_.get();
   options.filter_policy = filter_.get();
@@ -178,7 +180,7 @@ Status LevelEngine::OpenDatabase() {
   database_.reset(database);
   jobs_->RunAll();
   if (!opened.ok()) return Translate(opened).WithContext(options_.directory);
-  AddHurries(-1);
+  SuspendDelay(-1);
   std::string sizes;
   KEEL_RETURN_IF_ERROR(Get(kValueSizesKey, &sizes).status());
   return values_.Load(sizes);
@@ -285,22 +287,22 @@ void LevelEngine::SyncInBackground() {
   syncs_->RunAll();
 }
 
-bool LevelEngine::ShouldDelayJob(bool follows) {
+bool LevelEngine::ShouldDelayJob(bool continues_previous) {
   if (options_.deterministic || options_.clock == nullptr) return false;
   const std::lock_guard lock(delay_mutex_);
-  if (hurries_ > 0) return false;
-  if (!follows) delay_.NoteIdle();
+  if (delay_suspensions_ > 0) return false;
+  if (!continues_previous) delay_.NoteIdle();
   std::string tables;
   database_->GetProperty("leveldb.num-files-at-level0", &tables);
   return delay_.ShouldWait({.now_us = options_.clock->MonotonicUs(),
                             .written_bytes = env_->written_bytes(),
-                            .new_tables = ParseNumber<size_t>(tables).value_or(0),
+                            .level0_tables = ParseNumber<size_t>(tables).value_or(0),
                             .has_full_buffer = env_->has_full_buffer()});
 }
 
-void LevelEngine::AddHurries(int change) {
+void LevelEngine::SuspendDelay(int change) {
   const std::lock_guard lock(delay_mutex_);
-  hurries_ += change;
+  delay_suspensions_ += change;
 }
 
 Status LevelEngine::Sync() {
@@ -390,9 +392,9 @@ Status LevelEngine::Defragment(std::string* from) {
     ends.Delete(*from + std::string(kUnusedKeySuffix));
     ends.Delete((end.empty() ? "\xff" : end) + std::string(kUnusedKeySuffix));
     KEEL_RETURN_IF_ERROR(WriteToDatabase(ends));
-    AddHurries(1);
+    SuspendDelay(1);
     database_->CompactRange(from->empty() ? nullptr : &first, end.empty() ? nullptr : &last);
-    AddHurries(-1);
+    SuspendDelay(-1);
   }
   *from = end;
   return env_->failure();

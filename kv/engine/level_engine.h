@@ -89,8 +89,8 @@ class LevelEngine final : public Engine {
   void SetWaiting(SortedRuns runs);
   void SyncInBackground();
   // Runs before each of LevelDB's jobs. Returns whether the job should wait a little longer.
-  [[nodiscard]] bool ShouldDelayJob(bool follows);
-  void AddHurries(int change);
+  [[nodiscard]] bool ShouldDelayJob(bool continues_previous);
+  void SuspendDelay(int change);  // 1 begins a suspension, and -1 ends it
 
   const LevelOptions options_;
   // Each member must outlive the members after it.
@@ -118,7 +118,7 @@ class LevelEngine final : public Engine {
 
   std::mutex delay_mutex_;  // guards these two; no other mutex of the engine is held with it
   CompactionDelay delay_;
-  int hurries_ = 1;  // reasons against a delay: the database is not open, or a caller waits for it
+  int delay_suspensions_ = 1;  // the database is not open, or a caller waits for a job
 };
 
 }  // namespace keel::kv

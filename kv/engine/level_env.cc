@@ -202,8 +202,8 @@ leveldb::Status LevelEnv::UnlockFile(leveldb::FileLock* lock) {
 
 void LevelEnv::Schedule(void (*function)(void*), void* argument) {
   thread_local bool is_in_job = false;
-  options_.jobs->Add([this, function, argument, follows = is_in_job] {
-    if (options_.before_job) options_.before_job(follows);
+  options_.jobs->Add([this, function, argument, continues_previous = is_in_job] {
+    if (options_.before_job) options_.before_job(continues_previous);
     is_in_job = true;
     function(argument);
     is_in_job = false;

@@ -55,9 +55,9 @@ class LevelEnv final : public leveldb::Env {
     FileSystem* files = nullptr;
     BackgroundJobs* jobs = nullptr;
     const Clock* clock = nullptr;  // null: LevelDB measures no durations
-    // Called on the thread of the jobs before each of them. `follows` says that the previous job
+    // Called on the thread of the jobs before each of them. The argument says that the previous job
     // has scheduled it.
-    std::function<void(bool follows)> before_job = nullptr;
+    std::function<void(bool continues_previous)> before_job = nullptr;
   };
   explicit LevelEnv(const Options& options) : options_(options) {}
 

@@ -9,6 +9,7 @@
 // thread.
 #pragma once
 
+#include <algorithm>
 #include <atomic>
 #include <cstdint>
 #include <deque>
@@ -143,9 +144,13 @@ class ValueWriter {
   ValueWriter& operator=(const ValueWriter&) = delete;
   ~ValueWriter() { CloseFiles(); }
 
-  // Returns whether the value belongs into a value file.
-  [[nodiscard]] bool Takes(std::string_view value) const {
-    return values_ != nullptr && value.size() > values_->options_.inline_bytes_max;
+  // Returns whether the value belongs into a value file. The log also has the key, so a long key
+  // raises the limit: otherwise its segments would be mostly garbage from the start.
+  [[nodiscard]] bool Takes(std::string_view value, size_t key_bytes_in_log = 0) const {
+    if (values_ == nullptr) return false;
+    const size_t limit_bytes = values_->options_.inline_bytes_max;
+    return value.size() > limit_bytes &&
+           value.size() - limit_bytes > std::min(key_bytes_in_log, limit_bytes);
   }
   // Uses the bytes in the log if there is a place and its file can be linked, and else a copy. The
   // pointer must go into the batch of the next Write.

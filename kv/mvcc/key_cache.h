@@ -39,8 +39,7 @@ class KeyCache {
 
   // Any thread may call it. The other functions take its result instead of the key.
   [[nodiscard]] Bits128 HashOf(std::string_view key) const { return SipHash(key, secret_); }
-  // Prefetches the entries of the keys. This cache is larger than the processor's, which can wait
-  // for several places in the time of one.
+  // Prefetches the entries of the keys, so that the processor's cache misses overlap.
   void Prefetch(std::span<const Bits128> key_hashes) const;
 
   // ---- for the apply role ----

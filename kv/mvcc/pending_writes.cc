@@ -142,7 +142,7 @@ Status PendingWrites::PutVersion(PutOp&& op, const Bits128& key_hash,
       .mod = at, .create = create, .version = version, .lease = lease, .value_bytes = value.size()};
   const Revision previous = old.has_value() ? old->mod : Revision();
   DataRecord data{.create = head.create, .version = head.version, .lease = lease, .sub = sub_};
-  if (values_.Takes(value)) {
+  if (values_.Takes(value, key.size())) {
     const LogPlace place = op.value_offset == 0 ? LogPlace() : place_.Plus(op.value_offset);
     KEEL_ASSIGN_OR_RETURN(data.pointer, values_.Add(value, place));
     head.pointer = data.pointer;

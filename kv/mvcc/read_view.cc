@@ -39,7 +39,7 @@ KvError ReadView::CheckRevision(Revision at) const {
 }
 
 void ReadView::Prefetch(std::span<const std::string_view> keys) const {
-  // Small caches are in the processor's anyway.
+  // A small cache already fits into the processor's cache.
   if (keys.size() < 2 || !options_.key_cache->is_enlarged()) return;
   KEEL_CHECK(keys.size() <= kPrefetchedKeysMax);
   std::array<Bits128, kPrefetchedKeysMax> hashes;

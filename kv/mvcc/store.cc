@@ -85,7 +85,6 @@ Result<std::unique_ptr<Store>> Store::Open(StoreOptions options) {
 }
 
 Status Store::Load() {
-  key_cache_->SetKeysInStore(state_.live_keys);
   std::string fence;
   KEEL_ASSIGN_OR_RETURN(const bool fenced,
                         options_.engine->Get(layout_.Prefix(Family::kFence), &fence));
@@ -137,6 +136,8 @@ ReadView Store::MakeView() const {
 }
 
 void Store::Publish() {
+  key_cache_->SetKeysInStore(state_.live_keys);
+  value_cache_->SetStoreBytes(state_.live_bytes);
   auto view = std::make_shared<const ReadView>(MakeView());
   const std::lock_guard lock(view_mutex_);
   view_.swap(view);
@@ -217,7 +218,6 @@ Status Store::Flush() {
       if (event.kv.key.starts_with(kSchemaPrefix)) schemas_changed_ = revision->revision;
     }
   }
-  key_cache_->SetKeysInStore(state_.live_keys);
   Publish();
   if (options_.on_revisions && !events.empty()) options_.on_revisions(events);
   return Status::Ok();

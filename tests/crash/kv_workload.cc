@@ -22,7 +22,7 @@ kv::LevelOptions OptionsOn(FileSystem* files) {
           .cache_bytes = size_t{64} << 10,
           .write_buffer_bytes = size_t{64} << 10,
           .sync_every_bytes = size_t{3} << 10,
-          .inline_bytes_max = 6,
+          .inline_bytes_max = 4,
           .value_file_bytes = 4'000};
 }
 

@@ -25,7 +25,7 @@ class ValuesTest : public testing::Test {
 
   ValuesTest() { Open(); }
 
-  void Open(size_t inline_bytes_max = 256) {
+  void Open(size_t inline_bytes_max = LevelOptions().inline_bytes_max) {
     store_.reset();
     engine_.reset();
     engine_ = LevelEngine::Open({.files = &disk_,
@@ -133,6 +133,19 @@ TEST_F(ValuesTest, ValuesInTheLogAreNotWrittenAgain) {
   EXPECT_EQ(counted_bytes_, 0u);
   EXPECT_LT(engine_->SizeBytes(), 500 * kValueBytes * 5 / 4);
   EXPECT_GT(engine_->SizeBytes(), 500 * kValueBytes);
+  ExpectSameKeys();
+}
+
+TEST_F(ValuesTest, AValueStaysInItsRecordIfItWouldBeASmallPartOfTheLog) {
+  const auto is_in_file = [this](size_t key_bytes, size_t value_bytes) {
+    const uint64_t before_bytes = values().SizeBytes();
+    Apply(PutOp{std::string(key_bytes, 'k'), std::string(value_bytes, 'v')});
+    return values().SizeBytes() != before_bytes;
+  };
+  EXPECT_FALSE(is_in_file(1, 128));
+  EXPECT_TRUE(is_in_file(30, 200));
+  EXPECT_FALSE(is_in_file(100, 200));
+  EXPECT_TRUE(is_in_file(1'000, 257));
   ExpectSameKeys();
 }
 

@@ -68,5 +68,20 @@ TEST_F(ValueCacheTest, FrequentKeysStayBesideManyRareOnes) {
   EXPECT_LT(misses, 900) << "more than 1% have missed";
 }
 
+TEST(ValueCache, ASmallStoreUsesASmallPartOfTheRing) {
+  for (const uint64_t live_bytes : {4'000, 4'000'000}) {
+    ValueCache cache(16 << 20);
+    cache.SetStoreBytes(live_bytes);
+    std::string value(4'000, 'v');
+    const auto add = [&](const ValueCache::Id& id) {
+      for (int read = 0; read < 2; ++read) cache.Offer(id, value);
+    };
+    const ValueCache::Id first{SipHash("first", {}), Revision(1)};
+    add(first);
+    for (uint64_t mod = 2; mod < 1'000; ++mod) add({SipHash("busy", {}), Revision(mod)});
+    EXPECT_EQ(cache.Find(first, &value), live_bytes > 4'000);
+  }
+}
+
 }  // namespace
 }  // namespace keel::kv

@@ -32,7 +32,7 @@ LevelOptions EngineWorld::options() {
           .table_bytes = size_t{1} << 20,
           .sync_every_bytes = size_t{16} << 10,
           .small_batch_records_max = 5,
-          .inline_bytes_max = 6,
+          .inline_bytes_max = 4,
           .value_file_bytes = 2'000};
 }
 

@@ -25,7 +25,7 @@ kv::LevelOptions LevelOptionsOf(FileSystem* files, const Clock* clock) {
           .table_bytes = 32 << 10,
           .sync_every_bytes = 8 << 10,
           .small_batch_records_max = 5,
-          .inline_bytes_max = 24,
+          .inline_bytes_max = 20,
           .value_file_bytes = 16 << 10,
           .open_files_max = 100};
 }

@@ -147,7 +147,7 @@ void Core::Deliver(std::string command, const Delivery& delivery, ProposeDone do
     ended.delivery = delivery;
     ended.outcome = std::move(outcome);
   };
-  ++open_writes_;
+  if (options_.scans_give_way) ++shared_->open_writes;
   request_batch_.proposals.push_back({std::move(request), std::move(on_outcome)});
   SubmitLater();
 }
@@ -168,7 +168,7 @@ Core::Ended& Core::CollectOutcome() {
 }
 
 void Core::Answer(Ended* ended) {
-  --open_writes_;
+  if (options_.scans_give_way) --shared_->open_writes;
   if (closed_) return;
   const Delivery& delivery = ended->delivery;
   ProposeDone done = std::move(ended->done);
@@ -254,7 +254,7 @@ void Core::Read(Where where, ViewDone done, Trace* trace, std::string_view key) 
   });
 }
 
-// Takes as many of the first readers as the view prefetches at once.
+// Prefetches the keys of the first kPrefetchedKeysMax readers.
 void Core::PrefetchKeys(const kv::ReadView& view, std::span<const Reader> readers) {
   std::array<std::string_view, kv::ReadView::kPrefetchedKeysMax> keys;
   const size_t count = std::min(keys.size(), readers.size());

@@ -106,14 +106,13 @@ class Core final : public std::enable_shared_from_this<Core> {
     bool returns_to_gate = false;
   };
   void Deliver(std::string command, const Delivery& delivery, ProposeDone done);
-  // The number of delivered commands that have no outcome yet. Any role may read it.
-  [[nodiscard]] const std::atomic<size_t>& open_writes() const { return open_writes_; }
   [[nodiscard]] static bool IsOutOfDate(const Status& status) {
     return !status.ok() && status == StatusOf(ApiError::kCheckOutOfDate);
   }
   enum class Where : uint8_t { kTransport, kPool };
   // Passes a view to `done` that contains every write that was acknowledged before the call. `done`
-  // runs on the role that `where` names. If it will get a key, it owns that, and `key` shows it.
+  // runs on the role that `where` names. `key` is prefetched, and must stay valid until `done`
+  // runs.
   void Read(Where where, ViewDone done, Trace* trace = nullptr, std::string_view key = {});
   // The newest state on this member, which may be older than that of other members.
   [[nodiscard]] ViewPtr view() const { return node().view(); }
@@ -121,7 +120,8 @@ class Core final : public std::enable_shared_from_this<Core> {
   // may be a little older than view(). It has every write that this member has acknowledged, on
   // any transport.
   [[nodiscard]] ViewPtr CachedView();
-  // The same for a request that joins the batch. The result is valid until the next call of either.
+  // Returns that view to a request that joins the batch. The result is valid until the next call of
+  // either.
   [[nodiscard]] const kv::ReadView& BatchView();
 
   // Checks at the start whether this member has the cluster's data. A new member starts with an
@@ -239,7 +239,6 @@ class Core final : public std::enable_shared_from_this<Core> {
   // These share one read of the node, which begins after all of them have arrived.
   std::vector<Reader> readers_;
   size_t pending_reads_ = 0;  // readers that have not been answered
-  std::atomic<size_t> open_writes_ = 0;
   bool submit_scheduled_ = false;
   // Reading these from the node takes locks and reference counts that its threads use too.
   mutable node::NodeStatus cached_status_;

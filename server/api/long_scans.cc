@@ -10,9 +10,10 @@ namespace {
 constexpr uint64_t kLongSliceUs = 2'000;
 constexpr uint64_t kYieldEveryUs = 100;
 constexpr uint64_t kWritesAreRecentUs = 50'000;
-// A scan that has run for this long gives way to writes, for at most this long before each slice.
+// A scan that has run for this long gives way to writes. A slice earns pauses of twice its length,
+// of which the scan saves up at most this much.
 constexpr uint64_t kGiveWayAfterUs = 20'000;
-constexpr uint64_t kGiveWayUsMax = 6'000;
+constexpr uint64_t kGiveWayUsMax = 8'000;
 constexpr uint64_t kGiveWayPollUs = 500;
 // No slice begins while a scan has this much output that the transport has not taken.
 constexpr size_t kOutboxBytesMax = size_t{512} << 10;
@@ -91,6 +92,11 @@ void LongScans::OnSlice(uint64_t id, std::unique_ptr<ScanWork> work) {
   shared_.held_bytes -= std::exchange(running.held_bytes, work->held_bytes());
   shared_.held_bytes += running.held_bytes;
   running.progress_us = core_->clock().MonotonicUs();
+  if (const uint64_t began_us = running.slice_began_us; began_us != 0) {
+    const uint64_t until_us =
+        std::max(running.gives_way_until_us, began_us) + 3 * (running.progress_us - began_us);
+    running.gives_way_until_us = std::min(until_us, running.progress_us + kGiveWayUsMax);
+  }
   running.work = std::move(work);
   Continue(id);
 }
@@ -111,15 +117,13 @@ void LongScans::Continue(uint64_t id) {
 }
 
 bool LongScans::MayGiveWay(const Running& running) const {
-  return core_->options().scans_give_way &&
-         core_->clock().MonotonicUs() >= running.began_us + kGiveWayAfterUs;
+  if (!core_->options().scans_give_way) return false;
+  const uint64_t now_us = core_->clock().MonotonicUs();
+  return now_us >= running.began_us + kGiveWayAfterUs && now_us < running.gives_way_until_us;
 }
 
 bool LongScans::GiveWay(uint64_t id, Running* running) {
-  if (core_->open_writes() == 0 || !MayGiveWay(*running)) return false;
-  const uint64_t now_us = core_->clock().MonotonicUs();
-  if (running->paused_at_us == 0) running->paused_at_us = now_us;
-  if (now_us >= running->paused_at_us + kGiveWayUsMax) return false;
+  if (core_->shared().open_writes == 0 || !MayGiveWay(*running)) return false;
   if (std::exchange(running->has_timer, true)) return true;
   core_->transport().PostAfter(kGiveWayPollUs, alive_.Guard([this, id] {
     if (const auto at = running_.find(id); at != running_.end()) at->second.has_timer = false;
@@ -166,10 +170,8 @@ void LongScans::PostSlice(uint64_t id, Running* running) {
                          .duration_us = LimitFactor() * kLongSliceUs,
                          .has_spare_memory = shared_.held_bytes < kSpareHeldBytesMax,
                          .yield_every_us = HasRecentWrites() ? kYieldEveryUs : UINT32_MAX};
-  running->paused_at_us = 0;
-  // If the pause has ended in spite of a write, the scan gets a whole slice.
-  if (MayGiveWay(*running) && core_->open_writes() == 0)
-    options.open_writes = &core_->open_writes();
+  if (MayGiveWay(*running)) options.open_writes = &core_->shared().open_writes;
+  running->slice_began_us = core_->clock().MonotonicUs();
   worker->executor->Post([this, core = core_->shared_from_this(), id, worker, options,
                           work = std::move(running->work)]() mutable {
     work->RunSlice(options);
@@ -188,7 +190,8 @@ void LongScans::End(Iterator at, Status status) {
   shared_.held_bytes -= running.held_bytes + running.outbox_bytes;
   // Freeing many keys takes too long for the transport.
   if (running.work != nullptr && running.held_bytes > kSmallHeldBytesMax) {
-    workers_.front().executor->Post([work = std::move(running.work)] {});
+    workers_.front().executor->Post([core = core_->shared_from_this(),
+                                     work = std::move(running.work)]() mutable { work.reset(); });
   }
   status.ok() ? running.reply.Finish() : running.reply.Fail(std::move(status));
   owner_->OnEnded(running.reply, running.parked_bytes);

@@ -5,9 +5,9 @@
 // transport has no room for its output. A scan that has waited too long fails, because its view
 // keeps deleted data on the disk.
 //
-// A low priority does not cover the sending and the client's work, which on a small machine compete
-// with writes too. So there a long scan pauses for a few milliseconds while a write is in progress.
-// Belongs to the transport's executor.
+// Sending and receiving a scan's output also takes CPU time from writes. So on a small machine a
+// long scan pauses while a write is in progress, but it keeps a third of the time. Belongs to the
+// transport's executor.
 #pragma once
 
 #include <deque>
@@ -72,7 +72,8 @@ class LongScans {
     bool grows = false;     // that slice has increased held_bytes
     uint64_t began_us = 0;
     uint64_t progress_us = 0;
-    uint64_t paused_at_us = 0;  // when it began to give way to writes; 0 if it does not
+    uint64_t slice_began_us = 0;
+    uint64_t gives_way_until_us = 0;  // each slice that has run moves this forward
     bool has_timer = false;
     size_t parked_bytes = 0;
   };

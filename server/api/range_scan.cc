@@ -27,6 +27,7 @@ constexpr size_t kOnePassBytesMax = size_t{1} << 20;
 // Without values, the second pass would double the work, so spare memory is used to avoid it.
 constexpr size_t kOnePassKeysOnlyBytesMax = size_t{64} << 20;
 constexpr size_t kRangePieceBytes = size_t{256} << 10;
+constexpr size_t kSecondHalfBytesMax = kOnePassKeysOnlyBytesMax / 2;
 constexpr uint64_t kTwoHalvesKeysMin = 10'000;
 // A piece is filled with zeros ahead of its keys, this far at most.
 constexpr size_t kPieceGrowthBytesMax = size_t{4} << 10;
@@ -60,7 +61,8 @@ class ReplyPiece {
 };
 
 // Encodes the second half of a long list of keys on another thread, because nothing can be sent
-// before the size of the whole reply is known. The scan takes over wherever this object has got to.
+// before the size of the whole reply is known. The scan later continues from this reader's
+// position.
 class SecondHalf {
  public:
   // The view must outlive the call of Stop.
@@ -69,39 +71,44 @@ class SecondHalf {
         work_{.reader = std::make_unique<kv::RangeReader>(view, request_, 0)} {}
 
   [[nodiscard]] const std::string& first_key() const { return request_.keys.begin; }
-  [[nodiscard]] size_t size_bytes() const { return size_bytes_; }
 
   void RunSlice(const Slice::Options& options) {
     const std::lock_guard lock(mutex_);
-    if (is_stopped_ || size_bytes_ >= kOnePassKeysOnlyBytesMax / 2) return;
-    ReplyPiece piece;
-    piece.Reserve(kRangePieceBytes + kRangePieceBytes / 4);
+    if (is_stopped_ || work_.size_bytes >= kSecondHalfBytesMax) return;
     for (Slice slice(options); !slice.is_over() && !is_stopped_;) {
       const kv::RangeReader::Step step = work_.reader->Next();
       if (step == kv::RangeReader::Step::kEnd) break;
       const RangeEntry& entry = work_.reader->entry();
-      if (step == kv::RangeReader::Step::kKey) piece.AppendKeyValue(entry, {});
+      if (step == kv::RangeReader::Step::kKey) piece_.AppendKeyValue(entry, {});
       slice.CountStep(entry.key.size());
     }
-    size_bytes_ += piece.size();
-    if (piece.size() != 0) work_.pieces.push_back(Payload::Of(piece.Take()));
+    if (piece_.size() < kRangePieceBytes) return;
+    CutPiece();
+    piece_.Reserve(kRangePieceBytes + kRangePieceBytes / 4);
   }
   struct Work {
     std::unique_ptr<kv::RangeReader> reader;  // must not outlive this object
     std::vector<Payload> pieces = {};
+    size_t size_bytes = 0;
   };
   [[nodiscard]] Work Stop() {
     is_stopped_ = true;
     const std::lock_guard lock(mutex_);
+    CutPiece();
     return std::move(work_);
   }
 
  private:
+  void CutPiece() {
+    work_.size_bytes += piece_.size();
+    if (piece_.size() != 0) work_.pieces.push_back(Payload::Of(piece_.Take()));
+  }
+
   const kv::RangeRequest request_;
   std::atomic<bool> is_stopped_ = false;
-  std::atomic<size_t> size_bytes_ = 0;
-  std::mutex mutex_;
-  Work work_;  // guarded by mutex_
+  std::mutex mutex_;  // guards the members below
+  Work work_;
+  ReplyPiece piece_;
 };
 
 class RangeScan final : public Scan {
@@ -118,9 +125,11 @@ class RangeScan final : public Scan {
 
   [[nodiscard]] Status Start(const kv::ReadView& view) override;
   [[nodiscard]] Status Continue(Slice* slice, Output* output) override;
+  // The second half counts in full. So the scan is not destroyed on the transport, which must not
+  // wait for the other thread.
   [[nodiscard]] size_t held_bytes() const override {
     return reader_->held_bytes() + cut_bytes_ + piece_.size() +
-           (second_half_ != nullptr ? second_half_->size_bytes() : 0);
+           (second_half_ != nullptr ? kSecondHalfBytesMax : 0);
   }
 
  private:
@@ -148,7 +157,7 @@ class RangeScan final : public Scan {
   const kv::ReadView* view_ = nullptr;
   bool may_have_halves_ = false;
   std::shared_ptr<SecondHalf> second_half_;  // null once it is taken over
-  std::shared_ptr<SecondHalf> taken_over_;   // has the request of reader_
+  std::shared_ptr<SecondHalf> taken_over_;   // owns the request that reader_ borrows
   std::unique_ptr<kv::RangeReader> reader_;
   uint64_t first_half_keys_ = 0;
   std::string header_;        // the first field of the RangeResponse
@@ -221,7 +230,7 @@ void RangeScan::TakeOverSecondHalf() {
   first_half_keys_ = reader_->given_keys() - 1;
   reader_ = std::move(work.reader);
   is_first_piece_ = false;
-  cut_bytes_ += piece_.size() + taken_over_->size_bytes();
+  cut_bytes_ += piece_.size() + work.size_bytes;
   cut_.push_back(Payload::Of(piece_.Take()));
   cut_.insert(cut_.end(), work.pieces.begin(), work.pieces.end());
 }

@@ -27,12 +27,15 @@ class SchemaIndex;
 struct SharedState {
   SharedState(const ServiceOptions& options, const Services::Environment& environment);
 
-  // Grows before a transport answers clients, and so ends the use of cached views on all others.
+  // A transport increments this before it sends replies, which invalidates all cached views.
   // Every request reads it, so it has its own cache line.
   alignas(64) std::atomic<uint64_t> answer_rounds = 0;
   alignas(64) std::atomic<bool> holds_state = false;
   std::atomic<size_t> transports = 0;
   AdmissionQueue::Group admission[std::size(kLaneNames)];
+
+  // The commands that have no outcome yet. They are counted only if scans give way to them.
+  alignas(64) std::atomic<size_t> open_writes = 0;
 
   alignas(64) auth::Tokens tokens;
   RateLimiter rate_limiter;

@@ -187,6 +187,7 @@ TEST_F(ScanTest, LongListsOfKeysAreRightWhereverTheirHalvesMeet) {
 
 TEST_F(ScanTest, ALongScanPausesForAWriteButNotForEver) {
   PutLarge();
+  server().scans().SetPace({2'000, 2'000});
   const auto time_scan_us = [this](bool has_open_write) {
     server().scans().SetStalled(true);
     const PartsCall& call = Start(kScanRange, AllKeys());

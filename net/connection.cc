@@ -134,7 +134,7 @@ void Connection::Read(uint64_t now_us) {
     const ByteStream::Outcome outcome = stream_->Read(buffer);
     has_more_input_ = outcome.bytes == buffer.size();
     if (outcome.kind == ByteStream::Outcome::Kind::kClosed) {
-      // The peer may still read, and the output may only wait for a batch of sends.
+      // Without TLS the peer may still read, so send the output that waits for a batch.
       (void)WriteSome();
       return Close(outcome.reason);
     }

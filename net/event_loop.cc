@@ -51,7 +51,8 @@ void EventLoop::Stop() {
 }
 
 Status EventLoop::UseIoUring(size_t direct_sends) {
-  KEEL_CHECK(!io_->asio.has_value()) << "Asio's loop takes no turn after it has served sockets";
+  KEEL_CHECK(!io_->asio.has_value())
+      << "io_uring needs Loop::kOwn: Asio's loop does not submit the batch";
   return io_->sends.Open(direct_sends);
 }
 

@@ -85,7 +85,7 @@ SendBatch::~SendBatch() = default;
 Status SendBatch::Open(size_t direct_sends) {
   auto ring = std::make_unique<Ring>();
   KEEL_RETURN_IF_ERROR(ring->Open());
-  // A kernel that can send complains about the descriptor, and an older one about the operation.
+  // A kernel with IORING_OP_SEND returns EBADF, and an older one EINVAL.
   Send trial{.bytes = "x"};
   KEEL_RETURN_IF_ERROR(ring->Run({&trial, 1}));
   if (trial.result != -EBADF) return Unavailable("this kernel's io_uring cannot send");

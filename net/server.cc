@@ -18,6 +18,11 @@ constexpr size_t kServerReceiveBytes = 16 * 1024;
 constexpr uint64_t kSlowReadsPauseUs = 5'000;
 constexpr uint64_t kHeldPollUs = 20'000;
 
+tls::AcceptorOptions CountTogether(tls::AcceptorOptions options, std::atomic<size_t>* handshakes) {
+  options.shared_handshakes = handshakes;
+  return options;
+}
+
 }  // namespace
 
 ServerGroup::ServerGroup(const std::vector<EventLoop*>& executors) {
@@ -70,7 +75,7 @@ Server::Server(EventLoop* executor, ServerOptions options, Tables tables)
       turns_(executor, &executor->clock()),
       slow_reads_(executor, &executor->clock(), kSlowReadsPauseUs),
       acceptor_(std::make_unique<TcpAcceptor>(
-          executor, options_.address, options_.tls,
+          executor, options_.address, CountTogether(options_.tls, &group_->handshakes_),
           [this](std::unique_ptr<ByteStream> stream) { OnAccept(std::move(stream)); })) {
   slot_->server = this;
 }
@@ -175,7 +180,7 @@ bool Server::MustCut() const {
   return total_bytes > options_.held_bytes_max;
 }
 
-// A server may use the memory that the others of its group leave. They do not report when they need
+// A server may use the memory that the other servers do not use. They do not report when they need
 // it again, so this server polls while it holds more than its share.
 void Server::CheckHeld() {
   if (!std::exchange(is_polling_held_, true)) {

@@ -60,6 +60,7 @@ class ServerGroup {
   std::deque<Slot> slots_;
   size_t next_slot_ = 0;  // slots with equally many connections take turns
   std::atomic<size_t> connections_ = 0;
+  std::atomic<size_t> handshakes_ = 0;
 };
 
 struct ServerOptions {

@@ -82,7 +82,7 @@ class TcpListener {
   [[nodiscard]] static Result<std::unique_ptr<TcpListener>> Listen(EventLoop* executor,
                                                                    const Options& options,
                                                                    OnAccept on_accept);
-  // The same for a caller that passes the sockets to a TcpAcceptor itself.
+  // Listens for a caller that passes the sockets to a TcpAcceptor itself.
   using OnSocket = std::function<void(AcceptedSocket)>;
   [[nodiscard]] static Result<std::unique_ptr<TcpListener>> ListenForSockets(EventLoop* executor,
                                                                              const Options& options,

@@ -49,7 +49,7 @@ struct CoreSources {
 };
 [[nodiscard]] uint64_t CoreLimit(const CoreSources& sources);
 
-// The same two limits for this process.
+// Return the memory and the cores that this process may use.
 [[nodiscard]] uint64_t MemoryBytes();
 [[nodiscard]] uint64_t Cores();
 

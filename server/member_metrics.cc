@@ -39,7 +39,6 @@ void AddApplied(const kv::OperationCounts& done, admin::Page* page) {
   AddMvccCounter(page, "put_total", "Puts that this member has applied.", done.puts.value());
   AddMvccCounter(page, "delete_total", "Deletions that this member has applied.",
                  done.deletes.value());
-  AddReads({.ranges = done.ranges.value(), .txns = done.txns.value()}, page);
   AddCounter(page, "etcd_debugging_mvcc_total_put_size_in_bytes",
              "Bytes of the keys and values of all puts.", done.put_bytes.value());
   AddCounter(page, "etcd_debugging_lease_granted_total", "Granted leases.",
@@ -53,7 +52,6 @@ void AddApplied(const kv::OperationCounts& done, admin::Page* page) {
 }
 
 void AddServed(const api::ServiceCounts& served, admin::Page* page) {
-  AddReads({.ranges = served.ranges, .txns = served.txns}, page);
   AddCounter(page, "etcd_debugging_mvcc_events_total", "Events sent to watchers.", served.events);
   page->Add({"etcd_debugging_mvcc_watch_stream_total", "Open watch streams."},
             static_cast<double>(served.watch_streams));
@@ -256,6 +254,13 @@ void Member::AddPort(size_t thread, admin::Page* page) const {
   page->Add({"etcd_server_learner_promote_successes", "Learners that this member has promoted.",
              Kind::kCounter},
             static_cast<double>(port.calls.Of(promote).ended.at(promoted)));
+  // The applied reads go with the served ones, so that their sum is complete or missing.
+  ReadCounts reads{.ranges = port.services->counts().ranges, .txns = port.services->counts().txns};
+  if (thread == 0) {
+    reads.ranges += node_->operations().ranges.value();
+    reads.txns += node_->operations().txns.value();
+  }
+  AddReads(reads, page);
   AddServed(port.services->counts(), page);
   AddLanes(*port.services, page);
   AddConnections(port, thread, page);

@@ -25,7 +25,7 @@ constexpr uint64_t kEntryOverheadBytesMax = uint64_t{64} << 10;
 constexpr uint64_t kMessageOverheadBytes = uint64_t{512} << 10;
 constexpr uint64_t kDrainGraceUs = 2'000'000;
 constexpr uint64_t kReadyRetryUs = 100'000;
-// With more cores, a write finds a free one beside a scan and its client.
+// With more cores, scans do not delay writes.
 constexpr uint64_t kFewCoresMax = 4;
 constexpr auto kStopTimeout = std::chrono::seconds(20);
 
@@ -101,8 +101,7 @@ net::ServerOptions Member::ServerOptions(const net::Address& address) {
   options.held_bytes_max = std::clamp(options.held_bytes_max, memory_bytes / 4, memory_bytes / 2) /
                            (config_.client_addresses.size() + config_.http_addresses.size());
   options.tls = ClientTls();
-  options.tls.handshakes_max =
-      std::max<size_t>(std::min<size_t>(config_.connections_max / 10, 1'000) / ports_.size(), 10);
+  options.tls.handshakes_max = std::clamp<size_t>(config_.connections_max / 10, 10, 1'000);
   options.on_accept_failed = [this](const Status& why) { OnAcceptFailed(why); };
   options.on_cut = [this](std::string_view peer, const net::Session::Cut& cut) {
     OnCut(peer, cut);

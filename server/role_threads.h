@@ -65,7 +65,7 @@ struct RoleThreads {
   [[nodiscard]] node::Roles roles() {
     return {core.executor(), wal.executor(), apply.executor(), pool.executor()};
   }
-  // The list begins with another thread for each client thread, which prefers its first entry.
+  // Rotates the list, so that each client thread prefers a different scan thread.
   [[nodiscard]] std::vector<Executor*> ScanExecutors(size_t client_thread);
   void Stop();
 

@@ -52,7 +52,9 @@ class Acceptor::Pending final : private StreamOwner {
         stream_(std::move(stream)) {
     stream_->SetOwner(this);
     stream_->WaitReadable();
+    ++*acceptor_->handshakes_;
   }
+  ~Pending() override { --*acceptor_->handshakes_; }
 
   [[nodiscard]] uint64_t give_up_us() const { return give_up_us_; }
   void GiveUp(const std::string& why) {
@@ -134,7 +136,7 @@ Acceptor::Acceptor(Executor* executor, const Clock* clock, AcceptorOptions optio
 Acceptor::~Acceptor() { executor_->Cancel(timer_); }
 
 void Acceptor::Accept(std::unique_ptr<ByteStream> stream, std::shared_ptr<const void> ticket) {
-  if (pending_.size() >= options_.handshakes_max) {
+  if (*handshakes_ >= options_.handshakes_max && !pending_.empty()) {
     pending_.begin()->second->GiveUp("too many clients have not finished their TLS handshake");
     pending_.erase(pending_.begin());
   }

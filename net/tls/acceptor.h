@@ -6,6 +6,7 @@
 // decide. A listener owns the acceptor, on its executor.
 #pragma once
 
+#include <atomic>
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -30,6 +31,8 @@ struct AcceptorOptions {
   // Also accept connections without TLS.
   bool allows_plain_text = false;
   size_t handshakes_max = 1'000;
+  // If not null, counts the handshakes of several acceptors, which then share the limit.
+  std::atomic<size_t>* shared_handshakes = nullptr;
   uint64_t timeout_us = 10'000'000;
   // May be empty.
   std::function<void(std::string_view peer, const Status& why)> on_failed;
@@ -62,6 +65,9 @@ class Acceptor {
   const Clock* const clock_;
   const AcceptorOptions options_;
   const OnAccept on_accept_;
+  std::atomic<size_t> own_handshakes_ = 0;
+  std::atomic<size_t>* const handshakes_ =
+      options_.shared_handshakes != nullptr ? options_.shared_handshakes : &own_handshakes_;
   // The oldest is first.
   std::map<uint64_t, std::unique_ptr<Pending>> pending_;
   uint64_t next_number_ = 1;

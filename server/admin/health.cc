@@ -14,7 +14,7 @@ namespace keel::admin {
 namespace {
 
 // A health check that is still running. It ends when all parts have arrived or at its timeout. The
-// parts come from several roles and are combined on the executor of the client port.
+// parts come from several roles and are combined on the client thread.
 struct HealthCheck {
   net::HttpCall call;
   std::function<net::HttpResponse(const Finding&)> format;

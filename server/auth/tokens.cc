@@ -167,10 +167,18 @@ std::optional<uint64_t> Tokens::ToMonotonic(uint64_t wall_ms) const {
 
 bool Tokens::IsOfLaterUser(std::string_view token, const kv::AuthState& auth) const {
   if (options_.jwt == nullptr || !auth.enabled()) return false;
-  if (const std::lock_guard lock(mutex_); known_.contains(token)) return false;
+  const auto is_later = [&](const Known& known) {
+    return known.identity.auth_revision > auth.revision() &&
+           !auth.users().contains(known.identity.user);
+  };
+  {
+    // Another thread may have checked the token with a newer state.
+    const std::lock_guard lock(mutex_);
+    if (const auto found = known_.find(token); found != known_.end())
+      return is_later(found->second);
+  }
   const std::optional<Known> known = CheckJwt(token);
-  return known.has_value() && known->identity.auth_revision > auth.revision() &&
-         !auth.users().contains(known->identity.user);
+  return known.has_value() && is_later(*known);
 }
 
 Index Tokens::AppliedAtLogin(std::string_view token) {

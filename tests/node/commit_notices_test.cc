@@ -84,6 +84,9 @@ TEST_F(CommitNoticesTest, AFollowerThatForwardedAWriteDoesNotWait) {
 
 TEST_F(CommitNoticesTest, AReadOnAFollowerReleasesItsNotice) {
   Put(leader_, 10);
+  // The slower follower acknowledges the last entry, so that the leader has no reason to probe it.
+  cluster_.world().RunFor(kDelayUs / 3);
+  ASSERT_FALSE(IsFollowerCurrent());
   empty_appends_ = 0;
   bool is_read = false;
   follower_->node().Read([&](const node::ReadOutcome&, const node::ReadTimes&) { is_read = true; });

@@ -24,7 +24,7 @@ void AddMvccCounter(admin::Page* page, const std::string& name, const char* help
   AddCounter(page, "etcd_debugging_mvcc_" + name, help, value);
 }
 
-// Both the applied commands and the services count these, and the page shows the sum.
+// The store counts reads in applied commands, and the services count all other reads.
 struct ReadCounts {
   uint64_t ranges = 0;
   uint64_t txns = 0;

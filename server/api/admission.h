@@ -133,7 +133,7 @@ class AdmissionQueue {
   Executor* const executor_;
   const Clock* const clock_;
   Group* const group_;
-  // Both are updated at each tick.
+  // Tick() updates these two.
   size_t active_queues_ = 1;
   size_t room_bytes_ = 0;                        // this queue's part of running_bytes_max
   std::unordered_map<std::string, User> users_;  // only those that were active lately

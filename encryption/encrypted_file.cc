@@ -64,6 +64,11 @@ class EncryptedReadable final : public ReadableFile {
     if (!cipher_.has_value()) return uint64_t{0};
     return ContentBytesOf(*stored_);
   }
+  Result<uint64_t> FindEndOfData() const override {
+    if (!cipher_.has_value()) return uint64_t{0};
+    KEEL_ASSIGN_OR_RETURN(const uint64_t stored_end, stored_->FindEndOfData());
+    return ContentBytes(stored_end);
+  }
 
  private:
   const std::unique_ptr<ReadableFile> stored_;

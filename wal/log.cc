@@ -76,6 +76,7 @@ Status Log::BeginSegment(const NewSegment& wanted, const RecordWriter& write) {
   Tail tail = {.file = std::move(taken->file),
                .sequence = sequence,
                .offset = kFirstRecordOffset,
+               .prepared_offset = taken->is_recycled ? taken->size_bytes : 0,
                .chain = {segment.header.incarnation, segment.header.checksum}};
   if (write) write(&bytes, &tail);
   const Status status = WriteAndSync({tail.file.get(), 0, segment.size_bytes}, std::move(bytes));
@@ -224,13 +225,17 @@ Status Log::Close() {
   return tail_.file->Close();
 }
 
-Result<bool> Log::Prepare() {
+Status Log::Prepare() {
   KEEL_CHECK(thread_.IsCurrent() && !closed_);
   KEEL_RETURN_IF_ERROR(failure_);
-  if (batch_bytes_mean_ > kSmallBatchBytesMax) return true;
-  Result<bool> done = pool_.PrepareStep(&next_sequence_);
-  if (!done.ok()) return Failed(done.status());
-  return done;
+  const uint64_t step_bytes = options_.prepare_step_bytes;
+  const uint64_t from = std::max(tail_.prepared_offset, RoundUpToPage(tail_.offset));
+  const uint64_t to = std::min(from + step_bytes, segments_.back().size_bytes);
+  const bool is_due = from < to && from < tail_.offset + step_bytes;
+  if (!is_due || batch_bytes_mean_ > kSmallBatchBytesMax) return {};
+  KEEL_RETURN_IF_ERROR(Failed(tail_.file->WriteZeros(from, to - from)));
+  tail_.prepared_offset = to;
+  return failure_ = tail_.file->Sync();  // every code is final here, as in WriteAndSync
 }
 
 // ---- the front of the log ----

@@ -81,10 +81,10 @@ class Log {
   // log's own.
   Status Reset(const Position& base);
 
-  // Does one step of preparing the next segment, and returns true when nothing is left to do.
-  // Preparation is optional, but a sync in an unprepared segment takes twice as long.
-  // It is skipped while batches are large, because writing the zeros then costs more than it saves.
-  Result<bool> Prepare();
+  // Writes zeros after the last record if few are left there. This is optional, but a sync in space
+  // that was never written takes twice as long. The zeros reach only a little way, because a start
+  // after a crash must read them. Large batches get none: that would cost more than it saves.
+  Status Prepare();
 
   // Returns a plan for reading entries first..last, which must be in the log. Any thread may run
   // the plan while the log is in use.
@@ -129,6 +129,8 @@ class Log {
     uint64_t offset = 0;
     // All bytes below this offset are synced; 0 before the header is.
     uint64_t durable_offset = 0;
+    // The disk has been written up to this offset, by Prepare or in an earlier use of the file.
+    uint64_t prepared_offset = 0;
     Chain chain;
   };
 

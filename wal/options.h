@@ -17,7 +17,7 @@ struct LogOptions {
   NodeId member;
   // The length of a segment. A longer batch gets a longer segment.
   uint64_t segment_bytes = uint64_t{64} << 20;
-  // The number of spare segments, recycled or prepared in advance. Further ones are deleted.
+  // The number of old segments that are kept for reuse. Further ones are deleted.
   size_t spares_max = 2;
   // The number of bytes that one call of Prepare writes.
   uint64_t prepare_step_bytes = uint64_t{1} << 20;

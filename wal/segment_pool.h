@@ -1,8 +1,6 @@
-// Keeps spare files that can become segments. They are already allocated and written, so that a
-// sync of new records only has to write the records.
-//
-// A spare is a recycled segment, or a new file that was filled with zeros in advance. Only the
-// log's owner uses the pool; all calls block.
+// Keeps old segments as spare files for new ones. They are already allocated and written, so that a
+// sync of new records only has to write the records. Only the log's owner uses the pool; all calls
+// block.
 //
 // Invariant: a file is reused only after its earlier name is durably removed. Otherwise a crash
 // could leave the new segment's bytes under the old segment's name.
@@ -35,6 +33,7 @@ class SegmentPool {
   struct Taken {
     std::unique_ptr<WritableFile> file;
     uint64_t size_bytes = 0;
+    bool is_recycled = false;
   };
   Result<Taken> Take(const Need& need);
 
@@ -49,10 +48,6 @@ class SegmentPool {
   // Makes the changes of names by GiveUp and Take durable.
   Status SyncNames();
 
-  // Does one step of preparing a new spare, and returns true if nothing is left to do. If it begins
-  // a spare, it names the file after *next_number and increments that number.
-  Result<bool> PrepareStep(uint64_t* next_number);
-
   [[nodiscard]] size_t spares() const { return spares_.size(); }
   [[nodiscard]] std::string PathOf(const std::string& name) const;
 
@@ -66,10 +61,6 @@ class SegmentPool {
   std::deque<std::string> spares_;
   // Spares whose old names are not durably removed yet.
   std::vector<std::string> unsynced_spares_;
-  // The spare that is being filled with zeros.
-  std::unique_ptr<WritableFile> growing_;
-  std::string growing_name_;
-  uint64_t grown_bytes_ = 0;
 };
 
 }  // namespace keel::wal

@@ -197,19 +197,11 @@ void WalWriter::MirrorVoteLater() {
   });
 }
 
-// Each task takes a single step, so that a write never waits for more than one step.
+// The task runs after the requests that have arrived meanwhile, and gives way to their write.
 void WalWriter::PrepareLater() {
-  if (preparing_) return;
-  preparing_ = true;
   options_.roles.wal->Post([this] {
-    preparing_ = false;
     if (failed_ || closed_ || scheduled_) return;
-    const Result<bool> ready = log_->Prepare();
-    if (!ready.ok()) {
-      if (IsFinal(ready.status())) OnFailure(ready.status());
-      return;
-    }
-    if (!*ready) PrepareLater();
+    if (const Status status = log_->Prepare(); IsFinal(status)) OnFailure(status);
   });
 }
 

@@ -4,7 +4,7 @@
 // Requests that arrive during a write form the next group. A group first saves the newest vote,
 // which must be durable before any entry of its term, then appends all entries with a single sync.
 // One callback reports the whole group. When no more writes arrive, the writer seals the log and
-// prepares new segments.
+// prepares the space for the next ones.
 //
 // If the disk is full, the writer retries and all requests wait. The core notices that its disk
 // stalls, and a leader steps down. Any other error is final: it is reported once, and nothing is
@@ -100,7 +100,6 @@ class WalWriter {
   // when the disk is full.
   std::vector<Item> group_;
   bool scheduled_ = false;
-  bool preparing_ = false;
   bool seal_armed_ = false;
   bool failed_ = false;
   bool closed_ = false;

@@ -101,18 +101,17 @@ class Writer {
     }
     Must(log_->Append(entries_));
   }
-  // Does the work that a node does while it is idle: it compacts the log and prepares the next
-  // segment.
+  // Does the work that a node does while it is idle.
   void Tidy() {
     if (log_->segments() > 2) Must(log_->Compact(log_->last()));
-    while (!log_->Prepare().value()) continue;
+    Must(log_->Prepare());
   }
-  // Appends until the log uses a prepared segment.
+  // Appends until the log uses a recycled segment.
   void WarmUp() {
-    Tidy();
-    const uint64_t begun = log_->counters().segments_begun;
-    while (log_->counters().segments_begun == begun) Append(kMib, 64 * 1024);
-    Tidy();
+    while (log_->counters().segments_begun < 4) {
+      Append(kMib, 64 * 1024);
+      Tidy();
+    }
   }
   [[nodiscard]] const LogOptions& options() const { return options_; }
 

@@ -300,11 +300,8 @@ std::string WalWorkload::SaveVote() {
 }
 
 std::string WalWorkload::PrepareSome() {
-  for (int i = 0; i < 3; ++i) {
-    const Result<bool> done = log_->Prepare();
-    if (!done.ok()) return Expect(done.status(), "preparing");
-  }
-  return {};
+  const Status prepared = log_->Prepare();
+  return prepared.ok() ? "" : Expect(prepared, "preparing");
 }
 
 std::string WalWorkload::CompareLive() {

@@ -90,10 +90,10 @@ TEST_F(LogTest, EntriesOfAFailedSyncAreDurableAfterARestart) {
   EXPECT_EQ(found_.entries.size(), found + 1);
 }
 
-TEST_F(LogTest, AFailedSyncOfASpareIsFinalAlsoOnAFullDisk) {
+TEST_F(LogTest, AFailedSyncOfZerosIsFinalAlsoOnAFullDisk) {
   Open();
   Break(OperationKind::kSync, ResourceExhausted("fdatasync: No space left on device"));
-  for (int step = 0; step < 2; ++step) (void)log_->Prepare();
+  EXPECT_FALSE(log_->Prepare().ok());
   EXPECT_TRUE(log_->has_failed());
 }
 
@@ -250,17 +250,29 @@ TEST_F(LogTest, ResetToAnOlderSnapshotIsRefused) {
   EXPECT_EQ(log_->last(), At(10, 1));
 }
 
-TEST_F(LogTest, PrepareWritesTheNextSegmentInSteps) {
+TEST_F(LogTest, PrepareWritesZerosOnlyALittleWayAfterTheRecords) {
   Open();
-  int steps = 0;
-  while (!log_->Prepare().value()) ++steps;
-  EXPECT_EQ(steps, 4) << "Prepare must create the file and then write 16 KiB in steps of 4 KiB";
-  EXPECT_THAT(Files(), Contains(HasSubstr("spare-")));
-  ASSERT_EQ(Append(Entries(1, 1, 10, 1000)), Status::Ok());
-  ASSERT_EQ(Append(Entries(1, 11, 10, 1000)), Status::Ok());
-  EXPECT_THAT(Files(), Not(Contains(HasSubstr("spare-"))));
+  const auto count_steps = [&] {
+    int syncs = 0;
+    files_->SetHook([&](const Operation& operation) {
+      if (operation.kind == OperationKind::kSync) ++syncs;
+      return Fault{};
+    });
+    for (int i = 0; i < 5; ++i) EXPECT_EQ(log_->Prepare(), Status::Ok());
+    files_->SetHook({});
+    return syncs;
+  };
+  EXPECT_EQ(count_steps(), 1);
+  ASSERT_EQ(Append(Entries(1, 1, 1)), Status::Ok());
+  EXPECT_EQ(count_steps(), 1);
+  ASSERT_EQ(Append(Entries(1, 2, 1)), Status::Ok());
+  EXPECT_EQ(count_steps(), 0);
+  // These records overtake the zeros.
+  ASSERT_EQ(Append(Entries(1, 3, 8, 1000)), Status::Ok());
+  ASSERT_EQ(log_->segments(), 1u);
+  EXPECT_EQ(count_steps(), 0) << "the last page has records";
   CrashAndOpen();
-  EXPECT_EQ(found_.entries.size(), 20u);
+  EXPECT_EQ(found_.entries.size(), 10u);
 }
 
 TEST_F(LogTest, RestartsWithoutWritesAddNoSegments) {
@@ -320,7 +332,7 @@ TEST_F(LogTest, LogStopsAfterAFailedSync) {
   EXPECT_EQ(log_->Seal(), failure);
   EXPECT_EQ(log_->Compact(At(1, 1)), failure);
   EXPECT_EQ(log_->Reset(At(9, 1)), failure);
-  EXPECT_EQ(log_->Prepare().status(), failure);
+  EXPECT_EQ(log_->Prepare(), failure);
   EXPECT_EQ(log_->Close(), failure);
   CrashAndOpen();
   EXPECT_EQ(found_.entries.size(), 2u);

@@ -216,7 +216,7 @@ void Member::StartServices(size_t thread) {
       api::Services::Environment{
           .node = node_.get(),
           .clock = &clock_,
-          .transport = port->executor(),
+          .client_thread = port->executor(),
           .pool = threads_->reads.executor(),
           .scans = threads_->ScanExecutors(thread),
           .logins = threads_->logins.executor(),

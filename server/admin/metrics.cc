@@ -232,31 +232,32 @@ struct Metrics::Scrape {
   bool answered = false;
 };
 
-void Metrics::AddTo(net::HttpTable* table, Executor* transport) {
-  table->Add({"GET", "/metrics"}, [this, transport](net::HttpCall call, const net::HttpRequest&) {
-    Request(transport, [call](const Printed& page) {
-      call.Respond(
-          {.content_type = "text/plain; version=0.0.4; charset=utf-8", .shared_body = page.text});
-    });
+void Metrics::AddTo(net::HttpTable* table, Executor* client_thread) {
+  table->Add({"GET", "/metrics"},
+             [this, client_thread](net::HttpCall call, const net::HttpRequest&) {
+               Request(client_thread, [call](const Printed& page) {
+                 call.Respond({.content_type = "text/plain; version=0.0.4; charset=utf-8",
+                               .shared_body = page.text});
+               });
+             });
+}
+
+void Metrics::AddTo(net::MethodTable* table, Executor* client_thread) {
+  const auto unread = std::make_shared<UnreadPages>();
+  table->AddUnary("/keel.api.Metrics/Get", [this, client_thread, unread](net::ServerCall call,
+                                                                         const net::CallContext&,
+                                                                         std::string_view) {
+    if (!unread->TryAdd(call))
+      return call.Finish(
+          ResourceExhausted("too many requests for metrics: read the earlier replies first"));
+    Request(client_thread, [call](const Printed& page) { call.Reply(page.message); });
   });
 }
 
-void Metrics::AddTo(net::MethodTable* table, Executor* transport) {
-  const auto unread = std::make_shared<UnreadPages>();
-  table->AddUnary(
-      "/keel.api.Metrics/Get",
-      [this, transport, unread](net::ServerCall call, const net::CallContext&, std::string_view) {
-        if (!unread->TryAdd(call))
-          return call.Finish(
-              ResourceExhausted("too many requests for metrics: read the earlier replies first"));
-        Request(transport, [call](const Printed& page) { call.Reply(page.message); });
-      });
-}
-
-void Metrics::Request(Executor* transport, PageCallback callback) {
-  client().Post([this, transport, callback = std::move(callback)] {
-    waiting_.emplace_back([transport, callback](const Printed& page) {
-      transport->Post([callback, page] { callback(page); });
+void Metrics::Request(Executor* client_thread, PageCallback callback) {
+  client().Post([this, client_thread, callback = std::move(callback)] {
+    waiting_.emplace_back([client_thread, callback](const Printed& page) {
+      client_thread->Post([callback, page] { callback(page); });
     });
     if (!collecting_) Collect();
   });

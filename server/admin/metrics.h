@@ -98,9 +98,9 @@ class Metrics {
   };
   explicit Metrics(Environment environment) : environment_(std::move(environment)) {}
 
-  // `transport` is the client thread that serves the table.
-  void AddTo(net::HttpTable* table, Executor* transport);
-  void AddTo(net::MethodTable* table, Executor* transport);
+  // `client_thread` serves the table.
+  void AddTo(net::HttpTable* table, Executor* client_thread);
+  void AddTo(net::MethodTable* table, Executor* client_thread);
 
  private:
   // All requests for one page share these bytes.
@@ -111,8 +111,8 @@ class Metrics {
   using PageCallback = std::function<void(const Printed& page)>;
   struct Scrape;
   [[nodiscard]] Executor& client() const { return *environment_.clients.front(); }
-  // Is called on `transport`, and calls `callback` there.
-  void Request(Executor* transport, PageCallback callback);
+  // Is called on `client_thread`, and calls `callback` there.
+  void Request(Executor* client_thread, PageCallback callback);
   void Collect();
   void Finish(Scrape* scrape);
   void Send(Printed page, std::vector<PageCallback> callbacks);

@@ -1,7 +1,7 @@
 // Counts one request towards its rate limits, writes it to the audit log, and records its span.
 //
 // Without limits, audit rules and tracing it does nothing. A stream has one for each request in it.
-// It belongs to the transport's executor, and its owner keeps the Core alive.
+// It belongs to the client thread, and its owner keeps the Core alive.
 #pragma once
 
 #include <cstddef>

@@ -1,7 +1,7 @@
 // The functions that add each service to the method table. Each one is defined in a file of its
 // own, such as kv_service.cc for AddKv.
 //
-// All services belong to the transport's executor.
+// All services belong to the client thread.
 #pragma once
 
 #include <memory>
@@ -14,7 +14,7 @@ namespace keel::api {
 class WatchDispatcher;
 
 // etcdserverpb.KV: ranges, puts, deletes, transactions and compaction. Reads of a few single keys
-// run on the transport's executor. All other reads may be large and run on the pool.
+// run on the client thread. All other reads may be large and run on the pool.
 void AddKv(const CorePtr& core, net::MethodTable* methods);
 
 // etcdserverpb.Watch: streams the changes of keys.

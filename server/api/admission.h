@@ -6,10 +6,10 @@
 // request that would wait too long is refused before it has had any effect. A connection that
 // floods may add only an eighth to the load of the others.
 //
-// With several transports, each has a queue for the lane. The queues that have clients divide the
-// size equally, so a single client gets as much as with one transport.
+// With several client threads, each has a queue for the lane. The queues that have clients divide
+// the size equally, so a single client gets as much as with one client thread.
 //
-// Belongs to the transport's executor. docs/operations.md ("Overload") has the operator's view.
+// Belongs to the client thread. docs/operations.md ("Overload") has the operator's view.
 #pragma once
 
 #include <atomic>

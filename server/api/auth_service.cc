@@ -64,7 +64,7 @@ void RoleGrantPermission(const CorePtr& core, const pb::AuthRoleGrantPermissionR
 // the response, or returns an error.
 template <class Response, class Write>
 void AnswerFromAuth(const CorePtr& core, const Reply& reply, Write write) {
-  core->Read(Core::Where::kTransport, [core, reply, write](const Result<ViewPtr>& view) {
+  core->Read(Core::Where::kClientThread, [core, reply, write](const Result<ViewPtr>& view) {
     if (!view.ok()) return reply.Fail(view.status());
     Response response;
     *response.mutable_header() = core->Header((*view)->revision());
@@ -168,7 +168,7 @@ class Passwords final : public std::enable_shared_from_this<Passwords> {
                                    reply](const Result<std::string>& hash) mutable {
       if (!hash.ok()) return reply.Fail(hash.status());
       op.secret = *hash;
-      self->core_->ToTransport([self, op = std::move(op), caller, reply]() mutable {
+      self->core_->ToClientThread([self, op = std::move(op), caller, reply]() mutable {
         ProposeAuth<Response>(self->core_, std::move(op), caller, reply);
       });
     });
@@ -182,13 +182,12 @@ class Passwords final : public std::enable_shared_from_this<Passwords> {
                                                      .host = attempt.Host(),
                                                      .key = attempt.Key(),
                                                      .reply = reply});
-    core_->Read(
-        Core::Where::kTransport, [self = shared_from_this(), login](const Result<ViewPtr>& view) {
-          if (!view.ok()) return login->reply.Fail(view.status());
-          if (!(*view)->auth().enabled())
-            return login->reply.Fail(StatusOf(ApiError::kAuthNotEnabled));
-          (*view)->auth().token_key().empty() ? self->MakeTokenKey(login) : self->Enqueue(login);
-        });
+    core_->Read(Core::Where::kClientThread, [self = shared_from_this(),
+                                             login](const Result<ViewPtr>& view) {
+      if (!view.ok()) return login->reply.Fail(view.status());
+      if (!(*view)->auth().enabled()) return login->reply.Fail(StatusOf(ApiError::kAuthNotEnabled));
+      (*view)->auth().token_key().empty() ? self->MakeTokenKey(login) : self->Enqueue(login);
+    });
   }
 
  private:
@@ -233,7 +232,7 @@ class Passwords final : public std::enable_shared_from_this<Passwords> {
 
   void Verify(const LoginPtr& login) {
     const auto done = [self = shared_from_this(), login](bool right) {
-      self->core_->ToTransport([self, login] { self->shared_.login_hashes.Leave(login->host); });
+      self->core_->ToClientThread([self, login] { self->shared_.login_hashes.Leave(login->host); });
       self->End(login, right ? Status() : StatusOf(ApiError::kAuthFailed));
     };
     login->reply.IsWanted() ? shared_.hasher.Verify(login->check, done) : done(false);
@@ -241,7 +240,7 @@ class Passwords final : public std::enable_shared_from_this<Passwords> {
 
   // Any role may call this.
   void End(const LoginPtr& login, const Status& result) {
-    core_->ToTransport([self = shared_from_this(), login, result] {
+    core_->ToClientThread([self = shared_from_this(), login, result] {
       if (result.ok()) self->shared_.login_limiter.Succeed(login->key);
       result.ok() ? self->Answer(login->token, login->reply) : login->reply.Fail(result);
       self->shared_.login_attempts.Leave(login->key);

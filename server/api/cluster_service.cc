@@ -53,14 +53,14 @@ bool IsDone(const Change& change, const Members& members) {
 // `status` at the timeout.
 void AwaitChange(const CorePtr& core, const Change& change, uint64_t until_ms, const Status& status,
                  OnceCallback<Status> done) {
-  core->Read(Core::Where::kTransport, [core, change, until_ms, status, done = std::move(done)](
-                                          const Result<ViewPtr>& view) mutable {
+  core->Read(Core::Where::kClientThread, [core, change, until_ms, status, done = std::move(done)](
+                                             const Result<ViewPtr>& view) mutable {
     if (!view.ok()) return std::move(done)(status);
     FindMembers(core, [core, change, until_ms, status,
                        done = std::move(done)](const Members& members) mutable {
       if (IsDone(change, members)) return std::move(done)(Status());
       if (core->clock().MonotonicMs() >= until_ms) return std::move(done)(status);
-      core->transport().PostAfter(
+      core->client_thread().PostAfter(
           kRetryUs, [core, change, until_ms, status, done = std::move(done)]() mutable {
             AwaitChange(core, change, until_ms, status, std::move(done));
           });
@@ -68,7 +68,7 @@ void AwaitChange(const CorePtr& core, const Change& change, uint64_t until_ms, c
   });
 }
 
-// Calls `done` on the transport, with OK once the leader has applied the change.
+// Calls `done` on the client thread, with OK once the leader has applied the change.
 void TryChange(const CorePtr& core, const Change& change, uint64_t began_ms,
                OnceCallback<Status> done) {
   core->node().ChangeMembers(change, [core, change, began_ms, done = std::move(done)](
@@ -76,7 +76,7 @@ void TryChange(const CorePtr& core, const Change& change, uint64_t began_ms,
     // The outcome is on the heap because g++ 12 wrongly reports a variant that is moved within a
     // lambda as uninitialised.
     auto boxed = std::make_unique<node::ProposalOutcome>(std::move(outcome));
-    core->ToTransport(
+    core->ToClientThread(
         [core, change, began_ms, done = std::move(done), boxed = std::move(boxed)]() mutable {
           if (const auto* unknown = std::get_if<node::Unknown>(boxed.get())) {
             // If the change only sets names and addresses, the member list cannot show whether this
@@ -90,17 +90,17 @@ void TryChange(const CorePtr& core, const Change& change, uint64_t began_ms,
           if (core->clock().MonotonicMs() >= began_ms + TimeoutMs(*dropped)) {
             return std::move(done)(StatusOf(*dropped));
           }
-          core->transport().PostAfter(kRetryUs,
-                                      [core, change, began_ms, done = std::move(done)]() mutable {
-                                        TryChange(core, change, began_ms, std::move(done));
-                                      });
+          core->client_thread().PostAfter(
+              kRetryUs, [core, change, began_ms, done = std::move(done)]() mutable {
+                TryChange(core, change, began_ms, std::move(done));
+              });
         });
   });
 }
 
 // Returns the current members, including changes that were made through other members.
 void ReadMembers(const CorePtr& core, const Reply& reply, OnceCallback<Members> done) {
-  core->Read(Core::Where::kTransport,
+  core->Read(Core::Where::kClientThread,
              [core, reply, done = std::move(done)](const Result<ViewPtr>& view) mutable {
                if (!view.ok()) return reply.Fail(view.status());
                FindMembers(core, std::move(done));
@@ -185,7 +185,7 @@ class OwnRemoval : public std::enable_shared_from_this<OwnRemoval> {
   void Poll() {
     if (core_->is_removed()) End({});
     if (has_ended_) return;
-    core_->transport().PostAfter(kRetryUs, [self = shared_from_this()] { self->Poll(); });
+    core_->client_thread().PostAfter(kRetryUs, [self = shared_from_this()] { self->Poll(); });
   }
 
   void End(const Status& status) {

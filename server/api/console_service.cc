@@ -32,13 +32,13 @@ class SharedFetch : public std::enable_shared_from_this<SharedFetch> {
     waiting_.push_back(std::move(done));
     const auto self = shared_from_this();
     if (waiting_.size() == 1) {
-      core->transport().PostAfter(options.wait_ms * 1'000, [self, round = round_] {
+      core->client_thread().PostAfter(options.wait_ms * 1'000, [self, round = round_] {
         if (self->round_ == round) self->Answer();
       });
     }
     if (std::exchange(is_running_, true)) return;
     options.fetch([self, core](Result<std::string> result) {
-      core->ToTransport([self, core, result = std::move(result)] {
+      core->ToClientThread([self, core, result = std::move(result)] {
         self->is_running_ = false;
         self->fetched_ = result;
         self->fetched_ms_ = core->clock().MonotonicMs();

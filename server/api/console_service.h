@@ -1,7 +1,7 @@
 // keel.api.Console: the state of all members, their slow requests and the archive.
 //
 // Other members and the archive's directory may hang. So all calls share one fetch from each, and
-// wait for it only briefly. The service belongs to the transport's executor.
+// wait for it only briefly. The service belongs to the client thread.
 #pragma once
 
 #include <functional>
@@ -19,8 +19,8 @@ class Core;
 class SlowRequest;
 struct SlowRequestRecord;
 
-// The parts of a member that the service reads. The functions are called on the transport's
-// executor, must not block, and may call `done` on any thread.
+// The parts of a member that the service reads. The functions are called on the client thread, must
+// not block, and may call `done` on any thread.
 struct ConsoleSources {
   using Done = OnceCallback<Result<std::string>>;
   // Returns an encoded MemberReport, or an empty string if the member's version has none.

@@ -18,8 +18,8 @@ constexpr int kLeaderlessTimeoutsMax = 3;
 // The member checks this many times per election timeout whether it knows a leader.
 constexpr int kLeaderChecksPerTimeout = 4;
 constexpr uint64_t kCatchUpRetryUs = 10'000;
-// While finished replies that the transport has not taken yet are larger than its share of this,
-// no further range is read.
+// While finished replies that the client thread has not taken yet are larger than its share of
+// this, no further range is read.
 constexpr size_t kAnswerBytesMax = size_t{64} << 20;
 constexpr uint64_t kAnswerRoomPollUs = 1'000;
 // When this many reads wait for the node, further ones are refused.
@@ -51,23 +51,24 @@ Core::Core(const ServiceOptions& options, const Services::Environment& environme
       prng_(SeedOf(options)),
       scans_(std::make_unique<ScanQueue>(this, environment.scans)),
       schema_gate_(std::make_unique<SchemaGate>(this)) {
-  ++shared_->transports;
+  ++shared_->client_threads;
   for (size_t lane = 0; lane < std::size(admission_); ++lane) {
-    admission_[lane].emplace(options.admission, &transport(), &clock(), &shared_->admission[lane]);
+    admission_[lane].emplace(options.admission, &client_thread(), &clock(),
+                             &shared_->admission[lane]);
   }
 }
 
 Core::~Core() = default;
 
 // `task` may hold the last reference to this object, and may have run as soon as the lock is free.
-void Core::ToTransport(Task task) {
+void Core::ToClientThread(Task task) {
   CorePtr self;
   {
     const std::lock_guard lock(mutex_);
     if (tasks_.empty()) self = shared_from_this();
     tasks_.push_back(std::move(task));
   }
-  if (self != nullptr) transport().Post([self] { self->Drain(); });
+  if (self != nullptr) client_thread().Post([self] { self->Drain(); });
 }
 
 void Core::Drain() {
@@ -141,7 +142,7 @@ void Core::Deliver(std::string command, const Delivery& delivery, ProposeDone do
   auto on_outcome = [self = shared_from_this(), done = std::move(done),
                      delivery](node::ProposalOutcome outcome) mutable {
     Ended& ended = self->CollectOutcome();
-    // The reference moves back to the transport, so that only one thread writes its count.
+    // The reference moves back to the client thread, so that only one thread writes its count.
     ended.core = std::move(self);
     ended.done = std::move(done);
     ended.delivery = delivery;
@@ -159,7 +160,7 @@ Core::Ended& Core::CollectOutcome() {
     collected_ = batch.get();
     node().Post([this, batch = std::move(batch)]() mutable {
       collected_ = nullptr;
-      ToTransport([this, all = std::move(batch)] {
+      ToClientThread([this, all = std::move(batch)] {
         for (Ended& ended : *all) Answer(&ended);
       });
     });
@@ -196,10 +197,10 @@ void Core::Answer(Ended* ended) {
 }
 
 void Core::SubmitLater() {
-  KEEL_CHECK(transport().IsCurrent()) << "only the transport may propose and read";
+  KEEL_CHECK(client_thread().IsCurrent()) << "only the client thread may propose and read";
   if (std::exchange(submit_scheduled_, true)) return;
   cached_view_.reset();
-  transport().Post([self = shared_from_this()] { self->Submit(); });
+  client_thread().Post([self = shared_from_this()] { self->Submit(); });
 }
 
 void Core::Submit() {
@@ -212,7 +213,7 @@ void Core::Submit() {
       auto result = view != nullptr
                         ? Result<ViewPtr>(*view)
                         : Result<ViewPtr>(StatusOf(std::get<raft::ReadRefusal>(outcome)));
-      self->ToTransport(
+      self->ToClientThread(
           [self, readers = std::move(readers), result = std::move(result), times]() mutable {
             self->AnswerReaders(std::move(readers), result, times);
           });
@@ -236,7 +237,7 @@ void Core::ToPool(Task task) {
 
 void Core::RunOnPool(Task task) {
   const size_t waiting_bytes = answer_bytes_.load(std::memory_order_relaxed);
-  if (waiting_bytes * shared_->transports <= kAnswerBytesMax) return std::move(task)();
+  if (waiting_bytes * shared_->client_threads <= kAnswerBytesMax) return std::move(task)();
   pool().PostAfter(kAnswerRoomPollUs,
                    [self = shared_from_this(), task = std::move(task)]() mutable {
                      self->RunOnPool(std::move(task));
@@ -247,7 +248,7 @@ void Core::Read(Where where, ViewDone done, Trace* trace, std::string_view key) 
   SubmitLater();
   Reader reader{.where = where, .done = std::move(done), .trace = trace, .key = key};
   if (++pending_reads_ <= kPendingReadsMax) return readers_.push_back(std::move(reader));
-  ToTransport([this, reader = std::move(reader)]() mutable {
+  ToClientThread([this, reader = std::move(reader)]() mutable {
     std::vector<Reader> refused;
     refused.push_back(std::move(reader));
     AnswerReaders(std::move(refused), StatusOf(raft::ReadRefusal::kTooMany), {});
@@ -289,16 +290,16 @@ void Core::AwaitState(std::function<void()> on_held) {
   }
   if (holds_state()) return on_held();
   on_held_ = std::move(on_held);
-  ToTransport([this] { CatchUp(); });
+  ToClientThread([this] { CatchUp(); });
 }
 
 void Core::CatchUp() {
-  Read(Where::kTransport, [weak = weak_from_this()](const Result<ViewPtr>& view) {
+  Read(Where::kClientThread, [weak = weak_from_this()](const Result<ViewPtr>& view) {
     const CorePtr self = weak.lock();
     if (self == nullptr || self->closed_) return;
     if (view.ok()) self->shared_->holds_state = true;
     if (self->holds_state()) return std::exchange(self->on_held_, nullptr)();
-    self->transport().PostAfter(kCatchUpRetryUs, [weak] {
+    self->client_thread().PostAfter(kCatchUpRetryUs, [weak] {
       const CorePtr core = weak.lock();
       if (core != nullptr && !core->closed_) core->CatchUp();
     });
@@ -406,7 +407,7 @@ void Core::Close() {
 void Core::WatchLeaderLater() {
   watching_leader_ = true;
   const uint64_t poll_us = options_.election_timeout_ms * 1000 / kLeaderChecksPerTimeout;
-  transport().PostAfter(poll_us, [weak = weak_from_this()] {
+  client_thread().PostAfter(poll_us, [weak = weak_from_this()] {
     const CorePtr self = weak.lock();
     if (self == nullptr || self->closed_) return;
     self->watching_leader_ = false;

@@ -2,8 +2,8 @@
 // node's callback to the client.
 //
 // All running requests share the Core, so that late callbacks of the node still find it. After the
-// services are destroyed, tasks for the transport are dropped. The methods belong to the
-// transport's executor unless the comment says "any role". Each transport has its own Core.
+// services are destroyed, tasks for the client thread are dropped. The methods belong to the client
+// thread unless the comment says "any role". Each client thread has its own Core.
 #pragma once
 
 #include <atomic>
@@ -59,7 +59,7 @@ class Core final : public std::enable_shared_from_this<Core> {
 
   [[nodiscard]] const ServiceOptions& options() const { return options_; }
   [[nodiscard]] const Clock& clock() const { return *environment_.clock; }
-  [[nodiscard]] Executor& transport() const { return *environment_.transport; }
+  [[nodiscard]] Executor& client_thread() const { return *environment_.client_thread; }
   [[nodiscard]] Executor& pool() const { return *environment_.pool; }
   [[nodiscard]] Executor& schema_checks() const {
     return environment_.schema_checks != nullptr ? *environment_.schema_checks : pool();
@@ -70,14 +70,13 @@ class Core final : public std::enable_shared_from_this<Core> {
   [[nodiscard]] node::Node& node() const { return *environment_.node; }
   [[nodiscard]] SharedState& shared() const { return *shared_; }
 
-  // ---- any role ----
-  // Posts a task to the transport. Tasks that are posted before the transport runs share one
-  // wake-up.
-  void ToTransport(Task task);
-  // Runs `task` on the pool. The task waits while the finished replies that the transport has not
-  // taken yet exceed a limit.
+  // ---- any role ---- Posts a task to the client thread. Tasks that are posted before the client
+  // thread runs share one wake-up.
+  void ToClientThread(Task task);
+  // Runs `task` on the pool. The task waits while the finished replies that the client thread has
+  // not taken yet exceed a limit.
   void ToPool(Task task);
-  // Adds to the bytes of the replies that wait for the transport.
+  // Adds to the bytes of the replies that wait for the client thread.
   void AddAnswerBytes(ptrdiff_t change) {
     answer_bytes_.fetch_add(static_cast<size_t>(change), std::memory_order_relaxed);
   }
@@ -92,8 +91,8 @@ class Core final : public std::enable_shared_from_this<Core> {
     // If not null, gets the times of the proposal's steps. `done` keeps it alive.
     Trace* trace = nullptr;
   };
-  // Proposes the operation. Calls `done` once, on the transport, now or later: with the result if
-  // the operation was applied and not refused, otherwise with the error.
+  // Proposes the operation. Calls `done` once, on the client thread, now or later: with the result
+  // if the operation was applied and not refused, otherwise with the error.
   void Propose(const Caller& caller, Proposal proposal, ProposeDone done);
   // For the SchemaGate: proposes an encoded command without further checks.
   struct Delivery {
@@ -109,7 +108,7 @@ class Core final : public std::enable_shared_from_this<Core> {
   [[nodiscard]] static bool IsOutOfDate(const Status& status) {
     return !status.ok() && status == StatusOf(ApiError::kCheckOutOfDate);
   }
-  enum class Where : uint8_t { kTransport, kPool };
+  enum class Where : uint8_t { kClientThread, kPool };
   // Passes a view to `done` that contains every write that was acknowledged before the call. `done`
   // runs on the role that `where` names. `key` is prefetched, and must stay valid until `done`
   // runs.
@@ -117,15 +116,16 @@ class Core final : public std::enable_shared_from_this<Core> {
   // The newest state on this member, which may be older than that of other members.
   [[nodiscard]] ViewPtr view() const { return node().view(); }
   // Returns a view for checking the caller of a request. The requests of one batch share it, so it
-  // may be a little older than view(). It has every write that this member has acknowledged, on
-  // any transport.
+  // may be a little older than view(). It has every write that this member has acknowledged, on any
+  // client thread.
   [[nodiscard]] ViewPtr CachedView();
   // Returns that view to a request that joins the batch. The result is valid until the next call of
   // either.
   [[nodiscard]] const kv::ReadView& BatchView();
 
   // Checks at the start whether this member has the cluster's data. A new member starts with an
-  // empty state and must not serve reads from it. Calls `on_held` on the transport, now or later.
+  // empty state and must not serve reads from it. Calls `on_held` on the client thread, now or
+  // later.
   void AwaitState(std::function<void()> on_held);
   [[nodiscard]] bool holds_state() const { return shared_->holds_state; }
   // Returns kCatchingUp until this member has the cluster's data. Check this before answering from
@@ -182,12 +182,12 @@ class Core final : public std::enable_shared_from_this<Core> {
   // Ends all streams and refuses new ones. Unary calls are still served while their connections
   // last, because those clients do not know yet that they should use another member.
   void Stop();
-  // After this call, tasks for the transport are dropped.
+  // After this call, tasks for the client thread are dropped.
   void Close();
 
  private:
   struct Reader {
-    Where where = Where::kTransport;
+    Where where = Where::kClientThread;
     ViewDone done;
     Trace* trace = nullptr;
     std::string_view key;
@@ -200,14 +200,15 @@ class Core final : public std::enable_shared_from_this<Core> {
     node::ProposalOutcome outcome;
   };
 
-  // Node role. Returns the place for an outcome in the next batch for the transport.
+  // Node role. Returns the place for an outcome in the next batch for the client thread.
   [[nodiscard]] Ended& CollectOutcome();
   void Answer(Ended* ended);
   void Drain();
   void UpdateCachedView();
   void RunOnPool(Task task);
   void CatchUp();
-  // Submits all requests of one round of the transport together, which wakes the node only once.
+  // Submits all requests of one round of the client thread together, which wakes the node only
+  // once.
   void SubmitLater();
   void Submit();
   static void PrefetchKeys(const kv::ReadView& view, std::span<const Reader> readers);

@@ -145,7 +145,7 @@ class ObserveStream final : public net::CallHandler, public OpenStream {
   }
 
   // Returns a function that looks for the elected client in a view, on the pool, and passes it to
-  // OnFound on the transport.
+  // OnFound on the client thread.
   std::function<void(const Result<ViewPtr>&)> Finder() {
     return [core = core_, alive = alive_, name = *name_, origin = caller_.origin,
             this](const Result<ViewPtr>& view) {
@@ -153,7 +153,7 @@ class ObserveStream final : public net::CallHandler, public OpenStream {
       const auto found = std::make_shared<Found>(view.ok() ? FindElected(**view, name, origin)
                                                            : Found(view.status()));
       const Revision at = view.ok() ? (*view)->revision() : Revision();
-      core->ToTransport([alive, this, found, at] {
+      core->ToClientThread([alive, this, found, at] {
         if (*alive) OnFound(*found, at);
       });
     };

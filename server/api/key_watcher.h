@@ -1,7 +1,7 @@
 // Waits for the next change of a key or a range after a given revision.
 //
 // It reports only that something has changed; the caller must read the new state itself. It belongs
-// to the transport's executor, as its owner does.
+// to the client thread, as its owner does.
 #pragma once
 
 #include <functional>

@@ -23,7 +23,7 @@ namespace pb = etcdserverpb;
 
 namespace {
 
-// Calls `answer` on the transport, perhaps at once, with a view that is new enough.
+// Calls `answer` on the client thread, perhaps at once, with a view that is new enough.
 template <class Answer>
 void Read(const CorePtr& core, bool serializable, const Reply& reply, Answer answer,
           std::string_view key = {}) {
@@ -32,7 +32,7 @@ void Read(const CorePtr& core, bool serializable, const Reply& reply, Answer ans
     answer(**view);
   };
   if (!serializable)
-    return core->Read(Core::Where::kTransport, std::move(read), reply.trace(), key);
+    return core->Read(Core::Where::kClientThread, std::move(read), reply.trace(), key);
   if (Status why = core->CheckState(); !why.ok()) return reply.Fail(std::move(why));
   read(core->view());
 }
@@ -60,7 +60,7 @@ struct SingleKeyRead {
   Reply reply;
 };
 
-// Runs first on the transport, where waiting for the disk would delay all clients. If the read
+// Runs first on the client thread, where waiting for the disk would delay all clients. If the read
 // fails there, the pool repeats it with more effort. A read that has to wait for its value goes to
 // the end of the pool's queue once, so that the disk reads the values of many gets at the same
 // time.
@@ -182,8 +182,9 @@ void DeleteRange(const CorePtr& core, pb::DeleteRangeRequest& message, const Cal
 
 // ---- transactions ----
 
-// A transaction with this many single-key reads or fewer is fast enough to run on the transport.
-constexpr uint64_t kTransportReadsMax = 4;
+// A transaction with this many single-key reads or fewer is fast enough to run on the client
+// thread.
+constexpr uint64_t kClientThreadReadsMax = 4;
 
 Payload EncodeTxn(const Core& core, kv::Outcome&& outcome) {
   // The response has three small objects for each operation.
@@ -271,7 +272,7 @@ void Txn(const CorePtr& core, pb::TxnRequest& message, const Caller& caller, con
   }
   const kv::KvError bad = kv::ValidateTxn(*txn, {.txn_ops_max = core->options().max_txn_ops});
   if (bad != kv::KvError::kNone) return reply.Fail(StatusOf(bad));
-  if (!reads.single_keys || reads.count > kTransportReadsMax) {
+  if (!reads.single_keys || reads.count > kClientThreadReadsMax) {
     return QueueScan(core, IsSerializable(message), reply,
                      std::make_unique<TxnScan>(core.get(), std::move(*txn), caller.origin));
   }

@@ -142,7 +142,7 @@ void TimeToLive(const CorePtr& core, const pb::LeaseTimeToLiveRequest& message,
   core->node().LeaseRemaining(IdOf(message.id()), [core, message, origin = caller.origin,
                                                    reply](const node::LeaseQueryResult& left) {
     if (!left.led) return reply.Fail(StatusOf(ApiError::kNoLeader));
-    core->ToTransport([=] {
+    core->ToClientThread([=] {
       core->Read(Core::Where::kPool,
                  [core, message, origin, reply, left](const Result<ViewPtr>& view) {
                    if (!view.ok()) return reply.Fail(view.status());
@@ -233,7 +233,7 @@ class KeepAliveStream final : public net::CallHandler, public OpenStream {
     core_->pool().Post(
         [core = core_, view, origin = caller_.origin, alive = alive_, this, id, number] {
           Status refused = CheckAttached(*view, origin, id, kv::AuthState::Access::kWrite);
-          core->ToTransport([alive, this, id, number, refused = std::move(refused)] {
+          core->ToClientThread([alive, this, id, number, refused = std::move(refused)] {
             if (*alive) refused.ok() ? Renew(id, number) : Deny(id, refused);
           });
         });
@@ -248,7 +248,7 @@ class KeepAliveStream final : public net::CallHandler, public OpenStream {
   void Renew(kv::LeaseId id, uint64_t number) {
     core_->node().RenewLease(
         id, [core = core_, alive = alive_, this, number](const node::LeaseQueryResult& answer) {
-          core->ToTransport([alive, this, number, answer] {
+          core->ToClientThread([alive, this, number, answer] {
             if (*alive) OnAnswer(number, answer);
           });
         });

@@ -15,7 +15,7 @@ constexpr uint64_t kWritesAreRecentUs = 50'000;
 constexpr uint64_t kGiveWayAfterUs = 20'000;
 constexpr uint64_t kGiveWayUsMax = 8'000;
 constexpr uint64_t kGiveWayPollUs = 500;
-// No slice begins while a scan has this much output that the transport has not taken.
+// No slice begins while a scan has this much output that the client thread has not taken.
 constexpr size_t kOutboxBytesMax = size_t{512} << 10;
 // The thread of a single scan is idle between its slices, so that scan gets this many times the two
 // limits above.
@@ -25,7 +25,7 @@ constexpr size_t kSpareHeldBytesMax = size_t{128} << 20;
 // Beyond this, only one of the scans that hold more than kSmallHeldBytesMax may grow further.
 constexpr size_t kScansHeldBytesMax = size_t{256} << 20;
 constexpr size_t kSmallHeldBytesMax = size_t{2} << 20;
-// The transport does not report that a client has left, so waiting scans are polled.
+// The client thread does not report that a client has left, so waiting scans are polled.
 constexpr uint64_t kScanCheckUs = 100'000;
 // After this time without progress a scan leaves the admission queue, and after this it fails.
 constexpr uint64_t kScanParkUs = kUsPerSecond;
@@ -125,7 +125,7 @@ bool LongScans::MayGiveWay(const Running& running) const {
 bool LongScans::GiveWay(uint64_t id, Running* running) {
   if (core_->shared().open_writes == 0 || !MayGiveWay(*running)) return false;
   if (std::exchange(running->has_timer, true)) return true;
-  core_->transport().PostAfter(kGiveWayPollUs, alive_.Guard([this, id] {
+  core_->client_thread().PostAfter(kGiveWayPollUs, alive_.Guard([this, id] {
     if (const auto at = running_.find(id); at != running_.end()) at->second.has_timer = false;
     Continue(id);
   }));
@@ -176,7 +176,7 @@ void LongScans::PostSlice(uint64_t id, Running* running) {
                           work = std::move(running->work)]() mutable {
     work->RunSlice(options);
     // The Core drops this task if this object is gone.
-    core->ToTransport([this, id, worker, work = std::move(work)]() mutable {
+    core->ToClientThread([this, id, worker, work = std::move(work)]() mutable {
       --worker->slices;
       OnSlice(id, std::move(work));
     });
@@ -188,7 +188,7 @@ void LongScans::End(Iterator at, Status status) {
   if (shared_.privileged_id == at->first) shared_.privileged_id = 0;
   running_.erase(at);
   shared_.held_bytes -= running.held_bytes + running.outbox_bytes;
-  // Freeing many keys takes too long for the transport.
+  // Freeing many keys takes too long for the client thread.
   if (running.work != nullptr && running.held_bytes > kSmallHeldBytesMax) {
     workers_.front().executor->Post([core = core_->shared_from_this(),
                                      work = std::move(running.work)]() mutable { work.reset(); });
@@ -199,7 +199,7 @@ void LongScans::End(Iterator at, Status status) {
 
 void LongScans::CheckLater() {
   if (running_.empty() || std::exchange(is_checking_, true)) return;
-  core_->transport().PostAfter(kScanCheckUs, alive_.Guard([this] {
+  core_->client_thread().PostAfter(kScanCheckUs, alive_.Guard([this] {
     is_checking_ = false;
     std::vector<uint64_t> ids;
     for (const auto& [id, running] : running_) ids.push_back(id);

@@ -1,13 +1,13 @@
 // Sends the output of the scans that have started, and runs their further slices.
 //
 // The slices run on executors with low priority, where the scans take turns. After each slice a
-// scan returns to the transport. There it ends if its client has left, and waits while the
-// transport has no room for its output. A scan that has waited too long fails, because its view
+// scan returns to the client thread. There it ends if its client has left, and waits while the
+// client thread has no room for its output. A scan that has waited too long fails, because its view
 // keeps deleted data on the disk.
 //
 // Sending and receiving a scan's output also takes CPU time from writes. So on a small machine a
 // long scan pauses while a write is in progress, but it keeps a third of the time. Belongs to the
-// transport's executor.
+// client thread.
 #pragma once
 
 #include <deque>
@@ -66,7 +66,7 @@ class LongScans {
   struct Running {
     Reply reply;
     std::unique_ptr<ScanWork> work = nullptr;  // null while a slice runs
-    std::deque<Payload> outbox = {};           // pieces that the transport has not taken yet
+    std::deque<Payload> outbox = {};           // pieces that the client thread has not taken yet
     size_t outbox_bytes = 0;
     size_t held_bytes = 0;  // of the scan, after its last slice
     bool grows = false;     // that slice has increased held_bytes

@@ -25,11 +25,11 @@ namespace {
 
 using Raised = kv::Alarms::Raised;
 
-// Calls `done` on the transport.
+// Calls `done` on the client thread.
 void FindAlarms(const CorePtr& core, OnceCallback<Raised> done) {
   core->node().RunOnApply(
       [core, done = std::move(done)](const node::StateMachine& machine) mutable {
-        core->ToTransport(
+        core->ToClientThread(
             [done = std::move(done), raised = machine.store().alarms().raised()]() mutable {
               std::move(done)(std::move(raised));
             });
@@ -224,7 +224,7 @@ void AwaitLeader(const CorePtr& core, NodeId target, uint64_t until_ms, const Re
   if (core->clock().MonotonicMs() >= until_ms) {
     return reply.Fail(StatusOf(ApiError::kTimeoutTransfer));
   }
-  core->transport().PostAfter(
+  core->client_thread().PostAfter(
       kPollUs, [core, target, until_ms, reply] { AwaitLeader(core, target, until_ms, reply); });
 }
 
@@ -237,7 +237,7 @@ void MoveLeader(const CorePtr& core, const pb::MoveLeaderRequest& message, const
     return reply.Fail(StatusOf(ApiError::kBadLeaderTransferee));
   }
   core->node().TransferLeadership(target, [core, target, reply](raft::TransferOutcome outcome) {
-    core->ToTransport([core, target, reply, outcome] {
+    core->ToClientThread([core, target, reply, outcome] {
       switch (outcome) {
         case raft::TransferOutcome::kStarted:
         case raft::TransferOutcome::kAlreadyThere:

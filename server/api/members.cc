@@ -58,7 +58,7 @@ void FindMembers(const CorePtr& core, OnceCallback<Members> done) {
           const node::NodeStatus status = core->node().status();
           members = {.config = status.committed_config, .infos = *status.membership};
         }
-        core->ToTransport([done = std::move(done), members = std::move(members)]() mutable {
+        core->ToClientThread([done = std::move(done), members = std::move(members)]() mutable {
           std::move(done)(std::move(members));
         });
       });

@@ -1,6 +1,6 @@
 // The members of the cluster, as of the state that this member has applied.
 //
-// The functions belong to the transport's executor. Any thread may use the values.
+// The functions belong to the client thread. Any thread may use the values.
 #pragma once
 
 #include <memory>
@@ -24,7 +24,7 @@ struct Members {
   void Write(google::protobuf::RepeatedPtrField<etcdserverpb::Member>* to) const;
 };
 
-// Calls `done` later, on the transport.
+// Calls `done` later, on the client thread.
 void FindMembers(const CorePtr& core, OnceCallback<Members> done);
 
 // True if there is at least one URL and all have the form http://host:port or https://host:port.

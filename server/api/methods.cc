@@ -72,7 +72,7 @@ class ParsedRequest final : public net::UsesFreeList<ParsedRequest> {
   google::protobuf::Message* const message_;
 };
 
-// One unary call, from its request to its reply. Belongs to the transport's executor.
+// One unary call, from its request to its reply. Belongs to the client thread.
 class UnaryCall final : public AdmissionQueue::Request,
                         public std::enable_shared_from_this<UnaryCall> {
  public:
@@ -100,8 +100,8 @@ class UnaryCall final : public AdmissionQueue::Request,
     }
     const ViewPtr now = core().CachedView();
     if (!core().IsBehind(*now, caller_)) return Admit(*now, bytes);
-    core().Read(Core::Where::kTransport, [self = shared_from_this(),
-                                          copy = std::string(bytes)](const Result<ViewPtr>& view) {
+    core().Read(Core::Where::kClientThread, [self = shared_from_this(), copy = std::string(bytes)](
+                                                const Result<ViewPtr>& view) {
       view.ok() ? self->Admit(**view, copy) : self->Refuse(view.status());
     });
   }
@@ -203,18 +203,18 @@ void Reply::Send(const google::protobuf::Message& response) const {
 void Reply::Send(Payload message) const {
   Core& core = call_->core();
   call_->reply_bytes_ = message.size();
-  if (core.transport().IsCurrent()) return call_->Answer(std::move(message));
+  if (core.client_thread().IsCurrent()) return call_->Answer(std::move(message));
   const auto bytes = static_cast<ptrdiff_t>(message.size());
   core.AddAnswerBytes(bytes);
-  core.ToTransport([call = call_, message = std::move(message), bytes]() mutable {
+  core.ToClientThread([call = call_, message = std::move(message), bytes]() mutable {
     call->core().AddAnswerBytes(-bytes);
     call->Answer(std::move(message));
   });
 }
 
 void Reply::Fail(Status status) const {
-  if (call_->core().transport().IsCurrent()) return call_->Refuse(std::move(status));
-  call_->core().ToTransport(
+  if (call_->core().client_thread().IsCurrent()) return call_->Refuse(std::move(status));
+  call_->core().ToClientThread(
       [call = call_, status = std::move(status)]() mutable { call->Refuse(std::move(status)); });
 }
 

@@ -2,7 +2,7 @@
 //
 // A unary call is authorised, counted towards its rate limits, and admitted when there is room; at
 // its end it goes to the audit log. A stream is authorised when it opens, and its handler accounts
-// for the requests in it. Handlers run on the transport's executor.
+// for the requests in it. Handlers run on the client thread.
 #pragma once
 
 #include <functional>
@@ -37,8 +37,7 @@ class Reply {
   // call may use it.
   [[nodiscard]] Trace* trace() const;
 
-  // ---- only on the transport ----
-  // Returns false if the client no longer waits for the reply.
+  // ---- only on the client thread ---- Returns false if the client no longer waits for the reply.
   [[nodiscard]] bool IsWanted() const;
   // Gives access to flow control. The call must be written to and ended through this Reply.
   [[nodiscard]] const net::ServerCall& call() const;

@@ -6,11 +6,11 @@ namespace keel::api {
 
 namespace {
 
-// Limit on the data that was read and that the transport has not taken yet. It is large enough to
-// read from disk while the client processes earlier data, and small compared to the transport's
-// buffer.
+// Limit on the data that was read and that the client thread has not taken yet. It is large enough
+// to read from disk while the client processes earlier data, and small compared to the client
+// thread's buffer.
 constexpr size_t kAheadBytesMax = size_t{1} << 20;
-// The second read starts while the result of the first is on its way to the transport.
+// The second read starts while the result of the first is on its way to the client thread.
 constexpr int kReadsMax = 2;
 // The source's view keeps deleted data on the disk, so a client may not pause for longer.
 constexpr uint64_t kPieceStallUs = 120 * kUsPerSecond;
@@ -24,7 +24,7 @@ PieceStream::PieceStream(CorePtr core, net::ServerCall call, Options options)
 
 PieceStream::~PieceStream() {
   core_->Remove(this);
-  core_->transport().Cancel(stall_timer_);
+  core_->client_thread().Cancel(stall_timer_);
   *alive_ = false;
 }
 
@@ -51,7 +51,7 @@ void PieceStream::OnHalfClose() {
 
 void PieceStream::OnWritable() {
   writable_ = true;
-  core_->transport().Cancel(std::exchange(stall_timer_, {}));
+  core_->client_thread().Cancel(std::exchange(stall_timer_, {}));
   Flush();
 }
 
@@ -78,7 +78,7 @@ void PieceStream::ReadAhead() {
       if (work->ended) return;
       auto piece = std::make_unique<Result<PieceSource::Piece>>(work->source->Next());
       work->ended = !piece->ok() || (*piece)->last;
-      core->ToTransport([alive, this, piece = std::move(piece)] {
+      core->ToClientThread([alive, this, piece = std::move(piece)] {
         if (*alive) OnPiece(std::move(*piece));
       });
     });
@@ -115,7 +115,7 @@ void PieceStream::Flush() {
 }
 
 void PieceStream::WatchProgress() {
-  stall_timer_ = core_->transport().PostAfter(kPieceStallUs, [alive = alive_, this] {
+  stall_timer_ = core_->client_thread().PostAfter(kPieceStallUs, [alive = alive_, this] {
     if (!*alive || ended_) return;
     stall_timer_ = TimerId();
     work_.reset();

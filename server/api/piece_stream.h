@@ -1,7 +1,7 @@
 // A call with one request whose response is sent in pieces. The pieces are read one at a time on an
 // executor that may block, at most 1 MiB plus two pieces ahead of the client.
 //
-// A PieceSource produces the pieces. The class belongs to the transport's executor.
+// A PieceSource produces the pieces. The class belongs to the client thread.
 #pragma once
 
 #include <deque>
@@ -35,7 +35,7 @@ class PieceSource {
 class PieceStream final : public net::CallHandler, public OpenStream {
  public:
   using SourceDone = OnceCallback<Result<std::unique_ptr<PieceSource>>>;
-  // Creates the source for a request. Calls `done` on the transport, now or later.
+  // Creates the source for a request. Calls `done` on the client thread, now or later.
   using Begin = std::function<void(google::protobuf::Message& request, SourceDone done)>;
   struct Options {
     Caller caller;

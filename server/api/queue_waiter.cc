@@ -110,7 +110,7 @@ void QueueWaiter::Poll() {
     auto before = std::make_shared<Result<std::string>>(
         found.ok() ? Result<std::string>(found->kvs.empty() ? "" : found->kvs.front().key)
                    : Result<std::string>(found.status()));
-    self->core_->ToTransport([self, before, at = view->revision(), has_key] {
+    self->core_->ToClientThread([self, before, at = view->revision(), has_key] {
       if (!self->given_up_) self->OnPreviousKey(*before, at, has_key);
     });
   });

@@ -2,8 +2,8 @@
 //
 // Each client has a key below the name, attached to its lease, and the client with the oldest key
 // holds the lock. Every other client waits until the key just before its own is deleted, so that
-// each change wakes only one client. The class belongs to the transport's executor; running
-// callbacks keep it alive.
+// each change wakes only one client. The class belongs to the client thread; running callbacks keep
+// it alive.
 #pragma once
 
 #include <functional>

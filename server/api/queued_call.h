@@ -1,7 +1,7 @@
 // A call that is answered when its client is first in a queue. If the client cancels the call, it
 // leaves the queue.
 //
-// Belongs to the transport's executor. These are templates over the message types.
+// Belongs to the client thread. These are templates over the message types.
 #pragma once
 
 #include <memory>

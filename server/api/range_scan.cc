@@ -125,8 +125,8 @@ class RangeScan final : public Scan {
 
   [[nodiscard]] Status Start(const kv::ReadView& view) override;
   [[nodiscard]] Status Continue(Slice* slice, Output* output) override;
-  // The second half counts in full. So the scan is not destroyed on the transport, which must not
-  // wait for the other thread.
+  // The second half counts in full. So the scan is not destroyed on the client thread, which must
+  // not wait for the other thread.
   [[nodiscard]] size_t held_bytes() const override {
     return reader_->held_bytes() + cut_bytes_ + piece_.size() +
            (second_half_ != nullptr ? kSecondHalfBytesMax : 0);

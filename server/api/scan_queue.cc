@@ -34,7 +34,7 @@ void ScanQueue::Add(const Reply& reply, std::unique_ptr<Scan> scan) {
 void ScanQueue::Continue(uint64_t id) {
   Connection& connection = connections_.at(id);
   if (connection.has_turn) return;
-  core_->transport().Cancel(std::exchange(connection.timer, {}));
+  core_->client_thread().Cancel(std::exchange(connection.timer, {}));
   std::erase_if(connection.unsent, [](const Reply& reply) { return !reply.call().IsSending(); });
   if (connection.waiters.empty() && connection.unsent.empty()) {
     if (connection.long_scans == 0) connections_.erase(id);
@@ -42,8 +42,8 @@ void ScanQueue::Continue(uint64_t id) {
   }
   if (TryAdmitTurn(connection)) return StartTurn(id, &connection);
   connection.pause_us = std::clamp(4 * connection.pause_us, kScanPauseUsMin, kScanPauseUsMax);
-  connection.timer =
-      core_->transport().PostAfter(connection.pause_us, alive_.Guard([this, id] { Continue(id); }));
+  connection.timer = core_->client_thread().PostAfter(connection.pause_us,
+                                                      alive_.Guard([this, id] { Continue(id); }));
   if (connection.pause_us == kScanPauseUsMax) ParkWaiters(&connection);
 }
 
@@ -81,7 +81,7 @@ void ScanQueue::StartTurn(uint64_t id, Connection* connection) {
   }
   core_->ToPool([core = core_, id, view = core_->view(), turn = std::move(turn)]() mutable {
     const size_t started = RunTurn(*core, view, &turn);
-    core->ToTransport([core, id, turn = std::move(turn), started]() mutable {
+    core->ToClientThread([core, id, turn = std::move(turn), started]() mutable {
       core->scans().EndTurn(id, std::move(turn), started);
     });
   });

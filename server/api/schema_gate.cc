@@ -88,7 +88,7 @@ void SchemaGate::CatchUp(const WritePtr& write) {
   if (core_->clock().MonotonicMs() > write->deadline_ms) {
     return Finish(write, TooManyRequests("other writes kept changing this tree or its schema"));
   }
-  core_->Read(Core::Where::kTransport, [this, write](const Result<ViewPtr>& view) {
+  core_->Read(Core::Where::kClientThread, [this, write](const Result<ViewPtr>& view) {
     view.ok() ? Check(write, core_->view()) : Finish(write, view.status());
   });
 }
@@ -107,18 +107,19 @@ void SchemaGate::Check(const WritePtr& write, const ViewPtr& view) {
   write->delivery.check = {.kind = kind, .applied = view->applied()};
   if (!index_->MayAffect(write->command.operation)) return Propose(write, {});
   // A check can take tenths of a second, which would delay all lists on the thread for reads.
-  core_->schema_checks().Post([this, core = write->core, write = write, view,
-                               index = index_]() mutable {
-    Result<std::vector<kv::Compare>> compares =
-        Unavailable("too many writes wait for the check of their schema: try again");
-    if (core->clock().MonotonicMs() <= write->deadline_ms) {
-      compares = index->Check(*view, write->command);
-    }
-    // The write holds the client's call, so its last reference must end on the transport.
-    core_->ToTransport([this, write = std::move(write), compares = std::move(compares)]() mutable {
-      compares.ok() ? Propose(write, *std::move(compares)) : Refuse(write, compares.status());
-    });
-  });
+  core_->schema_checks().Post(
+      [this, core = write->core, write = write, view, index = index_]() mutable {
+        Result<std::vector<kv::Compare>> compares =
+            Unavailable("too many writes wait for the check of their schema: try again");
+        if (core->clock().MonotonicMs() <= write->deadline_ms) {
+          compares = index->Check(*view, write->command);
+        }
+        // The write holds the client's call, so its last reference must end on the client thread.
+        core_->ToClientThread([this, write = std::move(write),
+                               compares = std::move(compares)]() mutable {
+          compares.ok() ? Propose(write, *std::move(compares)) : Refuse(write, compares.status());
+        });
+      });
 }
 
 void SchemaGate::Propose(const WritePtr& write, std::vector<kv::Compare> compares) {
@@ -158,11 +159,12 @@ void SchemaGate::Finish(const WritePtr& write, Result<node::Applied> result) {
   SerialTasks& turns = core_->shared().tree_writes;
   if (!turns.HasWaiters(kAllTrees)) return turns.Leave(kAllTrees);
   // The finished write keeps its turn during the pause, so that new ones wait too.
-  core_->transport().PostAfter(core_->GenerateId() % kTreeWritePauseUsMax,
-                               [alive = core_->weak_from_this()] {
-                                 const CorePtr core = alive.lock();
-                                 if (core != nullptr) core->shared().tree_writes.Leave(kAllTrees);
-                               });
+  core_->client_thread().PostAfter(core_->GenerateId() % kTreeWritePauseUsMax,
+                                   [alive = core_->weak_from_this()] {
+                                     const CorePtr core = alive.lock();
+                                     if (core != nullptr)
+                                       core->shared().tree_writes.Leave(kAllTrees);
+                                   });
 }
 
 }  // namespace keel::api

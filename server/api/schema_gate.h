@@ -6,7 +6,7 @@
 // date (server/node/write_fence.h), the write had no effect and is checked again. Apply never
 // reads a schema, so members of different versions cannot disagree.
 //
-// The Core owns the gate, which belongs to the transport's executor.
+// The Core owns the gate, which belongs to the client thread.
 #pragma once
 
 #include <memory>

@@ -21,7 +21,7 @@ void SerialTasks::Leave(const std::string& key) {
   Waiter next = std::move(queue->second.front());
   queue->second.pop_front();
   lock.unlock();
-  next.core->ToTransport(std::move(next.task));
+  next.core->ToClientThread(std::move(next.task));
 }
 
 bool SerialTasks::HasWaiters(const std::string& key) const {

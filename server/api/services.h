@@ -1,12 +1,12 @@
 // The client API: all RPCs of etcd v3, served by one node.
 //
-// Each service has its own file. A handler runs on the transport's executor: it decodes and
-// validates the request and passes it to the node. The node's callback encodes the response and
-// posts it back to the transport. Nothing here blocks. The Services are created once the node is
-// open. They must outlive the transport's sessions and be destroyed before the node.
+// Each service has its own file. A handler runs on the client thread: it decodes and validates the
+// request and passes it to the node. The node's callback encodes the response and posts it back to
+// the client thread. Nothing here blocks. The Services are created once the node is open. They must
+// outlive the client thread's sessions and be destroyed before the node.
 //
 // A member with several client threads has Services for each; shared_state.h lists what they share.
-// None of them may be destroyed while the transport of another one runs.
+// None of them may be destroyed while the client thread of another one runs.
 #pragma once
 
 #include <atomic>
@@ -63,8 +63,8 @@ struct ServiceOptions {
   uint64_t id_seed = 0;
 };
 
-// Counts of the work that does not go through the log, for metrics. The transport's executor
-// updates them, except those marked "any thread".
+// Counts of the work that does not go through the log, for metrics. The client thread updates them,
+// except those marked "any thread".
 struct ServiceCounts {
   std::atomic<uint64_t> ranges = 0;  // ranges read, also by read-only transactions; any thread
   std::atomic<uint64_t> txns = 0;    // read-only transactions with more than one range; any thread
@@ -80,8 +80,8 @@ class Services {
   struct Environment {
     node::Node* node = nullptr;
     const Clock* clock = nullptr;
-    Executor* transport = nullptr;  // runs the handlers and sends the responses
-    Executor* pool = nullptr;       // for short work that may block
+    Executor* client_thread = nullptr;  // runs the handlers and sends the responses
+    Executor* pool = nullptr;           // for short work that may block
     // Continue ranges and hashes that take more than one slice; none: use the pool.
     std::vector<Executor*> scans = {};
     // Hashes passwords; null: use the pool.
@@ -90,11 +90,11 @@ class Services {
     Executor* schema_checks = nullptr;
     // For long work with low priority, such as snapshots; null: use the pool.
     Executor* bulk = nullptr;
-    // Writes a line to the log of the process. Called on the transport's executor; must not block.
-    // May be null.
+    // Writes a line to the log of the process. Called on the client thread; must not block. May be
+    // null.
     std::function<void(const std::string& line)> log;
-    // Services of the same node on another transport, with the same options; null: there are none
-    // yet.
+    // Services of the same node on another client thread, with the same options; null: there are
+    // none yet.
     const Services* sibling = nullptr;
   };
   Services(const ServiceOptions& options, const Environment& environment);
@@ -106,17 +106,17 @@ class Services {
   // the table is used.
   void Register(net::MethodTable* methods);
   void RegisterConsole(ConsoleSources sources, net::MethodTable* methods);
-  // Called on the transport's executor. Returns false while a new member is still fetching the
-  // cluster's data. Until then reads fail with UNAVAILABLE.
+  // Called on the client thread. Returns false while a new member is still fetching the cluster's
+  // data. Until then reads fail with UNAVAILABLE.
   [[nodiscard]] bool holds_state() const;
-  // Called on the transport's executor. Ends all streams with UNAVAILABLE and a message that makes
-  // clients switch to another member.
+  // Called on the client thread. Ends all streams with UNAVAILABLE and a message that makes clients
+  // switch to another member.
   void Stop();
-  // Called on the transport's executor when the cluster has removed this member.
+  // Called on the client thread when the cluster has removed this member.
   void NoteRemoval();
-  // Called on the transport's executor.
+  // Called on the client thread.
   [[nodiscard]] const ServiceCounts& counts() const;
-  // Called on the transport's executor.
+  // Called on the client thread.
   [[nodiscard]] const AdmissionQueue& admission(Lane lane) const;
 
   // ---- any thread; these include the siblings ----

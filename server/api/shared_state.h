@@ -1,7 +1,8 @@
-// The state that exists once for a member, however many transports serve its clients.
+// The state that exists once for a member, however many client threads serve its clients.
 //
-// Each transport has its own Services and Core. Only what a client could otherwise notice or evade
-// by opening another connection is here. The Cores own it together; any thread may use every part.
+// Each client thread has its own Services and Core. Only what a client could otherwise notice or
+// evade by opening another connection is here. The Cores own it together; any thread may use every
+// part.
 #pragma once
 
 #include <atomic>
@@ -27,11 +28,11 @@ class SchemaIndex;
 struct SharedState {
   SharedState(const ServiceOptions& options, const Services::Environment& environment);
 
-  // A transport increments this before it sends replies, which invalidates all cached views.
+  // A client thread increments this before it sends replies, which invalidates all cached views.
   // Every request reads it, so it has its own cache line.
   alignas(64) std::atomic<uint64_t> answer_rounds = 0;
   alignas(64) std::atomic<bool> holds_state = false;
-  std::atomic<size_t> transports = 0;
+  std::atomic<size_t> client_threads = 0;
   AdmissionQueue::Group admission[std::size(kLaneNames)];
 
   // The commands that have no outcome yet. They are counted only if scans give way to them.
@@ -50,7 +51,7 @@ struct SharedState {
   SerialTasks login_hashes;
   // Writes to trees take turns, because each makes the schema checks of the others out of date.
   SerialTasks tree_writes;
-  // The index that was loaded last. The transports share it, so that a schema is compiled once.
+  // The index that was loaded last. The client threads share it, so that a schema is compiled once.
   std::mutex schemas_mutex;
   std::shared_ptr<const SchemaIndex> schemas;  // guarded by schemas_mutex
 

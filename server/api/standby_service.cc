@@ -33,7 +33,7 @@ void ReportStandby(const CorePtr& core, const kv::Store& store, const Reply& rep
 
 void GetStandbyStatus(const CorePtr& core, const StandbyStatusRequest& /*message*/,
                       const Caller& /*caller*/, const Reply& reply) {
-  core->Read(Core::Where::kTransport, [core, reply](const Result<ViewPtr>& view) {
+  core->Read(Core::Where::kClientThread, [core, reply](const Result<ViewPtr>& view) {
     if (!view.ok()) return reply.Fail(view.status());
     core->node().RunOnApply([core, reply](const node::StateMachine& machine) {
       ReportStandby(core, machine.store(), reply);

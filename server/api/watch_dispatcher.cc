@@ -38,7 +38,7 @@ void WatchDispatcher::OnReady(kv::WatcherId watcher) {
     ready_.push_back(watcher);
   }
   if (!first) return;
-  core_->ToTransport([weak = weak_from_this()] {
+  core_->ToClientThread([weak = weak_from_this()] {
     if (const auto self = weak.lock(); self != nullptr) self->Wake();
   });
 }
@@ -62,7 +62,8 @@ void WatchDispatcher::Wake() {
   }
   std::sort(targets.begin(), targets.end());
   targets.erase(std::unique(targets.begin(), targets.end()), targets.end());
-  // The transport never destroys a handler during a handler's write, so all targets still exist.
+  // The client thread never destroys a handler during a handler's write, so all targets still
+  // exist.
   for (WatchTarget* target : targets) target->Pump();
 }
 
@@ -72,7 +73,7 @@ void WatchDispatcher::PullOnPool(kv::WatcherId watcher, size_t bytes_max) {
     auto pulled = std::make_unique<Result<kv::Pulled>>(
         self->hub().Pull(watcher, *self->core_->view(), bytes_max));
     Core* const core = self->core_.get();
-    core->ToTransport([self, watcher, pulled = std::move(pulled)] {
+    core->ToClientThread([self, watcher, pulled = std::move(pulled)] {
       self->FinishPull(watcher, std::move(*pulled));
     });
   });

@@ -1,10 +1,10 @@
 // Passes wake-ups from the watch hub, which runs on the apply role, to the watch streams, which
-// belong to the transport. All wake-ups that arrive before the transport runs are handled in one
-// task.
+// belong to the client thread. All wake-ups that arrive before the client thread runs are handled
+// in one task.
 //
 // The dispatcher owns the registrations in the hub. A watcher that is being read on the pool is
 // removed only after that read. The dispatcher is shared by all objects that may still refer to a
-// watcher. Its methods belong to the transport's executor unless the comment says otherwise.
+// watcher. Its methods belong to the client thread unless the comment says otherwise.
 #pragma once
 
 #include <memory>

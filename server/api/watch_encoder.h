@@ -2,7 +2,7 @@
 //
 // Many watchers get the same events. So each event is encoded once, kept in a cache while other
 // watchers are likely to need it, and copied into each response after its header. Belongs to the
-// transport's executor.
+// client thread.
 #pragma once
 
 #include <deque>

@@ -16,7 +16,7 @@ namespace {
 
 // Size limit of one response. A single revision with more events exceeds it.
 constexpr size_t kStreamPullBytesMax = size_t{128} << 10;
-// After this many pulls in a row, the stream lets other streams use the transport.
+// After this many pulls in a row, the stream lets other streams use the client thread.
 constexpr int kPullsInARowMax = 512;
 constexpr size_t kWatchersMax = 1'000'000;
 // The watch id in responses that belong to no watcher.
@@ -233,7 +233,7 @@ void WatchStream::Pump() {
   int pulls = 0;
   while (writable_ && !ended_ && outbox_.empty() && !queue_.empty()) {
     if (++pulls > kPullsInARowMax) {
-      return core_->ToTransport([alive = alive_, this] {
+      return core_->ToClientThread([alive = alive_, this] {
         if (*alive) Pump();
       });
     }
@@ -334,7 +334,7 @@ void WatchStream::TickLater() {
   ticking_ = true;
   const uint64_t interval_us = ProgressIntervalMs(core_->options()) * 1'000;
   const uint64_t jitter_us = core_->GenerateId() % (interval_us / 10 + 1);
-  core_->transport().PostAfter(interval_us + jitter_us, [alive = alive_, this] {
+  core_->client_thread().PostAfter(interval_us + jitter_us, [alive = alive_, this] {
     if (!*alive) return;
     ticking_ = false;
     Tick();

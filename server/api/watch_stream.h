@@ -1,8 +1,8 @@
 // One Watch call: any number of watchers that share one queue of responses.
 //
 // While the client does not read, the stream pulls no events: they stay in the hub's memory or on
-// disk. A stream holds at most one pull's worth of data in addition to the transport's queue. The
-// watchers take turns. The transport creates and destroys the stream.
+// disk. A stream holds at most one pull's worth of data in addition to the client thread's queue.
+// The watchers take turns. The client thread creates and destroys the stream.
 #pragma once
 
 #include <deque>

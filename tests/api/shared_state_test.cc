@@ -16,11 +16,11 @@ namespace {
 class TwoTransportsTest : public testing::Test {
  protected:
   TwoTransportsTest() {
-    for (node_test::SimExecutor& transport : transports_) {
+    for (node_test::SimExecutor& client_thread : client_threads_) {
       const api::Services::Environment environment{.node = &cluster_.sim().at(0).node(),
                                                    .clock = &clock_,
-                                                   .transport = &transport,
-                                                   .pool = &transport};
+                                                   .client_thread = &client_thread,
+                                                   .pool = &client_thread};
       if (shared_ == nullptr) shared_ = std::make_shared<api::SharedState>(options_, environment);
       cores_.push_back(std::make_shared<api::Core>(options_, environment, shared_));
     }
@@ -32,22 +32,22 @@ class TwoTransportsTest : public testing::Test {
   ApiCluster cluster_;
   const api::ServiceOptions options_;
   node_test::SimClock clock_{&cluster_.world(), 0};
-  node_test::SimExecutor transports_[2] = {{&cluster_.world(), {}}, {&cluster_.world(), {}}};
+  node_test::SimExecutor client_threads_[2] = {{&cluster_.world(), {}}, {&cluster_.world(), {}}};
   std::shared_ptr<api::SharedState> shared_;
   std::vector<api::CorePtr> cores_;
 };
 
 TEST_F(TwoTransportsTest, ACachedViewHasTheWritesThatAnotherTransportHasAcknowledged) {
-  // The second transport stops in the middle of a batch.
-  transports_[1].Post([&] {
+  // The second client_thread stops in the middle of a batch.
+  client_threads_[1].Post([&] {
     (void)cores_[1]->BatchView();
-    transports_[1].SetStalled(true);
+    client_threads_[1].SetStalled(true);
   });
   cluster_.RunFor(1'000);
   const api::ViewPtr before = cores_[1]->CachedView();
   ASSERT_EQ(cores_[1]->CachedView(), before) << "the view is cached";
   std::optional<Revision> acknowledged;
-  transports_[0].Post([&] {
+  client_threads_[0].Post([&] {
     cores_[0]->Propose(
         {}, {.operation = kv::PutOp{.key = "a", .value = "v"}},
         [&](const Result<node::Applied>& put) { acknowledged = put->outcome.revision; });
@@ -63,7 +63,7 @@ TEST_F(TwoTransportsTest, SerialTasksRunInOrderOnTheirOwnTransport) {
   ASSERT_TRUE(tasks.Enter("key", cores_[0].get(), [] {}));
   for (const size_t on : {1, 0, 1}) {
     tasks.Run("key", cores_[on].get(), [&, on] {
-      EXPECT_TRUE(transports_[on].IsCurrent());
+      EXPECT_TRUE(client_threads_[on].IsCurrent());
       ran.push_back(on);
       tasks.Leave("key");
     });

@@ -206,6 +206,8 @@ Status RangeScan::Continue(Slice* slice, Output* output) {
     }
     slice->CountStep(bytes);
   }
+  // The reader limits only the keys and values. With short keys, most of its memory is overhead.
+  if (reader_->held_bytes() > request_.bytes_max) return StatusOf(kv::KvError::kAnswerTooLarge);
   if (phase_ == Phase::kSending || output->is_last) {
     output->pieces = std::exchange(cut_, {});
     cut_bytes_ = 0;

@@ -355,6 +355,24 @@ TEST_F(KvTest, AReplyAboveTheSizeLimitFailsInsteadOfBeingTruncated) {
   EXPECT_TRUE(limited.response.more());
 }
 
+TEST_F(KvTest, TheLimitOfASortCountsMoreThanTheKeys) {
+  ApiCluster::Options options;
+  options.services.max_response_bytes = 2'000;
+  ApiCluster cluster(options);
+  for (int i = 0; i < 50; ++i) ASSERT_TRUE(cluster.Put("k" + std::to_string(i), "").status.ok());
+  pb::RangeRequest request;
+  request.set_key("k");
+  request.set_range_end("l");
+  const auto call = [&] {
+    return cluster.Call<pb::RangeResponse>("/etcdserverpb.KV/Range", request);
+  };
+  EXPECT_EQ(call().response.kvs_size(), 50);
+  request.set_sort_order(pb::RangeRequest::DESCEND);
+  EXPECT_EQ(call().status.code(), Code::kResourceExhausted);
+  request.set_limit(10);
+  EXPECT_EQ(call().response.kvs_size(), 10);
+}
+
 TEST(KvCluster, EveryMemberServesReadsAndWrites) {
   ApiCluster cluster({.members = 3});
   for (size_t at = 0; at < 3; ++at) {

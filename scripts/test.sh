@@ -108,7 +108,7 @@ stage_fuzz_tls() { command_fuzz net_tls --runs 1000000; }
 stage_fuzz_json() { command_fuzz net_gateway --runs 1000000; }
 stage_fuzz_jwt() { command_fuzz auth_jwt --runs 1000000; }
 stage_current() { command_conformance --current; }
-stage_crash() { command_crash; }
+stage_crash() { command_crash --workload wal --states-max 20000 && command_crash --workload kv --states-max 50000; }
 
 # The pages run without the network and keep no files, so their programs and packages must exist before.
 stage_docs() {

@@ -33,6 +33,12 @@ void Member::LimitLog(node::NodeOptions* options) const {
 
 kv::LevelOptions Member::EngineOptions() {
   kv::LevelOptions options{.files = &files_, .clock = &clock_};
+  options.on_torn = [](const kv::TornTail& torn) {
+    LOG(WARNING) << "event=store_truncated path=" << torn.path << " offset=" << torn.offset
+                 << " bytes=" << torn.cut_bytes << " reason="
+                 << QuoteValue(torn.error_text +
+                               ": this is normal after a power failure; otherwise check the disk");
+  };
   if (const Result<DiskSpace> space = files_.Space(config_.data_dir); space.ok()) {
     const DiskShares shares = ShareDisk(space->total_bytes);
     options.write_buffer_bytes = shares.write_buffer_bytes;

@@ -162,7 +162,7 @@ Status LevelEngine::OpenDatabase() {
     KEEL_ASSIGN_OR_RETURN(const auto lock, options_.files->Lock(options_.directory + "/LOCK"));
     return PrepareLevelDirectory(options_.files, options_.directory);
   }());
-  torn_ = std::move(repair.torn);
+  if (options_.on_torn) std::ranges::for_each(repair.torn, options_.on_torn);
   leveldb::Options options;
   options.env = env_.get();
   options.info_log = logger_.get();

@@ -16,10 +16,10 @@
 #include <leveldb/filter_policy.h>
 
 #include <atomic>
+#include <functional>
 #include <memory>
 #include <mutex>
 #include <string>
-#include <vector>
 
 #include "base/clock.h"
 #include "base/file_system.h"
@@ -49,6 +49,7 @@ struct LevelOptions {
   int open_files_max = 500;
   bool compress = true;
   std::shared_ptr<const void> token;  // released when the engine has closed its files
+  std::function<void(const TornTail&)> on_torn = nullptr;  // Open has truncated a file
 };
 
 class LevelEngine final : public Engine {
@@ -68,8 +69,6 @@ class LevelEngine final : public Engine {
   [[nodiscard]] uint64_t SizeBytes() override;
   Status Defragment(std::string* from) override;
 
-  // Returns the torn tails that Open has truncated.
-  [[nodiscard]] const std::vector<TornTail>& torn() const { return torn_; }
   // For benchmarks that compare the engine with the bare database.
   [[nodiscard]] leveldb::DB* database() { return database_.get(); }
 
@@ -102,7 +101,6 @@ class LevelEngine final : public Engine {
   std::unique_ptr<leveldb::Cache> cache_;
   std::unique_ptr<const leveldb::FilterPolicy> filter_;
   std::unique_ptr<leveldb::DB> database_;
-  std::vector<TornTail> torn_;
 
   // A thread that needs several of the mutexes takes them in this order.
   std::mutex write_waiting_mutex_;  // held during WriteWaiting

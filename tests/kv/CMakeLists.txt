@@ -18,10 +18,10 @@ if(NOT tests_leveldb)
 endif()
 keel_test(kv_test SOURCES ${sources} DEPS kv_support TIMEOUT 300)
 
-# Every run executes a part of the model test. The million operations (half of them on each engine)
-# are a separate check.
+# Every run executes a part of the model test. The million operations on each engine are a separate
+# check.
 keel_test(kv_model_test SOURCES model_test.cc DEPS kv_support OWN_MAIN)
-keel_check(kv_model_million COMMAND kv_model_test --operations 500000 LABELS slow TIMEOUT 1800)
+keel_check(kv_model_million COMMAND kv_model_test --operations 1000000 LABELS slow TIMEOUT 1800)
 
 # Checks that the tests find known bugs of other stores when they are switched on, one at a time.
 keel_program(keel-kv-mutants SOURCES mutant_hunt.cc DEPS kv_support MUTANTS)

@@ -117,10 +117,14 @@ TEST_F(LevelEngineTest, TornEndOfALogIsRemovedAndReported) {
     const std::string_view zeros("\0\0\0\0\0\0\0\0\0\0\0\0", 12);
     ASSERT_TRUE(file->WriteAt(size_bytes, std::span(&zeros, 1)).ok());
   }
+  std::vector<TornTail> torn;
+  LevelOptions options = world_.options();
+  options.on_torn = [&](const TornTail& tail) { torn.push_back(tail); };
+  ASSERT_TRUE(LevelEngine::Open(options).ok());
+  ASSERT_EQ(torn.size(), 1u);
+  EXPECT_EQ(torn[0].offset, size_bytes);
+  EXPECT_EQ(torn[0].cut_bytes, 12u);
   ASSERT_TRUE(world_.Reopen().ok());
-  ASSERT_EQ(world_.level().torn().size(), 1u);
-  EXPECT_EQ(world_.level().torn()[0].offset, size_bytes);
-  EXPECT_EQ(world_.level().torn()[0].cut_bytes, 12u);
   ExpectPrefix(20);
 }
 
@@ -319,7 +323,10 @@ TEST(LevelLog, TruncatedLogGivesAPrefixOfItsRecords) {
 // The batches end at all distances from the ends of blocks, and some cannot be compressed.
 TEST(LevelLog, CompressedBatchesAreReadAgainAndDamageIsFound) {
   simfs::SimulatedFileSystem disk;
-  const LevelOptions options{.files = &disk, .directory = "/kv", .deterministic = true};
+  const LevelOptions options{.files = &disk,
+                             .directory = "/kv",
+                             .deterministic = true,
+                             .on_torn = [](const TornTail& torn) { ADD_FAILURE() << torn.path; }};
   auto engine = LevelEngine::Open(options).value();
   Prng prng(4);
   std::vector<std::string> values;
@@ -348,12 +355,40 @@ TEST(LevelLog, CompressedBatchesAreReadAgainAndDamageIsFound) {
     ASSERT_TRUE(std::equal(part.records.begin(), part.records.end(), whole.records.begin()));
   }
   engine = LevelEngine::Open(options).value();
-  EXPECT_TRUE(engine->torn().empty());
   for (size_t i = 0; i < values.size(); ++i) {
     std::string value;
     ASSERT_TRUE(engine->Get("k" + std::to_string(10 + i), &value).value());
     ASSERT_TRUE(value == values[i]) << i;
   }
+}
+
+// The clock stands still, so the load never seems to end. A job that waits for that hangs the test.
+TEST(LevelCompaction, WaitsForMoreTablesButDelaysNoWriteAndNoDefragmentation) {
+  struct StoppedClock final : Clock {
+    uint64_t MonotonicUs() const override { return 1; }
+    uint64_t WallUs() const override { return 1; }
+  } clock;
+  simfs::SimulatedFileSystem disk;
+  const auto engine =
+      LevelEngine::Open(
+          {.files = &disk, .directory = "/kv", .clock = &clock, .write_buffer_bytes = 100'000})
+          .value();
+  const auto count_new_tables = [&] {
+    std::string count;
+    engine->database()->GetProperty("leveldb.num-files-at-level0", &count);
+    return std::stoi(count);
+  };
+  for (int most_tables = 0; most_tables < 8;) {
+    WriteBatch batch;
+    batch.Put("key", std::string(110'000, 'v'));
+    ASSERT_TRUE(engine->Write(batch, Index()).ok());
+    const int tables = count_new_tables();
+    ASSERT_GE(tables, most_tables) << "LevelDB has compacted too early";
+    most_tables = tables;
+  }
+  std::string from;
+  ASSERT_TRUE(engine->Defragment(&from).ok());
+  EXPECT_LT(count_new_tables(), 4);
 }
 
 TEST(LevelDefragmentation, FreesRecordsThatAReaderKeptDuringTheLastRun) {

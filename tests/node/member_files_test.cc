@@ -77,6 +77,17 @@ TEST(MemberFiles, RefusesEtcdsDirectoryAndLeavesItAsItIs) {
   EXPECT_EQ(*files.List("/d"), std::vector<std::string>{"member"});
 }
 
+TEST(MemberFiles, RefusesTheLayoutOfANewerVersion) {
+  simfs::SimulatedFileSystem files;
+  ASSERT_TRUE(MemberFiles::Open(&files, {.directory = "/d", .random = 1}).ok());
+  const auto file = files.OpenWritable("/d/VERSION", OpenMode::kCreateOrEmpty).value();
+  const std::string_view newer = "keel 4\n";
+  ASSERT_TRUE(file->WriteAt(0, {&newer, 1}).ok());
+  const Status refused = MemberFiles::Open(&files, {.directory = "/d"}).status();
+  EXPECT_EQ(refused.code(), Code::kFailedPrecondition);
+  EXPECT_NE(refused.message().find("/d has layout 4"), std::string_view::npos) << refused;
+}
+
 TEST(MemberFiles, DeletesNoFileThatItDidNotWrite) {
   for (const char* name : {"member", "vote", "member.new", "VERSION.new"}) {
     simfs::SimulatedFileSystem files;

@@ -123,6 +123,14 @@ groups:
           summary: >-
             {{ $labels.instance }} has only {{ humanize1024 $value }}B of free disk space. Delete
             other files or keys, or enlarge the disk. Puts fail before it is full.
+      - alert: KeelHistoryShortened
+        expr: increase(keel_forced_compactions_total[15m]) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: >-
+            {{ $labels.instance }} has deleted history early to free space, so watchers and undo
+            reach less far back. Keep less history, raise the quota or enlarge the disk.
       - alert: KeelAlarmNoSpace
         expr: keel_alarm{alarm="NOSPACE"} == 1
         labels:

@@ -415,6 +415,25 @@ tests:
                 The log of bad has lost entries that it may have acknowledged. The other members
                 repair it automatically. If they do not, or if the disk reports errors, replace the
                 member.
+  - name: KeelHistoryShortened
+    interval: 1m
+    input_series:
+      - series: 'keel_forced_compactions_total{job="keel", instance="bad"}'
+        values: 0x20 1x10
+      - series: 'keel_forced_compactions_total{job="keel", instance="good"}'
+        values: 0 1x30
+    alert_rule_test:
+      - eval_time: 25m
+        alertname: KeelHistoryShortened
+        exp_alerts:
+          - exp_labels:
+              severity: warning
+              job: keel
+              instance: bad
+            exp_annotations:
+              summary: >-
+                bad has deleted history early to free space, so watchers and undo reach less far
+                back. Keep less history, raise the quota or enlarge the disk.
   - name: KeelValuesDamaged
     interval: 1m
     input_series:

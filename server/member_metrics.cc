@@ -198,6 +198,10 @@ void Member::AddLimits(admin::Page* page) const {
   page->Add({"keel_rate_limited_total", "Requests that were refused because of --rate-limits.",
              Kind::kCounter},
             static_cast<double>(ports_.front().services->rate_limiter().refused()));
+  page->Add(
+      {"keel_forced_compactions_total",
+       "Compactions of the history because of the quota or a nearly full disk.", Kind::kCounter},
+      static_cast<double>(quota_->compactions()));
   page->Add({"keel_audit_lines_lost_total", "Lines of the audit log that could not be written.",
              Kind::kCounter},
             audit_ == nullptr ? 0 : static_cast<double>(audit_->lost()));

@@ -221,6 +221,7 @@ void Quota::Act(const QuotaPlan::Now& now) {
 // Frees the space even if another member has already compacted beyond `target`, because this
 // member's disk may still hold the old data.
 void Quota::CompactHistory(Revision target) {
+  ++compactions_;
   is_compacting_ = true;
   const auto finish = [this] { options_.executor->Post([this] { is_compacting_ = false; }); };
   Propose(kv::CompactOp{target}, [this, finish](const node::ProposalOutcome& outcome) {

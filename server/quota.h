@@ -102,6 +102,9 @@ class Quota {
   explicit Quota(Options options) : options_(std::move(options)) {}
   void Start();
 
+  // Returns how often this member has compacted the history to free space.
+  [[nodiscard]] uint64_t compactions() const { return compactions_; }
+
  private:
   void Poll();
   void PollDisk();
@@ -115,6 +118,7 @@ class Quota {
 
   const Options options_;
   QuotaPlan plan_;
+  uint64_t compactions_ = 0;
   bool is_compacting_ = false;
   bool has_start_reserve_ = false;  // also true while the file is being created
   bool is_setting_alarm_ = false;

@@ -56,6 +56,7 @@ def overwriting_one_key_does_not_fill_the_quota(cluster):
     wait_for("the files of the store are small", lambda: sum(
         file.stat().st_size for file in member.data_dir.rglob("*.ldb")) <= 2 * QUOTA_BYTES, TIMEOUT_S)
     contains(member.log(), "event=quota_reached")
+    check(member.metric("keel_forced_compactions_total", 30) > 0, "a metric counts the compactions")
 
 
 if __name__ == "__main__":

@@ -18,6 +18,7 @@ namespace keel::server {
 // LevelDB's tables and the value files (500 each), the segments of the log, the connections to the
 // peers, and a reserve.
 inline constexpr uint64_t kFilesReserved = 1200;
+inline constexpr uint64_t kFilesPerThread = 4;
 
 struct FileLimit {
   uint64_t at_start = 0;

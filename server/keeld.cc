@@ -4,6 +4,7 @@
 #include <signal.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cstdio>
 #include <cstdlib>
 #include <filesystem>
@@ -82,7 +83,9 @@ void BoundConnections(const Result<FileLimit>& limit, Config* config) {
     return;
   }
   const uint64_t wanted = config->connections_max;
-  config->connections_max = ConnectionsMax(limit->now, wanted);
+  // The reserve covers the default number of client threads.
+  const uint64_t thread_files = std::min(limit->now, kFilesPerThread * config->client_threads);
+  config->connections_max = ConnectionsMax(limit->now - thread_files, wanted);
   LOG(INFO) << "event=file_limit files=" << limit->now << " at_start=" << limit->at_start
             << " client_connections_max=" << config->connections_max;
   if (config->connections_max == wanted) return;

@@ -16,6 +16,10 @@ constexpr uint64_t kNever = std::numeric_limits<uint64_t>::max();
 // Limits how long the executor sleeps, so that it notices a Clock that runs faster than the
 // machine's.
 constexpr uint64_t kLongestWaitUs = 1'000'000;
+// A longer yield shows that the processors are busy. A sleeping thread is then woken sooner than a
+// polling one gets its turn, so the loop stops polling for a while.
+constexpr uint64_t kYieldUsMax = 1'000;
+constexpr uint64_t kNoPollingUs = 50'000;
 
 }  // namespace
 
@@ -72,7 +76,7 @@ void EventLoop::RunOwnLoop(bool may_block) {
   while (!is_stopped_) {
     const bool is_idle = TakeTurn();
     if (is_stopped_ || (!is_idle && io_->sockets.empty())) continue;
-    const bool has_events = io_->sockets.Poll(is_idle && may_block);
+    const bool has_events = is_idle && may_block ? Wait() : io_->sockets.Poll(/*may_block=*/false);
     if (is_idle) {
       const std::lock_guard lock(mutex_);
       is_idle_ = false;
@@ -80,6 +84,23 @@ void EventLoop::RunOwnLoop(bool may_block) {
     io_->sockets.NotifyReady();
     if (is_idle && !has_events && !may_block) return;
   }
+}
+
+bool EventLoop::Wait() {
+  while (awake_until_us_ != 0) {
+    if (io_->sockets.Poll(/*may_block=*/false)) return true;
+    const uint64_t yielded_us = clock_->MonotonicUs();
+    std::this_thread::yield();
+    const uint64_t now_us = clock_->MonotonicUs();
+    if (now_us > yielded_us + kYieldUsMax) no_polling_until_us_ = now_us + kNoPollingUs;
+    if (now_us >= awake_until_us_) awake_until_us_ = 0;
+  }
+  return io_->sockets.Poll(/*may_block=*/true);
+}
+
+void EventLoop::StayAwake(uint64_t duration_us) {
+  const uint64_t now_us = clock_->MonotonicUs();
+  if (now_us >= no_polling_until_us_) awake_until_us_ = now_us + duration_us;
 }
 
 void EventLoop::AwaitSocketsInAsio() {

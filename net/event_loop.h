@@ -48,6 +48,11 @@ class EventLoop final : public Executor {
   // clients see no delay.
   [[nodiscard]] Status UseIoUring(size_t direct_sends = 4);
 
+  // Makes the thread poll for work instead of sleeping, from now for this long. That saves the time
+  // for waking it. Other threads go first, and on a busy machine it has no effect. Requires
+  // Loop::kOwn.
+  void StayAwake(uint64_t duration_us);
+
   void Post(Task task) override;
   TimerId PostAfter(uint64_t delay_us, Task task) override;
   bool Cancel(TimerId timer) override;
@@ -64,6 +69,8 @@ class EventLoop final : public Executor {
 
   void RunLoop(bool may_block);
   void RunOwnLoop(bool may_block);
+  // Waits for a socket, the timer or Wake. Returns false if a signal has interrupted it.
+  [[nodiscard]] bool Wait();
   void AwaitSocketsInAsio();
   void PostTurnToAsio();
   // Makes an idle loop take another turn, and releases the lock.
@@ -85,10 +92,11 @@ class EventLoop final : public Executor {
   std::map<Due, Task> timers_;
   std::unordered_map<uint64_t, uint64_t> due_us_of_;
   uint64_t last_timer_ = 0;
-  // Only the executor's thread uses these two: the batch that runs now, whose memory is reused, and
-  // the due time for which the system's timer is set.
-  std::vector<Task> running_;
-  uint64_t armed_us_ = 0;
+  // Only the executor's thread uses these four.
+  std::vector<Task> running_;  // the batch that runs now, whose memory is reused
+  uint64_t armed_us_ = 0;      // the due time for which the system's timer is set
+  uint64_t awake_until_us_ = 0;
+  uint64_t no_polling_until_us_ = 0;
   std::unique_ptr<Io> io_;
 };
 

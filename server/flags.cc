@@ -12,6 +12,7 @@
 
 #include "base/numbers.h"
 #include "server/auth/tokens.h"
+#include "server/file_limit.h"
 
 namespace keel::server {
 
@@ -231,6 +232,8 @@ DEFINE_bool(io_uring, true,
             "Process: Send to many clients at once with io_uring, if the system has it.");
 DEFINE_bool(batch_scheduling, true,
             "Process: Favor throughput over latency under high load (SCHED_BATCH).");
+DEFINE_bool(busy_polling, true,
+            "Process: Use up to one core to speed up a client that writes one key after another.");
 DEFINE_string(config_file, "",
               "Process: etcd's configuration file (YAML), which replaces all other flags.");
 DEFINE_choice(metrics, "basic", "extensive",
@@ -388,6 +391,7 @@ Result<Config> MakeConfig() {
       .client_threads = FLAGS_client_threads,
       .uses_io_uring = FLAGS_io_uring,
       .batch_scheduling = FLAGS_batch_scheduling,
+      .busy_polling = FLAGS_busy_polling && Cores() > 1,
       .log_level = IsAboveError(FLAGS_log_level) ? "error" : FLAGS_log_level,
       .log_format = FLAGS_log_format == "json" ? LogFormat::kJson : LogFormat::kConsole,
       .log_outputs = SplitList(FLAGS_log_outputs),

@@ -310,10 +310,18 @@ Status Member::OpenNode() {
     if (leader != core_counts_.leader) LogLeader(leader, core.term());
     core_counts_.OnStep(leader);
     NoteHeartbeats(core, out);
+    if (const size_t entries = out.persist.entries.size(); entries > 0) {
+      write_series_.OnWriteBegins(entries, clock_.MonotonicUs());
+      StayAwakeInSeries();
+    }
     if (!out.persist.snapshot.has_value()) return;
     ++core_counts_.snapshots;
     LOG(INFO) << "event=snapshot_received index=" << out.persist.snapshot->last.index.value()
               << " term=" << out.persist.snapshot->last.term.value();
+  };
+  environment.on_persisted = [this](const raft::Raft&, raft::PersistId) {
+    write_series_.OnSynced(clock_.MonotonicUs());
+    StayAwakeInSeries();
   };
   environment.on_slow_apply = [this](const node::AppliedBatch& batch) { LogSlowApply(batch); };
   environment.on_value_damaged = [this](const auto& names) { LogDamagedValues(names); };
@@ -337,6 +345,11 @@ Status Member::OpenNode() {
                     "acknowledged: this member does not vote until a leader has sent them again\"";
   }
   return {};
+}
+
+void Member::StayAwakeInSeries() {
+  if (!config_.busy_polling || !write_series_.is_running()) return;
+  threads_->core.executor()->StayAwake(WriteSeries::kPauseUsMax);
 }
 
 void Member::NoteHeartbeats(const raft::Raft& core, const raft::Output& out) {

@@ -47,6 +47,7 @@
 #include "server/scheduling.h"
 #include "server/tls_contexts.h"
 #include "server/trace_exporter.h"
+#include "server/write_series.h"
 
 namespace keel::server {
 
@@ -120,6 +121,7 @@ class Member {
   void OnAcceptFailed(const Status& why);
   void OnCut(std::string_view peer, const net::Session::Cut& cut);
   [[nodiscard]] net::tls::AcceptorOptions ClientTls();
+  void StayAwakeInSeries();
   void NoteHeartbeats(const raft::Raft& core, const raft::Output& out);
   void LogLeader(NodeId leader, Term term) const;
   void LogSlowApply(const node::AppliedBatch& batch);
@@ -196,6 +198,7 @@ class Member {
   };
   SelfDescription self_description_;
   admin::CoreCounts core_counts_;
+  WriteSeries write_series_;
   LogThrottle slow_applies_logged_;
   LogThrottle damaged_values_logged_;
   LogThrottle repaired_values_logged_;

@@ -96,7 +96,7 @@ class Node final : public TransportSink {
     std::function<void(const std::vector<ValueName>&)> on_value_damaged;
     std::function<void(const ValueName&)> on_value_repaired;
     raft::TraceSink* trace_sink = nullptr;
-    // Called on the node role, for invariant checkers: with the inputs before each step, with the
+    // Called on the node role, for observers: with the inputs before each step, with the
     // output after it, and with the id of the newest durable write, before messages that waited for
     // it are sent. Each may be null.
     std::function<void(const raft::Raft&, std::span<const raft::Input>)> on_inputs;

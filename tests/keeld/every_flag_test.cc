@@ -87,6 +87,7 @@ const Example kExamples[] = {
     {"client-threads", "3", "65"},
     {"io-uring", "false", "maybe"},
     {"batch-scheduling", "false", "maybe"},
+    {"busy-polling", "false", "maybe"},
     {"config-file", "/dev/null", "/none"},
     {"metrics", "extensive", "all"},
     {"log-level", "debug", "loud"},

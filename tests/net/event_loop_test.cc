@@ -1,13 +1,17 @@
 #include "net/event_loop.h"
 
 #include <gtest/gtest.h>
+#include <unistd.h>
 
 #include <atomic>
+#include <fstream>
 #include <functional>
 #include <memory>
+#include <string>
 #include <thread>
 #include <vector>
 
+#include "base/run_on.h"
 #include "net/system_clock.h"
 
 namespace keel::net {
@@ -41,6 +45,27 @@ TEST_P(EventLoopTest, RunsTasksInOrderAndNeverInsidePost) {
   EXPECT_FALSE(executor.IsCurrent());
   executor.RunReady();
   EXPECT_EQ(order, (std::vector<int>{0, 1, 2, 3, 4, 5, 6}));
+}
+
+TEST(EventLoopAwake, ServesOtherThreadsAndSleepsAgainAfterItsTime) {
+  HandClock clock;
+  EventLoop executor(&clock);
+  const std::jthread thread([&] { executor.Run(); });
+  const pid_t id = RunOn(&executor, [&] {
+    executor.StayAwake(1'000);
+    return ::gettid();
+  });
+  const auto is_sleeping = [id] {
+    std::string status;
+    std::getline(std::ifstream("/proc/self/task/" + std::to_string(id) + "/stat"), status);
+    return status.find(") S ") != std::string::npos;
+  };
+  // A loop that sleeps would keep this one waiting for ever.
+  for (int awake = 0; awake < 1'000;) awake = is_sleeping() ? 0 : awake + 1;
+  EXPECT_EQ(RunOn(&executor, [] { return 7; }), 7);
+  clock.now_us += 1'000;
+  while (!is_sleeping()) std::this_thread::yield();
+  executor.Stop();
 }
 
 TEST_P(EventLoopTest, RunsTasksFromOtherThreads) {

@@ -13,7 +13,7 @@ asan-sim    |  4 | 500 seeds under the address and undefined-behaviour sanitizer
 tsan-sim    |  4 | 500 seeds under the thread sanitizer
 fuzz-coding |  2 | a million malformed inputs for the decoder
 fuzz-raft   |  4 | a million malformed inputs for the core
-crash       |  3 | a crash at every disk operation: more than fifty thousand disk images
+crash       |  3 | a crash at every disk operation: 60,000 disk images of the log, and as many of the store
 fuzz-http2  |  9 | a million malformed HTTP/2 streams
 fuzz-values |  3 | a million malformed stored values
 kubernetes  | 15 | Keel under kubeadm and kube-apiserver, and the Helm chart with the real controllers
@@ -108,7 +108,7 @@ stage_fuzz_tls() { command_fuzz net_tls --runs 1000000; }
 stage_fuzz_json() { command_fuzz net_gateway --runs 1000000; }
 stage_fuzz_jwt() { command_fuzz auth_jwt --runs 1000000; }
 stage_current() { command_conformance --current; }
-stage_crash() { command_crash --workload wal --states-max 20000 && command_crash --workload kv --states-max 50000; }
+stage_crash() { (command_crash --workload wal) && command_crash --workload kv; }
 
 # The pages run without the network and keep no files, so their programs and packages must exist before.
 stage_docs() {

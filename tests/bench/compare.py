@@ -15,6 +15,7 @@ Starts three members of each side on loopback; the side that waits is stopped. V
 
 import argparse
 import contextlib
+import os
 import select
 import socket
 import statistics
@@ -114,14 +115,28 @@ def put(sides, options):
         print_load(label, results, *goals[:2])
 
 
+def time_sync():
+    """Returns the median microseconds in which the members' disk overwrites and syncs a page. No put can be faster."""
+    times = []
+    with tempfile.TemporaryFile() as file:
+        for _ in range(200):
+            began = time.monotonic()
+            os.pwrite(file.fileno(), bytes(4096), 0)
+            os.fdatasync(file.fileno())
+            times.append(1e6 * (time.monotonic() - began))
+    return statistics.median(times)
+
+
 def latency(sides, options):
     def measure(side):
         with tempfile.NamedTemporaryFile("r") as log:
             count = count_for(options.seconds, side.leader, "put", (1, 1))
             send_one_key(side, "put", (1, 1), count, [f"--log-file={log.name}"])
-            return argparse.Namespace(p50_us=statistics.median(int(line.split()[2]) for line in log))
+            return argparse.Namespace(p50_us=statistics.median(int(line.split()[2]) for line in log), sync_us=time_sync())
 
-    print_row("put 1x1, median latency, µs", medians(take_turns(sides, options.rounds, "put 1x1", measure), "p50_us"), "ratio <= 0.5")
+    results = take_turns(sides, options.rounds, "put 1x1", measure)
+    print_row("put 1x1, median latency, µs", medians(results, "p50_us"), "ratio <= 0.5")
+    print_row("  a bare write and sync of this disk, µs", medians(results, "sync_us"))
 
 
 def get(sides, options):

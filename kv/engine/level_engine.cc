@@ -49,6 +49,7 @@ class LevelEngine::Held final : public EngineSnapshot {
   }
   ~Held() override { database_->ReleaseSnapshot(snapshot_); }
 
+  [[nodiscard]] const std::shared_ptr<const void>& pin() const { return pin_; }
   [[nodiscard]] const leveldb::Snapshot* get() const { return snapshot_; }
   [[nodiscard]] const std::shared_ptr<const SortedRuns>& waiting() const { return waiting_; }
 
@@ -334,7 +335,13 @@ Status LevelEngine::FlushWriteBuffer() {
   return {};
 }
 
-EngineSnapshotPtr LevelEngine::Snapshot() { return std::make_shared<const Held>(*this); }
+// If the value files have changed meanwhile, the snapshot may point to a file that its pin lacks.
+EngineSnapshotPtr LevelEngine::Snapshot() {
+  while (true) {
+    auto held = std::make_shared<const Held>(*this);
+    if (held->pin() == values_.Pin()) return held;
+  }
+}
 
 std::unique_ptr<EngineIterator> LevelEngine::Iterate(const IterateOptions& options) {
   EngineSnapshotPtr snapshot = options.snapshot != nullptr ? options.snapshot : Snapshot();

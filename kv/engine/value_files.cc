@@ -49,6 +49,7 @@ Status ValueFiles::Load(std::string_view sizes) {
     if (files_.contains(number)) files_[number].value_bytes = value_bytes;
   }
   if (!files_.empty()) next_number_ = std::max(next_number_, files_.rbegin()->first + 1);
+  pin_ = nullptr;
   return {};
 }
 
@@ -79,6 +80,7 @@ uint64_t ValueFiles::AvailableBytes() const {
 uint64_t ValueFiles::AddFile() {
   const std::lock_guard lock(mutex_);
   files_[next_number_].is_open = true;
+  pin_ = nullptr;
   return next_number_++;
 }
 
@@ -130,7 +132,7 @@ Result<std::map<uint64_t, ValueFiles::Usage>> ValueFiles::ListClosed() const {
   std::map<uint64_t, Usage> closed;
   std::unique_lock lock(mutex_);
   for (const auto& [number, file] : files_) {
-    if ((file.is_open && !KEEL_MUTANT(kCollectsOpenFile)) || file.is_retired) continue;
+    if ((file.is_open && !KEEL_MUTANT(kCollectsOpenFile)) || file.is_retired()) continue;
     closed[number] = {.value_bytes = file.value_bytes, .is_damaged = file.is_damaged};
   }
   lock.unlock();
@@ -146,14 +148,16 @@ Result<std::map<uint64_t, ValueFiles::Usage>> ValueFiles::ListClosed() const {
 
 std::shared_ptr<const void> ValueFiles::Pin() const {
   const std::lock_guard lock(mutex_);
-  return pin_;
+  if (pin_ != nullptr) return pin_;
+  auto tokens = std::make_shared<std::vector<std::shared_ptr<const void>>>();
+  for (const auto& [number, file] : files_) tokens->push_back(file.token);
+  return pin_ = std::move(tokens);
 }
 
-void ValueFiles::Retire(std::vector<uint64_t> files) {
+void ValueFiles::Retire(const std::vector<uint64_t>& files) {
   const std::lock_guard lock(mutex_);
-  for (const uint64_t number : files) files_.at(number).is_retired = true;
-  retired_.push_back({.pin = pin_, .files = std::move(files)});
-  pin_ = std::make_shared<char>();
+  for (const uint64_t number : files) retired_[number] = std::exchange(files_.at(number).token, {});
+  pin_ = nullptr;
 }
 
 bool ValueFiles::has_retired() const {
@@ -161,19 +165,33 @@ bool ValueFiles::has_retired() const {
   return !retired_.empty();
 }
 
-// An old pin also protects the files that were retired later, so the queue is taken in order.
+uint64_t ValueFiles::NewestPinnedRetired() const {
+  const std::lock_guard lock(mutex_);
+  uint64_t newest = 0;
+  for (const auto& [number, token] : retired_) {
+    if (!token.expired()) newest = number;
+  }
+  return newest;
+}
+
+uint64_t ValueFiles::FindDeletable() const {
+  for (const auto& [number, token] : retired_) {
+    if (token.expired() || KEEL_MUTANT(kDeletesFileInUse)) return number;
+  }
+  return 0;
+}
+
 bool ValueFiles::CanDelete() const {
   const std::lock_guard lock(mutex_);
-  return !retired_.empty() && (retired_.front().pin.expired() || KEEL_MUTANT(kDeletesFileInUse));
+  return FindDeletable() != 0;
 }
 
 // One call deletes one file, because that can take long. Its space is free only after the sync.
 Status ValueFiles::DeleteRetired() {
-  if (!CanDelete()) return {};
   std::unique_lock lock(mutex_);
-  const uint64_t number = retired_.front().files.back();
-  retired_.front().files.pop_back();
-  if (retired_.front().files.empty()) retired_.pop_front();
+  const uint64_t number = FindDeletable();
+  if (number == 0) return {};
+  retired_.erase(number);
   const auto file = files_.extract(number);  // its handle is closed without the lock
   std::erase(with_handle_, number);
   sizes_changed_ = true;
@@ -215,7 +233,7 @@ ValueFiles::DamagedFiles ValueFiles::FindDamagedFiles() const {
   DamagedFiles damaged;
   const std::lock_guard lock(mutex_);
   for (const auto& [number, file] : files_) {
-    damaged.count += file.is_damaged && !file.is_retired;
+    damaged.count += file.is_damaged && !file.is_retired();
     damaged.has_open |= file.is_damaged && file.is_open;
   }
   return damaged;

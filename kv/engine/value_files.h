@@ -67,11 +67,15 @@ class ValueFiles {
   void CountGarbage(uint64_t records) { garbage_records_ += records; }
   // Asks for a round of the collector, however little garbage there is.
   void RequestCollection() { is_collection_requested_ = true; }
-  // Keeps all files that exist now from being deleted, for as long as the result lives.
+  // Keeps the files that are in use now from being deleted, for as long as the result lives. Later
+  // files are not kept. The result is the same object until a file is added or retired.
   [[nodiscard]] std::shared_ptr<const void> Pin() const;
   // Gives files up. No record may point to them, not even after a crash.
-  void Retire(std::vector<uint64_t> files);
+  void Retire(const std::vector<uint64_t>& files);
   [[nodiscard]] bool has_retired() const;
+  // Returns the highest number of a retired file that a pin keeps, or 0. That pin keeps all older
+  // files too.
+  [[nodiscard]] uint64_t NewestPinnedRetired() const;
   // Returns whether DeleteRetired has something to do.
   [[nodiscard]] bool CanDelete() const;
   Status DeleteRetired();
@@ -98,16 +102,16 @@ class ValueFiles {
   struct File {
     uint64_t value_bytes = 0;
     bool is_open = false;  // a writer may still add values
-    bool is_retired = false;
     bool is_damaged = false;
     std::shared_ptr<const ReadableFile> handle;
-  };
-  struct Retired {
-    std::weak_ptr<const void> pin;
-    std::vector<uint64_t> files;
+    std::shared_ptr<const void> token = std::make_shared<char>();  // which the pins share
+
+    [[nodiscard]] bool is_retired() const { return token == nullptr; }
   };
 
   [[nodiscard]] uint64_t AddFile();
+  // Returns a retired file that no pin keeps, or 0. Requires the mutex.
+  [[nodiscard]] uint64_t FindDeletable() const;
   void CountValues(uint64_t file, uint64_t value_bytes);
   void CloseFile(uint64_t file);
   void NoteAppend(const std::shared_ptr<AppendableFile>& file);
@@ -123,8 +127,8 @@ class ValueFiles {
   bool sizes_changed_ = false;
   std::deque<uint64_t> with_handle_;  // oldest first
   std::vector<std::shared_ptr<AppendableFile>> unsynced_;
-  std::shared_ptr<const void> pin_ = std::make_shared<char>();
-  std::deque<Retired> retired_;  // oldest first
+  mutable std::shared_ptr<const void> pin_;  // null if the files have changed since the last Pin
+  std::map<uint64_t, std::weak_ptr<const void>> retired_;  // the tokens of the retired files
   std::set<std::string> damaged_;
   uint64_t damaged_bytes_ = 0;
   std::atomic<uint64_t> appends_ = 0;

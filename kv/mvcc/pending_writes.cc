@@ -69,7 +69,6 @@ Result<std::optional<KeyMetadata>> PendingWrites::SeekHead(std::string_view key,
   return std::optional<KeyMetadata>(head);
 }
 
-// The store's view is older than this read, so it keeps the value's file from being deleted.
 Status PendingWrites::LoadValue(KeyValue* kv) {
   if (const auto found = written_->find(HashOf(kv->key)); found != written_->end()) {
     kv->value = EventOf(found->second).kv.value;
@@ -77,7 +76,8 @@ Status PendingWrites::LoadValue(KeyValue* kv) {
   }
   const std::string at = parts_.layout->DataKey(kv->key, kv->mod);
   std::string bytes;
-  KEEL_ASSIGN_OR_RETURN(const bool there, parts_.engine->Get(at, &bytes));
+  const EngineSnapshotPtr snapshot = parts_.engine->Snapshot();  // keeps the value's file
+  KEEL_ASSIGN_OR_RETURN(const bool there, parts_.engine->Get(at, &bytes, snapshot.get()));
   DataRecord record;
   if (!there || !DecodeData(bytes, &record) || record.deleted) return UndecodableRecord(at);
   ValueReader values(parts_.engine);

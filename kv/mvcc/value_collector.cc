@@ -120,9 +120,9 @@ uint64_t ValueCollector::ChooseFiles() {
     by_share.emplace_back(static_cast<double>(file.live_bytes) / size, number);
   }
   std::ranges::sort(by_share);
-  // While a reader keeps the files of an earlier round, more copies would only use up the disk.
-  const uint64_t budget_bytes =
-      values_->has_retired() ? 0 : std::min(kCopiedBytesPerRound, values_->AvailableBytes() / 4);
+  const uint64_t budget_bytes = std::min(kCopiedBytesPerRound, values_->AvailableBytes() / 4);
+  // Copying from a file that a slow reader keeps would only use up the disk.
+  const uint64_t newest_kept = values_->NewestPinnedRetired();
   uint64_t copied_bytes = 0;
   for (const auto& [share, number] : by_share) {
     const File& file = files_.at(number);
@@ -130,7 +130,8 @@ uint64_t ValueCollector::ChooseFiles() {
     const bool is_wanted = share < 0.02 || (share < 0.5 && disk_bytes > 2 * live_bytes) ||
                            file.usage.is_damaged ||
                            (effort_ == Effort::kThorough && (share < 0.5 || has_dead_values));
-    if (is_wanted && copied_bytes + file.live_bytes <= budget_bytes) {
+    const bool may_copy = number > newest_kept && copied_bytes + file.live_bytes <= budget_bytes;
+    if (is_wanted && (may_copy || file.live_bytes == 0)) {
       copied_bytes += file.live_bytes;
       disk_bytes = disk_bytes - file.usage.disk_bytes + file.live_bytes;
       continue;
@@ -178,7 +179,7 @@ Status ValueCollector::Finish() {
   has_more_garbage_ = has_skipped_files_ && (!unused.empty() || values_->has_retired());
   if (unused.empty()) return {};
   if (!KEEL_MUTANT(kDeletesBeforeSync)) KEEL_RETURN_IF_ERROR(engine_->Sync());
-  values_->Retire(std::move(unused));
+  values_->Retire(unused);
   return {};
 }
 

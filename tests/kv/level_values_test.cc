@@ -222,6 +222,22 @@ TEST_F(ValuesTest, NothingMoreIsCopiedWhileAReaderKeepsTheLastRoundsFiles) {
   EXPECT_TRUE(store_->collector().IsDue());
 }
 
+TEST_F(ValuesTest, AReaderKeepsOnlyTheFilesThatItsViewHad) {
+  constexpr uint64_t kKeys = 500;
+  Load(kKeys);
+  const auto reader = store_->view();
+  const auto seen = HashKeys(*reader, {}).value();
+  for (int round = 0; round < 20; ++round) {
+    for (uint64_t i = 0; i < kKeys; ++i) Put(prng_.Below(kKeys));
+    Compact();
+    Collect(ValueCollector::Effort::kOrdinary);
+  }
+  Collect(ValueCollector::Effort::kThorough);
+  EXPECT_LE(values().SizeBytes(), 2 * kKeys * kValueBytes + 2 * kSegmentBytes);
+  EXPECT_EQ(HashKeys(*reader, {}).value(), seen);
+  ExpectSameKeys();
+}
+
 TEST_F(ValuesTest, CollectingEndsIfTheDiskHasNoRoomToFreeAnyFile) {
   Load(500);
   for (uint64_t key = 0; key < 500; ++key) {

@@ -184,6 +184,7 @@ void Raft::OnHeartbeatReply(const Message& message, const HeartbeatReply& reply)
 // the peer and is therefore obsolete.
 bool Raft::NoteHealth(Progress& peer, BootId boot, Health health) {
   if (boot < peer.boot) return false;
+  peer.silent_from = now_ + options_.election_timeout_ms;
   const bool is_new_start = boot > peer.boot;
   if (is_new_start) {
     peer.boot = boot;

@@ -71,6 +71,7 @@ struct Progress {
   bool active = false;      // the peer has replied since the last quorum check
   bool was_active = false;  // the peer replied between the last two quorum checks
   Instant heard_at;         // the time of its last heartbeat reply
+  Instant silent_from;      // an election timeout after its last reply of any kind
   Index received;           // its log equals the leader's up to here, durable or not; none: unknown
   Index received_before;    // the value of `received` at the last quorum check
   Index applied;            // index that its state machine has applied

@@ -33,6 +33,8 @@ bool Raft::IsSendable(Progress& peer) {
   if (peer.health == Health::kEmpty && config().IsVoter(peer.id)) return false;
   if (peer.state == FlowState::kSnapshot || peer.fetching) return false;
   if (!peer.wants_snapshot && peer.next > log_.base().index) return true;
+  // A snapshot for a member that is down would only keep the leader from freeing disk space.
+  if (now_ >= peer.silent_from) return false;
   WantSnapshot(peer, peer.wants_snapshot ? std::min(commit_, peer.match) : Index());
   return false;
 }

@@ -85,6 +85,23 @@ TEST(Cluster, SendsASnapshotToAMemberThatIsFarBehind) {
   EXPECT_EQ(Joined(workload.complaints()), "");
 }
 
+// The snapshot would keep the leader from freeing its log and its old values.
+TEST(Cluster, NoSnapshotIsMadeForAMemberThatIsDown) {
+  SimCluster cluster({.seed = 4});
+  SimMember& late = cluster.at(0);
+  Workload workload(&cluster, {.value_bytes_max = 1'000});
+  ASSERT_NO_FATAL_FAILURE(KillUntilItNeedsASnapshot(&cluster, &late, &workload));
+  const auto& sender = cluster.Leader()->node().sender();
+  cluster.world().RunFor(5'000'000);
+  const uint64_t failed = sender.counts()[late.id()].failed;
+  EXPECT_FALSE(cluster.world().RunUntil([&] { return sender.IsSendingTo(late.id()); }, 10'000'000));
+  EXPECT_EQ(sender.counts()[late.id()].failed, failed);
+  workload.Stop();
+  ASSERT_TRUE(cluster.world().RunUntil([&] { return workload.IsIdle(); }, 20'000'000));
+  ASSERT_TRUE(late.Start().ok());
+  EXPECT_TRUE(cluster.RunUntilEqual());
+}
+
 // The first reply of a member that has installed a snapshot is lost. With `true`, the member's
 // process also dies.
 class LostSnapshotReply : public testing::TestWithParam<bool> {};

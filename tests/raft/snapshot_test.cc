@@ -44,6 +44,19 @@ TEST(Snapshot, IsRequestedOnceAndMustCoverTheBase) {
   EXPECT_EQ(requests[0].at_least, 4_index);
 }
 
+TEST(Snapshot, IsNotRequestedAgainWhileTheMemberIsSilent) {
+  auto cluster = BehindTheLog({.snapshot_timeout_ms = 2'000});
+  cluster->node(1_node).snapshots_by_hand = true;
+  const auto& requests = cluster->node(1_node).snapshots_wanted;
+  cluster->Advance(3'000);
+  const size_t before = requests.size();
+  cluster->Advance(20'000);
+  EXPECT_EQ(requests.size(), before);
+  cluster->Start(3_node);
+  cluster->Advance(300);
+  EXPECT_EQ(requests.size(), before + 1);
+}
+
 TEST(Snapshot, IsAcknowledgedWhenItIsDurable) {
   auto cluster = BehindTheLog();
   cluster->Start(3_node);
@@ -142,14 +155,14 @@ TEST(Snapshot, NewLeaderRequestsNoSnapshotForUpToDatePeers) {
 // The snapshot takes longer than the timeout, so the leader requests a second one. The first one
 // still arrives and is enough.
 TEST(Snapshot, SlowSnapshotIsUsedWhenItArrives) {
-  auto cluster = BehindTheLog({.snapshot_timeout_ms = 1'000});
+  auto cluster = BehindTheLog({.snapshot_timeout_ms = 800});
   cluster->node(1_node).snapshots_by_hand = true;
   cluster->Start(3_node);
   cluster->Advance(300);
   cluster->Hold(1_node, 3_node);
   ASSERT_TRUE(cluster->node(1_node).ServeSnapshotRequest());
   cluster->Propose(1_node, {"d"});
-  cluster->Advance(1'300);
+  cluster->Advance(800);
   ASSERT_EQ(cluster->node(1_node).snapshots_wanted.size(), 1u)
       << "the leader must request another snapshot after the timeout";
   cluster->Release(1_node, 3_node);

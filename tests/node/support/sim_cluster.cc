@@ -96,6 +96,8 @@ bool SimCluster::RunUntilEqual(uint64_t timeout_us) {
         const Index last = Leader()->node().core().log().last().index;
         for (auto& member : members_) {
           if (!member->IsUp() || member->node().core().applied() != last) return false;
+          // The core counts a snapshot as applied before the store has installed it.
+          if (member->node().view()->applied() != last) return false;
         }
         return true;
       },

@@ -10,6 +10,10 @@ namespace pb = etcdserverpb;
 
 namespace {
 
+// The field `fragment` with the value true.
+constexpr char kFragmentBytes[] = {pb::WatchResponse::kFragmentFieldNumber << 3, 1};
+constexpr std::string_view kFragmentField(kFragmentBytes, sizeof(kFragmentBytes));
+
 // Encodes an event as a field of a WatchResponse, by encoding a response that contains only this
 // event. Encoded fields can be concatenated into a larger message.
 std::string FieldOf(const kv::Event& event, const kv::KeyValue* previous) {
@@ -19,6 +23,22 @@ std::string FieldOf(const kv::Event& event, const kv::KeyValue* previous) {
   Write(event.kv, to->mutable_kv());
   if (previous != nullptr) Write(*previous, to->mutable_prev_kv());
   return carrier.SerializeAsString();
+}
+
+// Returns an upper bound for the encoded size of the events.
+size_t EventsBytesMax(const std::vector<kv::WatchedRevision>& revisions) {
+  constexpr size_t kNumbersBytesMax = 80;
+  const auto size_of = [](const kv::KeyValue& kv) {
+    return kNumbersBytesMax + kv.key.size() + kv.value.size();
+  };
+  size_t bytes = 0;
+  for (const kv::WatchedRevision& watched : revisions) {
+    for (size_t i = 0; i < watched.picked.size(); ++i) {
+      bytes += size_of(watched.revision->events[watched.picked[i]].kv);
+    }
+    for (const auto& previous : watched.previous) bytes += previous ? size_of(*previous) : 0;
+  }
+  return bytes;
 }
 
 }  // namespace
@@ -49,22 +69,20 @@ std::vector<Payload> WatchEncoder::Encode(const pb::WatchResponse& head,
                                           const std::vector<kv::WatchedRevision>& revisions,
                                           bool fragment) {
   std::vector<Payload> responses;
-  const std::string whole_head = head.SerializeAsString();
-  pb::WatchResponse piece = head;
-  piece.set_fragment(true);
-  const std::string piece_head = fragment ? piece.SerializeAsString() : std::string();
-  std::string events;
-  size_t count = 0;
+  // One deletion with its previous values can be huge, so a response is built without a copy.
+  std::string response;
+  const size_t head_bytes = head.ByteSizeLong();
+  if (!fragment) response.reserve(head_bytes + EventsBytesMax(revisions));
+  head.AppendToString(&response);
   const auto add = [&](const std::string& field) {
-    const bool full = fragment && count > 0 &&
-                      piece_head.size() + events.size() + field.size() >= options_.fragment_bytes;
-    if (full) {
-      responses.push_back(Payload::Of(piece_head + events));
-      events.clear();
-      count = 0;
+    const bool is_full =
+        fragment && response.size() > head_bytes &&
+        response.size() + kFragmentField.size() + field.size() >= options_.fragment_bytes;
+    if (is_full) {
+      response += kFragmentField;
+      responses.push_back(Payload::Of(std::exchange(response, head.SerializeAsString())));
     }
-    events += field;
-    ++count;
+    response += field;
   };
   for (const kv::WatchedRevision& watched : revisions) {
     for (size_t i = 0; i < watched.picked.size(); ++i) {
@@ -72,7 +90,7 @@ std::vector<Payload> WatchEncoder::Encode(const pb::WatchResponse& head,
       add(EventOf(watched.revision->events[watched.picked[i]], previous));
     }
   }
-  responses.push_back(Payload::Of(whole_head + events));
+  responses.push_back(Payload::Of(std::move(response)));
   return responses;
 }
 

@@ -18,7 +18,7 @@ namespace keel::server {
 class WriteSeries {
  public:
   // The longest pause between two writes of a series.
-  static constexpr uint64_t kPauseUsMax = 800;
+  static constexpr uint64_t kPauseUsMax = 500;
 
   void OnWriteBegins(size_t entries, uint64_t now_us) {
     const std::optional<uint64_t> synced_us = std::exchange(synced_us_, {});

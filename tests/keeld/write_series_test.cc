@@ -39,6 +39,8 @@ TEST_F(WriteSeriesTest, BatchesAndOverlappingWritesAreNoSeries) {
   EXPECT_FALSE(series_.is_running());
 }
 
+TEST_F(WriteSeriesTest, AWriteEveryMillisecondIsNoSeries) { EXPECT_EQ(Write(100, 700), 0); }
+
 TEST_F(WriteSeriesTest, IndependentClientsAreRarelyTakenForASeries) {
   Prng prng(1);
   int in_series = 0;

@@ -30,6 +30,8 @@ constexpr size_t kCreditsMax = 4'000 * kWastefulFrameCredits;
 // Limits the reads of ReadAvailable. This many are enough to empty the socket's buffer.
 constexpr int kAvailableReadsMax = 100;
 constexpr uint64_t kStalledUs = 1'000'000;
+// A closing connection waits this long for a peer that has done nothing wrong to read more.
+constexpr uint64_t kFinalReadUs = 30'000'000;
 
 }  // namespace
 
@@ -202,7 +204,9 @@ void Connection::Flush() {
   if (session_->WantsClose()) {
     if (out_.empty()) return Close(Unavailable("the connection was closed"));
     if (cut_us_ == Session::kNever) {
-      cut_us_ = environment_.clock->MonotonicUs() + environment_.linger_us;
+      const bool is_orderly = session_->cut().word.empty();
+      cut_us_ =
+          environment_.clock->MonotonicUs() + (is_orderly ? kFinalReadUs : environment_.linger_us);
     }
   }
   Arm();
@@ -224,6 +228,7 @@ bool Connection::WriteSome() {
     }
     turn_bytes_ += outcome.bytes;
     out_.Consume(outcome.bytes);
+    if (cut_us_ != Session::kNever && session_->cut().word.empty()) cut_us_ = Session::kNever;
   }
   return true;
 }

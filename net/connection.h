@@ -3,7 +3,8 @@
 // The connection reads into a buffer that all connections of an executor share, passes the bytes to
 // the session, and sends the session's output. Everything that the streams wrote since the last
 // turn of the loop leaves in one gathered write. While the socket is full, the session produces no
-// more. A connection that should close but cannot send its final data is cut after `linger_us`.
+// more. A connection that should close sends its final data for as long as the peer reads. If the
+// peer has broken a rule, it is cut after `linger_us`.
 //
 // All work happens in turns of limited length. A connection with short turns works at once. A new
 // one, or one with long turns, first waits in a TurnQueue, so that it does not delay the others.

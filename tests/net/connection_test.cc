@@ -396,6 +396,22 @@ TEST_F(ConnectionTest, ClosesWhenThePeerDoesNotReadTheGoAway) {
   EXPECT_EQ(closed_, Unavailable("the peer did not read the final data in time"));
 }
 
+TEST_F(ConnectionTest, SendsItsLastReplyForAsLongAsThePeerReads) {
+  pages_.Add({.method = "GET", .path = "/large"}, [](HttpCall call, const HttpRequest&) {
+    call.Respond({.body = std::string(100'000, 'x')});
+  });
+  line_.writable_bytes = 0;
+  Arrive("GET /large HTTP/1.1\r\nHost: me\r\nConnection: close\r\n\r\n");
+  for (int read = 0; read < 10; ++read) {
+    executor_.Pass(10'000'000);
+    ASSERT_TRUE(closed_.ok()) << closed_;
+    Writable(1'000);
+  }
+  EXPECT_EQ(line_.outgoing.size(), 10'000u);
+  executor_.Pass(30'000'000);
+  EXPECT_EQ(closed_, Unavailable("the peer did not read the final data in time"));
+}
+
 TEST_F(ConnectionTest, SendsAGoAwayAndCloses) {
   Arrive(frames::Preface());
   std::string pings;

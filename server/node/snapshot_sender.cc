@@ -84,8 +84,12 @@ void SnapshotSender::OnAck(NodeId peer, const SnapshotAck& ack) {
     ++counts_[peer].arrived;
     return options_.on_arrived(peer, meta);
   }
-  if (ack.chunk_count > stream.acknowledged) {
+  // A receiver that crashes again and again makes no progress, and must not keep the log for ever.
+  if (ack.chunk_count > stream.acknowledged_max) {
+    stream.acknowledged_max = ack.chunk_count;
     stream.progress_ms = stream.heard_ms;
+  }
+  if (ack.chunk_count > stream.acknowledged) {
     stream.resend_wait_ms = options_.resume_ms;
     stream.resend_at_ms = 0;
   }

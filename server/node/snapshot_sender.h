@@ -73,6 +73,7 @@ class SnapshotSender {
     std::shared_ptr<kv::SnapshotReader> reader;  // used by the pool while `reading`
     uint64_t next = 0;                           // number of the chunk to read next
     uint64_t acknowledged = 0;
+    uint64_t acknowledged_max = 0;  // a receiver that restarts begins again
     uint64_t rewind_to = UINT64_MAX;
     bool reading = false;
     bool ended = false;  // all chunks have been read

@@ -145,5 +145,18 @@ TEST_F(SnapshotSenderTest, OnlyAStalledTransferIsGivenUpForTheRoomThatItTakes) {
   EXPECT_TRUE(has_failed_);
 }
 
+TEST_F(SnapshotSenderTest, AReceiverThatBeginsAgainAndAgainMakesNoProgress) {
+  is_connected_ = false;
+  Begin();
+  for (int start = 0; start < 12; ++start) {
+    for (uint64_t count = 0; count <= kInFlightMax; ++count) {
+      sender_.OnAck(NodeId(2), {.transfer = 1, .chunk_count = count});
+    }
+    RunFor(5 * kSecondUs);
+  }
+  sender_.FreeStalled(kLast.index.Next());
+  EXPECT_TRUE(has_failed_);
+}
+
 }  // namespace
 }  // namespace keel::node_test

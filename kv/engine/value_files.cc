@@ -68,7 +68,7 @@ std::string ValueFiles::TakeSizes() {
 uint64_t ValueFiles::SizeBytes() const {
   const std::lock_guard lock(mutex_);
   uint64_t size_bytes = 0;
-  for (const auto& [number, file] : files_) size_bytes += file.value_bytes;
+  for (const auto& [number, file] : files_) size_bytes += file.is_retired() ? 0 : file.value_bytes;
   return size_bytes;
 }
 

@@ -43,7 +43,8 @@ class ValueFiles {
   // Returns the encoded sizes of the files, or nothing if they have not changed since the last
   // call.
   [[nodiscard]] std::string TakeSizes();
-  // Returns the bytes of all values in the files, live or not.
+  // Returns the bytes of all values in the files, live or not. Retired files do not count, so that
+  // a slow reader does not use up the quota.
   [[nodiscard]] uint64_t SizeBytes() const;
   // Returns the bytes of all values that were added since the start.
   [[nodiscard]] uint64_t added_bytes() const { return added_bytes_.load(); }

@@ -121,8 +121,11 @@ uint64_t ValueCollector::ChooseFiles() {
   }
   std::ranges::sort(by_share);
   const uint64_t budget_bytes = std::min(kCopiedBytesPerRound, values_->AvailableBytes() / 4);
-  // Copying from a file that a slow reader keeps would only use up the disk.
-  const uint64_t newest_kept = values_->NewestPinnedRetired();
+  // Copying from a file that a slow reader keeps frees none of the disk, but it does free the
+  // quota.
+  const bool frees_quota =
+      effort_ == Effort::kThorough && values_->AvailableBytes() / 4 > live_bytes;
+  const uint64_t newest_kept = frees_quota ? 0 : values_->NewestPinnedRetired();
   uint64_t copied_bytes = 0;
   for (const auto& [share, number] : by_share) {
     const File& file = files_.at(number);

@@ -112,6 +112,13 @@ class ValuesTest : public testing::Test {
     store_->RenewView();
     return repaired;
   }
+  uint64_t ValueFileBytes() {
+    uint64_t size_bytes = 0;
+    for (const auto& [path, bytes] : disk_.ImageNow().files) {
+      size_bytes += path.ends_with(".values") ? bytes->size() : 0;
+    }
+    return size_bytes;
+  }
   ValueFiles& values() { return *engine_->values(); }
 
   Prng prng_{1};
@@ -233,9 +240,23 @@ TEST_F(ValuesTest, AReaderKeepsOnlyTheFilesThatItsViewHad) {
     Collect(ValueCollector::Effort::kOrdinary);
   }
   Collect(ValueCollector::Effort::kThorough);
-  EXPECT_LE(values().SizeBytes(), 2 * kKeys * kValueBytes + 2 * kSegmentBytes);
+  EXPECT_LE(ValueFileBytes(), 5 * kKeys * kValueBytes / 2);
   EXPECT_EQ(HashKeys(*reader, {}).value(), seen);
   ExpectSameKeys();
+}
+
+TEST_F(ValuesTest, GarbageThatAReaderKeepsDoesNotCountForTheQuota) {
+  Load(1'000);
+  const auto reader = store_->view();
+  const auto seen = HashKeys(*reader, {}).value();
+  for (const uint64_t first : {0, 1}) {
+    for (uint64_t key = first; key < 1'000; key += 3)
+      Apply(DeleteRangeOp{{"k" + std::to_string(key)}});
+    Compact();
+    Collect(ValueCollector::Effort::kThorough);
+    EXPECT_LE(values().SizeBytes(), store_->state().live_bytes * 51 / 50);
+  }
+  EXPECT_EQ(HashKeys(*reader, {}).value(), seen);
 }
 
 TEST_F(ValuesTest, CollectingEndsIfTheDiskHasNoRoomToFreeAnyFile) {

@@ -35,7 +35,7 @@ void Log::Append(Entry entry) {
   if (runs_.empty() || runs_.back().term != entry.term) runs_.push_back({entry.index, entry.term});
   last_ = {entry.index, entry.term};
   cached_bytes_ += CostBytes(entry);
-  cache_.push_back(std::move(entry));
+  cache_.PushBack(std::move(entry));
 }
 
 void Log::AppendUncached(Position last) {
@@ -54,7 +54,7 @@ void Log::TruncateFrom(Index from) {
   const Term term_before = *TermAt(from.Prev());
   while (!cache_.empty() && cache_.back().index >= from) {
     cached_bytes_ -= CostBytes(cache_.back());
-    cache_.pop_back();
+    cache_.PopBack();
   }
   while (!runs_.empty() && runs_.back().first >= from) runs_.pop_back();
   last_ = {from.Prev(), term_before};
@@ -110,8 +110,7 @@ void Log::Evict(Index upto, size_t bytes_max) {
 }
 
 void Log::DropFront() {
-  cached_bytes_ -= CostBytes(cache_.front());
-  cache_.pop_front();
+  cached_bytes_ -= CostBytes(cache_.PopFront());
   cached_from_ = cached_from_.Next();
 }
 

@@ -12,6 +12,7 @@
 #include <optional>
 #include <vector>
 
+#include "base/ring.h"
 #include "raft/types.h"
 
 namespace keel::raft {
@@ -71,7 +72,7 @@ class Log {
   Position base_;
   Position last_;
   std::deque<TermRun> runs_;  // runs after the base
-  std::deque<Entry> cache_;   // entries [cached_from_, last_]
+  Ring<Entry> cache_;         // entries [cached_from_, last_]
   Index cached_from_{1};
   size_t cached_bytes_ = 0;
 };

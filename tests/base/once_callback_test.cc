@@ -2,6 +2,7 @@
 
 #include <gtest/gtest.h>
 
+#include <array>
 #include <memory>
 #include <string>
 #include <utility>
@@ -48,6 +49,29 @@ TEST(Task, MayReplaceItselfWhileItRuns) {
   std::move(task)();
   std::move(task)();
   EXPECT_EQ(runs, 2);
+}
+
+template <size_t kPaddingBytes>
+void ExpectOneOwner() {
+  const auto owned = std::make_shared<int>(7);
+  auto task = std::make_unique<Task>();
+  Task first = [owned = owned, padding = std::array<char, kPaddingBytes>()] {};
+  Task second = [owned = owned] {};
+  second = std::move(first);
+  EXPECT_EQ(owned.use_count(), 2);
+  std::move(second)();
+  EXPECT_EQ(owned.use_count(), 1);
+  *task = [&task, box = std::make_unique<std::array<char, 2>>(),
+           padding = std::array<char, kPaddingBytes>()] {
+    task.reset();
+    EXPECT_NE(box, nullptr) << "the function must outlive its callback while it runs";
+  };
+  std::move (*task)();
+}
+
+TEST(Task, SmallAndLargeFunctionsAreDestroyedOnce) {
+  ExpectOneOwner<1>();
+  ExpectOneOwner<100>();
 }
 
 TEST(OnceCallback, PassesItsArgumentsOn) {

@@ -2,28 +2,46 @@
 
 #include <utility>
 
+#include "net/footprint.h"
+
 namespace keel::net {
 
-ConnectionId CallRegistry::Add(CallSink* sink) {
-  const ConnectionId id(++last_id_);
-  calls_.emplace(id.value(), sink);
-  return id;
+ConnectionId CallRegistry::AddSlot(Slot slot) {
+  if (free_.empty()) {
+    free_.push_back(static_cast<uint32_t>(slots_.size()));
+    slots_.emplace_back();
+  }
+  const uint32_t position = free_.back();
+  free_.pop_back();
+  slot.generation = slots_[position].generation;
+  slots_[position] = slot;
+  return ConnectionId(uint64_t{slot.generation} << 32 | position);
 }
 
-ConnectionId CallRegistry::Add(HttpSink* sink) {
-  const ConnectionId id(++last_id_);
-  http_.emplace(id.value(), sink);
-  return id;
+ConnectionId CallRegistry::Add(CallSink* sink, const Footprint* footprint) {
+  return AddSlot({.calls = sink, .footprint = footprint});
 }
+
+ConnectionId CallRegistry::Add(HttpSink* sink) { return AddSlot({.http = sink}); }
 
 void CallRegistry::Remove(ConnectionId connection) {
-  calls_.erase(connection.value());
-  http_.erase(connection.value());
+  const auto position = static_cast<uint32_t>(connection.value());
+  slots_[position] = {.generation = slots_[position].generation + 1};
+  free_.push_back(position);
 }
 
-CallSink* CallRegistry::Find(CallId call) const {
-  const auto found = calls_.find(call.connection.value());
-  return found == calls_.end() ? nullptr : found->second;
+CallRegistry::Slot CallRegistry::SlotOf(ConnectionId connection) const {
+  const auto position = static_cast<uint32_t>(connection.value());
+  const bool exists =
+      position < slots_.size() && slots_[position].generation == connection.value() >> 32;
+  return exists ? slots_[position] : Slot();
+}
+
+CallSink* CallRegistry::Find(CallId call) const { return SlotOf(call.connection).calls; }
+
+const Footprint* CallRegistry::FootprintOf(CallId call) const {
+  if (slots_.size() - free_.size() < Footprint::kConnectionsMin) return nullptr;
+  return SlotOf(call.connection).footprint;
 }
 
 void CallRegistry::SendMetadata(CallId call, const Metadata& metadata) {
@@ -71,10 +89,7 @@ void CallRegistry::BeginParts(CallId call, size_t message_bytes) {
   if (CallSink* sink = Find(call)) sink->BeginParts(call, message_bytes);
 }
 
-HttpSink* CallRegistry::FindHttp(CallId call) const {
-  const auto found = http_.find(call.connection.value());
-  return found == http_.end() ? nullptr : found->second;
-}
+HttpSink* CallRegistry::FindHttp(CallId call) const { return SlotOf(call.connection).http; }
 
 void CallRegistry::Respond(CallId call, HttpResponse response) {
   if (HttpSink* sink = FindHttp(call)) sink->Respond(call, std::move(response));

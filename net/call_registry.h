@@ -7,7 +7,7 @@
 
 #include <cstdint>
 #include <string>
-#include <unordered_map>
+#include <vector>
 
 #include "net/http.h"
 #include "net/rpc.h"
@@ -19,7 +19,7 @@ class CallRegistry final : public CallSink, public HttpSink {
   CallRegistry() = default;
 
   // `sink` finds its calls by their stream number. The caller must remove it before destroying it.
-  [[nodiscard]] ConnectionId Add(CallSink* sink);
+  [[nodiscard]] ConnectionId Add(CallSink* sink, const Footprint* footprint);
   [[nodiscard]] ConnectionId Add(HttpSink* sink);
   void Remove(ConnectionId connection);
 
@@ -30,6 +30,7 @@ class CallRegistry final : public CallSink, public HttpSink {
   [[nodiscard]] bool IsOpen(CallId call) const override;
   [[nodiscard]] bool IsSending(CallId call) const override;
   [[nodiscard]] bool CheckClientReads(CallId call) override;
+  [[nodiscard]] const Footprint* FootprintOf(CallId call) const override;
   void SetOnWritable(CallId call, std::function<void()> on_writable) override;
   [[nodiscard]] bool TakesParts(CallId call) const override;
   void BeginParts(CallId call, size_t message_bytes) override;
@@ -41,12 +42,22 @@ class CallRegistry final : public CallSink, public HttpSink {
   void EndStream(CallId call) override;
 
  private:
+  // An id consists of a slot's generation and its position.
+  struct Slot {
+    CallSink* calls = nullptr;
+    HttpSink* http = nullptr;
+    const Footprint* footprint = nullptr;
+    uint32_t generation = 1;
+  };
+
+  [[nodiscard]] ConnectionId AddSlot(Slot slot);
+  // Returns an empty slot if the connection is gone.
+  [[nodiscard]] Slot SlotOf(ConnectionId connection) const;
   [[nodiscard]] CallSink* Find(CallId call) const;
   [[nodiscard]] HttpSink* FindHttp(CallId call) const;
 
-  uint64_t last_id_ = 0;
-  std::unordered_map<uint64_t, CallSink*> calls_;
-  std::unordered_map<uint64_t, HttpSink*> http_;
+  std::vector<Slot> slots_;
+  std::vector<uint32_t> free_;
 };
 
 }  // namespace keel::net

@@ -42,6 +42,7 @@ Connection::Connection(std::unique_ptr<ByteStream> stream, Environment environme
       average_turn_us_(kFirstAverageUs),
       read_bytes_max_(std::min(kFirstReadBytes, environment_.receive_buffer.size())) {
   stream_->SetOwner(this);
+  stream_->SetFootprint(&footprint_);
   session_ = make_session(this, stream_->peer());
   stream_->WaitReadable();
   WantsFlush();
@@ -163,6 +164,17 @@ void Connection::Read(uint64_t now_us) {
   }
   reading_paused_ = !session_->WantsInput();
   if (!reading_paused_) stream_->WaitReadable();
+  UpdateFootprint();
+}
+
+void Connection::UpdateFootprint() {
+  footprint_.Clear();
+  stream_->AddTo(&footprint_);
+  footprint_.Add(this, sizeof(*this) - sizeof(footprint_));
+  session_->AddTo(&footprint_);
+  out_.AddTo(&footprint_);
+  footprint_.Add(spans_.data());
+  footprint_.Add(alive_.address());
 }
 
 void Connection::ReadLater() {

@@ -7,7 +7,6 @@
 #include <algorithm>
 #include <cerrno>
 #include <cstring>
-#include <span>
 #include <utility>
 
 #include "base/check.h"
@@ -88,6 +87,10 @@ void EpollSet::Remove(Id id) {
   free_.push_back(IndexOf(id));
 }
 
+void EpollSet::SetFootprint(Id id, const Footprint* footprint) {
+  if (Slot* const slot = Find(id)) slot->footprint = footprint;
+}
+
 void EpollSet::WaitFor(Id id, uint32_t events) {
   Slot* slot = Find(id);
   if (slot == nullptr) return;
@@ -128,15 +131,23 @@ bool EpollSet::Poll(bool may_block) {
 }
 
 void EpollSet::NotifyReady() {
-  for (const epoll_event& event : std::span(ready_).first(std::exchange(ready_count_, 0))) {
-    const Id id(event.data.u64);
-    if (id.value() == kTimerId) has_timer_ = false;
-    if (id.value() == kTimerId || id.value() == kWakeId) continue;
-    const uint32_t events = FromSystem(event.events);
-    Disarm(id, events);
-    if ((events & kWritable) != 0) Notify(id, kWritable);
-    if ((events & kReadable) != 0) Notify(id, kReadable);
-  }
+  const auto footprint_of = [this](size_t i) -> const Footprint* {
+    if (slots_.size() - free_.size() < Footprint::kConnectionsMin) return nullptr;
+    const Slot* const slot = Find(Id(ready_[i].data.u64));
+    return slot == nullptr ? nullptr : slot->footprint;
+  };
+  ServeWithPrefetching(std::exchange(ready_count_, 0), footprint_of,
+                       [this](size_t i) { Handle(ready_[i]); });
+}
+
+void EpollSet::Handle(const epoll_event& event) {
+  const Id id(event.data.u64);
+  if (id.value() == kTimerId) has_timer_ = false;
+  if (id.value() == kTimerId || id.value() == kWakeId) return;
+  const uint32_t events = FromSystem(event.events);
+  Disarm(id, events);
+  if ((events & kWritable) != 0) Notify(id, kWritable);
+  if ((events & kReadable) != 0) Notify(id, kReadable);
 }
 
 // An earlier notification may have removed this member and given its slot to another one.

@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "base/ids.h"
+#include "net/footprint.h"
 
 namespace keel::net {
 
@@ -42,6 +43,8 @@ class EpollSet {
   // `descriptor` must be open, and may be closed only after Remove.
   [[nodiscard]] Id Add(int descriptor, Member* member);
   void Remove(Id id);
+  // `footprint` must be valid until Remove.
+  void SetFootprint(Id id, const Footprint* footprint);
   // Requests one notification for each of `events`, in addition to those requested before.
   void WaitFor(Id id, uint32_t events);
 
@@ -67,6 +70,7 @@ class EpollSet {
 
   struct Slot {
     Member* member = nullptr;
+    const Footprint* footprint = nullptr;
     int descriptor = -1;
     uint32_t generation = 1;
     uint32_t requested = kNone;
@@ -79,6 +83,7 @@ class EpollSet {
   // Returns null if the member was removed.
   [[nodiscard]] Slot* Find(Id id);
   void Arm(Id id, Slot* slot, uint32_t events);
+  void Handle(const epoll_event& event);
   void Notify(Id id, Event event);
   void Disarm(Id id, uint32_t events);
 

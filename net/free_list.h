@@ -104,4 +104,22 @@ struct UsesFreeList {
   static void operator delete(void* memory) { FreeList<sizeof(T)>::Free(memory); }
 };
 
+// Keeps used objects of this thread as they are, so that their strings keep their memory too.
+template <class T>
+class UsedObjects {
+ public:
+  [[nodiscard]] static std::unique_ptr<T> TakeOrMake() {
+    if (objects_.empty()) return std::make_unique<T>();
+    std::unique_ptr<T> object = std::move(objects_.back());
+    objects_.pop_back();
+    return object;
+  }
+  static void Keep(std::unique_ptr<T> object) {
+    if (objects_.size() + 1 <= kFreeBlocksMax) objects_.push_back(std::move(object));
+  }
+
+ private:
+  static inline thread_local std::vector<std::unique_ptr<T>> objects_;
+};
+
 }  // namespace keel::net

@@ -25,7 +25,7 @@ GrpcServerSession::GrpcServerSession(const GrpcServerOptions& options, Environme
                                      uint64_t now_us)
     : options_(options),
       environment_(std::move(environment)),
-      id_(environment_.registry->Add(static_cast<CallSink*>(this))),
+      id_(environment_.registry->Add(static_cast<CallSink*>(this), environment_.host->footprint())),
       http2_(options_.http2, this, now_us),
       now_us_(now_us) {}
 
@@ -99,6 +99,12 @@ Session::Held GrpcServerSession::held() const {
   return {.requests_bytes = requests_bytes_ + http2_.held_bytes() + pages_bytes,
           .answers_bytes = http2_.queued_bytes(),
           .overhead_bytes = headers_bytes_ + http2_.overhead_bytes()};
+}
+
+void GrpcServerSession::AddTo(Footprint* footprint) const {
+  footprint->Add(this);
+  calls_.AddTo(footprint);
+  http2_.AddTo(footprint);
 }
 
 bool GrpcServerSession::CheckClientReads(CallId /*call*/) {
@@ -254,12 +260,12 @@ void GrpcServerSession::OnEnd(StreamId stream) {
   call->peer_ended = true;
   if (call->handler != nullptr) return Deliver(stream);
   if (waiting_.empty() && HasRoomForAnswers()) return RunUnary(stream, call);
-  waiting_.push_back(stream);
+  waiting_.PushBack(stream);
   // Cancelled requests are normally skipped when their turn comes. A client that reads nothing
   // delays that turn for ever, and could make the queue grow by cancelling requests, so remove them
   // here.
   if (waiting_.size() <= 2 * calls_.size()) return;
-  std::erase_if(waiting_, [this](StreamId each) { return Find(each) == nullptr; });
+  waiting_.RemoveIf([this](StreamId each) { return Find(each) == nullptr; });
 }
 
 // Most unary requests arrive in one frame, and their method can read them there without a copy.
@@ -281,8 +287,7 @@ bool GrpcServerSession::HasRoomForAnswers() const {
 
 void GrpcServerSession::RunWaiting() {
   while (!waiting_.empty() && HasRoomForAnswers()) {
-    const StreamId stream = waiting_.front();
-    waiting_.pop_front();
+    const StreamId stream = waiting_.PopFront();
     Call* call = Find(stream);
     if (call == nullptr) continue;
     RunUnary(stream, call);

@@ -15,7 +15,6 @@
 #pragma once
 
 #include <cstdint>
-#include <deque>
 #include <functional>
 #include <memory>
 #include <string>
@@ -23,6 +22,7 @@
 #include <utility>
 #include <vector>
 
+#include "base/ring.h"
 #include "net/call_counts.h"
 #include "net/call_registry.h"
 #include "net/free_list.h"
@@ -83,6 +83,7 @@ class GrpcServerSession final : public Session, public CallSink, private Http2Ev
   void OnTransportClosed(const Status& reason) override;
   [[nodiscard]] Cut cut() const override;
   [[nodiscard]] Held held() const override;
+  void AddTo(Footprint* footprint) const override;
 
   // ---- CallSink: responses of this connection's handlers ----
   void SendMetadata(CallId call, const Metadata& metadata) override;
@@ -191,7 +192,7 @@ class GrpcServerSession final : public Session, public CallSink, private Http2Ev
   size_t headers_bytes_ = 0;
   // Complete unary requests that have not begun. Requests that were cancelled meanwhile are
   // skipped.
-  std::deque<StreamId> waiting_;
+  Ring<StreamId> waiting_;
   // Streams whose handlers called ResumeReads from inside one of their own functions.
   std::vector<StreamId> resumed_;
   uint64_t now_us_;

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "base/check.h"
+#include "net/footprint.h"
 
 namespace keel::net {
 
@@ -114,6 +115,14 @@ std::shared_ptr<DecodedBlock> HeaderDecoder::Decode(std::string_view block) {
   return decoded;
 }
 
+void HeaderDecoder::AddTo(Footprint* footprint) const {
+  const CacheEntry& newest = cache_[(oldest_ + kCachedBlocks - 1) % kCachedBlocks];
+  if (newest.decoded == nullptr) return;
+  footprint->Add(newest.block.data(), newest.block.size());
+  footprint->Add(newest.decoded.get());
+  newest.decoded->fields.AddTo(footprint);
+}
+
 bool HeaderDecoder::Inflate(std::string_view block, DecodedBlock* decoded) {
   // One byte can stand for a field of 4 KiB.
   while (decoded->list_bytes <= limits_.decoded_bytes_max) {
@@ -176,6 +185,15 @@ std::string_view HeaderEncoder::Encode(const Metadata& fields) { return EncodeFi
 void HeaderEncoder::LimitTable(size_t size_bytes) {
   KEEL_CHECK(nghttp2_hd_deflate_change_table_size(deflater_, size_bytes) == 0) << "out of memory";
   ClearCache();
+}
+
+// The newest two blocks are usually the headers and the trailers.
+void HeaderEncoder::AddTo(Footprint* footprint) const {
+  for (const size_t age : {1, 2}) {
+    const CacheEntry& entry = cache_[(oldest_ + kCachedBlocks - age) % kCachedBlocks];
+    entry.fields.AddTo(footprint);
+    footprint->Add(entry.block.data());
+  }
 }
 
 void HeaderEncoder::ClearCache() {

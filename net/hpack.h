@@ -46,6 +46,7 @@ class HeaderDecoder {
 
   // Returns null if the block is invalid. The result may be the same object as an earlier one.
   [[nodiscard]] std::shared_ptr<DecodedBlock> Decode(std::string_view block);
+  void AddTo(Footprint* footprint) const;
 
  private:
   struct CacheEntry {
@@ -73,6 +74,7 @@ class HeaderEncoder {
   [[nodiscard]] std::string_view Encode(const Metadata& fields);
   // Applies the peer's SETTINGS_HEADER_TABLE_SIZE.
   void LimitTable(size_t size_bytes);
+  void AddTo(Footprint* footprint) const;
 
  private:
   struct CacheEntry {

@@ -13,12 +13,6 @@ namespace {
 constexpr size_t kKeptFramesBytes = 4096;
 constexpr size_t kRequestHeaderBytesMax = 64 * 1024;
 
-StreamId PopFront(std::deque<StreamId>* streams) {
-  const StreamId first = streams->front();
-  streams->pop_front();
-  return first;
-}
-
 }  // namespace
 
 // ---- commands ----
@@ -35,9 +29,9 @@ Result<StreamId> Http2Session::Request(std::span<const Metadata::Field> fields) 
   streams_.Add(stream)->announced = true;
   ++unopened_count_;
   if (unopened_.size() > 2 * unopened_count_) {
-    std::erase_if(unopened_, [this](const auto& each) { return Find(each.first) == nullptr; });
+    unopened_.RemoveIf([this](const auto& each) { return Find(each.first) == nullptr; });
   }
-  unopened_.emplace_back(stream, std::move(kept));
+  unopened_.PushBack({stream, std::move(kept)});
   return stream;
 }
 
@@ -154,18 +148,17 @@ void Http2Session::Produce(OutputQueue* out) {
 
 bool Http2Session::ProduceNext(OutputQueue* out) {
   if (!ending_.empty()) {
-    const StreamId stream = PopFront(&ending_);
+    const StreamId stream = ending_.PopFront();
     if (Stream* state = Find(stream)) SendEnd(stream, state);
     return true;
   }
   if (!unopened_.empty() && streams_.size() - unopened_count_ < peer_streams_max_) {
-    const auto& [stream, fields] = unopened_.front();
+    const auto [stream, fields] = unopened_.PopFront();
     if (Stream* state = Find(stream)) Open(stream, state, fields, out);
-    unopened_.pop_front();
     return true;
   }
   if (!sending_.empty() && send_window_bytes_ > 0) {
-    const StreamId stream = PopFront(&sending_);
+    const StreamId stream = sending_.PopFront();
     if (Stream* state = Find(stream)) SendData(stream, state, out);
     return true;
   }
@@ -195,11 +188,11 @@ void Http2Session::Schedule(StreamId stream, Stream* state) {
 
 // Closed streams are skipped when their turn comes, but a peer that reads nothing delays that for
 // ever.
-void Http2Session::Enqueue(StreamId stream, std::deque<StreamId>* turns) const {
+void Http2Session::Enqueue(StreamId stream, Ring<StreamId>* turns) const {
   if (turns->size() > 2 * streams_.size()) {
-    std::erase_if(*turns, [this](StreamId each) { return Find(each) == nullptr; });
+    turns->RemoveIf([this](StreamId each) { return Find(each) == nullptr; });
   }
-  turns->push_back(stream);
+  turns->PushBack(stream);
 }
 
 // Sends one frame, so that a large response does not delay small ones.
@@ -294,7 +287,8 @@ void Http2Session::QueueWritableEvent(StreamId stream, Stream* state) {
 
 bool Http2Session::NotifyWritable() {
   if (starved_.empty() || queued_bytes_ > options_.connection_queue_bytes_max / 2) return false;
-  for (const StreamId stream : std::exchange(starved_, {})) {
+  for (Ring<StreamId> starved = std::exchange(starved_, {}); !starved.empty();) {
+    const StreamId stream = starved.PopFront();
     Stream* state = Find(stream);
     if (state == nullptr) continue;
     state->starved = false;

@@ -105,6 +105,14 @@ uint64_t Http2Session::NextWakeUs() const {
   return wake_us;
 }
 
+void Http2Session::AddTo(Footprint* footprint) const {
+  streams_.AddTo(footprint);
+  footprint->Add(frames_.data());
+  footprint->Add(sending_.data());
+  decoder_.AddTo(footprint);
+  encoder_.AddTo(footprint);
+}
+
 bool Http2Session::WantsClose() const {
   return dead_ || ((goaway_sent_ || goaway_received_) && streams_.empty() && frames_.empty());
 }

@@ -14,7 +14,6 @@
 #pragma once
 
 #include <cstdint>
-#include <deque>
 #include <memory>
 #include <optional>
 #include <span>
@@ -24,6 +23,7 @@
 #include <vector>
 
 #include "base/result.h"
+#include "base/ring.h"
 #include "base/status.h"
 #include "net/close_reasons.h"
 #include "net/flood_guard.h"
@@ -85,6 +85,7 @@ class Http2Session {
   [[nodiscard]] uint64_t NextWakeUs() const;
   [[nodiscard]] bool WantsClose() const;
   void StartDrain(uint64_t now_us);
+  void AddTo(Footprint* footprint) const;
 
   // ---- commands ----
   // Client only: opens a stream. Fails with UNAVAILABLE when the connection accepts no new streams.
@@ -220,7 +221,7 @@ class Http2Session {
   void Open(StreamId stream, Stream* state, const Metadata& fields, OutputQueue* out);
   // Adds the stream to `sending_` or `ending_` if it can make progress.
   void Schedule(StreamId stream, Stream* state);
-  void Enqueue(StreamId stream, std::deque<StreamId>* turns) const;
+  void Enqueue(StreamId stream, Ring<StreamId>* turns) const;
   [[nodiscard]] int64_t SendWindowOf(const Stream& state) const {
     return peer_stream_window_bytes_ + state.send_credit_bytes;
   }
@@ -256,7 +257,7 @@ class Http2Session {
   StreamId last_accepted_stream_;  // the stream that the last GOAWAY names
   // Client only: the requests that wait for their headers to be sent. The count leaves out those
   // that were cancelled.
-  std::deque<std::pair<StreamId, Metadata>> unopened_;
+  Ring<std::pair<StreamId, Metadata>> unopened_;
   size_t unopened_count_ = 0;
   uint64_t harmless_resets_left_ = 0;  // one for each request
   uint64_t next_request_ = 1;
@@ -276,11 +277,11 @@ class Http2Session {
   size_t waiting_headers_ = 0;
   size_t waiting_replies_ = 0;  // to pings and settings
   // Streams that have data and a window for it, in the order of their turns.
-  std::deque<StreamId> sending_;
+  Ring<StreamId> sending_;
   // Streams that only need their last frames, or to be closed.
-  std::deque<StreamId> ending_;
+  Ring<StreamId> ending_;
   // Streams that get OnWritable when the connection has room.
-  std::deque<StreamId> starved_;
+  Ring<StreamId> starved_;
   size_t queued_bytes_ = 0;
   int64_t send_window_bytes_ = http2::kDefaultWindowBytes;
   int64_t peer_stream_window_bytes_ = http2::kDefaultWindowBytes;

@@ -4,6 +4,8 @@
 #include <array>
 #include <utility>
 
+#include "net/footprint.h"
+
 namespace keel::net {
 
 namespace {
@@ -65,6 +67,11 @@ void Metadata::Clear() {
 std::optional<std::string> Metadata::FindBinary(std::string_view name) const {
   const std::optional<std::string_view> value = Find(name);
   return value ? DecodeBase64(*value) : std::nullopt;
+}
+
+void Metadata::AddTo(Footprint* footprint) const {
+  footprint->Add(text_.data(), text_.size());
+  footprint->Add(entries_.data(), entries_.size() * sizeof(Entry));
 }
 
 bool Metadata::MaySend(Field field) {

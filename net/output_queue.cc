@@ -28,7 +28,8 @@ void OutputQueue::Append(std::string_view bytes) {
   if (block == nullptr || block->capacity() - block->size() < bytes.size()) {
     const size_t size_bytes =
         block == nullptr ? kFirstBlockBytes : std::min(2 * block->capacity(), kBlockBytes);
-    block = &std::get<std::string>(pieces_.emplace_back(std::exchange(spare_, {})));
+    pieces_.PushBack(std::exchange(spare_, {}));
+    block = &std::get<std::string>(pieces_.back());
     block->reserve(std::max(size_bytes, bytes.size()));
   }
   block->append(bytes);
@@ -37,15 +38,14 @@ void OutputQueue::Append(std::string_view bytes) {
 void OutputQueue::AppendShared(const Payload& payload, std::string_view part) {
   if (part.size() < kShareBytesMin) return Append(part);
   size_bytes_ += part.size();
-  pieces_.emplace_back(Shared{payload, part});
+  pieces_.PushBack(Shared{payload, part});
 }
 
 void OutputQueue::Gather(size_t spans_max, std::vector<std::string_view>* spans) const {
   spans->clear();
   size_t offset = front_offset_;
-  for (const Piece& piece : pieces_) {
-    if (spans->size() == spans_max) return;
-    spans->push_back(ViewOf(piece).substr(offset));
+  for (size_t i = 0; i < std::min(pieces_.size(), spans_max); ++i) {
+    spans->push_back(ViewOf(pieces_[i]).substr(offset));
     offset = 0;
   }
 }
@@ -69,12 +69,12 @@ void OutputQueue::Consume(size_t bytes) {
       block->clear();
       spare_ = std::move(*block);
     }
-    pieces_.pop_front();
+    pieces_.PopFront();
   }
 }
 
 void OutputQueue::Clear() {
-  pieces_.clear();
+  pieces_ = {};
   front_offset_ = 0;
   size_bytes_ = 0;
 }

@@ -6,13 +6,14 @@
 #pragma once
 
 #include <cstddef>
-#include <deque>
 #include <string>
 #include <string_view>
 #include <variant>
 #include <vector>
 
 #include "base/payload.h"
+#include "base/ring.h"
+#include "net/footprint.h"
 
 namespace keel::net {
 
@@ -36,6 +37,10 @@ class OutputQueue {
   // Removes the first `bytes` after they have been written.
   void Consume(size_t bytes);
   void Clear();
+  void AddTo(Footprint* footprint) const {
+    footprint->Add(pieces_.data());
+    footprint->Add(spare_.data(), 128);
+  }
 
  private:
   struct Shared {
@@ -46,7 +51,7 @@ class OutputQueue {
 
   [[nodiscard]] static std::string_view ViewOf(const Piece& piece);
 
-  std::deque<Piece> pieces_;
+  Ring<Piece> pieces_;
   // Number of bytes of the first piece that have been written.
   size_t front_offset_ = 0;
   size_t size_bytes_ = 0;

@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "base/check.h"
+#include "net/footprint.h"
 #include "net/rpc.h"
 
 namespace keel::net {
@@ -53,6 +54,12 @@ class StreamTable {
       if (slot.value != nullptr) streams.push_back(slot.stream);
     }
     return streams;
+  }
+
+  // Adds the newest stream.
+  void AddTo(Footprint* footprint) const {
+    footprint->Add(slots_.data());
+    if (!slots_.empty()) footprint->Add(slots_.back().value.get());
   }
 
   [[nodiscard]] size_t size() const { return size_; }

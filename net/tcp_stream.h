@@ -24,6 +24,8 @@ class TcpStream final : public ByteStream, private EpollSet::Member, private Sen
   void WaitWritable() override;
   void Close() override;
   void AllowBatching() override { may_batch_ = true; }
+  void SetFootprint(const Footprint* footprint) override { ready_->SetFootprint(id_, footprint); }
+  void AddTo(Footprint* footprint) const override { footprint->Add(this); }
   [[nodiscard]] std::string_view peer() const override { return peer_; }
 
  private:

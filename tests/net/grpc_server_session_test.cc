@@ -254,6 +254,7 @@ TEST_F(GrpcServerSessionTest, LateRepliesHaveNoEffect) {
   session_.reset();
   log_.waiting[1].Finish(Internal("later still"));
   Open();
+  session_->Receive(frames::Unary(1, "/keel.test.Echo/Never", "q"), kNowUs);
   log_.waiting[0].Reply(Payload::Of("later still"));
   EXPECT_EQ(Take(session_.get()), "");
 }

@@ -193,7 +193,9 @@ class ValueWriter {
 // Reads values and verifies them. It reads ahead while they follow each other in one file.
 class ValueReader {
  public:
-  explicit ValueReader(Engine* engine) : values_(engine->values()) {}
+  // `buffer` must be empty; only its memory is used.
+  explicit ValueReader(Engine* engine, std::string buffer = {})
+      : values_(engine->values()), buffer_(std::move(buffer)) {}
 
   // The caller must hold a snapshot that was taken before the pointer was read. The result is valid
   // until the next call. DATA_LOSS names the file and the offset, and queues the record for a

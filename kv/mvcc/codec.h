@@ -2,8 +2,8 @@
 //
 // A type needs a function template `Visit(archive, value)` that names its fields in order. Encoder
 // appends them. Decoder accepts untrusted bytes: it limits enums to their range, counts to the
-// remaining bytes and nesting to kNestingMax, and stops at the first failure. Only kv uses this
-// header.
+// remaining bytes and nesting to kNestingMax, and stops at the first failure. It overwrites each
+// field in place, so that a used value keeps its memory. Only kv uses this header.
 #pragma once
 
 #include <string>
@@ -111,7 +111,10 @@ class Decoder {
     // Each value takes at least one byte, so a larger count is invalid. The check also limits the
     // memory for untrusted input.
     if (!reader_.ReadVarint64(&count) || count > reader_.rest().size()) return Fail();
-    for (uint64_t i = 0; i < count && ok(); ++i) Each(values.emplace_back());
+    if (values.size() > count) values.resize(count);
+    for (uint64_t i = 0; i < count && ok(); ++i) {
+      Each(i < values.size() ? values[i] : values.emplace_back());
+    }
   }
   template <class... Types>
   void OneOf(std::variant<Types...>& value) {
@@ -140,7 +143,10 @@ class Decoder {
   }
   template <class Variant, size_t... kIndexes>
   void Emplace(Variant& value, size_t index, std::index_sequence<kIndexes...> /*indexes*/) {
-    ((index == kIndexes ? Visit(*this, value.template emplace<kIndexes>()) : void()), ...);
+    if (index != value.index()) {
+      ((index == kIndexes ? void(value.template emplace<kIndexes>()) : void()), ...);
+    }
+    ((index == kIndexes ? Visit(*this, std::get<kIndexes>(value)) : void()), ...);
   }
 
   const size_t size_bytes_;

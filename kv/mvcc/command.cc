@@ -224,16 +224,21 @@ size_t EstimateBytes(const Operation& operation) {
 
 }  // namespace
 
-std::string EncodeCommand(const Command& command) {
+void AppendCommand(const Command& command, std::string* out) {
   constexpr size_t kOriginBytes = 32;
-  std::string out;
-  out.reserve(kOriginBytes + command.origin.user.size() + EstimateBytes(command.operation));
+  out->reserve(out->size() + kOriginBytes + command.origin.user.size() +
+               EstimateBytes(command.operation));
   const uint8_t flags = OriginFlags(command.origin);
-  out.push_back(static_cast<char>(kCommandFormat));
-  out.push_back(static_cast<char>(flags));
-  Encoder encoder(&out);
+  out->push_back(static_cast<char>(kCommandFormat));
+  out->push_back(static_cast<char>(flags));
+  Encoder encoder(out);
   VisitOrigin(encoder, command.origin, flags);
   encoder.OneOf(command.operation);
+}
+
+std::string EncodeCommand(const Command& command) {
+  std::string out;
+  AppendCommand(command, &out);
   return out;
 }
 
@@ -241,18 +246,26 @@ std::string EncodeClusterCommand(Operation operation) {
   return EncodeCommand({.origin = Origin::OfCluster(), .operation = std::move(operation)});
 }
 
-std::optional<Command> DecodeCommand(std::string_view bytes) {
+bool DecodeCommand(std::string_view bytes, Command* command) {
   if (bytes.size() < kCommandHeadBytes || bytes[0] != static_cast<char>(kCommandFormat))
-    return std::nullopt;
+    return false;
   const auto flags = static_cast<uint8_t>(bytes[1]);
-  if (flags > (kHasSession | kHasUser)) return std::nullopt;
-  // The command is built inside the returned object, because moving it would be expensive.
-  std::optional<Command> command(std::in_place);
+  if (flags > (kHasSession | kHasUser)) return false;
+  Origin& origin = command->origin;
+  origin.session = {};
+  origin.sequence = origin.lowest_unacknowledged = 0;
+  origin.user.clear();
+  origin.auth_revision = {};
   Decoder decoder(bytes.substr(kCommandHeadBytes));
-  VisitOrigin(decoder, command->origin, flags);
-  if (!decoder.ok() || OriginFlags(command->origin) != flags) return std::nullopt;
+  VisitOrigin(decoder, origin, flags);
+  if (!decoder.ok() || OriginFlags(origin) != flags) return false;
   decoder.OneOf(command->operation);
-  if (!decoder.Finished()) return std::nullopt;
+  return decoder.Finished();
+}
+
+std::optional<Command> DecodeCommand(std::string_view bytes) {
+  std::optional<Command> command(std::in_place);
+  if (!DecodeCommand(bytes, &*command)) command.reset();
   return command;
 }
 

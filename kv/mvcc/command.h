@@ -255,10 +255,13 @@ inline constexpr uint8_t kCommandFormat = 1;
 inline constexpr int kNestingMax = 16;
 
 [[nodiscard]] std::string EncodeCommand(const Command& command);
+void AppendCommand(const Command& command, std::string* out);
 // Encodes a command that a member sends by itself; it needs no permission.
 [[nodiscard]] std::string EncodeClusterCommand(Operation operation);
 // Returns nothing if the bytes are no valid command or have an unknown format.
 [[nodiscard]] std::optional<Command> DecodeCommand(std::string_view bytes);
+// The same, but reuses the memory of `command`, whose content is undefined after a failure.
+[[nodiscard]] bool DecodeCommand(std::string_view bytes, Command* command);
 
 // Encodes the update, and cuts it into parts of at most `part_bytes_max`.
 [[nodiscard]] std::vector<CopyOp> EncodeUpdate(const SourceUpdate& update, size_t part_bytes_max);

@@ -89,24 +89,22 @@ KeyBlocks::KeyBlocks(Layout layout, const StoreState& state, size_t block_keys_m
       live_keys_(state.live_keys),
       needs_rebuild_(true) {}
 
-void KeyBlocks::Update(std::span<const std::shared_ptr<const RevisionEvents>> revisions,
-                       const StoreState& state) {
+void KeyBlocks::Update(std::span<const EventView> events, const StoreState& state) {
   const std::lock_guard lock(mutex_);
   // The blocks are found first, so that the memory accesses of all keys overlap.
-  std::vector<std::pair<const Event*, Blocks::iterator>> changes;
-  for (const auto& revision : revisions) {
-    for (const Event& event : revision->events) {
-      // Neither an update nor the copy of a deletion without an earlier version changes a count.
-      if (event.previous.IsNone() != (event.kind == EventKind::kPut)) continue;
-      changes.emplace_back(&event, BlockOf(event.kv.key));
-      changes.back().second->second.Prefetch(event.kv.key);
-    }
+  std::vector<std::pair<const EventView*, Blocks::iterator>> changes;
+  for (const EventView& event : events) {
+    // Neither an update nor the copy of a deletion without an earlier version changes a count.
+    if (event.previous.IsNone() != (event.kind == EventKind::kPut)) continue;
+    changes.reserve(events.size());
+    changes.emplace_back(&event, BlockOf(event.kv.key));
+    changes.back().second->second.Prefetch(event.kv.key);
   }
   for (const auto& [event, block] : changes) {
     const bool is_creation = event->previous.IsNone();
     Add(block, event->kv.key, event->kv.mod, is_creation);
     if (!reading_.has_value() || !reading_->keys.Contains(event->kv.key)) continue;
-    reading_->changes.push_back({event->kv.key, event->kv.mod, is_creation});
+    reading_->changes.push_back({std::string(event->kv.key), event->kv.mod, is_creation});
   }
   revision_ = state.revision;
   compacted_ = state.compacted;

@@ -33,8 +33,7 @@ class KeyBlocks {
   KeyBlocks(Layout layout, const StoreState& state, size_t block_keys_min);
 
   // Adds the changes of a batch: after the engine has them, and before a view shows them.
-  void Update(std::span<const std::shared_ptr<const RevisionEvents>> revisions,
-              const StoreState& state);
+  void Update(std::span<const EventView> events, const StoreState& state);
   // Returns false only if the key does not exist at the last Update.
   [[nodiscard]] bool MayExist(std::string_view key) const;
 

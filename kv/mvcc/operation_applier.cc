@@ -15,11 +15,11 @@ const std::vector<RequestOp>& Branch(const TxnOp& op, bool success) {
 
 }  // namespace
 
-Result<Outcome> OperationApplier::Put(PutOp&& op) {
+Result<Outcome> OperationApplier::Put(const PutOp& op) {
   Outcome outcome;
   KEEL_ASSIGN_OR_RETURN(outcome.error, CheckPut(op));
   if (outcome.error != KvError::kNone) return outcome;
-  KEEL_ASSIGN_OR_RETURN(outcome.answer, RunPut(std::move(op)));
+  KEEL_ASSIGN_OR_RETURN(outcome.answer, RunPut(op));
   return outcome;
 }
 
@@ -29,7 +29,7 @@ Result<Outcome> OperationApplier::DeleteRange(const DeleteRangeOp& op) {
   return outcome;
 }
 
-Result<Outcome> OperationApplier::Txn(TxnOp&& op) {
+Result<Outcome> OperationApplier::Txn(const TxnOp& op) {
   // A transaction that may put keys is refused, even if its chosen branch puts none.
   if (parts_.no_space && Puts(op)) return Outcome{.error = KvError::kNoSpace};
   Path path;
@@ -39,7 +39,7 @@ Result<Outcome> OperationApplier::Txn(TxnOp&& op) {
   KEEL_ASSIGN_OR_RETURN(outcome.error, Check(op, path, &at));
   if (outcome.error != KvError::kNone) return outcome;
   at = 0;
-  KEEL_ASSIGN_OR_RETURN(outcome.answer, Run(std::move(op), path, &at));
+  KEEL_ASSIGN_OR_RETURN(outcome.answer, Run(op, path, &at));
   // etcd also counts only transactions with more than one operation.
   if (parts_.counts != nullptr && done_ > 1) parts_.counts->txns.Add();
   return outcome;
@@ -119,29 +119,29 @@ Result<KvError> OperationApplier::Check(const TxnOp& op, const Path& path, size_
   return KvError::kNone;
 }
 
-Result<TxnResult> OperationApplier::Run(TxnOp&& op, const Path& path, size_t* at) {
+Result<TxnResult> OperationApplier::Run(const TxnOp& op, const Path& path, size_t* at) {
   TxnResult result{.succeeded = path[(*at)++], .results = {}};
-  std::vector<RequestOp>& requests = result.succeeded ? op.success : op.failure;
+  const std::vector<RequestOp>& requests = Branch(op, result.succeeded);
   result.results.reserve(requests.size());
-  for (RequestOp& request : requests) {
-    KEEL_ASSIGN_OR_RETURN(OpResult one, RunOp(std::move(request), path, at));
+  for (const RequestOp& request : requests) {
+    KEEL_ASSIGN_OR_RETURN(OpResult one, RunOp(request, path, at));
     result.results.push_back(std::move(one));
   }
   return result;
 }
 
-Result<OpResult> OperationApplier::RunOp(RequestOp&& op, const Path& path, size_t* at) {
-  if (auto* put = std::get_if<PutOp>(&op)) {
-    KEEL_ASSIGN_OR_RETURN(PutResult result, RunPut(std::move(*put)));
+Result<OpResult> OperationApplier::RunOp(const RequestOp& op, const Path& path, size_t* at) {
+  if (const auto* put = std::get_if<PutOp>(&op)) {
+    KEEL_ASSIGN_OR_RETURN(PutResult result, RunPut(*put));
     return OpResult(std::move(result));
   }
   if (const auto* remove = std::get_if<DeleteRangeOp>(&op)) {
     KEEL_ASSIGN_OR_RETURN(DeleteRangeResult result, RunDelete(*remove));
     return OpResult(std::move(result));
   }
-  if (auto* nested = std::get_if<NestedTxn>(&op)) {
+  if (const auto* nested = std::get_if<NestedTxn>(&op)) {
     NestedTxnResult result;
-    KEEL_ASSIGN_OR_RETURN(TxnResult inner, Run(std::move(nested->txn.front()), path, at));
+    KEEL_ASSIGN_OR_RETURN(TxnResult inner, Run(nested->txn.front(), path, at));
     result.txn.push_back(std::move(inner));
     return OpResult(std::move(result));
   }
@@ -151,15 +151,19 @@ Result<OpResult> OperationApplier::RunOp(RequestOp&& op, const Path& path, size_
   return OpResult(std::move(result));
 }
 
-Result<PutResult> OperationApplier::RunPut(PutOp&& op) {
-  PutResult result;
+Result<PutResult> OperationApplier::RunPut(const PutOp& op) {
+  if (op.prev_kv || op.ignore_value || op.ignore_lease) return RunPutWithPrevious(op);
+  Count(&OperationCounts::puts, op.key.size() + op.value.size());
+  KEEL_RETURN_IF_ERROR(parts_.pending->Put(op));
+  return PutResult();
+}
+
+Result<PutResult> OperationApplier::RunPutWithPrevious(PutOp op) {
   std::optional<KeyValue> old;
-  if (op.prev_kv || op.ignore_value || op.ignore_lease) {
-    KEEL_RETURN_IF_ERROR(parts_.pending->ForEachLive({.begin = op.key}, [&](KeyValue kv) {
-      old = std::move(kv);
-      return true;
-    }));
-  }
+  KEEL_RETURN_IF_ERROR(parts_.pending->ForEachLive({.begin = op.key}, [&](KeyValue kv) {
+    old = std::move(kv);
+    return true;
+  }));
   if (old.has_value() && (op.prev_kv || op.ignore_value)) {
     KEEL_RETURN_IF_ERROR(parts_.pending->LoadValue(&*old));
   }
@@ -168,10 +172,10 @@ Result<PutResult> OperationApplier::RunPut(PutOp&& op) {
     op.value_offset = 0;
   }
   if (op.ignore_lease && old.has_value()) op.lease = old->lease;
-  if (op.prev_kv) result.previous = std::move(old);
-  Count(&OperationCounts::puts, op.key.size() + op.value.size());
-  KEEL_RETURN_IF_ERROR(parts_.pending->Put(std::move(op)));
-  return result;
+  if (!op.prev_kv) old.reset();
+  op.prev_kv = op.ignore_value = op.ignore_lease = false;
+  KEEL_RETURN_IF_ERROR(RunPut(op).status());
+  return PutResult{std::move(old)};
 }
 
 Result<DeleteRangeResult> OperationApplier::RunDelete(const DeleteRangeOp& op) {

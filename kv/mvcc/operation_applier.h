@@ -36,9 +36,9 @@ class OperationApplier {
   explicit OperationApplier(const Parts& parts) : parts_(parts) {}
 
   // The outcomes have no revision yet; the store sets it.
-  [[nodiscard]] Result<Outcome> Put(PutOp&& op);
+  [[nodiscard]] Result<Outcome> Put(const PutOp& op);
   [[nodiscard]] Result<Outcome> DeleteRange(const DeleteRangeOp& op);
-  [[nodiscard]] Result<Outcome> Txn(TxnOp&& op);
+  [[nodiscard]] Result<Outcome> Txn(const TxnOp& op);
 
  private:
   // The results of the compares, in the order in which Txn visits the transactions. They select the
@@ -50,9 +50,10 @@ class OperationApplier {
   [[nodiscard]] Result<KvError> Check(const TxnOp& op, const Path& path, size_t* at);
   [[nodiscard]] Result<KvError> CheckPut(const PutOp& op);
   [[nodiscard]] KvError CheckRead(const RangeRequest& request) const;
-  [[nodiscard]] Result<TxnResult> Run(TxnOp&& op, const Path& path, size_t* at);
-  [[nodiscard]] Result<OpResult> RunOp(RequestOp&& op, const Path& path, size_t* at);
-  [[nodiscard]] Result<PutResult> RunPut(PutOp&& op);
+  [[nodiscard]] Result<TxnResult> Run(const TxnOp& op, const Path& path, size_t* at);
+  [[nodiscard]] Result<OpResult> RunOp(const RequestOp& op, const Path& path, size_t* at);
+  [[nodiscard]] Result<PutResult> RunPut(const PutOp& op);
+  [[nodiscard]] Result<PutResult> RunPutWithPrevious(PutOp op);
   [[nodiscard]] Result<DeleteRangeResult> RunDelete(const DeleteRangeOp& op);
   [[nodiscard]] Result<RangeResult> RunRange(const RangeRequest& request);
 

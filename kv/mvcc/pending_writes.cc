@@ -1,7 +1,6 @@
 #include "kv/mvcc/pending_writes.h"
 
 #include <algorithm>
-#include <iterator>
 #include <map>
 #include <utility>
 
@@ -15,7 +14,9 @@ namespace keel::kv {
 
 namespace {
 
-void AppendEffect(std::string* out, const Event& event) {
+constexpr size_t kKeptEventsMax = 8192;
+
+void AppendEffect(std::string* out, const EventView& event) {
   char numbers[5 * kVarint64BytesMax];
   numbers[0] = static_cast<char>(event.kind);
   char* end = EncodeVarint64(numbers + 1, event.kv.key.size());
@@ -31,7 +32,7 @@ void AppendEffect(std::string* out, const Event& event) {
 
 }  // namespace
 
-// Returns an iterator that is valid until the next Flush. The changes of this batch are in
+// Returns an iterator that is valid until Clear. The changes of this batch are in
 // written_, not in the engine. While the cache of keys is small, searches are too rare to need the
 // engine's cache.
 EngineIterator& PendingWrites::iterator() {
@@ -71,7 +72,7 @@ Result<std::optional<KeyMetadata>> PendingWrites::SeekHead(std::string_view key,
 
 Status PendingWrites::LoadValue(KeyValue* kv) {
   if (const auto found = written_->find(HashOf(kv->key)); found != written_->end()) {
-    kv->value = EventOf(found->second).kv.value;
+    kv->value = events_[found->second.event_at].kv.value;
     return {};
   }
   const std::string at = parts_.layout->DataKey(kv->key, kv->mod);
@@ -92,7 +93,7 @@ Status PendingWrites::ForEachLive(const KeyRange& keys, const Visitor& visit) {
   }
   std::map<std::string_view, const Written*> mine;
   for (const auto& [key_hash, written] : *written_) {
-    const std::string& key = EventOf(written).kv.key;
+    const std::string_view key = events_[written.event_at].kv.key;
     if (keys.Contains(key)) mine.emplace(key, &written);
   }
   VersionIterator walk(parts_.engine, *parts_.layout, keys);
@@ -123,27 +124,32 @@ void PendingWrites::PutRecords(std::string_view key, const DataRecord& data,
   changes_.Add(at, sub_, revision, &batch_);
 }
 
-Status PendingWrites::Put(PutOp&& op) {
+Status PendingWrites::Put(const PutOp& op) {
   const Bits128 key_hash = HashOf(op.key);
   KEEL_ASSIGN_OR_RETURN(const auto old, FindHead(op.key, key_hash));
-  if (old.has_value())
-    return PutVersion(std::move(op), key_hash, old, old->create, old->version + 1);
-  return PutVersion(std::move(op), key_hash, old, parts_.state->revision.Next(), 1);
+  return PutVersion({.key = op.key,
+                     .value = op.value,
+                     .create = old.has_value() ? old->create : parts_.state->revision.Next(),
+                     .version = old.has_value() ? old->version + 1 : 1,
+                     .lease = op.lease},
+                    op.value_offset, key_hash, old);
 }
 
-Status PendingWrites::PutVersion(PutOp&& op, const Bits128& key_hash,
-                                 const std::optional<KeyMetadata>& old, Revision create,
-                                 uint64_t version) {
-  std::string& key = op.key;
-  std::string& value = op.value;
-  const LeaseId lease = op.lease;
-  const Revision at = parts_.state->revision.Next();
-  KeyMetadata head{
-      .mod = at, .create = create, .version = version, .lease = lease, .value_bytes = value.size()};
+Status PendingWrites::PutVersion(KeyValueView kv, size_t value_offset, const Bits128& key_hash,
+                                 const std::optional<KeyMetadata>& old) {
+  const std::string_view key = kv.key;
+  const std::string_view value = kv.value;
+  const LeaseId lease = kv.lease;
+  kv.mod = parts_.state->revision.Next();
+  KeyMetadata head{.mod = kv.mod,
+                   .create = kv.create,
+                   .version = kv.version,
+                   .lease = lease,
+                   .value_bytes = value.size()};
   const Revision previous = old.has_value() ? old->mod : Revision();
   DataRecord data{.create = head.create, .version = head.version, .lease = lease, .sub = sub_};
   if (values_.Takes(value, key.size())) {
-    const LogPlace place = op.value_offset == 0 ? LogPlace() : place_.Plus(op.value_offset);
+    const LogPlace place = value_offset == 0 ? LogPlace() : source_.place.Plus(value_offset);
     KEEL_ASSIGN_OR_RETURN(data.pointer, values_.Add(value, place));
     head.pointer = data.pointer;
   } else {
@@ -161,15 +167,9 @@ Status PendingWrites::PutVersion(PutOp&& op, const Bits128& key_hash,
   parts_.state->live_keys += old.has_value() ? 0 : 1;
   parts_.state->live_bytes += come_bytes - gone_bytes;
   parts_.quota->OnChange();
-  Record(key_hash, head,
-         Event{.kind = EventKind::kPut,
-               .kv = {.key = std::move(key),
-                      .value = std::move(value),
-                      .create = head.create,
-                      .mod = at,
-                      .version = head.version,
-                      .lease = lease},
-               .previous = previous});
+  kv.key = Keep(key);
+  kv.value = value_offset == 0 ? Keep(value) : source_.command.substr(value_offset, value.size());
+  Record(key_hash, head, {.kind = EventKind::kPut, .kv = kv, .previous = previous});
   return Status::Ok();
 }
 
@@ -190,9 +190,13 @@ void PendingWrites::PutDeletion(std::string_view key, Revision previous) {
   PutRecords(key, {.deleted = true, .sub = sub_},
              {.kind = EventKind::kDelete, .previous = previous, .key = key});
   Record(HashOf(key), std::nullopt,
-         Event{.kind = EventKind::kDelete,
-               .kv = {.key = std::string(key), .value = {}, .create = {}, .mod = at},
-               .previous = previous});
+         {.kind = EventKind::kDelete, .kv = {.key = Keep(key), .mod = at}, .previous = previous});
+}
+
+std::string_view PendingWrites::Keep(std::string_view bytes) {
+  if (bytes.empty()) return {};
+  char* const copy = static_cast<char*>(arena_.allocate(bytes.size(), 1));
+  return {copy, bytes.copy(copy, bytes.size())};
 }
 
 void PendingWrites::SkipTo(Revision last) {
@@ -204,7 +208,7 @@ void PendingWrites::SkipTo(Revision last) {
   parts_.state->revision = last;
 }
 
-Status PendingWrites::Copy(KeyValue&& version) {
+Status PendingWrites::Copy(const KeyValue& version) {
   if (version.version == 0) {
     KEEL_ASSIGN_OR_RETURN(const bool has_existed, Delete(version.key));
     if (!has_existed) PutDeletion(version.key, Revision());
@@ -212,43 +216,34 @@ Status PendingWrites::Copy(KeyValue&& version) {
   }
   const Bits128 key_hash = HashOf(version.key);
   KEEL_ASSIGN_OR_RETURN(const auto old, FindHead(version.key, key_hash));
-  return PutVersion(
-      {.key = std::move(version.key), .value = std::move(version.value), .lease = version.lease},
-      key_hash, old, version.create, version.version);
+  return PutVersion(ViewOf(version), 0, key_hash, old);
 }
 
 // The cache gets the new metadata at once, while the key's bucket is in the processor's cache. This
 // is safe, because reads look in written_ first until the batch is written, and after a failed
 // batch the store is unusable.
 void PendingWrites::Record(const Bits128& key_hash, const std::optional<KeyMetadata>& head,
-                           Event event) {
+                           const EventView& event) {
   AppendEffect(&effects_, event);
   if (head.has_value()) {
     parts_.key_cache->Put(key_hash, *head);
   } else {
     parts_.key_cache->Erase(key_hash, event.kv.mod);
   }
-  if (sub_ == 0) {
-    revisions_.push_back(std::make_shared<RevisionEvents>());
-    revisions_.back()->revision = event.kv.mod;
-  }
-  std::vector<Event>& events = revisions_.back()->events;
-  const Written written{
-      .head = head, .revision_at = revisions_.size() - 1, .event_at = events.size()};
-  written_->insert_or_assign(key_hash, written);
-  events.push_back(std::move(event));
+  written_->insert_or_assign(key_hash, Written{.head = head, .event_at = events_.size()});
+  events_.push_back(event);
   ++sub_;
 }
 
 void PendingWrites::EndCommand() {
   if (!changed()) return;
   parts_.state->revision = parts_.state->revision.Next();
-  times_.Add(parts_.state->log_time_ms, user_);
+  times_.Add(parts_.state->log_time_ms, source_.user);
   sub_ = 0;
 }
 
-Status PendingWrites::Flush(std::vector<std::shared_ptr<const RevisionEvents>>* events) {
-  KEEL_CHECK(!changed()) << "Flush was called in the middle of a command";
+Status PendingWrites::Write() {
+  KEEL_CHECK(!changed()) << "Write was called in the middle of a command";
   changes_.Flush(&batch_);
   times_.Flush(*parts_.layout, parts_.state->revision, &batch_);
   if (!KEEL_MUTANT(kAppliedApart40)) {
@@ -260,17 +255,19 @@ Status PendingWrites::Flush(std::vector<std::shared_ptr<const RevisionEvents>>* 
     late.Put(parts_.layout->NameKey(Family::kState, kStateName), EncodeState(*parts_.state));
     KEEL_RETURN_IF_ERROR(parts_.engine->Write(late, parts_.state->applied));
   }
-  events->insert(events->end(), std::make_move_iterator(revisions_.begin()),
-                 std::make_move_iterator(revisions_.end()));
+  return Status::Ok();
+}
+
+void PendingWrites::Clear() {
   batch_.Clear();
   const size_t keys = written_->size();
   written_.reset();
   arena_.release();
   // The next batch probably has as many keys.
   written_.emplace(std::min(keys, kArenaStartBytes / 16), &arena_);
-  revisions_.clear();
+  events_.clear();
+  if (events_.capacity() > kKeptEventsMax) events_.shrink_to_fit();
   iterator_.reset();
-  return Status::Ok();
 }
 
 }  // namespace keel::kv

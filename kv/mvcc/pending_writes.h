@@ -3,7 +3,8 @@
 //
 // Every change of a key goes through Put and Delete, which write its records, keep its event and
 // update the byte counts. If a read of the engine fails, the batch is lost and the store becomes
-// unusable, so the apply role stops. The object belongs to the apply role.
+// unusable, so the apply role stops. A change allocates nothing: its event points into the log
+// entry and into an arena. The object belongs to the apply role.
 #pragma once
 
 #include <cstddef>
@@ -11,6 +12,7 @@
 #include <memory>
 #include <memory_resource>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <unordered_map>
@@ -56,20 +58,20 @@ class PendingWrites {
   Status LoadValue(KeyValue* kv);
 
   // ---- changes: all changes of a command have one revision ----
-  // `place` is that of the encoded command. Both views must stay valid while the command is
-  // applied.
-  void BeginCommand(const LogPlace& place, std::string_view user) {
-    place_ = place;
-    user_ = user;
-  }
+  struct Source {
+    std::string_view command;  // encoded; valid until Clear
+    LogPlace place;            // of `command`; valid while it is applied, like `user`
+    std::string_view user;
+  };
+  void BeginCommand(const Source& source) { source_ = source; }
   // The revision begins with the first change, and EndCommand makes it current.
-  Status Put(PutOp&& op);
+  Status Put(const PutOp& op);
   // Returns false if the key does not exist.
   [[nodiscard]] Result<bool> Delete(std::string_view key);
   // For a standby: the next revision follows `last`, which is not below the current one.
   void SkipTo(Revision last);
   // For a standby: writes a version of the source, even if its earlier versions are compacted.
-  Status Copy(KeyValue&& version);
+  Status Copy(const KeyValue& version);
   [[nodiscard]] bool changed() const { return sub_ != 0; }
   // Returns the revision that reads of the current command see.
   [[nodiscard]] Revision revision() const {
@@ -82,10 +84,13 @@ class PendingWrites {
   // Returns the effects of the current command in canonical bytes, for the chain hash.
   [[nodiscard]] std::string& effects() { return effects_; }
 
-  // Writes everything to the engine, appends the events to `events`, and starts an empty batch.
-  Status Flush(std::vector<std::shared_ptr<const RevisionEvents>>* events);
+  // Writes everything to the engine. Clear must follow, which starts an empty batch.
+  Status Write();
+  void Clear();
+  // The changes of this batch, in order. They are valid until Clear.
+  [[nodiscard]] std::span<const EventView> events() const { return events_; }
   [[nodiscard]] bool empty() const { return batch_.empty(); }
-  // See ValueWriter::CloseFiles. Requires that no key has changed since the last Flush.
+  // See ValueWriter::CloseFiles. Requires that no key has changed since the last Write.
   void CloseValueFiles() { values_.CloseFiles(); }
 
  private:
@@ -93,8 +98,7 @@ class PendingWrites {
 
   struct Written {
     std::optional<KeyMetadata> head;  // none: the key was deleted
-    size_t revision_at = 0;           // position of the event with the value
-    size_t event_at = 0;
+    size_t event_at = 0;              // position of the event with the value
   };
   struct FirstHalf {
     size_t operator()(const Bits128& key_hash) const noexcept { return key_hash[0]; }
@@ -108,29 +112,29 @@ class PendingWrites {
   [[nodiscard]] EngineIterator& iterator();
   [[nodiscard]] Result<std::optional<KeyMetadata>> SeekHead(std::string_view key,
                                                             const Bits128& key_hash);
-  Status PutVersion(PutOp&& op, const Bits128& key_hash, const std::optional<KeyMetadata>& old,
-                    Revision create, uint64_t version);
+  // `kv.mod` is ignored. `value_offset` is as in PutOp.
+  Status PutVersion(KeyValueView kv, size_t value_offset, const Bits128& key_hash,
+                    const std::optional<KeyMetadata>& old);
   void PutDeletion(std::string_view key, Revision previous);
-  void Record(const Bits128& key_hash, const std::optional<KeyMetadata>& head, Event event);
+  void Record(const Bits128& key_hash, const std::optional<KeyMetadata>& head,
+              const EventView& event);
+  // Returns a copy that is valid until Clear.
+  [[nodiscard]] std::string_view Keep(std::string_view bytes);
   // Writes the two records of a change: the key's data and the entry in the revision index.
   void PutRecords(std::string_view key, const DataRecord& data, const RevisionRecord& revision);
-  [[nodiscard]] const Event& EventOf(const Written& written) const {
-    return (*revisions_[written.revision_at]).events[written.event_at];
-  }
 
   const Parts parts_;
   WriteBatch batch_;
   ValueWriter values_;
   ChangePacker changes_;
   RevisionTimes times_;
-  LogPlace place_;
-  std::string_view user_;
+  Source source_;
   // This memory is enough for most batches.
   std::unique_ptr<std::byte[]> arena_start_ =
       std::make_unique_for_overwrite<std::byte[]>(kArenaStartBytes);
   std::pmr::monotonic_buffer_resource arena_{arena_start_.get(), kArenaStartBytes};
   std::optional<WrittenMap> written_{&arena_};
-  std::vector<std::shared_ptr<RevisionEvents>> revisions_;
+  std::vector<EventView> events_;
   std::unique_ptr<EngineIterator> iterator_;
   uint32_t sub_ = 0;
   std::string effects_;

@@ -254,10 +254,33 @@ void RangeCollector::Refuse(KvError error) {
   done_ = true;
 }
 
+Status ReadView::Range(const RangeRequest& request, RangeResult* result) const {
+  const bool is_plain = request.keys.IsSingle() && request.revision.IsNone() &&
+                        !request.keys_only && !request.count_only && !HasBounds(request) &&
+                        CheckRange(request) == KvError::kNone && !options_.is_loading;
+  if (!is_plain) {
+    RangeCollector collector(*this, request, request.bytes_max);
+    while (!collector.done()) KEEL_RETURN_IF_ERROR(collector.Step().status());
+    *result = collector.TakeResult();
+    return {};
+  }
+  result->kvs.resize(1);
+  KeyValue& kv = result->kvs.front();
+  KEEL_ASSIGN_OR_RETURN(const bool exists,
+                        GetInto(request.keys.begin, revision(), true, request.effort, &kv));
+  const bool is_too_large =
+      exists && request.bytes_max != 0 && kv.key.size() + kv.value.size() > request.bytes_max;
+  if (!exists || is_too_large) result->kvs.clear();
+  result->error = is_too_large ? KvError::kAnswerTooLarge : KvError::kNone;
+  result->count = result->kvs.size();
+  result->more = false;
+  return {};
+}
+
 Result<RangeResult> ReadView::Range(const RangeRequest& request) const {
-  RangeCollector collector(*this, request, request.bytes_max);
-  while (!collector.done()) KEEL_RETURN_IF_ERROR(collector.Step().status());
-  return collector.TakeResult();
+  RangeResult result;
+  KEEL_RETURN_IF_ERROR(Range(request, &result));
+  return result;
 }
 
 }  // namespace keel::kv

@@ -16,7 +16,7 @@ namespace keel::kv {
 namespace {
 
 bool TryReadFile(Engine* engine, const ValuePointer& pointer, bool may_wait, std::string* value) {
-  ValueReader values(engine);
+  ValueReader values(engine, std::exchange(*value, {}));
   std::string_view found;
   if (!(may_wait ? values.TryRead(pointer, &found) : values.ReadCached(pointer, &found)))
     return false;
@@ -58,18 +58,25 @@ Result<bool> ReadView::TryReadValue(const KeyMetadata& head, bool may_wait, KeyV
 
 Result<std::optional<KeyValue>> ReadView::Get(std::string_view key, Revision at, bool with_value,
                                               ReadEffort effort) const {
+  KeyValue kv;
+  KEEL_ASSIGN_OR_RETURN(const bool exists, GetInto(key, at, with_value, effort, &kv));
+  return exists ? std::optional(std::move(kv)) : std::nullopt;
+}
+
+Result<bool> ReadView::GetInto(std::string_view key, Revision at, bool with_value,
+                               ReadEffort effort, KeyValue* kv) const {
   const bool may_wait = effort == ReadEffort::kWait;
   const Bits128 key_hash = options_.key_cache->HashOf(key);
   const std::optional<KeyMetadata> head = options_.key_cache->TryFind(key_hash);
   if (head.has_value() && head->mod <= at) {
-    std::optional<KeyValue> kv = MetadataOf(key, *head);
-    if (!with_value || head->value_bytes == 0) return kv;
+    SetMetadata(key, *head, kv);
+    if (!with_value || head->value_bytes == 0) return true;
     const ValueCache::Id id{key_hash, head->mod};
-    if (options_.value_cache->Find(id, &kv->value)) return kv;
-    KEEL_ASSIGN_OR_RETURN(const bool is_read, TryReadValue(*head, may_wait, &*kv));
+    if (options_.value_cache->Find(id, &kv->value)) return true;
+    KEEL_ASSIGN_OR_RETURN(const bool is_read, TryReadValue(*head, may_wait, kv));
     if (is_read) {
       options_.value_cache->Offer(id, kv->value);
-      return kv;
+      return true;
     }
     if (!may_wait) return NotCached();
   }
@@ -83,23 +90,23 @@ Result<std::optional<KeyValue>> ReadView::Get(std::string_view key, Revision at,
   iterator->Seek(target);
   KEEL_RETURN_IF_ERROR(iterator->status());
   const auto mod = iterator->Valid() ? RevisionInDataKey(iterator->key(), prefix) : std::nullopt;
-  if (!mod.has_value()) return std::optional<KeyValue>();
+  if (!mod.has_value()) return false;
   DataRecord record;
   if (!DecodeData(iterator->value(), &record)) return UndecodableRecord(iterator->key());
-  if (record.deleted) return std::optional<KeyValue>();
+  if (record.deleted) return false;
   if (at == revision()) {
     if (!head.has_value()) options_.key_cache->CountMiss();
     options_.key_cache->Offer(key_hash, record.MetadataAt(*mod), at);
   }
-  std::optional<KeyValue> kv = MetadataOf(key, record.MetadataAt(*mod));
-  if (!with_value) return kv;
+  SetMetadata(key, record.MetadataAt(*mod), kv);
+  if (!with_value) return true;
   if (!may_wait && record.has_pointer()) {
-    if (TryReadFile(engine(), record.pointer, may_wait, &kv->value)) return kv;
+    if (TryReadFile(engine(), record.pointer, may_wait, &kv->value)) return true;
     return NotCached();
   }
   ValueReader values(engine());
   KEEL_ASSIGN_OR_RETURN(kv->value, ReadValue(&values, iterator->key(), record));
-  return kv;
+  return true;
 }
 
 Result<std::optional<KeyValue>> ReadView::VersionAt(std::string_view key, Revision mod) const {

@@ -66,6 +66,8 @@ class ReadView {
   // A refused request has its error in the result; a Status means that the disk failed. See
   // range_reader.h.
   [[nodiscard]] Result<RangeResult> Range(const RangeRequest& request) const;
+  // The same, but a plain read of one key reuses the memory of `result`.
+  Status Range(const RangeRequest& request, RangeResult* result) const;
 
   // Returns the version of `key` that a reader at `at` sees, or nothing if there is none. Requires
   // compacted() <= at <= revision().
@@ -88,6 +90,9 @@ class ReadView {
                        std::vector<RevisionEvents>* found, Revision* next) const;
 
  private:
+  // Like Get, but reuses the memory of `kv`. Returns false if there is no such version.
+  [[nodiscard]] Result<bool> GetInto(std::string_view key, Revision at, bool with_value,
+                                     ReadEffort effort, KeyValue* kv) const;
   // Reads the value of a version that the key cache has. Returns false if that needs more effort.
   [[nodiscard]] Result<bool> TryReadValue(const KeyMetadata& head, bool may_wait,
                                           KeyValue* kv) const;

@@ -201,7 +201,7 @@ Status Standby::CopyLeases(const SourceUpdate& update, LeaseApplier* leases) {
 
 Status Standby::CopyChanges(SourceUpdate* update, LeaseApplier* leases) {
   PendingWrites& pending = *parts_.pending;
-  for (KeyValue& change : update->changes) {
+  for (const KeyValue& change : update->changes) {
     if (!pending.changed() || change.mod != pending.revision()) {
       pending.EndCommand();
       pending.SkipTo(change.mod.Prev());
@@ -210,7 +210,7 @@ Status Standby::CopyChanges(SourceUpdate* update, LeaseApplier* leases) {
     if (change.version != 0 && !change.lease.IsNone() && !parts_.leases->Contains(change.lease)) {
       leases->Set(change.lease, {.ttl_s = kLeaseTtlMax});
     }
-    KEEL_RETURN_IF_ERROR(pending.Copy(std::move(change)));
+    KEEL_RETURN_IF_ERROR(pending.Copy(change));
   }
   pending.EndCommand();
   pending.SkipTo(update->through);

@@ -20,14 +20,11 @@ namespace keel::kv {
 
 namespace {
 
-constexpr size_t kDecodedAhead = 8;
 // Decoding more would push the first entries out of the processor's cache before they are applied.
 constexpr size_t kDecodedBytesMax = size_t{32} << 10;
-
-void Decode(const LogEntry& entry, std::optional<Command>* command) {
-  command->reset();
-  if (entry.kind == LogEntry::Kind::kCommand) *command = DecodeCommand(entry.payload);
-}
+// A decoded command is freed after this many bytes have passed through it. Otherwise each of its
+// strings would keep the largest size that it ever had.
+constexpr size_t kReusedBytesMax = size_t{512} << 10;
 
 // Returns whether the command reads data from the engine that earlier commands of the batch may
 // have changed.
@@ -175,33 +172,42 @@ SessionTable::Scope Store::SessionScope() {
 Status Store::Apply(std::span<const LogEntry> entries, std::vector<Outcome>* outcomes) {
   KEEL_CHECK(thread_.IsCurrent()) << "Store belongs to the apply role";
   if (entries.empty()) return Status::Ok();
-  // Several entries are decoded first, so that the memory accesses of their keys overlap.
-  std::array<std::optional<Command>, kDecodedAhead> commands;
   while (!entries.empty()) {
-    size_t count = 0;
-    for (size_t bytes = 0;
-         count < std::min(kDecodedAhead, entries.size()) && bytes < kDecodedBytesMax; ++count) {
-      Decode(entries[count], &commands[count]);
-      bytes += entries[count].payload.size();
-    }
-    Prefetch(std::span(commands).first(count));
+    // Several entries are decoded first, so that the memory accesses of their keys overlap.
+    const size_t count = DecodeSome(entries);
+    Prefetch(std::span(decoded_).first(count));
     for (size_t i = 0; i < count; ++i) {
-      KEEL_RETURN_IF_ERROR(ApplyOne(entries[i], &commands[i], outcomes));
+      KEEL_RETURN_IF_ERROR(ApplyOne(entries[i], decoded_[i], outcomes));
+      if (decoded_[i].used_bytes > kReusedBytesMax) (void)std::exchange(decoded_[i], {});
     }
     entries = entries.subspan(count);
   }
   return Flush();
 }
 
-void Store::Prefetch(std::span<const std::optional<Command>> commands) {
+size_t Store::DecodeSome(std::span<const LogEntry> entries) {
+  const size_t count_max = std::min(kDecodedAhead, entries.size());
+  size_t count = 0;
+  for (size_t bytes = 0; count < count_max && bytes < kDecodedBytesMax; ++count) {
+    const LogEntry& entry = entries[count];
+    Decoded& decoded = decoded_[count];
+    decoded.is_valid =
+        entry.kind == LogEntry::Kind::kCommand && DecodeCommand(entry.payload, &decoded.command);
+    decoded.used_bytes += entry.payload.size();
+    bytes += entry.payload.size();
+  }
+  return count;
+}
+
+void Store::Prefetch(std::span<const Decoded> commands) {
   prefetched_.clear();
   const auto add = [this](const PutOp* put) {
     if (put != nullptr) prefetched_.push_back(key_cache_->HashOf(put->key));
   };
-  for (const auto& command : commands) {
-    if (!command.has_value()) continue;
-    add(std::get_if<PutOp>(&command->operation));
-    const auto* txn = std::get_if<TxnOp>(&command->operation);
+  for (const Decoded& decoded : commands) {
+    if (!decoded.is_valid) continue;
+    add(std::get_if<PutOp>(&decoded.command.operation));
+    const auto* txn = std::get_if<TxnOp>(&decoded.command.operation);
     if (txn == nullptr) continue;
     for (const RequestOp& op : txn->success) add(std::get_if<PutOp>(&op));
   }
@@ -210,32 +216,31 @@ void Store::Prefetch(std::span<const std::optional<Command>> commands) {
 
 Status Store::Flush() {
   quota_.Save(layout_, &pending_.batch());
-  std::vector<std::shared_ptr<const RevisionEvents>> events;
-  KEEL_RETURN_IF_ERROR(pending_.Flush(&events));
+  KEEL_RETURN_IF_ERROR(pending_.Write());
+  const std::span<const EventView> events = pending_.events();
   blocks_->Update(events, state_);
-  for (const auto& revision : events) {
-    for (const Event& event : revision->events) {
-      if (event.kv.key.starts_with(kSchemaPrefix)) schemas_changed_ = revision->revision;
-    }
+  for (const EventView& event : events) {
+    if (event.kv.key.starts_with(kSchemaPrefix)) schemas_changed_ = event.kv.mod;
   }
   Publish();
-  if (options_.on_revisions && !events.empty()) options_.on_revisions(events);
+  if (options_.on_events && !events.empty()) options_.on_events(events);
+  pending_.Clear();
   return Status::Ok();
 }
 
-Status Store::ApplyOne(const LogEntry& entry, std::optional<Command>* command,
+Status Store::ApplyOne(const LogEntry& entry, const Decoded& decoded,
                        std::vector<Outcome>* outcomes) {
   KEEL_CHECK(entry.index == state_.applied.Next())
       << "entry " << entry.index.value() << " after " << state_.applied.value();
   // The earlier entries are complete, so the engine may get them before this one.
-  if (command->has_value() && NeedsEngine(**command, state_.auth_enabled) && !pending_.empty()) {
+  if (decoded.is_valid && NeedsEngine(decoded.command, state_.auth_enabled) && !pending_.empty()) {
     KEEL_RETURN_IF_ERROR(Flush());
   }
   state_.log_time_ms = std::max(state_.log_time_ms, entry.stamped_ms);
   pending_.effects().clear();
   Outcome outcome;
-  if (command->has_value()) {
-    KEEL_ASSIGN_OR_RETURN(outcome, ApplyCommand(entry, &**command));
+  if (decoded.is_valid) {
+    KEEL_ASSIGN_OR_RETURN(outcome, ApplyCommand(entry, decoded.command));
   } else if (entry.kind == LogEntry::Kind::kCommand) {
     outcome.error = KvError::kBadCommand;
   } else if (entry.kind == LogEntry::Kind::kMembership) {
@@ -250,51 +255,51 @@ Status Store::ApplyOne(const LogEntry& entry, std::optional<Command>* command,
   return Status::Ok();
 }
 
-Result<Outcome> Store::ApplyCommand(const LogEntry& entry, Command* command) {
+Result<Outcome> Store::ApplyCommand(const LogEntry& entry, const Command& command) {
   sessions_.Expire(SessionScope());
-  if (command->origin.session.IsNone()) return CheckAndApply(entry, command);
-  SessionTable::DuplicateCheck admission =
-      sessions_.CheckDuplicate(command->origin, SessionScope());
+  if (command.origin.session.IsNone()) return CheckAndApply(entry, command);
+  SessionTable::DuplicateCheck admission = sessions_.CheckDuplicate(command.origin, SessionScope());
   if (admission.answer.has_value()) return std::move(*admission.answer);
   if (admission.refused != KvError::kNone) return Outcome{.error = admission.refused};
   KEEL_ASSIGN_OR_RETURN(Outcome outcome, CheckAndApply(entry, command));
   outcome.revision = state_.revision;
-  sessions_.SaveOutcome(command->origin, outcome, SessionScope());
+  sessions_.SaveOutcome(command.origin, outcome, SessionScope());
   return outcome;
 }
 
-Result<Outcome> Store::CheckAndApply(const LogEntry& entry, Command* command) {
-  if (const KvError bad = ValidateCommand(*command, {}); bad != KvError::kNone) {
+Result<Outcome> Store::CheckAndApply(const LogEntry& entry, const Command& command) {
+  if (const KvError bad = ValidateCommand(command, {}); bad != KvError::kNone) {
     return Outcome{.error = bad};
   }
-  KEEL_ASSIGN_OR_RETURN(
-      const KvError refused,
-      AuthoriseCommand(*command,
-                       {.auth = auth_.get(), .engine = options_.engine, .layout = &layout_}));
+  KEEL_ASSIGN_OR_RETURN(const KvError refused, AuthoriseCommand(command, {.auth = auth_.get(),
+                                                                          .engine = options_.engine,
+                                                                          .layout = &layout_}));
   if (refused != KvError::kNone) return Outcome{.error = refused};
-  const bool lowers_alarm = std::holds_alternative<AlarmOp>(command->operation);
+  const bool lowers_alarm = std::holds_alternative<AlarmOp>(command.operation);
   if (alarms_.IsRaised(AlarmKind::kCorrupt) && !lowers_alarm) {
     return Outcome{.error = KvError::kCorrupt};
   }
-  if (standby().has_value() && !IsAllowedInStandby(*command)) {
+  if (standby().has_value() && !IsAllowedInStandby(command)) {
     return Outcome{.error = KvError::kStandby};
   }
-  const Origin& origin = command->origin;
-  pending_.BeginCommand(entry.place, origin.IsCluster() ? std::string_view() : origin.user);
+  const Origin& origin = command.origin;
+  pending_.BeginCommand({.command = entry.payload,
+                         .place = entry.place,
+                         .user = origin.IsCluster() ? std::string_view() : origin.user});
   Result<Outcome> outcome = ApplyOperation(entry, command);
   if (outcome.ok()) pending_.EndCommand();
   return outcome;
 }
 
-Result<Outcome> Store::ApplyOperation(const LogEntry& entry, Command* command) {
-  const Operation& operation = command->operation;
+Result<Outcome> Store::ApplyOperation(const LogEntry& entry, const Command& command) {
+  const Operation& operation = command.operation;
   if (const auto* op = std::get_if<CompactOp>(&operation)) return Outcome{.error = Compact(*op)};
   if (IsOfLeases(operation)) return ApplyLeaseOperation(entry, operation);
   if (const auto* op = std::get_if<SessionOpenOp>(&operation)) {
-    return Outcome{.error = sessions_.Open(op->id, command->origin.user, SessionScope())};
+    return Outcome{.error = sessions_.Open(op->id, command.origin.user, SessionScope())};
   }
   if (const auto* op = std::get_if<SessionCloseOp>(&operation)) {
-    return Outcome{.error = sessions_.Close(op->id, command->origin.user, SessionScope())};
+    return Outcome{.error = sessions_.Close(op->id, command.origin.user, SessionScope())};
   }
   if (const auto* op = std::get_if<AlarmOp>(&operation)) {
     alarms_.Apply(*op, layout_, &pending_.batch());
@@ -313,7 +318,7 @@ Result<Outcome> Store::ApplyOperation(const LogEntry& entry, Command* command) {
     return Outcome{.error = ChangeAuth(*op)};
   }
   if (const auto* op = std::get_if<CopyOp>(&operation)) {
-    pending_.BeginCommand({}, {});  // the sender is not the author of these changes
+    pending_.BeginCommand({});  // the sender is not the author of these changes
     KEEL_ASSIGN_OR_RETURN(const KvError refused, standby_.Copy(*op, MakeLeaseApplier(), IsFull()));
     return Outcome{.error = refused};
   }
@@ -321,7 +326,7 @@ Result<Outcome> Store::ApplyOperation(const LogEntry& entry, Command* command) {
     KEEL_ASSIGN_OR_RETURN(const KvError refused, standby_.Promote(*op));
     return Outcome{.error = refused};
   }
-  return ApplyKeyOperation(&command->operation);
+  return ApplyKeyOperation(command.operation);
 }
 
 LeaseApplier Store::MakeLeaseApplier() {
@@ -345,27 +350,25 @@ Result<Outcome> Store::ApplyLeaseOperation(const LogEntry& entry, const Operatio
   return Outcome();
 }
 
-Result<Outcome> Store::ApplyKeyOperation(Operation* operation) {
+Result<Outcome> Store::ApplyKeyOperation(const Operation& operation) {
   OperationApplier::Parts parts{.pending = &pending_,
                                 .leases = &leases_,
                                 .quota = &quota_,
                                 .state = &state_,
                                 .no_space = IsFull(),
                                 .counts = options_.counts};
-  if (auto* op = std::get_if<PutOp>(operation)) {
-    return OperationApplier(parts).Put(std::move(*op));
-  }
-  if (const auto* op = std::get_if<DeleteRangeOp>(operation)) {
+  if (const auto* op = std::get_if<PutOp>(&operation)) return OperationApplier(parts).Put(*op);
+  if (const auto* op = std::get_if<DeleteRangeOp>(&operation)) {
     return OperationApplier(parts).DeleteRange(*op);
   }
-  auto* op = std::get_if<TxnOp>(operation);
+  const auto* op = std::get_if<TxnOp>(&operation);
   KEEL_CHECK(op != nullptr) << "ApplyKeyOperation does not know the operation";
   std::optional<ReadView> past;
   if (ReadsOldRevision(*op)) {
     past.emplace(MakeView());
     parts.past = &*past;
   }
-  return OperationApplier(parts).Txn(std::move(*op));
+  return OperationApplier(parts).Txn(*op);
 }
 
 KvError Store::Compact(const CompactOp& op) {

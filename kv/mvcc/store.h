@@ -65,9 +65,9 @@ struct StoreOptions {
   size_t block_keys_min = 256;  // see key_blocks.h
   SessionLimits sessions;
   OperationCounts* counts = nullptr;  // may be null
-  // Apply calls this for each run of new revisions, once they are in the engine and visible to
-  // readers.
-  std::function<void(std::span<const std::shared_ptr<const RevisionEvents>>)> on_revisions;
+  // Apply calls this with the events of new revisions, once they are in the engine and visible to
+  // readers. The views are valid only during the call.
+  std::function<void(std::span<const EventView>)> on_events;
   // Apply calls this for each change of a lease; a leader's LeaseClock needs it.
   std::function<void(LeaseId, const Lease*)> on_lease;
 };
@@ -129,18 +129,26 @@ class Store {
   Store(StoreOptions options, const StoreState& state);
   [[nodiscard]] Status Load();
 
+  // Entries are decoded into the same few objects again and again, which keep their memory.
+  struct Decoded {
+    Command command;
+    bool is_valid = false;
+    size_t used_bytes = 0;  // of all commands since its memory was last freed
+  };
+  static constexpr size_t kDecodedAhead = 8;
+
+  // Decodes the first entries into decoded_, and returns their number.
+  [[nodiscard]] size_t DecodeSome(std::span<const LogEntry> entries);
   // Prefetches the memory that the commands' puts will read first.
-  void Prefetch(std::span<const std::optional<Command>> commands);
-  // Moves the strings out of the command.
-  Status ApplyOne(const LogEntry& entry, std::optional<Command>* command,
-                  std::vector<Outcome>* outcomes);
-  [[nodiscard]] Result<Outcome> ApplyCommand(const LogEntry& entry, Command* command);
-  [[nodiscard]] Result<Outcome> CheckAndApply(const LogEntry& entry, Command* command);
+  void Prefetch(std::span<const Decoded> commands);
+  Status ApplyOne(const LogEntry& entry, const Decoded& decoded, std::vector<Outcome>* outcomes);
+  [[nodiscard]] Result<Outcome> ApplyCommand(const LogEntry& entry, const Command& command);
+  [[nodiscard]] Result<Outcome> CheckAndApply(const LogEntry& entry, const Command& command);
   [[nodiscard]] KvError ChangeAuth(const AuthOp& op);
-  [[nodiscard]] Result<Outcome> ApplyOperation(const LogEntry& entry, Command* command);
+  [[nodiscard]] Result<Outcome> ApplyOperation(const LogEntry& entry, const Command& command);
   [[nodiscard]] Result<Outcome> ApplyLeaseOperation(const LogEntry& entry,
                                                     const Operation& operation);
-  [[nodiscard]] Result<Outcome> ApplyKeyOperation(Operation* operation);
+  [[nodiscard]] Result<Outcome> ApplyKeyOperation(const Operation& operation);
   [[nodiscard]] KvError Compact(const CompactOp& op);
   void MarkArchived(const ArchiveMarkOp& op);
   void UpdateChainHash(const LogEntry& entry, const Outcome& outcome);
@@ -168,6 +176,7 @@ class Store {
   Index archived_;
   Revision schemas_changed_ = state_.revision;  // see ReadView
   std::vector<Bits128> prefetched_;             // kept to reuse its memory
+  std::array<Decoded, kDecodedAhead> decoded_;
   PendingWrites pending_;
   Standby standby_;
   ValueCollector collector_{options_.engine, layout_};

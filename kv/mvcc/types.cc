@@ -16,4 +16,18 @@ KeyRange PrefixRange(std::string_view prefix) {
   return range;
 }
 
+KeyValue CopyOf(const KeyValueView& kv) {
+  return {std::string(kv.key), std::string(kv.value), kv.create, kv.mod, kv.version, kv.lease};
+}
+
+Event CopyOf(const EventView& event) { return {event.kind, CopyOf(event.kv), event.previous}; }
+
+std::span<const EventView> TakeRevision(std::span<const EventView>* events) {
+  const std::span<const EventView> all = *events;
+  size_t count = 0;
+  while (count < all.size() && all[count].kv.mod == all.front().kv.mod) ++count;
+  *events = all.subspan(count);
+  return all.first(count);
+}
+
 }  // namespace keel::kv

@@ -6,6 +6,7 @@
 #pragma once
 
 #include <cstdint>
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -105,5 +106,33 @@ struct RevisionEvents {
   Revision revision;
   std::vector<Event> events;
 };
+
+// These two are a KeyValue and an Event whose bytes belong to another object.
+struct KeyValueView {
+  std::string_view key;
+  std::string_view value;
+  Revision create;
+  Revision mod;
+  uint64_t version = 0;
+  LeaseId lease;
+};
+
+struct EventView {
+  EventKind kind = EventKind::kPut;
+  KeyValueView kv;
+  Revision previous;
+};
+
+[[nodiscard]] inline KeyValueView ViewOf(const KeyValue& kv) {
+  return {kv.key, kv.value, kv.create, kv.mod, kv.version, kv.lease};
+}
+[[nodiscard]] inline EventView ViewOf(const Event& event) {
+  return {event.kind, ViewOf(event.kv), event.previous};
+}
+[[nodiscard]] KeyValue CopyOf(const KeyValueView& kv);
+[[nodiscard]] Event CopyOf(const EventView& event);
+
+// Removes the events of the first revision from `events`, and returns them.
+[[nodiscard]] std::span<const EventView> TakeRevision(std::span<const EventView>* events);
 
 }  // namespace keel::kv

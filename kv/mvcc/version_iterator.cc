@@ -23,12 +23,19 @@ Result<std::string_view> ReadValue(ValueReader* values, std::string_view record_
   return values->Read(record_key, record.pointer);
 }
 
+void SetMetadata(std::string_view key, const KeyMetadata& head, KeyValue* kv) {
+  kv->key = key;
+  kv->value.clear();
+  kv->create = head.create;
+  kv->mod = head.mod;
+  kv->version = head.version;
+  kv->lease = head.lease;
+}
+
 KeyValue MetadataOf(std::string_view key, const KeyMetadata& head) {
-  return KeyValue{.key = std::string(key),
-                  .create = head.create,
-                  .mod = head.mod,
-                  .version = head.version,
-                  .lease = head.lease};
+  KeyValue kv;
+  SetMetadata(key, head, &kv);
+  return kv;
 }
 
 Status UndecodableRecord(std::string_view engine_key) {

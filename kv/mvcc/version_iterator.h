@@ -79,6 +79,8 @@ class VersionIterator {
                                                  const DataRecord& record);
 // Returns a version without its value.
 [[nodiscard]] KeyValue MetadataOf(std::string_view key, const KeyMetadata& head);
+// The same, but reuses the memory of `kv`.
+void SetMetadata(std::string_view key, const KeyMetadata& head, KeyValue* kv);
 
 // Returns DATA_LOSS for a record that cannot be decoded although LevelDB found its checksum
 // correct.

@@ -10,7 +10,8 @@ namespace keel::kv {
 
 namespace {
 
-constexpr size_t kEventOverheadBytes = sizeof(Event);
+// Small revisions share a block of this size. Any one of them keeps the whole block in memory.
+constexpr size_t kBlockBytes = size_t{24} << 10;
 
 // The largest number of revisions and of watchers that one round of waking handles.
 constexpr size_t kRoundRevisions = 16;
@@ -21,15 +22,78 @@ constexpr size_t kPrefetchedMax = 8;
 // Larger revisions are not searched for a previous version, because that would delay the writer.
 constexpr size_t kSearchedEventsMax = 1'024;
 
-size_t CostBytes(const RevisionEvents& revision) {
-  size_t bytes = sizeof(RevisionEvents);
-  for (const Event& event : revision.events) {
-    bytes += kEventOverheadBytes + event.kv.key.size() + event.kv.value.size();
-  }
+size_t PayloadBytes(const KeyValueView& kv) { return kv.key.size() + kv.value.size(); }
+
+size_t CostBytes(std::span<const EventView> events) {
+  size_t bytes = 0;
+  for (const EventView& event : events) bytes += sizeof(event) + PayloadBytes(event.kv);
   return bytes;
 }
 
-bool Wanted(const WatchRequest& request, bool prefix, const Event& event) {
+// Copies whole revisions into one block, and appends them to `revisions`.
+void CopyToBlock(std::span<const EventView> events, std::vector<SharedRevision>* revisions) {
+  struct Block {
+    std::vector<EventView> events;
+    std::unique_ptr<char[]> bytes;
+  };
+  const auto block = std::make_shared<Block>();
+  block->events.assign(events.begin(), events.end());
+  block->bytes = std::make_unique_for_overwrite<char[]>(CostBytes(events) - events.size_bytes());
+  char* at = block->bytes.get();
+  for (EventView& event : block->events) {
+    for (std::string_view* bytes : {&event.kv.key, &event.kv.value}) {
+      *bytes = {at, bytes->copy(at, bytes->size())};
+      at += bytes->size();
+    }
+  }
+  for (events = block->events; !events.empty();) {
+    revisions->push_back({block, TakeRevision(&events)});
+  }
+}
+
+std::vector<SharedRevision> CopyRevisions(std::span<const EventView> events) {
+  std::vector<SharedRevision> revisions;
+  revisions.reserve(events.back().kv.mod.Next() - events.front().kv.mod);
+  const EventView* first = events.data();
+  size_t block_bytes = 0;
+  while (!events.empty()) {
+    const std::span<const EventView> revision = TakeRevision(&events);
+    const size_t bytes = CostBytes(revision);
+    if (block_bytes > 0 && block_bytes + bytes > kBlockBytes) {
+      CopyToBlock({std::exchange(first, revision.data()), revision.data()}, &revisions);
+      block_bytes = 0;
+    }
+    block_bytes += bytes;
+  }
+  CopyToBlock({first, events.data()}, &revisions);
+  return revisions;
+}
+
+bool SkipsRevisions(Revision last, std::span<const EventView> events) {
+  for (const EventView& event : events) {
+    if (event.kv.mod != last && event.kv.mod != last.Next()) return true;
+    last = event.kv.mod;
+  }
+  return false;
+}
+
+SharedRevision Share(RevisionEvents revision) {
+  const auto owner = std::make_shared<std::pair<RevisionEvents, std::vector<EventView>>>();
+  auto& [kept, views] = *owner;
+  kept = std::move(revision);
+  views.reserve(kept.events.size());
+  for (const Event& event : kept.events) views.push_back(ViewOf(event));
+  return {owner, views};
+}
+
+std::shared_ptr<const KeyValueView> Share(KeyValue version) {
+  const auto owner = std::make_shared<std::pair<KeyValue, KeyValueView>>();
+  owner->first = std::move(version);
+  owner->second = ViewOf(owner->first);
+  return {owner, &owner->second};
+}
+
+bool Wanted(const WatchRequest& request, bool prefix, const EventView& event) {
   const bool unwanted_kind =
       event.kind == EventKind::kPut ? request.without_puts : request.without_deletes;
   if (unwanted_kind) return false;
@@ -37,7 +101,7 @@ bool Wanted(const WatchRequest& request, bool prefix, const Event& event) {
                 : request.keys.Contains(event.kv.key);
 }
 
-EventIndexes Pick(const WatchRequest& request, bool prefix, const RevisionEvents& revision) {
+EventIndexes Pick(const WatchRequest& request, bool prefix, const SharedRevision& revision) {
   EventIndexes picked;
   for (uint32_t i = 0; i < revision.events.size(); ++i) {
     if (Wanted(request, prefix, revision.events[i])) picked.Add(i);
@@ -45,12 +109,10 @@ EventIndexes Pick(const WatchRequest& request, bool prefix, const RevisionEvents
   return picked;
 }
 
-size_t PayloadBytes(const KeyValue& kv) { return kv.key.size() + kv.value.size(); }
-
 size_t PayloadBytes(const WatchedRevision& watched) {
   size_t bytes = 0;
   for (size_t i = 0; i < watched.picked.size(); ++i) {
-    bytes += PayloadBytes(watched.revision->events[watched.picked[i]].kv);
+    bytes += PayloadBytes(watched.revision.events[watched.picked[i]].kv);
   }
   for (const auto& previous : watched.previous) {
     if (previous != nullptr) bytes += PayloadBytes(*previous);
@@ -59,7 +121,7 @@ size_t PayloadBytes(const WatchedRevision& watched) {
 }
 
 // The compacted revision decides, not whether the compactor has already deleted the version.
-bool HasPrevious(const Event& event, const ReadView& view) {
+bool HasPrevious(const EventView& event, const ReadView& view) {
   return !event.previous.IsNone() && event.kv.mod.Prev() >= view.compacted();
 }
 
@@ -68,11 +130,11 @@ Result<std::vector<size_t>> ReadPrevious(const ReadView& view, WatchedRevision* 
   std::vector<size_t> positions;
   watched->previous.resize(watched->picked.size());
   for (size_t i = 0; i < watched->picked.size(); ++i) {
-    const Event& event = watched->revision->events[watched->picked[i]];
+    const EventView& event = watched->revision.events[watched->picked[i]];
     if (watched->previous[i] != nullptr || !HasPrevious(event, view)) continue;
     KEEL_ASSIGN_OR_RETURN(auto previous, view.VersionAt(event.kv.key, event.previous));
     if (!previous.has_value()) continue;
-    watched->previous[i] = std::make_shared<const KeyValue>(std::move(*previous));
+    watched->previous[i] = Share(std::move(*previous));
     positions.push_back(i);
   }
   return positions;
@@ -99,24 +161,36 @@ void WatchHub::Reset(Revision current) {
   }
 }
 
-void WatchHub::Publish(std::span<const std::shared_ptr<const RevisionEvents>> revisions) {
+bool WatchHub::SkipIfUnwatched(Revision last) {
   const std::lock_guard lock(mutex_);
-  for (size_t at = 0; at < revisions.size();) at += WakeSome(revisions.subspan(at));
-  for (const auto& revision : revisions) {
-    KEEL_CHECK(revision->revision == current_.Next())
-        << "revision " << revision->revision.value() << " after " << current_.value();
-    current_ = revision->revision;
-    ring_.push_back({.revision = revision, .previous = {}, .bytes = CostBytes(*revision)});
-    ring_bytes_ += ring_.back().bytes;
+  if (free_.size() != watchers_.size()) return false;
+  ring_.clear();
+  ring_bytes_ = 0;
+  current_ = last;
+  return true;
+}
+
+void WatchHub::Publish(std::span<const EventView> events) {
+  if (events.empty()) return;
+  const Revision last = events.back().kv.mod;
+  KEEL_CHECK(events.front().kv.mod > current_)
+      << "revision " << events.front().kv.mod.value() << " after " << current_.value();
+  if (SkipIfUnwatched(last)) return;
+  if (SkipsRevisions(current_, events)) return Reset(last);
+  std::vector<SharedRevision> revisions = CopyRevisions(events);
+  const std::lock_guard lock(mutex_);
+  for (size_t at = 0; at < revisions.size();) at += WakeSome(std::span(revisions).subspan(at));
+  for (SharedRevision& revision : revisions) {
+    const size_t bytes = sizeof(RingEntry) + CostBytes(revision.events);
+    ring_.push_back({.revision = std::move(revision), .previous = {}, .bytes = bytes});
+    ring_bytes_ += bytes;
   }
+  current_ = last;
   TrimRing();
 }
 
 void WatchHub::TrimRing() {
-  size_t bytes_max = options_.ring_bytes_max;
-  if (free_.size() == watchers_.size())
-    bytes_max = std::min(bytes_max, options_.unwatched_ring_bytes_max);
-  while (ring_bytes_ > bytes_max && !ring_.empty()) {
+  while (ring_bytes_ > options_.ring_bytes_max && !ring_.empty()) {
     ring_bytes_ -= ring_.front().bytes;
     ring_.pop_front();
   }
@@ -124,10 +198,10 @@ void WatchHub::TrimRing() {
 
 // Wakes watchers for several revisions in one round. Each stage of the round prefetches the memory
 // for the next one; otherwise every revision would wait for memory that no other revision uses.
-size_t WatchHub::WakeSome(std::span<const std::shared_ptr<const RevisionEvents>> revisions) {
+size_t WatchHub::WakeSome(std::span<const SharedRevision> revisions) {
   const size_t count = std::min(revisions.size(), kRoundRevisions);
   for (size_t i = 0; i < count; ++i) {
-    const std::vector<Event>& events = revisions[i]->events;
+    const std::span<const EventView> events = revisions[i].events;
     for (size_t j = 0; j < std::min(events.size(), kPrefetchedMax); ++j) {
       index_.Prefetch(events[j].kv.key);
     }
@@ -138,7 +212,7 @@ size_t WatchHub::WakeSome(std::span<const std::shared_ptr<const RevisionEvents>>
   // A revision with many watchers ends the round, which limits the memory of found_.
   for (; done < count && found_.size() < kRoundMembers; ++done) {
     const size_t from = found_.size();
-    for (const Event& event : revisions[done]->events) index_.Find(event.kv.key, &found_);
+    for (const EventView& event : revisions[done].events) index_.Find(event.kv.key, &found_);
     ends[done] = found_.size();
     for (size_t j = from; j < std::min(found_.size(), from + kPrefetchedMax); ++j) {
       __builtin_prefetch(&watchers_[found_[j]], 1);
@@ -147,7 +221,7 @@ size_t WatchHub::WakeSome(std::span<const std::shared_ptr<const RevisionEvents>>
   const std::span<const IntervalIndex::WatcherSlot> found(found_);
   for (size_t i = 0; i < done; ++i) {
     const size_t from = i == 0 ? 0 : ends[i - 1];
-    Wake(found.subspan(from, ends[i] - from), revisions[i]->revision);
+    Wake(found.subspan(from, ends[i] - from), revisions[i].number());
   }
   return done;
 }
@@ -204,9 +278,7 @@ void WatchHub::Remove(WatcherId id) {
   free_.push_back(slot);
 }
 
-bool WatchHub::InRing(Revision next) const {
-  return next > current_ || (!ring_.empty() && next >= ring_.front().revision->revision);
-}
+bool WatchHub::InRing(Revision next) const { return next >= first_in_ring(); }
 
 void WatchHub::SetAsleep(Watcher* watcher, bool asleep) {
   if (watcher->asleep == asleep) return;
@@ -214,35 +286,35 @@ void WatchHub::SetAsleep(Watcher* watcher, bool asleep) {
   asleep ? ++asleep_ : --asleep_;
 }
 
-std::shared_ptr<const KeyValue> WatchHub::FindPrevious(const RingEntry& entry,
-                                                       uint32_t index) const {
+std::shared_ptr<const KeyValueView> WatchHub::FindPrevious(const RingEntry& entry,
+                                                           uint32_t index) const {
   if (!entry.previous.empty() && entry.previous[index] != nullptr) return entry.previous[index];
-  const Event& event = entry.revision->events[index];
+  const EventView& event = entry.revision.events[index];
   if (!InRing(event.previous)) return nullptr;
-  const auto& earlier = ring_[event.previous - ring_.front().revision->revision].revision;
-  const std::vector<Event>& events = earlier->events;
+  const SharedRevision& earlier = ring_[event.previous - first_in_ring()].revision;
+  const std::span<const EventView> events = earlier.events;
   // Transactions often write the same keys in the same order, so the search begins at `index`.
   for (size_t i = 0; i < std::min(events.size(), kSearchedEventsMax); ++i) {
-    const KeyValue& kv = events[(index + i) % events.size()].kv;
-    if (kv.key == event.kv.key) return {earlier, &kv};
+    const KeyValueView& kv = events[(index + i) % events.size()].kv;
+    if (kv.key == event.kv.key) return {earlier.owner, &kv};
   }
   return nullptr;
 }
 
 void WatchHub::KeepPrevious(const WatchedRevision& watched, const std::vector<size_t>& positions) {
-  const Revision revision = watched.revision->revision;
+  const Revision revision = watched.revision.number();
   if (revision > current_ || !InRing(revision)) return;
-  RingEntry& entry = ring_[revision - ring_.front().revision->revision];
+  RingEntry& entry = ring_[revision - first_in_ring()];
   size_t bytes = 0;
   if (entry.previous.empty()) {
-    entry.previous.resize(entry.revision->events.size());
+    entry.previous.resize(entry.revision.events.size());
     bytes += entry.previous.size() * sizeof(entry.previous[0]);
   }
   for (const size_t i : positions) {
-    std::shared_ptr<const KeyValue>& kept = entry.previous[watched.picked[i]];
+    std::shared_ptr<const KeyValueView>& kept = entry.previous[watched.picked[i]];
     if (kept != nullptr) continue;
     kept = watched.previous[i];
-    bytes += sizeof(KeyValue) + PayloadBytes(*kept);
+    bytes += sizeof(KeyValue) + sizeof(*kept) + PayloadBytes(*kept);
   }
   entry.bytes += bytes;
   ring_bytes_ += bytes;
@@ -255,15 +327,15 @@ std::optional<WatchedRevision> WatchHub::PullFromRing(Watcher* watcher, Pulling*
   std::vector<WatchedRevision>& revisions = pulling->pulled.revisions;
   for (; watcher->next <= last && (revisions.empty() || pulling->bytes < pulling->bytes_max);
        watcher->next = watcher->next.Next()) {
-    const RingEntry& entry = ring_[watcher->next - ring_.front().revision->revision];
-    EventIndexes picked = Pick(watcher->request, watcher->prefix, *entry.revision);
+    const RingEntry& entry = ring_[watcher->next - first_in_ring()];
+    EventIndexes picked = Pick(watcher->request, watcher->prefix, entry.revision);
     if (picked.empty()) continue;
     WatchedRevision watched{
         .revision = entry.revision, .picked = std::move(picked), .previous = {}};
     bool is_complete = true;
     for (size_t i = 0; watcher->request.previous && i < watched.picked.size(); ++i) {
       const uint32_t index = watched.picked[i];
-      const bool exists = HasPrevious(entry.revision->events[index], pulling->view);
+      const bool exists = HasPrevious(entry.revision.events[index], pulling->view);
       watched.previous.push_back(exists ? FindPrevious(entry, index) : nullptr);
       if (exists && watched.previous.back() == nullptr) is_complete = false;
     }
@@ -294,10 +366,9 @@ Status WatchHub::PullFromView(WatcherId id, const WatchRequest& request, Revisio
       next = revision.revision;
       break;
     }
-    WatchedRevision watched{
-        .revision = {}, .picked = Pick(request, false, revision), .previous = {}};
+    WatchedRevision watched{.revision = Share(std::move(revision))};
+    watched.picked = Pick(request, false, watched.revision);
     if (watched.picked.empty()) continue;
-    watched.revision = std::make_shared<const RevisionEvents>(std::move(revision));
     if (request.previous) KEEL_RETURN_IF_ERROR(ReadPrevious(view, &watched).status());
     pulling->bytes += PayloadBytes(watched);
     pulled.revisions.push_back(std::move(watched));
@@ -325,7 +396,7 @@ Result<Pulled> WatchHub::Pull(WatcherId id, const ReadView& view, size_t bytes_m
   Pulling pulling{.view = view, .bytes_max = bytes_max};
   std::unique_lock lock(mutex_);
   if (KEEL_MUTANT(kWatchGap48) && !ring_.empty()) {
-    At(id).next = std::max(At(id).next, ring_.front().revision->revision);
+    At(id).next = std::max(At(id).next, first_in_ring());
   }
   if (!InRing(At(id).next)) {
     const Watcher copy = At(id);
@@ -343,7 +414,7 @@ Result<Pulled> WatchHub::Pull(WatcherId id, const ReadView& view, size_t bytes_m
     KEEL_RETURN_IF_ERROR(positions.status());
     lock.lock();
     KeepPrevious(*incomplete, *positions);
-    At(id).next = incomplete->revision->revision.Next();
+    At(id).next = incomplete->revision.number().Next();
     pulling.bytes += PayloadBytes(*incomplete);
     pulling.pulled.revisions.push_back(std::move(*incomplete));
   }

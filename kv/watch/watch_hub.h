@@ -2,13 +2,13 @@
 // whole revisions, from its start revision on. If the start is compacted, the hub reports that
 // instead.
 //
-// All watchers share one ring buffer of limited size with the newest revisions. A watcher consists
-// of a range and the next revision that it must read. Publish finds the watchers that a change
-// concerns and wakes the idle ones, which then call Pull. So a slow watcher costs the writer
-// nothing and uses no memory. If its next revision is no longer in the ring, Pull reads the
-// revision index of a view on the caller's thread, without holding a lock. The same next revision
-// leads the watcher back to the ring. Whether a revision is compacted depends on the view that is
-// read (etcd 15271, 17529, 18089).
+// All watchers share one ring buffer of limited size with the newest revisions. It is empty while
+// nobody watches. A watcher consists of a range and the next revision that it must read. Publish
+// finds the watchers that a change concerns and wakes the idle ones, which then call Pull. So a
+// slow watcher costs the writer nothing and uses no memory. If its next revision is no longer in
+// the ring, Pull reads the revision index of a view on the caller's thread, without holding a lock.
+// The same next revision leads the watcher back to the ring. Whether a revision is compacted
+// depends on the view that is read (etcd 15271, 17529, 18089).
 //
 // The previous version of a changed key comes from the ring too. If it is older than the ring, the
 // first watcher that needs it reads it from a view, and the ring keeps it for the others.
@@ -72,13 +72,21 @@ class EventIndexes {
   std::vector<uint32_t> others_;
 };
 
+// All events of one revision. Copies share the memory.
+struct SharedRevision {
+  std::shared_ptr<const void> owner;
+  std::span<const EventView> events;  // not empty
+
+  [[nodiscard]] Revision number() const { return events.front().kv.mod; }
+};
+
 // The events of one revision that a watcher wants.
 struct WatchedRevision {
-  std::shared_ptr<const RevisionEvents> revision;
+  SharedRevision revision;
   EventIndexes picked;  // indexes of the wanted events
   // The previous version for each picked event, if the watcher wants them. It is null if the key
   // was created or the version is compacted.
-  std::vector<std::shared_ptr<const KeyValue>> previous;
+  std::vector<std::shared_ptr<const KeyValueView>> previous;
 };
 
 struct Pulled {
@@ -94,15 +102,17 @@ class WatchHub {
  public:
   struct Options {
     size_t ring_bytes_max = size_t{16} << 20;
-    // The limit while there is no watcher. The first one may start a little in the past.
-    size_t unwatched_ring_bytes_max = size_t{512} << 10;
   };
   // `current` is the store's revision.
   WatchHub(const Options& options, Revision current);
 
-  void Publish(std::span<const std::shared_ptr<const RevisionEvents>> revisions);
+  // Adds whole revisions, and copies them if anybody watches. If revisions are skipped, as on a
+  // standby, it acts like Reset.
+  void Publish(std::span<const EventView> events);
   // Empties the ring after a snapshot has replaced the store, or its revision has jumped.
   void Reset(Revision current);
+  // Returns the last revision that was published. Belongs to the apply role.
+  [[nodiscard]] Revision current() const { return current_; }
 
   // The listener must outlive the watcher.
   [[nodiscard]] WatcherId Add(const WatchRequest& request, WatchListener* listener);
@@ -140,9 +150,9 @@ class WatchHub {
   };
 
   struct RingEntry {
-    std::shared_ptr<const RevisionEvents> revision;
+    SharedRevision revision;
     // The previous versions that were read from a view: empty, or one element for each event.
-    std::vector<std::shared_ptr<const KeyValue>> previous;
+    std::vector<std::shared_ptr<const KeyValueView>> previous;
     size_t bytes = 0;
   };
 
@@ -156,16 +166,21 @@ class WatchHub {
 
   // Wakes the watchers that the first revisions concern, and returns the number of revisions
   // handled.
-  [[nodiscard]] size_t WakeSome(std::span<const std::shared_ptr<const RevisionEvents>> revisions);
+  [[nodiscard]] size_t WakeSome(std::span<const SharedRevision> revisions);
   void Wake(std::span<const IntervalIndex::WatcherSlot> members, Revision revision);
   [[nodiscard]] Watcher& At(WatcherId watcher);
   [[nodiscard]] const Watcher& At(WatcherId watcher) const;
+  // Returns false if there is a watcher. Otherwise empties the ring, and advances to `last`.
+  [[nodiscard]] bool SkipIfUnwatched(Revision last);
+  [[nodiscard]] Revision first_in_ring() const {
+    return Revision(current_.value() + 1 - ring_.size());
+  }
   [[nodiscard]] bool InRing(Revision next) const;
   void SetAsleep(Watcher* watcher, bool asleep);
   void TrimRing();
   // Returns the previous version of an event in the ring, or null if it is not in memory.
-  [[nodiscard]] std::shared_ptr<const KeyValue> FindPrevious(const RingEntry& entry,
-                                                             uint32_t index) const;
+  [[nodiscard]] std::shared_ptr<const KeyValueView> FindPrevious(const RingEntry& entry,
+                                                                 uint32_t index) const;
   void KeepPrevious(const WatchedRevision& watched, const std::vector<size_t>& positions);
   // Reads from the ring, up to the first revision that lacks a previous version, and returns that
   // revision. The caller holds the lock.

@@ -16,25 +16,25 @@ constexpr std::string_view kFragmentField(kFragmentBytes, sizeof(kFragmentBytes)
 
 // Encodes an event as a field of a WatchResponse, by encoding a response that contains only this
 // event. Encoded fields can be concatenated into a larger message.
-std::string FieldOf(const kv::Event& event, const kv::KeyValue* previous) {
+std::string FieldOf(const kv::EventView& event, const kv::KeyValueView* previous) {
   pb::WatchResponse carrier;
   mvccpb::Event* to = carrier.add_events();
   to->set_type(event.kind == kv::EventKind::kPut ? mvccpb::Event::PUT : mvccpb::Event::DELETE);
-  Write(event.kv, to->mutable_kv());
-  if (previous != nullptr) Write(*previous, to->mutable_prev_kv());
+  Write(kv::CopyOf(event.kv), to->mutable_kv());
+  if (previous != nullptr) Write(kv::CopyOf(*previous), to->mutable_prev_kv());
   return carrier.SerializeAsString();
 }
 
 // Returns an upper bound for the encoded size of the events.
 size_t EventsBytesMax(const std::vector<kv::WatchedRevision>& revisions) {
   constexpr size_t kNumbersBytesMax = 80;
-  const auto size_of = [](const kv::KeyValue& kv) {
+  const auto size_of = [](const kv::KeyValueView& kv) {
     return kNumbersBytesMax + kv.key.size() + kv.value.size();
   };
   size_t bytes = 0;
   for (const kv::WatchedRevision& watched : revisions) {
     for (size_t i = 0; i < watched.picked.size(); ++i) {
-      bytes += size_of(watched.revision->events[watched.picked[i]].kv);
+      bytes += size_of(watched.revision.events[watched.picked[i]].kv);
     }
     for (const auto& previous : watched.previous) bytes += previous ? size_of(*previous) : 0;
   }
@@ -48,7 +48,8 @@ size_t WatchEncoder::CachedEvent::size_bytes() const {
   return sizeof(CachedEvent) + kMapNodeBytes + key.capacity() + field.capacity();
 }
 
-const std::string& WatchEncoder::EventOf(const kv::Event& event, const kv::KeyValue* previous) {
+const std::string& WatchEncoder::EventOf(const kv::EventView& event,
+                                         const kv::KeyValueView* previous) {
   const EventId id{
       .revision = event.kv.mod, .key = event.kv.key, .has_previous = previous != nullptr};
   if (const auto found = cache_.find(id); found != cache_.end()) return found->second->field;
@@ -58,7 +59,7 @@ const std::string& WatchEncoder::EventOf(const kv::Event& event, const kv::KeyVa
     events_.pop_front();
   }
   CachedEvent& cached = events_.emplace_back(
-      CachedEvent{.key = event.kv.key, .id = id, .field = FieldOf(event, previous)});
+      CachedEvent{.key = std::string(event.kv.key), .id = id, .field = FieldOf(event, previous)});
   cached.id.key = cached.key;
   cache_.emplace(cached.id, &cached);
   bytes_ += cached.size_bytes();
@@ -86,8 +87,9 @@ std::vector<Payload> WatchEncoder::Encode(const pb::WatchResponse& head,
   };
   for (const kv::WatchedRevision& watched : revisions) {
     for (size_t i = 0; i < watched.picked.size(); ++i) {
-      const kv::KeyValue* previous = watched.previous.empty() ? nullptr : watched.previous[i].get();
-      add(EventOf(watched.revision->events[watched.picked[i]], previous));
+      const kv::KeyValueView* previous =
+          watched.previous.empty() ? nullptr : watched.previous[i].get();
+      add(EventOf(watched.revision.events[watched.picked[i]], previous));
     }
   }
   responses.push_back(Payload::Of(std::move(response)));

@@ -56,7 +56,8 @@ class WatchEncoder {
     [[nodiscard]] size_t size_bytes() const;
   };
   // Returns the event encoded as a field of a response. `previous` may be null.
-  [[nodiscard]] const std::string& EventOf(const kv::Event& event, const kv::KeyValue* previous);
+  [[nodiscard]] const std::string& EventOf(const kv::EventView& event,
+                                           const kv::KeyValueView* previous);
 
   const Options options_;
   std::deque<CachedEvent> events_;  // oldest first

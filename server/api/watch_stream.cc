@@ -290,7 +290,7 @@ void WatchStream::Deliver(int64_t watch_id, Watcher* watcher, Result<kv::Pulled>
   if (!pulled->revisions.empty()) {
     watcher->got_events = true;
     for (const auto& revision : pulled->revisions) core_->counts().events += revision.picked.size();
-    const Revision last = pulled->revisions.back().revision->revision;
+    const Revision last = pulled->revisions.back().revision.number();
     for (Payload& response : dispatcher_->encoder().Encode(Head(watch_id, last), pulled->revisions,
                                                            watcher->fragment)) {
       outbox_.push_back(std::move(response));

@@ -1,5 +1,8 @@
 #include "server/node/apply_loop.h"
 
+#include <algorithm>
+#include <iterator>
+#include <span>
 #include <utility>
 
 namespace keel::node {
@@ -44,7 +47,11 @@ Status ApplyLoop::Open(StateMachine::Options options, std::unique_ptr<kv::Engine
 
 void ApplyLoop::Apply(std::vector<raft::Entry> entries) {
   options_.roles.apply->Post([this, entries = std::move(entries)]() mutable {
-    for (raft::Entry& entry : entries) queue_.push_back(std::move(entry));
+    if (queue_.empty()) {
+      queue_.swap(entries);
+    } else {
+      std::ranges::move(entries, std::back_inserter(queue_));
+    }
     if (scheduled_ || ended_) return;
     scheduled_ = true;
     options_.roles.apply->Post([this] { Drain(); });
@@ -113,20 +120,20 @@ void ApplyLoop::Run(OnceCallback<const StateMachine&> task) {
 
 void ApplyLoop::Drain() {
   scheduled_ = false;
-  while (!queue_.empty() && !ended_) {
-    std::vector<raft::Entry> batch;
-    size_t size_bytes = 0;
-    while (!queue_.empty() && (batch.empty() || size_bytes < options_.batch_bytes_max)) {
-      size_bytes += raft::CostBytes(queue_.front());
-      batch.push_back(std::move(queue_.front()));
-      queue_.pop_front();
+  std::span<const raft::Entry> rest = queue_;
+  Status damage;
+  while (!rest.empty() && !ended_ && damage.ok()) {
+    size_t count = 0;
+    for (size_t bytes = 0;
+         count < rest.size() && (count == 0 || bytes < options_.batch_bytes_max);) {
+      bytes += raft::CostBytes(rest[count++]);
     }
+    const std::span<const raft::Entry> batch = rest.first(count);
     const uint64_t began_us = options_.clock->MonotonicUs();
     Result<AppliedBatch> applied = machine_->Apply(batch, options_.places->Take(batch));
     if (!applied.ok()) return OnFailure(applied.status());
-    const Status damage = applied->damage;
-    queue_.insert(queue_.begin(), batch.begin() + static_cast<ptrdiff_t>(applied->entries),
-                  batch.end());
+    damage = applied->damage;
+    rest = rest.subspan(applied->entries);
     if (applied->entries != 0) {
       damage_ = Status();
       applied->took_us = options_.clock->MonotonicUs() - began_us;
@@ -135,8 +142,9 @@ void ApplyLoop::Drain() {
         options_.on_applied(std::move(applied));
       });
     }
-    if (!damage.ok()) return RetryLater(damage);
   }
+  queue_.erase(queue_.begin(), queue_.end() - static_cast<ptrdiff_t>(rest.size()));
+  if (!damage.ok()) RetryLater(damage);
 }
 
 void ApplyLoop::RetryLater(const Status& damage) {

@@ -7,12 +7,12 @@
 // once, it applies nothing more. If an entry needs a damaged value, the loop waits for its repair.
 #pragma once
 
-#include <deque>
 #include <functional>
 #include <memory>
 #include <vector>
 
 #include "server/node/lease_manager.h"
+#include "server/node/log_places.h"
 #include "server/node/peer_message.h"
 #include "server/node/roles.h"
 #include "server/node/state_machine.h"
@@ -61,7 +61,7 @@ class ApplyLoop {
   const Options options_;
   std::unique_ptr<StateMachine> machine_;
   LeaseManager leases_;
-  std::deque<raft::Entry> queue_;
+  std::vector<raft::Entry> queue_;
   bool scheduled_ = false;
   Status damage_;    // not OK while the next entry waits for a repair
   int retries_ = 0;  // for that damage

@@ -1,26 +1,27 @@
 #include "server/node/log_places.h"
 
-#include <utility>
-
 namespace keel::node {
 
 void LogPlaces::Add(std::span<const wal::EntryView> entries, const wal::Appended& appended) {
-  const auto path = std::make_shared<const std::string>(appended.path);
   const std::lock_guard lock(mutex_);
+  if (paths_.empty() || paths_.back() != appended.path) paths_.push_back(appended.path);
   for (size_t i = 0; i < entries.size(); ++i) {
-    while (!known_.empty() && known_.back().position.index >= entries[i].index) known_.pop_back();
-    if (known_.size() == kPlacesMax) known_.pop_front();
-    known_.push_back({{entries[i].index, entries[i].term}, {path, appended.payload_offsets[i]}});
+    while (!known_.empty() && known_.back().position.index >= entries[i].index) known_.PopBack();
+    if (known_.size() == kPlacesMax) known_.PopFront();
+    known_.PushBack(
+        {{entries[i].index, entries[i].term}, appended.payload_offsets[i], &paths_.back()});
   }
 }
 
-std::vector<LogPlaces::Place> LogPlaces::Take(std::span<const raft::Entry> entries) {
-  std::vector<Place> places(entries.size());
+std::vector<kv::LogPlace> LogPlaces::Take(std::span<const raft::Entry> entries) {
+  std::vector<kv::LogPlace> places(entries.size());
   const std::lock_guard lock(mutex_);
+  while (!known_.empty() && &paths_.front() != known_.front().path) paths_.pop_front();
   for (size_t i = 0; i < entries.size(); ++i) {
     const raft::Position wanted{entries[i].index, entries[i].term};
-    for (; !known_.empty() && known_.front().position.index <= wanted.index; known_.pop_front()) {
-      if (known_.front().position == wanted) places[i] = std::move(known_.front().place);
+    while (!known_.empty() && known_.front().position.index <= wanted.index) {
+      const Known known = known_.PopFront();
+      if (known.position == wanted) places[i] = {*known.path, known.offset};
     }
   }
   return places;

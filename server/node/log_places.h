@@ -2,16 +2,18 @@
 // point to their values instead of copying them.
 //
 // The WAL role adds entries once they are durable, and the apply role takes them. An entry may have
-// no place, for instance after a start; the store then makes a copy. Any thread may use the object.
+// no place, for instance after a start; the store then makes a copy. These two roles may use
+// the object at the same time.
 #pragma once
 
 #include <deque>
-#include <memory>
 #include <mutex>
 #include <span>
 #include <string>
 #include <vector>
 
+#include "base/ring.h"
+#include "kv/engine/value_pointer.h"
 #include "raft/types.h"
 #include "wal/types.h"
 
@@ -19,15 +21,11 @@ namespace keel::node {
 
 class LogPlaces {
  public:
-  struct Place {
-    std::shared_ptr<const std::string> path;  // null: unknown
-    uint64_t offset = 0;                      // of the payload
-  };
-
   // Records each entry's place, and forgets older places at the same or a higher index.
   void Add(std::span<const wal::EntryView> entries, const wal::Appended& appended);
-  // Returns one place for each entry, and forgets them and all earlier ones.
-  [[nodiscard]] std::vector<Place> Take(std::span<const raft::Entry> entries);
+  // Returns the place of each entry's payload, and forgets them and all earlier ones. The paths are
+  // valid until the next call.
+  [[nodiscard]] std::vector<kv::LogPlace> Take(std::span<const raft::Entry> entries);
 
  private:
   // If the apply role is further behind, the oldest places are dropped.
@@ -35,11 +33,13 @@ class LogPlaces {
 
   struct Known {
     raft::Position position;
-    Place place;
+    uint64_t offset = 0;
+    const std::string* path = nullptr;  // one of paths_
   };
 
-  std::mutex mutex_;
-  std::deque<Known> known_;  // ascending; guarded by mutex_
+  std::mutex mutex_;               // guards both
+  Ring<Known> known_;              // ascending
+  std::deque<std::string> paths_;  // of the segments, oldest first
 };
 
 }  // namespace keel::node

@@ -13,8 +13,7 @@ Result<std::unique_ptr<StateMachine>> StateMachine::Open(Options options,
   std::unique_ptr<StateMachine> machine(new StateMachine(std::move(options)));
   KEEL_RETURN_IF_ERROR(machine->OpenStore(std::move(engine)));
   const kv::WatchHub::Options hub{.ring_bytes_max = machine->options_.watch_ring_bytes_max};
-  machine->published_ = machine->store_->state().revision;
-  machine->hub_ = std::make_unique<kv::WatchHub>(hub, machine->published_);
+  machine->hub_ = std::make_unique<kv::WatchHub>(hub, machine->store_->state().revision);
   return machine;
 }
 
@@ -25,14 +24,9 @@ Status StateMachine::OpenStore(std::shared_ptr<kv::Engine> engine) {
   options.key_cache_secret = options_.key_cache_secret;
   options.sessions = options_.sessions;
   options.counts = &counts_;
-  options.on_revisions = [this](auto revisions) {
-    size_t changes = 0;
-    for (const auto& revision : revisions) changes += revision->events.size();
-    changes_.fetch_add(changes, std::memory_order_relaxed);
-    // A standby skips revisions: those that its source has compacted, and at its promotion.
-    const Revision last = revisions.back()->revision;
-    last - published_ == revisions.size() ? hub_->Publish(revisions) : hub_->Reset(last);
-    published_ = last;
+  options.on_events = [this](std::span<const kv::EventView> events) {
+    changes_.fetch_add(events.size(), std::memory_order_relaxed);
+    hub_->Publish(events);
   };
   options.on_lease = options_.on_lease;
   KEEL_ASSIGN_OR_RETURN(auto opened, kv::Store::Open(std::move(options)));
@@ -49,13 +43,8 @@ Status StateMachine::OpenStore(std::shared_ptr<kv::Engine> engine) {
 
 Status StateMachine::Install(std::unique_ptr<kv::Engine> engine) {
   KEEL_RETURN_IF_ERROR(OpenStore(std::move(engine)));
-  ResetHub();
+  hub_->Reset(store_->state().revision);
   return {};
-}
-
-void StateMachine::ResetHub() {
-  published_ = store_->state().revision;
-  hub_->Reset(published_);
 }
 
 std::shared_ptr<kv::Store> StateMachine::ShareStore() const {
@@ -133,7 +122,7 @@ Status StateMachine::ApplyToStore(std::span<const kv::LogEntry> entries, Status*
 }
 
 Result<AppliedBatch> StateMachine::Apply(std::span<const raft::Entry> entries,
-                                         std::span<const LogPlaces::Place> places) {
+                                         std::span<const kv::LogPlace> places) {
   AppliedBatch batch;
   std::vector<kv::LogEntry> decoded;
   std::vector<ProposalId> ids(entries.size());
@@ -142,19 +131,21 @@ Result<AppliedBatch> StateMachine::Apply(std::span<const raft::Entry> entries,
   configs_.reserve(entries.size());  // the entries point into its strings, which must not move
   for (size_t i = 0; i < entries.size(); ++i) decoded.push_back(Decode(entries[i], &ids[i]));
   for (size_t i = 0; i < places.size(); ++i) {
-    if (places[i].path == nullptr || decoded[i].kind != kv::LogEntry::Kind::kCommand) continue;
+    if (places[i].path.empty() || decoded[i].kind != kv::LogEntry::Kind::kCommand) continue;
     // The command is the end of the entry.
     const size_t envelope_bytes = entries[i].payload.size() - decoded[i].payload.size();
-    decoded[i].place = {*places[i].path, places[i].offset + envelope_bytes};
+    decoded[i].place = places[i].Plus(envelope_bytes);
   }
   KEEL_RETURN_IF_ERROR(ApplyToStore(decoded, &batch.damage));
-  if (store_->state().revision != published_) ResetHub();
+  // A standby can skip revisions without any event.
+  if (store_->state().revision != hub_->current()) hub_->Reset(store_->state().revision);
   batch.entries = store_->state().applied - entries.front().index.Prev();
   entries = entries.first(batch.entries);
   if (entries.empty()) return batch;
   archived_.store(store_->archived().value(), std::memory_order_relaxed);
   for (size_t i = 0; i < entries.size(); ++i) {
     if (ids[i].proposer != options_.self || ids[i].boot != options_.boot) continue;
+    if (batch.own.empty()) batch.own.reserve(entries.size() - i);
     batch.own.push_back({.sequence = ids[i].sequence,
                          .applied = {.index = entries[i].index,
                                      .term = entries[i].term,

@@ -22,7 +22,6 @@
 #include "kv/watch/watch_hub.h"
 #include "raft/io.h"
 #include "server/node/envelope.h"
-#include "server/node/log_places.h"
 #include "server/node/membership.h"
 #include "server/node/outcome.h"
 
@@ -63,7 +62,7 @@ class StateMachine {
 
   // The entries must directly follow the last applied one. `places` is empty or has one for each.
   [[nodiscard]] Result<AppliedBatch> Apply(std::span<const raft::Entry> entries,
-                                           std::span<const LogPlaces::Place> places = {});
+                                           std::span<const kv::LogPlace> places = {});
   // Replaces the state by that of a snapshot.
   Status Install(std::unique_ptr<kv::Engine> engine);
   // Any thread. The view keeps its engine alive.
@@ -100,7 +99,6 @@ class StateMachine {
  private:
   explicit StateMachine(Options options) : options_(std::move(options)) {}
   [[nodiscard]] Status OpenStore(std::shared_ptr<kv::Engine> engine);
-  void ResetHub();
   // Returns an error if the member must stop, and sets *damage if a later try may succeed.
   [[nodiscard]] Status ApplyToStore(std::span<const kv::LogEntry> entries, Status* damage);
   [[nodiscard]] kv::LogEntry Decode(const raft::Entry& entry, ProposalId* id);
@@ -113,7 +111,6 @@ class StateMachine {
   std::atomic<uint64_t> archived_ = 0;
   std::atomic<uint64_t> changes_ = 0;
   std::unique_ptr<kv::WatchHub> hub_;
-  Revision published_;                // the hub's revision
   std::vector<std::string> configs_;  // of the current batch; its entries point into these strings
   std::vector<kv::Outcome> outcomes_;
 };

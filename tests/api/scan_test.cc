@@ -292,7 +292,6 @@ TEST_F(ScanTest, OnlyASingleScanReadsFarAheadOfItsClient) {
 }
 
 TEST_F(ScanTest, AWatcherGetsRecentPreviousValuesWithoutThePool) {
-  ASSERT_TRUE(cluster_.Put("k", "old").status.ok());
   server().pool().SetStalled(true);
   Stream stream(&cluster_, "/etcdserverpb.Watch/Watch");
   pb::WatchRequest request;
@@ -301,8 +300,10 @@ TEST_F(ScanTest, AWatcherGetsRecentPreviousValuesWithoutThePool) {
   stream.Send(request);
   pb::WatchResponse response;
   ASSERT_TRUE(stream.Next(&response));
-  ASSERT_TRUE(cluster_.Put("k", "new").status.ok());
-  ASSERT_TRUE(stream.Next(&response));
+  for (const char* value : {"old", "new"}) {
+    ASSERT_TRUE(cluster_.Put("k", value).status.ok());
+    ASSERT_TRUE(stream.Next(&response));
+  }
   EXPECT_EQ(response.events(0).prev_kv().value(), "old");
 }
 
@@ -319,7 +320,8 @@ TEST(WatchEncoder, TheCacheIsBoundedAndKeepsNoRevisionInMemory) {
     revision->events[0].kv = {.key = "watched", .mod = Revision(number)};
     revision->events[1].kv = {.key = "other", .value = std::string(100'000, 'x')};
     std::vector<kv::WatchedRevision> watched(1);
-    watched[0].revision = revision;
+    const kv::EventView views[] = {ViewOf(revision->events[0]), ViewOf(revision->events[1])};
+    watched[0].revision = {revision, views};
     watched[0].picked.Add(0);
     pb::WatchResponse response;
     ASSERT_TRUE(net::ParseInto(encoder.Encode({}, watched, false).at(0).view(), &response).ok());

@@ -13,6 +13,7 @@
 #include <chrono>
 #include <cstdlib>
 #include <ctime>
+#include <deque>
 #include <filesystem>
 #include <memory>
 #include <string>
@@ -76,7 +77,9 @@ class World {
   }
   void OpenStore() {
     StoreOptions options{.engine = engine.get()};
-    options.on_revisions = [this](auto revisions) { last = {revisions.begin(), revisions.end()}; };
+    options.on_events = [this](std::span<const EventView> events) {
+      for (const EventView& event : events) last.push_back(CopyOf(event));
+    };
     store = OpenBenchStore(std::move(options));
   }
 
@@ -104,15 +107,13 @@ class World {
   void PrepareBare() {
     const Layout layout(0);
     bare_batch.Clear();
-    for (const auto& revision : last) {
-      for (const Event& event : revision->events) {
-        bare_batch.Put(
-            layout.DataKey(event.kv.key, event.kv.mod),
-            EncodeData(
-                {.create = event.kv.create, .version = event.kv.version, .value = event.kv.value}));
-        bare_batch.Put(layout.RevisionKey(event.kv.mod, 0),
-                       EncodeRevision({.previous = event.previous, .key = event.kv.key}));
-      }
+    for (const Event& event : last) {
+      bare_batch.Put(
+          layout.DataKey(event.kv.key, event.kv.mod),
+          EncodeData(
+              {.create = event.kv.create, .version = event.kv.version, .value = event.kv.value}));
+      bare_batch.Put(layout.RevisionKey(event.kv.mod, 0),
+                     EncodeRevision({.previous = event.previous, .key = event.kv.key}));
     }
   }
   void WriteBare() {
@@ -126,7 +127,7 @@ class World {
   std::unique_ptr<LevelEngine> engine;
   std::unique_ptr<LevelEngine> bare;
   std::unique_ptr<Store> store;
-  std::vector<std::shared_ptr<const RevisionEvents>> last;
+  std::vector<Event> last;
   double apply_us = 0;  // CPU time of the thread that called Apply, in total
   std::vector<std::string> payloads;
   std::vector<LogEntry> entries;
@@ -280,16 +281,9 @@ class Ready final : public WatchListener {
   std::vector<WatcherId> woken;
 };
 
-std::shared_ptr<const RevisionEvents> OneEvent(Revision revision, std::string key) {
-  auto events = std::make_shared<RevisionEvents>();
-  events->revision = revision;
-  events->events.push_back({.kind = EventKind::kPut,
-                            .kv = {.key = std::move(key),
-                                   .value = std::string(kBenchValueBytes, 'v'),
-                                   .create = revision,
-                                   .mod = revision,
-                                   .version = 1}});
-  return events;
+EventView OneEvent(Revision revision, std::string_view key) {
+  static const std::string value(kBenchValueBytes, 'v');
+  return {.kv = {.key = key, .value = value, .create = revision, .mod = revision, .version = 1}};
 }
 
 // Delivers events to 10,000 watchers: one event for all of them, or one event for each of 10,000
@@ -308,11 +302,12 @@ void BM_WatchFanOut(benchmark::State& state) {
   uint64_t delivered = 0;
   for (auto _ : state) {
     state.PauseTiming();
-    std::vector<std::shared_ptr<const RevisionEvents>> events;
+    std::deque<std::string> keys;
+    std::vector<EventView> events;
     for (uint64_t i = 0; i < (shared ? 1 : kWatchers); ++i) {
       revision = revision.Next();
       // The order is mixed, so that consecutive events do not concern neighbours in memory.
-      events.push_back(OneEvent(revision, BenchKey(i * 7919 % kWatchers)));
+      events.push_back(OneEvent(revision, keys.emplace_back(BenchKey(i * 7919 % kWatchers))));
     }
     state.ResumeTiming();
     hub.Publish(events);
@@ -337,7 +332,8 @@ void BM_PublishBesideBlocked(benchmark::State& state) {
   Revision revision(1);
   for (auto _ : state) {
     revision = revision.Next();
-    const auto event = OneEvent(revision, BenchKey(1));
+    const std::string key = BenchKey(1);
+    const EventView event = OneEvent(revision, key);
     hub.Publish(std::span(&event, 1));
   }
   state.counters["ring_KiB"] = static_cast<double>(hub.ring_bytes()) / 1024;

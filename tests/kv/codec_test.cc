@@ -33,6 +33,25 @@ TEST(Command, DecodesItsEncodingButNoPrefixOfIt) {
   }
 }
 
+TEST(Command, UsedCommandKeepsNothingOfTheEarlierOne) {
+  RandomCommands random(4);
+  Command used;
+  for (int i = 0; i < 5'000; ++i) {
+    Command command =
+        random.Next({.revision = Revision(90), .compacted = Revision(20), .term = Term(4)});
+    if (i % 2 == 0)
+      command.origin = {.session = SessionId(5), .sequence = 2, .lowest_unacknowledged = 1};
+    if (i % 3 == 0) command.origin = {.user = "root", .auth_revision = Revision(7)};
+    const std::string bytes = EncodeCommand(command);
+    ASSERT_TRUE(DecodeCommand(bytes, &used));
+    ASSERT_EQ(used.origin, command.origin);
+    ASSERT_TRUE(used.operation == command.operation);
+    if (i % 7 == 0) {
+      ASSERT_FALSE(DecodeCommand(std::string_view(bytes).substr(0, bytes.size() / 2), &used));
+    }
+  }
+}
+
 TEST(Command, DecodesAnArchiveMark) {
   const Command command{.operation = ArchiveMarkOp{Index(300)}};
   const auto decoded = DecodeCommand(EncodeCommand(command));

@@ -56,18 +56,15 @@ class KeyHistory : public testing::Test {
   std::vector<std::string> Expect(const ChangePageReader::Options& options) const {
     std::map<std::string, std::string> values;
     std::map<Revision, std::vector<std::string>, std::greater<>> by_revision;
-    for (const auto& events : world_.events) {
-      const Revision at = events->revision;
-      for (const Event& event : events->events) {
-        std::string& value = values.try_emplace(event.kv.key, "none").first->second;
-        const std::string after = event.kind == EventKind::kPut ? event.kv.value : "none";
-        if (options.keys.Contains(event.kv.key) && at > options.after &&
-            at <= options.start.revision) {
-          by_revision[at].push_back(
-              DescribeChange(at, 10 * at.value(), event.kv.key, value, after));
-        }
-        value = after;
+    for (const Event& event : world_.events) {
+      const Revision at = event.kv.mod;
+      std::string& value = values.try_emplace(event.kv.key, "none").first->second;
+      const std::string after = event.kind == EventKind::kPut ? event.kv.value : "none";
+      if (options.keys.Contains(event.kv.key) && at > options.after &&
+          at <= options.start.revision) {
+        by_revision[at].push_back(DescribeChange(at, 10 * at.value(), event.kv.key, value, after));
       }
+      value = after;
     }
     std::vector<std::string> lines;
     for (const auto& [at, some] : by_revision) lines.insert(lines.end(), some.begin(), some.end());

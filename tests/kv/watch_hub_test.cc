@@ -24,10 +24,22 @@ class Counter final : public WatchListener {
 class WatchHubTest : public testing::Test {
  protected:
   void Put(const std::string& key, const std::string& value) {
-    world_.events.clear();
     world_.Put(key, value);
-    hub_.Publish(world_.events);
+    PublishTo(&hub_);
   }
+  // Overwrites the events afterwards, because the hub must not point into them.
+  void PublishTo(WatchHub* hub) {
+    std::vector<EventView> views;
+    for (const Event& event : world_.events) views.push_back(ViewOf(event));
+    hub->Publish(views);
+    for (Event& event : world_.events) {
+      std::ranges::fill(event.kv.key, '?');
+      std::ranges::fill(event.kv.value, '?');
+    }
+    world_.events.clear();
+  }
+  // Makes the hub keep revisions in its ring.
+  void WatchAnotherKey() { (void)hub_.Add({.keys = PrefixRange("another")}, &counter_); }
   Pulled Pull(WatcherId watcher, size_t bytes_max = 1 << 20) {
     auto pulled = hub_.Pull(watcher, *world_.store().view(), bytes_max);
     EXPECT_TRUE(pulled.ok()) << pulled.status();
@@ -52,20 +64,19 @@ TEST_F(WatchHubTest, IdleWatcherIsNotifiedOnceUntilItPulls) {
   const Pulled pulled = Pull(watcher);
   ASSERT_EQ(pulled.revisions.size(), 2u);
   EXPECT_TRUE(pulled.synced);
-  EXPECT_EQ(pulled.revisions[1].revision->revision, Revision(4));
+  EXPECT_EQ(pulled.revisions[1].revision.number(), Revision(4));
   Put("a1", "3");
   EXPECT_EQ(counter_.woken.size(), 2u);
 }
 
-TEST_F(WatchHubTest, RingIsSmallWhileNobodyWatches) {
-  WatchHub hub({.ring_bytes_max = 100'000, .unwatched_ring_bytes_max = 5'000}, Revision(1));
+TEST_F(WatchHubTest, RingIsEmptyWhileNobodyWatches) {
+  WatchHub hub({.ring_bytes_max = 100'000}, Revision(1));
   const auto put_many = [&] {
-    world_.events.clear();
     for (int i = 0; i < 50; ++i) world_.Put("a", std::string(1'000, 'v'));
-    hub.Publish(world_.events);
+    PublishTo(&hub);
   };
   put_many();
-  EXPECT_LE(hub.ring_bytes(), 5'000u);
+  EXPECT_EQ(hub.ring_bytes(), 0u);
   const WatcherId watcher = hub.Add({.keys = PrefixRange("a"), .start = Revision(2)}, &counter_);
   put_many();
   EXPECT_GT(hub.ring_bytes(), 50'000u);
@@ -78,7 +89,35 @@ TEST_F(WatchHubTest, RingIsSmallWhileNobodyWatches) {
   EXPECT_EQ(revisions, 100u);
   hub.Remove(watcher);
   put_many();
-  EXPECT_LE(hub.ring_bytes(), 5'000u);
+  EXPECT_EQ(hub.ring_bytes(), 0u);
+}
+
+TEST_F(WatchHubTest, SmallRevisionsShareMemoryButDoNotKeepALargeOne) {
+  WatchHub hub({}, Revision(1));
+  const WatcherId watcher = hub.Add({.keys = PrefixRange("")}, &counter_);
+  const std::vector<std::string> values = {"a", "", std::string(100'000, 'c'), "d", "e"};
+  for (const std::string& value : values) world_.Put("key", value);
+  PublishTo(&hub);
+  const auto revisions = hub.PullFromMemory(watcher, *world_.store().view(), 1 << 20)->revisions;
+  ASSERT_EQ(revisions.size(), values.size());
+  for (size_t i = 0; i < values.size(); ++i) {
+    EXPECT_EQ(revisions[i].revision.events[0].kv.key, "key");
+    EXPECT_EQ(revisions[i].revision.events[0].kv.value, values[i]);
+  }
+  EXPECT_EQ(revisions[0].revision.owner, revisions[1].revision.owner);
+  EXPECT_NE(revisions[1].revision.owner, revisions[2].revision.owner);
+  EXPECT_NE(revisions[2].revision.owner, revisions[3].revision.owner);
+}
+
+TEST_F(WatchHubTest, WatcherReadsRevisionsThatWereNotPublishedFromTheDisk) {
+  const WatcherId watcher = hub_.Add({.keys = PrefixRange("a")}, &counter_);
+  world_.Put("a", "skipped");
+  world_.events.clear();
+  Put("b", "published");
+  EXPECT_EQ(counter_.woken.size(), 1u);
+  EXPECT_FALSE(PullFromMemory(watcher).has_value());
+  const Pulled pulled = Pull(watcher);
+  EXPECT_EQ(pulled.revisions.at(0).revision.events[0].kv.value, "skipped");
 }
 
 TEST_F(WatchHubTest, SlowWatcherNeedsNoMemoryAndMissesNoEvent) {
@@ -91,7 +130,7 @@ TEST_F(WatchHubTest, SlowWatcherNeedsNoMemoryAndMissesNoEvent) {
   while (!synced) {
     const Pulled pulled = Pull(watcher, 700);
     for (const auto& revision : pulled.revisions) {
-      ASSERT_EQ(revision.revision->revision, expected);
+      ASSERT_EQ(revision.revision.number(), expected);
       expected = expected.Next();
     }
     synced = pulled.synced;
@@ -109,7 +148,7 @@ TEST_F(WatchHubTest, CompactedStartRevisionIsReported) {
   }
   const Pulled pulled = Pull(at);
   ASSERT_FALSE(pulled.compacted.has_value());
-  EXPECT_EQ(pulled.revisions.front().revision->revision, Revision(50));
+  EXPECT_EQ(pulled.revisions.front().revision.number(), Revision(50));
 }
 
 TEST_F(WatchHubTest, WatcherWaitsForAFutureStartRevision) {
@@ -119,7 +158,7 @@ TEST_F(WatchHubTest, WatcherWaitsForAFutureStartRevision) {
   EXPECT_TRUE(counter_.woken.empty());
   Put("a", "4");
   ASSERT_EQ(counter_.woken.size(), 1u);
-  EXPECT_EQ(Pull(watcher).revisions.front().revision->revision, Revision(4));
+  EXPECT_EQ(Pull(watcher).revisions.front().revision.number(), Revision(4));
 }
 
 TEST_F(WatchHubTest, OnlySyncedWatchersReportProgress) {
@@ -158,6 +197,7 @@ TEST_F(WatchHubTest, RemovedWatcherIsNotNotifiedAndItsSlotIsReused) {
 }
 
 TEST_F(WatchHubTest, PreviousValueIsMissingForNewKeysAndCompactedRevisions) {
+  WatchAnotherKey();
   Put("a", "1");
   Put("a", "2");
   Put("a", "3");
@@ -172,6 +212,7 @@ TEST_F(WatchHubTest, PreviousValueIsMissingForNewKeysAndCompactedRevisions) {
 }
 
 TEST_F(WatchHubTest, PreviousValueComesFromTheRing) {
+  WatchAnotherKey();
   Put("a", "1");
   const WatcherId watcher = hub_.Add({.keys = PrefixRange("a"), .previous = true}, &counter_);
   Put("a", "2");

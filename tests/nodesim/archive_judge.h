@@ -56,7 +56,6 @@ class CommittedLog {
   std::map<Index, raft::Entry> entries_;
   std::vector<LogPoint> points_{LogPoint{}};
   kv::StoreWorld world_;
-  size_t seen_events_ = 0;
   RevisionHistory revision_history_;
 };
 

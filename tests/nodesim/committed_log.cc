@@ -37,8 +37,13 @@ Index CommittedLog::Advance() {
     points_.push_back(point);
   }
   // Ignore duplicates here: they are checked when members publish their revisions.
-  for (; seen_events_ < world_.events.size(); ++seen_events_) {
-    (void)revision_history_.Add(world_.events[seen_events_], 0);
+  auto revision = std::make_shared<kv::RevisionEvents>();
+  const std::vector<kv::Event> events = std::exchange(world_.events, {});
+  for (size_t i = 0; i < events.size(); ++i) {
+    revision->revision = events[i].kv.mod;
+    revision->events.push_back(events[i]);
+    if (i + 1 < events.size() && events[i + 1].kv.mod == revision->revision) continue;
+    (void)revision_history_.Add(std::exchange(revision, std::make_shared<kv::RevisionEvents>()), 0);
   }
   return last();
 }

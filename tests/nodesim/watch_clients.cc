@@ -61,7 +61,11 @@ void WatchClients::Tap(node_test::SimMember* member, Revision from) {
       .from = from,
       .sink =
           [this, member](const kv::WatchedRevision& revision) {
-            std::string wrong = revision_history_->Add(revision.revision, tracker_->now_us());
+            auto copy = std::make_shared<kv::RevisionEvents>();
+            copy->revision = revision.revision.number();
+            for (const auto& event : revision.revision.events)
+              copy->events.push_back(CopyOf(event));
+            std::string wrong = revision_history_->Add(std::move(copy), tracker_->now_us());
             if (wrong.empty()) return;
             tracker_->Report("one-history",
                              "member " + std::to_string(member->id().value()) + ": " + wrong);
@@ -110,9 +114,9 @@ void WatchClients::Attach(Client* client) {
       .delay_us_max = tracker_->prng().OneIn(3) ? 500'000u : 2'000u,
       .sink =
           [client](const kv::WatchedRevision& revision) {
-            Given given{.revision = revision.revision->revision};
+            Given given{.revision = revision.revision.number()};
             for (size_t i = 0; i < revision.picked.size(); ++i) {
-              given.events.push_back(revision.revision->events[revision.picked[i]]);
+              given.events.push_back(CopyOf(revision.revision.events[revision.picked[i]]));
             }
             client->next = given.revision.Next();
             client->given.push_back(std::move(given));

@@ -53,7 +53,7 @@ void ModelWorld::DropStore() {
 std::string ModelWorld::OpenStore() {
   StoreOptions options{
       .engine = &world_.engine(), .key_cache_bytes_max = 2'000, .block_keys_min = 3};
-  options.on_revisions = [this](auto revisions) { hub_->Publish(revisions); };
+  options.on_events = [this](auto events) { hub_->Publish(events); };
   auto store = Store::Open(std::move(options));
   if (!store.ok()) return store.status().ToString();
   store_ = std::move(store).value();
@@ -266,15 +266,16 @@ std::string ModelWorld::CheckWatch(Watched* watched) {
     if (at == given.size())
       return "revision " + std::to_string(expected.revision.value()) + " is missing";
     const WatchedRevision& got = given[at++];
-    if (got.revision->revision != expected.revision || got.picked.size() != wanted.size()) {
-      return "revision " + std::to_string(got.revision->revision.value()) + " instead of " +
+    if (got.revision.number() != expected.revision || got.picked.size() != wanted.size()) {
+      return "revision " + std::to_string(got.revision.number().value()) + " instead of " +
              std::to_string(expected.revision.value());
     }
     for (size_t i = 0; i < wanted.size(); ++i) {
-      if (got.revision->events[got.picked[i]] != wanted[i]) return "the event differs";
+      if (CopyOf(got.revision.events[got.picked[i]]) != wanted[i]) return "the event differs";
       const auto before = model_.Before(wanted[i].kv.key, expected.revision);
       if (!request.previous) continue;
-      const bool is_same = got.previous[i] == nullptr ? !before : *got.previous[i] == before;
+      const bool is_same =
+          got.previous[i] == nullptr ? !before : CopyOf(*got.previous[i]) == before;
       if (!is_same) return "the previous value differs";
     }
   }

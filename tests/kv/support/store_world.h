@@ -45,8 +45,8 @@ class StoreWorld {
   void Restart() {
     store_.reset();
     StoreOptions options{.engine = &engine_, .sessions = limits_, .counts = &counts};
-    options.on_revisions = [this](auto revisions) {
-      events.insert(events.end(), revisions.begin(), revisions.end());
+    options.on_events = [this](std::span<const EventView> applied) {
+      for (const EventView& event : applied) events.push_back(CopyOf(event));
     };
     auto store = Store::Open(std::move(options));
     KEEL_CHECK(store.ok()) << store.status();
@@ -57,7 +57,7 @@ class StoreWorld {
 
   Term term{1};
   uint64_t now_ms = 1'000;
-  std::vector<std::shared_ptr<const RevisionEvents>> events;
+  std::vector<Event> events;
   OperationCounts counts;
 
  private:

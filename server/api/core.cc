@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "kv/mvcc/validate.h"
+#include "net/footprint.h"
 #include "server/api/scan_queue.h"
 #include "server/api/schema_gate.h"
 
@@ -24,12 +25,23 @@ constexpr size_t kAnswerBytesMax = size_t{64} << 20;
 constexpr uint64_t kAnswerRoomPollUs = 1'000;
 // When this many reads wait for the node, further ones are refused.
 constexpr size_t kPendingReadsMax = 65'536;
-constexpr size_t kReservedOutcomesMax = 256;
+constexpr size_t kReservedCallsMax = 256;
+constexpr size_t kKeptProposersMax = 4096;
+// A command keeps its whole block in memory until it is applied, so blocks are small.
+constexpr size_t kCommandBlockBytes = size_t{12} << 10;
+constexpr size_t kSmallCommandBytesMax = kCommandBlockBytes / 4;
 
 uint64_t SeedOf(const ServiceOptions& options) {
   if (options.id_seed != 0) return options.id_seed;
   std::random_device device;
   return (uint64_t{device()} << 32) ^ device();
+}
+
+// Returns the footprint of the call's connection, or null.
+const net::Footprint* PrefetchCall(const Core::Waiter& waiter) {
+  if (waiter.memory.empty()) return nullptr;
+  net::PrefetchBytes(reinterpret_cast<uintptr_t>(waiter.memory.data()), waiter.memory.size());
+  return waiter.call.footprint();
 }
 
 uint8_t AnswerKindOf(const kv::Operation& operation) {
@@ -121,11 +133,11 @@ void Core::Propose(const Caller& caller, Proposal proposal, ProposeDone done) {
   kv::Command command{.origin = caller.origin, .operation = std::move(proposal.operation)};
   const kv::KvError bad = kv::ValidateCommand(command, {.txn_ops_max = options_.max_txn_ops});
   if (bad != kv::KvError::kNone) return std::move(done)(StatusOf(bad));
-  std::string encoded = kv::EncodeCommand(command);
+  Payload encoded = Encode(command);
   if (encoded.size() > options_.max_request_bytes) {
     return std::move(done)(StatusOf(ApiError::kRequestTooLarge));
   }
-  Delivery delivery{.essential = proposal.essential, .trace = proposal.trace};
+  Delivery delivery{.essential = proposal.essential, .waiter = proposal.waiter};
   if (!command.origin.session.IsNone()) delivery.answer_kind = AnswerKindOf(command.operation);
   const std::optional<node::WriteCheck> check = schema_gate_->TryPass(command.operation);
   if (!check.has_value()) {
@@ -133,47 +145,81 @@ void Core::Propose(const Caller& caller, Proposal proposal, ProposeDone done) {
   }
   delivery.check = *check;
   delivery.returns_to_gate = true;
+  auto* const put = std::get_if<kv::PutOp>(&command.operation);
+  if (put != nullptr && encoded.size() <= kSmallCommandBytesMax) used_put_ = std::move(*put);
   Deliver(std::move(encoded), delivery, std::move(done));
 }
 
-void Core::Deliver(std::string command, const Delivery& delivery, ProposeDone done) {
-  node::Node::Request request{
-      .command = std::move(command), .essential = delivery.essential, .check = delivery.check};
-  auto on_outcome = [self = shared_from_this(), done = std::move(done),
-                     delivery](node::ProposalOutcome outcome) mutable {
+Payload Core::Encode(const kv::Command& command) {
+  encoded_.clear();
+  kv::AppendCommand(command, &encoded_);
+  if (encoded_.size() > kSmallCommandBytesMax) return Payload::Of(std::exchange(encoded_, {}));
+  if (block_ == nullptr || block_used_bytes_ + encoded_.size() > kCommandBlockBytes) {
+    block_ = std::make_shared_for_overwrite<char[]>(kCommandBlockBytes);
+    block_used_bytes_ = 0;
+  }
+  char* const at = block_.get() + block_used_bytes_;
+  block_used_bytes_ += encoded_.size();
+  return Payload::Slice(block_, {at, encoded_.copy(at, encoded_.size())});
+}
+
+void Core::Deliver(Payload command, const Delivery& delivery, ProposeDone done) {
+  if (closed_) return;
+  if (free_proposers_.empty()) {
+    free_proposers_.push_back(proposers_.size());
+    proposers_.emplace_back();
+  }
+  const size_t proposer = free_proposers_.back();
+  free_proposers_.pop_back();
+  proposers_[proposer] = {std::move(done), delivery};
+  auto on_outcome = [self = shared_from_this(), proposer](node::ProposalOutcome outcome) mutable {
     Ended& ended = self->CollectOutcome();
     // The reference moves back to the client thread, so that only one thread writes its count.
     ended.core = std::move(self);
-    ended.done = std::move(done);
-    ended.delivery = delivery;
+    ended.proposer = proposer;
     ended.outcome = std::move(outcome);
   };
   if (options_.scans_give_way) ++shared_->open_writes;
-  request_batch_.proposals.push_back({std::move(request), std::move(on_outcome)});
+  request_batch_.proposals.push_back({.command = std::move(command),
+                                      .essential = delivery.essential,
+                                      .done = std::move(on_outcome),
+                                      .check = delivery.check});
   SubmitLater();
 }
 
 Core::Ended& Core::CollectOutcome() {
   if (collected_ == nullptr) {
     auto batch = std::make_unique<std::vector<Ended>>();
-    batch->reserve(std::min(node().pending().size() + 1, kReservedOutcomesMax));
+    batch->reserve(std::min(node().pending().size() + 1, kReservedCallsMax));
     collected_ = batch.get();
     node().Post([this, batch = std::move(batch)]() mutable {
       collected_ = nullptr;
-      ToClientThread([this, all = std::move(batch)] {
-        for (Ended& ended : *all) Answer(&ended);
-      });
+      ToClientThread([this, all = std::move(batch)] { AnswerProposers(*all); });
     });
   }
   return collected_->emplace_back();
 }
 
+void Core::AnswerProposers(std::span<Ended> all) {
+  net::ServeWithPrefetching(
+      all.size(),
+      [&](size_t i) {
+        return closed_ ? nullptr : PrefetchCall(proposers_[all[i].proposer].delivery.waiter);
+      },
+      [&](size_t i) { Answer(&all[i]); });
+}
+
 void Core::Answer(Ended* ended) {
   if (options_.scans_give_way) --shared_->open_writes;
   if (closed_) return;
-  const Delivery& delivery = ended->delivery;
-  ProposeDone done = std::move(ended->done);
-  if (delivery.trace != nullptr) Note(ended->outcome, delivery.trace);
+  const Delivery delivery = proposers_[ended->proposer].delivery;
+  ProposeDone done = std::move(proposers_[ended->proposer].done);
+  free_proposers_.push_back(ended->proposer);
+  if (free_proposers_.size() == proposers_.size() && proposers_.size() > kKeptProposersMax) {
+    proposers_ = std::vector<Proposer>();
+    free_proposers_ = std::vector<size_t>();
+  }
+  if (delivery.waiter.trace != nullptr) Note(ended->outcome, delivery.waiter.trace);
   if (const auto* dropped = std::get_if<node::Dropped>(&ended->outcome)) {
     if (dropped->reason == node::DropReason::kOutOfDate && delivery.returns_to_gate) {
       std::optional<kv::Command> again = kv::DecodeCommand(dropped->command.view());
@@ -206,7 +252,7 @@ void Core::SubmitLater() {
 void Core::Submit() {
   submit_scheduled_ = false;
   cached_view_.reset();
-  if (!readers_.empty()) {
+  if (const size_t count = readers_.size(); count > 0) {
     auto on_outcome = [self = shared_from_this(), readers = std::exchange(readers_, {})](
                           const node::ReadOutcome& outcome, const node::ReadTimes& times) mutable {
       const auto* view = std::get_if<ViewPtr>(&outcome);
@@ -219,8 +265,11 @@ void Core::Submit() {
           });
     };
     request_batch_.reads.emplace_back(std::move(on_outcome));
+    readers_.reserve(std::min(count, kReservedCallsMax));
   }
+  const size_t proposals = request_batch_.proposals.size();
   node().Submit(std::exchange(request_batch_, {}));
+  request_batch_.proposals.reserve(std::min(proposals, kReservedCallsMax));
 }
 
 void Core::Note(const node::ProposalOutcome& outcome, Trace* trace) const {
@@ -244,9 +293,9 @@ void Core::RunOnPool(Task task) {
                    });
 }
 
-void Core::Read(Where where, ViewDone done, Trace* trace, std::string_view key) {
+void Core::Read(Where where, ViewDone done, const Waiter& waiter, std::string_view key) {
   SubmitLater();
-  Reader reader{.where = where, .done = std::move(done), .trace = trace, .key = key};
+  Reader reader{.where = where, .done = std::move(done), .waiter = waiter, .key = key};
   if (++pending_reads_ <= kPendingReadsMax) return readers_.push_back(std::move(reader));
   ToClientThread([this, reader = std::move(reader)]() mutable {
     std::vector<Reader> refused;
@@ -266,17 +315,18 @@ void Core::PrefetchKeys(const kv::ReadView& view, std::span<const Reader> reader
 void Core::AnswerReaders(std::vector<Reader> readers, const Result<ViewPtr>& view,
                          const node::ReadTimes& times) {
   pending_reads_ -= readers.size();
-  for (size_t i = 0; i < readers.size(); ++i) {
+  const auto footprint_of = [&](size_t i) { return PrefetchCall(readers[i].waiter); };
+  net::ServeWithPrefetching(readers.size(), footprint_of, [&](size_t i) {
     if (view.ok() && i % kv::ReadView::kPrefetchedKeysMax == 0)
       PrefetchKeys(**view, std::span(readers).subspan(i));
     Reader& reader = readers[i];
-    if (reader.trace != nullptr) reader.trace->Note(times);
+    if (reader.waiter.trace != nullptr) reader.waiter.trace->Note(times);
     if (reader.where == Where::kPool) {
       ToPool([done = std::move(reader.done), view]() mutable { std::move(done)(view); });
     } else {
       std::move(reader.done)(view);
     }
-  }
+  });
 }
 
 // If this member has applied the entry that contains its own name, it has had the cluster's data
@@ -401,7 +451,9 @@ void Core::Close() {
        {&shared_->login_attempts, &shared_->login_hashes, &shared_->tree_writes}) {
     tasks->Clear();
   }
-  Drain();  // drops the waiting tasks, which keep this object alive
+  // The waiting tasks and callbacks keep this object alive.
+  Drain();
+  (void)std::exchange(proposers_, {});
 }
 
 void Core::WatchLeaderLater() {

@@ -24,6 +24,7 @@
 #include "base/prng.h"
 #include "base/result.h"
 #include "kv/mvcc/command.h"
+#include "net/rpc.h"
 #include "server/api/caller.h"
 #include "server/api/errors.h"
 #include "server/api/services.h"
@@ -83,28 +84,35 @@ class Core final : public std::enable_shared_from_this<Core> {
   [[nodiscard]] etcdserverpb::ResponseHeader Header(Revision revision) const;
 
   // ---- commands and reads ----
+  // The call that waits for a proposal or a read, if there is one. `done` keeps it alive.
+  struct Waiter {
+    Trace* trace = nullptr;  // gets the times of the steps
+    net::ServerCall call = {};
+    std::span<const std::byte> memory = {};  // is prefetched for the reply
+  };
   struct Proposal {
     kv::Operation operation;
     // True for an operation that frees space. The node's limits on pending proposals are 50% higher
     // for it.
     bool essential = false;
-    // If not null, gets the times of the proposal's steps. `done` keeps it alive.
-    Trace* trace = nullptr;
+    Waiter waiter = {};
   };
   // Proposes the operation. Calls `done` once, on the client thread, now or later: with the result
   // if the operation was applied and not refused, otherwise with the error.
   void Propose(const Caller& caller, Proposal proposal, ProposeDone done);
+  // Returns a put that was proposed before, so that the next one can reuse its memory.
+  [[nodiscard]] kv::PutOp TakeUsedPut() { return std::move(used_put_); }
   // For the SchemaGate: proposes an encoded command without further checks.
   struct Delivery {
     bool essential = false;
-    Trace* trace = nullptr;
+    Waiter waiter = {};
     node::WriteCheck check;
     // In a session: the alternative of kv::OutcomeValue that the handler expects.
     std::optional<uint8_t> answer_kind;
     // If the check is out of date, the command goes to the gate, and `done` does not hear of it.
     bool returns_to_gate = false;
   };
-  void Deliver(std::string command, const Delivery& delivery, ProposeDone done);
+  void Deliver(Payload command, const Delivery& delivery, ProposeDone done);
   [[nodiscard]] static bool IsOutOfDate(const Status& status) {
     return !status.ok() && status == StatusOf(ApiError::kCheckOutOfDate);
   }
@@ -112,7 +120,8 @@ class Core final : public std::enable_shared_from_this<Core> {
   // Passes a view to `done` that contains every write that was acknowledged before the call. `done`
   // runs on the role that `where` names. `key` is prefetched, and must stay valid until `done`
   // runs.
-  void Read(Where where, ViewDone done, Trace* trace = nullptr, std::string_view key = {});
+  void Read(Where where, ViewDone done, const Waiter& waiter, std::string_view key = {});
+  void Read(Where where, ViewDone done) { Read(where, std::move(done), Waiter()); }
   // The newest state on this member, which may be older than that of other members.
   [[nodiscard]] ViewPtr view() const { return node().view(); }
   // Returns a view for checking the caller of a request. The requests of one batch share it, so it
@@ -189,19 +198,25 @@ class Core final : public std::enable_shared_from_this<Core> {
   struct Reader {
     Where where = Where::kClientThread;
     ViewDone done;
-    Trace* trace = nullptr;
+    Waiter waiter;
     std::string_view key;
+  };
+
+  struct Proposer {
+    ProposeDone done;
+    Delivery delivery;
   };
 
   struct Ended {
     std::shared_ptr<Core> core;
-    ProposeDone done;
-    Delivery delivery;
+    size_t proposer = 0;  // a position in proposers_
     node::ProposalOutcome outcome;
   };
 
   // Node role. Returns the place for an outcome in the next batch for the client thread.
   [[nodiscard]] Ended& CollectOutcome();
+  [[nodiscard]] Payload Encode(const kv::Command& command);
+  void AnswerProposers(std::span<Ended> all);
   void Answer(Ended* ended);
   void Drain();
   void UpdateCachedView();
@@ -237,6 +252,14 @@ class Core final : public std::enable_shared_from_this<Core> {
   bool is_removed_ = false;
   bool closed_ = false;
   node::Node::RequestBatch request_batch_;
+  // The callbacks of open proposals stay on this thread. The node gets only their positions.
+  std::vector<Proposer> proposers_;
+  std::vector<size_t> free_proposers_;
+  // Small commands share a block, which is filled from its start.
+  std::shared_ptr<char[]> block_;
+  size_t block_used_bytes_ = 0;
+  std::string encoded_;  // these two are kept to reuse their memory
+  kv::PutOp used_put_;
   // These share one read of the node, which begins after all of them have arrived.
   std::vector<Reader> readers_;
   size_t pending_reads_ = 0;  // readers that have not been answered

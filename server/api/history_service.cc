@@ -162,7 +162,7 @@ void QueueLinearizableScan(const CorePtr& core, const Reply& reply, std::unique_
     if (!view.ok()) return reply.Fail(view.status());
     core->scans().Add(reply, std::move(scan));
   };
-  core->Read(Core::Where::kClientThread, std::move(queue), reply.trace());
+  core->Read(Core::Where::kClientThread, std::move(queue), reply.waiter());
 }
 
 void ListChanges(const CorePtr& core, const ChangesRequest& message, const Caller& caller,

@@ -10,6 +10,7 @@
 #include "kv/mvcc/read_txn.h"
 #include "kv/mvcc/txn.h"
 #include "kv/mvcc/validate.h"
+#include "net/free_list.h"
 #include "server/api/add_services.h"
 #include "server/api/methods.h"
 #include "server/api/range_scan.h"
@@ -23,16 +24,17 @@ namespace pb = etcdserverpb;
 
 namespace {
 
-// Calls `answer` on the client thread, perhaps at once, with a view that is new enough.
+// Calls `answer` on the client thread, perhaps at once, with a view that is new enough and `reply`.
 template <class Answer>
 void Read(const CorePtr& core, bool serializable, const Reply& reply, Answer answer,
           std::string_view key = {}) {
-  auto read = [reply, answer = std::move(answer)](const Result<ViewPtr>& view) mutable {
+  // A plain copy of `reply` would be const, and so could not be moved.
+  auto read = [reply = reply, answer = std::move(answer)](const Result<ViewPtr>& view) mutable {
     if (!view.ok()) return reply.Fail(view.status());
-    answer(**view);
+    answer(**view, reply);
   };
   if (!serializable)
-    return core->Read(Core::Where::kClientThread, std::move(read), reply.trace(), key);
+    return core->Read(Core::Where::kClientThread, std::move(read), reply.waiter(), key);
   if (Status why = core->CheckState(); !why.ok()) return reply.Fail(std::move(why));
   read(core->view());
 }
@@ -41,8 +43,8 @@ void Read(const CorePtr& core, bool serializable, const Reply& reply, Answer ans
 void QueueScan(const CorePtr& core, bool serializable, const Reply& reply,
                std::unique_ptr<Scan> scan) {
   Read(core, serializable, reply,
-       [core, reply, scan = std::move(scan)](const kv::ReadView& /*view*/) mutable {
-         core->scans().Add(reply, std::move(scan));
+       [scan = std::move(scan)](const kv::ReadView& /*view*/, const Reply& to) mutable {
+         to.core().scans().Add(to, std::move(scan));
        });
 }
 
@@ -57,32 +59,45 @@ void NoteRead(const Reply& reply) {
 struct SingleKeyRead {
   kv::RangeRequest request;
   kv::Origin origin;
-  Reply reply;
 };
+
+// The objects of a get are used again, unless they have grown beyond this size.
+constexpr size_t kKeptKeyBytesMax = 512;
+constexpr size_t kKeptValueBytesMax = size_t{32} << 10;
+
+void KeepForReuse(std::unique_ptr<SingleKeyRead> read, std::unique_ptr<kv::RangeResult> result) {
+  if (read->request.keys.begin.capacity() > kKeptKeyBytesMax) return;
+  net::UsedObjects<SingleKeyRead>::Keep(std::move(read));
+  if (!result->kvs.empty() && result->kvs.front().value.capacity() > kKeptValueBytesMax) return;
+  net::UsedObjects<kv::RangeResult>::Keep(std::move(result));
+}
 
 // Runs first on the client thread, where waiting for the disk would delay all clients. If the read
 // fails there, the pool repeats it with more effort. A read that has to wait for its value goes to
 // the end of the pool's queue once, so that the disk reads the values of many gets at the same
 // time.
-void AnswerSingleKey(const kv::ReadView& view, std::unique_ptr<SingleKeyRead> read) {
-  auto& [request, origin, reply] = *read;
+void AnswerSingleKey(const kv::ReadView& view, std::unique_ptr<SingleKeyRead> read,
+                     const Reply& reply) {
+  auto& [request, origin] = *read;
   Core& core = reply.core();
   const kv::KvError refused =
       view.auth().CheckKeys(origin, request.keys, kv::AuthState::Access::kRead);
   if (refused != kv::KvError::kNone) return reply.Fail(StatusOf(refused));
-  const Result<kv::RangeResult> result = view.Range(request);
-  if (!result.ok() && request.effort != kv::ReadEffort::kWait) {
+  auto result = net::UsedObjects<kv::RangeResult>::TakeOrMake();
+  const Status status = view.Range(request, result.get());
+  if (!status.ok() && request.effort != kv::ReadEffort::kWait) {
     request.effort =
         request.effort == kv::ReadEffort::kCached ? kv::ReadEffort::kSearch : kv::ReadEffort::kWait;
-    return core.ToPool([&core, read = std::move(read)]() mutable {
-      AnswerSingleKey(*core.view(), std::move(read));
+    return core.ToPool([reply, read = std::move(read)]() mutable {
+      AnswerSingleKey(*reply.core().view(), std::move(read), reply);
     });
   }
   NoteRead(reply);
-  if (!result.ok()) return reply.Fail(ReadFailure(result.status()));
+  if (!status.ok()) return reply.Fail(ReadFailure(status));
   if (result->error != kv::KvError::kNone) return reply.Fail(StatusOf(result->error));
   core.CountRead(1);
   reply.Send(EncodeRange(core.Header(view.revision()), *result));
+  KeepForReuse(std::move(read), std::move(result));
 }
 
 Status AcceptRange(const CorePtr& core, pb::RangeRequest* message, const Caller& caller,
@@ -98,8 +113,10 @@ Status AcceptRange(const CorePtr& core, pb::RangeRequest* message, const Caller&
 
 void Range(const CorePtr& core, pb::RangeRequest& message, const Caller& caller,
            const Reply& reply) {
-  std::unique_ptr<SingleKeyRead> read(new SingleKeyRead{{}, caller.origin, reply});
+  auto read = net::UsedObjects<SingleKeyRead>::TakeOrMake();
+  read->origin = caller.origin;
   kv::RangeRequest& request = read->request;
+  request.effort = kv::ReadEffort::kWait;
   if (Status why = AcceptRange(core, &message, caller, reply, &request); !why.ok()) {
     return reply.Fail(std::move(why));
   }
@@ -112,8 +129,8 @@ void Range(const CorePtr& core, pb::RangeRequest& message, const Caller& caller,
   const std::string_view key = request.keys.begin;
   Read(
       core, message.serializable(), reply,
-      [read = std::move(read)](const kv::ReadView& view) mutable {
-        AnswerSingleKey(view, std::move(read));
+      [read = std::move(read)](const kv::ReadView& view, const Reply& to) mutable {
+        AnswerSingleKey(view, std::move(read), to);
       },
       key);
 }
@@ -151,8 +168,9 @@ std::string_view KeyOf(const pb::TxnRequest& message) {
 
 void Put(const CorePtr& core, pb::PutRequest& message, const Caller& caller, const Reply& reply) {
   reply.trace()->SetKey(message.key());
-  core->Propose(caller, {.operation = ToPut(&message), .trace = reply.trace()},
-                [reply](Result<node::Applied> applied) {
+  core->Propose(caller,
+                {.operation = ToPut(&message, core->TakeUsedPut()), .waiter = reply.waiter()},
+                [reply = reply](Result<node::Applied> applied) {
                   if (!applied.ok()) return reply.Fail(applied.status());
                   kv::Outcome& outcome = applied->outcome;
                   const pb::ResponseHeader header = reply.core().Header(outcome.revision);
@@ -169,7 +187,7 @@ void DeleteRange(const CorePtr& core, pb::DeleteRangeRequest& message, const Cal
                  const Reply& reply) {
   reply.trace()->SetKey(message.key());
   core->Propose(caller,
-                {.operation = ToDeleteRange(&message), .essential = true, .trace = reply.trace()},
+                {.operation = ToDeleteRange(&message), .essential = true, .waiter = reply.waiter()},
                 [reply](Result<node::Applied> applied) {
                   if (!applied.ok()) return reply.Fail(applied.status());
                   kv::Outcome& outcome = applied->outcome;
@@ -196,7 +214,7 @@ Payload EncodeTxn(const Core& core, kv::Outcome&& outcome) {
 }
 
 void ProposeTxn(const CorePtr& core, kv::TxnOp&& txn, const Caller& caller, const Reply& reply) {
-  core->Propose(caller, {.operation = std::move(txn), .trace = reply.trace()},
+  core->Propose(caller, {.operation = std::move(txn), .waiter = reply.waiter()},
                 [reply](Result<node::Applied> applied) {
                   if (!applied.ok()) return reply.Fail(applied.status());
                   reply.Send(EncodeTxn(reply.core(), std::move(applied->outcome)));
@@ -277,8 +295,9 @@ void Txn(const CorePtr& core, pb::TxnRequest& message, const Caller& caller, con
                      std::make_unique<TxnScan>(core.get(), std::move(*txn), caller.origin));
   }
   Read(core, IsSerializable(message), reply,
-       [core, txn = std::move(*txn), origin = caller.origin, reply](const kv::ReadView& view) {
-         AnswerSmallTxn(core, view, txn, origin, reply);
+       [core, txn = std::move(*txn), origin = caller.origin](const kv::ReadView& view,
+                                                             const Reply& to) {
+         AnswerSmallTxn(core, view, txn, origin, to);
        });
 }
 
@@ -288,7 +307,7 @@ void Compact(const CorePtr& core, const pb::CompactionRequest& message, const Ca
   if (message.revision() < 0) return reply.Fail(StatusOf(kv::KvError::kCompacted));
   const Revision revision(static_cast<uint64_t>(message.revision()));
   core->Propose(caller,
-                {.operation = kv::CompactOp{revision}, .essential = true, .trace = reply.trace()},
+                {.operation = kv::CompactOp{revision}, .essential = true, .waiter = reply.waiter()},
                 [core, reply, physical = message.physical()](const Result<node::Applied>& applied) {
                   if (!applied.ok()) return reply.Fail(applied.status());
                   pb::CompactionResponse response;

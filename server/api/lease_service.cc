@@ -36,7 +36,7 @@ void Grant(const CorePtr& core, const pb::LeaseGrantRequest& message, const Call
   core->Propose(
       caller,
       {.operation = kv::LeaseGrantOp{.id = id, .ttl_s = GrantedTtl(core->options(), message.ttl())},
-       .trace = reply.trace()},
+       .waiter = reply.waiter()},
       [core, message, caller, reply, chosen](const Result<node::Applied>& applied) {
         if (!applied.ok()) {
           // Another lease has the random id by chance, so try again with a new one. In a session
@@ -60,7 +60,8 @@ void Revoke(const CorePtr& core, const pb::LeaseRevokeRequest& message, const Ca
             const Reply& reply) {
   kv::LeaseRevokeOp revoke;
   revoke.ids.push_back(IdOf(message.id()));
-  core->Propose(caller, {.operation = std::move(revoke), .essential = true, .trace = reply.trace()},
+  core->Propose(caller,
+                {.operation = std::move(revoke), .essential = true, .waiter = reply.waiter()},
                 [core, reply](const Result<node::Applied>& applied) {
                   if (!applied.ok()) return reply.Fail(applied.status());
                   pb::LeaseRevokeResponse response;

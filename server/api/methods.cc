@@ -47,6 +47,13 @@ Status CheckFieldCount(const google::protobuf::Message& prototype, std::string_v
   return fits ? Status() : StatusOf(kv::KvError::kTooManyOps);
 }
 
+bool IsFlat(const google::protobuf::Descriptor& type) {
+  for (int i = 0; i < type.field_count(); ++i) {
+    if (type.field(i)->message_type() != nullptr || type.field(i)->is_repeated()) return false;
+  }
+  return type.oneof_decl_count() == 0;
+}
+
 Caller ReadCaller(const Core& core, const net::CallContext& context, const MethodInfo* method) {
   Caller caller = CallerOf(context, method);
   if (core.options().tracer != nullptr) {
@@ -82,10 +89,13 @@ class UnaryCall final : public AdmissionQueue::Request,
     const google::protobuf::Message* prototype = nullptr;
     UnaryHandler handle;
     const MethodInfo* info = nullptr;  // set at the first call, which has the path
+    // The next call parses into this. Unless the type is flat, its parts would pile up in the
+    // arena.
+    const bool reuses_requests = IsFlat(*prototype->GetDescriptor());
+    std::unique_ptr<ParsedRequest> used_request = nullptr;
   };
 
-  UnaryCall(std::shared_ptr<const Method> method, net::ServerCall call,
-            const net::CallContext& context)
+  UnaryCall(std::shared_ptr<Method> method, net::ServerCall call, const net::CallContext& context)
       : core_(method->core),
         method_(std::move(method)),
         call_(call),
@@ -108,9 +118,11 @@ class UnaryCall final : public AdmissionQueue::Request,
 
   void Start() override {
     if (has_waited_ && !IsWanted()) return End(Cancelled("the client left before its turn"));
-    const std::unique_ptr<ParsedRequest> request = std::move(request_);
-    std::exchange(method_, nullptr)
-        ->handle(core_, *request->message(), caller_, Reply(shared_from_this()));
+    std::unique_ptr<ParsedRequest> request = std::move(request_);
+    const std::shared_ptr<Method> method = std::move(method_);
+    const bool is_reused = method->reuses_requests && size_bytes_ <= kReusedRequestBytesMax;
+    method->handle(core_, *request->message(), caller_, Reply(shared_from_this()));
+    if (is_reused) method->used_request = std::move(request);
   }
   void Refuse(Status why) override {
     call_.Finish(why);
@@ -136,6 +148,7 @@ class UnaryCall final : public AdmissionQueue::Request,
   // Parsing can take far more time and memory than sending. A refused request is parsed only if it
   // is small, so that the audit log can name its keys.
   static constexpr size_t kRefusedParseBytesMax = 4096;
+  static constexpr size_t kReusedRequestBytesMax = 4096;
 
   // Ends a call that this member did not look into. It has a span, but no line in the audit log.
   void Reject(Status why) {
@@ -151,7 +164,8 @@ class UnaryCall final : public AdmissionQueue::Request,
     if (why.ok()) why = CheckFieldCount(*method_->prototype, bytes, core().options().max_txn_ops);
     google::protobuf::Message* message = nullptr;
     if (why.ok() || size_bytes_ <= kRefusedParseBytesMax) {
-      request_ = std::make_unique<ParsedRequest>(*method_->prototype);
+      request_ = std::move(method_->used_request);
+      if (request_ == nullptr) request_ = std::make_unique<ParsedRequest>(*method_->prototype);
       message = request_->message();
       if (Status bad = net::ParseInto(bytes, message); !bad.ok()) {
         return Reject(std::move(bad));
@@ -181,8 +195,7 @@ class UnaryCall final : public AdmissionQueue::Request,
   }
 
   const CorePtr core_;
-  std::shared_ptr<const Method>
-      method_;  // null once the handler has run, since it may own the call
+  std::shared_ptr<Method> method_;  // null once the handler has run, since it may own the call
   const net::ServerCall call_;
   const uint64_t deadline_us_;
   Caller caller_;
@@ -248,6 +261,10 @@ uint64_t Reply::connection() const { return call_->connection_; }
 Core& Reply::core() const { return call_->core(); }
 
 Trace* Reply::trace() const { return call_->trace(); }
+
+Core::Waiter Reply::waiter() const {
+  return {trace(), call_->call_, std::as_bytes(std::span(call_.get(), 1))};
+}
 
 net::UnaryMethod Unary(const CorePtr& core, Core::Rules rules,
                        const google::protobuf::Message& prototype, UnaryHandler handle) {

@@ -36,6 +36,7 @@ class Reply {
   // The trace lives as long as any copy of this Reply. Only the role that currently handles the
   // call may use it.
   [[nodiscard]] Trace* trace() const;
+  [[nodiscard]] Core::Waiter waiter() const;
 
   // ---- only on the client thread ---- Returns false if the client no longer waits for the reply.
   [[nodiscard]] bool IsWanted() const;

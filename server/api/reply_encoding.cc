@@ -8,6 +8,7 @@
 #include "api/etcdserverpb/kv.pb.h"
 #include "base/check.h"
 #include "base/coding.h"
+#include "net/free_list.h"
 
 namespace keel::api {
 
@@ -42,6 +43,24 @@ char* PutBytesField(char* at, int field, std::string_view bytes) {
   return std::copy(bytes.begin(), bytes.end(), PutField(at, BytesTag(field), bytes.size()));
 }
 
+template <size_t kBytes>
+std::shared_ptr<char[]> AllocateFromFreeList() {
+  struct Bytes {
+    Bytes() {}  // NOLINT(modernize-use-equals-default): that would fill them with zeros
+    char data[kBytes];
+  };
+  auto bytes = std::allocate_shared<Bytes>(net::FreeListAllocator<Bytes>());
+  char* const data = bytes->data;
+  return {std::move(bytes), data};
+}
+
+std::shared_ptr<char[]> AllocateReply(size_t size_bytes) {
+  if (size_bytes <= 96) return AllocateFromFreeList<96>();
+  if (size_bytes <= 480) return AllocateFromFreeList<480>();
+  if (size_bytes <= 1504) return AllocateFromFreeList<1504>();
+  return std::make_shared_for_overwrite<char[]>(size_bytes);
+}
+
 kv::RangeReader::Entry EntryOf(const kv::KeyValue& kv) {
   return {kv.key, kv.create, kv.mod, kv.version, kv.lease, kv.value.size()};
 }
@@ -71,7 +90,7 @@ Payload EncodeRange(const pb::ResponseHeader& header, const kv::RangeResult& res
   size_t size_bytes = 1 + VarintBytes(header_bytes) + header_bytes + NumberFieldBytes(result.more) +
                       NumberFieldBytes(result.count);
   for (const kv::KeyValue& kv : result.kvs) size_bytes += KeyValueFieldBytes(EntryOf(kv));
-  std::shared_ptr<char[]> bytes = std::make_shared_for_overwrite<char[]>(size_bytes);
+  std::shared_ptr<char[]> bytes = AllocateReply(size_bytes);
   const std::string_view message(bytes.get(), size_bytes);
   bytes[0] = BytesTag(Fields::kHeaderFieldNumber);
   char* at = EncodeVarint64(bytes.get() + 1, header_bytes);

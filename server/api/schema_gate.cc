@@ -128,7 +128,7 @@ void SchemaGate::Propose(const WritePtr& write, std::vector<kv::Compare> compare
   const bool is_wrapped = !compares.empty() && command.origin.session.IsNone();
   if (is_wrapped)
     command.operation = AddCompares(std::move(command.operation), std::move(compares));
-  core_->Deliver(kv::EncodeCommand(command), write->delivery,
+  core_->Deliver(Payload::Of(kv::EncodeCommand(command)), write->delivery,
                  [this, write, is_wrapped](Result<node::Applied> applied) {
                    if (Core::IsOutOfDate(applied.status())) return CatchUp(write);
                    if (applied.ok() && is_wrapped) {
@@ -145,12 +145,13 @@ void SchemaGate::Propose(const WritePtr& write, std::vector<kv::Compare> compare
 void SchemaGate::Refuse(const WritePtr& write, const Status& why) {
   const kv::Origin& origin = write->command.origin;
   if (origin.session.IsNone() || why.code() == Code::kUnavailable) return Finish(write, why);
-  core_->Deliver(kv::EncodeCommand({.origin = origin, .operation = kv::SessionOpenOp()}),
-                 {.trace = write->delivery.trace, .answer_kind = write->delivery.answer_kind},
-                 [this, write, why](Result<node::Applied> applied) {
-                   const bool is_first = applied.status() == StatusOf(kv::KvError::kBadCommand);
-                   is_first ? Finish(write, why) : Finish(write, std::move(applied));
-                 });
+  core_->Deliver(
+      Payload::Of(kv::EncodeCommand({.origin = origin, .operation = kv::SessionOpenOp()})),
+      {.waiter = write->delivery.waiter, .answer_kind = write->delivery.answer_kind},
+      [this, write, why](Result<node::Applied> applied) {
+        const bool is_first = applied.status() == StatusOf(kv::KvError::kBadCommand);
+        is_first ? Finish(write, why) : Finish(write, std::move(applied));
+      });
 }
 
 void SchemaGate::Finish(const WritePtr& write, Result<node::Applied> result) {

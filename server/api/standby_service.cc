@@ -43,7 +43,7 @@ void GetStandbyStatus(const CorePtr& core, const StandbyStatusRequest& /*message
 
 void ChangeStandby(const CorePtr& core, kv::Operation operation, const Caller& caller,
                    const Reply& reply) {
-  core->Propose(caller, {.operation = std::move(operation), .trace = reply.trace()},
+  core->Propose(caller, {.operation = std::move(operation), .waiter = reply.waiter()},
                 [core, reply](const Result<node::Applied>& applied) {
                   if (!applied.ok()) return reply.Fail(applied.status());
                   StandbyResponse response;

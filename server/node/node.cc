@@ -13,10 +13,13 @@ void Node::Start() {
 }
 
 void Node::Propose(Request request, ProposalDone done) {
-  environment_.roles.node->Post(
-      [this, queued = QueuedRequest{std::move(request), std::move(done)}]() mutable {
-        TakeProposals({&queued, 1});
-      });
+  RequestBatch batch;
+  batch.proposals.push_back({.command = Payload::Of(std::move(request.command)),
+                             .essential = request.essential,
+                             .local_only = request.local_only,
+                             .done = std::move(done),
+                             .check = request.check});
+  Submit(std::move(batch));
 }
 
 void Node::Read(ReadDone done) {

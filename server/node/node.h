@@ -126,12 +126,8 @@ class Node final : public TransportSink {
   // Returns a view that contains every write that any member acknowledged before the call.
   void Read(ReadDone done);
   // Submits many proposals and reads at once, which wakes the node role only once.
-  struct QueuedRequest {
-    Request request;
-    ProposalDone done;
-  };
   struct RequestBatch {
-    std::vector<QueuedRequest> proposals;
+    std::vector<PendingProposals::Proposal> proposals;
     std::vector<ReadDone> reads;
   };
   void Submit(RequestBatch batch);
@@ -257,7 +253,7 @@ class Node final : public TransportSink {
   [[nodiscard]] Index RetentionTarget() const;
 
   // ---- node_proposals.cc ----
-  void TakeProposals(std::span<QueuedRequest> proposals);
+  void TakeProposals(std::span<PendingProposals::Proposal> proposals);
   void SubmitProposals();
   [[nodiscard]] bool IsBatching() const;
   void ContinueBatching();

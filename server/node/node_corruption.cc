@@ -60,11 +60,12 @@ void Node::ClearAlarmsOfRemoved(const kv::Alarms::Raised& raised) {
 // batch or the next comparison of the states repeats it.
 void Node::ProposeAlarm(const kv::AlarmOp& alarm, bool* is_proposed) {
   if (core_->role() != raft::Role::kLeader || std::exchange(*is_proposed, true)) return;
-  QueuedRequest queued{.request = {.command = kv::EncodeClusterCommand(alarm),
-                                   .essential = true,
-                                   .local_only = true},
-                       .done = [is_proposed](const ProposalOutcome&) { *is_proposed = false; }};
-  TakeProposals({&queued, 1});
+  PendingProposals::Proposal proposal{
+      .command = Payload::Of(kv::EncodeClusterCommand(alarm)),
+      .essential = true,
+      .local_only = true,
+      .done = [is_proposed](const ProposalOutcome&) { *is_proposed = false; }};
+  TakeProposals({&proposal, 1});
 }
 
 }  // namespace keel::node

@@ -13,21 +13,16 @@ constexpr uint64_t kRefusedRetryMs = 20;
 
 }  // namespace
 
-void Node::TakeProposals(std::span<QueuedRequest> proposals) {
+void Node::TakeProposals(std::span<PendingProposals::Proposal> proposals) {
   if (proposals.empty()) return;
   const uint64_t now_ms = NowMs();
-  for (QueuedRequest& queued : proposals) {
+  for (PendingProposals::Proposal& proposal : proposals) {
     // The entry is larger than the command, because it has an envelope around it.
-    if (queued.request.command.size() + 64 > options_.raft.entry_bytes_max) {
-      std::move(queued.done)(Dropped{DropReason::kTooLarge});
+    if (proposal.command.size() + 64 > options_.raft.entry_bytes_max) {
+      std::move(proposal.done)(Dropped{DropReason::kTooLarge});
       continue;
     }
-    pending_.Add({.command = std::move(queued.request.command),
-                  .essential = queued.request.essential,
-                  .local_only = queued.request.local_only,
-                  .done = std::move(queued.done),
-                  .check = queued.request.check},
-                 now_ms);
+    pending_.Add(std::move(proposal), now_ms);
   }
   if (core_->role() == raft::Role::kLeader && IsBatching()) return ContinueBatching();
   ScheduleStep();

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/check.h"
 #include "base/mutant.h"
 
 namespace keel::node {
@@ -14,14 +15,10 @@ constexpr size_t kOverheadBytes = 256;
 
 }  // namespace
 
-PendingProposals::Entry* PendingProposals::Find(uint64_t sequence) const {
+PendingProposals::Entry* PendingProposals::Find(uint64_t sequence) {
   if (sequence < first_sequence_ || sequence >= next_sequence()) return nullptr;
-  return ring_[sequence - first_sequence_].get();
-}
-
-Payload PendingProposals::CommandOf(uint64_t sequence) const {
-  const EntryPtr& entry = ring_[sequence - first_sequence_];
-  return Payload::Slice(entry, entry->command);
+  Entry& entry = ring_[sequence - first_sequence_];
+  return entry.done ? &entry : nullptr;
 }
 
 void PendingProposals::ForEach(const auto& visit) {
@@ -40,27 +37,28 @@ void PendingProposals::Add(Proposal proposal, uint64_t now_ms) {
     return std::move(proposal.done)(Dropped{DropReason::kOverloaded});
   }
   size_bytes_ += cost;
-  Hold(std::make_shared<Entry>(Entry{.command = std::move(proposal.command),
-                                     .done = std::move(proposal.done),
-                                     .check = proposal.check,
-                                     .local_only = proposal.local_only,
-                                     .added_ms = now_ms}));
+  Hold({.command = std::move(proposal.command),
+        .done = std::move(proposal.done),
+        .check = proposal.check,
+        .local_only = proposal.local_only,
+        .added_ms = now_ms});
 }
 
-void PendingProposals::Hold(EntryPtr entry) {
-  entry->stage = Stage::kHeld;
-  entry->submitted_ms = 0;
-  SetDeadline(entry.get(), entry->added_ms + options_.leader_timeout_ms);
-  ring_.push_back(std::move(entry));
+void PendingProposals::Hold(Entry&& entry) {
+  KEEL_CHECK(static_cast<bool>(entry.done)) << "a proposal needs a callback";
+  entry.stage = Stage::kHeld;
+  entry.submitted_ms = 0;
+  SetDeadline(&entry, entry.added_ms + options_.leader_timeout_ms);
+  ring_.PushBack(std::move(entry));
   ++count_;
   ++held_count_;
 }
 
-PendingProposals::EntryPtr PendingProposals::Remove(uint64_t sequence) {
-  EntryPtr entry = std::move(ring_[sequence - first_sequence_]);
-  for (; !ring_.empty() && ring_.front() == nullptr; ++first_sequence_) ring_.pop_front();
+PendingProposals::Entry PendingProposals::Remove(uint64_t sequence) {
+  Entry entry = std::move(ring_[sequence - first_sequence_]);
+  for (; !ring_.empty() && !ring_.front().done; ++first_sequence_) ring_.PopFront();
   --count_;
-  if (entry->stage == Stage::kHeld) --held_count_;
+  if (entry.stage == Stage::kHeld) --held_count_;
   return entry;
 }
 
@@ -90,7 +88,7 @@ std::vector<PendingProposals::Submitted> PendingProposals::Take(const Leader& le
     entry->submitted_ms = now_ms;
     entry->why = UnknownReason::kTimedOut;
     SetDeadline(entry, now_ms + options_.proposal_timeout_ms);
-    taken.push_back({first_held_, CommandOf(first_held_), entry->check});
+    taken.push_back({first_held_, entry->command, entry->check});
   }
   return taken;
 }
@@ -135,20 +133,20 @@ void PendingProposals::OnOutOfDate(uint64_t sequence) {
   const Entry* const entry = Find(sequence);
   if (entry == nullptr || entry->stage != Stage::kProposed) return;
   --failed_count_;  // the proposer tries again, so no client sees a failure
-  Finish(sequence, Dropped{.reason = DropReason::kOutOfDate, .command = CommandOf(sequence)});
+  Finish(sequence, Dropped{.reason = DropReason::kOutOfDate, .command = entry->command});
 }
 
 void PendingProposals::Finish(uint64_t sequence, ProposalOutcome outcome) {
-  const EntryPtr entry = Remove(sequence);
-  size_bytes_ -= entry->command.size() + kOverheadBytes;
+  Entry entry = Remove(sequence);
+  size_bytes_ -= entry.command.size() + kOverheadBytes;
   if (!std::holds_alternative<Applied>(outcome)) ++failed_count_;
   std::visit(
       [&entry](auto& ended) {
-        ended.times.requested_ms = entry->added_ms;
-        ended.times.submitted_ms = entry->submitted_ms;
+        ended.times.requested_ms = entry.added_ms;
+        ended.times.submitted_ms = entry.submitted_ms;
       },
       outcome);
-  std::move(entry->done)(std::move(outcome));
+  std::move(entry.done)(std::move(outcome));
 }
 
 void PendingProposals::OnApplied(uint64_t sequence, Applied applied) {

@@ -20,12 +20,11 @@
 
 #include <cstdint>
 #include <deque>
-#include <memory>
-#include <string>
 #include <utility>
 #include <vector>
 
 #include "base/payload.h"
+#include "base/ring.h"
 #include "raft/io.h"
 #include "raft/types.h"
 #include "server/node/envelope.h"
@@ -48,7 +47,7 @@ class PendingProposals {
   explicit PendingProposals(const Options& options) : options_(options) {}
 
   struct Proposal {
-    std::string command;
+    Payload command;
     bool essential = false;
     bool local_only = false;  // never forwarded: dropped if this node does not lead
     ProposalDone done;
@@ -103,7 +102,7 @@ class PendingProposals {
  private:
   enum class Stage : uint8_t { kHeld, kProposed, kInLog };
   struct Entry {
-    std::string command;
+    Payload command;
     ProposalDone done;
     WriteCheck check;
     bool local_only = false;
@@ -118,25 +117,22 @@ class PendingProposals {
     raft::Position position;
     UnknownReason why = UnknownReason::kTimedOut;  // the reason to report if the deadline passes
   };
-  // An entry is shared so that a Payload of its command can keep it alive.
-  using EntryPtr = std::shared_ptr<Entry>;
 
   [[nodiscard]] uint64_t next_sequence() const { return first_sequence_ + ring_.size(); }
-  // Returns null if the proposal has ended.
-  [[nodiscard]] Entry* Find(uint64_t sequence) const;
-  [[nodiscard]] Payload CommandOf(uint64_t sequence) const;
+  // Returns null if the proposal has ended. The result is valid until one is added or removed.
+  [[nodiscard]] Entry* Find(uint64_t sequence);
   // Calls `visit(sequence, entry)` for each proposal, oldest first. It may end or add proposals.
   void ForEach(const auto& visit);
-  void Hold(EntryPtr entry);
-  [[nodiscard]] EntryPtr Remove(uint64_t sequence);
+  void Hold(Entry&& entry);
+  [[nodiscard]] Entry Remove(uint64_t sequence);
   void SetDeadline(Entry* entry, uint64_t deadline_ms);
   void Finish(uint64_t sequence, ProposalOutcome outcome);
   void EndLostBefore(Term term);
   void NoteLost(Term term);
 
   const Options options_;
-  // The proposals by sequence number; null for those that ended before an older one.
-  std::deque<EntryPtr> ring_;
+  // The proposals by sequence number; those that ended before an older one have no callback.
+  Ring<Entry> ring_;
   uint64_t first_sequence_ = 1;
   uint64_t first_held_ = 1;  // all proposals from here on are held
   size_t count_ = 0;

@@ -238,6 +238,28 @@ TEST_F(KvTest, APutCanKeepTheOldValueOrLease) {
   EXPECT_EQ(Put(put).status, InvalidArgument("etcdserver: lease is provided"));
 }
 
+// The server uses the objects of a put and of a get again for the next one.
+TEST_F(KvTest, ARequestKeepsNothingOfTheOneBeforeIt) {
+  pb::PutRequest put;
+  put.set_key("a");
+  put.set_value(std::string(300, 's'));
+  put.set_prev_kv(true);
+  for (int i = 0; i < 3; ++i) ASSERT_TRUE(Put(put).status.ok());
+  for (int i = 0; i < 3; ++i) {
+    const auto plain = Put("b", "");
+    ASSERT_TRUE(plain.status.ok()) << plain.status;
+    EXPECT_FALSE(plain.response.has_prev_kv());
+    EXPECT_EQ(Put("", "").status.code(), Code::kInvalidArgument);
+    EXPECT_EQ(Keys(Get("a", "c").response), "a b ");
+    EXPECT_EQ(Get("a").response.kvs(0).value(), put.value());
+    EXPECT_EQ(Get("b").response.kvs(0).value(), "");
+    EXPECT_EQ(Get("").status.code(), Code::kInvalidArgument);
+    const auto missing = Get("c");
+    EXPECT_EQ(missing.response.kvs_size(), 0);
+    EXPECT_EQ(missing.response.count(), 0);
+  }
+}
+
 TEST_F(KvTest, ATxnMayChangeAKeyOnlyOnce) {
   const Status duplicate = InvalidArgument("etcdserver: duplicate key given in txn request");
   pb::TxnRequest twice;

@@ -16,7 +16,7 @@ class PendingTest : public testing::Test {
   std::vector<ProposalOutcome>& Propose(std::string command, bool local_only = false) {
     outcomes_.push_back(std::make_unique<std::vector<ProposalOutcome>>());
     auto* kept = outcomes_.back().get();
-    pending_.Add({.command = std::move(command),
+    pending_.Add({.command = Payload::Of(std::move(command)),
                   .local_only = local_only,
                   .done = [kept](const ProposalOutcome& outcome) { kept->push_back(outcome); }},
                  now_ms_);
@@ -218,9 +218,10 @@ TEST_F(PendingTest, AtTheLimitOnlyEssentialProposalsAreAccepted) {
   for (int i = 0; i < 4; ++i) Propose("a");
   EXPECT_EQ(Why(Propose("b")), DropReason::kOverloaded);
   bool called = false;
-  pending_.Add(
-      {.command = "c", .essential = true, .done = [&](const ProposalOutcome&) { called = true; }},
-      now_ms_);
+  pending_.Add({.command = Payload::Of("c"),
+                .essential = true,
+                .done = [&](const ProposalOutcome&) { called = true; }},
+               now_ms_);
   EXPECT_FALSE(called);
 }
 

@@ -164,14 +164,13 @@ Payload Core::Encode(const kv::Command& command) {
 }
 
 void Core::Deliver(Payload command, const Delivery& delivery, ProposeDone done) {
-  if (closed_) return;
   if (free_proposers_.empty()) {
     free_proposers_.push_back(proposers_.size());
     proposers_.emplace_back();
   }
   const size_t proposer = free_proposers_.back();
   free_proposers_.pop_back();
-  proposers_[proposer] = {std::move(done), delivery};
+  proposers_[proposer] = {closed_ ? ProposeDone() : std::move(done), delivery};
   auto on_outcome = [self = shared_from_this(), proposer](node::ProposalOutcome outcome) mutable {
     Ended& ended = self->CollectOutcome();
     // The reference moves back to the client thread, so that only one thread writes its count.
@@ -453,7 +452,9 @@ void Core::Close() {
   }
   // The waiting tasks and callbacks keep this object alive.
   Drain();
-  (void)std::exchange(proposers_, {});
+  std::vector<ProposeDone> dropped;
+  for (Proposer& proposer : proposers_) dropped.push_back(std::move(proposer.done));
+  (void)std::exchange(readers_, {});
 }
 
 void Core::WatchLeaderLater() {

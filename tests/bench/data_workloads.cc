@@ -159,7 +159,7 @@ class Ycsb {
       const bool reads = client_->prng()->Below(100) < mix.read_percent;
       (this->*(reads ? mix.read : mix.write))([load, step] { load->Finish(step); });
     });
-    results["inserted"] = end_ - keys_.size;
+    results["inserted"] = end_ - keys_.size - FLAGS_first;
     return results;
   }
 

@@ -33,8 +33,8 @@ def the_comparison_judges_its_goals(_directory):
         check(re.search(rf"{row}.*: (met|MISSED)$", output, re.MULTILINE), f"'{row}' has a verdict in {output}")
 
 
-def draw(directory, names):
-    bench("scenarios_bench.py", f"--page={directory}/page.html --rounds=1 --seconds=0.02 --watchers=150 --leases=200 "
+def draw(directory, names, rounds=1):
+    bench("scenarios_bench.py", f"--page={directory}/page.html --rounds={rounds} --seconds=0.02 --watchers=150 --leases=200 "
                                 f"--lease-seconds=0.1 --large-keys=1000 --rate=200 --steady-seconds=0.2 --only {names}")
     sections = pathlib.Path(directory, "page.html").read_text(encoding="utf-8").split("<h2>")[1:]
     equal(["<rect" in section for section in sections], [True] * len(names.split()))
@@ -42,7 +42,8 @@ def draw(directory, names):
 
 
 def scenarios_of_clients_draw_plots(directory):
-    draw(directory, "watchers leases ycsb threads")
+    draw(directory, "watchers leases threads")
+    draw(directory, "ycsb", rounds=3)  # each round continues behind the inserts of the earlier ones
 
 
 def scenarios_of_sizes_and_times_draw_plots(directory):

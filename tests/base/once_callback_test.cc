@@ -55,7 +55,7 @@ template <size_t kPaddingBytes>
 void ExpectOneOwner() {
   const auto owned = std::make_shared<int>(7);
   auto task = std::make_unique<Task>();
-  Task first = [owned = owned, padding = std::array<char, kPaddingBytes>()] {};
+  Task first = [owned = owned, padding = std::array<char, kPaddingBytes>()] { (void)padding; };
   Task second = [owned = owned] {};
   second = std::move(first);
   EXPECT_EQ(owned.use_count(), 2);
@@ -63,6 +63,7 @@ void ExpectOneOwner() {
   EXPECT_EQ(owned.use_count(), 1);
   *task = [&task, box = std::make_unique<std::array<char, 2>>(),
            padding = std::array<char, kPaddingBytes>()] {
+    (void)padding;
     task.reset();
     EXPECT_NE(box, nullptr) << "the function must outlive its callback while it runs";
   };

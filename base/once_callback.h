@@ -64,7 +64,7 @@ class OnceCallback {
       sizeof(Function) <= kStorageBytes &&
       alignof(Function) <= alignof(void*) && std::is_nothrow_move_constructible_v<Function>;
 
-  // Both leave the storage empty.
+  // Each operation ends the life of the function in `storage`, so the caller must not destroy it.
   struct Operations {
     // Takes the function out before it calls it, because it may destroy or replace the callback.
     void (*run)(void* storage, Args&&... args);

@@ -6,41 +6,23 @@
 
 namespace keel::net {
 
-ConnectionId CallRegistry::AddSlot(Slot slot) {
-  if (free_.empty()) {
-    free_.push_back(static_cast<uint32_t>(slots_.size()));
-    slots_.emplace_back();
-  }
-  const uint32_t position = free_.back();
-  free_.pop_back();
-  slot.generation = slots_[position].generation;
-  slots_[position] = slot;
-  return ConnectionId(uint64_t{slot.generation} << 32 | position);
-}
-
 ConnectionId CallRegistry::Add(CallSink* sink, const Footprint* footprint) {
-  return AddSlot({.calls = sink, .footprint = footprint});
+  return slots_.Add({.calls = sink, .footprint = footprint});
 }
 
-ConnectionId CallRegistry::Add(HttpSink* sink) { return AddSlot({.http = sink}); }
+ConnectionId CallRegistry::Add(HttpSink* sink) { return slots_.Add({.http = sink}); }
 
-void CallRegistry::Remove(ConnectionId connection) {
-  const auto position = static_cast<uint32_t>(connection.value());
-  slots_[position] = {.generation = slots_[position].generation + 1};
-  free_.push_back(position);
-}
+void CallRegistry::Remove(ConnectionId connection) { slots_.Remove(connection); }
 
 CallRegistry::Slot CallRegistry::SlotOf(ConnectionId connection) const {
-  const auto position = static_cast<uint32_t>(connection.value());
-  const bool exists =
-      position < slots_.size() && slots_[position].generation == connection.value() >> 32;
-  return exists ? slots_[position] : Slot();
+  const Slot* const slot = slots_.Find(connection);
+  return slot == nullptr ? Slot() : *slot;
 }
 
 CallSink* CallRegistry::Find(CallId call) const { return SlotOf(call.connection).calls; }
 
 const Footprint* CallRegistry::FootprintOf(CallId call) const {
-  if (slots_.size() - free_.size() < Footprint::kConnectionsMin) return nullptr;
+  if (slots_.size() < Footprint::kConnectionsMin) return nullptr;
   return SlotOf(call.connection).footprint;
 }
 

@@ -7,10 +7,10 @@
 
 #include <cstdint>
 #include <string>
-#include <vector>
 
 #include "net/http.h"
 #include "net/rpc.h"
+#include "net/slot_table.h"
 
 namespace keel::net {
 
@@ -42,22 +42,18 @@ class CallRegistry final : public CallSink, public HttpSink {
   void EndStream(CallId call) override;
 
  private:
-  // An id consists of a slot's generation and its position.
   struct Slot {
     CallSink* calls = nullptr;
     HttpSink* http = nullptr;
     const Footprint* footprint = nullptr;
-    uint32_t generation = 1;
   };
 
-  [[nodiscard]] ConnectionId AddSlot(Slot slot);
   // Returns an empty slot if the connection is gone.
   [[nodiscard]] Slot SlotOf(ConnectionId connection) const;
   [[nodiscard]] CallSink* Find(CallId call) const;
   [[nodiscard]] HttpSink* FindHttp(CallId call) const;
 
-  std::vector<Slot> slots_;
-  std::vector<uint32_t> free_;
+  SlotTable<ConnectionId, Slot> slots_;
 };
 
 }  // namespace keel::net

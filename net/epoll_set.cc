@@ -16,7 +16,7 @@ namespace keel::net {
 
 namespace {
 
-// No socket has these ids, because generations begin at 1.
+// A SlotTable never gives out these ids.
 constexpr uint64_t kWakeId = 0;
 constexpr uint64_t kTimerId = 1;
 
@@ -65,46 +65,27 @@ EpollSet::~EpollSet() {
 }
 
 EpollSet::Id EpollSet::Add(int descriptor, Member* member) {
-  if (free_.empty()) {
-    free_.push_back(static_cast<uint32_t>(slots_.size()));
-    slots_.emplace_back();
-  }
-  const uint32_t index = free_.back();
-  free_.pop_back();
-  Slot& slot = slots_[index];
-  slot.member = member;
-  slot.descriptor = descriptor;
-  const Id id = IdOf(index);
+  const Id id = slots_.Add({.member = member, .descriptor = descriptor});
   AddDescriptor(set_, descriptor, {.events = ToSystem(kNone), .data = {.u64 = id.value()}});
   return id;
 }
 
 void EpollSet::Remove(Id id) {
-  Slot* slot = Find(id);
+  Slot* slot = slots_.Find(id);
   if (slot == nullptr) return;
   (void)::epoll_ctl(set_, EPOLL_CTL_DEL, slot->descriptor, nullptr);
-  *slot = Slot{.generation = slot->generation + 1};
-  free_.push_back(IndexOf(id));
+  slots_.Remove(id);
 }
 
 void EpollSet::SetFootprint(Id id, const Footprint* footprint) {
-  if (Slot* const slot = Find(id)) slot->footprint = footprint;
+  if (Slot* const slot = slots_.Find(id)) slot->footprint = footprint;
 }
 
 void EpollSet::WaitFor(Id id, uint32_t events) {
-  Slot* slot = Find(id);
+  Slot* slot = slots_.Find(id);
   if (slot == nullptr) return;
   slot->requested |= events;
   if ((slot->armed & slot->requested) != slot->requested) Arm(id, slot, slot->requested);
-}
-
-EpollSet::Id EpollSet::IdOf(uint32_t index) const {
-  return Id(uint64_t{slots_[index].generation} << 32 | index);
-}
-
-EpollSet::Slot* EpollSet::Find(Id id) {
-  Slot* slot = &slots_[IndexOf(id)];
-  return slot->member != nullptr && slot->generation == id.value() >> 32 ? slot : nullptr;
 }
 
 void EpollSet::Arm(Id id, Slot* slot, uint32_t events) {
@@ -132,8 +113,8 @@ bool EpollSet::Poll(bool may_block) {
 
 void EpollSet::NotifyReady() {
   const auto footprint_of = [this](size_t i) -> const Footprint* {
-    if (slots_.size() - free_.size() < Footprint::kConnectionsMin) return nullptr;
-    const Slot* const slot = Find(Id(ready_[i].data.u64));
+    if (slots_.size() < Footprint::kConnectionsMin) return nullptr;
+    const Slot* const slot = slots_.Find(Id(ready_[i].data.u64));
     return slot == nullptr ? nullptr : slot->footprint;
   };
   ServeWithPrefetching(std::exchange(ready_count_, 0), footprint_of,
@@ -152,7 +133,7 @@ void EpollSet::Handle(const epoll_event& event) {
 
 // An earlier notification may have removed this member and given its slot to another one.
 void EpollSet::Notify(Id id, Event event) {
-  Slot* const slot = Find(id);
+  Slot* const slot = slots_.Find(id);
   if (slot == nullptr || (slot->requested & event) == 0) return;
   slot->requested &= ~static_cast<uint32_t>(event);
   slot->member->OnReady(event);
@@ -161,7 +142,7 @@ void EpollSet::Notify(Id id, Event event) {
 // If the set stayed armed for events that nobody waits for, it would be ready for ever. But most
 // members soon wait again, so an event is disarmed only when it is reported without being wanted.
 void EpollSet::Disarm(Id id, uint32_t events) {
-  Slot* const slot = Find(id);
+  Slot* const slot = slots_.Find(id);
   if (slot != nullptr && (events & slot->armed & ~slot->requested) != 0) {
     Arm(id, slot, slot->requested);
   }

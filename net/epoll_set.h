@@ -11,10 +11,10 @@
 
 #include <array>
 #include <cstdint>
-#include <vector>
 
 #include "base/ids.h"
 #include "net/footprint.h"
+#include "net/slot_table.h"
 
 namespace keel::net {
 
@@ -60,7 +60,7 @@ class EpollSet {
   void SetTimer(uint64_t delay_us);
   [[nodiscard]] bool has_timer() const { return has_timer_; }
 
-  [[nodiscard]] bool empty() const { return free_.size() == slots_.size(); }
+  [[nodiscard]] bool empty() const { return slots_.size() == 0; }
   // Is readable while Poll would find an event.
   [[nodiscard]] int descriptor() const { return set_; }
 
@@ -72,16 +72,11 @@ class EpollSet {
     Member* member = nullptr;
     const Footprint* footprint = nullptr;
     int descriptor = -1;
-    uint32_t generation = 1;
     uint32_t requested = kNone;
     // The events that epoll reports for the socket: the requested ones, and at times more.
     uint32_t armed = kNone;
   };
 
-  [[nodiscard]] static uint32_t IndexOf(Id id) { return static_cast<uint32_t>(id.value()); }
-  [[nodiscard]] Id IdOf(uint32_t index) const;
-  // Returns null if the member was removed.
-  [[nodiscard]] Slot* Find(Id id);
   void Arm(Id id, Slot* slot, uint32_t events);
   void Handle(const epoll_event& event);
   void Notify(Id id, Event event);
@@ -93,8 +88,7 @@ class EpollSet {
   bool has_timer_ = false;
   std::array<epoll_event, kEventsPerPoll> ready_{};
   size_t ready_count_ = 0;
-  std::vector<Slot> slots_;
-  std::vector<uint32_t> free_;
+  SlotTable<Id, Slot> slots_;
 };
 
 }  // namespace keel::net

@@ -18,12 +18,14 @@ SortedRecords RecordsFrom(SortedRecords records, std::string_view key) {
   return {std::ranges::lower_bound(records, key, {}, &SortedRuns::Record::key), records.end()};
 }
 
+void Prefetch(const SortedRuns::Record& record) {
+  __builtin_prefetch(record.key.data());
+  __builtin_prefetch(record.key.data() + record.key.size());
+}
+
 void DropFirstRecord(SortedRecords* records) {
   *records = records->subspan(1);
-  if (records->size() <= kRecordsPrefetched) return;
-  const std::string_view key = (*records)[kRecordsPrefetched].key;
-  __builtin_prefetch(key.data());
-  __builtin_prefetch(key.data() + key.size());
+  if (records->size() > kRecordsPrefetched) Prefetch((*records)[kRecordsPrefetched]);
 }
 
 }  // namespace
@@ -118,8 +120,10 @@ WriteBatch SortedRuns::ToBatch() const {
   if (runs_.empty()) return batch;
   RunPtr all = runs_.back();
   for (auto run = runs_.rbegin() + 1; run != runs_.rend(); ++run) all = Merge(**run, *all);
-  for (SortedRecords rest = all->records; !rest.empty(); DropFirstRecord(&rest)) {
-    const Record& record = rest.front();
+  const SortedRecords records = all->records;
+  for (size_t i = records.size(); i-- > 0;) {
+    if (i >= kRecordsPrefetched) Prefetch(records[i - kRecordsPrefetched]);
+    const Record& record = records[i];
     record.is_deletion() ? batch.Delete(record.key) : batch.Put(record.key, record.value);
   }
   return batch;

@@ -19,6 +19,7 @@ fuzz-values |  3 | a million malformed stored values
 kubernetes  | 15 | Keel under kubeadm and kube-apiserver, and the Helm chart with the real controllers
 packages    | 12 | the Debian packages install, upgrade under load and purge in a clean system; the image starts
 docs        | 10 | the long commands of the documentation start: chaos, simulations, benchmarks, the shop
+benchmarks  |  9 | the benchmarks of single parts run to their end, on a small store
 current     | 40 | the conformance suites by the newest clients, and the tests of etcd and Kubernetes
 fuzz-peer   |  4 | a million malformed streams between members
 fuzz-grpc   |  9 | a million malformed gRPC calls
@@ -107,6 +108,7 @@ stage_fuzz_http1() { command_fuzz net_http1 --runs 1000000; }
 stage_fuzz_tls() { command_fuzz net_tls --runs 1000000; }
 stage_fuzz_json() { command_fuzz net_gateway --runs 1000000; }
 stage_fuzz_jwt() { command_fuzz auth_jwt --runs 1000000; }
+stage_benchmarks() { KEEL_BENCH_KEYS=20000 command_bench; }
 stage_current() { command_conformance --current; }
 stage_crash() { (command_crash --workload wal) && command_crash --workload kv; }
 

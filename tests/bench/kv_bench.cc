@@ -177,6 +177,8 @@ BENCHMARK(BM_GetLatest)->Iterations(100'000);
 
 void BM_BareGet(benchmark::State& state) {
   World& world = World::Get();
+  // The newest records reach LevelDB only with a sync.
+  KEEL_CHECK(world.engine->Sync().ok());
   const auto view = world.store->view();
   // A plain Get needs the exact key of a record, so the keys are looked up before the measurement.
   std::vector<std::string> wanted;

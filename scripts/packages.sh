@@ -20,7 +20,7 @@ readonly PACKAGES_SHOP="liblua5.3-0 libopentracing-c-wrapper0 libpcre2-8-0"
 readonly TOOLS_DIRECTORY="build/tools"
 # A browser, which tests the report pages of a chaos run, and the tools that create its network
 # namespaces.
-readonly PACKAGES_CHAOS="chromium iproute2 nftables"
+readonly PACKAGES_CHAOS="chromium-headless-shell iproute2 nftables"
 # The tests of Kubernetes run pods with these. tests/kubernetes/programs.py finds Kubernetes itself.
 readonly PACKAGES_KUBERNETES="busybox curl iproute2 python3-etcd3 python3-yaml"
 readonly PACKAGES_DOCS="mkdocs-material doxygen protobuf-compiler libprotobuf-dev python3-protobuf"

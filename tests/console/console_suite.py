@@ -191,4 +191,4 @@ def in_a_browser_with_tls_and_logins(cluster):
 
 
 if __name__ == "__main__":
-    SUITE.main("chromium", "node", "npm")
+    SUITE.main("chromium-headless-shell", "node", "npm")

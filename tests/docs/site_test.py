@@ -68,4 +68,4 @@ def a_reader_navigates_and_searches_offline(site):
 
 
 if __name__ == "__main__":
-    SUITE.main("chromium", "npm", "doxygen", "protoc")
+    SUITE.main("chromium-headless-shell", "npm", "doxygen", "protoc")

@@ -19,4 +19,4 @@ def browser_command(build_directory, script, *modules):
                 shutil.copy(path, copy)
         subprocess.run(["npm", "install", "--no-package-lock", "--no-audit", "--no-fund", "--ignore-scripts"],
                        cwd=folder, check=True, timeout=600, stdout=subprocess.DEVNULL)
-    return ["node", folder / script.name, shutil.which("chromium")]
+    return ["node", folder / script.name, shutil.which("chromium-headless-shell")]

@@ -40,7 +40,7 @@ class Seen(html.parser.HTMLParser):
 def browse(options, home, page, *what):
     """Opens a page in the browser and returns the browser's output. Fails if the page wrote to the
     console."""
-    command = [options.browser, "--headless=new", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage",
+    command = [options.browser, "--headless", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage",
                f"--user-data-dir={home}/profile", "--enable-logging=stderr", "--hide-scrollbars",
                f"--window-size={WIDTH},{HEIGHT}", *what, page.as_uri()]
     done = subprocess.run(command, capture_output=True, text=True, timeout=120, check=True,
@@ -75,9 +75,9 @@ def main():
     parser = argparse.ArgumentParser()
     parser.add_argument("--jepsen", required=True)
     parser.add_argument("--server", required=True)
-    parser.add_argument("--browser", default=shutil.which("chromium"))
+    parser.add_argument("--browser", default=shutil.which("chromium-headless-shell"))
     options = parser.parse_args()
-    assert options.browser, "found no browser: apt-get install chromium, or use --browser"
+    assert options.browser, "found no browser: apt-get install chromium-headless-shell, or use --browser"
     with tempfile.TemporaryDirectory(prefix="keel-page-") as home:
         out = pathlib.Path(home) / "out"
         subprocess.run([options.jepsen, "--server", options.server, "--time", "8", "--rate", "200", "--seed", "1",

@@ -33,6 +33,13 @@ foreach(program {programs})
   target_link_libraries(${{program}} PRIVATE Keel::keel)
 endforeach()
 target_link_libraries(archive PRIVATE Keel::archive)
+# The header takes most of the time. The build with pkg-config shows that it also works uncompiled.
+target_precompile_headers(first PRIVATE <client/keel.h>)
+foreach(program {programs})
+  if(NOT program MATCHES "^(first|archive)$")
+    target_precompile_headers(${{program}} REUSE_FROM first)
+  endif()
+endforeach()
 """
 
 

@@ -112,6 +112,10 @@ find_program(KEEL_MOLD mold)
 find_program(KEEL_LLD ld.lld)
 if(KEEL_MOLD AND NOT KEEL_SANITIZE)
   add_link_options(-fuse-ld=mold)
+  # The linker takes the first copy of each inline function. The objects of a test are not optimised,
+  # so the libraries come first, which mold allows. Some tests then take half the time.
+  set(CMAKE_CXX_LINK_EXECUTABLE
+      "<CMAKE_CXX_COMPILER> <FLAGS> <CMAKE_CXX_LINK_FLAGS> <LINK_FLAGS> <LINK_LIBRARIES> <OBJECTS> -o <TARGET>")
 elseif(KEEL_LLD)
   add_link_options(-fuse-ld=lld)
 endif()

@@ -16,6 +16,6 @@ set_source_files_properties(common/http.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION
 add_custom_target(shop)
 foreach(service user order payment article bank agent operator)
   file(GLOB sources RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS ${service}/*.cc)
-  keel_program(shop-${service} SOURCES ${sources} DEPS shop_common)
+  keel_program(shop-${service} SOURCES ${sources} DEPS keel_client shop_common)
   add_dependencies(shop shop-${service})
 endforeach()

@@ -49,12 +49,12 @@ bool SimExecutor::IsReady() {
 }
 
 bool World::RunReady() {
-  std::vector<SimExecutor*> ready;
+  ready_.clear();
   for (SimExecutor* executor : executors_) {
-    if (executor->IsReady()) ready.push_back(executor);
+    if (executor->IsReady()) ready_.push_back(executor);
   }
-  if (ready.empty()) return false;
-  SimExecutor* chosen = ready[prng_.Below(ready.size())];
+  if (ready_.empty()) return false;
+  SimExecutor* chosen = ready_[prng_.Below(ready_.size())];
   Task task = std::move(chosen->queue_.front().task);
   chosen->queue_.pop_front();
   current_ = chosen;

@@ -86,6 +86,7 @@ class World {
   uint64_t now_us_ = 1'000'000;
   uint64_t next_timer_ = 1;
   std::vector<SimExecutor*> executors_;
+  std::vector<SimExecutor*> ready_;  // kept to reuse its memory
   SimExecutor* current_ = nullptr;
   std::map<Due, Timer> timers_;
   std::map<uint64_t, Due> due_of_;

@@ -3,7 +3,7 @@
 #
 #   keel_library(raft DEPS base [LINKS ...] [SOURCES ...] [EXCLUDE main.cc] [MUTANTS])
 #   keel_program(keel-sim SOURCES main.cc [DEPS ...] [LINKS ...] [MUTANTS])
-#   keel_test(raft_log_test SOURCES log_test.cc [DEPS ...] [LINKS ...] [MUTANTS] [OWN_MAIN]
+#   keel_test(raft_log_test SOURCES log_test.cc [DEPS ...] [LINKS ...] [OWN_MAIN]
 #             [ARGS ...] [LABELS unit] [TIMEOUT 300])     # TIMEOUT in seconds
 #   keel_check(sim_120s COMMAND keel-sim --seconds 120 LABELS sim TIMEOUT 300 [HEAVY])
 #   keel_benchmark(bench_raft SOURCES raft_bench.cc [DEPS ...])
@@ -12,8 +12,7 @@
 # MUTANTS on a library also creates its variant <name>_mutants. Files that name a mutant are
 # compiled again with KEEL_MUTANTS=1; for the others, the existing objects are used. The variant
 # links the same variant of its DEPS, and is built only if another target needs it. MUTANTS on a
-# program or a test links that variant. Builds with a sanitizer leave out such tests, and build such
-# programs only on request.
+# program links that variant. Such programs are built only on request.
 
 # Maps the names of libraries to their variant: raft -> raft_mutants.
 function(keel_flavoured out suffix)
@@ -139,7 +138,7 @@ function(keel_program name)
     keel_optimise(${name} -O0)
   endif()
   keel_use_pch(${name})
-  if(arg_MUTANTS AND KEEL_SANITIZE)
+  if(arg_MUTANTS)
     set_target_properties(${name} PROPERTIES EXCLUDE_FROM_ALL TRUE)
   endif()
 endfunction()
@@ -150,17 +149,10 @@ function(keel_optimise name level)
   target_compile_options(${name} PRIVATE ${level})
 endfunction()
 
-# Registers a command with ctest, unless its program is not part of this build. If a sanitizer finds
-# an error, the test must end and print its location.
+# Registers a command with ctest. If a sanitizer finds an error, the test must end and print its
+# location.
 function(keel_check name)
   cmake_parse_arguments(PARSE_ARGV 1 arg "HEAVY" "TIMEOUT" "COMMAND;LABELS")
-  list(GET arg_COMMAND 0 program)
-  if(TARGET ${program})
-    get_target_property(left_out ${program} EXCLUDE_FROM_ALL)
-    if(left_out)
-      return()
-    endif()
-  endif()
   if(NOT arg_TIMEOUT)
     set(arg_TIMEOUT 300)
   endif()
@@ -197,24 +189,16 @@ endfunction()
 
 function(keel_test name)
   cmake_parse_arguments(PARSE_ARGV 1 arg
-    "MUTANTS;OWN_MAIN" "TIMEOUT" "SOURCES;DEPS;LINKS;ARGS;LABELS")
-  if(arg_MUTANTS AND KEEL_SANITIZE)
-    return()
-  endif()
+    "OWN_MAIN" "TIMEOUT" "SOURCES;DEPS;LINKS;ARGS;LABELS")
   if(NOT arg_LABELS)
     set(arg_LABELS unit)
-  endif()
-  set(flavour "")
-  if(arg_MUTANTS)
-    set(flavour MUTANTS)
   endif()
   find_package(GTest REQUIRED)
   set(framework GTest::gmock GTest::gtest)
   if(NOT arg_OWN_MAIN)
     list(APPEND framework GTest::gtest_main)
   endif()
-  keel_program(${name} SOURCES ${arg_SOURCES} DEPS ${arg_DEPS} ${flavour}
-               LINKS ${arg_LINKS} ${framework})
+  keel_program(${name} SOURCES ${arg_SOURCES} DEPS ${arg_DEPS} LINKS ${arg_LINKS} ${framework})
   keel_check(${name} COMMAND ${name} ${arg_ARGS} LABELS ${arg_LABELS}
              TIMEOUT ${arg_TIMEOUT})
 endfunction()

@@ -7,7 +7,7 @@
 # a budget.
 readonly STAGES="\
 release     | 25 | everything that ./run test runs
-mutants     |  9 | the simulators catch every known bug that is put back in, and cover every fault
+mutants     | 11 | the tests catch every known bug that is put back in, and the simulator covers every fault
 includes    |  9 | each file compiles alone, so it includes what it uses
 asan-sim    |  4 | 500 seeds under the address and undefined-behaviour sanitizers
 tsan-sim    |  4 | 500 seeds under the thread sanitizer
@@ -114,7 +114,7 @@ stage_crash() { (command_crash --workload wal) && command_crash --workload kv; }
 
 # The pages run without the network and keep no files, so their programs and packages must exist before.
 stage_docs() {
-  build release all keeld-mutants
+  build release all keeld-mutants keel-mutants
   ensure_packages conformance chaos shop peers
   /usr/bin/python3 -B tests/docs/pages_suite.py --slow
 }
@@ -178,15 +178,15 @@ stage_planted() {
 stage_asan_sim() { simulate asan-ubsan --seeds 500; }
 stage_tsan_sim() { simulate tsan --seeds 500; }
 
-# ./run test hunts the mutants of the store, the disk and the archive, which need no simulator.
 # Beside the hunts, whole nodes are simulated until every fault has met every phase.
 stage_mutants() {
-  build release keel-mutants keel-node-mutants keel-sim-node
+  local -a hunts=(keel-{kv,crash,archive,node}-mutants keel-mutants)
+  build release "${hunts[@]}" keel-scenarios-mutants keel-sim-node
   mkdir -p build/logs
   build/bin/keel-sim-node --seconds 120 >build/logs/mutants.sim.log 2>&1 &
-  local simulation=$! code=0
-  build/bin/keel-mutants || code=$?
-  build/bin/keel-node-mutants || code=$?
+  local simulation=$! code=0 hunt
+  build/bin/keel-scenarios-mutants --table tests/scenarios/mutants.txt || code=$?
+  for hunt in "${hunts[@]}"; do "build/bin/${hunt}" || code=$?; done
   wait "${simulation}" || code=$?
   cat build/logs/mutants.sim.log
   return "${code}"

@@ -19,8 +19,7 @@ keel_link_allocator(keeld)
 target_compile_definitions(keeld_parts PUBLIC KEEL_VERSION="${PROJECT_VERSION}")
 
 # The same server with known bugs (base/mutant_list.h). An environment variable activates one of them,
-# and the chaos tool must find it. It is built only on request.
+# and the chaos tool must find it.
 keel_program(keeld-mutants SOURCES main.cc DEPS keeld_parts MUTANTS)
 keel_link_allocator(keeld-mutants)
-set_target_properties(keeld-mutants PROPERTIES EXCLUDE_FROM_ALL TRUE)
 target_compile_definitions(keeld_parts_mutants PUBLIC KEEL_VERSION="${PROJECT_VERSION}")

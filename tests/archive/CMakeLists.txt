@@ -8,4 +8,3 @@ find_package(GTest REQUIRED)
 keel_program(keel-archive-mutants SOURCES mutant_hunt.cc LINKS GTest::gmock GTest::gtest
              DEPS archiver node_support kv_support simfs MUTANTS)
 target_sources(keel-archive-mutants PRIVATE $<TARGET_OBJECTS:archiver_test>)
-keel_check(archive_mutants COMMAND keel-archive-mutants LABELS mutants TIMEOUT 300)

@@ -25,4 +25,3 @@ keel_check(kv_model_million COMMAND kv_model_test --operations 1000000 LABELS sl
 
 # Checks that the tests find known bugs of other stores when they are switched on, one at a time.
 keel_program(keel-kv-mutants SOURCES mutant_hunt.cc DEPS kv_support MUTANTS)
-keel_check(kv_mutants COMMAND keel-kv-mutants LABELS mutants TIMEOUT 600)

@@ -12,12 +12,11 @@ keel_program(keel-node-mutants SOURCES ../sim/mutants_main.cc ../sim/mutant_hunt
 # With the C library's allocator, a quarter of a simulation's time goes to allocations.
 keel_link_allocator(keel-sim-node)
 keel_link_allocator(keel-node-mutants)
-set_target_properties(keel-node-mutants PROPERTIES EXCLUDE_FROM_ALL TRUE)  # see scripts/test.sh
 
 file(GLOB nodesim_tests RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS *_test.cc)
 keel_test(nodesim_test SOURCES ${nodesim_tests} DEPS nodesim node_support node sim raft base
           TIMEOUT 300)
 
 keel_check(sim_nodes_quick COMMAND keel-sim-node --seeds 4 LABELS quick sim TIMEOUT 300)
-# The stage `mutants` runs seeds until every fault has met every phase.
-keel_check(sim_nodes COMMAND keel-sim-node --seeds 30 LABELS sim TIMEOUT 3000)
+# The stage `mutants` runs more seeds, until every fault has met every phase.
+keel_check(sim_nodes COMMAND keel-sim-node --first-seed 5 --seeds 16 LABELS sim TIMEOUT 3000)

@@ -68,9 +68,9 @@ test_preset() {
   local -a selection=(--label-exclude '^slow$')
   if (($# > 1)); then selection+=(--label-regex "$2"); fi
   local code=0
-  # Many tests wait for servers much of the time, so one more test runs than there are cores.
+  # Many tests wait for servers much of the time, so two more tests run than there are cores.
   python3 -B scripts/progress.py test "$(directory_of "$1")" --output-on-failure --no-tests=error \
-    --parallel "$(($(jobs) + 1))" "${selection[@]}" || code=$?
+    --parallel "$(($(jobs) + 2))" "${selection[@]}" || code=$?
   ((code == 0)) || tell_failures "$1"
   return "${code}"
 }

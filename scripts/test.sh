@@ -181,12 +181,14 @@ stage_tsan_sim() { simulate tsan --seeds 500; }
 # Beside the hunts, whole nodes are simulated until every fault has met every phase.
 stage_mutants() {
   local -a hunts=(keel-{kv,crash,archive,node}-mutants keel-mutants)
+  # A hunt that hangs must fail, so it must not return 124, which means that the budget has ended.
+  local -a limited=(timeout --foreground --preserve-status --verbose 20m)
   build release "${hunts[@]}" keel-scenarios-mutants keel-sim-node
   mkdir -p build/logs
   build/bin/keel-sim-node --seconds 120 >build/logs/mutants.sim.log 2>&1 &
   local simulation=$! code=0 hunt
-  build/bin/keel-scenarios-mutants --table tests/scenarios/mutants.txt || code=$?
-  for hunt in "${hunts[@]}"; do "build/bin/${hunt}" || code=$?; done
+  "${limited[@]}" build/bin/keel-scenarios-mutants --table tests/scenarios/mutants.txt || code=$?
+  for hunt in "${hunts[@]}"; do "${limited[@]}" "build/bin/${hunt}" || code=$?; done
   wait "${simulation}" || code=$?
   cat build/logs/mutants.sim.log
   return "${code}"

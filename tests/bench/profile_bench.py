@@ -5,8 +5,8 @@ The counts change much less than rates do, so they show a gain on a noisy machin
 one key, unless the name says random. A role is the name of a thread.
 
 System calls need perf and the right to use it. Instructions are those in user space. If the machine has no counter for
-them, callgrind counts them, and its files stay in build/bench/ for callgrind_annotate. Its loads are too short
-to include the compactions of LevelDB, and opening 256 connections is a noticeable part of them.
+them, callgrind counts them, and its files stay in build/bench/ for callgrind_annotate. Its loads are short, so
+it leaves out the background writes and compactions of LevelDB, and opening 256 connections is a noticeable part of them.
 
 --check compares with the figures of the last release, and fails if allocations or instructions have grown by more than
 a fifth. Its other ratios depend on the machine. --record replaces the figures of the loads that ran.
@@ -48,6 +48,8 @@ THREAD_IDS_MAX = 1 << 22
 # Callgrind makes a member about 50 times slower, so it gets this share of the requests, and longer timeouts.
 CALLGRIND_SHARE = 0.03
 CALLGRIND_FLAGS = (f"--max-queue-time={CALL_TIMEOUT_S}s", "--heartbeat-interval=500", "--election-timeout=5000")
+# Timers start these functions, so their share of a short load would depend on the speed of the machine.
+UNCOUNTED = ("keel::server::LoadSampler::Sample*", "keel::kv::LevelEngine::Sync()")
 
 
 class ProfiledSide(Side):
@@ -126,7 +128,8 @@ def restart_under_callgrind(side):
     for member in side.cluster.members:
         member.stop(CALL_TIMEOUT_S)
     for member in side.cluster.members:
-        member.runner = ["valgrind", "--tool=callgrind", "--fair-sched=yes", "--instr-atstart=no", f"--callgrind-out-file={member.data_dir}.callgrind"]
+        member.runner = ["valgrind", "--tool=callgrind", "--fair-sched=yes", "--instr-atstart=no", f"--callgrind-out-file={member.data_dir}.callgrind",
+                         *(f"--toggle-collect={function}" for function in UNCOUNTED), "--collect-atstart=yes"]
         member.start()
     side.cluster.wait_healthy(timeout_s=CALL_TIMEOUT_S)
     side.settle()
@@ -222,8 +225,13 @@ def parse_options():
         parser.error("--requests and --keys must be above 0")
     if options.check and options.peer:
         parser.error("--check compares with the last release, so leave out --peer")
-    if options.check and not options.figures.exists():
-        parser.error(f"{options.figures} is missing: make it with --profile --record")
+    try:
+        options.kept = json.loads(options.figures.read_text(encoding="utf-8")) if options.figures.exists() else {"loads": {}}
+        missing = [name for name in options.only if name not in options.kept["loads"]]
+    except (OSError, ValueError, LookupError, TypeError) as error:
+        parser.error(f"cannot read the figures in {options.figures} ({error}): choose another --figures")
+    if options.check and missing:
+        parser.error(f"{options.figures} has no figures for {', '.join(missing)}: make them with --profile --record")
     return options
 
 
@@ -232,13 +240,13 @@ def main():
     programs = find_programs(options)
     require("h2load")
     settings = {"version": read_version(options.server), "machine": describe_machine(), "requests": options.requests, "keys": options.keys}
-    kept = json.loads(options.figures.read_text(encoding="utf-8")) if options.figures.exists() else {"loads": {}}
+    kept = options.kept
     with start_sides(programs, options.client, options.keys, ProfiledSide) as sides:
         profiles, names = profile(sides, options), [side.name for side in sides]
     if options.check:
         for name, value in settings.items():
-            if kept[name] != value:
-                print(f"{name}: {value} now, {kept[name]} for the release")
+            if kept.get(name) != value:
+                print(f"{name}: {value} now, {kept.get(name)} for the release")
         profiles, names = [*profiles, kept["loads"]], [*names, "release"]
     grown = print_profiles(profiles, names, options.check)
     if options.record:

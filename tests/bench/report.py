@@ -91,7 +91,6 @@ class Page:
         self.path = path
         self.legend = " ".join(f'<span class="side{number}">■ {html.escape(name)}</span>' for number, name in enumerate(names))
         self.parts = [f'<!doctype html><html lang="en"><meta charset="utf-8"><title>{title}</title><style>{STYLE}</style><h1>{title}</h1>']
-        path.parent.mkdir(parents=True, exist_ok=True)
 
     def add(self, markup):
         self.parts.append(markup)

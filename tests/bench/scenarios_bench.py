@@ -305,6 +305,11 @@ def parse_options():
             setattr(options, name, short if options.short else whole)
         if getattr(options, name) <= 0:
             parser.error(f"--{name.replace('_', '-')} must be above 0")
+    try:
+        options.page.parent.mkdir(parents=True, exist_ok=True)
+        options.page.open("a").close()
+    except OSError as error:
+        parser.error(f"cannot write {options.page} ({error.strerror}): choose another --page")
     return options
 
 

@@ -60,9 +60,17 @@ def the_check_finds_more_allocations(directory):
     contains(bench("profile_bench.py", f"--check {arguments}", code=1), "the last release: allocations of random-put-8x64")
 
 
+def unusable_files_are_refused_before_the_run(directory):
+    path = pathlib.Path(directory, "figures.json")
+    for text, error in (("{", "cannot read"), ("[]", "cannot read"), ('{"loads": {}}', "has no figures for get-8x64")):
+        path.write_text(text, encoding="utf-8")
+        contains(bench("profile_bench.py", f"--check --figures={path} --quick --requests=1000 --only get-8x64", code=2), error)
+    contains(bench("scenarios_bench.py", f"--page={path}/page.html", code=2), "choose another --page")
+
+
 if __name__ == "__main__":
     CASES = (the_comparison_judges_its_goals, scenarios_of_clients_draw_plots, scenarios_of_sizes_and_times_draw_plots,
-             the_check_finds_more_allocations)
+             the_check_finds_more_allocations, unusable_files_are_refused_before_the_run)
     with concurrent.futures.ThreadPoolExecutor() as pool:
         ERRORS = [error for error in pool.map(lambda case: judge(case, tempfile.TemporaryDirectory, None), CASES) if error]
     report("bench", len(CASES) - len(ERRORS), len(ERRORS), ERRORS)

@@ -6,24 +6,46 @@
 
 namespace keel::kv {
 
+namespace {
+
+uint64_t DeadlineMs(uint64_t length_ms, uint64_t now_ms) {
+  return now_ms + (KEEL_MUTANT(kLeaseEndsEarly) ? length_ms * 2 / 3 : length_ms);
+}
+
+}  // namespace
+
+LeaseClock::Running::Running(const Lease& lease, uint64_t now_ms)
+    : ttl_ms(lease.ttl_s * 1000),
+      deadline_ms(DeadlineMs(lease.remaining_s != 0 ? lease.remaining_s * 1000 : ttl_ms, now_ms)),
+      checkpointed(lease.remaining_s != 0) {}
+
+// A new leader answers no write until its clock exists. So both trees are filled in their order,
+// which needs no search.
 LeaseClock::LeaseClock(const Options& options, const std::map<LeaseId, Lease>& leases)
     : options_(options), next_checkpoint_ms_(options.now_ms + options.checkpoint_every_ms) {
-  for (const auto& [id, lease] : leases) Granted(id, lease, options.now_ms);
+  std::vector<std::pair<uint64_t, LeaseId>> deadlines;
+  deadlines.reserve(leases.size());
+  for (const auto& [id, lease] : leases) {
+    const auto added = running_.emplace_hint(running_.end(), id, Running(lease, options.now_ms));
+    deadlines.emplace_back(added->second.deadline_ms, id);
+  }
+  if (!std::is_sorted(deadlines.begin(), deadlines.end())) {
+    std::sort(deadlines.begin(), deadlines.end());
+  }
+  by_deadline_.insert(deadlines.begin(), deadlines.end());
 }
 
 void LeaseClock::Start(LeaseId id, Running* running, uint64_t length_ms, uint64_t now_ms) {
   by_deadline_.erase({running->deadline_ms, id});
-  if (KEEL_MUTANT(kLeaseEndsEarly)) length_ms = length_ms * 2 / 3;
-  running->deadline_ms = now_ms + length_ms;
+  running->deadline_ms = DeadlineMs(length_ms, now_ms);
   by_deadline_.insert({running->deadline_ms, id});
 }
 
 void LeaseClock::Granted(LeaseId id, const Lease& lease, uint64_t now_ms) {
-  Running& running = running_[id];
-  running.ttl_ms = lease.ttl_s * 1000;
-  running.checkpointed = lease.remaining_s != 0;
-  running.revoking = false;
-  Start(id, &running, running.checkpointed ? lease.remaining_s * 1000 : running.ttl_ms, now_ms);
+  const Running running(lease, now_ms);
+  const auto [at, is_new] = running_.try_emplace(id, running);
+  if (!is_new) by_deadline_.erase({std::exchange(at->second, running).deadline_ms, id});
+  by_deadline_.insert({running.deadline_ms, id});
 }
 
 void LeaseClock::Revoked(LeaseId id) {
@@ -54,7 +76,7 @@ LeaseRevokeOp LeaseClock::TakeExpired(uint64_t now_ms) {
     const auto [deadline_ms, id] = *by_deadline_.begin();
     if (deadline_ms > now_ms) break;
     by_deadline_.erase(by_deadline_.begin());
-    running_[id].revoking = true;
+    running_.at(id).revoking = true;
     revoke.ids.push_back(id);
   }
   return revoke;

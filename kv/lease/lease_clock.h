@@ -59,6 +59,8 @@ class LeaseClock {
 
  private:
   struct Running {
+    Running(const Lease& lease, uint64_t now_ms);
+
     uint64_t ttl_ms = 0;
     uint64_t deadline_ms = 0;
     bool checkpointed = false;  // the log has a remainder for this lease

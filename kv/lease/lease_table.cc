@@ -28,7 +28,7 @@ Status LeaseTable::Load(EngineIterator* iterator, const Layout& layout) {
     reader.ReadVarint64(&lease.remaining_s);
     const std::string_view id = iterator->key().substr(family.size());
     if (!reader.AtEnd() || id.size() != 8) return UndecodableRecord(iterator->key());
-    leases_.emplace(LeaseId(DecodeBigEndian64(id)), lease);
+    leases_.emplace_hint(leases_.end(), LeaseId(DecodeBigEndian64(id)), lease);
   }
   return iterator->status();
 }

@@ -27,6 +27,18 @@ TEST(LeaseClock, NewLeaderContinuesFromTheCheckpoint) {
   EXPECT_EQ(clock.TakeExpired(20'000).ids.size(), 1u);
 }
 
+TEST(LeaseClock, NewLeaderExpiresLeasesInTheOrderOfTheirDeadlines) {
+  LeaseClock clock({}, {{LeaseId(1), {.ttl_s = 30}},
+                        {LeaseId(2), {.ttl_s = 900, .remaining_s = 20}},
+                        {LeaseId(3), {.ttl_s = 10}},
+                        {LeaseId(4), {.ttl_s = 10}},
+                        {LeaseId(5), {.ttl_s = 10}}});
+  EXPECT_EQ(clock.Renew(LeaseId(3), 5'000), Renewal::kRenewed);
+  clock.Granted(LeaseId(5), {.ttl_s = 60}, 5'000);
+  EXPECT_EQ(clock.TakeExpired(29'999).ids, (std::vector{LeaseId(4), LeaseId(3), LeaseId(2)}));
+  EXPECT_EQ(clock.TakeExpired(65'000).ids, (std::vector{LeaseId(1), LeaseId(5)}));
+}
+
 TEST(LeaseClock, KeepAliveWaitsForTheOutcomeOfARevoke) {
   LeaseClock clock = ClockOf({.ttl_s = 60});
   const LeaseRevokeOp revoke = clock.TakeExpired(60'000);

@@ -163,6 +163,12 @@ function(keel_check name)
     ASAN_OPTIONS=detect_stack_use_after_return=1
     UBSAN_OPTIONS=print_stacktrace=1
     TSAN_OPTIONS=halt_on_error=1:second_deadlock_stack=1)
+  # ThreadSanitizer does not see how uninstrumented libraries synchronise. It would report the memcmp
+  # in LevelDB's skip list, and glibc's copy of the time zone's name, which it replaces unless TZ is set.
+  if(KEEL_SANITIZE MATCHES "thread" AND NOT arg_LABELS MATCHES "unit|scenario")
+    list(TRANSFORM environment APPEND :intercept_memcmp=0 REGEX ^TSAN_OPTIONS)
+    list(APPEND environment TZ=UTC)
+  endif()
   # On two cores keeld has one client thread, so these tests ask for more.
   set(threaded chaos_slice client_suite console_suite conformance_auth conformance_etcdctl
       conformance_go conformance_keelctl_config conformance_python conformance_tls conformance_tls_auth

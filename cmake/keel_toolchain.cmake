@@ -80,6 +80,9 @@ if(KEEL_SANITIZE)
     # TSan does not support fences, and g++ warns of them. Asio uses them only next to mutexes,
     # which TSan supports.
     add_compile_definitions(BOOST_ASIO_DISABLE_FENCED_BLOCK)
+    # With the first macro, Protobuf's headers add fields to a map that Debian's library does not
+    # have, and its first use crashes. The second one tells libstdc++ about TSan instead.
+    add_compile_options(-U__SANITIZE_THREAD__ -D_GLIBCXX_TSAN=1)
   endif()
   if(NOT CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
     # In instrumented code g++ wrongly warns of uninitialised variables.

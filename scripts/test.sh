@@ -26,6 +26,8 @@ fuzz-grpc   |  9 | a million malformed gRPC calls
 fuzz-http1  |  4 | a million malformed HTTP/1.1 requests
 fuzz-json   |  5 | a million malformed requests to the JSON gateway
 fuzz-jwt    |  5 | a million malformed JSON Web Tokens
+tsan-server | 15 | real members under the thread sanitizer
+asan-server | 15 | real members under the address and undefined-behaviour sanitizers
 sim-nodes   | 25 | two thousand seeds of whole nodes
 asan-unit   | 35 | unit tests and scenarios under the address and undefined-behaviour sanitizers
 tsan-unit   | 35 | unit tests and scenarios under the thread sanitizer
@@ -177,6 +179,15 @@ stage_planted() {
 }
 stage_asan_sim() { simulate asan-ubsan --seeds 500; }
 stage_tsan_sim() { simulate tsan --seeds 500; }
+stage_asan_server() { test_sanitized_server asan-ubsan; }
+stage_tsan_server() { test_sanitized_server tsan; }
+
+# A cluster survives the end of one member, so the suites also search the members' logs for reports.
+test_sanitized_server() {
+  build "$1" keeld
+  ensure_packages conformance
+  ctest --preset "$1" --tests-regex '^(faults_races|keeld_(threads|values)|conformance_(python|auth))$'
+}
 
 # Beside the hunts, whole nodes are simulated until every fault has met every phase.
 stage_mutants() {

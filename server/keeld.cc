@@ -13,6 +13,7 @@
 #include <thread>
 #include <vector>
 
+#include "api/keel/console.pb.h"
 #include "base/bytes.h"
 #include "base/fs/posix_file_system.h"
 #include "base/mutant.h"
@@ -180,6 +181,9 @@ int Main(int count, char** arguments) {
     std::fprintf(stderr, "keeld: %s\n", std::string(outputs.status().message()).c_str());
     return kExitUsage;
   }
+  // Protobuf creates its tables at their first use, behind a guard that ThreadSanitizer cannot see.
+  // So the first use comes before any other thread starts.
+  (void)api::MemberReport::descriptor();
   const Result<FileLimit> file_limit = RaiseFileLimit();
   // The Inbox is never destroyed, because the thread that waits for signals uses it until the
   // process ends.

@@ -5,7 +5,8 @@
 
 The servers use free ports and keep their data in a temporary directory. They get only flags that
 etcd and Keel share, so `program` may also be etcd. A cluster stops its own processes by their
-process ids, and prints the end of their logs if the test fails."""
+process ids, and prints the end of their logs if the test fails. A sanitizer's report in a log
+fails the test."""
 
 import atexit
 import http.client
@@ -32,6 +33,7 @@ HOME = tempfile.TemporaryDirectory(prefix="keel-test-home-")  # pylint: disable=
 atexit.register(HOME.cleanup)
 ENVIRONMENT.update(HOME=HOME.name, XDG_CONFIG_HOME=HOME.name, XDG_STATE_HOME=HOME.name)
 LOG_LINES = 25
+SANITIZER_REPORT = re.compile(r"(?:(?:WARNING|ERROR): \w+Sanitizer:|^\S+: runtime error:).{0,20000}", re.DOTALL | re.MULTILINE)
 # etcdctl prints a line for the environment, and keelctl a flag.
 INITIAL_CLUSTER = re.compile(r"""(?:--initial-cluster=|ETCD_INITIAL_CLUSTER=")([^\s"]+)""")
 
@@ -280,4 +282,8 @@ class Cluster:
     def close(self):
         for member in self.running():
             member.kill()
+        logs = {member.name: member.log() for member in self.members}
         shutil.rmtree(self.directory, ignore_errors=True)
+        for name, log in logs.items():
+            if report := SANITIZER_REPORT.search(log):
+                raise AssertionError(f"a sanitizer has found an error in {name}:\n{report[0]}")

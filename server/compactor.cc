@@ -62,7 +62,7 @@ void Compactor::Poll() {
   LOG(INFO) << "event=auto_compaction revision=" << target->value();
   environment_.node->Propose({.command = kv::EncodeClusterCommand(kv::CompactOp{*target}),
                               .essential = true,
-                              .local_only = true},
+                              .leader_term = environment_.node->term()},
                              [](const node::ProposalOutcome&) {});
 }
 

@@ -1,7 +1,5 @@
 #include "kv/lease/lease_clock.h"
 
-#include <algorithm>
-
 #include "base/mutant.h"
 
 namespace keel::kv {
@@ -19,20 +17,13 @@ LeaseClock::Running::Running(const Lease& lease, uint64_t now_ms)
       deadline_ms(DeadlineMs(lease.remaining_s != 0 ? lease.remaining_s * 1000 : ttl_ms, now_ms)),
       checkpointed(lease.remaining_s != 0) {}
 
-// A new leader answers no write until its clock exists. So both trees are filled in their order,
-// which needs no search.
-LeaseClock::LeaseClock(const Options& options, const std::map<LeaseId, Lease>& leases)
-    : options_(options), next_checkpoint_ms_(options.now_ms + options.checkpoint_every_ms) {
-  std::vector<std::pair<uint64_t, LeaseId>> deadlines;
-  deadlines.reserve(leases.size());
-  for (const auto& [id, lease] : leases) {
-    const auto added = running_.emplace_hint(running_.end(), id, Running(lease, options.now_ms));
-    deadlines.emplace_back(added->second.deadline_ms, id);
-  }
-  if (!std::is_sorted(deadlines.begin(), deadlines.end())) {
-    std::sort(deadlines.begin(), deadlines.end());
-  }
-  by_deadline_.insert(deadlines.begin(), deadlines.end());
+LeaseClock::LeaseClock(const Options& options, std::function<const Leases&()> leases)
+    : options_(options), leases_(std::move(leases)) {}
+
+LeaseClock::Running& LeaseClock::TimerOf(LeaseId id, const Lease& lease, uint64_t since_ms) {
+  const auto [at, is_new] = running_.try_emplace(id, lease, since_ms);
+  if (is_new) by_deadline_.insert({at->second.deadline_ms, id});
+  return at->second;
 }
 
 void LeaseClock::Start(LeaseId id, Running* running, uint64_t length_ms, uint64_t now_ms) {
@@ -41,38 +32,31 @@ void LeaseClock::Start(LeaseId id, Running* running, uint64_t length_ms, uint64_
   by_deadline_.insert({running->deadline_ms, id});
 }
 
-void LeaseClock::Granted(LeaseId id, const Lease& lease, uint64_t now_ms) {
-  const Running running(lease, now_ms);
-  const auto [at, is_new] = running_.try_emplace(id, running);
-  if (!is_new) by_deadline_.erase({std::exchange(at->second, running).deadline_ms, id});
-  by_deadline_.insert({running.deadline_ms, id});
-}
-
-void LeaseClock::Revoked(LeaseId id) {
-  const auto found = running_.find(id);
-  if (found == running_.end()) return;
-  by_deadline_.erase({found->second.deadline_ms, id});
-  running_.erase(found);
-}
-
-void LeaseClock::Checkpointed(LeaseId id, uint64_t remaining_s) {
-  const auto found = running_.find(id);
-  if (found != running_.end()) found->second.checkpointed = remaining_s != 0;
+void LeaseClock::OnChange(LeaseId id, const Lease* lease, uint64_t now_ms) {
+  if (lease != nullptr) {
+    Running& running = TimerOf(id, *lease, now_ms);
+    running.checkpointed = lease->remaining_s != 0;
+    if (running.checkpointed) running.checkpointing = false;
+  } else if (const auto removed = running_.extract(id)) {
+    by_deadline_.erase({removed.mapped().deadline_ms, id});
+  }
 }
 
 LeaseClock::Renewal LeaseClock::Renew(LeaseId id, uint64_t now_ms) {
-  const auto found = running_.find(id);
-  if (found == running_.end()) return Renewal::kNotFound;
-  Running& running = found->second;
+  const auto found = leases_().find(id);
+  if (found == leases_().end()) return Renewal::kNotFound;
+  Running& running = TimerOf(id, found->second, options_.now_ms);
   if (running.revoking && !KEEL_MUTANT(kRenewsWhileRevoking57)) return Renewal::kAwaitsRevoke;
   Start(id, &running, running.ttl_ms, now_ms);
-  if (running.checkpointed && !KEEL_MUTANT(kLateClearing57)) return Renewal::kClearsFirst;
+  if ((running.checkpointed || running.checkpointing) && !KEEL_MUTANT(kLateClearing57)) {
+    return Renewal::kClearsFirst;
+  }
   return Renewal::kRenewed;
 }
 
 LeaseRevokeOp LeaseClock::TakeExpired(uint64_t now_ms) {
   LeaseRevokeOp revoke{.ids = {}, .leader_term = options_.term};
-  while (!by_deadline_.empty() && revoke.ids.size() < options_.revokes_max) {
+  while (!by_deadline_.empty() && revoke.ids.size() < options_.step_leases_max) {
     const auto [deadline_ms, id] = *by_deadline_.begin();
     if (deadline_ms > now_ms) break;
     by_deadline_.erase(by_deadline_.begin());
@@ -91,24 +75,39 @@ void LeaseClock::RevokeDropped(const LeaseRevokeOp& revoke, uint64_t now_ms) {
   }
 }
 
-LeaseCheckpointOp LeaseClock::TakeCheckpoints(uint64_t now_ms) {
+LeaseCheckpointOp LeaseClock::Sweep(uint64_t now_ms) {
   LeaseCheckpointOp checkpoint;
-  if (now_ms < next_checkpoint_ms_) return checkpoint;
-  next_checkpoint_ms_ = now_ms + options_.checkpoint_every_ms;
-  for (const auto& [id, running] : running_) {
-    const bool is_long = running.ttl_ms > options_.checkpoint_every_ms;
-    if (!is_long || running.revoking || running.deadline_ms <= now_ms) continue;
+  const Leases& leases = leases_();
+  const bool is_first = next_sweep_ms_ == 0;
+  auto at = leases.lower_bound(sweep_from_);
+  for (size_t left = options_.step_leases_max; left > 0 && at != leases.end(); --left, ++at) {
+    Running& running = TimerOf(at->first, at->second, options_.now_ms);
+    if (is_first || running.ttl_ms <= options_.checkpoint_every_ms) continue;
+    if (running.checkpointing || running.revoking || running.deadline_ms <= now_ms) continue;
+    running.checkpointing = true;
     // Rounded up, because a lease may live too long but never too short.
     const uint64_t remaining_s = (running.deadline_ms - now_ms + 999) / 1000;
-    checkpoint.remainders.push_back({.id = id, .remaining_s = remaining_s});
+    checkpoint.remainders.push_back({.id = at->first, .remaining_s = remaining_s});
   }
+  sweep_from_ = at == leases.end() ? LeaseId() : at->first;
+  if (at == leases.end()) next_sweep_ms_ = now_ms + options_.checkpoint_every_ms;
   return checkpoint;
 }
 
+void LeaseClock::CheckpointDropped(const LeaseCheckpointOp& checkpoint) {
+  for (const auto& remainder : checkpoint.remainders) {
+    const auto found = running_.find(remainder.id);
+    if (found != running_.end()) found->second.checkpointing = false;
+  }
+}
+
 int64_t LeaseClock::RemainingS(LeaseId id, uint64_t now_ms) const {
-  const auto found = running_.find(id);
-  if (found == running_.end()) return -1;
-  const uint64_t deadline_ms = found->second.deadline_ms;
+  const auto lease = leases_().find(id);
+  if (lease == leases_().end()) return -1;
+  const auto timer = running_.find(id);
+  const uint64_t deadline_ms =
+      (timer != running_.end() ? timer->second : Running(lease->second, options_.now_ms))
+          .deadline_ms;
   return deadline_ms <= now_ms ? 0 : static_cast<int64_t>((deadline_ms - now_ms) / 1000);
 }
 

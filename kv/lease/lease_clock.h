@@ -7,12 +7,16 @@
 // times are milliseconds of the leader's monotonic clock, which the caller passes in. One role owns
 // the clock.
 //
+// A new leader must not make writes wait for all its leases. So a lease gets its timer when it is
+// first renewed, or when a sweep over the table reaches it. Either way it counts from the election.
+//
 // Two rules protect renewals (pitfall 57). Once a revoke is proposed, keepalives wait for its
-// outcome. The first renewal after a checkpoint is acknowledged only after the log has cleared the
-// checkpoint; otherwise the next leader would continue from the old remainder.
+// outcome. Once a checkpoint is proposed, a renewal is acknowledged only after the log has cleared
+// the checkpoint; otherwise the next leader would continue from the old remainder.
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <set>
 #include <utility>
@@ -29,14 +33,14 @@ class LeaseClock {
     uint64_t now_ms = 0;
     Term term;
     uint64_t checkpoint_every_ms = 300'000;
-    size_t revokes_max = 1000;  // leases per command
+    size_t step_leases_max = 1000;  // for one command, and for one step of a sweep
   };
-  LeaseClock(const Options& options, const std::map<LeaseId, Lease>& leases);
+  using Leases = std::map<LeaseId, Lease>;
+  // `leases` returns the current table.
+  LeaseClock(const Options& options, std::function<const Leases&()> leases);
 
-  // The owner reports changes of leases here as it applies them.
-  void Granted(LeaseId id, const Lease& lease, uint64_t now_ms);
-  void Revoked(LeaseId id);
-  void Checkpointed(LeaseId id, uint64_t remaining_s);
+  // The owner reports each change of the table. `lease` is null if it was revoked.
+  void OnChange(LeaseId id, const Lease* lease, uint64_t now_ms);
 
   enum class Renewal : uint8_t {
     kRenewed,       // acknowledge the renewal now
@@ -46,13 +50,19 @@ class LeaseClock {
   };
   [[nodiscard]] Renewal Renew(LeaseId id, uint64_t now_ms);
 
-  // Returns at most `revokes_max` expired leases that are not being revoked yet. Their keepalives
-  // wait from now on. If there are none, the command is empty.
+  // Returns at most `step_leases_max` expired leases that are not being revoked yet. Their
+  // keepalives wait from now on. If there are none, the command is empty.
   [[nodiscard]] LeaseRevokeOp TakeExpired(uint64_t now_ms);
   // Called when the proposal was dropped for certain. Its leases may be renewed, or expire again.
   void RevokeDropped(const LeaseRevokeOp& revoke, uint64_t now_ms);
-  // Returns the remainders of long leases, once every `checkpoint_every_ms`.
-  [[nodiscard]] LeaseCheckpointOp TakeCheckpoints(uint64_t now_ms);
+
+  // A sweep is due after the election, and then once every `checkpoint_every_ms`.
+  [[nodiscard]] bool IsSweepDue(uint64_t now_ms) const { return now_ms >= next_sweep_ms_; }
+  // Takes one step of the sweep. The first sweep starts the timers. Later ones return the
+  // remainders of long leases, which the owner must propose.
+  [[nodiscard]] LeaseCheckpointOp Sweep(uint64_t now_ms);
+  // Called when that proposal was dropped for certain.
+  void CheckpointDropped(const LeaseCheckpointOp& checkpoint);
 
   // Returns -1 for a lease that does not exist, as TimeToLive does.
   [[nodiscard]] int64_t RemainingS(LeaseId id, uint64_t now_ms) const;
@@ -63,14 +73,19 @@ class LeaseClock {
 
     uint64_t ttl_ms = 0;
     uint64_t deadline_ms = 0;
-    bool checkpointed = false;  // the log has a remainder for this lease
+    bool checkpointed = false;   // the log has a remainder for this lease
+    bool checkpointing = false;  // a remainder is proposed, but not applied yet
     bool revoking = false;
   };
 
+  // Returns the timer of a lease. If there is none yet, it counts from `since_ms`.
+  Running& TimerOf(LeaseId id, const Lease& lease, uint64_t since_ms);
   void Start(LeaseId id, Running* running, uint64_t length_ms, uint64_t now_ms);
 
   const Options options_;
-  uint64_t next_checkpoint_ms_ = 0;
+  const std::function<const Leases&()> leases_;
+  uint64_t next_sweep_ms_ = 0;  // 0 until the first sweep has ended
+  LeaseId sweep_from_;
   std::map<LeaseId, Running> running_;
   std::set<std::pair<uint64_t, LeaseId>> by_deadline_;  // without leases that are being revoked
 };

@@ -40,7 +40,7 @@ void NodeArchiveSource::ReadState(OnceCallback<State> done) {
 void NodeArchiveSource::Mark(Index through) {
   node_->Propose({.command = kv::EncodeClusterCommand(kv::ArchiveMarkOp{through}),
                   .essential = true,
-                  .local_only = true},
+                  .leader_term = node_->term()},
                  [](const node::ProposalOutcome&) {});
 }
 

@@ -21,11 +21,11 @@ ApplyLoop::ApplyLoop(Options options)
                .clock = options_.clock,
                .tick_ms = options_.lease_tick_ms,
                .propose =
-                   [this](kv::Command command, ProposalDone done) {
-                     options_.roles.node->Post([this, command = std::move(command),
+                   [this](kv::Operation operation, Term term, ProposalDone done) {
+                     options_.roles.node->Post([this, operation = std::move(operation), term,
                                                 done = std::move(done)]() mutable {
                        options_.propose_here(
-                           std::move(command),
+                           std::move(operation), term,
                            [this, done = std::move(done)](ProposalOutcome outcome) mutable {
                              options_.roles.apply->Post(
                                  [done = std::move(done), outcome = std::move(outcome)]() mutable {

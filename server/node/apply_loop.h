@@ -29,7 +29,7 @@ class ApplyLoop {
     uint64_t lease_tick_ms = 500;
     std::function<void(AppliedBatch)> on_applied;
     std::function<void(Status)> on_failed;
-    std::function<void(kv::Command, ProposalDone)> propose_here;
+    std::function<void(kv::Operation, Term, ProposalDone)> propose_here;
   };
   explicit ApplyLoop(Options options);
 

@@ -23,21 +23,14 @@ void LeaseManager::OnApplied(Term term) {
   if (is_standby_leader_ || clock_ != nullptr) return;
   clock_ = std::make_unique<kv::LeaseClock>(
       kv::LeaseClock::Options{.now_ms = options_.clock->MonotonicMs(), .term = term_},
-      options_.store().leases().leases());
+      [this]() -> const auto& { return options_.store().leases().leases(); });
   TickLater();
 }
 
 void LeaseManager::OnLease(kv::LeaseId id, const kv::Lease* lease) {
   if (clock_ == nullptr) return;
-  const uint64_t now_ms = options_.clock->MonotonicMs();
-  if (lease == nullptr) {
-    clock_->Revoked(id);
-    AnswerWaiters(id);
-  } else if (clock_->RemainingS(id, now_ms) < 0) {
-    clock_->Granted(id, *lease, now_ms);
-  } else {
-    clock_->Checkpointed(id, lease->remaining_s);
-  }
+  clock_->OnChange(id, lease, options_.clock->MonotonicMs());
+  if (lease == nullptr) AnswerWaiters(id);
 }
 
 void LeaseManager::TickLater() {
@@ -52,22 +45,32 @@ void LeaseManager::TickLater() {
 }
 
 void LeaseManager::Tick() {
+  if (!sweeping_) Sweep();
   const uint64_t now_ms = options_.clock->MonotonicMs();
   kv::LeaseRevokeOp revoke = clock_->TakeExpired(now_ms);
   if (!revoke.ids.empty()) {
     options_.counts().leases_expired.Add(revoke.ids.size());
     ProposeRevoke(std::move(revoke));
   }
-  kv::LeaseCheckpointOp checkpoint = clock_->TakeCheckpoints(now_ms);
-  if (!checkpoint.remainders.empty()) {
-    ProposeCheckpoint(std::move(checkpoint), [](const ProposalOutcome&) {});
-  }
+}
+
+// Each step is a task or a proposal of its own, so that writes are applied between the steps.
+void LeaseManager::Sweep() {
+  const uint64_t now_ms = options_.clock->MonotonicMs();
+  sweeping_ = clock_ != nullptr && clock_->IsSweepDue(now_ms);
+  if (!sweeping_) return;
+  const kv::LeaseCheckpointOp checkpoint = clock_->Sweep(now_ms);
+  if (checkpoint.remainders.empty()) return options_.apply->Post([this] { Sweep(); });
+  options_.propose(checkpoint, term_, [this, checkpoint](const ProposalOutcome& outcome) {
+    if (std::holds_alternative<Dropped>(outcome) && clock_ != nullptr) {
+      clock_->CheckpointDropped(checkpoint);
+    }
+    Sweep();
+  });
 }
 
 void LeaseManager::ProposeRevoke(kv::LeaseRevokeOp revoke) {
-  kv::Command command;
-  command.operation = revoke;
-  options_.propose(std::move(command), [this, revoke](const ProposalOutcome& outcome) {
+  options_.propose(revoke, term_, [this, revoke](const ProposalOutcome& outcome) {
     // A lease may be renewed again only if its revocation was certainly dropped. In a later term
     // all leases start anew.
     if (!std::holds_alternative<Dropped>(outcome) || clock_ == nullptr) return;
@@ -75,12 +78,6 @@ void LeaseManager::ProposeRevoke(kv::LeaseRevokeOp revoke) {
     clock_->RevokeDropped(revoke, options_.clock->MonotonicMs());
     for (const kv::LeaseId id : revoke.ids) AnswerWaiters(id);
   });
-}
-
-void LeaseManager::ProposeCheckpoint(kv::LeaseCheckpointOp checkpoint, ProposalDone done) {
-  kv::Command command;
-  command.operation = std::move(checkpoint);
-  options_.propose(std::move(command), std::move(done));
 }
 
 uint64_t LeaseManager::TtlOf(kv::LeaseId id) const {
@@ -114,13 +111,13 @@ void LeaseManager::Renew(kv::LeaseId id, LeaseQueryDone done) {
 void LeaseManager::Clear(kv::LeaseId id, LeaseQueryDone done) {
   kv::LeaseCheckpointOp clearing;
   clearing.remainders.push_back({.id = id});
-  ProposeCheckpoint(std::move(clearing),
-                    [this, id, done = std::move(done)](const ProposalOutcome& outcome) mutable {
-                      if (!std::holds_alternative<Applied>(outcome)) {
-                        return std::move(done)(LeaseQueryResult{});
-                      }
-                      std::move(done)(Renewed(id));
-                    });
+  options_.propose(std::move(clearing), term_,
+                   [this, id, done = std::move(done)](const ProposalOutcome& outcome) mutable {
+                     if (!std::holds_alternative<Applied>(outcome)) {
+                       return std::move(done)(LeaseQueryResult{});
+                     }
+                     std::move(done)(Renewed(id));
+                   });
 }
 
 // Called when a revocation was applied or dropped. Renewing again gives each waiting client the

@@ -29,8 +29,9 @@ class LeaseManager {
     Executor* apply = nullptr;
     const Clock* clock = nullptr;
     uint64_t tick_ms = 500;
-    // Proposes a command only if this node leads. Calls `done` on the apply role.
-    std::function<void(kv::Command, ProposalDone)> propose;
+    // Proposes an operation only if this node still leads in that term. Calls `done` on the apply
+    // role.
+    std::function<void(kv::Operation, Term, ProposalDone)> propose;
     std::function<const kv::Store&()> store;
     std::function<kv::OperationCounts&()> counts;
   };
@@ -48,8 +49,8 @@ class LeaseManager {
  private:
   void TickLater();
   void Tick();
+  void Sweep();
   void ProposeRevoke(kv::LeaseRevokeOp revoke);
-  void ProposeCheckpoint(kv::LeaseCheckpointOp checkpoint, ProposalDone done);
   void Clear(kv::LeaseId id, LeaseQueryDone done);
   void AnswerWaiters(kv::LeaseId id);
   [[nodiscard]] LeaseQueryResult Renewed(kv::LeaseId id);
@@ -61,6 +62,7 @@ class LeaseManager {
   // Renewals that wait for the result of a revocation.
   std::map<kv::LeaseId, std::vector<LeaseQueryDone>> waiters_;
   bool ticking_ = false;
+  bool sweeping_ = false;
   bool is_standby_leader_ = false;
 };
 

@@ -16,7 +16,7 @@ void Node::Propose(Request request, ProposalDone done) {
   RequestBatch batch;
   batch.proposals.push_back({.command = Payload::Of(std::move(request.command)),
                              .essential = request.essential,
-                             .local_only = request.local_only,
+                             .leader_term = request.leader_term,
                              .done = std::move(done),
                              .check = request.check});
   Submit(std::move(batch));

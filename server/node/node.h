@@ -119,7 +119,7 @@ class Node final : public TransportSink {
     // True for a request that frees space, or that must not wait for requests that need space. The
     // limits on pending proposals are 50% higher for it.
     bool essential = false;
-    bool local_only = false;
+    Term leader_term;  // if set, the request is dropped unless this node leads in this term
     WriteCheck check;
   };
   void Propose(Request request, ProposalDone done);

@@ -63,7 +63,7 @@ void Node::ProposeAlarm(const kv::AlarmOp& alarm, bool* is_proposed) {
   PendingProposals::Proposal proposal{
       .command = Payload::Of(kv::EncodeClusterCommand(alarm)),
       .essential = true,
-      .local_only = true,
+      .leader_term = core().term(),
       .done = [is_proposed](const ProposalOutcome&) { *is_proposed = false; }};
   TakeProposals({&proposal, 1});
 }

@@ -296,10 +296,10 @@ ApplyLoop::Options Node::ApplyOptions() {
           .on_applied = [this](AppliedBatch batch) { OnApplied(std::move(batch)); },
           .on_failed = [this](const Status& status) { OnFailed(status); },
           .propose_here =
-              [this](kv::Command command, ProposalDone done) {
-                Propose({.command = kv::EncodeClusterCommand(std::move(command.operation)),
+              [this](kv::Operation operation, Term term, ProposalDone done) {
+                Propose({.command = kv::EncodeClusterCommand(std::move(operation)),
                          .essential = true,
-                         .local_only = true},
+                         .leader_term = term},
                         std::move(done));
               }};
 }

@@ -40,7 +40,7 @@ void PendingProposals::Add(Proposal proposal, uint64_t now_ms) {
   Hold({.command = std::move(proposal.command),
         .done = std::move(proposal.done),
         .check = proposal.check,
-        .local_only = proposal.local_only,
+        .leader_term = proposal.leader_term,
         .added_ms = now_ms});
 }
 
@@ -76,7 +76,8 @@ std::vector<PendingProposals::Submitted> PendingProposals::Take(const Leader& le
   for (; held_count_ > 0; ++first_held_) {
     Entry* const entry = Find(first_held_);
     if (entry == nullptr) continue;  // it has timed out
-    if (entry->local_only && leader.id != options_.self) {
+    if (!entry->leader_term.IsNone() &&
+        (leader.id != options_.self || leader.term != entry->leader_term)) {
       Finish(first_held_, Dropped{DropReason::kNoLeader});
       continue;
     }
@@ -116,7 +117,7 @@ void PendingProposals::Refused(uint64_t sequence, raft::ProposalRefusal refusal,
     case raft::ProposalRefusal::kNotLeader:
     case raft::ProposalRefusal::kTransferring:
       if (KEEL_MUTANT(kOutcomeLost)) return (void)Remove(sequence);
-      if (entry->local_only || now_ms >= entry->added_ms + options_.leader_timeout_ms) {
+      if (!entry->leader_term.IsNone() || now_ms >= entry->added_ms + options_.leader_timeout_ms) {
         return Finish(sequence, Dropped{DropReason::kNoLeader});
       }
       return Hold(Remove(sequence));

@@ -49,7 +49,7 @@ class PendingProposals {
   struct Proposal {
     Payload command;
     bool essential = false;
-    bool local_only = false;  // never forwarded: dropped if this node does not lead
+    Term leader_term;  // if set, the proposal is dropped unless this node leads in this term
     ProposalDone done;
     WriteCheck check;
   };
@@ -105,7 +105,7 @@ class PendingProposals {
     Payload command;
     ProposalDone done;
     WriteCheck check;
-    bool local_only = false;
+    Term leader_term;
     Stage stage = Stage::kHeld;
     uint64_t added_ms = 0;
     uint64_t submitted_ms = 0;

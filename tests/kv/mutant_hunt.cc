@@ -171,15 +171,20 @@ std::string StaleRevokeHunt() {
   return world.Get("a") == "1" ? "" : "a live lease was revoked";
 }
 
+LeaseClock ClockOf(const Lease& lease) {
+  return LeaseClock(
+      {.term = Term(1)}, [leases = LeaseClock::Leases{{LeaseId(1), lease}}]() -> const auto& {
+        return leases;
+      });
+}
+
 std::string LeaseClockHunt() {
-  LeaseClock clock({.now_ms = 0, .term = Term(1), .checkpoint_every_ms = 10'000},
-                   {{LeaseId(1), {.ttl_s = 60}}});
-  (void)clock.TakeCheckpoints(10'000);
-  clock.Checkpointed(LeaseId(1), 50);
+  LeaseClock clock = ClockOf({.ttl_s = 60, .remaining_s = 50});
   if (clock.Renew(LeaseId(1), 11'000) == LeaseClock::Renewal::kRenewed) {
     return "a lease was renewed while the log had an old checkpoint";
   }
-  clock.Checkpointed(LeaseId(1), 0);
+  const Lease cleared{.ttl_s = 60};
+  clock.OnChange(LeaseId(1), &cleared, 11'000);
   (void)clock.TakeExpired(100'000);
   return clock.Renew(LeaseId(1), 100'001) == LeaseClock::Renewal::kRenewed
              ? "a lease was renewed while its revoke was pending"
@@ -198,7 +203,7 @@ std::string RetryHunt() {
 }
 
 std::string EarlyEndHunt() {
-  LeaseClock clock({.now_ms = 0, .term = Term(1)}, {{LeaseId(1), {.ttl_s = 60}}});
+  LeaseClock clock = ClockOf({.ttl_s = 60});
   (void)clock.Renew(LeaseId(1), 30'000);
   return clock.TakeExpired(89'999).ids.empty() ? "" : "a lease was revoked before it expired";
 }

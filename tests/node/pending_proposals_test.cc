@@ -13,11 +13,11 @@ constexpr NodeId kOther(2);
 class PendingTest : public testing::Test {
  protected:
   // Proposes a command, and returns the list of its outcomes, which must never hold more than one.
-  std::vector<ProposalOutcome>& Propose(std::string command, bool local_only = false) {
+  std::vector<ProposalOutcome>& Propose(std::string command, Term leader_term = {}) {
     outcomes_.push_back(std::make_unique<std::vector<ProposalOutcome>>());
     auto* kept = outcomes_.back().get();
     pending_.Add({.command = Payload::Of(std::move(command)),
-                  .local_only = local_only,
+                  .leader_term = leader_term,
                   .done = [kept](const ProposalOutcome& outcome) { kept->push_back(outcome); }},
                  now_ms_);
     return *kept;
@@ -209,9 +209,16 @@ TEST_F(PendingTest, IsUnknownIfASnapshotCoversItsIndex) {
 }
 
 TEST_F(PendingTest, ALocalProposalIsDroppedOnAFollower) {
-  auto& outcomes = Propose("a", /*local_only=*/true);
+  auto& outcomes = Propose("a", Term(2));
   EXPECT_TRUE(pending_.Take({kOther, Term(2)}, SIZE_MAX, now_ms_).empty());
   EXPECT_EQ(Why(outcomes), DropReason::kNoLeader);
+}
+
+TEST_F(PendingTest, ALocalProposalDoesNotWaitForTheNextTermOfItsLeader) {
+  auto& stale = Propose("a", Term(1));
+  Propose("b", Term(2));
+  TakeOne(kSelfInPending);
+  EXPECT_EQ(Why(stale), DropReason::kNoLeader);
 }
 
 TEST_F(PendingTest, AtTheLimitOnlyEssentialProposalsAreAccepted) {

@@ -4,6 +4,7 @@
 // The log time changes only when a test sets `now_ms`. One thread.
 #pragma once
 
+#include <functional>
 #include <memory>
 #include <string>
 #include <utility>
@@ -48,6 +49,9 @@ class StoreWorld {
     options.on_events = [this](std::span<const EventView> applied) {
       for (const EventView& event : applied) events.push_back(CopyOf(event));
     };
+    options.on_lease = [this](LeaseId id, const Lease* lease) {
+      if (on_lease) on_lease(id, lease);
+    };
     auto store = Store::Open(std::move(options));
     KEEL_CHECK(store.ok()) << store.status();
     store_ = std::move(store).value();
@@ -59,6 +63,7 @@ class StoreWorld {
   uint64_t now_ms = 1'000;
   std::vector<Event> events;
   OperationCounts counts;
+  std::function<void(LeaseId, const Lease*)> on_lease;
 
  private:
   const SessionLimits limits_;

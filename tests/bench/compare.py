@@ -11,6 +11,7 @@ Starts three members of each side on loopback; the side that waits is stopped. V
   restart   from the start of all three members with these keys to the first write
   random    puts and gets of random ones of these keys, by a client that checks every reply
   failover  from kill -9 of the leader to the next write through another member
+  leases    restart and failover with a fifth of --keys keys, each with a lease of its own
 """
 
 import argparse
@@ -34,7 +35,7 @@ from h2load import h2load
 from ports import free_ports
 from report import divide, medians, print_heading, print_row
 
-SECTIONS = ("put", "latency", "get", "memory", "restart", "random", "failover")
+SECTIONS = ("put", "latency", "get", "memory", "restart", "random", "failover", "leases")
 VALUE_BYTES = 256
 REQUESTS = {
     "put": ("/etcdserverpb.KV/Put", field(1, b"bench/key") + field(2, b"v" * VALUE_BYTES)),
@@ -45,6 +46,7 @@ GOALS = {
     (8, 64): ("ratio >= 6", "ratio <= 1/8", ">= 0.7"),
     (256, 1): ("ratio >= 4.5", "ratio <= 1/6", ">= 0.85"),
 }
+LEASE_TTL_S = 36_000
 RETRY_S = 0.001
 SETTLE_STEP_S = 0.25
 
@@ -155,6 +157,12 @@ def load_keys(side):
     side.create_keys(0, side.keys, order="shuffled", value_bytes=VALUE_BYTES, **BULK)
     side.settle()
     return {name: side.memory_bytes(name) / 1e6 for name in ("VmRSS", "RssAnon", "VmHWM")}
+
+
+def load_leased_keys(side):
+    side.run("grant", count=side.keys, ttl=LEASE_TTL_S, seconds=CALL_TIMEOUT_S)
+    side.create_keys(0, side.keys, order="shuffled", value_bytes=VALUE_BYTES, leased=True, **BULK)
+    side.settle()
 
 
 def print_memory(loads):
@@ -282,6 +290,12 @@ def main():
             print_memory(take_turns(sides, 1, "loading the keys", load_keys))
             for section in with_many_keys:
                 section(sides, options)
+    if "leases" in options.only:
+        with start_sides(programs, options.client, options.keys // 5) as sides:
+            print_heading(f"{sides[0].keys:,} keys with leases", sides)
+            take_turns(sides, 1, "loading the keys", load_leased_keys)
+            restart(sides, options)
+            failover(sides, options)
 
 
 if __name__ == "__main__":

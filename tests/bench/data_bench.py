@@ -27,8 +27,9 @@ sys.path += [sys.path[0] + "/../support", sys.path[0] + "/../conformance"]
 
 from adaptive_timeout import wait_for
 from data_side import (BULK, CALL_TIMEOUT_S, PUT_BYTES, History, Side, find_programs, is_etcd, is_listening, locked_in_memory, make_parser,
-                       read_proc_number, repeating, run_client, run_main, show_progress, start_client, start_sides, take_turns)
+                       read_proc_number, run_client, run_main, show_progress, start_client, start_sides, take_turns)
 from ports import free_ports
+from repeating import repeating
 from report import divide, medians, print_heading, print_row
 
 SECTIONS = ("load", "reads", "puts", "isolation", "large")

@@ -1,7 +1,6 @@
 """The common part of the benchmarks that compare two servers: a cluster of each, the loads of data-load, and their costs."""
 
 import argparse
-import concurrent.futures
 import contextlib
 import ctypes
 import json
@@ -15,7 +14,6 @@ import socket
 import subprocess
 import sys
 import tempfile
-import threading
 import time
 
 import grpc
@@ -25,6 +23,7 @@ import newest
 from adaptive_timeout import wait_for
 from cluster import Cluster, field
 from ports import free_ports
+from repeating import repeating
 
 KEY_BYTES = len("/registry/pods/ns123/p000000456")
 PUT_BYTES = KEY_BYTES + 1024
@@ -276,29 +275,6 @@ def take_turns(sides, rounds, label, measure):
             with side.turn(label + (f", round {number + 1}/{rounds}" if rounds > 1 else "")):
                 results[side].append(measure(side))
     return list(results.values())
-
-
-@contextlib.contextmanager
-def repeating(action, pause_s):
-    """Calls `action` again and again in a thread until the end of the block. Yields a list of its results."""
-    is_over, results, outcome = threading.Event(), [], concurrent.futures.Future()
-
-    def repeat():
-        try:
-            while not is_over.is_set():
-                results.append(action())
-                is_over.wait(pause_s)
-            outcome.set_result(None)
-        except Exception as error:  # pylint: disable=broad-except
-            outcome.set_exception(error)
-
-    # An interrupted run does not wait for the thread.
-    threading.Thread(target=repeat, daemon=True).start()
-    try:
-        yield results
-    finally:
-        is_over.set()
-    outcome.result()
 
 
 def make_parser(description, sections, peer="etcd"):

@@ -30,8 +30,9 @@ import grpc
 sys.path += [sys.path[0] + "/../support", sys.path[0] + "/../conformance"]
 
 from data_side import (PUT_BYTES, History, Side, await_result, describe_machine, find_programs, make_parser, read_version,
-                       repeating, run_main, show_progress, start_sides, take_turns)
+                       run_main, show_progress, start_sides, take_turns)
 from distant_side import DistantSide
+from repeating import repeating
 from report import Page, print_heading, print_row
 
 SMALL_VALUE_BYTES = 256

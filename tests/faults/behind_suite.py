@@ -10,7 +10,7 @@ import sys
 sys.path.append(sys.path[0] + "/../support")
 
 from adaptive_timeout import wait_for
-from calls import Client, rpc
+from calls import Client, equal_hashes, rpc
 from h2load import h2load
 from load import Load
 from suite import Suite
@@ -29,15 +29,6 @@ def write_many(member, count):
     put = rpc.PutRequest(key=b"behind/many", value=b"v" * VALUE_BYTES).SerializeToString()
     rate = h2load(member, "/etcdserverpb.KV/Put", put, count, connections=4)
     return f"{count} puts, {rate:.0f} a second"
-
-
-def equal_hashes(cluster, members, revision):
-    """Returns whether all members have the same hash of the history up to `revision`."""
-    found = set()
-    for member in members:
-        with Client([member]) as client:
-            found.add(client.hash_kv(revision)[::2])
-    return len(found) == 1
 
 
 def come_back_by_snapshot(cluster, count):
@@ -59,7 +50,7 @@ def come_back_by_snapshot(cluster, count):
             if client.get("behind/many") is None:
                 raise AssertionError("the member does not have the writes that it missed")
         load.wait_writes(20)
-        wait_for("all members have the same hash", lambda: equal_hashes(cluster, cluster.members, goal), 30)
+        wait_for("all members have the same hash", lambda: equal_hashes(cluster.members, goal), 30)
     print(f"  {load.summary()}")
     load.demand_no_errors()
     load.demand_nothing_lost(cluster.members)

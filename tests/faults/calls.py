@@ -120,3 +120,12 @@ class Client:
             response_deserializer=rpc.HashKVResponse.FromString,
         )(rpc.HashKVRequest(revision=revision), timeout=60)
         return answer.hash, answer.header.revision, answer.compact_revision
+
+
+def equal_hashes(members, revision):
+    """Returns whether all members have the same hash of the history up to `revision`."""
+    found = set()
+    for member in members:
+        with Client([member]) as client:
+            found.add(client.hash_kv(revision)[::2])
+    return len(found) == 1

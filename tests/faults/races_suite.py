@@ -3,19 +3,19 @@
 
 Usage: races_suite.py [--server PATH/TO/keeld]"""
 
-import concurrent.futures
 import contextlib
+import functools
 import queue
 import random
 import sys
-import threading
 
 sys.path += [sys.path[0] + "/../support"]
 
 import grpc
 
 from adaptive_timeout import wait_for
-from calls import Client, rpc
+from calls import Client, equal_hashes, rpc
+from repeating import repeating
 from suite import Suite, check, equal
 
 SUITE = Suite("races")
@@ -110,31 +110,25 @@ ACTIONS = (put, transact, get, list_keys, watch, use_lease, compact, inspect)
 @contextlib.contextmanager
 def run_actions(members):
     """Repeats each action in a thread of its own. Yields a function that waits for three more successes of each."""
-    is_over = threading.Event()
-    successes = dict.fromkeys(ACTIONS, 0)
-
-    def repeat(action):
-        with Client(members) as client:
-            while not is_over.wait(PAUSE_S):
-                try:
-                    action(client)
-                    successes[action] += 1
-                except grpc.RpcError as error:
-                    if error.code() not in EXPECTED_CODES:
-                        raise
+    def succeeds(action, client):
+        try:
+            action(client)
+            return True
+        except grpc.RpcError as error:
+            if error.code() not in EXPECTED_CODES:
+                raise
+            return False
 
     def await_progress():
-        for (action, before), thread in zip(list(successes.items()), threads):
-            wait_for(f"{action.__name__} succeeds", lambda: thread.done() or successes[action] >= before + 3, TIMEOUT_S)
+        for action, before in [(action, sum(results[action])) for action in ACTIONS]:
+            wait_for(f"{action.__name__} succeeds", lambda: sum(results[action]) >= before + 3, TIMEOUT_S)
 
-    with concurrent.futures.ThreadPoolExecutor(len(ACTIONS)) as pool:
-        threads = [pool.submit(repeat, action) for action in ACTIONS]
-        try:
-            yield await_progress
-        finally:
-            is_over.set()
-    for thread in threads:
-        thread.result()
+    with contextlib.ExitStack() as stack:
+        results = {}
+        for action in ACTIONS:
+            attempt = functools.partial(succeeds, action, stack.enter_context(Client(members)))
+            results[action] = stack.enter_context(repeating(attempt, PAUSE_S))
+        yield await_progress
 
 
 def leave_leader_behind(cluster, await_progress):
@@ -160,9 +154,7 @@ def members_stop_and_catch_up_beside_every_kind_of_request(cluster):
             equal(member.stop(TIMEOUT_S), 0, "the exit code")
             member.start()
             cluster.wait_healthy(timeout_s=TIMEOUT_S)
-    with contextlib.ExitStack() as stack:
-        clients = [stack.enter_context(Client([member])) for member in cluster.members]
-        wait_for("all members have the same hash", lambda: len({client.hash_kv() for client in clients}) == 1, TIMEOUT_S)
+    wait_for("all members have the same hash", lambda: equal_hashes(cluster.members, revision=0), TIMEOUT_S)
 
 
 if __name__ == "__main__":

@@ -4,9 +4,9 @@
 Starts three members of each side on loopback; the side that waits is stopped. Values have 256 bytes, and "8x64" means
 8 connections with 64 open calls each. The table shows medians. On a shared machine, only the ratios mean something.
 
-  put       h2load puts one key again and again
+  put       h2load puts one key again and again; the rate is also shown as a share of that of a bare echo on nghttp2
   latency   h2load sends one put at a time
-  get       linearizable gets of that key, also as a share of the rate of a bare echo on nghttp2
+  get       the same for linearizable gets of that key
   memory    resident memory after --keys keys were loaded in random order
   restart   from the start of all three members with these keys to the first write
   random    puts and gets of random ones of these keys, by a client that checks every reply
@@ -33,7 +33,7 @@ from cluster import field
 from data_side import (BULK, CALL_TIMEOUT_S, find_programs, is_listening, make_parser, require, run_main, start_sides, take_turns)
 from h2load import h2load
 from ports import free_ports
-from report import divide, medians, print_heading, print_row
+from report import medians, print_heading, print_row
 
 SECTIONS = ("put", "latency", "get", "memory", "restart", "random", "failover", "leases")
 VALUE_BYTES = 256
@@ -110,11 +110,19 @@ def print_load(label, results, rate_goal="", cpu_goal=""):
     print_row("  CPU of all members, µs each", medians(results, "cpu_us"), cpu_goal)
 
 
+def compare_one_key(sides, options, operation, shape, load_goals=(), echo_goal=""):
+    label = "{} {}x{}".format("linearizable get" if operation == "get" else operation, *shape)
+    with contextlib.closing(Echo(options.echo)) as echo:
+        *results, echoes = take_turns([*sides, echo], options.rounds, label,
+                                      lambda side: measure_one_key(side, operation, shape, options.seconds))
+    print_load(label, results, *load_goals)
+    echo_rate, = medians([echoes], "rate")
+    print_row(f"  share of a bare nghttp2 echo ({echo_rate:,.0f} a second)", medians(results, "rate", 1 / echo_rate), echo_goal)
+
+
 def put(sides, options):
     for shape, goals in GOALS.items():
-        label = "put {}x{}".format(*shape)
-        results = take_turns(sides, options.rounds, label, lambda side: measure_one_key(side, "put", shape, options.seconds))
-        print_load(label, results, *goals[:2])
+        compare_one_key(sides, options, "put", shape, load_goals=goals[:2])
 
 
 def time_sync():
@@ -142,15 +150,8 @@ def latency(sides, options):
 
 
 def get(sides, options):
-    with contextlib.closing(Echo(options.echo)) as echo:
-        for shape, goals in GOALS.items():
-            label = "linearizable get {}x{}".format(*shape)
-            *results, echoes = take_turns([*sides, echo], options.rounds, label,
-                                          lambda side: measure_one_key(side, "get", shape, options.seconds))
-            print_load(label, results)
-            echo_rate, = medians([echoes], "rate")
-            print_row(f"  share of a bare nghttp2 echo ({echo_rate:,.0f} a second)",
-                      divide(medians(results, "rate"), [echo_rate] * len(sides)), goals[2])
+    for shape, goals in GOALS.items():
+        compare_one_key(sides, options, "get", shape, echo_goal=goals[2])
 
 
 def load_keys(side):
@@ -183,7 +184,10 @@ def random(sides, options):
                 return with_cpu(side, lambda: load(side))
 
             label = f"{operation} of random keys {connections}x{streams}"
-            print_load(label, take_turns(sides, options.rounds, label, measure), *(goals[:2] if operation == "put" else ()))
+            results = take_turns(sides, options.rounds, label, measure)
+            print_load(label, results, *(goals[:2] if operation == "put" else ()))
+            print_row("  client busy, %", medians(results, "client_percent"))
+        print_row(f"resident memory after these {operation}s, MB", [side.memory_bytes() / 1e6 for side in sides])
 
 
 def connect(member):
@@ -276,7 +280,7 @@ def parse_options():
 def main():
     options = parse_options()
     programs = find_programs(options)
-    require("h2load", *([options.echo] if "get" in options.only else []))
+    require("h2load", *([options.echo] if {"put", "get"} & set(options.only) else []))
     with_one_key, with_many_keys = ([section for section in sections if section.__name__ in options.only]
                                     for sections in ((put, latency, get), (restart, random, failover)))
     if with_one_key:

@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <ctime>
 #include <deque>
 #include <functional>
 #include <iostream>
@@ -288,9 +289,13 @@ inline Results RunLoad(Client* client, Load::Operation operation) {
              .in_flight = FLAGS_in_flight,
              .per_second = FLAGS_rate},
             std::move(operation));
+  const std::clock_t cpu_before = std::clock();
   load.Run();
+  const uint64_t cpu_us =
+      static_cast<uint64_t>(std::clock() - cpu_before) * kUsPerSecond / CLOCKS_PER_SEC;
   const std::span<const uint64_t> took_us = load.took_us();
-  Results results = {{"count", took_us.size()}, {"elapsed_us", load.elapsed_us()}};
+  Results results = {
+      {"count", took_us.size()}, {"elapsed_us", load.elapsed_us()}, {"client_cpu_us", cpu_us}};
   RecordTimes(took_us, "", &results);
   for (uint64_t i = 0; i < FLAGS_windows; ++i) {
     const size_t size = took_us.size() / FLAGS_windows;

@@ -69,9 +69,11 @@ def await_result(process, seconds):
 
 
 def parse_result(output):
-    """Returns the measurements of data-load, with `rate` in operations per second."""
+    """Returns the measurements of data-load, with `rate` in operations per second. `client_percent` is the part of
+    the time in which the client's only thread was busy: no server can take it beyond 100."""
     result = argparse.Namespace(**json.loads(output))
     result.rate = 1e6 * getattr(result, "count", 0) / result.elapsed_us
+    result.client_percent = 100 * getattr(result, "client_cpu_us", 0) / result.elapsed_us
     if result.retries:
         show_progress(f"the client had to repeat {result.retries} calls")
     return result

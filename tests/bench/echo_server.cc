@@ -1,5 +1,5 @@
 // A gRPC echo directly on libnghttp2 and epoll, with one thread and none of Keel's code. It is the
-// yardstick for gets in compare.py: the rate of a server that does nothing but speak HTTP/2.
+// yardstick in compare.py: the rate of a server that does nothing but speak HTTP/2.
 //
 //   echo-server PORT
 #include <netinet/in.h>

@@ -2,7 +2,8 @@
 """Measures Keel beside etcd in many situations, prints tables, and draws them on one HTML page.
 
 Each scenario starts three members of each side. The sides take turns, and the figures are medians. Keys are random,
-values have 1 KB unless the scenario says otherwise, and the client checks every reply.
+values have 1 KB unless the scenario says otherwise, and the client checks every reply. "Client busy" shows the distance
+to the ceiling: at 100%, a faster server would not raise the rate.
 
   watchers  up to --watchers watch one key
   leases    up to --leases, each with a key, are kept alive
@@ -19,6 +20,7 @@ If a side fails, its figures are missing and the run goes on. The exit code is 1
 
 import contextlib
 import math
+import os
 import pathlib
 import statistics
 import subprocess
@@ -115,6 +117,10 @@ def fill(sides):
     take_turns(sides, 1, "loading the keys", Side.fill)
 
 
+def client_figures(put, get):
+    return {"puts, client busy, %": put.client_percent, "gets, client busy, %": get.client_percent}
+
+
 def watchers(run, options):
     """Watchers of one key
     The watchers share 100 connections, and values have 256 bytes. A put counts when the last watcher has its event.
@@ -123,7 +129,7 @@ def watchers(run, options):
         flags = {"watchers": count, "connections": min(count, 100), "value_bytes": SMALL_VALUE_BYTES, "seconds": options.seconds}
         single, many = (side.run("fanout", in_flight=in_flight, **flags) for in_flight in (1, 16))
         return {"ms to the last watcher, median": single.p50_us / 1000, "ms to the last watcher, p99": single.p99_us / 1000,
-                "events a second": many.rate * count, "CPU, µs per event": many.cpu_us / count,
+                "events a second": many.rate * count, "CPU, µs per event": many.cpu_us / count, "client busy, %": many.client_percent,
                 "peak memory, MB": side.memory_bytes("VmHWM") / 1e6}
 
     with run.start(options.keys) as sides:
@@ -151,7 +157,7 @@ def leases(run, options):
         side.settle(min(1, seconds))
         paced = side.run("renew", leases=count, rate=math.ceil(count / RENEWAL_INTERVAL_S), seconds=seconds)
         side.run("count", count=1, seconds=seconds)
-        return {"grants a second": grant_rate, "most renewals a second": peak.rate,
+        return {"grants a second": grant_rate, "most renewals a second": peak.rate, "renewals, client busy, %": peak.client_percent,
                 "kept alive: % of a core": paced.cpu_us * paced.rate / 1e4, "kept alive: p99, ms": paced.p99_us / 1000,
                 "memory, MB": side.memory_bytes() / 1e6}
 
@@ -170,7 +176,8 @@ def ycsb(run, options):
         side.cache_files()
         result = side.run("ycsb", workload=workload, first=inserted[side], in_flight=64, seconds=options.seconds)
         inserted[side] += result.inserted
-        return {"operations a second": result.rate, "p99, ms": result.p99_us / 1000, "CPU, µs each": result.cpu_us}
+        return {"operations a second": result.rate, "p99, ms": result.p99_us / 1000, "CPU, µs each": result.cpu_us,
+                "client busy, %": result.client_percent}
 
     with run.start(options.keys) as sides:
         inserted = dict.fromkeys(sides, 0)
@@ -188,7 +195,7 @@ def values(run, options):
         side.create_keys(0, side.keys, order="sorted", **flags)
         put, get = (side.run(mode, seconds=options.seconds, **flags) for mode in ("put", "get"))
         return {"puts a second": put.rate, "puts, MB/s": put.rate * size / 1e6, "puts, p99, ms": put.p99_us / 1000,
-                "gets a second": get.rate, "gets, MB/s": get.rate * size / 1e6}
+                "gets a second": get.rate, "gets, MB/s": get.rate * size / 1e6, **client_figures(put, get)}
 
     with run.start(options.keys) as sides:
         for label, size in (("64 B", 64), ("1 KiB", 1 << 10), ("16 KiB", 16 << 10), ("128 KiB", 128 << 10), ("1 MiB", 1 << 20)):
@@ -206,7 +213,7 @@ def keys(run, options):
     def measure(side):
         side.cache_files()
         get, put = (side.run(mode, value_bytes=SMALL_VALUE_BYTES, seconds=options.seconds) for mode in ("get", "put"))
-        return {"gets a second": get.rate, "puts a second": put.rate, "puts, p99, ms": put.p99_us / 1000}
+        return {"gets a second": get.rate, "puts a second": put.rate, "puts, p99, ms": put.p99_us / 1000, **client_figures(put, get)}
 
     for count in powers_of_ten(10_000, options.large_keys):
         with run.start(count) as sides:
@@ -235,15 +242,18 @@ def distance(run, options):
 def threads(run, options):
     """Client threads
     Each client is a process with one thread and one connection. It has 1 or 64 calls open."""
-    def total_rate(side, count, mode, in_flight):
+    def run_clients(side, count, mode, in_flight):
         with contextlib.ExitStack() as stack:
             clients = [stack.enter_context(side.start(mode, connections=1, in_flight=in_flight, seconds=options.seconds))
                        for _ in range(count)]
-            return sum(await_result(client, options.seconds).rate for client in clients)
+            results = [await_result(client, options.seconds) for client in clients]
+        cores = min(count, len(os.sched_getaffinity(0)))
+        return {f"{mode}s a second, {in_flight} open each": sum(result.rate for result in results),
+                f"{mode}s, {in_flight} open each, client busy, %": sum(result.client_percent for result in results) / cores}
 
     def measure(side, count):
-        return {f"{mode}s a second, {in_flight} open each": total_rate(side, count, mode, in_flight)
-                for mode in ("put", "get") for in_flight in (1, 64)}
+        return {figure: value for mode in ("put", "get") for in_flight in (1, 64)
+                for figure, value in run_clients(side, count, mode, in_flight).items()}
 
     with run.start(options.keys) as sides:
         fill(sides)

@@ -31,6 +31,8 @@ def the_comparison_judges_its_goals(_directory):
     output = bench("compare.py", f"--echo={PROGRAMS}/echo-server --rounds=1 --seconds=0.01 --failovers=1")
     for row in ("share of a bare nghttp2 echo", "after kill -9, s", "after SIGTERM, s", "next write after kill -9"):
         check(re.search(rf"{row}.*: (met|MISSED)$", output, re.MULTILINE), f"'{row}' has a verdict in {output}")
+    contains(output.partition("keys with leases")[2], "next write after kill -9")
+    check(float(re.search(r"client busy, % +(\S+)", output)[1]) > 0, "the client measures its CPU time")
 
 
 def draw(directory, names, rounds=1):

@@ -13,9 +13,8 @@ uint64_t DeadlineMs(uint64_t length_ms, uint64_t now_ms) {
 }  // namespace
 
 LeaseClock::Running::Running(const Lease& lease, uint64_t now_ms)
-    : ttl_ms(lease.ttl_s * 1000),
-      deadline_ms(DeadlineMs(lease.remaining_s != 0 ? lease.remaining_s * 1000 : ttl_ms, now_ms)),
-      checkpointed(lease.remaining_s != 0) {}
+    : deadline_ms(
+          DeadlineMs((lease.remaining_s != 0 ? lease.remaining_s : lease.ttl_s) * 1000, now_ms)) {}
 
 LeaseClock::LeaseClock(const Options& options, std::function<const Leases&()> leases)
     : options_(options), leases_(std::move(leases)) {}
@@ -35,8 +34,7 @@ void LeaseClock::Start(LeaseId id, Running* running, uint64_t length_ms, uint64_
 void LeaseClock::OnChange(LeaseId id, const Lease* lease, uint64_t now_ms) {
   if (lease != nullptr) {
     Running& running = TimerOf(id, *lease, now_ms);
-    running.checkpointed = lease->remaining_s != 0;
-    if (running.checkpointed) running.checkpointing = false;
+    if (lease->remaining_s != 0) running.checkpointing = false;
   } else if (const auto removed = running_.extract(id)) {
     by_deadline_.erase({removed.mapped().deadline_ms, id});
   }
@@ -45,10 +43,11 @@ void LeaseClock::OnChange(LeaseId id, const Lease* lease, uint64_t now_ms) {
 LeaseClock::Renewal LeaseClock::Renew(LeaseId id, uint64_t now_ms) {
   const auto found = leases_().find(id);
   if (found == leases_().end()) return Renewal::kNotFound;
-  Running& running = TimerOf(id, found->second, options_.now_ms);
+  const Lease& lease = found->second;
+  Running& running = TimerOf(id, lease, options_.now_ms);
   if (running.revoking && !KEEL_MUTANT(kRenewsWhileRevoking57)) return Renewal::kAwaitsRevoke;
-  Start(id, &running, running.ttl_ms, now_ms);
-  if ((running.checkpointed || running.checkpointing) && !KEEL_MUTANT(kLateClearing57)) {
+  Start(id, &running, lease.ttl_s * 1000, now_ms);
+  if ((lease.remaining_s != 0 || running.checkpointing) && !KEEL_MUTANT(kLateClearing57)) {
     return Renewal::kClearsFirst;
   }
   return Renewal::kRenewed;
@@ -82,7 +81,7 @@ LeaseCheckpointOp LeaseClock::Sweep(uint64_t now_ms) {
   auto at = leases.lower_bound(sweep_from_);
   for (size_t left = options_.step_leases_max; left > 0 && at != leases.end(); --left, ++at) {
     Running& running = TimerOf(at->first, at->second, options_.now_ms);
-    if (is_first || running.ttl_ms <= options_.checkpoint_every_ms) continue;
+    if (is_first || at->second.ttl_s * 1000 <= options_.checkpoint_every_ms) continue;
     if (running.checkpointing || running.revoking || running.deadline_ms <= now_ms) continue;
     running.checkpointing = true;
     // Rounded up, because a lease may live too long but never too short.

@@ -8,7 +8,7 @@
 // the clock.
 //
 // A new leader must not make writes wait for all its leases. So a lease gets its timer when it is
-// first renewed, or when a sweep over the table reaches it. Either way it counts from the election.
+// first renewed, or when a sweep over the table reaches it. Until then it counts from the election.
 //
 // Two rules protect renewals (pitfall 57). Once a revoke is proposed, keepalives wait for its
 // outcome. Once a checkpoint is proposed, a renewal is acknowledged only after the log has cleared
@@ -71,9 +71,7 @@ class LeaseClock {
   struct Running {
     Running(const Lease& lease, uint64_t now_ms);
 
-    uint64_t ttl_ms = 0;
     uint64_t deadline_ms = 0;
-    bool checkpointed = false;   // the log has a remainder for this lease
     bool checkpointing = false;  // a remainder is proposed, but not applied yet
     bool revoking = false;
   };

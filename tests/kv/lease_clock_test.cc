@@ -86,16 +86,19 @@ TEST(LeaseClock, KeepAliveWaitsForTheOutcomeOfARevoke) {
 }
 
 TEST(LeaseClock, FirstRenewalAfterACheckpointClearsTheCheckpoint) {
-  LeaseClock clock = ClockOf({.ttl_s = 60});
+  LeaseClock::Leases leases{{kLease, {.ttl_s = 60}}};
+  LeaseClock clock(
+      kOptions, [&]() -> const auto& { return leases; });
+  (void)clock.Sweep(0);
   const LeaseCheckpointOp checkpoint = clock.Sweep(10'000);
   ASSERT_EQ(checkpoint.remainders.size(), 1u);
   EXPECT_EQ(checkpoint.remainders[0].remaining_s, 50u);
   EXPECT_FALSE(clock.IsSweepDue(10'001));
-  Report(&clock, kLease, {.ttl_s = 60, .remaining_s = 50}, 10'001);
+  Report(&clock, kLease, leases[kLease] = {.ttl_s = 60, .remaining_s = 50}, 10'001);
   EXPECT_EQ(clock.Renew(kLease, 11'000), Renewal::kClearsFirst);
   EXPECT_EQ(clock.Renew(kLease, 11'001), Renewal::kClearsFirst)
       << "renewals must wait until the cleared checkpoint is applied";
-  Report(&clock, kLease, {.ttl_s = 60}, 11'001);
+  Report(&clock, kLease, leases[kLease] = {.ttl_s = 60}, 11'001);
   EXPECT_EQ(clock.Renew(kLease, 11'002), Renewal::kRenewed);
 }
 

@@ -171,20 +171,19 @@ std::string StaleRevokeHunt() {
   return world.Get("a") == "1" ? "" : "a live lease was revoked";
 }
 
-LeaseClock ClockOf(const Lease& lease) {
+LeaseClock ClockOf(const LeaseClock::Leases* leases) {
   return LeaseClock(
-      {.term = Term(1)}, [leases = LeaseClock::Leases{{LeaseId(1), lease}}]() -> const auto& {
-        return leases;
-      });
+      {.term = Term(1)}, [leases]() -> const auto& { return *leases; });
 }
 
 std::string LeaseClockHunt() {
-  LeaseClock clock = ClockOf({.ttl_s = 60, .remaining_s = 50});
+  LeaseClock::Leases leases{{LeaseId(1), {.ttl_s = 60, .remaining_s = 50}}};
+  LeaseClock clock = ClockOf(&leases);
   if (clock.Renew(LeaseId(1), 11'000) == LeaseClock::Renewal::kRenewed) {
     return "a lease was renewed while the log had an old checkpoint";
   }
-  const Lease cleared{.ttl_s = 60};
-  clock.OnChange(LeaseId(1), &cleared, 11'000);
+  leases[LeaseId(1)].remaining_s = 0;
+  clock.OnChange(LeaseId(1), &leases[LeaseId(1)], 11'000);
   (void)clock.TakeExpired(100'000);
   return clock.Renew(LeaseId(1), 100'001) == LeaseClock::Renewal::kRenewed
              ? "a lease was renewed while its revoke was pending"
@@ -203,7 +202,8 @@ std::string RetryHunt() {
 }
 
 std::string EarlyEndHunt() {
-  LeaseClock clock = ClockOf({.ttl_s = 60});
+  const LeaseClock::Leases leases{{LeaseId(1), {.ttl_s = 60}}};
+  LeaseClock clock = ClockOf(&leases);
   (void)clock.Renew(LeaseId(1), 30'000);
   return clock.TakeExpired(89'999).ids.empty() ? "" : "a lease was revoked before it expired";
 }

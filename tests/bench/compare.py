@@ -6,7 +6,7 @@ Starts three members of each side on loopback; the side that waits is stopped. V
 
   put       h2load puts one key again and again; the rate is also shown as a share of that of a bare echo on nghttp2
   latency   h2load sends one put at a time
-  get       the same for linearizable gets of that key
+  get       linearizable gets of that key, also as a share of the echo's rate
   memory    resident memory after --keys keys were loaded in random order
   restart   from the start of all three members with these keys to the first write
   random    puts and gets of random ones of these keys, by a client that checks every reply

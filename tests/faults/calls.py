@@ -123,9 +123,11 @@ class Client:
 
 
 def equal_hashes(members, revision):
-    """Returns whether all members have the same hash of the history up to `revision`."""
+    """Returns whether all members have the same hash of the history up to `revision`. For 0, they must also be at
+    the same revision."""
     found = set()
     for member in members:
         with Client([member]) as client:
-            found.add(client.hash_kv(revision)[::2])
+            digest, newest, compacted = client.hash_kv(revision)
+            found.add((digest, revision or newest, compacted))
     return len(found) == 1

@@ -31,6 +31,12 @@ void LeaseClock::Start(LeaseId id, Running* running, uint64_t length_ms, uint64_
   by_deadline_.insert({running->deadline_ms, id});
 }
 
+bool LeaseClock::IsStaleCheckpoint(LeaseId id, const Lease& lease) const {
+  if (lease.remaining_s == 0) return false;
+  const auto found = running_.find(id);
+  return found != running_.end() && !found->second.checkpointing;
+}
+
 void LeaseClock::OnChange(LeaseId id, const Lease* lease, uint64_t now_ms) {
   if (lease != nullptr) {
     Running& running = TimerOf(id, *lease, now_ms);

@@ -39,6 +39,9 @@ class LeaseClock {
   // `leases` returns the current table.
   LeaseClock(const Options& options, std::function<const Leases&()> leases);
 
+  // Returns whether this new checkpoint was meant for an earlier lease with the same id. The owner
+  // must ask before it reports the change, and then clear the checkpoint.
+  [[nodiscard]] bool IsStaleCheckpoint(LeaseId id, const Lease& lease) const;
   // The owner reports each change of the table. `lease` is null if it was revoked.
   void OnChange(LeaseId id, const Lease* lease, uint64_t now_ms);
 

@@ -29,6 +29,7 @@ void LeaseManager::OnApplied(Term term) {
 
 void LeaseManager::OnLease(kv::LeaseId id, const kv::Lease* lease) {
   if (clock_ == nullptr) return;
+  if (lease != nullptr && clock_->IsStaleCheckpoint(id, *lease)) ProposeClearing(id, [](auto) {});
   clock_->OnChange(id, lease, options_.clock->MonotonicMs());
   if (lease == nullptr) AnswerWaiters(id);
 }
@@ -108,16 +109,19 @@ void LeaseManager::Renew(kv::LeaseId id, LeaseQueryDone done) {
   }
 }
 
-void LeaseManager::Clear(kv::LeaseId id, LeaseQueryDone done) {
+void LeaseManager::ProposeClearing(kv::LeaseId id, ProposalDone done) {
   kv::LeaseCheckpointOp clearing;
   clearing.remainders.push_back({.id = id});
-  options_.propose(std::move(clearing), term_,
-                   [this, id, done = std::move(done)](const ProposalOutcome& outcome) mutable {
-                     if (!std::holds_alternative<Applied>(outcome)) {
-                       return std::move(done)(LeaseQueryResult{});
-                     }
-                     std::move(done)(Renewed(id));
-                   });
+  options_.propose(std::move(clearing), term_, std::move(done));
+}
+
+void LeaseManager::Clear(kv::LeaseId id, LeaseQueryDone done) {
+  ProposeClearing(id, [this, id, done = std::move(done)](const ProposalOutcome& outcome) mutable {
+    if (!std::holds_alternative<Applied>(outcome)) {
+      return std::move(done)(LeaseQueryResult{});
+    }
+    std::move(done)(Renewed(id));
+  });
 }
 
 // Called when a revocation was applied or dropped. Renewing again gives each waiting client the

@@ -51,6 +51,7 @@ class LeaseManager {
   void Tick();
   void Sweep();
   void ProposeRevoke(kv::LeaseRevokeOp revoke);
+  void ProposeClearing(kv::LeaseId id, ProposalDone done);
   void Clear(kv::LeaseId id, LeaseQueryDone done);
   void AnswerWaiters(kv::LeaseId id);
   [[nodiscard]] LeaseQueryResult Renewed(kv::LeaseId id);

@@ -91,6 +91,19 @@ TEST_F(LeaseManagerTest, ARenewalDuringACheckpointOutlivesTheLeader) {
   EXPECT_EQ(leases().size(), 1u);
 }
 
+TEST_F(LeaseManagerTest, ACheckpointDoesNotShortenALaterLeaseWithTheSameId) {
+  Grant(1, kCheckpointS + 10);
+  Elect();
+  world_.RunFor((kCheckpointS + 1) * kSecondUs);
+  ASSERT_EQ(proposals_.size(), 1u);
+  state_.Apply(kv::LeaseRevokeOp{.ids = {LeaseId(1)}});
+  Grant(1, 100);
+  RunAndCommit(1);
+  Elect();
+  RunAndCommit(90);
+  EXPECT_EQ(leases().size(), 1u);
+}
+
 TEST_F(LeaseManagerTest, ARenewalAfterADroppedCheckpointNeedsNoProposal) {
   Grant(1, 2 * kCheckpointS);
   Elect();

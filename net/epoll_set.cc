@@ -136,7 +136,15 @@ void EpollSet::Notify(Id id, Event event) {
   Slot* const slot = slots_.Find(id);
   if (slot == nullptr || (slot->requested & event) == 0) return;
   slot->requested &= ~static_cast<uint32_t>(event);
+  if (event == kReadable && std::exchange(slot->active_in_period, period_) != period_) {
+    ++active_count_;
+  }
   slot->member->OnReady(event);
+}
+
+size_t EpollSet::TakeActiveCount() {
+  ++period_;
+  return std::exchange(active_count_, 0);
 }
 
 // If the set stayed armed for events that nobody waits for, it would be ready for ever. But most

@@ -60,6 +60,9 @@ class EpollSet {
   void SetTimer(uint64_t delay_us);
   [[nodiscard]] bool has_timer() const { return has_timer_; }
 
+  // Returns how many different sockets were readable since the last call.
+  [[nodiscard]] size_t TakeActiveCount();
+
   [[nodiscard]] bool empty() const { return slots_.size() == 0; }
   // Is readable while Poll would find an event.
   [[nodiscard]] int descriptor() const { return set_; }
@@ -75,6 +78,7 @@ class EpollSet {
     uint32_t requested = kNone;
     // The events that epoll reports for the socket: the requested ones, and at times more.
     uint32_t armed = kNone;
+    uint32_t active_in_period = 0;
   };
 
   void Arm(Id id, Slot* slot, uint32_t events);
@@ -88,6 +92,8 @@ class EpollSet {
   bool has_timer_ = false;
   std::array<epoll_event, kEventsPerPoll> ready_{};
   size_t ready_count_ = 0;
+  uint32_t period_ = 1;  // counts the calls of TakeActiveCount
+  size_t active_count_ = 0;
   SlotTable<Id, Slot> slots_;
 };
 

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <boost/asio/post.hpp>
+#include <chrono>
 #include <iterator>
 #include <limits>
 
@@ -20,6 +21,10 @@ constexpr uint64_t kLongestWaitUs = 1'000'000;
 // polling one gets its turn, so the loop stops polling for a while.
 constexpr uint64_t kYieldUsMax = 1'000;
 constexpr uint64_t kNoPollingUs = 50'000;
+// Wake-ups are coalesced while this many sockets receive data within each period.
+constexpr size_t kBusySocketsMin = 64;
+constexpr uint64_t kBusyPeriodUs = 8'000;
+constexpr auto kCoalescingSleep = std::chrono::microseconds(100);
 
 }  // namespace
 
@@ -95,7 +100,21 @@ bool EventLoop::Wait() {
     if (now_us > yielded_us + kYieldUsMax) no_polling_until_us_ = now_us + kNoPollingUs;
     if (now_us >= awake_until_us_) awake_until_us_ = 0;
   }
+  while (coalesces_ && HasManyBusySockets()) {
+    if (io_->sockets.Poll(/*may_block=*/false)) return true;
+    std::this_thread::sleep_for(kCoalescingSleep);
+  }
   return io_->sockets.Poll(/*may_block=*/true);
+}
+
+bool EventLoop::HasManyBusySockets() {
+  const uint64_t now_us = clock_->MonotonicUs();
+  if (now_us >= counted_us_ + kBusyPeriodUs) {
+    // After a longer time, the sockets may have been busy one after the other.
+    const uint64_t periods = (now_us - std::exchange(counted_us_, now_us)) / kBusyPeriodUs;
+    has_many_busy_sockets_ = io_->sockets.TakeActiveCount() >= periods * kBusySocketsMin;
+  }
+  return has_many_busy_sockets_;
 }
 
 void EventLoop::StayAwake(uint64_t duration_us) {

@@ -53,6 +53,11 @@ class EventLoop final : public Executor {
   // Loop::kOwn.
   void StayAwake(uint64_t duration_us);
 
+  // While many sockets are busy, makes the thread sleep for short times instead of being woken by
+  // each of them. Every wake-up costs the sender too, and may move the thread to its processor.
+  // Requires Loop::kOwn.
+  void CoalesceWakeUps() { coalesces_ = true; }
+
   void Post(Task task) override;
   TimerId PostAfter(uint64_t delay_us, Task task) override;
   bool Cancel(TimerId timer) override;
@@ -71,6 +76,7 @@ class EventLoop final : public Executor {
   void RunOwnLoop(bool may_block);
   // Waits for a socket, the timer or Wake. Returns false if a signal has interrupted it.
   [[nodiscard]] bool Wait();
+  [[nodiscard]] bool HasManyBusySockets();
   void AwaitSocketsInAsio();
   void PostTurnToAsio();
   // Makes an idle loop take another turn, and releases the lock.
@@ -92,11 +98,14 @@ class EventLoop final : public Executor {
   std::map<Due, Task> timers_;
   std::unordered_map<uint64_t, uint64_t> due_us_of_;
   uint64_t last_timer_ = 0;
-  // Only the executor's thread uses these four.
+  // Only the executor's thread uses the members from here on.
   std::vector<Task> running_;  // the batch that runs now, whose memory is reused
   uint64_t armed_us_ = 0;      // the due time for which the system's timer is set
   uint64_t awake_until_us_ = 0;
   uint64_t no_polling_until_us_ = 0;
+  bool coalesces_ = false;
+  bool has_many_busy_sockets_ = false;
+  uint64_t counted_us_ = 0;  // when the busy sockets were counted
   std::unique_ptr<Io> io_;
 };
 

@@ -211,6 +211,7 @@ void Member::StartIoUring() {
 
 void Member::StartServices(size_t thread) {
   ClientPort* const port = &ports_[thread];
+  if (config_.batch_scheduling) port->executor()->CoalesceWakeUps();
   port->services = std::make_unique<api::Services>(
       ServiceOptionsOf(config_, audit_.get(), traces_.get()),
       api::Services::Environment{

@@ -1,17 +1,21 @@
 #include "net/event_loop.h"
 
 #include <gtest/gtest.h>
+#include <sys/eventfd.h>
 #include <unistd.h>
 
 #include <atomic>
+#include <chrono>
 #include <fstream>
 #include <functional>
 #include <memory>
 #include <string>
 #include <thread>
+#include <utility>
 #include <vector>
 
 #include "base/run_on.h"
+#include "net/asio_io.h"
 #include "net/system_clock.h"
 
 namespace keel::net {
@@ -20,9 +24,13 @@ namespace {
 // A clock that any thread can move, and that stands still otherwise.
 class HandClock final : public Clock {
  public:
-  [[nodiscard]] uint64_t MonotonicUs() const override { return now_us.load(); }
+  [[nodiscard]] uint64_t MonotonicUs() const override {
+    ++reads;
+    return now_us.load();
+  }
   [[nodiscard]] uint64_t WallUs() const override { return now_us.load(); }
   std::atomic<uint64_t> now_us = 1'000'000;
+  mutable std::atomic<uint64_t> reads = 0;
 };
 
 class EventLoopTest : public testing::TestWithParam<EventLoop::Loop> {};
@@ -65,6 +73,68 @@ TEST(EventLoopAwake, ServesOtherThreadsAndSleepsAgainAfterItsTime) {
   EXPECT_EQ(RunOn(&executor, [] { return 7; }), 7);
   clock.now_us += 1'000;
   while (!is_sleeping()) std::this_thread::yield();
+  executor.Stop();
+}
+
+// Counts its notifications. An eventfd stands in for its socket.
+struct BusySocket final : EpollSet::Member {
+  void OnReady(EpollSet::Event /*event*/) override { ++*notified; }
+  std::atomic<size_t>* notified = nullptr;
+  const int descriptor = ::eventfd(1, EFD_CLOEXEC);
+  EpollSet::Id id;
+};
+
+TEST(EventLoopCoalescing, SleepsForShortTimesOnlyWhileManySocketsAreBusy) {
+  HandClock clock;
+  EventLoop executor(&clock);
+  executor.CoalesceWakeUps();
+  const std::jthread thread([&] { executor.Run(); });
+  // After each short sleep the loop reads the clock. If it does the wrong thing, these never
+  // return.
+  const auto await_short_sleeps = [&] {
+    for (const uint64_t reads = clock.reads; clock.reads < reads + 100;) std::this_thread::yield();
+  };
+  const auto await_long_sleep = [&] {
+    RunOn(&executor, [] {});
+    for (uint64_t reads = 0; std::exchange(reads, clock.reads) != clock.reads;) {
+      std::this_thread::sleep_for(std::chrono::milliseconds(20));
+    }
+  };
+  std::atomic<size_t> notified = 0;
+  std::vector<BusySocket> sockets(100);
+  EpollSet& set = executor.io().sockets;
+  RunOn(&executor, [&] {
+    for (BusySocket& socket : sockets) {
+      socket.notified = &notified;
+      socket.id = set.Add(socket.descriptor, &socket);
+    }
+  });
+  const auto run_period = [&](size_t busy_sockets, int repeats) {
+    for (int i = 0; i < repeats; ++i) {
+      notified = 0;
+      RunOn(&executor, [&] {
+        for (size_t at = 0; at < busy_sockets; ++at)
+          set.WaitFor(sockets[at].id, EpollSet::kReadable);
+      });
+      while (notified < busy_sockets) std::this_thread::yield();
+    }
+    clock.now_us += 8'000;
+  };
+  run_period(16, 20);
+  await_long_sleep();
+  for (int i = 0; i < 2; ++i) {
+    run_period(100, 1);
+    RunOn(&executor, [] {});
+    await_short_sleeps();
+  }
+  run_period(1, 1);
+  await_long_sleep();
+  RunOn(&executor, [&] {
+    for (BusySocket& socket : sockets) {
+      set.Remove(socket.id);
+      ::close(socket.descriptor);
+    }
+  });
   executor.Stop();
 }
 

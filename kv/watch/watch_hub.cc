@@ -163,7 +163,7 @@ void WatchHub::Reset(Revision current) {
 
 bool WatchHub::SkipIfUnwatched(Revision last) {
   const std::lock_guard lock(mutex_);
-  if (free_.size() != watchers_.size()) return false;
+  if (watcher_count_ != 0) return false;
   ring_.clear();
   ring_bytes_ = 0;
   current_ = last;
@@ -256,6 +256,7 @@ WatcherId WatchHub::Add(const WatchRequest& request, WatchListener* listener) {
   }
   const uint32_t slot = free_.back();
   free_.pop_back();
+  ++watcher_count_;
   Watcher& watcher = watchers_[slot];
   watcher = Watcher{.listener = listener,
                     .used = true,
@@ -276,6 +277,7 @@ void WatchHub::Remove(WatcherId id) {
   SetAsleep(&watcher, false);
   watcher = Watcher();
   free_.push_back(slot);
+  --watcher_count_;
 }
 
 bool WatchHub::InRing(Revision next) const { return next >= first_in_ring(); }
@@ -432,14 +434,9 @@ size_t WatchHub::ring_bytes() const {
   return ring_bytes_;
 }
 
-size_t WatchHub::watcher_count() const {
-  const std::lock_guard lock(mutex_);
-  return watchers_.size() - free_.size();
-}
-
 size_t WatchHub::behind_count() const {
   const std::lock_guard lock(mutex_);
-  return watchers_.size() - free_.size() - asleep_;
+  return watcher_count_ - asleep_;
 }
 
 }  // namespace keel::kv

@@ -17,6 +17,7 @@
 // only one pull per watcher at a time. Pull may block for the disk; PullFromMemory does not.
 #pragma once
 
+#include <atomic>
 #include <cstdint>
 #include <deque>
 #include <memory>
@@ -133,7 +134,8 @@ class WatchHub {
   [[nodiscard]] Position PositionOf(WatcherId watcher) const;
 
   [[nodiscard]] size_t ring_bytes() const;
-  [[nodiscard]] size_t watcher_count() const;
+  // Never waits for the lock.
+  [[nodiscard]] size_t watcher_count() const { return watcher_count_; }
   // Returns the number of watchers that have revisions to read.
   [[nodiscard]] size_t behind_count() const;
 
@@ -196,6 +198,7 @@ class WatchHub {
   Revision current_;
   std::vector<Watcher> watchers_;
   std::vector<uint32_t> free_;
+  std::atomic<size_t> watcher_count_ = 0;
   size_t asleep_ = 0;
   IntervalIndex index_;
   std::vector<IntervalIndex::WatcherSlot> found_;  // kept to reuse its memory

@@ -121,6 +121,8 @@ void Node::OnPeerMessage(NodeId from, PeerMessage message) {
       NodeId from;
       void operator()(CoreMessage& m) const {
         if (m.wall_ms != 0) node.cluster_clock_.Note(from, m.wall_ms, node.NowMs());
+        if (std::holds_alternative<raft::HeartbeatReply>(m.message.body))
+          node.pacer_.SetUnwatched(from, m.is_unwatched);
         // A peer may send only its own messages, not those of other members.
         if (m.message.from == from && node.MayPassToCore(m.message))
           node.Feed(std::move(m.message));
@@ -172,7 +174,7 @@ void Node::MaybeFinishStop() {
 void Node::FinishStop() {
   if (shutdown_.is_closed()) return;
   shutdown_.Close();
-  notices_.Reset();
+  pacer_.Reset();
   pending_.Shutdown();
   reads_.Shutdown();
   lease_requests_.Shutdown();

@@ -29,9 +29,10 @@
 #include "kv/mvcc/alarms.h"
 #include "kv/mvcc/command.h"
 #include "raft/raft.h"
+#include "server/node/append_pacer.h"
 #include "server/node/apply_loop.h"
+#include "server/node/batch_sizes.h"
 #include "server/node/cluster_clock.h"
-#include "server/node/commit_notices.h"
 #include "server/node/compaction.h"
 #include "server/node/corruption_checker.h"
 #include "server/node/defragmentation.h"
@@ -325,11 +326,10 @@ class Node final : public TransportSink {
   MaintenanceLoop maintenance_;
   PendingProposals pending_;
   WriteFence fence_;
-  CommitNotices notices_{
-      {.executor = environment_.roles.node,
-       .clock = environment_.clock,
-       .delay_us = options_.commit_notice_delay_us,
-       .send = [this](raft::Message next) { SendCoreMessage(std::move(next)); }}};
+  AppendPacer pacer_{{.executor = environment_.roles.node,
+                      .clock = environment_.clock,
+                      .pacing = options_.pacing,
+                      .send = [this](raft::Message next) { SendCoreMessage(std::move(next)); }}};
   LinearizableReads reads_;
   SnapshotSender sender_;
   SnapshotReceiver receiver_;
@@ -375,6 +375,7 @@ class Node final : public TransportSink {
   uint64_t proposals_wait_until_ms_ = 0;  // during a leadership transfer no proposals are sent
   uint64_t batch_until_us_ = 0;           // 0: no batch is being collected
   TimerId batch_timer_;
+  BatchSizes batch_sizes_{options_.proposals_per_batch_max};
   std::map<NodeId, ForwardSeen> forwards_seen_;
   LeaseRequestTracker lease_requests_;
   std::vector<OnceCallback<raft::TransferOutcome>> transfers_;

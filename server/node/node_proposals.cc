@@ -15,6 +15,7 @@ constexpr uint64_t kRefusedRetryMs = 20;
 
 void Node::TakeProposals(std::span<PendingProposals::Proposal> proposals) {
   if (proposals.empty()) return;
+  if (pending_.size() == 0) batch_sizes_.OnIdle();
   const uint64_t now_ms = NowMs();
   for (PendingProposals::Proposal& proposal : proposals) {
     // The entry is larger than the command, because it has an envelope around it.
@@ -36,11 +37,12 @@ void Node::SubmitProposals() {
 }
 
 // While entries are being replicated, the leader collects new proposals, so that they cost one
-// write and one message in total. It submits them when those entries are committed, when the batch
-// is full, or after a short time.
+// write and one message in total. It submits them when those entries are committed and the batch
+// has its minimum size, when the batch is full, or after a short time.
 bool Node::IsBatching() const {
-  if (shutdown_.has_begun() || core_->commit() >= core_->log().last().index) return false;
-  if (pending_.held() >= options_.proposals_per_batch_max) return false;
+  const bool is_replicating = core_->commit() < core_->log().last().index;
+  if (shutdown_.has_begun() || pending_.held() >= options_.proposals_per_batch_max) return false;
+  if (!is_replicating && pending_.held() >= batch_sizes_.minimum()) return false;
   return batch_until_us_ == 0 || environment_.clock->MonotonicUs() < batch_until_us_;
 }
 
@@ -65,6 +67,7 @@ uint64_t Node::StampMs() const {
 }
 
 void Node::ProposeLocally() {
+  batch_sizes_.OnBatch(pending_.held());
   FlushBatch();
   const std::vector<PendingProposals::Submitted> taken =
       pending_.Take({core_->id(), core_->term()}, SIZE_MAX, NowMs());
@@ -164,7 +167,7 @@ void Node::OnProposalResult(const raft::ProposalResult& result) {
     reply.items.push_back(item);
   }
   if (own) return OnForwardReply(core_->id(), reply);
-  if (result.accepted > 0) notices_.Await(batch.from, result.first + (result.accepted - 1));
+  if (result.accepted > 0) pacer_.Await(batch.from, result.first + (result.accepted - 1));
   environment_.transport->Send(batch.from, Lane::kBulk, std::move(reply));
 }
 

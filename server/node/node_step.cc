@@ -105,13 +105,17 @@ void Node::WritePersist() {
 void Node::SendCoreMessage(raft::Message message) {
   const NodeId to = message.to;
   const uint64_t wall_ms = raft::IsUrgent(message) ? environment_.clock->WallMs() : 0;
-  PeerMessage wrapped = CoreMessage{.message = std::move(message), .wall_ms = wall_ms};
+  const bool is_unwatched = std::holds_alternative<raft::HeartbeatReply>(message.body) &&
+                            hub().watcher_count() <= options_.pacing.watchers_max;
+  PeerMessage wrapped =
+      CoreMessage{.message = std::move(message), .wall_ms = wall_ms, .is_unwatched = is_unwatched};
   const Lane lane = LaneOf(wrapped);
   environment_.transport->Send(to, lane, std::move(wrapped));
 }
 
 void Node::SendMessages() {
-  for (raft::Message& message : out_.send_now) notices_.Send(std::move(message));
+  if (core_->role() == raft::Role::kLeader) pacer_.OnStep(*core_);
+  for (raft::Message& message : out_.send_now) pacer_.Send(std::move(message));
   if (KEEL_MUTANT(kSendsBeforeSync3)) {
     for (raft::Message& message : out_.send_after_persist) SendCoreMessage(std::move(message));
     return;
@@ -228,7 +232,7 @@ void Node::UpdateLeadership() {
   if (leads != leading_ || core_->term() != term_) {
     apply_.SetLeaderTerm(leads ? core_->term() : Term());
   }
-  notices_.Reset();
+  pacer_.Reset();
   if (!leads) {
     sender_.Clear();
     snapshots_wanted_.clear();

@@ -23,6 +23,8 @@ namespace keel::node {
 struct CoreMessage {
   raft::Message message;
   uint64_t wall_ms = 0;  // 0 in messages that may be delayed in a queue
+  // Only in heartbeat replies: the sender has no watchers (server/node/append_pacer.h).
+  bool is_unwatched = false;
 };
 
 // Commands that a follower forwards to the leader. Each command is forwarded at most once under its

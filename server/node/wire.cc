@@ -102,6 +102,7 @@ void Write(const CoreMessage& from, peer::Frame* frame) {
   core->set_to(m.to.value());
   core->set_term(m.term.value());
   core->set_wall_ms(from.wall_ms);
+  core->set_is_unwatched(from.is_unwatched);
   std::visit([core](const auto& body) { Write(body, core); }, m.body);
 }
 

@@ -148,7 +148,8 @@ std::optional<PeerMessage> Message(peer::CoreMessage* core) {
                                  .to = NodeId(core->to()),
                                  .term = Term(core->term()),
                                  .body = std::move(*body)},
-                     .wall_ms = core->wall_ms()};
+                     .wall_ms = core->wall_ms(),
+                     .is_unwatched = core->is_unwatched()};
 }
 
 std::optional<PeerMessage> Message(peer::Forward* from) {

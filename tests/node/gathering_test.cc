@@ -2,11 +2,14 @@
 // fewer and larger.
 #include <gtest/gtest.h>
 
+#include <algorithm>
+#include <numeric>
 #include <string>
 #include <variant>
 #include <vector>
 
 #include "kv/mvcc/command.h"
+#include "server/node/batch_sizes.h"
 #include "tests/node/support/sim_cluster.h"
 
 namespace keel::node_test {
@@ -94,6 +97,55 @@ TEST(Gathering, AProposalWaitsForALimitedTime) {
   EXPECT_EQ(watched.batches, (std::vector<size_t>{1}));
   watched.cluster.world().RunFor(2'000);
   EXPECT_EQ(watched.batches, (std::vector<size_t>{1, 1}));
+}
+
+// Each client sends its next put soon after it has the reply. Returns the sizes of the later
+// batches.
+std::vector<size_t> BatchesOfClients(size_t clients) {
+  BatchingCluster watched(5, 20'000);
+  EXPECT_TRUE(watched.cluster.RunUntilSettled());
+  World& world = watched.cluster.world();
+  for (size_t sent = 0; watched.batches.size() < 80; world.RunFor(100)) {
+    if (sent < watched.ended + clients)
+      watched.Put(watched.cluster.Leader(), static_cast<int>(sent++));
+  }
+  return {watched.batches.begin() + 40, watched.batches.end()};
+}
+
+TEST(Gathering, TheFirstFewOfManyClientsGetNoBatchOfTheirOwn) {
+  const std::vector<size_t> batches = BatchesOfClients(256);
+  const size_t mean = std::accumulate(batches.begin(), batches.end(), size_t{0}) / batches.size();
+  EXPECT_GE(std::ranges::min(batches), mean * 2 / 3);
+}
+
+TEST(BatchSizes, AFewClientsGetNoMinimum) {
+  node::BatchSizes sizes(64);
+  for (int i = 0; i < 100; ++i) sizes.OnBatch(16);
+  EXPECT_EQ(sizes.minimum(), 0u);
+}
+
+TEST(BatchSizes, TheMinimumIsBelowTheUsualSizeAndNotAboveAFullBatch) {
+  node::BatchSizes sizes(64);
+  for (int i = 0; i < 100; ++i) sizes.OnBatch(40);
+  EXPECT_GT(sizes.minimum(), 20u);
+  EXPECT_LT(sizes.minimum(), 40u);
+  for (int i = 0; i < 100; ++i) sizes.OnBatch(1'000);
+  EXPECT_EQ(sizes.minimum(), 64u);
+}
+
+// A client sends 110 puts at a time, and the last ten always miss the first batch.
+TEST(BatchSizes, AClientThatWaitsForAllItsRepliesIsRarelyKeptWaiting) {
+  node::BatchSizes sizes(64);
+  int waits = 0;
+  for (int round = 0; round < 2'000; ++round) {
+    sizes.OnIdle();
+    sizes.OnBatch(100);
+    waits += sizes.minimum() > 10 ? 1 : 0;
+    sizes.OnBatch(10);
+  }
+  EXPECT_LE(waits, 20);
+  for (int i = 0; i < 1'100; ++i) sizes.OnBatch(100);
+  EXPECT_EQ(sizes.minimum(), 64u) << "the pause must end";
 }
 
 // The second proposal was never given to the old leader's core, so the next leader gets it and

@@ -9,11 +9,13 @@ namespace keel::node {
 namespace {
 
 CoreMessage Core(raft::Body body) {
+  const bool is_unwatched = std::holds_alternative<raft::HeartbeatReply>(body);
   return {.message = {.from = NodeId(UINT64_MAX),
                       .to = NodeId(2),
                       .term = Term(9),
                       .body = std::move(body)},
-          .wall_ms = 1'700'000'000'123};
+          .wall_ms = 1'700'000'000'123,
+          .is_unwatched = is_unwatched};
 }
 
 raft::Position At(uint64_t index, uint64_t term) { return {Index(index), Term(term)}; }
@@ -83,6 +85,7 @@ TEST(Wire, DecodesEveryKindOfMessage) {
       const auto& same = std::get<CoreMessage>(*back);
       EXPECT_EQ(raft::ToString(same.message), raft::ToString(core->message));
       EXPECT_EQ(same.wall_ms, core->wall_ms);
+      EXPECT_EQ(same.is_unwatched, core->is_unwatched);
     }
   }
 }

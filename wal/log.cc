@@ -16,6 +16,7 @@ constexpr size_t kCompactionBytes = kMarkBytes + kBaseRecordBytes;
 // Entries leave this many bytes free in a segment. Compactions free space on a full disk, so their
 // records need room, and so do the marks that seal the log.
 constexpr size_t kReserveBytes = 4 * (kCompactionBytes + kMarkBytes) + kMarkBytes;
+constexpr size_t kKeptBatchBytesMax = size_t{512} << 10;
 constexpr uint64_t kSmallBatchBytesMax = uint64_t{8} << 10;
 
 uint64_t IncarnationOf(uint64_t salt, uint64_t sequence) {
@@ -39,13 +40,13 @@ Status Log::Failed(Status status) {
 // Writes whole pages. If a page is written in part and is not in the page cache, the kernel reads
 // it first. This happens in segments that were prepared in advance or recycled long after their
 // first use.
-Status Log::WriteAndSync(const Place& place, std::string bytes) {
+Status Log::WriteAndSync(const Place& place, std::string* bytes) {
   // This mutant syncs a batch only when the next one comes.
   if (KEEL_MUTANT(kWalAckBeforeSync3)) KEEL_RETURN_IF_ERROR(Failed(place.file->Sync()));
-  counters_.bytes_written += bytes.size();
-  const uint64_t end = place.offset + bytes.size();
-  bytes.resize(bytes.size() + std::min(RoundUpToPage(end), place.file_bytes) - end);
-  const std::string_view piece = bytes;
+  counters_.bytes_written += bytes->size();
+  const uint64_t end = place.offset + bytes->size();
+  bytes->resize(bytes->size() + std::min(RoundUpToPage(end), place.file_bytes) - end);
+  const std::string_view piece = *bytes;
   KEEL_RETURN_IF_ERROR(Failed(place.file->WriteAt(place.offset, {&piece, 1})));
   ++counters_.syncs;
   if (KEEL_MUTANT(kWalAckBeforeSync3)) return {};
@@ -79,7 +80,7 @@ Status Log::BeginSegment(const NewSegment& wanted, const RecordWriter& write) {
                .prepared_offset = taken->is_recycled ? taken->size_bytes : 0,
                .chain = {segment.header.incarnation, segment.header.checksum}};
   if (write) write(&bytes, &tail);
-  const Status status = WriteAndSync({tail.file.get(), 0, segment.size_bytes}, std::move(bytes));
+  const Status status = WriteAndSync({tail.file.get(), 0, segment.size_bytes}, &bytes);
   if (!status.ok()) {
     // On a full disk the incomplete segment is removed, to free its space.
     if (failure_.ok()) (void)files_->Remove(segment.path);
@@ -109,15 +110,15 @@ Status Log::WriteRecords(const Records& records, const RecordWriter& write) {
     sealed_ = false;
     return {};
   }
-  std::string bytes;
-  bytes.reserve(records.size_bytes + kFilePageBytes);
+  batch_.clear();
+  batch_.reserve(records.size_bytes + kFilePageBytes);
   Tail next = {.sequence = tail_.sequence,
                .offset = tail_.offset,
                .durable_offset = tail_.durable_offset,
                .chain = tail_.chain};
-  write(&bytes, &next);
-  const Status status =
-      WriteAndSync({tail_.file.get(), tail_.offset, segment.size_bytes}, std::move(bytes));
+  write(&batch_, &next);
+  const Status status = WriteAndSync({tail_.file.get(), tail_.offset, segment.size_bytes}, &batch_);
+  if (batch_.capacity() > kKeptBatchBytesMax) std::string().swap(batch_);
   if (KEEL_MUTANT(kWalFullDiskMovesOn45) && !status.ok()) tail_.offset = next.offset;
   KEEL_RETURN_IF_ERROR(status);
   tail_.offset = next.offset;

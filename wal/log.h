@@ -169,7 +169,7 @@ class Log {
     uint64_t file_bytes = 0;
   };
   // Writes and syncs `bytes`, padded with zeros to the end of a page if the file is long enough.
-  Status WriteAndSync(const Place& place, std::string bytes);
+  Status WriteAndSync(const Place& place, std::string* bytes);
   Status WriteMark(MarkKind kind);
   void AppendBatchMark(std::string* out, Tail* tail, size_t batch_bytes) const;
 
@@ -187,6 +187,7 @@ class Log {
   SparseIndex map_;
   std::deque<Segment> segments_;  // oldest first
   Tail tail_;
+  std::string batch_;  // kept to reuse its memory, which is still in the processor's cache
   bool sealed_ = true;
   bool closed_ = false;
   uint64_t batch_bytes_mean_ = 0;  // a moving average

@@ -13,6 +13,9 @@ using SortedRecords = std::span<const SortedRuns::Record>;
 
 // A merge prefetches the key of the record that is this far ahead.
 constexpr size_t kRecordsPrefetched = 6;
+// Ascending keys and versions of one key form long series. After this many records from one run, a
+// merge searches for the end of the series.
+constexpr int kSeriesMin = 8;
 
 SortedRecords RecordsFrom(SortedRecords records, std::string_view key) {
   return {std::ranges::lower_bound(records, key, {}, &SortedRuns::Record::key), records.end()};
@@ -26,6 +29,17 @@ void Prefetch(const SortedRuns::Record& record) {
 void DropFirstRecord(SortedRecords* records) {
   *records = records->subspan(1);
   if (records->size() > kRecordsPrefetched) Prefetch((*records)[kRecordsPrefetched]);
+}
+
+// Its steps double, so that it reads only a few keys of a short series.
+void MoveRecordsBelow(std::string_view key, SortedRecords* from,
+                      std::vector<SortedRuns::Record>* to) {
+  size_t step = 2;
+  while (step < from->size() && (*from)[step].key < key) step *= 2;
+  const SortedRecords near = from->first(std::min(step, from->size()));
+  const size_t count = near.size() - RecordsFrom(near, key).size();
+  to->insert(to->end(), from->begin(), from->begin() + static_cast<ptrdiff_t>(count));
+  *from = from->subspan(count);
 }
 
 }  // namespace
@@ -72,11 +86,16 @@ SortedRuns::RunPtr SortedRuns::Merge(const Run& older, const Run& newer) {
   run->records.reserve(older.records.size() + newer.records.size());
   SortedRecords old_rest = older.records;
   SortedRecords new_rest = newer.records;
+  int series = 0;  // how many records in a row came from one run; negative for the older one
   while (!old_rest.empty() && !new_rest.empty()) {
+    if (series <= -kSeriesMin) MoveRecordsBelow(new_rest.front().key, &old_rest, &run->records);
+    if (series >= kSeriesMin) MoveRecordsBelow(old_rest.front().key, &new_rest, &run->records);
+    if (old_rest.empty() || new_rest.empty()) break;
     const int order = old_rest.front().key.compare(new_rest.front().key);
     run->records.push_back(order < 0 ? old_rest.front() : new_rest.front());
     if (order <= 0) DropFirstRecord(&old_rest);
     if (order >= 0) DropFirstRecord(&new_rest);
+    series = order < 0 ? std::min(series, 0) - 1 : std::max(series, 0) + 1;
   }
   const SortedRecords rest = old_rest.empty() ? new_rest : old_rest;
   run->records.insert(run->records.end(), rest.begin(), rest.end());

@@ -256,7 +256,9 @@ class Node final : public TransportSink {
   // ---- node_proposals.cc ----
   void TakeProposals(std::span<PendingProposals::Proposal> proposals);
   void SubmitProposals();
+  [[nodiscard]] bool IsReplicating() const { return core_->commit() < core_->log().last().index; }
   [[nodiscard]] bool IsBatching() const;
+  [[nodiscard]] uint64_t BatchDueUs() const;
   void ContinueBatching();
   void FlushBatch();
   [[nodiscard]] uint64_t StampMs() const;
@@ -372,8 +374,8 @@ class Node final : public TransportSink {
   // Running proposals.
   std::map<uint64_t, Batch> batches_;
   uint64_t next_batch_ = 1;
-  uint64_t proposals_wait_until_ms_ = 0;  // during a leadership transfer no proposals are sent
-  uint64_t batch_until_us_ = 0;           // 0: no batch is being collected
+  uint64_t proposals_wait_until_ms_ = 0;    // during a leadership transfer no proposals are sent
+  std::optional<uint64_t> batch_began_us_;  // none: no batch is being collected
   TimerId batch_timer_;
   BatchSizes batch_sizes_{options_.proposals_per_batch_max};
   std::map<NodeId, ForwardSeen> forwards_seen_;

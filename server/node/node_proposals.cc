@@ -1,4 +1,5 @@
 // Passes proposals to the core or to the leader, and returns their outcomes.
+#include <algorithm>
 #include <utility>
 
 #include "base/check.h"
@@ -40,23 +41,28 @@ void Node::SubmitProposals() {
 // write and one message in total. It submits them when those entries are committed and the batch
 // has its minimum size, when the batch is full, or after a short time.
 bool Node::IsBatching() const {
-  const bool is_replicating = core_->commit() < core_->log().last().index;
   if (shutdown_.has_begun() || pending_.held() >= options_.proposals_per_batch_max) return false;
-  if (!is_replicating && pending_.held() >= batch_sizes_.minimum()) return false;
-  return batch_until_us_ == 0 || environment_.clock->MonotonicUs() < batch_until_us_;
+  if (!IsReplicating() && pending_.held() >= batch_sizes_.minimum()) return false;
+  return !batch_began_us_.has_value() || environment_.clock->MonotonicUs() < BatchDueUs();
+}
+
+uint64_t Node::BatchDueUs() const {
+  return *batch_began_us_ + options_.batch_wait_us * (IsReplicating() ? 1 : 2);
 }
 
 void Node::ContinueBatching() {
-  if (batch_until_us_ != 0) return;
-  batch_until_us_ = environment_.clock->MonotonicUs() + options_.batch_wait_us;
-  batch_timer_ = environment_.roles.node->PostAfter(options_.batch_wait_us, [this] {
-    batch_timer_ = TimerId();
-    ScheduleStep();
-  });
+  if (!batch_timer_.IsNone()) return;
+  const uint64_t now_us = environment_.clock->MonotonicUs();
+  batch_began_us_ = batch_began_us_.value_or(now_us);
+  batch_timer_ =
+      environment_.roles.node->PostAfter(std::max(BatchDueUs(), now_us) - now_us, [this] {
+        batch_timer_ = TimerId();
+        ScheduleStep();
+      });
 }
 
 void Node::FlushBatch() {
-  batch_until_us_ = 0;
+  batch_began_us_.reset();
   if (!batch_timer_.IsNone()) environment_.roles.node->Cancel(std::exchange(batch_timer_, {}));
 }
 

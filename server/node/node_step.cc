@@ -47,7 +47,7 @@ void Node::Step() {
   // The step may have committed the entries for which a batch of proposals waits; then submit the
   // batch. That step is posted before the messages are sent, so that the new commit index and the
   // new entries leave in one write to each peer.
-  if (batch_until_us_ != 0 && !IsBatching()) {
+  if (batch_began_us_.has_value() && !IsBatching()) {
     FlushBatch();
     ScheduleStep();
   }

@@ -16,7 +16,7 @@ namespace keel::node {
 // How long the leader may hold back appends (server/node/append_pacer.h).
 struct Pacing {
   uint64_t notice_delay_us = 1'000;
-  uint64_t spare_delay_us_max = 10'000;
+  uint64_t spare_delay_us_max = 20'000;
   size_t joined_bytes_max = size_t{256} << 10;  // at this size, the held appends leave
   size_t watchers_max = 0;                      // a follower with more watchers is never spare
   int window_commits = 16;                      // see server/node/spare_followers.h
@@ -36,7 +36,7 @@ struct NodeOptions {
   size_t proposals_max = 100'000;
   // While its last entries are not committed yet, a leader collects new proposals until those
   // entries are committed, or it has this many, or the first has waited batch_wait_us. Under high
-  // load a batch also has a minimum size (server/node/batch_sizes.h).
+  // load it then waits for a minimum size (server/node/batch_sizes.h), up to twice as long in all.
   size_t proposals_per_batch_max = 64;
   uint64_t batch_wait_us = 2'000;
   Pacing pacing;

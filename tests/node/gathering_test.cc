@@ -101,8 +101,8 @@ TEST(Gathering, AProposalWaitsForALimitedTime) {
 
 // Each client sends its next put soon after it has the reply. Returns the sizes of the later
 // batches.
-std::vector<size_t> BatchesOfClients(size_t clients) {
-  BatchingCluster watched(5, 20'000);
+std::vector<size_t> BatchesOfClients(BatchingCluster* cluster, size_t clients) {
+  BatchingCluster& watched = *cluster;
   EXPECT_TRUE(watched.cluster.RunUntilSettled());
   World& world = watched.cluster.world();
   for (size_t sent = 0; watched.batches.size() < 80; world.RunFor(100)) {
@@ -113,9 +113,25 @@ std::vector<size_t> BatchesOfClients(size_t clients) {
 }
 
 TEST(Gathering, TheFirstFewOfManyClientsGetNoBatchOfTheirOwn) {
-  const std::vector<size_t> batches = BatchesOfClients(256);
+  BatchingCluster watched(5, 20'000);
+  const std::vector<size_t> batches = BatchesOfClients(&watched, 256);
   const size_t mean = std::accumulate(batches.begin(), batches.end(), size_t{0}) / batches.size();
   EXPECT_GE(std::ranges::min(batches), mean * 2 / 3);
+}
+
+TEST(Gathering, APutAfterAHighLoadWaitsOnceAndForALimitedTime) {
+  BatchingCluster watched(6, 20'000);
+  (void)BatchesOfClients(&watched, 256);
+  World& world = watched.cluster.world();
+  world.RunFor(1'000'000);
+  for (const uint64_t wait_us : {2 * 20'000, 0, 0}) {
+    watched.batches.clear();
+    const uint64_t began_us = world.now_us();
+    watched.Put(watched.cluster.Leader(), 0);
+    ASSERT_TRUE(world.RunUntil([&] { return !watched.batches.empty(); }, 1'000'000));
+    EXPECT_LE(world.now_us() - began_us, wait_us);
+    world.RunFor(100'000);
+  }
 }
 
 TEST(BatchSizes, AFewClientsGetNoMinimum) {

@@ -256,7 +256,7 @@ WatcherId WatchHub::Add(const WatchRequest& request, WatchListener* listener) {
   }
   const uint32_t slot = free_.back();
   free_.pop_back();
-  ++watcher_count_;
+  if (++watcher_count_ == 1 && options_.on_first_watcher) options_.on_first_watcher();
   Watcher& watcher = watchers_[slot];
   watcher = Watcher{.listener = listener,
                     .used = true,

@@ -20,6 +20,7 @@
 #include <atomic>
 #include <cstdint>
 #include <deque>
+#include <functional>
 #include <memory>
 #include <mutex>
 #include <optional>
@@ -103,6 +104,8 @@ class WatchHub {
  public:
   struct Options {
     size_t ring_bytes_max = size_t{16} << 20;
+    // Called when the hub gets a watcher and had none. It may be null, and may only post a task.
+    std::function<void()> on_first_watcher = nullptr;
   };
   // `current` is the store's revision.
   WatchHub(const Options& options, Revision current);

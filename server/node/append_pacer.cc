@@ -126,6 +126,11 @@ void AppendPacer::Await(NodeId id, Index index) {
   if (follower.awaited > follower.commit_sent) SendHeld(&follower);
 }
 
+// A peer that stays down is reported again and again, but the quorum no longer depends on it.
+void AppendPacer::OnPeerLost(NodeId id) {
+  if (spares_.DependsOn(id)) Reset();
+}
+
 void AppendPacer::SendHeld(Follower* follower) {
   if (!follower->held.has_value()) return;
   follower->commit_sent = AppendIn(&*follower->held).commit;

@@ -44,7 +44,8 @@ class AppendPacer {
   // Records that a client of the follower `id` waits until that member has applied `index`.
   void Await(NodeId id, Index index);
   void SetUnwatched(NodeId id, bool is_unwatched) { spares_.SetUnwatched(id, is_unwatched); }
-  // Sends all that is held, because the leader has changed.
+  void OnPeerLost(NodeId id);
+  // Sends all that is held, because the leader changes.
   void Reset();
 
  private:

@@ -49,6 +49,14 @@ void Node::TakeRead(ReadDone done) {
   }
 }
 
+// The leader may hold back entries for this member. A read makes it send them, and tells it about
+// the watcher.
+void Node::OnFirstWatcher() {
+  environment_.roles.node->Post([this] {
+    if (!leading_ && !leader_.IsNone()) TakeRead([](const ReadOutcome&, const ReadTimes&) {});
+  });
+}
+
 void Node::ChangeMembers(MemberChange change, ProposalDone done) {
   environment_.roles.node->Post(
       [this, change = std::move(change), done = std::move(done)]() mutable {
@@ -99,6 +107,7 @@ void Node::OnPeerLost(const Loss& loss) {
     pending_.OnLeaderLost(loss.peer, UnknownReason::kLinkLost, NowMs());
     members_->OnLeaderLost(loss.peer, UnknownReason::kLinkLost);
     lease_requests_.OnLost(loss.peer);
+    pacer_.OnPeerLost(loss.peer);
     if (loss.refused) shutdown_.OnConnectionRefused(loss.peer);
     Feed(raft::PeerLost{.peer = loss.peer, .refused = loss.refused});
   });
@@ -120,9 +129,10 @@ void Node::OnPeerMessage(NodeId from, PeerMessage message) {
       Node& node;
       NodeId from;
       void operator()(CoreMessage& m) const {
-        if (m.wall_ms != 0) node.cluster_clock_.Note(from, m.wall_ms, node.NowMs());
-        if (std::holds_alternative<raft::HeartbeatReply>(m.message.body))
+        if (m.wall_ms != 0) {
+          node.cluster_clock_.Note(from, m.wall_ms, node.NowMs());
           node.pacer_.SetUnwatched(from, m.is_unwatched);
+        }
         // A peer may send only its own messages, not those of other members.
         if (m.message.from == from && node.MayPassToCore(m.message))
           node.Feed(std::move(m.message));

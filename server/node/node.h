@@ -230,6 +230,7 @@ class Node final : public TransportSink {
   // ---- node_step.cc: steps of the core, and their output ----
   [[nodiscard]] uint64_t NowMs() const;
   void TakeRead(ReadDone done);
+  void OnFirstWatcher();  // any thread
   void Feed(raft::Event event);
   void ScheduleStep();
   void Step();

@@ -143,7 +143,8 @@ Status Node::OpenState() {
                       .watch_ring_bytes_max = options_.watch_ring_bytes_max,
                       .key_cache_bytes_max = options_.key_cache_bytes_max,
                       .key_cache_secret = options_.key_cache_secret,
-                      .sessions = options_.sessions},
+                      .sessions = options_.sessions,
+                      .on_first_watcher = [this] { OnFirstWatcher(); }},
                      std::move(engine));
 }
 

@@ -68,6 +68,7 @@ void Node::HandleOutput() {
   for (const raft::ProposalResult& result : out_.proposals) OnProposalResult(result);
   for (const raft::ConfigChangeResult& result : out_.config_changes) members_->OnResult(result);
   for (const raft::TransferResult& result : out_.transfers) {
+    pacer_.Reset();  // the next leader needs all entries
     for (auto& done : std::exchange(transfers_, {})) std::move(done)(result.outcome);
     const bool continues = result.outcome == raft::TransferOutcome::kStarted ||
                            result.outcome == raft::TransferOutcome::kBusy;
@@ -105,8 +106,7 @@ void Node::WritePersist() {
 void Node::SendCoreMessage(raft::Message message) {
   const NodeId to = message.to;
   const uint64_t wall_ms = raft::IsUrgent(message) ? environment_.clock->WallMs() : 0;
-  const bool is_unwatched = std::holds_alternative<raft::HeartbeatReply>(message.body) &&
-                            hub().watcher_count() <= options_.pacing.watchers_max;
+  const bool is_unwatched = wall_ms != 0 && hub().watcher_count() <= options_.pacing.watchers_max;
   PeerMessage wrapped =
       CoreMessage{.message = std::move(message), .wall_ms = wall_ms, .is_unwatched = is_unwatched};
   const Lane lane = LaneOf(wrapped);

@@ -23,7 +23,7 @@ namespace keel::node {
 struct CoreMessage {
   raft::Message message;
   uint64_t wall_ms = 0;  // 0 in messages that may be delayed in a queue
-  // Only in heartbeat replies: the sender has no watchers (server/node/append_pacer.h).
+  // Only together with wall_ms: the sender has no watchers (server/node/spare_followers.h).
   bool is_unwatched = false;
 };
 

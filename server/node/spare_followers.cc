@@ -34,28 +34,39 @@ bool SpareFollowers::Contains(NodeId id) const {
   return found != followers_.end() && found->second.is_spare;
 }
 
+bool SpareFollowers::DependsOn(NodeId id) const {
+  const auto found = followers_.find(id);
+  return found != followers_.end() && found->second.keeps_up && !found->second.is_spare;
+}
+
 void SpareFollowers::OnCommit(const raft::Raft& core) {
   const bool leader_has_it = core.durability().index() >= core.commit();
   for (const raft::Progress& peer : core.peers()) {
     const auto other_has_it = [&](const raft::Progress& other) {
       return other.id != peer.id && other.CountedMatch() >= core.commit();
     };
-    if (!IsQuorum(core, leader_has_it, other_has_it)) ++followers_[peer.id].needed_count;
+    Follower& follower = followers_[peer.id];
+    const bool is_needed = !IsQuorum(core, leader_has_it, other_has_it);
+    follower.needed_count += is_needed ? 1 : 0;
+    // A spare follower may be first by chance when it gets its append, but not twice in a row.
+    const bool was_needed = std::exchange(follower.was_needed, is_needed && follower.is_spare);
+    if (was_needed && follower.was_needed) return Restart();
   }
   if (++commits_ == kWindowsPerRace * window_commits_) return Restart();
   if (commits_ % window_commits_ == 0) EndWindow(core);
 }
 
 void SpareFollowers::EndWindow(const raft::Raft& core) {
+  // Of two equal followers, each is needed for about half of the commits.
+  const int needed_max = window_commits_ * 5 / 8;
   std::vector<std::pair<int, Follower*>> candidates;
   for (const raft::Progress& peer : core.peers()) {
     Follower& follower = followers_[peer.id];
     const int needed_count = std::exchange(follower.needed_count, 0);
-    // Of two equal followers, each is needed for half of the commits. A spare one is needed only
-    // when the others are late.
-    const int needed_max = window_commits_ * (std::exchange(follower.is_spare, false) ? 2 : 5) / 8;
+    follower.is_spare = false;
+    follower.keeps_up = KeepsUp(core, peer);
     if (std::exchange(follower.has_clients, false) || !follower.is_unwatched) continue;
-    if (needed_count > needed_max || !KeepsUp(core, peer)) continue;
+    if (needed_count > needed_max || !follower.keeps_up) continue;
     // Among equals, the highest id comes first. That member campaigns last if the leader dies.
     const auto place =
         std::ranges::lower_bound(candidates, needed_count, {}, &std::pair<int, Follower*>::first);
@@ -63,9 +74,8 @@ void SpareFollowers::EndWindow(const raft::Raft& core) {
   }
   for (const auto& [needed_count, follower] : candidates) {
     follower->is_spare = true;
-    follower->is_spare = IsQuorum(core, /*leader_counts=*/true, [&](const raft::Progress& peer) {
-      return KeepsUp(core, peer) && !Contains(peer.id);
-    });
+    follower->is_spare = IsQuorum(core, /*leader_counts=*/true,
+                                  [&](const raft::Progress& peer) { return DependsOn(peer.id); });
   }
 }
 

@@ -20,10 +20,12 @@ class SpareFollowers {
   explicit SpareFollowers(int window_commits) : window_commits_(window_commits) {}
 
   [[nodiscard]] bool Contains(NodeId id) const;
+  // Returns whether this follower is one of those that do the work of the spare ones.
+  [[nodiscard]] bool DependsOn(NodeId id) const;
 
   // Called when the leader's commit index has grown.
   void OnCommit(const raft::Raft& core);
-  // Called when the writes have paused. No follower is spare until the end of the next window.
+  // Makes all followers race again: none is spare until the end of the next window.
   void Restart();
   // Called when a client of this follower waits for entries.
   void OnClient(NodeId id);
@@ -34,6 +36,8 @@ class SpareFollowers {
   struct Follower {
     int needed_count = 0;  // commits of this window that had no quorum without the follower
     bool is_spare = false;
+    bool keeps_up = false;     // at the end of the last window
+    bool was_needed = false;   // for the last commit, although it was spare
     bool has_clients = false;  // in this window
     bool is_unwatched = false;
   };

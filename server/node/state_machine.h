@@ -56,6 +56,7 @@ class StateMachine {
     kv::SessionLimits sessions;
     // Called for each change of a lease when it is applied; null if the lease is gone.
     std::function<void(kv::LeaseId, const kv::Lease*)> on_lease;
+    std::function<void()> on_first_watcher;  // see kv::WatchHub::Options
   };
   [[nodiscard]] static Result<std::unique_ptr<StateMachine>> Open(
       Options options, std::unique_ptr<kv::Engine> engine);

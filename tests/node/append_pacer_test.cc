@@ -160,6 +160,13 @@ class SpareFollowersTest : public testing::TestWithParam<size_t>, public kv::Wat
     return found;
   }
 
+  // Afterwards the leader holds two new entries for the follower, and most of their delay is left.
+  void PutUntilAppendsAreHeld(SimMember* spare) {
+    for (int i = 0; i < kWindow && (i == 0 || appends_[spare->id()] == 0); ++i) (void)Put(1);
+    (void)Put(2);
+    EXPECT_EQ(appends_[spare->id()], 0);
+  }
+
   SimCluster cluster_{Options()};
   SimMember* leader_ = nullptr;
   std::map<NodeId, int> appends_;
@@ -199,9 +206,24 @@ TEST_P(SpareFollowersTest, AFollowerThatIsNeededIsNoLongerSpare) {
   const uint64_t usual_us = Put(kWindow);
   const Followers followers = PutAndSortFollowers();
   for (SimMember* other : followers.others) other->SetDiskStalled(true);
-  (void)Put(4 * kWindow);
+  (void)Put(2);
+  EXPECT_LT(Put(3 * kWindow), 2 * usual_us);
+  for (SimMember* spare : followers.spare) EXPECT_EQ(appends_[spare->id()], 3 * kWindow);
+}
+
+TEST_P(SpareFollowersTest, NoWriteWaitsAfterTheProcessOfAFollowerHasEnded) {
+  const uint64_t usual_us = Put(kWindow);
+  PutAndSortFollowers().others.front()->KillProcess();
   EXPECT_LT(Put(kWindow), 2 * usual_us);
-  for (SimMember* spare : followers.spare) EXPECT_EQ(appends_[spare->id()], kWindow);
+}
+
+TEST_P(SpareFollowersTest, ASpareFollowerTakesOverTheLeadershipWithoutItsDelay) {
+  const uint64_t usual_us = Put(kWindow);
+  SimMember* const spare = PutAndSortFollowers().spare.at(0);
+  PutUntilAppendsAreHeld(spare);
+  const Term term = leader_->node().term();
+  leader_->node().TransferLeadership(spare->id(), [](raft::TransferOutcome) {});
+  EXPECT_TRUE(cluster_.world().RunUntil([&] { return spare->node().term() > term; }, 2 * usual_us));
 }
 
 TEST_P(SpareFollowersTest, ASlowFollowerBecomesSpareAtTheNextRace) {
@@ -216,18 +238,29 @@ TEST_P(SpareFollowersTest, AFollowerWithWatchersGetsEachAppendAtOnce) {
   for (size_t i = 0; i < cluster_.size(); ++i) {
     (void)cluster_.at(i).node().hub().Add({.keys = {.begin = "watched"}}, this);
   }
-  (void)Put(4 * kWindow);  // until the next heartbeat
-  (void)Put(2 * kWindow);
-  for (const auto& [id, count] : appends_) EXPECT_EQ(count, 2 * kWindow);
+  cluster_.world().RunFor(3'000);
+  (void)Put(4 * kWindow);
+  for (const auto& [id, count] : appends_) EXPECT_EQ(count, 4 * kWindow);
+}
+
+TEST_P(SpareFollowersTest, TheFirstWatcherOfASpareFollowerDoesNotWaitForItsDelay) {
+  const uint64_t usual_us = Put(kWindow);
+  SimMember* const spare = PutAndSortFollowers().spare.at(0);
+  PutUntilAppendsAreHeld(spare);
+  (void)spare->node().hub().Add({.keys = {.begin = "watched"}}, this);
+  (void)Put(1);
+  EXPECT_TRUE(cluster_.world().RunUntil(
+      [&] { return spare->node().view()->revision() == Revision(1 + keys_); }, 2 * usual_us));
 }
 
 TEST_P(SpareFollowersTest, TheClientsOfASpareFollowerDoNotWaitForItsDelay) {
   const uint64_t usual_us = Put(kWindow);
   SimMember* spare = PutAndSortFollowers().spare.at(0);
+  PutUntilAppendsAreHeld(spare);
   EXPECT_LT(Put(1, spare), 3 * usual_us);
   (void)Put(5 * kWindow);
   spare = PutAndSortFollowers().spare.at(0);
-  while (spare->node().view()->revision() + 1 >= Revision(keys_)) (void)Put(1);
+  PutUntilAppendsAreHeld(spare);
   Revision seen;
   spare->node().Read([&](const node::ReadOutcome& outcome, const node::ReadTimes&) {
     seen = std::get<std::shared_ptr<const kv::ReadView>>(outcome)->revision();
@@ -253,9 +286,7 @@ TEST_P(SpareFollowersTest, AJoinedAppendHasALimitedSize) {
 
 TEST_P(SpareFollowersTest, AcknowledgedWritesOutliveALeaderThatHoldsThem) {
   SimMember* const spare = PutAndSortFollowers().spare.at(0);
-  while (spare->node().core().log().last().index + 2 >= leader_->node().core().commit()) {
-    (void)Put(1);
-  }
+  PutUntilAppendsAreHeld(spare);
   leader_->Kill();
   ASSERT_TRUE(cluster_.RunUntilSettled());
   (void)Put(1, spare);

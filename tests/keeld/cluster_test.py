@@ -382,8 +382,8 @@ def http_and_grpc_can_use_separate_ports(cluster):
     keeld chose."""
     member = cluster.members[0]
     member.start(listen_client_http_urls="http://127.0.0.1:0")
-    urls = wait_for("the log names the URLs", lambda: re.findall(r"event=serving_clients url=(http://127.0.0.1:\d+)",
-                                                                 member.log()))
+    wait_for("the member is ready", lambda: "event=ready" in member.log())  # this line follows both URLs
+    urls = re.findall(r"event=serving_clients url=(http://127.0.0.1:\d+)", member.log())
     check(urls[0] == member.client_url and len(urls) == 2, f"the log has a URL for gRPC and one for HTTP, not {urls}")
     other = copy.copy(member)
     other.client_url = urls[1]

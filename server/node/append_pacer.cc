@@ -51,7 +51,7 @@ void AppendPacer::OnStep(const raft::Raft& core) {
 void AppendPacer::OnCommit(const raft::Raft& core) {
   const uint64_t now_us = options_.clock->MonotonicUs();
   const uint64_t delay_us_max = options_.pacing.spare_delay_us_max;
-  // One stall must not make the next one look usual.
+  // Limit the sample, so that one long stall does not raise the average too much.
   AddToAverage(&commit_latency_us_,
                std::min(now_us - uncommitted_.front().appended_us, delay_us_max));
   while (!uncommitted_.empty() && uncommitted_.front().last <= core.commit()) {

@@ -7,9 +7,9 @@
 // - The appends for a spare follower (spare_followers.h) are joined into larger ones. If a commit
 //   takes much longer than usual, they leave at once, so that the follower replaces a stalled one.
 //
-// Nothing is held while a follower waits for it to answer a write or a read. Raft allows any delay
-// of a message, so a wrong guess costs only time. All messages of the core pass through this class,
-// which belongs to the node role.
+// The leader sends at once if a follower needs the append to answer a client. Raft tolerates
+// delayed messages, so holding one can slow a write down but cannot lose it. All messages of the
+// core pass through this class, which belongs to the node role.
 #pragma once
 
 #include <cstdint>

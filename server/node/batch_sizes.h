@@ -30,8 +30,8 @@ class BatchSizes {
     usual_size_ += (static_cast<double>(size) - usual_size_) / 8;
     ++batches_;
   }
-  // Called when a proposal arrives and all earlier ones are answered. If the last batch has waited
-  // in vain, its clients have probably waited for it too.
+  // Called when a proposal arrives and all earlier ones are answered. If the last batch did not
+  // reach the minimum, its clients probably sent nothing more because they waited for replies.
   void OnIdle() {
     if (!std::exchange(was_short_, false)) return;
     const bool is_repeated = std::exchange(batches_, 0) < pause_batches_ + 2 * kPauseBatchesMin;
@@ -41,7 +41,7 @@ class BatchSizes {
 
  private:
   static constexpr double kUsualSizeMin = 24;
-  // After such a wait, some batches have no minimum. The pause doubles while it happens again.
+  // OnIdle then turns the minimum off for this many batches, and twice as many if that repeats.
   static constexpr uint64_t kPauseBatchesMin = 8;
   static constexpr uint64_t kPauseBatchesMax = 1024;
 

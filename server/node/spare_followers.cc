@@ -48,7 +48,7 @@ void SpareFollowers::OnCommit(const raft::Raft& core) {
     Follower& follower = followers_[peer.id];
     const bool is_needed = !IsQuorum(core, leader_has_it, other_has_it);
     follower.needed_count += is_needed ? 1 : 0;
-    // A spare follower may be first by chance when it gets its append, but not twice in a row.
+    // If two commits in a row have needed a spare follower, another member has probably stalled.
     const bool was_needed = std::exchange(follower.was_needed, is_needed && follower.is_spare);
     if (was_needed && follower.was_needed) return Restart();
   }
@@ -57,7 +57,8 @@ void SpareFollowers::OnCommit(const raft::Raft& core) {
 }
 
 void SpareFollowers::EndWindow(const raft::Raft& core) {
-  // Of two equal followers, each is needed for about half of the commits.
+  // If two followers are equally fast, each completes the quorum for about half of the commits. The
+  // limit is a little higher, so that the leader can make one of them spare.
   const int needed_max = window_commits_ * 5 / 8;
   std::vector<std::pair<int, Follower*>> candidates;
   for (const raft::Progress& peer : core.peers()) {
@@ -67,7 +68,7 @@ void SpareFollowers::EndWindow(const raft::Raft& core) {
     follower.keeps_up = KeepsUp(core, peer);
     if (std::exchange(follower.has_clients, false) || !follower.is_unwatched) continue;
     if (needed_count > needed_max || !follower.keeps_up) continue;
-    // Among equals, the highest id comes first. That member campaigns last if the leader dies.
+    // In a tie, prefer the highest id, because that member campaigns last if the leader dies.
     const auto place =
         std::ranges::lower_bound(candidates, needed_count, {}, &std::pair<int, Follower*>::first);
     candidates.insert(place, {needed_count, &follower});

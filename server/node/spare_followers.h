@@ -3,7 +3,7 @@
 // All followers first get their appends at once, and the leader counts how many commits have needed
 // each one. Those that were needed least become spare, as long as the other members are a quorum.
 // A follower stops being spare when commits need it again, when the writes pause, or when it has
-// clients that would notice a delay. From time to time all followers race again.
+// clients that would notice a delay. From time to time the leader compares all followers again.
 //
 // AppendPacer uses the result. The class belongs to the node role.
 #pragma once
@@ -25,7 +25,7 @@ class SpareFollowers {
 
   // Called when the leader's commit index has grown.
   void OnCommit(const raft::Raft& core);
-  // Makes all followers race again: none is spare until the end of the next window.
+  // Starts a new comparison. No follower is spare until the end of the next window.
   void Restart();
   // Called when a client of this follower waits for entries.
   void OnClient(NodeId id);

@@ -230,8 +230,9 @@ DEFINE_uint32(client_threads, 0,
 DEFINE_validator(client_threads, [](const char* /*flag*/, uint32_t value) { return value <= 64; });
 DEFINE_bool(io_uring, true,
             "Process: Send to many clients at once with io_uring, if the system has it.");
-DEFINE_bool(batch_scheduling, true,
-            "Process: Favor throughput over latency under high load (SCHED_BATCH).");
+DEFINE_bool(
+    batch_scheduling, true,
+    "Process: Favor throughput over latency under high load (SCHED_BATCH, fewer wake-ups).");
 DEFINE_bool(busy_polling, true,
             "Process: Use up to one core to speed up a client that writes one key after another.");
 DEFINE_string(config_file, "",

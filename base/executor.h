@@ -14,6 +14,7 @@
 #pragma once
 
 #include <cstdint>
+#include <utility>
 
 #include "base/ids.h"
 #include "base/once_callback.h"
@@ -30,6 +31,10 @@ class Executor {
   virtual ~Executor() = default;
 
   virtual void Post(Task task) = 0;
+
+  // Like Post, for a caller that is about to return and will not block before. The task may wait
+  // until then, so that it can run on the caller's thread (net/loop_group.h).
+  virtual void Defer(Task task) { Post(std::move(task)); }
 
   // Never returns the none id.
   virtual TimerId PostAfter(uint64_t delay_us, Task task) = 0;

@@ -8,6 +8,7 @@
 
 #include "base/check.h"
 #include "net/asio_io.h"
+#include "net/loop_group.h"
 
 namespace keel::net {
 
@@ -81,17 +82,26 @@ void EventLoop::RunOwnLoop(bool may_block) {
   while (!is_stopped_) {
     const bool is_idle = TakeTurn();
     if (is_stopped_ || (!is_idle && io_->sockets.empty())) continue;
-    const bool has_events = is_idle && may_block ? Wait() : io_->sockets.Poll(/*may_block=*/false);
-    if (is_idle) {
-      const std::lock_guard lock(mutex_);
-      is_idle_ = false;
-    }
-    io_->sockets.NotifyReady();
+    const bool waits = is_idle && may_block;
+    const bool has_events = (waits && PollForAWhile()) || io_->sockets.Poll(waits);
+    Resume();
     if (is_idle && !has_events && !may_block) return;
   }
 }
 
-bool EventLoop::Wait() {
+void EventLoop::Resume() {
+  {
+    const std::lock_guard lock(mutex_);
+    is_idle_ = false;
+  }
+  io_->sockets.NotifyReady();
+}
+
+bool EventLoop::MayBeIdleAfterTask() const {
+  return is_in_last_task_ && !has_many_busy_sockets_ && io_->sends.empty();
+}
+
+bool EventLoop::PollForAWhile() {
   while (awake_until_us_ != 0) {
     if (io_->sockets.Poll(/*may_block=*/false)) return true;
     const uint64_t yielded_us = clock_->MonotonicUs();
@@ -104,7 +114,7 @@ bool EventLoop::Wait() {
     if (io_->sockets.Poll(/*may_block=*/false)) return true;
     std::this_thread::sleep_for(kCoalescingSleep);
   }
-  return io_->sockets.Poll(/*may_block=*/true);
+  return false;
 }
 
 bool EventLoop::HasManyBusySockets() {
@@ -152,6 +162,12 @@ void EventLoop::Post(Task task) {
   Wake(std::move(lock));
 }
 
+void EventLoop::Defer(Task task) {
+  std::unique_lock lock(mutex_);
+  posted_.push_back(std::move(task));
+  if (is_idle_ && !LoopGroup::TryReserve(this)) Wake(std::move(lock));
+}
+
 bool EventLoop::TakeTurn() {
   RunTimers();
   RunPosted();
@@ -178,7 +194,11 @@ void EventLoop::RunPosted() {
     running_.swap(posted_);
   }
   size_t next = 0;
-  while (next < running_.size() && !is_stopped_) std::move(running_[next++])();
+  while (next < running_.size() && !is_stopped_) {
+    is_in_last_task_ = next + 1 == running_.size();
+    std::move(running_[next++])();
+  }
+  is_in_last_task_ = false;
   if (next < running_.size()) PutBack(std::span(running_).subspan(next));
   running_.clear();
 }

@@ -9,6 +9,8 @@
 // Tasks that are posted while the thread is busy form one batch: they wake the thread once, and
 // sockets are served between two batches.
 //
+// Instead of Run, a LoopGroup can run the loop. Its thread may then change whenever it is idle.
+//
 // Timers use the Clock, not the system's, so a test can skew them. If the system's timer fires
 // before the Clock reaches the due time, the executor sets it again.
 #pragma once
@@ -59,6 +61,7 @@ class EventLoop final : public Executor {
   void CoalesceWakeUps() { coalesces_ = true; }
 
   void Post(Task task) override;
+  void Defer(Task task) override;
   TimerId PostAfter(uint64_t delay_us, Task task) override;
   bool Cancel(TimerId timer) override;
   [[nodiscard]] bool IsCurrent() const override;
@@ -69,13 +72,18 @@ class EventLoop final : public Executor {
   [[nodiscard]] Io& io() { return *io_; }
 
  private:
+  friend class LoopGroup;
   // The due time, and a number that orders timers with equal due times.
   using Due = std::pair<uint64_t, uint64_t>;
 
   void RunLoop(bool may_block);
   void RunOwnLoop(bool may_block);
-  // Waits for a socket, the timer or Wake. Returns false if a signal has interrupted it.
-  [[nodiscard]] bool Wait();
+  // Polls for as long as StayAwake and CoalesceWakeUps demand. Returns whether it found an event.
+  [[nodiscard]] bool PollForAWhile();
+  // Marks the loop as busy, and delivers the events of the last poll.
+  void Resume();
+  // Returns false if the thread already has more to do after the running task.
+  [[nodiscard]] bool MayBeIdleAfterTask() const;
   [[nodiscard]] bool HasManyBusySockets();
   void AwaitSocketsInAsio();
   void PostTurnToAsio();
@@ -99,8 +107,9 @@ class EventLoop final : public Executor {
   std::unordered_map<uint64_t, uint64_t> due_us_of_;
   uint64_t last_timer_ = 0;
   // Only the executor's thread uses the members from here on.
-  std::vector<Task> running_;  // the batch that runs now, whose memory is reused
-  uint64_t armed_us_ = 0;      // the due time for which the system's timer is set
+  std::vector<Task> running_;     // the batch that runs now, whose memory is reused
+  uint64_t armed_us_ = 0;         // the due time for which the system's timer is set
+  bool is_in_last_task_ = false;  // of the batch
   uint64_t awake_until_us_ = 0;
   uint64_t no_polling_until_us_ = 0;
   bool coalesces_ = false;

@@ -52,6 +52,7 @@ class SendBatch {
   size_t Finish(size_t position);
   // Carries out all sends, and notifies their senders.
   void Submit();
+  [[nodiscard]] bool empty() const { return sends_.empty(); }
 
  private:
   class Ring;

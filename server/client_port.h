@@ -9,22 +9,21 @@
 
 #include "base/clock.h"
 #include "net/call_counts.h"
+#include "net/event_loop.h"
 #include "net/http.h"
 #include "net/method_table.h"
 #include "net/server.h"
 #include "net/services/json_gateway.h"
 #include "server/admin/health.h"
 #include "server/api/services.h"
-#include "server/role_threads.h"
 
 namespace keel::server {
 
 struct ClientPort {
-  ClientPort(RoleThread* on, const Clock* clock) : thread(on), calls("client-api-version", clock) {}
+  ClientPort(net::EventLoop* on, const Clock* clock)
+      : loop(on), calls("client-api-version", clock) {}
 
-  [[nodiscard]] net::EventLoop* executor() const { return thread->executor(); }
-
-  RoleThread* const thread;
+  net::EventLoop* const loop;
   std::unique_ptr<api::Services> services;
   std::unique_ptr<net::JsonGateway> gateway;
   std::unique_ptr<admin::Health> health;

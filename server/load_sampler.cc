@@ -65,7 +65,7 @@ LoadSampler::~LoadSampler() = default;
 void LoadSampler::ReadPorts(size_t first, const Counters& sum) {
   if (first == environment_.ports->size()) return Sample(sum);
   const ClientPort* const port = &environment_.ports->at(first);
-  port->executor()->Post([this, first, port, now = sum]() mutable {
+  port->loop->Post([this, first, port, now = sum]() mutable {
     const api::ServiceCounts& served = port->services->counts();
     now.reads += served.ranges.load(std::memory_order_relaxed);
     now.events += served.events;
@@ -96,7 +96,7 @@ void LoadSampler::Sample(Counters now) {
       api::WriteSlowRequest(record, report_->add_slow_requests());
     }
     environment_.publish(report_->SerializeAsString());
-    port.executor()->PostAfter(kSampleIntervalUs, [this] { Start(); });
+    port.loop->PostAfter(kSampleIntervalUs, [this] { Start(); });
   });
 }
 

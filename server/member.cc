@@ -116,7 +116,7 @@ Status Member::StartTransport() {
   options.peer_urls = config_.initial_advertise_peer_urls;
   options.seed = DrawRandom();
   const peers::PeerTransport::Environment environment{
-      .executor = threads_->core.executor(),
+      .executor = &threads_->core,
       .describe_self = [this] { return DescribeSelf(); },
       .commit = [this] { return node_ == nullptr ? Index() : node_->core().commit(); },
       .on_removed =
@@ -126,8 +126,9 @@ Status Member::StartTransport() {
                 reason + ": this member no longer belongs to the cluster; delete " +
                 config_.data_dir + " before you start a new member on this machine"));
           }};
-  auto started = threads_->core.Run(
-      [&] { return peers::PeerTransport::Start(std::move(options), environment); });
+  auto started = RunOn(&threads_->core, [&] {
+    return peers::PeerTransport::Start(std::move(options), environment);
+  });
   if (!started.ok()) return started.status();
   transport_ = std::move(*started);
   return {};
@@ -218,7 +219,7 @@ Status Member::Agree() {
   KEEL_RETURN_IF_ERROR(node::Bootstrap::Validate(options));
   LOG(INFO) << "event=bootstrap_begins members=" << options.initial.size()
             << " token=" << config_.token;
-  threads_->core.Run([&] {
+  RunOn(&threads_->core, [&] {
     self_description_.bootstrap = std::make_unique<node::Bootstrap>(std::move(options));
     self_description_.bootstrap->Start([this](Status status) {
       inbox_->Put({Event::Kind::kBootstrapped, std::move(status)});
@@ -260,7 +261,7 @@ Result<Identity> Member::TryFindIdentity(NodeId known) {
     if (member.name == config_.name) continue;
     auto answer = std::make_shared<std::promise<Result<node::MemberDescription>>>();
     std::future<Result<node::MemberDescription>> future = answer->get_future();
-    threads_->core.executor()->Post([this, member, answer] {
+    threads_->core.Post([this, member, answer] {
       transport_->Probe(member, [answer](Result<node::MemberDescription> description) {
         answer->set_value(std::move(description));
       });
@@ -333,7 +334,7 @@ Status Member::OpenNode() {
   // commit index at once.
   KEEL_ASSIGN_OR_RETURN(
       auto node, node::Node::Open(NodeOptions(), std::move(environment), std::move(member_files_)));
-  threads_->core.Run([&] { node_ = std::move(node); });
+  RunOn(&threads_->core, [&] { node_ = std::move(node); });
   const uint64_t old_cluster = std::exchange(record_.cluster_id, node_->status().cluster_id);
   if (record_.cluster_id != old_cluster) {
     LOG(WARNING) << "event=new_cluster cluster=" << HexNumber(record_.cluster_id)
@@ -349,7 +350,7 @@ Status Member::OpenNode() {
 
 void Member::StayAwakeInSeries() {
   if (!config_.busy_polling || !write_series_.is_running()) return;
-  threads_->core.executor()->StayAwake(WriteSeries::kPauseUsMax);
+  threads_->core.StayAwake(WriteSeries::kPauseUsMax);
 }
 
 void Member::NoteHeartbeats(const raft::Raft& core, const raft::Output& out) {

@@ -112,11 +112,11 @@ void AddConnections(const ClientPort& port, size_t thread, admin::Page* page) {
 
 void Member::CreateMetrics() {
   std::vector<Executor*> clients;
-  for (const ClientPort& port : ports_) clients.push_back(port.executor());
+  for (const ClientPort& port : ports_) clients.push_back(port.loop);
   metrics_ = std::make_unique<admin::Metrics>(admin::Metrics::Environment{
       .node = node_.get(),
       .clock = &clock_,
-      .core = threads_->core.executor(),
+      .core = &threads_->core,
       .clients = std::move(clients),
       .printer = threads_->metrics.executor(),
       .core_counts = &core_counts_,
@@ -233,6 +233,11 @@ void Member::AddShared(admin::Page* page) const {
             static_cast<double>(wal_written_bytes_.load(std::memory_order_relaxed)));
   AddApplied(node_->operations(), page);
   AddLimits(page);
+  for (const auto& [role, seconds] : threads_->workers->CpuSeconds()) {
+    page->Add({"keel_role_cpu_seconds_total", "CPU time of each role on the worker threads.",
+               Kind::kCounter},
+              seconds, {{"role", role}});
+  }
   page->Add({"keel_slow_requests_total",
              "Calls that took --warning-unary-request-duration or longer.", Kind::kCounter},
             static_cast<double>(ports_.front().services->slow_requests()));

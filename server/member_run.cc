@@ -166,14 +166,14 @@ void Member::OnMembers(std::shared_ptr<const node::Membership> members,
 }
 
 void Member::RunNode() {
-  threads_->core.Run([this] {
+  RunOn(&threads_->core, [this] {
     self_description_.description = node::DescribeMember(record_, Self());
     transport_->Join({.member = record_.member, .cluster_id = record_.cluster_id, .boot = boot_},
                      node_.get());
   });
   node_->Start();
   publisher_ = std::make_unique<node::Publisher>(node::Publisher::Options{
-      .node = node_.get(), .role = threads_->core.executor(), .self = Self(), .on_taken = [this] {
+      .node = node_.get(), .role = &threads_->core, .self = Self(), .on_taken = [this] {
         Fail(FailedPrecondition(
             "another process has already claimed this member's id: the data directory " +
             config_.data_dir +
@@ -186,11 +186,11 @@ void Member::RunNode() {
 Status Member::StartClients() {
   KEEL_RETURN_IF_ERROR(tls_->OpenSelfSigned());
   tls_->Watch(threads_->pool.executor());
-  for (RoleThread& thread : threads_->clients) ports_.emplace_back(&thread, &clock_);
+  for (net::EventLoop& loop : threads_->clients) ports_.emplace_back(&loop, &clock_);
   StartIoUring();
   CreateMetrics();
-  for (size_t i = 0; i < ports_.size(); ++i) ports_[i].thread->Run([&] { StartServices(i); });
-  ports_.front().thread->Run([this] { StartTasks(); });
+  for (size_t i = 0; i < ports_.size(); ++i) RunOn(ports_[i].loop, [&] { StartServices(i); });
+  RunOn(ports_.front().loop, [this] { StartTasks(); });
   KEEL_RETURN_IF_ERROR(StartServers().WithContext("--listen-client-urls"));
   KEEL_RETURN_IF_ERROR(StartMetrics());
   for (const auto* const urls : {&config_.listen_client_urls, &config_.listen_client_http_urls}) {
@@ -203,7 +203,7 @@ Status Member::StartClients() {
 void Member::StartIoUring() {
   Status status = config_.uses_io_uring ? Status() : Unavailable("--io-uring is false");
   for (const ClientPort& port : ports_) {
-    if (status.ok()) status = port.thread->Run([&] { return port.executor()->UseIoUring(); });
+    if (status.ok()) status = RunOn(port.loop, [&] { return port.loop->UseIoUring(); });
   }
   LOG(INFO) << "event=client_io with="
             << (status.ok() ? "io_uring" : "epoll reason=" + QuoteValue(status.message()));
@@ -211,13 +211,13 @@ void Member::StartIoUring() {
 
 void Member::StartServices(size_t thread) {
   ClientPort* const port = &ports_[thread];
-  if (config_.batch_scheduling) port->executor()->CoalesceWakeUps();
+  if (config_.batch_scheduling) port->loop->CoalesceWakeUps();
   port->services = std::make_unique<api::Services>(
       ServiceOptionsOf(config_, audit_.get(), traces_.get()),
       api::Services::Environment{
           .node = node_.get(),
           .clock = &clock_,
-          .client_thread = port->executor(),
+          .client_thread = port->loop,
           .pool = threads_->reads.executor(),
           .scans = threads_->ScanExecutors(thread),
           .logins = threads_->logins.executor(),
@@ -231,7 +231,7 @@ void Member::StartServices(size_t thread) {
   if (config_.has_gateway) {
     port->gateway = std::make_unique<net::JsonGateway>(net::JsonGateway::Options{
         .methods = &port->methods,
-        .executor = port->executor(),
+        .executor = port->loop,
         .pool = threads_->reads.executor(),
         .clock = &clock_,
         .message_bytes_max = config_.request_bytes_max + kMessageOverheadBytes,
@@ -239,16 +239,16 @@ void Member::StartServices(size_t thread) {
     port->gateway->AddTo(&port->http);
   }
   port->health = std::make_unique<admin::Health>(admin::Health::Environment{
-      .node = node_.get(), .executor = port->executor(), .serves_clients = [port] {
+      .node = node_.get(), .executor = port->loop, .serves_clients = [port] {
         return port->services->holds_state();
       }});
   port->health->AddTo(&port->http);
-  metrics_->AddTo(&port->methods, port->executor());
-  metrics_->AddTo(&port->http, port->executor());
+  metrics_->AddTo(&port->methods, port->loop);
+  metrics_->AddTo(&port->http, port->loop);
 }
 
 void Member::StartTasks() {
-  net::EventLoop* const client = ports_.front().executor();
+  net::EventLoop* const client = ports_.front().loop;
   StartSampler();
   compactor_ = std::make_unique<Compactor>(
       CompactionPlan::Options{.mode = config_.compaction_mode,
@@ -284,7 +284,7 @@ Status Member::StartServers() {
 Status Member::ServeAddress(const net::Address& address, bool serves_grpc) {
   const bool serves_http = !serves_grpc || config_.http_addresses.empty();
   std::vector<net::EventLoop*> executors;
-  for (const ClientPort& port : ports_) executors.push_back(port.executor());
+  for (const ClientPort& port : ports_) executors.push_back(port.loop);
   net::ServerOptions options = ServerOptions(address);
   options.group = std::make_shared<net::ServerGroup>(executors);
   // The first server listens, so it starts last.
@@ -292,8 +292,8 @@ Status Member::ServeAddress(const net::Address& address, bool serves_grpc) {
     options.session.grpc.counts = &port->calls;
     const net::Server::Tables tables{.methods = serves_grpc ? &port->methods : &no_methods_,
                                      .http = serves_http ? &port->http : &no_pages_};
-    const Status started = port->thread->Run([&]() -> Status {
-      KEEL_ASSIGN_OR_RETURN(auto server, net::Server::Start(port->executor(), options, tables));
+    const Status started = RunOn(port->loop, [&]() -> Status {
+      KEEL_ASSIGN_OR_RETURN(auto server, net::Server::Start(port->loop, options, tables));
       port->servers.push_back(std::move(server));
       return {};
     });
@@ -307,7 +307,7 @@ Status Member::ServeAddress(const net::Address& address, bool serves_grpc) {
 void Member::LogWhenReady() {
   node_->Read([this](const node::ReadOutcome& outcome, const node::ReadTimes&) {
     const bool is_ready = std::holds_alternative<std::shared_ptr<const kv::ReadView>>(outcome);
-    net::EventLoop* const client = ports_.front().executor();
+    net::EventLoop* const client = ports_.front().loop;
     client->Post([this, client, is_ready] {
       if (!is_ready || !ports_.front().services->holds_state() || IsJoining(node_->status())) {
         return void(client->PostAfter(kReadyRetryUs, [this] { LogWhenReady(); }));
@@ -328,12 +328,12 @@ void Member::NotifySystemd() const {
 
 Status Member::StartMetrics() {
   const ClientPort& port = ports_.front();
-  return port.thread->Run([&]() -> Status {
+  return RunOn(port.loop, [&]() -> Status {
     port.health->AddProbesTo(&metrics_pages_);
-    metrics_->AddTo(&metrics_pages_, port.executor());
+    metrics_->AddTo(&metrics_pages_, port.loop);
     for (const net::Address& address : MergeTls(config_.metrics_addresses)) {
       auto server = net::Server::Start(
-          port.executor(),
+          port.loop,
           {.address = address, .connections_max = kMetricsConnectionsMax, .tls = ClientTls()},
           {.methods = &no_methods_, .http = &metrics_pages_});
       if (!server.ok()) return server.status().WithContext("--listen-metrics-urls");
@@ -346,7 +346,7 @@ Status Member::StartMetrics() {
 void Member::StartScheduling() {
   if (!config_.batch_scheduling || !HasDefaultScheduling()) return;
   scheduling_ = std::make_unique<Scheduling>(Scheduling::Options{
-      .executor = ports_.front().executor(),
+      .executor = ports_.front().loop,
       // Calls that fail do not count: with SCHED_BATCH, a flood of them would delay other clients.
       .work_done =
           [this] {
@@ -372,7 +372,7 @@ std::future<void> Member::DrainClients() {
   };
   std::future<void> future = drained->get_future();
   for (ClientPort& port : ports_) {
-    port.thread->Run([&] {
+    RunOn(port.loop, [&] {
       if (is_removed_) port.services->NoteRemoval();
       port.services->Stop();
       *left += port.servers.size();
@@ -400,14 +400,14 @@ Status Member::Stop() {
                   : DeadlineExceeded("the node did not stop within 20 s");
   }
   for (ClientPort& port : ports_) {
-    port.thread->Run([&] {
+    RunOn(port.loop, [&] {
       port.gateway.reset();
       port.servers.clear();
       if (&port == &ports_.front()) metrics_servers_.clear();
-      port.executor()->Stop();  // a late reply would use a server that is gone
+      port.loop->Stop();  // a late reply would use a server that is gone
     });
   }
-  threads_->core.Run([this] { transport_ == nullptr ? void() : transport_->Leave(); });
+  RunOn(&threads_->core, [this] { transport_ == nullptr ? void() : transport_->Leave(); });
   if (archive_threads_ != nullptr) archive_threads_->Stop();
   threads_->Stop();
   archive_threads_.reset();  // also releases its references to the state

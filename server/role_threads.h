@@ -6,15 +6,19 @@
 // priority. logins: the hashing of passwords. schemas: the checks of writes. metrics: the text of
 // /metrics. bulk: snapshots for clients, with low priority. The member owns the threads; they start
 // at once.
+//
+// Every write passes the first four roles, so they share their threads (net/loop_group.h).
 #pragma once
 
 #include <deque>
+#include <optional>
 #include <thread>
 #include <utility>
 #include <vector>
 
 #include "base/run_on.h"
 #include "net/event_loop.h"
+#include "net/loop_group.h"
 #include "server/node/roles.h"
 
 namespace keel::server {
@@ -62,17 +66,15 @@ struct ArchiveThreads {
 struct RoleThreads {
   RoleThreads(const Clock* clock, size_t client_threads);
 
-  [[nodiscard]] node::Roles roles() {
-    return {core.executor(), wal.executor(), apply.executor(), pool.executor()};
-  }
+  [[nodiscard]] node::Roles roles() { return {&core, &wal, &apply, pool.executor()}; }
   // Rotates the list, so that each client thread prefers a different scan thread.
   [[nodiscard]] std::vector<Executor*> ScanExecutors(size_t client_thread);
   void Stop();
 
-  RoleThread core;
-  std::deque<RoleThread> clients;
-  RoleThread wal;
-  RoleThread apply;
+  net::EventLoop core;
+  std::deque<net::EventLoop> clients;
+  net::EventLoop wal;
+  net::EventLoop apply;
   RoleThread pool;
   RoleThread reads;
   RoleThread logins;
@@ -80,6 +82,7 @@ struct RoleThreads {
   RoleThread metrics;
   RoleThread bulk;
   std::deque<RoleThread> scans;
+  std::optional<net::LoopGroup> workers;  // runs the event loops above
 };
 
 }  // namespace keel::server

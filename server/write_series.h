@@ -1,8 +1,8 @@
 // Detects a series of single writes that follow each other closely, as a script makes them.
 //
-// Such a client waits mostly for threads to wake up: a write passes ten of them, and waking an idle
-// virtual processor can take as long as a sync. Half of these wake-ups are the core thread's, so it
-// stays awake during a series. Overlapping writes share their wake-ups and gain nothing from that.
+// Such a client waits mostly for threads to wake up, and waking an idle virtual processor can take
+// as long as a sync. So the core polls for its peers' messages during a series. Overlapping writes
+// share their wake-ups and gain nothing from that.
 //
 // The class belongs to the core thread.
 #pragma once

@@ -226,14 +226,18 @@ Status Log::Close() {
   return tail_.file->Close();
 }
 
+bool Log::NeedsPreparing() const {
+  const uint64_t from = std::max(tail_.prepared_offset, RoundUpToPage(tail_.offset));
+  return from < std::min(segments_.back().size_bytes, tail_.offset + options_.prepare_step_bytes) &&
+         batch_bytes_mean_ <= kSmallBatchBytesMax;
+}
+
 Status Log::Prepare() {
   KEEL_CHECK(thread_.IsCurrent() && !closed_);
   KEEL_RETURN_IF_ERROR(failure_);
-  const uint64_t step_bytes = options_.prepare_step_bytes;
+  if (!NeedsPreparing()) return {};
   const uint64_t from = std::max(tail_.prepared_offset, RoundUpToPage(tail_.offset));
-  const uint64_t to = std::min(from + step_bytes, segments_.back().size_bytes);
-  const bool is_due = from < to && from < tail_.offset + step_bytes;
-  if (!is_due || batch_bytes_mean_ > kSmallBatchBytesMax) return {};
+  const uint64_t to = std::min(from + options_.prepare_step_bytes, segments_.back().size_bytes);
   KEEL_RETURN_IF_ERROR(Failed(tail_.file->WriteZeros(from, to - from)));
   tail_.prepared_offset = to;
   return failure_ = tail_.file->Sync();  // every code is final here, as in WriteAndSync

@@ -85,6 +85,8 @@ class Log {
   // that was never written takes twice as long. The zeros reach only a little way, because a start
   // after a crash must read them. Large batches get none: that would cost more than it saves.
   Status Prepare();
+  // Returns whether Prepare would write anything.
+  [[nodiscard]] bool NeedsPreparing() const;
 
   // Returns a plan for reading entries first..last, which must be in the log. Any thread may run
   // the plan while the log is in use.

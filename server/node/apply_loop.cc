@@ -46,7 +46,7 @@ Status ApplyLoop::Open(StateMachine::Options options, std::unique_ptr<kv::Engine
 // ---- on the node role ----
 
 void ApplyLoop::Apply(std::vector<raft::Entry> entries) {
-  options_.roles.apply->Post([this, entries = std::move(entries)]() mutable {
+  options_.roles.apply->Defer([this, entries = std::move(entries)]() mutable {
     if (queue_.empty()) {
       queue_.swap(entries);
     } else {
@@ -138,9 +138,11 @@ void ApplyLoop::Drain() {
       damage_ = Status();
       applied->took_us = options_.clock->MonotonicUs() - began_us;
       leases_.OnApplied(applied->term);
-      options_.roles.node->Post([this, applied = std::move(*applied)]() mutable {
+      Task report = [this, applied = std::move(*applied)]() mutable {
         options_.on_applied(std::move(applied));
-      });
+      };
+      Executor* const node = options_.roles.node;
+      rest.empty() ? node->Defer(std::move(report)) : node->Post(std::move(report));
     }
   }
   queue_.erase(queue_.begin(), queue_.end() - static_cast<ptrdiff_t>(rest.size()));

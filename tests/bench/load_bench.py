@@ -10,7 +10,6 @@
 
 import argparse
 import contextlib
-import ctypes
 import os
 import pathlib
 import signal
@@ -30,7 +29,8 @@ from many_clients_suite import mebibytes, resident_bytes
 from tls_cluster import TlsCluster
 
 CORES = sorted(os.sched_getaffinity(0))
-PTRACE_DETACH, PTRACE_SEIZE, PTRACE_INTERRUPT = 17, 0x4206, 0x4207
+SLOW_SYNC_OFFSET = 8  # of ShimControl::slow_sync_us
+STUCK_SYNC_US = 3_600_000_000
 
 
 def pinned(cluster):
@@ -153,16 +153,16 @@ def out_of_order(member, how):
         member.process.send_signal(signal.SIGKILL if how == "dead" else signal.SIGSTOP)
         yield
         return
-    # Stop only the thread that writes the log, as a write that never returns would.
-    threads = pathlib.Path(f"/proc/{member.process.pid}/task").iterdir()
-    thread = next(int(each.name) for each in threads if (each / "comm").read_text() == "keel-wal\n")
-    ptrace = ctypes.CDLL(None).ptrace
-    if ptrace(PTRACE_SEIZE, thread, 0, 0) or ptrace(PTRACE_INTERRUPT, thread, 0, 0):
-        sys.exit("cannot stop a thread of the follower: allow ptrace, or run this as root")
-    try:
-        yield
-    finally:
-        ptrace(PTRACE_DETACH, thread, 0, 0)
+    # The fault library of the chaos tool delays every sync. jepsen/shim/ describes its control file.
+    control = member.cluster.directory / "control"
+    control.write_bytes(bytes(4096))
+    member.kill()
+    member.runner += ["env", "LD_PRELOAD=build/bin/libkeel-chaos.so", f"CHAOS_CONTROL={control}", f"CHAOS_DATA={member.data_dir}/"]
+    member.start()
+    member.cluster.wait_healthy()
+    with open(control, "r+b") as file:
+        os.pwrite(file.fileno(), STUCK_SYNC_US.to_bytes(8, sys.byteorder), SLOW_SYNC_OFFSET)
+    yield
 
 
 def p99_ratio(member, reference, operation):

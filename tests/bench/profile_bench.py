@@ -2,7 +2,7 @@
 """Shows what one operation costs three members: CPU time by role, system calls, context switches, allocations, instructions.
 
 The counts change much less than rates do, so they show a gain on a noisy machine. The loads are those of compare.py:
-one key, unless the name says random. A role is the name of a thread.
+one key, unless the name says random. Roles that share the worker threads have their own rows for CPU time.
 
 System calls need perf and the right to use it. Instructions are those in user space. If the machine has no counter for
 them, callgrind counts them, and its files stay in build/bench/ for callgrind_annotate. Its loads are short, so
@@ -75,8 +75,17 @@ class ProfiledSide(Side):
                             value_bytes=VALUE_BYTES, seconds=CALL_TIMEOUT_S).count
         return send_one_key(self, operation, (connections, streams), count).count
 
+    def read_roles(self):
+        """Like read_threads, for the roles on the worker threads."""
+        sums = collections.Counter()
+        for member in self.cluster.members:
+            metrics = member.fetch("/metrics", CALL_TIMEOUT_S)[1] if self.is_keel else ""
+            for role, seconds in re.findall(r'^keel_role_cpu_seconds_total{role="(.*)"} (\S+)$', metrics, re.MULTILINE):
+                sums["CPU, µs", f"keel-worker: {role}"] += 1e6 * float(seconds)
+        return sums
+
     def read_threads(self):
-        """Returns the sums so far for each figure and each part of it: a role, the leader, or the followers."""
+        """Returns the sums so far for each figure and each part of it: a thread, the leader, or the followers."""
         sums = collections.Counter()
         for member in self.cluster.members:
             for thread in pathlib.Path(f"/proc/{member.process.pid}/task").iterdir():
@@ -102,10 +111,10 @@ def measure_threads(side, name, requests):
     side.call(*REQUESTS["put"])
     side.load(name, requests // 10)
     side.settle(SETTLE_STEP_S)
-    before = side.read_threads()
+    before = side.read_roles() + side.read_threads()  # in this order, the threads' figures leave out /metrics
     count = side.load(name, requests)
     side.settle(SETTLE_STEP_S)
-    return {key: (value - before[key]) / count for key, value in side.read_threads().items()}
+    return {key: (value - before[key]) / count for key, value in {**side.read_threads(), **side.read_roles()}.items()}
 
 
 def measure_events(side, name, requests, events):

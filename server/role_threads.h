@@ -7,7 +7,8 @@
 // /metrics. bulk: snapshots for clients, with low priority. The member owns the threads; they start
 // at once.
 //
-// Every write passes the first four roles, so they share their threads (net/loop_group.h).
+// Every write passes core, wal and apply, so they share their threads (net/loop_group.h). Clients
+// keep their own, because the memory that calls reuse belongs to a thread (net/free_list.h).
 #pragma once
 
 #include <deque>
@@ -72,7 +73,7 @@ struct RoleThreads {
   void Stop();
 
   net::EventLoop core;
-  std::deque<net::EventLoop> clients;
+  std::deque<RoleThread> clients;
   net::EventLoop wal;
   net::EventLoop apply;
   RoleThread pool;

@@ -80,7 +80,7 @@ void Core::ToClientThread(Task task) {
     if (tasks_.empty()) self = shared_from_this();
     tasks_.push_back(std::move(task));
   }
-  if (self != nullptr) client_thread().Defer([self] { self->Drain(); });
+  if (self != nullptr) client_thread().Post([self] { self->Drain(); });
 }
 
 void Core::Drain() {

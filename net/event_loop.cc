@@ -69,12 +69,14 @@ Status EventLoop::UseIoUring(size_t direct_sends) {
 void EventLoop::RunLoop(bool may_block) {
   is_stopped_ = false;
   const std::thread::id before = thread_.exchange(std::this_thread::get_id());
+  FreeLists* const lists_before = FreeLists::Use(&free_lists_);
   if (io_->asio.has_value()) {
     io_->asio->context.restart();
     may_block ? io_->asio->context.run() : io_->asio->context.poll();
   } else {
     RunOwnLoop(may_block);
   }
+  FreeLists::Use(lists_before);
   thread_ = before;
 }
 

@@ -29,6 +29,7 @@
 #include "base/clock.h"
 #include "base/executor.h"
 #include "base/status.h"
+#include "net/free_list.h"
 
 namespace keel::net {
 
@@ -115,6 +116,7 @@ class EventLoop final : public Executor {
   bool coalesces_ = false;
   bool has_many_busy_sockets_ = false;
   uint64_t counted_us_ = 0;  // when the busy sockets were counted
+  FreeLists free_lists_;
   std::unique_ptr<Io> io_;
 };
 

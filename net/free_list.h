@@ -1,10 +1,12 @@
 // Reuses the memory of the small objects that every call creates.
 //
-// Each thread has a list of free blocks for each size. Unlike a list in each connection, it returns
-// the block that is most likely in the processor's cache, and costs an idle connection nothing. Any
-// thread may free a block. With AddressSanitizer the lists stay empty, so they hide no bug.
+// Each event loop has a list of free blocks for each size. Unlike a list in each connection, it
+// returns the block that is most likely in the processor's cache, and costs an idle connection
+// nothing. Any thread may allocate and free blocks; outside a loop it uses the allocator. With
+// AddressSanitizer the lists stay empty, so they hide no bug.
 #pragma once
 
+#include <array>
 #include <cstddef>
 #include <memory>
 #include <new>
@@ -29,46 +31,64 @@ inline constexpr size_t kFreeBlocksMax = 0;
 inline constexpr size_t kFreeBlocksMax = 512;
 #endif
 
-template <size_t kBytes>
-class FreeList {
+class FreeLists {
  public:
-  [[nodiscard]] static void* Allocate() {
-    if (first_ == nullptr) return AllocateNew();
-    ++room_;
-    return std::exchange(first_, first_->next);
+  FreeLists() = default;
+  FreeLists(const FreeLists&) = delete;
+  FreeLists& operator=(const FreeLists&) = delete;
+  ~FreeLists() {
+    for (List& list : lists_) {
+      while (list.first != nullptr) ::operator delete(list.Pop());
+    }
   }
 
+  // Makes the calling thread use `lists`, which may be null. Returns those that it used before.
+  static FreeLists* Use(FreeLists* lists) { return std::exchange(current_, lists); }
+
+  template <size_t kBytes>
+  [[nodiscard]] static void* Allocate() {
+    List* const list = Find<kBytes>();
+    if (list != nullptr && list->first != nullptr) return list->Pop();
+    return ::operator new(StepsOf(kBytes) * kStepBytes);
+  }
+
+  template <size_t kBytes>
   static void Free(void* memory) {
-    if (room_ == 0) return ::operator delete(memory);
-    --room_;
-    first_ = new (memory) Block{first_};
+    List* const list = Find<kBytes>();
+    if (list == nullptr || list->size == kFreeBlocksMax) return ::operator delete(memory);
+    ++list->size;
+    list->first = new (memory) Block{list->first};
   }
 
  private:
+  static constexpr size_t kStepBytes = 16;  // sizes are rounded up to a multiple of this
+  static constexpr size_t kStepsMax = 128;
+
   struct Block {
     Block* next;
   };
-  static_assert(kBytes >= sizeof(Block));
-
-  // A list has room only from its thread's first allocation until the thread ends.
-  struct Owner {
-    Owner() { room_ = kFreeBlocksMax; }
-    ~Owner() {
-      room_ = 0;
-      while (first_ != nullptr) ::operator delete(std::exchange(first_, first_->next));
+  struct List {
+    [[nodiscard]] Block* Pop() {
+      --size;
+      return std::exchange(first, first->next);
     }
+
+    Block* first = nullptr;
+    size_t size = 0;
   };
 
-  [[nodiscard]] static void* AllocateNew() {
-    thread_local const Owner owner;
-    return ::operator new(kBytes);
+  static constexpr size_t StepsOf(size_t bytes) { return (bytes + kStepBytes - 1) / kStepBytes; }
+
+  template <size_t kBytes>
+  [[nodiscard]] static List* Find() {
+    return current_ == nullptr ? nullptr : &std::get<StepsOf(kBytes) - 1>(current_->lists_);
   }
 
-  static inline thread_local Block* first_ = nullptr;
-  static inline thread_local size_t room_ = 0;
+  static inline thread_local FreeLists* current_ = nullptr;
+  std::array<List, kStepsMax> lists_;
 };
 
-// An allocator that takes single objects from the FreeList of their size.
+// An allocator that takes single objects from the free list of their size.
 template <class T>
 struct FreeListAllocator {
   using value_type = T;
@@ -80,11 +100,11 @@ struct FreeListAllocator {
   [[nodiscard]] T* allocate(size_t count) {
     static_assert(alignof(T) <= __STDCPP_DEFAULT_NEW_ALIGNMENT__);
     if (count != 1) return std::allocator<T>().allocate(count);
-    return static_cast<T*>(FreeList<sizeof(T)>::Allocate());
+    return static_cast<T*>(FreeLists::Allocate<sizeof(T)>());
   }
   void deallocate(T* memory, size_t count) {
     if (count != 1) return std::allocator<T>().deallocate(memory, count);
-    FreeList<sizeof(T)>::Free(memory);
+    FreeLists::Free<sizeof(T)>(memory);
   }
 
   friend bool operator==(const FreeListAllocator&, const FreeListAllocator&) = default;
@@ -94,32 +114,14 @@ struct FreeListAllocator {
 template <class T>
 using FreeListVector = std::vector<T, FreeListAllocator<T>>;
 
-// A base class that makes `new T` and `delete` use a FreeList. T must be final.
+// A base class that makes `new T` and `delete` use a free list. T must be final.
 template <class T>
 struct UsesFreeList {
   [[nodiscard]] static void* operator new(size_t /*size_bytes*/) {
     static_assert(std::is_final_v<T>);
     return FreeListAllocator<T>().allocate(1);
   }
-  static void operator delete(void* memory) { FreeList<sizeof(T)>::Free(memory); }
-};
-
-// Keeps used objects of this thread as they are, so that their strings keep their memory too.
-template <class T>
-class UsedObjects {
- public:
-  [[nodiscard]] static std::unique_ptr<T> TakeOrMake() {
-    if (objects_.empty()) return std::make_unique<T>();
-    std::unique_ptr<T> object = std::move(objects_.back());
-    objects_.pop_back();
-    return object;
-  }
-  static void Keep(std::unique_ptr<T> object) {
-    if (objects_.size() + 1 <= kFreeBlocksMax) objects_.push_back(std::move(object));
-  }
-
- private:
-  static inline thread_local std::vector<std::unique_ptr<T>> objects_;
+  static void operator delete(void* memory) { FreeLists::Free<sizeof(T)>(memory); }
 };
 
 }  // namespace keel::net

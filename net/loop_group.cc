@@ -39,7 +39,9 @@ class LoopGroup::Worker {
       if (!TakeReservedLoop()) AwaitLoop();
       loop().thread_ = std::this_thread::get_id();
       ThreadChecker::SetIdentity(&loop());
+      FreeLists::Use(&loop().free_lists_);
       RunUntilIdle();
+      FreeLists::Use(nullptr);
       loop().thread_ = std::thread::id();
       UpdateCpuTime();
     } while (ReleaseLoop());

@@ -186,7 +186,7 @@ void Member::RunNode() {
 Status Member::StartClients() {
   KEEL_RETURN_IF_ERROR(tls_->OpenSelfSigned());
   tls_->Watch(threads_->pool.executor());
-  for (RoleThread& thread : threads_->clients) ports_.emplace_back(thread.executor(), &clock_);
+  for (net::EventLoop& loop : threads_->clients) ports_.emplace_back(&loop, &clock_);
   StartIoUring();
   CreateMetrics();
   for (size_t i = 0; i < ports_.size(); ++i) RunOn(ports_[i].loop, [&] { StartServices(i); });

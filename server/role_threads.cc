@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <string>
 
 #include "server/file_limit.h"
 
@@ -35,12 +36,14 @@ RoleThreads::RoleThreads(const Clock* clock, size_t client_threads)
       schemas("keel-schemas", clock),
       metrics("keel-metrics", clock),
       bulk("keel-bulk", clock, RoleThread::kLowPriority) {
-  const std::vector<net::LoopGroup::Member> loops = {
+  std::vector<net::LoopGroup::Member> loops = {
       {.loop = &apply, .name = "apply"},
       {.loop = &wal, .name = "wal"},
       {.loop = &core, .name = "core", .never_blocks = true}};
+  for (size_t i = 0; i < client_threads; ++i) {
+    loops.push_back({.loop = &clients.emplace_back(clock), .name = "client-" + std::to_string(i)});
+  }
   workers.emplace(loops, "keel-worker");
-  while (clients.size() < client_threads) clients.emplace_back("keel-client", clock);
   // Scans may use half of the cores. One thread sends all their data, which limits the gain.
   const uint64_t count = std::clamp<uint64_t>(Cores() / 2, 1, 4);
   while (scans.size() < count) scans.emplace_back("keel-scan", clock, RoleThread::kLowPriority);
@@ -55,7 +58,7 @@ std::vector<Executor*> RoleThreads::ScanExecutors(size_t client_thread) {
 }
 
 void RoleThreads::Stop() {
-  for (RoleThread& thread : clients) thread.Stop();
+  for (net::EventLoop& loop : clients) net::LoopGroup::Stop(&loop);
   for (RoleThread& thread : scans) thread.Stop();
   for (RoleThread* thread : {&reads, &logins, &schemas, &metrics, &bulk, &pool}) thread->Stop();
   workers->StopAll();

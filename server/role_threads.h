@@ -7,8 +7,7 @@
 // /metrics. bulk: snapshots for clients, with low priority. The member owns the threads; they start
 // at once.
 //
-// Every write passes core, wal and apply, so they share their threads (net/loop_group.h). Clients
-// keep their own, because the memory that calls reuse belongs to a thread (net/free_list.h).
+// Every write passes the first four roles, so they share their threads (net/loop_group.h).
 #pragma once
 
 #include <deque>
@@ -73,7 +72,7 @@ struct RoleThreads {
   void Stop();
 
   net::EventLoop core;
-  std::deque<RoleThread> clients;
+  std::deque<net::EventLoop> clients;
   net::EventLoop wal;
   net::EventLoop apply;
   RoleThread pool;

@@ -80,7 +80,11 @@ void Core::ToClientThread(Task task) {
     if (tasks_.empty()) self = shared_from_this();
     tasks_.push_back(std::move(task));
   }
-  if (self != nullptr) client_thread().Post([self] { self->Drain(); });
+  if (self == nullptr) return;
+  Task drain = [self] { self->Drain(); };
+  // Other roles may block after this call, and all later tasks would wait for them.
+  node().IsOnNodeRole() ? client_thread().Defer(std::move(drain))
+                        : client_thread().Post(std::move(drain));
 }
 
 void Core::Drain() {
@@ -146,7 +150,7 @@ void Core::Propose(const Caller& caller, Proposal proposal, ProposeDone done) {
   delivery.check = *check;
   delivery.returns_to_gate = true;
   auto* const put = std::get_if<kv::PutOp>(&command.operation);
-  if (put != nullptr && encoded.size() <= kSmallCommandBytesMax) used_put_ = std::move(*put);
+  if (put != nullptr && encoded.size() <= kSmallCommandBytesMax) used_.put = std::move(*put);
   Deliver(std::move(encoded), delivery, std::move(done));
 }
 

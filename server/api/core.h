@@ -45,6 +45,11 @@ class OpenStream {
   [[nodiscard]] virtual bool requires_leader() const = 0;
 };
 
+struct SingleKeyRead {
+  kv::RangeRequest request;
+  kv::Origin origin;
+};
+
 class ScanQueue;
 class SchemaGate;
 
@@ -100,8 +105,6 @@ class Core final : public std::enable_shared_from_this<Core> {
   // Proposes the operation. Calls `done` once, on the client thread, now or later: with the result
   // if the operation was applied and not refused, otherwise with the error.
   void Propose(const Caller& caller, Proposal proposal, ProposeDone done);
-  // Returns a put that was proposed before, so that the next one can reuse its memory.
-  [[nodiscard]] kv::PutOp TakeUsedPut() { return std::move(used_put_); }
   // For the SchemaGate: proposes an encoded command without further checks.
   struct Delivery {
     bool essential = false;
@@ -159,6 +162,14 @@ class Core final : public std::enable_shared_from_this<Core> {
   [[nodiscard]] Status CheckCaller(const Caller& caller, Learners learners) const;
   // The same check for streaming calls, which are also refused after Stop().
   [[nodiscard]] Status CheckStreamCaller(const Caller& caller, Learners learners) const;
+
+  // Objects of earlier calls, whose strings keep their memory for the next ones.
+  struct UsedObjects {
+    kv::PutOp put;
+    std::vector<std::unique_ptr<SingleKeyRead>> reads;
+    kv::RangeResult result;
+  };
+  [[nodiscard]] UsedObjects& used() { return used_; }
 
   // Returns a random id that is positive as a signed number.
   [[nodiscard]] uint64_t GenerateId();
@@ -259,7 +270,7 @@ class Core final : public std::enable_shared_from_this<Core> {
   std::shared_ptr<char[]> block_;
   size_t block_used_bytes_ = 0;
   std::string encoded_;  // these two are kept to reuse their memory
-  kv::PutOp used_put_;
+  UsedObjects used_;
   // These share one read of the node, which begins after all of them have arrived.
   std::vector<Reader> readers_;
   size_t pending_reads_ = 0;  // readers that have not been answered

@@ -56,20 +56,25 @@ void NoteRead(const Reply& reply) {
 
 // ---- ranges ----
 
-struct SingleKeyRead {
-  kv::RangeRequest request;
-  kv::Origin origin;
-};
-
 // The objects of a get are used again, unless they have grown beyond this size.
 constexpr size_t kKeptKeyBytesMax = 512;
 constexpr size_t kKeptValueBytesMax = size_t{32} << 10;
 
-void KeepForReuse(std::unique_ptr<SingleKeyRead> read, std::unique_ptr<kv::RangeResult> result) {
-  if (read->request.keys.begin.capacity() > kKeptKeyBytesMax) return;
-  net::UsedObjects<SingleKeyRead>::Keep(std::move(read));
-  if (!result->kvs.empty() && result->kvs.front().value.capacity() > kKeptValueBytesMax) return;
-  net::UsedObjects<kv::RangeResult>::Keep(std::move(result));
+void KeepForReuse(Core::UsedObjects* used, std::unique_ptr<SingleKeyRead> read) {
+  const std::vector<kv::KeyValue>& kvs = used->result.kvs;
+  if (read->request.keys.begin.capacity() > kKeptKeyBytesMax ||
+      (!kvs.empty() && kvs.front().value.capacity() > kKeptValueBytesMax)) {
+    used->result = {};
+  } else if (used->reads.size() != net::kFreeBlocksMax) {
+    used->reads.push_back(std::move(read));
+  }
+}
+
+std::unique_ptr<SingleKeyRead> TakeRead(Core::UsedObjects* used) {
+  if (used->reads.empty()) return std::make_unique<SingleKeyRead>();
+  std::unique_ptr<SingleKeyRead> read = std::move(used->reads.back());
+  used->reads.pop_back();
+  return read;
 }
 
 // Runs first on the client thread, where waiting for the disk would delay all clients. If the read
@@ -83,11 +88,12 @@ void AnswerSingleKey(const kv::ReadView& view, std::unique_ptr<SingleKeyRead> re
   const kv::KvError refused =
       view.auth().CheckKeys(origin, request.keys, kv::AuthState::Access::kRead);
   if (refused != kv::KvError::kNone) return reply.Fail(StatusOf(refused));
-  auto result = net::UsedObjects<kv::RangeResult>::TakeOrMake();
-  const Status status = view.Range(request, result.get());
+  const bool is_on_pool = request.effort != kv::ReadEffort::kCached;
+  kv::RangeResult own_result;
+  kv::RangeResult* const result = is_on_pool ? &own_result : &core.used().result;
+  const Status status = view.Range(request, result);
   if (!status.ok() && request.effort != kv::ReadEffort::kWait) {
-    request.effort =
-        request.effort == kv::ReadEffort::kCached ? kv::ReadEffort::kSearch : kv::ReadEffort::kWait;
+    request.effort = is_on_pool ? kv::ReadEffort::kWait : kv::ReadEffort::kSearch;
     return core.ToPool([reply, read = std::move(read)]() mutable {
       AnswerSingleKey(*reply.core().view(), std::move(read), reply);
     });
@@ -97,7 +103,7 @@ void AnswerSingleKey(const kv::ReadView& view, std::unique_ptr<SingleKeyRead> re
   if (result->error != kv::KvError::kNone) return reply.Fail(StatusOf(result->error));
   core.CountRead(1);
   reply.Send(EncodeRange(core.Header(view.revision()), *result));
-  KeepForReuse(std::move(read), std::move(result));
+  if (!is_on_pool) KeepForReuse(&core.used(), std::move(read));
 }
 
 Status AcceptRange(const CorePtr& core, pb::RangeRequest* message, const Caller& caller,
@@ -113,7 +119,7 @@ Status AcceptRange(const CorePtr& core, pb::RangeRequest* message, const Caller&
 
 void Range(const CorePtr& core, pb::RangeRequest& message, const Caller& caller,
            const Reply& reply) {
-  auto read = net::UsedObjects<SingleKeyRead>::TakeOrMake();
+  auto read = TakeRead(&core->used());
   read->origin = caller.origin;
   kv::RangeRequest& request = read->request;
   request.effort = kv::ReadEffort::kWait;
@@ -169,7 +175,7 @@ std::string_view KeyOf(const pb::TxnRequest& message) {
 void Put(const CorePtr& core, pb::PutRequest& message, const Caller& caller, const Reply& reply) {
   reply.trace()->SetKey(message.key());
   core->Propose(caller,
-                {.operation = ToPut(&message, core->TakeUsedPut()), .waiter = reply.waiter()},
+                {.operation = ToPut(&message, std::move(core->used().put)), .waiter = reply.waiter()},
                 [reply = reply](Result<node::Applied> applied) {
                   if (!applied.ok()) return reply.Fail(applied.status());
                   kv::Outcome& outcome = applied->outcome;

@@ -13,13 +13,12 @@ void Node::Start() {
 }
 
 void Node::Propose(Request request, ProposalDone done) {
-  RequestBatch batch;
-  batch.proposals.push_back({.command = Payload::Of(std::move(request.command)),
-                             .essential = request.essential,
-                             .leader_term = request.leader_term,
-                             .done = std::move(done),
-                             .check = request.check});
-  Submit(std::move(batch));
+  PendingProposals::Proposal proposal{.command = Payload::Of(std::move(request.command)),
+                                      .essential = request.essential,
+                                      .leader_term = request.leader_term,
+                                      .done = std::move(done),
+                                      .check = request.check};
+  Post([this, proposal = std::move(proposal)]() mutable { TakeProposals({&proposal, 1}); });
 }
 
 void Node::Read(ReadDone done) {
@@ -28,7 +27,7 @@ void Node::Read(ReadDone done) {
 }
 
 void Node::Submit(RequestBatch batch) {
-  environment_.roles.node->Post([this, batch = std::move(batch)]() mutable {
+  environment_.roles.node->Defer([this, batch = std::move(batch)]() mutable {
     TakeProposals(batch.proposals);
     for (ReadDone& done : batch.reads) TakeRead(std::move(done));
   });

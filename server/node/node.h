@@ -126,7 +126,8 @@ class Node final : public TransportSink {
   void Propose(Request request, ProposalDone done);
   // Returns a view that contains every write that any member acknowledged before the call.
   void Read(ReadDone done);
-  // Submits many proposals and reads at once, which wakes the node role only once.
+  // Submits many proposals and reads at once, which wakes the node role only once. It may wait until
+  // the caller's task has ended (Executor::Defer).
   struct RequestBatch {
     std::vector<PendingProposals::Proposal> proposals;
     std::vector<ReadDone> reads;
@@ -135,6 +136,7 @@ class Node final : public TransportSink {
   // Runs `task` on the node role. If a callback calls this, the task follows all outcomes that are
   // reported together with that one.
   void Post(Task task) { environment_.roles.node->Post(std::move(task)); }
+  [[nodiscard]] bool IsOnNodeRole() const { return environment_.roles.node->IsCurrent(); }
   // May be called on any member: a follower forwards the change to the leader, once. If another
   // change is still running, this one is refused; retry it later.
   void ChangeMembers(MemberChange change, ProposalDone done);

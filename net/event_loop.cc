@@ -23,7 +23,7 @@ constexpr uint64_t kLongestWaitUs = 1'000'000;
 constexpr uint64_t kYieldUsMax = 1'000;
 constexpr uint64_t kNoPollingUs = 50'000;
 // Wake-ups are coalesced while this many sockets receive data within each period.
-constexpr size_t kBusySocketsMin = 64;
+constexpr size_t kBusySocketsMin = 24;
 constexpr uint64_t kBusyPeriodUs = 8'000;
 constexpr auto kCoalescingSleep = std::chrono::microseconds(100);
 

@@ -47,7 +47,8 @@ bool Node::IsBatching() const {
 }
 
 uint64_t Node::BatchDueUs() const {
-  return *batch_began_us_ + options_.batch_wait_us * (IsReplicating() ? 1 : 2);
+  const bool is_short = pending_.held() < batch_sizes_.minimum();
+  return *batch_began_us_ + options_.batch_wait_us * (is_short ? 4 : 1);
 }
 
 void Node::ContinueBatching() {

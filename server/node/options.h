@@ -36,8 +36,8 @@ struct NodeOptions {
   size_t proposals_max = 100'000;
   // While its last entries are not committed yet, a leader collects new proposals until those
   // entries are committed, or it has this many, or the first has waited batch_wait_us. Under high
-  // load it then waits for a minimum size (server/node/batch_sizes.h), up to twice as long in all.
-  size_t proposals_per_batch_max = 64;
+  // load it also waits for a minimum size (server/node/batch_sizes.h), up to four times as long.
+  size_t proposals_per_batch_max = 128;
   uint64_t batch_wait_us = 2'000;
   Pacing pacing;
   // How long this node holds a proposal while there is no leader. Then it is Dropped with

@@ -124,7 +124,7 @@ TEST(Gathering, APutAfterAHighLoadWaitsOnceAndForALimitedTime) {
   (void)BatchesOfClients(&watched, 256);
   World& world = watched.cluster.world();
   world.RunFor(1'000'000);
-  for (const uint64_t wait_us : {2 * 20'000, 0, 0}) {
+  for (const uint64_t wait_us : {4 * 20'000, 0, 0}) {
     watched.batches.clear();
     const uint64_t began_us = world.now_us();
     watched.Put(watched.cluster.Leader(), 0);

@@ -11,21 +11,15 @@
 #include <algorithm>
 #include <array>
 #include <cstddef>
-#include <cstdint>
 #include <span>
+
+#include "base/prefetch.h"
 
 namespace keel::net {
 
-inline void PrefetchBytes(uintptr_t begin, size_t size_bytes) {
-  constexpr uintptr_t kLineBytes = 64;
-  for (uintptr_t line = begin & ~(kLineBytes - 1); line < begin + size_bytes; line += kLineBytes) {
-    __builtin_prefetch(reinterpret_cast<const void*>(line));  // NOLINT(performance-no-int-to-ptr)
-  }
-}
-
 template <class T>
 void PrefetchObject(const T* object) {
-  if (object != nullptr) PrefetchBytes(reinterpret_cast<uintptr_t>(object), sizeof(T));
+  if (object != nullptr) PrefetchBytes(object, sizeof(T));
 }
 
 class Footprint {
@@ -36,7 +30,7 @@ class Footprint {
   void Clear() { count_ = 0; }
   void Add(const void* begin, size_t size_bytes) {
     if (begin == nullptr || count_ == parts_.size()) return;
-    parts_[count_++] = {reinterpret_cast<uintptr_t>(begin), std::min(size_bytes, kPartBytesMax)};
+    parts_[count_++] = {begin, std::min(size_bytes, kPartBytesMax)};
   }
   template <class T>
   void Add(const T* object) {
@@ -51,7 +45,7 @@ class Footprint {
   static constexpr size_t kPartBytesMax = 2048;
 
   struct Part {
-    uintptr_t begin = 0;
+    const void* begin = nullptr;
     size_t bytes = 0;
   };
 

@@ -261,7 +261,10 @@ Status LevelEngine::WriteWaiting() {
   SetWaiting(runs);
   lock.unlock();
   KEEL_RETURN_IF_ERROR(env_->Latch(values_.Sync()));
-  KEEL_RETURN_IF_ERROR(WriteToDatabase(runs.ToBatch()));
+  runs.AddTo(&sorted_batch_);
+  const Status written = WriteToDatabase(sorted_batch_);
+  sorted_batch_.Clear();
+  KEEL_RETURN_IF_ERROR(written);
   lock.lock();
   SetWaiting(waiting()->WithoutMarked());
   return {};

@@ -104,6 +104,7 @@ class LevelEngine final : public Engine {
 
   // A thread that needs several of the mutexes takes them in this order.
   std::mutex write_waiting_mutex_;  // held during WriteWaiting
+  WriteBatch sorted_batch_;         // for WriteWaiting, which reuses its memory
   std::mutex write_mutex_;          // held during a write, and by all callers of SetWaiting
   mutable std::mutex waiting_mutex_;
   // LevelDB has no write that is newer than these. Guarded by waiting_mutex_.

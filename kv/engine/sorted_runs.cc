@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <span>
-#include <string>
 #include <utility>
 
 namespace keel::kv {
@@ -45,28 +44,22 @@ void MoveRecordsBelow(std::string_view key, SortedRecords* from,
 }  // namespace
 
 struct SortedRuns::Run {
-  std::vector<Record> records;                            // each key once
-  std::vector<std::shared_ptr<const std::string>> bytes;  // the buffers that the records point into
+  std::vector<Record> records;                             // each key once
+  std::vector<std::shared_ptr<const WriteBatch>> batches;  // the records point into these
   size_t size_bytes = 0;
 };
 
 SortedRuns::RunPtr SortedRuns::Sort(const WriteBatch& batch) {
   auto run = std::make_shared<Run>();
-  auto bytes = std::make_shared<std::string>();
-  bytes->reserve(batch.size_bytes());  // so the copies never move
-  const auto copy = [&](std::string_view text) {
-    const char* const at = bytes->data() + bytes->size();
-    bytes->append(text);
-    return std::string_view(at, text.size());
-  };
+  const WriteBatch& copy = *run->batches.emplace_back(std::make_shared<const WriteBatch>(batch));
   std::vector<Record>& records = run->records;
   records.reserve(batch.count());
-  batch.ForEach(
+  copy.ForEach(
       [&](std::string_view key, std::string_view value) {
-        records.push_back({copy(key), copy(value)});
+        records.push_back({key, value});
       },
       [&](std::string_view key) {
-        records.push_back({copy(key), {}});
+        records.push_back({key, {}});
       });
   // The last operation for a key wins, so it must come first.
   std::ranges::reverse(records);
@@ -74,15 +67,14 @@ SortedRuns::RunPtr SortedRuns::Sort(const WriteBatch& batch) {
   const auto has_same_key = [](const Record& a, const Record& b) { return a.key == b.key; };
   records.erase(std::unique(records.begin(), records.end(), has_same_key), records.end());
   run->size_bytes = batch.size_bytes();
-  run->bytes.push_back(std::move(bytes));
   return run;
 }
 
 SortedRuns::RunPtr SortedRuns::Merge(const Run& older, const Run& newer) {
   auto run = std::make_shared<Run>();
   run->size_bytes = older.size_bytes + newer.size_bytes;
-  run->bytes = older.bytes;
-  run->bytes.insert(run->bytes.end(), newer.bytes.begin(), newer.bytes.end());
+  run->batches = older.batches;
+  run->batches.insert(run->batches.end(), newer.batches.begin(), newer.batches.end());
   run->records.reserve(older.records.size() + newer.records.size());
   SortedRecords old_rest = older.records;
   SortedRecords new_rest = newer.records;
@@ -134,18 +126,16 @@ const SortedRuns::Record* SortedRuns::Find(std::string_view key) const {
   return nullptr;
 }
 
-WriteBatch SortedRuns::ToBatch() const {
-  WriteBatch batch;
-  if (runs_.empty()) return batch;
+void SortedRuns::AddTo(WriteBatch* batch) const {
+  if (runs_.empty()) return;
   RunPtr all = runs_.back();
   for (auto run = runs_.rbegin() + 1; run != runs_.rend(); ++run) all = Merge(**run, *all);
   const SortedRecords records = all->records;
   for (size_t i = records.size(); i-- > 0;) {
     if (i >= kRecordsPrefetched) Prefetch(records[i - kRecordsPrefetched]);
     const Record& record = records[i];
-    record.is_deletion() ? batch.Delete(record.key) : batch.Put(record.key, record.value);
+    record.is_deletion() ? batch->Delete(record.key) : batch->Put(record.key, record.value);
   }
-  return batch;
 }
 
 size_t SortedRuns::size_bytes() const {

@@ -38,9 +38,9 @@ class SortedRuns {
   [[nodiscard]] const Record* Find(std::string_view key) const;
   // Returns an iterator that shows these records on top of `older`.
   [[nodiscard]] std::unique_ptr<EngineIterator> Over(std::unique_ptr<EngineIterator> older) const;
-  // Returns the newest record of each key, the highest key first. LevelDB searches its write buffer
+  // Adds the newest record of each key, the highest key first. LevelDB searches its write buffer
   // from the lowest key, so in this order no record has to pass the others of its batch.
-  [[nodiscard]] WriteBatch ToBatch() const;
+  void AddTo(WriteBatch* batch) const;
 
   [[nodiscard]] bool empty() const { return runs_.empty(); }
   // Returns the size of the keys and values in memory, including those that newer ones hide.

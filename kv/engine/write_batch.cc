@@ -8,7 +8,8 @@ namespace keel::kv {
 
 namespace {
 
-constexpr size_t kKeptBytesMax = size_t{1} << 20;
+// This is enough for the records between two syncs of the engine.
+constexpr size_t kKeptBytesMax = size_t{2} << 20;
 
 }  // namespace
 

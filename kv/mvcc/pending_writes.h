@@ -103,8 +103,14 @@ class PendingWrites {
   struct FirstHalf {
     size_t operator()(const Bits128& key_hash) const noexcept { return key_hash[0]; }
   };
+  // The operator of std::array calls memcmp, whose wide loads wait for the stores of a new hash.
+  struct BothHalves {
+    bool operator()(const Bits128& a, const Bits128& b) const {
+      return a[0] == b[0] && a[1] == b[1];
+    }
+  };
   // Allocated from the arena, because a batch makes many small allocations and frees them together.
-  using WrittenMap = std::pmr::unordered_map<Bits128, Written, FirstHalf>;
+  using WrittenMap = std::pmr::unordered_map<Bits128, Written, FirstHalf, BothHalves>;
 
   [[nodiscard]] Bits128 HashOf(std::string_view key) const { return parts_.key_cache->HashOf(key); }
   [[nodiscard]] Result<std::optional<KeyMetadata>> FindHead(std::string_view key,

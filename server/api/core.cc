@@ -5,6 +5,7 @@
 #include <random>
 #include <utility>
 
+#include "base/prefetch.h"
 #include "kv/mvcc/validate.h"
 #include "net/footprint.h"
 #include "server/api/scan_queue.h"
@@ -40,7 +41,7 @@ uint64_t SeedOf(const ServiceOptions& options) {
 // Returns the footprint of the call's connection, or null.
 const net::Footprint* PrefetchCall(const Core::Waiter& waiter) {
   if (waiter.memory.empty()) return nullptr;
-  net::PrefetchBytes(reinterpret_cast<uintptr_t>(waiter.memory.data()), waiter.memory.size());
+  PrefetchBytes(waiter.memory.data(), waiter.memory.size());
   return waiter.call.footprint();
 }
 

@@ -174,19 +174,19 @@ std::string_view KeyOf(const pb::TxnRequest& message) {
 
 void Put(const CorePtr& core, pb::PutRequest& message, const Caller& caller, const Reply& reply) {
   reply.trace()->SetKey(message.key());
-  core->Propose(caller,
-                {.operation = ToPut(&message, std::move(core->used().put)), .waiter = reply.waiter()},
-                [reply = reply](Result<node::Applied> applied) {
-                  if (!applied.ok()) return reply.Fail(applied.status());
-                  kv::Outcome& outcome = applied->outcome;
-                  const pb::ResponseHeader header = reply.core().Header(outcome.revision);
-                  auto& put = std::get<kv::PutResult>(outcome.answer);
-                  if (!put.previous.has_value()) return reply.Send(EncodeHeaderOnly(header));
-                  pb::PutResponse response;
-                  *response.mutable_header() = header;
-                  Write(std::move(put), &response);
-                  reply.Send(response);
-                });
+  core->Propose(
+      caller, {.operation = ToPut(&message, std::move(core->used().put)), .waiter = reply.waiter()},
+      [reply = reply](Result<node::Applied> applied) {
+        if (!applied.ok()) return reply.Fail(applied.status());
+        kv::Outcome& outcome = applied->outcome;
+        const pb::ResponseHeader header = reply.core().Header(outcome.revision);
+        auto& put = std::get<kv::PutResult>(outcome.answer);
+        if (!put.previous.has_value()) return reply.Send(EncodeHeaderOnly(header));
+        pb::PutResponse response;
+        *response.mutable_header() = header;
+        Write(std::move(put), &response);
+        reply.Send(response);
+      });
 }
 
 void DeleteRange(const CorePtr& core, pb::DeleteRangeRequest& message, const Caller& caller,

@@ -4,9 +4,17 @@
 #include <utility>
 
 #include "base/check.h"
+#include "base/prefetch.h"
 #include "kv/mvcc/compactor.h"
 
 namespace keel::node {
+
+namespace {
+
+constexpr size_t kEntriesPrefetched = 8;
+constexpr size_t kPrefetchedEntryBytesMax = 512;
+
+}  // namespace
 
 Result<std::unique_ptr<StateMachine>> StateMachine::Open(Options options,
                                                          std::unique_ptr<kv::Engine> engine) {
@@ -130,7 +138,14 @@ Result<AppliedBatch> StateMachine::Apply(std::span<const raft::Entry> entries,
   decoded.reserve(entries.size());
   configs_.clear();
   configs_.reserve(entries.size());  // the entries point into its strings, which must not move
-  for (size_t i = 0; i < entries.size(); ++i) decoded.push_back(Decode(entries[i], &ids[i]));
+  for (size_t i = 0; i < entries.size(); ++i) {
+    // The entries have waited for a sync, so they have usually left the processor's cache.
+    if (i + kEntriesPrefetched < entries.size()) {
+      const std::string_view later = entries[i + kEntriesPrefetched].payload.view();
+      PrefetchBytes(later.data(), std::min(later.size(), kPrefetchedEntryBytesMax));
+    }
+    decoded.push_back(Decode(entries[i], &ids[i]));
+  }
   for (size_t i = 0; i < places.size(); ++i) {
     if (places[i].path.empty() || decoded[i].kind != kv::LogEntry::Kind::kCommand) continue;
     // The command is the end of the entry.

@@ -33,8 +33,10 @@ TEST(SortedRuns, KeepsTheNewestRecordOfEachKeyInSeriesOfAnyLength) {
       runs = runs.With(batch);
     }
     Records found;
-    runs.ToBatch().ForEach([&](auto key, auto value) { found.emplace_back(key, value); },
-                           [](auto key) { ADD_FAILURE() << key; });
+    WriteBatch batch;
+    runs.AddTo(&batch);
+    batch.ForEach([&](auto key, auto value) { found.emplace_back(key, value); },
+                  [](auto key) { ADD_FAILURE() << key; });
     ASSERT_EQ(found, Records(model.rbegin(), model.rend()));
   }
 }

@@ -35,6 +35,14 @@ if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
   add_compile_options("SHELL:--param ggc-min-heapsize=524288")
   # These two passes take time and make the programs no faster.
   add_compile_options(-fno-schedule-insns2 -fno-ipa-icf)
+  # This pass copies small structs with wide loads, which wait for the narrow stores before them.
+  add_compile_options(-fno-tree-slp-vectorize)
+  # Call shared libraries directly, not through a second jump.
+  add_compile_options(-fno-plt)
+  if(CMAKE_SYSTEM_PROCESSOR STREQUAL "x86_64")
+    # For structs of a few hundred bytes, memset and memcpy are faster than the `rep` instructions.
+    add_compile_options(-mstringop-strategy=libcall)
+  endif()
 endif()
 
 # -- Warnings ------------------------------------------------------------------------------------

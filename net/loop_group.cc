@@ -102,9 +102,12 @@ class LoopGroup::Worker {
           ++deferred_turns_ <= kDeferredTurnsMax) {
         continue;
       }
-      const bool has_events = (is_idle && reserved_ == nullptr && loop().PollForAWhile()) ||
-                              (!sockets.empty() && sockets.Poll(/*may_block=*/false));
-      if (is_idle && !has_events) return;
+      if (is_idle && reserved_ == nullptr) {
+        // Events that are ready by now need no poll, because the group's set reports them.
+        if (!loop().PollForAWhile()) return;
+      } else if ((sockets.empty() || !sockets.Poll(/*may_block=*/false)) && is_idle) {
+        return;
+      }
       WakeReservedLoop();
       if (turns % kTurnsPerCpuUpdate == 0) UpdateCpuTime();
     }
@@ -123,6 +126,7 @@ class LoopGroup::Worker {
   }
 
   void UpdateCpuTime() {
+    if (!group_->counts_cpu_time_) return;
     timespec time{};
     ::clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time);
     const uint64_t cpu_ns = uint64_t{1'000'000'000} * time.tv_sec + time.tv_nsec;
@@ -136,8 +140,8 @@ class LoopGroup::Worker {
   uint64_t cpu_ns_ = 0;
 };
 
-LoopGroup::LoopGroup(std::span<const Member> members, const char* thread_name)
-    : set_(::epoll_create1(EPOLL_CLOEXEC)) {
+LoopGroup::LoopGroup(std::span<const Member> members, const Options& options)
+    : set_(::epoll_create1(EPOLL_CLOEXEC)), counts_cpu_time_(options.counts_cpu_time) {
   KEEL_CHECK(set_ >= 0) << "cannot create a group of event loops: " << std::strerror(errno);
   for (const Member& member : members) {
     Arm(&slots_.emplace_back(member), EPOLL_CTL_ADD);
@@ -145,7 +149,7 @@ LoopGroup::LoopGroup(std::span<const Member> members, const char* thread_name)
   }
   while (threads_.size() < slots_.size()) {
     threads_.emplace_back([this] { Worker(this).Run(); });
-    ::pthread_setname_np(threads_.back().native_handle(), thread_name);
+    ::pthread_setname_np(threads_.back().native_handle(), options.thread_name);
   }
 }
 
@@ -165,6 +169,7 @@ void LoopGroup::StopAll() {
 
 std::map<std::string, double> LoopGroup::CpuSeconds() const {
   std::map<std::string, double> seconds;
+  if (!counts_cpu_time_) return seconds;
   for (const Slot& slot : slots_)
     seconds[slot.member.name] = static_cast<double>(slot.cpu_ns) / 1e9;
   return seconds;

@@ -35,9 +35,12 @@ class LoopGroup {
     // If this loop never blocks, the tasks that it defers may wait for a few of its turns.
     bool never_blocks = false;
   };
+  struct Options {
+    const char* thread_name = "";  // at most 15 characters
+    bool counts_cpu_time = false;  // costs a system call each time that a loop becomes idle
+  };
   // Starts the threads. The loops must be of the kind Loop::kOwn, and must outlive the group.
-  // `thread_name` has at most 15 characters.
-  LoopGroup(std::span<const Member> members, const char* thread_name);
+  LoopGroup(std::span<const Member> members, const Options& options);
   ~LoopGroup();
   LoopGroup(const LoopGroup&) = delete;
   LoopGroup& operator=(const LoopGroup&) = delete;
@@ -47,7 +50,7 @@ class LoopGroup {
   // Stops the remaining loops in the order of `members`, and ends the threads.
   void StopAll();
 
-  // Returns the CPU time of each loop by its name. Any thread may call it.
+  // Returns the CPU time of each loop by its name, if it is counted. Any thread may call it.
   [[nodiscard]] std::map<std::string, double> CpuSeconds() const;
 
   // Called by EventLoop::Defer. Returns true if the calling thread will soon run or wake `loop`.
@@ -68,6 +71,7 @@ class LoopGroup {
   void Arm(Slot* slot, int operation) const;
 
   const int set_;
+  const bool counts_cpu_time_;
   std::deque<Slot> slots_;
   std::vector<std::thread> threads_;
 };

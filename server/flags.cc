@@ -238,7 +238,8 @@ DEFINE_bool(busy_polling, true,
 DEFINE_string(config_file, "",
               "Process: etcd's configuration file (YAML), which replaces all other flags.");
 DEFINE_choice(metrics, "basic", "extensive",
-              "Process: basic, or extensive to add the duration of calls to /metrics.");
+              "Process: basic, or extensive to add the duration of calls and the CPU time of roles "
+              "to /metrics.");
 DEFINE_string(log_level, "info",
               "Process: Lowest severity that is logged: debug, info, warn or error.");
 DEFINE_validator(log_level, IsLogLevel);

@@ -2,8 +2,11 @@
 
 // Options of jemalloc, which the environment variable MALLOC_CONF overrides. By default it keeps
 // free memory for ten seconds, and an idle process keeps it forever.
+// The roles move between threads. With an arena for each thread, they would rarely get back the
+// memory that they have just freed.
 extern "C" {
-const char* malloc_conf = "background_thread:true,max_background_threads:1,dirty_decay_ms:1000";
+const char* malloc_conf =
+    "background_thread:true,max_background_threads:1,dirty_decay_ms:1000,narenas:1";
 }
 
 int main(int count, char** arguments) { return keel::server::Main(count, arguments); }

@@ -71,7 +71,8 @@ Status Member::Start() {
   if (config_.tracing.has_value()) {
     KEEL_ASSIGN_OR_RETURN(traces_, TraceExporter::Start(*config_.tracing, &clock_, DrawRandom()));
   }
-  threads_ = std::make_unique<RoleThreads>(&clock_, CountClientThreads(config_));
+  threads_ = std::make_unique<RoleThreads>(&clock_, CountClientThreads(config_),
+                                           config_.extensive_metrics);
   KEEL_RETURN_IF_ERROR(StartTransport());
   KEEL_RETURN_IF_ERROR(OpenDirectory());
   KEEL_RETURN_IF_ERROR(BecomeMember());

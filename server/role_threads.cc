@@ -8,12 +8,30 @@
 
 #include "server/file_limit.h"
 
+// jemalloc has this function. It is null with another allocator, such as that of a sanitizer.
+// NOLINTNEXTLINE(readability-identifier-naming)
+extern "C" [[gnu::weak]] int mallctl(const char* name, void* old_value, size_t* old_bytes,
+                                     void* new_value, size_t new_bytes);
+
 namespace keel::server {
+
+namespace {
+
+// Failures are harmless here.
+void LowerThreadPriority(int niceness) {
+  (void)!::nice(niceness);  // on Linux, this changes only the calling thread
+  // The other threads share one arena (main.cc), and must not wait for this one to unlock it.
+  unsigned arena = 0;
+  size_t size_bytes = sizeof(arena);
+  if (mallctl == nullptr || mallctl("arenas.create", &arena, &size_bytes, nullptr, 0) != 0) return;
+  (void)mallctl("thread.arena", nullptr, nullptr, &arena, size_bytes);
+}
+
+}  // namespace
 
 RoleThread::RoleThread(const char* name, const Clock* clock, int niceness)
     : executor_(clock), thread_([this, niceness] {
-        // On Linux, nice() changes only the calling thread. A failure is harmless.
-        if (niceness != 0) (void)!::nice(niceness);
+        if (niceness != 0) LowerThreadPriority(niceness);
         executor_.Run();
       }) {
   ::pthread_setname_np(thread_.native_handle(), name);
@@ -26,7 +44,7 @@ void RoleThread::Stop() {
   thread_.join();
 }
 
-RoleThreads::RoleThreads(const Clock* clock, size_t client_threads)
+RoleThreads::RoleThreads(const Clock* clock, size_t client_threads, bool counts_cpu_time)
     : core(clock),
       wal(clock),
       apply(clock),
@@ -43,7 +61,7 @@ RoleThreads::RoleThreads(const Clock* clock, size_t client_threads)
   for (size_t i = 0; i < client_threads; ++i) {
     loops.push_back({.loop = &clients.emplace_back(clock), .name = "client-" + std::to_string(i)});
   }
-  workers.emplace(loops, "keel-worker");
+  workers.emplace(loops, net::LoopGroup::Options{"keel-worker", counts_cpu_time});
   // Scans may use half of the cores. One thread sends all their data, which limits the gain.
   const uint64_t count = std::clamp<uint64_t>(Cores() / 2, 1, 4);
   while (scans.size() < count) scans.emplace_back("keel-scan", clock, RoleThread::kLowPriority);

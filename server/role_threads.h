@@ -64,7 +64,7 @@ struct ArchiveThreads {
 };
 
 struct RoleThreads {
-  RoleThreads(const Clock* clock, size_t client_threads);
+  RoleThreads(const Clock* clock, size_t client_threads, bool counts_cpu_time);
 
   [[nodiscard]] node::Roles roles() { return {&core, &wal, &apply, pool.executor()}; }
   // Rotates the list, so that each client thread prefers a different scan thread.

@@ -63,6 +63,7 @@ class ProfiledSide(Side):
         library = pathlib.Path(shutil.which(client)).resolve().with_name("libcount-allocations.so")
         if not library.exists():
             sys.exit(f"bench: {library} is missing: run ./run build count-allocations")
+        self.cluster.extra += ["--metrics=extensive"] if self.is_keel else []  # for the CPU time of roles
         for member in self.cluster.members if self.is_keel else ():
             member.runner = ["env", f"LD_PRELOAD={library}", f"COUNT_ALLOCATIONS_FILE=/proc/{os.getpid()}/fd/{self.counters}"]
 

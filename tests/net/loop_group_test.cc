@@ -28,7 +28,7 @@ class LoopGroupTest : public testing::Test {
   EventLoop state_{&clock_};
   const std::array<LoopGroup::Member, 3> members_ = {
       {{&core_, "core", /*never_blocks=*/true}, {&log_, "log"}, {&state_, "state"}}};
-  LoopGroup group_{members_, "test-worker"};
+  LoopGroup group_{members_, {.thread_name = "test-worker", .counts_cpu_time = true}};
   std::atomic<int> done_ = 0;
 
   void TearDown() override { group_.StopAll(); }

@@ -35,6 +35,12 @@ def the_comparison_judges_its_goals(_directory):
     check(float(re.search(r"client busy, % +(\S+)", output)[1]) > 0, "the client measures its CPU time")
 
 
+def two_builds_take_turns(_directory):
+    output = bench("builds_bench.py", f"--peer={PROGRAMS}/keeld --seconds=0.2 --only put-8x64 random-get-8x64")
+    equal(len(re.findall(r"8x64, a second( +[\d,.]+){3}$", output, re.MULTILINE)), 2, output)
+    contains(bench("builds_bench.py", "", code=2), "want the path of another keeld")
+
+
 def draw(directory, names, rounds=1):
     bench("scenarios_bench.py", f"--page={directory}/page.html --rounds={rounds} --seconds=0.02 --watchers=150 --leases=200 "
                                 f"--lease-seconds=0.1 --large-keys=1000 --rate=200 --steady-seconds=0.2 --only {names}")
@@ -72,7 +78,7 @@ def unusable_files_are_refused_before_the_run(directory):
 
 if __name__ == "__main__":
     CASES = (the_comparison_judges_its_goals, scenarios_of_clients_draw_plots, scenarios_of_sizes_and_times_draw_plots,
-             the_check_finds_more_allocations, unusable_files_are_refused_before_the_run)
+             two_builds_take_turns, the_check_finds_more_allocations, unusable_files_are_refused_before_the_run)
     with concurrent.futures.ThreadPoolExecutor() as pool:
         ERRORS = [error for error in pool.map(lambda case: judge(case, tempfile.TemporaryDirectory, None), CASES) if error]
     report("bench", len(CASES) - len(ERRORS), len(ERRORS), ERRORS)

@@ -23,7 +23,7 @@ constexpr uint64_t kLongestWaitUs = 1'000'000;
 constexpr uint64_t kYieldUsMax = 1'000;
 constexpr uint64_t kNoPollingUs = 50'000;
 // Wake-ups are coalesced while this many sockets receive data within each period.
-constexpr size_t kBusySocketsMin = 24;
+constexpr size_t kBusySocketsMin = 64;
 constexpr uint64_t kBusyPeriodUs = 8'000;
 constexpr auto kCoalescingSleep = std::chrono::microseconds(100);
 
@@ -100,7 +100,7 @@ void EventLoop::Resume() {
 }
 
 bool EventLoop::MayBeIdleAfterTask() const {
-  return is_in_last_task_ && !has_many_busy_sockets_ && io_->sends.empty();
+  return is_in_last_task_ && busy_sockets_ == 0 && io_->sends.empty();
 }
 
 bool EventLoop::PollForAWhile() {
@@ -112,21 +112,23 @@ bool EventLoop::PollForAWhile() {
     if (now_us > yielded_us + kYieldUsMax) no_polling_until_us_ = now_us + kNoPollingUs;
     if (now_us >= awake_until_us_) awake_until_us_ = 0;
   }
-  while (coalesces_ && HasManyBusySockets()) {
+  while (CountBusySockets() > 0) {
     if (io_->sockets.Poll(/*may_block=*/false)) return true;
     std::this_thread::sleep_for(kCoalescingSleep);
   }
   return false;
 }
 
-bool EventLoop::HasManyBusySockets() {
+size_t EventLoop::CountBusySockets() {
+  if (!coalesces_) return 0;
   const uint64_t now_us = clock_->MonotonicUs();
   if (now_us >= counted_us_ + kBusyPeriodUs) {
     // After a longer time, the sockets may have been busy one after the other.
     const uint64_t periods = (now_us - std::exchange(counted_us_, now_us)) / kBusyPeriodUs;
-    has_many_busy_sockets_ = io_->sockets.TakeActiveCount() >= periods * kBusySocketsMin;
+    busy_sockets_ = io_->sockets.TakeActiveCount() / periods;
+    if (busy_sockets_ < kBusySocketsMin) busy_sockets_ = 0;
   }
-  return has_many_busy_sockets_;
+  return busy_sockets_;
 }
 
 void EventLoop::StayAwake(uint64_t duration_us) {

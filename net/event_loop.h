@@ -60,6 +60,8 @@ class EventLoop final : public Executor {
   // each of them. Every wake-up costs the sender too, and may move the thread to its processor.
   // Requires Loop::kOwn.
   void CoalesceWakeUps() { coalesces_ = true; }
+  // Returns how many sockets have recently been busy, or 0 unless their wake-ups are coalesced.
+  [[nodiscard]] size_t CountBusySockets();
 
   void Post(Task task) override;
   void Defer(Task task) override;
@@ -85,7 +87,6 @@ class EventLoop final : public Executor {
   void Resume();
   // Returns false if the thread already has more to do after the running task.
   [[nodiscard]] bool MayBeIdleAfterTask() const;
-  [[nodiscard]] bool HasManyBusySockets();
   void AwaitSocketsInAsio();
   void PostTurnToAsio();
   // Makes an idle loop take another turn, and releases the lock.
@@ -114,7 +115,7 @@ class EventLoop final : public Executor {
   uint64_t awake_until_us_ = 0;
   uint64_t no_polling_until_us_ = 0;
   bool coalesces_ = false;
-  bool has_many_busy_sockets_ = false;
+  size_t busy_sockets_ = 0;
   uint64_t counted_us_ = 0;  // when the busy sockets were counted
   FreeLists free_lists_;
   std::unique_ptr<Io> io_;

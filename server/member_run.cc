@@ -223,6 +223,7 @@ void Member::StartServices(size_t thread) {
           .logins = threads_->logins.executor(),
           .schema_checks = threads_->schemas.executor(),
           .bulk = threads_->bulk.executor(),
+          .count_busy_connections = [port] { return port->loop->CountBusySockets(); },
           .log = [](const std::string& line) { LOG(WARNING) << line << " msg=\"request stats\""; },
           .sibling = ports_.front().services.get()});
   port->services->Register(&port->methods);

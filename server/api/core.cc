@@ -26,6 +26,10 @@ constexpr size_t kAnswerBytesMax = size_t{64} << 20;
 constexpr uint64_t kAnswerRoomPollUs = 1'000;
 // When this many reads wait for the node, further ones are refused.
 constexpr size_t kPendingReadsMax = 65'536;
+// While this many connections are busy, the reads of the node begin a short time apart.
+constexpr size_t kPacedConnectionsMin = 128;
+constexpr uint64_t kReadGapUsPerConnection = 4;
+constexpr uint64_t kReadGapUsMax = 1'000;
 constexpr size_t kReservedCallsMax = 256;
 constexpr size_t kKeptProposersMax = 4096;
 // A command keeps its whole block in memory until it is applied, so blocks are small.
@@ -256,7 +260,7 @@ void Core::SubmitLater() {
 void Core::Submit() {
   submit_scheduled_ = false;
   cached_view_.reset();
-  if (const size_t count = readers_.size(); count > 0) {
+  if (const size_t count = readers_.size(); count > 0 && MayStartRead()) {
     auto on_outcome = [self = shared_from_this(), readers = std::exchange(readers_, {})](
                           const node::ReadOutcome& outcome, const node::ReadTimes& times) mutable {
       const auto* view = std::get_if<ViewPtr>(&outcome);
@@ -272,8 +276,33 @@ void Core::Submit() {
     readers_.reserve(std::min(count, kReservedCallsMax));
   }
   const size_t proposals = request_batch_.proposals.size();
+  if (proposals == 0 && request_batch_.reads.empty()) return;
   node().Submit(std::exchange(request_batch_, {}));
   request_batch_.proposals.reserve(std::min(proposals, kReservedCallsMax));
+}
+
+// Each read of the node costs a round trip to a follower. Hundreds of connections send their
+// requests one by one, so without a pause, only a few of them would share it.
+bool Core::MayStartRead() {
+  const auto& count_busy = environment_.count_busy_connections;
+  const size_t busy = count_busy ? count_busy() : 0;
+  if (busy < kPacedConnectionsMin) return true;
+  const uint64_t now_us = clock().MonotonicUs();
+  const uint64_t due_us =
+      read_started_us_ + std::min(busy * kReadGapUsPerConnection, kReadGapUsMax);
+  if (now_us >= due_us) {
+    read_started_us_ = now_us;
+    return true;
+  }
+  if (!std::exchange(has_read_timer_, true)) {
+    client_thread().PostAfter(due_us - now_us, [weak = weak_from_this()] {
+      const CorePtr self = weak.lock();
+      if (self == nullptr || self->closed_) return;
+      self->has_read_timer_ = false;
+      self->SubmitLater();
+    });
+  }
+  return false;
 }
 
 void Core::Note(const node::ProposalOutcome& outcome, Trace* trace) const {
@@ -362,56 +391,6 @@ void Core::CatchUp() {
 
 Status Core::CheckState() const {
   return holds_state() ? Status() : StatusOf(ApiError::kCatchingUp);
-}
-
-bool Core::IsBehind(const kv::ReadView& now, const Caller& caller) const {
-  if (caller.token.empty()) return false;
-  return auth::Tokens::AppliedAtLogin(caller.token) > now.applied() ||
-         tokens().IsOfLaterUser(caller.token, now.auth());
-}
-
-Status Core::Authorise(const kv::ReadView& now, Access access, Caller* caller) {
-  const kv::AuthState& auth = now.auth();
-  if (!auth.enabled()) return {};
-  kv::Origin& origin = caller->origin;
-  if (!caller->token.empty()) {
-    if (auto identity = shared_->tokens.Check(caller->token, auth)) {
-      origin.user = std::move(identity->user);
-      origin.auth_revision = identity->auth_revision;
-    } else {
-      caller->unidentified = StatusOf(ApiError::kInvalidAuthToken);
-    }
-  } else if (caller->certificate_name.find('\0') == std::string::npos) {
-    origin.user = caller->certificate_name;
-    origin.auth_revision = auth.revision();
-  }
-  if (access == Access::kAnyone) return {};
-  if (!caller->unidentified.ok()) return caller->unidentified;
-  if (origin.user.empty()) return StatusOf(kv::KvError::kUserEmpty);
-  const bool may = access == Access::kUser || auth.IsRoot(origin.user);
-  return may ? Status() : StatusOf(kv::KvError::kPermissionDenied);
-}
-
-Status Core::CheckStreamCaller(const Caller& caller, Learners learners) const {
-  if (stopped_) return StatusOf(ApiError::kStopped);
-  KEEL_RETURN_IF_ERROR(CheckCaller(caller, learners));
-  return CheckState();
-}
-
-Status Core::CheckCaller(const Caller& caller, Learners learners) const {
-  if (!caller.bad_metadata.ok()) return caller.bad_metadata;
-  if (!caller.requires_leader && learners == Learners::kServed && holds_state()) return {};
-  const node::NodeStatus& status = CachedStatus();
-  if (caller.requires_leader && status.leader.IsNone()) return StatusOf(ApiError::kNoLeader);
-  const raft::Member* self = status.config == nullptr ? nullptr : status.config->Find(status.id);
-  if (self != nullptr && self->IsVoter()) return {};
-  // This member is new, and the cluster already had data when it was added.
-  if (!holds_state()) return StatusOf(ApiError::kCatchingUp);
-  if (learners == Learners::kServed || self == nullptr || !self->learns) return {};
-  const node::MemberInfo* info = status.membership->Find(status.id);
-  const bool will_vote =
-      self->promote_when_caught_up || (info != nullptr && info->votes_once_started);
-  return StatusOf(will_vote ? ApiError::kCatchingUp : ApiError::kNotSupportedForLearner);
 }
 
 const MethodInfo* Core::FindMethod(std::string_view path) {

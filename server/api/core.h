@@ -237,6 +237,8 @@ class Core final : public std::enable_shared_from_this<Core> {
   // once.
   void SubmitLater();
   void Submit();
+  // If the readers must wait, this sets a timer that submits them.
+  [[nodiscard]] bool MayStartRead();
   static void PrefetchKeys(const kv::ReadView& view, std::span<const Reader> readers);
   void AnswerReaders(std::vector<Reader> readers, const Result<ViewPtr>& view,
                      const node::ReadTimes& times);
@@ -274,6 +276,8 @@ class Core final : public std::enable_shared_from_this<Core> {
   // These share one read of the node, which begins after all of them have arrived.
   std::vector<Reader> readers_;
   size_t pending_reads_ = 0;  // readers that have not been answered
+  uint64_t read_started_us_ = 0;
+  bool has_read_timer_ = false;
   bool submit_scheduled_ = false;
   // Reading these from the node takes locks and reference counts that its threads use too.
   mutable node::NodeStatus cached_status_;

@@ -90,6 +90,8 @@ class Services {
     Executor* schema_checks = nullptr;
     // For long work with low priority, such as snapshots; null: use the pool.
     Executor* bulk = nullptr;
+    // Returns how many connections of this thread send requests at a high rate. May be null.
+    std::function<size_t()> count_busy_connections;
     // Writes a line to the log of the process. Called on the client thread; must not block. May be
     // null.
     std::function<void(const std::string& line)> log;

@@ -2,6 +2,8 @@
 #include <gtest/gtest.h>
 
 #include <algorithm>
+#include <set>
+#include <vector>
 
 #include "api/etcdserverpb/kv.pb.h"
 #include "api/grpc/health/v1/health.pb.h"
@@ -119,6 +121,44 @@ TEST(Services, StopEndsStreamsAndReportsNotServing) {
   }
   // Clients that have not noticed the shutdown yet are served until the connection closes.
   EXPECT_TRUE(PutWithMetadata(&cluster, {}).status.ok());
+}
+
+// Sends a get every 50 µs for 20 ms, and a put with every tenth. Returns at how many moments gets
+// were answered.
+size_t CountRoundsOfGets(size_t busy_connections) {
+  ApiCluster cluster;
+  cluster.server(0).SetBusyConnections(busy_connections);
+  net::LocalChannel* const channel = &cluster.server(0).channel();
+  pb::PutRequest put;
+  put.set_key("k");
+  pb::RangeRequest get;
+  get.set_key("k");
+  int64_t acknowledged = 0;
+  std::vector<uint64_t> answered_us;
+  constexpr size_t kGets = 400;
+  for (size_t i = 0; i < kGets; ++i) {
+    if (i % 10 == 0) {
+      net::CallUnary(channel, {.path = "/etcdserverpb.KV/Put"}, net::SerializeMessage(put),
+                     [&](const net::UnaryResult& result) { acknowledged += result.status.ok(); });
+    }
+    net::CallUnary(channel, {.path = "/etcdserverpb.KV/Range"}, net::SerializeMessage(get),
+                   [&, puts_before = acknowledged](const net::UnaryResult& result) {
+                     pb::RangeResponse reply;
+                     EXPECT_TRUE(reply.ParseFromString(result.response));
+                     EXPECT_GT(reply.header().revision(), puts_before) << result.status;
+                     answered_us.push_back(cluster.world().now_us());
+                   });
+    cluster.RunFor(50);
+  }
+  // No further request arrives, so only the timer can submit the last gets.
+  EXPECT_TRUE(cluster.RunUntil([&] { return answered_us.size() == kGets && acknowledged == 40; }));
+  return std::set(answered_us.begin(), answered_us.end()).size();
+}
+
+TEST(Services, TheGetsOfManyBusyConnectionsShareFewRounds) {
+  EXPECT_GT(CountRoundsOfGets(127), 40u);
+  EXPECT_LE(CountRoundsOfGets(256), 21u);
+  EXPECT_GE(CountRoundsOfGets(10'000), 15u) << "the pause has a limit";
 }
 
 TEST(Services, AnInvalidMessageFailsWithInternal) {

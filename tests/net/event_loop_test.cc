@@ -127,8 +127,10 @@ TEST(EventLoopCoalescing, SleepsForShortTimesOnlyWhileManySocketsAreBusy) {
     RunOn(&executor, [] {});
     await_short_sleeps();
   }
+  EXPECT_EQ(RunOn(&executor, [&] { return executor.CountBusySockets(); }), 100u);
   run_period(1, 1);
   await_long_sleep();
+  EXPECT_EQ(RunOn(&executor, [&] { return executor.CountBusySockets(); }), 0u);
   RunOn(&executor, [&] {
     for (BusySocket& socket : sockets) {
       set.Remove(socket.id);

@@ -44,6 +44,7 @@ class AppendPacer {
   // Records that a client of the follower `id` waits until that member has applied `index`.
   void Await(NodeId id, Index index);
   void SetUnwatched(NodeId id, bool is_unwatched) { spares_.SetUnwatched(id, is_unwatched); }
+  [[nodiscard]] size_t uncommitted_batches() const { return uncommitted_.size(); }
   void OnPeerLost(NodeId id);
   // Sends all that is held, because the leader changes.
   void Reset();

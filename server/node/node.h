@@ -260,6 +260,7 @@ class Node final : public TransportSink {
   void TakeProposals(std::span<PendingProposals::Proposal> proposals);
   void SubmitProposals();
   [[nodiscard]] bool IsReplicating() const { return core_->commit() < core_->log().last().index; }
+  [[nodiscard]] bool IsPipelining() const { return pacer_.uncommitted_batches() > 1; }
   [[nodiscard]] bool IsBatching() const;
   [[nodiscard]] uint64_t BatchDueUs() const;
   void ContinueBatching();

@@ -40,15 +40,19 @@ void Node::SubmitProposals() {
 // While entries are being replicated, the leader collects new proposals, so that they cost one
 // write and one message in total. It submits them when those entries are committed and the batch
 // has its minimum size, when the batch is full, or after a short time.
+//
+// If several batches are being replicated at once, the members are far apart or their disks are
+// slow. Waiting then costs more than larger batches save, so the leader waits less.
 bool Node::IsBatching() const {
-  if (shutdown_.has_begun() || pending_.held() >= options_.proposals_per_batch_max) return false;
+  const size_t full_size = options_.proposals_per_batch_max / (IsPipelining() ? 2 : 1);
+  if (shutdown_.has_begun() || pending_.held() >= full_size) return false;
   if (!IsReplicating() && pending_.held() >= batch_sizes_.minimum()) return false;
   return !batch_began_us_.has_value() || environment_.clock->MonotonicUs() < BatchDueUs();
 }
 
 uint64_t Node::BatchDueUs() const {
-  const bool is_short = pending_.held() < batch_sizes_.minimum();
-  return *batch_began_us_ + options_.batch_wait_us * (is_short ? 4 : 1);
+  const bool awaits_minimum = pending_.held() < batch_sizes_.minimum() && !IsPipelining();
+  return *batch_began_us_ + options_.batch_wait_us * (awaits_minimum ? 4 : 1);
 }
 
 void Node::ContinueBatching() {

@@ -82,6 +82,22 @@ TEST(Gathering, ABatchThatIsLargeEnoughDoesNotWait) {
   EXPECT_EQ(watched.ended, 0u);
 }
 
+TEST(Gathering, BatchesAreHalfAsLargeWhileSeveralAreBeingReplicated) {
+  BatchingCluster watched(7, 3'600'000'000);
+  ASSERT_TRUE(watched.cluster.RunUntilSettled());
+  SimMember* leader = watched.cluster.Leader();
+  for (size_t i = 0; i < watched.cluster.size(); ++i) {
+    if (&watched.cluster.at(i) != leader) watched.cluster.at(i).SetDiskStalled(true);
+  }
+  watched.batches.clear();
+  const size_t many = node::NodeOptions().proposals_per_batch_max;
+  for (size_t i = 0; i <= 2 * many; ++i) {
+    watched.Put(leader, static_cast<int>(i));
+    watched.cluster.world().RunFor(200);
+  }
+  EXPECT_EQ(watched.batches, (std::vector<size_t>{1, many, many / 2, many / 2}));
+}
+
 TEST(Gathering, AProposalWaitsForALimitedTime) {
   BatchingCluster watched(3, 2'000);
   ASSERT_TRUE(watched.cluster.RunUntilSettled());

@@ -78,18 +78,14 @@ Core::Core(const ServiceOptions& options, const Services::Environment& environme
 Core::~Core() = default;
 
 // `task` may hold the last reference to this object, and may have run as soon as the lock is free.
-void Core::ToClientThread(Task task) {
+void Core::QueueForClientThread(Task task, void (Executor::*post)(Task)) {
   CorePtr self;
   {
     const std::lock_guard lock(mutex_);
     if (tasks_.empty()) self = shared_from_this();
     tasks_.push_back(std::move(task));
   }
-  if (self == nullptr) return;
-  Task drain = [self] { self->Drain(); };
-  // Other roles may block after this call, and all later tasks would wait for them.
-  node().IsOnNodeRole() ? client_thread().Defer(std::move(drain))
-                        : client_thread().Post(std::move(drain));
+  if (self != nullptr) (client_thread().*post)([self] { self->Drain(); });
 }
 
 void Core::Drain() {
@@ -202,7 +198,7 @@ Core::Ended& Core::CollectOutcome() {
     collected_ = batch.get();
     node().Post([this, batch = std::move(batch)]() mutable {
       collected_ = nullptr;
-      ToClientThread([this, all = std::move(batch)] { AnswerProposers(*all); });
+      AnswerOnClientThread([this, all = std::move(batch)] { AnswerProposers(*all); });
     });
   }
   return collected_->emplace_back();
@@ -267,7 +263,7 @@ void Core::Submit() {
       auto result = view != nullptr
                         ? Result<ViewPtr>(*view)
                         : Result<ViewPtr>(StatusOf(std::get<raft::ReadRefusal>(outcome)));
-      self->ToClientThread(
+      self->AnswerOnClientThread(
           [self, readers = std::move(readers), result = std::move(result), times]() mutable {
             self->AnswerReaders(std::move(readers), result, times);
           });

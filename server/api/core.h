@@ -17,6 +17,7 @@
 #include <span>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "api/etcdserverpb/header.pb.h"
@@ -78,7 +79,7 @@ class Core final : public std::enable_shared_from_this<Core> {
 
   // ---- any role ---- Posts a task to the client thread. Tasks that are posted before the client
   // thread runs share one wake-up.
-  void ToClientThread(Task task);
+  void ToClientThread(Task task) { QueueForClientThread(std::move(task), &Executor::Post); }
   // Runs `task` on the pool. The task waits while the finished replies that the client thread has
   // not taken yet exceed a limit.
   void ToPool(Task task);
@@ -224,6 +225,10 @@ class Core final : public std::enable_shared_from_this<Core> {
     node::ProposalOutcome outcome;
   };
 
+  // Node role. Like ToClientThread, but this thread may run the task itself. Other roles must not
+  // do that, because they may block first, and all later tasks would wait for them.
+  void AnswerOnClientThread(Task task) { QueueForClientThread(std::move(task), &Executor::Defer); }
+  void QueueForClientThread(Task task, void (Executor::*post)(Task));
   // Node role. Returns the place for an outcome in the next batch for the client thread.
   [[nodiscard]] Ended& CollectOutcome();
   [[nodiscard]] Payload Encode(const kv::Command& command);
@@ -271,7 +276,7 @@ class Core final : public std::enable_shared_from_this<Core> {
   // Small commands share a block, which is filled from its start.
   std::shared_ptr<char[]> block_;
   size_t block_used_bytes_ = 0;
-  std::string encoded_;  // these two are kept to reuse their memory
+  std::string encoded_;  // kept to reuse its memory
   UsedObjects used_;
   // These share one read of the node, which begins after all of them have arrived.
   std::vector<Reader> readers_;

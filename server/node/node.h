@@ -136,7 +136,6 @@ class Node final : public TransportSink {
   // Runs `task` on the node role. If a callback calls this, the task follows all outcomes that are
   // reported together with that one.
   void Post(Task task) { environment_.roles.node->Post(std::move(task)); }
-  [[nodiscard]] bool IsOnNodeRole() const { return environment_.roles.node->IsCurrent(); }
   // May be called on any member: a follower forwards the change to the leader, once. If another
   // change is still running, this one is refused; retry it later.
   void ChangeMembers(MemberChange change, ProposalDone done);

@@ -37,6 +37,7 @@ struct NodeOptions {
   // While its last entries are not committed yet, a leader collects new proposals until those
   // entries are committed, or it has this many, or the first has waited batch_wait_us. Under high
   // load it also waits for a minimum size (server/node/batch_sizes.h), up to four times as long.
+  // While several batches are uncommitted, half as many are enough, and it does not wait longer.
   size_t proposals_per_batch_max = 128;
   uint64_t batch_wait_us = 2'000;
   Pacing pacing;

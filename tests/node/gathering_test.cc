@@ -42,6 +42,15 @@ struct BatchingCluster {
                              ++ended;
                            });
   }
+  // Forgets the batches so far, and returns the leader.
+  SimMember* StallFollowers() {
+    SimMember* leader = cluster.Leader();
+    for (size_t i = 0; i < cluster.size(); ++i) {
+      if (&cluster.at(i) != leader) cluster.at(i).SetDiskStalled(true);
+    }
+    batches.clear();
+    return leader;
+  }
 
   SimCluster cluster;
   std::vector<size_t> batches;
@@ -67,11 +76,7 @@ TEST(Gathering, ProposalsThatArriveDuringAReplicationFormOneBatch) {
 TEST(Gathering, ABatchThatIsLargeEnoughDoesNotWait) {
   BatchingCluster watched(2, 3'600'000'000);
   ASSERT_TRUE(watched.cluster.RunUntilSettled());
-  SimMember* leader = watched.cluster.Leader();
-  for (size_t i = 0; i < watched.cluster.size(); ++i) {
-    if (&watched.cluster.at(i) != leader) watched.cluster.at(i).SetDiskStalled(true);
-  }
-  watched.batches.clear();
+  SimMember* leader = watched.StallFollowers();
   const size_t many = node::NodeOptions().proposals_per_batch_max;
   for (size_t i = 0; i <= many; ++i) {
     watched.Put(leader, static_cast<int>(i));
@@ -85,11 +90,7 @@ TEST(Gathering, ABatchThatIsLargeEnoughDoesNotWait) {
 TEST(Gathering, BatchesAreHalfAsLargeWhileSeveralAreBeingReplicated) {
   BatchingCluster watched(7, 3'600'000'000);
   ASSERT_TRUE(watched.cluster.RunUntilSettled());
-  SimMember* leader = watched.cluster.Leader();
-  for (size_t i = 0; i < watched.cluster.size(); ++i) {
-    if (&watched.cluster.at(i) != leader) watched.cluster.at(i).SetDiskStalled(true);
-  }
-  watched.batches.clear();
+  SimMember* leader = watched.StallFollowers();
   const size_t many = node::NodeOptions().proposals_per_batch_max;
   for (size_t i = 0; i <= 2 * many; ++i) {
     watched.Put(leader, static_cast<int>(i));
@@ -101,11 +102,7 @@ TEST(Gathering, BatchesAreHalfAsLargeWhileSeveralAreBeingReplicated) {
 TEST(Gathering, AProposalWaitsForALimitedTime) {
   BatchingCluster watched(3, 2'000);
   ASSERT_TRUE(watched.cluster.RunUntilSettled());
-  SimMember* leader = watched.cluster.Leader();
-  for (size_t i = 0; i < watched.cluster.size(); ++i) {
-    if (&watched.cluster.at(i) != leader) watched.cluster.at(i).SetDiskStalled(true);
-  }
-  watched.batches.clear();
+  SimMember* leader = watched.StallFollowers();
   watched.Put(leader, 0);
   watched.cluster.world().RunFor(500);
   watched.Put(leader, 1);

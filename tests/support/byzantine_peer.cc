@@ -191,4 +191,18 @@ Message ByzantinePeer::AnyMessage() {
   return {.from = AnyNode(), .to = to, .term = term, .body = AnyBody(term)};
 }
 
+Message ByzantinePeer::AnyMessageOfALeader() {
+  const bool is_new = core_.leader().IsNone() || source_.Below(4) == 0;
+  Message message{.from = is_new ? NodeId(2 + source_.Below(2)) : core_.leader(),
+                  .to = core_.id(),
+                  .term = is_new ? core_.term().Next() : core_.term()};
+  if (source_.Below(4) != 0) {
+    message.body = AnyAppend(message.term);
+  } else {
+    auto config = source_.Flag() ? AnyConfig() : std::make_shared<const Config>(core_.config());
+    message.body = InstallSnapshot{{.last = AnyPosition(), .config = std::move(config)}};
+  }
+  return message;
+}
+
 }  // namespace keel::raft

@@ -38,6 +38,9 @@ class ByzantinePeer {
   ByzantinePeer(ByteSource& source, const Raft& core) : source_(source), core_(core) {}
 
   [[nodiscard]] Message AnyMessage();
+  // Returns an append or a snapshot that the core is likely to accept, from its leader or from
+  // that of the next term.
+  [[nodiscard]] Message AnyMessageOfALeader();
   // Returns the reply with which a correct peer accepts this request, or nothing if the message
   // needs no reply.
   [[nodiscard]] static std::optional<Message> HonestReply(const Message& incoming);

@@ -14,6 +14,8 @@ namespace keel::raft {
 
 namespace {
 
+constexpr uint64_t kEventKinds = 32;
+
 Options SmallOptions(ByteSource& source) {
   Options options{.id = NodeId(1), .boot = BootId(1 + source.Below(2)), .seed = source.Byte()};
   options.entry_bytes_max = 64;
@@ -68,6 +70,9 @@ class World {
   FuzzProgress Run() {
     if (source_.Flag()) StandForElection();
     is_calm_ = source_.Flag();
+    for (uint64_t n = source_.Below(6); n > 0; --n) {
+      favorite_kinds_.push_back(source_.Below(kEventKinds));
+    }
     while (!source_.AtEnd()) {
       now_ = now_ + (source_.Below(16) == 0 ? source_.Below(256) * 8 : source_.Below(8));
       TakeSome();
@@ -113,9 +118,16 @@ class World {
     return Tick{};
   }
 
+  // A run prefers a few kinds of events. This reaches states that an even mix undoes too soon,
+  // such as a long queue of writes (Groce et al., "Swarm Testing").
+  uint64_t NextKind() {
+    if (favorite_kinds_.empty() || source_.Below(4) == 0) return source_.Below(kEventKinds);
+    return favorite_kinds_[source_.Below(favorite_kinds_.size())];
+  }
+
   Event NextEvent() {
     ByzantinePeer peer(source_, *core_);
-    switch (source_.Below(32)) {
+    switch (NextKind()) {
       case 0:
       case 21:
         return Propose{1, AnyPayloads()};
@@ -132,7 +144,7 @@ class World {
       case 5:
         return Applied{peer.AnyIndex()};
       case 6:
-        return CompactSome(peer);
+        return Compact{peer.AnyIndex()};
       case 7:
         return SnapshotReady{peer.AnyNode(), {{peer.AnyIndex(), Term(1)}, peer.AnyConfig()}};
       case 8:
@@ -151,6 +163,10 @@ class World {
       case 15:
       case 16:
         return CompleteWrites();
+      case 17:
+      case 18:
+        if (is_calm_) break;
+        return peer.AnyMessageOfALeader();
       default:
         break;
     }
@@ -178,8 +194,7 @@ class World {
     return change;
   }
 
-  // Completes one to three waiting writes. The driver compacts and reads only entries that it has
-  // written.
+  // Completes one to three waiting writes.
   Event CompleteWrites() {
     PersistId done;
     for (uint64_t n = 1 + source_.Below(3); n > 0 && disk_.HasWaiting(); --n) {
@@ -187,15 +202,6 @@ class World {
     }
     if (done.IsNone()) return Tick{};
     return PersistDone{done};
-  }
-
-  Event CompactSome(ByzantinePeer& peer) {
-    const Index upto = std::min({peer.AnyIndex(), core_->applied(), disk_.last()});
-    const std::optional<Term> term = core_->log().TermAt(upto);
-    if (term.has_value() && upto > disk_.base().last.index) {
-      disk_.CompactTo(core_->MetaAt(upto));
-    }
-    return Compact{upto};
   }
 
   // Returns the entries that the core requested, most of the time.
@@ -219,10 +225,17 @@ class World {
   void Take(std::vector<Event> events) {
     std::vector<Input> inputs;
     for (Event& event : events) inputs.push_back({now_, std::move(event)});
+    const Index base_before = core_->log().base().index;
     core_->Step(inputs, out_);
     CheckOutput();
     CheckState();
     Remember();
+    // Like the server, the driver deletes only what the core has dropped from its log. A snapshot
+    // must not cut the log before its own write does, because earlier writes may still wait.
+    const Index base = core_->log().base().index;
+    if (base > base_before && !out_.persist.snapshot.has_value()) {
+      disk_.CompactTo(core_->MetaAt(base));
+    }
     if (!out_.persist.IsEmpty()) disk_.Queue(std::move(out_.persist));
     out_.persist = Persist();
   }
@@ -287,6 +300,7 @@ class World {
   std::deque<EntriesWanted> requests_;
   // Most messages are honest, so that the core often gets elected and commits entries.
   bool is_calm_ = false;
+  std::vector<uint64_t> favorite_kinds_;
   FuzzProgress progress_;
   Term last_led_;
   Instant now_{1};

@@ -100,6 +100,7 @@ AppendRequest ByzantinePeer::AnyAppend(Term term) {
     before = {entry.index, entry.term};
     append.entries.push_back(std::move(entry));
   }
+  append.is_commit_notice = source_.Below(append.entries.empty() ? 2 : 32) == 1;
   return append;
 }
 
@@ -142,13 +143,17 @@ Body ByzantinePeer::AnyBody(Term term) {
       return HeartbeatRequest{.commit = AnyIndex(),
                               .round = source_.Wide(),
                               .healed_boot = AnyBoot(),
-                              .healed_from = AnyIndex()};
+                              .healed_from = AnyIndex(),
+                              .damaged_boot = source_.Below(8) == 1 ? AnyBoot() : BootId()};
     case 5:
       return HeartbeatReply{.round = source_.Wide(),
                             .keeps_lease = source_.Flag(),
                             .health = AnyHealth(),
                             .boot = AnyBoot(),
-                            .commit = AnyIndex()};
+                            .commit = AnyIndex(),
+                            .received = AnyIndex(),
+                            .applied = AnyIndex(),
+                            .is_disk_idle = source_.Flag()};
     case 6:
       return TimeoutNow{};
     case 7: {

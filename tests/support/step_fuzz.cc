@@ -29,6 +29,8 @@ Options SmallOptions(ByteSource& source) {
   options.reads_pending_max = 4;
   options.config_context_bytes_max = 16;
   options.snapshot_timeout_ms = 2'000;
+  options.campaigns_at_start = source.Flag();
+  options.quick_round_ms = source.Below(4);
   return options;
 }
 
@@ -70,7 +72,7 @@ class World {
   FuzzProgress Run() {
     if (source_.Flag()) StandForElection();
     is_calm_ = source_.Flag();
-    for (uint64_t n = source_.Below(6); n > 0; --n) {
+    for (uint64_t n = source_.Flag() ? 1 + source_.Below(5) : 0; n > 0; --n) {
       favorite_kinds_.push_back(source_.Below(kEventKinds));
     }
     while (!source_.AtEnd()) {
@@ -118,8 +120,8 @@ class World {
     return Tick{};
   }
 
-  // A run prefers a few kinds of events. This reaches states that an even mix undoes too soon,
-  // such as a long queue of writes (Groce et al., "Swarm Testing").
+  // Half of the runs prefer a few kinds of events. This reaches states that an even mix undoes too
+  // soon, such as a long queue of writes (Groce et al., "Swarm Testing").
   uint64_t NextKind() {
     if (favorite_kinds_.empty() || source_.Below(4) == 0) return source_.Below(kEventKinds);
     return favorite_kinds_[source_.Below(favorite_kinds_.size())];

@@ -95,7 +95,8 @@ class ProxiedCluster(Cluster):
 
     def __init__(self, program, **options):
         super().__init__(program, **options)
-        self.pairs = set()
+        self.pairs = {}  # for each open connection, the port of its proxy
+        self.listeners = {}
         self.resets = 0
         self.loop = asyncio.new_event_loop()
         self.thread = threading.Thread(target=self.loop.run_forever, daemon=True)
@@ -114,11 +115,26 @@ class ProxiedCluster(Cluster):
                 reset(writer)
                 return
             pair = (writer, far_writer)
-            self.pairs.add(pair)
+            self.pairs[pair] = port
             await asyncio.gather(pump(reader, far_writer), pump(far_reader, writer))
-            self.pairs.discard(pair)
+            del self.pairs[pair]
 
-        await asyncio.start_server(serve, "127.0.0.1", port)
+        self.listeners[port] = await asyncio.start_server(serve, "127.0.0.1", port)
+
+    def restart_proxy(self, member, down_s):
+        """Resets the connections to a member, and refuses new ones for a while. The connections that
+        the member has opened stay."""
+        port = int(member.peer_url.rpartition(":")[2])
+
+        async def restart():
+            self.listeners[port].close()
+            for pair in [pair for pair, its_port in self.pairs.items() if its_port == port]:
+                for writer in pair:
+                    reset(writer)
+            await asyncio.sleep(down_s)
+            await self._listen(port, member.listen_peer_url)
+
+        asyncio.run_coroutine_threadsafe(restart(), self.loop).result(30)
 
     def reset_all(self):
         """Resets all open connections between members."""

@@ -98,6 +98,14 @@
   X(kOutcomeLost, "the outcome of a refused forwarded proposal is lost")                           \
   X(kMembersForgotten, "the log is compacted before its members are saved elsewhere")
 
+// The bugs of the connections between members, in server/peer and net/.
+#define KEEL_LINK_MUTANT_LIST(X)                                                                  \
+  X(kOwnBytesProveLife77, "bytes that the local socket takes count as a sign of the peer's life") \
+  X(kForgetsAddresses79, "the last good addresses of a name are not used when DNS fails")         \
+  X(kOneLookupAtATime80, "no name is looked up while another one has no answer")                  \
+  X(kFirstAddressOnly81, "only the first address of a name is tried")                             \
+  X(kRefusalMeansDeath82, "a peer whose port refuses counts as dead although it still sends")
+
 // The bugs of the log and the vote on disk, in wal/.
 #define KEEL_WAL_MUTANT_LIST(X)                                                                    \
   X(kWalAckBeforeSync3, "a batch is acknowledged before it is synced")                             \
@@ -140,7 +148,7 @@ enum class Mutant : uint8_t {
 #define KEEL_MUTANT_NAME(name, text) name,
   KEEL_MUTANT_LIST(KEEL_MUTANT_NAME) KEEL_KV_MUTANT_LIST(KEEL_MUTANT_NAME)
       KEEL_NODE_MUTANT_LIST(KEEL_MUTANT_NAME) KEEL_WAL_MUTANT_LIST(KEEL_MUTANT_NAME)
-          KEEL_ARCHIVE_MUTANT_LIST(KEEL_MUTANT_NAME)
+          KEEL_ARCHIVE_MUTANT_LIST(KEEL_MUTANT_NAME) KEEL_LINK_MUTANT_LIST(KEEL_MUTANT_NAME)
 #undef KEEL_MUTANT_NAME
 };
 

@@ -3,12 +3,13 @@
 
 #include <boost/asio/io_context.hpp>
 #include <boost/asio/posix/stream_descriptor.hpp>
-#include <boost/asio/thread_pool.hpp>
 #include <optional>
 
 #include "net/epoll_set.h"
 #include "net/event_loop.h"
+#include "net/name_cache.h"
 #include "net/send_batch.h"
+#include "net/system_network.h"
 
 namespace keel::net {
 
@@ -26,8 +27,9 @@ struct EventLoop::Io {
   EpollSet sockets;
   SendBatch sends;
   std::optional<Asio> asio;  // only for Loop::kAsio
-  // The thread that waits for DNS. It starts with the first name.
-  std::optional<boost::asio::thread_pool> resolver;
+  // Both exist until the loop is destroyed. All TcpConnectors of the loop share the names.
+  std::optional<SystemNetwork> network;
+  std::optional<NameCache> names;
 };
 
 }  // namespace keel::net

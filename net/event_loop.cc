@@ -30,6 +30,7 @@ constexpr auto kCoalescingSleep = std::chrono::microseconds(100);
 }  // namespace
 
 EventLoop::EventLoop(const Clock* clock, Loop loop) : clock_(clock), io_(std::make_unique<Io>()) {
+  io_->names.emplace(this, &io_->network.emplace(this));
   if (loop == Loop::kOwn) return;
   io_->asio.emplace(io_->sockets);
   AwaitSocketsInAsio();
@@ -39,7 +40,8 @@ EventLoop::EventLoop(const Clock* clock, Loop loop) : clock_(clock), io_(std::ma
 // Destroying a task may post and cancel other tasks. So the loop moves all tasks out of the members
 // before it destroys them, and repeats until none is left.
 EventLoop::~EventLoop() {
-  io_->resolver.reset();  // it posts its results
+  io_->names.reset();
+  io_->network.reset();  // its lookups post their results
   while (true) {
     std::vector<Task> tasks;
     std::map<Due, Task> timers;

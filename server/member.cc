@@ -15,6 +15,7 @@
 #include "base/bytes.h"
 #include "base/numbers.h"
 #include "net/close_reasons.h"
+#include "net/system_network.h"
 #include "server/discovery.h"
 #include "server/file_limit.h"
 
@@ -115,9 +116,12 @@ Status Member::StartTransport() {
   options.listen = MergeTls(config_.peer_addresses);
   options.tls = tls_->peers();
   options.peer_urls = config_.initial_advertise_peer_urls;
+  options.link = peers::LinkOptions::ForElectionTimeout(config_.election_ms);
   options.seed = DrawRandom();
   const peers::PeerTransport::Environment environment{
       .executor = &threads_->core,
+      .clock = &threads_->core.clock(),
+      .network = net::SystemNetwork::Of(&threads_->core),
       .describe_self = [this] { return DescribeSelf(); },
       .commit = [this] { return node_ == nullptr ? Index() : node_->core().commit(); },
       .on_removed =

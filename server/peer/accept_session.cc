@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "net/close_reasons.h"
 #include "net/tls/acceptor.h"
 
 namespace keel::peers {
@@ -15,7 +16,16 @@ AcceptSession::AcceptSession(const SessionOptions& options, Environment environm
 
 void AcceptSession::Receive(std::string_view bytes, uint64_t now_us) {
   if (closing_) return;
-  if (hello_.has_value()) end_by_us_ = now_us + options_.idle_timeout_us;
+  ReadFrames(bytes);
+  if (closing_ || !hello_.has_value()) return;
+  end_by_us_ = now_us + options_.idle_timeout_us;
+  if (out_.empty() && now_us >= replied_us_ + options_.ping_every_us) {
+    AppendWireFrame(FrameKind::kReceipt, {}, &out_);
+  }
+  if (!out_.empty()) replied_us_ = now_us;
+}
+
+void AcceptSession::ReadFrames(std::string_view bytes) {
   const bool is_first = !hello_.has_value() && reader_.buffered_bytes() == 0;
   reader_.Append(bytes);
   FrameReader::Frame frame;
@@ -33,7 +43,6 @@ void AcceptSession::Receive(std::string_view bytes, uint64_t now_us) {
     }
     if (outcome == FrameReader::Outcome::kBroken) return Reject(reader_.reason());
     OnFrame(frame);
-    if (hello_.has_value()) end_by_us_ = now_us + options_.idle_timeout_us;
   }
 }
 
@@ -73,7 +82,14 @@ void AcceptSession::Produce(net::OutputQueue* out) {
 }
 
 void AcceptSession::OnTime(uint64_t now_us) {
-  if (now_us >= end_by_us_) End();
+  if (now_us < NextWakeUs()) return;
+  has_timed_out_ = true;
+  End();
+}
+
+// A silent peer will not read the rest of the output.
+net::Session::Cut AcceptSession::cut() const {
+  return has_timed_out_ ? Cut{.word = net::close_reasons::kKeepalive} : Cut{};
 }
 
 uint64_t AcceptSession::NextWakeUs() const { return closing_ ? kNever : end_by_us_; }

@@ -1,6 +1,9 @@
 // The accepting side of a connection between members, without a socket. It reads the greeting,
 // accepts or refuses the peer, and then receives its messages.
 //
+// A ping may wait for long behind messages on a slow path. So while bytes arrive and no ping does,
+// the session sends receipts, which show the dialer that the connection works.
+//
 // Instead of a greeting, the first frame may ask for this member's identity; then the session
 // answers and ends. A refused peer gets the reason before the connection closes. on_message is
 // called only after an accepted greeting. The session belongs to a Connection and runs on its
@@ -38,6 +41,8 @@ class AcceptSession final : public net::Session {
 
   // The greeting of the accepted peer.
   [[nodiscard]] const std::optional<Hello>& hello() const { return hello_; }
+  // True if the session has ended because the peer sent nothing for too long.
+  [[nodiscard]] bool has_timed_out() const { return has_timed_out_; }
 
   void Receive(std::string_view bytes, uint64_t now_us) override;
   void Produce(net::OutputQueue* out) override;
@@ -45,11 +50,13 @@ class AcceptSession final : public net::Session {
   [[nodiscard]] uint64_t NextWakeUs() const override;
   void StartDrain(uint64_t now_us) override;
   [[nodiscard]] bool WantsClose() const override { return closing_; }
+  [[nodiscard]] Cut cut() const override;
   void OnTransportClosed(const Status& reason) override;
 
  private:
   void OnFrame(const FrameReader::Frame& frame);
   void OnFirst(const FrameReader::Frame& frame);
+  void ReadFrames(std::string_view bytes);
   void Reject(Status what);
   void End();
 
@@ -59,7 +66,9 @@ class AcceptSession final : public net::Session {
   std::optional<Hello> hello_;
   std::string out_;
   uint64_t end_by_us_;
+  uint64_t replied_us_ = 0;  // when the session last had something to send
   bool closing_ = false;
+  bool has_timed_out_ = false;
 };
 
 }  // namespace keel::peers

@@ -4,6 +4,8 @@
 #include <utility>
 
 #include "base/coding.h"
+#include "base/mutant.h"
+#include "net/close_reasons.h"
 
 namespace keel::peers {
 
@@ -18,7 +20,7 @@ DialSession::DialSession(const SessionOptions& options, const Hello& hello, Envi
 
 void DialSession::Receive(std::string_view bytes, uint64_t now_us) {
   if (state_ == State::kClosing) return;
-  alive_us_ = now_us;
+  heard_us_ = now_us;
   if (state_ == State::kHandshake && bytes.starts_with("HTTP/")) {
     return End(FailedPrecondition("the peer uses TLS: its peer URL must begin with https://"));
   }
@@ -33,6 +35,7 @@ void DialSession::Receive(std::string_view bytes, uint64_t now_us) {
 }
 
 void DialSession::OnFrame(const FrameReader::Frame& frame, uint64_t now_us) {
+  if (state_ == State::kOpen && frame.kind == FrameKind::kReceipt) return;
   if (state_ == State::kOpen && frame.kind == FrameKind::kPong && frame.body.size() == 8) {
     awaits_pong_ = false;
     const uint64_t sent_us = DecodeFixed64(frame.body.view().data());
@@ -47,6 +50,7 @@ void DialSession::OnFrame(const FrameReader::Frame& frame, uint64_t now_us) {
     return End(DataLoss("the peer's reply to the greeting cannot be decoded"));
   if (hello_reply->refusal == Refusal::kNone) {
     state_ = State::kOpen;
+    peer_boot_ = hello_reply->boot;
     Ping(now_us);
     return environment_.on_accepted();
   }
@@ -55,18 +59,15 @@ void DialSession::OnFrame(const FrameReader::Frame& frame, uint64_t now_us) {
 }
 
 void DialSession::Produce(net::OutputQueue* out) {
-  // If the output has become smaller, the peer still receives data, even if its pong waits behind a
-  // long queue.
-  if (out->size_bytes() < output_seen_) progressed_ = true;
   out->Append(control_);
   control_.clear();
   while (state_ == State::kOpen && !environment_.queue->empty() &&
          out->size_bytes() < options_.output_bytes_max) {
     const WireFrame frame = environment_.queue->Pop();
+    if (KEEL_MUTANT(kOwnBytesProveLife77)) awaits_pong_ = false;
     out->Append(frame.header);
     for (const Payload& piece : frame.body) out->AppendShared(piece, piece.view());
   }
-  output_seen_ = out->size_bytes();
   if (state_ == State::kClosing) has_sent_all_ = out->empty();
 }
 
@@ -77,7 +78,6 @@ void DialSession::OnTime(uint64_t now_us) {
       End(DeadlineExceeded("the peer did not answer the greeting in time"));
     return;
   }
-  if (std::exchange(progressed_, false)) alive_us_ = now_us;
   if (now_us < NextWakeUs()) return;
   if (awaits_pong_) return End(DeadlineExceeded("the peer is silent"));
   Ping(now_us);
@@ -94,11 +94,18 @@ void DialSession::Ping(uint64_t now_us) {
 uint64_t DialSession::NextWakeUs() const {
   if (state_ == State::kClosing) return kNever;
   if (state_ == State::kHandshake) return handshake_deadline_us_;
-  return awaits_pong_ ? std::max(pinged_us_, alive_us_) + options_.ping_timeout_us
+  return awaits_pong_ ? std::max(pinged_us_, heard_us_) + options_.ping_timeout_us
                       : pinged_us_ + options_.ping_every_us;
 }
 
 void DialSession::StartDrain(uint64_t /*now_us*/) { End(Cancelled("this member is stopping")); }
+
+// Only a connection that drains waits until its output is sent.
+net::Session::Cut DialSession::cut() const {
+  if (reason_.ok() || reason_.code() == Code::kCancelled) return {};
+  const bool is_silent = reason_.code() == Code::kDeadlineExceeded;
+  return {.word = is_silent ? net::close_reasons::kKeepalive : net::close_reasons::kProtocolError};
+}
 
 void DialSession::OnTransportClosed(const Status& reason) {
   if (reason_.ok()) reason_ = reason;

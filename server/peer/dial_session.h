@@ -2,9 +2,10 @@
 // HelloReply, and then sends the messages in the queue.
 //
 // Messages go one way, from the dialer; only hello replies and pongs come back. The dialer pings at
-// a fixed interval, however busy the connection is, which measures the round trip. When no pong
-// comes back and the socket takes no more bytes either, the connection is half-open, and the
-// session ends. Belongs to a Connection, on its executor; the queue and the environment outlive it.
+// a fixed interval, however busy the connection is, which measures the round trip. The session ends
+// when the peer sends nothing after a ping. That the socket takes bytes proves nothing, because it
+// does so while the path is dead. Belongs to a Connection, on its executor; the queue and the
+// environment outlive it.
 #pragma once
 
 #include <cstdint>
@@ -20,13 +21,13 @@ namespace keel::peers {
 
 struct SessionOptions {
   // From the first byte of the connection to the end of the greeting.
-  uint64_t handshake_timeout_us = 3'000'000;
-  // The dialer sends a ping this often. It closes the connection if no pong comes back and the
-  // socket takes no bytes for this long.
-  uint64_t ping_every_us = 1'000'000;
-  uint64_t ping_timeout_us = 4'000'000;
+  uint64_t handshake_timeout_us = 2'000'000;
+  // The dialer sends a ping this often. It closes the connection if the peer then sends nothing for
+  // `ping_timeout_us`.
+  uint64_t ping_every_us = 500'000;
+  uint64_t ping_timeout_us = 2'000'000;
   // The accepting side closes the connection after this time without a byte.
-  uint64_t idle_timeout_us = 10'000'000;
+  uint64_t idle_timeout_us = 4'000'000;
   // A larger message is never sent, and is refused when it arrives.
   size_t message_bytes_max = size_t{24} << 20;
   // Limit on the framed bytes that wait for the socket; further messages stay in the queue.
@@ -47,6 +48,8 @@ class DialSession final : public net::Session {
               uint64_t now_us);
 
   [[nodiscard]] bool is_accepted() const { return state_ == State::kOpen; }
+  // The boot of the process that has accepted the greeting.
+  [[nodiscard]] raft::BootId peer_boot() const { return peer_boot_; }
   // The reason why the session wants to close, if it does.
   [[nodiscard]] const Status& reason() const { return reason_; }
 
@@ -59,6 +62,7 @@ class DialSession final : public net::Session {
   [[nodiscard]] uint64_t NextWakeUs() const override;
   void StartDrain(uint64_t now_us) override;
   [[nodiscard]] bool WantsClose() const override { return state_ == State::kClosing; }
+  [[nodiscard]] Cut cut() const override;
   void OnTransportClosed(const Status& reason) override;
 
  private:
@@ -76,9 +80,8 @@ class DialSession final : public net::Session {
   std::string control_;  // hello and pings: before anything that is queued
   uint64_t pinged_us_ = 0;
   bool awaits_pong_ = false;
-  uint64_t alive_us_ = 0;  // when the other end last sent or took bytes
-  bool progressed_ = false;
-  size_t output_seen_ = 0;
+  uint64_t heard_us_ = 0;  // when the peer last sent bytes
+  raft::BootId peer_boot_;
   Status reason_;
 };
 

@@ -44,7 +44,7 @@ uint32_t ChecksumOf(FrameKind kind, const std::vector<Payload>& body) {
 
 bool IsKind(uint8_t byte) {
   return byte >= static_cast<uint8_t>(FrameKind::kHello) &&
-         byte <= static_cast<uint8_t>(FrameKind::kAnswer);
+         byte <= static_cast<uint8_t>(FrameKind::kReceipt);
 }
 
 }  // namespace

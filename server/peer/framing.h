@@ -28,6 +28,7 @@ enum class FrameKind : uint8_t {
   kPong = 5,             // the reply, with the body of the ping
   kIdentityRequest = 6,  // sent instead of a Hello: asks for the member's identity
   kAnswer = 7,           // a peer::MemberDescription
+  kReceipt = 8,  // says that the dialer's bytes arrive, while its ping waits behind messages
 };
 
 inline constexpr size_t kFrameHeaderBytes = 9;

@@ -49,6 +49,7 @@ std::string EncodeHelloReply(const HelloReply& hello_reply) {
   message.set_version(kPeerProtocol);
   message.set_refusal(static_cast<uint32_t>(hello_reply.refusal));
   message.set_reason(hello_reply.reason);
+  message.set_boot(hello_reply.boot.value());
   return message.SerializeAsString();
 }
 
@@ -59,7 +60,9 @@ std::optional<HelloReply> DecodeHelloReply(std::string_view bytes) {
     return std::nullopt;
   }
   if (message.refusal() > static_cast<uint32_t>(kRefusalLast)) return std::nullopt;
-  return HelloReply{.refusal = static_cast<Refusal>(message.refusal()), .reason = message.reason()};
+  return HelloReply{.refusal = static_cast<Refusal>(message.refusal()),
+                    .reason = message.reason(),
+                    .boot = raft::BootId(message.boot())};
 }
 
 void HandshakeChecker::SetMembers(std::shared_ptr<const node::Membership> members,

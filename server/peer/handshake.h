@@ -50,7 +50,8 @@ inline constexpr Refusal kRefusalLast = Refusal::kCertificate;
 
 struct HelloReply {
   Refusal refusal = Refusal::kNone;
-  std::string reason;  // a text for people; empty if the peer is accepted
+  std::string reason;      // a text for people; empty if the peer is accepted
+  raft::BootId boot = {};  // the start number of the process that accepts
 
   friend bool operator==(const HelloReply&, const HelloReply&) = default;
 };

@@ -26,37 +26,39 @@ void IdentityProbeSession::End(Result<node::MemberDescription> answer) {
   if (done_) std::exchange(done_, nullptr)(std::move(answer));
 }
 
-IdentityProbe::IdentityProbe(Options options) : options_(std::move(options)) {
-  timer_ = options_.executor->PostAfter(options_.timeout_us, alive_.Guard([this] {
+IdentityProbe::IdentityProbe(Options options)
+    : options_(std::move(options)), executor_(options_.dialing.executor) {
+  timer_ = executor_->PostAfter(options_.timeout_us, alive_.Guard([this] {
     timer_ = {};
-    End(DeadlineExceeded("the member did not answer in time"));
+    const bool is_resolving = dialer_ != nullptr && dialer_->is_resolving();
+    End(DeadlineExceeded(is_resolving ? "the member's name does not resolve in time: check DNS"
+                                      : "the member did not answer in time"));
   }));
-  options_.executor->Post(alive_.Guard([this] { Dial(); }));
+  executor_->Post(alive_.Guard([this] { Dial(); }));
 }
 
 IdentityProbe::~IdentityProbe() {
   ended_ = true;
-  options_.executor->Cancel(timer_);
-  connector_.reset();
+  executor_->Cancel(timer_);
+  dialer_.reset();
   connection_.reset();
 }
 
 void IdentityProbe::Dial() {
   if (ended_) return;
-  if (next_address_ == options_.addresses.size())
-    return End(Unavailable("no address of the member answers"));
-  connector_ = std::make_unique<net::TcpConnector>(
-      options_.executor, options_.addresses[next_address_++],
-      [this](Result<std::unique_ptr<net::ByteStream>> stream) { OnConnect(std::move(stream)); },
-      options_.tls);
+  if (attempts_ == options_.addresses.size()) return End(last_failure_);
+  dialer_ = std::make_unique<net::Dialer>(
+      options_.dialing,
+      net::Dialer::Options{.addresses = options_.addresses, .rotation = attempts_++},
+      [this](net::Dialer::Outcome outcome) { OnConnect(std::move(outcome.stream)); });
 }
 
 void IdentityProbe::OnConnect(Result<std::unique_ptr<net::ByteStream>> stream) {
   if (!stream.ok()) return OnAnswer(stream.status());
   connection_ = std::make_unique<net::Connection>(
       std::move(*stream),
-      net::Connection::Environment{.executor = options_.executor,
-                                   .clock = &options_.executor->clock(),
+      net::Connection::Environment{.executor = executor_,
+                                   .clock = options_.clock,
                                    .receive_buffer = options_.receive_buffer,
                                    .on_closed = [](const Status&) {}},
       [this](net::SessionHost* host, std::string_view) {
@@ -68,16 +70,17 @@ void IdentityProbe::OnConnect(Result<std::unique_ptr<net::ByteStream>> stream) {
 // The session that calls this is still running, so it is destroyed in a later task.
 void IdentityProbe::OnAnswer(Result<node::MemberDescription> answer) {
   if (ended_) return;
-  options_.executor->Post(alive_.Guard([this, answer = std::move(answer)]() mutable {
-    connector_.reset();
+  executor_->Post(alive_.Guard([this, answer = std::move(answer)]() mutable {
+    dialer_.reset();
     connection_.reset();
+    last_failure_ = answer.status();
     answer.ok() ? End(std::move(answer)) : Dial();
   }));
 }
 
 void IdentityProbe::End(Result<node::MemberDescription> answer) {
   if (std::exchange(ended_, true)) return;
-  options_.executor->Cancel(std::exchange(timer_, {}));
+  executor_->Cancel(std::exchange(timer_, {}));
   options_.done(std::move(answer));
 }
 

@@ -1,7 +1,7 @@
 // Asks the member at an address to identify itself. Used before a cluster runs, and by members that
 // join one.
 //
-// It tries the addresses of the member in turn and returns the first answer. It calls `done`
+// It makes one attempt for each URL of the member and returns the first answer. It calls `done`
 // exactly once, within its timeout, unless it is destroyed first. The class belongs to the
 // transport and runs on its executor.
 #pragma once
@@ -14,8 +14,8 @@
 #include <vector>
 
 #include "net/connection.h"
+#include "net/dialer.h"
 #include "net/lifetime_token.h"
-#include "net/tcp.h"
 #include "server/node/bootstrap.h"
 #include "server/peer/framing.h"
 
@@ -54,8 +54,8 @@ class IdentityProbeSession final : public net::Session {
 class IdentityProbe {
  public:
   struct Options {
-    net::EventLoop* executor = nullptr;
-    net::tls::Client* tls = nullptr;  // for addresses with TLS
+    net::Dialer::Environment dialing;
+    const Clock* clock = nullptr;
     std::span<char> receive_buffer;
     std::vector<net::Address> addresses;
     uint64_t timeout_us = 0;
@@ -74,10 +74,12 @@ class IdentityProbe {
   void End(Result<node::MemberDescription> answer);
 
   const Options options_;
-  size_t next_address_ = 0;
+  Executor* const executor_;
+  size_t attempts_ = 0;
+  Status last_failure_ = Unavailable("the member has no valid peer URL");
   bool ended_ = false;
   TimerId timer_;
-  std::unique_ptr<net::TcpConnector> connector_;
+  std::unique_ptr<net::Dialer> dialer_;
   std::unique_ptr<net::Connection> connection_;
   net::LifetimeToken alive_;
 };

@@ -5,16 +5,38 @@
 
 namespace keel::peers {
 
+namespace {
+
+// Shorter timeouts would close connections that have only lost a few packets.
+constexpr uint64_t kTimeUnitUsMin = 500'000;
+// This many short delays last longer than an election timeout.
+constexpr uint32_t kQuickAttemptsMax = 24;
+
+}  // namespace
+
+LinkOptions LinkOptions::ForElectionTimeout(uint64_t election_timeout_ms) {
+  const uint64_t unit_us = std::max(election_timeout_ms * 1'000, kTimeUnitUsMin);
+  LinkOptions options;
+  options.session.handshake_timeout_us = 2 * unit_us;
+  options.session.ping_every_us = unit_us / 2;
+  options.session.ping_timeout_us = 2 * unit_us;
+  options.session.idle_timeout_us = 4 * unit_us;
+  options.connect_timeout_us = 2 * unit_us;
+  options.backoff_alive_max_us = election_timeout_ms * 1'000 / 10;
+  return options;
+}
+
 PeerLink::PeerLink(node::Lane lane, uint64_t seed, Environment environment)
     : environment_(std::move(environment)),
+      executor_(environment_.dialing.executor),
       options_(*environment_.options),
       prng_(seed),
       queue_(lane == node::Lane::kUrgent ? options_.urgent_queue_bytes_max
                                          : options_.bulk_queue_bytes_max) {}
 
 PeerLink::~PeerLink() {
-  environment_.executor->Cancel(timer_);
-  connector_.reset();
+  executor_->Cancel(timer_);
+  dialer_.reset();
   connection_.reset();
 }
 
@@ -23,8 +45,8 @@ void PeerLink::SetAddresses(std::vector<net::Address> addresses) {
   const bool has_tls_as_before =
       !addresses.empty() && !addresses_.empty() && addresses.front().tls == addresses_.front().tls;
   addresses_ = std::move(addresses);
-  next_address_ = 0;
-  refused_in_a_row_ = 0;
+  rotation_ = 0;
+  is_port_closed_ = false;
   if (connection_ != nullptr) {
     if (has_tls_as_before) return;
     // Nothing is lost: the old connection sends what it has begun, and the new one the rest.
@@ -32,12 +54,22 @@ void PeerLink::SetAddresses(std::vector<net::Address> addresses) {
     connection_->StartDrain();
     return;
   }
-  connector_.reset();
   DialLater(0);
 }
 
-void PeerLink::RetryNow() {
-  if (!dialing_ && connection_ == nullptr) DialLater(0);
+// A machine that has lost power closes no connections, and its member may be back at another
+// address. So neither a connection to the old process nor a running attempt is worth waiting for.
+void PeerLink::OnPeerGreeted(raft::BootId boot) {
+  const bool is_new = boot > newest_boot_;
+  if (is_new) newest_boot_ = boot;
+  is_port_closed_ = false;
+  if (connection_ == nullptr) {
+    if (!dialing_ || is_new) DialLater(0);
+    return;
+  }
+  if (!open_ || session().peer_boot() >= boot) return;
+  connection_->Close(Unavailable("the peer has restarted"));
+  DialLater(0);
 }
 
 void PeerLink::Send(WireFrame frame) {
@@ -52,8 +84,9 @@ void PeerLink::Send(WireFrame frame) {
 // If the next attempt starts at once, messages that are sent meanwhile wait for it.
 void PeerLink::DialLater(uint64_t delay_us) {
   dialing_ = delay_us == 0;
-  environment_.executor->Cancel(timer_);
-  timer_ = environment_.executor->PostAfter(delay_us, alive_.Guard([this] { Dial(); }));
+  dialer_.reset();
+  executor_->Cancel(timer_);
+  timer_ = executor_->PostAfter(delay_us, alive_.Guard([this] { Dial(); }));
 }
 
 void PeerLink::Dial() {
@@ -61,34 +94,29 @@ void PeerLink::Dial() {
   dialing_ = !addresses_.empty();
   if (!dialing_) return;
   is_rejected_ = false;
-  const net::Address& address = addresses_[next_address_++ % addresses_.size()];
-  has_tls_ = address.tls != net::Address::Tls::kOff;
-  connector_ = std::make_unique<net::TcpConnector>(
-      environment_.executor, address,
-      [this](Result<std::unique_ptr<net::ByteStream>> stream) { OnConnect(std::move(stream)); },
-      environment_.tls);
-  timer_ = environment_.executor->PostAfter(options_.connect_timeout_us, alive_.Guard([this] {
-    timer_ = {};
-    connector_.reset();
-    refused_in_a_row_ = 0;
-    Fail(DeadlineExceeded("the connection attempt timed out"), !queue_.empty());
-  }));
+  dialed_us_ = NowUs();
+  dialer_ = std::make_unique<net::Dialer>(
+      environment_.dialing,
+      net::Dialer::Options{.addresses = addresses_,
+                           .rotation = rotation_,
+                           .step_timeout_us = options_.connect_timeout_us,
+                           .user_timeout_us = options_.session.idle_timeout_us},
+      [this](net::Dialer::Outcome outcome) { OnConnect(std::move(outcome)); });
 }
 
-void PeerLink::OnConnect(Result<std::unique_ptr<net::ByteStream>> stream) {
-  environment_.executor->Cancel(std::exchange(timer_, {}));
-  const bool is_refusal = connector_->refused();
-  // The connector is still running its callback, so destroy it in a later task.
-  environment_.executor->Post([connector = std::shared_ptr(std::move(connector_))] {});
-  if (!stream.ok()) {
-    refused_in_a_row_ = is_refusal ? refused_in_a_row_ + 1 : 0;
-    const bool all_refused = refused_in_a_row_ >= addresses_.size();
-    if (all_refused) short_lived_ = 0;  // the next connection is to a new process
-    if (all_refused && !std::exchange(unreachable_reported_, true)) environment_.on_unreachable();
-    if (!is_refusal) environment_.on_cannot_connect(stream.status());
-    return Fail(stream.status(), !queue_.empty());
+void PeerLink::OnConnect(net::Dialer::Outcome outcome) {
+  dialer_.reset();
+  is_port_closed_ = outcome.is_refused;
+  if (!outcome.stream.ok()) {
+    if (is_port_closed_) {
+      short_lived_ = 0;  // the next connection is to a new process
+      environment_.on_port_closed();
+    } else {
+      environment_.on_cannot_connect(outcome.stream.status());
+    }
+    return Fail(outcome.stream.status(), !queue_.empty());
   }
-  refused_in_a_row_ = 0;
+  has_tls_ = outcome.has_tls;
   const auto make_session = [this](net::SessionHost* host, std::string_view) {
     return std::make_unique<DialSession>(
         options_.session, environment_.hello(),
@@ -105,30 +133,30 @@ void PeerLink::OnConnect(Result<std::unique_ptr<net::ByteStream>> stream) {
   };
   dialing_ = false;
   connection_ = std::make_unique<net::Connection>(
-      std::move(*stream),
-      net::Connection::Environment{.executor = environment_.executor,
-                                   .clock = &environment_.executor->clock(),
+      *std::move(outcome.stream),
+      net::Connection::Environment{.executor = executor_,
+                                   .clock = environment_.clock,
                                    .receive_buffer = environment_.receive_buffer,
-                                   .on_closed = [this](const Status& reason) { OnClosed(reason); }},
+                                   .on_closed = [this](const Status& reason) { OnClosed(reason); },
+                                   .linger_us = 0},
       make_session);
 }
 
 void PeerLink::OnAccepted() {
   open_ = true;
-  unreachable_reported_ = false;
   opened_us_ = NowUs();
   environment_.on_open();
 }
 
 void PeerLink::OnClosed(const Status& reason) {
-  const auto* const session = static_cast<DialSession*>(connection_->session());
-  const Status& session_reason = session->reason();
-  const Status why = session_reason.ok() ? reason : session_reason;
-  const bool has_sent_all = session->has_sent_all();
+  const Status why = session().reason().ok() ? reason : session().reason();
+  const bool has_sent_all = session().has_sent_all();
   // The connection is still running its callback, so destroy it in a later task.
-  environment_.executor->Post([connection = std::shared_ptr(std::move(connection_))] {});
+  executor_->Post([connection = std::shared_ptr(std::move(connection_))] {});
   const bool was_open = std::exchange(open_, false);
   if (std::exchange(is_replaced_, false) && (has_sent_all || !was_open)) return DialLater(0);
+  if (!was_open) ++rotation_;
+  if (was_open && why.code() == Code::kDeadlineExceeded) environment_.on_timeout();
   if (!was_open && !is_rejected_) environment_.on_cannot_connect(why);
   if (was_open && NowUs() - opened_us_ >= options_.stable_us) {
     failures_ = short_lived_ = 0;
@@ -146,7 +174,9 @@ void PeerLink::Fail(const Status& why, bool had_messages) {
   queue_.Clear();
   ++failures_;
   if (had_messages) environment_.on_lost(why);
-  DialLater(BackoffUs());
+  // An attempt that has timed out has waited long enough.
+  const bool has_waited = NowUs() - dialed_us_ >= options_.connect_timeout_us;
+  DialLater(has_waited ? options_.backoff_min_us : BackoffUs());
 }
 
 // The delay is random between half of the step and the full step, so that links that broke together
@@ -154,6 +184,9 @@ void PeerLink::Fail(const Status& why, bool had_messages) {
 uint64_t PeerLink::BackoffUs() {
   const uint32_t doublings = std::min(failures_ - 1, 20u);
   uint64_t step_us = std::min(options_.backoff_min_us << doublings, options_.backoff_max_us);
+  if (failures_ <= kQuickAttemptsMax && environment_.is_peer_connected()) {
+    step_us = std::min(step_us, options_.backoff_alive_max_us);
+  }
   if (is_rejected_) step_us = std::max(step_us, options_.refused_backoff_min_us);
   return prng_.Between(step_us / 2, step_us);
 }

@@ -15,19 +15,26 @@
 
 #include "base/prng.h"
 #include "net/connection.h"
+#include "net/dialer.h"
 #include "net/lifetime_token.h"
-#include "net/tcp.h"
 #include "server/peer/dial_session.h"
 #include "server/peer/send_queue.h"
 
 namespace keel::peers {
 
+// The default times are those for an election timeout of one second.
 struct LinkOptions {
+  [[nodiscard]] static LinkOptions ForElectionTimeout(uint64_t election_timeout_ms);
+
   SessionOptions session;
+  // For one address; a lookup has the same time again.
   uint64_t connect_timeout_us = 2'000'000;
   // Short, because a dying process may accept one more connection before it refuses them.
   uint64_t backoff_min_us = 2'000;
   uint64_t backoff_max_us = 1'000'000;
+  // The longest delay for the first attempts to reach a peer that still reaches this member. A
+  // leader must hear from its followers again before its election timeout ends.
+  uint64_t backoff_alive_max_us = 100'000;
   // Shortest delay after the peer has refused this member.
   uint64_t refused_backoff_min_us = 500'000;
   // A connection that lasted this long is replaced at once.
@@ -40,17 +47,20 @@ struct LinkOptions {
 class PeerLink {
  public:
   struct Environment {
-    net::EventLoop* executor = nullptr;
-    net::tls::Client* tls = nullptr;  // for addresses with TLS
+    net::Dialer::Environment dialing;
+    const Clock* clock = nullptr;
     std::span<char> receive_buffer;
     const LinkOptions* options = nullptr;
     std::function<Hello()> hello;
+    // Returns whether the peer has a connection to this member.
+    std::function<bool()> is_peer_connected;
     std::function<void()> on_open;
+    // Called when an open connection is closed because the peer is silent.
+    std::function<void()> on_timeout;
     // Called when messages are lost, or the connection on which they were sent.
     std::function<void(const Status& why)> on_lost;
-    // Called when all addresses of the peer refuse connections. It is not called again until the
-    // link has been open.
-    std::function<void()> on_unreachable;
+    // Called when an attempt ends because the peer's port refuses connections.
+    std::function<void()> on_port_closed;
     // Called when an attempt fails for another reason, which an operator may have to solve.
     std::function<void(const Status& why)> on_cannot_connect;
     std::function<void(const HelloReply&)> on_rejected;
@@ -64,46 +74,54 @@ class PeerLink {
   // Sets the peer's addresses. A running attempt is restarted; an open connection stays, unless the
   // new addresses differ in the use of TLS.
   void SetAddresses(std::vector<net::Address> addresses);
-  // Tells the link that the peer is alive, so it reconnects now instead of after the delay.
-  void RetryNow();
+  // Tells the link that this process of the peer has connected to this member. The link then does
+  // not wait for its next attempt, and gives up a connection to an older process.
+  void OnPeerGreeted(raft::BootId boot);
   void Send(WireFrame frame);
 
   // True if there is a connection or an attempt is running. Otherwise messages are lost.
   [[nodiscard]] bool CanSend() const { return dialing_ || connection_ != nullptr; }
   [[nodiscard]] bool IsOpen() const { return open_; }
+  // True if the last attempt has found the peer's port closed.
+  [[nodiscard]] bool IsPortClosed() const { return is_port_closed_; }
   [[nodiscard]] bool HasTls() const { return open_ && has_tls_; }
   [[nodiscard]] size_t queued_bytes() const { return queue_.size_bytes(); }
 
  private:
   void Dial();
-  void OnConnect(Result<std::unique_ptr<net::ByteStream>> stream);
+  void OnConnect(net::Dialer::Outcome outcome);
   void OnAccepted();
   void OnClosed(const Status& reason);
   // Drops the queued messages and schedules the next attempt.
   void Fail(const Status& why, bool had_messages);
   void DialLater(uint64_t delay_us);
   [[nodiscard]] uint64_t BackoffUs();
-  [[nodiscard]] uint64_t NowUs() const { return environment_.executor->clock().MonotonicUs(); }
+  [[nodiscard]] uint64_t NowUs() const { return environment_.clock->MonotonicUs(); }
+  [[nodiscard]] const DialSession& session() const {
+    return *static_cast<const DialSession*>(connection_->session());
+  }
 
   const Environment environment_;
+  Executor* const executor_;
   const LinkOptions& options_;
   Prng prng_;
   SendQueue queue_;
   std::vector<net::Address> addresses_;
-  size_t next_address_ = 0;
+  size_t rotation_ = 0;       // counts the connections that did not open the link
+  raft::BootId newest_boot_;  // of the peer's greetings
 
-  std::unique_ptr<net::TcpConnector> connector_;
+  std::unique_ptr<net::Dialer> dialer_;
   std::unique_ptr<net::Connection> connection_;
-  TimerId timer_;         // starts the next attempt, or ends the running one at its timeout
+  TimerId timer_;         // starts the next attempt
   bool dialing_ = false;  // an attempt is running or starts at once
   bool open_ = false;
   bool is_replaced_ = false;  // the connection drains, and the next one differs in TLS
-  bool has_tls_ = false;      // whether the connection or the running attempt uses TLS
+  bool has_tls_ = false;      // whether the connection uses TLS
   bool is_rejected_ = false;
-  bool unreachable_reported_ = false;
-  size_t refused_in_a_row_ = 0;
+  bool is_port_closed_ = false;
   uint32_t failures_ = 0;
   uint32_t short_lived_ = 0;  // consecutive connections that opened and soon broke
+  uint64_t dialed_us_ = 0;
   uint64_t opened_us_ = 0;
   net::LifetimeToken alive_;
 };

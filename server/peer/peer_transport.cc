@@ -7,6 +7,7 @@
 
 #include "base/bytes.h"
 #include "base/check.h"
+#include "base/mutant.h"
 #include "base/numbers.h"
 #include "net/url.h"
 #include "server/node/wire.h"
@@ -20,6 +21,12 @@ constexpr size_t kReceiveBufferBytes = size_t{256} << 10;
 
 std::string_view NameOf(node::Lane lane) { return lane == node::Lane::kUrgent ? "urgent" : "bulk"; }
 
+void LogTimeout(NodeId peer, node::Lane lane, std::string_view direction) {
+  LOG(WARNING) << "event=peer_timeout peer=" << HexNumber(peer.value()) << " lane=" << NameOf(lane)
+               << " direction=" << direction
+               << " reason=\"the peer is silent: check that it runs, and the network\"";
+}
+
 }  // namespace
 
 struct PeerTransport::Peer {
@@ -29,9 +36,8 @@ struct PeerTransport::Peer {
   std::unique_ptr<PeerLink> bulk;
   PeerCounts counts;
   Histogram round_trips;
-  bool lost = false;  // messages were lost since the last report to the node
-  bool refused = false;
-  TimerId report_timer;
+  bool is_reported_dead = false;
+  TimerId report_timer;  // set if messages were lost since the last report to the node
   uint64_t reported_us = 0;
   // The last refusal and the last failure that were logged.
   Refusal last_refusal = Refusal::kNone;
@@ -53,17 +59,20 @@ Result<std::unique_ptr<PeerTransport>> PeerTransport::Start(TransportOptions opt
       .on_failed = [self](std::string_view peer, const Status& why) {
         ++self->refused_;
         const std::optional<uint64_t> left_out =
-            self->tls_failures_.Allow(self->executor_->clock().MonotonicUs());
+            self->tls_failures_.Allow(self->environment_.clock->MonotonicUs());
         if (!left_out.has_value()) return;
         LOG(WARNING) << "event=peer_tls_failed address=" << peer
                      << " reason=" << QuoteValue(why.message()) << " omitted=" << *left_out;
       }};
   for (const net::Address& address : self->options_.listen) {
-    KEEL_ASSIGN_OR_RETURN(
-        auto listener, net::TcpListener::Listen(self->executor_, {.address = address, .tls = tls},
-                                                [self](std::unique_ptr<net::ByteStream> stream) {
-                                                  self->OnAccept(std::move(stream));
-                                                }));
+    const net::Network::ListenOptions listen{
+        .address = address,
+        .tls = tls,
+        .user_timeout_us = self->options_.link.session.idle_timeout_us};
+    const auto on_accept = [self](std::unique_ptr<net::ByteStream> stream) {
+      self->OnAccept(std::move(stream));
+    };
+    KEEL_ASSIGN_OR_RETURN(auto listener, self->environment_.network->Listen(listen, on_accept));
     self->listeners_.push_back(std::move(listener));
   }
   return transport;
@@ -73,6 +82,7 @@ PeerTransport::PeerTransport(TransportOptions options, Environment environment)
     : options_(std::move(options)),
       environment_(std::move(environment)),
       executor_(environment_.executor),
+      names_(executor_, environment_.network),
       receive_buffer_(kReceiveBufferBytes),
       prng_(options_.seed) {
   if (options_.tls.dial != nullptr) {
@@ -84,7 +94,7 @@ PeerTransport::~PeerTransport() { Leave(); }
 
 std::vector<net::Address> PeerTransport::addresses() const {
   std::vector<net::Address> found;
-  for (const auto& listener : listeners_) found.push_back(listener->address());
+  for (const auto& listener : listeners_) found.push_back(listener.address);
   return found;
 }
 
@@ -149,27 +159,33 @@ PeerTransport::Peer* PeerTransport::AddPeer(NodeId id) {
   return peer.get();
 }
 
+net::Dialer::Environment PeerTransport::DialingEnvironment() {
+  return {.executor = executor_,
+          .network = environment_.network,
+          .names = &names_,
+          .tls = tls_client_.get()};
+}
+
 PeerLink::Environment PeerTransport::EnvironmentFor(Peer* peer, node::Lane lane) {
   const bool is_urgent = lane == node::Lane::kUrgent;
   return {
-      .executor = executor_,
-      .tls = tls_client_.get(),
+      .dialing = DialingEnvironment(),
+      .clock = environment_.clock,
       .receive_buffer = receive_buffer_,
       .options = &options_.link,
       .hello = [this, peer, lane] { return HelloTo(peer->id, lane); },
+      .is_peer_connected = [this, peer] { return CountConnectionsFrom(peer->id) > 0; },
       .on_open =
           [peer, lane] {
+            peer->is_reported_dead = false;
             peer->last_refusal = Refusal::kNone;
             peer->last_failure.clear();
             LOG(INFO) << "event=peer_open peer=" << HexNumber(peer->id.value())
                       << " lane=" << NameOf(lane);
           },
-      .on_lost = [this, peer](const Status&) { NoteLost(peer, /*refused=*/false); },
-      // A dead process refuses both lanes, so it is enough that one of them reports it.
-      .on_unreachable =
-          [this, peer, is_urgent] {
-            if (is_urgent) NoteLost(peer, /*refused=*/true);
-          },
+      .on_timeout = [peer, lane] { LogTimeout(peer->id, lane, "outgoing"); },
+      .on_lost = [this, peer](const Status&) { NoteLost(peer); },
+      .on_port_closed = [this, peer] { ReportIfDead(peer->id); },
       .on_cannot_connect = [this, peer](const Status& why) { OnCannotConnect(peer, why); },
       .on_rejected = [this, peer,
                       lane](const HelloReply& hello_reply) { OnRejected(peer, lane, hello_reply); },
@@ -218,41 +234,52 @@ void PeerTransport::Send(NodeId to, node::Lane lane, node::PeerMessage message) 
   Peer* const peer = found->second.get();
   PeerLink* const link = (lane == node::Lane::kUrgent ? peer->urgent : peer->bulk).get();
   // Do not encode a message that would be lost.
-  if (!link->CanSend()) return NoteLost(peer, /*refused=*/false);
+  if (!link->CanSend()) return NoteLost(peer);
   WireFrame frame = MakeWireFrame(FrameKind::kMessage,
                                   node::EncodeFrame(message, options_.group, &encoded_entries_));
   if (frame.size_bytes() - kFrameHeaderBytes > options_.link.session.message_bytes_max) {
     LOG(ERROR) << "event=peer_message_too_large peer=" << HexNumber(to.value())
                << " bytes=" << frame.size_bytes();
-    return NoteLost(peer, /*refused=*/false);
+    return NoteLost(peer);
   }
   peer->counts.sent_bytes += frame.size_bytes();
   link->Send(std::move(frame));
 }
 
-void PeerTransport::NoteLost(Peer* peer, bool refused) {
+void PeerTransport::NoteLost(Peer* peer) {
   ++peer->counts.losses;
-  peer->lost = true;
-  peer->refused = peer->refused || refused;
-  const uint64_t now_us = executor_->clock().MonotonicUs();
+  if (!peer->report_timer.IsNone()) return;
+  const uint64_t now_us = environment_.clock->MonotonicUs();
   const uint64_t next_us = peer->reported_us + options_.loss_gap_us;
-  // Report a dead process at once, because the others need to know it to elect a leader.
-  const uint64_t delay_us = refused || now_us >= next_us ? 0 : next_us - now_us;
-  if (!peer->report_timer.IsNone() && !refused) return;
-  executor_->Cancel(peer->report_timer);
   peer->report_timer =
-      executor_->PostAfter(delay_us, alive_.Guard([this, peer] { ReportLost(peer); }));
+      executor_->PostAfter(now_us >= next_us ? 0 : next_us - now_us,
+                           alive_.Guard([this, id = peer->id] { ReportLost(id); }));
 }
 
-void PeerTransport::ReportLost(Peer* peer) {
-  peer->report_timer = {};
-  peer->reported_us = executor_->clock().MonotonicUs();
-  if (!std::exchange(peer->lost, false)) return;
-  const bool refused = std::exchange(peer->refused, false);
-  if (refused) {
-    LOG(WARNING) << "event=peer_process_down peer=" << HexNumber(peer->id.value());
+void PeerTransport::ReportLost(NodeId id) {
+  const auto found = peers_.find(id);
+  if (found == peers_.end()) return;
+  found->second->report_timer = {};
+  found->second->reported_us = environment_.clock->MonotonicUs();
+  if (sink_ != nullptr) sink_->OnPeerLost({.peer = id});
+}
+
+// Called after each of the two signs of a dead process, because they come in any order. The report
+// does not wait, because the others need it to elect a leader.
+void PeerTransport::ReportIfDead(NodeId id) {
+  const auto found = peers_.find(id);
+  if (found == peers_.end()) return;
+  Peer* const peer = found->second.get();
+  // A dead process refuses both lanes, so it is enough to ask one of them.
+  if (peer->is_reported_dead || !peer->urgent->IsPortClosed()) return;
+  if (CountConnectionsFrom(id) > 0 && !KEEL_MUTANT(kRefusalMeansDeath82)) {
+    return OnCannotConnect(peer, Unavailable("the peer still has a connection to this member, but "
+                                             "its own port refuses connections"));
   }
-  if (sink_ != nullptr) sink_->OnPeerLost({.peer = peer->id, .refused = refused});
+  peer->is_reported_dead = true;
+  ++peer->counts.losses;
+  LOG(WARNING) << "event=peer_process_down peer=" << HexNumber(id.value());
+  if (sink_ != nullptr) sink_->OnPeerLost({.peer = id, .refused = true});
 }
 
 void PeerTransport::OnCannotConnect(Peer* peer, const Status& why) {
@@ -281,7 +308,8 @@ std::vector<PeerCounts> PeerTransport::counts() const {
     if (!peer->urgent->IsOpen()) counts.round_trip_us = 0;
     // The socket of a frozen peer still accepts bytes, so only the connections from that peer show
     // whether it is alive.
-    counts.is_open = peer->urgent->IsOpen() && peer->bulk->IsOpen() && HasBothLanesFrom(id);
+    counts.is_open =
+        peer->urgent->IsOpen() && peer->bulk->IsOpen() && CountConnectionsFrom(id) >= 2;
     counts.has_tls = peer->urgent->HasTls() && peer->bulk->HasTls();
     counts.queued_bytes = peer->urgent->queued_bytes() + peer->bulk->queued_bytes();
     all.push_back(counts);
@@ -289,12 +317,12 @@ std::vector<PeerCounts> PeerTransport::counts() const {
   return all;
 }
 
-bool PeerTransport::HasBothLanesFrom(NodeId peer) const {
+size_t PeerTransport::CountConnectionsFrom(NodeId peer) const {
   const auto lanes = std::ranges::count_if(incoming_, [peer](const auto& entry) {
     const AcceptSession* const session = entry.second.session;
     return session != nullptr && session->hello().has_value() && session->hello()->from == peer;
   });
-  return lanes >= 2;
+  return static_cast<size_t>(lanes);
 }
 
 // ---- coming in ----
@@ -322,7 +350,7 @@ void PeerTransport::OnAccept(std::unique_ptr<net::ByteStream> stream) {
                   LOG(WARNING) << "event=peer_protocol_error address=" << incoming_[number].address
                                << " error=\"" << what.message() << '"';
                 }},
-        executor_->clock().MonotonicUs());
+        environment_.clock->MonotonicUs());
     incoming.session = session.get();
     return session;
   };
@@ -330,9 +358,10 @@ void PeerTransport::OnAccept(std::unique_ptr<net::ByteStream> stream) {
       std::move(stream),
       net::Connection::Environment{
           .executor = executor_,
-          .clock = &executor_->clock(),
+          .clock = environment_.clock,
           .receive_buffer = receive_buffer_,
-          .on_closed = [this, number](const Status&) { OnIncomingClosed(number); }},
+          .on_closed = [this, number](const Status&) { OnIncomingClosed(number); },
+          .linger_us = 0},
       make_session);
 }
 
@@ -358,8 +387,10 @@ HelloReply PeerTransport::CheckHello(uint64_t number, const Hello& hello) {
   ReplaceConnectionOf(hello, number);
   Peer* const peer = AddPeer(hello.from);
   if (!peer->is_member) SetAddresses(peer, hello.peer_urls);
-  peer->urgent->RetryNow();
-  peer->bulk->RetryNow();
+  peer->is_reported_dead = false;
+  peer->urgent->OnPeerGreeted(hello.boot);
+  peer->bulk->OnPeerGreeted(hello.boot);
+  hello_reply.boot = handshake_checker_.self().boot;
   return hello_reply;
 }
 
@@ -411,9 +442,16 @@ bool PeerTransport::OnMessage(NodeId from, const Payload& body) {
 void PeerTransport::OnIncomingClosed(uint64_t number) {
   const auto found = incoming_.find(number);
   if (found == incoming_.end()) return;
-  found->second.session = nullptr;
-  // The connection is still running its callback, so destroy it in a later task.
-  executor_->Post(alive_.Guard([this, number] { incoming_.erase(number); }));
+  const AcceptSession* const session = std::exchange(found->second.session, nullptr);
+  const std::optional<Hello>& hello = session->hello();
+  const NodeId from = hello.has_value() ? hello->from : NodeId();
+  if (hello.has_value() && session->has_timed_out()) LogTimeout(from, hello->lane, "incoming");
+  // The connection is still running its callback, so destroy it in a later task. By then, a
+  // connection that replaces it counts.
+  executor_->Post(alive_.Guard([this, number, from] {
+    incoming_.erase(number);
+    ReportIfDead(from);
+  }));
 }
 
 // ---- identity probes ----
@@ -429,8 +467,8 @@ void PeerTransport::Probe(const node::MemberInfo& peer,
     if (address.ok()) addresses.push_back(std::move(*address));
   }
   probe->session = std::make_unique<peers::IdentityProbe>(peers::IdentityProbe::Options{
-      .executor = executor_,
-      .tls = tls_client_.get(),
+      .dialing = DialingEnvironment(),
+      .clock = environment_.clock,
       .receive_buffer = receive_buffer_,
       .addresses = std::move(addresses),
       .timeout_us = options_.identity_timeout_us,

@@ -8,10 +8,11 @@
 // same port also answers identity probes (server/node/bootstrap.h).
 //
 // The transport reports lost messages to the node at most once every `loss_gap_us` per peer; losses
-// in between are reported at the end of that time. A peer whose addresses all refuse connections is
-// reported once, until its urgent lane is open again.
+// in between are reported at the end of that time. A peer's process counts as dead when its port
+// refuses connections and its own connections to this member are gone too: a proxy that restarts
+// also refuses connections. That is reported once, until the peer has connected again.
 //
-// Everything belongs to one EventLoop, which is also the node role. Destroy the transport on it,
+// Everything belongs to one executor, which is also the node role. Destroy the transport on it,
 // or after it has ended. The sink must outlive the transport, or Leave() must be called first.
 #pragma once
 
@@ -25,7 +26,8 @@
 #include "base/histogram.h"
 #include "base/log_throttle.h"
 #include "net/connection.h"
-#include "net/tcp.h"
+#include "net/name_cache.h"
+#include "net/network.h"
 #include "server/node/bootstrap.h"
 #include "server/node/transport.h"
 #include "server/node/wire.h"
@@ -73,7 +75,9 @@ struct PeerCounts {
 class PeerTransport final : public node::Transport, public node::MemberProber {
  public:
   struct Environment {
-    net::EventLoop* executor = nullptr;
+    Executor* executor = nullptr;
+    const Clock* clock = nullptr;
+    net::Network* network = nullptr;
     // Returns this member's encoded MemberDescription; empty while it is unknown.
     std::function<std::string()> describe_self;
     // Returns the last entry that this member knows to be committed.
@@ -118,13 +122,15 @@ class PeerTransport final : public node::Transport, public node::MemberProber {
   PeerTransport(TransportOptions options, Environment environment);
   [[nodiscard]] PeerLink::Environment EnvironmentFor(Peer* peer, node::Lane lane);
   void CloseIncoming(NodeId from);
-  [[nodiscard]] bool HasBothLanesFrom(NodeId peer) const;
+  [[nodiscard]] size_t CountConnectionsFrom(NodeId peer) const;
+  [[nodiscard]] net::Dialer::Environment DialingEnvironment();
   Peer* AddPeer(NodeId id);
   void SetAddresses(Peer* peer, const std::vector<std::string>& urls);
   [[nodiscard]] Hello HelloTo(NodeId peer, node::Lane lane) const;
 
-  void NoteLost(Peer* peer, bool refused);
-  void ReportLost(Peer* peer);
+  void NoteLost(Peer* peer);
+  void ReportLost(NodeId id);
+  void ReportIfDead(NodeId id);
   void OnCannotConnect(Peer* peer, const Status& why);
   void OnRejected(Peer* peer, node::Lane lane, const HelloReply& hello_reply);
 
@@ -138,14 +144,15 @@ class PeerTransport final : public node::Transport, public node::MemberProber {
 
   const TransportOptions options_;
   const Environment environment_;
-  net::EventLoop* const executor_;
+  Executor* const executor_;
+  net::NameCache names_;
   std::unique_ptr<net::tls::Client> tls_client_;
   std::vector<char> receive_buffer_;
   node::EncodedEntries encoded_entries_;
   Prng prng_;
   HandshakeChecker handshake_checker_;
   node::TransportSink* sink_ = nullptr;
-  std::vector<std::unique_ptr<net::TcpListener>> listeners_;
+  std::vector<net::Network::Listener> listeners_;
   std::map<NodeId, std::unique_ptr<Peer>> peers_;
   std::map<uint64_t, Incoming> incoming_;
   uint64_t next_incoming_ = 1;

@@ -37,7 +37,7 @@ void Feed(net::Session* session, std::string_view bytes, size_t piece) {
 std::string Framed(std::string_view bytes) {
   std::string wire;
   while (bytes.size() > 2) {
-    const auto kind = static_cast<peers::FrameKind>(1 + static_cast<uint8_t>(bytes[0]) % 7);
+    const auto kind = static_cast<peers::FrameKind>(1 + static_cast<uint8_t>(bytes[0]) % 8);
     const size_t length = static_cast<uint8_t>(bytes[1]);
     bytes.remove_prefix(2);
     peers::AppendWireFrame(kind, bytes.substr(0, length), &wire);

@@ -179,6 +179,8 @@ TEST(PeerSession, AQuietPeerThatAnswersPingsIsKept) {
 // A round trip that was measured while the peer was frozen must not remain the last one.
 TEST(PeerSession, RoundTripsAreMeasuredOnABusyConnectionToo) {
   Pair pair;
+  pair.options.ping_timeout_us = 4'000'000;
+  pair.options.idle_timeout_us = 10'000'000;
   pair.Make();
   pair.Move();
   pair.Pass(1'000'000);
@@ -209,18 +211,39 @@ TEST(PeerSession, AHalfOpenConnectionClosesOnBothSides) {
   EXPECT_TRUE(pair.accept->WantsClose());
 }
 
+// A socket takes bytes although the path is dead.
+TEST(PeerSession, SendingMessagesDoesNotKeepASilentConnection) {
+  Pair pair;
+  pair.Make();
+  pair.Move();
+  const uint64_t limit_us = pair.now_us + pair.options.ping_every_us + pair.options.ping_timeout_us;
+  while (pair.now_us < limit_us) {
+    EXPECT_TRUE(pair.queue.Push(QueuedFrame("heartbeat")));
+    pair.dial->Produce(&pair.to_accept);
+    pair.to_accept.Clear();
+    pair.dial->Produce(&pair.to_accept);
+    pair.Pass(100'000);
+  }
+  EXPECT_EQ(pair.dial->reason().code(), Code::kDeadlineExceeded);
+  EXPECT_FALSE(pair.dial->cut().word.empty()) << "the connection must not wait for its output";
+}
+
+// The ping waits behind the message for much longer than its timeout.
 TEST(PeerSession, ASlowConnectionThatStillTransfersBytesIsKept) {
   Pair pair;
   pair.Make();
   pair.Move();
-  for (int i = 0; i < 100; ++i) {
-    EXPECT_TRUE(pair.queue.Push(QueuedFrame(std::string(5'000, 'x'))));
-  }
+  EXPECT_TRUE(pair.queue.Push(QueuedFrame(std::string(500'000, 'x'))));
+  pair.dial->Produce(&pair.to_accept);
+  const int pongs = pair.pongs;
   for (int step = 0; step < 60; ++step) {
     pair.Pass(500'000);
     EXPECT_TRUE(pair.MoveOne(pair.dial.get(), &pair.to_accept, pair.accept.get(), 1'000));
+    (void)pair.MoveOne(pair.accept.get(), &pair.to_dial, pair.dial.get(), SIZE_MAX);
     ASSERT_FALSE(pair.dial->WantsClose()) << step;
+    ASSERT_FALSE(pair.accept->WantsClose()) << step;
   }
+  EXPECT_EQ(pair.pongs, pongs);
 }
 
 TEST(PeerSession, TheDialerGivesUpIfItIsNotAccepted) {

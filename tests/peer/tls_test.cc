@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "net/system_clock.h"
+#include "net/system_network.h"
 #include "server/peer/peer_transport.h"
 #include "tests/net/tls/trust.h"
 
@@ -56,6 +57,8 @@ class PeerTlsTest : public testing::Test {
     options.link.stable_us = 0;
     options.seed = id.value();
     auto started = PeerTransport::Start(options, {.executor = &executor_,
+                                                  .clock = &clock_,
+                                                  .network = net::SystemNetwork::Of(&executor_),
                                                   .describe_self = [] { return std::string(); },
                                                   .commit = [] { return Index(5); },
                                                   .on_removed = [](const std::string&) {}});

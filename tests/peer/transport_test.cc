@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "net/system_clock.h"
+#include "net/system_network.h"
 
 namespace keel::peers {
 namespace {
@@ -55,6 +56,8 @@ class TransportTest : public testing::Test {
     options.seed = id.value();
     auto started = PeerTransport::Start(
         options, {.executor = &executor_,
+                  .clock = &clock_,
+                  .network = net::SystemNetwork::Of(&executor_),
                   .describe_self = [&member] { return member.description; },
                   .commit = [] { return Index(5); },
                   .on_removed = [this](const std::string& reason) { removed_ = reason; }});
@@ -266,6 +269,22 @@ TEST_F(TransportTest, APeerThatDiesSoonAfterItsRestartIsReportedAtOnce) {
   Kill(kB);
   ASSERT_TRUE(Until([&] { return members_[kA].Refusals() == before + 1; }));
   EXPECT_LT(clock_.MonotonicUs() - began_us, 150'000u);
+}
+
+// A knows B at a port that refuses connections, as that of a stopped proxy does.
+TEST_F(TransportTest, APeerIsNotDeadUntilItsOwnConnectionsAreGone) {
+  ASSERT_NO_FATAL_FAILURE(Start(kA));
+  ASSERT_NO_FATAL_FAILURE(Start(kB));
+  members_[kB].port = 1;
+  Join(kA);
+  ASSERT_TRUE(Until([&] { return members_[kA].Refusals() == 1; }));
+  Join(kB);
+  Send(kB, kA, Heartbeat(kB, kA, 1));
+  ASSERT_TRUE(Until([&] { return members_[kA].received.size() == 1; }));
+  RunFor(100'000);
+  EXPECT_EQ(members_[kA].Refusals(), 1u);
+  Kill(kB);
+  EXPECT_TRUE(Until([&] { return members_[kA].Refusals() == 2; }));
 }
 
 TEST_F(TransportTest, MessagesToADeadPeerAreReportedAsLost) {

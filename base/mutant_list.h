@@ -49,6 +49,8 @@
   X(kWipedMemberRejoins54, "a wiped member comes back under its old id")                         \
   X(kHeartbeatResends59, "each heartbeat reply makes the leader resend the entries")             \
   X(kLeadsWithoutProgress61, "a leader whose entries reach no majority stays leader")            \
+  X(kEchoesOldRound70, "the reply to a heartbeat of an old term repeats its round number")       \
+  X(kDegradedDiskLeads73, "a leader compares its disk only with its own earlier writes")         \
   X(kSkipsAcknowledgement68, "no empty append is acknowledged, even if the leader waits for it")
 
 // The bugs of the replicated state, in kv/.
@@ -93,6 +95,8 @@
   X(kForwardAcceptedTwice58, "a forwarded proposal that the network duplicates is accepted twice") \
   X(kRetriesFailedSync60, "a sync that failed because the disk was full is retried")               \
   X(kSliceOutlivesFrame69, "received entries point into a buffer that the next frame overwrites")  \
+  X(kRenewalWaitsForApply72, "a lease expires while its renewal waits for the apply role")         \
+  X(kRefusedRevokeForgotten74, "a revocation that the store has refused counts as a success")      \
   X(kLeaderClockAlone, "the leader stamps entries with its own wall clock alone")                  \
   X(kRecyclesValues, "a segment is recycled while values live in it")                              \
   X(kOutcomeLost, "the outcome of a refused forwarded proposal is lost")                           \

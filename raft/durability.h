@@ -5,6 +5,7 @@
 // holds (rabbitmq/ra 637).
 #pragma once
 
+#include <algorithm>
 #include <deque>
 
 #include "raft/types.h"
@@ -40,6 +41,10 @@ class Durability {
   [[nodiscard]] PersistId last_issued() const { return last_issued_; }
   // Returns when the oldest write in flight was issued. Requires !IsIdle().
   [[nodiscard]] Instant OldestIssuedAt() const { return in_flight_.front().issued_at; }
+  // Returns for how long the oldest write in flight has waited; 0 if there is none.
+  [[nodiscard]] DurationMs WaitingMs(Instant now) const {
+    return IsIdle() ? 0 : now - std::min(now, OldestIssuedAt());
+  }
 
  private:
   struct InFlight {

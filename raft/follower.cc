@@ -153,7 +153,8 @@ void Raft::OnHeartbeat(const Message& message, const HeartbeatRequest& heartbeat
                       .commit = state_lost_ ? Index() : commit_,
                       .received = verified_,
                       .applied = applied_,
-                      .is_disk_idle = durability_.IsIdle() && log_.last().index < unsaved_from_});
+                      .is_disk_idle = durability_.IsIdle() && log_.last().index < unsaved_from_,
+                      .disk_ms = std::max(durability_.slowest_ms(), durability_.WaitingMs(now_))});
 }
 
 void Raft::OnInstallSnapshot(const Message& message, const InstallSnapshot& install) {

@@ -167,8 +167,7 @@ void ClusterChecker::OnStep(const Raft& core, const Output& out) {
   Node& node = Find(core.id());
   config_before_ = node.configs.current_ptr();
   config_before_step_ = node.configs.current_index();
-  const bool is_idle = core.applied() == core.log().last().index;
-  if (is_idle || core.commit() > node.commit || core.applied() > node.applied) {
+  if (core.applied() == core.delivered() || core.applied() > node.applied) {
     node.progress_at = node.now;
   }
   if (core.commit() == core.log().last().index || core.commit() > node.commit) {

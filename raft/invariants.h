@@ -126,7 +126,7 @@ class ClusterChecker {
     std::vector<Vote> promised;  // votes that were sent, by term
     Position acknowledged;       // the last entry that this member acknowledged in this term
     // State of a leader.
-    Instant progress_at;  // when the member last committed or applied an entry, or was idle
+    Instant progress_at;  // when the member last applied an entry, or had none to apply
     Instant commit_at;    // when the member last committed an entry, or had none to commit
     Index commit_at_broadcast;
     std::vector<Shadow> peers;

@@ -21,7 +21,7 @@ void ClusterChecker::RecordReply(Node& node, const Raft& core, const Input& inpu
   if (core.role() != Role::kLeader || message.term != core.term()) return;
   const auto* append = std::get_if<AppendReply>(&message.body);
   const auto* heartbeat = std::get_if<HeartbeatReply>(&message.body);
-  if (append == nullptr && heartbeat == nullptr) return;
+  if (append == nullptr && (heartbeat == nullptr || heartbeat->round == kNoRound)) return;
   const BootId boot = append != nullptr ? append->boot : heartbeat->boot;
   const Health health = append != nullptr ? append->health : heartbeat->health;
   Shadow& shadow = FindShadow(node, message.from);

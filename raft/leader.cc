@@ -40,7 +40,8 @@ void Raft::BecomeLeader() {
 
 void Raft::LeaderTick() {
   duties_due_ = now_ + options_.heartbeat_ms;
-  if (IsDiskStalled() && !KEEL_MUTANT(kStalledDiskLeads28)) return Resign("its disk has stalled");
+  if (IsDiskTooSlowToLead() && !KEEL_MUTANT(kStalledDiskLeads28))
+    return Resign("its disk has stalled");
   if (IsApplyStalled() && IsAppliedFurtherElsewhere()) return Resign("it cannot apply entries");
   if (now_ >= quorum_check_due_) CheckQuorum();
   if (role_ != Role::kLeader) return;
@@ -55,6 +56,33 @@ void Raft::LeaderTick() {
   }
   ExpireTransfer();
   PromoteLearners();
+}
+
+// A leader gives way when a write takes an election timeout, and three times as long as those of
+// the followers. Its own earlier writes cannot excuse it, because they grow with a disk that slowly
+// degrades (pitfall 73). If all disks are slow, another leader would not help.
+bool Raft::IsDiskTooSlowToLead() const {
+  const std::optional<DurationMs> followers_ms = FollowersDiskMs();
+  if (!followers_ms.has_value() || KEEL_MUTANT(kDegradedDiskLeads73)) return IsDiskStalled();
+  DurationMs usual_ms = *followers_ms;
+  if (commit_ > durability_.index()) {
+    // The followers have finished this write, so their figure may come from a stall that is over.
+    usual_ms =
+        std::min(usual_ms, std::max(durability_.slowest_ms(), 3 * options_.election_timeout_ms));
+  }
+  return durability_.WaitingMs(now_) >= std::max(options_.election_timeout_ms, 3 * usual_ms);
+}
+
+// Returns how long the writes of the quickest majority without this leader take, or nothing if no
+// such majority replies.
+std::optional<DurationMs> Raft::FollowersDiskMs() const {
+  const uint64_t speed = MajorityValue(config(), [this](NodeId voter) -> uint64_t {
+    const Progress* peer = Peer(voter);
+    if (peer == nullptr || !peer->IsRecentlyActive() || peer->health != Health::kWhole) return 0;
+    return kOrdinalMax - std::min(peer->disk_ms, kOrdinalMax);
+  });
+  if (speed == 0) return std::nullopt;
+  return kOrdinalMax - speed;
 }
 
 // Returns whether a peer has applied more than this leader. If not, a slow command delays every
@@ -146,7 +174,8 @@ void Raft::BeginRound(bool only_quick_peers) {
 
 void Raft::OnHeartbeatReply(const Message& message, const HeartbeatReply& reply) {
   Progress* peer = Peer(message.from);
-  if (role_ != Role::kLeader || peer == nullptr || reply.round > round_) return;
+  if (role_ != Role::kLeader || peer == nullptr) return;
+  if (reply.round == kNoRound || reply.round > round_) return;
   if (!NoteHealth(*peer, reply.boot, reply.health)) return;
   if (peer->health == Health::kWhole) {
     peer->active = true;
@@ -154,6 +183,7 @@ void Raft::OnHeartbeatReply(const Message& message, const HeartbeatReply& reply)
     peer->received = reply.received;
     peer->applied = reply.applied;
     peer->is_disk_idle = reply.is_disk_idle;
+    peer->disk_ms = reply.disk_ms;
     peer->round_acked = std::max(peer->round_acked, reply.round);
     if (reply.keeps_lease) peer->round_leased = std::max(peer->round_leased, reply.round);
     ConfirmRounds();

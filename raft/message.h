@@ -66,6 +66,9 @@ struct HeartbeatRequest {
   BootId damaged_boot;  // this boot lacks entries that an earlier one acknowledged
 };
 
+// A HeartbeatReply with this round answers a message of an older term. Only its term counts.
+inline constexpr uint64_t kNoRound = 0;
+
 struct HeartbeatReply {
   uint64_t round = 0;
   bool keeps_lease = false;  // the sender votes for no other member while this round's lease lasts
@@ -75,6 +78,7 @@ struct HeartbeatReply {
   Index received;  // its log equals the leader's up to here, durable or not; none: unknown
   Index applied;   // index that its state machine has applied
   bool is_disk_idle = false;  // it has sent the acknowledgements for all that it has received
+  DurationMs disk_ms = 0;     // how long its recent writes take
 };
 
 // Tells the receiver to campaign at once (dissertation §3.10).

@@ -76,6 +76,7 @@ struct Progress {
   Index received_before;    // the value of `received` at the last quorum check
   Index applied;            // index that its state machine has applied
   bool is_disk_idle = false;  // as its last heartbeat reply says
+  DurationMs disk_ms = 0;     // likewise
   bool is_quick = false;      // it is among the voters that were first to confirm the last round
   uint64_t round_acked = 0;   // the newest broadcast that the peer replied to
   uint64_t round_leased = 0;  // the newest broadcast for which it promised a lease

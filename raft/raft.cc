@@ -8,6 +8,16 @@
 
 namespace keel::raft {
 
+namespace {
+
+bool IsFromLeader(const Message& message) {
+  return std::holds_alternative<AppendRequest>(message.body) ||
+         std::holds_alternative<HeartbeatRequest>(message.body) ||
+         std::holds_alternative<InstallSnapshot>(message.body);
+}
+
+}  // namespace
+
 std::string_view ToString(Role role) {
   switch (role) {
     case Role::kFollower:
@@ -144,10 +154,8 @@ void Raft::OnMessage(const Message& message) {
 // replying to it.
 bool Raft::AdoptTerm(const Message& message) {
   if (message.term > term()) {
-    const bool from_leader = std::holds_alternative<AppendRequest>(message.body) ||
-                             std::holds_alternative<HeartbeatRequest>(message.body) ||
-                             std::holds_alternative<InstallSnapshot>(message.body);
-    BecomeFollower(message.term, from_leader ? message.from : NodeId(), "a later term has begun");
+    const NodeId new_leader = IsFromLeader(message) ? message.from : NodeId();
+    BecomeFollower(message.term, new_leader, "a later term has begun");
     return true;
   }
   if (message.term == term()) return true;
@@ -158,26 +166,23 @@ bool Raft::AdoptTerm(const Message& message) {
 // Replies to a message of an older term. The sender may be an old leader, which must learn of the
 // new term, or it would continue. Without a reply, a peer stuck in a later term would also never be
 // heard (etcd 8501).
+//
+// The sender may lead the new term by the time the reply arrives, and would take a round or an
+// index of the old message for one of this term. So the reply carries only the term (pitfall 70).
 void Raft::ReplyToStaleMessage(const Message& message) {
   // The reply to a pre-vote naturally has a lower term, because the campaign has not started its
   // term yet.
   if (const auto* reply = std::get_if<VoteReply>(&message.body); reply != nullptr && reply->pre) {
     return OnVoteReply(message, *reply);
   }
-  if (const auto* append = std::get_if<AppendRequest>(&message.body)) {
-    AppendReply reply{.health = health(), .boot = options_.boot, .refused = append->prev.index};
-    return Send(message.from, reply);
+  if (!IsFromLeader(message)) {
+    ++dropped_message_count_;
+    return;
   }
-  if (const auto* heartbeat = std::get_if<HeartbeatRequest>(&message.body)) {
-    return Send(message.from, HeartbeatReply{.round = heartbeat->round,
-                                             .health = health(),
-                                             .boot = options_.boot,
-                                             .commit = commit_});
-  }
-  if (std::holds_alternative<InstallSnapshot>(message.body)) {
-    return Send(message.from, AppendReply{.health = health(), .boot = options_.boot});
-  }
-  ++dropped_message_count_;
+  HeartbeatReply reply{.round = kNoRound, .health = health(), .boot = options_.boot};
+  const auto* heartbeat = std::get_if<HeartbeatRequest>(&message.body);
+  if (KEEL_MUTANT(kEchoesOldRound70) && heartbeat != nullptr) reply.round = heartbeat->round;
+  Send(message.from, reply);
 }
 
 void Raft::SetVote(Vote vote) {

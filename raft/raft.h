@@ -149,6 +149,8 @@ class Raft {
   // ---- leader.cc ----
   void BecomeLeader();
   void LeaderTick();
+  [[nodiscard]] bool IsDiskTooSlowToLead() const;
+  [[nodiscard]] std::optional<DurationMs> FollowersDiskMs() const;
   void CheckQuorum();
   [[nodiscard]] bool ReachesMajority();
   [[nodiscard]] bool IsAppliedFurtherElsewhere() const;

@@ -91,6 +91,8 @@ void Raft::MaybeYieldToPriority() {
     // This runs at the end of a quorum check window. A peer that was silent in it does not get
     // leadership automatically.
     if (!peer.active || !IsFitToLead(peer) || peer.match < commit_at_broadcast_) continue;
+    // A peer with a degraded disk would soon hand the leadership back.
+    if (peer.disk_ms > std::max(options_.election_timeout_ms / 2, 2 * DiskMs())) continue;
     const uint32_t priority = config().Find(peer.id)->priority;
     if (priority <= highest) continue;
     heir = peer.id;

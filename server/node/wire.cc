@@ -72,6 +72,7 @@ void Write(const raft::HeartbeatReply& m, peer::CoreMessage* out) {
   to->set_received(m.received.value());
   to->set_applied(m.applied.value());
   to->set_is_disk_idle(m.is_disk_idle);
+  to->set_disk_ms(m.disk_ms);
 }
 
 void Write(const raft::TimeoutNow& /*m*/, peer::CoreMessage* out) { out->mutable_timeout_now(); }

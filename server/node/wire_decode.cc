@@ -88,7 +88,8 @@ std::optional<raft::Body> Body(peer::HeartbeatReply* from) {
                           .commit = Index(from->commit()),
                           .received = Index(from->received()),
                           .applied = Index(from->applied()),
-                          .is_disk_idle = from->is_disk_idle()};
+                          .is_disk_idle = from->is_disk_idle(),
+                          .disk_ms = from->disk_ms()};
   if (!Read(from->health(), &to.health)) return std::nullopt;
   return to;
 }

@@ -153,7 +153,8 @@ Body ByzantinePeer::AnyBody(Term term) {
                             .commit = AnyIndex(),
                             .received = AnyIndex(),
                             .applied = AnyIndex(),
-                            .is_disk_idle = source_.Flag()};
+                            .is_disk_idle = source_.Flag(),
+                            .disk_ms = source_.Wide()};
     case 6:
       return TimeoutNow{};
     case 7: {

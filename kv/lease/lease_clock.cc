@@ -1,5 +1,7 @@
 #include "kv/lease/lease_clock.h"
 
+#include <algorithm>
+
 #include "base/mutant.h"
 
 namespace keel::kv {
@@ -59,11 +61,15 @@ LeaseClock::Renewal LeaseClock::Renew(LeaseId id, uint64_t now_ms) {
   return Renewal::kRenewed;
 }
 
-LeaseRevokeOp LeaseClock::TakeExpired(uint64_t now_ms) {
+LeaseRevokeOp LeaseClock::TakeExpired(uint64_t now_ms,
+                                      const std::function<bool(LeaseId)>& is_being_renewed) {
   LeaseRevokeOp revoke{.ids = {}, .leader_term = options_.term};
-  while (!by_deadline_.empty() && revoke.ids.size() < options_.step_leases_max) {
-    const auto [deadline_ms, id] = *by_deadline_.begin();
-    if (deadline_ms > now_ms) break;
+  while (HasExpired(now_ms) && revoke.ids.size() < options_.step_leases_max) {
+    const LeaseId id = by_deadline_.begin()->second;
+    if (is_being_renewed && is_being_renewed(id)) {
+      Start(id, &running_.at(id), std::max<uint64_t>(leases_().at(id).ttl_s, 1) * 1000, now_ms);
+      continue;
+    }
     by_deadline_.erase(by_deadline_.begin());
     running_.at(id).revoking = true;
     revoke.ids.push_back(id);

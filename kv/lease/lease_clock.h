@@ -53,10 +53,15 @@ class LeaseClock {
   };
   [[nodiscard]] Renewal Renew(LeaseId id, uint64_t now_ms);
 
+  [[nodiscard]] bool HasExpired(uint64_t now_ms) const {
+    return !by_deadline_.empty() && by_deadline_.begin()->first <= now_ms;
+  }
   // Returns at most `step_leases_max` expired leases that are not being revoked yet. Their
-  // keepalives wait from now on. If there are none, the command is empty.
-  [[nodiscard]] LeaseRevokeOp TakeExpired(uint64_t now_ms);
-  // Called when the proposal was dropped for certain. Its leases may be renewed, or expire again.
+  // keepalives wait from now on. If there are none, the command is empty. A lease for which
+  // `is_being_renewed` returns true does not expire; its timer starts again.
+  [[nodiscard]] LeaseRevokeOp TakeExpired(
+      uint64_t now_ms, const std::function<bool(LeaseId)>& is_being_renewed = nullptr);
+  // Called when the proposal was dropped or refused. Its leases may be renewed, or expire again.
   void RevokeDropped(const LeaseRevokeOp& revoke, uint64_t now_ms);
 
   // A sweep is due after the election, and then once every `checkpoint_every_ms`.
@@ -64,7 +69,7 @@ class LeaseClock {
   // Takes one step of the sweep. The first sweep starts the timers. Later ones return the
   // remainders of long leases, which the owner must propose.
   [[nodiscard]] LeaseCheckpointOp Sweep(uint64_t now_ms);
-  // Called when that proposal was dropped for certain.
+  // Called when that proposal was dropped or refused.
   void CheckpointDropped(const LeaseCheckpointOp& checkpoint);
 
   // Returns -1 for a lease that does not exist, as TimeToLive does.

@@ -269,6 +269,21 @@ std::optional<Command> DecodeCommand(std::string_view bytes) {
   return command;
 }
 
+std::optional<LeaseRevokeOp> DecodeLeaseRevoke(std::string_view bytes) {
+  static const size_t revoke_kind = Operation(LeaseRevokeOp()).index();
+  if (bytes.size() < kCommandHeadBytes) return std::nullopt;
+  Decoder decoder(bytes.substr(kCommandHeadBytes));
+  Origin origin;
+  VisitOrigin(decoder, origin, static_cast<uint8_t>(bytes[1]));
+  uint64_t kind = 0;
+  decoder(kind);
+  if (!decoder.ok() || kind != revoke_kind) return std::nullopt;
+  std::optional<LeaseRevokeOp> revoke(std::in_place);
+  Visit(decoder, *revoke);
+  if (!decoder.Finished()) revoke.reset();
+  return revoke;
+}
+
 std::vector<CopyOp> EncodeUpdate(const SourceUpdate& update, size_t part_bytes_max) {
   std::string bytes(1, static_cast<char>(kCommandFormat));
   Encoder encoder(&bytes);

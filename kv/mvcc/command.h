@@ -262,6 +262,8 @@ void AppendCommand(const Command& command, std::string* out);
 [[nodiscard]] std::optional<Command> DecodeCommand(std::string_view bytes);
 // The same, but reuses the memory of `command`, whose content is undefined after a failure.
 [[nodiscard]] bool DecodeCommand(std::string_view bytes, Command* command);
+// Returns the command's operation if it revokes leases. Of other commands it reads only the start.
+[[nodiscard]] std::optional<LeaseRevokeOp> DecodeLeaseRevoke(std::string_view bytes);
 
 // Encodes the update, and cuts it into parts of at most `part_bytes_max`.
 [[nodiscard]] std::vector<CopyOp> EncodeUpdate(const SourceUpdate& update, size_t part_bytes_max);

@@ -15,30 +15,9 @@ constexpr int kRepairRetriesMax = 150;
 
 }  // namespace
 
-ApplyLoop::ApplyLoop(Options options)
-    : options_(std::move(options)),
-      leases_({.apply = options_.roles.apply,
-               .clock = options_.clock,
-               .tick_ms = options_.lease_tick_ms,
-               .propose =
-                   [this](kv::Operation operation, Term term, ProposalDone done) {
-                     options_.roles.node->Post([this, operation = std::move(operation), term,
-                                                done = std::move(done)]() mutable {
-                       options_.propose_here(
-                           std::move(operation), term,
-                           [this, done = std::move(done)](ProposalOutcome outcome) mutable {
-                             options_.roles.apply->Post(
-                                 [done = std::move(done), outcome = std::move(outcome)]() mutable {
-                                   std::move(done)(std::move(outcome));
-                                 });
-                           });
-                     });
-                   },
-               .store = [this]() -> const kv::Store& { return machine_->store(); },
-               .counts = [this]() -> kv::OperationCounts& { return machine_->counts(); }}) {}
+ApplyLoop::ApplyLoop(Options options) : options_(std::move(options)) {}
 
 Status ApplyLoop::Open(StateMachine::Options options, std::unique_ptr<kv::Engine> engine) {
-  options.on_lease = [this](kv::LeaseId id, const kv::Lease* lease) { leases_.OnLease(id, lease); };
   KEEL_ASSIGN_OR_RETURN(machine_, StateMachine::Open(std::move(options), std::move(engine)));
   return {};
 }
@@ -71,29 +50,6 @@ void ApplyLoop::Install(std::unique_ptr<kv::Engine> engine, OnceCallback<std::st
   });
 }
 
-void ApplyLoop::SetLeaderTerm(Term term) {
-  options_.roles.apply->Post([this, term] { leases_.SetTerm(term); });
-}
-
-void ApplyLoop::QueryLease(const LeaseRequest& request, LeaseQueryDone done) {
-  LeaseQueryDone reply = [this, done = std::move(done)](const LeaseQueryResult& result) mutable {
-    options_.roles.node->Post(
-        [done = std::move(done), result]() mutable { std::move(done)(result); });
-  };
-  // The two posts put this task behind all entries that were passed to Apply() before, so that
-  // every lease that a client knows is found.
-  options_.roles.apply->Post([this, request, reply = std::move(reply)]() mutable {
-    options_.roles.apply->Post([this, request, reply = std::move(reply)]() mutable {
-      // Entries wait for a repair, so this member may not know the lease yet. The sender asks
-      // again.
-      if (!damage_.ok() && !machine_->store().leases().Contains(request.lease))
-        return std::move(reply)(LeaseQueryResult{});
-      if (request.renews) return leases_.Renew(request.lease, std::move(reply));
-      std::move(reply)(leases_.Remaining(request.lease));
-    });
-  });
-}
-
 void ApplyLoop::Sync() {
   options_.roles.pool->Post([this] {
     const Status status = machine_->Sync();
@@ -105,7 +61,6 @@ void ApplyLoop::Close(OnceCallback<Status> done) {
   options_.roles.apply->Post([this, done = std::move(done)]() mutable {
     const Status status = ended_ ? Status() : machine_->Sync();
     ended_ = true;
-    leases_.SetTerm(Term());
     options_.roles.node->Post(
         [status, done = std::move(done)]() mutable { std::move(done)(std::move(status)); });
   });
@@ -137,7 +92,6 @@ void ApplyLoop::Drain() {
     if (applied->entries != 0) {
       damage_ = Status();
       applied->took_us = options_.clock->MonotonicUs() - began_us;
-      leases_.OnApplied(applied->term);
       Task report = [this, applied = std::move(*applied)]() mutable {
         options_.on_applied(std::move(applied));
       };

@@ -2,18 +2,17 @@
 // node role.
 //
 // Entries that arrive while one batch is being applied form the next batch, up to a limit in bytes.
-// ApplyLoop owns the StateMachine and the LeaseManager. Its public methods are called on the node
-// role and only post tasks; the callbacks run on the node role. After a failure, which is reported
-// once, it applies nothing more. If an entry needs a damaged value, the loop waits for its repair.
+// ApplyLoop owns the StateMachine. Its public methods are called on the node role and only post
+// tasks; the callbacks run on the node role. After a failure, which is reported once, it applies
+// nothing more. If an entry needs a damaged value, the loop waits for its repair.
 #pragma once
 
 #include <functional>
 #include <memory>
 #include <vector>
 
-#include "server/node/lease_manager.h"
+#include "base/clock.h"
 #include "server/node/log_places.h"
-#include "server/node/peer_message.h"
 #include "server/node/roles.h"
 #include "server/node/state_machine.h"
 
@@ -26,10 +25,8 @@ class ApplyLoop {
     const Clock* clock = nullptr;
     LogPlaces* places = nullptr;
     size_t batch_bytes_max = size_t{4} << 20;
-    uint64_t lease_tick_ms = 500;
     std::function<void(AppliedBatch)> on_applied;
     std::function<void(Status)> on_failed;
-    std::function<void(kv::Operation, Term, ProposalDone)> propose_here;
   };
   explicit ApplyLoop(Options options);
 
@@ -39,9 +36,6 @@ class ApplyLoop {
   void Apply(std::vector<raft::Entry> entries);
   // Replaces the state by the one in `engine`. `done` gets the membership that is stored there.
   void Install(std::unique_ptr<kv::Engine> engine, OnceCallback<std::string> done);
-  void SetLeaderTerm(Term term);
-  // Renews a lease or returns its remaining time, by this node's lease clock.
-  void QueryLease(const LeaseRequest& request, LeaseQueryDone done);
   // Makes all applied entries durable; the pool does the work.
   void Sync();
   // Makes the state durable and stops: later entries are not applied.
@@ -60,7 +54,6 @@ class ApplyLoop {
 
   const Options options_;
   std::unique_ptr<StateMachine> machine_;
-  LeaseManager leases_;
   std::vector<raft::Entry> queue_;
   bool scheduled_ = false;
   Status damage_;    // not OK while the next entry waits for a repair

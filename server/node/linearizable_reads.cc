@@ -7,12 +7,12 @@
 
 namespace keel::node {
 
-std::optional<raft::ReadId> LinearizableReads::Add(ReadDone done, uint64_t now_ms) {
+std::optional<raft::ReadId> LinearizableReads::Add(ReadDone done, uint64_t now_ms, ReadWait wait) {
   if (size() >= options_.reads_max) {
     std::move(done)(raft::ReadRefusal::kTooMany, {.requested_ms = now_ms});
     return std::nullopt;
   }
-  return RequestIndex({.done = std::move(done), .times = {.requested_ms = now_ms}});
+  return RequestIndex({.done = std::move(done), .times = {.requested_ms = now_ms}, .wait = wait});
 }
 
 raft::ReadId LinearizableReads::RequestIndex(PendingRead read) {
@@ -30,7 +30,8 @@ void LinearizableReads::OnReady(const raft::ReadReady& ready, uint64_t now_ms) {
   const auto found = pending_.find(ready.id.sequence);
   if (found == pending_.end()) return;
   NoteIndexed(&found->second, now_ms);
-  waiting_.emplace(ready.index, std::move(found->second));
+  const Index awaited = found->second.wait == ReadWait::kForState ? ready.index : Index();
+  waiting_.emplace(awaited, std::move(found->second));
   pending_.erase(found);
 }
 

@@ -28,6 +28,10 @@ struct ReadTimes {
   uint64_t applied_ms = 0;  // when the node had applied that index
 };
 using ReadDone = OnceCallback<ReadOutcome, ReadTimes>;
+enum class ReadWait : uint8_t {
+  kForState,
+  kForLeader,  // the read ends when a majority has confirmed the leader; its view may be old
+};
 
 class LinearizableReads {
  public:
@@ -42,7 +46,8 @@ class LinearizableReads {
   explicit LinearizableReads(const Options& options) : options_(options) {}
 
   // Returns the id for the request to the core, or nothing if there are already `reads_max` reads.
-  [[nodiscard]] std::optional<raft::ReadId> Add(ReadDone done, uint64_t now_ms);
+  [[nodiscard]] std::optional<raft::ReadId> Add(ReadDone done, uint64_t now_ms,
+                                                ReadWait wait = ReadWait::kForState);
 
   void OnReady(const raft::ReadReady& ready, uint64_t now_ms);
   // A read that was refused because there is no leader is retried until its timeout. Returns true
@@ -67,6 +72,7 @@ class LinearizableReads {
   struct PendingRead {
     ReadDone done;
     ReadTimes times;
+    ReadWait wait = ReadWait::kForState;
   };
   [[nodiscard]] raft::ReadId RequestIndex(PendingRead read);
   [[nodiscard]] bool IsLate(const PendingRead& read, uint64_t now_ms) const {

@@ -33,9 +33,9 @@ void Node::Submit(RequestBatch batch) {
   });
 }
 
-void Node::TakeRead(ReadDone done) {
+void Node::TakeRead(ReadDone done, ReadWait wait) {
   if (shutdown_.is_closed()) return std::move(done)(raft::ReadRefusal::kNoLeader, {});
-  const std::optional<raft::ReadId> id = reads_.Add(std::move(done), NowMs());
+  const std::optional<raft::ReadId> id = reads_.Add(std::move(done), NowMs(), wait);
   if (!id.has_value()) return;
   // Reads that are requested between two steps share one event. It has the time of the last one,
   // because the leader's lease may have ended since the first.
@@ -184,6 +184,7 @@ void Node::FinishStop() {
   if (shutdown_.is_closed()) return;
   shutdown_.Close();
   pacer_.Reset();
+  leases_.SetTerm(Term());
   pending_.Shutdown();
   reads_.Shutdown();
   lease_requests_.Shutdown();

@@ -37,6 +37,7 @@
 #include "server/node/corruption_checker.h"
 #include "server/node/defragmentation.h"
 #include "server/node/engine_storage.h"
+#include "server/node/lease_manager.h"
 #include "server/node/lease_request_tracker.h"
 #include "server/node/linearizable_reads.h"
 #include "server/node/log_sizes.h"
@@ -230,7 +231,7 @@ class Node final : public TransportSink {
 
   // ---- node_step.cc: steps of the core, and their output ----
   [[nodiscard]] uint64_t NowMs() const;
-  void TakeRead(ReadDone done);
+  void TakeRead(ReadDone done, ReadWait wait = ReadWait::kForState);
   void OnFirstWatcher();  // any thread
   void Feed(raft::Event event);
   void ScheduleStep();
@@ -273,6 +274,8 @@ class Node final : public TransportSink {
   void OnProposalResult(const raft::ProposalResult& result);
 
   // ---- node_leases.cc ----
+  [[nodiscard]] LeaseManager::Options LeaseOptions();
+  void ConfirmLeader(LeaseManager::Confirmed done);
   void OnLeaseRequest(NodeId from, const LeaseRequest& request);
   void ReplyToLeaseRequest(const LeaseRequest& request, LeaseQueryDone done);
   void SendLeaseRequest(NodeId leader, const LeaseRequest& request);
@@ -382,6 +385,7 @@ class Node final : public TransportSink {
   TimerId batch_timer_;
   BatchSizes batch_sizes_{options_.proposals_per_batch_max};
   std::map<NodeId, ForwardSeen> forwards_seen_;
+  LeaseManager leases_;
   LeaseRequestTracker lease_requests_;
   std::vector<OnceCallback<raft::TransferOutcome>> transfers_;
 

@@ -34,20 +34,40 @@ void Node::OnLeaseRequest(NodeId from, const LeaseRequest& request) {
   });
 }
 
-// Answers from this node's lease clock if it leads, and calls `done` later, on the node role. A
-// leader that was paused or cut off may not know that another one leads. So it confirms its
-// leadership with a linearizable read first.
+// Answers from this node's lease clock if it leads, and calls `done` later, on the node role.
 void Node::ReplyToLeaseRequest(const LeaseRequest& request, LeaseQueryDone done) {
   if (!leading_) {
-    return environment_.roles.node->Post(
-        [done = std::move(done)]() mutable { std::move(done)(LeaseQueryResult{}); });
+    return Post([done = std::move(done)]() mutable { std::move(done)(LeaseQueryResult{}); });
   }
-  Read([this, request, term = term_, done = std::move(done)](const ReadOutcome& outcome,
-                                                             const ReadTimes&) mutable {
-    const bool leads = leading_ && term_ == term &&
-                       std::holds_alternative<std::shared_ptr<const kv::ReadView>>(outcome);
-    if (!leads) return std::move(done)(LeaseQueryResult{});
-    apply_.QueryLease(request, std::move(done));
+  if (request.renews) return leases_.Renew(request.lease, std::move(done));
+  leases_.GetRemaining(request.lease, std::move(done));
+}
+
+LeaseManager::Options Node::LeaseOptions() {
+  return {.node = environment_.roles.node,
+          .clock = environment_.clock,
+          .tick_ms = options_.lease_tick_ms,
+          .propose =
+              [this](kv::Operation operation, Term term, ProposalDone done) {
+                Propose({.command = kv::EncodeClusterCommand(std::move(operation)),
+                         .essential = true,
+                         .leader_term = term},
+                        std::move(done));
+              },
+          .confirm = [this](LeaseManager::Confirmed done) { ConfirmLeader(std::move(done)); },
+          .counts = [this]() -> kv::OperationCounts& { return apply_.machine().counts(); }};
+}
+
+void Node::ConfirmLeader(LeaseManager::Confirmed done) {
+  ReadDone on_read = [this, done = std::move(done)](const ReadOutcome& outcome,
+                                                    const ReadTimes&) mutable {
+    // The step that has answered the read may also have ended the leadership.
+    const bool leads = core_->role() == raft::Role::kLeader && core_->term() == term_ &&
+                       !std::holds_alternative<raft::ReadRefusal>(outcome);
+    std::move(done)(leads ? std::optional(core_->commit()) : std::nullopt);
+  };
+  Post([this, on_read = std::move(on_read)]() mutable {
+    TakeRead(std::move(on_read), ReadWait::kForLeader);
   });
 }
 

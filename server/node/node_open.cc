@@ -93,6 +93,7 @@ Node::Node(NodeOptions options, Environment environment, std::unique_ptr<MemberF
       sender_(SenderOptions()),
       receiver_(ReceiverOptions()),
       sizes_({}),
+      leases_(LeaseOptions()),
       lease_requests_(
           {.boot = boot_,
            .timeout_ms = options_.leader_timeout_ms,
@@ -293,16 +294,8 @@ ApplyLoop::Options Node::ApplyOptions() {
           .clock = environment_.clock,
           .places = &places_,
           .batch_bytes_max = options_.apply_batch_bytes_max,
-          .lease_tick_ms = options_.lease_tick_ms,
           .on_applied = [this](AppliedBatch batch) { OnApplied(std::move(batch)); },
-          .on_failed = [this](const Status& status) { OnFailed(status); },
-          .propose_here =
-              [this](kv::Operation operation, Term term, ProposalDone done) {
-                Propose({.command = kv::EncodeClusterCommand(std::move(operation)),
-                         .essential = true,
-                         .leader_term = term},
-                        std::move(done));
-              }};
+          .on_failed = [this](const Status& status) { OnFailed(status); }};
 }
 
 }  // namespace keel::node

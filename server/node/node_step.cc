@@ -98,6 +98,7 @@ void Node::WritePersist() {
     ++installs_due_;
   }
   sizes_.Append(persist.entries);
+  if (core_->role() == raft::Role::kLeader) leases_.OnAppended(persist.entries);
   if (!installing_ && !persist.snapshot.has_value()) return writer_->Write(std::move(persist));
   held_persists_.push_back(std::move(persist));
   if (!installing_) BeginInstall();
@@ -177,6 +178,7 @@ void Node::OnApplied(AppliedBatch batch) {
   Feed(raft::Applied{batch.through});
   const uint64_t now_ms = NowMs();
   NoteTimes(&batch, now_ms);
+  leases_.OnApplied(std::move(batch.leases));
   for (AppliedBatch::Own& own : batch.own) {
     pending_.OnApplied(own.sequence, std::move(own.applied));
   }
@@ -229,9 +231,7 @@ void Node::UpdateLeadership() {
     pending_.OnLeaderLost(leader_, UnknownReason::kLeaderChanged, NowMs());
     members_->OnLeaderLost(leader_, UnknownReason::kLeaderChanged);
   }
-  if (leads != leading_ || core_->term() != term_) {
-    apply_.SetLeaderTerm(leads ? core_->term() : Term());
-  }
+  leases_.SetTerm(leads ? core_->term() : Term());
   pacer_.Reset();
   if (!leads) {
     sender_.Clear();

@@ -37,7 +37,9 @@ Status StateMachine::OpenStore(std::shared_ptr<kv::Engine> engine) {
     changes_.fetch_add(events.size(), std::memory_order_relaxed);
     hub_->Publish(events);
   };
-  options.on_lease = options_.on_lease;
+  options.on_lease = [this](kv::LeaseId id, const kv::Lease* lease) {
+    lease_changes_.push_back({id, lease == nullptr ? std::nullopt : std::optional(*lease)});
+  };
   KEEL_ASSIGN_OR_RETURN(auto opened, kv::Store::Open(std::move(options)));
   std::shared_ptr<kv::Store> store(
       opened.release(), [engine](kv::Store* unused) { std::default_delete<kv::Store>()(unused); });
@@ -53,6 +55,7 @@ Status StateMachine::OpenStore(std::shared_ptr<kv::Engine> engine) {
 Status StateMachine::Install(std::unique_ptr<kv::Engine> engine) {
   KEEL_RETURN_IF_ERROR(OpenStore(std::move(engine)));
   hub_->Reset(store_->state().revision);
+  has_reported_leases_ = false;
   return {};
 }
 
@@ -130,6 +133,18 @@ Status StateMachine::ApplyToStore(std::span<const kv::LogEntry> entries, Status*
   return OpenStore(engine_);
 }
 
+LeaseUpdate StateMachine::TakeLeaseUpdate() {
+  LeaseUpdate update{.applied = {store_->state().applied, store_->state().applied_term},
+                     .changes = std::exchange(lease_changes_, {}),
+                     .is_standby = store_->standby().has_value(),
+                     .is_corrupt = store_->alarms().IsRaised(kv::AlarmKind::kCorrupt)};
+  if (!std::exchange(has_reported_leases_, true)) {
+    update.table = store_->leases().leases();
+    update.changes.clear();
+  }
+  return update;
+}
+
 Result<AppliedBatch> StateMachine::Apply(std::span<const raft::Entry> entries,
                                          std::span<const kv::LogPlace> places) {
   AppliedBatch batch;
@@ -171,6 +186,7 @@ Result<AppliedBatch> StateMachine::Apply(std::span<const raft::Entry> entries,
   batch.term = entries.back().term;
   batch.members_changed = !configs_.empty();
   batch.alarms = store_->alarms().raised();
+  batch.leases = TakeLeaseUpdate();
   const uint64_t before = entries.front().index.value() - 1;
   for (uint64_t at = before - before % kv::kChainEvery + kv::kChainEvery;
        at <= batch.through.value(); at += kv::kChainEvery) {

@@ -16,12 +16,12 @@
 #include <string>
 #include <vector>
 
-#include "kv/lease/lease_clock.h"
 #include "kv/mvcc/alarms.h"
 #include "kv/mvcc/store.h"
 #include "kv/watch/watch_hub.h"
 #include "raft/io.h"
 #include "server/node/envelope.h"
+#include "server/node/lease_manager.h"
 #include "server/node/membership.h"
 #include "server/node/outcome.h"
 
@@ -43,6 +43,7 @@ struct AppliedBatch {
   // The chain hashes at those indexes of the batch at which all members record theirs.
   std::vector<kv::ChainHash> chain;
   kv::Alarms::Raised alarms;  // the alarms that are raised after this batch
+  LeaseUpdate leases;
 };
 
 class StateMachine {
@@ -54,8 +55,6 @@ class StateMachine {
     size_t key_cache_bytes_max = size_t{128} << 20;
     std::array<uint64_t, 2> key_cache_secret = {};
     kv::SessionLimits sessions;
-    // Called for each change of a lease when it is applied; null if the lease is gone.
-    std::function<void(kv::LeaseId, const kv::Lease*)> on_lease;
     std::function<void()> on_first_watcher;  // see kv::WatchHub::Options
   };
   [[nodiscard]] static Result<std::unique_ptr<StateMachine>> Open(
@@ -103,6 +102,7 @@ class StateMachine {
   // Returns an error if the member must stop, and sets *damage if a later try may succeed.
   [[nodiscard]] Status ApplyToStore(std::span<const kv::LogEntry> entries, Status* damage);
   [[nodiscard]] kv::LogEntry Decode(const raft::Entry& entry, ProposalId* id);
+  [[nodiscard]] LeaseUpdate TakeLeaseUpdate();
 
   const Options options_;
   kv::OperationCounts counts_;
@@ -114,6 +114,8 @@ class StateMachine {
   std::unique_ptr<kv::WatchHub> hub_;
   std::vector<std::string> configs_;  // of the current batch; its entries point into these strings
   std::vector<kv::Outcome> outcomes_;
+  std::vector<LeaseUpdate::Change> lease_changes_;  // since the last LeaseUpdate
+  bool has_reported_leases_ = false;
 };
 
 }  // namespace keel::node

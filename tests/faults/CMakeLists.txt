@@ -23,6 +23,9 @@ if(TARGET keeld)
   keel_faults(rotation SECONDS 240 SLOW_SECONDS 3000)
   keel_faults(disk SECONDS 900)
   keel_faults(many_clients SECONDS 240)
+  keel_check(faults_leases_slow LABELS slow TIMEOUT 600 HEAVY
+             COMMAND ${KEEL_SYSTEM_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/leases_suite.py
+                     --server $<TARGET_FILE:keeld>)
   if(KEEL_SANITIZE)
     keel_faults(races SECONDS 240)
   endif()

@@ -97,6 +97,52 @@ TEST(LeaderRequests, ALeaderRenewsALeaseThatItHasNotAppliedYet) {
   }
 }
 
+// One huge command stalls the apply role of every member.
+TEST(LeaderRequests, RenewalsAreAnsweredWhileNoMemberApplies) {
+  SimCluster cluster({.seed = 36});
+  ASSERT_TRUE(cluster.RunUntilSettled());
+  SimMember* follower = FollowerOf(&cluster);
+  for (const uint64_t id : {5u, 6u}) {
+    Propose(&cluster, follower, kv::LeaseGrantOp{.id = kv::LeaseId(id), .ttl_s = 2});
+  }
+  ASSERT_TRUE(cluster.RunUntilEqual());
+  for (size_t i = 0; i < cluster.size(); ++i) cluster.at(i).SetApplyStalled(true);
+  follower->node().Propose({.command = kv::EncodeClusterCommand(kv::PutOp{.key = "k"})},
+                           [](const node::ProposalOutcome&) {});
+  for (int second = 0; second < 8; ++second) {
+    const node::LeaseQueryResult answer =
+        Renew(&cluster, second % 2 == 0 ? follower : cluster.Leader(), 5);
+    EXPECT_TRUE(answer.led && answer.found);
+    cluster.world().RunFor(1'000'000);
+  }
+  for (size_t i = 0; i < cluster.size(); ++i) cluster.at(i).SetApplyStalled(false);
+  ASSERT_TRUE(cluster.RunUntilEqual());
+  EXPECT_TRUE(Renew(&cluster, follower, 5).found);
+  EXPECT_FALSE(Renew(&cluster, follower, 6).found) << "nobody has renewed this lease";
+}
+
+TEST(LeaderRequests, ALeaderThatLagsKnowsTheGrantsAndRevocationsThatAFollowerAcknowledged) {
+  SimCluster cluster({.seed = 37});
+  ASSERT_TRUE(cluster.RunUntilSettled());
+  SimMember* const leader = cluster.Leader();
+  SimMember* const follower = FollowerOf(&cluster);
+  Propose(&cluster, leader, kv::LeaseGrantOp{.id = kv::LeaseId(5), .ttl_s = 30});
+  leader->SetApplyStalled(true);
+  Propose(&cluster, follower, kv::LeaseRevokeOp{.ids = {kv::LeaseId(5)}});
+  Propose(&cluster, follower, kv::LeaseGrantOp{.id = kv::LeaseId(6), .ttl_s = 30});
+  node::LeaseQueryResult revoked;
+  node::LeaseQueryResult granted;
+  follower->node().RenewLease(kv::LeaseId(5),
+                              [&](node::LeaseQueryResult given) { revoked = given; });
+  follower->node().RenewLease(kv::LeaseId(6),
+                              [&](node::LeaseQueryResult given) { granted = given; });
+  cluster.world().RunFor(500'000);
+  leader->SetApplyStalled(false);
+  ASSERT_TRUE(cluster.world().RunUntil([&] { return revoked.led && granted.led; }, 1'000'000));
+  EXPECT_FALSE(revoked.found);
+  EXPECT_TRUE(granted.found);
+}
+
 TEST(LeaderRequests, ARenewalSucceedsAlthoughTheLeaderDies) {
   SimCluster cluster({.seed = 33});
   ASSERT_TRUE(cluster.RunUntilSettled());

@@ -4,7 +4,9 @@
 
 #include <deque>
 #include <map>
+#include <optional>
 #include <utility>
+#include <vector>
 
 #include "tests/kv/support/store_world.h"
 #include "tests/node/support/world.h"
@@ -20,34 +22,45 @@ constexpr uint64_t kCheckpointS = kv::LeaseClock::Options().checkpoint_every_ms 
 class LeaseManagerTest : public testing::Test {
  protected:
   LeaseManagerTest() {
-    state_.on_lease = [this](LeaseId id, const kv::Lease* lease) { manager_.OnLease(id, lease); };
+    state_.on_lease = [this](LeaseId id, const kv::Lease* lease) {
+      changes_.push_back({id, lease == nullptr ? std::nullopt : std::optional(*lease)});
+    };
   }
 
+  kv::Outcome Apply(kv::Operation operation) {
+    kv::Outcome outcome = state_.Apply(std::move(operation));
+    manager_.OnApplied({.applied = {state_.store().state().applied, state_.term},
+                        .changes = std::exchange(changes_, {}),
+                        .is_corrupt = state_.store().alarms().IsRaised(kv::AlarmKind::kCorrupt)});
+    return outcome;
+  }
+  void SetAlarm(bool raise) { Apply(kv::AlarmOp{.raise = raise, .kind = kv::AlarmKind::kCorrupt}); }
   void Grant(uint64_t id, uint64_t ttl_s) {
-    state_.Apply(kv::LeaseGrantOp{.id = LeaseId(id), .ttl_s = ttl_s});
+    Apply(kv::LeaseGrantOp{.id = LeaseId(id), .ttl_s = ttl_s});
     promised_us_[LeaseId(id)] = world_.now_us() + ttl_s * kSecondUs;
   }
   void Renew(uint64_t id) {
     manager_.Renew(LeaseId(id), [this, id, now_us = world_.now_us()](LeaseQueryResult result) {
       if (result.found) promised_us_[LeaseId(id)] = now_us + result.seconds * kSecondUs;
     });
+    world_.RunFor(1);
   }
   // The next leader has none of the waiting proposals.
   void Elect() {
     manager_.SetTerm(Term());
     state_.term = state_.term.Next();
     manager_.SetTerm(state_.term);
-    manager_.OnApplied(state_.term);
+    Apply(kv::LeaseCheckpointOp{});
     for (size_t left = proposals_.size(); left > 0; --left) Finish(Dropped{});
   }
   void Finish(ProposalOutcome outcome) {
     auto [operation, done] = std::move(proposals_.front());
     proposals_.pop_front();
-    if (std::holds_alternative<Applied>(outcome)) {
+    if (auto* applied = std::get_if<Applied>(&outcome)) {
       if (const auto* revoke = std::get_if<kv::LeaseRevokeOp>(&operation)) {
         for (const LeaseId id : revoke->ids) EXPECT_GE(world_.now_us(), promised_us_[id]);
       }
-      state_.Apply(std::move(operation));
+      applied->outcome = Apply(std::move(operation));
     }
     std::move(done)(std::move(outcome));
   }
@@ -65,18 +78,25 @@ class LeaseManagerTest : public testing::Test {
   kv::StoreWorld state_;
   std::map<LeaseId, uint64_t> promised_us_;  // no lease may end before this time
   std::deque<std::pair<kv::Operation, ProposalDone>> proposals_;
+  std::vector<LeaseUpdate::Change> changes_;
+  uint64_t confirm_us_ = 0;  // how long a majority takes to confirm the leader
   size_t largest_command_bytes_ = 0;
-  LeaseManager manager_{{.apply = &role_,
-                         .clock = &clock_,
-                         .propose =
-                             [this](kv::Operation operation, Term, ProposalDone done) {
-                               largest_command_bytes_ =
-                                   std::max(largest_command_bytes_,
-                                            kv::EncodeClusterCommand(operation).size());
-                               proposals_.emplace_back(std::move(operation), std::move(done));
-                             },
-                         .store = [this]() -> const kv::Store& { return state_.store(); },
-                         .counts = [this]() -> kv::OperationCounts& { return state_.counts; }}};
+  LeaseManager manager_{
+      {.node = &role_,
+       .clock = &clock_,
+       .propose =
+           [this](kv::Operation operation, Term, ProposalDone done) {
+             largest_command_bytes_ =
+                 std::max(largest_command_bytes_, kv::EncodeClusterCommand(operation).size());
+             proposals_.emplace_back(std::move(operation), std::move(done));
+           },
+       .confirm =
+           [this](LeaseManager::Confirmed done) {
+             role_.PostAfter(confirm_us_, [this, done = std::move(done)]() mutable {
+               std::move(done)(state_.store().state().applied);
+             });
+           },
+       .counts = [this]() -> kv::OperationCounts& { return state_.counts; }}};
 };
 
 TEST_F(LeaseManagerTest, ARenewalDuringACheckpointOutlivesTheLeader) {
@@ -96,7 +116,7 @@ TEST_F(LeaseManagerTest, ACheckpointDoesNotShortenALaterLeaseWithTheSameId) {
   Elect();
   world_.RunFor((kCheckpointS + 1) * kSecondUs);
   ASSERT_EQ(proposals_.size(), 1u);
-  state_.Apply(kv::LeaseRevokeOp{.ids = {LeaseId(1)}});
+  Apply(kv::LeaseRevokeOp{.ids = {LeaseId(1)}});
   Grant(1, 100);
   RunAndCommit(1);
   Elect();
@@ -112,6 +132,79 @@ TEST_F(LeaseManagerTest, ARenewalAfterADroppedCheckpointNeedsNoProposal) {
   Finish(Dropped{});
   Renew(1);
   EXPECT_TRUE(proposals_.empty());
+}
+
+TEST_F(LeaseManagerTest, ALeaseDoesNotExpireWhileItsRenewalWaits) {
+  Grant(1, 2);
+  Elect();
+  confirm_us_ = 5 * kSecondUs;
+  Renew(1);
+  confirm_us_ = 0;
+  RunAndCommit(6);
+  EXPECT_EQ(leases().size(), 1u) << "the TTL restarts when the renewal is confirmed";
+  RunAndCommit(2);
+  EXPECT_TRUE(leases().empty());
+}
+
+TEST_F(LeaseManagerTest, ALeaderThatWasCutOffWaitsForDelayedRenewalsBeforeItRevokes) {
+  Grant(1, 2);
+  Elect();
+  confirm_us_ = kSecondUs + 100'000;
+  world_.RunFor(3 * kSecondUs + 200'000);
+  EXPECT_TRUE(proposals_.empty());
+  RunAndCommit(2);
+  EXPECT_TRUE(leases().empty()) << "a majority that is always late must not keep a lease alive";
+}
+
+TEST_F(LeaseManagerTest, ALeaseWhoseRevocationWasRefusedEndsAfterTheAlarm) {
+  Grant(1, 2);
+  Elect();
+  world_.RunFor(3 * kSecondUs);
+  ASSERT_EQ(proposals_.size(), 1u);
+  SetAlarm(true);
+  Finish(Applied{});
+  world_.RunFor(10 * kSecondUs);
+  EXPECT_TRUE(proposals_.empty()) << "the store would refuse them";
+  SetAlarm(false);
+  RunAndCommit(1);
+  EXPECT_TRUE(leases().empty());
+}
+
+TEST_F(LeaseManagerTest, ARevocationThatTimedOutIsRepeatedOnlyOnceItsEntryIsApplied) {
+  Grant(1, 2);
+  Elect();
+  world_.RunFor(3 * kSecondUs);
+  const raft::Entry entry{.index = state_.store().state().applied.Next()};
+  manager_.OnAppended({&entry, 1});
+  Finish(Unknown{});
+  world_.RunFor(3 * kSecondUs);
+  EXPECT_TRUE(proposals_.empty());
+  Apply(kv::LeaseCheckpointOp{});  // stands for the entry, which has had no effect
+  RunAndCommit(1);
+  EXPECT_TRUE(leases().empty());
+}
+
+TEST_F(LeaseManagerTest, ARenewalFailsIfTheStoreRefusesToClearItsCheckpoint) {
+  Grant(1, kCheckpointS + 10);
+  Elect();
+  RunAndCommit(kCheckpointS + 1);
+  const uint64_t promised_us = promised_us_[LeaseId(1)];
+  Renew(1);
+  ASSERT_EQ(proposals_.size(), 1u);
+  SetAlarm(true);
+  Finish(Applied{});
+  EXPECT_EQ(promised_us_[LeaseId(1)], promised_us);
+}
+
+TEST_F(LeaseManagerTest, ARefusedCheckpointIsRepeatedByTheNextSweep) {
+  Grant(1, 3 * kCheckpointS);
+  Elect();
+  world_.RunFor((kCheckpointS + 1) * kSecondUs);
+  SetAlarm(true);
+  Finish(Applied{});
+  SetAlarm(false);
+  RunAndCommit(kCheckpointS + 1);
+  EXPECT_NE(leases().at(LeaseId(1)).remaining_s, 0u);
 }
 
 TEST_F(LeaseManagerTest, ManyLeasesAreCheckpointedByOneSmallCommandAtATime) {

@@ -161,7 +161,8 @@ stage_packages() {
 
 stage_chaos() {
   build release keeld keelctl keel-jepsen
-  build/bin/keel-jepsen --time 600 --nodes 5 --faults all --out build/chaos
+  ensure_packages chaos
+  build/bin/keel-jepsen --time 600 --nodes 5 --network packets --faults all --out build/chaos
 }
 
 stage_kubernetes() {

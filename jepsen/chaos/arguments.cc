@@ -12,6 +12,8 @@ namespace keel::jepsen {
 namespace {
 
 constexpr uint64_t kSecondsMax = 7 * 24 * 3600;
+// Shorter runs have the faults that run alone only if --faults names them.
+constexpr uint64_t kLongRunSeconds = 300;
 constexpr uint64_t kSeedMax = 1'000'000'000;
 // A transaction writes several values, and must stay below the servers' limit for a request.
 constexpr uint64_t kValueBytesMax = 200'000;
@@ -71,8 +73,13 @@ std::string WhyNot(const ChaosArguments& arguments, const FaultEntry& fault) {
                                             : "is supported for --target keel only";
   }
   const bool has_packets = arguments.network != NetworkKind::kLoopback;
-  if (fault.needs == FaultNeeds::kPackets && !has_packets)
-    return "needs --network namespaces or --network packets";
+  const bool needs_packets =
+      fault.needs == FaultNeeds::kPackets || fault.needs == FaultNeeds::kSwitch;
+  if (needs_packets && !has_packets) return "needs --network namespaces or --network packets";
+  const bool is_named = std::ranges::find(arguments.faults, fault.name) != arguments.faults.end();
+  if (fault.alone_ms > 0 && arguments.seconds < kLongRunSeconds && !is_named) {
+    return "needs --time " + std::to_string(kLongRunSeconds) + " or more, or its name in --faults";
+  }
   return "";
 }
 
@@ -184,7 +191,7 @@ std::string Joined(const std::vector<std::string>& names) {
 
 std::string Row(std::string_view name, std::string_view help) {
   std::string row = "  " + std::string(name);
-  row.resize(std::max<size_t>(row.size() + 1, 22), ' ');
+  row.resize(std::max<size_t>(row.size() + 1, 25), ' ');
   return row + std::string(help) + "\n";
 }
 

@@ -10,6 +10,7 @@
 #include "base/process/temp_directory.h"
 #include "jepsen/chaos/attach.h"
 #include "jepsen/cluster/shims.h"
+#include "jepsen/nemesis/liveness.h"
 
 namespace keel::jepsen {
 namespace {
@@ -18,15 +19,14 @@ using std::chrono::milliseconds;
 using std::chrono::steady_clock;
 
 constexpr auto kPrepareTimeout = milliseconds(60'000);
-constexpr auto kRecoverTimeout = milliseconds(60'000);
-constexpr auto kQuiet = milliseconds(2'000);
+constexpr auto kStartTimeout = std::chrono::seconds(60);
+constexpr auto kQuiet = milliseconds(1'000);
 // The session workload retries a put for up to a minute, so this timeout is longer.
 constexpr auto kIdleTimeout = milliseconds(90'000);
 constexpr auto kReadTimeout = milliseconds(120'000);
 // The workloads start one more set of clients for each 600 operations per second.
 constexpr uint64_t kRateOfScaleOne = 600;
 constexpr uint64_t kScaleMax = 4;
-constexpr uint64_t kProbeTimeoutUs = 1'000'000;
 
 Result<std::string> ServerOf(const ChaosArguments& arguments) {
   if (!arguments.server.empty()) return std::filesystem::absolute(arguments.server).string();
@@ -59,10 +59,9 @@ std::string LibraryOf(const ChaosArguments& arguments) {
   return (self.parent_path() / "libkeel-chaos.so").string();
 }
 
-bool NeedsNetem(const ChaosArguments& arguments) {
-  return std::any_of(arguments.faults.begin(), arguments.faults.end(), [](const std::string& name) {
-    return FindFault(name)->needs != FaultNeeds::kNothing;
-  });
+bool Needs(const ChaosArguments& arguments, FaultNeeds needs) {
+  return std::any_of(arguments.faults.begin(), arguments.faults.end(),
+                     [&](const std::string& name) { return FindFault(name)->needs == needs; });
 }
 
 std::vector<std::string> MakeServerFlags(const ChaosArguments& arguments) {
@@ -77,7 +76,12 @@ ScheduleOptions ScheduleOf(const ChaosArguments& arguments) {
       .seed = arguments.seed, .time_ms = arguments.seconds * 1000, .groups = {}};
   options.groups.resize(4);  // the schedule needs one list for each FaultGroup
   for (const std::string& name : arguments.faults) {
-    options.groups[static_cast<size_t>(FindFault(name)->group)].push_back(name);
+    const FaultEntry* fault = FindFault(name);
+    if (fault->alone_ms > 0) {
+      options.alone.push_back({.kind = name, .length_ms = fault->alone_ms});
+    } else {
+      options.groups[static_cast<size_t>(fault->group)].push_back(name);
+    }
   }
   return options;
 }
@@ -102,46 +106,34 @@ std::vector<Driver::Load> MakeLoads(const ChaosArguments& arguments, Client* cli
   return loads;
 }
 
-// Waits until every node answers a linearizable read.
-Status AwaitAllServing(FaultContext* arena, const Nemesis::Sleep& sleep) {
-  AdaptiveTimeout timeout = arena->cluster()->For(kRecoverTimeout);
-  for (size_t node = 0; node < arena->cluster()->size(); node++) {
-    while (true) {
-      KEEL_RETURN_IF_ERROR(arena->cluster()->CheckAlive());
-      const auto answer =
-          arena->SendRequest<etcdserverpb::RangeResponse>({.node = node,
-                                                           .path = "/etcdserverpb.KV/Range",
-                                                           .timeout_us = kProbeTimeoutUs,
-                                                           .metadata = {}},
-                                                          RangeOf("/chaos/probe"));
-      if (answer.ok()) break;
-      if (timeout.IsOver()) {
-        return DeadlineExceeded(arena->cluster()->NameOf(node) +
-                                " does not serve requests although all faults have ended: " +
-                                answer.status().ToString() + "; its log ends with\n" +
-                                arena->cluster()->LogTail(node, 10));
-      }
-      if (!sleep(milliseconds(50))) return Cancelled("interrupted");
-    }
-  }
-  return {};
-}
-
-// Runs the faults, waits for the cluster to recover, stops the clients and reads the final state.
-Status Live(const ChaosArguments& arguments, FaultContext* arena, Driver* driver, Nemesis* nemesis,
-            const Nemesis::Sleep& sleep, RunResult* result) {
-  KEEL_RETURN_IF_ERROR(driver->Start(arena->cluster()->For(kPrepareTimeout)));
-  if (!sleep(milliseconds(1'000))) return Cancelled("interrupted");
-  const Status faults = nemesis->Run(MakeSchedule(ScheduleOf(arguments)));
-  const auto healing = steady_clock::now();
+// Runs the faults of one round and checks that the cluster recovers.
+Status RunRound(const std::vector<PlannedFault>& round, FaultContext* arena, Nemesis* nemesis,
+                RunResult* result) {
+  const Status faults = nemesis->Run(round);
   const Status healed = nemesis->Heal();
   KEEL_RETURN_IF_ERROR(faults);
   KEEL_RETURN_IF_ERROR(healed);
-  KEEL_RETURN_IF_ERROR(AwaitAllServing(arena, sleep));
-  result->healed_after = std::chrono::duration_cast<milliseconds>(steady_clock::now() - healing);
-  if (!sleep(kQuiet)) return Cancelled("interrupted");
+  const auto ended = steady_clock::now();
+  KEEL_RETURN_IF_ERROR(AwaitLiveness(arena).WithContext(
+      "after " + (round.size() == 1 ? round.front().kind : "overlapping faults")));
+  const auto took = std::chrono::duration_cast<milliseconds>(steady_clock::now() - ended);
+  result->healed_after = std::max(result->healed_after, took);
+  return {};
+}
+
+// Runs the faults, stops the clients and reads the final state.
+Status Live(const ChaosArguments& arguments, FaultContext* arena, Driver* driver, Nemesis* nemesis,
+            RunResult* result) {
+  KEEL_RETURN_IF_ERROR(driver->Start(arena->cluster()->For(kPrepareTimeout)));
+  for (const std::vector<PlannedFault>& round : MakeRounds(ScheduleOf(arguments))) {
+    if (!arena->Sleep(kQuiet)) return Cancelled("interrupted");
+    KEEL_RETURN_IF_ERROR(RunRound(round, arena, nemesis, result));
+  }
+  if (!arena->Sleep(kQuiet)) return Cancelled("interrupted");
   KEEL_RETURN_IF_ERROR(driver->Stop(arena->cluster()->For(kIdleTimeout)));
   KEEL_RETURN_IF_ERROR(driver->ReadAll(arena->cluster()->For(kReadTimeout)));
+  // A cluster that the tool has not started may have leases of other clients.
+  if (arguments.attached.empty()) KEEL_RETURN_IF_ERROR(AwaitEndOfLeases(arena));
   return arena->cluster()->CheckAlive();
 }
 
@@ -176,7 +168,7 @@ Status Judge(const Driver& driver, const std::vector<Event>& nemesis, RunResult*
     auto paired = PairOperations(judged.history);
     if (!paired.ok()) return paired.status().WithContext(load.name);
     judged.paired = *std::move(paired);
-    auto report = load.workload->Judge(judged.paired);
+    auto report = load.workload->JudgeWithFaults(judged.paired, nemesis);
     if (!report.ok()) return report.status().WithContext(load.name);
     judged.report = *std::move(report);
     if (const std::string& error = load.workload->padding().first_error(); !error.empty()) {
@@ -220,7 +212,9 @@ RunResult RunChaos(const ChaosArguments& arguments, Interrupt* interrupt) {
                                  .directory = (*temp_directory)->directory(),
                                  .nodes = arguments.nodes,
                                  .network = arguments.network,
-                                 .needs_netem = NeedsNetem(arguments),
+                                 .needs_netem = Needs(arguments, FaultNeeds::kNetem) ||
+                                                Needs(arguments, FaultNeeds::kPackets),
+                                 .has_names = Needs(arguments, FaultNeeds::kSwitch),
                                  .attached = arguments.attached,
                                  .seed = arguments.seed,
                                  .flags = MakeServerFlags(arguments),
@@ -236,12 +230,12 @@ RunResult RunChaos(const ChaosArguments& arguments, Interrupt* interrupt) {
     return result;
   }
   Client client((*cluster)->network(), arguments.nodes, arguments.seed);
-  FaultContext arena(cluster->get(), &client, has_shims ? shims->get() : nullptr);
-  const Nemesis::Sleep sleep = [interrupt](milliseconds time) { return interrupt->Sleep(time); };
-  Nemesis nemesis(&arena, sleep);
+  const auto sleep = [interrupt](milliseconds time) { return interrupt->Sleep(time); };
+  FaultContext arena(cluster->get(), &client, has_shims ? shims->get() : nullptr, sleep);
+  Nemesis nemesis(&arena);
   Driver driver((*cluster)->network(), MakeLoads(arguments, &client), arguments.rate, sleep);
-  const auto live = [&] { return Live(arguments, &arena, &driver, &nemesis, sleep, &result); };
-  const Status serving = AwaitAllServing(&arena, sleep);
+  const auto live = [&] { return Live(arguments, &arena, &driver, &nemesis, &result); };
+  const Status serving = AwaitLiveness(&arena, {.write = kStartTimeout, .serve = kStartTimeout});
   fail(!serving.ok() ? serving
        : is_attached ? RunOnAttachedServers(arguments, &arena, live)
                      : live());

@@ -31,7 +31,7 @@ struct RunResult {
   std::vector<WorkloadResult> workloads;
   std::map<std::string, Nemesis::Tally> tallies;
   std::chrono::milliseconds overlap{0};
-  // time from the end of the faults until all nodes served requests
+  // longest time from the end of a round of faults until all nodes served requests
   std::chrono::milliseconds healed_after{0};
   // notes of the nemesis about faults that went differently than planned
   std::vector<std::string> notes;

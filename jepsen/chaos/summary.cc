@@ -20,7 +20,7 @@ constexpr int64_t kNsPerMs = 1'000'000;
 }
 
 std::string FaultLines(const RunResult& result) {
-  std::string text = Line("%-20s %5s %5s %8s %13s %12s %12s\n", "fault", "times", "void", "calls",
+  std::string text = Line("%-22s %5s %5s %8s %13s %12s %12s\n", "fault", "times", "void", "calls",
                           "acknowledged", "write gap", "recovery");
   for (const FaultEffect& effect : EffectsOf(result)) {
     const auto tally = result.tallies.find(effect.kind);
@@ -29,7 +29,7 @@ std::string FaultLines(const RunResult& result) {
                              ? 0.0
                              : 100.0 * static_cast<double>(effect.acknowledged_count) /
                                    static_cast<double>(effect.called_count);
-    text += Line("%-20s %5zu %5zu %8zu %11.1f %% %9lld ms %9lld ms\n", effect.kind.c_str(),
+    text += Line("%-22s %5zu %5zu %8zu %11.1f %% %9lld ms %9lld ms\n", effect.kind.c_str(),
                  effect.band_count, nothing, effect.called_count, share,
                  static_cast<long long>(effect.longest_write_gap_ns / kNsPerMs),
                  static_cast<long long>(effect.longest_recovery_ns / kNsPerMs));
@@ -137,7 +137,7 @@ std::string Summary(const ChaosArguments& arguments, const RunResult& result) {
   }
   text += FaultLines(result) + "\n" + WorkloadLines(result) + "\n";
   text += Line(
-      "several faults at once for %lld ms; all nodes served %lld ms after the last fault; "
+      "several faults at once for %lld ms; all nodes served at most %lld ms after the faults; "
       "steps skipped: %zu\n",
       static_cast<long long>(result.overlap.count()),
       static_cast<long long>(result.healed_after.count()), result.skipped);

@@ -65,7 +65,7 @@ Cluster::~Cluster() = default;
 
 Status Cluster::BeginNetwork() {
   if (options_.network != NetworkKind::kLoopback) {
-    bool by_packets = options_.network == NetworkKind::kPackets;
+    bool by_packets = options_.network == NetworkKind::kPackets || options_.has_names;
     if (!by_packets && options_.needs_netem && !NamespaceNetwork::HasNetem()) {
       by_packets = true;
       std::fputs("this kernel has no netem, so keel-jepsen forwards the packets itself\n", stderr);
@@ -74,6 +74,7 @@ Status Cluster::BeginNetwork() {
                                                               .needs_netem = options_.needs_netem,
                                                               .by_packets = by_packets,
                                                               .seed = options_.seed}));
+    if (options_.has_names) KEEL_RETURN_IF_ERROR(wires->StartNameServers(options_.directory));
     for (size_t i = 0; i < size(); i++) {
       ports_.push_back(
           {.host = NamespaceNetwork::HostOf(i), .peer = kPeerPort, .client = kClientPort});
@@ -108,6 +109,7 @@ Status Cluster::Begin() {
 std::string Cluster::DataOf(size_t node) const { return options_.directory + "/" + NameOf(node); }
 std::string Cluster::LogOf(size_t node) const { return DataOf(node) + ".log"; }
 std::string Cluster::PeerUrl(size_t node) const {
+  if (options_.has_names) return Url(NamespaceNetwork::PeerNameOf(node), kPeerPort);
   return Url(network_->PortsOf(node).host, network_->PortsOf(node).peer);
 }
 
@@ -123,7 +125,8 @@ std::vector<std::string> Cluster::CommandOf(size_t node, const Origin& origin) c
       "--listen-client-urls=" + Url(ports_[node].host, ports_[node].client),
       "--advertise-client-urls=" +
           Url(network_->PortsOf(node).host, network_->PortsOf(node).client),
-      "--listen-peer-urls=" + Url(ports_[node].host, ports_[node].peer),
+      "--listen-peer-urls=" +
+          Url(options_.has_names ? "0.0.0.0" : ports_[node].host, ports_[node].peer),
       "--initial-advertise-peer-urls=" + PeerUrl(node),
       "--initial-cluster=" + initial,
       "--initial-cluster-state=" + std::string(origin.state),

@@ -40,6 +40,8 @@ class Cluster {
     size_t nodes = 3;
     NetworkKind network = NetworkKind::kLoopback;
     bool needs_netem = false;
+    // Whether the nodes know each other by name. The tool then forwards the packets.
+    bool has_names = false;
     // Client addresses of servers that are already running. The cluster does not start, stop or
     // harm them.
     std::vector<net::Address> attached;

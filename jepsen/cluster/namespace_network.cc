@@ -14,6 +14,10 @@ namespace {
 
 constexpr uint16_t kEchoPort = 7;
 constexpr size_t kOwnNumber = 254;
+constexpr size_t kSecondNameServerNumber = 253;
+// Peer addresses follow the 256 addresses of the hosts in 10.77.0.0/16.
+constexpr uint32_t kFirstPeerNumber = 256;
+constexpr uint32_t kPeerAddressesMax = 65'000;
 constexpr const char* kHostPrefix = "10.77.0.";
 constexpr uint64_t kBitsPerByte = 8;
 
@@ -171,7 +175,7 @@ Status NamespaceNetwork::BuildSwitch() {
     }
     KEEL_ASSIGN_OR_RETURN(const int descriptor, tun);
     ends.push_back({.descriptor = descriptor, .address = HostAddress(number)});
-    const std::string input = "link set lo up\naddr add " + Host(number) + "/24 dev " + device +
+    const std::string input = "link set lo up\naddr add " + Host(number) + "/16 dev " + device +
                               "\nlink set " + device + " up\n";
     return RunCommand({.words = {"ip", "-batch", "-"},
                        .input = input,
@@ -190,6 +194,33 @@ Status NamespaceNetwork::BuildSwitch() {
     return made.WithContext("cannot create TUN devices, which need /dev/net/tun and iproute2");
   }
   KEEL_ASSIGN_OR_RETURN(switch_, PacketSwitch::Start(std::move(ends), options_.seed));
+  return {};
+}
+
+Status NamespaceNetwork::StartNameServers(const std::string& directory) {
+  const std::string second = Host(kSecondNameServerNumber);
+  KEEL_RETURN_IF_ERROR(
+      RunCommand({.words = {"ip", "addr", "add", second, "dev", "keel0"}}).status());
+  switch_->SetAlias(options_.nodes, HostAddress(kSecondNameServerNumber));
+  KEEL_ASSIGN_OR_RETURN(name_servers_, NameServers::Start({Host(kOwnNumber), second}, directory));
+  for (size_t node = 0; node < options_.nodes; node++)
+    KEEL_RETURN_IF_ERROR(AssignPeerAddress(node));
+  return {};
+}
+
+std::string NamespaceNetwork::PeerNameOf(size_t node) {
+  return "n" + std::to_string(node + 1) + ".keel.test";
+}
+
+Status NamespaceNetwork::AssignPeerAddress(size_t node) {
+  const uint32_t number = kFirstPeerNumber + peer_address_count_++ % kPeerAddressesMax;
+  const std::string host =
+      "10.77." + std::to_string(number / 256) + "." + std::to_string(number % 256);
+  KEEL_RETURN_IF_ERROR(RunCommand({.words = {"ip", "addr", "replace", host, "dev", "eth0"},
+                                   .network = NamespaceOf(node)})
+                           .status());
+  switch_->SetAlias(node, HostAddress(0) + number);
+  name_servers_->SetAddress(PeerNameOf(node), HostAddress(0) + number);
   return {};
 }
 

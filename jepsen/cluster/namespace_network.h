@@ -20,6 +20,7 @@
 #include "base/result.h"
 #include "jepsen/cluster/echo.h"
 #include "jepsen/cluster/links.h"
+#include "jepsen/cluster/name_servers.h"
 #include "jepsen/cluster/namespaces.h"
 #include "jepsen/cluster/packet_switch.h"
 
@@ -43,6 +44,17 @@ class NamespaceNetwork {
   [[nodiscard]] static std::string HostOf(size_t node);
   [[nodiscard]] int NamespaceOf(size_t node) const { return spaces_[node].descriptor(); }
 
+  // Starts two name servers, which keep their files in `directory`, and gives each node a peer
+  // address under the name PeerNameOf. The tool must forward the packets.
+  Status StartNameServers(const std::string& directory);
+  [[nodiscard]] static std::string PeerNameOf(size_t node);
+  // Gives the node a new peer address and updates its name. Clients still reach it at HostOf.
+  Status AssignPeerAddress(size_t node);
+  // Drops all packets to the peer address of the node from now on.
+  void DropPeerAddress(size_t node) { switch_->SetAlias(node, 0); }
+  [[nodiscard]] NameServers* name_servers() { return name_servers_.get(); }
+  [[nodiscard]] PacketSwitch* packet_switch() { return switch_.get(); }
+
   // Changes the network to the given link states.
   Status Apply(const Links& links);
   [[nodiscard]] Result<LinkCounters> Counters() const;
@@ -63,6 +75,8 @@ class NamespaceNetwork {
   std::vector<Namespace> spaces_;
   std::unique_ptr<PacketSwitch> switch_;  // null if the bridge of the kernel forwards the packets
   std::unique_ptr<EchoServer> echo_;
+  std::unique_ptr<NameServers> name_servers_;  // null if the nodes use numeric addresses
+  uint32_t peer_address_count_ = 0;
   // the tc commands in force for each node; empty if tc does not shape its port
   std::vector<std::string> shapes_;
 };

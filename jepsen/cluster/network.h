@@ -53,7 +53,7 @@ class Network {
   // Returns the address at which clients and other nodes reach the node.
   [[nodiscard]] const NodePorts& PortsOf(size_t node) const { return proxied_[node]; }
   // Returns null if the network uses proxies.
-  [[nodiscard]] const NamespaceNetwork* wires() const { return namespace_network_.get(); }
+  [[nodiscard]] NamespaceNetwork* wires() { return namespace_network_.get(); }
 
   // Sets the process id of the node, by which a proxy recognises who connects. 0 means that the
   // node has no process.

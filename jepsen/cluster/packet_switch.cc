@@ -57,6 +57,7 @@ uint32_t DestinationOf(std::string_view packet) {
 PacketSwitch::PacketSwitch(std::vector<End> ends, uint64_t seed)
     : ends_(std::move(ends)),
       next_links_(std::make_shared<Links>(ends_.size() - 1)),
+      aliases_(ends_.size()),
       links_(next_links_),
       prng_(seed),
       buffer_(kPacketBytesMax, '\0'),
@@ -88,6 +89,33 @@ void PacketSwitch::Apply(const Links& links) {
 LinkCounters PacketSwitch::Counters() const {
   const std::lock_guard<std::mutex> lock(mutex_);
   return reported_;
+}
+
+void PacketSwitch::SetAlias(size_t end, uint32_t address) {
+  const std::lock_guard<std::mutex> lock(mutex_);
+  aliases_[end] = address;
+}
+
+void PacketSwitch::ForgetConnections(size_t node) {
+  const std::lock_guard<std::mutex> lock(mutex_);
+  firewall_.Forget(node);
+}
+
+uint64_t PacketSwitch::CountForgottenPackets() const {
+  const std::lock_guard<std::mutex> lock(mutex_);
+  return firewall_.dropped_count();
+}
+
+std::optional<size_t> PacketSwitch::Route(size_t from, std::string_view packet) {
+  const uint32_t address = DestinationOf(packet);
+  const size_t clients = ends_.size() - 1;
+  const std::lock_guard<std::mutex> lock(mutex_);
+  for (size_t to = 0; to < ends_.size() && address != 0; to++) {
+    if (address != ends_[to].address && address != aliases_[to]) continue;
+    const bool is_between_nodes = from != clients && to != clients;
+    if (!is_between_nodes || firewall_.Admit({.from = from, .to = to}, packet)) return to;
+  }
+  return std::nullopt;
 }
 
 std::optional<uint64_t> PacketSwitch::LeftUs() const {
@@ -132,11 +160,9 @@ void PacketSwitch::ReadAll(size_t from) {
     const ssize_t bytes = ::read(ends_[from].descriptor, buffer_.data(), buffer_.size());
     if (bytes <= 0) return;
     const std::string packet(buffer_.data(), static_cast<size_t>(bytes));
-    const uint32_t address = DestinationOf(packet);
-    const auto end = std::find_if(ends_.begin(), ends_.end(),
-                                  [&](const End& each) { return each.address == address; });
-    if (end == ends_.end()) continue;
-    const Links::Way way{.from = from, .to = static_cast<size_t>(end - ends_.begin())};
+    const std::optional<size_t> to = Route(from, packet);
+    if (!to) continue;
+    const Links::Way way{.from = from, .to = *to};
     LinkOf(way).Take(packet, {.now_us = clock_.MonotonicUs(),
                               .state = &links_->At(way),
                               .prng = &prng_,

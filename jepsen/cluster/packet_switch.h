@@ -1,6 +1,6 @@
 // Forwards packets between the ends of a cluster in user space. The switch reads a packet from one
 // end, finds the end with the destination address, and sends the packet over the PacketLink between
-// the two.
+// the two. Packets between nodes also pass a firewall.
 //
 // An end is a descriptor that reads and writes whole IPv4 packets: a TUN device, or a socket that
 // preserves message boundaries. The switch drops packets for unknown addresses. It owns the
@@ -19,6 +19,7 @@
 
 #include "base/prng.h"
 #include "base/result.h"
+#include "jepsen/cluster/firewall.h"
 #include "jepsen/cluster/links.h"
 #include "jepsen/cluster/packet_link.h"
 #include "net/system_clock.h"
@@ -40,6 +41,11 @@ class PacketSwitch {
   // Sets the link states for packets that arrive from now on.
   void Apply(const Links& links);
   [[nodiscard]] LinkCounters Counters() const;
+  // Gives an end a second address in place of its last one. 0 leaves it with none.
+  void SetAlias(size_t end, uint32_t address);
+  // Drops all further packets of the open connections between this node and the other nodes.
+  void ForgetConnections(size_t node);
+  [[nodiscard]] uint64_t CountForgottenPackets() const;
 
  private:
   PacketSwitch(std::vector<End> ends, uint64_t seed);
@@ -47,6 +53,8 @@ class PacketSwitch {
   // Returns the time until the next packet is due, or nothing if no packet is queued.
   [[nodiscard]] std::optional<uint64_t> LeftUs() const;
   void ReadAll(size_t from);
+  // Returns the end that gets the packet, or nothing if the packet is dropped.
+  [[nodiscard]] std::optional<size_t> Route(size_t from, std::string_view packet);
   void WriteDue();
   [[nodiscard]] PacketLink& LinkOf(Links::Way way) {
     return under_way_[way.from * ends_.size() + way.to];
@@ -58,6 +66,8 @@ class PacketSwitch {
   mutable std::mutex mutex_;
   std::shared_ptr<const Links> next_links_;  // guarded by mutex_
   LinkCounters reported_;                    // guarded by mutex_
+  std::vector<uint32_t> aliases_;            // guarded by mutex_
+  Firewall firewall_;                        // guarded by mutex_
   // Only the thread of the switch uses the members below.
   std::shared_ptr<const Links> links_;
   LinkCounters counters_;

@@ -30,9 +30,17 @@ enum class Effect : uint8_t { kConfirmed, kNothing };
 // The cluster, its network and the state that all faults of a run share.
 class FaultContext {
  public:
+  // Waits for the given time, and returns false if the run must stop.
+  using SleepFunction = std::function<bool(std::chrono::milliseconds)>;
   // `shims` is null if the servers run without the fault library.
-  FaultContext(Cluster* cluster, Client* client, Shims* shims)
-      : cluster_(cluster), client_(client), shims_(shims), links_(cluster->size()) {}
+  FaultContext(Cluster* cluster, Client* client, Shims* shims, SleepFunction sleep)
+      : cluster_(cluster),
+        client_(client),
+        shims_(shims),
+        sleep_(std::move(sleep)),
+        links_(cluster->size()) {}
+
+  [[nodiscard]] bool Sleep(std::chrono::milliseconds time) const { return sleep_(time); }
 
   [[nodiscard]] Cluster* cluster() { return cluster_; }
   [[nodiscard]] Network* network() { return cluster_->network(); }
@@ -89,6 +97,17 @@ class FaultContext {
   Status RunDeferredTasks();
   [[nodiscard]] const std::vector<DeferredTask>& deferred_tasks() const { return deferred_tasks_; }
 
+  // Sends a request without waiting for the reply.
+  template <class Response, class Request>
+  std::future<Result<Response>> Call(Client::Where where, const Request& request) {
+    auto promise = std::make_shared<std::promise<Result<Response>>>();
+    network()->Run([&] {
+      client_->SendRequest<Response>(std::move(where), request, [promise](Result<Response> answer) {
+        promise->set_value(std::move(answer));
+      });
+    });
+    return promise->get_future();
+  }
   // Sends a request and waits for the reply.
   template <class Response, class Request>
   Result<Response> SendRequest(Client::Where where, const Request& request) {
@@ -113,17 +132,6 @@ class FaultContext {
   static constexpr uint64_t kMajorityLossOneIn = 4;
   static constexpr int kChoicesMax = 12;
 
-  template <class Response, class Request>
-  std::future<Result<Response>> Call(Client::Where where, const Request& request) {
-    auto promise = std::make_shared<std::promise<Result<Response>>>();
-    network()->Run([&] {
-      client_->SendRequest<Response>(std::move(where), request, [promise](Result<Response> answer) {
-        promise->set_value(std::move(answer));
-      });
-    });
-    return promise->get_future();
-  }
-
   Status Apply();
   [[nodiscard]] std::vector<size_t> DrawVictims(size_t count, std::optional<size_t> leader,
                                                 Prng* prng);
@@ -131,6 +139,7 @@ class FaultContext {
   Cluster* const cluster_;
   Client* const client_;
   Shims* const shims_;
+  const SleepFunction sleep_;
   std::vector<DeferredTask> deferred_tasks_;
   std::vector<std::string> notes_;
   std::map<std::string, Change> changes_;
@@ -162,8 +171,9 @@ class Fault {
 
 enum class FaultGroup : uint8_t { kProcess, kNetwork, kControl, kDisk };
 
-// The network that a fault needs: netem in the kernel, or any network that forwards packets.
-enum class FaultNeeds : uint8_t { kNothing, kNetem, kPackets };
+// The network that a fault needs: netem in the kernel, any network that forwards packets, or the
+// tool's packet switch with its firewall and name servers.
+enum class FaultNeeds : uint8_t { kNothing, kNetem, kPackets, kSwitch };
 
 struct FaultEntry {
   std::string_view name;
@@ -173,6 +183,8 @@ struct FaultEntry {
   bool keel_only = false;
   FaultNeeds needs = FaultNeeds::kNothing;
   bool works_attached = false;  // whether the fault works on servers that the tool did not start
+  // If not 0, the fault lasts this long and runs alone (schedule.h).
+  uint64_t alone_ms = 0;
 };
 [[nodiscard]] std::span<const FaultEntry> Faults();
 [[nodiscard]] const FaultEntry* FindFault(std::string_view name);
@@ -205,6 +217,13 @@ std::unique_ptr<Fault> MakeBitRot();
 std::unique_ptr<Fault> MakeClockJump();
 std::unique_ptr<Fault> MakeClockDrift();
 std::unique_ptr<Fault> MakeSnapshotRestore();
+std::unique_ptr<Fault> MakeForgottenConnections();
+std::unique_ptr<Fault> MakeNewAddress();
+std::unique_ptr<Fault> MakeBlackout();
+std::unique_ptr<Fault> MakeSlowDns();
+std::unique_ptr<Fault> MakeSilentDns();
+std::unique_ptr<Fault> MakeDegradingDisk();
+std::unique_ptr<Fault> MakeHugeDelete();
 
 // Returns whether a running node can exchange messages with enough running nodes to form a majority
 // of the cluster.

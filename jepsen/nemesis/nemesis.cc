@@ -40,7 +40,7 @@ void Nemesis::Note(const std::string& f, const std::string& what, int64_t time_n
   if (!what.empty()) event.value = Value::String(what);
   event.time_ns = time_ns;
   if (events_.empty()) first_ns_ = *event.time_ns;
-  std::fprintf(stderr, "%8.1f s  %-26s %s\n",
+  std::fprintf(stderr, "%8.1f s  %-28s %s\n",
                static_cast<double>(*event.time_ns - first_ns_) / kNsPerSecond, f.c_str(),
                what.c_str());
   events_.push_back(std::move(event));
@@ -56,7 +56,7 @@ Status Nemesis::WaitUntil(steady_clock::time_point due) {
     const auto rest = std::chrono::duration_cast<milliseconds>(due - steady_clock::now());
     const auto wait =
         arena_->deferred_tasks().empty() ? rest : std::min(rest, kDeferredTaskInterval);
-    if (!sleep_(std::max(wait, milliseconds(0)))) return Cancelled("interrupted");
+    if (!arena_->Sleep(std::max(wait, milliseconds(0)))) return Cancelled("interrupted");
     // Run the deferred tasks even if the nemesis is behind its schedule, because a node may stay
     // down until its task is done.
     if (steady_clock::now() >= deferred_tasks_run_at_ + kDeferredTaskInterval) {
@@ -83,7 +83,7 @@ Status Nemesis::FinishDeferredTasks() {
       return DeadlineExceeded("a deferred task did not finish in time: " +
                               arena_->deferred_tasks().front().what);
     }
-    if (!sleep_(kDeferredTaskInterval)) return Cancelled("interrupted");
+    if (!arena_->Sleep(kDeferredTaskInterval)) return Cancelled("interrupted");
   }
 }
 

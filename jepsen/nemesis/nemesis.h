@@ -18,11 +18,9 @@ namespace keel::jepsen {
 
 class Nemesis {
  public:
-  // `sleep` waits for the given time and returns false if the run must stop.
-  using Sleep = std::function<bool(std::chrono::milliseconds)>;
-  Nemesis(FaultContext* arena, Sleep sleep) : arena_(arena), sleep_(std::move(sleep)) {}
+  explicit Nemesis(FaultContext* arena) : arena_(arena) {}
 
-  // Runs the schedule. Returns Cancelled if `sleep` returned false. Run and Heal also run the
+  // Runs the schedule. Returns Cancelled if the run must stop. Run and Heal also run the
   // deferred tasks of the faults.
   Status Run(std::vector<PlannedFault> schedule);
   Status Heal();
@@ -59,7 +57,6 @@ class Nemesis {
   [[nodiscard]] int64_t NowNs() const;
 
   FaultContext* const arena_;
-  const Sleep sleep_;
   std::vector<PlannedFault> schedule_;
   std::vector<Active> active_;
   std::vector<Event> events_;

@@ -189,6 +189,16 @@ class Ring final : public Cut {
   }
 };
 
+// Lasts so long that TCP waits more than half a minute between its retransmissions.
+class Blackout final : public Cut {
+  Ways Choose(FaultContext* arena, Prng* prng) override {
+    const auto all = Shuffled(arena->cluster()->size(), prng);
+    Ways ways;
+    CutBoth(all, all, &ways);
+    return ways;
+  }
+};
+
 class ClientsCut final : public Cut {
   Ways Choose(FaultContext* arena, Prng* prng) override {
     const size_t clients = arena->cluster()->size();
@@ -374,6 +384,7 @@ std::unique_ptr<Fault> MakeBridge() { return std::make_unique<Bridge>(); }
 std::unique_ptr<Fault> MakeOneWay() { return std::make_unique<OneWay>(); }
 std::unique_ptr<Fault> MakeRing() { return std::make_unique<Ring>(); }
 std::unique_ptr<Fault> MakeClientsCut() { return std::make_unique<ClientsCut>(); }
+std::unique_ptr<Fault> MakeBlackout() { return std::make_unique<Blackout>(); }
 std::unique_ptr<Fault> MakeDelay() { return std::make_unique<Delay>(); }
 std::unique_ptr<Fault> MakeLoss() { return std::make_unique<Loss>(); }
 std::unique_ptr<Fault> MakeReorder() { return std::make_unique<Reorder>(); }

@@ -15,7 +15,8 @@ constexpr uint64_t kFaultMsMax = 5'500;
 
 using Kinds = std::vector<std::string>;
 
-void Shuffle(Kinds* kinds, Prng* prng) {
+template <class Kind>
+void Shuffle(std::vector<Kind>* kinds, Prng* prng) {
   for (size_t i = kinds->size(); i > 1; i--) std::swap((*kinds)[i - 1], (*kinds)[prng->Below(i)]);
 }
 
@@ -33,6 +34,24 @@ std::vector<Kinds> LanesOf(const std::vector<Kinds>& groups) {
     for (size_t i = 0; i < all.size(); i++) lanes[i % 2].push_back(all[i]);
   }
   return lanes;
+}
+
+std::vector<PlannedFault> PlanFaultsAlone(const ScheduleOptions& options) {
+  const uint64_t time_ms = LanesOf(options.groups).empty() ? options.time_ms : options.time_ms / 2;
+  Prng prng(options.seed);
+  std::vector<PlannedFault> faults;
+  std::vector<ScheduleOptions::Alone> deck = options.alone;
+  uint64_t used_ms = 0;
+  while (!deck.empty()) {
+    const bool is_first = faults.empty();
+    Shuffle(&deck, &prng);
+    for (const auto& [kind, length_ms] : deck) {
+      if (!is_first && used_ms + length_ms > time_ms) return faults;
+      used_ms += length_ms;
+      faults.push_back({.kind = kind, .begin_ms = 0, .end_ms = length_ms, .seed = prng.Next()});
+    }
+  }
+  return faults;
 }
 
 }  // namespace
@@ -60,6 +79,29 @@ std::vector<PlannedFault> MakeSchedule(const ScheduleOptions& options) {
     return a.begin_ms < b.begin_ms;
   });
   return faults;
+}
+
+std::vector<std::vector<PlannedFault>> MakeRounds(const ScheduleOptions& options) {
+  const std::vector<PlannedFault> alone = PlanFaultsAlone(options);
+  ScheduleOptions rest = options;
+  for (const PlannedFault& fault : alone) rest.time_ms -= std::min(rest.time_ms, fault.end_ms);
+  const std::vector<PlannedFault> overlapping = MakeSchedule(rest);
+  const size_t parts = std::max<size_t>(alone.size(), 1);
+  std::vector<std::vector<PlannedFault>> rounds;
+  for (size_t part = 0; part < parts; part++) {
+    const uint64_t begin_ms = rest.time_ms * part / parts;
+    const uint64_t end_ms = rest.time_ms * (part + 1) / parts;
+    std::vector<PlannedFault> round;
+    for (PlannedFault fault : overlapping) {
+      if (fault.begin_ms < begin_ms || fault.begin_ms >= end_ms) continue;
+      fault.begin_ms -= begin_ms;
+      fault.end_ms -= begin_ms;
+      round.push_back(std::move(fault));
+    }
+    if (!round.empty()) rounds.push_back(std::move(round));
+    if (!alone.empty()) rounds.push_back({alone[part]});
+  }
+  return rounds;
 }
 
 uint64_t OverlapMs(const std::vector<PlannedFault>& faults) {

@@ -24,8 +24,8 @@ int64_t AnsweredAt(const Operation& operation) {
 }
 
 bool IsWrite(const Operation& operation) {
-  constexpr std::array<std::string_view, 7> kReads = {"read",    "get",    "check", "version",
-                                                      "read-at", "leader", "watch"};
+  constexpr std::array<std::string_view, 8> kReads = {"renew",   "read",    "get",    "check",
+                                                      "version", "read-at", "leader", "watch"};
   return std::find(kReads.begin(), kReads.end(), operation.f) == kReads.end();
 }
 

@@ -22,6 +22,9 @@ constexpr std::array kWorkloads = {
     WorkloadEntry{"election", "elections, and proclamations of the leaders", 6, &MakeElection},
     WorkloadEntry{"session", "puts that must take effect exactly once", 10, &MakeSession},
     WorkloadEntry{"compaction", "compaction, and reads at old revisions", 8, &MakeCompaction, true},
+    WorkloadEntry{"renewal", "leases that are renewed on time and must never be lost", 4,
+                  &MakeRenewal},
+    WorkloadEntry{"revision", "each member's revision, which must never go back", 6, &MakeRevision},
 };
 
 }  // namespace

@@ -54,6 +54,11 @@ class Workload {
   // Checks the history with the model that CheckedAs returns. Some workloads override this with
   // their own checker.
   [[nodiscard]] virtual Result<Report> Judge(const PairedHistory& history) const;
+  // Like Judge, for a checker that also needs the events of the nemesis.
+  [[nodiscard]] virtual Result<Report> JudgeWithFaults(const PairedHistory& history,
+                                                       std::span<const Event> /*faults*/) const {
+    return Judge(history);
+  }
 
   [[nodiscard]] std::vector<Slot>& slots() { return slots_; }
   [[nodiscard]] const Recorder& recorder() const { return recorder_; }
@@ -139,5 +144,7 @@ std::unique_ptr<Workload> MakeLock(const Workload::Context& context);
 std::unique_ptr<Workload> MakeElection(const Workload::Context& context);
 std::unique_ptr<Workload> MakeSession(const Workload::Context& context);
 std::unique_ptr<Workload> MakeCompaction(const Workload::Context& context);
+std::unique_ptr<Workload> MakeRenewal(const Workload::Context& context);
+std::unique_ptr<Workload> MakeRevision(const Workload::Context& context);
 
 }  // namespace keel::jepsen

@@ -47,5 +47,57 @@ TEST(JudgeVersions, AcceptsAnUnknownPutAsAppliedOrNot) {
             Verdict::kNotLinearizable);
 }
 
+std::string Line(int process, const std::string& type, const std::string& rest) {
+  return "{:process " + std::to_string(process) + ", :type :" + type + ", " + rest + "}\n";
+}
+
+std::string RevisionCall(int process) { return Line(process, "invoke", ":f :read, :value nil"); }
+std::string RevisionReply(int process, const std::string& value) {
+  return Line(process, "ok", ":f :read, :value " + value);
+}
+
+TEST(JudgeRevisions, ComparesOnlyReadsOfOneMemberThatDoNotOverlap) {
+  const std::string first = RevisionCall(0) + RevisionReply(0, "[1 9]");
+  const auto verdict = [](const std::string& text) { return JudgeRevisions(Of(text))->verdict; };
+  EXPECT_EQ(verdict(first + RevisionCall(1) + RevisionReply(1, "[1 8]")),
+            Verdict::kNotLinearizable);
+  EXPECT_EQ(verdict(first + RevisionCall(1) + RevisionReply(1, "[1 9]")), Verdict::kLinearizable);
+  EXPECT_EQ(verdict(first + RevisionCall(1) + RevisionReply(1, "[2 8]")), Verdict::kLinearizable);
+  EXPECT_EQ(verdict(RevisionCall(1) + first + RevisionReply(1, "[1 8]")), Verdict::kLinearizable);
+}
+
+constexpr int64_t kSecondNs = 1'000'000'000;
+
+// One renewal of 3 s is confirmed at the start, and the one after 4 s finds the lease gone. The
+// renewals in between have no reply.
+Verdict JudgeLoss(const std::vector<int>& times_s, const std::vector<Event>& faults) {
+  std::string text;
+  for (const int second : times_s) {
+    const std::string head = ":f :renew, :key 7, :time " + std::to_string(second * kSecondNs);
+    text += Line(second, "invoke", head + ", :value 0");
+    text += Line(second, second % 4 == 0 ? "ok" : "info",
+                 head + ", :value " + (second == 0 ? "3" : "0"));
+  }
+  return JudgeRenewals(Of(text), faults)->verdict;
+}
+
+TEST(JudgeRenewals, ALeaseThatIsRenewedOnTimeMustNotEnd) {
+  EXPECT_EQ(JudgeLoss({0, 1, 2, 3}, {}), Verdict::kLinearizable);
+  EXPECT_EQ(JudgeLoss({0, 1, 2, 3, 4}, {}), Verdict::kNotLinearizable);
+  EXPECT_EQ(JudgeLoss({0, 1, 4}, {}), Verdict::kLinearizable);
+}
+
+TEST(JudgeRenewals, OnlyAFaultThatKeepsRenewalsFromTheLeaderExcusesALoss) {
+  const auto judge = [](const std::string& kind, int64_t begin_s) {
+    return JudgeLoss({0, 1, 2, 3, 4},
+                     {{.f = "start-" + kind, .time_ns = begin_s * kSecondNs},
+                      {.f = "stop-" + kind, .time_ns = (begin_s + 1) * kSecondNs}});
+  };
+  EXPECT_EQ(judge("pause", 1), Verdict::kLinearizable);
+  EXPECT_EQ(judge("partition-clients", 1), Verdict::kLinearizable);
+  EXPECT_EQ(judge("pause", 5), Verdict::kNotLinearizable);
+  EXPECT_EQ(judge("huge-delete", 1), Verdict::kNotLinearizable);
+}
+
 }  // namespace
 }  // namespace keel::jepsen

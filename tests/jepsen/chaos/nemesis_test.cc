@@ -22,8 +22,8 @@ bool Sleep(milliseconds time) {
 TEST_F(NemesisTest, RecordsTheStartOfAFaultAndItsNotes) {
   Start(Target::kEtcd, "stubborn");
   Client client(cluster_->network(), cluster_->size(), 1);
-  FaultContext arena(cluster_.get(), &client, nullptr);
-  Nemesis nemesis(&arena, Sleep);
+  FaultContext arena(cluster_.get(), &client, nullptr, Sleep);
+  Nemesis nemesis(&arena);
   const Status ran = nemesis.Run({{.kind = "restart", .begin_ms = 0, .end_ms = 1'500, .seed = 1}});
   ASSERT_TRUE(ran.ok()) << ran;
   const Status healed = nemesis.Heal();
@@ -57,7 +57,7 @@ TEST_F(NemesisTest, RestartsANodeThatExitsAfterItsDiskFaultEnded) {
     return environment;
   });
   Client client(cluster_->network(), cluster_->size(), 1);
-  FaultContext arena(cluster_.get(), &client, shims->get());
+  FaultContext arena(cluster_.get(), &client, shims->get(), Sleep);
   Prng prng(1);
   const auto fault = FindFault("disk-full")->make();
   const auto effect = fault->Start(&arena, &prng);

@@ -8,6 +8,8 @@
 #include <array>
 #include <chrono>
 
+#include "jepsen/cluster/firewall.h"
+#include "jepsen/cluster/name_servers.h"
 #include "jepsen/cluster/packet_link.h"
 #include "jepsen/cluster/packet_switch.h"
 
@@ -188,6 +190,45 @@ TEST_F(PacketSwitchTest, DelayedPacketArrivesWithoutFurtherTraffic) {
   Send(0, 2, "late");
   EXPECT_EQ(Received(1), "late");
   EXPECT_GE(std::chrono::steady_clock::now() - began, std::chrono::milliseconds(20));
+}
+
+// Returns a TCP packet. A packet with the flag SYN alone opens a connection.
+std::string TcpPacket(char from_port, char to_port, bool opens) {
+  std::string packet = PacketTo(0, std::string(20, '\0'));
+  packet[9] = 6;
+  packet[21] = from_port;
+  packet[23] = to_port;
+  packet[33] = opens ? '\x02' : '\x10';
+  return packet;
+}
+
+TEST_F(PacketSwitchTest, OnlyTheLastAliasOfAnEndWorks) {
+  switch_->SetAlias(1, kNetwork + 50);
+  switch_->SetAlias(1, kNetwork + 51);
+  Send(0, 50, "old");
+  Send(0, 51, "new");
+  EXPECT_EQ(Received(1), "new");
+}
+
+TEST(Firewall, DropsBothDirectionsOfAForgottenConnectionAndAdmitsNewOnes) {
+  Firewall firewall;
+  EXPECT_TRUE(firewall.Admit({.from = 0, .to = 1}, TcpPacket(10, 80, true)));
+  EXPECT_TRUE(firewall.Admit({.from = 0, .to = 2}, TcpPacket(11, 80, true)));
+  EXPECT_TRUE(firewall.Admit({.from = 1, .to = 0}, TcpPacket(80, 10, false)));
+  firewall.Forget(1);
+  EXPECT_FALSE(firewall.Admit({.from = 0, .to = 1}, TcpPacket(10, 80, false)));
+  EXPECT_FALSE(firewall.Admit({.from = 1, .to = 0}, TcpPacket(80, 10, false)));
+  EXPECT_TRUE(firewall.Admit({.from = 0, .to = 2}, TcpPacket(11, 80, false)));
+  EXPECT_TRUE(firewall.Admit({.from = 0, .to = 1}, TcpPacket(12, 80, true)));
+  EXPECT_EQ(firewall.dropped_count(), 2U);
+}
+
+TEST(NameServers, AnswerWithTheAddressOfAKnownName) {
+  const std::string query("id\1\0\0\1\0\0\0\0\0\0\2n1\4test\0\0\1\0\1", 25);
+  const std::string reply = AnswerQuery(query, {{"n1.test", 0x01020304}}).value_or("");
+  EXPECT_TRUE(reply.starts_with("id") && reply.ends_with("\4\1\2\3\4"));
+  EXPECT_EQ(AnswerQuery(query, {}).value_or("").size(), query.size());
+  EXPECT_FALSE(AnswerQuery(query.substr(0, 18), {}).has_value());
 }
 
 TEST(Packets, DestinationIsReadFromTheHeader) {

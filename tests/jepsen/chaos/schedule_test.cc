@@ -44,6 +44,37 @@ TEST(Schedule, SingleGroupIsDividedBetweenTwoLanes) {
   EXPECT_GT(OverlapMs(faults), 5'000U);
 }
 
+TEST(Schedule, WithoutFaultsThatRunAloneThereIsOneRound) {
+  EXPECT_EQ(MakeRounds(Options(5)),
+            std::vector<std::vector<PlannedFault>>{MakeSchedule(Options(5))});
+}
+
+TEST(Schedule, FaultsThatRunAloneHaveTheirOwnRoundsAndHalfOfTheTime) {
+  ScheduleOptions options = Options(5);
+  options.alone = {{.kind = "x", .length_ms = 10'000}, {.kind = "y", .length_ms = 5'000}};
+  uint64_t alone_ms = 0;
+  size_t overlapping_count = 0;
+  for (const auto& round : MakeRounds(options)) {
+    for (const PlannedFault& fault : round) {
+      if (fault.kind < "x") {
+        overlapping_count++;
+      } else {
+        EXPECT_EQ(round.size(), 1U);
+        alone_ms += fault.end_ms;
+      }
+    }
+  }
+  EXPECT_EQ(alone_ms, 30'000U);
+  options.time_ms = 30'000;
+  EXPECT_EQ(overlapping_count, MakeSchedule(options).size());
+}
+
+TEST(Schedule, FaultThatIsLongerThanTheRunRunsOnce) {
+  const auto rounds = MakeRounds({.time_ms = 5'000, .alone = {{.kind = "x", .length_ms = 70'000}}});
+  ASSERT_EQ(rounds.size(), 1U);
+  EXPECT_EQ(rounds[0].at(0).end_ms, 70'000U);
+}
+
 TEST(Schedule, OverlapCountsTimeWithAtLeastTwoFaults) {
   EXPECT_EQ(OverlapMs({{.kind = "a", .begin_ms = 0, .end_ms = 10, .seed = 0},
                        {.kind = "b", .begin_ms = 5, .end_ms = 20, .seed = 0},

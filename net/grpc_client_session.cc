@@ -65,13 +65,19 @@ void GrpcClientSession::StartDrain(uint64_t now_us) {
   Touch();
 }
 
+// Without a reason the connection would wait for a dead server to read the rest of the requests.
+Session::Cut GrpcClientSession::cut() const {
+  if (http2_.failure().empty()) return {};
+  return {.word = http2_.failure_reason(), .detail = http2_.failure()};
+}
+
 void GrpcClientSession::OnTransportClosed(const Status& reason) {
+  const Status cause = http2_.failure().empty() ? reason : reason.WithContext(http2_.failure());
   driving_ = true;
   while (!calls_.empty()) {
     const auto& [stream, call] = *calls_.begin();
     // A response that had arrived completely still counts, even if its reader was slow.
-    Done(StreamId(stream), call.has_status && call.peer_ended ? call.status : reason,
-         call.trailers);
+    Done(StreamId(stream), call.has_status && call.peer_ended ? call.status : cause, call.trailers);
   }
   EndDrive();
 }

@@ -57,6 +57,12 @@ Http2Session::Http2Session(const Http2Options& options, Http2Events* events, uin
   }
 }
 
+// A ping must be answered even if all calls time out first. Otherwise the next call would be the
+// one to find the connection dead, with an unknown outcome.
+bool Http2Session::IsKeepaliveOn() const {
+  return options_.keepalive_without_streams || !streams_.empty() || keepalive_.awaits_reply();
+}
+
 void Http2Session::OnTime(uint64_t now_us) {
   now_us_ = now_us;
   if (!is_working()) return;
@@ -65,7 +71,7 @@ void Http2Session::OnTime(uint64_t now_us) {
     failure_reason_ = close_reasons::kNoSettingsInTime;
     return Fail(Http2Error::kProtocolError, failure_reason_);
   }
-  if (options_.keepalive_without_streams || !streams_.empty()) {
+  if (IsKeepaliveOn()) {
     switch (keepalive_.OnTime(now_us)) {
       case Keepalive::Action::kNone:
         break;
@@ -95,7 +101,7 @@ uint64_t Http2Session::NextWakeUs() const {
   if (!settings_received_ && options_.handshake_timeout_us != 0) {
     wake_us = started_us_ + options_.handshake_timeout_us;
   }
-  if (options_.keepalive_without_streams || !streams_.empty()) {
+  if (IsKeepaliveOn()) {
     wake_us = std::min(wake_us, keepalive_.NextWakeUs());
   }
   if (options_.idle_timeout_us != 0 && streams_.empty() && !draining_) {

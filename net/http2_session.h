@@ -179,6 +179,7 @@ class Http2Session {
   [[nodiscard]] Stream* Find(StreamId stream) const { return streams_.Find(stream); }
   [[nodiscard]] bool is_server() const { return options_.role == Http2Role::kServer; }
   [[nodiscard]] bool is_working() const { return !dead_ && failure_.empty(); }
+  [[nodiscard]] bool IsKeepaliveOn() const;
   // Returns whether nobody has opened this stream yet.
   [[nodiscard]] bool IsIdle(StreamId stream) const {
     return stream.value() % 2 == 0 || stream > newest_stream_;

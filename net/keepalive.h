@@ -35,6 +35,8 @@ class Keepalive {
     return Action::kPing;
   }
 
+  [[nodiscard]] bool awaits_reply() const { return pinged_; }
+
   [[nodiscard]] uint64_t NextWakeUs() const {
     if (options_.interval_us == 0) return std::numeric_limits<uint64_t>::max();
     return pinged_ ? pinged_us_ + options_.timeout_us : heard_us_ + options_.interval_us;

@@ -1,5 +1,9 @@
 #include "net/server.h"
 
+#include <netinet/in.h>
+#include <netinet/tcp.h>
+#include <sys/socket.h>
+
 #include <algorithm>
 #include <utility>
 
@@ -21,6 +25,27 @@ constexpr uint64_t kHeldPollUs = 20'000;
 tls::AcceptorOptions CountTogether(tls::AcceptorOptions options, std::atomic<size_t>* handshakes) {
   options.shared_handshakes = handshakes;
   return options;
+}
+
+// HTTP/1.1 has no pings, so only the kernel can find out that the client of a watch or a lock has
+// vanished. It gives up a second later than HTTP/2 would, so that HTTP/2 can log its own reason. A
+// Unix socket refuses these options, and does not need them.
+AcceptedSocket EnableTcpKeepalive(AcceptedSocket socket, const Http2Options& options) {
+  if (options.keepalive_interval_us == 0) return socket;
+  const auto seconds = [](uint64_t time_us) {
+    constexpr uint64_t kKernelSecondsMax = 32'767;
+    return static_cast<int>(std::clamp<uint64_t>(time_us / kUsPerSecond, 1, kKernelSecondsMax));
+  };
+  const int descriptor = socket.Release();
+  const auto set = [descriptor](int level, int name, int value) {
+    (void)::setsockopt(descriptor, level, name, &value, sizeof(value));
+  };
+  const int idle_s = seconds(options.keepalive_interval_us);
+  set(IPPROTO_TCP, TCP_KEEPIDLE, idle_s);
+  set(IPPROTO_TCP, TCP_KEEPINTVL, seconds(options.keepalive_timeout_us / 4));
+  set(IPPROTO_TCP, TCP_USER_TIMEOUT, 1'000 * (idle_s + seconds(options.keepalive_timeout_us) + 1));
+  set(SOL_SOCKET, SO_KEEPALIVE, 1);
+  return AcceptedSocket(descriptor);
 }
 
 }  // namespace
@@ -55,7 +80,9 @@ Result<std::unique_ptr<Server>> Server::Start(EventLoop* executor, ServerOptions
       {.address = self->options_.address,
        .on_failed = self->options_.on_accept_failed,
        .tls = self->options_.tls},
-      [self](AcceptedSocket socket) { self->Assign(std::move(socket)); });
+      [self](AcceptedSocket socket) {
+        self->Assign(EnableTcpKeepalive(std::move(socket), self->options_.session.grpc.http2));
+      });
   if (!listener.ok()) return listener.status();
   self->listener_ = std::move(listener).value();
   self->address_ = self->listener_->address();

@@ -65,6 +65,9 @@ class DiscoveryAttempt {
                                                 net::tls::Client* tls) {
     net::AsioChannelOptions options{.address = address};
     options.grpc.authority = address.ToString();
+    // The default would keep a dead connection for more than a minute.
+    options.grpc.http2.keepalive_interval_us = 6'000'000;
+    options.grpc.http2.keepalive_timeout_us = 3'000'000;
     if (address.tls == net::Address::Tls::kOff) return options;
     options.grpc.scheme = "https";
     options.tls = tls;

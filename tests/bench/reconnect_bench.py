@@ -43,7 +43,7 @@ def main():
     programs = [options.server, options.peer]
     require(*programs, "ip", "nft")
     reconnect_suite.TIMEOUTS_S.update(write=options.seconds, serve=options.seconds)
-    cases = [(function, make) for function, _, make in reconnect_suite.SUITE.cases if options.only in function.__name__]
+    cases = [(function, make) for function, _, make in reconnect_suite.MEMBER_CASES if options.only in function.__name__]
     print(f"{'fault':64}{pathlib.Path(programs[0]).name:16}{pathlib.Path(programs[1]).name}", flush=True)
     for _ in range(options.rounds):
         with concurrent.futures.ThreadPoolExecutor(2 * len(cases)) as pool:

@@ -1,17 +1,24 @@
 #!/usr/bin/env python3
 """Tests that members find each other again after faults that close no connection and return no
-error: lost packets, a host that loses power, and silent name servers. It needs root.
+error: lost packets, a host that loses power, and silent name servers. Further cases do the same to
+the connections of clients, with the keelctl beside the server. The suite needs root.
 
-Each case returns the figure that `./run bench --reconnect` shows beside etcd's. The cases mostly
-wait, so all of them run at once."""
+Each case about members returns the figure that `./run bench --reconnect` shows beside etcd's. The
+cases mostly wait, so all of them run at once."""
 
+import contextlib
+import http.client
+import json
+import pathlib
+import subprocess
 import sys
 import time
 
 sys.path.append(sys.path[0] + "/../support")
 
 from adaptive_timeout import wait_for
-from hosts import NAME_SERVERS, HostsCluster, post, serves, writes
+from cluster import ENVIRONMENT
+from hosts import NAME_SERVERS, HostsCluster, encode, post, serves, writes
 from network import ProxiedCluster
 from suite import Suite, equal
 
@@ -132,6 +139,96 @@ def the_proxy_before_the_leader_restarts(cluster):
     elections = count_elections_after_proxy_restarts(cluster)
     equal(elections, 0, f"elections after {PROXY_RESTARTS} restarts")
     return "no election"
+
+
+MEMBER_CASES = list(SUITE.cases)
+# keelctl pings after 10 s of silence.
+CLIENT_TIMEOUT_S = 30
+
+
+@contextlib.contextmanager
+def run_keelctl(cluster, *arguments):
+    """Keeps keelctl running, and yields the path of its output."""
+    program = pathlib.Path(cluster.program).resolve().with_name("keelctl")
+    path = cluster.directory / "keelctl.log"
+    with open(path, "wb") as log, subprocess.Popen(
+            ["setpriv", "--pdeathsig=KILL", program, "--keepalive-timeout=2s", *arguments], cwd=cluster.directory,
+            stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=ENVIRONMENT) as process:
+        try:
+            yield path
+        except AssertionError as error:
+            raise AssertionError(f"{error}; keelctl printed: {path.read_text()[-300:]}") from error
+        finally:
+            process.kill()
+
+
+def count_watchers(member):
+    return member.metric("etcd_debugging_mvcc_watcher_total")
+
+
+@SUITE.case(nodes=1)
+def a_watch_continues_after_its_connection_is_forgotten(cluster):
+    member = cluster.members[0]
+    with run_keelctl(cluster, f"--endpoints={member.endpoint}", "watch", "key") as output:
+        wait_for("the first event", lambda: writes(member, value="before") and "before" in output.read_text())
+        cluster.forget_connections(2379)
+        wait_for("a write", lambda: writes(member, value="after"))
+        wait_for("the next event", lambda: "after" in output.read_text(), CLIENT_TIMEOUT_S)
+
+
+@SUITE.case(nodes=1)
+def keelctl_skips_an_address_that_drops_packets(cluster):
+    member = cluster.members[0]
+    # A host tries the IPv6 address first only if it has one itself.
+    subprocess.run(["ip", "address", "add", "2001:db8::ffff/64", "dev", "hub", "nodad"], check=True)
+    cluster.dns.addresses[member.host_name] = [member.ipv6_address, member.address]
+    wait_for("a write", lambda: writes(member, value="found"))
+    with run_keelctl(cluster, f"--endpoints={member.host_name}:2379", "--command-timeout=60s", "get", "key") as output:
+        wait_for("the value", lambda: "found" in output.read_text(), TIMEOUTS_S["serve"])
+
+
+def copy_through_forgotten_connections(cluster, make_arguments):
+    source, target = cluster.members
+    for member in cluster.members:
+        member.start(initial_cluster=f"{member.name}={member.peer_url}")
+    cluster.wait_healthy()
+
+    def copy(value):
+        wait_for("a write", lambda: writes(source, value=value))
+        wait_for(f"the target has the value '{value}'",
+                 lambda: encode(value) in json.dumps(post(target, "/v3/kv/range", {"key": encode("key")})),
+                 CLIENT_TIMEOUT_S)
+
+    with run_keelctl(cluster, *make_arguments(source.endpoint, target.endpoint)):
+        copy("in the snapshot")
+        copy("before")
+        cluster.forget_connections(2379)
+        copy("after")
+
+
+@SUITE.case(nodes=2, starts=False)
+def a_standby_follows_after_its_connections_are_forgotten(cluster):
+    copy_through_forgotten_connections(
+        cluster, lambda source, target: [f"--endpoints={target}", "standby", "follow", "--from", source])
+
+
+@SUITE.case(nodes=2, starts=False)
+def migrate_follows_after_its_connections_are_forgotten(cluster):
+    copy_through_forgotten_connections(cluster, lambda source, target: ["migrate", "--from", source, "--to", target])
+
+
+@SUITE.case(nodes=1, extra=["--grpc-keepalive-interval=2s", "--grpc-keepalive-timeout=3s"])
+def a_member_ends_the_watches_of_clients_that_have_vanished(cluster):
+    """The member sends events to one watch of each protocol, and nothing to a third watch."""
+    member = cluster.members[0]
+    with contextlib.ExitStack() as stack:
+        for key in ("key", "idle"):
+            connection = stack.enter_context(contextlib.closing(http.client.HTTPConnection(member.endpoint)))
+            connection.request("POST", "/v3/watch", json.dumps({"create_request": {"key": encode(key)}}))
+        with run_keelctl(cluster, f"--endpoints={member.endpoint}", "watch", "key"):
+            wait_for("three watches are open", lambda: count_watchers(member) == 3)
+            cluster.forget_connections(2379)
+        wait_for("all watches have ended", lambda: writes(member) and count_watchers(member) == 0, pause_s=0.2)
 
 
 if __name__ == "__main__":

@@ -5,9 +5,11 @@
 
 #include <array>
 
+#include "net/grpc_client_session.h"
 #include "net/server_session.h"
 #include "tests/net/frames.h"
 #include "tests/net/manual_executor.h"
+#include "tests/net/sans_io.h"
 #include "tests/net/test_service.h"
 
 namespace keel::net {
@@ -382,6 +384,64 @@ TEST_F(ConnectionTest, ClosesWhenThePeerDoesNotAnswerAPing) {
   EXPECT_EQ(frames::Of(frames::Cut(line_.outgoing), frames::kPing).size(), 1u);
   executor_.Pass(options_.grpc.http2.keepalive_timeout_us);
   EXPECT_FALSE(closed_.ok());
+  EXPECT_TRUE(line_.closed);
+}
+
+// The client's end of a connection whose server says nothing after its SETTINGS.
+class SilentServerTest : public ConnectionTest {
+ protected:
+  SilentServerTest() {
+    connection_.reset();
+    line_ = {};
+    connection_ = std::make_unique<Connection>(
+        std::make_unique<FakeStream>(&line_),
+        Connection::Environment{.executor = &executor_,
+                                .clock = &executor_,
+                                .receive_buffer = buffer_,
+                                .on_closed = [](const Status&) {}},
+        [this](SessionHost* host, std::string_view) {
+          auto made = std::make_unique<GrpcClientSession>(client_, host, executor_.MonotonicUs());
+          session_ = made.get();
+          return made;
+        });
+    Arrive(frames::Encode({.type = frames::kSettings}));
+  }
+  ~SilentServerTest() override { connection_.reset(); }
+
+  StreamId StartCall(uint64_t deadline_us) {
+    std::unique_ptr<CallObserver> observer = Observe(&call_);
+    return *session_->Start({.options = {.path = "/a.B/C"}, .deadline_us = deadline_us}, &observer,
+                            executor_.MonotonicUs());
+  }
+
+  const GrpcClientOptions client_;
+  GrpcClientSession* session_ = nullptr;
+  CallLog call_;
+};
+
+TEST_F(SilentServerTest, CallsEndSoonAfterThePingAlthoughTheSocketTakesBytesUntilItIsFull) {
+  const StreamId stream = StartCall(0);
+  for (uint64_t second = 0; second * 1'000'000 < client_.http2.keepalive_interval_us; ++second) {
+    (void)session_->Write(stream, Payload::Of(std::string("renewal")));
+    executor_.Pass(1'000'000);
+  }
+  line_.writable_bytes = 0;
+  (void)session_->Write(stream, Payload::Of(std::string("renewal")));
+  executor_.Pass(client_.http2.keepalive_timeout_us);
+  executor_.Pass(1'000'000);
+  EXPECT_TRUE(line_.closed);
+  EXPECT_EQ(call_.status.code(), Code::kUnavailable);
+  EXPECT_TRUE(call_.status.message().starts_with("keepalive")) << call_.status;
+}
+
+TEST_F(SilentServerTest, ClosesAlthoughTheLastCallTimesOutBeforeThePing) {
+  executor_.Pass(client_.http2.keepalive_interval_us);
+  StartCall(executor_.MonotonicUs() + 1'000);
+  executor_.Pass(500);
+  executor_.Pass(500);
+  EXPECT_EQ(call_.status.code(), Code::kDeadlineExceeded);
+  EXPECT_FALSE(line_.closed);
+  executor_.Pass(client_.http2.keepalive_timeout_us);
   EXPECT_TRUE(line_.closed);
 }
 

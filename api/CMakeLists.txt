@@ -77,6 +77,7 @@ keel_protos(api DEPS grpc_api PROTOS
   keel/metrics.proto
   keel/session.proto
   keel/standby.proto
+  keel/upgrade.proto
   mvccpb/kv.proto
   v3electionpb/v3election.proto
   v3lockpb/v3lock.proto)

@@ -97,6 +97,9 @@
   X(kSliceOutlivesFrame69, "received entries point into a buffer that the next frame overwrites")  \
   X(kRenewalWaitsForApply72, "a lease expires while its renewal waits for the apply role")         \
   X(kRefusedRevokeForgotten74, "a revocation that the store has refused counts as a success")      \
+  X(kSkipsNewerEntries87, "a member goes on after an entry of a version that it does not support") \
+  X(kNewCommandTooEarly88, "the leader appends a command of a later cluster version")              \
+  X(kServesOldState89, "after a crash, a member serves the state that its disk happens to have")   \
   X(kLeaderClockAlone, "the leader stamps entries with its own wall clock alone")                  \
   X(kRecyclesValues, "a segment is recycled while values live in it")                              \
   X(kOutcomeLost, "the outcome of a refused forwarded proposal is lost")                           \

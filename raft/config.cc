@@ -80,6 +80,8 @@ std::string_view ToString(ConfigRefusal refusal) {
       return "too many learners";
     case ConfigRefusal::kAddressUsed:
       return "another member has this address";
+    case ConfigRefusal::kVersionUnsupported:
+      return "not all members support the cluster version";
   }
   return "?";
 }

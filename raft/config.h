@@ -81,9 +81,10 @@ enum class ConfigRefusal : uint8_t {
   // The driver gives these reasons; it may refuse changes that the core would accept.
   kUnhealthy,
   kTooManyLearners,
-  kAddressUsed,  // two members with one address could be mistaken for each other
+  kAddressUsed,         // two members with one address could be mistaken for each other
+  kVersionUnsupported,  // a member is down, or does not support the next cluster version
 };
-inline constexpr ConfigRefusal kLastConfigRefusal = ConfigRefusal::kAddressUsed;
+inline constexpr ConfigRefusal kLastConfigRefusal = ConfigRefusal::kVersionUnsupported;
 [[nodiscard]] std::string_view ToString(ConfigRefusal refusal);
 
 class Config {

@@ -42,6 +42,7 @@ struct TracingConfig {
 };
 
 struct Config {
+  node::Release release;
   std::string text_to_print;  // if not empty: print this, the help or the version, and exit
 
   // ---- this member ----

@@ -108,7 +108,7 @@ int Fail(const Status& why) {
 }
 
 int Run(Config config, const Result<FileLimit>& file_limit, Inbox* inbox) {
-  LOG(INFO) << "event=starting version=" << KEEL_VERSION << " name=" << config.name
+  LOG(INFO) << "event=starting version=" << config.release.name << " name=" << config.name
             << " data_dir=" << config.data_dir << " pid=" << ::getpid();
   for (const std::string& note : config.notes)
     LOG(WARNING) << "event=flag_note note=" << QuoteValue(note);
@@ -163,12 +163,13 @@ Result<Config> ReadConfig(int count, char** arguments) {
 
 }  // namespace
 
-int Main(int count, char** arguments) {
-  const Result<Config> config = ReadConfig(count, arguments);
+int Main(int count, char** arguments, const node::Release& release) {
+  Result<Config> config = ReadConfig(count, arguments);
   if (!config.ok()) {
     std::fprintf(stderr, "keeld: %s\n", std::string(config.status().message()).c_str());
     return kExitUsage;
   }
+  config->release = release;
   if (!config->text_to_print.empty()) {
     std::fputs(config->text_to_print.c_str(), stdout);
     return 0;

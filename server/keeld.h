@@ -2,10 +2,12 @@
 // main.cc contains almost no code.
 #pragma once
 
+#include "server/node/cluster_version.h"
+
 namespace keel::server {
 
 // Exit codes: 0 after a requested stop, 1 if the member could not start or continue, 2 for invalid
 // flags.
-[[nodiscard]] int Main(int count, char** arguments);
+[[nodiscard]] int Main(int count, char** arguments, const node::Release& release);
 
 }  // namespace keel::server

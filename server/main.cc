@@ -9,4 +9,6 @@ const char* malloc_conf =
     "background_thread:true,max_background_threads:1,dirty_decay_ms:1000,narenas:1";
 }
 
-int main(int count, char** arguments) { return keel::server::Main(count, arguments); }
+int main(int count, char** arguments) {
+  return keel::server::Main(count, arguments, {.name = KEEL_VERSION});
+}

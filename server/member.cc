@@ -123,7 +123,7 @@ Status Member::StartTransport() {
       .clock = &threads_->core.clock(),
       .network = net::SystemNetwork::Of(&threads_->core),
       .describe_self = [this] { return DescribeSelf(); },
-      .commit = [this] { return node_ == nullptr ? Index() : node_->core().commit(); },
+      .commit = [this] { return node_ == nullptr ? Index() : node_->KnownCommit(); },
       .on_removed =
           [this](const std::string& reason) {
             is_removed_ = true;
@@ -206,6 +206,7 @@ Status Member::Agree() {
   node::Bootstrap::Options options;
   options.roles = threads_->roles();
   options.name = config_.name;
+  options.release = config_.release;
   KEEL_ASSIGN_OR_RETURN(options.initial, FindInitialMembers());
   options.files = member_files_.get();
   options.member_prober = transport_.get();
@@ -277,6 +278,8 @@ Result<Identity> Member::TryFindIdentity(NodeId known) {
                         std::string(description.status().message()));
       continue;
     }
+    KEEL_RETURN_IF_ERROR(
+        node::CheckVersion(description->config, config_.release.version_max).status());
     Result<Identity> found = FindSelf(*description, joining_member);
     if (found.ok() || found.status().code() != Code::kUnavailable) return found;
     why = found.status();

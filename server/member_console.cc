@@ -85,7 +85,7 @@ void Member::FetchReport(const node::MemberInfo& member, OnceCallback<Result<std
 std::string Member::EncodeReport() const {
   const node::NodeStatus status = node_->status();
   api::MemberReport report;
-  report.set_version(KEEL_VERSION);
+  report.set_version(config_.release.name);
   report.set_leader(status.leader.value());
   report.set_applied_index(status.applied.value());
   report.set_is_damaged(status.health != raft::Health::kWhole);

@@ -125,7 +125,7 @@ void Member::CreateMetrics() {
       .add_from_core = [this](admin::Page* page) { AddPeers(page); },
       .add_from_client = [this](admin::Page* page) { AddShared(page); },
       .add_from_each_client = [this](size_t thread, admin::Page* page) { AddPort(thread, page); },
-      .version = KEEL_VERSION});
+      .version = config_.release.name});
 }
 
 void Member::AddPeers(admin::Page* page) const {

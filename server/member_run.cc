@@ -60,6 +60,7 @@ bool IsJoining(const node::NodeStatus& status) {
 node::NodeOptions Member::NodeOptions() const {
   node::NodeOptions options;
   options.directory = config_.data_dir;
+  options.release = config_.release;
   options.raft.heartbeat_ms = config_.heartbeat_ms;
   options.raft.election_timeout_ms = config_.election_ms;
   options.raft.campaigns_at_start = true;
@@ -159,16 +160,23 @@ void Member::OnMembers(std::shared_ptr<const node::Membership> members,
   // There is nothing to report if the member stops during its start because its name was refused.
   if (config == nullptr || members == nullptr || !self_description_.description.has_value()) return;
   node::MemberDescription& description = *self_description_.description;
-  description.config = config->Encode(members->Encode());
-  LOG(INFO) << "event=members count=" << members->members().size() << " config=\""
-            << config->ToString() << '"';
+  // New members must not find themselves in an entry that is not committed.
+  const std::shared_ptr<const node::Membership> applied = node_->status().membership;
+  std::string encoded = config->Encode(applied->Encode());
+  LOG_IF(INFO, encoded != description.config)
+      << "event=members count=" << applied->members().size() << " config=\"" << config->ToString()
+      << "\" cluster_version=" << applied->version().number;
+  description.config = std::move(encoded);
   transport_->SetMembers(std::move(members), std::move(config));
 }
 
 void Member::RunNode() {
   RunOn(&threads_->core, [this] {
-    self_description_.description = node::DescribeMember(record_, Self());
-    transport_->Join({.member = record_.member, .cluster_id = record_.cluster_id, .boot = boot_},
+    self_description_.description = node::DescribeMember(record_, Self(), config_.release);
+    transport_->Join({.member = record_.member,
+                      .cluster_id = record_.cluster_id,
+                      .boot = boot_,
+                      .version_max = config_.release.version_max},
                      node_.get());
   });
   node_->Start();
@@ -239,10 +247,8 @@ void Member::StartServices(size_t thread) {
         .counts = &port->calls});
     port->gateway->AddTo(&port->http);
   }
-  port->health = std::make_unique<admin::Health>(admin::Health::Environment{
-      .node = node_.get(), .executor = port->loop, .serves_clients = [port] {
-        return port->services->holds_state();
-      }});
+  port->health = std::make_unique<admin::Health>(
+      admin::Health::Environment{.node = node_.get(), .executor = port->loop});
   port->health->AddTo(&port->http);
   metrics_->AddTo(&port->methods, port->loop);
   metrics_->AddTo(&port->http, port->loop);
@@ -310,7 +316,7 @@ void Member::LogWhenReady() {
     const bool is_ready = std::holds_alternative<std::shared_ptr<const kv::ReadView>>(outcome);
     net::EventLoop* const client = ports_.front().loop;
     client->Post([this, client, is_ready] {
-      if (!is_ready || !ports_.front().services->holds_state() || IsJoining(node_->status())) {
+      if (!is_ready || IsJoining(node_->status())) {
         return void(client->PostAfter(kReadyRetryUs, [this] { LogWhenReady(); }));
       }
       LOG(INFO) << "event=ready msg=\"ready to serve client requests\"";

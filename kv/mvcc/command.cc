@@ -9,8 +9,9 @@ bool operator==(const TxnOp& a, const TxnOp& b) {
   return a.compares == b.compares && a.success == b.success && a.failure == b.failure;
 }
 
-// The format and the flags come before the fields.
+// The version and the flags come before the fields.
 constexpr size_t kCommandHeadBytes = 2;
+constexpr uint8_t kUpdateFormat = 1;
 
 // Matches T and const T, so that one description serves both encoding and decoding.
 template <class T, class Named>
@@ -229,7 +230,7 @@ void AppendCommand(const Command& command, std::string* out) {
   out->reserve(out->size() + kOriginBytes + command.origin.user.size() +
                EstimateBytes(command.operation));
   const uint8_t flags = OriginFlags(command.origin);
-  out->push_back(static_cast<char>(kCommandFormat));
+  out->push_back(static_cast<char>(command.version));
   out->push_back(static_cast<char>(flags));
   Encoder encoder(out);
   VisitOrigin(encoder, command.origin, flags);
@@ -247,8 +248,8 @@ std::string EncodeClusterCommand(Operation operation) {
 }
 
 bool DecodeCommand(std::string_view bytes, Command* command) {
-  if (bytes.size() < kCommandHeadBytes || bytes[0] != static_cast<char>(kCommandFormat))
-    return false;
+  if (bytes.size() < kCommandHeadBytes || VersionOf(bytes) == 0) return false;
+  command->version = static_cast<uint8_t>(bytes[0]);
   const auto flags = static_cast<uint8_t>(bytes[1]);
   if (flags > (kHasSession | kHasUser)) return false;
   Origin& origin = command->origin;
@@ -285,7 +286,7 @@ std::optional<LeaseRevokeOp> DecodeLeaseRevoke(std::string_view bytes) {
 }
 
 std::vector<CopyOp> EncodeUpdate(const SourceUpdate& update, size_t part_bytes_max) {
-  std::string bytes(1, static_cast<char>(kCommandFormat));
+  std::string bytes(1, static_cast<char>(kUpdateFormat));
   Encoder encoder(&bytes);
   Visit(encoder, update);
   const uint64_t checksum = Checksum(bytes);
@@ -300,7 +301,7 @@ std::vector<CopyOp> EncodeUpdate(const SourceUpdate& update, size_t part_bytes_m
 }
 
 std::optional<SourceUpdate> DecodeUpdate(std::string_view bytes) {
-  if (!bytes.starts_with(static_cast<char>(kCommandFormat))) return std::nullopt;
+  if (!bytes.starts_with(static_cast<char>(kUpdateFormat))) return std::nullopt;
   std::optional<SourceUpdate> update(std::in_place);
   Decoder decoder(bytes.substr(1));
   Visit(decoder, *update);

@@ -1,7 +1,7 @@
 // The commands of the log, as values and as bytes.
 //
-// The encoding of a command is the payload of its log entry: a format byte, and then the fields in
-// the order in which command.cc visits them, as varints and length-prefixed strings
+// The encoding of a command is the payload of its log entry: its version as one byte, and then the
+// fields in the order in which command.cc visits them, as varints and length-prefixed strings
 // (base/coding.h). Equal commands have equal bytes. The decoder accepts only bytes that the encoder
 // could have produced, limits the nesting, and checks every length. All types are plain values.
 #pragma once
@@ -249,16 +249,22 @@ struct Origin {
 struct Command {
   Origin origin;
   Operation operation;
+  // The oldest cluster version in which all members understand the command. The leader refuses it
+  // in an older cluster (docs/upgrades.md).
+  uint8_t version = 1;
 };
 
-inline constexpr uint8_t kCommandFormat = 1;
 inline constexpr int kNestingMax = 16;
 
 [[nodiscard]] std::string EncodeCommand(const Command& command);
 void AppendCommand(const Command& command, std::string* out);
 // Encodes a command that a member sends by itself; it needs no permission.
 [[nodiscard]] std::string EncodeClusterCommand(Operation operation);
-// Returns nothing if the bytes are no valid command or have an unknown format.
+// Returns the version of an encoded command, even of one that this release cannot decode.
+[[nodiscard]] inline uint32_t VersionOf(std::string_view command) {
+  return command.empty() ? 0 : static_cast<uint8_t>(command.front());
+}
+// Returns nothing if the bytes are no valid command.
 [[nodiscard]] std::optional<Command> DecodeCommand(std::string_view bytes);
 // The same, but reuses the memory of `command`, whose content is undefined after a failure.
 [[nodiscard]] bool DecodeCommand(std::string_view bytes, Command* command);

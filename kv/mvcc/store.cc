@@ -47,6 +47,15 @@ bool IsOfLeases(const Operation& operation) {
 
 }  // namespace
 
+Status UnknownCommand(const LogEntry& entry) {
+  return FailedPrecondition("entry " + std::to_string(entry.index.value()) + " of term " +
+                            std::to_string(entry.term.value()) +
+                            " has a command of cluster version " +
+                            std::to_string(VersionOf(entry.payload)) +
+                            " that this release does not understand: install the newest release "
+                            "that another member runs; no data is lost");
+}
+
 Store::Store(StoreOptions options, const StoreState& state)
     : options_(std::move(options)),
       layout_(options_.group),
@@ -232,6 +241,10 @@ Status Store::ApplyOne(const LogEntry& entry, const Decoded& decoded,
                        std::vector<Outcome>* outcomes) {
   KEEL_CHECK(entry.index == state_.applied.Next())
       << "entry " << entry.index.value() << " after " << state_.applied.value();
+  // Members that understand the command execute it, so skipping it would make the data differ.
+  if (entry.kind == LogEntry::Kind::kCommand && !decoded.is_valid) {
+    return UnknownCommand(entry);
+  }
   // The earlier entries are complete, so the engine may get them before this one.
   if (decoded.is_valid && NeedsEngine(decoded.command, state_.auth_enabled) && !pending_.empty()) {
     KEEL_RETURN_IF_ERROR(Flush());
@@ -241,8 +254,6 @@ Status Store::ApplyOne(const LogEntry& entry, const Decoded& decoded,
   Outcome outcome;
   if (decoded.is_valid) {
     KEEL_ASSIGN_OR_RETURN(outcome, ApplyCommand(entry, decoded.command));
-  } else if (entry.kind == LogEntry::Kind::kCommand) {
-    outcome.error = KvError::kBadCommand;
   } else if (entry.kind == LogEntry::Kind::kMembership) {
     membership_ = entry.payload;
     pending_.batch().Put(layout_.NameKey(Family::kState, kMembershipName), membership_);

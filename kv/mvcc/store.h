@@ -56,6 +56,9 @@ struct LogEntry {
   LogPlace place;  // of the payload; without one, large values are copied
 };
 
+// Returns the error with which a member stops at a command that it does not understand.
+[[nodiscard]] Status UnknownCommand(const LogEntry& entry);
+
 struct StoreOptions {
   Engine* engine = nullptr;  // outlives the store
   uint32_t group = 0;

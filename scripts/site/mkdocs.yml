@@ -48,6 +48,7 @@ nav:
       - Run:
           - Flags and operation: docs/operations.md
           - Members: docs/membership.md
+          - Upgrades: docs/upgrades.md
           - Security: docs/security.md
           - systemd, alerts and Grafana: deploy/README.md
           - Metrics: docs/metrics.md

@@ -207,14 +207,14 @@ void Health::Poll(net::HttpCall call, Reach reach, Format format) {
   Executor* const executor = environment_.executor;
   executor->PostAfter(environment_.timeout_us, [check] { check->Answer(); });
   if (needs_quorum) {
-    environment_.node->Read([check, executor, serves_clients = environment_.serves_clients](
-                                const node::ReadOutcome& outcome, const node::ReadTimes&) {
-      const bool reads = std::holds_alternative<std::shared_ptr<const kv::ReadView>>(outcome);
-      executor->Post([check, reads, serves_clients] {
-        check->finding.reads = reads && (!serves_clients || serves_clients());
-        check->OnPart();
-      });
-    });
+    environment_.node->Read(
+        [check, executor](const node::ReadOutcome& outcome, const node::ReadTimes&) {
+          const bool reads = std::holds_alternative<std::shared_ptr<const kv::ReadView>>(outcome);
+          executor->Post([check, reads] {
+            check->finding.reads = reads;
+            check->OnPart();
+          });
+        });
   }
   environment_.node->RunOnApply([check, executor](const node::StateMachine& machine) {
     const bool reads_locally = CanRead(machine);

@@ -48,9 +48,6 @@ class Health {
     node::Node* node = nullptr;
     Executor* executor = nullptr;  // of the client thread
     uint64_t timeout_us = 2'000'000;
-    // Returns whether clients are served. A new member fetches the cluster's data first. May be
-    // empty.
-    std::function<bool()> serves_clients;
   };
   explicit Health(const Environment& environment) : environment_(environment) {}
 

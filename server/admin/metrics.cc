@@ -128,6 +128,16 @@ void AddAlarms(const kv::Store& store, Page* page) {
   page->Add(name, store.alarms().IsRaised(kv::AlarmKind::kCorrupt) ? 1 : 0, {{"alarm", "CORRUPT"}});
 }
 
+void AddRevisions(const kv::StoreState& state, Page* page) {
+  page->Add({"etcd_debugging_mvcc_current_revision", "The newest revision."},
+            Of(state.revision.value()));
+  page->Add({"etcd_debugging_mvcc_compact_revision",
+             "The revision up to which the history is compacted."},
+            Of(state.compacted.value()));
+  page->Add({"etcd_debugging_auth_revision", "Number of changes to users, roles and permissions."},
+            Of(state.auth_revision.value()));
+}
+
 void AddStandby(const kv::Store& store, Page* page) {
   const std::optional<kv::StandbyState>& standby = store.standby();
   page->Add({"keel_standby", "1 in a standby, otherwise 0."}, standby.has_value() ? 1 : 0);
@@ -438,15 +448,9 @@ void Metrics::AddFromApply(const node::StateMachine& machine, Page* page) const 
   page->Add({"keel_live_bytes", "Size of the live keys and their newest values in bytes."},
             Of(state.live_bytes));
   page->Add({"etcd_debugging_mvcc_keys_total", "Number of live keys."}, Of(state.live_keys));
-  page->Add({"etcd_debugging_mvcc_current_revision", "The newest revision."},
-            Of(state.revision.value()));
-  page->Add({"etcd_debugging_mvcc_compact_revision",
-             "The revision up to which the history is compacted."},
-            Of(state.compacted.value()));
+  if (environment_.node->holds_state()) AddRevisions(state, page);
   page->Add({"etcd_debugging_lease_leases", "Number of active leases."},
             Of(machine.store().leases().leases().size()));
-  page->Add({"etcd_debugging_auth_revision", "Number of changes to users, roles and permissions."},
-            Of(state.auth_revision.value()));
   page->Add({"keel_state_durable_index",
              "Index of the newest entry whose effect would survive a crash without the log."},
             Of(machine.durable().value()));
@@ -478,6 +482,13 @@ void Metrics::AddFromClient(Page* page) const {
             static_cast<double>(environment_.clock->WallUs()) / 1e6);
   page->Add({"keel_build_info", "1, with the version of Keel."}, 1,
             {{"version", environment_.version}});
+  page->Add({"keel_cluster_version", "The cluster version, as far as this member has applied it."},
+            Of(environment_.node->status().membership->version().number));
+  page->Add({"keel_cluster_version_max", "The newest cluster version that this member supports."},
+            Of(environment_.node->release().version_max));
+  page->Add(
+      {"keel_catching_up", "1 while this member serves no keys after a crash or as a new one."},
+      environment_.node->holds_state() ? 0 : 1);
   if (environment_.add_from_client) environment_.add_from_client(page);
 }
 

@@ -34,6 +34,7 @@ Caller CallerOf(const net::CallContext& context, const MethodInfo* method) {
   caller.method = method;
   caller.requires_leader = context.metadata.Find("hasleader") == std::string_view("true");
   caller.wants_chunks = context.metadata.Find("keel-snapshot") == std::string_view("chunks");
+  caller.accepts_old_state = context.metadata.Find("keel-old-state") == std::string_view("true");
   caller.token = TokenOf(context.metadata);
   // As in etcd, ignore the client certificate of a JSON gateway request, because it may belong to a
   // proxy. Such a request needs a token.

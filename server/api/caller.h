@@ -22,6 +22,8 @@ struct Caller {
   // Set by `keel-snapshot: chunks`: the client wants a snapshot chunk by chunk
   // (server/api/snapshot_stream.cc).
   bool wants_chunks = false;
+  // Set by `keel-old-state: true`: a member that is still catching up may describe itself.
+  bool accepts_old_state = false;
   // An error if the metadata is invalid.
   Status bad_metadata;
   // The client's credentials: the token from its login, or the name in its certificate.

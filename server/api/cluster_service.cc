@@ -2,6 +2,7 @@
 #include <memory>
 #include <utility>
 
+#include "api/keel/upgrade.pb.h"
 #include "server/api/add_services.h"
 #include "server/api/members.h"
 #include "server/api/methods.h"
@@ -34,6 +35,7 @@ uint64_t TimeoutMs(const node::Dropped& dropped) {
       return kWaitTimeoutMs;
     case raft::ConfigRefusal::kUnhealthy:
     case raft::ConfigRefusal::kLearnerBehind:
+    case raft::ConfigRefusal::kVersionUnsupported:
       return kHealthTimeoutMs;
     default:
       return 0;
@@ -250,11 +252,26 @@ void Promote(const CorePtr& core, const pb::MemberPromoteRequest& message, const
   });
 }
 
+void Upgrade(const CorePtr& core, const UpgradeRequest& message, const Caller& /*caller*/,
+             const Reply& reply) {
+  const Change change{.version = message.version()};
+  TryChange(core, change, core->clock().MonotonicMs(), [core, reply](const Status& status) {
+    if (!status.ok()) return reply.Fail(status);
+    ReadMembers(core, reply, [core, reply](const Members& members) {
+      UpgradeResponse response;
+      *response.mutable_header() = core->Header(Revision());
+      response.set_version(members.infos.version().number);
+      reply.Send(response);
+    });
+  });
+}
+
 }  // namespace
 
 void AddCluster(const CorePtr& core, net::MethodTable* methods) {
-  methods->AddUnary("/etcdserverpb.Cluster/MemberList",
-                    Unary<pb::MemberListRequest>(core, {}, List));
+  methods->AddUnary(
+      "/etcdserverpb.Cluster/MemberList",
+      Unary<pb::MemberListRequest>(core, {.old_state = Core::OldState::kOnRequest}, List));
   methods->AddUnary("/etcdserverpb.Cluster/MemberAdd",
                     Unary<pb::MemberAddRequest>(core, {.access = Core::Access::kRoot}, Add));
   methods->AddUnary("/etcdserverpb.Cluster/MemberRemove",
@@ -264,6 +281,8 @@ void AddCluster(const CorePtr& core, net::MethodTable* methods) {
   methods->AddUnary(
       "/etcdserverpb.Cluster/MemberPromote",
       Unary<pb::MemberPromoteRequest>(core, {.access = Core::Access::kRoot}, Promote));
+  methods->AddUnary("/keel.api.ClusterVersion/Upgrade",
+                    Unary<UpgradeRequest>(core, {.access = Core::Access::kRoot}, Upgrade));
 }
 
 }  // namespace keel::api

@@ -89,9 +89,11 @@ class ConsoleService : public std::enable_shared_from_this<ConsoleService> {
   void GetCluster(const CorePtr& core, const GetClusterRequest& request, const Caller& caller,
                   const Reply& reply) {
     const auto response = std::make_shared<GetClusterResponse>();
+    const bool holds_state = core->holds_state();
     const ViewPtr view = core->view();
     response->set_auth_enabled(view->auth().enabled());
-    response->set_is_root(view->auth().CheckRoot(caller.origin) == kv::KvError::kNone);
+    response->set_is_root(holds_state &&
+                          view->auth().CheckRoot(caller.origin) == kv::KvError::kNone);
     if (response->is_root()) response->set_cluster_token(sources_.cluster_token);
     const auto samples_max = static_cast<int>(std::min<uint32_t>(request.samples_max(), 1'000));
     FetchMembers(core, response, [core, reply, response, samples_max] {
@@ -102,8 +104,10 @@ class ConsoleService : public std::enable_shared_from_this<ConsoleService> {
         samples->DeleteSubrange(0, std::max(samples->size() - samples_max, 0));
       }
       core->node().RunOnApply([core, reply, response](const node::StateMachine& machine) {
-        *response->mutable_header() = core->Header(machine.store().state().revision);
-        WriteStore(machine.store(), response.get());
+        const bool shows_store = core->holds_state();
+        *response->mutable_header() =
+            core->Header(shows_store ? machine.store().state().revision : Revision());
+        if (shows_store) WriteStore(machine.store(), response.get());
         core->pool().Post([reply, response] { reply.Send(*response); });
       });
     });
@@ -202,7 +206,8 @@ void WriteSlowRequest(const SlowRequestRecord& record, SlowRequest* to) {
 }
 
 void AddConsole(const CorePtr& core, ConsoleSources sources, net::MethodTable* methods) {
-  constexpr Core::Rules kUser{.learners = Core::Learners::kServed};
+  constexpr Core::Rules kUser{.learners = Core::Learners::kServed,
+                              .old_state = Core::OldState::kServed};
   constexpr Core::Rules kRoot{.learners = Core::Learners::kServed, .access = Core::Access::kRoot};
   const auto console = std::make_shared<ConsoleService>(std::move(sources));
   const auto get_cluster = [console](const CorePtr& shared, const GetClusterRequest& request,

@@ -19,7 +19,7 @@ namespace {
 constexpr int kLeaderlessTimeoutsMax = 3;
 // The member checks this many times per election timeout whether it knows a leader.
 constexpr int kLeaderChecksPerTimeout = 4;
-constexpr uint64_t kCatchUpRetryUs = 10'000;
+constexpr uint64_t kStatePollUs = 10'000;
 // While finished replies that the client thread has not taken yet are larger than its share of
 // this, no further range is read.
 constexpr size_t kAnswerBytesMax = size_t{64} << 20;
@@ -120,7 +120,7 @@ const kv::ReadView& Core::BatchView() {
 }
 
 const node::NodeStatus& Core::CachedStatus() const {
-  const uint64_t version = node().cluster_version();
+  const uint64_t version = node().status_changes();
   if (std::exchange(cached_version_, version) != version) cached_status_ = node().status();
   return cached_status_;
 }
@@ -358,35 +358,12 @@ void Core::AnswerReaders(std::vector<Reader> readers, const Result<ViewPtr>& vie
   });
 }
 
-// If this member has applied the entry that contains its own name, it has had the cluster's data
-// once. Its state may be old, but it is valid. Any other member must first catch up with the
-// leader.
 void Core::AwaitState(std::function<void()> on_held) {
-  const node::NodeStatus status = node().status();
-  const node::MemberInfo* self = status.membership->Find(status.id);
-  if (!view()->applied().IsNone() && self != nullptr && !self->name.empty()) {
-    shared_->holds_state = true;
-  }
   if (holds_state()) return on_held();
-  on_held_ = std::move(on_held);
-  ToClientThread([this] { CatchUp(); });
-}
-
-void Core::CatchUp() {
-  Read(Where::kClientThread, [weak = weak_from_this()](const Result<ViewPtr>& view) {
+  client_thread().PostAfter(kStatePollUs, [weak = weak_from_this(), on_held = std::move(on_held)] {
     const CorePtr self = weak.lock();
-    if (self == nullptr || self->closed_) return;
-    if (view.ok()) self->shared_->holds_state = true;
-    if (self->holds_state()) return std::exchange(self->on_held_, nullptr)();
-    self->client_thread().PostAfter(kCatchUpRetryUs, [weak] {
-      const CorePtr core = weak.lock();
-      if (core != nullptr && !core->closed_) core->CatchUp();
-    });
+    if (self != nullptr && !self->closed_) self->AwaitState(on_held);
   });
-}
-
-Status Core::CheckState() const {
-  return holds_state() ? Status() : StatusOf(ApiError::kCatchingUp);
 }
 
 const MethodInfo* Core::FindMethod(std::string_view path) {

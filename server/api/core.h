@@ -136,21 +136,22 @@ class Core final : public std::enable_shared_from_this<Core> {
   // either.
   [[nodiscard]] const kv::ReadView& BatchView();
 
-  // Checks at the start whether this member has the cluster's data. A new member starts with an
-  // empty state and must not serve reads from it. Calls `on_held` on the client thread, now or
-  // later.
+  // See node::Node::holds_state(). Until it is true, only methods with OldState reach their
+  // handlers.
+  [[nodiscard]] bool holds_state() const { return node().holds_state(); }
+  // Calls `on_held` on the client thread, now or later, once holds_state() is true.
   void AwaitState(std::function<void()> on_held);
-  [[nodiscard]] bool holds_state() const { return shared_->holds_state; }
-  // Returns kCatchingUp until this member has the cluster's data. Check this before answering from
-  // view().
-  [[nodiscard]] Status CheckState() const;
 
   // Says who may call a method. Permissions on keys are checked where the keys are read or written.
   enum class Access : uint8_t { kAnyone, kUser, kRoot };
   enum class Learners : uint8_t { kRefused, kServed };
+  // Says whether a method is served while the member is catching up, when its permissions may be
+  // old. Such a method must show no keys and no revisions then.
+  enum class OldState : uint8_t { kRefused, kOnRequest, kServed };
   struct Rules {
     Learners learners = Learners::kRefused;
     Access access = Access::kUser;
+    OldState old_state = OldState::kRefused;
   };
   // Returns whether this member has not yet applied the state at which the client logged in, so
   // that it may not know the client's user.
@@ -237,7 +238,6 @@ class Core final : public std::enable_shared_from_this<Core> {
   void Drain();
   void UpdateCachedView();
   void RunOnPool(Task task);
-  void CatchUp();
   // Submits all requests of one round of the client thread together, which wakes the node only
   // once.
   void SubmitLater();
@@ -265,7 +265,6 @@ class Core final : public std::enable_shared_from_this<Core> {
   std::set<OpenStream*> streams_;
   bool watching_leader_ = false;
   int leaderless_checks_ = 0;  // consecutive checks without a leader
-  std::function<void()> on_held_;
   bool stopped_ = false;
   bool is_removed_ = false;
   bool closed_ = false;

@@ -36,7 +36,7 @@ Status Core::Authorise(const kv::ReadView& now, Access access, Caller* caller) {
 Status Core::CheckStreamCaller(const Caller& caller, Learners learners) const {
   if (stopped_) return StatusOf(ApiError::kStopped);
   KEEL_RETURN_IF_ERROR(CheckCaller(caller, learners));
-  return CheckState();
+  return holds_state() ? Status() : StatusOf(ApiError::kCatchingUp);
 }
 
 Status Core::CheckCaller(const Caller& caller, Learners learners) const {
@@ -46,7 +46,7 @@ Status Core::CheckCaller(const Caller& caller, Learners learners) const {
   if (caller.requires_leader && status.leader.IsNone()) return StatusOf(ApiError::kNoLeader);
   const raft::Member* self = status.config == nullptr ? nullptr : status.config->Find(status.id);
   if (self != nullptr && self->IsVoter()) return {};
-  // This member is new, and the cluster already had data when it was added.
+  // A new member may need a long time for the data, so its clients should not wait.
   if (!holds_state()) return StatusOf(ApiError::kCatchingUp);
   if (learners == Learners::kServed || self == nullptr || !self->learns) return {};
   const node::MemberInfo* info = status.membership->Find(status.id);

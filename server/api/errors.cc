@@ -43,6 +43,10 @@ ApiError ErrorOf(node::DropReason reason) {
       return ApiError::kLeaderChanged;
     case node::DropReason::kOutOfDate:
       return ApiError::kCheckOutOfDate;
+    case node::DropReason::kNeedsUpgrade:
+      return ApiError::kNeedsUpgrade;
+    case node::DropReason::kMalformed:
+      return ApiError::kBadRequest;
     case node::DropReason::kShuttingDown:
       return ApiError::kStopped;
     case node::DropReason::kConfigRefused:
@@ -90,6 +94,8 @@ ApiError ErrorOf(raft::ConfigRefusal refusal) {
     case ConfigRefusal::kTooManyTombstones:
     case ConfigRefusal::kTooManyLearners:
       return ApiError::kTooManyLearners;
+    case ConfigRefusal::kVersionUnsupported:
+      return ApiError::kVersionUnsupported;
     case ConfigRefusal::kAddressUsed:
       return ApiError::kPeerUrlExists;
     case ConfigRefusal::kContextTooLarge:

@@ -52,6 +52,12 @@ namespace keel::api {
   X(kInvalidDowngradeTarget, kInvalidArgument, "invalid downgrade target version")              \
   X(kNoInflightDowngrade, kFailedPrecondition, "no inflight downgrade job")                     \
   X(kCheckOutOfDate, kAborted, "the schemas may have changed since the write was checked")      \
+  X(kNeedsUpgrade, kFailedPrecondition,                                                         \
+    "the cluster version is too old for this request: install the new release on all members, " \
+    "then run keelctl cluster upgrade")                                                         \
+  X(kVersionUnsupported, kFailedPrecondition,                                                   \
+    "the cluster version can rise only by one, and only while all members run and support the " \
+    "new one: keelctl status shows their versions")                                             \
   X(kBadSession, kInvalidArgument, "invalid session metadata")                                  \
   X(kBadRequest, kInvalidArgument, "malformed request")
 

@@ -35,7 +35,6 @@ void Read(const CorePtr& core, bool serializable, const Reply& reply, Answer ans
   };
   if (!serializable)
     return core->Read(Core::Where::kClientThread, std::move(read), reply.waiter(), key);
-  if (Status why = core->CheckState(); !why.ok()) return reply.Fail(std::move(why));
   read(core->view());
 }
 

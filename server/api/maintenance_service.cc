@@ -106,12 +106,14 @@ void AddErrors(const node::NodeStatus& status, const Raised& raised, pb::StatusR
 
 void GetStatus(const CorePtr& core, const pb::StatusRequest& /*message*/, const Caller& /*caller*/,
                const Reply& reply) {
-  if (Status why = core->CheckState(); !why.ok()) return reply.Fail(std::move(why));
   FindAlarms(core, [core, reply](const Raised& raised) {
     core->pool().Post([core, reply, raised] {
       const node::NodeStatus status = core->node().status();
       pb::StatusResponse response;
-      *response.mutable_header() = core->Header(core->view()->revision());
+      const bool holds_state = core->holds_state();
+      *response.mutable_header() =
+          core->Header(holds_state ? core->view()->revision() : Revision());
+      if (!holds_state) response.add_errors(std::string(StatusOf(ApiError::kCatchingUp).message()));
       response.set_version(std::string(kEtcdVersion));
       response.set_storageversion(std::string(kEtcdVersion));
       // A member frees garbage by itself, so nobody needs to decide on a defragmentation. Both
@@ -202,14 +204,12 @@ class HashScan final : public Scan {
 
 void Hash(const CorePtr& core, const pb::HashRequest& /*message*/, const Caller& /*caller*/,
           const Reply& reply) {
-  if (Status why = core->CheckState(); !why.ok()) return reply.Fail(std::move(why));
   core->scans().Add(reply, std::make_unique<HashScan>(core.get(), Revision(),
                                                       &core->counts().hashes, EncodeHash));
 }
 
 void HashKv(const CorePtr& core, const pb::HashKVRequest& message, const Caller& /*caller*/,
             const Reply& reply) {
-  if (Status why = core->CheckState(); !why.ok()) return reply.Fail(std::move(why));
   const Revision at(static_cast<uint64_t>(std::max<int64_t>(message.revision(), 0)));
   core->scans().Add(reply, std::make_unique<HashScan>(
                                core.get(), at, &core->counts().revision_hashes, EncodeHashKv));
@@ -288,7 +288,9 @@ void AddMaintenance(const CorePtr& core, net::MethodTable* methods) {
   methods->AddUnary(service + "Alarm", Unary<pb::AlarmRequest>(core, {}, Alarm));
   methods->AddUnary(
       service + "Status",
-      Unary<pb::StatusRequest>(core, {.learners = Core::Learners::kServed}, GetStatus));
+      Unary<pb::StatusRequest>(
+          core, {.learners = Core::Learners::kServed, .old_state = Core::OldState::kOnRequest},
+          GetStatus));
   methods->AddUnary(service + "Defragment", Unary<pb::DefragmentRequest>(
                                                 core, {.access = Core::Access::kRoot}, Defragment));
   methods->AddUnary(service + "Hash", Unary<pb::HashRequest>(core, kRootAtLearners, Hash));

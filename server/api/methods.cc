@@ -108,12 +108,9 @@ class UnaryCall final : public AdmissionQueue::Request,
     if (Status why = core().CheckCaller(caller_, method_->rules.learners); !why.ok()) {
       return Reject(std::move(why));
     }
+    if (!core().holds_state()) return ReceiveEarly(bytes);
     const ViewPtr now = core().CachedView();
-    if (!core().IsBehind(*now, caller_)) return Admit(*now, bytes);
-    core().Read(Core::Where::kClientThread, [self = shared_from_this(), copy = std::string(bytes)](
-                                                const Result<ViewPtr>& view) {
-      view.ok() ? self->Admit(**view, copy) : self->Refuse(view.status());
-    });
+    core().IsBehind(*now, caller_) ? AdmitAfterRead(bytes) : Admit(*now, bytes);
   }
 
   void Start() override {
@@ -149,6 +146,37 @@ class UnaryCall final : public AdmissionQueue::Request,
   // is small, so that the audit log can name its keys.
   static constexpr size_t kRefusedParseBytesMax = 4096;
   static constexpr size_t kReusedRequestBytesMax = 4096;
+  // While the requests that wait for this member to catch up are larger, further ones are refused.
+  static constexpr size_t kEarlyRequestBytesMax = size_t{64} << 20;
+
+  // The member's state and permissions may be older than those that it has shown before a crash. A
+  // request that needs a leader anyway waits for it. Others are refused, so that their clients try
+  // another member at once.
+  void ReceiveEarly(std::string_view bytes) {
+    const Core::OldState rule = method_->rules.old_state;
+    if (rule == Core::OldState::kServed ||
+        (rule == Core::OldState::kOnRequest && caller_.accepts_old_state)) {
+      return Admit(*core().view(), bytes);
+    }
+    IsLocal(bytes) ? Reject(StatusOf(ApiError::kCatchingUp)) : AdmitAfterRead(bytes);
+  }
+
+  [[nodiscard]] bool IsLocal(std::string_view bytes) const {
+    const ParsedRequest request(*method_->prototype);
+    return bytes.size() <= kRefusedParseBytesMax && net::ParseInto(bytes, request.message()).ok() &&
+           method_->info->Classify(*request.message()).lane == Lane::kLocal;
+  }
+
+  void AdmitAfterRead(std::string_view bytes) {
+    std::atomic<size_t>& waiting_bytes = core().shared().early_request_bytes;
+    if (waiting_bytes > kEarlyRequestBytesMax) return Reject(StatusOf(ApiError::kCatchingUp));
+    waiting_bytes += bytes.size();
+    core().Read(Core::Where::kClientThread, [self = shared_from_this(), copy = std::string(bytes)](
+                                                const Result<ViewPtr>& view) {
+      self->core().shared().early_request_bytes -= copy.size();
+      view.ok() ? self->Admit(**view, copy) : self->Refuse(view.status());
+    });
+  }
 
   // Ends a call that this member did not look into. It has a span, but no line in the audit log.
   void Reject(Status why) {

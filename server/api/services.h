@@ -108,8 +108,7 @@ class Services {
   // the table is used.
   void Register(net::MethodTable* methods);
   void RegisterConsole(ConsoleSources sources, net::MethodTable* methods);
-  // Called on the client thread. Returns false while a new member is still fetching the cluster's
-  // data. Until then reads fail with UNAVAILABLE.
+  // See node::Node::holds_state().
   [[nodiscard]] bool holds_state() const;
   // Called on the client thread. Ends all streams with UNAVAILABLE and a message that makes clients
   // switch to another member.

@@ -31,8 +31,9 @@ struct SharedState {
   // A client thread increments this before it sends replies, which invalidates all cached views.
   // Every request reads it, so it has its own cache line.
   alignas(64) std::atomic<uint64_t> answer_rounds = 0;
-  alignas(64) std::atomic<bool> holds_state = false;
-  std::atomic<size_t> client_threads = 0;
+  alignas(64) std::atomic<size_t> client_threads = 0;
+  // The size of the requests that wait, before their admission, for this member to catch up.
+  std::atomic<size_t> early_request_bytes = 0;
   AdmissionQueue::Group admission[std::size(kLaneNames)];
 
   // The commands that have no outcome yet. They are counted only if scans give way to them.

@@ -17,13 +17,15 @@ constexpr uint32_t kStartFormat = 1;
 
 }  // namespace
 
-MemberDescription DescribeMember(const MemberRecord& record, const MemberInfo& self) {
+MemberDescription DescribeMember(const MemberRecord& record, const MemberInfo& self,
+                                 const Release& release) {
   return {.cluster_token = record.cluster_token,
           .cluster_id = record.cluster_id,
           .member = record.member,
           .name = self.name,
           .phase = record.phase,
-          .client_urls = self.client_urls};
+          .client_urls = self.client_urls,
+          .version_max = release.version_max};
 }
 
 std::string EncodeMemberDescription(const MemberDescription& description) {
@@ -36,6 +38,7 @@ std::string EncodeMemberDescription(const MemberDescription& description) {
   message.set_phase(static_cast<uint32_t>(description.phase));
   message.set_config(description.config);
   message.set_is_disk_low(description.is_disk_low);
+  message.set_version_max(description.version_max);
   message.set_report(description.report);
   for (const std::string& url : description.client_urls) message.add_client_urls(url);
   return message.SerializeAsString();
@@ -60,7 +63,8 @@ std::optional<MemberDescription> DecodeMemberDescription(std::string_view bytes)
       .client_urls = {message.client_urls().begin(), message.client_urls().end()},
       .config = message.config(),
       .is_disk_low = message.is_disk_low(),
-      .report = message.report()};
+      .report = message.report(),
+      .version_max = message.version_max()};
 }
 
 Status Bootstrap::Validate(const Options& options) {
@@ -88,7 +92,9 @@ MemberInfo Bootstrap::Self() const {
   return {.name = options_.name};
 }
 
-MemberDescription Bootstrap::DescribeSelf() const { return DescribeMember(record_, Self()); }
+MemberDescription Bootstrap::DescribeSelf() const {
+  return DescribeMember(record_, Self(), options_.release);
+}
 
 void Bootstrap::Start(OnceCallback<Status> done) {
   options_.roles.node->Post([this, done = std::move(done)]() mutable {
@@ -197,17 +203,21 @@ MemberRecord Bootstrap::MakePreparedRecord() const {
   std::vector<MemberInfo> members = options_.initial;
   std::vector<NodeId> ids;
   std::string identity = record_.cluster_token;
+  ClusterVersion version{.number = options_.release.version_max, .release = options_.release.name};
   for (MemberInfo& member : members) {
     const auto reply = replies_.find(member.name);
     if (reply != replies_.end()) {
       member.id = reply->second.member;
       member.client_urls = reply->second.client_urls;
+      version.number = std::min(version.number, reply->second.version_max);
     }
     if (member.name == options_.name) member.id = record_.member;
     ids.push_back(member.id);
   }
-  const Membership membership(std::move(members));
-  // The hash covers ids and names, but not addresses, which can be written in several ways.
+  const Membership membership(std::move(members), version);
+  // The hash covers the version, ids and names, but not addresses, which can be written in several
+  // ways.
+  AppendFixed64(&identity, version.number);
   for (const MemberInfo& member : membership.members()) {
     AppendFixed64(&identity, member.id.value());
     AppendLengthPrefixed(&identity, member.name);

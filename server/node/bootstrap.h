@@ -39,10 +39,12 @@ struct MemberDescription {
   std::string config;
   bool is_disk_low = false;  // its disk is nearly full
   std::string report;        // an encoded api::MemberReport, for the console; may be empty
+  uint32_t version_max = kClusterVersionMax;  // the newest cluster version that it supports
 
   friend bool operator==(const MemberDescription&, const MemberDescription&) = default;
 };
-[[nodiscard]] MemberDescription DescribeMember(const MemberRecord& record, const MemberInfo& self);
+[[nodiscard]] MemberDescription DescribeMember(const MemberRecord& record, const MemberInfo& self,
+                                               const Release& release);
 [[nodiscard]] std::string EncodeMemberDescription(const MemberDescription& description);
 [[nodiscard]] std::optional<MemberDescription> DecodeMemberDescription(std::string_view bytes);
 
@@ -63,6 +65,7 @@ class Bootstrap {
   struct Options {
     Roles roles;
     std::string name;  // the name of this member
+    Release release;
     // The names and peer addresses of all initial members, this one included, without ids. The
     // members report their client URLs themselves.
     std::vector<MemberInfo> initial;

@@ -64,6 +64,7 @@ void LinearizableReads::OnApplied(const std::shared_ptr<const kv::ReadView>& vie
     PendingRead read = std::move(waiting_.begin()->second);
     waiting_.erase(waiting_.begin());
     read.times.applied_ms = now_ms;
+    if (read.wait == ReadWait::kForState && !has_succeeded_) has_succeeded_ = true;
     std::move(read.done)(view, read.times);
   }
 }

@@ -6,6 +6,7 @@
 // id (etcd 20418). The class belongs to the node role.
 #pragma once
 
+#include <atomic>
 #include <cstdint>
 #include <map>
 #include <memory>
@@ -63,6 +64,8 @@ class LinearizableReads {
   void Shutdown();
 
   [[nodiscard]] size_t size() const { return pending_.size() + refused_.size() + waiting_.size(); }
+  // Any thread may call this. It becomes true just before the first read with kForState is served.
+  [[nodiscard]] bool has_succeeded() const { return has_succeeded_; }
   // Number of reads that got their index late or not at all.
   [[nodiscard]] uint64_t slow_count() const { return slow_count_; }
   // Number of reads that ended without an index.
@@ -89,6 +92,8 @@ class LinearizableReads {
   uint64_t expired_ms_ = 0;  // when Expire() last checked the reads
   uint64_t slow_count_ = 0;
   uint64_t failed_count_ = 0;
+  // Other threads read this for each request, so it has its own cache line.
+  alignas(64) std::atomic<bool> has_succeeded_ = false;
 };
 
 }  // namespace keel::node

@@ -232,6 +232,26 @@ Status MemberFiles::Save(const MemberRecord& record) {
   return {};
 }
 
+Status MemberFiles::MarkStop(Index shown) {
+  std::string bytes;
+  AppendFixed64(&bytes, shown.value());
+  AppendFixed64(&bytes, Checksum(bytes));
+  return Replace("stopped", bytes);
+}
+
+Result<std::optional<Index>> MemberFiles::TakeStopMark() {
+  const Result<std::string> bytes = Read("stopped");
+  const Status removed = files_->Remove(PathOf("stopped"));
+  if (!removed.ok() && removed.code() != Code::kNotFound) return removed;
+  // An earlier start may have removed the mark and died before its sync.
+  KEEL_RETURN_IF_ERROR(files_->SyncDirectory(options_.directory));
+  if (!bytes.ok() || bytes->size() != 16 ||
+      DecodeFixed64(bytes->data() + 8) != Checksum(bytes->substr(0, 8))) {
+    return std::optional<Index>();
+  }
+  return std::optional(Index(DecodeFixed64(bytes->data())));
+}
+
 Status MemberFiles::Replace(const std::string& name, const std::string& bytes) {
   const std::string path = PathOf(name + ".new");
   KEEL_ASSIGN_OR_RETURN(const auto file, files_->OpenWritable(path, OpenMode::kCreateOrEmpty));

@@ -4,6 +4,7 @@
 //   LOCK      held while a node runs on the directory
 //   member    the member record below, replaced as a whole
 //   vote      term and vote (wal/vote_file.h), and the count of the member's starts
+//   stopped   the last applied index; exists only between a clean stop and the next start
 //   wal/ kv/  the log, and the state
 //   converting
 //             exists until the state of layout 1 is converted
@@ -86,6 +87,11 @@ class MemberFiles {
   // Returns the open vote file, whose boot count is already that of this start. May be called once.
   [[nodiscard]] std::unique_ptr<wal::VoteFile> TakeVoteFile() { return std::move(vote_); }
   [[nodiscard]] const wal::VoteRecord& vote() const { return vote_->record(); }
+
+  // Records that the member has stopped, and has shown clients no state beyond entry `shown`.
+  Status MarkStop(Index shown);
+  // Returns that index and removes it durably. Returns nothing after a crash.
+  [[nodiscard]] Result<std::optional<Index>> TakeStopMark();
 
   // Returns whether the state may still have layout 1, which works but is slower.
   [[nodiscard]] Result<bool> IsConverting() { return files_->Exists(PathOf("converting")); }

@@ -9,8 +9,6 @@ namespace keel::node {
 
 namespace {
 
-constexpr uint8_t kMembershipFormat = 1;
-
 void AppendStrings(std::string* out, const std::vector<std::string>& strings) {
   AppendVarint64(out, strings.size());
   for (const std::string& string : strings) AppendLengthPrefixed(out, string);
@@ -27,6 +25,14 @@ bool ReadStrings(ByteReader* reader, std::vector<std::string>* strings) {
     strings->emplace_back(string);
   }
   return true;
+}
+
+bool ReadVersion(ByteReader* reader, ClusterVersion* version) {
+  uint8_t number = 0;
+  std::string_view release;
+  if (!reader->ReadByte(&number) || !reader->ReadLengthPrefixed(&release)) return false;
+  *version = {.number = number, .release = std::string(release)};
+  return number != 0;
 }
 
 bool ById(const MemberInfo& a, const MemberInfo& b) { return a.id < b.id; }
@@ -53,7 +59,8 @@ Result<std::vector<MemberInfo>> ParseInitialCluster(std::string_view text) {
   return members;
 }
 
-Membership::Membership(std::vector<MemberInfo> members) : members_(std::move(members)) {
+Membership::Membership(std::vector<MemberInfo> members, ClusterVersion version)
+    : members_(std::move(members)), version_(std::move(version)) {
   std::sort(members_.begin(), members_.end(), ById);
 }
 
@@ -77,7 +84,8 @@ void Membership::Prune(const raft::Config& config) {
 }
 
 std::string Membership::Encode() const {
-  std::string bytes(1, static_cast<char>(kMembershipFormat));
+  std::string bytes(1, static_cast<char>(version_.number));
+  AppendLengthPrefixed(&bytes, version_.release);
   AppendVarint64(&bytes, members_.size());
   for (const MemberInfo& member : members_) {
     AppendVarint64(&bytes, member.id.value());
@@ -91,12 +99,11 @@ std::string Membership::Encode() const {
 
 std::optional<Membership> Membership::Decode(std::string_view bytes) {
   ByteReader reader(bytes);
-  uint8_t format = 0;
+  Membership membership;
   uint64_t count = 0;
-  if (!reader.ReadByte(&format) || format != kMembershipFormat || !reader.ReadVarint64(&count)) {
+  if (!ReadVersion(&reader, &membership.version_) || !reader.ReadVarint64(&count)) {
     return std::nullopt;
   }
-  Membership membership;
   for (uint64_t i = 0; i < count; ++i) {
     uint64_t id = 0;
     std::string_view name;
@@ -117,6 +124,13 @@ std::optional<Membership> Membership::Decode(std::string_view bytes) {
   }
   if (!reader.AtEnd()) return std::nullopt;
   return membership;
+}
+
+std::optional<ClusterVersion> Membership::DecodeVersion(std::string_view bytes) {
+  ByteReader reader(bytes);
+  ClusterVersion version;
+  if (!ReadVersion(&reader, &version)) return std::nullopt;
+  return version;
 }
 
 ConfigAndMembers DecodeConfigEntry(std::string_view payload) {

@@ -1,5 +1,5 @@
-// The names and addresses of the members, for people and clients. The core's Config contains only
-// their ids.
+// The names and addresses of the members, and the cluster version. The core's Config contains only
+// the ids of the members.
 //
 // The complete membership is stored after the config in each config entry of the log, and so
 // becomes part of the replicated state. A plain value; any thread may use it.
@@ -9,11 +9,13 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "base/ids.h"
 #include "base/result.h"
 #include "raft/config.h"
+#include "server/node/cluster_version.h"
 
 namespace keel::node {
 
@@ -36,7 +38,10 @@ struct MemberInfo {
 class Membership {
  public:
   Membership() = default;
-  explicit Membership(std::vector<MemberInfo> members);
+  explicit Membership(std::vector<MemberInfo> members, ClusterVersion version = {});
+
+  [[nodiscard]] const ClusterVersion& version() const { return version_; }
+  void set_version(ClusterVersion version) { version_ = std::move(version); }
 
   [[nodiscard]] const std::vector<MemberInfo>& members() const { return members_; }  // by id
   [[nodiscard]] const MemberInfo* Find(NodeId id) const;
@@ -46,11 +51,14 @@ class Membership {
 
   [[nodiscard]] std::string Encode() const;
   [[nodiscard]] static std::optional<Membership> Decode(std::string_view bytes);
+  // Decodes only the version, which comes first in every format, also in those of later releases.
+  [[nodiscard]] static std::optional<ClusterVersion> DecodeVersion(std::string_view bytes);
 
   friend bool operator==(const Membership&, const Membership&) = default;
 
  private:
   std::vector<MemberInfo> members_;
+  ClusterVersion version_;
 };
 
 // The decoded payload of a config entry.

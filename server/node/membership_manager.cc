@@ -10,6 +10,8 @@ namespace keel::node {
 
 void MembershipManager::Update(const std::string& config_entry, Index known) {
   known_ = std::max(known_, known);
+  logged_.erase(logged_.begin(), logged_.upper_bound(known_));
+  must_publish_ = true;
   ConfigAndMembers decoded = DecodeConfigEntry(config_entry);
   if (!decoded.membership.has_value()) return;
   // The entry that removes a member still contains its name, so delete it here.
@@ -17,14 +19,62 @@ void MembershipManager::Update(const std::string& config_entry, Index known) {
   membership_ = std::make_shared<const Membership>(std::move(*decoded.membership));
 }
 
+void MembershipManager::OnAppended(std::span<const raft::Entry> entries) {
+  if (entries.empty()) return;
+  const auto replaced = logged_.lower_bound(entries.front().index);
+  must_publish_ |= replaced != logged_.end();
+  logged_.erase(replaced, logged_.end());
+  for (const raft::Entry& entry : entries) {
+    if (entry.kind != raft::EntryKind::kConfig || entry.index <= known_) continue;
+    logged_[entry.index] = DecodeConfigEntry(entry.payload.view()).membership;
+    must_publish_ = true;
+  }
+}
+
+void MembershipManager::OnLogCleared() {
+  logged_.clear();
+  must_publish_ = true;
+}
+
+uint32_t MembershipManager::newest_version() const {
+  uint32_t version = membership_->version().number;
+  for (const auto& [index, logged] : logged_) {
+    if (logged.has_value()) version = std::max(version, logged->version().number);
+  }
+  return version;
+}
+
+Index MembershipManager::KnownCommit() const {
+  const Index previous_config = logged_.size() < 2 ? Index() : std::next(logged_.rbegin())->first;
+  return std::max(options_.core->commit(), previous_config);
+}
+
+// A member whose URLs are being changed keeps the old ones too, because the change may need its
+// acknowledgement before it has moved.
+Membership MembershipManager::AllAddresses() const {
+  Membership all = *membership_;
+  for (const auto& [index, logged] : logged_) {
+    if (!logged.has_value()) continue;
+    for (const MemberInfo& member : logged->members()) {
+      const MemberInfo* const known = all.Find(member.id);
+      MemberInfo merged = known == nullptr ? member : *known;
+      for (const std::string& url : member.peer_urls) {
+        if (std::ranges::count(merged.peer_urls, url) == 0) merged.peer_urls.push_back(url);
+      }
+      all.Set(std::move(merged));
+    }
+  }
+  return all;
+}
+
 void MembershipManager::Publish() {
   if (!options_.on_members) return;
   const std::shared_ptr<const raft::Config> config =
       options_.core->configs().At(options_.core->commit());
-  if (config == published_config_ && membership_ == published_membership_) return;
+  if (config == published_config_ && !must_publish_) return;
   published_config_ = config;
-  published_membership_ = membership_;
-  options_.on_members(membership_, config);
+  must_publish_ = false;
+  options_.on_members(std::make_shared<const Membership>(AllAddresses()), config);
 }
 
 // ---- changes ----
@@ -44,7 +94,8 @@ void MembershipManager::Change(MemberChange change, ProposalDone done) {
                           .sequence = number,
                           .ops = std::move(change.ops),
                           .members = Membership(std::move(change.members)).Encode(),
-                          .claims = change.claims});
+                          .claims = change.claims,
+                          .version = change.version});
 }
 
 void MembershipManager::Propose(MemberChange change, ProposalDone done) {
@@ -56,6 +107,13 @@ void MembershipManager::Propose(MemberChange change, ProposalDone done) {
         Dropped{DropReason::kConfigRefused, raft::ConfigRefusal::kChangePending});
   }
   Membership membership = *membership_;
+  if (change.version > membership.version().number) {
+    if (change.version != membership.version().number + 1 || !AllSupport(change.version)) {
+      return std::move(done)(
+          Dropped{DropReason::kConfigRefused, raft::ConfigRefusal::kVersionUnsupported});
+    }
+    membership.set_version({.number = change.version, .release = options_.release.name});
+  }
   for (MemberInfo& member : change.members) {
     const MemberInfo* known = membership.Find(member.id);
     if (change.claims && (known == nullptr || !known->name.empty())) {
@@ -84,6 +142,16 @@ bool MembershipManager::IsHealthy(NodeId member) const {
   return found->IsRecentlyActive() && found->health == raft::Health::kWhole;
 }
 
+// Only a running process counts: a member that is down may come back with an older release.
+bool MembershipManager::AllSupport(uint32_t version) const {
+  return version <= options_.release.version_max &&
+         std::ranges::all_of(options_.core->peers(), [&](const raft::Progress& peer) {
+           const auto known = versions_max_.find(peer.id);
+           return peer.IsRecentlyActive() && known != versions_max_.end() &&
+                  known->second >= version;
+         });
+}
+
 void MembershipManager::OnRequest(NodeId from, const MemberChangeRequest& request) {
   auto send_reply = [this, from,
                      reply = MemberChangeReply{.boot = request.boot, .sequence = request.sequence}](
@@ -103,7 +171,10 @@ void MembershipManager::OnRequest(NodeId from, const MemberChangeRequest& reques
   if (!accepts_ || !IsLeader() || !members.has_value()) {
     return send_reply(Dropped{DropReason::kConfigRefused, raft::ConfigRefusal::kNotLeader});
   }
-  Propose({.ops = request.ops, .members = members->members(), .claims = request.claims},
+  Propose({.ops = request.ops,
+           .members = members->members(),
+           .claims = request.claims,
+           .version = request.version},
           std::move(send_reply));
 }
 

@@ -8,6 +8,7 @@ namespace keel::node {
 void Node::Start() {
   environment_.roles.node->Post([this] {
     Feed(raft::Tick{});
+    CatchUp();
     SchedulePeriodicTasks();
   });
 }
@@ -46,6 +47,12 @@ void Node::TakeRead(ReadDone done, ReadWait wait) {
   } else {
     Feed(raft::ReadRequest{{*id}});
   }
+}
+
+// Any linearizable read proves that the state is complete.
+void Node::CatchUp() {
+  if (holds_state() || reads_.size() > 0 || shutdown_.has_begun()) return;
+  TakeRead([](const ReadOutcome&, const ReadTimes&) {});
 }
 
 // The leader may hold back entries for this member. A read makes it send them, and tells it about
@@ -105,6 +112,7 @@ void Node::OnPeerLost(const Loss& loss) {
   environment_.roles.node->Post([this, loss] {
     pending_.OnLeaderLost(loss.peer, UnknownReason::kLinkLost, NowMs());
     members_->OnLeaderLost(loss.peer, UnknownReason::kLinkLost);
+    members_->ForgetVersionMax(loss.peer);
     lease_requests_.OnLost(loss.peer);
     pacer_.OnPeerLost(loss.peer);
     if (loss.refused) shutdown_.OnConnectionRefused(loss.peer);
@@ -131,6 +139,7 @@ void Node::OnPeerMessage(NodeId from, PeerMessage message) {
         if (m.wall_ms != 0) {
           node.cluster_clock_.Note(from, m.wall_ms, node.NowMs());
           node.pacer_.SetUnwatched(from, m.is_unwatched);
+          node.members_->SetVersionMax(from, m.version_max);
         }
         // A peer may send only its own messages, not those of other members.
         if (m.message.from == from && node.MayPassToCore(m.message))
@@ -195,8 +204,17 @@ void Node::FinishStop() {
   deferred_messages_.clear();
   writer_->Close([this](Status log) {
     apply_.Close([this, log = std::move(log)](const Status& state) {
+      if (log.ok() && state.ok() && shutdown_.has_begun() && holds_state()) return MarkCleanStop();
       shutdown_.Finish(log.ok() ? state : log);
     });
+  });
+}
+
+// If the mark cannot be written, the next start only has to wait for a leader.
+void Node::MarkCleanStop() {
+  environment_.roles.wal->Post([this, shown = view()->applied()] {
+    (void)files_->MarkStop(shown);
+    Post([this] { shutdown_.Finish({}); });
   });
 }
 

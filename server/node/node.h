@@ -33,6 +33,7 @@
 #include "server/node/apply_loop.h"
 #include "server/node/batch_sizes.h"
 #include "server/node/cluster_clock.h"
+#include "server/node/command_gate.h"
 #include "server/node/compaction.h"
 #include "server/node/corruption_checker.h"
 #include "server/node/defragmentation.h"
@@ -86,8 +87,8 @@ class Node final : public TransportSink {
     // Called on the node role. The cluster has removed this member, or another member must be
     // replaced.
     std::function<void(const raft::Notice&)> on_notice;
-    // Called on the node role, at the start and after each change, with the members and the
-    // committed config.
+    // Called on the node role, at the start and after each change, with the committed config and
+    // the addresses of all members in the log, whether their entries are committed or not.
     std::function<void(std::shared_ptr<const Membership>, std::shared_ptr<const raft::Config>)>
         on_members;
     // Called on the node role when a batch of entries took NodeOptions::slow_apply_ms or longer.
@@ -153,8 +154,14 @@ class Node final : public TransportSink {
   [[nodiscard]] uint64_t cluster_id() const { return cluster_id_; }
   [[nodiscard]] Term term() const { return published_term_.load(std::memory_order_relaxed); }
   // Grows when the leader, the config or the membership in status() has changed.
-  [[nodiscard]] uint64_t cluster_version() const { return cluster_version_.load(); }
-  // The newest state on this node, which may be older than that of other members.
+  [[nodiscard]] uint64_t status_changes() const { return status_changes_.load(); }
+  [[nodiscard]] const Release& release() const { return options_.release; }
+  // Returns whether view() has everything that this member may ever have shown to a client. A crash
+  // loses the newest part of the state, and a new member has none. Such a member must first apply
+  // what a leader has confirmed as committed. Once true, the result stays true.
+  [[nodiscard]] bool holds_state() const { return has_kept_state_ || reads_.has_succeeded(); }
+  // The newest state on this node, which may be older than that of other members. Clients must not
+  // see it before holds_state() is true.
   [[nodiscard]] std::shared_ptr<const kv::ReadView> view() const { return apply_.machine().view(); }
   [[nodiscard]] kv::WatchHub& hub() { return apply_.machine().hub(); }
   [[nodiscard]] const kv::OperationCounts& operations() const { return apply_.machine().counts(); }
@@ -191,6 +198,7 @@ class Node final : public TransportSink {
 
   // ---- node role: for tests and status pages ----
   [[nodiscard]] const raft::Raft& core() const { return *core_; }
+  [[nodiscard]] Index KnownCommit() const { return members_->KnownCommit(); }
   [[nodiscard]] const PendingProposals& pending() const { return pending_; }
   [[nodiscard]] const LinearizableReads& reads() const { return reads_; }
   [[nodiscard]] const SnapshotSender& sender() const { return sender_; }
@@ -223,7 +231,7 @@ class Node final : public TransportSink {
   [[nodiscard]] Status ForceNewCluster(Opened* opened, const ConfigAndMembers& at_base);
   [[nodiscard]] Status CheckForceNewCluster(const Opened& opened,
                                             const raft::InitialState& restored) const;
-  [[nodiscard]] MemberInfo FindSelf(const std::map<Index, raft::Entry>& configs,
+  [[nodiscard]] Membership OnlySelf(const std::map<Index, raft::Entry>& configs,
                                     const ConfigAndMembers& at_base) const;
   [[nodiscard]] WalWriter::Options WriterOptions();
   [[nodiscard]] MembershipManager::Options MembershipOptions();
@@ -232,6 +240,7 @@ class Node final : public TransportSink {
   // ---- node_step.cc: steps of the core, and their output ----
   [[nodiscard]] uint64_t NowMs() const;
   void TakeRead(ReadDone done, ReadWait wait = ReadWait::kForState);
+  void CatchUp();
   void OnFirstWatcher();  // any thread
   void Feed(raft::Event event);
   void ScheduleStep();
@@ -266,6 +275,7 @@ class Node final : public TransportSink {
   void ContinueBatching();
   void FlushBatch();
   [[nodiscard]] uint64_t StampMs() const;
+  [[nodiscard]] Rejection Admit(const Payload& command, const WriteCheck& check);
   void ProposeLocally();
   void ForwardTo(NodeId leader);
   void OnForward(NodeId from, const Forward& forward);
@@ -317,12 +327,14 @@ class Node final : public TransportSink {
   void BeginStop(OnceCallback<Status> done);
   void MaybeFinishStop();
   void FinishStop();
+  void MarkCleanStop();
 
   const NodeOptions options_;
   const Environment environment_;
   const std::unique_ptr<MemberFiles> files_;  // belongs to the WAL role once the node is open
   uint64_t cluster_id_;                       // constant once the node is open
   const raft::BootId boot_;
+  bool has_kept_state_ = false;  // constant once the node is open
   std::unique_ptr<raft::Raft> core_;
   std::unique_ptr<MembershipManager> members_;
   LogPlaces places_;
@@ -333,6 +345,7 @@ class Node final : public TransportSink {
   CompactionLoop compaction_;
   MaintenanceLoop maintenance_;
   PendingProposals pending_;
+  CommandGate gate_;
   WriteFence fence_;
   AppendPacer pacer_{{.executor = environment_.roles.node,
                       .clock = environment_.clock,
@@ -412,7 +425,7 @@ class Node final : public TransportSink {
   NodeStatus status_;  // guarded by status_mutex_
   // Other threads read these for each request, so they do not share a cache line with the status.
   alignas(64) std::atomic<Term> published_term_;
-  std::atomic<uint64_t> cluster_version_ = 0;
+  std::atomic<uint64_t> status_changes_ = 0;
 };
 
 }  // namespace keel::node

@@ -7,6 +7,7 @@
 
 #include "base/check.h"
 #include "base/checksum.h"
+#include "base/mutant.h"
 #include "server/node/log_reader.h"
 #include "server/node/node.h"
 
@@ -59,12 +60,17 @@ Result<std::unique_ptr<Node>> Node::Open(NodeOptions options, Environment enviro
   if (const std::string wrong = options.raft.Validate(); !wrong.empty()) {
     return InvalidArgument(wrong);
   }
+  KEEL_RETURN_IF_ERROR(CheckVersion(files->record().config, options.release.version_max).status());
   std::unique_ptr<Node> node(
       new Node(std::move(options), std::move(environment), std::move(files)));
   Opened opened;
   KEEL_RETURN_IF_ERROR(node->OpenLog(&opened));
   KEEL_RETURN_IF_ERROR(node->OpenState());
   KEEL_RETURN_IF_ERROR(node->OpenCore(std::move(opened)));
+  // Even after a clean stop, a repair or an operator may have removed a part of the state.
+  KEEL_ASSIGN_OR_RETURN(const std::optional<Index> shown, node->files_->TakeStopMark());
+  node->has_kept_state_ =
+      (shown.has_value() && *shown <= node->view()->applied()) || KEEL_MUTANT(kServesOldState89);
   return node;
 }
 
@@ -141,6 +147,7 @@ Status Node::OpenState() {
   KEEL_ASSIGN_OR_RETURN(auto engine, environment_.states->OpenActive());
   return apply_.Open({.self = options_.raft.id,
                       .boot = boot_,
+                      .version_max = options_.release.version_max,
                       .watch_ring_bytes_max = options_.watch_ring_bytes_max,
                       .key_cache_bytes_max = options_.key_cache_bytes_max,
                       .key_cache_secret = options_.key_cache_secret,
@@ -195,6 +202,7 @@ Status Node::OpenCore(Opened opened) {
   // The state has the newer names and addresses, but it may have none yet.
   members_->Update(files_->record().config, core_->applied());
   members_->Update(machine.membership(), core_->applied());
+  for (const auto& [index, entry] : opened.reader->configs()) members_->OnAppended({&entry, 1});
   PublishStatus();
   return {};
 }
@@ -223,8 +231,8 @@ Status Node::ForceNewCluster(Opened* opened, const ConfigAndMembers& at_base) {
     KEEL_RETURN_IF_ERROR(files_->Save(record));
   }
   if (!is_alone) {
-    const std::string payload = config.WithOnlyVoter(self).Encode(
-        Membership({FindSelf(opened->reader->configs(), at_base)}).Encode());
+    const std::string payload =
+        config.WithOnlyVoter(self).Encode(OnlySelf(opened->reader->configs(), at_base).Encode());
     const wal::EntryView entry{.term = vote.term,
                                .index = restored.log().last().index.Next(),
                                .kind = static_cast<uint8_t>(raft::EntryKind::kConfig),
@@ -257,17 +265,17 @@ Status Node::CheckForceNewCluster(const Opened& opened, const raft::InitialState
   return {};
 }
 
-// This member's name and URLs, from the newest config entry that has them.
-MemberInfo Node::FindSelf(const std::map<Index, raft::Entry>& configs,
+// Returns the newest membership in the log without the other members.
+Membership Node::OnlySelf(const std::map<Index, raft::Entry>& configs,
                           const ConfigAndMembers& at_base) const {
   const NodeId self = options_.raft.id;
-  std::optional<Membership> membership = at_base.membership;
+  Membership membership = at_base.membership.value_or(Membership());
   for (const auto& [index, entry] : configs) {
     ConfigAndMembers decoded = DecodeConfigEntry(entry.payload.view());
-    if (decoded.membership.has_value()) membership = std::move(decoded.membership);
+    if (decoded.membership.has_value()) membership = *std::move(decoded.membership);
   }
-  const MemberInfo* info = membership.has_value() ? membership->Find(self) : nullptr;
-  return info == nullptr ? MemberInfo{.id = self} : *info;
+  const MemberInfo* info = membership.Find(self);
+  return Membership({info == nullptr ? MemberInfo{.id = self} : *info}, membership.version());
 }
 
 WalWriter::Options Node::WriterOptions() {
@@ -282,6 +290,7 @@ WalWriter::Options Node::WriterOptions() {
 
 MembershipManager::Options Node::MembershipOptions() {
   return {.boot = boot_,
+          .release = options_.release,
           .rules = options_.reconfig,
           .core = core_.get(),
           .transport = environment_.transport,

@@ -77,6 +77,13 @@ uint64_t Node::StampMs() const {
   return cluster_clock_.TimeMs(core_->config(), {.monotonic_ms = NowMs(), .wall_ms = wall_ms});
 }
 
+Rejection Node::Admit(const Payload& command, const WriteCheck& check) {
+  const uint32_t version = std::min(members_->newest_version(), options_.release.version_max);
+  const Rejection rejection = gate_.Check(command.view(), version);
+  if (rejection != Rejection::kNone) return rejection;
+  return fence_.Admit(check) ? Rejection::kNone : Rejection::kOutOfDate;
+}
+
 void Node::ProposeLocally() {
   batch_sizes_.OnBatch(pending_.held());
   FlushBatch();
@@ -89,8 +96,8 @@ void Node::ProposeLocally() {
   batch.sequences.reserve(taken.size());
   envelopes.reserve(taken.size());
   for (const PendingProposals::Submitted& proposal : taken) {
-    if (!fence_.Admit(proposal.check)) {
-      pending_.OnOutOfDate(proposal.sequence);
+    if (const Rejection why = Admit(proposal.command, proposal.check); why != Rejection::kNone) {
+      pending_.OnRejected(proposal.sequence, why);
       continue;
     }
     batch.sequences.push_back(proposal.sequence);
@@ -126,12 +133,12 @@ void Node::OnForward(NodeId from, const Forward& forward) {
   const uint64_t stamped_ms = StampMs();
   Batch batch{.from = from, .boot = forward.boot};
   std::vector<Envelope> envelopes;
-  ForwardReply out_of_date{.boot = forward.boot};
+  ForwardReply rejected{.boot = forward.boot};
   for (const Forward::Item& item : forward.items) {
     if (item.sequence <= last_forward.sequence && !KEEL_MUTANT(kForwardAcceptedTwice58)) continue;
     last_forward.sequence = item.sequence;
-    if (!fence_.Admit(item.check)) {
-      out_of_date.items.push_back({.sequence = item.sequence, .is_out_of_date = true});
+    if (const Rejection why = Admit(item.command, item.check); why != Rejection::kNone) {
+      rejected.items.push_back({.sequence = item.sequence, .rejection = why});
       continue;
     }
     batch.sequences.push_back(item.sequence);
@@ -139,8 +146,8 @@ void Node::OnForward(NodeId from, const Forward& forward) {
                          .stamped_ms = stamped_ms,
                          .command = item.command.view()});
   }
-  if (!out_of_date.items.empty()) {
-    environment_.transport->Send(from, Lane::kBulk, std::move(out_of_date));
+  if (!rejected.items.empty()) {
+    environment_.transport->Send(from, Lane::kBulk, std::move(rejected));
   }
   if (batch.sequences.empty()) return;
   Feed(raft::Propose{.batch = next_batch_, .payloads = EncodeEnvelopes(envelopes)});
@@ -189,8 +196,8 @@ void Node::OnForwardReply(NodeId /*from*/, const ForwardReply& reply) {
       pending_.OnAppended(item.sequence, {item.index, reply.term});
       continue;
     }
-    if (item.is_out_of_date) {
-      pending_.OnOutOfDate(item.sequence);
+    if (item.rejection != Rejection::kNone) {
+      pending_.OnRejected(item.sequence, item.rejection);
       continue;
     }
     pending_.Refused(item.sequence, item.refusal, NowMs());

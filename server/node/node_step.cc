@@ -94,11 +94,13 @@ void Node::WritePersist() {
   if (persist.snapshot.has_value()) {
     const Index base = persist.snapshot->last.index;
     persist.keeps_log ? sizes_.CompactTo(base) : sizes_.Reset(base);
+    if (!persist.keeps_log) members_->OnLogCleared();
     compacted_ = base;  // this write already cuts the log
     ++installs_due_;
   }
   sizes_.Append(persist.entries);
   if (core_->role() == raft::Role::kLeader) leases_.OnAppended(persist.entries);
+  members_->OnAppended(persist.entries);
   if (!installing_ && !persist.snapshot.has_value()) return writer_->Write(std::move(persist));
   held_persists_.push_back(std::move(persist));
   if (!installing_) BeginInstall();
@@ -108,8 +110,10 @@ void Node::SendCoreMessage(raft::Message message) {
   const NodeId to = message.to;
   const uint64_t wall_ms = raft::IsUrgent(message) ? environment_.clock->WallMs() : 0;
   const bool is_unwatched = wall_ms != 0 && hub().watcher_count() <= options_.pacing.watchers_max;
-  PeerMessage wrapped =
-      CoreMessage{.message = std::move(message), .wall_ms = wall_ms, .is_unwatched = is_unwatched};
+  PeerMessage wrapped = CoreMessage{.message = std::move(message),
+                                    .wall_ms = wall_ms,
+                                    .is_unwatched = is_unwatched,
+                                    .version_max = wall_ms != 0 ? options_.release.version_max : 0};
   const Lane lane = LaneOf(wrapped);
   environment_.transport->Send(to, lane, std::move(wrapped));
 }
@@ -275,6 +279,7 @@ void Node::RunPeriodicTasks() {
   const uint64_t now_ms = NowMs();
   pending_.Settle(now_ms);
   reads_.Expire(now_ms);
+  CatchUp();
   members_->Settle();
   sender_.RunPeriodicTasks();
   lease_requests_.RunPeriodicTasks(now_ms);
@@ -339,7 +344,7 @@ void Node::PublishStatus() {
   const std::lock_guard lock(status_mutex_);
   if (status_.leader != leader_ || status_.config != config ||
       status_.membership != members_->membership()) {
-    ++cluster_version_;
+    ++status_changes_;
   }
   if (status_.term != core_->term()) published_term_ = core_->term();
   status_.id = core_->id();

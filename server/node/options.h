@@ -9,6 +9,7 @@
 
 #include "kv/session/session_table.h"
 #include "raft/options.h"
+#include "server/node/cluster_version.h"
 #include "server/node/reconfig_rules.h"
 
 namespace keel::node {
@@ -24,6 +25,7 @@ struct Pacing {
 
 struct NodeOptions {
   std::string directory;  // the member's data directory
+  Release release;
   // Node::Open() fills in the id, boot and seed.
   raft::Options raft{.quick_round_ms = 2};
   uint64_t seed = 0;  // combined with the member's id and boot into the seed of the core

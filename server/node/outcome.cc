@@ -18,6 +18,10 @@ std::string_view ToString(DropReason reason) {
       return "config refused";
     case DropReason::kOutOfDate:
       return "out of date";
+    case DropReason::kNeedsUpgrade:
+      return "needs a later cluster version";
+    case DropReason::kMalformed:
+      return "malformed";
   }
   return "?";
 }

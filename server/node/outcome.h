@@ -40,8 +40,14 @@ enum class DropReason : uint8_t {
   kShuttingDown,   // this node is shutting down and had not submitted it
   kConfigRefused,  // the membership change is not allowed; Dropped::config gives the reason
   kOutOfDate,      // the leader's WriteFence has refused it
+  kNeedsUpgrade,   // the command belongs to a later cluster version
+  kMalformed,      // the command cannot be decoded
 };
 [[nodiscard]] std::string_view ToString(DropReason reason);
+
+// Why the leader has not passed a command to its core. Part of the format of messages between
+// members; the names are those of DropReason.
+enum class Rejection : uint8_t { kNone = 0, kOutOfDate = 1, kNeedsUpgrade = 2, kMalformed = 3 };
 
 struct Dropped {
   DropReason reason = DropReason::kNoLeader;

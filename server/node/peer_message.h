@@ -25,6 +25,8 @@ struct CoreMessage {
   uint64_t wall_ms = 0;  // 0 in messages that may be delayed in a queue
   // Only together with wall_ms: the sender has no watchers (server/node/spare_followers.h).
   bool is_unwatched = false;
+  // Only together with wall_ms: the newest cluster version that the sender supports.
+  uint32_t version_max = 0;
 };
 
 // Commands that a follower forwards to the leader. Each command is forwarded at most once under its
@@ -51,7 +53,7 @@ struct ForwardReply {
     uint64_t sequence = 0;
     Index index;  // none: refused
     raft::ProposalRefusal refusal = raft::ProposalRefusal::kNone;
-    bool is_out_of_date = false;  // refused by the WriteFence
+    Rejection rejection = Rejection::kNone;
 
     friend bool operator==(const Item&, const Item&) = default;
   };
@@ -113,6 +115,7 @@ struct MemberChangeRequest {
   std::vector<raft::ConfigOp> ops;
   std::string members;  // new or changed names and addresses, as an encoded Membership
   bool claims = false;
+  uint32_t version = 0;
 
   friend bool operator==(const MemberChangeRequest& a, const MemberChangeRequest& b) = default;
 };

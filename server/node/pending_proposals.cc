@@ -130,9 +130,13 @@ void PendingProposals::Refused(uint64_t sequence, raft::ProposalRefusal refusal,
   }
 }
 
-void PendingProposals::OnOutOfDate(uint64_t sequence) {
+void PendingProposals::OnRejected(uint64_t sequence, Rejection rejection) {
   const Entry* const entry = Find(sequence);
   if (entry == nullptr || entry->stage != Stage::kProposed) return;
+  if (rejection == Rejection::kMalformed) return Finish(sequence, Dropped{DropReason::kMalformed});
+  if (rejection == Rejection::kNeedsUpgrade) {
+    return Finish(sequence, Dropped{DropReason::kNeedsUpgrade});
+  }
   --failed_count_;  // the proposer tries again, so no client sees a failure
   Finish(sequence, Dropped{.reason = DropReason::kOutOfDate, .command = entry->command});
 }

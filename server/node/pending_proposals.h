@@ -75,7 +75,7 @@ class PendingProposals {
   // Called with the replies of the leader.
   void OnAppended(uint64_t sequence, const raft::Position& position);
   void Refused(uint64_t sequence, raft::ProposalRefusal refusal, uint64_t now_ms);
-  void OnOutOfDate(uint64_t sequence);
+  void OnRejected(uint64_t sequence, Rejection rejection);
 
   // OnApplied() ends the proposal whose entry was applied. OnAppliedThrough() must be called after
   // it with the last applied entry. It ends the proposals whose index another entry has taken, and

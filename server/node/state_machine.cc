@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "base/check.h"
+#include "base/mutant.h"
 #include "base/prefetch.h"
 #include "kv/mvcc/compactor.h"
 
@@ -27,6 +28,7 @@ Result<std::unique_ptr<StateMachine>> StateMachine::Open(Options options,
 }
 
 Status StateMachine::OpenStore(std::shared_ptr<kv::Engine> engine) {
+  KEEL_RETURN_IF_ERROR(CheckVersion(engine.get(), options_.version_max).status());
   kv::StoreOptions options;
   options.engine = engine.get();
   options.key_cache_bytes_max = options_.key_cache_bytes_max;
@@ -109,7 +111,7 @@ kv::LogEntry StateMachine::Decode(const raft::Entry& entry, ProposalId* id) {
     decoded.payload = configs_.back();
   } else if (entry.kind == raft::EntryKind::kCommand) {
     decoded.kind = Kind::kCommand;
-    // If an entry cannot be decoded, every member treats it as an invalid command.
+    // If the envelope is unknown, the command stays empty, and the store stops at it.
     if (const auto envelope = DecodeEnvelope(entry.payload.view()); envelope.has_value()) {
       *id = envelope->id;
       decoded.stamped_ms = envelope->stamped_ms;
@@ -117,6 +119,14 @@ kv::LogEntry StateMachine::Decode(const raft::Entry& entry, ProposalId* id) {
     }
   }
   return decoded;
+}
+
+Status StateMachine::CheckSupported(const kv::LogEntry& entry) const {
+  if (KEEL_MUTANT(kSkipsNewerEntries87)) return {};
+  if (entry.kind == kv::LogEntry::Kind::kMembership) {
+    return CheckVersion(entry.payload, options_.version_max).status();
+  }
+  return kv::VersionOf(entry.payload) > options_.version_max ? kv::UnknownCommand(entry) : Status();
 }
 
 Status StateMachine::ApplyToStore(std::span<const kv::LogEntry> entries, Status* damage) {
@@ -160,6 +170,7 @@ Result<AppliedBatch> StateMachine::Apply(std::span<const raft::Entry> entries,
       PrefetchBytes(later.data(), std::min(later.size(), kPrefetchedEntryBytesMax));
     }
     decoded.push_back(Decode(entries[i], &ids[i]));
+    KEEL_RETURN_IF_ERROR(CheckSupported(decoded.back()));
   }
   for (size_t i = 0; i < places.size(); ++i) {
     if (places[i].path.empty() || decoded[i].kind != kv::LogEntry::Kind::kCommand) continue;

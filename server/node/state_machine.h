@@ -51,6 +51,8 @@ class StateMachine {
   struct Options {
     NodeId self;
     raft::BootId boot;
+    // A state or an entry of a later cluster version is an error.
+    uint32_t version_max = kClusterVersionMax;
     size_t watch_ring_bytes_max = size_t{16} << 20;
     size_t key_cache_bytes_max = size_t{128} << 20;
     std::array<uint64_t, 2> key_cache_secret = {};
@@ -103,6 +105,7 @@ class StateMachine {
   [[nodiscard]] Status ApplyToStore(std::span<const kv::LogEntry> entries, Status* damage);
   [[nodiscard]] kv::LogEntry Decode(const raft::Entry& entry, ProposalId* id);
   [[nodiscard]] LeaseUpdate TakeLeaseUpdate();
+  [[nodiscard]] Status CheckSupported(const kv::LogEntry& entry) const;
 
   const Options options_;
   kv::OperationCounts counts_;

@@ -104,6 +104,7 @@ void Write(const CoreMessage& from, peer::Frame* frame) {
   core->set_term(m.term.value());
   core->set_wall_ms(from.wall_ms);
   core->set_is_unwatched(from.is_unwatched);
+  core->set_version_max(from.version_max);
   std::visit([core](const auto& body) { Write(body, core); }, m.body);
 }
 
@@ -128,7 +129,7 @@ void Write(const ForwardReply& m, peer::Frame* frame) {
     added->set_sequence(item.sequence);
     added->set_index(item.index.value());
     added->set_refusal(static_cast<uint32_t>(item.refusal));
-    added->set_is_out_of_date(item.is_out_of_date);
+    added->set_rejection(static_cast<uint32_t>(item.rejection));
   }
 }
 
@@ -190,6 +191,7 @@ void Write(const MemberChangeRequest& m, peer::Frame* frame) {
   }
   to->set_members(m.members);
   to->set_claims(m.claims);
+  to->set_version(m.version);
 }
 
 void Write(const MemberChangeReply& m, peer::Frame* frame) {

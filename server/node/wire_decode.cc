@@ -150,7 +150,8 @@ std::optional<PeerMessage> Message(peer::CoreMessage* core) {
                                  .term = Term(core->term()),
                                  .body = std::move(*body)},
                      .wall_ms = core->wall_ms(),
-                     .is_unwatched = core->is_unwatched()};
+                     .is_unwatched = core->is_unwatched(),
+                     .version_max = core->version_max()};
 }
 
 std::optional<PeerMessage> Message(peer::Forward* from) {
@@ -169,13 +170,14 @@ std::optional<PeerMessage> Message(peer::Forward* from) {
 std::optional<PeerMessage> Message(peer::ForwardReply* from) {
   ForwardReply to{.boot = raft::BootId(from->boot()), .term = Term(from->term())};
   for (const peer::ForwardReply::Item& item : from->items()) {
-    if (item.refusal() > static_cast<uint32_t>(raft::ProposalRefusal::kApplyBacklog)) {
+    if (item.refusal() > static_cast<uint32_t>(raft::ProposalRefusal::kApplyBacklog) ||
+        item.rejection() > static_cast<uint32_t>(Rejection::kMalformed)) {
       return std::nullopt;
     }
     to.items.push_back({.sequence = item.sequence(),
                         .index = Index(item.index()),
                         .refusal = static_cast<raft::ProposalRefusal>(item.refusal()),
-                        .is_out_of_date = item.is_out_of_date()});
+                        .rejection = static_cast<Rejection>(item.rejection())});
   }
   return to;
 }
@@ -214,7 +216,8 @@ std::optional<PeerMessage> Message(peer::MemberChangeRequest* from) {
   MemberChangeRequest to{.boot = raft::BootId(from->boot()),
                          .sequence = from->sequence(),
                          .members = std::move(*from->mutable_members()),
-                         .claims = from->claims()};
+                         .claims = from->claims(),
+                         .version = from->version()};
   for (const peer::MemberChangeRequest::Operation& op : from->operations()) {
     constexpr auto kLast = raft::ConfigOpKind::kPromoteWhenCaughtUp;
     if (op.kind() > static_cast<uint32_t>(kLast)) return std::nullopt;

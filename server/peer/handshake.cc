@@ -14,7 +14,8 @@ std::string_view ToString(Refusal refusal) {
 
 std::string EncodeHello(const Hello& hello) {
   peer::Hello message;
-  message.set_version(hello.version);
+  message.set_version_min(hello.version_min);
+  message.set_version_max(hello.version_max);
   message.set_cluster_id(hello.cluster_id);
   message.set_from(hello.from.value());
   message.set_to(hello.to.value());
@@ -33,7 +34,8 @@ std::optional<Hello> DecodeHello(std::string_view bytes) {
   }
   const bool is_lane = message.lane() <= static_cast<uint32_t>(node::Lane::kBulk);
   if (!is_lane || message.from() == 0) return std::nullopt;
-  Hello hello{.version = message.version(),
+  Hello hello{.version_min = message.version_min(),
+              .version_max = message.version_max(),
               .cluster_id = message.cluster_id(),
               .from = NodeId(message.from()),
               .to = NodeId(message.to()),
@@ -46,7 +48,6 @@ std::optional<Hello> DecodeHello(std::string_view bytes) {
 
 std::string EncodeHelloReply(const HelloReply& hello_reply) {
   peer::HelloReply message;
-  message.set_version(kPeerProtocol);
   message.set_refusal(static_cast<uint32_t>(hello_reply.refusal));
   message.set_reason(hello_reply.reason);
   message.set_boot(hello_reply.boot.value());
@@ -80,12 +81,15 @@ HelloReply HandshakeChecker::CheckHello(const Hello& hello, Index commit) {
   const auto refuse = [](Refusal refusal, std::string reason) {
     return HelloReply{.refusal = refusal, .reason = std::move(reason)};
   };
-  if (hello.version != kPeerProtocol) {
-    return refuse(Refusal::kVersion, "this member speaks version " + std::to_string(kPeerProtocol) +
-                                         " of the peer protocol, not " +
-                                         std::to_string(hello.version));
-  }
   if (self_.member.IsNone()) return refuse(Refusal::kNotReady, "this member is still starting");
+  if (hello.version_min > self_.version_max || hello.version_max < node::kClusterVersionMin) {
+    return refuse(Refusal::kVersion, "this member supports the cluster versions " +
+                                         std::to_string(node::kClusterVersionMin) + " to " +
+                                         std::to_string(self_.version_max) + ", the other one " +
+                                         std::to_string(hello.version_min) + " to " +
+                                         std::to_string(hello.version_max) +
+                                         ": upgrade by one release at a time");
+  }
   if (hello.cluster_id != self_.cluster_id) {
     return refuse(Refusal::kCluster, "this is cluster " + HexNumber(self_.cluster_id) + ", not " +
                                          HexNumber(hello.cluster_id) +

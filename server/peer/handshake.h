@@ -19,10 +19,11 @@
 
 namespace keel::peers {
 
-inline constexpr uint32_t kPeerProtocol = 1;
-
 struct Hello {
-  uint32_t version = kPeerProtocol;
+  // The cluster versions that the dialer supports. Members use only the messages of the cluster's
+  // version, so two of them can talk if they support a common one.
+  uint32_t version_min = node::kClusterVersionMin;
+  uint32_t version_max = node::kClusterVersionMax;
   uint64_t cluster_id = 0;
   NodeId from;
   NodeId to;
@@ -36,7 +37,7 @@ struct Hello {
 
 enum class Refusal : uint8_t {
   kNone,
-  kVersion,        // the peer uses another version of this protocol
+  kVersion,        // the two members support no common cluster version
   kNotReady,       // this member has not joined its cluster yet; the peer should retry
   kCluster,        // the peer belongs to another cluster
   kOtherMember,    // the peer wants to reach another member
@@ -67,6 +68,7 @@ class HandshakeChecker {
     NodeId member;
     uint64_t cluster_id = 0;
     raft::BootId boot;
+    uint32_t version_max = node::kClusterVersionMax;
   };
   // Until this is called, every peer is told to retry.
   void SetSelf(const Self& self) { self_ = self; }

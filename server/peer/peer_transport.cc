@@ -214,7 +214,8 @@ void PeerTransport::SetAddresses(Peer* peer, const std::vector<std::string>& url
 
 Hello PeerTransport::HelloTo(NodeId peer, node::Lane lane) const {
   const HandshakeChecker::Self& self = handshake_checker_.self();
-  return {.cluster_id = self.cluster_id,
+  return {.version_max = self.version_max,
+          .cluster_id = self.cluster_id,
           .from = self.member,
           .to = peer,
           .lane = lane,

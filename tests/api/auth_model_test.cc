@@ -176,8 +176,7 @@ class AuthModel : public AuthTest {
     cluster_.Kill(member);
     cluster_.Start(member);
     ASSERT_TRUE(cluster_.sim().RunUntilSettled());
-    ASSERT_TRUE(
-        cluster_.RunUntil([&] { return cluster_.server(member).services().holds_state(); }));
+    ASSERT_TRUE(cluster_.RunUntil([&] { return cluster_.sim().at(member).node().holds_state(); }));
     for (auto& [user, token] : tokens_) token = As(user);
   }
   void ExpectEqualMembers() {

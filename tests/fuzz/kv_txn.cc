@@ -51,16 +51,16 @@ WriteBatch PreparedRecords() {
   return records;
 }
 
-// Invalid commands do not change the data, so all of them can use the same store.
+// The store stops before it changes anything for a command that it cannot decode, so all of them
+// can use the same store.
 void RunRubbish(const std::string& input) {
   static MemoryEngine& engine = *new MemoryEngine();
   static Store& store =
       *Store::Open({.engine = &engine, .key_cache_bytes_max = 4096}).value().release();
   const StoreState before = store.state();
   std::vector<Outcome> outcomes;
-  KEEL_CHECK(ApplyOne(&store, input, &outcomes).ok());
-  KEEL_CHECK(outcomes.back().error == KvError::kBadCommand);
-  KEEL_CHECK(store.state().revision == before.revision);
+  KEEL_CHECK(ApplyOne(&store, input, &outcomes).code() == Code::kFailedPrecondition);
+  KEEL_CHECK(store.state() == before);
 }
 
 void Run(std::string_view input) {

@@ -2,6 +2,8 @@
 # real keeld processes.
 file(GLOB sources RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS *_test.cc)
 keel_test(keeld_test SOURCES ${sources} DEPS keeld_parts node_support kv_support simfs)
+keel_program(keeld-next SOURCES next_release.cc DEPS net server_api node kv raft keeld_parts)
+keel_link_allocator(keeld-next)
 
 find_program(KEEL_SYSTEM_PYTHON python3 PATHS /usr/bin NO_DEFAULT_PATH REQUIRED)
 keel_check(keeld_cluster LABELS conformance TIMEOUT 180
@@ -9,6 +11,12 @@ keel_check(keeld_cluster LABELS conformance TIMEOUT 180
                    --server $<TARGET_FILE:keeld>)
 keel_check(keeld_joining LABELS conformance TIMEOUT 180
            COMMAND ${KEEL_SYSTEM_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/joining_test.py
+                   --server $<TARGET_FILE:keeld>)
+keel_check(keeld_upgrades LABELS conformance TIMEOUT 300
+           COMMAND ${KEEL_SYSTEM_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/upgrades_test.py
+                   --server $<TARGET_FILE:keeld>)
+keel_check(keeld_restarts LABELS conformance TIMEOUT 300
+           COMMAND ${KEEL_SYSTEM_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/restarts_test.py
                    --server $<TARGET_FILE:keeld>)
 keel_check(keeld_encryption LABELS conformance TIMEOUT 180
            COMMAND ${KEEL_SYSTEM_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/encryption_test.py

@@ -38,11 +38,15 @@ TEST(Store, EntriesWithoutACommandRaiseOnlyTheAppliedIndex) {
   EXPECT_EQ(world.store().membership(), "abc");
 }
 
-TEST(Store, InvalidCommandIsRefusedAndCountsAsApplied) {
-  StoreWorld world;
-  EXPECT_EQ(world.ApplyBytes("").error, KvError::kBadCommand);
-  EXPECT_EQ(world.ApplyBytes("\x07rubbish").error, KvError::kBadCommand);
-  EXPECT_EQ(world.store().state().applied, Index(2));
+TEST(Store, StopsAtACommandThatItCannotDecode) {
+  for (const std::string_view payload : {"", "\x01rubbish", "\x07rubbish"}) {
+    StoreWorld world;
+    const LogEntry entry{.index = Index(1), .term = Term(1), .payload = payload};
+    std::vector<Outcome> outcomes;
+    EXPECT_EQ(world.store().Apply({&entry, 1}, &outcomes).code(), Code::kFailedPrecondition);
+    world.Restart();
+    EXPECT_EQ(world.store().state().applied, Index());
+  }
 }
 
 // Without the fence key, a search in an empty family would scan the compacted entries after it.

@@ -15,7 +15,8 @@ CoreMessage Core(raft::Body body) {
                       .term = Term(9),
                       .body = std::move(body)},
           .wall_ms = 1'700'000'000'123,
-          .is_unwatched = is_unwatched};
+          .is_unwatched = is_unwatched,
+          .version_max = is_unwatched ? 7U : 0U};
 }
 
 raft::Position At(uint64_t index, uint64_t term) { return {Index(index), Term(term)}; }
@@ -45,7 +46,8 @@ std::vector<PeerMessage> EveryKind() {
   all.emplace_back(ForwardReply{raft::BootId(2),
                                 Term(3),
                                 {{1, Index(7), raft::ProposalRefusal::kNone},
-                                 {2, Index(), raft::ProposalRefusal::kTransferring}}});
+                                 {2, Index(), raft::ProposalRefusal::kTransferring},
+                                 {3, Index(), {}, Rejection::kNeedsUpgrade}}});
   all.emplace_back(SnapshotChunk{UINT64_MAX, At(5, 2), 6, Payload::Of("chunk")});
   all.emplace_back(SnapshotAck{7, 8, true, true, 9, true});
   all.emplace_back(LeaseRequest{raft::BootId(2), 3, kv::LeaseId(UINT64_MAX), true});
@@ -55,7 +57,8 @@ std::vector<PeerMessage> EveryKind() {
                           3,
                           {{raft::ConfigOpKind::kReplace, NodeId(4), NodeId(5), 6, true}},
                           "names",
-                          true});
+                          true,
+                          2});
   all.emplace_back(MemberChangeReply{raft::BootId(2), 3, MemberChangeReply::Outcome::kRefused,
                                      raft::ConfigRefusal::kIdUsedBefore, At(4, 5)});
   all.emplace_back(MemberChangeReply{raft::BootId(2), 4, MemberChangeReply::Outcome::kRefused,
@@ -86,6 +89,7 @@ TEST(Wire, DecodesEveryKindOfMessage) {
       EXPECT_EQ(raft::ToString(same.message), raft::ToString(core->message));
       EXPECT_EQ(same.wall_ms, core->wall_ms);
       EXPECT_EQ(same.is_unwatched, core->is_unwatched);
+      EXPECT_EQ(same.version_max, core->version_max);
     }
   }
 }

@@ -251,7 +251,8 @@ std::string ArchiveJudge::HoldRestore(CrashedArchive* crashed_archive) {
                                           .name = "a",
                                           .data_dir = "/point",
                                           .initial_cluster = "a=http://h:1",
-                                          .token = "t"},
+                                          .token = "t",
+                                          .version_max = node::kClusterVersionMax + 1},
                                .archive = std::string(SharedArchive::kDirectory),
                                .target = target});
   std::string why;

@@ -62,6 +62,7 @@ Simulation::Simulation(const NodeProfile& profile, sim::TraceLog* trace_log)
                [this](const raft::Output& out) {
                  archive_judge_.OnCommitted(out.committed);
                  JudgeLogTime(out.committed);
+                 upgrades_.OnCommitted(out.committed);
                  listener_->OnOutput(out);
                },
            .later =
@@ -98,6 +99,7 @@ void Simulation::StartClients() {
   sessions_.Start();
   leases_.Start();
   watch_clients_.StartClients();
+  upgrades_.Start();
   ManageMembers();
   JudgeArchive();
 }
@@ -180,8 +182,9 @@ void Simulation::StartLater(MemberSlot& slot, uint64_t delay_us) {
 void Simulation::Start(MemberSlot& slot) {
   slot.is_starting = false;
   if (slot.is_retired || slot.member->IsUp()) return;
+  slot.member->SetRelease(upgrades_.PickRelease());
   const Status started = slot.member->Start();
-  if (started.ok()) return;
+  if (started.ok()) return JudgeShownState(slot);
   Log("member " + std::to_string(slot.member->id().value()) +
       " does not start: " + started.ToString());
   // The flipped bits may be in the member's state. An operator would delete that state, so do the
@@ -189,7 +192,8 @@ void Simulation::Start(MemberSlot& slot) {
   if (started.code() == Code::kDataLoss && slot.has_lost_data && profile_.level_engine) {
     const Status removed = slot.member->LoseState();
     KEEL_CHECK(removed.ok()) << removed;
-  } else if (started.code() != Code::kResourceExhausted) {
+  } else if (started.code() != Code::kResourceExhausted &&
+             !upgrades_.Explains(*slot.member, started)) {
     return checker_.Report("starts", slot.member->id(), started.ToString());
   }
   StartLater(slot, kStartRetryUs);
@@ -250,6 +254,17 @@ void Simulation::JudgeLogTime(std::span<const raft::Entry> committed) {
   }
 }
 
+// A member never takes back a revision that it has shown, not even after a crash.
+void Simulation::JudgeShownState(MemberSlot& slot) {
+  if (!slot.member->node().holds_state()) return;
+  const Revision now = slot.member->node().view()->revision();
+  const Revision before = std::exchange(slot.shown, now);
+  if (now >= before) return;
+  checker_.Report("revision-never-goes-back", slot.member->id(),
+                  "it serves revision " + std::to_string(now.value()) + " after " +
+                      std::to_string(before.value()));
+}
+
 void Simulation::ManageMembers() {
   for (MemberSlot& slot : slots_) {
     if (slot.member->IsUp()) ManageMember(slot);
@@ -259,6 +274,8 @@ void Simulation::ManageMembers() {
 
 void Simulation::ManageMember(MemberSlot& slot) {
   SimMember& member = *slot.member;
+  JudgeShownState(slot);
+  upgrades_.Check(&member);
   const auto& notices = member.notices();
   const bool is_removed = std::any_of(notices.begin(), notices.end(), [](const auto& notice) {
     return notice.kind == raft::NoticeKind::kRemoved;
@@ -280,7 +297,8 @@ void Simulation::ManageMember(MemberSlot& slot) {
   const bool must_lose_state =
       slot.may_have_damaged_values &&
       member.failure().message().find("no peer has sent a copy") != std::string::npos;
-  if (!slot.may_fail && !is_full && !must_lose_state) {
+  if (!slot.may_fail && !is_full && !must_lose_state &&
+      !upgrades_.Explains(member, member.failure())) {
     return checker_.Report("fails-for-a-reason", member.id(), member.failure().ToString());
   }
   if (slot.restart_us == 0) slot.restart_us = now_us() + tracker_.prng().Below(500'000);

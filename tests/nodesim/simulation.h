@@ -21,6 +21,7 @@
 #include "tests/nodesim/sessions.h"
 #include "tests/nodesim/shared_archive.h"
 #include "tests/nodesim/timeline.h"
+#include "tests/nodesim/upgrades.h"
 #include "tests/nodesim/watch_clients.h"
 
 namespace keel::nodesim {
@@ -57,6 +58,7 @@ class Simulation final : private sim::PhaseListener {
     // The start at which the data was lost. A later start must repair it.
     uint64_t lost_data_at_start = 0;
     uint64_t restart_us = 0;  // when to restart after a failure; 0 means not planned
+    Revision shown;           // the newest revision that clients could see at this member
   };
   [[nodiscard]] std::vector<MemberSlot>& slots() { return slots_; }
   [[nodiscard]] MemberSlot& SlotOf(NodeId id);
@@ -103,6 +105,7 @@ class Simulation final : private sim::PhaseListener {
   void AwaitStop(MemberSlot& slot, std::function<void()> stopped, uint64_t deadline_us);
   void ManageMembers();
   void ManageMember(MemberSlot& slot);
+  void JudgeShownState(MemberSlot& slot);
   void JudgeArchive();
   void JudgeLogTime(std::span<const raft::Entry> committed);
   [[nodiscard]] node_test::SimCluster::Options ClusterOptions();
@@ -123,6 +126,7 @@ class Simulation final : private sim::PhaseListener {
   Sessions sessions_;
   Leases leases_;
   WatchClients watch_clients_;
+  Upgrades upgrades_{&tracker_, profile_.seed};
   ArchiveJudge archive_judge_;
   // This must be destroyed before the members, because its archivers use them.
   SharedArchive shared_archive_;

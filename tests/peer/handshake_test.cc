@@ -38,7 +38,9 @@ TEST_F(HandshakeTest, IsNotReadyBeforeThisMemberHasJoined) {
 
 TEST_F(HandshakeTest, RefusesAnotherVersionClusterOrMember) {
   Hello hello = good_;
-  hello.version = 2;
+  hello.version_max = node::kClusterVersionMax + 1;
+  EXPECT_EQ(CheckHello(hello), Refusal::kNone) << "the next release supports this version too";
+  hello.version_min = hello.version_max;
   EXPECT_EQ(CheckHello(hello), Refusal::kVersion);
   hello = good_;
   hello.cluster_id = 6;

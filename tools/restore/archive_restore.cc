@@ -92,7 +92,7 @@ class Restoration {
     KEEL_ASSIGN_OR_RETURN(membership.self, FindSelf(member_, membership.cluster));
     {
       KEEL_ASSIGN_OR_RETURN(const auto engine, OpenState(member_, root));
-      KEEL_RETURN_IF_ERROR(InitializeClusterState(member_, membership, engine.get()));
+      KEEL_RETURN_IF_ERROR(InitializeClusterState(member_, &membership, engine.get()));
     }
     KEEL_RETURN_IF_ERROR(MakeMember(member_, membership, site.path()));
     KEEL_RETURN_IF_ERROR(site.Complete());
@@ -159,6 +159,7 @@ class Restoration {
     backup::ArchiveReader reader = Reader();
     KEEL_ASSIGN_OR_RETURN(const Replayed replayed,
                           Replay({.engine = std::move(engine),
+                                  .version_max = member_.version_max,
                                   .target = options_.target,
                                   .reader = &reader,
                                   .on_progress = [&] {

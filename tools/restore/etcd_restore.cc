@@ -89,7 +89,7 @@ class EtcdRestoration {
     KEEL_ASSIGN_OR_RETURN(membership.self, FindSelf(member_, membership.cluster));
     {
       KEEL_ASSIGN_OR_RETURN(const auto engine, OpenState(member_, root));
-      KEEL_RETURN_IF_ERROR(InitializeClusterState(member_, membership, engine.get()));
+      KEEL_RETURN_IF_ERROR(InitializeClusterState(member_, &membership, engine.get()));
     }
     KEEL_RETURN_IF_ERROR(MakeMember(member_, membership, site.path()));
     KEEL_RETURN_IF_ERROR(site.Complete());

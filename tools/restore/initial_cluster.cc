@@ -29,7 +29,7 @@ const node::MemberInfo* NewCluster::Find(std::string_view name) const {
 std::string NewCluster::ConfigEntry() const {
   std::vector<NodeId> voters;
   for (const node::MemberInfo& member : members) voters.push_back(member.id);
-  return raft::Config::OfVoters(voters).Encode(node::Membership(members).Encode());
+  return raft::Config::OfVoters(voters).Encode(node::Membership(members, version).Encode());
 }
 
 NewCluster GenerateCluster(std::vector<node::MemberInfo> members, const Origin& origin) {

@@ -20,6 +20,7 @@ using node::ParseInitialCluster;
 struct NewCluster {
   uint64_t id = 0;
   std::vector<node::MemberInfo> members;  // including their ids
+  node::ClusterVersion version;
 
   [[nodiscard]] const node::MemberInfo* Find(std::string_view name) const;
   // Returns the payload of a config entry in which all members are voters.

@@ -51,13 +51,15 @@ Result<BuiltState> BuildState(const RestoreOptions& options, backup::ChunkSource
   return built;
 }
 
-Status InitializeClusterState(const RestoreOptions& options, const Membership& membership,
+Status InitializeClusterState(const RestoreOptions& options, Membership* membership,
                               kv::Engine* engine) {
+  KEEL_ASSIGN_OR_RETURN(membership->cluster.version,
+                        node::CheckVersion(engine, options.version_max));
   return kv::MakeRestored(engine, {.bump_revision = options.bump_revision,
                                    .mark_compacted = options.mark_compacted,
                                    .applied = kBase.index,
                                    .applied_term = kBase.term,
-                                   .membership = membership.cluster.ConfigEntry()});
+                                   .membership = membership->cluster.ConfigEntry()});
 }
 
 Status MakeMember(const RestoreOptions& options, const Membership& membership,

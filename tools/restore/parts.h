@@ -27,14 +27,15 @@ struct BuiltState {
 [[nodiscard]] Result<std::unique_ptr<kv::Engine>> OpenState(const RestoreOptions& options,
                                                             const std::string& root);
 
-// InitializeClusterState() turns the restored state into the initial state of the new cluster.
+// InitializeClusterState() turns the restored state into the initial state of the new cluster,
+// which keeps the cluster version of that state.
 // MakeMember() turns the directory at `path` into the member's data directory. It writes VERSION
 // last, so that an incomplete directory is not accepted as a data directory.
 struct Membership {
   NewCluster cluster;
   const node::MemberInfo* self = nullptr;  // points into cluster.members
 };
-Status InitializeClusterState(const RestoreOptions& options, const Membership& membership,
+Status InitializeClusterState(const RestoreOptions& options, Membership* membership,
                               kv::Engine* engine);
 Status MakeMember(const RestoreOptions& options, const Membership& membership,
                   const std::string& path);

@@ -52,7 +52,8 @@ class Replayer {
   explicit Replayer(ReplayOptions options) : options_(std::move(options)) {}
 
   Result<Replayed> Run() {
-    KEEL_ASSIGN_OR_RETURN(machine_, node::StateMachine::Open({}, std::move(options_.engine)));
+    KEEL_ASSIGN_OR_RETURN(machine_, node::StateMachine::Open({.version_max = options_.version_max},
+                                                             std::move(options_.engine)));
     replayed_.time_ms = machine_->store().state().log_time_ms;
     while (!replayed_.met_target) {
       if (ReachedRevision()) {

@@ -10,6 +10,7 @@
 #include "backup/archive/archive_reader.h"
 #include "kv/engine/engine.h"
 #include "kv/mvcc/state.h"
+#include "server/node/cluster_version.h"
 #include "tools/restore/target.h"
 
 namespace keel::node {
@@ -23,6 +24,7 @@ Status ApplyArchived(std::span<const backup::ArchivedEntry> entries, node::State
 
 struct ReplayOptions {
   std::unique_ptr<kv::Engine> engine;
+  uint32_t version_max = node::kClusterVersionMax;
   Target target;
   backup::ArchiveReader* reader = nullptr;  // starts after the last entry that the engine contains
   // Called after each batch of entries. If it returns an error, the replay ends.

@@ -25,7 +25,7 @@ Result<Restored> Restore(const RestoreOptions& options) {
   {
     KEEL_ASSIGN_OR_RETURN(const BuiltState built,
                           BuildState(options, source.get(), site.path() + "/kv"));
-    KEEL_RETURN_IF_ERROR(InitializeClusterState(options, membership, built.engine.get()));
+    KEEL_RETURN_IF_ERROR(InitializeClusterState(options, &membership, built.engine.get()));
     restored.snapshot = built.findings;
   }
   KEEL_RETURN_IF_ERROR(MakeMember(options, membership, site.path()));

@@ -16,6 +16,7 @@
 #include "base/clock.h"
 #include "base/file_system.h"
 #include "base/result.h"
+#include "server/node/cluster_version.h"
 
 namespace keel::restore {
 
@@ -30,6 +31,8 @@ struct RestoreOptions {
   std::string token;
   uint64_t bump_revision = 1'000'000'000;
   bool mark_compacted = true;
+  // A backup of a later cluster version is refused.
+  uint32_t version_max = node::kClusterVersionMax;
   // Called regularly with the number of bytes that have been read and their total. If it returns an
   // error, the restore ends and leaves nothing behind.
   struct Progress {

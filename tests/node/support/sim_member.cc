@@ -120,6 +120,7 @@ Status SimMember::OpenNode() {
   if (options_.on_environment) options_.on_environment(this, &environment);
   node::NodeOptions node_options = options_.node;
   node_options.directory = kDirectory;
+  node_options.release = release_;
   node_options.force_new_cluster = forces_new_cluster_;
   node_options.seed = prng_.Next();
   KEEL_ASSIGN_OR_RETURN(node_,

@@ -8,6 +8,7 @@
 #include <functional>
 #include <memory>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "server/node/level_engine_storage.h"
@@ -48,6 +49,9 @@ class SimMember {
   Status Start();
   // Sets node::NodeOptions::force_new_cluster for all later starts.
   void SetForcesNewCluster(bool forces) { forces_new_cluster_ = forces; }
+  // Sets the release for all later starts.
+  void SetRelease(node::Release release) { release_ = std::move(release); }
+  [[nodiscard]] const node::Release& release() const { return release_; }
   // Simulates a power failure of this member's machine, with a random loss of unsynced data.
   void Kill();
   // Simulates a power failure with the given loss.
@@ -98,6 +102,7 @@ class SimMember {
   NodeId id_;
   bool is_paused_ = false;
   bool forces_new_cluster_ = false;
+  node::Release release_;
   bool has_stopped_ = false;
   Status stopped_with_;
   uint64_t starts_ = 0;

@@ -68,10 +68,14 @@ Status Calls::CheckEndpoints() const {
 
 void Calls::Start(const std::string& endpoint, std::string_view method, std::string request,
                   const Limits& limits, std::function<void(Result<std::string>)> done) {
-  const client::RawOptions options{
+  client::RawOptions options{
       .target = TargetAt(endpoint),
       .retry = limits.is_idempotent ? client::Retry::kIdempotent : client::Retry::kUnsent,
       .timeout = ToMilliseconds(limits.timeout_us.value_or(options_.command_timeout_us))};
+  // After a crash, a member describes itself only to those who know that its state may be old.
+  if (method == method::kStatus || method == method::kMemberList) {
+    options.metadata.emplace_back("keel-old-state", "true");
+  }
   client::StartRaw(*client_, std::string(method), std::move(request), options, std::move(done));
 }
 

@@ -290,6 +290,13 @@ constexpr auto kCommands = std::to_array<Command>({
      "voter, and then removes the old one. If the old member is down, it may have to be removed\n"
      "first; the command then says so. After an interruption, run it again to continue.\n",
      kReplaceFlags, RunMemberReplace},
+    {"cluster upgrade",
+     "",
+     "Raises the cluster version, once all members run a new release",
+     "Until then the cluster uses no new command or format, and members can go back to the old\n"
+     "release. Afterwards they cannot, so save a snapshot first. All members must be running.\n",
+     {},
+     RunClusterUpgrade},
     {"endpoint health", "", "Checks whether each endpoint is healthy, and how fast it answers", "",
      kClusterFlags, RunEndpointHealth},
     {"endpoint status", "", "Shows the version, size, leader and log position of each endpoint",
@@ -413,6 +420,7 @@ constexpr auto kGroups = std::to_array<Group>({
     {"schema", "JSON Schemas, which keep broken config out of a prefix"},
     {"lease", "Lease related commands"},
     {"member", "Membership related commands"},
+    {"cluster", "The cluster as a whole"},
     {"endpoint", "Endpoint related commands"},
     {"alarm", "Alarm related commands"},
     {"snapshot", "Snapshots of the store"},

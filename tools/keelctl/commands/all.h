@@ -45,6 +45,7 @@ ExitCode RunAlarmList(Context& context);
 ExitCode RunAlarmDisarm(Context& context);
 ExitCode RunDefrag(Context& context);
 ExitCode RunMoveLeader(Context& context);
+ExitCode RunClusterUpgrade(Context& context);
 ExitCode RunLock(Context& context);
 ExitCode RunElect(Context& context);
 

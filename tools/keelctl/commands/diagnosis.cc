@@ -82,6 +82,12 @@ void CheckMember(const Case& c, const SurveyedMember& member) {
 void CheckMembers(const Case& c) {
   for (const SurveyedMember& each : c.after.members) {
     if (!each.answers) CheckMember(c, each);
+    if (each.metrics.ValueOr("keel_catching_up", 0) == 0) continue;
+    c.Find({.severity = Severity::kWarning,
+            .name = "member-catching-up",
+            .what = "member " + each.name() + " is new or was not stopped cleanly",
+            .meaning = "it serves no keys until it has caught up with a leader",
+            .advice = "wait; if the cluster has no leader, start the other members"});
   }
 }
 

@@ -78,6 +78,22 @@ std::string StandbyLine(const SurveyedMember& member) {
          (behind > 0 ? "   " + HumanCount(behind) + " revisions behind" : "") + "\n";
 }
 
+std::string VersionLine(const Survey& survey) {
+  const uint32_t version = survey.ClusterVersion();
+  if (version == 0) return "";
+  std::vector<std::string> newer;
+  for (const SurveyedMember& each : survey.members) {
+    if (each.version_max() > version) newer.push_back(each.name());
+  }
+  const std::string line = "cluster version " + std::to_string(version);
+  if (newer.empty()) return line + "\n";
+  const std::string next = " version " + std::to_string(version + 1);
+  if (newer.size() < survey.members.size()) {
+    return line + "   only " + Join(newer, ", ") + " can use" + next + "\n";
+  }
+  return line + "   all members can use" + next + ": keelctl cluster upgrade\n";
+}
+
 std::string AsJson(const Survey& survey) {
   JsonArray members;
   for (const SurveyedMember& each : survey.members) {
@@ -87,6 +103,7 @@ std::string AsJson(const Survey& survey) {
                     .Text("endpoint", each.endpoint)
                     .Text("role", RoleOf(survey, each))
                     .Text("version", VersionOf(each))
+                    .Unsigned("clusterVersionMax", each.version_max())
                     .Unsigned("raftTerm", each.status.raftterm())
                     .Unsigned("raftAppliedIndex", each.status.raftappliedindex())
                     .Number("dbSize", each.status.dbsize())
@@ -104,6 +121,7 @@ std::string AsJson(const Survey& survey) {
     object.Raw("standbyLagSeconds", lag ? Fixed(*lag, 3) : "null");
   }
   return object.Text("leader", leader == nullptr ? "" : leader->name())
+             .Unsigned("clusterVersion", survey.ClusterVersion())
              .Raw("members", members.End())
              .Raw("alarms", alarms.End())
              .Raw("findings", findings.End())
@@ -143,14 +161,15 @@ std::string StatusScreen(const Terminal& terminal, const Survey& survey) {
   if (!silent.empty()) out += "\n" + silent;
   if (source != nullptr) {
     const double quota = QuotaBytes(*source);
+    const int64_t revision = source->status.header().revision();
     out += "\nkeys " + MetricOf(*source, "etcd_debugging_mvcc_keys_total", HumanCount) +
            "   live " + HumanEstimate(UsedBytes(*source)) +
            (quota > 0 ? " of " + HumanEstimate(quota) + " (" +
                             Fixed(100 * UsedBytes(*source) / quota, 0) + "%)"
                       : "") +
-           "   revision " + std::to_string(source->status.header().revision()) + "   leases " +
+           "   revision " + (revision == 0 ? "-" : std::to_string(revision)) + "   leases " +
            MetricOf(*source, "etcd_debugging_lease_leases", HumanCount) + "\n" +
-           StandbyLine(*source);
+           StandbyLine(*source) + VersionLine(survey);
   }
   out += "read " + (survey.read_ms ? Fixed(*survey.read_ms, 1) + " ms through consensus"
                                    : terminal.Paint(Colour::kRed, "fails: " + survey.read_reason));

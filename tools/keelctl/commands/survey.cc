@@ -122,6 +122,18 @@ std::string SurveyedMember::name() const {
   return endpoint;
 }
 
+uint32_t SurveyedMember::version_max() const {
+  return static_cast<uint32_t>(metrics.ValueOr("keel_cluster_version_max", 0));
+}
+
+uint32_t Survey::ClusterVersion() const {
+  double newest = 0;
+  for (const SurveyedMember& each : members) {
+    newest = std::max(newest, each.metrics.ValueOr("keel_cluster_version", 0));
+  }
+  return static_cast<uint32_t>(newest);
+}
+
 const SurveyedMember* Survey::leader() const {
   const SurveyedMember* best = nullptr;
   for (const SurveyedMember& each : members) {

@@ -36,6 +36,8 @@ struct SurveyedMember {
     return answers && status.leader() != 0 && status.leader() == status.header().member_id();
   }
   [[nodiscard]] std::string name() const;
+  // The newest cluster version that the member supports; 0 if it is unknown.
+  [[nodiscard]] uint32_t version_max() const;
 };
 
 struct Survey {
@@ -62,6 +64,8 @@ struct Survey {
   [[nodiscard]] size_t voters_up() const;
   // Returns whether the linearizable read succeeded or more than half of the voters are up.
   [[nodiscard]] bool HasQuorum() const;
+  // Returns the newest cluster version that a member reports; 0 if none does.
+  [[nodiscard]] uint32_t ClusterVersion() const;
 };
 
 // Returns UNAVAILABLE if no endpoint answers.

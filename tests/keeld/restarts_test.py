@@ -1,0 +1,95 @@
+#!/usr/bin/env python3
+"""Tests that a member never takes back what it has shown, and that members find each other after a
+crash. keelctl must be beside the server.
+
+Usage: restarts_test.py [--server PATH/TO/keeld] [--only NAME]"""
+
+import pathlib
+import shutil
+import sys
+
+sys.path.append(sys.path[0] + "/../support")
+
+import grpc
+
+from adaptive_timeout import wait_for
+from cluster import field
+from suite import Suite
+
+SUITE = Suite("restarts", parallel=2)
+SERIALIZABLE = bytes([7 << 3, 1])
+
+
+def crash(cluster):
+    for member in cluster.members:
+        member.process.kill()
+    for member in cluster.members:
+        member.process.wait()
+
+
+def start_alone(member):
+    member.start()
+    wait_for("/livez answers", lambda: member.fetch("/livez")[0] == 200)
+
+
+def expect_unavailable(member, path, request=b""):
+    try:
+        member.call(path, request, timeout_s=30)
+    except grpc.RpcError as error:
+        assert error.code() == grpc.StatusCode.UNAVAILABLE, (path, error)
+    else:
+        raise AssertionError(f"{path} was served")
+
+
+@SUITE.case
+def a_crashed_member_shows_nothing_before_it_has_caught_up(cluster):
+    member = cluster.members[0]
+    assert member.put("secret", "sesame")
+    for command in (("user", "add", "root:pw"), ("user", "grant-role", "root", "root"), ("auth", "enable")):
+        assert cluster.etcdctl(*command).returncode == 0
+    crash(cluster)
+    start_alone(member)
+    expect_unavailable(member, "/etcdserverpb.KV/Range", field(1, b"secret") + SERIALIZABLE)
+    expect_unavailable(member, "/etcdserverpb.Maintenance/Status")
+    expect_unavailable(member, "/etcdserverpb.Maintenance/Defragment")
+    assert member.metric("keel_catching_up") == 1
+    assert member.metric("etcd_debugging_mvcc_current_revision") is None
+    keelctl = pathlib.Path(cluster.program).with_name("keelctl")
+    for login in ((), ("--user=root:pw",)):
+        doctor = cluster.run_client(keelctl, "doctor", *login, timeout_s=120)
+        assert "no-quorum" in doctor.stdout and "member-catching-up" in doctor.stdout, doctor
+
+    cluster.members[1].start()
+    read = ("get", "secret", "--consistency=s")
+    wait_for("the member serves", lambda: "sesame" in cluster.etcdctl(*read, "--user=root:pw", endpoints=[member]).stdout)
+    assert "user name is empty" in cluster.etcdctl(*read, endpoints=[member]).stderr
+
+
+@SUITE.case
+def a_member_that_was_stopped_cleanly_serves_without_a_quorum(cluster):
+    member = cluster.members[0]
+    assert member.put("key", "value")
+    for each in cluster.members:
+        assert each.stop() == 0
+    start_alone(member)
+    assert b"value" in member.call("/etcdserverpb.KV/Range", field(1, b"key") + SERIALIZABLE, timeout_s=30)
+
+
+@SUITE.case(nodes=1)
+def two_members_find_each_other_after_a_crash_right_after_the_second_has_joined(cluster):
+    first = cluster.members[0]
+    second = cluster.new_member("n2")
+    second.join(cluster.add(second))
+    wait_for("the second member is ready", lambda: "event=ready" in second.log())
+    assert first.put("key", "value", timeout_s=30)
+    crash(cluster)
+    for member in cluster.members:
+        # A power loss keeps only the log for sure.
+        shutil.rmtree(member.data_dir / "kv")
+        member.start()
+    cluster.wait_healthy()
+    second.await_values({"key": "value"})
+
+
+if __name__ == "__main__":
+    SUITE.main("etcdctl")

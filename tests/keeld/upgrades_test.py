@@ -1,0 +1,108 @@
+#!/usr/bin/env python3
+"""Tests rolling upgrades, rollbacks and the cluster version, with real members of two releases.
+keeld-next and keelctl must be beside the server.
+
+Usage: upgrades_test.py [--server PATH/TO/keeld] [--only NAME]"""
+
+import json
+import pathlib
+import sys
+
+sys.path.append(sys.path[0] + "/../support")
+
+from adaptive_timeout import wait_for, wait_for_end
+from suite import Suite
+
+SUITE = Suite("upgrades", parallel=2)
+NEEDS_NEW_RELEASE = "install Keel 99.0.0 or later"
+
+
+def program(cluster, name):
+    return str(pathlib.Path(cluster.program).with_name(name))
+
+
+def keelctl(cluster, *arguments):
+    return cluster.run_client(program(cluster, "keelctl"), *arguments)
+
+
+def start(member, release):
+    """Starts the member with the program `release`, after stopping it if it runs."""
+    if member.is_running():
+        assert member.stop() == 0
+    member.cluster.program = program(member.cluster, release)
+    member.start()
+
+
+def install(members, release):
+    for member in members:
+        start(member, release)
+        member.cluster.wait_healthy([member])
+
+
+def expect_version(cluster, version):
+    wait_for(f"cluster version {version}", lambda: all(
+        member.metric("keel_cluster_version") == version for member in cluster.running()))
+
+
+def expect_refused_start(member):
+    assert wait_for_end(member.process, 30) == 1
+    assert NEEDS_NEW_RELEASE in member.log().splitlines()[-1], member.log()[-500:]
+
+
+@SUITE.case
+def a_rolling_upgrade_can_be_undone_until_the_cluster_version_rises(cluster):
+    first, second, third = cluster.members
+    assert first.put("order/1", "paid")
+    assert "Nothing to do" in keelctl(cluster, "cluster", "upgrade").stdout
+    install([first, second], "keeld-next")
+    assert "only n1, n2 can use version 2" in keelctl(cluster, "status").stdout
+    refused = keelctl(cluster, "cluster", "upgrade")
+    assert refused.returncode == 1 and "n3 supports only version 1" in refused.stderr, refused
+
+    install([third], "keeld-next")
+    assert "all members can use version 2" in keelctl(cluster, "status").stdout
+    install([first], "keeld")
+    first.await_values({"order/1": "paid"})
+    assert first.stop() == 0
+    assert keelctl(cluster, "cluster", "upgrade").returncode == 1
+    expect_version(cluster, 1)
+
+    install([first], "keeld-next")
+    upgraded = keelctl(cluster, "cluster", "upgrade")
+    assert upgraded.returncode == 0 and "is now 2" in upgraded.stdout, upgraded
+    expect_version(cluster, 2)
+    assert json.loads(keelctl(cluster, "status", "-w", "json").stdout)["clusterVersion"] == 2
+    start(first, "keeld")
+    expect_refused_start(first)
+    install([first], "keeld-next")
+    first.await_values({"order/1": "paid"})
+
+
+@SUITE.case(starts=False)
+def a_new_cluster_has_the_version_that_all_founders_support(cluster):
+    for member, release in zip(cluster.members, ("keeld-next", "keeld", "keeld-next")):
+        start(member, release)
+    cluster.wait_healthy()
+    expect_version(cluster, 1)
+
+
+@SUITE.case(nodes=1, starts=False)
+def an_old_release_neither_joins_nor_restores_a_newer_cluster(cluster):
+    install(cluster.members, "keeld-next")
+    wait_for("the member has published itself", lambda: cluster.members[0].client_url in cluster.etcdctl("member", "list").stdout)
+    expect_version(cluster, 2)
+    snapshot = cluster.directory / "snapshot"
+    assert keelctl(cluster, "snapshot", "save", snapshot).returncode == 0
+    restored = keelctl(cluster, "snapshot", "restore", snapshot, f"--data-dir={cluster.directory / 'restored'}")
+    assert restored.returncode != 0 and NEEDS_NEW_RELEASE in restored.stderr, restored
+
+    joiner = cluster.new_member("n2")
+    added = cluster.add(joiner)
+    cluster.program = program(cluster, "keeld")
+    joiner.join(added)
+    expect_refused_start(joiner)
+    install([joiner], "keeld-next")
+
+
+if __name__ == "__main__":
+    SUITE.main("etcdctl")

@@ -2,7 +2,28 @@
 
 #include <algorithm>
 
+#include "base/numbers.h"
+
 namespace keel::server {
+
+namespace {
+
+Status RefuseLostDirectory(const node::MemberInfo& lost, const node::MemberDescription& answer,
+                           const JoiningMember& self) {
+  const std::string& url = self.peer_urls.front();
+  const std::string end = node::EndpointsFlagOf(answer) + "`";
+  const std::string replace = "`keelctl member replace " + lost.name + " " + url +
+                              " --name=" + self.name + " --data-dir=" + self.data_dir + end;
+  const std::string remove = "`keelctl member remove " + HexNumber(lost.id.value()) + end;
+  const std::string add = "`keelctl member add " + self.name + " --peer-urls=" + url + end;
+  return FailedPrecondition(
+      "the cluster is already running, and its member " + lost.name +
+      " at this address has run before, but this member's data directory is empty: a member that "
+      "lost its directory must not vote again under its old id. Run " +
+      replace + ", or " + remove + " and " + add + "; then start keeld again with the same flags");
+}
+
+}  // namespace
 
 Result<Identity> FindSelf(const node::MemberDescription& answer, const JoiningMember& self) {
   if (answer.cluster_token != self.token) {
@@ -26,14 +47,7 @@ Result<Identity> FindSelf(const node::MemberDescription& answer, const JoiningMe
         });
     if (!has_our_address) continue;
     if (member.id == self.member) return Identity{member.id, answer.cluster_id};
-    if (!member.name.empty()) {
-      return FailedPrecondition("the member " + member.name +
-                                " at this address has run before, but this member's data directory "
-                                "is empty: a member that lost its directory must not vote again "
-                                "under its old id; run `keelctl member replace " +
-                                member.name +
-                                "`, or remove the member and add it again with etcdctl");
-    }
+    if (!member.name.empty()) return RefuseLostDirectory(member, answer, self);
     return Identity{member.id, answer.cluster_id};
   }
   return Unavailable(

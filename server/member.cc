@@ -75,8 +75,7 @@ Status Member::Start() {
   threads_ = std::make_unique<RoleThreads>(&clock_, CountClientThreads(config_),
                                            config_.extensive_metrics);
   KEEL_RETURN_IF_ERROR(StartTransport());
-  KEEL_RETURN_IF_ERROR(OpenDirectory());
-  KEEL_RETURN_IF_ERROR(BecomeMember());
+  KEEL_RETURN_IF_ERROR(PrepareDirectory());
   KEEL_RETURN_IF_ERROR(OpenNode());
   KEEL_RETURN_IF_ERROR(CheckName());
   RunNode();
@@ -139,10 +138,11 @@ Status Member::StartTransport() {
   return {};
 }
 
-Status Member::OpenDirectory() {
+Status Member::PrepareDirectory() {
   std::error_code error;
   const std::filesystem::path directory(config_.data_dir);
-  if (std::filesystem::exists(directory, error) && !std::filesystem::is_directory(directory)) {
+  const bool existed = std::filesystem::exists(directory, error);
+  if (existed && !std::filesystem::is_directory(directory)) {
     return FailedPrecondition("--data-dir " + config_.data_dir +
                               " is a file: choose a directory; keeld creates it if necessary");
   }
@@ -154,6 +154,23 @@ Status Member::OpenDirectory() {
     return FailedPrecondition("--data-dir " + config_.data_dir +
                               " cannot be created: " + error.message());
   }
+  KEEL_RETURN_IF_ERROR(OpenDirectory());
+  const Status became = BecomeMember();
+  record_ = member_files_->record();
+  if (became.ok()) {
+    boot_ = raft::BootId(member_files_->vote().boot);
+    return StartEncryption(keys);
+  }
+  // A refused start leaves nothing, so that the next one may have any flags.
+  if (became.code() == Code::kFailedPrecondition && record_.phase == node::MemberPhase::kNew) {
+    const Status erased = member_files_->Erase();
+    LOG_IF(WARNING, !erased.ok()) << "event=not_erased reason=" << QuoteValue(erased.message());
+    if (!existed) std::filesystem::remove(directory, error);
+  }
+  return became;
+}
+
+Status Member::OpenDirectory() {
   KEEL_ASSIGN_OR_RETURN(const bool is_made, files_.Exists(config_.data_dir + "/VERSION"));
   uint64_t id = DrawRandom();
   if (!is_made && config_.joins) {
@@ -172,11 +189,10 @@ Status Member::OpenDirectory() {
   const bool lacks_space = is_made && opened.status().code() == Code::kResourceExhausted;
   if (opened.ok() || lacks_space) KEEL_RETURN_IF_ERROR(MakeRoomToStart());
   KEEL_ASSIGN_OR_RETURN(member_files_, lacks_space ? open() : std::move(opened));
-  KEEL_RETURN_IF_ERROR(StartEncryption(keys));
-  boot_ = raft::BootId(member_files_->vote().boot);
   record_ = member_files_->record();
   LOG(INFO) << "event=directory_open path=" << config_.data_dir
-            << " member=" << HexNumber(record_.member.value()) << " boot=" << boot_.value()
+            << " member=" << HexNumber(record_.member.value())
+            << " boot=" << member_files_->vote().boot
             << " phase=" << static_cast<int>(record_.phase);
   return {};
 }
@@ -184,11 +200,31 @@ Status Member::OpenDirectory() {
 Status Member::BecomeMember() {
   if (record_.phase >= node::MemberPhase::kMember) return {};
   KEEL_RETURN_IF_ERROR(config_.initial_cluster_status);
-  if (record_.phase == node::MemberPhase::kPrepared || !config_.joins) return Agree();
-  KEEL_ASSIGN_OR_RETURN(const Identity identity, FindIdentity(record_.member));
-  record_.cluster_id = identity.cluster_id;
-  record_.phase = node::MemberPhase::kMember;
-  return member_files_->Save(record_);
+  if (record_.phase == node::MemberPhase::kNew && config_.joins) {
+    KEEL_ASSIGN_OR_RETURN(const Identity identity, FindIdentity(record_.member));
+    return JoinAs(identity);
+  }
+  Status agreed = Agree();
+  const bool is_new = member_files_->record().phase == node::MemberPhase::kNew;
+  if (agreed.code() != Code::kFailedPrecondition || !is_new) return agreed;
+  // The cluster may be running, and waiting for a new member at this address. So a host with a new
+  // disk needs no other flags than before.
+  const Result<Identity> added = TryFindIdentity(record_.member);
+  if (added.ok()) return JoinAs(*added);
+  return added.status().code() == Code::kUnavailable ? agreed : added.status();
+}
+
+Status Member::JoinAs(const Identity& identity) {
+  // A start that tried to create a cluster has drawn an id that nobody knows.
+  if (identity.member != record_.member) {
+    KEEL_RETURN_IF_ERROR(member_files_->ChangeId(identity.member));
+  }
+  node::MemberRecord record = member_files_->record();
+  record.cluster_id = identity.cluster_id;
+  record.phase = node::MemberPhase::kMember;
+  LOG(INFO) << "event=joining cluster=" << HexNumber(record.cluster_id)
+            << " member=" << HexNumber(record.member.value());
+  return member_files_->Save(record);
 }
 
 Result<std::vector<node::MemberInfo>> Member::FindInitialMembers() {
@@ -261,7 +297,8 @@ Result<Identity> Member::TryFindIdentity(NodeId known) {
   const JoiningMember joining_member{.name = config_.name,
                                      .peer_urls = config_.initial_advertise_peer_urls,
                                      .token = config_.token,
-                                     .member = known};
+                                     .member = known,
+                                     .data_dir = AbsoluteDataDirectory()};
   Status why = Unavailable("--initial-cluster contains no other member: add one that is running");
   for (const node::MemberInfo& member : config_.initial_members) {
     if (member.name == config_.name) continue;

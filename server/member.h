@@ -67,12 +67,15 @@ class Member {
 
  private:
   [[nodiscard]] Status CheckPorts();
+  // Opens the data directory, and completes the first start if that is necessary.
+  [[nodiscard]] Status PrepareDirectory();
   [[nodiscard]] Status OpenDirectory();
   // Loads the master keys and checks that they open the data directory. Changes nothing.
   [[nodiscard]] Result<encryption::DirectoryOptions> LoadKeys();
   [[nodiscard]] Status StartEncryption(const encryption::DirectoryOptions& keys);
   [[nodiscard]] Status StartTransport();
   [[nodiscard]] Status BecomeMember();
+  [[nodiscard]] Status JoinAs(const Identity& identity);
   [[nodiscard]] Result<std::vector<node::MemberInfo>> FindInitialMembers();
   [[nodiscard]] Status Agree();
   [[nodiscard]] Result<Identity> FindIdentity(NodeId known);
@@ -101,6 +104,7 @@ class Member {
   [[nodiscard]] Result<std::string> ListArchive();
 
   [[nodiscard]] node::NodeOptions NodeOptions() const;
+  [[nodiscard]] std::string AbsoluteDataDirectory() const;
   [[nodiscard]] std::vector<std::string> DiskDirectories() const;
   void LimitLog(node::NodeOptions* options) const;
   [[nodiscard]] kv::LevelOptions EngineOptions();
@@ -131,6 +135,7 @@ class Member {
   [[nodiscard]] Status StartMetrics();
   void StartScheduling();
   void CreateMetrics();
+  void AddIdentity(admin::Page* page) const;
   void AddPeers(admin::Page* page) const;
   void AddSnapshots(admin::Page* page) const;
   // Called on the first client thread.

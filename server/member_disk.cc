@@ -2,6 +2,7 @@
 #include <glog/logging.h>
 
 #include <algorithm>
+#include <filesystem>
 #include <set>
 #include <utility>
 
@@ -12,6 +13,13 @@
 #include "server/member.h"
 
 namespace keel::server {
+
+// For commands that an operator runs in another directory.
+std::string Member::AbsoluteDataDirectory() const {
+  std::error_code error;
+  const std::string path = std::filesystem::absolute(config_.data_dir, error);
+  return error ? config_.data_dir : path;
+}
 
 // The wal directory may be the mount point of a separate disk.
 std::vector<std::string> Member::DiskDirectories() const {

@@ -122,10 +122,29 @@ void Member::CreateMetrics() {
       .core_counts = &core_counts_,
       .wal_syncs = &wal_syncs_,
       .state_syncs = &state_syncs_,
-      .add_from_core = [this](admin::Page* page) { AddPeers(page); },
+      .add_from_core =
+          [this](admin::Page* page) {
+            AddIdentity(page);
+            AddPeers(page);
+          },
       .add_from_client = [this](admin::Page* page) { AddShared(page); },
       .add_from_each_client = [this](size_t thread, admin::Page* page) { AddPort(thread, page); },
       .version = config_.release.name});
+}
+
+// keelctl needs these to choose a survivor and to print commands, also while nobody can log in.
+void Member::AddIdentity(admin::Page* page) const {
+  page->Add({"keel_member_info", "1, with the identity and the data directory of this member."}, 1,
+            {{"name", config_.name},
+             {"id", HexNumber(record_.member.value())},
+             {"cluster_id", HexNumber(record_.cluster_id)},
+             {"cluster_token", record_.cluster_token},
+             {"data_dir", AbsoluteDataDirectory()}});
+  page->Add({"keel_raft_last_term", "Term of the newest entry in the log."},
+            static_cast<double>(node_->core().log().last().term.value()));
+  const node::NodeStatus status = node_->status();
+  page->Add({"keel_raft_state_lost", "1 while this member's log does not continue its state."},
+            status.applied < status.log_base ? 1 : 0);
 }
 
 void Member::AddPeers(admin::Page* page) const {

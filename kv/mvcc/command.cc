@@ -155,7 +155,17 @@ void Visit(Codec& a, Is<CopyOp> auto& v) {
 template <class Codec>
 void Visit(Codec& a, Is<PromoteOp> auto& v) {
   a(v.bump_revision);
+  a(v.holds_leases);
 }
+
+template <class Codec>
+void Visit(Codec& a, Is<FenceOp> auto& v) {
+  a.Limited(v.fence, Fence::kReadsAndWrites);
+  a(v.target_id);
+}
+
+template <class Codec>
+void Visit(Codec& /*a*/, Is<ReleaseLeasesOp> auto& /*v*/) {}
 
 template <class Codec>
 void Visit(Codec& a, Is<CopiedLease> auto& v) {

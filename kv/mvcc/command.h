@@ -222,13 +222,27 @@ struct CopyOp {
 
 struct PromoteOp {
   uint64_t bump_revision = 0;  // unless it is 0, the history is marked as compacted too
+  bool holds_leases = false;   // see switchover.h
   friend bool operator==(const PromoteOp&, const PromoteOp&) = default;
 };
 
+// ---- a switchover to another cluster: see switchover.h ----
+enum class Fence : uint8_t { kNone = 0, kWrites = 1, kReadsAndWrites = 2 };
+struct FenceOp {
+  Fence fence = Fence::kNone;  // kNone lifts the fence
+  uint64_t target_id = 0;      // the id of the cluster that takes over
+  friend bool operator==(const FenceOp&, const FenceOp&) = default;
+};
+
+struct ReleaseLeasesOp {
+  friend bool operator==(const ReleaseLeasesOp&, const ReleaseLeasesOp&) = default;
+};
+
 // ---- the complete command ----
-using Operation = std::variant<PutOp, DeleteRangeOp, TxnOp, CompactOp, LeaseGrantOp, LeaseRevokeOp,
-                               LeaseCheckpointOp, SessionOpenOp, SessionCloseOp, AlarmOp,
-                               LiveQuotaOp, AuthOp, ArchiveMarkOp, CopyOp, PromoteOp>;
+using Operation =
+    std::variant<PutOp, DeleteRangeOp, TxnOp, CompactOp, LeaseGrantOp, LeaseRevokeOp,
+                 LeaseCheckpointOp, SessionOpenOp, SessionCloseOp, AlarmOp, LiveQuotaOp, AuthOp,
+                 ArchiveMarkOp, CopyOp, PromoteOp, FenceOp, ReleaseLeasesOp>;
 
 // Names the sender of a command. Without a session, a command that is sent twice may take effect
 // twice.

@@ -59,7 +59,10 @@ namespace keel::kv {
   X(kStandbyIsLoading, 72, kFailedPrecondition, "the standby has no complete copy yet")           \
   X(kStandbyHasMoved, 73, kAborted, "the standby is at another revision than the update")         \
   X(kOtherSource, 74, kFailedPrecondition, "this cluster is a standby of another source")         \
-  X(kUpdateDoesNotFit, 75, kDataLoss, "the source's changes contradict the standby's data")
+  X(kUpdateDoesNotFit, 75, kDataLoss, "the source's changes contradict the standby's data")       \
+  X(kFenced, 76, kFailedPrecondition,                                                             \
+    "this cluster is fenced, because another one has taken over: use the new endpoints")          \
+  X(kFenceLifted, 77, kFailedPrecondition, "the fence was lifted during the switchover")
 
 enum class KvError : uint8_t {
 #define KEEL_KV_ERROR_NAME(name, number, code, text) name = number,

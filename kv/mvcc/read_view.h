@@ -14,6 +14,7 @@
 #include "base/result.h"
 #include "kv/auth/auth_state.h"
 #include "kv/engine/engine.h"
+#include "kv/mvcc/command.h"
 #include "kv/mvcc/layout.h"
 #include "kv/mvcc/revision_times.h"
 #include "kv/mvcc/types.h"
@@ -37,6 +38,7 @@ class ReadView {
     Revision compacted;
     Revision schemas_changed;
     bool is_loading = false;  // the store is a standby with half of its first copy
+    Fence fence = Fence::kNone;
     std::shared_ptr<const AuthState> auth;
     std::shared_ptr<const KeyBlocks> blocks;
     std::shared_ptr<KeyCache> key_cache;
@@ -50,6 +52,7 @@ class ReadView {
   [[nodiscard]] uint64_t log_time_ms() const { return options_.log_time_ms; }
   [[nodiscard]] Revision revision() const { return options_.revision; }
   [[nodiscard]] Revision compacted() const { return options_.compacted; }
+  [[nodiscard]] Fence fence() const { return options_.fence; }
   // No key under kSchemaPrefix has changed after this revision.
   [[nodiscard]] Revision schemas_changed() const { return options_.schemas_changed; }
   // Returns the users and permissions of this view. The caller must check them before it reads from

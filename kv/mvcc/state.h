@@ -39,6 +39,8 @@ inline constexpr std::string_view kMembershipName = "membership";
 inline constexpr std::string_view kAlarmsName = "alarms";
 inline constexpr std::string_view kArchivedName = "archived";
 inline constexpr std::string_view kCompactedToName = "compacted-to";
+inline constexpr std::string_view kFencedName = "fenced";
+inline constexpr std::string_view kLeasesHeldName = "leases-held";
 inline constexpr std::string_view kStandbyName = "standby";  // also begins the names of its parts
 
 // Every entry at a multiple of this index stores its chain hash, so that members can be compared.

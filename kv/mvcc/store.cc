@@ -113,6 +113,7 @@ Status Store::Load() {
   KEEL_RETURN_IF_ERROR(quota_.Load(options_.engine, layout_));
   KEEL_RETURN_IF_ERROR(alarms_.Load(options_.engine, layout_));
   KEEL_RETURN_IF_ERROR(standby_.Load());
+  KEEL_RETURN_IF_ERROR(switchover_.Load(options_.engine, layout_));
   const std::string membership = layout_.NameKey(Family::kState, kMembershipName);
   KEEL_RETURN_IF_ERROR(options_.engine->Get(membership, &membership_).status());
   std::string archived;
@@ -135,6 +136,7 @@ ReadView Store::MakeView() const {
                    .compacted = state_.compacted,
                    .schemas_changed = schemas_changed_,
                    .is_loading = standby().has_value() && standby()->is_loading,
+                   .fence = switchover_.fence(),
                    .auth = auth_,
                    .blocks = blocks_,
                    .key_cache = key_cache_,
@@ -286,6 +288,9 @@ Result<Outcome> Store::CheckAndApply(const LogEntry& entry, const Command& comma
                                                                           .engine = options_.engine,
                                                                           .layout = &layout_}));
   if (refused != KvError::kNone) return Outcome{.error = refused};
+  if (switchover_.fence() != Fence::kNone && !IsAllowedWhileFenced(command)) {
+    return Outcome{.error = KvError::kFenced};
+  }
   const bool lowers_alarm = std::holds_alternative<AlarmOp>(command.operation);
   if (alarms_.IsRaised(AlarmKind::kCorrupt) && !lowers_alarm) {
     return Outcome{.error = KvError::kCorrupt};
@@ -333,11 +338,28 @@ Result<Outcome> Store::ApplyOperation(const LogEntry& entry, const Command& comm
     KEEL_ASSIGN_OR_RETURN(const KvError refused, standby_.Copy(*op, MakeLeaseApplier(), IsFull()));
     return Outcome{.error = refused};
   }
-  if (const auto* op = std::get_if<PromoteOp>(&operation)) {
-    KEEL_ASSIGN_OR_RETURN(const KvError refused, standby_.Promote(*op));
-    return Outcome{.error = refused};
+  if (const auto* op = std::get_if<PromoteOp>(&operation)) return Promote(*op);
+  if (const auto* op = std::get_if<FenceOp>(&operation)) {
+    return Outcome{.error = switchover_.SetFence(*op, layout_, &pending_.batch())};
+  }
+  if (std::holds_alternative<ReleaseLeasesOp>(operation)) {
+    switchover_.HoldLeases(false, layout_, &pending_.batch());
+    return Outcome();
   }
   return ApplyKeyOperation(command.operation);
+}
+
+Result<Outcome> Store::Promote(const PromoteOp& op) {
+  KEEL_ASSIGN_OR_RETURN(const KvError refused, standby_.Promote(op));
+  if (refused != KvError::kNone || !op.holds_leases) return Outcome{.error = refused};
+  switchover_.HoldLeases(true, layout_, &pending_.batch());
+  // Held leases are renewed without a clock, so no checkpoint may shorten them afterwards.
+  LeaseCheckpointOp clearing;
+  for (const auto& [id, lease] : leases_.leases()) {
+    if (lease.remaining_s != 0) clearing.remainders.push_back({.id = id});
+  }
+  MakeLeaseApplier().Checkpoint(clearing);
+  return Outcome();
 }
 
 LeaseApplier Store::MakeLeaseApplier() {

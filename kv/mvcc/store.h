@@ -38,6 +38,7 @@
 #include "kv/mvcc/read_view.h"
 #include "kv/mvcc/standby.h"
 #include "kv/mvcc/state.h"
+#include "kv/mvcc/switchover.h"
 #include "kv/mvcc/value_cache.h"
 #include "kv/mvcc/value_collector.h"
 #include "kv/session/session_table.h"
@@ -109,6 +110,7 @@ class Store {
   [[nodiscard]] const LiveQuota& quota() const { return quota_; }
   [[nodiscard]] const Alarms& alarms() const { return alarms_; }
   [[nodiscard]] const std::optional<StandbyState>& standby() const { return standby_.state(); }
+  [[nodiscard]] const Switchover& switchover() const { return switchover_; }
   [[nodiscard]] bool IsNew() const { return standby_.IsStoreNew(); }
   // Returns whether an alarm or the quota for all keys stops growth. The quota's block ends
   // automatically after enough deletes.
@@ -152,6 +154,7 @@ class Store {
   [[nodiscard]] Result<Outcome> ApplyLeaseOperation(const LogEntry& entry,
                                                     const Operation& operation);
   [[nodiscard]] Result<Outcome> ApplyKeyOperation(const Operation& operation);
+  [[nodiscard]] Result<Outcome> Promote(const PromoteOp& op);
   [[nodiscard]] KvError Compact(const CompactOp& op);
   void MarkArchived(const ArchiveMarkOp& op);
   void UpdateChainHash(const LogEntry& entry, const Outcome& outcome);
@@ -182,6 +185,7 @@ class Store {
   std::array<Decoded, kDecodedAhead> decoded_;
   PendingWrites pending_;
   Standby standby_;
+  Switchover switchover_;
   ValueCollector collector_{options_.engine, layout_};
 
   mutable std::mutex view_mutex_;

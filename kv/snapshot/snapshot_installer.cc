@@ -123,6 +123,7 @@ Status MakeRestored(Engine* engine, const RestoreOptions& options) {
   batch.Delete(layout.NameKey(Family::kState, kMembershipName));
   batch.Delete(layout.NameKey(Family::kState, kAlarmsName));
   batch.Delete(layout.NameKey(Family::kState, kArchivedName));
+  batch.Delete(layout.NameKey(Family::kState, kFencedName));
   if (!options.membership.empty()) {
     batch.Put(layout.NameKey(Family::kState, kMembershipName), options.membership);
   }

@@ -54,7 +54,8 @@ constexpr Check kReadyChecks[] = {
     {"linearizable_read", &Finding::reads, "no majority confirmed a read in time"},
     kLocalRead,
     {"data_corruption", &Finding::is_corrupt, "alarm activated: CORRUPT", false},
-    {"non_learner", &Finding::is_learner, "this member is a learner", false}};
+    {"non_learner", &Finding::is_learner, "this member is a learner", false},
+    {"not_fenced", &Finding::is_fenced, "another cluster has taken over", false}};
 constexpr Check kLiveChecks[] = {kLocalRead};
 
 net::HttpResponse ChecksResponse(std::span<const Check> checks, const Finding& finding,
@@ -121,6 +122,7 @@ net::HttpResponse HealthResponse(const Finding& finding, const std::string& quer
   } else {
     if (!finding.reads) reason = "QGET ERROR: no linearizable read in time";
     if (!finding.has_leader) reason = "RAFT NO LEADER";
+    if (finding.is_fenced) reason = "FENCED: another cluster has taken over";
   }
   return {.status = reason.empty() ? 200 : 503,
           .content_type = "application/json",
@@ -220,7 +222,9 @@ void Health::Poll(net::HttpCall call, Reach reach, Format format) {
     const bool reads_locally = CanRead(machine);
     const bool is_corrupt = machine.store().alarms().IsRaised(kv::AlarmKind::kCorrupt);
     const bool is_full = machine.store().IsFull();
-    executor->Post([check, reads_locally, is_corrupt, is_full] {
+    const bool is_fenced = machine.store().switchover().fence() != kv::Fence::kNone;
+    executor->Post([check, reads_locally, is_corrupt, is_full, is_fenced] {
+      check->finding.is_fenced = is_fenced;
       check->finding.reads_locally = reads_locally;
       check->finding.is_corrupt = is_corrupt;
       check->finding.is_full = is_full;

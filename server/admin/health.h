@@ -30,6 +30,7 @@ struct Finding {
   bool is_corrupt = false;
   bool is_full = false;
   bool is_learner = false;
+  bool is_fenced = false;
 };
 // Returns all values of `name` in a query string; "exclude=a&exclude=b" has two.
 [[nodiscard]] std::vector<std::string> QueryValues(const std::string& query, std::string_view name);

@@ -147,6 +147,11 @@ void AddStandby(const kv::Store& store, Page* page) {
             Of(state.complete_at_ms) / 1000);
   page->Add({"keel_standby_source_revision", "The newest known revision of the standby's source."},
             Of(state.source_revision.value()));
+  page->Add({"keel_fenced", "1 if this cluster is fenced, because another one has taken over."},
+            store.switchover().fence() == kv::Fence::kNone ? 0 : 1);
+  page->Add(
+      {"keel_leases_held", "1 while no lease expires, because a switchover is not confirmed."},
+      store.switchover().holds_leases() ? 1 : 0);
 }
 
 // Adds the hash of the state, so that Prometheus can compare the members. The hash changes rarely,

@@ -60,6 +60,12 @@ uint8_t AnswerKindOf(const kv::Operation& operation) {
 
 }  // namespace
 
+Status CheckCurrent(const Result<ViewPtr>& view) {
+  if (!view.ok()) return view.status();
+  const bool is_fenced = (*view)->fence() == kv::Fence::kReadsAndWrites;
+  return is_fenced ? StatusOf(kv::KvError::kFenced) : Status();
+}
+
 Core::Core(const ServiceOptions& options, const Services::Environment& environment,
            std::shared_ptr<SharedState> shared)
     : options_(options),
@@ -380,23 +386,23 @@ uint64_t Core::GenerateId() {
 
 void Core::Add(OpenStream* stream) {
   streams_.insert(stream);
-  if (stream->requires_leader() && !watching_leader_) WatchLeaderLater();
+  if (!checks_streams_) CheckStreamsLater();
 }
 
 void Core::Remove(OpenStream* stream) { streams_.erase(stream); }
 
-void Core::EndStreams(const Status& why, bool all) {
+void Core::EndStreams(const Status& why, bool (OpenStream::*condition)() const) {
   // Ending one stream may remove it and others from the set.
   const std::vector<OpenStream*> streams(streams_.begin(), streams_.end());
   for (OpenStream* stream : streams) {
     if (!streams_.contains(stream)) continue;
-    if (all || stream->requires_leader()) stream->End(why);
+    if (condition == nullptr || (stream->*condition)()) stream->End(why);
   }
 }
 
 void Core::Stop() {
   stopped_ = true;
-  EndStreams(StatusOf(ApiError::kStopped), true);
+  EndStreams(StatusOf(ApiError::kStopped));
 }
 
 void Core::Close() {
@@ -414,23 +420,24 @@ void Core::Close() {
   (void)std::exchange(readers_, {});
 }
 
-void Core::WatchLeaderLater() {
-  watching_leader_ = true;
+void Core::CheckStreamsLater() {
+  checks_streams_ = true;
   const uint64_t poll_us = options_.election_timeout_ms * 1000 / kLeaderChecksPerTimeout;
   client_thread().PostAfter(poll_us, [weak = weak_from_this()] {
     const CorePtr self = weak.lock();
     if (self == nullptr || self->closed_) return;
-    self->watching_leader_ = false;
+    self->checks_streams_ = false;
     const bool leaderless = self->node().status().leader.IsNone();
     self->leaderless_checks_ = leaderless ? self->leaderless_checks_ + 1 : 0;
     // The first check without a leader only starts the count, because the leader may have been lost
     // just before.
     if (self->leaderless_checks_ > kLeaderlessTimeoutsMax * kLeaderChecksPerTimeout) {
-      self->EndStreams(StatusOf(ApiError::kNoLeader), false);
+      self->EndStreams(StatusOf(ApiError::kNoLeader), &OpenStream::requires_leader);
     }
-    bool continues = false;
-    for (const OpenStream* stream : self->streams_) continues |= stream->requires_leader();
-    if (continues) return self->WatchLeaderLater();
+    if (const Status fenced = CheckCurrent(self->view()); !fenced.ok()) {
+      self->EndStreams(fenced, &OpenStream::ends_at_fence);
+    }
+    if (!self->streams_.empty()) return self->CheckStreamsLater();
     self->leaderless_checks_ = 0;
   });
 }

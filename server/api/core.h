@@ -44,6 +44,7 @@ class OpenStream {
   virtual ~OpenStream() = default;
   virtual void End(const Status& why) = 0;
   [[nodiscard]] virtual bool requires_leader() const = 0;
+  [[nodiscard]] virtual bool ends_at_fence() const { return true; }
 };
 
 struct SingleKeyRead {
@@ -57,6 +58,10 @@ class SchemaGate;
 using ViewPtr = std::shared_ptr<const kv::ReadView>;
 using ProposeDone = OnceCallback<Result<node::Applied>>;
 using ViewDone = OnceCallback<Result<ViewPtr>>;
+
+// Returns the error of a linearizable read, or kFenced if its view must not be shown as current
+// because another cluster has taken over. Every linearizable read of keys or leases checks this.
+[[nodiscard]] Status CheckCurrent(const Result<ViewPtr>& view);
 
 class Core final : public std::enable_shared_from_this<Core> {
  public:
@@ -152,6 +157,7 @@ class Core final : public std::enable_shared_from_this<Core> {
     Learners learners = Learners::kRefused;
     Access access = Access::kUser;
     OldState old_state = OldState::kRefused;
+    bool ends_at_fence = true;  // only for streams
   };
   // Returns whether this member has not yet applied the state at which the client logged in, so
   // that it may not know the client's user.
@@ -250,8 +256,9 @@ class Core final : public std::enable_shared_from_this<Core> {
   // Returns the node's status, of which only the leader, the config and the membership are current.
   [[nodiscard]] const node::NodeStatus& CachedStatus() const;
   void Note(const node::ProposalOutcome& outcome, Trace* trace) const;
-  void EndStreams(const Status& why, bool all);
-  void WatchLeaderLater();
+  // Ends the streams for which `condition` holds, or all if it is null.
+  void EndStreams(const Status& why, bool (OpenStream::*condition)() const = nullptr);
+  void CheckStreamsLater();
 
   const ServiceOptions options_;
   const Services::Environment environment_;
@@ -263,7 +270,7 @@ class Core final : public std::enable_shared_from_this<Core> {
   std::unique_ptr<SchemaGate> schema_gate_;
   std::map<std::string, MethodInfo, std::less<>> methods_;
   std::set<OpenStream*> streams_;
-  bool watching_leader_ = false;
+  bool checks_streams_ = false;
   int leaderless_checks_ = 0;  // consecutive checks without a leader
   bool stopped_ = false;
   bool is_removed_ = false;

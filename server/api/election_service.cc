@@ -75,7 +75,7 @@ void Leader(const CorePtr& core, const v3electionpb::LeaderRequest& message, con
             const Reply& reply) {
   core->Read(Core::Where::kPool, [core, reply, name = message.name(),
                                   origin = caller.origin](const Result<ViewPtr>& view) {
-    if (!view.ok()) return reply.Fail(view.status());
+    if (Status why = CheckCurrent(view); !why.ok()) return reply.Fail(std::move(why));
     auto elected = FindElected(**view, name, origin);
     if (!elected.ok()) return reply.Fail(ReadFailure(elected.status()));
     if (!elected->has_value()) return reply.Fail(StatusOf(ApiError::kElectionNoLeader));
@@ -150,8 +150,9 @@ class ObserveStream final : public net::CallHandler, public OpenStream {
     return [core = core_, alive = alive_, name = *name_, origin = caller_.origin,
             this](const Result<ViewPtr>& view) {
       using Found = Result<std::optional<kv::KeyValue>>;
-      const auto found = std::make_shared<Found>(view.ok() ? FindElected(**view, name, origin)
-                                                           : Found(view.status()));
+      const Status current = CheckCurrent(view);
+      const auto found = std::make_shared<Found>(current.ok() ? FindElected(**view, name, origin)
+                                                              : Found(current));
       const Revision at = view.ok() ? (*view)->revision() : Revision();
       core->ToClientThread([alive, this, found, at] {
         if (*alive) OnFound(*found, at);

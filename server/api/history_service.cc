@@ -159,7 +159,7 @@ Result<kv::ChangePageReader::Options> ToPageOptions(const ChangesRequest& messag
 
 void QueueLinearizableScan(const CorePtr& core, const Reply& reply, std::unique_ptr<Scan> scan) {
   auto queue = [core, reply, scan = std::move(scan)](const Result<ViewPtr>& view) mutable {
-    if (!view.ok()) return reply.Fail(view.status());
+    if (Status why = CheckCurrent(view); !why.ok()) return reply.Fail(std::move(why));
     core->scans().Add(reply, std::move(scan));
   };
   core->Read(Core::Where::kClientThread, std::move(queue), reply.waiter());

@@ -28,14 +28,13 @@ namespace {
 template <class Answer>
 void Read(const CorePtr& core, bool serializable, const Reply& reply, Answer answer,
           std::string_view key = {}) {
+  if (serializable) return answer(*core->view(), reply);
   // A plain copy of `reply` would be const, and so could not be moved.
   auto read = [reply = reply, answer = std::move(answer)](const Result<ViewPtr>& view) mutable {
-    if (!view.ok()) return reply.Fail(view.status());
+    if (Status why = CheckCurrent(view); !why.ok()) return reply.Fail(std::move(why));
     answer(**view, reply);
   };
-  if (!serializable)
-    return core->Read(Core::Where::kClientThread, std::move(read), reply.waiter(), key);
-  read(core->view());
+  core->Read(Core::Where::kClientThread, std::move(read), reply.waiter(), key);
 }
 
 // The scan gets its view when it starts, because a view keeps deleted data on the disk.

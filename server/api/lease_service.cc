@@ -146,7 +146,8 @@ void TimeToLive(const CorePtr& core, const pb::LeaseTimeToLiveRequest& message,
     core->ToClientThread([=] {
       core->Read(Core::Where::kPool,
                  [core, message, origin, reply, left](const Result<ViewPtr>& view) {
-                   if (!view.ok()) return reply.Fail(view.status());
+                   if (Status why = CheckCurrent(view); !why.ok())
+                     return reply.Fail(std::move(why));
                    AnswerTimeToLive(core, message, left, **view, origin, reply);
                  });
     });
@@ -157,7 +158,7 @@ void Leases(const CorePtr& core, const pb::LeaseLeasesRequest& /*message*/, cons
             const Reply& reply) {
   core->Read(
       Core::Where::kPool, [core, origin = caller.origin, reply](const Result<ViewPtr>& view) {
-        if (!view.ok()) return reply.Fail(view.status());
+        if (Status why = CheckCurrent(view); !why.ok()) return reply.Fail(std::move(why));
         pb::LeaseLeasesResponse response;
         *response.mutable_header() = core->Header((*view)->revision());
         const std::string family = (*view)->layout().Prefix(kv::Family::kLeases);
@@ -196,6 +197,10 @@ class KeepAliveStream final : public net::CallHandler, public OpenStream {
       End(request.status());
       return net::Flow::kPause;
     }
+    if (IsFenced()) {
+      End(StatusOf(kv::KvError::kFenced));
+      return net::Flow::kPause;
+    }
     const uint64_t number = first_ + waiting_.size();
     // Use the revision from before the renewal: the lease is alive at least until then.
     Waiting& waiting = waiting_.emplace_back();
@@ -224,6 +229,7 @@ class KeepAliveStream final : public net::CallHandler, public OpenStream {
     bool answered = false;
   };
 
+  [[nodiscard]] bool IsFenced() const { return core_->view()->fence() != kv::Fence::kNone; }
   [[nodiscard]] bool MayRead() const { return writable_ && waiting_.size() < kWaitingMax; }
 
   void RenewIfPermitted(kv::LeaseId id, uint64_t number) {
@@ -256,6 +262,8 @@ class KeepAliveStream final : public net::CallHandler, public OpenStream {
   }
 
   void OnAnswer(uint64_t number, const node::LeaseQueryResult& answer) {
+    // This member may have applied the fence while the leader answered.
+    if (IsFenced()) return End(StatusOf(kv::KvError::kFenced));
     if (!answer.led) return End(StatusOf(ApiError::kNoLeader));
     Waiting& waiting = waiting_[number - first_];
     waiting.answered = true;

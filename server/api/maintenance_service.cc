@@ -299,7 +299,9 @@ void AddMaintenance(const CorePtr& core, net::MethodTable* methods) {
                                                 core, {.access = Core::Access::kRoot}, MoveLeader));
   methods->AddUnary(service + "Downgrade",
                     Unary<pb::DowngradeRequest>(core, {.access = Core::Access::kRoot}, Downgrade));
-  methods->AddStreaming(service + "Snapshot", Streaming(core, kRootAtLearners, MakeSnapshotStream));
+  Core::Rules also_if_fenced = kRootAtLearners;
+  also_if_fenced.ends_at_fence = false;
+  methods->AddStreaming(service + "Snapshot", Streaming(core, also_if_fenced, MakeSnapshotStream));
 }
 
 }  // namespace keel::api

@@ -314,6 +314,7 @@ net::StreamingMethod Streaming(const CorePtr& core, Core::Rules rules, MakeStrea
     // If this member is behind the client's login, refuse the stream. The client retries later.
     if (why.ok() && core->IsBehind(*core->view(), caller)) why = StatusOf(ApiError::kCatchingUp);
     if (why.ok()) why = core->Authorise(*core->view(), rules.access, &caller);
+    if (why.ok() && rules.ends_at_fence) why = CheckCurrent(core->view());
     if (why.ok()) return make(core, call, caller);
     Accounting(core.get(), caller, nullptr).Audit(why);
     call.Finish(std::move(why));

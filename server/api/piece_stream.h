@@ -51,6 +51,7 @@ class PieceStream final : public net::CallHandler, public OpenStream {
   void OnWritable() override;
   void End(const Status& why) override;
   [[nodiscard]] bool requires_leader() const override { return options_.caller.requires_leader; }
+  [[nodiscard]] bool ends_at_fence() const override { return false; }
 
  private:
   void OnSource(Result<std::unique_ptr<PieceSource>> source);

@@ -20,6 +20,9 @@ void ReportStandby(const CorePtr& core, const kv::Store& store, const Reply& rep
   response.set_auth_enabled(store.auth().enabled());
   response.set_part_bytes_max(std::max(core->options().max_request_bytes, 2 * kCopyOverheadBytes) -
                               kCopyOverheadBytes);
+  response.set_fence(static_cast<FenceStep>(store.switchover().fence()));
+  response.set_fence_target_id(store.switchover().target_id());
+  response.set_holds_leases(store.switchover().holds_leases());
   if (const std::optional<kv::StandbyState>& standby = store.standby()) {
     response.set_is_standby(true);
     response.set_source_id(standby->source_id);
@@ -64,7 +67,20 @@ void CopyToStandby(const CorePtr& core, const CopyRequest& message, const Caller
 
 void PromoteStandby(const CorePtr& core, const PromoteRequest& message, const Caller& caller,
                     const Reply& reply) {
-  ChangeStandby(core, kv::PromoteOp{message.bump_revision()}, caller, reply);
+  ChangeStandby(core, kv::PromoteOp{message.bump_revision(), message.holds_leases()}, caller,
+                reply);
+}
+
+void ChangeFence(const CorePtr& core, const FenceRequest& message, const Caller& caller,
+                 const Reply& reply) {
+  if (!FenceStep_IsValid(message.fence())) return reply.Fail(StatusOf(ApiError::kBadRequest));
+  ChangeStandby(core, kv::FenceOp{static_cast<kv::Fence>(message.fence()), message.target_id()},
+                caller, reply);
+}
+
+void ReleaseHeldLeases(const CorePtr& core, const ReleaseLeasesRequest& /*message*/,
+                       const Caller& caller, const Reply& reply) {
+  ChangeStandby(core, kv::ReleaseLeasesOp(), caller, reply);
 }
 
 }  // namespace
@@ -75,6 +91,9 @@ void AddStandby(const CorePtr& core, net::MethodTable* methods) {
   methods->AddUnary(service + "Status", Unary<StandbyStatusRequest>(core, kRoot, GetStandbyStatus));
   methods->AddUnary(service + "Copy", Unary<CopyRequest>(core, kRoot, CopyToStandby));
   methods->AddUnary(service + "Promote", Unary<PromoteRequest>(core, kRoot, PromoteStandby));
+  methods->AddUnary(service + "Fence", Unary<FenceRequest>(core, kRoot, ChangeFence));
+  methods->AddUnary(service + "ReleaseLeases",
+                    Unary<ReleaseLeasesRequest>(core, kRoot, ReleaseHeldLeases));
 }
 
 }  // namespace keel::api

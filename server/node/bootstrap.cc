@@ -15,6 +15,16 @@ namespace {
 
 constexpr uint32_t kStartFormat = 1;
 
+Status RefuseEmptyMember(const MemberInfo& self, const MemberDescription& running) {
+  const std::string url = self.peer_urls.empty() ? "PEER-URL" : self.peer_urls.front();
+  const std::string endpoints = EndpointsFlagOf(running);
+  return FailedPrecondition(
+      "the cluster is already running, and this member's data directory is empty: if the cluster "
+      "still lists this member, run `keelctl member replace " +
+      self.name + " " + url + endpoints + "`, otherwise `keelctl member add " + self.name +
+      " --peer-urls=" + url + endpoints + "`; then start keeld again with the same flags");
+}
+
 }  // namespace
 
 MemberDescription DescribeMember(const MemberRecord& record, const MemberInfo& self,
@@ -65,6 +75,10 @@ std::optional<MemberDescription> DecodeMemberDescription(std::string_view bytes)
       .is_disk_low = message.is_disk_low(),
       .report = message.report(),
       .version_max = message.version_max()};
+}
+
+std::string EndpointsFlagOf(const MemberDescription& running) {
+  return running.client_urls.empty() ? "" : " --endpoints=" + running.client_urls.front();
 }
 
 Status Bootstrap::Validate(const Options& options) {
@@ -165,14 +179,7 @@ Status Bootstrap::CheckCanSucceed() const {
                                 ": correct the addresses in --initial-cluster");
     }
     if (record_.phase == MemberPhase::kNew) {
-      if (reply.phase == MemberPhase::kMember) {
-        return FailedPrecondition(
-            "the cluster is already running, and this member's data directory is empty: a member "
-            "that lost its directory must not vote again under its old name; run `keelctl member "
-            "replace " +
-            options_.name +
-            "`, or start it with --initial-cluster-state existing to join as a new member");
-      }
+      if (reply.phase == MemberPhase::kMember) return RefuseEmptyMember(Self(), reply);
       const bool knows_all = replies_.size() + 1 == options_.initial.size();
       if (reply.phase == MemberPhase::kPrepared && knows_all &&
           reply.cluster_id != prepared.cluster_id) {

@@ -48,6 +48,10 @@ struct MemberDescription {
 [[nodiscard]] std::string EncodeMemberDescription(const MemberDescription& description);
 [[nodiscard]] std::optional<MemberDescription> DecodeMemberDescription(std::string_view bytes);
 
+// For commands in error messages: returns " --endpoints=" with a client URL of the member, or an
+// empty string if it has none.
+[[nodiscard]] std::string EndpointsFlagOf(const MemberDescription& running);
+
 // Asks the member at one of `peer`'s addresses to describe itself. It is called on the node role,
 // and calls `done` once, also there. If no address answers, `done` gets an error, and Bootstrap
 // asks again later.

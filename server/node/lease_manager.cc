@@ -31,16 +31,17 @@ void LeaseManager::OnAppended(std::span<const raft::Entry> entries) {
 
 void LeaseManager::OnApplied(LeaseUpdate update) {
   applied_ = update.applied.index;
-  is_standby_ = update.is_standby;
+  mode_ = update.mode;
   is_corrupt_ = update.is_corrupt;
-  if (is_standby_) {
+  if (mode_ != LeaseMode::kRunning) {
     clock_.reset();
     sweeping_ = false;
   }
   if (update.table.has_value()) leases_ = std::move(*update.table);
   for (const LeaseUpdate::Change& change : update.changes) ApplyChange(change);
   std::erase_if(unapplied_revokes_, [this](const auto& one) { return one.second <= applied_; });
-  if (clock_ == nullptr && !is_standby_ && !term_.IsNone() && update.applied.term == term_) {
+  if (clock_ == nullptr && mode_ == LeaseMode::kRunning && !term_.IsNone() &&
+      update.applied.term == term_) {
     clock_ = std::make_unique<kv::LeaseClock>(
         kv::LeaseClock::Options{.now_ms = options_.clock->MonotonicMs(), .term = term_},
         [this]() -> const auto& { return leases_; });
@@ -115,6 +116,7 @@ bool LeaseManager::HasRoomToWait() const {
 }
 
 void LeaseManager::RestartTimer(kv::LeaseId id, LeaseQueryDone done) {
+  if (mode_ == LeaseMode::kHeld && !term_.IsNone()) return std::move(done)(Renewed(id));
   if (clock_ == nullptr) return std::move(done)(LeaseQueryResult{});
   switch (clock_->Renew(id, options_.clock->MonotonicMs())) {
     case kv::LeaseClock::Renewal::kRenewed:
@@ -148,7 +150,8 @@ LeaseQueryResult LeaseManager::Renewed(kv::LeaseId id) {
 }
 
 LeaseQueryResult LeaseManager::Remaining(kv::LeaseId id) const {
-  if (is_standby_) return {.led = true, .found = TtlOf(id) != 0, .seconds = TtlOf(id)};
+  if (mode_ != LeaseMode::kRunning)
+    return {.led = true, .found = TtlOf(id) != 0, .seconds = TtlOf(id)};
   if (clock_ == nullptr) return {};
   const int64_t left_s = clock_->RemainingS(id, options_.clock->MonotonicMs());
   if (left_s < 0) return {.led = true};

@@ -10,7 +10,8 @@
 // remaining time of its last checkpoint. A proposal to revoke leases carries the leader's term and
 // is never forwarded (etcd 15247). Each renewal gets exactly one reply: at once, or after the log
 // has cleared a checkpoint, or after a pending revocation has succeeded or failed (pitfall 57).
-// A standby has no clock: its leases keep their full time until it is promoted.
+// There is no clock in a standby, in a fenced cluster and while leases are held
+// (kv/mvcc/switchover.h): leases keep their full time. Only held leases can be renewed.
 #pragma once
 
 #include <functional>
@@ -29,6 +30,12 @@
 
 namespace keel::node {
 
+enum class LeaseMode : uint8_t {
+  kRunning,
+  kHeld,     // no lease expires
+  kStopped,  // no lease expires, and none is renewed
+};
+
 // Tells the LeaseManager about a batch of applied entries.
 struct LeaseUpdate {
   struct Change {
@@ -39,7 +46,7 @@ struct LeaseUpdate {
   // The whole table, instead of `changes`, in the first update after a start or a snapshot.
   std::optional<kv::LeaseClock::Leases> table;
   std::vector<Change> changes;
-  bool is_standby = false;
+  LeaseMode mode = LeaseMode::kRunning;
   bool is_corrupt = false;  // the CORRUPT alarm is raised, so the store refuses all commands
 };
 
@@ -102,7 +109,7 @@ class LeaseManager {
   // The state after the last update.
   Index applied_;
   kv::LeaseClock::Leases leases_;
-  bool is_standby_ = false;
+  LeaseMode mode_ = LeaseMode::kRunning;
   bool is_corrupt_ = false;
 
   Index appended_;

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/check.h"
 #include "base/checksum.h"
 #include "base/coding.h"
 #include "base/file_system.h"
@@ -35,6 +36,24 @@ bool IsPartOfUnfinished(const std::string& name) {
 Status SyncParentOf(FileSystem* files, const std::string& directory) {
   Status synced = files->SyncDirectory(DirectoryOf(directory));
   return synced.code() == Code::kPermissionDenied ? Status() : synced;
+}
+
+Result<uint64_t> ParseLayout(const std::string& version, const std::string& directory) {
+  uint64_t number = 0;
+  for (const char digit : version.substr(std::min(kVersionPrefix.size(), version.size()))) {
+    if (digit >= '0' && digit <= '9' && number < 1'000'000) number = number * 10 + (digit - '0');
+  }
+  if (!version.starts_with(kVersionPrefix) || number == 0) {
+    return DataLoss(directory +
+                    "/VERSION is damaged: replace this member (keelctl member replace)");
+  }
+  if (number > kLayoutVersion) {
+    return FailedPrecondition(directory + " has layout " + std::to_string(number) +
+                              ", but this version of Keel supports only layouts up to " +
+                              std::to_string(kLayoutVersion) +
+                              ": run the newer version that wrote it");
+  }
+  return number;
 }
 
 std::string EncodeMemberRecord(const MemberRecord& record) {
@@ -103,7 +122,8 @@ Result<std::unique_ptr<MemberFiles>> MemberFiles::Open(FileSystem* files, const 
   }
   opened->lock_ = std::move(*lock);
   KEEL_ASSIGN_OR_RETURN(const bool is_made, files->Exists(opened->PathOf("VERSION")));
-  KEEL_RETURN_IF_ERROR(is_made ? opened->Load() : opened->Make());
+  const NodeId new_id(std::max<uint64_t>(1, options.random));
+  KEEL_RETURN_IF_ERROR(is_made ? opened->Load() : opened->Make(new_id));
   return opened;
 }
 
@@ -117,9 +137,9 @@ wal::VoteFile::Options MemberFiles::VoteOptions() const {
 
 // VERSION is written last. Without that file, the member has not yet contacted anybody and may
 // start over.
-Status MemberFiles::Make() {
+Status MemberFiles::Make(NodeId member) {
   KEEL_RETURN_IF_ERROR(ClearUnfinished());
-  record_.member = NodeId(options_.random == 0 ? 1 : options_.random);
+  record_.member = member;
   record_.cluster_token = options_.cluster_token;
   KEEL_RETURN_IF_ERROR(Save(record_));
   KEEL_ASSIGN_OR_RETURN(vote_, wal::VoteFile::Create(files_, VoteOptions()));
@@ -127,6 +147,26 @@ Status MemberFiles::Make() {
   if (!made.ok() && made.code() != Code::kAlreadyExists) return made;
   KEEL_RETURN_IF_ERROR(WriteVersion());
   return SyncParentOf(files_, options_.directory);
+}
+
+// Afterwards the directory looks like that of an interrupted first start, so a crash does no harm.
+Status MemberFiles::RemoveVersion() {
+  KEEL_CHECK(record_.phase == MemberPhase::kNew) << "only a new member may start over";
+  vote_.reset();
+  KEEL_RETURN_IF_ERROR(files_->Remove(PathOf("VERSION")));
+  return files_->SyncDirectory(options_.directory);
+}
+
+Status MemberFiles::ChangeId(NodeId member) {
+  KEEL_RETURN_IF_ERROR(RemoveVersion());
+  return Make(member);
+}
+
+Status MemberFiles::Erase() {
+  KEEL_RETURN_IF_ERROR(RemoveVersion());
+  KEEL_RETURN_IF_ERROR(ClearUnfinished());
+  KEEL_RETURN_IF_ERROR(files_->RemoveDirectory(kv_directory()));
+  return files_->Remove(PathOf("LOCK"));
 }
 
 Status MemberFiles::WriteVersion() {
@@ -185,20 +225,7 @@ Status MemberFiles::ClearUnfinished() {
 
 Status MemberFiles::Load() {
   KEEL_ASSIGN_OR_RETURN(const std::string version, Read("VERSION"));
-  uint64_t number = 0;
-  for (const char digit : version.substr(std::min(kVersionPrefix.size(), version.size()))) {
-    if (digit >= '0' && digit <= '9' && number < 1'000'000) number = number * 10 + (digit - '0');
-  }
-  if (!version.starts_with(kVersionPrefix) || number == 0) {
-    return DataLoss(PathOf("VERSION") +
-                    " is damaged: replace this member (keelctl member replace)");
-  }
-  if (number > kLayoutVersion) {
-    return FailedPrecondition(options_.directory + " has layout " + std::to_string(number) +
-                              ", but this version of Keel supports only layouts up to " +
-                              std::to_string(kLayoutVersion) +
-                              ": run the newer version that wrote it");
-  }
+  KEEL_ASSIGN_OR_RETURN(const uint64_t number, ParseLayout(version, options_.directory));
   KEEL_ASSIGN_OR_RETURN(const std::string bytes, Read("member"));
   const std::optional<MemberRecord> record = DecodeMemberRecord(bytes);
   if (!record.has_value()) {

@@ -61,6 +61,10 @@ struct MemberRecord {
 // user may not read the parent: somebody else has created the directory then.
 [[nodiscard]] Status SyncParentOf(FileSystem* files, const std::string& directory);
 
+// Returns the layout's number in the text of the file VERSION, unless it is damaged or too new.
+[[nodiscard]] Result<uint64_t> ParseLayout(const std::string& version,
+                                           const std::string& directory);
+
 [[nodiscard]] std::string EncodeMemberRecord(const MemberRecord& record);
 [[nodiscard]] std::optional<MemberRecord> DecodeMemberRecord(std::string_view bytes);
 
@@ -83,6 +87,10 @@ class MemberFiles {
   [[nodiscard]] const MemberRecord& record() const { return record_; }
   // Replaces the record durably.
   Status Save(const MemberRecord& record);
+  // These two require the phase kNew, in which the member has promised nothing. After Erase, the
+  // directory is empty and this object must not be used.
+  Status ChangeId(NodeId member);
+  Status Erase();
 
   // Returns the open vote file, whose boot count is already that of this start. May be called once.
   [[nodiscard]] std::unique_ptr<wal::VoteFile> TakeVoteFile() { return std::move(vote_); }
@@ -103,7 +111,8 @@ class MemberFiles {
  private:
   MemberFiles(FileSystem* files, const Options& options) : files_(files), options_(options) {}
 
-  [[nodiscard]] Status Make();
+  [[nodiscard]] Status Make(NodeId member);
+  [[nodiscard]] Status RemoveVersion();
   // Returns FAILED_PRECONDITION unless the directory contains only files that an interrupted first
   // start leaves behind.
   [[nodiscard]] Status CheckUnfinished();

@@ -15,6 +15,13 @@ namespace {
 constexpr size_t kEntriesPrefetched = 8;
 constexpr size_t kPrefetchedEntryBytesMax = 512;
 
+LeaseMode LeaseModeOf(const kv::Store& store) {
+  if (store.standby().has_value() || store.switchover().fence() != kv::Fence::kNone) {
+    return LeaseMode::kStopped;
+  }
+  return store.switchover().holds_leases() ? LeaseMode::kHeld : LeaseMode::kRunning;
+}
+
 }  // namespace
 
 Result<std::unique_ptr<StateMachine>> StateMachine::Open(Options options,
@@ -146,7 +153,7 @@ Status StateMachine::ApplyToStore(std::span<const kv::LogEntry> entries, Status*
 LeaseUpdate StateMachine::TakeLeaseUpdate() {
   LeaseUpdate update{.applied = {store_->state().applied, store_->state().applied_term},
                      .changes = std::exchange(lease_changes_, {}),
-                     .is_standby = store_->standby().has_value(),
+                     .mode = LeaseModeOf(*store_),
                      .is_corrupt = store_->alarms().IsRaised(kv::AlarmKind::kCorrupt)};
   if (!std::exchange(has_reported_leases_, true)) {
     update.table = store_->leases().leases();

@@ -8,6 +8,9 @@ find_program(KEEL_SYSTEM_PYTHON python3 PATHS /usr/bin NO_DEFAULT_PATH REQUIRED)
 keel_check(backup_drill LABELS conformance TIMEOUT 180
            COMMAND ${KEEL_SYSTEM_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/drill_suite.py
                    --server $<TARGET_FILE:keeld> --keelctl $<TARGET_FILE:keelctl>)
+keel_check(backup_survivor LABELS conformance TIMEOUT 300
+           COMMAND ${KEEL_SYSTEM_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/survivor_suite.py
+                   --server $<TARGET_FILE:keeld> --keelctl $<TARGET_FILE:keelctl>)
 keel_check(backup_pages LABELS conformance TIMEOUT 120
            COMMAND ${KEEL_SYSTEM_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/pages_test.py
                    $<TARGET_FILE:keeld> $<TARGET_FILE:keelctl>)

@@ -60,6 +60,10 @@ def main():
         wait_until_archived(cluster)
         run_blocks("docs/backup.md", ["key", "save", "archive", "export"], environment, {})
 
+        def stop():
+            for member in cluster.members:
+                member.stop()
+
         def lose_all_data():
             for member in cluster.members:
                 member.kill()
@@ -69,6 +73,7 @@ def main():
             cluster.start(f"--archive={archives[1]}", initial_cluster_token="after-the-fire")
 
         def mistake():
+            start()
             wait_until_archived(cluster)
             environment.update(ARCHIVE=archives[1], MOMENT=str(time.time_ns() // 1_000_000))
             time.sleep(0.01)  # so that the next write has a later time stamp
@@ -76,8 +81,8 @@ def main():
             wait_until_archived(cluster)
             lose_all_data()
 
-        run_blocks("docs/recovery.md", ["verify", "restore", "check", "archive", "point"], environment,
-                  {"verify": lose_all_data, "check": start, "archive": mistake})
+        run_blocks("docs/recovery.md", ["verify", "restore", "check", "survivor", "reports", "save", "archive", "point"],
+                   environment, {"verify": lose_all_data, "check": start, "survivor": stop, "archive": mistake})
         cluster.start(f"--archive={archives[1]}", initial_cluster_token="after-the-mistake")
         for number in range(100):
             if not cluster.members[number % 3].has(f"k{number}", f"v{number}"):

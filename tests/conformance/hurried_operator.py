@@ -173,8 +173,6 @@ class Operator:
         before = self.voters()
         arguments = ("member", "replace", identity if self.draw.random() < 0.5 else old.name, new.peer_url, "--wait=60s")
         arguments += () if same else (f"--name={new.name}",)
-        if same:
-            new.name += "-new"
         for _ in range(ATTEMPTS):
             code, said = self.command(*arguments, within_s=2, starts=new)
             now = self.voters()

@@ -18,6 +18,9 @@ keel_check(keeld_upgrades LABELS conformance TIMEOUT 300
 keel_check(keeld_restarts LABELS conformance TIMEOUT 300
            COMMAND ${KEEL_SYSTEM_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/restarts_test.py
                    --server $<TARGET_FILE:keeld>)
+keel_check(keeld_lost_disk LABELS conformance TIMEOUT 300
+           COMMAND ${KEEL_SYSTEM_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/lost_disk_test.py
+                   --server $<TARGET_FILE:keeld>)
 keel_check(keeld_encryption LABELS conformance TIMEOUT 180
            COMMAND ${KEEL_SYSTEM_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/encryption_test.py
                    --server $<TARGET_FILE:keeld> --waldump $<TARGET_FILE:waldump>)

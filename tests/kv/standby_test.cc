@@ -285,5 +285,52 @@ TEST(Standby, ANewCopyOfTheUsersEndsOnlyTheLoginsWithOldPasswords) {
   EXPECT_EQ(SendUpdate(&standby, UpdateOf(&standby, {})), KvError::kUserEmpty);
 }
 
+TEST(Switchover, AFenceIsForOneTargetAndAdvancesStepByStep) {
+  StoreWorld world;
+  const FenceOp first{Fence::kWrites, 7};
+  const FenceOp second{Fence::kReadsAndWrites, 7};
+  EXPECT_EQ(world.Apply(second).error, KvError::kFenceLifted);
+  EXPECT_EQ(world.Apply(first).error, KvError::kNone);
+  EXPECT_EQ(world.Apply(FenceOp{Fence::kWrites, 8}).error, KvError::kFenced);
+  for (const Operation& write :
+       std::vector<Operation>{PutOp{.key = "a"}, TxnOp{}, LeaseGrantOp{LeaseId(1), 5},
+                              CompactOp{Revision(1)}, AuthOp{AuthAction::kUserAdd, "ann"}}) {
+    EXPECT_EQ(world.Apply(write).error, KvError::kFenced);
+  }
+  EXPECT_EQ(world.Apply(second).error, KvError::kNone);
+  EXPECT_EQ(world.Apply(first).error, KvError::kNone);
+  world.Restart();
+  EXPECT_EQ(world.store().view()->fence(), Fence::kReadsAndWrites);
+  EXPECT_EQ(world.Apply(FenceOp()).error, KvError::kNone);
+  world.Restart();
+  EXPECT_EQ(world.Put("a", "1").error, KvError::kNone);
+}
+
+TEST(Switchover, ARestoreLiftsTheFence) {
+  StoreWorld world;
+  world.Apply(FenceOp{Fence::kWrites, 7});
+  ASSERT_TRUE(MakeRestored(&world.engine(), {}).ok());
+  Switchover restored;
+  ASSERT_TRUE(restored.Load(&world.engine(), Layout(0)).ok());
+  EXPECT_EQ(restored.fence(), Fence::kNone);
+}
+
+TEST(Switchover, HeldLeasesHaveTheirFullTimeUntilTheyAreReleased) {
+  StoreWorld world;
+  BecomeStandby(&world);
+  SourceUpdate update = UpdateOf(&world, {});
+  update.leases.push_back({.id = LeaseId(9), .ttl_s = 900, .remaining_s = 5});
+  ASSERT_EQ(SendUpdate(&world, update), KvError::kNone);
+  ASSERT_EQ(world.Apply(PromoteOp{.holds_leases = true}).error, KvError::kNone);
+  world.Restart();
+  EXPECT_TRUE(world.store().switchover().holds_leases());
+  EXPECT_EQ(world.store().leases().leases().at(LeaseId(9)).remaining_s, 0u);
+  world.Apply(ReleaseLeasesOp());
+  // A promotion that is repeated late must not hold them again.
+  EXPECT_EQ(world.Apply(PromoteOp{.holds_leases = true}).error, KvError::kNotStandby);
+  world.Restart();
+  EXPECT_FALSE(world.store().switchover().holds_leases());
+}
+
 }  // namespace
 }  // namespace keel::kv

@@ -33,7 +33,7 @@ VISITORS = {
     "client": {"base", "api", "net"},
     "tools": {"base", "api", "net", "config", "client", "wal", "kv", "backup", "encryption", "tools/restore"},
     # A restore creates the data directory of a member with the node's own code, and translates etcd's requests.
-    "tools/restore": {"base", "api", "raft", "wal", "kv", "backup", "server/node", "server/api"},
+    "tools/restore": {"base", "api", "raft", "wal", "kv", "backup", "encryption", "server/node", "server/api"},
     "jepsen": {"base", "api", "net", "client", "wal", "kv"},
     "examples": {"base", "api", "net", "client", "raft", "examples"},
     # Tests may include everything, but no other folder may include tests.

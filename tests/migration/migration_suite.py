@@ -428,10 +428,11 @@ def a_switch_works_beside_a_follower_and_after_a_new_password(keel):
             run(keelctl_of(keel), "migrate", *follow[2:], f"--to={endpoints(keel)}", AS_ROOT, "--switch",
                 f"--work-dir={keel.directory}/other")
             equal(copier.wait(COMMAND_S), 0)
-        equal(Client(keel.members[0], password="another password").keys(), writer.client.keys())
         with Cluster(keel.program, nodes=1) as third, copying(third, "migrate", *follow[2:]) as again:
             assert again.wait(COMMAND_S) != 0
             contains(again.log.read_text(), "switched over already")
+        run(keelctl_of(keel), "switchover", "undo", f"--endpoints={endpoints(source)}", "--user=root:another password")
+        equal(Client(keel.members[0], password="another password").keys(), writer.client.keys())
 
 
 if __name__ == "__main__":

@@ -37,6 +37,8 @@ inline constexpr std::string_view kMetrics = "/keel.api.Metrics/Get";
 inline constexpr std::string_view kStandbyStatus = "/keel.api.Standby/Status";
 inline constexpr std::string_view kStandbyCopy = "/keel.api.Standby/Copy";
 inline constexpr std::string_view kStandbyPromote = "/keel.api.Standby/Promote";
+inline constexpr std::string_view kFence = "/keel.api.Standby/Fence";
+inline constexpr std::string_view kReleaseLeases = "/keel.api.Standby/ReleaseLeases";
 
 inline constexpr std::string_view kLock = "/v3lockpb.Lock/Lock";
 inline constexpr std::string_view kUnlock = "/v3lockpb.Lock/Unlock";

@@ -93,6 +93,11 @@ std::map<std::string, double> Metrics::ByLabel(std::string_view name,
   return out;
 }
 
+std::string Metrics::Label(std::string_view name, std::string_view label) const {
+  const std::map<std::string, double> samples = ByLabel(name, label);
+  return samples.empty() ? "" : samples.begin()->first;
+}
+
 Result<MetricsPage> FetchMetrics(Calls& calls, const std::string& endpoint, uint64_t timeout_us) {
   const auto over_http = HttpGet(calls.options(), endpoint, "/metrics", timeout_us);
   if (over_http.ok() && over_http->code == 200) {

@@ -29,6 +29,8 @@ class Metrics {
   // Returns a metric's value for each value of `label`, such as the round trip for each peer.
   [[nodiscard]] std::map<std::string, double> ByLabel(std::string_view name,
                                                       std::string_view label) const;
+  // Returns a label of a metric that has one sample, or an empty string.
+  [[nodiscard]] std::string Label(std::string_view name, std::string_view label) const;
   [[nodiscard]] bool empty() const { return values_.empty(); }
 
  private:

@@ -28,10 +28,35 @@ inline constexpr std::string_view kImportDetails =
     "interruption, the same command continues there if the file and the cluster are the same.\n";
 inline constexpr Flag kKeyFileFlag = {"key-file", 0, FlagKind::kText, "",
                                       "the file with the encryption key"};
-inline constexpr std::array<Flag, 2> kSnapshotSaveFlags = {{
+inline constexpr Flag kMemberKeyFileFlag = {"encryption-key-file", 0, FlagKind::kText, "",
+                                            "the key of an encrypted data directory, as for keeld"};
+inline constexpr Flag kMemberKeyCommandFlag = {"encryption-key-command", 0, FlagKind::kText, "",
+                                               "a command that prints that key"};
+inline constexpr std::array<Flag, 3> kSurvivorFlags = {{
+    {"report", 0, FlagKind::kSwitch, "false",
+     "do not choose, but print a report, which can be compared with those of other hosts"},
+    kMemberKeyFileFlag,
+    kMemberKeyCommandFlag,
+}};
+inline constexpr std::string_view kSurvivorDetails =
+    "Use it when a majority is lost for good. Without arguments it asks the members that still "
+    "run.\n"
+    "An argument is the data directory of a stopped member, or a file with the output of "
+    "--report.\n"
+    "It changes nothing, and prints the next steps.\n";
+inline constexpr std::string_view kSnapshotSaveDetails =
+    "The file is compressed. It gets its name only when it is complete, synced and verified.\n"
+    "Without a majority, stop the member and use --data-dir: that also saves the writes which are\n"
+    "only in its log.\n";
+inline constexpr std::array<Flag, 6> kSnapshotSaveFlags = {{
     {"rate", 0, FlagKind::kText, "64MB",
      "the highest transfer rate per second, before compression (0: no limit)"},
     kKeyFileFlag,
+    {"data-dir", 0, FlagKind::kText, "", "read this data directory of a stopped member instead"},
+    kMemberKeyFileFlag,
+    kMemberKeyCommandFlag,
+    {"accept-damage", 0, FlagKind::kSwitch, "false",
+     "save what is left of a damaged data directory; acknowledged writes may be missing"},
 }};
 inline constexpr std::array<Flag, 1> kSnapshotFileFlags = {kKeyFileFlag};
 inline constexpr std::array<Flag, 10> kRestoreFlags = {{

@@ -53,8 +53,11 @@ constexpr std::array<Flag, 1> kLockFlags = {
       "time in seconds until the lock is released after its holder has died"}}};
 constexpr std::array<Flag, 1> kElectFlags = {
     {{"listen", 'l', Kind::kSwitch, "false", "show the elected leader instead of campaigning"}}};
-constexpr std::array<Flag, 2> kReplaceFlags = {{
+constexpr std::array<Flag, 4> kReplaceFlags = {{
     {"name", 0, Kind::kText, "", "the new member's name, for the command that starts it"},
+    {"data-dir", 0, Kind::kText, "", "its data directory, for that command (default: NAME.keel)"},
+    {"client-url", 0, Kind::kText, "",
+     "its client URL, for that command (default: the old one, or the port below the peer URL's)"},
     {"wait", 0, Kind::kDuration, "10m", "how long to wait until the new member has caught up"},
 }};
 constexpr std::array<Flag, 2> kDoctorFlags = {{
@@ -320,9 +323,11 @@ constexpr auto kCommands = std::to_array<Command>({
      "Holds a lock while a command runs, or until interrupted", kLockDetails, kLockFlags, RunLock},
     {"elect", "<election-name> [proposal]", "Campaigns in an election, or shows who is elected", "",
      kElectFlags, RunElect},
+    {"survivor", "[options] [data directory | report]...",
+     "Names the member to recover from when the majority is lost", kSurvivorDetails, kSurvivorFlags,
+     RunSurvivor},
     {"snapshot save", "<filename>", "Saves a snapshot of one member to a file",
-     "The file is compressed. It gets its name only when it is complete, synced and verified.\n",
-     kSnapshotSaveFlags, RunSnapshotSave},
+     kSnapshotSaveDetails, kSnapshotSaveFlags, RunSnapshotSave},
     {"snapshot status", "<filename>", "Checks the checksums of a snapshot and shows a summary",
      "The simple format is hash, revision, total keys (counting all versions), total size.\n",
      kSnapshotFileFlags, RunSnapshotStatus},
@@ -355,6 +360,18 @@ constexpr auto kCommands = std::to_array<Command>({
      "Keeps a standby cluster up to date", kFollowDetails, kFollowFlags, RunStandbyFollow},
     {"standby promote", "[options]", "Makes a standby take writes", kPromoteDetails, kPromoteFlags,
      RunStandbyPromote},
+    {"switchover confirm",
+     "",
+     "Confirms that the source is stopped, so that leases expire again",
+     kConfirmDetails,
+     {},
+     RunSwitchoverConfirm},
+    {"switchover undo",
+     "",
+     "Lifts the fence of a source, so that it serves clients again",
+     kUndoSwitchDetails,
+     {},
+     RunSwitchoverUndo},
     {"shard add",
      "<prefix> <endpoints>",
      "Adds a cluster to the shards, and moves keys to it",
@@ -426,6 +443,7 @@ constexpr auto kGroups = std::to_array<Group>({
     {"snapshot", "Snapshots of the store"},
     {"archive", "The continuous archive"},
     {"standby", "A second cluster that follows the first"},
+    {"switchover", "The steps after migrate --switch"},
     {"shard", "The clusters over which ShardedKv spreads keys"},
     {"check", "Checks of the cluster's properties"},
     {"auth", "Enable or disable authentication"},

@@ -29,7 +29,7 @@ inline constexpr std::array<Flag, 9> kMigrateFlags = {{
     kFromFlag,
     kToFlag,
     {"switch", 0, FlagKind::kSwitch, "false",
-     "in the end, make the source refuse writes and the target take them"},
+     "in the end, fence the source, and make the target take writes"},
     {"dry-run", 0, FlagKind::kSwitch, "false",
      "only check both clusters, and say what would be copied"},
     kFromCaFlag,
@@ -63,14 +63,23 @@ inline constexpr std::string_view kFollowDetails =
     "refuses writes. The command runs until the standby is promoted. `keelctl status` shows the "
     "lag.\n";
 
-inline constexpr std::array<Flag, 1> kPromoteFlags = {{
+inline constexpr std::array<Flag, 2> kPromoteFlags = {{
     {"bump-revision", 0, FlagKind::kInteger, "1000000000",
      "how much to add to the revision, so that the source's last revisions never repeat"},
+    {"hold-leases", 0, FlagKind::kSwitch, "false",
+     "the source may still run: let no lease expire until `switchover confirm`"},
 }};
 inline constexpr std::string_view kPromoteDetails =
     "Use it when the source is lost. Writes that were not copied yet are lost too, so clients "
     "must\n"
     "read again: the history is marked as compacted. While the source runs, use `migrate "
     "--switch`.\n";
+
+inline constexpr std::string_view kConfirmDetails =
+    "Run it at the target. etcd cannot be fenced and goes on renewing leases, so no lease expires\n"
+    "at the target until you confirm that all members of etcd are stopped.\n";
+inline constexpr std::string_view kUndoSwitchDetails =
+    "Run it at the source, and only if the target is still a standby or is stopped for good.\n"
+    "Writes that the target has taken do not come back.\n";
 
 }  // namespace keel::ctl

@@ -49,6 +49,7 @@ ExitCode RunClusterUpgrade(Context& context);
 ExitCode RunLock(Context& context);
 ExitCode RunElect(Context& context);
 
+ExitCode RunSurvivor(Context& context);
 ExitCode RunSnapshotSave(Context& context);
 ExitCode RunSnapshotStatus(Context& context);
 ExitCode RunSnapshotVerify(Context& context);
@@ -63,6 +64,8 @@ ExitCode RunMakeMirror(Context& context);
 ExitCode RunMigrate(Context& context);
 ExitCode RunStandbyFollow(Context& context);
 ExitCode RunStandbyPromote(Context& context);
+ExitCode RunSwitchoverConfirm(Context& context);
+ExitCode RunSwitchoverUndo(Context& context);
 ExitCode RunShardAdd(Context& context);
 ExitCode RunShardList(Context& context);
 ExitCode RunCert(Context& context);

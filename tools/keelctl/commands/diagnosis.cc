@@ -32,6 +32,12 @@ struct Case {
 
 std::string Number(double number) { return Fixed(number, 0); }
 
+bool HasMetric(const Survey& survey, std::string_view name) {
+  return std::ranges::any_of(survey.members, [name](const SurveyedMember& each) {
+    return each.metrics.ValueOr(name, 0) != 0;
+  });
+}
+
 // Without a quorum, a replacement takes effect only when the other members are back, and would then
 // remove a healthy member. A quorum is proved only by a linearizable read, not by members that
 // answer.
@@ -45,14 +51,14 @@ std::string AdviceToReplace(const Case& c, const SurveyedMember& member) {
 void CheckMember(const Case& c, const SurveyedMember& member) {
   if (member.endpoint.empty()) {
     c.Find(
-        {.severity = Severity::kWarning,
-         .name = "member-unstarted",
+        {.name = "member-unstarted",
          .what = "member " + member.name() + " was added and has not started yet",
-         .meaning = "it counts as a voter that is down, unless it is a learner",
-         .advice = "start it with --initial-cluster-state=existing and the --initial-cluster-token "
-                   "of the other members" +
-                   (c.after.read_ms ? ", or `keelctl member remove " + Hex(member.member.id()) + "`"
-                                    : "")});
+         .meaning = "the cluster has fewer members than intended, and may survive fewer failures",
+         .advice =
+             "start it with --initial-cluster-state=existing and the --initial-cluster-token "
+             "of the other members; if it runs, its log says why it cannot join" +
+             (c.after.read_ms ? ". Or run `keelctl member remove " + Hex(member.member.id()) + "`"
+                              : "")});
     return;
   }
   const std::string what =
@@ -100,8 +106,8 @@ void CheckQuorum(const Case& c) {
          .meaning = "nothing can be written, and reads that must be current fail",
          .advice =
              "start the lost members again with their data directories, and remove none: no data "
-             "is lost. If that is impossible, stop the members that still run, and restart one of "
-             "them with --force-new-cluster: writes that only lost members had received are gone. "
+             "is lost. If that is impossible, run `keelctl survivor`: it names the member to "
+             "restart with --force-new-cluster, and writes that only lost members had are gone. "
              "If no data directory is left, make a new cluster by `keelctl snapshot restore`: all "
              "writes since the snapshot are gone. docs/recovery.md has the steps"});
   } else if (!c.after.HasLeader() || (c.after.leader() == nullptr && !c.after.read_ms)) {
@@ -110,7 +116,7 @@ void CheckQuorum(const Case& c) {
             .meaning = "writes wait until one is elected",
             .advice = "wait a few seconds; if it persists, check the network between the members "
                       "and their disks"});
-  } else if (!c.after.read_ms) {
+  } else if (!c.after.read_ms && !HasMetric(c.after, "keel_fenced")) {
     c.Find({.name = "reads-fail",
             .what = "a read through consensus failed: " + c.after.read_reason,
             .meaning = "the leader does not hear from a majority in time",
@@ -124,7 +130,7 @@ void CheckAlarms(const Case& c) {
     if (!seen.insert({alarm.alarm(), alarm.memberid()}).second) continue;
     if (alarm.alarm() == etcdserverpb::CORRUPT && alarm.memberid() == 0) {
       c.Find({.name = "alarm-corrupt",
-              .what = "a client has raised CORRUPT, as `keelctl migrate --switch` does",
+              .what = "a client has raised CORRUPT, as `keelctl migrate --switch` does in etcd",
               .meaning = "writes are refused; another cluster has probably taken over",
               .advice = "use that cluster; run `keelctl alarm disarm` only if it takes no writes"});
     } else if (alarm.alarm() == etcdserverpb::CORRUPT) {
@@ -398,6 +404,21 @@ void CheckArchive(const Case& c) {
 }
 
 void CheckStandby(const Case& c) {
+  if (HasMetric(c.after, "keel_fenced")) {
+    c.Find({.name = "fenced",
+            .what = "`keelctl migrate --switch` has fenced this cluster",
+            .meaning = "it refuses writes, renewals, linearizable reads and watches",
+            .advice =
+                "use the cluster that has taken over, or finish the switch with the same "
+                "command; run `keelctl switchover undo` only if that cluster takes no writes"});
+  }
+  if (HasMetric(c.after, "keel_leases_held")) {
+    c.Find({.severity = Severity::kWarning,
+            .name = "leases-held",
+            .what = "nobody has confirmed that the source of the switchover is stopped",
+            .meaning = "no lease expires, so the locks of clients that have died stay taken",
+            .advice = "stop all members of the source, then run `keelctl switchover confirm`"});
+  }
   constexpr double kLagSecondsMax = 60;
   const SurveyedMember* leader = c.after.leader();
   if (leader == nullptr || leader->metrics.ValueOr("keel_standby", 0) == 0) return;

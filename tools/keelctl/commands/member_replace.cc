@@ -25,6 +25,7 @@
 #include "tools/keelctl/calls/methods.h"
 #include "tools/keelctl/commands/all.h"
 #include "tools/keelctl/commands/endpoints.h"
+#include "tools/keelctl/commands/start_command.h"
 #include "tools/keelctl/commands/survey.h"
 #include "tools/keelctl/text/go_text.h"
 #include "tools/keelctl/text/units.h"
@@ -34,6 +35,7 @@ namespace {
 
 constexpr std::chrono::milliseconds kReplacePollInterval(200);
 constexpr std::chrono::seconds kRetryTimeout(20);
+constexpr std::chrono::seconds kReminderInterval(10);
 
 // Returns whether `text` is the member's name or its id in hexadecimal.
 bool HasNameOrId(const pb::Member& member, const std::string& text) {
@@ -57,15 +59,20 @@ std::set<std::string> AddressesOf(const std::string& url) {
   return addresses;
 }
 
+bool HasAddress(const pb::Member& member, const std::set<std::string>& wanted) {
+  for (const std::string& peer : member.peerurls()) {
+    for (const std::string& address : AddressesOf(peer)) {
+      if (wanted.contains(address)) return true;
+    }
+  }
+  return false;
+}
+
 // Finds a member by its peer URLs, even if the host is written differently.
 const pb::Member* MemberAt(const pb::MemberListResponse& list, const std::string& url) {
   const std::set<std::string> wanted = AddressesOf(url);
   for (const pb::Member& member : list.members()) {
-    for (const std::string& peer : member.peerurls()) {
-      for (const std::string& address : AddressesOf(peer)) {
-        if (wanted.contains(address)) return &member;
-      }
-    }
+    if (HasAddress(member, wanted)) return &member;
   }
   return nullptr;
 }
@@ -86,24 +93,6 @@ const pb::Member* MemberWithId(const pb::MemberListResponse& list, uint64_t id) 
     if (member.id() == id) return &member;
   }
   return nullptr;
-}
-
-std::string StartCommand(const pb::MemberListResponse& list, const pb::Member& added,
-                         const std::string& name, const std::string& url) {
-  std::vector<std::string> cluster;
-  for (const pb::Member& member : list.members()) {
-    // Skip other members that have not started yet, because they have no name.
-    if (member.name().empty() && member.id() != added.id()) continue;
-    for (const std::string& peer : member.peerurls()) {
-      cluster.push_back((member.id() == added.id() ? name : member.name()) + "=" + peer);
-    }
-  }
-  return "  keeld --name=" + name + " --data-dir=DIRECTORY \\\n    --listen-peer-urls=" + url +
-         " --initial-advertise-peer-urls=" + url +
-         " \\\n    --listen-client-urls=CLIENT-URL --advertise-client-urls=CLIENT-URL \\\n"
-         "    --initial-cluster-state=existing --initial-cluster-token=TOKEN \\\n"
-         "    --initial-cluster=" +
-         Join(cluster, ",") + "\n";
 }
 
 // Returns the file that names the member which the learner at `url` replaces. The cluster cannot
@@ -204,6 +193,7 @@ class Replacement {
   // automatically.
   Status WaitUntilItVotes(uint64_t timeout_us) {
     const auto deadline = std::chrono::steady_clock::now() + std::chrono::microseconds(timeout_us);
+    auto remind_at = std::chrono::steady_clock::now() + kReminderInterval;
     std::string last_state;
     while (std::chrono::steady_clock::now() < deadline) {
       if (interrupt::StopRequested()) {
@@ -216,16 +206,19 @@ class Replacement {
       if (list.ok() && now == nullptr)
         return NotFound("another client has removed the new member while this command was waiting");
       if (now != nullptr && !now->islearner()) return {};
-      const std::string state =
-          now == nullptr || now->name().empty() ? "waiting until it starts" : "catching up";
+      has_started_ |= now != nullptr && !now->name().empty();
+      const std::string state = has_started_ ? "catching up" : "waiting until it starts";
       if (state != last_state) context_.Out(state + "\n");
       last_state = state;
-      if (now != nullptr && !now->name().empty()) Promote();
+      if (std::chrono::steady_clock::now() >= remind_at) {
+        remind_at += kReminderInterval;
+        context_.Out("still waiting: " +
+                     (list.ok() ? ExplainWait() : DescribeFailure(list.status())) + "\n");
+      }
+      if (has_started_ && now != nullptr) Promote();
       std::this_thread::sleep_for(kReplacePollInterval);
     }
-    return DeadlineExceeded(
-        "the new member has not caught up in time and is still a learner: run the same command "
-        "again to continue");
+    return DeadlineExceeded(ExplainWait() + "; then run the same command again to continue");
   }
 
   // Removes the old member, unless it was removed already.
@@ -266,11 +259,29 @@ class Replacement {
   [[nodiscard]] std::string NewName() const {
     const std::string& name = context_.flags().Text("name");
     if (!name.empty()) return name;
-    const std::string& old = old_ ? old_->name() : recorded_.name();
-    return (old.empty() ? "member" : old) + "-new";
+    if (old().name().empty()) return "member-new";
+    // On the same host, the old name lets the member's service start it with its usual flags.
+    return IsAtOldAddress() ? old().name() : old().name() + "-new";
+  }
+
+  [[nodiscard]] NewMember Describe() const {
+    return {.id = added_->id(),
+            .name = NewName(),
+            .peer_url = url_,
+            .replaces_at_same_address = IsAtOldAddress() ? &old() : nullptr};
   }
 
  private:
+  [[nodiscard]] const pb::Member& old() const { return old_ ? *old_ : recorded_; }
+  [[nodiscard]] bool IsAtOldAddress() const {
+    return has_same_address_ || HasAddress(old(), AddressesOf(url_));
+  }
+  [[nodiscard]] std::string ExplainWait() const {
+    if (has_started_) return "the new member has not caught up: check its log and its disk";
+    return "no member has started at " + url_ +
+           ": start it as shown above, or read in its log why it cannot join";
+  }
+
   // Returns whether the error is temporary. A leader that fails loses its running requests. They
   // may have been executed, and if not, they can be repeated.
   static bool IsTemporary(const Status& status) {
@@ -384,6 +395,7 @@ class Replacement {
   std::optional<pb::Member> old_;
   bool has_same_address_ = false;  // the new member uses the address of the old one
   bool is_old_removed_ = false;
+  bool has_started_ = false;
   std::optional<pb::Member> added_;
 };
 
@@ -445,9 +457,8 @@ ExitCode RunMemberReplace(Context& context) {
                                      "): run the same command again to continue"});
   }
   context.Out("added " + Hex(replacement.added().id()) +
-              " as a learner; if it is not running, start it with the --initial-cluster-token of "
-              "the other members as TOKEN (default: keel-cluster):\n" +
-              StartCommand(*list, replacement.added(), replacement.NewName(), url));
+              " as a learner; if it is not running, start it " +
+              ExplainStart(context, *list, replacement.Describe()));
   if (const Status votes = replacement.WaitUntilItVotes(context.flags().DurationUs("wait"));
       !votes.ok()) {
     return FailHalfway(context, votes);

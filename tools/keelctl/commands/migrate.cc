@@ -1,5 +1,5 @@
-// migrate, standby follow, standby promote: copy another cluster into this one, and take over from
-// it.
+// migrate, standby and switchover: copy another cluster into this one, and take over from it.
+// kv/mvcc/switchover.h explains the fence and the held leases.
 #include <sys/stat.h>
 
 #include <algorithm>
@@ -7,6 +7,7 @@
 #include <optional>
 
 #include "api/etcdserverpb/kv.pb.h"
+#include "api/etcdserverpb/lease.pb.h"
 #include "api/etcdserverpb/maintenance.pb.h"
 #include "backup/archive/find.h"
 #include "base/timestamp.h"
@@ -17,6 +18,7 @@
 #include "tools/keelctl/standby/comparison.h"
 #include "tools/keelctl/standby/copier.h"
 #include "tools/keelctl/text/go_text.h"
+#include "tools/keelctl/text/shell_command.h"
 #include "tools/keelctl/text/units.h"
 
 namespace keel::ctl {
@@ -100,9 +102,10 @@ ExitCode FollowUntilPromoted(Context& context, Copier* copier) {
 }
 
 // Succeeds if the cluster is no standby in the end, even if the reply to the promotion was lost.
-Status Promote(Calls& calls, uint64_t bump_revision) {
+Status Promote(Calls& calls, uint64_t bump_revision, bool holds_leases) {
   api::PromoteRequest request;
   request.set_bump_revision(bump_revision);
+  request.set_holds_leases(holds_leases);
   const Status promoted =
       calls
           .Any<api::StandbyResponse>(method::kStandbyPromote, request,
@@ -111,6 +114,35 @@ Status Promote(Calls& calls, uint64_t bump_revision) {
   if (promoted.ok()) return {};
   const auto now = ReadStandby(calls);
   return now.ok() && !now->is_standby() ? Status() : promoted;
+}
+
+Result<api::StandbyResponse> SetFence(Calls& source, api::FenceStep step, uint64_t target_id) {
+  api::FenceRequest request;
+  request.set_fence(step);
+  request.set_target_id(target_id);
+  return source.Any<api::StandbyResponse>(method::kFence, request, {.is_idempotent = true});
+}
+
+// Returns a command for the cluster that `options` reach. It asks for the password.
+std::string CommandFor(const CallsOptions& options, const std::string& words) {
+  std::string command = "keelctl " + words;
+  const auto add = [&command](const std::string& flag, const std::string& value) {
+    if (!value.empty()) command += " --" + flag + "=" + ShellQuote(value);
+  };
+  add("endpoints", Join(options.endpoints, ","));
+  add("user", options.user);
+  if (options.tls.has_value()) {
+    add("cacert", options.tls->trusted_ca_file);
+    add("cert", options.tls->certificate_file);
+    add("key", options.tls->key_file);
+  }
+  return command;
+}
+
+std::string ExplainHeldLeases(const CallsOptions& target) {
+  return "The source can still renew leases, so no lease expires at the target until you have "
+         "stopped all members of the source, and run:\n  " +
+         CommandFor(target, "switchover confirm") + "\n";
 }
 
 class Migration {
@@ -122,6 +154,9 @@ class Migration {
       const Status checked = DryRun();
       return checked.ok() ? ExitCode::kSuccess : context_.Fail(checked);
     }
+    const auto is_only_promotion_left = CheckFence();
+    if (!is_only_promotion_left.ok()) return context_.Fail(is_only_promotion_left.status());
+    if (*is_only_promotion_left) return FinishSwitch();
     WorkDirectory work(context_);
     if (const Status opened = work.Open(); !opened.ok())
       return context_.Fail(ExitCode::kIo, opened.message());
@@ -136,7 +171,7 @@ class Migration {
     }
     if (const Status switched = Switch(&copier); !switched.ok())
       return FailToCopy(context_, switched);
-    return context_.Print(Report(copier));
+    return context_.Print(Report(copier.revision().value(), copier.leases()));
   }
 
  private:
@@ -167,6 +202,52 @@ class Migration {
     return {};
   }
 
+  // Finds out whether the source is Keel. Returns true if an earlier run has completed the fence
+  // for this target, which it does after the last copy.
+  Result<bool> CheckFence() {
+    const auto source = from_.Any<api::StandbyResponse>(
+        method::kStandbyStatus, api::StandbyStatusRequest(), {.is_idempotent = true});
+    is_source_keel_ = source.ok();
+    if (source.status().code() == Code::kUnimplemented) return false;
+    if (!source.ok())
+      return Status(source.status().code(), "the source: " + DescribeFailure(source.status()));
+    if (source->fence() == api::FENCE_NONE) return false;
+    Calls to(TargetOptions(context_));
+    KEEL_ASSIGN_OR_RETURN(const api::StandbyResponse target, ReadStandby(to));
+    if (source->fence_target_id() != target.header().cluster_id()) {
+      return FailedPrecondition("the source has been switched over already, to the cluster " +
+                                Hex(source->fence_target_id()) + ": copy that one");
+    }
+    KEEL_RETURN_IF_ERROR(CheckTarget(target, source->header().cluster_id()));
+    if (!target.is_standby()) return FailedPrecondition("the target has been promoted already");
+    if (!context_.flags().Switch("switch")) {
+      return FailedPrecondition("a switch was interrupted: finish it with --switch, or run `" +
+                                CommandFor(from_.options(), "switchover undo") + "`");
+    }
+    fenced_revision_ = source->header().revision();
+    return source->fence() == api::FENCE_READS_AND_WRITES;
+  }
+
+  ExitCode FinishSwitch() {
+    Calls to(TargetOptions(context_));
+    if (const Status promoted = PromoteIfComplete(to); !promoted.ok())
+      return context_.Fail(promoted);
+    const auto leases =
+        to.Any<pb::LeaseLeasesResponse>(method::kLeaseLeases, pb::LeaseLeasesRequest());
+    return context_.Print(Report(static_cast<uint64_t>(fenced_revision_),
+                                 leases.ok() ? static_cast<size_t>(leases->leases_size()) : 0));
+  }
+
+  Status PromoteIfComplete(Calls& to) const {
+    KEEL_ASSIGN_OR_RETURN(const api::StandbyResponse target, ReadStandby(to));
+    if (!target.is_standby() || target.header().revision() == fenced_revision_) {
+      return Promote(to, 0, /*holds_leases=*/false);
+    }
+    return FailedPrecondition("the target lacks writes of the fenced source: run `" +
+                              CommandFor(from_.options(), "switchover undo") +
+                              "`, and switch again");
+  }
+
   // Copying a source that has been switched over would lead to two clusters that take writes.
   Status CheckSourceIsInUse() {
     Calls to(TargetOptions(context_));
@@ -192,27 +273,49 @@ class Migration {
     return CompareDigests(digest_, copy);
   }
 
-  // The alarm CORRUPT is the only way to make etcd refuse all writes, even the expiry of leases.
   Status Switch(Copier* copier) {
     copier->ForgetLeases();
     // The second round is short, so little is left to copy while writes are refused.
     KEEL_RETURN_IF_ERROR(copier->Copy(Copier::Round::kCatchUp));
     KEEL_RETURN_IF_ERROR(copier->Copy(Copier::Round::kCatchUp));
-    pb::AlarmRequest alarm;
-    alarm.set_action(pb::AlarmRequest::ACTIVATE);
-    alarm.set_alarm(pb::CORRUPT);
     const Clock::time_point stopped = Clock::now();
-    Status status =
-        from_.Any<pb::AlarmResponse>(method::kAlarm, alarm, {.is_idempotent = true}).status();
-    if (status.ok()) status = copier->Copy(Copier::Round::kFinal);
-    if (status.ok()) status = Promote(copier->target(), 0);
+    const Status status = is_source_keel_ ? SwitchFromKeel(copier) : SwitchFromEtcd(copier);
     pause_s_ = std::chrono::duration<double>(Clock::now() - stopped).count();
     if (status.ok()) return {};
     context_.terminal().Note(
         "The source may refuse writes now. Run this command again to finish. To go back instead, "
-        "check that `keelctl status` still calls the target a standby, and run `alarm disarm` at "
-        "the source.");
+        "check that `keelctl status` still calls the target a standby, and run `" +
+        CommandFor(from_.options(), is_source_keel_ ? "switchover undo" : "alarm disarm") + "`.");
     return status;
+  }
+
+  Status SwitchFromKeel(Copier* copier) {
+    KEEL_ASSIGN_OR_RETURN(const api::StandbyResponse target, ReadStandby(copier->target()));
+    const uint64_t target_id = target.header().cluster_id();
+    KEEL_RETURN_IF_ERROR(SetFence(from_, api::FENCE_WRITES, target_id).status());
+    // The leader renews leases until it has applied the fence. It answers about an unknown lease
+    // only after it has applied all that is committed.
+    KEEL_RETURN_IF_ERROR(from_
+                             .Any<pb::LeaseTimeToLiveResponse>(method::kLeaseTimeToLive,
+                                                               pb::LeaseTimeToLiveRequest(),
+                                                               {.is_idempotent = true})
+                             .status());
+    KEEL_RETURN_IF_ERROR(copier->Copy(Copier::Round::kFinal));
+    KEEL_ASSIGN_OR_RETURN(const api::StandbyResponse fenced,
+                          SetFence(from_, api::FENCE_READS_AND_WRITES, target_id));
+    fenced_revision_ = fenced.header().revision();
+    return PromoteIfComplete(copier->target());
+  }
+
+  // The alarm CORRUPT is the only way to make etcd refuse all writes, even the expiry of leases.
+  Status SwitchFromEtcd(Copier* copier) {
+    pb::AlarmRequest alarm;
+    alarm.set_action(pb::AlarmRequest::ACTIVATE);
+    alarm.set_alarm(pb::CORRUPT);
+    KEEL_RETURN_IF_ERROR(
+        from_.Any<pb::AlarmResponse>(method::kAlarm, alarm, {.is_idempotent = true}).status());
+    KEEL_RETURN_IF_ERROR(copier->Copy(Copier::Round::kFinal));
+    return Promote(copier->target(), 0, /*holds_leases=*/true);
   }
 
   [[nodiscard]] std::string DescribeComparison() const {
@@ -220,19 +323,30 @@ class Migration {
            std::to_string(digest_.revision) + ", with the hash " + Hex(digest_.hash, 16) + ".\n";
   }
 
-  [[nodiscard]] Printed Report(const Copier& copier) {
+  [[nodiscard]] std::string DescribeNextSteps() const {
+    if (is_source_keel_) {
+      return "Give all clients the new endpoints now, before their leases expire. The source is "
+             "fenced: it refuses writes, renewals, linearizable reads and watches.\n";
+    }
+    return "Give all clients the new endpoints now. The source refuses writes with \"corrupt "
+           "cluster\", but still serves old data.\n" +
+           ExplainHeldLeases(TargetOptions(context_));
+  }
+
+  [[nodiscard]] Printed Report(uint64_t revision, size_t leases) {
     const auto simple = [&] {
-      return DescribeComparison() + "Switched over at revision " +
-             std::to_string(copier.revision().value()) + ", with " +
-             std::to_string(copier.leases()) + " leases. Neither cluster took writes for " +
-             Fixed(pause_s_, 3) +
-             " s.\nGive all clients the new endpoints now, before their leases "
-             "expire. The source refuses writes with \"corrupt cluster\".\n";
+      const std::string switched = "Switched over at revision " + std::to_string(revision) +
+                                   ", with " + std::to_string(leases) + " leases.";
+      // A run that only finishes the switch has neither compared nor measured anything.
+      if (digest_.revision == 0) return switched + "\n" + DescribeNextSteps();
+      return DescribeComparison() + switched + " Neither cluster took writes for " +
+             Fixed(pause_s_, 3) + " s.\n" + DescribeNextSteps();
     };
     const auto json = [&] {
       return JsonObject()
-                 .Unsigned("revision", copier.revision().value())
-                 .Unsigned("leases", copier.leases())
+                 .Unsigned("revision", revision)
+                 .Unsigned("leases", leases)
+                 .Bool("leasesHeld", !is_source_keel_)
                  .Number("verifiedRevision", digest_.revision)
                  .Unsigned("verifiedKeys", digest_.keys)
                  .Text("hash", Hex(digest_.hash, 16))
@@ -245,6 +359,8 @@ class Migration {
 
   Context& context_;
   Calls from_;
+  bool is_source_keel_ = false;
+  int64_t fenced_revision_ = 0;  // the last revision of a fenced source
   KeysDigest digest_;
   double pause_s_ = 0;
 };
@@ -297,7 +413,8 @@ ExitCode RunStandbyPromote(Context& context) {
   const auto before = ReadStandby(context.calls());
   if (!before.ok()) return context.Fail(before.status());
   if (!before->is_standby()) return context.Fail(ExitCode::kError, "this cluster is not a standby");
-  if (const Status promoted = Promote(context.calls(), static_cast<uint64_t>(bump));
+  const bool holds_leases = context.flags().Switch("hold-leases");
+  if (const Status promoted = Promote(context.calls(), static_cast<uint64_t>(bump), holds_leases);
       !promoted.ok()) {
     return context.Fail(promoted);
   }
@@ -307,7 +424,8 @@ ExitCode RunStandbyPromote(Context& context) {
            (complete_ms == 0 ? "It had not caught up yet"
                              : "It has every write that the source acknowledged before " +
                                    FormatTimestamp(complete_ms)) +
-           ", and at least revision " + std::to_string(before->header().revision()) + ".\n";
+           ", and at least revision " + std::to_string(before->header().revision()) + ".\n" +
+           (holds_leases ? ExplainHeldLeases(context.settings().calls) : "");
   };
   const auto json = [&] {
     return JsonObject()
@@ -317,6 +435,48 @@ ExitCode RunStandbyPromote(Context& context) {
            "\n";
   };
   return context.Print(Show(context.style(), {.simple = simple, .json = json}));
+}
+
+ExitCode RunSwitchoverConfirm(Context& context) {
+  if (!context.words().empty())
+    return context.Fail(ExitCode::kBadArguments, "switchover confirm takes no arguments");
+  const auto before = ReadStandby(context.calls());
+  if (!before.ok()) return context.Fail(before.status());
+  if (before->is_standby() || before->fence() != api::FENCE_NONE) {
+    return context.Fail(
+        ExitCode::kError,
+        "this cluster has not taken over: run the command at the target, after the switch");
+  }
+  if (!before->holds_leases()) {
+    context.Out("No leases are held, so there is nothing to confirm.\n");
+    return ExitCode::kSuccess;
+  }
+  const auto released = context.calls().Any<api::StandbyResponse>(
+      method::kReleaseLeases, api::ReleaseLeasesRequest(), {.is_idempotent = true});
+  if (!released.ok()) return context.Fail(released.status());
+  context.Out("Confirmed. All leases start again with their full time, and can expire.\n");
+  return ExitCode::kSuccess;
+}
+
+ExitCode RunSwitchoverUndo(Context& context) {
+  if (!context.words().empty())
+    return context.Fail(ExitCode::kBadArguments, "switchover undo takes no arguments");
+  const auto before = context.calls().Any<api::StandbyResponse>(
+      method::kStandbyStatus, api::StandbyStatusRequest(), {.is_idempotent = true});
+  if (before.status().code() == Code::kUnimplemented) {
+    return context.Fail(ExitCode::kError, "this cluster is etcd: run `keelctl alarm disarm`");
+  }
+  if (!before.ok()) return context.Fail(before.status());
+  if (before->fence() == api::FENCE_NONE) {
+    return context.Fail(ExitCode::kError,
+                        "this cluster is not fenced: run the command at the source");
+  }
+  const auto lifted = SetFence(context.calls(), api::FENCE_NONE, 0);
+  if (!lifted.ok()) return context.Fail(lifted.status());
+  context.Out(
+      "The fence is lifted. This cluster serves clients again; make sure that the cluster " +
+      Hex(before->fence_target_id()) + " does not.\n");
+  return ExitCode::kSuccess;
 }
 
 }  // namespace keel::ctl

@@ -25,13 +25,14 @@ bool HasMessage(const Status& status, kv::KvError error) {
 }
 
 // A member may be restarting, another copier may have been faster, or the users may have changed.
+// If the source is fenced, the standby is about to be promoted.
 bool IsWorthRetrying(const Status& status) {
   return status.code() == Code::kUnavailable || status.code() == Code::kDeadlineExceeded ||
          status.code() == Code::kUnauthenticated ||
          status.message().find("too many requests") != std::string_view::npos ||
          status.message().starts_with("the standby: etcdserver: authentication failed") ||
          HasMessage(status, kv::KvError::kStandbyHasMoved) ||
-         HasMessage(status, kv::KvError::kNotStandby) ||
+         HasMessage(status, kv::KvError::kNotStandby) || HasMessage(status, kv::KvError::kFenced) ||
          HasMessage(status, kv::KvError::kAuthOldRevision);
 }
 

@@ -10,4 +10,7 @@ namespace keel::ctl {
 // the shell, so that it gets the signals.
 [[nodiscard]] std::vector<std::string> ShellWords(std::string command);
 
+// Returns `text` as one word of the shell, in quotes if it needs them.
+[[nodiscard]] std::string ShellQuote(const std::string& text);
+
 }  // namespace keel::ctl

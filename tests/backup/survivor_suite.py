@@ -1,0 +1,193 @@
+#!/usr/bin/env python3
+"""Loses the majority of real clusters, and recovers them with the commands that `keelctl survivor` prints.
+
+Usage: survivor_suite.py [--server PATH/TO/keeld] [--keelctl PATH/TO/keelctl] [--only NAME]
+"""
+
+import concurrent.futures
+import hashlib
+import itertools
+import json
+import os
+import pathlib
+import re
+import shutil
+import subprocess
+import sys
+
+sys.path.append(sys.path[0] + "/../support")
+
+from adaptive_timeout import wait_for
+from calls import KEELCTL, keelctl, succeeds
+from cluster import Cluster, field
+from suite import Suite, check, contains, equal
+
+SUITE = Suite("survivor", parallel=3)
+
+
+def keys_of(member, *flags):
+    return set(succeeds("get", "--from-key", "", "--keys-only", "--command-timeout=30s", *flags, member=member).split())
+
+
+def write_all(member, keys, value="x"):
+    for key in keys:
+        wait_for("a put", lambda each=key: member.put(each, value))
+
+
+def fingerprint(directory):
+    return {path: hashlib.sha256(path.read_bytes()).digest() for path in directory.rglob("*")
+            if path.is_file() and path.name != "start_reserve"}
+
+
+def save_as_printed(cluster, advice):
+    """Runs the printed command in an empty directory, and returns the path of the snapshot."""
+    folder = cluster.directory / "saved"
+    folder.mkdir()
+    path = f"{pathlib.Path(KEELCTL).resolve().parent}:{os.environ['PATH']}"
+    subprocess.run(["bash", "-c", re.search(r"keelctl snapshot save .*", advice)[0]], cwd=folder, check=True, timeout=120,
+                   env=dict(os.environ, PATH=path))
+    equal(os.listdir(folder), ["survivor.keel"])
+    return folder / "survivor.keel"
+
+
+def keys_in_snapshot(program, path, *flags):
+    with Cluster(program, nodes=1, starts=False) as restored:
+        member = restored.members[0]
+        succeeds("snapshot", "restore", str(path), f"--name={member.name}", f"--data-dir={member.data_dir}",
+                 f"--initial-cluster={restored.initial}", "--initial-cluster-token=test")
+        restored.start()
+        return keys_of(member, *flags)
+
+
+def depose_the_leader(cluster):
+    """Returns the old leader, which is stopped, and whose log ends with many writes that have failed."""
+    leader = cluster.leader()
+    before = leader.metric("keel_raft_last_index", 30)
+    with cluster.open_channel(leader.endpoint) as channel:
+        put = channel.unary_unary("/etcdserverpb.KV/Put")
+        put(field(1, b"early"), timeout=30)
+        for member in cluster.others(leader):
+            member.process.kill()  # without waiting, because the leader will soon step down
+        calls = [put.future(field(1, b"failed/%d" % number), timeout=30) for number in range(50)]
+        wait_for("the writes are in the log", lambda: (leader.metric("keel_raft_last_index") or 0) > before + 25)
+        for member in cluster.members:
+            member.kill()
+        check(all(call.exception() for call in calls), "all these writes fail")
+    return leader
+
+
+# The long timeout keeps the old leader in office until it has appended the writes.
+@SUITE.case(nodes=5, extra=["--election-timeout=4000"])
+def the_longer_log_of_a_deposed_leader_is_not_chosen(cluster):
+    deposed = depose_the_leader(cluster)
+    for member in cluster.others(deposed):
+        member.start()
+    right = cluster.leader()
+    acknowledged = {f"acknowledged/{number}" for number in range(10)}
+    write_all(right, acknowledged)
+    contains(keelctl("survivor", member=right).stderr, "has a majority")
+    for member in cluster.running():
+        member.kill()
+    for member in (deposed, right):
+        member.start()
+        wait_for("it answers", lambda one=member: one.metric("keel_raft_last_index"))
+    check(deposed.metric("keel_raft_last_index", 30) > right.metric("keel_raft_last_index", 30), "its log is longer")
+    contains(keelctl("doctor", "--command-timeout=2s", "--watch-for=1ms", member=deposed).stdout, "`keelctl survivor`")
+    advice = succeeds("survivor", member=deposed)
+    contains(advice, f"Recover from {right.name}.")
+    lost = sorted(member.name for member in cluster.members if member not in (deposed, right))
+    contains(advice, f"Not compared: {', '.join(lost)}.")
+    contains(keelctl("survivor", str(right.data_dir)).stderr, "stop it first")
+    reports = []
+    for member in (deposed, right):
+        member.kill()
+        reports.append(cluster.directory / f"{member.name}.report")
+        reports[-1].write_text(succeeds("survivor", "--report", str(member.data_dir)))
+    for sources in ([deposed.data_dir, right.data_dir], reports, [right.data_dir, reports[0]]):
+        equal(succeeds("survivor", *map(str, sources)), advice)
+    equal(keys_in_snapshot(cluster.program, save_as_printed(cluster, advice)), acknowledged | {"early"})
+    right.start("--force-new-cluster")
+    cluster.wait_healthy([right])
+    equal(keys_of(right), acknowledged | {"early"})
+    right.kill()
+    contains(keelctl("survivor", str(right.data_dir), str(deposed.data_dir)).stderr, "different clusters")
+
+
+@SUITE.case(starts=False)
+def an_encrypted_survivor_is_saved_with_all_writes_after_a_kill_under_load(cluster):
+    key, wrong_key = cluster.directory / "the key", cluster.directory / "wrong key"
+    for path in (key, wrong_key):
+        path.write_text(os.urandom(32).hex())
+    cluster.start(f"--encryption-key-file={key}")
+    leader = cluster.leader()
+    acknowledged = set()
+
+    def write(writer):
+        for number in itertools.count():
+            if leader.put(f"{writer}/{number}", "x" * (10, 20_000)[number % 2], 30):
+                acknowledged.add(f"{writer}/{number}")
+            elif not leader.is_running():
+                return
+    with concurrent.futures.ThreadPoolExecutor(8) as pool:
+        try:
+            pool.map(write, range(8))
+            wait_for("the store has synced some writes", lambda: len(acknowledged) > 300, 120)
+        finally:
+            for member in cluster.members:
+                member.kill()
+    # Each acknowledged write is on two of the three disks.
+    left = [str(member.data_dir) for member in cluster.others(leader)]
+    before = [fingerprint(pathlib.Path(each)) for each in left]
+    contains(keelctl("survivor", *left).stderr, "--encryption-key-file")
+    check(keelctl("survivor", *left, f"--encryption-key-file={wrong_key}").returncode != 0, "a wrong key is refused")
+    snapshot = save_as_printed(cluster, succeeds("survivor", *left, f"--encryption-key-file={key}"))
+    equal([fingerprint(pathlib.Path(each)) for each in left] == before, True, "the directories are unchanged")
+    equal(acknowledged - keys_in_snapshot(cluster.program, snapshot), set())
+
+
+@SUITE.case
+def damaged_members_are_passed_over_with_a_warning(cluster):
+    whole, damaged, emptied = cluster.members
+    write_all(whole, ["first"])
+    whole.stop()
+    write_all(damaged, ["second"])
+    write_all(damaged, ["third"], "the value to damage")
+    write_all(damaged, [f"later/{number}" for number in range(5)])
+    for member in (damaged, emptied):
+        member.kill()
+    shutil.rmtree(emptied.data_dir)
+    emptied.data_dir.mkdir()
+    for path in (damaged.data_dir / "wal").iterdir():
+        if (at := path.read_bytes().find(b"the value to damage")) >= 0:
+            with open(path, "r+b") as file:
+                file.seek(at)
+                file.write(b"T")
+    shutil.rmtree(damaged.data_dir / "kv")
+    advice = succeeds("survivor", *(str(member.data_dir) for member in cluster.members))
+    contains(advice, f"Recover from {whole.name}.")
+    contains(advice, f"{damaged.name} cannot be used, because its log is damaged")
+    contains(advice, "acknowledged writes may be lost")
+    contains(advice, "not a data directory")
+    contains(keelctl("survivor", str(damaged.data_dir)).stderr, "no member is whole")
+    save = ("snapshot", "save", str(cluster.directory / "rest.keel"), f"--data-dir={damaged.data_dir}")
+    contains(keelctl(*save).stderr, "--accept-damage")
+    succeeds(*save, "--accept-damage")
+    equal(keys_in_snapshot(cluster.program, save[2]), {"first", "second"})
+
+
+@SUITE.case
+def a_survivor_is_chosen_although_nobody_can_log_in(cluster):
+    last = cluster.leader()
+    write_all(last, ["secret"])
+    for words in ("user add root:password", "user grant-role root root", "auth enable"):
+        succeeds(*words.split(), "--command-timeout=30s", member=last)
+    for member in cluster.others(last):
+        member.kill()
+    equal(json.loads(succeeds("survivor", "-w", "json", member=last))["survivor"], last.name)
+    last.kill()
+    snapshot = save_as_printed(cluster, succeeds("survivor", str(last.data_dir)))
+    equal(keys_in_snapshot(cluster.program, snapshot, "--user=root:password"), {"secret"})
+
+
+if __name__ == "__main__":
+    SUITE.main()

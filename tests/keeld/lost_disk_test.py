@@ -1,0 +1,147 @@
+#!/usr/bin/env python3
+"""Replaces members that have lost their disks, by running the commands that keeld and keelctl print in a shell.
+
+Usage: lost_disk_test.py [--server PATH/TO/keeld] [--only NAME]"""
+
+import contextlib
+import os
+import pathlib
+import re
+import shutil
+import subprocess
+import sys
+
+sys.path.append(sys.path[0] + "/../support")
+
+from adaptive_timeout import wait_for, wait_for_end
+from cluster import ENVIRONMENT
+from suite import Suite, check, contains, equal
+
+SUITE = Suite("lost-disk", parallel=4)
+START_COMMAND = re.compile(r"^  (keeld (?:.*\\\n)*.*[^\\])\n", re.MULTILINE)
+
+
+def start_shell(cluster, command, log_path):
+    path = f"{pathlib.Path(cluster.program).resolve().parent}:{os.environ['PATH']}"
+    with open(log_path, "ab") as log:
+        return subprocess.Popen(["bash", "-c", f"exec {command}"], cwd=cluster.directory, stdout=log, stderr=log,
+                                env=dict(ENVIRONMENT, PATH=path))
+
+
+@contextlib.contextmanager
+def running(cluster, command):
+    """Yields the process, and a function that returns its output so far."""
+    log_path = cluster.directory / f"{os.urandom(4).hex()}.out"
+    with start_shell(cluster, command, log_path) as process:
+        try:
+            yield process, log_path.read_text
+        finally:
+            process.kill()
+            print(command, log_path.read_text(), sep="\n")
+
+
+def run(cluster, command):
+    with running(cluster, command) as (process, said):
+        return wait_for_end(process, 60), said()
+
+
+def endpoints(cluster):
+    return "--endpoints=" + ",".join(member.endpoint for member in cluster.running())
+
+
+def lose_a_disk(cluster):
+    lost = cluster.follower()
+    wait_for("a put", lambda: lost.put("before", "kept"))
+    lost.kill()
+    shutil.rmtree(lost.data_dir)
+    return lost
+
+
+def refused_start(member, *flags):
+    """Returns the commands in the refusal."""
+    before = len(member.log())
+    member.start(*flags)
+    equal(wait_for_end(member.process, 60), 1, "the exit code")
+    return re.findall(r"`(keelctl [^`]+)`", member.log()[before:])
+
+
+def start_as_printed(cluster, member, said):
+    member.process = start_shell(cluster, wait_for("the command", lambda: START_COMMAND.search(said()))[1], member.log_path)
+
+
+def check_whole(cluster, member):
+    member.await_values({"before": "kept"})
+    wait_for("doctor finds nothing",
+             lambda: "nothing found" in run(cluster, f"keelctl doctor --watch-for=1ms --slow-sync=20s {endpoints(cluster)}")[1])
+
+
+@SUITE.case
+def a_refused_start_leaves_nothing_and_the_printed_commands_replace_the_member(cluster):
+    lost = lose_a_disk(cluster)
+    refused_start(lost)
+    check(not lost.data_dir.exists(), "the refused start has left no directory")
+    lost.data_dir.mkdir()
+    (cluster.directory / "key").write_text(os.urandom(32).hex())
+    replace = refused_start(lost, f"--encryption-key-file={cluster.directory}/key")[0]
+    equal(os.listdir(lost.data_dir), [])
+    with running(cluster, replace) as (process, said):
+        wait_for("it waits", lambda: "waiting until it starts" in said())
+        code, findings = run(cluster, f"keelctl doctor --watch-for=1ms {endpoints(cluster)}")
+        equal(code, 1, findings)
+        contains(findings, "member-unstarted")
+        wait_for("it says why it waits", lambda: f"still waiting: no member has started at {lost.peer_url}" in said())
+        start_as_printed(cluster, lost, said)
+        equal(wait_for_end(process, 60), 0)
+    check_whole(cluster, lost)
+    # After the next reboot, the service starts it with its old flags.
+    lost.stop()
+    lost.start()
+    lost.await_values({"before": "kept"})
+
+
+@SUITE.case
+def the_usual_flags_suffice_after_remove_and_add(cluster):
+    lost = lose_a_disk(cluster)
+    _, remove, add = refused_start(lost)
+    equal(run(cluster, remove)[0], 0)
+    wait_for("the refusal knows of the removal", lambda: len(refused_start(lost)) == 2)
+    equal(run(cluster, add)[0], 0)
+
+    def has_joined():
+        if not lost.is_running():
+            lost.start()  # as systemd does
+        return lost.is_healthy()
+    wait_for("the member joins", has_joined)
+    check_whole(cluster, lost)
+
+
+@SUITE.case
+def the_id_of_a_start_that_was_killed_is_dropped(cluster):
+    lost = lose_a_disk(cluster)
+    lost.start(initial_cluster=f"{lost.name}={lost.peer_url},unreachable=http://127.0.0.1:1")
+    wait_for("it has drawn an id", lambda: (lost.data_dir / "VERSION").exists())
+    lost.kill()
+    # Without options, the printed command has the old name and the directory NAME.keel.
+    lost.data_dir.rename(cluster.directory / f"{lost.name}.keel")
+    with running(cluster, f"keelctl member replace {lost.name} {lost.peer_url} {endpoints(cluster)}") as (process, said):
+        start_as_printed(cluster, lost, said)
+        equal(wait_for_end(process, 60), 0)
+    check_whole(cluster, lost)
+
+
+@SUITE.case
+def the_printed_command_starts_a_member_at_another_address(cluster):
+    lost = lose_a_disk(cluster)
+    new = cluster.new_member("new")
+    replace = f"keelctl member replace {lost.name} {new.peer_url} --client-url={new.client_url} {endpoints(cluster)}"
+    code, gave_up = run(cluster, f"{replace} --wait=100ms")
+    equal(code, 1)
+    contains(gave_up, "no member has started")
+    with running(cluster, replace) as (process, said):
+        start_as_printed(cluster, new, said)
+        equal(wait_for_end(process, 60), 0)
+    check_whole(cluster, new)
+
+
+if __name__ == "__main__":
+    SUITE.main()

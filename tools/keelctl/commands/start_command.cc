@@ -1,0 +1,81 @@
+#include "tools/keelctl/commands/start_command.h"
+
+#include <algorithm>
+#include <vector>
+
+#include "net/url.h"
+#include "tools/keelctl/calls/metrics.h"
+#include "tools/keelctl/text/go_text.h"
+#include "tools/keelctl/text/shell_command.h"
+
+namespace keel::ctl {
+namespace {
+
+// etcd reports no token, and ignores that of a member that joins.
+std::string ReadClusterToken(Calls& calls) {
+  for (const std::string& endpoint : calls.options().endpoints) {
+    const auto page = FetchMetrics(calls, endpoint, calls.options().dial_timeout_us);
+    if (!page.ok()) continue;
+    const auto tokens = page->metrics.ByLabel("keel_member_info", "cluster_token");
+    if (!tokens.empty()) return tokens.begin()->first;
+  }
+  return "keel-cluster";
+}
+
+std::string ChooseClientUrls(const Context& context, const NewMember& added) {
+  if (context.flags().IsSet("client-url")) return context.flags().Text("client-url");
+  const etcdserverpb::Member* const old = added.replaces_at_same_address;
+  if (old != nullptr && !old->clienturls().empty()) {
+    return Join({old->clienturls().begin(), old->clienturls().end()}, ",");
+  }
+  // This follows the usual pair of ports, 2379 and 2380.
+  const auto peer = net::ParseUrl(added.peer_url);
+  return added.peer_url.substr(0, added.peer_url.rfind(':') + 1) +
+         std::to_string(peer.ok() ? peer->port - 1 : 2379);
+}
+
+bool IsPlainBeyondLoopback(const std::string& url) {
+  const auto address = net::ParseUrl(url);
+  return address.ok() && address->tls == net::Address::Tls::kOff && address->path.empty() &&
+         address->host != "localhost" && address->host != "::1" &&
+         !address->host.starts_with("127.");
+}
+
+std::string InitialClusterWith(const etcdserverpb::MemberListResponse& list,
+                               const NewMember& added) {
+  std::vector<std::string> cluster = {added.name + "=" + added.peer_url};
+  for (const etcdserverpb::Member& member : list.members()) {
+    // Other members that have not started yet have no name.
+    if (member.name().empty() || member.id() == added.id) continue;
+    for (const std::string& peer : member.peerurls()) cluster.push_back(member.name() + "=" + peer);
+  }
+  return Join(cluster, ",");
+}
+
+}  // namespace
+
+std::string ExplainStart(Context& context, const etcdserverpb::MemberListResponse& list,
+                         const NewMember& added) {
+  const std::string clients = ChooseClientUrls(context, added);
+  const std::vector<std::string> urls = Split(clients + "," + added.peer_url, ',');
+  const std::string& data_dir = context.flags().Text("data-dir");
+  const etcdserverpb::Member* const old = added.replaces_at_same_address;
+  const bool keeps_flags = old != nullptr && old->name() == added.name;
+  const std::vector<std::string> lines = {
+      "  keeld --name=" + ShellQuote(added.name) +
+          " --data-dir=" + ShellQuote(data_dir.empty() ? added.name + ".keel" : data_dir) +
+          (std::ranges::any_of(urls, IsPlainBeyondLoopback) ? " --insecure" : ""),
+      "--listen-peer-urls=" + ShellQuote(added.peer_url) +
+          " --initial-advertise-peer-urls=" + ShellQuote(added.peer_url),
+      "--listen-client-urls=" + ShellQuote(clients) +
+          " --advertise-client-urls=" + ShellQuote(clients),
+      "--initial-cluster-state=existing --initial-cluster-token=" +
+          ShellQuote(ReadClusterToken(context.calls())),
+      "--initial-cluster=" + ShellQuote(InitialClusterWith(list, added))};
+  return std::string(keeps_flags ? "with its usual flags and an empty data directory, or " : "") +
+         "with this command (add the flags for TLS and encryption if the other members have "
+         "them):\n" +
+         Join(lines, " \\\n    ") + "\n";
+}
+
+}  // namespace keel::ctl

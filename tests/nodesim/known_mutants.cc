@@ -34,6 +34,7 @@ const std::vector<KnownMutant>& KnownMutants() {
         {Mutant::kRenewsWhileRevoking57, "kRenewsWhileRevoking57",
          "a keepalive is acknowledged while the lease's revoke is in flight"},
         KEEL_NODE_MUTANT_LIST(KEEL_MUTANT_ROW) KEEL_ARCHIVE_MUTANT_LIST(KEEL_MUTANT_ROW)
+            KEEL_LINK_MUTANT_LIST(KEEL_MUTANT_ROW)
 #undef KEEL_MUTANT_ROW
     };
     std::erase_if(all, &IsCoveredElsewhere);

@@ -35,6 +35,10 @@ void Nemesis::Act() {
   if (is_over_) return;
   // A wrong clock belongs to no phase: it shows in the log's time, whatever else happens.
   if (prng_.OneIn(20)) StartWrongClock();
+  if (simulation_->profile().uses_tcp) {
+    MoveMachinesWithoutPower();
+    if (prng_.OneIn(8)) StartTcpFault();
+  }
   if (aim_ < aims_.size() && prng_.Chance(4, 5)) {
     FollowAim();
   } else if (active_.size() < simulation_->profile().faults_at_once) {
@@ -236,8 +240,12 @@ void Nemesis::Count(FaultKind kind) {
 
 void Nemesis::Begin(FaultKind kind, std::function<void()> undo) {
   Count(kind);
+  Continue(kind, Duration(), std::move(undo));
+}
+
+void Nemesis::Continue(FaultKind kind, uint64_t lasts_us, std::function<void()> undo) {
   active_.push_back({++last_id_, kind, std::move(undo)});
-  simulation_->timeline().After(Duration(), [this, id = last_id_] { End(id); });
+  simulation_->timeline().After(lasts_us, [this, id = last_id_] { End(id); });
 }
 
 void Nemesis::End(uint64_t id) {
@@ -272,6 +280,7 @@ void Nemesis::HealAll() {
   simulation_->shared_archive().CancelDeaths();
   while (!active_.empty()) End(active_.front().id);
   simulation_->cluster().network().ReconnectAll();
+  if (simulation_->profile().uses_tcp) ForgetAtTheEnd();
   for (MemberSlot& slot : simulation_->slots()) {
     if (!slot.is_stopping) simulation_->Start(slot);
   }

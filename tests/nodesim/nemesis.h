@@ -46,6 +46,8 @@ class Nemesis final : public SimulationListener {
   bool TryDisk(FaultKind kind);
   bool TryOperator(FaultKind kind);
   void Begin(FaultKind kind, std::function<void()> undo);
+  // Adds a fault that was already counted.
+  void Continue(FaultKind kind, uint64_t lasts_us, std::function<void()> undo);
   void End(uint64_t id);
   void Count(FaultKind kind);
   void FollowAim();
@@ -65,6 +67,12 @@ class Nemesis final : public SimulationListener {
   bool StartDeadBulk();
   bool StartReset();
   [[nodiscard]] std::vector<NodeId> Shuffled();
+
+  // ---- nemesis_tcp.cc ----
+  void StartTcpFault();
+  void StartHeldTcpLane(NodeId from);
+  void MoveMachinesWithoutPower();
+  void ForgetAtTheEnd();
 
   // ---- nemesis_members.cc ----
   bool StartCrash(FaultKind kind);

@@ -1,6 +1,7 @@
 // The faults of the network: lossy links, partitions and closed connections.
 #include <utility>
 
+#include "tests/node/support/sim_tcp.h"
 #include "tests/nodesim/nemesis.h"
 
 namespace keel::nodesim {
@@ -8,6 +9,8 @@ namespace keel::nodesim {
 using sim::FaultKind;
 
 bool Nemesis::StartLinkFault(FaultKind kind) {
+  const bool tcp_hides_it = kind == FaultKind::kDuplicate || kind == FaultKind::kReorder;
+  if (tcp_hides_it && simulation_->profile().uses_tcp) return false;
   node_test::Network& network = simulation_->cluster().network();
   node_test::Network::LinkFaults link_faults = network.link_faults();
   const bool is_rough = prng_.OneIn(4);
@@ -115,7 +118,9 @@ bool Nemesis::StartReset() {
   const std::vector<NodeId> ids = Shuffled();
   if (ids.size() < 2) return false;
   for (size_t i = 1; i < ids.size(); ++i) {
-    if (i == 1 || prng_.OneIn(2)) simulation_->cluster().network().Reset(ids[0], ids[i]);
+    if (i > 1 && !prng_.OneIn(2)) continue;
+    simulation_->cluster().network().Reset(ids[0], ids[i]);
+    if (node_test::SimTcp* tcp = simulation_->cluster().tcp()) tcp->Reset(ids[0], ids[i]);
   }
   Count(FaultKind::kReset);
   return true;

@@ -88,6 +88,10 @@ NodeProfile MakeNodeProfile(uint64_t seed, uint32_t voters) {
     profile.node.archive_hold_bytes_max = prng.OneIn(2) ? prng.Between(16, 64) << 10 : 1u << 20;
   }
   profile.node.raft.campaigns_at_start = !prng.OneIn(3);
+  profile.uses_tcp = prng.Chance(2, 5);
+  profile.dns_flaws = {.has_dead_first_address = prng.OneIn(5),
+                       .has_silent_first_url = prng.OneIn(5),
+                       .answers_only_once = prng.OneIn(5)};
   return profile;
 }
 

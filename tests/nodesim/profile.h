@@ -43,6 +43,8 @@ struct NodeProfile {
   // ---- members ----
   node::NodeOptions node;
   node_test::Network::Latency latency;
+  bool uses_tcp = false;  // the real peer transport runs, over a simulated TCP
+  node_test::DnsFlaws dns_flaws;
   ArchiveProfile archive;
 
   // ---- clients ----

@@ -29,7 +29,9 @@ class Run {
     result.acknowledged_under_faults = simulation_.tracker().tally().acknowledged_writes > 0;
     goes_on = goes_on && liveness_phase_.Run();
     simulation_.phases().EndEverything();
-    result.has_liveness_phase = goes_on;
+    // The campaign's target for this time is about elections. Over TCP, dead connections and DNS
+    // must time out first, so only the limits of the liveness phase apply.
+    result.has_liveness_phase = goes_on && !simulation_.profile().uses_tcp;
     result.leader_after_timeouts = liveness_phase_.leader_after_timeouts();
     simulation_.trace().Mix(simulation_.revision_history().last().value());
     simulation_.trace().Mix(simulation_.tracker().tally().acknowledged);

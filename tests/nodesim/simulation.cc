@@ -28,6 +28,8 @@ node_test::SimCluster::Options Simulation::ClusterOptions() {
           .starts = false,
           .node = profile_.node,
           .latency = profile_.latency,
+          .uses_tcp = profile_.uses_tcp,
+          .dns_flaws = profile_.dns_flaws,
           .level_engine = profile_.level_engine,
           .on_environment =
               [this](SimMember* member, node::Node::Environment* environment) {
@@ -280,7 +282,7 @@ void Simulation::ManageMember(MemberSlot& slot) {
   const bool is_removed = std::any_of(notices.begin(), notices.end(), [](const auto& notice) {
     return notice.kind == raft::NoticeKind::kRemoved;
   });
-  if (is_removed) {
+  if (is_removed || member.IsRefusedAsRemoved()) {
     slot.is_retired = true;
     return Kill(slot, {.mode = simfs::LossMode::kNothing});
   }

@@ -56,9 +56,13 @@ void Network::ReportLost(NodeId who, NodeId peer, bool refused) {
                   });
 }
 
-void Network::Send(NodeId from, NodeId to, node::Lane lane, node::PeerMessage message) {
+void Network::Tap(const node::PeerMessage& message) const {
   const auto* core = std::get_if<node::CoreMessage>(&message);
   if (tap_ && core != nullptr) tap_(core->message);
+}
+
+void Network::Send(NodeId from, NodeId to, node::Lane lane, node::PeerMessage message) {
+  Tap(message);
   if (IsCutOneWay(from, to)) return ReportLost(from, to, false);
   if (!sinks_.contains(to)) return ReportLost(from, to, true);
   if (lane == node::Lane::kBulk && cut_bulk_.contains({from, to})) return;

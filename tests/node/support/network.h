@@ -19,6 +19,13 @@
 
 namespace keel::node_test {
 
+// Flaws of the name server that last for the whole run. A cluster must work with each of them.
+struct DnsFlaws {
+  bool has_dead_first_address = false;  // it drops packets
+  bool has_silent_first_url = false;    // no lookup of its name gets an answer
+  bool answers_only_once = false;       // a process never gets the same answer again
+};
+
 class Network {
  public:
   struct Latency {
@@ -48,10 +55,14 @@ class Network {
   // lane still works.
   void CutBulk(NodeId from, NodeId to) { cut_bulk_.insert({from, to}); }
   void ReconnectBulk(NodeId from, NodeId to) { cut_bulk_.erase({from, to}); }
+  [[nodiscard]] bool IsBulkCut(NodeId from, NodeId to) const {
+    return cut_bulk_.contains({from, to});
+  }
   void SetLinkFaults(const LinkFaults& link_faults) { link_faults_ = link_faults; }
   [[nodiscard]] const LinkFaults& link_faults() const { return link_faults_; }
   // `tap` is called with each message that a core sends.
   void SetTap(std::function<void(const raft::Message&)> tap) { tap_ = std::move(tap); }
+  void Tap(const node::PeerMessage& message) const;
   // Drops all messages between `a` and `b` that are on their way. Their connection works again at
   // once.
   void Reset(NodeId a, NodeId b);

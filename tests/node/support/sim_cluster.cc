@@ -1,11 +1,17 @@
 #include "tests/node/support/sim_cluster.h"
 
 #include "base/check.h"
+#include "tests/node/support/sim_dns.h"
+#include "tests/node/support/sim_tcp.h"
 
 namespace keel::node_test {
 
 SimCluster::SimCluster(const Options& options)
     : options_(options), world_(options.seed), network_(&world_, options.latency) {
+  if (options.uses_tcp) {
+    tcp_ = std::make_unique<SimTcp>(&world_, &network_, options.latency);
+    dns_ = std::make_unique<SimDns>(tcp_.get(), options.dns_flaws);
+  }
   std::vector<NodeId> ids;
   std::vector<node::MemberInfo> infos;
   for (size_t i = 0; i < options.members; ++i) {
@@ -21,6 +27,8 @@ SimCluster::SimCluster(const Options& options)
   }
   if (options.starts) StartAll();
 }
+
+SimCluster::~SimCluster() = default;
 
 node::NodeOptions SimCluster::SmallOptions() {
   node::NodeOptions options;
@@ -46,6 +54,8 @@ SimMember& SimCluster::Add() {
   SimMember::Options options{.world = &world_, .network = &network_, .number = members_.size() + 1};
   // Let the wall clocks differ by up to a minute, because nothing may depend on them.
   options.wall_ahead_us = world_.prng().Below(60'000'000);
+  options.tcp = tcp_.get();
+  options.dns = dns_.get();
   options.node = options_.node;
   options.level_engine = options_.level_engine;
   options.on_environment = options_.on_environment;

@@ -20,6 +20,10 @@ class SimCluster {
     bool starts = true;  // if false, the test starts the members itself
     node::NodeOptions node = SmallOptions();
     Network::Latency latency;
+    // Runs the real peer transport over SimTcp. The Network then carries no messages, and only says
+    // which links are cut, lossy or slow.
+    bool uses_tcp = false;
+    DnsFlaws dns_flaws = {};
     // These three are passed to each member; see SimMember::Options.
     bool level_engine = false;
     std::function<void(SimMember*, node::Node::Environment*)> on_environment;
@@ -27,12 +31,16 @@ class SimCluster {
   };
   // Creates the voters of one cluster, and starts them unless options.starts is false.
   explicit SimCluster(const Options& options);
+  ~SimCluster();
 
   // Returns short timeouts and small limits, so that much happens in little simulated time.
   [[nodiscard]] static node::NodeOptions SmallOptions();
 
   [[nodiscard]] World& world() { return world_; }
   [[nodiscard]] Network& network() { return network_; }
+  // Both are null unless the cluster uses TCP.
+  [[nodiscard]] SimTcp* tcp() { return tcp_.get(); }
+  [[nodiscard]] SimDns* dns() { return dns_.get(); }
   [[nodiscard]] size_t size() const { return members_.size(); }
   [[nodiscard]] SimMember& at(size_t i) { return *members_[i]; }
   // Adds a member with an empty directory, and does not start it.
@@ -51,6 +59,8 @@ class SimCluster {
   const Options options_;
   World world_;
   Network network_;
+  std::unique_ptr<SimTcp> tcp_;
+  std::unique_ptr<SimDns> dns_;
   std::vector<std::unique_ptr<SimMember>> members_;
 };
 

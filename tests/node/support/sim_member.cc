@@ -2,11 +2,14 @@
 
 #include <utility>
 
+#include "tests/node/support/tcp_transport.h"
+
 namespace keel::node_test {
 
 namespace {
 
 constexpr char kDirectory[] = "/data";
+constexpr uint64_t kClusterId = 7;
 
 simfs::Loss AnyLoss(Prng* prng) {
   constexpr simfs::LossMode kModes[] = {simfs::LossMode::kNothing,   simfs::LossMode::kEverything,
@@ -67,7 +70,7 @@ Status SimMember::Install(const raft::Config& config, const node::Membership& me
   KEEL_ASSIGN_OR_RETURN(const auto files, OpenFiles());
   node::MemberRecord record = files->record();
   record.phase = node::MemberPhase::kMember;
-  record.cluster_id = 7;
+  record.cluster_id = kClusterId;
   record.config = config.Encode(membership.Encode());
   return files->Save(record);
 }
@@ -94,7 +97,11 @@ Status SimMember::Start() {
     return opened;
   }
   if (options_.on_opened) options_.on_opened(this);
-  options_.network->SetSink(id_, node_.get());
+  if (tcp_transport_ != nullptr) {
+    tcp_transport_->Join(node_.get());
+  } else {
+    options_.network->SetSink(id_, node_.get());
+  }
   node_->Start();
   return {};
 }
@@ -102,7 +109,6 @@ Status SimMember::Start() {
 Status SimMember::OpenNode() {
   KEEL_ASSIGN_OR_RETURN(auto files, OpenFiles());
   id_ = files->record().member;
-  transport_ = std::make_unique<SimTransport>(options_.network, id_);
   node::Node::Environment environment;
   environment.clock = &clock_;
   environment.roles = {node_role_.get(), wal_role_.get(), apply_role_.get(), pool_role_.get()};
@@ -114,7 +120,7 @@ Status SimMember::OpenNode() {
         node::LevelEngineStorage::Open(LevelOptionsOf(&files_, &clock_), files->kv_directory()));
     environment.states = level_states_.get();
   }
-  environment.transport = transport_.get();
+  MakeTransport(*files, &environment);
   environment.on_failed = [this](const Status& status) { failure_ = status; };
   environment.on_notice = [this](const raft::Notice& notice) { notices_.push_back(notice); };
   if (options_.on_environment) options_.on_environment(this, &environment);
@@ -128,8 +134,40 @@ Status SimMember::OpenNode() {
   return {};
 }
 
-// The executors go first, and destroy the tasks that never ran.
+void SimMember::MakeTransport(const node::MemberFiles& files,
+                              node::Node::Environment* environment) {
+  if (options_.tcp == nullptr) {
+    transport_ = std::make_unique<SimTransport>(options_.network, id_);
+    environment->transport = transport_.get();
+    return;
+  }
+  tcp_transport_ = std::make_unique<TcpTransport>(
+      TcpTransport::Options{.self = {.member = id_,
+                                     .cluster_id = kClusterId,
+                                     .boot = raft::BootId(files.vote().boot),
+                                     .version_max = release_.version_max},
+                            .executor = node_role_.get(),
+                            .clock = &clock_,
+                            .network = options_.network,
+                            .tcp = options_.tcp,
+                            .dns = options_.dns,
+                            .election_timeout_ms = options_.node.raft.election_timeout_ms,
+                            .seed = prng_.Next(),
+                            .commit = [this] { return node_->core().commit(); }});
+  environment->transport = tcp_transport_.get();
+  environment->on_members = [this](auto members, auto config) {
+    tcp_transport_->SetMembers(members, std::move(config));
+  };
+}
+
+bool SimMember::IsRefusedAsRemoved() const {
+  return tcp_transport_ != nullptr && tcp_transport_->is_removed();
+}
+
+// The executors go before the node, and destroy the tasks that never ran.
 void SimMember::EndRoles() {
+  if (tcp_transport_ != nullptr) options_.tcp->EndProcess(id_, /*loses_power=*/false);
+  tcp_transport_.reset();
   pool_role_.reset();
   apply_role_.reset();
   wal_role_.reset();
@@ -143,6 +181,9 @@ void SimMember::Kill() { KillWith(AnyLoss(&prng_)); }
 // The disk crashes first, so that destructors can no longer write to it.
 void SimMember::KillWith(const simfs::Loss& loss) {
   options_.network->SetSink(id_, nullptr);
+  if (options_.tcp != nullptr && loss.mode != simfs::LossMode::kNothing) {
+    options_.tcp->EndProcess(id_, /*loses_power=*/true);
+  }
   files_.Crash(loss);
   EndRoles();
   if (loss.mode == simfs::LossMode::kNothing) return;

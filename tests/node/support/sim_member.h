@@ -20,11 +20,18 @@
 
 namespace keel::node_test {
 
+class SimDns;
+class SimTcp;
+class TcpTransport;
+
 class SimMember {
  public:
   struct Options {
     World* world = nullptr;
     Network* network = nullptr;
+    // If both are set, the member runs the real peer transport on them.
+    SimTcp* tcp = nullptr;
+    SimDns* dns = nullptr;
     uint64_t number = 1;  // distinguishes the members of one world
     uint64_t wall_ahead_us = 0;
     node::NodeOptions node;
@@ -68,6 +75,8 @@ class SimMember {
   void EndStopped();
 
   [[nodiscard]] bool IsUp() const { return node_ != nullptr; }
+  // Returns whether a peer has refused this process because the member was removed.
+  [[nodiscard]] bool IsRefusedAsRemoved() const;
   [[nodiscard]] node::Node& node() { return *node_; }
   [[nodiscard]] NodeId id() const { return id_; }
   [[nodiscard]] simfs::SimulatedFileSystem& files() { return files_; }
@@ -91,6 +100,7 @@ class SimMember {
 
  private:
   [[nodiscard]] Status OpenNode();
+  void MakeTransport(const node::MemberFiles& files, node::Node::Environment* environment);
   void EndRoles();
 
   const Options options_;
@@ -114,6 +124,7 @@ class SimMember {
   std::unique_ptr<SimExecutor> apply_role_;
   std::unique_ptr<SimExecutor> pool_role_;
   std::unique_ptr<SimTransport> transport_;
+  std::unique_ptr<TcpTransport> tcp_transport_;
   std::unique_ptr<node::Node> node_;
 };
 

@@ -13,7 +13,7 @@ SimExecutor::~SimExecutor() {
   std::erase(world_->executors_, this);
   std::erase_if(world_->timers_,
                 [this](const auto& timer) { return timer.second.executor == this; });
-  queue_.clear();
+  std::exchange(queue_, {}).clear();  // destroying a task may cancel a timer
 }
 
 void SimExecutor::Post(Task task) { queue_.push_back({std::move(task)}); }
@@ -27,8 +27,15 @@ TimerId SimExecutor::PostAfter(uint64_t delay_us, Task task) {
 }
 
 bool SimExecutor::Cancel(TimerId timer) {
+  if (timer.IsNone()) return false;
   const auto found = world_->due_of_.find(timer.value());
-  if (found == world_->due_of_.end()) return false;
+  if (found == world_->due_of_.end()) {
+    const auto due = std::ranges::find(queue_, timer, &Waiting::timer);
+    if (due == queue_.end()) return false;
+    const Task cancelled = std::move(due->task);
+    queue_.erase(due);
+    return true;
+  }
   const bool waits = world_->timers_.erase(found->second) == 1;
   world_->due_of_.erase(found);
   return waits;
@@ -75,7 +82,8 @@ bool World::MoveTime(uint64_t limit_us) {
   while (!timers_.empty() && timers_.begin()->first.first <= now_us_) {
     auto timer = timers_.extract(timers_.begin());
     due_of_.erase(timer.key().second);
-    timer.mapped().executor->Post(std::move(timer.mapped().task));
+    timer.mapped().executor->queue_.push_back(
+        {.task = std::move(timer.mapped().task), .timer = TimerId(timer.key().second)});
   }
   return true;
 }

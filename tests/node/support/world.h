@@ -46,6 +46,7 @@ class SimExecutor final : public Executor {
   struct Waiting {
     Task task;
     bool paced = false;
+    TimerId timer = {};  // set if the task is a timer that is due
   };
   // Returns whether the first task may run now.
   [[nodiscard]] bool IsReady();

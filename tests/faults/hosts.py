@@ -1,10 +1,10 @@
 """A cluster whose members have their own hosts and know each other by name, with two name servers
 and a firewall between the hosts.
 
-Each cluster moves the thread that creates it into new network and mount namespaces, which needs
-root. So several clusters can use the same addresses at once, no packet leaves the test, and the
-kernel removes everything when the test ends. Use a cluster only on that thread, and only over HTTP,
-because the threads of gRPC's library stay in the old namespace."""
+Each cluster moves the thread that creates it into new network and mount namespaces until it is
+closed, which needs root. So several clusters can use the same addresses at once, no packet leaves
+the test, and the kernel removes everything when the test ends. Use a cluster only on that thread,
+and only over HTTP, because the threads of gRPC's library stay in the old namespace."""
 
 import base64
 import ctypes
@@ -22,6 +22,7 @@ from cluster import Cluster
 from network import CLONE_NEWNET, command
 
 CLONE_NEWNS = 0x20000
+LIBC = ctypes.CDLL(None, use_errno=True)
 NAME_SERVERS = ("10.77.0.253", "10.77.0.254")
 RECORD_TYPES = {1: socket.AF_INET, 28: socket.AF_INET6}  # A and AAAA
 # The bridge drops the packets, so their sender gets no error. ARP always passes, for the same reason.
@@ -118,7 +119,8 @@ class HostsCluster(Cluster):
             self.move_to_new_host(member)
 
     def _enter_namespaces(self):
-        if ctypes.CDLL(None, use_errno=True).unshare(CLONE_NEWNET | CLONE_NEWNS) != 0:
+        self.old_namespaces = [os.open(f"/proc/thread-self/ns/{kind}", os.O_RDONLY) for kind in ("net", "mnt")]
+        if LIBC.unshare(CLONE_NEWNET | CLONE_NEWNS) != 0:
             raise AssertionError(f"cannot create namespaces ({os.strerror(ctypes.get_errno())}): run this with sudo")
         command("mount", "--make-rprivate", "/")
         command("mount", "--mkdir", "-t", "tmpfs", "hosts", "/run/netns")
@@ -130,6 +132,14 @@ class HostsCluster(Cluster):
         batch(["ip", "-batch", "-"], "link set lo up\nlink add hub up type bridge\n" +
               "".join(f"address add {address}/24 dev hub\n" for address in NAME_SERVERS))
         nft(FIREWALL)
+
+    def _leave_namespaces(self):
+        directory = os.getcwd()
+        for descriptor in self.old_namespaces:
+            if LIBC.setns(descriptor, 0) != 0:
+                raise AssertionError(f"cannot leave a namespace: {os.strerror(ctypes.get_errno())}")
+            os.close(descriptor)
+        os.chdir(directory)  # entering a mount namespace resets it
 
     def move_to_new_host(self, member):
         """Gives a member that is not running a host with a new address, and updates its name."""
@@ -175,6 +185,7 @@ class HostsCluster(Cluster):
 
     def close(self):
         self.dns.close()
+        self._leave_namespaces()
         super().close()
 
 

@@ -1,5 +1,12 @@
 #include "jepsen/cluster/peer_of.h"
 
+#include <arpa/inet.h>
+#include <linux/inet_diag.h>
+#include <linux/netlink.h>
+#include <linux/sock_diag.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
 #include <filesystem>
 #include <fstream>
 #include <sstream>
@@ -27,6 +34,45 @@ bool Holds(pid_t process, const std::string& socket) {
   return false;
 }
 
+// Asks the kernel about one socket on 127.0.0.1. Returns nothing if the kernel does not find it, or
+// cannot answer such queries.
+std::optional<uint64_t> QueryInode(PortPair ports) {
+  struct {
+    nlmsghdr header;
+    inet_diag_req_v2 body;
+  } request{};
+  request.header = {.nlmsg_len = sizeof(request),
+                    .nlmsg_type = SOCK_DIAG_BY_FAMILY,
+                    .nlmsg_flags = NLM_F_REQUEST};
+  request.body.sdiag_family = AF_INET;
+  request.body.sdiag_protocol = IPPROTO_TCP;
+  inet_diag_sockid& id = request.body.id;
+  id.idiag_sport = htons(ports.local);
+  id.idiag_dport = htons(ports.remote);
+  id.idiag_src[0] = id.idiag_dst[0] = htonl(INADDR_LOOPBACK);
+  id.idiag_cookie[0] = id.idiag_cookie[1] = INET_DIAG_NOCOOKIE;
+  struct {
+    nlmsghdr header;
+    inet_diag_msg body;
+  } reply{};
+  const int kernel = ::socket(AF_NETLINK, SOCK_DGRAM | SOCK_CLOEXEC, NETLINK_SOCK_DIAG);
+  if (kernel < 0) return std::nullopt;
+  const bool has_reply = ::send(kernel, &request, sizeof(request), 0) > 0 &&
+                         ::recv(kernel, &reply, sizeof(reply), MSG_DONTWAIT) > 0;
+  ::close(kernel);
+  if (!has_reply || reply.header.nlmsg_type != SOCK_DIAG_BY_FAMILY) return std::nullopt;
+  return reply.body.idiag_inode;
+}
+
+// Reading the table of all sockets takes many milliseconds, in which the proxies forward nothing.
+// On a busy machine the nodes would then time out and connect again, which makes it worse.
+uint64_t FindInode(PortPair ports) {
+  if (const auto inode = QueryInode(ports)) return *inode;
+  std::ostringstream table;
+  table << std::ifstream("/proc/net/tcp").rdbuf();
+  return InodeIn(table.str(), ports);
+}
+
 }  // namespace
 
 uint64_t InodeIn(std::string_view table, PortPair ports) {
@@ -50,9 +96,7 @@ uint64_t InodeIn(std::string_view table, PortPair ports) {
 }
 
 std::optional<size_t> PeerOf(PortPair ports, std::span<const pid_t> processes) {
-  std::ostringstream table;
-  table << std::ifstream("/proc/net/tcp").rdbuf();
-  const uint64_t inode = InodeIn(table.str(), ports);
+  const uint64_t inode = FindInode(ports);
   if (inode == 0) return std::nullopt;
   const std::string socket = "socket:[" + std::to_string(inode) + "]";
   for (size_t i = 0; i < processes.size(); i++) {

@@ -1,8 +1,8 @@
 // Finds the process at the other end of a local TCP connection.
 //
 // A proxy must know which node connects to it, but nodes do not identify themselves. So PeerOf
-// looks up the inode of the socket in /proc/net/tcp and then the process that has this socket open.
-// It only reads /proc.
+// asks the kernel for the inode of the socket, and then finds in /proc the process that has this
+// socket open.
 #pragma once
 
 #include <sys/types.h>

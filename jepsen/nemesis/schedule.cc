@@ -12,6 +12,8 @@ constexpr uint64_t kGapMsMin = 400;
 constexpr uint64_t kGapMsMax = 1'500;
 constexpr uint64_t kFaultMsMin = 2'500;
 constexpr uint64_t kFaultMsMax = 5'500;
+// Short rounds would leave little time in which faults overlap.
+constexpr uint64_t kRoundMsMin = 40'000;
 
 using Kinds = std::vector<std::string>;
 
@@ -37,7 +39,7 @@ std::vector<Kinds> LanesOf(const std::vector<Kinds>& groups) {
 }
 
 std::vector<PlannedFault> PlanFaultsAlone(const ScheduleOptions& options) {
-  const uint64_t time_ms = LanesOf(options.groups).empty() ? options.time_ms : options.time_ms / 2;
+  const uint64_t round_ms = LanesOf(options.groups).empty() ? 0 : kRoundMsMin;
   Prng prng(options.seed);
   std::vector<PlannedFault> faults;
   std::vector<ScheduleOptions::Alone> deck = options.alone;
@@ -46,8 +48,8 @@ std::vector<PlannedFault> PlanFaultsAlone(const ScheduleOptions& options) {
     const bool is_first = faults.empty();
     Shuffle(&deck, &prng);
     for (const auto& [kind, length_ms] : deck) {
-      if (!is_first && used_ms + length_ms > time_ms) return faults;
-      used_ms += length_ms;
+      used_ms += round_ms + length_ms;
+      if (!is_first && used_ms > options.time_ms) return faults;
       faults.push_back({.kind = kind, .begin_ms = 0, .end_ms = length_ms, .seed = prng.Next()});
     }
   }

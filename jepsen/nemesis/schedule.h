@@ -41,7 +41,7 @@ struct ScheduleOptions {
 
 // Returns rounds of overlapping faults in turn with rounds of one fault. The times of each round
 // count from its own start. Each fault that runs alone runs at least once, even if that takes
-// longer than `time_ms`, and again as long as the overlapping faults keep half of the time.
+// longer than `time_ms`, and again as long as the other rounds keep 40 s each.
 [[nodiscard]] std::vector<std::vector<PlannedFault>> MakeRounds(const ScheduleOptions& options);
 
 // Returns for how long the schedule has at least two faults at once.

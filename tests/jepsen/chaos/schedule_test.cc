@@ -49,8 +49,9 @@ TEST(Schedule, WithoutFaultsThatRunAloneThereIsOneRound) {
             std::vector<std::vector<PlannedFault>>{MakeSchedule(Options(5))});
 }
 
-TEST(Schedule, FaultsThatRunAloneHaveTheirOwnRoundsAndHalfOfTheTime) {
+TEST(Schedule, FaultsThatRunAloneHaveTheirOwnRoundsAndRepeatInALongRun) {
   ScheduleOptions options = Options(5);
+  options.time_ms = 200'000;
   options.alone = {{.kind = "x", .length_ms = 10'000}, {.kind = "y", .length_ms = 5'000}};
   uint64_t alone_ms = 0;
   size_t overlapping_count = 0;
@@ -65,7 +66,7 @@ TEST(Schedule, FaultsThatRunAloneHaveTheirOwnRoundsAndHalfOfTheTime) {
     }
   }
   EXPECT_EQ(alone_ms, 30'000U);
-  options.time_ms = 30'000;
+  options.time_ms -= alone_ms;
   EXPECT_EQ(overlapping_count, MakeSchedule(options).size());
 }
 

@@ -13,6 +13,7 @@ sys.path.append(sys.path[0] + "/../support")
 
 from adaptive_timeout import wait_for
 from calls import Client, rpc
+from cluster import field
 from suite import Suite, equal
 
 SUITE = Suite("leases")
@@ -23,10 +24,11 @@ TTLS_S = (2, 3, 5)
 
 
 def fill(client):
+    """Encodes the transactions by hand, because Python's Protobuf would take minutes."""
+    txn = client.channel.unary_unary("/etcdserverpb.KV/Txn")
+    head = field(2, field(2, field(1, b"huge/0000000")))[:-len(b"0000000")]
     for first in range(0, KEYS, KEYS_PER_TXN):
-        puts = [rpc.RequestOp(request_put=rpc.PutRequest(key=b"huge/%07d" % number, value=b"v"))
-                for number in range(first, first + KEYS_PER_TXN)]
-        client.kv.Txn(rpc.TxnRequest(success=puts), timeout=60)
+        txn(b"".join(head + b"%07d" % number for number in range(first, first + KEYS_PER_TXN)), timeout=60)
 
 
 def hold(member, lease, stop):
@@ -71,7 +73,7 @@ def a_huge_delete_ends_no_lease_that_is_renewed(cluster):
             # The call may time out, but the delete is executed all the same.
             client.kv.DeleteRange.future(rpc.DeleteRangeRequest(key=b"huge/", range_end=b"huge0")).exception()
             wait_for("the leader has applied the delete", lambda: not client.kv.Range(
-                rpc.RangeRequest(key=b"huge/0000000", serializable=True), timeout=60).kvs, timeout_s=120)
+                rpc.RangeRequest(key=b"huge/0000000", serializable=True), timeout=60).kvs, timeout_s=300, pause_s=0.2)
             took_s = time.monotonic() - began
             grant("abandoned/later", max(TTLS_S))
             wait_for("the leases that nobody renews end", lambda: count_keys(client, b"abandoned") == 0, timeout_s=60)

@@ -9,6 +9,8 @@ namespace keel::nodesim {
 
 namespace {
 
+constexpr uint64_t kWriteWithinUs = 15'000'000;
+constexpr uint64_t kServeWithinUs = 20'000'000;
 constexpr uint64_t kLeaderTimeouts = 20;
 constexpr uint64_t kSettleUs = 40'000'000;
 constexpr uint64_t kEndUs = 30'000'000;
@@ -79,19 +81,30 @@ bool LivenessPhase::Await(uint64_t timeout_us, std::string_view rule,
       return false;
     }
     if (!simulation_->RunFor(kPollUs)) return false;
-    if (is_excused && is_excused()) continue;
-    left_us -= std::min(left_us, kPollUs);
+    if (is_excused && is_excused()) {
+      excused_us_ += kPollUs;
+    } else {
+      left_us -= std::min(left_us, kPollUs);
+    }
   }
 }
 
-// Returns whether the leader sends a snapshot to a voter. With chunks of 1 KiB, one at a time, that
-// may take ten seconds; and in a joint config the leader may need this very voter to commit.
-bool LivenessPhase::FeedsAVoter() {
+bool LivenessPhase::AwaitSinceHealing(uint64_t limit_us, std::string_view rule,
+                                      const std::function<std::string()>& why_not,
+                                      const std::function<bool()>& is_excused) {
+  const uint64_t used_us = simulation_->now_us() - healed_us_ - excused_us_;
+  return Await(limit_us - std::min(limit_us, used_us), rule, why_not, is_excused);
+}
+
+// Returns whether the leader sends a snapshot. With chunks of 1 KiB, one at a time, that may take
+// ten seconds; and in a joint config the leader may need this very voter to commit.
+bool LivenessPhase::SendsSnapshot(bool to_voter) {
   MemberSlot* const leader = simulation_->Leader();
   if (leader == nullptr) return false;
   const raft::Raft& core = leader->member->node().core();
-  return std::ranges::any_of(core.peers(), [&core](const raft::Progress& peer) {
-    return peer.state == raft::FlowState::kSnapshot && core.config().IsVoter(peer.id);
+  return std::ranges::any_of(core.peers(), [&](const raft::Progress& peer) {
+    return peer.state == raft::FlowState::kSnapshot &&
+           (!to_voter || core.config().IsVoter(peer.id));
   });
 }
 
@@ -127,15 +140,33 @@ std::string LivenessPhase::WhyNotEqual() {
   return "";
 }
 
-bool LivenessPhase::Run() {
-  nemesis_->HealAll();
-  const uint64_t healed_us = simulation_->now_us();
-  const auto is_fed = [this] { return FeedsAVoter(); };
+// Sends a read to each member that has not answered one yet. Returns "" once all have.
+std::string LivenessPhase::ProbeMembers() {
+  MemberSlot* const leader = simulation_->WorkingLeader();
+  if (leader == nullptr) return "there is no leader";
+  std::string why;
+  for (const raft::Member& member : leader->member->node().core().config().members()) {
+    const MemberSlot& slot = simulation_->SlotOf(member.id);
+    Probe& probe = probes_[member.id];
+    if (probe == Probe::kAnswered) continue;
+    why = Name(member.id) + " answers no linearizable read";
+    if (probe == Probe::kSent || !slot.member->IsUp()) continue;
+    probe = Probe::kSent;
+    simulation_->tracker().Read(slot.member, [&probe](const node::ReadOutcome* outcome) {
+      const bool failed = outcome == nullptr || std::holds_alternative<raft::ReadRefusal>(*outcome);
+      probe = failed ? Probe::kDue : Probe::kAnswered;
+    });
+  }
+  return why;
+}
+
+bool LivenessPhase::ServesAgain() {
+  const auto is_fed = [this] { return SendsSnapshot(/*to_voter=*/true); };
   const auto not_led = [this] {
     return simulation_->WorkingLeader() != nullptr ? "" : "no leader has committed in its term";
   };
-  if (!Await(TimeoutsUs(kLeaderTimeouts), "leader-after-heal", not_led, is_fed)) return false;
-  leader_after_timeouts_ = static_cast<double>(simulation_->now_us() - healed_us) /
+  if (!AwaitSinceHealing(kWriteWithinUs, "leader-after-heal", not_led, is_fed)) return false;
+  leader_after_timeouts_ = static_cast<double>(simulation_->now_us() - healed_us_) /
                            static_cast<double>(simulation_->profile().election_timeout());
   const uint64_t acknowledged = simulation_->tracker().tally().acknowledged_writes;
   const auto not_served = [this, acknowledged] {
@@ -143,9 +174,19 @@ bool LivenessPhase::Run() {
                ? ""
                : "no write was acknowledged";
   };
-  if (!Await(TimeoutsUs(kLeaderTimeouts), "serves-after-heal", not_served, is_fed)) return false;
+  if (!AwaitSinceHealing(kWriteWithinUs, "serves-after-heal", not_served, is_fed)) return false;
   if (!ArchiveKeepsUp()) return false;
+  // With the small limits of a seed, a member may be too slow to catch up under this load.
   simulation_->tracker().Close();
+  return AwaitSinceHealing(
+      kServeWithinUs, "all-serve-after-heal", [this] { return ProbeMembers(); },
+      [this] { return SendsSnapshot(/*to_voter=*/false); });
+}
+
+bool LivenessPhase::Run() {
+  nemesis_->HealAll();
+  healed_us_ = simulation_->now_us();
+  if (!ServesAgain()) return false;
   if (!Await(kSettleUs, "settles-after-heal", [this] { return WhyNotSettled(); })) return false;
   // Clients with sessions retry at any member until they get a reply, and a removed member never
   // gives one. So stop the removed members.

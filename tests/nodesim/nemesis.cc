@@ -39,7 +39,9 @@ void Nemesis::Act() {
     MoveMachinesWithoutPower();
     if (prng_.OneIn(8)) StartTcpFault();
   }
-  if (aim_ < aims_.size() && prng_.Chance(4, 5)) {
+  if (sim::IsReservedForPlans(simulation_->profile().seed, simulation_->now_us())) {
+    if (!IsActive(FaultKind::kLeadsAgain)) (void)StartLeadsAgain();
+  } else if (aim_ < aims_.size() && prng_.Chance(4, 5)) {
     FollowAim();
   } else if (active_.size() < simulation_->profile().faults_at_once) {
     const std::vector<FaultKind>& faults = NodeChart().faults;
@@ -168,6 +170,12 @@ bool Nemesis::Try(FaultKind kind) {
       return StartBridge();
     case FaultKind::kDeadBulk:
       return StartDeadBulk();
+    case FaultKind::kHeldLane:
+      return StartHeldLane();
+    case FaultKind::kLeadsAgain:
+      return StartLeadsAgain();
+    case FaultKind::kStalledApply:
+      return StartStalledApply();
     case FaultKind::kReset:
       return StartReset();
     case FaultKind::kCrash:
@@ -193,6 +201,8 @@ bool Nemesis::TryDisk(FaultKind kind) {
       return StartSlowDisk();
     case FaultKind::kStalledDisk:
       return StartStalledDisk();
+    case FaultKind::kDegradingDisk:
+      return StartDegradingDisk();
     case FaultKind::kFullDisk:
       return StartFullDisk();
     case FaultKind::kBrokenSync:
@@ -226,6 +236,8 @@ bool Nemesis::TryOperator(FaultKind kind) {
       return StartSettings();
     case FaultKind::kCompact:
       return StartCompact();
+    case FaultKind::kAlarm:
+      return StartAlarm();
     default:
       return false;
   }

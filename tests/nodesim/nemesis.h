@@ -8,12 +8,14 @@
 
 #include <array>
 #include <functional>
+#include <memory>
 #include <optional>
 #include <span>
 #include <vector>
 
 #include "tests/nodesim/chart.h"
 #include "tests/nodesim/simulation.h"
+#include "tests/sim/lane_plan.h"
 
 namespace keel::nodesim {
 
@@ -65,6 +67,9 @@ class Nemesis final : public SimulationListener {
   bool StartSplit(FaultKind kind);
   bool StartBridge();
   bool StartDeadBulk();
+  bool StartHeldLane();
+  bool StartLeadsAgain();
+  void FollowPlan(std::vector<sim::LaneStep> steps);
   bool StartReset();
   [[nodiscard]] std::vector<NodeId> Shuffled();
 
@@ -80,6 +85,9 @@ class Nemesis final : public SimulationListener {
   bool StartOutage();
   bool StartSlowDisk();
   bool StartStalledDisk();
+  bool StartDegradingDisk();
+  void DegradeDisk(MemberSlot* slot, uint64_t fault, uint64_t task_us);
+  bool StartStalledApply();
   bool StartFullDisk();
   bool StartBrokenSync();
   bool StartDamage();
@@ -106,6 +114,8 @@ class Nemesis final : public SimulationListener {
   bool StartReplace();
   bool StartSettings();
   bool StartCompact();
+  bool StartAlarm();
+  void LowerAlarm(const std::shared_ptr<bool>& is_lowered);
   bool ProposeChange(FaultKind kind, std::vector<raft::ConfigOp> ops);
   [[nodiscard]] MemberSlot* FindUnusedMember();
   [[nodiscard]] bool MayLoseVoter(const raft::Config& config);

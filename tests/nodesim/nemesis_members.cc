@@ -1,5 +1,7 @@
 // The faults of single members: of their processes, disks and clocks.
+#include <algorithm>
 #include <utility>
+#include <vector>
 
 #include "base/check.h"
 #include "tests/nodesim/nemesis.h"
@@ -68,6 +70,46 @@ bool Nemesis::StartStalledDisk() {
   Begin(FaultKind::kStalledDisk, [slot, starts = slot->member->starts()] {
     if (!slot->member->IsUp() || slot->member->starts() != starts) return;
     if (!slot->member->is_paused()) slot->member->SetDiskStalled(false);
+  });
+  return true;
+}
+
+bool Nemesis::StartDegradingDisk() {
+  MemberSlot* slot = PickUp();
+  if (slot == nullptr) return false;
+  Begin(FaultKind::kDegradingDisk, [slot] {
+    if (slot->member->IsUp()) slot->member->SetDiskPace({.least_us = 20, .most_us = 1'500});
+  });
+  DegradeDisk(slot, last_id_, prng_.Between(10'000, 100'000));
+  return true;
+}
+
+// Makes the disk slower by half after every few of its tasks, for as long as the fault lasts.
+void Nemesis::DegradeDisk(MemberSlot* slot, uint64_t fault, uint64_t task_us) {
+  if (std::ranges::find(active_, fault, &Active::id) == active_.end()) return;
+  if (slot->member->IsUp()) slot->member->SetDiskPace({.least_us = task_us, .most_us = task_us});
+  simulation_->timeline().After(3 * task_us, [this, slot, fault, task_us] {
+    DegradeDisk(slot, fault, task_us + task_us / 2);
+  });
+}
+
+// Stalls one member, as a slow store does, or all of them, as one huge command does.
+bool Nemesis::StartStalledApply() {
+  const MemberSlot* const chosen = PickUp();
+  if (chosen == nullptr) return false;
+  Count(FaultKind::kStalledApply);
+  const bool stalls_all = prng_.OneIn(2);
+  std::vector<std::pair<SimMember*, uint64_t>> stalled;
+  for (MemberSlot& slot : simulation_->slots()) {
+    if (!slot.member->IsUp() || (!stalls_all && &slot != chosen)) continue;
+    slot.member->SetApplyStalled(true);
+    stalled.emplace_back(slot.member, slot.member->starts());
+  }
+  Continue(FaultKind::kStalledApply, Duration() + prng_.Below(1'500'000), [stalled] {
+    for (const auto& [member, starts] : stalled) {
+      if (member->IsUp() && member->starts() == starts && !member->is_paused())
+        member->SetApplyStalled(false);
+    }
   });
   return true;
 }

@@ -114,6 +114,48 @@ bool Nemesis::StartDeadBulk() {
   return true;
 }
 
+bool Nemesis::StartHeldLane() {
+  MemberSlot* const one = PickUp();
+  MemberSlot* const other = PickUp();
+  if (one == other) return false;
+  node_test::Network& network = simulation_->cluster().network();
+  const node::Lane lane = prng_.OneIn(2) ? node::Lane::kUrgent : node::Lane::kBulk;
+  const NodeId from = one->member->id();
+  const NodeId to = other->member->id();
+  network.Hold(from, to, lane);
+  Begin(FaultKind::kHeldLane, [&network, from, to, lane] { network.Release(from, to, lane); });
+  return true;
+}
+
+bool Nemesis::StartLeadsAgain() {
+  MemberSlot* const leader = simulation_->Leader();
+  if (leader == nullptr) return false;
+  const raft::Raft& core = leader->member->node().core();
+  std::vector<sim::LaneStep> steps = sim::PlanReturningLeader(
+      core.config(), core.id(), simulation_->profile().election_timeout(), prng_);
+  if (steps.empty()) return false;
+  Count(FaultKind::kLeadsAgain);
+  FollowPlan(std::move(steps));
+  return true;
+}
+
+void Nemesis::FollowPlan(std::vector<sim::LaneStep> steps) {
+  if (steps.empty()) return;
+  const sim::LaneStep step = steps.front();
+  steps.erase(steps.begin());
+  node_test::Network& network = simulation_->cluster().network();
+  const node::Lane lane = step.is_urgent ? node::Lane::kUrgent : node::Lane::kBulk;
+  if (step.kind == sim::LaneStep::Kind::kHold) {
+    network.Hold(step.from, step.to, lane);
+  } else if (step.kind == sim::LaneStep::Kind::kRelease) {
+    network.Release(step.from, step.to, lane);
+  } else if (MemberSlot* const leader = simulation_->Leader(); leader != nullptr && !is_over_) {
+    leader->member->node().TransferLeadership(step.to, [](raft::TransferOutcome) {});
+  }
+  Continue(FaultKind::kLeadsAgain, step.pause,
+           [this, rest = std::move(steps)] { FollowPlan(rest); });
+}
+
 bool Nemesis::StartReset() {
   const std::vector<NodeId> ids = Shuffled();
   if (ids.size() < 2) return false;

@@ -1,5 +1,6 @@
-// The actions of an operator: config changes, leadership transfers and compaction.
+// The actions of an operator: config changes, leadership transfers, compaction and alarms.
 #include <algorithm>
+#include <memory>
 #include <utility>
 
 #include "tests/nodesim/nemesis.h"
@@ -11,6 +12,15 @@ namespace {
 constexpr size_t kVotersMax = 7;
 constexpr size_t kMembersMax = 8;
 constexpr size_t kOperatorSlotsMax = 18;
+constexpr uint64_t kAlarmRetryUs = 100'000;
+
+// The request is never forwarded, so that it cannot overtake an earlier one.
+node::Node::Request CorruptAlarmRequest(bool raise, const node::Node& leader) {
+  const kv::AlarmOp alarm{.raise = raise, .kind = kv::AlarmKind::kCorrupt};
+  return {.command = kv::EncodeClusterCommand(alarm),
+          .essential = true,
+          .leader_term = leader.core().term()};
+}
 
 }  // namespace
 
@@ -151,6 +161,28 @@ bool Nemesis::StartCompact() {
                                  [](const node::ProposalOutcome*) {});
   Count(FaultKind::kCompact);
   return true;
+}
+
+bool Nemesis::StartAlarm() {
+  MemberSlot* const leader = simulation_->Leader();
+  if (leader == nullptr) return false;
+  node::Node& node = leader->member->node();
+  node.Propose(CorruptAlarmRequest(true, node), [](const node::ProposalOutcome&) {});
+  Begin(FaultKind::kAlarm, [this] { LowerAlarm(std::make_shared<bool>(false)); });
+  return true;
+}
+
+// Tries again and again until a leader has applied it.
+void Nemesis::LowerAlarm(const std::shared_ptr<bool>& is_lowered) {
+  if (*is_lowered) return;
+  if (MemberSlot* const leader = simulation_->WorkingLeader()) {
+    node::Node& node = leader->member->node();
+    node.Propose(CorruptAlarmRequest(false, node),
+                 [is_lowered](const node::ProposalOutcome& outcome) {
+                   if (std::holds_alternative<node::Applied>(outcome)) *is_lowered = true;
+                 });
+  }
+  simulation_->timeline().After(kAlarmRetryUs, [this, is_lowered] { LowerAlarm(is_lowered); });
 }
 
 }  // namespace keel::nodesim

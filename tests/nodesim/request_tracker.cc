@@ -6,6 +6,15 @@ namespace keel::nodesim {
 
 using node_test::SimMember;
 
+namespace {
+
+bool IsStoppedByAlarm(const node::ProposalOutcome& outcome) {
+  const auto* applied = std::get_if<node::Applied>(&outcome);
+  return applied != nullptr && applied->outcome.error == kv::KvError::kCorrupt;
+}
+
+}  // namespace
+
 uint64_t RequestTracker::Enter(std::string_view what, const SimMember* member,
                                std::function<void()> on_died) {
   ++tally_.offered;
@@ -30,7 +39,7 @@ bool RequestTracker::Leave(uint64_t request) {
 void RequestTracker::Tally(const node::ProposalOutcome* outcome) {
   if (outcome == nullptr || std::holds_alternative<node::Unknown>(*outcome)) {
     ++tally_.unknown;
-  } else if (std::holds_alternative<node::Dropped>(*outcome)) {
+  } else if (std::holds_alternative<node::Dropped>(*outcome) || IsStoppedByAlarm(*outcome)) {
     ++tally_.refused;
   } else {
     ++tally_.acknowledged;
@@ -43,10 +52,13 @@ void RequestTracker::Propose(SimMember* member, kv::Command command, ProposalEnd
     Tally(nullptr);
     end(nullptr);
   });
+  const bool has_session = !command.origin.session.IsNone();
   member->node().Propose({.command = kv::EncodeCommand(command)},
-                         [this, request, end](const node::ProposalOutcome& outcome) {
+                         [this, request, end, has_session](node::ProposalOutcome outcome) {
                            if (!Leave(request)) return;
                            Tally(&outcome);
+                           // Without a session, such a command leaves no trace.
+                           if (IsStoppedByAlarm(outcome) && !has_session) outcome = node::Dropped{};
                            end(&outcome);
                          });
 }
@@ -83,16 +95,22 @@ void RequestTracker::OnEnded(const SimMember* member) {
   }
 }
 
-SimMember* RequestTracker::Pick(bool leader) {
+std::vector<SimMember*> RequestTracker::Running() const {
   node_test::SimCluster& cluster = *options_.cluster;
   std::vector<SimMember*> up;
   for (size_t i = 0; i < cluster.size(); ++i) {
     SimMember& member = cluster.at(i);
-    if (!member.IsUp() || member.node().core().config().IsEmpty()) continue;
-    if (leader && member.node().core().role() == raft::Role::kLeader && prng_.OneIn(2)) {
-      return &member;
+    if (member.IsUp() && !member.node().core().config().IsEmpty()) up.push_back(&member);
+  }
+  return up;
+}
+
+SimMember* RequestTracker::Pick(bool leader) {
+  const std::vector<SimMember*> up = Running();
+  for (SimMember* member : up) {
+    if (leader && member->node().core().role() == raft::Role::kLeader && prng_.OneIn(2)) {
+      return member;
     }
-    up.push_back(&member);
   }
   return up.empty() ? nullptr : up[prng_.Below(up.size())];
 }

@@ -8,6 +8,7 @@
 #include <functional>
 #include <map>
 #include <string>
+#include <vector>
 
 #include "raft/invariants.h"
 #include "tests/node/support/sim_cluster.h"
@@ -42,6 +43,7 @@ class RequestTracker {
 
   // Returns a running member, or null. With `leader`, it prefers the one that leads.
   [[nodiscard]] node_test::SimMember* Pick(bool leader);
+  [[nodiscard]] std::vector<node_test::SimMember*> Running() const;
   void After(uint64_t delay_us, std::function<void()> task);
 
   // Describes the oldest request without an outcome; empty if there is none.

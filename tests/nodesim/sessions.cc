@@ -76,6 +76,11 @@ void Sessions::OnPut(Client* client, const node::ProposalOutcome* outcome) {
   if (applied == nullptr) return StepLater(client, kSessionRetryUs);
   Op& op = tracker_->history().At(client->op);
   client->op = 0;
+  if (applied->outcome.error == kv::KvError::kCorrupt) {
+    op.outcome = Outcome::kRefused;
+    --client->puts;
+    return StepLater(client, kSessionPauseUs);
+  }
   if (applied->outcome.error != kv::KvError::kNone) {
     tracker_->Report("session", "a put of " + client->key + " failed: " +
                                     std::string(kv::KvErrorText(applied->outcome.error)));

@@ -100,6 +100,7 @@ void Simulation::StartClients() {
   bank_.Start();
   sessions_.Start();
   leases_.Start();
+  steady_lease_.Start();
   watch_clients_.StartClients();
   upgrades_.Start();
   ManageMembers();

@@ -20,6 +20,7 @@
 #include "tests/nodesim/request_tracker.h"
 #include "tests/nodesim/sessions.h"
 #include "tests/nodesim/shared_archive.h"
+#include "tests/nodesim/steady_lease.h"
 #include "tests/nodesim/timeline.h"
 #include "tests/nodesim/upgrades.h"
 #include "tests/nodesim/watch_clients.h"
@@ -125,6 +126,7 @@ class Simulation final : private sim::PhaseListener {
   Bank bank_;
   Sessions sessions_;
   Leases leases_;
+  SteadyLease steady_lease_{&tracker_};
   WatchClients watch_clients_;
   Upgrades upgrades_{&tracker_, profile_.seed};
   ArchiveJudge archive_judge_;

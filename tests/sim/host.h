@@ -81,8 +81,13 @@ class Host final : public raft::Driver {
   // ---- faults of the disk ----
   void SetDiskSlowness(Micros extra) { disk_extra_ = extra; }
   void StallDiskUntil(Micros until) { disk_stalled_until_ = until; }
-  [[nodiscard]] bool HasHealthyDisk(Micros now) const {
-    return disk_extra_ == 0 && disk_stalled_until_ <= now;
+  // From now on, a write takes longer by this share of the time that has passed. 0 ends it.
+  void DegradeDisk(uint64_t percent) { degrading_ = {.since = now(), .percent = percent}; }
+  void StallApplyUntil(Micros until) { apply_stalled_until_ = until; }
+  // True if neither the disk nor the state machine is slow or stalled.
+  [[nodiscard]] bool HasFullSpeed(Micros now) const {
+    return disk_extra_ == 0 && degrading_.percent == 0 && disk_stalled_until_ <= now &&
+           apply_stalled_until_ <= now;
   }
   // These require that the host is down.
   void DamageLog(Prng& prng, bool is_marked = true);
@@ -177,6 +182,12 @@ class Host final : public raft::Driver {
   Micros disk_extra_ = 0;
   Micros disk_stalled_until_ = 0;
   Micros disk_busy_until_ = 0;
+  struct Degrading {
+    Micros since = 0;
+    uint64_t percent = 0;
+  };
+  Degrading degrading_;
+  Micros apply_stalled_until_ = 0;
 
   KvState state_;
   SavedState saved_;

@@ -12,6 +12,7 @@ namespace {
 
 // How many snapshots each of the two lists of a host keeps.
 constexpr size_t kImagesKept = 4;
+constexpr Micros kDegradedWriteMax = 6'500 * kMillisecond;
 
 void Keep(std::vector<KvImagePtr>* images, KvImagePtr image) {
   if (images->size() == kImagesKept) images->erase(images->begin());
@@ -34,7 +35,9 @@ void Host::OnWriteWaiting(const raft::Persist& write) {
         << "the core installed a snapshot that this host has not received";
     world_->phases->Begin(Phase::kSnapshotInstalled, slot_);
   }
-  const Micros done_at = now() + disk_extra_ + world_->profile->disk_write.Pick(prng_);
+  const Micros degraded =
+      std::min((now() - degrading_.since) * degrading_.percent / 100, kDegradedWriteMax);
+  const Micros done_at = now() + disk_extra_ + degraded + world_->profile->disk_write.Pick(prng_);
   disk_busy_until_ = std::max(disk_busy_until_, done_at);
   Schedule(EventKind::kDiskDone, disk_busy_until_ - now());
 }
@@ -164,6 +167,7 @@ void Host::OnApplyWaiting() {
 }
 
 void Host::OnApply() {
+  if (apply_stalled_until_ > now()) return Schedule(EventKind::kApply, 5 * kMillisecond);
   is_applying_ = false;
   ApplyCommitted(SIZE_MAX);
 }

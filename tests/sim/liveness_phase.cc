@@ -8,6 +8,8 @@ namespace keel::sim {
 
 namespace {
 
+constexpr Micros kWriteWithin = 15 * kSecond;
+constexpr Micros kServeWithin = 20 * kSecond;
 constexpr uint64_t kLeaderTimeouts = 20;
 constexpr uint64_t kSettleTimeouts = 60;
 constexpr uint64_t kEqualTimeouts = 20;
@@ -25,19 +27,46 @@ Micros LivenessPhase::Timeouts(uint64_t count) const {
 }
 
 template <class Holds, class Why>
-bool LivenessPhase::Await(uint64_t timeouts, std::string_view rule, const Holds& holds,
-                          const Why& why) {
-  const Micros deadline = world_->now() + Timeouts(timeouts);
+bool LivenessPhase::AwaitUntil(Micros deadline, std::string_view rule, const Holds& holds,
+                               const Why& why) {
   while (!holds()) {
     if (world_->now() >= deadline) {
+      const Micros waited_ms = (deadline - healed_at_) / kMillisecond;
       world_->checker().Report(
           rule, NodeId(),
-          "not within " + std::to_string(timeouts) + " election timeouts after healing: " + why());
+          "not within " + std::to_string(waited_ms) + " ms after healing: " + why());
       return false;
     }
     if (!world_->RunUntil(world_->now() + kPollTimeouts)) return false;
   }
   return true;
+}
+
+template <class Holds, class Why>
+bool LivenessPhase::Await(uint64_t timeouts, std::string_view rule, const Holds& holds,
+                          const Why& why) {
+  return AwaitUntil(world_->now() + Timeouts(timeouts), rule, holds, why);
+}
+
+// Sends a read to each member that has not answered one yet. Returns "" once all have. A wiped
+// member is left out, because it is replaced.
+std::string LivenessPhase::ProbeMembers() {
+  const Host* const leader = WorkingLeader();
+  if (leader == nullptr) return "there is no leader";
+  const std::vector<raft::Member> members = leader->core().config().members();
+  History& history = world_->clients().history();
+  std::string why;
+  for (const raft::Member& member : members) {
+    Host& host = world_->HostOf(member.id);
+    OpId& probe = probes_[member.id];
+    const Outcome outcome = probe == 0 ? Outcome::kRefused : history.At(probe).outcome;
+    if (outcome == Outcome::kOk || host.disk().is_wiped()) continue;
+    why = Name(member.id) + " answers no linearizable read";
+    if (outcome == Outcome::kOpen || !host.IsReachable()) continue;
+    probe = history.Add({.kind = OpKind::kRead, .key = 0, .invoked_at = world_->now()});
+    host.Read({{probe, 0}});
+  }
+  return why;
 }
 
 // Returns the leader if it has committed an entry of its own term, or null.
@@ -83,21 +112,25 @@ std::string LivenessPhase::WhyNotEqual() const {
 }
 
 bool LivenessPhase::Run() {
-  const Micros healed_at = world_->now();
-  const bool led = Await(
-      kLeaderTimeouts, "leader-after-heal", [this] { return WorkingLeader() != nullptr; },
+  healed_at_ = world_->now();
+  const bool led = AwaitUntil(
+      healed_at_ + kWriteWithin, "leader-after-heal", [this] { return WorkingLeader() != nullptr; },
       [] { return std::string("no leader has committed an entry of its term"); });
   if (!led) return false;
-  leader_after_timeouts_ = static_cast<double>(world_->now() - healed_at) /
+  leader_after_timeouts_ = static_cast<double>(world_->now() - healed_at_) /
                            static_cast<double>(world_->profile().election_timeout());
   const uint64_t acknowledged = world_->clients().tally().acknowledged_writes;
-  const bool serves = Await(
-      kLeaderTimeouts, "serves-after-heal",
+  const bool serves = AwaitUntil(
+      healed_at_ + kWriteWithin, "serves-after-heal",
       [&] { return world_->clients().tally().acknowledged_writes > acknowledged; },
       [] { return std::string("no write was acknowledged"); });
   if (!serves) return false;
   // With small limits a member may be too slow for this load, so the clients stop first.
   world_->StopClients();
+  const bool all_serve = AwaitUntil(
+      healed_at_ + kServeWithin, "all-serve-after-heal", [this] { return ProbeMembers().empty(); },
+      [this] { return ProbeMembers(); });
+  if (!all_serve) return false;
   const bool settled = Await(
       kSettleTimeouts, "settles-after-heal",
       [this] {
@@ -110,7 +143,7 @@ bool LivenessPhase::Run() {
       kEqualTimeouts, "replicas-equal", [this] { return WhyNotEqual().empty(); },
       [this] { return WhyNotEqual(); });
   if (!equal) return false;
-  const Micros calm_at = healed_at + kStormsEchoFor;
+  const Micros calm_at = healed_at_ + kStormsEchoFor;
   if (world_->now() < calm_at && !world_->RunUntil(calm_at)) return false;
   return StaysQuiet() && AllMembersCanRead() && JudgeHistory();
 }

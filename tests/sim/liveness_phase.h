@@ -1,11 +1,13 @@
 // The liveness phase of a run: after all faults are healed, the cluster must return to normal.
 //
-// It checks, in this order: a leader commits within 20 election timeouts; clients get replies; no
-// member is damaged or waits for promotion, and the config is not joint; all replicas are equal;
+// It checks, in this order: a write succeeds within 15 s; every member answers a read within 20 s;
+// no member is damaged or waits for promotion, and the config is not joint; all replicas are equal;
 // the leader keeps its role for some election timeouts although removed members still run; every
-// member answers reads; and the history is linearizable. It reports failures to the checker. One
-// thread.
+// member answers reads of all keys; and the history is linearizable. It reports failures to the
+// checker. One thread.
 #pragma once
+
+#include <map>
 
 #include "tests/sim/nemesis.h"
 #include "tests/sim/world.h"
@@ -24,10 +26,14 @@ class LivenessPhase {
 
  private:
   [[nodiscard]] Micros Timeouts(uint64_t count) const;
-  // Runs the simulation until `holds` is true. If that takes longer than `timeouts` election
-  // timeouts, reports a violation of `rule` and returns false.
+  // Runs the simulation until `holds` is true. If it is still false at `deadline`, reports a
+  // violation of `rule` and returns false.
+  template <class Holds, class Why>
+  bool AwaitUntil(Micros deadline, std::string_view rule, const Holds& holds, const Why& why);
+  // The same, for at most `timeouts` election timeouts from now.
   template <class Holds, class Why>
   bool Await(uint64_t timeouts, std::string_view rule, const Holds& holds, const Why& why);
+  [[nodiscard]] std::string ProbeMembers();
   [[nodiscard]] Host* WorkingLeader() const;
   [[nodiscard]] std::string WhyNotSettled() const;
   [[nodiscard]] std::string WhyNotEqual() const;
@@ -37,7 +43,9 @@ class LivenessPhase {
 
   World* world_;
   Nemesis* nemesis_;
+  Micros healed_at_ = 0;
   double leader_after_timeouts_ = 0;
+  std::map<NodeId, OpId> probes_;  // the last read that each member got
 };
 
 }  // namespace keel::sim

@@ -35,6 +35,10 @@ Micros Nemesis::Act() {
       if (is_new || !member.votes) was_no_voter_at_[member.id] = world_->now();
     }
   }
+  if (IsReservedForPlans(world_->profile().seed, world_->now())) {
+    if (active_.empty()) (void)StartLeadsAgain();
+    return next;
+  }
   if (world_->profile().long_faults) {
     if (active_.empty()) (void)Start(PickLasting());
     return next;
@@ -50,10 +54,12 @@ Micros Nemesis::Act() {
 
 // Picks a fault that lasts until it is ended, and with which a majority can still work.
 FaultKind Nemesis::PickLasting() {
-  constexpr std::array<FaultKind, 12> kLasting{
-      FaultKind::kDeadBulk, FaultKind::kDeadBulk, FaultKind::kOneWay, FaultKind::kOneWay,
-      FaultKind::kBridge,   FaultKind::kBridge,   FaultKind::kCut,    FaultKind::kStalledDisk,
-      FaultKind::kSlowDisk, FaultKind::kPause,    FaultKind::kCrash,  FaultKind::kLoss};
+  constexpr std::array<FaultKind, 15> kLasting{
+      FaultKind::kDeadBulk, FaultKind::kDeadBulk,      FaultKind::kOneWay,
+      FaultKind::kOneWay,   FaultKind::kBridge,        FaultKind::kBridge,
+      FaultKind::kCut,      FaultKind::kStalledDisk,   FaultKind::kSlowDisk,
+      FaultKind::kPause,    FaultKind::kCrash,         FaultKind::kLoss,
+      FaultKind::kHeldLane, FaultKind::kDegradingDisk, FaultKind::kStalledApply};
   return kLasting[prng_.Below(kLasting.size())];
 }
 
@@ -145,12 +151,20 @@ bool Nemesis::Start(FaultKind kind) {
       return StartBridge();
     case FaultKind::kDeadBulk:
       return StartDeadBulk();
+    case FaultKind::kHeldLane:
+      return StartHeldLane();
+    case FaultKind::kLeadsAgain:
+      return StartLeadsAgain();
     case FaultKind::kCrash:
       return StartCrash();
     case FaultKind::kSlowDisk:
       return StartSlowDisk();
     case FaultKind::kStalledDisk:
       return StartStalledDisk();
+    case FaultKind::kDegradingDisk:
+      return StartDegradingDisk();
+    case FaultKind::kStalledApply:
+      return StartStalledApply();
     case FaultKind::kDamage:
       return StartDamage();
     case FaultKind::kLyingDisk:
@@ -167,6 +181,14 @@ bool Nemesis::Start(FaultKind kind) {
       return StartKill();
     case FaultKind::kReset:
       return StartReset();
+    default:
+      return StartOperation(kind);
+  }
+}
+
+// Starts an action of the operator.
+bool Nemesis::StartOperation(FaultKind kind) {
+  switch (kind) {
     case FaultKind::kTransfer:
       return StartTransfer();
     case FaultKind::kAdd:
@@ -183,18 +205,9 @@ bool Nemesis::Start(FaultKind kind) {
       return StartSettings();
     case FaultKind::kCompact:
       return StartCompact();
-    case FaultKind::kFullDisk:
-    case FaultKind::kBrokenSync:
-    case FaultKind::kStop:
-    case FaultKind::kOutage:
-    case FaultKind::kArchiveSlow:
-    case FaultKind::kArchiveFull:
-    case FaultKind::kArchiveErrors:
-    case FaultKind::kArchivePower:
-    case FaultKind::kArchiveTorn:
-      break;
+    default:
+      return false;
   }
-  return false;
 }
 
 void Nemesis::Count(FaultKind kind) {
@@ -206,6 +219,10 @@ void Nemesis::Count(FaultKind kind) {
 
 void Nemesis::Begin(FaultKind kind, Micros lasts, std::function<void()> undo) {
   Count(kind);
+  Continue(kind, lasts, std::move(undo));
+}
+
+void Nemesis::Continue(FaultKind kind, Micros lasts, std::function<void()> undo) {
   active_.push_back({++last_id_, kind, std::move(undo)});
   world_->Schedule(EventKind::kFaultEnds, lasts, last_id_);
 }

@@ -14,6 +14,7 @@
 
 #include "base/prng.h"
 #include "tests/sim/cells.h"
+#include "tests/sim/lane_plan.h"
 #include "tests/sim/world.h"
 
 namespace keel::sim {
@@ -49,7 +50,10 @@ class Nemesis {
 
   // ---- nemesis.cc ----
   bool Start(FaultKind kind);
+  bool StartOperation(FaultKind kind);
   void Begin(FaultKind kind, Micros lasts, std::function<void()> undo);
+  // Like Begin, for a further part of a fault that was already counted.
+  void Continue(FaultKind kind, Micros lasts, std::function<void()> undo);
   void Count(FaultKind kind);
   void FollowAim();
   void Provoke(Phase phase);
@@ -64,6 +68,9 @@ class Nemesis {
   bool StartBridge();
   bool StartDeadBulk();
   bool StartReset();
+  bool StartHeldLane();
+  bool StartLeadsAgain();
+  void FollowPlan(std::vector<LaneStep> steps);
   void CutBetween(SlotSet a, SlotSet b, std::vector<std::pair<Slot, Slot>>* cuts);
   void BeginCuts(FaultKind kind, std::vector<std::pair<Slot, Slot>> cuts);
 
@@ -72,6 +79,8 @@ class Nemesis {
   bool StartKill();
   bool StartSlowDisk();
   bool StartStalledDisk();
+  bool StartDegradingDisk();
+  bool StartStalledApply();
   bool StartDamage();
   bool StartLyingDisk();
   bool StartLostState();

@@ -126,6 +126,23 @@ bool Nemesis::StartStalledDisk() {
   return true;
 }
 
+bool Nemesis::StartDegradingDisk() {
+  Host* const host = PickVoter();
+  if (host == nullptr) return false;
+  host->DegradeDisk(prng_.Between(30, 100));
+  Begin(FaultKind::kDegradingDisk, Duration(), [host] { host->DegradeDisk(0); });
+  return true;
+}
+
+bool Nemesis::StartStalledApply() {
+  Host* const host = PickVoter();
+  if (host == nullptr) return false;
+  const Micros lasts = Duration();
+  host->StallApplyUntil(world_->now() + lasts);
+  Begin(FaultKind::kStalledApply, lasts, [this, host] { host->StallApplyUntil(world_->now()); });
+  return true;
+}
+
 size_t Nemesis::UnwholeVoters(const raft::Config& config) {
   return static_cast<size_t>(std::count_if(
       config.members().begin(), config.members().end(), [this](const raft::Member& member) {
@@ -218,6 +235,7 @@ bool Nemesis::StartWipe() {
   // would look like a new member.
   if (!world_->Leader()->core().config().Find(host->id())->votes) return false;
   // For the same reason, no message may still be on its way that was sent to it as a learner.
+  if (world_->network().HoldsAnyLane()) return false;
   const auto learner = was_no_voter_at_.find(host->id());
   if (learner == was_no_voter_at_.end()) return false;
   if (learner->second != 0 && world_->now() < learner->second + 5 * kSecond) return false;

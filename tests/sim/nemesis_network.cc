@@ -84,6 +84,46 @@ bool Nemesis::StartDeadBulk() {
   return true;
 }
 
+bool Nemesis::StartHeldLane() {
+  Host* const one = PickVoter();
+  Host* const other = PickUp();
+  if (one == nullptr || other == nullptr || one == other) return false;
+  Network::Lane lane{.from = one->slot(), .to = other->slot(), .is_urgent = prng_.OneIn(2)};
+  if (prng_.OneIn(2)) std::swap(lane.from, lane.to);
+  world_->network().Hold(lane);
+  Begin(FaultKind::kHeldLane, Duration(),
+        [this, lane] { world_->network().Release(world_->now(), lane); });
+  return true;
+}
+
+bool Nemesis::StartLeadsAgain() {
+  const Host* const leader = world_->Leader();
+  if (leader == nullptr) return false;
+  std::vector<LaneStep> steps = PlanReturningLeader(leader->core().config(), leader->id(),
+                                                    world_->profile().election_timeout(), prng_);
+  if (steps.empty()) return false;
+  Count(FaultKind::kLeadsAgain);
+  FollowPlan(std::move(steps));
+  return true;
+}
+
+void Nemesis::FollowPlan(std::vector<LaneStep> steps) {
+  if (steps.empty()) return;
+  const LaneStep step = steps.front();
+  steps.erase(steps.begin());
+  if (step.kind != LaneStep::Kind::kTransfer) {
+    const Network::Lane lane{.from = world_->HostOf(step.from).slot(),
+                             .to = world_->HostOf(step.to).slot(),
+                             .is_urgent = step.is_urgent};
+    Network& network = world_->network();
+    step.kind == LaneStep::Kind::kHold ? network.Hold(lane) : network.Release(world_->now(), lane);
+  } else if (Host* const leader = world_->Leader(); leader != nullptr && !is_over_) {
+    leader->Transfer(step.to);
+  }
+  Continue(FaultKind::kLeadsAgain, step.pause,
+           [this, rest = std::move(steps)] { FollowPlan(rest); });
+}
+
 // Splits the hosts into two groups that are connected only through one host.
 bool Nemesis::StartBridge() {
   const auto count = static_cast<Slot>(world_->hosts().size());

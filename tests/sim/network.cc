@@ -7,9 +7,14 @@ namespace keel::sim {
 
 bool Network::Send(Micros now, Slot from, Slot to, Flight flight, Micros extra) {
   ++sent_count_;
-  if (IsCut(from, to) || (!IsWhole(from, to) && !raft::IsUrgent(flight.message))) {
+  const bool is_urgent = raft::IsUrgent(flight.message);
+  if (IsCut(from, to) || (bulk_cuts_[from][to] > 0 && !is_urgent)) {
     ++lost_count_;
     return false;
+  }
+  if (const auto held = held_.find({from, to, is_urgent}); held != held_.end()) {
+    held->second.flights.push_back(std::move(flight));
+    return true;
   }
   bool is_lost = false;
   bool is_double = false;
@@ -45,6 +50,17 @@ bool Network::Send(Micros now, Slot from, Slot to, Flight flight, Micros extra) 
   if (is_double) Launch(arrival + prng_.Below(50 * kMillisecond), to, flight);
   Launch(arrival, to, std::move(flight));
   return true;
+}
+
+void Network::Release(Micros now, const Lane& lane) {
+  Held& held = held_.at(lane);
+  if (--held.holds > 0) return;
+  Micros& last = last_arrival_[lane.from][lane.to];
+  for (Flight& flight : held.flights) {
+    last = std::max(last, now) + 1;
+    Launch(last, lane.to, std::move(flight));
+  }
+  held_.erase(lane);
 }
 
 void Network::Launch(Micros at, Slot to, Flight flight) {

@@ -7,6 +7,7 @@
 
 #include <array>
 #include <cstdint>
+#include <map>
 #include <vector>
 
 #include "base/prng.h"
@@ -52,9 +53,21 @@ class Network {
   void CutBulk(Slot from, Slot to) { ++bulk_cuts_[from][to]; }
   void ReconnectBulk(Slot from, Slot to) { --bulk_cuts_[from][to]; }
   [[nodiscard]] bool IsCut(Slot from, Slot to) const { return cuts_[from][to] > 0; }
-  // True if neither the link nor its bulk connection is cut.
+  // A held lane keeps its messages, and delivers them in order after as many calls of Release.
+  struct Lane {
+    Slot from = 0;
+    Slot to = 0;
+    bool is_urgent = false;
+
+    friend auto operator<=>(const Lane&, const Lane&) = default;
+  };
+  void Hold(const Lane& lane) { ++held_[lane].holds; }
+  void Release(Micros now, const Lane& lane);
+  [[nodiscard]] bool HoldsAnyLane() const { return !held_.empty(); }
+  // True if no connection of the link is cut or held.
   [[nodiscard]] bool IsWhole(Slot from, Slot to) const {
-    return !IsCut(from, to) && bulk_cuts_[from][to] == 0;
+    return !IsCut(from, to) && bulk_cuts_[from][to] == 0 && !held_.contains({from, to, true}) &&
+           !held_.contains({from, to, false});
   }
 
   void AddLinkFault(const LinkFault& link_faults) { link_faults_.push_back(link_faults); }
@@ -65,6 +78,11 @@ class Network {
   [[nodiscard]] uint64_t lost_count() const { return lost_count_; }
 
  private:
+  struct Held {
+    size_t holds = 0;
+    std::vector<Flight> flights;
+  };
+
   void Launch(Micros at, Slot to, Flight flight);
 
   EventQueue* queue_;
@@ -72,6 +90,7 @@ class Network {
   std::array<std::array<uint16_t, kSlotsMax>, kSlotsMax> cuts_{};
   std::array<std::array<uint16_t, kSlotsMax>, kSlotsMax> bulk_cuts_{};
   std::array<std::array<Micros, kSlotsMax>, kSlotsMax> last_arrival_{};
+  std::map<Lane, Held> held_;
   std::vector<LinkFault> link_faults_;
   std::vector<Flight> flights_;
   std::vector<uint32_t> free_places_;

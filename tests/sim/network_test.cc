@@ -99,5 +99,17 @@ TEST(SimEventQueue, EventsOfEqualTimeKeepTheirOrder) {
   }
 }
 
+TEST(SimNetwork, AHeldLaneDeliversEverythingInOrderAfterItsRelease) {
+  Bench bench;
+  const Network::Lane lane{.from = 0, .to = 1, .is_urgent = true};
+  bench.network.Hold(lane);
+  for (uint64_t number = 1; number <= 3; ++number) EXPECT_TRUE(bench.Send(number));
+  EXPECT_TRUE(bench.Send(4, 1, 0));
+  EXPECT_THAT(bench.Arrivals(), testing::ElementsAre(4));
+  bench.network.Release(bench.now, lane);
+  EXPECT_TRUE(bench.Send(5));
+  EXPECT_THAT(bench.Arrivals(), testing::ElementsAre(1, 2, 3, 5));
+}
+
 }  // namespace
 }  // namespace keel::sim

@@ -41,10 +41,14 @@ enum class FaultKind : uint8_t {
   kCut,
   kOneWay,
   kBridge,
-  kDeadBulk,  // heartbeats and votes arrive, but entries and snapshots do not
+  kDeadBulk,    // heartbeats and votes arrive, but entries and snapshots do not
+  kHeldLane,    // one connection delivers nothing for a while, and then everything
+  kLeadsAgain,  // one member leads several terms while lanes are held (lane_plan.h)
   kCrash,
   kSlowDisk,
   kStalledDisk,
+  kDegradingDisk,  // each write takes a little longer than the last
+  kStalledApply,
   kDamage,
   kLyingDisk,  // the disk loses entries that it had confirmed, and does not mark itself as damaged
   kLostState,
@@ -65,13 +69,14 @@ enum class FaultKind : uint8_t {
   kBrokenSync,
   kStop,
   kOutage,
+  kAlarm,  // the CORRUPT alarm makes the store refuse all commands
   kArchiveSlow,
   kArchiveFull,
   kArchiveErrors,
   kArchivePower,  // the machine that holds the archive loses all data that was not synced
   kArchiveTorn,   // a leader dies while it writes to the archive
 };
-inline constexpr size_t kFaultKinds = 36;
+inline constexpr size_t kFaultKinds = 41;
 [[nodiscard]] std::string_view ToString(FaultKind kind);
 
 // The coverage matrix: a counter for each fault and phase.

@@ -8,7 +8,7 @@
 namespace keel::sim {
 
 bool Watchdog::IsWell(const Host& host) const {
-  return host.IsReachable() && host.IsWhole() && host.HasHealthyDisk(world_->now()) &&
+  return host.IsReachable() && host.IsWhole() && host.HasFullSpeed(world_->now()) &&
          !world_->network().IsRough(host.slot());
 }
 
@@ -63,13 +63,41 @@ SlotSet Watchdog::FindWellMajority() const {
   return 0;
 }
 
+// Returns whether the leader has waited for its disk for more than an election timeout, while the
+// healthy majority follows it and writes quickly.
+bool Watchdog::IsFarBehind(const Host& leader) const {
+  const raft::DurationMs timeout_ms = world_->profile().options.election_timeout_ms;
+  const auto waiting_ms = [this](const Host& host) {
+    return host.core().durability().WaitingMs(host.clock().Now(world_->now()));
+  };
+  if (waiting_ms(leader) <= timeout_ms || world_->network().IsRough(leader.slot())) return false;
+  if (!IsConnected(well_ | SetOf(leader.slot()))) return false;
+  const auto is_quick = [&](NodeId voter) {
+    const Host& host = world_->HostOf(voter);
+    const bool is_fit =
+        (well_ & SetOf(host.slot())) != 0 && host.core().leader() == leader.id() &&
+        host.core().health() == raft::Health::kWhole &&
+        std::max(waiting_ms(host), host.core().durability().slowest_ms()) < timeout_ms / 4;
+    return is_fit ? raft::Ballot::kYes : raft::Ballot::kNo;
+  };
+  return raft::CountVotes(leader.core().config(), is_quick) == raft::VoteResult::kWon;
+}
+
+void Watchdog::CheckSlowLeader(const Host* leader) {
+  if (leader == nullptr || !IsFarBehind(*leader)) leader_was_fit_at_ = world_->now();
+  if (world_->now() <= leader_was_fit_at_ + 2 * world_->profile().election_timeout()) return;
+  world_->checker().Report("slow-leader-yields", leader->id(),
+                           "it leads on although the disks of a majority are far ahead of its own");
+}
+
 void Watchdog::Poll() {
   if (!StillHolds()) {
     well_ = FindWellMajority();
-    since_ = world_->now();
+    since_ = leader_was_fit_at_ = world_->now();
     return;
   }
   const Host* const leader = world_->Leader();
+  CheckSlowLeader(leader);
   if (leader != nullptr && world_->network().IsRough(leader->slot())) since_ = world_->now();
   const Micros timeout = kProgressTimeouts * world_->profile().election_timeout();
   const Micros from = std::max(since_, world_->clients().last_write_acknowledged_at());

@@ -5,7 +5,8 @@
 // their logs. All of them must be up, have all their data and working disks, and be connected in
 // both directions without link faults. Such a set must elect a leader and commit within twenty
 // election timeouts, whatever the other members do. The time does not count while the leader has a
-// lossy or slow link. One thread.
+// lossy or slow link. A leader whose disk is far slower than those of such a set must hand over.
+// One thread.
 #pragma once
 
 #include "tests/sim/world.h"
@@ -27,10 +28,13 @@ class Watchdog {
   [[nodiscard]] bool IsMajority(SlotSet set) const;
   [[nodiscard]] bool StillHolds() const;
   [[nodiscard]] SlotSet FindWellMajority() const;
+  [[nodiscard]] bool IsFarBehind(const Host& leader) const;
+  void CheckSlowLeader(const Host* leader);
 
   World* world_;
   SlotSet well_ = 0;
   Micros since_ = 0;
+  Micros leader_was_fit_at_ = 0;
 };
 
 }  // namespace keel::sim

@@ -74,6 +74,10 @@ void Network::Send(NodeId from, NodeId to, node::Lane lane, node::PeerMessage me
   std::string bytes;
   for (const Payload& piece : node::EncodeFrame(message, /*group=*/0, &encoded_entries_[from]))
     bytes.append(piece.view());
+  if (const auto held = held_.find({{from, to}, lane}); held != held_.end()) {
+    held->second.messages.emplace_back(epochs_[Link(from, to)], std::move(bytes));
+    return;
+  }
   if (link_faults_.doubled_per_mille > 0 && prng.Chance(link_faults_.doubled_per_mille, 1000)) {
     Post(from, to, due_us + prng.Below(4 * latency_.most_us), bytes);
   }
@@ -84,6 +88,17 @@ void Network::Send(NodeId from, NodeId to, node::Lane lane, node::PeerMessage me
   uint64_t& last_us = last_due_us_[{{from, to}, lane}];
   last_us = std::max(last_us, due_us);
   Post(from, to, last_us, std::move(bytes));
+}
+
+void Network::Release(NodeId from, NodeId to, node::Lane lane) {
+  Held& held = held_.at({{from, to}, lane});
+  if (--held.holds > 0) return;
+  uint64_t& last_us = last_due_us_[{{from, to}, lane}];
+  last_us = std::max(last_us, world_->now_us());
+  for (auto& [epoch, bytes] : held.messages) {
+    if (epoch == epochs_[Link(from, to)]) Post(from, to, last_us, std::move(bytes));
+  }
+  held_.erase({{from, to}, lane});
 }
 
 void Network::Post(NodeId from, NodeId to, uint64_t due_us, std::string bytes) {

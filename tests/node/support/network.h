@@ -12,6 +12,7 @@
 #include <set>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "server/node/transport.h"
 #include "server/node/wire.h"
@@ -58,6 +59,13 @@ class Network {
   [[nodiscard]] bool IsBulkCut(NodeId from, NodeId to) const {
     return cut_bulk_.contains({from, to});
   }
+  // A held lane keeps its messages, and delivers them in order after as many calls of Release,
+  // unless the connection was lost meanwhile.
+  void Hold(NodeId from, NodeId to, node::Lane lane) { ++held_[{{from, to}, lane}].holds; }
+  void Release(NodeId from, NodeId to, node::Lane lane);
+  [[nodiscard]] bool IsHeld(NodeId from, NodeId to, node::Lane lane) const {
+    return held_.contains({{from, to}, lane});
+  }
   void SetLinkFaults(const LinkFaults& link_faults) { link_faults_ = link_faults; }
   [[nodiscard]] const LinkFaults& link_faults() const { return link_faults_; }
   // `tap` is called with each message that a core sends.
@@ -90,6 +98,11 @@ class Network {
   std::set<std::pair<NodeId, NodeId>> cut_;
   std::set<std::pair<NodeId, NodeId>> cut_one_way_;
   std::set<std::pair<NodeId, NodeId>> cut_bulk_;
+  struct Held {
+    size_t holds = 0;
+    std::vector<std::pair<uint64_t, std::string>> messages;  // each with its epoch
+  };
+  std::map<std::pair<std::pair<NodeId, NodeId>, node::Lane>, Held> held_;
   LinkFaults link_faults_;
   std::function<void(const raft::Message&)> tap_;
   // Increased when a connection is lost; messages with an older number do not arrive.

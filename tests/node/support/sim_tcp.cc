@@ -292,6 +292,7 @@ void SimTcp::OnSegment(const SocketPtr& socket, size_t size_bytes) {
   }
   const bool has_moved = HostOf(from).ip != pair.dialer.ip || HostOf(to).ip != pair.acceptor.ip;
   if (pair.is_forgotten || has_moved || DropsPacket(from, to) ||
+      (pair.lane.has_value() && faults_->IsHeld(from, to, *pair.lane)) ||
       (pair.lane == node::Lane::kBulk && faults_->IsBulkCut(from, to))) {
     wire_.PostAfter(socket->retransmit_us, repeat);
     socket->retransmit_us = std::min(2 * socket->retransmit_us, kRetransmitUsMax);

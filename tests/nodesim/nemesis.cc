@@ -37,7 +37,7 @@ void Nemesis::Act() {
   if (prng_.OneIn(20)) StartWrongClock();
   if (simulation_->profile().uses_tcp) {
     MoveMachinesWithoutPower();
-    if (prng_.OneIn(8)) StartTcpFault();
+    if (prng_.OneIn(10)) StartTcpFault();
   }
   if (sim::IsReservedForPlans(simulation_->profile().seed, simulation_->now_us())) {
     if (!IsActive(FaultKind::kLeadsAgain)) (void)StartLeadsAgain();

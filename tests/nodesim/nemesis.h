@@ -75,7 +75,6 @@ class Nemesis final : public SimulationListener {
 
   // ---- nemesis_tcp.cc ----
   void StartTcpFault();
-  void StartHeldTcpLane(NodeId from);
   void MoveMachinesWithoutPower();
   void ForgetAtTheEnd();
 

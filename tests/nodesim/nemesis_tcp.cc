@@ -1,7 +1,6 @@
 // The faults that exist only where the real peer transport runs over a simulated TCP. They belong
 // to no phase, and the matrix does not count them.
 #include <string>
-#include <vector>
 
 #include "tests/node/support/sim_dns.h"
 #include "tests/node/support/sim_tcp.h"
@@ -18,7 +17,7 @@ void Nemesis::StartTcpFault() {
   const auto log = [&](const std::string& fault) {
     simulation_->Log("fault: " + fault + ", member " + std::to_string(id.value()));
   };
-  const uint64_t choice = prng_.Below(20);
+  const uint64_t choice = prng_.Below(15);
   if (choice < 4) {
     log("forgotten connections");
     tcp->ForgetConnections(id);
@@ -27,14 +26,11 @@ void Nemesis::StartTcpFault() {
     tcp->SetProxyDown(id, true);
     Continue(FaultKind::kOneWay, prng_.OneIn(3) ? Duration() : prng_.Between(10'000, 300'000),
              [tcp, id] { tcp->SetProxyDown(id, false); });
-  } else if (choice < 14) {
-    log("a held lane");
-    StartHeldTcpLane(id);
-  } else if (choice < 17) {
+  } else if (choice < 12) {
     simulation_->Log("fault: slow DNS");
     dns->SetDelayUs(prng_.Between(50'000, 2'500'000));
     Continue(FaultKind::kDelay, 2 * Duration(), [dns] { dns->SetDelayUs(0); });
-  } else if (choice < 19) {
+  } else if (choice < 14) {
     simulation_->Log("fault: silent DNS");
     dns->SetSilent(true);
     Continue(FaultKind::kDelay, 2 * Duration(), [dns] { dns->SetSilent(false); });
@@ -45,17 +41,6 @@ void Nemesis::StartTcpFault() {
     Continue(FaultKind::kCut, prng_.Between(10'000'000, 70'000'000),
              [tcp, id] { tcp->SetDark(id, false); });
   }
-}
-
-// The bytes of one lane arrive late, unless the connection times out first.
-void Nemesis::StartHeldTcpLane(NodeId from) {
-  node_test::SimTcp* const tcp = simulation_->cluster().tcp();
-  const NodeId to = Shuffled().front();
-  const node::Lane lane = prng_.OneIn(3) ? node::Lane::kBulk : node::Lane::kUrgent;
-  const uint64_t duration_us =
-      prng_.Between(100'000, 3 * simulation_->profile().election_timeout());
-  tcp->Hold(from, to, lane, simulation_->now_us() + duration_us);
-  Continue(FaultKind::kDelay, duration_us, [tcp, from, to, lane] { tcp->Hold(from, to, lane, 0); });
 }
 
 // Such a member returns with its disk at another address, as a pod does.

@@ -285,11 +285,6 @@ void SimTcp::OnSegment(const SocketPtr& socket, size_t size_bytes) {
   const NodeId from = pair.dialer.host;
   const NodeId to = pair.acceptor.host;
   const auto repeat = [this, socket, size_bytes] { OnSegment(socket, size_bytes); };
-  const auto held = held_until_us_.find({from, to, pair.lane.value_or(node::Lane::kUrgent)});
-  if (held != held_until_us_.end() && held->second > world_->now_us()) {
-    wire_.PostAfter(held->second - world_->now_us(), repeat);
-    return;
-  }
   const bool has_moved = HostOf(from).ip != pair.dialer.ip || HostOf(to).ip != pair.acceptor.ip;
   if (pair.is_forgotten || has_moved || DropsPacket(from, to) ||
       (pair.lane.has_value() && faults_->IsHeld(from, to, *pair.lane)) ||

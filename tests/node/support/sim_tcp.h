@@ -13,7 +13,6 @@
 #include <map>
 #include <memory>
 #include <string>
-#include <tuple>
 #include <vector>
 
 #include "net/network.h"
@@ -51,10 +50,6 @@ class SimTcp {
   void SetProxyDown(NodeId id, bool is_down);
   // While a machine is dark, all its packets are dropped.
   void SetDark(NodeId id, bool is_dark) { HostOf(id).is_dark = is_dark; }
-  // Delays the bytes of one lane until this time.
-  void Hold(NodeId from, NodeId to, node::Lane lane, uint64_t until_us) {
-    held_until_us_[{from, to, lane}] = until_us;
-  }
 
   // Returns whether the process of `to` has replied on a connection of `from`, and keeps it open.
   [[nodiscard]] bool ServesConnection(NodeId from, NodeId to) const;
@@ -98,7 +93,6 @@ class SimTcp {
   const Network::Latency latency_;
   std::map<NodeId, Host> hosts_;
   std::vector<std::weak_ptr<Pair>> pairs_;
-  std::map<std::tuple<NodeId, NodeId, node::Lane>, uint64_t> held_until_us_;
   uint32_t last_address_ = 0;
   uint64_t connections_made_ = 0;
   SimExecutor wire_;

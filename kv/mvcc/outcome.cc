@@ -1,5 +1,7 @@
 #include "kv/mvcc/outcome.h"
 
+#include <algorithm>
+
 #include "kv/mvcc/codec.h"
 
 namespace keel::kv {
@@ -13,7 +15,9 @@ concept IsOutcomeValue = std::is_same_v<std::remove_const_t<T>, Named>;
 
 namespace {
 constexpr uint8_t kOutcomeFormat = 1;
-constexpr auto kErrorGreatest = KvError::kTooManyPrefixRules;
+#define KEEL_KV_ERROR_VALUE(name, number, code, text) KvError::name,
+constexpr KvError kErrorGreatest = std::max({KEEL_KV_ERROR_LIST(KEEL_KV_ERROR_VALUE)});
+#undef KEEL_KV_ERROR_VALUE
 }  // namespace
 
 template <class Codec>

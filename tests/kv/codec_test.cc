@@ -91,6 +91,17 @@ TEST(Outcome, DecodesItsEncoding) {
   }
 }
 
+// A session stores the outcome of a refused write too, and every member decodes it at its start.
+TEST(Outcome, DecodesEveryError) {
+#define KEEL_KV_ERROR_VALUE(name, number, code, text) KvError::name,
+  constexpr KvError kErrors[] = {KEEL_KV_ERROR_LIST(KEEL_KV_ERROR_VALUE)};
+#undef KEEL_KV_ERROR_VALUE
+  for (const KvError error : kErrors) {
+    const Outcome outcome{.error = error};
+    EXPECT_EQ(DecodeOutcome(EncodeOutcome(outcome)), outcome) << KvErrorText(error);
+  }
+}
+
 TEST(Layout, DataKeysSortByKeyAndThenNewestRevisionFirst) {
   const Layout layout(3);
   const std::vector<std::string> keys = {std::string("\0", 1),

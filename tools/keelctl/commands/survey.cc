@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <chrono>
 #include <cmath>
+#include <map>
 #include <set>
 
 #include "api/etcdserverpb/kv.pb.h"
@@ -114,6 +115,39 @@ void ReadThroughConsensus(Calls& calls, Survey* survey, uint64_t timeout_us) {
   }
 }
 
+// Nobody can log in while the cluster has no leader, but the metrics need no login. Returns nothing
+// if a member has a leader, or if none has Keel's metrics.
+std::optional<Survey> SurveyLeaderlessCluster(Calls& calls, uint64_t timeout_us) {
+  std::map<uint64_t, SurveyedMember> by_id;
+  const auto query = [&](const std::string& endpoint) {
+    SurveyedMember member{.endpoint = endpoint, .answers = true};
+    QueryMetrics(calls, &member, timeout_us);
+    return member;
+  };
+  for (SurveyedMember& each : QueryEach(calls.options().endpoints, query)) {
+    const auto id = ParseUint(each.metrics.Label("keel_member_info", "id"), 16);
+    if (!id.ok()) continue;
+    if (each.metrics.ValueOr("etcd_server_has_leader", 0) != 0) return std::nullopt;
+    for (const auto& [peer, one] : each.metrics.ByLabel("etcd_network_known_peers", "Remote")) {
+      by_id.try_emplace(ParseUint(peer, 16).value_or(0),
+                        SurveyedMember{.endpoint = "(unknown)",
+                                       .reason = "it is down, or missing in --endpoints"});
+    }
+    each.member.set_name(each.metrics.Label("keel_member_info", "name"));
+    each.status.mutable_header()->set_member_id(*id);
+    each.status.mutable_header()->set_cluster_id(
+        ParseUint(each.metrics.Label("keel_member_info", "cluster_id"), 16).value_or(0));
+    by_id[*id] = std::move(each);
+  }
+  if (by_id.empty()) return std::nullopt;
+  Survey survey{.read_reason = "there is no leader"};
+  for (auto& [id, member] : by_id) {
+    member.member.set_id(id);
+    survey.members.push_back(std::move(member));
+  }
+  return survey;
+}
+
 }  // namespace
 
 std::string SurveyedMember::name() const {
@@ -187,6 +221,9 @@ Result<Survey> CollectSurvey(Calls& calls) {
       std::min<uint64_t>(calls.options().command_timeout_us, calls.options().dial_timeout_us);
   const auto list = calls.Any<pb::MemberListResponse>(method::kMemberList, pb::MemberListRequest());
   if (!list.ok() && NeverSent(list.status())) return list.status();
+  if (!list.ok()) {
+    if (auto leaderless = SurveyLeaderlessCluster(calls, timeout_us)) return *std::move(leaderless);
+  }
   // Without a login no member answers, which must not look like a cluster that is down.
   if (list.status().message().find("user name is empty") != std::string_view::npos) {
     return Status(list.status().code(),

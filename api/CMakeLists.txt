@@ -71,13 +71,13 @@ keel_protos(api DEPS grpc_api PROTOS
   etcdserverpb/lease.proto
   etcdserverpb/maintenance.proto
   etcdserverpb/watch.proto
+  keel/admin.proto
   keel/console.proto
   keel/history.proto
   keel/http.proto
   keel/metrics.proto
   keel/session.proto
   keel/standby.proto
-  keel/upgrade.proto
   mvccpb/kv.proto
   v3electionpb/v3election.proto
   v3lockpb/v3lock.proto)

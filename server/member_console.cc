@@ -69,7 +69,7 @@ void Member::StartConsole(ClientPort* port) {
     archive_threads_->base.executor()->Post(
         [this, done = std::move(done)]() mutable { std::move(done)(ListArchive()); });
   };
-  port->services->RegisterConsole({fetch_report, list_archive, config_.token}, &port->methods);
+  port->services->RegisterConsole({fetch_report, list_archive}, &port->methods);
 }
 
 void Member::FetchReport(const node::MemberInfo& member, OnceCallback<Result<std::string>> done) {

@@ -138,7 +138,6 @@ void Member::AddIdentity(admin::Page* page) const {
             {{"name", config_.name},
              {"id", HexNumber(record_.member.value())},
              {"cluster_id", HexNumber(record_.cluster_id)},
-             {"cluster_token", record_.cluster_token},
              {"data_dir", AbsoluteDataDirectory()}});
   page->Add({"keel_raft_last_term", "Term of the newest entry in the log."},
             static_cast<double>(node_->core().log().last().term.value()));

@@ -45,7 +45,8 @@ api::ServiceOptions ServiceOptionsOf(const Config& config, AuditFile* audit,
           .rate_limits = config.rate_limits,
           .audit_rules = config.audit_rules,
           .audit = [audit](const std::string& line) { audit->Add(line); },
-          .tracer = traces == nullptr ? nullptr : traces->tracer()};
+          .tracer = traces == nullptr ? nullptr : traces->tracer(),
+          .cluster_token = config.token};
 }
 
 // Returns whether this member is new and has not claimed its id yet, or waits to become a voter.

@@ -2,7 +2,7 @@
 #include <memory>
 #include <utility>
 
-#include "api/keel/upgrade.pb.h"
+#include "api/keel/admin.pb.h"
 #include "server/api/add_services.h"
 #include "server/api/members.h"
 #include "server/api/methods.h"
@@ -266,6 +266,14 @@ void Upgrade(const CorePtr& core, const UpgradeRequest& message, const Caller& /
   });
 }
 
+void GetClusterToken(const CorePtr& core, const GetClusterTokenRequest& /*message*/,
+                     const Caller& /*caller*/, const Reply& reply) {
+  GetClusterTokenResponse response;
+  *response.mutable_header() = core->Header(Revision());
+  response.set_token(core->options().cluster_token);
+  reply.Send(response);
+}
+
 }  // namespace
 
 void AddCluster(const CorePtr& core, net::MethodTable* methods) {
@@ -281,8 +289,11 @@ void AddCluster(const CorePtr& core, net::MethodTable* methods) {
   methods->AddUnary(
       "/etcdserverpb.Cluster/MemberPromote",
       Unary<pb::MemberPromoteRequest>(core, {.access = Core::Access::kRoot}, Promote));
-  methods->AddUnary("/keel.api.ClusterVersion/Upgrade",
+  methods->AddUnary("/keel.api.Admin/Upgrade",
                     Unary<UpgradeRequest>(core, {.access = Core::Access::kRoot}, Upgrade));
+  methods->AddUnary(
+      "/keel.api.Admin/GetClusterToken",
+      Unary<GetClusterTokenRequest>(core, {.access = Core::Access::kRoot}, GetClusterToken));
 }
 
 }  // namespace keel::api

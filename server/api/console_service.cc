@@ -94,7 +94,7 @@ class ConsoleService : public std::enable_shared_from_this<ConsoleService> {
     response->set_auth_enabled(view->auth().enabled());
     response->set_is_root(holds_state &&
                           view->auth().CheckRoot(caller.origin) == kv::KvError::kNone);
-    if (response->is_root()) response->set_cluster_token(sources_.cluster_token);
+    if (response->is_root()) response->set_cluster_token(core->options().cluster_token);
     const auto samples_max = static_cast<int>(std::min<uint32_t>(request.samples_max(), 1'000));
     FetchMembers(core, response, [core, reply, response, samples_max] {
       for (GetClusterResponse::Member& member : *response->mutable_members()) {

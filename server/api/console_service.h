@@ -27,7 +27,6 @@ struct ConsoleSources {
   std::function<void(const node::MemberInfo& member, Done done)> fetch_report;
   // Returns an encoded ListArchiveResponse.
   std::function<void(Done done)> list_archive;
-  std::string cluster_token;
 };
 
 void AddConsole(const std::shared_ptr<Core>& core, ConsoleSources sources,

@@ -61,6 +61,7 @@ struct ServiceOptions {
   Tracer* tracer = nullptr;
   // Seed for the ids that the server generates; 0: the operating system provides one.
   uint64_t id_seed = 0;
+  std::string cluster_token;  // only root may see it
 };
 
 // Counts of the work that does not go through the log, for metrics. The client thread updates them,

@@ -31,7 +31,8 @@ inline constexpr std::string_view kHashKv = "/etcdserverpb.Maintenance/HashKV";
 inline constexpr std::string_view kSnapshot = "/etcdserverpb.Maintenance/Snapshot";
 inline constexpr std::string_view kMoveLeader = "/etcdserverpb.Maintenance/MoveLeader";
 
-inline constexpr std::string_view kUpgrade = "/keel.api.ClusterVersion/Upgrade";
+inline constexpr std::string_view kUpgrade = "/keel.api.Admin/Upgrade";
+inline constexpr std::string_view kClusterToken = "/keel.api.Admin/GetClusterToken";
 inline constexpr std::string_view kMetrics = "/keel.api.Metrics/Get";
 
 inline constexpr std::string_view kStandbyStatus = "/keel.api.Standby/Status";

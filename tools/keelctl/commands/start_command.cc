@@ -3,8 +3,9 @@
 #include <algorithm>
 #include <vector>
 
+#include "api/keel/admin.pb.h"
 #include "net/url.h"
-#include "tools/keelctl/calls/metrics.h"
+#include "tools/keelctl/calls/methods.h"
 #include "tools/keelctl/text/go_text.h"
 #include "tools/keelctl/text/shell_command.h"
 
@@ -13,13 +14,9 @@ namespace {
 
 // etcd reports no token, and ignores that of a member that joins.
 std::string ReadClusterToken(Calls& calls) {
-  for (const std::string& endpoint : calls.options().endpoints) {
-    const auto page = FetchMetrics(calls, endpoint, calls.options().dial_timeout_us);
-    if (!page.ok()) continue;
-    const auto tokens = page->metrics.ByLabel("keel_member_info", "cluster_token");
-    if (!tokens.empty()) return tokens.begin()->first;
-  }
-  return "keel-cluster";
+  const auto reply = calls.Any<api::GetClusterTokenResponse>(
+      method::kClusterToken, api::GetClusterTokenRequest(), {.is_idempotent = true});
+  return reply.ok() ? reply->token() : "keel-cluster";
 }
 
 std::string ChooseClientUrls(const Context& context, const NewMember& added) {

@@ -1,7 +1,7 @@
 // cluster upgrade: raises the cluster version once all members support the next one.
 #include <algorithm>
 
-#include "api/keel/upgrade.pb.h"
+#include "api/keel/admin.pb.h"
 #include "tools/keelctl/calls/methods.h"
 #include "tools/keelctl/commands/all.h"
 #include "tools/keelctl/commands/survey.h"

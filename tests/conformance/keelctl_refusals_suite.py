@@ -51,7 +51,7 @@ COMMANDS = {
     "user revoke-role": ("name role", ()), "role add": ("role", ()), "role get": ("role", ()), "role list": ("", ()),
     "role delete": ("role", ()), "role grant-permission": ("role read key", ()), "role revoke-permission": ("role key", ()),
     "migrate": (f"--from={NOBODY} --dry-run", ()), "standby promote": ("", ()),
-    "switchover confirm": ("", ()), "switchover undo": ("", ()), "survivor": ("", (ALONE,)),
+    "cluster upgrade": ("", ()), "switchover confirm": ("", ()), "switchover undo": ("", ()), "survivor": ("", (ALONE,)),
     "standby follow": (f"--archive={NO_FILE} --work-dir={{folder}}/work", ()),
     "shard add": (f"orders/ {NOBODY}", ()), "shard list": ("orders/", ()),
     "history": ("key", ()), "diff": ("key --from=1", ()), "undo": ("--prefix=key --to-revision=1", ()),

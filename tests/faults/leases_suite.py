@@ -19,7 +19,7 @@ from suite import Suite, equal
 SUITE = Suite("leases")
 
 KEYS = 1_000_000
-KEYS_PER_TXN = 5_000
+KEYS_PER_TXN = 1_000
 TTLS_S = (2, 3, 5)
 
 

@@ -18,7 +18,12 @@ void Publisher::Poll() {
   // This member does not find itself in the membership yet, or there is no leader that could accept
   // a change.
   if (known == nullptr || status.leader.IsNone()) return PollLater();
-  if (known->name == options_.self.name && known->client_urls == options_.self.client_urls) {
+  // Only a config entry brings the founders' version into the state, and so into backups. Without
+  // one, a state has the first version.
+  const bool is_version_saved = status.membership->version().number == 1 ||
+                                !options_.node->core().configs().current_index().IsNone();
+  if (is_version_saved && known->name == options_.self.name &&
+      known->client_urls == options_.self.client_urls) {
     done_ = true;
     return;
   }

@@ -89,7 +89,7 @@ def a_new_cluster_has_the_version_that_all_founders_support(cluster):
 @SUITE.case(nodes=1, starts=False)
 def an_old_release_neither_joins_nor_restores_a_newer_cluster(cluster):
     install(cluster.members, "keeld-next")
-    wait_for("the member has published itself", lambda: cluster.members[0].client_url in cluster.etcdctl("member", "list").stdout)
+    wait_for("the entry with the version is applied", lambda: cluster.members[0].metric("etcd_server_proposals_applied_total") >= 2)
     expect_version(cluster, 2)
     snapshot = cluster.directory / "snapshot"
     assert keelctl(cluster, "snapshot", "save", snapshot).returncode == 0

@@ -20,7 +20,9 @@ Status RefuseLostDirectory(const node::MemberInfo& lost, const node::MemberDescr
       "the cluster is already running, and its member " + lost.name +
       " at this address has run before, but this member's data directory is empty: a member that "
       "lost its directory must not vote again under its old id. Run " +
-      replace + ", or " + remove + " and " + add + "; then start keeld again with the same flags");
+      replace + ", or " + remove + " and " + add +
+      "; then start keeld again with the same flags. These commands need a majority of the "
+      "members; without one, run keelctl survivor");
 }
 
 }  // namespace

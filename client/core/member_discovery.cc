@@ -85,6 +85,9 @@ void MemberDiscovery::OnStatus(EndpointPool::Endpoint* endpoint, uint64_t began_
       // Another round picks a new first member, also among those that have already replied.
       if (endpoint == pool->first()) again_ = true;
       pool->OnUnreachable(endpoint);
+      // A member that is catching up after a crash still answers calls that diagnose it.
+      const bool has_replied = result.status.message().starts_with("etcdserver: ");
+      if (has_replied && second_best_ == nullptr) second_best_ = endpoint;
     } else {
       // The member is reachable: it replied with an error, such as a missing login.
       second_best_ = endpoint;

@@ -23,8 +23,8 @@ constexpr auto kErrorPatterns = std::to_array<ErrorPattern>({
     {"etcdserver: too many requests", Outcome::kNotDone},
     {"etcdserver: too many unacknowledged answers in the session", Outcome::kNotDone},
     {"etcdserver: rpc not supported for learner", Outcome::kNotDone},
-    {"etcdserver: this member does not have the cluster's data yet: use another member, or try "
-     "again soon",
+    {"etcdserver: this member is new or has crashed, and must catch up with a leader first: use "
+     "another member, or run keelctl doctor",
      Outcome::kNotDone},
     {"etcdserver: unhealthy cluster", Outcome::kFinal},
     {"election: no leader", Outcome::kFinal},

@@ -37,7 +37,8 @@ namespace keel::api {
   X(kInvalidAuthToken, kUnauthenticated, "invalid auth token")                                  \
   X(kNoLeader, kUnavailable, "no leader")                                                       \
   X(kCatchingUp, kUnavailable,                                                                  \
-    "this member does not have the cluster's data yet: use another member, or try again soon")  \
+    "this member is new or has crashed, and must catch up with a leader first: use another "    \
+    "member, or run keelctl doctor")                                                            \
   X(kNotLeader, kFailedPrecondition, "not leader")                                              \
   X(kLeaderChanged, kUnavailable, "leader changed")                                             \
   X(kStopped, kUnavailable, "server stopped")                                                   \

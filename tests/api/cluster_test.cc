@@ -234,8 +234,8 @@ TEST(Cluster, AJoiningMemberRefusesRequestsUntilItHasTheState) {
   cluster.RunFor(100'000);
 
   const Status fetching = Unavailable(
-      "etcdserver: this member does not have the cluster's data yet: use another member, or try "
-      "again soon");
+      "etcdserver: this member is new or has crashed, and must catch up with a leader first: use "
+      "another member, or run keelctl doctor");
   pb::RangeRequest get;
   get.set_key("k");
   get.set_serializable(true);

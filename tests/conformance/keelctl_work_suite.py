@@ -58,6 +58,14 @@ def a_watch_from_a_compacted_revision_ends(cluster):
 
 
 @SUITE.case
+def a_program_is_stopped_when_its_lock_is_lost(cluster):
+    holder = cluster.start_client(KEELCTL, "lock", "lost-lock", "--ttl=3", "--", "sh", "-c", "echo $ETCD_LOCK_KEY; exec sleep 600")
+    run(cluster, "lease", "revoke", holder.stdout.readline().strip().partition("/")[2])
+    contains(holder.communicate(timeout=60)[0], "The lock is lost")
+    equal(holder.returncode, 1)
+
+
+@SUITE.case
 def locks_and_elections_also_exclude_etcdctl(cluster):
     first = cluster.start_client(ETCDCTL, "lock", "the-lock")
     contains(first.stdout.readline(), "the-lock/")

@@ -56,13 +56,21 @@ def a_crashed_member_shows_nothing_before_it_has_caught_up(cluster):
     assert member.metric("etcd_debugging_mvcc_current_revision") is None
     keelctl = pathlib.Path(cluster.program).with_name("keelctl")
     for login in ((), ("--user=root:pw",)):
-        doctor = cluster.run_client(keelctl, "doctor", *login, timeout_s=120)
+        doctor = cluster.run_client(keelctl, "doctor", "--command-timeout=2s", *login, endpoints=cluster.members, timeout_s=120)
         assert "no-quorum" in doctor.stdout and "member-catching-up" in doctor.stdout, doctor
 
     cluster.members[1].start()
     read = ("get", "secret", "--consistency=s")
     wait_for("the member serves", lambda: "sesame" in cluster.etcdctl(*read, "--user=root:pw", endpoints=[member]).stdout)
     assert "user name is empty" in cluster.etcdctl(*read, endpoints=[member]).stderr
+
+
+@SUITE.case
+def keelctl_describes_the_only_member_that_is_back_after_a_crash(cluster):
+    crash(cluster)
+    start_alone(cluster.members[0])
+    status = cluster.run_client(pathlib.Path(cluster.program).with_name("keelctl"), "status", endpoints=cluster.members)
+    assert "no-quorum" in status.stdout and "n3 does not answer" in status.stdout, status
 
 
 @SUITE.case

@@ -3,19 +3,29 @@
 #include <sys/wait.h>
 
 #include <cerrno>
+#include <chrono>
+#include <csignal>
+#include <thread>
 
 #include "base/process/spawn.h"
 
 namespace keel::ctl {
 
 Result<int> RunProgram(const std::vector<std::string>& words,
-                       const std::vector<std::string>& variables) {
+                       const std::vector<std::string>& variables,
+                       const std::function<bool()>& must_stop) {
   KEEL_ASSIGN_OR_RETURN(const pid_t child, Spawn({.arguments = words, .environment = variables}));
   int status = 0;
-  while (waitpid(child, &status, 0) < 0) {
-    if (errno != EINTR) return ErrnoStatus(errno, words[0]);
+  for (bool polls = must_stop != nullptr;;) {
+    const pid_t ended = waitpid(child, &status, polls ? WNOHANG : 0);
+    if (ended == child) return ExitCodeOfStatus(status);
+    if (ended < 0 && errno != EINTR) return ErrnoStatus(errno, words[0]);
+    if (polls && must_stop()) {
+      kill(child, SIGTERM);
+      polls = false;
+    }
+    if (polls) std::this_thread::sleep_for(std::chrono::milliseconds(10));
   }
-  return ExitCodeOfStatus(status);
 }
 
 int ExitCodeOfStatus(int status) {

@@ -192,7 +192,8 @@ constexpr std::string_view kCertDetails =
 constexpr std::string_view kLockDetails =
     "Waits for the lock, holds it until the command is interrupted, and releases it. If a\n"
     "program is given, keelctl holds the lock while it runs, and returns its exit code. The\n"
-    "program has ETCD_LOCK_KEY and ETCD_LOCK_REV in its environment.\n";
+    "program has ETCD_LOCK_KEY and ETCD_LOCK_REV in its environment. If the lock is lost,\n"
+    "because its lease was revoked or could not be renewed, the program gets SIGTERM.\n";
 
 constexpr auto kCommands = std::to_array<Command>({
     {"demo", "[options]", "Starts a temporary cluster with sample data, and gives a tour",

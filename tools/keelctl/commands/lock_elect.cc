@@ -68,11 +68,20 @@ Status Unlock(Context& context, const std::string& key) {
 }
 
 // Runs the user's program while the lock is held, and returns its exit code.
-ExitCode RunHolding(Context& context, const v3lockpb::LockResponse& lock) {
+ExitCode RunHolding(Context& context, const v3lockpb::LockResponse& lock,
+                    const client::Lease& lease) {
   const std::vector<std::string> program(context.words().begin() + 1, context.words().end());
+  bool is_lost = false;
+  const auto must_stop = [&] {
+    is_lost = !lease.alive();
+    if (is_lost) context.terminal().Note("The lock is lost, so the program gets SIGTERM.");
+    return is_lost;
+  };
   const auto ended = RunProgram(
       program,
-      {"ETCD_LOCK_KEY=" + lock.key(), "ETCD_LOCK_REV=" + std::to_string(lock.header().revision())});
+      {"ETCD_LOCK_KEY=" + lock.key(), "ETCD_LOCK_REV=" + std::to_string(lock.header().revision())},
+      must_stop);
+  if (is_lost) return context.Fail(ExitCode::kError, "session expired");
   const Status unlocked = Unlock(context, lock.key());
   if (!ended.ok()) return context.Fail(ExitCode::kError, ended.status().message());
   if (*ended != 0) {
@@ -149,7 +158,7 @@ ExitCode RunLock(Context& context) {
   request.set_lease(IdOf(*lease));
   const auto lock = context.calls().Any<v3lockpb::LockResponse>(method::kLock, request, kForever);
   if (!lock.ok()) return context.Fail(lock.status());
-  if (context.words().size() > 1) return RunHolding(context, *lock);
+  if (context.words().size() > 1) return RunHolding(context, *lock, *lease);
   ExitCode code{};
   if (!ShowKey(context, lock->key(), "lock lost on init", &code)) return code;
   if (!WaitForInterrupt(*lease)) return context.Fail(ExitCode::kError, "session expired");

@@ -91,7 +91,7 @@ std::string VersionLine(const Survey& survey) {
   if (newer.size() < survey.members.size()) {
     return line + "   only " + Join(newer, ", ") + " can use" + next + "\n";
   }
-  return line + "   all members can use" + next + ": keelctl cluster upgrade\n";
+  return line + "   all members can use" + next + ": keelctl cluster upgrade (cannot be undone)\n";
 }
 
 std::string AsJson(const Survey& survey) {

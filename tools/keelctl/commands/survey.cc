@@ -8,6 +8,7 @@
 
 #include "api/etcdserverpb/kv.pb.h"
 #include "tools/keelctl/calls/calls.h"
+#include "tools/keelctl/calls/http.h"
 #include "tools/keelctl/calls/methods.h"
 #include "tools/keelctl/text/go_text.h"
 
@@ -120,9 +121,11 @@ void ReadThroughConsensus(Calls& calls, Survey* survey, uint64_t timeout_us) {
 std::optional<Survey> SurveyLeaderlessCluster(Calls& calls, uint64_t timeout_us) {
   std::map<uint64_t, SurveyedMember> by_id;
   const auto query = [&](const std::string& endpoint) {
-    SurveyedMember member{.endpoint = endpoint, .answers = true};
-    QueryMetrics(calls, &member, timeout_us);
-    return member;
+    // FetchMetrics() would try gRPC too, and so wait for another login.
+    const auto page = HttpGet(calls.options(), endpoint, "/metrics", timeout_us);
+    return SurveyedMember{.endpoint = endpoint,
+                          .answers = true,
+                          .metrics = page.ok() ? Metrics::Parse(page->body) : Metrics()};
   };
   for (SurveyedMember& each : QueryEach(calls.options().endpoints, query)) {
     const auto id = ParseUint(each.metrics.Label("keel_member_info", "id"), 16);
@@ -134,6 +137,12 @@ std::optional<Survey> SurveyLeaderlessCluster(Calls& calls, uint64_t timeout_us)
                                        .reason = "it is down, or missing in --endpoints"});
     }
     each.member.set_name(each.metrics.Label("keel_member_info", "name"));
+    const auto number = [&each](std::string_view name) {
+      return static_cast<uint64_t>(each.metrics.ValueOr(name, 0));
+    };
+    each.status.set_raftterm(number("keel_raft_term"));
+    each.status.set_raftappliedindex(number("etcd_server_proposals_applied_total"));
+    each.status.set_dbsize(static_cast<int64_t>(number("etcd_mvcc_db_total_size_in_bytes")));
     each.status.mutable_header()->set_member_id(*id);
     each.status.mutable_header()->set_cluster_id(
         ParseUint(each.metrics.Label("keel_member_info", "cluster_id"), 16).value_or(0));
@@ -220,9 +229,9 @@ Result<Survey> CollectSurvey(Calls& calls) {
   const uint64_t timeout_us =
       std::min<uint64_t>(calls.options().command_timeout_us, calls.options().dial_timeout_us);
   const auto list = calls.Any<pb::MemberListResponse>(method::kMemberList, pb::MemberListRequest());
-  if (!list.ok() && NeverSent(list.status())) return list.status();
   if (!list.ok()) {
     if (auto leaderless = SurveyLeaderlessCluster(calls, timeout_us)) return *std::move(leaderless);
+    if (NeverSent(list.status())) return list.status();
   }
   // Without a login no member answers, which must not look like a cluster that is down.
   if (list.status().message().find("user name is empty") != std::string_view::npos) {

@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <filesystem>
 #include <optional>
+#include <set>
 
 #include "net/system_clock.h"
 #include "tools/keelctl/calls/http.h"
@@ -154,14 +155,29 @@ std::string ExplainChoice(const SurvivorChoice& choice) {
   }
   if (!choice.missing.empty()) {
     warnings += "Not compared: " + Join(choice.missing, ", ") +
-                ". Writes that only they have are lost. If one still has its disk, start it, or "
-                "compare its data directory too.\n";
+                ". If one still has its disk, start it, or compare its data directory too.\n";
+  }
+  std::set<NodeId> whole;
+  for (const Survivor& each : choice.ranked) {
+    if (each.member.problem.empty()) whole.insert(each.member.id);
+  }
+  const std::string share = std::to_string(whole.size()) + " of " +
+                            std::to_string(chosen.member.names.size()) + " members";
+  if (2 * whole.size() > chosen.member.names.size()) {
+    warnings += share +
+                " are whole. Try to start them together first: if they are a majority of "
+                "the voters, the cluster recovers by itself and loses nothing.\n";
+  } else {
+    warnings +=
+        "Warning: only " + share + " could be compared, so acknowledged writes may be missing.\n";
   }
   return table.DrawPlain() + "\nRecover from " + chosen.name() + ".\n" + warnings +
-         "\n1. Stop all members, and never start the others again.\n2. On the host of " +
+         "\n1. Stop all members, and keep the others from ever starting again, also at boot.\n2. "
+         "On the host of " +
          chosen.name() + ", save a snapshot:\n     " + SaveCommandFor(chosen) + "\n3. Start " +
          chosen.name() +
-         " once with its usual flags and --force-new-cluster. docs/recovery.md has the rest.\n";
+         " with its usual flags and --force-new-cluster.\n4. Remove that flag from its settings, "
+         "and add new members: see docs/recovery.md.\n";
 }
 
 std::string ChoiceAsJson(const SurvivorChoice& choice) {

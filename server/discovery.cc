@@ -47,7 +47,7 @@ class DiscoveryAttempt {
         return FailedPrecondition("the name " + name + " is registered twice under " + prefix_ +
                                   ": start all members again, with a new token and unique names");
       }
-      is_registered |= entry.key() == own_key;
+      is_registered |= entry.key() == own_key || entry.value() == Registration();
       members += entry.value() + ',';
     }
     if (names.size() == size) {
@@ -98,14 +98,19 @@ class DiscoveryAttempt {
     return reply;
   }
 
-  Status Register(const std::string& key) {
+  // A member that has lost its directory has another key, but the same value.
+  [[nodiscard]] std::string Registration() const {
     std::string value;
     for (const std::string& url : config_.initial_advertise_peer_urls) {
       value += (value.empty() ? "" : ",") + config_.name + '=' + url;
     }
+    return value;
+  }
+
+  Status Register(const std::string& key) {
     etcdserverpb::PutRequest request;
     request.set_key(key);
-    request.set_value(value);
+    request.set_value(Registration());
     etcdserverpb::PutResponse reply;
     return Call("Put", request, &reply);
   }

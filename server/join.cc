@@ -48,7 +48,6 @@ Result<Identity> FindSelf(const node::MemberDescription& answer, const JoiningMe
                  self.peer_urls.end();
         });
     if (!has_our_address) continue;
-    if (member.id == self.member) return Identity{member.id, answer.cluster_id};
     if (!member.name.empty()) return RefuseLostDirectory(member, answer, self);
     return Identity{member.id, answer.cluster_id};
   }

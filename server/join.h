@@ -20,9 +20,6 @@ struct JoiningMember {
   std::string name;
   std::vector<std::string> peer_urls;
   std::string token;
-  // The id in this member's data directory, or none. The cluster knows it only if a previous start
-  // has got it from there.
-  NodeId member;
   std::string data_dir;  // for error messages
 };
 // Returns FAILED_PRECONDITION, with what to do, if this member can never join. Returns UNAVAILABLE

@@ -175,7 +175,7 @@ Status Member::OpenDirectory() {
   uint64_t id = DrawRandom();
   if (!is_made && config_.joins) {
     // The cluster assigned an id to this member when it was added.
-    KEEL_ASSIGN_OR_RETURN(const Identity identity, FindIdentity(NodeId()));
+    KEEL_ASSIGN_OR_RETURN(const Identity identity, FindIdentity());
     id = identity.member.value();
   }
   const auto open = [&] {
@@ -201,15 +201,16 @@ Status Member::BecomeMember() {
   if (record_.phase >= node::MemberPhase::kMember) return {};
   KEEL_RETURN_IF_ERROR(config_.initial_cluster_status);
   if (record_.phase == node::MemberPhase::kNew && config_.joins) {
-    KEEL_ASSIGN_OR_RETURN(const Identity identity, FindIdentity(record_.member));
+    KEEL_ASSIGN_OR_RETURN(const Identity identity, FindIdentity());
     return JoinAs(identity);
   }
-  Status agreed = Agree();
+  KEEL_ASSIGN_OR_RETURN(const std::vector<node::MemberInfo> members, FindInitialMembers());
+  Status agreed = Agree(members);
   const bool is_new = member_files_->record().phase == node::MemberPhase::kNew;
   if (agreed.code() != Code::kFailedPrecondition || !is_new) return agreed;
   // The cluster may be running, and waiting for a new member at this address. So a host with a new
   // disk needs no other flags than before.
-  const Result<Identity> added = TryFindIdentity(record_.member);
+  const Result<Identity> added = TryFindIdentity(members);
   if (added.ok()) return JoinAs(*added);
   return added.status().code() == Code::kUnavailable ? agreed : added.status();
 }
@@ -238,12 +239,12 @@ Result<std::vector<node::MemberInfo>> Member::FindInitialMembers() {
 }
 
 // The static bootstrap: all members agree on their ids before any of them votes.
-Status Member::Agree() {
+Status Member::Agree(const std::vector<node::MemberInfo>& members) {
   node::Bootstrap::Options options;
   options.roles = threads_->roles();
   options.name = config_.name;
   options.release = config_.release;
-  KEEL_ASSIGN_OR_RETURN(options.initial, FindInitialMembers());
+  options.initial = members;
   options.files = member_files_.get();
   options.member_prober = transport_.get();
   options.on_unresponsive = [this, logged_ms = std::map<std::string, uint64_t>(),
@@ -280,9 +281,9 @@ Status Member::Agree() {
   return {};
 }
 
-Result<Identity> Member::FindIdentity(NodeId known) {
+Result<Identity> Member::FindIdentity() {
   for (int attempt = 1;; ++attempt) {
-    Result<Identity> found = TryFindIdentity(known);
+    Result<Identity> found = TryFindIdentity(config_.initial_members);
     if (found.ok() || found.status().code() != Code::kUnavailable) return found;
     if (attempt % kIdentityTriesBeforeLog == 1) {
       LOG(WARNING) << "event=join_waits reason=" << QuoteValue(found.status().message());
@@ -293,14 +294,13 @@ Result<Identity> Member::FindIdentity(NodeId known) {
   }
 }
 
-Result<Identity> Member::TryFindIdentity(NodeId known) {
+Result<Identity> Member::TryFindIdentity(const std::vector<node::MemberInfo>& members) {
   const JoiningMember joining_member{.name = config_.name,
                                      .peer_urls = config_.initial_advertise_peer_urls,
                                      .token = config_.token,
-                                     .member = known,
                                      .data_dir = AbsoluteDataDirectory()};
   Status why = Unavailable("--initial-cluster contains no other member: add one that is running");
-  for (const node::MemberInfo& member : config_.initial_members) {
+  for (const node::MemberInfo& member : members) {
     if (member.name == config_.name) continue;
     auto answer = std::make_shared<std::promise<Result<node::MemberDescription>>>();
     std::future<Result<node::MemberDescription>> future = answer->get_future();

@@ -77,9 +77,9 @@ class Member {
   [[nodiscard]] Status BecomeMember();
   [[nodiscard]] Status JoinAs(const Identity& identity);
   [[nodiscard]] Result<std::vector<node::MemberInfo>> FindInitialMembers();
-  [[nodiscard]] Status Agree();
-  [[nodiscard]] Result<Identity> FindIdentity(NodeId known);
-  [[nodiscard]] Result<Identity> TryFindIdentity(NodeId known);
+  [[nodiscard]] Status Agree(const std::vector<node::MemberInfo>& members);
+  [[nodiscard]] Result<Identity> FindIdentity();
+  [[nodiscard]] Result<Identity> TryFindIdentity(const std::vector<node::MemberInfo>& members);
   [[nodiscard]] Status OpenNode();
   [[nodiscard]] Status CheckName();
   void RunNode();

@@ -124,6 +124,7 @@ Status MakeRestored(Engine* engine, const RestoreOptions& options) {
   batch.Delete(layout.NameKey(Family::kState, kAlarmsName));
   batch.Delete(layout.NameKey(Family::kState, kArchivedName));
   batch.Delete(layout.NameKey(Family::kState, kFencedName));
+  batch.Delete(layout.NameKey(Family::kState, kLeasesHeldName));
   if (!options.membership.empty()) {
     batch.Put(layout.NameKey(Family::kState, kMembershipName), options.membership);
   }

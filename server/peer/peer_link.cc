@@ -18,7 +18,8 @@ LinkOptions LinkOptions::ForElectionTimeout(uint64_t election_timeout_ms) {
   const uint64_t unit_us = std::max(election_timeout_ms * 1'000, kTimeUnitUsMin);
   LinkOptions options;
   options.session.handshake_timeout_us = 2 * unit_us;
-  options.session.ping_every_us = unit_us / 2;
+  // A peer with a shorter election timeout must get pings often enough too.
+  options.session.ping_every_us = std::min(unit_us / 2, kTimeUnitUsMin);
   options.session.ping_timeout_us = 2 * unit_us;
   options.session.idle_timeout_us = 4 * unit_us;
   options.connect_timeout_us = 2 * unit_us;

@@ -14,7 +14,7 @@ import sys
 sys.path.append(sys.path[0] + "/../support")
 
 from adaptive_timeout import wait_for, wait_for_end
-from cluster import ENVIRONMENT
+from cluster import ENVIRONMENT, Cluster
 from suite import Suite, check, contains, equal
 
 SUITE = Suite("lost-disk", parallel=4)
@@ -141,6 +141,33 @@ def the_printed_command_starts_a_member_at_another_address(cluster):
         start_as_printed(cluster, new, said)
         equal(wait_for_end(process, 60), 0)
     check_whole(cluster, new)
+
+
+@SUITE.case
+def the_printed_command_listens_on_addresses_if_the_url_has_a_name(cluster):
+    lost = lose_a_disk(cluster)
+    _, said = run(cluster, f"keelctl member replace {lost.name} http://new.invalid:2380 --wait=100ms {endpoints(cluster)}")
+    contains(said, "--listen-peer-urls=http://0.0.0.0:2380 --initial-advertise-peer-urls=http://new.invalid:2380")
+    contains(said, "--listen-client-urls=http://0.0.0.0:2379 --advertise-client-urls=http://new.invalid:2379")
+
+
+@SUITE.case(starts=False)
+def a_member_that_was_found_by_discovery_joins_again_with_its_usual_flags(cluster):
+    with Cluster(cluster.program, nodes=1) as registry:
+        wait_for("a put", lambda: registry.members[0].put("/_etcd/registry/shop/_config/size", "3"))
+        for member in cluster.members:
+            member.joined = {"initial-cluster": None, "discovery-token": "shop", "discovery-endpoints": registry.members[0].client_url}
+        cluster.start()
+        lost = lose_a_disk(cluster)
+        with running(cluster, refused_start(lost)[0]) as (process, said):
+            wait_for("it waits", lambda: "waiting until it starts" in said())
+
+            def has_joined():
+                if not lost.is_running():
+                    lost.start()
+                return lost.is_healthy()
+            wait_for("the member joins", has_joined)
+            equal(wait_for_end(process, 60), 0)
 
 
 if __name__ == "__main__":

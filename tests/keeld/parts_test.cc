@@ -46,10 +46,6 @@ TEST(Join, RejectsAKnownMemberWithAnEmptyDirectory) {
   const Result<Identity> found = FindSelf(answer, kTwo);
   EXPECT_EQ(found.status().code(), Code::kFailedPrecondition);
   EXPECT_NE(found.status().message().find("member replace"), std::string::npos);
-  // A member may continue if it has the same id and had not finished its first start.
-  JoiningMember again = kTwo;
-  again.member = NodeId(2);
-  EXPECT_TRUE(FindSelf(answer, again).ok());
 }
 
 // The peers may still list a removed member with the same address as the new one. The new member

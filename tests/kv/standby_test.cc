@@ -315,6 +315,15 @@ TEST(Switchover, ARestoreLiftsTheFence) {
   EXPECT_EQ(restored.fence(), Fence::kNone);
 }
 
+TEST(Switchover, ARestoreReleasesHeldLeases) {
+  StoreWorld world;
+  BecomeStandby(&world);
+  ASSERT_EQ(world.Apply(PromoteOp{.holds_leases = true}).error, KvError::kNone);
+  ASSERT_TRUE(MakeRestored(&world.engine(), {}).ok());
+  world.Restart();
+  EXPECT_FALSE(world.store().switchover().holds_leases());
+}
+
 TEST(Switchover, HeldLeasesHaveTheirFullTimeUntilTheyAreReleased) {
   StoreWorld world;
   BecomeStandby(&world);

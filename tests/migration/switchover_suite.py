@@ -139,6 +139,7 @@ def the_leases_of_etcd_are_held_until_the_operator_confirms(target):
             restart(target)
             # This lease is longer, and only measures the time.
             with Cluster(target.program, nodes=1) as clock:
+                contains(switch(target, clock, code=1), "still holds the leases")
                 timer = Client(clock.members[0])
                 timer.put(b"timer", lease=timer.call("LeaseGrant", TTL=7).ID)
                 wait_for("more than the TTL has passed", lambda: not timer.keys())

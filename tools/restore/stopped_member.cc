@@ -12,6 +12,7 @@
 
 #include "backup/snapshot_writer.h"
 #include "base/fs/posix_file_system.h"
+#include "base/numbers.h"
 #include "encryption/data_directory.h"
 #include "encryption/encrypted_files.h"
 #include "kv/engine/level_engine.h"
@@ -30,6 +31,10 @@ namespace {
 namespace fs = std::filesystem;
 
 constexpr size_t kReplayedAtOnce = 256;
+
+uint64_t FileNumberOf(std::string_view name) {
+  return ParseNumber<uint64_t>(name.substr(0, name.find('.'))).value_or(0);
+}
 
 // Reads a log as a starting member does, and keeps the entries after `applied`.
 class TailReader final : public wal::LogVisitor {
@@ -170,17 +175,23 @@ class DirectoryReader {
     return {};
   }
 
-  // An open store never changes its old tables and value files, but may delete their names.
+  // An open store never changes its old tables and value files, but may delete their names. A
+  // table that is newer than LevelDB's logs may be left from a crash, and be written again.
   Status Mirror(const std::string& from, const std::string& to) {
     KEEL_ASSIGN_OR_RETURN(const auto names, disk_.List(from));
     KEEL_RETURN_IF_ERROR(disk_.CreateDirectory(to));
+    uint64_t newest_log = 0;
     for (const std::string& name : names) {
+      if (name.ends_with(".log")) newest_log = std::max(newest_log, FileNumberOf(name));
+    }
+    for (const std::string& name : names) {
+      const bool is_old_table = name.ends_with(".ldb") && FileNumberOf(name) < newest_log;
       const std::string source = from + "/" + name;
       const std::string copy = to + "/" + name;
       std::error_code error;
       if (name.starts_with("store-")) {
         KEEL_RETURN_IF_ERROR(Mirror(source, copy));
-      } else if (name.ends_with(".ldb") || name.ends_with(".values")) {
+      } else if (is_old_table || name.ends_with(".values")) {
         fs::create_symlink(fs::absolute(source, error), copy, error);
       } else if (name != "lost+found" && fs::copy_file(source, copy, error)) {
         fs::permissions(copy, fs::perms::owner_write, fs::perm_options::add, error);

@@ -211,6 +211,13 @@ class Migration {
     if (source.status().code() == Code::kUnimplemented) return false;
     if (!source.ok())
       return Status(source.status().code(), "the source: " + DescribeFailure(source.status()));
+    // The target would let the leases expire that an earlier source may still renew.
+    if (source->holds_leases() && context_.flags().Switch("switch")) {
+      return FailedPrecondition(
+          "the source still holds the leases of an earlier switchover: stop the cluster that it "
+          "has taken over from, and run `" +
+          CommandFor(from_.options(), "switchover confirm") + "` first");
+    }
     if (source->fence() == api::FENCE_NONE) return false;
     Calls to(TargetOptions(context_));
     KEEL_ASSIGN_OR_RETURN(const api::StandbyResponse target, ReadStandby(to));

@@ -4,6 +4,7 @@
 #include <vector>
 
 #include "api/keel/admin.pb.h"
+#include "net/resolve.h"
 #include "net/url.h"
 #include "tools/keelctl/calls/methods.h"
 #include "tools/keelctl/text/go_text.h"
@@ -38,6 +39,20 @@ bool IsPlainBeyondLoopback(const std::string& url) {
          !address->host.starts_with("127.");
 }
 
+// keeld listens only on addresses, so a URL with a name becomes one for all addresses of its host.
+std::string ListenUrlsFor(const std::string& advertised) {
+  std::vector<std::string> urls;
+  for (std::string url : Split(advertised, ',')) {
+    const auto address = net::ParseUrl(url);
+    if (address.ok() && address->path.empty() && address->host != "localhost" &&
+        !net::ParseNumericAddress(*address).ok()) {
+      url = url.substr(0, url.find("://")) + "://0.0.0.0:" + std::to_string(address->port);
+    }
+    if (std::ranges::count(urls, url) == 0) urls.push_back(url);
+  }
+  return Join(urls, ",");
+}
+
 std::string InitialClusterWith(const etcdserverpb::MemberListResponse& list,
                                const NewMember& added) {
   std::vector<std::string> cluster = {added.name + "=" + added.peer_url};
@@ -56,21 +71,18 @@ std::string ExplainStart(Context& context, const etcdserverpb::MemberListRespons
   const std::string clients = ChooseClientUrls(context, added);
   const std::vector<std::string> urls = Split(clients + "," + added.peer_url, ',');
   const std::string& data_dir = context.flags().Text("data-dir");
-  const etcdserverpb::Member* const old = added.replaces_at_same_address;
-  const bool keeps_flags = old != nullptr && old->name() == added.name;
   const std::vector<std::string> lines = {
       "  keeld --name=" + ShellQuote(added.name) +
           " --data-dir=" + ShellQuote(data_dir.empty() ? added.name + ".keel" : data_dir) +
           (std::ranges::any_of(urls, IsPlainBeyondLoopback) ? " --insecure" : ""),
-      "--listen-peer-urls=" + ShellQuote(added.peer_url) +
+      "--listen-peer-urls=" + ShellQuote(ListenUrlsFor(added.peer_url)) +
           " --initial-advertise-peer-urls=" + ShellQuote(added.peer_url),
-      "--listen-client-urls=" + ShellQuote(clients) +
+      "--listen-client-urls=" + ShellQuote(ListenUrlsFor(clients)) +
           " --advertise-client-urls=" + ShellQuote(clients),
       "--initial-cluster-state=existing --initial-cluster-token=" +
           ShellQuote(ReadClusterToken(context.calls())),
       "--initial-cluster=" + ShellQuote(InitialClusterWith(list, added))};
-  return std::string(keeps_flags ? "with its usual flags and an empty data directory, or " : "") +
-         "with this command (add the flags for TLS and encryption if the other members have "
+  return "with this command (add the flags for TLS and encryption if the other members have "
          "them):\n" +
          Join(lines, " \\\n    ") + "\n";
 }

@@ -30,7 +30,8 @@ bool ReadStrings(ByteReader* reader, std::vector<std::string>* strings) {
 bool ReadVersion(ByteReader* reader, ClusterVersion* version) {
   uint8_t number = 0;
   std::string_view release;
-  if (!reader->ReadByte(&number) || !reader->ReadLengthPrefixed(&release)) return false;
+  if (!reader->ReadByte(&number)) return false;
+  if (number > 1 && !reader->ReadLengthPrefixed(&release)) return false;
   *version = {.number = number, .release = std::string(release)};
   return number != 0;
 }
@@ -85,7 +86,8 @@ void Membership::Prune(const raft::Config& config) {
 
 std::string Membership::Encode() const {
   std::string bytes(1, static_cast<char>(version_.number));
-  AppendLengthPrefixed(&bytes, version_.release);
+  // No release is too old for the first version, so none must be named.
+  if (version_.number > 1) AppendLengthPrefixed(&bytes, version_.release);
   AppendVarint64(&bytes, members_.size());
   for (const MemberInfo& member : members_) {
     AppendVarint64(&bytes, member.id.value());

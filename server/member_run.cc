@@ -230,6 +230,7 @@ void Member::StartServices(size_t thread) {
           .pool = threads_->reads.executor(),
           .scans = threads_->ScanExecutors(thread),
           .logins = threads_->logins.executor(),
+          .renewals = threads_->renewals.executor(),
           .schema_checks = threads_->schemas.executor(),
           .bulk = threads_->bulk.executor(),
           .count_busy_connections = [port] { return port->loop->CountBusySockets(); },

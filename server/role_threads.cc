@@ -51,6 +51,7 @@ RoleThreads::RoleThreads(const Clock* clock, size_t client_threads, bool counts_
       pool("keel-pool", clock),
       reads("keel-reads", clock),
       logins("keel-logins", clock),
+      renewals("keel-renewals", clock),
       schemas("keel-schemas", clock),
       metrics("keel-metrics", clock),
       bulk("keel-bulk", clock, RoleThread::kLowPriority) {
@@ -78,7 +79,8 @@ std::vector<Executor*> RoleThreads::ScanExecutors(size_t client_thread) {
 void RoleThreads::Stop() {
   for (net::EventLoop& loop : clients) net::LoopGroup::Stop(&loop);
   for (RoleThread& thread : scans) thread.Stop();
-  for (RoleThread* thread : {&reads, &logins, &schemas, &metrics, &bulk, &pool}) thread->Stop();
+  for (RoleThread* thread : {&reads, &logins, &renewals, &schemas, &metrics, &bulk, &pool})
+    thread->Stop();
   workers->StopAll();
 }
 

@@ -78,6 +78,7 @@ struct RoleThreads {
   RoleThread pool;
   RoleThread reads;
   RoleThread logins;
+  RoleThread renewals;
   RoleThread schemas;
   RoleThread metrics;
   RoleThread bulk;

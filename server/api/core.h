@@ -76,6 +76,9 @@ class Core final : public std::enable_shared_from_this<Core> {
   [[nodiscard]] Executor& schema_checks() const {
     return environment_.schema_checks != nullptr ? *environment_.schema_checks : pool();
   }
+  [[nodiscard]] Executor& renewals() const {
+    return environment_.renewals != nullptr ? *environment_.renewals : pool();
+  }
   [[nodiscard]] Executor& bulk() const {
     return environment_.bulk != nullptr ? *environment_.bulk : *environment_.pool;
   }

@@ -1,6 +1,8 @@
 #include <algorithm>
 #include <deque>
+#include <map>
 #include <optional>
+#include <string>
 #include <utility>
 
 #include "api/etcdserverpb/lease.pb.h"
@@ -98,19 +100,32 @@ Status AddKeys(const kv::ReadView& view, kv::LeaseId id, pb::LeaseTimeToLiveResp
 
 // Listing a lease or its keys needs permission to read those keys, and renewing it permission to
 // write them.
-Status CheckAttached(const kv::ReadView& view, const kv::Origin& origin, kv::LeaseId id,
-                     kv::AuthState::Access access) {
-  const kv::AuthState& auth = view.auth();
-  if (!auth.enabled() || auth.CheckRoot(origin) == kv::KvError::kNone) return {};
+//
+// This checks up to `keys_max` keys from `from` on, and returns the next key if there is one.
+Result<std::optional<std::string>> CheckSomeAttached(const kv::ReadView& view,
+                                                     const kv::Origin& origin, kv::LeaseId id,
+                                                     kv::AuthState::Access access,
+                                                     const std::string& from, size_t keys_max) {
   const std::string prefix = view.layout().NumberKey(kv::Family::kAttached, id.value());
   const auto iterator = view.Iterate(true);
-  for (iterator->Seek(prefix); iterator->Valid() && iterator->key().starts_with(prefix);
+  for (iterator->Seek(prefix + from); iterator->Valid() && iterator->key().starts_with(prefix);
        iterator->Next()) {
     const kv::KeyRange key{.begin = std::string(iterator->key().substr(prefix.size())), .end = {}};
-    const kv::KvError refused = auth.CheckKeys(origin, key, access);
-    if (refused != kv::KvError::kNone) return StatusOf(refused);
+    if (keys_max-- == 0) return std::optional(key.begin);
+    KEEL_RETURN_IF_ERROR(StatusOf(view.auth().CheckKeys(origin, key, access)));
   }
-  return iterator->status().ok() ? Status() : Unmapped(iterator->status());
+  if (!iterator->status().ok()) return Unmapped(iterator->status());
+  return std::optional<std::string>();
+}
+
+bool MayAccessAll(const kv::ReadView& view, const kv::Origin& origin) {
+  return !view.auth().enabled() || view.auth().CheckRoot(origin) == kv::KvError::kNone;
+}
+
+Status CheckAttached(const kv::ReadView& view, const kv::Origin& origin, kv::LeaseId id,
+                     kv::AuthState::Access access) {
+  if (MayAccessAll(view, origin)) return {};
+  return CheckSomeAttached(view, origin, id, access, "", SIZE_MAX).status();
 }
 
 void AnswerTimeToLive(const CorePtr& core, const pb::LeaseTimeToLiveRequest& message,
@@ -179,7 +194,7 @@ void Leases(const CorePtr& core, const pb::LeaseLeasesRequest& /*message*/, cons
 // ---- renewals ----
 
 // One stream of renewals. Several may run at a time; the replies are sent in the order of the
-// requests.
+// requests, unless one takes so long that the holders of the other leases might give up.
 class KeepAliveStream final : public net::CallHandler, public OpenStream {
  public:
   KeepAliveStream(CorePtr core, net::ServerCall call, const Caller& caller)
@@ -201,9 +216,10 @@ class KeepAliveStream final : public net::CallHandler, public OpenStream {
       End(StatusOf(kv::KvError::kFenced));
       return net::Flow::kPause;
     }
-    const uint64_t number = first_ + waiting_.size();
+    const uint64_t number = next_number_++;
     // Use the revision from before the renewal: the lease is alive at least until then.
-    Waiting& waiting = waiting_.emplace_back();
+    Waiting& waiting = waiting_[number];
+    waiting.received_ms = core_->clock().MonotonicMs();
     *waiting.response.mutable_header() = core_->Header(core_->view()->revision());
     waiting.response.set_id(request->id());
     RenewIfPermitted(IdOf(request->id()), number);
@@ -224,26 +240,55 @@ class KeepAliveStream final : public net::CallHandler, public OpenStream {
  private:
   static constexpr size_t kWaitingMax = 1'024;
 
+  static constexpr size_t kFirstSliceKeys = 32;
+  static constexpr size_t kSliceKeys = 1'024;
+  static constexpr uint64_t kOvertakenAfterMs = 250;
+
   struct Waiting {
     pb::LeaseKeepAliveResponse response;
+    uint64_t received_ms = 0;
     bool answered = false;
+  };
+  // The check of a user's permission for the keys of a lease.
+  struct Check {
+    ViewPtr view;
+    kv::LeaseId id;
+    uint64_t number = 0;
+    std::string from;  // the first key that is not checked yet; empty at the start
   };
 
   [[nodiscard]] bool IsFenced() const { return core_->view()->fence() != kv::Fence::kNone; }
   [[nodiscard]] bool MayRead() const { return writable_ && waiting_.size() < kWaitingMax; }
 
   void RenewIfPermitted(kv::LeaseId id, uint64_t number) {
-    const ViewPtr view = core_->view();
-    const kv::AuthState& auth = view->auth();
-    if (!auth.enabled() || auth.CheckRoot(caller_.origin) == kv::KvError::kNone)
-      return Renew(id, number);
-    core_->pool().Post(
-        [core = core_, view, origin = caller_.origin, alive = alive_, this, id, number] {
-          Status refused = CheckAttached(*view, origin, id, kv::AuthState::Access::kWrite);
-          core->ToClientThread([alive, this, id, number, refused = std::move(refused)] {
-            if (*alive) refused.ok() ? Renew(id, number) : Deny(id, refused);
-          });
-        });
+    ViewPtr view = core_->view();
+    if (MayAccessAll(*view, caller_.origin)) return Renew(id, number);
+    RunSlice({.view = std::move(view), .id = id, .number = number});
+  }
+  // Permissions are checked on a thread that does nothing else, in slices. A stream has only one
+  // slice of a large lease there at a time, so that it cannot delay the renewals of other streams.
+  void RunSlice(Check check) {
+    core_->renewals().Post([core = core_, origin = caller_.origin, alive = alive_, this, check] {
+      auto next = CheckSomeAttached(*check.view, origin, check.id, kv::AuthState::Access::kWrite,
+                                    check.from, check.from.empty() ? kFirstSliceKeys : kSliceKeys);
+      core->ToClientThread([alive, this, check, next = std::move(next)] {
+        if (*alive) OnSlice(check, next);
+      });
+    });
+  }
+  void OnSlice(Check check, const Result<std::optional<std::string>>& next) {
+    if (!next.ok()) return Deny(check.id, next.status());
+    const bool is_first_slice = check.from.empty();
+    if (next->has_value()) {
+      check.from = **next;
+      if (is_first_slice) long_checks_.push_back(check);
+      if (!is_first_slice || long_checks_.size() == 1) RunSlice(std::move(check));
+      return;
+    }
+    Renew(check.id, check.number);
+    if (is_first_slice) return;
+    long_checks_.pop_front();
+    if (!long_checks_.empty()) RunSlice(long_checks_.front());
   }
   // Only denied renewals go to the audit log: the others change no data, and would fill it.
   void Deny(kv::LeaseId id, const Status& why) {
@@ -265,7 +310,7 @@ class KeepAliveStream final : public net::CallHandler, public OpenStream {
     // This member may have applied the fence while the leader answered.
     if (IsFenced()) return End(StatusOf(kv::KvError::kFenced));
     if (!answer.led) return End(StatusOf(ApiError::kNoLeader));
-    Waiting& waiting = waiting_[number - first_];
+    Waiting& waiting = waiting_.at(number);
     waiting.answered = true;
     // A TTL of 0 tells the client that the lease no longer exists.
     waiting.response.set_ttl(answer.found ? static_cast<int64_t>(answer.seconds) : 0);
@@ -273,16 +318,22 @@ class KeepAliveStream final : public net::CallHandler, public OpenStream {
   }
 
   void Flush() {
-    while (writable_ && !waiting_.empty() && waiting_.front().answered) {
-      const net::WriteResult result = call_.Write(net::SerializeMessage(waiting_.front().response));
+    const uint64_t now_ms = core_->clock().MonotonicMs();
+    for (auto it = waiting_.begin(); writable_ && it != waiting_.end();) {
+      const Waiting& waiting = it->second;
+      if (!waiting.answered) {
+        if (now_ms < waiting.received_ms + kOvertakenAfterMs) break;
+        ++it;
+        continue;
+      }
+      const net::WriteResult result = call_.Write(net::SerializeMessage(waiting.response));
       if (result == net::WriteResult::kRefused) {
         writable_ = false;
         break;
       }
       if (result == net::WriteResult::kGone) return;
       writable_ = result == net::WriteResult::kMore;
-      waiting_.pop_front();
-      ++first_;
+      it = waiting_.erase(it);
     }
     if (half_closed_ && waiting_.empty()) return call_.Finish(Status());
     if (MayRead() && std::exchange(paused_, false)) call_.ResumeReads();
@@ -292,8 +343,9 @@ class KeepAliveStream final : public net::CallHandler, public OpenStream {
   const net::ServerCall call_;
   const Caller caller_;
   const std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
-  std::deque<Waiting> waiting_;
-  uint64_t first_ = 0;  // the number of waiting_.front()
+  std::map<uint64_t, Waiting> waiting_;
+  uint64_t next_number_ = 0;
+  std::deque<Check> long_checks_;  // the first one is running
   bool writable_ = true;
   bool paused_ = false;
   bool half_closed_ = false;

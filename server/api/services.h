@@ -87,6 +87,8 @@ class Services {
     std::vector<Executor*> scans = {};
     // Hashes passwords; null: use the pool.
     Executor* logins = nullptr;
+    // Checks the permissions for renewals of leases; null: use the pool.
+    Executor* renewals = nullptr;
     // Checks writes against their schemas. Null: the pool.
     Executor* schema_checks = nullptr;
     // For long work with low priority, such as snapshots; null: use the pool.

@@ -18,6 +18,8 @@ namespace {
 constexpr size_t kStreamPullBytesMax = size_t{128} << 10;
 // After this many pulls in a row, the stream lets other streams use the client thread.
 constexpr int kPullsInARowMax = 512;
+// More events than this are encoded on the pool, so that they delay no other call.
+constexpr size_t kEventsOnClientThreadMax = 4'096;
 constexpr size_t kWatchersMax = 1'000'000;
 // The watch id in responses that belong to no watcher.
 constexpr int64_t kNoWatcher = -1;
@@ -187,7 +189,7 @@ void WatchStream::Send(const pb::WatchResponse& response) {
 }
 
 void WatchStream::Flush() {
-  while (writable_ && !ended_ && !outbox_.empty()) {
+  while (writable_ && !ended_ && !outbox_.empty() && !outbox_.front().empty()) {
     const net::WriteResult result = call_.Write(outbox_.front());
     writable_ = result == net::WriteResult::kMore;
     if (result == net::WriteResult::kRefused) return;
@@ -283,18 +285,40 @@ void WatchStream::OnPulled(int64_t watch_id, Result<kv::Pulled> pulled) {
   if (again && found != watchers_.end()) Enqueue(watch_id, &found->second);
 }
 
+void WatchStream::SendEvents(int64_t watch_id, std::vector<kv::WatchedRevision> revisions,
+                             bool fragment) {
+  size_t events = 0;
+  for (const auto& revision : revisions) events += revision.picked.size();
+  core_->counts().events += events;
+  const pb::WatchResponse head = Head(watch_id, revisions.back().revision.number());
+  if (events <= kEventsOnClientThreadMax) {
+    for (Payload& response : dispatcher_->encoder().Encode(head, revisions, fragment)) {
+      outbox_.push_back(std::move(response));
+    }
+    return;
+  }
+  // An empty message keeps the place of the responses. The pool finishes its tasks in order.
+  outbox_.emplace_back();
+  core_->pool().Post(
+      [core = core_, alive = alive_, this, head, revisions = std::move(revisions), fragment] {
+        WatchEncoder encoder(
+            {.cache_bytes_max = 0, .fragment_bytes = core->options().max_request_bytes});
+        core->ToClientThread([alive, this, responses = encoder.Encode(head, revisions, fragment)] {
+          if (!*alive) return;
+          const auto place = std::ranges::find_if(outbox_, &Payload::empty);
+          outbox_.insert(outbox_.erase(place), responses.begin(), responses.end());
+          Pump();
+        });
+      });
+}
+
 void WatchStream::Deliver(int64_t watch_id, Watcher* watcher, Result<kv::Pulled> pulled) {
   if (!pulled.ok()) return End(ReadFailure(pulled.status()));
   CancelForbidden(*core_->view());
   if (!watchers_.contains(watch_id)) return;
   if (!pulled->revisions.empty()) {
     watcher->got_events = true;
-    for (const auto& revision : pulled->revisions) core_->counts().events += revision.picked.size();
-    const Revision last = pulled->revisions.back().revision.number();
-    for (Payload& response : dispatcher_->encoder().Encode(Head(watch_id, last), pulled->revisions,
-                                                           watcher->fragment)) {
-      outbox_.push_back(std::move(response));
-    }
+    SendEvents(watch_id, std::move(pulled->revisions), watcher->fragment);
   }
   if (pulled->compacted.has_value()) {
     SendCompacted(watch_id, *pulled->compacted);

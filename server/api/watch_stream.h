@@ -59,6 +59,7 @@ class WatchStream final : public net::CallHandler, public OpenStream, public Wat
   void Enqueue(int64_t watch_id, Watcher* watcher);
   void PullNext(ViewPtr* view);
   void FreePool();
+  void SendEvents(int64_t watch_id, std::vector<kv::WatchedRevision> revisions, bool fragment);
   void Deliver(int64_t watch_id, Watcher* watcher, Result<kv::Pulled> pulled);
   void Flush();
   void Send(const etcdserverpb::WatchResponse& response);

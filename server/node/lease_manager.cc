@@ -31,6 +31,7 @@ void LeaseManager::OnAppended(std::span<const raft::Entry> entries) {
 
 void LeaseManager::OnApplied(LeaseUpdate update) {
   applied_ = update.applied.index;
+  applied_term_ = update.applied.term;
   mode_ = update.mode;
   is_corrupt_ = update.is_corrupt;
   if (mode_ != LeaseMode::kRunning) {
@@ -95,7 +96,7 @@ void LeaseManager::AwaitLease(kv::LeaseId id, OnceCallback<bool> then) {
   options_.confirm(
       [this, id, term = term_, then = std::move(then)](std::optional<Index> commit) mutable {
         if (!commit.has_value() || term.IsNone() || term != term_) return std::move(then)(false);
-        const bool is_current = clock_ != nullptr && leases_.contains(id) &&
+        const bool is_current = applied_term_ == term_ && leases_.contains(id) &&
                                 !unapplied_revokes_.contains(id) &&
                                 !KEEL_MUTANT(kRenewalWaitsForApply72);
         if (is_current) return std::move(then)(true);
@@ -179,13 +180,18 @@ void LeaseManager::TickLater() {
 // So it revokes leases only after a majority has answered it. If the timer or that answer was late,
 // the renewals that have piled up meanwhile get one more tick to arrive.
 void LeaseManager::CheckExpiry(uint64_t due_ms) {
-  if (expiring_ || !clock_->HasExpired(due_ms)) return;
+  if (expiring_ || due_ms < postponed_until_ms_) return;
+  const bool was_postponed = std::exchange(postponed_until_ms_, 0) != 0;
+  if (!clock_->HasExpired(due_ms)) return;
   expiring_ = true;
-  options_.confirm([this, due_ms, term = term_](std::optional<Index> commit) {
+  options_.confirm([this, due_ms, was_postponed, term = term_](std::optional<Index> commit) {
     if (term != term_) return;
     const uint64_t now_ms = options_.clock->MonotonicMs();
-    is_expiry_postponed_ = !is_expiry_postponed_ && now_ms > due_ms + options_.tick_ms;
-    if (!commit.has_value() || is_expiry_postponed_ || clock_ == nullptr) return FinishRevoke();
+    if (!commit.has_value() || clock_ == nullptr) return FinishRevoke();
+    if (!was_postponed && now_ms > due_ms + options_.tick_ms) {
+      postponed_until_ms_ = now_ms + options_.tick_ms;
+      return FinishRevoke();
+    }
     Revoke(clock_->TakeExpired(due_ms, [this](kv::LeaseId id) {
       return open_renewals_.contains(id.value()) && !KEEL_MUTANT(kRenewalWaitsForApply72);
     }));

@@ -108,6 +108,7 @@ class LeaseManager {
 
   // The state after the last update.
   Index applied_;
+  Term applied_term_;
   kv::LeaseClock::Leases leases_;
   LeaseMode mode_ = LeaseMode::kRunning;
   bool is_corrupt_ = false;
@@ -120,8 +121,8 @@ class LeaseManager {
   std::vector<Task> awaiting_revoke_;
   bool ticking_ = false;
   bool sweeping_ = false;
-  bool expiring_ = false;  // only one revocation is under way at a time
-  bool is_expiry_postponed_ = false;
+  bool expiring_ = false;            // only one revocation is under way at a time
+  uint64_t postponed_until_ms_ = 0;  // 0: the leases that have expired got no extra time yet
 };
 
 }  // namespace keel::node

@@ -4,6 +4,7 @@
 #include "api/etcdserverpb/kv.pb.h"
 #include "api/etcdserverpb/lease.pb.h"
 #include "api/etcdserverpb/watch.pb.h"
+#include "tests/api/auth_fixture.h"
 #include "tests/api/support/api_cluster.h"
 
 namespace keel::api_test {
@@ -182,6 +183,83 @@ TEST(Lease, RepliesToManyRenewalsInOrder) {
     ASSERT_EQ(kept.id(), i % 2 == 0 ? 7 : 10'000 + i);
     ASSERT_EQ(kept.ttl(), i % 2 == 0 ? 60 : 0);
   }
+}
+
+// etcd's Go client renews all its leases on one stream, and gives up those that get no reply.
+TEST(Lease, ARenewalThatWaitsForTheApplyRoleIsOvertaken) {
+  ApiCluster cluster;
+  ASSERT_TRUE(Grant(&cluster, 60, 7).status.ok());
+  cluster.sim().at(0).SetApplyStalled(true);
+  Stream put(&cluster, "/etcdserverpb.KV/Put");
+  pb::PutRequest write;
+  write.set_key("k");
+  put.Send(write);
+  put.CloseWrites();
+  Stream stream(&cluster, "/etcdserverpb.Lease/LeaseKeepAlive");
+  pb::LeaseKeepAliveRequest keep;
+  for (const int64_t id : {8, 7}) {
+    cluster.RunFor(500'000);
+    keep.set_id(id);
+    stream.Send(keep);
+  }
+  pb::LeaseKeepAliveResponse kept;
+  ASSERT_TRUE(stream.Next(&kept, 500'000));
+  EXPECT_EQ(kept.id(), 7);
+  cluster.sim().at(0).SetApplyStalled(false);
+  ASSERT_TRUE(stream.Next(&kept));
+  EXPECT_EQ(kept.id(), 8);
+}
+
+class LeaseOfAUser : public AuthTest {
+ protected:
+  // The lease 1 has no keys, and the lease 2 has more than the first two slices of a check.
+  void SetUp() override {
+    for (const int64_t id : {1, 2}) {
+      pb::LeaseGrantRequest grant;
+      grant.set_id(id);
+      grant.set_ttl(600);
+      ASSERT_TRUE(
+          cluster_.Call<pb::LeaseGrantResponse>("/etcdserverpb.Lease/LeaseGrant", grant, 0, ann_)
+              .status.ok());
+    }
+    for (int first = 0; first < 1'200; first += 100) {
+      pb::TxnRequest txn;
+      for (int i = first; i < first + 100; ++i) {
+        pb::PutRequest* const put = txn.add_success()->mutable_request_put();
+        put->set_key("a" + std::to_string(i));
+        put->set_lease(2);
+      }
+      ASSERT_TRUE(
+          cluster_.Call<pb::TxnResponse>("/etcdserverpb.KV/Txn", txn, 0, root_).status.ok());
+    }
+  }
+  static void Renew(Stream* stream, int64_t id) {
+    pb::LeaseKeepAliveRequest keep;
+    keep.set_id(id);
+    stream->Send(keep);
+  }
+
+  const net::Metadata ann_ = As("ann");
+  const net::Metadata root_ = As("root");
+  Stream large_{&cluster_, "/etcdserverpb.Lease/LeaseKeepAlive", 0, ann_};
+};
+
+TEST_F(LeaseOfAUser, RenewalsOfALargeLeaseDoNotDelayThoseOfOtherStreams) {
+  constexpr size_t kRenewals = 200;
+  for (size_t i = 0; i < kRenewals; ++i) Renew(&large_, 2);
+  Stream small(&cluster_, "/etcdserverpb.Lease/LeaseKeepAlive", 0, ann_);
+  Renew(&small, 1);
+  pb::LeaseKeepAliveResponse kept;
+  ASSERT_TRUE(small.Next(&kept));
+  EXPECT_LT(large_.log().messages.size(), kRenewals / 2);
+  EXPECT_TRUE(cluster_.RunUntil([&] { return large_.log().messages.size() == kRenewals; }));
+}
+
+TEST_F(LeaseOfAUser, TheLastKeyOfALargeLeaseIsCheckedToo) {
+  ASSERT_TRUE(cluster_.Put("z", "", {.lease = 2, .metadata = root_}).status.ok());
+  Renew(&large_, 2);
+  ASSERT_TRUE(large_.WaitDone());
+  EXPECT_EQ(large_.log().status, kDenied);
 }
 
 TEST(Lease, RenewalsContinueAfterTheClientHasReadSlowly) {

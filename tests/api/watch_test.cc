@@ -463,5 +463,31 @@ TEST_F(WatchTest, AClosedStreamRemovesItsWatches) {
   EXPECT_EQ(cluster_.sim().at(0).node().hub().watcher_count(), 0u);
 }
 
+TEST_F(WatchTest, AHugeRevisionIsEncodedOnThePoolAndKeepsItsPlace) {
+  constexpr int kKeys = 5'000;
+  for (int first = 0; first < kKeys; first += 100) {
+    pb::TxnRequest txn;
+    for (int i = first; i < first + 100; ++i) {
+      txn.add_success()->mutable_request_put()->set_key("k" + std::to_string(i));
+    }
+    ASSERT_TRUE(cluster_.Call<pb::TxnResponse>("/etcdserverpb.KV/Txn", txn).status.ok());
+  }
+  Stream stream(&cluster_, kPath);
+  stream.Send(Create("k", "l"));
+  ASSERT_TRUE(Next(&stream).created());
+  cluster_.server(0).pool().SetStalled(true);
+  pb::DeleteRangeRequest all;
+  all.set_key("k");
+  all.set_range_end("l");
+  ASSERT_TRUE(
+      cluster_.Call<pb::DeleteRangeResponse>("/etcdserverpb.KV/DeleteRange", all).status.ok());
+  stream.Send(Progress());
+  cluster_.RunFor(100'000);
+  EXPECT_EQ(stream.log().messages.size(), 1u);
+  cluster_.server(0).pool().SetStalled(false);
+  EXPECT_EQ(Next(&stream).events_size(), kKeys);
+  EXPECT_EQ(Next(&stream).watch_id(), -1);
+}
+
 }  // namespace
 }  // namespace keel::api_test

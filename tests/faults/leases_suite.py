@@ -56,7 +56,7 @@ def count_keys(client, prefix):
 
 @SUITE.case(extra=[f"--max-txn-ops={KEYS_PER_TXN}"])
 def a_huge_delete_ends_no_lease_that_is_renewed(cluster):
-    """Holds leases through every member. The one lease that nobody renews must end."""
+    """Holds leases through every member, while a watcher gets a million events. The one lease that nobody renews must end."""
     stop = threading.Event()
     with Client([cluster.leader()]) as client, concurrent.futures.ThreadPoolExecutor(16) as pool:
         def grant(key, ttl_s):
@@ -65,6 +65,8 @@ def a_huge_delete_ends_no_lease_that_is_renewed(cluster):
             return lease
 
         fill(client)
+        watch = client.channel.stream_stream("/etcdserverpb.Watch/Watch")(iter([field(1, field(1, b"huge/") + field(2, b"huge0"))]))
+        next(watch)
         try:
             holders = [pool.submit(hold, member, grant(f"held/{member.name}/{ttl_s}", ttl_s), stop)
                        for member in cluster.members for ttl_s in TTLS_S]
@@ -75,6 +77,7 @@ def a_huge_delete_ends_no_lease_that_is_renewed(cluster):
             wait_for("the leader has applied the delete", lambda: not client.kv.Range(
                 rpc.RangeRequest(key=b"huge/0000000", serializable=True), timeout=60).kvs, timeout_s=300, pause_s=0.2)
             took_s = time.monotonic() - began
+            next(watch)
             grant("abandoned/later", max(TTLS_S))
             wait_for("the leases that nobody renews end", lambda: count_keys(client, b"abandoned") == 0, timeout_s=60)
             held = count_keys(client, b"held")

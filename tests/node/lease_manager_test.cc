@@ -80,6 +80,7 @@ class LeaseManagerTest : public testing::Test {
   std::deque<std::pair<kv::Operation, ProposalDone>> proposals_;
   std::vector<LeaseUpdate::Change> changes_;
   uint64_t confirm_us_ = 0;  // how long a majority takes to confirm the leader
+  int confirmations_ = 0;
   size_t largest_command_bytes_ = 0;
   LeaseManager manager_{
       {.node = &role_,
@@ -92,6 +93,7 @@ class LeaseManagerTest : public testing::Test {
            },
        .confirm =
            [this](LeaseManager::Confirmed done) {
+             ++confirmations_;
              role_.PostAfter(confirm_us_, [this, done = std::move(done)]() mutable {
                std::move(done)(state_.store().state().applied);
              });
@@ -152,8 +154,24 @@ TEST_F(LeaseManagerTest, ALeaderThatWasCutOffWaitsForDelayedRenewalsBeforeItRevo
   confirm_us_ = kSecondUs + 100'000;
   world_.RunFor(3 * kSecondUs + 200'000);
   EXPECT_TRUE(proposals_.empty());
-  RunAndCommit(2);
+  RunAndCommit(3);
   EXPECT_TRUE(leases().empty()) << "a majority that is always late must not keep a lease alive";
+}
+
+TEST_F(LeaseManagerTest, EveryCutOffGivesDelayedRenewalsAWholeTick) {
+  Grant(1, 2);
+  Elect();
+  for (int cut = 0; cut < 3; ++cut) {
+    confirm_us_ = 0;
+    Renew(1);
+    // The majority answers just before a tick, and the renewal arrives after that tick.
+    confirm_us_ = 990'000;
+    const int before = confirmations_;
+    ASSERT_TRUE(world_.RunUntil([&] { return confirmations_ > before; }, 5 * kSecondUs));
+    confirm_us_ = 0;
+    world_.RunFor(990'000 + 400'000);
+    ASSERT_TRUE(proposals_.empty()) << cut;
+  }
 }
 
 TEST_F(LeaseManagerTest, ALeaseWhoseRevocationWasRefusedEndsAfterTheAlarm) {

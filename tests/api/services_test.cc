@@ -108,6 +108,7 @@ TEST(Services, StopEndsStreamsAndReportsNotServing) {
                                                      grpc::health::v1::HealthCheckRequest())
         .response.status();
   };
+  cluster.RunFor(100'000);  // the health service polls whether the member has caught up
   EXPECT_EQ(check(), grpc::health::v1::HealthCheckResponse::SERVING);
   Stream before(&cluster, "/etcdserverpb.Watch/Watch");
   cluster.RunFor(1'000);

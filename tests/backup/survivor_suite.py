@@ -193,10 +193,11 @@ def a_survivor_is_chosen_although_nobody_can_log_in(cluster):
 def a_table_that_a_crash_has_left_unfinished_is_not_overwritten(cluster):
     member = cluster.members[0]
     write_all(member, ["key"])
-    member.stop()
+    member.kill()
     store = next((member.data_dir / "kv").glob("store-*"))
     newest = max(int(path.stem) for path in store.glob("*.log"))
     unfinished = [store / f"{newest + step:06}.ldb" for step in range(1, 5)]
+    unfinished = [path for path in unfinished if not path.exists()]
     for path in unfinished:
         path.write_bytes(b"partial")
     succeeds("survivor", str(member.data_dir))

@@ -1,5 +1,6 @@
 #include "tests/nodesim/leases.h"
 
+#include <algorithm>
 #include <utility>
 
 namespace keel::nodesim {
@@ -97,6 +98,29 @@ void Leases::Renew(Holder* holder) {
         if (renewed) holder->renewed_us = requested_us;
         again(renewed ? holder->ttl_s * 250'000 : kLeasePollUs);
       });
+}
+
+void Leases::OnAppended(std::span<const raft::Entry> entries) {
+  for (const raft::Entry& entry : entries) {
+    if (entry.kind != raft::EntryKind::kCommand) continue;
+    const auto envelope = node::DecodeEnvelope(entry.payload.view());
+    const auto revoke = envelope ? kv::DecodeLeaseRevoke(envelope->command) : std::nullopt;
+    if (!revoke.has_value()) continue;
+    for (const auto& holder : holders_) {
+      if (!holder->is_tied || std::ranges::count(revoke->ids, holder->id) == 0) continue;
+      tracker_->After(0, [this, late = *holder] { RenewLate(late); });
+    }
+  }
+}
+
+void Leases::RenewLate(const Holder& holder) {
+  node_test::SimMember* const member = tracker_->Pick(/*leader=*/true);
+  if (member == nullptr || tracker_->is_closed()) return;
+  tracker_->Renew(member, holder.id,
+                  [this, renewed = Past{holder.key, holder.ttl_s, tracker_->now_us()}](
+                      const node::LeaseQueryResult* answer) {
+                    if (answer != nullptr && answer->led && answer->found) past_.push_back(renewed);
+                  });
 }
 
 void Leases::LetGo(Holder* holder) {

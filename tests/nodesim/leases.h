@@ -7,6 +7,7 @@
 #pragma once
 
 #include <memory>
+#include <span>
 #include <string>
 #include <vector>
 
@@ -19,6 +20,8 @@ class Leases {
  public:
   Leases(RequestTracker* tracker, sim::PhaseTracker* phases) : tracker_(tracker), phases_(phases) {}
   void Start();
+  // Some holders renew just when a leader appends the revocation of their lease.
+  void OnAppended(std::span<const raft::Entry> entries);
 
   // Called after the clients have stopped. Returns the key whose lease has not expired yet, or an
   // empty string.
@@ -46,6 +49,7 @@ class Leases {
   void Take(Holder* holder);
   void Tie(Holder* holder, uint64_t requested_us);
   void Renew(Holder* holder);
+  void RenewLate(const Holder& holder);
   void LetGo(Holder* holder);
   void Await(Holder* holder);
   [[nodiscard]] bool IsGone(const std::string& key) const;

@@ -64,6 +64,7 @@ Simulation::Simulation(const NodeProfile& profile, sim::TraceLog* trace_log)
                [this](const raft::Output& out) {
                  archive_judge_.OnCommitted(out.committed);
                  JudgeLogTime(out.committed);
+                 leases_.OnAppended(out.persist.entries);
                  upgrades_.OnCommitted(out.committed);
                  listener_->OnOutput(out);
                },

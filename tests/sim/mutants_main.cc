@@ -15,7 +15,7 @@ using Number = unsigned long long;
 constexpr char kHelp[] =
     R"(keel-mutants, keel-node-mutants: check that the tests find every known bug when it is switched on.
 
-  --only NAME             test only this mutant
+  --only NAME,...          test only these mutants
   --list                  list all mutants
   --seconds S             stop after S seconds; mutants that were not tested count as survivors
   --seeds-per-mutant N    seeds to run before the scenarios are tried (default 500)
@@ -99,7 +99,9 @@ struct Score {
 Score HuntAll(const Flags& flags, bool control_survives) {
   Score score;
   for (const KnownMutant& mutant : KnownMutants()) {
-    if (!flags.only.empty() && flags.only != mutant.name) continue;
+    if (!flags.only.empty() &&
+        ("," + flags.only + ",").find("," + mutant.name + ",") == std::string::npos)
+      continue;
     const Kill kill = control_survives && !HuntsAreOver() ? Hunt(mutant, flags) : Kill();
     std::fflush(stdout);
     ++(kill.is_killed ? score.killed : score.survived);

@@ -1,5 +1,6 @@
 #include "server/node/cluster_version.h"
 
+#include "base/mutant.h"
 #include "kv/engine/engine.h"
 #include "kv/mvcc/layout.h"
 #include "kv/mvcc/state.h"
@@ -11,7 +12,7 @@ Result<ClusterVersion> CheckVersion(std::string_view config_entry, uint32_t vers
   const ClusterVersion version =
       Membership::DecodeVersion(raft::Config::Decode(config_entry).context)
           .value_or(ClusterVersion());
-  if (version.number <= version_max) return version;
+  if (version.number <= version_max || KEEL_MUTANT(kSkipsNewerEntries87)) return version;
   return FailedPrecondition(
       "the data has cluster version " + std::to_string(version.number) +
       ", but this release supports only versions up to " + std::to_string(version_max) +

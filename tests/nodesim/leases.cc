@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "server/node/envelope.h"
+
 namespace keel::nodesim {
 
 namespace {

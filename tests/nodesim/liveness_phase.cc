@@ -187,6 +187,7 @@ bool LivenessPhase::Run() {
   nemesis_->HealAll();
   healed_us_ = simulation_->now_us();
   if (!ServesAgain()) return false;
+  nemesis_->MaybeHoldAlarm(simulation_->leases().LongestUs());
   if (!Await(kSettleUs, "settles-after-heal", [this] { return WhyNotSettled(); })) return false;
   // Clients with sessions retry at any member until they get a reply, and a removed member never
   // gives one. So stop the removed members.

@@ -22,10 +22,6 @@ Nemesis::Nemesis(Simulation* stage, uint64_t seed)
 
 void Nemesis::Start() {
   simulation_->timeline().After(kFirstActUs, [this] { Act(); });
-  // The next election would hide what an alarm does to leases, so some alarms come last.
-  if (prng_.OneIn(2)) return;
-  simulation_->timeline().After(simulation_->profile().safety - prng_.Between(300'000, 1'000'000),
-                                [this] { (void)StartAlarm(); });
 }
 
 // Most faults are short; some last for several elections.

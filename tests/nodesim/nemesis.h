@@ -26,6 +26,9 @@ class Nemesis final : public SimulationListener {
   void Start();
   // Ends all faults at once and starts no more.
   void HealAll();
+  // In half of the seeds, raises the CORRUPT alarm for this long, and runs the simulation until
+  // then. Among other faults, the next election would hide what an alarm does to leases.
+  void MaybeHoldAlarm(uint64_t lasts_us);
 
   [[nodiscard]] const std::array<uint64_t, sim::kFaultKinds>& started() const { return started_; }
 

@@ -172,6 +172,15 @@ bool Nemesis::StartAlarm() {
   return true;
 }
 
+void Nemesis::MaybeHoldAlarm(uint64_t lasts_us) {
+  MemberSlot* const leader = simulation_->WorkingLeader();
+  if (leader == nullptr || prng_.OneIn(2)) return;
+  node::Node& node = leader->member->node();
+  node.Propose(CorruptAlarmRequest(true, node), [](const node::ProposalOutcome&) {});
+  simulation_->RunFor(lasts_us);
+  LowerAlarm(std::make_shared<bool>(false));
+}
+
 // Tries again and again until a leader has applied it.
 void Nemesis::LowerAlarm(const std::shared_ptr<bool>& is_lowered) {
   if (*is_lowered) return;

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "server/node/envelope.h"
+#include "server/node/membership.h"
 
 namespace keel::nodesim {
 
@@ -23,7 +24,7 @@ void Upgrades::Start() {
 }
 
 node::Release Upgrades::PickRelease() {
-  if (!is_on_ || prng_.OneIn(upgraded_.IsNone() ? 4 : 8)) return {};
+  if (!is_on_ || prng_.OneIn(4)) return {};
   return {.name = kNextRelease, .version_max = kNextVersion};
 }
 
@@ -46,7 +47,8 @@ void Upgrades::OnCommitted(std::span<const raft::Entry> entries) {
   for (const raft::Entry& entry : entries) {
     if (!is_on_ || !upgraded_.IsNone()) return;
     if (entry.kind == raft::EntryKind::kConfig) {
-      if (!node::CheckVersion(entry.payload.view(), node::kClusterVersionMax).ok()) {
+      const auto membership = node::DecodeConfigEntry(entry.payload.view()).membership;
+      if (membership.has_value() && membership->version().number == kNextVersion) {
         upgraded_ = entry.index;
       }
     } else if (const auto envelope = node::DecodeEnvelope(entry.payload.view());

@@ -16,7 +16,7 @@ class Upgrades {
  public:
   // A third of the seeds have two releases.
   Upgrades(RequestTracker* tracker, uint64_t seed)
-      : tracker_(tracker), is_on_(seed % 3 == 0), prng_(seed ^ 0x75706772616465u) {}
+      : tracker_(tracker), is_on_(seed % 3 == 1), prng_(seed ^ 0x75706772616465u) {}
 
   void Start();
   [[nodiscard]] node::Release PickRelease();

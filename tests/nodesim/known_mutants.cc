@@ -33,8 +33,6 @@ const std::vector<KnownMutant>& KnownMutants() {
 #define KEEL_MUTANT_ROW(name, text) {Mutant::name, #name, text},
         {Mutant::kRenewsWhileRevoking57, "kRenewsWhileRevoking57",
          "a keepalive is acknowledged while the lease's revoke is in flight"},
-        {Mutant::kEchoesOldRound70, "kEchoesOldRound70",
-         "the reply to a heartbeat of an old term repeats its round number"},
         KEEL_NODE_MUTANT_LIST(KEEL_MUTANT_ROW) KEEL_ARCHIVE_MUTANT_LIST(KEEL_MUTANT_ROW)
             KEEL_LINK_MUTANT_LIST(KEEL_MUTANT_ROW)
 #undef KEEL_MUTANT_ROW

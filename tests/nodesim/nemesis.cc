@@ -102,6 +102,12 @@ void Nemesis::OnOutput(const raft::Output& out) {
 void Nemesis::Provoke(const sim::Cell& aim) {
   switch (aim.phase) {
     case Phase::kElection:
+      // A member change needs a leader, so let a member campaign because it is cut off.
+      if (sim::IsMemberChange(aim.fault)) {
+        const std::vector<NodeId> ids = Shuffled();
+        if (ids.size() < 3 || IsActive(FaultKind::kCut)) return;
+        return CutBetween(FaultKind::kCut, std::span(ids).first(1), std::span(ids).subspan(1));
+      }
       if (MemberSlot* leader = simulation_->Leader()) {
         simulation_->Kill(*leader, {.mode = simfs::LossMode::kNothing});
         simulation_->StartLater(*leader, Duration());

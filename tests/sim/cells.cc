@@ -6,8 +6,6 @@
 
 namespace keel::sim {
 
-namespace {
-
 bool IsMemberChange(FaultKind fault) {
   switch (fault) {
     case FaultKind::kAdd:
@@ -21,8 +19,6 @@ bool IsMemberChange(FaultKind fault) {
       return false;
   }
 }
-
-}  // namespace
 
 std::string_view WhyImpossible(const Cell& cell) {
   if (IsMemberChange(cell.fault) && cell.phase == Phase::kJoint) {

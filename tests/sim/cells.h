@@ -33,6 +33,7 @@ struct Chart {
 
 // The matrix of keel-sim, which simulates Raft cores without the rest of a node.
 [[nodiscard]] const Chart& CoreChart();
+[[nodiscard]] bool IsMemberChange(FaultKind fault);
 [[nodiscard]] std::string_view WhyImpossible(const Cell& cell);
 
 [[nodiscard]] inline const std::vector<Cell>& PossibleCells(const Chart& chart = CoreChart()) {

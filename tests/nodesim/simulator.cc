@@ -11,7 +11,7 @@ const Simulator& TheSimulator() {
       .what = "clusters of whole nodes under a simulated clock, network, disk and scheduler.",
       .command = "./run sim --nodes",
       .chart = &nodesim::NodeChart(),
-      .covering_seeds = 150,  // about 60 seeds cover every cell
+      .covering_seeds = 150,  // about 70 seeds cover every cell
       .run = [](uint64_t seed, uint32_t voters, TraceLog* trace_log) {
         return nodesim::RunNodeSeed(nodesim::MakeNodeProfile(seed, voters), trace_log);
       }};

@@ -27,7 +27,8 @@ struct EventLoop::Io {
   EpollSet sockets;
   SendBatch sends;
   std::optional<Asio> asio;  // only for Loop::kAsio
-  // Both exist until the loop is destroyed. All TcpConnectors of the loop share the names.
+  // `network` and `names` exist until the loop is destroyed. All TcpConnectors of the loop look up
+  // host names through this one cache.
   std::optional<SystemNetwork> network;
   std::optional<NameCache> names;
 };

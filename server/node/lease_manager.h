@@ -74,7 +74,7 @@ class LeaseManager {
   void OnAppended(std::span<const raft::Entry> entries);
   void OnApplied(LeaseUpdate update);
 
-  // Both call `done` later, never during the call.
+  // Renew and GetRemaining call `done` only after they have returned.
   void Renew(kv::LeaseId id, LeaseQueryDone done);
   void GetRemaining(kv::LeaseId id, LeaseQueryDone done);
 

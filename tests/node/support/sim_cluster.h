@@ -38,7 +38,7 @@ class SimCluster {
 
   [[nodiscard]] World& world() { return world_; }
   [[nodiscard]] Network& network() { return network_; }
-  // Both are null unless the cluster uses TCP.
+  // tcp() and dns() return null unless the cluster uses the simulated TCP.
   [[nodiscard]] SimTcp* tcp() { return tcp_.get(); }
   [[nodiscard]] SimDns* dns() { return dns_.get(); }
   [[nodiscard]] size_t size() const { return members_.size(); }

@@ -1,9 +1,9 @@
 // A simulated TCP between the machines of a cluster, on which the real peer transport runs.
 //
-// As with a kernel, a socket takes bytes into its send buffer even while the path is dead, and
-// repeats them after ever longer pauses. It never gives up by itself, as if a local proxy took the
-// bytes, so only the sessions can notice a dead path. A process that dies closes its sockets; a
-// machine that loses power says nothing.
+// A write to a simulated socket succeeds even while the network drops all packets: the socket
+// buffers the bytes and retransmits them with growing pauses, as real TCP does. The socket never
+// times out, so only the peer sessions can notice a dead connection. A process that dies closes its
+// sockets; a machine that loses power sends nothing.
 //
 // The cuts, losses and delays of the Network apply here too, but silently. A cut in one direction
 // stops the connections that this side has opened. A SimCluster owns the object. One thread.

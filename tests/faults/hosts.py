@@ -21,7 +21,7 @@ import threading
 from cluster import Cluster
 from network import CLONE_NEWNET, command
 
-CLONE_NEWNS = 0x20000
+CLONE_FS, CLONE_NEWNS = 0x200, 0x20000
 LIBC = ctypes.CDLL(None, use_errno=True)
 NAME_SERVERS = ("10.77.0.253", "10.77.0.254")
 RECORD_TYPES = {1: socket.AF_INET, 28: socket.AF_INET6}  # A and AAAA
@@ -135,6 +135,10 @@ class HostsCluster(Cluster):
 
     def _leave_namespaces(self):
         directory = os.getcwd()
+        # The kernel refuses a mount namespace to a thread that shares its root directory with other
+        # threads. Those that this thread has started do, and they still run briefly after join().
+        if LIBC.unshare(CLONE_FS) != 0:
+            raise AssertionError(f"cannot stop sharing the root directory: {os.strerror(ctypes.get_errno())}")
         for descriptor in self.old_namespaces:
             if LIBC.setns(descriptor, 0) != 0:
                 raise AssertionError(f"cannot leave a namespace: {os.strerror(ctypes.get_errno())}")

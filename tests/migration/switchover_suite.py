@@ -136,6 +136,7 @@ def the_leases_of_etcd_are_held_until_the_operator_confirms(target):
             said = switch(etcd, target)
             lease = forgotten.lease_ids()[0]
             equal(findings(target, 0), ["leases-held"])
+            contains(switch(etcd, target, code=1), "then run `keelctl switchover confirm`")
             restart(target)
             # This lease is longer, and only measures the time.
             with Cluster(target.program, nodes=1) as clock:

@@ -29,7 +29,7 @@ inline constexpr std::array<Flag, 9> kMigrateFlags = {{
     kFromFlag,
     kToFlag,
     {"switch", 0, FlagKind::kSwitch, "false",
-     "in the end, fence the source, and make the target take writes"},
+     "in the end, make the source refuse writes and the target take them"},
     {"dry-run", 0, FlagKind::kSwitch, "false",
      "only check both clusters, and say what would be copied"},
     kFromCaFlag,

@@ -88,11 +88,16 @@ Status CheckTarget(const api::StandbyResponse& target, uint64_t source_id) {
                               ", and the source is " + Hex(source_id) + ": check the addresses");
   }
   if (target.is_standby() || target.is_new()) return {};
+  const std::string next_step =
+      target.holds_leases()
+          ? "one step is left, because no lease expires yet: stop all members of the source, then "
+            "run `keelctl switchover confirm` at the target"
+          : "nothing is left to do";
   return FailedPrecondition(
       "the target is at revision " + std::to_string(target.header().revision()) +
       " and has keys, leases or users of its own. If it has been switched "
-      "over and the source has taken no writes since, nothing is left to do. "
-      "Otherwise the two differ: check --from and --to, or use a new cluster");
+      "over and the source has taken no writes since, " +
+      next_step + ". Otherwise the two differ: check --from and --to, or use a new cluster");
 }
 
 Copier::Copier(Source* source, Options options, Terminal* terminal)

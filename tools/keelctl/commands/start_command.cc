@@ -14,10 +14,15 @@ namespace keel::ctl {
 namespace {
 
 // etcd reports no token, and ignores that of a member that joins.
-std::string ReadClusterToken(Calls& calls) {
-  const auto reply = calls.Any<api::GetClusterTokenResponse>(
+std::string ReadClusterToken(Context& context) {
+  const auto reply = context.calls().Any<api::GetClusterTokenResponse>(
       method::kClusterToken, api::GetClusterTokenRequest(), {.is_idempotent = true});
-  return reply.ok() ? reply->token() : "keel-cluster";
+  if (reply.ok()) return reply->token();
+  if (reply.status().code() == Code::kUnimplemented) return "keel-cluster";
+  context.terminal().Note(
+      "the cluster token cannot be read (" + DescribeFailure(reply.status()) +
+      "): in the command below, replace TOKEN by the --initial-cluster-token of the other members");
+  return "TOKEN";
 }
 
 std::string ChooseClientUrls(const Context& context, const NewMember& added) {
@@ -80,7 +85,7 @@ std::string ExplainStart(Context& context, const etcdserverpb::MemberListRespons
       "--listen-client-urls=" + ShellQuote(ListenUrlsFor(clients)) +
           " --advertise-client-urls=" + ShellQuote(clients),
       "--initial-cluster-state=existing --initial-cluster-token=" +
-          ShellQuote(ReadClusterToken(context.calls())),
+          ShellQuote(ReadClusterToken(context)),
       "--initial-cluster=" + ShellQuote(InitialClusterWith(list, added))};
   return "with this command (add the flags for TLS and encryption if the other members have "
          "them):\n" +

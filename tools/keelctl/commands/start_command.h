@@ -1,5 +1,6 @@
-// The command that starts a member which was just added. It has no placeholders, so that it works
-// as it is printed. Blocks while it asks the cluster for its token; any thread may call it.
+// The command that starts a member which was just added. It works as it is printed, unless the
+// cluster token cannot be read; a note then explains the placeholder. Blocks while it asks the
+// cluster for its token; any thread may call it.
 #pragma once
 
 #include <cstdint>

@@ -147,9 +147,9 @@ def an_encrypted_survivor_is_saved_with_all_writes_after_a_kill_under_load(clust
 
 @SUITE.case
 def damaged_members_are_passed_over_with_a_warning(cluster):
-    whole, damaged, emptied = cluster.members
-    write_all(whole, ["first"])
-    whole.stop()
+    undamaged, damaged, emptied = cluster.members
+    write_all(undamaged, ["first"])
+    undamaged.stop()
     write_all(damaged, ["second"])
     write_all(damaged, ["third"], "the value to damage")
     write_all(damaged, [f"later/{number}" for number in range(5)])
@@ -164,11 +164,12 @@ def damaged_members_are_passed_over_with_a_warning(cluster):
                 file.write(b"T")
     shutil.rmtree(damaged.data_dir / "kv")
     advice = succeeds("survivor", *(str(member.data_dir) for member in cluster.members))
-    contains(advice, f"Recover from {whole.name}.")
+    contains(advice, f"Recover from {undamaged.name}.")
     contains(advice, f"{damaged.name} cannot be used, because its log is damaged")
     contains(advice, "acknowledged writes may be lost")
     contains(advice, "not a data directory")
-    contains(keelctl("survivor", str(damaged.data_dir)).stderr, "no member is whole")
+    contains(advice, "found only 1 of 3 members undamaged")
+    contains(keelctl("survivor", str(damaged.data_dir)).stderr, "no member is undamaged")
     save = ("snapshot", "save", str(cluster.directory / "rest.keel"), f"--data-dir={damaged.data_dir}")
     contains(keelctl(*save).stderr, "--accept-damage")
     succeeds(*save, "--accept-damage")

@@ -76,9 +76,8 @@ Result<std::vector<Survivor>> AskRunningMembers(Calls& calls) {
        })) {
     if (!each.survivor.has_value()) continue;
     if (each.has_quorum) {
-      return FailedPrecondition(
-          each.survivor->name() +
-          " has a majority, so nothing must be recovered: see keelctl doctor");
+      return FailedPrecondition(each.survivor->name() +
+                                " has a majority, so no recovery is needed: see keelctl doctor");
     }
     for (const etcdserverpb::Member& member : list.members()) {
       if (!member.name().empty()) each.survivor->member.names[NodeId(member.id())] = member.name();
@@ -157,19 +156,23 @@ std::string ExplainChoice(const SurvivorChoice& choice) {
     warnings += "Not compared: " + Join(choice.missing, ", ") +
                 ". If one still has its disk, start it, or compare its data directory too.\n";
   }
-  std::set<NodeId> whole;
+  std::set<NodeId> undamaged;
   for (const Survivor& each : choice.ranked) {
-    if (each.member.problem.empty()) whole.insert(each.member.id);
+    if (each.member.problem.empty() && chosen.member.names.contains(each.member.id)) {
+      undamaged.insert(each.member.id);
+    }
   }
-  const std::string share = std::to_string(whole.size()) + " of " +
+  // Both numbers include learners, because a survivor does not report the roles of the members.
+  const std::string share = std::to_string(undamaged.size()) + " of " +
                             std::to_string(chosen.member.names.size()) + " members";
-  if (2 * whole.size() > chosen.member.names.size()) {
+  if (2 * undamaged.size() > chosen.member.names.size()) {
     warnings += share +
-                " are whole. Try to start them together first: if they are a majority of "
-                "the voters, the cluster recovers by itself and loses nothing.\n";
+                " are undamaged. Try to start them together first: if they include a majority of "
+                "the voters, the cluster recovers by itself and loses nothing. Learners do not "
+                "count, and without that majority acknowledged writes may be missing.\n";
   } else {
-    warnings +=
-        "Warning: only " + share + " could be compared, so acknowledged writes may be missing.\n";
+    warnings += "Warning: the comparison found only " + share +
+                " undamaged, so acknowledged writes may be missing.\n";
   }
   return table.DrawPlain() + "\nRecover from " + chosen.name() + ".\n" + warnings +
          "\n1. Stop all members, and keep the others from ever starting again, also at boot.\n2. "

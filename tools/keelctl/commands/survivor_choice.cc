@@ -82,10 +82,11 @@ Result<std::vector<Survivor>> ParseSurvivorReport(std::string_view text) {
   for (const std::string& line : Split(text, '\n')) {
     if (Trim(line).empty()) continue;
     std::optional<Survivor> survivor = ParseReportLine(Trim(line));
-    if (!survivor.has_value()) return InvalidArgument("it is no output of `survivor --report`");
+    if (!survivor.has_value())
+      return InvalidArgument("it is not the output of `survivor --report`");
     survivors.push_back(std::move(*survivor));
   }
-  // This remains if the command failed on its host.
+  // A redirect leaves an empty file if the command failed.
   if (survivors.empty()) return InvalidArgument("it is empty: make the report again");
   return survivors;
 }
@@ -104,7 +105,7 @@ Result<SurvivorChoice> ChooseSurvivor(std::vector<Survivor> survivors) {
     std::string problems;
     for (const Survivor& each : survivors)
       problems += each.name() + ": " + each.member.problem + "; ";
-    return FailedPrecondition("no member is whole (" + problems.substr(0, problems.size() - 2) +
+    return FailedPrecondition("no member is undamaged (" + problems.substr(0, problems.size() - 2) +
                               "): restore a backup, or save what is left with `keelctl snapshot "
                               "save --accept-damage` and --data-dir");
   }

@@ -36,9 +36,7 @@ class RevisionWorkload final : public Workload {
     client_->SendRequest<Response>(
         {.node = slot->place % client_->nodes(), .path = path, .timeout_us = context_.timeout_us},
         request, [this, slot, call, done](const Result<Response>& reply) {
-          // A member that is catching up after a crash has no revision to show in its status.
-          constexpr bool kIsStatus = std::is_same_v<Response, etcdserverpb::StatusResponse>;
-          if (!reply.ok() || (kIsStatus && reply->header().revision() == 0)) {
+          if (!reply.ok()) {
             recorder_.Fail(slot, call);
             return done();
           }

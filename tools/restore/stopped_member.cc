@@ -79,7 +79,7 @@ class DirectoryReader {
     KEEL_RETURN_IF_ERROR(disk_.List(options_.data_dir).status());
     KEEL_RETURN_IF_ERROR(Lock());
     KEEL_RETURN_IF_ERROR(NoteDamage(ReadRecord()));
-    if (member_.problem.empty()) KEEL_RETURN_IF_ERROR(NoteDamage(Unlock()));
+    if (member_.problem.empty()) KEEL_RETURN_IF_ERROR(NoteDamage(CreateScratchAndLoadKeys()));
     if (!member_.problem.empty()) return member_;
     KEEL_RETURN_IF_ERROR(NoteDamage(OpenState()));
     KEEL_RETURN_IF_ERROR(NoteDamage(ReadLog(keeps_tail)));
@@ -152,7 +152,7 @@ class DirectoryReader {
     return {};
   }
 
-  Status Unlock() {
+  Status CreateScratchAndLoadKeys() {
     scratch_ = options_.scratch_parent + "/keelctl-store-XXXXXX";
     if (::mkdtemp(scratch_.data()) == nullptr) {
       scratch_.clear();

@@ -98,6 +98,16 @@ std::string Metrics::Label(std::string_view name, std::string_view label) const 
   return samples.empty() ? "" : samples.begin()->first;
 }
 
+std::optional<MemberLabels> FindMemberLabels(const Metrics& metrics) {
+  constexpr std::string_view kInfo = "keel_member_info";
+  const auto id = ParseUint(metrics.Label(kInfo, "id"), 16);
+  if (!id.ok()) return std::nullopt;
+  return MemberLabels{.id = *id,
+                      .cluster_id = ParseUint(metrics.Label(kInfo, "cluster_id"), 16).value_or(0),
+                      .name = metrics.Label(kInfo, "name"),
+                      .data_dir = metrics.Label(kInfo, "data_dir")};
+}
+
 Result<MetricsPage> FetchMetrics(Calls& calls, const std::string& endpoint, uint64_t timeout_us) {
   const auto over_http = HttpGet(calls.options(), endpoint, "/metrics", timeout_us);
   if (over_http.ok() && over_http->code == 200) {

@@ -37,6 +37,17 @@ class Metrics {
   std::map<std::string, double, std::less<>> values_;
 };
 
+// The labels of keel_member_info.
+struct MemberLabels {
+  uint64_t id = 0;
+  uint64_t cluster_id = 0;
+  std::string name;
+  std::string data_dir;
+};
+
+// Returns nothing if the metrics lack these labels, as those of etcd do.
+[[nodiscard]] std::optional<MemberLabels> FindMemberLabels(const Metrics& metrics);
+
 struct MetricsPage {
   Metrics metrics;
   // The Date header of the HTTP response in seconds since 1970; 0 without one.

@@ -2,22 +2,10 @@
 #include <set>
 
 #include "tools/keelctl/command/help.h"
+#include "tools/keelctl/text/shell_command.h"
 
 namespace keel::ctl {
 namespace {
-
-// Returns the text in single quotes for a shell.
-std::string InQuotes(std::string_view text) {
-  std::string out = "'";
-  for (const char c : text) {
-    if (c == '\'') {
-      out += "'\\''";
-    } else {
-      out += c;
-    }
-  }
-  return out + "'";
-}
 
 std::vector<std::string_view> FirstWords() {
   std::vector<std::string_view> words;

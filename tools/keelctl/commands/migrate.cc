@@ -154,9 +154,9 @@ class Migration {
       const Status checked = DryRun();
       return checked.ok() ? ExitCode::kSuccess : context_.Fail(checked);
     }
-    const auto is_only_promotion_left = CheckFence();
-    if (!is_only_promotion_left.ok()) return context_.Fail(is_only_promotion_left.status());
-    if (*is_only_promotion_left) return FinishSwitch();
+    const auto fenced_revision = CheckFence();
+    if (!fenced_revision.ok()) return context_.Fail(fenced_revision.status());
+    if (*fenced_revision != 0) return FinishSwitch(*fenced_revision);
     WorkDirectory work(context_);
     if (const Status opened = work.Open(); !opened.ok())
       return context_.Fail(ExitCode::kIo, opened.message());
@@ -202,13 +202,13 @@ class Migration {
     return {};
   }
 
-  // Finds out whether the source is Keel. Returns true if an earlier run has completed the fence
-  // for this target, which it does after the last copy.
-  Result<bool> CheckFence() {
+  // Finds out whether the source is Keel. Returns its last revision if an earlier run has completed
+  // the fence for this target, which it does after the last copy; otherwise 0.
+  Result<int64_t> CheckFence() {
     const auto source = from_.Any<api::StandbyResponse>(
         method::kStandbyStatus, api::StandbyStatusRequest(), {.is_idempotent = true});
     is_source_keel_ = source.ok();
-    if (source.status().code() == Code::kUnimplemented) return false;
+    if (source.status().code() == Code::kUnimplemented) return int64_t{0};
     if (!source.ok())
       return Status(source.status().code(), "the source: " + DescribeFailure(source.status()));
     // The target would let the leases expire that an earlier source may still renew.
@@ -218,7 +218,7 @@ class Migration {
           "has taken over from, and run `" +
           CommandFor(from_.options(), "switchover confirm") + "` first");
     }
-    if (source->fence() == api::FENCE_NONE) return false;
+    if (source->fence() == api::FENCE_NONE) return int64_t{0};
     Calls to(TargetOptions(context_));
     KEEL_ASSIGN_OR_RETURN(const api::StandbyResponse target, ReadStandby(to));
     if (source->fence_target_id() != target.header().cluster_id()) {
@@ -231,23 +231,22 @@ class Migration {
       return FailedPrecondition("a switch was interrupted: finish it with --switch, or run `" +
                                 CommandFor(from_.options(), "switchover undo") + "`");
     }
-    fenced_revision_ = source->header().revision();
-    return source->fence() == api::FENCE_READS_AND_WRITES;
+    return source->fence() == api::FENCE_READS_AND_WRITES ? source->header().revision() : 0;
   }
 
-  ExitCode FinishSwitch() {
+  ExitCode FinishSwitch(int64_t fenced_revision) {
     Calls to(TargetOptions(context_));
-    if (const Status promoted = PromoteIfComplete(to); !promoted.ok())
+    if (const Status promoted = PromoteIfComplete(to, fenced_revision); !promoted.ok())
       return context_.Fail(promoted);
     const auto leases =
         to.Any<pb::LeaseLeasesResponse>(method::kLeaseLeases, pb::LeaseLeasesRequest());
-    return context_.Print(Report(static_cast<uint64_t>(fenced_revision_),
+    return context_.Print(Report(static_cast<uint64_t>(fenced_revision),
                                  leases.ok() ? static_cast<size_t>(leases->leases_size()) : 0));
   }
 
-  Status PromoteIfComplete(Calls& to) const {
+  Status PromoteIfComplete(Calls& to, int64_t fenced_revision) const {
     KEEL_ASSIGN_OR_RETURN(const api::StandbyResponse target, ReadStandby(to));
-    if (!target.is_standby() || target.header().revision() == fenced_revision_) {
+    if (!target.is_standby() || target.header().revision() == fenced_revision) {
       return Promote(to, 0, /*holds_leases=*/false);
     }
     return FailedPrecondition("the target lacks writes of the fenced source: run `" +
@@ -310,8 +309,7 @@ class Migration {
     KEEL_RETURN_IF_ERROR(copier->Copy(Copier::Round::kFinal));
     KEEL_ASSIGN_OR_RETURN(const api::StandbyResponse fenced,
                           SetFence(from_, api::FENCE_READS_AND_WRITES, target_id));
-    fenced_revision_ = fenced.header().revision();
-    return PromoteIfComplete(copier->target());
+    return PromoteIfComplete(copier->target(), fenced.header().revision());
   }
 
   // The alarm CORRUPT is the only way to make etcd refuse all writes, even the expiry of leases.
@@ -367,7 +365,6 @@ class Migration {
   Context& context_;
   Calls from_;
   bool is_source_keel_ = false;
-  int64_t fenced_revision_ = 0;  // the last revision of a fenced source
   KeysDigest digest_;
   double pause_s_ = 0;
 };

@@ -128,25 +128,24 @@ std::optional<Survey> SurveyLeaderlessCluster(Calls& calls, uint64_t timeout_us)
                           .metrics = page.ok() ? Metrics::Parse(page->body) : Metrics()};
   };
   for (SurveyedMember& each : QueryEach(calls.options().endpoints, query)) {
-    const auto id = ParseUint(each.metrics.Label("keel_member_info", "id"), 16);
-    if (!id.ok()) continue;
+    const std::optional<MemberLabels> labels = FindMemberLabels(each.metrics);
+    if (!labels.has_value()) continue;
     if (each.metrics.ValueOr("etcd_server_has_leader", 0) != 0) return std::nullopt;
     for (const auto& [peer, one] : each.metrics.ByLabel("etcd_network_known_peers", "Remote")) {
       by_id.try_emplace(ParseUint(peer, 16).value_or(0),
                         SurveyedMember{.endpoint = "(unknown)",
                                        .reason = "it is down, or missing in --endpoints"});
     }
-    each.member.set_name(each.metrics.Label("keel_member_info", "name"));
+    each.member.set_name(labels->name);
     const auto number = [&each](std::string_view name) {
       return static_cast<uint64_t>(each.metrics.ValueOr(name, 0));
     };
     each.status.set_raftterm(number("keel_raft_term"));
     each.status.set_raftappliedindex(number("etcd_server_proposals_applied_total"));
     each.status.set_dbsize(static_cast<int64_t>(number("etcd_mvcc_db_total_size_in_bytes")));
-    each.status.mutable_header()->set_member_id(*id);
-    each.status.mutable_header()->set_cluster_id(
-        ParseUint(each.metrics.Label("keel_member_info", "cluster_id"), 16).value_or(0));
-    by_id[*id] = std::move(each);
+    each.status.mutable_header()->set_member_id(labels->id);
+    each.status.mutable_header()->set_cluster_id(labels->cluster_id);
+    by_id[labels->id] = std::move(each);
   }
   if (by_id.empty()) return std::nullopt;
   Survey survey{.read_reason = "there is no leader"};

@@ -22,27 +22,22 @@
 namespace keel::ctl {
 namespace {
 
-uint64_t IdInLabel(const std::string& hex) {
-  const auto id = ParseUint(hex, 16);
-  return id.ok() ? *id : 0;
-}
-
 // Returns nothing unless these are the complete metrics of a member of Keel.
 std::optional<Survivor> SurvivorInMetrics(const Metrics& metrics) {
-  constexpr std::string_view kInfo = "keel_member_info";
+  const std::optional<MemberLabels> labels = FindMemberLabels(metrics);
   const std::optional<double> term = metrics.Find("keel_raft_last_term");
   const std::optional<double> index = metrics.Find("keel_raft_last_index");
-  if (!term.has_value() || !index.has_value()) return std::nullopt;
-  Survivor survivor{.member = {.cluster_id = IdInLabel(metrics.Label(kInfo, "cluster_id")),
-                               .id = NodeId(IdInLabel(metrics.Label(kInfo, "id"))),
+  if (!labels.has_value() || !term.has_value() || !index.has_value()) return std::nullopt;
+  Survivor survivor{.member = {.cluster_id = labels->cluster_id,
+                               .id = NodeId(labels->id),
                                .last_term = Term(static_cast<uint64_t>(*term)),
                                .last_index = Index(static_cast<uint64_t>(*index))},
-                    .data_dir = metrics.Label(kInfo, "data_dir")};
+                    .data_dir = labels->data_dir};
   restore::StoppedMember& member = survivor.member;
   for (const auto& [peer, active] : metrics.ByLabel("etcd_network_active_peers", "Remote")) {
-    member.names.try_emplace(NodeId(IdInLabel(peer)));
+    member.names.try_emplace(NodeId(ParseUint(peer, 16).value_or(0)));
   }
-  member.names[member.id] = metrics.Label(kInfo, "name");
+  member.names[member.id] = labels->name;
   if (metrics.ValueOr("keel_raft_state_lost", 0) != 0) member.problem = "its store is incomplete";
   if (metrics.ValueOr("keel_raft_damaged", 0) != 0) member.problem = "its log has lost entries";
   return survivor;

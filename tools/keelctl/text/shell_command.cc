@@ -79,15 +79,18 @@ std::vector<std::string> ShellWords(std::string command) {
   return {"/bin/sh", "-c", std::move(command)};
 }
 
+std::string InQuotes(std::string_view text) {
+  std::string quoted = "'";
+  for (const char c : text) quoted += c == '\'' ? "'\\''" : std::string(1, c);
+  return quoted + "'";
+}
+
 std::string ShellQuote(const std::string& text) {
   const auto is_plain = [](unsigned char c) {
     return std::isalnum(c) != 0 ||
            std::string_view("@%+=:,./_-").find(static_cast<char>(c)) != std::string_view::npos;
   };
-  if (!text.empty() && std::ranges::all_of(text, is_plain)) return text;
-  std::string quoted = "'";
-  for (const char c : text) quoted += c == '\'' ? "'\\''" : std::string(1, c);
-  return quoted + "'";
+  return !text.empty() && std::ranges::all_of(text, is_plain) ? text : InQuotes(text);
 }
 
 }  // namespace keel::ctl

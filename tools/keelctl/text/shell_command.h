@@ -2,6 +2,7 @@
 #pragma once
 
 #include <string>
+#include <string_view>
 #include <vector>
 
 namespace keel::ctl {
@@ -10,6 +11,8 @@ namespace keel::ctl {
 // the shell, so that it gets the signals.
 [[nodiscard]] std::vector<std::string> ShellWords(std::string command);
 
+// Returns `text` in single quotes for a shell.
+[[nodiscard]] std::string InQuotes(std::string_view text);
 // Returns `text` as one word of the shell, in quotes if it needs them.
 [[nodiscard]] std::string ShellQuote(const std::string& text);
 

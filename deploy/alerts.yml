@@ -157,6 +157,27 @@ groups:
           summary: >-
             The standby {{ $labels.instance }} is more than a minute behind its source. Check that
             keelctl standby follow is running, and read its messages.
+      # Both states are normal during a switchover, so these alerts leave time to finish it.
+      - alert: KeelFenced
+        expr: keel_fenced == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: >-
+            {{ $labels.instance }} is fenced by a switchover, so it refuses writes, renewals,
+            linearizable reads and watches. Finish keelctl migrate --switch, move the clients and
+            stop this cluster. Run keelctl switchover undo only if the target takes no writes.
+      - alert: KeelLeasesHeld
+        expr: keel_leases_held == 1
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: >-
+            No lease expires on {{ $labels.instance }}, so the locks of clients that have died stay
+            taken. Stop all members of the source of the switchover, then run: keelctl switchover
+            confirm.
       - alert: KeelArchiveBehind
         expr: keel_archive_alarm == 1
         for: 1m

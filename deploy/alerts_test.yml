@@ -314,6 +314,41 @@ tests:
               summary: >-
                 The standby bad is more than a minute behind its source. Check that keelctl standby
                 follow is running, and read its messages.
+  - name: KeelFenced
+    interval: 1m
+    input_series:
+      - {series: 'keel_fenced{job="keel", instance="bad"}', values: 1x30}
+      - {series: 'keel_fenced{job="keel", instance="good"}', values: 0x30}
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: KeelFenced
+        exp_alerts:
+          - exp_labels:
+              severity: warning
+              job: keel
+              instance: bad
+            exp_annotations:
+              summary: >-
+                bad is fenced by a switchover, so it refuses writes, renewals, linearizable reads
+                and watches. Finish keelctl migrate --switch, move the clients and stop this
+                cluster. Run keelctl switchover undo only if the target takes no writes.
+  - name: KeelLeasesHeld
+    interval: 1m
+    input_series:
+      - {series: 'keel_leases_held{job="keel", instance="bad"}', values: 1x30}
+      - {series: 'keel_leases_held{job="keel", instance="good"}', values: 1x10 0x20}
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: KeelLeasesHeld
+        exp_alerts:
+          - exp_labels:
+              severity: warning
+              job: keel
+              instance: bad
+            exp_annotations:
+              summary: >-
+                No lease expires on bad, so the locks of clients that have died stay taken. Stop all
+                members of the source of the switchover, then run: keelctl switchover confirm.
   - name: KeelArchiveBehind
     interval: 1m
     input_series:

@@ -68,14 +68,15 @@ make_certificates() {
 
 # Prints the flags of keeld for TLS, one a line.
 tls_flags() {
-  local prefix
   has_tls || return 0
-  for prefix in "" peer-; do
-    say "--${prefix}cert-file=${CERTIFICATES}/server.pem"
-    say "--${prefix}key-file=${CERTIFICATES}/server.key"
-    say "--${prefix}trusted-ca-file=${CERTIFICATES}/ca.pem"
-    say "--${prefix}client-cert-auth"
-  done
+  say "--cert-file=${CERTIFICATES}/server.pem"
+  say "--key-file=${CERTIFICATES}/server.key"
+  say "--trusted-ca-file=${CERTIFICATES}/ca.pem"
+  say "--client-cert-auth"
+  say "--peer-cert-file=${CERTIFICATES}/peer.pem"
+  say "--peer-key-file=${CERTIFICATES}/peer.key"
+  say "--peer-trusted-ca-file=${CERTIFICATES}/peer-ca.pem"
+  say "--peer-client-cert-auth"
 }
 
 # A cluster keeps its size, because each data directory knows the other members.

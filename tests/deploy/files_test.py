@@ -15,8 +15,8 @@ import tempfile
 
 sys.path.append(sys.path[0] + "/../support")
 
-from suite import Suite, check
-from tls_cluster import TlsCluster
+from suite import Suite, check, equal
+from tls_cluster import Authority, TlsCluster
 
 SUITE = Suite("deploy-files")
 ROOT = pathlib.Path(__file__).resolve().parents[2]
@@ -98,8 +98,7 @@ def keeld_accepts_the_example_flags(keeld):
 def three_members_serve_with_the_example_flags(cluster):
     """The test replaces only names, addresses and directories."""
     certificates = cluster.authority.directory
-    for path in map(pathlib.Path, cluster.authority.issue("keel server")):
-        path.replace(path.with_stem("server"))
+    Authority(certificates, "peer-ca").issue("peer")
     example = (DEPLOY / "keeld.flags").read_text()
     check("http://" not in example, "all URLs of the example use TLS")
     example = re.sub(r"^--(name|data-dir|initial-cluster|[a-z-]+-urls)=.*", "", example, flags=re.MULTILINE)
@@ -107,6 +106,17 @@ def three_members_serve_with_the_example_flags(cluster):
     cluster.extra = [f"--flagfile={certificates}/keeld.flags"]
     cluster.start()
     check(cluster.leader().fetch("/metrics", 30)[0] == 200, "a client with a certificate gets the metrics")
+
+
+@case
+def only_the_peer_ca_of_keelctl_cert_signs_for_the_peer_port(keeld):
+    with tempfile.TemporaryDirectory(prefix="keel_certs_") as folder:
+        code, said = run(pathlib.Path(keeld).with_name("keelctl"), "cert", f"--dir={folder}")
+        check(code == 0, said)
+        for ca, wanted in (("ca", ["server", "client"]), ("peer-ca", ["peer"])):
+            signed = [name for name in ("server", "client", "peer")
+                      if run("openssl", "verify", "-CAfile", f"{folder}/{ca}.pem", f"{folder}/{name}.pem")[0] == 0]
+            equal(signed, wanted, f"the certificates that {ca}.pem has signed")
 
 
 @case

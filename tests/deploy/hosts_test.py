@@ -188,7 +188,7 @@ class Page:
 def copy_certificates(hosts):
     """Copies the certificates from the first host to the others. Returns the credentials of a client."""
     first, *others = hosts.values()
-    for name in ("ca.pem", "server.pem", "server.key", "client.pem", "client.key"):
+    for name in ("ca.pem", "server.pem", "server.key", "peer-ca.pem", "peer.pem", "peer.key", "client.pem", "client.key"):
         (first.folder / name).write_text(first.inside("cat", f"/opt/keel/certs/{name}"))
         for host in others:
             host.put(first.folder / name, f"/opt/keel/certs/{name}")

@@ -56,9 +56,9 @@ class Cluster:
     def _command(self, member):
         client, peer, metrics = self.ports[member]
         certificates = self.shop.certificates
-        tls = [f"--{prefix}{flag}" for prefix in ("", "peer-")
-               for flag in (f"cert-file={certificates}/server.pem", f"key-file={certificates}/server.key",
-                            f"trusted-ca-file={certificates}/ca.pem", "client-cert-auth")]
+        tls = [f"--{prefix}{flag}" for prefix, name in (("", "server"), ("peer-", "peer"))
+               for flag in (f"cert-file={certificates}/{name}.pem", f"key-file={certificates}/{name}.key",
+                            f"trusted-ca-file={certificates}/{prefix}ca.pem", "client-cert-auth")]
         token = self.token_file.read_text() if self.token_file.exists() else self.name
         election_ms = self.shop.options.timeout_ms // 4
         return [self.shop.options.programs / "keeld", f"--name={member}", f"--data-dir={self.shop.directory / member}",

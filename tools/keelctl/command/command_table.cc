@@ -184,11 +184,10 @@ constexpr std::string_view kWatchDetails =
     "each line of standard input is `watch [options] KEY [RANGE_END] [-- PROGRAM]` or\n"
     "`progress`. If the member fails, the watch continues on another one.\n";
 constexpr std::string_view kCertDetails =
-    "Writes ca.pem, server.pem and client.pem with their keys. If the CA exists, the command keeps "
-    "it\n"
-    "and replaces the others. With another --client it adds a certificate for that client. "
-    "Members\n"
-    "and clients notice new files without a restart.\n";
+    "Writes ca.pem, server.pem and client.pem for the client port, and peer-ca.pem and peer.pem\n"
+    "for the peer port, each with its key. If the CAs exist, the command keeps them and replaces\n"
+    "the others. With another --client it adds a certificate for that client. Members and\n"
+    "clients notice new files without a restart.\n";
 constexpr std::string_view kLockDetails =
     "Waits for the lock, holds it until the command is interrupted, and releases it. If a\n"
     "program is given, keelctl holds the lock while it runs, and returns its exit code. The\n"
@@ -380,7 +379,7 @@ constexpr auto kCommands = std::to_array<Command>({
      {},
      RunShardAdd},
     {"shard list", "<prefix>", "Lists the shards with their numbers of keys", "", {}, RunShardList},
-    {"cert", "[options]", "Makes a CA and certificates for TLS", kCertDetails, kCertFlags, RunCert},
+    {"cert", "[options]", "Makes CAs and certificates for TLS", kCertDetails, kCertFlags, RunCert},
     {"check perf", "[options]", "Checks the performance of the cluster under load", "", kPerfFlags,
      RunCheckPerf},
     {"check datascale", "[options]",

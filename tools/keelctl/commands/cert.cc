@@ -1,4 +1,7 @@
-// Implements cert, which creates a CA and certificates for trials and small clusters.
+// Implements cert, which creates CAs and certificates for trials and small clusters.
+//
+// The peer port has a CA of its own, because a certificate that it accepts gives access to all
+// data.
 #include <algorithm>
 #include <filesystem>
 #include <string>
@@ -16,7 +19,7 @@ namespace {
 using net::tls::KeyPair;
 
 constexpr int64_t kSecondsPerDay = 86'400;
-// The CA is valid ten times as long as its certificates.
+// A CA is valid ten times as long as its certificates.
 constexpr int64_t kCaFactor = 10;
 
 Status Save(const std::string& path, const KeyPair& pair) {
@@ -25,7 +28,7 @@ Status Save(const std::string& path, const KeyPair& pair) {
 }
 
 // Reads the CA of an earlier run, or creates one.
-Result<KeyPair> OpenCa(const std::string& path, int64_t valid_s) {
+Result<KeyPair> OpenCa(const std::string& path, const net::tls::IssueOptions& options) {
   const Result<std::string> certificate = ReadFile(path + ".pem");
   const Result<std::string> key = ReadFile(path + ".key");
   if (certificate.ok() && key.ok()) return KeyPair{.certificate = *certificate, .key = *key};
@@ -36,9 +39,7 @@ Result<KeyPair> OpenCa(const std::string& path, int64_t valid_s) {
                                 ".key belong together, and one of them is missing");
     }
   }
-  KEEL_ASSIGN_OR_RETURN(
-      KeyPair ca,
-      net::tls::IssueCertificate({.common_name = "keel CA", .is_ca = true, .valid_s = valid_s}));
+  KEEL_ASSIGN_OR_RETURN(KeyPair ca, net::tls::IssueCertificate(options));
   KEEL_RETURN_IF_ERROR(Save(path, ca));
   return ca;
 }
@@ -48,7 +49,16 @@ Status Issue(const std::string& directory, const std::string& client,
   std::error_code error;
   std::filesystem::create_directories(directory, error);
   if (error) return FailedPrecondition("cannot make " + directory + ": " + error.message());
-  KEEL_ASSIGN_OR_RETURN(const KeyPair ca, OpenCa(directory + "/ca", kCaFactor * valid_s));
+  net::tls::IssueOptions ca_options = {
+      .common_name = "keel CA", .is_ca = true, .valid_s = kCaFactor * valid_s};
+  KEEL_ASSIGN_OR_RETURN(const KeyPair ca, OpenCa(directory + "/ca", ca_options));
+  ca_options.common_name = "keel peer CA";
+  KEEL_ASSIGN_OR_RETURN(const KeyPair peer_ca, OpenCa(directory + "/peer-ca", ca_options));
+  KEEL_ASSIGN_OR_RETURN(
+      const KeyPair peer,
+      net::tls::IssueCertificate({.common_name = "keel peer", .hosts = hosts, .valid_s = valid_s},
+                                 &peer_ca));
+  KEEL_RETURN_IF_ERROR(Save(directory + "/peer", peer));
   KEEL_ASSIGN_OR_RETURN(
       const KeyPair server,
       net::tls::IssueCertificate({.common_name = "keel server", .hosts = hosts, .valid_s = valid_s},
@@ -77,17 +87,19 @@ ExitCode RunCert(Context& context) {
   if (days < 1 || days > 36'500) {
     return context.Fail(ExitCode::kBadArguments, "--days is from 1 to 36500");
   }
-  if (client.empty() || client == "ca" || client == "server" ||
-      client.find('/') != std::string::npos) {
+  if (client.empty() || client == "ca" || client == "server" || client == "peer-ca" ||
+      client == "peer" || client.find('/') != std::string::npos) {
     return context.Fail(ExitCode::kBadArguments,
                         "--client " + Quote(client) + " is no name for a client and its files");
   }
   const Status issued = Issue(directory, client, hosts, days * kSecondsPerDay);
   if (!issued.ok()) return context.Fail(ExitCode::kError, issued.message());
-  context.Out("Valid for " + Join(hosts, ", ") + ", for " + std::to_string(days) + " days:\n  " +
-              directory + "/ca.pem, server.pem, server.key: for every member\n  " + directory +
-              "/ca.pem, " + client + ".pem, " + client + ".key: for the client " + client +
-              "\nKeep ca.key, which signs more of them, away from the servers.\n");
+  context.Out(
+      "Valid for " + Join(hosts, ", ") + ", for " + std::to_string(days) + " days:\n  " +
+      directory + "/ca.pem, server.pem, server.key: for the client port of every member\n  " +
+      directory + "/peer-ca.pem, peer.pem, peer.key: for the peer port of every member\n  " +
+      directory + "/ca.pem, " + client + ".pem, " + client + ".key: for the client " + client +
+      "\nKeep ca.key and peer-ca.key, which sign more of them, away from the servers.\n");
   return ExitCode::kSuccess;
 }
 

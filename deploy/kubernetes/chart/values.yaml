@@ -18,9 +18,9 @@ storage:
   className: ""  # by default the default class of the cluster
 
 tls:
-  # With false, you provide the secrets RELEASE-member, RELEASE-root and RELEASE-client.
+  # With false, you provide the secrets RELEASE-member, RELEASE-peer, RELEASE-root and RELEASE-client.
   create: true
-  # Validity of the certificates. Each `helm upgrade` renews them; the CA is valid for ten years.
+  # Validity of the certificates. Each `helm upgrade` renews them; the CAs are valid for ten years.
   days: 1825
 
 backup:

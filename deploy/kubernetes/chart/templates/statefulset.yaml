@@ -50,11 +50,11 @@ spec:
             - --key-file=/etc/keel/member-tls/tls.key
             - --trusted-ca-file=/etc/keel/member-tls/ca.crt
             - --client-cert-auth
-            - --peer-cert-file=/etc/keel/member-tls/tls.crt
-            - --peer-key-file=/etc/keel/member-tls/tls.key
-            - --peer-trusted-ca-file=/etc/keel/member-tls/ca.crt
+            - --peer-cert-file=/etc/keel/peer-tls/tls.crt
+            - --peer-key-file=/etc/keel/peer-tls/tls.key
+            - --peer-trusted-ca-file=/etc/keel/peer-tls/ca.crt
             - --peer-client-cert-auth
-            - --peer-cert-allowed-cn={{ .Release.Name }}-member
+            - --peer-cert-allowed-cn={{ .Release.Name }}-peer
             {{- range .Values.extraArgs }}
             - {{ quote . }}
             {{- end }}
@@ -93,6 +93,7 @@ spec:
             - {name: data, mountPath: /var/lib/keel}
             - {name: run, mountPath: /run/keel}
             - {name: member-tls, mountPath: /etc/keel/member-tls, readOnly: true}
+            - {name: peer-tls, mountPath: /etc/keel/peer-tls, readOnly: true}
             {{- include "keel.mounts" . | nindent 12 }}
             {{- if .Values.backup.restore }}
             {{- include "keel.backupMounts" . | nindent 12 }}
@@ -102,6 +103,8 @@ spec:
           emptyDir: {}
         - name: member-tls
           secret: {secretName: {{ .Release.Name }}-member, defaultMode: 0440}
+        - name: peer-tls
+          secret: {secretName: {{ .Release.Name }}-peer, defaultMode: 0440}
         {{- include "keel.volumes" . | nindent 8 }}
         {{- if .Values.backup.restore }}
         {{- include "keel.backupVolumes" . | nindent 8 }}

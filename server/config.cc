@@ -1,6 +1,9 @@
 #include "server/config.h"
 
 #include <algorithm>
+#include <fstream>
+#include <set>
+#include <string>
 #include <string_view>
 #include <utility>
 
@@ -128,6 +131,38 @@ void NoteUnusedTls(Config* config) {
   }
 }
 
+// Returns the Base64 text of each certificate in a PEM file. The TLS contexts report invalid files.
+std::set<std::string> ReadPemCertificates(const std::string& path) {
+  std::set<std::string> certificates;
+  std::ifstream file(path);
+  std::string body;
+  for (std::string line; std::getline(file, line);) {
+    if (line.starts_with("-----END CERTIFICATE-----")) certificates.insert(body);
+    if (line.starts_with("-----")) {
+      body.clear();
+    } else {
+      body += line.substr(0, line.find_last_not_of(" \t\r") + 1);
+    }
+  }
+  return certificates;
+}
+
+// This is not an error, because etcd accepts such flags and kubeadm writes them.
+void NoteSharedCa(Config* config) {
+  const net::tls::Options& peer = config->peer_tls;
+  const bool has_allowed_names = !peer.allowed_names.empty() || !peer.allowed_hosts.empty();
+  if (has_allowed_names || !HasTls(config->peer_addresses)) return;
+  const std::set<std::string> client_cas = ReadPemCertificates(config->client_tls.trusted_ca_file);
+  const auto signs_clients = [&client_cas](const std::string& ca) {
+    return client_cas.contains(ca);
+  };
+  if (std::ranges::none_of(ReadPemCertificates(peer.trusted_ca_file), signs_clients)) return;
+  config->notes.emplace_back(
+      "--trusted-ca-file and --peer-trusted-ca-file contain the same CA, so a client's certificate "
+      "may open the peer port, which gives access to all data: give the peer port a CA of its own, "
+      "or set --peer-cert-allowed-cn or --peer-cert-allowed-hostname");
+}
+
 }  // namespace
 
 Status FillMembers(std::string_view initial_cluster, Config* config) {
@@ -201,6 +236,7 @@ Status CompleteConfig(std::string_view initial_cluster, Config* config) {
       config->metrics_addresses,
       ParseListenUrls("--listen-metrics-urls", config->listen_metrics_urls, metrics_rules));
   NoteUnusedTls(config);
+  NoteSharedCa(config);
   // Many containers of etcd advertise 0.0.0.0, and most clients never use the advertised URLs.
   KEEL_RETURN_IF_ERROR(CompleteAdvertisedUrls("--advertise-client-urls", config->listen_client_urls,
                                               &config->advertise_client_urls, &config->notes));

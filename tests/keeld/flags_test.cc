@@ -4,6 +4,7 @@
 #include <gtest/gtest.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cstdio>
 #include <fstream>
 #include <string>
@@ -84,7 +85,9 @@ class ConfigFile {
   [[nodiscard]] const std::string& path() const { return path_; }
 
  private:
-  const std::string path_ = testing::TempDir() + "keeld_yaml_" + std::to_string(::getpid());
+  static inline int count_ = 0;
+  const std::string path_ = testing::TempDir() + "keeld_file_" + std::to_string(::getpid()) + "_" +
+                            std::to_string(count_++);
 };
 
 TEST(Flags, TheConfigurationFileReplacesAllOtherFlags) {
@@ -301,6 +304,31 @@ TEST(Flags, NotesCertificatesThatNothingUses) {
   ASSERT_TRUE(parsed.ok()) << parsed.status();
   ASSERT_EQ(parsed->notes.size(), 1u);
   EXPECT_NE(parsed->notes[0].find("no https:// URL"), std::string::npos);
+}
+
+TEST(Flags, WarnsIfBothPortsTrustOneCaWithoutAllowedNames) {
+  const auto pem = [](const std::string& body) {
+    return "-----BEGIN CERTIFICATE-----\n" + body + "\n-----END CERTIFICATE-----\n";
+  };
+  const ConfigFile clients(pem("AAAA") + pem("BBBBCCCC"));
+  const ConfigFile separate(pem("DDDD"));
+  const ConfigFile overlapping(pem("DDDD") + "a comment\n" + pem("BBBB\r\nCCCC"));
+  const auto warns = [&clients](const ConfigFile& peers, const std::string& flag = "--name=a") {
+    const Result<Config> parsed =
+        Parse({"--listen-client-urls=https://127.0.0.1:1", "--cert-file=a", "--key-file=b",
+               "--trusted-ca-file=" + clients.path(), "--listen-peer-urls=https://127.0.0.1:2",
+               "--peer-cert-file=c", "--peer-key-file=d", "--peer-trusted-ca-file=" + peers.path(),
+               flag});
+    EXPECT_TRUE(parsed.ok()) << parsed.status();
+    return parsed.ok() && std::ranges::any_of(parsed->notes, [](const std::string& note) {
+             return note.find("contain the same CA") != std::string::npos;
+           });
+  };
+  EXPECT_TRUE(warns(clients));
+  EXPECT_TRUE(warns(overlapping));
+  EXPECT_FALSE(warns(separate));
+  EXPECT_FALSE(warns(clients, "--peer-cert-allowed-cn=member"));
+  EXPECT_FALSE(warns(clients, "--peer-cert-allowed-hostname=a.example"));
 }
 
 TEST(Flags, NotesUnknownEnvironmentVariables) {

@@ -16,13 +16,20 @@ import types
 sys.path += [f"{sys.path[0]}/../{folder}" for folder in ("support", "faults", "conformance")]
 
 from compare import REQUESTS, SETTLE_STEP_S, VALUE_BYTES
-from data_side import CALL_TIMEOUT_S, find_programs, is_etcd, make_parser, require, run_main, start_sides, take_turns
+from data_side import CALL_TIMEOUT_S, Side, find_programs, is_etcd, make_parser, require, run_main, start_sides, take_turns
 from h2load import start_h2load
 from profile_bench import LOADS
 from report import print_heading, print_row
 
 TURN_S = 0.08
 COUNTERS = {"put": "etcd_mvcc_put_total", "get": "etcd_mvcc_range_total"}
+
+
+def make_side(*arguments):
+    """On a busy machine a side may be stopped for seconds. That must not cause an election."""
+    side = Side(*arguments)
+    side.cluster.extra.append("--election-timeout=20000")
+    return side
 
 
 def start_load(side, name, seconds):
@@ -82,7 +89,7 @@ def main():
     if min(options.seconds, options.keys) <= 0:
         parser.error("--seconds and --keys must be above 0")
     require("h2load")
-    with start_sides([options.server, options.peer], options.client, options.keys) as sides:
+    with start_sides([options.server, options.peer], options.client, options.keys, make_side) as sides:
         if any(name.startswith("random") for name in options.only):
             take_turns(sides, 1, "loading the keys", lambda side: side.fill(value_bytes=VALUE_BYTES))
         print_heading("Two builds in short turns", sides)

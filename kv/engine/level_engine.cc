@@ -18,7 +18,6 @@ constexpr int kFilterBitsPerKey = 10;
 // prefixes.
 constexpr int kBlockRestartInterval = 32;
 constexpr auto kDelayStep = std::chrono::milliseconds(10);
-constexpr std::string_view kUnusedKeySuffix = "\x01\xfe no key of the engine ends with this";
 constexpr std::string_view kValueSizesKey = "\xffvalue-files";
 // A sync is also due after this many times `sync_every_bytes` of values, so that a start has little
 // of the Raft log to apply again.
@@ -364,6 +363,22 @@ uint64_t LevelEngine::RecordBytes() {
   return size_bytes + env_->log_bytes() + waiting()->size_bytes();
 }
 
+// Clients choose the ends of keys, so any key may exist, or be written at any moment. The locks
+// keep all writes out of LevelDB; those that wait in memory will follow the deletion.
+Status LevelEngine::DeleteMissingKeyAfter(std::string key) {
+  const std::lock_guard no_waiting_batch(write_waiting_mutex_);
+  const std::lock_guard no_new_batch(write_mutex_);
+  leveldb::Status found;
+  for (std::string value; found.ok();) {
+    key.push_back('\0');
+    found = database_->Get(ReadOptionsFor(nullptr), key, &value);
+  }
+  if (!found.IsNotFound()) return Translate(found);
+  WriteBatch batch;
+  batch.Delete(key);
+  return WriteToDatabase(batch);
+}
+
 Status LevelEngine::Defragment(std::string* from) {
   // A full disk would stop the engine. If there is no room for this, the check below fails.
   if (values_.AvailableBytes() > 2 * waiting()->size_bytes()) KEEL_RETURN_IF_ERROR(WriteWaiting());
@@ -398,10 +413,8 @@ Status LevelEngine::Defragment(std::string* from) {
   if (!options_.deterministic) {
     // LevelDB rewrites a table of its last level only if newer data overlaps it. So delete a key
     // that does not exist at each end of the part.
-    WriteBatch ends;
-    ends.Delete(*from + std::string(kUnusedKeySuffix));
-    ends.Delete((end.empty() ? "\xff" : end) + std::string(kUnusedKeySuffix));
-    KEEL_RETURN_IF_ERROR(WriteToDatabase(ends));
+    KEEL_RETURN_IF_ERROR(DeleteMissingKeyAfter(*from));
+    KEEL_RETURN_IF_ERROR(DeleteMissingKeyAfter(end.empty() ? "\xff" : end));
     SuspendDelay(1);
     database_->CompactRange(from->empty() ? nullptr : &first, end.empty() ? nullptr : &last);
     SuspendDelay(-1);

@@ -82,6 +82,8 @@ class LevelEngine final : public Engine {
   [[nodiscard]] leveldb::ReadOptions ReadOptionsFor(const EngineSnapshot* snapshot) const;
   [[nodiscard]] uint64_t RecordBytes();
   [[nodiscard]] Status WriteToDatabase(const WriteBatch& batch);
+  // Writes a deletion for a key that is close behind `key` and does not exist.
+  [[nodiscard]] Status DeleteMissingKeyAfter(std::string key);
   // Passes the waiting batches to LevelDB.
   [[nodiscard]] Status WriteWaiting();
   [[nodiscard]] std::shared_ptr<const SortedRuns> waiting() const;

@@ -40,9 +40,28 @@ Listing Sort(const std::vector<std::string>& names) {
   return listing;
 }
 
-Status Cut(FileSystem* files, const std::string& path, uint64_t size_bytes) {
-  KEEL_ASSIGN_OR_RETURN(auto file, files->OpenWritable(path, OpenMode::kExisting));
-  KEEL_RETURN_IF_ERROR(file->Truncate(size_bytes));
+// A flipped bit looks like a torn write, so the bytes that are cut may be needed for a rescue.
+Status KeepTail(FileSystem* files, const TornTail& torn) {
+  KEEL_ASSIGN_OR_RETURN(const std::string bytes, ReadWholeFile(files, torn.path));
+  const std::string_view tail = std::string_view(bytes).substr(torn.offset);
+  if (tail.find_first_not_of('\0') == std::string_view::npos) return {};
+  const std::string directory = DirectoryOf(torn.path);
+  const std::string path = directory + "/cut-" + torn.path.substr(torn.path.rfind('/') + 1) + "-" +
+                           std::to_string(torn.offset);
+  KEEL_ASSIGN_OR_RETURN(const auto file, files->OpenAppendable(path, OpenMode::kCreateOrEmpty));
+  KEEL_RETURN_IF_ERROR(file->Append(tail));
+  KEEL_RETURN_IF_ERROR(file->Sync());
+  KEEL_RETURN_IF_ERROR(file->Close());
+  return files->SyncDirectory(directory);
+}
+
+Status CutTail(FileSystem* files, const TornTail& torn) {
+  if (KEEL_MUTANT(kTornTailKept46)) return {};
+  // A full disk is the usual cause of a torn write, and must not prevent the start.
+  const Status kept = KeepTail(files, torn);
+  if (!kept.ok() && kept.code() != Code::kResourceExhausted) return kept;
+  KEEL_ASSIGN_OR_RETURN(auto file, files->OpenWritable(torn.path, OpenMode::kExisting));
+  KEEL_RETURN_IF_ERROR(file->Truncate(torn.offset));
   KEEL_RETURN_IF_ERROR(file->Sync());
   return file->Close();
 }
@@ -53,7 +72,7 @@ Status Damage(const std::string& path, uint64_t offset, std::string_view error_t
 }
 
 // Reads a file in log format. A null `torn` means that a damaged end is an error; otherwise the
-// damaged end is truncated and added to `torn`.
+// damaged end is added to `torn`.
 Result<std::vector<std::string>> ReadRecords(FileSystem* files, const std::string& path,
                                              std::vector<TornTail>* torn,
                                              size_t record_bytes_max = SIZE_MAX) {
@@ -61,7 +80,6 @@ Result<std::vector<std::string>> ReadRecords(FileSystem* files, const std::strin
   LevelLogScan scan = ScanLevelLog(bytes, record_bytes_max);
   if (scan.good_bytes == bytes.size()) return std::move(scan.records);
   if (torn == nullptr) return Damage(path, scan.good_bytes, scan.error_text);
-  if (!KEEL_MUTANT(kTornTailKept46)) KEEL_RETURN_IF_ERROR(Cut(files, path, scan.good_bytes));
   torn->push_back({.path = path,
                    .offset = scan.good_bytes,
                    .cut_bytes = bytes.size() - scan.good_bytes,
@@ -162,6 +180,8 @@ Result<LevelRepair> PrepareLevelDirectory(FileSystem* files, const std::string& 
     return Damage(manifest_path, 0, read.message());
   }
   KEEL_RETURN_IF_ERROR(CheckLogs(files, directory, listing, manifest, &repair.torn));
+  // Only now is it known that the rest is consistent. A damaged store stays as it is.
+  for (const TornTail& torn : repair.torn) KEEL_RETURN_IF_ERROR(CutTail(files, torn));
   return repair;
 }
 

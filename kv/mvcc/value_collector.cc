@@ -1,6 +1,7 @@
 #include "kv/mvcc/value_collector.h"
 
 #include <algorithm>
+#include <set>
 #include <utility>
 #include <vector>
 
@@ -85,6 +86,12 @@ Status ValueCollector::Continue(size_t records_max) {
   if (!has_ended) return {};
   if (pass_ == Pass::kMove) return Finish();
   records_ = measured_records_;
+  // If a record points to a missing file, the store may have lost newer pointers. Then a file to
+  // which nothing points may have the only copy of those values.
+  const auto is_missing = [](const auto& entry) {
+    return entry.second.live_bytes > 0 && entry.second.usage.disk_bytes == 0;
+  };
+  if (std::ranges::any_of(files_, is_missing)) files_.clear();
   pass_ = Pass::kMove;
   next_key_ = layout_.Prefix(Family::kData);
   return ChooseFiles() == 0 ? Finish() : Status();
@@ -93,17 +100,27 @@ Status ValueCollector::Continue(size_t records_max) {
 Result<bool> ValueCollector::Measure(size_t records_max) {
   const uint64_t end = measured_records_ + records_max;
   std::string newer_key;
+  std::set<uint64_t> open_files;
   return VisitVersions(
       engine_->Iterate({.fill_cache = false}).get(), &next_key_,
       [&] { return measured_records_ == end; },
       [&](std::string_view key, const DataRecord& record) {
         ++measured_records_;
         if (KEEL_MUTANT(kHistoryIsGarbage)) {
-          key.remove_suffix(sizeof(uint64_t));
-          if (std::exchange(newer_key, key) == key) return Status();
+          const std::string_view prefix = key.substr(0, key.size() - sizeof(uint64_t));
+          if (std::exchange(newer_key, prefix) == prefix) return Status();
         }
-        const auto file = files_.find(record.pointer.file);
-        if (file != files_.end()) file->second.live_bytes += record.pointer.size_bytes;
+        const uint64_t number = record.pointer.file;
+        if (!record.has_pointer() || open_files.contains(number)) return Status();
+        const auto found = files_.find(number);
+        if (found == files_.end() || found->second.usage.disk_bytes == 0) {
+          // The file is open or missing. A read that fails also asks for the value's repair.
+          if (ValueReader(engine_).Read(key, record.pointer).ok() && found == files_.end()) {
+            open_files.insert(number);
+            return Status();
+          }
+        }
+        files_[number].live_bytes += record.pointer.size_bytes;
         return Status();
       });
 }

@@ -107,6 +107,31 @@ TEST_F(DamageTest, ChangedByteNeverCausesWrongData) {
   EXPECT_GT(reported_, tried_ / 8);
 }
 
+TEST_F(DamageTest, ARefusedStartCutsNothingAndAnAcceptedOneKeepsWhatItCuts) {
+  Fill(0);
+  const simfs::Image image = world_.disk().ImageNow();
+  int refused = 0;
+  int accepted = 0;
+  for (const auto& [path, bytes] : image.files) {
+    if (!path.ends_with(".log") && path.find("MANIFEST") == std::string::npos) continue;
+    simfs::SimulatedFileSystem disk(image);
+    ASSERT_TRUE(disk.FlipBit(path, 8 * (bytes->size() - 3)).ok());
+    const std::string damaged = ReadWholeFile(&disk, path).value();
+    const Result<LevelRepair> repair = PrepareLevelDirectory(&disk, DirectoryOf(path));
+    std::string kept = ReadWholeFile(&disk, path).value();
+    for (const auto& [other, tail] : disk.ImageNow().files) {
+      if (other.find("/cut-") != std::string::npos) kept += *tail;
+    }
+    EXPECT_EQ(kept, damaged) << path;
+    ++(repair.ok() ? accepted : refused);
+    if (!repair.ok()) {
+      EXPECT_EQ(disk.SizeBytes(path).value(), damaged.size());
+    }
+  }
+  EXPECT_GT(refused, 0);
+  EXPECT_GT(accepted, 0);
+}
+
 TEST_F(DamageTest, ChangedByteOfACompressedLogNeverCausesWrongData) {
   Fill(0, std::string(1'100, 'v'));
   const simfs::Image image = world_.disk().ImageNow();

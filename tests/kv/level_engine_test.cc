@@ -391,6 +391,28 @@ TEST(LevelCompaction, WaitsForMoreTablesButDelaysNoWriteAndNoDefragmentation) {
   EXPECT_LT(count_new_tables(), 4);
 }
 
+// The engine deletes a key behind each end of a part, to make LevelDB rewrite the part's tables.
+TEST(LevelDefragmentation, KeepsTheKeysRightBehindTheEndsOfItsParts) {
+  simfs::SimulatedFileSystem disk;
+  const auto engine =
+      LevelEngine::Open({.files = &disk, .directory = "/kv", .defragment_bytes = 1}).value();
+  std::vector<std::string> keys;
+  for (const std::string begin : {"", "key"}) {
+    for (size_t zeros = 1; zeros <= 3; ++zeros) keys.push_back(begin + std::string(zeros, '\0'));
+  }
+  WriteBatch puts;
+  for (const std::string& key : keys) puts.Put(key, "value");
+  ASSERT_TRUE(engine->Write(puts, Index(1)).ok());
+  std::string from;
+  do {
+    ASSERT_TRUE(engine->Defragment(&from).ok());
+  } while (!from.empty());
+  for (const std::string& key : keys) {
+    std::string value;
+    EXPECT_TRUE(engine->Get(key, &value).value()) << key.size();
+  }
+}
+
 TEST(LevelDefragmentation, FreesRecordsThatAReaderKeptDuringTheLastRun) {
   simfs::SimulatedFileSystem disk;
   const auto engine =

@@ -377,6 +377,36 @@ TEST_F(ValuesTest, OneReadFindsAllValuesOfALostFile) {
   ExpectSameKeys();
 }
 
+TEST_F(ValuesTest, NothingIsDeletedWhileARecordPointsToAMissingFile) {
+  LoadAndDeleteHalf();
+  Open();
+  const simfs::Image before = disk_.ImageNow();
+  Collect(ValueCollector::Effort::kThorough);
+  // The store loses the collector's moves, as if its log had been cut, and the old files are gone.
+  WriteBatch old_pointers;
+  {
+    simfs::SimulatedFileSystem old_disk(before);
+    const auto old =
+        LevelEngine::Open({.files = &old_disk, .directory = "/kv", .deterministic = true}).value();
+    const std::string family = Layout(0).Prefix(Family::kData);
+    const auto at = old->Iterate({});
+    for (at->Seek(family); at->Valid() && at->key().starts_with(family); at->Next()) {
+      old_pointers.Put(at->key(), at->value());
+    }
+  }
+  ASSERT_TRUE(engine_->Write(old_pointers, Index()).ok());
+  Open();
+  const uint64_t moved_bytes = ValueFileBytes();
+  Collect(ValueCollector::Effort::kThorough);
+  EXPECT_EQ(ValueFileBytes(), moved_bytes);
+  EXPECT_GT(values().FindDamagedFiles().count, 0u);
+
+  while (RepairDamaged() > 0) Collect(ValueCollector::Effort::kThorough);
+  ExpectSameKeys();
+  EXPECT_EQ(values().FindDamagedFiles().count, 0u);
+  EXPECT_LT(ValueFileBytes(), 3 * moved_bytes / 2);
+}
+
 TEST_F(ValuesTest, SnapshotsHaveTheValuesAndNoPointers) {
   for (int round = 0; round < 2; ++round) Load(100);
   SnapshotReader reader(store_->view(), {.chunk_bytes = 10'000});

@@ -1,6 +1,7 @@
 #include "kv/auth/key_set.h"
 
 #include <algorithm>
+#include <iterator>
 #include <utility>
 
 namespace keel::kv {
@@ -12,22 +13,28 @@ KeySet::Interval KeySet::ToInterval(const KeyRange& keys) {
   return {.begin = keys.begin, .end = keys.end};
 }
 
-KeySet::KeySet(const std::vector<KeyRange>& ranges) {
-  std::vector<Interval> sorted;
-  sorted.reserve(ranges.size());
-  for (const KeyRange& range : ranges) sorted.push_back(ToInterval(range));
-  std::sort(sorted.begin(), sorted.end(),
-            [](const Interval& a, const Interval& b) { return a.begin < b.begin; });
-  for (Interval& next : sorted) {
-    Interval* last = intervals_.empty() ? nullptr : &intervals_.back();
-    // An interval without an end contains all later intervals.
-    if (last != nullptr && !last->end.has_value()) break;
-    if (last == nullptr || next.begin > *last->end) {
-      intervals_.push_back(std::move(next));
-    } else if (!next.end.has_value() || *next.end > *last->end) {
-      last->end = std::move(next.end);
-    }
+KeySet::KeySet(std::vector<KeyRange> ranges) {
+  // In this order, no interval has to move.
+  std::ranges::sort(ranges, {}, &KeyRange::begin);
+  for (const KeyRange& keys : ranges) Add(keys);
+}
+
+void KeySet::Add(const KeyRange& keys) {
+  Interval added = ToInterval(keys);
+  if (added.end.has_value() && *added.end <= added.begin) return;
+  // The intervals from `first` on and before `last` overlap or touch the new one.
+  const auto first = std::ranges::partition_point(intervals_, [&](const Interval& other) {
+    return other.end.has_value() && *other.end < added.begin;
+  });
+  const auto last = std::partition_point(first, intervals_.end(), [&](const Interval& other) {
+    return !added.end.has_value() || other.begin <= *added.end;
+  });
+  if (first != last) {
+    const std::optional<std::string>& end = std::prev(last)->end;
+    if (first->begin < added.begin) added.begin = first->begin;
+    if (added.end.has_value() && (!end.has_value() || *end > *added.end)) added.end = end;
   }
+  intervals_.insert(intervals_.erase(first, last), std::move(added));
 }
 
 bool KeySet::Covers(const KeyRange& keys) const {

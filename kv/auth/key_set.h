@@ -13,8 +13,11 @@ namespace keel::kv {
 class KeySet {
  public:
   KeySet() = default;
-  explicit KeySet(const std::vector<KeyRange>& ranges);
+  explicit KeySet(std::vector<KeyRange> ranges);
 
+  void Add(const KeyRange& keys);
+
+  [[nodiscard]] bool empty() const { return intervals_.empty(); }
   // Returns whether every key of the range is in the set.
   [[nodiscard]] bool Covers(const KeyRange& keys) const;
 

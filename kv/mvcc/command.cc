@@ -192,12 +192,14 @@ void Visit(Codec& a, Is<SourceUpdate> auto& v) {
 
 namespace {
 
-// Most commands have no session and no user, so one byte of flags replaces these fields.
+// Most commands have no session, no user and no budget, so one byte of flags replaces these fields.
 constexpr uint8_t kHasSession = 1;
 constexpr uint8_t kHasUser = 2;
+constexpr uint8_t kHasBudget = 4;
 
-uint8_t OriginFlags(const Origin& origin) {
-  uint8_t flags = 0;
+uint8_t HeadFlags(const Command& command) {
+  const Origin& origin = command.origin;
+  uint8_t flags = command.budget_bytes != 0 ? kHasBudget : 0;
   if (!origin.session.IsNone() || origin.sequence != 0 || origin.lowest_unacknowledged != 0) {
     flags |= kHasSession;
   }
@@ -206,7 +208,8 @@ uint8_t OriginFlags(const Origin& origin) {
 }
 
 template <class Codec>
-void VisitOrigin(Codec& a, auto& origin, uint8_t flags) {
+void VisitHead(Codec& a, Is<Command> auto& command, uint8_t flags) {
+  auto& origin = command.origin;
   if (flags & kHasSession) {
     a(origin.session);
     a(origin.sequence);
@@ -216,6 +219,7 @@ void VisitOrigin(Codec& a, auto& origin, uint8_t flags) {
     a(origin.user);
     a(origin.auth_revision);
   }
+  if (flags & kHasBudget) a(command.budget_bytes);
 }
 
 // Estimates the encoded size of the puts in an operation, so that the string does not copy their
@@ -239,11 +243,11 @@ void AppendCommand(const Command& command, std::string* out) {
   constexpr size_t kOriginBytes = 32;
   out->reserve(out->size() + kOriginBytes + command.origin.user.size() +
                EstimateBytes(command.operation));
-  const uint8_t flags = OriginFlags(command.origin);
+  const uint8_t flags = HeadFlags(command);
   out->push_back(static_cast<char>(command.version));
   out->push_back(static_cast<char>(flags));
   Encoder encoder(out);
-  VisitOrigin(encoder, command.origin, flags);
+  VisitHead(encoder, command, flags);
   encoder.OneOf(command.operation);
 }
 
@@ -261,15 +265,15 @@ bool DecodeCommand(std::string_view bytes, Command* command) {
   if (bytes.size() < kCommandHeadBytes || VersionOf(bytes) == 0) return false;
   command->version = static_cast<uint8_t>(bytes[0]);
   const auto flags = static_cast<uint8_t>(bytes[1]);
-  if (flags > (kHasSession | kHasUser)) return false;
+  command->budget_bytes = 0;
   Origin& origin = command->origin;
   origin.session = {};
   origin.sequence = origin.lowest_unacknowledged = 0;
   origin.user.clear();
   origin.auth_revision = {};
   Decoder decoder(bytes.substr(kCommandHeadBytes));
-  VisitOrigin(decoder, origin, flags);
-  if (!decoder.ok() || OriginFlags(origin) != flags) return false;
+  VisitHead(decoder, *command, flags);
+  if (!decoder.ok() || HeadFlags(*command) != flags) return false;
   decoder.OneOf(command->operation);
   return decoder.Finished();
 }
@@ -284,8 +288,8 @@ std::optional<LeaseRevokeOp> DecodeLeaseRevoke(std::string_view bytes) {
   static const size_t revoke_kind = Operation(LeaseRevokeOp()).index();
   if (bytes.size() < kCommandHeadBytes) return std::nullopt;
   Decoder decoder(bytes.substr(kCommandHeadBytes));
-  Origin origin;
-  VisitOrigin(decoder, origin, static_cast<uint8_t>(bytes[1]));
+  Command head;
+  VisitHead(decoder, head, static_cast<uint8_t>(bytes[1]));
   uint64_t kind = 0;
   decoder(kind);
   if (!decoder.ok() || kind != revoke_kind) return std::nullopt;

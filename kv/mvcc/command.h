@@ -266,6 +266,10 @@ struct Command {
   // The oldest cluster version in which all members understand the command. The leader refuses it
   // in an older cluster (docs/upgrades.md).
   uint8_t version = 1;
+  // The most that the command may read: its reply, and the keys and values that it compares,
+  // counts, sorts or copies. A command that reads more is refused and changes nothing. 0 means no
+  // limit.
+  uint64_t budget_bytes = 0;
 };
 
 inline constexpr int kNestingMax = 16;

@@ -28,6 +28,8 @@ namespace keel::kv {
   X(kCorrupt, 11, kDataLoss, "corrupt cluster")                                                   \
   X(kAnswerTooLarge, 12, kResourceExhausted, "the answer is too large: ask with a limit")         \
   X(kBadCommand, 13, kInvalidArgument, "malformed request")                                       \
+  X(kOverBudget, 14, kResourceExhausted,                                                          \
+    "the request reads too much to be a write: use a Range, or raise --max-txn-read-bytes")       \
   X(kLeaseNotFound, 20, kNotFound, "requested lease not found")                                   \
   X(kLeaseExists, 21, kFailedPrecondition, "lease already exists")                                \
   X(kLeaseTtlTooLarge, 22, kOutOfRange, "too large lease TTL")                                    \

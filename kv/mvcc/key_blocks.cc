@@ -140,8 +140,8 @@ KeyRange KeyBlocks::RangeOf(Blocks::const_iterator block) const {
   return {.begin = block->first, .end = next == blocks_.end() ? std::string(1, '\0') : next->first};
 }
 
-KeyBlocks::Counted KeyBlocks::Count(const KeyRange& keys, Revision at) const {
-  Counted counted;
+CountedKeys KeyBlocks::Count(const KeyRange& keys, Revision at) const {
+  CountedKeys counted;
   if (keys.IsSingle()) return {.rest = {keys}};
   if (!keys.Contains(keys.begin)) return counted;
   const std::lock_guard lock(mutex_);

@@ -22,6 +22,7 @@
 #include <vector>
 
 #include "kv/engine/engine.h"
+#include "kv/mvcc/key_source.h"
 #include "kv/mvcc/layout.h"
 #include "kv/mvcc/state.h"
 #include "kv/mvcc/types.h"
@@ -37,11 +38,7 @@ class KeyBlocks {
   // Returns false only if the key does not exist at the last Update.
   [[nodiscard]] bool MayExist(std::string_view key) const;
 
-  struct Counted {
-    uint64_t count = 0;
-    std::vector<KeyRange> rest;  // the parts of the range that the caller must count itself
-  };
-  [[nodiscard]] Counted Count(const KeyRange& keys, Revision at) const;
+  [[nodiscard]] CountedKeys Count(const KeyRange& keys, Revision at) const;
 
   // Returns a key after the beginning of the range that divides it roughly in halves, unless the
   // range seems to have fewer than `keys_min` keys.

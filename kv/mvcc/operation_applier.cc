@@ -1,8 +1,12 @@
 #include "kv/mvcc/operation_applier.h"
 
+#include <algorithm>
+#include <optional>
 #include <utility>
 
-#include "kv/mvcc/range.h"
+#include "base/check.h"
+#include "kv/mvcc/range_reader.h"
+#include "kv/mvcc/read_txn.h"
 #include "kv/mvcc/txn.h"
 
 namespace keel::kv {
@@ -16,17 +20,23 @@ const std::vector<RequestOp>& Branch(const TxnOp& op, bool success) {
 }  // namespace
 
 Result<Outcome> OperationApplier::Put(const PutOp& op) {
-  Outcome outcome;
-  KEEL_ASSIGN_OR_RETURN(outcome.error, CheckPut(op));
-  if (outcome.error != KvError::kNone) return outcome;
-  KEEL_ASSIGN_OR_RETURN(outcome.answer, RunPut(op));
-  return outcome;
+  KEEL_ASSIGN_OR_RETURN(const KvError refused, CheckPut(op));
+  if (refused != KvError::kNone) return Outcome{.error = refused};
+  if (!op.prev_kv && !op.ignore_value && !op.ignore_lease) {
+    KEEL_RETURN_IF_ERROR(WritePut(op));
+    return Outcome{.answer = PutResult()};
+  }
+  KEEL_ASSIGN_OR_RETURN(PutResult result, PlanPut(op));
+  return Commit(std::move(result));
 }
 
 Result<Outcome> OperationApplier::DeleteRange(const DeleteRangeOp& op) {
-  Outcome outcome;
-  KEEL_ASSIGN_OR_RETURN(outcome.answer, RunDelete(op));
-  return outcome;
+  if (!op.prev_kv) {
+    KEEL_ASSIGN_OR_RETURN(const uint64_t deleted, WriteDelete(op.keys));
+    return Outcome{.answer = DeleteRangeResult{.deleted = deleted}};
+  }
+  KEEL_ASSIGN_OR_RETURN(DeleteRangeResult result, PlanDelete(op));
+  return Commit(std::move(result));
 }
 
 Result<Outcome> OperationApplier::Txn(const TxnOp& op) {
@@ -34,43 +44,36 @@ Result<Outcome> OperationApplier::Txn(const TxnOp& op) {
   if (parts_.no_space && Puts(op)) return Outcome{.error = KvError::kNoSpace};
   Path path;
   KEEL_RETURN_IF_ERROR(Choose(op, &path));
+  if (IsOverBudget()) return Outcome{.error = KvError::kOverBudget};
   size_t at = 0;
-  Outcome outcome;
-  KEEL_ASSIGN_OR_RETURN(outcome.error, Check(op, path, &at));
-  if (outcome.error != KvError::kNone) return outcome;
+  KEEL_ASSIGN_OR_RETURN(const KvError refused, Check(op, path, &at));
+  if (refused != KvError::kNone) return Outcome{.error = refused};
   at = 0;
-  KEEL_ASSIGN_OR_RETURN(outcome.answer, Run(op, path, &at));
-  // etcd also counts only transactions with more than one operation.
-  if (parts_.counts != nullptr && done_ > 1) parts_.counts->txns.Add();
-  return outcome;
+  KEEL_ASSIGN_OR_RETURN(TxnResult result, PlanTxn(op, path, &at));
+  return Commit(std::move(result));
 }
 
-void OperationApplier::Count(Tally OperationCounts::*kind, uint64_t put_bytes) {
-  ++done_;
-  if (parts_.counts == nullptr) return;
-  (parts_.counts->*kind).Add();
-  if (put_bytes != 0) parts_.counts->put_bytes.Add(put_bytes);
+bool OperationApplier::IsOverBudget(uint64_t more_bytes) const {
+  return parts_.budget_bytes != 0 &&
+         spent_bytes_ + keys_.skipped_bytes() + more_bytes > parts_.budget_bytes;
 }
 
-Result<bool> OperationApplier::Holds(const Compare& compare) {
-  bool any = false;
-  bool all = true;
-  const auto visit = [&](KeyValue kv) -> Result<bool> {
-    if (compare.target == CompareTarget::kValue)
-      KEEL_RETURN_IF_ERROR(parts_.pending->LoadValue(&kv));
-    any = true;
-    all = kv::Holds(compare, kv);
-    return all;
-  };
-  KEEL_RETURN_IF_ERROR(parts_.pending->ForEachLive(compare.keys, visit));
-  if (any) return all;
-  return MatchesMissingKey(compare);
+// ---- compares ----
+
+Result<bool> OperationApplier::Evaluate(const Compare& compare) {
+  CompareReader reader(keys_, compare);
+  while (!reader.done()) {
+    if (IsOverBudget()) return false;
+    KEEL_ASSIGN_OR_RETURN(const size_t bytes, reader.Step());
+    spent_bytes_ += kKeyCostBytes + bytes;
+  }
+  return reader.holds();
 }
 
 Status OperationApplier::Choose(const TxnOp& op, Path* path) {
   bool success = true;
   for (const Compare& compare : op.compares) {
-    KEEL_ASSIGN_OR_RETURN(const bool holds, Holds(compare));
+    KEEL_ASSIGN_OR_RETURN(const bool holds, Evaluate(compare));
     success = success && holds;
     if (!success) break;
   }
@@ -82,6 +85,8 @@ Status OperationApplier::Choose(const TxnOp& op, Path* path) {
   }
   return Status::Ok();
 }
+
+// ---- checks ----
 
 KvError OperationApplier::CheckRead(const RangeRequest& request) const {
   if (request.revision > parts_.state->revision) return KvError::kFutureRevision;
@@ -119,105 +124,133 @@ Result<KvError> OperationApplier::Check(const TxnOp& op, const Path& path, size_
   return KvError::kNone;
 }
 
-Result<TxnResult> OperationApplier::Run(const TxnOp& op, const Path& path, size_t* at) {
+// ---- the plan and the reply ----
+
+Result<TxnResult> OperationApplier::PlanTxn(const TxnOp& op, const Path& path, size_t* at) {
   TxnResult result{.succeeded = path[(*at)++], .results = {}};
   const std::vector<RequestOp>& requests = Branch(op, result.succeeded);
   result.results.reserve(requests.size());
   for (const RequestOp& request : requests) {
-    KEEL_ASSIGN_OR_RETURN(OpResult one, RunOp(request, path, at));
+    if (IsOverBudget()) break;
+    KEEL_ASSIGN_OR_RETURN(OpResult one, PlanOp(request, path, at));
     result.results.push_back(std::move(one));
   }
   return result;
 }
 
-Result<OpResult> OperationApplier::RunOp(const RequestOp& op, const Path& path, size_t* at) {
+Result<OpResult> OperationApplier::PlanOp(const RequestOp& op, const Path& path, size_t* at) {
   if (const auto* put = std::get_if<PutOp>(&op)) {
-    KEEL_ASSIGN_OR_RETURN(PutResult result, RunPut(*put));
+    KEEL_ASSIGN_OR_RETURN(PutResult result, PlanPut(*put));
     return OpResult(std::move(result));
   }
   if (const auto* remove = std::get_if<DeleteRangeOp>(&op)) {
-    KEEL_ASSIGN_OR_RETURN(DeleteRangeResult result, RunDelete(*remove));
+    KEEL_ASSIGN_OR_RETURN(DeleteRangeResult result, PlanDelete(*remove));
     return OpResult(std::move(result));
   }
   if (const auto* nested = std::get_if<NestedTxn>(&op)) {
     NestedTxnResult result;
-    KEEL_ASSIGN_OR_RETURN(TxnResult inner, Run(nested->txn.front(), path, at));
+    KEEL_ASSIGN_OR_RETURN(TxnResult inner, PlanTxn(nested->txn.front(), path, at));
     result.txn.push_back(std::move(inner));
     return OpResult(std::move(result));
   }
   const auto* range = std::get_if<RangeRequest>(&op);
   KEEL_CHECK(range != nullptr) << "validation accepted an empty request";
-  KEEL_ASSIGN_OR_RETURN(RangeResult result, RunRange(*range));
+  ++ranges_;
+  KEEL_ASSIGN_OR_RETURN(RangeResult result, Read(*range));
   return OpResult(std::move(result));
 }
 
-Result<PutResult> OperationApplier::RunPut(const PutOp& op) {
-  if (op.prev_kv || op.ignore_value || op.ignore_lease) return RunPutWithPrevious(op);
-  Count(&OperationCounts::puts, op.key.size() + op.value.size());
-  KEEL_RETURN_IF_ERROR(parts_.pending->Put(op));
-  return PutResult();
-}
-
-Result<PutResult> OperationApplier::RunPutWithPrevious(PutOp op) {
-  std::optional<KeyValue> old;
-  KEEL_RETURN_IF_ERROR(parts_.pending->ForEachLive({.begin = op.key}, [&](KeyValue kv) {
-    old = std::move(kv);
-    return true;
-  }));
-  if (old.has_value() && (op.prev_kv || op.ignore_value)) {
-    KEEL_RETURN_IF_ERROR(parts_.pending->LoadValue(&*old));
+Result<PutResult> OperationApplier::PlanPut(const PutOp& op) {
+  PutResult result;
+  if (op.prev_kv) {
+    KEEL_ASSIGN_OR_RETURN(RangeResult old, Read({.keys = {.begin = op.key}}));
+    if (!old.kvs.empty()) result.previous = std::move(old.kvs.front());
   }
-  if (op.ignore_value && old.has_value()) {
-    op.value = old->value;
-    op.value_offset = 0;
+  const PutOp* put = &op;
+  if (op.ignore_value || op.ignore_lease) {
+    KEEL_ASSIGN_OR_RETURN(std::optional<KeyValue> old,
+                          keys_.Get(op.key, keys_.revision(), op.ignore_value));
+    KEEL_CHECK(old.has_value()) << "CheckPut accepted a missing key";
+    spent_bytes_ += old->value.size();
+    PutOp& completed = completed_puts_.emplace_back(op);
+    if (op.ignore_lease) completed.lease = old->lease;
+    if (op.ignore_value) {
+      completed.value = std::move(old->value);
+      completed.value_offset = 0;
+    }
+    put = &completed;
   }
-  if (op.ignore_lease && old.has_value()) op.lease = old->lease;
-  if (!op.prev_kv) old.reset();
-  op.prev_kv = op.ignore_value = op.ignore_lease = false;
-  KEEL_RETURN_IF_ERROR(RunPut(op).status());
-  return PutResult{std::move(old)};
-}
-
-Result<DeleteRangeResult> OperationApplier::RunDelete(const DeleteRangeOp& op) {
-  Count(&OperationCounts::deletes);
-  DeleteRangeResult result;
-  if (op.keys.IsSingle() && !op.prev_kv) {
-    KEEL_ASSIGN_OR_RETURN(const bool deleted, parts_.pending->Delete(op.keys.begin));
-    result.deleted = deleted ? 1 : 0;
-    return result;
-  }
-  // The keys are collected first, because a deletion changes the data that is being read.
-  std::vector<KeyValue> found;
-  const auto visit = [&](KeyValue kv) -> Result<bool> {
-    if (op.prev_kv) KEEL_RETURN_IF_ERROR(parts_.pending->LoadValue(&kv));
-    found.push_back(std::move(kv));
-    return true;
-  };
-  KEEL_RETURN_IF_ERROR(parts_.pending->ForEachLive(op.keys, visit));
-  for (const KeyValue& kv : found) {
-    KEEL_ASSIGN_OR_RETURN(const bool deleted, parts_.pending->Delete(kv.key));
-    KEEL_CHECK(deleted) << "a live key could not be found for deletion";
-  }
-  result.deleted = found.size();
-  if (op.prev_kv) result.previous = std::move(found);
+  keys_.PlanPut(put);
+  planned_.emplace_back(put);
   return result;
 }
 
-Result<RangeResult> OperationApplier::RunRange(const RangeRequest& request) {
-  Count(&OperationCounts::ranges);
-  if (!request.revision.IsNone()) {
-    KEEL_CHECK(parts_.past != nullptr) << "a read of an old revision needs a read view";
-    return parts_.past->Range(request);
+// Deleting must always be possible, so the keys that it removes cost nothing.
+Result<DeleteRangeResult> OperationApplier::PlanDelete(const DeleteRangeOp& op) {
+  KEEL_ASSIGN_OR_RETURN(RangeResult old, Read({.keys = op.keys, .count_only = !op.prev_kv},
+                                              op.prev_kv ? Cost::kCharged : Cost::kFree));
+  keys_.PlanDelete(op.keys);
+  planned_.emplace_back(&op);
+  return DeleteRangeResult{.deleted = old.count, .previous = std::move(old.kvs)};
+}
+
+Result<RangeResult> OperationApplier::Read(const RangeRequest& request, Cost cost) {
+  const uint64_t room_bytes = parts_.kept_bytes_max - std::min(parts_.kept_bytes_max, reply_bytes_);
+  RangeCollector collector(keys_, request,
+                           {.bytes_max = request.bytes_max, .kept_bytes_max = room_bytes});
+  const auto cost_bytes = [&] { return cost == Cost::kFree ? 0 : collector.cost_bytes(); };
+  while (!collector.done() && !IsOverBudget(cost_bytes())) {
+    KEEL_RETURN_IF_ERROR(collector.Step().status());
   }
-  RangeAssembler assembler(request);
-  const auto visit = [&](KeyValue kv) -> Result<bool> {
-    if (!assembler.Wants()) return true;
-    if (assembler.needs_value()) KEEL_RETURN_IF_ERROR(parts_.pending->LoadValue(&kv));
-    assembler.Add(std::move(kv));
-    return true;
-  };
-  KEEL_RETURN_IF_ERROR(parts_.pending->ForEachLive(request.keys, visit));
-  return assembler.Finish();
+  spent_bytes_ += cost_bytes();
+  if (!collector.done()) return RangeResult();
+  RangeResult result = collector.TakeResult();
+  if (result.error == KvError::kNone) reply_bytes_ += collector.result_bytes();
+  return result;
+}
+
+// ---- changes ----
+
+Result<Outcome> OperationApplier::Commit(OutcomeValue answer) {
+  if (IsOverBudget()) return Outcome{.error = KvError::kOverBudget};
+  for (const auto& change : planned_) {
+    const auto* const put = std::get_if<const PutOp*>(&change);
+    KEEL_RETURN_IF_ERROR(put != nullptr
+                             ? WritePut(**put)
+                             : WriteDelete(std::get<const DeleteRangeOp*>(change)->keys).status());
+  }
+  if (parts_.counts != nullptr) {
+    parts_.counts->ranges.Add(ranges_);
+    // etcd also counts only transactions with more than one operation.
+    if (planned_.size() + ranges_ > 1) parts_.counts->txns.Add();
+  }
+  return Outcome{.answer = std::move(answer), .is_partial = reply_bytes_ > parts_.kept_bytes_max};
+}
+
+Status OperationApplier::WritePut(const PutOp& op) {
+  if (parts_.counts != nullptr) {
+    parts_.counts->puts.Add();
+    parts_.counts->put_bytes.Add(op.key.size() + op.value.size());
+  }
+  return parts_.pending->Put(op);
+}
+
+Result<uint64_t> OperationApplier::WriteDelete(const KeyRange& keys) {
+  if (parts_.counts != nullptr) parts_.counts->deletes.Add();
+  if (keys.IsSingle()) {
+    KEEL_ASSIGN_OR_RETURN(const bool has_existed, parts_.pending->Delete(keys.begin));
+    return uint64_t{has_existed};
+  }
+  // The cursor shows the keys from before the command, so an earlier delete may have taken some.
+  const TxnKeys before(parts_.pending, *parts_.state);
+  const std::unique_ptr<KeyCursor> cursor = before.Walk(keys, before.revision(), true);
+  uint64_t deleted = 0;
+  while (cursor->Next()) {
+    KEEL_ASSIGN_OR_RETURN(const bool has_existed, parts_.pending->Delete(cursor->key()));
+    deleted += has_existed ? 1 : 0;
+  }
+  KEEL_RETURN_IF_ERROR(cursor->status());
+  return deleted;
 }
 
 }  // namespace keel::kv

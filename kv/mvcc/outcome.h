@@ -53,6 +53,9 @@ struct Outcome {
   KvError error = KvError::kNone;
   Revision revision;  // the store's revision after the command
   OutcomeValue answer;
+  // Keys are missing from the answer, because no client waits for it on this member, or because the
+  // member has built too many large answers at once. Not encoded.
+  bool is_partial = false;
   friend bool operator==(const Outcome&, const Outcome&) = default;
 };
 

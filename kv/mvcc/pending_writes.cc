@@ -1,7 +1,6 @@
 #include "kv/mvcc/pending_writes.h"
 
 #include <algorithm>
-#include <map>
 #include <utility>
 
 #include "base/check.h"
@@ -70,49 +69,24 @@ Result<std::optional<KeyMetadata>> PendingWrites::SeekHead(std::string_view key,
   return std::optional<KeyMetadata>(head);
 }
 
-Status PendingWrites::LoadValue(KeyValue* kv) {
-  if (const auto found = written_->find(HashOf(kv->key)); found != written_->end()) {
-    kv->value = events_[found->second.event_at].kv.value;
-    return {};
+Result<std::string> PendingWrites::ValueAt(std::string_view key, Revision mod) {
+  if (const auto found = written_->find(HashOf(key)); found != written_->end()) {
+    const KeyValueView& newest = events_[found->second.event_at].kv;
+    if (newest.mod == mod) return std::string(newest.value);
   }
-  const std::string at = parts_.layout->DataKey(kv->key, kv->mod);
+  const std::string at = parts_.layout->DataKey(key, mod);
   std::string bytes;
   const EngineSnapshotPtr snapshot = parts_.engine->Snapshot();  // keeps the value's file
   KEEL_ASSIGN_OR_RETURN(const bool there, parts_.engine->Get(at, &bytes, snapshot.get()));
   DataRecord record;
   if (!there || !DecodeData(bytes, &record) || record.deleted) return UndecodableRecord(at);
   ValueReader values(parts_.engine);
-  KEEL_ASSIGN_OR_RETURN(kv->value, ReadValue(&values, at, record));
-  return {};
+  KEEL_ASSIGN_OR_RETURN(const std::string_view value, ReadValue(&values, at, record));
+  return std::string(value);
 }
 
-Status PendingWrites::ForEachLive(const KeyRange& keys, const Visitor& visit) {
-  if (keys.IsSingle()) {
-    KEEL_ASSIGN_OR_RETURN(const auto head, FindHead(keys.begin));
-    return head.has_value() ? visit(MetadataOf(keys.begin, *head)).status() : Status();
-  }
-  std::map<std::string_view, const Written*> mine;
-  for (const auto& [key_hash, written] : *written_) {
-    const std::string_view key = events_[written.event_at].kv.key;
-    if (keys.Contains(key)) mine.emplace(key, &written);
-  }
-  VersionIterator walk(parts_.engine, *parts_.layout, keys);
-  bool has_stored = walk.Next();
-  auto next = mine.begin();
-  for (bool wants_more = true; wants_more && (has_stored || next != mine.end());) {
-    if (next == mine.end() || (has_stored && walk.key() < next->first)) {
-      KEEL_ASSIGN_OR_RETURN(wants_more,
-                            visit(MetadataOf(walk.key(), walk.record().MetadataAt(walk.mod()))));
-      has_stored = walk.Next();
-      continue;
-    }
-    // This batch has changed the key, so the engine's version is out of date.
-    if (has_stored && walk.key() == next->first) has_stored = walk.Next();
-    const auto& [key, written] = *next++;
-    if (!written->head.has_value()) continue;
-    KEEL_ASSIGN_OR_RETURN(wants_more, visit(MetadataOf(key, *written->head)));
-  }
-  return walk.status();
+std::unique_ptr<KeyCursor> PendingWrites::WalkStored(const KeyRange& keys, Revision at) const {
+  return std::make_unique<VersionIterator>(parts_.engine, *parts_.layout, keys, at);
 }
 
 void PendingWrites::PutRecords(std::string_view key, const DataRecord& data,
@@ -195,6 +169,7 @@ void PendingWrites::PutDeletion(std::string_view key, Revision previous) {
 
 std::string_view PendingWrites::Keep(std::string_view bytes) {
   if (bytes.empty()) return {};
+  kept_bytes_ += bytes.size();
   char* const copy = static_cast<char*>(arena_.allocate(bytes.size(), 1));
   return {copy, bytes.copy(copy, bytes.size())};
 }
@@ -263,6 +238,7 @@ void PendingWrites::Clear() {
   const size_t keys = written_->size();
   written_.reset();
   arena_.release();
+  kept_bytes_ = 0;
   // The next batch probably has as many keys.
   written_.emplace(std::min(keys, kArenaStartBytes / 16), &arena_);
   events_.clear();

@@ -8,7 +8,6 @@
 #pragma once
 
 #include <cstddef>
-#include <functional>
 #include <memory>
 #include <memory_resource>
 #include <optional>
@@ -23,6 +22,7 @@
 #include "kv/engine/value_files.h"
 #include "kv/mvcc/command.h"
 #include "kv/mvcc/key_cache.h"
+#include "kv/mvcc/key_source.h"
 #include "kv/mvcc/layout.h"
 #include "kv/mvcc/live_quota.h"
 #include "kv/mvcc/revision_index.h"
@@ -51,11 +51,16 @@ class PendingWrites {
   [[nodiscard]] Result<std::optional<KeyMetadata>> FindHead(std::string_view key) {
     return FindHead(key, HashOf(key));
   }
-  // Calls visit(kv) for each live key of the range in order, until it returns false. `kv` has no
-  // value; LoadValue reads it.
-  using Visitor = std::function<Result<bool>(KeyValue kv)>;
-  Status ForEachLive(const KeyRange& keys, const Visitor& visit);
-  Status LoadValue(KeyValue* kv);
+  // Returns the value of a version that exists.
+  [[nodiscard]] Result<std::string> ValueAt(std::string_view key, Revision mod);
+
+  // ---- for reads of ranges: the engine's keys, and the changes that it lacks ----
+  // The cursor also shows the keys that do not exist at `at`; see VersionIterator.
+  [[nodiscard]] std::unique_ptr<KeyCursor> WalkStored(const KeyRange& keys, Revision at) const;
+  // The changes of this batch before the current command. They are valid until the next change.
+  [[nodiscard]] std::span<const EventView> earlier_events() const {
+    return events().first(events_.size() - sub_);
+  }
 
   // ---- changes: all changes of a command have one revision ----
   struct Source {
@@ -90,6 +95,11 @@ class PendingWrites {
   // The changes of this batch, in order. They are valid until Clear.
   [[nodiscard]] std::span<const EventView> events() const { return events_; }
   [[nodiscard]] bool empty() const { return batch_.empty(); }
+  // Returns whether the batch should be written before the next command. Each range looks at all
+  // its changes, and a small command can copy large keys and values into it.
+  [[nodiscard]] bool is_full() const {
+    return events_.size() > 4'096 || kept_bytes_ > size_t{16} << 20;
+  }
   // See ValueWriter::CloseFiles. Requires that no key has changed since the last Write.
   void CloseValueFiles() { values_.CloseFiles(); }
 
@@ -142,6 +152,7 @@ class PendingWrites {
   std::optional<WrittenMap> written_{&arena_};
   std::vector<EventView> events_;
   std::unique_ptr<EngineIterator> iterator_;
+  size_t kept_bytes_ = 0;  // the keys and values in the arena
   uint32_t sub_ = 0;
   std::string effects_;
   std::string key_bytes_;  // these two buffers are kept to reuse their memory

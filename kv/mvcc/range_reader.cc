@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "kv/mvcc/range.h"
+#include "kv/mvcc/version_iterator.h"
 
 namespace keel::kv {
 
@@ -12,22 +13,22 @@ namespace {
 // A longer range would only push other data out of the engine's cache.
 constexpr uint64_t kCachedKeysMax = 20'000;
 
-Revision RevisionToRead(const ReadView& view, const RangeRequest& request) {
-  return request.revision.IsNone() ? view.revision() : request.revision;
+Revision RevisionToRead(const KeySource& source, const RangeRequest& request) {
+  return request.revision.IsNone() ? source.revision() : request.revision;
 }
 
 }  // namespace
 
-RangeReader::RangeReader(const ReadView& view, const RangeRequest& request, uint64_t bytes_max)
-    : view_(view),
+RangeReader::RangeReader(const KeySource& source, const RangeRequest& request, uint64_t bytes_max)
+    : source_(source),
       request_(request),
       bytes_max_(bytes_max),
-      at_(RevisionToRead(view, request)),
+      at_(RevisionToRead(source, request)),
       is_sorted_(request.sort_target != SortTarget::kKey ||
                  request.sort_order == SortOrder::kDescend),
       has_bounds_(HasBounds(request)),
       error_(CheckRange(request)) {
-  if (error_ == KvError::kNone) error_ = view.CheckRevision(at_);
+  if (error_ == KvError::kNone) error_ = source.CheckRevision(at_);
   if (error_ != KvError::kNone || request.count_only) return;
   phase_ = is_sorted_ ? Phase::kSelecting : Phase::kInKeyOrder;
 }
@@ -57,8 +58,9 @@ RangeReader::Step RangeReader::Next() {
 }
 
 inline bool RangeReader::Advance() {
-  if (!iterator_.has_value()) iterator_.emplace(view_, request_.keys, at_);
+  if (iterator_ == nullptr) iterator_ = source_.Walk(request_.keys, at_, /*fill_cache=*/true);
   if (iterator_->Next()) {
+    cost_bytes_ += PassCostBytes(iterator_->key());
     if (++seen_ == kCachedKeysMax) iterator_->StopFillingCache();
     return true;
   }
@@ -76,7 +78,7 @@ RangeReader::Step RangeReader::End() {
   phase_ = Phase::kEnded;
   if (count_.has_value() || !status_.ok() || error_ != KvError::kNone) return Step::kEnd;
   iterator_.reset();
-  counted_ = view_.blocks().Count(request_.keys, at_);
+  counted_ = source_.Count(request_.keys, at_);
   phase_ = Phase::kCounting;
   return Step::kWorking;
 }
@@ -87,8 +89,10 @@ RangeReader::Step RangeReader::CountNext() {
     count_ = counted_.count;
     return End();
   }
-  if (!iterator_.has_value()) iterator_.emplace(view_, counted_.rest.back(), at_);
+  if (iterator_ == nullptr)
+    iterator_ = source_.Walk(counted_.rest.back(), at_, /*fill_cache=*/true);
   if (iterator_->Next()) {
+    cost_bytes_ += PassCostBytes(iterator_->key());
     ++counted_.count;
     return Step::kWorking;
   }
@@ -143,17 +147,20 @@ RangeReader::Step RangeReader::Select() {
   kv.mod = iterator_->mod();
   kv.version = iterator_->record().version;
   kv.lease = iterator_->record().lease;
+  cost_bytes_ += kv.key.size();
   candidate_.value_bytes = iterator_->record().value_bytes();
   if (request_.sort_target == SortTarget::kValue) {
     const Result<std::string_view> value = iterator_->value();
     status_ = value.status();
     if (!status_.ok()) return End();
+    cost_bytes_ += value->size();
     // A new string, so that a short value does not keep the memory of a long one.
     std::string(*value).swap(kv.value);
   }
   const auto precedes = [this](const Kept& a, const Kept& b) { return Precedes(a, b); };
   if (request_.limit == 0 || kept_.size() < request_.limit) {
     kept_.emplace_back();
+    cost_bytes_ += kKeyCostBytes;
   } else {
     more_ = true;
     if (!Precedes(candidate_, kept_.front())) return Step::kWorking;
@@ -188,12 +195,11 @@ Result<std::string_view> RangeReader::ReadValue() {
   } else if (request_.sort_target == SortTarget::kValue) {
     value = kept_[given_ - 1].kv.value;
   } else {
-    KEEL_ASSIGN_OR_RETURN(std::optional<KeyValue> kv, view_.VersionAt(entry_.key, entry_.mod));
-    value_ = kv.has_value() ? std::move(kv->value) : std::string();
+    KEEL_ASSIGN_OR_RETURN(value_, source_.ValueAt(entry_.key, entry_.mod));
     value = value_;
   }
   if (value.size() == entry_.value_bytes) return value;
-  return UndecodableRecord(view_.layout().DataKey(entry_.key, entry_.mod));
+  return UndecodableRecord(entry_.key);
 }
 
 void RangeReader::Mark() {
@@ -205,7 +211,7 @@ void RangeReader::Rewind() {
   given_ = given_before_mark_;
   phase_ = is_sorted_ ? Phase::kSorted : Phase::kInKeyOrder;
   // Only large results are read twice. They must not push everything else out of the cache.
-  if (!is_sorted_) iterator_.emplace(view_, rest_, at_, false);
+  if (!is_sorted_) iterator_ = source_.Walk(rest_, at_, /*fill_cache=*/false);
 }
 
 Result<size_t> RangeCollector::Step() {
@@ -222,31 +228,37 @@ Result<size_t> RangeCollector::Step() {
     if (reader_.error() != KvError::kNone) Refuse(reader_.error());
     return size_t{0};
   }
-  KEEL_ASSIGN_OR_RETURN(const std::string_view value, reader_.ReadValue());
   const RangeReader::Entry& entry = reader_.entry();
-  return Add({.key = std::string(entry.key),
-              .value = std::string(value),
-              .create = entry.create,
-              .mod = entry.mod,
-              .version = entry.version,
-              .lease = entry.lease});
+  const size_t bytes = entry.key.size() + entry.value_bytes;
+  if (!Measure(bytes)) return bytes;
+  KEEL_ASSIGN_OR_RETURN(const std::string_view value, reader_.ReadValue());
+  result_.kvs.push_back({.key = std::string(entry.key),
+                         .value = std::string(value),
+                         .create = entry.create,
+                         .mod = entry.mod,
+                         .version = entry.version,
+                         .lease = entry.lease});
+  return bytes;
 }
 
 Result<size_t> RangeCollector::ReadSingleKey() {
   const bool with_value = !request_.keys_only && !request_.count_only;
-  KEEL_ASSIGN_OR_RETURN(auto kv, view_.Get(request_.keys.begin, RevisionToRead(view_, request_),
-                                           with_value, request_.effort));
+  KEEL_ASSIGN_OR_RETURN(auto kv, source_.Get(request_.keys.begin, RevisionToRead(source_, request_),
+                                             with_value, request_.effort));
   done_ = true;
   result_.count = kv.has_value() ? 1 : 0;
-  return kv.has_value() && !request_.count_only ? Add(std::move(*kv)) : size_t{0};
+  if (!kv.has_value() || request_.count_only) return size_t{0};
+  const size_t bytes = kv->key.size() + kv->value.size();
+  if (Measure(bytes)) result_.kvs.push_back(std::move(*kv));
+  return bytes;
 }
 
-size_t RangeCollector::Add(KeyValue kv) {
-  const size_t bytes = kv.key.size() + kv.value.size();
+bool RangeCollector::Measure(size_t bytes) {
   result_bytes_ += bytes;
-  result_.kvs.push_back(std::move(kv));
-  if (bytes_max_ != 0 && result_bytes_ > bytes_max_) Refuse(KvError::kAnswerTooLarge);
-  return bytes;
+  ++result_keys_;
+  const bool is_too_large = limits_.bytes_max != 0 && result_bytes_ > limits_.bytes_max;
+  if (is_too_large) Refuse(KvError::kAnswerTooLarge);
+  return !is_too_large && result_bytes_ <= limits_.kept_bytes_max;
 }
 
 void RangeCollector::Refuse(KvError error) {
@@ -259,7 +271,7 @@ Status ReadView::Range(const RangeRequest& request, RangeResult* result) const {
                         !request.keys_only && !request.count_only && !HasBounds(request) &&
                         CheckRange(request) == KvError::kNone && !options_.is_loading;
   if (!is_plain) {
-    RangeCollector collector(*this, request, request.bytes_max);
+    RangeCollector collector(*this, request, {.bytes_max = request.bytes_max});
     while (!collector.done()) KEEL_RETURN_IF_ERROR(collector.Step().status());
     *result = collector.TakeResult();
     return {};

@@ -1,29 +1,29 @@
-// Reads the result of a range request from a view in small steps, so that the caller can pause
+// Reads the result of a range request in small steps, so that the caller can pause
 // after each. Limits, bounds, sort order and count are those of etcd's executeRange.
 //
 // The reader walks the index, and reads a value only when the caller asks for it or the request
 // sorts by value. In the ascending order of keys it keeps nothing in memory; in any other order it
-// keeps as many keys as the limit allows. It borrows the view and the request. One thread at a time
-// may use it.
+// keeps as many keys as the limit allows. It borrows the source and the request. One thread at a
+// time may use it.
 #pragma once
 
 #include <cstdint>
+#include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
 
 #include "base/result.h"
-#include "kv/mvcc/key_blocks.h"
+#include "kv/mvcc/key_source.h"
 #include "kv/mvcc/read_view.h"
-#include "kv/mvcc/version_iterator.h"
 
 namespace keel::kv {
 
 class RangeReader {
  public:
   // `bytes_max` limits the keys and values that are kept for sorting; 0 means no limit.
-  RangeReader(const ReadView& view, const RangeRequest& request, uint64_t bytes_max);
+  RangeReader(const KeySource& source, const RangeRequest& request, uint64_t bytes_max);
   RangeReader(const RangeReader&) = delete;
   RangeReader& operator=(const RangeReader&) = delete;
 
@@ -62,6 +62,8 @@ class RangeReader {
   // These two are known from the first kEnd on.
   [[nodiscard]] uint64_t count() const { return count_.value_or(0); }
   [[nodiscard]] bool more() const { return more_; }
+  // Returns the cost of the keys that the reader has passed, and of those that it has sorted.
+  [[nodiscard]] uint64_t cost_bytes() const { return cost_bytes_; }
   // Returns the memory of the keys that are kept for sorting.
   [[nodiscard]] size_t held_bytes() const { return kept_bytes_ + kept_.size() * sizeof(Kept); }
 
@@ -82,7 +84,7 @@ class RangeReader {
   [[nodiscard]] Step End();
   [[nodiscard]] Step CountNext();
 
-  const ReadView& view_;
+  const KeySource& source_;
   const RangeRequest& request_;
   const uint64_t bytes_max_;
   const Revision at_;
@@ -90,12 +92,13 @@ class RangeReader {
   const bool has_bounds_;
   Phase phase_ = Phase::kEnded;
   KeyRange rest_;  // the keys from the mark on
-  KeyBlocks::Counted counted_;
-  std::optional<VersionIterator> iterator_;
+  CountedKeys counted_;
+  std::unique_ptr<KeyCursor> iterator_;
   Entry entry_;
   uint64_t seen_ = 0;   // keys of the range so far
   uint64_t given_ = 0;  // keys of the result so far
   uint64_t given_before_mark_ = 0;
+  uint64_t cost_bytes_ = 0;
 
   // The first heap_size_ elements are a heap whose top comes last in the result. The elements after
   // them are sorted.
@@ -111,12 +114,20 @@ class RangeReader {
   bool more_ = false;
 };
 
-// Builds a RangeResult in steps. It borrows the view and the request.
+// Builds a RangeResult in steps. It borrows the source and the request.
 class RangeCollector {
  public:
-  // A result whose keys and values exceed `bytes_max` is refused; 0 means no limit.
-  RangeCollector(const ReadView& view, const RangeRequest& request, uint64_t bytes_max)
-      : view_(view), request_(request), bytes_max_(bytes_max), reader_(view, request, bytes_max) {}
+  struct Limits {
+    // A result whose keys and values exceed this is refused; 0 means no limit.
+    uint64_t bytes_max = 0;
+    // Beyond this size, keys are only measured, and are missing from the result.
+    uint64_t kept_bytes_max = UINT64_MAX;
+  };
+  RangeCollector(const KeySource& source, const RangeRequest& request, const Limits& limits)
+      : source_(source),
+        request_(request),
+        limits_(limits),
+        reader_(source, request, limits.bytes_max) {}
 
   // Handles one key, and returns the number of bytes that it has added. Requires !done().
   [[nodiscard]] Result<size_t> Step();
@@ -125,21 +136,27 @@ class RangeCollector {
   [[nodiscard]] RangeResult TakeResult() { return std::move(result_); }
   // Returns the size of the keys and values so far.
   [[nodiscard]] uint64_t result_bytes() const { return result_bytes_; }
+  // The cost does not depend on `kept_bytes_max`.
+  [[nodiscard]] uint64_t cost_bytes() const {
+    return reader_.cost_bytes() + result_bytes_ + result_keys_ * kKeyCostBytes;
+  }
   [[nodiscard]] size_t held_bytes() const {
     return reader_.held_bytes() + result_bytes_ + result_.kvs.size() * sizeof(KeyValue);
   }
 
  private:
   [[nodiscard]] Result<size_t> ReadSingleKey();
-  size_t Add(KeyValue kv);
+  // Adds a key and its value to the size of the result. Returns whether they must be kept.
+  [[nodiscard]] bool Measure(size_t bytes);
   void Refuse(KvError error);
 
-  const ReadView& view_;
+  const KeySource& source_;
   const RangeRequest& request_;
-  const uint64_t bytes_max_;
+  const Limits limits_;
   RangeReader reader_;
   RangeResult result_;
   uint64_t result_bytes_ = 0;
+  uint64_t result_keys_ = 0;
   bool done_ = false;
 };
 

@@ -8,6 +8,25 @@
 
 namespace keel::kv {
 
+Result<size_t> CompareReader::Step() {
+  const bool with_value = compare_.target == CompareTarget::kValue;
+  const bool is_first = cursor_ == nullptr;
+  std::optional<KeyValue> kv;
+  if (compare_.keys.IsSingle()) {
+    KEEL_ASSIGN_OR_RETURN(kv, source_.Get(compare_.keys.begin, source_.revision(), with_value));
+  } else {
+    if (is_first) cursor_ = source_.Walk(compare_.keys, source_.revision(), /*fill_cache=*/true);
+    if (cursor_->Next()) {
+      KEEL_ASSIGN_OR_RETURN(kv, cursor_->ToKeyValue(with_value));
+    } else {
+      KEEL_RETURN_IF_ERROR(cursor_->status());
+    }
+  }
+  holds_ = kv.has_value() ? Holds(compare_, *kv) : !is_first || MatchesMissingKey(compare_);
+  done_ = !holds_ || !kv.has_value() || compare_.keys.IsSingle();
+  return kv.has_value() ? kv->key.size() + kv->value.size() : 0;
+}
+
 TxnReader::TxnReader(const ReadView& view, const TxnOp& txn, uint64_t bytes_max)
     : view_(view), bytes_max_(bytes_max == 0 ? UINT64_MAX : bytes_max) {
   open_.push_back({.txn = &txn});
@@ -35,32 +54,20 @@ Result<size_t> TxnReader::Step() {
 }
 
 Result<size_t> TxnReader::StepCompare(OpenTxn* open) {
-  const Compare& compare = open->txn->compares[open->next_compare];
-  const bool with_value = compare.target == CompareTarget::kValue;
-  const bool is_first = !compared_.has_value();
-  std::optional<KeyValue> kv;
-  if (compare.keys.IsSingle()) {
-    KEEL_ASSIGN_OR_RETURN(kv, view_.Get(compare.keys.begin, view_.revision(), with_value));
-  } else {
-    if (is_first) compared_.emplace(view_, compare.keys, view_.revision());
-    if (compared_->Next()) {
-      KEEL_ASSIGN_OR_RETURN(kv, compared_->ToKeyValue(with_value));
-    }
-    KEEL_RETURN_IF_ERROR(compared_->status());
-  }
-  bool& holds = open->result.succeeded;
-  holds = kv.has_value() ? Holds(compare, *kv) : !is_first || MatchesMissingKey(compare);
-  if (!holds || !kv.has_value() || compare.keys.IsSingle()) {
-    compared_.reset();
-    ++open->next_compare;
-  }
-  return kv.has_value() ? kv->value.size() : 0;
+  if (!compare_.has_value()) compare_.emplace(view_, open->txn->compares[open->next_compare]);
+  KEEL_ASSIGN_OR_RETURN(const size_t bytes, compare_->Step());
+  if (!compare_->done()) return bytes;
+  open->result.succeeded = compare_->holds();
+  compare_.reset();
+  ++open->next_compare;
+  return bytes;
 }
 
 Result<size_t> TxnReader::StepRange(const RangeRequest& request, OpenTxn* open) {
   if (!range_.has_value()) {
     // At least one byte is passed, because 0 would mean no limit.
-    range_.emplace(view_, request, std::max<uint64_t>(bytes_max_ - result_bytes_, 1));
+    const uint64_t left_bytes = std::max<uint64_t>(bytes_max_ - result_bytes_, 1);
+    range_.emplace(view_, request, RangeCollector::Limits{.bytes_max = left_bytes});
   }
   KEEL_ASSIGN_OR_RETURN(const size_t bytes, range_->Step());
   if (!range_->done()) return bytes;

@@ -5,6 +5,7 @@
 #pragma once
 
 #include <cstdint>
+#include <memory>
 #include <optional>
 #include <vector>
 
@@ -20,6 +21,26 @@ namespace keel::kv {
 // the keys and values of the result exceed `bytes_max`, the transaction is refused and never cut
 // short; 0 means no limit.
 [[nodiscard]] Result<Outcome> ReadTxn(const ReadView& view, const TxnOp& txn, uint64_t bytes_max);
+
+// Evaluates one compare in steps. It borrows the source and the compare.
+class CompareReader {
+ public:
+  CompareReader(const KeySource& source, const Compare& compare)
+      : source_(source), compare_(compare) {}
+
+  // Handles at most one key, and returns the number of bytes that it has read. Requires !done().
+  [[nodiscard]] Result<size_t> Step();
+  [[nodiscard]] bool done() const { return done_; }
+  // Requires done().
+  [[nodiscard]] bool holds() const { return holds_; }
+
+ private:
+  const KeySource& source_;
+  const Compare& compare_;
+  std::unique_ptr<KeyCursor> cursor_;
+  bool holds_ = false;
+  bool done_ = false;
+};
 
 // Does the work of ReadTxn in steps. It borrows the view and the transaction.
 //
@@ -52,7 +73,7 @@ class TxnReader {
   const ReadView& view_;
   const uint64_t bytes_max_;
   std::vector<OpenTxn> open_;  // the transaction, and the nested ones that have begun
-  std::optional<VersionIterator> compared_;
+  std::optional<CompareReader> compare_;
   std::optional<RangeCollector> range_;
   // Totals of the finished ranges.
   uint64_t result_bytes_ = 0;

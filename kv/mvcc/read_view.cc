@@ -6,6 +6,7 @@
 
 #include "base/check.h"
 #include "base/mutant.h"
+#include "kv/mvcc/key_blocks.h"
 #include "kv/mvcc/key_cache.h"
 #include "kv/mvcc/revision_index.h"
 #include "kv/mvcc/value_cache.h"
@@ -38,6 +39,21 @@ KvError ReadView::CheckRevision(Revision at) const {
   return at < compacted() ? KvError::kCompacted : KvError::kNone;
 }
 
+std::unique_ptr<KeyCursor> ReadView::Walk(const KeyRange& keys, Revision at,
+                                          bool fill_cache) const {
+  return std::make_unique<VersionIterator>(*this, keys, at, fill_cache);
+}
+
+Result<std::string> ReadView::ValueAt(std::string_view key, Revision mod) const {
+  KEEL_ASSIGN_OR_RETURN(std::optional<KeyValue> version, VersionAt(key, mod));
+  if (!version.has_value()) return UndecodableRecord(layout().DataKey(key, mod));
+  return std::move(version->value);
+}
+
+CountedKeys ReadView::Count(const KeyRange& keys, Revision at) const {
+  return blocks().Count(keys, at);
+}
+
 void ReadView::Prefetch(std::span<const std::string_view> keys) const {
   // A small cache already fits into the processor's cache.
   if (keys.size() < 2 || !options_.key_cache->is_enlarged()) return;
@@ -50,9 +66,7 @@ void ReadView::Prefetch(std::span<const std::string_view> keys) const {
 
 Result<bool> ReadView::TryReadValue(const KeyMetadata& head, bool may_wait, KeyValue* kv) const {
   if (head.pointer.file != 0) return TryReadFile(engine(), head.pointer, may_wait, &kv->value);
-  KEEL_ASSIGN_OR_RETURN(std::optional<KeyValue> version, VersionAt(kv->key, head.mod));
-  if (!version.has_value()) return UndecodableRecord(layout().DataKey(kv->key, head.mod));
-  kv->value = std::move(version->value);
+  KEEL_ASSIGN_OR_RETURN(kv->value, ValueAt(kv->key, head.mod));
   return true;
 }
 

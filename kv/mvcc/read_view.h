@@ -15,6 +15,7 @@
 #include "kv/auth/auth_state.h"
 #include "kv/engine/engine.h"
 #include "kv/mvcc/command.h"
+#include "kv/mvcc/key_source.h"
 #include "kv/mvcc/layout.h"
 #include "kv/mvcc/revision_times.h"
 #include "kv/mvcc/types.h"
@@ -25,7 +26,7 @@ class KeyBlocks;
 class KeyCache;
 class ValueCache;
 
-class ReadView {
+class ReadView final : public KeySource {
  public:
   struct Options {
     Engine* engine = nullptr;
@@ -50,7 +51,7 @@ class ReadView {
   [[nodiscard]] Term applied_term() const { return options_.applied_term; }
   // Returns the log time of that entry.
   [[nodiscard]] uint64_t log_time_ms() const { return options_.log_time_ms; }
-  [[nodiscard]] Revision revision() const { return options_.revision; }
+  [[nodiscard]] Revision revision() const override { return options_.revision; }
   [[nodiscard]] Revision compacted() const { return options_.compacted; }
   [[nodiscard]] Fence fence() const { return options_.fence; }
   // No key under kSchemaPrefix has changed after this revision.
@@ -62,8 +63,6 @@ class ReadView {
   [[nodiscard]] const EngineSnapshot* snapshot() const { return options_.snapshot.get(); }
   [[nodiscard]] const KeyBlocks& blocks() const { return *options_.blocks; }
   [[nodiscard]] Engine* engine() const { return options_.engine; }
-  // Returns the error that a read at revision `at` would have.
-  [[nodiscard]] KvError CheckRevision(Revision at) const;
   [[nodiscard]] std::unique_ptr<EngineIterator> Iterate(bool fill_cache) const;
 
   // A refused request has its error in the result; a Status means that the disk failed. See
@@ -72,11 +71,16 @@ class ReadView {
   // The same, but a plain read of one key reuses the memory of `result`.
   Status Range(const RangeRequest& request, RangeResult* result) const;
 
-  // Returns the version of `key` that a reader at `at` sees, or nothing if there is none. Requires
-  // compacted() <= at <= revision().
-  [[nodiscard]] Result<std::optional<KeyValue>> Get(std::string_view key, Revision at,
-                                                    bool with_value = true,
-                                                    ReadEffort effort = ReadEffort::kWait) const;
+  // ---- KeySource ----
+  [[nodiscard]] KvError CheckRevision(Revision at) const override;
+  [[nodiscard]] Result<std::optional<KeyValue>> Get(
+      std::string_view key, Revision at, bool with_value = true,
+      ReadEffort effort = ReadEffort::kWait) const override;
+  [[nodiscard]] std::unique_ptr<KeyCursor> Walk(const KeyRange& keys, Revision at,
+                                                bool fill_cache) const override;
+  [[nodiscard]] Result<std::string> ValueAt(std::string_view key, Revision mod) const override;
+  [[nodiscard]] CountedKeys Count(const KeyRange& keys, Revision at) const override;
+
   // Prefetches the memory that gets of these keys will read.
   static constexpr size_t kPrefetchedKeysMax = 16;
   void Prefetch(std::span<const std::string_view> keys) const;

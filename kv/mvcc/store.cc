@@ -25,6 +25,9 @@ constexpr size_t kDecodedBytesMax = size_t{32} << 10;
 // A decoded command is freed after this many bytes have passed through it. Otherwise each of its
 // strings would keep the largest size that it ever had.
 constexpr size_t kReusedBytesMax = size_t{512} << 10;
+// When the replies of one call of Apply have this size, the others are partial although clients
+// wait.
+constexpr uint64_t kAwaitedBytesMax = uint64_t{128} << 20;
 
 // Returns whether the command reads data from the engine that earlier commands of the batch may
 // have changed.
@@ -183,6 +186,7 @@ SessionTable::Scope Store::SessionScope() {
 Status Store::Apply(std::span<const LogEntry> entries, std::vector<Outcome>* outcomes) {
   KEEL_CHECK(thread_.IsCurrent()) << "Store belongs to the apply role";
   if (entries.empty()) return Status::Ok();
+  awaited_bytes_ = 0;
   while (!entries.empty()) {
     // Several entries are decoded first, so that the memory accesses of their keys overlap.
     const size_t count = DecodeSome(entries);
@@ -248,7 +252,8 @@ Status Store::ApplyOne(const LogEntry& entry, const Decoded& decoded,
     return UnknownCommand(entry);
   }
   // The earlier entries are complete, so the engine may get them before this one.
-  if (decoded.is_valid && NeedsEngine(decoded.command, state_.auth_enabled) && !pending_.empty()) {
+  const bool needs_engine = decoded.is_valid && NeedsEngine(decoded.command, state_.auth_enabled);
+  if ((needs_engine && !pending_.empty()) || pending_.is_full()) {
     KEEL_RETURN_IF_ERROR(Flush());
   }
   state_.log_time_ms = std::max(state_.log_time_ms, entry.stamped_ms);
@@ -346,7 +351,7 @@ Result<Outcome> Store::ApplyOperation(const LogEntry& entry, const Command& comm
     switchover_.HoldLeases(false, layout_, &pending_.batch());
     return Outcome();
   }
-  return ApplyKeyOperation(command.operation);
+  return ApplyKeyOperation(entry, command);
 }
 
 Result<Outcome> Store::Promote(const PromoteOp& op) {
@@ -383,25 +388,28 @@ Result<Outcome> Store::ApplyLeaseOperation(const LogEntry& entry, const Operatio
   return Outcome();
 }
 
-Result<Outcome> Store::ApplyKeyOperation(const Operation& operation) {
-  OperationApplier::Parts parts{.pending = &pending_,
-                                .leases = &leases_,
-                                .quota = &quota_,
-                                .state = &state_,
-                                .no_space = IsFull(),
-                                .counts = options_.counts};
-  if (const auto* op = std::get_if<PutOp>(&operation)) return OperationApplier(parts).Put(*op);
-  if (const auto* op = std::get_if<DeleteRangeOp>(&operation)) {
-    return OperationApplier(parts).DeleteRange(*op);
+Result<Outcome> Store::ApplyKeyOperation(const LogEntry& entry, const Command& command) {
+  // Small replies are kept for clients even when there is no room for large ones.
+  uint64_t kept_bytes_max = options_.sessions.answer_bytes_max;
+  if (!entry.is_awaited && command.origin.session.IsNone()) kept_bytes_max = 0;
+  if (entry.is_awaited && awaited_bytes_ < kAwaitedBytesMax) kept_bytes_max = UINT64_MAX;
+  OperationApplier applier({.pending = &pending_,
+                            .leases = &leases_,
+                            .quota = &quota_,
+                            .state = &state_,
+                            .no_space = IsFull(),
+                            .counts = options_.counts,
+                            .budget_bytes = command.budget_bytes,
+                            .kept_bytes_max = kept_bytes_max});
+  const auto* const put = std::get_if<PutOp>(&command.operation);
+  const auto* const remove = std::get_if<DeleteRangeOp>(&command.operation);
+  Result<Outcome> outcome = put != nullptr      ? applier.Put(*put)
+                            : remove != nullptr ? applier.DeleteRange(*remove)
+                                                : applier.Txn(std::get<TxnOp>(command.operation));
+  if (entry.is_awaited && outcome.ok() && outcome->error == KvError::kNone) {
+    awaited_bytes_ += applier.reply_bytes();
   }
-  const auto* op = std::get_if<TxnOp>(&operation);
-  KEEL_CHECK(op != nullptr) << "ApplyKeyOperation does not know the operation";
-  std::optional<ReadView> past;
-  if (ReadsOldRevision(*op)) {
-    past.emplace(MakeView());
-    parts.past = &*past;
-  }
-  return OperationApplier(parts).Txn(*op);
+  return outcome;
 }
 
 KvError Store::Compact(const CompactOp& op) {
@@ -424,8 +432,10 @@ void Store::MarkArchived(const ArchiveMarkOp& op) {
 KvError Store::ChangeAuth(const AuthOp& op) {
   auto changed = std::make_shared<AuthState>(*auth_);
   const KvError refused = changed->Apply(op, &state_, layout_, &pending_.batch());
-  if (refused == KvError::kNone) auth_ = std::move(changed);
-  return refused;
+  if (refused != KvError::kNone) return refused;
+  auth_ = std::move(changed);
+  if (op.action == AuthAction::kUserDelete) sessions_.DropAllOf(op.user, SessionScope());
+  return KvError::kNone;
 }
 
 void Store::UpdateChainHash(const LogEntry& entry, const Outcome& outcome) {

@@ -55,6 +55,8 @@ struct LogEntry {
       0;  // the cluster's time, from the leader; log time is the greatest one so far
   std::string_view payload;
   LogPlace place;  // of the payload; without one, large values are copied
+  // If no client waits for the outcome on this member, it is complete only if a session stores it.
+  bool is_awaited = true;
 };
 
 // Returns the error with which a member stops at a command that it does not understand.
@@ -153,7 +155,7 @@ class Store {
   [[nodiscard]] Result<Outcome> ApplyOperation(const LogEntry& entry, const Command& command);
   [[nodiscard]] Result<Outcome> ApplyLeaseOperation(const LogEntry& entry,
                                                     const Operation& operation);
-  [[nodiscard]] Result<Outcome> ApplyKeyOperation(const Operation& operation);
+  [[nodiscard]] Result<Outcome> ApplyKeyOperation(const LogEntry& entry, const Command& command);
   [[nodiscard]] Result<Outcome> Promote(const PromoteOp& op);
   [[nodiscard]] KvError Compact(const CompactOp& op);
   void MarkArchived(const ArchiveMarkOp& op);
@@ -180,6 +182,7 @@ class Store {
   Alarms alarms_;
   std::string membership_;
   Index archived_;
+  uint64_t awaited_bytes_ = 0;  // the replies of the running Apply for which clients wait
   Revision schemas_changed_ = state_.revision;  // see ReadView
   std::vector<Bits128> prefetched_;             // kept to reuse its memory
   std::array<Decoded, kDecodedAhead> decoded_;

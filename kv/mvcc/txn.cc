@@ -65,7 +65,9 @@ bool Holds(const Compare& compare, const KeyValue& kv) {
     case CompareTarget::kValue:
       return Satisfies(kv.value, compare.value, compare.result);
     case CompareTarget::kLease:
-      return Satisfies(kv.lease.value(), compare.number, compare.result);
+      // Clients see lease ids as signed numbers, and may choose negative ones.
+      return Satisfies(static_cast<int64_t>(kv.lease.value()), static_cast<int64_t>(compare.number),
+                       compare.result);
   }
   return false;
 }

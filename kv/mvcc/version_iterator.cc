@@ -74,15 +74,23 @@ VersionIterator::VersionIterator(const ReadView& view, Bounds records, Revision 
       at_(at),
       records_(std::move(records)) {}
 
-VersionIterator::VersionIterator(Engine* engine, const Layout& layout, const KeyRange& keys)
+VersionIterator::VersionIterator(Engine* engine, const Layout& layout, const KeyRange& keys,
+                                 Revision at)
     : iterator_(engine->Iterate({})),
       values_(engine),
-      at_(UINT64_MAX),
-      records_{layout.DataPrefix(keys.begin), layout.DataEnd(keys)} {}
+      at_(at),
+      records_{layout.DataPrefix(keys.begin), layout.DataEnd(keys)},
+      shows_hidden_(true) {}
 
 bool VersionIterator::Fail() {
   failure_ = UndecodableRecord(iterator_->key());
   return false;
+}
+
+bool VersionIterator::ShowHidden(Revision newest) {
+  mod_ = newest;
+  record_ = {.deleted = true};
+  return true;
 }
 
 // Lists spend most of their time here, and the compiler would leave the small functions as calls.
@@ -113,19 +121,23 @@ bool VersionIterator::Fail() {
     const bool is_in_buffer = key->data() == key_buffer_.data();
     key_ = {is_in_buffer ? key->data() : prefix_.data() + kFamilyPrefixBytes, key->size()};
     mod_ = Revision(~DecodeBigEndian64({at.data() + prefix_bytes, sizeof(uint64_t)}));
+    const Revision newest = mod_;
     if (mod_ > at_) {
       const std::optional<Revision> older = SeekVersion(iterator_.get(), prefix_, at_);
+      if (!older.has_value() && shows_hidden_) return ShowHidden(newest);
       if (!older.has_value()) continue;
       mod_ = *older;
     }
     if (!DecodeData(iterator_->value(), &record_)) return Fail();
     is_at_key_ = !record_.deleted;
     if (is_at_key_) return true;
+    if (shows_hidden_) return ShowHidden(newest);
   }
   return false;
 }
 
 void VersionIterator::StopFillingCache() {
+  if (view_ == nullptr) return;
   std::unique_ptr<EngineIterator> other = view_->Iterate(/*fill_cache=*/false);
   other->Seek(iterator_->key());
   // After a failure the old iterator stays, and reports the failure if it meets it too.
@@ -155,7 +167,7 @@ Result<std::string_view> VersionIterator::value() {
   return ReadValue(&values_, iterator_->key(), record_);
 }
 
-Result<KeyValue> VersionIterator::ToKeyValue(bool with_value) {
+Result<KeyValue> KeyCursor::ToKeyValue(bool with_value) {
   KeyValue kv = MetadataOf(key_, record_.MetadataAt(mod_));
   if (with_value) {
     KEEL_ASSIGN_OR_RETURN(kv.value, value());

@@ -12,6 +12,7 @@
 
 #include "kv/engine/engine.h"
 #include "kv/engine/value_files.h"
+#include "kv/mvcc/key_source.h"
 #include "kv/mvcc/layout.h"
 #include "kv/mvcc/types.h"
 
@@ -19,28 +20,20 @@ namespace keel::kv {
 
 class ReadView;
 
-class VersionIterator {
+class VersionIterator final : public KeyCursor {
  public:
   VersionIterator(const ReadView& view, const KeyRange& keys, Revision at, bool fill_cache = true);
-  // Reads the newest versions in the engine.
-  VersionIterator(Engine* engine, const Layout& layout, const KeyRange& keys);
+  // Reads the engine as it is now. This iterator also stops at keys that do not exist at `at`.
+  // Their record() is a deletion, and mod() is the revision of their newest version.
+  VersionIterator(Engine* engine, const Layout& layout, const KeyRange& keys, Revision at);
 
-  VersionIterator(const VersionIterator&) = delete;
-  VersionIterator& operator=(const VersionIterator&) = delete;
-
-  // Moves to the next live key. Returns false at the end or after a failure, which status()
-  // returns.
-  [[nodiscard]] bool Next();
-  // Reads the further keys without adding them to the engine's cache. Requires a view and a key.
-  void StopFillingCache();
-  [[nodiscard]] std::string_view key() const { return key_; }
-  [[nodiscard]] Revision mod() const { return mod_; }
-  [[nodiscard]] const DataRecord& record() const { return record_; }
+  [[nodiscard]] bool Next() override;
+  [[nodiscard]] Status status() const override {
+    return failure_.ok() ? iterator_->status() : failure_;
+  }
+  void StopFillingCache() override;
+  [[nodiscard]] Result<std::string_view> value() override;
   [[nodiscard]] std::string_view record_key() const { return iterator_->key(); }
-  // Reads the value. The result is valid until the next call of any function that is not const.
-  [[nodiscard]] Result<std::string_view> value();
-  [[nodiscard]] Result<KeyValue> ToKeyValue(bool with_value);
-  [[nodiscard]] Status status() const { return failure_.ok() ? iterator_->status() : failure_; }
 
  private:
   struct Bounds {
@@ -50,6 +43,7 @@ class VersionIterator {
   VersionIterator(const ReadView& view, Bounds records, Revision at, bool fill_cache);
 
   [[nodiscard]] bool Fail();
+  [[nodiscard]] bool ShowHidden(Revision newest);
   // Makes the kernel start to read the values of the next keys.
   void PrefetchValues();
 
@@ -59,11 +53,9 @@ class VersionIterator {
   const Revision at_;
   const Bounds records_;
   std::string prefix_;  // of the records of key_; empty before the first key
-  std::string_view key_;
   std::string key_buffer_;
-  bool is_at_key_ = false;  // the last Next has returned true
-  Revision mod_;
-  DataRecord record_;
+  const bool shows_hidden_ = false;
+  bool is_at_key_ = false;  // iterator_ is at the record of the current key
   Status failure_;
   size_t prefetch_keys_ = 1;  // grows with each prefetch, so that a short read wastes little
   size_t prefetched_ = 0;     // number of keys that the last prefetch is still ahead

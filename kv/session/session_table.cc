@@ -8,47 +8,100 @@
 
 namespace keel::kv {
 
+namespace {
+
+// A whole fleet of clients may have stopped at the same moment.
+constexpr int kExpiredPerCommandMax = 1'000;
+
+}  // namespace
+
+void SessionTable::CountBytes(Session* session, ptrdiff_t change_bytes) {
+  session->user->second.size_bytes += change_bytes;
+  size_bytes_ += change_bytes;
+}
+
+SessionTable::Session* SessionTable::Add(SessionId id, const std::string& user, uint64_t used_ms) {
+  Session* const session = &sessions_[id];
+  session->user = users_.try_emplace(user).first;
+  session->used_ms = used_ms;
+  by_use_.emplace(used_ms, id);
+  session->user->second.by_use.emplace(used_ms, id);
+  CountBytes(session, kSessionBytes);
+  return session;
+}
+
+void SessionTable::AddAnswer(Session* session, uint64_t sequence, std::string bytes) {
+  const size_t size_bytes = bytes.size();
+  if (!session->answers.emplace(sequence, std::move(bytes)).second) return;
+  session->answers_bytes += size_bytes;
+  answers_bytes_ += size_bytes;
+  CountBytes(session, size_bytes + kAnswerOverheadBytes);
+}
+
 void SessionTable::Touch(SessionId id, Session* session, const Scope& scope) {
-  by_use_.erase({session->used_ms, id});
+  for (ByUse* order : {&by_use_, &session->user->second.by_use}) {
+    auto place = order->extract({session->used_ms, id});
+    place.value().first = scope.log_time_ms;
+    order->insert(order->end(), std::move(place));
+  }
   session->used_ms = scope.log_time_ms;
-  by_use_.insert({session->used_ms, id});
   std::string value;
   AppendVarint64(&value, session->used_ms);
   AppendVarint64(&value, session->lowest);
-  AppendLengthPrefixed(&value, session->user);
+  AppendLengthPrefixed(&value, session->user->first);
   scope.batch->Put(scope.layout->NumberKey(Family::kSessions, id.value()), value);
+}
+
+bool SessionTable::MakeRoomFor(const std::string& user, const Scope& scope) {
+  while (!users_.empty() && size_bytes_ >= limits_.table_bytes_max) {
+    const auto largest = std::ranges::max_element(
+        users_, {}, [](const auto& entry) { return entry.second.size_bytes; });
+    const auto [used_ms, id] = *largest->second.by_use.begin();
+    if (largest->first == user && used_ms + limits_.idle_min_ms >= scope.log_time_ms) return false;
+    Drop(sessions_.find(id), scope);
+  }
+  return true;
 }
 
 KvError SessionTable::Open(SessionId id, const std::string& user, const Scope& scope) {
   if (sessions_.contains(id)) return KvError::kSessionWrongUser;
-  if (sessions_.size() >= limits_.sessions_max) return KvError::kTooManySessions;
-  Session& session = sessions_[id];
-  session.user = user;
-  Touch(id, &session, scope);
+  if (!MakeRoomFor(user, scope)) return KvError::kTooManySessions;
+  Touch(id, Add(id, user, scope.log_time_ms), scope);
   return KvError::kNone;
 }
 
 void SessionTable::Drop(Sessions::iterator at, const Scope& scope) {
-  const auto& [id, session] = *at;
+  auto& [id, session] = *at;
   for (const auto& [sequence, answer] : session.answers) {
     scope.batch->Delete(scope.layout->OutcomeKey(id, sequence));
   }
   scope.batch->Delete(scope.layout->NumberKey(Family::kSessions, id.value()));
   answers_bytes_ -= session.answers_bytes;
+  CountBytes(&session, -(kSessionBytes + session.answers_bytes +
+                         session.answers.size() * kAnswerOverheadBytes));
   by_use_.erase({session.used_ms, id});
+  ByUse& of_user = session.user->second.by_use;
+  of_user.erase({session.used_ms, id});
+  if (of_user.empty()) users_.erase(session.user);
   sessions_.erase(at);
+}
+
+void SessionTable::DropAllOf(const std::string& user, const Scope& scope) {
+  for (auto found = users_.find(user); found != users_.end(); found = users_.find(user)) {
+    Drop(sessions_.find(found->second.by_use.begin()->second), scope);
+  }
 }
 
 KvError SessionTable::Close(SessionId id, const std::string& user, const Scope& scope) {
   const auto found = sessions_.find(id);
   if (found == sessions_.end()) return KvError::kNone;
-  if (found->second.user != user) return KvError::kSessionWrongUser;
+  if (found->second.user->first != user) return KvError::kSessionWrongUser;
   Drop(found, scope);
   return KvError::kNone;
 }
 
 void SessionTable::Expire(const Scope& scope) {
-  while (!by_use_.empty()) {
+  for (int i = 0; i < kExpiredPerCommandMax && !by_use_.empty(); ++i) {
     const auto [used_ms, id] = *by_use_.begin();
     if (used_ms + limits_.idle_max_ms >= scope.log_time_ms) return;
     Drop(sessions_.find(id), scope);
@@ -63,6 +116,7 @@ void SessionTable::Acknowledge(SessionId id, Session* session, uint64_t lowest,
     scope.batch->Delete(scope.layout->OutcomeKey(id, oldest->first));
     session->answers_bytes -= oldest->second.size();
     answers_bytes_ -= oldest->second.size();
+    CountBytes(session, -(oldest->second.size() + kAnswerOverheadBytes));
     session->answers.erase(oldest);
   }
 }
@@ -72,7 +126,7 @@ SessionTable::DuplicateCheck SessionTable::CheckDuplicate(const Origin& origin,
   const auto found = sessions_.find(origin.session);
   if (found == sessions_.end()) return {.refused = KvError::kSessionUnknown};
   Session& session = found->second;
-  if (session.user != origin.user) return {.refused = KvError::kSessionWrongUser};
+  if (session.user->first != origin.user) return {.refused = KvError::kSessionWrongUser};
   Acknowledge(origin.session, &session, origin.lowest_unacknowledged, scope);
   Touch(origin.session, &session, scope);
   if (origin.sequence < session.lowest) return {.refused = KvError::kSessionAcknowledged};
@@ -84,7 +138,8 @@ SessionTable::DuplicateCheck SessionTable::CheckDuplicate(const Origin& origin,
     return admission;
   }
   const bool full = session.answers.size() >= limits_.answers_max ||
-                    session.answers_bytes >= limits_.answers_bytes_max;
+                    session.answers_bytes >= limits_.answers_bytes_max ||
+                    !MakeRoomFor(origin.user, scope);
   return {.refused = full ? KvError::kSessionFull : KvError::kNone};
 }
 
@@ -93,13 +148,11 @@ void SessionTable::SaveOutcome(const Origin& origin, const Outcome& outcome, con
   // A command may close its own session.
   if (found == sessions_.end()) return;
   std::string bytes = EncodeOutcome(outcome);
-  if (bytes.size() > limits_.answer_bytes_max) {
+  if (outcome.is_partial || bytes.size() > limits_.answer_bytes_max) {
     bytes = EncodeOutcome({.error = KvError::kSessionAnswerDropped, .revision = outcome.revision});
   }
   scope.batch->Put(scope.layout->OutcomeKey(origin.session, origin.sequence), bytes);
-  found->second.answers_bytes += bytes.size();
-  answers_bytes_ += bytes.size();
-  found->second.answers.emplace(origin.sequence, std::move(bytes));
+  AddAnswer(&found->second, origin.sequence, std::move(bytes));
 }
 
 Status SessionTable::Load(Engine* engine, const Layout& layout) {
@@ -107,18 +160,16 @@ Status SessionTable::Load(Engine* engine, const Layout& layout) {
   const std::string family = layout.Prefix(Family::kSessions);
   for (iterator->Seek(family); iterator->Valid() && iterator->key().starts_with(family);
        iterator->Next()) {
-    Session session;
+    uint64_t used_ms = 0;
+    uint64_t lowest = 0;
     ByteReader reader(iterator->value());
     std::string_view user;
-    reader.ReadVarint64(&session.used_ms);
-    reader.ReadVarint64(&session.lowest);
+    reader.ReadVarint64(&used_ms);
+    reader.ReadVarint64(&lowest);
     reader.ReadLengthPrefixed(&user);
     const std::string_view number = iterator->key().substr(family.size());
     if (!reader.AtEnd() || number.size() != 8) return UndecodableRecord(iterator->key());
-    session.user = user;
-    const SessionId id(DecodeBigEndian64(number));
-    by_use_.insert({session.used_ms, id});
-    sessions_.emplace(id, std::move(session));
+    Add(SessionId(DecodeBigEndian64(number)), std::string(user), used_ms)->lowest = lowest;
   }
   KEEL_RETURN_IF_ERROR(iterator->status());
   const std::string outcomes = layout.Prefix(Family::kOutcomes);
@@ -130,9 +181,7 @@ Status SessionTable::Load(Engine* engine, const Layout& layout) {
     }
     const auto found = sessions_.find(SessionId(DecodeBigEndian64(numbers)));
     if (found == sessions_.end()) return UndecodableRecord(iterator->key());
-    found->second.answers.emplace(DecodeBigEndian64(numbers.substr(8)), iterator->value());
-    found->second.answers_bytes += iterator->value().size();
-    answers_bytes_ += iterator->value().size();
+    AddAnswer(&found->second, DecodeBigEndian64(numbers.substr(8)), std::string(iterator->value()));
   }
   return iterator->status();
 }

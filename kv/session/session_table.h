@@ -2,12 +2,16 @@
 //
 // A client opens a session through the log, and the session is bound to its user. Each command has
 // a sequence number and the lowest number whose outcome the client still needs; older outcomes are
-// deleted. If a command arrives again, the client gets the stored outcome. The number of sessions
-// and the outcomes of each are limited. A session that was unused for `idle_max_ms` of log time is
-// deleted, and its commands are then refused and never applied. The whole table is in memory and
-// also in the engine. It belongs to the apply role.
+// deleted. If a command arrives again, the client gets the stored outcome. A session that was
+// unused for `idle_max_ms` of log time is deleted, and its commands are then refused and never
+// applied.
+//
+// The whole table is in memory and also in the engine, so its size is limited. When it is full, the
+// user who has the largest part loses the sessions that were unused for the longest time. So no
+// user can take another one's fair share. The table belongs to the apply role.
 #pragma once
 
+#include <cstddef>
 #include <cstdint>
 #include <map>
 #include <optional>
@@ -25,15 +29,21 @@ namespace keel::kv {
 // These limits affect how the log is applied. Every member must have the same ones, or the members'
 // states will differ.
 struct SessionLimits {
-  size_t sessions_max = 10'000;
+  size_t table_bytes_max = size_t{256} << 20;  // all sessions and their outcomes
   size_t answers_max = 1'024;                  // unacknowledged outcomes per session
   size_t answers_bytes_max = size_t{1} << 20;  // bytes of outcomes per session
   size_t answer_bytes_max = size_t{64} << 10;  // a larger outcome is not kept
   uint64_t idle_max_ms = 3'600'000;
+  // In a full table, a user's requests replace its own sessions only after this time without use.
+  uint64_t idle_min_ms = 60'000;
 };
 
 class SessionTable {
  public:
+  // The memory of a session without outcomes, and of an outcome in addition to its encoding.
+  static constexpr size_t kSessionBytes = 256;
+  static constexpr size_t kAnswerOverheadBytes = 96;
+
   explicit SessionTable(const SessionLimits& limits) : limits_(limits) {}
 
   struct Scope {
@@ -44,7 +54,8 @@ class SessionTable {
 
   [[nodiscard]] KvError Open(SessionId id, const std::string& user, const Scope& scope);
   [[nodiscard]] KvError Close(SessionId id, const std::string& user, const Scope& scope);
-  // Deletes all sessions that were unused for too long.
+  void DropAllOf(const std::string& user, const Scope& scope);
+  // Deletes sessions that were unused for too long. If there are very many, later calls continue.
   void Expire(const Scope& scope);
 
   // The result of the check before a command is applied. Without an error and an answer, the
@@ -64,8 +75,14 @@ class SessionTable {
   Status Load(Engine* engine, const Layout& layout);
 
  private:
+  using ByUse = std::set<std::pair<uint64_t, SessionId>>;  // the least recently used one is first
+  struct User {
+    ByUse by_use;  // not empty
+    size_t size_bytes = 0;
+  };
+  using Users = std::map<std::string, User>;
   struct Session {
-    std::string user;
+    Users::iterator user;
     uint64_t used_ms = 0;
     uint64_t lowest = 0;  // outcomes with lower numbers are deleted
     std::map<uint64_t, std::string> answers;
@@ -73,14 +90,23 @@ class SessionTable {
   };
   using Sessions = std::map<SessionId, Session>;
 
+  // These three change only the memory.
+  Session* Add(SessionId id, const std::string& user, uint64_t used_ms);
+  void AddAnswer(Session* session, uint64_t sequence, std::string bytes);
+  void CountBytes(Session* session, ptrdiff_t change_bytes);
+
   void Touch(SessionId id, Session* session, const Scope& scope);
   void Acknowledge(SessionId id, Session* session, uint64_t lowest, const Scope& scope);
   void Drop(Sessions::iterator at, const Scope& scope);
+  // Drops sessions until the table is not full. Returns false if `user` must wait.
+  [[nodiscard]] bool MakeRoomFor(const std::string& user, const Scope& scope);
 
   const SessionLimits limits_;
   Sessions sessions_;
-  std::set<std::pair<uint64_t, SessionId>> by_use_;
+  Users users_;
+  ByUse by_use_;
   size_t answers_bytes_ = 0;
+  size_t size_bytes_ = 0;
 };
 
 }  // namespace keel::kv

@@ -40,10 +40,12 @@ struct alignas(kLineBytes) HashMultimap::Slot {
   }
 };
 
-HashMultimap::HashMultimap() : slots_(kPlacesMin) { static_assert(sizeof(Slot) == kLineBytes); }
+HashMultimap::HashMultimap(uint64_t secret) : secret_(secret), slots_(kPlacesMin) {
+  static_assert(sizeof(Slot) == kLineBytes);
+}
 HashMultimap::~HashMultimap() = default;
 
-uint64_t HashMultimap::HashOf(std::string_view key) { return Checksum(key); }
+uint64_t HashMultimap::HashOf(std::string_view key) const { return Checksum(key, secret_); }
 
 size_t HashMultimap::Mask() const { return slots_.size() - 1; }
 

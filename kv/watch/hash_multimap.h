@@ -19,10 +19,11 @@ class HashMultimap {
  public:
   using WatcherSlot = uint32_t;
 
-  HashMultimap();
+  // Clients choose the keys. If they knew `secret`, they could make all of them collide.
+  explicit HashMultimap(uint64_t secret = 0);
   ~HashMultimap();
 
-  [[nodiscard]] static uint64_t HashOf(std::string_view key);
+  [[nodiscard]] uint64_t HashOf(std::string_view key) const;
 
   // Returns true if the key had no member before.
   bool Add(std::string_view key, WatcherSlot member);
@@ -47,6 +48,7 @@ class HashMultimap {
   void Free(size_t at);
   [[nodiscard]] size_t Mask() const;
 
+  const uint64_t secret_;
   std::vector<Slot> slots_;  // the size is a power of two; at most half are used
   size_t used_ = 0;
 };

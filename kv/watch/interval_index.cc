@@ -27,7 +27,7 @@ bool OrdersBefore(const KeyRange& a, const KeyRange& b) {
 
 }  // namespace
 
-IntervalIndex::IntervalIndex() = default;
+IntervalIndex::IntervalIndex(uint64_t secret) : single_(secret), prefixes_(secret), prng_(secret) {}
 IntervalIndex::~IntervalIndex() = default;
 
 void IntervalIndex::Refresh(Node* node) {
@@ -156,19 +156,19 @@ void IntervalIndex::Collect(const Node* node, std::string_view key,
 }
 
 void IntervalIndex::Prefetch(std::string_view key) const {
-  if (!single_.empty()) single_.Prefetch(HashMultimap::HashOf(key));
+  if (!single_.empty()) single_.Prefetch(single_.HashOf(key));
   for (const auto& [length, count] : prefix_lengths_) {
     if (length > key.size()) break;
-    prefixes_.Prefetch(HashMultimap::HashOf(key.substr(0, length)));
+    prefixes_.Prefetch(prefixes_.HashOf(key.substr(0, length)));
   }
 }
 
 void IntervalIndex::Find(std::string_view key, std::vector<WatcherSlot>* members) const {
-  if (!single_.empty()) single_.Find(key, HashMultimap::HashOf(key), members);
+  if (!single_.empty()) single_.Find(key, single_.HashOf(key), members);
   for (const auto& [length, count] : prefix_lengths_) {
     if (length > key.size()) break;
     const std::string_view prefix = key.substr(0, length);
-    prefixes_.Find(prefix, HashMultimap::HashOf(prefix), members);
+    prefixes_.Find(prefix, prefixes_.HashOf(prefix), members);
   }
   Collect(root_.get(), key, members);
 }

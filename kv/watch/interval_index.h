@@ -24,7 +24,8 @@ class IntervalIndex {
  public:
   using WatcherSlot = HashMultimap::WatcherSlot;
 
-  IntervalIndex();
+  // Clients choose the ranges. If they knew `secret`, they could turn the tree into a list.
+  explicit IntervalIndex(uint64_t secret = 0);
   ~IntervalIndex();
 
   void Add(const KeyRange& keys, WatcherSlot member);
@@ -58,7 +59,7 @@ class IntervalIndex {
   HashMultimap prefixes_;
   std::map<size_t, size_t> prefix_lengths_;  // number of entries in prefixes_ by length
   NodePtr root_;
-  Prng prng_{0x77617463};  // used only to balance the tree
+  Prng prng_;  // used only to balance the tree
 };
 
 }  // namespace keel::kv

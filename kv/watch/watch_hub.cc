@@ -143,7 +143,7 @@ Result<std::vector<size_t>> ReadPrevious(const ReadView& view, WatchedRevision* 
 }  // namespace
 
 WatchHub::WatchHub(const Options& options, Revision current)
-    : options_(options), current_(current) {}
+    : options_(options), current_(current), index_(options.secret) {}
 
 void WatchHub::Reset(Revision current) {
   const std::lock_guard lock(mutex_);
@@ -212,18 +212,31 @@ size_t WatchHub::WakeSome(std::span<const SharedRevision> revisions) {
   // A revision with many watchers ends the round, which limits the memory of found_.
   for (; done < count && found_.size() < kRoundMembers; ++done) {
     const size_t from = found_.size();
-    for (const EventView& event : revisions[done].events) index_.Find(event.kv.key, &found_);
+    for (const EventView& event : revisions[done].events) {
+      index_.Find(event.kv.key, &found_);
+      // Each event may add all watchers again, so a large revision must wake them in parts. The
+      // earlier revisions of the round must come first.
+      if (found_.size() - from < kRoundMembers) continue;
+      if (done > 0) return WakeFound(revisions.first(done), ends);
+      Wake(found_, revisions[0].number());
+      found_.clear();
+    }
     ends[done] = found_.size();
     for (size_t j = from; j < std::min(found_.size(), from + kPrefetchedMax); ++j) {
       __builtin_prefetch(&watchers_[found_[j]], 1);
     }
   }
+  return WakeFound(revisions.first(done), ends);
+}
+
+size_t WatchHub::WakeFound(std::span<const SharedRevision> revisions,
+                           std::span<const size_t> ends) {
   const std::span<const IntervalIndex::WatcherSlot> found(found_);
-  for (size_t i = 0; i < done; ++i) {
+  for (size_t i = 0; i < revisions.size(); ++i) {
     const size_t from = i == 0 ? 0 : ends[i - 1];
     Wake(found.subspan(from, ends[i] - from), revisions[i].number());
   }
-  return done;
+  return revisions.size();
 }
 
 void WatchHub::Wake(std::span<const IntervalIndex::WatcherSlot> members, Revision revision) {

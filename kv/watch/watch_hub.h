@@ -106,6 +106,7 @@ class WatchHub {
     size_t ring_bytes_max = size_t{16} << 20;
     // Called when the hub gets a watcher and had none. It may be null, and may only post a task.
     std::function<void()> on_first_watcher = nullptr;
+    uint64_t secret = 0;  // a random number for the IntervalIndex
   };
   // `current` is the store's revision.
   WatchHub(const Options& options, Revision current);
@@ -172,6 +173,9 @@ class WatchHub {
   // Wakes the watchers that the first revisions concern, and returns the number of revisions
   // handled.
   [[nodiscard]] size_t WakeSome(std::span<const SharedRevision> revisions);
+  // `ends` has the end of each revision's watchers in found_. Returns the number of revisions.
+  [[nodiscard]] size_t WakeFound(std::span<const SharedRevision> revisions,
+                                 std::span<const size_t> ends);
   void Wake(std::span<const IntervalIndex::WatcherSlot> members, Revision revision);
   [[nodiscard]] Watcher& At(WatcherId watcher);
   [[nodiscard]] const Watcher& At(WatcherId watcher) const;

@@ -70,9 +70,9 @@ void LeaseManager::ApplyChange(const LeaseUpdate::Change& change) {
 // ---- requests ----
 
 void LeaseManager::Renew(kv::LeaseId id, LeaseQueryDone done) {
-  ++open_renewals_[id.value()];
+  ++open_renewals_[id];
   LeaseQueryDone finish = [this, id, done = std::move(done)](LeaseQueryResult result) mutable {
-    if (--open_renewals_[id.value()] == 0) open_renewals_.erase(id.value());
+    if (--open_renewals_[id] == 0) open_renewals_.erase(id);
     std::move(done)(result);
   };
   AwaitLease(id, [this, id, finish = std::move(finish)](bool is_ready) mutable {
@@ -193,7 +193,7 @@ void LeaseManager::CheckExpiry(uint64_t due_ms) {
       return FinishRevoke();
     }
     Revoke(clock_->TakeExpired(due_ms, [this](kv::LeaseId id) {
-      return open_renewals_.contains(id.value()) && !KEEL_MUTANT(kRenewalWaitsForApply72);
+      return open_renewals_.contains(id) && !KEEL_MUTANT(kRenewalWaitsForApply72);
     }));
   });
 }

@@ -19,7 +19,6 @@
 #include <memory>
 #include <optional>
 #include <span>
-#include <unordered_map>
 #include <vector>
 
 #include "base/clock.h"
@@ -116,7 +115,7 @@ class LeaseManager {
   Index appended_;
   // Leases that a client revokes in an entry that is not applied yet, with that entry's index.
   std::map<kv::LeaseId, Index> unapplied_revokes_;
-  std::unordered_map<uint64_t, size_t> open_renewals_;  // their number, by the lease's id
+  std::map<kv::LeaseId, size_t> open_renewals_;  // their number for each lease
   std::multimap<Index, Task> awaiting_apply_;
   std::vector<Task> awaiting_revoke_;
   bool ticking_ = false;

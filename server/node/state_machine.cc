@@ -29,7 +29,8 @@ Result<std::unique_ptr<StateMachine>> StateMachine::Open(Options options,
   std::unique_ptr<StateMachine> machine(new StateMachine(std::move(options)));
   KEEL_RETURN_IF_ERROR(machine->OpenStore(std::move(engine)));
   const kv::WatchHub::Options hub{.ring_bytes_max = machine->options_.watch_ring_bytes_max,
-                                  .on_first_watcher = machine->options_.on_first_watcher};
+                                  .on_first_watcher = machine->options_.on_first_watcher,
+                                  .secret = machine->options_.key_cache_secret[0]};
   machine->hub_ = std::make_unique<kv::WatchHub>(hub, machine->store_->state().revision);
   return machine;
 }
@@ -177,6 +178,7 @@ Result<AppliedBatch> StateMachine::Apply(std::span<const raft::Entry> entries,
       PrefetchBytes(later.data(), std::min(later.size(), kPrefetchedEntryBytesMax));
     }
     decoded.push_back(Decode(entries[i], &ids[i]));
+    decoded.back().is_awaited = ids[i].proposer == options_.self && ids[i].boot == options_.boot;
     KEEL_RETURN_IF_ERROR(CheckSupported(decoded.back()));
   }
   for (size_t i = 0; i < places.size(); ++i) {
@@ -193,7 +195,7 @@ Result<AppliedBatch> StateMachine::Apply(std::span<const raft::Entry> entries,
   if (entries.empty()) return batch;
   archived_.store(store_->archived().value(), std::memory_order_relaxed);
   for (size_t i = 0; i < entries.size(); ++i) {
-    if (ids[i].proposer != options_.self || ids[i].boot != options_.boot) continue;
+    if (!decoded[i].is_awaited) continue;
     if (batch.own.empty()) batch.own.reserve(entries.size() - i);
     batch.own.push_back({.sequence = ids[i].sequence,
                          .applied = {.index = entries[i].index,

@@ -16,7 +16,7 @@ using Members = std::vector<HashMultimap::WatcherSlot>;
 
 Members Find(const HashMultimap& table, const std::string& key) {
   Members members;
-  table.Find(key, HashMultimap::HashOf(key), &members);
+  table.Find(key, table.HashOf(key), &members);
   std::sort(members.begin(), members.end());
   return members;
 }

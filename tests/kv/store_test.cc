@@ -263,10 +263,9 @@ TEST(Sessions, AcknowledgedRepliesAreDropped) {
   EXPECT_EQ(world.Get("k"), "v");
 }
 
-TEST(Sessions, NumbersOfSessionsAndRepliesAreLimited) {
-  StoreWorld world(SessionLimits{.sessions_max = 1, .answers_max = 2, .answer_bytes_max = 64});
+TEST(Sessions, NumberAndSizeOfRepliesAreLimited) {
+  StoreWorld world(SessionLimits{.answers_max = 2, .answer_bytes_max = 64});
   world.Apply(SessionOpenOp{.id = SessionId(7)});
-  EXPECT_EQ(world.Apply(SessionOpenOp{.id = SessionId(8)}).error, KvError::kTooManySessions);
   world.Put("big", std::string(1000, 'x'));
   const DeleteRangeOp remove{.keys = {.begin = "big", .end = {}}, .prev_kv = true};
   EXPECT_EQ(std::get<DeleteRangeResult>(world.Apply(remove, InSession(1)).answer).deleted, 1u);
@@ -274,6 +273,53 @@ TEST(Sessions, NumbersOfSessionsAndRepliesAreLimited) {
   world.Apply(PutOp{.key = "k", .value = "v"}, InSession(2));
   EXPECT_EQ(world.Apply(PutOp{.key = "k", .value = "w"}, InSession(3)).error,
             KvError::kSessionFull);
+}
+
+TEST(Sessions, AUserWhoFillsTheTableLosesSessionsToOthers) {
+  StoreWorld world(SessionLimits{.table_bytes_max = 10 * SessionTable::kSessionBytes});
+  const auto open = [&](uint64_t id, const std::string& user) {
+    return world.Apply(SessionOpenOp{.id = SessionId(id)}, {.user = user}).error;
+  };
+  for (uint64_t id = 1; id <= 10; ++id) ASSERT_EQ(open(id, "eve"), KvError::kNone);
+  EXPECT_EQ(open(11, "eve"), KvError::kTooManySessions);
+  world.Restart();
+  for (uint64_t id = 21; id <= 24; ++id) EXPECT_EQ(open(id, "ann"), KvError::kNone);
+  EXPECT_EQ(open(11, "eve"), KvError::kTooManySessions);
+  Origin ann = {.session = SessionId(21), .sequence = 1, .user = "ann"};
+  EXPECT_EQ(world.Apply(PutOp{.key = "k"}, ann).error, KvError::kNone);
+  for (uint64_t id = 21; id <= 24; ++id)
+    EXPECT_TRUE(world.store().sessions().Contains(SessionId(id)));
+  EXPECT_LE(world.store().sessions().size(), 10u);
+}
+
+TEST(Sessions, IdleOnesMakeRoomInAFullTable) {
+  StoreWorld world(SessionLimits{.table_bytes_max = 2 * SessionTable::kSessionBytes});
+  world.Apply(SessionOpenOp{.id = SessionId(8)});
+  world.now_ms += 60'001;
+  world.Apply(SessionOpenOp{.id = SessionId(7)});
+  EXPECT_EQ(world.Apply(PutOp{.key = "k"}, InSession(1)).error, KvError::kNone);
+  EXPECT_FALSE(world.store().sessions().Contains(SessionId(8)));
+}
+
+TEST(Sessions, OutcomesCountTowardsTheSizeOfTheTable) {
+  StoreWorld world(SessionLimits{.table_bytes_max = 10'000});
+  world.Apply(SessionOpenOp{.id = SessionId(7)});
+  const PutOp put{.key = "k", .value = std::string(6'000, 'v'), .prev_kv = true};
+  for (uint64_t i = 1; i <= 3; ++i) ASSERT_EQ(world.Apply(put, InSession(i)).error, KvError::kNone);
+  EXPECT_EQ(world.Apply(put, InSession(4)).error, KvError::kSessionFull);
+  EXPECT_EQ(world.Apply(put, InSession(3)).error, KvError::kNone) << "a retry needs no room";
+  EXPECT_EQ(world.Apply(put, InSession(4, 4)).error, KvError::kNone);
+}
+
+TEST(Sessions, EndWithTheirUser) {
+  StoreWorld world;
+  world.Apply(AuthOp{.action = AuthAction::kUserAdd, .user = "ann"});
+  for (const uint64_t id : {1, 2}) world.Apply(SessionOpenOp{.id = SessionId(id)}, {.user = "ann"});
+  world.Apply(SessionOpenOp{.id = SessionId(3)}, {.user = "bob"});
+  world.Apply(AuthOp{.action = AuthAction::kUserDelete, .user = "ann"});
+  world.Restart();
+  EXPECT_EQ(world.store().sessions().size(), 1u);
+  EXPECT_TRUE(world.store().sessions().Contains(SessionId(3)));
 }
 
 TEST(Sessions, BelongToTheirUser) {

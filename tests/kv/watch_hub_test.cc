@@ -54,6 +54,20 @@ class WatchHubTest : public testing::Test {
   WatchHub hub_{{.ring_bytes_max = 2'000}, Revision(1)};
 };
 
+TEST_F(WatchHubTest, ARevisionThatWakesWatchersInPartsSkipsNoEarlierOne) {
+  std::vector<WatcherId> watchers;
+  for (int i = 0; i < 100; ++i) watchers.push_back(hub_.Add({.keys = PrefixRange("a")}, &counter_));
+  const WatcherId of_last_key = hub_.Add({.keys = {.begin = "a49"}}, &counter_);
+  world_.Put("a", "first");
+  TxnOp txn;
+  for (int i = 0; i < 50; ++i) txn.success.emplace_back(PutOp{.key = "a" + std::to_string(i)});
+  world_.Apply(txn);
+  PublishTo(&hub_);
+  EXPECT_EQ(counter_.woken.size(), 101u);
+  EXPECT_EQ(Pull(watchers.back()).revisions.size(), 2u);
+  EXPECT_EQ(Pull(of_last_key).revisions.size(), 1u);
+}
+
 TEST_F(WatchHubTest, IdleWatcherIsNotifiedOnceUntilItPulls) {
   const WatcherId watcher = hub_.Add({.keys = PrefixRange("a")}, &counter_);
   Put("b", "0");

@@ -30,7 +30,7 @@ bool HoldsOf(const Compare& compare, const KeyValue& kv) {
       by(kv.mod.value(), compare.number);
       break;
     case CompareTarget::kLease:
-      by(kv.lease.value(), compare.number);
+      by(static_cast<int64_t>(kv.lease.value()), static_cast<int64_t>(compare.number));
       break;
     case CompareTarget::kValue:
       order = kv.value.compare(compare.value);

@@ -28,7 +28,8 @@ class StoreWorld {
     const LogEntry entry{.index = store_->state().applied.Next(),
                          .term = term,
                          .stamped_ms = now_ms,
-                         .payload = payload};
+                         .payload = payload,
+                         .is_awaited = is_awaited};
     std::vector<Outcome> outcomes;
     const Status applied = store_->Apply(std::span(&entry, 1), &outcomes);
     KEEL_CHECK(applied.ok()) << applied;
@@ -61,6 +62,7 @@ class StoreWorld {
 
   Term term{1};
   uint64_t now_ms = 1'000;
+  bool is_awaited = true;
   std::vector<Event> events;
   OperationCounts counts;
   std::function<void(LeaseId, const Lease*)> on_lease;

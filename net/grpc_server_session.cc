@@ -19,6 +19,10 @@ constexpr uint64_t kUsPerRefusal = 400;
 constexpr uint64_t kRefusalBurstUs = 4'000'000;
 constexpr uint64_t kRefusalPauseUsMax = 100'000;
 
+Status TooManyIncomplete() {
+  return ResourceExhausted("too many requests on this connection are incomplete");
+}
+
 }  // namespace
 
 GrpcServerSession::GrpcServerSession(const GrpcServerOptions& options, Environment environment,
@@ -237,7 +241,7 @@ Status GrpcServerSession::CheckUnary(Call* call) {
   }
   if (call->reserved_bytes != 0) return {};
   if (reserved_bytes_ > 0 && reserved_bytes_ + *announced > options_.requests_bytes_max) {
-    return ResourceExhausted("too many requests on this connection are incomplete");
+    return TooManyIncomplete();
   }
   call->reserved_bytes = *announced;
   reserved_bytes_ += *announced;
@@ -319,6 +323,7 @@ void GrpcServerSession::RunMethod(StreamId stream, Call* call, std::string_view 
 
 Result<MessageReader::Next> GrpcServerSession::ReadMessage(Call* call, std::string_view* message) {
   Result<MessageReader::Next> next = call->reader.Read(message);
+  inflated_bytes_ += call->reader.TakeInflatedBytes();
   const bool is_there = next.ok() && *next == MessageReader::Next::kMessage;
   if (is_there && call->counts != nullptr) options_.counts->Receive(call->counts, message->size());
   return next;
@@ -332,6 +337,7 @@ void GrpcServerSession::Deliver(StreamId stream) {
     const Result<MessageReader::Next> next = ReadMessage(call, &message);
     if (!next.ok()) return Abort(stream, next.status());
     if (*next == MessageReader::Next::kNeedMore) break;
+    ReleaseRequest(call);
     const Flow flow = call->handler->OnMessage(message);
     call = Find(stream);
     if (call == nullptr) return;
@@ -340,6 +346,14 @@ void GrpcServerSession::Deliver(StreamId stream) {
   }
   if (call == nullptr || call->paused || call->handler == nullptr) return;
   http2_.Consume(stream, std::exchange(call->held_bytes, 0));
+  // Flow control no longer counts these bytes, because a message may be larger than the window.
+  ReleaseRequest(call);
+  call->request_bytes = call->reader.buffered_bytes();
+  requests_bytes_ += call->request_bytes;
+  if (call->request_bytes > 0 && call->request_bytes < requests_bytes_ &&
+      requests_bytes_ > options_.requests_bytes_max) {
+    return Abort(stream, TooManyIncomplete());
+  }
   if (!call->peer_ended || call->half_close_delivered) return;
   if (call->reader.buffered_bytes() > 0) {
     return Abort(stream, Internal("the request ended inside a message"));

@@ -41,7 +41,8 @@ struct GrpcServerOptions {
   // Largest size of one received message, before and after decompression.
   size_t message_bytes_max = 2 * 1024 * 1024;
   // The most bytes that the unary requests of one connection may announce before they begin to run.
-  // Further requests are refused, but a single one always fits.
+  // Further requests are refused, but a single one always fits. A stream is ended if its incomplete
+  // message brings all unfinished requests of the connection beyond this size.
   size_t requests_bytes_max = 128 * 1024 * 1024;
   // When this many bytes wait to be sent on the connection, new unary requests wait too, in order
   // of arrival, until there is room.
@@ -74,7 +75,7 @@ class GrpcServerSession final : public Session, public CallSink, private Http2Ev
   void Produce(OutputQueue* out) override;
   [[nodiscard]] bool WantsInput() const override { return ReadsAgainUs() <= now_us_; }
   [[nodiscard]] uint64_t wasteful_frames() const override {
-    return http2_.wasteful_frames() + refusals_;
+    return http2_.wasteful_frames() + refusals_ + inflated_bytes_ / kInflatedBytesPerWastefulFrame;
   }
   void OnTime(uint64_t now_us) override;
   [[nodiscard]] uint64_t NextWakeUs() const override;
@@ -101,6 +102,9 @@ class GrpcServerSession final : public Session, public CallSink, private Http2Ev
   [[nodiscard]] size_t calls() const { return calls_.size(); }
 
  private:
+  // A flood of messages that gzip has made more than 64 times smaller is read slowly.
+  static constexpr uint64_t kInflatedBytesPerWastefulFrame = 16 * 1024;
+
   struct Call final : UsesFreeList<Call> {
     const MethodTable::Method* method = nullptr;
     CallCounts::MethodCounts* counts = nullptr;
@@ -113,7 +117,8 @@ class GrpcServerSession final : public Session, public CallSink, private Http2Ev
     uint64_t deadline_us = 0;
     // Bytes that OnData delivered and that were not yet consumed.
     size_t held_bytes = 0;
-    // For a unary request that has not begun: the bytes received, and the bytes announced.
+    // For a unary request that has not begun: the bytes received, and the bytes announced. For
+    // a stream: the received bytes of its incomplete message.
     size_t request_bytes = 0;
     size_t reserved_bytes = 0;
     // For a response that is sent in parts: its size, and how much of it is still missing.
@@ -197,6 +202,7 @@ class GrpcServerSession final : public Session, public CallSink, private Http2Ev
   std::vector<StreamId> resumed_;
   uint64_t now_us_;
   uint64_t received_us_ = 0;  // when the latest input arrived, on the clock of the CallCounts
+  uint64_t inflated_bytes_ = 0;
   uint64_t refusals_ = 0;
   uint64_t refusals_paid_us_ = 0;  // the time by which all refusals so far are within their rate
   bool driving_ = false;

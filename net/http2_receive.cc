@@ -18,6 +18,8 @@ constexpr size_t kWaitingRepliesMax = 1000;
 constexpr size_t kSettingBytes = 6;
 constexpr size_t kSettingsMax = 32;
 constexpr size_t kPriorityBytes = 5;
+// A client that resets a stream sooner than this has not waited for its response.
+constexpr uint64_t kRapidResetUs = 20'000;
 // Headers of this size cannot all be in the compression table, so they cost time in every request.
 constexpr size_t kWastefulListBytes = 8192;
 
@@ -307,7 +309,11 @@ void Http2Session::OnBlock(const FrameHeader& head, std::string_view bytes) {
 Http2Session::Stream* Http2Session::Accept(StreamId stream) {
   newest_stream_ = stream;
   if (goaway_sent_) return nullptr;
-  if (streams_.size() < options_.streams_max) return streams_.Add(stream);
+  if (streams_.size() < options_.streams_max) {
+    Stream* const state = streams_.Add(stream);
+    state->opened_us = now_us_;
+    return state;
+  }
   QueueReset(stream, Http2Error::kRefusedStream);
   CloseForAbuse(flood_guard_.OnMalformed(now_us_));
   return nullptr;
@@ -350,13 +356,27 @@ void Http2Session::OnReset(StreamId stream, uint32_t error_code) {
   if (IsIdle(stream) && (!is_server() || stream == StreamId(1))) {
     return Fail(Http2Error::kProtocolError, "RST_STREAM has an unknown stream");
   }
-  // A server ends a complete response in this way if the request is still open.
-  if (error_code == 0 && harmless_resets_left_ > 0) {
+  if (Stream* const state = Find(stream); state != nullptr && !state->has_earned_reset) {
+    EarnReset(state, /*has_got_data=*/false);
+    // The request was in vain, so a flood of them is read slowly.
+    if (state->has_earned_reset) flood_guard_.OnRequest(/*is_wasteful=*/true);
+  }
+  // A server ends a complete response with error 0 if the request is still open.
+  if ((is_server() || error_code == 0) && harmless_resets_left_ > 0) {
     --harmless_resets_left_;
   } else {
     CloseForAbuse(flood_guard_.OnReset(now_us_));
   }
   Close(stream, error_code);
+}
+
+// Go's client ends every KeepAliveOnce with a reset, and all clients reset calls at their deadline.
+// The allowance belongs to the connection, because such a reset may cross the end of its stream.
+void Http2Session::EarnReset(Stream* state, bool has_got_data) {
+  if (!is_server() || state->has_earned_reset) return;
+  if (!has_got_data && now_us_ < state->opened_us + kRapidResetUs) return;
+  state->has_earned_reset = true;
+  if (harmless_resets_left_ < options_.streams_max) ++harmless_resets_left_;
 }
 
 void Http2Session::ResetForViolation(StreamId stream, Http2Error error) {

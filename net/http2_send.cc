@@ -211,6 +211,7 @@ void Http2Session::SendData(StreamId stream, Stream* state, OutputQueue* out) {
   send_window_bytes_ -= static_cast<int64_t>(bytes);
   state->send_credit_bytes -= static_cast<int64_t>(bytes);
   flood_guard_.OnWorkSent();
+  EarnReset(state, /*has_got_data=*/true);
   if (is_last) return SendEnd(stream, state);
   if (state->wants_room && state->queued_bytes <= options_.stream_queue_bytes_max / 2) {
     state->wants_room = false;
@@ -221,6 +222,7 @@ void Http2Session::SendData(StreamId stream, Stream* state, OutputQueue* out) {
 
 void Http2Session::SendEnd(StreamId stream, Stream* state) {
   state->is_in_ending = false;
+  EarnReset(state, /*has_got_data=*/false);
   if (state->reset.has_value()) return Close(stream, static_cast<uint32_t>(*state->reset));
   if (!std::exchange(state->end_sent, true)) {
     if (state->trailers == nullptr) {

@@ -166,7 +166,10 @@ class Http2Session {
     // The events object knows the stream.
     bool announced = false;
     bool got_headers = false;
-    RequestRules rules;  // server only
+    // Server only.
+    bool has_earned_reset = false;
+    uint64_t opened_us = 0;
+    RequestRules rules;
   };
 
   // A header block whose frames are arriving.
@@ -206,6 +209,8 @@ class Http2Session {
   void OnPing(const http2::FrameHeader& head, std::string_view payload);
   void OnGoAway(std::string_view payload);
   void OnWindowUpdate(StreamId stream, uint32_t bytes);
+  // Lets a client reset the stream without a charge, if it has got data or has waited for some.
+  void EarnReset(Stream* state, bool has_got_data);
   // Resets a stream on which the peer broke the protocol.
   void ResetForViolation(StreamId stream, Http2Error error = Http2Error::kProtocolError);
   void CreditStream(StreamId stream, Stream* state);
@@ -260,7 +265,7 @@ class Http2Session {
   // that were cancelled.
   Ring<std::pair<StreamId, Metadata>> unopened_;
   size_t unopened_count_ = 0;
-  uint64_t harmless_resets_left_ = 0;  // one for each request
+  uint64_t harmless_resets_left_ = 0;  // one for each request; see also EarnReset
   uint64_t next_request_ = 1;
 
   // ---- receiving ----

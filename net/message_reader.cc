@@ -55,6 +55,8 @@ void MessageReader::Compact() {
     // Move the rest only if it is shorter than the part that was already read.
     if (offset_ < buffer_.size() - offset_) return;
     buffer_.erase(0, offset_);
+    // Otherwise one byte of the next message would keep the memory of the last one.
+    if (buffer_.capacity() > kKeptBytes) buffer_.shrink_to_fit();
   } else if (buffer_.capacity() > kKeptBytes) {
     std::string().swap(buffer_);
   } else {
@@ -127,6 +129,7 @@ std::optional<std::string_view> MessageReader::ReadInPlace(std::string_view byte
 Result<MessageReader::Next> MessageReader::Decode(std::string_view body,
                                                   std::string_view* message) {
   Result<std::string> decoded = Gunzip(body, options_.message_bytes_max);
+  inflated_bytes_ += decoded.ok() ? decoded->size() : options_.message_bytes_max;
   if (!decoded.ok()) {
     failure_ = decoded.status();
     return failure_;

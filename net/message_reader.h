@@ -10,6 +10,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
 
 #include "base/result.h"
 
@@ -55,6 +56,8 @@ class MessageReader {
   // Bytes that were received and not yet returned by Read.
   [[nodiscard]] size_t buffered_bytes() const { return buffer_.size() - offset_; }
   [[nodiscard]] size_t kept_bytes() const { return buffer_.capacity() + decoded_.size(); }
+  // Returns the number of bytes that were decompressed since the last call.
+  [[nodiscard]] size_t TakeInflatedBytes() { return std::exchange(inflated_bytes_, 0); }
 
  private:
   [[nodiscard]] Result<Next> Decode(std::string_view body, std::string_view* message);
@@ -64,6 +67,7 @@ class MessageReader {
   std::string buffer_;
   size_t offset_ = 0;
   std::string decoded_;
+  size_t inflated_bytes_ = 0;
   Status failure_;
 };
 

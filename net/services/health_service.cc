@@ -15,7 +15,8 @@ using grpc::health::v1::HealthCheckResponse;
 
 namespace {
 
-constexpr size_t kShownServiceBytesMax = 200;
+// No service has a longer name, so the rest of one is neither shown nor kept.
+constexpr size_t kServiceBytesMax = 200;
 
 HealthCheckResponse ResponseOf(bool serving) {
   HealthCheckResponse response;
@@ -39,7 +40,7 @@ class HealthService::Watcher final : public CallHandler {
     if (!request.ok()) {
       call_.Finish(request.status());
     } else if (!watched_) {
-      watched_ = request->service();
+      watched_ = request->service().substr(0, kServiceBytesMax);
       SendStatus();
     }
     return Flow::kMore;
@@ -78,7 +79,7 @@ void HealthService::AddTo(MethodTable* table) {
                         const auto found = serving_.find(request.service());
                         if (found == serving_.end()) {
                           return NotFound("unknown service " +
-                                          ToPrintable(request.service(), kShownServiceBytesMax));
+                                          ToPrintable(request.service(), kServiceBytesMax));
                         }
                         return ResponseOf(found->second);
                       }));

@@ -1,8 +1,9 @@
 // Converts between a call's bytes and Protobuf messages.
 //
-// Pure functions; any thread. They are templates, so this header includes no message type.
+// Pure functions; any thread. This header includes no message type.
 #pragma once
 
+#include <cstddef>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -11,7 +12,16 @@
 #include "base/result.h"
 #include "net/rpc.h"
 
+namespace google::protobuf {
+class Descriptor;
+}
+
 namespace keel::net {
+
+// Returns whether an encoded message has fewer fields than this, nested ones included. A field of
+// two bytes on the wire can take a hundred bytes of memory after parsing.
+[[nodiscard]] bool HasFewerFields(const google::protobuf::Descriptor& type, std::string_view bytes,
+                                  size_t fields);
 
 // Fails with INTERNAL if `bytes` is not a valid message, as gRPC's own servers do.
 template <class Message>
@@ -20,10 +30,20 @@ template <class Message>
   return Internal("the request is not a valid " + message->GetTypeName());
 }
 
+// Parses a request that needs only a few fields, such as a message on a stream.
+template <class Message>
+[[nodiscard]] Status ParseSmallInto(std::string_view bytes, Message* message) {
+  constexpr size_t kFieldsMax = 1'000;
+  if (HasFewerFields(*message->GetDescriptor(), bytes, kFieldsMax))
+    return ParseInto(bytes, message);
+  return InvalidArgument("the " + message->GetTypeName() + " has too many fields");
+}
+
+// Like ParseSmallInto.
 template <class Message>
 [[nodiscard]] Result<Message> ParseMessage(std::string_view bytes) {
   Message message;
-  KEEL_RETURN_IF_ERROR(ParseInto(bytes, &message));
+  KEEL_RETURN_IF_ERROR(ParseSmallInto(bytes, &message));
   return message;
 }
 

@@ -23,6 +23,9 @@ using grpc::reflection::v1::ServerReflectionResponse;
 
 namespace {
 
+// Protobuf looks up a name in a time that is quadratic in its dots. No real name is nearly so long.
+constexpr size_t kQueryBytesMax = 1'024;
+
 const DescriptorPool& Pool() { return *DescriptorPool::generated_pool(); }
 
 class Conversation final : public CallHandler {
@@ -30,6 +33,11 @@ class Conversation final : public CallHandler {
   Conversation(const MethodTable* table, ServerCall call) : table_(table), call_(call) {}
 
   Flow OnMessage(std::string_view bytes) override {
+    if (bytes.size() > kQueryBytesMax) {
+      call_.Finish(InvalidArgument("a reflection request may have at most " +
+                                   std::to_string(kQueryBytesMax) + " bytes"));
+      return Flow::kMore;
+    }
     const Result<ServerReflectionRequest> request = ParseMessage<ServerReflectionRequest>(bytes);
     if (!request.ok()) {
       call_.Finish(request.status());

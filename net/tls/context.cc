@@ -276,6 +276,12 @@ int Context::CheckRules(x509_store_ctx_st* verification) const {
     }
   }
   const PeerCertificate leaf(X509_STORE_CTX_get0_cert(verification));
+  // Go takes the last common name, and most other programs the first. So the CA may have checked
+  // another name than the one that would become the user's.
+  const auto* const ssl = static_cast<const SSL*>(
+      X509_STORE_CTX_get_ex_data(verification, SSL_get_ex_data_X509_STORE_CTX_idx()));
+  if (SSL_is_server(ssl) == 1 && leaf.HasSeveralCommonNames())
+    return X509_V_ERR_APPLICATION_VERIFICATION;
   const auto has_name = [&](const std::string& name) { return name == leaf.common_name(); };
   const auto is_for = [&](const std::string& host) { return leaf.IsFor(host); };
   const bool names_fit =

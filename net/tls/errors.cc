@@ -87,6 +87,8 @@ std::string ExplainRefusal(X509_STORE_CTX* verification, int error, bool by_serv
     case X509_V_ERR_CERT_NOT_YET_VALID:
       return text + of_ca + "is valid only from " + TimeText(X509_get0_notBefore(failing)) +
              " on: check the clocks";
+    case X509_V_ERR_APPLICATION_VERIFICATION:
+      return text + "has several common names: issue one with a single name";
     case X509_V_ERR_CERT_REVOKED:
       return text + "was revoked";
     case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT:

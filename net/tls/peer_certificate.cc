@@ -47,6 +47,12 @@ PeerCertificate::PeerCertificate(x509_st* certificate)
 
 PeerCertificate::~PeerCertificate() { X509_free(certificate_); }
 
+bool PeerCertificate::HasSeveralCommonNames() const {
+  const X509_NAME* subject = X509_get_subject_name(certificate_);
+  const int first = X509_NAME_get_index_by_NID(subject, NID_commonName, -1);
+  return first >= 0 && X509_NAME_get_index_by_NID(subject, NID_commonName, first) >= 0;
+}
+
 std::vector<std::string> PeerCertificate::Hosts() const {
   std::vector<std::string> hosts;
   const HostNames names(static_cast<GENERAL_NAMES*>(

@@ -21,6 +21,7 @@ class PeerCertificate {
 
   // Empty if the certificate has none.
   [[nodiscard]] const std::string& common_name() const { return common_name_; }
+  [[nodiscard]] bool HasSeveralCommonNames() const;
   // The DNS names and IP addresses for which it is valid.
   [[nodiscard]] std::vector<std::string> Hosts() const;
   // `host` is a DNS name or an IP address. A wildcard in the certificate matches names.

@@ -200,10 +200,11 @@ class DataLoad {
 
   void OnWatchReply(std::string_view message) {
     const uint64_t now_us = client_.NowUs();
-    const auto reply = net::ParseMessage<etcdserverpb::WatchResponse>(message);
-    if (!reply.ok() || reply->canceled()) Fail("the server has cancelled the watch");
+    etcdserverpb::WatchResponse reply;
+    if (!net::ParseInto(message, &reply).ok() || reply.canceled())
+      Fail("the server has cancelled the watch");
     is_watching_ = true;
-    for (const mvccpb::Event& event : reply->events()) {
+    for (const mvccpb::Event& event : reply.events()) {
       const ValueHead head = ReadValueHead(event.kv().value());
       if (event.kv().key() != keys_.Key(head.key_number)) Fail("an event has a wrong value");
       Expect("the number in a previous value", ReadValueHead(event.prev_kv().value()).key_number,

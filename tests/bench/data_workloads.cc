@@ -305,16 +305,15 @@ Results RenewLeases(Client* client) {
   std::multimap<int64_t, Load::Step> open;
   return RunLoad(client, [&](Load* load, Load::Step step) {
     while (streams.size() < FLAGS_connections) {
-      streams.emplace_back(client->NextChannel(), "/etcdserverpb.Lease/LeaseKeepAlive",
-                           [&open, load](std::string_view message) {
-                             const auto reply =
-                                 net::ParseMessage<etcdserverpb::LeaseKeepAliveResponse>(message);
-                             if (!reply.ok() || !open.contains(reply->id()))
-                               Fail("a renewal has a wrong reply");
-                             if (reply->ttl() <= 0)
-                               Fail("lease " + std::to_string(reply->id()) + " has expired");
-                             load->Finish(open.extract(open.lower_bound(reply->id())).mapped());
-                           });
+      streams.emplace_back(
+          client->NextChannel(), "/etcdserverpb.Lease/LeaseKeepAlive",
+          [&open, load](std::string_view message) {
+            etcdserverpb::LeaseKeepAliveResponse reply;
+            if (!net::ParseInto(message, &reply).ok() || !open.contains(reply.id()))
+              Fail("a renewal has a wrong reply");
+            if (reply.ttl() <= 0) Fail("lease " + std::to_string(reply.id()) + " has expired");
+            load->Finish(open.extract(open.lower_bound(reply.id())).mapped());
+          });
     }
     const uint64_t number = step.number % FLAGS_leases;
     etcdserverpb::LeaseKeepAliveRequest request;

@@ -133,6 +133,21 @@ TEST_F(GrpcServerSessionTest, UnfinishedRequestsAreBounded) {
   EXPECT_EQ(answers_[41].Status(), "0 ");
 }
 
+TEST_F(GrpcServerSessionTest, UnfinishedMessagesOfStreamsAreBounded) {
+  Open({.message_bytes_max = 30'000, .requests_bytes_max = 35'000});
+  const std::string message = frames::Message(std::string(15'000, 'm'));
+  for (uint32_t stream = 1; stream <= 9; stream += 2) {
+    session_->Receive(frames::Headers(stream, frames::GrpcRequest("/keel.test.Echo/Upload")) +
+                          frames::Data(stream, message.substr(0, 10'000)),
+                      kNowUs);
+  }
+  Collect();
+  EXPECT_EQ(answers_[7].Status(), "8 too many requests on this connection are incomplete");
+  EXPECT_EQ(session_->held().requests_bytes, 30'000u);
+  session_->Receive(frames::Data(1, message.substr(10'000)) + frames::RstStream(3, 8), kNowUs);
+  EXPECT_EQ(session_->held().requests_bytes, 10'000u);
+}
+
 TEST_F(GrpcServerSessionTest, CountsTheHeadersOfOpenCalls) {
   Open();
   EXPECT_EQ(session_->held().total(), 0u);

@@ -40,6 +40,28 @@ TEST(Http2Flood, StreamsThatAreResetAtOnceCloseTheConnection) {
   EXPECT_EQ(server.session.streams(), 0u);
 }
 
+TEST(Http2Flood, ResetsAfterAResponseOrAfterALongWaitAreNoFlood) {
+  frames::Server server({.streams_max = 10, .resets = {.burst = 10, .per_second = 1}});
+  server.SendPreface();
+  uint64_t now_us = kNowUs;
+  for (uint32_t stream = 1; stream < 400; stream += 2) {
+    server.session.Receive(frames::Headers(stream, frames::GrpcRequest("/a.B/C")), now_us);
+    if (stream % 8 < 4) {
+      server.session.Respond(StreamId(stream), frames::kOk, false);
+      ASSERT_EQ(server.session.Send(StreamId(stream), {.body = Payload::Of("reply")}),
+                WriteResult::kMore);
+    } else {
+      now_us += 20'000;
+      server.session.OnTime(now_us);
+      server.session.Respond(StreamId(stream), frames::kOk, false);
+    }
+    // Every other reset crosses the end of its stream.
+    if (stream % 4 == 1) server.session.End(StreamId(stream), nullptr);
+    ASSERT_EQ(GoAwayReason(&server), "") << stream;
+    server.session.Receive(frames::RstStream(stream, 8), now_us);
+  }
+}
+
 TEST(Http2Flood, CancellingAllOpenStreamsIsNoFlood) {
   frames::Server server;
   server.SendPreface();

@@ -76,6 +76,7 @@ class HandshakeChecker {
   void SetMembers(std::shared_ptr<const node::Membership> members,
                   std::shared_ptr<const raft::Config> config);
 
+  [[nodiscard]] bool Knows(NodeId id) const;
   // Returns null if this member does not know the id.
   [[nodiscard]] const node::MemberInfo* Find(NodeId id) const {
     return members_ == nullptr ? nullptr : members_->Find(id);
@@ -85,8 +86,6 @@ class HandshakeChecker {
   [[nodiscard]] HelloReply CheckHello(const Hello& hello, Index commit);
 
  private:
-  [[nodiscard]] bool Knows(NodeId id) const;
-
   Self self_;
   std::shared_ptr<const node::Membership> members_;
   std::shared_ptr<const raft::Config> config_;

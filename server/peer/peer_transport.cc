@@ -21,6 +21,14 @@ constexpr size_t kReceiveBufferBytes = size_t{256} << 10;
 
 std::string_view NameOf(node::Lane lane) { return lane == node::Lane::kUrgent ? "urgent" : "bulk"; }
 
+bool IsOnlyForMembers(const node::PeerMessage& message) {
+  return std::holds_alternative<node::Forward>(message) ||
+         std::holds_alternative<node::MemberChangeRequest>(message) ||
+         std::holds_alternative<node::LeaseRequest>(message) ||
+         std::holds_alternative<node::ValueRequest>(message) ||
+         std::holds_alternative<node::ChainHashes>(message);
+}
+
 void LogTimeout(NodeId peer, node::Lane lane, std::string_view direction) {
   LOG(WARNING) << "event=peer_timeout peer=" << HexNumber(peer.value()) << " lane=" << NameOf(lane)
                << " direction=" << direction
@@ -344,7 +352,7 @@ void PeerTransport::OnAccept(std::unique_ptr<net::ByteStream> stream) {
             .check_hello = [this, number](const Hello& hello) { return CheckHello(number, hello); },
             .on_message = [this](NodeId from,
                                  const Payload& body) { return OnMessage(from, body); },
-            .describe_self = environment_.describe_self,
+            .describe_self = [this, number] { return DescribeSelfTo(number); },
             .on_protocol_error =
                 [this, number](const Status& what) {
                   ++refused_;
@@ -395,29 +403,25 @@ HelloReply PeerTransport::CheckHello(uint64_t number, const Hello& hello) {
   return hello_reply;
 }
 
+// The description contains the cluster token.
+std::string PeerTransport::DescribeSelfTo(uint64_t number) {
+  const Incoming& incoming = incoming_.at(number);
+  const Status allowed = CheckNotOfClient(incoming.connection->certificate(), options_.tls);
+  if (allowed.ok()) return environment_.describe_self();
+  ++refused_;
+  LOG(WARNING) << "event=peer_refused address=" << incoming.address
+               << " refusal=" << ToString(Refusal::kCertificate)
+               << " reason=" << QuoteValue(allowed.message());
+  return {};
+}
+
 HelloReply PeerTransport::CheckCertificate(const net::tls::PeerCertificate* shown,
                                            const Hello& hello) const {
-  if (shown == nullptr || !options_.tls.checks_hosts) return {};
-  const std::vector<std::string> hosts = shown->Hosts();
-  // The certificates of clients name no hosts, and the same CA may have signed them.
-  if (hosts.empty() && options_.tls.checks_common_name) return {};
-  if (hosts.empty()) {
-    return {.refusal = Refusal::kCertificate,
-            .reason = "the certificate of member " + HexNumber(hello.from.value()) +
-                      " names no host: issue one for its peer URLs, or set --peer-cert-allowed-cn"};
-  }
   const node::MemberInfo* const member = handshake_checker_.Find(hello.from);
-  const auto is_for = [shown](const std::string& url) {
-    const Result<net::Address> address = net::ParseUrl(url);
-    return address.ok() && (!address->path.empty() || shown->IsFor(address->host));
-  };
-  const std::vector<std::string>& urls = member == nullptr ? hello.peer_urls : member->peer_urls;
-  if (std::ranges::any_of(urls, is_for)) return {};
-  std::string text;
-  for (const std::string& host : hosts) text += (text.empty() ? "" : ", ") + host;
-  return {.refusal = Refusal::kCertificate,
-          .reason = "the certificate is valid for " + text +
-                    ", but not for the peer URLs of member " + HexNumber(hello.from.value())};
+  const Status allowed = CheckIsForMember(shown, options_.tls,
+                                          member == nullptr ? hello.peer_urls : member->peer_urls);
+  if (allowed.ok()) return {};
+  return {.refusal = Refusal::kCertificate, .reason = std::string(allowed.message())};
 }
 
 // Messages that the old connection still contains must not arrive after those of the new one.
@@ -436,6 +440,8 @@ bool PeerTransport::OnMessage(NodeId from, const Payload& body) {
   if (!message.has_value()) return false;
   const auto peer = peers_.find(from);
   if (peer != peers_.end()) peer->second->counts.received_bytes += body.size() + kFrameHeaderBytes;
+  // A peer that this member does not know may be a new leader, but it may ask for nothing.
+  if (!handshake_checker_.Knows(from) && IsOnlyForMembers(*message)) return true;
   if (sink_ != nullptr) sink_->OnPeerMessage(from, *std::move(message));
   return true;
 }

@@ -32,20 +32,11 @@
 #include "server/node/transport.h"
 #include "server/node/wire.h"
 #include "server/peer/accept_session.h"
+#include "server/peer/certificate_rules.h"
 #include "server/peer/handshake.h"
 #include "server/peer/peer_link.h"
 
 namespace keel::peers {
-
-// The contexts must outlive the transport. Addresses with TLS need them.
-struct TlsOptions {
-  net::tls::ContextSource* accept = nullptr;
-  net::tls::ContextSource* dial = nullptr;
-  // Refuse members whose certificate is not valid for one of their peer URLs.
-  bool checks_hosts = true;
-  // `accept` allows only certain common names, so a certificate may name no host at all.
-  bool checks_common_name = false;
-};
 
 struct TransportOptions {
   std::vector<net::Address> listen;
@@ -136,6 +127,7 @@ class PeerTransport final : public node::Transport, public node::MemberProber {
 
   void OnAccept(std::unique_ptr<net::ByteStream> stream);
   [[nodiscard]] HelloReply CheckHello(uint64_t number, const Hello& hello);
+  [[nodiscard]] std::string DescribeSelfTo(uint64_t number);
   [[nodiscard]] HelloReply CheckCertificate(const net::tls::PeerCertificate* shown,
                                             const Hello& hello) const;
   void ReplaceConnectionOf(const Hello& hello, uint64_t number);

@@ -22,10 +22,14 @@ constexpr uint64_t kTlsWaitTimeoutUs = 10'000'000;
 
 class Sink final : public node::TransportSink {
  public:
-  void OnPeerMessage(NodeId, node::PeerMessage) override { ++received; }
+  void OnPeerMessage(NodeId, node::PeerMessage message) override {
+    ++received;
+    has_chunk |= std::holds_alternative<node::SnapshotChunk>(message);
+  }
   void OnPeerLost(const Loss&) override { ++losses; }
   size_t received = 0;
   size_t losses = 0;
+  bool has_chunk = false;
 };
 
 class PeerTlsTest : public testing::Test {
@@ -39,7 +43,10 @@ class PeerTlsTest : public testing::Test {
   };
 
   static std::string NameOf(NodeId id) { return "member" + std::to_string(id.value()); }
-  void Start(NodeId id, Tls tls) {
+  [[nodiscard]] std::string UrlOf(const Member& member) const {
+    return scheme_ + "://127.0.0.1:" + std::to_string(member.port);
+  }
+  void Start(NodeId id, Tls tls, Index commit = Index(5)) {
     Member& member = members_[id];
     auto contexts =
         net::tls::ContextSource::Open({.certificate_file = trust_.Path(NameOf(id) + ".pem"),
@@ -56,12 +63,17 @@ class PeerTlsTest : public testing::Test {
     options.tls = {.accept = member.contexts.get(), .dial = member.contexts.get()};
     options.link.stable_us = 0;
     options.seed = id.value();
-    auto started = PeerTransport::Start(options, {.executor = &executor_,
-                                                  .clock = &clock_,
-                                                  .network = net::SystemNetwork::Of(&executor_),
-                                                  .describe_self = [] { return std::string(); },
-                                                  .commit = [] { return Index(5); },
-                                                  .on_removed = [](const std::string&) {}});
+    options.peer_urls = {
+        "https://127.0.0.1:1"};  // others use it only while they do not know the id
+    auto started = PeerTransport::Start(
+        options,
+        {.executor = &executor_,
+         .clock = &clock_,
+         .network = net::SystemNetwork::Of(&executor_),
+         .describe_self =
+             [id] { return node::EncodeMemberDescription({.member = id, .name = NameOf(id)}); },
+         .commit = [commit] { return commit; },
+         .on_removed = [](const std::string&) {}});
     ASSERT_TRUE(started.ok()) << started.status();
     member.transport = *std::move(started);
     member.port = member.transport->addresses()[0].port;
@@ -75,8 +87,7 @@ class PeerTlsTest : public testing::Test {
   void SetMembersOf(NodeId id) {
     std::vector<node::MemberInfo> infos;
     for (const auto& [other, member] : members_) {
-      infos.push_back(
-          {.id = other, .peer_urls = {scheme_ + "://127.0.0.1:" + std::to_string(member.port)}});
+      infos.push_back({.id = other, .peer_urls = {UrlOf(member)}});
     }
     members_[id].transport->SetMembers(
         std::make_shared<const node::Membership>(infos),
@@ -138,6 +149,39 @@ TEST_F(PeerTlsTest, AMemberWithTheCertificateOfAnotherHostIsRefused) {
   // The first member refuses both lanes of the second one.
   ASSERT_TRUE(Until([&] { return members_[kFirst].transport->refused_count() >= 2; }));
   EXPECT_FALSE(members_[kFirst].transport->counts()[0].is_open);
+}
+
+TEST_F(PeerTlsTest, APeerThatIsNoMemberMayLeadButMayAskForNothing) {
+  constexpr NodeId kNewcomer(3);
+  for (const NodeId id : {kFirst, kNewcomer}) Issue(id, {"127.0.0.1"});
+  ASSERT_NO_FATAL_FAILURE(Start(kFirst, Tls::kOn));
+  Join(kFirst);
+  ASSERT_NO_FATAL_FAILURE(Start(kNewcomer, Tls::kOn, /*commit=*/Index(99)));
+  Join(kNewcomer);
+  executor_.Post([&] {
+    PeerTransport& stranger = *members_[kNewcomer].transport;
+    stranger.Send(kFirst, node::Lane::kBulk, node::Forward{});
+    stranger.Send(kFirst, node::Lane::kBulk, node::MemberChangeRequest{});
+    stranger.Send(kFirst, node::Lane::kBulk, node::ValueRequest{});
+    stranger.Send(kFirst, node::Lane::kBulk, node::SnapshotChunk{.transfer = 1});
+  });
+  ASSERT_TRUE(Until([&] { return members_[kFirst].sink.has_chunk; }));
+  EXPECT_EQ(members_[kFirst].sink.received, 1u);
+}
+
+TEST_F(PeerTlsTest, ACertificateWithoutHostsGetsNoDescription) {
+  Issue(kFirst, {"127.0.0.1"});
+  Issue(kSecond, {});
+  for (const NodeId id : {kFirst, kSecond}) ASSERT_NO_FATAL_FAILURE(Start(id, Tls::kOn));
+  std::optional<bool> is_described;
+  executor_.Post([&] {
+    members_[kSecond].transport->Probe(
+        {.peer_urls = {UrlOf(members_[kFirst])}},
+        [&](const Result<node::MemberDescription>& answer) { is_described = answer.ok(); });
+  });
+  ASSERT_TRUE(Until([&] { return is_described.has_value(); }));
+  EXPECT_FALSE(*is_described);
+  EXPECT_GE(members_[kFirst].transport->refused_count(), 1u);
 }
 
 TEST_F(PeerTlsTest, NoMessageIsLostWhenThePeerUrlsChange) {

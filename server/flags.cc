@@ -196,6 +196,9 @@ DEFINE_validator(max_request_bytes, IsPositive);
 DEFINE_uint64(max_txn_ops, 128,
               "Requests: Largest number of operations in a transaction, at least 1.");
 DEFINE_validator(max_txn_ops, IsPositive);
+DEFINE_uint64(max_txn_read_bytes, 64 << 20,
+              "Requests: Most bytes that a transaction may read if it also writes, at least 1.");
+DEFINE_validator(max_txn_read_bytes, IsPositive);
 DEFINE_uint64(max_concurrent_streams, 10'000,
               "Requests: Largest number of open calls on a connection, at least 1; more than "
               "1000000 counts as 1000000.");
@@ -383,6 +386,7 @@ Result<Config> MakeConfig() {
       .archive_hold_bytes = FLAGS_archive_hold_bytes,
       .request_bytes_max = FLAGS_max_request_bytes,
       .txn_ops_max = FLAGS_max_txn_ops,
+      .txn_read_bytes_max = FLAGS_max_txn_read_bytes,
       .streams_max = std::min<uint64_t>(FLAGS_max_concurrent_streams, 1'000'000),
       .slow_request_ms = Milliseconds(FLAGS_warning_unary_request_duration),
       .slow_apply_ms = Milliseconds(FLAGS_warning_apply_duration),

@@ -33,6 +33,7 @@ api::ServiceOptions ServiceOptionsOf(const Config& config, AuditFile* audit,
                                      TraceExporter* traces) {
   return {.max_request_bytes = config.request_bytes_max,
           .max_txn_ops = config.txn_ops_max,
+          .max_txn_read_bytes = config.txn_read_bytes_max,
           .watch_progress_interval_ms = config.watch_progress_interval_ms,
           .election_timeout_ms = config.election_ms,
           .quota_bytes = config.quota_bytes,

@@ -198,6 +198,7 @@ class Passwords final : public std::enable_shared_from_this<Passwords> {
     std::string key;  // the host and the name
     Reply reply;
     auth::Tokens::Login token;
+    size_t size_bytes = 0;
   };
   using LoginPtr = std::shared_ptr<Login>;
 
@@ -210,7 +211,14 @@ class Passwords final : public std::enable_shared_from_this<Passwords> {
                    });
   }
 
+  // All logins have the same share of the admission queue. If they kept it while they wait for
+  // their hashes, one host could fill it for minutes.
   void Enqueue(const LoginPtr& login) {
+    login->size_bytes = login->reply.LeaveAdmission();
+    if (!shared_.login_limiter.BeginWait(login->host, login->size_bytes)) {
+      return login->reply.Fail(
+          TooManyRequests("too many logins from this address wait: try again"));
+    }
     shared_.login_attempts.Run(login->key, core_.get(),
                                [self = shared_from_this(), login] { self->Check(login); });
   }
@@ -243,6 +251,7 @@ class Passwords final : public std::enable_shared_from_this<Passwords> {
     core_->ToClientThread([self = shared_from_this(), login, result] {
       if (result.ok()) self->shared_.login_limiter.Succeed(login->key);
       result.ok() ? self->Answer(login->token, login->reply) : login->reply.Fail(result);
+      self->shared_.login_limiter.EndWait(login->host, login->size_bytes);
       self->shared_.login_attempts.Leave(login->key);
     });
   }

@@ -208,7 +208,8 @@ void WriteSlowRequest(const SlowRequestRecord& record, SlowRequest* to) {
 void AddConsole(const CorePtr& core, ConsoleSources sources, net::MethodTable* methods) {
   constexpr Core::Rules kUser{.learners = Core::Learners::kServed,
                               .old_state = Core::OldState::kServed};
-  constexpr Core::Rules kRoot{.learners = Core::Learners::kServed, .access = Core::Access::kRoot};
+  constexpr Core::Rules kRoot{
+      .learners = Core::Learners::kServed, .access = Core::Access::kRoot, .is_local = true};
   const auto console = std::make_shared<ConsoleService>(std::move(sources));
   const auto get_cluster = [console](const CorePtr& shared, const GetClusterRequest& request,
                                      const Caller& caller, const Reply& reply) {

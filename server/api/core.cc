@@ -142,6 +142,11 @@ etcdserverpb::ResponseHeader Core::Header(Revision revision) const {
 
 void Core::Propose(const Caller& caller, Proposal proposal, ProposeDone done) {
   kv::Command command{.origin = caller.origin, .operation = std::move(proposal.operation)};
+  // A put reads one value at most.
+  if (std::holds_alternative<kv::TxnOp>(command.operation) ||
+      std::holds_alternative<kv::DeleteRangeOp>(command.operation)) {
+    command.budget_bytes = options_.max_txn_read_bytes;
+  }
   const kv::KvError bad = kv::ValidateCommand(command, {.txn_ops_max = options_.max_txn_ops});
   if (bad != kv::KvError::kNone) return std::move(done)(StatusOf(bad));
   Payload encoded = Encode(command);
@@ -244,6 +249,9 @@ void Core::Answer(Ended* ended) {
   auto& applied = std::get<node::Applied>(ended->outcome);
   if (applied.outcome.error != kv::KvError::kNone) {
     return std::move(done)(StatusOf(applied.outcome.error));
+  }
+  if (applied.outcome.is_partial) {
+    return std::move(done)(StatusOf(kv::KvError::kSessionAnswerDropped));
   }
   // The client has used this sequence number for another kind of request before.
   if (delivery.answer_kind.has_value() && applied.outcome.answer.index() != *delivery.answer_kind) {

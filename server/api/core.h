@@ -161,10 +161,16 @@ class Core final : public std::enable_shared_from_this<Core> {
     Access access = Access::kUser;
     OldState old_state = OldState::kRefused;
     bool ends_at_fence = true;  // only for streams
+    // For root's methods: the method concerns only this member, and needs no quorum if auth is off.
+    bool is_local = false;
   };
   // Returns whether this member has not yet applied the state at which the client logged in, so
   // that it may not know the client's user.
   [[nodiscard]] bool IsBehind(const kv::ReadView& now, const Caller& caller) const;
+  // Returns whether only the state `now` allows the caller to use one of root's methods. It may be
+  // old, so the caller must be authorised again after a linearizable read.
+  [[nodiscard]] bool MustConfirmRoot(const kv::ReadView& now, const Rules& rules,
+                                     const Caller& caller);
   // Finds out who the caller is, and returns an error if it may not call the method.
   [[nodiscard]] Status Authorise(const kv::ReadView& now, Access access, Caller* caller);
   [[nodiscard]] const auth::Tokens& tokens() const { return shared_->tokens; }

@@ -11,6 +11,12 @@ bool Core::IsBehind(const kv::ReadView& now, const Caller& caller) const {
          tokens().IsOfLaterUser(caller.token, now.auth());
 }
 
+bool Core::MustConfirmRoot(const kv::ReadView& now, const Rules& rules, const Caller& caller) {
+  if (rules.access != Access::kRoot || (rules.is_local && !now.auth().enabled())) return false;
+  Caller identified = caller;
+  return Authorise(now, Access::kRoot, &identified).ok();
+}
+
 Status Core::Authorise(const kv::ReadView& now, Access access, Caller* caller) {
   const kv::AuthState& auth = now.auth();
   if (!auth.enabled()) return {};

@@ -282,8 +282,8 @@ void Downgrade(const CorePtr& /*core*/, const pb::DowngradeRequest& message,
 }  // namespace
 
 void AddMaintenance(const CorePtr& core, net::MethodTable* methods) {
-  constexpr Core::Rules kRootAtLearners{.learners = Core::Learners::kServed,
-                                        .access = Core::Access::kRoot};
+  constexpr Core::Rules kRootAtLearners{
+      .learners = Core::Learners::kServed, .access = Core::Access::kRoot, .is_local = true};
   const std::string service = "/etcdserverpb.Maintenance/";
   methods->AddUnary(service + "Alarm", Unary<pb::AlarmRequest>(core, {}, Alarm));
   methods->AddUnary(
@@ -291,8 +291,9 @@ void AddMaintenance(const CorePtr& core, net::MethodTable* methods) {
       Unary<pb::StatusRequest>(
           core, {.learners = Core::Learners::kServed, .old_state = Core::OldState::kOnRequest},
           GetStatus));
-  methods->AddUnary(service + "Defragment", Unary<pb::DefragmentRequest>(
-                                                core, {.access = Core::Access::kRoot}, Defragment));
+  methods->AddUnary(service + "Defragment",
+                    Unary<pb::DefragmentRequest>(
+                        core, {.access = Core::Access::kRoot, .is_local = true}, Defragment));
   methods->AddUnary(service + "Hash", Unary<pb::HashRequest>(core, kRootAtLearners, Hash));
   methods->AddUnary(service + "HashKV", Unary<pb::HashKVRequest>(core, kRootAtLearners, HashKv));
   methods->AddUnary(service + "MoveLeader", Unary<pb::MoveLeaderRequest>(

@@ -1,9 +1,8 @@
 #include "server/api/methods.h"
 
 #include <google/protobuf/arena.h>
-#include <google/protobuf/io/coded_stream.h>
-#include <google/protobuf/wire_format_lite.h>
 
+#include <algorithm>
 #include <array>
 #include <cstddef>
 #include <string_view>
@@ -14,36 +13,12 @@ namespace keel::api {
 
 namespace {
 
-// Counts the fields of an encoded message, nested ones included. Malformed input is left to the
-// parser.
-size_t CountFields(const google::protobuf::Descriptor& type,
-                   google::protobuf::io::CodedInputStream* in, size_t enough) {
-  using Wire = google::protobuf::internal::WireFormatLite;
-  size_t count = 0;
-  for (uint32_t tag = in->ReadTag(); tag != 0 && ++count < enough; tag = in->ReadTag()) {
-    const auto* field = type.FindFieldByNumber(Wire::GetTagFieldNumber(tag));
-    if (field == nullptr || field->message_type() == nullptr ||
-        Wire::GetTagWireType(tag) != Wire::WIRETYPE_LENGTH_DELIMITED) {
-      if (!Wire::SkipField(in, tag)) break;
-      continue;
-    }
-    if (!in->IncrementRecursionDepth()) break;
-    const auto limit = in->ReadLengthAndPushLimit();
-    count += CountFields(*field->message_type(), in, enough - count);
-    if (!in->DecrementRecursionDepthAndPopLimit(limit)) break;
-  }
-  return count;
-}
-
-// Limits the number of fields, because a field of two bytes on the wire can take a hundred bytes of
-// memory after parsing.
 Status CheckFieldCount(const google::protobuf::Message& prototype, std::string_view bytes,
                        size_t txn_ops_max) {
   const size_t fields_max = 50'000 + 32 * std::min(txn_ops_max, bytes.size());
-  if (bytes.size() < 2 * fields_max) return {};
-  google::protobuf::io::CodedInputStream in(reinterpret_cast<const uint8_t*>(bytes.data()),
-                                            static_cast<int>(bytes.size()));
-  const bool fits = CountFields(*prototype.GetDescriptor(), &in, fields_max) < fields_max;
+  // Finding the descriptor would take longer than parsing a usual request.
+  const bool fits = bytes.size() < fields_max ||
+                    net::HasFewerFields(*prototype.GetDescriptor(), bytes, fields_max);
   return fits ? Status() : StatusOf(kv::KvError::kTooManyOps);
 }
 
@@ -110,7 +85,9 @@ class UnaryCall final : public AdmissionQueue::Request,
     }
     if (!core().holds_state()) return ReceiveEarly(bytes);
     const ViewPtr now = core().CachedView();
-    core().IsBehind(*now, caller_) ? AdmitAfterRead(bytes) : Admit(*now, bytes);
+    const bool needs_read =
+        core().IsBehind(*now, caller_) || core().MustConfirmRoot(*now, method_->rules, caller_);
+    needs_read ? AdmitAfterRead(bytes) : Admit(*now, bytes);
   }
 
   void Start() override {

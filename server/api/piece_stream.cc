@@ -32,7 +32,7 @@ net::Flow PieceStream::OnMessage(std::string_view bytes) {
   if (requested_) return net::Flow::kMore;
   requested_ = true;
   const std::unique_ptr<google::protobuf::Message> request(options_.prototype->New());
-  Status why = net::ParseInto(bytes, request.get());
+  Status why = net::ParseSmallInto(bytes, request.get());
   accounting_ = Accounting(core_.get(), options_.caller, request.get());
   if (why.ok()) why = accounting_.CountRequest(bytes.size());
   if (!why.ok()) {

@@ -1,6 +1,6 @@
 // Runs tasks that have the same key one at a time, each on the client thread that has added it.
 //
-// Any client thread may use it. The admission queues limit how many tasks can wait.
+// Any client thread may use it. Its users limit how many tasks can wait.
 #pragma once
 
 #include <list>

@@ -17,6 +17,7 @@
 #include "server/api/serial_tasks.h"
 #include "server/api/services.h"
 #include "server/api/slow_requests.h"
+#include "server/api/watcher_memory.h"
 #include "server/auth/login_limiter.h"
 #include "server/auth/password_hasher.h"
 #include "server/auth/tokens.h"
@@ -42,6 +43,7 @@ struct SharedState {
   alignas(64) auth::Tokens tokens;
   RateLimiter rate_limiter;
   SlowRequests slow_requests;
+  WatcherMemory watcher_memory;
 
   auth::PasswordHasher hasher;
   auth::LoginLimiter login_limiter;

@@ -111,18 +111,28 @@ class ChunkedSource final : public SnapshotSource {
   uint64_t left_bytes_;  // an estimate
 };
 
+Result<std::unique_ptr<PieceSource>> MakeSnapshotSource(const CorePtr& core, const ViewPtr& view,
+                                                        Caller caller) {
+  KEEL_RETURN_IF_ERROR(core->Authorise(*view, Core::Access::kRoot, &caller));
+  KEEL_RETURN_IF_ERROR(StatusOf(view->CheckRevision(view->revision())));
+  if (caller.wants_chunks) return std::make_unique<ChunkedSource>(core, view);
+  return std::make_unique<EtcdSource>(core, view);
+}
+
 }  // namespace
 
 std::unique_ptr<net::CallHandler> MakeSnapshotStream(const CorePtr& core, net::ServerCall call,
                                                      const Caller& caller) {
-  auto begin = [core, in_chunks = caller.wants_chunks](google::protobuf::Message& /*request*/,
-                                                       PieceStream::SourceDone done) {
-    const ViewPtr view = core->view();
-    if (const Status refused = StatusOf(view->CheckRevision(view->revision())); !refused.ok()) {
-      return std::move(done)(refused);
-    }
-    if (in_chunks) return std::move(done)(std::make_unique<ChunkedSource>(core, view));
-    std::move(done)(std::make_unique<EtcdSource>(core, view));
+  auto begin = [core, caller](google::protobuf::Message& /*request*/,
+                              PieceStream::SourceDone done) {
+    const ViewPtr now = core->view();
+    if (!now->auth().enabled()) return std::move(done)(MakeSnapshotSource(core, now, caller));
+    // The caller may have lost the role root in an entry that this member has not applied.
+    core->Read(Core::Where::kClientThread,
+               [core, caller, done = std::move(done)](const Result<ViewPtr>& view) mutable {
+                 if (!view.ok()) return std::move(done)(view.status());
+                 std::move(done)(MakeSnapshotSource(core, *view, caller));
+               });
   };
   return std::make_unique<PieceStream>(
       core, call,

@@ -15,6 +15,11 @@ namespace {
 // Clients send 0 for "none". Negative numbers mean the same.
 uint64_t Natural(int64_t number) { return number > 0 ? static_cast<uint64_t>(number) : 0; }
 
+// As in etcd, a negative bound counts: it is below all keys, whose revisions begin at 2.
+Revision ToBound(int64_t number) {
+  return Revision(number < 0 ? 1 : static_cast<uint64_t>(number));
+}
+
 int64_t Signed(uint64_t number) { return static_cast<int64_t>(number); }
 
 // Builds each operation in its place, because moving the variant is expensive.
@@ -184,10 +189,10 @@ Status ToRange(pb::RangeRequest* from, kv::RangeRequest* to) {
   to->sort_target = static_cast<kv::SortTarget>(from->sort_target());
   to->keys_only = from->keys_only();
   to->count_only = from->count_only();
-  to->min_mod = Revision(Natural(from->min_mod_revision()));
-  to->max_mod = Revision(Natural(from->max_mod_revision()));
-  to->min_create = Revision(Natural(from->min_create_revision()));
-  to->max_create = Revision(Natural(from->max_create_revision()));
+  to->min_mod = ToBound(from->min_mod_revision());
+  to->max_mod = ToBound(from->max_mod_revision());
+  to->min_create = ToBound(from->min_create_revision());
+  to->max_create = ToBound(from->max_create_revision());
   return {};
 }
 

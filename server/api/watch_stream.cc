@@ -44,8 +44,13 @@ WatchStream::WatchStream(std::shared_ptr<WatchDispatcher> dispatcher, net::Serve
 WatchStream::~WatchStream() {
   core_->Remove(this);
   --core_->counts().watch_streams;
-  for (auto& [id, watcher] : watchers_) dispatcher_->Drop(watcher.hub);
+  for (auto& [id, watcher] : watchers_) Release(watcher);
   *alive_ = false;
+}
+
+void WatchStream::Release(const Watcher& watcher) {
+  dispatcher_->Drop(watcher.hub);
+  core_->shared().watcher_memory.Remove(caller_.origin.user, watcher.keys);
 }
 
 // ---- requests of the client ----
@@ -94,12 +99,12 @@ void WatchStream::Create(const pb::WatchCreateRequest& request) {
   if (!refused.ok()) return Refuse(GoErrorText(refused));
   int64_t id = request.watch_id();
   if (id == 0) {
-    while (watchers_.contains(next_id_)) ++next_id_;
+    while (watchers_.contains(next_id_) || compacted_ids_.erase(next_id_) != 0) ++next_id_;
     id = next_id_++;
   } else if (watchers_.contains(id)) {
     return Refuse("mvcc: duplicate watch ID provided on the WatchStream");
   }
-  if (watchers_.size() >= kWatchersMax)
+  if (watchers_.size() + compacted_ids_.size() >= kWatchersMax)
     return Refuse("the stream has too many watchers: cancel some, or open another stream");
   for (const int filter : request.filters()) {
     wanted.without_puts |= filter == pb::WatchCreateRequest::NOPUT;
@@ -109,11 +114,16 @@ void WatchStream::Create(const pb::WatchCreateRequest& request) {
   const Revision now = view->revision();
   const int64_t start = request.start_revision();
   wanted.start = start > 0 ? Revision(static_cast<uint64_t>(start)) : now.Next();
+  // A new watcher must not get compacted revisions, even if this member has not deleted them yet.
+  const bool is_compacted = wanted.start < view->compacted();
+  if (!is_compacted && !core_->shared().watcher_memory.Add(
+                           caller_.origin.user, keys, core_->options().user_watchers_bytes_max)) {
+    return Refuse("the user's watchers take too much memory on this member: cancel some");
+  }
   pb::WatchResponse created = Head(id, now);
   created.set_created(true);
   Send(created);
-  // A new watcher must not get compacted revisions, even if this member has not deleted them yet.
-  if (wanted.start < view->compacted()) return SendCompacted(id, view->compacted());
+  if (is_compacted) return SendCompacted(id, view->compacted());
   Watcher& watcher = watchers_[id];
   watcher.keys = keys;
   watcher.start = wanted.start;
@@ -149,6 +159,7 @@ void WatchStream::CancelForbidden(const kv::ReadView& view) {
 }
 
 void WatchStream::SendCompacted(int64_t watch_id, Revision compacted) {
+  if (watch_id >= next_id_) compacted_ids_.insert(watch_id);
   pb::WatchResponse canceled = Head(watch_id, core_->view()->revision());
   canceled.set_canceled(true);
   canceled.set_compact_revision(static_cast<int64_t>(compacted.value()));
@@ -164,10 +175,11 @@ void WatchStream::Refuse(std::string_view why) {
 }
 
 void WatchStream::Cancel(int64_t watch_id, std::string_view why) {
+  compacted_ids_.erase(watch_id);
   const auto found = watchers_.find(watch_id);
   if (found == watchers_.end()) return;
   if (found->second.pulling) FreePool();  // the result of the running pull will be ignored
-  dispatcher_->Drop(found->second.hub);
+  Release(found->second);
   watchers_.erase(found);
   pb::WatchResponse canceled = Head(watch_id, core_->view()->revision());
   canceled.set_canceled(true);
@@ -322,7 +334,7 @@ void WatchStream::Deliver(int64_t watch_id, Watcher* watcher, Result<kv::Pulled>
   }
   if (pulled->compacted.has_value()) {
     SendCompacted(watch_id, *pulled->compacted);
-    dispatcher_->Drop(watcher->hub);
+    Release(*watcher);
     watchers_.erase(watch_id);
   } else if (!pulled->synced) {
     Enqueue(watch_id, watcher);

@@ -8,6 +8,7 @@
 #include <deque>
 #include <map>
 #include <memory>
+#include <set>
 #include <string_view>
 
 #include "api/etcdserverpb/watch.pb.h"
@@ -56,6 +57,8 @@ class WatchStream final : public net::CallHandler, public OpenStream, public Wat
   void CancelForbidden(const kv::ReadView& view);
   void SendCompacted(int64_t watch_id, Revision compacted);
   void Cancel(int64_t watch_id, std::string_view why = {});
+  // Frees all that the watcher has outside this stream.
+  void Release(const Watcher& watcher);
   void Enqueue(int64_t watch_id, Watcher* watcher);
   void PullNext(ViewPtr* view);
   void FreePool();
@@ -79,6 +82,9 @@ class WatchStream final : public net::CallHandler, public OpenStream, public Wat
   const std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
   std::map<int64_t, Watcher> watchers_;
   int64_t next_id_ = 0;
+  // Ids that the client chose for watchers that ended as compacted. As in etcd, no new watcher gets
+  // one of them automatically before the client has cancelled it.
+  std::set<int64_t> compacted_ids_;
   std::deque<int64_t> queue_;       // watchers with new events; ids of removed watchers are skipped
   bool pool_busy_ = false;          // the pool is reading events for one of the watchers
   std::deque<int64_t> disk_queue_;  // watchers that wait for the pool

@@ -297,12 +297,16 @@ std::optional<JwtClaims> Jwt::Verify(std::string_view token) const {
   const size_t second = first == std::string_view::npos ? first : token.find('.', first + 1);
   if (second == std::string_view::npos) return std::nullopt;
   const auto signature = DecodeUrlBase64(token.substr(second + 1));
+  // The signature comes first, because the JSON parser takes seconds for a deeply nested text.
+  if (!signature.has_value() ||
+      !IsSignature({.text = token.substr(0, second), .signature = *signature})) {
+    return std::nullopt;
+  }
   const auto header = ParseObject(token.substr(0, first));
-  if (!signature.has_value() || !header.has_value()) return std::nullopt;
+  if (!header.has_value()) return std::nullopt;
   // The sender of a token must not choose the method (RFC 8725, 3.1).
   const auto algorithm = header->fields().find("alg");
-  if (algorithm == header->fields().end() || algorithm->second.string_value() != method_->name ||
-      !IsSignature({.text = token.substr(0, second), .signature = *signature})) {
+  if (algorithm == header->fields().end() || algorithm->second.string_value() != method_->name) {
     return std::nullopt;
   }
   const auto object = ParseObject(token.substr(first + 1, second - first - 1));

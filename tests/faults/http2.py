@@ -34,11 +34,13 @@ def frame(kind, flags, stream, payload=b""):
 
 
 class Connection:
-    def __init__(self, member, receive_bytes=None):
+    def __init__(self, member, receive_bytes=None, source=None):
         host, port = member.endpoint.split(":")
         self.socket = socket.socket()
         if receive_bytes is not None:
             self.socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, receive_bytes)
+        if source is not None:
+            self.socket.bind((source, 0))
         self.socket.connect((host, int(port)))
         self.socket.settimeout(30)
         self.buffer = b""

@@ -34,10 +34,11 @@ class Authority:
     def path(self, name):
         return str(self.directory / name)
 
-    def issue(self, name, hosts="IP:127.0.0.1,DNS:localhost", purposes="serverAuth,clientAuth"):
+    def issue(self, name, hosts="IP:127.0.0.1,DNS:localhost", purposes="serverAuth,clientAuth", subject=None):
         """Returns the paths of the certificate and its key."""
         self._openssl(
-            "-CA", self.path(f"{self.name}.pem"), "-CAkey", self.path(f"{self.name}.key"), "-subj", f"/CN={name}",
+            "-CA", self.path(f"{self.name}.pem"), "-CAkey", self.path(f"{self.name}.key"),
+            "-subj", subject or f"/CN={name}",
             "-addext", "basicConstraints=critical,CA:FALSE", "-addext", f"extendedKeyUsage={purposes}",
             *(("-addext", f"subjectAltName={hosts}") if hosts else ()), name=name)
         return self.path(f"{name}.pem"), self.path(f"{name}.key")

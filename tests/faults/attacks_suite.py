@@ -1,0 +1,224 @@
+#!/usr/bin/env python3
+"""Sends small requests that could cost a member much time or memory, or pass a check of permissions.
+
+The limits on CPU time are a few times below what each attack costs if it works, and far above what
+it costs otherwise. Usage: attacks_suite.py [--server PATH/TO/keeld]"""
+
+import base64
+import concurrent.futures
+import contextlib
+import gzip
+import pathlib
+import re
+import signal
+import struct
+import sys
+
+sys.path.append(sys.path[0] + "/../support")
+
+import grpc
+import http2
+from adaptive_timeout import wait_for
+from calls import rpc
+from cluster import Cluster, field
+from suite import Suite, check, contains, equal
+from tls_cluster import TlsCluster
+
+SUITE = Suite("attacks")
+MIB = 1 << 20
+TIMEOUT_S = 60
+KV, AUTH, WATCH = "/etcdserverpb.KV/", "/etcdserverpb.Auth/", "/etcdserverpb.Watch/Watch"
+
+
+def peak_bytes(member):
+    status = pathlib.Path(f"/proc/{member.process.pid}/status").read_text(encoding="utf-8")
+    return int(re.search(r"VmHWM:\s*(\d+)", status)[1]) << 10
+
+
+@contextlib.contextmanager
+def costs_at_most(member, cpu_s, memory_bytes):
+    cpu_before_s, before_bytes = member.cpu_s(), peak_bytes(member)
+    yield
+    check(member.is_running(), f"{member.name} runs")
+    used_s, used_bytes = member.cpu_s() - cpu_before_s, peak_bytes(member) - before_bytes
+    check(used_s <= cpu_s, f"{member.name} has used {used_s:.1f} s of CPU time, want at most {cpu_s}")
+    check(used_bytes <= memory_bytes, f"{member.name} has grown by {used_bytes // MIB} MiB")
+
+
+def call(member, path, request, metadata=(), timeout_s=TIMEOUT_S):
+    """Returns the encoded reply. The request is a message or its bytes."""
+    request = request if isinstance(request, bytes) else request.SerializeToString()
+    with grpc.insecure_channel(member.endpoint, [("grpc.max_receive_message_length", -1)]) as channel:
+        if path.endswith("/Snapshot"):
+            return next(channel.unary_stream(path)(request, metadata=metadata, timeout=timeout_s))
+        return channel.unary_unary(path)(request, metadata=metadata, timeout=timeout_s)
+
+
+def error_of(function, *arguments, **options):
+    try:
+        function(*arguments, **options)
+    except grpc.RpcError as error:
+        return f"{error.code().name}: {error.details()}"
+    raise AssertionError(f"{arguments[1:2]} has succeeded")
+
+
+def stream(member, path, messages):
+    with grpc.insecure_channel(member.endpoint, compression=grpc.Compression.Gzip) as channel:
+        return list(channel.stream_stream(path)(iter(messages), timeout=TIMEOUT_S))
+
+
+def enable_auth(cluster, *users):
+    """Adds root and these users, who have the role root too. Each password is its user's name."""
+    for command in ("role add root", *(text for user in ("root", *users) for text in
+                                       (f"user add {user}:{user}", f"user grant-role {user} root")), "auth enable"):
+        equal(cluster.etcdctl(*command.split()).returncode, 0, command)
+
+
+def log_in(member, user):
+    reply = call(member, AUTH + "Authenticate", rpc.AuthenticateRequest(name=user, password=user))
+    return [("token", rpc.AuthenticateResponse.FromString(reply).token)]
+
+
+@SUITE.case
+def a_small_transaction_cannot_exhaust_the_memory_of_all_members(cluster):
+    called = cluster.follower()
+    for number in range(10):
+        call(called, KV + "Put", rpc.PutRequest(key=b"k%d" % number, value=b"v" * MIB))
+    read = rpc.RequestOp(request_range=rpc.RangeRequest(key=b"k", range_end=b"l"))
+    write = rpc.RequestOp(request_put=rpc.PutRequest(key=b"written"))
+    with contextlib.ExitStack() as stack:
+        for member in cluster.members:
+            stack.enter_context(costs_at_most(member, 2, (150 if member is called else 50) * MIB))
+        contains(error_of(call, called, KV + "Txn", rpc.TxnRequest(success=[write] + [read] * 127)), "reads too much")
+        for member in cluster.members:
+            equal(rpc.RangeResponse.FromString(call(member, KV + "Range", field(1, b"written"))).count, 0)
+    reply = rpc.TxnResponse.FromString(call(called, KV + "Txn", rpc.TxnRequest(success=[write, read])))
+    equal(len(reply.responses[1].response_range.kvs), 10)
+
+
+@SUITE.case(nodes=1)
+def reflection_refuses_a_name_with_many_dots(cluster):
+    with costs_at_most(cluster.members[0], 1, 50 * MIB):
+        contains(error_of(stream, cluster.members[0], "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo",
+                          [field(4, b"a." * 200_000)]), "INVALID_ARGUMENT")
+
+
+@SUITE.case(nodes=1)
+def streams_refuse_messages_with_a_million_fields(cluster):
+    unknown_fields = b"\x78\x00" * 1_000_000
+    in_a_group = b"\x7b" + unknown_fields + b"\x7c"
+    packed_filters = field(1, field(5, b"\0" * 2_000_000))
+    for message in (unknown_fields, in_a_group, packed_filters):
+        with costs_at_most(cluster.members[0], 1, 50 * MIB):
+            contains(error_of(stream, cluster.members[0], WATCH, [message] * 20), "too many fields")
+    contains(error_of(call, cluster.members[0], KV + "Range", in_a_group), "too many operations")
+
+
+@SUITE.case(nodes=1)
+def health_watches_do_not_keep_long_names(cluster):
+    packed = gzip.compress(field(1, b"x" * 2_000_000))
+    head = http2.request_head("/grpc.health.v1.Health/Watch") + http2.literal(b"grpc-encoding", b"gzip")
+    with costs_at_most(cluster.members[0], 10, 60 * MIB), contextlib.closing(http2.Connection(cluster.members[0])) as client:
+        client.begin()
+        for number in range(1, 200, 2):
+            client.socket.sendall(http2.frame(http2.HEADERS, http2.END_HEADERS, number, head) +
+                                  http2.frame(http2.DATA, 0, number, b"\1" + struct.pack(">I", len(packed)) + packed))
+            client.read_message(number)
+
+
+@SUITE.case(nodes=1)
+def watches_that_never_finish_their_message_are_ended(cluster):
+    with costs_at_most(cluster.members[0], 20, 200 * MIB), contextlib.closing(http2.Connection(cluster.members[0])) as client:
+        client.begin()
+        accepted = [client.begin_request(number, WATCH, 2_000_000, 1_999_999) for number in range(1, 250, 2)]
+    check(not all(accepted), "the member has ended a watch")
+
+
+@SUITE.case(nodes=1)
+def renewals_that_end_with_a_reset_keep_their_connection(cluster):
+    """Go's KeepAliveOnce renews a lease in this way."""
+    call(cluster.members[0], "/etcdserverpb.Lease/LeaseGrant", rpc.LeaseGrantRequest(ID=1, TTL=600))
+    with contextlib.closing(http2.Connection(cluster.members[0])) as client:
+        client.begin()
+        client.socket.sendall(http2.frame(http2.WINDOW_UPDATE, 0, 0, struct.pack(">I", 1 << 30)))
+        for first in range(1, 32_000, 400):
+            numbers = range(first, first + 400, 2)
+            for number in numbers:
+                client.call(number, "/etcdserverpb.Lease/LeaseKeepAlive", b"\x08\x01")
+            for _ in numbers:
+                while (kind := client.read_frame()[0]) != http2.DATA:
+                    check(kind != http2.GOAWAY, f"the connection is open after {first // 2} renewals")
+            client.reset(numbers)
+
+
+def with_jwt(program):
+    cluster = Cluster(program, nodes=1)
+    (cluster.directory / "secret").write_text("a secret for tokens")
+    cluster.extra.append(f"--auth-token=jwt,sign-method=HS256,priv-key={cluster.directory / 'secret'}")
+    return cluster
+
+
+@SUITE.case(make=with_jwt)
+def an_invalid_token_is_not_parsed(cluster):
+    enable_auth(cluster)
+    header = base64.urlsafe_b64encode(b'{"a":' + b"[" * 5_000 + b"]" * 5_000 + b"}").decode().rstrip("=")
+    with costs_at_most(cluster.members[0], 1, 50 * MIB):
+        for _ in range(20):
+            contains(error_of(call, cluster.members[0], KV + "Range", field(1, b"k"), [("token", header + ".e30.AAAA")]),
+                     "invalid auth token")
+
+
+@SUITE.case(nodes=1)
+def wrong_logins_of_one_address_do_not_block_another(cluster):
+    enable_auth(cluster)
+    member = cluster.members[0]
+    with contextlib.ExitStack() as stack:
+        for first in range(0, 5_000, 20):
+            client = stack.enter_context(contextlib.closing(http2.Connection(member, source="127.0.0.2")))
+            client.begin()
+            for number in range(20):
+                client.call(2 * number + 1, AUTH + "Authenticate", field(1, b"user%d" % (first + number)), ends=True)
+        # The wrong logins need minutes, and the right one may wait for only one of them.
+        with costs_at_most(member, 5, 50 * MIB):
+            for _ in range(5):
+                log_in(member, "root")
+
+
+@SUITE.case
+def a_member_that_is_behind_does_not_serve_a_former_root(cluster):
+    enable_auth(cluster, "ann")
+    behind = cluster.follower()
+    token = log_in(behind, "ann")
+    paths = ["/etcdserverpb.Maintenance/" + name for name in ("Snapshot", "HashKV", "Defragment")]
+    paths += ["/keel.api.Admin/GetClusterToken", AUTH + "UserList"]
+    for path in paths:
+        call(behind, path, b"", token)
+    others = cluster.others(behind)
+    equal(behind.stop(), 0)
+    equal(cluster.etcdctl("--user=root:root", "user", "revoke-role", "ann", "root", endpoints=others).returncode, 0)
+    for member in others:
+        member.process.send_signal(signal.SIGSTOP)
+    try:
+        behind.start()
+        wait_for("the member serves its old state", lambda: behind.fetch("/health?serializable=true")[0] == 200, TIMEOUT_S)
+        call(behind, KV + "Range", rpc.RangeRequest(key=b"k", serializable=True), token)
+        with concurrent.futures.ThreadPoolExecutor(len(paths)) as pool:
+            list(pool.map(lambda path: error_of(call, behind, path, b"", token, timeout_s=2), paths))
+    finally:
+        for member in others:
+            member.process.send_signal(signal.SIGCONT)
+    cluster.wait_healthy()
+    for path in paths:
+        contains(error_of(call, behind, path, b"", token), "permission denied")
+
+
+@SUITE.case(make=TlsCluster, nodes=1)
+def a_certificate_with_two_common_names_is_refused(cluster):
+    member = cluster.members[0]
+    cluster.tls.load_cert_chain(*cluster.authority.issue("two", subject="/CN=root/CN=ann"))
+    equal(member.fetch("/version")[0], None)
+    wait_for("the log has the reason", lambda: "several common names" in member.log(), TIMEOUT_S)
+
+
+if __name__ == "__main__":
+    SUITE.main("etcdctl")

@@ -19,10 +19,12 @@ from repeating import repeating
 from suite import Suite, check, equal
 
 SUITE = Suite("races")
-KEYS = 5000
+# With more keys or shorter pauses, members under ThreadSanitizer leave two slow cores no time for
+# scans, whose threads have a low priority.
+KEYS = 1000
+PAUSE_S = 0.5
 ALL_KEYS = {"key": b"key/", "range_end": b"key0"}
 TIMEOUT_S = 120
-PAUSE_S = 0.1
 # A member may be down or overloaded, and a revision may be compacted.
 EXPECTED_CODES = (grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.RESOURCE_EXHAUSTED, grpc.StatusCode.OUT_OF_RANGE)
 

@@ -20,8 +20,8 @@ class Watches final : public CallHandler {
   explicit Watches(ServerCall call) : call_(call) {}
   Flow OnMessage(std::string_view bytes) override {
     pb::WatchResponse response;
-    response.add_events()->mutable_kv()->set_key(
-        ParseMessage<pb::WatchRequest>(bytes)->create_request().key());
+    const Result<pb::WatchRequest> request = ParseMessage<pb::WatchRequest>(bytes);
+    if (request.ok()) response.add_events()->mutable_kv()->set_key(request->create_request().key());
     (void)call_.Write(SerializeMessage(response));
     return Flow::kMore;
   }

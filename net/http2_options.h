@@ -57,9 +57,8 @@ struct Http2Options {
   uint64_t ping_interval_min_us = 5'000'000;
   uint32_t ping_strikes_max = 2;
   // Allowance for streams that break the protocol, and for streams that the peer resets at once,
-  // before they have got data. For resets
-  // the burst is at least streams_max, because a correct client may cancel all its open calls at
-  // once.
+  // before they have got data. For resets the burst is at least streams_max, because a correct
+  // client may cancel all its open calls at once.
   TokenBucket::Options resets = {.burst = 1000, .per_second = 200};
   [[nodiscard]] TokenBucket::Options ResetsAllowed() const {
     return {.burst = std::max<uint64_t>(resets.burst, streams_max),

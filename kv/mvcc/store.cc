@@ -25,8 +25,8 @@ constexpr size_t kDecodedBytesMax = size_t{32} << 10;
 // A decoded command is freed after this many bytes have passed through it. Otherwise each of its
 // strings would keep the largest size that it ever had.
 constexpr size_t kReusedBytesMax = size_t{512} << 10;
-// When the replies of one call of Apply have this size, the others are partial although clients
-// wait.
+// Once one call of Apply has built replies of this size, it builds no further large ones. Their
+// clients learn only that the command was executed.
 constexpr uint64_t kAwaitedBytesMax = uint64_t{128} << 20;
 
 // Returns whether the command reads data from the engine that earlier commands of the batch may

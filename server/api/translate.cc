@@ -15,7 +15,8 @@ namespace {
 // Clients send 0 for "none". Negative numbers mean the same.
 uint64_t Natural(int64_t number) { return number > 0 ? static_cast<uint64_t>(number) : 0; }
 
-// As in etcd, a negative bound counts: it is below all keys, whose revisions begin at 2.
+// etcd does not ignore a negative bound on revisions. Revision 1 has the same effect, because the
+// first write gets revision 2.
 Revision ToBound(int64_t number) {
   return Revision(number < 0 ? 1 : static_cast<uint64_t>(number));
 }

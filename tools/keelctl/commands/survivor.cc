@@ -157,7 +157,7 @@ std::string ExplainChoice(const SurvivorChoice& choice) {
       undamaged.insert(each.member.id);
     }
   }
-  // Both numbers include learners, because a survivor does not report the roles of the members.
+  // Learners count as members here, because a survivor does not report which members may vote.
   const std::string share = std::to_string(undamaged.size()) + " of " +
                             std::to_string(chosen.member.names.size()) + " members";
   if (2 * undamaged.size() > chosen.member.names.size()) {

@@ -114,8 +114,9 @@ class FileLock {
   virtual ~FileLock() = default;
 };
 
-// kMixed: mostly random reads, and sometimes the whole file in order.
-enum class AccessPattern : uint8_t { kRandom, kSequential, kMixed };
+// kMixed: mostly random reads, and sometimes the whole file in order. kUncached: the reads go to
+// the device where that is possible, and neither use nor fill the kernel's cache.
+enum class AccessPattern : uint8_t { kRandom, kSequential, kMixed, kUncached };
 
 enum class OpenMode : uint8_t {
   kExisting,       // NOT_FOUND if the file is missing
@@ -137,7 +138,7 @@ class FileSystem {
   FileSystem& operator=(const FileSystem&) = delete;
   virtual ~FileSystem() = default;
 
-  // The pattern only advises the system how far to read ahead.
+  // The pattern only advises the system how to read.
   virtual Result<std::unique_ptr<ReadableFile>> OpenReadable(const std::string& path,
                                                              AccessPattern pattern) = 0;
   // Appends behind the existing content.

@@ -228,6 +228,22 @@ groups:
           summary: >-
             {{ $labels.instance }} has damaged values that no peer has repaired. Check its disk, and
             see docs/recovery.md, Damaged values.
+      - alert: KeelStoreDamaged
+        expr: keel_store_damaged == 1
+        labels:
+          severity: critical
+        annotations:
+          summary: >-
+            {{ $labels.instance }} has a damaged table, and is no complete copy of the data. Check
+            its disk, and see docs/recovery.md, A damaged store.
+      - alert: KeelScrubberFoundDamage
+        expr: increase(keel_scrub_findings_total[1h]) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: >-
+            The disk of {{ $labels.instance }} has returned damaged data in the last hour. Check the
+            disk, even if the member has repaired the data.
       - alert: KeelFailedProposals
         expr: increase(etcd_server_proposals_failed_total[15m]) > 5
         labels:

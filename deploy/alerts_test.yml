@@ -488,6 +488,44 @@ tests:
               summary: >-
                 bad has damaged values that no peer has repaired. Check its disk, and see
                 docs/recovery.md, Damaged values.
+  - name: KeelStoreDamaged
+    interval: 1m
+    input_series:
+      - series: 'keel_store_damaged{job="keel", instance="bad"}'
+        values: 1x30
+      - series: 'keel_store_damaged{job="keel", instance="good"}'
+        values: 0x30
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: KeelStoreDamaged
+        exp_alerts:
+          - exp_labels:
+              severity: critical
+              job: keel
+              instance: bad
+            exp_annotations:
+              summary: >-
+                bad has a damaged table, and is no complete copy of the data. Check its disk, and
+                see docs/recovery.md, A damaged store.
+  - name: KeelScrubberFoundDamage
+    interval: 1m
+    input_series:
+      - series: 'keel_scrub_findings_total{job="keel", instance="bad"}'
+        values: 0 0 1x28
+      - series: 'keel_scrub_findings_total{job="keel", instance="good"}'
+        values: 3x30
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: KeelScrubberFoundDamage
+        exp_alerts:
+          - exp_labels:
+              severity: warning
+              job: keel
+              instance: bad
+            exp_annotations:
+              summary: >-
+                The disk of bad has returned damaged data in the last hour. Check the disk, even if
+                the member has repaired the data.
   - name: KeelFailedProposals
     interval: 1m
     input_series:

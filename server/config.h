@@ -93,6 +93,7 @@ struct Config {
   uint64_t compaction_retention_revisions = 0;  // kRevision; 0: never compacted
   uint64_t quota_bytes = 0;                     // 0: no limit but the disk
   uint64_t log_kept_bytes = 0;                  // for members that are behind
+  uint64_t scrub_bytes_per_s = 0;               // 0: no scrubbing
   encryption::KeySource encryption_key;
   encryption::KeySource encryption_previous_key;
 

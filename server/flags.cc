@@ -157,6 +157,9 @@ DEFINE_int64(quota_backend_bytes, 0,
 DEFINE_uint64(log_kept_bytes, uint64_t{1} << 30,
               "Storage: Bytes of log to keep for a member that is behind; if it needs more, it "
               "receives a snapshot.");
+DEFINE_uint64(scrub_bytes_per_second, uint64_t{1} << 20,
+              "Storage: Pace at which the member reads all its stored data again and again, to "
+              "find damage early. 0 switches that off.");
 DEFINE_string(encryption_key_file, "",
               "Storage: File with the key that encrypts the log and the store (openssl rand -hex "
               "32); by default they are not encrypted.");
@@ -378,6 +381,7 @@ Result<Config> MakeConfig() {
                                                                   : CompactionMode::kPeriodic,
       .quota_bytes = static_cast<uint64_t>(std::max<int64_t>(FLAGS_quota_backend_bytes, 0)),
       .log_kept_bytes = FLAGS_log_kept_bytes,
+      .scrub_bytes_per_s = FLAGS_scrub_bytes_per_second,
       .archive = FLAGS_archive,
       .archive_key_file = FLAGS_archive_key_file,
       .archive_interval_ms = Milliseconds(FLAGS_archive_interval),

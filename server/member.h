@@ -45,6 +45,7 @@
 #include "server/quota.h"
 #include "server/role_threads.h"
 #include "server/scheduling.h"
+#include "server/scrub_loop.h"
 #include "server/tls_contexts.h"
 #include "server/trace_exporter.h"
 #include "server/write_series.h"
@@ -173,6 +174,7 @@ class Member {
   std::unique_ptr<Compactor> compactor_;
   std::unique_ptr<node::Publisher> publisher_;
   std::unique_ptr<Quota> quota_;
+  std::unique_ptr<ScrubLoop> scrub_loop_;
   std::unique_ptr<Scheduling> scheduling_;
   std::unique_ptr<backup::DirectoryStore> archive_store_;
   std::unique_ptr<NodeArchiveSource> archive_source_;

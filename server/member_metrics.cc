@@ -234,6 +234,7 @@ void Member::AddLimits(admin::Page* page) const {
 void Member::AddShared(admin::Page* page) const {
   AddArchive(page);
   tls_->AddTo(page);
+  scrub_loop_->AddTo(page);
   // Without a quota the metric is infinite, so that etcd's alerts, which divide the size by the
   // quota, never fire.
   page->Add({"etcd_server_quota_backend_bytes",

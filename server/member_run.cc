@@ -278,6 +278,12 @@ void Member::StartTasks() {
       .check_others =
           [this](std::function<void(bool)> done) { CheckOtherDisks(std::move(done)); }});
   quota_->Start();
+  scrub_loop_ =
+      std::make_unique<ScrubLoop>(ScrubLoop::Options{.executor = threads_->bulk.executor(),
+                                                     .clock = &clock_,
+                                                     .bytes_per_s = config_.scrub_bytes_per_s,
+                                                     .view = [this] { return node_->view(); }});
+  scrub_loop_->Start();
   StartScheduling();
 }
 
@@ -424,6 +430,7 @@ Status Member::Stop() {
   archiver_.reset();
   archive_source_.reset();
   scheduling_.reset();
+  scrub_loop_.reset();
   quota_.reset();
   publisher_.reset();
   compactor_.reset();

@@ -20,6 +20,7 @@ constexpr int kCompactionsMax = 4;
 constexpr uint64_t kFirstRetryPolls = 32;
 
 constexpr uint64_t kCheckOthersEveryUs = 1'000'000;
+constexpr uint64_t kFreeOwnSpacePauseUs = 10'000'000;
 
 }  // namespace
 
@@ -133,6 +134,7 @@ void Quota::Poll() {
     options_.executor->Post([this, measured, has_rule, is_corrupt] {
       is_raised_ = measured.is_raised;
       if (!is_needed_.has_value()) return;
+      if (is_disk_low_ && !*is_needed_) FreeOwnSpace(measured.compacted);
       QuotaPlan::Now now = measured;
       if (options_.bytes != 0) now.limits = SizeLimits::OfQuota(options_.bytes);
       if (*is_needed_) now.limits = Lower(now.limits, SizeLimits::OfDisk(disk_, now.size_bytes));
@@ -183,6 +185,20 @@ void Quota::CheckOthers() {
     options_.executor->Post([this, suffice] {
       if (is_disk_low_) is_needed_ = !suffice;
       options_.executor->PostAfter(kCheckOthersEveryUs, [this] { is_checking_others_ = false; });
+    });
+  });
+}
+
+// Ordinarily the collector leaves as much garbage as there are live values. Only a compaction makes
+// new garbage.
+void Quota::FreeOwnSpace(Revision compacted) {
+  if (freed_at_ == compacted || std::exchange(is_freeing_own_space_, true)) return;
+  options_.node->Defragment(options_.bulk, [this, compacted](const Status& freed) {
+    LOG_IF(WARNING, !freed.ok()) << "event=defragment_failed reason="
+                                 << QuoteValue(freed.message());
+    options_.executor->Post([this, compacted] {
+      freed_at_ = compacted;
+      options_.executor->PostAfter(kFreeOwnSpacePauseUs, [this] { is_freeing_own_space_ = false; });
     });
   });
 }

@@ -7,7 +7,8 @@
 // to the first client thread.
 //
 // The full disk of one member must not stop the others. So a member acts on its nearly full disk
-// only if the other members with enough disk space do not form a quorum.
+// only if the other members with enough disk space do not form a quorum. Otherwise it only frees
+// its own garbage early.
 #pragma once
 
 #include <cstdint>
@@ -111,6 +112,7 @@ class Quota {
   void WatchDisk(const DiskRoom& disk);
   void CheckOthers();
   void KeepStartReserve();
+  void FreeOwnSpace(Revision compacted);
   void Act(const QuotaPlan::Now& now);
   void CompactHistory(Revision target);
   void SetAlarm(bool raise);
@@ -129,6 +131,8 @@ class Quota {
   // is no quota, a client must have raised any NOSPACE alarm, so the member does not clear it.
   bool has_seen_low_disk_ = false;
   bool is_checking_others_ = false;
+  bool is_freeing_own_space_ = false;  // also true during the pause afterwards
+  std::optional<Revision> freed_at_;   // the compacted revision when that was last done
   // Whether the disk is nearly full and the other members cannot form a quorum without this one.
   // Empty while unknown.
   std::optional<bool> is_needed_;

@@ -11,6 +11,7 @@
 #include <atomic>
 #include <cerrno>
 #include <cstdio>
+#include <memory>
 #include <utility>
 
 #include "base/fs/posix_file.h"
@@ -44,6 +45,49 @@ class PosixReadable final : public ReadableFile {
   }
 
  private:
+  PosixFile file_;
+};
+
+// Reads with O_DIRECT, which needs whole pages in aligned memory. If the file system refuses that,
+// the reads use the cache.
+class PosixUncached final : public ReadableFile {
+ public:
+  explicit PosixUncached(PosixFile file) : file_(std::move(file)) {
+    (void)::fcntl(file_.descriptor(), F_SETFL, O_DIRECT);
+  }
+
+  Result<size_t> ReadAt(uint64_t offset, std::span<char> buffer) const override {
+    const auto pages = std::make_unique_for_overwrite<Page[]>(kPagesPerRead);
+    char* const aligned = reinterpret_cast<char*>(pages.get());
+    size_t done = 0;
+    for (bool is_at_end = false; done < buffer.size() && !is_at_end;) {
+      const size_t skipped = (offset + done) % kFilePageBytes;
+      const size_t needed_pages = (skipped + buffer.size() - done - 1) / kFilePageBytes + 1;
+      const size_t wanted = std::min(needed_pages, kPagesPerRead) * kFilePageBytes;
+      const auto from = static_cast<off_t>(offset + done - skipped);
+      const ssize_t count = ::pread(file_.descriptor(), aligned, wanted, from);
+      if (count < 0 && errno == EINTR) continue;
+      if (count < 0 && errno == EINVAL && ::fcntl(file_.descriptor(), F_SETFL, 0) == 0) {
+        return file_.ReadAt(offset, buffer);
+      }
+      if (count < 0) return file_.Failure("read");
+      const auto read_bytes = static_cast<size_t>(count);
+      is_at_end = read_bytes <= skipped || read_bytes % kFilePageBytes != 0;
+      const size_t used = std::min(std::max(read_bytes, skipped) - skipped, buffer.size() - done);
+      std::copy_n(aligned + skipped, used, buffer.data() + done);
+      done += used;
+    }
+    return done;
+  }
+  Result<uint64_t> SizeBytes() const override { return file_.SizeBytes(); }
+
+ private:
+  struct alignas(kFilePageBytes) Page {
+    char bytes[kFilePageBytes];
+  };
+  // A sync of the log may have to wait for one read.
+  static constexpr size_t kPagesPerRead = 65;
+
   PosixFile file_;
 };
 
@@ -130,6 +174,7 @@ int AdviceOf(AccessPattern pattern) {
     case AccessPattern::kSequential:
       return POSIX_FADV_SEQUENTIAL;
     case AccessPattern::kMixed:
+    case AccessPattern::kUncached:
       break;
   }
   return POSIX_FADV_NORMAL;
@@ -146,6 +191,7 @@ Result<struct stat> FactsOf(const std::string& path) {
 Result<std::unique_ptr<ReadableFile>> PosixFileSystem::OpenReadable(const std::string& path,
                                                                     AccessPattern pattern) {
   KEEL_ASSIGN_OR_RETURN(PosixFile file, PosixFile::Open(path, {.flags = O_RDONLY}));
+  if (pattern == AccessPattern::kUncached) return std::make_unique<PosixUncached>(std::move(file));
   // The advice is optional, so a failure is ignored.
   (void)::posix_fadvise(file.descriptor(), 0, 0, AdviceOf(pattern));
   // Otherwise every small read checks the file's time of access. Only its owner may ask for this.

@@ -28,6 +28,7 @@
 
 namespace keel::kv {
 
+class TableFiles;
 class ValueFiles;
 
 // A snapshot keeps all data that it shows from being deleted.
@@ -98,6 +99,8 @@ class Engine {
 
   // Returns the files for large values, or null if the engine keeps all values in their records.
   [[nodiscard]] virtual ValueFiles* values() { return nullptr; }
+  // Returns the files of the records, or null if values() is null too.
+  [[nodiscard]] virtual TableFiles* tables() { return nullptr; }
 
   // Returns the approximate space used on disk or in memory, for quotas of the machine and for
   // metrics.

@@ -103,7 +103,10 @@ LevelEngine::LevelEngine(const LevelOptions& options)
       values_({.files = options.files,
                .directory = options.directory,
                .inline_bytes_max = options.inline_bytes_max,
-               .file_bytes = options.value_file_bytes}) {
+               .file_bytes = options.value_file_bytes}),
+      tables_({.files = options.files,
+               .directory = options.directory,
+               .manifest_slack_bytes = options.manifest_slack_bytes}) {
   if (options.deterministic) {
     jobs_ = std::make_unique<DeferredJobs>();
     syncs_ = std::make_unique<DeferredJobs>();
@@ -115,6 +118,7 @@ LevelEngine::LevelEngine(const LevelOptions& options)
   }
   env_ =
       std::make_unique<LevelEnv>(LevelEnv::Options{.files = options.files,
+                                                   .tables = &tables_,
                                                    .jobs = jobs_.get(),
                                                    .clock = options.clock,
                                                    .before_job = [this](bool continues_previous) {
@@ -191,9 +195,8 @@ Status LevelEngine::Translate(const leveldb::Status& status) const {
   if (const Status failed = env_->failure(); !failed.ok()) return failed;
   if (!status.IsCorruption()) return Unavailable(status.ToString());
   const std::string place = LevelEnv::LastRead();
-  return DataLoss(
-      (place.empty() ? options_.directory : place) + ": " + status.ToString() +
-      "; this member's data is damaged: replace the member, so that its peers send it a new copy");
+  return tables_.NoteDamage((place.empty() ? options_.directory : place) + ": " +
+                            status.ToString());
 }
 
 leveldb::ReadOptions LevelEngine::ReadOptionsFor(const EngineSnapshot* snapshot) const {
@@ -354,7 +357,9 @@ std::unique_ptr<EngineIterator> LevelEngine::Iterate(const IterateOptions& optio
   return runs.Over(std::make_unique<Cursor>(this, std::move(snapshot), std::move(iterator)));
 }
 
-uint64_t LevelEngine::SizeBytes() { return RecordBytes() + values_.SizeBytes(); }
+uint64_t LevelEngine::SizeBytes() {
+  return RecordBytes() + values_.SizeBytes() + tables_.manifest_bytes();
+}
 
 uint64_t LevelEngine::RecordBytes() {
   const leveldb::Range all("", "\xff\xff\xff\xff");

@@ -28,6 +28,7 @@
 #include "kv/engine/level_env.h"
 #include "kv/engine/level_repair.h"
 #include "kv/engine/sorted_runs.h"
+#include "kv/engine/table_files.h"
 #include "kv/engine/value_files.h"
 
 namespace keel::kv {
@@ -46,6 +47,7 @@ struct LevelOptions {
   size_t defragment_bytes = size_t{64} << 20;  // live data that one call of Defragment rewrites
   size_t inline_bytes_max = 128;               // larger values go into value files
   uint64_t value_file_bytes = uint64_t{64} << 20;
+  uint64_t manifest_slack_bytes = uint64_t{1} << 20;  // see table_files.h
   int open_files_max = 500;
   bool compress = true;
   std::shared_ptr<const void> token;  // released when the engine has closed its files
@@ -66,6 +68,7 @@ class LevelEngine final : public Engine {
   Status FlushWriteBuffer() override;
   [[nodiscard]] Index durable() const override { return Index(durable_.load()); }
   [[nodiscard]] ValueFiles* values() override { return &values_; }
+  [[nodiscard]] TableFiles* tables() override { return &tables_; }
   [[nodiscard]] uint64_t SizeBytes() override;
   Status Defragment(std::string* from) override;
 
@@ -96,6 +99,7 @@ class LevelEngine final : public Engine {
   const LevelOptions options_;
   // Each member must outlive the members after it.
   ValueFiles values_;
+  mutable TableFiles tables_;  // reads report damage to it
   std::unique_ptr<BackgroundJobs> jobs_;
   std::unique_ptr<BackgroundJobs> syncs_;
   std::unique_ptr<LevelEnv> env_;

@@ -134,6 +134,11 @@ leveldb::Status LevelEnv::NewWritableFile(const std::string& path, leveldb::Writ
   if (!file.ok()) return ToLevel(file.status());
   const Status named = Latch(options_.files->SyncDirectory(DirectoryOf(path)));
   if (!named.ok()) return ToLevel(named);
+  if (path.substr(path.rfind('/') + 1).starts_with("MANIFEST-")) {
+    options_.tables->BeginManifest(path, std::move(file).value());
+    *result = NewLevelManifestFile(this, options_.tables).release();
+    return leveldb::Status::OK();
+  }
   *result = NewLevelWritableFile(this, std::move(file).value()).release();
   return leveldb::Status::OK();
 }

@@ -27,6 +27,7 @@
 #include "base/clock.h"
 #include "base/file_system.h"
 #include "kv/engine/background_jobs.h"
+#include "kv/engine/table_files.h"
 
 namespace keel::kv {
 
@@ -53,6 +54,7 @@ class LevelEnv final : public leveldb::Env {
  public:
   struct Options {
     FileSystem* files = nullptr;
+    TableFiles* tables = nullptr;  // writes the MANIFEST
     BackgroundJobs* jobs = nullptr;
     const Clock* clock = nullptr;  // null: LevelDB measures no durations
     // Called on the thread of the jobs before each of them. The argument says that the previous job

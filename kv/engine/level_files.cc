@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <span>
 #include <utility>
+#include <vector>
 
 #include "kv/engine/level_log.h"
 #include "kv/engine/level_repair.h"
@@ -132,7 +133,43 @@ class LogFile final : public leveldb::WritableFile {
   FragmentCompressor compressor_;
 };
 
-// A table, a manifest or CURRENT. LevelDB syncs each of these files before it relies on it.
+// Passes LevelDB's records to TableFiles, which decides where they are in the file.
+class ManifestFile final : public leveldb::WritableFile {
+ public:
+  ManifestFile(LevelEnv* env, TableFiles* tables) : env_(env), tables_(tables) {}
+
+  // LevelDB appends the header of a fragment, then its payload, and then flushes.
+  leveldb::Status Append(const leveldb::Slice& data) override {
+    header_.swap(payload_);
+    payload_.assign(data.data(), data.size());
+    return leveldb::Status::OK();
+  }
+
+  leveldb::Status Flush() override {
+    if (header_.empty()) return leveldb::Status::OK();
+    if (BeginsLevelRecord(header_)) records_.emplace_back();
+    records_.back() += payload_;
+    header_.clear();
+    return leveldb::Status::OK();
+  }
+
+  leveldb::Status Sync() override {
+    if (records_.empty()) return leveldb::Status::OK();
+    if (const Status failed = env_->failure(); !failed.ok()) return ToLevel(failed);
+    return ToLevel(env_->Latch(tables_->AddEdits(std::exchange(records_, {}))));
+  }
+
+  leveldb::Status Close() override { return Sync(); }
+
+ private:
+  LevelEnv* const env_;
+  TableFiles* const tables_;
+  std::string header_;
+  std::string payload_;
+  std::vector<std::string> records_;
+};
+
+// A table or CURRENT. LevelDB syncs each of these files before it relies on it.
 class GatheringFile final : public leveldb::WritableFile {
  public:
   GatheringFile(LevelEnv* env, std::unique_ptr<AppendableFile> file)
@@ -197,6 +234,10 @@ std::unique_ptr<leveldb::RandomAccessFile> NewLevelRandomAccessFile(
 std::unique_ptr<leveldb::WritableFile> NewLevelLogFile(LevelEnv* env,
                                                        std::shared_ptr<LogTail> tail) {
   return std::make_unique<LogFile>(env, std::move(tail));
+}
+
+std::unique_ptr<leveldb::WritableFile> NewLevelManifestFile(LevelEnv* env, TableFiles* tables) {
+  return std::make_unique<ManifestFile>(env, tables);
 }
 
 std::unique_ptr<leveldb::WritableFile> NewLevelWritableFile(LevelEnv* env,

@@ -23,6 +23,8 @@ namespace keel::kv {
     std::unique_ptr<ReadableFile> file, std::string path);
 [[nodiscard]] std::unique_ptr<leveldb::WritableFile> NewLevelLogFile(LevelEnv* env,
                                                                      std::shared_ptr<LogTail> tail);
+[[nodiscard]] std::unique_ptr<leveldb::WritableFile> NewLevelManifestFile(LevelEnv* env,
+                                                                          TableFiles* tables);
 [[nodiscard]] std::unique_ptr<leveldb::WritableFile> NewLevelWritableFile(
     LevelEnv* env, std::unique_ptr<AppendableFile> file);
 

@@ -2,6 +2,9 @@
 
 #include <zstd.h>
 
+#include <algorithm>
+#include <utility>
+
 #include "base/check.h"
 #include "base/checksum.h"
 #include "base/coding.h"
@@ -98,53 +101,64 @@ class FragmentReader {
   std::unique_ptr<ZSTD_DCtx, size_t (*)(ZSTD_DCtx*)> context_{nullptr, ZSTD_freeDCtx};
 };
 
-bool ReadFileNumbers(ByteReader* reader, uint64_t tag) {
+// The fields of a record of the MANIFEST.
+enum EditTag : uint8_t {
+  kComparatorTag = 1,
+  kLogNumberTag = 2,
+  kNextFileTag = 3,
+  kLastSequenceTag = 4,
+  kCompactPointerTag = 5,  // level, key
+  kDeletedTableTag = 6,    // level, number
+  kNewTableTag = 7,        // level, number, size, first key, last key
+  kPreviousLogTag = 9,
+};
+
+void RemoveTable(uint64_t number, Manifest* manifest) {
+  const auto removed = manifest->tables.extract(number);
+  if (!removed.empty()) manifest->needed_bytes -= removed.mapped().field.size();
+}
+
+bool ReadEditField(ByteReader* reader, Manifest* manifest) {
+  const std::string_view from = reader->rest();
+  uint64_t tag = 0;
+  uint64_t level = 0;
   uint64_t number = 0;
-  std::string_view key;
+  uint64_t size_bytes = 0;
+  std::string_view text;
+  if (!reader->ReadVarint64(&tag)) return false;
   switch (tag) {
-    case 5:  // compact pointer: level, key
-      return reader->ReadVarint64(&number) && reader->ReadLengthPrefixed(&key);
-    case 6:  // deleted file: level, number
-      return reader->ReadVarint64(&number) && reader->ReadVarint64(&number);
-    case 7:  // new file: level, number, size, smallest, largest
-      return reader->ReadVarint64(&number) && reader->ReadVarint64(&number) &&
-             reader->ReadVarint64(&number) && reader->ReadLengthPrefixed(&key) &&
-             reader->ReadLengthPrefixed(&key);
+    case kComparatorTag:
+      if (!reader->ReadLengthPrefixed(&text)) return false;
+      manifest->comparator = text;
+      return true;
+    case kLogNumberTag:
+      return reader->ReadVarint64(&manifest->log_number);
+    case kNextFileTag:
+      return reader->ReadVarint64(&manifest->next_file_number);
+    case kLastSequenceTag:
+      return reader->ReadVarint64(&manifest->last_sequence);
+    case kPreviousLogTag:
+      return reader->ReadVarint64(&manifest->previous_log_number);
+    case kCompactPointerTag:
+      return reader->ReadVarint64(&level) && reader->ReadLengthPrefixed(&text);
+    case kDeletedTableTag:
+      if (!reader->ReadVarint64(&level) || !reader->ReadVarint64(&number)) return false;
+      RemoveTable(number, manifest);
+      return true;
+    case kNewTableTag:
+      if (!reader->ReadVarint64(&level) || !reader->ReadVarint64(&number) ||
+          !reader->ReadVarint64(&size_bytes) || !reader->ReadLengthPrefixed(&text) ||
+          !reader->ReadLengthPrefixed(&text)) {
+        return false;
+      }
+      RemoveTable(number, manifest);
+      text = from.substr(0, from.size() - reader->rest().size());
+      manifest->tables[number] = {.size_bytes = size_bytes, .field = std::string(text)};
+      manifest->needed_bytes += text.size();
+      return true;
     default:
       return false;
   }
-}
-
-bool ReadEdit(std::string_view record, ManifestLogs* logs) {
-  ByteReader reader(record);
-  while (!reader.AtEnd()) {
-    uint64_t tag = 0;
-    uint64_t ignored = 0;
-    std::string_view name;
-    if (!reader.ReadVarint64(&tag)) return false;
-    bool read = false;
-    switch (tag) {
-      case 1:  // comparator
-        read = reader.ReadLengthPrefixed(&name);
-        break;
-      case 2:
-        read = reader.ReadVarint64(&logs->log_number);
-        break;
-      case 3:  // next file number
-        read = reader.ReadVarint64(&ignored);
-        break;
-      case 4:
-        read = reader.ReadVarint64(&logs->last_sequence);
-        break;
-      case 9:
-        read = reader.ReadVarint64(&logs->previous_log_number);
-        break;
-      default:
-        read = ReadFileNumbers(&reader, tag);
-    }
-    if (!read) return false;
-  }
-  return true;
 }
 
 }  // namespace
@@ -176,6 +190,29 @@ LevelLogScan ScanLevelLog(std::string_view file, size_t record_bytes_max) {
   return scan;
 }
 
+std::string FrameLevelRecord(std::string_view record, uint64_t file_bytes) {
+  std::string bytes;
+  for (bool is_first = true; is_first || !record.empty(); is_first = false) {
+    size_t left = kBlockBytes - (file_bytes + bytes.size()) % kBlockBytes;
+    if (left < kHeaderBytes) bytes.append(std::exchange(left, kBlockBytes), '\0');
+    const size_t length = std::min(record.size(), left - kHeaderBytes);
+    const bool is_last = length == record.size();
+    const size_t at = bytes.size();
+    bytes.append(kHeaderBytes - 1, '\0');
+    bytes += static_cast<char>(is_first ? (is_last ? kFull : kFirst) : (is_last ? kLast : kMiddle));
+    bytes += record.substr(0, length);
+    record.remove_prefix(length);
+    SetLength(length, &bytes[at]);
+    EncodeFixed32(&bytes[at], MaskedCrc32c(std::string_view(bytes).substr(at + kHeaderBytes - 1)));
+  }
+  return bytes;
+}
+
+bool BeginsLevelRecord(std::string_view header) {
+  KEEL_CHECK(header.size() == kHeaderBytes) << "a fragment has no header";
+  return header.back() == kFull || header.back() == kFirst;
+}
+
 void FragmentCompressor::Compress(size_t payload_bytes, std::string* bytes) {
   if (payload_bytes < kCompressedBytesMin) return;
   KEEL_CHECK(bytes->size() >= kHeaderBytes + payload_bytes) << "a fragment has no header";
@@ -203,11 +240,32 @@ std::string ExpandLevelLog(std::string_view file) {
   return log.append(file.substr(end));
 }
 
-Status ReadManifestLogs(const std::vector<std::string>& records, ManifestLogs* logs) {
-  for (const std::string& record : records) {
-    if (!ReadEdit(record, logs)) return DataLoss("a record of the MANIFEST cannot be decoded");
+// LevelDB encodes the deleted tables first, so a table that moves to another level stays.
+bool Manifest::Apply(std::string_view record) {
+  for (ByteReader reader(record); !reader.AtEnd();) {
+    if (!ReadEditField(&reader, this)) return false;
   }
-  return Status::Ok();
+  return true;
+}
+
+std::string Manifest::Encode() const {
+  std::string record;
+  AppendVarint64(&record, kComparatorTag);
+  AppendLengthPrefixed(&record, comparator);
+  for (const auto& [tag, number] :
+       {std::pair(kLogNumberTag, log_number), std::pair(kPreviousLogTag, previous_log_number),
+        std::pair(kNextFileTag, next_file_number), std::pair(kLastSequenceTag, last_sequence)}) {
+    AppendVarint64(&record, tag);
+    AppendVarint64(&record, number);
+  }
+  for (const auto& [number, table] : tables) record += table.field;
+  return record;
+}
+
+std::string TableName(uint64_t number) {
+  constexpr size_t kDigitsMin = 6;
+  const std::string digits = std::to_string(number);
+  return std::string(kDigitsMin - std::min(kDigitsMin, digits.size()), '0') + digits + ".ldb";
 }
 
 }  // namespace keel::kv

@@ -1,5 +1,5 @@
-// Reads LevelDB's log format, which its logs and its MANIFESTs use, to find damage before LevelDB
-// opens the file.
+// Reads and writes LevelDB's log format, which its logs and its MANIFESTs use, to find damage
+// before LevelDB opens the file, and to shorten the MANIFEST.
 //
 // Blocks of 32 KiB contain fragments {masked crc32c, length, type}. A record is one full fragment,
 // or a first, any number of middle fragments and a last.
@@ -10,12 +10,11 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <memory>
 #include <string>
 #include <string_view>
 #include <vector>
-
-#include "base/status.h"
 
 struct ZSTD_CCtx_s;
 
@@ -30,6 +29,10 @@ struct LevelLogScan {
 };
 // The result has only the first `record_bytes_max` bytes of each record.
 [[nodiscard]] LevelLogScan ScanLevelLog(std::string_view file, size_t record_bytes_max = SIZE_MAX);
+// Returns the bytes that add a record to a file of `file_bytes`, without compression.
+[[nodiscard]] std::string FrameLevelRecord(std::string_view record, uint64_t file_bytes);
+// Returns whether the fragment with this header is the first of its record.
+[[nodiscard]] bool BeginsLevelRecord(std::string_view header);
 
 // One thread at a time may use it.
 class FragmentCompressor {
@@ -44,13 +47,25 @@ class FragmentCompressor {
 // Returns the log as LevelDB wrote it. The bytes from the first damage on stay as they are.
 [[nodiscard]] std::string ExpandLevelLog(std::string_view file);
 
-// The facts about logs in the records of a MANIFEST.
-struct ManifestLogs {
+// The sum of the records of a MANIFEST, without the hints where LevelDB should compact next.
+struct Manifest {
+  struct Table {
+    uint64_t size_bytes = 0;
+    std::string field;  // as LevelDB has encoded it, with the level and the first and last key
+  };
+  std::string comparator;
   uint64_t log_number = 0;
   uint64_t previous_log_number = 0;
+  uint64_t next_file_number = 0;
   uint64_t last_sequence = 0;
+  std::map<uint64_t, Table> tables;  // by number
+  uint64_t needed_bytes = 0;         // the sum of their fields
+
+  // Returns false if the record cannot be decoded.
+  [[nodiscard]] bool Apply(std::string_view record);
+  // Returns one record that has the effect of all that were applied.
+  [[nodiscard]] std::string Encode() const;
 };
-// Returns DATA_LOSS if a record with a correct checksum cannot be decoded.
-Status ReadManifestLogs(const std::vector<std::string>& records, ManifestLogs* logs);
+[[nodiscard]] std::string TableName(uint64_t number);
 
 }  // namespace keel::kv

@@ -8,6 +8,7 @@
 #include "base/mutant.h"
 #include "base/numbers.h"
 #include "kv/engine/level_log.h"
+#include "kv/engine/table_files.h"
 
 namespace keel::kv {
 
@@ -111,7 +112,7 @@ Status CheckJoin(const std::string& path, const std::vector<std::string>& record
 }
 
 Status CheckLogs(FileSystem* files, const std::string& directory, const Listing& listing,
-                 const ManifestLogs& manifest, std::vector<TornTail>* torn) {
+                 const Manifest& manifest, std::vector<TornTail>* torn) {
   if (manifest.log_number != 0 && !listing.logs.contains(manifest.log_number)) {
     return Damage(directory + "/CURRENT", 0,
                   "log " + std::to_string(manifest.log_number) + " is missing");
@@ -175,13 +176,20 @@ Result<LevelRepair> PrepareLevelDirectory(FileSystem* files, const std::string& 
   const std::string manifest_path = directory + "/" + manifest_name;
   KEEL_ASSIGN_OR_RETURN(const auto edits, ReadRecords(files, manifest_path, &repair.torn));
   if (edits.empty()) return Damage(manifest_path, 0, "it has no readable record");
-  ManifestLogs manifest;
-  if (const Status read = ReadManifestLogs(edits, &manifest); !read.ok()) {
-    return Damage(manifest_path, 0, read.message());
+  Manifest manifest;
+  for (const std::string& edit : edits) {
+    if (!manifest.Apply(edit)) return Damage(manifest_path, 0, "a record cannot be decoded");
+  }
+  for (const auto& [number, table] : manifest.tables) {
+    if (std::ranges::binary_search(names, TableName(number))) continue;
+    return Damage(manifest_path, 0, "its table " + TableName(number) + " is missing");
   }
   KEEL_RETURN_IF_ERROR(CheckLogs(files, directory, listing, manifest, &repair.torn));
   // Only now is it known that the rest is consistent. A damaged store stays as it is.
   for (const TornTail& torn : repair.torn) KEEL_RETURN_IF_ERROR(CutTail(files, torn));
+  if (std::ranges::binary_search(names, std::string(kManifestDraftName))) {
+    KEEL_RETURN_IF_ERROR(files->Remove(directory + "/" + std::string(kManifestDraftName)));
+  }
   return repair;
 }
 

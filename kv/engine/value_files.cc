@@ -33,6 +33,12 @@ std::string ValueFiles::PathOf(uint64_t file) const {
   return options_.directory + "/" + std::to_string(file) + std::string(kValueFileSuffix);
 }
 
+uint64_t ValueFiles::EndNumber() const {
+  const std::lock_guard lock(mutex_);
+  // A record may point to a file that is lost, and whose number a crash has made the store forget.
+  return files_.empty() ? next_number_ : std::max(next_number_, files_.rbegin()->first + 1);
+}
+
 Status ValueFiles::Load(std::string_view sizes) {
   KEEL_ASSIGN_OR_RETURN(const auto names, options_.files->List(options_.directory));
   const std::lock_guard lock(mutex_);
@@ -220,6 +226,18 @@ Result<std::shared_ptr<const ReadableFile>> ValueFiles::OpenHandle(uint64_t numb
   return handle;
 }
 
+// A read that bypasses the kernel's cache makes writers of the same file wait, such as the log.
+Result<std::shared_ptr<const ReadableFile>> ValueFiles::OpenUncached(uint64_t number) {
+  std::unique_lock lock(mutex_);
+  const bool is_open = files_.contains(number) && files_.at(number).is_open;
+  lock.unlock();
+  KEEL_ASSIGN_OR_RETURN(
+      std::shared_ptr<const ReadableFile> handle,
+      options_.files->OpenReadable(PathOf(number),
+                                   is_open ? AccessPattern::kRandom : AccessPattern::kUncached));
+  return handle;
+}
+
 void ValueFiles::NoteDamage(std::string_view record_key, const ValuePointer& pointer) {
   ++damaged_reads_;
   const std::lock_guard lock(mutex_);
@@ -389,7 +407,8 @@ Status ValueReader::Fill(const ValuePointer& pointer, bool may_wait) {
   const size_t ahead_bytes = follows ? std::min(4 * filled_bytes_, kValueReadAheadBytesMax) : 0;
   filled_bytes_ = 0;
   if (pointer.file != file_) {
-    KEEL_ASSIGN_OR_RETURN(handle_, values_->OpenHandle(pointer.file));
+    KEEL_ASSIGN_OR_RETURN(handle_, bypasses_caches_ ? values_->OpenUncached(pointer.file)
+                                                    : values_->OpenHandle(pointer.file));
     file_ = pointer.file;
   }
   const size_t wanted_bytes = std::max<size_t>(pointer.size_bytes, ahead_bytes);

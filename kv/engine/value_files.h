@@ -66,6 +66,8 @@ class ValueFiles {
   void RaiseSize(uint64_t file, uint64_t value_bytes);
   // Reports that about this many records' values may have become garbage.
   void CountGarbage(uint64_t records) { garbage_records_ += records; }
+  // Reports that values of about this size have become garbage.
+  void CountGarbageBytes(uint64_t value_bytes) { garbage_bytes_ += value_bytes; }
   // Asks for a round of the collector, however little garbage there is.
   void RequestCollection() { is_collection_requested_ = true; }
   // Keeps the files that are in use now from being deleted, for as long as the result lives. Later
@@ -94,6 +96,8 @@ class ValueFiles {
   [[nodiscard]] uint64_t damaged_reads() const { return damaged_reads_.load(); }
 
   [[nodiscard]] std::string PathOf(uint64_t file) const;
+  // Returns a number that is higher than those of all files.
+  [[nodiscard]] uint64_t EndNumber() const;
 
  private:
   friend class ValueCollector;
@@ -117,6 +121,7 @@ class ValueFiles {
   void CloseFile(uint64_t file);
   void NoteAppend(const std::shared_ptr<AppendableFile>& file);
   [[nodiscard]] Result<std::shared_ptr<const ReadableFile>> OpenHandle(uint64_t file);
+  [[nodiscard]] Result<std::shared_ptr<const ReadableFile>> OpenUncached(uint64_t file);
   void NoteDamage(std::string_view record_key, const ValuePointer& pointer);
 
   const Options options_;
@@ -135,8 +140,9 @@ class ValueFiles {
   std::atomic<uint64_t> appends_ = 0;
   std::atomic<uint64_t> synced_appends_ = 0;
   std::atomic<uint64_t> added_bytes_ = 0;
-  // The collector resets these two. Its first round is for the leftovers of a crash.
+  // The collector resets these three. Its first round is for the leftovers of a crash.
   std::atomic<uint64_t> garbage_records_ = 0;
+  std::atomic<uint64_t> garbage_bytes_ = 0;
   std::atomic<bool> is_collection_requested_ = true;
   std::atomic<uint64_t> damaged_reads_ = 0;
 };
@@ -197,6 +203,9 @@ class ValueReader {
   explicit ValueReader(Engine* engine, std::string buffer = {})
       : values_(engine->values()), buffer_(std::move(buffer)) {}
 
+  // Makes the reads go to the disk. It must be called before the first one.
+  void BypassCaches() { bypasses_caches_ = true; }
+
   // The caller must hold a snapshot that was taken before the pointer was read. The result is valid
   // until the next call. DATA_LOSS names the file and the offset, and queues the record for a
   // repair.
@@ -217,6 +226,7 @@ class ValueReader {
   [[nodiscard]] bool Find(const ValuePointer& pointer, std::string_view* value) const;
 
   ValueFiles* const values_;
+  bool bypasses_caches_ = false;
   uint64_t file_ = 0;
   std::shared_ptr<const ReadableFile> handle_;
   std::string buffer_;

@@ -2,6 +2,7 @@
 
 #include <string>
 
+#include "base/checksum.h"
 #include "base/coding.h"
 #include "kv/engine/value_files.h"
 #include "kv/mvcc/revision_index.h"
@@ -9,6 +10,22 @@
 #include "kv/mvcc/version_iterator.h"
 
 namespace keel::kv {
+
+namespace {
+
+// Tells the collector about the value of a version that is about to be deleted. A search for each
+// would slow the compaction down, so one in kSampleEvery stands for the others.
+void CountGarbageBytes(Engine* engine, const std::string& data_key) {
+  constexpr uint64_t kSampleEvery = 32;
+  if (engine->values() == nullptr || Checksum(data_key) % kSampleEvery != 0) return;
+  std::string bytes;
+  DataRecord record;
+  const Result<bool> found = engine->Get(data_key, &bytes);
+  if (!found.ok() || !*found || !DecodeData(bytes, &record)) return;
+  engine->values()->CountGarbageBytes(kSampleEvery * record.pointer.size_bytes);
+}
+
+}  // namespace
 
 Result<Revision> Compactor::ReadCursor(const EngineSnapshot* snapshot) const {
   const std::string key = layout_.NameKey(Family::kState, kCompactedToName);
@@ -40,7 +57,11 @@ Result<bool> Compactor::Step(Revision target, size_t records_max) {
       break;
     }
     last = at;
-    if (!record.previous.IsNone()) batch.Delete(layout_.DataKey(record.key, record.previous));
+    if (!record.previous.IsNone()) {
+      const std::string replaced = layout_.DataKey(record.key, record.previous);
+      CountGarbageBytes(engine_, replaced);
+      batch.Delete(replaced);
+    }
     // A reader or a watcher may still start at the target itself, so its record stays.
     if (at == target) continue;
     if (changes->is_at_end()) batch.Delete(iterator->key());

@@ -13,6 +13,10 @@ namespace keel::kv {
 namespace {
 
 constexpr uint64_t kRecordsPerIdleCall = 100;
+// A record counts as this many bytes, because a round must read it.
+constexpr uint64_t kMeasuredBytesPerRecord = 64;
+// About five seconds.
+constexpr uint64_t kCallsBetweenRepairsMin = 100;
 constexpr uint64_t kCopiedBytesPerStep = uint64_t{1} << 20;
 // A round frees nothing before its end, so it copies at most this much, and at most a quarter of
 // the free space.
@@ -47,8 +51,16 @@ ValueCollector::ValueCollector(Engine* engine, Layout layout)
 bool ValueCollector::IsDue() {
   if (values_ == nullptr) return false;
   if (values_->is_collection_requested_ || wants_another_round()) return true;
+  const uint64_t garbage_bytes = values_->garbage_bytes_;
+  if (garbage_bytes != 0 &&
+      garbage_bytes >= (values_->SizeBytes() + records_ * kMeasuredBytesPerRecord) / 4) {
+    return true;
+  }
   const uint64_t garbage = values_->garbage_records_;
-  return garbage != 0 && garbage + kRecordsPerIdleCall * ++calls_ >= records_ / 4;
+  if (garbage == 0 && values_->FindDamagedFiles().count == 0) return false;
+  const uint64_t calls = ++calls_;
+  if (garbage == 0 && calls < kCallsBetweenRepairsMin) return false;
+  return garbage + kRecordsPerIdleCall * calls >= records_ / 4;
 }
 
 Status ValueCollector::Begin(Effort effort) {
@@ -58,6 +70,7 @@ Status ValueCollector::Begin(Effort effort) {
   if (effort == Effort::kThorough || values_->FindDamagedFiles().has_open) writer_.CloseFiles();
   effort_ = effort;
   values_->garbage_records_ = 0;
+  values_->garbage_bytes_ = 0;
   values_->is_collection_requested_ = false;
   calls_ = 0;
   KEEL_ASSIGN_OR_RETURN(const auto closed, values_->ListClosed());
@@ -88,9 +101,7 @@ Status ValueCollector::Continue(size_t records_max) {
   records_ = measured_records_;
   // If a record points to a missing file, the store may have lost newer pointers. Then a file to
   // which nothing points may have the only copy of those values.
-  const auto is_missing = [](const auto& entry) {
-    return entry.second.live_bytes > 0 && entry.second.usage.disk_bytes == 0;
-  };
+  const auto is_missing = [](const auto& entry) { return entry.second.has_unread_values; };
   if (std::ranges::any_of(files_, is_missing)) files_.clear();
   pass_ = Pass::kMove;
   next_key_ = layout_.Prefix(Family::kData);
@@ -114,11 +125,14 @@ Result<bool> ValueCollector::Measure(size_t records_max) {
         if (!record.has_pointer() || open_files.contains(number)) return Status();
         const auto found = files_.find(number);
         if (found == files_.end() || found->second.usage.disk_bytes == 0) {
-          // The file is open or missing. A read that fails also asks for the value's repair.
-          if (ValueReader(engine_).Read(key, record.pointer).ok() && found == files_.end()) {
+          // The file is open or missing. A read that fails also asks for the value's repair. If the
+          // process still has a missing file open, the round can rescue its values.
+          const bool is_read = ValueReader(engine_).Read(key, record.pointer).ok();
+          if (is_read && found == files_.end()) {
             open_files.insert(number);
             return Status();
           }
+          files_[number].has_unread_values |= !is_read;
         }
         files_[number].live_bytes += record.pointer.size_bytes;
         return Status();

@@ -25,8 +25,9 @@ class ValueCollector {
  public:
   ValueCollector(Engine* engine, Layout layout);
 
-  // Returns whether a round is worth its cost: if a quarter of the records may have changed since
-  // the last one. The threshold falls with each call, so that an idle member collects too.
+  // Returns whether a round is worth its cost: if a quarter of the records or of the bytes may have
+  // become garbage since the last one. The threshold for records falls with each call, so that an
+  // idle member collects too. While a file is damaged, rounds also repeat the requests for copies.
   [[nodiscard]] bool IsDue();
   // An ordinary round leaves at most as much garbage as there are live values. A thorough one
   // leaves almost none. Ends a round that is running.

@@ -1,5 +1,6 @@
 #include "kv/snapshot/store_directory.h"
 
+#include <algorithm>
 #include <charconv>
 #include <utility>
 
@@ -10,6 +11,9 @@ namespace keel::kv {
 namespace {
 
 constexpr std::string_view kStorePrefix = "store-";
+constexpr char kActiveAdvice[] =
+    "; no file was changed: write the name of the store-N directory with the lowest number into "
+    "it, as one line";
 
 Status RemoveTree(FileSystem* files, const std::string& directory) {
   KEEL_ASSIGN_OR_RETURN(const auto names, files->List(directory));
@@ -51,15 +55,20 @@ Result<StoreDirectory> StoreDirectory::Open(FileSystem* files, std::string root)
         std::from_chars(number.data(), number.data() + number.size(), directory.number_);
     const bool whole = error == std::errc() && end + 1 == number.data() + number.size();
     if (!whole || *end != '\n') {
-      return DataLoss(directory.root_ +
-                      "/ACTIVE at offset 0: invalid content: want the name of a store");
+      return DataLoss(directory.root_ + "/ACTIVE at offset 0: invalid content" + kActiveAdvice);
     }
   }
+  // A flipped bit in ACTIVE must not turn the only store into a leftover.
+  const bool has_active = std::ranges::any_of(names, [&](const std::string& name) {
+    return directory.root_ + "/" + name == directory.active();
+  });
   for (const std::string& name : names) {
     const std::string path = directory.root_ + "/" + name;
     if (!name.starts_with(kStorePrefix)) continue;
-    if (!exists)
-      return DataLoss(directory.root_ + "/ACTIVE is missing although the directory has " + name);
+    if (!exists || !has_active) {
+      return DataLoss(directory.root_ + "/ACTIVE " + (exists ? "names no store" : "is missing") +
+                      " although the directory has " + name + kActiveAdvice);
+    }
     if (path != directory.active()) KEEL_RETURN_IF_ERROR(RemoveTree(files, path));
   }
   if (!exists) KEEL_RETURN_IF_ERROR(directory.WriteActive(directory.number_));

@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "api/version.h"
+#include "kv/mvcc/scrubber.h"
 
 namespace keel::admin {
 
@@ -55,7 +56,8 @@ constexpr Check kReadyChecks[] = {
     kLocalRead,
     {"data_corruption", &Finding::is_corrupt, "alarm activated: CORRUPT", false},
     {"non_learner", &Finding::is_learner, "this member is a learner", false},
-    {"not_fenced", &Finding::is_fenced, "another cluster has taken over", false}};
+    {"not_fenced", &Finding::is_fenced, "another cluster has taken over", false},
+    {"not_damaged", &Finding::is_damaged, "this member's store is damaged: see its log", false}};
 constexpr Check kLiveChecks[] = {kLocalRead};
 
 net::HttpResponse ChecksResponse(std::span<const Check> checks, const Finding& finding,
@@ -120,6 +122,9 @@ net::HttpResponse HealthResponse(const Finding& finding, const std::string& quer
     if (!finding.reads_locally)
       reason = "RANGE ERROR: this member's state could not be read in time";
   } else {
+    // The other form serves as a liveness probe, and a restart repairs nothing.
+    if (finding.is_damaged && !Excludes(query, "DAMAGED"))
+      reason = "DAMAGED: this member's store is damaged: see its log";
     if (!finding.reads) reason = "QGET ERROR: no linearizable read in time";
     if (!finding.has_leader) reason = "RAFT NO LEADER";
     if (finding.is_fenced) reason = "FENCED: another cluster has taken over";
@@ -223,7 +228,9 @@ void Health::Poll(net::HttpCall call, Reach reach, Format format) {
     const bool is_corrupt = machine.store().alarms().IsRaised(kv::AlarmKind::kCorrupt);
     const bool is_full = machine.store().IsFull();
     const bool is_fenced = machine.store().switchover().fence() != kv::Fence::kNone;
-    executor->Post([check, reads_locally, is_corrupt, is_full, is_fenced] {
+    const bool is_damaged = !kv::FindKnownDamage(&machine.store().engine()).ok();
+    executor->Post([check, reads_locally, is_corrupt, is_full, is_fenced, is_damaged] {
+      check->finding.is_damaged = is_damaged;
       check->finding.is_fenced = is_fenced;
       check->finding.reads_locally = reads_locally;
       check->finding.is_corrupt = is_corrupt;

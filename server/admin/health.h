@@ -1,8 +1,9 @@
 // Serves /health, /livez, /readyz and /version, for health probes and etcd's tools.
 //
-// A member is healthy if it can answer a linearizable read and no alarm is raised. It is alive if
-// it can read its own state, even when all other members are down. It is ready if it can serve
-// requests and is a voter; a full quota does not matter, because reads still work.
+// A member is healthy if it can answer a linearizable read, no alarm is raised, and its store has
+// no known damage. It is alive if it can read its own state, even when all other members are down.
+// It is ready if it can serve requests and is a voter; a full quota does not matter, because reads
+// still work.
 // `/health?serializable=true` checks only this member. The names of the checks are etcd's, and each
 // check also has its own page. Every request is answered within `timeout_us`, even if the node
 // hangs. Each client thread has its own Health, which must outlive its HTTP table.
@@ -31,6 +32,7 @@ struct Finding {
   bool is_full = false;
   bool is_learner = false;
   bool is_fenced = false;
+  bool is_damaged = false;  // this member's store has damage that is not repaired yet
 };
 // Returns all values of `name` in a query string; "exclude=a&exclude=b" has two.
 [[nodiscard]] std::vector<std::string> QueryValues(const std::string& query, std::string_view name);

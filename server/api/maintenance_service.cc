@@ -9,6 +9,7 @@
 #include "api/etcdserverpb/maintenance.pb.h"
 #include "api/version.h"
 #include "kv/mvcc/hash_keys.h"
+#include "kv/mvcc/scrubber.h"
 #include "server/api/add_services.h"
 #include "server/api/members.h"
 #include "server/api/methods.h"
@@ -114,6 +115,9 @@ void GetStatus(const CorePtr& core, const pb::StatusRequest& /*message*/, const 
       *response.mutable_header() =
           core->Header(holds_state ? core->view()->revision() : Revision());
       if (!holds_state) response.add_errors(std::string(StatusOf(ApiError::kCatchingUp).message()));
+      if (const Status damage = kv::FindKnownDamage(core->node().view()->engine()); !damage.ok()) {
+        response.add_errors(std::string(damage.message()));
+      }
       response.set_version(std::string(kEtcdVersion));
       response.set_storageversion(std::string(kEtcdVersion));
       // A member frees garbage by itself, so nobody needs to decide on a defragmentation. Both

@@ -26,6 +26,8 @@ class EngineStorage {
   virtual Result<std::unique_ptr<kv::Engine>> OpenActive() = 0;
   // Opens an empty engine for an incoming snapshot and deletes the rest of an earlier one.
   virtual Result<std::unique_ptr<kv::Engine>> OpenIncoming() = 0;
+  // Deletes an incoming snapshot that is no longer needed. Its engine must be closed.
+  virtual Status RemoveIncoming() { return {}; }
   // Makes the incoming engine's state the active one, durably. That state must already be durable.
   virtual Status ActivateIncoming() = 0;
   // Deletes the replaced states whose engines are closed. Returns whether none is left.

@@ -28,6 +28,7 @@ class LevelEngineStorage final : public EngineStorage {
 
   Result<std::unique_ptr<kv::Engine>> OpenActive() override;
   Result<std::unique_ptr<kv::Engine>> OpenIncoming() override;
+  Status RemoveIncoming() override { return directory_.ClearIncoming(); }
   Status ActivateIncoming() override;
   Result<bool> RemoveReplaced() override;
 

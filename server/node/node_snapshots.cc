@@ -31,6 +31,7 @@ SnapshotSender::Options Node::SenderOptions() {
 SnapshotReceiver::Options Node::ReceiverOptions() {
   return {.roles = environment_.roles,
           .states = environment_.states,
+          .give_up_ms = options_.snapshot_give_up_ms,
           .answer = [this](NodeId to, const SnapshotAck& ack) {
             environment_.transport->Send(to, Lane::kBulk, ack);
           }};

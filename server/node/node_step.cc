@@ -282,6 +282,9 @@ void Node::RunPeriodicTasks() {
   CatchUp();
   members_->Settle();
   sender_.RunPeriodicTasks();
+  receiver_.RunPeriodicTasks({.now_ms = now_ms,
+                              .leader = leader_,
+                              .applied = core_->state_lost() ? Index() : core_->applied()});
   lease_requests_.RunPeriodicTasks(now_ms);
   compaction_.Advance(&apply_.machine());
   maintenance_.Advance(&apply_.machine());

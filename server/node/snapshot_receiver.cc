@@ -8,6 +8,7 @@ namespace keel::node {
 
 void SnapshotReceiver::OnChunk(NodeId from, SnapshotChunk chunk, Index applied) {
   const bool is_known = transfer_ != 0 && chunk.transfer == transfer_ && from == from_;
+  if (is_known) silent_since_ms_.reset();
   if (chunk.bytes.empty()) {
     // A progress request arrives after the chunks that were sent before it.
     SnapshotAck ack = ProgressOf(chunk.transfer);
@@ -34,11 +35,32 @@ void SnapshotReceiver::Begin(NodeId from, const SnapshotChunk& chunk, Index appl
   count_ = 0;
   complete_ = false;
   adding_ = false;
+  silent_since_ms_.reset();
   queue_.clear();
   // Destroy the previous engine on the pool, where it was used.
   options_.roles.pool->Post([before = std::move(incoming_)]() mutable { before.reset(); });
   incoming_ = std::make_shared<Incoming>();
   incoming_->applied = applied;
+}
+
+// A transfer survives a long network failure, so silence alone means little.
+void SnapshotReceiver::RunPeriodicTasks(const Now& now) {
+  if (transfer_ == 0 || held_ || adding_) return;
+  if (!silent_since_ms_.has_value()) silent_since_ms_ = now.now_ms;
+  const bool has_moved_on =
+      (!now.leader.IsNone() && now.leader != from_) || now.applied >= last_.index;
+  const uint64_t patience_ms = has_moved_on ? options_.abandoned_ms : options_.give_up_ms;
+  if (now.now_ms >= *silent_since_ms_ + patience_ms) Discard();
+}
+
+// If the removal fails, the next snapshot or the next start repeats it.
+void SnapshotReceiver::Discard() {
+  transfer_ = 0;
+  queue_.clear();
+  options_.roles.pool->Post([this, incoming = std::move(incoming_)] {
+    incoming->installer.reset();
+    (void)options_.states->RemoveIncoming();
+  });
 }
 
 // A chunk stays at the front of the queue until it has been written, because the receiver must not
@@ -73,7 +95,7 @@ void SnapshotReceiver::OnAdded(uint64_t transfer, const Status& status, bool com
   if (!status.ok()) {
     // The chunk is damaged, the disk is full, or the snapshot is older than this member's state.
     // The sender must start again.
-    transfer_ = 0;
+    Discard();
     return options_.answer(from_, {.transfer = transfer, .refused = true});
   }
   queue_.pop_front();

@@ -3,12 +3,13 @@
 // It receives one snapshot at a time; a new one replaces an unfinished one. A complete snapshot
 // waits until the core accepts it. It takes effect only when Finish() has made it durable and
 // active (pitfall 39). The class belongs to the node role; the pool creates the engine and writes
-// to it.
+// to it. A snapshot that cannot be written, or that its sender has abandoned, is deleted.
 #pragma once
 
 #include <deque>
 #include <functional>
 #include <memory>
+#include <optional>
 
 #include "base/once_callback.h"
 #include "kv/snapshot/snapshot_installer.h"
@@ -24,12 +25,22 @@ class SnapshotReceiver {
     Roles roles;
     EngineStorage* states = nullptr;
     size_t chunks_queued_max = 64;  // further chunks are dropped, and the sender sends them again
+    // A sender that is silent for this long has given up, if the cluster has moved on without it.
+    uint64_t abandoned_ms = 10'000;
+    uint64_t give_up_ms = 3'600'000;  // after this long it has given up in any case
     std::function<void(NodeId, const SnapshotAck&)> answer;
   };
   explicit SnapshotReceiver(Options options) : options_(std::move(options)) {}
 
   // `applied` is the last entry that this member has applied.
   void OnChunk(NodeId from, SnapshotChunk chunk, Index applied);
+  struct Now {
+    uint64_t now_ms = 0;
+    NodeId leader;
+    Index applied;  // as for OnChunk
+  };
+  // Deletes an abandoned snapshot. The node calls it periodically.
+  void RunPeriodicTasks(const Now& now);
   // True if the complete snapshot at `last` has arrived.
   [[nodiscard]] bool Has(const raft::Position& last) const {
     return transfer_ != 0 && complete_ && last_ == last;
@@ -45,6 +56,7 @@ class SnapshotReceiver {
  private:
   void Begin(NodeId from, const SnapshotChunk& chunk, Index applied);
   void AddNext();
+  void Discard();
   void OnAdded(uint64_t transfer, const Status& status, bool complete);
   [[nodiscard]] SnapshotAck ProgressOf(uint64_t transfer) const;
 
@@ -63,6 +75,7 @@ class SnapshotReceiver {
   bool held_ = false;
   bool finishing_ = false;
   bool adding_ = false;
+  std::optional<uint64_t> silent_since_ms_;  // none: the sender was heard since the last check
   std::deque<Payload> queue_;
   std::shared_ptr<Incoming> incoming_;
 };

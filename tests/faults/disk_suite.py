@@ -135,6 +135,26 @@ def a_full_disk_stops_one_member_alone(cluster):
     load.demand_nothing_lost(cluster.members)
 
 
+@SUITE.case(make=SmallDiskCluster)
+def a_member_whose_own_disk_is_low_frees_its_garbage(cluster):
+    """A third of the values is garbage, which the collector ordinarily leaves. The other members
+    have room, so the cluster neither raises an alarm nor shortens its history."""
+    small = cluster.small
+    with Client(cluster.members, timeout_s=30) as client:
+        for number in [*range(60), *range(0, 60, 2)]:
+            client.put(f"disk/{number}", large_value())
+    if cluster.etcdctl("--command-timeout=25s", "compact", "--physical", "91", endpoints=[small]).returncode != 0:
+        raise AssertionError("the compaction has failed")
+    with open(cluster.filler, "wb") as file:
+        os.posix_fallocate(file.fileno(), 0, shutil.disk_usage(cluster.mount).free - (30 << 20))
+
+    def size_bytes():
+        return small.metric("etcd_mvcc_db_total_size_in_bytes") or DISK_BYTES
+    wait_for("the garbage is gone", lambda: size_bytes() < 63 * LARGE_VALUE_BYTES, PATIENCE_S)
+    if "event=quota_reached" in small.log():
+        raise AssertionError("the member has shortened the history")
+
+
 def large_value():
     """Returns text that LevelDB can compress only by half."""
     return secrets.token_hex(LARGE_VALUE_BYTES // 2)

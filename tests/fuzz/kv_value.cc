@@ -46,9 +46,12 @@ void Logs(std::string_view input) {
   KEEL_CHECK(scan.good_bytes <= input.size());
   KEEL_CHECK((scan.good_bytes == input.size()) == scan.error_text.empty());
   KEEL_CHECK(ScanLevelLog(ExpandLevelLog(input)).records == scan.records);
-  ManifestLogs logs;
-  (void)ReadManifestLogs(scan.records, &logs);
-  (void)ReadManifestLogs({std::string(input)}, &logs);
+  KEEL_CHECK(ScanLevelLog(FrameLevelRecord(input, 0)).records.front() == input);
+  Manifest manifest;
+  for (const std::string& record : scan.records) (void)manifest.Apply(record);
+  (void)manifest.Apply(input);
+  Manifest copy;
+  KEEL_CHECK(copy.Apply(manifest.Encode()) && copy.Encode() == manifest.Encode());
 }
 
 }  // namespace

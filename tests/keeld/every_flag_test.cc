@@ -56,6 +56,7 @@ const Example kExamples[] = {
     {"auto-compaction-retention", "1h30m", "1.5"},
     {"quota-backend-bytes", "8589934592", "8G"},
     {"log-kept-bytes", "0", "1.5"},
+    {"scrub-bytes-per-second", "0", "1.5"},
     {"encryption-key-file", "/k"},
     {"encryption-key-command", "cat /k"},
     {"encryption-previous-key-file", "/k"},

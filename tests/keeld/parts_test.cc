@@ -120,18 +120,28 @@ TEST(Health, SerializableCheckNeedsOnlyThisMember) {
   EXPECT_EQ(admin::HealthResponse(corrupt, "serializable=true").status, 503);
 }
 
+TEST(Health, ADamagedMemberIsAliveButNeitherHealthyNorReady) {
+  admin::Finding damaged = kWell;
+  damaged.is_damaged = true;
+  EXPECT_EQ(admin::HealthResponse(damaged, "").status, 503);
+  EXPECT_EQ(admin::HealthResponse(damaged, "exclude=DAMAGED").status, 200);
+  EXPECT_EQ(admin::HealthResponse(damaged, "serializable=true").status, 200);
+  EXPECT_EQ(admin::ReadyResponse(damaged, "").status, 503);
+  EXPECT_EQ(admin::LiveResponse(damaged, "").status, 200);
+}
+
 TEST(Health, ReadinessNamesEachCheck) {
   EXPECT_EQ(admin::ReadyResponse(kWell, "").body, "ok\n");
   EXPECT_EQ(admin::ReadyResponse(kWell, "verbose").body,
             "[+]leader ok\n[+]linearizable_read ok\n[+]serializable_read ok\n"
-            "[+]data_corruption ok\n[+]non_learner ok\n[+]not_fenced ok\nok\n");
+            "[+]data_corruption ok\n[+]non_learner ok\n[+]not_fenced ok\n[+]not_damaged ok\nok\n");
   const admin::Finding no_quorum{.reads_locally = true, .has_leader = true};
   const net::HttpResponse bad = admin::ReadyResponse(no_quorum, "");
   EXPECT_EQ(bad.status, 503);
-  EXPECT_EQ(
-      bad.body,
-      "[+]leader ok\n[-]linearizable_read failed: no majority confirmed a read in time\n"
-      "[+]serializable_read ok\n[+]data_corruption ok\n[+]non_learner ok\n[+]not_fenced ok\n");
+  EXPECT_EQ(bad.body,
+            "[+]leader ok\n[-]linearizable_read failed: no majority confirmed a read in time\n"
+            "[+]serializable_read ok\n[+]data_corruption ok\n[+]non_learner ok\n[+]not_fenced "
+            "ok\n[+]not_damaged ok\n");
   EXPECT_EQ(admin::ReadyResponse(no_quorum, "exclude=linearizable_read").status, 200);
   EXPECT_EQ(admin::ReadyResponse(no_quorum, "exclude=linearizable_reads").status, 503);
   EXPECT_EQ(admin::ReadyResponse(no_quorum, "", "serializable_read").status, 200);

@@ -67,6 +67,55 @@ def a_damaged_value_is_named_and_fetched_from_a_peer(cluster):
     member.await_values(pairs)
 
 
+FAST_SCRUB = ("--scrub-bytes-per-second=2000000000",)
+
+
+def flip_bit(path, offset):
+    with open(path, "r+b") as file:
+        byte = os.pread(file.fileno(), 1, offset)[0]
+        os.pwrite(file.fileno(), bytes([byte ^ 1]), offset)
+
+
+@SUITE.case(extra=FAST_SCRUB)
+def the_scrubber_repairs_a_value_that_nobody_reads_once_a_peer_is_back(cluster):
+    member, *others = cluster.members
+    for _ in range(2):
+        pairs = write(member, 20)
+    equal(cluster.etcdctl("compact", "41").returncode, 0, "exit code of compact")
+    equal(cluster.etcdctl("--command-timeout=25s", "defrag", endpoints=[member]).returncode, 0, "exit code of defrag")
+    wait_for("the collector has moved the values", lambda: [path.stat().st_size for path in value_files(member)] == [40_000])
+    for other in others:
+        other.kill()
+    flip_bit(value_files(member)[0], 30_000)
+    wait_for("the member is not ready", lambda: member.fetch("/readyz/not_damaged")[0] == 503)
+    for other in others:
+        other.start()
+    cluster.wait_healthy(timeout_s=60)
+    contains(member.log(), "event=value_repaired")
+    check(member.metric("keel_scrub_findings_total", 30) >= 1, "the finding is counted")
+    member.await_values(pairs)
+
+
+@SUITE.case(extra=FAST_SCRUB)
+def a_member_with_a_damaged_table_is_unhealthy_until_its_advice_is_followed(cluster):
+    member = cluster.follower()
+    pairs = write(member, 20)
+    member.stop()  # writes a table
+    member.start()
+    member.await_values(pairs)
+    table = min(member.data_dir.glob("kv/*/*.ldb"))
+    flip_bit(table, table.stat().st_size - 1)  # no read needs the end of an open table again
+    wait_for("the log names the table", lambda: f'event=store_damaged reason="{table}' in member.log())
+    wait_for("the health check says why it fails", lambda: "DAMAGED" in member.fetch("/health")[1])
+    wait_for("the metric is set", lambda: member.metric("keel_store_damaged") == 1)
+    contains(member.call("/etcdserverpb.Maintenance/Status", b"", 30), b"delete kv/")
+    member.stop()
+    shutil.rmtree(member.data_dir / "kv")
+    member.start()
+    cluster.wait_healthy()
+    member.await_values(pairs)
+
+
 @SUITE.case(nodes=1)
 def a_member_keeps_its_values_when_the_log_moves_to_another_file_system(cluster):
     member = cluster.members[0]

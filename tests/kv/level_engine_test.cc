@@ -104,7 +104,8 @@ TEST_F(LevelEngineTest, SizeIncludesDataThatIsOnlyInTheLog) {
   }
   EXPECT_GT(tables_bytes, 0u) << "the test must write enough data to create tables";
   EXPECT_GE(world_.engine().SizeBytes(), logs_bytes);
-  EXPECT_LE(world_.engine().SizeBytes(), logs_bytes + tables_bytes);
+  EXPECT_LE(world_.engine().SizeBytes(),
+            logs_bytes + tables_bytes + world_.engine().tables()->manifest_bytes());
 }
 
 TEST_F(LevelEngineTest, TornEndOfALogIsRemovedAndReported) {

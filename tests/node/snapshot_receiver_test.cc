@@ -89,5 +89,28 @@ TEST_F(SnapshotReceiverTest, ASnapshotThatTheCoreDeclinedMayBeReplaced) {
   EXPECT_TRUE(receiver_.Has({Index(5), Term(1)}));
 }
 
+TEST_F(SnapshotReceiverTest, ASilentSenderIsAwaitedUntilTheClusterHasMovedOn) {
+  const auto survives = [this](uint64_t silent_ms, NodeId leader, Index applied) {
+    GiveAll(kLeader, world_.now_us(), Index(3));
+    for (const uint64_t now_ms : {uint64_t{0}, silent_ms}) {
+      receiver_.RunPeriodicTasks({.now_ms = now_ms, .leader = leader, .applied = applied});
+    }
+    return receiver_.Has({Index(3), Term(1)});
+  };
+  EXPECT_TRUE(survives(600'000, kLeader, Index(2)));
+  EXPECT_TRUE(survives(600'000, NodeId(), Index(2)));
+  EXPECT_FALSE(survives(3'600'000, NodeId(), Index(2)));
+  EXPECT_TRUE(survives(1'000, kNextLeader, Index(2)));
+  EXPECT_FALSE(survives(10'000, kNextLeader, Index(2)));
+  EXPECT_FALSE(survives(10'000, kLeader, Index(3)));
+}
+
+TEST_F(SnapshotReceiverTest, ASnapshotThatIsToBeInstalledIsNeverAbandoned) {
+  GiveAll(kLeader, 7, Index(3));
+  receiver_.Hold();
+  for (const uint64_t now_ms : {0, 9'000'000}) receiver_.RunPeriodicTasks({.now_ms = now_ms});
+  EXPECT_TRUE(receiver_.Has({Index(3), Term(1)}));
+}
+
 }  // namespace
 }  // namespace keel::node_test

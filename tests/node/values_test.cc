@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "kv/mvcc/hash_keys.h"
+#include "kv/snapshot/snapshot_reader.h"
 #include "tests/node/support/sim_cluster.h"
 
 namespace keel::node_test {
@@ -171,6 +172,33 @@ TEST_F(NodeValuesTest, AStateThatASnapshotHasReplacedIsDeleted) {
   const std::vector<std::string> expected{"ACTIVE", "store-2"};
   EXPECT_TRUE(cluster_.world().RunUntil(
       [&] { return member.files().List("/data/kv").value() == expected; }, kTimeoutUs));
+}
+
+TEST_F(NodeValuesTest, ASnapshotThatIsAbandonedOrInvalidIsDeleted) {
+  Put(0, 100, 100);
+  SimMember& member = Follower();
+  member.SetApplyStalled(true);
+  Put(100, 1, 100);
+  kv::SnapshotReader reader(cluster_.Leader()->node().view(), {.chunk_bytes = 4'000});
+  const std::vector<std::string> chunks{reader.Next().value(), reader.Next().value()};
+  const auto has_incoming = [&] { return member.files().Exists("/data/kv/store-2").value(); };
+  const auto send = [&](uint64_t transfer, uint64_t number, const std::string& bytes) {
+    member.node().OnPeerMessage(cluster_.Leader()->id(),
+                                node::SnapshotChunk{.transfer = transfer,
+                                                    .last = {Index(1'000), Term(1)},
+                                                    .number = number,
+                                                    .bytes = Payload::Of(bytes)});
+    cluster_.world().RunFor(50'000);
+  };
+  for (const uint64_t number : {0, 1}) send(7, number, chunks[number]);
+  ASSERT_TRUE(has_incoming());
+  send(7, 2, "no chunk");
+  EXPECT_FALSE(has_incoming());
+  for (const uint64_t number : {0, 1}) send(8, number, chunks[number]);
+  ASSERT_TRUE(has_incoming());
+  EXPECT_TRUE(cluster_.world().RunUntil([&] { return !has_incoming(); }, kTimeoutUs));
+  member.SetApplyStalled(false);
+  ExpectEqualKeys();
 }
 
 }  // namespace

@@ -6,6 +6,7 @@
 #include <gtest/gtest.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <array>
 #include <cstdlib>
 #include <memory>
@@ -167,6 +168,25 @@ TEST_P(FileSystemContract, AppendingStartsAtTheEnd) {
   EXPECT_EQ((*file)->Sync(), Status::Ok());
   EXPECT_EQ((*file)->Close(), Status::Ok());
   EXPECT_EQ(Read("a"), "hello, world");
+}
+
+TEST_P(FileSystemContract, UncachedReadsNeedNoAlignment) {
+  std::string content;
+  for (int i = 0; content.size() < 700'000; ++i) content += std::to_string(i);
+  for (const size_t size_bytes : {size_t{600'001}, 150 * size_t{kFilePageBytes}}) {
+    Write("a", content.substr(0, size_bytes));
+    const auto file = files_->OpenReadable(At("a"), AccessPattern::kUncached).value();
+    for (const size_t offset : {0, 1, 4'095, 4'096, 599'999, 600'001, 614'400, 700'000}) {
+      for (const size_t wanted : {0, 1, 4'096, 5'000, 650'000}) {
+        std::string bytes(wanted, '\0');
+        bytes.resize(file->ReadAt(offset, bytes).value());
+        EXPECT_TRUE(
+            bytes ==
+            content.substr(offset, std::min(wanted, size_bytes - std::min(offset, size_bytes))))
+            << offset << " " << wanted;
+      }
+    }
+  }
 }
 
 TEST_P(FileSystemContract, OpenModesDecideAboutExistingFiles) {

@@ -296,6 +296,12 @@ void CheckDamage(const Case& c) {
               .meaning = "reads and backups that need them fail until a peer has sent a copy",
               .advice = "check its disk; if it persists, see docs/recovery.md, Damaged values"});
     }
+    if (each.metrics.ValueOr("keel_store_damaged", 0) >= 1) {
+      c.Find({.name = "store-damaged",
+              .what = "member " + each.name() + " has a damaged table in its store",
+              .meaning = "it is no complete copy of the data, and may exit when it needs the table",
+              .advice = "check its disk, and see docs/recovery.md, A damaged store"});
+    }
     if (each.metrics.ValueOr("keel_raft_damaged", 0) < 1) continue;
     c.Find({.name = "log-damaged",
             .what = "the log of member " + each.name() +

@@ -1,0 +1,173 @@
+#include "kv/engine/table_files.h"
+
+#include <leveldb/env.h>
+#include <leveldb/iterator.h>
+#include <leveldb/options.h>
+#include <leveldb/table.h>
+
+#include <algorithm>
+#include <span>
+
+#include "base/check.h"
+
+namespace keel::kv {
+
+namespace {
+
+constexpr size_t kTableWindowBytes = size_t{256} << 10;
+
+// Serves LevelDB's reads of small blocks from large reads, because the kernel does not read ahead
+// in a file that bypasses its cache.
+class WindowedTable final : public leveldb::RandomAccessFile {
+ public:
+  explicit WindowedTable(const ReadableFile* file) : file_(file) {}
+
+  leveldb::Status Read(uint64_t offset, size_t n, leveldb::Slice* result,
+                       char* scratch) const override {
+    last_offset_ = offset;
+    if (offset < window_offset_ || offset - window_offset_ + n > window_.size()) {
+      window_offset_ = offset;
+      window_.resize(std::max(n, kTableWindowBytes));
+      const Result<size_t> read = file_->ReadAt(offset, std::span(window_));
+      window_.resize(read.ok() ? *read : 0);
+      if (!read.ok()) {
+        failure_ = read.status();
+        return leveldb::Status::IOError(failure_.ToString());
+      }
+    }
+    *result = leveldb::Slice(scratch, window_.copy(scratch, n, offset - window_offset_));
+    return leveldb::Status::OK();
+  }
+  [[nodiscard]] uint64_t last_offset() const { return last_offset_; }
+  [[nodiscard]] const Status& failure() const { return failure_; }
+
+ private:
+  const ReadableFile* const file_;
+  mutable std::string window_;
+  mutable uint64_t window_offset_ = 0;
+  mutable uint64_t last_offset_ = 0;
+  mutable Status failure_;
+};
+
+// Reads the index and all data blocks. LevelDB does without a filter whose checksum is wrong.
+Status ReadWholeTable(FileSystem* files, const std::string& path, uint64_t size_bytes) {
+  KEEL_ASSIGN_OR_RETURN(const auto file, files->OpenReadable(path, AccessPattern::kUncached));
+  WindowedTable window(file.get());
+  leveldb::Options options;
+  options.paranoid_checks = true;
+  leveldb::Table* opened = nullptr;
+  leveldb::Status status = leveldb::Table::Open(options, &window, size_bytes, &opened);
+  if (const std::unique_ptr<leveldb::Table> table(opened); status.ok()) {
+    leveldb::ReadOptions read;
+    read.verify_checksums = true;
+    const std::unique_ptr<leveldb::Iterator> at(table->NewIterator(read));
+    at->SeekToFirst();
+    while (at->Valid() && at->status().ok()) at->Next();
+    status = at->status();
+  }
+  if (status.ok() || !window.failure().ok()) return window.failure();
+  return DataLoss(path + " near offset " + std::to_string(window.last_offset()) + ": " +
+                  status.ToString());
+}
+
+bool MeansDamage(const Status& failure) {
+  return failure.code() == Code::kDataLoss || failure.code() == Code::kNotFound;
+}
+
+}  // namespace
+
+void TableFiles::BeginManifest(std::string path, std::unique_ptr<AppendableFile> file) {
+  const std::lock_guard file_lock(file_mutex_);
+  path_ = std::move(path);
+  file_ = std::move(file);
+  manifest_bytes_ = 0;
+  const std::lock_guard lock(mutex_);
+  manifest_ = {};
+}
+
+Status TableFiles::AddEdits(const std::vector<std::string>& records) {
+  const std::lock_guard file_lock(file_mutex_);
+  KEEL_RETURN_IF_ERROR(failure_);
+  std::string bytes;
+  for (const std::string& record : records) {
+    bytes += FrameLevelRecord(record, manifest_bytes_ + bytes.size());
+    const std::lock_guard lock(mutex_);
+    KEEL_CHECK(manifest_.Apply(record)) << "LevelDB has written an unknown record to its MANIFEST";
+  }
+  if (manifest_bytes_ + bytes.size() > 2 * manifest_.needed_bytes + options_.manifest_slack_bytes) {
+    // If the disk has no room for a second file, the old one grows.
+    if (RewriteManifest().ok() || !failure_.ok()) return failure_;
+  }
+  manifest_bytes_ += bytes.size();
+  failure_ = file_->Append(bytes);
+  if (failure_.ok()) failure_ = file_->Sync();
+  return failure_;
+}
+
+// The content is one record, because the start would take a damaged second one for a torn write.
+Status TableFiles::RewriteManifest() {
+  const std::string draft = options_.directory + "/" + std::string(kManifestDraftName);
+  const std::string bytes = FrameLevelRecord(manifest_.Encode(), 0);
+  auto file = options_.files->OpenAppendable(draft, OpenMode::kCreateOrEmpty);
+  Status written = file.ok() ? (*file)->Append(bytes) : file.status();
+  if (written.ok()) written = (*file)->Sync();
+  if (!written.ok()) {
+    (void)options_.files->Remove(draft);
+    return written;
+  }
+  file_ = std::move(file).value();
+  manifest_bytes_ = bytes.size();
+  failure_ = options_.files->Rename({.from = draft, .to = path_});
+  if (failure_.ok()) failure_ = options_.files->SyncDirectory(options_.directory);
+  return failure_;
+}
+
+Result<bool> TableFiles::VerifyManifest() {
+  const std::lock_guard file_lock(file_mutex_);
+  KEEL_RETURN_IF_ERROR(failure_);
+  std::string bytes(manifest_bytes_.load(), '\0');
+  const auto file = options_.files->OpenReadable(path_, AccessPattern::kUncached);
+  const Status read = file.ok() ? (*file)->ReadAt(0, std::span(bytes)).status() : file.status();
+  if (!read.ok() && !MeansDamage(read)) return read;
+  if (read.ok() && ScanLevelLog(bytes, 0).good_bytes == bytes.size()) return false;
+  KEEL_RETURN_IF_ERROR(RewriteManifest());
+  return true;
+}
+
+std::optional<TableFiles::Table> TableFiles::FindFrom(uint64_t number) const {
+  const std::lock_guard lock(mutex_);
+  const auto found = manifest_.tables.lower_bound(number);
+  if (found == manifest_.tables.end()) return std::nullopt;
+  return Table{.number = found->first, .size_bytes = found->second.size_bytes};
+}
+
+uint64_t TableFiles::EndNumber() const {
+  const std::lock_guard lock(mutex_);
+  return manifest_.next_file_number;
+}
+
+Status TableFiles::Verify(const Table& table) {
+  Status read = ReadWholeTable(options_.files, options_.directory + "/" + TableName(table.number),
+                               table.size_bytes);
+  if (!MeansDamage(read)) return read;
+  if (FindFrom(table.number).value_or(Table()).number != table.number) return {};
+  return NoteDamage(std::string(read.message()));
+}
+
+Status TableFiles::NoteDamage(const std::string& description) {
+  Status damage = DataLoss(
+      description +
+      "; this member's store is damaged. If the other members are healthy, stop it, delete kv/ in "
+      "its data directory and start it, so that its peers send it a new copy. If it is the only "
+      "member, delete nothing, and restore a backup into a new directory");
+  const std::lock_guard lock(mutex_);
+  if (damage_.ok()) damage_ = damage;
+  return damage;
+}
+
+Status TableFiles::damage() const {
+  const std::lock_guard lock(mutex_);
+  return damage_;
+}
+
+}  // namespace keel::kv

@@ -1,0 +1,85 @@
+// LevelDB's tables, and the MANIFEST that lists them.
+//
+// LevelDB appends every change of its tables to the MANIFEST, with their first and last keys, and
+// shortens it only at a start. With long keys it would grow as fast as the tables are written. So
+// this class writes the file for LevelDB, and replaces it by one record when most of it is out of
+// date. It thereby knows the tables in use, and can verify them on the disk.
+//
+// The engine owns it. Any thread may use it.
+#pragma once
+
+#include <atomic>
+#include <cstdint>
+#include <memory>
+#include <mutex>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "base/file_system.h"
+#include "base/result.h"
+#include "kv/engine/level_log.h"
+
+namespace keel::kv {
+
+// The next MANIFEST has this name until it is complete.
+inline constexpr std::string_view kManifestDraftName = "MANIFEST.new";
+
+class TableFiles {
+ public:
+  struct Options {
+    FileSystem* files = nullptr;
+    std::string directory;
+    // The MANIFEST stays below twice its needed size plus this many bytes.
+    uint64_t manifest_slack_bytes = 0;
+  };
+  explicit TableFiles(Options options) : options_(std::move(options)) {}
+  [[nodiscard]] FileSystem* files() const { return options_.files; }
+  [[nodiscard]] const std::string& directory() const { return options_.directory; }
+
+  // ---- the MANIFEST ----
+  // Takes the empty file that LevelDB has created.
+  void BeginManifest(std::string path, std::unique_ptr<AppendableFile> file);
+  // Adds LevelDB's records, durably. A failure is final.
+  Status AddEdits(const std::vector<std::string>& records);
+  [[nodiscard]] uint64_t manifest_bytes() const { return manifest_bytes_.load(); }
+  // Reads the MANIFEST from the disk, and writes it anew if it is damaged. Returns whether it was.
+  [[nodiscard]] Result<bool> VerifyManifest();
+
+  // ---- the tables ----
+  struct Table {
+    uint64_t number = 0;
+    uint64_t size_bytes = 0;
+  };
+  // Returns the table in use with the lowest number from `number` on.
+  [[nodiscard]] std::optional<Table> FindFrom(uint64_t number) const;
+  // Returns a number that is higher than those of all tables in use.
+  [[nodiscard]] uint64_t EndNumber() const;
+  // Reads the table from the disk. A table that is no longer in use passes.
+  Status Verify(const Table& table);
+
+  // Records that a table is damaged, and returns DATA_LOSS with advice. Peers have other tables, so
+  // only a new store repairs it.
+  Status NoteDamage(const std::string& description);
+  // Returns the first result of NoteDamage, or OK.
+  [[nodiscard]] Status damage() const;
+
+ private:
+  // Requires file_mutex_. If it fails without setting failure_, the old file is still in use.
+  Status RewriteManifest();
+
+  const Options options_;
+  std::mutex file_mutex_;  // held while the MANIFEST is read or written; guards these three
+  std::string path_;
+  std::unique_ptr<AppendableFile> file_;
+  Status failure_;
+  std::atomic<uint64_t> manifest_bytes_ = 0;
+
+  mutable std::mutex mutex_;  // taken after file_mutex_
+  Manifest manifest_;         // a change needs both mutexes, and a read either
+  Status damage_;             // guarded by mutex_
+};
+
+}  // namespace keel::kv

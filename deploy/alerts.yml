@@ -217,8 +217,8 @@ groups:
         annotations:
           summary: >-
             The log of {{ $labels.instance }} has lost entries that it may have acknowledged. The
-            other members repair it automatically. If they do not, or if the disk reports errors,
-            replace the member.
+            other members repair it automatically. If they do not, see docs/recovery.md, A damaged
+            log.
       - alert: KeelValuesDamaged
         expr: keel_damaged_value_files > 0
         for: 1m

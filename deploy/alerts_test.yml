@@ -448,8 +448,7 @@ tests:
             exp_annotations:
               summary: >-
                 The log of bad has lost entries that it may have acknowledged. The other members
-                repair it automatically. If they do not, or if the disk reports errors, replace the
-                member.
+                repair it automatically. If they do not, see docs/recovery.md, A damaged log.
   - name: KeelHistoryShortened
     interval: 1m
     input_series:

@@ -15,6 +15,7 @@
 #include "net/http.h"
 #include "net/tcp.h"
 #include "net/tls/options.h"
+#include "raft/types.h"
 #include "server/api/admission.h"
 #include "server/api/audit.h"
 #include "server/api/rate_limits.h"
@@ -60,6 +61,7 @@ struct Config {
   bool joins = false;  // --initial-cluster-state existing
   std::string token;
   bool force_new_cluster = false;
+  std::optional<raft::Position> void_entry;
   uint64_t heartbeat_ms = 0;
   uint64_t election_ms = 0;
   bool strict_reconfig = false;

@@ -39,6 +39,15 @@ bool IsLogLevel(const char* /*flag*/, const std::string& value) {
   return value == "debug" || value == "info" || value == "warn" || value == "error" ||
          IsAboveError(value);
 }
+// Parses INDEX:TERM.
+std::optional<raft::Position> ParseEntry(std::string_view text) {
+  const size_t colon = text.find(':');
+  if (colon == std::string_view::npos) return std::nullopt;
+  const uint64_t index = ParseNumber<uint64_t>(text.substr(0, colon)).value_or(0);
+  const uint64_t term = ParseNumber<uint64_t>(text.substr(colon + 1)).value_or(0);
+  if (index == 0 || term == 0) return std::nullopt;
+  return raft::Position{Index(index), Term(term)};
+}
 
 }  // namespace
 
@@ -94,6 +103,13 @@ DEFINE_string(initial_cluster_token, "keel-cluster",
 DEFINE_bool(force_new_cluster, false,
             "Cluster: After the loss of a majority, make this member the only one of a new "
             "cluster, with its data.");
+DEFINE_string(
+    void_entry, "",
+    "Cluster: Log entry, as INDEX:TERM, that stops the members and that none has applied; "
+    "it then fails instead (docs/recovery.md).");
+DEFINE_validator(void_entry, [](const char* /*flag*/, const std::string& value) {
+  return value.empty() || ParseEntry(value).has_value();
+});
 DEFINE_uint64(heartbeat_interval, 100,
               "Cluster: Milliseconds between two heartbeats of the leader, at least 1.");
 DEFINE_validator(heartbeat_interval, IsPositive);
@@ -369,6 +385,7 @@ Result<Config> MakeConfig() {
       .joins = FLAGS_initial_cluster_state == "existing",
       .token = FLAGS_initial_cluster_token,
       .force_new_cluster = FLAGS_force_new_cluster,
+      .void_entry = ParseEntry(FLAGS_void_entry),
       .heartbeat_ms = FLAGS_heartbeat_interval,
       .election_ms = FLAGS_election_timeout,
       .strict_reconfig = FLAGS_strict_reconfig_check,

@@ -18,6 +18,7 @@
 #include "net/system_network.h"
 #include "server/discovery.h"
 #include "server/file_limit.h"
+#include "server/recovery_log.h"
 
 namespace keel::server {
 
@@ -335,6 +336,10 @@ Status Member::OpenNode() {
   environment.files = &files_;
   environment.states = states_.get();
   environment.transport = transport_.get();
+  environment.apply_marker = std::make_shared<node::ApplyMarker>(&files_, config_.data_dir);
+  LogInterruptedApply(environment.apply_marker->found());
+  environment.on_log_read = LogDamagedRecords;
+  environment.on_voided = LogVoided;
   environment.on_failed = [this](const Status& status) { Fail(status); };
   environment.on_notice = [this](const raft::Notice& notice) {
     if (notice.kind == raft::NoticeKind::kRemoved) {
@@ -380,17 +385,22 @@ Status Member::OpenNode() {
   KEEL_ASSIGN_OR_RETURN(
       auto node, node::Node::Open(NodeOptions(), std::move(environment), std::move(member_files_)));
   RunOn(&threads_->core, [&] { node_ = std::move(node); });
+  ReportOpenNode();
+  return {};
+}
+
+void Member::ReportOpenNode() {
   const uint64_t old_cluster = std::exchange(record_.cluster_id, node_->status().cluster_id);
   if (record_.cluster_id != old_cluster) {
     LOG(WARNING) << "event=new_cluster cluster=" << HexNumber(record_.cluster_id)
                  << " previous=" << HexNumber(old_cluster)
                  << " reason=\"--force-new-cluster has removed all other members\"";
+  } else if (config_.force_new_cluster) {
+    LOG(WARNING) << "event=flag_note note=\"--force-new-cluster has changed nothing, because this "
+                    "member is new or already the only one\"";
   }
-  if (node_->status().health == raft::Health::kDamaged) {
-    LOG(WARNING) << "event=log_damaged reason=\"the log has lost entries that may have been "
-                    "acknowledged: this member does not vote until a leader has sent them again\"";
-  }
-  return {};
+  LogDamagedMember(node_->status());
+  if (config_.void_entry.has_value()) LogVoidRequested(*config_.void_entry);
 }
 
 void Member::StayAwakeInSeries() {

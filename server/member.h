@@ -82,6 +82,7 @@ class Member {
   [[nodiscard]] Result<Identity> FindIdentity();
   [[nodiscard]] Result<Identity> TryFindIdentity(const std::vector<node::MemberInfo>& members);
   [[nodiscard]] Status OpenNode();
+  void ReportOpenNode();
   [[nodiscard]] Status CheckName();
   void RunNode();
   [[nodiscard]] Status StartArchive();

@@ -75,6 +75,7 @@ node::NodeOptions Member::NodeOptions() const {
   for (uint64_t& half : options.key_cache_secret) half = uint64_t{device()} << 32 | device();
   options.reconfig = {.strict = config_.strict_reconfig, .learners_max = config_.learners_max};
   options.force_new_cluster = config_.force_new_cluster;
+  options.void_entry = config_.void_entry;
   options.slow_apply_ms = config_.slow_apply_ms;
   options.log_kept_bytes_max = config_.log_kept_bytes;
   if (!config_.archive.empty()) options.archive_hold_bytes_max = config_.archive_hold_bytes;

@@ -15,27 +15,39 @@ namespace {
 
 class Recovery {
  public:
-  Recovery(FileSystem* files, const LogOptions& options, LogVisitor* visitor)
-      : files_(files), options_(options), visitor_(visitor) {}
+  Recovery(FileSystem* files, const LogOptions& options, LogVisitor* visitor, const Position& state,
+           size_t skips_max)
+      : files_(files), options_(options), visitor_(visitor), state_(state), skips_max_(skips_max) {}
 
   Result<Recovered> Run();
+  // If Run has skipped entries that the member needs, its result is of no use. Then this is the
+  // number of damaged places before the first such one.
+  [[nodiscard]] std::optional<size_t> harmless_skips() const { return harmless_skips_; }
 
  private:
   // The result of reading one segment.
-  enum class Outcome { kWhole, kEndsHere };
+  enum class Outcome { kWhole, kEndsHere, kResumes };
 
   void Begin();
   Result<Outcome> ReadSegment(size_t at);
+  Result<Outcome> CheckEnd(size_t at, const ReadableFile& file, RecordScanner::Start* place);
+  Result<std::optional<ResumePoint>> FindResumePoint(size_t at, const ReadableFile& file,
+                                                     const RecordScanner::Start& place,
+                                                     const TailScan& tail_scan) const;
+  void SkipTo(const ResumePoint& point);
   Status ReadRecords(RecordScanner* scanner, const std::string& path);
   Status TakeRecord(const Record& record);
   [[nodiscard]] bool Fits(const Record& record) const;
   // Reports a segment that could not be read to its end although another segment follows.
-  Status ReportBroken(size_t at, const ReadableFile& file, const RecordScanner& scanner);
+  Status ReportBroken(size_t at, const ReadableFile& file);
   // Reports the end of the newest segment, which may be a torn batch.
-  Status ReportTail(const ReadableFile& file, const RecordScanner& scanner);
+  void ReportTail(const TailScan& tail_scan);
   // Checks segments after the newest one whose headers cannot be read.
   Status LookBehind();
+  [[nodiscard]] bool IsCovered(const Position& hole) const;
   void CheckHole();
+  void CloseHole();
+  [[nodiscard]] std::string PathOfMissingSegment() const;
   void NoteDamage(Damage damage, const TailScan& tail_scan);
   void AddTailScan(const TailScan& tail_scan);
   void RaiseBase(const Position& base);
@@ -45,12 +57,17 @@ class Recovery {
   FileSystem* files_;
   const LogOptions& options_;
   LogVisitor* visitor_;
+  const Position state_;
+  const size_t skips_max_;
 
   LogFiles inventory_;
   std::vector<uint64_t> chain_;
   Recovered recovered_;
-  // The entries above the base up to this index were in missing segments.
-  Index hole_last_;
+  // The entries above the base up to this one were in missing segments, or before skipped records.
+  // Its term may be that of the next entry.
+  Position hole_;
+  std::vector<Position> skipped_holes_;  // for each skip; empty if it has cost no entry
+  std::optional<size_t> harmless_skips_;
   std::optional<Mark> newest_mark_;
 };
 
@@ -75,7 +92,7 @@ void Recovery::Begin() {
   const SegmentHeader& oldest = *inventory_.segments.at(chain_.front()).header;
   recovered_.report.found = true;
   recovered_.map = SparseIndex({.base = oldest.base, .last = oldest.last});
-  if (oldest.previous.sequence != 0) hole_last_ = oldest.last.index;
+  if (oldest.previous.sequence != 0) hole_ = oldest.last;
   visitor_->OnBase(oldest.base);
 }
 
@@ -90,10 +107,9 @@ Result<Recovery::Outcome> Recovery::ReadSegment(size_t at) {
   const bool is_newest = at + 1 == chain_.size();
   KEEL_ASSIGN_OR_RETURN(const auto file,
                         OpenForStart(files_, segment.path, AccessPattern::kSequential));
-  RecordScanner scanner(
-      file.get(),
-      {.chain = {segment.header->incarnation, segment.header->checksum},
-       .end_offset = is_newest ? segment.size_bytes : std::min(next.offset, segment.size_bytes)});
+  RecordScanner::Start place{
+      .chain = {segment.header->incarnation, segment.header->checksum},
+      .end_offset = is_newest ? segment.size_bytes : std::min(next.offset, segment.size_bytes)};
   ++recovered_.report.segments;
   if (segment.header_damaged) ++recovered_.report.headers_damaged;
   // The record of this base may have come after an offset where an earlier start cut the log.
@@ -101,20 +117,91 @@ Result<Recovery::Outcome> Recovery::ReadSegment(size_t at) {
   newest_mark_.reset();
   recovered_.segments.push_back(
       {.header = *segment.header, .path = segment.path, .size_bytes = segment.size_bytes});
-  KEEL_RETURN_IF_ERROR(ReadRecords(&scanner, segment.path));
-  recovered_.report.bytes += scanner.offset();
-  recovered_.segments.back().end_offset = scanner.offset();
-  recovered_.segments.back().end_checksum = scanner.chain().checksum;
-  if (newest_mark_) recovered_.segments.back().proven_offset = newest_mark_->durable_offset;
-  if (is_newest) {
-    KEEL_RETURN_IF_ERROR(ReportTail(*file, scanner));
+  RecoveredSegment& read = recovered_.segments.back();
+  Outcome outcome = Outcome::kResumes;
+  while (outcome == Outcome::kResumes) {
+    RecordScanner scanner(file.get(), place);
+    KEEL_RETURN_IF_ERROR(ReadRecords(&scanner, segment.path));
+    place.offset = read.end_offset = scanner.offset();
+    place.chain.checksum = read.end_checksum = scanner.chain().checksum;
+    if (newest_mark_) read.proven_offset = newest_mark_->durable_offset;
+    KEEL_ASSIGN_OR_RETURN(outcome, CheckEnd(at, *file, &place));
+  }
+  recovered_.report.bytes += read.end_offset;
+  return outcome;
+}
+
+// Finds out why no record can be read at `place`. If that is damage which may be skipped, it moves
+// `place` behind the damage.
+Result<Recovery::Outcome> Recovery::CheckEnd(size_t at, const ReadableFile& file,
+                                             RecordScanner::Start* place) {
+  RecoveredSegment& segment = recovered_.segments.back();
+  const Link next = NextLink(at);
+  const bool is_newest = at + 1 == chain_.size();
+  const auto has_reached_next = [&] {
+    return !is_newest && place->offset == next.offset && place->chain.checksum == next.checksum;
+  };
+  if (has_reached_next()) return Outcome::kWhole;
+  if (is_newest && newest_mark_ && newest_mark_->kind == MarkKind::kClose) {
+    recovered_.report.closed_cleanly = true;
     return Outcome::kEndsHere;
   }
-  if (scanner.offset() == next.offset && scanner.chain().checksum == next.checksum) {
-    return Outcome::kWhole;
+  const bool may_skip =
+      skipped_holes_.size() < skips_max_ && !KEEL_MUTANT(kWalDamageTakenForTail44);
+  KEEL_ASSIGN_OR_RETURN(const TailScan tail_scan,
+                        ScanTail(file, {.from_offset = place->offset,
+                                        .sequence = segment.header.sequence,
+                                        .incarnation = segment.header.incarnation,
+                                        .ends_at_proof = may_skip}));
+  KEEL_ASSIGN_OR_RETURN(const auto point, FindResumePoint(at, file, *place, tail_scan));
+  if (may_skip && point && point->last.index >= recovered_.map.base().index) {
+    SkipTo(*point);
+    place->offset = segment.end_offset = segment.proven_offset = point->offset;
+    place->chain.checksum = segment.end_checksum = point->checksum;
+    return has_reached_next() ? Outcome::kWhole : Outcome::kResumes;
   }
-  KEEL_RETURN_IF_ERROR(ReportBroken(at, *file, scanner));
+  if (is_newest) {
+    ReportTail(tail_scan);
+  } else {
+    KEEL_RETURN_IF_ERROR(ReportBroken(at, file));
+  }
   return Outcome::kEndsHere;
+}
+
+// Returns nothing unless a mark or the next segment proves that the record at `place` was durable.
+Result<std::optional<ResumePoint>> Recovery::FindResumePoint(size_t at, const ReadableFile& file,
+                                                             const RecordScanner::Start& place,
+                                                             const TailScan& tail_scan) const {
+  std::optional<ResumePoint> proof = tail_scan.proof;
+  if (proof && (proof->offset <= place.offset || proof->offset > place.end_offset)) proof.reset();
+  if (!proof && at + 1 < chain_.size()) {
+    const SegmentHeader& next = *inventory_.segments.at(chain_[at + 1]).header;
+    proof = ResumePoint{
+        .offset = next.previous.offset, .checksum = next.previous.checksum, .last = next.last};
+  }
+  if (!proof) return proof;
+  KEEL_ASSIGN_OR_RETURN(
+      const std::optional<ResumePoint> entry,
+      FindNextEntry(file, {.offset = place.offset,
+                           .chain = place.chain,
+                           .end_offset = std::min(proof->offset, place.end_offset)}));
+  return entry ? entry : proof;
+}
+
+void Recovery::SkipTo(const ResumePoint& point) {
+  const RecoveredSegment& segment = recovered_.segments.back();
+  recovered_.report.skipped.push_back({.path = segment.path, .offset = segment.end_offset});
+  if (point.mark) newest_mark_ = point.mark;
+  SparseIndex& map = recovered_.map;
+  // Logs that end with the same index and term are equal (Raft §5.3), so no entry is missing.
+  if (point.last == map.last()) {
+    skipped_holes_.emplace_back();
+    return map.Interrupt();
+  }
+  // A skipped record may have replaced any earlier entry, so none of those counts any more.
+  hole_ = skipped_holes_.emplace_back(point.last);
+  map = SparseIndex({.base = map.base(), .last = hole_});
+  visitor_->OnCleared(map.base());
 }
 
 Status Recovery::ReadRecords(RecordScanner* scanner, const std::string& path) {
@@ -155,7 +242,7 @@ Status Recovery::TakeRecord(const Record& record) {
   switch (record.type) {
     case RecordType::kEntry:
       ++recovered_.report.entries;
-      if (record.index <= hole_last_) hole_last_ = record.index.Prev();
+      if (record.index <= hole_.index) hole_ = {record.index.Prev(), record.term};
       return visitor_->OnEntry({.term = record.term,
                                 .index = record.index,
                                 .kind = record.kind,
@@ -171,15 +258,16 @@ Status Recovery::TakeRecord(const Record& record) {
   return {};
 }
 
-Status Recovery::ReportBroken(size_t at, const ReadableFile& file, const RecordScanner& scanner) {
+Status Recovery::ReportBroken(size_t at, const ReadableFile& file) {
+  const uint64_t end = recovered_.segments.back().end_offset;
   const SegmentHeader& header = recovered_.segments.back().header;
   KEEL_ASSIGN_OR_RETURN(const TailScan tail_scan,
-                        ScanTail(file, {.from_offset = scanner.offset(),
+                        ScanTail(file, {.from_offset = end,
                                         .sequence = header.sequence,
                                         .incarnation = header.incarnation}));
   NoteDamage(
       {.path = recovered_.segments.back().path,
-       .offset = scanner.offset(),
+       .offset = end,
        .reason = "the record there cannot be read, although a later segment continues after it"},
       tail_scan);
   // The later segments are not part of the log any more, but they show how far the log had reached.
@@ -198,26 +286,18 @@ Status Recovery::ReportBroken(size_t at, const ReadableFile& file, const RecordS
   return {};
 }
 
-Status Recovery::ReportTail(const ReadableFile& file, const RecordScanner& scanner) {
+void Recovery::ReportTail(const TailScan& tail_scan) {
   RecoveryReport& report = recovered_.report;
   const RecoveredSegment& segment = recovered_.segments.back();
-  if (newest_mark_ && newest_mark_->kind == MarkKind::kClose) {
-    report.closed_cleanly = true;
-    return {};
-  }
-  const uint64_t end = scanner.offset();
-  KEEL_ASSIGN_OR_RETURN(const TailScan tail_scan,
-                        ScanTail(file, {.from_offset = end,
-                                        .sequence = segment.header.sequence,
-                                        .incarnation = segment.header.incarnation}));
-  if (tail_scan.proves_loss && !KEEL_MUTANT(kWalDamageTakenForTail44)) {
+  const uint64_t end = segment.end_offset;
+  if (tail_scan.proof && !KEEL_MUTANT(kWalDamageTakenForTail44)) {
     NoteDamage(
         {.path = segment.path,
          .offset = end,
          .reason =
              "the record there cannot be read, although a later mark proves that it was durable"},
         tail_scan);
-    return {};
+    return;
   }
   const uint64_t batch_end =
       newest_mark_ ? newest_mark_->own_offset + newest_mark_->batch_bytes : end;
@@ -226,7 +306,6 @@ Status Recovery::ReportTail(const ReadableFile& file, const RecordScanner& scann
   } else if (tail_scan.has_trace) {
     report.cut = Cut{.path = segment.path, .offset = end, .bytes = 0};
   }
-  return {};
 }
 
 Status Recovery::LookBehind() {
@@ -235,7 +314,7 @@ Status Recovery::LookBehind() {
     KEEL_ASSIGN_OR_RETURN(const auto file,
                           OpenForStart(files_, segment.path, AccessPattern::kSequential));
     KEEL_ASSIGN_OR_RETURN(const TailScan tail_scan, ScanTail(*file, {.sequence = sequence}));
-    if (!tail_scan.proves_loss) continue;
+    if (!tail_scan.proof) continue;
     NoteDamage({.path = segment.path,
                 .offset = 0,
                 .reason = "both copies of the segment's header are unreadable"},
@@ -244,15 +323,42 @@ Status Recovery::LookBehind() {
   return {};
 }
 
-// Checks that the missing front of the log was compacted. If not, its entries are lost.
+// Returns whether the member needs no entry up to `hole`. A state that ends exactly there must have
+// the same term, because it may come from a snapshot that contradicts the log.
+bool Recovery::IsCovered(const Position& hole) const {
+  return hole.index <= recovered_.map.base().index || hole.index < state_.index || hole == state_;
+}
+
+// Raises the base to the first position from the end of the hole on whose term is certain.
+void Recovery::CloseHole() {
+  const SparseIndex& map = recovered_.map;
+  const Index next = hole_.index.Next();
+  RaiseBase(hole_.index < state_.index && next <= map.last().index
+                ? Position{next, *map.TermAt(next)}
+                : hole_);
+  recovered_.report.relies_on_state = true;
+  if (skipped_holes_.empty()) recovered_.report.skipped.push_back({.path = PathOfMissingSegment()});
+}
+
+std::string Recovery::PathOfMissingSegment() const {
+  const SegmentHeader& oldest = recovered_.segments.front().header;
+  return options_.directory + "/" + SegmentName(oldest.previous.sequence);
+}
+
+// Checks that the missing front of the log was compacted or applied. If not, its entries are lost.
 void Recovery::CheckHole() {
   SparseIndex& map = recovered_.map;
-  if (hole_last_ <= map.base().index) return;
-  const SegmentHeader& oldest = recovered_.segments.front().header;
+  if (hole_.index <= map.base().index) return;
+  if (IsCovered(hole_)) return CloseHole();
+  for (size_t i = 0; i < skipped_holes_.size(); ++i) {
+    if (IsCovered(skipped_holes_[i])) continue;
+    harmless_skips_ = i;
+    return;
+  }
   const std::optional<Damage>& known = recovered_.report.damage;
   const Index last = known ? std::max(known->last, map.last().index) : map.last().index;
   NoteDamage(
-      {.path = options_.directory + "/" + SegmentName(oldest.previous.sequence),
+      {.path = PathOfMissingSegment(),
        .reason = "the segment is missing or its header is unreadable, and entries after the log's "
                  "base were in it"},
       {});
@@ -301,8 +407,10 @@ void Recovery::Finish() {
 std::string Damage::ToString() const {
   return path + ": damage at offset " + std::to_string(offset) + ": " + reason + ". Entries " +
          std::to_string(first.value()) + " to at least " + std::to_string(last.value()) +
-         " are lost here. The member may start as damaged and be repaired by its peers; if the "
-         "disk is failing, replace it: `keelctl member replace`";
+         " are lost here, unless the member's state has the damaged ones. The member may start as "
+         "damaged and be repaired by its peers; if the disk is failing, replace it: `keelctl "
+         "member "
+         "replace`";
 }
 
 std::string Cut::ToString() const {
@@ -319,8 +427,17 @@ StateFit Recovered::Fit(const Position& state) const {
   return map.TermAt(state.index) == state.term ? StateFit::kFits : StateFit::kLogBehind;
 }
 
-Result<Recovered> Recover(FileSystem* files, const LogOptions& options, LogVisitor* visitor) {
-  return Recovery(files, options, visitor).Run();
+// Only the end of the log shows whether skipped entries are needed. If they are, the log is read
+// again, and ends before them.
+Result<Recovered> Recover(FileSystem* files, const LogOptions& options, LogVisitor* visitor,
+                          const Position& state) {
+  for (size_t skips_max = SIZE_MAX;;) {
+    Recovery recovery(files, options, visitor, state, skips_max);
+    Result<Recovered> recovered = recovery.Run();
+    if (!recovered.ok() || !recovery.harmless_skips()) return recovered;
+    skips_max = *recovery.harmless_skips();
+    visitor->OnCleared({});
+  }
 }
 
 }  // namespace keel::wal

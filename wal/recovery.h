@@ -6,9 +6,13 @@
 // acknowledged are lost: this is damage. Without such a mark the record belongs to the last batch,
 // which was never proven durable. The log is then cut there, and the report says so.
 //
+// Unreadable records are no loss if the log can be read again after them, and the member needs no
+// entry before that place: they were only marks, or the base or the member's state is at least that
+// far. The recovery skips such records, and raises the base above the entries that are gone.
+//
 // A start keeps evidence until it is no longer needed:
 //   1. Call Recover. If the report has damage, note it durably (VoteFile::SetDamaged) before the
-//      next step.
+//      next step. If it relies on the state, make the state durable.
 //   2. Call Log::Begin with the result. It opens a new segment that continues after the last valid
 //      record, and removes files that are not part of the log.
 // Both calls block and belong to the log's owner.
@@ -52,6 +56,12 @@ struct Cut {
   [[nodiscard]] std::string ToString() const;
 };
 
+// The records from `offset` on could not be read, but the member needs none of them.
+struct Skipped {
+  std::string path;
+  uint64_t offset = 0;
+};
+
 struct RecoveryReport {
   // Whether there was a log, that is, at least one segment with a valid header.
   bool found = false;
@@ -60,6 +70,8 @@ struct RecoveryReport {
   bool closed_cleanly = false;
   std::optional<Damage> damage;
   std::optional<Cut> cut;
+  std::vector<Skipped> skipped;
+  bool relies_on_state = false;  // the base was raised above entries that only the state has
 
   uint64_t segments = 0;
   uint64_t records = 0;
@@ -103,8 +115,9 @@ struct Recovered {
 };
 
 // Returns FAILED_PRECONDITION if the log belongs to another member or a newer version of Keel wrote
-// it, the disk's error if a file cannot be read, or the visitor's failure.
+// it, the disk's error if a file cannot be read, or the visitor's failure. `state` is the last
+// entry that the member's state has applied; it matters only if records are damaged.
 [[nodiscard]] Result<Recovered> Recover(FileSystem* files, const LogOptions& options,
-                                        LogVisitor* visitor);
+                                        LogVisitor* visitor, const Position& state = {});
 
 }  // namespace keel::wal

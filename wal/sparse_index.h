@@ -43,6 +43,8 @@ class SparseIndex {
     uint64_t checksum = 0;
   };
   void Append(const Position& at, const Place& place);
+  // Notes that a reader cannot get from the last record to the next one.
+  void Interrupt() { is_contiguous_ = false; }
   // Removes entries up to `base`. If `base` is beyond the last entry, the log is empty and follows
   // it.
   void SetBase(const Position& base);

@@ -6,6 +6,7 @@
 #include <string>
 #include <string_view>
 
+#include "base/checksum.h"
 #include "base/coding.h"
 #include "wal/format.h"
 #include "wal/record_scanner.h"
@@ -29,7 +30,8 @@ class Finder {
     std::string buffer(step_bytes + kMarkBytes, '\0');
     // Most of a new segment was never written, and reading that would dominate the start.
     KEEL_ASSIGN_OR_RETURN(const uint64_t data_end, file_.FindEndOfData());
-    for (uint64_t offset = options_.from_offset; offset < data_end; offset += step_bytes) {
+    for (uint64_t offset = options_.from_offset; offset < data_end && !IsDone();
+         offset += step_bytes) {
       KEEL_ASSIGN_OR_RETURN(const size_t count, file_.ReadAt(offset, buffer));
       KEEL_RETURN_IF_ERROR(Look(std::string_view(buffer).substr(0, count), offset));
     }
@@ -50,10 +52,10 @@ class Finder {
       if (offset + at < next_offset_) continue;
       const std::optional<Mark> mark = DecodeLooseMark(bytes.substr(at), options_.incarnation);
       if (!mark || mark->sequence != options_.sequence || mark->own_offset != offset + at) continue;
-      TakeMark(*mark);
-      KEEL_RETURN_IF_ERROR(
-          FollowChain(offset + at + kMarkBytes,
-                      {.incarnation = incarnation, .checksum = DecodeFixed64(bytes.data() + at)}));
+      const Chain chain{.incarnation = incarnation, .checksum = DecodeFixed64(bytes.data() + at)};
+      TakeMark(*mark, chain);
+      KEEL_RETURN_IF_ERROR(FollowChain(offset + at + kMarkBytes, chain));
+      if (IsDone()) break;
     }
     return {};
   }
@@ -61,10 +63,10 @@ class Finder {
   // Reads the records after a valid mark, as far as their chain continues.
   Status FollowChain(uint64_t offset, const Chain& chain) {
     RecordScanner scanner(&file_, {.offset = offset, .chain = chain, .end_offset = end_offset_});
-    while (true) {
+    while (!IsDone()) {
       KEEL_ASSIGN_OR_RETURN(const std::optional<Record> record, scanner.Next());
       if (!record) break;
-      if (record->type == RecordType::kMark) TakeMark(MarkOf(*record));
+      if (record->type == RecordType::kMark) TakeMark(MarkOf(*record), scanner.chain());
       if (record->type == RecordType::kEntry)
         Raise(&tail_scan_.last, {record->index, record->term});
       if (record->type == RecordType::kBase) Raise(&tail_scan_.base, {record->index, record->term});
@@ -73,8 +75,15 @@ class Finder {
     return {};
   }
 
-  void TakeMark(const Mark& mark) {
-    if (mark.durable_offset > options_.from_offset) tail_scan_.proves_loss = true;
+  [[nodiscard]] bool IsDone() const { return options_.ends_at_proof && tail_scan_.proof; }
+
+  void TakeMark(const Mark& mark, const Chain& chain) {
+    if (!tail_scan_.proof && mark.durable_offset > options_.from_offset) {
+      tail_scan_.proof = ResumePoint{.offset = mark.own_offset + kMarkBytes,
+                                     .checksum = chain.checksum,
+                                     .mark = mark,
+                                     .last = mark.last};
+    }
     Raise(&tail_scan_.last, mark.last);
   }
 
@@ -94,6 +103,31 @@ class Finder {
 
 Result<TailScan> ScanTail(const ReadableFile& file, const TailScanOptions& options) {
   return Finder(file, options).Run();
+}
+
+// The length of the damaged record may be wrong, so the next one is found by its incarnation. Its
+// seed is either the stored checksum of the damaged record or, if that is the damaged part, the
+// computed one.
+Result<std::optional<ResumePoint>> FindNextEntry(const ReadableFile& file,
+                                                 const DamagedBytes& damaged) {
+  std::string buffer(damaged.end_offset - std::min(damaged.offset, damaged.end_offset), '\0');
+  KEEL_ASSIGN_OR_RETURN(const size_t count, file.ReadAt(damaged.offset, buffer));
+  const std::string_view bytes(buffer.data(), count);
+  for (size_t at = kRecordHeaderBytes; at + kRecordHeaderBytes <= count; at += kRecordAlignment) {
+    if (DecodeFixed64(bytes.data() + at + 8) != damaged.chain.incarnation) continue;
+    const std::string_view next = bytes.substr(at, ClaimedRecordBytes(bytes.substr(at)));
+    for (const uint64_t seed :
+         {DecodeFixed64(bytes.data()), Checksum(bytes.substr(8, at - 8), damaged.chain.checksum)}) {
+      Chain chain{.incarnation = damaged.chain.incarnation, .checksum = seed};
+      const std::optional<Record> record = DecodeRecord(next, &chain);
+      if (!record || record->type != RecordType::kEntry || record->index.IsNone()) continue;
+      return std::optional(ResumePoint{.offset = damaged.offset + at,
+                                       .checksum = seed,
+                                       .last = {record->index.Prev(), record->term}});
+    }
+    break;
+  }
+  return std::optional<ResumePoint>();
 }
 
 }  // namespace keel::wal

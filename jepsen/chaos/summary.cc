@@ -51,7 +51,8 @@ std::string WorkloadLines(const RunResult& result) {
 // Shows whether the nodes noticed the flipped bits; otherwise the run has not tested their repair.
 std::string DamageLines(const RunResult& result) {
   std::string text;
-  for (const char* event : {"event=log_damaged", "event=value_damaged", "event=value_repaired"}) {
+  for (const char* event : {"event=log_damaged", "event=log_damage_skipped", "event=value_damaged",
+                            "event=value_repaired"}) {
     size_t count = 0;
     for (const auto& [name, log] : result.logs) {
       for (size_t at = log.find(event); at != std::string::npos; at = log.find(event, at + 1)) {

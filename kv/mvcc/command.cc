@@ -168,6 +168,9 @@ template <class Codec>
 void Visit(Codec& /*a*/, Is<ReleaseLeasesOp> auto& /*v*/) {}
 
 template <class Codec>
+void Visit(Codec& /*a*/, Is<VoidOp> auto& /*v*/) {}
+
+template <class Codec>
 void Visit(Codec& a, Is<CopiedLease> auto& v) {
   a(v.id);
   a(v.ttl_s);
@@ -297,6 +300,16 @@ std::optional<LeaseRevokeOp> DecodeLeaseRevoke(std::string_view bytes) {
   Visit(decoder, *revoke);
   if (!decoder.Finished()) revoke.reset();
   return revoke;
+}
+
+std::string VoidCommand(std::string_view command) {
+  Command head;
+  if (command.size() >= kCommandHeadBytes) {
+    Decoder decoder(command.substr(kCommandHeadBytes));
+    VisitHead(decoder, head, static_cast<uint8_t>(command[1]));
+    if (!decoder.ok()) head.origin = {};
+  }
+  return EncodeCommand({.origin = std::move(head.origin), .operation = VoidOp()});
 }
 
 std::vector<CopyOp> EncodeUpdate(const SourceUpdate& update, size_t part_bytes_max) {

@@ -238,11 +238,17 @@ struct ReleaseLeasesOp {
   friend bool operator==(const ReleaseLeasesOp&, const ReleaseLeasesOp&) = default;
 };
 
+// Stands for a command that an operator has voided (server/node/voided_entries.h). Nobody proposes
+// it. It changes nothing, and its outcome is KvError::kVoided.
+struct VoidOp {
+  friend bool operator==(const VoidOp&, const VoidOp&) = default;
+};
+
 // ---- the complete command ----
 using Operation =
     std::variant<PutOp, DeleteRangeOp, TxnOp, CompactOp, LeaseGrantOp, LeaseRevokeOp,
                  LeaseCheckpointOp, SessionOpenOp, SessionCloseOp, AlarmOp, LiveQuotaOp, AuthOp,
-                 ArchiveMarkOp, CopyOp, PromoteOp, FenceOp, ReleaseLeasesOp>;
+                 ArchiveMarkOp, CopyOp, PromoteOp, FenceOp, ReleaseLeasesOp, VoidOp>;
 
 // Names the sender of a command. Without a session, a command that is sent twice may take effect
 // twice.
@@ -288,6 +294,9 @@ void AppendCommand(const Command& command, std::string* out);
 [[nodiscard]] bool DecodeCommand(std::string_view bytes, Command* command);
 // Returns the command's operation if it revokes leases. Of other commands it reads only the start.
 [[nodiscard]] std::optional<LeaseRevokeOp> DecodeLeaseRevoke(std::string_view bytes);
+// Returns an encoded VoidOp with the origin of `command`. It reads nothing else of `command`, which
+// may be invalid.
+[[nodiscard]] std::string VoidCommand(std::string_view command);
 
 // Encodes the update, and cuts it into parts of at most `part_bytes_max`.
 [[nodiscard]] std::vector<CopyOp> EncodeUpdate(const SourceUpdate& update, size_t part_bytes_max);

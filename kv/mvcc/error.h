@@ -30,6 +30,8 @@ namespace keel::kv {
   X(kBadCommand, 13, kInvalidArgument, "malformed request")                                       \
   X(kOverBudget, 14, kResourceExhausted,                                                          \
     "the request reads too much to be a write: use a Range, or raise --max-txn-read-bytes")       \
+  X(kVoided, 15, kFailedPrecondition,                                                             \
+    "an operator has voided this request, because it stopped the members: do not repeat it")      \
   X(kLeaseNotFound, 20, kNotFound, "requested lease not found")                                   \
   X(kLeaseExists, 21, kFailedPrecondition, "lease already exists")                                \
   X(kLeaseTtlTooLarge, 22, kOutOfRange, "too large lease TTL")                                    \

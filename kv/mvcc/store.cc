@@ -274,6 +274,14 @@ Status Store::ApplyOne(const LogEntry& entry, const Decoded& decoded,
 }
 
 Result<Outcome> Store::ApplyCommand(const LogEntry& entry, const Command& command) {
+  // This comes first, because any later step may be the one that has stopped the members.
+  if (std::holds_alternative<VoidOp>(command.operation)) {
+    const Outcome voided{.error = KvError::kVoided, .revision = state_.revision};
+    if (sessions_.AwaitsOutcome(command.origin)) {
+      sessions_.SaveOutcome(command.origin, voided, SessionScope());
+    }
+    return voided;
+  }
   sessions_.Expire(SessionScope());
   if (command.origin.session.IsNone()) return CheckAndApply(entry, command);
   SessionTable::DuplicateCheck admission = sessions_.CheckDuplicate(command.origin, SessionScope());

@@ -143,6 +143,14 @@ SessionTable::DuplicateCheck SessionTable::CheckDuplicate(const Origin& origin,
   return {.refused = full ? KvError::kSessionFull : KvError::kNone};
 }
 
+bool SessionTable::AwaitsOutcome(const Origin& origin) const {
+  const auto found = sessions_.find(origin.session);
+  if (found == sessions_.end()) return false;
+  const Session& session = found->second;
+  return session.user->first == origin.user && origin.sequence >= session.lowest &&
+         !session.answers.contains(origin.sequence);
+}
+
 void SessionTable::SaveOutcome(const Origin& origin, const Outcome& outcome, const Scope& scope) {
   const auto found = sessions_.find(origin.session);
   // A command may close its own session.

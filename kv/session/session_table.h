@@ -65,6 +65,8 @@ class SessionTable {
     std::optional<Outcome> answer;
   };
   [[nodiscard]] DuplicateCheck CheckDuplicate(const Origin& origin, const Scope& scope);
+  // Returns whether the sender has such a session, and no command of that number was applied in it.
+  [[nodiscard]] bool AwaitsOutcome(const Origin& origin) const;
   // Stores the outcome of a command that was applied.
   void SaveOutcome(const Origin& origin, const Outcome& outcome, const Scope& scope);
 

@@ -73,20 +73,27 @@ void ApplyLoop::Run(OnceCallback<const StateMachine&> task) {
 
 // ---- on the apply role ----
 
+std::span<const raft::Entry> ApplyLoop::NextBatch(std::span<const raft::Entry> waiting) const {
+  if (options_.marker != nullptr) waiting = waiting.first(options_.marker->CountNext(waiting));
+  size_t count = 0;
+  for (size_t bytes = 0;
+       count < waiting.size() && (count == 0 || bytes < options_.batch_bytes_max);) {
+    bytes += raft::CostBytes(waiting[count++]);
+  }
+  return waiting.first(count);
+}
+
 void ApplyLoop::Drain() {
   scheduled_ = false;
   std::span<const raft::Entry> rest = queue_;
   Status damage;
   while (!rest.empty() && !ended_ && damage.ok()) {
-    size_t count = 0;
-    for (size_t bytes = 0;
-         count < rest.size() && (count == 0 || bytes < options_.batch_bytes_max);) {
-      bytes += raft::CostBytes(rest[count++]);
-    }
-    const std::span<const raft::Entry> batch = rest.first(count);
+    const std::span<const raft::Entry> batch = NextBatch(rest);
+    if (options_.marker != nullptr) options_.marker->Begin(batch);
     const uint64_t began_us = options_.clock->MonotonicUs();
     Result<AppliedBatch> applied = machine_->Apply(batch, options_.places->Take(batch));
     if (!applied.ok()) return OnFailure(applied.status());
+    if (options_.marker != nullptr) options_.marker->End(applied->through);
     damage = applied->damage;
     rest = rest.subspan(applied->entries);
     if (applied->entries != 0) {

@@ -9,9 +9,11 @@
 
 #include <functional>
 #include <memory>
+#include <span>
 #include <vector>
 
 #include "base/clock.h"
+#include "server/node/apply_marker.h"
 #include "server/node/log_places.h"
 #include "server/node/roles.h"
 #include "server/node/state_machine.h"
@@ -24,6 +26,7 @@ class ApplyLoop {
     Roles roles;
     const Clock* clock = nullptr;
     LogPlaces* places = nullptr;
+    ApplyMarker* marker = nullptr;  // may be null
     size_t batch_bytes_max = size_t{4} << 20;
     std::function<void(AppliedBatch)> on_applied;
     std::function<void(Status)> on_failed;
@@ -49,6 +52,7 @@ class ApplyLoop {
 
  private:
   void Drain();
+  [[nodiscard]] std::span<const raft::Entry> NextBatch(std::span<const raft::Entry> waiting) const;
   void RetryLater(const Status& damage);
   void OnFailure(const Status& status);
 

@@ -66,6 +66,10 @@ std::string EncodeMemberRecord(const MemberRecord& record) {
   AppendVarint64(&bytes, record.base.index.value());
   AppendVarint64(&bytes, record.base.term.value());
   AppendLengthPrefixed(&bytes, record.config);
+  for (const raft::Position& entry : record.voided) {
+    AppendVarint64(&bytes, entry.index.value());
+    AppendVarint64(&bytes, entry.term.value());
+  }
   AppendFixed64(&bytes, Checksum(bytes));
   return bytes;
 }
@@ -93,6 +97,12 @@ std::optional<MemberRecord> DecodeMemberRecord(std::string_view bytes) {
   reader.ReadVarint64(&index);
   reader.ReadVarint64(&term);
   reader.ReadLengthPrefixed(&config);
+  record.base = {Index(index), Term(term)};
+  while (reader.ok() && !reader.rest().empty()) {
+    reader.ReadVarint64(&index);
+    reader.ReadVarint64(&term);
+    record.voided.push_back({Index(index), Term(term)});
+  }
   if (!reader.AtEnd() || magic != kMagic || format != kRecordFormat || member == 0) {
     return std::nullopt;
   }
@@ -103,7 +113,6 @@ std::optional<MemberRecord> DecodeMemberRecord(std::string_view bytes) {
   record.member = NodeId(member);
   record.phase = static_cast<MemberPhase>(phase);
   record.cluster_token = token;
-  record.base = {Index(index), Term(term)};
   record.config = config;
   return record;
 }

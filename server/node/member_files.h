@@ -5,6 +5,7 @@
 //   member    the member record below, replaced as a whole
 //   vote      term and vote (wal/vote_file.h), and the count of the member's starts
 //   stopped   the last applied index; exists only between a clean stop and the next start
+//   applying  how far entries were applied (server/node/apply_marker.h)
 //   wal/ kv/  the log, and the state
 //   converting
 //             exists until the state of layout 1 is converted
@@ -21,6 +22,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "base/file_system.h"
 #include "base/result.h"
@@ -53,6 +55,7 @@ struct MemberRecord {
   // snapshot. Empty: none.
   raft::Position base;
   std::string config;
+  std::vector<raft::Position> voided = {};  // see server/node/voided_entries.h
 
   friend bool operator==(const MemberRecord&, const MemberRecord&) = default;
 };

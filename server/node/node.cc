@@ -79,7 +79,11 @@ void Node::TransferLeadership(NodeId target, OnceCallback<raft::TransferOutcome>
 
 void Node::ReadLog(const LogPiece& piece, OnceCallback<std::vector<raft::Entry>> done) {
   environment_.roles.node->Post([this, piece, done = std::move(done)]() mutable {
-    writer_->Read({.first = piece.first, .size_bytes_max = piece.size_bytes_max}, std::move(done));
+    writer_->Read({.first = piece.first, .size_bytes_max = piece.size_bytes_max},
+                  [this, done = std::move(done)](std::vector<raft::Entry> entries) mutable {
+                    ReplaceVoided(voided_.list(), entries);
+                    std::move(done)(std::move(entries));
+                  });
   });
 }
 
@@ -142,7 +146,7 @@ void Node::OnPeerMessage(NodeId from, PeerMessage message) {
           node.members_->SetVersionMax(from, m.version_max);
         }
         // A peer may send only its own messages, not those of other members.
-        if (m.message.from == from && node.MayPassToCore(m.message))
+        if (m.message.from == from && node.AdoptVoided(m) && node.MayPassToCore(m.message))
           node.Feed(std::move(m.message));
       }
       void operator()(const Forward& m) const { node.OnForward(from, m); }

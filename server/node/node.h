@@ -51,6 +51,7 @@
 #include "server/node/snapshot_receiver.h"
 #include "server/node/snapshot_sender.h"
 #include "server/node/transport.h"
+#include "server/node/voided_entries.h"
 #include "server/node/wal_writer.h"
 #include "server/node/write_fence.h"
 
@@ -82,6 +83,11 @@ class Node final : public TransportSink {
     FileSystem* files = nullptr;
     EngineStorage* states = nullptr;
     Transport* transport = nullptr;
+    std::shared_ptr<ApplyMarker> apply_marker;  // may be null
+    // Open() calls this before it changes the log. May be null.
+    std::function<void(const wal::RecoveryReport&)> on_log_read;
+    // Called on the node role when an entry has become void and that is durable. May be null.
+    std::function<void(const raft::Position&)> on_voided;
     // Called on the node role. The member cannot continue until it is restarted.
     std::function<void(Status)> on_failed;
     // Called on the node role. The cluster has removed this member, or another member must be
@@ -176,8 +182,8 @@ class Node final : public TransportSink {
   void RenewLease(kv::LeaseId id, LeaseQueryDone done);
   void LeaseRemaining(kv::LeaseId id, LeaseQueryDone done);
   // Reads entries of the log from `first` on: at least one, and more up to the size limit. Those
-  // that have been applied are committed. The result is empty if the log no longer has the entry,
-  // or does not have it yet. The callback runs on the node role.
+  // that have been applied are committed, and voided ones are replaced. The result is empty if the
+  // log no longer has the entry, or does not have it yet. The callback runs on the node role.
   struct LogPiece {
     Index first;
     size_t size_bytes_max = 0;
@@ -224,10 +230,12 @@ class Node final : public TransportSink {
   // ---- node_open.cc ----
   struct Opened;
   Node(NodeOptions options, Environment environment, std::unique_ptr<MemberFiles> files);
-  [[nodiscard]] Status OpenLog(Opened* opened);
+  [[nodiscard]] Status ReadLogFiles(Opened* opened, const wal::Position& state);
+  [[nodiscard]] Status CheckLog(Opened* opened);
   [[nodiscard]] Status OpenState();
   [[nodiscard]] Status BeginLog(Opened* opened, std::optional<wal::Position> reset_to);
   [[nodiscard]] Status OpenCore(Opened opened);
+  [[nodiscard]] Status OpenVoided(const Opened& opened, const raft::InitialState& restored);
   [[nodiscard]] Status ForceNewCluster(Opened* opened, const ConfigAndMembers& at_base);
   [[nodiscard]] Status CheckForceNewCluster(const Opened& opened,
                                             const raft::InitialState& restored) const;
@@ -248,6 +256,8 @@ class Node final : public TransportSink {
   void HandleOutput();
   void WritePersist();
   void SendCoreMessage(raft::Message message);
+  [[nodiscard]] bool AdoptVoided(const CoreMessage& message);
+  void SaveVoided();
   void SendMessages();
   void FinishReads();
   void RetryReads();
@@ -340,6 +350,7 @@ class Node final : public TransportSink {
   LogPlaces places_;
   std::unique_ptr<WalWriter> writer_;
   ApplyLoop apply_;
+  VoidedEntries voided_;
   Defragmentation defragmentation_{
       [this](std::string* from) { return apply_.machine().Defragment(from); }};
   CompactionLoop compaction_;

@@ -64,8 +64,11 @@ Result<std::unique_ptr<Node>> Node::Open(NodeOptions options, Environment enviro
   std::unique_ptr<Node> node(
       new Node(std::move(options), std::move(environment), std::move(files)));
   Opened opened;
-  KEEL_RETURN_IF_ERROR(node->OpenLog(&opened));
+  opened.vote = node->files_->TakeVoteFile();
+  // The state may be opening in the background, so the log comes first.
+  KEEL_RETURN_IF_ERROR(node->ReadLogFiles(&opened, {}));
   KEEL_RETURN_IF_ERROR(node->OpenState());
+  KEEL_RETURN_IF_ERROR(node->CheckLog(&opened));
   KEEL_RETURN_IF_ERROR(node->OpenCore(std::move(opened)));
   // Even after a clean stop, a repair or an operator may have removed a part of the state.
   KEEL_ASSIGN_OR_RETURN(const std::optional<Index> shown, node->files_->TakeStopMark());
@@ -112,13 +115,23 @@ Node::Node(NodeOptions options, Environment environment, std::unique_ptr<MemberF
       shutdown_({.timeout_ms = options_.stop_timeout_ms,
                  .linger_ms = kLingerHeartbeats * options_.raft.heartbeat_ms}) {}
 
-Status Node::OpenLog(Opened* opened) {
-  opened->vote = files_->TakeVoteFile();
+Status Node::ReadLogFiles(Opened* opened, const wal::Position& state) {
   opened->reader = std::make_unique<LogReader>();
-  KEEL_ASSIGN_OR_RETURN(
-      opened->recovered,
-      wal::Recover(environment_.files, LogOptionsOf(options_, *files_), opened->reader.get()));
+  KEEL_ASSIGN_OR_RETURN(opened->recovered,
+                        wal::Recover(environment_.files, LogOptionsOf(options_, *files_),
+                                     opened->reader.get(), state));
+  return {};
+}
+
+Status Node::CheckLog(Opened* opened) {
+  if (opened->recovered.report.damage.has_value()) {
+    // Damage to entries that the state has applied is no loss.
+    const kv::StoreState& state = apply_.machine().store().state();
+    KEEL_RETURN_IF_ERROR(ReadLogFiles(opened, {state.applied, state.applied_term}));
+  }
   const wal::RecoveryReport& report = opened->recovered.report;
+  if (environment_.on_log_read) environment_.on_log_read(report);
+  if (report.relies_on_state) KEEL_RETURN_IF_ERROR(apply_.machine().Sync());
   // The vote file says that a log existed. If it is gone, the member has lost everything that it
   // had acknowledged.
   const bool is_lost = opened->vote->record().has_log && !report.found;
@@ -167,9 +180,10 @@ Status Node::OpenCore(Opened opened) {
     // The state comes from a snapshot, or damage has destroyed the end of the log.
     reset_to = applied;
     opened.reader->OnCleared(applied);
+  }
+  if (reset_to.has_value() || report.relies_on_state) {
     if (!machine.membership().empty()) config = machine.membership();
-    // The reset deletes the config entries in the log, so save the config in the member record
-    // first.
+    // The log is about to lose its config entries, so save the config in the member record first.
     if (config != files_->record().config) {
       MemberRecord record = files_->record();
       record.base = {applied.index, applied.term};
@@ -189,6 +203,7 @@ Status Node::OpenCore(Opened opened) {
   restored.vote = {.term = vote.term, .candidate = vote.vote};
   restored.applied = state.applied;
   restored.damaged = vote.is_damaged;
+  KEEL_RETURN_IF_ERROR(OpenVoided(opened, restored));
   sizes_ = LogSizes({.base = restored.log().base().index,
                      .last = restored.log().last().index,
                      .size_bytes = report.bytes});
@@ -205,6 +220,16 @@ Status Node::OpenCore(Opened opened) {
   for (const auto& [index, entry] : opened.reader->configs()) members_->OnAppended({&entry, 1});
   PublishStatus();
   return {};
+}
+
+Status Node::OpenVoided(const Opened& opened, const raft::InitialState& restored) {
+  ApplyProgress progress;
+  if (environment_.apply_marker != nullptr) progress = environment_.apply_marker->found();
+  progress.applied = std::max(progress.applied, restored.applied);
+  voided_ = VoidedEntries(files_->record().voided, progress);
+  const std::optional<raft::Position>& entry = options_.void_entry;
+  if (!entry.has_value()) return {};
+  return voided_.Request(*entry, restored.log(), opened.reader->configs().contains(entry->index));
 }
 
 // The member's record is saved first, atomically: a crash before that changes nothing, and after it
@@ -224,8 +249,8 @@ Status Node::ForceNewCluster(Opened* opened, const ConfigAndMembers& at_base) {
   const raft::Config& config = restored.configs().current();
   const bool is_alone = config.members().size() == 1 && config.IsVoter(self) && !config.IsJoint();
   if (!has_begun) {
-    if (is_alone) return {};
     KEEL_RETURN_IF_ERROR(CheckForceNewCluster(*opened, restored));
+    if (is_alone) return {};
     record.phase = MemberPhase::kForced;
     record.cluster_id = std::max<uint64_t>(1, Mix(~record.cluster_id, self, boot_));
     KEEL_RETURN_IF_ERROR(files_->Save(record));
@@ -255,9 +280,11 @@ Status Node::CheckForceNewCluster(const Opened& opened, const raft::InitialState
     return FailedPrecondition(refusal + "this member was removed, or never took part" + instead);
   }
   if (opened.vote->record().is_damaged) {
-    return FailedPrecondition(refusal +
-                              "this member's log is damaged and may lack entries that it has " +
-                              "acknowledged" + instead);
+    return FailedPrecondition(
+        refusal + "this member's log is damaged and may lack entries that it has " +
+        "acknowledged" + instead +
+        ". To go on without these entries, save the rest with keelctl snapshot save "
+        "--accept-damage, and restore it (docs/recovery.md, A damaged log)");
   }
   if (apply_.machine().store().state().applied < restored.log().base().index) {
     return FailedPrecondition(refusal + "this member's state is lost or incomplete" + instead);
@@ -302,6 +329,7 @@ ApplyLoop::Options Node::ApplyOptions() {
   return {.roles = environment_.roles,
           .clock = environment_.clock,
           .places = &places_,
+          .marker = environment_.apply_marker.get(),
           .batch_bytes_max = options_.apply_batch_bytes_max,
           .on_applied = [this](AppliedBatch batch) { OnApplied(std::move(batch)); },
           .on_failed = [this](const Status& status) { OnFailed(status); }};

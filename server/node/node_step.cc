@@ -12,6 +12,13 @@ namespace {
 
 constexpr uint64_t kPeriodicTasksEveryMs = 50;
 
+// Returns whether the message can tell a follower that entries are committed.
+bool CarriesVoided(const raft::Message& message) {
+  return std::holds_alternative<raft::AppendRequest>(message.body) ||
+         std::holds_alternative<raft::HeartbeatRequest>(message.body) ||
+         std::holds_alternative<raft::InstallSnapshot>(message.body);
+}
+
 }  // namespace
 
 uint64_t Node::NowMs() const {
@@ -56,11 +63,13 @@ void Node::Step() {
 
 // Carries out the output in the order that raft/io.h demands.
 void Node::HandleOutput() {
+  if (core_->role() == raft::Role::kLeader && voided_.Lead(core_->log())) SaveVoided();
   WritePersist();
   if (installs_due_ == 0) receiver_.Release();
   SendMessages();
   if (!out_.committed.empty()) {
     commits_.push_back({out_.committed.back().index, NowMs()});
+    ReplaceVoided(voided_.list(), out_.committed);
     apply_.Apply(std::move(out_.committed));
   }
   FinishReads();
@@ -110,12 +119,42 @@ void Node::SendCoreMessage(raft::Message message) {
   const NodeId to = message.to;
   const uint64_t wall_ms = raft::IsUrgent(message) ? environment_.clock->WallMs() : 0;
   const bool is_unwatched = wall_ms != 0 && hub().watcher_count() <= options_.pacing.watchers_max;
+  std::vector<raft::Position> voided;
+  if (CarriesVoided(message)) voided = voided_.list();
   PeerMessage wrapped = CoreMessage{.message = std::move(message),
                                     .wall_ms = wall_ms,
                                     .is_unwatched = is_unwatched,
-                                    .version_max = wall_ms != 0 ? options_.release.version_max : 0};
+                                    .version_max = wall_ms != 0 ? options_.release.version_max : 0,
+                                    .voided = std::move(voided)};
   const Lane lane = LaneOf(wrapped);
   environment_.transport->Send(to, lane, std::move(wrapped));
+}
+
+// Returns false if the member must stop.
+bool Node::AdoptVoided(const CoreMessage& message) {
+  const Term term = message.message.term;
+  if (!CarriesVoided(message.message) || term < core_->term()) return true;
+  const Result<bool> has_changed =
+      voided_.Follow(term, message.voided, core_->log(), core_->commit());
+  if (!has_changed.ok()) {
+    OnFailed(has_changed.status());
+    return false;
+  }
+  if (*has_changed) SaveVoided();
+  return true;
+}
+
+void Node::SaveVoided() {
+  writer_->Require([this, list = voided_.list()]() -> Status {
+    MemberRecord record = files_->record();
+    const std::vector<raft::Position> before = std::exchange(record.voided, list);
+    KEEL_RETURN_IF_ERROR(files_->Save(record));
+    for (const raft::Position& entry : list) {
+      if (!environment_.on_voided || std::ranges::find(before, entry) != before.end()) continue;
+      Post([this, entry] { environment_.on_voided(entry); });
+    }
+    return {};
+  });
 }
 
 void Node::SendMessages() {

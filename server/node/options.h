@@ -5,10 +5,12 @@
 #include <array>
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 #include <string>
 
 #include "kv/session/session_table.h"
 #include "raft/options.h"
+#include "raft/types.h"
 #include "server/node/cluster_version.h"
 #include "server/node/reconfig_rules.h"
 
@@ -75,6 +77,7 @@ struct NodeOptions {
   uint64_t archive_hold_bytes_max = 0;
 
   // ---- the state ----
+  std::optional<raft::Position> void_entry = {};  // see server/node/voided_entries.h
   // Clients get their replies after each batch, and a small one stays in the processor's cache.
   size_t apply_batch_bytes_max = size_t{256} << 10;
   uint64_t slow_apply_ms = 100;  // batches that take this long are counted as slow; 0: none

@@ -27,6 +27,8 @@ struct CoreMessage {
   bool is_unwatched = false;
   // Only together with wall_ms: the newest cluster version that the sender supports.
   uint32_t version_max = 0;
+  // In a leader's messages: see server/node/voided_entries.h.
+  std::vector<raft::Position> voided = {};
 };
 
 // Commands that a follower forwards to the leader. Each command is forwarded at most once under its

@@ -49,9 +49,13 @@ void WalWriter::Compact(const raft::Position& base) {
 }
 
 void WalWriter::SetDamaged(bool is_damaged) {
-  options_.roles.wal->Post([this, is_damaged] {
+  Require([this, is_damaged] { return vote_->SetDamaged(is_damaged); });
+}
+
+void WalWriter::Require(std::function<Status()> save) {
+  options_.roles.wal->Post([this, save = std::move(save)] {
     if (failed_ || closed_) return;
-    const Status status = vote_->SetDamaged(is_damaged);
+    const Status status = save();
     if (!status.ok()) OnFailure(status);
   });
 }

@@ -65,6 +65,8 @@ class WalWriter {
 
   // Runs `task` on the WAL role after all earlier requests.
   void Run(Task task);
+  // Runs `save` on the WAL role before all later writes. If it fails, none of them is made.
+  void Require(std::function<Status()> save);
   // Seals the log and stops writing.
   void Close(OnceCallback<Status> done);
 

@@ -145,13 +145,16 @@ std::optional<raft::Body> BodyOf(peer::CoreMessage* core) {
 std::optional<PeerMessage> Message(peer::CoreMessage* core) {
   std::optional<raft::Body> body = BodyOf(core);
   if (!body.has_value()) return std::nullopt;
+  std::vector<raft::Position> voided;
+  for (const peer::Position& entry : core->voided()) voided.push_back(Read(entry));
   return CoreMessage{.message = {.from = NodeId(core->from()),
                                  .to = NodeId(core->to()),
                                  .term = Term(core->term()),
                                  .body = std::move(*body)},
                      .wall_ms = core->wall_ms(),
                      .is_unwatched = core->is_unwatched(),
-                     .version_max = core->version_max()};
+                     .version_max = core->version_max(),
+                     .voided = std::move(voided)};
 }
 
 std::optional<PeerMessage> Message(peer::Forward* from) {

@@ -161,12 +161,22 @@ void EncodeEntries(Term leader_term, const std::vector<raft::Entry>& entries,
   *last = {leader_term, first, entries.size(), std::move(out.pieces)};
 }
 
+void WritePosition(int field, const raft::Position& position, FieldWriter& out) {
+  out.Nested(field, [&position](FieldWriter& fields) {
+    fields.Varint(1, position.index.value());
+    fields.Varint(2, position.term.value());
+  });
+}
+
+bool ReadPosition(std::string_view bytes, raft::Position* position) {
+  FieldReader fields(bytes);
+  *position = {.index = Index(fields.Varint(1)), .term = Term(fields.Varint(2))};
+  return fields.AtEnd();
+}
+
 void WriteAppendFields(const raft::AppendRequest& append, const EncodedEntries& entries,
                        FieldWriter& out) {
-  out.Nested(1, [&append](FieldWriter& prev) {
-    prev.Varint(1, append.prev.index.value());
-    prev.Varint(2, append.prev.term.value());
-  });
+  WritePosition(1, append.prev, out);
   out.Varint(2, append.commit.value());
   if (!append.entries.empty()) {
     for (const Payload& piece : entries.pieces) out.Encoded(piece);
@@ -184,8 +194,7 @@ std::string_view CopyToReusedBuffer(const Payload& frame) {
 // `bytes` is a part of `frame`.
 bool ReadAppendFields(const Payload& frame, std::string_view bytes, raft::AppendRequest* append) {
   FieldReader in(bytes);
-  FieldReader prev(in.Bytes(1).value_or(""));
-  append->prev = {.index = Index(prev.Varint(1)), .term = Term(prev.Varint(2))};
+  if (!ReadPosition(in.Bytes(1).value_or(""), &append->prev)) return false;
   append->commit = Index(in.Varint(2));
   const auto owner = std::make_shared<const Payload>(frame);
   while (const std::optional<std::string_view> entry = in.Bytes(3)) {
@@ -205,7 +214,7 @@ bool ReadAppendFields(const Payload& frame, std::string_view bytes, raft::Append
                                .payload = Payload::Slice(owner, payload)});
   }
   append->is_commit_notice = in.Varint(4) != 0;
-  return prev.AtEnd() && in.AtEnd();
+  return in.AtEnd();
 }
 
 }  // namespace
@@ -224,6 +233,7 @@ std::vector<Payload> EncodeEntriesFrame(const CoreMessage& core, uint32_t group,
     fields.Varint(3, core.message.term.value());
     fields.Nested(6, [&](FieldWriter& body) { WriteAppendFields(append, *last, body); });
     fields.Fixed64(14, core.wall_ms);
+    for (const raft::Position& entry : core.voided) WritePosition(15, entry, fields);
   });
   out.FinishPiece();
   return std::move(out.pieces);
@@ -238,11 +248,16 @@ std::optional<CoreMessage> DecodeEntriesFrame(const Payload& frame, uint32_t gro
   const Term term(fields.Varint(3));
   const std::optional<std::string_view> body = fields.Bytes(6);
   const uint64_t wall_ms = fields.Fixed64(14);
+  std::vector<raft::Position> voided;
+  while (const std::optional<std::string_view> entry = fields.Bytes(15)) {
+    if (!ReadPosition(*entry, &voided.emplace_back())) return std::nullopt;
+  }
   if (!body.has_value() || !fields.AtEnd() || !in.AtEnd()) return std::nullopt;
   raft::AppendRequest append;
   if (!ReadAppendFields(frame, *body, &append)) return std::nullopt;
   return CoreMessage{.message = {.from = from, .to = to, .term = term, .body = std::move(append)},
-                     .wall_ms = wall_ms};
+                     .wall_ms = wall_ms,
+                     .voided = std::move(voided)};
 }
 
 }  // namespace keel::node

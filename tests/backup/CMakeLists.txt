@@ -11,6 +11,9 @@ keel_check(backup_drill LABELS conformance TIMEOUT 180
 keel_check(backup_survivor LABELS conformance TIMEOUT 300
            COMMAND ${KEEL_SYSTEM_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/survivor_suite.py
                    --server $<TARGET_FILE:keeld> --keelctl $<TARGET_FILE:keelctl>)
+keel_check(backup_ways_out LABELS conformance TIMEOUT 300
+           COMMAND ${KEEL_SYSTEM_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/ways_out_suite.py
+                   --server $<TARGET_FILE:keeld> --keelctl $<TARGET_FILE:keelctl>)
 keel_check(backup_pages LABELS conformance TIMEOUT 120
            COMMAND ${KEEL_SYSTEM_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/pages_test.py
                    $<TARGET_FILE:keeld> $<TARGET_FILE:keelctl>)

@@ -173,6 +173,12 @@ std::string CheckRot(SimulatedFileSystem* files, const LogContents& sealed, uint
   const Found found = Find(files);
   if (!found.wrong.empty()) return found.wrong;
   if (found.recovered->report.damage || found.contents == sealed) return {};
+  // If a skipped record was that of a compaction, the log begins earlier than it did.
+  if (!found.recovered->report.skipped.empty() && found.contents.base.index < sealed.base.index) {
+    LogContents compacted = found.contents;
+    compacted.DropTo(sealed.base);
+    if (compacted == sealed) return {};
+  }
   return "bit " + std::to_string(bit) + " of " + path + " was flipped: found " +
          found.contents.ToString() + " instead of " + sealed.ToString() +
          ", but no damage was reported";

@@ -34,6 +34,7 @@ const Example kExamples[] = {
     {"initial-cluster-state", "new", "old"},
     {"initial-cluster-token", "t"},
     {"force-new-cluster", "true", "2"},
+    {"void-entry", "12:3", "12"},
     {"heartbeat-interval", "200", "0"},
     {"election-timeout", "50000", "50001"},
     {"strict-reconfig-check", "false", "no-such"},

@@ -16,7 +16,8 @@ CoreMessage Core(raft::Body body) {
                       .body = std::move(body)},
           .wall_ms = 1'700'000'000'123,
           .is_unwatched = is_unwatched,
-          .version_max = is_unwatched ? 7U : 0U};
+          .version_max = is_unwatched ? 7U : 0U,
+          .voided = {{Index(5), Term(2)}, {Index(UINT64_MAX), Term(9)}}};
 }
 
 raft::Position At(uint64_t index, uint64_t term) { return {Index(index), Term(term)}; }
@@ -90,6 +91,7 @@ TEST(Wire, DecodesEveryKindOfMessage) {
       EXPECT_EQ(same.wall_ms, core->wall_ms);
       EXPECT_EQ(same.is_unwatched, core->is_unwatched);
       EXPECT_EQ(same.version_max, core->version_max);
+      EXPECT_EQ(same.voided, core->voided);
     }
   }
 }
@@ -118,7 +120,8 @@ CoreMessage AnyAppend(Prng& prng) {
                       .to = NodeId(AnyNumber(prng)),
                       .term = Term(AnyNumber(prng)),
                       .body = std::move(append)},
-          .wall_ms = AnyNumber(prng)};
+          .wall_ms = AnyNumber(prng),
+          .voided = std::vector(prng.Below(3), raft::Position{Index(AnyNumber(prng)), Term(7)})};
 }
 
 TEST(Wire, EncodesAndDecodesEntriesAsProtobufDoes) {

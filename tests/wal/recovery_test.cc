@@ -285,6 +285,9 @@ TEST_F(RecoveryTest, EveryBitFlipIsReported) {
         ASSERT_LE(report.damage->offset, offset) << path;
         continue;
       }
+      // If a skipped record was that of the compaction, the log has more entries at its front.
+      if (!report.skipped.empty() && found_.base.index < whole.base.index)
+        found_.DropTo(whole.base);
       if (found_ == whole) continue;
       ASSERT_TRUE(report.cut.has_value())
           << path << " offset " << offset << " lost entries without a report";

@@ -22,6 +22,7 @@
 #include "server/node/member_files.h"
 #include "server/node/membership.h"
 #include "server/node/state_machine.h"
+#include "server/node/voided_entries.h"
 #include "wal/recovery.h"
 
 namespace keel::restore {
@@ -148,6 +149,7 @@ class DirectoryReader {
       return NotFound("it has never joined a cluster");
     member_.id = record->member;
     member_.cluster_id = record->cluster_id;
+    voided_ = record->voided;
     NoteConfig(record->config);
     return {};
   }
@@ -222,9 +224,9 @@ class DirectoryReader {
       applied = {machine_->store().state().applied, machine_->store().state().applied_term};
     }
     TailReader reader(keeps_tail ? applied.index : Index(UINT64_MAX));
-    KEEL_ASSIGN_OR_RETURN(
-        const wal::Recovered recovered,
-        wal::Recover(&files_, {.directory = PathOf("wal"), .member = member_.id}, &reader));
+    KEEL_ASSIGN_OR_RETURN(const wal::Recovered recovered,
+                          wal::Recover(&files_, {.directory = PathOf("wal"), .member = member_.id},
+                                       &reader, applied));
     has_log_ = recovered.report.found;
     const wal::StateFit fit = recovered.Fit(applied);
     const wal::Position last = fit == wal::StateFit::kLogBehind ? applied : recovered.report.last;
@@ -233,13 +235,15 @@ class DirectoryReader {
     if (fit != wal::StateFit::kLogBehind) {
       for (const auto& [index, entry] : reader.log.configs()) NoteConfig(entry.payload.view());
       tail_ = std::move(reader.tail);
+      node::ReplaceVoided(voided_, tail_);
     }
     if (fit == wal::StateFit::kGap) {
       machine_.reset();
       return DataLoss("its store is lost or incomplete");
     }
     if (const auto& damage = recovered.report.damage) {
-      return DataLoss("its log is damaged, and has lost the entries " +
+      return DataLoss("its log is damaged at offset " + std::to_string(damage->offset) + " of " +
+                      damage->path + ", and has lost the entries " +
                       std::to_string(damage->first.value()) + " to " +
                       std::to_string(damage->last.value()) + " or more");
     }
@@ -282,6 +286,7 @@ class DirectoryReader {
   std::string scratch_;
   std::unique_ptr<node::StateMachine> machine_;  // null if the store cannot be used
   std::vector<raft::Entry> tail_;                // the entries that the store lacks
+  std::vector<raft::Position> voided_;
   bool has_log_ = false;
   StoppedMember member_;
 };

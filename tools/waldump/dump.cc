@@ -167,6 +167,10 @@ class LogDump {
             "is failing.\n",
             Number{report.headers_damaged});
     }
+    for (const wal::Skipped& skipped : report.skipped) {
+      text->append(skipped.path + ": damage at offset " + std::to_string(skipped.offset) +
+                   ": no entry that the member needs is lost, but the disk is failing.\n");
+    }
     if (report.damage) {
       dump_.code = ExitCode::kDamaged;
       text->append("DAMAGED. ").append(report.damage->ToString()).append(".\n");

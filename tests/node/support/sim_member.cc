@@ -128,6 +128,7 @@ Status SimMember::OpenNode() {
   node_options.directory = kDirectory;
   node_options.release = release_;
   node_options.force_new_cluster = forces_new_cluster_;
+  node_options.void_entry = void_entry_;
   node_options.seed = prng_.Next();
   KEEL_ASSIGN_OR_RETURN(node_,
                         node::Node::Open(node_options, std::move(environment), std::move(files)));

@@ -7,6 +7,7 @@
 
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -56,6 +57,8 @@ class SimMember {
   Status Start();
   // Sets node::NodeOptions::force_new_cluster for all later starts.
   void SetForcesNewCluster(bool forces) { forces_new_cluster_ = forces; }
+  // Sets node::NodeOptions::void_entry for all later starts.
+  void SetVoidEntry(std::optional<raft::Position> entry) { void_entry_ = entry; }
   // Sets the release for all later starts.
   void SetRelease(node::Release release) { release_ = std::move(release); }
   [[nodiscard]] const node::Release& release() const { return release_; }
@@ -112,6 +115,7 @@ class SimMember {
   NodeId id_;
   bool is_paused_ = false;
   bool forces_new_cluster_ = false;
+  std::optional<raft::Position> void_entry_;
   node::Release release_;
   bool has_stopped_ = false;
   Status stopped_with_;

@@ -219,6 +219,21 @@ TEST(Diagnosis, ReportsElectionsDuringTheSurvey) {
   EXPECT_THAT(NamesOf(survey), ElementsAre("elections"));
 }
 
+TEST(Diagnosis, AdvisesToWaitForTheRepairOfALogOnlyIfALeaderCanBeElected) {
+  Survey survey = Healthy();
+  survey.read_ms.reset();
+  const auto advice_with = [&survey](uint64_t damaged) {
+    survey.members[damaged - 1] = Member(damaged, "keel_raft_damaged 1\n");
+    for (const Finding& finding : Diagnose(survey, survey)) {
+      if (finding.name == "log-damaged") return finding.advice;
+    }
+    return std::string();
+  };
+  EXPECT_THAT(advice_with(1), HasSubstr("leave it running"));
+  EXPECT_THAT(advice_with(2), HasSubstr("keelctl survivor"));
+  EXPECT_THAT(advice_with(3), HasSubstr("--accept-damage"));
+}
+
 TEST(Diagnosis, ReportsDamagedLogsAndDifferentStates) {
   Survey survey = Healthy();
   survey.members[1] = Member(2, "keel_raft_damaged 1\n");

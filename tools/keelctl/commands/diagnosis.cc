@@ -288,6 +288,31 @@ void CheckElections(const Case& c) {
   }
 }
 
+bool HasDamagedLog(const SurveyedMember& member) {
+  return member.metrics.ValueOr("keel_raft_damaged", 0) >= 1;
+}
+
+// Only a leader repairs a log, and only voters with an intact log elect one.
+std::string AdviceForDamagedLog(const Case& c, const SurveyedMember& member) {
+  const std::string replace = "check its disk and replace it " + AdviceToReplace(c, member);
+  if (c.after.read_ms) return "leave it running; if it persists, " + replace;
+  const auto damaged = std::ranges::count_if(c.after.members, [](const SurveyedMember& each) {
+    return !each.member.islearner() && HasDamagedLog(each);
+  });
+  if (2 * static_cast<size_t>(damaged) < c.after.voters()) {
+    return "start the other members, and leave it running: they elect a leader without it. If they "
+           "are lost or damaged too, see docs/recovery.md, A damaged log";
+  }
+  const bool has_intact = static_cast<size_t>(damaged) < c.after.voters();
+  return std::string(
+             "waiting does not help, because too few voters are intact to elect a leader. ") +
+         (has_intact ? "Run `keelctl survivor`: it names the member to restart with "
+                       "--force-new-cluster"
+                     : "Stop it, run `keelctl snapshot save --accept-damage` with its --data-dir, "
+                       "and restore that file or a newer backup") +
+         ". The newest writes may be lost (docs/recovery.md, A damaged log)";
+}
+
 void CheckDamage(const Case& c) {
   for (const SurveyedMember& each : c.after.members) {
     if (each.metrics.ValueOr("keel_damaged_value_files", 0) >= 1) {
@@ -302,13 +327,12 @@ void CheckDamage(const Case& c) {
               .meaning = "it is no complete copy of the data, and may exit when it needs the table",
               .advice = "check its disk, and see docs/recovery.md, A damaged store"});
     }
-    if (each.metrics.ValueOr("keel_raft_damaged", 0) < 1) continue;
+    if (!HasDamagedLog(each)) continue;
     c.Find({.name = "log-damaged",
             .what = "the log of member " + each.name() +
                     " has lost entries that it may have acknowledged",
             .meaning = "it neither votes nor acknowledges until the leader has repaired it",
-            .advice = "leave it running; if it persists, check its disk and replace it " +
-                      AdviceToReplace(c, each)});
+            .advice = AdviceForDamagedLog(c, each)});
   }
 }
 

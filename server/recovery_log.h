@@ -1,0 +1,16 @@
+// The lines of the log that tell an operator about a damaged log, or about an entry that stops the
+// members, and what to do (docs/recovery.md). Any thread may call these functions.
+#pragma once
+
+#include "server/node/node.h"
+
+namespace keel::server {
+
+void LogInterruptedApply(const node::ApplyProgress& found);
+void LogDamagedRecords(const wal::RecoveryReport& report);
+// Logs nothing unless the member is damaged.
+void LogDamagedMember(const node::NodeStatus& status);
+void LogVoidRequested(const raft::Position& entry);
+void LogVoided(const raft::Position& entry);
+
+}  // namespace keel::server

@@ -15,6 +15,7 @@ import types
 
 sys.path += [f"{sys.path[0]}/../{folder}" for folder in ("support", "faults", "conformance")]
 
+from adaptive_timeout import wait_for
 from compare import REQUESTS, SETTLE_STEP_S, VALUE_BYTES
 from data_side import CALL_TIMEOUT_S, Side, find_programs, is_etcd, make_parser, require, run_main, start_sides, take_turns
 from h2load import start_h2load
@@ -40,11 +41,15 @@ def start_load(side, name, seconds):
     return start_h2load(side.leader, *REQUESTS[operation], connections, streams, [f"--duration={round(seconds)}"])
 
 
+def count_operations(side, name):
+    return side.leader.metric(COUNTERS[LOADS[name][0]], CALL_TIMEOUT_S)
+
+
 def read_totals(side, name):
     """Returns the operations and the CPU seconds so far, including the work that the members have put off."""
     side.call(*REQUESTS["put"])
     side.settle(SETTLE_STEP_S)
-    return side.leader.metric(COUNTERS[LOADS[name][0]], CALL_TIMEOUT_S), side.cluster.cpu_s()
+    return count_operations(side, name), side.cluster.cpu_s()
 
 
 def run_in_turns(sides, name, seconds):
@@ -57,7 +62,11 @@ def run_in_turns(sides, name, seconds):
             began = time.monotonic()
             side.signal(signal.SIGCONT)
             if side not in loads:
+                before = count_operations(side, name)
                 loads[side] = stack.enter_context(start_load(side, name, 2 * seconds + CALL_TIMEOUT_S))
+                # On a busy machine, the start of a load can take longer than all its turns.
+                wait_for(f"the start of {name}", lambda: loads[side].poll() is not None or count_operations(side, name) != before,
+                         CALL_TIMEOUT_S)
             if loads[side].poll() is not None:
                 sys.exit(f"bench: the load {name} on {side.name} has failed")
             loads[side].send_signal(signal.SIGCONT)

@@ -22,9 +22,12 @@ PROGRAMS = pathlib.Path(sys.argv[1])
 def bench(script, arguments, code=0):
     command = [sys.executable, "-B", f"{sys.path[0]}/{script}", f"--server={PROGRAMS}/keeld", f"--client={PROGRAMS}/data-load",
                "--peer=", "--keys=1000", *arguments.split()]
-    result = subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
-    equal(result.returncode, code, result.stdout[-2000:])
-    return result.stdout
+    result = subprocess.run(command, capture_output=True, text=True, check=False)
+    output = result.stdout + result.stderr
+    if result.returncode != code:
+        print(output)
+    equal(result.returncode, code, result.stderr[-300:])  # the reason is at the end; the members' logs are in stdout
+    return output
 
 
 def the_comparison_judges_its_goals(_directory):

@@ -111,6 +111,7 @@ struct Config {
   uint64_t request_bytes_max = 0;
   uint64_t txn_ops_max = 0;
   uint64_t txn_read_bytes_max = 0;
+  uint64_t buffered_bytes_max = 0;
   uint64_t streams_max = 0;
   api::AdmissionOptions admission;
   std::vector<api::RateLimit> rate_limits;

@@ -216,7 +216,7 @@ DEFINE_uint64(max_txn_ops, 128,
               "Requests: Largest number of operations in a transaction, at least 1.");
 DEFINE_validator(max_txn_ops, IsPositive);
 DEFINE_uint64(max_txn_read_bytes, 64 << 20,
-              "Requests: Most bytes that a transaction may read if it also writes, at least 1.");
+              "Requests: Most bytes that a transaction may read, at least 1.");
 DEFINE_validator(max_txn_read_bytes, IsPositive);
 DEFINE_uint64(max_concurrent_streams, 10'000,
               "Requests: Largest number of open calls on a connection, at least 1; more than "
@@ -227,6 +227,11 @@ DEFINE_uint32(max_inflight_bytes, 8 << 20,
               "least 1; each counts as 4096 bytes more, and further ones wait.");
 DEFINE_validator(max_inflight_bytes,
                  [](const char* /*flag*/, uint32_t value) { return value > 0; });
+DEFINE_uint64(max_buffered_bytes, 512 << 20,
+              "Requests: Most memory for the unfinished requests and unread replies of all "
+              "clients, at least 1; beyond it the "
+              "connections that hold the most are closed.");
+DEFINE_validator(max_buffered_bytes, IsPositive);
 DEFINE_duration(max_queue_time, "1s",
                 "Requests: Refuse a request that has waited this long while others were served.");
 DEFINE_string(rate_limits, "",
@@ -408,6 +413,7 @@ Result<Config> MakeConfig() {
       .request_bytes_max = FLAGS_max_request_bytes,
       .txn_ops_max = FLAGS_max_txn_ops,
       .txn_read_bytes_max = FLAGS_max_txn_read_bytes,
+      .buffered_bytes_max = FLAGS_max_buffered_bytes,
       .streams_max = std::min<uint64_t>(FLAGS_max_concurrent_streams, 1'000'000),
       .slow_request_ms = Milliseconds(FLAGS_warning_unary_request_duration),
       .slow_apply_ms = Milliseconds(FLAGS_warning_apply_duration),

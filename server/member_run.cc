@@ -101,8 +101,7 @@ net::ServerOptions Member::ServerOptions(const net::Address& address) {
   options.connections_max = std::max<size_t>(
       config_.connections_max / (config_.client_addresses.size() + config_.http_addresses.size()),
       1);
-  const uint64_t memory_bytes = MemoryBytes();
-  options.held_bytes_max = std::clamp(options.held_bytes_max, memory_bytes / 4, memory_bytes / 2) /
+  options.held_bytes_max = std::min(config_.buffered_bytes_max, MemoryBytes() / 2) /
                            (config_.client_addresses.size() + config_.http_addresses.size());
   options.tls = ClientTls();
   options.tls.handshakes_max = std::clamp<size_t>(config_.connections_max / 10, 10, 1'000);

@@ -349,6 +349,19 @@ bool AuthState::Permits(std::string_view user, const KeyRange& keys, Access acce
   return KeySet(ranges).Covers(keys);
 }
 
+std::optional<KeyRange> AuthState::FindPermitted(std::string_view user, std::string_view key,
+                                                 Access access) const {
+  const auto found = users_.find(user);
+  if (found == users_.end()) return std::nullopt;
+  for (const std::string& name : found->second.roles) {
+    const auto role = roles_.find(name);
+    if (role == roles_.end()) continue;
+    const KeySet& allowed = access == Access::kRead ? role->second.readable : role->second.writable;
+    if (auto range = allowed.FindRangeFrom(key); range.has_value()) return range;
+  }
+  return std::nullopt;
+}
+
 Status AuthState::Load(Engine* engine, const Layout& layout, const StoreState& state) {
   enabled_ = state.auth_enabled;
   revision_ = state.auth_revision;

@@ -75,6 +75,10 @@ class AuthState {
 
   [[nodiscard]] bool IsRoot(std::string_view user) const;
   [[nodiscard]] bool Permits(std::string_view user, const KeyRange& keys, Access access) const;
+  // Returns a range that begins at `key` and that the user's roles permit, or nothing if they do
+  // not permit that key. It ignores the special rights of root.
+  [[nodiscard]] std::optional<KeyRange> FindPermitted(std::string_view user, std::string_view key,
+                                                      Access access) const;
 
   Status Load(Engine* engine, const Layout& layout, const StoreState& state);
 

@@ -5,7 +5,7 @@
 #include <vector>
 
 #include "base/mutant.h"
-#include "kv/lease/lease_table.h"
+#include "kv/mvcc/layout.h"
 
 namespace keel::kv {
 
@@ -18,10 +18,7 @@ using Access = AuthState::Access;
 // it also applies within transactions.
 Result<bool> MayWriteAttached(const AuthScope& scope, const std::string& user, LeaseId id) {
   if (id.IsNone() || scope.auth->IsRoot(user)) return true;
-  KEEL_ASSIGN_OR_RETURN(const auto keys, AttachedKeys(scope.engine, *scope.layout, id));
-  return std::all_of(keys.begin(), keys.end(), [&](const std::string& key) {
-    return scope.auth->Permits(user, {.begin = key, .end = {}}, Access::kWrite);
-  });
+  return MayAccessAttached(scope, scope.engine->Iterate({}).get(), user, id, Access::kWrite);
 }
 
 Result<bool> MayPut(const AuthScope& scope, const std::string& user, const PutOp& put) {
@@ -94,6 +91,19 @@ bool IsForEveryUser(const Operation& operation) {
 }
 
 }  // namespace
+
+Result<bool> MayAccessAttached(const AuthScope& scope, EngineIterator* iterator,
+                               const std::string& user, LeaseId id, AuthState::Access access) {
+  const std::string prefix = scope.layout->NumberKey(Family::kAttached, id.value());
+  for (iterator->Seek(prefix); iterator->Valid() && iterator->key().starts_with(prefix);) {
+    const auto permitted =
+        scope.auth->FindPermitted(user, iterator->key().substr(prefix.size()), access);
+    if (!permitted.has_value() || permitted->IsOpen()) return permitted.has_value();
+    iterator->Seek(prefix + permitted->end);
+  }
+  KEEL_RETURN_IF_ERROR(iterator->status());
+  return true;
+}
 
 Result<KvError> AuthoriseCommand(const Command& command, const AuthScope& scope) {
   const Origin& origin = command.origin;

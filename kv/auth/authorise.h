@@ -19,6 +19,12 @@ struct AuthScope {
 
 [[nodiscard]] Result<KvError> AuthoriseCommand(const Command& command, const AuthScope& scope);
 
+// Returns whether a user who is not root may access every key of a lease. This takes one search for
+// each permission that it meets, however many keys the lease has.
+[[nodiscard]] Result<bool> MayAccessAttached(const AuthScope& scope, EngineIterator* iterator,
+                                             const std::string& user, LeaseId id,
+                                             AuthState::Access access);
+
 // Returns whether AuthoriseCommand will read a lease's attached keys from the engine. If so, the
 // changes of all earlier commands must be in the engine first.
 [[nodiscard]] bool ReadsAttachedKeys(const Command& command);

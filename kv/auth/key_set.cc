@@ -37,16 +37,24 @@ void KeySet::Add(const KeyRange& keys) {
   intervals_.insert(intervals_.erase(first, last), std::move(added));
 }
 
+const KeySet::Interval* KeySet::Find(std::string_view key) const {
+  const auto after = std::ranges::partition_point(
+      intervals_, [&](const Interval& interval) { return interval.begin <= key; });
+  if (after == intervals_.begin()) return nullptr;
+  const Interval& found = *std::prev(after);
+  return !found.end.has_value() || key < *found.end ? &found : nullptr;
+}
+
 bool KeySet::Covers(const KeyRange& keys) const {
-  auto after = std::upper_bound(
-      intervals_.begin(), intervals_.end(), keys.begin,
-      [](const std::string& key, const Interval& interval) { return key < interval.begin; });
-  if (after == intervals_.begin()) return false;
-  const Interval& found = *--after;
-  if (!found.end.has_value()) return true;
-  // The end of a single key's interval is its direct successor, so a key before the end is covered.
-  if (keys.IsSingle()) return keys.begin < *found.end;
-  return !keys.IsOpen() && keys.begin < *found.end && keys.end <= *found.end;
+  const Interval* const found = Find(keys.begin);
+  if (found == nullptr) return false;
+  return keys.IsSingle() || !found->end.has_value() || (!keys.IsOpen() && keys.end <= *found->end);
+}
+
+std::optional<KeyRange> KeySet::FindRangeFrom(std::string_view key) const {
+  const Interval* const found = Find(key);
+  if (found == nullptr) return std::nullopt;
+  return KeyRange{.begin = std::string(key), .end = found->end.value_or(std::string(1, '\0'))};
 }
 
 }  // namespace keel::kv

@@ -4,6 +4,7 @@
 
 #include <optional>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "kv/mvcc/types.h"
@@ -20,6 +21,8 @@ class KeySet {
   [[nodiscard]] bool empty() const { return intervals_.empty(); }
   // Returns whether every key of the range is in the set.
   [[nodiscard]] bool Covers(const KeyRange& keys) const;
+  // Returns the longest range in the set that begins at `key`, or nothing if the set lacks the key.
+  [[nodiscard]] std::optional<KeyRange> FindRangeFrom(std::string_view key) const;
 
   friend bool operator==(const KeySet&, const KeySet&) = default;
 
@@ -31,6 +34,8 @@ class KeySet {
     friend bool operator==(const Interval&, const Interval&) = default;
   };
   [[nodiscard]] static Interval ToInterval(const KeyRange& keys);
+  // Returns the interval that contains the key, or null.
+  [[nodiscard]] const Interval* Find(std::string_view key) const;
 
   std::vector<Interval> intervals_;
 };

@@ -1,20 +1,34 @@
 #include "kv/lease/lease_table.h"
 
+#include <utility>
+
 #include "base/coding.h"
 #include "kv/mvcc/version_iterator.h"
 
 namespace keel::kv {
 
+size_t LeaseTable::CountOf(uint64_t owner) const {
+  const auto found = counts_by_owner_.find(owner);
+  return found == counts_by_owner_.end() ? 0 : found->second;
+}
+
+void LeaseTable::Count(const Lease& lease, int change) {
+  if (lease.owner == 0) return;
+  if ((counts_by_owner_[lease.owner] += change) == 0) counts_by_owner_.erase(lease.owner);
+}
+
 void LeaseTable::Set(LeaseId id, const Lease& lease, const Layout& layout, WriteBatch* batch) {
-  leases_[id] = lease;
+  Count(std::exchange(leases_[id], lease), -1);
+  Count(lease, 1);
   std::string value;
   AppendVarint64(&value, lease.ttl_s);
   AppendVarint64(&value, lease.remaining_s);
+  if (lease.owner != 0) AppendVarint64(&value, lease.owner);
   batch->Put(layout.NumberKey(Family::kLeases, id.value()), value);
 }
 
 void LeaseTable::Remove(LeaseId id, const Layout& layout, WriteBatch* batch) {
-  leases_.erase(id);
+  if (const auto removed = leases_.extract(id)) Count(removed.mapped(), -1);
   batch->Delete(layout.NumberKey(Family::kLeases, id.value()));
 }
 
@@ -26,9 +40,11 @@ Status LeaseTable::Load(EngineIterator* iterator, const Layout& layout) {
     ByteReader reader(iterator->value());
     reader.ReadVarint64(&lease.ttl_s);
     reader.ReadVarint64(&lease.remaining_s);
+    if (!reader.AtEnd()) reader.ReadVarint64(&lease.owner);
     const std::string_view id = iterator->key().substr(family.size());
     if (!reader.AtEnd() || id.size() != 8) return UndecodableRecord(iterator->key());
     leases_.emplace_hint(leases_.end(), LeaseId(DecodeBigEndian64(id)), lease);
+    Count(lease, 1);
   }
   return iterator->status();
 }

@@ -17,6 +17,7 @@ namespace keel::kv {
 struct Lease {
   uint64_t ttl_s = 0;
   uint64_t remaining_s = 0;  // from the last checkpoint; 0: the whole TTL
+  uint64_t owner = 0;        // a hash of the user's name; 0 for root, and if auth was off
 
   friend bool operator==(const Lease&, const Lease&) = default;
 };
@@ -25,6 +26,8 @@ class LeaseTable {
  public:
   [[nodiscard]] const std::map<LeaseId, Lease>& leases() const { return leases_; }
   [[nodiscard]] bool Contains(LeaseId id) const { return leases_.contains(id); }
+  // Returns the number of leases of a user. Leases without an owner are not counted.
+  [[nodiscard]] size_t CountOf(uint64_t owner) const;
 
   void Set(LeaseId id, const Lease& lease, const Layout& layout, WriteBatch* batch);
   void Remove(LeaseId id, const Layout& layout, WriteBatch* batch);
@@ -32,7 +35,10 @@ class LeaseTable {
   Status Load(EngineIterator* iterator, const Layout& layout);
 
  private:
+  void Count(const Lease& lease, int change);
+
   std::map<LeaseId, Lease> leases_;
+  std::map<uint64_t, size_t> counts_by_owner_;
 };
 
 // Returns the keys attached to a lease, in order.

@@ -199,10 +199,12 @@ namespace {
 constexpr uint8_t kHasSession = 1;
 constexpr uint8_t kHasUser = 2;
 constexpr uint8_t kHasBudget = 4;
+constexpr uint8_t kIsTrial = 8;
 
 uint8_t HeadFlags(const Command& command) {
   const Origin& origin = command.origin;
   uint8_t flags = command.budget_bytes != 0 ? kHasBudget : 0;
+  if (command.is_trial) flags |= kIsTrial;
   if (!origin.session.IsNone() || origin.sequence != 0 || origin.lowest_unacknowledged != 0) {
     flags |= kHasSession;
   }
@@ -269,6 +271,7 @@ bool DecodeCommand(std::string_view bytes, Command* command) {
   command->version = static_cast<uint8_t>(bytes[0]);
   const auto flags = static_cast<uint8_t>(bytes[1]);
   command->budget_bytes = 0;
+  command->is_trial = (flags & kIsTrial) != 0;
   Origin& origin = command->origin;
   origin.session = {};
   origin.sequence = origin.lowest_unacknowledged = 0;

@@ -24,10 +24,10 @@ void LeaseApplier::Remove(LeaseId id) {
   NotifyLeaseChange(id);
 }
 
-Outcome LeaseApplier::Grant(const LeaseGrantOp& op) {
+Outcome LeaseApplier::Grant(const LeaseGrantOp& op, uint64_t owner) {
   if (parts_.is_full) return {.error = KvError::kNoSpace};
   if (parts_.leases->Contains(op.id)) return {.error = KvError::kLeaseExists};
-  Set(op.id, {.ttl_s = op.ttl_s});
+  Set(op.id, {.ttl_s = op.ttl_s, .owner = owner});
   if (parts_.counts != nullptr) parts_.counts->leases_granted.Add();
   return {.answer = LeaseResult{.id = op.id, .ttl_s = op.ttl_s}};
 }

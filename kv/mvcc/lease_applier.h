@@ -29,7 +29,7 @@ class LeaseApplier {
   };
   explicit LeaseApplier(const Parts& parts) : parts_(parts) {}
 
-  [[nodiscard]] Outcome Grant(const LeaseGrantOp& op);
+  [[nodiscard]] Outcome Grant(const LeaseGrantOp& op, uint64_t owner);
   // `term` is the term of the entry. All earlier changes of the batch must already be in the
   // engine.
   [[nodiscard]] Result<KvError> Revoke(const LeaseRevokeOp& op, Term term);

@@ -31,7 +31,7 @@ Result<Outcome> OperationApplier::Put(const PutOp& op) {
 }
 
 Result<Outcome> OperationApplier::DeleteRange(const DeleteRangeOp& op) {
-  if (!op.prev_kv) {
+  if (!op.prev_kv && !parts_.charges_deletes) {
     KEEL_ASSIGN_OR_RETURN(const uint64_t deleted, WriteDelete(op.keys));
     return Outcome{.answer = DeleteRangeResult{.deleted = deleted}};
   }
@@ -185,10 +185,10 @@ Result<PutResult> OperationApplier::PlanPut(const PutOp& op) {
   return result;
 }
 
-// Deleting must always be possible, so the keys that it removes cost nothing.
+// Deleting must always be possible, so except in a trial the keys that it removes cost nothing.
 Result<DeleteRangeResult> OperationApplier::PlanDelete(const DeleteRangeOp& op) {
-  KEEL_ASSIGN_OR_RETURN(RangeResult old, Read({.keys = op.keys, .count_only = !op.prev_kv},
-                                              op.prev_kv ? Cost::kCharged : Cost::kFree));
+  const Cost cost = op.prev_kv || parts_.charges_deletes ? Cost::kCharged : Cost::kFree;
+  KEEL_ASSIGN_OR_RETURN(RangeResult old, Read({.keys = op.keys, .count_only = !op.prev_kv}, cost));
   keys_.PlanDelete(op.keys);
   planned_.emplace_back(&op);
   return DeleteRangeResult{.deleted = old.count, .previous = std::move(old.kvs)};
@@ -246,7 +246,7 @@ Result<uint64_t> OperationApplier::WriteDelete(const KeyRange& keys) {
   const std::unique_ptr<KeyCursor> cursor = before.Walk(keys, before.revision(), true);
   uint64_t deleted = 0;
   while (cursor->Next()) {
-    KEEL_ASSIGN_OR_RETURN(const bool has_existed, parts_.pending->Delete(cursor->key()));
+    KEEL_ASSIGN_OR_RETURN(const bool has_existed, parts_.pending->Delete(*cursor));
     deleted += has_existed ? 1 : 0;
   }
   KEEL_RETURN_IF_ERROR(cursor->status());

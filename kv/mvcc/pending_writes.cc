@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "base/check.h"
+#include "base/checksum.h"
 #include "base/coding.h"
 #include "base/mutant.h"
 #include "kv/mvcc/key_blocks.h"
@@ -14,6 +15,9 @@ namespace keel::kv {
 namespace {
 
 constexpr size_t kKeptEventsMax = 8192;
+// Longer effects are replaced by their checksum, so that a huge delete does not keep its keys
+// again.
+constexpr size_t kEffectsBytesMax = size_t{64} << 10;
 
 void AppendEffect(std::string* out, const EventView& event) {
   char numbers[5 * kVarint64BytesMax];
@@ -42,8 +46,11 @@ EngineIterator& PendingWrites::iterator() {
 
 Result<std::optional<KeyMetadata>> PendingWrites::FindHead(std::string_view key,
                                                            const Bits128& key_hash) {
-  if (const auto found = written_->find(key_hash); found != written_->end())
-    return found->second.head;
+  if (const auto found = written_->find(key_hash); found != written_->end()) {
+    if (events_[found->second.event_at].kind == EventKind::kDelete)
+      return std::optional<KeyMetadata>();
+    return std::optional(heads_[found->second.head_at]);
+  }
   if (auto cached = parts_.key_cache->Find(key_hash); cached.has_value()) return cached;
   if (!parts_.blocks->MayExist(key)) return std::optional<KeyMetadata>();
   return SeekHead(key, key_hash);
@@ -149,14 +156,22 @@ Status PendingWrites::PutVersion(KeyValueView kv, size_t value_offset, const Bit
 
 Result<bool> PendingWrites::Delete(std::string_view key) {
   KEEL_ASSIGN_OR_RETURN(const auto old, FindHead(key));
-  if (!old.has_value()) return false;
-  if (!old->lease.IsNone()) batch_.Delete(parts_.layout->AttachedKey(old->lease, key));
-  const uint64_t gone_bytes = key.size() + old->value_bytes;
-  parts_.state->live_keys -= 1;
-  parts_.state->live_bytes -= gone_bytes;
-  parts_.quota->OnChange();
-  PutDeletion(key, old->mod);
+  if (old.has_value()) DeleteVersion(key, *old);
+  return old.has_value();
+}
+
+Result<bool> PendingWrites::Delete(const KeyCursor& cursor) {
+  if (written_->contains(HashOf(cursor.key()))) return Delete(cursor.key());
+  DeleteVersion(cursor.key(), cursor.record().MetadataAt(cursor.mod()));
   return true;
+}
+
+void PendingWrites::DeleteVersion(std::string_view key, const KeyMetadata& old) {
+  if (!old.lease.IsNone()) batch_.Delete(parts_.layout->AttachedKey(old.lease, key));
+  parts_.state->live_keys -= 1;
+  parts_.state->live_bytes -= key.size() + old.value_bytes;
+  parts_.quota->OnChange();
+  PutDeletion(key, old.mod);
 }
 
 void PendingWrites::PutDeletion(std::string_view key, Revision previous) {
@@ -200,12 +215,16 @@ Status PendingWrites::Copy(const KeyValue& version) {
 void PendingWrites::Record(const Bits128& key_hash, const std::optional<KeyMetadata>& head,
                            const EventView& event) {
   AppendEffect(&effects_, event);
+  if (effects_.size() > kEffectsBytesMax)
+    AppendFixed64(&effects_, Checksum(std::exchange(effects_, {})));
+  written_->insert_or_assign(key_hash,
+                             Written{.event_at = events_.size(), .head_at = heads_.size()});
   if (head.has_value()) {
+    heads_.push_back(*head);
     parts_.key_cache->Put(key_hash, *head);
   } else {
     parts_.key_cache->Erase(key_hash, event.kv.mod);
   }
-  written_->insert_or_assign(key_hash, Written{.head = head, .event_at = events_.size()});
   events_.push_back(event);
   ++sub_;
 }
@@ -224,7 +243,10 @@ Status PendingWrites::Write() {
   if (!KEEL_MUTANT(kAppliedApart40)) {
     batch_.Put(parts_.layout->NameKey(Family::kState, kStateName), EncodeState(*parts_.state));
   }
+  // A huge delete needs the most memory during this write, so everything else is freed early.
+  ClearWritten();
   KEEL_RETURN_IF_ERROR(values_.Write(batch_, parts_.state->applied));
+  batch_.Clear();
   if (KEEL_MUTANT(kAppliedApart40)) {
     WriteBatch late;
     late.Put(parts_.layout->NameKey(Family::kState, kStateName), EncodeState(*parts_.state));
@@ -233,14 +255,19 @@ Status PendingWrites::Write() {
   return Status::Ok();
 }
 
-void PendingWrites::Clear() {
-  batch_.Clear();
+void PendingWrites::ClearWritten() {
   const size_t keys = written_->size();
   written_.reset();
+  written_arena_.release();
+  // The next batch probably has as many keys.
+  written_.emplace(std::min(keys, kArenaStartBytes / 32), &written_arena_);
+  heads_.clear();
+  if (heads_.capacity() > kKeptEventsMax) heads_.shrink_to_fit();
+}
+
+void PendingWrites::Clear() {
   arena_.release();
   kept_bytes_ = 0;
-  // The next batch probably has as many keys.
-  written_.emplace(std::min(keys, kArenaStartBytes / 16), &arena_);
   events_.clear();
   if (events_.capacity() > kKeptEventsMax) events_.shrink_to_fit();
   iterator_.reset();

@@ -73,6 +73,8 @@ class PendingWrites {
   Status Put(const PutOp& op);
   // Returns false if the key does not exist.
   [[nodiscard]] Result<bool> Delete(std::string_view key);
+  // The same for a key that existed before this command, which saves a search.
+  [[nodiscard]] Result<bool> Delete(const KeyCursor& cursor);
   // For a standby: the next revision follows `last`, which is not below the current one.
   void SkipTo(Revision last);
   // For a standby: writes a version of the source, even if its earlier versions are compacted.
@@ -89,7 +91,8 @@ class PendingWrites {
   // Returns the effects of the current command in canonical bytes, for the chain hash.
   [[nodiscard]] std::string& effects() { return effects_; }
 
-  // Writes everything to the engine. Clear must follow, which starts an empty batch.
+  // Writes everything to the engine. Only events() may be called between this and Clear, which
+  // starts an empty batch.
   Status Write();
   void Clear();
   // The changes of this batch, in order. They are valid until Clear.
@@ -107,8 +110,8 @@ class PendingWrites {
   static constexpr size_t kArenaStartBytes = size_t{128} << 10;
 
   struct Written {
-    std::optional<KeyMetadata> head;  // none: the key was deleted
-    size_t event_at = 0;              // position of the event with the value
+    size_t event_at = 0;  // position of the key's last change
+    size_t head_at = 0;   // position in heads_, unless that change is a deletion
   };
   struct FirstHalf {
     size_t operator()(const Bits128& key_hash) const noexcept { return key_hash[0]; }
@@ -119,7 +122,7 @@ class PendingWrites {
       return a[0] == b[0] && a[1] == b[1];
     }
   };
-  // Allocated from the arena, because a batch makes many small allocations and frees them together.
+  // Allocated from an arena, because a batch makes many small allocations and frees them together.
   using WrittenMap = std::pmr::unordered_map<Bits128, Written, FirstHalf, BothHalves>;
 
   [[nodiscard]] Bits128 HashOf(std::string_view key) const { return parts_.key_cache->HashOf(key); }
@@ -131,6 +134,8 @@ class PendingWrites {
   // `kv.mod` is ignored. `value_offset` is as in PutOp.
   Status PutVersion(KeyValueView kv, size_t value_offset, const Bits128& key_hash,
                     const std::optional<KeyMetadata>& old);
+  void ClearWritten();
+  void DeleteVersion(std::string_view key, const KeyMetadata& old);
   void PutDeletion(std::string_view key, Revision previous);
   void Record(const Bits128& key_hash, const std::optional<KeyMetadata>& head,
               const EventView& event);
@@ -148,8 +153,11 @@ class PendingWrites {
   // This memory is enough for most batches.
   std::unique_ptr<std::byte[]> arena_start_ =
       std::make_unique_for_overwrite<std::byte[]>(kArenaStartBytes);
-  std::pmr::monotonic_buffer_resource arena_{arena_start_.get(), kArenaStartBytes};
-  std::optional<WrittenMap> written_{&arena_};
+  std::pmr::monotonic_buffer_resource arena_{arena_start_.get(), kArenaStartBytes / 2};
+  std::pmr::monotonic_buffer_resource written_arena_{arena_start_.get() + kArenaStartBytes / 2,
+                                                     kArenaStartBytes / 2};
+  std::optional<WrittenMap> written_{&written_arena_};
+  std::vector<KeyMetadata> heads_;
   std::vector<EventView> events_;
   std::unique_ptr<EngineIterator> iterator_;
   size_t kept_bytes_ = 0;  // the keys and values in the arena

@@ -27,6 +27,9 @@ bool TryReadFile(Engine* engine, const ValuePointer& pointer, bool may_wait, std
 
 Status NotCached() { return Unavailable("the key or its value is not cached"); }
 
+constexpr uint64_t kQuickValueBytesMax = uint64_t{64} << 10;
+Status TooLargeForEffort() { return ResourceExhausted("the value is too large for a quick read"); }
+
 }  // namespace
 
 std::unique_ptr<EngineIterator> ReadView::Iterate(bool fill_cache) const {
@@ -85,6 +88,7 @@ Result<bool> ReadView::GetInto(std::string_view key, Revision at, bool with_valu
   if (head.has_value() && head->mod <= at) {
     SetMetadata(key, *head, kv);
     if (!with_value || head->value_bytes == 0) return true;
+    if (!may_wait && head->value_bytes > kQuickValueBytesMax) return TooLargeForEffort();
     const ValueCache::Id id{key_hash, head->mod};
     if (options_.value_cache->Find(id, &kv->value)) return true;
     KEEL_ASSIGN_OR_RETURN(const bool is_read, TryReadValue(*head, may_wait, kv));
@@ -115,6 +119,7 @@ Result<bool> ReadView::GetInto(std::string_view key, Revision at, bool with_valu
   SetMetadata(key, record.MetadataAt(*mod), kv);
   if (!with_value) return true;
   if (!may_wait && record.has_pointer()) {
+    if (record.MetadataAt(*mod).value_bytes > kQuickValueBytesMax) return TooLargeForEffort();
     if (TryReadFile(engine(), record.pointer, may_wait, &kv->value)) return true;
     return NotCached();
   }

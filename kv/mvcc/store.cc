@@ -288,6 +288,7 @@ Result<Outcome> Store::ApplyCommand(const LogEntry& entry, const Command& comman
   if (admission.answer.has_value()) return std::move(*admission.answer);
   if (admission.refused != KvError::kNone) return Outcome{.error = admission.refused};
   KEEL_ASSIGN_OR_RETURN(Outcome outcome, CheckAndApply(entry, command));
+  if (command.is_trial && outcome.error == KvError::kOverBudget) return outcome;
   outcome.revision = state_.revision;
   sessions_.SaveOutcome(command.origin, outcome, SessionScope());
   return outcome;
@@ -323,7 +324,7 @@ Result<Outcome> Store::CheckAndApply(const LogEntry& entry, const Command& comma
 Result<Outcome> Store::ApplyOperation(const LogEntry& entry, const Command& command) {
   const Operation& operation = command.operation;
   if (const auto* op = std::get_if<CompactOp>(&operation)) return Outcome{.error = Compact(*op)};
-  if (IsOfLeases(operation)) return ApplyLeaseOperation(entry, operation);
+  if (IsOfLeases(operation)) return ApplyLeaseOperation(entry, command);
   if (const auto* op = std::get_if<SessionOpenOp>(&operation)) {
     return Outcome{.error = sessions_.Open(op->id, command.origin.user, SessionScope())};
   }
@@ -385,9 +386,17 @@ LeaseApplier Store::MakeLeaseApplier() {
                        .on_lease = &options_.on_lease});
 }
 
-Result<Outcome> Store::ApplyLeaseOperation(const LogEntry& entry, const Operation& operation) {
+Result<Outcome> Store::ApplyLeaseOperation(const LogEntry& entry, const Command& command) {
+  const Operation& operation = command.operation;
   LeaseApplier executor = MakeLeaseApplier();
-  if (const auto* op = std::get_if<LeaseGrantOp>(&operation)) return executor.Grant(*op);
+  if (const auto* op = std::get_if<LeaseGrantOp>(&operation)) {
+    const bool is_limited = auth_->CheckRoot(command.origin) != KvError::kNone;
+    const uint64_t owner = is_limited ? Checksum(command.origin.user) | 1 : 0;
+    if (leases_.CountOf(owner) >= options_.user_leases_max) {
+      return Outcome{.error = KvError::kTooManyLeases};
+    }
+    return executor.Grant(*op, owner);
+  }
   if (const auto* op = std::get_if<LeaseRevokeOp>(&operation)) {
     KEEL_ASSIGN_OR_RETURN(const KvError refused, executor.Revoke(*op, entry.term));
     return Outcome{.error = refused};
@@ -408,6 +417,7 @@ Result<Outcome> Store::ApplyKeyOperation(const LogEntry& entry, const Command& c
                             .no_space = IsFull(),
                             .counts = options_.counts,
                             .budget_bytes = command.budget_bytes,
+                            .charges_deletes = command.is_trial,
                             .kept_bytes_max = kept_bytes_max});
   const auto* const put = std::get_if<PutOp>(&command.operation);
   const auto* const remove = std::get_if<DeleteRangeOp>(&command.operation);

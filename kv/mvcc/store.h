@@ -70,6 +70,9 @@ struct StoreOptions {
   std::array<uint64_t, 2> key_cache_secret = {};
   size_t block_keys_min = 256;  // see key_blocks.h
   SessionLimits sessions;
+  // The most leases of a user who is not root. They take memory on every member, and need no
+  // permission. It must be the same on all members.
+  size_t user_leases_max = 500'000;
   OperationCounts* counts = nullptr;  // may be null
   // Apply calls this with the events of new revisions, once they are in the engine and visible to
   // readers. The views are valid only during the call.
@@ -153,8 +156,7 @@ class Store {
   [[nodiscard]] Result<Outcome> CheckAndApply(const LogEntry& entry, const Command& command);
   [[nodiscard]] KvError ChangeAuth(const AuthOp& op);
   [[nodiscard]] Result<Outcome> ApplyOperation(const LogEntry& entry, const Command& command);
-  [[nodiscard]] Result<Outcome> ApplyLeaseOperation(const LogEntry& entry,
-                                                    const Operation& operation);
+  [[nodiscard]] Result<Outcome> ApplyLeaseOperation(const LogEntry& entry, const Command& command);
   [[nodiscard]] Result<Outcome> ApplyKeyOperation(const LogEntry& entry, const Command& command);
   [[nodiscard]] Result<Outcome> Promote(const PromoteOp& op);
   [[nodiscard]] KvError Compact(const CompactOp& op);

@@ -23,6 +23,7 @@ class TxnKeys::Cursor final : public KeyCursor {
       // Each member removes compacted deletions in its own time, so they must not cost anything.
       const bool is_free = record_.deleted && mod_ <= source_->compacted_;
       if (!is_free) source_->skipped_bytes_ += PassCostBytes(key_);
+      if (source_->budget_bytes_ != 0 && source_->skipped_bytes_ > source_->budget_bytes_) break;
     }
     return false;
   }

@@ -23,8 +23,12 @@ namespace keel::kv {
 
 class TxnKeys final : public KeySource {
  public:
-  TxnKeys(PendingWrites* pending, const StoreState& state)
-      : pending_(pending), next_(state.revision.Next()), compacted_(state.compacted) {}
+  // Cursors end early once skipped_bytes() exceeds `budget_bytes`, unless that is 0.
+  TxnKeys(PendingWrites* pending, const StoreState& state, uint64_t budget_bytes = 0)
+      : pending_(pending),
+        next_(state.revision.Next()),
+        compacted_(state.compacted),
+        budget_bytes_(budget_bytes) {}
 
   // `op` must outlive this object, and must have its final value and lease. A command never puts a
   // key twice, and never puts a key that it deletes.
@@ -60,6 +64,7 @@ class TxnKeys final : public KeySource {
   PendingWrites* const pending_;
   const Revision next_;
   const Revision compacted_;
+  const uint64_t budget_bytes_;
   std::map<std::string_view, const PutOp*> puts_;
   KeySet deleted_;
   mutable uint64_t skipped_bytes_ = 0;

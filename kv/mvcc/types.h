@@ -54,6 +54,7 @@ enum class SortOrder : uint8_t { kNone = 0, kAscend = 1, kDescend = 2 };
 enum class SortTarget : uint8_t { kKey = 0, kVersion = 1, kCreate = 2, kMod = 3, kValue = 4 };
 
 // Limits the time that a read of a single key may take. The read fails if it needs more effort.
+// Only kWait reads a value above 64 KiB; the others then fail with RESOURCE_EXHAUSTED.
 enum class ReadEffort : uint8_t {
   kCached,  // in a large store, the key must be in the key cache
   kSearch,  // it searches the engine, and only starts the read of a large value from the disk

@@ -1,6 +1,5 @@
 #include "kv/watch/hash_multimap.h"
 
-#include <algorithm>
 #include <cstring>
 #include <utility>
 
@@ -15,6 +14,22 @@ constexpr size_t kInlineBytes = 32;
 constexpr size_t kPlacesMin = 16;
 
 }  // namespace
+
+void MemberPositions::Append(uint32_t member, std::vector<uint32_t>* list) {
+  if (member >= positions_.size()) positions_.resize(size_t{member} + 1);
+  positions_[member] = static_cast<uint32_t>(list->size());
+  list->push_back(member);
+}
+
+bool MemberPositions::Remove(uint32_t member, std::vector<uint32_t>* list) {
+  if (member >= positions_.size()) return false;
+  const uint32_t at = positions_[member];
+  if (at >= list->size() || (*list)[at] != member) return false;
+  (*list)[at] = list->back();
+  positions_[list->back()] = at;
+  list->pop_back();
+  return true;
+}
 
 struct alignas(kLineBytes) HashMultimap::Slot {
   uint64_t hash = 0;
@@ -72,7 +87,7 @@ bool HashMultimap::Add(std::string_view key, WatcherSlot member) {
   if (slots_[at].used) {
     Slot& place = slots_[at];
     if (place.others == nullptr) place.others = std::make_unique<std::vector<WatcherSlot>>();
-    place.others->push_back(member);
+    positions_.Append(member, place.others.get());
     return false;
   }
   if ((used_ + 1) * 2 > slots_.size()) {
@@ -103,18 +118,15 @@ bool HashMultimap::Remove(std::string_view key, WatcherSlot member, bool* emptie
   if (!place.used) return false;
   std::vector<WatcherSlot>* others = place.others.get();
   if (place.first != member) {
-    if (others == nullptr) return false;
-    const auto found = std::find(others->begin(), others->end(), member);
-    if (found == others->end()) return false;
-    *found = others->back();
+    if (others == nullptr || !positions_.Remove(member, others)) return false;
   } else if (others == nullptr) {
     Free(at);
     *emptied = true;
     return true;
   } else {
     place.first = others->back();
+    others->pop_back();
   }
-  others->pop_back();
   if (others->empty()) place.others.reset();
   return true;
 }

@@ -15,6 +15,18 @@
 
 namespace keel::kv {
 
+// Remembers where each member is in its list, so that removing one takes no search. A member may be
+// in only one list at a time.
+class MemberPositions {
+ public:
+  void Append(uint32_t member, std::vector<uint32_t>* list);
+  // Moves the last member to the free position. Returns false if the list lacks the member.
+  [[nodiscard]] bool Remove(uint32_t member, std::vector<uint32_t>* list);
+
+ private:
+  std::vector<uint32_t> positions_;  // by member
+};
+
 class HashMultimap {
  public:
   using WatcherSlot = uint32_t;
@@ -25,7 +37,7 @@ class HashMultimap {
 
   [[nodiscard]] uint64_t HashOf(std::string_view key) const;
 
-  // Returns true if the key had no member before.
+  // Returns true if the key had no member before. A member may belong to only one key.
   bool Add(std::string_view key, WatcherSlot member);
   // Returns false if the key does not have this member. *emptied says whether it was the key's last
   // member.
@@ -51,6 +63,7 @@ class HashMultimap {
   const uint64_t secret_;
   std::vector<Slot> slots_;  // the size is a power of two; at most half are used
   size_t used_ = 0;
+  MemberPositions positions_;
 };
 
 }  // namespace keel::kv

@@ -112,13 +112,13 @@ void IntervalIndex::Add(const KeyRange& keys, WatcherSlot member) {
   }
   if (AddPrefix(keys, member)) return;
   if (Node* node = FindNode(root_.get(), keys); node != nullptr) {
-    node->members.push_back(member);
+    positions_.Append(member, &node->members);
     return;
   }
   auto node = std::make_unique<Node>();
   node->keys = keys;
   node->priority = prng_.Next();
-  node->members.push_back(member);
+  positions_.Append(member, &node->members);
   Refresh(node.get());
   NodePtr before;
   NodePtr rest;
@@ -135,11 +135,8 @@ void IntervalIndex::Remove(const KeyRange& keys, WatcherSlot member) {
   }
   if (RemovePrefix(keys, member)) return;
   Node* node = FindNode(root_.get(), keys);
-  KEEL_CHECK(node != nullptr) << "cannot remove a watcher that was never added";
-  const auto found = std::find(node->members.begin(), node->members.end(), member);
-  KEEL_CHECK(found != node->members.end()) << "cannot remove a watcher that was never added";
-  *found = node->members.back();
-  node->members.pop_back();
+  KEEL_CHECK(node != nullptr && positions_.Remove(member, &node->members))
+      << "cannot remove a watcher that was never added";
   if (node->members.empty()) root_ = Without(std::move(root_), keys);
 }
 

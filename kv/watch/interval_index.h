@@ -59,7 +59,8 @@ class IntervalIndex {
   HashMultimap prefixes_;
   std::map<size_t, size_t> prefix_lengths_;  // number of entries in prefixes_ by length
   NodePtr root_;
-  Prng prng_;  // used only to balance the tree
+  MemberPositions positions_;  // in the nodes of the tree
+  Prng prng_;                  // used only to balance the tree
 };
 
 }  // namespace keel::kv

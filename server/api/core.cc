@@ -10,6 +10,7 @@
 #include "net/footprint.h"
 #include "server/api/scan_queue.h"
 #include "server/api/schema_gate.h"
+#include "server/api/user_turns.h"
 
 namespace keel::api {
 
@@ -142,11 +143,7 @@ etcdserverpb::ResponseHeader Core::Header(Revision revision) const {
 
 void Core::Propose(const Caller& caller, Proposal proposal, ProposeDone done) {
   kv::Command command{.origin = caller.origin, .operation = std::move(proposal.operation)};
-  // A put reads one value at most.
-  if (std::holds_alternative<kv::TxnOp>(command.operation) ||
-      std::holds_alternative<kv::DeleteRangeOp>(command.operation)) {
-    command.budget_bytes = options_.max_txn_read_bytes;
-  }
+  SetFirstBudget(options_, &command);
   const kv::KvError bad = kv::ValidateCommand(command, {.txn_ops_max = options_.max_txn_ops});
   if (bad != kv::KvError::kNone) return std::move(done)(StatusOf(bad));
   Payload encoded = Encode(command);
@@ -155,6 +152,12 @@ void Core::Propose(const Caller& caller, Proposal proposal, ProposeDone done) {
   }
   Delivery delivery{.essential = proposal.essential, .waiter = proposal.waiter};
   if (!command.origin.session.IsNone()) delivery.answer_kind = AnswerKindOf(command.operation);
+  if (command.is_trial) done = RepeatIfOverBudget(this, encoded, delivery, std::move(done));
+  CheckAndDeliver(std::move(command), std::move(encoded), delivery, std::move(done));
+}
+
+void Core::CheckAndDeliver(kv::Command&& command, Payload encoded, Delivery delivery,
+                           ProposeDone done) {
   const std::optional<node::WriteCheck> check = schema_gate_->TryPass(command.operation);
   if (!check.has_value()) {
     return schema_gate_->CheckAndPropose(std::move(command), delivery, std::move(done));
@@ -386,6 +389,12 @@ const MethodInfo* Core::FindMethod(std::string_view path) {
   return &found->second;
 }
 
+bool Core::ReserveWatcherMemory(const kv::Origin& origin, size_t size_bytes) {
+  const bool is_root = CachedView()->auth().CheckRoot(origin) == kv::KvError::kNone;
+  return shared_->watcher_memory.Add(origin.user, size_bytes,
+                                     options_.user_watchers_bytes_max / (is_root ? 1 : 4));
+}
+
 uint64_t Core::GenerateId() {
   uint64_t id = 0;
   while (id == 0) id = prng_.Next() >> 1;
@@ -417,8 +426,8 @@ void Core::Close() {
   closed_ = true;
   for (auto& queue : admission_) queue->Clear();
   scans_.reset();
-  for (SerialTasks* tasks :
-       {&shared_->login_attempts, &shared_->login_hashes, &shared_->tree_writes}) {
+  for (SerialTasks* tasks : {&shared_->login_attempts, &shared_->login_hashes,
+                             &shared_->tree_writes, &shared_->user_turns}) {
     tasks->Clear();
   }
   // The waiting tasks and callbacks keep this object alive.

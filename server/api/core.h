@@ -125,6 +125,8 @@ class Core final : public std::enable_shared_from_this<Core> {
     bool returns_to_gate = false;
   };
   void Deliver(Payload command, const Delivery& delivery, ProposeDone done);
+  // Proposes a valid command, after the check of its schemas.
+  void CheckAndDeliver(kv::Command&& command, Payload encoded, Delivery delivery, ProposeDone done);
   [[nodiscard]] static bool IsOutOfDate(const Status& status) {
     return !status.ok() && status == StatusOf(ApiError::kCheckOutOfDate);
   }
@@ -187,6 +189,9 @@ class Core final : public std::enable_shared_from_this<Core> {
     kv::RangeResult result;
   };
   [[nodiscard]] UsedObjects& used() { return used_; }
+
+  // Returns false if the user has no room. Otherwise WatcherMemory::Remove must follow.
+  [[nodiscard]] bool ReserveWatcherMemory(const kv::Origin& origin, size_t size_bytes);
 
   // Returns a random id that is positive as a signed number.
   [[nodiscard]] uint64_t GenerateId();

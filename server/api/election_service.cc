@@ -6,23 +6,25 @@
 #include "server/api/methods.h"
 #include "server/api/queued_call.h"
 #include "server/api/translate.h"
+#include "server/api/user_turns.h"
 
 namespace keel::api {
 
 namespace {
 
-// Returns the elected client's key, if there is one: the oldest key in the queue.
-Result<std::optional<kv::KeyValue>> FindElected(const kv::ReadView& view, const std::string& name,
-                                                const kv::Origin& origin) {
+// The elected client has the oldest key in the queue.
+kv::RangeRequest RangeOfElected(const std::string& name) {
   kv::RangeRequest request{.keys = kv::PrefixRange(QueueWaiter::PrefixOf(name)), .limit = 1};
   request.sort_order = kv::SortOrder::kAscend;
   request.sort_target = kv::SortTarget::kCreate;
-  const kv::KvError refused =
-      view.auth().CheckKeys(origin, request.keys, kv::AuthState::Access::kRead);
-  if (refused != kv::KvError::kNone) return StatusOf(refused);
-  KEEL_ASSIGN_OR_RETURN(kv::RangeResult found, view.Range(request));
-  if (found.kvs.empty()) return std::optional<kv::KeyValue>();
-  return std::optional<kv::KeyValue>(std::move(found.kvs.front()));
+  return request;
+}
+
+v3electionpb::LeaderResponse DescribeElected(const Core& core, FirstKey&& elected) {
+  v3electionpb::LeaderResponse response;
+  *response.mutable_header() = core.Header(elected.view->revision());
+  Write(*std::move(elected.kv), response.mutable_kv());
+  return response;
 }
 
 // Runs `op` if the key still belongs to the elected client.
@@ -73,16 +75,19 @@ void Resign(const CorePtr& core, const v3electionpb::ResignRequest& message, con
 
 void Leader(const CorePtr& core, const v3electionpb::LeaderRequest& message, const Caller& caller,
             const Reply& reply) {
-  core->Read(Core::Where::kPool, [core, reply, name = message.name(),
-                                  origin = caller.origin](const Result<ViewPtr>& view) {
+  core->Read(Core::Where::kClientThread, [core, caller, reply,
+                                          name = message.name()](const Result<ViewPtr>& view) {
     if (Status why = CheckCurrent(view); !why.ok()) return reply.Fail(std::move(why));
-    auto elected = FindElected(**view, name, origin);
-    if (!elected.ok()) return reply.Fail(ReadFailure(elected.status()));
-    if (!elected->has_value()) return reply.Fail(StatusOf(ApiError::kElectionNoLeader));
-    v3electionpb::LeaderResponse response;
-    *response.mutable_header() = core->Header((*view)->revision());
-    Write(std::move(**elected), response.mutable_kv());
-    reply.Send(response);
+    auto make_request = [reply, name]() -> std::optional<kv::RangeRequest> {
+      if (reply.IsWanted()) return RangeOfElected(name);
+      reply.Fail(Cancelled("the client left before its turn"));
+      return std::nullopt;
+    };
+    FindFirstKey(core, caller, std::move(make_request), [reply](Result<FirstKey> elected) {
+      if (!elected.ok()) return reply.Fail(ReadFailure(elected.status()));
+      if (!elected->kv.has_value()) return reply.Fail(StatusOf(ApiError::kElectionNoLeader));
+      reply.Send(DescribeElected(reply.core(), *std::move(elected)));
+    });
   });
 }
 
@@ -100,6 +105,7 @@ class ObserveStream final : public net::CallHandler, public OpenStream {
   }
   ~ObserveStream() override {
     core_->Remove(this);
+    core_->shared().watcher_memory.Remove(caller_.origin.user, reserved_bytes_);
     *alive_ = false;
   }
 
@@ -108,6 +114,12 @@ class ObserveStream final : public net::CallHandler, public OpenStream {
     if (!request.ok()) {
       End(request.status());
     } else if (!name_.has_value()) {
+      const size_t size_bytes = WatcherMemory::BytesOfWaiter(request->name().size());
+      if (!core_->ReserveWatcherMemory(caller_.origin, size_bytes)) {
+        End(TooManyRequests(WatcherMemory::kFull));
+        return net::Flow::kPause;
+      }
+      reserved_bytes_ = size_bytes;
       name_ = request->name();
       accounting_ = Accounting(core_.get(), caller_, &*request);
       if (const Status why = accounting_.CountRequest(bytes.size()); !why.ok()) {
@@ -116,8 +128,9 @@ class ObserveStream final : public net::CallHandler, public OpenStream {
       }
       // This member may be behind, so read linearizably: a client that already knows a leader must
       // not get an older one.
-      core_->Read(Core::Where::kPool,
-                  [find = Finder()](const Result<ViewPtr>& view) { find(view); });
+      core_->Read(Core::Where::kClientThread, [alive = alive_, this](const Result<ViewPtr>& view) {
+        if (*alive) view.ok() ? Poll() : OnFound(view.status());
+      });
     }
     return net::Flow::kMore;
   }
@@ -141,34 +154,24 @@ class ObserveStream final : public net::CallHandler, public OpenStream {
       behind_ = true;
       return;
     }
-    core_->pool().Post([find = Finder(), view = core_->view()] { find(view); });
-  }
-
-  // Returns a function that looks for the elected client in a view, on the pool, and passes it to
-  // OnFound on the client thread.
-  std::function<void(const Result<ViewPtr>&)> Finder() {
-    return [core = core_, alive = alive_, name = *name_, origin = caller_.origin,
-            this](const Result<ViewPtr>& view) {
-      using Found = Result<std::optional<kv::KeyValue>>;
-      const Status current = CheckCurrent(view);
-      const auto found = std::make_shared<Found>(current.ok() ? FindElected(**view, name, origin)
-                                                              : Found(current));
-      const Revision at = view.ok() ? (*view)->revision() : Revision();
-      core->ToClientThread([alive, this, found, at] {
-        if (*alive) OnFound(*found, at);
-      });
+    auto make_request = [alive = alive_, this] {
+      return *alive ? std::optional(RangeOfElected(*name_)) : std::nullopt;
     };
+    FindFirstKey(core_, caller_, std::move(make_request),
+                 [core = core_, alive = alive_, this](Result<FirstKey> found) {
+                   core->ToClientThread([alive, this, found = std::move(found)]() mutable {
+                     if (*alive) OnFound(std::move(found));
+                   });
+                 });
   }
 
-  void OnFound(const Result<std::optional<kv::KeyValue>>& found, Revision at) {
+  void OnFound(Result<FirstKey> found) {
     if (!found.ok()) return End(AsEtcdClientError(found.status()));
     accounting_.Audit({});
-    const std::optional<kv::KeyValue>& elected = *found;
-    if (elected.has_value() && elected->mod != last_sent_) {
-      last_sent_ = elected->mod;
-      v3electionpb::LeaderResponse response;
-      *response.mutable_header() = core_->Header(at);
-      Write(*elected, response.mutable_kv());
+    const Revision at = found->view->revision();
+    if (found->kv.has_value() && found->kv->mod != last_sent_) {
+      last_sent_ = found->kv->mod;
+      const v3electionpb::LeaderResponse response = DescribeElected(*core_, *std::move(found));
       accounting_.CountReply(response.ByteSizeLong());
       const net::WriteResult result = call_.Write(net::SerializeMessage(response));
       if (result == net::WriteResult::kGone) return;
@@ -184,6 +187,7 @@ class ObserveStream final : public net::CallHandler, public OpenStream {
   const std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
   KeyWatcher follower_;
   std::optional<std::string> name_;
+  size_t reserved_bytes_ = 0;  // in the WatcherMemory
   Revision last_sent_;
   bool writable_ = true;
   bool behind_ = false;

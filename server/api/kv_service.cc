@@ -1,5 +1,6 @@
 #include <google/protobuf/arena.h>
 
+#include <algorithm>
 #include <memory>
 #include <optional>
 #include <utility>
@@ -37,13 +38,10 @@ void Read(const CorePtr& core, bool serializable, const Reply& reply, Answer ans
   core->Read(Core::Where::kClientThread, std::move(read), reply.waiter(), key);
 }
 
-// The scan gets its view when it starts, because a view keeps deleted data on the disk.
 void QueueScan(const CorePtr& core, bool serializable, const Reply& reply,
                std::unique_ptr<Scan> scan) {
-  Read(core, serializable, reply,
-       [scan = std::move(scan)](const kv::ReadView& /*view*/, const Reply& to) mutable {
-         to.core().scans().Add(to, std::move(scan));
-       });
+  if (serializable) return core->scans().Add(reply, std::move(scan));
+  core->scans().AddAfterRead(reply, std::move(scan));
 }
 
 void NoteRead(const Reply& reply) {
@@ -78,7 +76,8 @@ std::unique_ptr<SingleKeyRead> TakeRead(Core::UsedObjects* used) {
 // Runs first on the client thread, where waiting for the disk would delay all clients. If the read
 // fails there, the pool repeats it with more effort. A read that has to wait for its value goes to
 // the end of the pool's queue once, so that the disk reads the values of many gets at the same
-// time.
+// time. A large value is read by a scan, which waits until the client has taken its earlier
+// replies.
 void AnswerSingleKey(const kv::ReadView& view, std::unique_ptr<SingleKeyRead> read,
                      const Reply& reply) {
   auto& [request, origin] = *read;
@@ -90,6 +89,13 @@ void AnswerSingleKey(const kv::ReadView& view, std::unique_ptr<SingleKeyRead> re
   kv::RangeResult own_result;
   kv::RangeResult* const result = is_on_pool ? &own_result : &core.used().result;
   const Status status = view.Range(request, result);
+  if (status.code() == Code::kResourceExhausted && request.effort != kv::ReadEffort::kWait) {
+    request.effort = kv::ReadEffort::kWait;
+    return core.ToClientThread([reply, scan = MakeRangeScan(&core, std::move(request), origin,
+                                                            RangeFormat::kWhole)]() mutable {
+      reply.core().scans().Add(reply, std::move(scan));
+    });
+  }
   if (!status.ok() && request.effort != kv::ReadEffort::kWait) {
     request.effort = is_on_pool ? kv::ReadEffort::kWait : kv::ReadEffort::kSearch;
     return core.ToPool([reply, read = std::move(read)]() mutable {
@@ -240,18 +246,6 @@ Result<Payload> EncodeReadTxn(Core* core, kv::Outcome&& outcome) {
   return EncodeTxn(*core, std::move(outcome));
 }
 
-void AnswerSmallTxn(const CorePtr& core, const kv::ReadView& view, const kv::TxnOp& txn,
-                    const kv::Origin& origin, const Reply& reply) {
-  const kv::KvError refused = kv::AuthoriseReads(view.auth(), origin, txn);
-  if (refused != kv::KvError::kNone) return reply.Fail(StatusOf(refused));
-  auto outcome = kv::ReadTxn(view, txn, core->options().max_response_bytes);
-  NoteRead(reply);
-  if (!outcome.ok()) return reply.Fail(ReadFailure(outcome.status()));
-  Result<Payload> message = EncodeReadTxn(core.get(), std::move(*outcome));
-  if (!message.ok()) return reply.Fail(message.status());
-  reply.Send(std::move(*message));
-}
-
 // A read-only transaction over ranges or many keys. Its reply is collected in memory.
 class TxnScan final : public Scan {
  public:
@@ -267,6 +261,9 @@ class TxnScan final : public Scan {
       if (slice->is_over()) return {};
       const Result<size_t> bytes = reader_->Step();
       if (!bytes.ok()) return ReadFailure(bytes.status());
+      if (reader_->held_bytes() > core_->options().max_txn_read_bytes) {
+        return StatusOf(kv::KvError::kAnswerTooLarge);
+      }
       slice->CountStep(*bytes);
     }
     KEEL_ASSIGN_OR_RETURN(Payload message, EncodeReadTxn(core_, reader_->TakeOutcome()));
@@ -282,26 +279,62 @@ class TxnScan final : public Scan {
   std::optional<kv::TxnReader> reader_;
 };
 
+// Returns whether the transaction has only a few gets, and compares no values.
+bool IsSmall(const kv::TxnOp& txn, const kv::TxnReadSummary& reads) {
+  const auto is_get = [](const kv::RequestOp& op) {
+    return std::holds_alternative<kv::RangeRequest>(op);
+  };
+  return reads.single_keys && reads.count <= kClientThreadReadsMax &&
+         std::ranges::all_of(txn.success, is_get) && std::ranges::all_of(txn.failure, is_get) &&
+         std::ranges::count(txn.compares, kv::CompareTarget::kValue, &kv::Compare::target) == 0;
+}
+
+void SetEffort(kv::ReadEffort effort, kv::TxnOp* txn) {
+  for (auto* branch : {&txn->success, &txn->failure}) {
+    for (kv::RequestOp& op : *branch) {
+      if (auto* range = std::get_if<kv::RangeRequest>(&op)) range->effort = effort;
+    }
+  }
+}
+
+// A scan takes over if a value is large or not cached.
+void AnswerSmallTxn(const kv::ReadView& view, kv::TxnOp txn, const kv::Origin& origin,
+                    const Reply& reply) {
+  Core& core = reply.core();
+  const kv::KvError refused = kv::AuthoriseReads(view.auth(), origin, txn);
+  if (refused != kv::KvError::kNone) return reply.Fail(StatusOf(refused));
+  SetEffort(kv::ReadEffort::kCached, &txn);
+  auto outcome = kv::ReadTxn(view, txn, core.options().max_response_bytes);
+  if (!outcome.ok()) {
+    SetEffort(kv::ReadEffort::kWait, &txn);
+    return core.scans().Add(reply, std::make_unique<TxnScan>(&core, std::move(txn), origin));
+  }
+  NoteRead(reply);
+  Result<Payload> message = EncodeReadTxn(&core, std::move(*outcome));
+  if (!message.ok()) return reply.Fail(message.status());
+  reply.Send(std::move(*message));
+}
+
 void Txn(const CorePtr& core, pb::TxnRequest& message, const Caller& caller, const Reply& reply) {
   reply.trace()->SetKey(KeyOf(message));
   Result<kv::TxnOp> txn = ToTxn(&message);
   if (!txn.ok()) return reply.Fail(txn.status());
   const kv::TxnReadSummary reads = kv::SummarizeReads(*txn);
-  // In a session, a read-only transaction is a command too: every retry must get the reply of the
-  // first attempt.
-  if (!reads.only || !caller.origin.session.IsNone()) {
+  // In a session, reads of single keys are a command too, so that a retry gets the reply of the
+  // first attempt. Ranges never are: a user who may only read could delay all writes with them.
+  if (!reads.only || (reads.single_keys && !caller.origin.session.IsNone())) {
     return ProposeTxn(core, std::move(*txn), caller, reply);
   }
   const kv::KvError bad = kv::ValidateTxn(*txn, {.txn_ops_max = core->options().max_txn_ops});
   if (bad != kv::KvError::kNone) return reply.Fail(StatusOf(bad));
-  if (!reads.single_keys || reads.count > kClientThreadReadsMax) {
+  if (!IsSmall(*txn, reads)) {
     return QueueScan(core, IsSerializable(message), reply,
                      std::make_unique<TxnScan>(core.get(), std::move(*txn), caller.origin));
   }
   Read(core, IsSerializable(message), reply,
-       [core, txn = std::move(*txn), origin = caller.origin](const kv::ReadView& view,
-                                                             const Reply& to) {
-         AnswerSmallTxn(core, view, txn, origin, to);
+       [txn = std::move(*txn), origin = caller.origin](const kv::ReadView& view,
+                                                       const Reply& to) mutable {
+         AnswerSmallTxn(view, std::move(txn), origin, to);
        });
 }
 

@@ -1,16 +1,18 @@
 #include <algorithm>
-#include <deque>
 #include <map>
+#include <memory>
 #include <optional>
 #include <string>
 #include <utility>
 
 #include "api/etcdserverpb/lease.pb.h"
 #include "base/coding.h"
+#include "kv/auth/authorise.h"
 #include "kv/mvcc/layout.h"
 #include "kv/mvcc/version_iterator.h"
 #include "server/api/add_services.h"
 #include "server/api/methods.h"
+#include "server/api/scan_queue.h"
 
 namespace keel::api {
 
@@ -72,7 +74,7 @@ void Revoke(const CorePtr& core, const pb::LeaseRevokeRequest& message, const Ca
                 });
 }
 
-// ---- remaining time and list of leases: read from a view on the pool ----
+// ---- remaining time and list of leases: both are scans ----
 
 // Returns nothing if the lease does not exist.
 Result<std::optional<uint64_t>> GrantedOf(const kv::ReadView& view, kv::LeaseId id) {
@@ -88,70 +90,124 @@ Result<std::optional<uint64_t>> GrantedOf(const kv::ReadView& view, kv::LeaseId 
   return std::optional<uint64_t>(ttl_s);
 }
 
-Status AddKeys(const kv::ReadView& view, kv::LeaseId id, pb::LeaseTimeToLiveResponse* response) {
-  const std::string prefix = view.layout().NumberKey(kv::Family::kAttached, id.value());
-  const auto iterator = view.Iterate(false);
-  for (iterator->Seek(prefix); iterator->Valid() && iterator->key().starts_with(prefix);
-       iterator->Next()) {
-    response->add_keys(std::string(iterator->key().substr(prefix.size())));
-  }
-  return iterator->status();
+bool MayAccessAll(const kv::ReadView& view, const kv::Origin& origin) {
+  return view.auth().CheckRoot(origin) == kv::KvError::kNone;
 }
 
 // Listing a lease or its keys needs permission to read those keys, and renewing it permission to
 // write them.
-//
-// This checks up to `keys_max` keys from `from` on, and returns the next key if there is one.
-Result<std::optional<std::string>> CheckSomeAttached(const kv::ReadView& view,
-                                                     const kv::Origin& origin, kv::LeaseId id,
-                                                     kv::AuthState::Access access,
-                                                     const std::string& from, size_t keys_max) {
-  const std::string prefix = view.layout().NumberKey(kv::Family::kAttached, id.value());
-  const auto iterator = view.Iterate(true);
-  for (iterator->Seek(prefix + from); iterator->Valid() && iterator->key().starts_with(prefix);
-       iterator->Next()) {
-    const kv::KeyRange key{.begin = std::string(iterator->key().substr(prefix.size())), .end = {}};
-    if (keys_max-- == 0) return std::optional(key.begin);
-    KEEL_RETURN_IF_ERROR(StatusOf(view.auth().CheckKeys(origin, key, access)));
-  }
-  if (!iterator->status().ok()) return Unmapped(iterator->status());
-  return std::optional<std::string>();
-}
-
-bool MayAccessAll(const kv::ReadView& view, const kv::Origin& origin) {
-  return !view.auth().enabled() || view.auth().CheckRoot(origin) == kv::KvError::kNone;
-}
-
 Status CheckAttached(const kv::ReadView& view, const kv::Origin& origin, kv::LeaseId id,
                      kv::AuthState::Access access) {
   if (MayAccessAll(view, origin)) return {};
-  return CheckSomeAttached(view, origin, id, access, "", SIZE_MAX).status();
+  const std::string prefix = view.layout().NumberKey(kv::Family::kAttached, id.value());
+  const auto iterator = view.Iterate(true);
+  iterator->Seek(prefix);
+  // As in etcd, a lease without keys needs no valid user.
+  if (iterator->status().ok() && (!iterator->Valid() || !iterator->key().starts_with(prefix)))
+    return {};
+  KEEL_RETURN_IF_ERROR(StatusOf(view.auth().CheckUser(origin)));
+  const Result<bool> may = kv::MayAccessAttached({.auth = &view.auth(), .layout = &view.layout()},
+                                                 iterator.get(), origin.user, id, access);
+  if (!may.ok()) return Unmapped(may.status());
+  return *may ? Status() : StatusOf(kv::KvError::kPermissionDenied);
 }
 
-void AnswerTimeToLive(const CorePtr& core, const pb::LeaseTimeToLiveRequest& message,
-                      const node::LeaseQueryResult& left, const kv::ReadView& view,
-                      const kv::Origin& origin, const Reply& reply) {
-  if (message.keys()) {
-    Status refused = CheckAttached(view, origin, IdOf(message.id()), kv::AuthState::Access::kRead);
-    if (!refused.ok()) return reply.Fail(std::move(refused));
+// Adds each record of the engine that has a given prefix to a reply.
+template <class Response>
+class RecordScan : public Scan {
+ public:
+  RecordScan(Core* core, kv::Origin origin) : origin_(std::move(origin)), core_(core) {}
+
+  [[nodiscard]] Status Start(const kv::ReadView& view) final {
+    view_ = &view;
+    *response_.mutable_header() = core_->Header(view.revision());
+    KEEL_ASSIGN_OR_RETURN(prefix_, Begin());
+    if (prefix_.empty()) return {};
+    iterator_ = view.Iterate(false);
+    iterator_->Seek(prefix_);
+    return {};
   }
-  pb::LeaseTimeToLiveResponse response;
-  *response.mutable_header() = core->Header(view.revision());
-  response.set_id(message.id());
-  response.set_ttl(-1);
-  const auto granted_s = GrantedOf(view, IdOf(message.id()));
-  if (!granted_s.ok()) return reply.Fail(Unmapped(granted_s.status()));
-  if (left.found && granted_s->has_value()) {
-    response.set_ttl(static_cast<int64_t>(left.seconds));
-    response.set_grantedttl(static_cast<int64_t>(**granted_s));
-    if (message.keys()) {
-      if (const Status read = AddKeys(view, IdOf(message.id()), &response); !read.ok()) {
-        return reply.Fail(Unmapped(read));
-      }
+  [[nodiscard]] Status Continue(Slice* slice, Output* output) final {
+    for (; iterator_ != nullptr && iterator_->Valid() && iterator_->key().starts_with(prefix_);
+         iterator_->Next()) {
+      if (slice->is_over()) return {};
+      KEEL_RETURN_IF_ERROR(Add(iterator_->key().substr(prefix_.size())));
+      held_bytes_ += kv::kKeyCostBytes + iterator_->key().size();
+      if (held_bytes_ > core_->options().max_response_bytes)
+        return StatusOf(kv::KvError::kAnswerTooLarge);
+      slice->CountStep(iterator_->key().size());
     }
+    if (iterator_ != nullptr && !iterator_->status().ok()) return Unmapped(iterator_->status());
+    output->EndWith(net::SerializeMessage(response_));
+    return {};
   }
-  reply.Send(response);
-}
+  [[nodiscard]] size_t held_bytes() const final { return held_bytes_; }
+
+ protected:
+  // Returns the prefix, or an empty string if the reply needs no records.
+  [[nodiscard]] virtual Result<std::string> Begin() = 0;
+  // Gets the part of a record's key after the prefix.
+  [[nodiscard]] virtual Status Add(std::string_view rest) = 0;
+
+  const kv::Origin origin_;
+  const kv::ReadView* view_ = nullptr;
+  Response response_;
+
+ private:
+  Core* const core_;
+  std::string prefix_;
+  std::unique_ptr<kv::EngineIterator> iterator_;
+  size_t held_bytes_ = 0;
+};
+
+class TimeToLiveScan final : public RecordScan<pb::LeaseTimeToLiveResponse> {
+ public:
+  TimeToLiveScan(Core* core, const kv::Origin& origin, const pb::LeaseTimeToLiveRequest& request,
+                 const node::LeaseQueryResult& left)
+      : RecordScan(core, origin),
+        id_(IdOf(request.id())),
+        wants_keys_(request.keys()),
+        left_(left) {}
+
+ private:
+  [[nodiscard]] Result<std::string> Begin() override {
+    if (wants_keys_) {
+      KEEL_RETURN_IF_ERROR(CheckAttached(*view_, origin_, id_, kv::AuthState::Access::kRead));
+    }
+    response_.set_id(static_cast<int64_t>(id_.value()));
+    response_.set_ttl(-1);
+    const auto granted_s = GrantedOf(*view_, id_);
+    if (!granted_s.ok()) return Unmapped(granted_s.status());
+    if (!left_.found || !granted_s->has_value()) return std::string();
+    response_.set_ttl(static_cast<int64_t>(left_.seconds));
+    response_.set_grantedttl(static_cast<int64_t>(**granted_s));
+    return wants_keys_ ? view_->layout().NumberKey(kv::Family::kAttached, id_.value())
+                       : std::string();
+  }
+  [[nodiscard]] Status Add(std::string_view key) override {
+    response_.add_keys(std::string(key));
+    return {};
+  }
+
+  const kv::LeaseId id_;
+  const bool wants_keys_;
+  const node::LeaseQueryResult left_;
+};
+
+class LeasesScan final : public RecordScan<pb::LeaseLeasesResponse> {
+ public:
+  using RecordScan::RecordScan;
+
+ private:
+  [[nodiscard]] Result<std::string> Begin() override {
+    return view_->layout().Prefix(kv::Family::kLeases);
+  }
+  [[nodiscard]] Status Add(std::string_view id) override {
+    const kv::LeaseId lease(kv::DecodeBigEndian64(id));
+    response_.add_leases()->set_id(static_cast<int64_t>(lease.value()));
+    return CheckAttached(*view_, origin_, lease, kv::AuthState::Access::kRead);
+  }
+};
 
 void TimeToLive(const CorePtr& core, const pb::LeaseTimeToLiveRequest& message,
                 const Caller& caller, const Reply& reply) {
@@ -159,36 +215,15 @@ void TimeToLive(const CorePtr& core, const pb::LeaseTimeToLiveRequest& message,
                                                    reply](const node::LeaseQueryResult& left) {
     if (!left.led) return reply.Fail(StatusOf(ApiError::kNoLeader));
     core->ToClientThread([=] {
-      core->Read(Core::Where::kPool,
-                 [core, message, origin, reply, left](const Result<ViewPtr>& view) {
-                   if (Status why = CheckCurrent(view); !why.ok())
-                     return reply.Fail(std::move(why));
-                   AnswerTimeToLive(core, message, left, **view, origin, reply);
-                 });
+      core->scans().AddAfterRead(
+          reply, std::make_unique<TimeToLiveScan>(core.get(), origin, message, left));
     });
   });
 }
 
 void Leases(const CorePtr& core, const pb::LeaseLeasesRequest& /*message*/, const Caller& caller,
             const Reply& reply) {
-  core->Read(
-      Core::Where::kPool, [core, origin = caller.origin, reply](const Result<ViewPtr>& view) {
-        if (Status why = CheckCurrent(view); !why.ok()) return reply.Fail(std::move(why));
-        pb::LeaseLeasesResponse response;
-        *response.mutable_header() = core->Header((*view)->revision());
-        const std::string family = (*view)->layout().Prefix(kv::Family::kLeases);
-        const auto iterator = (*view)->Iterate(false);
-        for (iterator->Seek(family); iterator->Valid() && iterator->key().starts_with(family);
-             iterator->Next()) {
-          const std::string_view id = iterator->key().substr(family.size());
-          const kv::LeaseId lease(kv::DecodeBigEndian64(id));
-          Status refused = CheckAttached(**view, origin, lease, kv::AuthState::Access::kRead);
-          if (!refused.ok()) return reply.Fail(std::move(refused));
-          response.add_leases()->set_id(static_cast<int64_t>(lease.value()));
-        }
-        if (const Status read = iterator->status(); !read.ok()) return reply.Fail(Unmapped(read));
-        reply.Send(response);
-      });
+  core->scans().AddAfterRead(reply, std::make_unique<LeasesScan>(core.get(), caller.origin));
 }
 
 // ---- renewals ----
@@ -239,22 +274,12 @@ class KeepAliveStream final : public net::CallHandler, public OpenStream {
 
  private:
   static constexpr size_t kWaitingMax = 1'024;
-
-  static constexpr size_t kFirstSliceKeys = 32;
-  static constexpr size_t kSliceKeys = 1'024;
   static constexpr uint64_t kOvertakenAfterMs = 250;
 
   struct Waiting {
     pb::LeaseKeepAliveResponse response;
     uint64_t received_ms = 0;
     bool answered = false;
-  };
-  // The check of a user's permission for the keys of a lease.
-  struct Check {
-    ViewPtr view;
-    kv::LeaseId id;
-    uint64_t number = 0;
-    std::string from;  // the first key that is not checked yet; empty at the start
   };
 
   [[nodiscard]] bool IsFenced() const { return core_->view()->fence() != kv::Fence::kNone; }
@@ -263,32 +288,14 @@ class KeepAliveStream final : public net::CallHandler, public OpenStream {
   void RenewIfPermitted(kv::LeaseId id, uint64_t number) {
     ViewPtr view = core_->view();
     if (MayAccessAll(*view, caller_.origin)) return Renew(id, number);
-    RunSlice({.view = std::move(view), .id = id, .number = number});
-  }
-  // Permissions are checked on a thread that does nothing else, in slices. A stream has only one
-  // slice of a large lease there at a time, so that it cannot delay the renewals of other streams.
-  void RunSlice(Check check) {
-    core_->renewals().Post([core = core_, origin = caller_.origin, alive = alive_, this, check] {
-      auto next = CheckSomeAttached(*check.view, origin, check.id, kv::AuthState::Access::kWrite,
-                                    check.from, check.from.empty() ? kFirstSliceKeys : kSliceKeys);
-      core->ToClientThread([alive, this, check, next = std::move(next)] {
-        if (*alive) OnSlice(check, next);
+    // The check may wait for the disk, so it runs on a thread that does nothing else.
+    core_->renewals().Post([core = core_, origin = caller_.origin, alive = alive_, this,
+                            view = std::move(view), id, number] {
+      Status why = CheckAttached(*view, origin, id, kv::AuthState::Access::kWrite);
+      core->ToClientThread([alive, this, id, number, why = std::move(why)] {
+        if (*alive) why.ok() ? Renew(id, number) : Deny(id, why);
       });
     });
-  }
-  void OnSlice(Check check, const Result<std::optional<std::string>>& next) {
-    if (!next.ok()) return Deny(check.id, next.status());
-    const bool is_first_slice = check.from.empty();
-    if (next->has_value()) {
-      check.from = **next;
-      if (is_first_slice) long_checks_.push_back(check);
-      if (!is_first_slice || long_checks_.size() == 1) RunSlice(std::move(check));
-      return;
-    }
-    Renew(check.id, check.number);
-    if (is_first_slice) return;
-    long_checks_.pop_front();
-    if (!long_checks_.empty()) RunSlice(long_checks_.front());
   }
   // Only denied renewals go to the audit log: the others change no data, and would fill it.
   void Deny(kv::LeaseId id, const Status& why) {
@@ -345,7 +352,6 @@ class KeepAliveStream final : public net::CallHandler, public OpenStream {
   const std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
   std::map<uint64_t, Waiting> waiting_;
   uint64_t next_number_ = 0;
-  std::deque<Check> long_checks_;  // the first one is running
   bool writable_ = true;
   bool paused_ = false;
   bool half_closed_ = false;

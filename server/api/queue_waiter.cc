@@ -1,8 +1,10 @@
 #include "server/api/queue_waiter.h"
 
+#include <optional>
 #include <utility>
 
 #include "base/numbers.h"
+#include "server/api/user_turns.h"
 
 namespace keel::api {
 
@@ -30,7 +32,19 @@ QueueWaiter::QueueWaiter(std::shared_ptr<WatchDispatcher> dispatcher, const Call
       done_(std::move(done)),
       follower_(dispatcher_, [this] { Poll(); }) {}
 
-void QueueWaiter::Start() { request_.lease.IsNone() ? Grant() : Join(); }
+QueueWaiter::~QueueWaiter() {
+  core_->shared().watcher_memory.Remove(caller_.origin.user, reserved_bytes_);
+}
+
+void QueueWaiter::Start() {
+  const size_t size_bytes =
+      WatcherMemory::BytesOfWaiter(request_.name.size() + request_.value.size());
+  if (!core_->ReserveWatcherMemory(caller_.origin, size_bytes)) {
+    return std::move(done_)(TooManyRequests(WatcherMemory::kFull));
+  }
+  reserved_bytes_ = size_bytes;
+  request_.lease.IsNone() ? Grant() : Join();
+}
 
 void QueueWaiter::Grant() {
   request_.lease = kv::LeaseId(core_->GenerateId());
@@ -93,33 +107,37 @@ void QueueWaiter::Proclaim() {
 // Looks for the newest key that is older than this client's key. Its owner is directly ahead of
 // this client in the queue.
 void QueueWaiter::Poll() {
-  const ViewPtr now = core_->view();
-  const kv::KeyRange queue = kv::PrefixRange(PrefixOf(request_.name));
-  const kv::KvError refused =
-      now->auth().CheckKeys(caller_.origin, queue, kv::AuthState::Access::kRead);
-  if (refused != kv::KvError::kNone) return Finish(StatusOf(refused));
-  core_->pool().Post([self = shared_from_this(), view = now, queue] {
-    kv::RangeRequest request{.keys = queue, .limit = 1};
+  auto make_request = [self = shared_from_this()]() -> std::optional<kv::RangeRequest> {
+    if (self->given_up_) return std::nullopt;
+    kv::RangeRequest request{.keys = kv::PrefixRange(PrefixOf(self->request_.name)), .limit = 1};
     request.sort_order = kv::SortOrder::kDescend;
     request.sort_target = kv::SortTarget::kCreate;
     request.max_create = self->revision_.Prev();
     request.keys_only = true;
-    Result<kv::RangeResult> found = view->Range(request);
-    const auto own = view->Get(self->key_, view->revision(), false);
-    const bool has_key = own.ok() && own->has_value() && (*own)->create == self->revision_;
-    auto before = std::make_shared<Result<std::string>>(
-        found.ok() ? Result<std::string>(found->kvs.empty() ? "" : found->kvs.front().key)
-                   : Result<std::string>(found.status()));
-    self->core_->ToClientThread([self, before, at = view->revision(), has_key] {
-      if (!self->given_up_) self->OnPreviousKey(*before, at, has_key);
-    });
-  });
+    return request;
+  };
+  FindFirstKey(
+      core_, caller_, std::move(make_request),
+      [self = shared_from_this()](const Result<FirstKey>& found) mutable {
+        Core& core = *self->core_;
+        if (!found.ok()) {
+          return core.ToClientThread([self = std::move(self), why = found.status()] {
+            if (!self->given_up_) self->Finish(why);
+          });
+        }
+        const Revision at = found->view->revision();
+        const auto own = found->view->Get(self->key_, at, false);
+        const bool has_key = own.ok() && own->has_value() && (*own)->create == self->revision_;
+        core.ToClientThread([self = std::move(self),
+                             before = found->kv.has_value() ? found->kv->key : "", at, has_key] {
+          if (!self->given_up_) self->OnPreviousKey(before, at, has_key);
+        });
+      });
 }
 
-void QueueWaiter::OnPreviousKey(const Result<std::string>& before, Revision at, bool has_key) {
-  if (!before.ok()) return Finish(before.status());
-  if (!before->empty()) {
-    kv::WatchRequest request{.keys = {.begin = *before}, .start = at.Next()};
+void QueueWaiter::OnPreviousKey(const std::string& before, Revision at, bool has_key) {
+  if (!before.empty()) {
+    kv::WatchRequest request{.keys = {.begin = before}, .start = at.Next()};
     request.without_puts = true;
     return follower_.Await(request);
   }

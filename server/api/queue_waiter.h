@@ -37,6 +37,7 @@ class QueueWaiter final : public std::enable_shared_from_this<QueueWaiter> {
   using Done = OnceCallback<Result<Turn>>;
   QueueWaiter(std::shared_ptr<WatchDispatcher> dispatcher, const Caller& caller,
               QueueRequest queue_request, Done done);
+  ~QueueWaiter();
 
   void Start();
   // Leaves the queue, because the client no longer waits.
@@ -51,7 +52,7 @@ class QueueWaiter final : public std::enable_shared_from_this<QueueWaiter> {
   void OnJoined(const Result<node::Applied>& applied);
   void Proclaim();
   void Poll();
-  void OnPreviousKey(const Result<std::string>& before, Revision at, bool has_key);
+  void OnPreviousKey(const std::string& before, Revision at, bool has_key);
   void Leave();
   void Finish(Result<Turn> result);
 
@@ -63,6 +64,7 @@ class QueueWaiter final : public std::enable_shared_from_this<QueueWaiter> {
   std::string key_;
   Revision revision_;
   KeyWatcher follower_;
+  size_t reserved_bytes_ = 0;  // in the WatcherMemory
   bool has_created_key_ = false;
   bool given_up_ = false;
 };

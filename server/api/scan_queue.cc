@@ -31,6 +31,15 @@ void ScanQueue::Add(const Reply& reply, std::unique_ptr<Scan> scan) {
   if (connection.waiters.size() == 1) Continue(id);
 }
 
+// The scan gets its view when it starts, because a view keeps deleted data on the disk.
+void ScanQueue::AddAfterRead(const Reply& reply, std::unique_ptr<Scan> scan) {
+  auto add = [reply, scan = std::move(scan)](const Result<ViewPtr>& view) mutable {
+    if (Status why = CheckCurrent(view); !why.ok()) return reply.Fail(std::move(why));
+    reply.core().scans().Add(reply, std::move(scan));
+  };
+  core_->Read(Core::Where::kClientThread, std::move(add), reply.waiter());
+}
+
 void ScanQueue::Continue(uint64_t id) {
   Connection& connection = connections_.at(id);
   if (connection.has_turn) return;

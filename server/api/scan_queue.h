@@ -25,6 +25,8 @@ class ScanQueue final : private LongScans::Owner {
 
   // Starts `scan` with the newest view at that time, and sends its output to `reply`.
   void Add(const Reply& reply, std::unique_ptr<Scan> scan);
+  // Like Add, but the scan sees every write that was acknowledged before this call.
+  void AddAfterRead(const Reply& reply, std::unique_ptr<Scan> scan);
 
  private:
   struct Waiter {

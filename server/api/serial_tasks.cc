@@ -7,9 +7,17 @@
 namespace keel::api {
 
 bool SerialTasks::Enter(const std::string& key, Core* core, Task later) {
+  return EnterOrQueue(key, core, &later);
+}
+
+void SerialTasks::Run(const std::string& key, Core* core, Task task) {
+  if (EnterOrQueue(key, core, &task)) std::move(task)();
+}
+
+bool SerialTasks::EnterOrQueue(const std::string& key, Core* core, Task* later) {
   const std::lock_guard lock(mutex_);
   const auto [queue, is_first] = waiters_.try_emplace(key);
-  if (!is_first) queue->second.push_back({core->shared_from_this(), std::move(later)});
+  if (!is_first) queue->second.push_back({core->shared_from_this(), std::move(*later)});
   return is_first;
 }
 

@@ -21,16 +21,16 @@ class SerialTasks {
   // Each turn must end with a call of Leave.
   [[nodiscard]] bool Enter(const std::string& key, Core* core, Task later);
   // Runs `task` in its turn, now or later.
-  template <class Function>
-  void Run(const std::string& key, Core* core, const Function& task) {
-    if (Enter(key, core, task)) task();
-  }
+  void Run(const std::string& key, Core* core, Task task);
   void Leave(const std::string& key);
   [[nodiscard]] bool HasWaiters(const std::string& key) const;
   // Drops all waiting tasks, at shutdown.
   void Clear();
 
  private:
+  // Takes `*later` only if it returns false.
+  [[nodiscard]] bool EnterOrQueue(const std::string& key, Core* core, Task* later);
+
   struct Waiter {
     std::shared_ptr<Core> core;
     Task task;

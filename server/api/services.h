@@ -37,15 +37,15 @@ struct SlowRequestRecord;
 struct ServiceOptions {
   size_t max_request_bytes = size_t{3} << 19;  // 1.5 MiB, the default of --max-request-bytes
   size_t max_txn_ops = 128;                    // the default of --max-txn-ops
-  // The budget of a transaction or a delete in the log; see kv::Command.
+  // The full budget of a command (kv::Command), and the largest reply of a read-only transaction.
   uint64_t max_txn_read_bytes = uint64_t{64} << 20;
   uint64_t watch_progress_interval_ms = 600'000;  // 0: this default; values below 100 become 100
   uint64_t election_timeout_ms = 1'000;           // the shortest lease is 1.5 times as long
   uint64_t quota_bytes = 0;                       // --quota-backend-bytes, which Status reports
   // Largest total size of the keys and values in a response that must be complete in memory. Beyond
   // it the call fails, and the error tells the client to set a limit.
-  size_t max_response_bytes = size_t{512} << 20;
-  // The memory that the watchers of one user may take on this member.
+  size_t max_response_bytes = size_t{256} << 20;
+  // The memory that the watchers of root may take on this member. Other users get a quarter of it.
   size_t user_watchers_bytes_max = size_t{512} << 20;
   // Long scans pause while a write is in progress. This is for machines with few cores.
   bool scans_give_way = false;

@@ -54,6 +54,7 @@ struct SharedState {
   SerialTasks login_hashes;
   // Writes to trees take turns, because each makes the schema checks of the others out of date.
   SerialTasks tree_writes;
+  SerialTasks user_turns;  // see user_turns.h
   // The index that was loaded last. The client threads share it, so that a schema is compiled once.
   std::mutex schemas_mutex;
   std::shared_ptr<const SchemaIndex> schemas;  // guarded by schemas_mutex

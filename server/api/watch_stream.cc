@@ -50,7 +50,8 @@ WatchStream::~WatchStream() {
 
 void WatchStream::Release(const Watcher& watcher) {
   dispatcher_->Drop(watcher.hub);
-  core_->shared().watcher_memory.Remove(caller_.origin.user, watcher.keys);
+  core_->shared().watcher_memory.Remove(caller_.origin.user,
+                                        WatcherMemory::BytesOfWatcher(watcher.keys));
 }
 
 // ---- requests of the client ----
@@ -116,9 +117,9 @@ void WatchStream::Create(const pb::WatchCreateRequest& request) {
   wanted.start = start > 0 ? Revision(static_cast<uint64_t>(start)) : now.Next();
   // A new watcher must not get compacted revisions, even if this member has not deleted them yet.
   const bool is_compacted = wanted.start < view->compacted();
-  if (!is_compacted && !core_->shared().watcher_memory.Add(
-                           caller_.origin.user, keys, core_->options().user_watchers_bytes_max)) {
-    return Refuse("the user's watchers take too much memory on this member: cancel some");
+  if (!is_compacted &&
+      !core_->ReserveWatcherMemory(caller_.origin, WatcherMemory::BytesOfWatcher(keys))) {
+    return Refuse(WatcherMemory::kFull);
   }
   pb::WatchResponse created = Head(id, now);
   created.set_created(true);

@@ -1,4 +1,5 @@
-// Limits the memory that the watchers of each user take on this member. Any thread may use it.
+// Limits the memory that each user's watchers take on this member, together with the calls that
+// wait for a lock or observe an election. Any thread may use it.
 #pragma once
 
 #include <cstddef>
@@ -12,26 +13,32 @@ namespace keel::api {
 
 class WatcherMemory {
  public:
-  // Returns false if the user has no room for the watcher. Otherwise Remove must follow.
-  [[nodiscard]] bool Add(const std::string& user, const kv::KeyRange& keys, size_t bytes_max) {
+  static constexpr char kFull[] =
+      "the user's watchers take too much memory on this member: cancel some";
+
+  // The stream, the hub and the hub's index each have a copy of the range.
+  [[nodiscard]] static size_t BytesOfWatcher(const kv::KeyRange& keys) {
+    return 400 + 3 * (keys.begin.size() + keys.end.size());
+  }
+  // Such a call has a watcher, and further copies of its request in searches and commands.
+  [[nodiscard]] static size_t BytesOfWaiter(size_t request_bytes) {
+    return 2'000 + 12 * request_bytes;
+  }
+
+  // Returns false if the user has no room. Otherwise Remove must follow.
+  [[nodiscard]] bool Add(const std::string& user, size_t size_bytes, size_t bytes_max) {
     const std::lock_guard lock(mutex_);
     const auto found = bytes_by_user_.find(user);
-    if ((found == bytes_by_user_.end() ? 0 : found->second) + BytesOf(keys) > bytes_max)
-      return false;
-    bytes_by_user_[user] += BytesOf(keys);
+    if ((found == bytes_by_user_.end() ? 0 : found->second) + size_bytes > bytes_max) return false;
+    bytes_by_user_[user] += size_bytes;
     return true;
   }
-  void Remove(const std::string& user, const kv::KeyRange& keys) {
+  void Remove(const std::string& user, size_t size_bytes) {
     const std::lock_guard lock(mutex_);
-    if ((bytes_by_user_[user] -= BytesOf(keys)) == 0) bytes_by_user_.erase(user);
+    if ((bytes_by_user_[user] -= size_bytes) == 0) bytes_by_user_.erase(user);
   }
 
  private:
-  // The stream, the hub and the hub's index each have a copy of the range.
-  [[nodiscard]] static size_t BytesOf(const kv::KeyRange& keys) {
-    return 400 + 3 * (keys.begin.size() + keys.end.size());
-  }
-
   std::mutex mutex_;
   std::map<std::string, size_t> bytes_by_user_;  // guarded by mutex_
 };

@@ -212,16 +212,14 @@ TEST(Lease, ARenewalThatWaitsForTheApplyRoleIsOvertaken) {
 
 class LeaseOfAUser : public AuthTest {
  protected:
-  // The lease 1 has no keys, and the lease 2 has more than the first two slices of a check.
+  // The lease 2 has many keys that ann may write.
   void SetUp() override {
-    for (const int64_t id : {1, 2}) {
-      pb::LeaseGrantRequest grant;
-      grant.set_id(id);
-      grant.set_ttl(600);
-      ASSERT_TRUE(
-          cluster_.Call<pb::LeaseGrantResponse>("/etcdserverpb.Lease/LeaseGrant", grant, 0, ann_)
-              .status.ok());
-    }
+    pb::LeaseGrantRequest grant;
+    grant.set_id(2);
+    grant.set_ttl(600);
+    ASSERT_TRUE(
+        cluster_.Call<pb::LeaseGrantResponse>("/etcdserverpb.Lease/LeaseGrant", grant, 0, ann_)
+            .status.ok());
     for (int first = 0; first < 1'200; first += 100) {
       pb::TxnRequest txn;
       for (int i = first; i < first + 100; ++i) {
@@ -244,18 +242,10 @@ class LeaseOfAUser : public AuthTest {
   Stream large_{&cluster_, "/etcdserverpb.Lease/LeaseKeepAlive", 0, ann_};
 };
 
-TEST_F(LeaseOfAUser, RenewalsOfALargeLeaseDoNotDelayThoseOfOtherStreams) {
-  constexpr size_t kRenewals = 200;
-  for (size_t i = 0; i < kRenewals; ++i) Renew(&large_, 2);
-  Stream small(&cluster_, "/etcdserverpb.Lease/LeaseKeepAlive", 0, ann_);
-  Renew(&small, 1);
-  pb::LeaseKeepAliveResponse kept;
-  ASSERT_TRUE(small.Next(&kept));
-  EXPECT_LT(large_.log().messages.size(), kRenewals / 2);
-  EXPECT_TRUE(cluster_.RunUntil([&] { return large_.log().messages.size() == kRenewals; }));
-}
-
 TEST_F(LeaseOfAUser, TheLastKeyOfALargeLeaseIsCheckedToo) {
+  Renew(&large_, 2);
+  pb::LeaseKeepAliveResponse kept;
+  ASSERT_TRUE(large_.Next(&kept));
   ASSERT_TRUE(cluster_.Put("z", "", {.lease = 2, .metadata = root_}).status.ok());
   Renew(&large_, 2);
   ASSERT_TRUE(large_.WaitDone());

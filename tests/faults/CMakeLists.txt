@@ -24,6 +24,7 @@ if(TARGET keeld)
   keel_faults(disk SECONDS 900)
   keel_faults(many_clients SECONDS 240)
   keel_faults(attacks SECONDS 400)
+  keel_faults(costs SECONDS 600)
   keel_faults(api_fuzz SECONDS 400 SLOW_SECONDS 3000)
   keel_check(faults_leases_slow LABELS slow TIMEOUT 600 HEAVY
              COMMAND ${KEEL_SYSTEM_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/leases_suite.py

@@ -9,6 +9,7 @@ Usage: api_fuzz_suite.py [--server PATH/TO/keeld] [--slow] [--seed N]"""
 
 import collections
 import contextlib
+import pathlib
 import random
 import sys
 
@@ -16,7 +17,7 @@ sys.path.append(sys.path[0] + "/../support")
 
 import grpc
 from adaptive_timeout import wait_for
-from cluster import field
+from cluster import Cluster, end_client, field
 from google.protobuf import descriptor_pb2, descriptor_pool, empty_pb2, message_factory
 from google.protobuf.descriptor import FieldDescriptor as Field
 from suite import Suite, check, equal, option
@@ -30,6 +31,7 @@ CALL_TIMEOUT_S = 0.1
 TEXTS = ("", "a", "b", "a/", "a/b", "c", "\0", "http://127.0.0.1:1", "{}", "x" * 5_000)
 NUMBERS = (0, 0, 0, 1, 1, 2, 3, 7, 100, -1, -7, 2**31 - 1, 2**63 - 1, -(2**63))
 NUMBER_BITS = {Field.CPPTYPE_INT32: -32, Field.CPPTYPE_INT64: -64, Field.CPPTYPE_UINT32: 32, Field.CPPTYPE_UINT64: 64}
+STANDBY = "/keel.api.Standby/"
 STATES = ("plain", "no_space", "corrupt", "fenced", "auth")
 
 
@@ -149,11 +151,23 @@ class Fuzzer:
         if state in ("no_space", "corrupt"):
             self.call("/etcdserverpb.Maintenance/Alarm", action=1, alarm=STATES.index(state), memberID=1)
         elif state == "fenced":
-            self.call("/keel.api.Standby/Fence", fence=1, target_id=1)
+            self.call(STANDBY + "Fence", fence=1, target_id=1)
         elif state == "auth":
             self.call("/etcdserverpb.Auth/AuthEnable")
             self.log_in()
             self.session = self.call("/keel.api.Session/Open").session
+
+    def become_standby(self):
+        """Requires that nobody has written to the cluster."""
+        with Cluster(self.cluster.program, nodes=1) as source:
+            wait_for("a put at the source", lambda: source.members[0].put("a", "b"), TIMEOUT_S)
+            keelctl = str(pathlib.Path(self.cluster.program).with_name("keelctl"))
+            follower = self.cluster.start_client(keelctl, "standby", "follow", "--from", source.members[0].endpoint)
+            try:
+                wait_for("a complete copy", lambda: (status := self.call(STANDBY + "Status")).is_standby and not status.is_loading, TIMEOUT_S)
+            finally:
+                end_client(follower, TIMEOUT_S)
+        self.session = self.call("/keel.api.Session/Open").session
 
     def log_in(self):
         self.root = []
@@ -166,7 +180,9 @@ class Fuzzer:
             self.log_in()
             for alarm in self.call("/etcdserverpb.Maintenance/Alarm").alarms:
                 self.call("/etcdserverpb.Maintenance/Alarm", action=2, alarm=alarm.alarm, memberID=alarm.memberID)
-            self.call("/keel.api.Standby/Fence")
+            self.call(STANDBY + "Fence")
+            if self.call(STANDBY + "Status").is_standby:
+                self.call(STANDBY + "Promote")
             self.call("/etcdserverpb.Auth/AuthDisable")
             self.root = []
             for member in self.call("/etcdserverpb.Cluster/MemberList", linearizable=True).members:
@@ -183,17 +199,22 @@ def fuzz(cluster, rounds):
     with contextlib.ExitStack() as stack:
         fuzzer = Fuzzer(cluster, stack, SEED)
         print(f"seed {SEED}, {len(fuzzer.methods)} methods")
-        fuzzer.call("/etcdserverpb.Auth/UserAdd", name="root", password="root")
-        fuzzer.call("/etcdserverpb.Auth/RoleAdd", name="root")
-        fuzzer.call("/etcdserverpb.Auth/UserGrantRole", user="root", role="root")
         # These methods could change the state at once, so they come last in a round.
-        changing = [path for path in fuzzer.methods if path.endswith(("/AuthEnable", "/AuthDisable", "/Alarm", "/Fence"))]
-        for number in range(rounds):
-            state = STATES[number % len(STATES)]
-            fuzzer.enter(state)
+        changing = [path for path in fuzzer.methods if path.endswith(("/AuthEnable", "/AuthDisable", "/Alarm", "/Fence", "/Promote"))]
+
+        def run_round():
             fuzzer.call_randomly([path for path in fuzzer.methods if path not in changing], 3)
             fuzzer.call_randomly(changing, 3)
             wait_for("the cluster takes writes again", fuzzer.becomes_plain, TIMEOUT_S)
+
+        fuzzer.become_standby()
+        run_round()
+        fuzzer.call("/etcdserverpb.Auth/UserAdd", name="root", password="root")
+        fuzzer.call("/etcdserverpb.Auth/RoleAdd", name="root")
+        fuzzer.call("/etcdserverpb.Auth/UserGrantRole", user="root", role="root")
+        for number in range(rounds):
+            fuzzer.enter(STATES[number % len(STATES)])
+            run_round()
             # The others cut their logs meanwhile, so that this member may need a snapshot.
             late = cluster.members[1 + number % 2]
             late.kill()

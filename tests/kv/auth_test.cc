@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 
 #include <string>
+#include <vector>
 
 #include "tests/kv/support/store_world.h"
 
@@ -37,6 +38,42 @@ class AuthTest : public testing::Test {
 
   StoreWorld world_;
 };
+
+TEST_F(AuthTest, OnlyRootMayHaveAnyNumberOfLeases) {
+  world_.user_leases_max = 2;
+  Do({.action = AuthAction::kUserAdd, .user = "bob"});
+  const auto grant = [this](uint64_t id, const std::string& user) {
+    world_.Restart();
+    return world_.Apply(LeaseGrantOp{.id = LeaseId(id), .ttl_s = 600}, As(user)).error;
+  };
+  for (const uint64_t id : {1, 2}) EXPECT_EQ(grant(id, "ann"), KvError::kNone);
+  world_.Apply(LeaseCheckpointOp{.remainders = {{.id = LeaseId(1), .remaining_s = 5}}}, Root());
+  EXPECT_EQ(grant(3, "ann"), KvError::kTooManyLeases);
+  EXPECT_EQ(grant(3, "bob"), KvError::kNone);
+  for (const uint64_t id : {4, 5, 6}) EXPECT_EQ(grant(id, "root"), KvError::kNone);
+  EXPECT_EQ(world_.Apply(LeaseRevokeOp{.ids = {LeaseId(1)}}, Root()).error, KvError::kNone);
+  EXPECT_EQ(world_.Apply(LeaseGrantOp{.id = LeaseId(7), .ttl_s = 9}, As("ann")).error,
+            KvError::kNone);
+  EXPECT_EQ(world_.Apply(LeaseGrantOp{.id = LeaseId(8), .ttl_s = 9}, As("ann")).error,
+            KvError::kTooManyLeases);
+}
+
+TEST_F(AuthTest, AnyForbiddenKeyOfALeaseIsFoundBetweenThePermittedOnes) {
+  Grant(PermissionKind::kWrite, {.begin = "h", .end = {}});
+  Grant(PermissionKind::kWrite, {.begin = "y", .end = std::string(1, '\0')});
+  const LeaseId lease(1);
+  world_.Apply(LeaseGrantOp{.id = lease, .ttl_s = 600}, Root());
+  for (const char* key : {"b", "c", "e", "h", "y", "z"})
+    world_.Apply(PutOp{.key = key, .lease = lease}, Root());
+  for (const std::string& key : std::vector<std::string>{"a", "f", std::string("h\0", 2), "x"}) {
+    EXPECT_EQ(world_.Apply(PutOp{.key = "b", .lease = lease}, As("ann")).error, KvError::kNone);
+    world_.Apply(PutOp{.key = key, .lease = lease}, Root());
+    EXPECT_EQ(world_.Apply(PutOp{.key = "b", .lease = lease}, As("ann")).error,
+              KvError::kPermissionDenied)
+        << key;
+    world_.Apply(PutOp{.key = key}, Root());
+  }
+}
 
 TEST_F(AuthTest, AdjacentRangesAreMerged) {
   const AuthState& auth = world_.store().auth();

@@ -126,6 +126,20 @@ TEST_F(BudgetTest, OnlyThePreviousValuesOfADeleteCount) {
   EXPECT_EQ(std::get<DeleteRangeResult>(Apply(DeleteRangeOp{.keys = all_}, 1).answer).deleted, 5u);
 }
 
+TEST_F(BudgetTest, ATrialCountsDeletedKeysAndLeavesNoRefusalInItsSession) {
+  Apply(SessionOpenOp{.id = SessionId(7)});
+  Command remove{.origin = {.session = SessionId(7), .sequence = 1},
+                 .operation = DeleteRangeOp{.keys = all_},
+                 .budget_bytes = 100,
+                 .is_trial = true};
+  const std::string trial = EncodeCommand(remove);
+  EXPECT_EQ(world_.ApplyBytes(trial).error, KvError::kOverBudget);
+  remove.is_trial = false;
+  const Outcome outcome = world_.ApplyBytes(EncodeCommand(remove));
+  EXPECT_EQ(std::get<DeleteRangeResult>(outcome.answer).deleted, 10u);
+  EXPECT_EQ(world_.ApplyBytes(trial), outcome);
+}
+
 TEST_F(BudgetTest, AMemberWithoutTheClientBuildsNoReply) {
   const Outcome outcome = Apply(DeleteRangeOp{.keys = all_, .prev_kv = true});
   EXPECT_EQ(std::get<DeleteRangeResult>(outcome.answer).previous.size(), 10u);

@@ -46,7 +46,10 @@ class StoreWorld {
   // Reopens the store on the same engine.
   void Restart() {
     store_.reset();
-    StoreOptions options{.engine = &engine_, .sessions = limits_, .counts = &counts};
+    StoreOptions options{.engine = &engine_,
+                         .sessions = limits_,
+                         .user_leases_max = user_leases_max,
+                         .counts = &counts};
     options.on_events = [this](std::span<const EventView> applied) {
       for (const EventView& event : applied) events.push_back(CopyOf(event));
     };
@@ -63,6 +66,7 @@ class StoreWorld {
   Term term{1};
   uint64_t now_ms = 1'000;
   bool is_awaited = true;
+  size_t user_leases_max = StoreOptions().user_leases_max;  // takes effect at the next Restart
   std::vector<Event> events;
   OperationCounts counts;
   std::function<void(LeaseId, const Lease*)> on_lease;

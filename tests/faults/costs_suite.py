@@ -1,0 +1,87 @@
+#!/usr/bin/env python3
+"""Sends each request of the table of costs without a login, as a reader and as a writer, and reads no reply.
+
+No member may use much CPU time or memory for that. The limits do not depend on how busy the machine is, and they are
+several times what the requests need. Usage: costs_suite.py [--server PATH/TO/keeld]"""
+
+import contextlib
+import sys
+import time
+
+sys.path.append(sys.path[0] + "/../support")
+
+import grpc
+import http2
+from api_fuzz_suite import read_methods
+from attacks_suite import KV, MIB, TIMEOUT_S, peak_bytes
+from calls import rpc
+from costs import OK, TABLE, WAITS, encode_calls, open_session, prepare
+from suite import Suite, equal
+
+SUITE = Suite("costs")
+CPU_S_MAX = 3
+MEMORY_BYTES_MAX = 400 * MIB
+
+
+def await_quiet(cluster, channels, metadata):
+    """Waits until all members have applied the writes so far, and seem idle. On a busy machine some reads may still run."""
+    put = rpc.PutRequest(key=b"other/").SerializeToString()
+    for reply in [channel.unary_unary(KV + "Put").future(put, TIMEOUT_S, metadata=metadata) for channel in channels]:
+        reply.result()
+    used_s = None
+    while used_s != (used_s := cluster.cpu_s()):
+        time.sleep(0.02)
+
+
+def send(stack, member, frames):
+    """Returns when the member has read all frames."""
+    client = stack.enter_context(contextlib.closing(http2.Connection(member)))
+    client.socket.settimeout(TIMEOUT_S)
+    client.begin()
+    client.socket.sendall(frames + http2.frame(http2.PING, 0, 0, b"the end."))
+    while (frame := client.read_frame())[3] != b"the end.":
+        if frame[:2] == (http2.PING, 0):
+            client.socket.sendall(http2.frame(http2.PING, http2.ACK, 0, frame[3]))
+
+
+def result_of(channel, path, attack, metadata):
+    replies = channel.stream_stream(path)(iter([attack.encoded]), 0.2 if attack.result == WAITS else TIMEOUT_S, metadata=metadata)
+    try:
+        next(replies)
+        return OK
+    except grpc.RpcError as error:
+        return error.code().name
+    finally:
+        replies.cancel()
+
+
+@SUITE.case(extra=("--bcrypt-cost=4", "--auth-token-ttl=3600", "--election-timeout=5000"))
+def no_request_costs_a_member_much(cluster):
+    users, member, failures = prepare(cluster), cluster.follower(), []
+    with contextlib.ExitStack() as opened:
+        channel, *others = (opened.enter_context(grpc.insecure_channel(each.endpoint, [("grpc.max_receive_message_length", -1)]))
+                            for each in (member, *cluster.others(member)))
+        equal(sorted(set(read_methods(channel)) ^ set(TABLE)), [], "methods without a row in costs.py, or rows without a method")
+        for path, attack in [(path, attack) for path, attacks in TABLE.items() for attack in attacks]:
+            before_s = [each.cpu_s() for each in cluster.members]
+            if (result := result_of(channel, path, attack, users["writer"])) != attack.result:
+                failures.append(f"{path}, {attack.about}: got {result}, want {attack.result}")
+            with contextlib.ExitStack() as stack:
+                for user in ("nobody", "reader", "writer"):
+                    send(stack, member, encode_calls(path, attack, users[user], attack.calls, open_session(member, attack, users[user])))
+                await_quiet(cluster, [channel, *others], users["other"])
+            await_quiet(cluster, [channel], users["other"])
+            used_s = max(each.cpu_s() - began_s for each, began_s in zip(cluster.members, before_s))
+            used_bytes = max(map(peak_bytes, cluster.members))
+            row = f"{path}, {attack.about}: {used_s:.2f} s, {used_bytes // MIB} MiB"
+            print(row, flush=True)
+            if used_s > CPU_S_MAX or used_bytes > MEMORY_BYTES_MAX:
+                failures.append(row)
+            for each in cluster.members:
+                with open(f"/proc/{each.process.pid}/clear_refs", "w", encoding="ascii") as file:
+                    file.write("5")  # resets the peak of the memory
+    equal(failures, [])
+
+
+if __name__ == "__main__":
+    SUITE.main("etcdctl")

@@ -3,6 +3,7 @@
 #include <google/protobuf/descriptor.h>
 #include <google/protobuf/descriptor.pb.h>
 
+#include <map>
 #include <memory>
 #include <set>
 #include <string>
@@ -27,6 +28,18 @@ namespace {
 constexpr size_t kQueryBytesMax = 1'024;
 
 const DescriptorPool& Pool() { return *DescriptorPool::generated_pool(); }
+
+// Encoding a file takes far longer than sending it, and anybody may ask for it.
+const std::string& EncodeFile(const FileDescriptor* file) {
+  thread_local std::map<const FileDescriptor*, std::string> encoded;
+  const auto [found, is_new] = encoded.try_emplace(file);
+  if (is_new) {
+    google::protobuf::FileDescriptorProto proto;
+    file->CopyTo(&proto);
+    found->second = proto.SerializeAsString();
+  }
+  return found->second;
+}
 
 class Conversation final : public CallHandler {
  public:
@@ -115,9 +128,7 @@ class Conversation final : public CallHandler {
       const FileDescriptor* next = waiting.back();
       waiting.pop_back();
       if (!sent_.insert(next).second) continue;
-      google::protobuf::FileDescriptorProto proto;
-      next->CopyTo(&proto);
-      answer->add_file_descriptor_proto(proto.SerializeAsString());
+      answer->add_file_descriptor_proto(EncodeFile(next));
       for (int i = 0; i < next->dependency_count(); ++i) waiting.push_back(next->dependency(i));
     }
   }

@@ -9,6 +9,7 @@
 #include "api/keel/console.pb.h"
 #include "server/api/members.h"
 #include "server/api/methods.h"
+#include "server/api/user_turns.h"
 
 namespace keel::api {
 
@@ -86,8 +87,13 @@ class ConsoleService : public std::enable_shared_from_this<ConsoleService> {
  public:
   explicit ConsoleService(ConsoleSources sources) : sources_(std::move(sources)) {}
 
+  // Decoding the members' reports takes long, so the caller must have `turn`, which this leaves.
   void GetCluster(const CorePtr& core, const GetClusterRequest& request, const Caller& caller,
-                  const Reply& reply) {
+                  const Reply& reply, const std::string& turn) {
+    if (!reply.IsWanted()) {
+      core->shared().user_turns.Leave(turn);
+      return reply.Fail(Cancelled("the client left before its turn"));
+    }
     const auto response = std::make_shared<GetClusterResponse>();
     const bool holds_state = core->holds_state();
     const ViewPtr view = core->view();
@@ -96,19 +102,22 @@ class ConsoleService : public std::enable_shared_from_this<ConsoleService> {
                           view->auth().CheckRoot(caller.origin) == kv::KvError::kNone);
     if (response->is_root()) response->set_cluster_token(core->options().cluster_token);
     const auto samples_max = static_cast<int>(std::min<uint32_t>(request.samples_max(), 1'000));
-    FetchMembers(core, response, [core, reply, response, samples_max] {
+    FetchMembers(core, response, [core, reply, response, samples_max, turn] {
       for (GetClusterResponse::Member& member : *response->mutable_members()) {
         if (!member.has_report()) continue;
         member.mutable_report()->clear_slow_requests();
         auto* const samples = member.mutable_report()->mutable_samples();
         samples->DeleteSubrange(0, std::max(samples->size() - samples_max, 0));
       }
-      core->node().RunOnApply([core, reply, response](const node::StateMachine& machine) {
+      core->node().RunOnApply([core, reply, response, turn](const node::StateMachine& machine) {
         const bool shows_store = core->holds_state();
         *response->mutable_header() =
             core->Header(shows_store ? machine.store().state().revision : Revision());
         if (shows_store) WriteStore(machine.store(), response.get());
-        core->pool().Post([reply, response] { reply.Send(*response); });
+        core->pool().Post([reply, response, turn] {
+          reply.Send(*response);
+          reply.core().shared().user_turns.Leave(turn);
+        });
       });
     });
   }
@@ -213,7 +222,9 @@ void AddConsole(const CorePtr& core, ConsoleSources sources, net::MethodTable* m
   const auto console = std::make_shared<ConsoleService>(std::move(sources));
   const auto get_cluster = [console](const CorePtr& shared, const GetClusterRequest& request,
                                      const Caller& caller, const Reply& reply) {
-    console->GetCluster(shared, request, caller, reply);
+    const std::string turn = ReadTurnOf("console", caller);
+    shared->shared().user_turns.Run(
+        turn, shared.get(), [=] { console->GetCluster(shared, request, caller, reply, turn); });
   };
   const auto list_slow = [console](const CorePtr& shared, const auto&, const Caller&,
                                    const Reply& reply) {

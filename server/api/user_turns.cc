@@ -122,11 +122,14 @@ ProposeDone RepeatIfOverBudget(Core* core, Payload trial, const Core::Delivery& 
   };
 }
 
+std::string ReadTurnOf(const std::string& kind, const Caller& caller) {
+  return kind + " " + (caller.origin.user.empty() ? caller.address : caller.origin.user);
+}
+
 void FindFirstKey(const CorePtr& core, const Caller& caller,
                   std::function<std::optional<kv::RangeRequest>()> make_request,
                   OnceCallback<Result<FirstKey>> done) {
-  const std::string turn =
-      "search " + (caller.origin.user.empty() ? caller.address : caller.origin.user);
+  const std::string turn = ReadTurnOf("search", caller);
   auto start = [core, turn, origin = caller.origin, make_request = std::move(make_request),
                 done = std::move(done)]() mutable {
     std::optional<kv::RangeRequest> request = make_request();

@@ -13,6 +13,7 @@
 #include <cstdint>
 #include <functional>
 #include <optional>
+#include <string>
 
 #include "server/api/core.h"
 
@@ -23,6 +24,10 @@ void SetFirstBudget(const ServiceOptions& options, kv::Command* command);
 // Returns a callback for the outcome of a trial. It passes the final outcome to `done`.
 [[nodiscard]] ProposeDone RepeatIfOverBudget(Core* core, Payload trial,
                                              const Core::Delivery& delivery, ProposeDone done);
+
+// Returns the key in SharedState::user_turns under which the caller does one kind of reads. Without
+// auth, each connection has its own.
+[[nodiscard]] std::string ReadTurnOf(const std::string& kind, const Caller& caller);
 
 // The first key of a range, and the view in which it was found.
 struct FirstKey {

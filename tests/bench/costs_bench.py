@@ -83,7 +83,7 @@ def run_row(options, path, attack, user):
         attacker = multiprocessing.get_context("spawn").Process(target=run_attack, args=(member.endpoint, bursts), daemon=True)
         attacker.start()
         took_ms, failed = measure(member, users["other"], attacker.is_alive)
-        print(f"{path.rpartition('.')[2] + ', ' + attack.about:58}{user:8}{len(took_ms):7}{failed:8}"
+        print(f"{path.rpartition('/')[2] + ', ' + attack.about:48}{user:8}{len(took_ms):7}{failed:8}"
               f"{statistics.quantiles(took_ms, n=100, method='inclusive')[98]:9.0f}{max(took_ms):9.0f}"
               f"{max(map(peak_bytes, cluster.members)) // MIB:6}", flush=True)
 
@@ -95,7 +95,7 @@ def main():
     parser.add_argument("--only", nargs="+", default=[""], metavar="TEXT", help="only rows whose method or name contains such a text")
     parser.add_argument("--seconds", type=float, default=5, help="length of each attack")
     options = parser.parse_args()
-    print(f"{'attack':58}{'by':8}  calls  failed   p99 ms   max ms   MiB")
+    print(f"{'attack':48}{'by':8}  calls  failed   p99 ms   max ms   MiB")
     for path, attacks in TABLE.items():
         for attack, user in [(attack, user) for attack in attacks for user in options.users]:
             if any(text in f"{path}, {attack.about}" for text in options.only):

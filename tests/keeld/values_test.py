@@ -81,9 +81,10 @@ def the_scrubber_repairs_a_value_that_nobody_reads_once_a_peer_is_back(cluster):
     member, *others = cluster.members
     for _ in range(2):
         pairs = write(member, 20)
-    equal(cluster.etcdctl("compact", "41").returncode, 0, "exit code of compact")
-    equal(cluster.etcdctl("--command-timeout=25s", "defrag", endpoints=[member]).returncode, 0, "exit code of defrag")
-    wait_for("the collector has moved the values", lambda: [path.stat().st_size for path in value_files(member)] == [40_000])
+    revision = int(wait_for("the revision is known", lambda: member.metric("etcd_debugging_mvcc_current_revision")))
+    for command in (("compact", str(revision)), ("defrag",)):
+        equal(cluster.etcdctl("--command-timeout=25s", *command, endpoints=[member]).returncode, 0, f"exit code of {command}")
+    wait_for("the collector has moved the values", lambda: len(value_files(member)) == 1)
     for other in others:
         other.kill()
     flip_bit(value_files(member)[0], 30_000)

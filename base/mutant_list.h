@@ -64,6 +64,7 @@
   X(kWatchGap48, "a watcher that catches up starts at the oldest event in memory")               \
   X(kWatchTwice48, "the switch from disk to memory repeats the last revision")                   \
   X(kWatchHalfRevision48, "a read from the disk stops in the middle of a revision")              \
+  X(kDeadRangeHidesNewKey, "a range counts as deleted although a key was created meanwhile")     \
   X(kStaleRevoke34, "a revoke by a leader of another term is applied")                           \
   X(kLateClearing57, "a renewal is acknowledged before the checkpoint is cleared")               \
   X(kRenewsWhileRevoking57, "a keepalive is acknowledged while the lease's revoke is in flight") \

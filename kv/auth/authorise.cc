@@ -18,6 +18,11 @@ using Access = AuthState::Access;
 // it also applies within transactions.
 Result<bool> MayWriteAttached(const AuthScope& scope, const std::string& user, LeaseId id) {
   if (id.IsNone() || scope.auth->IsRoot(user)) return true;
+  // Nothing ends the search for the keys of a missing lease.
+  const std::string key = scope.layout->NumberKey(Family::kLeases, id.value());
+  std::string lease;
+  KEEL_ASSIGN_OR_RETURN(const bool exists, scope.engine->Get(key, &lease));
+  if (!exists) return true;
   return MayAccessAttached(scope, scope.engine->Iterate({}).get(), user, id, Access::kWrite);
 }
 
@@ -95,7 +100,8 @@ bool IsForEveryUser(const Operation& operation) {
 Result<bool> MayAccessAttached(const AuthScope& scope, EngineIterator* iterator,
                                const std::string& user, LeaseId id, AuthState::Access access) {
   const std::string prefix = scope.layout->NumberKey(Family::kAttached, id.value());
-  for (iterator->Seek(prefix); iterator->Valid() && iterator->key().starts_with(prefix);) {
+  for (iterator->Seek(scope.layout->AttachedBegin(id));
+       iterator->Valid() && iterator->key().starts_with(prefix);) {
     const auto permitted =
         scope.auth->FindPermitted(user, iterator->key().substr(prefix.size()), access);
     if (!permitted.has_value() || permitted->IsOpen()) return permitted.has_value();

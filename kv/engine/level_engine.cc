@@ -28,6 +28,8 @@ constexpr size_t kWaitingSyncsMax = 4;
 // cause more compactions. It needs free space of this many buffers for the compaction it may start.
 constexpr size_t kFlushedPartMin = 8;
 constexpr uint64_t kFlushFreeBuffersMin = 32;
+// Longer reads cause no purge. They would make it rewrite much for little gain.
+constexpr uint64_t kShortReadStepsMax = 1'024;
 
 void RaiseTo(std::atomic<uint64_t>* value, uint64_t least) {
   uint64_t seen = value->load();
@@ -61,18 +63,24 @@ class LevelEngine::Held final : public EngineSnapshot {
 
 class LevelEngine::Cursor final : public EngineIterator {
  public:
-  Cursor(const LevelEngine* engine, EngineSnapshotPtr snapshot,
+  Cursor(LevelEngine* engine, EngineSnapshotPtr snapshot,
          std::unique_ptr<leveldb::Iterator> iterator)
       : engine_(engine), snapshot_(std::move(snapshot)), iterator_(std::move(iterator)) {}
 
   void Seek(std::string_view key) override {
-    iterator_->Seek(ToSlice(key));
+    sought_ = key;
+    steps_ = 0;
+    const uint64_t comparisons = CountingComparator::count();
+    iterator_->Seek(sought_);
     NotePosition(/*may_have_failed=*/true);
+    NoteWork(CountingComparator::count() - comparisons);
   }
   void Next() override {
     const uint64_t accesses = LevelEnv::TableAccesses();
+    const uint64_t comparisons = CountingComparator::count();
     iterator_->Next();
     NotePosition(/*may_have_failed=*/LevelEnv::TableAccesses() != accesses);
+    NoteWork(CountingComparator::count() - comparisons);
   }
   [[nodiscard]] bool Valid() const override { return is_valid_; }
   [[nodiscard]] std::string_view key() const override { return {key_.data(), key_.size()}; }
@@ -90,12 +98,18 @@ class LevelEngine::Cursor final : public EngineIterator {
     is_valid_ = iterator_->Valid() && (!may_have_failed || iterator_->status().ok());
     if (is_valid_) key_ = iterator_->key();
   }
+  void NoteWork(uint64_t comparisons) {
+    if (++steps_ > kShortReadStepsMax || comparisons < PurgeSchedule::kLongStepComparisons) return;
+    engine_->NoteLongStep(comparisons, sought_, is_valid_ ? key() : std::string_view());
+  }
 
-  const LevelEngine* const engine_;
+  LevelEngine* const engine_;
   const EngineSnapshotPtr snapshot_;
   const std::unique_ptr<leveldb::Iterator> iterator_;
   bool is_valid_ = false;
   leveldb::Slice key_;
+  std::string sought_;  // the key of the last Seek
+  uint64_t steps_ = 0;  // since then
 };
 
 LevelEngine::LevelEngine(const LevelOptions& options)
@@ -115,6 +129,7 @@ LevelEngine::LevelEngine(const LevelOptions& options)
     // Syncs have their own thread, so that a compaction of several seconds does not delay them. The
     // Raft log cannot be compacted before the sync.
     syncs_ = std::make_unique<ThreadedJobs>("keel-sync");
+    purges_ = std::make_unique<ThreadedJobs>("keel-purge");
   }
   env_ =
       std::make_unique<LevelEnv>(LevelEnv::Options{.files = options.files,
@@ -134,6 +149,7 @@ LevelEngine::LevelEngine(const LevelOptions& options)
 
 LevelEngine::~LevelEngine() {
   SuspendDelay(1);
+  purges_.reset();
   syncs_->RunAll();
   syncs_.reset();
   if (database_ != nullptr && !waiting()->empty()) (void)Sync();
@@ -168,6 +184,7 @@ Status LevelEngine::OpenDatabase() {
   }());
   if (options_.on_torn) std::ranges::for_each(repair.torn, options_.on_torn);
   leveldb::Options options;
+  options.comparator = &comparator_;
   options.env = env_.get();
   options.info_log = logger_.get();
   options.create_if_missing = repair.fresh;
@@ -384,6 +401,33 @@ Status LevelEngine::DeleteMissingKeyAfter(std::string key) {
   return WriteToDatabase(batch);
 }
 
+Status LevelEngine::Rewrite(const std::string& begin, const std::string& end) {
+  // LevelDB rewrites a table of its last level only if newer data overlaps it. So delete a key that
+  // does not exist at each end of the part.
+  KEEL_RETURN_IF_ERROR(DeleteMissingKeyAfter(begin));
+  KEEL_RETURN_IF_ERROR(DeleteMissingKeyAfter(end.empty() ? "\xff" : end));
+  const leveldb::Slice first(begin);
+  const leveldb::Slice last(end);
+  SuspendDelay(1);
+  database_->CompactRange(begin.empty() ? nullptr : &first, end.empty() ? nullptr : &last);
+  SuspendDelay(-1);
+  return {};
+}
+
+void LevelEngine::NoteLongStep(uint64_t comparisons, std::string_view begin, std::string_view end) {
+  if (purges_ == nullptr || options_.clock == nullptr) return;
+  if (!purge_schedule_.Begin({comparisons, options_.clock->MonotonicUs()})) return;
+  purges_->Add([this, first = std::string(begin), last = std::string(end)] {
+    const leveldb::Range range(first, last.empty() ? leveldb::Slice("\xff") : leveldb::Slice(last));
+    uint64_t size_bytes = 0;
+    database_->GetApproximateSizes(&range, 1, &size_bytes);
+    // A full disk would stop the engine. The environment stores a failure for the next write.
+    const uint64_t needed_bytes = size_bytes + kFlushFreeBuffersMin * options_.write_buffer_bytes;
+    if (values_.AvailableBytes() >= needed_bytes) (void)Rewrite(first, last);
+    purge_schedule_.End(options_.clock->MonotonicUs());
+  });
+}
+
 Status LevelEngine::Defragment(std::string* from) {
   // A full disk would stop the engine. If there is no room for this, the check below fails.
   if (values_.AvailableBytes() > 2 * waiting()->size_bytes()) KEEL_RETURN_IF_ERROR(WriteWaiting());
@@ -412,18 +456,8 @@ Status LevelEngine::Defragment(std::string* from) {
                              " free bytes in " + options_.directory +
                              ": delete other files, or enlarge the disk");
   }
-  const leveldb::Slice first(*from);
-  const leveldb::Slice last(end);
   // CompactRange waits for a background thread, which a deterministic engine does not have.
-  if (!options_.deterministic) {
-    // LevelDB rewrites a table of its last level only if newer data overlaps it. So delete a key
-    // that does not exist at each end of the part.
-    KEEL_RETURN_IF_ERROR(DeleteMissingKeyAfter(*from));
-    KEEL_RETURN_IF_ERROR(DeleteMissingKeyAfter(end.empty() ? "\xff" : end));
-    SuspendDelay(1);
-    database_->CompactRange(from->empty() ? nullptr : &first, end.empty() ? nullptr : &last);
-    SuspendDelay(-1);
-  }
+  if (!options_.deterministic) KEEL_RETURN_IF_ERROR(Rewrite(*from, end));
   *from = end;
   return env_->failure();
 }

@@ -26,6 +26,7 @@
 #include "kv/engine/compaction_delay.h"
 #include "kv/engine/engine.h"
 #include "kv/engine/level_env.h"
+#include "kv/engine/level_purge.h"
 #include "kv/engine/level_repair.h"
 #include "kv/engine/sorted_runs.h"
 #include "kv/engine/table_files.h"
@@ -87,6 +88,10 @@ class LevelEngine final : public Engine {
   [[nodiscard]] Status WriteToDatabase(const WriteBatch& batch);
   // Writes a deletion for a key that is close behind `key` and does not exist.
   [[nodiscard]] Status DeleteMissingKeyAfter(std::string key);
+  // Rewrites the tables between two keys without their hidden records. An empty key is no limit.
+  [[nodiscard]] Status Rewrite(const std::string& begin, const std::string& end);
+  // Reports a step that has passed many hidden records between the two keys; see level_purge.h.
+  void NoteLongStep(uint64_t comparisons, std::string_view begin, std::string_view end);
   // Passes the waiting batches to LevelDB.
   [[nodiscard]] Status WriteWaiting();
   [[nodiscard]] std::shared_ptr<const SortedRuns> waiting() const;
@@ -106,7 +111,10 @@ class LevelEngine final : public Engine {
   std::unique_ptr<leveldb::Logger> logger_;
   std::unique_ptr<leveldb::Cache> cache_;
   std::unique_ptr<const leveldb::FilterPolicy> filter_;
+  const CountingComparator comparator_;
   std::unique_ptr<leveldb::DB> database_;
+  PurgeSchedule purge_schedule_;
+  std::unique_ptr<BackgroundJobs> purges_;  // null if the engine is deterministic
 
   // A thread that needs several of the mutexes takes them in this order.
   std::mutex write_waiting_mutex_;  // held during WriteWaiting

@@ -18,6 +18,7 @@ void LeaseTable::Count(const Lease& lease, int change) {
 }
 
 void LeaseTable::Set(LeaseId id, const Lease& lease, const Layout& layout, WriteBatch* batch) {
+  if (!Contains(id)) batch->Put(layout.AttachedEnd(id), {});
   Count(std::exchange(leases_[id], lease), -1);
   Count(lease, 1);
   std::string value;
@@ -30,6 +31,7 @@ void LeaseTable::Set(LeaseId id, const Lease& lease, const Layout& layout, Write
 void LeaseTable::Remove(LeaseId id, const Layout& layout, WriteBatch* batch) {
   if (const auto removed = leases_.extract(id)) Count(removed.mapped(), -1);
   batch->Delete(layout.NumberKey(Family::kLeases, id.value()));
+  batch->Delete(layout.AttachedEnd(id));
 }
 
 Status LeaseTable::Load(EngineIterator* iterator, const Layout& layout) {
@@ -54,8 +56,8 @@ Result<std::vector<std::string>> AttachedKeys(Engine* engine, const Layout& layo
   std::vector<std::string> keys;
   const auto iterator = engine->Iterate({.snapshot = std::move(snapshot)});
   const std::string prefix = layout.NumberKey(Family::kAttached, id.value());
-  for (iterator->Seek(prefix); iterator->Valid() && iterator->key().starts_with(prefix);
-       iterator->Next()) {
+  for (iterator->Seek(layout.AttachedBegin(id));
+       iterator->Valid() && iterator->key().starts_with(prefix); iterator->Next()) {
     keys.emplace_back(iterator->key().substr(prefix.size()));
   }
   KEEL_RETURN_IF_ERROR(iterator->status());

@@ -13,6 +13,9 @@ namespace keel::kv {
 
 namespace {
 
+// Longer keys would make the stops take too much space.
+constexpr size_t kStopKeyBytesMax = 1'024;
+
 // Tells the collector about the value of a version that is about to be deleted. A search for each
 // would slow the compaction down, so one in kSampleEvery stands for the others.
 void CountGarbageBytes(Engine* engine, const std::string& data_key) {
@@ -26,6 +29,25 @@ void CountGarbageBytes(Engine* engine, const std::string& data_key) {
 }
 
 }  // namespace
+
+void Compactor::DeleteVersion(const std::string& key, WriteBatch* batch, NewStops* stops) const {
+  const uint64_t hash = Checksum(key, stops_.secret);
+  const bool is_stop = hash % stops_.one_in == 0 && key.size() <= kStopKeyBytesMax &&
+                       stops->try_emplace(hash / stops_.one_in % stops_.slots, key).second;
+  if (!is_stop) batch->Delete(key);
+}
+
+Status Compactor::PutStops(const NewStops& stops, WriteBatch* batch) const {
+  for (const auto& [slot, key] : stops) {
+    const std::string slot_key = layout_.NumberKey(Family::kStops, slot);
+    std::string older;
+    KEEL_ASSIGN_OR_RETURN(const bool is_taken, engine_->Get(slot_key, &older));
+    if (is_taken) batch->Delete(older);
+    batch->Put(slot_key, key);
+    batch->Put(key, EncodeData({.deleted = true, .sub = kStopSub}));
+  }
+  return {};
+}
 
 Result<Revision> Compactor::ReadCursor(const EngineSnapshot* snapshot) const {
   const std::string key = layout_.NameKey(Family::kState, kCompactedToName);
@@ -41,6 +63,7 @@ Result<bool> Compactor::Step(Revision target, size_t records_max) {
   KEEL_ASSIGN_OR_RETURN(const Revision cursor, ReadCursor());
   if (cursor >= target) return true;
   WriteBatch batch;
+  NewStops stops;
   const auto iterator = engine_->Iterate({.snapshot = nullptr, .fill_cache = false});
   Revision reached = target;
   Revision last;
@@ -60,14 +83,17 @@ Result<bool> Compactor::Step(Revision target, size_t records_max) {
     if (!record.previous.IsNone()) {
       const std::string replaced = layout_.DataKey(record.key, record.previous);
       CountGarbageBytes(engine_, replaced);
-      batch.Delete(replaced);
+      DeleteVersion(replaced, &batch, &stops);
     }
     // A reader or a watcher may still start at the target itself, so its record stays.
     if (at == target) continue;
     if (changes->is_at_end()) batch.Delete(iterator->key());
-    if (record.kind == EventKind::kDelete) batch.Delete(layout_.DataKey(record.key, at));
+    if (record.kind == EventKind::kDelete) {
+      DeleteVersion(layout_.DataKey(record.key, at), &batch, &stops);
+    }
   }
   KEEL_RETURN_IF_ERROR(changes.status());
+  KEEL_RETURN_IF_ERROR(PutStops(stops, &batch));
   const std::string times_end = layout_.TimesKey(reached);
   for (iterator->Seek(layout_.TimesKey(cursor)); iterator->Valid() && iterator->key() < times_end;
        iterator->Next()) {

@@ -81,6 +81,7 @@ void KeyBlocks::Block::Prefetch(std::string_view key) const {
 KeyBlocks::KeyBlocks(Layout layout, const StoreState& state, size_t block_keys_min)
     : layout_(std::move(layout)),
       block_keys_min_(block_keys_min),
+      dead_ranges_(state.revision, block_keys_min / 4),
       blocks_({{"", Block()}}),
       to_rebuild_({""}),
       revision_(state.revision),
@@ -90,6 +91,7 @@ KeyBlocks::KeyBlocks(Layout layout, const StoreState& state, size_t block_keys_m
       needs_rebuild_(true) {}
 
 void KeyBlocks::Update(std::span<const EventView> events, const StoreState& state) {
+  dead_ranges_.Update(events);
   const std::lock_guard lock(mutex_);
   // The blocks are found first, so that the memory accesses of all keys overlap.
   std::vector<std::pair<const EventView*, Blocks::iterator>> changes;
@@ -207,7 +209,9 @@ class KeyBlocks::Reader {
         filter_words_(1 + std::min(kGrowthMax * block_keys_ * kFilterBitsPerBlockKey,
                                    kFilterBitsMax / (1 + blocks.live_keys_ / block_keys_)) /
                               64),
-        changes_max_(kHistoryChangesMax / (1 + blocks.live_keys_ / block_keys_)) {}
+        changes_max_(kHistoryChangesMax / (1 + blocks.live_keys_ / block_keys_)),
+        dead_run_(blocks.dead_ranges(),
+                  {.newest = revision_, .compacted = blocks.compacted_, .at = blocks.compacted_}) {}
 
   // Returns blocks that cover `keys`. The last one is unknown if there are too many keys.
   [[nodiscard]] Result<Blocks> Read(const KeyRange& keys) {
@@ -221,6 +225,12 @@ class KeyBlocks::Reader {
         return UndecodableRecord(iterator_->key());
       }
       if (!keys.Contains(key.key)) break;
+      DataRecord record;
+      if (!DecodeData(iterator_->value(), &record)) return UndecodableRecord(iterator_->key());
+      if (const auto behind = dead_run_.Pass(key.key, newest, record)) {
+        iterator_->Seek(layout_.DataPrefix(*behind));
+        continue;
+      }
       if (keys_.size() == kBlocksPerRebuild * block_keys_) {
         blocks.try_emplace(key.key);
         break;
@@ -228,6 +238,7 @@ class KeyBlocks::Reader {
       KEEL_RETURN_IF_ERROR(ReadChanges(&key));
       keys_.push_back(std::move(key));
     }
+    dead_run_.End();
     KEEL_RETURN_IF_ERROR(iterator_->status());
     const size_t count = std::max<size_t>(1, (keys_.size() + block_keys_ / 2) / block_keys_);
     for (size_t i = 0; i < count; ++i) {
@@ -306,6 +317,7 @@ class KeyBlocks::Reader {
   const size_t block_keys_;
   const size_t filter_words_;
   const size_t changes_max_;
+  DeadRun dead_run_;
   std::vector<Key> keys_;
   std::vector<std::pair<Revision, bool>> changes_;  // true: a creation
   std::string prefix_;

@@ -22,6 +22,7 @@
 #include <vector>
 
 #include "kv/engine/engine.h"
+#include "kv/mvcc/dead_ranges.h"
 #include "kv/mvcc/key_source.h"
 #include "kv/mvcc/layout.h"
 #include "kv/mvcc/state.h"
@@ -44,6 +45,9 @@ class KeyBlocks {
   // range seems to have fewer than `keys_min` keys.
   [[nodiscard]] std::optional<std::string> FindMiddle(const KeyRange& keys,
                                                       uint64_t keys_min) const;
+
+  // Update keeps these true, and Rebuild finds them before a client's read has to.
+  [[nodiscard]] DeadRanges* dead_ranges() const { return &dead_ranges_; }
 
   [[nodiscard]] bool needs_rebuild() const { return needs_rebuild_.load(); }
   // Reads a few thousand keys from the engine, if a block needs it.
@@ -93,6 +97,7 @@ class KeyBlocks {
 
   const Layout layout_;
   const size_t block_keys_min_;
+  mutable DeadRanges dead_ranges_;
   mutable std::mutex mutex_;  // guards all members below
   Blocks blocks_;             // by their first key; the first block begins at the empty key
   mutable std::set<std::string> to_rebuild_;

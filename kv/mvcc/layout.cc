@@ -12,6 +12,7 @@ namespace {
 
 constexpr size_t kNumberBytes = 8;
 constexpr size_t kSubBytes = 4;
+constexpr char kAfterAttached = static_cast<char>(Family::kAttached) + 1;
 
 // A zero byte becomes 00 ff, and the key ends with 00 01. So a key sorts before its extensions, and
 // the versions of one key stay together.
@@ -140,6 +141,16 @@ std::string Layout::AttachedKey(LeaseId lease, std::string_view key) const {
   return NumberKey(Family::kAttached, lease.value()).append(key);
 }
 
+std::string Layout::AttachedBegin(LeaseId lease) const {
+  return NumberKey(Family::kAttached, lease.value()) + '\0';
+}
+
+// No user's key is empty, so the record is not one of the next lease. The highest id has no next.
+std::string Layout::AttachedEnd(LeaseId lease) const {
+  if (lease.value() == UINT64_MAX) return group_ + kAfterAttached;
+  return NumberKey(Family::kAttached, lease.value() + 1);
+}
+
 std::string Layout::TimesKey(Revision last) const {
   std::string out = NameKey(Family::kState, "times");
   AppendBigEndian64(&out, last.value());
@@ -257,6 +268,20 @@ std::string EncodeData(const DataRecord& record) {
   record->pointer.size_bytes = static_cast<uint32_t>(size_bytes);
   record->pointer.checksum = DecodeFixed32(at);
   return record->has_pointer();
+}
+
+bool IsStop(std::string_view record) {
+  DataRecord data;
+  return record.starts_with(static_cast<char>(kDeleted)) && DecodeData(record, &data) &&
+         data.is_stop();
+}
+
+bool IsLocalRecord(std::string_view key, std::string_view record) {
+  const char letter = key[kFamilyPrefixBytes - 1];
+  const auto family = static_cast<Family>(letter);
+  if (family == Family::kData) return IsStop(record);
+  if (family == Family::kAttached) return key.size() == kFamilyPrefixBytes + kNumberBytes;
+  return family == Family::kDataEnd || family == Family::kStops || letter == kAfterAttached;
 }
 
 void SetRevision(const RevisionRecord& record, std::string* out) {

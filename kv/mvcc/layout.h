@@ -2,6 +2,7 @@
 //
 // A key begins with the group's number (four bytes, big-endian) and a letter:
 //   d  data:      escaped key, inverted revision      -> metadata, and the value or a pointer
+//   e  data end:  nothing                             -> nothing
 //   r  revisions: revision, sub                       -> kind, previous revision, key
 //   l  leases:    id                                  -> ttl, remainder
 //   a  attached:  lease id, key                       -> nothing
@@ -12,6 +13,7 @@
 //   q  fence:     nothing                             -> nothing
 //   c  chain:     log index                           -> chain hash there
 //   s  state:     a name                              -> the store's own numbers
+//   x  stops:     slot                                -> the key of a stop (compactor.h)
 // The newest version of a key comes first among its data, so one seek finds the version at any
 // revision. All functions are pure, and any thread may call them.
 #pragma once
@@ -29,6 +31,7 @@ namespace keel::kv {
 
 enum class Family : char {
   kData = 'd',
+  kDataEnd = 'e',
   kRevisions = 'r',
   kLeases = 'l',
   kAttached = 'a',
@@ -39,6 +42,7 @@ enum class Family : char {
   kFence = 'q',
   kChain = 'c',
   kState = 's',
+  kStops = 'x',
 };
 
 class Layout {
@@ -62,6 +66,11 @@ class Layout {
   [[nodiscard]] std::string NumberKey(Family family, uint64_t number) const;
   [[nodiscard]] std::string OutcomeKey(SessionId session, uint64_t sequence) const;
   [[nodiscard]] std::string AttachedKey(LeaseId lease, std::string_view key) const;
+  // Returns the lowest key that an attachment to the lease can have.
+  [[nodiscard]] std::string AttachedBegin(LeaseId lease) const;
+  // Returns the key of an empty record that follows the attachments while the lease exists. A
+  // search ends there, and not after the tombstones of other leases.
+  [[nodiscard]] std::string AttachedEnd(LeaseId lease) const;
   // Returns the key of the times and users of a run of revisions that ends with `last`.
   [[nodiscard]] std::string TimesKey(Revision last) const;
   [[nodiscard]] std::string NameKey(Family family, std::string_view name) const;
@@ -103,6 +112,9 @@ struct KeyMetadata {
 [[nodiscard]] std::optional<Revision> RevisionInDataKey(std::string_view bytes,
                                                         std::string_view prefix);
 
+// The `sub` of a stop, which is a deletion that the compactor leaves among its tombstones.
+inline constexpr uint32_t kStopSub = UINT32_MAX;
+
 struct DataRecord {
   bool deleted = false;  // the key was deleted at this revision; the other fields are zero
   Revision create;
@@ -112,6 +124,7 @@ struct DataRecord {
   std::string_view value;  // empty if there is a pointer
   ValuePointer pointer;
 
+  [[nodiscard]] bool is_stop() const { return deleted && sub == kStopSub; }
   [[nodiscard]] bool has_pointer() const { return pointer.file != 0; }
   [[nodiscard]] size_t value_bytes() const {
     return has_pointer() ? pointer.size_bytes : value.size();
@@ -131,6 +144,12 @@ struct DataRecord {
 void SetData(const DataRecord& record, std::string* out);
 // The decoded value points into `bytes`.
 [[nodiscard]] bool DecodeData(std::string_view bytes, DataRecord* record);
+
+// Tests an encoded data record.
+[[nodiscard]] bool IsStop(std::string_view record);
+
+// Returns whether a record only limits this member's searches, so that snapshots leave it out.
+[[nodiscard]] bool IsLocalRecord(std::string_view key, std::string_view record);
 
 struct RevisionRecord {
   EventKind kind = EventKind::kPut;

@@ -93,7 +93,13 @@ Result<std::string> PendingWrites::ValueAt(std::string_view key, Revision mod) {
 }
 
 std::unique_ptr<KeyCursor> PendingWrites::WalkStored(const KeyRange& keys, Revision at) const {
-  return std::make_unique<VersionIterator>(parts_.engine, *parts_.layout, keys, at);
+  const VersionIterator::Newest store{
+      .engine = parts_.engine,
+      .layout = parts_.layout,
+      .dead_ranges = parts_.blocks->dead_ranges(),
+      .revision = events_.empty() ? parts_.state->revision : events_.front().kv.mod.Prev(),
+      .compacted = parts_.state->compacted};
+  return std::make_unique<VersionIterator>(store, keys, at);
 }
 
 void PendingWrites::PutRecords(std::string_view key, const DataRecord& data,

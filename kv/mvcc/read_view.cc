@@ -5,7 +5,6 @@
 #include <utility>
 
 #include "base/check.h"
-#include "base/mutant.h"
 #include "kv/mvcc/key_blocks.h"
 #include "kv/mvcc/key_cache.h"
 #include "kv/mvcc/revision_index.h"
@@ -146,6 +145,19 @@ Result<std::optional<RevisionOrigin>> ReadView::OriginOf(Revision revision) cons
   return RevisionTimes::Find(Iterate(true).get(), layout(), revision);
 }
 
+Result<Event> ReadView::EventOf(Revision at, const RevisionRecord& change) const {
+  Event event{.kind = change.kind, .kv = {}, .previous = change.previous};
+  if (change.kind == EventKind::kPut) {
+    KEEL_ASSIGN_OR_RETURN(auto kv, VersionAt(change.key, at));
+    if (!kv.has_value()) return UndecodableRecord(layout().DataKey(change.key, at));
+    event.kv = std::move(*kv);
+  } else {
+    event.kv.key = change.key;
+    event.kv.mod = at;
+  }
+  return event;
+}
+
 Status ReadView::ReadRevisions(Revision from, size_t bytes_max, const KeyRange& keys,
                                std::vector<RevisionEvents>* found, Revision* next) const {
   const auto iterator = Iterate(false);
@@ -160,22 +172,10 @@ Status ReadView::ReadRevisions(Revision from, size_t bytes_max, const KeyRange& 
       *next = at;
       return Status::Ok();
     }
-    if (KEEL_MUTANT(kWatchHalfRevision48) && bytes >= bytes_max && at == current) {
-      *next = at.Next();
-      return Status::Ok();
-    }
     current = at;
     bytes += record.key.size();
     if (!keys.Contains(record.key)) continue;
-    Event event{.kind = record.kind, .kv = {}, .previous = record.previous};
-    if (record.kind == EventKind::kPut) {
-      KEEL_ASSIGN_OR_RETURN(auto kv, VersionAt(record.key, at));
-      if (!kv.has_value()) return UndecodableRecord(layout().DataKey(record.key, at));
-      event.kv = std::move(*kv);
-    } else {
-      event.kv.key = record.key;
-      event.kv.mod = at;
-    }
+    KEEL_ASSIGN_OR_RETURN(Event event, EventOf(at, record));
     bytes += event.kv.value.size();
     if (found->empty() || found->back().revision != at) found->push_back({at, {}});
     found->back().events.push_back(std::move(event));

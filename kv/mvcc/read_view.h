@@ -90,6 +90,8 @@ class ReadView final : public KeySource {
   // Returns when and by whom a revision was made, or nothing if this member has no record of it.
   [[nodiscard]] Result<std::optional<RevisionOrigin>> OriginOf(Revision revision) const;
 
+  // Returns the event for a change in the revision index.
+  [[nodiscard]] Result<Event> EventOf(Revision at, const RevisionRecord& change) const;
   // Reads whole revisions from `from` on until `bytes_max` is reached, but at least one, and sets
   // *next to the first revision not read. Only events of keys in `keys` are returned. Requires from
   // > compacted().

@@ -94,10 +94,6 @@ Result<std::unique_ptr<Store>> Store::Open(StoreOptions options) {
 }
 
 Status Store::Load() {
-  std::string fence;
-  KEEL_ASSIGN_OR_RETURN(const bool fenced,
-                        options_.engine->Get(layout_.Prefix(Family::kFence), &fence));
-  if (!fenced) pending_.batch().Put(layout_.Prefix(Family::kFence), {});
   if (KEEL_MUTANT(kCompactionLowersRevision41)) {
     const auto iterator = options_.engine->Iterate({});
     const std::string family = layout_.Prefix(Family::kRevisions);
@@ -109,6 +105,15 @@ Status Store::Load() {
     }
   }
   KEEL_RETURN_IF_ERROR(leases_.Load(options_.engine->Iterate({}).get(), layout_));
+  // A new store, or one from a snapshot, lacks records at which searches end.
+  for (const Family family : {Family::kDataEnd, Family::kFence}) {
+    std::string unused;
+    KEEL_ASSIGN_OR_RETURN(const bool exists, options_.engine->Get(layout_.Prefix(family), &unused));
+    if (exists) continue;
+    pending_.batch().Put(layout_.Prefix(family), {});
+    for (const auto& [id, lease] : leases_.leases())
+      pending_.batch().Put(layout_.AttachedEnd(id), {});
+  }
   KEEL_RETURN_IF_ERROR(sessions_.Load(options_.engine, layout_));
   auto auth = std::make_shared<AuthState>();
   KEEL_RETURN_IF_ERROR(auth->Load(options_.engine, layout_, state_));

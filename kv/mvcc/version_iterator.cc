@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "base/bytes.h"
+#include "kv/mvcc/key_blocks.h"
 #include "kv/mvcc/read_view.h"
 
 namespace keel::kv {
@@ -50,7 +51,8 @@ std::optional<Revision> SeekVersion(EngineIterator* iterator, std::string_view p
   for (int step = 0; iterator->Valid(); ++step) {
     const std::optional<Revision> revision = RevisionInDataKey(iterator->key(), prefix);
     if (!revision.has_value() || *revision <= at) return revision;
-    if (step < kStepsMax) {
+    // A stop is probably followed by many tombstones.
+    if (step < kStepsMax && !IsStop(iterator->value())) {
       iterator->Next();
       continue;
     }
@@ -69,17 +71,22 @@ VersionIterator::VersionIterator(const ReadView& view, const KeyRange& keys, Rev
 
 VersionIterator::VersionIterator(const ReadView& view, Bounds records, Revision at, bool fill_cache)
     : view_(&view),
+      layout_(view.layout()),
       iterator_(view.Iterate(fill_cache)),
       values_(view.engine()),
       at_(at),
-      records_(std::move(records)) {}
+      records_(std::move(records)),
+      dead_run_(view.blocks().dead_ranges(),
+                {.newest = view.revision(), .compacted = view.compacted(), .at = at}) {}
 
-VersionIterator::VersionIterator(Engine* engine, const Layout& layout, const KeyRange& keys,
-                                 Revision at)
-    : iterator_(engine->Iterate({})),
-      values_(engine),
+VersionIterator::VersionIterator(const Newest& store, const KeyRange& keys, Revision at)
+    : layout_(*store.layout),
+      iterator_(store.engine->Iterate({})),
+      values_(store.engine),
       at_(at),
-      records_{layout.DataPrefix(keys.begin), layout.DataEnd(keys)},
+      records_{layout_.DataPrefix(keys.begin), layout_.DataEnd(keys)},
+      dead_run_(store.dead_ranges,
+                {.newest = store.revision, .compacted = store.compacted, .at = store.compacted}),
       shows_hidden_(true) {}
 
 bool VersionIterator::Fail() {
@@ -91,6 +98,12 @@ bool VersionIterator::ShowHidden(Revision newest) {
   mod_ = newest;
   record_ = {.deleted = true};
   return true;
+}
+
+bool VersionIterator::JumpIfDead() {
+  const std::optional<std::string> behind = dead_run_.Pass(key_, mod_, record_);
+  if (behind.has_value()) iterator_->Seek(layout_.DataPrefix(*behind));
+  return behind.has_value();
 }
 
 // Lists spend most of their time here, and the compiler would leave the small functions as calls.
@@ -110,7 +123,7 @@ bool VersionIterator::ShowHidden(Revision newest) {
       if (SeekVersion(iterator_.get(), prefix_, Revision()).has_value()) return Fail();
       continue;
     }
-    if (at >= records_.end) return false;
+    if (at >= records_.end) break;
     if (at.size() <= sizeof(uint64_t)) return Fail();
     const size_t prefix_bytes = at.size() - sizeof(uint64_t);
     if (prefix_.size() != prefix_bytes) prefix_.resize(prefix_bytes);
@@ -123,16 +136,19 @@ bool VersionIterator::ShowHidden(Revision newest) {
     mod_ = Revision(~DecodeBigEndian64({at.data() + prefix_bytes, sizeof(uint64_t)}));
     const Revision newest = mod_;
     if (mod_ > at_) {
+      dead_run_.End();
       const std::optional<Revision> older = SeekVersion(iterator_.get(), prefix_, at_);
       if (!older.has_value() && shows_hidden_) return ShowHidden(newest);
       if (!older.has_value()) continue;
       mod_ = *older;
     }
     if (!DecodeData(iterator_->value(), &record_)) return Fail();
+    if (mod_ == newest && JumpIfDead()) continue;
     is_at_key_ = !record_.deleted;
     if (is_at_key_) return true;
     if (shows_hidden_) return ShowHidden(newest);
   }
+  dead_run_.End();
   return false;
 }
 

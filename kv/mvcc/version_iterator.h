@@ -3,7 +3,8 @@
 // disk, so after one that was not cached, it prefetches those of the next keys all at once.
 //
 // The newest version comes first, so newer versions than the visible one are skipped: a few by
-// stepping, many by one seek. One thread at a time uses it. The view must outlive it.
+// stepping, many by one seek. It jumps over the dead ranges that it knows, and reports new ones.
+// One thread at a time uses it. The view must outlive it.
 #pragma once
 
 #include <memory>
@@ -12,6 +13,7 @@
 
 #include "kv/engine/engine.h"
 #include "kv/engine/value_files.h"
+#include "kv/mvcc/dead_ranges.h"
 #include "kv/mvcc/key_source.h"
 #include "kv/mvcc/layout.h"
 #include "kv/mvcc/types.h"
@@ -24,8 +26,16 @@ class VersionIterator final : public KeyCursor {
  public:
   VersionIterator(const ReadView& view, const KeyRange& keys, Revision at, bool fill_cache = true);
   // Reads the engine as it is now. This iterator also stops at keys that do not exist at `at`.
-  // Their record() is a deletion, and mod() is the revision of their newest version.
-  VersionIterator(Engine* engine, const Layout& layout, const KeyRange& keys, Revision at);
+  // Their record() is a deletion, and mod() is the revision of their newest version. It may leave
+  // out those that were deleted at or before `compacted`.
+  struct Newest {
+    Engine* engine = nullptr;
+    const Layout* layout = nullptr;
+    DeadRanges* dead_ranges = nullptr;
+    Revision revision;  // the engine has all changes up to here
+    Revision compacted;
+  };
+  VersionIterator(const Newest& store, const KeyRange& keys, Revision at);
 
   [[nodiscard]] bool Next() override;
   [[nodiscard]] Status status() const override {
@@ -44,14 +54,18 @@ class VersionIterator final : public KeyCursor {
 
   [[nodiscard]] bool Fail();
   [[nodiscard]] bool ShowHidden(Revision newest);
+  // Returns true if the current key is in a dead range, and the iterator has moved behind that.
+  [[nodiscard]] bool JumpIfDead();
   // Makes the kernel start to read the values of the next keys.
   void PrefetchValues();
 
   const ReadView* const view_ = nullptr;
+  const Layout& layout_;
   std::unique_ptr<EngineIterator> iterator_;
   ValueReader values_;
   const Revision at_;
   const Bounds records_;
+  DeadRun dead_run_;
   std::string prefix_;  // of the records of key_; empty before the first key
   std::string key_buffer_;
   const bool shows_hidden_ = false;

@@ -67,6 +67,7 @@ Result<std::string> SnapshotReader::NextRecords(Mark* mark) {
 
 Status SnapshotReader::AppendCurrent(std::string* chunk, Mark* mark) {
   const std::string_view key = iterator_->key();
+  if (IsLocalRecord(key, iterator_->value())) return {};
   const size_t group_bytes = view_->layout().group_prefix().size();
   const auto append = [&](std::string_view record_key, std::string_view record) {
     AppendRecord(chunk, {.key = record_key.substr(group_bytes), .value = record});

@@ -22,6 +22,9 @@ constexpr size_t kPrefetchedMax = 8;
 // Larger revisions are not searched for a previous version, because that would delay the writer.
 constexpr size_t kSearchedEventsMax = 1'024;
 
+// Reading an event from the history costs as much as passing this many in the ring.
+constexpr size_t kPassedPerPicked = 256;
+
 size_t PayloadBytes(const KeyValueView& kv) { return kv.key.size() + kv.value.size(); }
 
 size_t CostBytes(std::span<const EventView> events) {
@@ -143,22 +146,27 @@ Result<std::vector<size_t>> ReadPrevious(const ReadView& view, WatchedRevision* 
 }  // namespace
 
 WatchHub::WatchHub(const Options& options, Revision current)
-    : options_(options), current_(current), index_(options.secret) {}
+    : options_(options),
+      history_(options.history_bytes_max),
+      current_(current),
+      index_(options.secret) {}
 
 void WatchHub::Reset(Revision current) {
   const std::lock_guard lock(mutex_);
+  if (current == current_) return;
   ring_.clear();
   ring_bytes_ = 0;
-  current_ = current;
-  // Idle watchers may have missed changes that came with the snapshot.
+  // Idle watchers may have missed changes that came with the snapshot, but no earlier ones.
   for (uint32_t i = 0; i < watchers_.size(); ++i) {
     Watcher& watcher = watchers_[i];
     if (!watcher.used) continue;
+    SkipIfUnconcerned(&watcher);
     watcher.last = current;
-    if (!watcher.asleep) continue;
+    if (!watcher.asleep || watcher.next > current) continue;
     SetAsleep(&watcher, false);
     watcher.listener->OnReady(WatcherId(i + 1));
   }
+  current_ = current;
 }
 
 bool WatchHub::SkipIfUnwatched(Revision last) {
@@ -175,6 +183,7 @@ void WatchHub::Publish(std::span<const EventView> events) {
   const Revision last = events.back().kv.mod;
   KEEL_CHECK(events.front().kv.mod > current_)
       << "revision " << events.front().kv.mod.value() << " after " << current_.value();
+  history_.DropIfUnused(last);
   if (SkipIfUnwatched(last)) return;
   if (SkipsRevisions(current_, events)) return Reset(last);
   std::vector<SharedRevision> revisions = CopyRevisions(events);
@@ -295,6 +304,17 @@ void WatchHub::Remove(WatcherId id) {
 
 bool WatchHub::InRing(Revision next) const { return next >= first_in_ring(); }
 
+void WatchHub::SkipIfUnconcerned(Watcher* watcher) const {
+  if (watcher->next > watcher->last) watcher->next = std::max(watcher->next, current_.Next());
+}
+
+bool WatchHub::ChooseRing(Watcher* watcher, const ReadView& view) const {
+  if (!InRing(watcher->next)) SkipIfUnconcerned(watcher);
+  // The ring also has revisions that are compacted.
+  if (watcher->next < view.compacted()) watcher->avoids_ring = false;
+  return InRing(watcher->next) && !watcher->avoids_ring;
+}
+
 void WatchHub::SetAsleep(Watcher* watcher, bool asleep) {
   if (watcher->asleep == asleep) return;
   watcher->asleep = asleep;
@@ -340,10 +360,16 @@ std::optional<WatchedRevision> WatchHub::PullFromRing(Watcher* watcher, Pulling*
   const Revision end = std::min(pulling->view.revision(), current_);
   const Revision last = std::min(end, watcher->last);
   std::vector<WatchedRevision>& revisions = pulling->pulled.revisions;
+  size_t passed_events = 0;
   for (; watcher->next <= last && (revisions.empty() || pulling->bytes < pulling->bytes_max);
        watcher->next = watcher->next.Next()) {
+    watcher->avoids_ring =
+        passed_events >= options_.passed_events_max && watcher->next >= pulling->view.compacted();
+    if (watcher->avoids_ring) break;
     const RingEntry& entry = ring_[watcher->next - first_in_ring()];
     EventIndexes picked = Pick(watcher->request, watcher->prefix, entry.revision);
+    passed_events += entry.revision.events.size();
+    passed_events -= std::min(passed_events, kPassedPerPicked * picked.size());
     if (picked.empty()) continue;
     WatchedRevision watched{
         .revision = entry.revision, .picked = std::move(picked), .previous = {}};
@@ -372,11 +398,12 @@ Status WatchHub::PullFromView(WatcherId id, const WatchRequest& request, Revisio
   std::vector<RevisionEvents> found;
   if (next < view.compacted()) {
     pulled.compacted = view.compacted();
-  } else {
-    KEEL_RETURN_IF_ERROR(view.ReadRevisions(next, pulling->bytes_max, request.keys, &found, &next));
+  } else if (next <= view.revision()) {
+    KEEL_RETURN_IF_ERROR(
+        history_.Read(view, next, pulling->bytes_max, request.keys, &found, &next));
   }
   for (RevisionEvents& revision : found) {
-    // Previous versions can make the revisions much larger than ReadRevisions has counted.
+    // Previous versions can make the revisions much larger than the history has counted.
     if (request.previous && !pulled.revisions.empty() && pulling->bytes >= pulling->bytes_max) {
       next = revision.revision;
       break;
@@ -400,7 +427,7 @@ std::optional<Pulled> WatchHub::PullFromMemory(WatcherId id, const ReadView& vie
                                                size_t bytes_max) {
   const std::lock_guard lock(mutex_);
   Watcher& watcher = At(id);
-  if (!InRing(watcher.next)) return std::nullopt;
+  if (!ChooseRing(&watcher, view)) return std::nullopt;
   Pulling pulling{.view = view, .bytes_max = bytes_max};
   const bool needs_disk = PullFromRing(&watcher, &pulling).has_value();
   if (needs_disk && pulling.pulled.revisions.empty()) return std::nullopt;
@@ -413,7 +440,8 @@ Result<Pulled> WatchHub::Pull(WatcherId id, const ReadView& view, size_t bytes_m
   if (KEEL_MUTANT(kWatchGap48) && !ring_.empty()) {
     At(id).next = std::max(At(id).next, first_in_ring());
   }
-  if (!InRing(At(id).next)) {
+  if (!ChooseRing(&At(id), view)) {
+    At(id).avoids_ring = false;
     const Watcher copy = At(id);
     lock.unlock();
     KEEL_RETURN_IF_ERROR(PullFromView(id, copy.request, copy.next, &pulling));

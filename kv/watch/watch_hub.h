@@ -6,7 +6,8 @@
 // nobody watches. A watcher consists of a range and the next revision that it must read. Publish
 // finds the watchers that a change concerns and wakes the idle ones, which then call Pull. So a
 // slow watcher costs the writer nothing and uses no memory. If its next revision is no longer in
-// the ring, Pull reads the revision index of a view on the caller's thread, without holding a lock.
+// the ring, or the ring has too many changes of other keys, Pull reads the history of a view on the
+// caller's thread, without holding a lock (history_cache.h).
 // The same next revision leads the watcher back to the ring. Whether a revision is compacted
 // depends on the view that is read (etcd 15271, 17529, 18089).
 //
@@ -29,6 +30,7 @@
 
 #include "base/result.h"
 #include "kv/mvcc/read_view.h"
+#include "kv/watch/history_cache.h"
 #include "kv/watch/interval_index.h"
 
 namespace keel::kv {
@@ -107,6 +109,9 @@ class WatchHub {
     // Called when the hub gets a watcher and had none. It may be null, and may only post a task.
     std::function<void()> on_first_watcher = nullptr;
     uint64_t secret = 0;  // a random number for the IntervalIndex
+    size_t history_bytes_max = size_t{64} << 20;
+    // A watcher that passes this many changes of other keys in the ring goes on in the history.
+    size_t passed_events_max = 4'096;
   };
   // `current` is the store's revision.
   WatchHub(const Options& options, Revision current);
@@ -114,7 +119,8 @@ class WatchHub {
   // Adds whole revisions, and copies them if anybody watches. If revisions are skipped, as on a
   // standby, it acts like Reset.
   void Publish(std::span<const EventView> events);
-  // Empties the ring after a snapshot has replaced the store, or its revision has jumped.
+  // Empties the ring after a snapshot has replaced the store, or its revision has jumped. The
+  // idle watchers then read only the revisions that the hub has not seen.
   void Reset(Revision current);
   // Returns the last revision that was published. Belongs to the apply role.
   [[nodiscard]] Revision current() const { return current_; }
@@ -151,7 +157,8 @@ class WatchHub {
     WatchListener* listener = nullptr;
     bool asleep = false;  // the watcher has read everything and must be woken for new events
     bool used = false;
-    bool prefix = false;  // the range is that of a prefix
+    bool prefix = false;       // the range is that of a prefix
+    bool avoids_ring = false;  // for the next pull; see `passed_events_max`
     WatchRequest request;
   };
 
@@ -185,6 +192,10 @@ class WatchHub {
     return Revision(current_.value() + 1 - ring_.size());
   }
   [[nodiscard]] bool InRing(Revision next) const;
+  // Moves the watcher to the end if no published revision that it has not read concerns it.
+  void SkipIfUnconcerned(Watcher* watcher) const;
+  // Returns whether the watcher's next pull reads the ring, and not the history of `view`.
+  [[nodiscard]] bool ChooseRing(Watcher* watcher, const ReadView& view) const;
   void SetAsleep(Watcher* watcher, bool asleep);
   void TrimRing();
   // Returns the previous version of an event in the ring, or null if it is not in memory.
@@ -199,6 +210,7 @@ class WatchHub {
                                     Pulling* pulling);
 
   const Options options_;
+  HistoryCache history_;
   mutable std::mutex mutex_;    // guards all members below; not held during reads of the engine
   std::deque<RingEntry> ring_;  // contiguous revisions up to current_
   size_t ring_bytes_ = 0;

@@ -79,12 +79,11 @@ void Revoke(const CorePtr& core, const pb::LeaseRevokeRequest& message, const Ca
 // Returns nothing if the lease does not exist.
 Result<std::optional<uint64_t>> GrantedOf(const kv::ReadView& view, kv::LeaseId id) {
   const std::string key = view.layout().NumberKey(kv::Family::kLeases, id.value());
-  const auto iterator = view.Iterate(true);
-  iterator->Seek(key);
-  KEEL_RETURN_IF_ERROR(iterator->status());
-  if (!iterator->Valid() || iterator->key() != key) return std::optional<uint64_t>();
+  std::string record;
+  KEEL_ASSIGN_OR_RETURN(const bool exists, view.engine()->Get(key, &record, view.snapshot()));
+  if (!exists) return std::optional<uint64_t>();
   uint64_t ttl_s = 0;
-  ByteReader reader(iterator->value());
+  ByteReader reader(record);
   if (!reader.ReadVarint64(&ttl_s))
     return DataLoss("lease " + std::to_string(id.value()) + " cannot be decoded");
   return std::optional<uint64_t>(ttl_s);
@@ -99,9 +98,13 @@ bool MayAccessAll(const kv::ReadView& view, const kv::Origin& origin) {
 Status CheckAttached(const kv::ReadView& view, const kv::Origin& origin, kv::LeaseId id,
                      kv::AuthState::Access access) {
   if (MayAccessAll(view, origin)) return {};
+  // Nothing ends the search for the keys of a missing lease.
+  const auto granted_s = GrantedOf(view, id);
+  if (!granted_s.ok()) return Unmapped(granted_s.status());
+  if (!granted_s->has_value()) return {};
   const std::string prefix = view.layout().NumberKey(kv::Family::kAttached, id.value());
   const auto iterator = view.Iterate(true);
-  iterator->Seek(prefix);
+  iterator->Seek(view.layout().AttachedBegin(id));
   // As in etcd, a lease without keys needs no valid user.
   if (iterator->status().ok() && (!iterator->Valid() || !iterator->key().starts_with(prefix)))
     return {};
@@ -124,7 +127,8 @@ class RecordScan : public Scan {
     KEEL_ASSIGN_OR_RETURN(prefix_, Begin());
     if (prefix_.empty()) return {};
     iterator_ = view.Iterate(false);
-    iterator_->Seek(prefix_);
+    // A record whose key is only the prefix belongs to the previous lease (Layout::AttachedEnd).
+    iterator_->Seek(prefix_ + '\0');
     return {};
   }
   [[nodiscard]] Status Continue(Slice* slice, Output* output) final {

@@ -179,7 +179,7 @@ void WatchStream::Cancel(int64_t watch_id, std::string_view why) {
   compacted_ids_.erase(watch_id);
   const auto found = watchers_.find(watch_id);
   if (found == watchers_.end()) return;
-  if (found->second.pulling) FreePool();  // the result of the running pull will be ignored
+  if (found->second.pulling) pool_busy_ = false;  // the result of the running pull will be ignored
   Release(found->second);
   watchers_.erase(found);
   pb::WatchResponse canceled = Head(watch_id, core_->view()->revision());
@@ -246,7 +246,7 @@ void WatchStream::Pump() {
   Flush();
   ViewPtr view;
   int pulls = 0;
-  while (writable_ && !ended_ && outbox_.empty() && !queue_.empty()) {
+  while (writable_ && !ended_ && outbox_.empty() && !NextQueue().empty()) {
     if (++pulls > kPullsInARowMax) {
       return core_->ToClientThread([alive = alive_, this] {
         if (*alive) Pump();
@@ -261,8 +261,9 @@ void WatchStream::Pump() {
 // Serves the first watcher in the queue: from the memory of the hub here, or from disk on the pool,
 // where only one pull runs at a time.
 void WatchStream::PullNext(ViewPtr* view) {
-  const int64_t id = queue_.front();
-  queue_.pop_front();
+  std::deque<int64_t>& queue = NextQueue();
+  const int64_t id = queue.front();
+  queue.pop_front();
   const auto found = watchers_.find(id);
   if (found == watchers_.end() || !found->second.queued) return;
   Watcher& watcher = found->second;
@@ -282,14 +283,12 @@ void WatchStream::PullNext(ViewPtr* view) {
   Deliver(id, &watcher, std::move(*pulled));
 }
 
-void WatchStream::FreePool() {
-  pool_busy_ = false;
-  queue_.insert(queue_.end(), disk_queue_.begin(), disk_queue_.end());
-  disk_queue_.clear();
+std::deque<int64_t>& WatchStream::NextQueue() {
+  return pool_busy_ || disk_queue_.empty() ? queue_ : disk_queue_;
 }
 
 void WatchStream::OnPulled(int64_t watch_id, Result<kv::Pulled> pulled) {
-  FreePool();
+  pool_busy_ = false;
   Watcher& watcher = watchers_.at(watch_id);
   watcher.pulling = false;
   const bool again = std::exchange(watcher.again, false);

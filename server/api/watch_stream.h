@@ -61,7 +61,8 @@ class WatchStream final : public net::CallHandler, public OpenStream, public Wat
   void Release(const Watcher& watcher);
   void Enqueue(int64_t watch_id, Watcher* watcher);
   void PullNext(ViewPtr* view);
-  void FreePool();
+  // Returns the queue to serve. Those who wait for the pool come first as soon as it is free.
+  [[nodiscard]] std::deque<int64_t>& NextQueue();
   void SendEvents(int64_t watch_id, std::vector<kv::WatchedRevision> revisions, bool fragment);
   void Deliver(int64_t watch_id, Watcher* watcher, Result<kv::Pulled> pulled);
   void Flush();

@@ -96,7 +96,9 @@ Result<bool> StateMachine::Compact(Revision target, size_t records_max) {
   const std::shared_ptr<kv::Store> store = ShareStore();
   // A snapshot may have replaced the state by one that is compacted less far.
   target = std::min(target, store->view()->compacted());
-  return kv::Compactor(&store->engine(), kv::Layout(0)).Step(target, records_max);
+  const uint64_t secret = options_.key_cache_secret[0] ^ options_.key_cache_secret[1];
+  return kv::Compactor(&store->engine(), kv::Layout(0), {.secret = secret})
+      .Step(target, records_max);
 }
 
 uint64_t StateMachine::SizeBytes() const { return ShareStore()->engine().SizeBytes(); }

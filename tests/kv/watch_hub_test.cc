@@ -68,6 +68,55 @@ TEST_F(WatchHubTest, ARevisionThatWakesWatchersInPartsSkipsNoEarlierOne) {
   EXPECT_EQ(Pull(of_last_key).revisions.size(), 1u);
 }
 
+TEST_F(WatchHubTest, ASnapshotCancelsOnlyWatchersThatMayHaveMissedChanges) {
+  const WatcherId idle = hub_.Add({.keys = PrefixRange("idle")}, &counter_);
+  const WatcherId behind = hub_.Add({.keys = PrefixRange("busy")}, &counter_);
+  for (int i = 0; i < 5; ++i) Put("busy", "1");
+  // These changes come with a snapshot, which is compacted at the first of them.
+  world_.Put("idle", "1");
+  world_.Apply(CompactOp{.revision = world_.store().state().revision});
+  world_.Put("other", "1");
+  hub_.Reset(world_.store().state().revision);
+  const Pulled pulled = Pull(idle);
+  EXPECT_EQ(pulled.revisions.size(), 1u);
+  EXPECT_TRUE(pulled.synced);
+  EXPECT_TRUE(Pull(behind).compacted.has_value());
+
+  // The next snapshot has no trace of a key that came and went.
+  world_.Put("idle2", "1");
+  world_.Apply(DeleteRangeOp{.keys = {.begin = "idle2"}});
+  world_.Put("other", "2");
+  world_.Apply(CompactOp{.revision = world_.store().state().revision});
+  hub_.Reset(world_.store().state().revision);
+  EXPECT_TRUE(Pull(idle).compacted.has_value());
+}
+
+TEST_F(WatchHubTest, ASnapshotWithoutNewRevisionsWakesNobody) {
+  const WatcherId idle = hub_.Add({.keys = PrefixRange("idle")}, &counter_);
+  for (int i = 0; i < 100; ++i) Put("busy", "1");
+  world_.Apply(CompactOp{.revision = world_.store().state().revision});
+  hub_.Reset(world_.store().state().revision);
+  EXPECT_TRUE(counter_.woken.empty());
+  EXPECT_TRUE(PullFromMemory(idle).value().synced);
+}
+
+TEST_F(WatchHubTest, AWatcherLeavesARingFullOfOtherKeysUnlessItsEventsAreCompacted) {
+  WatchHub hub({.passed_events_max = 10}, Revision(1));
+  const WatcherId early = hub.Add({.keys = PrefixRange("a")}, &counter_);
+  const WatcherId late = hub.Add({.keys = PrefixRange("a")}, &counter_);
+  for (int i = 0; i <= 100; ++i) world_.Put(i % 100 == 0 ? "a" : "b", "1");
+  PublishTo(&hub);
+  const auto view = world_.store().view();
+  for (const WatcherId watcher : {early, late}) {
+    EXPECT_EQ(hub.PullFromMemory(watcher, *view, 1 << 20).value().revisions.size(), 1u);
+    EXPECT_FALSE(hub.PullFromMemory(watcher, *view, 1 << 20).has_value());
+  }
+  EXPECT_EQ(hub.Pull(early, *view, 1 << 20).value().revisions.size(), 1u);
+  world_.Put("b", "2");
+  world_.Apply(CompactOp{.revision = world_.store().state().revision});
+  EXPECT_EQ(hub.Pull(late, *world_.store().view(), 1 << 20).value().revisions.size(), 1u);
+}
+
 TEST_F(WatchHubTest, IdleWatcherIsNotifiedOnceUntilItPulls) {
   const WatcherId watcher = hub_.Add({.keys = PrefixRange("a")}, &counter_);
   Put("b", "0");

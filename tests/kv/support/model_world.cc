@@ -27,6 +27,8 @@ namespace {
 
 // The ring is small, so that slow watchers must read old events from the store.
 constexpr size_t kRingBytes = 4'000;
+// A chunk of the history then has a few changes.
+constexpr size_t kHistoryBytes = 80'000;
 
 std::string At(const char* what, uint64_t number) {
   return std::string(what) + " at " + std::to_string(number);
@@ -57,8 +59,10 @@ std::string ModelWorld::OpenStore() {
   auto store = Store::Open(std::move(options));
   if (!store.ok()) return store.status().ToString();
   store_ = std::move(store).value();
-  hub_ = std::make_unique<WatchHub>(WatchHub::Options{.ring_bytes_max = kRingBytes},
-                                    store_->state().revision);
+  hub_ = std::make_unique<WatchHub>(
+      WatchHub::Options{
+          .ring_bytes_max = kRingBytes, .history_bytes_max = kHistoryBytes, .passed_events_max = 3},
+      store_->state().revision);
   return {};
 }
 
@@ -283,7 +287,7 @@ std::string ModelWorld::CheckWatch(Watched* watched) {
 }
 
 std::string ModelWorld::CompactSome() {
-  Compactor compactor(&world_.engine(), Layout(0));
+  Compactor compactor(&world_.engine(), Layout(0), {.one_in = 2, .slots = 16});
   const uint64_t steps = random_.prng().Below(4);
   for (uint64_t i = 0; i < steps; ++i) {
     const auto done = compactor.Step(store_->view()->compacted(), 1 + random_.prng().Below(30));

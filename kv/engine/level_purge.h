@@ -1,0 +1,74 @@
+// Notices reads that pass many of LevelDB's hidden records, and decides when to remove these.
+//
+// LevelDB keeps tombstones and overwritten records until it happens to compact their tables. An
+// iterator passes them within one step, and tells nobody. But it compares keys meanwhile, so the
+// engine counts the comparisons. When long steps have wasted some tens of milliseconds, the engine
+// rewrites the range of the last one in the background. That is a purge. Any thread may use this.
+#pragma once
+
+#include <leveldb/comparator.h>
+
+#include <cstdint>
+#include <mutex>
+#include <string>
+
+namespace keel::kv {
+
+// LevelDB's own order of keys, under its own name.
+class CountingComparator final : public leveldb::Comparator {
+ public:
+  // Returns the number of comparisons on this thread so far.
+  [[nodiscard]] static uint64_t count() { return count_; }
+
+  int Compare(const leveldb::Slice& a, const leveldb::Slice& b) const override {
+    ++count_;
+    return a.compare(b);
+  }
+  const char* Name() const override { return plain_->Name(); }
+  void FindShortestSeparator(std::string* start, const leveldb::Slice& limit) const override {
+    plain_->FindShortestSeparator(start, limit);
+  }
+  void FindShortSuccessor(std::string* key) const override { plain_->FindShortSuccessor(key); }
+
+ private:
+  static inline constinit thread_local uint64_t count_ = 0;
+  const leveldb::Comparator* const plain_ = leveldb::BytewiseComparator();
+};
+
+class PurgeSchedule {
+ public:
+  // A step with this many comparisons takes a few hundred microseconds.
+  static constexpr uint64_t kLongStepComparisons = 10'000;
+
+  struct LongStep {
+    uint64_t comparisons = 0;
+    uint64_t now_us = 0;
+  };
+  // Returns true if a purge should begin. The caller must then call End.
+  [[nodiscard]] bool Begin(const LongStep& step) {
+    const std::lock_guard lock(mutex_);
+    wasted_comparisons_ += step.comparisons;
+    if (wasted_comparisons_ < kWastedComparisonsMax || step.now_us < next_us_) return false;
+    begun_us_ = step.now_us;
+    next_us_ = UINT64_MAX;
+    return true;
+  }
+  void End(uint64_t now_us) {
+    const std::lock_guard lock(mutex_);
+    wasted_comparisons_ = 0;
+    next_us_ = now_us + kPauseFactor * (now_us - begun_us_);
+  }
+
+ private:
+  static constexpr uint64_t kWastedComparisonsMax = 1'000'000;
+  // A purge achieves nothing while a snapshot needs the records. So purges get a fifth of the time
+  // at most.
+  static constexpr uint64_t kPauseFactor = 4;
+
+  std::mutex mutex_;  // guards all members below
+  uint64_t wasted_comparisons_ = 0;
+  uint64_t begun_us_ = 0;
+  uint64_t next_us_ = 0;
+};
+
+}  // namespace keel::kv

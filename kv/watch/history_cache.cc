@@ -1,0 +1,198 @@
+#include "kv/watch/history_cache.h"
+
+#include <algorithm>
+#include <numeric>
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include "base/mutant.h"
+#include "kv/mvcc/revision_index.h"
+
+namespace keel::kv {
+
+namespace {
+
+// A chunk ends after the revision at which it has this part of the cache's memory. That is about
+// 20,000 changes by default, which take a few milliseconds to read.
+constexpr size_t kChunksPerCache = 64;
+// Finding a chunk and searching it count as much as this many bytes of it.
+constexpr size_t kChunkOverheadBytes = 1'024;
+constexpr uint64_t kRecentUses = 8;
+constexpr uint64_t kUnusedRevisionsMax = 100'000;
+
+}  // namespace
+
+// All changes of the revisions [begin, end). It does not change after Load.
+class HistoryCache::Chunk {
+ public:
+  // Reads from `begin` on, until it has `bytes_max` or reaches `end`.
+  Chunk(Revision begin, Revision end) : begin_(begin), end_(end) {}
+  Status Load(const ReadView& view, size_t bytes_max) {
+    const auto iterator = view.Iterate(/*fill_cache=*/false);
+    ChangeIterator changes(iterator.get(), view.layout(), begin_);
+    while (changes.Next() && changes->revision() < end_) {
+      if (!changes_.empty() && changes_.back().revision != changes->revision() &&
+          size_bytes() >= bytes_max) {
+        end_ = changes->revision();
+        break;
+      }
+      const RevisionRecord& change = changes->change();
+      changes_.push_back({.revision = changes->revision(),
+                          .previous = change.previous,
+                          .key_offset = keys_.size(),
+                          .key_bytes = static_cast<uint32_t>(change.key.size()),
+                          .kind = change.kind});
+      keys_.append(change.key);
+    }
+    KEEL_RETURN_IF_ERROR(changes.status());
+    changes_.shrink_to_fit();
+    keys_.shrink_to_fit();
+    Sort();
+    return {};
+  }
+
+  [[nodiscard]] Revision begin() const { return begin_; }
+  [[nodiscard]] Revision end() const { return end_; }
+  [[nodiscard]] size_t size_bytes() const {
+    return kChunkOverheadBytes + keys_.size() +
+           changes_.size() * (sizeof(Change) + 2 * sizeof(uint32_t));
+  }
+
+  // Calls visit(revision, change) in order for the changes of `keys` from `from` on, until it
+  // returns false.
+  template <class Visit>
+  void ForEach(const KeyRange& keys, Revision from, const Visit& visit) const {
+    const auto first = std::ranges::partition_point(
+        by_key_, [&](uint32_t i) { return KeyOf(changes_[i]) < keys.begin; });
+    const auto last = std::partition_point(
+        first, by_key_.end(), [&](uint32_t i) { return keys.Contains(KeyOf(changes_[i])); });
+    if (first == last) return;
+    const auto lowest = static_cast<uint32_t>(first - by_key_.begin());
+    const auto count = static_cast<uint32_t>(last - first);
+    const auto is_wanted = [=](uint32_t rank) { return rank - lowest < count; };
+    auto at = ranks_.begin() +
+              (std::ranges::lower_bound(changes_, from, {}, &Change::revision) - changes_.begin());
+    for (; (at = std::find_if(at, ranks_.end(), is_wanted)) != ranks_.end(); ++at) {
+      const Change& change = changes_[static_cast<size_t>(at - ranks_.begin())];
+      const RevisionRecord record{change.kind, change.previous, KeyOf(change)};
+      if (!visit(change.revision, record)) return;
+    }
+  }
+
+ private:
+  struct Change {
+    Revision revision;
+    Revision previous;
+    size_t key_offset = 0;  // in keys_
+    uint32_t key_bytes = 0;
+    EventKind kind = EventKind::kPut;
+  };
+
+  [[nodiscard]] std::string_view KeyOf(const Change& change) const {
+    return {keys_.data() + change.key_offset, change.key_bytes};
+  }
+  void Sort() {
+    by_key_.resize(changes_.size());
+    std::iota(by_key_.begin(), by_key_.end(), 0);
+    std::ranges::stable_sort(by_key_, {}, [this](uint32_t i) { return KeyOf(changes_[i]); });
+    ranks_.resize(changes_.size());
+    for (uint32_t rank = 0; rank < by_key_.size(); ++rank) ranks_[by_key_[rank]] = rank;
+  }
+
+  const Revision begin_;
+  Revision end_;
+  std::vector<Change> changes_;  // in the order of the history
+  std::string keys_;
+  std::vector<uint32_t> by_key_;  // positions in changes_, in the order of their keys
+  std::vector<uint32_t> ranks_;   // for each change, its position in by_key_
+};
+
+Status HistoryCache::Read(const ReadView& view, Revision from, size_t bytes_max,
+                          const KeyRange& keys, std::vector<RevisionEvents>* found,
+                          Revision* next) {
+  Status status;
+  size_t found_bytes = 0;
+  size_t passed_bytes = 0;
+  bool is_full = false;
+  const auto add = [&](Revision at, const RevisionRecord& change) {
+    if (at > view.revision()) return false;
+    const bool begins_revision = found->empty() || found->back().revision != at;
+    is_full = !found->empty() && found_bytes >= bytes_max &&
+              (begins_revision || KEEL_MUTANT(kWatchHalfRevision48));
+    if (is_full) {
+      *next = begins_revision ? at : at.Next();
+      return false;
+    }
+    Result<Event> event = view.EventOf(at, change);
+    status = event.status();
+    if (!status.ok()) return false;
+    found_bytes += sizeof(Event) + event->kv.key.size() + event->kv.value.size();
+    if (begins_revision) found->push_back({at, {}});
+    found->back().events.push_back(std::move(*event));
+    return true;
+  };
+  do {
+    KEEL_ASSIGN_OR_RETURN(const std::shared_ptr<const Chunk> chunk, ChunkAt(view, from));
+    *next = std::min(chunk->end(), view.revision().Next());
+    chunk->ForEach(keys, from, add);
+    passed_bytes += chunk->size_bytes();
+    from = *next;
+  } while (status.ok() && !is_full && from <= view.revision() &&
+           passed_bytes < bytes_max_ / kChunksPerCache);
+  return status;
+}
+
+Result<std::shared_ptr<const HistoryCache::Chunk>> HistoryCache::ChunkAt(const ReadView& view,
+                                                                         Revision at) {
+  Revision end = view.revision().Next();
+  {
+    const std::lock_guard lock(mutex_);
+    read_at_ = view.revision();
+    if (const auto after = chunks_.upper_bound(at); after != chunks_.end()) {
+      Entry& entry = after->second;
+      if (entry.chunk->begin() <= at) {
+        entry.used_at = ++uses_;
+        return entry.chunk;
+      }
+      end = std::min(end, entry.chunk->begin());
+    }
+  }
+  const auto chunk = std::make_shared<Chunk>(at, end);
+  KEEL_RETURN_IF_ERROR(chunk->Load(view, bytes_max_ / kChunksPerCache));
+  Keep(chunk);
+  return std::shared_ptr<const Chunk>(chunk);
+}
+
+void HistoryCache::Keep(std::shared_ptr<const Chunk> chunk) {
+  const std::lock_guard lock(mutex_);
+  // Another thread may have read some of these revisions meanwhile.
+  const auto after = chunks_.upper_bound(chunk->begin());
+  if (after != chunks_.end() && after->second.chunk->begin() < chunk->end()) return;
+  size_bytes_ += chunk->size_bytes();
+  // The new chunk stays even if one huge revision makes it larger than the cache.
+  for (const uint64_t spared_uses : {kRecentUses, uint64_t{0}}) {
+    for (auto at = chunks_.begin(); at != chunks_.end() && size_bytes_ > bytes_max_;) {
+      const auto oldest = at++;
+      if (uses_ - oldest->second.used_at < spared_uses) continue;
+      size_bytes_ -= oldest->second.chunk->size_bytes();
+      chunks_.erase(oldest);
+    }
+  }
+  const Revision end = chunk->end();
+  chunks_[end] = {.chunk = std::move(chunk), .used_at = ++uses_};
+}
+
+void HistoryCache::DropIfUnused(Revision current) {
+  const std::lock_guard lock(mutex_);
+  if (chunks_.empty() || current <= read_at_ + kUnusedRevisionsMax) return;
+  chunks_.clear();
+  size_bytes_ = 0;
+}
+
+size_t HistoryCache::size_bytes() const {
+  const std::lock_guard lock(mutex_);
+  return size_bytes_;
+}
+
+}  // namespace keel::kv

@@ -1,0 +1,57 @@
+// Lets the watchers that catch up share their reads of the revision index.
+//
+// The first watcher that needs a revision reads a chunk of the index from there on. A chunk has the
+// changed keys in sorted order, and no values. So any later watcher finds its own changes with two
+// binary searches and a pass over small numbers, wherever it starts. The history never changes, so
+// a chunk is valid for every view that has its revisions.
+//
+// At the limit of its memory, the cache drops the oldest revisions, except for the chunks that were
+// used last: watchers that move through a longer history together still share each chunk. Any
+// thread may use it. It holds its lock neither while it reads the engine nor while it searches.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <mutex>
+#include <vector>
+
+#include "base/result.h"
+#include "kv/mvcc/read_view.h"
+
+namespace keel::kv {
+
+class HistoryCache {
+ public:
+  explicit HistoryCache(size_t bytes_max) : bytes_max_(bytes_max) {}
+
+  // Works like ReadView::ReadRevisions, but `bytes_max` limits only the events that it returns. It
+  // also stops after about one chunk of other changes. Requires from <= view.revision().
+  Status Read(const ReadView& view, Revision from, size_t bytes_max, const KeyRange& keys,
+              std::vector<RevisionEvents>* found, Revision* next);
+
+  // Frees the memory if many revisions have been made since the last Read.
+  void DropIfUnused(Revision current);
+
+  [[nodiscard]] size_t size_bytes() const;
+
+ private:
+  class Chunk;
+  struct Entry {
+    std::shared_ptr<const Chunk> chunk;
+    uint64_t used_at = 0;  // the value of uses_ then
+  };
+
+  // Returns a chunk that has the revision.
+  [[nodiscard]] Result<std::shared_ptr<const Chunk>> ChunkAt(const ReadView& view, Revision at);
+  void Keep(std::shared_ptr<const Chunk> chunk);
+
+  const size_t bytes_max_;
+  mutable std::mutex mutex_;          // guards all members below
+  std::map<Revision, Entry> chunks_;  // by the revision after their last one; they do not overlap
+  size_t size_bytes_ = 0;
+  uint64_t uses_ = 0;
+  Revision read_at_;  // the revision of the store at the last Read
+};
+
+}  // namespace keel::kv

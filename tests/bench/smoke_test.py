@@ -49,6 +49,12 @@ def an_attack_runs_beside_another_user(_directory):
     contains(subprocess.run(command, stdout=subprocess.PIPE, text=True, check=True).stdout, "DeleteRange, deleted keys")
 
 
+def the_aged_store_has_all_its_figures(_directory):
+    output = bench("aged_bench.py", "--nodes=1 --keys=200 --watchers=20 --rounds=2 --seconds=0.1 --compactions=2")
+    for row in ("taking a lock", "as a multiple of the first round", "The same after a restart", "each from an earlier revision"):
+        contains(output, row)
+
+
 def draw(directory, names, rounds=1):
     bench("scenarios_bench.py", f"--page={directory}/page.html --rounds={rounds} --seconds=0.02 --watchers=150 --leases=200 "
                                 f"--lease-seconds=0.1 --large-keys=1000 --rate=200 --steady-seconds=0.2 --only {names}")
@@ -86,7 +92,8 @@ def unusable_files_are_refused_before_the_run(directory):
 
 if __name__ == "__main__":
     CASES = (the_comparison_judges_its_goals, scenarios_of_clients_draw_plots, scenarios_of_sizes_and_times_draw_plots,
-             two_builds_take_turns, an_attack_runs_beside_another_user, the_check_finds_more_allocations, unusable_files_are_refused_before_the_run)
+             two_builds_take_turns, an_attack_runs_beside_another_user, the_check_finds_more_allocations, unusable_files_are_refused_before_the_run,
+             the_aged_store_has_all_its_figures)
     with concurrent.futures.ThreadPoolExecutor() as pool:
         ERRORS = [error for error in pool.map(lambda case: judge(case, tempfile.TemporaryDirectory, None), CASES) if error]
     report("bench", len(CASES) - len(ERRORS), len(ERRORS), ERRORS)

@@ -51,8 +51,8 @@ std::optional<Revision> SeekVersion(EngineIterator* iterator, std::string_view p
   for (int step = 0; iterator->Valid(); ++step) {
     const std::optional<Revision> revision = RevisionInDataKey(iterator->key(), prefix);
     if (!revision.has_value() || *revision <= at) return revision;
-    // A stop is probably followed by many tombstones.
-    if (step < kStepsMax && !IsStop(iterator->value())) {
+    // A stop among the versions of a key is probably followed by many tombstones of that key.
+    if (step == 0 || (step < kStepsMax && !IsStop(iterator->value()))) {
       iterator->Next();
       continue;
     }

@@ -28,8 +28,9 @@ constexpr size_t kWaitingSyncsMax = 4;
 // cause more compactions. It needs free space of this many buffers for the compaction it may start.
 constexpr size_t kFlushedPartMin = 8;
 constexpr uint64_t kFlushFreeBuffersMin = 32;
-// Longer reads cause no purge. They would make it rewrite much for little gain.
-constexpr uint64_t kShortReadStepsMax = 1'024;
+// After more steps, a purge rewrites only the tables at the iterator, and not all that it has
+// passed.
+constexpr uint64_t kPurgedStepsMax = 1'024;
 
 void RaiseTo(std::atomic<uint64_t>* value, uint64_t least) {
   uint64_t seen = value->load();
@@ -73,14 +74,15 @@ class LevelEngine::Cursor final : public EngineIterator {
     const uint64_t comparisons = CountingComparator::count();
     iterator_->Seek(sought_);
     NotePosition(/*may_have_failed=*/true);
-    NoteWork(CountingComparator::count() - comparisons);
+    Report(waste_.AddSeek(CountingComparator::count() - comparisons));
   }
   void Next() override {
     const uint64_t accesses = LevelEnv::TableAccesses();
     const uint64_t comparisons = CountingComparator::count();
     iterator_->Next();
     NotePosition(/*may_have_failed=*/LevelEnv::TableAccesses() != accesses);
-    NoteWork(CountingComparator::count() - comparisons);
+    ++steps_;
+    Report(waste_.AddNext(CountingComparator::count() - comparisons));
   }
   [[nodiscard]] bool Valid() const override { return is_valid_; }
   [[nodiscard]] std::string_view key() const override { return {key_.data(), key_.size()}; }
@@ -98,9 +100,14 @@ class LevelEngine::Cursor final : public EngineIterator {
     is_valid_ = iterator_->Valid() && (!may_have_failed || iterator_->status().ok());
     if (is_valid_) key_ = iterator_->key();
   }
-  void NoteWork(uint64_t comparisons) {
-    if (++steps_ > kShortReadStepsMax || comparisons < PurgeSchedule::kLongStepComparisons) return;
-    engine_->NoteLongStep(comparisons, sought_, is_valid_ ? key() : std::string_view());
+  void Report(uint64_t wasted_comparisons) {
+    if (wasted_comparisons == 0) return;
+    const std::string_view end = is_valid_ ? key() : std::string_view();
+    if (steps_ <= kPurgedStepsMax) {
+      engine_->NoteWaste(wasted_comparisons, sought_, end);
+    } else if (is_valid_) {
+      engine_->NoteWaste(wasted_comparisons, end, end);
+    }
   }
 
   LevelEngine* const engine_;
@@ -110,6 +117,7 @@ class LevelEngine::Cursor final : public EngineIterator {
   leveldb::Slice key_;
   std::string sought_;  // the key of the last Seek
   uint64_t steps_ = 0;  // since then
+  WasteMeter waste_;
 };
 
 LevelEngine::LevelEngine(const LevelOptions& options)
@@ -414,7 +422,7 @@ Status LevelEngine::Rewrite(const std::string& begin, const std::string& end) {
   return {};
 }
 
-void LevelEngine::NoteLongStep(uint64_t comparisons, std::string_view begin, std::string_view end) {
+void LevelEngine::NoteWaste(uint64_t comparisons, std::string_view begin, std::string_view end) {
   if (purges_ == nullptr || options_.clock == nullptr) return;
   if (!purge_schedule_.Begin({comparisons, options_.clock->MonotonicUs()})) return;
   purges_->Add([this, first = std::string(begin), last = std::string(end)] {

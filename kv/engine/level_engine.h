@@ -90,8 +90,8 @@ class LevelEngine final : public Engine {
   [[nodiscard]] Status DeleteMissingKeyAfter(std::string key);
   // Rewrites the tables between two keys without their hidden records. An empty key is no limit.
   [[nodiscard]] Status Rewrite(const std::string& begin, const std::string& end);
-  // Reports a step that has passed many hidden records between the two keys; see level_purge.h.
-  void NoteLongStep(uint64_t comparisons, std::string_view begin, std::string_view end);
+  // Reports a read that has passed many hidden records between the two keys; see level_purge.h.
+  void NoteWaste(uint64_t comparisons, std::string_view begin, std::string_view end);
   // Passes the waiting batches to LevelDB.
   [[nodiscard]] Status WriteWaiting();
   [[nodiscard]] std::shared_ptr<const SortedRuns> waiting() const;

@@ -2,15 +2,18 @@
 //
 // LevelDB keeps tombstones and overwritten records until it happens to compact their tables. An
 // iterator passes them within one step, and tells nobody. But it compares keys meanwhile, so the
-// engine counts the comparisons. When long steps have wasted some tens of milliseconds, the engine
-// rewrites the range of the last one in the background. That is a purge. Any thread may use this.
+// engine counts the comparisons. When reads have wasted some tens of milliseconds, the engine
+// rewrites the tables at the place of the last one in the background. That is a purge. A WasteMeter
+// belongs to one iterator; any thread may use the other classes.
 #pragma once
 
 #include <leveldb/comparator.h>
 
+#include <algorithm>
 #include <cstdint>
 #include <mutex>
 #include <string>
+#include <utility>
 
 namespace keel::kv {
 
@@ -35,21 +38,46 @@ class CountingComparator final : public leveldb::Comparator {
   const leveldb::Comparator* const plain_ = leveldb::BytewiseComparator();
 };
 
+// Adds up the comparisons of an iterator beyond those that a few hidden records for each step
+// would explain. Both functions return that sum once it is worth reporting, and 0 otherwise.
+class WasteMeter {
+ public:
+  // These take a few hundred microseconds.
+  static constexpr uint64_t kReportedMin = 10'000;
+
+  [[nodiscard]] uint64_t AddSeek(uint64_t comparisons) { return Add(comparisons, kSeekMax); }
+  [[nodiscard]] uint64_t AddNext(uint64_t comparisons) {
+    per_record_ = std::clamp<uint64_t>(comparisons, 1, per_record_);
+    return Add(comparisons, kRecordsPerStepMax * per_record_);
+  }
+
+ private:
+  static constexpr uint64_t kSeekMax = 500;
+  static constexpr uint64_t kRecordsPerStepMax = 5;
+
+  [[nodiscard]] uint64_t Add(uint64_t comparisons, uint64_t allowed) {
+    wasted_ = std::max(wasted_ + comparisons, allowed) - allowed;
+    return wasted_ < kReportedMin ? 0 : std::exchange(wasted_, 0);
+  }
+
+  // Each record costs a comparison for each of about this many sources, which the cheapest step
+  // tells.
+  uint64_t per_record_ = 16;
+  uint64_t wasted_ = 0;
+};
+
 class PurgeSchedule {
  public:
-  // A step with this many comparisons takes a few hundred microseconds.
-  static constexpr uint64_t kLongStepComparisons = 10'000;
-
-  struct LongStep {
+  struct Waste {
     uint64_t comparisons = 0;
     uint64_t now_us = 0;
   };
   // Returns true if a purge should begin. The caller must then call End.
-  [[nodiscard]] bool Begin(const LongStep& step) {
+  [[nodiscard]] bool Begin(const Waste& waste) {
     const std::lock_guard lock(mutex_);
-    wasted_comparisons_ += step.comparisons;
-    if (wasted_comparisons_ < kWastedComparisonsMax || step.now_us < next_us_) return false;
-    begun_us_ = step.now_us;
+    wasted_comparisons_ += waste.comparisons;
+    if (wasted_comparisons_ < kWastedComparisonsMax || waste.now_us < next_us_) return false;
+    begun_us_ = waste.now_us;
     next_us_ = UINT64_MAX;
     return true;
   }

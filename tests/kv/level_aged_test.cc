@@ -275,8 +275,22 @@ TEST(LevelPurge, RemovesHiddenRecordsThatReadsKeepPassing) {
     iterator->Seek("a");
     EXPECT_TRUE(iterator->Valid() && iterator->value() == "stays");
   };
-  ASSERT_GT(ComparisonsOf(search), PurgeSchedule::kLongStepComparisons);
+  ASSERT_GT(ComparisonsOf(search), WasteMeter::kReportedMin);
   while (ComparisonsOf(search) > 100) std::this_thread::sleep_for(std::chrono::milliseconds(1));
+}
+
+// Random keys that come and go leave a few tombstones between all others, but no long run.
+TEST(LevelPurge, CountsManyShortRunsButNotOccasionalOnes) {
+  uint64_t occasional = 0;
+  uint64_t many = 0;
+  WasteMeter young;
+  WasteMeter aged;
+  for (int step = 0; step < 10'000; ++step) {
+    occasional += young.AddNext(step % 10 == 0 ? 60 : 3);
+    many += aged.AddNext(step % 10 == 0 ? 3 : 60);
+  }
+  EXPECT_EQ(occasional, 0u);
+  EXPECT_GT(many, 300'000u);
 }
 
 TEST(LevelPurge, BeginsAfterMuchWastedWorkAndThenPauses) {

@@ -417,7 +417,7 @@ Status WatchHub::PullFromView(WatcherId id, const WatchRequest& request, Revisio
   }
   const std::lock_guard lock(mutex_);
   Watcher& watcher = At(id);
-  watcher.next = KEEL_MUTANT(kWatchTwice48) ? next.Prev() : next;
+  watcher.next = KEEL_MUTANT(kWatchTwice48) && InRing(next.Prev()) ? next.Prev() : next;
   SetAsleep(&watcher, !pulled.compacted.has_value() && watcher.next > current_);
   pulled.synced = watcher.asleep;
   return Status::Ok();

@@ -280,16 +280,16 @@ TEST(LevelPurge, RemovesHiddenRecordsThatReadsKeepPassing) {
 }
 
 // Random keys that come and go leave a few tombstones between all others, but no long run.
-TEST(LevelPurge, CountsManyShortRunsButNotOccasionalOnes) {
-  uint64_t occasional = 0;
+TEST(LevelPurge, CountsManyShortRunsButNotRareOnes) {
+  uint64_t rare = 0;
   uint64_t many = 0;
   WasteMeter young;
   WasteMeter aged;
   for (int step = 0; step < 10'000; ++step) {
-    occasional += young.AddNext(step % 10 == 0 ? 60 : 3);
+    rare += young.AddNext(step % 10 == 0 ? 60 : 3);
     many += aged.AddNext(step % 10 == 0 ? 3 : 60);
   }
-  EXPECT_EQ(occasional, 0u);
+  EXPECT_EQ(rare, 0u);
   EXPECT_GT(many, 300'000u);
 }
 

@@ -67,6 +67,15 @@ bool CallRegistry::TakesParts(CallId call) const {
   return sink != nullptr && sink->TakesParts(call);
 }
 
+bool CallRegistry::CheckRoom(CallId call) {
+  CallSink* const sink = Find(call);
+  return sink == nullptr || sink->CheckRoom(call);
+}
+
+void CallRegistry::SetHandlerBytes(CallId call, size_t size_bytes) {
+  if (CallSink* const sink = Find(call)) sink->SetHandlerBytes(call, size_bytes);
+}
+
 void CallRegistry::BeginParts(CallId call, size_t message_bytes) {
   if (CallSink* sink = Find(call)) sink->BeginParts(call, message_bytes);
 }

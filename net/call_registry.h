@@ -11,6 +11,7 @@
 #include "net/http.h"
 #include "net/rpc.h"
 #include "net/slot_table.h"
+#include "net/token_bucket.h"
 
 namespace keel::net {
 
@@ -23,6 +24,12 @@ class CallRegistry final : public CallSink, public HttpSink {
   [[nodiscard]] ConnectionId Add(HttpSink* sink);
   void Remove(ConnectionId connection);
 
+  // Compressing takes up to 60 ms for a megabyte, so all connections of an executor share a limit.
+  // Returns false if a reply must be sent as it is.
+  [[nodiscard]] bool MayCompress(size_t size_bytes, uint64_t now_us) {
+    return compression_.Take(now_us, size_bytes);
+  }
+
   void SendMetadata(CallId call, const Metadata& metadata) override;
   [[nodiscard]] WriteResult Write(CallId call, Payload message) override;
   void Finish(CallId call, Ending ending) override;
@@ -34,6 +41,8 @@ class CallRegistry final : public CallSink, public HttpSink {
   void SetOnWritable(CallId call, std::function<void()> on_writable) override;
   [[nodiscard]] bool TakesParts(CallId call) const override;
   void BeginParts(CallId call, size_t message_bytes) override;
+  [[nodiscard]] bool CheckRoom(CallId call) override;
+  void SetHandlerBytes(CallId call, size_t size_bytes) override;
 
   void Respond(CallId call, HttpResponse response) override;
   void Subscribe(CallId call, HttpStreamEvents events) override;
@@ -54,6 +63,7 @@ class CallRegistry final : public CallSink, public HttpSink {
   [[nodiscard]] HttpSink* FindHttp(CallId call) const;
 
   SlotTable<ConnectionId, Slot> slots_;
+  TokenBucket compression_{{.burst = 256 << 10, .per_second = 2 << 20}};  // in bytes
 };
 
 }  // namespace keel::net

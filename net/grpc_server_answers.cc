@@ -74,11 +74,17 @@ void GrpcServerSession::SetOnWritable(CallId id, std::function<void()> on_writab
   if (Call* call = Find(id.stream)) call->on_writable = std::move(on_writable);
 }
 
-// The size of a compressed message is known only at its end.
-bool GrpcServerSession::TakesParts(CallId id) const {
-  const Call* call = Find(id.stream);
-  return call != nullptr && !call->accepts_gzip;
+bool GrpcServerSession::CheckRoom(CallId id) { return http2_.CheckRoom(id.stream); }
+
+void GrpcServerSession::SetHandlerBytes(CallId id, size_t size_bytes) {
+  Call* call = Find(id.stream);
+  if (call == nullptr) return;
+  handlers_bytes_ += size_bytes - std::exchange(call->handler_bytes, size_bytes);
+  Touch();
 }
+
+// Parts are never compressed, because the size of a compressed message is known only at its end.
+bool GrpcServerSession::TakesParts(CallId id) const { return Find(id.stream) != nullptr; }
 
 void GrpcServerSession::BeginParts(CallId id, size_t message_bytes) {
   Call* call = Find(id.stream);
@@ -121,7 +127,8 @@ void GrpcServerSession::SendHeaders(StreamId stream, Call* call, const Metadata&
 WriteResult GrpcServerSession::SendMessage(StreamId stream, Call* call, Payload message,
                                            bool last) {
   if (!call->headers_sent) SendHeaders(stream, call, {});
-  const bool compress = call->accepts_gzip && message.size() >= options_.compress_bytes_min;
+  const bool compress = call->accepts_gzip && message.size() >= options_.compress_bytes_min &&
+                        environment_.registry->MayCompress(message.size(), now_us_);
   const size_t plain_bytes = message.size();
   if (compress) message = Payload::Of(Gzip(message.view()));
   const MessageHead head(message.size(), compress);

@@ -101,7 +101,7 @@ Session::Cut GrpcServerSession::cut() const {
 Session::Held GrpcServerSession::held() const {
   const size_t pages_bytes = pages_ == nullptr ? 0 : pages_->held_bytes();
   return {.requests_bytes = requests_bytes_ + http2_.held_bytes() + pages_bytes,
-          .answers_bytes = http2_.queued_bytes(),
+          .answers_bytes = http2_.queued_bytes() + handlers_bytes_,
           .overhead_bytes = headers_bytes_ + http2_.overhead_bytes()};
 }
 
@@ -409,6 +409,7 @@ void GrpcServerSession::Forget(StreamId stream, Code code) {
   if (calls_.empty()) deadlines_ = decltype(deadlines_)();
   http2_.Consume(stream, std::exchange(call->held_bytes, 0));
   ReleaseRequest(call.get());
+  handlers_bytes_ -= call->handler_bytes;
   if (call->request != nullptr) headers_bytes_ -= call->request->MemoryBytes();
   const bool may_be_in_use = driving_ || call->handler != nullptr || call->on_writable;
   if (may_be_in_use) past_calls_.push_back(std::move(call));

@@ -47,7 +47,8 @@ struct GrpcServerOptions {
   // When this many bytes wait to be sent on the connection, new unary requests wait too, in order
   // of arrival, until there is room.
   size_t answers_bytes_max = 128 * 1024 * 1024;
-  // For a client that compresses, responses of at least this size are compressed too.
+  // For a client that compresses, responses of at least this size are compressed too, as far as
+  // the CallRegistry allows it.
   size_t compress_bytes_min = 1024;
   // Counts the calls; must outlive the sessions. May be null.
   CallCounts* counts = nullptr;
@@ -97,6 +98,8 @@ class GrpcServerSession final : public Session, public CallSink, private Http2Ev
   void SetOnWritable(CallId call, std::function<void()> on_writable) override;
   [[nodiscard]] bool TakesParts(CallId call) const override;
   void BeginParts(CallId call, size_t message_bytes) override;
+  [[nodiscard]] bool CheckRoom(CallId call) override;
+  void SetHandlerBytes(CallId call, size_t size_bytes) override;
 
   [[nodiscard]] const Http2Session& http2() const { return http2_; }
   [[nodiscard]] size_t calls() const { return calls_.size(); }
@@ -124,6 +127,7 @@ class GrpcServerSession final : public Session, public CallSink, private Http2Ev
     // For a response that is sent in parts: its size, and how much of it is still missing.
     size_t message_bytes = 0;
     size_t missing_bytes = 0;
+    size_t handler_bytes = 0;
     bool accepts_gzip = false;
     bool headers_sent = false;
     bool paused = false;
@@ -195,6 +199,7 @@ class GrpcServerSession final : public Session, public CallSink, private Http2Ev
   size_t requests_bytes_ = 0;
   size_t reserved_bytes_ = 0;
   size_t headers_bytes_ = 0;
+  size_t handlers_bytes_ = 0;
   // Complete unary requests that have not begun. Requests that were cancelled meanwhile are
   // skipped.
   Ring<StreamId> waiting_;

@@ -72,6 +72,13 @@ WriteResult Http2Session::Send(StreamId stream, Data data) {
   return WriteResult::kFull;
 }
 
+bool Http2Session::CheckRoom(StreamId stream) {
+  Stream* state = Find(stream);
+  if (state == nullptr || HasRoomFor({})) return true;
+  QueueWritableEvent(stream, state);
+  return false;
+}
+
 void Http2Session::End(StreamId stream, SharedMetadata trailers) {
   Stream* state = Find(stream);
   if (state == nullptr || state->ended) return;

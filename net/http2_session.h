@@ -102,6 +102,8 @@ class Http2Session {
   };
   static constexpr size_t kHeadBytesMax = 8;
   [[nodiscard]] WriteResult Send(StreamId stream, Data data);
+  // Returns false if the queues of all streams together are full. OnWritable then follows.
+  [[nodiscard]] bool CheckRoom(StreamId stream);
   // Closes this side of the stream after the queued data. `trailers` may be null.
   void End(StreamId stream, SharedMetadata trailers);
   void Reset(StreamId stream, Http2Error error);

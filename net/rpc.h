@@ -81,6 +81,8 @@ class CallSink {
   virtual void SetOnWritable(CallId call, std::function<void()> on_writable) = 0;
   [[nodiscard]] virtual bool TakesParts(CallId /*call*/) const { return false; }
   virtual void BeginParts(CallId /*call*/, size_t /*message_bytes*/) {}
+  [[nodiscard]] virtual bool CheckRoom(CallId /*call*/) { return true; }
+  virtual void SetHandlerBytes(CallId /*call*/, size_t /*size_bytes*/) {}
 };
 
 class ServerCall {
@@ -110,6 +112,11 @@ class ServerCall {
   [[nodiscard]] bool CheckClientReads() const { return sink_->CheckClientReads(id_); }
   // Returns the memory that a reply will need, or null if it need not be prefetched.
   [[nodiscard]] const Footprint* footprint() const { return sink_->FootprintOf(id_); }
+
+  // Returns false if other calls have filled the connection's queue. OnWritable then follows.
+  [[nodiscard]] bool CheckRoom() const { return sink_->CheckRoom(id_); }
+  // Reports the memory that the handler keeps for its client. It counts like unsent replies.
+  void SetHandlerBytes(size_t size_bytes) const { sink_->SetHandlerBytes(id_, size_bytes); }
 
   // Takes the place of CallHandler::OnWritable for a unary method that uses Write. Call it once.
   void SetOnWritable(std::function<void()> on_writable) const {

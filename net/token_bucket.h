@@ -18,8 +18,8 @@ class TokenBucket {
   explicit TokenBucket(Options options)
       : options_(options), micro_tokens_(options.burst * kMicro) {}
 
-  // Takes one token. Returns false, and takes nothing, if the bucket is empty.
-  [[nodiscard]] bool Take(uint64_t now_us) {
+  // Returns false, and takes nothing, if the bucket has fewer tokens.
+  [[nodiscard]] bool Take(uint64_t now_us, uint64_t tokens = 1) {
     if (now_us > updated_us_) {
       // Cap the elapsed time, so that the product below cannot overflow. The bucket is full long
       // before that.
@@ -28,8 +28,8 @@ class TokenBucket {
           std::min(options_.burst * kMicro, micro_tokens_ + passed_us * options_.per_second);
       updated_us_ = now_us;
     }
-    if (micro_tokens_ < kMicro) return false;
-    micro_tokens_ -= kMicro;
+    if (micro_tokens_ < tokens * kMicro) return false;
+    micro_tokens_ -= tokens * kMicro;
     return true;
   }
 

@@ -244,7 +244,7 @@ void Member::StartServices(size_t thread) {
     port->gateway = std::make_unique<net::JsonGateway>(net::JsonGateway::Options{
         .methods = &port->methods,
         .executor = port->loop,
-        .pool = threads_->reads.executor(),
+        .pool = threads_->bulk.executor(),
         .clock = &clock_,
         .message_bytes_max = config_.request_bytes_max + kMessageOverheadBytes,
         .counts = &port->calls});

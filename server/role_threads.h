@@ -4,8 +4,8 @@
 // health checks; each connection stays on one. wal: the log. apply: the state. pool: blocking work
 // of the node. reads: short blocking reads of clients. scans: long ranges and hashes, with low
 // priority. logins: the hashing of passwords. schemas: the checks of writes. metrics: the text of
-// /metrics. bulk: snapshots for clients and the scrubber, with low priority. The member owns the
-// threads; they start at once.
+// /metrics. bulk: snapshots for clients, large JSON replies and the scrubber, with low priority.
+// The member owns the threads; they start at once.
 //
 // Every write passes the first four roles, so they share their threads (net/loop_group.h).
 #pragma once

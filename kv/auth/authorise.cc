@@ -1,6 +1,7 @@
 #include "kv/auth/authorise.h"
 
 #include <algorithm>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -26,11 +27,14 @@ Result<bool> MayWriteAttached(const AuthScope& scope, const std::string& user, L
   return MayAccessAttached(scope, scope.engine->Iterate({}).get(), user, id, Access::kWrite);
 }
 
-Result<bool> MayPut(const AuthScope& scope, const std::string& user, const PutOp& put) {
+using LeaseSet = std::set<LeaseId>;
+
+// This function and MayRun add the leases whose keys the user must be allowed to write.
+bool MayPut(const AuthState& auth, const std::string& user, const PutOp& put, LeaseSet* leases) {
   const KeyRange key{.begin = put.key, .end = {}};
-  if (!scope.auth->Permits(user, key, Access::kWrite)) return false;
-  if (put.prev_kv && !scope.auth->Permits(user, key, Access::kRead)) return false;
-  return MayWriteAttached(scope, user, put.lease);
+  if (!put.lease.IsNone()) leases->insert(put.lease);
+  return auth.Permits(user, key, Access::kWrite) &&
+         (!put.prev_kv || auth.Permits(user, key, Access::kRead));
 }
 
 bool MayDelete(const AuthState& auth, const std::string& user, const DeleteRangeOp& op) {
@@ -38,8 +42,7 @@ bool MayDelete(const AuthState& auth, const std::string& user, const DeleteRange
   return !op.prev_kv || auth.Permits(user, op.keys, Access::kRead);
 }
 
-Result<bool> MayRun(const AuthScope& scope, const std::string& user, const TxnOp& txn) {
-  const AuthState& auth = *scope.auth;
+bool MayRun(const AuthState& auth, const std::string& user, const TxnOp& txn, LeaseSet* leases) {
   for (const Compare& compare : txn.compares) {
     if (!auth.Permits(user, compare.keys, Access::kRead)) return false;
   }
@@ -50,26 +53,17 @@ Result<bool> MayRun(const AuthScope& scope, const std::string& user, const TxnOp
         may = auth.Permits(user, range->keys, Access::kRead);
       }
       if (const auto* put = std::get_if<PutOp>(&op)) {
-        KEEL_ASSIGN_OR_RETURN(may, MayPut(scope, user, *put));
+        may = MayPut(auth, user, *put, leases);
       }
       if (const auto* remove = std::get_if<DeleteRangeOp>(&op)) {
         may = MayDelete(auth, user, *remove);
       }
       if (const auto* nested = std::get_if<NestedTxn>(&op)) {
-        KEEL_ASSIGN_OR_RETURN(may, MayRun(scope, user, nested->txn.front()));
+        may = MayRun(auth, user, nested->txn.front(), leases);
         may |= KEEL_MUTANT(kNestedUnchecked63);
       }
       if (!may) return false;
     }
-  }
-  return true;
-}
-
-// Revoking a lease deletes its keys, so the user needs permission to write each of them.
-Result<bool> MayRevoke(const AuthScope& scope, const std::string& user, const LeaseRevokeOp& op) {
-  for (const LeaseId id : op.ids) {
-    KEEL_ASSIGN_OR_RETURN(const bool may, MayWriteAttached(scope, user, id));
-    if (!may) return false;
   }
   return true;
 }
@@ -120,17 +114,22 @@ Result<KvError> AuthoriseCommand(const Command& command, const AuthScope& scope)
     return refused;
   }
   bool may = true;
+  LeaseSet leases;
   if (const auto* put = std::get_if<PutOp>(&operation)) {
-    KEEL_ASSIGN_OR_RETURN(may, MayPut(scope, origin.user, *put));
+    may = MayPut(*scope.auth, origin.user, *put, &leases);
   }
   if (const auto* remove = std::get_if<DeleteRangeOp>(&operation)) {
     may = MayDelete(*scope.auth, origin.user, *remove);
   }
   if (const auto* txn = std::get_if<TxnOp>(&operation)) {
-    KEEL_ASSIGN_OR_RETURN(may, MayRun(scope, origin.user, *txn));
+    may = MayRun(*scope.auth, origin.user, *txn, &leases);
   }
+  // Revoking a lease deletes its keys.
   if (const auto* revoke = std::get_if<LeaseRevokeOp>(&operation)) {
-    KEEL_ASSIGN_OR_RETURN(may, MayRevoke(scope, origin.user, *revoke));
+    leases.insert(revoke->ids.begin(), revoke->ids.end());
+  }
+  for (auto id = leases.begin(); may && scope.engine != nullptr && id != leases.end(); ++id) {
+    KEEL_ASSIGN_OR_RETURN(may, MayWriteAttached(scope, origin.user, *id));
   }
   return may ? KvError::kNone : KvError::kPermissionDenied;
 }
@@ -144,8 +143,8 @@ bool ReadsAttachedKeys(const Command& command) {
 KvError AuthoriseReads(const AuthState& auth, const Origin& origin, const TxnOp& txn) {
   if (!auth.enabled() || origin.IsCluster()) return KvError::kNone;
   if (const KvError refused = auth.CheckUser(origin); refused != KvError::kNone) return refused;
-  const Result<bool> may = MayRun({.auth = &auth}, origin.user, txn);
-  return may.ok() && *may ? KvError::kNone : KvError::kPermissionDenied;
+  LeaseSet none;
+  return MayRun(auth, origin.user, txn, &none) ? KvError::kNone : KvError::kPermissionDenied;
 }
 
 }  // namespace keel::kv

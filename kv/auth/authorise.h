@@ -13,7 +13,7 @@ namespace keel::kv {
 
 struct AuthScope {
   const AuthState* auth = nullptr;
-  Engine* engine = nullptr;  // has the keys that are attached to a lease
+  Engine* engine = nullptr;  // has the keys of leases; without it, these are not checked
   const Layout* layout = nullptr;
 };
 

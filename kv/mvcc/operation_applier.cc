@@ -13,6 +13,9 @@ namespace keel::kv {
 
 namespace {
 
+// A search takes as long as passing many keys, even if it finds none.
+constexpr uint64_t kCursorCostBytes = 2'000;
+
 const std::vector<RequestOp>& Branch(const TxnOp& op, bool success) {
   return success ? op.success : op.failure;
 }
@@ -31,7 +34,7 @@ Result<Outcome> OperationApplier::Put(const PutOp& op) {
 }
 
 Result<Outcome> OperationApplier::DeleteRange(const DeleteRangeOp& op) {
-  if (!op.prev_kv && !parts_.charges_deletes) {
+  if (!op.prev_kv && !parts_.is_trial) {
     KEEL_ASSIGN_OR_RETURN(const uint64_t deleted, WriteDelete(op.keys));
     return Outcome{.answer = DeleteRangeResult{.deleted = deleted}};
   }
@@ -54,6 +57,7 @@ Result<Outcome> OperationApplier::Txn(const TxnOp& op) {
 }
 
 bool OperationApplier::IsOverBudget(uint64_t more_bytes) const {
+  if (parts_.is_trial) more_bytes += keys_.cursors() * kCursorCostBytes;
   return parts_.budget_bytes != 0 &&
          spent_bytes_ + keys_.skipped_bytes() + more_bytes > parts_.budget_bytes;
 }
@@ -187,7 +191,7 @@ Result<PutResult> OperationApplier::PlanPut(const PutOp& op) {
 
 // Deleting must always be possible, so except in a trial the keys that it removes cost nothing.
 Result<DeleteRangeResult> OperationApplier::PlanDelete(const DeleteRangeOp& op) {
-  const Cost cost = op.prev_kv || parts_.charges_deletes ? Cost::kCharged : Cost::kFree;
+  const Cost cost = op.prev_kv || parts_.is_trial ? Cost::kCharged : Cost::kFree;
   KEEL_ASSIGN_OR_RETURN(RangeResult old, Read({.keys = op.keys, .count_only = !op.prev_kv}, cost));
   keys_.PlanDelete(op.keys);
   planned_.emplace_back(&op);

@@ -36,7 +36,7 @@ class OperationApplier {
     bool no_space = false;              // an alarm or the quota for all keys stops growth
     OperationCounts* counts = nullptr;  // may be null
     uint64_t budget_bytes = 0;          // see Command
-    bool charges_deletes = false;       // the keys that it deletes count for the budget
+    bool is_trial = false;              // see Command
     // If the reply has more keys and values than this, the outcome is partial.
     uint64_t kept_bytes_max = UINT64_MAX;
   };

@@ -422,7 +422,7 @@ Result<Outcome> Store::ApplyKeyOperation(const LogEntry& entry, const Command& c
                             .no_space = IsFull(),
                             .counts = options_.counts,
                             .budget_bytes = command.budget_bytes,
-                            .charges_deletes = command.is_trial,
+                            .is_trial = command.is_trial,
                             .kept_bytes_max = kept_bytes_max});
   const auto* const put = std::get_if<PutOp>(&command.operation);
   const auto* const remove = std::get_if<DeleteRangeOp>(&command.operation);

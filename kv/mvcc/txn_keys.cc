@@ -84,6 +84,12 @@ class TxnKeys::Cursor final : public KeyCursor {
   Status failure_;
 };
 
+bool TxnKeys::MayRead(uint64_t value_bytes) const {
+  if (budget_bytes_ == 0 || value_bytes <= budget_bytes_) return true;
+  skipped_bytes_ += value_bytes;
+  return false;
+}
+
 Result<KeyValueView> TxnKeys::VersionOf(const PutOp& op) const {
   KEEL_ASSIGN_OR_RETURN(const std::optional<KeyMetadata> old, pending_->FindHead(op.key));
   return KeyValueView{.key = op.key,
@@ -100,6 +106,7 @@ Result<std::optional<KeyValue>> TxnKeys::Get(std::string_view key, Revision at, 
   if (at != next_) {
     const std::unique_ptr<KeyCursor> cursor = Walk({.begin = std::string(key)}, at, true);
     if (cursor->Next()) {
+      with_value = with_value && MayRead(cursor->record().MetadataAt(cursor->mod()).value_bytes);
       KEEL_ASSIGN_OR_RETURN(kv, cursor->ToKeyValue(with_value));
     }
     KEEL_RETURN_IF_ERROR(cursor->status());
@@ -113,7 +120,7 @@ Result<std::optional<KeyValue>> TxnKeys::Get(std::string_view key, Revision at, 
   if (IsDeleted(key)) return kv;
   KEEL_ASSIGN_OR_RETURN(const std::optional<KeyMetadata> head, pending_->FindHead(key));
   if (head.has_value()) kv = MetadataOf(key, *head);
-  if (head.has_value() && with_value) {
+  if (head.has_value() && with_value && MayRead(head->value_bytes)) {
     KEEL_ASSIGN_OR_RETURN(kv->value, pending_->ValueAt(key, head->mod));
   }
   return kv;
@@ -121,6 +128,7 @@ Result<std::optional<KeyValue>> TxnKeys::Get(std::string_view key, Revision at, 
 
 std::unique_ptr<KeyCursor> TxnKeys::Walk(const KeyRange& keys, Revision at,
                                          bool /*fill_cache*/) const {
+  ++cursors_;
   return std::make_unique<Cursor>(this, keys, at);
 }
 

@@ -37,6 +37,8 @@ class TxnKeys final : public KeySource {
   // Returns the cost of the keys that cursors have skipped: deleted ones, and those that are
   // newer than the revision that was read.
   [[nodiscard]] uint64_t skipped_bytes() const { return skipped_bytes_; }
+  // Returns the number of cursors so far.
+  [[nodiscard]] uint64_t cursors() const { return cursors_; }
 
   [[nodiscard]] Revision revision() const override { return next_; }
   // The caller checks the revisions of a command before it reads.
@@ -58,6 +60,8 @@ class TxnKeys final : public KeySource {
   [[nodiscard]] bool IsDeleted(std::string_view key) const {
     return !deleted_.empty() && deleted_.Covers({.begin = std::string(key)});
   }
+  // A value that alone exceeds the budget is charged, but not read.
+  [[nodiscard]] bool MayRead(uint64_t value_bytes) const;
   // Returns the version that a planned put will write.
   [[nodiscard]] Result<KeyValueView> VersionOf(const PutOp& op) const;
 
@@ -68,6 +72,7 @@ class TxnKeys final : public KeySource {
   std::map<std::string_view, const PutOp*> puts_;
   KeySet deleted_;
   mutable uint64_t skipped_bytes_ = 0;
+  mutable uint64_t cursors_ = 0;
 };
 
 }  // namespace keel::kv

@@ -20,7 +20,14 @@ KvError CheckPut(const PutOp& put) {
   return KvError::kNone;
 }
 
-KvError CheckOp(const RequestOp& op, uint64_t ops_left) {
+// All levels and branches together may have this many times the operations of one level. That is
+// enough for the widest transaction of two levels that etcd allows.
+constexpr uint64_t kTotalOpsFactor = 40;
+
+// Adds the compares and operations that it checks to `*total`.
+KvError CheckShape(const TxnOp& txn, uint64_t ops_max, uint64_t* total);
+
+KvError CheckOp(const RequestOp& op, uint64_t ops_left, uint64_t* total) {
   if (const auto* range = std::get_if<RangeRequest>(&op)) return CheckRange(*range);
   if (const auto* put = std::get_if<PutOp>(&op)) return CheckPut(*put);
   if (const auto* remove = std::get_if<DeleteRangeOp>(&op)) {
@@ -28,7 +35,7 @@ KvError CheckOp(const RequestOp& op, uint64_t ops_left) {
   }
   if (const auto* nested = std::get_if<NestedTxn>(&op)) {
     if (nested->txn.size() != 1) return KvError::kBadCommand;
-    return ValidateTxn(nested->txn.front(), {.txn_ops_max = ops_left});
+    return CheckShape(nested->txn.front(), ops_left, total);
   }
   return KvError::kKeyNotFound;  // etcd's error for an empty request
 }
@@ -42,6 +49,12 @@ struct Touched {
   [[nodiscard]] bool Deletes(std::string_view key) const {
     return std::any_of(deletes.begin(), deletes.end(),
                        [key](const KeyRange* range) { return range->Contains(key); });
+  }
+  [[nodiscard]] bool DeletesAnyOf(const std::set<std::string_view>& keys) const {
+    return !keys.empty() && std::ranges::any_of(deletes, [&](const KeyRange* range) {
+      const auto first = keys.lower_bound(range->begin);
+      return first != keys.end() && range->Contains(*first);
+    });
   }
 };
 
@@ -60,14 +73,11 @@ std::optional<Touched> CollectBranches(const TxnOp& txn) {
 // Adds operations that run together with those in `all`. Returns false if they conflict.
 bool Join(const Touched& more, Touched* all) {
   for (const std::string_view key : more.puts) {
-    if (all->puts.contains(key) || all->Deletes(key)) return false;
+    if (all->puts.contains(key)) return false;
   }
   // This is stricter than etcd, which lets a nested transaction delete a key that an earlier one
   // has put. Here a revision changes a key at most once, as etcd's documentation says.
-  for (const KeyRange* range : more.deletes) {
-    const auto first = all->puts.lower_bound(range->begin);
-    if (first != all->puts.end() && range->Contains(*first)) return false;
-  }
+  if (all->DeletesAnyOf(more.puts) || more.DeletesAnyOf(all->puts)) return false;
   all->puts.insert(more.puts.begin(), more.puts.end());
   all->deletes.insert(all->deletes.end(), more.deletes.begin(), more.deletes.end());
   return true;
@@ -106,15 +116,16 @@ bool HasOnlyDistinctPuts(const std::vector<RequestOp>& ops) {
   return std::ranges::adjacent_find(hashes) == hashes.end();
 }
 
-KvError CheckShape(const TxnOp& txn, uint64_t ops_max) {
+KvError CheckShape(const TxnOp& txn, uint64_t ops_max, uint64_t* total) {
   const uint64_t ops = std::max({txn.compares.size(), txn.success.size(), txn.failure.size()});
   if (ops > ops_max) return KvError::kTooManyOps;
+  *total += txn.compares.size() + txn.success.size() + txn.failure.size();
   for (const Compare& compare : txn.compares) {
     if (compare.keys.begin.empty()) return KvError::kEmptyKey;
   }
   for (const auto* branch : {&txn.success, &txn.failure}) {
     for (const RequestOp& op : *branch) {
-      if (const KvError bad = CheckOp(op, ops_max - ops); bad != KvError::kNone) return bad;
+      if (const KvError bad = CheckOp(op, ops_max - ops, total); bad != KvError::kNone) return bad;
     }
   }
   return KvError::kNone;
@@ -123,7 +134,10 @@ KvError CheckShape(const TxnOp& txn, uint64_t ops_max) {
 }  // namespace
 
 KvError ValidateTxn(const TxnOp& txn, const CommandLimits& limits) {
-  if (const KvError bad = CheckShape(txn, limits.txn_ops_max); bad != KvError::kNone) return bad;
+  uint64_t total = 0;
+  if (const KvError bad = CheckShape(txn, limits.txn_ops_max, &total); bad != KvError::kNone)
+    return bad;
+  if (total / kTotalOpsFactor > limits.txn_ops_max) return KvError::kTooManyOps;
   if (HasOnlyDistinctPuts(txn.success) && HasOnlyDistinctPuts(txn.failure)) return KvError::kNone;
   return CollectBranches(txn).has_value() ? KvError::kNone : KvError::kDuplicateKey;
 }

@@ -18,6 +18,8 @@ constexpr size_t kRoundRevisions = 16;
 constexpr size_t kRoundMembers = 1'024;
 // How many events and watchers of a revision are prefetched. Further ones are adjacent in memory.
 constexpr size_t kPrefetchedMax = 8;
+// If the events of one revision find each watcher this often, the watchers search the events.
+constexpr size_t kVisitsPerWatcherMax = 4;
 
 // Larger revisions are not searched for a previous version, because that would delay the writer.
 constexpr size_t kSearchedEventsMax = 1'024;
@@ -221,12 +223,18 @@ size_t WatchHub::WakeSome(std::span<const SharedRevision> revisions) {
   // A revision with many watchers ends the round, which limits the memory of found_.
   for (; done < count && found_.size() < kRoundMembers; ++done) {
     const size_t from = found_.size();
+    size_t visited = 0;
     for (const EventView& event : revisions[done].events) {
       index_.Find(event.kv.key, &found_);
       // Each event may add all watchers again, so a large revision must wake them in parts. The
       // earlier revisions of the round must come first.
       if (found_.size() - from < kRoundMembers) continue;
       if (done > 0) return WakeFound(revisions.first(done), ends);
+      visited += found_.size();
+      if (visited > kVisitsPerWatcherMax * watchers_.size() + revisions[0].events.size()) {
+        FindByWatcher(revisions[0]);
+        break;
+      }
       Wake(found_, revisions[0].number());
       found_.clear();
     }
@@ -236,6 +244,20 @@ size_t WatchHub::WakeSome(std::span<const SharedRevision> revisions) {
     }
   }
   return WakeFound(revisions.first(done), ends);
+}
+
+void WatchHub::FindByWatcher(const SharedRevision& revision) {
+  std::vector<std::string_view> keys;
+  keys.reserve(revision.events.size());
+  for (const EventView& event : revision.events) keys.push_back(event.kv.key);
+  std::ranges::sort(keys);
+  found_.clear();
+  for (uint32_t slot = 0; slot < watchers_.size(); ++slot) {
+    if (!watchers_[slot].used) continue;
+    const KeyRange& range = watchers_[slot].request.keys;
+    const auto first = std::ranges::lower_bound(keys, std::string_view(range.begin));
+    if (first != keys.end() && range.Contains(*first)) found_.push_back(slot);
+  }
 }
 
 size_t WatchHub::WakeFound(std::span<const SharedRevision> revisions,

@@ -180,6 +180,8 @@ class WatchHub {
   // Wakes the watchers that the first revisions concern, and returns the number of revisions
   // handled.
   [[nodiscard]] size_t WakeSome(std::span<const SharedRevision> revisions);
+  // Puts each watcher that the revision concerns into found_, once.
+  void FindByWatcher(const SharedRevision& revision);
   // `ends` has the end of each revision's watchers in found_. Returns the number of revisions.
   [[nodiscard]] size_t WakeFound(std::span<const SharedRevision> revisions,
                                  std::span<const size_t> ends);

@@ -32,6 +32,9 @@ constexpr size_t kInlineBytesMax = size_t{64} << 10;
 // times their depth. The parser runs before the client is authenticated.
 constexpr int kJsonDepthMax = 64;
 constexpr int kJsonValuesMax = 20'000;
+constexpr size_t kJsonObjectsMax = 1'000;
+// While the responses that wait for the pool have this size, further large ones are dropped.
+constexpr size_t kConvertingBytesMax = size_t{128} << 20;
 constexpr const char* kJsonType = "application/json";
 
 // ---- messages ----
@@ -139,6 +142,10 @@ std::string StreamError(const Status& failure) {
 
 // ---- requests ----
 
+Status TooManyMessages() {
+  return InvalidArgument("the body has too many messages: send them in several requests");
+}
+
 // Splits a body of several JSON objects, which a client sends to a method that takes a stream.
 // Refuses a body that would take too long to parse.
 Result<std::vector<std::string_view>> SplitObjects(std::string_view body) {
@@ -164,6 +171,7 @@ Result<std::vector<std::string_view>> SplitObjects(std::string_view body) {
     } else if ((c == '}' || c == ']') && depth > 0 && --depth == 0) {
       objects.push_back(body.substr(begin, i + 1 - begin));
       begin = i + 1;
+      if (objects.size() > kJsonObjectsMax) return TooManyMessages();
     }
   }
   // The rest of the body is white space, or invalid JSON that the parser will report.
@@ -257,6 +265,7 @@ class JsonGateway::Core final : public std::enable_shared_from_this<Core> {
 
   const Options options_;
   bool is_closed_ = false;
+  size_t converting_bytes_ = 0;
   std::unique_ptr<LocalChannel> channel_;
 };
 
@@ -281,14 +290,22 @@ void JsonGateway::Core::CallUnary(const MethodDescriptor* method, CallOptions op
 
 void JsonGateway::Core::RespondFromPool(const Descriptor* type, std::string response,
                                         HttpCall call) {
+  if (converting_bytes_ >= kConvertingBytesMax) {
+    return call.Respond(
+        ErrorResponse(Unavailable("the response was dropped because too many large ones wait for "
+                                  "their conversion to JSON; the request may have taken effect")));
+  }
+  converting_bytes_ += response.size();
   options_.pool->Post([self = shared_from_this(), type, response = std::move(response), call] {
     Result<std::string> text = ToJson(type, response);
     HttpResponse answer = text.ok()
                               ? HttpResponse{.content_type = kJsonType, .body = std::move(*text)}
                               : ErrorResponse(text.status());
-    self->options_.executor->Post([self, call, answer = std::move(answer)]() mutable {
-      if (!self->is_closed_) call.Respond(std::move(answer));
-    });
+    self->options_.executor->Post(
+        [self, call, size_bytes = response.size(), answer = std::move(answer)]() mutable {
+          self->converting_bytes_ -= size_bytes;
+          if (!self->is_closed_) call.Respond(std::move(answer));
+        });
   });
 }
 
@@ -357,8 +374,7 @@ void JsonGateway::Core::CallStream(const MethodDescriptor* method, CallOptions o
   for (Payload& message : messages) {
     if (channel_->Write(state->id, std::move(message)) != WriteResult::kRefused) continue;
     state->Leave();
-    return call.Respond(ErrorResponse(
-        InvalidArgument("the body has too many messages: send them in several requests")));
+    return call.Respond(ErrorResponse(TooManyMessages()));
   }
   channel_->CloseWrites(state->id);
 }

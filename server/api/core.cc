@@ -159,7 +159,9 @@ void Core::Propose(const Caller& caller, Proposal proposal, ProposeDone done) {
 void Core::CheckAndDeliver(kv::Command&& command, Payload encoded, Delivery delivery,
                            ProposeDone done) {
   const std::optional<node::WriteCheck> check = schema_gate_->TryPass(command.operation);
-  if (!check.has_value()) {
+  // A large command that is going to be denied must not fill the log of every member.
+  if (!check.has_value() || (encoded.size() > kSmallCommandBytesMax &&
+                             !SchemaGate::Authorise(BatchView(), command).ok())) {
     return schema_gate_->CheckAndPropose(std::move(command), delivery, std::move(done));
   }
   delivery.check = *check;

@@ -170,12 +170,15 @@ class ObserveStream final : public net::CallHandler, public OpenStream {
     accounting_.Audit({});
     const Revision at = found->view->revision();
     if (found->kv.has_value() && found->kv->mod != last_sent_) {
-      last_sent_ = found->kv->mod;
+      const Revision mod = found->kv->mod;
       const v3electionpb::LeaderResponse response = DescribeElected(*core_, *std::move(found));
       accounting_.CountReply(response.ByteSizeLong());
       const net::WriteResult result = call_.Write(net::SerializeMessage(response));
       if (result == net::WriteResult::kGone) return;
       writable_ = result == net::WriteResult::kMore;
+      behind_ = result == net::WriteResult::kRefused;
+      if (behind_) return;
+      last_sent_ = mod;
     }
     follower_.Await({.keys = kv::PrefixRange(QueueWaiter::PrefixOf(*name_)), .start = at.Next()});
   }

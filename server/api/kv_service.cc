@@ -213,6 +213,7 @@ void DeleteRange(const CorePtr& core, pb::DeleteRangeRequest& message, const Cal
 // A transaction with this many single-key reads or fewer is fast enough to run on the client
 // thread.
 constexpr uint64_t kClientThreadReadsMax = 4;
+constexpr size_t kSessionReadBytesMax = 4'096;
 
 Payload EncodeTxn(const Core& core, kv::Outcome&& outcome) {
   // The response has three small objects for each operation.
@@ -320,9 +321,11 @@ void Txn(const CorePtr& core, pb::TxnRequest& message, const Caller& caller, con
   Result<kv::TxnOp> txn = ToTxn(&message);
   if (!txn.ok()) return reply.Fail(txn.status());
   const kv::TxnReadSummary reads = kv::SummarizeReads(*txn);
-  // In a session, reads of single keys are a command too, so that a retry gets the reply of the
-  // first attempt. Ranges never are: a user who may only read could delay all writes with them.
-  if (!reads.only || (reads.single_keys && !caller.origin.session.IsNone())) {
+  // In a session, a few gets are a command too, so that a retry gets the reply of the first
+  // attempt. Other reads never are: a user who may only read could delay all writes with them.
+  const bool is_in_session = !caller.origin.session.IsNone();
+  if (!reads.only ||
+      (is_in_session && IsSmall(*txn, reads) && reply.request_bytes() <= kSessionReadBytesMax)) {
     return ProposeTxn(core, std::move(*txn), caller, reply);
   }
   const kv::KvError bad = kv::ValidateTxn(*txn, {.txn_ops_max = core->options().max_txn_ops});

@@ -236,12 +236,14 @@ void Leases(const CorePtr& core, const pb::LeaseLeasesRequest& /*message*/, cons
 // requests, unless one takes so long that the holders of the other leases might give up.
 class KeepAliveStream final : public net::CallHandler, public OpenStream {
  public:
-  KeepAliveStream(CorePtr core, net::ServerCall call, const Caller& caller)
-      : core_(std::move(core)), call_(call), caller_(caller) {
+  KeepAliveStream(CorePtr core, net::ServerCall call, const Caller& caller,
+                  std::shared_ptr<size_t> all_open)
+      : core_(std::move(core)), call_(call), caller_(caller), all_open_(std::move(all_open)) {
     core_->Add(this);
   }
   ~KeepAliveStream() override {
     core_->Remove(this);
+    *all_open_ -= open_;
     *alive_ = false;
   }
 
@@ -256,6 +258,8 @@ class KeepAliveStream final : public net::CallHandler, public OpenStream {
       return net::Flow::kPause;
     }
     const uint64_t number = next_number_++;
+    ++open_;
+    ++*all_open_;
     // Use the revision from before the renewal: the lease is alive at least until then.
     Waiting& waiting = waiting_[number];
     waiting.received_ms = core_->clock().MonotonicMs();
@@ -278,6 +282,9 @@ class KeepAliveStream final : public net::CallHandler, public OpenStream {
 
  private:
   static constexpr size_t kWaitingMax = 1'024;
+  // While all streams together have more unanswered renewals than this, each may have only a few.
+  static constexpr size_t kAllOpenMax = 2'048;
+  static constexpr size_t kFewOpenMax = 4;
   static constexpr uint64_t kOvertakenAfterMs = 250;
 
   struct Waiting {
@@ -287,7 +294,10 @@ class KeepAliveStream final : public net::CallHandler, public OpenStream {
   };
 
   [[nodiscard]] bool IsFenced() const { return core_->view()->fence() != kv::Fence::kNone; }
-  [[nodiscard]] bool MayRead() const { return writable_ && waiting_.size() < kWaitingMax; }
+  [[nodiscard]] bool MayRead() const {
+    return writable_ && waiting_.size() < kWaitingMax &&
+           (open_ < kFewOpenMax || *all_open_ < kAllOpenMax);
+  }
 
   void RenewIfPermitted(kv::LeaseId id, uint64_t number) {
     ViewPtr view = core_->view();
@@ -323,6 +333,8 @@ class KeepAliveStream final : public net::CallHandler, public OpenStream {
     if (!answer.led) return End(StatusOf(ApiError::kNoLeader));
     Waiting& waiting = waiting_.at(number);
     waiting.answered = true;
+    --open_;
+    --*all_open_;
     // A TTL of 0 tells the client that the lease no longer exists.
     waiting.response.set_ttl(answer.found ? static_cast<int64_t>(answer.seconds) : 0);
     Flush();
@@ -354,6 +366,8 @@ class KeepAliveStream final : public net::CallHandler, public OpenStream {
   const net::ServerCall call_;
   const Caller caller_;
   const std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
+  const std::shared_ptr<size_t> all_open_;  // the sum of open_ on this client thread
+  size_t open_ = 0;                         // renewals without an answer
   std::map<uint64_t, Waiting> waiting_;
   uint64_t next_number_ = 0;
   bool writable_ = true;
@@ -374,9 +388,11 @@ void AddLease(const CorePtr& core, net::MethodTable* methods) {
                     Unary<pb::LeaseLeasesRequest>(core, {}, Leases));
   methods->AddStreaming(
       "/etcdserverpb.Lease/LeaseKeepAlive",
-      Streaming(core, {}, [](const CorePtr& shared, net::ServerCall call, const Caller& caller) {
-        return std::make_unique<KeepAliveStream>(shared, call, caller);
-      }));
+      Streaming(core, {},
+                [all_open = std::make_shared<size_t>()](const CorePtr& shared, net::ServerCall call,
+                                                        const Caller& caller) {
+                  return std::make_unique<KeepAliveStream>(shared, call, caller, all_open);
+                }));
 }
 
 }  // namespace keel::api

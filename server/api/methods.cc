@@ -261,6 +261,8 @@ size_t Reply::LeaveAdmission() const {
 
 size_t Reply::size_bytes() const { return call_->reply_bytes_; }
 
+size_t Reply::request_bytes() const { return call_->size_bytes_; }
+
 uint64_t Reply::connection() const { return call_->connection_; }
 
 Core& Reply::core() const { return call_->core(); }

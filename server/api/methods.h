@@ -30,6 +30,7 @@ class Reply {
   void Fail(Status status) const;
   // The size of the last message or piece that was sent, or 0.
   [[nodiscard]] size_t size_bytes() const;
+  [[nodiscard]] size_t request_bytes() const;
   [[nodiscard]] uint64_t connection() const;
   // The Core lives as long as any copy of this Reply.
   [[nodiscard]] Core& core() const;

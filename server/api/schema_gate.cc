@@ -4,6 +4,8 @@
 #include <utility>
 #include <variant>
 
+#include "kv/auth/authorise.h"
+
 namespace keel::api {
 
 namespace {
@@ -62,6 +64,12 @@ Status SchemaGate::UpdateIndex(const kv::ReadView& view) {
   return {};
 }
 
+Status SchemaGate::Authorise(const kv::ReadView& view, const kv::Command& command) {
+  KEEL_ASSIGN_OR_RETURN(const kv::KvError refused,
+                        kv::AuthoriseCommand(command, {.auth = &view.auth()}));
+  return StatusOf(refused);
+}
+
 std::optional<node::WriteCheck> SchemaGate::TryPass(const kv::Operation& operation) {
   if (!std::holds_alternative<kv::PutOp>(operation) &&
       !std::holds_alternative<kv::TxnOp>(operation) &&
@@ -94,12 +102,11 @@ void SchemaGate::CatchUp(const WritePtr& write) {
 }
 
 void SchemaGate::Check(const WritePtr& write, const ViewPtr& view) {
+  // A user without permission must take neither the turns of others nor room in the log.
+  if (const Status why = Authorise(*view, write->command); !why.ok()) return Refuse(write, why);
   if (const Status status = UpdateIndex(*view); !status.ok()) return Finish(write, status);
   const node::WriteCheck::Kind kind = index_->Classify(write->command.operation);
   if (kind != node::WriteCheck::Kind::kPlain && !write->is_queued) {
-    // A user without permission must not take the turns of others.
-    const Status allowed = CheckMayWrite(view->auth(), write->command);
-    if (!allowed.ok()) return Refuse(write, allowed);
     write->is_queued = true;
     SerialTasks& turns = core_->shared().tree_writes;
     if (!turns.Enter(kAllTrees, core_, [this, write] { CatchUp(write); })) return;

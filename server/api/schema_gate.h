@@ -26,6 +26,8 @@ class SchemaGate {
   // must go through CheckAndPropose.
   [[nodiscard]] std::optional<node::WriteCheck> TryPass(const kv::Operation& operation);
   void CheckAndPropose(kv::Command command, Core::Delivery delivery, ProposeDone done);
+  // Checks the permissions for the command's keys. CheckAndPropose does that with a current view.
+  [[nodiscard]] static Status Authorise(const kv::ReadView& view, const kv::Command& command);
 
  private:
   struct Write;

@@ -219,16 +219,6 @@ class SchemaOutcomes {
 
 }  // namespace
 
-Status CheckMayWrite(const kv::AuthState& auth, const kv::Command& command) {
-  kv::KvError refused = kv::KvError::kNone;
-  AnyWrite(command.operation, [&](const kv::PutOp* put, const kv::KeyRange* deleted) {
-    refused = auth.CheckKeys(command.origin, put ? kv::KeyRange{.begin = put->key} : *deleted,
-                             KeyAccessKind::kWrite);
-    return refused != kv::KvError::kNone;
-  });
-  return StatusOf(refused);
-}
-
 Result<std::shared_ptr<const SchemaIndex>> SchemaIndex::Load(const kv::ReadView& view) {
   const kv::KeyRange schemas = kv::PrefixRange(kSchemaPrefix);
   const Result<kv::RangeResult> found = view.Range({.keys = schemas, .keys_only = true});
@@ -370,7 +360,6 @@ Result<std::vector<kv::Compare>> SchemaIndex::Check(const kv::ReadView& view,
                                                     const kv::Command& command) const {
   std::vector<kv::Compare> compares;
   if (!MayAffect(command.operation)) return compares;
-  KEEL_RETURN_IF_ERROR(CheckMayWrite(view.auth(), command));
   Job job{.view = view, .command = command};
   std::set<std::string_view> added;  // the keys of schemas that do not exist yet
   const Status new_schemas =

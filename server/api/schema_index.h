@@ -20,9 +20,6 @@
 
 namespace keel::api {
 
-// Apply decides about permissions. This check only keeps strangers from probing a schema.
-[[nodiscard]] Status CheckMayWrite(const kv::AuthState& auth, const kv::Command& command);
-
 class SchemaIndex {
  public:
   // Reads only the keys of the schemas.

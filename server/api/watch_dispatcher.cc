@@ -62,9 +62,27 @@ void WatchDispatcher::Wake() {
   }
   std::sort(targets.begin(), targets.end());
   targets.erase(std::unique(targets.begin(), targets.end()), targets.end());
-  // The client thread never destroys a handler during a handler's write, so all targets still
-  // exist.
-  for (WatchTarget* target : targets) target->Pump();
+  for (WatchTarget* target : targets) {
+    if (!std::exchange(target->is_queued_, true)) to_pump_.push_back({target, target->exists_});
+  }
+  if (!is_pump_posted_) PumpSome();
+}
+
+// Each target may encode megabytes, so the connections get a turn in between.
+void WatchDispatcher::PumpSome() {
+  const uint64_t until_us = core_->clock().MonotonicUs() + kPumpUsMax;
+  while (!to_pump_.empty() && core_->clock().MonotonicUs() < until_us) {
+    const auto [target, exists] = std::move(to_pump_.front());
+    to_pump_.pop_front();
+    if (exists.expired()) continue;
+    target->is_queued_ = false;
+    target->Pump();
+  }
+  is_pump_posted_ = !to_pump_.empty();
+  if (!is_pump_posted_) return;
+  core_->ToClientThread([weak = weak_from_this()] {
+    if (const auto self = weak.lock(); self != nullptr) self->PumpSome();
+  });
 }
 
 void WatchDispatcher::PullOnPool(kv::WatcherId watcher, size_t bytes_max) {

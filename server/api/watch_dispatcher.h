@@ -7,9 +7,11 @@
 // watcher. Its methods belong to the client thread unless the comment says otherwise.
 #pragma once
 
+#include <deque>
 #include <memory>
 #include <mutex>
 #include <unordered_map>
+#include <utility>
 #include <vector>
 
 #include "kv/watch/watch_hub.h"
@@ -31,6 +33,11 @@ class WatchTarget {
   virtual void OnReady(int64_t watch_id) = 0;
   virtual void OnPulled(int64_t watch_id, Result<kv::Pulled> pulled) = 0;
   virtual void Pump() = 0;
+
+ private:
+  friend class WatchDispatcher;
+  const std::shared_ptr<void> exists_ = std::make_shared<char>();
+  bool is_queued_ = false;  // it waits for a call of Pump
 };
 
 class WatchDispatcher final : public kv::WatchListener,
@@ -61,12 +68,17 @@ class WatchDispatcher final : public kv::WatchListener,
   struct Hash {
     size_t operator()(kv::WatcherId id) const { return std::hash<uint64_t>()(id.value()); }
   };
+  static constexpr uint64_t kPumpUsMax = 5'000;
+
   void Wake();
+  void PumpSome();
   void FinishPull(kv::WatcherId watcher, Result<kv::Pulled> pulled);
 
   const CorePtr core_;
   WatchEncoder encoder_;
   std::unordered_map<kv::WatcherId, Entry, Hash> entries_;
+  std::deque<std::pair<WatchTarget*, std::weak_ptr<void>>> to_pump_;
+  bool is_pump_posted_ = false;
 
   std::mutex mutex_;
   std::vector<kv::WatcherId> ready_;  // guarded by mutex_

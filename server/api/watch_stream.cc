@@ -17,6 +17,9 @@ namespace {
 // Size limit of one response. A single revision with more events exceeds it.
 constexpr size_t kStreamPullBytesMax = size_t{128} << 10;
 // After this many pulls in a row, the stream lets other streams use the client thread.
+// The answer to a progress request looks at all watchers, so a stream with many pauses after it.
+constexpr size_t kProgressAtOnceWatchersMax = 100;
+constexpr uint64_t kProgressDelayUsPerWatcher = 5;
 constexpr int kPullsInARowMax = 512;
 // More events than this are encoded on the pool, so that they delay no other call.
 constexpr size_t kEventsOnClientThreadMax = 4'096;
@@ -205,16 +208,24 @@ void WatchStream::Flush() {
   while (writable_ && !ended_ && !outbox_.empty() && !outbox_.front().empty()) {
     const net::WriteResult result = call_.Write(outbox_.front());
     writable_ = result == net::WriteResult::kMore;
-    if (result == net::WriteResult::kRefused) return;
+    if (result == net::WriteResult::kRefused) break;
     if (result == net::WriteResult::kGone) {
       ended_ = true;
       return;
     }
     outbox_.pop_front();
   }
+  ReportMemory();
   if (!reads_paused_ || !outbox_.empty() || ended_) return;
   reads_paused_ = false;
   call_.ResumeReads();
+}
+
+void WatchStream::ReportMemory() {
+  constexpr size_t kIdBytes = 64;
+  size_t size_bytes = compacted_ids_.size() * kIdBytes;
+  for (const Payload& response : outbox_) size_bytes += response.size();
+  if (std::exchange(reported_bytes_, size_bytes) != size_bytes) call_.SetHandlerBytes(size_bytes);
 }
 
 void WatchStream::OnWritable() {
@@ -252,6 +263,8 @@ void WatchStream::Pump() {
         if (*alive) Pump();
       });
     }
+    writable_ = call_.CheckRoom();
+    if (!writable_) break;
     PullNext(&view);
     Flush();
   }
@@ -346,7 +359,16 @@ void WatchStream::Deliver(int64_t watch_id, Watcher* watcher, Result<kv::Pulled>
 // Answers a progress request only when every watcher has received all its events up to the reported
 // revision.
 void WatchStream::AnswerProgress() {
-  if (!progress_requested_ || ended_) return;
+  if (!progress_requested_ || ended_ || delays_progress_) return;
+  if (watchers_.size() > kProgressAtOnceWatchersMax) {
+    delays_progress_ = true;
+    core_->client_thread().PostAfter(watchers_.size() * kProgressDelayUsPerWatcher,
+                                     [alive = alive_, this] {
+                                       if (!*alive) return;
+                                       delays_progress_ = false;
+                                       AnswerProgress();
+                                     });
+  }
   const Revision now = core_->view()->revision();
   Revision reached = now;
   bool ahead = watchers_.empty();

@@ -66,6 +66,7 @@ class WatchStream final : public net::CallHandler, public OpenStream, public Wat
   void SendEvents(int64_t watch_id, std::vector<kv::WatchedRevision> revisions, bool fragment);
   void Deliver(int64_t watch_id, Watcher* watcher, Result<kv::Pulled> pulled);
   void Flush();
+  void ReportMemory();
   void Send(const etcdserverpb::WatchResponse& response);
   [[nodiscard]] etcdserverpb::WatchResponse Head(int64_t watch_id, Revision revision) const;
   void AnswerProgress();
@@ -90,9 +91,11 @@ class WatchStream final : public net::CallHandler, public OpenStream, public Wat
   bool pool_busy_ = false;          // the pool is reading events for one of the watchers
   std::deque<int64_t> disk_queue_;  // watchers that wait for the pool
   std::deque<Payload> outbox_;
+  size_t reported_bytes_ = 0;
   bool writable_ = true;
   bool reads_paused_ = false;
   bool progress_requested_ = false;
+  bool delays_progress_ = false;
   bool ticking_ = false;
   bool ended_ = false;
 };

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "api/etcdserverpb/kv.pb.h"
+#include "api/etcdserverpb/maintenance.pb.h"
 #include "api/v3electionpb/v3election.pb.h"
 #include "tests/api/auth_fixture.h"
 
@@ -69,6 +70,18 @@ TEST_F(UserTurns, OtherUsersOvertakeCostlyWritesWhoseClientsMayLeave) {
   pb::TxnResponse response;
   ASSERT_TRUE(StartTxn(100)->Next(&response));
   EXPECT_LT(response.header().revision(), before + 15);
+}
+
+TEST_F(UserTurns, ALargeWriteThatIsDeniedDoesNotEnterTheLog) {
+  const auto last_index = [&] {
+    PutAsRoot();
+    return cluster_
+        .Call<pb::StatusResponse>("/etcdserverpb.Maintenance/Status", pb::StatusRequest(), 0, root_)
+        .response.raftappliedindex();
+  };
+  const uint64_t before = last_index();
+  EXPECT_EQ(cluster_.Put("z", std::string(10'000, 'v'), {.metadata = ann_}).status, kDenied);
+  EXPECT_EQ(last_index(), before + 1);
 }
 
 TEST_F(UserTurns, TheNamesOfElectionsCountForTheUsersMemory) {

@@ -8,7 +8,9 @@ import base64
 import concurrent.futures
 import contextlib
 import gzip
+import itertools
 import pathlib
+import queue
 import re
 import signal
 import struct
@@ -149,6 +151,41 @@ def renewals_that_end_with_a_reset_keep_their_connection(cluster):
                 while (kind := client.read_frame()[0]) != http2.DATA:
                     check(kind != http2.GOAWAY, f"the connection is open after {first // 2} renewals")
             client.reset(numbers)
+
+
+@SUITE.case(nodes=1)
+def unread_watch_streams_do_not_each_keep_a_large_event(cluster):
+    member = cluster.members[0]
+    with costs_at_most(member, 10, 200 * MIB), contextlib.closing(http2.Connection(member)) as client:
+        client.begin()
+        for number in range(1, 1_000, 2):
+            request = rpc.WatchRequest(create_request=rpc.WatchCreateRequest(key=b"k", watch_id=number))
+            client.call(number, WATCH, request.SerializeToString())
+        wait_for("all watchers", lambda: member.metric("etcd_debugging_mvcc_watcher_total") == 500, TIMEOUT_S)
+        call(member, KV + "Put", rpc.PutRequest(key=b"k", value=b"v" * MIB))
+        wait_for("the first events", lambda: member.metric("etcd_debugging_mvcc_events_total"), TIMEOUT_S)
+        call(member, KV + "Put", rpc.PutRequest(key=b"later"))
+
+
+@SUITE.case(nodes=1)
+def many_watchers_multiply_neither_deletes_nor_progress_requests(cluster):
+    member, count = cluster.members[0], 30_000
+    for first in range(0, 20_000, 125):
+        call(member, KV + "Txn", rpc.TxnRequest(success=[rpc.RequestOp(request_put=rpc.PutRequest(key=b"k%d" % number))
+                                                         for number in range(first, first + 125)]))
+    requests = queue.SimpleQueue()
+    with grpc.insecure_channel(member.endpoint) as channel:
+        replies = channel.stream_stream(WATCH)(iter(requests.get, None))
+        create = rpc.WatchRequest(create_request=rpc.WatchCreateRequest(key=b"k", range_end=b"l", start_revision=1 << 40))
+        for _ in range(count):
+            requests.put(create.SerializeToString())
+        equal(len(list(itertools.islice(replies, count))), count)
+        with costs_at_most(member, 4, 100 * MIB):
+            call(member, KV + "DeleteRange", rpc.DeleteRangeRequest(key=b"k", range_end=b"l"))
+            for request in [field(3, b"")] * 2_000 + [create.SerializeToString(), None]:
+                requests.put(request)
+            next(replies)
+        replies.cancel()
 
 
 def with_jwt(program):

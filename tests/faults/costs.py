@@ -45,6 +45,20 @@ def txn(*operations, **fields):
     return rpc.TxnRequest(success=[rpc.RequestOp(**{names[type(each)]: each}) for each in operations], **fields)
 
 
+def nest(operations, width=26):
+    """Returns a transaction with any number of operations, at several levels."""
+    parts = [txn(*operations[at:at + width]) for at in range(0, len(operations), width)]
+    while len(parts) > 1:
+        parts = [rpc.TxnRequest(success=[rpc.RequestOp(request_txn=part) for part in parts[at:at + width]])
+                 for at in range(0, len(parts), width)]
+    return parts[0]
+
+
+def puts_and_deletes(count):
+    return nest([kind(key=b"data/%s%d" % (name, number))
+                 for kind, name in ((rpc.DeleteRangeRequest, b"d"), (rpc.PutRequest, b"p")) for number in range(count)])
+
+
 def watch(**fields):
     return rpc.WatchRequest(create_request=rpc.WatchCreateRequest(**fields))
 
@@ -94,10 +108,14 @@ TABLE = {
                  Attack("a huge reply", txn(*[rpc.RangeRequest(**LARGE)] * 128), 1, result="RESOURCE_EXHAUSTED"),
                  Attack("counts in a session", txn(*[rpc.RangeRequest(**MANY, count_only=True)] * 128), 5, in_session=True),
                  Attack("a write with a huge reply", txn(PUT, *[rpc.RangeRequest(**LARGE)] * 127), 2, result="RESOURCE_EXHAUSTED"),
+                 Attack("many puts and deletes", puts_and_deletes(2_400), 2),
+                 Attack("too many puts and deletes", puts_and_deletes(8_000), 2, result="INVALID_ARGUMENT"),
+                 Attack("many empty ranges", nest([PUT, *[rpc.RangeRequest(key=b"data/a", range_end=b"data/b")] * 4_800]), 2),
                  Attack("a write that sorts", txn(PUT, BY_VALUE), 2)],
     "/etcdserverpb.Watch/Watch": [Attack("many watchers of one key", watch(key=b"data/watched"), calls=5, messages=5_000),
                                   Attack("a long key", watch(key=LONG), 3),
-                                  Attack("large events", watch(**LARGE, start_revision=1, prev_kv=True), 5)],
+                                  Attack("large events", watch(**LARGE, start_revision=1, prev_kv=True), 5),
+                                  Attack("a large event on many streams", watch(key=b"data/large/0", start_revision=1), 100)],
     "/etcdserverpb.Lease/LeaseGrant": [Attack("many leases", rpc.LeaseGrantRequest(TTL=1_000_000), 1_000)],
     "/etcdserverpb.Lease/LeaseRevoke": [Attack("an unknown lease", b"\x08\x02", result="NOT_FOUND")],
     "/etcdserverpb.Lease/LeaseKeepAlive": [Attack("a lease with many keys", LEASE_ID, calls=5, messages=500)],

@@ -140,6 +140,15 @@ TEST_F(BudgetTest, ATrialCountsDeletedKeysAndLeavesNoRefusalInItsSession) {
   EXPECT_EQ(world_.ApplyBytes(trial), outcome);
 }
 
+TEST_F(BudgetTest, ATrialPaysForSearchesThatFindNothing) {
+  Command txn{.operation = Repeat(RangeRequest{.keys = PrefixRange("none")}, 100),
+              .budget_bytes = kBudgetBytes,
+              .is_trial = true};
+  EXPECT_EQ(world_.ApplyBytes(EncodeCommand(txn)).error, KvError::kOverBudget);
+  txn.is_trial = false;
+  EXPECT_EQ(world_.ApplyBytes(EncodeCommand(txn)).error, KvError::kNone);
+}
+
 TEST_F(BudgetTest, AMemberWithoutTheClientBuildsNoReply) {
   const Outcome outcome = Apply(DeleteRangeOp{.keys = all_, .prev_kv = true});
   EXPECT_EQ(std::get<DeleteRangeResult>(outcome.answer).previous.size(), 10u);

@@ -70,12 +70,23 @@ TEST_F(GrpcServerSessionTest, ACallThatEndsWithinAMessageIsReset) {
   }
 }
 
-TEST_F(GrpcServerSessionTest, ACompressedResponseCannotBeSentInParts) {
+TEST_F(GrpcServerSessionTest, ALargeResponseIsNotCompressed) {
   std::vector<Metadata::Field> fields = frames::GrpcRequest("/keel.test.Echo/Never");
   fields.push_back({"grpc-encoding", "gzip"});
   SendRequest(frames::Headers(1, fields) +
               frames::Data(1, frames::Message("q"), frames::kEndStream));
-  EXPECT_FALSE(log_.waiting.at(0).TakesParts());
+  EXPECT_TRUE(log_.waiting.at(0).TakesParts());
+  log_.waiting[0].Reply(Payload::Of(std::string(1'000'000, 'a')));
+  EXPECT_GT(session_->held().answers_bytes, 1'000'000u);
+}
+
+TEST_F(GrpcServerSessionTest, TheMemoryOfAHandlerCountsUntilItsCallEnds) {
+  SendRequest(frames::Unary(1, "/keel.test.Echo/Never", "q"));
+  log_.waiting.at(0).SetHandlerBytes(9'000);
+  log_.waiting[0].SetHandlerBytes(5'000);
+  EXPECT_EQ(session_->held().answers_bytes, 5'000u);
+  log_.waiting[0].Finish(Status());
+  EXPECT_EQ(session_->held().answers_bytes, 0u);
 }
 
 TEST_F(GrpcServerSessionTest, LastMessagesAreSentAlthoughTheQueueIsFull) {

@@ -32,6 +32,7 @@
 #include "kv/mvcc/read_view.h"
 #include "kv/watch/history_cache.h"
 #include "kv/watch/interval_index.h"
+#include "kv/watch/shared_revision.h"
 
 namespace keel::kv {
 
@@ -74,14 +75,6 @@ class EventIndexes {
   uint32_t size_ = 0;
   uint32_t first_ = 0;
   std::vector<uint32_t> others_;
-};
-
-// All events of one revision. Copies share the memory.
-struct SharedRevision {
-  std::shared_ptr<const void> owner;
-  std::span<const EventView> events;  // not empty
-
-  [[nodiscard]] Revision number() const { return events.front().kv.mod; }
 };
 
 // The events of one revision that a watcher wants.

@@ -37,11 +37,11 @@ void LogInterruptedApply(const node::ApplyProgress& found) {
 
 void LogDamagedRecords(const wal::RecoveryReport& report) {
   if (!report.skipped.empty()) {
-    LOG(WARNING) << "event=log_damage_skipped path=" << report.skipped.front().path
-                 << " offset=" << report.skipped.front().offset
-                 << " places=" << report.skipped.size()
-                 << " reason=\"records of the log cannot be read, but this member no longer needs "
-                    "them: check its disk\"";
+    LOG(WARNING)
+        << "event=log_damage_skipped path=" << report.skipped.front().path
+        << " offset=" << report.skipped.front().offset << " places=" << report.skipped.size()
+        << " reason=\"records of the log cannot be read, but this member has applied "
+           "them: check its disk. A read or the scrubber will report any value that they held\"";
   }
   if (const auto& damage = report.damage) {
     LOG(ERROR) << "event=log_entries_lost path=" << damage->path << " offset=" << damage->offset

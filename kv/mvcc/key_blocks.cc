@@ -24,6 +24,7 @@ constexpr size_t kGrowthMax = 8;
 constexpr size_t kBlocksPerRebuild = kGrowthMax + 2;
 // It reads this many creations and deletions of one key at most. The block forgets older ones.
 constexpr int kChangesPerKeyMax = 32;
+constexpr size_t kKeptKeyBytesMax = 4'096;
 
 // A key sets four bits of one word, so that a lookup reads one place in memory.
 uint64_t FilterBitsOf(uint64_t hash) {
@@ -65,8 +66,7 @@ void KeyBlocks::Block::LimitHistory(size_t changes_max) {
   }
 }
 
-void KeyBlocks::Block::AddToFilter(std::string_view key) {
-  const uint64_t hash = Checksum(key);
+void KeyBlocks::Block::AddToFilter(uint64_t hash) {
   filter[FilterWordOf(hash, filter.size())] |= FilterBitsOf(hash);
 }
 
@@ -119,7 +119,7 @@ void KeyBlocks::Add(Blocks::iterator at, std::string_view key, Revision revision
   auto& [first_key, block] = *at;
   if (!block.is_known) return;
   block.live_keys += is_creation ? 1 : -1;
-  if (is_creation) block.AddToFilter(key);
+  if (is_creation) block.AddToFilter(Checksum(key));
   if (is_creation && ++block.keys == block.keys_max) to_rebuild_.insert(first_key);
   if (revision - block.base > UINT32_MAX) block.ForgetBefore(revision.Prev());
   // The block may have forgotten the beginning of this revision.
@@ -236,14 +236,17 @@ class KeyBlocks::Reader {
         break;
       }
       KEEL_RETURN_IF_ERROR(ReadChanges(&key));
+      key.hash = Checksum(key.key);
+      if (key.key.size() > kKeptKeyBytesMax && keys_.size() % (1 + block_keys_ / 8) != 0)
+        (void)std::exchange(key.key, {});
       keys_.push_back(std::move(key));
     }
     dead_run_.End();
     KEEL_RETURN_IF_ERROR(iterator_->status());
     const size_t count = std::max<size_t>(1, (keys_.size() + block_keys_ / 2) / block_keys_);
     for (size_t i = 0; i < count; ++i) {
-      const size_t first = keys_.size() * i / count;
-      const size_t end = keys_.size() * (i + 1) / count;
+      const size_t first = FindBorder(keys_.size() * i / count);
+      const size_t end = FindBorder(keys_.size() * (i + 1) / count);
       blocks[i == 0 ? keys.begin : keys_[first].key] =
           MakeBlock(std::span(keys_).subspan(first, end - first));
     }
@@ -252,13 +255,20 @@ class KeyBlocks::Reader {
 
  private:
   struct Key {
-    std::string key;
+    std::string key;  // empty for most long keys, which could fill the memory
+    uint64_t hash = 0;
     bool is_live = false;
     Revision base;  // all changes after this revision were read
     // Its changes are changes_[first_change, end_change).
     size_t first_change = 0;
     size_t end_change = 0;
   };
+
+  // Returns the last position up to `at` at which a block can begin or end.
+  [[nodiscard]] size_t FindBorder(size_t at) const {
+    while (at != 0 && at < keys_.size() && keys_[at].key.empty()) --at;
+    return at;
+  }
 
   // Reads the key's creations and deletions, and leaves the iterator at the next key.
   Status ReadChanges(Key* key) {
@@ -296,7 +306,7 @@ class KeyBlocks::Reader {
     for (const Key& key : keys) block.base = std::max(block.base, key.base);
     for (const Key& key : keys) {
       block.live_keys += key.is_live ? 1 : 0;
-      if (key.is_live) block.AddToFilter(key.key);
+      if (key.is_live) block.AddToFilter(key.hash);
       for (size_t i = key.first_change; i < key.end_change; ++i) {
         const auto& [revision, is_creation] = changes_[i];
         if (revision <= block.base) continue;

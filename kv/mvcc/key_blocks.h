@@ -70,7 +70,7 @@ class KeyBlocks {
     [[nodiscard]] uint64_t CountAt(Revision at) const;
     void ForgetBefore(Revision revision);
     void LimitHistory(size_t changes_max);
-    void AddToFilter(std::string_view key);
+    void AddToFilter(uint64_t hash);
     // Prefetches the memory that the creation of the key will change.
     void Prefetch(std::string_view key) const;
   };

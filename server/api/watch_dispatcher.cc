@@ -86,13 +86,38 @@ void WatchDispatcher::PumpSome() {
 }
 
 void WatchDispatcher::PullOnPool(kv::WatcherId watcher, size_t bytes_max) {
-  entries_.at(watcher).pulling = true;
+  Entry& entry = entries_.at(watcher);
+  entry.pulling = true;
+  entry.pull_bytes_max = bytes_max;
+  const Revision position = hub().PositionOf(watcher).revision;
+  const Revision newest = core_->view()->revision();
+  if (old_pulls_.IsRecent(position, newest)) return StartPull(watcher);
+  old_pulls_.Push(watcher, position, newest);
+  PullNextOld();
+}
+
+void WatchDispatcher::PullNextOld() {
+  while (old_pull_.IsNone() && !old_pulls_.empty()) {
+    const kv::WatcherId watcher = old_pulls_.Pop();
+    Entry& entry = entries_.at(watcher);
+    if (entry.target != nullptr) return StartPull(old_pull_ = watcher);
+    entry.pulling = false;
+    Drop(watcher);
+  }
+}
+
+void WatchDispatcher::StartPull(kv::WatcherId watcher) {
+  const size_t bytes_max = entries_.at(watcher).pull_bytes_max;
   core_->pool().Post([self = shared_from_this(), watcher, bytes_max] {
     auto pulled = std::make_unique<Result<kv::Pulled>>(
         self->hub().Pull(watcher, *self->core_->view(), bytes_max));
     Core* const core = self->core_.get();
     core->ToClientThread([self, watcher, pulled = std::move(pulled)] {
+      // The watcher's next pull joins the others before one of them is chosen.
+      const bool was_old = self->old_pull_ == watcher;
       self->FinishPull(watcher, std::move(*pulled));
+      if (was_old) self->old_pull_ = kv::WatcherId();
+      self->PullNextOld();
     });
   });
 }

@@ -16,6 +16,7 @@
 
 #include "kv/watch/watch_hub.h"
 #include "server/api/core.h"
+#include "server/api/pull_order.h"
 #include "server/api/watch_encoder.h"
 
 namespace keel::api {
@@ -64,6 +65,7 @@ class WatchDispatcher final : public kv::WatchListener,
     WatchTarget* target = nullptr;  // null: the watcher was dropped
     int64_t watch_id = 0;
     bool pulling = false;
+    size_t pull_bytes_max = 0;
   };
   struct Hash {
     size_t operator()(kv::WatcherId id) const { return std::hash<uint64_t>()(id.value()); }
@@ -72,6 +74,8 @@ class WatchDispatcher final : public kv::WatchListener,
 
   void Wake();
   void PumpSome();
+  void PullNextOld();
+  void StartPull(kv::WatcherId watcher);
   void FinishPull(kv::WatcherId watcher, Result<kv::Pulled> pulled);
 
   const CorePtr core_;
@@ -79,6 +83,8 @@ class WatchDispatcher final : public kv::WatchListener,
   std::unordered_map<kv::WatcherId, Entry, Hash> entries_;
   std::deque<std::pair<WatchTarget*, std::weak_ptr<void>>> to_pump_;
   bool is_pump_posted_ = false;
+  PullOrder<kv::WatcherId> old_pulls_;  // of old revisions; they run one at a time
+  kv::WatcherId old_pull_;              // the one that runs
 
   std::mutex mutex_;
   std::vector<kv::WatcherId> ready_;  // guarded by mutex_

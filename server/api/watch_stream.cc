@@ -257,7 +257,7 @@ void WatchStream::Pump() {
   Flush();
   ViewPtr view;
   int pulls = 0;
-  while (writable_ && !ended_ && outbox_.empty() && !NextQueue().empty()) {
+  while (writable_ && !ended_ && outbox_.empty() && (!queue_.empty() || MayPullFromDisk())) {
     if (++pulls > kPullsInARowMax) {
       return core_->ToClientThread([alive = alive_, this] {
         if (*alive) Pump();
@@ -274,9 +274,14 @@ void WatchStream::Pump() {
 // Serves the first watcher in the queue: from the memory of the hub here, or from disk on the pool,
 // where only one pull runs at a time.
 void WatchStream::PullNext(ViewPtr* view) {
-  std::deque<int64_t>& queue = NextQueue();
-  const int64_t id = queue.front();
-  queue.pop_front();
+  const bool is_from_disk_queue = MayPullFromDisk();
+  int64_t id = 0;
+  if (is_from_disk_queue) {
+    id = disk_queue_.Pop();
+  } else {
+    id = queue_.front();
+    queue_.pop_front();
+  }
   const auto found = watchers_.find(id);
   if (found == watchers_.end() || !found->second.queued) return;
   Watcher& watcher = found->second;
@@ -284,7 +289,10 @@ void WatchStream::PullNext(ViewPtr* view) {
   std::optional<kv::Pulled> pulled =
       dispatcher_->hub().PullFromMemory(watcher.hub, **view, kStreamPullBytesMax);
   if (!pulled.has_value()) {
-    if (pool_busy_) return disk_queue_.push_back(id);
+    if (!is_from_disk_queue) {
+      return disk_queue_.Push(id, dispatcher_->hub().PositionOf(watcher.hub).revision,
+                              (*view)->revision());
+    }
     watcher.queued = false;
     watcher.pulling = true;
     pool_busy_ = true;
@@ -296,10 +304,6 @@ void WatchStream::PullNext(ViewPtr* view) {
   Deliver(id, &watcher, std::move(*pulled));
 }
 
-std::deque<int64_t>& WatchStream::NextQueue() {
-  return pool_busy_ || disk_queue_.empty() ? queue_ : disk_queue_;
-}
-
 void WatchStream::OnPulled(int64_t watch_id, Result<kv::Pulled> pulled) {
   pool_busy_ = false;
   Watcher& watcher = watchers_.at(watch_id);
@@ -307,7 +311,13 @@ void WatchStream::OnPulled(int64_t watch_id, Result<kv::Pulled> pulled) {
   const bool again = std::exchange(watcher.again, false);
   Deliver(watch_id, &watcher, std::move(pulled));
   const auto found = watchers_.find(watch_id);
-  if (again && found != watchers_.end()) Enqueue(watch_id, &found->second);
+  if (found == watchers_.end()) return;
+  if (again) Enqueue(watch_id, &found->second);
+  // A watcher that is still behind must keep up with the sweep.
+  if (queue_.empty() || queue_.back() != watch_id) return;
+  queue_.pop_back();
+  disk_queue_.Push(watch_id, dispatcher_->hub().PositionOf(found->second.hub).revision,
+                   core_->view()->revision());
 }
 
 void WatchStream::SendEvents(int64_t watch_id, std::vector<kv::WatchedRevision> revisions,

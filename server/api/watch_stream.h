@@ -61,8 +61,8 @@ class WatchStream final : public net::CallHandler, public OpenStream, public Wat
   void Release(const Watcher& watcher);
   void Enqueue(int64_t watch_id, Watcher* watcher);
   void PullNext(ViewPtr* view);
-  // Returns the queue to serve. Those who wait for the pool come first as soon as it is free.
-  [[nodiscard]] std::deque<int64_t>& NextQueue();
+  // Those who wait for the pool come first as soon as it is free.
+  [[nodiscard]] bool MayPullFromDisk() const { return !pool_busy_ && !disk_queue_.empty(); }
   void SendEvents(int64_t watch_id, std::vector<kv::WatchedRevision> revisions, bool fragment);
   void Deliver(int64_t watch_id, Watcher* watcher, Result<kv::Pulled> pulled);
   void Flush();
@@ -87,9 +87,9 @@ class WatchStream final : public net::CallHandler, public OpenStream, public Wat
   // Ids that the client chose for watchers that ended as compacted. As in etcd, no new watcher gets
   // one of them automatically before the client has cancelled it.
   std::set<int64_t> compacted_ids_;
-  std::deque<int64_t> queue_;       // watchers with new events; ids of removed watchers are skipped
-  bool pool_busy_ = false;          // the pool is reading events for one of the watchers
-  std::deque<int64_t> disk_queue_;  // watchers that wait for the pool
+  std::deque<int64_t> queue_;      // watchers with new events; ids of removed watchers are skipped
+  bool pool_busy_ = false;         // the pool is reading events for one of the watchers
+  PullOrder<int64_t> disk_queue_;  // watchers that wait for the pool
   std::deque<Payload> outbox_;
   size_t reported_bytes_ = 0;
   bool writable_ = true;

@@ -22,6 +22,8 @@ TIMEOUT_S = 60
 MANY = 20_000
 # A member that applies nothing for ten election timeouts no longer leads, so the timeout is long.
 NO_LIMITS = (f"--max-txn-ops={MANY}", f"--max-txn-read-bytes={1 << 60}", "--election-timeout=5000")
+# That limit as a varint. The entries before the deadly one try the same request with smaller budgets.
+FULL_BUDGET = b"\x80" * 8 + b"\x10"
 TXN = "/etcdserverpb.KV/Txn"
 
 
@@ -199,7 +201,7 @@ def stop_with_an_entry(cluster):
     write(leader, "before")
     restart_cleanly(cluster, "before")  # so that no later start applies the many puts again
     leader = cluster.leader()
-    append_to_all_logs(leader, b"deadly", TXN, endless_txn(), metadata)
+    append_to_all_logs(leader, FULL_BUDGET, TXN, endless_txn(), metadata)
     append_to_all_logs(leader, b"<after>", "/etcdserverpb.KV/Put", field(1, b"after") + field(2, b"<after>"))
     kill_in_the_entry(cluster.members)
     return metadata

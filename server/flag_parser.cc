@@ -174,8 +174,10 @@ Status SetFlag(const std::string& name, std::string value, const std::string& or
   if (!gflags::SetCommandLineOptionWithMode(flag->name.c_str(), value.c_str(), mode).empty()) {
     return {};
   }
-  const std::string wanted =
-      flag->type == "bool" ? "true or false" : "a value such as " + flag->default_value;
+  const std::string wanted = flag->type == "bool" ? "true or false"
+                             : flag->default_value.empty()
+                                 ? "a value as --help describes it"
+                                 : "a value such as " + flag->default_value;
   return InvalidArgument(origin + ": invalid value \"" + value + "\": want " + wanted + ". " +
                          WithoutSubject(flag->description));
 }

@@ -400,7 +400,10 @@ void Member::ReportOpenNode() {
                     "member is new or already the only one\"";
   }
   LogDamagedMember(node_->status());
-  if (config_.void_entry.has_value()) LogVoidRequested(*config_.void_entry);
+  if (config_.void_entry.has_value() &&
+      std::ranges::count(record_.voided, *config_.void_entry) == 0) {
+    LogVoidRequested(*config_.void_entry);
+  }
 }
 
 void Member::StayAwakeInSeries() {

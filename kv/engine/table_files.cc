@@ -159,7 +159,7 @@ Status TableFiles::NoteDamage(const std::string& description) {
       description +
       "; this member's store is damaged. If the other members are healthy, stop it, delete kv/ in "
       "its data directory and start it, so that its peers send it a new copy. If it is the only "
-      "member, delete nothing, and restore a backup into a new directory");
+      "member, delete nothing and do not restart it: save a snapshot now (docs/recovery.md)");
   const std::lock_guard lock(mutex_);
   if (damage_.ok()) damage_ = damage;
   return damage;

@@ -120,7 +120,10 @@ void ApplyLoop::RetryLater(const Status& damage) {
                               "healthy, delete the store (kv/ in "
                               "the data directory) and restart this member, so that they send it a "
                               "new copy. If it is the only member, "
-                              "delete nothing, and restore a backup into a new directory"));
+                              "delete nothing: start it with --void-entry=" +
+                              std::to_string(queue_.front().index.value()) + ":" +
+                              std::to_string(queue_.front().term.value()) +
+                              ", which refuses the write that needs the value (docs/recovery.md)"));
   }
   scheduled_ = true;
   options_.roles.apply->PostAfter(kRepairRetryUs, [this] { Drain(); });

@@ -47,7 +47,7 @@ Status VoidedEntries::Request(const raft::Position& entry, const raft::Log& log,
   }
   if (entry.index <= std::max(progress_.applied, log.base().index)) {
     return refuse("this member has applied the entry, so no member may void it" + check_numbers +
-                  ". If it is right, rebuild the other members from this one");
+                  ". If it is right, force a new cluster from this member");
   }
   if (!term.has_value()) {
     return refuse("this member's log ends at entry " + std::to_string(log.last().index.value()) +
@@ -81,7 +81,7 @@ Result<bool> VoidedEntries::Follow(Term leader_term, const std::vector<raft::Pos
     return FailedPrecondition("--void-entry " + FormatEntry(*requested_) +
                               ": the leader does not void this entry: give it the same flag. If it "
                               "has applied the entry, "
-                              "rebuild this member instead" +
+                              "replace this member instead" +
                               kSeeVoiding);
   }
   requested_.reset();

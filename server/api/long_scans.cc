@@ -25,6 +25,8 @@ constexpr size_t kSpareHeldBytesMax = size_t{128} << 20;
 // Beyond this, only one of the scans that hold more than kSmallHeldBytesMax may grow further.
 constexpr size_t kScansHeldBytesMax = size_t{256} << 20;
 constexpr size_t kSmallHeldBytesMax = size_t{2} << 20;
+// Many small scans add up too. Beyond this, new and growing scans fail, except for that one.
+constexpr size_t kScansRefusedBytes = size_t{384} << 20;
 // The client thread does not report that a client has left, so waiting scans are polled.
 constexpr uint64_t kScanCheckUs = 100'000;
 // After this time without progress a scan leaves the admission queue, and after this it fails.
@@ -81,6 +83,12 @@ void LongScans::OnSlice(uint64_t id, std::unique_ptr<ScanWork> work) {
   Running& running = at->second;
   if (work->has_ended()) NoteRead(running.reply);
   if (!work->status.ok()) return End(at, work->status);
+  const bool may_fail =
+      running.slice_began_us == 0 || (running.grows && work->output.pieces.empty());
+  if (may_fail && shared_.held_bytes >= kScansRefusedBytes && shared_.privileged_id != id) {
+    running.work = std::move(work);
+    return End(at, TooManyRequests("long reads take too much of this member's memory: try again"));
+  }
   Scan::Output output = std::exchange(work->output, {});
   if (output.message_bytes != 0) running.reply.call().BeginParts(output.message_bytes);
   for (Payload& piece : output.pieces) {

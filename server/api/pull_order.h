@@ -18,7 +18,7 @@ template <class Id>
 class PullOrder {
  public:
   [[nodiscard]] static bool IsRecent(Revision position, Revision newest) {
-    return position + 1'000 >= newest;
+    return position + 50 >= newest;
   }
 
   [[nodiscard]] bool empty() const { return recent_.empty() && old_.empty(); }

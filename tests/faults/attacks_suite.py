@@ -13,9 +13,7 @@ import itertools
 import pathlib
 import queue
 import re
-import selectors
 import signal
-import socket
 import struct
 import sys
 
@@ -191,24 +189,19 @@ def many_watchers_multiply_neither_deletes_nor_progress_requests(cluster):
         replies.cancel()
 
 
-@SUITE.case(nodes=1)
+@SUITE.case(nodes=1, extra=("--max-buffered-bytes=50000000",))
 def large_json_ranges_of_many_connections_have_a_limit_together(cluster):
     member = cluster.members[0]
     for number in range(8):
         call(member, KV + "Put", rpc.PutRequest(key=b"k%d" % number, value=b"v" * 1_400_000))
-    with contextlib.ExitStack() as stack:
+    with costs_at_most(member, 60, 1_300 * MIB), contextlib.ExitStack() as stack:
         clients = [stack.enter_context(contextlib.closing(http.client.HTTPConnection(member.endpoint))) for _ in range(500)]
         for client in clients:
             client.request("POST", "/v3/kv/range", '{"key": "aw==", "range_end": "bA=="}')
-        with selectors.DefaultSelector() as selector:
-            for client in clients:
-                selector.register(client.sock, selectors.EVENT_READ)
-            wait_for("a refusal", lambda: any(is_refusal(key.fileobj) for key, _ in selector.select(1)), TIMEOUT_S)
-
-
-def is_refusal(connection):
-    with contextlib.suppress(ConnectionError):
-        return connection.recv(12, socket.MSG_PEEK) == b"HTTP/1.1 429"
+        for client in clients:
+            client.sock.settimeout(5 * TIMEOUT_S)
+            with contextlib.suppress(ConnectionError):
+                client.sock.recv(1)
 
 
 def with_jwt(program):

@@ -20,14 +20,9 @@ KvError CheckPut(const PutOp& put) {
   return KvError::kNone;
 }
 
-// All levels and branches together may have this many times the operations of one level. That is
-// enough for the widest transaction of two levels that etcd allows.
-constexpr uint64_t kTotalOpsFactor = 40;
+KvError CheckShape(const TxnOp& txn, uint64_t ops_max);
 
-// Adds the compares and operations that it checks to `*total`.
-KvError CheckShape(const TxnOp& txn, uint64_t ops_max, uint64_t* total);
-
-KvError CheckOp(const RequestOp& op, uint64_t ops_left, uint64_t* total) {
+KvError CheckOp(const RequestOp& op, uint64_t ops_left) {
   if (const auto* range = std::get_if<RangeRequest>(&op)) return CheckRange(*range);
   if (const auto* put = std::get_if<PutOp>(&op)) return CheckPut(*put);
   if (const auto* remove = std::get_if<DeleteRangeOp>(&op)) {
@@ -35,7 +30,7 @@ KvError CheckOp(const RequestOp& op, uint64_t ops_left, uint64_t* total) {
   }
   if (const auto* nested = std::get_if<NestedTxn>(&op)) {
     if (nested->txn.size() != 1) return KvError::kBadCommand;
-    return CheckShape(nested->txn.front(), ops_left, total);
+    return CheckShape(nested->txn.front(), ops_left);
   }
   return KvError::kKeyNotFound;  // etcd's error for an empty request
 }
@@ -116,16 +111,15 @@ bool HasOnlyDistinctPuts(const std::vector<RequestOp>& ops) {
   return std::ranges::adjacent_find(hashes) == hashes.end();
 }
 
-KvError CheckShape(const TxnOp& txn, uint64_t ops_max, uint64_t* total) {
+KvError CheckShape(const TxnOp& txn, uint64_t ops_max) {
   const uint64_t ops = std::max({txn.compares.size(), txn.success.size(), txn.failure.size()});
   if (ops > ops_max) return KvError::kTooManyOps;
-  *total += txn.compares.size() + txn.success.size() + txn.failure.size();
   for (const Compare& compare : txn.compares) {
     if (compare.keys.begin.empty()) return KvError::kEmptyKey;
   }
   for (const auto* branch : {&txn.success, &txn.failure}) {
     for (const RequestOp& op : *branch) {
-      if (const KvError bad = CheckOp(op, ops_max - ops, total); bad != KvError::kNone) return bad;
+      if (const KvError bad = CheckOp(op, ops_max - ops); bad != KvError::kNone) return bad;
     }
   }
   return KvError::kNone;
@@ -134,10 +128,7 @@ KvError CheckShape(const TxnOp& txn, uint64_t ops_max, uint64_t* total) {
 }  // namespace
 
 KvError ValidateTxn(const TxnOp& txn, const CommandLimits& limits) {
-  uint64_t total = 0;
-  if (const KvError bad = CheckShape(txn, limits.txn_ops_max, &total); bad != KvError::kNone)
-    return bad;
-  if (total / kTotalOpsFactor > limits.txn_ops_max) return KvError::kTooManyOps;
+  if (const KvError bad = CheckShape(txn, limits.txn_ops_max); bad != KvError::kNone) return bad;
   if (HasOnlyDistinctPuts(txn.success) && HasOnlyDistinctPuts(txn.failure)) return KvError::kNone;
   return CollectBranches(txn).has_value() ? KvError::kNone : KvError::kDuplicateKey;
 }

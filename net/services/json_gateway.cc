@@ -143,7 +143,7 @@ std::string StreamError(const Status& failure) {
 // ---- requests ----
 
 Status TooManyMessages() {
-  return InvalidArgument("the body has too many messages: send them in several requests");
+  return InvalidArgument("the body has too many messages: send smaller requests");
 }
 
 // Splits a body of several JSON objects, which a client sends to a method that takes a stream.

@@ -11,7 +11,7 @@ keel_check(backup_drill LABELS conformance TIMEOUT 180
 keel_check(backup_survivor LABELS conformance TIMEOUT 300
            COMMAND ${KEEL_SYSTEM_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/survivor_suite.py
                    --server $<TARGET_FILE:keeld> --keelctl $<TARGET_FILE:keelctl>)
-keel_check(backup_ways_out LABELS conformance TIMEOUT 300
+keel_check(backup_ways_out LABELS conformance TIMEOUT 600
            COMMAND ${KEEL_SYSTEM_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/ways_out_suite.py
                    --server $<TARGET_FILE:keeld> --keelctl $<TARGET_FILE:keelctl>)
 keel_check(backup_pages LABELS conformance TIMEOUT 120

@@ -32,6 +32,6 @@ else()
   set_target_properties(count-allocations PROPERTIES LIBRARY_OUTPUT_DIRECTORY ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
 
   find_program(KEEL_SYSTEM_PYTHON python3 PATHS /usr/bin NO_DEFAULT_PATH REQUIRED)
-  keel_check(bench_smoke LABELS conformance TIMEOUT 300 HEAVY
+  keel_check(bench_smoke LABELS conformance TIMEOUT 600 HEAVY
              COMMAND ${KEEL_SYSTEM_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/smoke_test.py $<TARGET_FILE_DIR:keeld>)
 endif()

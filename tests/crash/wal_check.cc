@@ -172,13 +172,7 @@ std::string CheckRot(SimulatedFileSystem* files, const LogContents& sealed, uint
   (void)files->FlipBit(path, bit);
   const Found found = Find(files);
   if (!found.wrong.empty()) return found.wrong;
-  if (found.recovered->report.damage || found.contents == sealed) return {};
-  // If a skipped record was that of a compaction, the log begins earlier than it did.
-  if (!found.recovered->report.skipped.empty() && found.contents.base.index < sealed.base.index) {
-    LogContents compacted = found.contents;
-    compacted.DropTo(sealed.base);
-    if (compacted == sealed) return {};
-  }
+  if (IsKeptOrReported(found.contents, sealed, found.recovered->report)) return {};
   return "bit " + std::to_string(bit) + " of " + path + " was flipped: found " +
          found.contents.ToString() + " instead of " + sealed.ToString() +
          ", but no damage was reported";
@@ -221,6 +215,13 @@ std::string CheckVotes(SimulatedFileSystem* files, const WalExpectation& expecta
 }
 
 }  // namespace
+
+bool IsKeptOrReported(LogContents found, const LogContents& written,
+                      const wal::RecoveryReport& report) {
+  // If a skipped record was that of a compaction, the log begins earlier than it did.
+  if (!report.skipped.empty() && found.base.index < written.base.index) found.DropTo(written.base);
+  return report.damage.has_value() || found == written;
+}
 
 wal::LogOptions WalOptions() {
   return {.directory = "/node/wal",

@@ -10,6 +10,7 @@
 #include "tests/simfs/image.h"
 #include "tests/wal/log_contents.h"
 #include "wal/options.h"
+#include "wal/recovery.h"
 #include "wal/vote_file.h"
 
 namespace keel::crash {
@@ -24,6 +25,10 @@ struct WalExpectation {
   const std::vector<wal::VoteRecord>* votes = nullptr;
   bool has_votes = false;  // true if the vote file must exist
 };
+
+// Returns whether a recovery has either found all written entries or reported damage.
+[[nodiscard]] bool IsKeptOrReported(wal::LogContents found, const wal::LogContents& written,
+                                    const wal::RecoveryReport& report);
 
 // Returns what is wrong, or "".
 [[nodiscard]] std::string CheckWalImage(const simfs::Image& image,

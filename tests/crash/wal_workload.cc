@@ -246,7 +246,7 @@ std::string WalWorkload::CheckLie() {
       return "entry " + std::to_string(entry.index.value()) + " was never written";
     }
   }
-  if (found == acked() || recovered->report.damage) return {};
+  if (IsKeptOrReported(found, acked(), recovered->report)) return {};
   return "entries were lost without a report: found " + found.ToString() + " after " +
          acked().ToString();
 }

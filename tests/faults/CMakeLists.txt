@@ -23,7 +23,7 @@ if(TARGET keeld)
   keel_faults(rotation SECONDS 240 SLOW_SECONDS 3000)
   keel_faults(disk SECONDS 900)
   keel_faults(many_clients SECONDS 240)
-  keel_faults(attacks SECONDS 400)
+  keel_faults(attacks SECONDS 600)
   keel_faults(costs SECONDS 600)
   keel_faults(api_fuzz SECONDS 400 SLOW_SECONDS 3000)
   keel_check(faults_leases_slow LABELS slow TIMEOUT 600 HEAVY

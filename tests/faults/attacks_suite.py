@@ -160,8 +160,8 @@ def unread_watch_streams_do_not_each_keep_a_large_event(cluster):
     with costs_at_most(member, 10, 200 * MIB), contextlib.closing(http2.Connection(member)) as client:
         client.begin()
         for number in range(1, 1_000, 2):
-            request = rpc.WatchRequest(create_request=rpc.WatchCreateRequest(key=b"k", watch_id=number))
-            client.call(number, WATCH, request.SerializeToString())
+            watch_id = b"\x38" + bytes([number & 127 | 128, number >> 7])
+            client.call(number, WATCH, field(1, field(1, b"k") + watch_id))
         wait_for("all watchers", lambda: member.metric("etcd_debugging_mvcc_watcher_total") == 500, TIMEOUT_S)
         call(member, KV + "Put", rpc.PutRequest(key=b"k", value=b"v" * MIB))
         wait_for("the first events", lambda: member.metric("etcd_debugging_mvcc_events_total"), TIMEOUT_S)

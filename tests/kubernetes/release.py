@@ -22,8 +22,6 @@ CHART = programs.ROOT / "deploy" / "kubernetes" / "chart"
 CONTROLLERS = "statefulset,job,cronjob,disruption,endpointslice,garbagecollector,pvc-protection"
 WAIT_S = 180
 SERVICE = types.SimpleNamespace(name="the service", endpoint=f"{SERVICE_ADDRESS}:{CLIENT_PORT}")
-# While all calls fail, gRPC's library reads its sockets only every 5 s, and no TLS handshake ends in time.
-os.environ["GRPC_CLIENT_CHANNEL_BACKUP_POLL_INTERVAL_MS"] = "50"
 
 
 @contextlib.contextmanager

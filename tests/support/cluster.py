@@ -32,6 +32,8 @@ ENVIRONMENT = {name: value for name, value in os.environ.items() if not name.sta
 HOME = tempfile.TemporaryDirectory(prefix="keel-test-home-")  # pylint: disable=consider-using-with
 atexit.register(HOME.cleanup)
 ENVIRONMENT.update(HOME=HOME.name, XDG_CONFIG_HOME=HOME.name, XDG_STATE_HOME=HOME.name)
+# While all calls of a channel fail at once, gRPC continues its handshakes only every 5 s by default, so they time out.
+os.environ["GRPC_CLIENT_CHANNEL_BACKUP_POLL_INTERVAL_MS"] = "50"
 LOG_LINES = 25
 SANITIZER_REPORT = re.compile(r"(?:(?:WARNING|ERROR): \w+Sanitizer:|^\S+: runtime error:).{0,20000}", re.DOTALL | re.MULTILINE)
 # etcdctl prints a line for the environment, and keelctl a flag.

@@ -133,9 +133,6 @@ KvError Malformed(const TxnOp& txn) {
       }
       if (const auto* nested = std::get_if<NestedTxn>(&op)) {
         bad = Malformed(nested->txn.front());
-        if (bad == KvError::kNone && ChangesAKeyTwice(nested->txn.front())) {
-          bad = KvError::kDuplicateKey;
-        }
       }
       if (bad != KvError::kNone) return bad;
     }

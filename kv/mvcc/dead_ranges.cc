@@ -108,6 +108,12 @@ std::optional<std::string> DeadRun::Extend(std::string_view key, const DataRecor
   return jumps ? std::optional(range_.end) : std::nullopt;
 }
 
+// A few revisions can delete any number of keys, which readers must not pass again and again.
+void DeadRun::CountRecentDeletion() {
+  if (++recent_deletions_ > 2 * kRecentRevisionsPerKey * ranges_.keys_min_)
+    deleted_max_ = reader_.at;
+}
+
 void DeadRun::Close() {
   Save();
   cost_ = saved_cost_ = 0;

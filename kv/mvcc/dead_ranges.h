@@ -85,6 +85,7 @@ class DeadRun {
                                                 const DataRecord& record) {
     if (record.deleted && mod <= deleted_max_) return Extend(key, record);
     End();
+    if (record.deleted && mod <= reader_.at) CountRecentDeletion();
     return std::nullopt;
   }
   // Reports the end of the keys, or a key whose newest version the reader does not look at.
@@ -94,12 +95,14 @@ class DeadRun {
 
  private:
   [[nodiscard]] std::optional<std::string> Extend(std::string_view key, const DataRecord& record);
+  void CountRecentDeletion();
   void Close();
   void Save();
 
   DeadRanges& ranges_;
   const Reader reader_;
-  const Revision deleted_max_;  // a newer deletion ends the run
+  Revision deleted_max_;  // a newer deletion ends the run
+  size_t recent_deletions_ = 0;
   std::string begin_;
   DeadRanges::Range range_;
   size_t cost_ = 0;  // of passing the run, in keys

@@ -152,6 +152,7 @@ void Core::Propose(const Caller& caller, Proposal proposal, ProposeDone done) {
   }
   Delivery delivery{.essential = proposal.essential, .waiter = proposal.waiter};
   if (!command.origin.session.IsNone()) delivery.answer_kind = AnswerKindOf(command.operation);
+  if (NeedsTurn(command)) return AwaitTurn(this, std::move(command), delivery, std::move(done));
   if (command.is_trial) done = RepeatIfOverBudget(this, encoded, delivery, std::move(done));
   CheckAndDeliver(std::move(command), std::move(encoded), delivery, std::move(done));
 }

@@ -16,6 +16,7 @@ namespace {
 
 constexpr uint64_t kFirstBudgetBytes = uint64_t{64} << 10;
 constexpr uint64_t kSecondBudgetBytes = uint64_t{2} << 20;
+constexpr uint64_t kFirstBudgetTurns = 48;
 constexpr uint64_t kSecondBudgetTurns = 4;
 // After a write with the full budget, its turn stays taken for as long again, up to this time.
 constexpr uint64_t kCostlyWritePauseUsMax = kUsPerSecond;
@@ -28,6 +29,18 @@ bool MayReadMuch(const kv::Operation& operation) {
     return remove->prev_kv || !remove->keys.IsSingle();
   }
   return std::holds_alternative<kv::TxnOp>(operation);
+}
+
+bool HasRange(const kv::TxnOp& txn) {
+  const auto is_range = [](const kv::RequestOp& op) {
+    if (const auto* range = std::get_if<kv::RangeRequest>(&op)) return !range->keys.IsSingle();
+    if (const auto* remove = std::get_if<kv::DeleteRangeOp>(&op)) return !remove->keys.IsSingle();
+    const auto* nested = std::get_if<kv::NestedTxn>(&op);
+    return nested != nullptr && HasRange(nested->txn.front());
+  };
+  return std::ranges::any_of(txn.success, is_range) || std::ranges::any_of(txn.failure, is_range) ||
+         std::ranges::any_of(txn.compares,
+                             [](const kv::Compare& compare) { return !compare.keys.IsSingle(); });
 }
 
 void SetBudget(const ServiceOptions& options, uint64_t budget_bytes, kv::Command* command) {
@@ -100,6 +113,26 @@ void SetFirstBudget(const ServiceOptions& options, kv::Command* command) {
   if (MayReadMuch(command->operation)) SetBudget(options, kFirstBudgetBytes, command);
 }
 
+bool NeedsTurn(const kv::Command& command) {
+  if (!command.is_trial || command.origin.user.empty()) return false;
+  if (const auto* txn = std::get_if<kv::TxnOp>(&command.operation)) return HasRange(*txn);
+  const auto* remove = std::get_if<kv::DeleteRangeOp>(&command.operation);
+  return remove != nullptr && !remove->keys.IsSingle();
+}
+
+void AwaitTurn(Core* core, kv::Command command, const Core::Delivery& delivery, ProposeDone done) {
+  const uint64_t turns =
+      command.budget_bytes == kFirstBudgetBytes ? kFirstBudgetTurns : kSecondBudgetTurns;
+  const std::string slot =
+      command.is_trial ? std::to_string(turns + core->GenerateId() % turns) : "full";
+  const std::string turn = "write " + slot + " " + command.origin.user;
+  core->shared().user_turns.Run(
+      turn, core,
+      [core, turn, command = std::move(command), delivery, done = std::move(done)]() mutable {
+        ProposeInTurn(core, turn, std::move(command), delivery, std::move(done));
+      });
+}
+
 ProposeDone RepeatIfOverBudget(Core* core, Payload trial, const Core::Delivery& delivery,
                                ProposeDone done) {
   return [core, trial = std::move(trial), delivery,
@@ -112,13 +145,7 @@ ProposeDone RepeatIfOverBudget(Core* core, Payload trial, const Core::Delivery& 
     SetBudget(core->options(),
               command.budget_bytes < kSecondBudgetBytes ? kSecondBudgetBytes : UINT64_MAX,
               &command);
-    const uint64_t number = command.is_trial ? 1 + core->GenerateId() % kSecondBudgetTurns : 0;
-    const std::string turn = "write " + std::to_string(number) + " " + command.origin.user;
-    core->shared().user_turns.Run(
-        turn, core,
-        [core, turn, command = std::move(command), delivery, done = std::move(done)]() mutable {
-          ProposeInTurn(core, turn, std::move(command), delivery, std::move(done));
-        });
+    AwaitTurn(core, std::move(command), delivery, std::move(done));
   };
 }
 

@@ -21,6 +21,10 @@ namespace keel::api {
 
 // Gives the command its first budget, if its size does not limit what it reads.
 void SetFirstBudget(const ServiceOptions& options, kv::Command* command);
+// Returns whether even the first trial must take a turn: a user's many walks over ranges add up.
+[[nodiscard]] bool NeedsTurn(const kv::Command& command);
+// Proposes a valid command in one of its user's turns for that budget.
+void AwaitTurn(Core* core, kv::Command command, const Core::Delivery& delivery, ProposeDone done);
 // Returns a callback for the outcome of a trial. It passes the final outcome to `done`.
 [[nodiscard]] ProposeDone RepeatIfOverBudget(Core* core, Payload trial,
                                              const Core::Delivery& delivery, ProposeDone done);

@@ -19,7 +19,7 @@ using Access = AuthState::Access;
 // it also applies within transactions.
 Result<bool> MayWriteAttached(const AuthScope& scope, const std::string& user, LeaseId id) {
   if (id.IsNone() || scope.auth->IsRoot(user)) return true;
-  // Nothing ends the search for the keys of a missing lease.
+  // Only an existing lease has an end record, which keeps the search from passing tombstones.
   const std::string key = scope.layout->NumberKey(Family::kLeases, id.value());
   std::string lease;
   KEEL_ASSIGN_OR_RETURN(const bool exists, scope.engine->Get(key, &lease));

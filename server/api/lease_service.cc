@@ -98,14 +98,14 @@ bool MayAccessAll(const kv::ReadView& view, const kv::Origin& origin) {
 Status CheckAttached(const kv::ReadView& view, const kv::Origin& origin, kv::LeaseId id,
                      kv::AuthState::Access access) {
   if (MayAccessAll(view, origin)) return {};
-  // Nothing ends the search for the keys of a missing lease.
+  // Only an existing lease has an end record, which keeps the search from passing tombstones.
   const auto granted_s = GrantedOf(view, id);
   if (!granted_s.ok()) return Unmapped(granted_s.status());
   if (!granted_s->has_value()) return {};
   const std::string prefix = view.layout().NumberKey(kv::Family::kAttached, id.value());
   const auto iterator = view.Iterate(true);
   iterator->Seek(view.layout().AttachedBegin(id));
-  // As in etcd, a lease without keys needs no valid user.
+  // Like etcd, check the user only if the lease has keys.
   if (iterator->status().ok() && (!iterator->Valid() || !iterator->key().starts_with(prefix)))
     return {};
   KEEL_RETURN_IF_ERROR(StatusOf(view.auth().CheckUser(origin)));

@@ -2,7 +2,7 @@
 # the compiler cache and the linker. The presets choose the values of the options below.
 
 set(KEEL_SANITIZE "" CACHE STRING "Sanitizers for the whole build, in the syntax of -fsanitize")
-option(KEEL_PCH "Compile the standard library's headers only once (g++ only)" OFF)
+option(KEEL_PCH "Compile the standard library's headers only once" OFF)
 set(KEEL_UNITY 0 CACHE STRING "Number of source files that the compiler reads as one; 0: each file alone")
 option(KEEL_LINE_NUMBERS "Put line numbers into optimised programs, for debuggers and profilers" OFF)
 option(KEEL_FUZZ "Build the libFuzzer programs (clang only)" OFF)
@@ -64,10 +64,9 @@ else()
 endif()
 
 # -- Compiled headers: keel_pch.cmake ---------------------------------------------------------------
-if(KEEL_PCH)
-  if(NOT CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
-    message(FATAL_ERROR "KEEL_PCH needs g++: set it to OFF, or choose g++ as compiler.")
-  endif()
+if(KEEL_PCH AND CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
+  add_compile_options("SHELL:-Xclang -fno-pch-timestamp")  # ccache needs this
+elseif(KEEL_PCH)
   # With this option ccache can tell from the preprocessed file which compiled header was used.
   add_compile_options(-fpch-preprocess)
   # With compiled headers g++ 12 treats system headers as ours, and warns of impossible errors

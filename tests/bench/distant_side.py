@@ -22,11 +22,13 @@ class Relay:
         self.is_over = False
         self.thread = threading.Thread(target=self.forward, daemon=True)
 
-    def add(self, target_port):
-        """Returns a port that leads to the target. Call this before the thread starts."""
-        port, = free_ports(1)
-        self.listeners[socket.create_server(("127.0.0.1", port))] = target_port
-        return port
+    def carry_peers(self, cluster):
+        """Makes the members reach each other through this relay, and starts it. Call this before the members start."""
+        for member in cluster.members:
+            port, = free_ports(1)
+            self.listeners[socket.create_server(("127.0.0.1", port))] = int(member.listen_peer_url.rpartition(":")[2])
+            member.peer_url = f"http://127.0.0.1:{port}"
+        self.thread.start()
 
     def close(self):
         self.is_over = True
@@ -75,9 +77,7 @@ class Relay:
 class DistantSide(Side):
     def __enter__(self):
         self.relay = Relay()
-        for member in self.cluster.members:
-            member.peer_url = f"http://127.0.0.1:{self.relay.add(int(member.listen_peer_url.rpartition(':')[2]))}"
-        self.relay.thread.start()
+        self.relay.carry_peers(self.cluster)
         return super().__enter__()
 
     def __exit__(self, kind, error, trace):

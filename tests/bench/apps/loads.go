@@ -1,0 +1,172 @@
+package main
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"strconv"
+	"sync"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.etcd.io/etcd/client/v3/concurrency"
+)
+
+const (
+	userCount  = 20_000
+	valueBytes = 1024
+	stockKey   = "app/stock"
+	eventsKey  = "app/events/"
+)
+
+type Load struct {
+	// Prepare runs once, before the time starts. It may start other work, and measure it in `others`.
+	Prepare func(client *clientv3.Client, others *Latencies)
+	// NewCaller returns the operation of one caller.
+	NewCaller func(client *clientv3.Client) func()
+	// A steady load starts its operations at a fixed rate, without waiting for earlier ones.
+	IsSteady bool
+}
+
+var loads = map[string]Load{
+	"fill":    {Prepare: createUsers, NewCaller: getUser},
+	"put":     {NewCaller: putUser},
+	"get":     {NewCaller: getUser},
+	"update":  {NewCaller: updateUser},
+	"steady":  {Prepare: watchEvents, NewCaller: putEvent, IsSteady: true},
+	"hot":     {Prepare: createStock, NewCaller: placeOrder},
+	"lock":    {NewCaller: takeLock},
+	"listed":  {Prepare: listUsers, NewCaller: putUser},
+	"watched": {Prepare: watchUsers, NewCaller: putUser},
+}
+
+func userKey(number int) string { return fmt.Sprintf("app/users/%05d", number) }
+
+func put(client *clientv3.Client, key, value string) {
+	_, err := client.Put(background, key, value)
+	check(err)
+}
+
+func get(client *clientv3.Client, key string, options ...clientv3.OpOption) *clientv3.GetResponse {
+	reply, err := client.Get(background, key, options...)
+	check(err)
+	return reply
+}
+
+func ifUnchanged(client *clientv3.Client, key string, revision int64, writes ...clientv3.Op) *clientv3.TxnResponse {
+	isUnchanged := clientv3.Compare(clientv3.ModRevision(key), "=", revision)
+	reply, err := client.Txn(background).If(isUnchanged).Then(writes...).Else(clientv3.OpGet(key)).Commit()
+	check(err)
+	return reply
+}
+
+func createUsers(client *clientv3.Client, _ *Latencies) {
+	for first := 0; first < userCount; first += 100 {
+		var puts []clientv3.Op
+		for number := range 100 {
+			puts = append(puts, clientv3.OpPut(userKey(first+number), randomValue(valueBytes)))
+		}
+		_, err := client.Txn(background).Then(puts...).Commit()
+		check(err)
+	}
+}
+
+func putUser(client *clientv3.Client) func() {
+	return func() { put(client, userKey(rand.IntN(userCount)), randomValue(valueBytes)) }
+}
+
+func getUser(client *clientv3.Client) func() {
+	return func() { get(client, userKey(rand.IntN(userCount))) }
+}
+
+func updateUser(client *clientv3.Client) func() {
+	return func() {
+		key := userKey(rand.IntN(userCount))
+		ifUnchanged(client, key, get(client, key).Kvs[0].ModRevision, clientv3.OpPut(key, randomValue(valueBytes)))
+	}
+}
+
+func createStock(client *clientv3.Client, _ *Latencies) { put(client, stockKey, "1000000000") }
+
+// All callers order the same product, so most of their attempts fail and are repeated.
+func placeOrder(client *clientv3.Client) func() {
+	return func() {
+		for stock := get(client, stockKey).Kvs[0]; ; {
+			count, err := strconv.Atoi(string(stock.Value))
+			check(err)
+			reply := ifUnchanged(client, stockKey, stock.ModRevision, clientv3.OpPut(stockKey, strconv.Itoa(count-1)),
+				clientv3.OpPut(fmt.Sprint("app/orders/", count), randomValue(300)))
+			if reply.Succeeded {
+				return
+			}
+			stock = reply.Responses[0].GetResponseRange().Kvs[0]
+		}
+	}
+}
+
+func takeLock(client *clientv3.Client) func() {
+	session, err := concurrency.NewSession(client)
+	check(err)
+	mutex := concurrency.NewMutex(session, "app/lock")
+	return func() {
+		check(mutex.Lock(background))
+		check(mutex.Unlock(background))
+	}
+}
+
+// The key of an event is the time at which its put began.
+func putEvent(client *clientv3.Client) func() {
+	return func() { put(client, fmt.Sprint(eventsKey, time.Now().UnixNano()), randomValue(valueBytes)) }
+}
+
+// watch returns when the watch exists, and then passes the key of each event to `onEvent`.
+func watch(client *clientv3.Client, key string, onEvent func(string), options ...clientv3.OpOption) {
+	replies := client.Watch(background, key, append(options, clientv3.WithCreatedNotify())...)
+	<-replies
+	go func() {
+		for reply := range replies {
+			check(reply.Err())
+			for _, event := range reply.Events {
+				onEvent(string(event.Kv.Key))
+			}
+		}
+	}()
+}
+
+func watchEvents(client *clientv3.Client, delays *Latencies) {
+	watch(client, eventsKey, func(key string) {
+		beganNs, err := strconv.ParseInt(key[len(eventsKey):], 10, 64)
+		check(err)
+		delays.AddSince(time.Unix(0, beganNs))
+	}, clientv3.WithPrefix())
+}
+
+func watchUsers(client *clientv3.Client, _ *Latencies) {
+	for number := 0; number < userCount; number += 4 {
+		watch(client, userKey(number), func(string) {})
+	}
+}
+
+func listUsers(client *clientv3.Client, lists *Latencies) {
+	go func() {
+		for {
+			began := time.Now()
+			get(client, "app/users/", clientv3.WithPrefix())
+			lists.AddSince(began)
+		}
+	}()
+}
+
+// The pauses are distributed exponentially, like those between independent users.
+func startAtRandomTimes(operation func(), latencies *Latencies) {
+	var group sync.WaitGroup
+	first := time.Now()
+	for due := first; due.Sub(first) < *duration; {
+		time.Sleep(time.Until(due))
+		group.Go(func() {
+			defer latencies.AddSince(time.Now())
+			operation()
+		})
+		due = due.Add(time.Duration(rand.ExpFloat64() / *perSecond * float64(time.Second)))
+	}
+	group.Wait()
+}

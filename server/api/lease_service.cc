@@ -94,25 +94,30 @@ bool MayAccessAll(const kv::ReadView& view, const kv::Origin& origin) {
 }
 
 // Listing a lease or its keys needs permission to read those keys, and renewing it permission to
-// write them.
-Status CheckAttached(const kv::ReadView& view, const kv::Origin& origin, kv::LeaseId id,
-                     kv::AuthState::Access access) {
-  if (MayAccessAll(view, origin)) return {};
-  // Only an existing lease has an end record, which keeps the search from passing tombstones.
-  const auto granted_s = GrantedOf(view, id);
-  if (!granted_s.ok()) return Unmapped(granted_s.status());
-  if (!granted_s->has_value()) return {};
+// write them. The lease must exist: only then does it have an end record, which keeps the search
+// from passing tombstones.
+Status CheckKeysOfLease(const kv::ReadView& view, kv::EngineIterator* iterator,
+                        const kv::Origin& origin, kv::LeaseId id, kv::AuthState::Access access) {
   const std::string prefix = view.layout().NumberKey(kv::Family::kAttached, id.value());
-  const auto iterator = view.Iterate(true);
   iterator->Seek(view.layout().AttachedBegin(id));
   // Like etcd, check the user only if the lease has keys.
   if (iterator->status().ok() && (!iterator->Valid() || !iterator->key().starts_with(prefix)))
     return {};
   KEEL_RETURN_IF_ERROR(StatusOf(view.auth().CheckUser(origin)));
   const Result<bool> may = kv::MayAccessAttached({.auth = &view.auth(), .layout = &view.layout()},
-                                                 iterator.get(), origin.user, id, access);
+                                                 iterator, origin.user, id, access);
   if (!may.ok()) return Unmapped(may.status());
   return *may ? Status() : StatusOf(kv::KvError::kPermissionDenied);
+}
+
+// The same check for a lease that may not exist.
+Status CheckAttached(const kv::ReadView& view, const kv::Origin& origin, kv::LeaseId id,
+                     kv::AuthState::Access access) {
+  if (MayAccessAll(view, origin)) return {};
+  const auto granted_s = GrantedOf(view, id);
+  if (!granted_s.ok()) return Unmapped(granted_s.status());
+  if (!granted_s->has_value()) return {};
+  return CheckKeysOfLease(view, view.Iterate(true).get(), origin, id, access);
 }
 
 // Adds each record of the engine that has a given prefix to a reply.
@@ -204,13 +209,17 @@ class LeasesScan final : public RecordScan<pb::LeaseLeasesResponse> {
 
  private:
   [[nodiscard]] Result<std::string> Begin() override {
+    if (!MayAccessAll(*view_, origin_)) keys_ = view_->Iterate(true);
     return view_->layout().Prefix(kv::Family::kLeases);
   }
   [[nodiscard]] Status Add(std::string_view id) override {
     const kv::LeaseId lease(kv::DecodeBigEndian64(id));
     response_.add_leases()->set_id(static_cast<int64_t>(lease.value()));
-    return CheckAttached(*view_, origin_, lease, kv::AuthState::Access::kRead);
+    if (keys_ == nullptr) return {};
+    return CheckKeysOfLease(*view_, keys_.get(), origin_, lease, kv::AuthState::Access::kRead);
   }
+
+  std::unique_ptr<kv::EngineIterator> keys_;  // null if the user may read all keys
 };
 
 void TimeToLive(const CorePtr& core, const pb::LeaseTimeToLiveRequest& message,

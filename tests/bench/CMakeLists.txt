@@ -14,7 +14,7 @@ keel_link_allocator(kv-open-bench)
 find_library(KEEL_GFLAGS gflags REQUIRED)
 keel_program(client-bench SOURCES client_bench.cc DEPS keel_client LINKS ${KEEL_GFLAGS})
 # The load generator of data_side.py.
-keel_program(data-load SOURCES data_load.cc data_workloads.cc DEPS net api LINKS ${KEEL_GFLAGS})
+keel_program(data-load SOURCES data_workloads.cc data_load.cc DEPS net api LINKS ${KEEL_GFLAGS})
 keel_link_allocator(data-load)
 find_library(KEEL_NGHTTP2 nghttp2 REQUIRED)
 keel_program(echo-server SOURCES echo_server.cc LINKS ${KEEL_NGHTTP2})

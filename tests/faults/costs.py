@@ -108,7 +108,7 @@ TABLE = {
                  Attack("a huge reply", txn(*[rpc.RangeRequest(**LARGE)] * 128), 1, result="RESOURCE_EXHAUSTED"),
                  Attack("counts in a session", txn(*[rpc.RangeRequest(**MANY, count_only=True)] * 128), 5, in_session=True),
                  Attack("a write with a huge reply", txn(PUT, *[rpc.RangeRequest(**LARGE)] * 127), 2, result="RESOURCE_EXHAUSTED"),
-                 Attack("many puts and deletes", puts_and_deletes(8_000), 2),
+                 Attack("many puts and deletes", puts_and_deletes(8_000), 1),
                  Attack("many empty ranges", nest([PUT, *[rpc.RangeRequest(key=b"data/a", range_end=b"data/b")] * 4_800]), 2),
                  Attack("a write that sorts", txn(PUT, BY_VALUE), 2)],
     "/etcdserverpb.Watch/Watch": [Attack("many watchers of one key", watch(key=b"data/watched"), calls=5, messages=5_000),

@@ -5,6 +5,7 @@ No member may use much CPU time or memory for that. The limits do not depend on 
 several times what the requests need. Usage: costs_suite.py [--server PATH/TO/keeld]"""
 
 import contextlib
+import pathlib
 import sys
 import time
 
@@ -23,13 +24,22 @@ CPU_S_MAX = 3
 MEMORY_BYTES_MAX = 400 * MIB
 
 
+def wants_cpu(member):
+    for path in pathlib.Path(f"/proc/{member.process.pid}/task").glob("*/stat"):
+        with contextlib.suppress(OSError):  # the thread has ended
+            if path.read_text(encoding="utf-8").rpartition(") ")[2].startswith("R"):
+                return True
+    return False
+
+
 def await_quiet(cluster, channels, metadata):
-    """Waits until all members have applied the writes so far, and seem idle. On a busy machine some reads may still run."""
+    """Waits until all members have applied the writes so far, and are idle. On a busy machine a thread may have work
+    and still get no CPU time for a while."""
     put = rpc.PutRequest(key=b"other/").SerializeToString()
     for reply in [channel.unary_unary(KV + "Put").future(put, TIMEOUT_S, metadata=metadata) for channel in channels]:
         reply.result()
     used_s = None
-    while used_s != (used_s := cluster.cpu_s()):
+    while used_s != (used_s := cluster.cpu_s()) or any(map(wants_cpu, cluster.members)):
         time.sleep(0.02)
 
 

@@ -25,8 +25,6 @@ constexpr uint64_t kEntryOverheadBytesMax = uint64_t{64} << 10;
 constexpr uint64_t kMessageOverheadBytes = uint64_t{512} << 10;
 constexpr uint64_t kDrainGraceUs = 2'000'000;
 constexpr uint64_t kReadyRetryUs = 100'000;
-// With more cores, scans do not delay writes.
-constexpr uint64_t kFewCoresMax = 4;
 constexpr auto kStopTimeout = std::chrono::seconds(20);
 
 api::ServiceOptions ServiceOptionsOf(const Config& config, AuditFile* audit,
@@ -37,7 +35,6 @@ api::ServiceOptions ServiceOptionsOf(const Config& config, AuditFile* audit,
           .watch_progress_interval_ms = config.watch_progress_interval_ms,
           .election_timeout_ms = config.election_ms,
           .quota_bytes = config.quota_bytes,
-          .scans_give_way = Cores() <= kFewCoresMax,
           .slow_request_ms = config.slow_request_ms,
           .jwt = config.jwt,
           .token_ttl_ms = config.token_ttl_ms,
@@ -234,7 +231,7 @@ void Member::StartServices(size_t thread) {
           .renewals = threads_->renewals.executor(),
           .schema_checks = threads_->schemas.executor(),
           .bulk = threads_->bulk.executor(),
-          .count_busy_connections = [port] { return port->loop->CountBusySockets(); },
+          .client_threads = ports_.size(),
           .log = [](const std::string& line) { LOG(WARNING) << line << " msg=\"request stats\""; },
           .sibling = ports_.front().services.get()});
   port->services->Register(&port->methods);

@@ -4,10 +4,11 @@
 
 namespace keel::api {
 
-Accounting::Accounting(Core* core, const Caller& caller, const google::protobuf::Message* request)
-    : core_(core) {
-  if (Tracer* const tracer = core->options().tracer) span_ = tracer->Begin(caller);
-  if (core->options().rate_limits.empty() && core->options().audit_rules.empty()) return;
+Accounting::Accounting(Context* context, const Caller& caller,
+                       const google::protobuf::Message* request)
+    : context_(context) {
+  if (Tracer* const tracer = context->options().tracer) span_ = tracer->Begin(caller);
+  if (context->options().rate_limits.empty() && context->options().audit_rules.empty()) return;
   const MethodInfo& method = *caller.method;
   summary_ = std::make_unique<RequestSummary>(RequestSummary{
       .method = method.path,
@@ -19,28 +20,28 @@ Accounting::Accounting(Core* core, const Caller& caller, const google::protobuf:
 }
 
 Status Accounting::CountRequest(size_t size_bytes) {
-  if (summary_ == nullptr || core_->options().rate_limits.empty()) return {};
-  const uint64_t now_us = core_->clock().MonotonicUs();
-  buckets_ = core_->rate_limiter().Find(*summary_, core_->view()->auth());
-  return core_->rate_limiter().TryCharge(buckets_, {.requests = 1, .bytes = size_bytes}, now_us);
+  if (summary_ == nullptr || context_->options().rate_limits.empty()) return {};
+  const uint64_t now_us = context_->clock().MonotonicUs();
+  buckets_ = context_->rate_limiter().Find(*summary_, context_->view()->auth());
+  return context_->rate_limiter().TryCharge(buckets_, {.requests = 1, .bytes = size_bytes}, now_us);
 }
 
 void Accounting::CountReply(size_t size_bytes) {
   if (buckets_.empty()) return;
-  core_->rate_limiter().Charge(buckets_, {.bytes = size_bytes}, core_->clock().MonotonicUs());
+  context_->rate_limiter().Charge(buckets_, {.bytes = size_bytes}, context_->clock().MonotonicUs());
 }
 
 void Accounting::EndSpan(Code code, const Trace* stages) {
-  core_->options().tracer->End(std::move(span_), code, stages);
+  context_->options().tracer->End(std::move(span_), code, stages);
 }
 
 void Accounting::Audit(const Status& result) {
   if (has_span()) EndSpan(result.code(), nullptr);
   const std::unique_ptr<RequestSummary> summary = std::move(summary_);
   if (summary == nullptr) return;
-  for (const AuditRule& rule : core_->options().audit_rules) {
+  for (const AuditRule& rule : context_->options().audit_rules) {
     if (!rule.Matches(*summary, result)) continue;
-    return core_->options().audit(FormatAuditLine(*summary, result, core_->clock().WallMs()));
+    return context_->options().audit(FormatAuditLine(*summary, result, context_->clock().WallMs()));
   }
 }
 

@@ -1,13 +1,14 @@
 // Counts one request towards its rate limits, writes it to the audit log, and records its span.
 //
 // Without limits, audit rules and tracing it does nothing. A stream has one for each request in it.
-// It belongs to the client thread, and its owner keeps the Core alive.
+// It belongs to the client thread, and its owner keeps the context alive.
 #pragma once
 
 #include <cstddef>
 #include <memory>
 
-#include "server/api/core.h"
+#include "server/api/caller.h"
+#include "server/api/context.h"
 #include "server/api/tracer.h"
 
 namespace keel::api {
@@ -16,7 +17,7 @@ class Accounting {
  public:
   Accounting() = default;
   // `request` is null for a stream that is refused before its first message.
-  Accounting(Core* core, const Caller& caller, const google::protobuf::Message* request);
+  Accounting(Context* context, const Caller& caller, const google::protobuf::Message* request);
 
   // Counts the request, or returns an error if one of its limits is used up.
   [[nodiscard]] Status CountRequest(size_t size_bytes);
@@ -30,7 +31,7 @@ class Accounting {
   void EndSpan(Code code, const Trace* stages);
 
  private:
-  Core* core_ = nullptr;
+  Context* context_ = nullptr;
   std::unique_ptr<RequestSummary> summary_;
   RateLimiter::Buckets buckets_;
   std::unique_ptr<RequestSpan> span_;

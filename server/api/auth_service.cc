@@ -22,27 +22,27 @@ using kv::AuthOp;
 // ---- changes ----
 
 template <class Response>
-void ProposeAuth(const CorePtr& core, AuthOp op, const Caller& caller, const Reply& reply) {
-  core->Propose(caller, {.operation = std::move(op), .essential = true},
-                [core, reply](const Result<node::Applied>& applied) {
-                  if (!applied.ok()) return reply.Fail(applied.status());
-                  Response response;
-                  *response.mutable_header() = core->Header(applied->outcome.revision);
-                  reply.Send(response);
-                });
+void ProposeAuth(const PartsPtr& parts, AuthOp op, const Caller& caller, const Reply& reply) {
+  parts->proposer.Propose({.command = {caller.origin, std::move(op)}, .essential = true},
+                          [reply](const Result<node::Applied>& applied) {
+                            if (!applied.ok()) return reply.Fail(applied.status());
+                            Response response;
+                            *response.mutable_header() = reply.Header(applied->outcome.revision);
+                            reply.Send(response);
+                          });
 }
 
 // Makes a handler whose request becomes one AuthOp.
 template <class Request, class Response>
-net::UnaryMethod ProposingAuth(const CorePtr& core, AuthOp (*to_op)(const Request& request)) {
-  return Unary<Request>(core, {.access = Core::Access::kRoot},
-                        [to_op](const CorePtr& shared, const Request& message, const Caller& caller,
-                                const Reply& reply) {
-                          ProposeAuth<Response>(shared, to_op(message), caller, reply);
+net::UnaryMethod ProposingAuth(const PartsPtr& parts, AuthOp (*to_op)(const Request& request)) {
+  return Unary<Request>(parts, {.access = Access::kRoot},
+                        [parts, to_op](const PartsPtr&, const Request& message,
+                                       const Caller& caller, const Reply& reply) {
+                          ProposeAuth<Response>(parts, to_op(message), caller, reply);
                         });
 }
 
-void RoleGrantPermission(const CorePtr& core, const pb::AuthRoleGrantPermissionRequest& message,
+void RoleGrantPermission(const PartsPtr& parts, const pb::AuthRoleGrantPermissionRequest& message,
                          const Caller& caller, const Reply& reply) {
   if (!message.has_perm()) return reply.Fail(StatusOf(kv::KvError::kPermissionNotGiven));
   const authpb::Permission& granted = message.perm();
@@ -50,7 +50,7 @@ void RoleGrantPermission(const CorePtr& core, const pb::AuthRoleGrantPermissionR
     return reply.Fail(StatusOf(ApiError::kBadRequest));
   }
   ProposeAuth<pb::AuthRoleGrantPermissionResponse>(
-      core,
+      parts,
       {.action = AuthAction::kRoleGrantPermission,
        .role = message.name(),
        .permission = {.kind = static_cast<kv::PermissionKind>(granted.permtype()),
@@ -63,50 +63,50 @@ void RoleGrantPermission(const CorePtr& core, const pb::AuthRoleGrantPermissionR
 // Replies from a state that includes every change acknowledged before the request. `write` fills
 // the response, or returns an error.
 template <class Response, class Write>
-void AnswerFromAuth(const CorePtr& core, const Reply& reply, Write write) {
-  core->Read(Core::Where::kClientThread, [core, reply, write](const Result<ViewPtr>& view) {
+void AnswerFromAuth(const PartsPtr& parts, const Reply& reply, Write write) {
+  parts->reads.Add([reply, write](const Result<ViewPtr>& view) {
     if (!view.ok()) return reply.Fail(view.status());
     Response response;
-    *response.mutable_header() = core->Header((*view)->revision());
+    *response.mutable_header() = reply.Header((*view)->revision());
     const kv::KvError refused = write((*view)->auth(), &response);
     if (refused != kv::KvError::kNone) return reply.Fail(StatusOf(refused));
     reply.Send(response);
   });
 }
 
-void AuthStatus(const CorePtr& core, const pb::AuthStatusRequest& /*message*/,
+void AuthStatus(const PartsPtr& parts, const pb::AuthStatusRequest& /*message*/,
                 const Caller& /*caller*/, const Reply& reply) {
   AnswerFromAuth<pb::AuthStatusResponse>(
-      core, reply, [](const kv::AuthState& auth, pb::AuthStatusResponse* response) {
+      parts, reply, [](const kv::AuthState& auth, pb::AuthStatusResponse* response) {
         response->set_enabled(auth.enabled());
         response->set_authrevision(auth.revision().value());
         return kv::KvError::kNone;
       });
 }
 
-void UserList(const CorePtr& core, const pb::AuthUserListRequest& /*message*/,
+void UserList(const PartsPtr& parts, const pb::AuthUserListRequest& /*message*/,
               const Caller& /*caller*/, const Reply& reply) {
   AnswerFromAuth<pb::AuthUserListResponse>(
-      core, reply, [](const kv::AuthState& auth, pb::AuthUserListResponse* response) {
+      parts, reply, [](const kv::AuthState& auth, pb::AuthUserListResponse* response) {
         for (const auto& [name, user] : auth.users()) response->add_users(name);
         return kv::KvError::kNone;
       });
 }
 
-void RoleList(const CorePtr& core, const pb::AuthRoleListRequest& /*message*/,
+void RoleList(const PartsPtr& parts, const pb::AuthRoleListRequest& /*message*/,
               const Caller& /*caller*/, const Reply& reply) {
   AnswerFromAuth<pb::AuthRoleListResponse>(
-      core, reply, [](const kv::AuthState& auth, pb::AuthRoleListResponse* response) {
+      parts, reply, [](const kv::AuthState& auth, pb::AuthRoleListResponse* response) {
         for (const auto& [name, role] : auth.roles()) response->add_roles(name);
         return kv::KvError::kNone;
       });
 }
 
 // Users may see their own roles.
-void UserGet(const CorePtr& core, const pb::AuthUserGetRequest& message, const Caller& caller,
+void UserGet(const PartsPtr& parts, const pb::AuthUserGetRequest& message, const Caller& caller,
              const Reply& reply) {
   AnswerFromAuth<pb::AuthUserGetResponse>(
-      core, reply,
+      parts, reply,
       [name = message.name(), origin = caller.origin](const kv::AuthState& auth,
                                                       pb::AuthUserGetResponse* response) {
         const kv::KvError refused = auth.CheckRoot(origin);
@@ -135,10 +135,10 @@ void WritePermissions(const std::string& name, const kv::AuthRole& role,
 }
 
 // Users may see the permissions of their own roles.
-void RoleGet(const CorePtr& core, const pb::AuthRoleGetRequest& message, const Caller& caller,
+void RoleGet(const PartsPtr& parts, const pb::AuthRoleGetRequest& message, const Caller& caller,
              const Reply& reply) {
   AnswerFromAuth<pb::AuthRoleGetResponse>(
-      core, reply,
+      parts, reply,
       [name = message.role(), origin = caller.origin](const kv::AuthState& auth,
                                                       pb::AuthRoleGetResponse* response) {
         const kv::KvError refused = auth.CheckRoot(origin);
@@ -157,7 +157,7 @@ void RoleGet(const CorePtr& core, const pb::AuthRoleGetRequest& message, const C
 // Kept alive by the handlers, and by the hashes that are being computed.
 class Passwords final : public std::enable_shared_from_this<Passwords> {
  public:
-  explicit Passwords(CorePtr core) : core_(std::move(core)), shared_(core_->shared()) {}
+  explicit Passwords(PartsPtr parts) : parts_(std::move(parts)), shared_(*parts_->shared) {}
 
   // Hashes the password, then proposes the command that adds the user or changes the password. The
   // command contains only the hash.
@@ -168,9 +168,10 @@ class Passwords final : public std::enable_shared_from_this<Passwords> {
                                    reply](const Result<std::string>& hash) mutable {
       if (!hash.ok()) return reply.Fail(hash.status());
       op.secret = *hash;
-      self->core_->ToClientThread([self, op = std::move(op), caller, reply]() mutable {
-        ProposeAuth<Response>(self->core_, std::move(op), caller, reply);
-      });
+      self->parts_->context->client_thread().Post(
+          [self, op = std::move(op), caller, reply]() mutable {
+            ProposeAuth<Response>(self->parts_, std::move(op), caller, reply);
+          });
     });
   }
 
@@ -182,8 +183,7 @@ class Passwords final : public std::enable_shared_from_this<Passwords> {
                                                      .host = attempt.Host(),
                                                      .key = attempt.Key(),
                                                      .reply = reply});
-    core_->Read(Core::Where::kClientThread, [self = shared_from_this(),
-                                             login](const Result<ViewPtr>& view) {
+    parts_->reads.Add([self = shared_from_this(), login](const Result<ViewPtr>& view) {
       if (!view.ok()) return login->reply.Fail(view.status());
       if (!(*view)->auth().enabled()) return login->reply.Fail(StatusOf(ApiError::kAuthNotEnabled));
       (*view)->auth().token_key().empty() ? self->MakeTokenKey(login) : self->Enqueue(login);
@@ -205,10 +205,11 @@ class Passwords final : public std::enable_shared_from_this<Passwords> {
   // Users that were copied from another cluster come without a key for tokens.
   void MakeTokenKey(const LoginPtr& login) {
     kv::AuthOp op{.action = kv::AuthAction::kSetTokenKey, .secret = auth::RandomSecret()};
-    core_->Propose({.origin = kv::Origin::OfCluster()}, {.operation = std::move(op)},
-                   [self = shared_from_this(), login](const Result<node::Applied>& applied) {
-                     applied.ok() ? self->Enqueue(login) : login->reply.Fail(applied.status());
-                   });
+    parts_->proposer.Propose(
+        {.command = {kv::Origin::OfCluster(), std::move(op)}},
+        [self = shared_from_this(), login](const Result<node::Applied>& applied) {
+          applied.ok() ? self->Enqueue(login) : login->reply.Fail(applied.status());
+        });
   }
 
   // All logins have the same share of the admission queue. If they kept it while they wait for
@@ -219,28 +220,29 @@ class Passwords final : public std::enable_shared_from_this<Passwords> {
       return login->reply.Fail(
           TooManyRequests("too many logins from this address wait: try again"));
     }
-    shared_.login_attempts.Run(login->key, core_.get(),
+    shared_.login_attempts.Run(login->key, &parts_->context->client_thread(),
                                [self = shared_from_this(), login] { self->Check(login); });
   }
 
   void Check(const LoginPtr& login) {
-    if (!shared_.login_limiter.Begin(login->key, core_->clock().MonotonicMs())) {
+    if (!shared_.login_limiter.Begin(login->key, parts_->context->clock().MonotonicMs())) {
       return End(login, StatusOf(ApiError::kTooManyLogins));
     }
-    const ViewPtr view = core_->view();
+    const ViewPtr view = parts_->context->view();
     login->token = {
         .user = login->name, .auth_revision = view->auth().revision(), .applied = view->applied()};
     const auto& users = view->auth().users();
     const auto user = users.find(login->name);
     if (user != users.end()) login->check.hash = user->second.password_hash;
     if (shared_.hasher.IsKnownRight(login->check)) return End(login, {});
-    shared_.login_hashes.Run(login->host, core_.get(),
+    shared_.login_hashes.Run(login->host, &parts_->context->client_thread(),
                              [self = shared_from_this(), login] { self->Verify(login); });
   }
 
   void Verify(const LoginPtr& login) {
     const auto done = [self = shared_from_this(), login](bool right) {
-      self->core_->ToClientThread([self, login] { self->shared_.login_hashes.Leave(login->host); });
+      self->parts_->context->client_thread().Post(
+          [self, login] { self->shared_.login_hashes.Leave(login->host); });
       self->End(login, right ? Status() : StatusOf(ApiError::kAuthFailed));
     };
     login->reply.IsWanted() ? shared_.hasher.Verify(login->check, done) : done(false);
@@ -248,7 +250,7 @@ class Passwords final : public std::enable_shared_from_this<Passwords> {
 
   // Any role may call this.
   void End(const LoginPtr& login, const Status& result) {
-    core_->ToClientThread([self = shared_from_this(), login, result] {
+    parts_->context->client_thread().Post([self = shared_from_this(), login, result] {
       if (result.ok()) self->shared_.login_limiter.Succeed(login->key);
       result.ok() ? self->Answer(login->token, login->reply) : login->reply.Fail(result);
       self->shared_.login_limiter.EndWait(login->host, login->size_bytes);
@@ -259,38 +261,38 @@ class Passwords final : public std::enable_shared_from_this<Passwords> {
   // The token carries the auth revision at which the password was checked. If the password has
   // changed since then, no member accepts the token.
   void Answer(const auth::Tokens::Login& login, const Reply& reply) {
-    const ViewPtr view = core_->view();
-    const Result<std::string> token = core_->tokens().Make(login, view->auth());
+    const ViewPtr view = parts_->context->view();
+    const Result<std::string> token = shared_.tokens.Make(login, view->auth());
     if (!token.ok()) return reply.Fail(token.status());
     pb::AuthenticateResponse response;
-    *response.mutable_header() = core_->Header(view->revision());
+    *response.mutable_header() = reply.Header(view->revision());
     response.set_token(*token);
     reply.Send(response);
   }
 
-  const CorePtr core_;
+  const PartsPtr parts_;
   SharedState& shared_;
 };
 
 // A user without a password logs in by certificate. `hashedPassword` imports a user from another
 // Keel or etcd cluster when only the hash of the password is known.
-void UserAdd(const std::shared_ptr<Passwords>& passwords, const CorePtr& core,
+void UserAdd(const std::shared_ptr<Passwords>& passwords, const PartsPtr& parts,
              const pb::AuthUserAddRequest& message, const Caller& caller, const Reply& reply) {
   AuthOp op{.action = AuthAction::kUserAdd, .user = message.name()};
   if (message.options().no_password()) {
-    return ProposeAuth<pb::AuthUserAddResponse>(core, std::move(op), caller, reply);
+    return ProposeAuth<pb::AuthUserAddResponse>(parts, std::move(op), caller, reply);
   }
   if (message.password().empty() && !message.hashedpassword().empty()) {
     const auto hash = net::DecodeBase64(message.hashedpassword());
     if (!hash.has_value()) return reply.Fail(StatusOf(ApiError::kBadRequest));
     op.secret = *hash;
-    return ProposeAuth<pb::AuthUserAddResponse>(core, std::move(op), caller, reply);
+    return ProposeAuth<pb::AuthUserAddResponse>(parts, std::move(op), caller, reply);
   }
   passwords->SetPassword<pb::AuthUserAddResponse>(message.password(), std::move(op), caller, reply);
 }
 
 // As in etcd, a request without a password or hash locks the user out until the next change.
-void UserChangePassword(const std::shared_ptr<Passwords>& passwords, const CorePtr& core,
+void UserChangePassword(const std::shared_ptr<Passwords>& passwords, const PartsPtr& parts,
                         const pb::AuthUserChangePasswordRequest& message, const Caller& caller,
                         const Reply& reply) {
   using Response = pb::AuthUserChangePasswordResponse;
@@ -301,79 +303,79 @@ void UserChangePassword(const std::shared_ptr<Passwords>& passwords, const CoreP
   const auto hash = net::DecodeBase64(message.hashedpassword());
   if (!hash.has_value()) return reply.Fail(StatusOf(ApiError::kBadRequest));
   op.secret = hash->empty() ? "!" : *hash;  // no password has the hash "!"
-  ProposeAuth<Response>(core, std::move(op), caller, reply);
+  ProposeAuth<Response>(parts, std::move(op), caller, reply);
 }
 
-void AddPasswords(const CorePtr& core, const std::string& service, net::MethodTable* methods) {
-  const auto passwords = std::make_shared<Passwords>(core);
+void AddPasswords(const PartsPtr& parts, const std::string& service, net::MethodTable* methods) {
+  const auto passwords = std::make_shared<Passwords>(parts);
   methods->AddUnary(
       service + "Authenticate",
       Unary<pb::AuthenticateRequest>(
-          core, {.access = Core::Access::kAnyone},
-          [passwords](const CorePtr&, const pb::AuthenticateRequest& message, const Caller& caller,
+          parts, {.access = Access::kAnyone},
+          [passwords](const PartsPtr&, const pb::AuthenticateRequest& message, const Caller& caller,
                       const Reply& reply) { passwords->Authenticate(message, caller, reply); }));
   methods->AddUnary(service + "UserAdd",
                     Unary<pb::AuthUserAddRequest>(
-                        core, {.access = Core::Access::kRoot},
-                        [passwords](const CorePtr& shared, const pb::AuthUserAddRequest& message,
-                                    const Caller& caller, const Reply& reply) {
-                          UserAdd(passwords, shared, message, caller, reply);
+                        parts, {.access = Access::kRoot},
+                        [parts, passwords](const PartsPtr&, const pb::AuthUserAddRequest& message,
+                                           const Caller& caller, const Reply& reply) {
+                          UserAdd(passwords, parts, message, caller, reply);
                         }));
   methods->AddUnary(
       service + "UserChangePassword",
       Unary<pb::AuthUserChangePasswordRequest>(
-          core, {.access = Core::Access::kRoot},
-          [passwords](const CorePtr& shared, const pb::AuthUserChangePasswordRequest& message,
-                      const Caller& caller, const Reply& reply) {
-            UserChangePassword(passwords, shared, message, caller, reply);
+          parts, {.access = Access::kRoot},
+          [parts, passwords](const PartsPtr&, const pb::AuthUserChangePasswordRequest& message,
+                             const Caller& caller, const Reply& reply) {
+            UserChangePassword(passwords, parts, message, caller, reply);
           }));
 }
 
-void AddChanges(const CorePtr& core, const std::string& service, net::MethodTable* methods) {
+void AddChanges(const PartsPtr& parts, const std::string& service, net::MethodTable* methods) {
   methods->AddUnary(service + "AuthEnable",
                     ProposingAuth<pb::AuthEnableRequest, pb::AuthEnableResponse>(
-                        core, [](const pb::AuthEnableRequest& /*message*/) {
+                        parts, [](const pb::AuthEnableRequest& /*message*/) {
                           return AuthOp{.action = AuthAction::kEnable,
                                         .secret = auth::RandomSecret()};
                         }));
   methods->AddUnary(service + "AuthDisable",
                     ProposingAuth<pb::AuthDisableRequest, pb::AuthDisableResponse>(
-                        core, [](const pb::AuthDisableRequest& /*message*/) {
+                        parts, [](const pb::AuthDisableRequest& /*message*/) {
                           return AuthOp{.action = AuthAction::kDisable};
                         }));
   methods->AddUnary(service + "UserDelete",
                     ProposingAuth<pb::AuthUserDeleteRequest, pb::AuthUserDeleteResponse>(
-                        core, [](const pb::AuthUserDeleteRequest& message) {
+                        parts, [](const pb::AuthUserDeleteRequest& message) {
                           return AuthOp{.action = AuthAction::kUserDelete, .user = message.name()};
                         }));
   methods->AddUnary(service + "UserGrantRole",
                     ProposingAuth<pb::AuthUserGrantRoleRequest, pb::AuthUserGrantRoleResponse>(
-                        core, [](const pb::AuthUserGrantRoleRequest& message) {
+                        parts, [](const pb::AuthUserGrantRoleRequest& message) {
                           return AuthOp{.action = AuthAction::kUserGrantRole,
                                         .user = message.user(),
                                         .role = message.role()};
                         }));
   methods->AddUnary(service + "UserRevokeRole",
                     ProposingAuth<pb::AuthUserRevokeRoleRequest, pb::AuthUserRevokeRoleResponse>(
-                        core, [](const pb::AuthUserRevokeRoleRequest& message) {
+                        parts, [](const pb::AuthUserRevokeRoleRequest& message) {
                           return AuthOp{.action = AuthAction::kUserRevokeRole,
                                         .user = message.name(),
                                         .role = message.role()};
                         }));
   methods->AddUnary(service + "RoleAdd",
                     ProposingAuth<pb::AuthRoleAddRequest, pb::AuthRoleAddResponse>(
-                        core, [](const pb::AuthRoleAddRequest& message) {
+                        parts, [](const pb::AuthRoleAddRequest& message) {
                           return AuthOp{.action = AuthAction::kRoleAdd, .role = message.name()};
                         }));
   methods->AddUnary(service + "RoleDelete",
                     ProposingAuth<pb::AuthRoleDeleteRequest, pb::AuthRoleDeleteResponse>(
-                        core, [](const pb::AuthRoleDeleteRequest& message) {
+                        parts, [](const pb::AuthRoleDeleteRequest& message) {
                           return AuthOp{.action = AuthAction::kRoleDelete, .role = message.role()};
                         }));
   methods->AddUnary(
       service + "RoleRevokePermission",
       ProposingAuth<pb::AuthRoleRevokePermissionRequest, pb::AuthRoleRevokePermissionResponse>(
-          core, [](const pb::AuthRoleRevokePermissionRequest& message) {
+          parts, [](const pb::AuthRoleRevokePermissionRequest& message) {
             return AuthOp{
                 .action = AuthAction::kRoleRevokePermission,
                 .role = message.role(),
@@ -383,22 +385,21 @@ void AddChanges(const CorePtr& core, const std::string& service, net::MethodTabl
 
 }  // namespace
 
-void AddAuth(const CorePtr& core, net::MethodTable* methods) {
+void AddAuth(const PartsPtr& parts, net::MethodTable* methods) {
   const std::string service = "/etcdserverpb.Auth/";
-  AddPasswords(core, service, methods);
-  AddChanges(core, service, methods);
+  AddPasswords(parts, service, methods);
+  AddChanges(parts, service, methods);
   methods->AddUnary(service + "RoleGrantPermission",
-                    Unary<pb::AuthRoleGrantPermissionRequest>(core, {.access = Core::Access::kRoot},
+                    Unary<pb::AuthRoleGrantPermissionRequest>(parts, {.access = Access::kRoot},
                                                               RoleGrantPermission));
-  methods->AddUnary(
-      service + "AuthStatus",
-      Unary<pb::AuthStatusRequest>(core, {.access = Core::Access::kAnyone}, AuthStatus));
-  methods->AddUnary(service + "UserList", Unary<pb::AuthUserListRequest>(
-                                              core, {.access = Core::Access::kRoot}, UserList));
-  methods->AddUnary(service + "RoleList", Unary<pb::AuthRoleListRequest>(
-                                              core, {.access = Core::Access::kRoot}, RoleList));
-  methods->AddUnary(service + "UserGet", Unary<pb::AuthUserGetRequest>(core, {}, UserGet));
-  methods->AddUnary(service + "RoleGet", Unary<pb::AuthRoleGetRequest>(core, {}, RoleGet));
+  methods->AddUnary(service + "AuthStatus",
+                    Unary<pb::AuthStatusRequest>(parts, {.access = Access::kAnyone}, AuthStatus));
+  methods->AddUnary(service + "UserList",
+                    Unary<pb::AuthUserListRequest>(parts, {.access = Access::kRoot}, UserList));
+  methods->AddUnary(service + "RoleList",
+                    Unary<pb::AuthRoleListRequest>(parts, {.access = Access::kRoot}, RoleList));
+  methods->AddUnary(service + "UserGet", Unary<pb::AuthUserGetRequest>(parts, {}, UserGet));
+  methods->AddUnary(service + "RoleGet", Unary<pb::AuthRoleGetRequest>(parts, {}, RoleGet));
 }
 
 }  // namespace keel::api

@@ -53,71 +53,70 @@ bool IsDone(const Change& change, const Members& members) {
 
 // Reads the list of members until a change with an unknown outcome shows up there, or returns
 // `status` at the timeout.
-void AwaitChange(const CorePtr& core, const Change& change, uint64_t until_ms, const Status& status,
-                 OnceCallback<Status> done) {
-  core->Read(Core::Where::kClientThread, [core, change, until_ms, status, done = std::move(done)](
-                                             const Result<ViewPtr>& view) mutable {
+void AwaitChange(const PartsPtr& parts, const Change& change, uint64_t until_ms,
+                 const Status& status, OnceCallback<Status> done) {
+  parts->reads.Add([parts, change, until_ms, status,
+                    done = std::move(done)](const Result<ViewPtr>& view) mutable {
     if (!view.ok()) return std::move(done)(status);
-    FindMembers(core, [core, change, until_ms, status,
-                       done = std::move(done)](const Members& members) mutable {
+    FindMembers(parts->context, [parts, change, until_ms, status,
+                                 done = std::move(done)](const Members& members) mutable {
       if (IsDone(change, members)) return std::move(done)(Status());
-      if (core->clock().MonotonicMs() >= until_ms) return std::move(done)(status);
-      core->client_thread().PostAfter(
-          kRetryUs, [core, change, until_ms, status, done = std::move(done)]() mutable {
-            AwaitChange(core, change, until_ms, status, std::move(done));
+      if (parts->context->clock().MonotonicMs() >= until_ms) return std::move(done)(status);
+      parts->context->client_thread().PostAfter(
+          kRetryUs, [parts, change, until_ms, status, done = std::move(done)]() mutable {
+            AwaitChange(parts, change, until_ms, status, std::move(done));
           });
     });
   });
 }
 
 // Calls `done` on the client thread, with OK once the leader has applied the change.
-void TryChange(const CorePtr& core, const Change& change, uint64_t began_ms,
+void TryChange(const PartsPtr& parts, const Change& change, uint64_t began_ms,
                OnceCallback<Status> done) {
-  core->node().ChangeMembers(change, [core, change, began_ms, done = std::move(done)](
-                                         node::ProposalOutcome outcome) mutable {
+  parts->context->node().ChangeMembers(change, [parts, change, began_ms, done = std::move(done)](
+                                                   node::ProposalOutcome outcome) mutable {
     // The outcome is on the heap because g++ 12 wrongly reports a variant that is moved within a
     // lambda as uninitialised.
     auto boxed = std::make_unique<node::ProposalOutcome>(std::move(outcome));
-    core->ToClientThread(
-        [core, change, began_ms, done = std::move(done), boxed = std::move(boxed)]() mutable {
+    parts->context->client_thread().Post(
+        [parts, change, began_ms, done = std::move(done), boxed = std::move(boxed)]() mutable {
           if (const auto* unknown = std::get_if<node::Unknown>(boxed.get())) {
             // If the change only sets names and addresses, the member list cannot show whether this
             // request or another client made it.
             if (change.ops.empty()) return std::move(done)(StatusOf(*unknown));
-            return AwaitChange(core, change, began_ms + kWaitTimeoutMs, StatusOf(*unknown),
+            return AwaitChange(parts, change, began_ms + kWaitTimeoutMs, StatusOf(*unknown),
                                std::move(done));
           }
           const auto* dropped = std::get_if<node::Dropped>(boxed.get());
           if (dropped == nullptr) return std::move(done)(Status());
-          if (core->clock().MonotonicMs() >= began_ms + TimeoutMs(*dropped)) {
+          if (parts->context->clock().MonotonicMs() >= began_ms + TimeoutMs(*dropped)) {
             return std::move(done)(StatusOf(*dropped));
           }
-          core->client_thread().PostAfter(
-              kRetryUs, [core, change, began_ms, done = std::move(done)]() mutable {
-                TryChange(core, change, began_ms, std::move(done));
+          parts->context->client_thread().PostAfter(
+              kRetryUs, [parts, change, began_ms, done = std::move(done)]() mutable {
+                TryChange(parts, change, began_ms, std::move(done));
               });
         });
   });
 }
 
 // Returns the current members, including changes that were made through other members.
-void ReadMembers(const CorePtr& core, const Reply& reply, OnceCallback<Members> done) {
-  core->Read(Core::Where::kClientThread,
-             [core, reply, done = std::move(done)](const Result<ViewPtr>& view) mutable {
-               if (!view.ok()) return reply.Fail(view.status());
-               FindMembers(core, std::move(done));
-             });
+void ReadMembers(const PartsPtr& parts, const Reply& reply, OnceCallback<Members> done) {
+  parts->reads.Add([parts, reply, done = std::move(done)](const Result<ViewPtr>& view) mutable {
+    if (!view.ok()) return reply.Fail(view.status());
+    FindMembers(parts->context, std::move(done));
+  });
 }
 
 // Changes the membership and replies with the new list of members.
 template <class Response>
-void ChangeAndAnswer(const CorePtr& core, const Change& change, const Reply& reply,
+void ChangeAndAnswer(const PartsPtr& parts, const Change& change, const Reply& reply,
                      Response response) {
-  const uint64_t began_ms = core->clock().MonotonicMs();
-  TryChange(core, change, began_ms, [core, reply, response](const Status& status) {
+  const uint64_t began_ms = parts->context->clock().MonotonicMs();
+  TryChange(parts, change, began_ms, [parts, reply, response](const Status& status) {
     if (!status.ok()) return reply.Fail(status);
-    ReadMembers(core, reply, [core, reply, response](const Members& members) mutable {
-      *response.mutable_header() = core->Header(Revision());
+    ReadMembers(parts, reply, [reply, response](const Members& members) mutable {
+      *response.mutable_header() = reply.Header(Revision());
       members.Write(response.mutable_members());
       reply.Send(response);
     });
@@ -135,29 +134,29 @@ bool IsUsed(const Urls& urls, const Members& members, NodeId except) {
       });
 }
 
-void List(const CorePtr& core, const pb::MemberListRequest& message, const Caller& /*caller*/,
+void List(const PartsPtr& parts, const pb::MemberListRequest& message, const Caller& /*caller*/,
           const Reply& reply) {
-  auto answer = [core, reply](const Members& members) {
+  auto answer = [reply](const Members& members) {
     pb::MemberListResponse response;
-    *response.mutable_header() = core->Header(Revision());
+    *response.mutable_header() = reply.Header(Revision());
     members.Write(response.mutable_members());
     reply.Send(response);
   };
-  if (message.linearizable()) return ReadMembers(core, reply, std::move(answer));
-  FindMembers(core, std::move(answer));
+  if (message.linearizable()) return ReadMembers(parts, reply, std::move(answer));
+  FindMembers(parts->context, std::move(answer));
 }
 
 // Generates a random id for the new member. The process that starts at one of its addresses claims
 // that id (docs/membership.md). Until then the member is a learner, so that no quorum depends on
 // it.
-void Add(const CorePtr& core, const pb::MemberAddRequest& message, const Caller& /*caller*/,
+void Add(const PartsPtr& parts, const pb::MemberAddRequest& message, const Caller& /*caller*/,
          const Reply& reply) {
   if (!ArePeerUrls(message.peerurls())) return reply.Fail(StatusOf(ApiError::kMemberBadUrls));
-  ReadMembers(core, reply, [core, message, reply](const Members& members) {
+  ReadMembers(parts, reply, [parts, message, reply](const Members& members) {
     if (IsUsed(message.peerurls(), members, NodeId())) {
       return reply.Fail(StatusOf(ApiError::kPeerUrlExists));
     }
-    const NodeId id(core->GenerateId());
+    const NodeId id(parts->context->GenerateId());
     Change change;
     change.ops.push_back({.kind = ConfigOpKind::kAddLearner, .id = id});
     change.members.push_back({.id = id,
@@ -167,7 +166,7 @@ void Add(const CorePtr& core, const pb::MemberAddRequest& message, const Caller&
     response.mutable_member()->set_id(id.value());
     *response.mutable_member()->mutable_peerurls() = message.peerurls();
     response.mutable_member()->set_islearner(message.islearner());
-    ChangeAndAnswer(core, change, reply, std::move(response));
+    ChangeAndAnswer(parts, change, reply, std::move(response));
   });
 }
 
@@ -175,27 +174,28 @@ void Add(const CorePtr& core, const pb::MemberAddRequest& message, const Caller&
 // reply. So it answers as soon as either the leader or a peer confirms the removal.
 class OwnRemoval : public std::enable_shared_from_this<OwnRemoval> {
  public:
-  OwnRemoval(CorePtr core, Reply reply) : core_(std::move(core)), reply_(std::move(reply)) {}
+  OwnRemoval(PartsPtr parts, Reply reply) : parts_(std::move(parts)), reply_(std::move(reply)) {}
 
   void Start(const Change& change) {
-    TryChange(core_, change, core_->clock().MonotonicMs(),
+    TryChange(parts_, change, parts_->context->clock().MonotonicMs(),
               [self = shared_from_this()](const Status& status) { self->End(status); });
     Poll();
   }
 
  private:
   void Poll() {
-    if (core_->is_removed()) End({});
+    if (parts_->is_removed) End({});
     if (has_ended_) return;
-    core_->client_thread().PostAfter(kRetryUs, [self = shared_from_this()] { self->Poll(); });
+    parts_->context->client_thread().PostAfter(kRetryUs,
+                                               [self = shared_from_this()] { self->Poll(); });
   }
 
   void End(const Status& status) {
     if (std::exchange(has_ended_, true)) return;
-    if (!status.ok() && !core_->is_removed()) return reply_.Fail(status);
-    FindMembers(core_, [self = shared_from_this()](const Members& members) {
+    if (!status.ok() && !parts_->is_removed) return reply_.Fail(status);
+    FindMembers(parts_->context, [self = shared_from_this()](const Members& members) {
       pb::MemberRemoveResponse response;
-      *response.mutable_header() = self->core_->Header(Revision());
+      *response.mutable_header() = self->reply_.Header(Revision());
       pb::MemberRemoveResponse all;
       members.Write(all.mutable_members());
       for (const pb::Member& member : all.members()) {
@@ -205,24 +205,24 @@ class OwnRemoval : public std::enable_shared_from_this<OwnRemoval> {
     });
   }
 
-  const CorePtr core_;
+  const PartsPtr parts_;
   const Reply reply_;
   bool has_ended_ = false;
 };
 
-void Remove(const CorePtr& core, const pb::MemberRemoveRequest& message, const Caller& /*caller*/,
+void Remove(const PartsPtr& parts, const pb::MemberRemoveRequest& message, const Caller& /*caller*/,
             const Reply& reply) {
   Change change;
   change.ops.push_back({.kind = ConfigOpKind::kRemove, .id = NodeId(message.id())});
-  if (NodeId(message.id()) == core->node().status().id) {
-    return std::make_shared<OwnRemoval>(core, reply)->Start(change);
+  if (NodeId(message.id()) == parts->context->node().status().id) {
+    return std::make_shared<OwnRemoval>(parts, reply)->Start(change);
   }
-  ChangeAndAnswer(core, change, reply, pb::MemberRemoveResponse());
+  ChangeAndAnswer(parts, change, reply, pb::MemberRemoveResponse());
 }
 
-void Update(const CorePtr& core, const pb::MemberUpdateRequest& message, const Caller& /*caller*/,
+void Update(const PartsPtr& parts, const pb::MemberUpdateRequest& message, const Caller& /*caller*/,
             const Reply& reply) {
-  ReadMembers(core, reply, [core, message, reply](const Members& members) {
+  ReadMembers(parts, reply, [parts, message, reply](const Members& members) {
     const NodeId id(message.id());
     if (!members.Has(id)) return reply.Fail(StatusOf(ApiError::kMemberNotFound));
     if (!ArePeerUrls(message.peerurls())) return reply.Fail(StatusOf(ApiError::kMemberBadUrls));
@@ -233,13 +233,13 @@ void Update(const CorePtr& core, const pb::MemberUpdateRequest& message, const C
     info.peer_urls = {message.peerurls().begin(), message.peerurls().end()};
     Change change;
     change.members.push_back(std::move(info));
-    ChangeAndAnswer(core, change, reply, pb::MemberUpdateResponse());
+    ChangeAndAnswer(parts, change, reply, pb::MemberUpdateResponse());
   });
 }
 
-void Promote(const CorePtr& core, const pb::MemberPromoteRequest& message, const Caller& /*caller*/,
-             const Reply& reply) {
-  ReadMembers(core, reply, [core, message, reply](const Members& members) {
+void Promote(const PartsPtr& parts, const pb::MemberPromoteRequest& message,
+             const Caller& /*caller*/, const Reply& reply) {
+  ReadMembers(parts, reply, [parts, message, reply](const Members& members) {
     const NodeId id(message.id());
     if (!members.Has(id)) return reply.Fail(StatusOf(ApiError::kMemberNotFound));
     if (!members.IsLearner(id)) return reply.Fail(StatusOf(ApiError::kMemberNotLearner));
@@ -248,52 +248,51 @@ void Promote(const CorePtr& core, const pb::MemberPromoteRequest& message, const
     if (members.InfoOf(id).name.empty()) return reply.Fail(StatusOf(ApiError::kLearnerNotReady));
     Change change;
     change.ops.push_back({.kind = ConfigOpKind::kPromote, .id = id});
-    ChangeAndAnswer(core, change, reply, pb::MemberPromoteResponse());
+    ChangeAndAnswer(parts, change, reply, pb::MemberPromoteResponse());
   });
 }
 
-void Upgrade(const CorePtr& core, const UpgradeRequest& message, const Caller& /*caller*/,
+void Upgrade(const PartsPtr& parts, const UpgradeRequest& message, const Caller& /*caller*/,
              const Reply& reply) {
   const Change change{.version = message.version()};
-  TryChange(core, change, core->clock().MonotonicMs(), [core, reply](const Status& status) {
-    if (!status.ok()) return reply.Fail(status);
-    ReadMembers(core, reply, [core, reply](const Members& members) {
-      UpgradeResponse response;
-      *response.mutable_header() = core->Header(Revision());
-      response.set_version(members.infos.version().number);
-      reply.Send(response);
-    });
-  });
+  TryChange(parts, change, parts->context->clock().MonotonicMs(),
+            [parts, reply](const Status& status) {
+              if (!status.ok()) return reply.Fail(status);
+              ReadMembers(parts, reply, [reply](const Members& members) {
+                UpgradeResponse response;
+                *response.mutable_header() = reply.Header(Revision());
+                response.set_version(members.infos.version().number);
+                reply.Send(response);
+              });
+            });
 }
 
-void GetClusterToken(const CorePtr& core, const GetClusterTokenRequest& /*message*/,
+void GetClusterToken(const PartsPtr& parts, const GetClusterTokenRequest& /*message*/,
                      const Caller& /*caller*/, const Reply& reply) {
   GetClusterTokenResponse response;
-  *response.mutable_header() = core->Header(Revision());
-  response.set_token(core->options().cluster_token);
+  *response.mutable_header() = reply.Header(Revision());
+  response.set_token(parts->context->options().cluster_token);
   reply.Send(response);
 }
 
 }  // namespace
 
-void AddCluster(const CorePtr& core, net::MethodTable* methods) {
-  methods->AddUnary(
-      "/etcdserverpb.Cluster/MemberList",
-      Unary<pb::MemberListRequest>(core, {.old_state = Core::OldState::kOnRequest}, List));
+void AddCluster(const PartsPtr& parts, net::MethodTable* methods) {
+  methods->AddUnary("/etcdserverpb.Cluster/MemberList",
+                    Unary<pb::MemberListRequest>(parts, {.old_state = OldState::kOnRequest}, List));
   methods->AddUnary("/etcdserverpb.Cluster/MemberAdd",
-                    Unary<pb::MemberAddRequest>(core, {.access = Core::Access::kRoot}, Add));
+                    Unary<pb::MemberAddRequest>(parts, {.access = Access::kRoot}, Add));
   methods->AddUnary("/etcdserverpb.Cluster/MemberRemove",
-                    Unary<pb::MemberRemoveRequest>(core, {.access = Core::Access::kRoot}, Remove));
+                    Unary<pb::MemberRemoveRequest>(parts, {.access = Access::kRoot}, Remove));
   methods->AddUnary("/etcdserverpb.Cluster/MemberUpdate",
-                    Unary<pb::MemberUpdateRequest>(core, {.access = Core::Access::kRoot}, Update));
-  methods->AddUnary(
-      "/etcdserverpb.Cluster/MemberPromote",
-      Unary<pb::MemberPromoteRequest>(core, {.access = Core::Access::kRoot}, Promote));
+                    Unary<pb::MemberUpdateRequest>(parts, {.access = Access::kRoot}, Update));
+  methods->AddUnary("/etcdserverpb.Cluster/MemberPromote",
+                    Unary<pb::MemberPromoteRequest>(parts, {.access = Access::kRoot}, Promote));
   methods->AddUnary("/keel.api.Admin/Upgrade",
-                    Unary<UpgradeRequest>(core, {.access = Core::Access::kRoot}, Upgrade));
+                    Unary<UpgradeRequest>(parts, {.access = Access::kRoot}, Upgrade));
   methods->AddUnary(
       "/keel.api.Admin/GetClusterToken",
-      Unary<GetClusterTokenRequest>(core, {.access = Core::Access::kRoot}, GetClusterToken));
+      Unary<GetClusterTokenRequest>(parts, {.access = Access::kRoot}, GetClusterToken));
 }
 
 }  // namespace keel::api

@@ -7,9 +7,9 @@
 #include <vector>
 
 #include "api/keel/console.pb.h"
+#include "server/api/key_search.h"
 #include "server/api/members.h"
 #include "server/api/methods.h"
-#include "server/api/user_turns.h"
 
 namespace keel::api {
 
@@ -26,23 +26,24 @@ class SharedFetch : public std::enable_shared_from_this<SharedFetch> {
   // Empty while the first fetch runs.
   using Fetched = std::optional<Result<std::string>>;
 
-  void Get(const CorePtr& core, const Options& options, std::function<void(const Fetched&)> done) {
-    const uint64_t age_ms = core->clock().MonotonicMs() - fetched_ms_;
+  void Get(const ContextPtr& context, const Options& options,
+           std::function<void(const Fetched&)> done) {
+    const uint64_t age_ms = context->clock().MonotonicMs() - fetched_ms_;
     if (fetched_.has_value() && age_ms < options.reuse_ms) return done(fetched_);
     if (age_ms > kExpiryMs) fetched_.reset();
     waiting_.push_back(std::move(done));
     const auto self = shared_from_this();
     if (waiting_.size() == 1) {
-      core->client_thread().PostAfter(options.wait_ms * 1'000, [self, round = round_] {
+      context->client_thread().PostAfter(options.wait_ms * 1'000, [self, round = round_] {
         if (self->round_ == round) self->Answer();
       });
     }
     if (std::exchange(is_running_, true)) return;
-    options.fetch([self, core](Result<std::string> result) {
-      core->ToClientThread([self, core, result = std::move(result)] {
+    options.fetch([self, context](Result<std::string> result) {
+      context->client_thread().Post([self, context, result = std::move(result)] {
         self->is_running_ = false;
         self->fetched_ = result;
-        self->fetched_ms_ = core->clock().MonotonicMs();
+        self->fetched_ms_ = context->clock().MonotonicMs();
         self->Answer();
       });
     });
@@ -88,47 +89,48 @@ class ConsoleService : public std::enable_shared_from_this<ConsoleService> {
   explicit ConsoleService(ConsoleSources sources) : sources_(std::move(sources)) {}
 
   // Decoding the members' reports takes long, so the caller must have `turn`, which this leaves.
-  void GetCluster(const CorePtr& core, const GetClusterRequest& request, const Caller& caller,
+  void GetCluster(const PartsPtr& parts, const GetClusterRequest& request, const Caller& caller,
                   const Reply& reply, const std::string& turn) {
     if (!reply.IsWanted()) {
-      core->shared().user_turns.Leave(turn);
+      parts->shared->user_turns.Leave(turn);
       return reply.Fail(Cancelled("the client left before its turn"));
     }
     const auto response = std::make_shared<GetClusterResponse>();
-    const bool holds_state = core->holds_state();
-    const ViewPtr view = core->view();
+    const bool holds_state = parts->context->node().holds_state();
+    const ViewPtr view = parts->context->view();
     response->set_auth_enabled(view->auth().enabled());
     response->set_is_root(holds_state &&
                           view->auth().CheckRoot(caller.origin) == kv::KvError::kNone);
-    if (response->is_root()) response->set_cluster_token(core->options().cluster_token);
+    if (response->is_root()) response->set_cluster_token(parts->context->options().cluster_token);
     const auto samples_max = static_cast<int>(std::min<uint32_t>(request.samples_max(), 1'000));
-    FetchMembers(core, response, [core, reply, response, samples_max, turn] {
+    FetchMembers(parts, response, [parts, reply, response, samples_max, turn] {
       for (GetClusterResponse::Member& member : *response->mutable_members()) {
         if (!member.has_report()) continue;
         member.mutable_report()->clear_slow_requests();
         auto* const samples = member.mutable_report()->mutable_samples();
         samples->DeleteSubrange(0, std::max(samples->size() - samples_max, 0));
       }
-      core->node().RunOnApply([core, reply, response, turn](const node::StateMachine& machine) {
-        const bool shows_store = core->holds_state();
-        *response->mutable_header() =
-            core->Header(shows_store ? machine.store().state().revision : Revision());
-        if (shows_store) WriteStore(machine.store(), response.get());
-        core->pool().Post([reply, response, turn] {
-          reply.Send(*response);
-          reply.core().shared().user_turns.Leave(turn);
-        });
-      });
+      parts->context->node().RunOnApply(
+          [parts, reply, response, turn](const node::StateMachine& machine) {
+            const bool shows_store = parts->context->node().holds_state();
+            *response->mutable_header() =
+                reply.Header(shows_store ? machine.store().state().revision : Revision());
+            if (shows_store) WriteStore(machine.store(), response.get());
+            parts->context->pool().Post([parts, reply, response, turn] {
+              reply.Send(*response);
+              parts->shared->user_turns.Leave(turn);
+            });
+          });
     });
   }
 
-  void ListSlowRequests(const CorePtr& core, const Reply& reply) {
+  void ListSlowRequests(const PartsPtr& parts, const Reply& reply) {
     const auto cluster = std::make_shared<GetClusterResponse>();
-    FetchMembers(core, cluster, [core, reply, cluster] {
-      const uint64_t self = core->node().status().id.value();
+    FetchMembers(parts, cluster, [parts, reply, cluster] {
+      const uint64_t self = parts->context->node().status().id.value();
       ListSlowRequestsResponse response;
-      response.set_threshold_ms(core->options().slow_request_ms);
-      for (const SlowRequestRecord& record : core->slow_requests().recent()) {
+      response.set_threshold_ms(parts->context->options().slow_request_ms);
+      for (const SlowRequestRecord& record : parts->context->slow_requests().recent()) {
         SlowRequest* const added = response.add_requests();
         WriteSlowRequest(record, added);
         added->set_member(self);
@@ -147,24 +149,25 @@ class ConsoleService : public std::enable_shared_from_this<ConsoleService> {
     });
   }
 
-  void ListArchive(const CorePtr& core, const Reply& reply) {
-    archive_->Get(core, {.fetch = sources_.list_archive, .reuse_ms = 3'000, .wait_ms = 5'000},
-                  [reply](const SharedFetch::Fetched& fetched) {
-                    if (!fetched.has_value()) {
-                      return reply.Fail(Unavailable(
-                          "the archive's directory does not answer: check its disk or mount"));
-                    }
-                    if (!fetched->ok()) return reply.Fail(fetched->status());
-                    reply.Send(Payload::Of(std::string(**fetched)));
-                  });
+  void ListArchive(const PartsPtr& parts, const Reply& reply) {
+    archive_->Get(
+        parts->context, {.fetch = sources_.list_archive, .reuse_ms = 3'000, .wait_ms = 5'000},
+        [reply](const SharedFetch::Fetched& fetched) {
+          if (!fetched.has_value()) {
+            return reply.Fail(
+                Unavailable("the archive's directory does not answer: check its disk or mount"));
+          }
+          if (!fetched->ok()) return reply.Fail(fetched->status());
+          reply.Send(Payload::Of(std::string(**fetched)));
+        });
   }
 
  private:
   // Adds the members and their reports to `response`, and then calls `done`.
-  void FetchMembers(const CorePtr& core, const std::shared_ptr<GetClusterResponse>& response,
+  void FetchMembers(const PartsPtr& parts, const std::shared_ptr<GetClusterResponse>& response,
                     std::function<void()> done) {
-    FindMembers(core, [self = shared_from_this(), core, response,
-                       done = std::move(done)](const Members& members) {
+    FindMembers(parts->context, [self = shared_from_this(), parts, response,
+                                 done = std::move(done)](const Members& members) {
       std::erase_if(self->reports_, [&](const auto& entry) { return !members.Has(entry.first); });
       etcdserverpb::MemberListResponse list;
       members.Write(list.mutable_members());
@@ -175,7 +178,7 @@ class ConsoleService : public std::enable_shared_from_this<ConsoleService> {
         GetClusterResponse::Member* const member = response->add_members();
         *member->mutable_member() = listed;
         member->set_votes(members.config->IsVoter(id));
-        self->FetchReport(core, members.InfoOf(id),
+        self->FetchReport(parts, members.InfoOf(id),
                           [member, missing, done](const SharedFetch::Fetched& fetched) {
                             WriteReport(fetched, member);
                             if (--*missing == 0) done();
@@ -184,7 +187,7 @@ class ConsoleService : public std::enable_shared_from_this<ConsoleService> {
     });
   }
 
-  void FetchReport(const CorePtr& core, const node::MemberInfo& member,
+  void FetchReport(const PartsPtr& parts, const node::MemberInfo& member,
                    std::function<void(const SharedFetch::Fetched&)> done) {
     std::shared_ptr<SharedFetch>& report = reports_[member.id];
     if (report == nullptr) report = std::make_shared<SharedFetch>();
@@ -192,7 +195,7 @@ class ConsoleService : public std::enable_shared_from_this<ConsoleService> {
       sources_.fetch_report(member, std::move(fetched));
     };
     // The wait is so short that a frozen member does not make this call a slow request.
-    report->Get(core, {.fetch = fetch, .reuse_ms = 500, .wait_ms = 200}, std::move(done));
+    report->Get(parts->context, {.fetch = fetch, .reuse_ms = 500, .wait_ms = 200}, std::move(done));
   }
 
   const ConsoleSources sources_;
@@ -214,29 +217,31 @@ void WriteSlowRequest(const SlowRequestRecord& record, SlowRequest* to) {
   }
 }
 
-void AddConsole(const CorePtr& core, ConsoleSources sources, net::MethodTable* methods) {
-  constexpr Core::Rules kUser{.learners = Core::Learners::kServed,
-                              .old_state = Core::OldState::kServed};
-  constexpr Core::Rules kRoot{
-      .learners = Core::Learners::kServed, .access = Core::Access::kRoot, .is_local = true};
+void AddConsole(const PartsPtr& parts, ConsoleSources sources, net::MethodTable* methods) {
+  constexpr MethodRules kUser{.learners = Learners::kServed, .old_state = OldState::kServed};
+  constexpr MethodRules kRoot{
+      .learners = Learners::kServed, .access = Access::kRoot, .is_local = true};
   const auto console = std::make_shared<ConsoleService>(std::move(sources));
-  const auto get_cluster = [console](const CorePtr& shared, const GetClusterRequest& request,
-                                     const Caller& caller, const Reply& reply) {
+  const auto get_cluster = [parts, console](const PartsPtr&, const GetClusterRequest& request,
+                                            const Caller& caller, const Reply& reply) {
     const std::string turn = ReadTurnOf("console", caller);
-    shared->shared().user_turns.Run(
-        turn, shared.get(), [=] { console->GetCluster(shared, request, caller, reply, turn); });
+    parts->shared->user_turns.Run(turn, &parts->context->client_thread(), [=] {
+      console->GetCluster(parts, request, caller, reply, turn);
+    });
   };
-  const auto list_slow = [console](const CorePtr& shared, const auto&, const Caller&,
-                                   const Reply& reply) {
-    console->ListSlowRequests(shared, reply);
+  const auto list_slow = [parts, console](const PartsPtr&, const auto&, const Caller&,
+                                          const Reply& reply) {
+    console->ListSlowRequests(parts, reply);
   };
-  const auto list_archive = [console](const CorePtr& shared, const auto&, const Caller&,
-                                      const Reply& reply) { console->ListArchive(shared, reply); };
+  const auto list_archive = [parts, console](const PartsPtr&, const auto&, const Caller&,
+                                             const Reply& reply) {
+    console->ListArchive(parts, reply);
+  };
   const std::string service = "/keel.api.Console/";
-  methods->AddUnary(service + "GetCluster", Unary<GetClusterRequest>(core, kUser, get_cluster));
+  methods->AddUnary(service + "GetCluster", Unary<GetClusterRequest>(parts, kUser, get_cluster));
   methods->AddUnary(service + "ListSlowRequests",
-                    Unary<ListSlowRequestsRequest>(core, kRoot, list_slow));
-  methods->AddUnary(service + "ListArchive", Unary<ListArchiveRequest>(core, kRoot, list_archive));
+                    Unary<ListSlowRequestsRequest>(parts, kRoot, list_slow));
+  methods->AddUnary(service + "ListArchive", Unary<ListArchiveRequest>(parts, kRoot, list_archive));
 }
 
 }  // namespace keel::api

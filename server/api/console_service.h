@@ -15,8 +15,8 @@
 
 namespace keel::api {
 
-class Core;
 class SlowRequest;
+struct ServiceParts;
 struct SlowRequestRecord;
 
 // The parts of a member that the service reads. The functions are called on the client thread, must
@@ -29,7 +29,7 @@ struct ConsoleSources {
   std::function<void(Done done)> list_archive;
 };
 
-void AddConsole(const std::shared_ptr<Core>& core, ConsoleSources sources,
+void AddConsole(const std::shared_ptr<ServiceParts>& parts, ConsoleSources sources,
                 net::MethodTable* methods);
 
 // Fills all fields except the member and the key.

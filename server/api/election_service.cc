@@ -3,10 +3,10 @@
 
 #include "api/v3electionpb/v3election.pb.h"
 #include "server/api/add_services.h"
+#include "server/api/key_search.h"
 #include "server/api/methods.h"
 #include "server/api/queued_call.h"
 #include "server/api/translate.h"
-#include "server/api/user_turns.h"
 
 namespace keel::api {
 
@@ -20,15 +20,15 @@ kv::RangeRequest RangeOfElected(const std::string& name) {
   return request;
 }
 
-v3electionpb::LeaderResponse DescribeElected(const Core& core, FirstKey&& elected) {
+v3electionpb::LeaderResponse DescribeElected(const Context& context, FirstKey&& elected) {
   v3electionpb::LeaderResponse response;
-  *response.mutable_header() = core.Header(elected.view->revision());
+  *response.mutable_header() = context.Header(elected.view->revision());
   Write(*std::move(elected.kv), response.mutable_kv());
   return response;
 }
 
 // Runs `op` if the key still belongs to the elected client.
-void IfElected(const CorePtr& core, const v3electionpb::LeaderKey& leader, kv::RequestOp op,
+void IfElected(const PartsPtr& parts, const v3electionpb::LeaderKey& leader, kv::RequestOp op,
                const Caller& caller, ProposeDone done) {
   kv::TxnOp txn;
   kv::Compare compare;
@@ -37,56 +37,56 @@ void IfElected(const CorePtr& core, const v3electionpb::LeaderKey& leader, kv::R
   compare.number = static_cast<uint64_t>(leader.rev());
   txn.compares.push_back(std::move(compare));
   txn.success.push_back(std::move(op));
-  core->Propose(caller, {.operation = std::move(txn), .essential = true}, std::move(done));
+  parts->proposer.Propose({.command = {caller.origin, std::move(txn)}, .essential = true},
+                          std::move(done));
 }
 
-void Proclaim(const CorePtr& core, const v3electionpb::ProclaimRequest& message,
+void Proclaim(const PartsPtr& parts, const v3electionpb::ProclaimRequest& message,
               const Caller& caller, const Reply& reply) {
   if (!message.has_leader()) return reply.Fail(StatusOf(ApiError::kLeaderKeyMissing));
   kv::PutOp put;
   put.key = message.leader().key();
   put.value = message.value();
   put.lease = kv::LeaseId(static_cast<uint64_t>(message.leader().lease()));
-  IfElected(core, message.leader(), std::move(put), caller,
-            [core, reply](const Result<node::Applied>& applied) {
+  IfElected(parts, message.leader(), std::move(put), caller,
+            [reply](const Result<node::Applied>& applied) {
               if (!applied.ok()) return reply.Fail(AsEtcdClientError(applied.status()));
               if (!std::get<kv::TxnResult>(applied->outcome.answer).succeeded) {
                 return reply.Fail(StatusOf(ApiError::kElectionNotLeader));
               }
               v3electionpb::ProclaimResponse response;
-              *response.mutable_header() = core->Header(applied->outcome.revision);
+              *response.mutable_header() = reply.Header(applied->outcome.revision);
               reply.Send(response);
             });
 }
 
-void Resign(const CorePtr& core, const v3electionpb::ResignRequest& message, const Caller& caller,
+void Resign(const PartsPtr& parts, const v3electionpb::ResignRequest& message, const Caller& caller,
             const Reply& reply) {
   if (!message.has_leader()) return reply.Fail(StatusOf(ApiError::kLeaderKeyMissing));
   kv::DeleteRangeOp remove;
   remove.keys.begin = message.leader().key();
-  IfElected(core, message.leader(), std::move(remove), caller,
-            [core, reply](const Result<node::Applied>& applied) {
+  IfElected(parts, message.leader(), std::move(remove), caller,
+            [reply](const Result<node::Applied>& applied) {
               if (!applied.ok()) return reply.Fail(AsEtcdClientError(applied.status()));
               v3electionpb::ResignResponse response;
-              *response.mutable_header() = core->Header(applied->outcome.revision);
+              *response.mutable_header() = reply.Header(applied->outcome.revision);
               reply.Send(response);
             });
 }
 
-void Leader(const CorePtr& core, const v3electionpb::LeaderRequest& message, const Caller& caller,
+void Leader(const PartsPtr& parts, const v3electionpb::LeaderRequest& message, const Caller& caller,
             const Reply& reply) {
-  core->Read(Core::Where::kClientThread, [core, caller, reply,
-                                          name = message.name()](const Result<ViewPtr>& view) {
+  parts->reads.Add([parts, caller, reply, name = message.name()](const Result<ViewPtr>& view) {
     if (Status why = CheckCurrent(view); !why.ok()) return reply.Fail(std::move(why));
     auto make_request = [reply, name]() -> std::optional<kv::RangeRequest> {
       if (reply.IsWanted()) return RangeOfElected(name);
       reply.Fail(Cancelled("the client left before its turn"));
       return std::nullopt;
     };
-    FindFirstKey(core, caller, std::move(make_request), [reply](Result<FirstKey> elected) {
+    FindFirstKey(parts, caller, std::move(make_request), [reply](Result<FirstKey> elected) {
       if (!elected.ok()) return reply.Fail(ReadFailure(elected.status()));
       if (!elected->kv.has_value()) return reply.Fail(StatusOf(ApiError::kElectionNoLeader));
-      reply.Send(DescribeElected(reply.core(), *std::move(elected)));
+      reply.Send(DescribeElected(reply.context(), *std::move(elected)));
     });
   });
 }
@@ -95,17 +95,16 @@ void Leader(const CorePtr& core, const v3electionpb::LeaderRequest& message, con
 // may miss intermediate changes, but never the last one.
 class ObserveStream final : public net::CallHandler, public OpenStream {
  public:
-  ObserveStream(std::shared_ptr<WatchDispatcher> dispatcher, net::ServerCall call,
-                const Caller& caller)
-      : core_(dispatcher->core()),
+  ObserveStream(PartsPtr parts, net::ServerCall call, const Caller& caller)
+      : parts_(std::move(parts)),
         call_(call),
         caller_(caller),
-        follower_(std::move(dispatcher), [this] { Poll(); }) {
-    core_->Add(this);
+        follower_(parts_->watches, [this] { Poll(); }) {
+    parts_->streams->Add(this);
   }
   ~ObserveStream() override {
-    core_->Remove(this);
-    core_->shared().watcher_memory.Remove(caller_.origin.user, reserved_bytes_);
+    parts_->streams->Remove(this);
+    parts_->shared->watcher_memory->Remove(caller_.origin.user, reserved_bytes_);
     *alive_ = false;
   }
 
@@ -115,20 +114,21 @@ class ObserveStream final : public net::CallHandler, public OpenStream {
       End(request.status());
     } else if (!name_.has_value()) {
       const size_t size_bytes = WatcherMemory::BytesOfWaiter(request->name().size());
-      if (!core_->ReserveWatcherMemory(caller_.origin, size_bytes)) {
+      if (!parts_->shared->watcher_memory->Add(parts_->context->view()->auth(), caller_.origin,
+                                               size_bytes)) {
         End(TooManyRequests(WatcherMemory::kFull));
         return net::Flow::kPause;
       }
       reserved_bytes_ = size_bytes;
       name_ = request->name();
-      accounting_ = Accounting(core_.get(), caller_, &*request);
+      accounting_ = Accounting(parts_->context.get(), caller_, &*request);
       if (const Status why = accounting_.CountRequest(bytes.size()); !why.ok()) {
         End(why);
         return net::Flow::kPause;
       }
       // This member may be behind, so read linearizably: a client that already knows a leader must
       // not get an older one.
-      core_->Read(Core::Where::kClientThread, [alive = alive_, this](const Result<ViewPtr>& view) {
+      parts_->reads.Add([alive = alive_, this](const Result<ViewPtr>& view) {
         if (*alive) view.ok() ? Poll() : OnFound(view.status());
       });
     }
@@ -157,9 +157,9 @@ class ObserveStream final : public net::CallHandler, public OpenStream {
     auto make_request = [alive = alive_, this] {
       return *alive ? std::optional(RangeOfElected(*name_)) : std::nullopt;
     };
-    FindFirstKey(core_, caller_, std::move(make_request),
-                 [core = core_, alive = alive_, this](Result<FirstKey> found) {
-                   core->ToClientThread([alive, this, found = std::move(found)]() mutable {
+    FindFirstKey(parts_, caller_, std::move(make_request),
+                 [context = parts_->context, alive = alive_, this](Result<FirstKey> found) {
+                   context->client_thread().Post([alive, this, found = std::move(found)]() mutable {
                      if (*alive) OnFound(std::move(found));
                    });
                  });
@@ -171,7 +171,8 @@ class ObserveStream final : public net::CallHandler, public OpenStream {
     const Revision at = found->view->revision();
     if (found->kv.has_value() && found->kv->mod != last_sent_) {
       const Revision mod = found->kv->mod;
-      const v3electionpb::LeaderResponse response = DescribeElected(*core_, *std::move(found));
+      const v3electionpb::LeaderResponse response =
+          DescribeElected(*parts_->context, *std::move(found));
       accounting_.CountReply(response.ByteSizeLong());
       const net::WriteResult result = call_.Write(net::SerializeMessage(response));
       if (result == net::WriteResult::kGone) return;
@@ -183,7 +184,7 @@ class ObserveStream final : public net::CallHandler, public OpenStream {
     follower_.Await({.keys = kv::PrefixRange(QueueWaiter::PrefixOf(*name_)), .start = at.Next()});
   }
 
-  const CorePtr core_;
+  const PartsPtr parts_;
   const net::ServerCall call_;
   const Caller caller_;
   Accounting accounting_;
@@ -198,7 +199,7 @@ class ObserveStream final : public net::CallHandler, public OpenStream {
 
 }  // namespace
 
-void AddElection(const std::shared_ptr<WatchDispatcher>& dispatcher, net::MethodTable* methods) {
+void AddElection(const PartsPtr& parts, net::MethodTable* methods) {
   using CampaignCall = QueuedCall<v3electionpb::CampaignRequest>;
   const CampaignCall::Rules rules{
       .queue_request =
@@ -209,9 +210,9 @@ void AddElection(const std::shared_ptr<WatchDispatcher>& dispatcher, net::Method
                                 .expired = ApiError::kElectionSessionExpired};
           },
       .answer =
-          [](const Core& core, const QueueRequest& queue_request, const Turn& turn) {
+          [](const Context& context, const QueueRequest& queue_request, const Turn& turn) {
             v3electionpb::CampaignResponse response;
-            *response.mutable_header() = core.Header(turn.now);
+            *response.mutable_header() = context.Header(turn.now);
             response.mutable_leader()->set_name(queue_request.name);
             response.mutable_leader()->set_key(turn.key);
             response.mutable_leader()->set_rev(static_cast<int64_t>(turn.revision.value()));
@@ -219,15 +220,15 @@ void AddElection(const std::shared_ptr<WatchDispatcher>& dispatcher, net::Method
             return net::SerializeMessage(response);
           }};
   const std::string service = "/v3electionpb.Election/";
-  methods->AddStreaming(service + "Campaign", CampaignCall::Method(dispatcher, rules));
-  const CorePtr core = dispatcher->core();
-  methods->AddUnary(service + "Proclaim", Unary<v3electionpb::ProclaimRequest>(core, {}, Proclaim));
-  methods->AddUnary(service + "Leader", Unary<v3electionpb::LeaderRequest>(core, {}, Leader));
-  methods->AddUnary(service + "Resign", Unary<v3electionpb::ResignRequest>(core, {}, Resign));
+  methods->AddStreaming(service + "Campaign", CampaignCall::Method(parts, rules));
+  methods->AddUnary(service + "Proclaim",
+                    Unary<v3electionpb::ProclaimRequest>(parts, {}, Proclaim));
+  methods->AddUnary(service + "Leader", Unary<v3electionpb::LeaderRequest>(parts, {}, Leader));
+  methods->AddUnary(service + "Resign", Unary<v3electionpb::ResignRequest>(parts, {}, Resign));
   methods->AddStreaming(
       service + "Observe",
-      Streaming(core, {}, [dispatcher](const CorePtr&, net::ServerCall call, const Caller& caller) {
-        return std::make_unique<ObserveStream>(dispatcher, call, caller);
+      Streaming(parts, {}, [parts](const PartsPtr&, net::ServerCall call, const Caller& caller) {
+        return std::make_unique<ObserveStream>(parts, call, caller);
       }));
 }
 

@@ -32,9 +32,9 @@ Result<int64_t> ReadTimeMs(const kv::ReadView& view, Revision revision) {
 
 // Sets the fields that both replies have, and ends the scan with the reply.
 template <class Response>
-Status EndWithReply(const Core& core, const kv::ReadView& view, Response* response,
+Status EndWithReply(const Context& context, const kv::ReadView& view, Response* response,
                     Scan::Output* output) {
-  *response->mutable_header() = core.Header(view.revision());
+  *response->mutable_header() = context.Header(view.revision());
   KEEL_ASSIGN_OR_RETURN(const int64_t time_ms, ReadTimeMs(view, OldestRevision(view)));
   response->mutable_start()->set_revision(ToNumber(OldestRevision(view)));
   response->mutable_start()->set_time_ms(time_ms);
@@ -62,8 +62,8 @@ void WriteChange(kv::PastChange* from, KeyChange* to) {
 
 class ChangesScan final : public Scan {
  public:
-  ChangesScan(Core* core, kv::ChangePageReader::Options options, kv::Origin origin)
-      : core_(core), options_(std::move(options)), origin_(std::move(origin)) {}
+  ChangesScan(Context* context, kv::ChangePageReader::Options options, kv::Origin origin)
+      : context_(context), options_(std::move(options)), origin_(std::move(origin)) {}
 
   [[nodiscard]] Status Start(const kv::ReadView& view) override {
     KEEL_RETURN_IF_ERROR(
@@ -89,14 +89,14 @@ class ChangesScan final : public Scan {
       AppendVarint64(response.mutable_next_page_token(), next->revision.value());
       AppendVarint32(response.mutable_next_page_token(), next->sub);
     }
-    core_->CountRead(1);
-    return EndWithReply(*core_, *view_, &response, output);
+    context_->counts().AddRead(1);
+    return EndWithReply(*context_, *view_, &response, output);
   }
 
   [[nodiscard]] size_t held_bytes() const override { return reader_->held_bytes(); }
 
  private:
-  Core* const core_;
+  Context* const context_;
   kv::ChangePageReader::Options options_;
   const kv::Origin origin_;
   const kv::ReadView* view_ = nullptr;
@@ -106,7 +106,7 @@ class ChangesScan final : public Scan {
 // The search is short, but may wait for the disk.
 class RevisionAtScan final : public Scan {
  public:
-  RevisionAtScan(Core* core, uint64_t time_ms) : core_(core), time_ms_(time_ms) {}
+  RevisionAtScan(Context* context, uint64_t time_ms) : context_(context), time_ms_(time_ms) {}
 
   [[nodiscard]] Status Start(const kv::ReadView& view) override {
     view_ = &view;
@@ -120,11 +120,11 @@ class RevisionAtScan final : public Scan {
     RevisionAtResponse response;
     response.set_revision(ToNumber(*found));
     response.set_time_ms(time_ms);
-    return EndWithReply(*core_, *view_, &response, output);
+    return EndWithReply(*context_, *view_, &response, output);
   }
 
  private:
-  Core* const core_;
+  Context* const context_;
   const uint64_t time_ms_;
   const kv::ReadView* view_ = nullptr;
 };
@@ -157,36 +157,29 @@ Result<kv::ChangePageReader::Options> ToPageOptions(const ChangesRequest& messag
   return options;
 }
 
-void QueueLinearizableScan(const CorePtr& core, const Reply& reply, std::unique_ptr<Scan> scan) {
-  auto queue = [core, reply, scan = std::move(scan)](const Result<ViewPtr>& view) mutable {
-    if (Status why = CheckCurrent(view); !why.ok()) return reply.Fail(std::move(why));
-    core->scans().Add(reply, std::move(scan));
-  };
-  core->Read(Core::Where::kClientThread, std::move(queue), reply.waiter());
-}
-
-void ListChanges(const CorePtr& core, const ChangesRequest& message, const Caller& caller,
+void ListChanges(const PartsPtr& parts, const ChangesRequest& message, const Caller& caller,
                  const Reply& reply) {
   reply.trace()->SetKey(message.key());
   Result<kv::ChangePageReader::Options> options = ToPageOptions(message);
   if (!options.ok()) return reply.Fail(options.status());
-  QueueLinearizableScan(
-      core, reply, std::make_unique<ChangesScan>(core.get(), std::move(*options), caller.origin));
+  parts->scans->AddAfterRead(reply, std::make_unique<ChangesScan>(
+                                        parts->context.get(), std::move(*options), caller.origin));
 }
 
-void FindRevision(const CorePtr& core, const RevisionAtRequest& message, const Caller& /*caller*/,
+void FindRevision(const PartsPtr& parts, const RevisionAtRequest& message, const Caller& /*caller*/,
                   const Reply& reply) {
   if (message.time_ms() < 0) return reply.Fail(InvalidArgument("time_ms must not be negative"));
   const auto time_ms = static_cast<uint64_t>(message.time_ms());
-  QueueLinearizableScan(core, reply, std::make_unique<RevisionAtScan>(core.get(), time_ms));
+  parts->scans->AddAfterRead(reply,
+                             std::make_unique<RevisionAtScan>(parts->context.get(), time_ms));
 }
 
 }  // namespace
 
-void AddHistory(const CorePtr& core, net::MethodTable* methods) {
-  methods->AddUnary("/keel.api.History/Changes", Unary<ChangesRequest>(core, {}, ListChanges));
+void AddHistory(const PartsPtr& parts, net::MethodTable* methods) {
+  methods->AddUnary("/keel.api.History/Changes", Unary<ChangesRequest>(parts, {}, ListChanges));
   methods->AddUnary("/keel.api.History/RevisionAt",
-                    Unary<RevisionAtRequest>(core, {}, FindRevision));
+                    Unary<RevisionAtRequest>(parts, {}, FindRevision));
 }
 
 }  // namespace keel::api

@@ -31,7 +31,7 @@ void KeyWatcher::Pump() {
   while (ready_ && !pulling_ && !watcher_.IsNone()) {
     ready_ = false;
     std::optional<kv::Pulled> pulled =
-        dispatcher_->hub().PullFromMemory(watcher_, *dispatcher_->core()->view(), kPullBytesMax);
+        dispatcher_->hub().PullFromMemory(watcher_, *dispatcher_->context()->view(), kPullBytesMax);
     if (!pulled.has_value()) {
       pulling_ = true;
       return dispatcher_->PullOnPool(watcher_, kPullBytesMax);

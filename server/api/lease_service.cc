@@ -32,46 +32,46 @@ uint64_t GrantedTtl(const ServiceOptions& options, int64_t requested_s) {
   return std::max(min_s, static_cast<uint64_t>(std::max<int64_t>(requested_s, 0)));
 }
 
-void Grant(const CorePtr& core, const pb::LeaseGrantRequest& message, const Caller& caller,
+void Grant(const PartsPtr& parts, const pb::LeaseGrantRequest& message, const Caller& caller,
            const Reply& reply) {
   if (message.ttl() > kTtlMax) return reply.Fail(StatusOf(kv::KvError::kLeaseTtlTooLarge));
   const bool chosen = message.id() == 0;
-  const kv::LeaseId id = chosen ? kv::LeaseId(core->GenerateId()) : IdOf(message.id());
-  core->Propose(
-      caller,
-      {.operation = kv::LeaseGrantOp{.id = id, .ttl_s = GrantedTtl(core->options(), message.ttl())},
-       .waiter = reply.waiter()},
-      [core, message, caller, reply, chosen](const Result<node::Applied>& applied) {
+  const kv::LeaseId id = chosen ? kv::LeaseId(parts->context->GenerateId()) : IdOf(message.id());
+  const kv::LeaseGrantOp grant{.id = id,
+                               .ttl_s = GrantedTtl(parts->context->options(), message.ttl())};
+  parts->proposer.Propose(
+      {.command = {caller.origin, grant}, .reply = reply},
+      [parts, message, caller, reply, chosen](const Result<node::Applied>& applied) {
         if (!applied.ok()) {
           // Another lease has the random id by chance, so try again with a new one. In a session
           // that is not possible, because the command must take effect only once.
           const bool taken = applied.status() == StatusOf(kv::KvError::kLeaseExists);
           if (chosen && taken && caller.origin.session.IsNone()) {
-            return Grant(core, message, caller, reply);
+            return Grant(parts, message, caller, reply);
           }
           return reply.Fail(applied.status());
         }
         const auto& lease = std::get<kv::LeaseResult>(applied->outcome.answer);
         pb::LeaseGrantResponse response;
-        *response.mutable_header() = core->Header(applied->outcome.revision);
+        *response.mutable_header() = reply.Header(applied->outcome.revision);
         response.set_id(static_cast<int64_t>(lease.id.value()));
         response.set_ttl(static_cast<int64_t>(lease.ttl_s));
         reply.Send(response);
       });
 }
 
-void Revoke(const CorePtr& core, const pb::LeaseRevokeRequest& message, const Caller& caller,
+void Revoke(const PartsPtr& parts, const pb::LeaseRevokeRequest& message, const Caller& caller,
             const Reply& reply) {
   kv::LeaseRevokeOp revoke;
   revoke.ids.push_back(IdOf(message.id()));
-  core->Propose(caller,
-                {.operation = std::move(revoke), .essential = true, .waiter = reply.waiter()},
-                [core, reply](const Result<node::Applied>& applied) {
-                  if (!applied.ok()) return reply.Fail(applied.status());
-                  pb::LeaseRevokeResponse response;
-                  *response.mutable_header() = core->Header(applied->outcome.revision);
-                  reply.Send(response);
-                });
+  parts->proposer.Propose(
+      {.command = {caller.origin, std::move(revoke)}, .essential = true, .reply = reply},
+      [reply](const Result<node::Applied>& applied) {
+        if (!applied.ok()) return reply.Fail(applied.status());
+        pb::LeaseRevokeResponse response;
+        *response.mutable_header() = reply.Header(applied->outcome.revision);
+        reply.Send(response);
+      });
 }
 
 // ---- remaining time and list of leases: both are scans ----
@@ -124,11 +124,11 @@ Status CheckAttached(const kv::ReadView& view, const kv::Origin& origin, kv::Lea
 template <class Response>
 class RecordScan : public Scan {
  public:
-  RecordScan(Core* core, kv::Origin origin) : origin_(std::move(origin)), core_(core) {}
+  RecordScan(Context* context, kv::Origin origin) : origin_(std::move(origin)), context_(context) {}
 
   [[nodiscard]] Status Start(const kv::ReadView& view) final {
     view_ = &view;
-    *response_.mutable_header() = core_->Header(view.revision());
+    *response_.mutable_header() = context_->Header(view.revision());
     KEEL_ASSIGN_OR_RETURN(prefix_, Begin());
     if (prefix_.empty()) return {};
     iterator_ = view.Iterate(false);
@@ -142,7 +142,7 @@ class RecordScan : public Scan {
       if (slice->is_over()) return {};
       KEEL_RETURN_IF_ERROR(Add(iterator_->key().substr(prefix_.size())));
       held_bytes_ += kv::kKeyCostBytes + iterator_->key().size();
-      if (held_bytes_ > core_->options().max_response_bytes)
+      if (held_bytes_ > context_->options().max_response_bytes)
         return StatusOf(kv::KvError::kAnswerTooLarge);
       slice->CountStep(iterator_->key().size());
     }
@@ -163,7 +163,7 @@ class RecordScan : public Scan {
   Response response_;
 
  private:
-  Core* const core_;
+  Context* const context_;
   std::string prefix_;
   std::unique_ptr<kv::EngineIterator> iterator_;
   size_t held_bytes_ = 0;
@@ -171,9 +171,9 @@ class RecordScan : public Scan {
 
 class TimeToLiveScan final : public RecordScan<pb::LeaseTimeToLiveResponse> {
  public:
-  TimeToLiveScan(Core* core, const kv::Origin& origin, const pb::LeaseTimeToLiveRequest& request,
-                 const node::LeaseQueryResult& left)
-      : RecordScan(core, origin),
+  TimeToLiveScan(Context* context, const kv::Origin& origin,
+                 const pb::LeaseTimeToLiveRequest& request, const node::LeaseQueryResult& left)
+      : RecordScan(context, origin),
         id_(IdOf(request.id())),
         wants_keys_(request.keys()),
         left_(left) {}
@@ -222,21 +222,23 @@ class LeasesScan final : public RecordScan<pb::LeaseLeasesResponse> {
   std::unique_ptr<kv::EngineIterator> keys_;  // null if the user may read all keys
 };
 
-void TimeToLive(const CorePtr& core, const pb::LeaseTimeToLiveRequest& message,
+void TimeToLive(const PartsPtr& parts, const pb::LeaseTimeToLiveRequest& message,
                 const Caller& caller, const Reply& reply) {
-  core->node().LeaseRemaining(IdOf(message.id()), [core, message, origin = caller.origin,
-                                                   reply](const node::LeaseQueryResult& left) {
-    if (!left.led) return reply.Fail(StatusOf(ApiError::kNoLeader));
-    core->ToClientThread([=] {
-      core->scans().AddAfterRead(
-          reply, std::make_unique<TimeToLiveScan>(core.get(), origin, message, left));
-    });
-  });
+  parts->context->node().LeaseRemaining(
+      IdOf(message.id()),
+      [parts, message, origin = caller.origin, reply](const node::LeaseQueryResult& left) {
+        if (!left.led) return reply.Fail(StatusOf(ApiError::kNoLeader));
+        parts->context->client_thread().Post([=] {
+          parts->scans->AddAfterRead(
+              reply, std::make_unique<TimeToLiveScan>(parts->context.get(), origin, message, left));
+        });
+      });
 }
 
-void Leases(const CorePtr& core, const pb::LeaseLeasesRequest& /*message*/, const Caller& caller,
+void Leases(const PartsPtr& parts, const pb::LeaseLeasesRequest& /*message*/, const Caller& caller,
             const Reply& reply) {
-  core->scans().AddAfterRead(reply, std::make_unique<LeasesScan>(core.get(), caller.origin));
+  parts->scans->AddAfterRead(reply,
+                             std::make_unique<LeasesScan>(parts->context.get(), caller.origin));
 }
 
 // ---- renewals ----
@@ -245,13 +247,13 @@ void Leases(const CorePtr& core, const pb::LeaseLeasesRequest& /*message*/, cons
 // requests, unless one takes so long that the holders of the other leases might give up.
 class KeepAliveStream final : public net::CallHandler, public OpenStream {
  public:
-  KeepAliveStream(CorePtr core, net::ServerCall call, const Caller& caller,
+  KeepAliveStream(PartsPtr parts, net::ServerCall call, const Caller& caller,
                   std::shared_ptr<size_t> all_open)
-      : core_(std::move(core)), call_(call), caller_(caller), all_open_(std::move(all_open)) {
-    core_->Add(this);
+      : parts_(std::move(parts)), call_(call), caller_(caller), all_open_(std::move(all_open)) {
+    parts_->streams->Add(this);
   }
   ~KeepAliveStream() override {
-    core_->Remove(this);
+    parts_->streams->Remove(this);
     *all_open_ -= open_;
     *alive_ = false;
   }
@@ -271,8 +273,9 @@ class KeepAliveStream final : public net::CallHandler, public OpenStream {
     ++*all_open_;
     // Use the revision from before the renewal: the lease is alive at least until then.
     Waiting& waiting = waiting_[number];
-    waiting.received_ms = core_->clock().MonotonicMs();
-    *waiting.response.mutable_header() = core_->Header(core_->view()->revision());
+    waiting.received_ms = parts_->context->clock().MonotonicMs();
+    *waiting.response.mutable_header() =
+        parts_->context->Header(parts_->context->view()->revision());
     waiting.response.set_id(request->id());
     RenewIfPermitted(IdOf(request->id()), number);
     paused_ = !MayRead();
@@ -302,20 +305,22 @@ class KeepAliveStream final : public net::CallHandler, public OpenStream {
     bool answered = false;
   };
 
-  [[nodiscard]] bool IsFenced() const { return core_->view()->fence() != kv::Fence::kNone; }
+  [[nodiscard]] bool IsFenced() const {
+    return parts_->context->view()->fence() != kv::Fence::kNone;
+  }
   [[nodiscard]] bool MayRead() const {
     return writable_ && waiting_.size() < kWaitingMax &&
            (open_ < kFewOpenMax || *all_open_ < kAllOpenMax);
   }
 
   void RenewIfPermitted(kv::LeaseId id, uint64_t number) {
-    ViewPtr view = core_->view();
+    ViewPtr view = parts_->context->view();
     if (MayAccessAll(*view, caller_.origin)) return Renew(id, number);
     // The check may wait for the disk, so it runs on a thread that does nothing else.
-    core_->renewals().Post([core = core_, origin = caller_.origin, alive = alive_, this,
-                            view = std::move(view), id, number] {
+    parts_->renewals->Post([context = parts_->context, origin = caller_.origin, alive = alive_,
+                            this, view = std::move(view), id, number] {
       Status why = CheckAttached(*view, origin, id, kv::AuthState::Access::kWrite);
-      core->ToClientThread([alive, this, id, number, why = std::move(why)] {
+      context->client_thread().Post([alive, this, id, number, why = std::move(why)] {
         if (*alive) why.ok() ? Renew(id, number) : Deny(id, why);
       });
     });
@@ -324,16 +329,16 @@ class KeepAliveStream final : public net::CallHandler, public OpenStream {
   void Deny(kv::LeaseId id, const Status& why) {
     pb::LeaseKeepAliveRequest request;
     request.set_id(static_cast<int64_t>(id.value()));
-    Accounting(core_.get(), caller_, &request).Audit(why);
+    Accounting(parts_->context.get(), caller_, &request).Audit(why);
     End(why);
   }
   void Renew(kv::LeaseId id, uint64_t number) {
-    core_->node().RenewLease(
-        id, [core = core_, alive = alive_, this, number](const node::LeaseQueryResult& answer) {
-          core->ToClientThread([alive, this, number, answer] {
-            if (*alive) OnAnswer(number, answer);
-          });
-        });
+    parts_->context->node().RenewLease(id, [context = parts_->context, alive = alive_, this,
+                                            number](const node::LeaseQueryResult& answer) {
+      context->client_thread().Post([alive, this, number, answer] {
+        if (*alive) OnAnswer(number, answer);
+      });
+    });
   }
 
   void OnAnswer(uint64_t number, const node::LeaseQueryResult& answer) {
@@ -350,7 +355,7 @@ class KeepAliveStream final : public net::CallHandler, public OpenStream {
   }
 
   void Flush() {
-    const uint64_t now_ms = core_->clock().MonotonicMs();
+    const uint64_t now_ms = parts_->context->clock().MonotonicMs();
     for (auto it = waiting_.begin(); writable_ && it != waiting_.end();) {
       const Waiting& waiting = it->second;
       if (!waiting.answered) {
@@ -371,7 +376,7 @@ class KeepAliveStream final : public net::CallHandler, public OpenStream {
     if (MayRead() && std::exchange(paused_, false)) call_.ResumeReads();
   }
 
-  const CorePtr core_;
+  const PartsPtr parts_;
   const net::ServerCall call_;
   const Caller caller_;
   const std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
@@ -386,22 +391,22 @@ class KeepAliveStream final : public net::CallHandler, public OpenStream {
 
 }  // namespace
 
-void AddLease(const CorePtr& core, net::MethodTable* methods) {
+void AddLease(const PartsPtr& parts, net::MethodTable* methods) {
   methods->AddUnary("/etcdserverpb.Lease/LeaseGrant",
-                    Unary<pb::LeaseGrantRequest>(core, {}, Grant));
+                    Unary<pb::LeaseGrantRequest>(parts, {}, Grant));
   methods->AddUnary("/etcdserverpb.Lease/LeaseRevoke",
-                    Unary<pb::LeaseRevokeRequest>(core, {}, Revoke));
+                    Unary<pb::LeaseRevokeRequest>(parts, {}, Revoke));
   methods->AddUnary("/etcdserverpb.Lease/LeaseTimeToLive",
-                    Unary<pb::LeaseTimeToLiveRequest>(core, {}, TimeToLive));
+                    Unary<pb::LeaseTimeToLiveRequest>(parts, {}, TimeToLive));
   methods->AddUnary("/etcdserverpb.Lease/LeaseLeases",
-                    Unary<pb::LeaseLeasesRequest>(core, {}, Leases));
-  methods->AddStreaming(
-      "/etcdserverpb.Lease/LeaseKeepAlive",
-      Streaming(core, {},
-                [all_open = std::make_shared<size_t>()](const CorePtr& shared, net::ServerCall call,
-                                                        const Caller& caller) {
-                  return std::make_unique<KeepAliveStream>(shared, call, caller, all_open);
-                }));
+                    Unary<pb::LeaseLeasesRequest>(parts, {}, Leases));
+  methods->AddStreaming("/etcdserverpb.Lease/LeaseKeepAlive",
+                        Streaming(parts, {},
+                                  [parts, all_open = std::make_shared<size_t>()](
+                                      const PartsPtr&, net::ServerCall call, const Caller& caller) {
+                                    return std::make_unique<KeepAliveStream>(parts, call, caller,
+                                                                             all_open);
+                                  }));
 }
 
 }  // namespace keel::api

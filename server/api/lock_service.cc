@@ -9,22 +9,23 @@ namespace keel::api {
 
 namespace {
 
-void Unlock(const CorePtr& core, const v3lockpb::UnlockRequest& message, const Caller& caller,
+void Unlock(const PartsPtr& parts, const v3lockpb::UnlockRequest& message, const Caller& caller,
             const Reply& reply) {
   kv::DeleteRangeOp remove;
   remove.keys.begin = message.key();
-  core->Propose(caller, {.operation = std::move(remove), .essential = true},
-                [core, reply](const Result<node::Applied>& applied) {
-                  if (!applied.ok()) return reply.Fail(AsEtcdClientError(applied.status()));
-                  v3lockpb::UnlockResponse response;
-                  *response.mutable_header() = core->Header(applied->outcome.revision);
-                  reply.Send(response);
-                });
+  parts->proposer.Propose({.command = {caller.origin, std::move(remove)}, .essential = true},
+                          [reply](const Result<node::Applied>& applied) {
+                            if (!applied.ok())
+                              return reply.Fail(AsEtcdClientError(applied.status()));
+                            v3lockpb::UnlockResponse response;
+                            *response.mutable_header() = reply.Header(applied->outcome.revision);
+                            reply.Send(response);
+                          });
 }
 
 }  // namespace
 
-void AddLock(const std::shared_ptr<WatchDispatcher>& dispatcher, net::MethodTable* methods) {
+void AddLock(const PartsPtr& parts, net::MethodTable* methods) {
   using LockCall = QueuedCall<v3lockpb::LockRequest>;
   const LockCall::Rules rules{
       .queue_request =
@@ -35,15 +36,14 @@ void AddLock(const std::shared_ptr<WatchDispatcher>& dispatcher, net::MethodTabl
                                 .expired = ApiError::kLockSessionExpired};
           },
       .answer =
-          [](const Core& core, const QueueRequest& /*contest*/, const Turn& turn) {
+          [](const Context& context, const QueueRequest& /*contest*/, const Turn& turn) {
             v3lockpb::LockResponse response;
-            *response.mutable_header() = core.Header(turn.now);
+            *response.mutable_header() = context.Header(turn.now);
             response.set_key(turn.key);
             return net::SerializeMessage(response);
           }};
-  methods->AddStreaming("/v3lockpb.Lock/Lock", LockCall::Method(dispatcher, rules));
-  methods->AddUnary("/v3lockpb.Lock/Unlock",
-                    Unary<v3lockpb::UnlockRequest>(dispatcher->core(), {}, Unlock));
+  methods->AddStreaming("/v3lockpb.Lock/Lock", LockCall::Method(parts, rules));
+  methods->AddUnary("/v3lockpb.Lock/Unlock", Unary<v3lockpb::UnlockRequest>(parts, {}, Unlock));
 }
 
 }  // namespace keel::api

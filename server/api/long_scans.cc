@@ -3,18 +3,13 @@
 #include <algorithm>
 #include <utility>
 
+#include "server/api/errors.h"
+
 namespace keel::api {
 
 namespace {
 
 constexpr uint64_t kLongSliceUs = 2'000;
-constexpr uint64_t kYieldEveryUs = 100;
-constexpr uint64_t kWritesAreRecentUs = 50'000;
-// A scan that has run for this long gives way to writes. A slice earns pauses of twice its length,
-// of which the scan saves up at most this much.
-constexpr uint64_t kGiveWayAfterUs = 20'000;
-constexpr uint64_t kGiveWayUsMax = 8'000;
-constexpr uint64_t kGiveWayPollUs = 500;
 // No slice begins while a scan has this much output that the client thread has not taken.
 constexpr size_t kOutboxBytesMax = size_t{512} << 10;
 // The thread of a single scan is idle between its slices, so that scan gets this many times the two
@@ -52,27 +47,23 @@ Status UnreadReplies() {
   return TooManyRequests("this client does not read its replies: read them, then try again");
 }
 
-LongScans::LongScans(Core* core, const std::vector<Executor*>& executors, Owner* owner)
-    : core_(core), owner_(owner), shared_(core->shared().scans) {
+LongScans::LongScans(ContextPtr context, const std::vector<Executor*>& executors,
+                     ScanMemory* memory, Owner* owner)
+    : context_(std::move(context)), owner_(owner), memory_(memory) {
   for (Executor* executor : executors) workers_.push_back({.executor = executor});
-  if (workers_.empty()) workers_.push_back({.executor = &core->pool()});
-}
-
-void LongScans::NoteRead(const Reply& reply) const {
-  if (!core_->slow_requests().is_on()) return;
-  reply.trace()->NoteEnd(Trace::Stage::kRead, core_->clock().MonotonicMs());
+  if (workers_.empty()) workers_.push_back({.executor = &context_->pool()});
 }
 
 void LongScans::Add(const Reply& reply, std::unique_ptr<ScanWork> work) {
   Scan::Output& output = work->output;
   // Most replies are complete after their first slice.
   if (work->status.ok() && output.is_last && output.pieces.size() == 1) {
-    NoteRead(reply);
+    reply.NoteRead();
     reply.Send(std::move(output.pieces.front()));
     return owner_->OnEnded(reply, 0);
   }
-  const uint64_t id = ++shared_.last_id;
-  running_.emplace(id, Running{.reply = reply, .began_us = core_->clock().MonotonicUs()});
+  const uint64_t id = ++memory_->last_id;
+  running_.emplace(id, Running{.reply = reply});
   reply.call().SetOnWritable(alive_.Guard([this, id] { Continue(id); }));
   CheckLater();
   OnSlice(id, std::move(work));
@@ -81,11 +72,10 @@ void LongScans::Add(const Reply& reply, std::unique_ptr<ScanWork> work) {
 void LongScans::OnSlice(uint64_t id, std::unique_ptr<ScanWork> work) {
   const auto at = running_.find(id);
   Running& running = at->second;
-  if (work->has_ended()) NoteRead(running.reply);
+  if (work->has_ended()) running.reply.NoteRead();
   if (!work->status.ok()) return End(at, work->status);
-  const bool may_fail =
-      running.slice_began_us == 0 || (running.grows && work->output.pieces.empty());
-  if (may_fail && shared_.held_bytes >= kScansRefusedBytes && shared_.privileged_id != id) {
+  const bool may_fail = !running.has_continued || (running.grows && work->output.pieces.empty());
+  if (may_fail && memory_->held_bytes >= kScansRefusedBytes && memory_->privileged_id != id) {
     running.work = std::move(work);
     return End(at, TooManyRequests("long reads take too much of this member's memory: try again"));
   }
@@ -93,18 +83,13 @@ void LongScans::OnSlice(uint64_t id, std::unique_ptr<ScanWork> work) {
   if (output.message_bytes != 0) running.reply.call().BeginParts(output.message_bytes);
   for (Payload& piece : output.pieces) {
     running.outbox_bytes += piece.size();
-    shared_.held_bytes += piece.size();
+    memory_->held_bytes += piece.size();
     running.outbox.push_back(std::move(piece));
   }
   running.grows = work->held_bytes() > running.held_bytes && output.pieces.empty();
-  shared_.held_bytes -= std::exchange(running.held_bytes, work->held_bytes());
-  shared_.held_bytes += running.held_bytes;
-  running.progress_us = core_->clock().MonotonicUs();
-  if (const uint64_t began_us = running.slice_began_us; began_us != 0) {
-    const uint64_t until_us =
-        std::max(running.gives_way_until_us, began_us) + 3 * (running.progress_us - began_us);
-    running.gives_way_until_us = std::min(until_us, running.progress_us + kGiveWayUsMax);
-  }
+  memory_->held_bytes -= std::exchange(running.held_bytes, work->held_bytes());
+  memory_->held_bytes += running.held_bytes;
+  running.progress_us = context_->clock().MonotonicUs();
   running.work = std::move(work);
   Continue(id);
 }
@@ -113,7 +98,6 @@ void LongScans::Continue(uint64_t id) {
   const auto at = running_.find(id);
   if (at == running_.end()) return;
   Running& running = at->second;
-  if (GiveWay(id, &running)) return;
   Flush(&running);
   if (running.work == nullptr) return;
   if (!running.reply.IsWanted()) return End(at, Cancelled("the client left during the read"));
@@ -124,34 +108,18 @@ void LongScans::Continue(uint64_t id) {
   }
 }
 
-bool LongScans::MayGiveWay(const Running& running) const {
-  if (!core_->options().scans_give_way) return false;
-  const uint64_t now_us = core_->clock().MonotonicUs();
-  return now_us >= running.began_us + kGiveWayAfterUs && now_us < running.gives_way_until_us;
-}
-
-bool LongScans::GiveWay(uint64_t id, Running* running) {
-  if (core_->shared().open_writes == 0 || !MayGiveWay(*running)) return false;
-  if (std::exchange(running->has_timer, true)) return true;
-  core_->client_thread().PostAfter(kGiveWayPollUs, alive_.Guard([this, id] {
-    if (const auto at = running_.find(id); at != running_.end()) at->second.has_timer = false;
-    Continue(id);
-  }));
-  return true;
-}
-
 void LongScans::Flush(Running* running) {
   while (!running->outbox.empty()) {
     const net::WriteResult result = running->reply.Write(running->outbox.front());
     if (result == net::WriteResult::kRefused || result == net::WriteResult::kGone) return;
     running->outbox_bytes -= running->outbox.front().size();
-    shared_.held_bytes -= running->outbox.front().size();
+    memory_->held_bytes -= running->outbox.front().size();
     running->outbox.pop_front();
-    running->progress_us = core_->clock().MonotonicUs();
+    running->progress_us = context_->clock().MonotonicUs();
   }
 }
 
-bool LongScans::is_short_of_memory() const { return shared_.held_bytes >= kScansHeldBytesMax; }
+bool LongScans::is_short_of_memory() const { return memory_->held_bytes >= kScansHeldBytesMax; }
 
 uint64_t LongScans::LimitFactor() const { return running_.size() == 1 ? kSingleScanFactor : 1; }
 
@@ -160,46 +128,36 @@ bool LongScans::HasMemory(uint64_t id, const Running& running) {
   const bool is_large = running.grows && running.held_bytes > kSmallHeldBytesMax;
   if (!is_large || !is_short_of_memory()) return true;
   uint64_t holder = 0;
-  return shared_.privileged_id.compare_exchange_strong(holder, id) || holder == id;
-}
-
-// Yielding slows a scan down, so scans do it only while clients write.
-bool LongScans::HasRecentWrites() {
-  const uint64_t now_us = core_->clock().MonotonicUs();
-  const Revision revision = core_->view()->revision();
-  if (std::exchange(seen_revision_, revision) != revision) seen_write_us_ = now_us;
-  return now_us < seen_write_us_ + kWritesAreRecentUs;
+  return memory_->privileged_id.compare_exchange_strong(holder, id) || holder == id;
 }
 
 void LongScans::PostSlice(uint64_t id, Running* running) {
   Worker* const worker = &*std::ranges::min_element(workers_, {}, &Worker::slices);
   ++worker->slices;
-  Slice::Options options{.clock = &core_->clock(),
-                         .duration_us = LimitFactor() * kLongSliceUs,
-                         .has_spare_memory = shared_.held_bytes < kSpareHeldBytesMax,
-                         .yield_every_us = HasRecentWrites() ? kYieldEveryUs : UINT32_MAX};
-  if (MayGiveWay(*running)) options.open_writes = &core_->shared().open_writes;
-  running->slice_began_us = core_->clock().MonotonicUs();
-  worker->executor->Post([this, core = core_->shared_from_this(), id, worker, options,
-                          work = std::move(running->work)]() mutable {
-    work->RunSlice(options);
-    // The Core drops this task if this object is gone.
-    core->ToClientThread([this, id, worker, work = std::move(work)]() mutable {
-      --worker->slices;
-      OnSlice(id, std::move(work));
-    });
-  });
+  const Slice::Options options{.clock = &context_->clock(),
+                               .duration_us = LimitFactor() * kLongSliceUs,
+                               .has_spare_memory = memory_->held_bytes < kSpareHeldBytesMax};
+  running->has_continued = true;
+  worker->executor->Post(
+      [this, context = context_, id, worker, options, work = std::move(running->work)]() mutable {
+        work->RunSlice(options);
+        // The client thread drops this task if this object is gone.
+        context->client_thread().Post([this, id, worker, work = std::move(work)]() mutable {
+          --worker->slices;
+          OnSlice(id, std::move(work));
+        });
+      });
 }
 
 void LongScans::End(Iterator at, Status status) {
   Running running = std::move(at->second);
-  if (shared_.privileged_id == at->first) shared_.privileged_id = 0;
+  if (memory_->privileged_id == at->first) memory_->privileged_id = 0;
   running_.erase(at);
-  shared_.held_bytes -= running.held_bytes + running.outbox_bytes;
+  memory_->held_bytes -= running.held_bytes + running.outbox_bytes;
   // Freeing many keys takes too long for the client thread.
   if (running.work != nullptr && running.held_bytes > kSmallHeldBytesMax) {
-    workers_.front().executor->Post([core = core_->shared_from_this(),
-                                     work = std::move(running.work)]() mutable { work.reset(); });
+    workers_.front().executor->Post(
+        [context = context_, work = std::move(running.work)]() mutable { work.reset(); });
   }
   status.ok() ? running.reply.Finish() : running.reply.Fail(std::move(status));
   owner_->OnEnded(running.reply, running.parked_bytes);
@@ -207,7 +165,7 @@ void LongScans::End(Iterator at, Status status) {
 
 void LongScans::CheckLater() {
   if (running_.empty() || std::exchange(is_checking_, true)) return;
-  core_->client_thread().PostAfter(kScanCheckUs, alive_.Guard([this] {
+  context_->client_thread().PostAfter(kScanCheckUs, alive_.Guard([this] {
     is_checking_ = false;
     std::vector<uint64_t> ids;
     for (const auto& [id, running] : running_) ids.push_back(id);
@@ -221,7 +179,7 @@ void LongScans::Check(uint64_t id) {
   const auto at = running_.find(id);
   if (at == running_.end() || at->second.work == nullptr) return;
   Running& running = at->second;
-  const uint64_t waited_us = core_->clock().MonotonicUs() - running.progress_us;
+  const uint64_t waited_us = context_->clock().MonotonicUs() - running.progress_us;
   if (waited_us >= kScanStallUs) {
     return End(at, Unavailable(running.outbox.empty()
                                    ? "other large reads use this member's memory: try again"

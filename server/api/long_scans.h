@@ -5,11 +5,10 @@
 // client thread has no room for its output. A scan that has waited too long fails, because its view
 // keeps deleted data on the disk.
 //
-// Sending and receiving a scan's output also takes CPU time from writes. So on a small machine a
-// long scan pauses while a write is in progress, but it keeps a third of the time. Belongs to the
-// client thread.
+// Belongs to the client thread, which must be closed before this object is destroyed.
 #pragma once
 
+#include <atomic>
 #include <deque>
 #include <map>
 #include <memory>
@@ -17,10 +16,19 @@
 #include <vector>
 
 #include "net/lifetime_token.h"
-#include "server/api/methods.h"
+#include "server/api/context.h"
+#include "server/api/reply.h"
 #include "server/api/scan.h"
 
 namespace keel::api {
+
+// The memory that the scans of all client threads take together. Any thread may use it.
+struct ScanMemory {
+  std::atomic<uint64_t> last_id = 0;
+  std::atomic<size_t> held_bytes = 0;       // of all long scans and their outboxes
+  std::atomic<uint64_t> privileged_id = 0;  // the scan that may grow although memory is short
+  std::atomic<size_t> parked_bytes = 0;     // of the requests of clients that do not read
+};
 
 // A scan with its view, and the result of its last slice. It moves between the executors.
 class ScanWork {
@@ -56,7 +64,8 @@ class LongScans {
    protected:
     ~Owner() = default;
   };
-  LongScans(Core* core, const std::vector<Executor*>& executors, Owner* owner);
+  LongScans(ContextPtr context, const std::vector<Executor*>& executors, ScanMemory* memory,
+            Owner* owner);
 
   // Takes a scan after its first slice.
   void Add(const Reply& reply, std::unique_ptr<ScanWork> work);
@@ -70,11 +79,8 @@ class LongScans {
     size_t outbox_bytes = 0;
     size_t held_bytes = 0;  // of the scan, after its last slice
     bool grows = false;     // that slice has increased held_bytes
-    uint64_t began_us = 0;
     uint64_t progress_us = 0;
-    uint64_t slice_began_us = 0;
-    uint64_t gives_way_until_us = 0;  // each slice that has run moves this forward
-    bool has_timer = false;
+    bool has_continued = false;  // it has had a slice after its first
     size_t parked_bytes = 0;
   };
   struct Worker {
@@ -83,29 +89,22 @@ class LongScans {
   };
   using Iterator = std::map<uint64_t, Running>::iterator;
 
-  void NoteRead(const Reply& reply) const;
   void OnSlice(uint64_t id, std::unique_ptr<ScanWork> work);
   // Does what is possible now: sends pieces, ends the call, or posts the next slice.
   void Continue(uint64_t id);
-  [[nodiscard]] bool MayGiveWay(const Running& running) const;
-  // Returns whether the scan pauses for a write. A timer then continues it.
-  [[nodiscard]] bool GiveWay(uint64_t id, Running* running);
   void Flush(Running* running);
   [[nodiscard]] uint64_t LimitFactor() const;
   [[nodiscard]] bool HasMemory(uint64_t id, const Running& running);
-  [[nodiscard]] bool HasRecentWrites();
   void PostSlice(uint64_t id, Running* running);
   void End(Iterator at, Status status);
   void CheckLater();
   void Check(uint64_t id);
 
-  Core* const core_;
+  const ContextPtr context_;
   Owner* const owner_;
-  SharedState::Scans& shared_;
+  ScanMemory* const memory_;
   std::vector<Worker> workers_;
   std::map<uint64_t, Running> running_;
-  Revision seen_revision_;
-  uint64_t seen_write_us_ = 0;
   bool is_checking_ = false;
   net::LifetimeToken alive_;
 };

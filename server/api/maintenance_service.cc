@@ -11,9 +11,7 @@
 #include "kv/mvcc/hash_keys.h"
 #include "kv/mvcc/scrubber.h"
 #include "server/api/add_services.h"
-#include "server/api/members.h"
 #include "server/api/methods.h"
-#include "server/api/piece_stream.h"
 #include "server/api/scan_queue.h"
 
 namespace keel::api {
@@ -27,10 +25,10 @@ namespace {
 using Raised = kv::Alarms::Raised;
 
 // Calls `done` on the client thread.
-void FindAlarms(const CorePtr& core, OnceCallback<Raised> done) {
-  core->node().RunOnApply(
-      [core, done = std::move(done)](const node::StateMachine& machine) mutable {
-        core->ToClientThread(
+void FindAlarms(const ContextPtr& context, OnceCallback<Raised> done) {
+  context->node().RunOnApply(
+      [context, done = std::move(done)](const node::StateMachine& machine) mutable {
+        context->client_thread().Post(
             [done = std::move(done), raised = machine.store().alarms().raised()]() mutable {
               std::move(done)(std::move(raised));
             });
@@ -46,48 +44,47 @@ kv::AlarmKind KindOf(pb::AlarmType type) {
   return type == pb::NOSPACE ? kv::AlarmKind::kNoSpace : kv::AlarmKind::kCorrupt;
 }
 
-void AnswerAlarms(const CorePtr& core, const std::vector<Raised::value_type>& alarms,
-                  const Reply& reply) {
+void AnswerAlarms(const std::vector<Raised::value_type>& alarms, const Reply& reply) {
   pb::AlarmResponse response;
-  *response.mutable_header() = core->Header(core->view()->revision());
+  *response.mutable_header() = reply.Header(reply.context().view()->revision());
   for (const auto& alarm : alarms) WriteAlarm(alarm, response.add_alarms());
   reply.Send(response);
 }
 
-void SetAlarm(const CorePtr& core, const kv::AlarmOp& op, const Caller& caller,
+void SetAlarm(const PartsPtr& parts, const kv::AlarmOp& op, const Caller& caller,
               const Reply& reply) {
-  core->Propose(caller, {.operation = op, .essential = true},
-                [core, op, reply](const Result<node::Applied>& applied) {
-                  if (!applied.ok()) return reply.Fail(applied.status());
-                  AnswerAlarms(core, {{op.kind, op.member}}, reply);
-                });
+  parts->proposer.Propose({.command = {caller.origin, op}, .essential = true},
+                          [op, reply](const Result<node::Applied>& applied) {
+                            if (!applied.ok()) return reply.Fail(applied.status());
+                            AnswerAlarms({{op.kind, op.member}}, reply);
+                          });
 }
 
-void Alarm(const CorePtr& core, const pb::AlarmRequest& message, const Caller& caller,
+void Alarm(const PartsPtr& parts, const pb::AlarmRequest& message, const Caller& caller,
            const Reply& reply) {
   if (!pb::AlarmRequest::AlarmAction_IsValid(message.action()) ||
       !pb::AlarmType_IsValid(message.alarm())) {
     return reply.Fail(StatusOf(ApiError::kBadRequest));
   }
   const bool lists = message.action() == pb::AlarmRequest::GET;
-  const kv::KvError refused = core->view()->auth().CheckRoot(caller.origin);
+  const kv::KvError refused = parts->context->view()->auth().CheckRoot(caller.origin);
   if (!lists && refused != kv::KvError::kNone) return reply.Fail(StatusOf(refused));
-  if (!lists && message.alarm() == pb::NONE) return AnswerAlarms(core, {}, reply);
+  if (!lists && message.alarm() == pb::NONE) return AnswerAlarms({}, reply);
   const kv::AlarmOp op{.raise = message.action() == pb::AlarmRequest::ACTIVATE,
                        .kind = KindOf(message.alarm()),
                        .member = NodeId(message.memberid())};
-  if (op.raise) return SetAlarm(core, op, caller, reply);
-  FindAlarms(core, [core, message, caller, reply, op, lists](const Raised& raised) {
+  if (op.raise) return SetAlarm(parts, op, caller, reply);
+  FindAlarms(parts->context, [parts, message, caller, reply, op, lists](const Raised& raised) {
     if (!lists) {
-      if (raised.contains({op.kind, op.member})) return SetAlarm(core, op, caller, reply);
-      return AnswerAlarms(core, {}, reply);
+      if (raised.contains({op.kind, op.member})) return SetAlarm(parts, op, caller, reply);
+      return AnswerAlarms({}, reply);
     }
     // Lists the alarms of all members. Like etcd, it ignores the member id in the request.
     std::vector<Raised::value_type> listed;
     std::copy_if(raised.begin(), raised.end(), std::back_inserter(listed), [&](const auto& alarm) {
       return message.alarm() == pb::NONE || alarm.first == op.kind;
     });
-    AnswerAlarms(core, listed, reply);
+    AnswerAlarms(listed, reply);
   });
 }
 
@@ -105,27 +102,28 @@ void AddErrors(const node::NodeStatus& status, const Raised& raised, pb::StatusR
   }
 }
 
-void GetStatus(const CorePtr& core, const pb::StatusRequest& /*message*/, const Caller& /*caller*/,
-               const Reply& reply) {
-  FindAlarms(core, [core, reply](const Raised& raised) {
-    core->pool().Post([core, reply, raised] {
-      const node::NodeStatus status = core->node().status();
+void GetStatus(const PartsPtr& parts, const pb::StatusRequest& /*message*/,
+               const Caller& /*caller*/, const Reply& reply) {
+  FindAlarms(parts->context, [reply](const Raised& raised) {
+    reply.context().pool().Post([reply, raised] {
+      const Context& context = reply.context();
+      const node::NodeStatus status = context.node().status();
       pb::StatusResponse response;
-      const bool holds_state = core->holds_state();
+      const bool holds_state = context.node().holds_state();
       *response.mutable_header() =
-          core->Header(holds_state ? core->view()->revision() : Revision());
+          context.Header(holds_state ? context.view()->revision() : Revision());
       if (!holds_state) response.add_errors(std::string(StatusOf(ApiError::kCatchingUp).message()));
-      if (const Status damage = kv::FindKnownDamage(core->node().view()->engine()); !damage.ok()) {
+      if (const Status damage = kv::FindKnownDamage(context.view()->engine()); !damage.ok()) {
         response.add_errors(std::string(damage.message()));
       }
       response.set_version(std::string(kEtcdVersion));
       response.set_storageversion(std::string(kEtcdVersion));
       // A member frees garbage by itself, so nobody needs to decide on a defragmentation. Both
       // sizes are equal.
-      const auto bytes = static_cast<int64_t>(core->node().StateBytes());
+      const auto bytes = static_cast<int64_t>(context.node().StateBytes());
       response.set_dbsize(bytes);
       response.set_dbsizeinuse(bytes);
-      response.set_dbsizequota(static_cast<int64_t>(core->options().quota_bytes));
+      response.set_dbsizequota(static_cast<int64_t>(context.options().quota_bytes));
       response.set_leader(status.leader.value());
       response.set_raftindex(status.commit.value());
       response.set_raftterm(status.term.value());
@@ -140,9 +138,9 @@ void GetStatus(const CorePtr& core, const pb::StatusRequest& /*message*/, const 
 }
 
 // A member frees deleted data by itself, but only after some time. This does it at once.
-void Defragment(const CorePtr& core, const pb::DefragmentRequest& /*message*/,
+void Defragment(const PartsPtr& parts, const pb::DefragmentRequest& /*message*/,
                 const Caller& /*caller*/, const Reply& reply) {
-  core->node().Defragment(&core->bulk(), [reply](const Status& done) {
+  parts->context->node().Defragment(&parts->context->bulk(), [reply](const Status& done) {
     if (done.code() == Code::kUnavailable) return reply.Fail(StatusOf(ApiError::kStopped));
     if (!done.ok()) return reply.Fail(Unmapped(done));
     reply.Send(pb::DefragmentResponse());
@@ -174,12 +172,12 @@ Payload EncodeHashKv(const kv::KeysHash& hash, const pb::ResponseHeader& header)
 class HashScan final : public Scan {
  public:
   using Encode = Payload (*)(const kv::KeysHash&, const pb::ResponseHeader&);
-  HashScan(Core* core, Revision at, Histogram* durations, Encode encode)
-      : core_(core), at_(at), durations_(durations), encode_(encode) {}
+  HashScan(Context* context, Revision at, Histogram* durations, Encode encode)
+      : context_(context), at_(at), durations_(durations), encode_(encode) {}
 
   [[nodiscard]] Status Start(const kv::ReadView& view) override {
-    began_us_ = core_->clock().MonotonicUs();
-    header_ = core_->Header(view.revision());
+    began_us_ = context_->clock().MonotonicUs();
+    header_ = context_->Header(view.revision());
     hasher_.emplace(view, at_);
     return {};
   }
@@ -190,14 +188,14 @@ class HashScan final : public Scan {
       if (!bytes.ok()) return ReadFailure(bytes.status());
       slice->CountStep(*bytes);
     }
-    durations_->Add(core_->clock().MonotonicUs() - began_us_);
+    durations_->Add(context_->clock().MonotonicUs() - began_us_);
     KEEL_RETURN_IF_ERROR(StatusOf(hasher_->result().error));
     output->EndWith(encode_(hasher_->result(), header_));
     return {};
   }
 
  private:
-  Core* const core_;
+  Context* const context_;
   const Revision at_;
   Histogram* const durations_;
   const Encode encode_;
@@ -206,58 +204,65 @@ class HashScan final : public Scan {
   std::optional<kv::KeysHasher> hasher_;
 };
 
-void Hash(const CorePtr& core, const pb::HashRequest& /*message*/, const Caller& /*caller*/,
+void Hash(const PartsPtr& parts, const pb::HashRequest& /*message*/, const Caller& /*caller*/,
           const Reply& reply) {
-  core->scans().Add(reply, std::make_unique<HashScan>(core.get(), Revision(),
-                                                      &core->counts().hashes, EncodeHash));
+  parts->scans->Add(reply,
+                    std::make_unique<HashScan>(parts->context.get(), Revision(),
+                                               &parts->context->counts().hashes, EncodeHash));
 }
 
-void HashKv(const CorePtr& core, const pb::HashKVRequest& message, const Caller& /*caller*/,
+void HashKv(const PartsPtr& parts, const pb::HashKVRequest& message, const Caller& /*caller*/,
             const Reply& reply) {
   const Revision at(static_cast<uint64_t>(std::max<int64_t>(message.revision(), 0)));
-  core->scans().Add(reply, std::make_unique<HashScan>(
-                               core.get(), at, &core->counts().revision_hashes, EncodeHashKv));
+  parts->scans->Add(
+      reply, std::make_unique<HashScan>(parts->context.get(), at,
+                                        &parts->context->counts().revision_hashes, EncodeHashKv));
 }
 
 // ---- leadership ----
 
 constexpr uint64_t kPollUs = 10'000;
 
-void AwaitLeader(const CorePtr& core, NodeId target, uint64_t until_ms, const Reply& reply) {
-  if (core->node().status().leader == target) return reply.Send(pb::MoveLeaderResponse());
-  if (core->clock().MonotonicMs() >= until_ms) {
+void AwaitLeader(const PartsPtr& parts, NodeId target, uint64_t until_ms, const Reply& reply) {
+  if (parts->context->node().status().leader == target) return reply.Send(pb::MoveLeaderResponse());
+  if (parts->context->clock().MonotonicMs() >= until_ms) {
     return reply.Fail(StatusOf(ApiError::kTimeoutTransfer));
   }
-  core->client_thread().PostAfter(
-      kPollUs, [core, target, until_ms, reply] { AwaitLeader(core, target, until_ms, reply); });
+  parts->context->client_thread().PostAfter(
+      kPollUs, [parts, target, until_ms, reply] { AwaitLeader(parts, target, until_ms, reply); });
 }
 
-void MoveLeader(const CorePtr& core, const pb::MoveLeaderRequest& message, const Caller& /*caller*/,
-                const Reply& reply) {
+void AnswerTransfer(const PartsPtr& parts, NodeId target, raft::TransferOutcome outcome,
+                    const Reply& reply) {
+  const Context& context = *parts->context;
+  switch (outcome) {
+    case raft::TransferOutcome::kStarted:
+    case raft::TransferOutcome::kAlreadyThere:
+      return AwaitLeader(parts, target,
+                         context.clock().MonotonicMs() + 2 * context.options().election_timeout_ms,
+                         reply);
+    case raft::TransferOutcome::kNotLeader:
+      return reply.Fail(StatusOf(ApiError::kNotLeader));
+    case raft::TransferOutcome::kUnknownTarget:
+      return reply.Fail(StatusOf(ApiError::kBadLeaderTransferee));
+    case raft::TransferOutcome::kBusy:
+    case raft::TransferOutcome::kTimedOut:
+      return reply.Fail(StatusOf(ApiError::kUnhealthy));
+  }
+}
+
+void MoveLeader(const PartsPtr& parts, const pb::MoveLeaderRequest& message,
+                const Caller& /*caller*/, const Reply& reply) {
   const NodeId target(message.targetid());
-  const node::NodeStatus status = core->node().status();
+  const node::NodeStatus status = parts->context->node().status();
   if (status.leader != status.id) return reply.Fail(StatusOf(ApiError::kNotLeader));
   if (target.IsNone() || status.config == nullptr || !status.config->IsVoter(target)) {
     return reply.Fail(StatusOf(ApiError::kBadLeaderTransferee));
   }
-  core->node().TransferLeadership(target, [core, target, reply](raft::TransferOutcome outcome) {
-    core->ToClientThread([core, target, reply, outcome] {
-      switch (outcome) {
-        case raft::TransferOutcome::kStarted:
-        case raft::TransferOutcome::kAlreadyThere:
-          return AwaitLeader(core, target,
-                             core->clock().MonotonicMs() + 2 * core->options().election_timeout_ms,
-                             reply);
-        case raft::TransferOutcome::kNotLeader:
-          return reply.Fail(StatusOf(ApiError::kNotLeader));
-        case raft::TransferOutcome::kUnknownTarget:
-          return reply.Fail(StatusOf(ApiError::kBadLeaderTransferee));
-        case raft::TransferOutcome::kBusy:
-        case raft::TransferOutcome::kTimedOut:
-          return reply.Fail(StatusOf(ApiError::kUnhealthy));
-      }
-    });
-  });
+  auto on_outcome = [parts, target, reply](raft::TransferOutcome outcome) {
+    parts->context->client_thread().Post([=] { AnswerTransfer(parts, target, outcome, reply); });
+  };
+  parts->context->node().TransferLeadership(target, std::move(on_outcome));
 }
 
 // ---- downgrades: refused, because there is only one version of the storage format ----
@@ -274,7 +279,7 @@ bool IsVersion(std::string_view text) {
          (second.ptr == end || *second.ptr == '.');
 }
 
-void Downgrade(const CorePtr& /*core*/, const pb::DowngradeRequest& message,
+void Downgrade(const PartsPtr& /*parts*/, const pb::DowngradeRequest& message,
                const Caller& /*caller*/, const Reply& reply) {
   if (message.action() == pb::DowngradeRequest::CANCEL) {
     return reply.Fail(StatusOf(ApiError::kNoInflightDowngrade));
@@ -285,28 +290,27 @@ void Downgrade(const CorePtr& /*core*/, const pb::DowngradeRequest& message,
 
 }  // namespace
 
-void AddMaintenance(const CorePtr& core, net::MethodTable* methods) {
-  constexpr Core::Rules kRootAtLearners{
-      .learners = Core::Learners::kServed, .access = Core::Access::kRoot, .is_local = true};
+void AddMaintenance(const PartsPtr& parts, net::MethodTable* methods) {
+  constexpr MethodRules kRootAtLearners{
+      .learners = Learners::kServed, .access = Access::kRoot, .is_local = true};
   const std::string service = "/etcdserverpb.Maintenance/";
-  methods->AddUnary(service + "Alarm", Unary<pb::AlarmRequest>(core, {}, Alarm));
+  methods->AddUnary(service + "Alarm", Unary<pb::AlarmRequest>(parts, {}, Alarm));
   methods->AddUnary(
       service + "Status",
       Unary<pb::StatusRequest>(
-          core, {.learners = Core::Learners::kServed, .old_state = Core::OldState::kOnRequest},
-          GetStatus));
-  methods->AddUnary(service + "Defragment",
-                    Unary<pb::DefragmentRequest>(
-                        core, {.access = Core::Access::kRoot, .is_local = true}, Defragment));
-  methods->AddUnary(service + "Hash", Unary<pb::HashRequest>(core, kRootAtLearners, Hash));
-  methods->AddUnary(service + "HashKV", Unary<pb::HashKVRequest>(core, kRootAtLearners, HashKv));
-  methods->AddUnary(service + "MoveLeader", Unary<pb::MoveLeaderRequest>(
-                                                core, {.access = Core::Access::kRoot}, MoveLeader));
+          parts, {.learners = Learners::kServed, .old_state = OldState::kOnRequest}, GetStatus));
+  methods->AddUnary(
+      service + "Defragment",
+      Unary<pb::DefragmentRequest>(parts, {.access = Access::kRoot, .is_local = true}, Defragment));
+  methods->AddUnary(service + "Hash", Unary<pb::HashRequest>(parts, kRootAtLearners, Hash));
+  methods->AddUnary(service + "HashKV", Unary<pb::HashKVRequest>(parts, kRootAtLearners, HashKv));
+  methods->AddUnary(service + "MoveLeader",
+                    Unary<pb::MoveLeaderRequest>(parts, {.access = Access::kRoot}, MoveLeader));
   methods->AddUnary(service + "Downgrade",
-                    Unary<pb::DowngradeRequest>(core, {.access = Core::Access::kRoot}, Downgrade));
-  Core::Rules also_if_fenced = kRootAtLearners;
+                    Unary<pb::DowngradeRequest>(parts, {.access = Access::kRoot}, Downgrade));
+  MethodRules also_if_fenced = kRootAtLearners;
   also_if_fenced.ends_at_fence = false;
-  methods->AddStreaming(service + "Snapshot", Streaming(core, also_if_fenced, MakeSnapshotStream));
+  methods->AddStreaming(service + "Snapshot", Streaming(parts, also_if_fenced, MakeSnapshotStream));
 }
 
 }  // namespace keel::api

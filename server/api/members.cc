@@ -46,22 +46,22 @@ void Members::Write(google::protobuf::RepeatedPtrField<etcdserverpb::Member>* to
   }
 }
 
-void FindMembers(const CorePtr& core, OnceCallback<Members> done) {
-  core->node().RunOnApply(
-      [core, done = std::move(done)](const node::StateMachine& machine) mutable {
-        node::ConfigAndMembers applied = node::DecodeConfigEntry(machine.membership());
-        Members members;
-        if (applied.config != nullptr && applied.membership.has_value()) {
-          members = {.config = applied.config, .infos = std::move(*applied.membership)};
-        } else {
-          // The membership has not changed since the cluster was created.
-          const node::NodeStatus status = core->node().status();
-          members = {.config = status.committed_config, .infos = *status.membership};
-        }
-        core->ToClientThread([done = std::move(done), members = std::move(members)]() mutable {
-          std::move(done)(std::move(members));
-        });
-      });
+void FindMembers(const ContextPtr& context, OnceCallback<Members> done) {
+  context->node().RunOnApply([context,
+                              done = std::move(done)](const node::StateMachine& machine) mutable {
+    node::ConfigAndMembers applied = node::DecodeConfigEntry(machine.membership());
+    Members members;
+    if (applied.config != nullptr && applied.membership.has_value()) {
+      members = {.config = applied.config, .infos = std::move(*applied.membership)};
+    } else {
+      // The membership has not changed since the cluster was created.
+      const node::NodeStatus status = context->node().status();
+      members = {.config = status.committed_config, .infos = *status.membership};
+    }
+    context->client_thread().Post([done = std::move(done), members = std::move(members)]() mutable {
+      std::move(done)(std::move(members));
+    });
+  });
 }
 
 bool ArePeerUrls(const google::protobuf::RepeatedPtrField<std::string>& urls) {

@@ -7,7 +7,7 @@
 
 #include "api/etcdserverpb/cluster.pb.h"
 #include "raft/config.h"
-#include "server/api/core.h"
+#include "server/api/context.h"
 #include "server/node/membership.h"
 
 namespace keel::api {
@@ -25,7 +25,7 @@ struct Members {
 };
 
 // Calls `done` later, on the client thread.
-void FindMembers(const CorePtr& core, OnceCallback<Members> done);
+void FindMembers(const ContextPtr& context, OnceCallback<Members> done);
 
 // True if there is at least one URL and all have the form http://host:port or https://host:port.
 [[nodiscard]] bool ArePeerUrls(const google::protobuf::RepeatedPtrField<std::string>& urls);

@@ -2,6 +2,8 @@
 
 #include <utility>
 
+#include "net/services/proto_call.h"
+
 namespace keel::api {
 
 namespace {
@@ -17,14 +19,18 @@ constexpr uint64_t kPieceStallUs = 120 * kUsPerSecond;
 
 }  // namespace
 
-PieceStream::PieceStream(CorePtr core, net::ServerCall call, Options options)
-    : core_(std::move(core)), call_(call), options_(std::move(options)) {
-  core_->Add(this);
+PieceStream::PieceStream(ContextPtr context, std::shared_ptr<StreamRegistry> streams,
+                         net::ServerCall call, Options options)
+    : context_(std::move(context)),
+      streams_(std::move(streams)),
+      call_(call),
+      options_(std::move(options)) {
+  streams_->Add(this);
 }
 
 PieceStream::~PieceStream() {
-  core_->Remove(this);
-  core_->client_thread().Cancel(stall_timer_);
+  streams_->Remove(this);
+  context_->client_thread().Cancel(stall_timer_);
   *alive_ = false;
 }
 
@@ -33,7 +39,7 @@ net::Flow PieceStream::OnMessage(std::string_view bytes) {
   requested_ = true;
   const std::unique_ptr<google::protobuf::Message> request(options_.prototype->New());
   Status why = net::ParseSmallInto(bytes, request.get());
-  accounting_ = Accounting(core_.get(), options_.caller, request.get());
+  accounting_ = Accounting(context_.get(), options_.caller, request.get());
   if (why.ok()) why = accounting_.CountRequest(bytes.size());
   if (!why.ok()) {
     End(why);
@@ -51,7 +57,7 @@ void PieceStream::OnHalfClose() {
 
 void PieceStream::OnWritable() {
   writable_ = true;
-  core_->client_thread().Cancel(std::exchange(stall_timer_, {}));
+  context_->client_thread().Cancel(std::exchange(stall_timer_, {}));
   Flush();
 }
 
@@ -74,11 +80,11 @@ void PieceStream::ReadAhead() {
   if (work_ == nullptr) return;
   while (reads_ < kReadsMax && !last_ && !ended_ && outbox_bytes_ < kAheadBytesMax) {
     ++reads_;
-    options_.reads->Post([core = core_, work = work_, alive = alive_, this] {
+    options_.reads->Post([context = context_, work = work_, alive = alive_, this] {
       if (work->ended) return;
       auto piece = std::make_unique<Result<PieceSource::Piece>>(work->source->Next());
       work->ended = !piece->ok() || (*piece)->last;
-      core->ToClientThread([alive, this, piece = std::move(piece)] {
+      context->client_thread().Post([alive, this, piece = std::move(piece)] {
         if (*alive) OnPiece(std::move(*piece));
       });
     });
@@ -115,7 +121,7 @@ void PieceStream::Flush() {
 }
 
 void PieceStream::WatchProgress() {
-  stall_timer_ = core_->client_thread().PostAfter(kPieceStallUs, [alive = alive_, this] {
+  stall_timer_ = context_->client_thread().PostAfter(kPieceStallUs, [alive = alive_, this] {
     if (!*alive || ended_) return;
     stall_timer_ = TimerId();
     work_.reset();

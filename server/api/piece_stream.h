@@ -11,7 +11,9 @@
 #include <vector>
 
 #include "net/rpc.h"
-#include "server/api/methods.h"
+#include "server/api/accounting.h"
+#include "server/api/context.h"
+#include "server/api/stream_registry.h"
 
 namespace keel::api {
 
@@ -43,7 +45,8 @@ class PieceStream final : public net::CallHandler, public OpenStream {
     Begin begin;
     Executor* reads = nullptr;  // the executor on which the pieces are read
   };
-  PieceStream(CorePtr core, net::ServerCall call, Options options);
+  PieceStream(ContextPtr context, std::shared_ptr<StreamRegistry> streams, net::ServerCall call,
+              Options options);
   ~PieceStream() override;
 
   net::Flow OnMessage(std::string_view bytes) override;
@@ -61,7 +64,8 @@ class PieceStream final : public net::CallHandler, public OpenStream {
   // Ends the call if the client takes nothing for two minutes.
   void WatchProgress();
 
-  const CorePtr core_;
+  const ContextPtr context_;
+  const std::shared_ptr<StreamRegistry> streams_;
   const net::ServerCall call_;
   const Options options_;
   Accounting accounting_;
@@ -81,10 +85,5 @@ class PieceStream final : public net::CallHandler, public OpenStream {
   bool last_ = false;
   bool ended_ = false;
 };
-
-// Creates the handler of Maintenance.Snapshot.
-[[nodiscard]] std::unique_ptr<net::CallHandler> MakeSnapshotStream(const CorePtr& core,
-                                                                   net::ServerCall call,
-                                                                   const Caller& caller);
 
 }  // namespace keel::api

@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "base/numbers.h"
-#include "server/api/user_turns.h"
+#include "server/api/key_search.h"
 
 namespace keel::api {
 
@@ -22,24 +22,24 @@ kv::Compare CreatedAt(const std::string& key, Revision revision) {
 
 }  // namespace
 
-QueueWaiter::QueueWaiter(std::shared_ptr<WatchDispatcher> dispatcher, const Caller& caller,
-                         QueueRequest queue_request, Done done)
-    : dispatcher_(std::move(dispatcher)),
-      core_(dispatcher_->core()),
+QueueWaiter::QueueWaiter(PartsPtr parts, const Caller& caller, QueueRequest queue_request,
+                         Done done)
+    : parts_(std::move(parts)),
       // One call becomes several commands, which cannot share the sequence number of its session.
       caller_(WithoutSession(caller)),
       request_(std::move(queue_request)),
       done_(std::move(done)),
-      follower_(dispatcher_, [this] { Poll(); }) {}
+      follower_(parts_->watches, [this] { Poll(); }) {}
 
 QueueWaiter::~QueueWaiter() {
-  core_->shared().watcher_memory.Remove(caller_.origin.user, reserved_bytes_);
+  parts_->shared->watcher_memory->Remove(caller_.origin.user, reserved_bytes_);
 }
 
 void QueueWaiter::Start() {
   const size_t size_bytes =
       WatcherMemory::BytesOfWaiter(request_.name.size() + request_.value.size());
-  if (!core_->ReserveWatcherMemory(caller_.origin, size_bytes)) {
+  if (!parts_->shared->watcher_memory->Add(parts_->context->view()->auth(), caller_.origin,
+                                           size_bytes)) {
     return std::move(done_)(TooManyRequests(WatcherMemory::kFull));
   }
   reserved_bytes_ = size_bytes;
@@ -47,13 +47,13 @@ void QueueWaiter::Start() {
 }
 
 void QueueWaiter::Grant() {
-  request_.lease = kv::LeaseId(core_->GenerateId());
+  request_.lease = kv::LeaseId(parts_->context->GenerateId());
   const kv::LeaseGrantOp grant{.id = request_.lease, .ttl_s = kOwnLeaseTtlS};
-  core_->Propose(caller_, {.operation = grant},
-                 [self = shared_from_this()](const Result<node::Applied>& applied) {
-                   if (!applied.ok()) return self->Finish(applied.status());
-                   if (!self->given_up_) self->Join();
-                 });
+  parts_->proposer.Propose({.command = {caller_.origin, grant}},
+                           [self = shared_from_this()](const Result<node::Applied>& applied) {
+                             if (!applied.ok()) return self->Finish(applied.status());
+                             if (!self->given_up_) self->Join();
+                           });
 }
 
 void QueueWaiter::Join() {
@@ -68,10 +68,10 @@ void QueueWaiter::Join() {
   kv::RangeRequest get;
   get.keys.begin = key_;
   txn.failure.emplace_back(std::move(get));
-  core_->Propose(caller_, {.operation = std::move(txn)},
-                 [self = shared_from_this()](const Result<node::Applied>& applied) {
-                   self->OnJoined(applied);
-                 });
+  parts_->proposer.Propose({.command = {caller_.origin, std::move(txn)}},
+                           [self = shared_from_this()](const Result<node::Applied>& applied) {
+                             self->OnJoined(applied);
+                           });
 }
 
 void QueueWaiter::OnJoined(const Result<node::Applied>& applied) {
@@ -97,11 +97,11 @@ void QueueWaiter::Proclaim() {
   put.value = request_.value;
   put.lease = request_.lease;
   txn.success.emplace_back(std::move(put));
-  core_->Propose(caller_, {.operation = std::move(txn)},
-                 [self = shared_from_this()](const Result<node::Applied>& applied) {
-                   if (!applied.ok()) return self->Finish(applied.status());
-                   if (!self->given_up_) self->Poll();
-                 });
+  parts_->proposer.Propose({.command = {caller_.origin, std::move(txn)}},
+                           [self = shared_from_this()](const Result<node::Applied>& applied) {
+                             if (!applied.ok()) return self->Finish(applied.status());
+                             if (!self->given_up_) self->Poll();
+                           });
 }
 
 // Looks for the newest key that is older than this client's key. Its owner is directly ahead of
@@ -117,19 +117,19 @@ void QueueWaiter::Poll() {
     return request;
   };
   FindFirstKey(
-      core_, caller_, std::move(make_request),
+      parts_, caller_, std::move(make_request),
       [self = shared_from_this()](const Result<FirstKey>& found) mutable {
-        Core& core = *self->core_;
+        ClientThread& client_thread = self->parts_->context->client_thread();
         if (!found.ok()) {
-          return core.ToClientThread([self = std::move(self), why = found.status()] {
+          return client_thread.Post([self = std::move(self), why = found.status()] {
             if (!self->given_up_) self->Finish(why);
           });
         }
         const Revision at = found->view->revision();
         const auto own = found->view->Get(self->key_, at, false);
         const bool has_key = own.ok() && own->has_value() && (*own)->create == self->revision_;
-        core.ToClientThread([self = std::move(self),
-                             before = found->kv.has_value() ? found->kv->key : "", at, has_key] {
+        client_thread.Post([self = std::move(self),
+                            before = found->kv.has_value() ? found->kv->key : "", at, has_key] {
           if (!self->given_up_) self->OnPreviousKey(before, at, has_key);
         });
       });
@@ -168,10 +168,9 @@ void QueueWaiter::Leave() {
   txn.success.emplace_back(std::move(remove));
   // Delete the key as the cluster, because the user may have lost write permission since it joined
   // the queue.
-  Caller member;
-  member.origin = kv::Origin::OfCluster();
-  core_->Propose(member, {.operation = std::move(txn), .essential = true},
-                 [](const Result<node::Applied>&) {});
+  parts_->proposer.Propose(
+      {.command = {kv::Origin::OfCluster(), std::move(txn)}, .essential = true},
+      [](const Result<node::Applied>&) {});
 }
 
 }  // namespace keel::api

@@ -12,6 +12,7 @@
 
 #include "server/api/errors.h"
 #include "server/api/key_watcher.h"
+#include "server/api/service_parts.h"
 
 namespace keel::api {
 
@@ -35,8 +36,7 @@ struct Turn {
 class QueueWaiter final : public std::enable_shared_from_this<QueueWaiter> {
  public:
   using Done = OnceCallback<Result<Turn>>;
-  QueueWaiter(std::shared_ptr<WatchDispatcher> dispatcher, const Caller& caller,
-              QueueRequest queue_request, Done done);
+  QueueWaiter(PartsPtr parts, const Caller& caller, QueueRequest queue_request, Done done);
   ~QueueWaiter();
 
   void Start();
@@ -56,8 +56,7 @@ class QueueWaiter final : public std::enable_shared_from_this<QueueWaiter> {
   void Leave();
   void Finish(Result<Turn> result);
 
-  const std::shared_ptr<WatchDispatcher> dispatcher_;
-  const CorePtr core_;
+  const PartsPtr parts_;
   const Caller caller_;
   QueueRequest request_;
   Done done_;

@@ -18,15 +18,14 @@ class QueuedCall final : public net::CallHandler, public OpenStream {
  public:
   struct Rules {
     QueueRequest (*queue_request)(const Request& request);
-    Payload (*answer)(const Core& core, const QueueRequest& queue_request, const Turn& turn);
+    Payload (*answer)(const Context& context, const QueueRequest& queue_request, const Turn& turn);
   };
-  QueuedCall(std::shared_ptr<WatchDispatcher> dispatcher, net::ServerCall call, Caller caller,
-             const Rules& rules)
-      : dispatcher_(std::move(dispatcher)), call_(call), caller_(std::move(caller)), rules_(rules) {
-    dispatcher_->core()->Add(this);
+  QueuedCall(PartsPtr parts, net::ServerCall call, Caller caller, const Rules& rules)
+      : parts_(std::move(parts)), call_(call), caller_(std::move(caller)), rules_(rules) {
+    parts_->streams->Add(this);
   }
   ~QueuedCall() override {
-    dispatcher_->core()->Remove(this);
+    parts_->streams->Remove(this);
     if (waiter_ != nullptr) waiter_->GiveUp();
   }
 
@@ -37,19 +36,19 @@ class QueuedCall final : public net::CallHandler, public OpenStream {
       return net::Flow::kPause;
     }
     if (waiter_ != nullptr) return net::Flow::kMore;
-    *accounting_ = Accounting(dispatcher_->core().get(), caller_, &*request);
+    *accounting_ = Accounting(parts_->context.get(), caller_, &*request);
     if (const Status why = accounting_->CountRequest(bytes.size()); !why.ok()) {
       End(why);
       return net::Flow::kPause;
     }
     const QueueRequest queue_request = rules_.queue_request(*request);
-    auto done = [core = dispatcher_->core(), call = call_, rules = rules_, accounting = accounting_,
+    auto done = [context = parts_->context, call = call_, rules = rules_, accounting = accounting_,
                  queue_request](const Result<Turn>& turn) {
       accounting->Audit(turn.status());
       if (!turn.ok()) return call.Finish(turn.status());
-      call.Reply(rules.answer(*core, queue_request, *turn));
+      call.Reply(rules.answer(*context, queue_request, *turn));
     };
-    waiter_ = std::make_shared<QueueWaiter>(dispatcher_, caller_, queue_request, std::move(done));
+    waiter_ = std::make_shared<QueueWaiter>(parts_, caller_, queue_request, std::move(done));
     waiter_->Start();
     return net::Flow::kMore;
   }
@@ -66,17 +65,15 @@ class QueuedCall final : public net::CallHandler, public OpenStream {
   }
   [[nodiscard]] bool requires_leader() const override { return caller_.requires_leader; }
 
-  [[nodiscard]] static net::StreamingMethod Method(
-      const std::shared_ptr<WatchDispatcher>& dispatcher, const Rules& rules) {
-    return Streaming(
-        dispatcher->core(), {},
-        [dispatcher, rules](const CorePtr&, net::ServerCall call, const Caller& caller) {
-          return std::make_unique<QueuedCall>(dispatcher, call, caller, rules);
-        });
+  [[nodiscard]] static net::StreamingMethod Method(const PartsPtr& parts, const Rules& rules) {
+    return Streaming(parts, {},
+                     [parts, rules](const PartsPtr&, net::ServerCall call, const Caller& caller) {
+                       return std::make_unique<QueuedCall>(parts, call, caller, rules);
+                     });
   }
 
  private:
-  const std::shared_ptr<WatchDispatcher> dispatcher_;
+  const PartsPtr parts_;
   const net::ServerCall call_;
   const Caller caller_;
   const Rules rules_;

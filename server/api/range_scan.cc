@@ -12,6 +12,7 @@
 #include "api/etcdserverpb/kv.pb.h"
 #include "kv/mvcc/range_reader.h"
 #include "net/rpc.h"
+#include "server/api/errors.h"
 #include "server/api/reply_encoding.h"
 
 namespace keel::api {
@@ -113,8 +114,8 @@ class SecondHalf {
 
 class RangeScan final : public Scan {
  public:
-  RangeScan(Core* core, kv::RangeRequest request, kv::Origin origin, RangeFormat format)
-      : core_(core),
+  RangeScan(Context* context, kv::RangeRequest request, kv::Origin origin, RangeFormat format)
+      : context_(context),
         request_(std::move(request)),
         origin_(std::move(origin)),
         format_(format),
@@ -149,7 +150,7 @@ class RangeScan final : public Scan {
   // Returns the last fields of the RangeResponse.
   [[nodiscard]] std::string EncodeTail() const;
 
-  Core* const core_;
+  Context* const context_;
   const kv::RangeRequest request_;
   const kv::Origin origin_;
   const RangeFormat format_;
@@ -177,9 +178,9 @@ Status RangeScan::Start(const kv::ReadView& view) {
   may_have_halves_ = format_ == RangeFormat::kParts && request_.keys_only && request_.limit == 0 &&
                      reader_->has_all_keys_in_order();
   KEEL_RETURN_IF_ERROR(StatusOf(reader_->error()));
-  core_->CountRead(1);
+  context_->counts().AddRead(1);
   pb::RangeResponse head;
-  *head.mutable_header() = core_->Header(view.revision());
+  *head.mutable_header() = context_->Header(view.revision());
   header_ = head.SerializeAsString();
   if (format_ != RangeFormat::kStream) piece_.Append(header_);
   return {};
@@ -188,7 +189,7 @@ Status RangeScan::Start(const kv::ReadView& view) {
 Status RangeScan::Continue(Slice* slice, Output* output) {
   // The second half gets a slice for each one of the first, so it pauses whenever the scan does.
   if (second_half_ != nullptr) {
-    core_->bulk().Post(
+    context_->bulk().Post(
         [half = second_half_, options = slice->options()] { half->RunSlice(options); });
   }
   while (!slice->is_over() && !output->is_last) {
@@ -310,9 +311,9 @@ std::string RangeScan::EncodeTail() const {
 
 }  // namespace
 
-std::unique_ptr<Scan> MakeRangeScan(Core* core, kv::RangeRequest request, kv::Origin origin,
+std::unique_ptr<Scan> MakeRangeScan(Context* context, kv::RangeRequest request, kv::Origin origin,
                                     RangeFormat format) {
-  return std::make_unique<RangeScan>(core, std::move(request), std::move(origin), format);
+  return std::make_unique<RangeScan>(context, std::move(request), std::move(origin), format);
 }
 
 }  // namespace keel::api

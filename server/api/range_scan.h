@@ -9,7 +9,7 @@
 #include <cstdint>
 #include <memory>
 
-#include "server/api/core.h"
+#include "server/api/context.h"
 #include "server/api/scan.h"
 
 namespace keel::api {
@@ -20,7 +20,8 @@ enum class RangeFormat : uint8_t {
   kStream,  // RangeStreamResponses; as in etcd, only the last has the header, `more` and `count`
 };
 
-[[nodiscard]] std::unique_ptr<Scan> MakeRangeScan(Core* core, kv::RangeRequest request,
+// The ScanQueue keeps `context` alive while the scan works.
+[[nodiscard]] std::unique_ptr<Scan> MakeRangeScan(Context* context, kv::RangeRequest request,
                                                   kv::Origin origin, RangeFormat format);
 
 }  // namespace keel::api

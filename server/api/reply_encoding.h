@@ -22,10 +22,6 @@ char* PutKeyValueField(char* at, const kv::RangeReader::Entry& entry, std::strin
 // Returns a RangeResponse.
 [[nodiscard]] Payload EncodeRange(const etcdserverpb::ResponseHeader& header,
                                   const kv::RangeResult& result);
-// Every reply has its header in the same field.
-[[nodiscard]] inline Payload EncodeHeaderOnly(const etcdserverpb::ResponseHeader& header) {
-  return EncodeRange(header, {});
-}
 // Returns a RangeStreamResponse whose range_response consists of these encoded fields.
 [[nodiscard]] Payload StreamMessageOf(std::string_view head, std::string_view rest);
 

@@ -3,10 +3,8 @@
 // The ScanQueue owns it. Its slices run one at a time, on any executor that may block.
 #pragma once
 
-#include <atomic>
 #include <cstddef>
 #include <cstdint>
-#include <thread>
 #include <utility>
 #include <vector>
 
@@ -25,28 +23,16 @@ class Slice {
     uint64_t duration_us = 0;
     // The scan may use much memory to save time.
     bool has_spare_memory = false;
-    // The thread lets waiting threads run every so often. Otherwise the kernel may keep them
-    // waiting until its next tick, for milliseconds, in spite of this thread's low priority.
-    uint64_t yield_every_us = UINT32_MAX;
-    // If not null, the slice ends as soon as this is not 0.
-    const std::atomic<size_t>* open_writes = nullptr;
   };
   explicit Slice(const Options& options)
-      : options_(options),
-        yielded_us_(options.clock->MonotonicUs()),
-        until_us_(yielded_us_ + options.duration_us) {}
+      : options_(options), until_us_(options.clock->MonotonicUs() + options.duration_us) {}
 
   // Counts the work for one key, of which `bytes` were read.
   void CountStep(size_t bytes) {
     work_ += kWorkPerStep + bytes;
     if (work_ < next_check_) return;
     next_check_ = work_ + kWorkPerCheck;
-    const uint64_t now_us = options_.clock->MonotonicUs();
-    is_over_ = work_ >= kWorkMax || now_us >= until_us_ ||
-               (options_.open_writes != nullptr && options_.open_writes->load() != 0);
-    if (now_us < yielded_us_ + options_.yield_every_us) return;
-    std::this_thread::yield();
-    yielded_us_ = options_.clock->MonotonicUs();
+    is_over_ = work_ >= kWorkMax || options_.clock->MonotonicUs() >= until_us_;
   }
   [[nodiscard]] bool is_over() const { return is_over_; }
   [[nodiscard]] const Options& options() const { return options_; }
@@ -59,7 +45,6 @@ class Slice {
   static constexpr size_t kWorkMax = size_t{1} << 20;
 
   const Options options_;
-  uint64_t yielded_us_;
   const uint64_t until_us_;
   size_t work_ = 0;
   size_t next_check_ = kWorkPerCheck;

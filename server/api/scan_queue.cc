@@ -26,24 +26,24 @@ void ScanQueue::Add(const Reply& reply, std::unique_ptr<Scan> scan) {
   const uint64_t id = reply.connection();
   const auto [entry, is_new] = connections_.try_emplace(id);
   Connection& connection = entry->second;
-  if (is_new) connection.began_us = core_->clock().MonotonicUs();
+  if (is_new) connection.began_us = context_->clock().MonotonicUs();
   connection.waiters.push_back({reply, std::make_unique<ScanWork>(std::move(scan))});
   if (connection.waiters.size() == 1) Continue(id);
 }
 
 // The scan gets its view when it starts, because a view keeps deleted data on the disk.
 void ScanQueue::AddAfterRead(const Reply& reply, std::unique_ptr<Scan> scan) {
-  auto add = [reply, scan = std::move(scan)](const Result<ViewPtr>& view) mutable {
+  auto add = [this, reply, scan = std::move(scan)](const Result<ViewPtr>& view) mutable {
     if (Status why = CheckCurrent(view); !why.ok()) return reply.Fail(std::move(why));
-    reply.core().scans().Add(reply, std::move(scan));
+    Add(reply, std::move(scan));
   };
-  core_->Read(Core::Where::kClientThread, std::move(add), reply.waiter());
+  reads_->Add(std::move(add), reply.trace());
 }
 
 void ScanQueue::Continue(uint64_t id) {
   Connection& connection = connections_.at(id);
   if (connection.has_turn) return;
-  core_->client_thread().Cancel(std::exchange(connection.timer, {}));
+  context_->client_thread().Cancel(std::exchange(connection.timer, {}));
   std::erase_if(connection.unsent, [](const Reply& reply) { return !reply.call().IsSending(); });
   if (connection.waiters.empty() && connection.unsent.empty()) {
     if (connection.long_scans == 0) connections_.erase(id);
@@ -51,8 +51,8 @@ void ScanQueue::Continue(uint64_t id) {
   }
   if (TryAdmitTurn(connection)) return StartTurn(id, &connection);
   connection.pause_us = std::clamp(4 * connection.pause_us, kScanPauseUsMin, kScanPauseUsMax);
-  connection.timer = core_->client_thread().PostAfter(connection.pause_us,
-                                                      alive_.Guard([this, id] { Continue(id); }));
+  connection.timer =
+      context_->client_thread().PostAfter(connection.pause_us, [this, id] { Continue(id); });
   if (connection.pause_us == kScanPauseUsMax) ParkWaiters(&connection);
 }
 
@@ -71,7 +71,7 @@ bool ScanQueue::TryAdmitTurn(const Connection& connection) {
   const net::ServerCall& call = connection.waiters.front().reply.call();
   if (connection.long_scans > 0) return call.CheckClientReads();
   return connections_.size() <= kTrustedConnectionsMax || call.CheckClientReads() ||
-         unverified_turns_.Take(core_->clock().MonotonicUs());
+         unverified_turns_.Take(context_->clock().MonotonicUs());
 }
 
 void ScanQueue::StartTurn(uint64_t id, Connection* connection) {
@@ -88,22 +88,23 @@ void ScanQueue::StartTurn(uint64_t id, Connection* connection) {
       waiter.reply.Fail(Cancelled("the client left before its turn"));
     }
   }
-  core_->ToPool([core = core_, id, view = core_->view(), turn = std::move(turn)]() mutable {
-    const size_t started = RunTurn(*core, view, &turn);
-    core->ToClientThread([core, id, turn = std::move(turn), started]() mutable {
-      core->scans().EndTurn(id, std::move(turn), started);
-    });
-  });
+  context_->ToPool(
+      [this, context = context_, id, view = context_->view(), turn = std::move(turn)]() mutable {
+        const size_t started = RunTurn(context->clock(), view, &turn);
+        context->client_thread().Post([this, id, turn = std::move(turn), started]() mutable {
+          EndTurn(id, std::move(turn), started);
+        });
+      });
 }
 
-size_t ScanQueue::RunTurn(const Core& core, const ViewPtr& view, std::vector<Waiter>* turn) {
-  const uint64_t until_us = core.clock().MonotonicUs() + kScanTurnUs;
+size_t ScanQueue::RunTurn(const Clock& clock, const ViewPtr& view, std::vector<Waiter>* turn) {
+  const uint64_t until_us = clock.MonotonicUs() + kScanTurnUs;
   size_t started = 0;
   for (size_t bytes = 0; started < turn->size() && bytes < kScanTurnBytes;) {
     ScanWork& work = *(*turn)[started++].work;
     work.Start(view);
-    work.RunSlice({.clock = &core.clock(), .duration_us = kScanTurnUs});
-    if (!work.has_ended() || core.clock().MonotonicUs() >= until_us) break;
+    work.RunSlice({.clock = &clock, .duration_us = kScanTurnUs});
+    if (!work.has_ended() || clock.MonotonicUs() >= until_us) break;
     for (const Payload& piece : work.output.pieces) bytes += piece.size();
   }
   return started;
@@ -142,7 +143,7 @@ void ScanQueue::ParkWaiters(Connection* connection) {
     if (waiter.parked_bytes == 0) waiter.parked_bytes = Park(waiter.reply);
     if (waiter.parked_bytes != 0) continue;
     // The answer to the ping may still be on its way.
-    if (core_->clock().MonotonicUs() < connection->began_us + kUsPerSecond) return;
+    if (context_->clock().MonotonicUs() < connection->began_us + kUsPerSecond) return;
     const Reply reply = std::move(waiter.reply);
     connection->waiters.erase(connection->waiters.begin() + i--);
     reply.Fail(UnreadReplies());

@@ -3,7 +3,8 @@
 // A request of a few bytes can cause a reply of many megabytes. So the scans of a connection start
 // on the pool in short turns, between those of other connections, and wait while its earlier
 // replies are unsent. Most scans end within their turn; the others move on to LongScans. A scan
-// whose client has left is skipped. Belongs to the client thread.
+// whose client has left is skipped. Belongs to the client thread, which must be closed before the
+// queue is destroyed.
 #pragma once
 
 #include <atomic>
@@ -14,14 +15,19 @@
 
 #include "net/token_bucket.h"
 #include "server/api/long_scans.h"
+#include "server/api/read_queue.h"
 
 namespace keel::api {
 
 class ScanQueue final : private LongScans::Owner {
  public:
   // `executors` continue the long scans; if there is none, the pool does.
-  ScanQueue(Core* core, const std::vector<Executor*>& executors)
-      : core_(core), long_scans_(core, executors, this) {}
+  ScanQueue(const ContextPtr& context, ReadQueue* reads, const std::vector<Executor*>& executors,
+            ScanMemory* memory)
+      : context_(context),
+        reads_(reads),
+        long_scans_(context, executors, memory, this),
+        parked_bytes_(memory->parked_bytes) {}
 
   // Starts `scan` with the newest view at that time, and sends its output to `reply`.
   void Add(const Reply& reply, std::unique_ptr<Scan> scan);
@@ -49,7 +55,7 @@ class ScanQueue final : private LongScans::Owner {
   [[nodiscard]] bool TryAdmitTurn(const Connection& connection);
   void StartTurn(uint64_t id, Connection* connection);
   // Runs on the pool. Returns the number of scans that have started.
-  [[nodiscard]] static size_t RunTurn(const Core& core, const ViewPtr& view,
+  [[nodiscard]] static size_t RunTurn(const Clock& clock, const ViewPtr& view,
                                       std::vector<Waiter>* turn);
   void EndTurn(uint64_t id, std::vector<Waiter> turn, size_t started);
   void ParkWaiters(Connection* connection);
@@ -58,12 +64,12 @@ class ScanQueue final : private LongScans::Owner {
   [[nodiscard]] size_t Park(const Reply& reply) override;
   void OnEnded(const Reply& reply, size_t parked_bytes) override;
 
-  Core* const core_;
+  const ContextPtr context_;
+  ReadQueue* const reads_;
   LongScans long_scans_;
+  std::atomic<size_t>& parked_bytes_;  // of all client threads
   std::unordered_map<uint64_t, Connection> connections_;
-  std::atomic<size_t>& parked_bytes_ = core_->shared().scans.parked_bytes;
   net::TokenBucket unverified_turns_{{.burst = 1, .per_second = 1}};
-  net::LifetimeToken alive_;
 };
 
 }  // namespace keel::api

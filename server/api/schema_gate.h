@@ -6,41 +6,69 @@
 // date (server/node/write_fence.h), the write had no effect and is checked again. Apply never
 // reads a schema, so members of different versions cannot disagree.
 //
-// The Core owns the gate, which belongs to the client thread.
+// Belongs to the client thread, which must be closed before the gate is destroyed.
 #pragma once
 
 #include <memory>
-#include <optional>
+#include <mutex>
 #include <vector>
 
-#include "server/api/core.h"
+#include "server/api/context.h"
+#include "server/api/proposal.h"
+#include "server/api/read_queue.h"
 #include "server/api/schema_index.h"
+#include "server/api/serial_tasks.h"
+#include "server/api/write_queue.h"
 
 namespace keel::api {
 
 class SchemaGate {
  public:
-  explicit SchemaGate(Core* core) : core_(core) {}
+  // The gates of all client threads share this.
+  struct Shared {
+    // Writes to trees take turns, because each makes the checks of the others out of date.
+    SerialTasks tree_writes;
+    std::mutex mutex;
+    // The index that was loaded last, so that a schema is compiled once. Guarded by `mutex`.
+    std::shared_ptr<const SchemaIndex> index;
+  };
+  struct Environment {
+    ContextPtr context;
+    ReadQueue* reads = nullptr;
+    WriteQueue* writes = nullptr;
+    Executor* checks = nullptr;  // checks writes against their schemas
+    Shared* shared = nullptr;
+  };
+  explicit SchemaGate(const Environment& environment)
+      : context_(environment.context),
+        reads_(environment.reads),
+        writes_(environment.writes),
+        checks_(environment.checks),
+        shared_(environment.shared) {}
 
-  // Returns what to tell the leader if the operation can be proposed as it is, and nothing if it
-  // must go through CheckAndPropose.
-  [[nodiscard]] std::optional<node::WriteCheck> TryPass(const kv::Operation& operation);
-  void CheckAndPropose(kv::Command command, Core::Delivery delivery, ProposeDone done);
-  // Checks the permissions for the command's keys. CheckAndPropose does that with a current view.
-  [[nodiscard]] static Status Authorise(const kv::ReadView& view, const kv::Command& command);
+  // Passes a valid and encoded write on to the WriteQueue, unless a schema forbids it.
+  void Add(const ProposalPtr& proposal, ProposeDone done);
 
  private:
   struct Write;
   using WritePtr = std::shared_ptr<Write>;
 
+  // Returns true, and sets the proposal's `check`, if it can be proposed as it is.
+  [[nodiscard]] bool TryPass(Proposal* proposal);
+  void BeginCheck(const ProposalPtr& proposal, ProposeDone done);
   Status UpdateIndex(const kv::ReadView& view);
   void CatchUp(const WritePtr& write);
   void Check(const WritePtr& write, const ViewPtr& view);
+  void AwaitTreeTurn(const WritePtr& write);
   void Propose(const WritePtr& write, std::vector<kv::Compare> compares);
   void Refuse(const WritePtr& write, const Status& why);
   void Finish(const WritePtr& write, Result<node::Applied> result);
 
-  Core* const core_;
+  const ContextPtr context_;
+  ReadQueue* const reads_;
+  WriteQueue* const writes_;
+  Executor* const checks_;
+  Shared* const shared_;
   std::shared_ptr<const SchemaIndex> index_;
 };
 

@@ -2,23 +2,14 @@
 
 #include <utility>
 
-#include "server/api/core.h"
-
 namespace keel::api {
 
-bool SerialTasks::Enter(const std::string& key, Core* core, Task later) {
-  return EnterOrQueue(key, core, &later);
-}
-
-void SerialTasks::Run(const std::string& key, Core* core, Task task) {
-  if (EnterOrQueue(key, core, &task)) std::move(task)();
-}
-
-bool SerialTasks::EnterOrQueue(const std::string& key, Core* core, Task* later) {
-  const std::lock_guard lock(mutex_);
+void SerialTasks::Run(const std::string& key, ClientThread* thread, Task task) {
+  std::unique_lock lock(mutex_);
   const auto [queue, is_first] = waiters_.try_emplace(key);
-  if (!is_first) queue->second.push_back({core->shared_from_this(), std::move(*later)});
-  return is_first;
+  if (!is_first) return queue->second.push_back({thread->shared_from_this(), std::move(task)});
+  lock.unlock();
+  std::move(task)();
 }
 
 void SerialTasks::Leave(const std::string& key) {
@@ -29,7 +20,7 @@ void SerialTasks::Leave(const std::string& key) {
   Waiter next = std::move(queue->second.front());
   queue->second.pop_front();
   lock.unlock();
-  next.core->ToClientThread(std::move(next.task));
+  next.thread->Post(std::move(next.task));
 }
 
 bool SerialTasks::HasWaiters(const std::string& key) const {

@@ -10,29 +10,22 @@
 #include <string>
 
 #include "base/executor.h"
+#include "server/api/client_thread.h"
 
 namespace keel::api {
 
-class Core;
-
 class SerialTasks {
  public:
-  // Returns true if it is the caller's turn now. Otherwise `later` runs when its turn has come.
-  // Each turn must end with a call of Leave.
-  [[nodiscard]] bool Enter(const std::string& key, Core* core, Task later);
-  // Runs `task` in its turn, now or later.
-  void Run(const std::string& key, Core* core, Task task);
+  // Runs `task` in its turn: now, or later on `thread`. Each turn must end with a call of Leave.
+  void Run(const std::string& key, ClientThread* thread, Task task);
   void Leave(const std::string& key);
   [[nodiscard]] bool HasWaiters(const std::string& key) const;
   // Drops all waiting tasks, at shutdown.
   void Clear();
 
  private:
-  // Takes `*later` only if it returns false.
-  [[nodiscard]] bool EnterOrQueue(const std::string& key, Core* core, Task* later);
-
   struct Waiter {
-    std::shared_ptr<Core> core;
+    std::shared_ptr<ClientThread> thread;
     Task task;
   };
 

@@ -7,35 +7,36 @@ namespace keel::api {
 namespace {
 
 template <class Response>
-ProposeDone Answering(const CorePtr& core, const Reply& reply, Response response) {
-  return [core, reply, response](const Result<node::Applied>& applied) mutable {
+ProposeDone Answering(const Reply& reply, Response response) {
+  return [reply, response](const Result<node::Applied>& applied) mutable {
     if (!applied.ok()) return reply.Fail(applied.status());
-    *response.mutable_header() = core->Header(applied->outcome.revision);
+    *response.mutable_header() = reply.Header(applied->outcome.revision);
     reply.Send(response);
   };
 }
 
 // The commands that open and close a session do not belong to a session themselves.
-void Open(const CorePtr& core, const OpenRequest& /*message*/, const Caller& caller,
+void Open(const PartsPtr& parts, const OpenRequest& /*message*/, const Caller& caller,
           const Reply& reply) {
   OpenResponse response;
-  response.set_session(core->GenerateId());
+  response.set_session(parts->context->GenerateId());
   const kv::SessionOpenOp open{kv::SessionId(response.session())};
-  core->Propose(WithoutSession(caller), {.operation = open}, Answering(core, reply, response));
+  parts->proposer.Propose({.command = {WithoutSession(caller).origin, open}},
+                          Answering(reply, response));
 }
 
-void Close(const CorePtr& core, const CloseRequest& message, const Caller& caller,
+void Close(const PartsPtr& parts, const CloseRequest& message, const Caller& caller,
            const Reply& reply) {
   const kv::SessionCloseOp close{kv::SessionId(message.session())};
-  core->Propose(WithoutSession(caller), {.operation = close, .essential = true},
-                Answering(core, reply, CloseResponse()));
+  parts->proposer.Propose({.command = {WithoutSession(caller).origin, close}, .essential = true},
+                          Answering(reply, CloseResponse()));
 }
 
 }  // namespace
 
-void AddSession(const CorePtr& core, net::MethodTable* methods) {
-  methods->AddUnary("/keel.api.Session/Open", Unary<OpenRequest>(core, {}, Open));
-  methods->AddUnary("/keel.api.Session/Close", Unary<CloseRequest>(core, {}, Close));
+void AddSession(const PartsPtr& parts, net::MethodTable* methods) {
+  methods->AddUnary("/keel.api.Session/Open", Unary<OpenRequest>(parts, {}, Open));
+  methods->AddUnary("/keel.api.Session/Close", Unary<CloseRequest>(parts, {}, Close));
 }
 
 }  // namespace keel::api

@@ -17,6 +17,8 @@
 #include "kv/snapshot/snapshot_format.h"
 #include "kv/snapshot/snapshot_reader.h"
 #include "net/services/proto_call.h"
+#include "server/api/add_services.h"
+#include "server/api/errors.h"
 #include "server/api/piece_stream.h"
 
 namespace keel::api {
@@ -32,15 +34,15 @@ constexpr char kBlobTag = pb::SnapshotResponse::kBlobFieldNumber << 3 | 2;
 
 class SnapshotSource : public PieceSource {
  public:
-  SnapshotSource(CorePtr core, Revision revision)
-      : core_(std::move(core)), began_us_(core_->clock().MonotonicUs()) {
-    *first_.mutable_header() = core_->Header(revision);
+  SnapshotSource(ContextPtr context, Revision revision)
+      : context_(std::move(context)), began_us_(context_->clock().MonotonicUs()) {
+    *first_.mutable_header() = context_->Header(revision);
   }
 
   [[nodiscard]] Result<Piece> Next() override {
     Piece piece;
     if (const Status read = Read(&piece); !read.ok()) return ReadFailure(read);
-    if (piece.last) core_->counts().snapshots.Add(core_->clock().MonotonicUs() - began_us_);
+    if (piece.last) context_->counts().snapshots.Add(context_->clock().MonotonicUs() - began_us_);
     return piece;
   }
 
@@ -63,15 +65,15 @@ class SnapshotSource : public PieceSource {
   }
 
  private:
-  const CorePtr core_;
+  const ContextPtr context_;
   const uint64_t began_us_;
   pb::SnapshotResponse first_;
 };
 
 class EtcdSource final : public SnapshotSource {
  public:
-  EtcdSource(CorePtr core, const ViewPtr& view)
-      : SnapshotSource(std::move(core), view->revision()), writer_(view) {}
+  EtcdSource(ContextPtr context, const ViewPtr& view)
+      : SnapshotSource(std::move(context), view->revision()), writer_(view) {}
 
  private:
   Status Read(Piece* piece) override {
@@ -93,10 +95,10 @@ class EtcdSource final : public SnapshotSource {
 
 class ChunkedSource final : public SnapshotSource {
  public:
-  ChunkedSource(const CorePtr& core, const ViewPtr& view)
-      : SnapshotSource(core, view->revision()),
+  ChunkedSource(const ContextPtr& context, const ViewPtr& view)
+      : SnapshotSource(context, view->revision()),
         reader_(view, {}),
-        left_bytes_(core->node().StateBytes()) {}
+        left_bytes_(context->node().StateBytes()) {}
 
  private:
   Status Read(Piece* piece) override {
@@ -111,35 +113,34 @@ class ChunkedSource final : public SnapshotSource {
   uint64_t left_bytes_;  // an estimate
 };
 
-Result<std::unique_ptr<PieceSource>> MakeSnapshotSource(const CorePtr& core, const ViewPtr& view,
+Result<std::unique_ptr<PieceSource>> MakeSnapshotSource(const PartsPtr& parts, const ViewPtr& view,
                                                         Caller caller) {
-  KEEL_RETURN_IF_ERROR(core->Authorise(*view, Core::Access::kRoot, &caller));
+  KEEL_RETURN_IF_ERROR(parts->authoriser.Authorise(*view, Access::kRoot, &caller));
   KEEL_RETURN_IF_ERROR(StatusOf(view->CheckRevision(view->revision())));
-  if (caller.wants_chunks) return std::make_unique<ChunkedSource>(core, view);
-  return std::make_unique<EtcdSource>(core, view);
+  if (caller.wants_chunks) return std::make_unique<ChunkedSource>(parts->context, view);
+  return std::make_unique<EtcdSource>(parts->context, view);
 }
 
 }  // namespace
 
-std::unique_ptr<net::CallHandler> MakeSnapshotStream(const CorePtr& core, net::ServerCall call,
+std::unique_ptr<net::CallHandler> MakeSnapshotStream(const PartsPtr& parts, net::ServerCall call,
                                                      const Caller& caller) {
-  auto begin = [core, caller](google::protobuf::Message& /*request*/,
-                              PieceStream::SourceDone done) {
-    const ViewPtr now = core->view();
-    if (!now->auth().enabled()) return std::move(done)(MakeSnapshotSource(core, now, caller));
+  auto begin = [parts, caller](google::protobuf::Message& /*request*/,
+                               PieceStream::SourceDone done) {
+    const ViewPtr now = parts->context->view();
+    if (!now->auth().enabled()) return std::move(done)(MakeSnapshotSource(parts, now, caller));
     // The caller may have lost the role root in an entry that this member has not applied.
-    core->Read(Core::Where::kClientThread,
-               [core, caller, done = std::move(done)](const Result<ViewPtr>& view) mutable {
-                 if (!view.ok()) return std::move(done)(view.status());
-                 std::move(done)(MakeSnapshotSource(core, *view, caller));
-               });
+    parts->reads.Add([parts, caller, done = std::move(done)](const Result<ViewPtr>& view) mutable {
+      if (!view.ok()) return std::move(done)(view.status());
+      std::move(done)(MakeSnapshotSource(parts, *view, caller));
+    });
   };
   return std::make_unique<PieceStream>(
-      core, call,
+      parts->context, parts->streams, call,
       PieceStream::Options{.caller = caller,
                            .prototype = &pb::SnapshotRequest::default_instance(),
                            .begin = std::move(begin),
-                           .reads = &core->bulk()});
+                           .reads = &parts->context->bulk()});
 }
 
 }  // namespace keel::api

@@ -12,14 +12,15 @@ namespace {
 // Room for the other fields of a command, and for the name of its user.
 constexpr size_t kCopyOverheadBytes = 512;
 
-void ReportStandby(const CorePtr& core, const kv::Store& store, const Reply& reply) {
+void ReportStandby(const kv::Store& store, const Reply& reply) {
   StandbyResponse response;
-  *response.mutable_header() = core->Header(store.state().revision);
+  *response.mutable_header() = reply.Header(store.state().revision);
   response.set_is_new(store.IsNew());
   response.set_auth_revision(store.auth().revision().value());
   response.set_auth_enabled(store.auth().enabled());
-  response.set_part_bytes_max(std::max(core->options().max_request_bytes, 2 * kCopyOverheadBytes) -
-                              kCopyOverheadBytes);
+  response.set_part_bytes_max(
+      std::max(reply.context().options().max_request_bytes, 2 * kCopyOverheadBytes) -
+      kCopyOverheadBytes);
   response.set_fence(static_cast<FenceStep>(store.switchover().fence()));
   response.set_fence_target_id(store.switchover().target_id());
   response.set_holds_leases(store.switchover().holds_leases());
@@ -34,30 +35,29 @@ void ReportStandby(const CorePtr& core, const kv::Store& store, const Reply& rep
   reply.Send(response);
 }
 
-void GetStandbyStatus(const CorePtr& core, const StandbyStatusRequest& /*message*/,
+void GetStandbyStatus(const PartsPtr& parts, const StandbyStatusRequest& /*message*/,
                       const Caller& /*caller*/, const Reply& reply) {
-  core->Read(Core::Where::kClientThread, [core, reply](const Result<ViewPtr>& view) {
+  parts->reads.Add([parts, reply](const Result<ViewPtr>& view) {
     if (!view.ok()) return reply.Fail(view.status());
-    core->node().RunOnApply([core, reply](const node::StateMachine& machine) {
-      ReportStandby(core, machine.store(), reply);
-    });
+    parts->context->node().RunOnApply(
+        [reply](const node::StateMachine& machine) { ReportStandby(machine.store(), reply); });
   });
 }
 
-void ChangeStandby(const CorePtr& core, kv::Operation operation, const Caller& caller,
+void ChangeStandby(const PartsPtr& parts, kv::Operation operation, const Caller& caller,
                    const Reply& reply) {
-  core->Propose(caller, {.operation = std::move(operation), .waiter = reply.waiter()},
-                [core, reply](const Result<node::Applied>& applied) {
-                  if (!applied.ok()) return reply.Fail(applied.status());
-                  StandbyResponse response;
-                  *response.mutable_header() = core->Header(applied->outcome.revision);
-                  reply.Send(response);
-                });
+  parts->proposer.Propose({.command = {caller.origin, std::move(operation)}, .reply = reply},
+                          [reply](const Result<node::Applied>& applied) {
+                            if (!applied.ok()) return reply.Fail(applied.status());
+                            StandbyResponse response;
+                            *response.mutable_header() = reply.Header(applied->outcome.revision);
+                            reply.Send(response);
+                          });
 }
 
-void CopyToStandby(const CorePtr& core, const CopyRequest& message, const Caller& caller,
+void CopyToStandby(const PartsPtr& parts, const CopyRequest& message, const Caller& caller,
                    const Reply& reply) {
-  ChangeStandby(core,
+  ChangeStandby(parts,
                 kv::CopyOp{.part = message.part(),
                            .parts = message.parts(),
                            .checksum = message.checksum(),
@@ -65,35 +65,36 @@ void CopyToStandby(const CorePtr& core, const CopyRequest& message, const Caller
                 caller, reply);
 }
 
-void PromoteStandby(const CorePtr& core, const PromoteRequest& message, const Caller& caller,
+void PromoteStandby(const PartsPtr& parts, const PromoteRequest& message, const Caller& caller,
                     const Reply& reply) {
-  ChangeStandby(core, kv::PromoteOp{message.bump_revision(), message.holds_leases()}, caller,
+  ChangeStandby(parts, kv::PromoteOp{message.bump_revision(), message.holds_leases()}, caller,
                 reply);
 }
 
-void ChangeFence(const CorePtr& core, const FenceRequest& message, const Caller& caller,
+void ChangeFence(const PartsPtr& parts, const FenceRequest& message, const Caller& caller,
                  const Reply& reply) {
   if (!FenceStep_IsValid(message.fence())) return reply.Fail(StatusOf(ApiError::kBadRequest));
-  ChangeStandby(core, kv::FenceOp{static_cast<kv::Fence>(message.fence()), message.target_id()},
+  ChangeStandby(parts, kv::FenceOp{static_cast<kv::Fence>(message.fence()), message.target_id()},
                 caller, reply);
 }
 
-void ReleaseHeldLeases(const CorePtr& core, const ReleaseLeasesRequest& /*message*/,
+void ReleaseHeldLeases(const PartsPtr& parts, const ReleaseLeasesRequest& /*message*/,
                        const Caller& caller, const Reply& reply) {
-  ChangeStandby(core, kv::ReleaseLeasesOp(), caller, reply);
+  ChangeStandby(parts, kv::ReleaseLeasesOp(), caller, reply);
 }
 
 }  // namespace
 
-void AddStandby(const CorePtr& core, net::MethodTable* methods) {
-  constexpr Core::Rules kRoot{.access = Core::Access::kRoot};
+void AddStandby(const PartsPtr& parts, net::MethodTable* methods) {
+  constexpr MethodRules kRoot{.access = Access::kRoot};
   const std::string service = "/keel.api.Standby/";
-  methods->AddUnary(service + "Status", Unary<StandbyStatusRequest>(core, kRoot, GetStandbyStatus));
-  methods->AddUnary(service + "Copy", Unary<CopyRequest>(core, kRoot, CopyToStandby));
-  methods->AddUnary(service + "Promote", Unary<PromoteRequest>(core, kRoot, PromoteStandby));
-  methods->AddUnary(service + "Fence", Unary<FenceRequest>(core, kRoot, ChangeFence));
+  methods->AddUnary(service + "Status",
+                    Unary<StandbyStatusRequest>(parts, kRoot, GetStandbyStatus));
+  methods->AddUnary(service + "Copy", Unary<CopyRequest>(parts, kRoot, CopyToStandby));
+  methods->AddUnary(service + "Promote", Unary<PromoteRequest>(parts, kRoot, PromoteStandby));
+  methods->AddUnary(service + "Fence", Unary<FenceRequest>(parts, kRoot, ChangeFence));
   methods->AddUnary(service + "ReleaseLeases",
-                    Unary<ReleaseLeasesRequest>(core, kRoot, ReleaseHeldLeases));
+                    Unary<ReleaseLeasesRequest>(parts, kRoot, ReleaseHeldLeases));
 }
 
 }  // namespace keel::api

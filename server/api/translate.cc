@@ -181,9 +181,7 @@ Status ToRange(pb::RangeRequest* from, kv::RangeRequest* to) {
       !pb::RangeRequest::SortTarget_IsValid(from->sort_target())) {
     return StatusOf(kv::KvError::kInvalidSortOption);
   }
-  to->keys.begin.swap(*from->mutable_key());
-  to->keys.end.clear();
-  if (!from->range_end().empty()) to->keys.end = std::move(*from->mutable_range_end());
+  to->keys = {std::move(*from->mutable_key()), std::move(*from->mutable_range_end())};
   to->revision = Revision(Natural(from->revision()));
   to->limit = Natural(from->limit());
   to->sort_order = static_cast<kv::SortOrder>(from->sort_order());
@@ -197,9 +195,10 @@ Status ToRange(pb::RangeRequest* from, kv::RangeRequest* to) {
   return {};
 }
 
-kv::PutOp ToPut(pb::PutRequest* from, kv::PutOp to) {
-  to.key.swap(*from->mutable_key());
-  to.value.swap(*from->mutable_value());
+kv::PutOp ToPut(pb::PutRequest* from) {
+  kv::PutOp to;
+  to.key = std::move(*from->mutable_key());
+  to.value = std::move(*from->mutable_value());
   to.lease = kv::LeaseId(static_cast<uint64_t>(from->lease()));
   to.prev_kv = from->prev_kv();
   to.ignore_value = from->ignore_value();

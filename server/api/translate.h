@@ -11,8 +11,7 @@
 namespace keel::api {
 
 [[nodiscard]] Status ToRange(etcdserverpb::RangeRequest* from, kv::RangeRequest* to);
-// The message gets the strings of `to` in exchange, so that both keep memory for the next request.
-[[nodiscard]] kv::PutOp ToPut(etcdserverpb::PutRequest* from, kv::PutOp to = {});
+[[nodiscard]] kv::PutOp ToPut(etcdserverpb::PutRequest* from);
 [[nodiscard]] kv::DeleteRangeOp ToDeleteRange(etcdserverpb::DeleteRangeRequest* from);
 [[nodiscard]] Result<kv::TxnOp> ToTxn(etcdserverpb::TxnRequest* from);
 // Returns whether a read-only transaction may be answered from an old state: it has at least one

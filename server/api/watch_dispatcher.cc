@@ -5,8 +5,9 @@
 
 namespace keel::api {
 
-WatchDispatcher::WatchDispatcher(CorePtr core)
-    : core_(std::move(core)), encoder_({.fragment_bytes = core_->options().max_request_bytes}) {}
+WatchDispatcher::WatchDispatcher(ContextPtr context)
+    : context_(std::move(context)),
+      encoder_({.fragment_bytes = context_->options().max_request_bytes}) {}
 
 // A running pull holds a reference to the dispatcher, so none is running here.
 WatchDispatcher::~WatchDispatcher() {
@@ -38,7 +39,7 @@ void WatchDispatcher::OnReady(kv::WatcherId watcher) {
     ready_.push_back(watcher);
   }
   if (!first) return;
-  core_->ToClientThread([weak = weak_from_this()] {
+  context_->client_thread().Post([weak = weak_from_this()] {
     if (const auto self = weak.lock(); self != nullptr) self->Wake();
   });
 }
@@ -70,8 +71,8 @@ void WatchDispatcher::Wake() {
 
 // Each target may encode megabytes, so the connections get a turn in between.
 void WatchDispatcher::PumpSome() {
-  const uint64_t until_us = core_->clock().MonotonicUs() + kPumpUsMax;
-  while (!to_pump_.empty() && core_->clock().MonotonicUs() < until_us) {
+  const uint64_t until_us = context_->clock().MonotonicUs() + kPumpUsMax;
+  while (!to_pump_.empty() && context_->clock().MonotonicUs() < until_us) {
     const auto [target, exists] = std::move(to_pump_.front());
     to_pump_.pop_front();
     if (exists.expired()) continue;
@@ -80,7 +81,7 @@ void WatchDispatcher::PumpSome() {
   }
   is_pump_posted_ = !to_pump_.empty();
   if (!is_pump_posted_) return;
-  core_->ToClientThread([weak = weak_from_this()] {
+  context_->client_thread().Post([weak = weak_from_this()] {
     if (const auto self = weak.lock(); self != nullptr) self->PumpSome();
   });
 }
@@ -90,7 +91,7 @@ void WatchDispatcher::PullOnPool(kv::WatcherId watcher, size_t bytes_max) {
   entry.pulling = true;
   entry.pull_bytes_max = bytes_max;
   const Revision position = hub().PositionOf(watcher).revision;
-  const Revision newest = core_->view()->revision();
+  const Revision newest = context_->view()->revision();
   if (old_pulls_.IsRecent(position, newest)) return StartPull(watcher);
   old_pulls_.Push(watcher, position, newest);
   PullNextOld();
@@ -108,11 +109,10 @@ void WatchDispatcher::PullNextOld() {
 
 void WatchDispatcher::StartPull(kv::WatcherId watcher) {
   const size_t bytes_max = entries_.at(watcher).pull_bytes_max;
-  core_->pool().Post([self = shared_from_this(), watcher, bytes_max] {
+  context_->pool().Post([self = shared_from_this(), watcher, bytes_max] {
     auto pulled = std::make_unique<Result<kv::Pulled>>(
-        self->hub().Pull(watcher, *self->core_->view(), bytes_max));
-    Core* const core = self->core_.get();
-    core->ToClientThread([self, watcher, pulled = std::move(pulled)] {
+        self->hub().Pull(watcher, *self->context_->view(), bytes_max));
+    self->context_->client_thread().Post([self, watcher, pulled = std::move(pulled)] {
       // The watcher's next pull joins the others before one of them is chosen.
       const bool was_old = self->old_pull_ == watcher;
       self->FinishPull(watcher, std::move(*pulled));

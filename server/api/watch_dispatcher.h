@@ -15,7 +15,7 @@
 #include <vector>
 
 #include "kv/watch/watch_hub.h"
-#include "server/api/core.h"
+#include "server/api/context.h"
 #include "server/api/pull_order.h"
 #include "server/api/watch_encoder.h"
 
@@ -44,11 +44,11 @@ class WatchTarget {
 class WatchDispatcher final : public kv::WatchListener,
                               public std::enable_shared_from_this<WatchDispatcher> {
  public:
-  explicit WatchDispatcher(CorePtr core);
+  explicit WatchDispatcher(ContextPtr context);
   ~WatchDispatcher() override;
 
-  [[nodiscard]] const CorePtr& core() const { return core_; }
-  [[nodiscard]] kv::WatchHub& hub() const { return core_->node().hub(); }
+  [[nodiscard]] const ContextPtr& context() const { return context_; }
+  [[nodiscard]] kv::WatchHub& hub() const { return context_->node().hub(); }
   [[nodiscard]] WatchEncoder& encoder() { return encoder_; }
 
   [[nodiscard]] kv::WatcherId Add(const kv::WatchRequest& request, WatchTarget* target,
@@ -78,7 +78,7 @@ class WatchDispatcher final : public kv::WatchListener,
   void StartPull(kv::WatcherId watcher);
   void FinishPull(kv::WatcherId watcher, Result<kv::Pulled> pulled);
 
-  const CorePtr core_;
+  const ContextPtr context_;
   WatchEncoder encoder_;
   std::unordered_map<kv::WatcherId, Entry, Hash> entries_;
   std::deque<std::pair<WatchTarget*, std::weak_ptr<void>>> to_pump_;

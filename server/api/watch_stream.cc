@@ -5,8 +5,8 @@
 #include <utility>
 
 #include "net/services/proto_call.h"
-#include "server/api/add_services.h"
-#include "server/api/methods.h"
+#include "server/api/accounting.h"
+#include "server/api/errors.h"
 
 namespace keel::api {
 
@@ -16,10 +16,10 @@ namespace {
 
 // Size limit of one response. A single revision with more events exceeds it.
 constexpr size_t kStreamPullBytesMax = size_t{128} << 10;
-// After this many pulls in a row, the stream lets other streams use the client thread.
 // The answer to a progress request looks at all watchers, so a stream with many pauses after it.
 constexpr size_t kProgressAtOnceWatchersMax = 100;
 constexpr uint64_t kProgressDelayUsPerWatcher = 5;
+// After this many pulls in a row, the stream lets other streams use the client thread.
 constexpr int kPullsInARowMax = 512;
 // More events than this are encoded on the pool, so that they delay no other call.
 constexpr size_t kEventsOnClientThreadMax = 4'096;
@@ -37,24 +37,27 @@ uint64_t ProgressIntervalMs(const ServiceOptions& options) {
 
 }  // namespace
 
-WatchStream::WatchStream(std::shared_ptr<WatchDispatcher> dispatcher, net::ServerCall call,
-                         const Caller& caller)
-    : dispatcher_(std::move(dispatcher)), core_(dispatcher_->core()), call_(call), caller_(caller) {
-  core_->Add(this);
-  ++core_->counts().watch_streams;
+WatchStream::WatchStream(const Environment& environment, net::ServerCall call, const Caller& caller)
+    : dispatcher_(environment.dispatcher),
+      streams_(environment.streams),
+      memory_(environment.memory),
+      context_(dispatcher_->context()),
+      call_(call),
+      caller_(caller) {
+  streams_->Add(this);
+  ++context_->counts().watch_streams;
 }
 
 WatchStream::~WatchStream() {
-  core_->Remove(this);
-  --core_->counts().watch_streams;
+  streams_->Remove(this);
+  --context_->counts().watch_streams;
   for (auto& [id, watcher] : watchers_) Release(watcher);
   *alive_ = false;
 }
 
 void WatchStream::Release(const Watcher& watcher) {
   dispatcher_->Drop(watcher.hub);
-  core_->shared().watcher_memory.Remove(caller_.origin.user,
-                                        WatcherMemory::BytesOfWatcher(watcher.keys));
+  memory_->Remove(caller_.origin.user, WatcherMemory::BytesOfWatcher(watcher.keys));
 }
 
 // ---- requests of the client ----
@@ -95,8 +98,8 @@ void WatchStream::Create(const pb::WatchCreateRequest& request) {
   if (!keys.IsSingle() && !keys.IsOpen() && keys.end <= keys.begin) {
     return Refuse("mvcc: watcher range is empty");
   }
-  const ViewPtr view = core_->view();
-  Accounting accounting(core_.get(), caller_, &request);
+  const ViewPtr view = context_->view();
+  Accounting accounting(context_.get(), caller_, &request);
   Status refused = CheckPermission(*view, keys);
   if (refused.ok()) refused = accounting.CountRequest(request.ByteSizeLong());
   accounting.Audit(refused);
@@ -121,7 +124,7 @@ void WatchStream::Create(const pb::WatchCreateRequest& request) {
   // A new watcher must not get compacted revisions, even if this member has not deleted them yet.
   const bool is_compacted = wanted.start < view->compacted();
   if (!is_compacted &&
-      !core_->ReserveWatcherMemory(caller_.origin, WatcherMemory::BytesOfWatcher(keys))) {
+      !memory_->Add(view->auth(), caller_.origin, WatcherMemory::BytesOfWatcher(keys))) {
     return Refuse(WatcherMemory::kFull);
   }
   pb::WatchResponse created = Head(id, now);
@@ -164,14 +167,14 @@ void WatchStream::CancelForbidden(const kv::ReadView& view) {
 
 void WatchStream::SendCompacted(int64_t watch_id, Revision compacted) {
   if (watch_id >= next_id_) compacted_ids_.insert(watch_id);
-  pb::WatchResponse canceled = Head(watch_id, core_->view()->revision());
+  pb::WatchResponse canceled = Head(watch_id, context_->view()->revision());
   canceled.set_canceled(true);
   canceled.set_compact_revision(static_cast<int64_t>(compacted.value()));
   Send(canceled);
 }
 
 void WatchStream::Refuse(std::string_view why) {
-  pb::WatchResponse refused = Head(kNoWatcher, core_->view()->revision());
+  pb::WatchResponse refused = Head(kNoWatcher, context_->view()->revision());
   refused.set_created(true);
   refused.set_canceled(true);
   refused.set_cancel_reason(std::string(why));
@@ -185,7 +188,7 @@ void WatchStream::Cancel(int64_t watch_id, std::string_view why) {
   if (found->second.pulling) pool_busy_ = false;  // the result of the running pull will be ignored
   Release(found->second);
   watchers_.erase(found);
-  pb::WatchResponse canceled = Head(watch_id, core_->view()->revision());
+  pb::WatchResponse canceled = Head(watch_id, context_->view()->revision());
   canceled.set_canceled(true);
   canceled.set_cancel_reason(std::string(why));
   Send(canceled);
@@ -195,7 +198,7 @@ void WatchStream::Cancel(int64_t watch_id, std::string_view why) {
 
 pb::WatchResponse WatchStream::Head(int64_t watch_id, Revision revision) const {
   pb::WatchResponse head;
-  *head.mutable_header() = core_->Header(revision);
+  *head.mutable_header() = context_->Header(revision);
   head.set_watch_id(watch_id);
   return head;
 }
@@ -259,7 +262,7 @@ void WatchStream::Pump() {
   int pulls = 0;
   while (writable_ && !ended_ && outbox_.empty() && (!queue_.empty() || MayPullFromDisk())) {
     if (++pulls > kPullsInARowMax) {
-      return core_->ToClientThread([alive = alive_, this] {
+      return context_->client_thread().Post([alive = alive_, this] {
         if (*alive) Pump();
       });
     }
@@ -285,7 +288,7 @@ void WatchStream::PullNext(ViewPtr* view) {
   const auto found = watchers_.find(id);
   if (found == watchers_.end() || !found->second.queued) return;
   Watcher& watcher = found->second;
-  if (*view == nullptr) *view = core_->view();
+  if (*view == nullptr) *view = context_->view();
   std::optional<kv::Pulled> pulled =
       dispatcher_->hub().PullFromMemory(watcher.hub, **view, kStreamPullBytesMax);
   if (!pulled.has_value()) {
@@ -317,14 +320,14 @@ void WatchStream::OnPulled(int64_t watch_id, Result<kv::Pulled> pulled) {
   if (queue_.empty() || queue_.back() != watch_id) return;
   queue_.pop_back();
   disk_queue_.Push(watch_id, dispatcher_->hub().PositionOf(found->second.hub).revision,
-                   core_->view()->revision());
+                   context_->view()->revision());
 }
 
 void WatchStream::SendEvents(int64_t watch_id, std::vector<kv::WatchedRevision> revisions,
                              bool fragment) {
   size_t events = 0;
   for (const auto& revision : revisions) events += revision.picked.size();
-  core_->counts().events += events;
+  context_->counts().events += events;
   const pb::WatchResponse head = Head(watch_id, revisions.back().revision.number());
   if (events <= kEventsOnClientThreadMax) {
     for (Payload& response : dispatcher_->encoder().Encode(head, revisions, fragment)) {
@@ -334,22 +337,23 @@ void WatchStream::SendEvents(int64_t watch_id, std::vector<kv::WatchedRevision> 
   }
   // An empty message keeps the place of the responses. The pool finishes its tasks in order.
   outbox_.emplace_back();
-  core_->pool().Post(
-      [core = core_, alive = alive_, this, head, revisions = std::move(revisions), fragment] {
+  context_->pool().Post(
+      [context = context_, alive = alive_, this, head, revisions = std::move(revisions), fragment] {
         WatchEncoder encoder(
-            {.cache_bytes_max = 0, .fragment_bytes = core->options().max_request_bytes});
-        core->ToClientThread([alive, this, responses = encoder.Encode(head, revisions, fragment)] {
-          if (!*alive) return;
-          const auto place = std::ranges::find_if(outbox_, &Payload::empty);
-          outbox_.insert(outbox_.erase(place), responses.begin(), responses.end());
-          Pump();
-        });
+            {.cache_bytes_max = 0, .fragment_bytes = context->options().max_request_bytes});
+        context->client_thread().Post(
+            [alive, this, responses = encoder.Encode(head, revisions, fragment)] {
+              if (!*alive) return;
+              const auto place = std::ranges::find_if(outbox_, &Payload::empty);
+              outbox_.insert(outbox_.erase(place), responses.begin(), responses.end());
+              Pump();
+            });
       });
 }
 
 void WatchStream::Deliver(int64_t watch_id, Watcher* watcher, Result<kv::Pulled> pulled) {
   if (!pulled.ok()) return End(ReadFailure(pulled.status()));
-  CancelForbidden(*core_->view());
+  CancelForbidden(*context_->view());
   if (!watchers_.contains(watch_id)) return;
   if (!pulled->revisions.empty()) {
     watcher->got_events = true;
@@ -372,14 +376,14 @@ void WatchStream::AnswerProgress() {
   if (!progress_requested_ || ended_ || delays_progress_) return;
   if (watchers_.size() > kProgressAtOnceWatchersMax) {
     delays_progress_ = true;
-    core_->client_thread().PostAfter(watchers_.size() * kProgressDelayUsPerWatcher,
-                                     [alive = alive_, this] {
-                                       if (!*alive) return;
-                                       delays_progress_ = false;
-                                       AnswerProgress();
-                                     });
+    context_->client_thread().PostAfter(watchers_.size() * kProgressDelayUsPerWatcher,
+                                        [alive = alive_, this] {
+                                          if (!*alive) return;
+                                          delays_progress_ = false;
+                                          AnswerProgress();
+                                        });
   }
-  const Revision now = core_->view()->revision();
+  const Revision now = context_->view()->revision();
   Revision reached = now;
   bool ahead = watchers_.empty();
   for (const auto& [id, watcher] : watchers_) {
@@ -400,9 +404,9 @@ void WatchStream::AnswerProgress() {
 void WatchStream::TickLater() {
   if (ticking_) return;
   ticking_ = true;
-  const uint64_t interval_us = ProgressIntervalMs(core_->options()) * 1'000;
-  const uint64_t jitter_us = core_->GenerateId() % (interval_us / 10 + 1);
-  core_->client_thread().PostAfter(interval_us + jitter_us, [alive = alive_, this] {
+  const uint64_t interval_us = ProgressIntervalMs(context_->options()) * 1'000;
+  const uint64_t jitter_us = context_->GenerateId() % (interval_us / 10 + 1);
+  context_->client_thread().PostAfter(interval_us + jitter_us, [alive = alive_, this] {
     if (!*alive) return;
     ticking_ = false;
     Tick();
@@ -425,17 +429,6 @@ void WatchStream::Tick() {
     }
   }
   if (continues && !ended_) TickLater();
-}
-
-void AddWatch(const std::shared_ptr<WatchDispatcher>& dispatcher, net::MethodTable* methods) {
-  methods->AddStreaming(
-      "/etcdserverpb.Watch/Watch",
-      // As in etcd, anyone may open the stream. A client without permission gets the error in the
-      // reply to its watch request.
-      Streaming(dispatcher->core(), {.access = Core::Access::kAnyone},
-                [dispatcher](const CorePtr&, net::ServerCall call, const Caller& caller) {
-                  return std::make_unique<WatchStream>(dispatcher, call, caller);
-                }));
 }
 
 }  // namespace keel::api

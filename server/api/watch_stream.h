@@ -13,14 +13,21 @@
 
 #include "api/etcdserverpb/watch.pb.h"
 #include "net/rpc.h"
+#include "server/api/caller.h"
+#include "server/api/stream_registry.h"
 #include "server/api/watch_dispatcher.h"
+#include "server/api/watcher_memory.h"
 
 namespace keel::api {
 
 class WatchStream final : public net::CallHandler, public OpenStream, public WatchTarget {
  public:
-  WatchStream(std::shared_ptr<WatchDispatcher> dispatcher, net::ServerCall call,
-              const Caller& caller);
+  struct Environment {
+    std::shared_ptr<WatchDispatcher> dispatcher;
+    std::shared_ptr<StreamRegistry> streams;
+    std::shared_ptr<WatcherMemory> memory;
+  };
+  WatchStream(const Environment& environment, net::ServerCall call, const Caller& caller);
   ~WatchStream() override;
 
   // ---- the client ----
@@ -74,7 +81,9 @@ class WatchStream final : public net::CallHandler, public OpenStream, public Wat
   void Tick();
 
   const std::shared_ptr<WatchDispatcher> dispatcher_;
-  const CorePtr core_;
+  const std::shared_ptr<StreamRegistry> streams_;
+  const std::shared_ptr<WatcherMemory> memory_;
+  const ContextPtr context_;
   const net::ServerCall call_;
   const Caller caller_;
   // The auth state against which the watchers' permissions were last checked. When it changes, the

@@ -7,6 +7,8 @@
 #include <mutex>
 #include <string>
 
+#include "kv/auth/auth_state.h"
+#include "kv/mvcc/command.h"
 #include "kv/mvcc/types.h"
 
 namespace keel::api {
@@ -15,6 +17,9 @@ class WatcherMemory {
  public:
   static constexpr char kFull[] =
       "the user's watchers take too much memory on this member: cancel some";
+
+  // Root may take `root_bytes_max`, and each other user a quarter of it.
+  explicit WatcherMemory(size_t root_bytes_max) : root_bytes_max_(root_bytes_max) {}
 
   // The stream, the hub and the hub's index each have a copy of the range.
   [[nodiscard]] static size_t BytesOfWatcher(const kv::KeyRange& keys) {
@@ -26,11 +31,13 @@ class WatcherMemory {
   }
 
   // Returns false if the user has no room. Otherwise Remove must follow.
-  [[nodiscard]] bool Add(const std::string& user, size_t size_bytes, size_t bytes_max) {
+  [[nodiscard]] bool Add(const kv::AuthState& auth, const kv::Origin& origin, size_t size_bytes) {
+    const bool is_root = auth.CheckRoot(origin) == kv::KvError::kNone;
+    const size_t bytes_max = root_bytes_max_ / (is_root ? 1 : 4);
     const std::lock_guard lock(mutex_);
-    const auto found = bytes_by_user_.find(user);
+    const auto found = bytes_by_user_.find(origin.user);
     if ((found == bytes_by_user_.end() ? 0 : found->second) + size_bytes > bytes_max) return false;
-    bytes_by_user_[user] += size_bytes;
+    bytes_by_user_[origin.user] += size_bytes;
     return true;
   }
   void Remove(const std::string& user, size_t size_bytes) {
@@ -39,6 +46,7 @@ class WatcherMemory {
   }
 
  private:
+  const size_t root_bytes_max_;
   std::mutex mutex_;
   std::map<std::string, size_t> bytes_by_user_;  // guarded by mutex_
 };

@@ -48,11 +48,11 @@ class AuthTest : public testing::Test {
     const auto done = cluster_.Call<Response>(kAuth + method, request, 0, As(user));
     ASSERT_TRUE(done.status.ok()) << method << ": " << done.status;
   }
-  void Grant(const std::string& user, const std::string& role) {
+  void Grant(const std::string& user, const std::string& role, const std::string& by = "") {
     etcdserverpb::AuthUserGrantRoleRequest grant;
     grant.set_user(user);
     grant.set_role(role);
-    Do<etcdserverpb::AuthUserGrantRoleResponse>("UserGrantRole", grant);
+    Do<etcdserverpb::AuthUserGrantRoleResponse>("UserGrantRole", grant, by);
   }
 
   Answered<etcdserverpb::AuthenticateResponse> LogIn(const std::string& user,

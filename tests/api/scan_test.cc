@@ -104,7 +104,7 @@ class ScanTest : public testing::Test {
   }
 
   std::deque<PartsCall> calls_;
-  ApiCluster cluster_{{.services = {.scans_give_way = true}}};
+  ApiCluster cluster_;
 };
 
 pb::RangeRequest RandomScan(Prng* prng, int64_t revision) {
@@ -183,28 +183,6 @@ TEST_F(ScanTest, LongListsOfKeysAreRightWhereverTheirHalvesMeet) {
       EXPECT_EQ(call.announced_bytes, revision == 2 ? 0 : expected.size());
     }
   }
-}
-
-TEST_F(ScanTest, ALongScanPausesForAWriteButNotForEver) {
-  PutLarge();
-  server().scans().SetPace({2'000, 2'000});
-  const auto time_scan_us = [this](bool has_open_write) {
-    server().scans().SetStalled(true);
-    const PartsCall& call = Start(kScanRange, AllKeys());
-    cluster_.RunFor(100'000);
-    cluster_.sim().at(0).SetDiskStalled(has_open_write);
-    pb::PutRequest put;
-    put.set_key("other");
-    Start("/etcdserverpb.KV/Put", put);
-    cluster_.RunFor(100'000);
-    const uint64_t began_us = cluster_.world().now_us();
-    server().scans().SetStalled(false);
-    EXPECT_EQ(Await(call, 1'000'000), Status());
-    cluster_.sim().at(0).SetDiskStalled(false);
-    return cluster_.world().now_us() - began_us;
-  };
-  const uint64_t alone_us = time_scan_us(false);
-  EXPECT_GT(time_scan_us(true), alone_us + 10'000);
 }
 
 TEST_F(ScanTest, ShortReadsDoNotWaitForLongOnes) {

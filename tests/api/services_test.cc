@@ -2,7 +2,6 @@
 #include <gtest/gtest.h>
 
 #include <algorithm>
-#include <set>
 #include <vector>
 
 #include "api/etcdserverpb/kv.pb.h"
@@ -124,18 +123,16 @@ TEST(Services, StopEndsStreamsAndReportsNotServing) {
   EXPECT_TRUE(PutWithMetadata(&cluster, {}).status.ok());
 }
 
-// Sends a get every 50 µs for 20 ms, and a put with every tenth. Returns at how many moments gets
-// were answered.
-size_t CountRoundsOfGets(size_t busy_connections) {
+// Sends a get every 50 µs for 20 ms, and a put with every tenth.
+TEST(Services, GetsThatShareAReadSeeAllWritesThatWereAcknowledgedBefore) {
   ApiCluster cluster;
-  cluster.server(0).SetBusyConnections(busy_connections);
   net::LocalChannel* const channel = &cluster.server(0).channel();
   pb::PutRequest put;
   put.set_key("k");
   pb::RangeRequest get;
   get.set_key("k");
   int64_t acknowledged = 0;
-  std::vector<uint64_t> answered_us;
+  size_t answered = 0;
   constexpr size_t kGets = 400;
   for (size_t i = 0; i < kGets; ++i) {
     if (i % 10 == 0) {
@@ -147,19 +144,11 @@ size_t CountRoundsOfGets(size_t busy_connections) {
                      pb::RangeResponse reply;
                      EXPECT_TRUE(reply.ParseFromString(result.response));
                      EXPECT_GT(reply.header().revision(), puts_before) << result.status;
-                     answered_us.push_back(cluster.world().now_us());
+                     ++answered;
                    });
     cluster.RunFor(50);
   }
-  // No further request arrives, so only the timer can submit the last gets.
-  EXPECT_TRUE(cluster.RunUntil([&] { return answered_us.size() == kGets && acknowledged == 40; }));
-  return std::set(answered_us.begin(), answered_us.end()).size();
-}
-
-TEST(Services, TheGetsOfManyBusyConnectionsShareFewRounds) {
-  EXPECT_GT(CountRoundsOfGets(127), 40u);
-  EXPECT_LE(CountRoundsOfGets(256), 21u);
-  EXPECT_GE(CountRoundsOfGets(10'000), 15u) << "the pause has a limit";
+  EXPECT_TRUE(cluster.RunUntil([&] { return answered == kGets && acknowledged == 40; }));
 }
 
 TEST(Services, AnInvalidMessageFailsWithInternal) {

@@ -1,80 +1,109 @@
-// Tests of two transports of one member, at moments that real threads rarely hit.
+// Tests of two client threads of one member, at moments that real threads rarely hit.
 #include "server/api/shared_state.h"
 
 #include <gtest/gtest.h>
 
 #include <memory>
-#include <optional>
+#include <string>
 #include <vector>
 
-#include "server/api/core.h"
-#include "tests/api/support/api_cluster.h"
+#include "api/etcdserverpb/kv.pb.h"
+#include "api/etcdserverpb/lease.pb.h"
+#include "api/etcdserverpb/maintenance.pb.h"
+#include "api/v3electionpb/v3election.pb.h"
+#include "tests/api/auth_fixture.h"
 
 namespace keel::api_test {
 namespace {
 
-class TwoTransportsTest : public testing::Test {
+namespace pb = etcdserverpb;
+
+// Adds a second client thread to member 0, whose client is root or ann by certificate.
+class TwoClientThreadsTest : public AuthTest {
  protected:
-  TwoTransportsTest() {
-    for (node_test::SimExecutor& client_thread : client_threads_) {
-      const api::Services::Environment environment{.node = &cluster_.sim().at(0).node(),
-                                                   .clock = &clock_,
-                                                   .client_thread = &client_thread,
-                                                   .pool = &client_thread};
-      if (shared_ == nullptr) shared_ = std::make_shared<api::SharedState>(options_, environment);
-      cores_.push_back(std::make_shared<api::Core>(options_, environment, shared_));
-    }
+  void StartSecond(const std::string& user) {
+    services_ = std::make_unique<api::Services>(
+        api::ServiceOptions(),
+        api::Services::Environment{.node = &cluster_.sim().at(0).node(),
+                                   .clock = &clock_,
+                                   .client_thread = &client_thread_,
+                                   .pool = &pool_,
+                                   .client_threads = 2,
+                                   .sibling = &cluster_.server(0).services()});
+    methods_ = std::make_unique<net::MethodTable>();
+    services_->Register(methods_.get());
+    channel_ =
+        std::make_unique<net::LocalChannel>(net::LocalChannel::Options{.methods = methods_.get(),
+                                                                       .executor = &client_thread_,
+                                                                       .clock = &clock_,
+                                                                       .certificate_name = user});
   }
-  ~TwoTransportsTest() override {
-    for (const api::CorePtr& core : cores_) core->Close();
+  void DestroySecond() {
+    channel_.reset();
+    services_.reset();
+    methods_.reset();
+  }
+  void Send(const std::string& method, const google::protobuf::Message& request) {
+    net::CallUnary(channel_.get(), {.path = method}, net::SerializeMessage(request),
+                   [this](const net::UnaryResult& result) { results_.push_back(result.status); });
   }
 
-  ApiCluster cluster_;
-  const api::ServiceOptions options_;
+  std::vector<Status> results_;
   node_test::SimClock clock_{&cluster_.world(), 0};
-  node_test::SimExecutor client_threads_[2] = {{&cluster_.world(), {}}, {&cluster_.world(), {}}};
-  std::shared_ptr<api::SharedState> shared_;
-  std::vector<api::CorePtr> cores_;
+  node_test::SimExecutor client_thread_{&cluster_.world(), {}};
+  node_test::SimExecutor pool_{&cluster_.world(), {0, 1'000}};
+  std::unique_ptr<net::MethodTable> methods_;
+  std::unique_ptr<api::Services> services_;
+  std::unique_ptr<net::LocalChannel> channel_;
 };
 
-TEST_F(TwoTransportsTest, ACachedViewHasTheWritesThatAnotherTransportHasAcknowledged) {
-  // The second client_thread stops in the middle of a batch.
-  client_threads_[1].Post([&] {
-    (void)cores_[1]->BatchView();
-    client_threads_[1].SetStalled(true);
-  });
-  cluster_.RunFor(1'000);
-  const api::ViewPtr before = cores_[1]->CachedView();
-  ASSERT_EQ(cores_[1]->CachedView(), before) << "the view is cached";
-  std::optional<Revision> acknowledged;
-  client_threads_[0].Post([&] {
-    cores_[0]->Propose(
-        {}, {.operation = kv::PutOp{.key = "a", .value = "v"}},
-        [&](const Result<node::Applied>& put) { acknowledged = put->outcome.revision; });
-  });
-  ASSERT_TRUE(cluster_.RunUntil([&] { return acknowledged.has_value(); }));
-  EXPECT_LT(before->revision(), *acknowledged);
-  EXPECT_EQ(cores_[1]->CachedView()->revision(), *acknowledged);
+TEST_F(TwoClientThreadsTest, ARevokedPermissionTakesEffectOnAnotherThreadInTheMiddleOfItsRound) {
+  StartSecond("ann");
+  pb::RangeRequest get;
+  get.set_key("a");
+  get.set_serializable(true);
+  Send("/etcdserverpb.KV/Range", get);
+  ASSERT_TRUE(cluster_.RunUntil([&] { return results_.size() == 1; }));
+  // The thread stops after it has taken a write, and before it has passed that to the node.
+  pb::PutRequest put;
+  put.set_key("a");
+  Send("/etcdserverpb.KV/Put", put);
+  client_thread_.Post([&] { client_thread_.SetStalled(true); });
+  Send("/etcdserverpb.KV/Range", get);
+  pb::AuthUserRevokeRoleRequest revoke;
+  revoke.set_name("ann");
+  revoke.set_role("a");
+  Do<pb::AuthUserRevokeRoleResponse>("UserRevokeRole", revoke, "root");
+  client_thread_.SetStalled(false);
+  ASSERT_TRUE(cluster_.RunUntil([&] { return results_.size() == 3; }));
+  EXPECT_EQ(results_, (std::vector<Status>{Status(), kDenied, kDenied}));
 }
 
-TEST_F(TwoTransportsTest, SerialTasksRunInOrderOnTheirOwnTransport) {
-  api::SerialTasks tasks;
-  std::vector<size_t> ran;
-  ASSERT_TRUE(tasks.Enter("key", cores_[0].get(), [] {}));
-  for (const size_t on : {1, 0, 1}) {
-    tasks.Run("key", cores_[on].get(), [&, on] {
-      EXPECT_TRUE(client_threads_[on].IsCurrent());
-      ran.push_back(on);
-      tasks.Leave("key");
-    });
+// The node and the pool go on, so a sanitizer finds any callback that uses a destroyed part.
+TEST_F(TwoClientThreadsTest, WorkOfOtherThreadsMayEndAfterTheServices) {
+  pb::PutRequest put;
+  put.set_key("a");
+  put.set_value(std::string(100'000, 'v'));
+  pb::RangeRequest get;
+  get.set_key("a");
+  pb::RangeRequest list = get;
+  list.set_range_end("b");
+  v3electionpb::LeaderRequest leader;
+  leader.set_name("a");
+  for (uint64_t run_us = 0; run_us < 6'000; run_us += 300) {
+    StartSecond("root");
+    Send("/etcdserverpb.KV/Put", put);
+    Send("/etcdserverpb.KV/Range", get);
+    Send("/etcdserverpb.KV/Range", list);
+    Send("/etcdserverpb.Lease/LeaseTimeToLive", pb::LeaseTimeToLiveRequest());
+    Send("/etcdserverpb.Maintenance/Status", pb::StatusRequest());
+    Send("/etcdserverpb.Maintenance/Hash", pb::HashRequest());
+    Send("/v3electionpb.Election/Leader", leader);
+    cluster_.RunFor(run_us);
+    DestroySecond();
+    cluster_.RunFor(100'000);
   }
-  EXPECT_TRUE(tasks.Enter("other", cores_[1].get(), [] {}));
-  cluster_.RunFor(1'000);
-  EXPECT_TRUE(ran.empty());
-  tasks.Leave("key");
-  cluster_.RunFor(1'000);
-  EXPECT_EQ(ran, (std::vector<size_t>{1, 0, 1}));
-  EXPECT_TRUE(tasks.Enter("key", cores_[0].get(), [] {}));
+  EXPECT_EQ(Put("a", As("ann")), Status());
 }
 
 }  // namespace

@@ -32,14 +32,12 @@ class Recorder final : public net::CallObserver {
 Server::Server(World* world, SimMember* member, const api::ServiceOptions& options, Log log)
     : transport_(world, {}), pool_(world, {0, 1'000}), scans_(world, {0, 1'000}), clock_(world, 0) {
   services_ = std::make_unique<api::Services>(
-      options,
-      api::Services::Environment{.node = &member->node(),
-                                 .clock = &clock_,
-                                 .client_thread = &transport_,
-                                 .pool = &pool_,
-                                 .scans = {&scans_},
-                                 .count_busy_connections = [this] { return busy_connections_; },
-                                 .log = std::move(log)});
+      options, api::Services::Environment{.node = &member->node(),
+                                          .clock = &clock_,
+                                          .client_thread = &transport_,
+                                          .pool = &pool_,
+                                          .scans = {&scans_},
+                                          .log = std::move(log)});
   services_->Register(&methods_);
   Reconnect("");
 }

@@ -38,10 +38,8 @@ class Server {
   [[nodiscard]] node_test::SimExecutor& pool() { return pool_; }
   [[nodiscard]] node_test::SimExecutor& scans() { return scans_; }
   [[nodiscard]] Gateway MakeGateway() { return {&methods_, &transport_, &clock_}; }
-  void SetBusyConnections(size_t count) { busy_connections_ = count; }
 
  private:
-  size_t busy_connections_ = 0;
   node_test::SimExecutor transport_;
   node_test::SimExecutor pool_;
   node_test::SimExecutor scans_;

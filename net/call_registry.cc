@@ -2,13 +2,9 @@
 
 #include <utility>
 
-#include "net/footprint.h"
-
 namespace keel::net {
 
-ConnectionId CallRegistry::Add(CallSink* sink, const Footprint* footprint) {
-  return slots_.Add({.calls = sink, .footprint = footprint});
-}
+ConnectionId CallRegistry::Add(CallSink* sink) { return slots_.Add({.calls = sink}); }
 
 ConnectionId CallRegistry::Add(HttpSink* sink) { return slots_.Add({.http = sink}); }
 
@@ -20,11 +16,6 @@ CallRegistry::Slot CallRegistry::SlotOf(ConnectionId connection) const {
 }
 
 CallSink* CallRegistry::Find(CallId call) const { return SlotOf(call.connection).calls; }
-
-const Footprint* CallRegistry::FootprintOf(CallId call) const {
-  if (slots_.size() < Footprint::kConnectionsMin) return nullptr;
-  return SlotOf(call.connection).footprint;
-}
 
 void CallRegistry::SendMetadata(CallId call, const Metadata& metadata) {
   if (CallSink* sink = Find(call)) sink->SendMetadata(call, metadata);

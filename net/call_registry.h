@@ -20,7 +20,7 @@ class CallRegistry final : public CallSink, public HttpSink {
   CallRegistry() = default;
 
   // `sink` finds its calls by their stream number. The caller must remove it before destroying it.
-  [[nodiscard]] ConnectionId Add(CallSink* sink, const Footprint* footprint);
+  [[nodiscard]] ConnectionId Add(CallSink* sink);
   [[nodiscard]] ConnectionId Add(HttpSink* sink);
   void Remove(ConnectionId connection);
 
@@ -37,7 +37,6 @@ class CallRegistry final : public CallSink, public HttpSink {
   [[nodiscard]] bool IsOpen(CallId call) const override;
   [[nodiscard]] bool IsSending(CallId call) const override;
   [[nodiscard]] bool CheckClientReads(CallId call) override;
-  [[nodiscard]] const Footprint* FootprintOf(CallId call) const override;
   void SetOnWritable(CallId call, std::function<void()> on_writable) override;
   [[nodiscard]] bool TakesParts(CallId call) const override;
   void BeginParts(CallId call, size_t message_bytes) override;
@@ -54,7 +53,6 @@ class CallRegistry final : public CallSink, public HttpSink {
   struct Slot {
     CallSink* calls = nullptr;
     HttpSink* http = nullptr;
-    const Footprint* footprint = nullptr;
   };
 
   // Returns an empty slot if the connection is gone.

@@ -8,12 +8,17 @@ FloodGuard::FloodGuard(const Http2Options& options)
     : ping_interval_min_us_(options.ping_interval_min_us),
       ping_strikes_max_(options.ping_strikes_max),
       window_updates_per_frame_(options.window_updates_per_frame),
+      free_resets_max_(options.streams_max),
       resets_(options.ResetsAllowed()),
       malformed_(options.resets),
       settings_(options.settings_frames),
       idle_frames_(options.idle_frames) {}
 
 const char* FloodGuard::OnReset(uint64_t now_us) {
+  if (free_resets_ > 0) {
+    --free_resets_;
+    return nullptr;
+  }
   ++wasteful_frames_;
   return resets_.Take(now_us) ? nullptr : close_reasons::kTooManyResets;
 }

@@ -1,6 +1,8 @@
 #include "net/grpc_client_session.h"
 
 #include <algorithm>
+#include <utility>
+#include <vector>
 
 #include "base/bytes.h"
 #include "net/grpc_wire.h"
@@ -11,9 +13,6 @@ namespace keel::net {
 namespace {
 
 constexpr uint64_t kCoarseTimeoutUs = 100'000;
-// Limits on the memory that the session keeps from ended calls to reuse for new ones.
-constexpr size_t kSparesMax = 1024;
-constexpr size_t kSpareBytesMax = 1024;
 
 // Rounds up to whole milliseconds. HPACK sends equal timeouts as a short index into its table.
 uint64_t RoundTimeout(uint64_t timeout_us) {
@@ -94,30 +93,30 @@ Result<StreamId> GrpcClientSession::Start(const Begin& begin,
     return ResourceExhausted("too many bytes wait to be sent on one connection");
   }
   const CallOptions& options = begin.options;
-  fields_.assign({{":method", "POST"},
-                  {":scheme", options_.scheme},
-                  {":path", options.path},
-                  {":authority", options_.authority},
-                  {"te", "trailers"},
-                  {"content-type", "application/grpc"},
-                  {"user-agent", options_.user_agent},
-                  {"grpc-accept-encoding", "identity,gzip"}});
+  std::vector<Metadata::Field> fields({{":method", "POST"},
+                                       {":scheme", options_.scheme},
+                                       {":path", options.path},
+                                       {":authority", options_.authority},
+                                       {"te", "trailers"},
+                                       {"content-type", "application/grpc"},
+                                       {"user-agent", options_.user_agent},
+                                       {"grpc-accept-encoding", "identity,gzip"}});
   std::string timeout;
   if (begin.deadline_us != 0) {
     timeout =
         FormatTimeout(RoundTimeout(begin.deadline_us > now_us ? begin.deadline_us - now_us : 1));
-    fields_.push_back({"grpc-timeout", timeout});
+    fields.push_back({"grpc-timeout", timeout});
   }
-  if (options.compress) fields_.push_back({"grpc-encoding", "gzip"});
+  if (options.compress) fields.push_back({"grpc-encoding", "gzip"});
   for (size_t i = 0; i < options.metadata.size(); ++i) {
-    if (Metadata::MaySend(options.metadata[i])) fields_.push_back(options.metadata[i]);
+    if (Metadata::MaySend(options.metadata[i])) fields.push_back(options.metadata[i]);
   }
-  KEEL_ASSIGN_OR_RETURN(const StreamId stream, http2_.Request(fields_));
-  Call& call = Add(stream);
+  KEEL_ASSIGN_OR_RETURN(const StreamId stream, http2_.Request(fields));
+  Call& call = calls_[stream.value()];
   call.observer = std::move(*observer);
   call.compress = options.compress;
   call.deadline_us = begin.deadline_us;
-  if (call.deadline_us != 0) SetDeadline(stream, call.deadline_us);
+  if (call.deadline_us != 0) deadlines_.emplace(call.deadline_us, stream.value());
   Touch();
   return stream;
 }
@@ -141,7 +140,8 @@ void GrpcClientSession::CloseWrites(StreamId stream) {
 }
 
 void GrpcClientSession::Cancel(StreamId stream) {
-  if (Find(stream) == nullptr) return;
+  Call* call = Find(stream);
+  if (call == nullptr || std::exchange(call->is_cancelled, true)) return;
   cancelled_.push_back(stream);
   // Tell the server at once. The observer is notified later, not from inside this function.
   http2_.Reset(stream, Http2Error::kCancel);
@@ -163,16 +163,16 @@ void GrpcClientSession::NotifyWritable(StreamId stream) {
 
 // ---- the response ----
 
-void GrpcClientSession::OnHeaders(StreamId stream, Block block, SharedMetadata fields) {
+void GrpcClientSession::OnHeaders(StreamId stream, Block block, const Metadata& fields) {
   Call* call = Find(stream);
   if (call == nullptr) return;
   if (block == Block::kFirstTooLarge || block == Block::kTrailersTooLarge) {
     return FailToRead(stream, ResourceExhausted("the response's headers are too large"));
   }
-  if (block == Block::kTrailers) return TakeStatus(*fields, call);
-  if (Status checked = CheckResponse(*fields, call); !checked.ok()) return Fail(stream, checked);
-  if (fields->Find("grpc-status")) return TakeStatus(*fields, call);
-  call->observer->OnMetadata(*fields);
+  if (block == Block::kTrailers) return TakeStatus(fields, call);
+  if (Status checked = CheckResponse(fields, call); !checked.ok()) return Fail(stream, checked);
+  if (fields.Find("grpc-status")) return TakeStatus(fields, call);
+  call->observer->OnMetadata(fields);
 }
 
 Status GrpcClientSession::CheckResponse(const Metadata& fields, Call* call) {
@@ -190,9 +190,10 @@ Status GrpcClientSession::CheckResponse(const Metadata& fields, Call* call) {
     return Internal("the server's grpc-encoding is not known: " +
                     ToPrintable(encoding, kShownBytesMax));
   }
-  call->reader.Reset({.message_bytes_max = options_.message_bytes_max,
-                      .encoding = encoding == "gzip" ? MessageReader::Encoding::kGzip
-                                                     : MessageReader::Encoding::kIdentity});
+  call->reader =
+      MessageReader({.message_bytes_max = options_.message_bytes_max,
+                     .encoding = encoding == "gzip" ? MessageReader::Encoding::kGzip
+                                                    : MessageReader::Encoding::kIdentity});
   return {};
 }
 
@@ -251,7 +252,7 @@ void GrpcClientSession::OnClosed(StreamId stream, uint32_t error_code) {
   // The response is complete, and only its reader is slow.
   if (call->peer_ended && call->has_status) return;
   if (call->has_status) return Done(stream, call->status, call->trailers);
-  if (std::find(cancelled_.begin(), cancelled_.end(), stream) != cancelled_.end()) return;
+  if (call->is_cancelled) return;
   std::string text = "the server reset the call, HTTP/2 error " + std::to_string(error_code);
   if (!http2_.goaway_text().empty())
     text += ": " + ToPrintable(http2_.goaway_text(), kShownBytesMax);
@@ -274,7 +275,7 @@ void GrpcClientSession::Done(StreamId stream, const Status& status, const Metada
   Calls::node_type node = calls_.extract(stream.value());
   if (node.empty()) return;
   Call& call = node.mapped();
-  if (call.deadline_us != 0) ClearDeadline(stream, call.deadline_us);
+  if (call.deadline_us != 0) deadlines_.erase({call.deadline_us, stream.value()});
   http2_.Consume(stream, std::exchange(call.held_bytes, 0));
   past_calls_.push_back(std::move(node));
   call.observer->OnDone(status, trailers);
@@ -283,40 +284,6 @@ void GrpcClientSession::Done(StreamId stream, const Status& status, const Metada
 GrpcClientSession::Call* GrpcClientSession::Find(StreamId stream) {
   const auto found = calls_.find(stream.value());
   return found == calls_.end() ? nullptr : &found->second;
-}
-
-GrpcClientSession::Call& GrpcClientSession::Add(StreamId stream) {
-  if (spare_calls_.empty()) return calls_.try_emplace(stream.value()).first->second;
-  Calls::node_type node = std::move(spare_calls_.back());
-  spare_calls_.pop_back();
-  node.key() = stream.value();
-  return calls_.insert(std::move(node)).position->second;
-}
-
-void GrpcClientSession::Call::Reset() {
-  Call anew;
-  anew.reader = std::move(reader);
-  anew.reader.Reset({});
-  anew.trailers = std::move(trailers);
-  anew.trailers.Clear();
-  *this = std::move(anew);
-}
-
-// Most new deadlines are later than all others, so the search starts at the end.
-void GrpcClientSession::SetDeadline(StreamId stream, uint64_t due_us) {
-  if (spare_deadlines_.empty()) {
-    deadlines_.emplace_hint(deadlines_.end(), due_us, stream.value());
-    return;
-  }
-  Deadlines::node_type node = std::move(spare_deadlines_.back());
-  spare_deadlines_.pop_back();
-  node.value() = {due_us, stream.value()};
-  deadlines_.insert(deadlines_.end(), std::move(node));
-}
-
-void GrpcClientSession::ClearDeadline(StreamId stream, uint64_t due_us) {
-  Deadlines::node_type node = deadlines_.extract({due_us, stream.value()});
-  if (spare_deadlines_.size() < kSparesMax) spare_deadlines_.push_back(std::move(node));
 }
 
 void GrpcClientSession::Touch() {
@@ -335,14 +302,8 @@ void GrpcClientSession::EndDrive() {
   }
   if (worked) host_->WantsFlush();
   driving_ = false;
-  for (Calls::node_type& node : past_calls_) {
-    const Call& call = node.mapped();
-    const size_t kept_bytes = call.reader.kept_bytes() + call.trailers.ListBytes();
-    if (spare_calls_.size() == kSparesMax || kept_bytes > kSpareBytesMax) continue;
-    node.mapped().Reset();
-    spare_calls_.push_back(std::move(node));
-  }
-  past_calls_.clear();
+  // An observer's destructor may end other calls, which adds to the list.
+  std::exchange(past_calls_, {}).clear();
 }
 
 }  // namespace keel::net

@@ -79,9 +79,6 @@ class GrpcClientSession final : public Session, private Http2Events {
 
  private:
   struct Call {
-    // Restores the initial state, but keeps the memory.
-    void Reset();
-
     std::unique_ptr<CallObserver> observer;
     MessageReader reader{{}};
     uint64_t deadline_us = 0;
@@ -90,6 +87,7 @@ class GrpcClientSession final : public Session, private Http2Events {
     Metadata trailers;
     bool has_status = false;
     bool compress = false;
+    bool is_cancelled = false;  // it is in `cancelled_`
     bool paused = false;
     bool writes_closed = false;
     bool peer_ended = false;
@@ -99,7 +97,7 @@ class GrpcClientSession final : public Session, private Http2Events {
   using Deadlines = std::set<std::pair<uint64_t, uint64_t>>;
 
   // ---- Http2Events ----
-  void OnHeaders(StreamId stream, Block block, SharedMetadata fields) override;
+  void OnHeaders(StreamId stream, Block block, const Metadata& fields) override;
   void OnData(StreamId stream, std::string_view bytes) override;
   void OnEnd(StreamId stream) override;
   void OnWritable(StreamId stream) override;
@@ -115,9 +113,6 @@ class GrpcClientSession final : public Session, private Http2Events {
   void FailToRead(StreamId stream, const Status& status);
   void Done(StreamId stream, const Status& status, const Metadata& trailers);
   [[nodiscard]] Call* Find(StreamId stream);
-  [[nodiscard]] Call& Add(StreamId stream);
-  void SetDeadline(StreamId stream, uint64_t due_us);
-  void ClearDeadline(StreamId stream, uint64_t due_us);
   void Touch();
   void EndDrive();
 
@@ -129,11 +124,6 @@ class GrpcClientSession final : public Session, private Http2Events {
   // Ended calls whose observers may still be running; destroyed when the outermost function
   // returns.
   std::vector<Calls::node_type> past_calls_;
-  // Memory of ended calls that new calls reuse. With hundreds of calls in flight, the allocator's
-  // own caches are too small. Bounded in number and in bytes.
-  std::vector<Calls::node_type> spare_calls_;
-  std::vector<Deadlines::node_type> spare_deadlines_;
-  std::vector<Metadata::Field> fields_;
   std::vector<StreamId> resumed_;
   std::vector<StreamId> cancelled_;
   std::vector<StreamId> roomy_;

@@ -17,13 +17,6 @@ constexpr size_t kStatusMessageBytesMax = 8 * 1024;
 constexpr std::array<Metadata::Field, 2> kResponseHeaders = {
     {{":status", "200"}, {"content-type", "application/grpc"}}};
 
-// All calls share these trailers. They are never freed, so the pointer needs no reference count.
-SharedMetadata OkTrailers() {
-  static constexpr Metadata::Field kFields[] = {{"grpc-status", "0"}};
-  static const Metadata* const trailers = new Metadata(kFields);
-  return {SharedMetadata(), trailers};
-}
-
 }  // namespace
 
 void GrpcServerSession::SendMetadata(CallId id, const Metadata& metadata) {
@@ -148,9 +141,6 @@ void GrpcServerSession::SendEnd(StreamId stream, const Call& call, const Status&
     return http2_.Reset(stream,
                         may_retry ? Http2Error::kRefusedStream : Http2Error::kInternalError);
   }
-  if (call.headers_sent && status.ok() && trailers.empty()) {
-    return http2_.End(stream, OkTrailers());
-  }
   // Cut long messages: a client that limits the size of headers would otherwise lose the status.
   const std::string text = PercentEncode(status.message().substr(0, kStatusMessageBytesMax));
   if (call.headers_sent) {
@@ -160,7 +150,7 @@ void GrpcServerSession::SendEnd(StreamId stream, const Call& call, const Status&
     for (size_t i = 0; i < trailers.size(); ++i) {
       if (Metadata::MaySend(trailers[i])) fields.Add(trailers[i]);
     }
-    return http2_.End(stream, std::make_shared<const Metadata>(std::move(fields)));
+    return http2_.End(stream, std::move(fields));
   }
   std::vector<Metadata::Field> fields(kResponseHeaders.begin(), kResponseHeaders.end());
   fields.push_back({"grpc-status", CodeNumber(status.code())});

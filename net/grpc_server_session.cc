@@ -29,7 +29,7 @@ GrpcServerSession::GrpcServerSession(const GrpcServerOptions& options, Environme
                                      uint64_t now_us)
     : options_(options),
       environment_(std::move(environment)),
-      id_(environment_.registry->Add(static_cast<CallSink*>(this), environment_.host->footprint())),
+      id_(environment_.registry->Add(static_cast<CallSink*>(this))),
       http2_(options_.http2, this, now_us),
       now_us_(now_us) {}
 
@@ -105,12 +105,6 @@ Session::Held GrpcServerSession::held() const {
           .overhead_bytes = headers_bytes_ + http2_.overhead_bytes()};
 }
 
-void GrpcServerSession::AddTo(Footprint* footprint) const {
-  footprint->Add(this);
-  calls_.AddTo(footprint);
-  http2_.AddTo(footprint);
-}
-
 bool GrpcServerSession::CheckClientReads(CallId /*call*/) {
   if (http2_.Challenge()) Touch();
   return http2_.peer_reads();
@@ -118,12 +112,12 @@ bool GrpcServerSession::CheckClientReads(CallId /*call*/) {
 
 // ---- receiving requests ----
 
-void GrpcServerSession::OnHeaders(StreamId stream, Block block, SharedMetadata fields) {
+void GrpcServerSession::OnHeaders(StreamId stream, Block block, const Metadata& fields) {
   // gRPC defines no trailers for requests.
   if (block == Block::kTrailers || block == Block::kTrailersTooLarge) return;
-  if (block != Block::kFirstTooLarge && ServeHttp(stream, *fields)) return;
+  if (block != Block::kFirstTooLarge && ServeHttp(stream, fields)) return;
   Call* call = calls_.Add(stream);
-  call->request = std::move(fields);
+  call->request = fields;
   headers_bytes_ += call->request->MemoryBytes();
   const Status admitted = block == Block::kFirstTooLarge
                               ? ResourceExhausted("the request's headers are too large")
@@ -190,9 +184,10 @@ Status GrpcServerSession::ParseRequestHeaders(const Metadata& fields, Call* call
   call->accepts_gzip =
       encoding == "gzip" &&
       AcceptsEncoding(fields.Find("grpc-accept-encoding").value_or("gzip"), "gzip");
-  call->reader.Reset({.message_bytes_max = options_.message_bytes_max,
-                      .encoding = encoding == "gzip" ? MessageReader::Encoding::kGzip
-                                                     : MessageReader::Encoding::kIdentity});
+  call->reader =
+      MessageReader({.message_bytes_max = options_.message_bytes_max,
+                     .encoding = encoding == "gzip" ? MessageReader::Encoding::kGzip
+                                                    : MessageReader::Encoding::kIdentity});
   return {};
 }
 
@@ -254,7 +249,7 @@ void GrpcServerSession::ReleaseRequest(Call* call) {
 }
 
 void GrpcServerSession::ReleaseHeaders(Call* call) {
-  if (call->request != nullptr) headers_bytes_ -= std::exchange(call->request, {})->MemoryBytes();
+  if (call->request) headers_bytes_ -= std::exchange(call->request, {})->MemoryBytes();
 }
 
 void GrpcServerSession::OnEnd(StreamId stream) {
@@ -270,19 +265,6 @@ void GrpcServerSession::OnEnd(StreamId stream) {
   // here.
   if (waiting_.size() <= 2 * calls_.size()) return;
   waiting_.RemoveIf([this](StreamId each) { return Find(each) == nullptr; });
-}
-
-// Most unary requests arrive in one frame, and their method can read them there without a copy.
-bool GrpcServerSession::OnLastData(StreamId stream, std::string_view bytes) {
-  Call* call = Find(stream);
-  if (call == nullptr || call->handler != nullptr) return false;
-  if (!waiting_.empty() || !HasRoomForAnswers()) return false;
-  const std::optional<std::string_view> message = call->reader.ReadInPlace(bytes);
-  if (!message) return false;
-  http2_.Consume(stream, bytes.size());
-  if (call->counts != nullptr) options_.counts->Receive(call->counts, message->size());
-  RunMethod(stream, call, *message);
-  return true;
 }
 
 bool GrpcServerSession::HasRoomForAnswers() const {
@@ -307,14 +289,9 @@ void GrpcServerSession::RunUnary(StreamId stream, Call* call) {
   if (*next == MessageReader::Next::kNeedMore) {
     return Abort(stream, Internal("the request ended before its message"));
   }
-  RunMethod(stream, call, message);
-}
-
-void GrpcServerSession::RunMethod(StreamId stream, Call* call, std::string_view request) {
   const ServerCall handle(environment_.registry, {id_, stream});
-  std::get<UnaryMethod> (*call->method)(handle, ContextOf(*call), request);
+  std::get<UnaryMethod> (*call->method)(handle, ContextOf(*call), message);
   // The method has copied the request, and its response may take long, so free the memory now.
-  // The allocator gives it to the next request while it is still in the processor's cache.
   call = Find(stream);
   if (call == nullptr) return;
   call->reader.Clear();
@@ -410,7 +387,7 @@ void GrpcServerSession::Forget(StreamId stream, Code code) {
   http2_.Consume(stream, std::exchange(call->held_bytes, 0));
   ReleaseRequest(call.get());
   handlers_bytes_ -= call->handler_bytes;
-  if (call->request != nullptr) headers_bytes_ -= call->request->MemoryBytes();
+  if (call->request) headers_bytes_ -= call->request->MemoryBytes();
   const bool may_be_in_use = driving_ || call->handler != nullptr || call->on_writable;
   if (may_be_in_use) past_calls_.push_back(std::move(call));
 }

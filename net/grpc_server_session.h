@@ -17,6 +17,7 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -25,7 +26,6 @@
 #include "base/ring.h"
 #include "net/call_counts.h"
 #include "net/call_registry.h"
-#include "net/free_list.h"
 #include "net/http2_pages.h"
 #include "net/http2_session.h"
 #include "net/message_reader.h"
@@ -85,7 +85,6 @@ class GrpcServerSession final : public Session, public CallSink, private Http2Ev
   void OnTransportClosed(const Status& reason) override;
   [[nodiscard]] Cut cut() const override;
   [[nodiscard]] Held held() const override;
-  void AddTo(Footprint* footprint) const override;
 
   // ---- CallSink: responses of this connection's handlers ----
   void SendMetadata(CallId call, const Metadata& metadata) override;
@@ -108,14 +107,14 @@ class GrpcServerSession final : public Session, public CallSink, private Http2Ev
   // A flood of messages that gzip has made more than 64 times smaller is read slowly.
   static constexpr uint64_t kInflatedBytesPerWastefulFrame = 16 * 1024;
 
-  struct Call final : UsesFreeList<Call> {
+  struct Call {
     const MethodTable::Method* method = nullptr;
     CallCounts::MethodCounts* counts = nullptr;
     uint64_t began_us = 0;  // on the clock of `counts`
     std::unique_ptr<CallHandler> handler;
     std::function<void()> on_writable;  // only without a handler
     // The request's headers, until the method or the handler's factory has run.
-    SharedMetadata request;
+    std::optional<Metadata> request;
     MessageReader reader{{}};
     uint64_t deadline_us = 0;
     // Bytes that OnData delivered and that were not yet consumed.
@@ -136,10 +135,9 @@ class GrpcServerSession final : public Session, public CallSink, private Http2Ev
   };
 
   // ---- Http2Events ----
-  void OnHeaders(StreamId stream, Block block, SharedMetadata fields) override;
+  void OnHeaders(StreamId stream, Block block, const Metadata& fields) override;
   void OnData(StreamId stream, std::string_view bytes) override;
   void OnEnd(StreamId stream) override;
-  [[nodiscard]] bool OnLastData(StreamId stream, std::string_view bytes) override;
   void OnWritable(StreamId stream) override;
   void OnClosed(StreamId stream, uint32_t error_code) override;
   void OnGoAway() override {}
@@ -152,7 +150,6 @@ class GrpcServerSession final : public Session, public CallSink, private Http2Ev
   void Begin(StreamId stream, Call* call);
   void Deliver(StreamId stream);
   void RunUnary(StreamId stream, Call* call);
-  void RunMethod(StreamId stream, Call* call, std::string_view request);
   [[nodiscard]] bool HasRoomForAnswers() const;
   // Runs waiting unary requests while there is room for their responses.
   void RunWaiting();
@@ -192,9 +189,9 @@ class GrpcServerSession final : public Session, public CallSink, private Http2Ev
   StreamTable<Call> calls_;
   // A heap with the earliest deadline first. Most calls end in time, so their entries are not
   // removed one by one; the heap is cleaned when they are the majority.
-  FreeListVector<std::pair<uint64_t, StreamId>> deadlines_;
+  std::vector<std::pair<uint64_t, StreamId>> deadlines_;
   // Ended calls whose handlers may still be running; destroyed when the outermost function returns.
-  FreeListVector<std::unique_ptr<Call>> past_calls_;
+  std::vector<std::unique_ptr<Call>> past_calls_;
   // Totals of all calls.
   size_t requests_bytes_ = 0;
   size_t reserved_bytes_ = 0;

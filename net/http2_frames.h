@@ -1,10 +1,14 @@
-// The numbers and the byte layout of HTTP/2's frames (RFC 9113, 4 to 7).
+// The error codes of HTTP/2, and a splitter that shows where each frame begins (RFC 9113, 4.1).
+//
+// The splitter checks nothing and reads no payload: nghttp2 does both. It exists because nghttp2
+// drops some frames without reporting them, and the limits against floods must count those too.
+// An Http2Codec owns it, on its executor.
 #pragma once
 
 #include <array>
 #include <cstddef>
 #include <cstdint>
-#include <string>
+#include <optional>
 #include <string_view>
 
 #include "net/rpc.h"
@@ -27,83 +31,64 @@ enum class Http2Error : uint32_t {
 namespace http2 {
 
 inline constexpr std::string_view kPreface = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
-// Every peer accepts frames of this size, and this side neither sends nor accepts larger ones.
-inline constexpr size_t kFrameBytesMax = 16'384;
-inline constexpr int64_t kDefaultWindowBytes = 65'535;
-// The largest window and the largest id of a stream.
+// The largest id of a stream.
 inline constexpr uint32_t kUint31Max = 0x7fff'ffff;
 
-enum class Type : uint8_t {
-  kData = 0,
-  kHeaders = 1,
-  kPriority = 2,
-  kReset = 3,
-  kSettings = 4,
-  kPushPromise = 5,
-  kPing = 6,
-  kGoAway = 7,
-  kWindowUpdate = 8,
-  kContinuation = 9,
-};
-
-inline constexpr uint8_t kEndStream = 0x01;
-inline constexpr uint8_t kAck = 0x01;
-inline constexpr uint8_t kEndHeaders = 0x04;
-inline constexpr uint8_t kPadded = 0x08;
-inline constexpr uint8_t kHasPriority = 0x20;
-
-enum class Setting : uint16_t {
-  kHeaderTableSize = 1,
-  kEnablePush = 2,
-  kMaxConcurrentStreams = 3,
-  kInitialWindowSize = 4,
-  kMaxFrameSize = 5,
-  kMaxHeaderListSize = 6,
-  kNoPriorities = 9,  // RFC 9218
-};
-
-// Reads a big-endian number of up to four bytes.
-[[nodiscard]] inline uint32_t ReadNumber(std::string_view bytes) {
-  uint32_t number = 0;
-  for (const char byte : bytes) number = number << 8 | static_cast<uint8_t>(byte);
-  return number;
-}
-
-[[nodiscard]] inline std::string EncodeNumber(uint64_t number) {
-  return {static_cast<char>(number >> 24), static_cast<char>(number >> 16),
-          static_cast<char>(number >> 8), static_cast<char>(number)};
-}
-
-struct FrameHeader {
+class FrameHeader {
+ public:
   static constexpr size_t kBytes = 9;
 
-  Type type = Type::kData;
-  uint8_t flags = 0;
-  StreamId stream = {};
+  [[nodiscard]] size_t payload_bytes() const { return ReadNumber(view().substr(0, 3)); }
+  [[nodiscard]] uint8_t type() const { return static_cast<uint8_t>(bytes_[3]); }
+  void set_type(uint8_t type) { bytes_[3] = static_cast<char>(type); }
+  [[nodiscard]] bool Has(uint8_t flag) const { return (bytes_[4] & flag) != 0; }
+  [[nodiscard]] StreamId stream() const {
+    return StreamId(ReadNumber(view().substr(5)) & kUint31Max);
+  }
+  [[nodiscard]] std::string_view view() const { return {bytes_.data(), kBytes}; }
 
-  // These two require at least kBytes.
-  [[nodiscard]] static size_t PayloadBytesOf(std::string_view frame) {
-    return ReadNumber({frame.data(), 3});
+ private:
+  friend class FrameSplitter;
+
+  [[nodiscard]] static uint32_t ReadNumber(std::string_view big_endian) {
+    uint32_t number = 0;
+    for (const char byte : big_endian) number = number << 8 | static_cast<uint8_t>(byte);
+    return number;
   }
-  [[nodiscard]] static FrameHeader Of(std::string_view frame) {
-    return {.type = static_cast<Type>(frame[3]),
-            .flags = static_cast<uint8_t>(frame[4]),
-            .stream = StreamId(ReadNumber({frame.data() + 5, 4}) & kUint31Max)};
+
+  std::array<char, kBytes> bytes_{};
+};
+
+class FrameSplitter {
+ public:
+  // The first `preface_bytes` of the input count as a payload.
+  explicit FrameSplitter(size_t preface_bytes) : payload_left_(preface_bytes) {}
+
+  // Says which of the two functions below must take the next bytes.
+  [[nodiscard]] bool is_in_payload() const { return payload_left_ > 0; }
+
+  // Removes the bytes of the current payload from `input`, and returns them.
+  [[nodiscard]] std::string_view TakePayload(std::string_view* input) {
+    const std::string_view taken = input->substr(0, payload_left_);
+    input->remove_prefix(taken.size());
+    payload_left_ -= taken.size();
+    return taken;
   }
-  [[nodiscard]] std::array<char, kBytes> Encode(size_t payload_bytes) const {
-    const auto byte = [](uint64_t number) { return static_cast<char>(number); };
-    const uint64_t id = stream.value();
-    return {byte(payload_bytes >> 16),
-            byte(payload_bytes >> 8),
-            byte(payload_bytes),
-            static_cast<char>(type),
-            byte(flags),
-            byte(id >> 24),
-            byte(id >> 16),
-            byte(id >> 8),
-            byte(id)};
+
+  // Removes the bytes of the next header from `input`. Returns the header once it is complete.
+  [[nodiscard]] std::optional<FrameHeader> TakeHeader(std::string_view* input) {
+    const size_t taken = input->copy(&head_.bytes_[head_bytes_], FrameHeader::kBytes - head_bytes_);
+    input->remove_prefix(taken);
+    head_bytes_ = (head_bytes_ + taken) % FrameHeader::kBytes;
+    if (head_bytes_ > 0 || taken == 0) return std::nullopt;
+    payload_left_ = head_.payload_bytes();
+    return head_;
   }
-  [[nodiscard]] bool Has(uint8_t flag) const { return (flags & flag) != 0; }
+
+ private:
+  FrameHeader head_;
+  size_t head_bytes_ = 0;
+  size_t payload_left_;
 };
 
 }  // namespace http2

@@ -16,8 +16,8 @@ struct Http2Options {
   Http2Role role = Http2Role::kServer;
 
   // ---- streams and headers of the peer ----
-  // Most streams that may be open at once. SETTINGS announces the limit, and further streams are
-  // refused.
+  // Most streams that may be open at once. SETTINGS announces the limit. Further streams are
+  // refused until the peer has acknowledged it; after that they close the connection.
   uint32_t streams_max = 10'000;
   // Size of one header block, as RFC 9113 counts it. A larger request fails with an error status.
   uint32_t header_list_bytes_max = 16 * 1024;

@@ -65,14 +65,6 @@ void MessageReader::Compact() {
   offset_ = 0;
 }
 
-void MessageReader::Reset(Options options) {
-  options_ = options;
-  offset_ = buffer_.size();
-  Compact();
-  std::string().swap(decoded_);
-  failure_ = {};
-}
-
 void MessageReader::Clear() {
   std::string().swap(buffer_);
   offset_ = 0;
@@ -116,14 +108,6 @@ Result<MessageReader::Next> MessageReader::Read(std::string_view* message) {
   if (rest[0] == 1) return Decode(body, message);
   *message = body;
   return Next::kMessage;
-}
-
-std::optional<std::string_view> MessageReader::ReadInPlace(std::string_view bytes) const {
-  if (buffered_bytes() > 0 || !failure_.ok()) return std::nullopt;
-  if (ReadAnnouncedBytes(bytes) != bytes.size() || bytes[0] != 0) return std::nullopt;
-  bytes.remove_prefix(MessageHead::kBytes);
-  if (bytes.size() > options_.message_bytes_max) return std::nullopt;
-  return bytes;
 }
 
 Result<MessageReader::Next> MessageReader::Decode(std::string_view body,

@@ -27,9 +27,6 @@ class MessageReader {
 
   explicit MessageReader(Options options) : options_(options) {}
 
-  // Restores the initial state, but keeps the memory.
-  void Reset(Options options);
-
   // Drops all bytes and frees their memory.
   void Clear();
 
@@ -38,10 +35,6 @@ class MessageReader {
   enum class Next : uint8_t { kMessage, kNeedMore };
   // On kMessage, `message` is valid until the next non-const call.
   [[nodiscard]] Result<Next> Read(std::string_view* message);
-
-  // Returns the message in `bytes` if they are exactly one valid message without compression, and
-  // the reader holds no other bytes. Otherwise use Append and Read.
-  [[nodiscard]] std::optional<std::string_view> ReadInPlace(std::string_view bytes) const;
 
   // Frees the memory of the message that Read returned last.
   void DropMessage();

@@ -4,8 +4,6 @@
 #include <array>
 #include <utility>
 
-#include "net/footprint.h"
-
 namespace keel::net {
 
 namespace {
@@ -67,11 +65,6 @@ void Metadata::Clear() {
 std::optional<std::string> Metadata::FindBinary(std::string_view name) const {
   const std::optional<std::string_view> value = Find(name);
   return value ? DecodeBase64(*value) : std::nullopt;
-}
-
-void Metadata::AddTo(Footprint* footprint) const {
-  footprint->Add(text_.data(), text_.size());
-  footprint->Add(entries_.data(), entries_.size() * sizeof(Entry));
 }
 
 bool Metadata::MaySend(Field field) {

@@ -16,8 +16,6 @@
 
 namespace keel::net {
 
-class Footprint;
-
 class Metadata {
  public:
   struct Field {
@@ -63,8 +61,6 @@ class Metadata {
   [[nodiscard]] size_t MemoryBytes() const {
     return text_.capacity() + entries_.capacity() * sizeof(Entry);
   }
-
-  void AddTo(Footprint* footprint) const;
 
   // Returns whether a program may send this field. The name must be a lower-case token that neither
   // HTTP/2 nor gRPC reserves. The value must be printable ASCII without leading or trailing spaces.

@@ -1,8 +1,8 @@
 // Checks the headers of an HTTP/2 request field by field (RFC 9113, 8.2 and 8.3), and the length of
 // the body against content-length.
 //
-// An :authority may contain a slash, because Go's etcd client sends one when a user names an
-// endpoint by its URL.
+// These checks replace nghttp2's, which refuse a slash in :authority. Go's etcd client sends one
+// when a user names an endpoint by its URL.
 //
 // A plain value; each stream has one.
 #pragma once

@@ -21,8 +21,6 @@
 
 namespace keel::net {
 
-class Footprint;
-
 // The number of a connection; a transport never reuses one.
 using ConnectionId = StrongId<struct ConnectionIdTag>;
 // The number of a stream; a connection never reuses one.
@@ -77,7 +75,6 @@ class CallSink {
   [[nodiscard]] virtual bool IsSending(CallId /*call*/) const { return false; }
   // Returns whether the client has shown that it reads its connection. If not, sends it a ping.
   [[nodiscard]] virtual bool CheckClientReads(CallId /*call*/) { return true; }
-  [[nodiscard]] virtual const Footprint* FootprintOf(CallId /*call*/) const { return nullptr; }
   virtual void SetOnWritable(CallId call, std::function<void()> on_writable) = 0;
   [[nodiscard]] virtual bool TakesParts(CallId /*call*/) const { return false; }
   virtual void BeginParts(CallId /*call*/, size_t /*message_bytes*/) {}
@@ -110,8 +107,6 @@ class ServerCall {
   // the call has ended.
   [[nodiscard]] bool IsSending() const { return sink_->IsSending(id_); }
   [[nodiscard]] bool CheckClientReads() const { return sink_->CheckClientReads(id_); }
-  // Returns the memory that a reply will need, or null if it need not be prefetched.
-  [[nodiscard]] const Footprint* footprint() const { return sink_->FootprintOf(id_); }
 
   // Returns false if other calls have filled the connection's queue. OnWritable then follows.
   [[nodiscard]] bool CheckRoom() const { return sink_->CheckRoom(id_); }

@@ -105,11 +105,6 @@ void ServerSession::OnTransportClosed(const Status& reason) {
   if (chosen_ != nullptr) chosen_->OnTransportClosed(reason);
 }
 
-void ServerSession::AddTo(Footprint* footprint) const {
-  footprint->Add(this);
-  if (chosen_ != nullptr) chosen_->AddTo(footprint);
-}
-
 Session::Cut ServerSession::cut() const { return chosen_ != nullptr ? chosen_->cut() : cut_; }
 
 Session::Held ServerSession::held() const {

@@ -56,7 +56,6 @@ class ServerSession final : public Session {
   void OnTransportClosed(const Status& reason) override;
   [[nodiscard]] Cut cut() const override;
   [[nodiscard]] Held held() const override;
-  void AddTo(Footprint* footprint) const override;
 
  private:
   void Choose(Protocol protocol, uint64_t now_us);

@@ -14,7 +14,6 @@
 #include <vector>
 
 #include "base/check.h"
-#include "net/footprint.h"
 #include "net/rpc.h"
 
 namespace keel::net {
@@ -54,12 +53,6 @@ class StreamTable {
       if (slot.value != nullptr) streams.push_back(slot.stream);
     }
     return streams;
-  }
-
-  // Adds the newest stream.
-  void AddTo(Footprint* footprint) const {
-    footprint->Add(slots_.data());
-    if (!slots_.empty()) footprint->Add(slots_.back().value.get());
   }
 
   [[nodiscard]] size_t size() const { return size_; }

@@ -27,8 +27,8 @@ constexpr Http2Options kOptions = {.streams_max = 8,
 
 class Events final : public Http2Events {
  public:
-  void OnHeaders(StreamId stream, Block block, SharedMetadata fields) override {
-    KEEL_CHECK(fields->ListBytes() <= kOptions.header_list_bytes_max);
+  void OnHeaders(StreamId stream, Block block, const Metadata& fields) override {
+    KEEL_CHECK(fields.ListBytes() <= kOptions.header_list_bytes_max);
     const bool is_first = block == Block::kFirst || block == Block::kFirstTooLarge;
     if (is_first) KEEL_CHECK(open.insert(stream).second);
     KEEL_CHECK(open.contains(stream));

@@ -215,7 +215,6 @@ TEST_F(GrpcClientSessionTest, ASlowReaderGetsTheWholeResponse) {
   EXPECT_EQ(log.done, 1);
 }
 
-// A new call reuses the memory of an ended one, but must not see its data.
 TEST_F(GrpcClientSessionTest, ACallDoesNotSeeTheDataOfAnEarlierOne) {
   CallLog first;
   (void)Begin(&first, {.path = "/a.B/C", .compress = true}, kClientNowUs + 1'000);

@@ -40,6 +40,14 @@ TEST(FloodGuard, AllowsTwoEarlyPingsAndResetsAfterWork) {
   EXPECT_STREQ(guard.OnPing(6), "too_many_pings");
 }
 
+TEST(FloodGuard, SavesUpAtMostOneFreeResetForEachStream) {
+  FloodGuard guard({.streams_max = 2, .resets = {.burst = 2, .per_second = 1}});
+  for (int i = 0; i < 10; ++i) guard.AllowReset();
+  for (int i = 0; i < 4; ++i) EXPECT_EQ(guard.OnReset(1), nullptr);
+  EXPECT_EQ(guard.wasteful_frames(), 2u);
+  EXPECT_STREQ(guard.OnReset(1), "too_many_resets");
+}
+
 TEST(Keepalive, PingsAfterSilenceThenGivesUp) {
   Keepalive keepalive({.interval_us = 100, .timeout_us = 10}, 1000);
   EXPECT_EQ(keepalive.NextWakeUs(), 1100u);

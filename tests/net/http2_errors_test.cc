@@ -25,10 +25,12 @@ std::string OpenRequest(uint32_t stream, uint8_t flags = frames::kEndHeaders) {
 struct Offence {
   std::string bytes;
   Http2Error error;
+  uint32_t last_stream = 1;  // that the GOAWAY names
 };
 
 TEST(Http2Errors, AnErrorOfTheConnectionHasItsCode) {
   using enum Http2Error;
+  const std::string end = frames::Data(1, "", frames::kEndStream);
   const Offence offences[] = {
       {frames::Data(3, "on a stream that is not open"), kProtocolError},
       {frames::Data(1, "\x05too", /*flags=*/8), kProtocolError},
@@ -36,7 +38,9 @@ TEST(Http2Errors, AnErrorOfTheConnectionHasItsCode) {
       {frames::Data(1, std::string(16'385, 'x')), kFrameSizeError},
       {frames::WindowUpdate(3, 1), kProtocolError},
       {frames::WindowUpdate(0, 0x7fffffff), kFlowControlError},
-      {frames::WindowUpdate(1, 0x7fff0000) + SettingsFrame(4, 100'000), kFlowControlError},
+      {end + frames::Data(1, "late"), kStreamClosed},
+      {end + frames::Headers(1, {{"x", "late"}}), kStreamClosed},
+      {Encode({frames::kSettings, 0, 0, std::string(33 * 6, '\x7f')}), kEnhanceYourCalm},
       {SettingsFrame(2, 2), kProtocolError},
       {SettingsFrame(4, 0x80000000), kFlowControlError},
       {SettingsFrame(5, 16'383), kProtocolError},
@@ -45,10 +49,10 @@ TEST(Http2Errors, AnErrorOfTheConnectionHasItsCode) {
       {Encode({frames::kRstStream, 0, 1, "123"}), kFrameSizeError},
       {Encode({frames::kGoAway, 0, 0, "1234567"}), kFrameSizeError},
       {Encode({/*PUSH_PROMISE*/ 5, frames::kEndHeaders, 1, BigEndian32(2)}), kProtocolError},
-      {Encode({frames::kHeaders, /*PRIORITY*/ 0x24, 3, "1234"}), kProtocolError},
-      {Encode({frames::kHeaders, frames::kEndHeaders, 3, "\xff\x7f"}), kCompressionError},
-      {OpenRequest(3, 0) + frames::Ping(), kProtocolError},
-      {OpenRequest(3, 0) + Encode({frames::kContinuation, 0, 1, ""}), kProtocolError},
+      {Encode({frames::kHeaders, /*PRIORITY*/ 0x24, 3, "1234"}), kFrameSizeError},
+      {Encode({frames::kHeaders, frames::kEndHeaders, 3, "\xff\x7f"}), kCompressionError, 3},
+      {OpenRequest(3, 0) + frames::Ping(), kProtocolError, 3},
+      {OpenRequest(3, 0) + Encode({frames::kContinuation, 0, 1, ""}), kProtocolError, 3},
   };
   for (const Offence& offence : offences) {
     SCOPED_TRACE(&offence - offences);
@@ -59,33 +63,53 @@ TEST(Http2Errors, AnErrorOfTheConnectionHasItsCode) {
     ASSERT_FALSE(sent.empty());
     ASSERT_EQ(sent.back().type, frames::kGoAway);
     EXPECT_EQ(sent.back().payload.substr(0, 8),
-              BigEndian32(1) + BigEndian32(static_cast<uint32_t>(offence.error)));
+              BigEndian32(offence.last_stream) + BigEndian32(static_cast<uint32_t>(offence.error)));
     EXPECT_TRUE(server.session.WantsClose());
   }
 }
 
 TEST(Http2Errors, AnErrorOfOneStreamLeavesTheConnectionOpen) {
   using enum Http2Error;
-  const std::string end = frames::Data(1, "", frames::kEndStream);
+  const std::string more = frames::Data(1, "ignored");
   const Offence offences[] = {
-      {end + frames::Data(1, "late"), kStreamClosed},
-      {end + frames::Headers(1, {{"x", "late"}}), kStreamClosed},
-      {frames::Headers(1, {{"x", "trailers that do not end the stream"}}), kProtocolError},
+      {frames::Headers(1, {{"x", "trailers that do not end the stream"}}) + more, kProtocolError},
       {OpenRequest(1, frames::kEndHeaders | frames::kEndStream), kProtocolError},
-      {frames::WindowUpdate(1, 0x7fffffff), kFlowControlError},
   };
   for (const Offence& offence : offences) {
     SCOPED_TRACE(&offence - offences);
     frames::Server server;
     server.SendPreface();
-    server.session.Receive(OpenRequest(1) + offence.bytes + frames::Data(1, "ignored"), kNowUs);
+    server.session.Receive(OpenRequest(1) + offence.bytes, kNowUs);
     const std::vector<frames::Frame> sent = server.Frames();
     ASSERT_EQ(sent.size(), 1u);
+    EXPECT_GT(server.session.wasteful_frames(), 0u);
     EXPECT_EQ(sent[0].type, frames::kRstStream);
     EXPECT_EQ(sent[0].payload, BigEndian32(static_cast<uint32_t>(offence.error)));
     EXPECT_EQ(server.events.data, "");
     EXPECT_EQ(server.session.streams(), 0u);
     EXPECT_FALSE(server.session.WantsClose());
+  }
+}
+
+// nghttp2 1.52 resets the stream, and 1.68 closes the connection. RFC 9113 allows both.
+TEST(Http2Errors, AWindowThatGrowsTooLargeEndsItsStream) {
+  for (const std::string& input : {frames::WindowUpdate(1, 0x7fff0000) + SettingsFrame(4, 100'000),
+                                   frames::WindowUpdate(1, 0x7fffffff)}) {
+    frames::Server server;
+    server.SendPreface();
+    server.session.Receive(OpenRequest(1) + input + frames::Data(1, "ignored"), kNowUs);
+    const std::vector<frames::Frame> sent = server.Frames();
+    ASSERT_FALSE(sent.empty());
+    const std::string code = BigEndian32(static_cast<uint32_t>(Http2Error::kFlowControlError));
+    EXPECT_EQ(server.events.data, "");
+    if (server.session.WantsClose()) {
+      EXPECT_EQ(sent.back().type, frames::kGoAway);
+      EXPECT_EQ(sent.back().payload.substr(4, 4), code);
+    } else {
+      EXPECT_EQ(Encode(sent.back()), Encode({frames::kRstStream, 0, 1, code}));
+      EXPECT_EQ(server.session.streams(), 0u);
+      EXPECT_EQ(server.session.wasteful_frames(), 1u);
+    }
   }
 }
 

@@ -56,7 +56,7 @@ TEST(Http2Flood, ResetsAfterAResponseOrAfterALongWaitAreNoFlood) {
       server.session.Respond(StreamId(stream), frames::kOk, false);
     }
     // Every other reset crosses the end of its stream.
-    if (stream % 4 == 1) server.session.End(StreamId(stream), nullptr);
+    if (stream % 4 == 1) server.session.End(StreamId(stream), {});
     ASSERT_EQ(GoAwayReason(&server), "") << stream;
     server.session.Receive(frames::RstStream(stream, 8), now_us);
   }
@@ -247,6 +247,7 @@ TEST(Http2Flood, EndlessContinuationsCloseTheConnection) {
     ++taken;
   }
   EXPECT_LE(taken, 10);
+  EXPECT_EQ(server.session.failure_reason(), "request_too_large");
   EXPECT_TRUE(server.events.lines.empty());
 }
 
@@ -274,6 +275,7 @@ TEST(Http2Flood, UnreadPingRepliesAreBounded) {
     ++pings;
   }
   EXPECT_LE(pings, 2000);
+  EXPECT_EQ(server.session.failure_reason(), "frame_flood");
 }
 
 }  // namespace

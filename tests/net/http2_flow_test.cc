@@ -91,6 +91,34 @@ TEST(Http2Flow, StreamsShareTheConnectionFairly) {
   EXPECT_GE(BytesOf(sent, 3), 30'000u);
 }
 
+TEST(Http2Flow, AClientsStreamsTakeTurnsWhileTheWindowOpensInSteps) {
+  frames::Recorder events;
+  Http2Session client({.role = Http2Role::kClient}, &events, kNowUs);
+  (void)Produced(&client);
+  const std::string window = std::string({'\0', '\4'}) + frames::BigEndian32(1'000'000);
+  client.Receive(frames::Encode({.type = frames::kSettings, .payload = window}), kNowUs);
+  for (int i = 0; i < 2; ++i) {
+    const StreamId stream = *client.Request(frames::GrpcRequest("/a.B/C"));
+    (void)client.Send(stream, {.body = Payload::Of(std::string(200'000, 'l'))});
+  }
+  EXPECT_EQ(BytesOf(frames::Cut(Produced(&client)), 1), 32'768u);
+  for (const uint32_t stream : {1, 3, 1, 3}) {
+    client.Receive(frames::WindowUpdate(0, 1000), kNowUs);
+    EXPECT_EQ(BytesOf(frames::Cut(Produced(&client)), stream), 1000u);
+  }
+}
+
+TEST(Http2Flow, TrailersNeedNoWindow) {
+  frames::Server server;
+  server.SendPreface();
+  OpenStream(&server, 1);
+  (void)server.session.Send(StreamId(1), {.body = Payload::Of(std::string(65'535, 'l'))});
+  EXPECT_EQ(BytesOf(server.Frames(), 1), 65'535u);
+  const Metadata::Field trailers[] = {{"grpc-status", "0"}};
+  server.session.End(StreamId(1), Metadata(trailers));
+  EXPECT_TRUE(server.Frames().at(0).EndsStream());
+}
+
 TEST(Http2Flow, AFullSocketStopsTheFraming) {
   frames::Server server({.stream_queue_bytes_max = 4'000'000, .output_bytes_max = 50'000});
   server.SendPreface();

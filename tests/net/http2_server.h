@@ -15,10 +15,10 @@ inline constexpr uint64_t kNowUs = 1'000'000;
 // Records events as lines, and consumes the data unless `consume` is false.
 class Recorder final : public Http2Events {
  public:
-  void OnHeaders(StreamId stream, Block block, SharedMetadata fields) override {
+  void OnHeaders(StreamId stream, Block block, const Metadata& fields) override {
     const char* const kinds[] = {"headers", "trailers", "too-large"};
     Line(stream, kinds[static_cast<int>(block)]);
-    last_fields = *fields;
+    last_fields = fields;
   }
   void OnData(StreamId stream, std::string_view bytes) override {
     data += bytes;

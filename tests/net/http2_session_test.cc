@@ -79,7 +79,7 @@ TEST(Http2Session, SendsTheFramesOfAResponseInOrder) {
             WriteResult::kMore);
   Metadata trailers;
   trailers.Add({"grpc-status", "0"});
-  server.session.End(stream, std::make_shared<Metadata>(trailers));
+  server.session.End(stream, trailers);
   const std::vector<frames::Frame> sent = server.Frames();
   ASSERT_EQ(sent.size(), 3u);
   EXPECT_EQ(sent[0].type, frames::kHeaders);
@@ -134,13 +134,18 @@ TEST(Http2Session, ReportsHeadersThatAreTooLarge) {
 
 TEST(Http2Session, RefusesStreamsBeyondTheLimit) {
   frames::Server server({.streams_max = 2});
-  // The limit binds the peer only after it has acknowledged the SETTINGS.
   server.SendPreface();
-  server.session.Receive(frames::Encode({.type = frames::kSettings, .flags = frames::kAck}),
-                         kNowUs);
   for (const uint32_t stream : {1, 3, 5}) {
     server.session.Receive(frames::Headers(stream, frames::GrpcRequest("/a.B/C")), kNowUs);
   }
+  EXPECT_EQ(Produced(&server.session), frames::RstStream(5, 7));
+  EXPECT_EQ(server.session.wasteful_frames(), 1u);
+  // A peer that has acknowledged the SETTINGS knows the limit.
+  server.session.Receive(frames::Encode({.type = frames::kSettings, .flags = frames::kAck}) +
+                             frames::Headers(7, frames::GrpcRequest("/a.B/C")),
+                         kNowUs);
+  EXPECT_EQ(frames::Of(server.Frames(), frames::kGoAway).size(), 1u);
+  EXPECT_TRUE(server.session.WantsClose());
   EXPECT_EQ(server.events.lines, (std::vector<std::string>{"1 headers", "3 headers"}));
   EXPECT_EQ(server.session.streams(), 2u);
 }
@@ -262,6 +267,25 @@ TEST(Http2Session, IgnoresTheResetOfACallThatWasNeverSent) {
     ASSERT_EQ(server.session.failure(), "") << step;
     ASSERT_EQ(server.session.streams(), 2U) << step;
   }
+}
+
+TEST(Http2Session, ADrainingClientSendsItsGoAwayAfterItsLastRequest) {
+  frames::Recorder events;
+  Http2Session client({.role = Http2Role::kClient}, &events, kNowUs);
+  (void)Produced(&client);
+  const std::string one_stream = std::string({'\0', '\3'}) + frames::BigEndian32(1);
+  client.Receive(frames::Encode({.type = frames::kSettings, .payload = one_stream}), kNowUs);
+  for (int i = 0; i < 2; ++i) client.End(*client.Request(frames::GrpcRequest("/a.B/C")), {});
+  client.StartDrain(kNowUs);
+  for (const uint32_t stream : {1, 3}) {
+    const std::vector<frames::Frame> sent = frames::Cut(Produced(&client));
+    EXPECT_EQ(frames::Of(sent, frames::kHeaders).size(), 1u);
+    EXPECT_EQ(frames::Of(sent, frames::kGoAway).size(), stream == 3 ? 1u : 0u);
+    EXPECT_FALSE(client.WantsClose());
+    client.Receive(frames::Headers(stream, {kOk[0]}, frames::kEndHeaders | frames::kEndStream),
+                   kNowUs);
+  }
+  EXPECT_TRUE(client.WantsClose());
 }
 
 TEST(Http2Session, PingsASilentPeerThenGivesUp) {

@@ -144,20 +144,5 @@ TEST(Gzip, AcceptsExactlyOneStream) {
   EXPECT_EQ(Gunzip(good, 4).status().code(), Code::kResourceExhausted);
 }
 
-TEST(MessageReader, ReadsInPlaceOnlyOneWholePlainMessage) {
-  MessageReader reader({.message_bytes_max = 5, .encoding = MessageReader::Encoding::kGzip});
-  const std::string hello = Message("hello");
-  ASSERT_EQ(reader.ReadInPlace(hello), "hello");
-  EXPECT_EQ(reader.ReadInPlace(hello)->data(), hello.data() + MessageHead::kBytes);
-  EXPECT_EQ(reader.ReadInPlace(Message("")), "");
-  for (const std::string& bytes :
-       {std::string(), hello.substr(0, 3), hello.substr(0, 9), hello + "x", hello + hello,
-        Message("too long"), Message("hello", /*compressed=*/true)}) {
-    EXPECT_EQ(reader.ReadInPlace(bytes), std::nullopt) << bytes;
-  }
-  reader.Append(hello.substr(0, 1));
-  EXPECT_EQ(reader.ReadInPlace(hello), std::nullopt);
-}
-
 }  // namespace
 }  // namespace keel::net

@@ -8,6 +8,7 @@
 
 #include "base/check.h"
 #include "base/coding.h"
+#include "base/text.h"
 
 namespace keel::backup {
 
@@ -24,13 +25,6 @@ std::string NonceOf(uint64_t number) {
   std::string nonce(kNonceBytes - sizeof(number), '\0');
   AppendFixed64(&nonce, number);
   return nonce;
-}
-
-int HexDigit(char digit) {
-  if (digit >= '0' && digit <= '9') return digit - '0';
-  if (digit >= 'a' && digit <= 'f') return digit - 'a' + 10;
-  if (digit >= 'A' && digit <= 'F') return digit - 'A' + 10;
-  return -1;
 }
 
 }  // namespace
@@ -71,8 +65,8 @@ std::optional<std::string> ParseKey(std::string_view text) {
   if (text.size() != 2 * kKeyBytes) return std::nullopt;
   std::string key;
   for (size_t i = 0; i < text.size(); i += 2) {
-    const int high = HexDigit(text[i]);
-    const int low = HexDigit(text[i + 1]);
+    const int high = HexDigitValue(text[i]);
+    const int low = HexDigitValue(text[i + 1]);
     if (high < 0 || low < 0) return std::nullopt;
     key.push_back(static_cast<char>(high * 16 + low));
   }

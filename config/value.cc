@@ -4,6 +4,7 @@
 #include <nlohmann/json.hpp>
 
 #include "base/bytes.h"
+#include "base/text.h"
 
 namespace keel::config {
 
@@ -84,25 +85,11 @@ class ValueBuilder {
   size_t count_ = 0;
 };
 
-void AppendJsonString(std::string_view text, std::string* out) {
-  constexpr std::string_view kEscaped = "\"\\\n\r\t";
-  constexpr std::string_view kLetters = "\"\\nrt";
-  *out += '"';
-  for (const char c : text) {
-    if (const size_t at = kEscaped.find(c); at != std::string_view::npos) {
-      *out += {'\\', kLetters[at]};
-    } else if (static_cast<unsigned char>(c) < 0x20) {
-      *out += "\\u00" + Hex({&c, 1});
-    } else {
-      *out += c;
-    }
-  }
-  *out += '"';
-}
-
 // `line` is the text that starts a line at this depth. It is empty in the compact style.
 void AppendJson(const Value& value, const std::string& line, std::string* out) {
-  if (value.kind == Value::Kind::kString) return AppendJsonString(value.text, out);
+  if (value.kind == Value::Kind::kString) {
+    return AppendJsonString(out, value.text, JsonEscapes::kRequired);
+  }
   if (value.is_scalar()) {
     *out += value.text;
     return;
@@ -114,7 +101,7 @@ void AppendJson(const Value& value, const std::string& line, std::string* out) {
   for (size_t i = 0; i < count; ++i) {
     *out += (i == 0 ? "" : ",") + inner;
     if (is_map) {
-      AppendJsonString(value.members[i].name, out);
+      AppendJsonString(out, value.members[i].name, JsonEscapes::kRequired);
       *out += line.empty() ? ":" : ": ";
     }
     AppendJson(is_map ? value.members[i].value : value.items[i], inner, out);

@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "base/numbers.h"
+#include "base/text.h"
 #include "net/close_reasons.h"
 
 namespace keel::net {
@@ -18,14 +19,6 @@ namespace http = boost::beast::http;
 namespace {
 
 std::string_view View(boost::beast::string_view text) { return {text.data(), text.size()}; }
-
-std::string LowerCase(std::string_view text) {
-  std::string lower(text);
-  for (char& c : lower) {
-    if (c >= 'A' && c <= 'Z') c = static_cast<char>(c - 'A' + 'a');
-  }
-  return lower;
-}
 
 // Returns the reason for closing that belongs to the status of a refused request.
 Session::Cut CutOf(int status) {

@@ -4,22 +4,11 @@
 #include <array>
 #include <utility>
 
+#include "base/text.h"
+
 namespace keel::net {
 
 namespace {
-
-constexpr std::string_view kDigits =
-    "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-
-constexpr std::array<int8_t, 256> MakeValues() {
-  std::array<int8_t, 256> values{};
-  for (int8_t& value : values) value = -1;
-  for (size_t i = 0; i < kDigits.size(); ++i) {
-    values[static_cast<uint8_t>(kDigits[i])] = static_cast<int8_t>(i);
-  }
-  return values;
-}
-constexpr std::array<int8_t, 256> kValues = MakeValues();
 
 bool IsNameByte(char c) {
   return (c >= 'a' && c <= 'z') || (c >= '0' && c <= '9') || c == '-' || c == '_' || c == '.';
@@ -81,46 +70,6 @@ bool operator==(const Metadata& a, const Metadata& b) {
     if (a[i].name != b[i].name || a[i].value != b[i].value) return false;
   }
   return true;
-}
-
-std::string EncodeBase64(std::string_view bytes) {
-  std::string text;
-  text.reserve((bytes.size() * 4 + 2) / 3);
-  uint32_t bits = 0;
-  uint32_t held = 0;
-  for (const char byte : bytes) {
-    bits = (bits << 8) | static_cast<uint8_t>(byte);
-    held += 8;
-    while (held >= 6) {
-      held -= 6;
-      text.push_back(kDigits[(bits >> held) & 63]);
-    }
-  }
-  if (held > 0) text.push_back(kDigits[(bits << (6 - held)) & 63]);
-  return text;
-}
-
-std::optional<std::string> DecodeBase64(std::string_view text) {
-  if (text.size() % 4 == 0) {
-    if (text.ends_with('=')) text.remove_suffix(1);
-    if (text.ends_with('=')) text.remove_suffix(1);
-  }
-  if (text.size() % 4 == 1) return std::nullopt;
-  std::string bytes;
-  bytes.reserve(text.size() * 3 / 4);
-  uint32_t bits = 0;
-  uint32_t held = 0;
-  for (const char digit : text) {
-    const int8_t value = kValues[static_cast<uint8_t>(digit)];
-    if (value < 0) return std::nullopt;
-    bits = (bits << 6) | static_cast<uint32_t>(value);
-    held += 6;
-    if (held >= 8) {
-      held -= 8;
-      bytes.push_back(static_cast<char>((bits >> held) & 0xff));
-    }
-  }
-  return bytes;
 }
 
 }  // namespace keel::net

@@ -86,8 +86,4 @@ class Metadata {
   uint64_t name_filter_ = 0;
 };
 
-// Base64 as gRPC uses it: written without padding, read with or without.
-[[nodiscard]] std::string EncodeBase64(std::string_view bytes);
-[[nodiscard]] std::optional<std::string> DecodeBase64(std::string_view text);
-
 }  // namespace keel::net

@@ -3,6 +3,7 @@
 
 #include <string>
 
+#include "base/text.h"
 #include "net/url.h"
 #include "server/flags.h"
 

@@ -7,7 +7,6 @@
 #include <yaml-cpp/yaml.h>
 
 #include <algorithm>
-#include <cctype>
 #include <cstddef>
 #include <fstream>
 #include <map>
@@ -21,6 +20,7 @@
 
 #include "api/version.h"
 #include "base/result.h"
+#include "base/text.h"
 #include "server/config.h"
 #include "server/flags.h"
 
@@ -191,13 +191,10 @@ Result<std::string> ReadFile(const std::string& path) {
 }
 
 std::vector<std::string> ArgumentsInFlagFile(const std::string& text) {
-  constexpr std::string_view kSpace = " \t\r";
-  std::istringstream stream(text);
   std::vector<std::string> arguments;
-  for (std::string line; std::getline(stream, line);) {
-    line.erase(0, line.find_first_not_of(kSpace));
-    line.erase(line.find_last_not_of(kSpace) + 1);
-    if (!line.empty() && !line.starts_with('#')) arguments.push_back(line);
+  for (const std::string& line : Split(text, '\n')) {
+    const std::string_view argument = Trim(line);
+    if (!argument.empty() && !argument.starts_with('#')) arguments.emplace_back(argument);
   }
   return arguments;
 }
@@ -280,10 +277,9 @@ Status ReadArguments(std::vector<std::string> arguments, std::string* text_to_pr
 }
 
 // The flag that a variable stands for; empty: none.
-std::string NameOfVariable(std::string variable) {
+std::string NameOfVariable(const std::string& variable) {
   if (!variable.starts_with("KEEL_") && !variable.starts_with("ETCD_")) return {};
-  for (char& c : variable) c = static_cast<char>(std::tolower(static_cast<unsigned char>(c)));
-  return NormalizeName(variable.substr(5));
+  return NormalizeName(LowerCase(variable.substr(5)));
 }
 
 Status ReadEnvironment(const Environment& environment, Notes* notes) {

@@ -5,12 +5,12 @@
 #include <algorithm>
 #include <cstdint>
 #include <optional>
-#include <sstream>
 #include <string>
 #include <string_view>
 #include <vector>
 
 #include "base/numbers.h"
+#include "base/text.h"
 #include "server/auth/tokens.h"
 #include "server/file_limit.h"
 
@@ -366,15 +366,6 @@ void LimitRequests(Config* config) {
 }
 
 }  // namespace
-
-std::vector<std::string> SplitList(const std::string& list) {
-  std::vector<std::string> elements;
-  std::istringstream stream(list);
-  for (std::string element; std::getline(stream, element, ',');) {
-    if (!element.empty()) elements.push_back(element);
-  }
-  return elements;
-}
 
 Result<Config> MakeConfig() {
   Config config = {

@@ -34,7 +34,4 @@ using Environment = std::map<std::string, std::string>;  // maps variable names 
 // Fills the tracing options of `config` from the flags. MakeConfig calls it.
 [[nodiscard]] Status SetTracing(Config* config);
 
-// Splits a list at its commas and drops empty elements.
-[[nodiscard]] std::vector<std::string> SplitList(const std::string& list);
-
 }  // namespace keel::server

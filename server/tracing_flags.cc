@@ -2,12 +2,12 @@
 #include <gflags/gflags.h>
 
 #include <algorithm>
-#include <cctype>
 #include <cstdint>
 #include <string>
 #include <string_view>
 #include <utility>
 
+#include "base/text.h"
 #include "net/metadata.h"
 #include "net/url.h"
 #include "server/api/tracer.h"
@@ -69,8 +69,7 @@ Status FillCollector(std::string_view url, TracingConfig* tracing) {
 Status FillCollectorHeaders(TracingConfig* tracing) {
   for (const std::string& header : SplitList(FLAGS_distributed_tracing_headers)) {
     const size_t equals = header.find('=');
-    std::string name = header.substr(0, equals);
-    for (char& c : name) c = static_cast<char>(std::tolower(static_cast<unsigned char>(c)));
+    const std::string name = LowerCase(header.substr(0, equals));
     const std::string value = header.substr(equals + 1);
     if (equals == std::string::npos || !net::Metadata::MaySend({name, value})) {
       return InvalidArgument(

@@ -3,6 +3,7 @@
 #include <cstdarg>
 #include <cstdio>
 
+#include "base/text.h"
 #include "jepsen/checker/print.h"
 
 namespace keel::jepsen {
@@ -68,9 +69,7 @@ std::string DamageLines(const RunResult& result) {
 std::string LeftOutLines(const ChaosArguments& arguments) {
   std::string text;
   for (const LeftOut& left_out : FaultsLeftOut(arguments)) {
-    std::string names;
-    for (const std::string& name : left_out.faults) names += (names.empty() ? "" : ", ") + name;
-    text += "not supported here: " + names + ": " + left_out.why + "\n";
+    text += "not supported here: " + Join(left_out.faults, ", ") + ": " + left_out.why + "\n";
   }
   return text;
 }

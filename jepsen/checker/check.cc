@@ -4,6 +4,8 @@
 #include <array>
 #include <set>
 
+#include "base/text.h"
+
 namespace keel::jepsen {
 namespace {
 
@@ -83,12 +85,6 @@ const Checker* FindChecker(std::string_view name) {
   return found == kCheckers.end() ? nullptr : found;
 }
 
-std::string JoinedNames(const auto& names) {
-  std::string text;
-  for (const auto& name : names) text += (text.empty() ? "" : ", ") + std::string(name);
-  return text;
-}
-
 void Summarise(std::vector<Judgement> judgements, Report* report) {
   report->part_count = judgements.size();
   for (Judgement& judgement : judgements) {
@@ -138,8 +134,8 @@ Result<std::string> InferModel(std::span<const Operation> operations) {
   }
   std::vector<std::string_view> models;
   for (const ModelEntry& entry : Models()) models.push_back(entry.name);
-  return InvalidArgument("no model supports all of the functions " + JoinedNames(names) +
-                         "; choose one with --model: " + JoinedNames(models));
+  return InvalidArgument("no model supports all of the functions " + Join(names, ", ") +
+                         "; choose one with --model: " + Join(models, ", "));
 }
 
 Result<Report> Check(const PairedHistory& history, const CheckOptions& options) {
@@ -156,7 +152,7 @@ Result<Report> Check(const PairedHistory& history, const CheckOptions& options) 
     std::vector<std::string_view> models;
     for (const ModelEntry& entry : Models()) models.push_back(entry.name);
     return InvalidArgument("unknown model '" + report.model +
-                           "'; choose from: " + JoinedNames(models));
+                           "'; choose from: " + Join(models, ", "));
   }
   CheckRequest question;
   question.operations = history.operations;

@@ -7,6 +7,7 @@
 #include <numeric>
 
 #include "base/check.h"
+#include "base/text.h"
 #include "jepsen/history/edn_reader.h"
 
 namespace keel::jepsen {
@@ -22,19 +23,6 @@ regex_t CompilePattern(const char* text) {
 bool MatchesPattern(const std::string& text, const regex_t& pattern) {
   return text.find('\0') == std::string::npos &&
          ::regexec(&pattern, text.c_str(), 0, nullptr, 0) == 0;
-}
-
-void AppendUtf8(uint32_t code, std::string* out) {
-  if (code < 0x80) {
-    out->push_back(static_cast<char>(code));
-  } else if (code < 0x800) {
-    out->push_back(static_cast<char>(0xC0 | (code >> 6)));
-    out->push_back(static_cast<char>(0x80 | (code & 0x3F)));
-  } else {
-    out->push_back(static_cast<char>(0xE0 | (code >> 12)));
-    out->push_back(static_cast<char>(0x80 | ((code >> 6) & 0x3F)));
-    out->push_back(static_cast<char>(0x80 | (code & 0x3F)));
-  }
 }
 
 // Parses exactly four hexadecimal digits. Returns -1 if the text has any other form.
@@ -101,7 +89,7 @@ Status EdnReader::ReadEscape(std::string* out) {
     case 'u': {
       const int32_t code = ParseHex(text_.substr(std::min(at_, text_.size()), 4));
       if (code < 0) return ErrorAt(start, "\\u needs four hexadecimal digits");
-      AppendUtf8(static_cast<uint32_t>(code), out);
+      AppendUtf8(out, static_cast<uint32_t>(code));
       at_ += 4;
       return {};
     }
@@ -137,7 +125,7 @@ Result<Value> EdnReader::ReadCharacter() {
     const int32_t code = ParseHex(name.substr(1));
     if (code < 0) return ErrorAt(start, "\\u needs four hexadecimal digits");
     value.text.clear();
-    AppendUtf8(static_cast<uint32_t>(code), &value.text);
+    AppendUtf8(&value.text, static_cast<uint32_t>(code));
   } else if (name.size() > 1 && static_cast<unsigned char>(name[0]) < 0x80) {
     return ErrorAt(start, "unknown character \\" + std::string(name));
   }

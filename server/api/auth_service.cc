@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "api/etcdserverpb/auth.pb.h"
+#include "base/text.h"
 #include "net/metadata.h"
 #include "server/api/add_services.h"
 #include "server/api/methods.h"
@@ -283,7 +284,7 @@ void UserAdd(const std::shared_ptr<Passwords>& passwords, const PartsPtr& parts,
     return ProposeAuth<pb::AuthUserAddResponse>(parts, std::move(op), caller, reply);
   }
   if (message.password().empty() && !message.hashedpassword().empty()) {
-    const auto hash = net::DecodeBase64(message.hashedpassword());
+    const auto hash = DecodeBase64(message.hashedpassword());
     if (!hash.has_value()) return reply.Fail(StatusOf(ApiError::kBadRequest));
     op.secret = *hash;
     return ProposeAuth<pb::AuthUserAddResponse>(parts, std::move(op), caller, reply);
@@ -300,7 +301,7 @@ void UserChangePassword(const std::shared_ptr<Passwords>& passwords, const Parts
   if (!message.password().empty()) {
     return passwords->SetPassword<Response>(message.password(), std::move(op), caller, reply);
   }
-  const auto hash = net::DecodeBase64(message.hashedpassword());
+  const auto hash = DecodeBase64(message.hashedpassword());
   if (!hash.has_value()) return reply.Fail(StatusOf(ApiError::kBadRequest));
   op.secret = hash->empty() ? "!" : *hash;  // no password has the hash "!"
   ProposeAuth<Response>(parts, std::move(op), caller, reply);

@@ -18,7 +18,7 @@
 #include <utility>
 #include <vector>
 
-#include "net/metadata.h"
+#include "base/text.h"
 #include "server/auth/secrets.h"
 
 namespace keel::auth {
@@ -56,25 +56,6 @@ namespace {
 
 const unsigned char* Bytes(std::string_view text) {
   return reinterpret_cast<const unsigned char*>(text.data());
-}
-
-// JWT uses the alphabet of base64 that is safe in URLs.
-std::string EncodeUrlBase64(std::string_view bytes) {
-  std::string text = net::EncodeBase64(bytes);
-  std::replace(text.begin(), text.end(), '+', '-');
-  std::replace(text.begin(), text.end(), '/', '_');
-  return text;
-}
-
-std::optional<std::string> DecodeUrlBase64(std::string_view text) {
-  if (text.find_first_of("+/=") != std::string_view::npos) return std::nullopt;
-  std::string plain(text);
-  std::replace(plain.begin(), plain.end(), '-', '+');
-  std::replace(plain.begin(), plain.end(), '_', '/');
-  std::optional<std::string> bytes = net::DecodeBase64(plain);
-  // Bits that the text does not need must be 0, so that each token has one spelling only.
-  if (bytes.has_value() && EncodeUrlBase64(*bytes) != text) return std::nullopt;
-  return bytes;
 }
 
 using Object = google::protobuf::Struct;

@@ -6,7 +6,7 @@
 #include <utility>
 
 #include "base/numbers.h"
-#include "net/metadata.h"
+#include "base/text.h"
 #include "server/auth/secrets.h"
 
 namespace keel::auth {
@@ -22,7 +22,7 @@ constexpr uint64_t kTtlMsMin = 1'000;
 // revision, the expiry time, the user, and the signature of all these.
 constexpr size_t kParts = 5;
 
-std::optional<std::array<std::string_view, kParts>> Split(std::string_view token) {
+std::optional<std::array<std::string_view, kParts>> SplitToken(std::string_view token) {
   std::array<std::string_view, kParts> parts;
   for (size_t i = 0; i + 1 < kParts; ++i) {
     const size_t dot = token.find('.');
@@ -35,7 +35,7 @@ std::optional<std::array<std::string_view, kParts>> Split(std::string_view token
 }
 
 std::string Signature(const std::string& key, std::string_view text) {
-  return net::EncodeBase64(Mac({.key = key, .bytes = text}).substr(0, kMacBytes));
+  return EncodeBase64(Mac({.key = key, .bytes = text}).substr(0, kMacBytes));
 }
 
 Result<std::string> ReadFile(const std::string& path) {
@@ -91,7 +91,7 @@ Result<std::string> Tokens::Make(const Login& login, const kv::AuthState& auth) 
   }
   const std::string text = std::to_string(login.applied.value()) + "." +
                            std::to_string(login.auth_revision.value()) + "." +
-                           std::to_string(expires_ms) + "." + net::EncodeBase64(login.user);
+                           std::to_string(expires_ms) + "." + EncodeBase64(login.user);
   return text + "." + Signature(auth.token_key(), text);
 }
 
@@ -130,14 +130,14 @@ std::optional<Tokens::Identity> Tokens::Check(std::string_view token, const kv::
 
 std::optional<Tokens::Known> Tokens::CheckSimple(std::string_view token,
                                                  const kv::AuthState& auth) const {
-  const auto parts = Split(token);
+  const auto parts = SplitToken(token);
   if (!parts.has_value() || auth.token_key().empty()) return std::nullopt;
   const auto& [applied, revision, expires, user, signature] = *parts;
   const std::string_view text = token.substr(0, token.size() - signature.size() - 1);
   if (!SameSecret(signature, Signature(auth.token_key(), text))) return std::nullopt;
   const auto auth_revision = ParseNumber<uint64_t>(revision);
   const auto expires_ms = ParseNumber<uint64_t>(expires);
-  const auto name = net::DecodeBase64(user);
+  const auto name = DecodeBase64(user);
   if (!auth_revision.has_value() || !expires_ms.has_value() || !name.has_value()) {
     return std::nullopt;
   }

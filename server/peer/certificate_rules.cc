@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/text.h"
 #include "net/url.h"
 
 namespace keel::peers {
@@ -24,9 +25,7 @@ Status CheckIsForMember(const net::tls::PeerCertificate* shown, const TlsOptions
     return address.ok() && (!address->path.empty() || shown->IsFor(address->host));
   };
   if (std::ranges::any_of(peer_urls, is_for)) return {};
-  std::string text;
-  for (const std::string& host : hosts) text += (text.empty() ? "" : ", ") + host;
-  return PermissionDenied("the certificate is valid for " + text +
+  return PermissionDenied("the certificate is valid for " + Join(hosts, ", ") +
                           ", but not for the peer URLs of the member");
 }
 

@@ -1,4 +1,5 @@
 #include "server/auth/jwt.h"
+#include "base/text.h"
 
 #include <gtest/gtest.h>
 #include <openssl/bio.h>
@@ -94,8 +95,8 @@ TEST(Jwt, TheTokenDoesNotChooseTheMethod) {
   const auto verifier = Make({.method = "RS256", .public_key = keys.public_key});
   const auto forger = Make({.method = "HS256", .private_key = keys.public_key});
   EXPECT_FALSE(verifier->Verify(forger->Sign(kClaims).value()).has_value());
-  const std::string claims = net::EncodeBase64(R"({"username":"root","revision":9})");
-  const std::string none = net::EncodeBase64(R"({"alg":"none"})") + "." + claims + ".";
+  const std::string claims = EncodeBase64(R"({"username":"root","revision":9})");
+  const std::string none = EncodeBase64(R"({"alg":"none"})") + "." + claims + ".";
   EXPECT_FALSE(verifier->Verify(none).has_value());
   for (const char* malformed : {"", ".", "..", "a.b", "a.b.c", "e30.e30.e30"}) {
     EXPECT_FALSE(verifier->Verify(malformed).has_value()) << malformed;

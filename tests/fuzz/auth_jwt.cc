@@ -5,7 +5,7 @@
 #include <string>
 
 #include "base/check.h"
-#include "net/metadata.h"
+#include "base/text.h"
 #include "net/tls/issue.h"
 #include "server/auth/jwt.h"
 #include "server/auth/secrets.h"
@@ -13,27 +13,22 @@
 namespace keel::auth {
 namespace {
 
-std::string Encode(std::string_view bytes) {
-  std::string text = net::EncodeBase64(bytes);
-  std::replace(text.begin(), text.end(), '+', '-');
-  std::replace(text.begin(), text.end(), '/', '_');
-  return text;
+std::string Sign(const std::string& text) {
+  return text + "." + EncodeUrlBase64(Mac({"key", text}));
 }
-
-std::string Sign(const std::string& text) { return text + "." + Encode(Mac({"key", text})); }
 
 void Run(std::string_view input) {
   static const auto kHmac = std::move(*Jwt::Make({.method = "HS256", .private_key = "key"}));
   static const auto kCurve = std::move(*Jwt::Make(
       {.method = "ES256", .private_key = net::tls::IssueCertificate({.common_name = "a"})->key}));
-  static const std::string kHeader = Encode(R"({"alg":"HS256"})");
-  static const std::string kClaims = Encode(R"({"username":"ann","revision":1,"exp":9})");
+  static const std::string kHeader = EncodeUrlBase64(R"({"alg":"HS256"})");
+  static const std::string kClaims = EncodeUrlBase64(R"({"username":"ann","revision":1,"exp":9})");
   static const bool kSignsRightly = kHmac->Verify(Sign(kHeader + "." + kClaims)).has_value();
   KEEL_CHECK(kSignsRightly);
-  const std::string part = Encode(input);
+  const std::string part = EncodeUrlBase64(input);
   KEEL_CHECK(!kHmac->Verify(input).has_value());
-  KEEL_CHECK(
-      !kCurve->Verify(Encode(R"({"alg":"ES256"})") + "." + kClaims + "." + part).has_value());
+  KEEL_CHECK(!kCurve->Verify(EncodeUrlBase64(R"({"alg":"ES256"})") + "." + kClaims + "." + part)
+                  .has_value());
   (void)kHmac->Verify(Sign(part + "." + kClaims));
   (void)kHmac->Verify(Sign(kHeader + "." + part));
 }

@@ -2,8 +2,6 @@
 
 #include <gtest/gtest.h>
 
-#include "base/prng.h"
-
 namespace keel::net {
 namespace {
 
@@ -40,26 +38,6 @@ TEST(Metadata, ChecksWhichFieldsAProgramMaySend) {
       {"Upper", "x"}, {"with space", "x"}, {"name", "line\nbreak"}, {"name", "\xc3\xa9"},
       {"te", "x"},    {"name", " x"},      {"name", "x "},          {"connection", "x"}};
   for (const Metadata::Field& field : bad) EXPECT_FALSE(Metadata::MaySend(field)) << field.name;
-}
-
-TEST(Base64, DecodesWithAndWithoutPadding) {
-  EXPECT_EQ(EncodeBase64("a"), "YQ");
-  EXPECT_EQ(DecodeBase64("YQ"), "a");
-  EXPECT_EQ(DecodeBase64("YQ=="), "a");
-  EXPECT_EQ(DecodeBase64("YWI="), "ab");
-  EXPECT_EQ(DecodeBase64(""), "");
-  for (const std::string_view bad : {"Y", "Y=Q=", "YQ=", "Y Q", "YQ===", "\xff\xff"}) {
-    EXPECT_EQ(DecodeBase64(bad), std::nullopt) << bad;
-  }
-}
-
-TEST(Base64, DecodesWhatItEncodes) {
-  Prng prng(7);
-  for (size_t size = 0; size < 200; ++size) {
-    std::string bytes(size, '\0');
-    for (char& byte : bytes) byte = static_cast<char>(prng.Next());
-    ASSERT_EQ(DecodeBase64(EncodeBase64(bytes)), bytes);
-  }
 }
 
 }  // namespace

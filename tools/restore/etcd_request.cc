@@ -1,12 +1,11 @@
 #include "tools/restore/etcd_request.h"
 
-#include <openssl/evp.h>
-
 #include <algorithm>
 #include <string>
 #include <utility>
 
 #include "backup/etcd/database.h"
+#include "base/text.h"
 #include "server/api/translate.h"
 
 namespace keel::restore {
@@ -29,12 +28,7 @@ Result<std::string> DecodeHash(const Request& request) {
         "the end of etcd's log sets a password without its hash: start etcd once, stop it with "
         "SIGTERM, and restore again");
   }
-  const std::string& text = request.hashedpassword();
-  std::string hash(text.size(), '\0');
-  EVP_DecodeBlock(reinterpret_cast<unsigned char*>(hash.data()),
-                  reinterpret_cast<const unsigned char*>(text.data()),
-                  static_cast<int>(text.size()));
-  return std::string(hash.c_str());  // a hash has no zero bytes
+  return DecodeBase64(request.hashedpassword()).value_or("");
 }
 
 Result<MaybeOperation> ToAuthOperation(const pb::InternalRaftRequest& from) {

@@ -2,10 +2,10 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include "base/text.h"
 #include "tools/keelctl/text/go_text.h"
 #include "tools/keelctl/text/txn_language.h"
 #include "tools/keelctl/text/units.h"
-#include "tools/keelctl/text/utf8.h"
 
 namespace keel::ctl {
 namespace {
@@ -47,14 +47,6 @@ TEST(GoText, ParsesNumbersInTheGivenBase) {
   EXPECT_EQ(ParseInt("99999999999999999999", 10).status().message(),
             "strconv.ParseInt: parsing \"99999999999999999999\": value out of range");
   EXPECT_EQ(SignedHex16(-1), "-000000000000001");
-}
-
-TEST(GoText, Base64IsPadded) {
-  EXPECT_EQ(Base64(""), "");
-  EXPECT_EQ(Base64("f"), "Zg==");
-  EXPECT_EQ(Base64("fo"), "Zm8=");
-  EXPECT_EQ(Base64("foo"), "Zm9v");
-  EXPECT_EQ(Base64("\xff\xff\xff"), "////");
 }
 
 TEST(Units, PrintsDurationsAsGoDoes) {

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "api/keel/metrics.pb.h"
+#include "base/text.h"
 #include "tools/keelctl/calls/http.h"
 #include "tools/keelctl/calls/methods.h"
 #include "tools/keelctl/text/go_text.h"

@@ -7,7 +7,6 @@
 #include "tools/keelctl/command/find.h"
 #include "tools/keelctl/command/help.h"
 #include "tools/keelctl/text/file.h"
-#include "tools/keelctl/text/go_text.h"
 
 namespace keel::ctl {
 

@@ -1,6 +1,7 @@
 #include "tools/keelctl/command/flags.h"
 
 #include "base/check.h"
+#include "base/text.h"
 #include "tools/keelctl/text/go_text.h"
 #include "tools/keelctl/text/units.h"
 

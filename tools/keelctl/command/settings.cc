@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 
+#include "base/text.h"
 #include "tools/keelctl/text/go_text.h"
 
 namespace keel::ctl {

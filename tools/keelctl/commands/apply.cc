@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "base/schema_prefix.h"
+#include "base/text.h"
 #include "client/changes.h"
 #include "client/kv.h"
 #include "tools/keelctl/calls/interrupt.h"
@@ -15,7 +16,6 @@
 #include "tools/keelctl/output/print_changes.h"
 #include "tools/keelctl/text/go_text.h"
 #include "tools/keelctl/text/units.h"
-#include "tools/keelctl/text/utf8.h"
 
 namespace keel::ctl {
 namespace {

@@ -6,6 +6,7 @@
 #include <functional>
 #include <set>
 
+#include "base/text.h"
 #include "tools/keelctl/text/go_text.h"
 #include "tools/keelctl/text/units.h"
 
@@ -377,8 +378,7 @@ void CheckIdentity(const Case& c) {
   if (versions.size() > 1) {
     c.Find({.severity = Severity::kWarning,
             .name = "versions-differ",
-            .what =
-                "members run different versions: " + Join({versions.begin(), versions.end()}, ", "),
+            .what = "members run different versions: " + Join(versions, ", "),
             .meaning = "this is normal during an upgrade",
             .advice = "finish the upgrade, one member at a time"});
   }

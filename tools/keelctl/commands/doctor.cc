@@ -6,7 +6,6 @@
 #include "tools/keelctl/commands/all.h"
 #include "tools/keelctl/commands/diagnosis.h"
 #include "tools/keelctl/output/json.h"
-#include "tools/keelctl/text/go_text.h"
 #include "tools/keelctl/text/units.h"
 
 namespace keel::ctl {

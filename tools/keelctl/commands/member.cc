@@ -1,10 +1,10 @@
 // member add, remove, update, list, promote.
 #include <optional>
 
+#include "base/text.h"
 #include "tools/keelctl/calls/methods.h"
 #include "tools/keelctl/commands/all.h"
 #include "tools/keelctl/commands/requests.h"
-#include "tools/keelctl/text/go_text.h"
 
 namespace keel::ctl {
 namespace {

@@ -10,6 +10,7 @@
 #include "api/etcdserverpb/lease.pb.h"
 #include "api/etcdserverpb/maintenance.pb.h"
 #include "backup/archive/find.h"
+#include "base/text.h"
 #include "base/timestamp.h"
 #include "tools/keelctl/calls/methods.h"
 #include "tools/keelctl/commands/all.h"

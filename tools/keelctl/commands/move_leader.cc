@@ -1,3 +1,4 @@
+#include "base/text.h"
 #include "tools/keelctl/calls/methods.h"
 #include "tools/keelctl/commands/all.h"
 #include "tools/keelctl/text/go_text.h"

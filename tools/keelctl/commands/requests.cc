@@ -4,6 +4,7 @@
 #include <array>
 #include <optional>
 
+#include "base/text.h"
 #include "tools/keelctl/text/go_text.h"
 
 namespace keel::ctl {
@@ -37,13 +38,6 @@ constexpr std::array<Flag, 4> kDeleteFlags = {{
     {"from-key", 0, FlagKind::kSwitch, "false", "delete the key and all greater keys"},
     {"range", 0, FlagKind::kSwitch, "false", "use the second key as the end of a range"},
 }};
-
-std::string UpperCase(std::string text) {
-  std::transform(text.begin(), text.end(), text.begin(), [](char c) {
-    return c >= 'a' && c <= 'z' ? static_cast<char>(c - 'a' + 'A') : c;
-  });
-  return text;
-}
 
 std::optional<pb::RangeRequest::SortOrder> OrderNamed(const std::string& name) {
   if (name.empty()) return pb::RangeRequest::NONE;

@@ -1,8 +1,8 @@
 // shard add and shard list: manage the clusters over which libkeel's ShardedKv spreads its keys.
-#include <sstream>
 #include <string>
 #include <vector>
 
+#include "base/text.h"
 #include "client/sharded_kv.h"
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/command/progress.h"
@@ -37,9 +37,7 @@ ExitCode RunShardAdd(Context& context) {
     return context.Fail(ExitCode::kBadArguments,
                         "shard add needs a prefix and the endpoints of the new cluster");
   }
-  std::vector<std::string> endpoints;
-  std::istringstream list(context.words()[1]);
-  for (std::string each; std::getline(list, each, ',');) endpoints.push_back(each);
+  const std::vector<std::string> endpoints = SplitList(context.words()[1]);
 
   const Result<client::Shards::Progress> moved = [&] {
     Progress bar(&context.terminal(), {.what = "moving slots", .write = HumanCount});
@@ -69,10 +67,7 @@ ExitCode RunShardList(Context& context) {
   if (!shards.ok()) return context.Fail(shards.status());
   for (size_t number = 0; number < shards->size(); ++number) {
     const client::Shards::Shard& shard = (*shards)[number];
-    std::string endpoints;
-    for (const std::string& each : number == 0 ? context.endpoints() : shard.endpoints) {
-      endpoints += (endpoints.empty() ? "" : ",") + each;
-    }
+    const std::string endpoints = Join(number == 0 ? context.endpoints() : shard.endpoints, ",");
     context.Out("shard " + std::to_string(number) + ": " + std::to_string(shard.keys) +
                 " keys at " + endpoints +
                 (shard.is_complete ? "\n" : " (not complete: run shard add again)\n"));

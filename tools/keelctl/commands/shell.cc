@@ -12,6 +12,7 @@
 #include <cstring>
 #include <cwchar>
 
+#include "base/text.h"
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/calls/methods.h"
 #include "tools/keelctl/commands/all.h"

@@ -2,13 +2,13 @@
 // when it is complete.
 #include <unistd.h>
 
+#include "base/text.h"
 #include "net/system_clock.h"
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/calls/methods.h"
 #include "tools/keelctl/commands/all.h"
 #include "tools/keelctl/commands/key_file.h"
 #include "tools/keelctl/commands/snapshot_saver.h"
-#include "tools/keelctl/text/go_text.h"
 #include "tools/keelctl/text/units.h"
 #include "tools/restore/stopped_member.h"
 

@@ -7,6 +7,7 @@
 #include "base/checksum.h"
 #include "base/coding.h"
 #include "base/fs/posix_file_system.h"
+#include "base/text.h"
 #include "net/system_clock.h"
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/command/backup_flags.h"

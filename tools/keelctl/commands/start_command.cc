@@ -4,10 +4,10 @@
 #include <vector>
 
 #include "api/keel/admin.pb.h"
+#include "base/text.h"
 #include "net/resolve.h"
 #include "net/url.h"
 #include "tools/keelctl/calls/methods.h"
-#include "tools/keelctl/text/go_text.h"
 #include "tools/keelctl/text/shell_command.h"
 
 namespace keel::ctl {

@@ -1,6 +1,7 @@
 // status: shows the cluster on one screen.
 #include <algorithm>
 
+#include "base/text.h"
 #include "tools/keelctl/commands/all.h"
 #include "tools/keelctl/commands/diagnosis.h"
 #include "tools/keelctl/commands/screens.h"

@@ -6,6 +6,7 @@
 #include <optional>
 #include <set>
 
+#include "base/text.h"
 #include "net/system_clock.h"
 #include "tools/keelctl/calls/http.h"
 #include "tools/keelctl/calls/metrics.h"

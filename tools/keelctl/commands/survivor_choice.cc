@@ -5,6 +5,7 @@
 #include <set>
 #include <utility>
 
+#include "base/text.h"
 #include "tools/keelctl/text/go_text.h"
 
 namespace keel::ctl {

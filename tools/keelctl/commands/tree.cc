@@ -13,7 +13,6 @@
 #include "tools/keelctl/commands/walk.h"
 #include "tools/keelctl/output/json.h"
 #include "tools/keelctl/output/table.h"
-#include "tools/keelctl/text/go_text.h"
 #include "tools/keelctl/text/units.h"
 
 namespace keel::ctl {

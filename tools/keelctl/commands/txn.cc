@@ -1,5 +1,6 @@
 // txn: reads the compares, the requests for success and those for failure, one per line, with an
 // empty line after each of the three lists.
+#include "base/text.h"
 #include "tools/keelctl/text/txn_language.h"
 
 #include "tools/keelctl/calls/interrupt.h"

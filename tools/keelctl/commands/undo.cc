@@ -4,6 +4,7 @@
 #include <utility>
 #include <vector>
 
+#include "base/text.h"
 #include "client/history.h"
 #include "client/kv.h"
 #include "tools/keelctl/calls/interrupt.h"

@@ -2,11 +2,11 @@
 #include <algorithm>
 
 #include "api/keel/admin.pb.h"
+#include "base/text.h"
 #include "tools/keelctl/calls/methods.h"
 #include "tools/keelctl/commands/all.h"
 #include "tools/keelctl/commands/survey.h"
 #include "tools/keelctl/output/json.h"
-#include "tools/keelctl/text/go_text.h"
 
 namespace keel::ctl {
 namespace {

@@ -6,6 +6,7 @@
 #include <mutex>
 #include <thread>
 
+#include "base/text.h"
 #include "client/watch.h"
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/calls/program.h"

@@ -3,10 +3,10 @@
 #include <algorithm>
 #include <filesystem>
 
+#include "base/text.h"
 #include "tools/keelctl/config/formats.h"
 #include "tools/keelctl/text/file.h"
 #include "tools/keelctl/text/go_text.h"
-#include "tools/keelctl/text/utf8.h"
 
 namespace keel::ctl {
 namespace {

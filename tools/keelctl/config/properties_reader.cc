@@ -1,9 +1,9 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/text.h"
 #include "tools/keelctl/config/formats.h"
 #include "tools/keelctl/text/go_text.h"
-#include "tools/keelctl/text/utf8.h"
 
 namespace keel::ctl {
 namespace {

@@ -6,7 +6,7 @@
 #include <set>
 #include <utility>
 
-#include "net/metadata.h"
+#include "base/text.h"
 #include "tools/keelctl/config/formats.h"
 
 namespace keel::ctl {
@@ -127,7 +127,7 @@ class YamlReader {
     const std::string tag = YamlText(scalar.tag);
     if (tag == "tag:yaml.org,2002:binary") {
       std::erase_if(text, [](char c) { return c == ' ' || c == '\n'; });
-      std::optional<std::string> bytes = net::DecodeBase64(text);
+      std::optional<std::string> bytes = DecodeBase64(text);
       if (!bytes.has_value()) return Error("!!binary needs base64");
       return Value::String(*std::move(bytes));
     }

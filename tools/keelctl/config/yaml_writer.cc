@@ -3,9 +3,9 @@
 #include <algorithm>
 #include <cctype>
 
+#include "base/text.h"
 #include "tools/keelctl/config/formats.h"
 #include "tools/keelctl/text/go_text.h"
-#include "tools/keelctl/text/utf8.h"
 
 namespace keel::ctl {
 namespace {
@@ -40,7 +40,7 @@ struct YamlString {
 
 YamlString ToYamlString(const std::string& text) {
   if (MayBePlain(text)) return {.line = text};
-  if (!IsUtf8(text)) return {.line = "!!binary " + Base64(text)};
+  if (!IsUtf8(text)) return {.line = "!!binary " + EncodePaddedBase64(text)};
   std::string escaped;
   bool is_printable = true;
   for (std::string_view rest = text; !rest.empty();) {

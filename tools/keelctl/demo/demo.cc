@@ -8,6 +8,7 @@
 #include <utility>
 #include <vector>
 
+#include "base/text.h"
 #include "client/archive.h"
 #include "client/kv.h"
 #include "tools/keelctl/calls/interrupt.h"

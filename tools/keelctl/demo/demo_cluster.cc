@@ -7,11 +7,11 @@
 #include <system_error>
 #include <utility>
 
+#include "base/text.h"
 #include "client/kv.h"
 #include "client/maintenance.h"
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/text/file.h"
-#include "tools/keelctl/text/go_text.h"
 
 namespace keel::ctl {
 namespace {

@@ -4,9 +4,8 @@
 #include <array>
 #include <cmath>
 
-#include "tools/keelctl/text/go_text.h"
+#include "base/text.h"
 #include "tools/keelctl/text/units.h"
-#include "tools/keelctl/text/utf8.h"
 
 namespace keel::ctl {
 namespace {
@@ -54,7 +53,7 @@ std::string ValueOf(const Message& message, const FieldDescriptor* field, int in
     case FieldDescriptor::CPPTYPE_STRING: {
       const std::string text = repeated ? read->GetRepeatedString(message, field, index)
                                         : read->GetString(message, field);
-      return field->type() == FieldDescriptor::TYPE_BYTES ? "\"" + Base64(text) + "\""
+      return field->type() == FieldDescriptor::TYPE_BYTES ? "\"" + EncodePaddedBase64(text) + "\""
                                                           : JsonString(text);
     }
     case FieldDescriptor::CPPTYPE_BOOL:
@@ -102,31 +101,9 @@ void AppendField(const Message& message, const FieldDescriptor* field, std::stri
 }  // namespace
 
 std::string JsonString(std::string_view text) {
-  constexpr std::string_view kDigits = "0123456789abcdef";
-  std::string out = "\"";
-  while (!text.empty()) {
-    const CodePoint point = DecodeUtf8(text);
-    const uint32_t value = point.value;
-    const bool html = value == '<' || value == '>' || value == '&';
-    if (!point.valid) {
-      out += "\\ufffd";
-    } else if (value == '"' || value == '\\') {
-      out += '\\';
-      out += static_cast<char>(value);
-    } else if (value == '\n' || value == '\r' || value == '\t') {
-      out += value == '\n' ? "\\n" : value == '\r' ? "\\r" : "\\t";
-    } else if (value < 0x20 || html) {
-      out += "\\u00";
-      out += kDigits[value >> 4U];
-      out += kDigits[value & 0xFU];
-    } else if (value == 0x2028 || value == 0x2029) {
-      out += value == 0x2028 ? "\\u2028" : "\\u2029";
-    } else {
-      out.append(text.substr(0, point.bytes));
-    }
-    text.remove_prefix(point.bytes);
-  }
-  return out += '"';
+  std::string out;
+  AppendJsonString(&out, text, JsonEscapes::kLikeGo);
+  return out;
 }
 
 std::string JsonOf(const Message& message) { return JsonObject().Fields(message).End(); }

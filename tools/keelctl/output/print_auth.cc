@@ -2,7 +2,6 @@
 #include "tools/keelctl/output/fields.h"
 #include "tools/keelctl/output/json.h"
 #include "tools/keelctl/output/printer.h"
-#include "tools/keelctl/text/go_text.h"
 
 namespace keel::ctl {
 namespace {

@@ -5,10 +5,10 @@
 #include <vector>
 
 #include "base/checksum.h"
+#include "base/text.h"
 #include "tools/keelctl/text/go_text.h"
 #include "tools/keelctl/text/line_diff.h"
 #include "tools/keelctl/text/units.h"
-#include "tools/keelctl/text/utf8.h"
 
 namespace keel::ctl {
 namespace {
@@ -96,7 +96,7 @@ std::string VersionJson(const client::KeyValue& kv) {
   json.Unsigned("create_revision", kv.create_revision.value())
       .Unsigned("mod_revision", kv.mod_revision.value())
       .Unsigned("version", kv.version)
-      .Text("value", Base64(kv.value));
+      .Text("value", EncodePaddedBase64(kv.value));
   if (!kv.lease.IsNone()) json.Number("lease", static_cast<int64_t>(kv.lease.value()));
   return json.End();
 }
@@ -145,7 +145,8 @@ std::string CountChanges(std::span<const client::Change> changes) {
 
 JsonObject ChangeJson(const client::Change& change) {
   JsonObject json;
-  json.Text("key", Base64(change.key)).Text("type", kChangeWords[KindIndex(change)].json);
+  json.Text("key", EncodePaddedBase64(change.key))
+      .Text("type", kChangeWords[KindIndex(change)].json);
   if (change.before.has_value()) json.Raw("before", VersionJson(*change.before));
   if (change.after.has_value()) json.Raw("after", VersionJson(*change.after));
   return json;

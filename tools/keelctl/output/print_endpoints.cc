@@ -1,4 +1,5 @@
 // Prints the replies of single members: health, status, hashes, alarms and leader transfers.
+#include "base/text.h"
 #include "tools/keelctl/output/fields.h"
 #include "tools/keelctl/output/json.h"
 #include "tools/keelctl/output/printer.h"

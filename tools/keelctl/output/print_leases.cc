@@ -1,5 +1,6 @@
 // Prints leases. etcd's client has its own JSON structures for them: the fields of the header
 // belong to the object itself, and only zero values of the header are omitted.
+#include "base/text.h"
 #include "tools/keelctl/output/fields.h"
 #include "tools/keelctl/output/json.h"
 #include "tools/keelctl/output/printer.h"
@@ -10,7 +11,7 @@ namespace {
 
 std::string JsonTimeToLive(const pb::LeaseTimeToLiveResponse& answer) {
   JsonArray keys;
-  for (const std::string& key : answer.keys()) keys.Add("\"" + Base64(key) + "\"");
+  for (const std::string& key : answer.keys()) keys.Add("\"" + EncodePaddedBase64(key) + "\"");
   return JsonObject()
       .Fields(answer.header())
       .Number("id", answer.id())

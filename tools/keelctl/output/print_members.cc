@@ -1,4 +1,5 @@
 // Prints the list of members and the results of membership changes.
+#include "base/text.h"
 #include "tools/keelctl/output/fields.h"
 #include "tools/keelctl/output/json.h"
 #include "tools/keelctl/output/printer.h"

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "tools/keelctl/text/utf8.h"
+#include "base/text.h"
 
 namespace keel::ctl {
 namespace {

@@ -9,7 +9,7 @@
 #include <utility>
 
 #include "base/numbers.h"
-#include "net/metadata.h"
+#include "base/text.h"
 #include "tools/keelctl/config/config_files.h"
 #include "tools/keelctl/config/formats.h"
 #include "tools/keelctl/render/template.h"
@@ -133,12 +133,8 @@ Returned Indent(const Call& call) {
 
 template <bool kIsUpper>
 Returned ChangeCase(const Call& call) {
-  std::string text = TextAt(call, 0);
-  for (char& c : text) {
-    const auto byte = static_cast<unsigned char>(c);
-    c = static_cast<char>(kIsUpper ? std::toupper(byte) : std::tolower(byte));
-  }
-  return Value::String(std::move(text));
+  const std::string& text = TextAt(call, 0);
+  return Value::String(kIsUpper ? UpperCase(text) : LowerCase(text));
 }
 
 Returned FormatText(const Call& call) {
@@ -161,7 +157,7 @@ Returned FormatText(const Call& call) {
 }
 
 Returned DecodeBase64Text(const Call& call) {
-  std::optional<std::string> bytes = net::DecodeBase64(TextAt(call, 0));
+  std::optional<std::string> bytes = DecodeBase64(TextAt(call, 0));
   if (!bytes.has_value()) return InvalidArgument("the text is not base64");
   return Value::String(*std::move(bytes));
 }
@@ -262,7 +258,7 @@ constexpr Function kFunctions[] = {
     {"toYAML", "a",
      [](const Call& c) -> Returned { return Value::String(ToYaml(c.arguments[0])); }},
     {"base64Encode", "t",
-     [](const Call& c) -> Returned { return Value::String(Base64(TextAt(c, 0))); }},
+     [](const Call& c) -> Returned { return Value::String(EncodePaddedBase64(TextAt(c, 0))); }},
     {"base64Decode", "t", DecodeBase64Text},
     {"split", "tt", SplitText},
     {"join", "tl", JoinItems},

@@ -6,9 +6,8 @@
 #include <array>
 #include <optional>
 
+#include "base/text.h"
 #include "tools/keelctl/output/json.h"
-#include "tools/keelctl/text/go_text.h"
-#include "tools/keelctl/text/utf8.h"
 
 namespace keel::ctl {
 namespace {
@@ -16,32 +15,12 @@ namespace {
 using google::protobuf::Struct;
 
 constexpr int64_t kFormat = 1;
-constexpr std::string_view kBase64Digits =
-    "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-
-std::optional<std::string> FromBase64(std::string_view text) {
-  if (text.size() % 4 != 0) return std::nullopt;
-  while (text.ends_with('=')) text.remove_suffix(1);
-  std::string bytes;
-  uint32_t bits = 0;
-  int count = 0;
-  for (const char digit : text) {
-    const size_t value = kBase64Digits.find(digit);
-    if (value == std::string_view::npos) return std::nullopt;
-    bits = bits << 6 | static_cast<uint32_t>(value);
-    count += 6;
-    if (count < 8) continue;
-    count -= 8;
-    bytes.push_back(static_cast<char>(bits >> count));
-  }
-  return bytes;
-}
 
 void AddBytes(JsonObject* object, const std::string& name, const std::string& bytes) {
   if (IsUtf8(bytes)) {
     object->Text(name, bytes);
   } else {
-    object->Text(name + "64", Base64(bytes));
+    object->Text(name + "64", EncodePaddedBase64(bytes));
   }
 }
 
@@ -53,7 +32,9 @@ std::optional<std::string> BytesOf(const Struct& object, const std::string& name
   }
   const auto encoded = object.fields().find(name + "64");
   if (encoded == object.fields().end()) return std::nullopt;
-  return FromBase64(encoded->second.string_value());
+  const std::string& text = encoded->second.string_value();
+  // A missing padding may mean that the text was cut.
+  return text.size() % 4 == 0 ? DecodeBase64(text) : std::nullopt;
 }
 
 int64_t NumberOf(const Struct& object, const std::string& name) {

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <charconv>
 
-#include "tools/keelctl/text/utf8.h"
+#include "base/text.h"
 
 namespace keel::ctl {
 namespace {
@@ -92,8 +92,6 @@ bool TakeEscape(std::string_view* text, std::string* out) {
   }
   return true;
 }
-
-bool IsSpace(char c) { return c == ' ' || (c >= '\t' && c <= '\r'); }
 
 // Returns the length of the quoted word at the start of `text`, including both quotes, or 0 if the
 // closing quote is missing.
@@ -202,23 +200,6 @@ std::string HexEscaped(std::string_view bytes) {
   return out;
 }
 
-std::string Base64(std::string_view bytes) {
-  constexpr std::string_view kAlphabet =
-      "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-  std::string out;
-  for (size_t i = 0; i < bytes.size(); i += 3) {
-    const size_t count = std::min<size_t>(3, bytes.size() - i);
-    uint32_t group = 0;
-    for (size_t j = 0; j < 3; ++j) {
-      group = (group << 8U) | (j < count ? static_cast<uint8_t>(bytes[i + j]) : 0U);
-    }
-    for (uint32_t j = 0; j < 4; ++j) {
-      out.push_back(j <= count ? kAlphabet[(group >> (18U - 6U * j)) & 0x3FU] : '=');
-    }
-  }
-  return out;
-}
-
 std::string Hex(uint64_t number, size_t width, char fill) {
   std::string out;
   do {
@@ -232,31 +213,6 @@ std::string Hex(uint64_t number, size_t width, char fill) {
 std::string SignedHex16(int64_t number) {
   if (number >= 0) return Hex(static_cast<uint64_t>(number), 16);
   return "-" + Hex(uint64_t{0} - static_cast<uint64_t>(number), 15);
-}
-
-std::string Join(const std::vector<std::string>& parts, std::string_view separator) {
-  std::string out;
-  for (const std::string& part : parts) {
-    if (&part != &parts.front()) out += separator;
-    out += part;
-  }
-  return out;
-}
-
-std::vector<std::string> Split(std::string_view text, char separator) {
-  std::vector<std::string> parts;
-  while (true) {
-    const size_t at = text.find(separator);
-    parts.emplace_back(text.substr(0, at));
-    if (at == std::string_view::npos) return parts;
-    text.remove_prefix(at + 1);
-  }
-}
-
-std::string_view Trim(std::string_view text) {
-  while (!text.empty() && IsSpace(text.front())) text.remove_prefix(1);
-  while (!text.empty() && IsSpace(text.back())) text.remove_suffix(1);
-  return text;
 }
 
 namespace {

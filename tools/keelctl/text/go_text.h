@@ -28,16 +28,10 @@ namespace keel::ctl {
 // Writes every byte as \x61.
 [[nodiscard]] std::string HexEscaped(std::string_view bytes);
 
-[[nodiscard]] std::string Base64(std::string_view bytes);
-
 // Formats a number in hexadecimal without a prefix, padded on the left with `fill` to `width`.
 [[nodiscard]] std::string Hex(uint64_t number, size_t width = 0, char fill = '0');
 // Formats a signed number like Go's %016x, which puts the sign first.
 [[nodiscard]] std::string SignedHex16(int64_t number);
-
-[[nodiscard]] std::string Join(const std::vector<std::string>& parts, std::string_view separator);
-[[nodiscard]] std::vector<std::string> Split(std::string_view text, char separator);
-[[nodiscard]] std::string_view Trim(std::string_view text);
 
 // Parses all of `text` as a number in `base` with an optional sign. Returns INVALID_ARGUMENT with
 // the message of Go's strconv if it is not one.

@@ -5,7 +5,7 @@
 #include <string_view>
 #include <utility>
 
-#include "tools/keelctl/text/go_text.h"
+#include "base/text.h"
 
 namespace keel::ctl {
 namespace {

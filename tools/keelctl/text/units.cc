@@ -8,6 +8,7 @@
 #include <optional>
 
 #include "base/numbers.h"
+#include "base/text.h"
 #include "tools/keelctl/text/go_text.h"
 
 namespace keel::ctl {

@@ -3,7 +3,6 @@
 #include <fcntl.h>
 #include <poll.h>
 #include <signal.h>
-#include <spawn.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -14,38 +13,13 @@
 #include <utility>
 
 #include "backup/crypt.h"
+#include "base/process/spawn.h"
 
 namespace keel::encryption {
 
 namespace {
 
 constexpr int kExitPollMs = 5;
-
-// Starts the command in its own process group, so that a timeout can kill its children too. The
-// command does not inherit the signals that keeld blocks or ignores.
-Result<pid_t> StartShell(const std::string& command, int output) {
-  posix_spawn_file_actions_t actions;
-  posix_spawn_file_actions_init(&actions);
-  posix_spawn_file_actions_adddup2(&actions, output, STDOUT_FILENO);
-  posix_spawn_file_actions_addopen(&actions, STDIN_FILENO, "/dev/null", O_RDONLY, 0);
-  posix_spawnattr_t attributes;
-  posix_spawnattr_init(&attributes);
-  sigset_t signals;
-  sigemptyset(&signals);
-  posix_spawnattr_setsigmask(&attributes, &signals);
-  sigaddset(&signals, SIGPIPE);
-  posix_spawnattr_setsigdefault(&attributes, &signals);
-  posix_spawnattr_setflags(&attributes,
-                           POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF | POSIX_SPAWN_SETPGROUP);
-  std::array<std::string, 3> words = {"sh", "-c", command};
-  const std::array<char*, 4> arguments = {words[0].data(), words[1].data(), words[2].data()};
-  pid_t pid = 0;
-  const int error = posix_spawn(&pid, "/bin/sh", &actions, &attributes, arguments.data(), environ);
-  posix_spawnattr_destroy(&attributes);
-  posix_spawn_file_actions_destroy(&actions);
-  if (error != 0) return ErrnoStatus(error, "start /bin/sh");
-  return pid;
-}
 
 // Reads from the pipe what is available now, and keeps as much as a key can have.
 void ReadAvailable(int pipe, std::string* output) {
@@ -68,7 +42,7 @@ Result<std::string> CollectOutput(pid_t pid, int pipe, std::chrono::milliseconds
     if (ended == pid) break;
     if (std::chrono::steady_clock::now() >= deadline) {
       ::kill(-pid, SIGKILL);
-      ::waitpid(pid, &status, 0);
+      Reap(pid);
       return DeadlineExceeded("the command did not finish within " +
                               std::to_string(timeout.count()) +
                               " ms: check that it can reach its key store and asks for no input");
@@ -85,7 +59,11 @@ Result<std::string> RunKeyCommand(const KeySource& source) {
   std::array<int, 2> pipe;
   if (::pipe2(pipe.data(), O_CLOEXEC) != 0) return ErrnoStatus(errno, "create a pipe");
   ::fcntl(pipe[0], F_SETFL, O_NONBLOCK);
-  const Result<pid_t> pid = StartShell(source.command, pipe[1]);
+  // With its own process group, a timeout can kill the command's children too.
+  const Result<pid_t> pid = Spawn({.arguments = {"/bin/sh", "-c", source.command},
+                                   .has_own_group = true,
+                                   .input = SpawnOptions::kNullDevice,
+                                   .output = pipe[1]});
   ::close(pipe[1]);
   const Result<std::string> output =
       pid.ok() ? CollectOutput(*pid, pipe[0], std::chrono::milliseconds(source.command_timeout_ms))

@@ -1,2 +1,2 @@
-# Child processes with their ports and their temporary directory, for tools that start servers.
-keel_library(base_process DEPS base)
+# Child processes, with ports and a temporary directory for those that are servers.
+keel_library(base_process DEPS base MUTANTS)

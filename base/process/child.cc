@@ -20,7 +20,10 @@ Result<std::unique_ptr<Child>> Child::Start(const Options& options) {
                                    .inherits_environment = !options.is_isolated,
                                    .has_own_session = options.is_isolated,
                                    .death_signal = SIGKILL,
-                                   .log = log,
+                                   .input = SpawnOptions::kNullDevice,
+                                   .output = log,
+                                   .errors = log,
+                                   .inherits_descriptors = false,
                                    .network = options.network});
   ::close(log);
   if (!pid.ok()) return pid.status().WithContext("cannot start a program");
@@ -30,9 +33,7 @@ Result<std::unique_ptr<Child>> Child::Start(const Options& options) {
 Child::~Child() {
   if (ended_) return;
   ::kill(pid_, SIGKILL);
-  int status = 0;
-  while (::waitpid(pid_, &status, 0) < 0 && errno == EINTR) {
-  }
+  Reap(pid_);
 }
 
 bool Child::IsRunning() {

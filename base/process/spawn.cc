@@ -41,21 +41,34 @@ struct ExecParameters {
   int error_pipe = -1;
 };
 
+bool Redirect(int descriptor, int stream) {
+  if (descriptor == SpawnOptions::kInherited) return true;
+  if (descriptor == SpawnOptions::kNullDevice) descriptor = ::open("/dev/null", O_RDWR | O_CLOEXEC);
+  if (descriptor < 0) return false;
+  // If the caller has closed the stream, the descriptor may already have its number.
+  return (descriptor == stream ? ::fcntl(stream, F_SETFD, 0) : ::dup2(descriptor, stream)) >= 0;
+}
+
 // Runs between fork and exec, so it must not lock or allocate. It returns only after an error.
 void ExecProgram(const SpawnOptions& options, const ExecParameters& exec) {
   ::prctl(PR_SET_PDEATHSIG, options.death_signal);
   // The parent may have ended before the kernel knew the signal.
   if (::getppid() != exec.parent) return;
   if (options.network >= 0 && ::setns(options.network, CLONE_NEWNET) != 0) return;
-  if (options.has_own_session) ::setsid();
+  if (options.has_own_session) {
+    ::setsid();
+  } else if (options.has_own_group) {
+    ::setpgid(0, 0);
+  }
   sigset_t none;
   ::sigemptyset(&none);
   ::sigprocmask(SIG_SETMASK, &none, nullptr);
   ::signal(SIGPIPE, SIG_DFL);
-  if (options.log >= 0) {
-    ::dup2(::open("/dev/null", O_RDONLY), STDIN_FILENO);
-    ::dup2(options.log, STDOUT_FILENO);
-    ::dup2(options.log, STDERR_FILENO);
+  if (!Redirect(options.output, STDOUT_FILENO) || !Redirect(options.errors, STDERR_FILENO) ||
+      !Redirect(options.input, STDIN_FILENO)) {
+    return;
+  }
+  if (!options.inherits_descriptors) {
     const auto kept = static_cast<unsigned>(exec.error_pipe);
     ::close_range(STDERR_FILENO + 1, kept - 1, 0);
     ::close_range(kept + 1, ~0U, 0);
@@ -87,8 +100,14 @@ Result<pid_t> Spawn(const SpawnOptions& options) {
   while (::read(ends[0], &error, sizeof error) < 0 && errno == EINTR) continue;
   ::close(ends[0]);
   if (error == 0) return pid;
-  while (pid > 0 && ::waitpid(pid, nullptr, 0) < 0 && errno == EINTR) continue;
+  if (pid > 0) Reap(pid);
   return ErrnoStatus(error, arguments.front());
+}
+
+int Reap(pid_t pid) {
+  int status = -1;  // stays if `pid` is not a child, and then does not look like a success
+  while (::waitpid(pid, &status, 0) < 0 && errno == EINTR) continue;
+  return status;
 }
 
 }  // namespace keel

@@ -1,7 +1,6 @@
 #include "base/process/temp_directory.h"
 
 #include <fcntl.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #include <array>
@@ -11,6 +10,8 @@
 #include <cstdlib>
 #include <filesystem>
 #include <thread>
+
+#include "base/process/spawn.h"
 
 namespace keel {
 namespace {
@@ -70,9 +71,7 @@ Result<std::unique_ptr<TempDirectory>> TempDirectory::Start(const std::string& s
 
 TempDirectory::~TempDirectory() {
   ::close(pipe_);
-  int status = 0;
-  while (::waitpid(helper_, &status, 0) < 0 && errno == EINTR) {
-  }
+  Reap(helper_);
 }
 
 }  // namespace keel

@@ -1,14 +1,12 @@
 #include "jepsen/chaos/run.h"
 
-#include <unistd.h>
-
 #include <algorithm>
-#include <cstdlib>
 #include <filesystem>
 #include <thread>
 
 #include "base/process/temp_directory.h"
 #include "jepsen/chaos/attach.h"
+#include "jepsen/cluster/command.h"
 #include "jepsen/cluster/shims.h"
 #include "jepsen/nemesis/liveness.h"
 
@@ -35,14 +33,7 @@ Result<std::string> ServerOf(const ChaosArguments& arguments) {
     const auto self = std::filesystem::read_symlink("/proc/self/exe", error);
     return (self.parent_path() / "keeld").string();
   }
-  const char* path = std::getenv("PATH");
-  std::string rest = path == nullptr ? "" : path;
-  while (!rest.empty()) {
-    const size_t end = std::min(rest.find(':'), rest.size());
-    std::string candidate = rest.substr(0, end) + "/etcd";
-    if (::access(candidate.c_str(), X_OK) == 0) return candidate;
-    rest.erase(0, end + 1);
-  }
+  if (Result<std::string> etcd = FindProgram("etcd"); etcd.ok()) return etcd;
   return NotFound(
       "etcd is not on the PATH: apt-get install etcd-server, or name the program with --server");
 }

@@ -2,8 +2,6 @@
 
 #include <fcntl.h>
 #include <poll.h>
-#include <sched.h>
-#include <sys/prctl.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -14,25 +12,14 @@
 #include <csignal>
 #include <cstdlib>
 
+#include "base/process/spawn.h"
+#include "base/text.h"
+
 namespace keel::jepsen {
 namespace {
 
-constexpr int kCommandNotStarted = 127;
 // The directories of system programs, which are often missing from the PATH of an ordinary user.
 constexpr const char* kSystemPath = ":/usr/sbin:/sbin";
-
-std::string Find(const std::string& program) {
-  if (program.find('/') != std::string::npos) return program;
-  const char* path = std::getenv("PATH");
-  std::string rest = (path == nullptr ? std::string("/usr/bin") : std::string(path)) + kSystemPath;
-  while (!rest.empty()) {
-    const size_t end = std::min(rest.find(':'), rest.size());
-    std::string candidate = rest.substr(0, end) + "/" + program;
-    if (::access(candidate.c_str(), X_OK) == 0) return candidate;
-    rest.erase(0, end + 1);
-  }
-  return "";
-}
 
 struct Ends {
   std::array<int, 2> in{-1, -1};
@@ -52,18 +39,6 @@ struct Ends {
     if (end >= 0) ::close(end);
   }
 };
-
-// The child process runs this between fork and exec, where it must not lock or allocate.
-[[noreturn]] void ExecProgram(char* const* words, const Ends& ends, int network, pid_t parent) {
-  ::prctl(PR_SET_PDEATHSIG, SIGKILL);
-  if (::getppid() != parent) ::_exit(kCommandNotStarted);
-  if (network >= 0 && ::setns(network, CLONE_NEWNET) != 0) ::_exit(kCommandNotStarted);
-  ::dup2(ends.in[0], STDIN_FILENO);
-  ::dup2(ends.out[1], STDOUT_FILENO);
-  ::dup2(ends.complaints[1], STDERR_FILENO);
-  ::execv(words[0], words);
-  ::_exit(kCommandNotStarted);
-}
 
 // Writes the input and reads standard output and standard error until the command has closed both.
 void ExchangeWithCommand(Ends* ends, std::string input, std::string* printed,
@@ -104,20 +79,31 @@ void ExchangeWithCommand(Ends* ends, std::string input, std::string* printed,
 
 }  // namespace
 
+Result<std::string> FindProgram(const std::string& name) {
+  if (name.find('/') != std::string::npos) return name;
+  const char* const path = std::getenv("PATH");
+  const std::string directories = std::string(path == nullptr ? "/usr/bin" : path) + kSystemPath;
+  for (const std::string& directory : Split(directories, ':')) {
+    std::string candidate = directory + "/" + name;
+    if (::access(candidate.c_str(), X_OK) == 0) return candidate;
+  }
+  return NotFound("program " + name + " is not on the PATH: install it");
+}
+
 Result<std::string> RunCommand(const Command& command) {
   std::vector<std::string> words = command.words;
-  const std::string name = words.front();
-  words.front() = Find(name);
-  if (words.front().empty()) return NotFound("program " + name + " is not on the PATH: install it");
-  std::vector<char*> pointers;
-  for (std::string& word : words) pointers.push_back(word.data());
-  pointers.push_back(nullptr);
+  KEEL_ASSIGN_OR_RETURN(words.front(), FindProgram(words.front()));
   Ends ends;
   if (!ends.Open()) return ErrnoStatus(errno, "pipe");
-  const pid_t parent = ::getpid();
-  const pid_t child = ::fork();
-  if (child == 0) ExecProgram(pointers.data(), ends, command.network, parent);
-  if (child < 0) return ErrnoStatus(errno, "fork");
+  // Ctrl-C must not end the commands that clean up after a run.
+  const Result<pid_t> child = Spawn({.arguments = words,
+                                     .has_own_group = true,
+                                     .death_signal = SIGKILL,
+                                     .input = ends.in[0],
+                                     .output = ends.out[1],
+                                     .errors = ends.complaints[1],
+                                     .network = command.network});
+  if (!child.ok()) return child.status();
   for (int* end : {&ends.in[0], &ends.out[1], &ends.complaints[1]}) {
     ::close(*end);
     *end = -1;
@@ -125,13 +111,10 @@ Result<std::string> RunCommand(const Command& command) {
   std::string printed;
   std::string complained;
   ExchangeWithCommand(&ends, command.input, &printed, &complained);
-  int status = 0;
-  while (::waitpid(child, &status, 0) < 0 && errno == EINTR) {
-  }
+  const int status = Reap(*child);
   if (WIFEXITED(status) && WEXITSTATUS(status) == 0) return printed;
-  std::string whole;
-  for (const std::string& word : command.words) whole += (whole.empty() ? "" : " ") + word;
-  return Internal("`" + whole + "` failed: " + (complained.empty() ? printed : complained));
+  return Internal("`" + Join(command.words, " ") +
+                  "` failed: " + (complained.empty() ? printed : complained));
 }
 
 }  // namespace keel::jepsen

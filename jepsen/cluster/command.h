@@ -18,6 +18,9 @@ struct Command {
   int network = -1;  // descriptor of a network namespace; -1 selects that of the calling thread
 };
 
+// Returns the path of a program, which may also be in a directory of system programs.
+Result<std::string> FindProgram(const std::string& name);
+
 // Returns the standard output of the command. An error contains the command's error output, or says
 // that the program was not found.
 Result<std::string> RunCommand(const Command& command);

@@ -1,3 +1,3 @@
-foreach(folder restore archive keelctl waldump)
+foreach(folder flags restore archive keelctl waldump)
   add_subdirectory(${folder})
 endforeach()

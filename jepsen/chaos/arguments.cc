@@ -1,12 +1,40 @@
 #include "jepsen/chaos/arguments.h"
 
+#include <gflags/gflags.h>
+
 #include <algorithm>
 #include <chrono>
-#include <map>
 
 #include "base/numbers.h"
+#include "base/text.h"
 #include "jepsen/nemesis/fault.h"
 #include "jepsen/workload/workload.h"
+#include "tools/flags/flags.h"
+
+DEFINE_uint64(time, 60, "S: duration of the faults in seconds");
+DEFINE_uint64(nodes, 3, "N: number of servers, 3 or 5");
+DEFINE_string(faults, "all", "LIST: the faults to inject, separated by commas");
+DEFINE_string(workload, "all", "LIST: the workloads to run, separated by commas");
+DEFINE_string(target, "keel", "NAME: the store to test, keel or etcd");
+DEFINE_string(server, "",
+              "PROGRAM: the server; by default keeld beside this tool, or etcd on the PATH");
+DEFINE_uint64(rate, 2000, "N: operations per second of all workloads together");
+DEFINE_string(value_bytes, "",
+              "MIN-MAX: pad values to a random size, and verify every byte that is read");
+DEFINE_uint64(history, 0, "S: let the servers compact history that is older than S seconds");
+DEFINE_uint64(seed, 0, "N: seed of the faults and the clients; each run prints its seed");
+DEFINE_string(
+    network, "loopback",
+    "KIND: with \"namespaces\", each node has its own network namespace, with links that the "
+    "kernel cuts and slows down (nft, tc); this needs root or user namespaces. With "
+    "\"packets\", this tool also forwards every packet; \"namespaces\" does that too if a "
+    "fault needs netem and the kernel lacks it");
+DEFINE_string(
+    attach, "",
+    "LIST: test running servers at these client addresses, with only the faults that need "
+    "no control of the server processes");
+DEFINE_bool(mutants, false, "run servers with known bugs, and report which bugs were found");
+DEFINE_string(out, "", "DIR: save the histories as EDN, and an HTML page about the run");
 
 namespace keel::jepsen {
 namespace {
@@ -18,24 +46,6 @@ constexpr uint64_t kSeedMax = 1'000'000'000;
 // A transaction writes several values, and must stay below the servers' limit for a request.
 constexpr uint64_t kValueBytesMax = 200'000;
 
-Result<uint64_t> Number(const std::string& flag, const std::string& text) {
-  const auto number = ParseNumber<uint64_t>(text);
-  if (!number.has_value()) {
-    return InvalidArgument(flag + " must be a whole number, not '" + text + "'");
-  }
-  return *number;
-}
-
-std::vector<std::string> Split(const std::string& text) {
-  std::vector<std::string> names;
-  for (size_t begin = 0; begin <= text.size();) {
-    const size_t end = std::min(text.find(',', begin), text.size());
-    if (end > begin) names.push_back(text.substr(begin, end - begin));
-    begin = end + 1;
-  }
-  return names;
-}
-
 // Checks that the table has every given name and that this run supports it. An empty list and "all"
 // select every supported entry.
 template <class Table, class WhyNot>
@@ -43,12 +53,10 @@ Result<std::vector<std::string>> NamesIn(const std::string& what, const Table& t
                                          const std::vector<std::string>& given,
                                          const WhyNot& why_not) {
   std::vector<std::string> all;
-  std::string known;
   for (const auto& entry : table) {
-    if (!why_not(entry).empty()) continue;
-    all.emplace_back(entry.name);
-    known += (known.empty() ? "" : ", ") + std::string(entry.name);
+    if (why_not(entry).empty()) all.emplace_back(entry.name);
   }
+  const std::string known = Join(all, ", ");
   if (given.empty() || given == std::vector<std::string>{"all"}) return all;
   for (const std::string& name : given) {
     const auto at = std::find_if(table.begin(), table.end(),
@@ -85,7 +93,7 @@ std::string WhyNot(const ChaosArguments& arguments, const FaultEntry& fault) {
 
 Result<std::vector<net::Address>> Endpoints(const std::string& text) {
   std::vector<net::Address> addresses;
-  for (const std::string& endpoint : Split(text)) {
+  for (const std::string& endpoint : SplitList(text)) {
     const size_t colon = endpoint.rfind(':');
     const auto port = colon == std::string::npos
                           ? std::nullopt
@@ -116,44 +124,35 @@ std::optional<NetworkKind> NetworkOf(const std::string& name) {
   return std::nullopt;
 }
 
-Status Take(const std::string& flag, const std::string& value, ChaosArguments* arguments) {
-  const std::map<std::string, uint64_t*> numbers = {{"--time", &arguments->seconds},
-                                                    {"--seed", &arguments->seed},
-                                                    {"--rate", &arguments->rate},
-                                                    {"--history", &arguments->history_seconds}};
-  if (const auto number = numbers.find(flag); number != numbers.end()) {
-    KEEL_ASSIGN_OR_RETURN(*number->second, Number(flag, value));
-  } else if (flag == "--nodes") {
-    KEEL_ASSIGN_OR_RETURN(arguments->nodes, Number(flag, value));
-  } else if (flag == "--value-bytes") {
-    KEEL_ASSIGN_OR_RETURN(arguments->value_sizes, ParseValueSizes(value));
-  } else if (flag == "--target") {
-    if (value != "keel" && value != "etcd") {
-      return InvalidArgument("--target must be keel or etcd, not '" + value + "'");
-    }
-    arguments->target = value == "keel" ? Target::kKeel : Target::kEtcd;
-  } else if (flag == "--network") {
-    const auto kind = NetworkOf(value);
-    if (!kind) {
-      return InvalidArgument("--network must be loopback, namespaces or packets, not '" + value +
-                             "'");
-    }
-    arguments->network = *kind;
-  } else if (flag == "--attach") {
-    KEEL_ASSIGN_OR_RETURN(arguments->attached, Endpoints(value));
-    arguments->nodes = arguments->attached.size();
-  } else if (flag == "--faults") {
-    arguments->faults = Split(value);
-  } else if (flag == "--workload") {
-    arguments->workloads = Split(value);
-  } else if (flag == "--server") {
-    arguments->server = value;
-  } else if (flag == "--out") {
-    arguments->out = value;
-  } else {
-    return InvalidArgument("unknown flag " + flag + "; see --help");
+Result<ChaosArguments> ArgumentsOfFlags() {
+  if (FLAGS_target != "keel" && FLAGS_target != "etcd") {
+    return InvalidArgument("--target must be keel or etcd, not '" + FLAGS_target + "'");
   }
-  return {};
+  const std::optional<NetworkKind> network = NetworkOf(FLAGS_network);
+  if (!network.has_value()) {
+    return InvalidArgument("--network must be loopback, namespaces or packets, not '" +
+                           FLAGS_network + "'");
+  }
+  ChaosArguments arguments{.seconds = FLAGS_time,
+                           .nodes = FLAGS_nodes,
+                           .seed = FLAGS_seed,
+                           .rate = FLAGS_rate,
+                           .history_seconds = FLAGS_history,
+                           .target = FLAGS_target == "keel" ? Target::kKeel : Target::kEtcd,
+                           .network = *network,
+                           .server = FLAGS_server,
+                           .faults = SplitList(FLAGS_faults),
+                           .workloads = SplitList(FLAGS_workload),
+                           .out = FLAGS_out,
+                           .hunts_mutants = FLAGS_mutants};
+  if (flags::IsGiven("value_bytes")) {
+    KEEL_ASSIGN_OR_RETURN(arguments.value_sizes, ParseValueSizes(FLAGS_value_bytes));
+  }
+  if (flags::IsGiven("attach")) {
+    KEEL_ASSIGN_OR_RETURN(arguments.attached, Endpoints(FLAGS_attach));
+    arguments.nodes = arguments.attached.size();
+  }
+  return arguments;
 }
 
 Status Complete(ChaosArguments* arguments) {
@@ -183,12 +182,6 @@ Status Complete(ChaosArguments* arguments) {
   return {};
 }
 
-std::string Joined(const std::vector<std::string>& names) {
-  std::string text;
-  for (const std::string& name : names) text += (text.empty() ? "" : ",") + name;
-  return text;
-}
-
 std::string Row(std::string_view name, std::string_view help) {
   std::string row = "  " + std::string(name);
   row.resize(std::max<size_t>(row.size() + 1, 25), ' ');
@@ -198,64 +191,24 @@ std::string Row(std::string_view name, std::string_view help) {
 }  // namespace
 
 Result<ChaosArguments> ParseChaosArguments(int argc, const char* const* argv) {
-  ChaosArguments arguments;
-  for (int i = 1; i < argc; i++) {
-    std::string flag = argv[i];
-    if (flag == "--help" || flag == "-h") {
-      arguments.wants_help = true;
-      return arguments;
-    }
-    if (flag == "--mutants") {
-      arguments.hunts_mutants = true;
-      continue;
-    }
-    std::string value;
-    if (const size_t equals = flag.find('='); equals != std::string::npos) {
-      value = flag.substr(equals + 1);
-      flag.resize(equals);
-    } else if (i + 1 < argc) {
-      value = argv[++i];
-    } else {
-      return InvalidArgument(flag + " needs a value, or is unknown; see --help");
-    }
-    KEEL_RETURN_IF_ERROR(Take(flag, value, &arguments));
+  KEEL_ASSIGN_OR_RETURN(const flags::CommandLine line, flags::Parse(__FILE__, argc, argv));
+  if (line.wants_help) return ChaosArguments{.wants_help = true};
+  if (!line.words.empty()) {
+    return InvalidArgument("unexpected argument '" + line.words.front() + "'; see --help");
   }
+  KEEL_ASSIGN_OR_RETURN(ChaosArguments arguments, ArgumentsOfFlags());
   KEEL_RETURN_IF_ERROR(Complete(&arguments));
   return arguments;
 }
 
 std::string ChaosHelpText() {
-  std::string text =
-      "Usage: keel-jepsen [--time S] [--nodes 3|5] [--faults LIST|all] [--workload LIST|all]\n"
-      "                   [--target keel|etcd] [--server PROGRAM] [--rate N] [--seed N] [--out "
-      "DIR]\n"
-      "                   [--network loopback|namespaces|packets] [--attach HOST:PORT,...]\n"
-      "                   [--value-bytes MIN-MAX] [--history S]\n"
-      "\n"
-      "Starts a cluster of real servers on this machine, runs clients against it, injects faults "
-      "and\n"
-      "checks the histories of the clients. It does not need root, and removes all files except "
-      "DIR.\n"
-      "\n"
-      "  --time S            duration of the faults in seconds (60)\n"
-      "  --rate N            operations per second of all workloads together (2000)\n"
-      "  --value-bytes MIN-MAX  pad values to a random size, and verify every byte that is read\n"
-      "  --history S         let the servers compact history that is older than S seconds\n"
-      "  --seed N            seed of the faults and the clients; each run prints its seed\n"
-      "  --network namespaces  give each node its own network namespace, with links that the "
-      "kernel\n"
-      "                      cuts and slows down (nft, tc); needs root or user namespaces\n"
-      "  --network packets   also use namespaces, but let this tool forward every packet; a run "
-      "with\n"
-      "                      --network namespaces does this too if a fault needs netem and the\n"
-      "                      kernel lacks it\n"
-      "  --attach LIST       test running servers at these client addresses, with only the faults "
-      "that\n"
-      "                      need no control of the server processes\n"
-      "  --mutants           run servers with known bugs, and report which bugs were found\n"
-      "  --out DIR           save the histories as EDN, and an HTML page about the run\n"
-      "\n"
-      "Faults:\n";
+  std::string text = R"(Usage: keel-jepsen [FLAGS]
+
+Starts a cluster of real servers on this machine, runs clients against it, injects faults and
+checks the histories of the clients. It does not need root, and removes all files except DIR.
+
+)";
+  text += flags::Describe(__FILE__) + "\nFaults:\n";
   for (const FaultEntry& fault : Faults()) text += Row(fault.name, fault.help);
   text += "\nWorkloads:\n";
   for (const WorkloadEntry& workload : Workloads()) text += Row(workload.name, workload.help);
@@ -283,11 +236,11 @@ std::vector<LeftOut> FaultsLeftOut(const ChaosArguments& arguments) {
 }
 
 std::string ReplayCommand(const ChaosArguments& arguments) {
-  std::string command = "./run chaos --seed " + std::to_string(arguments.seed) + " --time " +
-                        std::to_string(arguments.seconds) + " --nodes " +
-                        std::to_string(arguments.nodes) + " --rate " +
-                        std::to_string(arguments.rate) + " --faults " + Joined(arguments.faults) +
-                        " --workload " + Joined(arguments.workloads);
+  std::string command =
+      "./run chaos --seed " + std::to_string(arguments.seed) + " --time " +
+      std::to_string(arguments.seconds) + " --nodes " + std::to_string(arguments.nodes) +
+      " --rate " + std::to_string(arguments.rate) + " --faults " + Join(arguments.faults, ",") +
+      " --workload " + Join(arguments.workloads, ",");
   if (const ValueSizes& sizes = arguments.value_sizes; sizes.bytes_max > 0) {
     command +=
         " --value-bytes " + std::to_string(sizes.bytes_min) + "-" + std::to_string(sizes.bytes_max);

@@ -19,6 +19,7 @@ LAYERS = {
     "backup": 2,
     "server/auth": 2,
     "server/node": 2,
+    "server/observe": 2,
     "encryption": 3,
     "server/archive": 3,
     "server/peer": 3,
@@ -31,13 +32,15 @@ LAYERS = {
 # Folders outside the layers, each with the complete list of folders that it may include.
 VISITORS = {
     "client": {"base", "api", "net"},
-    "tools": {"base", "api", "net", "config", "client", "wal", "kv", "backup", "encryption", "tools/restore"},
+    "tools": {"base", "api", "net", "config", "client", "wal", "kv", "backup", "encryption", "tools/flags",
+              "tools/restore"},
+    "tools/flags": {"base"},
     # A restore creates the data directory of a member with the node's own code, and translates etcd's requests.
     "tools/restore": {"base", "api", "raft", "wal", "kv", "backup", "encryption", "server/node", "server/api"},
-    "jepsen": {"base", "api", "net", "client", "wal", "kv"},
+    "jepsen": {"base", "api", "net", "client", "wal", "kv", "tools/flags"},
     "examples": {"base", "api", "net", "client", "raft", "examples"},
     # Tests may include everything, but no other folder may include tests.
-    "tests": set(LAYERS) | {"client", "tools", "tools/restore", "jepsen", "examples", "tests"},
+    "tests": set(LAYERS) | {"client", "tools", "tools/flags", "tools/restore", "jepsen", "examples", "tests"},
 }
 
 # Headers that would give the core a clock, a thread, randomness or a library. The core's outputs

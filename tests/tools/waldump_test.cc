@@ -1,5 +1,6 @@
 // Tests the output of waldump for intact and damaged logs and vote files, and for invalid
 // arguments.
+#include <gflags/gflags.h>
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -85,22 +86,24 @@ TEST_F(WalDump, ReportsAMissingPath) {
 
 TEST(WalDumpArguments, AreParsedOrRefused) {
   const auto parse = [](std::vector<std::string> words) {
+    const gflags::FlagSaver saver;
     words.insert(words.begin(), "waldump");
     std::vector<char*> line;
     for (std::string& word : words) line.push_back(word.data());
     return ParseArguments(static_cast<int>(line.size()), line.data());
   };
   const auto arguments = parse({"--records", "--from", "3", "--to", "9", "/data/wal"});
-  ASSERT_TRUE(arguments.has_value());
+  ASSERT_TRUE(arguments.ok());
   EXPECT_TRUE(arguments->shows_records);
   EXPECT_EQ(arguments->first_index, 3u);
   EXPECT_EQ(arguments->last_index, 9u);
   EXPECT_EQ(arguments->path, "/data/wal");
+  EXPECT_EQ(parse({"/data/wal"})->last_index, UINT64_MAX);
   EXPECT_TRUE(parse({"--help"})->wants_help);
-  EXPECT_FALSE(parse({}));
-  EXPECT_FALSE(parse({"--from", "x", "/data/wal"}));
-  EXPECT_FALSE(parse({"--from"}));
-  EXPECT_FALSE(parse({"--nonsense", "/data/wal"}));
+  EXPECT_FALSE(parse({}).ok());
+  EXPECT_FALSE(parse({"--from", "x", "/data/wal"}).ok());
+  EXPECT_FALSE(parse({"--from"}).ok());
+  EXPECT_FALSE(parse({"--nonsense", "/data/wal"}).ok());
 }
 
 }  // namespace

@@ -3,9 +3,9 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <optional>
 #include <string>
 
+#include "base/result.h"
 #include "encryption/master_key.h"
 
 namespace keel::waldump {
@@ -21,9 +21,7 @@ struct Arguments {
   encryption::KeySource key;
 };
 
-// Returns nothing and prints the error on stderr if the command line is invalid.
-[[nodiscard]] std::optional<Arguments> ParseArguments(int argc, char** argv);
-
-void PrintHelp();
+[[nodiscard]] Result<Arguments> ParseArguments(int argc, const char* const* argv);
+[[nodiscard]] std::string HelpText();
 
 }  // namespace keel::waldump

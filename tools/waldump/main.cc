@@ -1,5 +1,6 @@
 // waldump: prints, verifies and explains the log of a Keel member.
 #include <cstdio>
+#include <string>
 
 #include "base/fs/posix_file_system.h"
 #include "tools/waldump/arguments.h"
@@ -8,9 +9,12 @@
 int main(int argc, char** argv) {
   using keel::waldump::ExitCode;
   const auto arguments = keel::waldump::ParseArguments(argc, argv);
-  if (!arguments) return static_cast<int>(ExitCode::kNotUnderstood);
+  if (!arguments.ok()) {
+    std::fprintf(stderr, "waldump: %s\n", std::string(arguments.status().message()).c_str());
+    return static_cast<int>(ExitCode::kNotUnderstood);
+  }
   if (arguments->wants_help) {
-    keel::waldump::PrintHelp();
+    std::fputs(keel::waldump::HelpText().c_str(), stdout);
     return 0;
   }
   keel::PosixFileSystem files;

@@ -18,6 +18,6 @@ foreach(folder base api raft wal kv net config backup encryption server client t
 endforeach()
 
 # These libraries spend their time in OpenSSL, in LevelDB, on the disk or in copying bytes.
-foreach(target backup backup_mutants etcd_files restore etcd_restore archiver archiver_mutants base_fs grpc_api peer_api net_tls waldump_lib)
+foreach(target backup backup_mutants etcd_files restore etcd_restore archiver archiver_mutants base_fs grpc_api peer_api otlp_api net_tls waldump_lib)
   keel_optimise(${target} -O1)
 endforeach()

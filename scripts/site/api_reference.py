@@ -8,8 +8,8 @@ import tempfile
 from google.protobuf import descriptor_pb2, descriptor_pool, message_factory
 
 FOLDER = "docs/reference"
-# The messages between members, and gRPC's own services.
-NOT_FOR_CLIENTS = ("api/keel/peer.proto", "api/grpc/")
+# The messages between members and to collectors of traces, and gRPC's own services.
+NOT_FOR_CLIENTS = ("api/keel/peer.proto", "api/keel/otlp.proto", "api/grpc/")
 Field = descriptor_pb2.FieldDescriptorProto
 # Numbers of the fields of descriptor.proto, by which protoc says to what a comment belongs.
 FILE_MESSAGES, FILE_ENUMS, FILE_SERVICES, FILE_SYNTAX = 4, 5, 6, 12

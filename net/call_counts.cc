@@ -28,6 +28,7 @@ CallCounts::MethodCounts* CallCounts::Begin(const MethodTable::Method* method,
   const bool is_streaming = method != nullptr && std::holds_alternative<StreamingMethod>(*method);
   ++(is_streaming ? kind->streaming : kind->unary);
   MethodCounts* const counts = &methods_[method];
+  counts->method = method;
   ++counts->started;
   return counts;
 }

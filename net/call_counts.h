@@ -32,6 +32,7 @@ class CallCounts {
   static constexpr std::string_view kUnknownKind = "unknown";
 
   struct MethodCounts {
+    const MethodTable::Method* method = nullptr;
     uint64_t started = 0;
     uint64_t received = 0;  // messages
     uint64_t sent = 0;
@@ -52,6 +53,12 @@ class CallCounts {
   CallCounts(const CallCounts&) = delete;
   CallCounts& operator=(const CallCounts&) = delete;
 
+  // Sets a function that learns of each call that ends with an error. Its `method` is null if the
+  // requested method does not exist.
+  using FailureObserver =
+      std::function<void(const MethodTable::Method* method, Code code, uint64_t took_us)>;
+  void OnFailure(FailureObserver observer) { on_failure_ = std::move(observer); }
+
   // Counts the start of a call. `method` is null if the requested method does not exist.
   [[nodiscard]] MethodCounts* Begin(const MethodTable::Method* method, const Metadata& fields);
   void Receive(MethodCounts* method, size_t message_bytes) {
@@ -66,6 +73,7 @@ class CallCounts {
   void End(MethodCounts* method, Code code, uint64_t began_us = 0) {
     ++method->ended.at(static_cast<size_t>(code));
     if (code == Code::kOk) succeeded_.store(succeeded() + 1, std::memory_order_relaxed);
+    if (code != Code::kOk && on_failure_) on_failure_(method->method, code, NowUs() - began_us);
     if (clock_ == nullptr) return;
     (code == Code::kOk ? method->succeeded : method->failed).Add(NowUs() - began_us);
   }
@@ -87,6 +95,7 @@ class CallCounts {
 
   const std::string kind_field_;
   const Clock* const clock_;
+  FailureObserver on_failure_;
   std::unordered_map<const MethodTable::Method*, MethodCounts> methods_;
   std::map<std::string, ClientCounts, std::less<>> kinds_;
   uint64_t received_bytes_ = 0;

@@ -149,6 +149,7 @@ void Server::OnAccept(std::unique_ptr<ByteStream> stream) {
   }
   stream->AllowBatching();
   const uint64_t number = ++accepted_;
+  if (options_.on_opened) options_.on_opened(stream->peer());
   const tls::PeerCertificate* const shown = stream->certificate();
   const std::string name = shown == nullptr ? "" : shown->common_name();
   auto make_session = [&](SessionHost* host, std::string_view peer) {
@@ -162,21 +163,25 @@ void Server::OnAccept(std::unique_ptr<ByteStream> stream) {
                                            executor_->clock().MonotonicUs());
   };
   connections_.emplace(
-      number, std::make_unique<Connection>(
-                  std::move(stream),
-                  Connection::Environment{.executor = executor_,
-                                          .clock = &executor_->clock(),
-                                          .receive_buffer = receive_buffer_,
-                                          .on_closed = [this, number, ticket = slot_->ticket](
-                                                           const Status&) { OnClosed(number); },
-                                          .on_held = [this](ptrdiff_t change) { OnHeld(change); },
-                                          .turns = &turns_,
-                                          .slow_reads = &slow_reads_},
-                  make_session));
+      number,
+      std::make_unique<Connection>(
+          std::move(stream),
+          Connection::Environment{.executor = executor_,
+                                  .clock = &executor_->clock(),
+                                  .receive_buffer = receive_buffer_,
+                                  .on_closed = [this, number, ticket = slot_->ticket](
+                                                   const Status& why) { OnClosed(number, why); },
+                                  .on_held = [this](ptrdiff_t change) { OnHeld(change); },
+                                  .turns = &turns_,
+                                  .slow_reads = &slow_reads_},
+          make_session));
 }
 
-void Server::OnClosed(uint64_t number) {
+void Server::OnClosed(uint64_t number, const Status& why) {
   const auto found = connections_.find(number);
+  if (options_.on_closed && found != connections_.end()) {
+    options_.on_closed(found->second->peer(), why);
+  }
   if (options_.on_cut && found != connections_.end()) {
     const Session::Cut cut = found->second->cut();
     if (!cut.word.empty()) options_.on_cut(found->second->peer(), cut);

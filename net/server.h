@@ -74,6 +74,9 @@ struct ServerOptions {
   std::function<void(const Status&)> on_accept_failed;
   // Called for each connection that this side closed because of the peer's behaviour. May be empty.
   std::function<void(std::string_view peer, const Session::Cut&)> on_cut;
+  // Called for every connection, when it opens and when it closes. Both may be empty.
+  std::function<void(std::string_view peer)> on_opened;
+  std::function<void(std::string_view peer, const Status& why)> on_closed;
   // For an address with TLS.
   tls::AcceptorOptions tls;
   // Null: the server is alone. The server on the group's first executor must start last.
@@ -114,7 +117,7 @@ class Server {
 
   void Assign(AcceptedSocket socket);
   void OnAccept(std::unique_ptr<ByteStream> stream);
-  void OnClosed(uint64_t number);
+  void OnClosed(uint64_t number, const Status& why);
   void OnHeld(ptrdiff_t change_bytes);
   // Returns whether this server holds more than its equal share of the group's memory.
   [[nodiscard]] bool IsOverShare() const { return slot_->held_bytes > held_share_bytes_; }

@@ -1,5 +1,5 @@
 # The folders of the server, lowest layer first.
-foreach(folder auth node archive peer api admin console)
+foreach(folder auth observe node archive peer api admin console)
   if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/${folder}/CMakeLists.txt)
     add_subdirectory(${folder})
   endif()
@@ -10,7 +10,7 @@ find_package(yaml-cpp REQUIRED)
 find_library(KEEL_GFLAGS gflags REQUIRED)
 keel_library(keeld_parts EXCLUDE main.cc
              DEPS base base_fs net backup encryption node archiver peer server_api admin console
-                  otlp_api
+                  observe otlp_api
              LINKS yaml-cpp ${KEEL_GFLAGS} MUTANTS)
 # This library only starts, stops and observes the layers that serve requests.
 keel_optimise(keeld_parts -Og)

@@ -8,12 +8,13 @@
 #include <utility>
 
 #include "base/check.h"
+#include "server/observe/log.h"
 
 namespace keel::server {
 
 namespace {
 
-int SeverityOf(const std::string& level) {
+int LowestSeverityOf(const std::string& level) {
   if (level == "warn") return google::GLOG_WARNING;
   return level == "error" ? google::GLOG_ERROR : google::GLOG_INFO;
 }
@@ -53,7 +54,7 @@ AsyncLog::AsyncLog(Options options)
   // glog itself must write neither to files nor to stderr.
   FLAGS_stderrthreshold = google::NUM_SEVERITIES;
   FLAGS_logtostderr = false;
-  FLAGS_minloglevel = SeverityOf(options_.level);
+  FLAGS_minloglevel = LowestSeverityOf(options_.level);
   FLAGS_v = options_.level == "debug" ? 1 : 0;
   for (int severity = 0; severity < google::NUM_SEVERITIES; ++severity) {
     google::SetLogDestination(severity, "");
@@ -66,29 +67,33 @@ AsyncLog::AsyncLog(Options options)
 AsyncLog::~AsyncLog() {
   google::RemoveLogSink(this);
   SetCheckFailureHook(nullptr);
+  google::ShutdownGoogleLogging();
 }
 
 void AsyncLog::send(google::LogSeverity severity, const char* full_filename,
                     const char* /*base_filename*/, int file_line,
                     const google::LogMessageTime& time, const char* message, size_t message_bytes) {
   constexpr std::string_view kLevels[] = {"info", "warn", "error", "fatal"};
-  const LogLine entry{.level = kLevels[severity],
+  const LogStatement* const statement = LogStatement::Current();
+  const bool is_debug = statement != nullptr && statement->level() == LogLevel::kDebug;
+  const LogLine entry{.level = is_debug ? "debug" : kLevels[severity],
                       .at_s = time.timestamp(),
                       .at_us = time.usec(),
                       .file = full_filename,
                       .file_line = file_line,
-                      .message = {message, message_bytes}};
+                      .event = statement == nullptr ? nullptr : &statement->event(),
+                      .text = {message, message_bytes}};
   writer_.Add(FormatLogLine(entry, options_.format));
 }
 
 void AsyncLog::Write(std::string lines, uint64_t dropped) const {
   if (dropped > 0) {
-    const std::string note = "event=log_lines_dropped count=" + std::to_string(dropped);
+    const LogEvent note = LogEvent("log_lines_dropped").Number("count", dropped);
     lines += FormatLogLine({.level = "warn",
                             .at_s = std::time(nullptr),
                             .file = __FILE__,
                             .file_line = __LINE__,
-                            .message = note},
+                            .event = &note},
                            options_.format);
   }
   // Ignore write errors, so that the process keeps running if an output is closed.

@@ -1,7 +1,6 @@
 #include "server/audit_file.h"
 
 #include <fcntl.h>
-#include <glog/logging.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -10,8 +9,8 @@
 #include <cstdio>
 #include <utility>
 
-#include "base/bytes.h"
 #include "base/timestamp.h"
+#include "server/observe/log.h"
 
 namespace keel::server {
 
@@ -99,8 +98,9 @@ void AuditFile::Write(std::string_view lines) {
   const Status written = Append(&lines);
   if (!written.ok()) {
     lost_ += std::count(lines.begin(), lines.end(), '\n');
-    LOG_IF(ERROR, failures_.Allow(clock_->MonotonicUs()).has_value())
-        << "event=audit_log_failed reason=" << QuoteValue(written.message());
+    if (failures_.Allow(clock_->MonotonicUs()).has_value()) {
+      KEEL_LOG(kError, "audit_log_failed").Text("reason", written.message());
+    }
   } else if (const uint64_t lost = lost_; lost > lost_reported_) {
     const std::string note = R"({"time":")" + FormatTimestamp(clock_->WallMs()) +
                              R"(","lost_lines":)" + std::to_string(lost - lost_reported_) + "}\n";

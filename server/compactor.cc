@@ -1,8 +1,8 @@
 #include "server/compactor.h"
 
-#include <glog/logging.h>
-
 #include <algorithm>
+
+#include "server/observe/log.h"
 
 namespace keel::server {
 
@@ -59,7 +59,7 @@ void Compactor::Poll() {
                   .revision = view->revision(),
                   .compacted = view->compacted()});
   if (!target.has_value() || environment_.node->status().role != raft::Role::kLeader) return;
-  LOG(INFO) << "event=auto_compaction revision=" << target->value();
+  KEEL_LOG(kInfo, "auto_compaction").Number("revision", target->value());
   environment_.node->Propose({.command = kv::EncodeClusterCommand(kv::CompactOp{*target}),
                               .essential = true,
                               .leader_term = environment_.node->term()},

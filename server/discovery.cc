@@ -1,7 +1,5 @@
 #include "server/discovery.h"
 
-#include <glog/logging.h>
-
 #include <chrono>
 #include <memory>
 #include <optional>
@@ -10,12 +8,12 @@
 #include <utility>
 
 #include "api/etcdserverpb/kv.pb.h"
-#include "base/bytes.h"
 #include "base/numbers.h"
 #include "net/asio_channel.h"
 #include "net/system_clock.h"
 #include "net/tls/client.h"
 #include "net/tls/context_source.h"
+#include "server/observe/log.h"
 
 namespace keel::server {
 
@@ -152,7 +150,7 @@ Result<std::string> DiscoverCluster(const Config& config, NodeId member, Inbox* 
     const Status why = members.status().WithContext("discovery at " + address.ToString());
     if (why.code() != Code::kUnavailable && why.code() != Code::kDeadlineExceeded) return why;
     if (attempt % kDiscoveryTriesPerLog == 0) {
-      LOG(WARNING) << "event=discovery_waits reason=" << QuoteValue(why.message());
+      KEEL_LOG(kWarning, "discovery_waits").Text("reason", why.message());
     }
     if (inbox->TakeFor(kDiscoveryRetry).has_value()) {
       return Cancelled("the process was asked to stop during the discovery");

@@ -1,6 +1,5 @@
 #include "server/keeld.h"
 
-#include <glog/logging.h>
 #include <signal.h>
 #include <unistd.h>
 
@@ -14,9 +13,9 @@
 #include <vector>
 
 #include "api/keel/console.pb.h"
-#include "base/bytes.h"
 #include "base/fs/posix_file_system.h"
 #include "base/mutant.h"
+#include "base/text.h"
 #include "server/async_log.h"
 #include "server/config.h"
 #include "server/disk_space.h"
@@ -25,6 +24,7 @@
 #include "server/free_ports.h"
 #include "server/inbox.h"
 #include "server/member.h"
+#include "server/observe/log.h"
 
 extern char** environ;
 
@@ -80,66 +80,66 @@ void TakeSignals(Inbox* inbox) {
 // If the limit cannot be raised, keeld continues with fewer client connections.
 void BoundConnections(const Result<FileLimit>& limit, Config* config) {
   if (!limit.ok()) {
-    LOG(WARNING) << "event=file_limit_unknown reason=" << QuoteValue(limit.status().message());
+    KEEL_LOG(kWarning, "file_limit_unknown").Text("reason", limit.status().message());
     return;
   }
   const uint64_t wanted = config->connections_max;
   // The reserve covers the default number of client threads.
   const uint64_t thread_files = std::min(limit->now, kFilesPerThread * config->client_threads);
   config->connections_max = ConnectionsMax(limit->now - thread_files, wanted);
-  LOG(INFO) << "event=file_limit files=" << limit->now << " at_start=" << limit->at_start
-            << " client_connections_max=" << config->connections_max;
+  KEEL_LOG(kInfo, "file_limit")
+      .Number("files", limit->now)
+      .Number("at_start", limit->at_start)
+      .Number("client_connections_max", config->connections_max);
   if (config->connections_max == wanted) return;
-  LOG(WARNING) << "event=few_files reason=\"the limit of open files leaves fewer client "
-                  "connections than "
-               << wanted << ": raise it (LimitNOFILE, ulimit -Hn)\"";
-}
-
-std::string Joined(const std::vector<std::string>& urls) {
-  std::string text;
-  for (const std::string& url : urls) text += (text.empty() ? "" : ",") + url;
-  return text;
+  KEEL_LOG(kWarning, "few_files")
+      .Text("reason", "the limit of open files leaves fewer client connections than " +
+                          std::to_string(wanted) + ": raise it (LimitNOFILE, ulimit -Hn)");
 }
 
 int Fail(const Status& why) {
-  LOG(ERROR) << "event=failed code=" << CodeName(why.code())
-             << " reason=" << QuoteValue(why.message());
+  KEEL_LOG(kError, "failed").Word("code", CodeName(why.code())).Text("reason", why.message());
   return kExitFailed;
 }
 
 int Run(Config config, const Result<FileLimit>& file_limit, Inbox* inbox) {
-  LOG(INFO) << "event=starting version=" << config.release.name << " name=" << config.name
-            << " data_dir=" << config.data_dir << " pid=" << ::getpid();
-  for (const std::string& note : config.notes)
-    LOG(WARNING) << "event=flag_note note=" << QuoteValue(note);
+  KEEL_LOG(kInfo, "starting")
+      .Word("version", config.release.name)
+      .Word("name", config.name)
+      .Word("data_dir", config.data_dir)
+      .Number("pid", ::getpid());
+  for (const std::string& note : config.notes) KEEL_LOG(kWarning, "flag_note").Text("note", note);
   if (config.force_new_cluster) {
-    LOG(WARNING) << "event=flag_note note=\"remove --force-new-cluster before the next start, "
-                    "because each start with it removes all other members\"";
+    KEEL_LOG(kWarning, "flag_note")
+        .Text("note",
+              "remove --force-new-cluster before the next start, because each start with it "
+              "removes all other members");
   }
   if (config.insecure) {
-    LOG(WARNING)
-        << "event=insecure reason=\"anyone who can reach the ports can read and write all data\"";
+    KEEL_LOG(kWarning, "insecure")
+        .Text("reason", "anyone who can reach the ports can read and write all data");
   }
   BoundConnections(file_limit, &config);
   FreePorts ports;
   if (const Status chosen = ports.Choose(&config); !chosen.ok()) return Fail(chosen);
-  LOG(INFO) << "event=addresses client_urls=" << QuoteValue(Joined(config.listen_client_urls))
-            << " peer_urls=" << QuoteValue(Joined(config.listen_peer_urls))
-            << " metrics_urls=" << QuoteValue(Joined(config.listen_metrics_urls));
+  KEEL_LOG(kInfo, "addresses")
+      .Text("client_urls", Join(config.listen_client_urls, ","))
+      .Text("peer_urls", Join(config.listen_peer_urls, ","))
+      .Text("metrics_urls", Join(config.listen_metrics_urls, ","));
   Member member(config, inbox);
   Status ending = member.Start();
   if (ending.ok()) {
-    LOG(INFO) << "event=started name=" << config.name;
+    KEEL_LOG(kInfo, "started").Word("name", config.name);
     const Event event = inbox->Take();
     ending = event.status;
   } else if (ending.code() == Code::kCancelled) {
     ending = Status();
   }
-  LOG(INFO) << "event=stopping name=" << config.name;
+  KEEL_LOG(kInfo, "stopping").Word("name", config.name);
   const Status stopped = member.Stop();
   if (ending.ok()) ending = stopped;
   if (ending.ok()) {
-    LOG(INFO) << "event=stopped name=" << config.name;
+    KEEL_LOG(kInfo, "stopped").Word("name", config.name);
     return 0;
   }
   PosixFileSystem files;

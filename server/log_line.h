@@ -1,15 +1,15 @@
 // Formats one line of the process's log: as key=value for people, or as JSON with the field names
 // of etcd's log, for tools that read the logs of etcd.
 //
-// A message has the form "event=leader term=3 msg=\"...\"". In JSON each key becomes a field. If
-// there is no `msg`, the name of the event is used for it. Pure functions; any thread may call
-// them.
+// Pure functions; any thread may call them.
 #pragma once
 
 #include <cstdint>
 #include <ctime>
 #include <string>
 #include <string_view>
+
+#include "base/log_event.h"
 
 namespace keel::server {
 
@@ -21,7 +21,9 @@ struct LogLine {
   int at_us = 0;           // microseconds within that second
   std::string_view file;   // the source file that logs the message
   int file_line = 0;
-  std::string_view message;
+  // If `event` is null, the line has this text instead. Only other libraries log such lines.
+  const LogEvent* event = nullptr;
+  std::string_view text;
 };
 
 // Returns the line with a newline at its end.

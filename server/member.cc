@@ -1,8 +1,6 @@
 // The start of a member, up to the open node. member_run.cc contains the rest.
 #include "server/member.h"
 
-#include <glog/logging.h>
-
 #include <algorithm>
 #include <chrono>
 #include <filesystem>
@@ -12,12 +10,13 @@
 #include <utility>
 #include <variant>
 
-#include "base/bytes.h"
 #include "base/numbers.h"
 #include "net/close_reasons.h"
 #include "net/system_network.h"
+#include "server/debug_log.h"
 #include "server/discovery.h"
 #include "server/file_limit.h"
+#include "server/observe/log.h"
 #include "server/recovery_log.h"
 
 namespace keel::server {
@@ -165,7 +164,9 @@ Status Member::PrepareDirectory() {
   // A refused start leaves nothing, so that the next one may have any flags.
   if (became.code() == Code::kFailedPrecondition && record_.phase == node::MemberPhase::kNew) {
     const Status erased = member_files_->Erase();
-    LOG_IF(WARNING, !erased.ok()) << "event=not_erased reason=" << QuoteValue(erased.message());
+    if (!erased.ok()) {
+      KEEL_LOG(kWarning, "not_erased").Text("reason", erased.message());
+    }
     if (!existed) std::filesystem::remove(directory, error);
   }
   return became;
@@ -191,10 +192,11 @@ Status Member::OpenDirectory() {
   if (opened.ok() || lacks_space) KEEL_RETURN_IF_ERROR(MakeRoomToStart());
   KEEL_ASSIGN_OR_RETURN(member_files_, lacks_space ? open() : std::move(opened));
   record_ = member_files_->record();
-  LOG(INFO) << "event=directory_open path=" << config_.data_dir
-            << " member=" << HexNumber(record_.member.value())
-            << " boot=" << member_files_->vote().boot
-            << " phase=" << static_cast<int>(record_.phase);
+  KEEL_LOG(kInfo, "directory_open")
+      .Word("path", config_.data_dir)
+      .Id("member", record_.member)
+      .Number("boot", member_files_->vote().boot)
+      .Number("phase", static_cast<int>(record_.phase));
   return {};
 }
 
@@ -224,8 +226,7 @@ Status Member::JoinAs(const Identity& identity) {
   node::MemberRecord record = member_files_->record();
   record.cluster_id = identity.cluster_id;
   record.phase = node::MemberPhase::kMember;
-  LOG(INFO) << "event=joining cluster=" << HexNumber(record.cluster_id)
-            << " member=" << HexNumber(record.member.value());
+  KEEL_LOG(kInfo, "joining").Id("cluster", record.cluster_id).Id("member", record.member);
   return member_files_->Save(record);
 }
 
@@ -233,7 +234,7 @@ Result<std::vector<node::MemberInfo>> Member::FindInitialMembers() {
   if (config_.discovery_addresses.empty()) return config_.initial_members;
   KEEL_ASSIGN_OR_RETURN(const std::string members,
                         DiscoverCluster(config_, record_.member, inbox_));
-  LOG(INFO) << "event=discovery_done members=" << QuoteValue(members);
+  KEEL_LOG(kInfo, "discovery_done").Text("members", members);
   Config discovered = config_;
   KEEL_RETURN_IF_ERROR(FillMembers(members, &discovered).WithContext("discovery"));
   return discovered.initial_members;
@@ -257,12 +258,12 @@ Status Member::Agree(const std::vector<node::MemberInfo>& members) {
     const uint64_t now_ms = clock_.MonotonicMs();
     if (now_ms < last_ms + kWaitLogIntervalMs) return;
     last_ms = now_ms;
-    LOG(WARNING) << "event=bootstrap_waits member=" << name
-                 << " reason=" << QuoteValue(why.message());
+    KEEL_LOG(kWarning, "bootstrap_waits").Word("member", name).Text("reason", why.message());
   };
   KEEL_RETURN_IF_ERROR(node::Bootstrap::Validate(options));
-  LOG(INFO) << "event=bootstrap_begins members=" << options.initial.size()
-            << " token=" << config_.token;
+  KEEL_LOG(kInfo, "bootstrap_begins")
+      .Number("members", options.initial.size())
+      .Word("token", config_.token);
   RunOn(&threads_->core, [&] {
     self_description_.bootstrap = std::make_unique<node::Bootstrap>(std::move(options));
     self_description_.bootstrap->Start([this](Status status) {
@@ -277,8 +278,7 @@ Status Member::Agree(const std::vector<node::MemberInfo>& members) {
     if (event.kind == Event::Kind::kBootstrapped) break;
   }
   record_ = member_files_->record();
-  LOG(INFO) << "event=bootstrap_done cluster=" << HexNumber(record_.cluster_id)
-            << " member=" << HexNumber(record_.member.value());
+  KEEL_LOG(kInfo, "bootstrap_done").Id("cluster", record_.cluster_id).Id("member", record_.member);
   return {};
 }
 
@@ -287,7 +287,7 @@ Result<Identity> Member::FindIdentity() {
     Result<Identity> found = TryFindIdentity(config_.initial_members);
     if (found.ok() || found.status().code() != Code::kUnavailable) return found;
     if (attempt % kIdentityTriesBeforeLog == 1) {
-      LOG(WARNING) << "event=join_waits reason=" << QuoteValue(found.status().message());
+      KEEL_LOG(kWarning, "join_waits").Text("reason", found.status().message());
     }
     const std::optional<Event> event = inbox_->TakeFor(std::chrono::milliseconds(kIdentityRetryMs));
     if (event.has_value())
@@ -346,17 +346,16 @@ Status Member::OpenNode() {
       is_removed_ = true;
       Fail(FailedPrecondition("this member was removed from its cluster: delete " +
                               config_.data_dir + " before you start a new member on this machine"));
-    } else if (notice.kind == raft::NoticeKind::kPeerWiped) {
-      LOG(ERROR) << "event=peer_wiped peer=" << HexNumber(notice.peer.value())
-                 << " reason=\"this peer has lost its data directory: run keelctl member replace\"";
-    } else if (notice.kind == raft::NoticeKind::kDamaged) {
-      LOG(ERROR) << "event=log_damaged reason=\"this member has lost log entries that it had "
-                    "acknowledged: it does not vote until the leader has sent them again\"";
     } else {
-      LOG(WARNING) << "event=log_healed";
+      LogNotice(notice);
     }
   };
-  environment.on_step = [this](const raft::Raft& core, const raft::Output& out) {
+  if (IsLogged(LogLevel::kDebug)) environment.on_inputs = LogReceivedVotes;
+  environment.on_step = [this, steps = StepLog()](const raft::Raft& core,
+                                                  const raft::Output& out) mutable {
+    if (IsLogged(LogLevel::kDebug) && node_ != nullptr) {
+      steps.OnStep(core, out, node_->view()->compacted());
+    }
     const NodeId leader = core.role() == raft::Role::kLeader ? core.id() : core.leader();
     if (leader != core_counts_.leader) LogLeader(leader, core.term());
     core_counts_.OnStep(leader);
@@ -367,8 +366,9 @@ Status Member::OpenNode() {
     }
     if (!out.persist.snapshot.has_value()) return;
     ++core_counts_.snapshots;
-    LOG(INFO) << "event=snapshot_received index=" << out.persist.snapshot->last.index.value()
-              << " term=" << out.persist.snapshot->last.term.value();
+    KEEL_LOG(kInfo, "snapshot_received")
+        .Number("index", out.persist.snapshot->last.index)
+        .Number("term", out.persist.snapshot->last.term);
   };
   environment.on_persisted = [this](const raft::Raft&, raft::PersistId) {
     write_series_.OnSynced(clock_.MonotonicUs());
@@ -392,12 +392,15 @@ Status Member::OpenNode() {
 void Member::ReportOpenNode() {
   const uint64_t old_cluster = std::exchange(record_.cluster_id, node_->status().cluster_id);
   if (record_.cluster_id != old_cluster) {
-    LOG(WARNING) << "event=new_cluster cluster=" << HexNumber(record_.cluster_id)
-                 << " previous=" << HexNumber(old_cluster)
-                 << " reason=\"--force-new-cluster has removed all other members\"";
+    KEEL_LOG(kWarning, "new_cluster")
+        .Id("cluster", record_.cluster_id)
+        .Id("previous", old_cluster)
+        .Text("reason", "--force-new-cluster has removed all other members");
   } else if (config_.force_new_cluster) {
-    LOG(WARNING) << "event=flag_note note=\"--force-new-cluster has changed nothing, because this "
-                    "member is new or already the only one\"";
+    KEEL_LOG(kWarning, "flag_note")
+        .Text("note",
+              "--force-new-cluster has changed nothing, because this member is new or already the "
+              "only one");
   }
   LogDamagedMember(node_->status());
   if (config_.void_entry.has_value() &&
@@ -426,25 +429,31 @@ void Member::LogLeader(NodeId leader, Term term) const {
   const std::string at_term = " at term " + std::to_string(term.value());
   const std::string before = HexNumber(core_counts_.leader.value());
   if (leader.IsNone()) {
-    LOG(WARNING) << "event=leader_lost leader=" << before << " term=" << term.value()
-                 << " msg=" << QuoteValue(self + " lost leader " + before + at_term);
+    KEEL_LOG(kWarning, "leader_lost")
+        .Word("leader", before)
+        .Number("term", term)
+        .Text("msg", self + " lost leader " + before + at_term);
     return;
   }
   const std::string now = HexNumber(leader.value());
   const std::string change = core_counts_.leader.IsNone()
                                  ? " elected leader " + now
                                  : " changed leader from " + before + " to " + now;
-  LOG(INFO) << "event=leader leader=" << now << " term=" << term.value()
-            << (leader == record_.member ? " self=true" : "")
-            << " msg=" << QuoteValue(self + change + at_term);
+  LogEvent event("leader");
+  event.Word("leader", now).Number("term", term);
+  if (leader == record_.member) event.Bool("self", true);
+  KEEL_LOG(kInfo, event).Text("msg", self + change + at_term);
 }
 
 void Member::LogSlowApply(const node::AppliedBatch& batch) {
   const std::optional<uint64_t> left_out = slow_applies_logged_.Allow(clock_.MonotonicUs());
   if (!left_out.has_value()) return;
-  LOG(WARNING) << "event=slow_apply msg=\"apply request took too long\" took="
-               << batch.took_us / 1'000 << "ms expected-duration=" << config_.slow_apply_ms
-               << "ms entries=" << batch.entries << " omitted=" << *left_out;
+  KEEL_LOG(kWarning, "slow_apply")
+      .Text("msg", "apply request took too long")
+      .Word("took", std::to_string(batch.took_us / 1'000) + "ms")
+      .Word("expected-duration", std::to_string(config_.slow_apply_ms) + "ms")
+      .Number("entries", batch.entries)
+      .Number("omitted", *left_out);
 }
 
 // Two members with one name would confuse people, and so would one member with two names.

@@ -1,5 +1,4 @@
 // The part of a member that runs the archive (--archive).
-#include <glog/logging.h>
 
 #include <utility>
 
@@ -7,6 +6,7 @@
 #include "backup/crypt.h"
 #include "base/numbers.h"
 #include "server/member.h"
+#include "server/observe/log.h"
 
 namespace keel::server {
 
@@ -37,11 +37,11 @@ Status Member::StartArchive() {
                             .prepare = [store = archive_store_.get()] { return store->Prepare(); },
                             .source = archive_source_.get(),
                             .log =
-                                [](bool is_error, const std::string& line) {
+                                [](bool is_error, const LogEvent& event) {
                                   if (is_error) {
-                                    LOG(ERROR) << line;
+                                    KEEL_LOG(kError, event);
                                   } else {
-                                    LOG(INFO) << line;
+                                    KEEL_LOG(kInfo, event);
                                   }
                                 }});
   archive_threads_->ship.executor()->Post([this] { archiver_->Start(); });

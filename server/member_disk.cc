@@ -1,5 +1,4 @@
 // The part of Member that looks after its disks, and asks other members about theirs.
-#include <glog/logging.h>
 
 #include <algorithm>
 #include <filesystem>
@@ -11,6 +10,7 @@
 #include "raft/quorum.h"
 #include "server/disk_space.h"
 #include "server/member.h"
+#include "server/observe/log.h"
 
 namespace keel::server {
 
@@ -42,10 +42,12 @@ void Member::LimitLog(node::NodeOptions* options) const {
 kv::LevelOptions Member::EngineOptions() {
   kv::LevelOptions options{.files = &files_, .clock = &clock_};
   options.on_torn = [](const kv::TornTail& torn) {
-    LOG(WARNING) << "event=store_truncated path=" << torn.path << " offset=" << torn.offset
-                 << " bytes=" << torn.cut_bytes << " reason="
-                 << QuoteValue(torn.error_text +
-                               ": this is normal after a power failure; otherwise check the disk");
+    KEEL_LOG(kWarning, "store_truncated")
+        .Word("path", torn.path)
+        .Number("offset", torn.offset)
+        .Number("bytes", torn.cut_bytes)
+        .Text("reason",
+              torn.error_text + ": this is normal after a power failure; otherwise check the disk");
   };
   if (const Result<DiskSpace> space = files_.Space(config_.data_dir); space.ok()) {
     const DiskShares shares = ShareDisk(space->total_bytes);
@@ -61,10 +63,13 @@ kv::LevelOptions Member::EngineOptions() {
 
 Status Member::MakeRoomToStart() {
   KEEL_ASSIGN_OR_RETURN(const bool is_full, UseStartReserve(&files_, config_.data_dir));
-  LOG_IF(WARNING, is_full) << "event=start_reserve_used directory=" << config_.data_dir
-                           << " reason=\"the disk is nearly full, so the space that was reserved "
-                              "for a start is used: delete "
-                              "keys or other files, or enlarge the disk\"";
+  if (is_full) {
+    KEEL_LOG(kWarning, "start_reserve_used")
+        .Word("directory", config_.data_dir)
+        .Text("reason",
+              "the disk is nearly full, so the space that was reserved for a start is used: delete "
+              "keys or other files, or enlarge the disk");
+  }
   return {};
 }
 
@@ -73,39 +78,44 @@ Status Member::ConvertState() {
   if (!is_converting) return {};
   KEEL_ASSIGN_OR_RETURN(const auto engine, states_->OpenActive());
   const uint64_t state_bytes = engine->SizeBytes();
-  LOG(INFO) << "event=conversion_begins state_bytes=" << state_bytes;
+  KEEL_LOG(kInfo, "conversion_begins").Number("state_bytes", state_bytes);
   const Status converted =
       kv::ConvertToValueFiles(engine.get(), kv::Layout(0), [&](uint64_t moved_bytes) -> Status {
-        LOG(INFO) << "event=converting moved_bytes=" << moved_bytes
-                  << " state_bytes=" << state_bytes;
+        KEEL_LOG(kInfo, "converting")
+            .Number("moved_bytes", moved_bytes)
+            .Number("state_bytes", state_bytes);
         const std::optional<Event> event = inbox_->TakeFor({});
         if (!event.has_value()) return {};
         if (!event->status.ok()) return event->status;
         return Cancelled("the process was asked to stop; the next start continues the conversion");
       });
   if (converted.code() == Code::kResourceExhausted || converted.code() == Code::kDataLoss) {
-    LOG(WARNING) << "event=conversion_postponed reason=" << QuoteValue(converted.message());
+    KEEL_LOG(kWarning, "conversion_postponed").Text("reason", converted.message());
     return {};
   }
   KEEL_RETURN_IF_ERROR(converted);
-  LOG(INFO) << "event=conversion_done state_bytes=" << engine->SizeBytes();
+  KEEL_LOG(kInfo, "conversion_done").Number("state_bytes", engine->SizeBytes());
   return member_files_->EndConversion();
 }
 
 void Member::LogDamagedValues(const std::vector<node::ValueName>& names) {
   const std::optional<uint64_t> left_out = damaged_values_logged_.Allow(clock_.MonotonicUs());
   if (!left_out.has_value()) return;
-  LOG(ERROR) << "event=value_damaged key=" << QuoteValue(ToPrintable(names.front().key, 256))
-             << " revision=" << names.front().mod.value() << " values=" << names.size()
-             << " omitted=" << *left_out
-             << " reason=\"this member asks its peers for a copy; check its disk\"";
+  KEEL_LOG(kError, "value_damaged")
+      .Text("key", ToPrintable(names.front().key, 256))
+      .Number("revision", names.front().mod)
+      .Number("values", names.size())
+      .Number("omitted", *left_out)
+      .Text("reason", "this member asks its peers for a copy; check its disk");
 }
 
 void Member::LogRepairedValue(const node::ValueName& name) {
   const std::optional<uint64_t> left_out = repaired_values_logged_.Allow(clock_.MonotonicUs());
   if (!left_out.has_value()) return;
-  LOG(WARNING) << "event=value_repaired key=" << QuoteValue(ToPrintable(name.key, 256))
-               << " revision=" << name.mod.value() << " omitted=" << *left_out;
+  KEEL_LOG(kWarning, "value_repaired")
+      .Text("key", ToPrintable(name.key, 256))
+      .Number("revision", name.mod)
+      .Number("omitted", *left_out);
 }
 
 void Member::PublishDiskLow(bool is_low) {

@@ -1,12 +1,11 @@
 // The part of Member that loads the master key and switches on the encryption of its files.
-#include <glog/logging.h>
 
 #include <chrono>
 #include <utility>
 
-#include "base/numbers.h"
 #include "encryption/master_key.h"
 #include "server/member.h"
+#include "server/observe/log.h"
 
 namespace keel::server {
 
@@ -30,8 +29,9 @@ Status Member::StartEncryption(const encryption::DirectoryOptions& keys) {
   LogThrottle throttle;
   const auto on_progress = [&](const encryption::Progress& progress) -> Status {
     if (throttle.Allow(clock_.MonotonicUs()).has_value()) {
-      LOG(INFO) << "event=encrypting_directory done_bytes=" << progress.done_bytes
-                << " total_bytes=" << progress.total_bytes;
+      KEEL_LOG(kInfo, "encrypting_directory")
+          .Number("done_bytes", progress.done_bytes)
+          .Number("total_bytes", progress.total_bytes);
     }
     const std::optional<Event> event = inbox_->TakeFor(std::chrono::milliseconds(0));
     if (!event.has_value()) return {};
@@ -40,10 +40,13 @@ Status Member::StartEncryption(const encryption::DirectoryOptions& keys) {
   };
   KEEL_ASSIGN_OR_RETURN(encryption::PreparedDirectory prepared,
                         encryption::PrepareDirectory(&disk_, keys, on_progress));
-  LOG_IF(INFO, prepared.has_rotated)
-      << "event=encryption_key_rotated msg=\"this member no longer needs the previous key\"";
-  LOG(INFO) << "event=encryption_on data_key_id=" << HexNumber(prepared.ring.keys.back().id)
-            << " data_keys=" << prepared.ring.keys.size();
+  if (prepared.has_rotated) {
+    KEEL_LOG(kInfo, "encryption_key_rotated")
+        .Text("msg", "this member no longer needs the previous key");
+  }
+  KEEL_LOG(kInfo, "encryption_on")
+      .Id("data_key_id", prepared.ring.keys.back().id)
+      .Number("data_keys", prepared.ring.keys.size());
   encrypted_.Enable(std::move(prepared.ring), encryption::EncryptedDirectories(config_.data_dir));
   return {};
 }

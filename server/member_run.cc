@@ -1,5 +1,4 @@
 // Runs a member after its start, and stops it.
-#include <glog/logging.h>
 
 #include <algorithm>
 #include <atomic>
@@ -8,11 +7,11 @@
 #include <random>
 #include <utility>
 
-#include "base/bytes.h"
-#include "base/numbers.h"
 #include "net/unix_socket.h"
+#include "server/debug_log.h"
 #include "server/file_limit.h"
 #include "server/member.h"
+#include "server/observe/log.h"
 
 namespace keel::server {
 
@@ -100,6 +99,7 @@ net::ServerOptions Member::ServerOptions(const net::Address& address) {
       1);
   options.held_bytes_max = std::min(config_.buffered_bytes_max, MemoryBytes() / 2) /
                            (config_.client_addresses.size() + config_.http_addresses.size());
+  if (IsLogged(LogLevel::kDebug)) LogConnections(&options);
   options.tls = ClientTls();
   options.tls.handshakes_max = std::clamp<size_t>(config_.connections_max / 10, 10, 1'000);
   options.on_accept_failed = [this](const Status& why) { OnAcceptFailed(why); };
@@ -116,8 +116,10 @@ net::tls::AcceptorOptions Member::ClientTls() {
             ++tls_failure_count_;
             const std::optional<uint64_t> left_out = tls_failures_.Allow(clock_.MonotonicUs());
             if (!left_out.has_value()) return;
-            LOG(WARNING) << "event=client_tls_failed peer=" << peer
-                         << " reason=" << QuoteValue(why.message()) << " omitted=" << *left_out;
+            KEEL_LOG(kWarning, "client_tls_failed")
+                .Word("peer", peer)
+                .Text("reason", why.message())
+                .Number("omitted", *left_out);
           }};
 }
 
@@ -125,8 +127,7 @@ void Member::OnAcceptFailed(const Status& why) {
   const std::lock_guard lock(failures_mutex_);
   const std::optional<uint64_t> left_out = accept_failures_.Allow(clock_.MonotonicUs());
   if (!left_out.has_value()) return;
-  LOG(WARNING) << "event=accept_failed reason=" << QuoteValue(why.message())
-               << " omitted=" << *left_out;
+  KEEL_LOG(kWarning, "accept_failed").Text("reason", why.message()).Number("omitted", *left_out);
 }
 
 void Member::OnCut(std::string_view peer, const net::Session::Cut& cut) {
@@ -134,8 +135,11 @@ void Member::OnCut(std::string_view peer, const net::Session::Cut& cut) {
   ++cuts_[cut.word];
   const std::optional<uint64_t> left_out = cut_log_throttle_.Allow(clock_.MonotonicUs());
   if (!left_out.has_value()) return;
-  LOG(WARNING) << "event=client_cut peer=" << peer << " reason=" << cut.word
-               << " detail=" << QuoteValue(cut.detail) << " omitted=" << *left_out;
+  KEEL_LOG(kWarning, "client_cut")
+      .Word("peer", peer)
+      .Word("reason", cut.word)
+      .Text("detail", cut.detail)
+      .Number("omitted", *left_out);
 }
 
 node::MemberInfo Member::Self() const {
@@ -162,9 +166,12 @@ void Member::OnMembers(std::shared_ptr<const node::Membership> members,
   // New members must not find themselves in an entry that is not committed.
   const std::shared_ptr<const node::Membership> applied = node_->status().membership;
   std::string encoded = config->Encode(applied->Encode());
-  LOG_IF(INFO, encoded != description.config)
-      << "event=members count=" << applied->members().size() << " config=\"" << config->ToString()
-      << "\" cluster_version=" << applied->version().number;
+  if (encoded != description.config) {
+    KEEL_LOG(kInfo, "members")
+        .Number("count", applied->members().size())
+        .Text("config", config->ToString())
+        .Number("cluster_version", applied->version().number);
+  }
   description.config = std::move(encoded);
   transport_->SetMembers(std::move(members), std::move(config));
 }
@@ -201,7 +208,7 @@ Status Member::StartClients() {
   KEEL_RETURN_IF_ERROR(StartServers().WithContext("--listen-client-urls"));
   KEEL_RETURN_IF_ERROR(StartMetrics());
   for (const auto* const urls : {&config_.listen_client_urls, &config_.listen_client_http_urls}) {
-    for (const std::string& url : *urls) LOG(INFO) << "event=serving_clients url=" << url;
+    for (const std::string& url : *urls) KEEL_LOG(kInfo, "serving_clients").Word("url", url);
   }
   LogWhenReady();
   return {};
@@ -212,8 +219,10 @@ void Member::StartIoUring() {
   for (const ClientPort& port : ports_) {
     if (status.ok()) status = RunOn(port.loop, [&] { return port.loop->UseIoUring(); });
   }
-  LOG(INFO) << "event=client_io with="
-            << (status.ok() ? "io_uring" : "epoll reason=" + QuoteValue(status.message()));
+  LogEvent event("client_io");
+  event.Word("with", status.ok() ? "io_uring" : "epoll");
+  if (!status.ok()) event.Text("reason", status.message());
+  KEEL_LOG(kInfo, event);
 }
 
 void Member::StartServices(size_t thread) {
@@ -232,9 +241,11 @@ void Member::StartServices(size_t thread) {
           .schema_checks = threads_->schemas.executor(),
           .bulk = threads_->bulk.executor(),
           .client_threads = ports_.size(),
-          .log = [](const std::string& line) { LOG(WARNING) << line << " msg=\"request stats\""; },
+          .log =
+              [](const LogEvent& event) { KEEL_LOG(kWarning, event).Text("msg", "request stats"); },
           .sibling = ports_.front().services.get()});
   port->services->Register(&port->methods);
+  if (IsLogged(LogLevel::kDebug)) LogFailedCalls(&port->methods, &port->calls);
   port->http.SetAccess(config_.web_access);
   StartConsole(port);
   if (config_.has_gateway) {
@@ -325,7 +336,7 @@ void Member::LogWhenReady() {
       if (!is_ready || IsJoining(node_->status())) {
         return void(client->PostAfter(kReadyRetryUs, [this] { LogWhenReady(); }));
       }
-      LOG(INFO) << "event=ready msg=\"ready to serve client requests\"";
+      KEEL_LOG(kInfo, "ready").Text("msg", "ready to serve client requests");
       NotifySystemd();
     });
   });
@@ -336,7 +347,9 @@ void Member::LogWhenReady() {
 void Member::NotifySystemd() const {
   if (config_.notify_socket.empty()) return;
   const Status sent = net::SendToUnixSocket(config_.notify_socket, "READY=1");
-  LOG_IF(WARNING, !sent.ok()) << "event=systemd_not_notified reason=" << QuoteValue(sent.message());
+  if (!sent.ok()) {
+    KEEL_LOG(kWarning, "systemd_not_notified").Text("reason", sent.message());
+  }
 }
 
 Status Member::StartMetrics() {
@@ -370,8 +383,9 @@ void Member::StartScheduling() {
       .set =
           [](bool batches) {
             const Status set = ScheduleInBatches(batches);
-            LOG_IF(WARNING, !set.ok())
-                << "event=no_batch_scheduling reason=" << QuoteValue(set.message());
+            if (!set.ok()) {
+              KEEL_LOG(kWarning, "no_batch_scheduling").Text("reason", set.message());
+            }
           }});
   scheduling_->Start();
 }

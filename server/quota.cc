@@ -1,13 +1,11 @@
 #include "server/quota.h"
 
-#include <glog/logging.h>
-
 #include <algorithm>
 #include <bit>
 #include <utility>
 #include <variant>
 
-#include "base/bytes.h"
+#include "server/observe/log.h"
 
 namespace keel::server {
 
@@ -156,13 +154,17 @@ void Quota::WatchDisk(const DiskRoom& disk) {
   const uint64_t enough_bytes = disk.free_bytes_min + (is_disk_low_ ? disk.free_bytes_min / 4 : 0);
   const bool is_low = disk.available_bytes < enough_bytes;
   if (std::exchange(is_disk_low_, is_low) != is_low) {
-    const std::string values = " directory=" + disk.directory +
-                               " available_bytes=" + std::to_string(disk.available_bytes) +
-                               " free_bytes_min=" + std::to_string(disk.free_bytes_min);
-    LOG_IF(WARNING, is_low) << "event=disk_low" << values
-                            << " reason=\"the disk is nearly full: delete keys or other files, or "
-                               "enlarge the disk\"";
-    LOG_IF(INFO, !is_low) << "event=disk_has_room" << values;
+    LogEvent event(is_low ? "disk_low" : "disk_has_room");
+    event.Word("directory", disk.directory)
+        .Number("available_bytes", disk.available_bytes)
+        .Number("free_bytes_min", disk.free_bytes_min);
+    if (is_low) {
+      KEEL_LOG(kWarning, event)
+          .Text("reason",
+                "the disk is nearly full: delete keys or other files, or enlarge the disk");
+    } else {
+      KEEL_LOG(kInfo, event);
+    }
     options_.on_disk_low(is_low);
     is_needed_.reset();
   }
@@ -175,7 +177,7 @@ void Quota::WatchDisk(const DiskRoom& disk) {
   // late, because its measurements wait for the busy apply role.
   const bool must_stop = disk.available_bytes < disk.free_bytes_min / 4 * 3;
   if (!must_stop || !is_needed_.value_or(false) || is_raised_ || is_setting_alarm_) return;
-  LOG(WARNING) << "event=disk_alarm available_bytes=" << disk.available_bytes;
+  KEEL_LOG(kWarning, "disk_alarm").Number("available_bytes", disk.available_bytes);
   SetAlarm(true);
 }
 
@@ -194,8 +196,9 @@ void Quota::CheckOthers() {
 void Quota::FreeOwnSpace(Revision compacted) {
   if (freed_at_ == compacted || std::exchange(is_freeing_own_space_, true)) return;
   options_.node->Defragment(options_.bulk, [this, compacted](const Status& freed) {
-    LOG_IF(WARNING, !freed.ok()) << "event=defragment_failed reason="
-                                 << QuoteValue(freed.message());
+    if (!freed.ok()) {
+      KEEL_LOG(kWarning, "defragment_failed").Text("reason", freed.message());
+    }
     options_.executor->Post([this, compacted] {
       freed_at_ = compacted;
       options_.executor->PostAfter(kFreeOwnSpacePauseUs, [this] { is_freeing_own_space_ = false; });
@@ -207,8 +210,9 @@ void Quota::KeepStartReserve() {
   if (is_disk_low_ || std::exchange(has_start_reserve_, true)) return;
   options_.bulk->Post([this] {
     const Result<bool> exists = CreateStartReserve(options_.files, options_.directories.front());
-    LOG_IF(WARNING, !exists.ok()) << "event=no_start_reserve reason="
-                                  << QuoteValue(exists.status().message());
+    if (!exists.ok()) {
+      KEEL_LOG(kWarning, "no_start_reserve").Text("reason", exists.status().message());
+    }
     // The disk has no room for the reserve file now, so a later poll tries again.
     if (exists.ok() && !*exists) options_.executor->Post([this] { has_start_reserve_ = false; });
   });
@@ -222,14 +226,14 @@ void Quota::Act(const QuotaPlan::Now& now) {
   const bool lowers = step.action == QuotaPlan::Action::kLower;
   const bool shortens = step.action == QuotaPlan::Action::kCompactHistory;
   if (!shortens && is_setting_alarm_) return;
-  const bool has_limit = now.limits != SizeLimits();
-  LOG(WARNING) << "event="
-               << (shortens ? "quota_reached"
-                   : lowers ? "quota_alarm_cleared"
-                            : "quota_alarm")
-               << " size_bytes=" << now.size_bytes
-               << " quota_bytes=" << (has_limit ? std::to_string(now.limits.quota_bytes) : "none")
-               << " compact_revision=" << (shortens ? step.target : now.compacted).value();
+  LogEvent event(shortens ? "quota_reached" : lowers ? "quota_alarm_cleared" : "quota_alarm");
+  event.Number("size_bytes", now.size_bytes);
+  if (now.limits == SizeLimits()) {
+    event.Word("quota_bytes", "none");
+  } else {
+    event.Number("quota_bytes", now.limits.quota_bytes);
+  }
+  KEEL_LOG(kWarning, event).Number("compact_revision", shortens ? step.target : now.compacted);
   if (shortens) return CompactHistory(step.target);
   SetAlarm(!lowers);
 }
@@ -243,8 +247,9 @@ void Quota::CompactHistory(Revision target) {
   Propose(kv::CompactOp{target}, [this, finish](const node::ProposalOutcome& outcome) {
     if (!std::holds_alternative<node::Applied>(outcome)) return finish();
     options_.node->Defragment(options_.bulk, [finish](const Status& freed) {
-      LOG_IF(WARNING, !freed.ok())
-          << "event=defragment_failed reason=" << QuoteValue(freed.message());
+      if (!freed.ok()) {
+        KEEL_LOG(kWarning, "defragment_failed").Text("reason", freed.message());
+      }
       finish();
     });
   });

@@ -1,11 +1,9 @@
 #include "server/scrub_loop.h"
 
-#include <glog/logging.h>
-
 #include <algorithm>
 
-#include "base/bytes.h"
 #include "kv/engine/table_files.h"
+#include "server/observe/log.h"
 
 namespace keel::server {
 
@@ -38,7 +36,7 @@ void ScrubLoop::Tick() {
   const Status damage = engine->tables()->damage();
   if (!is_store_damaged_ && !damage.ok()) {
     Save(engine);
-    LOG(ERROR) << "event=store_damaged reason=" << QuoteValue(damage.message());
+    KEEL_LOG(kError, "store_damaged").Text("reason", damage.message());
   }
   is_store_damaged_ = !damage.ok();
   if (now_us >= save_due_us_) Save(engine);
@@ -51,14 +49,18 @@ uint64_t ScrubLoop::Step(kv::Engine* engine) {
   if (!step.ok()) {
     const bool is_damage = step.status().code() == Code::kDataLoss;
     findings_ += is_damage ? 1 : 0;
-    LOG_IF(WARNING, !is_damage) << "event=scrub_failed reason="
-                                << QuoteValue(step.status().message());
+    if (!is_damage) {
+      KEEL_LOG(kWarning, "scrub_failed").Text("reason", step.status().message());
+    }
     step_due_us_ += kScrubRetryUs;
     return 0;
   }
-  LOG_IF(WARNING, step->has_repaired_manifest)
-      << "event=manifest_repaired reason=\"the store's list of its tables was damaged, and has "
-         "been written anew; check this member's disk\"";
+  if (step->has_repaired_manifest) {
+    KEEL_LOG(kWarning, "manifest_repaired")
+        .Text("reason",
+              "the store's list of its tables was damaged, and has been written anew; check this "
+              "member's disk");
+  }
   findings_ += step->damaged_values + (step->has_repaired_manifest ? 1 : 0);
   verified_bytes_ += step->verified_bytes;
   pass_.cost_bytes += step->cost_bytes;
@@ -79,8 +81,9 @@ void ScrubLoop::LogPass() {
   const uint64_t now_us = options_.clock->MonotonicUs();
   if (now_us < log_due_us_ && pass_.damaged_values == 0) return;
   log_due_us_ = now_us + kScrubLogPauseUs;
-  LOG(INFO) << "event=scrub_done bytes=" << pass_.verified_bytes
-            << " damaged_values=" << pass_.damaged_values;
+  KEEL_LOG(kInfo, "scrub_done")
+      .Number("bytes", pass_.verified_bytes)
+      .Number("damaged_values", pass_.damaged_values);
 }
 
 // The pause grows with the age of the process, so that even short runs make progress. On a full

@@ -1,7 +1,5 @@
 #include "server/tls_contexts.h"
 
-#include <glog/logging.h>
-
 #include <algorithm>
 #include <ctime>
 #include <filesystem>
@@ -11,9 +9,9 @@
 #include <utility>
 #include <vector>
 
-#include "base/bytes.h"
 #include "net/tls/issue.h"
 #include "net/url.h"
+#include "server/observe/log.h"
 
 namespace keel::server {
 
@@ -31,12 +29,14 @@ Result<std::unique_ptr<ContextSource>> OpenFiles(const net::tls::Options& option
                                                  const char* port) {
   return ContextSource::Open(options, [port](const Status& status, const Context& context) {
     if (status.ok()) {
-      LOG(INFO) << "event=tls_files_reloaded port=" << port
-                << " certificate=" << context.options().certificate_file;
+      KEEL_LOG(kInfo, "tls_files_reloaded")
+          .Word("port", port)
+          .Word("certificate", context.options().certificate_file);
     } else {
-      LOG(ERROR) << "event=tls_files_refused port=" << port
-                 << " reason=" << QuoteValue(status.message())
-                 << " hint=\"the previous files stay in use\"";
+      KEEL_LOG(kError, "tls_files_refused")
+          .Word("port", port)
+          .Text("reason", status.message())
+          .Text("hint", "the previous files stay in use");
     }
   });
 }
@@ -119,7 +119,7 @@ Status TlsContexts::OpenSelfSigned() {
   if (!source.ok() || (*source)->Current()->expires_s() < std::time(nullptr) + kLeftSecondsMin) {
     KEEL_RETURN_IF_ERROR(MakeSelfSigned(config_, options));
     source = OpenFiles(options, "client");
-    LOG(INFO) << "event=tls_certificate_made path=" << options.certificate_file;
+    KEEL_LOG(kInfo, "tls_certificate_made").Word("path", options.certificate_file);
   }
   if (!source.ok()) return source.status();
   clients_ = *std::move(source);

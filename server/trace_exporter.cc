@@ -1,6 +1,5 @@
 #include "server/trace_exporter.h"
 
-#include <glog/logging.h>
 #include <pthread.h>
 
 #include <algorithm>
@@ -10,8 +9,8 @@
 #include <string>
 #include <utility>
 
-#include "base/bytes.h"
 #include "base/numbers.h"
+#include "server/observe/log.h"
 
 namespace keel::server {
 
@@ -37,8 +36,9 @@ Result<std::unique_ptr<TraceExporter>> TraceExporter::Start(const TracingConfig&
   if (!client.ok()) {
     return client.status().WithContext("--distributed-tracing-cacert, -cert or -key");
   }
-  LOG(INFO) << "event=tracing collector=" << config.collector.ToString()
-            << " samples_per_million=" << config.samples_per_million;
+  KEEL_LOG(kInfo, "tracing")
+      .Word("collector", config.collector.ToString())
+      .Number("samples_per_million", config.samples_per_million);
   return std::unique_ptr<TraceExporter>(new TraceExporter(config, *std::move(client), clock, seed));
 }
 
@@ -118,9 +118,10 @@ bool TraceExporter::Export(const RequestSpans& batch) {
 void TraceExporter::LogFailure(const Status& why) {
   const std::optional<uint64_t> left_out = failures_logged_.Allow(clock_->MonotonicUs());
   if (!left_out.has_value()) return;
-  LOG(WARNING) << "event=traces_not_sent reason=" << QuoteValue(why.message())
-               << " hint=\"--distributed-tracing-address must accept OTLP over HTTP\" omitted="
-               << *left_out;
+  KEEL_LOG(kWarning, "traces_not_sent")
+      .Text("reason", why.message())
+      .Text("hint", "--distributed-tracing-address must accept OTLP over HTTP")
+      .Number("omitted", *left_out);
 }
 
 }  // namespace keel::server

@@ -19,6 +19,7 @@
 
 #include "base/clock.h"
 #include "base/executor.h"
+#include "base/log_event.h"
 #include "net/method_table.h"
 #include "server/api/admission.h"
 #include "server/api/rate_limits.h"
@@ -56,7 +57,7 @@ class Services {
     size_t client_threads = 1;
     // Writes a line to the log of the process. Called on the client thread; must not block. May be
     // null.
-    std::function<void(const std::string& line)> log;
+    std::function<void(const LogEvent& event)> log;
     // Services of the same node on another client thread, with the same options; null: there are
     // none yet.
     const Services* sibling = nullptr;

@@ -5,22 +5,6 @@
 
 namespace keel::api {
 
-namespace {
-
-void AppendEscaped(std::string_view bytes, std::string* to) {
-  constexpr char kDigits[] = "0123456789abcdef";
-  for (const char c : bytes) {
-    const auto byte = static_cast<unsigned char>(c);
-    if (byte < 0x20 || byte > 0x7e || c == '"' || c == '\\') {
-      *to += {'\\', 'x', kDigits[byte >> 4], kDigits[byte & 15]};
-    } else {
-      *to += c;
-    }
-  }
-}
-
-}  // namespace
-
 void Trace::SetKey(std::string_view key) {
   key_bytes_ = static_cast<uint8_t>(std::min(key.size(), kKeyBytesMax));
   key_is_cut_ = key.size() > kKeyBytesMax;
@@ -42,22 +26,14 @@ void Trace::Note(const node::ReadTimes& times) {
   NoteEnd(Stage::kApply, times.applied_ms);
 }
 
-std::string Trace::ToString(uint64_t now_ms, Code code) const {
-  std::string line = "event=slow_request method=";
-  line += method_;
-  line += " code=";
-  line += CodeName(code);
-  line += " took_ms=" + std::to_string(now_ms - began_ms_);
-  if (key_bytes_ > 0) {
-    line += " key=\"";
-    AppendEscaped({key_.data(), key_bytes_}, &line);
-    line += key_is_cut_ ? "...\"" : "\"";
-  }
+LogEvent Trace::ToEvent(uint64_t now_ms, Code code) const {
   const SlowRequestRecord record = ToRecord(now_ms, code);
-  for (const auto& [name, took_ms] : record.stages) {
-    line += ' ' + std::string(name) + "_ms=" + std::to_string(took_ms);
-  }
-  return line;
+  LogEvent event("slow_request");
+  event.Word("method", method_).Word("code", CodeName(code)).Number("took_ms", record.took_ms);
+  if (!record.key.empty()) event.Bytes("key", record.key + (key_is_cut_ ? "..." : ""));
+  for (const auto& [name, took_ms] : record.stages)
+    event.Number(std::string(name) + "_ms", took_ms);
+  return event;
 }
 
 SlowRequestRecord Trace::ToRecord(uint64_t now_ms, Code code) const {
@@ -101,9 +77,9 @@ void SlowRequests::Log(const Trace& trace, uint64_t now_ms, Code code) {
   if (recent_.size() == kRecentMax) recent_.pop_front();
   recent_.push_back(trace.ToRecord(now_ms, code));
   if (options_.clock != nullptr) recent_.back().wall_ms = options_.clock->WallMs();
-  std::string line = trace.ToString(now_ms, code);
-  if (left_out_ > 0) line += " omitted=" + std::to_string(std::exchange(left_out_, 0));
-  options_.log(line);
+  LogEvent event = trace.ToEvent(now_ms, code);
+  if (left_out_ > 0) event.Number("omitted", std::exchange(left_out_, 0));
+  options_.log(event);
 }
 
 }  // namespace keel::api

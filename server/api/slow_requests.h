@@ -18,6 +18,7 @@
 #include <vector>
 
 #include "base/clock.h"
+#include "base/log_event.h"
 #include "base/status.h"
 #include "server/node/linearizable_reads.h"
 #include "server/node/outcome.h"
@@ -62,8 +63,8 @@ class Trace {
   // Returns 0 if the call did not reach the stage.
   [[nodiscard]] uint64_t ended_ms(size_t stage) const { return ended_ms_[stage]; }
   [[nodiscard]] SlowRequestRecord ToRecord(uint64_t now_ms, Code code) const;
-  // Returns "event=slow_request method=... code=... took_ms=..." with the duration of each stage.
-  [[nodiscard]] std::string ToString(uint64_t now_ms, Code code) const;
+  // Returns the event slow_request, with the duration of each stage.
+  [[nodiscard]] LogEvent ToEvent(uint64_t now_ms, Code code) const;
 
  private:
   std::string_view method_;  // points to a string that outlives the call
@@ -79,8 +80,8 @@ class SlowRequests {
   struct Options {
     uint64_t threshold_ms = 0;  // 0: no request counts as slow
     uint64_t lines_per_s_max = 10;
-    std::function<void(const std::string& line)> log;  // must not block; may be null
-    const Clock* clock = nullptr;                      // for the times of recent(); may be null
+    std::function<void(const LogEvent& event)> log;  // must not block; may be null
+    const Clock* clock = nullptr;                    // for the times of recent(); may be null
   };
   explicit SlowRequests(Options options) : options_(std::move(options)) {}
 

@@ -5,7 +5,6 @@
 #include <variant>
 
 #include "backup/archive/position_record.h"
-#include "base/bytes.h"
 #include "base/mutant.h"
 #include "base/numbers.h"
 #include "kv/mvcc/command.h"
@@ -221,9 +220,10 @@ void Archiver::SetCovered(Index through, uint64_t as_of_ms) {
 bool Archiver::CheckStep(const Status& status, std::string_view what) {
   if (status.ok() == failing_) {
     failing_ = !status.ok();
-    environment_.log(failing_, failing_ ? "event=archive_failed step=" + std::string(what) +
-                                              " reason=" + QuoteValue(status.ToString())
-                                        : "event=archive_recovered step=" + std::string(what));
+    LogEvent event(failing_ ? "archive_failed" : "archive_recovered");
+    event.Word("step", what);
+    if (failing_) event.Text("reason", status.ToString());
+    environment_.log(failing_, event);
   }
   const std::lock_guard lock(counts_mutex_);
   if (!status.ok()) ++counts_.failures;

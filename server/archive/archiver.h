@@ -31,6 +31,7 @@
 #include "backup/archive/store.h"
 #include "base/clock.h"
 #include "base/executor.h"
+#include "base/log_event.h"
 #include "base/once_callback.h"
 #include "raft/types.h"
 
@@ -114,7 +115,7 @@ class Archiver {
     backup::ArchiveStore* store = nullptr;
     std::function<Status()> prepare;  // creates or checks the archive's directory
     ArchiveSource* source = nullptr;
-    std::function<void(bool is_error, const std::string& line)> log;
+    std::function<void(bool is_error, const LogEvent& event)> log;
   };
   Archiver(Options options, const Environment& environment);
 

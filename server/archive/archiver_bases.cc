@@ -126,8 +126,7 @@ Status Archiver::ResumeAt(const ArchiveSource::SourceStatus& source_status,
 void Archiver::ReportGap(Index behind, std::string_view reason) {
   if (reported_gap_ == behind) return;
   reported_gap_ = behind;
-  environment_.log(true, "event=archive_gap behind=" + std::to_string(behind.value()) +
-                             " reason=\"" + std::string(reason) + "\"");
+  environment_.log(true, LogEvent("archive_gap").Number("behind", behind).Text("reason", reason));
   const std::lock_guard lock(counts_mutex_);
   ++counts_.gaps;
   counts_.has_alarm = true;
@@ -213,8 +212,9 @@ void Archiver::OnBase(const backup::BasePosition& place, const Status& status, b
     }
     return;
   }
-  environment_.log(false, "event=archive_base index=" + std::to_string(place.index.value()) +
-                              " revision=" + std::to_string(place.revision.value()));
+  environment_.log(
+      false,
+      LogEvent("archive_base").Number("index", place.index).Number("revision", place.revision));
   newest_base_ = place.index;
   newest_base_ms_ = place.time_ms;
   base_due_ms_ = base_began_ms_ + options_.base_interval_ms;

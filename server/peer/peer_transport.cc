@@ -1,17 +1,15 @@
 #include "server/peer/peer_transport.h"
 
-#include <glog/logging.h>
-
 #include <algorithm>
 #include <utility>
 
-#include "base/bytes.h"
 #include "base/check.h"
 #include "base/mutant.h"
-#include "base/numbers.h"
 #include "net/url.h"
 #include "server/node/wire.h"
+#include "server/observe/log.h"
 #include "server/peer/identity_probe.h"
+#include "server/peer/link_log.h"
 
 namespace keel::peers {
 
@@ -19,20 +17,12 @@ namespace {
 
 constexpr size_t kReceiveBufferBytes = size_t{256} << 10;
 
-std::string_view NameOf(node::Lane lane) { return lane == node::Lane::kUrgent ? "urgent" : "bulk"; }
-
 bool IsOnlyForMembers(const node::PeerMessage& message) {
   return std::holds_alternative<node::Forward>(message) ||
          std::holds_alternative<node::MemberChangeRequest>(message) ||
          std::holds_alternative<node::LeaseRequest>(message) ||
          std::holds_alternative<node::ValueRequest>(message) ||
          std::holds_alternative<node::ChainHashes>(message);
-}
-
-void LogTimeout(NodeId peer, node::Lane lane, std::string_view direction) {
-  LOG(WARNING) << "event=peer_timeout peer=" << HexNumber(peer.value()) << " lane=" << NameOf(lane)
-               << " direction=" << direction
-               << " reason=\"the peer is silent: check that it runs, and the network\"";
 }
 
 }  // namespace
@@ -69,8 +59,10 @@ Result<std::unique_ptr<PeerTransport>> PeerTransport::Start(TransportOptions opt
         const std::optional<uint64_t> left_out =
             self->tls_failures_.Allow(self->environment_.clock->MonotonicUs());
         if (!left_out.has_value()) return;
-        LOG(WARNING) << "event=peer_tls_failed address=" << peer
-                     << " reason=" << QuoteValue(why.message()) << " omitted=" << *left_out;
+        KEEL_LOG(kWarning, "peer_tls_failed")
+            .Word("address", peer)
+            .Text("reason", why.message())
+            .Number("omitted", *left_out);
       }};
   for (const net::Address& address : self->options_.listen) {
     const net::Network::ListenOptions listen{
@@ -130,7 +122,7 @@ void PeerTransport::SetMembers(std::shared_ptr<const node::Membership> members,
     // Keep an unknown peer that was accepted until it becomes a member. Drop a peer that is no
     // longer a member.
     if (!peer->is_member || members->Find(id) != nullptr) continue;
-    LOG(INFO) << "event=peer_removed peer=" << HexNumber(id.value());
+    KEEL_LOG(kInfo, "peer_removed").Id("peer", id);
     CloseIncoming(id);
     executor_->Cancel(peer->report_timer);
     executor_->Post([gone = std::shared_ptr(std::move(peer))] {});
@@ -188,11 +180,15 @@ PeerLink::Environment PeerTransport::EnvironmentFor(Peer* peer, node::Lane lane)
             peer->is_reported_dead = false;
             peer->last_refusal = Refusal::kNone;
             peer->last_failure.clear();
-            LOG(INFO) << "event=peer_open peer=" << HexNumber(peer->id.value())
-                      << " lane=" << NameOf(lane);
+            KEEL_LOG(kInfo, LinkEvent("peer_open", peer->id, lane));
           },
       .on_timeout = [peer, lane] { LogTimeout(peer->id, lane, "outgoing"); },
-      .on_lost = [this, peer](const Status&) { NoteLost(peer); },
+      .on_lost =
+          [this, peer, lane](const Status& why) {
+            KEEL_LOG(kDebug, LinkEvent("peer_closed", peer->id, lane))
+                .Text("reason", why.ToString());
+            NoteLost(peer);
+          },
       .on_port_closed = [this, peer] { ReportIfDead(peer->id); },
       .on_cannot_connect = [this, peer](const Status& why) { OnCannotConnect(peer, why); },
       .on_rejected = [this, peer,
@@ -212,8 +208,10 @@ void PeerTransport::SetAddresses(Peer* peer, const std::vector<std::string>& url
     if (address.ok()) {
       addresses.push_back(std::move(*address));
     } else {
-      LOG(ERROR) << "event=peer_url_invalid peer=" << HexNumber(peer->id.value()) << " url=" << url
-                 << " error=\"" << address.status().message() << '"';
+      KEEL_LOG(kError, "peer_url_invalid")
+          .Id("peer", peer->id)
+          .Word("url", url)
+          .Text("error", address.status().message());
     }
   }
   peer->urgent->SetAddresses(addresses);
@@ -247,8 +245,7 @@ void PeerTransport::Send(NodeId to, node::Lane lane, node::PeerMessage message) 
   WireFrame frame = MakeWireFrame(FrameKind::kMessage,
                                   node::EncodeFrame(message, options_.group, &encoded_entries_));
   if (frame.size_bytes() - kFrameHeaderBytes > options_.link.session.message_bytes_max) {
-    LOG(ERROR) << "event=peer_message_too_large peer=" << HexNumber(to.value())
-               << " bytes=" << frame.size_bytes();
+    KEEL_LOG(kError, "peer_message_too_large").Id("peer", to).Number("bytes", frame.size_bytes());
     return NoteLost(peer);
   }
   peer->counts.sent_bytes += frame.size_bytes();
@@ -287,23 +284,22 @@ void PeerTransport::ReportIfDead(NodeId id) {
   }
   peer->is_reported_dead = true;
   ++peer->counts.losses;
-  LOG(WARNING) << "event=peer_process_down peer=" << HexNumber(id.value());
+  KEEL_LOG(kWarning, "peer_process_down").Id("peer", id);
   if (sink_ != nullptr) sink_->OnPeerLost({.peer = id, .refused = true});
 }
 
 void PeerTransport::OnCannotConnect(Peer* peer, const Status& why) {
   if (peer->last_failure == why.message()) return;
   peer->last_failure = why.message();
-  LOG(WARNING) << "event=peer_cannot_connect peer=" << HexNumber(peer->id.value())
-               << " reason=" << QuoteValue(why.message());
+  KEEL_LOG(kWarning, "peer_cannot_connect").Id("peer", peer->id).Text("reason", why.message());
 }
 
 void PeerTransport::OnRejected(Peer* peer, node::Lane lane, const HelloReply& hello_reply) {
   if (std::exchange(peer->last_refusal, hello_reply.refusal) == hello_reply.refusal) return;
   if (hello_reply.refusal == Refusal::kNotReady) return;
-  LOG(WARNING) << "event=peer_refused_connection peer=" << HexNumber(peer->id.value())
-               << " lane=" << NameOf(lane) << " refusal=" << ToString(hello_reply.refusal)
-               << " reason=" << QuoteValue(hello_reply.reason);
+  KEEL_LOG(kWarning, LinkEvent("peer_refused_connection", peer->id, lane))
+      .Word("refusal", ToString(hello_reply.refusal))
+      .Text("reason", hello_reply.reason);
   if (hello_reply.refusal == Refusal::kRemovedMember && environment_.on_removed) {
     environment_.on_removed(hello_reply.reason);
   }
@@ -356,8 +352,9 @@ void PeerTransport::OnAccept(std::unique_ptr<net::ByteStream> stream) {
             .on_protocol_error =
                 [this, number](const Status& what) {
                   ++refused_;
-                  LOG(WARNING) << "event=peer_protocol_error address=" << incoming_[number].address
-                               << " error=\"" << what.message() << '"';
+                  KEEL_LOG(kWarning, "peer_protocol_error")
+                      .Word("address", incoming_[number].address)
+                      .Text("error", what.message());
                 }},
         environment_.clock->MonotonicUs());
     incoming.session = session.get();
@@ -369,7 +366,7 @@ void PeerTransport::OnAccept(std::unique_ptr<net::ByteStream> stream) {
           .executor = executor_,
           .clock = environment_.clock,
           .receive_buffer = receive_buffer_,
-          .on_closed = [this, number](const Status&) { OnIncomingClosed(number); },
+          .on_closed = [this, number](const Status& why) { OnIncomingClosed(number, why); },
           .linger_us = 0},
       make_session);
 }
@@ -382,10 +379,7 @@ HelloReply PeerTransport::CheckHello(uint64_t number, const Hello& hello) {
   if (hello_reply.refusal != Refusal::kNone) {
     ++refused_;
     if (hello_reply.refusal == Refusal::kNotReady) return hello_reply;
-    LOG(WARNING) << "event=peer_refused peer=" << HexNumber(hello.from.value())
-                 << " address=" << incoming_[number].address << " lane=" << NameOf(hello.lane)
-                 << " refusal=" << ToString(hello_reply.refusal)
-                 << " reason=" << QuoteValue(hello_reply.reason);
+    LogRefusal(hello, incoming_[number].address, hello_reply);
     return hello_reply;
   }
   if (peers_.size() >= 2 * raft::Config::kMembersMax && !peers_.contains(hello.from)) {
@@ -393,6 +387,7 @@ HelloReply PeerTransport::CheckHello(uint64_t number, const Hello& hello) {
     return {.refusal = Refusal::kUnknownMember,
             .reason = "too many unknown members have connected"};
   }
+  KEEL_LOG(kDebug, LinkEvent("peer_connected", hello.from, hello.lane));
   ReplaceConnectionOf(hello, number);
   Peer* const peer = AddPeer(hello.from);
   if (!peer->is_member) SetAddresses(peer, hello.peer_urls);
@@ -409,9 +404,10 @@ std::string PeerTransport::DescribeSelfTo(uint64_t number) {
   const Status allowed = CheckNotOfClient(incoming.connection->certificate(), options_.tls);
   if (allowed.ok()) return environment_.describe_self();
   ++refused_;
-  LOG(WARNING) << "event=peer_refused address=" << incoming.address
-               << " refusal=" << ToString(Refusal::kCertificate)
-               << " reason=" << QuoteValue(allowed.message());
+  KEEL_LOG(kWarning, "peer_refused")
+      .Word("address", incoming.address)
+      .Word("refusal", ToString(Refusal::kCertificate))
+      .Text("reason", allowed.message());
   return {};
 }
 
@@ -446,13 +442,17 @@ bool PeerTransport::OnMessage(NodeId from, const Payload& body) {
   return true;
 }
 
-void PeerTransport::OnIncomingClosed(uint64_t number) {
+void PeerTransport::OnIncomingClosed(uint64_t number, const Status& why) {
   const auto found = incoming_.find(number);
   if (found == incoming_.end()) return;
   const AcceptSession* const session = std::exchange(found->second.session, nullptr);
   const std::optional<Hello>& hello = session->hello();
   const NodeId from = hello.has_value() ? hello->from : NodeId();
-  if (hello.has_value() && session->has_timed_out()) LogTimeout(from, hello->lane, "incoming");
+  if (hello.has_value()) {
+    if (session->has_timed_out()) LogTimeout(from, hello->lane, "incoming");
+    KEEL_LOG(kDebug, LinkEvent("peer_disconnected", from, hello->lane))
+        .Text("reason", why.ToString());
+  }
   // The connection is still running its callback, so destroy it in a later task. By then, a
   // connection that replaces it counts.
   executor_->Post(alive_.Guard([this, number, from] {

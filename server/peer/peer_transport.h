@@ -132,7 +132,7 @@ class PeerTransport final : public node::Transport, public node::MemberProber {
                                             const Hello& hello) const;
   void ReplaceConnectionOf(const Hello& hello, uint64_t number);
   [[nodiscard]] bool OnMessage(NodeId from, const Payload& body);
-  void OnIncomingClosed(uint64_t number);
+  void OnIncomingClosed(uint64_t number, const Status& why);
 
   const TransportOptions options_;
   const Environment environment_;

@@ -28,9 +28,10 @@ std::optional<uint64_t> In(const std::string& line, const std::string& name) {
 }
 
 SlowRequests LoggingTo(Lines* lines, uint64_t threshold_ms = 300) {
-  return SlowRequests({.threshold_ms = threshold_ms,
-                       .lines_per_s_max = 2,
-                       .log = [lines](const std::string& line) { lines->push_back(line); }});
+  return SlowRequests(
+      {.threshold_ms = threshold_ms, .lines_per_s_max = 2, .log = [lines](const LogEvent& event) {
+         lines->push_back(event.ToString());
+       }});
 }
 
 TEST(SlowRequests, LogsOnlyRequestsAboveTheThreshold) {
@@ -50,7 +51,7 @@ TEST(SlowRequests, LogsTheTimeOfEachStageOfAWrite) {
   trace.Note(
       {.requested_ms = 1'001, .submitted_ms = 1'011, .committed_ms = 1'111, .applied_ms = 1'411},
       0);
-  EXPECT_EQ(trace.ToString(1'416, Code::kOk),
+  EXPECT_EQ(trace.ToEvent(1'416, Code::kOk).ToString(),
             "event=slow_request method=/p.S/M code=OK took_ms=416 key=\"config/a\" queue_ms=1 "
             "leader_ms=10 commit_ms=100 apply_ms=300 answer_ms=5");
 }
@@ -59,7 +60,7 @@ TEST(SlowRequests, LogsTheTimeOfEachStageOfARead) {
   Trace trace("/p.S/M", 1'000);
   trace.Note({.requested_ms = 1'000, .indexed_ms = 1'040, .applied_ms = 1'045});
   trace.NoteEnd(Stage::kRead, 1'345);
-  EXPECT_EQ(trace.ToString(1'350, Code::kOk),
+  EXPECT_EQ(trace.ToEvent(1'350, Code::kOk).ToString(),
             "event=slow_request method=/p.S/M code=OK took_ms=350 queue_ms=0 index_ms=40 "
             "apply_ms=5 read_ms=300 answer_ms=5");
 }
@@ -67,20 +68,21 @@ TEST(SlowRequests, LogsTheTimeOfEachStageOfARead) {
 TEST(SlowRequests, AFailedRequestShowsTheStageInWhichItWaited) {
   Trace held("/p.S/M", 1'000);
   held.Note(node::ProposalTimes{.requested_ms = 1'000}, 6'000);
-  EXPECT_EQ(held.ToString(6'000, Code::kUnavailable),
+  EXPECT_EQ(held.ToEvent(6'000, Code::kUnavailable).ToString(),
             "event=slow_request method=/p.S/M code=UNAVAILABLE took_ms=5000 queue_ms=0 "
             "leader_ms=5000 answer_ms=0");
   Trace proposed("/p.S/M", 1'000);
   proposed.Note({.requested_ms = 1'000, .submitted_ms = 1'002}, 2'000);
-  EXPECT_EQ(In(proposed.ToString(2'000, Code::kUnavailable), "commit_ms"), 998u);
+  EXPECT_EQ(In(proposed.ToEvent(2'000, Code::kUnavailable).ToString(), "commit_ms"), 998u);
 }
 
 TEST(SlowRequests, TruncatesAndEscapesTheKey) {
   Trace trace("/p.S/M", 1);
   trace.SetKey("a\"b\\c\n");
-  EXPECT_NE(trace.ToString(2, Code::kOk).find(R"(key="a\x22b\x5cc\x0a")"), std::string::npos);
+  EXPECT_NE(trace.ToEvent(2, Code::kOk).ToString().find(R"(key="a\x22b\x5cc\x0a")"),
+            std::string::npos);
   trace.SetKey(std::string(33, 'k'));
-  EXPECT_NE(trace.ToString(2, Code::kOk).find("key=\"" + std::string(32, 'k') + "...\""),
+  EXPECT_NE(trace.ToEvent(2, Code::kOk).ToString().find("key=\"" + std::string(32, 'k') + "...\""),
             std::string::npos);
 }
 
@@ -105,7 +107,7 @@ class SlowCluster {
   explicit SlowCluster(size_t members, uint64_t slow_request_ms = 300)
       : cluster_({.members = members,
                   .services = {.slow_request_ms = slow_request_ms},
-                  .log = [this](const std::string& line) { lines_.push_back(line); }}) {}
+                  .log = [this](const LogEvent& event) { lines_.push_back(event.ToString()); }}) {}
 
   Status Put(size_t at, const std::string& key) {
     return cluster_.Put(key, "secret", {.at = at}).status;

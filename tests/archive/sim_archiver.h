@@ -24,20 +24,22 @@ struct SimArchiver {
   using LogFunction = std::function<void(bool is_error, const std::string& line)>;
   SimArchiver(
       const Place& place, const server::Archiver::Options& options,
-      LogFunction log = [](bool, const std::string&) {})
+      const LogFunction& log = [](bool, const std::string&) {})
       : ship(place.world, kUsual),
         base(place.world, {}),
         store({.files = place.files,
                .directory = place.directory,
                .writer = std::to_string(options.member.value())}),
-        archiver(options, {.clock = place.clock,
-                           .executor = &ship,
-                           .base_executor = &base,
-                           .files = place.files,
-                           .store = &store,
-                           .prepare = [this] { return store.Prepare(); },
-                           .source = place.source,
-                           .log = std::move(log)}) {
+        archiver(options,
+                 {.clock = place.clock,
+                  .executor = &ship,
+                  .base_executor = &base,
+                  .files = place.files,
+                  .store = &store,
+                  .prepare = [this] { return store.Prepare(); },
+                  .source = place.source,
+                  .log = [log](bool is_error,
+                               const LogEvent& event) { log(is_error, event.ToString()); }}) {
     archiver.Start();
   }
 

@@ -9,6 +9,9 @@ find_program(KEEL_SYSTEM_PYTHON python3 PATHS /usr/bin NO_DEFAULT_PATH REQUIRED)
 keel_check(keeld_cluster LABELS conformance TIMEOUT 180
            COMMAND ${KEEL_SYSTEM_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/cluster_test.py
                    --server $<TARGET_FILE:keeld>)
+keel_check(keeld_log LABELS conformance TIMEOUT 180
+           COMMAND ${KEEL_SYSTEM_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/log_test.py
+                   --server $<TARGET_FILE:keeld>)
 keel_check(keeld_joining LABELS conformance TIMEOUT 180
            COMMAND ${KEEL_SYSTEM_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/joining_test.py
                    --server $<TARGET_FILE:keeld>)

@@ -152,55 +152,6 @@ def a_single_member_serves_requests(cluster):
 
 
 @SUITE.case(nodes=1, starts=False)
-def the_json_log_has_the_fields_of_etcd(cluster):
-    """The JSON log has the field names of etcd and the messages for which etcd scripts wait."""
-    member = cluster.members[0]
-    member.start(log_format="json", log_outputs="stderr")
-    wait_for("the member is ready", lambda: '"msg":"ready to serve client requests"' in member.log())
-    check(member.put("a", "b"), "a put succeeds after the ready message")
-    check(member.stop() == 0, "the member exits with code 0")
-    lines = [json.loads(line) for line in member.log().splitlines()]
-    for line in lines:
-        check({"level", "ts", "caller", "msg"} <= line.keys(), line)
-    check(any(re.fullmatch(r"raft\.node: (\w+) elected leader \1 at term \d+", line["msg"])
-              for line in lines), "the log names the leader")
-
-
-def has_json_message(member, pattern, start=0):
-    return any(re.fullmatch(pattern, json.loads(line)["msg"]) for line in member.log()[start:].splitlines())
-
-
-@SUITE.case(extra=("--log-format=json",))
-def the_json_log_reports_a_changed_and_a_lost_leader(cluster):
-    """A voter loses the old leader when it votes. A learner does not vote, so it sees a direct change."""
-    voters = list(cluster.members)
-    learner = cluster.new_member("learner")
-    learner.join(cluster.add(learner, "--learner"))
-    wait_for("the learner knows the leader", lambda: learner.metric("etcd_server_has_leader") == 1)
-
-    def move_leader():
-        leader = cluster.leader()
-        successor = next(one for one in voters if one is not leader)
-        status = cluster.etcdctl("endpoint", "status", endpoints=[successor]).stdout
-        cluster.etcdctl("move-leader", status.split(", ")[1], endpoints=[leader])
-        return has_json_message(learner, r"raft\.node: \w+ changed leader from \w+ to \w+ at term \d+")
-
-    wait_for("the learner logs the change", move_leader)
-    last = cluster.leader()
-    start = len(last.log())
-    for one in cluster.others(last):
-        one.kill()
-    wait_for("the member logs the loss", lambda: has_json_message(last, r"raft\.node: \w+ lost leader \w+ at term \d+", start))
-
-
-@SUITE.case(nodes=1, extra=("--log-format=json", "--warning-apply-duration=1ms", "--max-request-bytes=16000000"))
-def the_json_log_reports_a_slow_apply(cluster):
-    member = cluster.members[0]
-    wait_for("a large put is logged as slow", lambda: member.put("a", "v" * 15_000_000, PATIENCE_S)
-             and has_json_message(member, "apply request took too long"))
-
-
-@SUITE.case(nodes=1, starts=False)
 def keeld_notifies_systemd(cluster):
     """keeld notifies systemd when it is ready, as systemd units for etcd expect (Type=notify)."""
     member = cluster.members[0]

@@ -1,5 +1,8 @@
 #include "server/log_line.h"
+#include "server/observe/log.h"
 
+#include <gflags/gflags.h>
+#include <gmock/gmock.h>
 #include <gtest/gtest.h>
 #include <unistd.h>
 
@@ -12,13 +15,14 @@
 namespace keel::server {
 namespace {
 
-std::string Json(std::string_view message) {
+std::string JsonLine(const LogEvent* event, std::string_view text = "") {
   return FormatLogLine({.level = "info",
                         .at_s = 1'767'225'599,
                         .at_us = 42,
                         .file = "/source/server/member.cc",
                         .file_line = 7,
-                        .message = message},
+                        .event = event,
+                        .text = text},
                        LogFormat::kJson);
 }
 
@@ -26,37 +30,61 @@ constexpr std::string_view kHead =
     R"({"level":"info","ts":"2025-12-31T23:59:59.000042Z","caller":"server/member.cc:7",)";
 
 TEST(LogLine, JsonHasEtcdsFieldNames) {
-  EXPECT_EQ(Json(R"(event=ready msg="ready to serve client requests" took_ms=12 self=true)"),
-            std::string(kHead) + R"("msg":"ready to serve client requests","event":"ready",)"
-                                 R"("took_ms":12,"self":true})"
-                                 "\n");
-  EXPECT_EQ(Json("event=leader_lost"), std::string(kHead) +
-                                           R"("msg":"leader lost","event":"leader_lost"})"
-                                           "\n");
+  LogEvent event("ready");
+  event.Text("msg", "ready to serve client requests").Number("took_ms", 12).Bool("self", true);
+  EXPECT_EQ(JsonLine(&event), std::string(kHead) +
+                                  R"("msg":"ready to serve client requests","event":"ready",)"
+                                  R"("took_ms":12,"self":true})"
+                                  "\n");
 }
 
-TEST(LogLine, JsonEscapesEveryMessage) {
-  const auto has = [](std::string_view message, const std::string& part) {
-    const std::string line = Json(message);
-    EXPECT_NE(line.find(part), std::string::npos) << line;
-    EXPECT_EQ(line.find('\n'), line.size() - 1);
-  };
-  has(R"(event=failed reason="a \"b\" \\ c=d\ne")", R"("reason":"a \"b\" \\ c=d\u000ae"})");
-  has("event=leader leader=123 term=123", R"("leader":"123","term":123)");
-  has("event=x size=0123 big=12345678901234567", R"("size":"0123","big":"12345678901234567")");
-  has("event=x path=/\xff\xc3\xa9", R"("path":"/\ufffd)"
-                                    "\xc3\xa9\"");
-  has(R"(event=slow_request key="a\x0a" b=1)", R"("key":"a\\x0a","b":1)");
-  has("event=x empty= open=\"a", R"("empty":"","open":"a")");
-  has("plain words, a=b", R"("msg":"plain words, a=b"})");
-  has("", R"("msg":""})");
+TEST(LogLine, PlainTextBecomesTheMessage) {
+  EXPECT_EQ(JsonLine(nullptr, "a=\"b\"\n"), std::string(kHead) + R"("msg":"a=\"b\"\n"})" + "\n");
+  EXPECT_EQ(JsonLine(nullptr), std::string(kHead) + R"("msg":""})" + "\n");
 }
 
-TEST(LogLine, ConsoleFormatKeepsTheMessage) {
-  const std::string line =
-      FormatLogLine({.level = "warn", .message = "event=x a=\"b\""}, LogFormat::kConsole);
+TEST(LogLine, ConsoleFormatHasTheTimeTheLevelAndTheEvent) {
+  const LogEvent event = LogEvent("x").Text("a", "b");
+  const std::string line = FormatLogLine({.level = "warn", .event = &event}, LogFormat::kConsole);
   EXPECT_TRUE(line.starts_with("time=19")) << line;
   EXPECT_TRUE(line.ends_with(".000000 level=warn event=x a=\"b\"\n")) << line;
+}
+
+// Logs one event of each level, with the number of statements that have been evaluated so far.
+std::string LogAtLevel(const std::string& level, LogFormat format = LogFormat::kConsole) {
+  const gflags::FlagSaver saver;
+  const std::string path = testing::TempDir() + "keeld_levels_" + std::to_string(::getpid());
+  const std::vector<int> outputs = OpenLogOutputs({path}).value();
+  {
+    const AsyncLog log({.program = "test", .level = level, .format = format, .outputs = outputs});
+    uint64_t evaluated = 0;
+    KEEL_LOG(kDebug, "d").Number("n", ++evaluated);
+    KEEL_LOG(kInfo, "i").Number("n", ++evaluated);
+    KEEL_LOG(kWarning, "w").Number("n", ++evaluated);
+    KEEL_LOG(kError, "e").Number("n", ++evaluated);
+  }
+  ::close(outputs.front());
+  std::ostringstream text;
+  text << std::ifstream(path).rdbuf();
+  std::remove(path.c_str());
+  return text.str();
+}
+
+TEST(LogLevels, AStatementBelowTheLevelIsNotEvaluated) {
+  using testing::EndsWith;
+  using testing::HasSubstr;
+  EXPECT_THAT(LogAtLevel("debug"), HasSubstr(" level=debug event=d n=1\n"));
+  EXPECT_THAT(LogAtLevel("debug"), EndsWith(" level=error event=e n=4\n"));
+  EXPECT_THAT(LogAtLevel("info"), HasSubstr(" level=info event=i n=1\n"));
+  EXPECT_THAT(LogAtLevel("warn"), HasSubstr(" level=warn event=w n=1\n"));
+  EXPECT_THAT(LogAtLevel("error"), EndsWith(" level=error event=e n=1\n"));
+}
+
+TEST(LogLevels, JsonHasTheLevelTheCallerAndTheFieldsOfAStatement) {
+  const std::string log = LogAtLevel("debug", LogFormat::kJson);
+  EXPECT_THAT(log, testing::StartsWith(R"({"level":"debug",)"));
+  EXPECT_THAT(log, testing::HasSubstr(R"("caller":"keeld/log_line_test.cc:)"));
+  EXPECT_THAT(log, testing::HasSubstr(R"("msg":"d","event":"d","n":1})"));
 }
 
 TEST(LogOutputs, AreStderrStdoutAndFiles) {

@@ -25,7 +25,7 @@ using node_test::World;
 // The services of one member, and a channel on which a client calls them.
 class Server {
  public:
-  using Log = std::function<void(const std::string& line)>;
+  using Log = std::function<void(const LogEvent& event)>;
   Server(World* world, SimMember* member, const api::ServiceOptions& options, Log log);
   ~Server();
 

@@ -1,0 +1,22 @@
+// Writes the log lines about one connection between two members. Any thread.
+#pragma once
+
+#include <string_view>
+
+#include "base/ids.h"
+#include "base/log_event.h"
+#include "server/node/transport.h"
+#include "server/peer/handshake.h"
+
+namespace keel::peers {
+
+// Returns an event whose fields name the connection.
+[[nodiscard]] LogEvent LinkEvent(std::string_view name, NodeId peer, node::Lane lane);
+
+// `direction` is "incoming" or "outgoing".
+void LogTimeout(NodeId peer, node::Lane lane, std::string_view direction);
+
+// Logs that this member has refused the greeting of the peer at `address`.
+void LogRefusal(const Hello& hello, std::string_view address, const HelloReply& reply);
+
+}  // namespace keel::peers

@@ -26,17 +26,14 @@ void StateCheck::Sum::Add(std::string_view element) {
 }
 
 Status StateCheck::Add(const kv::SnapshotRecord& record) {
-  record_key_.assign(layout_.group_prefix());
-  record_key_.append(record.key);
-  const std::string& key = record_key_;
   const std::string_view rest = record.key.substr(1);
   bool holds = true;
   switch (static_cast<kv::Family>(record.key.front())) {
     case kv::Family::kData:
-      holds = AddData(key, record.value);
+      holds = AddData(record.key, record.value);
       break;
     case kv::Family::kRevisions:
-      holds = AddRevision(key, record.value);
+      holds = AddRevision(record.key, record.value);
       break;
     case kv::Family::kAttached:
       holds = AddAttached(rest);
@@ -50,7 +47,6 @@ Status StateCheck::Add(const kv::SnapshotRecord& record) {
     case kv::Family::kSessions:
     case kv::Family::kOutcomes:
     case kv::Family::kAuth:
-    case kv::Family::kQuota:
     case kv::Family::kFence:
     case kv::Family::kChain:
       break;
@@ -62,7 +58,7 @@ Status StateCheck::Add(const kv::SnapshotRecord& record) {
                   "\" contradicts other records");
 }
 
-bool StateCheck::AddData(const std::string& key, std::string_view value) {
+bool StateCheck::AddData(std::string_view key, std::string_view value) {
   Revision revision;
   kv::DataRecord record;
   if (!kv::ParseDataKey(key, &user_key_, &revision) || !kv::DecodeData(value, &record) ||
@@ -108,7 +104,7 @@ void StateCheck::AddLive(const std::string& key, const kv::DataRecord& record) {
   if (!record.lease.IsNone()) bound_.Add(Binding(record.lease.value(), key));
 }
 
-bool StateCheck::AddRevision(const std::string& key, std::string_view value) {
+bool StateCheck::AddRevision(std::string_view key, std::string_view value) {
   Revision revision;
   uint32_t sub = 0;
   kv::RevisionRecord record;

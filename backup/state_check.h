@@ -22,7 +22,7 @@ namespace keel::backup {
 class StateCheck {
  public:
   // `compacted` is the compacted revision that the state record must have.
-  explicit StateCheck(Revision compacted) : layout_(0), compacted_(compacted) {}
+  explicit StateCheck(Revision compacted) : compacted_(compacted) {}
 
   // Adds the next record in key order. Returns DATA_LOSS with the record's key for an inconsistent
   // record.
@@ -49,8 +49,8 @@ class StateCheck {
     uint64_t version = 0;
   };
 
-  bool AddData(const std::string& key, std::string_view value);
-  bool AddRevision(const std::string& key, std::string_view value);
+  bool AddData(std::string_view key, std::string_view value);
+  bool AddRevision(std::string_view key, std::string_view value);
   bool AddAttached(std::string_view key);
   bool AddLease(std::string_view key);
   bool AddState(std::string_view key, std::string_view value);
@@ -59,7 +59,6 @@ class StateCheck {
   [[nodiscard]] std::string_view ChangeOf(std::string_view key, Revision revision, uint32_t sub,
                                           bool deleted);
 
-  const kv::Layout layout_;
   const Revision compacted_;
   kv::StoreState state_;
   bool has_state_ = false;
@@ -77,7 +76,6 @@ class StateCheck {
   Sum attached_;
   Sum bound_;
   // Buffers for the current record. Reusing their memory saves half of the time.
-  std::string record_key_;
   std::string user_key_;
   std::string change_;
 };

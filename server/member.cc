@@ -187,7 +187,7 @@ Status Member::OpenDirectory() {
                                              .wall_ms = clock_.WallMs()});
   };
   auto opened = open();
-  // The vote file of an earlier version grows when it is opened.
+  // Opening writes the vote file, which needs free space on a copy-on-write file system.
   const bool lacks_space = is_made && opened.status().code() == Code::kResourceExhausted;
   if (opened.ok() || lacks_space) KEEL_RETURN_IF_ERROR(MakeRoomToStart());
   KEEL_ASSIGN_OR_RETURN(member_files_, lacks_space ? open() : std::move(opened));
@@ -328,7 +328,6 @@ Result<Identity> Member::TryFindIdentity(const std::vector<node::MemberInfo>& me
 Status Member::OpenNode() {
   KEEL_ASSIGN_OR_RETURN(
       states_, node::LevelEngineStorage::Open(EngineOptions(), member_files_->kv_directory()));
-  KEEL_RETURN_IF_ERROR(ConvertState());
   states_->OpenActiveInBackground();
   node::Node::Environment environment;
   environment.clock = &clock_;

@@ -111,7 +111,6 @@ class Member {
   void LimitLog(node::NodeOptions* options) const;
   [[nodiscard]] kv::LevelOptions EngineOptions();
   [[nodiscard]] Status MakeRoomToStart();
-  [[nodiscard]] Status ConvertState();
   void LogDamagedValues(const std::vector<node::ValueName>& names);
   void LogRepairedValue(const node::ValueName& name);
   // Sets whether this member reports a nearly full disk when other members probe it.

@@ -6,7 +6,6 @@
 #include <utility>
 
 #include "base/bytes.h"
-#include "kv/mvcc/value_collector.h"
 #include "raft/quorum.h"
 #include "server/disk_space.h"
 #include "server/member.h"
@@ -71,31 +70,6 @@ Status Member::MakeRoomToStart() {
               "keys or other files, or enlarge the disk");
   }
   return {};
-}
-
-Status Member::ConvertState() {
-  KEEL_ASSIGN_OR_RETURN(const bool is_converting, member_files_->IsConverting());
-  if (!is_converting) return {};
-  KEEL_ASSIGN_OR_RETURN(const auto engine, states_->OpenActive());
-  const uint64_t state_bytes = engine->SizeBytes();
-  KEEL_LOG(kInfo, "conversion_begins").Number("state_bytes", state_bytes);
-  const Status converted =
-      kv::ConvertToValueFiles(engine.get(), kv::Layout(0), [&](uint64_t moved_bytes) -> Status {
-        KEEL_LOG(kInfo, "converting")
-            .Number("moved_bytes", moved_bytes)
-            .Number("state_bytes", state_bytes);
-        const std::optional<Event> event = inbox_->TakeFor({});
-        if (!event.has_value()) return {};
-        if (!event->status.ok()) return event->status;
-        return Cancelled("the process was asked to stop; the next start continues the conversion");
-      });
-  if (converted.code() == Code::kResourceExhausted || converted.code() == Code::kDataLoss) {
-    KEEL_LOG(kWarning, "conversion_postponed").Text("reason", converted.message());
-    return {};
-  }
-  KEEL_RETURN_IF_ERROR(converted);
-  KEEL_LOG(kInfo, "conversion_done").Number("state_bytes", engine->SizeBytes());
-  return member_files_->EndConversion();
 }
 
 void Member::LogDamagedValues(const std::vector<node::ValueName>& names) {

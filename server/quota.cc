@@ -126,10 +126,8 @@ void Quota::Poll() {
         .revision = store.state().revision,
         .compacted = store.state().compacted,
         .is_raised = store.alarms().raised().contains({kv::AlarmKind::kNoSpace, self})};
-    // Older versions enforced the quota in the replicated state. The leader removes that rule.
-    const bool has_rule = store.quota().is_set();
     const bool is_corrupt = store.alarms().IsRaised(kv::AlarmKind::kCorrupt);
-    options_.executor->Post([this, measured, has_rule, is_corrupt] {
+    options_.executor->Post([this, measured, is_corrupt] {
       is_raised_ = measured.is_raised;
       if (!is_needed_.has_value()) return;
       if (is_disk_low_ && !*is_needed_) FreeOwnSpace(measured.compacted);
@@ -138,9 +136,6 @@ void Quota::Poll() {
       if (*is_needed_) now.limits = Lower(now.limits, SizeLimits::OfDisk(disk_, now.size_bytes));
       const node::NodeStatus status = options_.node->status();
       if (status.leader.IsNone() || is_corrupt) return;  // proposals would have no effect
-      if (has_rule && status.role == raft::Role::kLeader) {
-        Propose(kv::LiveQuotaOp{.remove = true}, [](const node::ProposalOutcome&) {});
-      }
       if (options_.bytes != 0 || has_seen_low_disk_) Act(now);
       KeepStartReserve();
     });

@@ -32,14 +32,13 @@ std::optional<SegmentHeader> DecodeHeaderCopy(std::string_view bytes) {
   const auto field = [bytes](size_t at) { return DecodeFixed64(bytes.data() + at); };
   SegmentHeader header;
   header.format_version = DecodeFixed32(bytes.data() + 8);
-  header.group = field(16);
-  header.member = NodeId(field(24));
-  header.sequence = field(32);
-  header.incarnation = field(40);
-  header.previous = {.sequence = field(48), .offset = field(56), .checksum = field(64)};
-  header.last = {Index(field(72)), Term(field(80))};
-  header.base = {Index(field(88)), Term(field(96))};
-  header.segment_bytes = field(104);
+  header.member = NodeId(field(16));
+  header.sequence = field(24);
+  header.incarnation = field(32);
+  header.previous = {.sequence = field(40), .offset = field(48), .checksum = field(56)};
+  header.last = {Index(field(64)), Term(field(72))};
+  header.base = {Index(field(80)), Term(field(88))};
+  header.segment_bytes = field(96);
   header.checksum = checksum;
   return header;
 }
@@ -69,10 +68,10 @@ std::string EncodeSegmentHeader(SegmentHeader* header) {
   AppendFixed32(&copy, header->format_version);
   AppendFixed32(&copy, 0);
   for (uint64_t field :
-       {header->group, header->member.value(), header->sequence, header->incarnation,
-        header->previous.sequence, header->previous.offset, header->previous.checksum,
-        header->last.index.value(), header->last.term.value(), header->base.index.value(),
-        header->base.term.value(), header->segment_bytes, uint64_t{0}}) {
+       {header->member.value(), header->sequence, header->incarnation, header->previous.sequence,
+        header->previous.offset, header->previous.checksum, header->last.index.value(),
+        header->last.term.value(), header->base.index.value(), header->base.term.value(),
+        header->segment_bytes, uint64_t{0}, uint64_t{0}}) {
     AppendFixed64(&copy, field);
   }
   KEEL_CHECK(copy.size() == kHeaderChecksumOffset);

@@ -42,7 +42,6 @@ struct Link {
 
 struct SegmentHeader {
   uint32_t format_version = kFormatVersion;
-  uint64_t group = 0;
   NodeId member;
   uint64_t sequence = 0;
   // A new number for every use of a file, so that old records in a recycled file are never read as

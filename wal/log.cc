@@ -63,8 +63,7 @@ Status Log::BeginSegment(const NewSegment& wanted, const RecordWriter& write) {
       pool_.Take({.sequence = sequence,
                   .size_bytes = kFirstRecordOffset + wanted.record_bytes + kReserveBytes});
   if (!taken.ok()) return Failed(taken.status());
-  Segment segment = {.header = {.group = options_.group,
-                                .member = options_.member,
+  Segment segment = {.header = {.member = options_.member,
                                 .sequence = sequence,
                                 .incarnation = IncarnationOf(salt_, sequence),
                                 .previous = wanted.previous,

@@ -13,11 +13,9 @@ namespace keel::wal {
 namespace {
 
 Status CheckOwner(const SegmentHeader& header, const LogOptions& options) {
-  if (header.group == options.group && header.member == options.member) return {};
-  return FailedPrecondition("the log belongs to group " + std::to_string(header.group) +
-                            ", member " + HexNumber(header.member.value()) + ", not to group " +
-                            std::to_string(options.group) + ", member " +
-                            HexNumber(options.member.value()) +
+  if (header.member == options.member) return {};
+  return FailedPrecondition("the log belongs to member " + HexNumber(header.member.value()) +
+                            ", not to member " + HexNumber(options.member.value()) +
                             ": restore this member's own data directory");
 }
 

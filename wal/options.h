@@ -12,8 +12,7 @@ namespace keel::wal {
 struct LogOptions {
   // The directory contains only the log. Begin creates it if it is missing; its parent must exist.
   std::string directory;
-  // Every segment's header contains both numbers, and a log with other numbers is refused.
-  uint64_t group = 0;
+  // Every segment's header names the member, and the log of another member is refused.
   NodeId member;
   // The length of a segment. A longer batch gets a longer segment.
   uint64_t segment_bytes = uint64_t{64} << 20;

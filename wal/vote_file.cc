@@ -33,9 +33,8 @@ Status CheckOwner(const VoteSlot& slot, const VoteFile::Options& options) {
         ", but this version of Keel reads only up to " + std::to_string(kVoteFormatVersion) +
         ": start the newer version that wrote it");
   }
-  if (slot.group == options.group && slot.member == options.member) return {};
-  return FailedPrecondition(options.path + ": belongs to group " + std::to_string(slot.group) +
-                            ", member " + HexNumber(slot.member.value()) +
+  if (slot.member == options.member) return {};
+  return FailedPrecondition(options.path + ": belongs to member " + HexNumber(slot.member.value()) +
                             ": restore this member's own data directory");
 }
 
@@ -78,8 +77,8 @@ std::string EncodeVoteSlot(const VoteSlot& slot) {
   const uint64_t flags =
       (slot.record.is_damaged ? kDamagedFlag : 0) | (slot.record.has_log ? kHasLogFlag : 0);
   for (uint64_t field :
-       {slot.group, slot.member.value(), slot.save_count, slot.record.term.value(),
-        slot.record.vote.value(), slot.record.boot, flags, uint64_t{0}, uint64_t{0}}) {
+       {slot.member.value(), slot.save_count, slot.record.term.value(), slot.record.vote.value(),
+        slot.record.boot, flags, uint64_t{0}, uint64_t{0}, uint64_t{0}}) {
     AppendFixed64(&bytes, field);
   }
   AppendFixed64(&bytes, Checksum(bytes));
@@ -97,14 +96,13 @@ std::optional<VoteSlot> DecodeVoteSlot(std::string_view bytes) {
   }
   VoteSlot slot;
   slot.format_version = DecodeFixed32(bytes.data() + 8);
-  slot.group = field(16);
-  slot.member = NodeId(field(24));
-  slot.save_count = field(32);
-  slot.record.term = Term(field(40));
-  slot.record.vote = NodeId(field(48));
-  slot.record.boot = field(56);
-  slot.record.is_damaged = (field(64) & kDamagedFlag) != 0;
-  slot.record.has_log = (field(64) & kHasLogFlag) != 0;
+  slot.member = NodeId(field(16));
+  slot.save_count = field(24);
+  slot.record.term = Term(field(32));
+  slot.record.vote = NodeId(field(40));
+  slot.record.boot = field(48);
+  slot.record.is_damaged = (field(56) & kDamagedFlag) != 0;
+  slot.record.has_log = (field(56) & kHasLogFlag) != 0;
   return slot;
 }
 
@@ -165,10 +163,8 @@ Result<std::unique_ptr<VoteFile>> VoteFile::Open(FileSystem* files, const Option
 
 Status VoteFile::Write(const VoteRecord& record, std::initializer_list<size_t> slots) {
   KEEL_RETURN_IF_ERROR(failure_);
-  std::string page = EncodeVoteSlot({.group = options_.group,
-                                     .member = options_.member,
-                                     .save_count = ++save_count_,
-                                     .record = record});
+  std::string page =
+      EncodeVoteSlot({.member = options_.member, .save_count = ++save_count_, .record = record});
   page.resize(kFilePageBytes);  // the kernel would read the rest of a page first
   const std::string_view piece = page;
   // Every failure is final, even RESOURCE_EXHAUSTED: the slots were allocated with the file, so

@@ -46,7 +46,6 @@ class VoteFile {
  public:
   struct Options {
     std::string path;
-    uint64_t group = 0;
     NodeId member;
     // The smallest boot count: the wall clock's milliseconds, so that the count also grows after
     // the directory was lost. If the clock is wrong, the stored count still grows.
@@ -111,7 +110,6 @@ inline constexpr uint64_t kVoteFileBytes = 16384;
 
 struct VoteSlot {
   uint32_t format_version = 1;
-  uint64_t group = 0;
   NodeId member;
   uint64_t save_count = 0;
   VoteRecord record;

@@ -103,7 +103,7 @@ Result<std::string> EtcdDatabaseWriter::Next() {
 
 Status EtcdDatabaseWriter::Begin() {
   kv::LeaseTable leases;
-  KEEL_RETURN_IF_ERROR(leases.Load(view_->Iterate(false).get(), view_->layout()));
+  KEEL_RETURN_IF_ERROR(leases.Load(view_->Iterate(false).get()));
   const kv::AuthState& auth = view_->auth();
   small_buckets_ = {
       {etcd::kMetaBucket, MetaOf(*view_)},

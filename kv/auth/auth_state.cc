@@ -86,12 +86,11 @@ void UpdateKeySets(AuthRole* role) {
 
 }  // namespace
 
-KvError AuthState::Apply(const AuthOp& op, StoreState* state, const Layout& layout,
-                         WriteBatch* batch) {
+KvError AuthState::Apply(const AuthOp& op, StoreState* state, WriteBatch* batch) {
   const KvError refused = Change(op, state);
   enabled_ = state->auth_enabled;
   revision_ = state->auth_revision;
-  if (refused == KvError::kNone) Save(op, layout, batch);
+  if (refused == KvError::kNone) Save(op, batch);
   return refused;
 }
 
@@ -221,9 +220,9 @@ KvError AuthState::ChangePermission(const AuthOp& op, AuthRole* role) {
   return KvError::kNone;
 }
 
-void AuthState::SaveUser(const std::string& name, const Layout& layout, WriteBatch* batch) const {
+void AuthState::SaveUser(const std::string& name, WriteBatch* batch) const {
   const auto user = users_.find(name);
-  const std::string key = layout.NameKey(Family::kAuth, UserName(name));
+  const std::string key = layout::NameKey(Family::kAuth, UserName(name));
   if (user == users_.end()) {
     batch->Delete(key);
   } else {
@@ -231,21 +230,21 @@ void AuthState::SaveUser(const std::string& name, const Layout& layout, WriteBat
   }
 }
 
-void AuthState::Save(const AuthOp& op, const Layout& layout, WriteBatch* batch) const {
+void AuthState::Save(const AuthOp& op, WriteBatch* batch) const {
   if (op.action == AuthAction::kEnable || op.action == AuthAction::kSetTokenKey) {
-    return batch->Put(layout.NameKey(Family::kAuth, std::string(kTokenKeyName)), token_key_);
+    return batch->Put(layout::NameKey(Family::kAuth, std::string(kTokenKeyName)), token_key_);
   }
   const bool of_role = op.action >= AuthAction::kRoleAdd;
-  if (!of_role && op.action >= AuthAction::kUserAdd) SaveUser(op.user, layout, batch);
+  if (!of_role && op.action >= AuthAction::kUserAdd) SaveUser(op.user, batch);
   if (!of_role) return;
-  const std::string key = layout.NameKey(Family::kAuth, RoleName(op.role));
+  const std::string key = layout::NameKey(Family::kAuth, RoleName(op.role));
   const auto role = roles_.find(op.role);
   if (role != roles_.end()) {
     batch->Put(key, EncodeRole(role->second));
     return;
   }
   batch->Delete(key);
-  for (const auto& [name, user] : users_) SaveUser(name, layout, batch);
+  for (const auto& [name, user] : users_) SaveUser(name, batch);
 }
 
 std::optional<AuthState> AuthState::MakeSuccessor(const CopiedAuth& copy) const {
@@ -286,19 +285,18 @@ CopiedAuth AuthState::Copy() const {
   return copy;
 }
 
-void AuthState::SaveOver(const AuthState& old, StoreState* state, const Layout& layout,
-                         WriteBatch* batch) const {
+void AuthState::SaveOver(const AuthState& old, StoreState* state, WriteBatch* batch) const {
   state->auth_enabled = enabled_;
   state->auth_revision = revision_;
   for (const auto& [name, user] : old.users_) {
-    if (!users_.contains(name)) SaveUser(name, layout, batch);
+    if (!users_.contains(name)) SaveUser(name, batch);
   }
-  for (const auto& [name, user] : users_) SaveUser(name, layout, batch);
+  for (const auto& [name, user] : users_) SaveUser(name, batch);
   for (const auto& [name, role] : old.roles_) {
-    if (!roles_.contains(name)) batch->Delete(layout.NameKey(Family::kAuth, RoleName(name)));
+    if (!roles_.contains(name)) batch->Delete(layout::NameKey(Family::kAuth, RoleName(name)));
   }
   for (const auto& [name, role] : roles_) {
-    batch->Put(layout.NameKey(Family::kAuth, RoleName(name)), EncodeRole(role));
+    batch->Put(layout::NameKey(Family::kAuth, RoleName(name)), EncodeRole(role));
   }
 }
 
@@ -362,11 +360,11 @@ std::optional<KeyRange> AuthState::FindPermitted(std::string_view user, std::str
   return std::nullopt;
 }
 
-Status AuthState::Load(Engine* engine, const Layout& layout, const StoreState& state) {
+Status AuthState::Load(Engine* engine, const StoreState& state) {
   enabled_ = state.auth_enabled;
   revision_ = state.auth_revision;
   const auto iterator = engine->Iterate({});
-  const std::string family = layout.Prefix(Family::kAuth);
+  const std::string family = layout::Prefix(Family::kAuth);
   for (iterator->Seek(family); iterator->Valid() && iterator->key().starts_with(family);
        iterator->Next()) {
     const std::string_view name = iterator->key().substr(family.size());

@@ -54,16 +54,14 @@ class AuthState {
   [[nodiscard]] const std::map<std::string, AuthRole, std::less<>>& roles() const { return roles_; }
 
   // Applies a change and adds the changed records to the batch. A refused change has no effect.
-  [[nodiscard]] KvError Apply(const AuthOp& op, StoreState* state, const Layout& layout,
-                              WriteBatch* batch);
+  [[nodiscard]] KvError Apply(const AuthOp& op, StoreState* state, WriteBatch* batch);
 
   // Returns the users and roles of another cluster as the state that follows this one, or nothing
   // if they are invalid. Tokens stay valid for users whose password is the same.
   [[nodiscard]] std::optional<AuthState> MakeSuccessor(const CopiedAuth& copy) const;
   [[nodiscard]] CopiedAuth Copy() const;
   // Replaces the records of `old` by those of this state, and updates *state.
-  void SaveOver(const AuthState& old, StoreState* state, const Layout& layout,
-                WriteBatch* batch) const;
+  void SaveOver(const AuthState& old, StoreState* state, WriteBatch* batch) const;
 
   // Each check returns kNone if auth is off or the request comes from the cluster itself.
   // Returns an error unless the origin names a user whose credentials are still valid.
@@ -80,7 +78,7 @@ class AuthState {
   [[nodiscard]] std::optional<KeyRange> FindPermitted(std::string_view user, std::string_view key,
                                                       Access access) const;
 
-  Status Load(Engine* engine, const Layout& layout, const StoreState& state);
+  Status Load(Engine* engine, const StoreState& state);
 
  private:
   [[nodiscard]] KvError Change(const AuthOp& op, StoreState* state);
@@ -89,8 +87,8 @@ class AuthState {
   [[nodiscard]] KvError ChangeUser(const AuthOp& op);
   [[nodiscard]] KvError ChangeRole(const AuthOp& op);
   [[nodiscard]] KvError ChangePermission(const AuthOp& op, AuthRole* role);
-  void Save(const AuthOp& op, const Layout& layout, WriteBatch* batch) const;
-  void SaveUser(const std::string& name, const Layout& layout, WriteBatch* batch) const;
+  void Save(const AuthOp& op, WriteBatch* batch) const;
+  void SaveUser(const std::string& name, WriteBatch* batch) const;
 
   bool enabled_ = false;
   Revision revision_{1};

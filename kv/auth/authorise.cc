@@ -20,7 +20,7 @@ using Access = AuthState::Access;
 Result<bool> MayWriteAttached(const AuthScope& scope, const std::string& user, LeaseId id) {
   if (id.IsNone() || scope.auth->IsRoot(user)) return true;
   // Only an existing lease has an end record, which keeps the search from passing tombstones.
-  const std::string key = scope.layout->NumberKey(Family::kLeases, id.value());
+  const std::string key = layout::NumberKey(Family::kLeases, id.value());
   std::string lease;
   KEEL_ASSIGN_OR_RETURN(const bool exists, scope.engine->Get(key, &lease));
   if (!exists) return true;
@@ -93,8 +93,8 @@ bool IsForEveryUser(const Operation& operation) {
 
 Result<bool> MayAccessAttached(const AuthScope& scope, EngineIterator* iterator,
                                const std::string& user, LeaseId id, AuthState::Access access) {
-  const std::string prefix = scope.layout->NumberKey(Family::kAttached, id.value());
-  for (iterator->Seek(scope.layout->AttachedBegin(id));
+  const std::string prefix = layout::NumberKey(Family::kAttached, id.value());
+  for (iterator->Seek(layout::AttachedBegin(id));
        iterator->Valid() && iterator->key().starts_with(prefix);) {
     const auto permitted =
         scope.auth->FindPermitted(user, iterator->key().substr(prefix.size()), access);

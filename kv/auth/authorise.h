@@ -14,7 +14,6 @@ namespace keel::kv {
 struct AuthScope {
   const AuthState* auth = nullptr;
   Engine* engine = nullptr;  // has the keys of leases; without it, these are not checked
-  const Layout* layout = nullptr;
 };
 
 [[nodiscard]] Result<KvError> AuthoriseCommand(const Command& command, const AuthScope& scope);

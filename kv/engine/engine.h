@@ -28,6 +28,9 @@
 
 namespace keel::kv {
 
+// Returns whether the key belongs to the engine itself, and not to the state.
+[[nodiscard]] inline bool IsEngineKey(std::string_view key) { return key.starts_with('\xff'); }
+
 class TableFiles;
 class ValueFiles;
 

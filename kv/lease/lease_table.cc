@@ -17,25 +17,25 @@ void LeaseTable::Count(const Lease& lease, int change) {
   if ((counts_by_owner_[lease.owner] += change) == 0) counts_by_owner_.erase(lease.owner);
 }
 
-void LeaseTable::Set(LeaseId id, const Lease& lease, const Layout& layout, WriteBatch* batch) {
-  if (!Contains(id)) batch->Put(layout.AttachedEnd(id), {});
+void LeaseTable::Set(LeaseId id, const Lease& lease, WriteBatch* batch) {
+  if (!Contains(id)) batch->Put(layout::AttachedEnd(id), {});
   Count(std::exchange(leases_[id], lease), -1);
   Count(lease, 1);
   std::string value;
   AppendVarint64(&value, lease.ttl_s);
   AppendVarint64(&value, lease.remaining_s);
   if (lease.owner != 0) AppendVarint64(&value, lease.owner);
-  batch->Put(layout.NumberKey(Family::kLeases, id.value()), value);
+  batch->Put(layout::NumberKey(Family::kLeases, id.value()), value);
 }
 
-void LeaseTable::Remove(LeaseId id, const Layout& layout, WriteBatch* batch) {
+void LeaseTable::Remove(LeaseId id, WriteBatch* batch) {
   if (const auto removed = leases_.extract(id)) Count(removed.mapped(), -1);
-  batch->Delete(layout.NumberKey(Family::kLeases, id.value()));
-  batch->Delete(layout.AttachedEnd(id));
+  batch->Delete(layout::NumberKey(Family::kLeases, id.value()));
+  batch->Delete(layout::AttachedEnd(id));
 }
 
-Status LeaseTable::Load(EngineIterator* iterator, const Layout& layout) {
-  const std::string family = layout.Prefix(Family::kLeases);
+Status LeaseTable::Load(EngineIterator* iterator) {
+  const std::string family = layout::Prefix(Family::kLeases);
   for (iterator->Seek(family); iterator->Valid() && iterator->key().starts_with(family);
        iterator->Next()) {
     Lease lease;
@@ -51,12 +51,12 @@ Status LeaseTable::Load(EngineIterator* iterator, const Layout& layout) {
   return iterator->status();
 }
 
-Result<std::vector<std::string>> AttachedKeys(Engine* engine, const Layout& layout, LeaseId id,
+Result<std::vector<std::string>> AttachedKeys(Engine* engine, LeaseId id,
                                               EngineSnapshotPtr snapshot) {
   std::vector<std::string> keys;
   const auto iterator = engine->Iterate({.snapshot = std::move(snapshot)});
-  const std::string prefix = layout.NumberKey(Family::kAttached, id.value());
-  for (iterator->Seek(layout.AttachedBegin(id));
+  const std::string prefix = layout::NumberKey(Family::kAttached, id.value());
+  for (iterator->Seek(layout::AttachedBegin(id));
        iterator->Valid() && iterator->key().starts_with(prefix); iterator->Next()) {
     keys.emplace_back(iterator->key().substr(prefix.size()));
   }

@@ -29,10 +29,10 @@ class LeaseTable {
   // Returns the number of leases of a user. Leases without an owner are not counted.
   [[nodiscard]] size_t CountOf(uint64_t owner) const;
 
-  void Set(LeaseId id, const Lease& lease, const Layout& layout, WriteBatch* batch);
-  void Remove(LeaseId id, const Layout& layout, WriteBatch* batch);
+  void Set(LeaseId id, const Lease& lease, WriteBatch* batch);
+  void Remove(LeaseId id, WriteBatch* batch);
 
-  Status Load(EngineIterator* iterator, const Layout& layout);
+  Status Load(EngineIterator* iterator);
 
  private:
   void Count(const Lease& lease, int change);
@@ -42,8 +42,7 @@ class LeaseTable {
 };
 
 // Returns the keys attached to a lease, in order.
-[[nodiscard]] Result<std::vector<std::string>> AttachedKeys(Engine* engine, const Layout& layout,
-                                                            LeaseId id,
+[[nodiscard]] Result<std::vector<std::string>> AttachedKeys(Engine* engine, LeaseId id,
                                                             EngineSnapshotPtr snapshot = nullptr);
 
 }  // namespace keel::kv

@@ -9,7 +9,7 @@
 
 namespace keel::kv {
 
-void Alarms::Apply(const AlarmOp& op, const Layout& layout, WriteBatch* batch) {
+void Alarms::Apply(const AlarmOp& op, WriteBatch* batch) {
   if (op.raise) {
     raised_.insert({op.kind, op.member});
   } else {
@@ -20,7 +20,7 @@ void Alarms::Apply(const AlarmOp& op, const Layout& layout, WriteBatch* batch) {
     value.push_back(static_cast<char>(kind));
     AppendVarint64(&value, member.value());
   }
-  batch->Put(layout.NameKey(Family::kState, kAlarmsName), value);
+  batch->Put(layout::NameKey(Family::kState, kAlarmsName), value);
 }
 
 bool Alarms::IsRaised(AlarmKind kind) const {
@@ -28,8 +28,8 @@ bool Alarms::IsRaised(AlarmKind kind) const {
                      [kind](const auto& alarm) { return alarm.first == kind; });
 }
 
-Status Alarms::Load(Engine* engine, const Layout& layout) {
-  const std::string key = layout.NameKey(Family::kState, kAlarmsName);
+Status Alarms::Load(Engine* engine) {
+  const std::string key = layout::NameKey(Family::kState, kAlarmsName);
   std::string value;
   KEEL_ASSIGN_OR_RETURN(const bool found, engine->Get(key, &value));
   if (!found) return Status::Ok();

@@ -18,11 +18,11 @@ class Alarms {
  public:
   using Raised = std::set<std::pair<AlarmKind, NodeId>>;
 
-  void Apply(const AlarmOp& op, const Layout& layout, WriteBatch* batch);
+  void Apply(const AlarmOp& op, WriteBatch* batch);
   [[nodiscard]] bool IsRaised(AlarmKind kind) const;
   [[nodiscard]] const Raised& raised() const { return raised_; }
 
-  Status Load(Engine* engine, const Layout& layout);
+  Status Load(Engine* engine);
 
  private:
   Raised raised_;

@@ -123,13 +123,6 @@ void Visit(Codec& a, Is<AlarmOp> auto& v) {
 }
 
 template <class Codec>
-void Visit(Codec& a, Is<LiveQuotaOp> auto& v) {
-  a(v.prefix);
-  a(v.quota_bytes);
-  a(v.remove);
-}
-
-template <class Codec>
 void Visit(Codec& a, Is<ArchiveMarkOp> auto& v) {
   a(v.through);
 }

@@ -120,21 +120,13 @@ struct SessionCloseOp {
   friend bool operator==(const SessionCloseOp&, const SessionCloseOp&) = default;
 };
 
-// ---- alarms and quotas ----
+// ---- alarms ----
 enum class AlarmKind : uint8_t { kNoSpace = 1, kCorrupt = 2 };
 struct AlarmOp {
   bool raise = false;
   AlarmKind kind = AlarmKind::kNoSpace;
   NodeId member;  // the member that the alarm concerns; may be none
   friend bool operator==(const AlarmOp&, const AlarmOp&) = default;
-};
-
-// See live_quota.h.
-struct LiveQuotaOp {
-  std::string prefix;        // always empty
-  uint64_t quota_bytes = 0;  // 0: no limit
-  bool remove = false;
-  friend bool operator==(const LiveQuotaOp&, const LiveQuotaOp&) = default;
 };
 
 // ---- the archive ----
@@ -245,10 +237,9 @@ struct VoidOp {
 };
 
 // ---- the complete command ----
-using Operation =
-    std::variant<PutOp, DeleteRangeOp, TxnOp, CompactOp, LeaseGrantOp, LeaseRevokeOp,
-                 LeaseCheckpointOp, SessionOpenOp, SessionCloseOp, AlarmOp, LiveQuotaOp, AuthOp,
-                 ArchiveMarkOp, CopyOp, PromoteOp, FenceOp, ReleaseLeasesOp, VoidOp>;
+using Operation = std::variant<PutOp, DeleteRangeOp, TxnOp, CompactOp, LeaseGrantOp, LeaseRevokeOp,
+                               LeaseCheckpointOp, SessionOpenOp, SessionCloseOp, AlarmOp, AuthOp,
+                               ArchiveMarkOp, CopyOp, PromoteOp, FenceOp, ReleaseLeasesOp, VoidOp>;
 
 // Names the sender of a command. Without a session, a command that is sent twice may take effect
 // twice.

@@ -39,7 +39,7 @@ void Compactor::DeleteVersion(const std::string& key, WriteBatch* batch, NewStop
 
 Status Compactor::PutStops(const NewStops& stops, WriteBatch* batch) const {
   for (const auto& [slot, key] : stops) {
-    const std::string slot_key = layout_.NumberKey(Family::kStops, slot);
+    const std::string slot_key = layout::NumberKey(Family::kStops, slot);
     std::string older;
     KEEL_ASSIGN_OR_RETURN(const bool is_taken, engine_->Get(slot_key, &older));
     if (is_taken) batch->Delete(older);
@@ -50,7 +50,7 @@ Status Compactor::PutStops(const NewStops& stops, WriteBatch* batch) const {
 }
 
 Result<Revision> Compactor::ReadCursor(const EngineSnapshot* snapshot) const {
-  const std::string key = layout_.NameKey(Family::kState, kCompactedToName);
+  const std::string key = layout::NameKey(Family::kState, kCompactedToName);
   std::string bytes;
   KEEL_ASSIGN_OR_RETURN(const bool found, engine_->Get(key, &bytes, snapshot));
   uint64_t cursor = 0;
@@ -68,7 +68,7 @@ Result<bool> Compactor::Step(Revision target, size_t records_max) {
   Revision reached = target;
   Revision last;
   size_t records = 0;
-  ChangeIterator changes(iterator.get(), layout_, cursor);
+  ChangeIterator changes(iterator.get(), cursor);
   while (changes.Next()) {
     const Revision at = changes->revision();
     const RevisionRecord& record = changes->change();
@@ -81,7 +81,7 @@ Result<bool> Compactor::Step(Revision target, size_t records_max) {
     }
     last = at;
     if (!record.previous.IsNone()) {
-      const std::string replaced = layout_.DataKey(record.key, record.previous);
+      const std::string replaced = layout::DataKey(record.key, record.previous);
       CountGarbageBytes(engine_, replaced);
       DeleteVersion(replaced, &batch, &stops);
     }
@@ -89,20 +89,20 @@ Result<bool> Compactor::Step(Revision target, size_t records_max) {
     if (at == target) continue;
     if (changes->is_at_end()) batch.Delete(iterator->key());
     if (record.kind == EventKind::kDelete) {
-      DeleteVersion(layout_.DataKey(record.key, at), &batch, &stops);
+      DeleteVersion(layout::DataKey(record.key, at), &batch, &stops);
     }
   }
   KEEL_RETURN_IF_ERROR(changes.status());
   KEEL_RETURN_IF_ERROR(PutStops(stops, &batch));
-  const std::string times_end = layout_.TimesKey(reached);
-  for (iterator->Seek(layout_.TimesKey(cursor)); iterator->Valid() && iterator->key() < times_end;
+  const std::string times_end = layout::TimesKey(reached);
+  for (iterator->Seek(layout::TimesKey(cursor)); iterator->Valid() && iterator->key() < times_end;
        iterator->Next()) {
     batch.Delete(iterator->key());
   }
   KEEL_RETURN_IF_ERROR(iterator->status());
   std::string value;
   AppendVarint64(&value, reached.value());
-  batch.Put(layout_.NameKey(Family::kState, kCompactedToName), value);
+  batch.Put(layout::NameKey(Family::kState, kCompactedToName), value);
   KEEL_RETURN_IF_ERROR(engine_->Write(batch, Index()));
   if (ValueFiles* values = engine_->values()) values->CountGarbage(records);
   return reached >= target;

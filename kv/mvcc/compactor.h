@@ -40,9 +40,8 @@ class Compactor {
     uint64_t slots = 4'096;
     uint64_t secret = 0;  // a client that knew it could choose keys that never become stops
   };
-  Compactor(Engine* engine, Layout layout) : Compactor(engine, std::move(layout), Stops()) {}
-  Compactor(Engine* engine, Layout layout, const Stops& stops)
-      : engine_(engine), layout_(std::move(layout)), stops_(stops) {}
+  explicit Compactor(Engine* engine) : Compactor(engine, Stops()) {}
+  Compactor(Engine* engine, const Stops& stops) : engine_(engine), stops_(stops) {}
 
   // Reads at most `records_max` records of the index towards `target`, a view's compacted revision.
   // Returns true when nothing is left to do.
@@ -57,7 +56,6 @@ class Compactor {
   Status PutStops(const NewStops& stops, WriteBatch* batch) const;
 
   Engine* const engine_;
-  const Layout layout_;
   const Stops stops_;
 };
 

@@ -58,7 +58,6 @@ namespace keel::kv {
   X(kPermissionDenied, 51, kPermissionDenied, "permission denied")                                \
   X(kAuthOldRevision, 52, kInvalidArgument, "revision of auth store is old")                      \
   X(kInvalidAuthManagement, 53, kInvalidArgument, "invalid auth management")                      \
-  X(kTooManyPrefixRules, 60, kResourceExhausted, "too many prefix rules")                         \
   X(kStandby, 70, kFailedPrecondition,                                                            \
     "this cluster is a standby: write to its source, or promote it")                              \
   X(kNotStandby, 71, kFailedPrecondition, "this cluster is not a standby")                        \

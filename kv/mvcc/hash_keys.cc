@@ -16,7 +16,7 @@ Result<size_t> KeysHasher::Step() {
     done_ = true;
     return size_t{0};
   }
-  checksum_.Append(iterator_.record_key().substr(view_.layout().group_prefix().size()));
+  checksum_.Append(iterator_.record_key());
   // Pointers differ between members, so the hash covers the record as a snapshot has it.
   KEEL_ASSIGN_OR_RETURN(const std::string_view value, iterator_.value());
   SetData(iterator_.record().With(value), &record_);

@@ -78,9 +78,8 @@ void KeyBlocks::Block::Prefetch(std::string_view key) const {
 
 // ---- updates and queries ----
 
-KeyBlocks::KeyBlocks(Layout layout, const StoreState& state, size_t block_keys_min)
-    : layout_(std::move(layout)),
-      block_keys_min_(block_keys_min),
+KeyBlocks::KeyBlocks(const StoreState& state, size_t block_keys_min)
+    : block_keys_min_(block_keys_min),
       dead_ranges_(state.revision, block_keys_min / 4),
       blocks_({{"", Block()}}),
       to_rebuild_({""}),
@@ -199,8 +198,7 @@ class KeyBlocks::Reader {
   // Requires the mutex of `blocks`. The iterator has every revision that they have; it may have
   // more.
   Reader(const KeyBlocks& blocks, Engine* engine)
-      : layout_(blocks.layout_),
-        iterator_(engine->Iterate({.fill_cache = false})),
+      : iterator_(engine->Iterate({.fill_cache = false})),
         revision_(blocks.revision_),
         base_(
             std::max(blocks.compacted_,
@@ -216,8 +214,8 @@ class KeyBlocks::Reader {
   // Returns blocks that cover `keys`. The last one is unknown if there are too many keys.
   [[nodiscard]] Result<Blocks> Read(const KeyRange& keys) {
     Blocks blocks;
-    const std::string family = layout_.Prefix(Family::kData);
-    iterator_->Seek(layout_.DataPrefix(keys.begin));
+    const std::string family = layout::Prefix(Family::kData);
+    iterator_->Seek(layout::DataPrefix(keys.begin));
     while (iterator_->Valid() && iterator_->key().starts_with(family)) {
       Key key;
       Revision newest;
@@ -228,7 +226,7 @@ class KeyBlocks::Reader {
       DataRecord record;
       if (!DecodeData(iterator_->value(), &record)) return UndecodableRecord(iterator_->key());
       if (const auto behind = dead_run_.Pass(key.key, newest, record)) {
-        iterator_->Seek(layout_.DataPrefix(*behind));
+        iterator_->Seek(layout::DataPrefix(*behind));
         continue;
       }
       if (keys_.size() == kBlocksPerRebuild * block_keys_) {
@@ -320,7 +318,6 @@ class KeyBlocks::Reader {
     return block;
   }
 
-  const Layout& layout_;
   const std::unique_ptr<EngineIterator> iterator_;
   const Revision revision_;
   const Revision base_;

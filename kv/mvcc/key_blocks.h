@@ -32,7 +32,7 @@ namespace keel::kv {
 
 class KeyBlocks {
  public:
-  KeyBlocks(Layout layout, const StoreState& state, size_t block_keys_min);
+  KeyBlocks(const StoreState& state, size_t block_keys_min);
 
   // Adds the changes of a batch: after the engine has them, and before a view shows them.
   void Update(std::span<const EventView> events, const StoreState& state);
@@ -95,7 +95,6 @@ class KeyBlocks {
   [[nodiscard]] KeyRange RangeOf(Blocks::const_iterator block) const;
   [[nodiscard]] size_t BlockKeys() const;
 
-  const Layout layout_;
   const size_t block_keys_min_;
   mutable DeadRanges dead_ranges_;
   mutable std::mutex mutex_;  // guards all members below

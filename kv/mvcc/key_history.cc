@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "kv/mvcc/layout.h"
 #include "kv/mvcc/revision_index.h"
 #include "kv/mvcc/version_iterator.h"
 
@@ -24,7 +25,7 @@ ChangePageReader::ChangePageReader(const ReadView& view, Options options)
     : view_(view),
       options_(std::move(options)),
       iterator_(view.Iterate(/*fill_cache=*/false)),
-      records_end_(view.layout().DataEnd(options_.keys)),
+      records_end_(layout::DataEnd(options_.keys)),
       values_(view.engine()),
       searched_(options_.start) {
   if (searched_.revision <= options_.after) phase_ = Phase::kDone;
@@ -50,7 +51,7 @@ void ChangePageReader::AddFound(ChangePosition at, std::string_view key) {
 }
 
 Result<size_t> ChangePageReader::SearchNextKey() {
-  if (records_ == 0) iterator_->Seek(view_.layout().DataPrefix(options_.keys.begin));
+  if (records_ == 0) iterator_->Seek(layout::DataPrefix(options_.keys.begin));
   KEEL_RETURN_IF_ERROR(iterator_->status());
   if (!iterator_->Valid() || iterator_->key() >= records_end_) {
     searched_ = {.revision = options_.after};
@@ -64,7 +65,7 @@ Result<size_t> ChangePageReader::SearchNextKey() {
   std::string key;
   Revision newest;
   if (!ParseDataKey(iterator_->key(), &key, &newest)) return UndecodableRecord(iterator_->key());
-  const std::string prefix = view_.layout().DataPrefix(key);
+  const std::string prefix = layout::DataPrefix(key);
   const size_t records_before = records_++;
   std::optional<Revision> at = SeekVersion(iterator_.get(), prefix, options_.start.revision);
   while (at.has_value() && *at > options_.after &&
@@ -88,8 +89,8 @@ Result<size_t> ChangePageReader::SearchNextWindow() {
   const Revision last = searched_.revision;
   const uint64_t revisions = std::min(window_revisions_, last - options_.after);
   const Revision first(last.value() - revisions + 1);
-  ChangeIterator entries(iterator_.get(), view_.layout(), first);
-  if (first == last) iterator_->Seek(view_.layout().RevisionKey(last, searched_.sub));
+  ChangeIterator entries(iterator_.get(), first);
+  if (first == last) iterator_->Seek(layout::RevisionKey(last, searched_.sub));
   size_t count = 0;
   std::optional<ChangePosition> unread;
   while (!unread.has_value() && entries.Next() && entries->revision() <= last) {
@@ -144,8 +145,8 @@ Result<size_t> ChangePageReader::LoadNextChange() {
   auto found = found_.extract(found_.begin());
   PastChange change{.key = std::move(found.mapped()), .revision = found.key().revision};
   const size_t read_before = read_bytes_;
-  const std::string prefix = view_.layout().DataPrefix(change.key);
-  const std::string record_key = view_.layout().DataKey(change.key, change.revision);
+  const std::string prefix = layout::DataPrefix(change.key);
+  const std::string record_key = layout::DataKey(change.key, change.revision);
   iterator_->Seek(record_key);
   KEEL_RETURN_IF_ERROR(iterator_->status());
   if (!iterator_->Valid() || iterator_->key() != record_key) return UndecodableRecord(record_key);
@@ -155,8 +156,7 @@ Result<size_t> ChangePageReader::LoadNextChange() {
   if (!changes_.empty() && changes_.back().revision == change.revision) {
     change.origin = changes_.back().origin;
   } else {
-    KEEL_ASSIGN_OR_RETURN(const auto origin,
-                          RevisionTimes::Find(iterator_.get(), view_.layout(), change.revision));
+    KEEL_ASSIGN_OR_RETURN(const auto origin, RevisionTimes::Find(iterator_.get(), change.revision));
     change.origin = origin.value_or(RevisionOrigin());
   }
   page_bytes_ += change.key.size();

@@ -66,100 +66,78 @@ uint64_t DecodeBigEndian64(std::string_view bytes) {
   return value;
 }
 
-Layout::Layout(uint32_t group) : group_(sizeof(group), '\0') {
-  EncodeBigEndian32(group_.data(), group);
-}
+namespace layout {
 
-char* Layout::EncodePrefix(Family family, char* at) const {
-  at += group_.copy(at, kFamilyPrefixBytes - 1);
-  *at = static_cast<char>(family);
-  return at + 1;
-}
+std::string Prefix(Family family) { return std::string(1, static_cast<char>(family)); }
 
-void Layout::SetPrefix(Family family, std::string* out) const {
-  char bytes[kFamilyPrefixBytes];
-  EncodePrefix(family, bytes);
-  out->assign(bytes, sizeof(bytes));
-}
-
-std::string Layout::Prefix(Family family) const {
-  std::string prefix;
-  SetPrefix(family, &prefix);
-  return prefix;
-}
-
-std::string Layout::DataPrefix(std::string_view key) const {
+std::string DataPrefix(std::string_view key) {
   std::string out;
   out.reserve(kFamilyPrefixBytes + key.size() + 2 + kNumberBytes);
-  SetPrefix(Family::kData, &out);
+  out.push_back(static_cast<char>(Family::kData));
   AppendEscaped(&out, key);
   return out;
 }
 
-void Layout::SetDataKey(std::string_view key, Revision revision, std::string* out) const {
-  SetPrefix(Family::kData, out);
+void SetDataKey(std::string_view key, Revision revision, std::string* out) {
+  out->assign(1, static_cast<char>(Family::kData));
   AppendEscaped(out, key);
   AppendBigEndian64(out, ~revision.value());
 }
 
-std::string Layout::DataKey(std::string_view key, Revision revision) const {
+std::string DataKey(std::string_view key, Revision revision) {
   std::string out;
   out.reserve(kFamilyPrefixBytes + key.size() + 2 + kNumberBytes);
   SetDataKey(key, revision, &out);
   return out;
 }
 
-std::string Layout::DataEnd(const KeyRange& keys) const {
+std::string DataEnd(const KeyRange& keys) {
   if (keys.IsSingle()) return DataPrefix(keys.begin + '\0');
-  if (!keys.IsOpen()) return DataPrefix(keys.end);
-  std::string end = Prefix(Family::kData);
-  ++end.back();
-  return end;
+  return keys.IsOpen() ? Prefix(Family::kDataEnd) : DataPrefix(keys.end);
 }
 
-std::string Layout::RevisionKey(Revision revision, uint32_t sub) const {
+std::string RevisionKey(Revision revision, uint32_t sub) {
   char bytes[kFamilyPrefixBytes + kNumberBytes + kSubBytes];
-  char* end = EncodePrefix(Family::kRevisions, bytes);
-  end = EncodeBigEndian64(end, revision.value());
-  EncodeBigEndian32(end, sub);
+  bytes[0] = static_cast<char>(Family::kRevisions);
+  EncodeBigEndian32(EncodeBigEndian64(bytes + kFamilyPrefixBytes, revision.value()), sub);
   return std::string(bytes, sizeof(bytes));
 }
 
-std::string Layout::NumberKey(Family family, uint64_t number) const {
+std::string NumberKey(Family family, uint64_t number) {
   std::string out = Prefix(family);
   AppendBigEndian64(&out, number);
   return out;
 }
 
-std::string Layout::OutcomeKey(SessionId session, uint64_t sequence) const {
+std::string OutcomeKey(SessionId session, uint64_t sequence) {
   std::string out = NumberKey(Family::kOutcomes, session.value());
   AppendBigEndian64(&out, sequence);
   return out;
 }
 
-std::string Layout::AttachedKey(LeaseId lease, std::string_view key) const {
+std::string AttachedKey(LeaseId lease, std::string_view key) {
   return NumberKey(Family::kAttached, lease.value()).append(key);
 }
 
-std::string Layout::AttachedBegin(LeaseId lease) const {
+std::string AttachedBegin(LeaseId lease) {
   return NumberKey(Family::kAttached, lease.value()) + '\0';
 }
 
 // No user's key is empty, so the record is not one of the next lease. The highest id has no next.
-std::string Layout::AttachedEnd(LeaseId lease) const {
-  if (lease.value() == UINT64_MAX) return group_ + kAfterAttached;
+std::string AttachedEnd(LeaseId lease) {
+  if (lease.value() == UINT64_MAX) return std::string(1, kAfterAttached);
   return NumberKey(Family::kAttached, lease.value() + 1);
 }
 
-std::string Layout::TimesKey(Revision last) const {
+std::string TimesKey(Revision last) {
   std::string out = NameKey(Family::kState, "times");
   AppendBigEndian64(&out, last.value());
   return out;
 }
 
-std::string Layout::NameKey(Family family, std::string_view name) const {
-  return Prefix(family).append(name);
-}
+std::string NameKey(Family family, std::string_view name) { return Prefix(family).append(name); }
+
+}  // namespace layout
 
 std::optional<std::string_view> KeyInDataPrefix(std::string_view prefix, std::string* buffer) {
   if (prefix.size() < kFamilyPrefixBytes + 2) return std::nullopt;
@@ -277,7 +255,7 @@ bool IsStop(std::string_view record) {
 }
 
 bool IsLocalRecord(std::string_view key, std::string_view record) {
-  const char letter = key[kFamilyPrefixBytes - 1];
+  const char letter = key.front();
   const auto family = static_cast<Family>(letter);
   if (family == Family::kData) return IsStop(record);
   if (family == Family::kAttached) return key.size() == kFamilyPrefixBytes + kNumberBytes;

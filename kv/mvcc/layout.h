@@ -1,6 +1,6 @@
 // Defines every key and value that the store keeps in its engine; docs/kv_layout.md describes them.
 //
-// A key begins with the group's number (four bytes, big-endian) and a letter:
+// A key begins with the letter of its family:
 //   d  data:      escaped key, inverted revision      -> metadata, and the value or a pointer
 //   e  data end:  nothing                             -> nothing
 //   r  revisions: revision, sub                       -> kind, previous revision, key
@@ -9,7 +9,6 @@
 //   n  sessions:  id                                  -> user, log time of the last use, ...
 //   o  outcomes:  session id, sequence                -> an encoded Outcome
 //   u  auth:      a name                              -> users, roles, settings
-//   p  quota:     nothing                             -> quota, live keys, live bytes
 //   q  fence:     nothing                             -> nothing
 //   c  chain:     log index                           -> chain hash there
 //   s  state:     a name                              -> the store's own numbers
@@ -38,52 +37,41 @@ enum class Family : char {
   kSessions = 'n',
   kOutcomes = 'o',
   kAuth = 'u',
-  kQuota = 'p',
   kFence = 'q',
   kChain = 'c',
   kState = 's',
   kStops = 'x',
 };
 
-class Layout {
- public:
-  explicit Layout(uint32_t group);
+namespace layout {
 
-  // Returns the five bytes with which all keys of a family begin.
-  [[nodiscard]] std::string Prefix(Family family) const;
-  // Returns the bytes with which all keys of the group begin.
-  [[nodiscard]] const std::string& group_prefix() const { return group_; }
+// Returns the letter with which all keys of a family begin.
+[[nodiscard]] std::string Prefix(Family family);
 
-  // Returns the prefix of all versions of `key`, which no other key shares.
-  [[nodiscard]] std::string DataPrefix(std::string_view key) const;
-  [[nodiscard]] std::string DataKey(std::string_view key, Revision revision) const;
-  // Like DataKey, but it reuses the memory of *out.
-  void SetDataKey(std::string_view key, Revision revision, std::string* out) const;
-  // Returns a bound that sorts after the versions of the keys in the range, and before later ones.
-  [[nodiscard]] std::string DataEnd(const KeyRange& keys) const;
-  [[nodiscard]] std::string RevisionKey(Revision revision, uint32_t sub) const;
-  // Returns a key of a family whose names are numbers: leases, sessions and the chain.
-  [[nodiscard]] std::string NumberKey(Family family, uint64_t number) const;
-  [[nodiscard]] std::string OutcomeKey(SessionId session, uint64_t sequence) const;
-  [[nodiscard]] std::string AttachedKey(LeaseId lease, std::string_view key) const;
-  // Returns the lowest key that an attachment to the lease can have.
-  [[nodiscard]] std::string AttachedBegin(LeaseId lease) const;
-  // Returns the key of an empty record that follows the attachments while the lease exists. A
-  // search ends there, and not after the tombstones of other leases.
-  [[nodiscard]] std::string AttachedEnd(LeaseId lease) const;
-  // Returns the key of the times and users of a run of revisions that ends with `last`.
-  [[nodiscard]] std::string TimesKey(Revision last) const;
-  [[nodiscard]] std::string NameKey(Family family, std::string_view name) const;
+// Returns the prefix of all versions of `key`, which no other key shares.
+[[nodiscard]] std::string DataPrefix(std::string_view key);
+[[nodiscard]] std::string DataKey(std::string_view key, Revision revision);
+// Like DataKey, but it reuses the memory of *out.
+void SetDataKey(std::string_view key, Revision revision, std::string* out);
+// Returns a bound that sorts after the versions of the keys in the range, and before later ones.
+[[nodiscard]] std::string DataEnd(const KeyRange& keys);
+[[nodiscard]] std::string RevisionKey(Revision revision, uint32_t sub);
+// Returns a key of a family whose names are numbers: leases, sessions and the chain.
+[[nodiscard]] std::string NumberKey(Family family, uint64_t number);
+[[nodiscard]] std::string OutcomeKey(SessionId session, uint64_t sequence);
+[[nodiscard]] std::string AttachedKey(LeaseId lease, std::string_view key);
+// Returns the lowest key that an attachment to the lease can have.
+[[nodiscard]] std::string AttachedBegin(LeaseId lease);
+// Returns the key of an empty record that follows the attachments while the lease exists. A
+// search ends there, and not after the tombstones of other leases.
+[[nodiscard]] std::string AttachedEnd(LeaseId lease);
+// Returns the key of the times and users of a run of revisions that ends with `last`.
+[[nodiscard]] std::string TimesKey(Revision last);
+[[nodiscard]] std::string NameKey(Family family, std::string_view name);
 
- private:
-  // Writes the prefix at `at`, where the caller has made room, and returns the position behind it.
-  char* EncodePrefix(Family family, char* at) const;
-  void SetPrefix(Family family, std::string* out) const;
+}  // namespace layout
 
-  std::string group_;
-};
-
-inline constexpr size_t kFamilyPrefixBytes = 5;
+inline constexpr size_t kFamilyPrefixBytes = 1;
 
 void AppendBigEndian64(std::string* out, uint64_t value);
 [[nodiscard]] uint64_t DecodeBigEndian64(std::string_view bytes);

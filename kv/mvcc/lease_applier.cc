@@ -15,12 +15,12 @@ void LeaseApplier::NotifyLeaseChange(LeaseId id) const {
 }
 
 void LeaseApplier::Set(LeaseId id, const Lease& lease) {
-  parts_.leases->Set(id, lease, *parts_.layout, &parts_.pending->batch());
+  parts_.leases->Set(id, lease, &parts_.pending->batch());
   NotifyLeaseChange(id);
 }
 
 void LeaseApplier::Remove(LeaseId id) {
-  parts_.leases->Remove(id, *parts_.layout, &parts_.pending->batch());
+  parts_.leases->Remove(id, &parts_.pending->batch());
   NotifyLeaseChange(id);
 }
 
@@ -43,7 +43,7 @@ Result<KvError> LeaseApplier::Revoke(const LeaseRevokeOp& op, Term term) {
   }
   for (const LeaseId id : op.ids) {
     if (!parts_.leases->Contains(id)) continue;
-    KEEL_ASSIGN_OR_RETURN(const auto keys, AttachedKeys(parts_.engine, *parts_.layout, id));
+    KEEL_ASSIGN_OR_RETURN(const auto keys, AttachedKeys(parts_.engine, id));
     for (const std::string& key : keys) {
       KEEL_ASSIGN_OR_RETURN(const bool deleted, parts_.pending->Delete(key));
       KEEL_CHECK(deleted) << "a missing key is attached to a lease";

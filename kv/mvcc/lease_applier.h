@@ -22,7 +22,6 @@ class LeaseApplier {
     PendingWrites* pending = nullptr;
     LeaseTable* leases = nullptr;
     Engine* engine = nullptr;
-    const Layout* layout = nullptr;
     bool is_full = false;               // an alarm or the quota for all keys stops growth
     OperationCounts* counts = nullptr;  // may be null
     const OnLease* on_lease = nullptr;  // called for each change; may be empty

@@ -103,14 +103,9 @@ KvError OperationApplier::CheckRead(const RangeRequest& request) const {
 Result<KvError> OperationApplier::CheckPut(const PutOp& op) {
   if (parts_.no_space) return KvError::kNoSpace;
   if (!op.lease.IsNone() && !parts_.leases->Contains(op.lease)) return KvError::kLeaseNotFound;
-  uint64_t value_bytes = op.value.size();
-  if (op.ignore_value || op.ignore_lease) {
-    KEEL_ASSIGN_OR_RETURN(const auto head, parts_.pending->FindHead(op.key));
-    if (!head.has_value()) return KvError::kKeyNotFound;
-    if (op.ignore_value) value_bytes = head->value_bytes;
-  }
-  const bool fits = parts_.quota->HasRoomFor(op.key.size() + value_bytes);
-  return fits ? KvError::kNone : KvError::kNoSpace;
+  if (!op.ignore_value && !op.ignore_lease) return KvError::kNone;
+  KEEL_ASSIGN_OR_RETURN(const auto head, parts_.pending->FindHead(op.key));
+  return head.has_value() ? KvError::kNone : KvError::kKeyNotFound;
 }
 
 Result<KvError> OperationApplier::Check(const TxnOp& op, const Path& path, size_t* at) {

@@ -31,9 +31,8 @@ class OperationApplier {
   struct Parts {
     PendingWrites* pending = nullptr;
     const LeaseTable* leases = nullptr;
-    LiveQuota* quota = nullptr;
     const StoreState* state = nullptr;
-    bool no_space = false;              // an alarm or the quota for all keys stops growth
+    bool no_space = false;              // an alarm stops growth
     OperationCounts* counts = nullptr;  // may be null
     uint64_t budget_bytes = 0;          // see Command
     bool is_trial = false;              // see Command

@@ -58,7 +58,7 @@ Result<std::optional<KeyMetadata>> PendingWrites::FindHead(std::string_view key,
 
 Result<std::optional<KeyMetadata>> PendingWrites::SeekHead(std::string_view key,
                                                            const Bits128& key_hash) {
-  const std::string prefix = parts_.layout->DataPrefix(key);
+  const std::string prefix = layout::DataPrefix(key);
   EngineIterator& at = iterator();
   at.Seek(prefix);
   if (!at.Valid()) {
@@ -81,7 +81,7 @@ Result<std::string> PendingWrites::ValueAt(std::string_view key, Revision mod) {
     const KeyValueView& newest = events_[found->second.event_at].kv;
     if (newest.mod == mod) return std::string(newest.value);
   }
-  const std::string at = parts_.layout->DataKey(key, mod);
+  const std::string at = layout::DataKey(key, mod);
   std::string bytes;
   const EngineSnapshotPtr snapshot = parts_.engine->Snapshot();  // keeps the value's file
   KEEL_ASSIGN_OR_RETURN(const bool there, parts_.engine->Get(at, &bytes, snapshot.get()));
@@ -95,7 +95,6 @@ Result<std::string> PendingWrites::ValueAt(std::string_view key, Revision mod) {
 std::unique_ptr<KeyCursor> PendingWrites::WalkStored(const KeyRange& keys, Revision at) const {
   const VersionIterator::Newest store{
       .engine = parts_.engine,
-      .layout = parts_.layout,
       .dead_ranges = parts_.blocks->dead_ranges(),
       .revision = events_.empty() ? parts_.state->revision : events_.front().kv.mod.Prev(),
       .compacted = parts_.state->compacted};
@@ -105,7 +104,7 @@ std::unique_ptr<KeyCursor> PendingWrites::WalkStored(const KeyRange& keys, Revis
 void PendingWrites::PutRecords(std::string_view key, const DataRecord& data,
                                const RevisionRecord& revision) {
   const Revision at = parts_.state->revision.Next();
-  parts_.layout->SetDataKey(key, at, &key_bytes_);
+  layout::SetDataKey(key, at, &key_bytes_);
   SetData(data, &value_bytes_);
   batch_.Put(key_bytes_, value_bytes_);
   changes_.Add(at, sub_, revision, &batch_);
@@ -144,16 +143,15 @@ Status PendingWrites::PutVersion(KeyValueView kv, size_t value_offset, const Bit
   }
   PutRecords(key, data, {.kind = EventKind::kPut, .previous = previous, .key = key});
   if (old.has_value() && old->lease != lease && !old->lease.IsNone()) {
-    batch_.Delete(parts_.layout->AttachedKey(old->lease, key));
+    batch_.Delete(layout::AttachedKey(old->lease, key));
   }
   if (!lease.IsNone() && (!old.has_value() || old->lease != lease)) {
-    batch_.Put(parts_.layout->AttachedKey(lease, key), {});
+    batch_.Put(layout::AttachedKey(lease, key), {});
   }
   const uint64_t gone_bytes = old.has_value() ? key.size() + old->value_bytes : 0;
   const uint64_t come_bytes = key.size() + value.size();
   parts_.state->live_keys += old.has_value() ? 0 : 1;
   parts_.state->live_bytes += come_bytes - gone_bytes;
-  parts_.quota->OnChange();
   kv.key = Keep(key);
   kv.value = value_offset == 0 ? Keep(value) : source_.command.substr(value_offset, value.size());
   Record(key_hash, head, {.kind = EventKind::kPut, .kv = kv, .previous = previous});
@@ -173,10 +171,9 @@ Result<bool> PendingWrites::Delete(const KeyCursor& cursor) {
 }
 
 void PendingWrites::DeleteVersion(std::string_view key, const KeyMetadata& old) {
-  if (!old.lease.IsNone()) batch_.Delete(parts_.layout->AttachedKey(old.lease, key));
+  if (!old.lease.IsNone()) batch_.Delete(layout::AttachedKey(old.lease, key));
   parts_.state->live_keys -= 1;
   parts_.state->live_bytes -= key.size() + old.value_bytes;
-  parts_.quota->OnChange();
   PutDeletion(key, old.mod);
 }
 
@@ -200,7 +197,7 @@ void PendingWrites::SkipTo(Revision last) {
   if (last == parts_.state->revision) return;
   // These records count revisions one by one.
   changes_.Flush(&batch_);
-  times_.Flush(*parts_.layout, parts_.state->revision, &batch_);
+  times_.Flush(parts_.state->revision, &batch_);
   parts_.state->revision = last;
 }
 
@@ -245,9 +242,9 @@ void PendingWrites::EndCommand() {
 Status PendingWrites::Write() {
   KEEL_CHECK(!changed()) << "Write was called in the middle of a command";
   changes_.Flush(&batch_);
-  times_.Flush(*parts_.layout, parts_.state->revision, &batch_);
+  times_.Flush(parts_.state->revision, &batch_);
   if (!KEEL_MUTANT(kAppliedApart40)) {
-    batch_.Put(parts_.layout->NameKey(Family::kState, kStateName), EncodeState(*parts_.state));
+    batch_.Put(layout::NameKey(Family::kState, kStateName), EncodeState(*parts_.state));
   }
   // A huge delete needs the most memory during this write, so everything else is freed early.
   ClearWritten();
@@ -255,7 +252,7 @@ Status PendingWrites::Write() {
   batch_.Clear();
   if (KEEL_MUTANT(kAppliedApart40)) {
     WriteBatch late;
-    late.Put(parts_.layout->NameKey(Family::kState, kStateName), EncodeState(*parts_.state));
+    late.Put(layout::NameKey(Family::kState, kStateName), EncodeState(*parts_.state));
     KEEL_RETURN_IF_ERROR(parts_.engine->Write(late, parts_.state->applied));
   }
   return Status::Ok();

@@ -24,7 +24,6 @@
 #include "kv/mvcc/key_cache.h"
 #include "kv/mvcc/key_source.h"
 #include "kv/mvcc/layout.h"
-#include "kv/mvcc/live_quota.h"
 #include "kv/mvcc/revision_index.h"
 #include "kv/mvcc/revision_times.h"
 #include "kv/mvcc/state.h"
@@ -38,14 +37,11 @@ class PendingWrites {
  public:
   struct Parts {
     Engine* engine = nullptr;
-    const Layout* layout = nullptr;
     KeyCache* key_cache = nullptr;
     KeyBlocks* blocks = nullptr;
-    LiveQuota* quota = nullptr;
     StoreState* state = nullptr;
   };
-  explicit PendingWrites(const Parts& parts)
-      : parts_(parts), values_(parts.engine), changes_(parts.layout) {}
+  explicit PendingWrites(const Parts& parts) : parts_(parts), values_(parts.engine) {}
 
   // ---- reads: they see the newest state, including this batch ----
   [[nodiscard]] Result<std::optional<KeyMetadata>> FindHead(std::string_view key) {

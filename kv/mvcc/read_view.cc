@@ -48,7 +48,7 @@ std::unique_ptr<KeyCursor> ReadView::Walk(const KeyRange& keys, Revision at,
 
 Result<std::string> ReadView::ValueAt(std::string_view key, Revision mod) const {
   KEEL_ASSIGN_OR_RETURN(std::optional<KeyValue> version, VersionAt(key, mod));
-  if (!version.has_value()) return UndecodableRecord(layout().DataKey(key, mod));
+  if (!version.has_value()) return UndecodableRecord(layout::DataKey(key, mod));
   return std::move(version->value);
 }
 
@@ -101,7 +101,7 @@ Result<bool> ReadView::GetInto(std::string_view key, Revision at, bool with_valu
       !options_.key_cache->is_store_large() && options_.key_cache->fits_most_keys();
   if (effort == ReadEffort::kCached && !may_search) return NotCached();
   const auto iterator = Iterate(true);
-  const std::string prefix = layout().DataPrefix(key);
+  const std::string prefix = layout::DataPrefix(key);
   std::string target = prefix;
   AppendBigEndian64(&target, ~at.value());
   iterator->Seek(target);
@@ -128,7 +128,7 @@ Result<bool> ReadView::GetInto(std::string_view key, Revision at, bool with_valu
 }
 
 Result<std::optional<KeyValue>> ReadView::VersionAt(std::string_view key, Revision mod) const {
-  const std::string at = layout().DataKey(key, mod);
+  const std::string at = layout::DataKey(key, mod);
   std::string bytes;
   KEEL_ASSIGN_OR_RETURN(const bool found, engine()->Get(at, &bytes, snapshot()));
   if (!found) return std::optional<KeyValue>();
@@ -142,14 +142,14 @@ Result<std::optional<KeyValue>> ReadView::VersionAt(std::string_view key, Revisi
 }
 
 Result<std::optional<RevisionOrigin>> ReadView::OriginOf(Revision revision) const {
-  return RevisionTimes::Find(Iterate(true).get(), layout(), revision);
+  return RevisionTimes::Find(Iterate(true).get(), revision);
 }
 
 Result<Event> ReadView::EventOf(Revision at, const RevisionRecord& change) const {
   Event event{.kind = change.kind, .kv = {}, .previous = change.previous};
   if (change.kind == EventKind::kPut) {
     KEEL_ASSIGN_OR_RETURN(auto kv, VersionAt(change.key, at));
-    if (!kv.has_value()) return UndecodableRecord(layout().DataKey(change.key, at));
+    if (!kv.has_value()) return UndecodableRecord(layout::DataKey(change.key, at));
     event.kv = std::move(*kv);
   } else {
     event.kv.key = change.key;
@@ -164,7 +164,7 @@ Status ReadView::ReadRevisions(Revision from, size_t bytes_max, const KeyRange& 
   size_t bytes = 0;
   Revision current;
   *next = revision().Next();
-  ChangeIterator changes(iterator.get(), layout(), from);
+  ChangeIterator changes(iterator.get(), from);
   while (changes.Next()) {
     const Revision at = changes->revision();
     const RevisionRecord& record = changes->change();

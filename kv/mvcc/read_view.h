@@ -31,7 +31,6 @@ class ReadView final : public KeySource {
   struct Options {
     Engine* engine = nullptr;
     EngineSnapshotPtr snapshot;
-    Layout layout{0};
     Index applied;
     Term applied_term;
     uint64_t log_time_ms = 0;
@@ -59,7 +58,6 @@ class ReadView final : public KeySource {
   // Returns the users and permissions of this view. The caller must check them before it reads from
   // the view for a client.
   [[nodiscard]] const AuthState& auth() const { return *options_.auth; }
-  [[nodiscard]] const Layout& layout() const { return options_.layout; }
   [[nodiscard]] const EngineSnapshot* snapshot() const { return options_.snapshot.get(); }
   [[nodiscard]] const KeyBlocks& blocks() const { return *options_.blocks; }
   [[nodiscard]] Engine* engine() const { return options_.engine; }

@@ -44,7 +44,7 @@ void ChangePacker::Add(Revision revision, uint32_t sub, const RevisionRecord& ch
 
 void ChangePacker::Flush(WriteBatch* batch) {
   if (record_.empty()) return;
-  batch->Put(layout_->RevisionKey(revision_, sub_), record_);
+  batch->Put(layout::RevisionKey(revision_, sub_), record_);
   record_.clear();
 }
 
@@ -91,9 +91,9 @@ bool ChangeUnpacker::Next() {
   return true;
 }
 
-ChangeIterator::ChangeIterator(EngineIterator* iterator, const Layout& layout, Revision from)
-    : iterator_(iterator), family_(layout.Prefix(Family::kRevisions)), from_(from) {
-  iterator_->Seek(layout.RevisionKey(from, 0));
+ChangeIterator::ChangeIterator(EngineIterator* iterator, Revision from)
+    : iterator_(iterator), family_(layout::Prefix(Family::kRevisions)), from_(from) {
+  iterator_->Seek(layout::RevisionKey(from, 0));
 }
 
 bool ChangeIterator::Next() {

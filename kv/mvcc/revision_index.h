@@ -16,14 +16,11 @@ namespace keel::kv {
 
 class ChangePacker {
  public:
-  explicit ChangePacker(const Layout* layout) : layout_(layout) {}
-
   // The change must directly follow the previous one. A full record goes into the batch.
   void Add(Revision revision, uint32_t sub, const RevisionRecord& change, WriteBatch* batch);
   void Flush(WriteBatch* batch);
 
  private:
-  const Layout* const layout_;
   std::string record_;
   // The last change in the record.
   Revision revision_;
@@ -59,7 +56,7 @@ class ChangeUnpacker {
 // Reads all changes from a revision on. It borrows the iterator.
 class ChangeIterator {
  public:
-  ChangeIterator(EngineIterator* iterator, const Layout& layout, Revision from);
+  ChangeIterator(EngineIterator* iterator, Revision from);
 
   // Returns false at the end or after a failure, which status() returns.
   [[nodiscard]] bool Next();

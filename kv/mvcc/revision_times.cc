@@ -24,22 +24,22 @@ void RevisionTimes::EndRun() {
   revisions_ += std::exchange(run_revisions_, 0);
 }
 
-void RevisionTimes::Flush(const Layout& layout, Revision last, WriteBatch* batch) {
+void RevisionTimes::Flush(Revision last, WriteBatch* batch) {
   EndRun();
   if (revisions_ == 0) return;
   std::string record;
   AppendVarint64(&record, revisions_);
-  batch->Put(layout.TimesKey(last), record.append(runs_));
+  batch->Put(layout::TimesKey(last), record.append(runs_));
   runs_.clear();
   revisions_ = previous_ms_ = 0;
 }
 
 Result<std::optional<RevisionOrigin>> RevisionTimes::Find(EngineIterator* iterator,
-                                                          const Layout& layout, Revision revision) {
+                                                          Revision revision) {
   std::optional<RevisionOrigin> origin;
-  iterator->Seek(layout.TimesKey(revision));
+  iterator->Seek(layout::TimesKey(revision));
   KEEL_RETURN_IF_ERROR(iterator->status());
-  if (!iterator->Valid() || iterator->key() > layout.TimesKey(Revision(UINT64_MAX))) return origin;
+  if (!iterator->Valid() || iterator->key() > layout::TimesKey(Revision(UINT64_MAX))) return origin;
   const std::string_view key = iterator->key();
   const uint64_t last = DecodeBigEndian64(key.substr(key.size() - sizeof(uint64_t)));
   ByteReader reader(iterator->value());

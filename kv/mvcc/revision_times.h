@@ -28,10 +28,9 @@ class RevisionTimes {
   // Adds the next revision.
   void Add(uint64_t time_ms, std::string_view user);
   // Puts the record into the batch, if there are revisions. The last of them is `last`.
-  void Flush(const Layout& layout, Revision last, WriteBatch* batch);
+  void Flush(Revision last, WriteBatch* batch);
 
   [[nodiscard]] static Result<std::optional<RevisionOrigin>> Find(EngineIterator* iterator,
-                                                                  const Layout& layout,
                                                                   Revision revision);
 
  private:

@@ -99,7 +99,7 @@ Status Scrubber::Continue(Engine* engine, Progress* progress) {
     progress->verified_bytes = tables.manifest_bytes();
     position_ = {.end_table = tables.EndNumber(),
                  .end_value_file = engine->values()->EndNumber(),
-                 .next_key = Layout(0).Prefix(Family::kData)};
+                 .next_key = layout::Prefix(Family::kData)};
     return {};
   }
   const auto table = tables.FindFrom(position_.next_table);
@@ -118,7 +118,7 @@ Status Scrubber::Continue(Engine* engine, Progress* progress) {
 }
 
 Status Scrubber::VerifyValues(Engine* engine, Progress* progress) {
-  const std::string family = Layout(0).Prefix(Family::kData);
+  const std::string family = layout::Prefix(Family::kData);
   const auto at = engine->Iterate({.fill_cache = false});
   ValueReader reader(engine);
   reader.BypassCaches();

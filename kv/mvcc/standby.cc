@@ -9,6 +9,7 @@
 
 #include "base/checksum.h"
 #include "base/coding.h"
+#include "kv/mvcc/layout.h"
 #include "kv/mvcc/version_iterator.h"
 
 namespace keel::kv {
@@ -36,12 +37,12 @@ bool IsAllowedInStandby(const Command& command) {
   if (const auto* auth = std::get_if<AuthOp>(&op)) return auth->action == AuthAction::kSetTokenKey;
   return std::holds_alternative<CopyOp>(op) || std::holds_alternative<PromoteOp>(op) ||
          std::holds_alternative<CompactOp>(op) || std::holds_alternative<AlarmOp>(op) ||
-         std::holds_alternative<LiveQuotaOp>(op) || std::holds_alternative<ArchiveMarkOp>(op) ||
-         std::holds_alternative<SessionOpenOp>(op) || std::holds_alternative<SessionCloseOp>(op);
+         std::holds_alternative<ArchiveMarkOp>(op) || std::holds_alternative<SessionOpenOp>(op) ||
+         std::holds_alternative<SessionCloseOp>(op);
 }
 
 std::string Standby::NameKey(std::string_view rest) const {
-  return parts_.layout->NameKey(Family::kState, kStandbyName).append(rest);
+  return layout::NameKey(Family::kState, kStandbyName).append(rest);
 }
 
 Status Standby::Load() {
@@ -126,7 +127,7 @@ Result<KvError> Standby::Copy(const CopyOp& op, LeaseApplier leases, bool is_ful
   if (update->auth.revision >= (*parts_.auth)->revision()) {
     std::optional<AuthState> auth = (*parts_.auth)->MakeSuccessor(update->auth);
     if (!auth.has_value()) return KvError::kInvalidAuthManagement;
-    auth->SaveOver(**parts_.auth, parts_.store, *parts_.layout, &parts_.pending->batch());
+    auth->SaveOver(**parts_.auth, parts_.store, &parts_.pending->batch());
     *parts_.auth = std::make_shared<const AuthState>(std::move(*auth));
   }
   KEEL_RETURN_IF_ERROR(CopyLeases(*update, &leases));
@@ -152,12 +153,9 @@ KvError Standby::CheckPosition(const SourceUpdate& update, bool is_full) {
       return KvError::kBadCommand;
     }
   }
-  uint64_t growth_bytes = 0;
-  for (const KeyValue& change : update.changes) {
-    if (change.version != 0) growth_bytes += change.key.size() + change.value.size();
-  }
-  const bool has_room = growth_bytes == 0 || (!is_full && parts_.quota->HasRoomFor(growth_bytes));
-  return has_room ? KvError::kNone : KvError::kNoSpace;
+  const auto is_put = [](const KeyValue& change) { return change.version != 0; };
+  return is_full && std::ranges::any_of(update.changes, is_put) ? KvError::kNoSpace
+                                                                : KvError::kNone;
 }
 
 Result<bool> Standby::ContinuesHistory(const SourceUpdate& update) {
@@ -193,7 +191,7 @@ Status Standby::CopyLeases(const SourceUpdate& update, LeaseApplier* leases) {
     if (!listed.contains(id)) others.push_back(id);
   }
   for (const LeaseId id : others) {
-    KEEL_ASSIGN_OR_RETURN(const auto keys, AttachedKeys(parts_.engine, *parts_.layout, id));
+    KEEL_ASSIGN_OR_RETURN(const auto keys, AttachedKeys(parts_.engine, id));
     if (keys.empty()) leases->Remove(id);
   }
   return {};

@@ -15,7 +15,6 @@
 #include "kv/auth/auth_state.h"
 #include "kv/mvcc/command.h"
 #include "kv/mvcc/lease_applier.h"
-#include "kv/mvcc/live_quota.h"
 #include "kv/mvcc/pending_writes.h"
 
 namespace keel::kv {
@@ -37,10 +36,8 @@ class Standby {
   // The store's parts outlive this object.
   struct Parts {
     Engine* engine = nullptr;
-    const Layout* layout = nullptr;
     PendingWrites* pending = nullptr;
     StoreState* store = nullptr;
-    LiveQuota* quota = nullptr;
     const LeaseTable* leases = nullptr;
     std::shared_ptr<const AuthState>* auth = nullptr;
   };

@@ -10,6 +10,7 @@
 #include "base/mutant.h"
 #include "base/schema_prefix.h"
 #include "kv/auth/authorise.h"
+#include "kv/mvcc/layout.h"
 #include "kv/mvcc/lease_applier.h"
 #include "kv/mvcc/operation_applier.h"
 #include "kv/mvcc/txn.h"
@@ -61,29 +62,24 @@ Status UnknownCommand(const LogEntry& entry) {
 
 Store::Store(StoreOptions options, const StoreState& state)
     : options_(std::move(options)),
-      layout_(options_.group),
       state_(state),
       key_cache_(
           std::make_shared<KeyCache>(options_.key_cache_bytes_max, options_.key_cache_secret)),
       value_cache_(std::make_shared<ValueCache>(options_.key_cache_bytes_max / 4)),
-      blocks_(std::make_shared<KeyBlocks>(layout_, state, options_.block_keys_min)),
+      blocks_(std::make_shared<KeyBlocks>(state, options_.block_keys_min)),
       sessions_(options_.sessions),
       pending_({.engine = options_.engine,
-                .layout = &layout_,
                 .key_cache = key_cache_.get(),
                 .blocks = blocks_.get(),
-                .quota = &quota_,
                 .state = &state_}),
       standby_({.engine = options_.engine,
-                .layout = &layout_,
                 .pending = &pending_,
                 .store = &state_,
-                .quota = &quota_,
                 .leases = &leases_,
                 .auth = &auth_}) {}
 
 Result<std::unique_ptr<Store>> Store::Open(StoreOptions options) {
-  const std::string key = Layout(options.group).NameKey(Family::kState, kStateName);
+  const std::string key = layout::NameKey(Family::kState, kStateName);
   std::string bytes;
   StoreState state;
   KEEL_ASSIGN_OR_RETURN(const bool found, options.engine->Get(key, &bytes));
@@ -96,7 +92,7 @@ Result<std::unique_ptr<Store>> Store::Open(StoreOptions options) {
 Status Store::Load() {
   if (KEEL_MUTANT(kCompactionLowersRevision41)) {
     const auto iterator = options_.engine->Iterate({});
-    const std::string family = layout_.Prefix(Family::kRevisions);
+    const std::string family = layout::Prefix(Family::kRevisions);
     state_.revision = Revision(1);
     for (iterator->Seek(family); iterator->Valid() && iterator->key().starts_with(family);
          iterator->Next()) {
@@ -104,28 +100,27 @@ Status Store::Load() {
       (void)ParseRevisionKey(iterator->key(), &state_.revision, &sub);
     }
   }
-  KEEL_RETURN_IF_ERROR(leases_.Load(options_.engine->Iterate({}).get(), layout_));
+  KEEL_RETURN_IF_ERROR(leases_.Load(options_.engine->Iterate({}).get()));
   // A new store, or one from a snapshot, lacks records at which searches end.
   for (const Family family : {Family::kDataEnd, Family::kFence}) {
     std::string unused;
-    KEEL_ASSIGN_OR_RETURN(const bool exists, options_.engine->Get(layout_.Prefix(family), &unused));
+    KEEL_ASSIGN_OR_RETURN(const bool exists, options_.engine->Get(layout::Prefix(family), &unused));
     if (exists) continue;
-    pending_.batch().Put(layout_.Prefix(family), {});
+    pending_.batch().Put(layout::Prefix(family), {});
     for (const auto& [id, lease] : leases_.leases())
-      pending_.batch().Put(layout_.AttachedEnd(id), {});
+      pending_.batch().Put(layout::AttachedEnd(id), {});
   }
-  KEEL_RETURN_IF_ERROR(sessions_.Load(options_.engine, layout_));
+  KEEL_RETURN_IF_ERROR(sessions_.Load(options_.engine));
   auto auth = std::make_shared<AuthState>();
-  KEEL_RETURN_IF_ERROR(auth->Load(options_.engine, layout_, state_));
+  KEEL_RETURN_IF_ERROR(auth->Load(options_.engine, state_));
   auth_ = std::move(auth);
-  KEEL_RETURN_IF_ERROR(quota_.Load(options_.engine, layout_));
-  KEEL_RETURN_IF_ERROR(alarms_.Load(options_.engine, layout_));
+  KEEL_RETURN_IF_ERROR(alarms_.Load(options_.engine));
   KEEL_RETURN_IF_ERROR(standby_.Load());
-  KEEL_RETURN_IF_ERROR(switchover_.Load(options_.engine, layout_));
-  const std::string membership = layout_.NameKey(Family::kState, kMembershipName);
+  KEEL_RETURN_IF_ERROR(switchover_.Load(options_.engine));
+  const std::string membership = layout::NameKey(Family::kState, kMembershipName);
   KEEL_RETURN_IF_ERROR(options_.engine->Get(membership, &membership_).status());
   std::string archived;
-  const std::string archived_key = layout_.NameKey(Family::kState, kArchivedName);
+  const std::string archived_key = layout::NameKey(Family::kState, kArchivedName);
   KEEL_ASSIGN_OR_RETURN(const bool has_mark, options_.engine->Get(archived_key, &archived));
   if (has_mark && archived.size() != 8) return UndecodableRecord(archived_key);
   if (has_mark) archived_ = Index(DecodeFixed64(archived.data()));
@@ -136,7 +131,6 @@ Status Store::Load() {
 ReadView Store::MakeView() const {
   return ReadView({.engine = options_.engine,
                    .snapshot = options_.engine->Snapshot(),
-                   .layout = layout_,
                    .applied = state_.applied,
                    .applied_term = state_.applied_term,
                    .log_time_ms = state_.log_time_ms,
@@ -185,7 +179,7 @@ Result<std::optional<std::string>> Store::FillKeyCache(const std::string& from,
 }
 
 SessionTable::Scope Store::SessionScope() {
-  return {.layout = &layout_, .batch = &pending_.batch(), .log_time_ms = state_.log_time_ms};
+  return {.batch = &pending_.batch(), .log_time_ms = state_.log_time_ms};
 }
 
 Status Store::Apply(std::span<const LogEntry> entries, std::vector<Outcome>* outcomes) {
@@ -235,7 +229,6 @@ void Store::Prefetch(std::span<const Decoded> commands) {
 }
 
 Status Store::Flush() {
-  quota_.Save(layout_, &pending_.batch());
   KEEL_RETURN_IF_ERROR(pending_.Write());
   const std::span<const EventView> events = pending_.events();
   blocks_->Update(events, state_);
@@ -268,7 +261,7 @@ Status Store::ApplyOne(const LogEntry& entry, const Decoded& decoded,
     KEEL_ASSIGN_OR_RETURN(outcome, ApplyCommand(entry, decoded.command));
   } else if (entry.kind == LogEntry::Kind::kMembership) {
     membership_ = entry.payload;
-    pending_.batch().Put(layout_.NameKey(Family::kState, kMembershipName), membership_);
+    pending_.batch().Put(layout::NameKey(Family::kState, kMembershipName), membership_);
   }
   state_.applied = entry.index;
   state_.applied_term = entry.term;
@@ -303,9 +296,9 @@ Result<Outcome> Store::CheckAndApply(const LogEntry& entry, const Command& comma
   if (const KvError bad = ValidateCommand(command, {}); bad != KvError::kNone) {
     return Outcome{.error = bad};
   }
-  KEEL_ASSIGN_OR_RETURN(const KvError refused, AuthoriseCommand(command, {.auth = auth_.get(),
-                                                                          .engine = options_.engine,
-                                                                          .layout = &layout_}));
+  KEEL_ASSIGN_OR_RETURN(
+      const KvError refused,
+      AuthoriseCommand(command, {.auth = auth_.get(), .engine = options_.engine}));
   if (refused != KvError::kNone) return Outcome{.error = refused};
   if (switchover_.fence() != Fence::kNone && !IsAllowedWhileFenced(command)) {
     return Outcome{.error = KvError::kFenced};
@@ -337,12 +330,7 @@ Result<Outcome> Store::ApplyOperation(const LogEntry& entry, const Command& comm
     return Outcome{.error = sessions_.Close(op->id, command.origin.user, SessionScope())};
   }
   if (const auto* op = std::get_if<AlarmOp>(&operation)) {
-    alarms_.Apply(*op, layout_, &pending_.batch());
-    return Outcome();
-  }
-  if (const auto* op = std::get_if<LiveQuotaOp>(&operation)) {
-    if (!op->prefix.empty()) return Outcome{.error = KvError::kBadCommand};
-    quota_.Apply(*op);
+    alarms_.Apply(*op, &pending_.batch());
     return Outcome();
   }
   if (const auto* op = std::get_if<ArchiveMarkOp>(&operation)) {
@@ -359,10 +347,10 @@ Result<Outcome> Store::ApplyOperation(const LogEntry& entry, const Command& comm
   }
   if (const auto* op = std::get_if<PromoteOp>(&operation)) return Promote(*op);
   if (const auto* op = std::get_if<FenceOp>(&operation)) {
-    return Outcome{.error = switchover_.SetFence(*op, layout_, &pending_.batch())};
+    return Outcome{.error = switchover_.SetFence(*op, &pending_.batch())};
   }
   if (std::holds_alternative<ReleaseLeasesOp>(operation)) {
-    switchover_.HoldLeases(false, layout_, &pending_.batch());
+    switchover_.HoldLeases(false, &pending_.batch());
     return Outcome();
   }
   return ApplyKeyOperation(entry, command);
@@ -371,7 +359,7 @@ Result<Outcome> Store::ApplyOperation(const LogEntry& entry, const Command& comm
 Result<Outcome> Store::Promote(const PromoteOp& op) {
   KEEL_ASSIGN_OR_RETURN(const KvError refused, standby_.Promote(op));
   if (refused != KvError::kNone || !op.holds_leases) return Outcome{.error = refused};
-  switchover_.HoldLeases(true, layout_, &pending_.batch());
+  switchover_.HoldLeases(true, &pending_.batch());
   // Held leases are renewed without a clock, so no checkpoint may shorten them afterwards.
   LeaseCheckpointOp clearing;
   for (const auto& [id, lease] : leases_.leases()) {
@@ -385,7 +373,6 @@ LeaseApplier Store::MakeLeaseApplier() {
   return LeaseApplier({.pending = &pending_,
                        .leases = &leases_,
                        .engine = options_.engine,
-                       .layout = &layout_,
                        .is_full = IsFull(),
                        .counts = options_.counts,
                        .on_lease = &options_.on_lease});
@@ -417,7 +404,6 @@ Result<Outcome> Store::ApplyKeyOperation(const LogEntry& entry, const Command& c
   if (entry.is_awaited && awaited_bytes_ < kAwaitedBytesMax) kept_bytes_max = UINT64_MAX;
   OperationApplier applier({.pending = &pending_,
                             .leases = &leases_,
-                            .quota = &quota_,
                             .state = &state_,
                             .no_space = IsFull(),
                             .counts = options_.counts,
@@ -449,12 +435,12 @@ void Store::MarkArchived(const ArchiveMarkOp& op) {
   archived_ = op.through;
   std::string value;
   AppendFixed64(&value, archived_.value());
-  pending_.batch().Put(layout_.NameKey(Family::kState, kArchivedName), value);
+  pending_.batch().Put(layout::NameKey(Family::kState, kArchivedName), value);
 }
 
 KvError Store::ChangeAuth(const AuthOp& op) {
   auto changed = std::make_shared<AuthState>(*auth_);
-  const KvError refused = changed->Apply(op, &state_, layout_, &pending_.batch());
+  const KvError refused = changed->Apply(op, &state_, &pending_.batch());
   if (refused != KvError::kNone) return refused;
   auth_ = std::move(changed);
   if (op.action == AuthAction::kUserDelete) sessions_.DropAllOf(op.user, SessionScope());
@@ -474,9 +460,9 @@ void Store::UpdateChainHash(const LogEntry& entry, const Outcome& outcome) {
   if (index % kChainEvery != 0) return;
   std::string value;
   AppendFixed64(&value, state_.chain_hash);
-  pending_.batch().Put(layout_.NumberKey(Family::kChain, index), value);
+  pending_.batch().Put(layout::NumberKey(Family::kChain, index), value);
   if (index > kChainEvery * kChainKept) {
-    pending_.batch().Delete(layout_.NumberKey(Family::kChain, index - kChainEvery * kChainKept));
+    pending_.batch().Delete(layout::NumberKey(Family::kChain, index - kChainEvery * kChainKept));
   }
 }
 
@@ -484,7 +470,7 @@ Result<uint64_t> Store::ChainHashAt(Index index) const {
   std::string value;
   KEEL_ASSIGN_OR_RETURN(
       const bool found,
-      options_.engine->Get(layout_.NumberKey(Family::kChain, index.value()), &value));
+      options_.engine->Get(layout::NumberKey(Family::kChain, index.value()), &value));
   if (!found || value.size() != 8) {
     return NotFound("no chain hash is kept at index " + std::to_string(index.value()));
   }

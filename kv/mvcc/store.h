@@ -1,4 +1,4 @@
-// The replicated state of one group: the result of applying the log's commands, stored in an
+// The replicated state: the result of applying the log's commands, stored in an
 // engine.
 //
 // The state changes only through Apply. Each call applies a run of entries and writes one batch to
@@ -31,7 +31,6 @@
 #include "kv/mvcc/command.h"
 #include "kv/mvcc/key_blocks.h"
 #include "kv/mvcc/key_cache.h"
-#include "kv/mvcc/live_quota.h"
 #include "kv/mvcc/operation_counts.h"
 #include "kv/mvcc/outcome.h"
 #include "kv/mvcc/pending_writes.h"
@@ -64,7 +63,6 @@ struct LogEntry {
 
 struct StoreOptions {
   Engine* engine = nullptr;  // outlives the store
-  uint32_t group = 0;
   // See key_cache.h. The ValueCache gets a quarter of this size in addition.
   size_t key_cache_bytes_max = size_t{128} << 20;
   std::array<uint64_t, 2> key_cache_secret = {};
@@ -112,17 +110,12 @@ class Store {
   [[nodiscard]] const LeaseTable& leases() const { return leases_; }
   [[nodiscard]] const SessionTable& sessions() const { return sessions_; }
   [[nodiscard]] const AuthState& auth() const { return *auth_; }
-  [[nodiscard]] const LiveQuota& quota() const { return quota_; }
   [[nodiscard]] const Alarms& alarms() const { return alarms_; }
   [[nodiscard]] const std::optional<StandbyState>& standby() const { return standby_.state(); }
   [[nodiscard]] const Switchover& switchover() const { return switchover_; }
   [[nodiscard]] bool IsNew() const { return standby_.IsStoreNew(); }
-  // Returns whether an alarm or the quota for all keys stops growth. The quota's block ends
-  // automatically after enough deletes.
-  [[nodiscard]] bool IsFull() const {
-    return alarms_.IsRaised(AlarmKind::kNoSpace) || quota_.is_full();
-  }
-  [[nodiscard]] const Layout& layout() const { return layout_; }
+  // Returns whether an alarm stops growth.
+  [[nodiscard]] bool IsFull() const { return alarms_.IsRaised(AlarmKind::kNoSpace); }
   [[nodiscard]] Engine& engine() const { return *options_.engine; }
 
   // Returns the payload of the last membership entry in the server's format; it is empty if there
@@ -170,14 +163,12 @@ class Store {
   [[nodiscard]] ReadView MakeView() const;
 
   const StoreOptions options_;
-  const Layout layout_;
   ThreadChecker thread_;
   StoreState state_;
   // Views share these three.
   const std::shared_ptr<KeyCache> key_cache_;
   const std::shared_ptr<ValueCache> value_cache_;
   const std::shared_ptr<KeyBlocks> blocks_;
-  LiveQuota quota_{&state_};
   LeaseTable leases_;
   SessionTable sessions_;
   std::shared_ptr<const AuthState> auth_;  // replaced by each change; views keep theirs
@@ -191,7 +182,7 @@ class Store {
   PendingWrites pending_;
   Standby standby_;
   Switchover switchover_;
-  ValueCollector collector_{options_.engine, layout_};
+  ValueCollector collector_{options_.engine};
 
   mutable std::mutex view_mutex_;
   std::shared_ptr<const ReadView> view_;  // guarded by view_mutex_

@@ -13,14 +13,14 @@ bool IsAllowedWhileFenced(const Command& command) {
   const Operation& op = command.operation;
   if (const auto* auth = std::get_if<AuthOp>(&op)) return auth->action == AuthAction::kSetTokenKey;
   return std::holds_alternative<FenceOp>(op) || std::holds_alternative<AlarmOp>(op) ||
-         std::holds_alternative<LiveQuotaOp>(op) || std::holds_alternative<ArchiveMarkOp>(op);
+         std::holds_alternative<ArchiveMarkOp>(op);
 }
 
-Status Switchover::Load(Engine* engine, const Layout& layout) {
+Status Switchover::Load(Engine* engine) {
   std::string record;
   KEEL_ASSIGN_OR_RETURN(holds_leases_,
-                        engine->Get(layout.NameKey(Family::kState, kLeasesHeldName), &record));
-  const std::string key = layout.NameKey(Family::kState, kFencedName);
+                        engine->Get(layout::NameKey(Family::kState, kLeasesHeldName), &record));
+  const std::string key = layout::NameKey(Family::kState, kFencedName);
   KEEL_ASSIGN_OR_RETURN(const bool is_fenced, engine->Get(key, &record));
   if (!is_fenced) return {};
   ByteReader reader(record);
@@ -32,8 +32,8 @@ Status Switchover::Load(Engine* engine, const Layout& layout) {
                                                                   : UndecodableRecord(key);
 }
 
-KvError Switchover::SetFence(const FenceOp& op, const Layout& layout, WriteBatch* batch) {
-  const std::string key = layout.NameKey(Family::kState, kFencedName);
+KvError Switchover::SetFence(const FenceOp& op, WriteBatch* batch) {
+  const std::string key = layout::NameKey(Family::kState, kFencedName);
   if (op.fence == Fence::kNone) {
     fence_ = {};
     batch->Delete(key);
@@ -49,9 +49,9 @@ KvError Switchover::SetFence(const FenceOp& op, const Layout& layout, WriteBatch
   return KvError::kNone;
 }
 
-void Switchover::HoldLeases(bool holds, const Layout& layout, WriteBatch* batch) {
+void Switchover::HoldLeases(bool holds, WriteBatch* batch) {
   holds_leases_ = holds;
-  const std::string key = layout.NameKey(Family::kState, kLeasesHeldName);
+  const std::string key = layout::NameKey(Family::kState, kLeasesHeldName);
   if (holds) return batch->Put(key, "1");
   batch->Delete(key);
 }

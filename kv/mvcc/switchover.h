@@ -21,15 +21,15 @@ namespace keel::kv {
 
 class Switchover {
  public:
-  Status Load(Engine* engine, const Layout& layout);
+  Status Load(Engine* engine);
 
   [[nodiscard]] Fence fence() const { return fence_.fence; }
   [[nodiscard]] uint64_t target_id() const { return fence_.target_id; }
   [[nodiscard]] bool holds_leases() const { return holds_leases_; }
 
   // A fence is for one target, and advances step by step. Repeating a step changes nothing.
-  [[nodiscard]] KvError SetFence(const FenceOp& op, const Layout& layout, WriteBatch* batch);
-  void HoldLeases(bool holds, const Layout& layout, WriteBatch* batch);
+  [[nodiscard]] KvError SetFence(const FenceOp& op, WriteBatch* batch);
+  void HoldLeases(bool holds, WriteBatch* batch);
 
  private:
   FenceOp fence_;

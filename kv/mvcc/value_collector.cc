@@ -21,7 +21,6 @@ constexpr uint64_t kCopiedBytesPerStep = uint64_t{1} << 20;
 // A round frees nothing before its end, so it copies at most this much, and at most a quarter of
 // the free space.
 constexpr uint64_t kCopiedBytesPerRound = uint64_t{1} << 30;
-constexpr uint64_t kConvertedBytesPerPiece = uint64_t{32} << 20;
 
 // Calls visit(key, record) for the data records from *next_key on, and sets *next_key to the first
 // one for which `is_full` was true instead. Returns true if there are no more records.
@@ -45,8 +44,8 @@ Result<bool> VisitVersions(EngineIterator* iterator, std::string* next_key, cons
 
 }  // namespace
 
-ValueCollector::ValueCollector(Engine* engine, Layout layout)
-    : engine_(engine), values_(engine->values()), layout_(std::move(layout)), writer_(engine) {}
+ValueCollector::ValueCollector(Engine* engine)
+    : engine_(engine), values_(engine->values()), writer_(engine) {}
 
 bool ValueCollector::IsDue() {
   if (values_ == nullptr) return false;
@@ -77,7 +76,7 @@ Status ValueCollector::Begin(Effort effort) {
   files_.clear();
   for (const auto& [number, usage] : closed) files_[number].usage = usage;
   if (!files_.empty()) pass_ = Pass::kMeasure;
-  next_key_ = layout_.Prefix(Family::kData);
+  next_key_ = layout::Prefix(Family::kData);
   measured_records_ = 0;
   if (KEEL_MUTANT(kMoveUndoesCompaction)) stale_snapshot_ = engine_->Snapshot();
   return {};
@@ -104,7 +103,7 @@ Status ValueCollector::Continue(size_t records_max) {
   const auto is_missing = [](const auto& entry) { return entry.second.has_unread_values; };
   if (std::ranges::any_of(files_, is_missing)) files_.clear();
   pass_ = Pass::kMove;
-  next_key_ = layout_.Prefix(Family::kData);
+  next_key_ = layout::Prefix(Family::kData);
   return ChooseFiles() == 0 ? Finish() : Status();
 }
 
@@ -218,7 +217,7 @@ Status ValueCollector::Finish() {
 }
 
 Result<bool> ValueCollector::Repair(std::string_view key, Revision mod, std::string_view value) {
-  const std::string at = layout_.DataKey(key, mod);
+  const std::string at = layout::DataKey(key, mod);
   std::string bytes;
   DataRecord record;
   KEEL_ASSIGN_OR_RETURN(const bool found, engine_->Get(at, &bytes));
@@ -233,38 +232,6 @@ Result<bool> ValueCollector::Repair(std::string_view key, Revision mod, std::str
   KEEL_RETURN_IF_ERROR(written);
   values_->RequestCollection();
   return true;
-}
-
-Status ConvertToValueFiles(Engine* engine, const Layout& layout,
-                           const std::function<Status(uint64_t moved_bytes)>& on_progress) {
-  ValueWriter writer(engine);
-  std::string next_key = layout.Prefix(Family::kData);
-  uint64_t moved_bytes = 0;
-  for (bool has_ended = false; !has_ended;) {
-    // LevelDB needs space to free the old copies, and stops for good if it finds none.
-    const uint64_t piece_bytes =
-        std::min(kConvertedBytesPerPiece, engine->values()->AvailableBytes() / 16 + 1);
-    const uint64_t before_bytes = moved_bytes;
-    std::string first_key = next_key;
-    WriteBatch batch;
-    const auto move = [&](std::string_view key, const DataRecord& record) -> Status {
-      if (!writer.Takes(record.value)) return {};
-      moved_bytes += record.value.size();
-      KEEL_ASSIGN_OR_RETURN(const ValuePointer pointer, writer.Add(record.value));
-      batch.Put(key, EncodeData(record.With(pointer)));
-      return {};
-    };
-    const auto is_full = [&] { return moved_bytes - before_bytes >= piece_bytes; };
-    KEEL_ASSIGN_OR_RETURN(has_ended, VisitVersions(engine->Iterate({.fill_cache = false}).get(),
-                                                   &next_key, is_full, move));
-    if (batch.empty()) continue;
-    KEEL_RETURN_IF_ERROR(writer.Write(batch, Index()));
-    do {
-      KEEL_RETURN_IF_ERROR(engine->Defragment(&first_key));
-    } while (!first_key.empty() && (has_ended || first_key < next_key));
-    KEEL_RETURN_IF_ERROR(on_progress(moved_bytes));
-  }
-  return engine->Sync();
 }
 
 }  // namespace keel::kv

@@ -11,7 +11,6 @@
 #pragma once
 
 #include <atomic>
-#include <functional>
 #include <map>
 #include <memory>
 #include <string>
@@ -23,7 +22,7 @@ namespace keel::kv {
 
 class ValueCollector {
  public:
-  ValueCollector(Engine* engine, Layout layout);
+  explicit ValueCollector(Engine* engine);
 
   // Returns whether a round is worth its cost: if a quarter of the records or of the bytes may have
   // become garbage since the last one. The threshold for records falls with each call, so that an
@@ -65,7 +64,6 @@ class ValueCollector {
 
   Engine* const engine_;
   ValueFiles* const values_;  // null if the engine has none
-  const Layout layout_;
   ValueWriter writer_;
   Pass pass_ = Pass::kNone;
   bool has_skipped_files_ = false;
@@ -79,12 +77,5 @@ class ValueCollector {
   std::atomic<uint64_t> records_ = 0;  // at the last round
   std::atomic<uint64_t> calls_ = 0;    // of IsDue since then
 };
-
-// Converts a store of the first layout, which has all values in its records. It moves them to value
-// files and frees the old space, piece by piece, and may be repeated after a crash. Nothing else
-// may use the engine. `on_progress` gets the bytes moved so far, and may return an error to stop.
-// RESOURCE_EXHAUSTED means that the disk is too full; the store is usable even so.
-Status ConvertToValueFiles(Engine* engine, const Layout& layout,
-                           const std::function<Status(uint64_t moved_bytes)>& on_progress);
 
 }  // namespace keel::kv

@@ -65,13 +65,11 @@ std::optional<Revision> SeekVersion(EngineIterator* iterator, std::string_view p
 
 VersionIterator::VersionIterator(const ReadView& view, const KeyRange& keys, Revision at,
                                  bool fill_cache)
-    : VersionIterator(view,
-                      Bounds{view.layout().DataPrefix(keys.begin), view.layout().DataEnd(keys)}, at,
+    : VersionIterator(view, Bounds{layout::DataPrefix(keys.begin), layout::DataEnd(keys)}, at,
                       fill_cache) {}
 
 VersionIterator::VersionIterator(const ReadView& view, Bounds records, Revision at, bool fill_cache)
     : view_(&view),
-      layout_(view.layout()),
       iterator_(view.Iterate(fill_cache)),
       values_(view.engine()),
       at_(at),
@@ -80,11 +78,10 @@ VersionIterator::VersionIterator(const ReadView& view, Bounds records, Revision 
                 {.newest = view.revision(), .compacted = view.compacted(), .at = at}) {}
 
 VersionIterator::VersionIterator(const Newest& store, const KeyRange& keys, Revision at)
-    : layout_(*store.layout),
-      iterator_(store.engine->Iterate({})),
+    : iterator_(store.engine->Iterate({})),
       values_(store.engine),
       at_(at),
-      records_{layout_.DataPrefix(keys.begin), layout_.DataEnd(keys)},
+      records_{layout::DataPrefix(keys.begin), layout::DataEnd(keys)},
       dead_run_(store.dead_ranges,
                 {.newest = store.revision, .compacted = store.compacted, .at = store.compacted}),
       shows_hidden_(true) {}
@@ -102,7 +99,7 @@ bool VersionIterator::ShowHidden(Revision newest) {
 
 bool VersionIterator::JumpIfDead() {
   const std::optional<std::string> behind = dead_run_.Pass(key_, mod_, record_);
-  if (behind.has_value()) iterator_->Seek(layout_.DataPrefix(*behind));
+  if (behind.has_value()) iterator_->Seek(layout::DataPrefix(*behind));
   return behind.has_value();
 }
 

@@ -30,7 +30,6 @@ class VersionIterator final : public KeyCursor {
   // out those that were deleted at or before `compacted`.
   struct Newest {
     Engine* engine = nullptr;
-    const Layout* layout = nullptr;
     DeadRanges* dead_ranges = nullptr;
     Revision revision;  // the engine has all changes up to here
     Revision compacted;
@@ -60,7 +59,6 @@ class VersionIterator final : public KeyCursor {
   void PrefetchValues();
 
   const ReadView* const view_ = nullptr;
-  const Layout& layout_;
   std::unique_ptr<EngineIterator> iterator_;
   ValueReader values_;
   const Revision at_;

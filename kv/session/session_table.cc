@@ -49,7 +49,7 @@ void SessionTable::Touch(SessionId id, Session* session, const Scope& scope) {
   AppendVarint64(&value, session->used_ms);
   AppendVarint64(&value, session->lowest);
   AppendLengthPrefixed(&value, session->user->first);
-  scope.batch->Put(scope.layout->NumberKey(Family::kSessions, id.value()), value);
+  scope.batch->Put(layout::NumberKey(Family::kSessions, id.value()), value);
 }
 
 bool SessionTable::MakeRoomFor(const std::string& user, const Scope& scope) {
@@ -73,9 +73,9 @@ KvError SessionTable::Open(SessionId id, const std::string& user, const Scope& s
 void SessionTable::Drop(Sessions::iterator at, const Scope& scope) {
   auto& [id, session] = *at;
   for (const auto& [sequence, answer] : session.answers) {
-    scope.batch->Delete(scope.layout->OutcomeKey(id, sequence));
+    scope.batch->Delete(layout::OutcomeKey(id, sequence));
   }
-  scope.batch->Delete(scope.layout->NumberKey(Family::kSessions, id.value()));
+  scope.batch->Delete(layout::NumberKey(Family::kSessions, id.value()));
   answers_bytes_ -= session.answers_bytes;
   CountBytes(&session, -(kSessionBytes + session.answers_bytes +
                          session.answers.size() * kAnswerOverheadBytes));
@@ -113,7 +113,7 @@ void SessionTable::Acknowledge(SessionId id, Session* session, uint64_t lowest,
   session->lowest = std::max(session->lowest, lowest);
   while (!session->answers.empty() && session->answers.begin()->first < session->lowest) {
     const auto oldest = session->answers.begin();
-    scope.batch->Delete(scope.layout->OutcomeKey(id, oldest->first));
+    scope.batch->Delete(layout::OutcomeKey(id, oldest->first));
     session->answers_bytes -= oldest->second.size();
     answers_bytes_ -= oldest->second.size();
     CountBytes(session, -(oldest->second.size() + kAnswerOverheadBytes));
@@ -159,13 +159,13 @@ void SessionTable::SaveOutcome(const Origin& origin, const Outcome& outcome, con
   if (outcome.is_partial || bytes.size() > limits_.answer_bytes_max) {
     bytes = EncodeOutcome({.error = KvError::kSessionAnswerDropped, .revision = outcome.revision});
   }
-  scope.batch->Put(scope.layout->OutcomeKey(origin.session, origin.sequence), bytes);
+  scope.batch->Put(layout::OutcomeKey(origin.session, origin.sequence), bytes);
   AddAnswer(&found->second, origin.sequence, std::move(bytes));
 }
 
-Status SessionTable::Load(Engine* engine, const Layout& layout) {
+Status SessionTable::Load(Engine* engine) {
   const auto iterator = engine->Iterate({});
-  const std::string family = layout.Prefix(Family::kSessions);
+  const std::string family = layout::Prefix(Family::kSessions);
   for (iterator->Seek(family); iterator->Valid() && iterator->key().starts_with(family);
        iterator->Next()) {
     uint64_t used_ms = 0;
@@ -180,7 +180,7 @@ Status SessionTable::Load(Engine* engine, const Layout& layout) {
     Add(SessionId(DecodeBigEndian64(number)), std::string(user), used_ms)->lowest = lowest;
   }
   KEEL_RETURN_IF_ERROR(iterator->status());
-  const std::string outcomes = layout.Prefix(Family::kOutcomes);
+  const std::string outcomes = layout::Prefix(Family::kOutcomes);
   for (iterator->Seek(outcomes); iterator->Valid() && iterator->key().starts_with(outcomes);
        iterator->Next()) {
     const std::string_view numbers = iterator->key().substr(outcomes.size());

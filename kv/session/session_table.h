@@ -47,7 +47,6 @@ class SessionTable {
   explicit SessionTable(const SessionLimits& limits) : limits_(limits) {}
 
   struct Scope {
-    const Layout* layout = nullptr;
     WriteBatch* batch = nullptr;
     uint64_t log_time_ms = 0;
   };
@@ -74,7 +73,7 @@ class SessionTable {
   [[nodiscard]] bool Contains(SessionId id) const { return sessions_.contains(id); }
   [[nodiscard]] size_t answers_bytes() const { return answers_bytes_; }
 
-  Status Load(Engine* engine, const Layout& layout);
+  Status Load(Engine* engine);
 
  private:
   using ByUse = std::set<std::pair<uint64_t, SessionId>>;  // the least recently used one is first

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "kv/mvcc/layout.h"
 #include "kv/mvcc/version_iterator.h"
 
 namespace keel::kv {
@@ -21,7 +22,7 @@ Status HistoryReader::Step(const Visitor& visit) {
 }
 
 Status HistoryReader::Scan() {
-  const std::string family = view_->layout().Prefix(Family::kData);
+  const std::string family = layout::Prefix(Family::kData);
   if (scan_ == nullptr) {
     scan_ = view_->Iterate(false);
     scan_->Seek(family);

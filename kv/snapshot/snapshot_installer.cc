@@ -9,7 +9,7 @@
 namespace keel::kv {
 
 SnapshotInstaller::SnapshotInstaller(Options options)
-    : options_(std::move(options)), layout_(options_.group), values_(options_.engine.get()) {}
+    : options_(std::move(options)), values_(options_.engine.get()) {}
 
 Status SnapshotInstaller::Add(std::string_view chunk) {
   KEEL_RETURN_IF_ERROR(failure_);
@@ -51,18 +51,18 @@ Status SnapshotInstaller::AddBody(const ChunkBody& body) {
 }
 
 Status SnapshotInstaller::AddRecord(const SnapshotRecord& record, WriteBatch* batch) {
-  const std::string key = layout_.group_prefix() + std::string(record.key);
+  if (IsEngineKey(record.key)) return DataLoss("a snapshot has a record that belongs to no store");
   DataRecord data;
   const bool is_data = record.key.starts_with(static_cast<char>(Family::kData));
   if (is_data && (!DecodeData(record.value, &data) || data.has_pointer())) {
     return DataLoss("a version in a snapshot cannot be decoded");
   }
   if (!values_.Takes(data.value)) {
-    batch->Put(key, record.value);
+    batch->Put(record.key, record.value);
     return {};
   }
   KEEL_ASSIGN_OR_RETURN(const ValuePointer pointer, values_.Add(data.value));
-  batch->Put(key, EncodeData(data.With(pointer)));
+  batch->Put(record.key, EncodeData(data.With(pointer)));
   return {};
 }
 
@@ -70,7 +70,7 @@ Status SnapshotInstaller::CheckState() {
   std::string bytes;
   StoreState state;
   KEEL_ASSIGN_OR_RETURN(const bool found,
-                        options_.engine->Get(layout_.NameKey(Family::kState, kStateName), &bytes));
+                        options_.engine->Get(layout::NameKey(Family::kState, kStateName), &bytes));
   const SnapshotHeader fresh{.applied = {}, .applied_term = {}, .revision = Revision(1)};
   // A store that has applied no entry has no records.
   if (!found && record_count_ == 0 && header_ == fresh) return Status::Ok();
@@ -96,13 +96,12 @@ Result<std::unique_ptr<Engine>> SnapshotInstaller::Finish() {
 }
 
 Status MakeRestored(Engine* engine, const RestoreOptions& options) {
-  const Layout layout(options.group);
-  const std::string key = layout.NameKey(Family::kState, kStateName);
+  const std::string key = layout::NameKey(Family::kState, kStateName);
   StoreState state;
   std::string bytes;
   KEEL_ASSIGN_OR_RETURN(const bool found, engine->Get(key, &bytes));
   if (found && !DecodeState(bytes, &state)) return DataLoss("the backup's state cannot be decoded");
-  Standby standby({.engine = engine, .layout = &layout});
+  Standby standby({.engine = engine});
   KEEL_RETURN_IF_ERROR(standby.Load());
   if (standby.state().has_value() && standby.state()->is_loading) {
     return FailedPrecondition(
@@ -112,21 +111,21 @@ Status MakeRestored(Engine* engine, const RestoreOptions& options) {
   WriteBatch batch;
   const auto iterator = engine->Iterate({});
   for (const std::string& prefix :
-       {layout.Prefix(Family::kSessions), layout.Prefix(Family::kOutcomes),
-        layout.Prefix(Family::kChain), layout.NameKey(Family::kState, kStandbyName)}) {
+       {layout::Prefix(Family::kSessions), layout::Prefix(Family::kOutcomes),
+        layout::Prefix(Family::kChain), layout::NameKey(Family::kState, kStandbyName)}) {
     for (iterator->Seek(prefix); iterator->Valid() && iterator->key().starts_with(prefix);
          iterator->Next()) {
       batch.Delete(iterator->key());
     }
   }
   KEEL_RETURN_IF_ERROR(iterator->status());
-  batch.Delete(layout.NameKey(Family::kState, kMembershipName));
-  batch.Delete(layout.NameKey(Family::kState, kAlarmsName));
-  batch.Delete(layout.NameKey(Family::kState, kArchivedName));
-  batch.Delete(layout.NameKey(Family::kState, kFencedName));
-  batch.Delete(layout.NameKey(Family::kState, kLeasesHeldName));
+  batch.Delete(layout::NameKey(Family::kState, kMembershipName));
+  batch.Delete(layout::NameKey(Family::kState, kAlarmsName));
+  batch.Delete(layout::NameKey(Family::kState, kArchivedName));
+  batch.Delete(layout::NameKey(Family::kState, kFencedName));
+  batch.Delete(layout::NameKey(Family::kState, kLeasesHeldName));
   if (!options.membership.empty()) {
-    batch.Put(layout.NameKey(Family::kState, kMembershipName), options.membership);
+    batch.Put(layout::NameKey(Family::kState, kMembershipName), options.membership);
   }
   state.applied = options.applied;
   state.applied_term = options.applied_term;

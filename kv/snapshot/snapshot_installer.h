@@ -23,8 +23,7 @@ class SnapshotInstaller {
  public:
   struct Options {
     std::unique_ptr<Engine> engine;  // must be empty
-    uint32_t group = 0;
-    Index applied;  // the current store's applied index
+    Index applied;                   // the current store's applied index
     // Finish calls this when the engine's files are durable. It makes the new store the active one.
     std::function<Status()> activate;
   };
@@ -46,7 +45,6 @@ class SnapshotInstaller {
   [[nodiscard]] Status CheckState();
 
   Options options_;
-  const Layout layout_;
   ValueWriter values_;
   SnapshotHeader header_;
   uint64_t chain_ = 0;
@@ -61,7 +59,6 @@ class SnapshotInstaller {
 // revisions of the old cluster, so the new one must not use those numbers for other data (etcd
 // 16028).
 struct RestoreOptions {
-  uint32_t group = 0;
   uint64_t bump_revision = 1'000'000'000;
   bool mark_compacted = true;
   // The position after which the new cluster's log begins. If it is above 0, the log does not reach

@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "kv/mvcc/compactor.h"
+#include "kv/mvcc/layout.h"
 #include "kv/mvcc/revision_index.h"
 #include "kv/mvcc/version_iterator.h"
 
@@ -29,7 +30,7 @@ Result<std::string> SnapshotReader::Next() {
                                         .applied_term = view_->applied_term(),
                                         .revision = view_->revision()}),
                       &mark.chain);
-    mark.next_key = view_->layout().group_prefix();
+    mark.next_key = std::string(1, '\0');  // the lowest key
   } else if (mark.next_key.empty()) {
     chunk = SealChunk(EncodeEndBody(mark.record_count), &mark.chain);
     mark.ended = true;
@@ -43,10 +44,8 @@ Result<std::string> SnapshotReader::Next() {
 }
 
 Result<std::string> SnapshotReader::NextRecords(Mark* mark) {
-  const std::string& group = view_->layout().group_prefix();
   if (iterator_ == nullptr) {
-    KEEL_ASSIGN_OR_RETURN(
-        compacted_to_, Compactor(view_->engine(), view_->layout()).ReadCursor(view_->snapshot()));
+    KEEL_ASSIGN_OR_RETURN(compacted_to_, Compactor(view_->engine()).ReadCursor(view_->snapshot()));
     iterator_ = view_->Iterate(false);
     iterator_->Seek(mark->next_key);
   }
@@ -54,7 +53,7 @@ Result<std::string> SnapshotReader::NextRecords(Mark* mark) {
   // The last record usually makes the chunk a little larger than requested.
   std::string chunk = BeginRecords(options_.chunk_bytes + options_.chunk_bytes / 16);
   bool more = false;
-  for (; iterator_->Valid() && iterator_->key().starts_with(group); iterator_->Next()) {
+  for (; iterator_->Valid() && !IsEngineKey(iterator_->key()); iterator_->Next()) {
     more = chunk.size() >= bytes_wanted;
     if (more) break;
     KEEL_RETURN_IF_ERROR(AppendCurrent(&chunk, mark));
@@ -68,18 +67,17 @@ Result<std::string> SnapshotReader::NextRecords(Mark* mark) {
 Status SnapshotReader::AppendCurrent(std::string* chunk, Mark* mark) {
   const std::string_view key = iterator_->key();
   if (IsLocalRecord(key, iterator_->value())) return {};
-  const size_t group_bytes = view_->layout().group_prefix().size();
   const auto append = [&](std::string_view record_key, std::string_view record) {
-    AppendRecord(chunk, {.key = record_key.substr(group_bytes), .value = record});
+    AppendRecord(chunk, {.key = record_key, .value = record});
     ++mark->record_count;
   };
-  const auto family = static_cast<Family>(key[group_bytes]);
+  const auto family = static_cast<Family>(key.front());
   if (family == Family::kRevisions) {
     ChangeUnpacker changes;
     for (changes.Reset(key, iterator_->value()); changes.Next();) {
       if (changes.revision() < compacted_to_) continue;
       SetRevision(changes.change(), &record_);
-      append(view_->layout().RevisionKey(changes.revision(), changes.sub()), record_);
+      append(layout::RevisionKey(changes.revision(), changes.sub()), record_);
     }
     return changes.has_failed() ? UndecodableRecord(key) : Status();
   }

@@ -36,7 +36,7 @@ class SnapshotReader {
   struct Mark {
     uint64_t chain = 0;
     uint64_t record_count = 0;
-    std::string next_key;  // with the group's prefix; empty before the header and after the end
+    std::string next_key;  // empty before the header and after the end
     bool ended = false;
   };
 

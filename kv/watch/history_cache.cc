@@ -30,7 +30,7 @@ class HistoryCache::Chunk {
   Chunk(Revision begin, Revision end) : begin_(begin), end_(end) {}
   Status Load(const ReadView& view, size_t bytes_max) {
     const auto iterator = view.Iterate(/*fill_cache=*/false);
-    ChangeIterator changes(iterator.get(), view.layout(), begin_);
+    ChangeIterator changes(iterator.get(), begin_);
     while (changes.Next() && changes->revision() < end_) {
       if (!changes_.empty() && changes_.back().revision != changes->revision() &&
           size_bytes() >= bytes_max) {

@@ -78,7 +78,7 @@ void Revoke(const PartsPtr& parts, const pb::LeaseRevokeRequest& message, const 
 
 // Returns nothing if the lease does not exist.
 Result<std::optional<uint64_t>> GrantedOf(const kv::ReadView& view, kv::LeaseId id) {
-  const std::string key = view.layout().NumberKey(kv::Family::kLeases, id.value());
+  const std::string key = kv::layout::NumberKey(kv::Family::kLeases, id.value());
   std::string record;
   KEEL_ASSIGN_OR_RETURN(const bool exists, view.engine()->Get(key, &record, view.snapshot()));
   if (!exists) return std::optional<uint64_t>();
@@ -98,14 +98,14 @@ bool MayAccessAll(const kv::ReadView& view, const kv::Origin& origin) {
 // from passing tombstones.
 Status CheckKeysOfLease(const kv::ReadView& view, kv::EngineIterator* iterator,
                         const kv::Origin& origin, kv::LeaseId id, kv::AuthState::Access access) {
-  const std::string prefix = view.layout().NumberKey(kv::Family::kAttached, id.value());
-  iterator->Seek(view.layout().AttachedBegin(id));
+  const std::string prefix = kv::layout::NumberKey(kv::Family::kAttached, id.value());
+  iterator->Seek(kv::layout::AttachedBegin(id));
   // Like etcd, check the user only if the lease has keys.
   if (iterator->status().ok() && (!iterator->Valid() || !iterator->key().starts_with(prefix)))
     return {};
   KEEL_RETURN_IF_ERROR(StatusOf(view.auth().CheckUser(origin)));
-  const Result<bool> may = kv::MayAccessAttached({.auth = &view.auth(), .layout = &view.layout()},
-                                                 iterator, origin.user, id, access);
+  const Result<bool> may =
+      kv::MayAccessAttached({.auth = &view.auth()}, iterator, origin.user, id, access);
   if (!may.ok()) return Unmapped(may.status());
   return *may ? Status() : StatusOf(kv::KvError::kPermissionDenied);
 }
@@ -132,7 +132,7 @@ class RecordScan : public Scan {
     KEEL_ASSIGN_OR_RETURN(prefix_, Begin());
     if (prefix_.empty()) return {};
     iterator_ = view.Iterate(false);
-    // A record whose key is only the prefix belongs to the previous lease (Layout::AttachedEnd).
+    // A record whose key is only the prefix belongs to the previous lease (layout::AttachedEnd).
     iterator_->Seek(prefix_ + '\0');
     return {};
   }
@@ -190,8 +190,7 @@ class TimeToLiveScan final : public RecordScan<pb::LeaseTimeToLiveResponse> {
     if (!left_.found || !granted_s->has_value()) return std::string();
     response_.set_ttl(static_cast<int64_t>(left_.seconds));
     response_.set_grantedttl(static_cast<int64_t>(**granted_s));
-    return wants_keys_ ? view_->layout().NumberKey(kv::Family::kAttached, id_.value())
-                       : std::string();
+    return wants_keys_ ? kv::layout::NumberKey(kv::Family::kAttached, id_.value()) : std::string();
   }
   [[nodiscard]] Status Add(std::string_view key) override {
     response_.add_keys(std::string(key));
@@ -210,7 +209,7 @@ class LeasesScan final : public RecordScan<pb::LeaseLeasesResponse> {
  private:
   [[nodiscard]] Result<std::string> Begin() override {
     if (!MayAccessAll(*view_, origin_)) keys_ = view_->Iterate(true);
-    return view_->layout().Prefix(kv::Family::kLeases);
+    return kv::layout::Prefix(kv::Family::kLeases);
   }
   [[nodiscard]] Status Add(std::string_view id) override {
     const kv::LeaseId lease(kv::DecodeBigEndian64(id));

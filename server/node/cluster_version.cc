@@ -23,7 +23,7 @@ Result<ClusterVersion> CheckVersion(std::string_view config_entry, uint32_t vers
 
 Result<ClusterVersion> CheckVersion(kv::Engine* state, uint32_t version_max) {
   std::string config_entry;
-  const std::string key = kv::Layout(0).NameKey(kv::Family::kState, kv::kMembershipName);
+  const std::string key = kv::layout::NameKey(kv::Family::kState, kv::kMembershipName);
   KEEL_RETURN_IF_ERROR(state->Get(key, &config_entry).status());
   return CheckVersion(config_entry, version_max);
 }

@@ -256,10 +256,7 @@ Status MemberFiles::Load() {
   }
   if (!vote.ok()) return vote.status();
   vote_ = std::move(*vote);
-  if (number == kLayoutVersion) return {};
-  // From here on, earlier versions of Keel refuse the directory.
-  if (number == 1) KEEL_RETURN_IF_ERROR(Replace("converting", ""));
-  return WriteVersion();
+  return {};
 }
 
 Status MemberFiles::Save(const MemberRecord& record) {

@@ -7,8 +7,6 @@
 //   stopped   the last applied index; exists only between a clean stop and the next start
 //   applying  how far entries were applied (server/node/apply_marker.h)
 //   wal/ kv/  the log, and the state
-//   converting
-//             exists until the state of layout 1 is converted
 //   restoring/
 //             what an unfinished restore has built so far; it moves VERSION to its place last
 //   start_reserve
@@ -103,10 +101,6 @@ class MemberFiles {
   Status MarkStop(Index shown);
   // Returns that index and removes it durably. Returns nothing after a crash.
   [[nodiscard]] Result<std::optional<Index>> TakeStopMark();
-
-  // Returns whether the state may still have layout 1, which works but is slower.
-  [[nodiscard]] Result<bool> IsConverting() { return files_->Exists(PathOf("converting")); }
-  Status EndConversion() { return files_->Remove(PathOf("converting")); }
 
   [[nodiscard]] std::string wal_directory() const { return options_.directory + "/wal"; }
   [[nodiscard]] std::string kv_directory() const { return options_.directory + "/kv"; }

@@ -97,8 +97,7 @@ Result<bool> StateMachine::Compact(Revision target, size_t records_max) {
   // A snapshot may have replaced the state by one that is compacted less far.
   target = std::min(target, store->view()->compacted());
   const uint64_t secret = options_.key_cache_secret[0] ^ options_.key_cache_secret[1];
-  return kv::Compactor(&store->engine(), kv::Layout(0), {.secret = secret})
-      .Step(target, records_max);
+  return kv::Compactor(&store->engine(), {.secret = secret}).Step(target, records_max);
 }
 
 uint64_t StateMachine::SizeBytes() const { return ShareStore()->engine().SizeBytes(); }

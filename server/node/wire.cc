@@ -210,8 +210,8 @@ void Write(const ValueName& from, peer::Value* to) {
 }
 
 void Write(const ValueRequest& m, peer::Frame* frame) {
-  frame->mutable_chain_hashes();  // see peer.proto
-  for (const ValueName& name : m.names) Write(name, frame->add_wanted_values());
+  peer::ValueRequest* const request = frame->mutable_value_request();
+  for (const ValueName& name : m.names) Write(name, request->add_names());
 }
 
 void Write(const ValueReply& m, peer::Frame* frame) {
@@ -221,14 +221,13 @@ void Write(const ValueReply& m, peer::Frame* frame) {
 
 }  // namespace
 
-std::vector<Payload> EncodeFrame(const PeerMessage& message, uint32_t group, EncodedEntries* last) {
+std::vector<Payload> EncodeFrame(const PeerMessage& message, EncodedEntries* last) {
   const auto* core = std::get_if<CoreMessage>(&message);
   if (core != nullptr && std::holds_alternative<raft::AppendRequest>(core->message.body)) {
-    return EncodeEntriesFrame(*core, group, last);
+    return EncodeEntriesFrame(*core, last);
   }
   peer::Frame frame;
   frame.set_version(kPeerFormat);
-  frame.set_group(group);
   std::visit([&frame](const auto& m) { Write(m, &frame); }, message);
   return {Payload::Of(frame.SerializeAsString())};
 }

@@ -1,7 +1,7 @@
 // Encodes and decodes the messages between members (api/keel/peer.proto).
 //
 // DecodeFrame() treats its input as untrusted. It returns nothing if the bytes are no frame, belong
-// to another version or group, or contain an unknown kind, health or refusal. The core itself
+// to another version, or contain an unknown kind, health or refusal. The core itself
 // checks its messages for plausibility (raft::IsWellFormed). The payloads of decoded entries may
 // share the memory of their frame. Pure functions; any thread may call them.
 #pragma once
@@ -28,8 +28,7 @@ struct EncodedEntries {
 
 // Returns the bytes of the frame in pieces, so that large entries need not be copied. A sender
 // passes the same `last` to all calls.
-[[nodiscard]] std::vector<Payload> EncodeFrame(const PeerMessage& message, uint32_t group,
-                                               EncodedEntries* last);
-[[nodiscard]] std::optional<PeerMessage> DecodeFrame(const Payload& encoded, uint32_t group);
+[[nodiscard]] std::vector<Payload> EncodeFrame(const PeerMessage& message, EncodedEntries* last);
+[[nodiscard]] std::optional<PeerMessage> DecodeFrame(const Payload& encoded);
 
 }  // namespace keel::node

@@ -255,10 +255,16 @@ std::optional<PeerMessage> Message(peer::ChainHashes* from) {
 
 ValueName Read(const peer::Value& from) { return {from.key(), Revision(from.mod())}; }
 
+std::optional<PeerMessage> Message(const peer::ValueRequest& from) {
+  ValueRequest request;
+  for (const peer::Value& name : from.names()) request.names.push_back(Read(name));
+  return request;
+}
+
 }  // namespace
 
-std::optional<PeerMessage> DecodeFrame(const Payload& encoded, uint32_t group) {
-  if (std::optional<CoreMessage> append = DecodeEntriesFrame(encoded, group)) {
+std::optional<PeerMessage> DecodeFrame(const Payload& encoded) {
+  if (std::optional<CoreMessage> append = DecodeEntriesFrame(encoded)) {
     return *std::move(append);
   }
   const std::string_view bytes = encoded.view();
@@ -267,13 +273,10 @@ std::optional<PeerMessage> DecodeFrame(const Payload& encoded, uint32_t group) {
       !frame.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) {
     return std::nullopt;
   }
-  if (frame.version() != kPeerFormat || frame.group() != group) return std::nullopt;
-  if (frame.wanted_values_size() != 0) {
-    ValueRequest request;
-    for (const peer::Value& value : frame.wanted_values()) request.names.push_back(Read(value));
-    return request;
-  }
+  if (frame.version() != kPeerFormat) return std::nullopt;
   switch (frame.body_case()) {
+    case peer::Frame::kValueRequest:
+      return Message(frame.value_request());
     case peer::Frame::kValue:
       return ValueReply{Read(frame.value()), Take(frame.mutable_value()->mutable_value())};
     case peer::Frame::kCore:

@@ -219,14 +219,12 @@ bool ReadAppendFields(const Payload& frame, std::string_view bytes, raft::Append
 
 }  // namespace
 
-std::vector<Payload> EncodeEntriesFrame(const CoreMessage& core, uint32_t group,
-                                        EncodedEntries* last) {
+std::vector<Payload> EncodeEntriesFrame(const CoreMessage& core, EncodedEntries* last) {
   const auto& append = std::get<raft::AppendRequest>(core.message.body);
   if (!append.entries.empty()) EncodeEntries(core.message.term, append.entries, last);
   EncodedPieces out;
   FieldWriter frame(&out);
   frame.Varint(1, kPeerFormat);
-  frame.Varint(2, group);
   frame.Nested(3, [&](FieldWriter& fields) {
     fields.Fixed64(1, core.message.from.value());
     fields.Fixed64(2, core.message.to.value());
@@ -239,9 +237,9 @@ std::vector<Payload> EncodeEntriesFrame(const CoreMessage& core, uint32_t group,
   return std::move(out.pieces);
 }
 
-std::optional<CoreMessage> DecodeEntriesFrame(const Payload& frame, uint32_t group) {
+std::optional<CoreMessage> DecodeEntriesFrame(const Payload& frame) {
   FieldReader in(KEEL_MUTANT(kSliceOutlivesFrame69) ? CopyToReusedBuffer(frame) : frame.view());
-  if (in.Varint(1) != kPeerFormat || in.Varint(2) != group) return std::nullopt;
+  if (in.Varint(1) != kPeerFormat) return std::nullopt;
   FieldReader fields(in.Bytes(3).value_or(""));
   const NodeId from(fields.Fixed64(1));
   const NodeId to(fields.Fixed64(2));

@@ -17,12 +17,12 @@
 namespace keel::node {
 
 // The body of `core` must be an AppendRequest. Each large payload becomes a piece of the result.
-[[nodiscard]] std::vector<Payload> EncodeEntriesFrame(const CoreMessage& core, uint32_t group,
+[[nodiscard]] std::vector<Payload> EncodeEntriesFrame(const CoreMessage& core,
                                                       EncodedEntries* last);
 
 // Decodes an AppendRequest whose payloads are slices of `frame`. Returns nothing unless the frame
 // has only known fields, in the order of their numbers; the generated code must decode all others.
 // So the slices keep hardly more memory alive than raft::CostBytes() charges for their entries.
-[[nodiscard]] std::optional<CoreMessage> DecodeEntriesFrame(const Payload& frame, uint32_t group);
+[[nodiscard]] std::optional<CoreMessage> DecodeEntriesFrame(const Payload& frame);
 
 }  // namespace keel::node

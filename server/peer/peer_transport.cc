@@ -242,8 +242,8 @@ void PeerTransport::Send(NodeId to, node::Lane lane, node::PeerMessage message) 
   PeerLink* const link = (lane == node::Lane::kUrgent ? peer->urgent : peer->bulk).get();
   // Do not encode a message that would be lost.
   if (!link->CanSend()) return NoteLost(peer);
-  WireFrame frame = MakeWireFrame(FrameKind::kMessage,
-                                  node::EncodeFrame(message, options_.group, &encoded_entries_));
+  WireFrame frame =
+      MakeWireFrame(FrameKind::kMessage, node::EncodeFrame(message, &encoded_entries_));
   if (frame.size_bytes() - kFrameHeaderBytes > options_.link.session.message_bytes_max) {
     KEEL_LOG(kError, "peer_message_too_large").Id("peer", to).Number("bytes", frame.size_bytes());
     return NoteLost(peer);
@@ -432,7 +432,7 @@ void PeerTransport::ReplaceConnectionOf(const Hello& hello, uint64_t number) {
 }
 
 bool PeerTransport::OnMessage(NodeId from, const Payload& body) {
-  std::optional<node::PeerMessage> message = node::DecodeFrame(body, options_.group);
+  std::optional<node::PeerMessage> message = node::DecodeFrame(body);
   if (!message.has_value()) return false;
   const auto peer = peers_.find(from);
   if (peer != peers_.end()) peer->second->counts.received_bytes += body.size() + kFrameHeaderBytes;

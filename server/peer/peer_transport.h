@@ -43,7 +43,6 @@ struct TransportOptions {
   TlsOptions tls;
   std::vector<std::string> peer_urls;  // the URLs at which other members reach this one
   LinkOptions link;
-  uint32_t group = 0;
   uint64_t seed = 0;  // for the jitter
   // Further incoming connections are closed at once and counted.
   size_t connections_max = 512;

@@ -30,7 +30,7 @@ class TokensTest : public testing::Test {
   }
   void Do(const kv::AuthOp& op) {
     kv::WriteBatch batch;
-    ASSERT_EQ(auth_.Apply(op, &state_, kv::Layout(0), &batch), kv::KvError::kNone);
+    ASSERT_EQ(auth_.Apply(op, &state_, &batch), kv::KvError::kNone);
   }
   std::string Login(const std::string& user, Tokens* tokens) {
     return tokens

@@ -4,6 +4,7 @@
 #include <string>
 
 #include "kv/mvcc/compactor.h"
+#include "kv/mvcc/layout.h"
 #include "tests/backup/backup_world.h"
 #include "tests/kv/support/random_commands.h"
 #include "tests/simfs/simulated_file_system.h"
@@ -57,27 +58,26 @@ class ContradictionTest : public testing::Test {
   }
 
   kv::StoreWorld world_;
-  const kv::Layout layout_{0};
 };
 
 TEST_F(ContradictionTest, FindsAMissingRevisionRecord) {
   ExpectFoundAfter(
-      [&](kv::WriteBatch* batch) { batch->Delete(layout_.RevisionKey(Revision(9), 0)); });
+      [&](kv::WriteBatch* batch) { batch->Delete(kv::layout::RevisionKey(Revision(9), 0)); });
 }
 
 TEST_F(ContradictionTest, FindsAMissingVersionOfAKey) {
   ExpectFoundAfter(
-      [&](kv::WriteBatch* batch) { batch->Delete(layout_.DataKey("k7", Revision(9))); });
+      [&](kv::WriteBatch* batch) { batch->Delete(kv::layout::DataKey("k7", Revision(9))); });
 }
 
 TEST_F(ContradictionTest, FindsAMissingLease) {
   ExpectFoundAfter(
-      [&](kv::WriteBatch* batch) { batch->Delete(layout_.NumberKey(kv::Family::kLeases, 7)); });
+      [&](kv::WriteBatch* batch) { batch->Delete(kv::layout::NumberKey(kv::Family::kLeases, 7)); });
 }
 
 TEST_F(ContradictionTest, FindsALeaseWithAnUnknownKey) {
   ExpectFoundAfter([&](kv::WriteBatch* batch) {
-    batch->Put(layout_.AttachedKey(kv::LeaseId(7), "nobody"), {});
+    batch->Put(kv::layout::AttachedKey(kv::LeaseId(7), "nobody"), {});
   });
 }
 
@@ -85,25 +85,25 @@ TEST_F(ContradictionTest, FindsAWrongKeyCount) {
   ExpectFoundAfter([&](kv::WriteBatch* batch) {
     kv::StoreState state = world_.store().state();
     ++state.live_keys;
-    batch->Put(layout_.NameKey(kv::Family::kState, kv::kStateName), EncodeState(state));
+    batch->Put(kv::layout::NameKey(kv::Family::kState, kv::kStateName), EncodeState(state));
   });
 }
 
 TEST_F(ContradictionTest, FindsDataAfterTheLastRevision) {
   ExpectFoundAfter([&](kv::WriteBatch* batch) {
-    batch->Put(layout_.DataKey("late", Revision(900)),
+    batch->Put(kv::layout::DataKey("late", Revision(900)),
                kv::EncodeData({.create = Revision(900), .version = 1, .value = "v"}));
     std::string record = kv::EncodeRevision({.kind = kv::EventKind::kPut, .key = "late"});
-    batch->Put(layout_.RevisionKey(Revision(900), 0), record);
+    batch->Put(kv::layout::RevisionKey(Revision(900), 0), record);
     kv::StoreState state = world_.store().state();
     ++state.live_keys;
     state.live_bytes += 5;
-    batch->Put(layout_.NameKey(kv::Family::kState, kv::kStateName), EncodeState(state));
+    batch->Put(kv::layout::NameKey(kv::Family::kState, kv::kStateName), EncodeState(state));
   });
 }
 
 TEST_F(ContradictionTest, FindsARecordOfAnUnknownFamily) {
-  ExpectFoundAfter([&](kv::WriteBatch* batch) { batch->Put(layout_.group_prefix() + "zz", "v"); });
+  ExpectFoundAfter([&](kv::WriteBatch* batch) { batch->Put("zz", "v"); });
 }
 
 }  // namespace

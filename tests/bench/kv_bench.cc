@@ -22,6 +22,7 @@
 
 #include "base/check.h"
 #include "kv/mvcc/compactor.h"
+#include "kv/mvcc/layout.h"
 #include "kv/watch/watch_hub.h"
 #include "tests/bench/kv_bench_data.h"
 
@@ -105,14 +106,13 @@ class World {
   }
   // Collects the records that the last ApplyQueued wrote, for the plain database.
   void PrepareBare() {
-    const Layout layout(0);
     bare_batch.Clear();
     for (const Event& event : last) {
       bare_batch.Put(
-          layout.DataKey(event.kv.key, event.kv.mod),
+          layout::DataKey(event.kv.key, event.kv.mod),
           EncodeData(
               {.create = event.kv.create, .version = event.kv.version, .value = event.kv.value}));
-      bare_batch.Put(layout.RevisionKey(event.kv.mod, 0),
+      bare_batch.Put(layout::RevisionKey(event.kv.mod, 0),
                      EncodeRevision({.previous = event.previous, .key = event.kv.key}));
     }
   }
@@ -185,7 +185,7 @@ void BM_BareGet(benchmark::State& state) {
   for (int i = 0; i < 20'000; ++i) {
     const std::string key = BenchKey(world.prng.Below(world.keys));
     const auto kv = view->Get(key, view->revision());
-    wanted.push_back(view->layout().DataKey(key, (*kv)->mod));
+    wanted.push_back(layout::DataKey(key, (*kv)->mod));
   }
   leveldb::ReadOptions options;
   options.verify_checksums = true;
@@ -259,7 +259,7 @@ void BM_CompactionBesideWrites(benchmark::State& state) {
     const auto start = std::chrono::steady_clock::now();
     double compacted_s = 0;
     std::thread pool([&] {
-      Compactor compactor(world.engine.get(), kv::Layout(0));
+      Compactor compactor(world.engine.get());
       while (!compactor.Step(target, Compactor::kStepRecords).value()) {
         std::this_thread::sleep_for(std::chrono::microseconds(Compactor::kPauseUs));
       }

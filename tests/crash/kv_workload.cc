@@ -111,7 +111,7 @@ std::string KvWorkload::RunOn(simfs::SimulatedFileSystem* files, kv::LogSegments
   engine_ = engine->get();
   auto store = kv::Store::Open({.engine = engine_});
   if (!store.ok()) return store.status().ToString();
-  kv::Compactor compactor(engine_, kv::Layout(0));
+  kv::Compactor compactor(engine_);
   const size_t stop = std::min(batches_.size(), *next + options_.batches / 3 + 1);
   for (; *next < stop; ++*next) {
     issued_ = *next;

@@ -212,7 +212,7 @@ def writes_are_refused_before_the_disk_is_full(cluster):
         cluster.fill()
         for member in cluster.members:
             member.kill()
-        # The first member has the short vote file of an earlier version.
+        # The first member needs new blocks to write its vote, as on a copy-on-write file system.
         os.truncate(cluster.members[0].data_dir / "vote", 8192)
         cluster.fill()
         before = {member.name: len(member.log()) for member in cluster.members}

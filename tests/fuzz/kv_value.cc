@@ -29,14 +29,13 @@ void Keys(std::string_view input) {
   std::string key;
   Revision at;
   if (ParseDataKey(input, &key, &at)) {
-    const Layout layout(0);
-    // Skips the group and the family at the start of the key, which the parser ignores.
-    KEEL_CHECK(layout.DataKey(key, at).substr(kFamilyPrefixBytes) ==
+    // Skips the family at the start of the key, which the parser ignores.
+    KEEL_CHECK(layout::DataKey(key, at).substr(kFamilyPrefixBytes) ==
                input.substr(kFamilyPrefixBytes));
   }
   uint32_t sub = 0;
   if (ParseRevisionKey(input, &at, &sub)) {
-    KEEL_CHECK(Layout(0).RevisionKey(at, sub).substr(kFamilyPrefixBytes) ==
+    KEEL_CHECK(layout::RevisionKey(at, sub).substr(kFamilyPrefixBytes) ==
                input.substr(kFamilyPrefixBytes));
   }
 }

@@ -60,7 +60,7 @@ void Accept(const peers::SessionOptions& options, std::string_view bytes, size_t
                                    [&](NodeId, const Payload& body) {
                                      KEEL_CHECK(greeted)
                                          << "a message was accepted before the handshake";
-                                     return node::DecodeFrame(body, 0).has_value();
+                                     return node::DecodeFrame(body).has_value();
                                    },
                                .describe_self = [] { return std::string("me"); },
                                .on_protocol_error = [](const Status&) {}},

@@ -7,7 +7,6 @@ import os
 import pathlib
 import shutil
 import sys
-import tarfile
 import tempfile
 
 import grpc
@@ -143,49 +142,6 @@ def defrag_frees_the_space_of_compacted_values(cluster):
     equal(cluster.etcdctl("--command-timeout=25s", "defrag").returncode, 0, "exit code of defrag")
     wait_for("only the live values are left", lambda: sum(path.stat().st_size for path in value_files(member)) == 2_000_000)
     member.await_values(pairs)
-
-
-def old_value(number, version):
-    return f"{number:03}/{version} " * (20_000 if number % 4 else 5)
-
-
-def unpack_old_directory(cluster, layout):
-    """An earlier keeld wrote the directory, and was killed. It put key/0 to key/399, and then the first 50 again."""
-    with tarfile.open(pathlib.Path(__file__).with_name(f"layout_{layout}.tar.xz")) as archive:
-        archive.extractall(cluster.directory)
-    return cluster.members[0]
-
-
-def check_old_keys(member):
-    member.await_values({f"key/{number}": old_value(number, int(number < 50)) for number in range(400)})
-    first = member.call("/etcdserverpb.KV/Range", field(1, b"key/1") + b"\x20\x03", 30)  # at revision 3
-    contains(first, old_value(1, 0).encode())
-    equal((member.data_dir / "VERSION").read_text(), "keel 3\n", "VERSION")
-
-
-@SUITE.case(nodes=1, starts=False)
-def a_directory_of_the_first_layout_is_converted_once_in_spite_of_a_signal(cluster):
-    member = unpack_old_directory(cluster, 1)
-    member.start()
-    wait_for("the conversion begins", lambda: "event=conversion_begins" in member.log(), 30, 0.001)
-    equal(member.stop(), 0, "exit code")
-    for _ in range(2):
-        cluster.start()
-        check_old_keys(member)
-        member.stop()
-    contains(member.log(), "event=converting moved_bytes=")
-    equal(member.log().count("event=conversion_done"), 1, "conversions")
-    check(sum(path.stat().st_size for path in value_files(member)) > 30_000_000, "the values are in value files")
-
-
-@SUITE.case(nodes=1, starts=False)
-def a_directory_of_the_second_layout_is_used_as_it_is(cluster):
-    member = unpack_old_directory(cluster, 2)
-    for _ in range(2):
-        cluster.start()
-        check_old_keys(member)
-        member.kill()
-    check("event=conver" not in member.log() and "event=store_truncated" not in member.log(), "nothing is converted or cut")
 
 
 @SUITE.case(nodes=1)

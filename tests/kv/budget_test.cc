@@ -85,7 +85,7 @@ TEST_F(BudgetTest, KeysThatAreSkippedCountUntilTheyAreCompacted) {
   Apply(PutOp{.key = "later"});
   Apply(CompactOp{deleted.Next()});
   // Only one of the members has removed the records yet.
-  ASSERT_TRUE(Compactor(&other_.engine(), Layout(0)).Step(deleted.Next(), SIZE_MAX).value());
+  ASSERT_TRUE(Compactor(&other_.engine()).Step(deleted.Next(), SIZE_MAX).value());
   EXPECT_EQ(Apply(txn, 1).error, KvError::kNone);
 }
 

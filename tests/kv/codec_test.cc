@@ -103,7 +103,6 @@ TEST(Outcome, DecodesEveryError) {
 }
 
 TEST(Layout, DataKeysSortByKeyAndThenNewestRevisionFirst) {
-  const Layout layout(3);
   const std::vector<std::string> keys = {std::string("\0", 1),
                                          std::string("\0\0", 2),
                                          std::string("\0\xff", 2),
@@ -119,7 +118,7 @@ TEST(Layout, DataKeysSortByKeyAndThenNewestRevisionFirst) {
   std::string last;
   for (const std::string& key : keys) {
     for (const uint64_t revision : {900, 256, 2}) {
-      const std::string bytes = layout.DataKey(key, Revision(revision));
+      const std::string bytes = layout::DataKey(key, Revision(revision));
       EXPECT_LT(last, bytes);
       last = bytes;
       std::string parsed;
@@ -128,7 +127,7 @@ TEST(Layout, DataKeysSortByKeyAndThenNewestRevisionFirst) {
       EXPECT_EQ(parsed, key);
       EXPECT_EQ(parsed_revision, Revision(revision));
       for (const std::string& other : keys) {
-        EXPECT_EQ(RevisionInDataKey(bytes, layout.DataPrefix(other)).has_value(), other == key);
+        EXPECT_EQ(RevisionInDataKey(bytes, layout::DataPrefix(other)).has_value(), other == key);
       }
     }
   }

@@ -67,8 +67,7 @@ TEST_F(KeyBlocksTest, BlocksOfCompactedKeysAreMerged) {
   world_.Apply(DeleteRangeOp{.keys = {KeyOf(10), KeyOf(kKeys)}});
   world_.Put("other", "v");
   world_.Apply(CompactOp{world_.store().state().revision});
-  ASSERT_TRUE(
-      Compactor(&world_.engine(), Layout(0)).Step(world_.store().state().compacted, SIZE_MAX).ok());
+  ASSERT_TRUE(Compactor(&world_.engine()).Step(world_.store().state().compacted, SIZE_MAX).ok());
   Rebuild();
   EXPECT_EQ(blocks().block_count(), 1u);
   EXPECT_EQ(Count({"a", "z"}, Revision()), 11u);
@@ -85,7 +84,7 @@ TEST(Compaction, GetsPastLargeRevisionsThatShareARecordOfTheIndex) {
   }
   std::vector<Outcome> outcomes;
   ASSERT_TRUE(world.store().Apply(entries, &outcomes).ok());
-  Compactor compactor(&world.engine(), Layout(0));
+  Compactor compactor(&world.engine());
   for (int step = 0; !compactor.Step(Revision(5), 100).value(); ++step) ASSERT_LT(step, 5);
 }
 
@@ -114,7 +113,7 @@ TEST(RevisionTimes, EachRevisionKnowsItsTimeAndUserUntilItIsCompacted) {
   EXPECT_EQ(origin_of(4), (RevisionOrigin{500, "bob"}));
   EXPECT_EQ(origin_of(5), (RevisionOrigin{900, ""}));
   EXPECT_EQ(origin_of(7), std::nullopt);
-  ASSERT_TRUE(Compactor(&world.engine(), Layout(0)).Step(Revision(6), 100).value());
+  ASSERT_TRUE(Compactor(&world.engine()).Step(Revision(6), 100).value());
   world.Restart();
   EXPECT_EQ(origin_of(5), std::nullopt);
   EXPECT_EQ(origin_of(6), (RevisionOrigin{world.now_ms, ""}));

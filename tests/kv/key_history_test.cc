@@ -72,7 +72,7 @@ class KeyHistory : public testing::Test {
   }
   void Compact(Revision revision) {
     world_.Apply(CompactOp{revision});
-    Compactor compactor(&world_.engine(), world_.store().layout());
+    Compactor compactor(&world_.engine());
     while (!compactor.Step(revision, 100).value()) {
     }
     world_.Restart();

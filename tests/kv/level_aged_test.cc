@@ -12,6 +12,7 @@
 #include "base/clock.h"
 #include "kv/engine/level_engine.h"
 #include "kv/mvcc/compactor.h"
+#include "kv/mvcc/layout.h"
 #include "kv/mvcc/store.h"
 #include "kv/snapshot/snapshot_installer.h"
 #include "kv/snapshot/snapshot_reader.h"
@@ -91,7 +92,7 @@ class AgedStoreTest : public testing::Test, public WatchListener {
   void Compact(const Compactor::Stops& stops = {}) {
     const Revision target = store_->state().revision;
     Apply(CompactOp{.revision = target});
-    Compactor compactor(engine_.get(), Layout(0), stops);
+    Compactor compactor(engine_.get(), stops);
     while (!compactor.Step(target, Compactor::kStepRecords).value()) {
     }
     store_->RenewView();
@@ -188,7 +189,7 @@ TEST_F(AgedStoreTest, RevokingALeaseDoesNotPassTheKeysOfItsNeighbours) {
 
 TEST_F(AgedStoreTest, StopsAreLimitedInNumberAndStayOutOfSnapshots) {
   const auto count_records = [this](Family family) {
-    const std::string prefix = Layout(0).Prefix(family);
+    const std::string prefix = layout::Prefix(family);
     const auto at = engine_->Iterate({});
     size_t count = 0;
     for (at->Seek(prefix); at->Valid() && at->key().starts_with(prefix); at->Next()) ++count;

@@ -7,6 +7,7 @@
 #include "kv/engine/level_engine.h"
 #include "kv/engine/level_env.h"
 #include "kv/mvcc/hash_keys.h"
+#include "kv/mvcc/layout.h"
 #include "kv/snapshot/snapshot_installer.h"
 #include "kv/snapshot/snapshot_reader.h"
 #include "tests/kv/support/values_fixture.h"
@@ -273,7 +274,7 @@ TEST_F(ValuesTest, NothingIsDeletedWhileARecordPointsToAMissingFile) {
     simfs::SimulatedFileSystem old_disk(before);
     const auto old =
         LevelEngine::Open({.files = &old_disk, .directory = "/kv", .deterministic = true}).value();
-    const std::string family = Layout(0).Prefix(Family::kData);
+    const std::string family = layout::Prefix(Family::kData);
     const auto at = old->Iterate({});
     for (at->Seek(family); at->Valid() && at->key().starts_with(family); at->Next()) {
       old_pointers.Put(at->key(), at->value());
@@ -308,38 +309,6 @@ TEST_F(ValuesTest, SnapshotsHaveTheValuesAndNoPointers) {
   EXPECT_EQ(engine->values()->SizeBytes(), 200 * kValueBytes);
   EXPECT_EQ(HashKeys(*Store::Open({.engine = engine.get()}).value()->view(), {}).value(),
             HashKeys(*store_->view(), {}).value());
-}
-
-TEST_F(ValuesTest, ConversionSurvivesACrashAtAnyMoment) {
-  Open(SIZE_MAX);
-  for (int round = 0; round < 2; ++round) Load(30);
-  ASSERT_TRUE(engine_->Sync().ok());
-  Open();
-  ASSERT_EQ(values().SizeBytes(), 0u);
-  const KeysHash expected = HashKeys(*store_->view(), {}).value();
-  const auto convert = [](Engine* engine) {
-    return ConvertToValueFiles(engine, Layout(0), [](uint64_t) { return Status(); });
-  };
-  size_t images = 0;
-  disk_.SetCapacity(disk_.UsedBytes() + 300'000);  // makes the pieces small
-  disk_.SetHook([&](const simfs::Operation& operation) {
-    if (!simfs::ChangesDisk(operation.kind)) return simfs::Fault();
-    for (const simfs::Loss& loss : disk_.Losses({.seeds = 1, .cuts_max = 3})) {
-      simfs::SimulatedFileSystem after(disk_.ImageAfter(loss));
-      const auto engine =
-          LevelEngine::Open({.files = &after, .directory = "/kv", .deterministic = true}).value();
-      EXPECT_TRUE(convert(engine.get()).ok());
-      EXPECT_EQ(HashKeys(*Store::Open({.engine = engine.get()}).value()->view(), {}).value(),
-                expected);
-      ++images;
-    }
-    return simfs::Fault();
-  });
-  const Status converted = convert(engine_.get());
-  disk_.SetHook(nullptr);
-  ASSERT_TRUE(converted.ok()) << converted;
-  EXPECT_EQ(values().SizeBytes(), 60 * kValueBytes);
-  EXPECT_GT(images, 30u);
 }
 
 }  // namespace

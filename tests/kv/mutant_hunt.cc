@@ -11,6 +11,7 @@
 
 #include "base/mutant.h"
 #include "kv/lease/lease_clock.h"
+#include "kv/mvcc/layout.h"
 #include "kv/snapshot/snapshot_installer.h"
 #include "kv/snapshot/snapshot_reader.h"
 #include "kv/snapshot/store_directory.h"
@@ -144,12 +145,12 @@ std::string RevisionHunt() {
   world.Put("b", "1");
   world.Apply(DeleteRangeOp{.keys = PrefixRange("b")});
   world.Apply(CompactOp{.revision = Revision(5)});
-  Compactor compactor(&world.engine(), Layout(0));
+  Compactor compactor(&world.engine());
   // Even if compaction removes the records of the newest revision, the store must keep the revision
   // number.
   WriteBatch batch;
   const auto iterator = world.engine().Iterate({});
-  const std::string family = Layout(0).Prefix(Family::kRevisions);
+  const std::string family = layout::Prefix(Family::kRevisions);
   for (iterator->Seek(family); iterator->Valid() && iterator->key().starts_with(family);
        iterator->Next()) {
     batch.Delete(iterator->key());

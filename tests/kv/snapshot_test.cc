@@ -28,18 +28,17 @@ class SnapshotTest : public testing::Test {
       chunks.push_back(std::move(*chunk));
     }
   }
-  static SnapshotInstaller Installer(Index applied = {}, uint32_t group = 0) {
-    return SnapshotInstaller(
-        {.engine = std::make_unique<MemoryEngine>(), .group = group, .applied = applied});
+  static SnapshotInstaller Installer(Index applied = {}) {
+    return SnapshotInstaller({.engine = std::make_unique<MemoryEngine>(), .applied = applied});
   }
 
   StoreWorld world_;
 };
 
-TEST_F(SnapshotTest, InstalledStoreHasTheStateOfTheSnapshotInAnyGroup) {
+TEST_F(SnapshotTest, InstalledStoreHasTheStateOfTheSnapshot) {
   SnapshotReader reader(world_.store().view(), {.chunk_bytes = 500});
   const StoreState then = world_.store().state();
-  auto installer = Installer({}, 5);
+  auto installer = Installer();
   for (int i = 0;; ++i) {
     auto chunk = reader.Next();
     ASSERT_TRUE(chunk.ok());
@@ -52,7 +51,7 @@ TEST_F(SnapshotTest, InstalledStoreHasTheStateOfTheSnapshotInAnyGroup) {
   auto engine = installer.Finish();
   ASSERT_TRUE(engine.ok()) << engine.status();
   {
-    auto store = Store::Open({.engine = engine->get(), .group = 5});
+    auto store = Store::Open({.engine = engine->get()});
     ASSERT_TRUE(store.ok()) << store.status();
     EXPECT_EQ((*store)->state(), then);
     EXPECT_TRUE((*store)->leases().Contains(LeaseId(1)));

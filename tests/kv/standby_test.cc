@@ -80,8 +80,7 @@ void CopyHistory(StoreWorld* source, StoreWorld* standby, Prng* prng) {
     ASSERT_EQ(SendUpdate(standby, update, 1 + prng->Below(300)), KvError::kNone);
     ASSERT_EQ(SendUpdate(standby, update), KvError::kStandbyHasMoved);
     if (prng->Below(8) == 0) standby->Restart();
-    ASSERT_TRUE(
-        Compactor(&standby->engine(), Layout(0)).Step(standby->store().state().compacted, 3).ok());
+    ASSERT_TRUE(Compactor(&standby->engine()).Step(standby->store().state().compacted, 3).ok());
     ASSERT_TRUE(standby->store().blocks().Rebuild(&standby->engine()).ok());
   }
 }
@@ -243,10 +242,10 @@ TEST(Standby, KeepsAnEndedLeaseUntilItsKeysAreDeleted) {
   EXPECT_FALSE(send_no_leases());
 }
 
-TEST(Standby, ObeysItsQuota) {
+TEST(Standby, ObeysItsNoSpaceAlarm) {
   StoreWorld world;
   BecomeStandby(&world);
-  world.Apply(LiveQuotaOp{.quota_bytes = 10});
+  world.Apply(AlarmOp{.raise = true, .kind = AlarmKind::kNoSpace});
   EXPECT_EQ(SendUpdate(&world, UpdateOf(&world, {Created("a", 2), Created("b", 2)})),
             KvError::kNoSpace);
 }
@@ -311,7 +310,7 @@ TEST(Switchover, ARestoreLiftsTheFence) {
   world.Apply(FenceOp{Fence::kWrites, 7});
   ASSERT_TRUE(MakeRestored(&world.engine(), {}).ok());
   Switchover restored;
-  ASSERT_TRUE(restored.Load(&world.engine(), Layout(0)).ok());
+  ASSERT_TRUE(restored.Load(&world.engine()).ok());
   EXPECT_EQ(restored.fence(), Fence::kNone);
 }
 

@@ -7,6 +7,7 @@
 
 #include "kv/mvcc/compactor.h"
 #include "kv/mvcc/hash_keys.h"
+#include "kv/mvcc/layout.h"
 #include "tests/kv/support/store_world.h"
 
 namespace keel::kv {
@@ -52,21 +53,20 @@ TEST(Store, StopsAtACommandThatItCannotDecode) {
 // Without the fence key, a search in an empty family would scan the compacted entries after it.
 TEST(Store, EveryStoreHasAFenceKeyBeforeItsRevisions) {
   StoreWorld world;
-  const std::string fence = world.store().layout().Prefix(Family::kFence);
-  const std::string revisions = world.store().layout().Prefix(Family::kRevisions);
+  const std::string fence = layout::Prefix(Family::kFence);
+  const std::string revisions = layout::Prefix(Family::kRevisions);
   EXPECT_LT(fence, revisions);
-  for (const Family family :
-       {Family::kLeases, Family::kSessions, Family::kOutcomes, Family::kQuota}) {
-    EXPECT_LT(world.store().layout().Prefix(family), fence);
+  for (const Family family : {Family::kLeases, Family::kSessions, Family::kOutcomes}) {
+    EXPECT_LT(layout::Prefix(family), fence);
   }
   world.Put("a", "1");
   const auto next = [&] {
     const auto iterator = world.engine().Iterate({});
-    iterator->Seek(world.store().layout().Prefix(Family::kQuota));
+    iterator->Seek(layout::Prefix(Family::kOutcomes));
     return iterator->Valid() ? std::string(iterator->key()) : std::string();
   };
   EXPECT_EQ(next(), fence);
-  // Simulates a store that an older version wrote without a fence key.
+  // A store that lacks the fence key gets it when it is opened.
   WriteBatch batch;
   batch.Delete(fence);
   ASSERT_TRUE(world.engine().Write(batch, world.store().state().applied).ok());
@@ -91,7 +91,6 @@ TEST(Store, RestartKeepsTheWholeState) {
   world.Apply(SessionOpenOp{.id = SessionId(7)});
   world.Apply(PutOp{.key = "b", .value = "2"}, InSession(1));
   world.Apply(AuthOp{.action = AuthAction::kUserAdd, .user = "root", .secret = "x"});
-  world.Apply(LiveQuotaOp{.quota_bytes = 100});
   world.Apply(ArchiveMarkOp{Index(3)});
   world.Apply(AlarmOp{.raise = true, .kind = AlarmKind::kCorrupt, .member = NodeId(9)});
   const StoreState before = world.store().state();
@@ -100,7 +99,6 @@ TEST(Store, RestartKeepsTheWholeState) {
   EXPECT_TRUE(world.store().leases().Contains(LeaseId(1)));
   EXPECT_TRUE(world.store().sessions().Contains(SessionId(7)));
   EXPECT_TRUE(world.store().auth().users().contains("root"));
-  EXPECT_TRUE(world.store().quota().is_set());
   EXPECT_TRUE(world.store().alarms().IsRaised(AlarmKind::kCorrupt));
   EXPECT_EQ(world.store().archived(), Index(3));
 }
@@ -207,7 +205,7 @@ TEST(HashKeys, DoesNotChangeDuringACompaction) {
   const uint64_t at_30 = hash_at(30);
   const uint64_t at_40 = hash_at(40);
   EXPECT_NE(at_30, at_40);
-  Compactor compactor(&world.engine(), Layout(0));
+  Compactor compactor(&world.engine());
   for (const uint64_t compacted : {uint64_t{12}, uint64_t{30}}) {
     world.Apply(CompactOp{.revision = Revision(compacted)});
     bool is_freed = false;
@@ -372,21 +370,6 @@ TEST(Alarms, NoSpaceRefusesTransactionsWithAPutInAnyBranch) {
   EXPECT_EQ(world.Apply(guarded).error, KvError::kNone);
 }
 
-TEST(Alarms, FullTotalQuotaRefusesTheSameCommands) {
-  StoreWorld world;
-  world.Put("a", std::string(97, 'x'));
-  world.Apply(LiveQuotaOp{.quota_bytes = 100});
-  EXPECT_EQ(world.Put("b", "1234").error, KvError::kNoSpace);
-  TxnOp guarded;
-  guarded.success.emplace_back(DeleteRangeOp{.keys = PrefixRange("a")});
-  guarded.failure.emplace_back(PutOp{.key = "b", .value = "1"});
-  EXPECT_EQ(world.Apply(guarded).error, KvError::kNoSpace);
-  EXPECT_EQ(world.Apply(LeaseGrantOp{.id = LeaseId(2), .ttl_s = 60}).error, KvError::kNoSpace);
-  EXPECT_EQ(world.Apply(DeleteRangeOp{.keys = PrefixRange("a")}).error, KvError::kNone);
-  EXPECT_EQ(world.Apply(guarded).error, KvError::kNone);
-  EXPECT_EQ(world.Apply(LeaseGrantOp{.id = LeaseId(2), .ttl_s = 60}).error, KvError::kNone);
-}
-
 TEST(Alarms, ClearingAnAlarmNeedsItsKindAndMember) {
   StoreWorld world;
   world.Apply(AlarmOp{.raise = true, .kind = AlarmKind::kNoSpace});
@@ -401,27 +384,6 @@ TEST(Alarms, CorruptRefusesAllWrites) {
   world.Apply(AlarmOp{.raise = true, .kind = AlarmKind::kCorrupt, .member = NodeId(1)});
   EXPECT_EQ(world.Put("a", "2").error, KvError::kCorrupt);
   EXPECT_EQ(world.Apply(DeleteRangeOp{.keys = PrefixRange("a")}).error, KvError::kCorrupt);
-}
-
-TEST(LiveQuota, FullQuotaRefusesPutsUntilKeysAreDeleted) {
-  StoreWorld world;
-  world.Put("t/0", std::string(97, 'x'));
-  world.Apply(LiveQuotaOp{.quota_bytes = 1000});
-  for (int i = 1; i <= 9; ++i) {
-    EXPECT_EQ(world.Put("t/" + std::to_string(i), std::string(97, 'x')).error, KvError::kNone);
-  }
-  EXPECT_EQ(world.Put("t/x", "y").error, KvError::kNoSpace);
-  EXPECT_TRUE(world.store().quota().is_full());
-  EXPECT_EQ(world.Apply(DeleteRangeOp{.keys = PrefixRange("t/0")}).error, KvError::kNone);
-  EXPECT_FALSE(world.store().quota().is_full());
-  EXPECT_EQ(world.Put("t/x", "y").error, KvError::kNone);
-}
-
-TEST(LiveQuota, RefusesOnlyThePutThatIsTooLarge) {
-  StoreWorld world;
-  world.Apply(LiveQuotaOp{.quota_bytes = 10});
-  EXPECT_EQ(world.Put("k", std::string(20, 'x')).error, KvError::kNoSpace);
-  EXPECT_EQ(world.Put("k", "x").error, KvError::kNone);
 }
 
 // ---- leases ----

@@ -207,7 +207,7 @@ TEST_F(WatchHubTest, CompactedStartRevisionIsReported) {
   const WatcherId before = hub_.Add({.keys = PrefixRange(""), .start = Revision(49)}, &counter_);
   EXPECT_EQ(Pull(before).compacted, Revision(50));
   const WatcherId at = hub_.Add({.keys = PrefixRange(""), .start = Revision(50)}, &counter_);
-  while (!Compactor(&world_.engine(), Layout(0)).Step(Revision(50), 10).value()) {
+  while (!Compactor(&world_.engine()).Step(Revision(50), 10).value()) {
   }
   const Pulled pulled = Pull(at);
   ASSERT_FALSE(pulled.compacted.has_value());

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "kv/engine/memory_engine.h"
+#include "kv/mvcc/layout.h"
 #include "tests/node/support/world.h"
 
 namespace keel::node {
@@ -37,7 +38,7 @@ std::unique_ptr<kv::MemoryEngine> Uncompacted() {
 
 // Counts the records of changes. Two are left when everything compacted has been freed.
 size_t RecordsIn(kv::Engine* engine) {
-  const std::string family = kv::Layout(0).Prefix(kv::Family::kRevisions);
+  const std::string family = kv::layout::Prefix(kv::Family::kRevisions);
   const auto iterator = engine->Iterate({});
   size_t records = 0;
   for (iterator->Seek(family); iterator->Valid() && iterator->key().starts_with(family);

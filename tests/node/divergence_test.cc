@@ -18,8 +18,7 @@ void ChangeChainHash(SimMember* member, uint64_t difference) {
   ASSERT_TRUE(member->StopCleanly().ok());
   auto engine = member->states().OpenActive();
   ASSERT_TRUE(engine.ok());
-  const kv::Layout layout(0);
-  const std::string key = layout.NameKey(kv::Family::kState, kv::kStateName);
+  const std::string key = kv::layout::NameKey(kv::Family::kState, kv::kStateName);
   std::string bytes;
   ASSERT_TRUE(*(*engine)->Get(key, &bytes));
   kv::StoreState state;

@@ -73,14 +73,14 @@ std::vector<PeerMessage> EveryKind() {
 std::string Bytes(const PeerMessage& message) {
   std::string bytes;
   EncodedEntries last;
-  for (const Payload& piece : EncodeFrame(message, 3, &last)) bytes.append(piece.view());
+  for (const Payload& piece : EncodeFrame(message, &last)) bytes.append(piece.view());
   return bytes;
 }
 
 TEST(Wire, DecodesEveryKindOfMessage) {
   for (const PeerMessage& message : EveryKind()) {
     const std::string bytes = Bytes(message);
-    const std::optional<PeerMessage> back = DecodeFrame(Payload::Of(bytes), 3);
+    const std::optional<PeerMessage> back = DecodeFrame(Payload::Of(bytes));
     ASSERT_TRUE(back.has_value()) << message.index();
     EXPECT_EQ(back->index(), message.index());
     // The bytes contain every field, so equal bytes mean equal messages.
@@ -98,7 +98,7 @@ TEST(Wire, DecodesEveryKindOfMessage) {
 
 // Protobuf ignores field 15 of a frame, but it makes DecodeFrame use the generated code.
 std::optional<PeerMessage> DecodeWithProtobuf(const std::string& bytes) {
-  return DecodeFrame(Payload::Of(bytes + "\x78\x01"), 3);
+  return DecodeFrame(Payload::Of(bytes + "\x78\x01"));
 }
 
 // Returns numbers of every length, and often zero, which Protobuf leaves out.
@@ -139,7 +139,7 @@ TEST(Wire, EncodesAndDecodesEntriesAsProtobufDoes) {
 
     const bool is_damaged = prng.OneIn(2);
     if (is_damaged) bytes[prng.Below(bytes.size())] = static_cast<char>(prng.Next());
-    const std::optional<CoreMessage> decoded = DecodeEntriesFrame(Payload::Of(bytes), 3);
+    const std::optional<CoreMessage> decoded = DecodeEntriesFrame(Payload::Of(bytes));
     ASSERT_TRUE(decoded.has_value() || is_damaged);
     if (!decoded.has_value()) continue;
     const std::optional<PeerMessage> wanted = DecodeWithProtobuf(bytes);
@@ -152,7 +152,7 @@ TEST(Wire, ALargeEntryIsEncodedWithoutACopy) {
   const Payload large = Payload::Of(std::string(100'000, 'x'));
   EncodedEntries last;
   const std::vector<Payload> pieces =
-      EncodeFrame(Core(raft::AppendRequest{.entries = {{.payload = large}}}), 3, &last);
+      EncodeFrame(Core(raft::AppendRequest{.entries = {{.payload = large}}}), &last);
   ASSERT_EQ(pieces.size(), 3u);
   EXPECT_TRUE(pieces[1].view().data() == large.view().data());
 }
@@ -166,7 +166,7 @@ TEST(Wire, FollowersShareTheBytesOfTheSameEntriesAndOfNoOthers) {
       append.entries.push_back({.term = term, .index = first + i, .payload = Payload::Of(value)});
     }
     const CoreMessage core{.message = {.to = to, .term = term, .body = std::move(append)}};
-    std::vector<Payload> pieces = EncodeFrame(core, 3, &last);
+    std::vector<Payload> pieces = EncodeFrame(core, &last);
     std::string bytes;
     for (const Payload& piece : pieces) bytes.append(piece.view());
     EXPECT_EQ(bytes, Bytes(core));
@@ -186,7 +186,7 @@ TEST(Wire, EntriesShareTheMemoryOfTheirFrame) {
   append.entries.push_back({.term = Term(2), .index = Index(5), .payload = Payload::Of("value")});
   Payload frame = Payload::Of(Bytes(Core(append)));
   const char* const place = frame.view().data() + frame.view().find("value");
-  const std::optional<PeerMessage> decoded = DecodeFrame(frame, 3);
+  const std::optional<PeerMessage> decoded = DecodeFrame(frame);
   frame = Payload();
   ASSERT_TRUE(decoded.has_value());
   const auto& back = std::get<raft::AppendRequest>(std::get<CoreMessage>(*decoded).message.body);
@@ -194,14 +194,13 @@ TEST(Wire, EntriesShareTheMemoryOfTheirFrame) {
   EXPECT_TRUE(back.entries.at(0).payload.view().data() == place);
 }
 
-TEST(Wire, RefusesFramesOfAnotherGroupOrVersion) {
+TEST(Wire, RefusesFramesOfAnotherVersion) {
   const std::string bytes = Bytes(SnapshotAck{.transfer = 1});
-  EXPECT_TRUE(DecodeFrame(Payload::Of(bytes), 3).has_value());
-  EXPECT_FALSE(DecodeFrame(Payload::Of(bytes), 4).has_value());
+  EXPECT_TRUE(DecodeFrame(Payload::Of(bytes)).has_value());
   std::string newer = bytes;
   newer[1] = 2;
-  EXPECT_FALSE(DecodeFrame(Payload::Of(newer), 3).has_value());
-  EXPECT_FALSE(DecodeFrame(Payload::Of(""), 3).has_value());
+  EXPECT_FALSE(DecodeFrame(Payload::Of(newer)).has_value());
+  EXPECT_FALSE(DecodeFrame(Payload::Of("")).has_value());
 }
 
 TEST(Wire, SurvivesDamagedBytes) {
@@ -213,7 +212,7 @@ TEST(Wire, SurvivesDamagedBytes) {
       for (uint64_t flips = prng.Below(4); flips > 0 && !damaged.empty(); --flips) {
         damaged[prng.Below(damaged.size())] = static_cast<char>(prng.Next());
       }
-      const std::optional<PeerMessage> decoded = DecodeFrame(Payload::Of(damaged), 3);
+      const std::optional<PeerMessage> decoded = DecodeFrame(Payload::Of(damaged));
       if (!decoded.has_value()) continue;
       const auto* core = std::get_if<CoreMessage>(&*decoded);
       if (core != nullptr) (void)raft::IsWellFormed(core->message);

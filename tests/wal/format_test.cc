@@ -9,8 +9,7 @@ namespace keel::wal {
 namespace {
 
 TEST(SegmentHeader, OneValidCopyIsEnough) {
-  SegmentHeader header = {.group = 3,
-                          .member = NodeId(9),
+  SegmentHeader header = {.member = NodeId(9),
                           .sequence = 4,
                           .incarnation = 5,
                           .previous = {.sequence = 3, .offset = 8000, .checksum = 77},

@@ -415,7 +415,7 @@ TEST_F(LogTest, LogOfAnotherMemberIsRefused) {
   Collector collector;
   const Status status = Recover(files_.get(), options_, &collector).status();
   EXPECT_EQ(status.code(), Code::kFailedPrecondition);
-  EXPECT_THAT(status.message(), HasSubstr("member 7, not to group 0, member 1a"));
+  EXPECT_THAT(status.message(), HasSubstr("member 7, not to member 1a"));
 }
 
 using LogDeathTest = LogTest;

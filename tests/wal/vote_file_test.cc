@@ -45,7 +45,7 @@ class VoteFileTest : public ::testing::Test {
   }
   void Flip(uint64_t offset) { ASSERT_EQ(files_->FlipBit("/node/vote", offset * 8), Status::Ok()); }
 
-  VoteFile::Options options_ = {.path = "/node/vote", .group = 0, .member = NodeId(7)};
+  VoteFile::Options options_ = {.path = "/node/vote", .member = NodeId(7)};
   std::unique_ptr<SimulatedFileSystem> files_ = std::make_unique<SimulatedFileSystem>();
   std::unique_ptr<VoteFile> votes_;
 };

@@ -116,7 +116,7 @@ Result<std::optional<kv::Command>> ToCommand(const pb::RaftEntry& entry, const k
   const bool is_old = auth.enabled() && request.header().auth_revision() < auth.revision().value();
   if (request.has_lease_revoke()) {
     const kv::LeaseId id = ToLease(request.lease_revoke().id());
-    KEEL_ASSIGN_OR_RETURN(const auto keys, kv::AttachedKeys(&store.engine(), store.layout(), id));
+    KEEL_ASSIGN_OR_RETURN(const auto keys, kv::AttachedKeys(&store.engine(), id));
     if (!keys.empty() && is_old && !auth.IsRoot(origin.user)) return none;
     return std::optional(
         kv::Command{keys.empty() ? kv::Origin::OfCluster() : origin, kv::LeaseRevokeOp{{id}}});

@@ -41,7 +41,7 @@ Result<uint64_t> RevisionsOf(const backup::ArchivedEntry& entry, const kv::Store
   std::sort(ids.begin(), ids.end());
   ids.erase(std::unique(ids.begin(), ids.end()), ids.end());
   for (const kv::LeaseId id : ids) {
-    KEEL_ASSIGN_OR_RETURN(const auto keys, kv::AttachedKeys(&store.engine(), store.layout(), id));
+    KEEL_ASSIGN_OR_RETURN(const auto keys, kv::AttachedKeys(&store.engine(), id));
     count += keys.empty() ? 0 : 1;
   }
   return count;

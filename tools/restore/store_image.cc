@@ -32,7 +32,7 @@ StoreImage ImageOf(std::shared_ptr<const backup::EtcdDatabase> database) {
 Result<StoreImage> ImageOf(std::shared_ptr<const kv::ReadView> view) {
   StoreImage image{.compacted = view->compacted(), .auth = view->auth().Copy()};
   kv::LeaseTable table;
-  KEEL_RETURN_IF_ERROR(table.Load(view->Iterate(false).get(), view->layout()));
+  KEEL_RETURN_IF_ERROR(table.Load(view->Iterate(false).get()));
   for (const auto& [id, lease] : table.leases()) image.leases.push_back({id, lease.ttl_s});
   image.for_each_version = [view](const backup::EtcdDatabase::Visitor& visit) -> Result<Revision> {
     for (kv::HistoryReader history(view, {}); !history.done();) {

@@ -41,7 +41,7 @@ class Ignoring final : public wal::LogVisitor {
   void OnCleared(const wal::Position&) override {}
 };
 
-// Takes the group and the member from the log itself, because waldump accepts the log of any
+// Takes the member from the log itself, because waldump accepts the log of any
 // member.
 Result<wal::LogOptions> OptionsOf(FileSystem* files, const std::string& directory) {
   wal::LogOptions options = {.directory = directory};
@@ -55,7 +55,6 @@ Result<wal::LogOptions> OptionsOf(FileSystem* files, const std::string& director
     block.resize(count);
     KEEL_ASSIGN_OR_RETURN(const wal::HeaderCopies copies, wal::DecodeSegmentHeader(block));
     if (!copies.header) continue;
-    options.group = copies.header->group;
     options.member = copies.header->member;
   }
   return options;
@@ -101,12 +100,12 @@ class LogDump {
   Status PrintSegment(const wal::RecoveredSegment& segment) {
     const wal::SegmentHeader& header = segment.header;
     Print(&dump_.text,
-          "segment %llu  %s\n  size %llu, used %llu; group %llu, member %llx; incarnation %016llx\n"
+          "segment %llu  %s\n  size %llu, used %llu; member %llx; incarnation %016llx\n"
           "  begun after entry %llu of term %llu, base %llu",
           Number{header.sequence}, segment.path.c_str(), Number{segment.size_bytes},
-          Number{segment.end_offset}, Number{header.group}, Number{header.member.value()},
-          Number{header.incarnation}, Number{header.last.index.value()},
-          Number{header.last.term.value()}, Number{header.base.index.value()});
+          Number{segment.end_offset}, Number{header.member.value()}, Number{header.incarnation},
+          Number{header.last.index.value()}, Number{header.last.term.value()},
+          Number{header.base.index.value()});
     if (header.previous.sequence == 0) {
       Print(&dump_.text, "; the log begins here\n");
     } else {
@@ -219,12 +218,10 @@ Dump DumpVote(FileSystem* files, const std::string& path) {
       continue;
     }
     ++valid;
-    Print(&dump.text,
-          "slot at %llu: save %llu, group %llu, member %llx: term %llu, vote %llx, boot %llu%s%s\n",
-          Number{offset}, Number{slot->save_count}, Number{slot->group},
-          Number{slot->member.value()}, Number{slot->record.term.value()},
-          Number{slot->record.vote.value()}, Number{slot->record.boot},
-          slot->record.is_damaged ? ", log damaged" : "",
+    Print(&dump.text, "slot at %llu: save %llu, member %llx: term %llu, vote %llx, boot %llu%s%s\n",
+          Number{offset}, Number{slot->save_count}, Number{slot->member.value()},
+          Number{slot->record.term.value()}, Number{slot->record.vote.value()},
+          Number{slot->record.boot}, slot->record.is_damaged ? ", log damaged" : "",
           slot->record.has_log ? ", has a log" : "");
     if (!newest || slot->save_count > newest->save_count) newest = slot;
   }

@@ -287,7 +287,7 @@ std::string ModelWorld::CheckWatch(Watched* watched) {
 }
 
 std::string ModelWorld::CompactSome() {
-  Compactor compactor(&world_.engine(), Layout(0), {.one_in = 2, .slots = 16});
+  Compactor compactor(&world_.engine(), {.one_in = 2, .slots = 16});
   const uint64_t steps = random_.prng().Below(4);
   for (uint64_t i = 0; i < steps; ++i) {
     const auto done = compactor.Step(store_->view()->compacted(), 1 + random_.prng().Below(30));

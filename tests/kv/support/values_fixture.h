@@ -25,13 +25,12 @@ class ValuesTest : public testing::Test {
 
   ValuesTest() { Open(); }
 
-  void Open(size_t inline_bytes_max = LevelOptions().inline_bytes_max) {
+  void Open() {
     store_.reset();
     engine_.reset();
     engine_ = LevelEngine::Open({.files = &disk_,
                                  .directory = "/kv",
                                  .deterministic = true,
-                                 .inline_bytes_max = inline_bytes_max,
                                  .value_file_bytes = kSegmentBytes})
                   .value();
     store_ = Store::Open({.engine = engine_.get()}).value();
@@ -60,8 +59,7 @@ class ValuesTest : public testing::Test {
   }
   void Compact() {
     Apply(CompactOp{store_->state().revision});
-    ASSERT_TRUE(
-        Compactor(engine_.get(), Layout(0)).Step(store_->state().compacted, SIZE_MAX).value());
+    ASSERT_TRUE(Compactor(engine_.get()).Step(store_->state().compacted, SIZE_MAX).value());
   }
   // Returns the bytes that are then used on the disk.
   uint64_t LoadAndDeleteHalf() {

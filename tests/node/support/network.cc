@@ -72,7 +72,7 @@ void Network::Send(NodeId from, NodeId to, node::Lane lane, node::PeerMessage me
   if (link_faults_.lost_per_mille > 0 && prng.Chance(link_faults_.lost_per_mille, 1000)) return;
   // Encode each message, so that every run also tests the format.
   std::string bytes;
-  for (const Payload& piece : node::EncodeFrame(message, /*group=*/0, &encoded_entries_[from]))
+  for (const Payload& piece : node::EncodeFrame(message, &encoded_entries_[from]))
     bytes.append(piece.view());
   if (const auto held = held_.find({{from, to}, lane}); held != held_.end()) {
     held->second.messages.emplace_back(epochs_[Link(from, to)], std::move(bytes));
@@ -112,7 +112,7 @@ void Network::Deliver(NodeId from, NodeId to, uint64_t epoch, const std::string&
   const auto sink = sinks_.find(to);
   if (sink == sinks_.end() || epoch != epochs_[Link(from, to)]) return;
   ++delivered_;
-  std::optional<node::PeerMessage> message = node::DecodeFrame(Payload::Of(bytes), /*group=*/0);
+  std::optional<node::PeerMessage> message = node::DecodeFrame(Payload::Of(bytes));
   KEEL_CHECK(message.has_value()) << "a message that EncodeFrame wrote cannot be decoded";
   sink->second->OnPeerMessage(from, std::move(*message));
 }

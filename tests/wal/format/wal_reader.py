@@ -20,9 +20,9 @@ class Header:
         if not self.valid:
             return
         self.version = struct.unpack_from("<I", raw, 8)[0]
-        (self.group, self.member, self.sequence, self.incarnation, self.previous_sequence,
+        (self.member, self.sequence, self.incarnation, self.previous_sequence,
          self.previous_offset, self.previous_checksum, self.last_index, self.last_term,
-         self.base_index, self.base_term, self.segment_bytes, _,
+         self.base_index, self.base_term, self.segment_bytes, _, _,
          self.checksum) = struct.unpack_from("<14Q", raw, 16)
 
 
@@ -225,7 +225,7 @@ def read_vote(path):
             continue
         if xxh3_64(raw[:88]) != struct.unpack_from("<Q", raw, 88)[0]:
             continue
-        _, _, count, term, vote, boot, flags = struct.unpack_from("<7Q", raw, 16)
+        _, count, term, vote, boot, flags = struct.unpack_from("<6Q", raw, 16)
         if newest is None or count > newest[0]:
             newest = (count, term, vote, boot, flags)
     return newest and newest[1:]

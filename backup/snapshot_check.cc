@@ -33,7 +33,7 @@ Result<SnapshotFindings> SnapshotCheck::Finish() const {
                           .leases = state_.leases()};
 }
 
-Result<SnapshotFindings> CheckSnapshot(ChunkSource* source, const ChunkVisitor& visit) {
+Result<SnapshotFindings> CheckSnapshot(SnapshotFileReader* source, const ChunkVisitor& visit) {
   SnapshotCheck check(source->summary().compacted);
   while (true) {
     KEEL_ASSIGN_OR_RETURN(const std::string chunk, source->Next());

@@ -9,7 +9,7 @@
 #include <string>
 #include <string_view>
 
-#include "backup/chunk_source.h"
+#include "backup/snapshot_reader.h"
 #include "backup/state_check.h"
 #include "base/result.h"
 #include "kv/snapshot/snapshot_format.h"
@@ -45,7 +45,7 @@ class SnapshotCheck {
 
 // Reads a source to its end and passes each valid chunk to `visit`, which may be empty.
 using ChunkVisitor = std::function<Status(const std::string& chunk)>;
-[[nodiscard]] Result<SnapshotFindings> CheckSnapshot(ChunkSource* source,
+[[nodiscard]] Result<SnapshotFindings> CheckSnapshot(SnapshotFileReader* source,
                                                      const ChunkVisitor& visit);
 
 }  // namespace keel::backup

@@ -3,17 +3,12 @@
 #include "backup/sealed_bytes.h"
 #include "base/check.h"
 #include "base/coding.h"
+#include "base/magic.h"
 
 namespace keel::backup {
 
-namespace {
-
-constexpr std::string_view kFileTrailerMagic = "KEELTAIL";
-
-}  // namespace
-
 std::string EncodeFileHeader(const FileHeader& header) {
-  std::string bytes(kFileMagic);
+  std::string bytes(magic::kSnapshotFile);
   AppendFixed32(&bytes, kFileFormat);
   bytes.push_back(static_cast<char>(kZstd));
   bytes.push_back(static_cast<char>(header.is_encrypted ? kAes256Gcm : 0));
@@ -34,12 +29,13 @@ std::string EncodeFileHeader(const FileHeader& header) {
 }
 
 Result<FileHeader> DecodeFileHeader(std::string_view bytes) {
-  if (bytes.size() < kFileHeaderBytes || !bytes.starts_with(kFileMagic)) {
-    return InvalidArgument("it is no snapshot file of Keel");
+  if (magic::IsPrerelease(bytes)) return magic::RefusePrerelease("it");
+  if (bytes.size() < kFileHeaderBytes || !bytes.starts_with(magic::kSnapshotFile)) {
+    return DataLoss("it is no snapshot file of Keel, or its header is damaged");
   }
   const std::string_view body = WithoutChecksum(bytes.substr(0, kFileHeaderBytes));
   if (body.empty()) return DataLoss("its header is damaged");
-  ByteReader reader(body.substr(kFileMagic.size()));
+  ByteReader reader(body.substr(magic::kSnapshotFile.size()));
   uint32_t format = 0;
   uint8_t compression = 0;
   uint8_t encryption = 0;
@@ -80,7 +76,7 @@ uint64_t ChainSeed(std::string_view header_bytes) {
 }
 
 std::string EncodeFileTrailer(const FileTrailer& trailer) {
-  std::string bytes(kFileTrailerMagic);
+  std::string bytes(magic::kSnapshotTrailer);
   for (const uint64_t number :
        {trailer.blocks, trailer.raw_bytes, trailer.records, trailer.versions,
         trailer.compacted.value(), trailer.file_bytes, trailer.chain}) {
@@ -94,10 +90,10 @@ std::string EncodeFileTrailer(const FileTrailer& trailer) {
 
 Result<FileTrailer> DecodeFileTrailer(std::string_view bytes) {
   const Status cut = DataLoss("it is cut off, or its end is damaged");
-  if (bytes.size() != kFileTrailerBytes || !bytes.starts_with(kFileTrailerMagic)) return cut;
+  if (bytes.size() != kFileTrailerBytes || !bytes.starts_with(magic::kSnapshotTrailer)) return cut;
   const std::string_view body = WithoutChecksum(bytes);
   if (body.empty()) return cut;
-  ByteReader reader(body.substr(kFileTrailerMagic.size()));
+  ByteReader reader(body.substr(magic::kSnapshotTrailer.size()));
   uint64_t numbers[7] = {};
   for (uint64_t& number : numbers) reader.ReadFixed64(&number);
   return FileTrailer{.blocks = numbers[0],

@@ -15,7 +15,6 @@
 namespace keel::backup {
 
 inline constexpr uint32_t kFileFormat = 1;
-inline constexpr std::string_view kFileMagic = "KEELSNAP";
 inline constexpr size_t kFileHeaderBytes = 128;
 inline constexpr size_t kFileTrailerBytes = 104;
 
@@ -33,8 +32,8 @@ struct FileHeader {
   friend bool operator==(const FileHeader&, const FileHeader&) = default;
 };
 [[nodiscard]] std::string EncodeFileHeader(const FileHeader& header);
-// Returns FAILED_PRECONDITION for a format of a newer version of Keel, DATA_LOSS for damage, and
-// INVALID_ARGUMENT if the bytes do not begin like a snapshot file.
+// Returns FAILED_PRECONDITION for another format, and DATA_LOSS for all other bytes that are no
+// header. A restore from an archive then tries an older base.
 [[nodiscard]] Result<FileHeader> DecodeFileHeader(std::string_view bytes);
 // Returns the seed of the blocks' checksum chain, which is the header's own checksum.
 [[nodiscard]] uint64_t ChainSeed(std::string_view header_bytes);

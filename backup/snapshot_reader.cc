@@ -2,7 +2,26 @@
 
 #include <utility>
 
+#include "base/coding.h"
+#include "kv/snapshot/snapshot_format.h"
+
 namespace keel::backup {
+
+Result<std::string> ChunkSplitter::Next() {
+  const std::string_view rest = std::string_view(pending_).substr(taken_);
+  if (rest.size() < kv::kChunkHeaderBytes) return std::string();
+  const size_t body_bytes = DecodeFixed32(rest.data());
+  if (body_bytes > kv::kChunkBytesMax - kv::kChunkHeaderBytes) {
+    return DataLoss("invalid chunk: its header claims " + std::to_string(body_bytes) + " bytes");
+  }
+  const size_t size = kv::kChunkHeaderBytes + body_bytes;
+  if (rest.size() < size) {
+    pending_.erase(0, std::exchange(taken_, 0));
+    return std::string();
+  }
+  taken_ += size;
+  return std::string(rest.substr(0, size));
+}
 
 Result<FileHeader> ReadFileHeader(FileSystem* files, const std::string& path) {
   KEEL_ASSIGN_OR_RETURN(const auto file, files->OpenReadable(path, AccessPattern::kRandom));
@@ -12,13 +31,13 @@ Result<FileHeader> ReadFileHeader(FileSystem* files, const std::string& path) {
   return DecodeFileHeader(bytes);
 }
 
-Result<std::unique_ptr<SnapshotReader>> SnapshotReader::Open(const OpenOptions& options) {
-  std::unique_ptr<SnapshotReader> reader(new SnapshotReader(options));
+Result<std::unique_ptr<SnapshotFileReader>> SnapshotFileReader::Open(const Options& options) {
+  std::unique_ptr<SnapshotFileReader> reader(new SnapshotFileReader(options));
   KEEL_RETURN_IF_ERROR(reader->OpenFile(options));
   return reader;
 }
 
-Status SnapshotReader::OpenFile(const OpenOptions& options) {
+Status SnapshotFileReader::OpenFile(const Options& options) {
   KEEL_ASSIGN_OR_RETURN(file_,
                         options.files->OpenReadable(options.path, AccessPattern::kSequential));
   KEEL_ASSIGN_OR_RETURN(const uint64_t size, file_->SizeBytes());
@@ -62,7 +81,7 @@ Status SnapshotReader::OpenFile(const OpenOptions& options) {
   return {};
 }
 
-Status SnapshotReader::Damaged(const Status& why) const {
+Status SnapshotFileReader::Damaged(const Status& why) const {
   if (why.code() != Code::kDataLoss) return why;
   return DataLoss(path_ + " at offset " + std::to_string(offset_) + ": " +
                   std::string(why.message()) +
@@ -70,14 +89,14 @@ Status SnapshotReader::Damaged(const Status& why) const {
                   "it was on");
 }
 
-Result<std::string> SnapshotReader::Read(uint64_t offset, size_t size) const {
+Result<std::string> SnapshotFileReader::Read(uint64_t offset, size_t size) const {
   std::string bytes(size, '\0');
   KEEL_ASSIGN_OR_RETURN(const size_t got, file_->ReadAt(offset, {bytes.data(), bytes.size()}));
   bytes.resize(got);
   return bytes;
 }
 
-Result<std::string> SnapshotReader::Next() {
+Result<std::string> SnapshotFileReader::Next() {
   while (true) {
     auto chunk = splitter_.Next();
     if (!chunk.ok()) return Damaged(chunk.status());
@@ -88,7 +107,7 @@ Result<std::string> SnapshotReader::Next() {
   }
 }
 
-Status SnapshotReader::ReadBlock() {
+Status SnapshotFileReader::ReadBlock() {
   KEEL_ASSIGN_OR_RETURN(std::string block, Read(offset_, kBlockHeaderBytes));
   KEEL_ASSIGN_OR_RETURN(const size_t stored, BlockOpener::StoredBytes(block));
   if (offset_ + kBlockHeaderBytes + stored > blocks_end_) {
@@ -104,7 +123,7 @@ Status SnapshotReader::ReadBlock() {
   return {};
 }
 
-Status SnapshotReader::CheckTotals() {
+Status SnapshotFileReader::CheckTotals() {
   if (!splitter_.rest().empty()) return DataLoss("it ends in the middle of a chunk");
   if (opener_->count() != trailer_.blocks || raw_bytes_ != trailer_.raw_bytes ||
       opener_->chain() != trailer_.chain) {

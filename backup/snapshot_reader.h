@@ -1,37 +1,78 @@
 // Reads a snapshot file in Keel's own format block by block, and verifies every byte.
 //
 // Open reads the header and the trailer. The totals and the checksum of the whole file are verified
-// after the last block. Every error names the file, the offset and what to do. One thread at a time
-// uses the reader.
+// after the last block. Every error names the file, the offset and what to do. SnapshotCheck
+// (snapshot_check.h) verifies that the chunks are a complete state. One thread at a time uses the
+// reader.
 #pragma once
 
+#include <cstdint>
 #include <memory>
 #include <string>
+#include <string_view>
 
 #include "backup/blocks.h"
-#include "backup/chunk_source.h"
 #include "backup/snapshot_format.h"
+#include "base/file_system.h"
+#include "base/ids.h"
+#include "base/result.h"
 
 namespace keel::backup {
+
+// The facts that a file states about itself, before its records are read.
+struct FileSummary {
+  bool is_encrypted = false;
+  uint64_t cluster_id = 0;
+  uint64_t member_id = 0;
+  uint64_t saved_ms = 0;
+  uint64_t versions = 0;
+  uint64_t file_bytes = 0;
+  uint64_t raw_bytes = 0;
+  Revision compacted;
+  std::string sum;  // SHA-256 of the file without its trailer
+};
+
+// Splits a stream of bytes, which arrives in pieces of any size, into chunks.
+class ChunkSplitter {
+ public:
+  void Add(std::string_view bytes) { pending_.append(bytes); }
+  // Returns the next complete chunk, or an empty text if more bytes are needed. Returns DATA_LOSS
+  // for an impossible length.
+  [[nodiscard]] Result<std::string> Next();
+  // Returns the bytes that are not a complete chunk yet.
+  [[nodiscard]] std::string_view rest() const { return std::string_view(pending_).substr(taken_); }
+
+ private:
+  std::string pending_;
+  size_t taken_ = 0;
+};
 
 // Reads only the header of a file in Keel's own format. The header is never encrypted.
 [[nodiscard]] Result<FileHeader> ReadFileHeader(FileSystem* files, const std::string& path);
 
-class SnapshotReader final : public ChunkSource {
+class SnapshotFileReader {
  public:
-  [[nodiscard]] static Result<std::unique_ptr<SnapshotReader>> Open(const OpenOptions& options);
+  struct Options {
+    FileSystem* files = nullptr;
+    std::string path;
+    std::string key;  // from the key file; empty: none was given
+  };
+  [[nodiscard]] static Result<std::unique_ptr<SnapshotFileReader>> Open(const Options& options);
 
-  Result<std::string> Next() override;
-  [[nodiscard]] const FileSummary& summary() const override { return summary_; }
-  [[nodiscard]] uint64_t offset() const override { return offset_; }
+  // Returns the next chunk. Returns an empty text after the last one, once the file's totals and
+  // checksum are verified.
+  [[nodiscard]] Result<std::string> Next();
+  [[nodiscard]] const FileSummary& summary() const { return summary_; }
+  // Returns how many bytes of the file have been read.
+  [[nodiscard]] uint64_t offset() const { return offset_; }
 
   [[nodiscard]] const FileHeader& header() const { return header_; }
   [[nodiscard]] const FileTrailer& trailer() const { return trailer_; }
 
  private:
-  explicit SnapshotReader(const OpenOptions& options) : path_(options.path) {}
+  explicit SnapshotFileReader(const Options& options) : path_(options.path) {}
 
-  Status OpenFile(const OpenOptions& options);
+  Status OpenFile(const Options& options);
   [[nodiscard]] Result<std::string> Read(uint64_t offset, size_t size) const;
   Status ReadBlock();
   Status CheckTotals();

@@ -23,26 +23,6 @@ Result<std::unique_ptr<SnapshotWriter>> SnapshotWriter::Create(Options options) 
   return writer;
 }
 
-Status SnapshotWriter::Add(std::string_view bytes) {
-  std::string_view body;
-  const std::string taken = stream_sum_.Add(bytes);
-  body = taken;
-  if (!ended_) {
-    splitter_.Add(body);
-    body = {};
-    while (!ended_) {
-      KEEL_ASSIGN_OR_RETURN(const std::string chunk, splitter_.Next());
-      if (chunk.empty()) break;
-      KEEL_RETURN_IF_ERROR(AddChunk(chunk));
-    }
-    if (ended_) body = splitter_.rest();
-  }
-  if (body.find_first_not_of('\0') != std::string_view::npos) {
-    return DataLoss("the stream has data after its end");
-  }
-  return {};
-}
-
 Status SnapshotWriter::AddChunk(std::string_view chunk) {
   if (ended_) return DataLoss("the snapshot has chunks after its end");
   kv::ChunkBody body;
@@ -109,11 +89,6 @@ Status SnapshotWriter::WriteBlock(std::string_view raw) { return Write(sealer_->
 Status SnapshotWriter::Write(std::string_view bytes) {
   trailer_.file_bytes += bytes.size();
   return file_->Append(bytes);
-}
-
-Status SnapshotWriter::Finish() {
-  KEEL_RETURN_IF_ERROR(stream_sum_.Check());
-  return Complete();
 }
 
 Status SnapshotWriter::Complete() {

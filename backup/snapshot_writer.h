@@ -1,9 +1,9 @@
-// Writes a snapshot file from the stream of Maintenance.Snapshot while the stream arrives.
+// Writes a snapshot file from the chunks of a snapshot while they arrive.
 //
-// The writer verifies the stream: the chain of its chunks, its padding and its checksum. The file
-// gets its final name when it is complete and synced; a writer that is destroyed before deletes the
-// file (part_file.h). All calls block, and one thread at a time uses the writer. With `has_thread`
-// the writer compresses and writes on a second thread.
+// The writer verifies the chunks' chain of checksums, their order and their number of records. The
+// file gets its final name when it is complete and synced; a writer that is destroyed before
+// deletes the file (part_file.h). All calls block, and one thread at a time uses the writer. With
+// `has_thread` the writer compresses and writes on a second thread.
 #pragma once
 
 #include <cstdint>
@@ -12,7 +12,6 @@
 #include <string_view>
 
 #include "backup/blocks.h"
-#include "backup/chunk_source.h"
 #include "backup/part_file.h"
 #include "backup/serial_worker.h"
 #include "backup/snapshot_format.h"
@@ -40,14 +39,10 @@ class SnapshotWriter {
   SnapshotWriter(const SnapshotWriter&) = delete;
   SnapshotWriter& operator=(const SnapshotWriter&) = delete;
 
-  // Adds the next piece of the stream, which may have any size. A failure is final.
-  Status Add(std::string_view bytes);
-  // Called after the end of the stream. On success the file is complete and durable and has its
-  // final name; after a failure it is deleted.
-  Status Finish();
-
-  // For callers that have single chunks instead of a stream: add every chunk, then call Complete.
+  // A failure is final.
   Status AddChunk(std::string_view chunk);
+  // Called after the last chunk. On success the file is complete and durable and has its final
+  // name; after a failure it is deleted.
   Status Complete();
 
   [[nodiscard]] const FileHeader& header() const { return header_; }
@@ -64,8 +59,6 @@ class SnapshotWriter {
 
   const Options options_;
   std::unique_ptr<PartFile> file_;
-  StreamSum stream_sum_;
-  ChunkSplitter splitter_;
   uint64_t stream_chain_ = 0;
   bool ended_ = false;
   FileHeader header_;

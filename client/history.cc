@@ -24,7 +24,7 @@ template <class Answer>
 Done<Result<Answer>> ExplainUnimplemented(Done<Result<Answer>> done) {
   return [done = std::move(done)](Result<Answer> answer) mutable {
     if (answer.status().code() != Code::kUnimplemented) return done(std::move(answer));
-    done(Unimplemented("times and lists of changes need Keel: this server is etcd or an old Keel"));
+    done(Unimplemented("times and lists of changes need Keel: this server is etcd"));
   };
 }
 

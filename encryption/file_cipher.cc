@@ -12,12 +12,12 @@
 #include "base/check.h"
 #include "base/checksum.h"
 #include "base/coding.h"
+#include "base/magic.h"
 
 namespace keel::encryption {
 
 namespace {
 
-constexpr std::string_view kHeaderMagic = "KEEL-ENC";
 constexpr uint32_t kHeaderFormat = 1;
 constexpr size_t kCopyBytes = 48;
 constexpr std::array<size_t, 2> kCopyOffsets = {0, kHeaderBytes / 2};
@@ -27,19 +27,20 @@ constexpr size_t kUpdateBytesMax = size_t{1} << 30;
 
 std::optional<FileHeader> DecodeCopy(std::string_view copy) {
   ByteReader reader(copy);
-  std::string_view magic;
+  std::string_view begin;
   uint32_t format = 0;
   uint32_t kind = 0;
   uint64_t key_id = 0;
   std::string_view salt;
   uint64_t checksum = 0;
-  reader.ReadBytes(kHeaderMagic.size(), &magic);
+  reader.ReadBytes(magic::kEncryptedFile.size(), &begin);
   reader.ReadFixed32(&format);
   reader.ReadFixed32(&kind);
   reader.ReadFixed64(&key_id);
   reader.ReadBytes(backup::kSaltBytes, &salt);
   reader.ReadFixed64(&checksum);
-  if (!reader.AtEnd() || magic != kHeaderMagic || format != kHeaderFormat) return std::nullopt;
+  if (!reader.AtEnd() || begin != magic::kEncryptedFile || format != kHeaderFormat)
+    return std::nullopt;
   if (checksum != Checksum(copy.substr(0, kCopyBytes - sizeof(checksum)))) return std::nullopt;
   const auto known = static_cast<FileKind>(kind);
   if (known != FileKind::kAppended && known != FileKind::kPreallocated) return std::nullopt;
@@ -90,7 +91,7 @@ Result<FileHeader> NewHeader(const KeyRing& ring, FileKind kind) {
 }
 
 std::string EncodeHeader(const FileHeader& header) {
-  std::string copy(kHeaderMagic);
+  std::string copy(magic::kEncryptedFile);
   AppendFixed32(&copy, kHeaderFormat);
   AppendFixed32(&copy, static_cast<uint32_t>(header.kind));
   AppendFixed64(&copy, header.key_id);

@@ -7,12 +7,12 @@
 #include "backup/crypt.h"
 #include "base/checksum.h"
 #include "base/coding.h"
+#include "base/magic.h"
 
 namespace keel::encryption {
 
 namespace {
 
-constexpr std::string_view kRingMagic = "KEELKEYS";
 constexpr uint32_t kRingFormat = 1;
 constexpr uint64_t kRingBytesMax = uint64_t{1} << 24;
 
@@ -38,17 +38,18 @@ Result<KeyRing> DecodeKeys(const std::string& path, std::string_view plain) {
 }
 
 Result<KeyRing> DecodeRing(const KeyRingFile& file, std::string_view bytes) {
+  if (magic::IsPrerelease(bytes)) return magic::RefusePrerelease(file.path);
   if (bytes.size() < sizeof(uint64_t)) return DamagedRing(file.path);
   const std::string_view body = bytes.substr(0, bytes.size() - sizeof(uint64_t));
   if (DecodeFixed64(body.data() + body.size()) != Checksum(body)) return DamagedRing(file.path);
   ByteReader reader(body);
-  std::string_view magic;
+  std::string_view begin;
   uint32_t format = 0;
   std::string_view salt;
-  reader.ReadBytes(kRingMagic.size(), &magic);
+  reader.ReadBytes(magic::kKeyRing.size(), &begin);
   reader.ReadFixed32(&format);
   reader.ReadBytes(backup::kSaltBytes, &salt);
-  if (!reader.ok() || magic != kRingMagic) return DamagedRing(file.path);
+  if (!reader.ok() || begin != magic::kKeyRing) return DamagedRing(file.path);
   if (format != kRingFormat) {
     return FailedPrecondition(file.path + " has format " + std::to_string(format) +
                               ": run the newer version of Keel that wrote it");
@@ -93,7 +94,7 @@ Status WriteKeyRing(FileSystem* files, const KeyRingFile& file, const KeyRing& r
     plain += key.secret;
   }
   KEEL_ASSIGN_OR_RETURN(const std::string salt, backup::RandomBytes(backup::kSaltBytes));
-  std::string bytes(kRingMagic);
+  std::string bytes(magic::kKeyRing);
   AppendFixed32(&bytes, kRingFormat);
   bytes += salt;
   bytes += backup::Cipher({.key = file.master_key, .salt = salt}).Seal({.bytes = plain});

@@ -7,13 +7,13 @@
 #include "base/check.h"
 #include "base/checksum.h"
 #include "base/coding.h"
+#include "base/magic.h"
 #include "base/mutant.h"
 
 namespace keel::wal {
 
 namespace {
 
-constexpr std::string_view kLogMagic = "KEEL-WAL";
 constexpr size_t kHeaderChecksumOffset = kHeaderBytes - 8;
 // A mark's own checksum covers all of its bytes except the chained checksum at the front and
 // itself.
@@ -27,7 +27,7 @@ std::optional<SegmentHeader> DecodeHeaderCopy(std::string_view bytes) {
   if (bytes.size() < kHeaderBytes) return std::nullopt;
   bytes = bytes.substr(0, kHeaderBytes);
   const uint64_t checksum = DecodeFixed64(bytes.data() + kHeaderChecksumOffset);
-  if (bytes.substr(0, kLogMagic.size()) != kLogMagic) return std::nullopt;
+  if (bytes.substr(0, magic::kLog.size()) != magic::kLog) return std::nullopt;
   if (checksum != Checksum(bytes.substr(0, kHeaderChecksumOffset))) return std::nullopt;
   const auto field = [bytes](size_t at) { return DecodeFixed64(bytes.data() + at); };
   SegmentHeader header;
@@ -64,7 +64,7 @@ std::string Digits(uint64_t number) {
 }  // namespace
 
 std::string EncodeSegmentHeader(SegmentHeader* header) {
-  std::string copy(kLogMagic);
+  std::string copy(magic::kLog);
   AppendFixed32(&copy, header->format_version);
   AppendFixed32(&copy, 0);
   for (uint64_t field :
@@ -91,6 +91,7 @@ Result<HeaderCopies> DecodeSegmentHeader(std::string_view bytes) {
       DecodeHeaderCopy(bytes.substr(std::min<size_t>(bytes.size(), kHeaderCopyOffset)));
   copies.header = first ? first : second;
   copies.both_valid = first && second && first->checksum == second->checksum;
+  if (!copies.header && magic::IsPrerelease(bytes)) return magic::RefusePrerelease("the log");
   if (copies.header && copies.header->format_version > kFormatVersion) {
     return FailedPrecondition(
         "the log has format version " + std::to_string(copies.header->format_version) +

@@ -114,9 +114,9 @@ struct Recovered {
   uint64_t next_sequence = 1;
 };
 
-// Returns FAILED_PRECONDITION if the log belongs to another member or a newer version of Keel wrote
-// it, the disk's error if a file cannot be read, or the visitor's failure. `state` is the last
-// entry that the member's state has applied; it matters only if records are damaged.
+// Returns FAILED_PRECONDITION if the log belongs to another member or a build with another format
+// wrote it, the disk's error if a file cannot be read, or the visitor's failure. `state` is the
+// last entry that the member's state has applied; it matters only if records are damaged.
 [[nodiscard]] Result<Recovered> Recover(FileSystem* files, const LogOptions& options,
                                         LogVisitor* visitor, const Position& state = {});
 

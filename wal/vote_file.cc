@@ -8,6 +8,7 @@
 #include "base/checksum.h"
 #include "base/coding.h"
 #include "base/file_system.h"
+#include "base/magic.h"
 #include "base/mutant.h"
 #include "base/numbers.h"
 #include "wal/start_reads.h"
@@ -16,7 +17,6 @@ namespace keel::wal {
 
 namespace {
 
-constexpr std::string_view kVoteMagic = "KEELVOTE";
 constexpr uint32_t kVoteFormatVersion = 1;
 constexpr uint64_t kDamagedFlag = 1;
 constexpr uint64_t kHasLogFlag = 2;
@@ -63,6 +63,7 @@ Result<SlotsRead> ReadSlots(const ReadableFile& file, const std::string& path) {
     std::array<char, kVoteSlotBytes> buffer;
     const auto count = file.ReadAt(kVoteSlotOffsets[i], buffer);
     if (!count.ok()) return ExplainFailedRead(count.status(), path, kVoteSlotOffsets[i]);
+    if (magic::IsPrerelease({buffer.data(), *count})) return magic::RefusePrerelease(path);
     read.slots[i] = DecodeVoteSlot({buffer.data(), *count});
   }
   return read;
@@ -71,7 +72,7 @@ Result<SlotsRead> ReadSlots(const ReadableFile& file, const std::string& path) {
 }  // namespace
 
 std::string EncodeVoteSlot(const VoteSlot& slot) {
-  std::string bytes(kVoteMagic);
+  std::string bytes(magic::kVote);
   AppendFixed32(&bytes, slot.format_version);
   AppendFixed32(&bytes, 0);
   const uint64_t flags =
@@ -87,7 +88,7 @@ std::string EncodeVoteSlot(const VoteSlot& slot) {
 }
 
 std::optional<VoteSlot> DecodeVoteSlot(std::string_view bytes) {
-  if (bytes.size() < kVoteSlotBytes || bytes.substr(0, kVoteMagic.size()) != kVoteMagic) {
+  if (bytes.size() < kVoteSlotBytes || bytes.substr(0, magic::kVote.size()) != magic::kVote) {
     return std::nullopt;
   }
   const auto field = [bytes](size_t at) { return DecodeFixed64(bytes.data() + at); };
@@ -143,9 +144,6 @@ Result<std::unique_ptr<VoteFile>> VoteFile::Open(FileSystem* files, const Option
   }
   // An earlier start may have crashed before it made the name durable.
   KEEL_RETURN_IF_ERROR(SyncName(files, options.path));
-  // Earlier versions made a file of two slots.
-  KEEL_ASSIGN_OR_RETURN(const uint64_t size_bytes, file->SizeBytes());
-  if (size_bytes < kVoteFileBytes) KEEL_RETURN_IF_ERROR(file->Preallocate(kVoteFileBytes));
   std::unique_ptr<VoteFile> votes(new VoteFile(std::move(file), options));
   votes->save_count_ = newest->save_count;
   votes->slots_repaired_ =

@@ -56,7 +56,7 @@ class VoteFile {
   static Result<std::unique_ptr<VoteFile>> Create(FileSystem* files, const Options& options);
   // Opens the file of a member that has started before. Returns NOT_FOUND if it is missing,
   // DATA_LOSS if no slot is valid (the member must then be replaced), and FAILED_PRECONDITION
-  // if the file belongs to another member or a newer version of Keel wrote it. On return the new
+  // if the file belongs to another member or has another format. On return the new
   // boot count is durable, and all slots have the same record.
   static Result<std::unique_ptr<VoteFile>> Open(FileSystem* files, const Options& options);
 
@@ -67,8 +67,8 @@ class VoteFile {
   // Returns whether a write or sync has failed permanently. Nothing is written after that.
   [[nodiscard]] bool has_failed() const { return !failure_.ok(); }
   [[nodiscard]] const VoteRecord& record() const { return record_; }
-  // Returns how many slots could not be read at opening. If there are any, a crash tore a save or
-  // the file had only two slots, which is harmless, or the disk is failing.
+  // Returns how many slots could not be read at opening. If there are any, a crash tore a save,
+  // which is harmless, or the disk is failing.
   [[nodiscard]] int slots_repaired() const { return slots_repaired_; }
 
   // A term and the vote in it; the vote is none when only the term changes.
@@ -103,8 +103,7 @@ class VoteFile {
 // ---- the format, for readers of the file; docs/wal_format.md describes it ----
 
 inline constexpr size_t kVoteSlotBytes = 96;
-// Slots 0 and 2 are one pair, 1 and 3 the other. Earlier versions know only the first two slots,
-// and so find every save.
+// Slots 0 and 2 are one pair, 1 and 3 the other.
 inline constexpr uint64_t kVoteSlotOffsets[] = {0, 4096, 8192, 12288};
 inline constexpr uint64_t kVoteFileBytes = 16384;
 

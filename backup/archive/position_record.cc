@@ -5,13 +5,13 @@
 
 #include "backup/sealed_bytes.h"
 #include "base/coding.h"
+#include "base/magic.h"
 
 namespace keel::backup {
 
 namespace {
 
-constexpr std::string_view kTipMagic = "KEELTIP1";
-constexpr std::string_view kGapMagic = "KEELGAP1";
+constexpr uint32_t kPositionFormat = 1;
 
 struct PositionRecord {
   uint64_t cluster_id = 0;
@@ -19,39 +19,43 @@ struct PositionRecord {
   uint64_t time_ms = 0;
 };
 
-std::string EncodePositionRecord(std::string_view magic, const PositionRecord& record) {
-  std::string bytes(magic);
-  constexpr uint64_t kNoChain = 0;
+std::string EncodePositionRecord(std::string_view begin, const PositionRecord& record) {
+  std::string bytes(begin);
+  AppendFixed32(&bytes, kPositionFormat);
   for (const uint64_t number : {record.cluster_id, record.at.index.value(), record.at.term.value(),
-                                record.at.time_ms, kNoChain, record.time_ms}) {
+                                record.at.time_ms, record.time_ms}) {
     AppendFixed64(&bytes, number);
   }
   AppendChecksum(&bytes);
   return bytes;
 }
 
-// Returns nullopt if the bytes are damaged, or are a record with another magic.
-std::optional<PositionRecord> DecodePositionRecord(std::string_view magic, std::string_view bytes) {
+// Returns nullopt if the bytes are damaged, or are a record of another kind or format.
+std::optional<PositionRecord> DecodePositionRecord(std::string_view begin, std::string_view bytes) {
   const std::string_view body = WithoutChecksum(bytes);
-  uint64_t numbers[6] = {};
-  ByteReader reader(body.substr(std::min(body.size(), magic.size())));
+  uint32_t format = 0;
+  uint64_t numbers[5] = {};
+  ByteReader reader(body.substr(std::min(body.size(), begin.size())));
+  reader.ReadFixed32(&format);
   for (uint64_t& number : numbers) reader.ReadFixed64(&number);
-  if (!body.starts_with(magic) || !reader.AtEnd()) return std::nullopt;
+  if (!body.starts_with(begin) || format != kPositionFormat || !reader.AtEnd()) return std::nullopt;
   return PositionRecord{
       .cluster_id = numbers[0],
       .at = {.index = Index(numbers[1]), .term = Term(numbers[2]), .time_ms = numbers[3]},
-      .time_ms = numbers[5]};
+      .time_ms = numbers[4]};
 }
 
 }  // namespace
 
 std::string EncodeTip(const Tip& tip) {
   return EncodePositionRecord(
-      kTipMagic, {.cluster_id = tip.cluster_id, .at = tip.at, .time_ms = tip.whole_until_ms});
+      magic::kArchiveTip,
+      {.cluster_id = tip.cluster_id, .at = tip.at, .time_ms = tip.whole_until_ms});
 }
 
 Result<Tip> DecodeTip(std::string_view bytes) {
-  const auto record = DecodePositionRecord(kTipMagic, bytes);
+  if (magic::IsPrerelease(bytes)) return magic::RefusePrerelease("the archive");
+  const auto record = DecodePositionRecord(magic::kArchiveTip, bytes);
   if (!record) {
     return DataLoss("the tip is damaged; everything in the segments can still be restored");
   }
@@ -60,11 +64,13 @@ Result<Tip> DecodeTip(std::string_view bytes) {
 
 std::string EncodeGapNote(const GapNote& note) {
   return EncodePositionRecord(
-      kGapMagic, {.cluster_id = note.cluster_id, .at = note.behind, .time_ms = note.noted_ms});
+      magic::kArchiveGap,
+      {.cluster_id = note.cluster_id, .at = note.behind, .time_ms = note.noted_ms});
 }
 
 Result<GapNote> DecodeGapNote(std::string_view bytes) {
-  const auto record = DecodePositionRecord(kGapMagic, bytes);
+  if (magic::IsPrerelease(bytes)) return magic::RefusePrerelease("the archive");
+  const auto record = DecodePositionRecord(magic::kArchiveGap, bytes);
   if (!record)
     return DataLoss("the gap note is damaged; no restore needs it, so it can be deleted");
   return GapNote{

@@ -12,7 +12,7 @@ namespace keel::backup {
 
 namespace {
 
-// Masks for the chain hashes that an encrypted segment stores (SegmentHeader::masks_chain).
+// Masks for the chain hashes that an encrypted segment stores (SegmentHeader::is_encrypted).
 struct ChainMasks {
   uint64_t before = 0;  // for the header
   uint64_t behind = 0;  // for the trailer
@@ -77,7 +77,7 @@ Result<Segment> Open(const SegmentBytes& file) {
                                                   .is_encrypted = segment.header.is_encrypted,
                                                   .salt = segment.header.salt,
                                                   .key_check = segment.header.key_check}));
-  if (segment.header.masks_chain) {
+  if (segment.header.is_encrypted) {
     const ChainMasks masks = MasksOf(*start.cipher);
     segment.header.previous.chain ^= masks.before;
     segment.trailer.last.chain ^= masks.behind;
@@ -98,8 +98,7 @@ Result<SealedSegment> SealSegment(const SegmentDraft& draft, const std::string& 
                        .previous = draft.previous,
                        .begins_chain = draft.begins_chain,
                        .written_ms = draft.written_ms,
-                       .is_encrypted = !key.empty(),
-                       .masks_chain = !key.empty()};
+                       .is_encrypted = !key.empty()};
   ChainStart start;
   ChainMasks masks;
   if (header.is_encrypted) {

@@ -7,20 +7,13 @@
 #include "backup/sealed_bytes.h"
 #include "base/check.h"
 #include "base/checksum.h"
+#include "base/magic.h"
 
 namespace keel::backup {
 
 namespace {
 
-constexpr std::string_view kSegmentTrailerMagic = "KEELSEAL";
 constexpr uint8_t kBeginsChain = 1;
-// Like kAes256Gcm, but the chain hashes in header and trailer are also masked.
-constexpr uint8_t kAes256GcmMasked = 2;
-
-uint8_t EncryptionOf(const SegmentHeader& header) {
-  if (!header.is_encrypted) return 0;
-  return header.masks_chain ? kAes256GcmMasked : kAes256Gcm;
-}
 
 void AppendPosition(std::string* out, const ArchivePosition& at) {
   for (const uint64_t number : {at.index.value(), at.term.value(), at.time_ms, at.chain}) {
@@ -80,10 +73,10 @@ bool ReadArchivedEntry(ByteReader* reader, ArchivedEntry* entry) {
 }
 
 std::string EncodeSegmentHeader(const SegmentHeader& header) {
-  std::string bytes(kSegmentMagic);
+  std::string bytes(magic::kArchiveSegment);
   AppendFixed32(&bytes, kSegmentFormat);
   bytes.push_back(static_cast<char>(kZstd));
-  bytes.push_back(static_cast<char>(EncryptionOf(header)));
+  bytes.push_back(static_cast<char>(header.is_encrypted ? kAes256Gcm : 0));
   bytes.push_back(static_cast<char>(header.begins_chain ? kBeginsChain : 0));
   bytes.push_back(static_cast<char>(kArchiveLevel));
   AppendFixed64(&bytes, header.cluster_id);
@@ -100,10 +93,12 @@ std::string EncodeSegmentHeader(const SegmentHeader& header) {
 }
 
 Result<SegmentHeader> DecodeSegmentHeader(std::string_view bytes) {
+  if (magic::IsPrerelease(bytes)) return magic::RefusePrerelease("the archive");
   if (bytes.size() < kSegmentHeaderBytes) return DataLoss("it is cut off within its header");
   const std::string_view body = WithoutChecksum(bytes.substr(0, kSegmentHeaderBytes));
-  if (body.empty() || !body.starts_with(kSegmentMagic)) return DataLoss("its header is damaged");
-  ByteReader reader(body.substr(kSegmentMagic.size()));
+  if (body.empty() || !body.starts_with(magic::kArchiveSegment))
+    return DataLoss("its header is damaged");
+  ByteReader reader(body.substr(magic::kArchiveSegment.size()));
   uint32_t format = 0;
   uint8_t bits[4] = {};  // compression, encryption, flags, level
   SegmentHeader header;
@@ -116,7 +111,7 @@ Result<SegmentHeader> DecodeSegmentHeader(std::string_view bytes) {
         ", level " + std::to_string(kArchiveLevel) +
         ": use the version that wrote the file, or a newer one");
   }
-  if (bits[0] != kZstd || bits[1] > kAes256GcmMasked || bits[2] > kBeginsChain) {
+  if (bits[0] != kZstd || bits[1] > kAes256Gcm || bits[2] > kBeginsChain) {
     return FailedPrecondition(
         "its compression or encryption is unknown: use the version of Keel that wrote the file, or "
         "a newer one");
@@ -129,7 +124,6 @@ Result<SegmentHeader> DecodeSegmentHeader(std::string_view bytes) {
   reader.ReadBytes(kSaltBytes, &salt);
   reader.ReadFixed32(&header.key_check);
   header.is_encrypted = bits[1] != 0;
-  header.masks_chain = bits[1] == kAes256GcmMasked;
   header.begins_chain = bits[2] == kBeginsChain;
   if (header.is_encrypted) header.salt = salt;
   return header;
@@ -140,7 +134,7 @@ uint64_t SegmentChainSeed(std::string_view header_bytes) {
 }
 
 std::string EncodeSegmentTrailer(const SegmentTrailer& trailer) {
-  std::string bytes(kSegmentTrailerMagic);
+  std::string bytes(magic::kArchiveTrailer);
   for (const uint64_t number :
        {trailer.blocks, trailer.raw_bytes, trailer.entries, trailer.first_time_ms}) {
     AppendFixed64(&bytes, number);
@@ -157,10 +151,11 @@ std::string EncodeSegmentTrailer(const SegmentTrailer& trailer) {
 
 Result<SegmentTrailer> DecodeSegmentTrailer(std::string_view bytes) {
   const Status cut = DataLoss("it is cut off, or its end is damaged");
-  if (bytes.size() != kSegmentTrailerBytes || !bytes.starts_with(kSegmentTrailerMagic)) return cut;
+  if (bytes.size() != kSegmentTrailerBytes || !bytes.starts_with(magic::kArchiveTrailer))
+    return cut;
   const std::string_view body = WithoutChecksum(bytes);
   if (body.empty()) return cut;
-  ByteReader reader(body.substr(kSegmentTrailerMagic.size()));
+  ByteReader reader(body.substr(magic::kArchiveTrailer.size()));
   SegmentTrailer trailer;
   for (uint64_t* number :
        {&trailer.blocks, &trailer.raw_bytes, &trailer.entries, &trailer.first_time_ms}) {

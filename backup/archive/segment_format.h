@@ -22,7 +22,6 @@ namespace keel::backup {
 inline constexpr uint32_t kSegmentFormat = 1;
 // The version of the commands' encoding and effects. Readers refuse greater levels than they know.
 inline constexpr uint8_t kArchiveLevel = 1;
-inline constexpr std::string_view kSegmentMagic = "KEELARCH";
 inline constexpr size_t kSegmentHeaderBytes = 128;
 inline constexpr size_t kSegmentTrailerBytes = 136;
 
@@ -58,18 +57,17 @@ struct SegmentHeader {
   ArchivePosition previous;   // the position before its first entry
   bool begins_chain = false;  // the segment follows a base, so it needs no earlier segment
   uint64_t written_ms = 0;
+  // An encrypted segment also masks its two chain hashes with the file's key. They are computed
+  // from the entries, so an attacker could otherwise use them to check a guess of an entry's
+  // content.
   bool is_encrypted = false;
-  // Whether the two chain hashes are masked with the file's key. The hashes are computed from the
-  // entries, so an attacker could use an unmasked one to check a guess of an entry's content.
-  // Encrypted segments of older versions have unmasked hashes.
-  bool masks_chain = false;
   std::string salt;  // kSaltBytes bytes; empty unless encrypted
   uint32_t key_check = 0;
 
   friend bool operator==(const SegmentHeader&, const SegmentHeader&) = default;
 };
 [[nodiscard]] std::string EncodeSegmentHeader(const SegmentHeader& header);
-// Returns FAILED_PRECONDITION for a format or level of a newer version of Keel, and DATA_LOSS for
+// Returns FAILED_PRECONDITION for another format or a newer level, and DATA_LOSS for
 // damage.
 [[nodiscard]] Result<SegmentHeader> DecodeSegmentHeader(std::string_view bytes);
 [[nodiscard]] uint64_t SegmentChainSeed(std::string_view header_bytes);

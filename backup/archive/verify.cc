@@ -8,8 +8,8 @@
 
 #include "backup/archive/archive_reader.h"
 #include "backup/archive/position_record.h"
-#include "backup/chunk_source.h"
 #include "backup/snapshot_check.h"
+#include "backup/snapshot_reader.h"
 
 namespace keel::backup {
 
@@ -243,16 +243,15 @@ Result<BaseFindings> CheckBase(const VerifyOptions& options, const BaseObject& b
   KEEL_ASSIGN_OR_RETURN(const std::string path, options.store->Fetch(base.name));
   KEEL_ASSIGN_OR_RETURN(
       const auto source,
-      OpenSnapshotFile({.files = options.files, .path = path, .key = options.key}));
+      SnapshotFileReader::Open({.files = options.files, .path = path, .key = options.key}));
   const auto found = CheckSnapshot(source.get(), nullptr);
   if (!found.ok()) {
     return found.status().code() == Code::kDataLoss ? found.status().WithContext(base.name)
                                                     : found.status();
   }
   const kv::StoreState& state = found->state;
-  if (source->summary().is_stream || state.applied != base.index ||
-      state.applied_term != base.term || state.revision != base.revision ||
-      state.log_time_ms != base.time_ms) {
+  if (state.applied != base.index || state.applied_term != base.term ||
+      state.revision != base.revision || state.log_time_ms != base.time_ms) {
     return DataLoss(base.name + ": it holds another state than its name says");
   }
   return BaseFindings{.cluster_id = source->summary().cluster_id, .chain_hash = state.chain_hash};

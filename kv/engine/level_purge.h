@@ -15,9 +15,11 @@
 #include <string>
 #include <utility>
 
+#include "base/magic.h"
+
 namespace keel::kv {
 
-// LevelDB's own order of keys, under its own name.
+// LevelDB's own order of keys. Its name identifies the format of the store.
 class CountingComparator final : public leveldb::Comparator {
  public:
   // Returns the number of comparisons on this thread so far.
@@ -27,7 +29,7 @@ class CountingComparator final : public leveldb::Comparator {
     ++count_;
     return a.compare(b);
   }
-  const char* Name() const override { return plain_->Name(); }
+  const char* Name() const override { return magic::kStore; }
   void FindShortestSeparator(std::string* start, const leveldb::Slice& limit) const override {
     plain_->FindShortestSeparator(start, limit);
   }

@@ -5,6 +5,7 @@
 #include <optional>
 
 #include "base/coding.h"
+#include "base/magic.h"
 #include "base/mutant.h"
 #include "base/numbers.h"
 #include "kv/engine/level_log.h"
@@ -132,6 +133,14 @@ Status CheckLogs(FileSystem* files, const std::string& directory, const Listing&
   return Status::Ok();
 }
 
+Status CheckStoreFormat(const std::string& directory, const Manifest& manifest) {
+  if (manifest.comparator == magic::kStore) return {};
+  if (manifest.comparator.starts_with("leveldb.")) return magic::RefusePrerelease(directory);
+  return FailedPrecondition(directory + " has the format " + manifest.comparator +
+                            ", but this version of Keel reads only " + magic::kStore +
+                            ": run the version that wrote it");
+}
+
 // LevelDB writes the first MANIFEST and then CURRENT. A crash between the two leaves no data.
 Result<LevelRepair> StartAfresh(FileSystem* files, const std::string& directory,
                                 const Listing& listing) {
@@ -180,6 +189,7 @@ Result<LevelRepair> PrepareLevelDirectory(FileSystem* files, const std::string& 
   for (const std::string& edit : edits) {
     if (!manifest.Apply(edit)) return Damage(manifest_path, 0, "a record cannot be decoded");
   }
+  KEEL_RETURN_IF_ERROR(CheckStoreFormat(directory, manifest));
   for (const auto& [number, table] : manifest.tables) {
     if (std::ranges::binary_search(names, TableName(number))) continue;
     return Damage(manifest_path, 0, "its table " + TableName(number) + " is missing");

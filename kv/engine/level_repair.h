@@ -7,6 +7,7 @@
 // - The logs to be replayed must follow the tables and one another by sequence number. Otherwise a
 //   truncated MANIFEST would silently lose a flushed log.
 // - A directory with data but without CURRENT is damaged, not new.
+// A store of another format is refused with FAILED_PRECONDITION, and stays as it is.
 // The truncated records were never reported as durable, so the Raft log still has their entries. If
 // the disk has lost durable records too, the lower applied index reveals this when the member
 // compares it with the Raft log. The function blocks; one caller uses it before the database is

@@ -1,5 +1,4 @@
-// The replicated state: the result of applying the log's commands, stored in an
-// engine.
+// The replicated state: the result of applying the log's commands, stored in an engine.
 //
 // The state changes only through Apply. Each call applies a run of entries and writes one batch to
 // the engine (rarely more, but always whole entries). The batch also contains the applied index and

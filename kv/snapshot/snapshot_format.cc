@@ -2,6 +2,7 @@
 
 #include "base/checksum.h"
 #include "base/coding.h"
+#include "base/magic.h"
 
 namespace keel::kv {
 
@@ -9,6 +10,9 @@ namespace {
 
 // The checksum follows the length.
 constexpr size_t kChunkSumOffset = 4;
+// Development builds began a snapshot with the kind of the chunk and a version, without a magic
+// number.
+constexpr std::string_view kPrereleaseHeader = "\x01\x01";
 
 bool DecodeBody(std::string_view bytes, ChunkBody* body) {
   ByteReader reader(bytes);
@@ -17,10 +21,13 @@ bool DecodeBody(std::string_view bytes, ChunkBody* body) {
   body->kind = static_cast<ChunkBody::Kind>(kind);
   switch (body->kind) {
     case ChunkBody::Kind::kHeader: {
+      std::string_view begin;
       uint8_t format = 0;
       uint64_t applied = 0;
       uint64_t term = 0;
       uint64_t revision = 0;
+      reader.ReadBytes(magic::kSnapshotChunks.size(), &begin);
+      if (begin != magic::kSnapshotChunks) return false;
       if (!reader.ReadByte(&format) || format != kSnapshotFormat) return false;
       reader.ReadVarint64(&applied);
       reader.ReadVarint64(&term);
@@ -73,13 +80,14 @@ Status OpenChunk(std::string_view chunk, uint64_t* chain, ChunkBody* body) {
     return DataLoss("invalid snapshot chunk: it has " + std::to_string(chunk.size()) + " bytes");
   }
   const std::string_view bytes = chunk.substr(kChunkHeaderBytes);
-  if (DecodeFixed32(chunk.data()) != bytes.size()) {
+  if (!IsOneChunk(chunk)) {
     return DataLoss("a snapshot chunk's length does not match its bytes");
   }
   const uint64_t checksum = Checksum(bytes, *chain);
   if (DecodeFixed64(chunk.data() + kChunkSumOffset) != checksum) {
     return DataLoss("a snapshot chunk is damaged, missing or out of order");
   }
+  if (bytes.starts_with(kPrereleaseHeader)) return magic::RefusePrerelease("the snapshot");
   if (!DecodeBody(bytes, body)) return DataLoss("a snapshot chunk cannot be decoded");
   *chain = checksum;
   return Status::Ok();
@@ -88,6 +96,7 @@ Status OpenChunk(std::string_view chunk, uint64_t* chain, ChunkBody* body) {
 std::string EncodeHeaderBody(const SnapshotHeader& header) {
   std::string body;
   body.push_back(static_cast<char>(ChunkBody::Kind::kHeader));
+  body.append(magic::kSnapshotChunks);
   body.push_back(static_cast<char>(kSnapshotFormat));
   AppendVarint64(&body, header.applied.value());
   AppendVarint64(&body, header.applied_term.value());

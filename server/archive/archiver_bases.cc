@@ -63,6 +63,8 @@ Status Archiver::Resume(const ArchiveSource::SourceStatus& source_status) {
 Status Archiver::CheckNewestBase(const backup::BaseObject& base) {
   KEEL_ASSIGN_OR_RETURN(const std::string path, environment_.store->Fetch(base.name));
   const auto header = backup::ReadFileHeader(environment_.files, path);
+  // A damaged base is replaced by a newer one, but an archive of another format is left alone.
+  if (header.status().code() == Code::kFailedPrecondition) return header.status().WithContext(path);
   if (header.ok()) {
     const auto cipher = backup::OpenCipher({.file = base.name,
                                             .key = options_.key,
@@ -93,6 +95,8 @@ Result<std::optional<ArchivePosition>> Archiver::FindEnd(const Catalogue& catalo
   KEEL_RETURN_IF_ERROR(environment_.store->Settle(ends));
   if (!has_last) return std::optional<ArchivePosition>();
   KEEL_ASSIGN_OR_RETURN(const std::string bytes, environment_.store->Get(last->name));
+  const Status header = backup::DecodeSegmentHeader(bytes).status();
+  if (header.code() == Code::kFailedPrecondition) return header.WithContext(last->name);
   const auto segment =
       backup::OpenSegment({.name = last->name, .bytes = bytes, .key = options_.key});
   if (segment.status().code() == Code::kFailedPrecondition) {

@@ -7,9 +7,8 @@
 // as long as the voters that are silent or have a wrong clock are a minority, and it is never too
 // late as long as those with a wrong clock are a minority. A time that is too early corrects
 // itself: the log's time stands still until the clocks have caught up. A time that is too late
-// could not be corrected, because the log's time never goes back. Voters of older versions do not
-// send their clocks; a leader that knows no other clock uses its own. So does one whose clock is
-// within half a second of the median.
+// could not be corrected, because the log's time never goes back. A leader that knows no other
+// clock uses its own. So does one whose clock is within half a second of the median.
 //
 // The class does no I/O and belongs to the node role.
 #pragma once

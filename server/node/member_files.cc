@@ -7,23 +7,27 @@
 #include "base/checksum.h"
 #include "base/coding.h"
 #include "base/file_system.h"
+#include "base/magic.h"
+#include "base/numbers.h"
 
 namespace keel::node {
 
 namespace {
 
-constexpr std::string_view kMagic = "keel member\n";
 constexpr uint8_t kRecordFormat = 1;
 constexpr uint64_t kRecordBytesMax = uint64_t{16} << 20;
-constexpr std::string_view kVersionPrefix = "keel ";
+constexpr uint64_t kDirectoryFormat = 1;
+constexpr std::string_view kPrereleaseVersionPrefix = "keel ";
 
 // The files that an interrupted first start may leave behind, and the first bytes of each.
 constexpr std::pair<std::string_view, std::string_view> kUnfinishedFiles[] = {
-    {"member", kMagic},
-    {"member.new", kMagic},
-    {"vote", "KEELVOTE"},
-    {"vote.new", "KEELVOTE"},
-    {"VERSION.new", kVersionPrefix}};
+    {"member", magic::kMember},
+    {"member.new", magic::kMember},
+    {"vote", magic::kVote},
+    {"vote.new", magic::kVote},
+    {"VERSION.new", magic::kDirectory}};
+
+std::string VersionPrefix() { return std::string(magic::kDirectory) + " "; }
 
 bool IsPartOfUnfinished(const std::string& name) {
   if (name == "LOCK" || name == "kv" || name == "lost+found") return true;
@@ -38,26 +42,26 @@ Status SyncParentOf(FileSystem* files, const std::string& directory) {
   return synced.code() == Code::kPermissionDenied ? Status() : synced;
 }
 
-Result<uint64_t> ParseLayout(const std::string& version, const std::string& directory) {
-  uint64_t number = 0;
-  for (const char digit : version.substr(std::min(kVersionPrefix.size(), version.size()))) {
-    if (digit >= '0' && digit <= '9' && number < 1'000'000) number = number * 10 + (digit - '0');
+Status CheckDirectoryFormat(std::string_view version, const std::string& directory) {
+  if (version.starts_with(kPrereleaseVersionPrefix)) return magic::RefusePrerelease(directory);
+  std::optional<uint64_t> format;
+  if (version.starts_with(VersionPrefix()) && version.ends_with('\n')) {
+    version.remove_suffix(1);
+    format = ParseNumber<uint64_t>(version.substr(VersionPrefix().size()));
   }
-  if (!version.starts_with(kVersionPrefix) || number == 0) {
+  if (format.value_or(0) == 0) {
     return DataLoss(directory +
                     "/VERSION is damaged: replace this member (keelctl member replace)");
   }
-  if (number > kLayoutVersion) {
-    return FailedPrecondition(directory + " has layout " + std::to_string(number) +
-                              ", but this version of Keel supports only layouts up to " +
-                              std::to_string(kLayoutVersion) +
-                              ": run the newer version that wrote it");
-  }
-  return number;
+  if (*format <= kDirectoryFormat) return {};
+  return FailedPrecondition(directory + " has format " + std::to_string(*format) +
+                            ", but this version of Keel reads only up to " +
+                            std::to_string(kDirectoryFormat) +
+                            ": run the newer version that wrote it");
 }
 
 std::string EncodeMemberRecord(const MemberRecord& record) {
-  std::string bytes(kMagic);
+  std::string bytes(magic::kMember);
   bytes.push_back(static_cast<char>(kRecordFormat));
   AppendVarint64(&bytes, record.member.value());
   bytes.push_back(static_cast<char>(record.phase));
@@ -75,11 +79,11 @@ std::string EncodeMemberRecord(const MemberRecord& record) {
 }
 
 std::optional<MemberRecord> DecodeMemberRecord(std::string_view bytes) {
-  if (bytes.size() < kMagic.size() + 8) return std::nullopt;
+  if (bytes.size() < magic::kMember.size() + 8) return std::nullopt;
   const std::string_view body = bytes.substr(0, bytes.size() - 8);
   if (DecodeFixed64(bytes.data() + body.size()) != Checksum(body)) return std::nullopt;
   ByteReader reader(body);
-  std::string_view magic;
+  std::string_view begin;
   uint8_t format = 0;
   uint64_t member = 0;
   uint8_t phase = 0;
@@ -88,7 +92,7 @@ std::optional<MemberRecord> DecodeMemberRecord(std::string_view bytes) {
   uint64_t term = 0;
   std::string_view config;
   MemberRecord record;
-  reader.ReadBytes(kMagic.size(), &magic);
+  reader.ReadBytes(magic::kMember.size(), &begin);
   reader.ReadByte(&format);
   reader.ReadVarint64(&member);
   reader.ReadByte(&phase);
@@ -103,7 +107,7 @@ std::optional<MemberRecord> DecodeMemberRecord(std::string_view bytes) {
     reader.ReadVarint64(&term);
     record.voided.push_back({Index(index), Term(term)});
   }
-  if (!reader.AtEnd() || magic != kMagic || format != kRecordFormat || member == 0) {
+  if (!reader.AtEnd() || begin != magic::kMember || format != kRecordFormat || member == 0) {
     return std::nullopt;
   }
   if (phase < static_cast<uint8_t>(MemberPhase::kNew) ||
@@ -123,7 +127,7 @@ Result<std::unique_ptr<MemberFiles>> MemberFiles::Open(FileSystem* files, const 
   if (!made.ok() && made.code() != Code::kAlreadyExists) return made;
   // Check this before creating anything in the directory, even the lock file.
   KEEL_ASSIGN_OR_RETURN(const bool was_made, files->Exists(opened->PathOf("VERSION")));
-  if (!was_made) KEEL_RETURN_IF_ERROR(opened->CheckUnfinished());
+  KEEL_RETURN_IF_ERROR(was_made ? opened->CheckFormat() : opened->CheckUnfinished());
   Result<std::unique_ptr<FileLock>> lock = files->Lock(opened->PathOf("LOCK"));
   if (!lock.ok()) {
     return lock.status().WithContext("another process uses the data directory " +
@@ -179,7 +183,7 @@ Status MemberFiles::Erase() {
 }
 
 Status MemberFiles::WriteVersion() {
-  return Replace("VERSION", std::string(kVersionPrefix) + std::to_string(kLayoutVersion) + "\n");
+  return Replace("VERSION", VersionPrefix() + std::to_string(kDirectoryFormat) + "\n");
 }
 
 Status MemberFiles::CheckUnfinished() {
@@ -205,9 +209,9 @@ Status MemberFiles::CheckUnfinished() {
   }
   const auto foreign = std::find_if_not(names.begin(), names.end(), IsPartOfUnfinished);
   if (foreign != names.end()) return refuse(*foreign + " and no VERSION");
-  for (const auto& [name, magic] : kUnfinishedFiles) {
+  for (const auto& [name, begin] : kUnfinishedFiles) {
     if (std::find(names.begin(), names.end(), name) == names.end()) continue;
-    KEEL_ASSIGN_OR_RETURN(const bool is_keel_file, IsWrittenByKeel(std::string(name), magic));
+    KEEL_ASSIGN_OR_RETURN(const bool is_keel_file, IsWrittenByKeel(std::string(name), begin));
     if (!is_keel_file)
       return refuse("a file \"" + std::string(name) + "\" that Keel did not write");
   }
@@ -215,26 +219,30 @@ Status MemberFiles::CheckUnfinished() {
 }
 
 // After a crash, the file may contain any part of the new bytes, and zeros in place of the rest.
-Result<bool> MemberFiles::IsWrittenByKeel(const std::string& name, std::string_view magic) {
+Result<bool> MemberFiles::IsWrittenByKeel(const std::string& name, std::string_view begin) {
   KEEL_ASSIGN_OR_RETURN(const std::string bytes, Read(name));
-  for (size_t i = 0; i < std::min(bytes.size(), magic.size()); ++i) {
-    if (bytes[i] != magic[i] && bytes[i] != '\0') return false;
+  for (size_t i = 0; i < std::min(bytes.size(), begin.size()); ++i) {
+    if (bytes[i] != begin[i] && bytes[i] != '\0') return false;
   }
   return true;
 }
 
 Status MemberFiles::ClearUnfinished() {
   KEEL_RETURN_IF_ERROR(CheckUnfinished());
-  for (const auto& [name, magic] : kUnfinishedFiles) {
+  for (const auto& [name, begin] : kUnfinishedFiles) {
     const Status removed = files_->Remove(PathOf(std::string(name)));
     if (!removed.ok() && removed.code() != Code::kNotFound) return removed;
   }
   return files_->SyncDirectory(options_.directory);
 }
 
-Status MemberFiles::Load() {
+Status MemberFiles::CheckFormat() {
   KEEL_ASSIGN_OR_RETURN(const std::string version, Read("VERSION"));
-  KEEL_ASSIGN_OR_RETURN(const uint64_t number, ParseLayout(version, options_.directory));
+  return CheckDirectoryFormat(version, options_.directory);
+}
+
+Status MemberFiles::Load() {
+  KEEL_RETURN_IF_ERROR(CheckFormat());
   KEEL_ASSIGN_OR_RETURN(const std::string bytes, Read("member"));
   const std::optional<MemberRecord> record = DecodeMemberRecord(bytes);
   if (!record.has_value()) {

@@ -1,6 +1,6 @@
 // A member's data directory: the member's identity, and the paths of its log and its state.
 //
-//   VERSION   the layout's number; written last at the first start, read first at every other
+//   VERSION   the directory's format; written last at the first start, read first at every other
 //   LOCK      held while a node runs on the directory
 //   member    the member record below, replaced as a whole
 //   vote      term and vote (wal/vote_file.h), and the count of the member's starts
@@ -20,6 +20,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "base/file_system.h"
@@ -29,8 +30,6 @@
 
 namespace keel::node {
 
-// Layout 2 added the value files, and layout 3 the compression of LevelDB's log.
-inline constexpr uint32_t kLayoutVersion = 3;
 inline constexpr char kRestoringName[] = "restoring";
 
 // How far the member has come in joining a cluster.
@@ -62,9 +61,9 @@ struct MemberRecord {
 // user may not read the parent: somebody else has created the directory then.
 [[nodiscard]] Status SyncParentOf(FileSystem* files, const std::string& directory);
 
-// Returns the layout's number in the text of the file VERSION, unless it is damaged or too new.
-[[nodiscard]] Result<uint64_t> ParseLayout(const std::string& version,
-                                           const std::string& directory);
+// Checks `version`, the text of the file VERSION. Returns FAILED_PRECONDITION if the directory has
+// another format, and DATA_LOSS if the text is damaged.
+[[nodiscard]] Status CheckDirectoryFormat(std::string_view version, const std::string& directory);
 
 [[nodiscard]] std::string EncodeMemberRecord(const MemberRecord& record);
 [[nodiscard]] std::optional<MemberRecord> DecodeMemberRecord(std::string_view bytes);
@@ -80,7 +79,7 @@ class MemberFiles {
     uint64_t wall_ms = 0;
   };
   // Opens a member's directory, or creates one. Returns FAILED_PRECONDITION if the directory
-  // contains something else, a newer layout, or a member of another cluster; UNAVAILABLE if another
+  // contains something else, another format, or a member of another cluster; UNAVAILABLE if another
   // node uses it; DATA_LOSS if the member record or the vote is damaged.
   [[nodiscard]] static Result<std::unique_ptr<MemberFiles>> Open(FileSystem* files,
                                                                  const Options& options);
@@ -114,7 +113,8 @@ class MemberFiles {
   // start leaves behind.
   [[nodiscard]] Status CheckUnfinished();
   [[nodiscard]] Status ClearUnfinished();
-  [[nodiscard]] Result<bool> IsWrittenByKeel(const std::string& name, std::string_view magic);
+  [[nodiscard]] Result<bool> IsWrittenByKeel(const std::string& name, std::string_view begin);
+  [[nodiscard]] Status CheckFormat();
   [[nodiscard]] Status Load();
   [[nodiscard]] Status WriteVersion();
   [[nodiscard]] Status Replace(const std::string& name, const std::string& bytes);

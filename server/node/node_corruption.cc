@@ -43,8 +43,7 @@ void Node::RaiseCorrupt() {
 }
 
 // A removed member cannot clear its alarms itself, so writes would go on failing. The leader
-// proposes it as an entry of its own. If members cleared the alarms while they apply the removal,
-// their states would differ from those of members of an earlier version.
+// proposes it as an entry of its own.
 void Node::ClearAlarmsOfRemoved(const kv::Alarms::Raised& raised) {
   if (raised.empty()) return;
   const std::shared_ptr<const raft::Config> config = core_->configs().At(core_->commit());

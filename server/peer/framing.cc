@@ -5,6 +5,7 @@
 
 #include "base/checksum.h"
 #include "base/coding.h"
+#include "base/magic.h"
 
 namespace keel::peers {
 
@@ -21,8 +22,13 @@ bool FillTo(size_t size_bytes, std::string_view* from, std::string* to) {
   return to->size() == size_bytes;
 }
 
-uint64_t SeedOf(FrameKind kind, size_t body_bytes) {
+// Development builds seeded the checksum with this number alone.
+uint64_t LengthAndKind(FrameKind kind, size_t body_bytes) {
   return (uint64_t{body_bytes} << 8) | static_cast<uint64_t>(kind);
+}
+
+uint64_t SeedOf(FrameKind kind, size_t body_bytes) {
+  return DecodeFixed64(magic::kPeerFrames.data()) ^ LengthAndKind(kind, body_bytes);
 }
 
 uint32_t ChecksumOf(FrameKind kind, std::string_view body) {
@@ -90,7 +96,13 @@ Status FrameReader::ReadHeader(std::string_view* bytes) {
 Status FrameReader::ReadBody(std::string_view* bytes) {
   if (!FillTo(DecodeFixed32(header_.data()), bytes, &body_)) return {};
   const auto kind = static_cast<FrameKind>(header_[4]);
-  if (DecodeFixed32(header_.data() + 5) != ChecksumOf(kind, body_)) {
+  if (const uint32_t stored = DecodeFixed32(header_.data() + 5);
+      stored != ChecksumOf(kind, body_)) {
+    if (stored == Checksum32(body_, LengthAndKind(kind, body_.size()))) {
+      return FailedPrecondition(
+          "the peer runs a build from before Keel's first release, with another protocol: install "
+          "the same release on all members");
+    }
     return DataLoss("the peer sent a frame with a wrong checksum");
   }
   // A body above the reserved size has grown in steps, and nobody would count the unused memory.

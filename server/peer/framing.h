@@ -3,9 +3,10 @@
 //   length of the body (fixed32) | kind (one byte) | checksum of the other three (fixed32) | body
 //
 // The checksum detects errors that TCP's own checksum misses, and data that does not come from a
-// member. After an invalid frame, the connection ends. A reader copies each body once, into memory
-// of its own that decoded messages can share. It holds at most one incomplete body, within a size
-// limit. The class belongs to a session and runs on its executor.
+// member: its seed has the protocol's magic number. After an invalid frame, the connection ends. A
+// reader copies each body once, into memory of its own that decoded messages can share. It holds at
+// most one incomplete body, within a size limit. The class belongs to a session and runs on its
+// executor.
 #pragma once
 
 #include <cstddef>

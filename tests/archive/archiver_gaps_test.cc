@@ -141,7 +141,7 @@ TEST_F(ArchiverTest, ABaseAfterDeletedEntriesDoesNotHideTheGap) {
   PutFor(19'000);
   const Index shipped = leader().archiver.counts().shipped;
   PutFor(6'000);
-  // Older versions could write a base, and die before they wrote the entries that lead to it.
+  // The archive has a base, but has lost the entries that lead to it.
   for (const auto& segment : backup::Catalogue::Of(leader().store.List().value()).segments) {
     ASSERT_TRUE(segment.first <= shipped || leader().store.Remove(segment.name).ok());
   }

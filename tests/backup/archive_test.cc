@@ -385,32 +385,5 @@ TEST_F(ArchiveTest, AnEncryptedArchiveShowsNoHashOfItsEntries) {
   }
 }
 
-TEST_F(ArchiveTest, ReadsOlderEncryptedSegmentsWithPlainHashes) {
-  const ArchivedEntry entry{.term = Term(1), .time_ms = 2, .payload = "value"};
-  SegmentHeader header{.is_encrypted = true, .salt = std::string(kSaltBytes, 's')};
-  auto cipher = std::make_unique<Cipher>(Cipher::Options{.key = kArchiveKey, .salt = header.salt});
-  header.key_check = cipher->key_check();
-  std::string bytes = EncodeSegmentHeader(header);
-  BlockSealer sealer({.seed = SegmentChainSeed(bytes), .cipher = std::move(cipher)});
-  std::string raw;
-  AppendArchivedEntry(&raw, entry);
-  bytes += sealer.Seal(raw);
-  ArchivePosition last;
-  Advance(entry, &last);
-  Sha256 sum;
-  sum.Add(bytes);
-  bytes += EncodeSegmentTrailer({.blocks = 1,
-                                 .raw_bytes = raw.size(),
-                                 .entries = 1,
-                                 .first_time_ms = entry.time_ms,
-                                 .last = last,
-                                 .file_bytes = bytes.size() + kSegmentTrailerBytes,
-                                 .block_chain = sealer.chain(),
-                                 .sum = sum.Finish()});
-  const auto opened = OpenSegment({.name = "s", .bytes = bytes, .key = kArchiveKey});
-  ASSERT_TRUE(opened.ok()) << opened.status();
-  EXPECT_THAT(opened->entries, ElementsAre(entry));
-}
-
 }  // namespace
 }  // namespace keel::backup

@@ -6,9 +6,9 @@
 #include <string_view>
 #include <vector>
 
-#include "backup/chunk_source.h"
 #include "backup/crypt.h"
 #include "backup/snapshot_check.h"
+#include "backup/snapshot_reader.h"
 #include "backup/snapshot_writer.h"
 #include "base/check.h"
 #include "kv/snapshot/snapshot_reader.h"
@@ -29,16 +29,6 @@ inline std::vector<std::string> ChunksOf(std::shared_ptr<const kv::ReadView> vie
   }
 }
 
-// Returns the chunks, zeros up to a multiple of 512 bytes, and the SHA-256 of all that.
-inline std::string StreamOf(std::shared_ptr<const kv::ReadView> view) {
-  std::string stream;
-  for (const std::string& chunk : ChunksOf(std::move(view))) stream += chunk;
-  stream.append((512 - stream.size() % 512) % 512, '\0');
-  Sha256 sum;
-  sum.Add(stream);
-  return stream + sum.Finish();
-}
-
 inline void FillStore(kv::StoreWorld* world) {
   world->Apply(kv::LeaseGrantOp{.id = kv::LeaseId(7), .ttl_s = 60});
   for (int i = 0; i < 60; ++i) {
@@ -48,17 +38,8 @@ inline void FillStore(kv::StoreWorld* world) {
   world->Apply(kv::DeleteRangeOp{.keys = {.begin = "k3", .end = {}}});
 }
 
-inline Status SaveChunks(FileSystem* files, const std::vector<std::string>& chunks) {
-  auto writer = SnapshotWriter::Create(
-      {.files = files, .path = kSnapshotPath, .cluster_id = 11, .member_id = 12, .saved_ms = 13});
-  KEEL_RETURN_IF_ERROR(writer.status());
-  for (const std::string& chunk : chunks) KEEL_RETURN_IF_ERROR((*writer)->AddChunk(chunk));
-  return (*writer)->Complete();
-}
-
-// Writes `stream` to a snapshot file, in pieces of different sizes.
-inline Status SaveStream(FileSystem* files, std::string_view stream, const std::string& key = {},
-                         bool has_thread = false) {
+inline Status SaveChunks(FileSystem* files, const std::vector<std::string>& chunks,
+                         const std::string& key = {}, bool has_thread = false) {
   auto writer = SnapshotWriter::Create({.files = files,
                                         .path = kSnapshotPath,
                                         .cluster_id = 11,
@@ -67,11 +48,8 @@ inline Status SaveStream(FileSystem* files, std::string_view stream, const std::
                                         .key = key,
                                         .has_thread = has_thread});
   KEEL_RETURN_IF_ERROR(writer.status());
-  for (size_t step = 1; !stream.empty(); step = step % 997 + 100) {
-    KEEL_RETURN_IF_ERROR((*writer)->Add(stream.substr(0, step)));
-    stream.remove_prefix(std::min(step, stream.size()));
-  }
-  return (*writer)->Finish();
+  for (const std::string& chunk : chunks) KEEL_RETURN_IF_ERROR((*writer)->AddChunk(chunk));
+  return (*writer)->Complete();
 }
 
 inline void WriteBytes(FileSystem* files, const std::string& path, std::string_view bytes) {
@@ -90,8 +68,9 @@ inline std::string ReadBytes(FileSystem* files, const std::string& path) {
 }
 
 inline Result<SnapshotFindings> VerifyFile(FileSystem* files, const std::string& key = {}) {
-  KEEL_ASSIGN_OR_RETURN(const auto source,
-                        OpenSnapshotFile({.files = files, .path = kSnapshotPath, .key = key}));
+  KEEL_ASSIGN_OR_RETURN(
+      const auto source,
+      SnapshotFileReader::Open({.files = files, .path = kSnapshotPath, .key = key}));
   return CheckSnapshot(source.get(), nullptr);
 }
 

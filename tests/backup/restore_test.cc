@@ -34,16 +34,17 @@ class RestoreTest : public testing::Test {
     std::filesystem::remove_all(root_);
     std::filesystem::create_directories(root_);
     backup::FillStore(&world_);
-    stream_ = backup::StreamOf(world_.store().view());
-    Save(stream_);
+    Save();
   }
   ~RestoreTest() override { std::filesystem::remove_all(root_); }
 
-  void Save(std::string_view stream) {
+  void Save() {
     auto writer = backup::SnapshotWriter::Create({.files = &files_, .path = snapshot_});
     ASSERT_TRUE(writer.ok()) << writer.status();
-    ASSERT_TRUE((*writer)->Add(stream).ok());
-    ASSERT_TRUE((*writer)->Finish().ok());
+    for (const std::string& chunk : backup::ChunksOf(world_.store().view())) {
+      ASSERT_TRUE((*writer)->AddChunk(chunk).ok());
+    }
+    ASSERT_TRUE((*writer)->Complete().ok());
   }
   [[nodiscard]] RestoreOptions Options(const std::string& name) {
     return {.files = &files_,
@@ -69,7 +70,6 @@ class RestoreTest : public testing::Test {
   PosixFileSystem files_;
   FixedRestoreClock clock_;
   kv::StoreWorld world_;
-  std::string stream_;
 };
 
 TEST_F(RestoreTest, AllRestoredDirectoriesBelongToOneNewCluster) {
@@ -125,7 +125,7 @@ TEST_F(RestoreTest, AnotherTokenOrSnapshotMakesAnotherCluster) {
   options.token = "newer";
   const auto two = Restore(options);
   world_.Put("k0", "changed");
-  Save(backup::StreamOf(world_.store().view()));
+  Save();
   const auto three = Restore(Options("c"));
   ASSERT_TRUE(one.ok() && two.ok() && three.ok());
   EXPECT_NE(one->cluster_id, two->cluster_id);
@@ -171,12 +171,6 @@ TEST_F(RestoreTest, ACancelledRestoreLeavesNoFiles) {
   };
   EXPECT_EQ(Restore(options).status().code(), Code::kCancelled);
   EXPECT_EQ(FilesInRoot(), 1u);
-}
-
-TEST_F(RestoreTest, RestoresAStreamThatEtcdctlSaved) {
-  backup::WriteBytes(&files_, snapshot_, stream_);
-  const auto restored = Restore(Options("a"));
-  EXPECT_TRUE(restored.ok()) << restored.status();
 }
 
 TEST_F(RestoreTest, RefusesAMemberThatIsNotInTheNewCluster) {

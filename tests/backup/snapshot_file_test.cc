@@ -5,6 +5,7 @@
 
 #include "base/checksum.h"
 #include "base/coding.h"
+#include "base/magic.h"
 #include "base/prng.h"
 #include "tests/backup/backup_world.h"
 #include "tests/simfs/simulated_file_system.h"
@@ -20,9 +21,9 @@ class SnapshotFileTest : public testing::Test {
  protected:
   SnapshotFileTest() { FillStore(&world_); }
 
-  [[nodiscard]] std::string Stream() { return StreamOf(world_.store().view()); }
+  [[nodiscard]] std::vector<std::string> Chunks() { return ChunksOf(world_.store().view()); }
   std::string Saved(const std::string& key = {}) {
-    const Status saved = SaveStream(&files_, Stream(), key);
+    const Status saved = SaveChunks(&files_, Chunks(), key);
     EXPECT_TRUE(saved.ok()) << saved;
     return ReadBytes(&files_, kSnapshotPath);
   }
@@ -40,11 +41,13 @@ class SnapshotFileTest : public testing::Test {
       std::string changed = whole;
       changed[at] = static_cast<char>(changed[at] ^ (1 << (at % 8)));
       WriteBytes(&files_, kSnapshotPath, changed);
-      ASSERT_FALSE(VerifyFile(&files_, key).ok()) << "byte " << at << " of " << whole.size();
+      ASSERT_EQ(VerifyFile(&files_, key).status().code(), Code::kDataLoss)
+          << "byte " << at << " of " << whole.size();
     }
     for (size_t size = 0; size < whole.size(); ++size) {
       WriteBytes(&files_, kSnapshotPath, std::string_view(whole).substr(0, size));
-      ASSERT_FALSE(VerifyFile(&files_, key).ok()) << "cut to " << size << " of " << whole.size();
+      ASSERT_EQ(VerifyFile(&files_, key).status().code(), Code::kDataLoss)
+          << "cut to " << size << " of " << whole.size();
     }
     WriteBytes(&files_, kSnapshotPath, whole + "x");
     EXPECT_FALSE(VerifyFile(&files_, key).ok());
@@ -57,14 +60,15 @@ class SnapshotFileTest : public testing::Test {
   Prng prng_{5};
 };
 
-TEST_F(SnapshotFileTest, ASavedStreamBecomesAValidFile) {
+TEST_F(SnapshotFileTest, SavedChunksBecomeAValidFile) {
   for (const std::string& key : {std::string(), kSnapshotKey}) {
     Saved(key);
     const auto found = VerifyFile(&files_, key);
     ASSERT_TRUE(found.ok()) << found.status();
     EXPECT_EQ(found->state, world_.store().state());
     EXPECT_EQ(found->leases, 1u);
-    const auto source = OpenSnapshotFile({.files = &files_, .path = kSnapshotPath, .key = key});
+    const auto source =
+        SnapshotFileReader::Open({.files = &files_, .path = kSnapshotPath, .key = key});
     ASSERT_TRUE(source.ok());
     const FileSummary& summary = (*source)->summary();
     EXPECT_EQ(summary.cluster_id, 11u);
@@ -83,15 +87,6 @@ TEST_F(SnapshotFileTest, FindsEveryFlippedBitAndEveryTruncationInAnEncryptedFile
   ExpectEveryChangeFound(Saved(kSnapshotKey), kSnapshotKey);
 }
 
-TEST_F(SnapshotFileTest, ChecksAStreamThatEtcdctlSavedJustAsStrictly) {
-  const std::string stream = Stream();
-  WriteBytes(&files_, kSnapshotPath, stream);
-  const auto found = VerifyFile(&files_);
-  ASSERT_TRUE(found.ok()) << found.status();
-  EXPECT_EQ(found->state, world_.store().state());
-  ExpectEveryChangeFound(stream, {});
-}
-
 TEST_F(SnapshotFileTest, AnEncryptedFileHidesItsContentsAndRequiresItsKey) {
   const std::string bytes = Saved(kSnapshotKey);
   EXPECT_THAT(bytes, testing::Not(HasSubstr("value ")));
@@ -103,34 +98,13 @@ TEST_F(SnapshotFileTest, AnEncryptedFileHidesItsContentsAndRequiresItsKey) {
 
 TEST_F(SnapshotFileTest, RefusesAnUnknownFormatAndNamesIt) {
   std::string bytes = Saved();
-  EncodeFixed32(bytes.data() + kFileMagic.size(), kFileFormat + 1);
+  EncodeFixed32(bytes.data() + magic::kSnapshotFile.size(), kFileFormat + 1);
   EncodeFixed64(bytes.data() + kFileHeaderBytes - 8,
                 Checksum(std::string_view(bytes).substr(0, kFileHeaderBytes - 8)));
   WriteBytes(&files_, kSnapshotPath, bytes);
   const auto found = VerifyFile(&files_);
   EXPECT_EQ(found.status().code(), Code::kFailedPrecondition);
   EXPECT_THAT(std::string(found.status().message()), HasSubstr("format 2"));
-}
-
-TEST_F(SnapshotFileTest, AnIncompleteOrDamagedStreamLeavesNoFile) {
-  const std::string stream = Stream();
-  for (size_t size = 0; size < stream.size(); size += 7) {
-    ASSERT_FALSE(SaveStream(&files_, std::string_view(stream).substr(0, size)).ok()) << size;
-    ASSERT_TRUE(files_.List("/").value().empty()) << size;
-  }
-  for (size_t at = 0; at < stream.size(); at += 7) {
-    std::string changed = stream;
-    changed[at] = static_cast<char>(changed[at] ^ 4);
-    ASSERT_FALSE(SaveStream(&files_, changed).ok()) << at;
-    ASSERT_TRUE(files_.List("/").value().empty()) << at;
-  }
-}
-
-TEST_F(SnapshotFileTest, ChunksGiveTheSameFileAsTheStream) {
-  AddLargeValues();
-  const std::string whole = Saved();
-  ASSERT_TRUE(SaveChunks(&files_, ChunksOf(world_.store().view())).ok());
-  EXPECT_EQ(ReadBytes(&files_, kSnapshotPath), whole);
 }
 
 TEST_F(SnapshotFileTest, DamagedMissingRepeatedOrExtraChunksLeaveNoFile) {
@@ -191,7 +165,7 @@ TEST_F(SnapshotFileTest, AfterACrashTheFileIsCompleteOrMissing) {
     if (simfs::ChangesDisk(operation.kind)) check(false);
     return simfs::Fault();
   });
-  ASSERT_TRUE(SaveStream(&files_, Stream()).ok());
+  ASSERT_TRUE(SaveChunks(&files_, Chunks()).ok());
   files_.SetHook({});
   check(true);
   EXPECT_GT(images, 10u);
@@ -214,13 +188,13 @@ TEST_F(SnapshotFileTest, AcceptsKeyFilesOf32BytesOr64HexDigits) {
 TEST_F(SnapshotFileTest, AWriterThreadProducesTheSameFile) {
   AddLargeValues();
   const std::string whole = Saved();
-  ASSERT_TRUE(SaveStream(&files_, Stream(), {}, true).ok());
+  ASSERT_TRUE(SaveChunks(&files_, Chunks(), {}, true).ok());
   EXPECT_EQ(ReadBytes(&files_, kSnapshotPath), whole);
 }
 
 TEST_F(SnapshotFileTest, AFailedWriterThreadLeavesNoFile) {
   AddLargeValues();
-  const std::string stream = Stream();
+  const std::vector<std::string> chunks = Chunks();
   for (const uint64_t failing : {1, 2, 4, 6}) {
     uint64_t writes = 0;
     files_.SetHook([&](const simfs::Operation& operation) {
@@ -230,7 +204,7 @@ TEST_F(SnapshotFileTest, AFailedWriterThreadLeavesNoFile) {
       return simfs::Fault{.kind = simfs::Fault::Kind::kError,
                           .status = ResourceExhausted("the disk is full")};
     });
-    EXPECT_EQ(SaveStream(&files_, stream, {}, true).code(), Code::kResourceExhausted) << failing;
+    EXPECT_EQ(SaveChunks(&files_, chunks, {}, true).code(), Code::kResourceExhausted) << failing;
     files_.SetHook({});
     EXPECT_TRUE(files_.List("/").value().empty()) << failing;
   }
@@ -252,14 +226,10 @@ TEST_F(SnapshotFileTest, ReadsFilesOfSeveralBlocks) {
 // An attacker who can write to the backup folder but has no key could replace the file.
 TEST_F(SnapshotFileTest, WithAKeyAnUnencryptedFileIsRefused) {
   Saved();
-  const std::string stream = Stream();
-  for (const bool is_stream : {false, true}) {
-    if (is_stream) WriteBytes(&files_, kSnapshotPath, stream);
-    const auto found = VerifyFile(&files_, kSnapshotKey);
-    EXPECT_EQ(found.status().code(), Code::kFailedPrecondition) << found.status();
-    EXPECT_THAT(std::string(found.status().message()), HasSubstr("leave out --key-file"));
-    EXPECT_TRUE(VerifyFile(&files_).ok());
-  }
+  const auto found = VerifyFile(&files_, kSnapshotKey);
+  EXPECT_EQ(found.status().code(), Code::kFailedPrecondition) << found.status();
+  EXPECT_THAT(std::string(found.status().message()), HasSubstr("leave out --key-file"));
+  EXPECT_TRUE(VerifyFile(&files_).ok());
 }
 
 TEST_F(SnapshotFileTest, ASecondSaveToTheSamePathIsRefused) {

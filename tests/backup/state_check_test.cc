@@ -14,7 +14,7 @@ namespace {
 
 Result<SnapshotFindings> CheckStore(kv::StoreWorld* world) {
   simfs::SimulatedFileSystem files;
-  KEEL_RETURN_IF_ERROR(SaveStream(&files, StreamOf(world->store().view())));
+  KEEL_RETURN_IF_ERROR(SaveChunks(&files, ChunksOf(world->store().view())));
   return VerifyFile(&files);
 }
 
@@ -52,7 +52,7 @@ class ContradictionTest : public testing::Test {
                               .applied = applied,
                               .applied_term = world_.store().state().applied_term,
                               .revision = world_.store().state().revision});
-    const Status saved = SaveStream(&files, StreamOf(view));
+    const Status saved = SaveChunks(&files, ChunksOf(view));
     ASSERT_TRUE(saved.ok()) << saved;
     EXPECT_EQ(VerifyFile(&files).status().code(), Code::kDataLoss);
   }

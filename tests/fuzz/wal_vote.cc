@@ -11,6 +11,7 @@
 #include "base/check.h"
 #include "base/checksum.h"
 #include "base/coding.h"
+#include "base/magic.h"
 #include "tests/simfs/simulated_file_system.h"
 #include "wal/vote_file.h"
 
@@ -23,7 +24,7 @@ using simfs::SimulatedFileSystem;
 void PutRight(std::string* bytes, uint64_t offset) {
   if (bytes->size() < offset + kVoteSlotBytes) return;
   char* slot = bytes->data() + offset;
-  std::string_view("KEELVOTE").copy(slot, 8);
+  magic::kVote.copy(slot, 8);
   EncodeFixed64(slot + kVoteSlotBytes - 8, Checksum({slot, kVoteSlotBytes - 8}));
 }
 

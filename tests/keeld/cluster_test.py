@@ -396,6 +396,9 @@ def foreign_directories_are_refused(cluster):
     with open(os.path.join(member.data_dir, 'a "b"'), "w", encoding="utf-8"):
         pass
     refused(member, r'contains a \"b\" and no VERSION')
+    (member.data_dir / "VERSION").write_text("keel 3\n")
+    refused(member, "has a format from before Keel's first release")
+    check(sorted(os.listdir(member.data_dir)) == ["VERSION", 'a "b"'], "the directory is unchanged")
 
 
 def member_add(member, url):

@@ -61,6 +61,16 @@ TEST_F(SnapshotTest, InstalledStoreHasTheStateOfTheSnapshot) {
   }
 }
 
+TEST_F(SnapshotTest, ASnapshotCannotWriteTheKeysOfTheEngine) {
+  uint64_t chain = 0;
+  auto installer = Installer();
+  ASSERT_TRUE(installer.Add(SealChunk(EncodeHeaderBody({.applied = Index(1)}), &chain)).ok());
+  std::string chunk = BeginRecords(0);
+  AppendRecord(&chunk, {.key = "\xffvalue-files", .value = "1"});
+  FinishChunk(&chunk, &chain);
+  EXPECT_EQ(installer.Add(chunk).code(), Code::kDataLoss);
+}
+
 TEST_F(SnapshotTest, ResumedTransferGivesTheSameChunks) {
   const auto chunks = Chunks();
   SnapshotReader reader(world_.store().view(), {.chunk_bytes = 500});

@@ -120,8 +120,8 @@ TEST_F(VoteFileTest, AfterMirrorAnySingleSlotHasTheVote) {
   }
 }
 
-// Earlier versions made such a file, and read only these slots of a longer one.
-TEST_F(VoteFileTest, FirstTwoSlotsAloneHaveEverySave) {
+// Each pair has a slot in the first half of the file.
+TEST_F(VoteFileTest, AFileThatLostItsSecondHalfStillHasEverySave) {
   Create();
   for (uint64_t term = 1; term <= 4; ++term) {
     ASSERT_EQ(Save(term, 3), Status::Ok());

@@ -26,10 +26,11 @@ void ArchiveFollower::Close() {
 const kv::Store& ArchiveFollower::store() const { return machine_->store(); }
 std::shared_ptr<const kv::ReadView> ArchiveFollower::view() const { return machine_->view(); }
 
-Result<std::unique_ptr<backup::ChunkSource>> ArchiveFollower::OpenBase(
+Result<std::unique_ptr<backup::SnapshotFileReader>> ArchiveFollower::OpenBase(
     const backup::BaseObject& base) {
   KEEL_ASSIGN_OR_RETURN(const std::string path, archive_.Fetch(base.name));
-  return backup::OpenSnapshotFile({.files = scratch_.files, .path = path, .key = scratch_.key});
+  return backup::SnapshotFileReader::Open(
+      {.files = scratch_.files, .path = path, .key = scratch_.key});
 }
 
 Result<uint64_t> ArchiveFollower::ReadClusterId() {

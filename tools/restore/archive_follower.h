@@ -42,7 +42,7 @@ class ArchiveFollower {
   void Close();
 
  private:
-  [[nodiscard]] Result<std::unique_ptr<backup::ChunkSource>> OpenBase(
+  [[nodiscard]] Result<std::unique_ptr<backup::SnapshotFileReader>> OpenBase(
       const backup::BaseObject& base);
   // Returns whether a newer base has the needed changes, and opens the store there.
   [[nodiscard]] Result<bool> OpenStore(const backup::Catalogue& catalogue, Revision needed);

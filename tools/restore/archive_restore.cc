@@ -72,8 +72,8 @@ class Restoration {
     KEEL_RETURN_IF_ERROR(site.Begin());
     const std::string root = site.path() + "/kv";
     KEEL_ASSIGN_OR_RETURN(const std::string path, store_.Fetch(base_->name));
-    const auto source =
-        backup::OpenSnapshotFile({.files = member_.files, .path = path, .key = member_.key});
+    const auto source = backup::SnapshotFileReader::Open(
+        {.files = member_.files, .path = path, .key = member_.key});
     KEEL_RETURN_IF_ERROR(NoteDamage(source.status()));
     cluster_id_ = (*source)->summary().cluster_id;
     KEEL_RETURN_IF_ERROR(CheckSegments());
@@ -145,7 +145,8 @@ class Restoration {
     return {};
   }
 
-  Result<std::unique_ptr<kv::Engine>> Unpack(backup::ChunkSource* source, const std::string& root) {
+  Result<std::unique_ptr<kv::Engine>> Unpack(backup::SnapshotFileReader* source,
+                                             const std::string& root) {
     KEEL_ASSIGN_OR_RETURN(BuiltState built, BuildState(member_, source, root));
     const kv::StoreState& state = built.findings.state;
     if (state.applied != base_->index || state.applied_term != base_->term ||

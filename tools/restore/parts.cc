@@ -29,7 +29,7 @@ Result<std::unique_ptr<kv::Engine>> OpenState(const RestoreOptions& options,
   return engine;
 }
 
-Result<BuiltState> BuildState(const RestoreOptions& options, backup::ChunkSource* source,
+Result<BuiltState> BuildState(const RestoreOptions& options, backup::SnapshotFileReader* source,
                               const std::string& root) {
   std::unique_ptr<kv::SnapshotInstaller> installer;
   const auto add = [&](const std::string& chunk) -> Status {

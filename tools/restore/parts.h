@@ -6,8 +6,8 @@
 #include <memory>
 #include <string>
 
-#include "backup/chunk_source.h"
 #include "backup/snapshot_check.h"
+#include "backup/snapshot_reader.h"
 #include "kv/engine/engine.h"
 #include "kv/snapshot/snapshot_installer.h"
 #include "tools/restore/initial_cluster.h"
@@ -22,7 +22,8 @@ struct BuiltState {
   backup::SnapshotFindings findings;
 };
 [[nodiscard]] Result<BuiltState> BuildState(const RestoreOptions& options,
-                                            backup::ChunkSource* source, const std::string& root);
+                                            backup::SnapshotFileReader* source,
+                                            const std::string& root);
 // Opens that store again, after all previous users have closed it.
 [[nodiscard]] Result<std::unique_ptr<kv::Engine>> OpenState(const RestoreOptions& options,
                                                             const std::string& root);

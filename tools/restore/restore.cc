@@ -11,7 +11,7 @@ namespace keel::restore {
 Result<Restored> Restore(const RestoreOptions& options) {
   KEEL_ASSIGN_OR_RETURN(auto members, ParseInitialCluster(options.initial_cluster));
   KEEL_ASSIGN_OR_RETURN(
-      auto source, backup::OpenSnapshotFile(
+      auto source, backup::SnapshotFileReader::Open(
                        {.files = options.files, .path = options.snapshot, .key = options.key}));
   Membership membership{
       .cluster = GenerateCluster(std::move(members), {.token = options.token,

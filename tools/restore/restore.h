@@ -11,8 +11,8 @@
 #include <functional>
 #include <string>
 
-#include "backup/chunk_source.h"
 #include "backup/snapshot_check.h"
+#include "backup/snapshot_reader.h"
 #include "base/clock.h"
 #include "base/file_system.h"
 #include "base/result.h"

@@ -141,7 +141,7 @@ class DirectoryReader {
     KEEL_ASSIGN_OR_RETURN(const bool is_made, disk_.Exists(PathOf("VERSION")));
     if (!is_made) return NotFound("it is not a data directory of Keel");
     KEEL_ASSIGN_OR_RETURN(const std::string version, kv::ReadWholeFile(&disk_, PathOf("VERSION")));
-    KEEL_RETURN_IF_ERROR(node::ParseLayout(version, options_.data_dir).status());
+    KEEL_RETURN_IF_ERROR(node::CheckDirectoryFormat(version, options_.data_dir));
     KEEL_ASSIGN_OR_RETURN(const std::string bytes, kv::ReadWholeFile(&disk_, PathOf("member")));
     const std::optional<node::MemberRecord> record = node::DecodeMemberRecord(bytes);
     if (!record.has_value()) return DataLoss("its file \"member\" is damaged");

@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "base/bytes.h"
+#include "base/magic.h"
 #include "encryption/data_directory.h"
 #include "encryption/encrypted_files.h"
 #include "wal/format.h"
@@ -212,6 +213,9 @@ Dump DumpVote(FileSystem* files, const std::string& path) {
     std::array<char, wal::kVoteSlotBytes> buffer;
     const auto count = (*file)->ReadAt(offset, buffer);
     if (!count.ok()) return Unreadable(count.status());
+    if (magic::IsPrerelease({buffer.data(), *count})) {
+      return Unreadable(magic::RefusePrerelease(path));
+    }
     const auto slot = wal::DecodeVoteSlot({buffer.data(), *count});
     if (!slot) {
       Print(&dump.text, "slot at %llu: not valid\n", Number{offset});

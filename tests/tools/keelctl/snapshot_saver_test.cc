@@ -30,13 +30,6 @@ class SnapshotSaverTest : public testing::Test {
     answers.front().mutable_header()->set_cluster_id(77);
     return answers;
   }
-  // Returns the messages of an older server, which does not know the format in chunks.
-  [[nodiscard]] Answers Plain() {
-    const std::string stream = backup::StreamOf(world_.store().view());
-    std::vector<std::string> blobs;
-    for (size_t at = 0; at < stream.size(); at += 1'000) blobs.push_back(stream.substr(at, 1'000));
-    return AnswersOf(blobs);
-  }
   [[nodiscard]] Answers InChunks() { return AnswersOf(backup::ChunksOf(world_.store().view())); }
   Status Save(const Answers& answers) {
     SnapshotSaver saving({.path = path_, .clock = &clock_});
@@ -45,7 +38,7 @@ class SnapshotSaverTest : public testing::Test {
     return saving.Finish();
   }
   void ExpectSaved() {
-    const auto source = backup::OpenSnapshotFile({.files = &files_, .path = path_});
+    const auto source = backup::SnapshotFileReader::Open({.files = &files_, .path = path_});
     ASSERT_TRUE(source.ok()) << source.status();
     const auto found = backup::CheckSnapshot(source->get(), nullptr);
     ASSERT_TRUE(found.ok()) << found.status();
@@ -62,35 +55,18 @@ class SnapshotSaverTest : public testing::Test {
   kv::StoreWorld world_;
 };
 
-TEST_F(SnapshotSaverTest, SavesTheSameStateFromChunksAndFromAPlainStream) {
-  for (const Answers& answers : {InChunks(), Plain()}) {
-    const Status saved = Save(answers);
-    ASSERT_TRUE(saved.ok()) << saved;
-    ExpectSaved();
-    std::filesystem::remove(path_);
-  }
+TEST_F(SnapshotSaverTest, SavesTheStateInTheChunks) {
+  const Status saved = Save(InChunks());
+  ASSERT_TRUE(saved.ok()) << saved;
+  ExpectSaved();
 }
 
 TEST_F(SnapshotSaverTest, AnIncompleteResponseLeavesNoFile) {
-  for (Answers answers : {InChunks(), Plain()}) {
-    while (!answers.empty()) {
-      answers.pop_back();
-      ASSERT_FALSE(Save(answers).ok()) << answers.size();
-      ExpectNoFile();
-    }
+  for (Answers answers = InChunks(); !answers.empty();) {
+    answers.pop_back();
+    ASSERT_FALSE(Save(answers).ok()) << answers.size();
+    ExpectNoFile();
   }
-}
-
-// The saver checks each format as it arrives, so it must refuse a message of the other format.
-TEST_F(SnapshotSaverTest, RefusesAMixtureOfBothFormats) {
-  Answers mixed = InChunks();
-  mixed.back() = Plain().back();
-  EXPECT_EQ(Save(mixed).code(), Code::kDataLoss);
-  ExpectNoFile();
-  mixed = Plain();
-  mixed.back() = InChunks().back();
-  EXPECT_EQ(Save(mixed).code(), Code::kDataLoss);
-  ExpectNoFile();
 }
 
 }  // namespace

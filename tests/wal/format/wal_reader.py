@@ -15,7 +15,7 @@ CLOSE = 2
 class Header:
     def __init__(self, block, at):
         raw = block[at:at + 128]
-        self.valid = (len(raw) == 128 and raw[:8] == b"KEEL-WAL"
+        self.valid = (len(raw) == 128 and raw[:8] == b"keel.wal"
                       and xxh3_64(raw[:120]) == struct.unpack_from("<Q", raw, 120)[0])
         if not self.valid:
             return
@@ -221,7 +221,7 @@ def read_vote(path):
     newest = None
     for at in (0, 4096, 8192, 12288):
         raw = data[at:at + 96]
-        if len(raw) < 96 or raw[:8] != b"KEELVOTE":
+        if len(raw) < 96 or raw[:8] != b"keel.vot":
             continue
         if xxh3_64(raw[:88]) != struct.unpack_from("<Q", raw, 88)[0]:
             continue

@@ -57,7 +57,7 @@ Status CheckMembersEnforce(Calls& calls, const std::string& key) {
   for (size_t i = 0; i < answers.size(); ++i) {
     if (answers[i].ok()) {
       return FailedPrecondition("schemas need Keel, but " + endpoints[i] +
-                                " is etcd or an older Keel, which would not check them");
+                                " is etcd, which would not check them");
     }
     if (answers[i].message().find(config::kInvalidSchema) != std::string::npos) status = {};
   }

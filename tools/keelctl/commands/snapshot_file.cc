@@ -1,9 +1,9 @@
 // snapshot status, verify, restore: the commands that work on a snapshot file and need no member.
 #include <unordered_set>
 
-#include "backup/chunk_source.h"
 #include "backup/etcd/database.h"
 #include "backup/snapshot_check.h"
+#include "backup/snapshot_reader.h"
 #include "base/checksum.h"
 #include "base/coding.h"
 #include "base/fs/posix_file_system.h"
@@ -30,6 +30,7 @@ Progress::Options Bytes(std::string what) {
 }
 
 struct CheckedSnapshot {
+  bool is_etcd = false;  // `file` then has only the sizes
   backup::FileSummary file;
   backup::SnapshotFindings found;
   uint32_t hash = 0;
@@ -40,7 +41,8 @@ Result<CheckedSnapshot> CheckEtcdSnapshot(FileSystem* files, const std::string& 
       const auto database,
       backup::EtcdDatabase::Open({.files = files, .path = path, .requires_sum = false}));
   const backup::EtcdDatabase::Facts& facts = database->facts();
-  CheckedSnapshot checked{.file = {.is_stream = true, .file_bytes = facts.file_bytes},
+  CheckedSnapshot checked{.is_etcd = true,
+                          .file = {.file_bytes = facts.file_bytes},
                           .found = {.state = {.applied = facts.applied,
                                               .applied_term = facts.applied_term,
                                               .compacted = facts.compacted},
@@ -71,8 +73,8 @@ Result<CheckedSnapshot> CheckSnapshot(Context& context, const std::string& path)
   PosixFileSystem files;
   if (backup::EtcdDatabase::Recognises(&files, path)) return CheckEtcdSnapshot(&files, path);
   KEEL_ASSIGN_OR_RETURN(const std::string key, KeyOf(context));
-  KEEL_ASSIGN_OR_RETURN(auto source,
-                        backup::OpenSnapshotFile({.files = &files, .path = path, .key = key}));
+  KEEL_ASSIGN_OR_RETURN(
+      auto source, backup::SnapshotFileReader::Open({.files = &files, .path = path, .key = key}));
   Progress progress(&context.terminal(), Bytes("verified"));
   progress.SetTotal(source->summary().file_bytes);
   auto found = backup::CheckSnapshot(source.get(), [&](const std::string& /*chunk*/) {
@@ -138,7 +140,7 @@ Printed PrintSummary(const Style& style, const CheckedSnapshot& snapshot) {
 std::string Findings(const CheckedSnapshot& snapshot) {
   const kv::StoreState& state = snapshot.found.state;
   std::string text;
-  if (!snapshot.file.is_stream) {
+  if (!snapshot.is_etcd) {
     text += "  cluster " + Hex(snapshot.file.cluster_id, 1) + ", member " +
             Hex(snapshot.file.member_id, 1) + (snapshot.file.is_encrypted ? ", encrypted" : "") +
             "\n";

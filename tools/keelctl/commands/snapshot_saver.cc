@@ -6,7 +6,6 @@
 
 #include "backup/etcd/bolt_reader.h"
 #include "client/raw.h"
-#include "kv/snapshot/snapshot_format.h"
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/calls/methods.h"
 #include "tools/keelctl/command/progress.h"
@@ -80,27 +79,15 @@ Status SnapshotSaver::Begin() {
 Status SnapshotSaver::Add(const etcdserverpb::SnapshotResponse& answer) {
   if (form_ == Form::kUnknown) KEEL_RETURN_IF_ERROR(Choose(answer));
   size_bytes_ += answer.blob().size();
-  switch (form_) {
-    case Form::kChunks:
-      return writer_->AddChunk(answer.blob());
-    case Form::kEtcd:
-      return raw_->Append(sum_.Add(answer.blob()));
-    default:
-      return writer_->Add(answer.blob());
-  }
+  if (form_ == Form::kEtcd) return raw_->Append(sum_.Add(answer.blob()));
+  return writer_->AddChunk(answer.blob());
 }
 
 Status SnapshotSaver::Finish() {
-  switch (form_) {
-    case Form::kChunks:
-      return writer_->Complete();
-    case Form::kEtcd:
-      KEEL_RETURN_IF_ERROR(sum_.Check());
-      KEEL_RETURN_IF_ERROR(raw_->Append(sum_.sum()));
-      return raw_->Complete();
-    default:
-      return writer_->Finish();
-  }
+  if (form_ != Form::kEtcd) return writer_->Complete();
+  KEEL_RETURN_IF_ERROR(sum_.Check());
+  KEEL_RETURN_IF_ERROR(raw_->Append(sum_.sum()));
+  return raw_->Complete();
 }
 
 backup::SnapshotWriter::Options SnapshotSaver::OptionsFor(
@@ -125,9 +112,7 @@ Status SnapshotSaver::Choose(const etcdserverpb::SnapshotResponse& first) {
     KEEL_ASSIGN_OR_RETURN(raw_, backup::PartFile::Create(&files_, options_.path));
     return {};
   }
-  // A server that does not support chunks sends the stream that etcd's clients save. It begins with
-  // the same chunk, but the first message contains more than that chunk.
-  form_ = kv::IsOneChunk(first.blob()) ? Form::kChunks : Form::kStream;
+  form_ = Form::kChunks;
   KEEL_ASSIGN_OR_RETURN(writer_, backup::SnapshotWriter::Create(OptionsFor(first.header())));
   return {};
 }

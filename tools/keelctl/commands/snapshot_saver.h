@@ -1,10 +1,9 @@
 // Writes a received snapshot to a file: a snapshot of Keel in Keel's file format, a snapshot of
 // etcd unchanged.
 //
-// The first message shows which server sent it, and whether it comes in chunks or as the stream
-// that etcd's clients save. The file gets its name only when it is complete, verified and synced;
-// if the object is destroyed earlier, nothing remains. The calls block; one thread at a time may
-// make them.
+// The first message shows whether the snapshot comes in Keel's chunks or as a database of etcd.
+// The file gets its name only when it is complete, verified and synced; if the object is destroyed
+// earlier, nothing remains. The calls block; one thread at a time may make them.
 #pragma once
 
 #include <cstdint>
@@ -12,7 +11,7 @@
 #include <string>
 
 #include "api/etcdserverpb/maintenance.pb.h"
-#include "backup/chunk_source.h"
+#include "backup/etcd/stream_sum.h"
 #include "backup/part_file.h"
 #include "backup/snapshot_writer.h"
 #include "base/clock.h"
@@ -43,7 +42,7 @@ class SnapshotSaver {
   [[nodiscard]] uint64_t size_bytes() const { return size_bytes_; }
 
  private:
-  enum class Form : uint8_t { kUnknown, kChunks, kStream, kEtcd };
+  enum class Form : uint8_t { kUnknown, kChunks, kEtcd };
 
   [[nodiscard]] backup::SnapshotWriter::Options OptionsFor(
       const etcdserverpb::ResponseHeader& header);

@@ -10,24 +10,12 @@ namespace {
 
 using SortedRecords = std::span<const SortedRuns::Record>;
 
-// A merge prefetches the key of the record that is this far ahead.
-constexpr size_t kRecordsPrefetched = 6;
 // Ascending keys and versions of one key form long series. After this many records from one run, a
 // merge searches for the end of the series.
 constexpr int kSeriesMin = 8;
 
 SortedRecords RecordsFrom(SortedRecords records, std::string_view key) {
   return {std::ranges::lower_bound(records, key, {}, &SortedRuns::Record::key), records.end()};
-}
-
-void Prefetch(const SortedRuns::Record& record) {
-  __builtin_prefetch(record.key.data());
-  __builtin_prefetch(record.key.data() + record.key.size());
-}
-
-void DropFirstRecord(SortedRecords* records) {
-  *records = records->subspan(1);
-  if (records->size() > kRecordsPrefetched) Prefetch((*records)[kRecordsPrefetched]);
 }
 
 // Its steps double, so that it reads only a few keys of a short series.
@@ -85,8 +73,8 @@ SortedRuns::RunPtr SortedRuns::Merge(const Run& older, const Run& newer) {
     if (old_rest.empty() || new_rest.empty()) break;
     const int order = old_rest.front().key.compare(new_rest.front().key);
     run->records.push_back(order < 0 ? old_rest.front() : new_rest.front());
-    if (order <= 0) DropFirstRecord(&old_rest);
-    if (order >= 0) DropFirstRecord(&new_rest);
+    if (order <= 0) old_rest = old_rest.subspan(1);
+    if (order >= 0) new_rest = new_rest.subspan(1);
     series = order < 0 ? std::min(series, 0) - 1 : std::max(series, 0) + 1;
   }
   const SortedRecords rest = old_rest.empty() ? new_rest : old_rest;
@@ -132,7 +120,6 @@ void SortedRuns::AddTo(WriteBatch* batch) const {
   for (auto run = runs_.rbegin() + 1; run != runs_.rend(); ++run) all = Merge(**run, *all);
   const SortedRecords records = all->records;
   for (size_t i = records.size(); i-- > 0;) {
-    if (i >= kRecordsPrefetched) Prefetch(records[i - kRecordsPrefetched]);
     const Record& record = records[i];
     record.is_deletion() ? batch->Delete(record.key) : batch->Put(record.key, record.value);
   }
@@ -178,7 +165,7 @@ class SortedRuns::Iterator final : public EngineIterator {
   }
   void DropFirst() {
     for (SortedRecords& rest : rests_) {
-      if (!rest.empty() && rest.front().key == first_->key) DropFirstRecord(&rest);
+      if (!rest.empty() && rest.front().key == first_->key) rest = rest.subspan(1);
     }
     FindFirst();
   }

@@ -70,12 +70,6 @@ void KeyBlocks::Block::AddToFilter(uint64_t hash) {
   filter[FilterWordOf(hash, filter.size())] |= FilterBitsOf(hash);
 }
 
-void KeyBlocks::Block::Prefetch(std::string_view key) const {
-  if (!is_known) return;
-  __builtin_prefetch(&filter[FilterWordOf(Checksum(key), filter.size())], 1);
-  __builtin_prefetch(created.data() + created.size(), 1);
-}
-
 // ---- updates and queries ----
 
 KeyBlocks::KeyBlocks(const StoreState& state, size_t block_keys_min)
@@ -92,20 +86,13 @@ KeyBlocks::KeyBlocks(const StoreState& state, size_t block_keys_min)
 void KeyBlocks::Update(std::span<const EventView> events, const StoreState& state) {
   dead_ranges_.Update(events);
   const std::lock_guard lock(mutex_);
-  // The blocks are found first, so that the memory accesses of all keys overlap.
-  std::vector<std::pair<const EventView*, Blocks::iterator>> changes;
   for (const EventView& event : events) {
+    const bool is_creation = event.previous.IsNone();
     // Neither an update nor the copy of a deletion without an earlier version changes a count.
-    if (event.previous.IsNone() != (event.kind == EventKind::kPut)) continue;
-    changes.reserve(events.size());
-    changes.emplace_back(&event, BlockOf(event.kv.key));
-    changes.back().second->second.Prefetch(event.kv.key);
-  }
-  for (const auto& [event, block] : changes) {
-    const bool is_creation = event->previous.IsNone();
-    Add(block, event->kv.key, event->kv.mod, is_creation);
-    if (!reading_.has_value() || !reading_->keys.Contains(event->kv.key)) continue;
-    reading_->changes.push_back({std::string(event->kv.key), event->kv.mod, is_creation});
+    if (is_creation != (event.kind == EventKind::kPut)) continue;
+    Add(BlockOf(event.kv.key), event.kv.key, event.kv.mod, is_creation);
+    if (!reading_.has_value() || !reading_->keys.Contains(event.kv.key)) continue;
+    reading_->changes.push_back({std::string(event.kv.key), event.kv.mod, is_creation});
   }
   revision_ = state.revision;
   compacted_ = state.compacted;

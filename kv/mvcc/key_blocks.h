@@ -71,8 +71,6 @@ class KeyBlocks {
     void ForgetBefore(Revision revision);
     void LimitHistory(size_t changes_max);
     void AddToFilter(uint64_t hash);
-    // Prefetches the memory that the creation of the key will change.
-    void Prefetch(std::string_view key) const;
   };
   using Blocks = std::map<std::string, Block, std::less<>>;
   struct Change {

@@ -122,28 +122,6 @@ void KeyCache::MakeRoom(Bucket* bucket, size_t bytes) {
   }
 }
 
-void KeyCache::PrefetchFront(const Bits128& key_hash) const {
-  const Bucket& bucket = BucketOf(Split(key_hash));
-  __builtin_prefetch(&bucket);
-  __builtin_prefetch(bucket.lengths + kEntriesMax - 1);
-}
-
-void KeyCache::Prefetch(std::span<const Bits128> key_hashes) const {
-  const std::unique_lock lock(mutex_, std::try_to_lock);
-  if (!lock.owns_lock()) return;
-  for (const Bits128& key_hash : key_hashes) PrefetchFront(key_hash);
-  for (const Bits128& key_hash : key_hashes) {
-    const Hash hash = Split(key_hash);
-    const Bucket& bucket = BucketOf(hash);
-    size_t at = 0;
-    for (size_t i = 0; i < bucket.count && bucket.tags[i] != hash.tag; ++i) {
-      at += LengthOf(bucket.lengths[i]);
-    }
-    __builtin_prefetch(bucket.bytes + at, 1);
-    __builtin_prefetch(bucket.bytes + std::min(at + 3 * kHashBytes, sizeof(bucket.bytes)), 1);
-  }
-}
-
 std::optional<KeyMetadata> KeyCache::Find(const Bits128& key_hash) {
   const Hash hash = Split(key_hash);
   const std::lock_guard lock(mutex_);
@@ -193,7 +171,6 @@ void KeyCache::OfferAll(std::span<const std::pair<Bits128, KeyMetadata>> keys, R
     const auto some = keys.first(std::min(keys.size(), kKeysPerLock));
     keys = keys.subspan(some.size());
     const std::lock_guard lock(mutex_);
-    for (const auto& [key_hash, head] : some) PrefetchFront(key_hash);
     for (const auto& [key_hash, head] : some) InsertIfNewest(Split(key_hash), head, seen_at);
   }
 }

@@ -39,8 +39,6 @@ class KeyCache {
 
   // Any thread may call it. The other functions take its result instead of the key.
   [[nodiscard]] Bits128 HashOf(std::string_view key) const { return SipHash(key, secret_); }
-  // Prefetches the entries of the keys, so that the processor's cache misses overlap.
-  void Prefetch(std::span<const Bits128> key_hashes) const;
 
   // ---- for the apply role ----
   void SetKeysInStore(uint64_t keys) { keys_ = keys; }
@@ -110,7 +108,6 @@ class KeyCache {
 
   // These require the mutex.
   [[nodiscard]] Bucket& BucketOf(const Hash& hash) const;
-  void PrefetchFront(const Bits128& key_hash) const;
   void InsertIfNewest(const Hash& hash, const KeyMetadata& head, Revision seen_at);
   [[nodiscard]] Bucket& BucketToChange(const Hash& hash, Revision at);
   [[nodiscard]] std::optional<KeyMetadata> Lookup(const Hash& hash, bool marks);

@@ -1,7 +1,6 @@
 #include "kv/mvcc/read_view.h"
 
 #include <algorithm>
-#include <array>
 #include <utility>
 
 #include "base/check.h"
@@ -54,16 +53,6 @@ Result<std::string> ReadView::ValueAt(std::string_view key, Revision mod) const 
 
 CountedKeys ReadView::Count(const KeyRange& keys, Revision at) const {
   return blocks().Count(keys, at);
-}
-
-void ReadView::Prefetch(std::span<const std::string_view> keys) const {
-  // A small cache already fits into the processor's cache.
-  if (keys.size() < 2 || !options_.key_cache->is_enlarged()) return;
-  KEEL_CHECK(keys.size() <= kPrefetchedKeysMax);
-  std::array<Bits128, kPrefetchedKeysMax> hashes;
-  for (size_t i = 0; i < keys.size(); ++i) hashes[i] = options_.key_cache->HashOf(keys[i]);
-  options_.key_cache->Prefetch({hashes.data(), keys.size()});
-  options_.value_cache->Prefetch({hashes.data(), keys.size()});
 }
 
 Result<bool> ReadView::TryReadValue(const KeyMetadata& head, bool may_wait, KeyValue* kv) const {

@@ -7,7 +7,6 @@
 
 #include <memory>
 #include <optional>
-#include <span>
 #include <string>
 #include <vector>
 
@@ -79,9 +78,6 @@ class ReadView final : public KeySource {
   [[nodiscard]] Result<std::string> ValueAt(std::string_view key, Revision mod) const override;
   [[nodiscard]] CountedKeys Count(const KeyRange& keys, Revision at) const override;
 
-  // Prefetches the memory that gets of these keys will read.
-  static constexpr size_t kPrefetchedKeysMax = 16;
-  void Prefetch(std::span<const std::string_view> keys) const;
   // Returns the version written at exactly `mod`, or nothing if it was compacted or was a deletion.
   [[nodiscard]] Result<std::optional<KeyValue>> VersionAt(std::string_view key, Revision mod) const;
 

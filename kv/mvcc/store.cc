@@ -21,11 +21,6 @@ namespace keel::kv {
 
 namespace {
 
-// Decoding more would push the first entries out of the processor's cache before they are applied.
-constexpr size_t kDecodedBytesMax = size_t{32} << 10;
-// A decoded command is freed after this many bytes have passed through it. Otherwise each of its
-// strings would keep the largest size that it ever had.
-constexpr size_t kReusedBytesMax = size_t{512} << 10;
 // Once one call of Apply has built replies of this size, it builds no further large ones. Their
 // clients learn only that the command was executed.
 constexpr uint64_t kAwaitedBytesMax = uint64_t{128} << 20;
@@ -186,46 +181,8 @@ Status Store::Apply(std::span<const LogEntry> entries, std::vector<Outcome>* out
   KEEL_CHECK(thread_.IsCurrent()) << "Store belongs to the apply role";
   if (entries.empty()) return Status::Ok();
   awaited_bytes_ = 0;
-  while (!entries.empty()) {
-    // Several entries are decoded first, so that the memory accesses of their keys overlap.
-    const size_t count = DecodeSome(entries);
-    Prefetch(std::span(decoded_).first(count));
-    for (size_t i = 0; i < count; ++i) {
-      KEEL_RETURN_IF_ERROR(ApplyOne(entries[i], decoded_[i], outcomes));
-      if (decoded_[i].used_bytes > kReusedBytesMax) (void)std::exchange(decoded_[i], {});
-    }
-    entries = entries.subspan(count);
-  }
+  for (const LogEntry& entry : entries) KEEL_RETURN_IF_ERROR(ApplyOne(entry, outcomes));
   return Flush();
-}
-
-size_t Store::DecodeSome(std::span<const LogEntry> entries) {
-  const size_t count_max = std::min(kDecodedAhead, entries.size());
-  size_t count = 0;
-  for (size_t bytes = 0; count < count_max && bytes < kDecodedBytesMax; ++count) {
-    const LogEntry& entry = entries[count];
-    Decoded& decoded = decoded_[count];
-    decoded.is_valid =
-        entry.kind == LogEntry::Kind::kCommand && DecodeCommand(entry.payload, &decoded.command);
-    decoded.used_bytes += entry.payload.size();
-    bytes += entry.payload.size();
-  }
-  return count;
-}
-
-void Store::Prefetch(std::span<const Decoded> commands) {
-  prefetched_.clear();
-  const auto add = [this](const PutOp* put) {
-    if (put != nullptr) prefetched_.push_back(key_cache_->HashOf(put->key));
-  };
-  for (const Decoded& decoded : commands) {
-    if (!decoded.is_valid) continue;
-    add(std::get_if<PutOp>(&decoded.command.operation));
-    const auto* txn = std::get_if<TxnOp>(&decoded.command.operation);
-    if (txn == nullptr) continue;
-    for (const RequestOp& op : txn->success) add(std::get_if<PutOp>(&op));
-  }
-  key_cache_->Prefetch(prefetched_);
 }
 
 Status Store::Flush() {
@@ -241,24 +198,23 @@ Status Store::Flush() {
   return Status::Ok();
 }
 
-Status Store::ApplyOne(const LogEntry& entry, const Decoded& decoded,
-                       std::vector<Outcome>* outcomes) {
+Status Store::ApplyOne(const LogEntry& entry, std::vector<Outcome>* outcomes) {
   KEEL_CHECK(entry.index == state_.applied.Next())
       << "entry " << entry.index.value() << " after " << state_.applied.value();
+  const bool is_command = entry.kind == LogEntry::Kind::kCommand;
+  const std::optional<Command> command = is_command ? DecodeCommand(entry.payload) : std::nullopt;
   // Members that understand the command execute it, so skipping it would make the data differ.
-  if (entry.kind == LogEntry::Kind::kCommand && !decoded.is_valid) {
-    return UnknownCommand(entry);
-  }
+  if (is_command && !command.has_value()) return UnknownCommand(entry);
   // The earlier entries are complete, so the engine may get them before this one.
-  const bool needs_engine = decoded.is_valid && NeedsEngine(decoded.command, state_.auth_enabled);
+  const bool needs_engine = is_command && NeedsEngine(*command, state_.auth_enabled);
   if ((needs_engine && !pending_.empty()) || pending_.is_full()) {
     KEEL_RETURN_IF_ERROR(Flush());
   }
   state_.log_time_ms = std::max(state_.log_time_ms, entry.stamped_ms);
   pending_.effects().clear();
   Outcome outcome;
-  if (decoded.is_valid) {
-    KEEL_ASSIGN_OR_RETURN(outcome, ApplyCommand(entry, decoded.command));
+  if (is_command) {
+    KEEL_ASSIGN_OR_RETURN(outcome, ApplyCommand(entry, *command));
   } else if (entry.kind == LogEntry::Kind::kMembership) {
     membership_ = entry.payload;
     pending_.batch().Put(layout::NameKey(Family::kState, kMembershipName), membership_);

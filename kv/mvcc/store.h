@@ -131,19 +131,7 @@ class Store {
   Store(StoreOptions options, const StoreState& state);
   [[nodiscard]] Status Load();
 
-  // Entries are decoded into the same few objects again and again, which keep their memory.
-  struct Decoded {
-    Command command;
-    bool is_valid = false;
-    size_t used_bytes = 0;  // of all commands since its memory was last freed
-  };
-  static constexpr size_t kDecodedAhead = 8;
-
-  // Decodes the first entries into decoded_, and returns their number.
-  [[nodiscard]] size_t DecodeSome(std::span<const LogEntry> entries);
-  // Prefetches the memory that the commands' puts will read first.
-  void Prefetch(std::span<const Decoded> commands);
-  Status ApplyOne(const LogEntry& entry, const Decoded& decoded, std::vector<Outcome>* outcomes);
+  Status ApplyOne(const LogEntry& entry, std::vector<Outcome>* outcomes);
   [[nodiscard]] Result<Outcome> ApplyCommand(const LogEntry& entry, const Command& command);
   [[nodiscard]] Result<Outcome> CheckAndApply(const LogEntry& entry, const Command& command);
   [[nodiscard]] KvError ChangeAuth(const AuthOp& op);
@@ -176,8 +164,6 @@ class Store {
   Index archived_;
   uint64_t awaited_bytes_ = 0;  // the replies of the running Apply for which clients wait
   Revision schemas_changed_ = state_.revision;  // see ReadView
-  std::vector<Bits128> prefetched_;             // kept to reuse its memory
-  std::array<Decoded, kDecodedAhead> decoded_;
   PendingWrites pending_;
   Standby standby_;
   Switchover switchover_;

@@ -11,8 +11,6 @@ constexpr size_t kRingBytesPerLine = 2'048;
 constexpr uint64_t kUsedBytesMin = uint64_t{2} << 20;
 // For a larger value the system call hardly matters.
 constexpr size_t kCachedValueBytesMax = size_t{32} << 10;
-constexpr size_t kPrefetchedValueBytesMax = size_t{2} << 10;
-constexpr size_t kProcessorLineBytes = 64;
 
 uint16_t TagOf(const Bits128& key_hash) { return static_cast<uint16_t>(key_hash[1]); }
 
@@ -66,28 +64,6 @@ void ValueCache::Append(const Id& id, std::string_view value, Slot* slot) {
   std::memcpy(&ring_[end_], &id, sizeof(id));
   value.copy(&ring_[end_ + sizeof(id)], value.size());
   end_ += sizeof(id) + value.size();
-}
-
-void ValueCache::Prefetch(std::span<const Bits128> key_hashes) const {
-  const std::lock_guard lock(mutex_);
-  for (const Bits128& key_hash : key_hashes) __builtin_prefetch(&LineOf(key_hash), 1);
-  const auto for_each_value = [&](const auto& visit) {
-    for (const Bits128& key_hash : key_hashes) {
-      const Line& line = LineOf(key_hash);
-      const auto slot = std::ranges::find(line, TagOf(key_hash), &Slot::tag);
-      if (slot == line.end() || slot->value_bytes == 0) continue;
-      visit(&ring_[slot->offset],
-            std::min(sizeof(Id) + slot->value_bytes, kPrefetchedValueBytesMax));
-    }
-  };
-  // The ends come first, so that the processor looks up the addresses of all pages together.
-  for_each_value([](const char* bytes, size_t size) {
-    __builtin_prefetch(bytes);
-    __builtin_prefetch(bytes + size - 1);
-  });
-  for_each_value([](const char* bytes, size_t size) {
-    for (size_t at = 0; at < size; at += kProcessorLineBytes) __builtin_prefetch(bytes + at, 0, 2);
-  });
 }
 
 }  // namespace keel::kv

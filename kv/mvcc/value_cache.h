@@ -14,7 +14,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <mutex>
-#include <span>
 #include <string>
 #include <string_view>
 
@@ -40,9 +39,6 @@ class ValueCache {
   [[nodiscard]] bool Find(const Id& id, std::string* value);
   // Reports a value that Find has missed.
   void Offer(const Id& id, std::string_view value);
-
-  // Prefetches the memory that Find will read for these keys.
-  void Prefetch(std::span<const Bits128> key_hashes) const;
 
  private:
   struct Slot {

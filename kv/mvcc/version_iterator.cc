@@ -14,8 +14,8 @@ namespace {
 // Up to about this many records, stepping is cheaper than seeking.
 constexpr int kStepsMax = 8;
 constexpr size_t kShownBytesMax = 64;
-constexpr size_t kPrefetchKeysMax = 64;
-constexpr size_t kPrefetchBytesMax = size_t{1} << 20;
+constexpr size_t kReadAheadKeysMax = 64;
+constexpr size_t kReadAheadBytesMax = size_t{1} << 20;
 }  // namespace
 
 Result<std::string_view> ReadValue(ValueReader* values, std::string_view record_key,
@@ -112,7 +112,7 @@ bool VersionIterator::JumpIfDead() {
     iterator_->Next();
   }
   is_at_key_ = false;
-  if (prefetched_ != 0) --prefetched_;
+  if (keys_ahead_ != 0) --keys_ahead_;
   while (iterator_->Valid()) {
     const std::string_view at = iterator_->key();
     if (!prefix_.empty() && RevisionInDataKey(at, prefix_).has_value()) {
@@ -160,11 +160,12 @@ void VersionIterator::StopFillingCache() {
   iterator_ = std::move(other);
 }
 
-void VersionIterator::PrefetchValues() {
-  prefetch_keys_ = std::min(2 * prefetch_keys_, kPrefetchKeysMax);
+void VersionIterator::ReadAhead() {
+  read_ahead_keys_ = std::min(2 * read_ahead_keys_, kReadAheadKeysMax);
   VersionIterator ahead(*view_, Bounds{prefix_, records_.end}, at_, /*fill_cache=*/true);
-  for (size_t bytes = 0; prefetched_ < prefetch_keys_ && bytes < kPrefetchBytesMax && ahead.Next();
-       ++prefetched_) {
+  for (size_t bytes = 0;
+       keys_ahead_ < read_ahead_keys_ && bytes < kReadAheadBytesMax && ahead.Next();
+       ++keys_ahead_) {
     if (!ahead.record_.has_pointer()) continue;
     bytes += ahead.record_.pointer.size_bytes;
     std::string_view unused;
@@ -173,9 +174,9 @@ void VersionIterator::PrefetchValues() {
 }
 
 Result<std::string_view> VersionIterator::value() {
-  if (record_.has_pointer() && view_ != nullptr && prefetched_ == 0) {
+  if (record_.has_pointer() && view_ != nullptr && keys_ahead_ == 0) {
     if (std::string_view cached; values_.ReadCached(record_.pointer, &cached)) return cached;
-    PrefetchValues();
+    ReadAhead();
   }
   return ReadValue(&values_, iterator_->key(), record_);
 }

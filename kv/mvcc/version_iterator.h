@@ -1,6 +1,7 @@
 // Iterates over the keys of a range in order, and stops at the version of each key that is visible
 // at one revision. It reads values only when the caller asks for them. They are scattered over the
-// disk, so after one that was not cached, it prefetches those of the next keys all at once.
+// disk, so after one that was not cached, it asks the kernel for those of the next keys all at
+// once.
 //
 // The newest version comes first, so newer versions than the visible one are skipped: a few by
 // stepping, many by one seek. It jumps over the dead ranges that it knows, and reports new ones.
@@ -56,7 +57,7 @@ class VersionIterator final : public KeyCursor {
   // Returns true if the current key is in a dead range, and the iterator has moved behind that.
   [[nodiscard]] bool JumpIfDead();
   // Makes the kernel start to read the values of the next keys.
-  void PrefetchValues();
+  void ReadAhead();
 
   const ReadView* const view_ = nullptr;
   std::unique_ptr<EngineIterator> iterator_;
@@ -69,8 +70,8 @@ class VersionIterator final : public KeyCursor {
   const bool shows_hidden_ = false;
   bool is_at_key_ = false;  // iterator_ is at the record of the current key
   Status failure_;
-  size_t prefetch_keys_ = 1;  // grows with each prefetch, so that a short read wastes little
-  size_t prefetched_ = 0;     // number of keys that the last prefetch is still ahead
+  size_t read_ahead_keys_ = 1;  // grows with each ReadAhead, so that a short read wastes little
+  size_t keys_ahead_ = 0;       // number of keys that the last ReadAhead is still ahead
 };
 
 // Moves forward to the newest version at or before `at` of the key whose records begin with

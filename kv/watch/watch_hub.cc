@@ -10,11 +10,6 @@ namespace keel::kv {
 
 namespace {
 
-// The largest number of revisions and of watchers that one round of waking handles.
-constexpr size_t kRoundRevisions = 16;
-constexpr size_t kRoundMembers = 1'024;
-// How many events and watchers of a revision are prefetched. Further ones are adjacent in memory.
-constexpr size_t kPrefetchedMax = 8;
 // If the events of one revision find each watcher this often, the watchers search the events.
 constexpr size_t kVisitsPerWatcherMax = 4;
 
@@ -142,8 +137,8 @@ void WatchHub::Publish(std::span<const EventView> events) {
   if (SkipsRevisions(current_, events)) return Reset(last);
   std::vector<SharedRevision> revisions = CopyRevisions(events);
   const std::lock_guard lock(mutex_);
-  for (size_t at = 0; at < revisions.size();) at += WakeSome(std::span(revisions).subspan(at));
   for (SharedRevision& revision : revisions) {
+    WakeWatchersOf(revision);
     const size_t bytes = sizeof(RingEntry) + CostBytes(revision.events);
     ring_.push_back({.revision = std::move(revision), .previous = {}, .bytes = bytes});
     ring_bytes_ += bytes;
@@ -159,43 +154,19 @@ void WatchHub::TrimRing() {
   }
 }
 
-// Wakes watchers for several revisions in one round. Each stage of the round prefetches the memory
-// for the next one; otherwise every revision would wait for memory that no other revision uses.
-size_t WatchHub::WakeSome(std::span<const SharedRevision> revisions) {
-  const size_t count = std::min(revisions.size(), kRoundRevisions);
-  for (size_t i = 0; i < count; ++i) {
-    const std::span<const EventView> events = revisions[i].events;
-    for (size_t j = 0; j < std::min(events.size(), kPrefetchedMax); ++j) {
-      index_.Prefetch(events[j].kv.key);
+void WatchHub::WakeWatchersOf(const SharedRevision& revision) {
+  const size_t visits_max = kVisitsPerWatcherMax * watchers_.size() + revision.events.size();
+  size_t visits = 0;
+  for (const EventView& event : revision.events) {
+    found_.clear();
+    index_.Find(event.kv.key, &found_);
+    visits += found_.size();
+    if (visits > visits_max) {
+      FindByWatcher(revision);
+      return Wake(found_, revision.number());
     }
+    Wake(found_, revision.number());
   }
-  found_.clear();
-  size_t ends[kRoundRevisions] = {};
-  size_t done = 0;
-  // A revision with many watchers ends the round, which limits the memory of found_.
-  for (; done < count && found_.size() < kRoundMembers; ++done) {
-    const size_t from = found_.size();
-    size_t visited = 0;
-    for (const EventView& event : revisions[done].events) {
-      index_.Find(event.kv.key, &found_);
-      // Each event may add all watchers again, so a large revision must wake them in parts. The
-      // earlier revisions of the round must come first.
-      if (found_.size() - from < kRoundMembers) continue;
-      if (done > 0) return WakeFound(revisions.first(done), ends);
-      visited += found_.size();
-      if (visited > kVisitsPerWatcherMax * watchers_.size() + revisions[0].events.size()) {
-        FindByWatcher(revisions[0]);
-        break;
-      }
-      Wake(found_, revisions[0].number());
-      found_.clear();
-    }
-    ends[done] = found_.size();
-    for (size_t j = from; j < std::min(found_.size(), from + kPrefetchedMax); ++j) {
-      __builtin_prefetch(&watchers_[found_[j]], 1);
-    }
-  }
-  return WakeFound(revisions.first(done), ends);
 }
 
 void WatchHub::FindByWatcher(const SharedRevision& revision) {
@@ -210,16 +181,6 @@ void WatchHub::FindByWatcher(const SharedRevision& revision) {
     const auto first = std::ranges::lower_bound(keys, std::string_view(range.begin));
     if (first != keys.end() && range.Contains(*first)) found_.push_back(slot);
   }
-}
-
-size_t WatchHub::WakeFound(std::span<const SharedRevision> revisions,
-                           std::span<const size_t> ends) {
-  const std::span<const IntervalIndex::WatcherSlot> found(found_);
-  for (size_t i = 0; i < revisions.size(); ++i) {
-    const size_t from = i == 0 ? 0 : ends[i - 1];
-    Wake(found.subspan(from, ends[i] - from), revisions[i].number());
-  }
-  return revisions.size();
 }
 
 void WatchHub::Wake(std::span<const IntervalIndex::WatcherSlot> members, Revision revision) {

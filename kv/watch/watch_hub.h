@@ -143,8 +143,7 @@ class WatchHub {
   [[nodiscard]] size_t behind_count() const;
 
  private:
-  // The fields that waking and pulling use come first, so that they share a cache line.
-  struct alignas(64) Watcher {
+  struct Watcher {
     Revision next;  // the first revision that the watcher has not read
     Revision last;  // the last revision that may concern the watcher
     WatchListener* listener = nullptr;
@@ -170,14 +169,9 @@ class WatchHub {
     Pulled pulled = {};
   };
 
-  // Wakes the watchers that the first revisions concern, and returns the number of revisions
-  // handled.
-  [[nodiscard]] size_t WakeSome(std::span<const SharedRevision> revisions);
+  void WakeWatchersOf(const SharedRevision& revision);
   // Puts each watcher that the revision concerns into found_, once.
   void FindByWatcher(const SharedRevision& revision);
-  // `ends` has the end of each revision's watchers in found_. Returns the number of revisions.
-  [[nodiscard]] size_t WakeFound(std::span<const SharedRevision> revisions,
-                                 std::span<const size_t> ends);
   void Wake(std::span<const IntervalIndex::WatcherSlot> members, Revision revision);
   [[nodiscard]] Watcher& At(WatcherId watcher);
   [[nodiscard]] const Watcher& At(WatcherId watcher) const;

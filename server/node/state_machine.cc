@@ -5,15 +5,11 @@
 
 #include "base/check.h"
 #include "base/mutant.h"
-#include "base/prefetch.h"
 #include "kv/mvcc/compactor.h"
 
 namespace keel::node {
 
 namespace {
-
-constexpr size_t kEntriesPrefetched = 8;
-constexpr size_t kPrefetchedEntryBytesMax = 512;
 
 LeaseMode LeaseModeOf(const kv::Store& store) {
   if (store.standby().has_value() || store.switchover().fence() != kv::Fence::kNone) {
@@ -173,11 +169,6 @@ Result<AppliedBatch> StateMachine::Apply(std::span<const raft::Entry> entries,
   configs_.clear();
   configs_.reserve(entries.size());  // the entries point into its strings, which must not move
   for (size_t i = 0; i < entries.size(); ++i) {
-    // The entries have waited for a sync, so they have usually left the processor's cache.
-    if (i + kEntriesPrefetched < entries.size()) {
-      const std::string_view later = entries[i + kEntriesPrefetched].payload.view();
-      PrefetchBytes(later.data(), std::min(later.size(), kPrefetchedEntryBytesMax));
-    }
     decoded.push_back(Decode(entries[i], &ids[i]));
     decoded.back().is_awaited = ids[i].proposer == options_.self && ids[i].boot == options_.boot;
     KEEL_RETURN_IF_ERROR(CheckSupported(decoded.back()));

@@ -19,7 +19,6 @@ class ValueCacheTest : public testing::Test {
     Prng bytes(id.key_hash[0] ^ id.key_hash[1] ^ id.mod.value());
     std::string stored(size_bytes, '\0');
     for (size_t at = 0; at < size_bytes; at += 7) stored[at] = static_cast<char>(bytes.Next());
-    cache_.Prefetch({&id.key_hash, 1});
     if (std::string cached; cache_.Find(id, &cached)) {
       EXPECT_TRUE(cached == stored) << "the cache has returned another value";
       return true;

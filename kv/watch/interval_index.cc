@@ -11,7 +11,7 @@ namespace keel::kv {
 struct IntervalIndex::Node {
   KeyRange keys;
   uint64_t priority = 0;
-  std::vector<WatcherSlot> members;
+  std::set<WatcherSlot> members;
   NodePtr left;
   NodePtr right;
   // The greatest end of all ranges in the subtree.
@@ -27,7 +27,7 @@ bool OrdersBefore(const KeyRange& a, const KeyRange& b) {
 
 }  // namespace
 
-IntervalIndex::IntervalIndex(uint64_t secret) : single_(secret), prefixes_(secret), prng_(secret) {}
+IntervalIndex::IntervalIndex(uint64_t secret) : prng_(secret) {}
 IntervalIndex::~IntervalIndex() = default;
 
 void IntervalIndex::Refresh(Node* node) {
@@ -83,42 +83,19 @@ IntervalIndex::NodePtr IntervalIndex::Without(NodePtr node, const KeyRange& keys
   return node;
 }
 
-bool IntervalIndex::AddPrefix(const KeyRange& keys, WatcherSlot member) {
-  if (keys != PrefixRange(keys.begin)) return false;
-  const size_t length = keys.begin.size();
-  if (!prefix_lengths_.contains(length) && prefix_lengths_.size() == kPrefixLengthsMax) {
-    return false;
-  }
-  if (prefixes_.Add(keys.begin, member)) ++prefix_lengths_[length];
-  return true;
-}
-
-// Returns false if the range is not in prefixes_. It may be in the tree, if there were too many
-// prefix lengths when it was added.
-bool IntervalIndex::RemovePrefix(const KeyRange& keys, WatcherSlot member) {
-  if (keys != PrefixRange(keys.begin)) return false;
-  bool emptied = false;
-  if (!prefixes_.Remove(keys.begin, member, &emptied)) return false;
-  if (!emptied) return true;
-  const auto length = prefix_lengths_.find(keys.begin.size());
-  if (--length->second == 0) prefix_lengths_.erase(length);
-  return true;
-}
-
 void IntervalIndex::Add(const KeyRange& keys, WatcherSlot member) {
   if (keys.IsSingle()) {
-    single_.Add(keys.begin, member);
+    single_keys_[keys.begin].insert(member);
     return;
   }
-  if (AddPrefix(keys, member)) return;
   if (Node* node = FindNode(root_.get(), keys); node != nullptr) {
-    positions_.Append(member, &node->members);
+    node->members.insert(member);
     return;
   }
   auto node = std::make_unique<Node>();
   node->keys = keys;
   node->priority = prng_.Next();
-  positions_.Append(member, &node->members);
+  node->members.insert(member);
   Refresh(node.get());
   NodePtr before;
   NodePtr rest;
@@ -128,14 +105,14 @@ void IntervalIndex::Add(const KeyRange& keys, WatcherSlot member) {
 
 void IntervalIndex::Remove(const KeyRange& keys, WatcherSlot member) {
   if (keys.IsSingle()) {
-    bool emptied = false;
-    KEEL_CHECK(single_.Remove(keys.begin, member, &emptied))
+    const auto found = single_keys_.find(keys.begin);
+    KEEL_CHECK(found != single_keys_.end() && found->second.erase(member) == 1)
         << "cannot remove a watcher that was never added";
+    if (found->second.empty()) single_keys_.erase(found);
     return;
   }
-  if (RemovePrefix(keys, member)) return;
   Node* node = FindNode(root_.get(), keys);
-  KEEL_CHECK(node != nullptr && positions_.Remove(member, &node->members))
+  KEEL_CHECK(node != nullptr && node->members.erase(member) == 1)
       << "cannot remove a watcher that was never added";
   if (node->members.empty()) root_ = Without(std::move(root_), keys);
 }
@@ -152,20 +129,9 @@ void IntervalIndex::Collect(const Node* node, std::string_view key,
   Collect(node->right.get(), key, members);
 }
 
-void IntervalIndex::Prefetch(std::string_view key) const {
-  if (!single_.empty()) single_.Prefetch(single_.HashOf(key));
-  for (const auto& [length, count] : prefix_lengths_) {
-    if (length > key.size()) break;
-    prefixes_.Prefetch(prefixes_.HashOf(key.substr(0, length)));
-  }
-}
-
 void IntervalIndex::Find(std::string_view key, std::vector<WatcherSlot>* members) const {
-  if (!single_.empty()) single_.Find(key, single_.HashOf(key), members);
-  for (const auto& [length, count] : prefix_lengths_) {
-    if (length > key.size()) break;
-    const std::string_view prefix = key.substr(0, length);
-    prefixes_.Find(prefix, prefixes_.HashOf(prefix), members);
+  if (const auto found = single_keys_.find(key); found != single_keys_.end()) {
+    members->insert(members->end(), found->second.begin(), found->second.end());
   }
   Collect(root_.get(), key, members);
 }

@@ -1,6 +1,7 @@
 # Layer 2: the files of backups. They contain the state from kv/, compressed, protected by checksums
 # and optionally encrypted.
 find_package(OpenSSL REQUIRED)
+find_library(KEEL_ZSTD zstd REQUIRED)
 file(GLOB_RECURSE sources RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS *.cc)
 set(etcd_sources ${sources})
 list(FILTER etcd_sources INCLUDE REGEX "^etcd/")

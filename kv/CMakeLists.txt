@@ -1,5 +1,4 @@
-# Layer 1: the replicated state. It depends only on base/, LevelDB and zstd.
+# Layer 1: the replicated state. It depends only on base/ and LevelDB.
 find_library(KEEL_LEVELDB leveldb REQUIRED)
-find_library(KEEL_ZSTD zstd REQUIRED)
 file(GLOB_RECURSE sources RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS *.cc)
-keel_library(kv DEPS base LINKS ${KEEL_LEVELDB} ${KEEL_ZSTD} SOURCES ${sources} MUTANTS)
+keel_library(kv DEPS base LINKS ${KEEL_LEVELDB} SOURCES ${sources} MUTANTS)

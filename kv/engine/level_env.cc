@@ -7,7 +7,6 @@
 #include "base/file_system.h"
 #include "base/mutant.h"
 #include "kv/engine/level_files.h"
-#include "kv/engine/level_repair.h"
 
 namespace keel::kv {
 
@@ -39,8 +38,8 @@ leveldb::Status ToLevel(const Status& status) {
   return leveldb::Status::IOError(text);
 }
 
-Status LogTail::Append(std::string_view bytes, size_t original_bytes) {
-  *size_bytes_ += original_bytes;
+Status LogTail::Append(std::string_view bytes) {
+  *size_bytes_ += bytes.size();
   return file_->Append(bytes);
 }
 
@@ -91,11 +90,6 @@ uint64_t LevelEnv::newest_log_bytes() const {
 
 leveldb::Status LevelEnv::NewSequentialFile(const std::string& path,
                                             leveldb::SequentialFile** result) {
-  if (EndsWith(path, ".log")) {
-    const Result<std::string> bytes = ReadWholeFile(options_.files, path);
-    if (bytes.ok()) *result = NewLevelLogReader(*bytes).release();
-    return ToLevel(bytes.status());
-  }
   auto file = options_.files->OpenReadable(path, AccessPattern::kSequential);
   if (!file.ok()) return ToLevel(file.status());
   *result = NewLevelSequentialFile(std::move(file).value(), path).release();

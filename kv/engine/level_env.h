@@ -6,7 +6,6 @@
 //   essential (google/leveldb 195).
 // - Files are read by position and never mapped, so that a bad sector causes a Status and not a
 //   SIGBUS.
-// - Logs are compressed (level_log.h). All their sizes here are those before the compression.
 // - A failed write or sync is final: the Env stores the failure, and every later write returns it.
 //
 // LevelDB schedules one background job at a time, under its own mutex. The job goes to
@@ -36,9 +35,9 @@ class LogTail {
  public:
   explicit LogTail(std::unique_ptr<AppendableFile> file) : file_(std::move(file)) {}
 
-  Status Append(std::string_view bytes, size_t original_bytes);
+  Status Append(std::string_view bytes);
   Status Sync();
-  // The length of the log without compression. It can be read even after the log was destroyed.
+  // The length of the log. It can be read even after the log was destroyed.
   using Size = std::shared_ptr<const std::atomic<uint64_t>>;
   [[nodiscard]] Size size_bytes() const { return size_bytes_; }
 

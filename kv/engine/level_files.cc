@@ -2,7 +2,6 @@
 
 #include <leveldb/slice.h>
 
-#include <algorithm>
 #include <span>
 #include <utility>
 #include <vector>
@@ -51,25 +50,6 @@ class SequentialFile final : public leveldb::SequentialFile {
   uint64_t offset_ = 0;
 };
 
-class ExpandedLog final : public leveldb::SequentialFile {
- public:
-  explicit ExpandedLog(std::string_view file) : bytes_(ExpandLevelLog(file)) {}
-
-  leveldb::Status Read(size_t n, leveldb::Slice* result, char* /*scratch*/) override {
-    *result = leveldb::Slice(rest_.data(), std::min(n, rest_.size()));
-    return Skip(n);
-  }
-
-  leveldb::Status Skip(uint64_t n) override {
-    rest_.remove_prefix(std::min<uint64_t>(n, rest_.size()));
-    return leveldb::Status::OK();
-  }
-
- private:
-  const std::string bytes_;
-  std::string_view rest_ = bytes_;
-};
-
 class RandomAccessFile final : public leveldb::RandomAccessFile {
  public:
   RandomAccessFile(std::unique_ptr<ReadableFile> file, std::string path)
@@ -97,10 +77,8 @@ class LogFile final : public leveldb::WritableFile {
  public:
   LogFile(LevelEnv* env, std::shared_ptr<LogTail> tail) : env_(env), tail_(std::move(tail)) {}
 
-  // LevelDB appends the header of a fragment, then its payload, and then flushes.
   leveldb::Status Append(const leveldb::Slice& data) override {
     gathered_.append(data.data(), data.size());
-    payload_bytes_ = data.size();
     return leveldb::Status::OK();
   }
 
@@ -109,10 +87,8 @@ class LogFile final : public leveldb::WritableFile {
   leveldb::Status Flush() override {
     if (gathered_.empty()) return leveldb::Status::OK();
     if (const Status failed = env_->failure(); !failed.ok()) return ToLevel(failed);
-    const size_t original_bytes = gathered_.size();
-    compressor_.Compress(payload_bytes_, &gathered_);
-    const Status written = env_->Latch(tail_->Append(gathered_, original_bytes));
-    if (written.ok()) env_->CountUnsynced(original_bytes);
+    const Status written = env_->Latch(tail_->Append(gathered_));
+    if (written.ok()) env_->CountUnsynced(gathered_.size());
     gathered_.clear();
     return ToLevel(written);
   }
@@ -129,8 +105,6 @@ class LogFile final : public leveldb::WritableFile {
   LevelEnv* const env_;
   const std::shared_ptr<LogTail> tail_;
   std::string gathered_;
-  size_t payload_bytes_ = 0;
-  FragmentCompressor compressor_;
 };
 
 // Passes LevelDB's records to TableFiles, which decides where they are in the file.
@@ -220,10 +194,6 @@ uint64_t LevelEnv::TableAccesses() { return table_accesses; }
 std::unique_ptr<leveldb::SequentialFile> NewLevelSequentialFile(std::unique_ptr<ReadableFile> file,
                                                                 std::string path) {
   return std::make_unique<SequentialFile>(std::move(file), std::move(path));
-}
-
-std::unique_ptr<leveldb::SequentialFile> NewLevelLogReader(std::string_view file) {
-  return std::make_unique<ExpandedLog>(file);
 }
 
 std::unique_ptr<leveldb::RandomAccessFile> NewLevelRandomAccessFile(

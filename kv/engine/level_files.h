@@ -17,8 +17,6 @@ namespace keel::kv {
 
 [[nodiscard]] std::unique_ptr<leveldb::SequentialFile> NewLevelSequentialFile(
     std::unique_ptr<ReadableFile> file, std::string path);
-// Takes the content of a log's file.
-[[nodiscard]] std::unique_ptr<leveldb::SequentialFile> NewLevelLogReader(std::string_view file);
 [[nodiscard]] std::unique_ptr<leveldb::RandomAccessFile> NewLevelRandomAccessFile(
     std::unique_ptr<ReadableFile> file, std::string path);
 [[nodiscard]] std::unique_ptr<leveldb::WritableFile> NewLevelLogFile(LevelEnv* env,

@@ -4,19 +4,14 @@
 // Blocks of 32 KiB contain fragments {masked crc32c, length, type}. A record is one full fragment,
 // or a first, any number of middle fragments and a last.
 //
-// In the file of a log, a long fragment is compressed: its type has the highest bit, and its length
-// is that of a zstd frame. The checksum and the blocks still refer to the original bytes.
 // These are pure functions, which any thread may call.
 #pragma once
 
 #include <cstdint>
 #include <map>
-#include <memory>
 #include <string>
 #include <string_view>
 #include <vector>
-
-struct ZSTD_CCtx_s;
 
 namespace keel::kv {
 
@@ -29,23 +24,10 @@ struct LevelLogScan {
 };
 // The result has only the first `record_bytes_max` bytes of each record.
 [[nodiscard]] LevelLogScan ScanLevelLog(std::string_view file, size_t record_bytes_max = SIZE_MAX);
-// Returns the bytes that add a record to a file of `file_bytes`, without compression.
+// Returns the bytes that add a record to a file of `file_bytes`.
 [[nodiscard]] std::string FrameLevelRecord(std::string_view record, uint64_t file_bytes);
 // Returns whether the fragment with this header is the first of its record.
 [[nodiscard]] bool BeginsLevelRecord(std::string_view header);
-
-// One thread at a time may use it.
-class FragmentCompressor {
- public:
-  // Compresses the fragment at the end of `bytes`, if that is worth it.
-  void Compress(size_t payload_bytes, std::string* bytes);
-
- private:
-  std::shared_ptr<ZSTD_CCtx_s> context_;
-  std::string frame_;
-};
-// Returns the log as LevelDB wrote it. The bytes from the first damage on stay as they are.
-[[nodiscard]] std::string ExpandLevelLog(std::string_view file);
 
 // The sum of the records of a MANIFEST, without the hints where LevelDB should compact next.
 struct Manifest {

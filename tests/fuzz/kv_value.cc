@@ -44,7 +44,6 @@ void Logs(std::string_view input) {
   const LevelLogScan scan = ScanLevelLog(input);
   KEEL_CHECK(scan.good_bytes <= input.size());
   KEEL_CHECK((scan.good_bytes == input.size()) == scan.error_text.empty());
-  KEEL_CHECK(ScanLevelLog(ExpandLevelLog(input)).records == scan.records);
   KEEL_CHECK(ScanLevelLog(FrameLevelRecord(input, 0)).records.front() == input);
   Manifest manifest;
   for (const std::string& record : scan.records) (void)manifest.Apply(record);

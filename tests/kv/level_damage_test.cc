@@ -8,7 +8,6 @@
 #include <vector>
 
 #include "base/prng.h"
-#include "kv/engine/level_log.h"
 #include "tests/kv/support/engines.h"
 
 namespace keel::kv {
@@ -23,13 +22,13 @@ constexpr uint64_t kSamplesOfLarge = 2'000;
 
 class DamageTest : public testing::Test {
  protected:
-  // Writes numbered keys. Each value has at least `value_bytes`, and then the suffix.
-  void Fill(size_t value_bytes, const std::string& suffix = {}) {
+  // Writes numbered keys. Each value has at least `value_bytes`.
+  void Fill(size_t value_bytes) {
     for (uint64_t number = 1; number <= kWritesInAll; ++number) {
       WriteBatch batch;
       batch.Put("last", std::to_string(number));
       batch.Put("key" + std::to_string(number),
-                values_.emplace_back(MakeValue(number, value_bytes) + suffix));
+                values_.emplace_back(MakeValue(number, value_bytes)));
       KEEL_CHECK(world_.engine().Write(batch, Index(number)).ok());
       // Reopening LevelDB moves the data from the log to a table.
       if (number == kWritesInTable) KEEL_CHECK(world_.Reopen().ok());
@@ -130,19 +129,6 @@ TEST_F(DamageTest, ARefusedStartCutsNothingAndAnAcceptedOneKeepsWhatItCuts) {
   }
   EXPECT_GT(refused, 0);
   EXPECT_GT(accepted, 0);
-}
-
-TEST_F(DamageTest, ChangedByteOfACompressedLogNeverCausesWrongData) {
-  Fill(0, std::string(1'100, 'v'));
-  const simfs::Image image = world_.disk().ImageNow();
-  for (const auto& [path, bytes] : image.files) {
-    if (!path.ends_with(".log")) continue;
-    ASSERT_LT(bytes->size(), ExpandLevelLog(*bytes).size() / 5) << "the log is not compressed";
-    for (uint64_t at = 0; at < bytes->size(); ++at) {
-      ASSERT_NO_FATAL_FAILURE(TryByte(image, path, at));
-    }
-  }
-  EXPECT_GT(tried_, 1'000u);
 }
 
 TEST_F(DamageTest, ChangedByteOfALargeFileNeverCausesWrongData) {

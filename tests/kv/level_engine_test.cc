@@ -321,8 +321,8 @@ TEST(LevelLog, TruncatedLogGivesAPrefixOfItsRecords) {
   }
 }
 
-// The batches end at all distances from the ends of blocks, and some cannot be compressed.
-TEST(LevelLog, CompressedBatchesAreReadAgainAndDamageIsFound) {
+// The batches end at all distances from the ends of blocks.
+TEST(LevelLog, LargeBatchesAreReadAgainAndDamageIsFound) {
   simfs::SimulatedFileSystem disk;
   const LevelOptions options{.files = &disk,
                              .directory = "/kv",
@@ -334,7 +334,7 @@ TEST(LevelLog, CompressedBatchesAreReadAgainAndDamageIsFound) {
   for (size_t i = 0; i < 60; ++i) {
     // With its key and headers, a value of 32,741 bytes fills a block.
     std::string& value = values.emplace_back(i < 40 ? 32'741 - i % 10 : prng.Below(90'000), 'x');
-    for (size_t at = 0; at < value.size(); at += i % 7 == 6 ? 1 : 40) {
+    for (size_t at = 0; at < value.size(); at += 40) {
       value[at] = static_cast<char>(prng.Next());
     }
     WriteBatch batch;
@@ -346,7 +346,6 @@ TEST(LevelLog, CompressedBatchesAreReadAgainAndDamageIsFound) {
   for (const auto& [path, bytes] : disk.ImageNow().files) {
     if (path.ends_with(".log")) log = *bytes;
   }
-  EXPECT_LT(log.size(), ExpandLevelLog(log).size() / 3);
   const LevelLogScan whole = ScanLevelLog(log);
   for (int i = 0; i < 100; ++i) {
     std::string damaged = log;

@@ -1,13 +1,10 @@
 #include "kv/engine/level_engine.h"
 
 #include <algorithm>
-#include <chrono>
-#include <thread>
 #include <utility>
 
 #include "base/file_system.h"
 #include "base/mutant.h"
-#include "base/numbers.h"
 
 namespace keel::kv {
 
@@ -17,7 +14,6 @@ constexpr int kFilterBitsPerKey = 10;
 // Twice the default, because most of a record is its key, and neighbouring keys share long
 // prefixes.
 constexpr int kBlockRestartInterval = 32;
-constexpr auto kDelayStep = std::chrono::milliseconds(10);
 constexpr std::string_view kValueSizesKey = "\xffvalue-files";
 // A sync is also due after this many times `sync_every_bytes` of values, so that a start has little
 // of the Raft log to apply again.
@@ -139,15 +135,8 @@ LevelEngine::LevelEngine(const LevelOptions& options)
     syncs_ = std::make_unique<ThreadedJobs>("keel-sync");
     purges_ = std::make_unique<ThreadedJobs>("keel-purge");
   }
-  env_ =
-      std::make_unique<LevelEnv>(LevelEnv::Options{.files = options.files,
-                                                   .tables = &tables_,
-                                                   .jobs = jobs_.get(),
-                                                   .clock = options.clock,
-                                                   .before_job = [this](bool continues_previous) {
-                                                     while (ShouldDelayJob(continues_previous))
-                                                       std::this_thread::sleep_for(kDelayStep);
-                                                   }});
+  env_ = std::make_unique<LevelEnv>(LevelEnv::Options{
+      .files = options.files, .tables = &tables_, .jobs = jobs_.get(), .clock = options.clock});
   leveldb::Logger* logger = nullptr;
   (void)env_->NewLogger({}, &logger);
   logger_.reset(logger);
@@ -156,7 +145,6 @@ LevelEngine::LevelEngine(const LevelOptions& options)
 }
 
 LevelEngine::~LevelEngine() {
-  SuspendDelay(1);
   purges_.reset();
   syncs_->RunAll();
   syncs_.reset();
@@ -209,7 +197,6 @@ Status LevelEngine::OpenDatabase() {
   database_.reset(database);
   jobs_->RunAll();
   if (!opened.ok()) return Translate(opened).WithContext(options_.directory);
-  SuspendDelay(-1);
   std::string sizes;
   KEEL_RETURN_IF_ERROR(Get(kValueSizesKey, &sizes).status());
   return values_.Load(sizes);
@@ -318,24 +305,6 @@ void LevelEngine::SyncInBackground() {
   syncs_->RunAll();
 }
 
-bool LevelEngine::ShouldDelayJob(bool continues_previous) {
-  if (options_.deterministic || options_.clock == nullptr) return false;
-  const std::lock_guard lock(delay_mutex_);
-  if (delay_suspensions_ > 0) return false;
-  if (!continues_previous) delay_.NoteIdle();
-  std::string tables;
-  database_->GetProperty("leveldb.num-files-at-level0", &tables);
-  return delay_.ShouldWait({.now_us = options_.clock->MonotonicUs(),
-                            .written_bytes = env_->written_bytes(),
-                            .level0_tables = ParseNumber<size_t>(tables).value_or(0),
-                            .has_full_buffer = env_->has_full_buffer()});
-}
-
-void LevelEngine::SuspendDelay(int change) {
-  const std::lock_guard lock(delay_mutex_);
-  delay_suspensions_ += change;
-}
-
 Status LevelEngine::Sync() {
   // The position is read before the sync begins, because the sync may not cover later writes.
   const uint64_t covered = written_.load();
@@ -416,9 +385,7 @@ Status LevelEngine::Rewrite(const std::string& begin, const std::string& end) {
   KEEL_RETURN_IF_ERROR(DeleteMissingKeyAfter(end.empty() ? "\xff" : end));
   const leveldb::Slice first(begin);
   const leveldb::Slice last(end);
-  SuspendDelay(1);
   database_->CompactRange(begin.empty() ? nullptr : &first, end.empty() ? nullptr : &last);
-  SuspendDelay(-1);
   return {};
 }
 

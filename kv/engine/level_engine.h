@@ -23,7 +23,6 @@
 
 #include "base/clock.h"
 #include "base/file_system.h"
-#include "kv/engine/compaction_delay.h"
 #include "kv/engine/engine.h"
 #include "kv/engine/level_env.h"
 #include "kv/engine/level_purge.h"
@@ -97,9 +96,6 @@ class LevelEngine final : public Engine {
   [[nodiscard]] std::shared_ptr<const SortedRuns> waiting() const;
   void SetWaiting(SortedRuns runs);
   void SyncInBackground();
-  // Runs before each of LevelDB's jobs. Returns whether the job should wait a little longer.
-  [[nodiscard]] bool ShouldDelayJob(bool continues_previous);
-  void SuspendDelay(int change);  // 1 begins a suspension, and -1 ends it
 
   const LevelOptions options_;
   // Each member must outlive the members after it.
@@ -128,10 +124,6 @@ class LevelEngine final : public Engine {
   std::atomic<uint64_t> durable_ = 0;
   std::atomic<uint64_t> synced_value_bytes_ = 0;  // values_.added_bytes() at the last sync
   std::atomic<bool> syncing_ = false;
-
-  std::mutex delay_mutex_;  // guards these two; no other mutex of the engine is held with it
-  CompactionDelay delay_;
-  int delay_suspensions_ = 1;  // the database is not open, or a caller waits for a job
 };
 
 }  // namespace keel::kv

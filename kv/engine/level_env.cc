@@ -78,11 +78,6 @@ uint64_t LevelEnv::log_bytes() const {
   return size_bytes;
 }
 
-bool LevelEnv::has_full_buffer() const {
-  const std::lock_guard lock(mutex_);
-  return logs_.size() > 1;
-}
-
 uint64_t LevelEnv::newest_log_bytes() const {
   const std::lock_guard lock(mutex_);
   return log_ == nullptr ? 0 : log_->size_bytes()->load();
@@ -200,13 +195,7 @@ leveldb::Status LevelEnv::UnlockFile(leveldb::FileLock* lock) {
 }
 
 void LevelEnv::Schedule(void (*function)(void*), void* argument) {
-  thread_local bool is_in_job = false;
-  options_.jobs->Add([this, function, argument, continues_previous = is_in_job] {
-    if (options_.before_job) options_.before_job(continues_previous);
-    is_in_job = true;
-    function(argument);
-    is_in_job = false;
-  });
+  options_.jobs->Add([function, argument] { function(argument); });
 }
 
 void LevelEnv::StartThread(void (*function)(void*), void* argument) {

@@ -16,7 +16,6 @@
 #include <leveldb/env.h>
 
 #include <atomic>
-#include <functional>
 #include <map>
 #include <memory>
 #include <mutex>
@@ -56,9 +55,6 @@ class LevelEnv final : public leveldb::Env {
     TableFiles* tables = nullptr;  // writes the MANIFEST
     BackgroundJobs* jobs = nullptr;
     const Clock* clock = nullptr;  // null: LevelDB measures no durations
-    // Called on the thread of the jobs before each of them. The argument says that the previous job
-    // has scheduled it.
-    std::function<void(bool continues_previous)> before_job = nullptr;
   };
   explicit LevelEnv(const Options& options) : options_(options) {}
 
@@ -71,14 +67,7 @@ class LevelEnv final : public leveldb::Env {
 
   // Returns the number of bytes written to logs since the last SyncLog began.
   [[nodiscard]] uint64_t unsynced_bytes() const { return unsynced_bytes_.load(); }
-  void CountUnsynced(size_t bytes) {
-    unsynced_bytes_ += bytes;
-    written_bytes_ += bytes;
-  }
-  // Returns the number of bytes written to logs since the start.
-  [[nodiscard]] uint64_t written_bytes() const { return written_bytes_.load(); }
-  // Returns whether a full write buffer has not become a table yet, so that its log still exists.
-  [[nodiscard]] bool has_full_buffer() const;
+  void CountUnsynced(size_t bytes) { unsynced_bytes_ += bytes; }
 
   // Returns the total length of all existing logs, whose content is not in tables yet.
   [[nodiscard]] uint64_t log_bytes() const;
@@ -114,7 +103,8 @@ class LevelEnv final : public leveldb::Env {
   leveldb::Status GetTestDirectory(std::string* path) override;
   leveldb::Status NewLogger(const std::string& path, leveldb::Logger** logger) override;
   uint64_t NowMicros() override;
-  // LevelDB slows writers down from eight new tables on, which CompactionDelay allows on purpose.
+  // From eight new tables on, LevelDB would pause each write for a millisecond, with the engine's
+  // lock held. It still stops writes at twelve.
   void SleepForMicroseconds(int /*micros*/) override {}
 
  private:
@@ -126,7 +116,6 @@ class LevelEnv final : public leveldb::Env {
   std::map<std::string, LogTail::Size> logs_;  // by path; guarded by mutex_
   Status failure_;                             // guarded by mutex_
   std::atomic<uint64_t> unsynced_bytes_ = 0;
-  std::atomic<uint64_t> written_bytes_ = 0;
 };
 
 // Converts a Status to LevelDB's; codes that LevelDB does not have become IOError.

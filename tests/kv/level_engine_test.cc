@@ -362,35 +362,6 @@ TEST(LevelLog, LargeBatchesAreReadAgainAndDamageIsFound) {
   }
 }
 
-// The clock stands still, so the load never seems to end. A job that waits for that hangs the test.
-TEST(LevelCompaction, WaitsForMoreTablesButDelaysNoWriteAndNoDefragmentation) {
-  struct StoppedClock final : Clock {
-    uint64_t MonotonicUs() const override { return 1; }
-    uint64_t WallUs() const override { return 1; }
-  } clock;
-  simfs::SimulatedFileSystem disk;
-  const auto engine =
-      LevelEngine::Open(
-          {.files = &disk, .directory = "/kv", .clock = &clock, .write_buffer_bytes = 100'000})
-          .value();
-  const auto count_new_tables = [&] {
-    std::string count;
-    engine->database()->GetProperty("leveldb.num-files-at-level0", &count);
-    return std::stoi(count);
-  };
-  for (int most_tables = 0; most_tables < 8;) {
-    WriteBatch batch;
-    batch.Put("key", std::string(110'000, 'v'));
-    ASSERT_TRUE(engine->Write(batch, Index()).ok());
-    const int tables = count_new_tables();
-    ASSERT_GE(tables, most_tables) << "LevelDB has compacted too early";
-    most_tables = tables;
-  }
-  std::string from;
-  ASSERT_TRUE(engine->Defragment(&from).ok());
-  EXPECT_LT(count_new_tables(), 4);
-}
-
 // The engine deletes a key behind each end of a part, to make LevelDB rewrite the part's tables.
 TEST(LevelDefragmentation, KeepsTheKeysRightBehindTheEndsOfItsParts) {
   simfs::SimulatedFileSystem disk;

@@ -1,8 +1,8 @@
 // The storage engine: an ordered map of byte strings with atomic batches and snapshots.
 //
 // Production uses LevelDB (level_engine.h), and simulation an ordered map in memory
-// (memory_engine.h); the same tests run on both. Keys are ordered as unsigned bytes. Those that
-// begin with the byte ff belong to the engine itself.
+// (tests/kv/support/memory_engine.h); the same tests run on both. Keys are ordered as unsigned
+// bytes. Those that begin with the byte ff belong to the engine itself.
 //
 // Threads: any thread may call every method. The engine serialises writes. The apply role is the
 // only writer of state; at the same time, compaction deletes records that can no longer be read.

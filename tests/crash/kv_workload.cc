@@ -4,9 +4,9 @@
 #include <utility>
 
 #include "base/checksum.h"
-#include "kv/engine/memory_engine.h"
 #include "kv/mvcc/compactor.h"
 #include "kv/snapshot/snapshot_reader.h"
+#include "tests/kv/support/memory_engine.h"
 #include "tests/kv/support/random_commands.h"
 
 namespace keel::crash {

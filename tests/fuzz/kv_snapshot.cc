@@ -8,9 +8,9 @@
 #include <string_view>
 
 #include "base/check.h"
-#include "kv/engine/memory_engine.h"
 #include "kv/mvcc/store.h"
 #include "kv/snapshot/snapshot_installer.h"
+#include "tests/kv/support/memory_engine.h"
 
 namespace keel::kv {
 namespace {

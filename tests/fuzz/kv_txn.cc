@@ -8,8 +8,8 @@
 #include <vector>
 
 #include "base/check.h"
-#include "kv/engine/memory_engine.h"
 #include "kv/mvcc/store.h"
+#include "tests/kv/support/memory_engine.h"
 
 namespace keel::kv {
 namespace {

@@ -8,8 +8,8 @@
 #include <utility>
 #include <vector>
 
-#include "kv/engine/memory_engine.h"
 #include "kv/mvcc/layout.h"
+#include "tests/kv/support/memory_engine.h"
 #include "tests/node/support/world.h"
 
 namespace keel::node {

@@ -7,7 +7,7 @@
 #include <utility>
 #include <vector>
 
-#include "kv/engine/memory_engine.h"
+#include "tests/kv/support/memory_engine.h"
 #include "tests/node/support/sim_cluster.h"
 
 namespace keel::node {

@@ -3,9 +3,9 @@
 
 #include <gtest/gtest.h>
 
-#include "kv/engine/memory_engine.h"
 #include "kv/mvcc/store.h"
 #include "kv/snapshot/snapshot_reader.h"
+#include "tests/kv/support/memory_engine.h"
 #include "tests/node/support/sim_engine_storage.h"
 #include "tests/node/support/world.h"
 

@@ -9,10 +9,10 @@
 #include <utility>
 #include <vector>
 
-#include "kv/engine/memory_engine.h"
 #include "kv/mvcc/command.h"
 #include "kv/mvcc/store.h"
 #include "server/node/snapshot_receiver.h"
+#include "tests/kv/support/memory_engine.h"
 #include "tests/node/support/sim_engine_storage.h"
 #include "tests/node/support/world.h"
 

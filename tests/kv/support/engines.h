@@ -9,7 +9,7 @@
 
 #include "base/check.h"
 #include "kv/engine/level_engine.h"
-#include "kv/engine/memory_engine.h"
+#include "tests/kv/support/memory_engine.h"
 #include "tests/simfs/simulated_file_system.h"
 
 namespace keel::kv {

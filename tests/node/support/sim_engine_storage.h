@@ -12,8 +12,8 @@
 #include <utility>
 
 #include "base/prng.h"
-#include "kv/engine/memory_engine.h"
 #include "server/node/engine_storage.h"
+#include "tests/kv/support/memory_engine.h"
 
 namespace keel::node_test {
 

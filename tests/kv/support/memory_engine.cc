@@ -1,4 +1,4 @@
-#include "kv/engine/memory_engine.h"
+#include "tests/kv/support/memory_engine.h"
 
 #include <algorithm>
 

@@ -31,8 +31,8 @@
 #include "server/api/services.h"
 #include "server/archive/archive_source.h"
 #include "server/archive/archiver.h"
+#include "server/auto_compaction.h"
 #include "server/client_port.h"
-#include "server/compactor.h"
 #include "server/config.h"
 #include "server/inbox.h"
 #include "server/join.h"
@@ -171,7 +171,7 @@ class Member {
   std::unique_ptr<node::Node> node_;
   std::unique_ptr<admin::Metrics> metrics_;
   std::unique_ptr<LoadSampler> sampler_;
-  std::unique_ptr<Compactor> compactor_;
+  std::unique_ptr<AutoCompaction> auto_compaction_;
   std::unique_ptr<node::Publisher> publisher_;
   std::unique_ptr<Quota> quota_;
   std::unique_ptr<ScrubLoop> scrub_loop_;

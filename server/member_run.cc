@@ -268,12 +268,12 @@ void Member::StartServices(size_t thread) {
 void Member::StartTasks() {
   net::EventLoop* const client = ports_.front().loop;
   StartSampler();
-  compactor_ = std::make_unique<Compactor>(
+  auto_compaction_ = std::make_unique<AutoCompaction>(
       CompactionPlan::Options{.mode = config_.compaction_mode,
                               .retention_ms = config_.compaction_retention_ms,
                               .retention_revisions = config_.compaction_retention_revisions},
-      Compactor::Environment{.node = node_.get(), .clock = &clock_, .executor = client});
-  compactor_->Start();
+      AutoCompaction::Environment{.node = node_.get(), .clock = &clock_, .executor = client});
+  auto_compaction_->Start();
   quota_ = std::make_unique<Quota>(Quota::Options{
       .node = node_.get(),
       .executor = client,
@@ -444,7 +444,7 @@ Status Member::Stop() {
   scrub_loop_.reset();
   quota_.reset();
   publisher_.reset();
-  compactor_.reset();
+  auto_compaction_.reset();
   sampler_.reset();
   metrics_.reset();
   for (ClientPort& port : ports_) {

@@ -4,7 +4,7 @@
 #include "server/admin/call_metrics.h"
 #include "server/admin/health.h"
 #include "server/admin/metrics.h"
-#include "server/compactor.h"
+#include "server/auto_compaction.h"
 #include "server/join.h"
 
 namespace keel::server {

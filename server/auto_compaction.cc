@@ -1,4 +1,4 @@
-#include "server/compactor.h"
+#include "server/auto_compaction.h"
 
 #include <algorithm>
 
@@ -43,7 +43,7 @@ std::optional<Revision> CompactionPlan::Next(const Now& now) {
   return target;
 }
 
-void Compactor::Later() {
+void AutoCompaction::Later() {
   const uint64_t period_ms = plan_.PeriodMs();
   if (period_ms == 0) return;
   environment_.executor->PostAfter(period_ms * 1000, [this] {
@@ -52,7 +52,7 @@ void Compactor::Later() {
   });
 }
 
-void Compactor::Poll() {
+void AutoCompaction::Poll() {
   const std::shared_ptr<const kv::ReadView> view = environment_.node->view();
   const std::optional<Revision> target =
       plan_.Next({.monotonic_ms = environment_.clock->MonotonicMs(),

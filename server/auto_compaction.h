@@ -2,7 +2,7 @@
 //
 // Every member records which revision was the newest at which time, so that any new leader knows
 // what is old. Only the leader proposes compactions. CompactionPlan decides and has no clock.
-// Compactor runs it on an executor, to which it belongs.
+// AutoCompaction runs it on an executor, to which it belongs.
 #pragma once
 
 #include <cstdint>
@@ -44,14 +44,14 @@ class CompactionPlan {
   std::deque<Sample> samples_;  // samples of one retention time; PeriodMs() limits their number
 };
 
-class Compactor {
+class AutoCompaction {
  public:
   struct Environment {
     node::Node* node = nullptr;
     const Clock* clock = nullptr;
     Executor* executor = nullptr;
   };
-  Compactor(const CompactionPlan::Options& options, const Environment& environment)
+  AutoCompaction(const CompactionPlan::Options& options, const Environment& environment)
       : plan_(options), environment_(environment) {}
   void Start() { Later(); }
 

@@ -33,7 +33,7 @@ class Executor {
   virtual void Post(Task task) = 0;
 
   // Like Post, for a caller that is about to return and will not block before. The task may wait
-  // until then, so that it can run on the caller's thread (net/loop_group.h).
+  // until then, so that it can run on the caller's thread.
   virtual void Defer(Task task) { Post(std::move(task)); }
 
   // Never returns the none id.

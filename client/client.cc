@@ -17,7 +17,7 @@ Status Client::status() const { return core_->status(); }
 std::vector<Client::Endpoint> Client::Endpoints() const { return core_->Endpoints(); }
 
 boost::asio::any_io_executor Client::get_executor() const {
-  return core_->executor().io().asio->context.get_executor();
+  return core_->executor().io().context.get_executor();
 }
 
 void Client::Run() { core_->executor().Run(); }

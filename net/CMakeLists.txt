@@ -4,9 +4,6 @@
 find_library(KEEL_NGHTTP2 nghttp2 REQUIRED)
 find_package(ZLIB REQUIRED)
 find_package(Boost 1.74 REQUIRED)
-# The program loads liburing when it runs, so only the header is needed here.
-find_path(KEEL_LIBURING_HEADER liburing.h REQUIRED)
-include_directories(SYSTEM ${KEEL_LIBURING_HEADER})
 add_subdirectory(tls)
-keel_library(net DEPS base net_tls LINKS ${KEEL_NGHTTP2} ZLIB::ZLIB Boost::headers ${CMAKE_DL_LIBS} MUTANTS)
+keel_library(net DEPS base net_tls LINKS ${KEEL_NGHTTP2} ZLIB::ZLIB Boost::headers MUTANTS)
 add_subdirectory(services)

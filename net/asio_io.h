@@ -1,32 +1,29 @@
-// The parts of an EventLoop that show Asio or epoll. Only .cc files include this header.
+// The parts of an EventLoop that show Asio. Only .cc files include this header, because Asio takes
+// long to compile.
 #pragma once
 
+#include <boost/asio/executor_work_guard.hpp>
 #include <boost/asio/io_context.hpp>
-#include <boost/asio/posix/stream_descriptor.hpp>
+#include <boost/asio/steady_timer.hpp>
 #include <optional>
 
-#include "net/epoll_set.h"
 #include "net/event_loop.h"
 #include "net/name_cache.h"
-#include "net/send_batch.h"
 #include "net/system_network.h"
 
 namespace keel::net {
 
 struct EventLoop::Io {
-  // Asio waits for the set as if it were a single socket.
-  struct Asio {
-    explicit Asio(const EpollSet& sockets) : set(context, sockets.descriptor()) {}
-    ~Asio() { (void)set.release(); }
-
-    // One thread runs the context, so Asio may leave out locks.
-    boost::asio::io_context context{1};
-    boost::asio::posix::stream_descriptor set;
+  // The context is not told that only one thread runs it. With that hint, a task of another thread
+  // could overtake one that the loop's own thread has posted earlier.
+  struct Context : boost::asio::io_context {
+    using boost::asio::io_context::shutdown;  // destroys all handlers that have not run
   };
 
-  EpollSet sockets;
-  SendBatch sends;
-  std::optional<Asio> asio;  // only for Loop::kAsio
+  Context context;
+  // Keeps Run from returning while there is nothing to do.
+  boost::asio::executor_work_guard<Context::executor_type> work{context.get_executor()};
+  boost::asio::steady_timer timer{context.get_executor()};
   // `network` and `names` exist until the loop is destroyed. All TcpConnectors of the loop look up
   // host names through this one cache.
   std::optional<SystemNetwork> network;

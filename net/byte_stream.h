@@ -9,12 +9,12 @@
 #pragma once
 
 #include <cstddef>
+#include <cstdint>
 #include <span>
 #include <string>
 #include <string_view>
 
 #include "base/status.h"
-#include "net/footprint.h"
 
 namespace keel::net {
 
@@ -62,12 +62,6 @@ class ByteStream {
   virtual void WaitReadable() = 0;
   virtual void WaitWritable() = 0;
   virtual void Close() = 0;
-  // Lets Write return kWouldBlock until the end of the loop's turn, when the writes of many streams
-  // leave together. Close still sends such bytes.
-  virtual void AllowBatching() {}
-  // Has `footprint` prefetched before the owner is notified. It must be valid until Close.
-  virtual void SetFootprint(const Footprint* /*footprint*/) {}
-  virtual void AddTo(Footprint* /*footprint*/) const {}
 
   // The address of the other end.
   [[nodiscard]] virtual std::string_view peer() const = 0;

@@ -42,7 +42,6 @@ Connection::Connection(std::unique_ptr<ByteStream> stream, Environment environme
       average_turn_us_(kFirstAverageUs),
       read_bytes_max_(std::min(kFirstReadBytes, environment_.receive_buffer.size())) {
   stream_->SetOwner(this);
-  stream_->SetFootprint(&footprint_);
   session_ = make_session(this, stream_->peer());
   stream_->WaitReadable();
   WantsFlush();
@@ -137,7 +136,7 @@ void Connection::Read(uint64_t now_us) {
     const ByteStream::Outcome outcome = stream_->Read(buffer);
     has_more_input_ = outcome.bytes == buffer.size();
     if (outcome.kind == ByteStream::Outcome::Kind::kClosed) {
-      // Without TLS the peer may still read, so send the output that waits for a batch.
+      // Without TLS the peer may still read, so send the output that is waiting.
       (void)WriteSome();
       return Close(outcome.reason);
     }
@@ -164,17 +163,6 @@ void Connection::Read(uint64_t now_us) {
   }
   reading_paused_ = !session_->WantsInput();
   if (!reading_paused_) stream_->WaitReadable();
-  UpdateFootprint();
-}
-
-void Connection::UpdateFootprint() {
-  footprint_.Clear();
-  stream_->AddTo(&footprint_);
-  footprint_.Add(this, sizeof(*this) - sizeof(footprint_));
-  session_->AddTo(&footprint_);
-  out_.AddTo(&footprint_);
-  footprint_.Add(spans_.data());
-  footprint_.Add(alive_.address());
 }
 
 void Connection::ReadLater() {
@@ -258,8 +246,7 @@ void Connection::ReportHeld() {
 }
 
 // Only moves the timer to an earlier time: a timer that fires too early costs less than setting it
-// again
-// for each call.
+// again for each call.
 void Connection::Arm() {
   const uint64_t wake_us = std::min(session_->NextWakeUs(), cut_us_);
   if (wake_us >= armed_us_) return;

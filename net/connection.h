@@ -63,7 +63,6 @@ class Connection final : public SessionHost, private StreamOwner {
   ~Connection() override;
 
   void WantsFlush() override;
-  [[nodiscard]] const Footprint* footprint() const override { return &footprint_; }
   void StartDrain();
   // Delivers all input that has arrived, for an owner that is about to close the connection.
   void ReadAvailable();
@@ -93,7 +92,6 @@ class Connection final : public SessionHost, private StreamOwner {
   void TakeTurn(uint64_t turn_us = TurnQueue::kTurnUs);
   void Read(uint64_t now_us);
   void ReadLater();
-  void UpdateFootprint();
   void Take(std::string_view bytes, uint64_t now_us);
   void Flush();
   // Returns false when the socket is full.
@@ -128,7 +126,6 @@ class Connection final : public SessionHost, private StreamOwner {
   Session::Cut cut_;
   bool closed_ = false;
   LifetimeToken alive_;
-  Footprint footprint_;  // the last member, because it does not list itself
 };
 
 }  // namespace keel::net

@@ -25,7 +25,7 @@ Dialer::Dialer(const Environment& environment, Options options, OnceCallback<Out
   for (size_t i = 0; i < count; ++i) {
     Step& step = planned_.emplace_back();
     step.address = options_.addresses[(options_.rotation + i) % count];
-    if (step.address.path.empty() && ParseNumericAddress(step.address).ok()) {
+    if (step.address.path.empty() && IsNumericHost(step.address.host)) {
       step.ip = step.address.host;
     }
   }

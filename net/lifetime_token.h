@@ -28,7 +28,6 @@ class LifetimeToken {
   }
   // Any thread may ask the result whether the object is gone, to avoid needless work.
   [[nodiscard]] std::weak_ptr<const void> Watch() const { return token_; }
-  [[nodiscard]] const char* address() const { return token_.get(); }
 
  private:
   std::shared_ptr<const char> token_ = std::make_shared<const char>('\0');

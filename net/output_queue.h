@@ -13,7 +13,6 @@
 
 #include "base/payload.h"
 #include "base/ring.h"
-#include "net/footprint.h"
 
 namespace keel::net {
 
@@ -37,10 +36,6 @@ class OutputQueue {
   // Removes the first `bytes` after they have been written.
   void Consume(size_t bytes);
   void Clear();
-  void AddTo(Footprint* footprint) const {
-    footprint->Add(pieces_.data());
-    footprint->Add(spare_.data(), 128);
-  }
 
  private:
   struct Shared {

@@ -1,29 +1,17 @@
-// Resolves host names for the system's socket calls. Any thread.
+// Resolves host names. No state; any thread.
 #pragma once
 
-#include <sys/socket.h>
-
+#include <string>
 #include <vector>
 
 #include "base/result.h"
-#include "net/tcp.h"
 
 namespace keel::net {
 
-struct SocketAddress {
-  sockaddr_storage storage{};
-  socklen_t size_bytes = 0;
-
-  [[nodiscard]] const sockaddr* get() const { return reinterpret_cast<const sockaddr*>(&storage); }
-  [[nodiscard]] sockaddr* get() { return reinterpret_cast<sockaddr*>(&storage); }
-  // Returns the address with a numeric host.
-  [[nodiscard]] Address ToAddress() const;
-};
-
-// Returns at least one socket address. Waits for DNS, unless the host is numeric; UNAVAILABLE if
-// the host does not resolve.
-[[nodiscard]] Result<std::vector<SocketAddress>> Resolve(const Address& address);
-// INVALID_ARGUMENT if the host is not numeric. Never waits.
-[[nodiscard]] Result<SocketAddress> ParseNumericAddress(const Address& address);
+// Returns whether `host` is an IPv4 or IPv6 address.
+[[nodiscard]] bool IsNumericHost(const std::string& host);
+// Returns at least one numeric host, or UNAVAILABLE. Blocks the calling thread while it waits for
+// DNS.
+[[nodiscard]] Result<std::vector<std::string>> Resolve(const std::string& host);
 
 }  // namespace keel::net

@@ -30,22 +30,20 @@ tls::AcceptorOptions CountTogether(tls::AcceptorOptions options, std::atomic<siz
 // HTTP/1.1 has no pings, so only the kernel can find out that the client of a watch or a lock has
 // vanished. It gives up a second later than HTTP/2 would, so that HTTP/2 can log its own reason. A
 // Unix socket refuses these options, and does not need them.
-AcceptedSocket EnableTcpKeepalive(AcceptedSocket socket, const Http2Options& options) {
-  if (options.keepalive_interval_us == 0) return socket;
+void EnableTcpKeepalive(const DetachedSocket& socket, const Http2Options& options) {
+  if (options.keepalive_interval_us == 0) return;
   const auto seconds = [](uint64_t time_us) {
     constexpr uint64_t kKernelSecondsMax = 32'767;
     return static_cast<int>(std::clamp<uint64_t>(time_us / kUsPerSecond, 1, kKernelSecondsMax));
   };
-  const int descriptor = socket.Release();
-  const auto set = [descriptor](int level, int name, int value) {
-    (void)::setsockopt(descriptor, level, name, &value, sizeof(value));
+  const auto set = [&socket](int level, int name, int value) {
+    (void)::setsockopt(socket.descriptor(), level, name, &value, sizeof(value));
   };
   const int idle_s = seconds(options.keepalive_interval_us);
   set(IPPROTO_TCP, TCP_KEEPIDLE, idle_s);
   set(IPPROTO_TCP, TCP_KEEPINTVL, seconds(options.keepalive_timeout_us / 4));
   set(IPPROTO_TCP, TCP_USER_TIMEOUT, 1'000 * (idle_s + seconds(options.keepalive_timeout_us) + 1));
   set(SOL_SOCKET, SO_KEEPALIVE, 1);
-  return AcceptedSocket(descriptor);
 }
 
 }  // namespace
@@ -75,14 +73,15 @@ Result<std::unique_ptr<Server>> Server::Start(EventLoop* executor, ServerOptions
   std::unique_ptr<Server> server(new Server(executor, std::move(options), tables));
   Server* const self = server.get();
   if (self->slot_ != &self->group_->slots_.front()) return server;
-  auto listener = TcpListener::ListenForSockets(
-      executor,
-      {.address = self->options_.address,
-       .on_failed = self->options_.on_accept_failed,
-       .tls = self->options_.tls},
-      [self](AcceptedSocket socket) {
-        self->Assign(EnableTcpKeepalive(std::move(socket), self->options_.session.grpc.http2));
-      });
+  auto listener =
+      TcpListener::ListenForSockets(executor,
+                                    {.address = self->options_.address,
+                                     .on_failed = self->options_.on_accept_failed,
+                                     .tls = self->options_.tls},
+                                    [self](DetachedSocket socket) {
+                                      EnableTcpKeepalive(socket, self->options_.session.grpc.http2);
+                                      self->Assign(std::move(socket));
+                                    });
   if (!listener.ok()) return listener.status();
   self->listener_ = std::move(listener).value();
   self->address_ = self->listener_->address();
@@ -131,7 +130,7 @@ Server::Counts Server::counts() const {
   return counts;
 }
 
-void Server::Assign(AcceptedSocket socket) {
+void Server::Assign(DetachedSocket socket) {
   ServerGroup::Slot* const slot = group_->ChooseSlot();
   if (slot == slot_) return acceptor_->Accept(std::move(socket), slot->ticket);
   slot->executor->Post(
@@ -147,7 +146,6 @@ void Server::OnAccept(std::unique_ptr<ByteStream> stream) {
     ++refused_;
     return stream->Close();
   }
-  stream->AllowBatching();
   const uint64_t number = ++accepted_;
   if (options_.on_opened) options_.on_opened(stream->peer());
   const tls::PeerCertificate* const shown = stream->certificate();

@@ -115,7 +115,7 @@ class Server {
  private:
   Server(EventLoop* executor, ServerOptions options, Tables tables);
 
-  void Assign(AcceptedSocket socket);
+  void Assign(DetachedSocket socket);
   void OnAccept(std::unique_ptr<ByteStream> stream);
   void OnClosed(uint64_t number, const Status& why);
   void OnHeld(ptrdiff_t change_bytes);

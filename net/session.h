@@ -20,7 +20,6 @@
 #include <string_view>
 
 #include "base/status.h"
-#include "net/footprint.h"
 #include "net/output_queue.h"
 
 namespace keel::net {
@@ -36,8 +35,6 @@ class SessionHost {
   // The session may have output or an earlier wake time: drive it soon, but not from inside this
   // call. Several calls may lead to one flush.
   virtual void WantsFlush() = 0;
-  // The result lives as long as the host; it may be null.
-  [[nodiscard]] virtual const Footprint* footprint() const { return nullptr; }
 };
 
 class Session {
@@ -77,7 +74,6 @@ class Session {
     [[nodiscard]] size_t total() const { return requests_bytes + answers_bytes + overhead_bytes; }
   };
   [[nodiscard]] virtual Held held() const { return {}; }
-  virtual void AddTo(Footprint* /*footprint*/) const {}
   // `reason` is never OK. It says how the connection was lost, or that this side closed it.
   virtual void OnTransportClosed(const Status& reason) = 0;
 };

@@ -5,91 +5,82 @@
 #include <pthread.h>
 #include <sys/socket.h>
 
+#include <boost/asio/error.hpp>
 #include <cerrno>
 #include <mutex>
 #include <utility>
-#include <vector>
 
 #include "net/asio_io.h"
+#include "net/asio_socket.h"
 #include "net/lifetime_token.h"
 #include "net/resolve.h"
 #include "net/tcp_stream.h"
-#include "net/unix_socket.h"
-#include "net/waiting_socket.h"
 
 namespace keel::net {
 
 namespace {
 
 // A Unix socket refuses the option, and does not need it.
-void SetUserTimeout(int descriptor, uint64_t timeout_us) {
+void SetUserTimeout(const DetachedSocket& socket, uint64_t timeout_us) {
   if (timeout_us == 0) return;
   const auto timeout_ms = static_cast<unsigned>(timeout_us / 1'000);
-  (void)::setsockopt(descriptor, IPPROTO_TCP, TCP_USER_TIMEOUT, &timeout_ms, sizeof(timeout_ms));
+  (void)::setsockopt(socket.descriptor(), IPPROTO_TCP, TCP_USER_TIMEOUT, &timeout_ms,
+                     sizeof(timeout_ms));
 }
 
 struct AcceptOperation final : Network::Operation {
   std::unique_ptr<TcpListener> listener;
 };
 
-class ConnectOperation final : public Network::Operation, private WaitingSocket {
+class ConnectOperation final : public Network::Operation {
  public:
   ConnectOperation(EventLoop* loop, Network::ConnectOptions options,
                    OnceCallback<Network::ConnectResult> done)
-      : WaitingSocket(loop), loop_(loop), options_(std::move(options)), done_(std::move(done)) {
-    loop_->Post(alive_.Guard([this] { options_.address.path.empty() ? Start() : OpenPath(); }));
+      : loop_(loop),
+        options_(std::move(options)),
+        done_(std::move(done)),
+        socket_(loop->io().context.get_executor()) {
+    loop_->Post(alive_.Guard([this] { Start(); }));
   }
 
  private:
   void Start() {
-    const Result<SocketAddress> to = ParseNumericAddress(options_.address);
+    const Result<AsioEndpoint> to = ToEndpoint(options_.address);
     if (!to.ok()) return done_({.stream = to.status()});
-    if (Adopt(::socket(to->storage.ss_family, SOCK_STREAM | kSocketFlags, 0)) &&
-        (::connect(descriptor(), to->get(), to->size_bytes) == 0 || errno == EINPROGRESS)) {
-      return WaitFor(EpollSet::kWritable);
-    }
-    Fail(errno);
+    if (const AsioError error = OpenSocket(to->protocol(), &socket_)) return Fail(error);
+    socket_.async_connect(*to, alive_.Guard([this](const AsioError& error) { Finish(error); }));
   }
 
-  // Connecting to a Unix socket succeeds or fails at once, so nothing waits here.
-  void OpenPath() {
-    const Result<int> connected = ConnectToUnixSocket(options_.address.path);
-    if (connected.ok()) return Open(*connected);
-    done_({.stream = connected.status(),
-           .is_refused = connected.status().code() == Code::kUnavailable});
-  }
-
-  void OnReady(EpollSet::Event /*event*/) override {
-    int error = 0;
-    socklen_t size_bytes = sizeof(error);
-    if (::getsockopt(descriptor(), SOL_SOCKET, SO_ERROR, &error, &size_bytes) != 0) error = errno;
-    error == 0 ? Open(Release()) : Fail(error);
-  }
-
-  void Open(int connected) {
+  void Finish(AsioError error) {
+    // If the backlog of a Unix socket is full, Asio reports success although it has no connection.
+    if (!error && is_unix()) (void)socket_.remote_endpoint(error);
+    if (error) return Fail(error);
+    DetachedSocket connected(socket_.release(error));
     SetUserTimeout(connected, options_.user_timeout_us);
-    std::unique_ptr<ByteStream> stream =
-        std::make_unique<TcpStream>(&loop_->io().sockets, &loop_->io().sends, connected);
-    done_({.stream = std::move(stream)});
+    done_({.stream = MakeTcpStream(loop_, std::move(connected))});
   }
 
-  void Fail(int error) {
-    Close();
-    done_({.stream = SocketStatus(error, options_.context), .is_refused = error == ECONNREFUSED});
+  void Fail(const AsioError& error) {
+    AsioError ignored;
+    socket_.close(ignored);
+    const bool is_refused =
+        error == boost::asio::error::connection_refused || (is_unix() && error.value() == ENOENT);
+    // Other errors of a file, such as a missing permission, keep their code: no retry mends them.
+    const bool is_about_file =
+        is_unix() && !is_refused && error != boost::asio::error::not_connected;
+    done_({.stream = is_about_file ? ErrnoStatus(error.value(), options_.context)
+                                   : SocketStatus(error, options_.context),
+           .is_refused = is_refused});
   }
+
+  [[nodiscard]] bool is_unix() const { return !options_.address.path.empty(); }
 
   EventLoop* const loop_;
   const Network::ConnectOptions options_;
   OnceCallback<Network::ConnectResult> done_;
+  AsioSocket socket_;
   LifetimeToken alive_;
 };
-
-Network::LookupResult LookUpNow(const std::string& name) {
-  KEEL_ASSIGN_OR_RETURN(const std::vector<SocketAddress> found, Resolve({.host = name}));
-  std::vector<std::string> hosts;
-  for (const SocketAddress& each : found) hosts.push_back(each.ToAddress().host);
-  return hosts;
-}
 
 }  // namespace
 
@@ -102,7 +93,7 @@ struct SystemNetwork::Lookup {
   // The main function of the thread, which owns the lookup.
   static void* Run(void* argument) {
     const std::unique_ptr<Lookup> lookup(static_cast<Lookup*>(argument));
-    lookup->Finish(LookUpNow(lookup->name));
+    lookup->Finish(Resolve(lookup->name));
     return nullptr;
   }
   void Finish(const LookupResult& result) {
@@ -131,10 +122,9 @@ Result<Network::Listener> SystemNetwork::Listen(const ListenOptions& options,
                                                 TcpListener::OnAccept on_accept) {
   const auto acceptor =
       std::make_shared<TcpAcceptor>(loop_, options.address, options.tls, std::move(on_accept));
-  const auto on_socket = [acceptor, timeout_us = options.user_timeout_us](AcceptedSocket socket) {
-    const int descriptor = socket.Release();
-    SetUserTimeout(descriptor, timeout_us);
-    acceptor->Accept(AcceptedSocket(descriptor));
+  const auto on_socket = [acceptor, timeout_us = options.user_timeout_us](DetachedSocket socket) {
+    SetUserTimeout(socket, timeout_us);
+    acceptor->Accept(std::move(socket));
   };
   auto operation = std::make_unique<AcceptOperation>();
   KEEL_ASSIGN_OR_RETURN(operation->listener,
@@ -155,7 +145,10 @@ void SystemNetwork::LookUp(const std::string& name, OnceCallback<LookupResult> d
       std::make_unique<Lookup>(Lookup{.name = name, .done = std::move(done), .mailbox = mailbox_});
   pthread_t thread{};
   const int error = ::pthread_create(&thread, nullptr, &Lookup::Run, lookup.get());
-  if (error != 0) return lookup->Finish(SocketStatus(error, "starting a thread for DNS"));
+  if (error != 0) {
+    return lookup->Finish(
+        SocketStatus({error, boost::system::system_category()}, "starting a thread for DNS"));
+  }
   (void)lookup.release();  // the thread owns it
   (void)::pthread_detach(thread);
 }

@@ -1,7 +1,8 @@
 // The Network of the real machine, on an EventLoop.
 //
 // Each lookup has a thread of its own, because getaddrinfo blocks and cannot be cancelled. Nobody
-// waits for these threads: one that outlives the loop drops its answer.
+// waits for these threads: one that outlives the loop drops its answer. Asio's async_resolve would
+// run all lookups of a loop on one thread, and the loop's destructor would wait for it.
 #pragma once
 
 #include <memory>

@@ -7,11 +7,12 @@
 #include <utility>
 
 #include "net/asio_io.h"
+#include "net/asio_socket.h"
 #include "net/dialer.h"
+#include "net/lifetime_token.h"
 #include "net/resolve.h"
 #include "net/tcp_stream.h"
 #include "net/unix_socket.h"
-#include "net/waiting_socket.h"
 
 namespace keel::net {
 
@@ -23,8 +24,30 @@ std::string Address::ToString() const {
 
 // ---- listening ----
 
-AcceptedSocket::~AcceptedSocket() {
+DetachedSocket::~DetachedSocket() {
   if (descriptor_ >= 0) ::close(descriptor_);
+}
+
+namespace {
+
+// Writes the port that the system chose into `endpoint`.
+AsioError BindAcceptor(AsioEndpoint* endpoint, AsioAcceptor* acceptor) {
+  AsioError error = OpenSocket(endpoint->protocol(), acceptor);
+  if (!error) acceptor->set_option(AsioAcceptor::reuse_address(true), error);
+  if (!error) acceptor->bind(*endpoint, error);
+  if (!error) *endpoint = acceptor->local_endpoint(error);
+  return error;
+}
+
+}  // namespace
+
+Result<ReservedPort> ReservePort(const std::string& host) {
+  KEEL_ASSIGN_OR_RETURN(AsioEndpoint endpoint, ToEndpoint({.host = host}));
+  boost::asio::io_context context;
+  AsioAcceptor acceptor(context.get_executor());
+  AsioError error = BindAcceptor(&endpoint, &acceptor);
+  if (error) return ErrnoStatus(error.value(), "cannot choose a free port");
+  return ReservedPort{ToAddress(endpoint).port, DetachedSocket(acceptor.release(error))};
 }
 
 TcpAcceptor::TcpAcceptor(EventLoop* executor, const Address& address, tls::AcceptorOptions tls,
@@ -36,69 +59,73 @@ TcpAcceptor::TcpAcceptor(EventLoop* executor, const Address& address, tls::Accep
       std::make_unique<tls::Acceptor>(executor, &executor->clock(), std::move(tls), on_accept_);
 }
 
-void TcpAcceptor::Accept(AcceptedSocket socket, std::shared_ptr<const void> ticket) {
-  auto stream = std::make_unique<TcpStream>(&executor_->io().sockets, &executor_->io().sends,
-                                            socket.Release());
+void TcpAcceptor::Accept(DetachedSocket socket, std::shared_ptr<const void> ticket) {
+  std::unique_ptr<ByteStream> stream = MakeTcpStream(executor_, std::move(socket));
   if (handshakes_ == nullptr) return on_accept_(std::move(stream));
   handshakes_->Accept(std::move(stream), std::move(ticket));
 }
 
-struct TcpListener::Impl final : WaitingSocket {
+struct TcpListener::Impl {
   Impl(EventLoop* on, const Options& with, OnSocket callback)
-      : WaitingSocket(on), executor(on), options(with), on_socket(std::move(callback)) {}
-  ~Impl() override {
+      : executor(on),
+        options(with),
+        on_socket(std::move(callback)),
+        acceptor(on->io().context.get_executor()) {}
+  ~Impl() {
     executor->Cancel(retry);
-    if (is_open() && !options.address.path.empty()) RemoveUnixSocket(options.address.path);
+    if (owns_file) ::unlink(options.address.path.c_str());
   }
 
   // Returns the address with the port that the system chose.
   [[nodiscard]] Result<Address> Open();
-  void OnReady(EpollSet::Event event) override;
+  void Wait() {
+    acceptor.async_wait(AsioAcceptor::wait_read,
+                        alive.Guard([this](const AsioError&) { Accept(); }));
+  }
+  void Accept();
 
   EventLoop* const executor;
   const Options options;
   const OnSocket on_socket;
+  AsioAcceptor acceptor;
+  bool owns_file = false;  // of a Unix socket
   TimerId retry;
+  LifetimeToken alive;
 };
 
 Result<Address> TcpListener::Impl::Open() {
   Address bound = options.address;
+  const bool is_unix = !bound.path.empty();
   const std::string where = "listening on " + bound.ToString();
   if (bound.tls != Address::Tls::kOff && options.tls.contexts == nullptr) {
     return FailedPrecondition(where + ": TLS needs a certificate");
   }
-  if (!bound.path.empty()) {
-    KEEL_ASSIGN_OR_RETURN(const int listening, ListenOnUnixSocket(bound.path, options.backlog));
-    Adopt(listening);
-    return bound;
+  if (!is_unix && !IsNumericHost(bound.host)) {
+    return InvalidArgument(where + ": not a numeric address");
   }
-  Result<SocketAddress> local = ParseNumericAddress(bound);
-  if (!local.ok()) return InvalidArgument(where + ": not a numeric address");
-  const int on = 1;
-  if (!Adopt(::socket(local->storage.ss_family, SOCK_STREAM | kSocketFlags, 0)) ||
-      ::setsockopt(descriptor(), SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on)) != 0 ||
-      ::bind(descriptor(), local->get(), local->size_bytes) != 0 ||
-      ::listen(descriptor(), options.backlog) != 0 ||
-      ::getsockname(descriptor(), local->get(), &local->size_bytes) != 0) {
-    return SocketStatus(errno, where);
-  }
-  bound.port = local->ToAddress().port;
+  KEEL_ASSIGN_OR_RETURN(AsioEndpoint endpoint, ToEndpoint(bound));
+  if (is_unix) KEEL_RETURN_IF_ERROR(RemoveStaleUnixSocket(executor, bound.path));
+  AsioError error = BindAcceptor(&endpoint, &acceptor);
+  owns_file = is_unix && !error;
+  if (!error) acceptor.listen(options.backlog, error);
+  if (error) return is_unix ? ErrnoStatus(error.value(), where) : SocketStatus(error, where);
+  if (!is_unix) bound.port = ToAddress(endpoint).port;
   return bound;
 }
 
-void TcpListener::Impl::OnReady(EpollSet::Event /*event*/) {
-  const int accepted = ::accept4(descriptor(), nullptr, nullptr, kSocketFlags);
-  const int error = errno;
+// Like Asio's `open`, its `accept` does not set close-on-exec: see OpenSocket.
+void TcpListener::Impl::Accept() {
+  const int accepted = ::accept4(acceptor.native_handle(), nullptr, nullptr, SOCK_CLOEXEC);
   if (accepted >= 0) {
-    on_socket(AcceptedSocket(accepted));
-  } else if (error != EAGAIN && error != EINTR && error != ECONNABORTED && error != EPROTO) {
-    if (options.on_failed) options.on_failed(SocketStatus(error, "accepting"));
+    on_socket(DetachedSocket(accepted));
+  } else if (errno != EAGAIN && errno != EINTR && errno != ECONNABORTED && errno != EPROTO) {
+    if (options.on_failed) options.on_failed(SocketStatus(LastSystemError(), "accepting"));
     // Most likely the process has no file descriptors left; trying again at once would use all CPU
     // time.
-    retry = executor->PostAfter(options.retry_us, [this] { WaitFor(EpollSet::kReadable); });
+    retry = executor->PostAfter(options.retry_us, [this] { Wait(); });
     return;
   }
-  WaitFor(EpollSet::kReadable);
+  Wait();
 }
 
 Result<std::unique_ptr<TcpListener>> TcpListener::Listen(EventLoop* executor,
@@ -106,7 +133,7 @@ Result<std::unique_ptr<TcpListener>> TcpListener::Listen(EventLoop* executor,
                                                          OnAccept on_accept) {
   const auto acceptor =
       std::make_shared<TcpAcceptor>(executor, options.address, options.tls, std::move(on_accept));
-  return ListenForSockets(executor, options, [acceptor](AcceptedSocket socket) {
+  return ListenForSockets(executor, options, [acceptor](DetachedSocket socket) {
     acceptor->Accept(std::move(socket));
   });
 }
@@ -116,7 +143,7 @@ Result<std::unique_ptr<TcpListener>> TcpListener::ListenForSockets(EventLoop* ex
                                                                    OnSocket on_socket) {
   auto impl = std::make_unique<Impl>(executor, options, std::move(on_socket));
   KEEL_ASSIGN_OR_RETURN(Address bound, impl->Open());
-  impl->WaitFor(EpollSet::kReadable);
+  impl->Wait();
   return std::unique_ptr<TcpListener>(new TcpListener(std::move(impl), std::move(bound)));
 }
 

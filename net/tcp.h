@@ -1,5 +1,5 @@
-// TCP on an EventLoop: listening, connecting, and the ByteStream of an open connection, with or
-// without TLS. An address can also be a Unix socket.
+// TCP on an EventLoop, with Asio's sockets: listening, connecting, and the ByteStream of an open
+// connection, with or without TLS. An address can also be a Unix socket.
 //
 // Sockets are non-blocking and send without delay (TCP_NODELAY). Everything runs on the given
 // executor, which must outlive these objects. A listener needs a numeric address; a connector also
@@ -34,18 +34,27 @@ struct Address {
   friend bool operator==(const Address&, const Address&) = default;
 };
 
-// Owns a socket that no event loop serves yet, so it may move to another thread.
-class AcceptedSocket {
+// Owns a socket that no event loop serves, so it may move to another thread.
+class DetachedSocket {
  public:
-  explicit AcceptedSocket(int descriptor) : descriptor_(descriptor) {}
-  AcceptedSocket(AcceptedSocket&& other) noexcept : descriptor_(other.Release()) {}
-  ~AcceptedSocket();
+  explicit DetachedSocket(int descriptor) : descriptor_(descriptor) {}
+  DetachedSocket(DetachedSocket&& other) noexcept : descriptor_(other.Release()) {}
+  ~DetachedSocket();
 
+  [[nodiscard]] int descriptor() const { return descriptor_; }
   [[nodiscard]] int Release() { return std::exchange(descriptor_, -1); }
 
  private:
   int descriptor_;
 };
+
+// A port that the system has chosen. While `socket` is open, the system gives it to nobody else,
+// but a TcpListener can use it.
+struct ReservedPort {
+  uint16_t port = 0;
+  DetachedSocket socket;
+};
+[[nodiscard]] Result<ReservedPort> ReservePort(const std::string& host);
 
 // Makes streams of accepted sockets, after their handshake if the address has TLS.
 class TcpAcceptor {
@@ -54,7 +63,7 @@ class TcpAcceptor {
               tls::Acceptor::OnAccept on_accept);
 
   // Holds `ticket` until the handshake has ended.
-  void Accept(AcceptedSocket socket, std::shared_ptr<const void> ticket = nullptr);
+  void Accept(DetachedSocket socket, std::shared_ptr<const void> ticket = nullptr);
 
  private:
   EventLoop* const executor_;
@@ -83,7 +92,7 @@ class TcpListener {
                                                                    const Options& options,
                                                                    OnAccept on_accept);
   // Listens for a caller that passes the sockets to a TcpAcceptor itself.
-  using OnSocket = std::function<void(AcceptedSocket)>;
+  using OnSocket = std::function<void(DetachedSocket)>;
   [[nodiscard]] static Result<std::unique_ptr<TcpListener>> ListenForSockets(EventLoop* executor,
                                                                              const Options& options,
                                                                              OnSocket on_socket);

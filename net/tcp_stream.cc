@@ -1,131 +1,101 @@
 #include "net/tcp_stream.h"
 
-#include <netinet/in.h>
-#include <netinet/tcp.h>
-#include <sys/socket.h>
-#include <sys/uio.h>
-#include <unistd.h>
-
 #include <algorithm>
 #include <array>
-#include <cerrno>
+#include <boost/asio/buffer.hpp>
+#include <boost/asio/error.hpp>
+#include <boost/asio/ip/tcp.hpp>
+#include <span>
+#include <string>
 #include <utility>
 
-#include "net/resolve.h"
-#include "net/tcp.h"
-#include "net/unix_socket.h"
+#include "net/asio_io.h"
+#include "net/asio_socket.h"
+#include "net/lifetime_token.h"
 
 namespace keel::net {
 
 namespace {
 
-ByteStream::Outcome Failed(int error_number, std::string_view context) {
-  using Kind = ByteStream::Outcome::Kind;
-  if (error_number == EAGAIN || error_number == EWOULDBLOCK || error_number == EINTR) {
-    return {.kind = Kind::kWouldBlock};
+class TcpStream final : public ByteStream {
+ public:
+  TcpStream(EventLoop* loop, DetachedSocket socket) : socket_(loop->io().context.get_executor()) {
+    // After an error the socket is closed, and the owner's first read or write reports that.
+    AsioError error = AttachSocket(AsioProtocol(AF_UNSPEC, 0), std::move(socket), &socket_);
+    const AsioEndpoint peer = socket_.remote_endpoint(error);
+    if (error) return;
+    const bool is_unix = peer.protocol().family() == AF_UNIX;
+    peer_ = is_unix ? "unix" : ToAddress(peer).ToString();
+    if (!is_unix) socket_.set_option(boost::asio::ip::tcp::no_delay(true), error);
   }
-  return {.kind = Kind::kClosed,
-          .reason = Unavailable(std::string(ErrnoStatus(error_number, context).message()))};
-}
 
-ByteStream::Outcome Received(ssize_t bytes) {
-  if (bytes < 0) return Failed(errno, "receiving");
-  if (bytes > 0) return {.bytes = static_cast<size_t>(bytes)};
-  return {.kind = ByteStream::Outcome::Kind::kClosed, .reason = Unavailable("closed by the peer")};
-}
+  void SetOwner(StreamOwner* owner) override { owner_ = owner; }
+  Outcome Read(std::span<char> into) override { return Receive(into, 0); }
+  Outcome Peek(std::span<char> into) override { return Receive(into, AsioSocket::message_peek); }
 
-std::string PeerOf(int descriptor) {
-  SocketAddress peer{.size_bytes = sizeof(sockaddr_storage)};
-  if (IsUnixSocket(descriptor)) return "unix";
-  if (::getpeername(descriptor, peer.get(), &peer.size_bytes) != 0) return "unknown";
-  return peer.ToAddress().ToString();
-}
+  Outcome Write(std::span<const std::string_view> spans) override {
+    std::array<boost::asio::const_buffer, kSpansMax> buffers;
+    const size_t count = std::min(spans.size(), kSpansMax);
+    for (size_t i = 0; i < count; ++i) buffers[i] = {spans[i].data(), spans[i].size()};
+    AsioError error;
+    const size_t bytes = socket_.send(std::span(buffers.data(), count), 0, error);
+    return error ? Explain(error, "sending") : Outcome{.bytes = bytes};
+  }
+
+  void WaitReadable() override {
+    Wait(AsioSocket::wait_read, &waits_readable_, &StreamOwner::OnReadable);
+  }
+  void WaitWritable() override {
+    Wait(AsioSocket::wait_write, &waits_writable_, &StreamOwner::OnWritable);
+  }
+
+  void Close() override {
+    owner_ = nullptr;
+    AsioError ignored;
+    socket_.close(ignored);
+  }
+
+  [[nodiscard]] std::string_view peer() const override { return peer_; }
+
+ private:
+  static Outcome Explain(const AsioError& error, std::string_view context) {
+    if (error == boost::asio::error::would_block || error == boost::asio::error::interrupted) {
+      return {.kind = Outcome::Kind::kWouldBlock};
+    }
+    return {.kind = Outcome::Kind::kClosed,
+            .reason = error == boost::asio::error::eof ? Unavailable("closed by the peer")
+                                                       : SocketStatus(error, context)};
+  }
+
+  Outcome Receive(std::span<char> into, AsioSocket::message_flags flags) {
+    AsioError error;
+    const size_t bytes =
+        socket_.receive(boost::asio::buffer(into.data(), into.size()), flags, error);
+    return error ? Explain(error, "receiving") : Outcome{.bytes = bytes};
+  }
+
+  // The handler may run after the stream is closed or destroyed. It notifies the owner after an
+  // error too, who then gets the reason from Read or Write.
+  void Wait(AsioSocket::wait_type event, bool* is_waiting, void (StreamOwner::*notify)()) {
+    if (std::exchange(*is_waiting, true)) return;
+    socket_.async_wait(event, alive_.Guard([this, is_waiting, notify](const AsioError&) {
+      *is_waiting = false;
+      if (owner_ != nullptr) (owner_->*notify)();
+    }));
+  }
+
+  AsioSocket socket_;
+  std::string peer_ = "unknown";
+  StreamOwner* owner_ = nullptr;
+  bool waits_readable_ = false;
+  bool waits_writable_ = false;
+  LifetimeToken alive_;
+};
 
 }  // namespace
 
-TcpStream::TcpStream(EpollSet* ready, SendBatch* batch, int descriptor)
-    : ready_(ready),
-      batch_(batch),
-      peer_(PeerOf(descriptor)),
-      descriptor_(descriptor),
-      id_(ready_->Add(descriptor, this)) {
-  const int on = 1;
-  (void)::setsockopt(descriptor, IPPROTO_TCP, TCP_NODELAY, &on, sizeof(on));
-}
-
-TcpStream::~TcpStream() { TcpStream::Close(); }
-
-ByteStream::Outcome TcpStream::Read(std::span<char> into) {
-  return Received(::recv(descriptor_, into.data(), into.size(), 0));
-}
-
-ByteStream::Outcome TcpStream::Peek(std::span<char> into) {
-  return Received(::recv(descriptor_, into.data(), into.size(), MSG_PEEK));
-}
-
-ByteStream::Outcome TcpStream::Write(std::span<const std::string_view> spans) {
-  LeaveBatch();
-  if (std::exchange(waits_for_batch_, false)) WaitWritable();
-  if (const std::optional<size_t> bytes = std::exchange(batch_sent_bytes_, std::nullopt)) {
-    // If the socket took nothing, another send shows why.
-    return *bytes > 0 ? Outcome{.bytes = *bytes} : Send(spans);
-  }
-  if (may_batch_) batch_position_ = batch_->Add(this, descriptor_, spans);
-  return batch_position_.has_value() ? Outcome{.kind = Outcome::Kind::kWouldBlock} : Send(spans);
-}
-
-void TcpStream::LeaveBatch() {
-  if (!batch_position_.has_value()) return;
-  batch_sent_bytes_ = batch_->Finish(*batch_position_);
-  batch_position_.reset();
-}
-
-void TcpStream::OnSent() {
-  LeaveBatch();
-  if (std::exchange(waits_for_batch_, false)) OnReady(EpollSet::kWritable);
-}
-
-ByteStream::Outcome TcpStream::Send(std::span<const std::string_view> spans) const {
-  if (spans.size() == 1) {
-    const ssize_t bytes =
-        ::send(descriptor_, spans.front().data(), spans.front().size(), MSG_NOSIGNAL);
-    if (bytes < 0) return Failed(errno, "sending");
-    return {.bytes = static_cast<size_t>(bytes)};
-  }
-  std::array<iovec, kSpansMax> parts;
-  const size_t count = std::min(spans.size(), kSpansMax);
-  for (size_t i = 0; i < count; ++i) {
-    // iovec is not const, but sendmsg does not write to the buffers.
-    parts[i] = {const_cast<char*>(spans[i].data()), spans[i].size()};
-  }
-  msghdr message{};
-  message.msg_iov = parts.data();
-  message.msg_iovlen = count;
-  const ssize_t bytes = ::sendmsg(descriptor_, &message, MSG_NOSIGNAL);
-  if (bytes < 0) return Failed(errno, "sending");
-  return {.bytes = static_cast<size_t>(bytes)};
-}
-
-void TcpStream::WaitReadable() { ready_->WaitFor(id_, EpollSet::kReadable); }
-
-void TcpStream::WaitWritable() {
-  waits_for_batch_ = batch_position_.has_value();
-  if (!waits_for_batch_) ready_->WaitFor(id_, EpollSet::kWritable);
-}
-
-void TcpStream::OnReady(EpollSet::Event event) {
-  if (owner_ == nullptr) return;
-  if (event == EpollSet::kReadable) return owner_->OnReadable();
-  owner_->OnWritable();
-}
-
-void TcpStream::Close() {
-  owner_ = nullptr;
-  if (descriptor_ < 0) return;
-  LeaveBatch();
-  may_batch_ = false;
-  ready_->Remove(id_);
-  ::close(std::exchange(descriptor_, -1));
+std::unique_ptr<ByteStream> MakeTcpStream(EventLoop* loop, DetachedSocket socket) {
+  return std::make_unique<TcpStream>(loop, std::move(socket));
 }
 
 }  // namespace keel::net

@@ -1,22 +1,21 @@
-// Opens and removes Unix sockets. No state; any thread.
+// The parts of Unix sockets that TCP does not have: their files, and datagrams. No state; call the
+// functions on the thread of `loop`.
 #pragma once
 
 #include <string>
 #include <string_view>
 
-#include "base/result.h"
+#include "base/status.h"
+#include "net/event_loop.h"
 
 namespace keel::net {
 
-// Returns a non-blocking descriptor. Replaces the socket file that a killed process has left. Fails
+// Removes the socket file that a killed process has left, because it would make bind fail. Fails
 // with FAILED_PRECONDITION if another process listens at `path`, or if `path` is another kind of
 // file.
-[[nodiscard]] Result<int> ListenOnUnixSocket(const std::string& path, int backlog);
-// Fails with UNAVAILABLE if no process listens at `path`.
-[[nodiscard]] Result<int> ConnectToUnixSocket(const std::string& path);
+[[nodiscard]] Status RemoveStaleUnixSocket(EventLoop* loop, const std::string& path);
 // Sends one datagram without blocking. A path that begins with '@' names an abstract socket.
-[[nodiscard]] Status SendToUnixSocket(const std::string& path, std::string_view message);
-void RemoveUnixSocket(const std::string& path);
-[[nodiscard]] bool IsUnixSocket(int descriptor);
+[[nodiscard]] Status SendToUnixSocket(EventLoop* loop, const std::string& path,
+                                      std::string_view message);
 
 }  // namespace keel::net

@@ -124,9 +124,7 @@ struct Config {
 
   // ---- this process ----
   uint64_t client_threads = 0;  // 0: depends on the cores
-  bool uses_io_uring = true;
   bool batch_scheduling = false;
-  bool busy_polling = false;
   std::string log_level;
   LogFormat log_format = LogFormat::kConsole;
   std::vector<std::string> log_outputs;

@@ -12,7 +12,6 @@
 #include "base/numbers.h"
 #include "base/text.h"
 #include "server/auth/tokens.h"
-#include "server/file_limit.h"
 
 namespace keel::server {
 
@@ -255,13 +254,8 @@ DEFINE_uint32(client_threads, 0,
               "Process: Number of threads that serve clients, at most 64; 0 is one for every two "
               "cores that the process may use, and at most 8.");
 DEFINE_validator(client_threads, [](const char* /*flag*/, uint32_t value) { return value <= 64; });
-DEFINE_bool(io_uring, true,
-            "Process: Send to many clients at once with io_uring, if the system has it.");
-DEFINE_bool(
-    batch_scheduling, true,
-    "Process: Favor throughput over latency under high load (SCHED_BATCH, fewer wake-ups).");
-DEFINE_bool(busy_polling, true,
-            "Process: Use up to one core to speed up a client that writes one key after another.");
+DEFINE_bool(batch_scheduling, true,
+            "Process: Favor throughput over latency under high load (SCHED_BATCH).");
 DEFINE_string(config_file, "",
               "Process: etcd's configuration file (YAML), which replaces all other flags.");
 DEFINE_choice(metrics, "basic", "extensive",
@@ -413,9 +407,7 @@ Result<Config> MakeConfig() {
       .keepalive_interval_ms = Milliseconds(FLAGS_grpc_keepalive_interval),
       .keepalive_timeout_ms = Milliseconds(FLAGS_grpc_keepalive_timeout),
       .client_threads = FLAGS_client_threads,
-      .uses_io_uring = FLAGS_io_uring,
       .batch_scheduling = FLAGS_batch_scheduling,
-      .busy_polling = FLAGS_busy_polling && Cores() > 1,
       .log_level = IsAboveError(FLAGS_log_level) ? "error" : FLAGS_log_level,
       .log_format = FLAGS_log_format == "json" ? LogFormat::kJson : LogFormat::kConsole,
       .log_outputs = SplitList(FLAGS_log_outputs),

@@ -10,17 +10,13 @@
 #include <vector>
 
 #include "base/status.h"
+#include "net/tcp.h"
 #include "server/config.h"
 
 namespace keel::server {
 
 class FreePorts {
  public:
-  FreePorts() = default;
-  ~FreePorts();
-  FreePorts(const FreePorts&) = delete;
-  FreePorts& operator=(const FreePorts&) = delete;
-
   // Writes the ports into the addresses and URLs of `config`. Advertised URLs that equal the listen
   // URLs get the ports too.
   [[nodiscard]] Status Choose(Config* config);
@@ -28,9 +24,8 @@ class FreePorts {
  private:
   [[nodiscard]] Status ChooseFor(std::vector<std::string>* urls,
                                  std::vector<net::Address>* addresses);
-  [[nodiscard]] Result<uint16_t> Reserve(const std::string& host);
 
-  std::vector<int> sockets_;
+  std::vector<net::ReservedPort> reserved_;
 };
 
 }  // namespace keel::server

@@ -9,13 +9,14 @@
 #include <filesystem>
 #include <string>
 #include <system_error>
-#include <thread>
+#include <utility>
 #include <vector>
 
 #include "api/keel/console.pb.h"
 #include "base/fs/posix_file_system.h"
 #include "base/mutant.h"
 #include "base/text.h"
+#include "net/signals.h"
 #include "server/async_log.h"
 #include "server/config.h"
 #include "server/disk_space.h"
@@ -53,28 +54,14 @@ bool ActivateMutant() {
 }
 #endif
 
-sigset_t StopSignals() {
-  sigset_t signals;
-  sigemptyset(&signals);
-  sigaddset(&signals, SIGTERM);
-  sigaddset(&signals, SIGINT);
-  return signals;
-}
-
-// Must run before any other thread starts, so that all threads inherit the blocked signals and only
-// the signal thread receives them.
+// Must run before any other thread starts.
 void TakeSignals(Inbox* inbox) {
   ::signal(SIGPIPE, SIG_IGN);
-  const sigset_t signals = StopSignals();
-  ::pthread_sigmask(SIG_BLOCK, &signals, nullptr);
-  std::thread([inbox, signals] {
-    int number = 0;
-    sigwait(&signals, &number);
-    inbox->Put({Event::Kind::kSignal, {}});
+  net::WatchSignals({SIGTERM, SIGINT}, [inbox, is_stopping = false](int /*number*/) mutable {
     // A second signal means that the user does not want to wait for a clean stop.
-    sigwait(&signals, &number);
-    ::_exit(kExitFailed);
-  }).detach();
+    if (std::exchange(is_stopping, true)) ::_exit(kExitFailed);
+    inbox->Put({Event::Kind::kSignal, {}});
+  });
 }
 
 // If the limit cannot be raised, keeld continues with fewer client connections.

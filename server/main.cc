@@ -2,8 +2,7 @@
 
 // Options of jemalloc, which the environment variable MALLOC_CONF overrides. By default it keeps
 // free memory for ten seconds, and an idle process keeps it forever.
-// The roles move between threads. With an arena for each thread, they would rarely get back the
-// memory that they have just freed.
+// Most messages are allocated on one thread and freed on another, so the threads share one arena.
 extern "C" {
 const char* malloc_conf =
     "background_thread:true,max_background_threads:1,dirty_decay_ms:1000,narenas:1";

@@ -72,8 +72,7 @@ Status Member::Start() {
   if (config_.tracing.has_value()) {
     KEEL_ASSIGN_OR_RETURN(traces_, TraceExporter::Start(*config_.tracing, &clock_, DrawRandom()));
   }
-  threads_ = std::make_unique<RoleThreads>(&clock_, CountClientThreads(config_),
-                                           config_.extensive_metrics);
+  threads_ = std::make_unique<RoleThreads>(&clock_, CountClientThreads(config_));
   KEEL_RETURN_IF_ERROR(StartTransport());
   KEEL_RETURN_IF_ERROR(PrepareDirectory());
   KEEL_RETURN_IF_ERROR(OpenNode());
@@ -118,9 +117,9 @@ Status Member::StartTransport() {
   options.link = peers::LinkOptions::ForElectionTimeout(config_.election_ms);
   options.seed = DrawRandom();
   const peers::PeerTransport::Environment environment{
-      .executor = &threads_->core,
-      .clock = &threads_->core.clock(),
-      .network = net::SystemNetwork::Of(&threads_->core),
+      .executor = threads_->core.executor(),
+      .clock = &clock_,
+      .network = net::SystemNetwork::Of(threads_->core.executor()),
       .describe_self = [this] { return DescribeSelf(); },
       .commit = [this] { return node_ == nullptr ? Index() : node_->KnownCommit(); },
       .on_removed =
@@ -130,7 +129,7 @@ Status Member::StartTransport() {
                 reason + ": this member no longer belongs to the cluster; delete " +
                 config_.data_dir + " before you start a new member on this machine"));
           }};
-  auto started = RunOn(&threads_->core, [&] {
+  auto started = RunOn(threads_->core.executor(), [&] {
     return peers::PeerTransport::Start(std::move(options), environment);
   });
   if (!started.ok()) return started.status();
@@ -264,7 +263,7 @@ Status Member::Agree(const std::vector<node::MemberInfo>& members) {
   KEEL_LOG(kInfo, "bootstrap_begins")
       .Number("members", options.initial.size())
       .Word("token", config_.token);
-  RunOn(&threads_->core, [&] {
+  RunOn(threads_->core.executor(), [&] {
     self_description_.bootstrap = std::make_unique<node::Bootstrap>(std::move(options));
     self_description_.bootstrap->Start([this](Status status) {
       inbox_->Put({Event::Kind::kBootstrapped, std::move(status)});
@@ -305,7 +304,7 @@ Result<Identity> Member::TryFindIdentity(const std::vector<node::MemberInfo>& me
     if (member.name == config_.name) continue;
     auto answer = std::make_shared<std::promise<Result<node::MemberDescription>>>();
     std::future<Result<node::MemberDescription>> future = answer->get_future();
-    threads_->core.Post([this, member, answer] {
+    threads_->core.executor()->Post([this, member, answer] {
       transport_->Probe(member, [answer](Result<node::MemberDescription> description) {
         answer->set_value(std::move(description));
       });
@@ -359,19 +358,11 @@ Status Member::OpenNode() {
     if (leader != core_counts_.leader) LogLeader(leader, core.term());
     core_counts_.OnStep(leader);
     NoteHeartbeats(core, out);
-    if (const size_t entries = out.persist.entries.size(); entries > 0) {
-      write_series_.OnWriteBegins(entries, clock_.MonotonicUs());
-      StayAwakeInSeries();
-    }
     if (!out.persist.snapshot.has_value()) return;
     ++core_counts_.snapshots;
     KEEL_LOG(kInfo, "snapshot_received")
         .Number("index", out.persist.snapshot->last.index)
         .Number("term", out.persist.snapshot->last.term);
-  };
-  environment.on_persisted = [this](const raft::Raft&, raft::PersistId) {
-    write_series_.OnSynced(clock_.MonotonicUs());
-    StayAwakeInSeries();
   };
   environment.on_slow_apply = [this](const node::AppliedBatch& batch) { LogSlowApply(batch); };
   environment.on_value_damaged = [this](const auto& names) { LogDamagedValues(names); };
@@ -383,7 +374,7 @@ Status Member::OpenNode() {
   // commit index at once.
   KEEL_ASSIGN_OR_RETURN(
       auto node, node::Node::Open(NodeOptions(), std::move(environment), std::move(member_files_)));
-  RunOn(&threads_->core, [&] { node_ = std::move(node); });
+  RunOn(threads_->core.executor(), [&] { node_ = std::move(node); });
   ReportOpenNode();
   return {};
 }
@@ -406,11 +397,6 @@ void Member::ReportOpenNode() {
       std::ranges::count(record_.voided, *config_.void_entry) == 0) {
     LogVoidRequested(*config_.void_entry);
   }
-}
-
-void Member::StayAwakeInSeries() {
-  if (!config_.busy_polling || !write_series_.is_running()) return;
-  threads_->core.StayAwake(WriteSeries::kPauseUsMax);
 }
 
 void Member::NoteHeartbeats(const raft::Raft& core, const raft::Output& out) {

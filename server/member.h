@@ -48,7 +48,6 @@
 #include "server/scrub_loop.h"
 #include "server/tls_contexts.h"
 #include "server/trace_exporter.h"
-#include "server/write_series.h"
 
 namespace keel::server {
 
@@ -88,7 +87,6 @@ class Member {
   [[nodiscard]] Status StartArchive();
   void AddArchive(admin::Page* page) const;
   [[nodiscard]] Status StartClients();
-  void StartIoUring();
   // These two are called on the port's thread.
   void StartServices(size_t thread);
   void StartConsole(ClientPort* port);
@@ -126,7 +124,6 @@ class Member {
   void OnAcceptFailed(const Status& why);
   void OnCut(std::string_view peer, const net::Session::Cut& cut);
   [[nodiscard]] net::tls::AcceptorOptions ClientTls();
-  void StayAwakeInSeries();
   void NoteHeartbeats(const raft::Raft& core, const raft::Output& out);
   void LogLeader(NodeId leader, Term term) const;
   void LogSlowApply(const node::AppliedBatch& batch);
@@ -205,7 +202,6 @@ class Member {
   };
   SelfDescription self_description_;
   admin::CoreCounts core_counts_;
-  WriteSeries write_series_;
   LogThrottle slow_applies_logged_;
   LogThrottle damaged_values_logged_;
   LogThrottle repaired_values_logged_;

@@ -35,18 +35,17 @@ void WriteLink(const peers::PeerCounts& counts, const raft::Raft& core,
 
 // A member without a console takes samples too, because the consoles of other members show them.
 void Member::StartSampler() {
-  sampler_ = std::make_unique<LoadSampler>(
-      LoadSampler::Environment{.clock = &clock_,
-                               .ports = &ports_,
-                               .background = threads_->metrics.executor(),
-                               .node = node_.get(),
-                               .wal_syncs = &wal_syncs_,
-                               .disk_directories = DiskDirectories(),
-                               .publish = [this](std::string report) {
-                                 threads_->core.Post([this, report = std::move(report)] {
-                                   self_description_.sampled_report = report;
-                                 });
-                               }});
+  sampler_ = std::make_unique<LoadSampler>(LoadSampler::Environment{
+      .clock = &clock_,
+      .ports = &ports_,
+      .background = threads_->metrics.executor(),
+      .node = node_.get(),
+      .wal_syncs = &wal_syncs_,
+      .disk_directories = DiskDirectories(),
+      .publish = [this](std::string report) {
+        threads_->core.executor()->Post(
+            [this, report = std::move(report)] { self_description_.sampled_report = report; });
+      }});
   sampler_->Start();
 }
 
@@ -61,7 +60,7 @@ void Member::StartConsole(ClientPort* port) {
   }
   port->http.SetAccess(std::move(access));
   const auto fetch_report = [this](const node::MemberInfo& member, api::ConsoleSources::Done done) {
-    threads_->core.Post(
+    threads_->core.executor()->Post(
         [this, member, done = std::move(done)]() mutable { FetchReport(member, std::move(done)); });
   };
   const auto list_archive = [this](api::ConsoleSources::Done done) {

@@ -93,14 +93,14 @@ void Member::LogRepairedValue(const node::ValueName& name) {
 }
 
 void Member::PublishDiskLow(bool is_low) {
-  threads_->core.Post([this, is_low] {
+  threads_->core.executor()->Post([this, is_low] {
     if (self_description_.description.has_value())
       self_description_.description->is_disk_low = is_low;
   });
 }
 
 void Member::CheckOtherDisks(std::function<void(bool)> done) {
-  threads_->core.Post([this, done = std::move(done)]() mutable {
+  threads_->core.executor()->Post([this, done = std::move(done)]() mutable {
     struct Round {
       std::shared_ptr<const raft::Config> config;
       std::function<void(bool)> done;

@@ -116,7 +116,7 @@ void Member::CreateMetrics() {
   metrics_ = std::make_unique<admin::Metrics>(admin::Metrics::Environment{
       .node = node_.get(),
       .clock = &clock_,
-      .core = &threads_->core,
+      .core = threads_->core.executor(),
       .clients = std::move(clients),
       .printer = threads_->metrics.executor(),
       .core_counts = &core_counts_,
@@ -252,10 +252,11 @@ void Member::AddShared(admin::Page* page) const {
             static_cast<double>(wal_written_bytes_.load(std::memory_order_relaxed)));
   AddApplied(node_->operations(), page);
   AddLimits(page);
-  for (const auto& [role, seconds] : threads_->workers->CpuSeconds()) {
-    page->Add({"keel_role_cpu_seconds_total", "CPU time of each role on the worker threads.",
-               Kind::kCounter},
-              seconds, {{"role", role}});
+  if (config_.extensive_metrics) {
+    for (const auto& [role, seconds] : threads_->CpuSeconds()) {
+      page->Add({"keel_role_cpu_seconds_total", "CPU time of each role.", Kind::kCounter}, seconds,
+                {{"role", role}});
+    }
   }
   page->Add({"keel_slow_requests_total",
              "Calls that took --warning-unary-request-duration or longer.", Kind::kCounter},

@@ -177,7 +177,7 @@ void Member::OnMembers(std::shared_ptr<const node::Membership> members,
 }
 
 void Member::RunNode() {
-  RunOn(&threads_->core, [this] {
+  RunOn(threads_->core.executor(), [this] {
     self_description_.description = node::DescribeMember(record_, Self(), config_.release);
     transport_->Join({.member = record_.member,
                       .cluster_id = record_.cluster_id,
@@ -187,7 +187,7 @@ void Member::RunNode() {
   });
   node_->Start();
   publisher_ = std::make_unique<node::Publisher>(node::Publisher::Options{
-      .node = node_.get(), .role = &threads_->core, .self = Self(), .on_taken = [this] {
+      .node = node_.get(), .role = threads_->core.executor(), .self = Self(), .on_taken = [this] {
         Fail(FailedPrecondition(
             "another process has already claimed this member's id: the data directory " +
             config_.data_dir +
@@ -200,8 +200,7 @@ void Member::RunNode() {
 Status Member::StartClients() {
   KEEL_RETURN_IF_ERROR(tls_->OpenSelfSigned());
   tls_->Watch(threads_->pool.executor());
-  for (net::EventLoop& loop : threads_->clients) ports_.emplace_back(&loop, &clock_);
-  StartIoUring();
+  for (RoleThread& thread : threads_->clients) ports_.emplace_back(thread.executor(), &clock_);
   CreateMetrics();
   for (size_t i = 0; i < ports_.size(); ++i) RunOn(ports_[i].loop, [&] { StartServices(i); });
   RunOn(ports_.front().loop, [this] { StartTasks(); });
@@ -214,20 +213,8 @@ Status Member::StartClients() {
   return {};
 }
 
-void Member::StartIoUring() {
-  Status status = config_.uses_io_uring ? Status() : Unavailable("--io-uring is false");
-  for (const ClientPort& port : ports_) {
-    if (status.ok()) status = RunOn(port.loop, [&] { return port.loop->UseIoUring(); });
-  }
-  LogEvent event("client_io");
-  event.Word("with", status.ok() ? "io_uring" : "epoll");
-  if (!status.ok()) event.Text("reason", status.message());
-  KEEL_LOG(kInfo, event);
-}
-
 void Member::StartServices(size_t thread) {
   ClientPort* const port = &ports_[thread];
-  if (config_.batch_scheduling) port->loop->CoalesceWakeUps();
   port->services = std::make_unique<api::Services>(
       ServiceOptionsOf(config_, audit_.get(), traces_.get()),
       api::Services::Environment{
@@ -346,7 +333,7 @@ void Member::LogWhenReady() {
 // process after a timeout.
 void Member::NotifySystemd() const {
   if (config_.notify_socket.empty()) return;
-  const Status sent = net::SendToUnixSocket(config_.notify_socket, "READY=1");
+  const Status sent = net::SendToUnixSocket(ports_.front().loop, config_.notify_socket, "READY=1");
   if (!sent.ok()) {
     KEEL_LOG(kWarning, "systemd_not_notified").Text("reason", sent.message());
   }
@@ -434,7 +421,8 @@ Status Member::Stop() {
       port.loop->Stop();  // a late reply would use a server that is gone
     });
   }
-  RunOn(&threads_->core, [this] { transport_ == nullptr ? void() : transport_->Leave(); });
+  RunOn(threads_->core.executor(),
+        [this] { transport_ == nullptr ? void() : transport_->Leave(); });
   if (archive_threads_ != nullptr) archive_threads_->Stop();
   threads_->Stop();
   archive_threads_.reset();  // also releases its references to the state

@@ -35,6 +35,13 @@ RoleThread::RoleThread(const char* name, const Clock* clock, int niceness)
         executor_.Run();
       }) {
   ::pthread_setname_np(thread_.native_handle(), name);
+  ::pthread_getcpuclockid(thread_.native_handle(), &cpu_clock_);
+}
+
+double RoleThread::CpuSeconds() const {
+  timespec time{};
+  if (::clock_gettime(cpu_clock_, &time) != 0) return 0;
+  return static_cast<double>(time.tv_sec) + static_cast<double>(time.tv_nsec) / 1e9;
 }
 
 void RoleThread::Stop() {
@@ -44,10 +51,10 @@ void RoleThread::Stop() {
   thread_.join();
 }
 
-RoleThreads::RoleThreads(const Clock* clock, size_t client_threads, bool counts_cpu_time)
-    : core(clock),
-      wal(clock),
-      apply(clock),
+RoleThreads::RoleThreads(const Clock* clock, size_t client_threads)
+    : core("keel-core", clock),
+      wal("keel-wal", clock),
+      apply("keel-apply", clock),
       pool("keel-pool", clock),
       reads("keel-reads", clock),
       logins("keel-logins", clock),
@@ -55,14 +62,9 @@ RoleThreads::RoleThreads(const Clock* clock, size_t client_threads, bool counts_
       schemas("keel-schemas", clock),
       metrics("keel-metrics", clock),
       bulk("keel-bulk", clock, RoleThread::kLowPriority) {
-  std::vector<net::LoopGroup::Member> loops = {
-      {.loop = &apply, .name = "apply"},
-      {.loop = &wal, .name = "wal"},
-      {.loop = &core, .name = "core", .never_blocks = true}};
   for (size_t i = 0; i < client_threads; ++i) {
-    loops.push_back({.loop = &clients.emplace_back(clock), .name = "client-" + std::to_string(i)});
+    clients.emplace_back(("keel-client-" + std::to_string(i)).c_str(), clock);
   }
-  workers.emplace(loops, net::LoopGroup::Options{"keel-worker", counts_cpu_time});
   // Scans may use half of the cores. One thread sends all their data, which limits the gain.
   const uint64_t count = std::clamp<uint64_t>(Cores() / 2, 1, 4);
   while (scans.size() < count) scans.emplace_back("keel-scan", clock, RoleThread::kLowPriority);
@@ -76,12 +78,22 @@ std::vector<Executor*> RoleThreads::ScanExecutors(size_t client_thread) {
   return executors;
 }
 
+std::map<std::string, double> RoleThreads::CpuSeconds() const {
+  std::map<std::string, double> seconds = {
+      {"core", core.CpuSeconds()}, {"wal", wal.CpuSeconds()}, {"apply", apply.CpuSeconds()}};
+  for (size_t i = 0; i < clients.size(); ++i) {
+    seconds["client-" + std::to_string(i)] = clients[i].CpuSeconds();
+  }
+  return seconds;
+}
+
 void RoleThreads::Stop() {
-  for (net::EventLoop& loop : clients) net::LoopGroup::Stop(&loop);
+  for (RoleThread& thread : clients) thread.Stop();
   for (RoleThread& thread : scans) thread.Stop();
-  for (RoleThread* thread : {&reads, &logins, &renewals, &schemas, &metrics, &bulk, &pool})
+  for (RoleThread* thread :
+       {&reads, &logins, &renewals, &schemas, &metrics, &bulk, &pool, &apply, &wal, &core}) {
     thread->Stop();
-  workers->StopAll();
+  }
 }
 
 }  // namespace keel::server

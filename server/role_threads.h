@@ -7,18 +7,19 @@
 // /metrics. bulk: snapshots for clients, large JSON replies and the scrubber, with low priority.
 // The member owns the threads; they start at once.
 //
-// Every write passes the first four roles, so they share their threads (net/loop_group.h).
+// Each role has its own thread and its own Asio loop, so a role that blocks delays no other.
 #pragma once
 
+#include <ctime>
 #include <deque>
-#include <optional>
+#include <map>
+#include <string>
 #include <thread>
 #include <utility>
 #include <vector>
 
 #include "base/run_on.h"
 #include "net/event_loop.h"
-#include "net/loop_group.h"
 #include "server/node/roles.h"
 
 namespace keel::server {
@@ -37,6 +38,8 @@ class RoleThread {
   [[nodiscard]] net::EventLoop* executor() { return &executor_; }
   // Ends the thread after the running task. Tasks that have not run are destroyed with this object.
   void Stop();
+  // Returns 0 after the thread has ended. Any thread may call it.
+  [[nodiscard]] double CpuSeconds() const;
 
   // Runs `work` on the thread and waits for it. Must not be called from a task of the same thread.
   template <class Work>
@@ -47,6 +50,7 @@ class RoleThread {
  private:
   net::EventLoop executor_;
   std::thread thread_;
+  clockid_t cpu_clock_ = 0;
 };
 
 // The threads of the archive. They are separate, so that a slow archive directory delays nothing
@@ -64,17 +68,21 @@ struct ArchiveThreads {
 };
 
 struct RoleThreads {
-  RoleThreads(const Clock* clock, size_t client_threads, bool counts_cpu_time);
+  RoleThreads(const Clock* clock, size_t client_threads);
 
-  [[nodiscard]] node::Roles roles() { return {&core, &wal, &apply, pool.executor()}; }
+  [[nodiscard]] node::Roles roles() {
+    return {core.executor(), wal.executor(), apply.executor(), pool.executor()};
+  }
   // Rotates the list, so that each client thread prefers a different scan thread.
   [[nodiscard]] std::vector<Executor*> ScanExecutors(size_t client_thread);
+  // Returns the CPU time of the roles that every write passes, by their names.
+  [[nodiscard]] std::map<std::string, double> CpuSeconds() const;
   void Stop();
 
-  net::EventLoop core;
-  std::deque<net::EventLoop> clients;
-  net::EventLoop wal;
-  net::EventLoop apply;
+  RoleThread core;
+  std::deque<RoleThread> clients;
+  RoleThread wal;
+  RoleThread apply;
   RoleThread pool;
   RoleThread reads;
   RoleThread logins;
@@ -83,7 +91,6 @@ struct RoleThreads {
   RoleThread metrics;
   RoleThread bulk;
   std::deque<RoleThread> scans;
-  std::optional<net::LoopGroup> workers;  // runs the event loops above
 };
 
 }  // namespace keel::server

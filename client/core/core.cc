@@ -27,7 +27,7 @@ Core::Core(Options options)
       login_(
           !options_.user.empty(),
           [this](std::function<void(Status, std::string)> done) { Authenticate(std::move(done)); }),
-      executor_(std::make_unique<net::EventLoop>(&clock_, net::EventLoop::Loop::kAsio)),
+      executor_(std::make_unique<net::EventLoop>(&clock_)),
       pool_({.options = &options_,
              .executor = executor_.get(),
              .clock = &clock_,

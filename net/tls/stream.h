@@ -54,12 +54,6 @@ class Stream final : public ByteStream, private StreamOwner {
   void WaitReadable() override;
   void WaitWritable() override;
   void Close() override;
-  void AllowBatching() override { inner_->AllowBatching(); }
-  void SetFootprint(const Footprint* footprint) override { inner_->SetFootprint(footprint); }
-  void AddTo(Footprint* footprint) const override {
-    footprint->Add(this);
-    inner_->AddTo(footprint);
-  }
   [[nodiscard]] std::string_view peer() const override { return peer_; }
   [[nodiscard]] const PeerCertificate* certificate() const override { return certificate_.get(); }
 

@@ -38,7 +38,7 @@ LOADS = {
     "get-8x64": ("get", 8, 64, 1), "get-256x1": ("get", 256, 1, 0.5),
     "random-put-8x64": ("put", 8, 64, 1), "random-get-8x64": ("get", 8, 64, 1),
 }
-SYSTEM_CALLS = ("futex", "epoll_wait", "epoll_ctl", "timerfd_settime", "io_uring_enter", "sendto", "sendmsg", "recvfrom", "recvmsg",
+SYSTEM_CALLS = ("futex", "epoll_wait", "epoll_ctl", "timerfd_settime", "sendto", "sendmsg", "recvfrom", "recvmsg",
                 "read", "write", "pread64", "pwrite64", "pwritev", "pwritev2", "fdatasync")
 ALL_CALLS = "raw_syscalls:sys_enter"
 INSTRUCTIONS = "instructions:u"
@@ -63,7 +63,6 @@ class ProfiledSide(Side):
         library = pathlib.Path(shutil.which(client)).resolve().with_name("libcount-allocations.so")
         if not library.exists():
             sys.exit(f"bench: {library} is missing: run ./run build count-allocations")
-        self.cluster.extra += ["--metrics=extensive"] if self.is_keel else []  # for the CPU time of roles
         for member in self.cluster.members if self.is_keel else ():
             member.runner = ["env", f"LD_PRELOAD={library}", f"COUNT_ALLOCATIONS_FILE=/proc/{os.getpid()}/fd/{self.counters}"]
 
@@ -75,15 +74,6 @@ class ProfiledSide(Side):
             return self.run(operation, count=count, connections=connections, in_flight=connections * streams,
                             value_bytes=VALUE_BYTES, seconds=CALL_TIMEOUT_S).count
         return send_one_key(self, operation, (connections, streams), count).count
-
-    def read_roles(self):
-        """Like read_threads, for the roles on the worker threads."""
-        sums = collections.Counter()
-        for member in self.cluster.members:
-            metrics = member.fetch("/metrics", CALL_TIMEOUT_S)[1] if self.is_keel else ""
-            for role, seconds in re.findall(r'^keel_role_cpu_seconds_total{role="(.*)"} (\S+)$', metrics, re.MULTILINE):
-                sums["CPU, µs", f"keel-worker: {role}"] += 1e6 * float(seconds)
-        return sums
 
     def read_threads(self):
         """Returns the sums so far for each figure and each part of it: a thread, the leader, or the followers."""
@@ -112,10 +102,10 @@ def measure_threads(side, name, requests):
     side.call(*REQUESTS["put"])
     side.load(name, requests // 10)
     side.settle(SETTLE_STEP_S)
-    before = side.read_roles() + side.read_threads()  # in this order, the threads' figures leave out /metrics
+    before = side.read_threads()
     count = side.load(name, requests)
     side.settle(SETTLE_STEP_S)
-    return {key: (value - before[key]) / count for key, value in {**side.read_threads(), **side.read_roles()}.items()}
+    return {key: (value - before[key]) / count for key, value in side.read_threads().items()}
 
 
 def measure_events(side, name, requests, events):

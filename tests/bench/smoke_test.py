@@ -75,7 +75,7 @@ def scenarios_of_sizes_and_times_draw_plots(directory):
 def the_check_finds_more_allocations(directory):
     path = pathlib.Path(directory, "figures.json")
     arguments = f"--figures={path} --quick --requests=1000 --only random-put-8x64"
-    contains(bench("profile_bench.py", f"--record {arguments}"), "keel-worker: wal")
+    contains(bench("profile_bench.py", f"--record {arguments}"), "keel-wal")
     kept = json.loads(path.read_text(encoding="utf-8"))
     kept["loads"]["random-put-8x64"]["allocations"][""] /= 100
     path.write_text(json.dumps(kept), encoding="utf-8")

@@ -115,15 +115,17 @@ def the_default_follows_the_cores_of_the_process(cluster):
     equal(len(series(member, "keel_client_thread_connections{.*}")), 1, "the threads on at most three cores")
 
 
-@SUITE.case(nodes=1, starts=False, extra=(FLAG,))
-def many_connections_get_their_replies_with_and_without_io_uring(cluster):
-    member = cluster.members[0]
-    for flag, line in (("true", "event=client_io with="), ("false", 'event=client_io with=epoll reason="--io-uring is false"')):
-        cluster.start(f"--io-uring={flag}")
-        contains(member.log(), line)
-        member.put("key", "v" * 1000)
-        h2load(member, "/etcdserverpb.KV/Range", field(1, b"key"), 5000, connections=200, streams=1, reply_bytes_min=1000)
-        equal(member.stop(TIMEOUT_S), 0, "the exit code")
+@case("--metrics=extensive")
+def many_connections_get_their_replies_and_each_role_has_a_thread(member, _):
+    member.put("key", "v" * 1000)
+    h2load(member, "/etcdserverpb.KV/Range", field(1, b"key"), 5000, connections=200, streams=1, reply_bytes_min=1000)
+    names = set()
+    for thread in pathlib.Path(f"/proc/{member.process.pid}/task").iterdir():
+        with contextlib.suppress(FileNotFoundError, ProcessLookupError):  # the thread has ended
+            names.add((thread / "comm").read_text(encoding="utf-8").strip())
+    for role in ("core", "wal", "apply", *(f"client-{number}" for number in range(THREADS))):
+        check(f"keel-{role}" in names, f"{role} has a thread: {names}")
+        check(series(member, f'keel_role_cpu_seconds_total{{role="{role}"}}')[0] > 0, f"{role} has used CPU time")
 
 
 @case(make=TlsCluster, nodes=3)

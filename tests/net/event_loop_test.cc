@@ -1,21 +1,14 @@
 #include "net/event_loop.h"
 
 #include <gtest/gtest.h>
-#include <sys/eventfd.h>
-#include <unistd.h>
 
 #include <atomic>
-#include <chrono>
-#include <fstream>
 #include <functional>
 #include <memory>
-#include <string>
 #include <thread>
 #include <utility>
 #include <vector>
 
-#include "base/run_on.h"
-#include "net/asio_io.h"
 #include "net/system_clock.h"
 
 namespace keel::net {
@@ -24,22 +17,14 @@ namespace {
 // A clock that any thread can move, and that stands still otherwise.
 class HandClock final : public Clock {
  public:
-  [[nodiscard]] uint64_t MonotonicUs() const override {
-    ++reads;
-    return now_us.load();
-  }
+  [[nodiscard]] uint64_t MonotonicUs() const override { return now_us.load(); }
   [[nodiscard]] uint64_t WallUs() const override { return now_us.load(); }
   std::atomic<uint64_t> now_us = 1'000'000;
-  mutable std::atomic<uint64_t> reads = 0;
 };
 
-class EventLoopTest : public testing::TestWithParam<EventLoop::Loop> {};
-INSTANTIATE_TEST_SUITE_P(Loops, EventLoopTest,
-                         testing::Values(EventLoop::Loop::kOwn, EventLoop::Loop::kAsio));
-
-TEST_P(EventLoopTest, RunsTasksInOrderAndNeverInsidePost) {
+TEST(EventLoop, RunsTasksInOrderAndNeverInsidePost) {
   const SystemClock clock;
-  EventLoop executor(&clock, GetParam());
+  EventLoop executor(&clock);
   std::vector<int> order;
   for (int i = 0; i < 5; ++i) {
     executor.Post([&order, i] { order.push_back(i); });
@@ -55,94 +40,32 @@ TEST_P(EventLoopTest, RunsTasksInOrderAndNeverInsidePost) {
   EXPECT_EQ(order, (std::vector<int>{0, 1, 2, 3, 4, 5, 6}));
 }
 
-TEST(EventLoopAwake, ServesOtherThreadsAndSleepsAgainAfterItsTime) {
-  HandClock clock;
-  EventLoop executor(&clock);
-  const std::jthread thread([&] { executor.Run(); });
-  const pid_t id = RunOn(&executor, [&] {
-    executor.StayAwake(1'000);
-    return ::gettid();
-  });
-  const auto is_sleeping = [id] {
-    std::string status;
-    std::getline(std::ifstream("/proc/self/task/" + std::to_string(id) + "/stat"), status);
-    return status.find(") S ") != std::string::npos;
-  };
-  // A loop that sleeps would keep this one waiting for ever.
-  for (int awake = 0; awake < 1'000;) awake = is_sleeping() ? 0 : awake + 1;
-  EXPECT_EQ(RunOn(&executor, [] { return 7; }), 7);
-  clock.now_us += 1'000;
-  while (!is_sleeping()) std::this_thread::yield();
-  executor.Stop();
-}
-
-// Counts its notifications. An eventfd stands in for its socket.
-struct BusySocket final : EpollSet::Member {
-  void OnReady(EpollSet::Event /*event*/) override { ++*notified; }
-  std::atomic<size_t>* notified = nullptr;
-  const int descriptor = ::eventfd(1, EFD_CLOEXEC);
-  EpollSet::Id id;
-};
-
-TEST(EventLoopCoalescing, SleepsForShortTimesOnlyWhileManySocketsAreBusy) {
-  HandClock clock;
-  EventLoop executor(&clock);
-  executor.CoalesceWakeUps();
-  const std::jthread thread([&] { executor.Run(); });
-  // After each short sleep the loop reads the clock. If it does the wrong thing, these never
-  // return.
-  const auto await_short_sleeps = [&] {
-    for (const uint64_t reads = clock.reads; clock.reads < reads + 100;) std::this_thread::yield();
-  };
-  const auto await_long_sleep = [&] {
-    RunOn(&executor, [] {});
-    for (uint64_t reads = 0; std::exchange(reads, clock.reads) != clock.reads;) {
-      std::this_thread::sleep_for(std::chrono::milliseconds(20));
-    }
-  };
-  std::atomic<size_t> notified = 0;
-  std::vector<BusySocket> sockets(100);
-  EpollSet& set = executor.io().sockets;
-  RunOn(&executor, [&] {
-    for (BusySocket& socket : sockets) {
-      socket.notified = &notified;
-      socket.id = set.Add(socket.descriptor, &socket);
-    }
-  });
-  const auto run_period = [&](size_t busy_sockets, int repeats) {
-    for (int i = 0; i < repeats; ++i) {
-      notified = 0;
-      RunOn(&executor, [&] {
-        for (size_t at = 0; at < busy_sockets; ++at)
-          set.WaitFor(sockets[at].id, EpollSet::kReadable);
-      });
-      while (notified < busy_sockets) std::this_thread::yield();
-    }
-    clock.now_us += 8'000;
-  };
-  run_period(16, 20);
-  await_long_sleep();
-  for (int i = 0; i < 2; ++i) {
-    run_period(100, 1);
-    RunOn(&executor, [] {});
-    await_short_sleeps();
-  }
-  EXPECT_EQ(RunOn(&executor, [&] { return executor.CountBusySockets(); }), 100u);
-  run_period(1, 1);
-  await_long_sleep();
-  EXPECT_EQ(RunOn(&executor, [&] { return executor.CountBusySockets(); }), 0u);
-  RunOn(&executor, [&] {
-    for (BusySocket& socket : sockets) {
-      set.Remove(socket.id);
-      ::close(socket.descriptor);
-    }
-  });
-  executor.Stop();
-}
-
-TEST_P(EventLoopTest, RunsTasksFromOtherThreads) {
+TEST(EventLoop, ATaskOfAnotherThreadDoesNotOvertakeAnEarlierOne) {
   const SystemClock clock;
-  EventLoop executor(&clock, GetParam());
+  EventLoop executor(&clock);
+  std::vector<int> order;
+  executor.Post([&] {
+    executor.Post([&] { order.push_back(0); });
+    std::thread([&] { executor.Post([&] { order.push_back(1); }); }).join();
+  });
+  executor.RunReady();
+  EXPECT_EQ(order, (std::vector<int>{0, 1}));
+}
+
+TEST(EventLoop, RunsALaterTimerAfterTheFirstWasCancelled) {
+  const SystemClock clock;
+  EventLoop executor(&clock);
+  executor.Post([&] {
+    const TimerId first = executor.PostAfter(100, [] { ADD_FAILURE() << "a cancelled timer ran"; });
+    executor.PostAfter(2'000, [&] { executor.Stop(); });
+    EXPECT_TRUE(executor.Cancel(first));
+  });
+  executor.Run();
+}
+
+TEST(EventLoop, RunsTasksFromOtherThreads) {
+  const SystemClock clock;
+  EventLoop executor(&clock);
   int count = 0;
   std::vector<std::jthread> threads;
   for (int t = 0; t < 4; ++t) {
@@ -159,10 +82,10 @@ TEST_P(EventLoopTest, RunsTasksFromOtherThreads) {
 }
 
 // Each task arrives while the other loop is about to sleep. A lost wake-up would stop both.
-TEST_P(EventLoopTest, LosesNoWakeUp) {
+TEST(EventLoop, LosesNoWakeUp) {
   const SystemClock clock;
-  EventLoop left(&clock, GetParam());
-  EventLoop right(&clock, GetParam());
+  EventLoop left(&clock);
+  EventLoop right(&clock);
   int hops = 0;
   std::function<void()> hop = [&] {
     if (++hops < 4000) return (hops % 2 == 0 ? left : right).Post([&] { hop(); });
@@ -176,9 +99,9 @@ TEST_P(EventLoopTest, LosesNoWakeUp) {
   EXPECT_EQ(hops, 4000);
 }
 
-TEST_P(EventLoopTest, TimersFollowTheGivenClockInOrder) {
+TEST(EventLoop, TimersFollowTheGivenClockInOrder) {
   HandClock clock;
-  EventLoop executor(&clock, GetParam());
+  EventLoop executor(&clock);
   std::vector<int> order;
   executor.PostAfter(200, [&] { order.push_back(2); });
   executor.PostAfter(100, [&] { order.push_back(0); });
@@ -196,9 +119,9 @@ TEST_P(EventLoopTest, TimersFollowTheGivenClockInOrder) {
   EXPECT_TRUE(executor.Cancel(far));
 }
 
-TEST_P(EventLoopTest, CancelReportsWhetherTheTimerHadRun) {
+TEST(EventLoop, CancelReportsWhetherTheTimerHadRun) {
   HandClock clock;
-  EventLoop executor(&clock, GetParam());
+  EventLoop executor(&clock);
   int ran = 0;
   const TimerId first = executor.PostAfter(10, [&] { ++ran; });
   const TimerId second = executor.PostAfter(10, [&] {
@@ -220,9 +143,9 @@ TEST_P(EventLoopTest, CancelReportsWhetherTheTimerHadRun) {
   EXPECT_FALSE(executor.Cancel(third));
 }
 
-TEST_P(EventLoopTest, ATimerWithoutDelayDoesNotStarveTheRest) {
+TEST(EventLoop, ATimerWithoutDelayDoesNotStarveTheRest) {
   const SystemClock clock;
-  EventLoop executor(&clock, GetParam());
+  EventLoop executor(&clock);
   int rounds = 0;
   std::function<void()> again = [&] {
     if (++rounds < 1000) executor.PostAfter(0, [&] { again(); });
@@ -234,17 +157,17 @@ TEST_P(EventLoopTest, ATimerWithoutDelayDoesNotStarveTheRest) {
   EXPECT_TRUE(posted_ran);
 }
 
-TEST_P(EventLoopTest, WakesForAnEarlierTimerFromAnotherThread) {
+TEST(EventLoop, WakesForAnEarlierTimerFromAnotherThread) {
   const SystemClock clock;
-  EventLoop executor(&clock, GetParam());
+  EventLoop executor(&clock);
   executor.PostAfter(3'600'000'000, [] {});
   std::jthread other([&] { executor.PostAfter(1000, [&] { executor.Stop(); }); });
   executor.Run();
 }
 
-TEST_P(EventLoopTest, StopKeepsTheRemainingTasksInOrder) {
+TEST(EventLoop, StopKeepsTheRemainingTasksInOrder) {
   const SystemClock clock;
-  EventLoop executor(&clock, GetParam());
+  EventLoop executor(&clock);
   std::vector<int> order;
   executor.Post([&] { order.push_back(0); });
   executor.Post([&] {
@@ -260,7 +183,7 @@ TEST_P(EventLoopTest, StopKeepsTheRemainingTasksInOrder) {
   EXPECT_EQ(order, (std::vector<int>{0, 1, 2, 3, 4}));
 }
 
-TEST_P(EventLoopTest, DestroyedTasksMayStillPost) {
+TEST(EventLoop, DestroyedTasksMayStillPost) {
   const SystemClock clock;
   const auto owned = std::make_shared<int>(1);
   struct PostsAtItsEnd {
@@ -273,20 +196,23 @@ TEST_P(EventLoopTest, DestroyedTasksMayStillPost) {
     ~PostsAtItsEnd() {
       executor->Post([owned = owned] { (void)*owned; });
       executor->Cancel(executor->PostAfter(1, [owned = owned] { (void)*owned; }));
+      executor->PostAfter(1, [owned = owned] { (void)*owned; });
     }
   };
   {
-    EventLoop executor(&clock, GetParam());
+    EventLoop executor(&clock);
     executor.Post([last = std::make_unique<PostsAtItsEnd>(&executor, owned)] { (void)*last; });
+    executor.PostAfter(1,
+                       [last = std::make_unique<PostsAtItsEnd>(&executor, owned)] { (void)*last; });
   }
   EXPECT_EQ(owned.use_count(), 1);
 }
 
-TEST_P(EventLoopTest, DestroysTasksThatNeverRan) {
+TEST(EventLoop, DestroysTasksThatNeverRan) {
   const SystemClock clock;
   const auto owned = std::make_shared<int>(1);
   {
-    EventLoop executor(&clock, GetParam());
+    EventLoop executor(&clock);
     executor.Post([owned] { (void)*owned; });
     executor.PostAfter(0, [owned] { (void)*owned; });
     EXPECT_EQ(owned.use_count(), 3);

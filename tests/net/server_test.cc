@@ -5,6 +5,7 @@
 #include <netinet/in.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -14,7 +15,6 @@
 #include "net/asio_channel.h"
 #include "net/close_reasons.h"
 #include "net/system_clock.h"
-#include "net/unix_socket.h"
 #include "tests/net/frames.h"
 #include "tests/net/sans_io.h"
 #include "tests/net/test_service.h"
@@ -60,13 +60,11 @@ class RawClient final : private StreamOwner {
   TcpConnector connector_;
 };
 
-// The parameter says whether the server batches its sends, if the system has io_uring.
-class ServerTest : public testing::TestWithParam<bool> {
+class ServerTest : public testing::Test {
  protected:
   ServerTest() {
     AddTestService(&methods_, &log_);
     AddTestPages(&pages_);
-    if (GetParam()) (void)executor_.UseIoUring(/*direct_sends=*/0);
   }
 
   void StartServer(ServerOptions options = {}) {
@@ -128,10 +126,7 @@ class ServerGroupTest : public ServerTest {
   std::vector<std::unique_ptr<RawClient>> clients_;
 };
 
-INSTANTIATE_TEST_SUITE_P(IoUring, ServerTest, testing::Bool());
-INSTANTIATE_TEST_SUITE_P(IoUring, ServerGroupTest, testing::Bool());
-
-TEST_P(ServerGroupTest, GivesAConnectionToTheServerWithTheFewest) {
+TEST_F(ServerGroupTest, GivesAConnectionToTheServerWithTheFewest) {
   StartServers();
   for (int i = 0; i < 6; ++i) AddCaller();
   EXPECT_EQ(other_->counts().open, 3u);
@@ -141,7 +136,7 @@ TEST_P(ServerGroupTest, GivesAConnectionToTheServerWithTheFewest) {
   EXPECT_EQ(other_->counts().open, 3u);
 }
 
-TEST_P(ServerGroupTest, CountsTheSocketsThatABusyServerHasNotTakenYet) {
+TEST_F(ServerGroupTest, CountsTheSocketsThatABusyServerHasNotTakenYet) {
   StartServers();
   for (int i = 0; i < 6; ++i) {
     clients_.push_back(std::make_unique<RawClient>(&executor_, server_->address(), ""));
@@ -151,7 +146,7 @@ TEST_P(ServerGroupTest, CountsTheSocketsThatABusyServerHasNotTakenYet) {
   EXPECT_EQ(other_->counts().open, 3u);
 }
 
-TEST_P(ServerGroupTest, LimitsTheConnectionsOfAllServersTogether) {
+TEST_F(ServerGroupTest, LimitsTheConnectionsOfAllServersTogether) {
   StartServers({.connections_max = 3});
   for (int i = 0; i < 3; ++i) AddCaller();
   RawClient refused(&executor_, server_->address(), "");
@@ -161,7 +156,7 @@ TEST_P(ServerGroupTest, LimitsTheConnectionsOfAllServersTogether) {
   AddCaller();
 }
 
-TEST_P(ServerGroupTest, AServerMayUseTheMemoryOfAnotherUntilThatNeedsIt) {
+TEST_F(ServerGroupTest, AServerMayUseTheMemoryOfAnotherUntilThatNeedsIt) {
   StartServers({.held_bytes_max = 8'000'000});
   for (int i = 0; i < 2; ++i) AddCaller();
   log_.waiting[0].Reply(Payload::Of(std::string(7'000'000, 'x')));
@@ -173,7 +168,7 @@ TEST_P(ServerGroupTest, AServerMayUseTheMemoryOfAnotherUntilThatNeedsIt) {
   EXPECT_EQ(other_->counts().open, 1u);
 }
 
-TEST_P(ServerGroupTest, ClosesASocketThatReachesADrainedServer) {
+TEST_F(ServerGroupTest, ClosesASocketThatReachesADrainedServer) {
   StartServers();
   AddCaller();
   other_->Drain(0, [] {});
@@ -182,7 +177,7 @@ TEST_P(ServerGroupTest, ClosesASocketThatReachesADrainedServer) {
   EXPECT_EQ(other_->counts().accepted, 0u);
 }
 
-TEST_P(ServerTest, ServesBothProtocolsOnOnePort) {
+TEST_F(ServerTest, ServesBothProtocolsOnOnePort) {
   StartServer();
   RawClient probe(&executor_, server_->address(), "GET /health HTTP/1.1\r\nHost: me\r\n\r\n");
   RunUntil([&] { return probe.received.ends_with("}"); });
@@ -192,7 +187,7 @@ TEST_P(ServerTest, ServesBothProtocolsOnOnePort) {
   EXPECT_EQ(server_->counts().accepted, 2u);
 }
 
-TEST_P(ServerTest, ReportsThatItsPortIsTaken) {
+TEST_F(ServerTest, ReportsThatItsPortIsTaken) {
   StartServer();
   auto second = Server::Start(&executor_, {.address = server_->address()}, {&methods_, &pages_});
   EXPECT_EQ(second.status().code(), Code::kUnavailable);
@@ -201,12 +196,10 @@ TEST_P(ServerTest, ReportsThatItsPortIsTaken) {
   EXPECT_EQ(nameless.status().code(), Code::kInvalidArgument);
 }
 
-TEST_P(ServerTest, ServesAUnixSocket) {
+TEST_F(ServerTest, ServesAUnixSocket) {
   const std::string path = testing::TempDir() + "keel_net_" + std::to_string(::getpid());
   // The socket file stands for one that a killed process has left.
-  const Result<int> left = ListenOnUnixSocket(path, 1);
-  ASSERT_TRUE(left.ok()) << left.status();
-  ::close(*left);
+  ASSERT_EQ(::mknod(path.c_str(), S_IFSOCK | 0600, 0), 0);
   StartServer({.address = {.path = path}});
   RawClient probe(&executor_, server_->address(), "GET /health HTTP/1.1\r\nHost: me\r\n\r\n");
   RunUntil([&] { return probe.received.ends_with("}"); });
@@ -216,18 +209,22 @@ TEST_P(ServerTest, ServesAUnixSocket) {
   EXPECT_EQ(SendRequest(Dial().get(), Unary(), "still").response, "still");
   server_.reset();
   EXPECT_NE(::access(path.c_str(), F_OK), 0) << "the server removes its socket file";
-  EXPECT_EQ(ConnectToUnixSocket(path).status().code(), Code::kUnavailable);
+  AsioChannel late(&executor_, {.address = {.path = path}});
+  EXPECT_EQ(SendRequest(&late, Unary(), "hi").status.code(), Code::kUnavailable);
 }
 
-TEST_P(ServerTest, KeepsAFileThatIsNotASocket) {
+TEST_F(ServerTest, KeepsAFileThatIsNotASocket) {
   const std::string path = testing::TempDir() + "keel_file_" + std::to_string(::getpid());
   std::ofstream(path) << "words";
-  EXPECT_EQ(ListenOnUnixSocket(path, 1).status().code(), Code::kFailedPrecondition);
+  const auto listen = [&](const std::string& at) {
+    return TcpListener::Listen(&executor_, {.address = {.path = at}}, nullptr).status();
+  };
+  EXPECT_EQ(listen(path).code(), Code::kFailedPrecondition);
   EXPECT_EQ(::unlink(path.c_str()), 0);
-  EXPECT_EQ(ListenOnUnixSocket(std::string(200, 'x'), 1).status().code(), Code::kInvalidArgument);
+  EXPECT_EQ(listen(std::string(200, 'x')).code(), Code::kInvalidArgument);
 }
 
-TEST_P(ServerTest, ClosesConnectionsBeyondItsLimit) {
+TEST_F(ServerTest, ClosesConnectionsBeyondItsLimit) {
   StartServer({.connections_max = 2});
   RawClient first(&executor_, server_->address(), "");
   RawClient second(&executor_, server_->address(), "");
@@ -238,7 +235,7 @@ TEST_P(ServerTest, ClosesConnectionsBeyondItsLimit) {
   EXPECT_FALSE(first.closed);
 }
 
-TEST_P(ServerTest, ClosesTheLargestConnectionsWhenAllHoldTooMuchMemory) {
+TEST_F(ServerTest, ClosesTheLargestConnectionsWhenAllHoldTooMuchMemory) {
   constexpr size_t kHeldBytesMax = 8'000'000;
   constexpr size_t kClients = 20;
   std::vector<std::string> cuts;
@@ -262,7 +259,7 @@ TEST_P(ServerTest, ClosesTheLargestConnectionsWhenAllHoldTooMuchMemory) {
       << "only as many connections are closed as necessary, and only large ones";
 }
 
-TEST_P(ServerTest, ClosesFurtherClientsAfterOneThatReadsNothing) {
+TEST_F(ServerTest, ClosesFurtherClientsAfterOneThatReadsNothing) {
   constexpr size_t kHeldBytesMax = 30'000'000;
   size_t cuts = 0;
   StartServer({.held_bytes_max = kHeldBytesMax,
@@ -296,7 +293,7 @@ TEST_P(ServerTest, ClosesFurtherClientsAfterOneThatReadsNothing) {
   EXPECT_GE(cuts, 6u);
 }
 
-TEST_P(ServerTest, ReportsThatAcceptFailedAndTriesAgain) {
+TEST_F(ServerTest, ReportsThatAcceptFailedAndTriesAgain) {
   rlimit before{};
   ASSERT_EQ(::getrlimit(RLIMIT_NOFILE, &before), 0);
   std::vector<Status> failures;
@@ -320,7 +317,7 @@ TEST_P(ServerTest, ReportsThatAcceptFailedAndTriesAgain) {
   EXPECT_NE(failures[0].message().find("Too many open files"), std::string::npos) << failures[0];
 }
 
-TEST_P(ServerTest, ReportsWhichClientsItClosesAndWhy) {
+TEST_F(ServerTest, ReportsWhichClientsItClosesAndWhy) {
   std::vector<std::string> cuts;
   StartServer({.on_cut = [&](std::string_view peer, const Session::Cut& cut) {
     EXPECT_TRUE(peer.starts_with("127.0.0.1:")) << peer;
@@ -343,7 +340,7 @@ TEST_P(ServerTest, ReportsWhichClientsItClosesAndWhy) {
   EXPECT_EQ(cuts, (std::vector<std::string>{"too_many_pings", "protocol_error"}));
 }
 
-TEST_P(ServerTest, ClosesAnUnknownProtocolAndServesOthers) {
+TEST_F(ServerTest, ClosesAnUnknownProtocolAndServesOthers) {
   StartServer();
   RawClient nonsense(&executor_, server_->address(), "\x16\x03\x01 no such protocol\r\n\r\n");
   RunUntil([&] { return nonsense.closed; });
@@ -352,7 +349,7 @@ TEST_P(ServerTest, ClosesAnUnknownProtocolAndServesOthers) {
   EXPECT_TRUE(SendRequest(channel.get(), Unary(), "hi").status.ok());
 }
 
-TEST_P(ServerTest, ADrainLetsRunningCallsFinish) {
+TEST_F(ServerTest, ADrainLetsRunningCallsFinish) {
   StartServer();
   const auto channel = Dial();
   CallLog log;
@@ -372,7 +369,7 @@ TEST_P(ServerTest, ADrainLetsRunningCallsFinish) {
   EXPECT_EQ(SendRequest(channel.get(), Unary(), "hi").status.code(), Code::kUnavailable);
 }
 
-TEST_P(ServerTest, ADrainClosesCallsThatDoNotFinishInTime) {
+TEST_F(ServerTest, ADrainClosesCallsThatDoNotFinishInTime) {
   StartServer();
   const auto channel = Dial();
   CallLog log;
@@ -387,7 +384,7 @@ TEST_P(ServerTest, ADrainClosesCallsThatDoNotFinishInTime) {
   EXPECT_EQ(log_.cancelled, 1u);
 }
 
-TEST_P(ServerTest, AChannelReconnectsWhenItsServerIsBack) {
+TEST_F(ServerTest, AChannelReconnectsWhenItsServerIsBack) {
   StartServer();
   const Address address = server_->address();
   const auto channel = Dial({.backoff_us_min = 1'000, .backoff_us_max = 4'000});
@@ -414,7 +411,7 @@ TEST_P(ServerTest, AChannelReconnectsWhenItsServerIsBack) {
   EXPECT_EQ(result.response, "patience");
 }
 
-TEST_P(ServerTest, ACallThatWaitsForAConnectionKeepsItsDeadline) {
+TEST_F(ServerTest, ACallThatWaitsForAConnectionKeepsItsDeadline) {
   StartServer();
   const auto channel = Dial({.backoff_us_min = 1'000, .backoff_us_max = 2'000});
   server_.reset();
@@ -425,7 +422,7 @@ TEST_P(ServerTest, ACallThatWaitsForAConnectionKeepsItsDeadline) {
             Code::kDeadlineExceeded);
 }
 
-TEST_P(ServerTest, AChannelLimitsTheCallsThatWaitForAConnection) {
+TEST_F(ServerTest, AChannelLimitsTheCallsThatWaitForAConnection) {
   StartServer();
   const auto channel = Dial({.pending_calls_max = 3});
   int refused = 0;
@@ -440,7 +437,7 @@ TEST_P(ServerTest, AChannelLimitsTheCallsThatWaitForAConnection) {
   EXPECT_EQ(served, 3);
 }
 
-TEST_P(ServerTest, DestroyingAChannelEndsItsCalls) {
+TEST_F(ServerTest, DestroyingAChannelEndsItsCalls) {
   StartServer();
   auto channel = Dial();
   CallLog running;
@@ -458,7 +455,7 @@ TEST_P(ServerTest, DestroyingAChannelEndsItsCalls) {
   RunUntil([&] { return log_.cancelled == 1; });
 }
 
-TEST_P(ServerTest, ServesManyIdleConnections) {
+TEST_F(ServerTest, ServesManyIdleConnections) {
   StartServer();
   std::vector<std::unique_ptr<AsioChannel>> channels;
   for (int i = 0; i < 200; ++i) {

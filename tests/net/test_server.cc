@@ -21,7 +21,6 @@ int main(int argc, char** argv) {
   using namespace keel::net;
   const SystemClock clock;
   EventLoop executor(&clock);
-  (void)executor.UseIoUring();
   TestServiceLog log;
   MethodTable methods;
   HttpTable pages;

@@ -21,7 +21,6 @@ class TlsServerTest : public testing::Test {
   TlsServerTest() {
     AddTestService(&methods_, &log_);
     AddTestPages(&pages_);
-    (void)executor_.UseIoUring(/*direct_sends=*/0);
     methods_.AddUnary("/keel.test.Who/AmI",
                       [](ServerCall call, const CallContext& context, std::string_view) {
                         call.Reply(Payload::Of(std::string(context.certificate_name)));

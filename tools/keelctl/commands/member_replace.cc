@@ -53,8 +53,10 @@ std::set<std::string> AddressesOf(const std::string& url) {
   std::set<std::string> addresses{url};
   const auto address = ParseEndpoint(url);
   if (!address.ok()) return addresses;
-  if (const auto resolved = net::Resolve(*address); resolved.ok()) {
-    for (const net::SocketAddress& each : *resolved) addresses.insert(each.ToAddress().ToString());
+  if (const auto hosts = net::Resolve(address->host); hosts.ok()) {
+    for (const std::string& host : *hosts) {
+      addresses.insert(net::Address{.host = host, .port = address->port}.ToString());
+    }
   }
   return addresses;
 }

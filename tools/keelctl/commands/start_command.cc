@@ -50,7 +50,7 @@ std::string ListenUrlsFor(const std::string& advertised) {
   for (std::string url : Split(advertised, ',')) {
     const auto address = net::ParseUrl(url);
     if (address.ok() && address->path.empty() && address->host != "localhost" &&
-        !net::ParseNumericAddress(*address).ok()) {
+        !net::IsNumericHost(address->host)) {
       url = url.substr(0, url.find("://")) + "://0.0.0.0:" + std::to_string(address->port);
     }
     if (std::ranges::count(urls, url) == 0) urls.push_back(url);

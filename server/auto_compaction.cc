@@ -60,10 +60,11 @@ void AutoCompaction::Poll() {
                   .compacted = view->compacted()});
   if (!target.has_value() || environment_.node->status().role != raft::Role::kLeader) return;
   KEEL_LOG(kInfo, "auto_compaction").Number("revision", target->value());
-  environment_.node->Propose({.command = kv::EncodeClusterCommand(kv::CompactOp{*target}),
-                              .essential = true,
-                              .leader_term = environment_.node->term()},
-                             [](const node::ProposalOutcome&) {});
+  environment_.node->Propose(
+      {.command = Payload::Of(kv::EncodeClusterCommand(kv::CompactOp{*target})),
+       .essential = true,
+       .leader_term = environment_.node->term(),
+       .done = [](const node::ProposalOutcome&) {}});
 }
 
 }  // namespace keel::server

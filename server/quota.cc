@@ -265,9 +265,9 @@ void Quota::SetAlarm(bool raise) {
 }
 
 void Quota::Propose(kv::Operation operation, node::ProposalDone done) {
-  options_.node->Propose(
-      {.command = kv::EncodeClusterCommand(std::move(operation)), .essential = true},
-      std::move(done));
+  options_.node->Propose({.command = Payload::Of(kv::EncodeClusterCommand(std::move(operation))),
+                          .essential = true,
+                          .done = std::move(done)});
 }
 
 }  // namespace keel::server

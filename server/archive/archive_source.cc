@@ -38,10 +38,10 @@ void NodeArchiveSource::ReadState(OnceCallback<State> done) {
 }
 
 void NodeArchiveSource::Mark(Index through) {
-  node_->Propose({.command = kv::EncodeClusterCommand(kv::ArchiveMarkOp{through}),
+  node_->Propose({.command = Payload::Of(kv::EncodeClusterCommand(kv::ArchiveMarkOp{through})),
                   .essential = true,
-                  .leader_term = node_->term()},
-                 [](const node::ProposalOutcome&) {});
+                  .leader_term = node_->term(),
+                  .done = [](const node::ProposalOutcome&) {}});
 }
 
 }  // namespace keel::server

@@ -15,12 +15,8 @@ constexpr int kRepairRetriesMax = 150;
 
 }  // namespace
 
-ApplyLoop::ApplyLoop(Options options) : options_(std::move(options)) {}
-
-Status ApplyLoop::Open(StateMachine::Options options, std::unique_ptr<kv::Engine> engine) {
-  KEEL_ASSIGN_OR_RETURN(machine_, StateMachine::Open(std::move(options), std::move(engine)));
-  return {};
-}
+ApplyLoop::ApplyLoop(Options options, std::unique_ptr<StateMachine> machine)
+    : options_(std::move(options)), machine_(std::move(machine)) {}
 
 // ---- on the node role ----
 

@@ -31,10 +31,7 @@ class ApplyLoop {
     std::function<void(AppliedBatch)> on_applied;
     std::function<void(Status)> on_failed;
   };
-  explicit ApplyLoop(Options options);
-
-  // Opens the state in `engine`. Must be called once, before any other method.
-  Status Open(StateMachine::Options options, std::unique_ptr<kv::Engine> engine);
+  ApplyLoop(Options options, std::unique_ptr<StateMachine> machine);
 
   void Apply(std::vector<raft::Entry> entries);
   // Replaces the state by the one in `engine`. `done` gets the membership that is stored there.
@@ -57,7 +54,7 @@ class ApplyLoop {
   void OnFailure(const Status& status);
 
   const Options options_;
-  std::unique_ptr<StateMachine> machine_;
+  const std::unique_ptr<StateMachine> machine_;
   std::vector<raft::Entry> queue_;
   bool scheduled_ = false;
   Status damage_;    // not OK while the next entry waits for a repair

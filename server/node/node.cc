@@ -1,30 +1,35 @@
-// Requests to a node, and its shutdown.
 #include "server/node/node.h"
 
-#include <utility>
+#include <optional>
+#include <variant>
+
+#include "base/check.h"
+#include "base/mutant.h"
 
 namespace keel::node {
 
+namespace {
+
+constexpr uint64_t kPeriodicTasksEveryUs = 50'000;
+
+}  // namespace
+
+// ---- requests, from any thread ----
+
 void Node::Start() {
-  environment_.roles.node->Post([this] {
-    Feed(raft::Tick{});
+  Post([this] {
+    steps_.Add(raft::Tick{});
     CatchUp();
     SchedulePeriodicTasks();
   });
 }
 
-void Node::Propose(Request request, ProposalDone done) {
-  PendingProposals::Proposal proposal{.command = Payload::Of(std::move(request.command)),
-                                      .essential = request.essential,
-                                      .leader_term = request.leader_term,
-                                      .done = std::move(done),
-                                      .check = request.check};
+void Node::Propose(Proposal proposal) {
   Post([this, proposal = std::move(proposal)]() mutable { TakeProposals({&proposal, 1}); });
 }
 
 void Node::Read(ReadDone done) {
-  environment_.roles.node->Post(
-      [this, done = std::move(done)]() mutable { TakeRead(std::move(done)); });
+  Post([this, done = std::move(done)]() mutable { TakeRead(std::move(done)); });
 }
 
 void Node::Submit(RequestBatch batch) {
@@ -34,67 +39,49 @@ void Node::Submit(RequestBatch batch) {
   });
 }
 
-void Node::TakeRead(ReadDone done, ReadWait wait) {
-  if (shutdown_.is_closed()) return std::move(done)(raft::ReadRefusal::kNoLeader, {});
-  const std::optional<raft::ReadId> id = reads_.Add(std::move(done), NowMs(), wait);
-  if (!id.has_value()) return;
-  // Reads that are requested between two steps share one event. It has the time of the last one,
-  // because the leader's lease may have ended since the first.
-  auto* last = inputs_.empty() ? nullptr : std::get_if<raft::ReadRequest>(&inputs_.back().event);
-  if (last != nullptr) {
-    last->ids.push_back(*id);
-    inputs_.back().now = raft::Instant(NowMs());
-  } else {
-    Feed(raft::ReadRequest{{*id}});
-  }
-}
-
-// Any linearizable read proves that the state is complete.
-void Node::CatchUp() {
-  if (holds_state() || reads_.size() > 0 || shutdown_.has_begun()) return;
-  TakeRead([](const ReadOutcome&, const ReadTimes&) {});
-}
-
-// The leader may hold back entries for this member. A read makes it send them, and tells it about
-// the watcher.
-void Node::OnFirstWatcher() {
-  environment_.roles.node->Post([this] {
-    if (!leading_ && !leader_.IsNone()) TakeRead([](const ReadOutcome&, const ReadTimes&) {});
+void Node::ChangeMembers(MemberChange change, ProposalDone done) {
+  Post([this, change = std::move(change), done = std::move(done)]() mutable {
+    members_.Change(std::move(change), std::move(done));
   });
 }
 
-void Node::ChangeMembers(MemberChange change, ProposalDone done) {
-  environment_.roles.node->Post(
-      [this, change = std::move(change), done = std::move(done)]() mutable {
-        members_->Change(std::move(change), std::move(done));
-      });
+void Node::TransferLeadership(NodeId target, OnceCallback<raft::TransferOutcome> done) {
+  Post([this, target, done = std::move(done)]() mutable {
+    transfers_.push_back(std::move(done));
+    steps_.Add(raft::TransferLeadership{target});
+  });
 }
 
-void Node::TransferLeadership(NodeId target, OnceCallback<raft::TransferOutcome> done) {
-  environment_.roles.node->Post([this, target, done = std::move(done)]() mutable {
-    transfers_.push_back(std::move(done));
-    Feed(raft::TransferLeadership{target});
+void Node::RenewLease(kv::LeaseId id, LeaseQueryDone done) {
+  Post([this, id, done = std::move(done)]() mutable {
+    leases_.Add({.lease = id, .renews = true}, std::move(done), NowMs());
+  });
+}
+
+void Node::LeaseRemaining(kv::LeaseId id, LeaseQueryDone done) {
+  Post([this, id, done = std::move(done)]() mutable {
+    leases_.Add({.lease = id}, std::move(done), NowMs());
   });
 }
 
 void Node::ReadLog(const LogPiece& piece, OnceCallback<std::vector<raft::Entry>> done) {
-  environment_.roles.node->Post([this, piece, done = std::move(done)]() mutable {
-    writer_->Read({.first = piece.first, .size_bytes_max = piece.size_bytes_max},
-                  [this, done = std::move(done)](std::vector<raft::Entry> entries) mutable {
-                    ReplaceVoided(voided_.list(), entries);
-                    std::move(done)(std::move(entries));
-                  });
+  Post([this, piece, done = std::move(done)]() mutable {
+    writer_.Read({.first = piece.first, .size_bytes_max = piece.size_bytes_max},
+                 [this, done = std::move(done)](std::vector<raft::Entry> entries) mutable {
+                   ReplaceVoided(voided_.list(), entries);
+                   std::move(done)(std::move(entries));
+                 });
   });
 }
 
 void Node::AwaitCompaction(OnceCallback<Status> done) {
-  environment_.roles.node->Post([this, done = std::move(done)]() mutable {
+  Post([this, done = std::move(done)]() mutable {
     compaction_.Await(&apply_.machine(), std::move(done));
   });
 }
 
 void Node::Defragment(Executor* executor, OnceCallback<Status> done) {
-  environment_.roles.node->Post([this] { sender_.FreeStalled(Index(UINT64_MAX)); });
+  Post([this] { sender_.FreeStalled(Index(UINT64_MAX)); });
   auto rewrite = [this, executor, done = std::move(done)](const Status& status) mutable {
     if (!status.ok()) return std::move(done)(status);
     executor->Post([this, executor, done = std::move(done)]() mutable {
@@ -107,20 +94,15 @@ void Node::Defragment(Executor* executor, OnceCallback<Status> done) {
   });
 }
 
-NodeStatus Node::status() const {
-  const std::lock_guard lock(status_mutex_);
-  return status_;
-}
-
 void Node::OnPeerLost(const Loss& loss) {
-  environment_.roles.node->Post([this, loss] {
-    pending_.OnLeaderLost(loss.peer, UnknownReason::kLinkLost, NowMs());
-    members_->OnLeaderLost(loss.peer, UnknownReason::kLinkLost);
-    members_->ForgetVersionMax(loss.peer);
-    lease_requests_.OnLost(loss.peer);
+  Post([this, loss] {
+    proposals_.pending().OnLeaderLost(loss.peer, UnknownReason::kLinkLost, NowMs());
+    members_.OnLeaderLost(loss.peer, UnknownReason::kLinkLost);
+    members_.ForgetVersionMax(loss.peer);
+    leases_.requests().OnLost(loss.peer);
     pacer_.OnPeerLost(loss.peer);
     if (loss.refused) shutdown_.OnConnectionRefused(loss.peer);
-    Feed(raft::PeerLost{.peer = loss.peer, .refused = loss.refused});
+    steps_.Add(raft::PeerLost{.peer = loss.peer, .refused = loss.refused});
   });
 }
 
@@ -128,97 +110,359 @@ void Node::OnPeerMessage(NodeId from, PeerMessage message) {
   // The message is on the heap because g++ 12 wrongly reports a variant that is moved within a
   // lambda as uninitialised.
   auto boxed = std::make_unique<PeerMessage>(std::move(message));
-  environment_.roles.node->Post([this, from, boxed = std::move(boxed)]() mutable {
-    if (shutdown_.is_closed()) {
-      // The sender may not know the new leader yet. The refusal proves that its proposals were not
-      // executed, so it can send them there.
-      if (const auto* forward = std::get_if<Forward>(boxed.get())) RefuseForward(from, *forward);
-      return;
-    }
-    shutdown_.OnMessage(from);
-    struct Visitor {
-      Node& node;
-      NodeId from;
-      void operator()(CoreMessage& m) const {
-        if (m.wall_ms != 0) {
-          node.cluster_clock_.Note(from, m.wall_ms, node.NowMs());
-          node.pacer_.SetUnwatched(from, m.is_unwatched);
-          node.members_->SetVersionMax(from, m.version_max);
-        }
-        // A peer may send only its own messages, not those of other members.
-        if (m.message.from == from && node.AdoptVoided(m) && node.MayPassToCore(m.message))
-          node.Feed(std::move(m.message));
-      }
-      void operator()(const Forward& m) const { node.OnForward(from, m); }
-      void operator()(const ForwardReply& m) const { node.OnForwardReply(from, m); }
-      void operator()(SnapshotChunk& m) const {
-        // A member that has lost its state also needs a snapshot that ends where its log begins.
-        const Index applied = node.core_->state_lost() ? Index() : node.core_->applied();
-        node.receiver_.OnChunk(from, std::move(m), applied);
-      }
-      void operator()(const SnapshotAck& m) const { node.sender_.OnAck(from, m); }
-      void operator()(const LeaseRequest& m) const { node.OnLeaseRequest(from, m); }
-      void operator()(const LeaseReply& m) const { node.lease_requests_.OnReply(from, m); }
-      void operator()(const MemberChangeRequest& m) const { node.members_->OnRequest(from, m); }
-      void operator()(const MemberChangeReply& m) const { node.members_->OnReply(m); }
-      void operator()(const ChainHashes& m) const { node.OnChainHashes(from, m); }
-      void operator()(ValueRequest& m) const { node.OnValueRequest(from, std::move(m)); }
-      void operator()(ValueReply& m) const { node.OnValueReply(std::move(m)); }
-    };
-    std::visit(Visitor{*this, from}, *boxed);
+  Post([this, from, boxed = std::move(boxed)] { Dispatch(from, boxed.get()); });
+}
+
+// ---- inputs ----
+
+void Node::TakeProposals(std::span<Proposal> proposals) { proposals_.Add(proposals, NowMs()); }
+
+void Node::TakeRead(ReadDone done, ReadWait wait) {
+  if (shutdown_.is_closed()) return std::move(done)(raft::ReadRefusal::kNoLeader, {});
+  if (const auto id = reads_.Add(std::move(done), NowMs(), wait)) steps_.AddRead(*id);
+}
+
+// Any linearizable read proves that the state is complete.
+void Node::CatchUp() {
+  if (holds_state() || reads_.size() > 0 || shutdown_.has_begun()) return;
+  TakeRead([](const ReadOutcome&, const ReadTimes&) {});
+}
+
+// The leader may hold back entries for this member. A read makes it send them, and tells it about
+// the watcher.
+void Node::OnFirstWatcher() {
+  Post([this] {
+    if (leadership_.is_own || leadership_.leader.IsNone()) return;
+    TakeRead([](const ReadOutcome&, const ReadTimes&) {});
   });
 }
 
-// ---- the end ----
-
-void Node::Stop(OnceCallback<Status> done) {
-  environment_.roles.node->Post(
-      [this, done = std::move(done)]() mutable { BeginStop(std::move(done)); });
+void Node::ConfirmLeader(LeaseManager::Confirmed done) {
+  ReadDone on_read = [this, done = std::move(done)](const ReadOutcome& outcome,
+                                                    const ReadTimes&) mutable {
+    // The step that has answered the read may also have ended the leadership.
+    const bool leads = core_.role() == raft::Role::kLeader && core_.term() == leadership_.term &&
+                       !std::holds_alternative<raft::ReadRefusal>(outcome);
+    std::move(done)(leads ? std::optional(core_.commit()) : std::nullopt);
+  };
+  Post([this, on_read = std::move(on_read)]() mutable {
+    TakeRead(std::move(on_read), ReadWait::kForLeader);
+  });
 }
 
-// Requests that arrive during the transfer are held, forwarded to the new leader, and answered here
-// once they are applied.
-void Node::BeginStop(OnceCallback<Status> done) {
-  shutdown_.Begin({.is_leader = leading_, .now_ms = NowMs()}, std::move(done));
-  members_->StopAccepting();
-  if (leading_) Feed(raft::TransferLeadership{});
-  MaybeFinishStop();
+void Node::Dispatch(NodeId from, PeerMessage* message) {
+  if (shutdown_.is_closed()) {
+    // The sender may not know the new leader yet. The refusal proves that its proposals were not
+    // executed, so it can send them there.
+    if (auto* forward = std::get_if<Forward>(message)) proposals_.RefuseForward(from, *forward);
+    return;
+  }
+  shutdown_.OnMessage(from);
+  struct Visitor {
+    Node& node;
+    NodeId from;
+    void operator()(CoreMessage& m) const { node.OnCoreMessage(from, &m); }
+    void operator()(const Forward& m) const {
+      auto batch = node.proposals_.Accept(from, m, node.NowMs());
+      if (batch.has_value()) node.steps_.Add(*std::move(batch));
+    }
+    void operator()(const ForwardReply& m) const { node.proposals_.OnReply(m, node.NowMs()); }
+    void operator()(SnapshotChunk& m) const { node.installation_.OnChunk(from, std::move(m)); }
+    void operator()(const SnapshotAck& m) const { node.sender_.OnAck(from, m); }
+    void operator()(const LeaseRequest& m) const { node.leases_.OnRequest(from, m); }
+    void operator()(const LeaseReply& m) const { node.leases_.requests().OnReply(from, m); }
+    void operator()(const MemberChangeRequest& m) const { node.members_.OnRequest(from, m); }
+    void operator()(const MemberChangeReply& m) const { node.members_.OnReply(m); }
+    void operator()(const ChainHashes& m) const { node.corruption_.OnHashes(from, m); }
+    void operator()(ValueRequest& m) const { node.value_repair_.OnRequest(from, std::move(m)); }
+    void operator()(ValueReply& m) const { node.value_repair_.OnReply(std::move(m)); }
+  };
+  std::visit(Visitor{*this, from}, *message);
 }
 
-void Node::MaybeFinishStop() {
-  if (!shutdown_.has_begun() || shutdown_.is_closed()) return;
-  const bool has_requests = pending_.size() > 0 || reads_.size() > 0;
-  const bool must_wait = shutdown_.MustWait(
-      core_->config(), {.is_leader = leading_, .has_requests = has_requests, .now_ms = NowMs()});
-  if (!must_wait) FinishStop();
+void Node::OnCoreMessage(NodeId from, CoreMessage* wrapped) {
+  if (wrapped->wall_ms != 0) {
+    cluster_clock_.Note(from, wrapped->wall_ms, NowMs());
+    pacer_.SetUnwatched(from, wrapped->is_unwatched);
+    members_.SetVersionMax(from, wrapped->version_max);
+  }
+  raft::Message& message = wrapped->message;
+  // A peer may send only its own messages, not those of other members.
+  if (message.from != from) return;
+  if (CarriesVoided(message) && message.term >= core_.term()) {
+    const Result<bool> has_changed =
+        voided_.Follow(message.term, wrapped->voided, core_.log(), core_.commit());
+    if (!has_changed.ok()) return OnFailed(has_changed.status());
+    if (*has_changed) record_.SaveVoided(voided_.list());
+  }
+  if (installation_.MayPassToCore(message)) steps_.Add(std::move(message));
 }
 
-void Node::FinishStop() {
+void Node::OnPersisted(raft::PersistId id) {
   if (shutdown_.is_closed()) return;
-  shutdown_.Close();
-  pacer_.Reset();
-  leases_.SetTerm(Term());
-  pending_.Shutdown();
-  reads_.Shutdown();
-  lease_requests_.Shutdown();
-  compaction_.Shutdown();
-  maintenance_.Shutdown();
-  members_->Shutdown();
-  inputs_.clear();
-  deferred_messages_.clear();
-  writer_->Close([this](Status log) {
-    apply_.Close([this, log = std::move(log)](const Status& state) {
-      if (log.ok() && state.ok() && shutdown_.has_begun() && holds_state()) return MarkCleanStop();
-      shutdown_.Finish(log.ok() ? state : log);
+  outbox_.OnPersisted(id);
+  steps_.Add(raft::PersistDone{id});
+}
+
+void Node::OnApplied(AppliedBatch batch) {
+  steps_.Add(raft::Applied{batch.through});
+  const uint64_t now_ms = NowMs();
+  const bool is_slow = apply_times_.OnApplied(&batch, now_ms);
+  if (is_slow && environment_.on_slow_apply) environment_.on_slow_apply(batch);
+  leases_.manager().OnApplied(std::move(batch.leases));
+  for (AppliedBatch::Own& own : batch.own) {
+    proposals_.pending().OnApplied(own.sequence, std::move(own.applied));
+  }
+  proposals_.pending().OnAppliedThrough({batch.through, batch.term});
+  if (reads_.size() > 0) reads_.OnApplied(view(), now_ms);
+  if (!shutdown_.is_closed()) corruption_.OnOwnHashes(std::move(batch.chain));
+  corruption_.OnAlarms(batch.alarms);
+  if (!batch.members_changed) return;
+  apply_.Run([this](const StateMachine& machine) {
+    Post([this, config = machine.membership(), known = machine.store().state().applied] {
+      members_.Update(config, known);
+      PublishStatus();
     });
   });
 }
 
-// If the mark cannot be written, the next start only has to wait for a leader.
-void Node::MarkCleanStop() {
-  environment_.roles.wal->Post([this, shown = view()->applied()] {
-    (void)files_->MarkStop(shown);
-    Post([this] { shutdown_.Finish({}); });
+// ---- a step of the core, and its output in the order that raft/io.h demands ----
+
+void Node::Step() {
+  KEEL_CHECK(environment_.roles.node->IsCurrent()) << "the core belongs to the node role";
+  const std::span<const raft::Input> inputs = steps_.Take(proposals_.Submit(NowMs()));
+  if (environment_.on_inputs) environment_.on_inputs(core_, inputs);
+  core_.Step(inputs, out_);
+  if (environment_.on_step) environment_.on_step(core_, out_);
+  proposals_.OnStep();
+
+  Persist();
+  if (core_.role() == raft::Role::kLeader) pacer_.OnStep(core_);
+  for (raft::Message& message : out_.send_now) pacer_.Send(std::move(message));
+  outbox_.SendAfter(out_.after, std::move(out_.send_after_persist));
+  Apply();
+  FinishReads();
+  StartFetches();
+  ReportResults();
+
+  UpdateLeadership();
+  CompactLog();
+  PublishStatus();
+  members_.Publish();
+  steps_.TickAt(out_.wake_at);
+  MaybeFinishStop();
+}
+
+void Node::Persist() {
+  raft::Persist& persist = out_.persist;
+  if (core_.role() == raft::Role::kLeader) {
+    if (voided_.Lead(core_.log())) record_.SaveVoided(voided_.list());
+    leases_.manager().OnAppended(persist.entries);
+  }
+  if (persist.snapshot.has_value() && !persist.keeps_log) members_.OnLogCleared();
+  members_.OnAppended(persist.entries);
+  retention_.OnWrite(persist);
+  installation_.Write(std::move(persist));
+}
+
+void Node::Apply() {
+  if (out_.committed.empty()) return;
+  apply_times_.OnCommitted(out_.committed.back().index, NowMs());
+  ReplaceVoided(voided_.list(), out_.committed);
+  apply_.Apply(std::move(out_.committed));
+}
+
+void Node::FinishReads() {
+  const uint64_t now_ms = NowMs();
+  for (const raft::ReadReady& ready : out_.reads_ready) reads_.OnReady(ready, now_ms);
+  if (!out_.reads_ready.empty()) reads_.OnApplied(view(), now_ms);
+  bool must_retry = false;
+  for (const raft::ReadRefused& refused : out_.reads_refused) {
+    must_retry |= reads_.OnRefused(refused, now_ms);
+  }
+  if (!must_retry) return;
+  // Without a leader, an immediate retry would only loop.
+  environment_.roles.node->PostAfter(kPeriodicTasksEveryUs, [this] { RetryReads(); });
+}
+
+void Node::RetryReads() {
+  std::vector<raft::ReadId> ids = reads_.RetryRefused();
+  if (!ids.empty()) steps_.Add(raft::ReadRequest{std::move(ids)});
+}
+
+void Node::StartFetches() {
+  for (const raft::EntriesWanted& wanted : out_.entries_wanted) {
+    writer_.Read({.first = wanted.first, .size_bytes_max = wanted.size_bytes_max},
+                 [this, wanted](std::vector<raft::Entry> entries) {
+                   steps_.Add(raft::EntriesFetched{
+                       .peer = wanted.peer, .first = wanted.first, .entries = std::move(entries)});
+                 });
+  }
+  for (const raft::SnapshotWanted& wanted : out_.snapshots_wanted) sender_.Want(wanted, view());
+  sender_.BeginWanted(core_);
+}
+
+void Node::ReportResults() {
+  for (const raft::ProposalResult& result : out_.proposals) proposals_.OnResult(result, NowMs());
+  for (const raft::ConfigChangeResult& result : out_.config_changes) members_.OnResult(result);
+  for (const raft::TransferResult& result : out_.transfers) {
+    pacer_.Reset();  // the next leader needs all entries
+    for (auto& done : std::exchange(transfers_, {})) std::move(done)(result.outcome);
+    const bool continues = result.outcome == raft::TransferOutcome::kStarted ||
+                           result.outcome == raft::TransferOutcome::kBusy;
+    // No member can take over, so waiting longer would only extend the interruption.
+    if (!continues) shutdown_.OnTransferFailed();
+  }
+  for (const raft::Notice& notice : out_.notices) {
+    if (notice.kind == raft::NoticeKind::kDamaged) writer_.SetDamaged(true);
+    if (notice.kind == raft::NoticeKind::kHealed) writer_.SetDamaged(false);
+    if (environment_.on_notice) environment_.on_notice(notice);
+  }
+}
+
+// When the leader changes, settle every proposal and change that was sent to the old one.
+void Node::UpdateLeadership() {
+  const bool leads = core_.role() == raft::Role::kLeader;
+  const Leadership now{leads ? core_.id() : core_.leader(), core_.term(), leads};
+  if (now == leadership_) return;
+  const Leadership old = std::exchange(leadership_, now);
+  proposals_.OnLeaderChanged(old.leader, NowMs());
+  if (!old.leader.IsNone()) members_.OnLeaderLost(old.leader, UnknownReason::kLeaderChanged);
+  leases_.SetTerm(leads ? now.term : Term());
+  pacer_.Reset();
+  leases_.requests().SetLeader(now.leader);
+  if (!leads) sender_.Clear();
+  if (old.is_own && !leads) shutdown_.OnLeadershipLost(NowMs());
+  if (!now.leader.IsNone()) RetryReads();
+  if (proposals_.HasWaiting(NowMs())) steps_.ScheduleStep();
+}
+
+// Deletes on disk what the core has dropped from the log, after saving the config that is valid at
+// the new base.
+void Node::CompactLog() {
+  const raft::Position base = core_.log().base();
+  if (!retention_.MoveBase(base.index)) return;
+  record_.SaveConfig(base, core_.configs().At(base.index)->Encode(members_.membership()->Encode()),
+                     [this, base] {
+                       if (!shutdown_.is_closed()) writer_.Compact(base);
+                     });
+}
+
+void Node::PublishStatus() {
+  status_.Set({.id = core_.id(),
+               .cluster_id = cluster_id_,
+               .role = core_.role(),
+               .health = core_.health(),
+               .leader = leadership_.leader,
+               .term = core_.term(),
+               .last = core_.log().last().index,
+               .commit = core_.commit(),
+               .applied = core_.applied(),
+               .log_base = core_.log().base().index,
+               .archived = apply_.machine().archived(),
+               .log_bytes = writer_.size_bytes(),
+               .config = core_.configs().At(core_.log().last().index),
+               .committed_config = core_.configs().At(core_.commit()),
+               .membership = members_.membership()});
+}
+
+// ---- time ----
+
+uint64_t Node::ClusterTimeMs() const {
+  const uint64_t wall_ms = environment_.clock->WallMs();
+  if (KEEL_MUTANT(kLeaderClockAlone)) return wall_ms;
+  return cluster_clock_.TimeMs(core_.config(), {.monotonic_ms = NowMs(), .wall_ms = wall_ms});
+}
+
+void Node::SchedulePeriodicTasks() {
+  if (shutdown_.is_closed()) return;
+  environment_.roles.node->PostAfter(kPeriodicTasksEveryUs, [this] {
+    if (shutdown_.is_closed()) return;
+    RunPeriodicTasks();
+    SchedulePeriodicTasks();
+  });
+}
+
+void Node::RunPeriodicTasks() {
+  const uint64_t now_ms = NowMs();
+  proposals_.pending().Settle(now_ms);
+  reads_.Expire(now_ms);
+  CatchUp();
+  members_.Settle();
+  sender_.RunPeriodicTasks();
+  installation_.RunPeriodicTasks(leadership_.leader, now_ms);
+  leases_.requests().RunPeriodicTasks(now_ms);
+  compaction_.Advance(&apply_.machine());
+  maintenance_.Advance(&apply_.machine());
+  maintenance_.FlushWhenIdle(&apply_.machine(), core_.log().last().index);
+  value_repair_.RequestDamaged(core_.config());
+  status_.SetTimeOffset(ClusterTimeMs() - environment_.clock->MonotonicMs());
+  if (proposals_.HasWaiting(now_ms)) steps_.ScheduleStep();
+  if (retention_.BeginCheck(now_ms)) RequestLogCompaction();
+  MaybeFinishStop();
+}
+
+void Node::RequestLogCompaction() {
+  const Index durable = apply_.machine().durable();
+  if (retention_.NeedsSync({.applied = core_.applied(), .durable = durable})) apply_.Sync();
+  sender_.FreeStalled(retention_.LowestKeptForFollowers());
+  const Index target = retention_.Target({.durable = durable,
+                                          .archived = apply_.machine().archived(),
+                                          .snapshot = sender_.Pinned(),
+                                          .followers = core_.peers()});
+  if (target > core_.log().base().index) steps_.Add(raft::Compact{target});
+}
+
+// ---- the end ----
+
+// Requests that arrive during the transfer are held, forwarded to the new leader, and answered here
+// once they are applied.
+void Node::Stop(OnceCallback<Status> done) {
+  Post([this, done = std::move(done)]() mutable {
+    shutdown_.Begin({.is_leader = leadership_.is_own, .now_ms = NowMs()}, std::move(done));
+    proposals_.StopBatching();
+    members_.StopAccepting();
+    if (leadership_.is_own) steps_.Add(raft::TransferLeadership{});
+    MaybeFinishStop();
+  });
+}
+
+void Node::OnFailed(const Status& status) {
+  if (shutdown_.is_closed()) return;
+  // After a disk failure, the node must not promise anything any more (cockroach 37102).
+  FinishStop();
+  if (environment_.on_failed) environment_.on_failed(status);
+}
+
+void Node::MaybeFinishStop() {
+  if (!shutdown_.has_begun() || shutdown_.is_closed()) return;
+  const Shutdown::Progress progress{.is_leader = leadership_.is_own,
+                                    .has_requests = pending().size() > 0 || reads_.size() > 0,
+                                    .now_ms = NowMs()};
+  if (!shutdown_.MustWait(core_.config(), progress)) FinishStop();
+}
+
+void Node::FinishStop() {
+  shutdown_.Close();
+  steps_.Shutdown();
+  outbox_.Clear();
+  record_.Shutdown();
+  installation_.Shutdown();
+  value_repair_.Shutdown();
+  pacer_.Reset();
+  leases_.SetTerm(Term());
+  proposals_.pending().Shutdown();
+  reads_.Shutdown();
+  leases_.Shutdown();
+  compaction_.Shutdown();
+  maintenance_.Shutdown();
+  members_.Shutdown();
+  writer_.Close([this](Status log) {
+    apply_.Close([this, log = std::move(log)](const Status& state) {
+      const bool is_clean = log.ok() && state.ok() && shutdown_.has_begun() && holds_state();
+      if (!is_clean) return shutdown_.Finish(log.ok() ? state : log);
+      record_.MarkStop(view()->applied(), [this] { shutdown_.Finish({}); });
+    });
   });
 }
 

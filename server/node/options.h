@@ -28,7 +28,7 @@ struct Pacing {
 struct NodeOptions {
   std::string directory;  // the member's data directory
   Release release;
-  // Node::Open() fills in the id, boot and seed.
+  // RecoverMember() fills in the id, boot and seed.
   raft::Options raft{.quick_round_ms = 2};
   uint64_t seed = 0;  // combined with the member's id and boot into the seed of the core
 

@@ -18,7 +18,7 @@ constexpr size_t kOverheadBytes = 256;
 PendingProposals::Entry* PendingProposals::Find(uint64_t sequence) {
   if (sequence < first_sequence_ || sequence >= next_sequence()) return nullptr;
   Entry& entry = ring_[sequence - first_sequence_];
-  return entry.done ? &entry : nullptr;
+  return entry.proposal.done ? &entry : nullptr;
 }
 
 void PendingProposals::ForEach(const auto& visit) {
@@ -37,15 +37,11 @@ void PendingProposals::Add(Proposal proposal, uint64_t now_ms) {
     return std::move(proposal.done)(Dropped{DropReason::kOverloaded});
   }
   size_bytes_ += cost;
-  Hold({.command = std::move(proposal.command),
-        .done = std::move(proposal.done),
-        .check = proposal.check,
-        .leader_term = proposal.leader_term,
-        .added_ms = now_ms});
+  Hold({.proposal = std::move(proposal), .added_ms = now_ms});
 }
 
 void PendingProposals::Hold(Entry&& entry) {
-  KEEL_CHECK(static_cast<bool>(entry.done)) << "a proposal needs a callback";
+  KEEL_CHECK(static_cast<bool>(entry.proposal.done)) << "a proposal needs a callback";
   entry.stage = Stage::kHeld;
   entry.submitted_ms = 0;
   SetDeadline(&entry, entry.added_ms + options_.leader_timeout_ms);
@@ -56,7 +52,7 @@ void PendingProposals::Hold(Entry&& entry) {
 
 PendingProposals::Entry PendingProposals::Remove(uint64_t sequence) {
   Entry entry = std::move(ring_[sequence - first_sequence_]);
-  for (; !ring_.empty() && !ring_.front().done; ++first_sequence_) ring_.PopFront();
+  for (; !ring_.empty() && !ring_.front().proposal.done; ++first_sequence_) ring_.PopFront();
   --count_;
   if (entry.stage == Stage::kHeld) --held_count_;
   return entry;
@@ -67,21 +63,20 @@ void PendingProposals::SetDeadline(Entry* entry, uint64_t deadline_ms) {
   first_deadline_ms_ = std::min(first_deadline_ms_, deadline_ms);
 }
 
-std::vector<PendingProposals::Submitted> PendingProposals::Take(const Leader& leader,
-                                                                size_t size_bytes_max,
-                                                                uint64_t now_ms) {
-  std::vector<Submitted> taken;
+std::vector<Forward::Item> PendingProposals::Take(const Leader& leader, size_t size_bytes_max,
+                                                  uint64_t now_ms) {
+  std::vector<Forward::Item> taken;
   taken.reserve(held_count_);
   size_t size_bytes = 0;
   for (; held_count_ > 0; ++first_held_) {
     Entry* const entry = Find(first_held_);
     if (entry == nullptr) continue;  // it has timed out
-    if (!entry->leader_term.IsNone() &&
-        (leader.id != options_.self || leader.term != entry->leader_term)) {
+    if (!entry->proposal.leader_term.IsNone() &&
+        (leader.id != options_.self || leader.term != entry->proposal.leader_term)) {
       Finish(first_held_, Dropped{DropReason::kNoLeader});
       continue;
     }
-    size_bytes += entry->command.size() + raft::kEntryOverheadBytes;
+    size_bytes += entry->proposal.command.size() + raft::kEntryOverheadBytes;
     if (!taken.empty() && size_bytes > size_bytes_max) break;
     --held_count_;
     entry->stage = Stage::kProposed;
@@ -89,7 +84,7 @@ std::vector<PendingProposals::Submitted> PendingProposals::Take(const Leader& le
     entry->submitted_ms = now_ms;
     entry->why = UnknownReason::kTimedOut;
     SetDeadline(entry, now_ms + options_.proposal_timeout_ms);
-    taken.push_back({first_held_, entry->command, entry->check});
+    taken.push_back({first_held_, entry->proposal.command, entry->proposal.check});
   }
   return taken;
 }
@@ -117,7 +112,8 @@ void PendingProposals::Refused(uint64_t sequence, raft::ProposalRefusal refusal,
     case raft::ProposalRefusal::kNotLeader:
     case raft::ProposalRefusal::kTransferring:
       if (KEEL_MUTANT(kOutcomeLost)) return (void)Remove(sequence);
-      if (!entry->leader_term.IsNone() || now_ms >= entry->added_ms + options_.leader_timeout_ms) {
+      if (!entry->proposal.leader_term.IsNone() ||
+          now_ms >= entry->added_ms + options_.leader_timeout_ms) {
         return Finish(sequence, Dropped{DropReason::kNoLeader});
       }
       return Hold(Remove(sequence));
@@ -138,12 +134,12 @@ void PendingProposals::OnRejected(uint64_t sequence, Rejection rejection) {
     return Finish(sequence, Dropped{DropReason::kNeedsUpgrade});
   }
   --failed_count_;  // the proposer tries again, so no client sees a failure
-  Finish(sequence, Dropped{.reason = DropReason::kOutOfDate, .command = entry->command});
+  Finish(sequence, Dropped{.reason = DropReason::kOutOfDate, .command = entry->proposal.command});
 }
 
 void PendingProposals::Finish(uint64_t sequence, ProposalOutcome outcome) {
   Entry entry = Remove(sequence);
-  size_bytes_ -= entry.command.size() + kOverheadBytes;
+  size_bytes_ -= entry.proposal.command.size() + kOverheadBytes;
   if (!std::holds_alternative<Applied>(outcome)) ++failed_count_;
   std::visit(
       [&entry](auto& ended) {
@@ -151,7 +147,7 @@ void PendingProposals::Finish(uint64_t sequence, ProposalOutcome outcome) {
         ended.times.submitted_ms = entry.submitted_ms;
       },
       outcome);
-  std::move(entry.done)(std::move(outcome));
+  std::move(entry.proposal.done)(std::move(outcome));
 }
 
 void PendingProposals::OnApplied(uint64_t sequence, Applied applied) {

@@ -23,13 +23,13 @@
 #include <utility>
 #include <vector>
 
-#include "base/payload.h"
 #include "base/ring.h"
 #include "raft/io.h"
 #include "raft/types.h"
 #include "server/node/envelope.h"
 #include "server/node/outcome.h"
-#include "server/node/write_fence.h"
+#include "server/node/peer_message.h"
+#include "server/node/proposal.h"
 
 namespace keel::node {
 
@@ -46,29 +46,17 @@ class PendingProposals {
   };
   explicit PendingProposals(const Options& options) : options_(options) {}
 
-  struct Proposal {
-    Payload command;
-    bool essential = false;
-    Term leader_term;  // if set, the proposal is dropped unless this node leads in this term
-    ProposalDone done;
-    WriteCheck check;
-  };
   // Holds the proposal, or drops it if a limit is reached.
   void Add(Proposal proposal, uint64_t now_ms);
 
   // Takes the oldest held proposals, at least one and more up to the size limit, and marks them as
-  // submitted to `leader`, which may be this node. The payloads are the commands.
+  // submitted to `leader`, which may be this node.
   struct Leader {
     NodeId id;
     Term term;
   };
-  struct Submitted {
-    uint64_t sequence = 0;
-    Payload command;
-    WriteCheck check;
-  };
-  [[nodiscard]] std::vector<Submitted> Take(const Leader& leader, size_t size_bytes_max,
-                                            uint64_t now_ms);
+  [[nodiscard]] std::vector<Forward::Item> Take(const Leader& leader, size_t size_bytes_max,
+                                                uint64_t now_ms);
   [[nodiscard]] bool HasHeld() const { return held_count_ > 0; }
   [[nodiscard]] size_t held() const { return held_count_; }
 
@@ -102,10 +90,7 @@ class PendingProposals {
  private:
   enum class Stage : uint8_t { kHeld, kProposed, kInLog };
   struct Entry {
-    Payload command;
-    ProposalDone done;
-    WriteCheck check;
-    Term leader_term;
+    Proposal proposal;
     Stage stage = Stage::kHeld;
     uint64_t added_ms = 0;
     uint64_t submitted_ms = 0;

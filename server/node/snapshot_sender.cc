@@ -6,6 +6,31 @@
 
 namespace keel::node {
 
+void SnapshotSender::Want(const raft::SnapshotWanted& wanted,
+                          std::shared_ptr<const kv::ReadView> view) {
+  if (IsSendingTo(wanted.peer) || wanted_.contains(wanted.peer)) return;
+  if (view->applied().IsNone() || view->applied() < wanted.at_least) {
+    return options_.on_failed(wanted.peer);
+  }
+  wanted_.emplace(wanted.peer, std::move(view));
+}
+
+void SnapshotSender::BeginWanted(const raft::Raft& core) {
+  for (auto it = wanted_.begin(); it != wanted_.end();) {
+    const Index at = it->second->applied();
+    if (at > core.applied()) {
+      ++it;
+      continue;
+    }
+    if (at < core.log().base().index) {
+      options_.on_failed(it->first);
+    } else {
+      Begin(it->first, core.MetaAt(at), std::move(it->second));
+    }
+    it = wanted_.erase(it);
+  }
+}
+
 void SnapshotSender::Begin(NodeId peer, const raft::SnapshotMeta& meta,
                            std::shared_ptr<const kv::ReadView> view) {
   Stream stream;

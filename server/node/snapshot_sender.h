@@ -13,7 +13,7 @@
 
 #include "base/clock.h"
 #include "kv/snapshot/snapshot_reader.h"
-#include "raft/io.h"
+#include "raft/raft.h"
 #include "server/node/peer_message.h"
 #include "server/node/roles.h"
 
@@ -43,6 +43,11 @@ class SnapshotSender {
       : options_(std::move(options)), next_transfer_(options_.seed) {}
 
   [[nodiscard]] bool IsSendingTo(NodeId peer) const { return streams_.contains(peer); }
+  // Notes that the core wants a snapshot. `view` is the newest one of this member.
+  void Want(const raft::SnapshotWanted& wanted, std::shared_ptr<const kv::ReadView> view);
+  // Begins the wanted streams. The apply role may be ahead of what the core knows to be applied; a
+  // view then waits until the core has caught up. The node calls this after each step.
+  void BeginWanted(const raft::Raft& core);
   // `view` must be exactly at meta.last.
   void Begin(NodeId peer, const raft::SnapshotMeta& meta, std::shared_ptr<const kv::ReadView> view);
   void OnAck(NodeId peer, const SnapshotAck& ack);
@@ -52,7 +57,10 @@ class SnapshotSender {
   // Gives up stalled streams of snapshots before this index, so that their disk space can be freed.
   void FreeStalled(Index before) { FailStalled(options_.stalled_ms, before); }
   // Must be called when this node loses the leadership: the new leader sends the snapshots.
-  void Clear() { streams_.clear(); }
+  void Clear() {
+    wanted_.clear();
+    streams_.clear();
+  }
 
   struct Counts {
     uint64_t arrived = 0;
@@ -92,6 +100,7 @@ class SnapshotSender {
 
   const Options options_;
   uint64_t next_transfer_;
+  std::map<NodeId, std::shared_ptr<const kv::ReadView>> wanted_;
   std::map<NodeId, Stream> streams_;
   std::map<NodeId, Counts> counts_;
 };

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <string>
+#include <variant>
 
 #include "kv/mvcc/command.h"
 #include "server/node/envelope.h"
@@ -21,6 +22,12 @@ std::string FormatEntry(const raft::Position& entry) {
 }
 
 }  // namespace
+
+bool CarriesVoided(const raft::Message& message) {
+  return std::holds_alternative<raft::AppendRequest>(message.body) ||
+         std::holds_alternative<raft::HeartbeatRequest>(message.body) ||
+         std::holds_alternative<raft::InstallSnapshot>(message.body);
+}
 
 void ReplaceVoided(std::span<const raft::Position> voided, std::span<raft::Entry> entries) {
   if (voided.empty()) return;

@@ -23,10 +23,15 @@
 
 #include "base/result.h"
 #include "raft/log.h"
+#include "raft/message.h"
 #include "raft/types.h"
 #include "server/node/apply_marker.h"
 
 namespace keel::node {
+
+// Returns whether the message can tell a follower that entries are committed, and so must carry the
+// list.
+[[nodiscard]] bool CarriesVoided(const raft::Message& message);
 
 // Replaces the commands of those entries that `voided` names.
 void ReplaceVoided(std::span<const raft::Position> voided, std::span<raft::Entry> entries);

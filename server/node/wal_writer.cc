@@ -44,7 +44,7 @@ void WalWriter::Compact(const raft::Position& base) {
     // If the disk is full, ignore the error: the next compaction deletes these segments too.
     if (IsFinal(status)) return OnFailure(status);
     const uint64_t size_bytes = log_->SizeBytes();
-    options_.roles.node->Post([this, size_bytes] { options_.on_size(size_bytes); });
+    options_.roles.node->Post([this, size_bytes] { size_bytes_ = size_bytes; });
   });
 }
 
@@ -64,8 +64,6 @@ void WalWriter::Read(const Fetch& fetch, OnceCallback<std::vector<raft::Entry>> 
   options_.roles.wal->Post(
       [this, fetch, done = std::move(done)]() mutable { Plan(fetch, std::move(done)); });
 }
-
-void WalWriter::Run(Task task) { options_.roles.wal->Post(std::move(task)); }
 
 void WalWriter::Close(OnceCallback<Status> done) {
   options_.roles.wal->Post([this, done = std::move(done)]() mutable {

@@ -39,8 +39,6 @@ class WalWriter {
     uint64_t full_disk_retry_us = 200'000;
     std::function<void(raft::PersistId)> on_done;  // this write and all earlier ones are durable
     std::function<void(Status)> on_failed;         // final: the member must stop
-    // The size of the log on disk, reported after each compaction.
-    std::function<void(uint64_t)> on_size;
   };
   struct Files {
     std::unique_ptr<wal::Log> log;
@@ -63,12 +61,13 @@ class WalWriter {
   // if the log no longer has them.
   void Read(const Fetch& fetch, OnceCallback<std::vector<raft::Entry>> done);
 
-  // Runs `task` on the WAL role after all earlier requests.
-  void Run(Task task);
   // Runs `save` on the WAL role before all later writes. If it fails, none of them is made.
   void Require(std::function<Status()> save);
   // Seals the log and stops writing.
   void Close(OnceCallback<Status> done);
+
+  // The size of the log on disk after the last compaction.
+  [[nodiscard]] uint64_t size_bytes() const { return size_bytes_; }
 
  private:
   static constexpr size_t kReadEntriesMax = 4096;
@@ -96,6 +95,7 @@ class WalWriter {
   const Options options_;
   const std::unique_ptr<wal::Log> log_;
   const std::unique_ptr<wal::VoteFile> vote_;
+  uint64_t size_bytes_ = 0;  // belongs to the node role
 
   std::deque<Item> queue_;
   // The group that is being written. It is kept until the write succeeds, so that it can be retried

@@ -245,12 +245,12 @@ TEST_F(ReadTxnTest, ChecksPermissionsWhenAuthIsEnabled) {
   Put("a", "1");
   const auto apply = [this](const kv::AuthOp& op) {
     bool applied = false;
-    cluster_.sim().at(0).node().Propose({.command = kv::EncodeCommand({.operation = op})},
-                                        [&](const node::ProposalOutcome& outcome) {
-                                          const auto* done = std::get_if<node::Applied>(&outcome);
-                                          applied = done != nullptr &&
-                                                    done->outcome.error == kv::KvError::kNone;
-                                        });
+    cluster_.sim().at(0).node().Propose(
+        {.command = Payload::Of(kv::EncodeCommand({.operation = op})),
+         .done = [&](const node::ProposalOutcome& outcome) {
+           const auto* done = std::get_if<node::Applied>(&outcome);
+           applied = done != nullptr && done->outcome.error == kv::KvError::kNone;
+         }});
     ASSERT_TRUE(cluster_.RunUntil([&] { return applied; }));
   };
   apply({.action = kv::AuthAction::kUserAdd, .user = "root"});

@@ -106,8 +106,8 @@ class ArchiveClusterTest : public testing::Test {
           operation = kv::PutOp{.key = key,
                                 .value = std::to_string(++number_) + std::string(value_bytes, 'x')};
         }
-        leader->node().Propose({.command = kv::EncodeCommand({.operation = operation})},
-                               [](const node::ProposalOutcome&) {});
+        leader->node().Propose({.command = Payload::Of(kv::EncodeCommand({.operation = operation})),
+                                .done = [](const node::ProposalOutcome&) {}});
       }
       cluster_->world().RunFor(10'000);
     }

@@ -40,10 +40,10 @@ class CommitNoticesTest : public testing::Test {
     for (int i = 0; i < count; ++i) {
       bool is_applied = false;
       const kv::PutOp put{.key = "key", .value = "value"};
-      member->node().Propose({.command = kv::EncodeCommand({{}, put})},
-                             [&](const node::ProposalOutcome& outcome) {
-                               is_applied = std::holds_alternative<node::Applied>(outcome);
-                             });
+      member->node().Propose({.command = Payload::Of(kv::EncodeCommand({{}, put})),
+                              .done = [&](const node::ProposalOutcome& outcome) {
+                                is_applied = std::holds_alternative<node::Applied>(outcome);
+                              }});
       ASSERT_TRUE(cluster_.world().RunUntil([&] { return is_applied; }, 1'000'000));
     }
   }
@@ -135,10 +135,10 @@ class SpareFollowersTest : public testing::TestWithParam<size_t>, public kv::Wat
       const kv::PutOp put{.key = std::to_string(++keys_), .value = std::string(value_bytes, 'v')};
       (member == nullptr ? leader_ : member)
           ->node()
-          .Propose({.command = kv::EncodeCommand({{}, put})},
-                   [&](const node::ProposalOutcome& outcome) {
-                     is_applied = std::holds_alternative<node::Applied>(outcome);
-                   });
+          .Propose({.command = Payload::Of(kv::EncodeCommand({{}, put})),
+                    .done = [&](const node::ProposalOutcome& outcome) {
+                      is_applied = std::holds_alternative<node::Applied>(outcome);
+                    }});
       EXPECT_TRUE(cluster_.world().RunUntil([&] { return is_applied; }, 10'000'000));
       slowest_us = std::max(slowest_us, cluster_.world().now_us() - began_us);
     }
@@ -194,8 +194,8 @@ TEST_P(SpareFollowersTest, AStalledDiskOfAnyOtherMemberDelaysWritesByAFewLatenci
     SimMember* const stalled = is_leader ? leader_ : followers.others.front();
     stalled->SetDiskStalled(true);
     const Index commit = leader_->node().core().commit();
-    leader_->node().Propose({.command = kv::EncodeCommand({{}, kv::PutOp{.key = "k"}})},
-                            [](const node::ProposalOutcome&) {});
+    leader_->node().Propose({.command = Payload::Of(kv::EncodeCommand({{}, kv::PutOp{.key = "k"}})),
+                             .done = [](const node::ProposalOutcome&) {}});
     EXPECT_TRUE(cluster_.world().RunUntil([&] { return leader_->node().core().commit() > commit; },
                                           4 * usual_us));
     stalled->SetDiskStalled(false);

@@ -83,8 +83,8 @@ class RottingCluster {
     ASSERT_TRUE(cluster_.RunUntilSettled());
     std::optional<node::ProposalOutcome> outcome;
     cluster_.Leader()->node().Propose(
-        {.command = kv::EncodeCommand({.operation = std::move(operation)})},
-        [&](node::ProposalOutcome ended) { outcome = std::move(ended); });
+        {.command = Payload::Of(kv::EncodeCommand({.operation = std::move(operation)})),
+         .done = [&](node::ProposalOutcome ended) { outcome = std::move(ended); }});
     ASSERT_TRUE(cluster_.world().RunUntil([&] { return outcome.has_value(); }, kPatienceUs));
     ASSERT_TRUE(std::holds_alternative<node::Applied>(*outcome));
   }

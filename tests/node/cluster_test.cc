@@ -229,8 +229,8 @@ void StopUnderLoad(SimCluster* cluster, SimMember* member) {
     kv::Command command;
     command.operation = kv::PutOp{.key = "k" + std::to_string(sent++)};
     member->node().Propose(
-        {.command = kv::EncodeCommand(command)},
-        [&](const node::ProposalOutcome& outcome) { outcomes.push_back(outcome); });
+        {.command = Payload::Of(kv::EncodeCommand(command)),
+         .done = [&](const node::ProposalOutcome& outcome) { outcomes.push_back(outcome); }});
     member->node().Read([&](const node::ReadOutcome& outcome, const node::ReadTimes&) {
       read += std::holds_alternative<raft::ReadRefusal>(outcome) ? 0 : 1;
     });
@@ -269,8 +269,8 @@ TEST(Cluster, AMemberWhoseDiskHasFailedStopsAtOnce) {
   });
   kv::Command command;
   command.operation = kv::PutOp{.key = "k"};
-  failing.node().Propose({.command = kv::EncodeCommand(command)},
-                         [](const node::ProposalOutcome&) {});
+  failing.node().Propose({.command = Payload::Of(kv::EncodeCommand(command)),
+                          .done = [](const node::ProposalOutcome&) {}});
   ASSERT_TRUE(cluster.world().RunUntil([&] { return !failing.failure().ok(); }, 5'000'000));
   cluster.world().RunFor(1'000'000);
   const uint64_t before_us = cluster.world().now_us();
@@ -290,8 +290,8 @@ TEST(Cluster, AMemberStopsWhenASyncFailsOnAFullDisk) {
   });
   kv::Command command;
   command.operation = kv::PutOp{.key = "k"};
-  failing.node().Propose({.command = kv::EncodeCommand(command)},
-                         [](const node::ProposalOutcome&) {});
+  failing.node().Propose({.command = Payload::Of(kv::EncodeCommand(command)),
+                          .done = [](const node::ProposalOutcome&) {}});
   EXPECT_TRUE(cluster.world().RunUntil([&] { return !failing.failure().ok(); }, 5'000'000));
 }
 
@@ -305,8 +305,8 @@ TEST(Cluster, AMemberStopsWhenItCannotSyncTheNameOfANewSegment) {
   });
   const kv::Command put{.operation = kv::PutOp{.key = "k", .value = std::string(30'000, 'v')}};
   for (int i = 0; i < 20 && failing.failure().ok(); ++i) {
-    failing.node().Propose({.command = kv::EncodeCommand(put)},
-                           [](const node::ProposalOutcome&) {});
+    failing.node().Propose({.command = Payload::Of(kv::EncodeCommand(put)),
+                            .done = [](const node::ProposalOutcome&) {}});
     cluster.world().RunFor(100'000);
   }
   EXPECT_FALSE(failing.failure().ok());
@@ -337,8 +337,8 @@ TEST(Cluster, ALeaderWithoutAMajorityStopsWithoutWaitingForASuccessor) {
   kv::Command command;
   command.operation = kv::PutOp{.key = "k"};
   leader->node().Propose(
-      {.command = kv::EncodeCommand(command)},
-      [&](const node::ProposalOutcome& outcome) { outcomes.push_back(outcome); });
+      {.command = Payload::Of(kv::EncodeCommand(command)),
+       .done = [&](const node::ProposalOutcome& outcome) { outcomes.push_back(outcome); }});
   cluster.world().RunFor(1'000);
   ASSERT_TRUE(leader->node().core().role() == raft::Role::kLeader);
   const uint64_t before_us = cluster.world().now_us();
@@ -374,10 +374,10 @@ TEST(Cluster, LeasesExpireWithTheirKeysUnlessTheyAreRenewed) {
     kv::Command command;
     command.operation = std::move(operation);
     bool applied = false;
-    cluster.Leader()->node().Propose({.command = kv::EncodeCommand(command)},
-                                     [&](const node::ProposalOutcome& outcome) {
-                                       applied = std::holds_alternative<node::Applied>(outcome);
-                                     });
+    cluster.Leader()->node().Propose({.command = Payload::Of(kv::EncodeCommand(command)),
+                                      .done = [&](const node::ProposalOutcome& outcome) {
+                                        applied = std::holds_alternative<node::Applied>(outcome);
+                                      }});
     EXPECT_TRUE(cluster.world().RunUntil([&] { return applied; }, 5'000'000));
   };
   for (const uint64_t id : {1, 2}) {
@@ -475,10 +475,10 @@ TEST(Cluster, ADeposedLeaderRenewsNoLease) {
   bool granted = false;
   kv::Command command;
   command.operation = kv::LeaseGrantOp{.id = kv::LeaseId(1), .ttl_s = 2};
-  past->node().Propose({.command = kv::EncodeCommand(command)},
-                       [&](const node::ProposalOutcome& outcome) {
-                         granted = std::holds_alternative<node::Applied>(outcome);
-                       });
+  past->node().Propose({.command = Payload::Of(kv::EncodeCommand(command)),
+                        .done = [&](const node::ProposalOutcome& outcome) {
+                          granted = std::holds_alternative<node::Applied>(outcome);
+                        }});
   ASSERT_TRUE(cluster.world().RunUntil([&] { return granted; }, 5'000'000));
   past->SetPaused(true);
   std::vector<node::LeaseQueryResult> answers;

@@ -29,8 +29,8 @@ class DamagedLog : public ::testing::Test {
     cluster_->world().RunFor(5'000'000);
     for (size_t i = 0; i < members; ++i) cluster_->at(i).SetApplyStalled(true);
     for (const char* key : {"recent", "last"}) {
-      cluster_->Leader()->node().Propose({.command = CommandOf(key)},
-                                         [](const node::ProposalOutcome&) {});
+      cluster_->Leader()->node().Propose(
+          {.command = Payload::Of(CommandOf(key)), .done = [](const node::ProposalOutcome&) {}});
       cluster_->world().RunFor(50'000);
     }
     KillAll();
@@ -46,9 +46,9 @@ class DamagedLog : public ::testing::Test {
   bool Put(const std::string& key) {
     bool is_applied = false;
     cluster_->Leader()->node().Propose(
-        {.command = CommandOf(key)}, [&](const node::ProposalOutcome& outcome) {
-          is_applied = std::holds_alternative<node::Applied>(outcome);
-        });
+        {.command = Payload::Of(CommandOf(key)), .done = [&](const node::ProposalOutcome& outcome) {
+           is_applied = std::holds_alternative<node::Applied>(outcome);
+         }});
     return cluster_->world().RunUntil([&] { return is_applied; }, 5'000'000);
   }
   void Flip(size_t member, const std::string& key) {

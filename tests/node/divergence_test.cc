@@ -44,13 +44,14 @@ struct DivergingCluster {
     size_t ended = 0;
     const kv::PutOp put{.key = "key", .value = "value"};
     for (size_t i = 0; i < count; ++i) {
-      cluster.Leader()->node().Propose(
-          {.command = kv::EncodeCommand({{}, put})}, [&](const node::ProposalOutcome& outcome) {
-            const auto* done = std::get_if<node::Applied>(&outcome);
-            ++ended;
-            if (done == nullptr) return;
-            done->outcome.error == kv::KvError::kNone ? ++applied : ++refused;
-          });
+      cluster.Leader()->node().Propose({.command = Payload::Of(kv::EncodeCommand({{}, put})),
+                                        .done = [&](const node::ProposalOutcome& outcome) {
+                                          const auto* done = std::get_if<node::Applied>(&outcome);
+                                          ++ended;
+                                          if (done == nullptr) return;
+                                          done->outcome.error == kv::KvError::kNone ? ++applied
+                                                                                    : ++refused;
+                                        }});
     }
     EXPECT_TRUE(cluster.world().RunUntil([&] { return ended == count; }, 60'000'000));
     cluster.world().RunFor(1'000'000);

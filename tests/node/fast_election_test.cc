@@ -25,9 +25,9 @@ class FastCluster : public SimCluster {
   // Leaves some writes on their way, so that the logs differ.
   void Write() {
     for (int i = 0; i < 5; ++i) {
-      Leader()->node().Propose(
-          {.command = kv::EncodeCommand({.operation = kv::PutOp{.key = "k", .value = "v"}})},
-          [](const node::ProposalOutcome&) {});
+      Leader()->node().Propose({.command = Payload::Of(kv::EncodeCommand(
+                                    {.operation = kv::PutOp{.key = "k", .value = "v"}})),
+                                .done = [](const node::ProposalOutcome&) {}});
       world().RunFor(world().prng().Below(400));
     }
   }

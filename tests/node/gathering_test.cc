@@ -36,11 +36,11 @@ struct BatchingCluster {
   }
   void Put(SimMember* member, int number) {
     const kv::PutOp put{.key = "key" + std::to_string(number), .value = "value"};
-    member->node().Propose({.command = kv::EncodeCommand({{}, put})},
-                           [this](const node::ProposalOutcome& outcome) {
-                             applied += std::holds_alternative<node::Applied>(outcome) ? 1 : 0;
-                             ++ended;
-                           });
+    member->node().Propose({.command = Payload::Of(kv::EncodeCommand({{}, put})),
+                            .done = [this](const node::ProposalOutcome& outcome) {
+                              applied += std::holds_alternative<node::Applied>(outcome) ? 1 : 0;
+                              ++ended;
+                            }});
   }
   // Forgets the batches so far, and returns the leader.
   SimMember* StallFollowers() {

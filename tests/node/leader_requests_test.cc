@@ -23,8 +23,9 @@ std::optional<node::ProposalOutcome> Propose(SimCluster* cluster, SimMember* mem
   kv::Command command;
   command.operation = std::move(operation);
   std::optional<node::ProposalOutcome> outcome;
-  member->node().Propose({.command = kv::EncodeCommand(command)},
-                         [&](node::ProposalOutcome given) { outcome = std::move(given); });
+  member->node().Propose(
+      {.command = Payload::Of(kv::EncodeCommand(command)),
+       .done = [&](node::ProposalOutcome given) { outcome = std::move(given); }});
   cluster->world().RunUntil([&] { return outcome.has_value(); }, 10'000'000);
   return outcome;
 }
@@ -107,8 +108,8 @@ TEST(LeaderRequests, RenewalsAreAnsweredWhileNoMemberApplies) {
   }
   ASSERT_TRUE(cluster.RunUntilEqual());
   for (size_t i = 0; i < cluster.size(); ++i) cluster.at(i).SetApplyStalled(true);
-  follower->node().Propose({.command = kv::EncodeClusterCommand(kv::PutOp{.key = "k"})},
-                           [](const node::ProposalOutcome&) {});
+  follower->node().Propose({.command = Payload::Of(kv::EncodeClusterCommand(kv::PutOp{.key = "k"})),
+                            .done = [](const node::ProposalOutcome&) {}});
   for (int second = 0; second < 8; ++second) {
     const node::LeaseQueryResult answer =
         Renew(&cluster, second % 2 == 0 ? follower : cluster.Leader(), 5);

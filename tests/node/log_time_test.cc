@@ -26,8 +26,8 @@ class LogTime : public testing::Test {
   kv::KvError Write(kv::Operation operation, const kv::Origin& origin = {}) {
     std::optional<node::ProposalOutcome> outcome;
     cluster_.Leader()->node().Propose(
-        {.command = kv::EncodeCommand({origin, std::move(operation)})},
-        [&outcome](const node::ProposalOutcome& given) { outcome = given; });
+        {.command = Payload::Of(kv::EncodeCommand({origin, std::move(operation)})),
+         .done = [&outcome](const node::ProposalOutcome& given) { outcome = given; }});
     EXPECT_TRUE(cluster_.world().RunUntil([&] { return outcome.has_value(); }, 10'000'000));
     const auto* applied = outcome ? std::get_if<node::Applied>(&*outcome) : nullptr;
     EXPECT_NE(applied, nullptr);

@@ -38,10 +38,10 @@ TEST(LostLog, AMemberWithAnOlderCopyOfItsDirectoryRecovers) {
     bool applied = false;
     kv::Command command;
     command.operation = kv::PutOp{.key = key};
-    cluster.Leader()->node().Propose({.command = kv::EncodeCommand(command)},
-                                     [&](const node::ProposalOutcome& outcome) {
-                                       applied = std::holds_alternative<node::Applied>(outcome);
-                                     });
+    cluster.Leader()->node().Propose({.command = Payload::Of(kv::EncodeCommand(command)),
+                                      .done = [&](const node::ProposalOutcome& outcome) {
+                                        applied = std::holds_alternative<node::Applied>(outcome);
+                                      }});
     return cluster.world().RunUntil([&] { return applied; }, 5'000'000);
   };
   ASSERT_TRUE(put("a") && put("b"));
@@ -88,8 +88,8 @@ TEST(LostLog, DoesNotChangeTheMemberList) {
     // This entry is the first one in the new log.
     kv::Command command;
     command.operation = kv::LeaseGrantOp{.id = kv::LeaseId(start + 1), .ttl_s = 60};
-    cluster.Leader()->node().Propose({.command = kv::EncodeCommand(command)},
-                                     [](const node::ProposalOutcome&) {});
+    cluster.Leader()->node().Propose({.command = Payload::Of(kv::EncodeCommand(command)),
+                                      .done = [](const node::ProposalOutcome&) {}});
     cluster.world().RunFor(1'000'000);
     ASSERT_TRUE(cluster.RunUntilEqual());
     lost.KillProcess();

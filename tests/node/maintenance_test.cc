@@ -66,8 +66,8 @@ TEST(MaintenanceLoop, EmptiesTheWriteBufferWhenTheWritesPause) {
   };
   for (int i = 0; i < 100; ++i) {
     cluster.at(0).node().Propose(
-        {.command = kv::EncodeCommand({.operation = kv::PutOp{KeyNumber(i)}})},
-        [](const ProposalOutcome&) {});
+        {.command = Payload::Of(kv::EncodeCommand({.operation = kv::PutOp{KeyNumber(i)}})),
+         .done = [](const ProposalOutcome&) {}});
     cluster.world().RunFor(10'000);
   }
   EXPECT_EQ(bytes_in(".ldb"), 0u);

@@ -15,10 +15,10 @@ constexpr int kKeys = 20;
 bool ApplyOperation(SimCluster* cluster, SimMember* member, kv::Operation operation) {
   const kv::Command command{.operation = std::move(operation)};
   bool is_applied = false;
-  member->node().Propose({.command = kv::EncodeCommand(command)},
-                         [&](const node::ProposalOutcome& outcome) {
-                           is_applied = std::holds_alternative<node::Applied>(outcome);
-                         });
+  member->node().Propose({.command = Payload::Of(kv::EncodeCommand(command)),
+                          .done = [&](const node::ProposalOutcome& outcome) {
+                            is_applied = std::holds_alternative<node::Applied>(outcome);
+                          }});
   return cluster->world().RunUntil([&] { return is_applied; }, 5'000'000);
 }
 

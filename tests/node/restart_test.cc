@@ -16,8 +16,9 @@ class RestartedMember : public ::testing::Test {
  protected:
   void SetUp() override {
     ASSERT_TRUE(cluster_.RunUntilSettled());
-    cluster_.Leader()->node().Propose({.command = kv::EncodeCommand({{}, kv::PutOp{.key = "k"}})},
-                                      [](const node::ProposalOutcome&) {});
+    cluster_.Leader()->node().Propose(
+        {.command = Payload::Of(kv::EncodeCommand({{}, kv::PutOp{.key = "k"}})),
+         .done = [](const node::ProposalOutcome&) {}});
     ASSERT_TRUE(cluster_.world().RunUntil(
         [&] { return member_.node().holds_state() && Shown() == Revision(2); }, 5'000'000));
   }

@@ -28,8 +28,8 @@ class NodeValuesTest : public testing::Test {
   std::optional<kv::Outcome> Apply(kv::Operation operation) {
     std::optional<node::ProposalOutcome> outcome;
     cluster_.Leader()->node().Propose(
-        {.command = kv::EncodeCommand({.operation = std::move(operation)})},
-        [&](node::ProposalOutcome ended) { outcome = std::move(ended); });
+        {.command = Payload::Of(kv::EncodeCommand({.operation = std::move(operation)})),
+         .done = [&](node::ProposalOutcome ended) { outcome = std::move(ended); }});
     EXPECT_TRUE(cluster_.world().RunUntil([&] { return outcome.has_value(); }, kTimeoutUs));
     const auto* applied = std::get_if<node::Applied>(&*outcome);
     return applied == nullptr ? std::nullopt : std::optional(applied->outcome);
@@ -133,8 +133,9 @@ TEST_F(NodeValuesTest, ALeaderThatWaitsForARepairDoesNotDenyANewLease) {
   Damage(cluster_.Leader(), 7);
   node::Node& follower = Follower().node();
   const auto propose = [&](kv::Operation operation, node::ProposalDone done) {
-    follower.Propose({.command = kv::EncodeCommand({.operation = std::move(operation)})},
-                     std::move(done));
+    follower.Propose(
+        {.command = Payload::Of(kv::EncodeCommand({.operation = std::move(operation)})),
+         .done = std::move(done)});
   };
   std::optional<node::LeaseQueryResult> renewal;
   propose(kv::PutOp{.key = "k7", .prev_kv = true}, [](const node::ProposalOutcome&) {});

@@ -42,7 +42,7 @@ class Versions : public ::testing::Test {
     return Await();
   }
   std::string Propose(SimMember& at, std::string command) {
-    at.node().Propose({.command = std::move(command)}, Done());
+    at.node().Propose({.command = Payload::Of(std::move(command)), .done = Done()});
     return Await();
   }
   static std::string Put(uint8_t version, size_t size_bytes = 1) {

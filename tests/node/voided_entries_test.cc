@@ -41,16 +41,16 @@ class VoidedEntry : public ::testing::Test {
             .operation = kv::PutOp{.key = "deadly"}};
   }
   raft::Position Commit(const kv::Command& command) {
-    cluster_.Leader()->node().Propose({.command = kv::EncodeCommand(command)},
-                                      [](const node::ProposalOutcome&) {});
+    cluster_.Leader()->node().Propose({.command = Payload::Of(kv::EncodeCommand(command)),
+                                       .done = [](const node::ProposalOutcome&) {}});
     cluster_.world().RunFor(50'000);
     return cluster_.Leader()->node().core().log().last();
   }
   std::optional<kv::Outcome> Apply(const kv::Command& command) {
     std::optional<node::ProposalOutcome> outcome;
     cluster_.Leader()->node().Propose(
-        {.command = kv::EncodeCommand(command)},
-        [&](node::ProposalOutcome ended) { outcome = std::move(ended); });
+        {.command = Payload::Of(kv::EncodeCommand(command)),
+         .done = [&](node::ProposalOutcome ended) { outcome = std::move(ended); }});
     EXPECT_TRUE(cluster_.world().RunUntil([&] { return outcome.has_value(); }, 10'000'000));
     const auto* applied = std::get_if<node::Applied>(&*outcome);
     return applied == nullptr ? std::nullopt : std::optional(applied->outcome);

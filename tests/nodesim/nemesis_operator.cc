@@ -15,11 +15,12 @@ constexpr size_t kOperatorSlotsMax = 18;
 constexpr uint64_t kAlarmRetryUs = 100'000;
 
 // The request is never forwarded, so that it cannot overtake an earlier one.
-node::Node::Request CorruptAlarmRequest(bool raise, const node::Node& leader) {
+void ProposeCorruptAlarm(bool raise, node::Node* leader, node::ProposalDone done) {
   const kv::AlarmOp alarm{.raise = raise, .kind = kv::AlarmKind::kCorrupt};
-  return {.command = kv::EncodeClusterCommand(alarm),
-          .essential = true,
-          .leader_term = leader.core().term()};
+  leader->Propose({.command = Payload::Of(kv::EncodeClusterCommand(alarm)),
+                   .essential = true,
+                   .leader_term = leader->core().term(),
+                   .done = std::move(done)});
 }
 
 }  // namespace
@@ -166,8 +167,7 @@ bool Nemesis::StartCompact() {
 bool Nemesis::StartAlarm() {
   MemberSlot* const leader = simulation_->Leader();
   if (leader == nullptr) return false;
-  node::Node& node = leader->member->node();
-  node.Propose(CorruptAlarmRequest(true, node), [](const node::ProposalOutcome&) {});
+  ProposeCorruptAlarm(true, &leader->member->node(), [](const node::ProposalOutcome&) {});
   Begin(FaultKind::kAlarm, [this] { LowerAlarm(std::make_shared<bool>(false)); });
   return true;
 }
@@ -175,8 +175,7 @@ bool Nemesis::StartAlarm() {
 void Nemesis::MaybeHoldAlarm(uint64_t lasts_us) {
   MemberSlot* const leader = simulation_->WorkingLeader();
   if (leader == nullptr || prng_.OneIn(2)) return;
-  node::Node& node = leader->member->node();
-  node.Propose(CorruptAlarmRequest(true, node), [](const node::ProposalOutcome&) {});
+  ProposeCorruptAlarm(true, &leader->member->node(), [](const node::ProposalOutcome&) {});
   simulation_->RunFor(lasts_us);
   LowerAlarm(std::make_shared<bool>(false));
 }
@@ -185,11 +184,10 @@ void Nemesis::MaybeHoldAlarm(uint64_t lasts_us) {
 void Nemesis::LowerAlarm(const std::shared_ptr<bool>& is_lowered) {
   if (*is_lowered) return;
   if (MemberSlot* const leader = simulation_->WorkingLeader()) {
-    node::Node& node = leader->member->node();
-    node.Propose(CorruptAlarmRequest(false, node),
-                 [is_lowered](const node::ProposalOutcome& outcome) {
-                   if (std::holds_alternative<node::Applied>(outcome)) *is_lowered = true;
-                 });
+    ProposeCorruptAlarm(false, &leader->member->node(),
+                        [is_lowered](const node::ProposalOutcome& outcome) {
+                          if (std::holds_alternative<node::Applied>(outcome)) *is_lowered = true;
+                        });
   }
   simulation_->timeline().After(kAlarmRetryUs, [this, is_lowered] { LowerAlarm(is_lowered); });
 }

@@ -53,14 +53,15 @@ void RequestTracker::Propose(SimMember* member, kv::Command command, ProposalEnd
     end(nullptr);
   });
   const bool has_session = !command.origin.session.IsNone();
-  member->node().Propose({.command = kv::EncodeCommand(command)},
-                         [this, request, end, has_session](node::ProposalOutcome outcome) {
-                           if (!Leave(request)) return;
-                           Tally(&outcome);
-                           // Without a session, such a command leaves no trace.
-                           if (IsStoppedByAlarm(outcome) && !has_session) outcome = node::Dropped{};
-                           end(&outcome);
-                         });
+  member->node().Propose({.command = Payload::Of(kv::EncodeCommand(command)),
+                          .done = [this, request, end, has_session](node::ProposalOutcome outcome) {
+                            if (!Leave(request)) return;
+                            Tally(&outcome);
+                            // Without a session, such a command leaves no trace.
+                            if (IsStoppedByAlarm(outcome) && !has_session)
+                              outcome = node::Dropped{};
+                            end(&outcome);
+                          }});
 }
 
 void RequestTracker::Read(SimMember* member, ReadEnd end) {

@@ -39,8 +39,8 @@ void Upgrades::Act() {
   // The key does not exist, so the other checks need not know of this command.
   kv::Command command{.operation = kv::DeleteRangeOp{.keys = {.begin = "upgrade/none"}},
                       .version = kNextVersion};
-  member->node().Propose({.command = kv::EncodeCommand(command)},
-                         [](const node::ProposalOutcome&) {});
+  member->node().Propose({.command = Payload::Of(kv::EncodeCommand(command)),
+                          .done = [](const node::ProposalOutcome&) {}});
 }
 
 void Upgrades::OnCommitted(std::span<const raft::Entry> entries) {

@@ -54,10 +54,10 @@ void Workload::Next(Client* client) {
 
 void Workload::Propose(Client* client, SimMember* member, const kv::Command& command) {
   member->node().Propose(
-      {.command = kv::EncodeCommand(command)},
-      [this, client, request = client->request](const node::ProposalOutcome& outcome) {
-        OnOutcome(client, request, outcome);
-      });
+      {.command = Payload::Of(kv::EncodeCommand(command)),
+       .done = [this, client, request = client->request](const node::ProposalOutcome& outcome) {
+         OnOutcome(client, request, outcome);
+       }});
 }
 
 void Workload::Put(Client* client, SimMember* member) {

@@ -1,0 +1,274 @@
+#include "server/node/member_recovery.h"
+
+#include <algorithm>
+#include <optional>
+#include <string>
+#include <utility>
+
+#include "base/check.h"
+#include "base/checksum.h"
+#include "base/mutant.h"
+#include "server/node/log_reader.h"
+
+namespace keel::node {
+
+namespace {
+
+uint64_t Mix(uint64_t seed, NodeId member, raft::BootId boot) {
+  const uint64_t numbers[] = {member.value(), boot.value()};
+  return Checksum({reinterpret_cast<const char*>(numbers), sizeof(numbers)}, seed);
+}
+
+NodeOptions WithIdentity(NodeOptions options, const MemberFiles& files) {
+  options.raft.id = files.record().member;
+  options.raft.boot = raft::BootId(files.vote().boot);
+  options.raft.seed = Mix(options.seed, options.raft.id, options.raft.boot);
+  return options;
+}
+
+wal::LogOptions LogOptionsOf(const NodeOptions& options, const MemberFiles& files) {
+  return {.directory = files.wal_directory(),
+          .member = options.raft.id,
+          .segment_bytes = options.segment_bytes};
+}
+
+// One run of RecoverMember.
+class MemberRecovery {
+ public:
+  MemberRecovery(const RecoverySources& sources, RecoveredMember* member)
+      : sources_(sources),
+        options_(member->options),
+        files_(member->files.get()),
+        member_(member) {}
+
+  [[nodiscard]] Status Run();
+
+ private:
+  [[nodiscard]] Status ReadLogFiles(const wal::Position& state);
+  [[nodiscard]] Status OpenState();
+  [[nodiscard]] Status CheckLog();
+  [[nodiscard]] Status BeginLog(std::optional<wal::Position> reset_to);
+  [[nodiscard]] Status RestoreCore();
+  [[nodiscard]] Status RestoreVoided();
+  [[nodiscard]] Status ForceNewCluster(const ConfigAndMembers& at_base);
+  [[nodiscard]] Status CheckForceNewCluster(const raft::InitialState& restored) const;
+  [[nodiscard]] Membership OnlySelf(const ConfigAndMembers& at_base) const;
+
+  const RecoverySources& sources_;
+  const NodeOptions& options_;
+  MemberFiles* const files_;
+  RecoveredMember* const member_;
+  wal::Recovered recovered_;
+  std::unique_ptr<LogReader> reader_;
+};
+
+Status MemberRecovery::Run() {
+  member_->log.vote = files_->TakeVoteFile();
+  // The state may be opening in the background, so the log comes first.
+  KEEL_RETURN_IF_ERROR(ReadLogFiles({}));
+  KEEL_RETURN_IF_ERROR(OpenState());
+  KEEL_RETURN_IF_ERROR(CheckLog());
+  KEEL_RETURN_IF_ERROR(RestoreCore());
+  KEEL_RETURN_IF_ERROR(RestoreVoided());
+  member_->cluster_id = files_->record().cluster_id;
+  member_->log_bytes = recovered_.report.bytes;
+  member_->configs = reader_->configs();
+  // Even after a clean stop, a repair or an operator may have removed a part of the state.
+  KEEL_ASSIGN_OR_RETURN(const std::optional<Index> shown, files_->TakeStopMark());
+  member_->has_kept_state = (shown.has_value() && *shown <= member_->machine->view()->applied()) ||
+                            KEEL_MUTANT(kServesOldState89);
+  return {};
+}
+
+Status MemberRecovery::ReadLogFiles(const wal::Position& state) {
+  reader_ = std::make_unique<LogReader>();
+  KEEL_ASSIGN_OR_RETURN(recovered_, wal::Recover(sources_.files, LogOptionsOf(options_, *files_),
+                                                 reader_.get(), state));
+  return {};
+}
+
+Status MemberRecovery::CheckLog() {
+  if (recovered_.report.damage.has_value()) {
+    // Damage to entries that the state has applied is no loss.
+    const kv::StoreState& state = member_->machine->store().state();
+    KEEL_RETURN_IF_ERROR(ReadLogFiles({state.applied, state.applied_term}));
+  }
+  const wal::RecoveryReport& report = recovered_.report;
+  if (sources_.on_log_read) sources_.on_log_read(report);
+  if (report.relies_on_state) KEEL_RETURN_IF_ERROR(member_->machine->Sync());
+  // The vote file says that a log existed. If it is gone, the member has lost everything that it
+  // had acknowledged.
+  const bool is_lost = member_->log.vote->record().has_log && !report.found;
+  if (report.damage.has_value() || is_lost) {
+    // Save this before the log is cut; otherwise a crash in between would make the damage look like
+    // an unfinished write.
+    KEEL_RETURN_IF_ERROR(member_->log.vote->SetDamaged(true));
+  }
+  return {};
+}
+
+// If the state is ahead of the log, the log is reset before this node sends any message. This node
+// acknowledges entries and votes based on its log, so the next start must find the same log, even
+// if the state is lost by then.
+Status MemberRecovery::BeginLog(std::optional<wal::Position> reset_to) {
+  KEEL_ASSIGN_OR_RETURN(
+      member_->log.log,
+      wal::Log::Begin(sources_.files, LogOptionsOf(options_, *files_),
+                      {.recovered = recovered_,
+                       .salt = Mix(~options_.seed, options_.raft.id, options_.raft.boot),
+                       .reset_to = reset_to}));
+  if (member_->log.vote->record().has_log) return {};
+  return member_->log.vote->SetHasLog(true);
+}
+
+Status MemberRecovery::OpenState() {
+  KEEL_ASSIGN_OR_RETURN(auto engine, sources_.states->OpenActive());
+  KEEL_ASSIGN_OR_RETURN(member_->machine,
+                        StateMachine::Open({.self = options_.raft.id,
+                                            .boot = options_.raft.boot,
+                                            .version_max = options_.release.version_max,
+                                            .watch_ring_bytes_max = options_.watch_ring_bytes_max,
+                                            .key_cache_bytes_max = options_.key_cache_bytes_max,
+                                            .key_cache_secret = options_.key_cache_secret,
+                                            .sessions = options_.sessions,
+                                            .on_first_watcher = sources_.on_first_watcher},
+                                           std::move(engine)));
+  return {};
+}
+
+Status MemberRecovery::RestoreCore() {
+  const StateMachine& machine = *member_->machine;
+  const kv::StoreState& state = machine.store().state();
+  const wal::Position applied{state.applied, state.applied_term};
+  const wal::RecoveryReport& report = recovered_.report;
+  std::optional<wal::Position> reset_to;
+  std::string config = files_->record().config;
+  if (recovered_.Fit(applied) == wal::StateFit::kLogBehind) {
+    // The state comes from a snapshot, or damage has destroyed the end of the log.
+    reset_to = applied;
+    reader_->OnCleared(applied);
+  }
+  if (reset_to.has_value() || report.relies_on_state) {
+    if (!machine.membership().empty()) config = machine.membership();
+    // The log is about to lose its config entries, so save the config in the member record first.
+    if (config != files_->record().config) {
+      MemberRecord record = files_->record();
+      record.base = {applied.index, applied.term};
+      record.config = config;
+      KEEL_RETURN_IF_ERROR(files_->Save(record));
+    }
+  }
+  const ConfigAndMembers members = DecodeConfigEntry(config);
+  if (!config.empty() && members.config == nullptr) {
+    return DataLoss("the cluster config in " + options_.directory +
+                    "/member is damaged: replace this member (keelctl member replace)");
+  }
+  KEEL_RETURN_IF_ERROR(BeginLog(reset_to));
+  KEEL_RETURN_IF_ERROR(ForceNewCluster(members));
+  member_->core = reader_->Finish(members.config);
+  const wal::VoteRecord& vote = member_->log.vote->record();
+  member_->core.vote = {.term = vote.term, .candidate = vote.vote};
+  member_->core.applied = state.applied;
+  member_->core.damaged = vote.is_damaged;
+  return {};
+}
+
+Status MemberRecovery::RestoreVoided() {
+  ApplyProgress progress;
+  if (sources_.apply_marker != nullptr) progress = sources_.apply_marker->found();
+  progress.applied = std::max(progress.applied, member_->core.applied);
+  member_->voided = VoidedEntries(files_->record().voided, progress);
+  const std::optional<raft::Position>& entry = options_.void_entry;
+  if (!entry.has_value()) return {};
+  return member_->voided.Request(*entry, member_->core.log(),
+                                 reader_->configs().contains(entry->index));
+}
+
+// The member's record is saved first, atomically: a crash before that changes nothing, and after it
+// the next start continues here. The new cluster id makes the old members refuse this one;
+// otherwise their leader could overwrite its log.
+//
+// The entry that makes this member the only voter is appended to the whole log. Entries that it
+// does not know to be committed may have been acknowledged to a client, so they are kept.
+Status MemberRecovery::ForceNewCluster(const ConfigAndMembers& at_base) {
+  MemberRecord record = files_->record();
+  const bool has_begun = record.phase == MemberPhase::kForced;
+  const wal::VoteRecord& vote = member_->log.vote->record();
+  const bool has_run = vote.term > Term();
+  if (!has_begun && !(options_.force_new_cluster && has_run)) return {};
+  const NodeId self = options_.raft.id;
+  const raft::InitialState restored = reader_->Finish(at_base.config);
+  const raft::Config& config = restored.configs().current();
+  const bool is_alone = config.members().size() == 1 && config.IsVoter(self) && !config.IsJoint();
+  if (!has_begun) {
+    KEEL_RETURN_IF_ERROR(CheckForceNewCluster(restored));
+    if (is_alone) return {};
+    record.phase = MemberPhase::kForced;
+    record.cluster_id = std::max<uint64_t>(1, Mix(~record.cluster_id, self, options_.raft.boot));
+    KEEL_RETURN_IF_ERROR(files_->Save(record));
+  }
+  if (!is_alone) {
+    const std::string payload = config.WithOnlyVoter(self).Encode(OnlySelf(at_base).Encode());
+    const wal::EntryView entry{.term = vote.term,
+                               .index = restored.log().last().index.Next(),
+                               .kind = static_cast<uint8_t>(raft::EntryKind::kConfig),
+                               .payload = payload};
+    KEEL_RETURN_IF_ERROR(member_->log.log->Append({&entry, 1}));
+    member_->log.log->DetachThread();
+    KEEL_RETURN_IF_ERROR(reader_->OnEntry(entry));
+  }
+  record.phase = MemberPhase::kMember;
+  return files_->Save(record);
+}
+
+Status MemberRecovery::CheckForceNewCluster(const raft::InitialState& restored) const {
+  const std::string refusal = "--force-new-cluster: ";
+  const std::string instead =
+      ": start the new cluster from another member's directory, or from a backup (keelctl snapshot "
+      "restore)";
+  if (restored.configs().current().Find(options_.raft.id) == nullptr) {
+    return FailedPrecondition(refusal + "this member was removed, or never took part" + instead);
+  }
+  if (member_->log.vote->record().is_damaged) {
+    return FailedPrecondition(
+        refusal + "this member's log is damaged and may lack entries that it has " +
+        "acknowledged" + instead +
+        ". To go on without these entries, save the rest with keelctl snapshot save "
+        "--accept-damage, and restore it (docs/recovery.md, A damaged log)");
+  }
+  if (member_->machine->store().state().applied < restored.log().base().index) {
+    return FailedPrecondition(refusal + "this member's state is lost or incomplete" + instead);
+  }
+  return {};
+}
+
+// Returns the newest membership in the log without the other members.
+Membership MemberRecovery::OnlySelf(const ConfigAndMembers& at_base) const {
+  const NodeId self = options_.raft.id;
+  Membership membership = at_base.membership.value_or(Membership());
+  for (const auto& [index, entry] : reader_->configs()) {
+    ConfigAndMembers decoded = DecodeConfigEntry(entry.payload.view());
+    if (decoded.membership.has_value()) membership = *std::move(decoded.membership);
+  }
+  const MemberInfo* info = membership.Find(self);
+  return Membership({info == nullptr ? MemberInfo{.id = self} : *info}, membership.version());
+}
+
+}  // namespace
+
+Result<RecoveredMember> RecoverMember(NodeOptions options, const RecoverySources& sources,
+                                      std::unique_ptr<MemberFiles> files) {
+  const MemberPhase phase = files->record().phase;
+  KEEL_CHECK(phase == MemberPhase::kMember || phase == MemberPhase::kForced)
+      << "only a member whose bootstrap is finished can be recovered";
+  options = WithIdentity(std::move(options), *files);
+  if (const std::string wrong = options.raft.Validate(); !wrong.empty()) {
+    return InvalidArgument(wrong);
+  }
+  KEEL_RETURN_IF_ERROR(CheckVersion(files->record().config, options.release.version_max).status());
+  RecoveredMember member{.options = std::move(options), .files = std::move(files)};
+  KEEL_RETURN_IF_ERROR(MemberRecovery(sources, &member).Run());
+  return member;
+}
+
+}  // namespace keel::node

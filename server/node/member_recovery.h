@@ -1,0 +1,57 @@
+// Restores a member from its data directory: the log, the vote, the state, and what the Raft core
+// starts with.
+//
+// Recovery also makes the files agree with each other: it marks a log that has lost entries as
+// damaged, resets a log that is behind the state, and carries out --force-new-cluster. All of that
+// is durable before the member sends a message. It blocks the calling thread, before any role runs.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <memory>
+
+#include "base/file_system.h"
+#include "base/result.h"
+#include "raft/initial_state.h"
+#include "raft/options.h"
+#include "server/node/apply_marker.h"
+#include "server/node/engine_storage.h"
+#include "server/node/member_files.h"
+#include "server/node/options.h"
+#include "server/node/state_machine.h"
+#include "server/node/voided_entries.h"
+#include "server/node/wal_writer.h"
+#include "wal/recovery.h"
+
+namespace keel::node {
+
+struct RecoveredMember {
+  NodeOptions options;  // with the member's id, boot and seed
+  uint64_t cluster_id = 0;
+  std::unique_ptr<MemberFiles> files;
+  std::unique_ptr<StateMachine> machine;
+  WalWriter::Files log;
+  uint64_t log_bytes = 0;
+  raft::InitialState core = raft::InitialState();
+  std::map<Index, raft::Entry> configs;  // the config entries in the log
+  VoidedEntries voided;
+  // True if the state has everything that the member has shown to clients before it stopped.
+  bool has_kept_state = false;
+};
+
+struct RecoverySources {
+  FileSystem* files = nullptr;
+  EngineStorage* states = nullptr;
+  const ApplyMarker* apply_marker = nullptr;  // may be null
+  // Called before the log is changed. May be null.
+  std::function<void(const wal::RecoveryReport&)> on_log_read;
+  std::function<void()> on_first_watcher;  // see kv::WatchHub::Options
+};
+
+// The member's phase must be kMember or kForced.
+[[nodiscard]] Result<RecoveredMember> RecoverMember(NodeOptions options,
+                                                    const RecoverySources& sources,
+                                                    std::unique_ptr<MemberFiles> files);
+
+}  // namespace keel::node

@@ -1,0 +1,53 @@
+// Sends the messages of the Raft core to the other members.
+//
+// A message that confirms durability waits here until its write is on disk. The outbox also adds
+// what the nodes tell each other along with the core's messages: the wall clock, the newest
+// supported cluster version, and the voided entries. The node owns it, and it belongs to the node
+// role.
+#pragma once
+
+#include <cstdint>
+#include <deque>
+#include <functional>
+#include <utility>
+#include <vector>
+
+#include "base/clock.h"
+#include "raft/io.h"
+#include "server/node/transport.h"
+#include "server/node/voided_entries.h"
+
+namespace keel::node {
+
+class Outbox {
+ public:
+  struct Options {
+    Transport* transport = nullptr;
+    const Clock* clock = nullptr;
+    const VoidedEntries* voided = nullptr;
+    uint32_t version_max = 0;
+    std::function<bool()> is_unwatched;
+    // For observers: called with each durable write before the messages that waited for it are
+    // sent. May be null.
+    std::function<void(raft::PersistId)> on_persisted;
+  };
+  explicit Outbox(Options options) : options_(std::move(options)) {}
+
+  void Send(raft::Message message);
+  void SendAfter(raft::PersistId write, std::vector<raft::Message> messages);
+  // This write and all earlier ones are durable.
+  void OnPersisted(raft::PersistId write);
+  // Drops the messages that wait.
+  void Clear() { waiting_.clear(); }
+
+ private:
+  struct Waiting {
+    raft::PersistId after;
+    std::vector<raft::Message> messages;
+  };
+
+  const Options options_;
+  std::deque<Waiting> waiting_;
+};
+
+}  // namespace keel::node

@@ -1,0 +1,73 @@
+// The state of a node as other threads see it.
+//
+// The node owns the object and writes to it on the node role, after each step. Any thread may read
+// it.
+#pragma once
+
+#include <atomic>
+#include <cstdint>
+#include <memory>
+#include <mutex>
+#include <utility>
+
+#include "base/ids.h"
+#include "raft/raft.h"
+#include "server/node/membership.h"
+
+namespace keel::node {
+
+struct NodeStatus {
+  NodeId id;
+  uint64_t cluster_id = 0;
+  raft::Role role = raft::Role::kFollower;
+  raft::Health health = raft::Health::kWhole;
+  NodeId leader;
+  Term term;
+  Index last;
+  Index commit;
+  Index applied;
+  Index log_base;  // the log contains the entries after this one
+  Index archived;  // the archive contains the log up to here
+  uint64_t log_bytes = 0;
+  std::shared_ptr<const raft::Config> config;  // the newest in the log
+  std::shared_ptr<const raft::Config> committed_config;
+  std::shared_ptr<const Membership> membership;
+};
+
+class PublishedStatus {
+ public:
+  void Set(NodeStatus status) {
+    const std::lock_guard lock(mutex_);
+    if (status_.leader != status.leader || status_.config != status.config ||
+        status_.membership != status.membership) {
+      ++changes_;
+    }
+    if (status_.term != status.term) term_ = status.term;
+    status_ = std::move(status);
+  }
+  [[nodiscard]] NodeStatus Get() const {
+    const std::lock_guard lock(mutex_);
+    return status_;
+  }
+
+  // Other threads need the following for each request, so they take no lock.
+  [[nodiscard]] Term term() const { return term_.load(std::memory_order_relaxed); }
+  // Grows when the leader, the config or the membership has changed.
+  [[nodiscard]] uint64_t changes() const { return changes_.load(); }
+  // The cluster's time minus this member's monotonic clock.
+  [[nodiscard]] uint64_t time_offset_ms() const {
+    return time_offset_ms_.load(std::memory_order_relaxed);
+  }
+  void SetTimeOffset(uint64_t offset_ms) {
+    time_offset_ms_.store(offset_ms, std::memory_order_relaxed);
+  }
+
+ private:
+  mutable std::mutex mutex_;
+  NodeStatus status_;  // guarded by mutex_
+  std::atomic<Term> term_;
+  std::atomic<uint64_t> changes_ = 0;
+  std::atomic<uint64_t> time_offset_ms_ = 0;
+};
+
+}  // namespace keel::node

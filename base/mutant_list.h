@@ -38,7 +38,6 @@
   X(kReadBeforeNoop29, "reads are served before the term's first commit")                        \
   X(kReadIdReused30, "a read accepts a reply to a request of an earlier boot")                   \
   X(kReadWithoutIndex31, "a confirmed leader reads its local state, however far it lags")        \
-  X(kLateTimeoutNow32, "a lease is trusted after a transfer has begun")                          \
   X(kTwoQuickSnapshots35, "a second snapshot is acknowledged while the first is installed")      \
   X(kKeepsConflict36, "an entry that conflicts with the snapshot's last one is kept")            \
   X(kOldSnapshot37, "an older snapshot replaces a newer log")                                    \

@@ -27,9 +27,6 @@ using Milliseconds = std::chrono::milliseconds;
 enum class ReadMode : uint8_t {
   // The newest state, confirmed by a majority. Any voter can serve the read.
   kLinearizable,
-  // The newest state, read from the leader. If the cluster has lease reads enabled, the leader does
-  // not contact the other members first.
-  kLease,
   // The state of one member, which may be slightly old. No majority is needed.
   kSerializable,
   // Like kSerializable, from the member with the lowest latency.

@@ -21,8 +21,7 @@ constexpr uint64_t kFlagPromote = 8;
 constexpr uint64_t kFlagsAll = 15;
 
 constexpr uint64_t kFlagJoint = 1;
-constexpr uint64_t kFlagLeaseReads = 2;
-constexpr uint64_t kConfigFlagsAll = 3;
+constexpr uint64_t kConfigFlagsAll = 1;
 
 bool ById(const Member& a, const Member& b) { return a.id < b.id; }
 
@@ -72,8 +71,6 @@ std::string_view ToString(ConfigRefusal refusal) {
       return "too many retired ids";
     case ConfigRefusal::kContextTooLarge:
       return "the context is too large";
-    case ConfigRefusal::kWiped:
-      return "the voter has lost its data: replace or remove it";
     case ConfigRefusal::kUnhealthy:
       return "too few voters are healthy";
     case ConfigRefusal::kTooManyLearners:
@@ -92,10 +89,9 @@ Config Config::OfVoters(const std::vector<NodeId>& voters) {
   return OfMembers(std::move(members));
 }
 
-Config Config::OfMembers(std::vector<Member> members, bool lease_reads) {
+Config Config::OfMembers(std::vector<Member> members) {
   Config config;
   config.members_ = std::move(members);
-  config.lease_reads_ = lease_reads;
   std::sort(config.members_.begin(), config.members_.end(), ById);
   config.joint_ = std::any_of(config.members_.begin(), config.members_.end(),
                               [](const Member& member) { return member.votes_outgoing; });
@@ -124,13 +120,8 @@ bool Config::IsConsistent() const {
   for (const Member& member : members_) {
     has_incoming |= member.votes;
     has_outgoing |= member.votes_outgoing;
-    if (!member.IsVoter() && !member.learns) return false;
-    if (member.votes && member.learns) return false;
-    if (member.promote_when_caught_up && (!member.learns || member.IsVoter())) return false;
-    if (!member.replaces.IsNone() &&
-        (!member.promote_when_caught_up || member.replaces == member.id)) {
-      return false;
-    }
+    if (member.IsVoter() == member.learns) return false;
+    if (member.promote_when_caught_up && !member.learns) return false;
     if (WasRemoved(member.id) && !KEEL_MUTANT(kIdReused22)) return false;
   }
   return has_incoming != members_.empty() && has_outgoing == joint_;
@@ -141,64 +132,33 @@ size_t Config::VoterCount() const {
       std::count_if(members_.begin(), members_.end(), [](const Member& m) { return m.IsVoter(); }));
 }
 
-ConfigRefusal Config::Add(const ConfigOp& op, NodeId id, bool becomes_voter) {
-  if (id.IsNone()) return ConfigRefusal::kBadId;
-  if (Find(id) != nullptr) return ConfigRefusal::kAlreadyMember;
-  if (WasRemoved(id) && !KEEL_MUTANT(kIdReused22)) return ConfigRefusal::kIdUsedBefore;
+ConfigRefusal Config::AddLearner(const ConfigOp& op) {
+  if (op.id.IsNone()) return ConfigRefusal::kBadId;
+  if (Find(op.id) != nullptr) return ConfigRefusal::kAlreadyMember;
+  if (WasRemoved(op.id) && !KEEL_MUTANT(kIdReused22)) return ConfigRefusal::kIdUsedBefore;
   if (members_.size() >= kMembersMax) return ConfigRefusal::kTooManyMembers;
-  Member member{
-      .id = id, .learns = true, .promote_when_caught_up = becomes_voter, .priority = op.priority};
-  if (op.kind == ConfigOpKind::kReplace) member.replaces = op.id;
+  const Member member{.id = op.id, .learns = true, .priority = op.priority};
   members_.insert(std::upper_bound(members_.begin(), members_.end(), member, ById), member);
   return ConfigRefusal::kNone;
 }
 
 ConfigRefusal Config::ApplyOne(const ConfigOp& op, const std::function<bool(NodeId)>& caught_up) {
-  if (op.kind == ConfigOpKind::kSetLeaseReads) {
-    lease_reads_ = op.enabled;
-    return ConfigRefusal::kNone;
-  }
-  if (op.kind == ConfigOpKind::kAddVoter) return Add(op, op.id, /*becomes_voter=*/true);
-  if (op.kind == ConfigOpKind::kAddLearner) return Add(op, op.id, /*becomes_voter=*/false);
-
+  if (op.kind == ConfigOpKind::kAddLearner) return AddLearner(op);
   Member* member = FindMutable(op.id);
   if (member == nullptr) return ConfigRefusal::kUnknownMember;
   switch (op.kind) {
-    case ConfigOpKind::kPromote: {
-      if (member->votes) return ConfigRefusal::kNotLearner;
+    case ConfigOpKind::kPromote:
+      if (!member->learns) return ConfigRefusal::kNotLearner;
       if (!caught_up(op.id)) return ConfigRefusal::kLearnerBehind;
-      member->votes = true;
-      member->learns = false;
-      member->promote_when_caught_up = false;
-      const NodeId replaced = member->replaces;
-      member->replaces = NodeId();
-      if (Member* old = FindMutable(replaced)) *old = Member{.id = replaced};
+      *member = Member{.id = op.id, .votes = true, .priority = member->priority};
       return ConfigRefusal::kNone;
-    }
     case ConfigOpKind::kPromoteWhenCaughtUp:
-      if (member->votes) return ConfigRefusal::kNotLearner;
+      if (!member->learns) return ConfigRefusal::kNotLearner;
       member->promote_when_caught_up = true;
-      return ConfigRefusal::kNone;
-    case ConfigOpKind::kDemote:
-      if (!member->votes) return ConfigRefusal::kEmptyChange;
-      member->votes = false;
-      member->learns = true;
       return ConfigRefusal::kNone;
     case ConfigOpKind::kRemove:
       *member = Member{.id = op.id};
       return ConfigRefusal::kNone;
-    case ConfigOpKind::kReplace: {
-      const bool replaces_voter = member->votes;
-      for (const Member& other : members_) {
-        if (other.replaces == op.id) return ConfigRefusal::kChangePending;
-      }
-      const ConfigRefusal refusal = Add(op, op.replacement, replaces_voter);
-      if (refusal != ConfigRefusal::kNone || replaces_voter) return refusal;
-      // Replacing one learner by another needs no majority, so it takes effect at once.
-      FindMutable(op.replacement)->replaces = NodeId();
-      *FindMutable(op.id) = Member{.id = op.id};
-      return ConfigRefusal::kNone;
-    }
     case ConfigOpKind::kSetPriority:
       member->priority = op.priority;
       return ConfigRefusal::kNone;
@@ -276,7 +236,7 @@ void Config::AddTombstone(NodeId id) {
 std::string Config::Encode(std::string_view context) const {
   std::string bytes;
   AppendVarint64(&bytes, kEncodingVersion);
-  AppendVarint64(&bytes, (joint_ ? kFlagJoint : 0u) | (lease_reads_ ? kFlagLeaseReads : 0u));
+  AppendVarint64(&bytes, joint_ ? kFlagJoint : 0u);
   AppendVarint64(&bytes, members_.size());
   for (const Member& member : members_) {
     AppendFixed64(&bytes, member.id.value());
@@ -284,7 +244,6 @@ std::string Config::Encode(std::string_view context) const {
                                (member.votes_outgoing ? kFlagVotesOutgoing : 0u) |
                                (member.learns ? kFlagLearns : 0u) |
                                (member.promote_when_caught_up ? kFlagPromote : 0u));
-    AppendFixed64(&bytes, member.replaces.value());
     AppendVarint64(&bytes, member.priority);
   }
   AppendVarint64(&bytes, tombstones_.size());
@@ -304,14 +263,12 @@ Config::Decoded Config::Decode(std::string_view bytes) {
 
   auto config = std::make_shared<Config>();
   config->joint_ = (flags & kFlagJoint) != 0;
-  config->lease_reads_ = (flags & kFlagLeaseReads) != 0;
   for (uint64_t i = 0; i < count; ++i) {
     uint64_t id = 0;
     uint64_t member_flags = 0;
-    uint64_t replaces = 0;
     uint64_t priority = 0;
     if (!reader.ReadFixed64(&id) || !reader.ReadVarint64(&member_flags) ||
-        !reader.ReadFixed64(&replaces) || !reader.ReadVarint64(&priority)) {
+        !reader.ReadVarint64(&priority)) {
       return {};
     }
     if (id == 0 || member_flags > kFlagsAll || priority > UINT32_MAX) return {};
@@ -320,7 +277,6 @@ Config::Decoded Config::Decode(std::string_view bytes) {
                         .votes_outgoing = (member_flags & kFlagVotesOutgoing) != 0,
                         .learns = (member_flags & kFlagLearns) != 0,
                         .promote_when_caught_up = (member_flags & kFlagPromote) != 0,
-                        .replaces = NodeId(replaces),
                         .priority = static_cast<uint32_t>(priority)};
     if (!config->members_.empty() && !ById(config->members_.back(), member)) return {};
     config->members_.push_back(member);
@@ -348,7 +304,6 @@ std::string Config::ToString() const {
   std::string learners;
   AppendIds(&learners, members_, &Member::learns);
   if (!learners.empty()) text += " learn " + learners;
-  if (lease_reads_) text += " lease-reads";
   return text.empty() ? "nobody" : text;
 }
 

@@ -25,9 +25,8 @@ struct Member {
   NodeId id;
   bool votes = false;           // votes in the incoming majority (the only one unless joint)
   bool votes_outgoing = false;  // votes in the outgoing majority of a joint config
-  bool learns = false;          // a learner, now or (if votes_outgoing) once the joint config ends
+  bool learns = false;          // a learner gets all entries, but does not vote
   bool promote_when_caught_up = false;
-  NodeId replaces;  // this member leaves when the learner is promoted
   // The voter with the highest priority leads if it can. A voter with priority 0 campaigns only
   // when the cluster needs its log.
   uint32_t priority = 1;
@@ -38,23 +37,18 @@ struct Member {
 };
 
 enum class ConfigOpKind : uint8_t {
-  kAddVoter,    // joins as a learner and is promoted when it has caught up
-  kAddLearner,  // joins as a learner and stays one
-  kPromote,     // makes a learner a voter now; refused while it lags
-  kDemote,      // makes a voter a learner
+  kAddLearner,           // every new member joins as a learner
+  kPromote,              // makes a learner a voter now; refused while it lags
+  kPromoteWhenCaughtUp,  // makes a learner a voter as soon as it has caught up
   kRemove,
-  kReplace,  // `id` leaves once `replacement` has joined and caught up
   kSetPriority,
-  kSetLeaseReads,
-  kPromoteWhenCaughtUp,  // promotes an existing learner as soon as it has caught up
 };
+inline constexpr ConfigOpKind kLastConfigOpKind = ConfigOpKind::kSetPriority;
 
 struct ConfigOp {
-  ConfigOpKind kind = ConfigOpKind::kAddVoter;
+  ConfigOpKind kind = ConfigOpKind::kAddLearner;
   NodeId id;
-  NodeId replacement;     // kReplace
-  uint32_t priority = 1;  // kAddVoter, kAddLearner, kReplace, kSetPriority
-  bool enabled = false;   // kSetLeaseReads
+  uint32_t priority = 1;  // kAddLearner, kSetPriority
 
   friend bool operator==(const ConfigOp&, const ConfigOp&) = default;
 };
@@ -77,7 +71,6 @@ enum class ConfigRefusal : uint8_t {
   kTooManyMembers,     // kMembersMax
   kTooManyTombstones,  // kTombstonesMax
   kContextTooLarge,    // Options::config_context_bytes_max
-  kWiped,              // a demotion names a voter that lost its data: replace or remove it
   // The driver gives these reasons; it may refuse changes that the core would accept.
   kUnhealthy,
   kTooManyLearners,
@@ -97,13 +90,12 @@ class Config {
   // Returns the first config of a static cluster.
   [[nodiscard]] static Config OfVoters(const std::vector<NodeId>& voters);
   // Takes members in any order. Tests and tools that read state use it.
-  [[nodiscard]] static Config OfMembers(std::vector<Member> members, bool lease_reads = false);
+  [[nodiscard]] static Config OfMembers(std::vector<Member> members);
 
   [[nodiscard]] const std::vector<Member>& members() const { return members_; }
   [[nodiscard]] const Member* Find(NodeId id) const;
   [[nodiscard]] bool IsVoter(NodeId id) const;
   [[nodiscard]] bool IsJoint() const { return joint_; }
-  [[nodiscard]] bool lease_reads() const { return lease_reads_; }
   [[nodiscard]] bool WasRemoved(NodeId id) const;
   [[nodiscard]] const std::vector<NodeId>& tombstones() const { return tombstones_; }
   [[nodiscard]] size_t VoterCount() const;
@@ -147,14 +139,13 @@ class Config {
   [[nodiscard]] Member* FindMutable(NodeId id);
   [[nodiscard]] ConfigRefusal ApplyOne(const ConfigOp& op,
                                        const std::function<bool(NodeId)>& caught_up);
-  [[nodiscard]] ConfigRefusal Add(const ConfigOp& op, NodeId id, bool becomes_voter);
+  [[nodiscard]] ConfigRefusal AddLearner(const ConfigOp& op);
   void AddTombstone(NodeId id);
   void Normalize();
 
   std::vector<Member> members_;     // sorted by id
   std::vector<NodeId> tombstones_;  // sorted
   bool joint_ = false;
-  bool lease_reads_ = false;
 };
 
 }  // namespace keel::raft

@@ -29,9 +29,6 @@ class ConfigHistory {
   // Returns the config that was in force at `index`, which must not be before the base.
   [[nodiscard]] const std::shared_ptr<const Config>& At(Index index) const;
 
-  // Returns whether lease reads are on in any config that may still be in force on some member.
-  [[nodiscard]] bool AnyLeaseReads() const;
-
   void Append(Index index, std::shared_ptr<const Config> config);
   // Returns whether the config in force changed.
   bool TruncateFrom(Index from);

@@ -211,10 +211,8 @@ std::string_view Raft::CheckVoteRequest(const Message& message, const VoteReques
   return "";
 }
 
-// Returns whether this member must not help to replace the leader, because a leader is active or
-// this member has promised a lease.
+// Returns whether this member must not help to replace the leader, because a leader is active.
 bool Raft::IsSticky() const {
-  if (now_ < lease_kept_until_) return true;
   if (role_ == Role::kLeader) return true;
   if (leader_.IsNone() || leader_is_dead_) return false;
   return now_ < heard_at_ + options_.election_timeout_ms;

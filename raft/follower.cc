@@ -130,11 +130,6 @@ void Raft::OnHeartbeat(const Message& message, const HeartbeatRequest& heartbeat
   if (!AcceptLeader(message)) return;
   CommitTo(std::min(heartbeat.commit,
                     KEEL_MUTANT(kCommitBeyondVerified6) ? log_.last().index : verified_));
-  // With lease reads, a follower promises not to vote for an election timeout. It must keep that
-  // promise after a restart, so it promises only once the config with this option is durable.
-  const bool keeps_lease =
-      config().lease_reads() && configs_.current_index() <= durability_.index();
-  if (keeps_lease) lease_kept_until_ = now_ + options_.election_timeout_ms;
   if (!damaged_ && heartbeat.damaged_boot == options_.boot) {
     damaged_ = true;
     trace_("finds that its log has lost entries");
@@ -146,7 +141,6 @@ void Raft::OnHeartbeat(const Message& message, const HeartbeatRequest& heartbeat
   }
   Send(message.from,
        HeartbeatReply{.round = heartbeat.round,
-                      .keeps_lease = keeps_lease,
                       .health = health(),
                       .boot = options_.boot,
                       // A member without its state has no committed entries.

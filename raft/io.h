@@ -195,9 +195,9 @@ enum class NoticeKind : uint8_t {
   kRemoved,  // this member was removed from the cluster: stop it
   // `peer` is a voter but came back with an empty directory, so that it has forgotten its votes.
   // The core sends it no entries and does not count it until the driver has replaced it by a member
-  // with a new id, or removed it. The core refuses to demote the voter, but a leader that has not
-  // heard from it yet cannot detect the loss. So the driver must never start a core with an empty
-  // directory under an id that had a directory before.
+  // with a new id, or removed it. A leader that has not heard from the voter yet cannot detect the
+  // loss. So the driver must never start a core with an empty directory under an id that had a
+  // directory before.
   kPeerWiped,
 };
 

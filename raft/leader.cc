@@ -19,10 +19,7 @@ void Raft::BecomeLeader() {
   duties_due_ = now_ + options_.heartbeat_ms;
   quorum_check_due_ = now_ + options_.election_timeout_ms;
   yield_not_before_ = now_ + 2 * options_.election_timeout_ms;
-  lease_.poisoned = false;
-  lease_.until = Instant();
   round_ = round_confirmed_ = 0;
-  lease_.rounds_sent.clear();
   commit_at_broadcast_ = commit_;
   peers_.clear();
   tail_.bytes = 0;
@@ -148,10 +145,9 @@ void Raft::Broadcast() {
   BeginRound(/*only_quick_peers=*/false);
 }
 
-// A round of heartbeats confirms reads and extends the lease.
+// A round of heartbeats confirms reads.
 void Raft::BeginRound(bool only_quick_peers) {
   ++round_;
-  lease_.rounds_sent.push_back({round_, now_});
   reads_.BeginRound(round_);
   const Index majority = MajorityMatch();
   for (const Progress& peer : peers_) {
@@ -185,7 +181,6 @@ void Raft::OnHeartbeatReply(const Message& message, const HeartbeatReply& reply)
     peer->is_disk_idle = reply.is_disk_idle;
     peer->disk_ms = reply.disk_ms;
     peer->round_acked = std::max(peer->round_acked, reply.round);
-    if (reply.keeps_lease) peer->round_leased = std::max(peer->round_leased, reply.round);
     ConfirmRounds();
   }
   // The peer may have installed the snapshot and restarted before it could reply.
@@ -342,7 +337,7 @@ void Raft::AppendOwn(EntryKind kind, Payload payload) {
 // timeout.
 void Raft::Resign(std::string_view why) {
   const NodeId successor = BestSuccessor();
-  if (!successor.IsNone()) SendTimeoutNow(successor);
+  if (!successor.IsNone()) Send(successor, TimeoutNow{});
   StepDown(why);
 }
 
@@ -357,8 +352,6 @@ void Raft::AbandonLeadership() {
   for (const PendingReads& reads : read_scratch_) RefuseReads(reads, ReadRefusal::kLeaderChanged);
   peers_.clear();
   transfer_.reset();
-  lease_.rounds_sent.clear();
-  lease_.until = Instant();
   tail_.bytes = 0;
   resign_at_finish_ = false;
 }

@@ -1,5 +1,5 @@
-// Changes the members: joint consensus, learners, automatic promotion and one-step replacement
-// (Raft §6; dissertation §4.2, §4.3).
+// Changes the members: joint consensus, learners and automatic promotion (Raft §6; dissertation
+// §4.2, §4.3).
 #include <algorithm>
 #include <utility>
 
@@ -63,12 +63,6 @@ ConfigRefusal Raft::CheckConfigChange(const ChangeConfig& change) const {
   if (change.context.size() > options_.config_context_bytes_max) {
     return ConfigRefusal::kContextTooLarge;
   }
-  // A demoted voter that has forgotten its votes would look like a new learner, and could later be
-  // promoted under the id under which it has voted.
-  for (const ConfigOp& op : change.ops) {
-    const Progress* peer = op.kind == ConfigOpKind::kDemote ? Peer(op.id) : nullptr;
-    if (peer != nullptr && peer->health == Health::kEmpty) return ConfigRefusal::kWiped;
-  }
   return CheckMayChangeConfig();
 }
 
@@ -99,7 +93,6 @@ void Raft::OnConfigAppended() {
     next.push_back(std::move(fresh));
   }
   peers_ = std::move(next);
-  lease_.until = Instant();  // the new voters have not confirmed the lease
   commit_may_move_ = true;
   const Member* self = config().Find(id());
   const bool leaves = self == nullptr || !self->votes;

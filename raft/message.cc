@@ -145,7 +145,6 @@ std::string ToString(const Message& message) {
                  [&](const HeartbeatReply& m) {
                    out << "heartbeat reply" << in_term << ", commit " << m.commit.value()
                        << ", round " << m.round;
-                   if (m.keeps_lease) out << ", keeps the lease";
                    Write(out, m.health);
                  },
                  [&](const TimeoutNow&) { out << "campaign now" << in_term; },

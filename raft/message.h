@@ -71,7 +71,6 @@ inline constexpr uint64_t kNoRound = 0;
 
 struct HeartbeatReply {
   uint64_t round = 0;
-  bool keeps_lease = false;  // the sender votes for no other member while this round's lease lasts
   Health health = Health::kWhole;
   BootId boot;
   Index commit;

@@ -18,11 +18,8 @@ struct Options {
 
   DurationMs heartbeat_ms = 100;
   // The shortest silence of the leader after which a follower campaigns; the longest is twice that.
-  // All members must have the same value, because check-quorum, stickiness and leases depend on it.
+  // All members must have the same value, because check-quorum and stickiness depend on it.
   DurationMs election_timeout_ms = 1000;
-  // The largest drift between two members' clocks within an election timeout, in percent. Leases
-  // are shortened by twice this.
-  uint32_t clock_drift_percent_max = 10;
   // When the leader's process has ended, the voters campaign one after the other, this far apart.
   DurationMs campaign_gap_ms = 5;
   // Whether a member that starts asks for pre-votes without waiting for an election timeout. The

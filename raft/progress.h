@@ -67,7 +67,7 @@ struct Progress {
   // since the last quorum check, the peer replied to an append or a snapshot
   bool answered = false;
 
-  // Liveness, for check-quorum, read rounds and leases.
+  // Liveness, for check-quorum and read rounds.
   bool active = false;      // the peer has replied since the last quorum check
   bool was_active = false;  // the peer replied between the last two quorum checks
   Instant heard_at;         // the time of its last heartbeat reply
@@ -79,7 +79,6 @@ struct Progress {
   DurationMs disk_ms = 0;     // likewise
   bool is_quick = false;      // it is among the voters that were first to confirm the last round
   uint64_t round_acked = 0;   // the newest broadcast that the peer replied to
-  uint64_t round_leased = 0;  // the newest broadcast for which it promised a lease
 
   // Health. A peer that is not kWhole counts towards no majority.
   BootId boot;

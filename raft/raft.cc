@@ -76,16 +76,10 @@ void Raft::Step(std::span<const Input> inputs, Output& out) {
     now_ = std::max(now_, input.now);
     if (!started_) {
       started_ = true;
-      // The member may have promised a lease before it restarted. The promise can last no longer
-      // than this. It may date from a config that was already truncated in memory but is still in
-      // the log on disk.
-      if (configs_.AnyLeaseReads()) lease_kept_until_ = now_ + options_.election_timeout_ms;
       ResetElectionTimer();
       // The only voter has no leader to wait for.
       const bool is_alone = config().VoterCount() == 1 && config().IsVoter(id());
-      if ((is_alone || options_.campaigns_at_start) && !configs_.AnyLeaseReads()) {
-        BeginFastElection();
-      }
+      if (is_alone || options_.campaigns_at_start) BeginFastElection();
     }
     Handle(input.event);
   }
@@ -264,9 +258,8 @@ void Raft::OnPeerLost(const PeerLost& lost) {
   // perhaps with a new leader.
   if (lost.peer == leader_) DropForwardedReads(ReadRefusal::kTimedOut);
   // A broken connection alone proves nothing. The leader's process has ended only if its machine
-  // also refuses a new connection. With lease reads on, only time ends a follower's promise.
+  // also refuses a new connection.
   if (!lost.refused || lost.peer != leader_ || leader_.IsNone()) return;
-  if (config().lease_reads() || now_ < lease_kept_until_) return;
   if (leader_is_dead_ || role_ != Role::kFollower) return;
   leader_is_dead_ = true;
   trace_("finds that the leader's process has ended");

@@ -213,7 +213,6 @@ class Raft {
   void ForwardReads(std::vector<ReadId> ids);
   void DropForwardedReads(ReadRefusal reason);
   void ExpireForwardedReads();
-  [[nodiscard]] bool HoldsLease() const;
   [[nodiscard]] size_t PendingReadCount() const;
 
   // ---- transfer.cc ----
@@ -222,7 +221,6 @@ class Raft {
   void StartTransfer(NodeId target, bool is_requested);
   void AdvanceTransfer();
   void ExpireTransfer();
-  void SendTimeoutNow(NodeId target);
   void MaybeYieldToPriority();
   [[nodiscard]] NodeId BestSuccessor() const;
   [[nodiscard]] bool IsFitToLead(const Progress& peer) const;
@@ -269,8 +267,7 @@ class Raft {
   // State of every role.
   Role role_ = Role::kFollower;
   NodeId leader_;
-  Instant heard_at_;          // when the leader was last heard
-  Instant lease_kept_until_;  // this member votes for no other member before this time
+  Instant heard_at_;  // when the leader was last heard
   Instant election_due_;
   bool leader_is_dead_ = false;  // the leader's process has ended: stickiness does not apply
   // a candidate with a shorter log was refused, and no leader has appeared since
@@ -328,16 +325,6 @@ class Raft {
   uint64_t round_ = 0;
   uint64_t round_confirmed_ = 0;
   Instant quick_round_due_;  // none: no round that went to only some peers is open
-  struct RoundSent {
-    uint64_t round = 0;
-    Instant at;
-  };
-  struct Lease {
-    std::deque<RoundSent> rounds_sent;  // rounds that may still extend the lease
-    Instant until;
-    bool poisoned = false;  // a transfer was started in this term (raft-rs 234)
-  };
-  Lease lease_;
   Index commit_at_broadcast_;
   ReadRounds reads_;
   struct HeldReads {

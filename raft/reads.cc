@@ -1,5 +1,4 @@
-// Serves linearizable reads without a log entry: by ReadIndex rounds, by leases, and on followers
-// (dissertation §6.4).
+// Serves linearizable reads without a log entry, by ReadIndex rounds (dissertation §6.4).
 #include <algorithm>
 #include <utility>
 
@@ -32,7 +31,6 @@ void Raft::StartReadsAsLeader(NodeId requester, std::vector<ReadId> ids) {
     held_.reads.push_back(std::move(reads));
     return;
   }
-  if (HoldsLease()) return AnswerReads(reads, commit_);
   reads_.Add(std::move(reads));
 }
 
@@ -53,8 +51,7 @@ void Raft::BeginReadRound() {
   BeginRound(/*only_quick_peers=*/true);
 }
 
-// Serves the reads whose broadcast, or a later one, a majority has confirmed, and extends the
-// lease.
+// Serves the reads whose broadcast, or a later one, a majority has confirmed.
 void Raft::ConfirmRounds() {
   const uint64_t confirmed = MajorityValue(config(), [this](NodeId voter) {
     if (voter == id()) return round_;
@@ -70,31 +67,6 @@ void Raft::ConfirmRounds() {
   read_scratch_.clear();
   reads_.Confirm(confirmed, &read_scratch_);
   for (const PendingReads& reads : read_scratch_) AnswerReads(reads, reads.index);
-
-  const uint64_t leased = MajorityValue(config(), [this](NodeId voter) {
-    if (voter == id()) return round_;
-    const Progress* peer = Peer(voter);
-    return peer != nullptr && peer->health == Health::kWhole ? peer->round_leased : 0;
-  });
-  const uint64_t lease_percent = 100 - 2 * uint64_t{options_.clock_drift_percent_max};
-  while (!lease_.rounds_sent.empty() &&
-         lease_.rounds_sent.front().round <= std::max(confirmed, leased)) {
-    if (lease_.rounds_sent.front().round <= leased) {
-      const DurationMs lease_ms = options_.election_timeout_ms * lease_percent / 100;
-      lease_.until = std::max(lease_.until, lease_.rounds_sent.front().at + lease_ms);
-    }
-    lease_.rounds_sent.pop_front();
-  }
-}
-
-// Returns whether the leader holds a valid lease. A lease starts when its round was sent, and is
-// shortened by the largest clock drift. After a transfer has started, its target may be elected
-// within the lease, however late the message arrives, so this leader uses no lease in this term any
-// more (raft-rs 234).
-bool Raft::HoldsLease() const {
-  if (!config().lease_reads() || configs_.current_index() > commit_) return false;
-  if (lease_.poisoned && !KEEL_MUTANT(kLateTimeoutNow32)) return false;
-  return now_ < lease_.until;
 }
 
 void Raft::AnswerReads(const PendingReads& reads, Index index) {

@@ -35,7 +35,7 @@ void Raft::AdvanceTransfer() {
   const Progress* peer = Peer(transfer_->target);
   if (peer == nullptr || peer->CountedMatch() < log_.last().index) return;
   transfer_->sent = true;
-  SendTimeoutNow(transfer_->target);
+  Send(transfer_->target, TimeoutNow{});
 }
 
 void Raft::ExpireTransfer() {
@@ -45,11 +45,6 @@ void Raft::ExpireTransfer() {
     out_->transfers.push_back({transfer_->target, TransferOutcome::kTimedOut});
   }
   transfer_.reset();
-}
-
-void Raft::SendTimeoutNow(NodeId target) {
-  lease_.poisoned = true;
-  Send(target, TimeoutNow{});
 }
 
 void Raft::OnTimeoutNow(const Message& message) {

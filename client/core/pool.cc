@@ -36,8 +36,6 @@ Route Route::Of(ReadMode mode) {
   switch (mode) {
     case ReadMode::kLinearizable:
       return {.kind = Kind::kVoter};
-    case ReadMode::kLease:
-      return {.kind = Kind::kPreferLeader};
     case ReadMode::kSerializable:
       return {.kind = Kind::kMember};
     case ReadMode::kNearest:

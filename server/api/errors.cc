@@ -104,7 +104,6 @@ ApiError ErrorOf(raft::ConfigRefusal refusal) {
     case ConfigRefusal::kNotReady:
     case ConfigRefusal::kChangePending:
     case ConfigRefusal::kEmptyChange:
-    case ConfigRefusal::kWiped:
     case ConfigRefusal::kUnhealthy:
       break;
   }

@@ -9,10 +9,6 @@ namespace {
 using raft::ConfigOpKind;
 using raft::ConfigRefusal;
 
-bool Adds(const raft::ConfigOp& op) {
-  return op.kind == ConfigOpKind::kAddLearner || op.kind == ConfigOpKind::kAddVoter;
-}
-
 bool IsPermanentLearner(NodeId id, const Membership& members) {
   const MemberInfo* info = members.Find(id);
   return info == nullptr || !info->votes_once_started;
@@ -33,9 +29,9 @@ bool IsRisky(const raft::Config& config, const Membership& after,
   size_t removed_while_up = 0;
   size_t added = 0;  // new voters; a learner does not count for a majority
   for (const raft::ConfigOp& op : ops) {
-    const bool learns = op.kind == ConfigOpKind::kAddLearner && IsPermanentLearner(op.id, after);
-    if (Adds(op) && !learns && config.Find(op.id) == nullptr) ++added;
-    if (op.kind != ConfigOpKind::kRemove && op.kind != ConfigOpKind::kDemote) continue;
+    const bool is_new = op.kind == ConfigOpKind::kAddLearner && config.Find(op.id) == nullptr;
+    if (is_new && !IsPermanentLearner(op.id, after)) ++added;
+    if (op.kind != ConfigOpKind::kRemove) continue;
     const raft::Member* member = config.Find(op.id);
     if (member == nullptr || !member->votes) continue;
     ++removed;
@@ -57,7 +53,7 @@ bool HasTooManyLearners(size_t learners_max, const raft::Config& config, const M
   }
   if (learners == 0) return false;
   for (const raft::Member& member : config.members()) {
-    const bool learns = member.learns && !member.votes && !member.promote_when_caught_up;
+    const bool learns = member.learns && !member.promote_when_caught_up;
     if (learns && IsPermanentLearner(member.id, after)) ++learners;
   }
   return learners > learners_max;
@@ -75,7 +71,7 @@ bool IsAddressUsed(const raft::Config& config, const Membership& after,
            member.peer_urls.end();
   };
   return std::any_of(ops.begin(), ops.end(), [&](const raft::ConfigOp& op) {
-    const MemberInfo* added = Adds(op) ? after.Find(op.id) : nullptr;
+    const MemberInfo* added = op.kind == ConfigOpKind::kAddLearner ? after.Find(op.id) : nullptr;
     if (added == nullptr || config.Find(op.id) != nullptr) return false;
     return std::any_of(
         after.members().begin(), after.members().end(), [&](const MemberInfo& other) {

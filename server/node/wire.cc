@@ -65,7 +65,6 @@ void Write(const raft::HeartbeatRequest& m, peer::CoreMessage* out) {
 void Write(const raft::HeartbeatReply& m, peer::CoreMessage* out) {
   peer::HeartbeatReply* to = out->mutable_heartbeat_reply();
   to->set_round(m.round);
-  to->set_keeps_lease(m.keeps_lease);
   to->set_health(static_cast<uint32_t>(m.health));
   to->set_boot(m.boot.value());
   to->set_commit(m.commit.value());
@@ -186,9 +185,7 @@ void Write(const MemberChangeRequest& m, peer::Frame* frame) {
     peer::MemberChangeRequest::Operation* added = to->add_operations();
     added->set_kind(static_cast<uint32_t>(op.kind));
     added->set_id(op.id.value());
-    added->set_replacement(op.replacement.value());
     added->set_priority(op.priority);
-    added->set_enabled(op.enabled);
   }
   to->set_members(m.members);
   to->set_claims(m.claims);

@@ -83,7 +83,6 @@ std::optional<raft::Body> Body(peer::HeartbeatRequest* from) {
 
 std::optional<raft::Body> Body(peer::HeartbeatReply* from) {
   raft::HeartbeatReply to{.round = from->round(),
-                          .keeps_lease = from->keeps_lease(),
                           .boot = raft::BootId(from->boot()),
                           .commit = Index(from->commit()),
                           .received = Index(from->received()),
@@ -222,13 +221,10 @@ std::optional<PeerMessage> Message(peer::MemberChangeRequest* from) {
                          .claims = from->claims(),
                          .version = from->version()};
   for (const peer::MemberChangeRequest::Operation& op : from->operations()) {
-    constexpr auto kLast = raft::ConfigOpKind::kPromoteWhenCaughtUp;
-    if (op.kind() > static_cast<uint32_t>(kLast)) return std::nullopt;
+    if (op.kind() > static_cast<uint32_t>(raft::kLastConfigOpKind)) return std::nullopt;
     to.ops.push_back({.kind = static_cast<raft::ConfigOpKind>(op.kind()),
                       .id = NodeId(op.id()),
-                      .replacement = NodeId(op.replacement()),
-                      .priority = op.priority(),
-                      .enabled = op.enabled()});
+                      .priority = op.priority()});
   }
   return to;
 }

@@ -256,7 +256,8 @@ TEST(Cluster, AJoiningMemberRefusesRequestsUntilItHasTheState) {
   // empty reply.
   bool is_added = false;
   cluster.sim().at(leader).node().ChangeMembers(
-      {.ops = {{.kind = raft::ConfigOpKind::kAddVoter, .id = joiner.id()}},
+      {.ops = {{.kind = raft::ConfigOpKind::kAddLearner, .id = joiner.id()},
+               {.kind = raft::ConfigOpKind::kPromoteWhenCaughtUp, .id = joiner.id()}},
        .members = {{.id = joiner.id(), .name = "joiner"}}},
       [&is_added](const node::ProposalOutcome& outcome) {
         is_added = std::holds_alternative<node::Applied>(outcome);

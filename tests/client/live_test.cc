@@ -356,7 +356,7 @@ TEST_F(Live, FindsAllMembersFromOneEndpoint) {
 TEST_F(Live, EveryReadModeReturnsTheWrittenValue) {
   ASSERT_TRUE(MakeKv().Put("a", "1").ok());
   for (const ReadMode mode :
-       {ReadMode::kLinearizable, ReadMode::kLease, ReadMode::kSerializable, ReadMode::kNearest}) {
+       {ReadMode::kLinearizable, ReadMode::kSerializable, ReadMode::kNearest}) {
     const Kv kv(&client_, {.prefix = prefix_, .read = mode});
     // A serializable read may not show the write yet.
     Result<std::optional<KeyValue>> found = kv.Get("a");

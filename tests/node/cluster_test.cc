@@ -182,7 +182,8 @@ TEST(Cluster, ANewMemberGetsASnapshotAndIsPromoted) {
   ASSERT_TRUE(joiner.Start().ok());
   std::vector<node::ProposalOutcome> outcomes;
   cluster.Leader()->node().ChangeMembers(
-      {.ops = {{.kind = raft::ConfigOpKind::kAddVoter, .id = joiner.id()}},
+      {.ops = {{.kind = raft::ConfigOpKind::kAddLearner, .id = joiner.id()},
+               {.kind = raft::ConfigOpKind::kPromoteWhenCaughtUp, .id = joiner.id()}},
        .members = {{.id = joiner.id(), .name = "m4", .peer_urls = {"http://m4:2380"}}}},
       [&](const node::ProposalOutcome& outcome) { outcomes.push_back(outcome); });
   ASSERT_TRUE(cluster.world().RunUntil(
@@ -409,11 +410,12 @@ TEST(Cluster, AMemberKeepsRunningWhileAFullDiskDelaysItsMemberList) {
   ASSERT_TRUE(cluster.RunUntilSettled());
   SimMember& full = cluster.at(0);
   bool changed = false;
-  cluster.Leader()->node().ChangeMembers(
-      {.ops = {{.kind = raft::ConfigOpKind::kSetLeaseReads, .enabled = true}}},
-      [&](const node::ProposalOutcome& outcome) {
-        changed = std::holds_alternative<node::Applied>(outcome);
-      });
+  cluster.Leader()->node().ChangeMembers({.ops = {{.kind = raft::ConfigOpKind::kSetPriority,
+                                                   .id = cluster.Leader()->id(),
+                                                   .priority = 2}}},
+                                         [&](const node::ProposalOutcome& outcome) {
+                                           changed = std::holds_alternative<node::Applied>(outcome);
+                                         });
   ASSERT_TRUE(cluster.world().RunUntil([&] { return changed; }, 5'000'000));
   Workload workload(&cluster, {.value_bytes_max = 100});
   workload.Start();

@@ -44,7 +44,6 @@ TEST_F(ReconfigRulesTest, RefusesToRemoveAVoterThatTheMajorityNeeds) {
   EXPECT_EQ(Check(2, {}, kRemove, 2), ConfigRefusal::kNone);
   EXPECT_EQ(Check(5, {2}, kRemove, 3), ConfigRefusal::kNone);
   EXPECT_EQ(Check(5, {1, 2}, kRemove, 3), ConfigRefusal::kUnhealthy);
-  EXPECT_EQ(Check(3, {2}, ConfigOpKind::kDemote, 3), ConfigRefusal::kUnhealthy);
 }
 
 TEST_F(ReconfigRulesTest, LeavesLearnersAndTheLastVoterToTheCore) {
@@ -55,17 +54,14 @@ TEST_F(ReconfigRulesTest, LeavesLearnersAndTheLastVoterToTheCore) {
 }
 
 TEST_F(ReconfigRulesTest, AddsAVoterIfTheRunningVotersRemainAMajority) {
-  const ConfigOpKind voter = ConfigOpKind::kAddVoter;
-  EXPECT_EQ(Check(1, {}, voter, 9), ConfigRefusal::kNone);
-  EXPECT_EQ(Check(3, {}, voter, 9), ConfigRefusal::kNone);
-  EXPECT_EQ(Check(3, {2}, voter, 9), ConfigRefusal::kUnhealthy);
-  EXPECT_EQ(Check(4, {2}, voter, 9), ConfigRefusal::kNone);
-  EXPECT_EQ(Check(5, {2}, voter, 9), ConfigRefusal::kNone);
-  EXPECT_EQ(Check(5, {2, 3}, voter, 9), ConfigRefusal::kUnhealthy);
   // A learner that becomes a voter by itself counts as a new voter.
   infos_ = {{.id = NodeId(9), .votes_once_started = true}};
+  EXPECT_EQ(Check(1, {}, kAdd, 9), ConfigRefusal::kNone);
+  EXPECT_EQ(Check(3, {}, kAdd, 9), ConfigRefusal::kNone);
   EXPECT_EQ(Check(3, {2}, kAdd, 9), ConfigRefusal::kUnhealthy);
+  EXPECT_EQ(Check(4, {2}, kAdd, 9), ConfigRefusal::kNone);
   EXPECT_EQ(Check(5, {2}, kAdd, 9), ConfigRefusal::kNone);
+  EXPECT_EQ(Check(5, {2, 3}, kAdd, 9), ConfigRefusal::kUnhealthy);
   EXPECT_EQ(Check(3, {2}, kAdd, 3), ConfigRefusal::kNone)
       << "the core refuses a member that exists";
   rules_.strict = false;
@@ -83,7 +79,6 @@ TEST_F(ReconfigRulesTest, AddsALearnerWhileVotersAreDown) {
 TEST_F(ReconfigRulesTest, LimitsPermanentLearners) {
   learners_ = {9};
   EXPECT_EQ(Check(3, {}, kAdd, 4), ConfigRefusal::kTooManyLearners);
-  EXPECT_EQ(Check(3, {}, ConfigOpKind::kAddVoter, 4), ConfigRefusal::kNone);
   rules_.learners_max = 2;
   EXPECT_EQ(Check(3, {}, kAdd, 4), ConfigRefusal::kNone);
   rules_.learners_max = 0;

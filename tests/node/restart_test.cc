@@ -73,7 +73,8 @@ class GrownCluster : public ::testing::Test {
     ASSERT_TRUE(second.InstallAsJoiner().ok());
     ASSERT_TRUE(second.Start().ok());
     first_.node().ChangeMembers(
-        {.ops = {{.kind = raft::ConfigOpKind::kAddVoter, .id = second.id()}},
+        {.ops = {{.kind = raft::ConfigOpKind::kAddLearner, .id = second.id()},
+                 {.kind = raft::ConfigOpKind::kPromoteWhenCaughtUp, .id = second.id()}},
          .members = {{.id = first_.id(), .peer_urls = {"http://first:1"}},
                      {.id = second.id(), .peer_urls = {"http://second:1"}}}},
         [](const node::ProposalOutcome&) {});

@@ -37,8 +37,7 @@ std::vector<PeerMessage> EveryKind() {
   all.emplace_back(Core(raft::AppendReply{true, true, raft::Health::kDamaged, raft::BootId(3),
                                           Index(4), Index(5), At(6, 1)}));
   all.emplace_back(Core(raft::HeartbeatRequest{Index(4), 5, raft::BootId(6), Index(7)}));
-  all.emplace_back(
-      Core(raft::HeartbeatReply{5, true, raft::Health::kEmpty, raft::BootId(6), Index(7)}));
+  all.emplace_back(Core(raft::HeartbeatReply{5, raft::Health::kEmpty, raft::BootId(6), Index(7)}));
   all.emplace_back(Core(raft::TimeoutNow{}));
   all.emplace_back(Core(install));
   all.emplace_back(Core(raft::ReadIndexRequest{ids}));
@@ -53,13 +52,8 @@ std::vector<PeerMessage> EveryKind() {
   all.emplace_back(SnapshotAck{7, 8, true, true, 9, true});
   all.emplace_back(LeaseRequest{raft::BootId(2), 3, kv::LeaseId(UINT64_MAX), true});
   all.emplace_back(LeaseReply{raft::BootId(2), 3, {true, true, 60}});
-  all.emplace_back(
-      MemberChangeRequest{raft::BootId(2),
-                          3,
-                          {{raft::ConfigOpKind::kReplace, NodeId(4), NodeId(5), 6, true}},
-                          "names",
-                          true,
-                          2});
+  all.emplace_back(MemberChangeRequest{
+      raft::BootId(2), 3, {{raft::ConfigOpKind::kSetPriority, NodeId(4), 6}}, "names", true, 2});
   all.emplace_back(MemberChangeReply{raft::BootId(2), 3, MemberChangeReply::Outcome::kRefused,
                                      raft::ConfigRefusal::kIdUsedBefore, At(4, 5)});
   all.emplace_back(MemberChangeReply{raft::BootId(2), 4, MemberChangeReply::Outcome::kRefused,

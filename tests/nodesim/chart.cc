@@ -72,6 +72,8 @@ const sim::Chart& NodeChart() {
     for (size_t fault = 0; fault < sim::kFaultKinds; ++fault) {
       // Replacing a member covers the loss of its whole directory.
       if (static_cast<FaultKind>(fault) == FaultKind::kWipe) continue;
+      // Only the simulation of cores changes priorities.
+      if (static_cast<FaultKind>(fault) == FaultKind::kPriority) continue;
       nodes.faults.push_back(static_cast<FaultKind>(fault));
     }
     for (size_t phase = 0; phase < sim::kPhases; ++phase) {

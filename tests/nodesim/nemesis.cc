@@ -114,7 +114,7 @@ void Nemesis::Provoke(const sim::Cell& aim) {
       }
       return;
     case Phase::kJoint:
-      if (!StartAlter() && !StartReplace()) (void)StartAdd();
+      if (!StartPromote() && !StartReplace()) (void)StartAdd();
       return;
     case Phase::kSnapshotSent:
     case Phase::kSnapshotInstalled:
@@ -229,17 +229,13 @@ bool Nemesis::TryOperator(FaultKind kind) {
     case FaultKind::kTransfer:
       return StartTransfer();
     case FaultKind::kAdd:
-      return StartAdd();
-    case FaultKind::kAlter:
-      return StartAlter();
+      return (prng_.OneIn(2) && StartPromote()) || StartAdd();
     case FaultKind::kRemove:
       return StartRemove(/*leader=*/false);
     case FaultKind::kRemoveLeader:
       return StartRemove(/*leader=*/true);
     case FaultKind::kReplace:
       return StartReplace();
-    case FaultKind::kSettings:
-      return StartSettings();
     case FaultKind::kCompact:
       return StartCompact();
     case FaultKind::kAlarm:

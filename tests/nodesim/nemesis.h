@@ -111,10 +111,9 @@ class Nemesis final : public SimulationListener {
   // ---- nemesis_operator.cc ----
   bool StartTransfer();
   bool StartAdd();
-  bool StartAlter();
+  bool StartPromote();
   bool StartRemove(bool leader);
   bool StartReplace();
-  bool StartSettings();
   bool StartCompact();
   bool StartAlarm();
   void LowerAlarm(const std::shared_ptr<bool>& is_lowered);

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "tests/nodesim/nemesis.h"
+#include "tests/support/builders.h"
 
 namespace keel::nodesim {
 
@@ -30,8 +31,8 @@ bool Nemesis::ProposeChange(FaultKind kind, std::vector<raft::ConfigOp> ops) {
   if (leader == nullptr || ops.empty() || is_over_) return false;
   node::MemberChange change{.ops = std::move(ops)};
   for (const raft::ConfigOp& op : change.ops) {
-    const NodeId comes = op.kind == raft::ConfigOpKind::kReplace ? op.replacement : op.id;
-    change.members.push_back({.id = comes, .name = "m" + std::to_string(comes.value())});
+    if (op.kind != raft::ConfigOpKind::kAddLearner) continue;
+    change.members.push_back({.id = op.id, .name = "m" + std::to_string(op.id.value())});
   }
   requested_change_ = kind;
   leader->member->node().ChangeMembers(std::move(change), [](const node::ProposalOutcome&) {});
@@ -96,27 +97,20 @@ bool Nemesis::StartAdd() {
   MemberSlot* spare = FindUnusedMember();
   if (spare == nullptr) return false;
   const bool votes = config.VoterCount() < kVotersMax && prng_.Chance(2, 3);
-  return ProposeChange(FaultKind::kAdd, {{.kind = votes ? raft::ConfigOpKind::kAddVoter
-                                                        : raft::ConfigOpKind::kAddLearner,
-                                          .id = spare->member->id()}});
+  std::vector<raft::ConfigOp> ops = raft::AddVoter(spare->member->id());
+  if (!votes) ops.pop_back();
+  return ProposeChange(FaultKind::kAdd, std::move(ops));
 }
 
-bool Nemesis::StartAlter() {
+bool Nemesis::StartPromote() {
   MemberSlot* leader = simulation_->WorkingLeader();
   if (leader == nullptr) return false;
   const raft::Config& config = leader->member->node().core().config();
-  std::vector<raft::ConfigOp> ops;
   const NodeId learner = PickMember(config, /*voters=*/false, NodeId());
+  if (learner.IsNone() || config.VoterCount() >= kVotersMax) return false;
   // Do not promote a member that has lost data: the cluster could not count on its vote.
-  const bool is_sound = !learner.IsNone() && !simulation_->SlotOf(learner).has_lost_data;
-  if (is_sound && config.VoterCount() < kVotersMax && prng_.Chance(2, 3)) {
-    ops.push_back({.kind = raft::ConfigOpKind::kPromote, .id = learner});
-  }
-  if ((ops.empty() || prng_.OneIn(3)) && config.VoterCount() > 2 && MayLoseVoter(config)) {
-    const NodeId voter = PickMember(config, /*voters=*/true, NodeId());
-    if (!voter.IsNone()) ops.push_back({.kind = raft::ConfigOpKind::kDemote, .id = voter});
-  }
-  return ProposeChange(FaultKind::kAlter, std::move(ops));
+  if (simulation_->SlotOf(learner).has_lost_data) return false;
+  return ProposeChange(FaultKind::kAdd, {{.kind = raft::ConfigOpKind::kPromote, .id = learner}});
 }
 
 bool Nemesis::StartRemove(bool leader) {
@@ -133,22 +127,13 @@ bool Nemesis::StartRemove(bool leader) {
 
 bool Nemesis::StartReplace() {
   MemberSlot* leader = simulation_->WorkingLeader();
-  if (leader == nullptr || !AllMembersHaveTheirData()) return false;
+  if (leader == nullptr) return false;
   const raft::Config& config = leader->member->node().core().config();
+  if (!MayLoseVoter(config)) return false;
   const NodeId leaves = PickMember(config, /*voters=*/true, NodeId());
   MemberSlot* spare = FindUnusedMember();
   if (spare == nullptr || leaves.IsNone()) return false;
-  return ProposeChange(
-      FaultKind::kReplace,
-      {{.kind = raft::ConfigOpKind::kReplace, .id = leaves, .replacement = spare->member->id()}});
-}
-
-bool Nemesis::StartSettings() {
-  MemberSlot* leader = simulation_->WorkingLeader();
-  if (leader == nullptr) return false;
-  const raft::Config& config = leader->member->node().core().config();
-  return ProposeChange(FaultKind::kSettings, {{.kind = raft::ConfigOpKind::kSetLeaseReads,
-                                               .enabled = !config.lease_reads()}});
+  return ProposeChange(FaultKind::kReplace, raft::ReplaceVoter(leaves, spare->member->id()));
 }
 
 // Compacts the history up to the oldest revision that a watch still needs.

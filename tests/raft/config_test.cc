@@ -34,7 +34,7 @@ TEST(Config, ToStringListsVotersAndLearners) {
 }
 
 TEST(Config, ANewVoterJoinsAsALearner) {
-  const auto change = Change(Voters({1, 2, 3}), {Op(Kind::kAddVoter, 4)});
+  const auto change = Change(Voters({1, 2, 3}), AddVoter(NodeId(4)));
   ASSERT_EQ(Outcome(change), "1 2 3 learn 4");
   EXPECT_FALSE(change.config->IsJoint());
   EXPECT_TRUE(change.config->Find(NodeId(4))->promote_when_caught_up);
@@ -51,14 +51,6 @@ TEST(Config, PromotionGoesThroughAJointConfig) {
 TEST(Config, ALearnerThatLagsIsNotPromoted) {
   EXPECT_EQ(Change(WithLearner4(), {Op(Kind::kPromote, 4)}, /*caught_up=*/false).refusal,
             ConfigRefusal::kLearnerBehind);
-}
-
-TEST(Config, DemotedVoterBecomesALearnerWhenTheJointConfigEnds) {
-  const auto change = Change(Voters({1, 2, 3}), {Op(Kind::kDemote, 3)});
-  ASSERT_EQ(Outcome(change), "1 2 3 -> 1 2 learn 3");
-  EXPECT_TRUE(change.config->IsVoter(NodeId(3)))
-      << "member 3 must still count in the majority of the old voters";
-  EXPECT_EQ(change.config->LeaveJoint()->ToString(), "1 2 learn 3");
 }
 
 TEST(Config, RemovedVoterGetsATombstoneWhenTheJointConfigEnds) {
@@ -78,36 +70,19 @@ TEST(Config, RemovedLearnerGetsATombstoneAtOnce) {
 
 TEST(Config, IdOfARemovedMemberIsRefused) {
   const auto without = Change(WithLearner4(), {Op(Kind::kRemove, 4)}).config;
-  EXPECT_EQ(Change(*without, {Op(Kind::kAddVoter, 4)}).refusal, ConfigRefusal::kIdUsedBefore);
   EXPECT_EQ(Change(*without, {Op(Kind::kAddLearner, 4)}).refusal, ConfigRefusal::kIdUsedBefore);
-  const ConfigOp replace{.kind = Kind::kReplace, .id = NodeId(3), .replacement = NodeId(4)};
-  EXPECT_EQ(Change(*without, {replace}).refusal, ConfigRefusal::kIdUsedBefore);
-}
-
-TEST(Config, PromotionOfAReplacementRemovesTheOldVoter) {
-  const ConfigOp replace{.kind = Kind::kReplace, .id = NodeId(3), .replacement = NodeId(4)};
-  const auto joined = Change(Voters({1, 2, 3}), {replace});
-  ASSERT_EQ(Outcome(joined), "1 2 3 learn 4");
-  EXPECT_EQ(joined.config->Find(NodeId(4))->replaces, NodeId(3));
-  const auto promoted = Change(*joined.config, {Op(Kind::kPromote, 4)});
-  ASSERT_EQ(Outcome(promoted), "1 2 3 -> 1 2 4");
-  const auto after = promoted.config->LeaveJoint();
-  EXPECT_EQ(after->ToString(), "1 2 4");
-  EXPECT_TRUE(after->WasRemoved(NodeId(3)));
-  EXPECT_TRUE(after->Find(NodeId(4))->replaces.IsNone());
 }
 
 TEST(Config, ReplacingALearnerTakesOneEntry) {
-  const ConfigOp replace{.kind = Kind::kReplace, .id = NodeId(4), .replacement = NodeId(5)};
-  const auto change = Change(WithLearner4(), {replace});
+  const auto change = Change(WithLearner4(), {Op(Kind::kRemove, 4), Op(Kind::kAddLearner, 5)});
   ASSERT_EQ(Outcome(change), "1 2 3 learn 5");
   EXPECT_TRUE(change.config->WasRemoved(NodeId(4)));
 }
 
 TEST(Config, SeveralChangesFitIntoOneJointConfig) {
   const auto change =
-      Change(WithLearner4(), {Op(Kind::kPromote, 4), Op(Kind::kRemove, 1), Op(Kind::kDemote, 2)});
-  ASSERT_EQ(Outcome(change), "1 2 3 -> 3 4 learn 2");
+      Change(WithLearner4(), {Op(Kind::kPromote, 4), Op(Kind::kRemove, 1), Op(Kind::kRemove, 2)});
+  ASSERT_EQ(Outcome(change), "1 2 3 -> 3 4");
 }
 
 TEST(Config, MarkingALearnerForPromotionNeedsNoJointConfig) {
@@ -117,15 +92,13 @@ TEST(Config, MarkingALearnerForPromotionNeedsNoJointConfig) {
   EXPECT_FALSE(change.config->IsJoint());
 }
 
-TEST(Config, PrioritiesAndLeaseReadsNeedNoJointConfig) {
+TEST(Config, PrioritiesNeedNoJointConfig) {
   ConfigOp priority = Op(Kind::kSetPriority, 2);
   priority.priority = 7;
-  const auto change =
-      Change(Voters({1, 2, 3}), {priority, {.kind = Kind::kSetLeaseReads, .enabled = true}});
-  ASSERT_EQ(Outcome(change), "1 2 3 lease-reads");
+  const auto change = Change(Voters({1, 2, 3}), {priority});
+  ASSERT_EQ(Outcome(change), "1 2 3");
   EXPECT_FALSE(change.config->IsJoint());
   EXPECT_EQ(change.config->Find(NodeId(2))->priority, 7u);
-  EXPECT_TRUE(change.config->lease_reads());
 }
 
 ConfigOp Powerless(uint64_t id) {
@@ -134,19 +107,16 @@ ConfigOp Powerless(uint64_t id) {
 
 TEST(Config, RefusesInvalidChangesWithAReason) {
   const Config config = WithLearner4();
-  const ConfigOp onto_member{.kind = Kind::kReplace, .id = NodeId(3), .replacement = NodeId(2)};
   const std::pair<std::vector<ConfigOp>, ConfigRefusal> cases[] = {
       {{}, ConfigRefusal::kEmptyChange},
-      {{Op(Kind::kSetLeaseReads, 0)}, ConfigRefusal::kEmptyChange},
       {{Op(Kind::kPromoteWhenCaughtUp, 2)}, ConfigRefusal::kNotLearner},
       {{Op(Kind::kSetPriority, 2)}, ConfigRefusal::kEmptyChange},
-      {{Op(Kind::kAddVoter, 0)}, ConfigRefusal::kBadId},
-      {{Op(Kind::kAddVoter, 1)}, ConfigRefusal::kAlreadyMember},
+      {{Op(Kind::kAddLearner, 0)}, ConfigRefusal::kBadId},
+      {{Op(Kind::kAddLearner, 1)}, ConfigRefusal::kAlreadyMember},
       {{Op(Kind::kAddLearner, 4)}, ConfigRefusal::kAlreadyMember},
-      {{onto_member}, ConfigRefusal::kAlreadyMember},
       {{Op(Kind::kRemove, 9)}, ConfigRefusal::kUnknownMember},
       {{Op(Kind::kPromote, 9)}, ConfigRefusal::kUnknownMember},
-      {{Op(Kind::kDemote, 4)}, ConfigRefusal::kEmptyChange},
+      {{Op(Kind::kRemove, 2), Op(Kind::kPromoteWhenCaughtUp, 2)}, ConfigRefusal::kNotLearner},
       {{Op(Kind::kPromote, 1)}, ConfigRefusal::kNotLearner},
       {{Op(Kind::kRemove, 1), Op(Kind::kRemove, 2), Op(Kind::kRemove, 3)},
        ConfigRefusal::kNoVoterLeft},
@@ -191,11 +161,10 @@ TEST(ConfigDeathTest, JointConfigCannotBeChanged) {
 Config RandomConfig(Prng* prng) {
   Config config = Voters({1, 2, 3});
   for (int step = 0; step < 30; ++step) {
-    ConfigOp op{.kind = static_cast<Kind>(prng->Below(8)),
-                .id = NodeId(prng->Between(1, 20)),
-                .replacement = NodeId(prng->Between(1, 20)),
-                .priority = static_cast<uint32_t>(prng->Next()),
-                .enabled = prng->OneIn(2)};
+    ConfigOp op{
+        .kind = static_cast<Kind>(prng->Below(static_cast<uint64_t>(kLastConfigOpKind) + 1)),
+        .id = NodeId(prng->Between(1, 20)),
+        .priority = static_cast<uint32_t>(prng->Next())};
     const auto change = Change(config, {op}, prng->OneIn(2));
     if (!change.config) continue;
     config = *change.config;
@@ -249,14 +218,8 @@ TEST(Config, DecodeRefusesContradictions) {
       << "the new config needs a voter";
   EXPECT_FALSE(accepts(bytes_of({one, {.id = two, .votes = true, .promote_when_caught_up = true}})))
       << "a voter must not be marked for promotion";
-  EXPECT_FALSE(accepts(bytes_of(
-      {one, {.id = two, .votes_outgoing = true, .learns = true, .promote_when_caught_up = true}})))
-      << "a member that is being demoted must not be marked for promotion";
-  EXPECT_FALSE(accepts(bytes_of({one, {.id = two, .learns = true, .replaces = one.id}})))
-      << "only a learner marked for promotion may replace a member";
-  EXPECT_FALSE(accepts(bytes_of(
-      {one, {.id = two, .learns = true, .promote_when_caught_up = true, .replaces = two}})))
-      << "a member must not replace itself";
+  EXPECT_FALSE(accepts(bytes_of({one, {.id = two, .votes_outgoing = true, .learns = true}})))
+      << "a voter that leaves must not be a learner";
   EXPECT_FALSE(accepts(bytes_of({one, one}))) << "a member must not appear twice";
   std::string joint = Config::OfMembers({one}).Encode();
   joint[1] = 1;  // Sets the joint flag, although no member leaves.

@@ -24,7 +24,7 @@ std::vector<Message> OneOfEachKind() {
                AppendRequest{.prev = At(3, 1), .commit = Index(3), .entries = {MakeEntry(4, 2)}}),
       From1To2(2, AppendReply{.success = true, .match = Index(4)}),
       From1To2(2, HeartbeatRequest{.commit = Index(3), .round = 9}),
-      From1To2(2, HeartbeatReply{.round = 9, .keeps_lease = true, .commit = Index(3)}),
+      From1To2(2, HeartbeatReply{.round = 9, .commit = Index(3)}),
       From1To2(2, TimeoutNow{}),
       From1To2(2, InstallSnapshot{.meta = {At(3, 1), Shared(Voters({1, 2}))}}),
       From1To2(2, ReadIndexRequest{.ids = {{NodeId(1), BootId(1), 1}}}),

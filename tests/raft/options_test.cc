@@ -25,7 +25,6 @@ TEST(Options, ErrorNamesTheInvalidOption) {
       {"boot", [](Options* o) { o->boot = BootId(); }},
       {"heartbeat_ms", [](Options* o) { o->heartbeat_ms = 0; }},
       {"election_timeout_ms", [](Options* o) { o->election_timeout_ms = 299; }},
-      {"clock_drift_percent_max", [](Options* o) { o->clock_drift_percent_max = 50; }},
       {"entry_bytes_max", [](Options* o) { o->entry_bytes_max = 0; }},
       {"uncommitted_bytes_max", [](Options* o) { o->uncommitted_bytes_max = o->entry_bytes_max; }},
       {"inflight_messages_max", [](Options* o) { o->inflight_messages_max = 0; }},

@@ -36,21 +36,14 @@ void TransferTo(ScenarioContext& stage, Words& words) {
   if (words.ok()) stage.cluster().Transfer(node->id(), to);
 }
 
-ConfigOp TakeOp(Words& words) {
+void TakeOps(Words& words, std::vector<ConfigOp>* ops) {
   const std::string name = words.Take("a change");
-  ConfigOp op;
-  if (name == "lease-reads") {
-    op.kind = ConfigOpKind::kSetLeaseReads;
-    op.enabled = words.TakeIf("on");
-    if (!op.enabled && !words.TakeIf("off")) words.Fail("lease-reads needs `on` or `off`");
-    return op;
-  }
   constexpr std::pair<std::string_view, ConfigOpKind> kNames[] = {
-      {"add-voter", ConfigOpKind::kAddVoter},   {"add-learner", ConfigOpKind::kAddLearner},
-      {"promote", ConfigOpKind::kPromote},      {"demote", ConfigOpKind::kDemote},
-      {"remove", ConfigOpKind::kRemove},        {"replace", ConfigOpKind::kReplace},
+      {"add-voter", ConfigOpKind::kAddLearner}, {"add-learner", ConfigOpKind::kAddLearner},
+      {"promote", ConfigOpKind::kPromote},      {"remove", ConfigOpKind::kRemove},
       {"priority", ConfigOpKind::kSetPriority},
   };
+  ConfigOp op;
   bool is_known = false;
   for (const auto& [text, kind] : kNames) {
     if (name != text) continue;
@@ -59,14 +52,13 @@ ConfigOp TakeOp(Words& words) {
   }
   if (!is_known) words.Fail("unknown change '" + name + "'");
   op.id = words.TakeNode();
-  if (op.kind == ConfigOpKind::kReplace) {
-    if (!words.TakeIf("by")) words.Fail("the replacement is missing, as in `replace 3 by 4`");
-    op.replacement = words.TakeNode();
-  }
   if (op.kind == ConfigOpKind::kSetPriority) {
     op.priority = static_cast<uint32_t>(words.TakeNumber("a priority"));
   }
-  return op;
+  ops->push_back(op);
+  if (name == "add-voter") {
+    ops->push_back({.kind = ConfigOpKind::kPromoteWhenCaughtUp, .id = op.id});
+  }
 }
 
 // `change 1 add-voter 4 and remove 3`
@@ -74,7 +66,7 @@ void ChangeMembers(ScenarioContext& stage, Words& words) {
   const Node* node = stage.TakeUpNode(words);
   std::vector<ConfigOp> ops;
   do {
-    ops.push_back(TakeOp(words));
+    TakeOps(words, &ops);
   } while (words.ok() && words.TakeIf("and"));
   if (words.ok()) stage.cluster().Change(node->id(), std::move(ops));
 }
@@ -86,9 +78,7 @@ constexpr Command kClientCommands[] = {
     {"transfer", "1 [2]", "transfers leadership to 2, or to the most suitable voter", true,
      TransferTo},
     {"change", "1 add-voter 4 [and remove 3]...",
-     "add-voter, add-learner, promote, demote, remove, replace N by M, priority N P, lease-reads "
-     "on",
-     true, ChangeMembers},
+     "add-voter, add-learner, promote, remove, priority N P", true, ChangeMembers},
     {"expect", "…", "fails if the condition does not hold; see tests/scenarios/README.md", true,
      Expect},
 };

@@ -45,7 +45,7 @@ void SetOption(ScenarioContext& stage, Words& words) {
 
 void SetSeed(ScenarioContext& stage, Words& words) { stage.seed = words.TakeNumber("a seed"); }
 
-// `config 1 2 3 [-> 2 3 4] [learn 5] [lease-reads]`
+// `config 1 2 3 [-> 2 3 4] [learn 5]`
 void SetConfig(ScenarioContext& stage, Words& words) {
   std::map<NodeId, Member> members;
   const std::vector<NodeId> first = words.TakeNodes();
@@ -57,13 +57,12 @@ void SetConfig(ScenarioContext& stage, Words& words) {
   if (words.TakeIf("learn")) {
     for (NodeId id : words.TakeNodes()) members[id].learns = true;
   }
-  const bool lease_reads = words.TakeIf("lease-reads");
   std::vector<Member> list;
   for (auto& [id, member] : members) {
     member.id = id;
     list.push_back(member);
   }
-  stage.first_config = Config::OfMembers(std::move(list), lease_reads);
+  stage.first_config = Config::OfMembers(std::move(list));
 }
 
 // `disk 1 [base 4:2] terms 1 1 2 [vote 3 [for 2]]`
@@ -86,8 +85,8 @@ void MakeCluster(ScenarioContext& stage, Words& words) {
 constexpr Command kSetupCommands[] = {
     {"option", "NAME VALUE", "sets an option of raft/options.h for all members", false, SetOption},
     {"seed", "N", "sets the random seed of the cores", false, SetSeed},
-    {"config", "1 2 [-> 1 3] [learn 4] [lease-reads]", "sets the config that members start with",
-     false, SetConfig},
+    {"config", "1 2 [-> 1 3] [learn 4]", "sets the config that members start with", false,
+     SetConfig},
     {"disk", "1 [base I:T] terms 1 1 2 [vote T [for N]]",
      "sets the initial log and vote of a member", false, PrepareDisk},
     {"cluster", "1 2 3", "creates the cluster and starts its members", false, MakeCluster},

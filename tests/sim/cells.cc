@@ -9,11 +9,10 @@ namespace keel::sim {
 bool IsMemberChange(FaultKind fault) {
   switch (fault) {
     case FaultKind::kAdd:
-    case FaultKind::kAlter:
     case FaultKind::kRemove:
     case FaultKind::kRemoveLeader:
     case FaultKind::kReplace:
-    case FaultKind::kSettings:
+    case FaultKind::kPriority:
       return true;
     default:
       return false;

@@ -106,7 +106,7 @@ void Nemesis::Provoke(Phase phase) {
       if (Host* leader = world_->Leader()) TakeDown(*leader, FaultKind::kKill, Duration());
       return;
     case Phase::kJoint:
-      if (!StartAlter() && !StartReplace()) (void)StartAdd();
+      if (!StartPromote() && !StartReplace()) (void)StartAdd();
       return;
     case Phase::kSnapshotSent:
     case Phase::kSnapshotInstalled:
@@ -192,17 +192,15 @@ bool Nemesis::StartOperation(FaultKind kind) {
     case FaultKind::kTransfer:
       return StartTransfer();
     case FaultKind::kAdd:
-      return StartAdd();
-    case FaultKind::kAlter:
-      return StartAlter();
+      return (prng_.OneIn(2) && StartPromote()) || StartAdd();
     case FaultKind::kRemove:
       return StartRemove(/*leader=*/false);
     case FaultKind::kRemoveLeader:
       return StartRemove(/*leader=*/true);
     case FaultKind::kReplace:
       return StartReplace();
-    case FaultKind::kSettings:
-      return StartSettings();
+    case FaultKind::kPriority:
+      return StartPriority();
     case FaultKind::kCompact:
       return StartCompact();
     default:

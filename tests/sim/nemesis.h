@@ -99,10 +99,10 @@ class Nemesis {
   // ---- nemesis_members.cc ----
   bool StartTransfer();
   bool StartAdd();
-  bool StartAlter();
+  bool StartPromote();
   bool StartRemove(bool leader);
   bool StartReplace();
-  bool StartSettings();
+  bool StartPriority();
   bool ProposeChange(FaultKind kind, std::vector<raft::ConfigOp> ops);
   [[nodiscard]] Host* Spare();
   [[nodiscard]] bool MayLoseVoter(const raft::Config& config);

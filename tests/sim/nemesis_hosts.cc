@@ -231,10 +231,9 @@ bool Nemesis::StartLostState() {
 bool Nemesis::StartWipe() {
   Host* const host = PickVoter();
   if (host == nullptr || !MayLoseDisk(*host)) return false;
-  // A voter that is being demoted must not be wiped, because as a learner with an empty disk it
-  // would look like a new member.
+  // A voter that is being removed needs no replacement.
   if (!world_->Leader()->core().config().Find(host->id())->votes) return false;
-  // For the same reason, no message may still be on its way that was sent to it as a learner.
+  // With an empty disk, it would take a late message from its time as a learner for its first one.
   if (world_->network().HoldsAnyLane()) return false;
   const auto learner = was_no_voter_at_.find(host->id());
   if (learner == was_no_voter_at_.end()) return false;

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "tests/sim/nemesis.h"
+#include "tests/support/builders.h"
 
 namespace keel::sim {
 
@@ -80,17 +81,16 @@ bool Nemesis::StartAdd() {
   if (!tombstones.empty() && prng_.OneIn(6)) {
     // The id belongs to a removed member, so the leader must refuse it.
     const NodeId retired = tombstones[prng_.Below(tombstones.size())];
-    (void)ProposeChange(FaultKind::kAdd, {{.kind = raft::ConfigOpKind::kAddVoter, .id = retired}});
+    (void)ProposeChange(FaultKind::kAdd, raft::AddVoter(retired));
     return false;
   }
   if (config.members().size() >= kMembersMax) return false;
   Host* const spare = Spare();
   if (spare == nullptr) return false;
   const bool votes = config.VoterCount() < kVotersMax && prng_.Chance(2, 3);
-  raft::ConfigOp op{.kind = votes ? raft::ConfigOpKind::kAddVoter : raft::ConfigOpKind::kAddLearner,
-                    .id = spare->id()};
-  if (world_->profile().priorities) op.priority = static_cast<uint32_t>(prng_.Between(1, 4));
-  std::vector<raft::ConfigOp> ops{op};
+  const uint64_t priority = world_->profile().priorities ? prng_.Between(1, 4) : 1;
+  std::vector<raft::ConfigOp> ops = raft::AddVoter(spare->id(), static_cast<uint32_t>(priority));
+  if (!votes) ops.pop_back();
   const NodeId learner = PickMember(config, /*voters=*/false, NodeId());
   if (!learner.IsNone() && prng_.OneIn(4)) {
     ops.push_back({.kind = raft::ConfigOpKind::kRemove, .id = learner});
@@ -109,20 +109,19 @@ bool Nemesis::AllMembersCanLead(const raft::Config& config) {
       [](const raft::Member& member) { return member.IsVoter() && member.priority == 0; });
 }
 
-bool Nemesis::StartAlter() {
+bool Nemesis::StartPromote() {
   Host* const leader = world_->Leader();
   if (leader == nullptr) return false;
   const raft::Config& config = leader->core().config();
-  std::vector<raft::ConfigOp> ops;
   const NodeId learner = PickMember(config, /*voters=*/false, NodeId());
-  if (!learner.IsNone() && config.VoterCount() < kVotersMax && prng_.Chance(2, 3)) {
-    ops.push_back({.kind = raft::ConfigOpKind::kPromote, .id = learner});
-  }
-  if ((ops.empty() || prng_.OneIn(2)) && MayLoseVoter(config)) {
+  if (learner.IsNone() || config.VoterCount() >= kVotersMax) return false;
+  std::vector<raft::ConfigOp> ops{{.kind = raft::ConfigOpKind::kPromote, .id = learner}};
+  // Sometimes a voter leaves in the same change.
+  if (prng_.OneIn(2) && MayLoseVoter(config)) {
     const NodeId voter = PickMember(config, /*voters=*/true, NodeId());
-    ops.push_back({.kind = raft::ConfigOpKind::kDemote, .id = voter});
+    ops.push_back({.kind = raft::ConfigOpKind::kRemove, .id = voter});
   }
-  return !ops.empty() && ProposeChange(FaultKind::kAlter, std::move(ops));
+  return ProposeChange(FaultKind::kAdd, std::move(ops));
 }
 
 bool Nemesis::StartRemove(bool leader) {
@@ -151,22 +150,17 @@ bool Nemesis::StartReplace() {
   if (leader == nullptr) return false;
   const raft::Config& config = leader->core().config();
   if (config.members().size() >= kMembersMax) return false;
-  const NodeId leaves = PickMember(config, prng_.Chance(3, 4), NodeId());
+  const NodeId leaves = PickMember(config, MayLoseVoter(config) && prng_.Chance(3, 4), NodeId());
   Host* const spare = Spare();
   if (leaves.IsNone() || spare == nullptr) return false;
-  return ProposeChange(
-      FaultKind::kReplace,
-      {{.kind = raft::ConfigOpKind::kReplace, .id = leaves, .replacement = spare->id()}});
+  if (!config.IsVoter(leaves) && config.VoterCount() >= kVotersMax) return false;
+  return ProposeChange(FaultKind::kReplace, raft::ReplaceVoter(leaves, spare->id()));
 }
 
-bool Nemesis::StartSettings() {
+bool Nemesis::StartPriority() {
   Host* const leader = world_->Leader();
   if (leader == nullptr) return false;
   const raft::Config& config = leader->core().config();
-  if (prng_.OneIn(2)) {
-    return ProposeChange(FaultKind::kSettings, {{.kind = raft::ConfigOpKind::kSetLeaseReads,
-                                                 .enabled = !config.lease_reads()}});
-  }
   const NodeId whom = PickMember(config, /*voters=*/true, NodeId());
   if (whom.IsNone()) return false;
   uint32_t priority = static_cast<uint32_t>(prng_.Between(1, 4));
@@ -176,7 +170,7 @@ bool Nemesis::StartSettings() {
       config.VoterCount() >= 3 && UnwholeVoters(config) == 0 && AllMembersCanLead(config);
   if (may_rest && prng_.OneIn(3)) priority = 0;
   return ProposeChange(
-      FaultKind::kSettings,
+      FaultKind::kPriority,
       {{.kind = raft::ConfigOpKind::kSetPriority, .id = whom, .priority = priority}});
 }
 
@@ -188,16 +182,11 @@ bool Nemesis::ReplaceWiped() {
   for (const raft::Member& member : config.members()) {
     if (!world_->HostOf(member.id).disk().is_wiped()) continue;
     any = true;
-    const bool is_replaced =
-        std::any_of(config.members().begin(), config.members().end(),
-                    [&](const raft::Member& other) { return other.replaces == member.id; });
-    if (is_replaced || config.IsJoint()) continue;
+    if (config.IsJoint()) continue;
     Host* const spare = Spare();
     if (spare == nullptr) continue;
-    return ProposeChange(FaultKind::kReplace, {{.kind = raft::ConfigOpKind::kReplace,
-                                                .id = member.id,
-                                                .replacement = spare->id()}}) ||
-           true;
+    (void)ProposeChange(FaultKind::kReplace, raft::ReplaceVoter(member.id, spare->id()));
+    return true;
   }
   return any;
 }

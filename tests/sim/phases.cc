@@ -11,13 +11,13 @@ std::string_view ToString(Phase phase) {
 
 std::string_view ToString(FaultKind kind) {
   constexpr std::array<std::string_view, kFaultKinds> kNames{
-      "loss",       "duplicate",    "reorder",     "delay",         "cut",        "one-way",
-      "bridge",     "dead-bulk",    "held-lane",   "leads-again",   "crash",      "slow-disk",
-      "stall-disk", "degrade-disk", "stall-apply", "damage",        "lying-disk", "lost-state",
-      "wipe",       "clock-skew",   "pause",       "process-death", "reset",      "transfer",
-      "add",        "alter",        "remove",      "remove-leader", "replace",    "settings",
-      "compact",    "full-disk",    "broken-sync", "stop",          "outage",     "alarm",
-      "arch-slow",  "arch-full",    "arch-errors", "arch-power",    "arch-torn"};
+      "loss",       "duplicate",    "reorder",       "delay",         "cut",        "one-way",
+      "bridge",     "dead-bulk",    "held-lane",     "leads-again",   "crash",      "slow-disk",
+      "stall-disk", "degrade-disk", "stall-apply",   "damage",        "lying-disk", "lost-state",
+      "wipe",       "clock-skew",   "pause",         "process-death", "reset",      "transfer",
+      "add",        "remove",       "remove-leader", "replace",       "priority",   "compact",
+      "full-disk",  "broken-sync",  "stop",          "outage",        "alarm",      "arch-slow",
+      "arch-full",  "arch-errors",  "arch-power",    "arch-torn"};
   return kNames[static_cast<size_t>(kind)];
 }
 

@@ -58,12 +58,11 @@ enum class FaultKind : uint8_t {
   kKill,
   kReset,
   kTransfer,
-  kAdd,
-  kAlter,
+  kAdd,  // a member joins, or a learner is promoted
   kRemove,
   kRemoveLeader,
-  kReplace,
-  kSettings,
+  kReplace,  // one change removes a member and adds another
+  kPriority,
   kCompact,
   kFullDisk,  // the faults from here on exist only in the simulation of whole nodes
   kBrokenSync,
@@ -76,7 +75,7 @@ enum class FaultKind : uint8_t {
   kArchivePower,  // the machine that holds the archive loses all data that was not synced
   kArchiveTorn,   // a leader dies while it writes to the archive
 };
-inline constexpr size_t kFaultKinds = 41;
+inline constexpr size_t kFaultKinds = 40;
 [[nodiscard]] std::string_view ToString(FaultKind kind);
 
 // The coverage matrix: a counter for each fault and phase.

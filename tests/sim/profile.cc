@@ -15,7 +15,6 @@ raft::Options PickOptions(Prng& prng) {
   raft::Options options;
   options.heartbeat_ms = 100;
   options.election_timeout_ms = 1000;
-  options.clock_drift_percent_max = 10;
   options.snapshot_timeout_ms = prng.Between(2'000, 8'000);
   options.entry_bytes_max = 512;
   options.message_bytes_max = prng.OneIn(3) ? prng.Between(300, 1'200) : 64u << 10;
@@ -38,7 +37,6 @@ Profile MakeProfile(uint64_t seed, uint32_t voters) {
   profile.seed = seed;
   const uint32_t picked = PickVoters(prng);
   profile.voters = voters != 0 ? voters : picked;
-  profile.lease_reads = prng.OneIn(3);
   profile.priorities = prng.OneIn(4);
   profile.safety = prng.Between(30, 50) * kSecond;
   profile.fault_every = prng.OneIn(3) ? Range{50 * kMillisecond, 500 * kMillisecond}
@@ -51,7 +49,6 @@ Profile MakeProfile(uint64_t seed, uint32_t voters) {
     profile.faults_at_once = 1;
   }
   profile.options = PickOptions(prng);
-  // Even the fastest and the slowest clock differ by less than the options allow.
   profile.pace_spread = prng.OneIn(2) ? 0 : prng.Between(1'000, 45'000);
   profile.batch_per_mille = prng.OneIn(3) ? static_cast<uint32_t>(prng.Between(20, 500)) : 0;
   profile.disk_write =

@@ -22,7 +22,6 @@ struct Range {
 struct Profile {
   uint64_t seed = 0;
   uint32_t voters = 3;
-  bool lease_reads = false;
   bool priorities = false;
 
   // The run:

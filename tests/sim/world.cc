@@ -15,9 +15,9 @@ raft::SnapshotMeta InitialBase(const Profile& profile) {
     if (profile.priorities) member.priority = 1 + i % 3;
     members.push_back(member);
   }
-  return {.last = {},
-          .config = std::make_shared<const raft::Config>(
-              raft::Config::OfMembers(std::move(members), profile.lease_reads))};
+  return {
+      .last = {},
+      .config = std::make_shared<const raft::Config>(raft::Config::OfMembers(std::move(members)))};
 }
 
 }  // namespace

@@ -45,6 +45,19 @@ inline Config Voters(std::initializer_list<uint64_t> values) {
   return Config::OfVoters(Ids(values));
 }
 
+// Adds a learner that the leader promotes once it has caught up.
+inline std::vector<ConfigOp> AddVoter(NodeId id, uint32_t priority = 1) {
+  return {{.kind = ConfigOpKind::kAddLearner, .id = id, .priority = priority},
+          {.kind = ConfigOpKind::kPromoteWhenCaughtUp, .id = id}};
+}
+
+// Removes a voter, and adds another one in the same change.
+inline std::vector<ConfigOp> ReplaceVoter(NodeId leaves, NodeId comes) {
+  std::vector<ConfigOp> ops = AddVoter(comes);
+  ops.push_back({.kind = ConfigOpKind::kRemove, .id = leaves});
+  return ops;
+}
+
 inline const Config kThreeVoters = Voters({1, 2, 3});
 
 inline std::shared_ptr<const Config> Shared(Config config) {

@@ -65,12 +65,12 @@ std::shared_ptr<const Config> ByzantinePeer::AnyConfig() {
                   .priority = flags % 3u};
     // With this flag the member gets roles that a real leader could have given it.
     if ((flags & 32) != 0) {
-      member.learns = member.learns && !member.votes;
-      member.promote_when_caught_up &= member.learns && !member.votes_outgoing;
+      member.learns = member.learns && !member.IsVoter();
+      member.promote_when_caught_up &= member.learns;
     }
     if (member.IsVoter() || member.learns) members.push_back(member);
   }
-  return std::make_shared<const Config>(Config::OfMembers(std::move(members), source_.Flag()));
+  return std::make_shared<const Config>(Config::OfMembers(std::move(members)));
 }
 
 AppendRequest ByzantinePeer::AnyAppend(Term term) {
@@ -147,7 +147,6 @@ Body ByzantinePeer::AnyBody(Term term) {
                               .damaged_boot = source_.Below(8) == 1 ? AnyBoot() : BootId()};
     case 5:
       return HeartbeatReply{.round = source_.Wide(),
-                            .keeps_lease = source_.Flag(),
                             .health = AnyHealth(),
                             .boot = AnyBoot(),
                             .commit = AnyIndex(),
@@ -181,8 +180,7 @@ std::optional<Message> ByzantinePeer::HonestReply(const Message& incoming) {
     reply.body = AppendReply{
         .success = true, .boot = BootId(1), .match = append->prev.index + append->entries.size()};
   } else if (const auto* heartbeat = std::get_if<HeartbeatRequest>(&incoming.body)) {
-    reply.body = HeartbeatReply{
-        .round = heartbeat->round, .keeps_lease = true, .boot = BootId(1), .commit = Index()};
+    reply.body = HeartbeatReply{.round = heartbeat->round, .boot = BootId(1), .commit = Index()};
   } else if (const auto* install = std::get_if<InstallSnapshot>(&incoming.body)) {
     reply.body = AppendReply{.success = true, .boot = BootId(1), .match = install->meta.last.index};
   } else {

@@ -185,13 +185,12 @@ class World {
   }
 
   ChangeConfig AnyChange(ByzantinePeer& peer) {
+    constexpr uint64_t kKinds = static_cast<uint64_t>(kLastConfigOpKind) + 1;
     ChangeConfig change{.context = Payload::Of(std::string(source_.Below(20), 'c'))};
     for (uint64_t n = source_.Below(3); n > 0; --n) {
-      change.ops.push_back({.kind = static_cast<ConfigOpKind>(source_.Below(8)),
+      change.ops.push_back({.kind = static_cast<ConfigOpKind>(source_.Below(kKinds)),
                             .id = peer.AnyNode(),
-                            .replacement = peer.AnyNode(),
-                            .priority = source_.Byte(),
-                            .enabled = source_.Flag()});
+                            .priority = source_.Byte()});
     }
     return change;
   }

@@ -1,5 +1,5 @@
-// Passes the events of whole nodes to the checks of raft/invariants.h, and records the phases of
-// each node.
+// Passes the events of whole nodes to the checks of tests/support/invariants.h, and records the
+// phases of each node.
 //
 // The checks need to know what a member's disk really holds. A node reports how far its log is
 // durable. A crash may have preserved more than that, so this class compares the pending writes
@@ -12,10 +12,10 @@
 #include <map>
 #include <span>
 
-#include "raft/invariants.h"
 #include "tests/node/support/sim_member.h"
 #include "tests/sim/phases.h"
 #include "tests/sim/trace.h"
+#include "tests/support/invariants.h"
 
 namespace keel::nodesim {
 

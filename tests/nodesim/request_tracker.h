@@ -10,11 +10,11 @@
 #include <string>
 #include <vector>
 
-#include "raft/invariants.h"
 #include "tests/node/support/sim_cluster.h"
 #include "tests/nodesim/history.h"
 #include "tests/nodesim/revision_history.h"
 #include "tests/sim/clients.h"
+#include "tests/support/invariants.h"
 
 namespace keel::nodesim {
 

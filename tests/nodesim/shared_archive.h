@@ -14,13 +14,13 @@
 #include <set>
 #include <string>
 
-#include "raft/invariants.h"
 #include "server/archive/archive_source.h"
 #include "server/archive/archiver.h"
 #include "tests/node/support/sim_member.h"
 #include "tests/nodesim/profile.h"
 #include "tests/nodesim/timeline.h"
 #include "tests/sim/phases.h"
+#include "tests/support/invariants.h"
 
 namespace keel::nodesim {
 

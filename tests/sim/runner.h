@@ -5,11 +5,11 @@
 #include <string>
 #include <vector>
 
-#include "raft/invariants.h"
 #include "tests/sim/clients.h"
 #include "tests/sim/phases.h"
 #include "tests/sim/profile.h"
 #include "tests/sim/trace.h"
+#include "tests/support/invariants.h"
 
 namespace keel::sim {
 

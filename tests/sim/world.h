@@ -10,13 +10,13 @@
 #include <string>
 #include <vector>
 
-#include "raft/invariants.h"
 #include "tests/sim/clients.h"
 #include "tests/sim/host.h"
 #include "tests/sim/network.h"
 #include "tests/sim/phases.h"
 #include "tests/sim/profile.h"
 #include "tests/sim/trace.h"
+#include "tests/support/invariants.h"
 
 namespace keel::sim {
 

@@ -3,15 +3,16 @@
 // There are three kinds of checks: each core must agree with its own disk, every entry that a
 // leader counts for a peer must be on that peer's disk, and a committed entry must never change or
 // disappear. The checks read the disks and states of the test cluster directly. The rules of
-// raft/invariants.h also run here, with their own records, so that each set of checks can reveal
-// mistakes in the other. The checks do not depend on how a test drives the cluster. One thread.
+// tests/support/invariants.h also run here, with their own records, so that each set of checks can
+// reveal mistakes in the other. The checks do not depend on how a test drives the cluster. One
+// thread.
 #pragma once
 
 #include <map>
 #include <string>
 #include <vector>
 
-#include "raft/invariants.h"
+#include "tests/support/invariants.h"
 #include "tests/support/node.h"
 
 namespace keel::raft {
@@ -31,7 +32,7 @@ class Checks {
   // Called when a member starts; forgets the commit index that its earlier start had reached.
   void AfterStart(const Node& node);
 
-  // The rules of raft/invariants.h; the cluster reports each event to them.
+  // The rules of tests/support/invariants.h; the cluster reports each event to them.
   [[nodiscard]] ClusterChecker& rules() { return rules_; }
   // Copies the violations that the rules have found since the last call.
   void CollectFindings();

@@ -13,9 +13,9 @@
 #include <optional>
 #include <vector>
 
-#include "raft/invariants.h"
 #include "raft/raft.h"
 #include "tests/support/disk.h"
+#include "tests/support/invariants.h"
 
 namespace keel::raft {
 

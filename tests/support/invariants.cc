@@ -1,4 +1,4 @@
-#include "raft/invariants.h"
+#include "tests/support/invariants.h"
 
 #include <algorithm>
 #include <utility>

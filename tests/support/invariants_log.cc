@@ -2,7 +2,7 @@
 // §5.4).
 #include <algorithm>
 
-#include "raft/invariants.h"
+#include "tests/support/invariants.h"
 
 namespace keel::raft {
 

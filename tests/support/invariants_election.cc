@@ -2,7 +2,7 @@
 #include <algorithm>
 
 #include "base/numbers.h"
-#include "raft/invariants.h"
+#include "tests/support/invariants.h"
 
 namespace keel::raft {
 

@@ -75,9 +75,7 @@ void Node::ReadLog(const LogPiece& piece, OnceCallback<std::vector<raft::Entry>>
 }
 
 void Node::AwaitCompaction(OnceCallback<Status> done) {
-  Post([this, done = std::move(done)]() mutable {
-    compaction_.Await(&apply_.machine(), std::move(done));
-  });
+  Post([this, done = std::move(done)]() mutable { maintenance_.AwaitCompaction(std::move(done)); });
 }
 
 void Node::Defragment(Executor* executor, OnceCallback<Status> done) {
@@ -90,7 +88,7 @@ void Node::Defragment(Executor* executor, OnceCallback<Status> done) {
   };
   AwaitCompaction([this, rewrite = std::move(rewrite)](const Status& status) mutable {
     if (!status.ok()) return rewrite(status);
-    maintenance_.FreeSpace(&apply_.machine(), std::move(rewrite));
+    maintenance_.FreeSpace(std::move(rewrite));
   });
 }
 
@@ -392,9 +390,8 @@ void Node::RunPeriodicTasks() {
   sender_.RunPeriodicTasks();
   installation_.RunPeriodicTasks(leadership_.leader, now_ms);
   leases_.requests().RunPeriodicTasks(now_ms);
-  compaction_.Advance(&apply_.machine());
-  maintenance_.Advance(&apply_.machine());
-  maintenance_.FlushWhenIdle(&apply_.machine(), core_.log().last().index);
+  maintenance_.Advance();
+  maintenance_.FlushWhenIdle(core_.log().last().index);
   value_repair_.RequestDamaged(core_.config());
   status_.SetTimeOffset(ClusterTimeMs() - environment_.clock->MonotonicMs());
   if (proposals_.HasWaiting(now_ms)) steps_.ScheduleStep();
@@ -454,7 +451,6 @@ void Node::FinishStop() {
   proposals_.pending().Shutdown();
   reads_.Shutdown();
   leases_.Shutdown();
-  compaction_.Shutdown();
   maintenance_.Shutdown();
   members_.Shutdown();
   writer_.Close([this](Status log) {

@@ -29,7 +29,6 @@
 #include "server/node/apply_loop.h"
 #include "server/node/apply_times.h"
 #include "server/node/cluster_clock.h"
-#include "server/node/compaction.h"
 #include "server/node/corruption_monitor.h"
 #include "server/node/defragmentation.h"
 #include "server/node/engine_storage.h"
@@ -266,7 +265,6 @@ class Node final : public TransportSink {
   VoidedEntries voided_;
   ApplyLoop apply_;
   ApplyTimes apply_times_;
-  CompactionLoop compaction_;
   MaintenanceLoop maintenance_;
   Defragmentation defragmentation_;
 

@@ -74,8 +74,9 @@ Node::Node(Environment environment, RecoveredMember member)
       voided_(std::move(member.voided)),
       apply_(ApplyOptions(), std::move(member.machine)),
       apply_times_(options_.slow_apply_ms),
-      compaction_({.roles = environment_.roles, .on_failed = FailureHandler()}),
-      maintenance_({.roles = environment_.roles, .on_failed = FailureHandler()}),
+      maintenance_({.roles = environment_.roles,
+                    .machine = &apply_.machine(),
+                    .on_failed = FailureHandler()}),
       defragmentation_([this](std::string* from) { return apply_.machine().Defragment(from); }),
       proposals_(ProposalOptions()),
       reads_({.self = options_.raft.id,
@@ -221,7 +222,7 @@ SnapshotInstallation::Options Node::InstallationOptions() {
   };
   const auto on_state_replaced = [this](const std::string& config_entry, Index last) {
     members_.Update(config_entry, last);
-    compaction_.Reset();
+    maintenance_.OnStateReplaced();
     corruption_.OnStateReplaced();
     return members_.membership()->Encode();
   };

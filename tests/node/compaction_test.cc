@@ -1,5 +1,4 @@
-#include "server/node/compaction.h"
-
+// Tests how MaintenanceLoop deletes compacted versions.
 #include <gtest/gtest.h>
 
 #include <memory>
@@ -9,6 +8,7 @@
 #include <vector>
 
 #include "kv/mvcc/layout.h"
+#include "server/node/maintenance.h"
 #include "tests/kv/support/memory_engine.h"
 #include "tests/node/support/world.h"
 
@@ -48,39 +48,48 @@ size_t RecordsIn(kv::Engine* engine) {
   return records;
 }
 
-class CompactionLoopTest : public testing::Test {
+class CompactionJobTest : public testing::Test {
  protected:
-  CompactionLoopTest() {
+  std::unique_ptr<StateMachine> OpenMachine() {
     auto engine = Uncompacted();
     engine_ = engine.get();
-    auto machine = StateMachine::Open({.self = NodeId(1)}, std::move(engine));
-    EXPECT_TRUE(machine.ok()) << machine.status();
-    machine_ = std::move(machine).value();
+    return StateMachine::Open({.self = NodeId(1)}, std::move(engine)).value();
   }
 
   node_test::World world_{1};
   node_test::SimExecutor node_{&world_, {}};
   node_test::SimExecutor pool_{&world_, {}};
   kv::Engine* engine_ = nullptr;  // owned by machine_
-  std::unique_ptr<StateMachine> machine_;
-  CompactionLoop loop_{
+  std::unique_ptr<StateMachine> machine_ = OpenMachine();
+  MaintenanceLoop loop_{
       {.roles = {.node = &node_, .apply = &pool_, .pool = &pool_},
+       .machine = machine_.get(),
        .on_failed = [](const Status& failure) { ADD_FAILURE() << failure.ToString(); }}};
 };
 
-TEST_F(CompactionLoopTest, FreesCompactedRecordsAndThenCallsTheWaiters) {
+TEST_F(CompactionJobTest, FreesCompactedRecordsAndThenCallsTheWaiters) {
   ASSERT_EQ(RecordsIn(engine_), kPuts);
   std::optional<Status> result;
-  loop_.Await(machine_.get(), [&](const Status& status) { result = status; });
+  loop_.AwaitCompaction([&](const Status& status) { result = status; });
   world_.RunFor(1'000'000);
   EXPECT_EQ(RecordsIn(engine_), 2u);
   ASSERT_TRUE(result.has_value());
   EXPECT_TRUE(result->ok()) << *result;
 }
 
+TEST_F(CompactionJobTest, RunsInOneLoopWithThoroughCleanup) {
+  std::vector<Status> results;
+  loop_.FreeSpace([&](const Status& status) { results.push_back(status); });
+  loop_.AwaitCompaction([&](const Status& status) { results.push_back(status); });
+  world_.RunFor(1'000'000);
+  EXPECT_EQ(results, std::vector<Status>(2));
+  EXPECT_EQ(RecordsIn(engine_), 2u);
+  EXPECT_FALSE(world_.RunOne()) << "the loop must end when it has no job";
+}
+
 // A view holds a snapshot of the engine, which would keep the old data on disk while nobody writes.
-TEST_F(CompactionLoopTest, TheViewDoesNotKeepFreedRecords) {
-  loop_.Advance(machine_.get());
+TEST_F(CompactionJobTest, TheViewDoesNotKeepFreedRecords) {
+  loop_.Advance();
   world_.RunFor(1'000'000);
   size_t records = 0;
   const auto iterator = engine_->Iterate({});
@@ -90,9 +99,9 @@ TEST_F(CompactionLoopTest, TheViewDoesNotKeepFreedRecords) {
 
 // A snapshot replaces the state after the last step of a compaction, before the node has learned
 // that the step has ended.
-TEST_F(CompactionLoopTest, CompactsAStateThatIsInstalledDuringAStep) {
+TEST_F(CompactionJobTest, CompactsAStateThatIsInstalledDuringAStep) {
   std::optional<Status> result;
-  loop_.Await(machine_.get(), [&](const Status& status) {
+  loop_.AwaitCompaction([&](const Status& status) {
     result = status;
     EXPECT_EQ(RecordsIn(engine_), 2u) << "the callback ran before the records were freed";
   });
@@ -102,11 +111,11 @@ TEST_F(CompactionLoopTest, CompactsAStateThatIsInstalledDuringAStep) {
   auto other = Uncompacted();
   engine_ = other.get();
   ASSERT_TRUE(machine_->Install(std::move(other)).ok());
-  loop_.Reset();
+  loop_.OnStateReplaced();
   ASSERT_EQ(RecordsIn(engine_), kPuts);
   node_.SetStalled(false);
   world_.RunFor(1'000'000);
-  loop_.Advance(machine_.get());
+  loop_.Advance();
   world_.RunFor(1'000'000);
   EXPECT_EQ(RecordsIn(engine_), 2u);
   ASSERT_TRUE(result.has_value());

@@ -37,10 +37,11 @@ TEST(MaintenanceLoop, FillsTheKeyCacheOnlyAfterManyMisses) {
   node_test::World world(1);
   node_test::SimExecutor role(&world, {});
   MaintenanceLoop loop({.roles = {.node = &role, .apply = &role, .pool = &role},
+                        .machine = machine.get(),
                         .on_failed = [](const Status& failure) { ADD_FAILURE() << failure; }});
   // Lets the loop work, reads the keys, and returns how many of them were not cached.
   const auto misses_of = [&](int first, int end) {
-    loop.Advance(machine.get());
+    loop.Advance();
     world.RunFor(1'000'000);
     const uint64_t before = machine->store().key_cache().misses();
     const auto view = machine->view();

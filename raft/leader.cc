@@ -19,7 +19,7 @@ void Raft::BecomeLeader() {
   duties_due_ = now_ + options_.heartbeat_ms;
   quorum_check_due_ = now_ + options_.election_timeout_ms;
   yield_not_before_ = now_ + 2 * options_.election_timeout_ms;
-  round_ = round_confirmed_ = 0;
+  round_ = 0;
   commit_at_broadcast_ = commit_;
   peers_.clear();
   tail_.bytes = 0;
@@ -42,8 +42,7 @@ void Raft::LeaderTick() {
   if (IsApplyStalled() && IsAppliedFurtherElsewhere()) return Resign("it cannot apply entries");
   if (now_ >= quorum_check_due_) CheckQuorum();
   if (role_ != Role::kLeader) return;
-  const bool is_round_late = !quick_round_due_.IsNone() && now_ >= quick_round_due_;
-  if (now_ >= heartbeat_due_ || is_round_late) Broadcast();
+  if (now_ >= heartbeat_due_) Broadcast();
   for (Progress& peer : peers_) {
     const bool waits_for_snapshot = peer.state == FlowState::kSnapshot;
     if (waits_for_snapshot && now_ >= peer.snapshot_requested_at + options_.snapshot_timeout_ms) {
@@ -137,21 +136,14 @@ bool Raft::ReachesMajority() {
          }) == VoteResult::kWon;
 }
 
-// Sends a heartbeat to every peer.
+// Sends a heartbeat to every peer. Each such round also confirms the reads that wait.
 void Raft::Broadcast() {
   heartbeat_due_ = now_ + options_.heartbeat_ms;
   commit_at_broadcast_ = commit_;
-  quick_round_due_ = Instant();
-  BeginRound(/*only_quick_peers=*/false);
-}
-
-// A round of heartbeats confirms reads.
-void Raft::BeginRound(bool only_quick_peers) {
   ++round_;
   reads_.BeginRound(round_);
   const Index majority = MajorityMatch();
   for (const Progress& peer : peers_) {
-    if (only_quick_peers && !peer.is_quick) continue;
     const Index known = KEEL_MUTANT(kCommitBeyondVerified6) ? commit_ : peer.match;
     HeartbeatRequest heartbeat{.commit = std::min(commit_, known), .round = round_};
     // Tells a damaged peer when it counts as healthy again: once a majority without it holds

@@ -25,9 +25,6 @@ struct Options {
   // Whether a member that starts asks for pre-votes without waiting for an election timeout. The
   // members that hear from a leader refuse them.
   bool campaigns_at_start = false;
-  // If not 0, a round for reads goes only to the majority that was quickest in the last round, and
-  // to all peers if it is not confirmed within this time.
-  DurationMs quick_round_ms = 0;
   // A snapshot offer that has neither succeeded nor failed after this time is repeated.
   DurationMs snapshot_timeout_ms = 60'000;
 

@@ -77,7 +77,6 @@ struct Progress {
   Index applied;            // index that its state machine has applied
   bool is_disk_idle = false;  // as its last heartbeat reply says
   DurationMs disk_ms = 0;     // likewise
-  bool is_quick = false;      // it is among the voters that were first to confirm the last round
   uint64_t round_acked = 0;   // the newest broadcast that the peer replied to
 
   // Health. A peer that is not kWhole counts towards no majority.

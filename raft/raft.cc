@@ -280,7 +280,7 @@ void Raft::SendAfterPersist(NodeId to, Body body) {
 void Raft::Finish() {
   if (role_ == Role::kLeader) {
     MaybeCommit();
-    if (reads_.WantsRound() && !reads_.HasRoundInFlight()) BeginReadRound();
+    if (reads_.WantsRound() && !reads_.HasRoundInFlight()) Broadcast();
   }
   if (role_ == Role::kLeader) {
     for (Progress& peer : peers_) Replicate(peer);
@@ -379,7 +379,6 @@ Instant Raft::NextWake() const {
   // wait for a pause in the reads, so they have a time of their own.
   const bool leads = role_ == Role::kLeader;
   Instant wake = leads ? std::min(heartbeat_due_, duties_due_) : election_due_;
-  if (leads && !quick_round_due_.IsNone()) wake = std::min(wake, quick_round_due_);
   if (now_ < apply_.fetch_not_before) wake = std::min(wake, apply_.fetch_not_before);
   if (!leads && !forwarded_reads_.empty()) {
     wake = std::min(wake, forwarded_reads_.front().requested_at + 2 * options_.election_timeout_ms);

@@ -155,7 +155,6 @@ class Raft {
   [[nodiscard]] bool ReachesMajority();
   [[nodiscard]] bool IsAppliedFurtherElsewhere() const;
   void Broadcast();
-  void BeginRound(bool only_quick_peers);
   void OnPropose(const Propose& propose);
   [[nodiscard]] ProposalRefusal CheckProposal(const Payload& payload) const;
   void AppendOwn(EntryKind kind, Payload payload);
@@ -208,7 +207,6 @@ class Raft {
   void AnswerReads(const PendingReads& reads, Index index);
   void RefuseReads(const PendingReads& reads, ReadRefusal reason);
   void ReleaseHeldReads();
-  void BeginReadRound();
   void ConfirmRounds();
   void ForwardReads(std::vector<ReadId> ids);
   void DropForwardedReads(ReadRefusal reason);
@@ -323,8 +321,6 @@ class Raft {
   Index commit_at_check_;  // the commit and last index at the last quorum check
   Index last_at_check_;
   uint64_t round_ = 0;
-  uint64_t round_confirmed_ = 0;
-  Instant quick_round_due_;  // none: no round that went to only some peers is open
   Index commit_at_broadcast_;
   ReadRounds reads_;
   struct HeldReads {

@@ -44,13 +44,6 @@ void Raft::ReleaseHeldReads() {
   held_.count = 0;
 }
 
-// Any majority confirms a read, so the other peers need not be woken.
-void Raft::BeginReadRound() {
-  if (options_.quick_round_ms == 0) return Broadcast();
-  quick_round_due_ = now_ + options_.quick_round_ms;
-  BeginRound(/*only_quick_peers=*/true);
-}
-
 // Serves the reads whose broadcast, or a later one, a majority has confirmed.
 void Raft::ConfirmRounds() {
   const uint64_t confirmed = MajorityValue(config(), [this](NodeId voter) {
@@ -58,12 +51,6 @@ void Raft::ConfirmRounds() {
     const Progress* peer = Peer(voter);
     return peer != nullptr && peer->health == Health::kWhole ? peer->round_acked : 0;
   });
-  if (std::exchange(round_confirmed_, confirmed) < confirmed) {
-    for (Progress& peer : peers_) {
-      peer.is_quick = peer.round_acked >= confirmed && config().IsVoter(peer.id);
-    }
-  }
-  if (confirmed == round_) quick_round_due_ = Instant();
   read_scratch_.clear();
   reads_.Confirm(confirmed, &read_scratch_);
   for (const PendingReads& reads : read_scratch_) AnswerReads(reads, reads.index);

@@ -213,7 +213,7 @@ WatcherId WatchHub::Add(const WatchRequest& request, WatchListener* listener) {
   }
   const uint32_t slot = free_.back();
   free_.pop_back();
-  if (++watcher_count_ == 1 && options_.on_first_watcher) options_.on_first_watcher();
+  ++watcher_count_;
   Watcher& watcher = watchers_[slot];
   watcher = Watcher{.listener = listener,
                     .used = true,

@@ -99,8 +99,6 @@ class WatchHub {
  public:
   struct Options {
     size_t ring_bytes_max = size_t{16} << 20;
-    // Called when the hub gets a watcher and had none. It may be null, and may only post a task.
-    std::function<void()> on_first_watcher = nullptr;
     uint64_t secret = 0;  // a random number for the IntervalIndex
     size_t history_bytes_max = size_t{64} << 20;
     // A watcher that passes this many changes of other keys in the ring goes on in the history.

@@ -38,13 +38,16 @@ void LeaseRouter::OnRequest(NodeId from, const LeaseRequest& request) {
   manager_.GetRemaining(request.lease, done);
 }
 
-void LeaseRouter::SetTerm(Term term) {
-  is_leader_ = !term.IsNone();
-  manager_.SetTerm(term);
+void LeaseRouter::SetLeader(NodeId leader, Term own_term) {
+  is_leader_ = !own_term.IsNone();
+  manager_.SetTerm(own_term);
+  requests_.SetLeader(leader);
 }
 
 void LeaseRouter::Shutdown() {
   is_stopped_ = true;
+  is_leader_ = false;
+  manager_.SetTerm(Term());
   requests_.Shutdown();
 }
 

@@ -31,8 +31,8 @@ class LeaseRouter {
   void Add(const LeaseRequestTracker::LeaseQuery& query, LeaseQueryDone done, uint64_t now_ms);
   // Takes a request of another member.
   void OnRequest(NodeId from, const LeaseRequest& request);
-  // `term` is none unless this member leads.
-  void SetTerm(Term term);
+  // `leader` is none if it is unknown. `own_term` is none unless this member leads.
+  void SetLeader(NodeId leader, Term own_term);
   // Ends all requests. Later ones end at once.
   void Shutdown();
 

@@ -130,8 +130,7 @@ Status MemberRecovery::OpenState() {
                                             .watch_ring_bytes_max = options_.watch_ring_bytes_max,
                                             .key_cache_bytes_max = options_.key_cache_bytes_max,
                                             .key_cache_secret = options_.key_cache_secret,
-                                            .sessions = options_.sessions,
-                                            .on_first_watcher = sources_.on_first_watcher},
+                                            .sessions = options_.sessions},
                                            std::move(engine)));
   return {};
 }

@@ -46,7 +46,6 @@ struct RecoverySources {
   const ApplyMarker* apply_marker = nullptr;  // may be null
   // Called before the log is changed. May be null.
   std::function<void(const wal::RecoveryReport&)> on_log_read;
-  std::function<void()> on_first_watcher;  // see kv::WatchHub::Options
 };
 
 // The member's phase must be kMember or kForced.

@@ -98,7 +98,6 @@ void Node::OnPeerLost(const Loss& loss) {
     members_.OnLeaderLost(loss.peer, UnknownReason::kLinkLost);
     members_.ForgetVersionMax(loss.peer);
     leases_.requests().OnLost(loss.peer);
-    pacer_.OnPeerLost(loss.peer);
     if (loss.refused) shutdown_.OnConnectionRefused(loss.peer);
     steps_.Add(raft::PeerLost{.peer = loss.peer, .refused = loss.refused});
   });
@@ -113,7 +112,11 @@ void Node::OnPeerMessage(NodeId from, PeerMessage message) {
 
 // ---- inputs ----
 
-void Node::TakeProposals(std::span<Proposal> proposals) { proposals_.Add(proposals, NowMs()); }
+void Node::TakeProposals(std::span<Proposal> proposals) {
+  if (proposals.empty()) return;
+  proposals_.Add(proposals, NowMs());
+  steps_.ScheduleStep();
+}
 
 void Node::TakeRead(ReadDone done, ReadWait wait) {
   if (shutdown_.is_closed()) return std::move(done)(raft::ReadRefusal::kNoLeader, {});
@@ -124,15 +127,6 @@ void Node::TakeRead(ReadDone done, ReadWait wait) {
 void Node::CatchUp() {
   if (holds_state() || reads_.size() > 0 || shutdown_.has_begun()) return;
   TakeRead([](const ReadOutcome&, const ReadTimes&) {});
-}
-
-// The leader may hold back entries for this member. A read makes it send them, and tells it about
-// the watcher.
-void Node::OnFirstWatcher() {
-  Post([this] {
-    if (leadership_.is_own || leadership_.leader.IsNone()) return;
-    TakeRead([](const ReadOutcome&, const ReadTimes&) {});
-  });
 }
 
 void Node::ConfirmLeader(LeaseManager::Confirmed done) {
@@ -181,7 +175,6 @@ void Node::Dispatch(NodeId from, PeerMessage* message) {
 void Node::OnCoreMessage(NodeId from, CoreMessage* wrapped) {
   if (wrapped->wall_ms != 0) {
     cluster_clock_.Note(from, wrapped->wall_ms, NowMs());
-    pacer_.SetUnwatched(from, wrapped->is_unwatched);
     members_.SetVersionMax(from, wrapped->version_max);
   }
   raft::Message& message = wrapped->message;
@@ -235,8 +228,7 @@ void Node::Step() {
   proposals_.OnStep();
 
   Persist();
-  if (core_.role() == raft::Role::kLeader) pacer_.OnStep(core_);
-  for (raft::Message& message : out_.send_now) pacer_.Send(std::move(message));
+  for (raft::Message& message : out_.send_now) outbox_.Send(std::move(message));
   outbox_.SendAfter(out_.after, std::move(out_.send_after_persist));
   Apply();
   FinishReads();
@@ -304,7 +296,6 @@ void Node::ReportResults() {
   for (const raft::ProposalResult& result : out_.proposals) proposals_.OnResult(result, NowMs());
   for (const raft::ConfigChangeResult& result : out_.config_changes) members_.OnResult(result);
   for (const raft::TransferResult& result : out_.transfers) {
-    pacer_.Reset();  // the next leader needs all entries
     for (auto& done : std::exchange(transfers_, {})) std::move(done)(result.outcome);
     const bool continues = result.outcome == raft::TransferOutcome::kStarted ||
                            result.outcome == raft::TransferOutcome::kBusy;
@@ -326,9 +317,7 @@ void Node::UpdateLeadership() {
   const Leadership old = std::exchange(leadership_, now);
   proposals_.OnLeaderChanged(old.leader, NowMs());
   if (!old.leader.IsNone()) members_.OnLeaderLost(old.leader, UnknownReason::kLeaderChanged);
-  leases_.SetTerm(leads ? now.term : Term());
-  pacer_.Reset();
-  leases_.requests().SetLeader(now.leader);
+  leases_.SetLeader(now.leader, leads ? now.term : Term());
   if (!leads) sender_.Clear();
   if (old.is_own && !leads) shutdown_.OnLeadershipLost(NowMs());
   if (!now.leader.IsNone()) RetryReads();
@@ -417,7 +406,6 @@ void Node::RequestLogCompaction() {
 void Node::Stop(OnceCallback<Status> done) {
   Post([this, done = std::move(done)]() mutable {
     shutdown_.Begin({.is_leader = leadership_.is_own, .now_ms = NowMs()}, std::move(done));
-    proposals_.StopBatching();
     members_.StopAccepting();
     if (leadership_.is_own) steps_.Add(raft::TransferLeadership{});
     MaybeFinishStop();
@@ -446,11 +434,9 @@ void Node::FinishStop() {
   record_.Shutdown();
   installation_.Shutdown();
   value_repair_.Shutdown();
-  pacer_.Reset();
-  leases_.SetTerm(Term());
+  leases_.Shutdown();
   proposals_.pending().Shutdown();
   reads_.Shutdown();
-  leases_.Shutdown();
   maintenance_.Shutdown();
   members_.Shutdown();
   writer_.Close([this](Status log) {

@@ -25,7 +25,6 @@
 #include "base/histogram.h"
 #include "kv/mvcc/command.h"
 #include "raft/raft.h"
-#include "server/node/append_pacer.h"
 #include "server/node/apply_loop.h"
 #include "server/node/apply_times.h"
 #include "server/node/cluster_clock.h"
@@ -206,7 +205,6 @@ class Node final : public TransportSink {
   void TakeProposals(std::span<Proposal> proposals);
   void TakeRead(ReadDone done, ReadWait wait = ReadWait::kForState);
   void CatchUp();
-  void OnFirstWatcher();  // any thread
   void ConfirmLeader(LeaseManager::Confirmed done);
   void Dispatch(NodeId from, PeerMessage* message);
   void OnCoreMessage(NodeId from, CoreMessage* wrapped);
@@ -255,7 +253,6 @@ class Node final : public TransportSink {
   };
   Leadership leadership_;  // as the parts below know it
   Outbox outbox_;
-  AppendPacer pacer_;
 
   // The data directory.
   RecordWriter record_;

@@ -22,18 +22,15 @@ constexpr uint64_t kLingerHeartbeats = 2;
 
 Result<std::unique_ptr<Node>> Node::Open(NodeOptions options, Environment environment,
                                          std::unique_ptr<MemberFiles> files) {
-  const auto opened = std::make_shared<Node*>();
   const RecoverySources sources{.files = environment.files,
                                 .states = environment.states,
                                 .apply_marker = environment.apply_marker.get(),
-                                .on_log_read = environment.on_log_read,
-                                .on_first_watcher = [opened] { (*opened)->OnFirstWatcher(); }};
+                                .on_log_read = environment.on_log_read};
   KEEL_ASSIGN_OR_RETURN(RecoveredMember member,
                         RecoverMember(std::move(options), sources, std::move(files)));
   const std::string saved_config = member.files->record().config;
   const auto configs = std::move(member.configs);
   std::unique_ptr<Node> node(new Node(std::move(environment), std::move(member)));
-  *opened = node.get();
   // The state has the newer names and addresses, but it may have none yet.
   node->members_.Update(saved_config, node->core_.applied());
   node->members_.Update(node->apply_.machine().membership(), node->core_.applied());
@@ -53,10 +50,6 @@ Node::Node(Environment environment, RecoveredMember member)
               .clock = environment_.clock,
               .step = [this] { Step(); }}),
       outbox_(OutboxOptions()),
-      pacer_({.executor = environment_.roles.node,
-              .clock = environment_.clock,
-              .pacing = options_.pacing,
-              .send = [this](raft::Message next) { outbox_.Send(std::move(next)); }}),
       record_({.roles = environment_.roles,
                .log = &writer_,
                .full_disk_retry_us = options_.full_disk_retry_us,
@@ -135,11 +128,9 @@ Outbox::Options Node::OutboxOptions() {
           .clock = environment_.clock,
           .voided = &voided_,
           .version_max = options_.release.version_max,
-          .is_unwatched = [this] { return hub().watcher_count() <= options_.pacing.watchers_max; },
-          .on_persisted =
-              [this](raft::PersistId id) {
-                if (environment_.on_persisted) environment_.on_persisted(core_, id);
-              }};
+          .on_persisted = [this](raft::PersistId id) {
+            if (environment_.on_persisted) environment_.on_persisted(core_, id);
+          }};
 }
 
 MembershipManager::Options Node::MembershipOptions() {
@@ -167,13 +158,7 @@ ProposalRouter::Options Node::ProposalOptions() {
           .core = &core_,
           .transport = environment_.transport,
           .cluster_version = cluster_version,
-          .cluster_time_ms = [this] { return ClusterTimeMs(); },
-          .proposals_per_batch_max = options_.proposals_per_batch_max,
-          .batch_wait_us = options_.batch_wait_us,
-          .node = environment_.roles.node,
-          .clock = environment_.clock,
-          .pacer = &pacer_,
-          .schedule_step = [this] { steps_.ScheduleStep(); }};
+          .cluster_time_ms = [this] { return ClusterTimeMs(); }};
 }
 
 LeaseRouter::Options Node::LeaseOptions() {

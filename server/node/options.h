@@ -16,20 +16,11 @@
 
 namespace keel::node {
 
-// How long the leader may hold back appends (server/node/append_pacer.h).
-struct Pacing {
-  uint64_t notice_delay_us = 1'000;
-  uint64_t spare_delay_us_max = 20'000;
-  size_t joined_bytes_max = size_t{256} << 10;  // at this size, the held appends leave
-  size_t watchers_max = 0;                      // a follower with more watchers is never spare
-  int window_commits = 16;                      // see server/node/spare_followers.h
-};
-
 struct NodeOptions {
   std::string directory;  // the member's data directory
   Release release;
   // RecoverMember() fills in the id, boot and seed.
-  raft::Options raft{.quick_round_ms = 2};
+  raft::Options raft;
   uint64_t seed = 0;  // combined with the member's id and boot into the seed of the core
 
   // ---- proposals (server/node/pending_proposals.h) ----
@@ -38,13 +29,6 @@ struct NodeOptions {
   // membership changes) the limits are half as high again.
   size_t proposals_bytes_max = size_t{64} << 20;
   size_t proposals_max = 100'000;
-  // While its last entries are not committed yet, a leader collects new proposals until those
-  // entries are committed, or it has this many, or the first has waited batch_wait_us. Under high
-  // load it also waits for a minimum size (server/node/batch_sizes.h), up to four times as long.
-  // While several batches are uncommitted, half as many are enough, and it does not wait longer.
-  size_t proposals_per_batch_max = 128;
-  uint64_t batch_wait_us = 2'000;
-  Pacing pacing;
   // How long this node holds a proposal while there is no leader. Then it is Dropped with
   // kNoLeader.
   uint64_t leader_timeout_ms = 5'000;

@@ -10,7 +10,6 @@ void Outbox::Send(raft::Message message) {
   // Other messages may wait in a queue, so their clock would be old when they arrive.
   if (raft::IsUrgent(core.message)) {
     core.wall_ms = options_.clock->WallMs();
-    core.is_unwatched = options_.is_unwatched();
     core.version_max = options_.version_max;
   }
   if (CarriesVoided(core.message)) core.voided = options_.voided->list();

@@ -26,7 +26,6 @@ class Outbox {
     const Clock* clock = nullptr;
     const VoidedEntries* voided = nullptr;
     uint32_t version_max = 0;
-    std::function<bool()> is_unwatched;
     // For observers: called with each durable write before the messages that waited for it are
     // sent. May be null.
     std::function<void(raft::PersistId)> on_persisted;

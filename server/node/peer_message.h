@@ -23,8 +23,6 @@ namespace keel::node {
 struct CoreMessage {
   raft::Message message;
   uint64_t wall_ms = 0;  // 0 in messages that may be delayed in a queue
-  // Only together with wall_ms: the sender has no watchers (server/node/spare_followers.h).
-  bool is_unwatched = false;
   // Only together with wall_ms: the newest cluster version that the sender supports.
   uint32_t version_max = 0;
   // In a leader's messages: see server/node/voided_entries.h.

@@ -1,7 +1,5 @@
 #include "server/node/proposal_router.h"
 
-#include <algorithm>
-
 #include "base/check.h"
 #include "base/mutant.h"
 #include "server/node/envelope.h"
@@ -17,8 +15,6 @@ constexpr size_t kEnvelopeRoomBytes = 64;
 }  // namespace
 
 void ProposalRouter::Add(std::span<Proposal> proposals, uint64_t now_ms) {
-  if (proposals.empty()) return;
-  if (pending_.size() == 0) batch_sizes_.OnIdle();
   for (Proposal& proposal : proposals) {
     if (proposal.command.size() + kEnvelopeRoomBytes > options_.core->options().entry_bytes_max) {
       std::move(proposal.done)(Dropped{DropReason::kTooLarge});
@@ -26,20 +22,12 @@ void ProposalRouter::Add(std::span<Proposal> proposals, uint64_t now_ms) {
       pending_.Add(std::move(proposal), now_ms);
     }
   }
-  if (options_.core->role() == raft::Role::kLeader && IsBatching()) return ContinueBatching();
-  options_.schedule_step();
 }
 
 std::optional<raft::Propose> ProposalRouter::Submit(uint64_t now_ms) {
   if (!HasWaiting(now_ms)) return std::nullopt;
   const raft::Raft& core = *options_.core;
   if (core.role() == raft::Role::kLeader) {
-    if (IsBatching()) {
-      ContinueBatching();
-      return std::nullopt;
-    }
-    batch_sizes_.OnBatch(pending_.held());
-    FlushBatch();
     return Accept(core.id(), TakeWaiting(core.id(), SIZE_MAX, now_ms), now_ms);
   }
   while (!core.leader().IsNone() && pending_.HasHeld()) {
@@ -48,40 +36,6 @@ std::optional<raft::Propose> ProposalRouter::Submit(uint64_t now_ms) {
     options_.transport->Send(core.leader(), Lane::kBulk, std::move(forward));
   }
   return std::nullopt;
-}
-
-// While entries are being replicated, the leader collects new proposals, so that they cost one
-// write and one message in total. It submits them when those entries are committed and the batch
-// has its minimum size, when the batch is full, or after a short time.
-//
-// If several batches are being replicated at once, the members are far apart or their disks are
-// slow. Waiting then costs more than larger batches save, so the leader waits less.
-bool ProposalRouter::IsBatching() const {
-  const size_t full_size = options_.proposals_per_batch_max / (IsPipelining() ? 2 : 1);
-  if (!may_batch_ || pending_.held() >= full_size) return false;
-  const bool is_replicating = options_.core->commit() < options_.core->log().last().index;
-  if (!is_replicating && pending_.held() >= batch_sizes_.minimum()) return false;
-  return !batch_began_us_.has_value() || options_.clock->MonotonicUs() < BatchDueUs();
-}
-
-uint64_t ProposalRouter::BatchDueUs() const {
-  const bool awaits_minimum = pending_.held() < batch_sizes_.minimum() && !IsPipelining();
-  return *batch_began_us_ + options_.batch_wait_us * (awaits_minimum ? 4 : 1);
-}
-
-void ProposalRouter::ContinueBatching() {
-  if (!batch_timer_.IsNone()) return;
-  const uint64_t now_us = options_.clock->MonotonicUs();
-  batch_began_us_ = batch_began_us_.value_or(now_us);
-  batch_timer_ = options_.node->PostAfter(std::max(BatchDueUs(), now_us) - now_us, [this] {
-    batch_timer_ = TimerId();
-    options_.schedule_step();
-  });
-}
-
-void ProposalRouter::FlushBatch() {
-  batch_began_us_.reset();
-  if (!batch_timer_.IsNone()) options_.node->Cancel(std::exchange(batch_timer_, {}));
 }
 
 Forward ProposalRouter::TakeWaiting(NodeId leader, size_t size_bytes_max, uint64_t now_ms) {
@@ -138,13 +92,6 @@ void ProposalRouter::RefuseForward(NodeId from, const Forward& forward) {
 void ProposalRouter::OnStep() {
   const raft::Raft& core = *options_.core;
   fence_.OnStep(core.log().last().index, core.role() == raft::Role::kLeader);
-  // The step may have committed the entries for which a batch of proposals waits; then submit the
-  // batch. That step is posted before the messages are sent, so that the new commit index and the
-  // new entries leave in one write to each peer.
-  if (batch_began_us_.has_value() && !IsBatching()) {
-    FlushBatch();
-    options_.schedule_step();
-  }
 }
 
 void ProposalRouter::OnResult(const raft::ProposalResult& result, uint64_t now_ms) {
@@ -165,9 +112,6 @@ void ProposalRouter::OnResult(const raft::ProposalResult& result, uint64_t now_m
       item.refusal = result.refusal;
     }
     reply.items.push_back(item);
-  }
-  if (batch.from != options_.core->id() && result.accepted > 0) {
-    options_.pacer->Await(batch.from, result.first + (result.accepted - 1));
   }
   Reply(batch.from, std::move(reply), now_ms);
 }

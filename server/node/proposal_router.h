@@ -19,8 +19,6 @@
 #include <vector>
 
 #include "raft/raft.h"
-#include "server/node/append_pacer.h"
-#include "server/node/batch_sizes.h"
 #include "server/node/command_gate.h"
 #include "server/node/pending_proposals.h"
 #include "server/node/proposal.h"
@@ -39,12 +37,6 @@ class ProposalRouter {
     // The newest cluster version whose commands may enter the log.
     std::function<uint32_t()> cluster_version;
     std::function<uint64_t()> cluster_time_ms;
-    size_t proposals_per_batch_max = 0;
-    uint64_t batch_wait_us = 0;
-    Executor* node = nullptr;
-    const Clock* clock = nullptr;
-    AppendPacer* pacer = nullptr;
-    std::function<void()> schedule_step;
   };
   explicit ProposalRouter(Options options)
       : options_(std::move(options)), pending_(options_.pending) {}
@@ -63,8 +55,6 @@ class ProposalRouter {
   // The node reports all other events, such as applied entries, directly to this object.
   [[nodiscard]] PendingProposals& pending() { return pending_; }
   [[nodiscard]] const PendingProposals& pending() const { return pending_; }
-  // Later proposals are submitted at once.
-  void StopBatching() { may_batch_ = false; }
 
   // ---- proposals of other members ----
   // Returns those of the commands that may go to the core, and rejects the others.
@@ -94,11 +84,6 @@ class ProposalRouter {
   [[nodiscard]] Forward TakeWaiting(NodeId leader, size_t size_bytes_max, uint64_t now_ms);
   [[nodiscard]] Rejection Check(const Forward::Item& item);
   void Reply(NodeId to, ForwardReply reply, uint64_t now_ms);
-  [[nodiscard]] bool IsPipelining() const { return options_.pacer->uncommitted_batches() > 1; }
-  [[nodiscard]] bool IsBatching() const;
-  [[nodiscard]] uint64_t BatchDueUs() const;
-  void ContinueBatching();
-  void FlushBatch();
 
   const Options options_;
   PendingProposals pending_;
@@ -108,10 +93,6 @@ class ProposalRouter {
   uint64_t next_batch_ = 1;
   std::map<NodeId, LastForward> last_forwards_;
   uint64_t paused_until_ms_ = 0;  // after a refusal, nothing is submitted before this time
-  bool may_batch_ = true;
-  std::optional<uint64_t> batch_began_us_;  // none: no batch is being collected
-  TimerId batch_timer_;
-  BatchSizes batch_sizes_{options_.proposals_per_batch_max};
 };
 
 }  // namespace keel::node

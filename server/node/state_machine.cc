@@ -25,7 +25,6 @@ Result<std::unique_ptr<StateMachine>> StateMachine::Open(Options options,
   std::unique_ptr<StateMachine> machine(new StateMachine(std::move(options)));
   KEEL_RETURN_IF_ERROR(machine->OpenStore(std::move(engine)));
   const kv::WatchHub::Options hub{.ring_bytes_max = machine->options_.watch_ring_bytes_max,
-                                  .on_first_watcher = machine->options_.on_first_watcher,
                                   .secret = machine->options_.key_cache_secret[0]};
   machine->hub_ = std::make_unique<kv::WatchHub>(hub, machine->store_->state().revision);
   return machine;

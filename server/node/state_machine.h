@@ -57,7 +57,6 @@ class StateMachine {
     size_t key_cache_bytes_max = size_t{128} << 20;
     std::array<uint64_t, 2> key_cache_secret = {};
     kv::SessionLimits sessions;
-    std::function<void()> on_first_watcher;  // see kv::WatchHub::Options
   };
   [[nodiscard]] static Result<std::unique_ptr<StateMachine>> Open(
       Options options, std::unique_ptr<kv::Engine> engine);

@@ -21,7 +21,6 @@ void StepQueue::AddRead(const raft::ReadId& id) {
   auto* last = waiting_.empty() ? nullptr : std::get_if<raft::ReadRequest>(&waiting_.back().event);
   if (last == nullptr) return Add(raft::ReadRequest{{id}});
   last->ids.push_back(id);
-  waiting_.back().now = raft::Instant(NowMs());
 }
 
 void StepQueue::ScheduleStep() {

@@ -102,7 +102,6 @@ void Write(const CoreMessage& from, peer::Frame* frame) {
   core->set_to(m.to.value());
   core->set_term(m.term.value());
   core->set_wall_ms(from.wall_ms);
-  core->set_is_unwatched(from.is_unwatched);
   core->set_version_max(from.version_max);
   for (const raft::Position& entry : from.voided) Write(entry, core->add_voided());
   std::visit([core](const auto& body) { Write(body, core); }, m.body);

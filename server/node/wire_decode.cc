@@ -151,7 +151,6 @@ std::optional<PeerMessage> Message(peer::CoreMessage* core) {
                                  .term = Term(core->term()),
                                  .body = std::move(*body)},
                      .wall_ms = core->wall_ms(),
-                     .is_unwatched = core->is_unwatched(),
                      .version_max = core->version_max(),
                      .voided = std::move(voided)};
 }

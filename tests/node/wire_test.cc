@@ -9,14 +9,13 @@ namespace keel::node {
 namespace {
 
 CoreMessage Core(raft::Body body) {
-  const bool is_unwatched = std::holds_alternative<raft::HeartbeatReply>(body);
+  const bool is_heartbeat_reply = std::holds_alternative<raft::HeartbeatReply>(body);
   return {.message = {.from = NodeId(UINT64_MAX),
                       .to = NodeId(2),
                       .term = Term(9),
                       .body = std::move(body)},
           .wall_ms = 1'700'000'000'123,
-          .is_unwatched = is_unwatched,
-          .version_max = is_unwatched ? 7U : 0U,
+          .version_max = is_heartbeat_reply ? 7U : 0U,
           .voided = {{Index(5), Term(2)}, {Index(UINT64_MAX), Term(9)}}};
 }
 
@@ -83,7 +82,6 @@ TEST(Wire, DecodesEveryKindOfMessage) {
       const auto& same = std::get<CoreMessage>(*back);
       EXPECT_EQ(raft::ToString(same.message), raft::ToString(core->message));
       EXPECT_EQ(same.wall_ms, core->wall_ms);
-      EXPECT_EQ(same.is_unwatched, core->is_unwatched);
       EXPECT_EQ(same.version_max, core->version_max);
       EXPECT_EQ(same.voided, core->voided);
     }

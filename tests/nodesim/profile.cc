@@ -38,13 +38,6 @@ node::NodeOptions PickOptions(Prng& prng) {
   options.watch_ring_bytes_max = prng.OneIn(2) ? prng.Between(1'000, 8'000) : 1u << 20;
   options.snapshot_chunk_bytes = prng.OneIn(2) ? 1u << 10 : 8u << 10;
   options.snapshot_chunks_in_flight_max = prng.Between(1, 4);
-  // With the usual limits, no follower would be spare: all have watchers, and writes are few.
-  if (options.raft.heartbeat_ms == 100) {
-    options.pacing = {.spare_delay_us_max = 150'000,
-                      .joined_bytes_max = options.raft.message_bytes_max,
-                      .watchers_max = SIZE_MAX,
-                      .window_commits = 2};
-  }
   return options;
 }
 

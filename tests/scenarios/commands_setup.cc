@@ -27,7 +27,6 @@ const std::vector<OptionName>& OptionNames() {
       {"unapplied-bytes-max", [](Options* o, uint64_t v) { o->unapplied_bytes_max = v; }},
       {"committed-batch-bytes-max",
        [](Options* o, uint64_t v) { o->committed_batch_bytes_max = v; }},
-      {"quick-round-ms", [](Options* o, uint64_t v) { o->quick_round_ms = v; }},
       {"cache-bytes-max", [](Options* o, uint64_t v) { o->cache_bytes_max = v; }},
       {"reads-pending-max", [](Options* o, uint64_t v) { o->reads_pending_max = v; }},
   };

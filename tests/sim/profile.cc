@@ -25,7 +25,6 @@ raft::Options PickOptions(Prng& prng) {
   options.committed_batch_bytes_max = prng.OneIn(3) ? prng.Between(600, 2'000) : 64u << 10;
   options.cache_bytes_max = prng.OneIn(2) ? prng.Between(0, 4'000) : 256u << 10;
   options.reads_pending_max = prng.OneIn(4) ? prng.Between(8, 64) : 4'096;
-  options.quick_round_ms = prng.OneIn(3) ? 0 : prng.Between(1, 50);
   return options;
 }
 

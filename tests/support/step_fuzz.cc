@@ -30,7 +30,6 @@ Options SmallOptions(ByteSource& source) {
   options.config_context_bytes_max = 16;
   options.snapshot_timeout_ms = 2'000;
   options.campaigns_at_start = source.Flag();
-  options.quick_round_ms = source.Below(4);
   return options;
 }
 

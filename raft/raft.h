@@ -27,7 +27,7 @@
 #include "raft/progress.h"
 #include "raft/quorum.h"
 #include "raft/read_rounds.h"
-#include "raft/tracer.h"
+#include "raft/trace_writer.h"
 
 namespace keel::raft {
 
@@ -224,7 +224,7 @@ class Raft {
   [[nodiscard]] bool IsFitToLead(const Progress& peer) const;
 
   const Options options_;
-  Tracer trace_;
+  TraceWriter trace_;
   Prng prng_;
   Instant now_;
   bool started_ = false;   // the first input has set the clock

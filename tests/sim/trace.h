@@ -12,7 +12,7 @@
 #include <string>
 #include <string_view>
 
-#include "raft/tracer.h"
+#include "raft/trace_writer.h"
 #include "tests/sim/event_queue.h"
 
 namespace keel::sim {

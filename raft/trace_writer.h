@@ -20,9 +20,9 @@ class TraceSink {
   virtual void WriteLine(NodeId who, std::string_view line) = 0;
 };
 
-class Tracer {
+class TraceWriter {
  public:
-  Tracer(NodeId who, TraceSink* sink) : who_(who), sink_(sink) {}
+  TraceWriter(NodeId who, TraceSink* sink) : who_(who), sink_(sink) {}
 
   // Formats the parts only if there is a sink.
   template <class... Parts>

@@ -11,7 +11,7 @@ void CorruptionMonitor::OnOwnHashes(std::vector<kv::ChainHash> hashes) {
   const ChainHashes message{std::move(hashes)};
   const NodeId self = options_.core->id();
   for (const raft::Member& member : options_.core->config().members()) {
-    if (member.id != self) options_.transport->Send(member.id, Lane::kBulk, message);
+    if (member.id != self) options_.transport->Send(member.id, Traffic::kBulk, message);
   }
   OnHashes(self, message);
 }

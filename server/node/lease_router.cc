@@ -23,7 +23,7 @@ void LeaseRouter::Add(const LeaseRequestTracker::LeaseQuery& query, LeaseQueryDo
 
 void LeaseRouter::SendToLeader(NodeId leader, const LeaseRequest& request) {
   if (leader == self_) return OnRequest(self_, request);
-  transport_->Send(leader, LaneOf(request), request);
+  transport_->Send(leader, TrafficOf(request), request);
 }
 
 // The reply always comes later, because the tracker must not be called while it sends.
@@ -31,7 +31,7 @@ void LeaseRouter::OnRequest(NodeId from, const LeaseRequest& request) {
   const auto done = [this, from, request](const LeaseQueryResult& result) {
     const LeaseReply reply{.boot = request.boot, .sequence = request.sequence, .result = result};
     if (from == self_) return requests_.OnReply(self_, reply);
-    transport_->Send(from, LaneOf(reply), reply);
+    transport_->Send(from, TrafficOf(reply), reply);
   };
   if (!is_leader_) return node_->Post([done] { done(LeaseQueryResult{}); });
   if (request.renews) return manager_.Renew(request.lease, done);

@@ -89,7 +89,7 @@ void MembershipManager::Change(MemberChange change, ProposalDone done) {
   const uint64_t number = next_change_++;
   forwarded_[number] = {.leader = leader, .done = std::move(done)};
   options_.transport->Send(
-      leader, Lane::kBulk,
+      leader, Traffic::kBulk,
       MemberChangeRequest{.boot = options_.boot,
                           .sequence = number,
                           .ops = std::move(change.ops),
@@ -165,7 +165,7 @@ void MembershipManager::OnRequest(NodeId from, const MemberChangeRequest& reques
           refused ? MemberChangeReply::Outcome::kRefused : MemberChangeReply::Outcome::kSuperseded;
       reply.refusal = dropped->config;
     }
-    options_.transport->Send(from, Lane::kBulk, reply);
+    options_.transport->Send(from, Traffic::kBulk, reply);
   };
   const std::optional<Membership> members = Membership::Decode(request.members);
   if (!accepts_ || !IsLeader() || !members.has_value()) {

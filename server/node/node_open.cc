@@ -192,7 +192,7 @@ SnapshotSender::Options Node::SenderOptions() {
           .give_up_ms = options_.snapshot_give_up_ms,
           .send =
               [this](NodeId to, SnapshotChunk chunk) {
-                environment_.transport->Send(to, Lane::kBulk, std::move(chunk));
+                environment_.transport->Send(to, Traffic::kBulk, std::move(chunk));
               },
           .on_arrived =
               [this](NodeId peer, const raft::SnapshotMeta& meta) {
@@ -203,7 +203,7 @@ SnapshotSender::Options Node::SenderOptions() {
 
 SnapshotInstallation::Options Node::InstallationOptions() {
   const auto answer = [this](NodeId to, const SnapshotAck& ack) {
-    environment_.transport->Send(to, Lane::kBulk, ack);
+    environment_.transport->Send(to, Traffic::kBulk, ack);
   };
   const auto on_state_replaced = [this](const std::string& config_entry, Index last) {
     members_.Update(config_entry, last);

@@ -14,8 +14,8 @@ void Outbox::Send(raft::Message message) {
   }
   if (CarriesVoided(core.message)) core.voided = options_.voided->list();
   PeerMessage wrapped = std::move(core);
-  const Lane lane = LaneOf(wrapped);
-  options_.transport->Send(to, lane, std::move(wrapped));
+  const Traffic traffic = TrafficOf(wrapped);
+  options_.transport->Send(to, traffic, std::move(wrapped));
 }
 
 void Outbox::SendAfter(raft::PersistId write, std::vector<raft::Message> messages) {

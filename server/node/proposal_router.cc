@@ -33,7 +33,7 @@ std::optional<raft::Propose> ProposalRouter::Submit(uint64_t now_ms) {
   while (!core.leader().IsNone() && pending_.HasHeld()) {
     Forward forward = TakeWaiting(core.leader(), options_.forward_bytes_max, now_ms);
     if (forward.items.empty()) break;
-    options_.transport->Send(core.leader(), Lane::kBulk, std::move(forward));
+    options_.transport->Send(core.leader(), Traffic::kBulk, std::move(forward));
   }
   return std::nullopt;
 }
@@ -86,7 +86,7 @@ void ProposalRouter::RefuseForward(NodeId from, const Forward& forward) {
     reply.items.push_back(
         {.sequence = item.sequence, .refusal = raft::ProposalRefusal::kNotLeader});
   }
-  options_.transport->Send(from, Lane::kBulk, std::move(reply));
+  options_.transport->Send(from, Traffic::kBulk, std::move(reply));
 }
 
 void ProposalRouter::OnStep() {
@@ -118,7 +118,7 @@ void ProposalRouter::OnResult(const raft::ProposalResult& result, uint64_t now_m
 
 void ProposalRouter::Reply(NodeId to, ForwardReply reply, uint64_t now_ms) {
   if (to == options_.core->id()) return OnReply(reply, now_ms);
-  options_.transport->Send(to, Lane::kBulk, std::move(reply));
+  options_.transport->Send(to, Traffic::kBulk, std::move(reply));
 }
 
 void ProposalRouter::OnReply(const ForwardReply& reply, uint64_t now_ms) {

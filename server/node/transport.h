@@ -1,9 +1,9 @@
 // Interface to the other members: it sends messages, and reports received messages and broken
 // connections.
 //
-// Send() never blocks or fails; messages that cannot be delivered are lost. Messages on one lane to
-// one peer arrive in order and at most once. The urgent lane (votes, heartbeats, reads) never waits
-// for the bulk lane (entries, forwards, snapshots). If messages are lost after Send() has accepted
+// Send() never blocks or fails; messages that cannot be delivered are lost. Messages on one link to
+// one peer arrive in order and at most once. The urgent link (votes, heartbeats, reads) never waits
+// for the bulk link (entries, forwards, snapshots). If messages are lost after Send() has accepted
 // them, because of a broken connection or a full queue, the sender's sink gets OnPeerLost(). The
 // implementation verifies that a peer is the member that it claims to be and belongs to the same
 // cluster, before it passes anything to the sink.
@@ -17,16 +17,17 @@
 
 namespace keel::node {
 
-enum class Lane : uint8_t { kUrgent, kBulk };
+// A member has one link to each peer for each kind of traffic.
+enum class Traffic : uint8_t { kUrgent, kBulk };
 
-[[nodiscard]] inline Lane LaneOf(const PeerMessage& message) {
+[[nodiscard]] inline Traffic TrafficOf(const PeerMessage& message) {
   // These messages are small, and a lease may expire while they wait.
   if (std::holds_alternative<LeaseRequest>(message) ||
       std::holds_alternative<LeaseReply>(message)) {
-    return Lane::kUrgent;
+    return Traffic::kUrgent;
   }
   const auto* core = std::get_if<CoreMessage>(&message);
-  return core != nullptr && raft::IsUrgent(core->message) ? Lane::kUrgent : Lane::kBulk;
+  return core != nullptr && raft::IsUrgent(core->message) ? Traffic::kUrgent : Traffic::kBulk;
 }
 
 class TransportSink {
@@ -52,7 +53,7 @@ class Transport {
   Transport& operator=(const Transport&) = delete;
   virtual ~Transport() = default;
 
-  virtual void Send(NodeId to, Lane lane, PeerMessage message) = 0;
+  virtual void Send(NodeId to, Traffic traffic, PeerMessage message) = 0;
 };
 
 }  // namespace keel::node

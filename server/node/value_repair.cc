@@ -21,7 +21,7 @@ void ValueRepair::RequestDamaged(const raft::Config& config) {
   }
   if (options_.on_damaged) options_.on_damaged(request.names);
   for (const raft::Member& member : config.members()) {
-    if (member.id != options_.self) options_.transport->Send(member.id, Lane::kBulk, request);
+    if (member.id != options_.self) options_.transport->Send(member.id, Traffic::kBulk, request);
   }
 }
 
@@ -33,7 +33,7 @@ void ValueRepair::OnRequest(NodeId from, ValueRequest request) {
       if (!found.ok() || !found->has_value()) continue;
       ValueReply reply{.name = std::move(name), .value = Payload::Of(std::move((*found)->value))};
       options_.roles.node->Post([this, from, reply = std::move(reply)] {
-        if (!is_stopped_) options_.transport->Send(from, Lane::kBulk, reply);
+        if (!is_stopped_) options_.transport->Send(from, Traffic::kBulk, reply);
       });
     }
   });

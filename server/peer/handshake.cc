@@ -19,7 +19,7 @@ std::string EncodeHello(const Hello& hello) {
   message.set_cluster_id(hello.cluster_id);
   message.set_from(hello.from.value());
   message.set_to(hello.to.value());
-  message.set_lane(static_cast<uint32_t>(hello.lane));
+  message.set_traffic(static_cast<uint32_t>(hello.traffic));
   message.set_boot(hello.boot.value());
   message.set_commit(hello.commit.value());
   for (const std::string& url : hello.peer_urls) message.add_peer_urls(url);
@@ -32,14 +32,14 @@ std::optional<Hello> DecodeHello(std::string_view bytes) {
       !message.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) {
     return std::nullopt;
   }
-  const bool is_lane = message.lane() <= static_cast<uint32_t>(node::Lane::kBulk);
-  if (!is_lane || message.from() == 0) return std::nullopt;
+  const bool is_traffic = message.traffic() <= static_cast<uint32_t>(node::Traffic::kBulk);
+  if (!is_traffic || message.from() == 0) return std::nullopt;
   Hello hello{.version_min = message.version_min(),
               .version_max = message.version_max(),
               .cluster_id = message.cluster_id(),
               .from = NodeId(message.from()),
               .to = NodeId(message.to()),
-              .lane = static_cast<node::Lane>(message.lane()),
+              .traffic = static_cast<node::Traffic>(message.traffic()),
               .boot = raft::BootId(message.boot()),
               .commit = Index(message.commit())};
   hello.peer_urls.assign(message.peer_urls().begin(), message.peer_urls().end());

@@ -1,9 +1,9 @@
 // The greeting on a connection between members, and the check of the peer.
 //
-// The dialer sends its id, the id of the member that it wants to reach, the cluster and the lane.
-// The other side accepts it or returns the reason for a refusal. The node gets no message of a
-// connection before that. The structs are plain values. HandshakeChecker does no I/O and belongs to
-// the transport's executor.
+// The dialer sends its id, the id of the member that it wants to reach, the cluster and the kind of
+// traffic. The other side accepts it or returns the reason for a refusal. The node gets no message
+// of a connection before that. The structs are plain values. HandshakeChecker does no I/O and
+// belongs to the transport's executor.
 #pragma once
 
 #include <map>
@@ -27,7 +27,7 @@ struct Hello {
   uint64_t cluster_id = 0;
   NodeId from;
   NodeId to;
-  node::Lane lane = node::Lane::kUrgent;
+  node::Traffic traffic = node::Traffic::kUrgent;
   raft::BootId boot;                   // the start number of the dialer's process
   Index commit;                        // the last entry that the dialer knows to be committed
   std::vector<std::string> peer_urls;  // the URLs at which the dialer itself can be reached

@@ -6,16 +6,18 @@ namespace keel::peers {
 
 namespace {
 
-std::string_view NameOf(node::Lane lane) { return lane == node::Lane::kUrgent ? "urgent" : "bulk"; }
+std::string_view NameOf(node::Traffic traffic) {
+  return traffic == node::Traffic::kUrgent ? "urgent" : "bulk";
+}
 
 }  // namespace
 
-LogEvent LinkEvent(std::string_view name, NodeId peer, node::Lane lane) {
-  return LogEvent(name).Id("peer", peer).Word("lane", NameOf(lane));
+LogEvent LinkEvent(std::string_view name, NodeId peer, node::Traffic traffic) {
+  return LogEvent(name).Id("peer", peer).Word("traffic", NameOf(traffic));
 }
 
-void LogTimeout(NodeId peer, node::Lane lane, std::string_view direction) {
-  KEEL_LOG(kWarning, LinkEvent("peer_timeout", peer, lane))
+void LogTimeout(NodeId peer, node::Traffic traffic, std::string_view direction) {
+  KEEL_LOG(kWarning, LinkEvent("peer_timeout", peer, traffic))
       .Word("direction", direction)
       .Text("reason", "the peer is silent: check that it runs, and the network");
 }
@@ -24,7 +26,7 @@ void LogRefusal(const Hello& hello, std::string_view address, const HelloReply& 
   KEEL_LOG(kWarning, "peer_refused")
       .Id("peer", hello.from)
       .Word("address", address)
-      .Word("lane", NameOf(hello.lane))
+      .Word("traffic", NameOf(hello.traffic))
       .Word("refusal", ToString(reply.refusal))
       .Text("reason", reply.reason);
 }

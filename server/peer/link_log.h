@@ -11,10 +11,10 @@
 namespace keel::peers {
 
 // Returns an event whose fields name the connection.
-[[nodiscard]] LogEvent LinkEvent(std::string_view name, NodeId peer, node::Lane lane);
+[[nodiscard]] LogEvent LinkEvent(std::string_view name, NodeId peer, node::Traffic traffic);
 
 // `direction` is "incoming" or "outgoing".
-void LogTimeout(NodeId peer, node::Lane lane, std::string_view direction);
+void LogTimeout(NodeId peer, node::Traffic traffic, std::string_view direction);
 
 // Logs that this member has refused the greeting of the peer at `address`.
 void LogRefusal(const Hello& hello, std::string_view address, const HelloReply& reply);

@@ -27,13 +27,13 @@ LinkOptions LinkOptions::ForElectionTimeout(uint64_t election_timeout_ms) {
   return options;
 }
 
-PeerLink::PeerLink(node::Lane lane, uint64_t seed, Environment environment)
+PeerLink::PeerLink(node::Traffic traffic, uint64_t seed, Environment environment)
     : environment_(std::move(environment)),
       executor_(environment_.dialing.executor),
       options_(*environment_.options),
       prng_(seed),
-      queue_(lane == node::Lane::kUrgent ? options_.urgent_queue_bytes_max
-                                         : options_.bulk_queue_bytes_max) {}
+      queue_(traffic == node::Traffic::kUrgent ? options_.urgent_queue_bytes_max
+                                               : options_.bulk_queue_bytes_max) {}
 
 PeerLink::~PeerLink() {
   executor_->Cancel(timer_);

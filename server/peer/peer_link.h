@@ -1,4 +1,4 @@
-// One lane to one peer: connects, greets, sends messages, and reconnects after a failure.
+// One link to one peer: connects, greets, sends messages, and reconnects after a failure.
 //
 // If a connection has lasted for some time, the link reconnects at once when it breaks; if the
 // peer's process has died, the refused connection shows it. After that it waits with exponential
@@ -66,7 +66,7 @@ class PeerLink {
     std::function<void(const HelloReply&)> on_rejected;
     std::function<void(uint64_t round_trip_us)> on_pong;
   };
-  PeerLink(node::Lane lane, uint64_t seed, Environment environment);
+  PeerLink(node::Traffic traffic, uint64_t seed, Environment environment);
   ~PeerLink();
   PeerLink(const PeerLink&) = delete;
   PeerLink& operator=(const PeerLink&) = delete;

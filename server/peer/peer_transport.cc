@@ -152,9 +152,9 @@ PeerTransport::Peer* PeerTransport::AddPeer(NodeId id) {
   peer = std::make_unique<Peer>();
   peer->id = id;
   peer->counts.peer = id;
-  for (const node::Lane lane : {node::Lane::kUrgent, node::Lane::kBulk}) {
-    auto& link = lane == node::Lane::kUrgent ? peer->urgent : peer->bulk;
-    link = std::make_unique<PeerLink>(lane, prng_.Next(), EnvironmentFor(peer.get(), lane));
+  for (const node::Traffic traffic : {node::Traffic::kUrgent, node::Traffic::kBulk}) {
+    auto& link = traffic == node::Traffic::kUrgent ? peer->urgent : peer->bulk;
+    link = std::make_unique<PeerLink>(traffic, prng_.Next(), EnvironmentFor(peer.get(), traffic));
   }
   return peer.get();
 }
@@ -166,33 +166,33 @@ net::Dialer::Environment PeerTransport::DialingEnvironment() {
           .tls = tls_client_.get()};
 }
 
-PeerLink::Environment PeerTransport::EnvironmentFor(Peer* peer, node::Lane lane) {
-  const bool is_urgent = lane == node::Lane::kUrgent;
+PeerLink::Environment PeerTransport::EnvironmentFor(Peer* peer, node::Traffic traffic) {
+  const bool is_urgent = traffic == node::Traffic::kUrgent;
   return {
       .dialing = DialingEnvironment(),
       .clock = environment_.clock,
       .receive_buffer = receive_buffer_,
       .options = &options_.link,
-      .hello = [this, peer, lane] { return HelloTo(peer->id, lane); },
+      .hello = [this, peer, traffic] { return HelloTo(peer->id, traffic); },
       .is_peer_connected = [this, peer] { return CountConnectionsFrom(peer->id) > 0; },
       .on_open =
-          [peer, lane] {
+          [peer, traffic] {
             peer->is_reported_dead = false;
             peer->last_refusal = Refusal::kNone;
             peer->last_failure.clear();
-            KEEL_LOG(kInfo, LinkEvent("peer_open", peer->id, lane));
+            KEEL_LOG(kInfo, LinkEvent("peer_open", peer->id, traffic));
           },
-      .on_timeout = [peer, lane] { LogTimeout(peer->id, lane, "outgoing"); },
+      .on_timeout = [peer, traffic] { LogTimeout(peer->id, traffic, "outgoing"); },
       .on_lost =
-          [this, peer, lane](const Status& why) {
-            KEEL_LOG(kDebug, LinkEvent("peer_closed", peer->id, lane))
+          [this, peer, traffic](const Status& why) {
+            KEEL_LOG(kDebug, LinkEvent("peer_closed", peer->id, traffic))
                 .Text("reason", why.ToString());
             NoteLost(peer);
           },
       .on_port_closed = [this, peer] { ReportIfDead(peer->id); },
       .on_cannot_connect = [this, peer](const Status& why) { OnCannotConnect(peer, why); },
-      .on_rejected = [this, peer,
-                      lane](const HelloReply& hello_reply) { OnRejected(peer, lane, hello_reply); },
+      .on_rejected = [this, peer, traffic](
+                         const HelloReply& hello_reply) { OnRejected(peer, traffic, hello_reply); },
       .on_pong =
           [peer, is_urgent](uint64_t round_trip_us) {
             if (!is_urgent) return;
@@ -218,13 +218,13 @@ void PeerTransport::SetAddresses(Peer* peer, const std::vector<std::string>& url
   peer->bulk->SetAddresses(std::move(addresses));
 }
 
-Hello PeerTransport::HelloTo(NodeId peer, node::Lane lane) const {
+Hello PeerTransport::HelloTo(NodeId peer, node::Traffic traffic) const {
   const HandshakeChecker::Self& self = handshake_checker_.self();
   return {.version_max = self.version_max,
           .cluster_id = self.cluster_id,
           .from = self.member,
           .to = peer,
-          .lane = lane,
+          .traffic = traffic,
           .boot = self.boot,
           .commit = environment_.commit(),
           .peer_urls = options_.peer_urls};
@@ -232,14 +232,14 @@ Hello PeerTransport::HelloTo(NodeId peer, node::Lane lane) const {
 
 // ---- sending, and reports of lost messages ----
 
-void PeerTransport::Send(NodeId to, node::Lane lane, node::PeerMessage message) {
+void PeerTransport::Send(NodeId to, node::Traffic traffic, node::PeerMessage message) {
   KEEL_CHECK(executor_->IsCurrent()) << "PeerTransport::Send() must be called on the node role";
   if (sink_ == nullptr) return;
   const auto found = peers_.find(to);
   // This member does not know the receiver yet, or no longer. The core will send the message again.
   if (found == peers_.end()) return;
   Peer* const peer = found->second.get();
-  PeerLink* const link = (lane == node::Lane::kUrgent ? peer->urgent : peer->bulk).get();
+  PeerLink* const link = (traffic == node::Traffic::kUrgent ? peer->urgent : peer->bulk).get();
   // Do not encode a message that would be lost.
   if (!link->CanSend()) return NoteLost(peer);
   WireFrame frame =
@@ -276,7 +276,7 @@ void PeerTransport::ReportIfDead(NodeId id) {
   const auto found = peers_.find(id);
   if (found == peers_.end()) return;
   Peer* const peer = found->second.get();
-  // A dead process refuses both lanes, so it is enough to ask one of them.
+  // A dead process refuses both links, so it is enough to ask one of them.
   if (peer->is_reported_dead || !peer->urgent->IsPortClosed()) return;
   if (CountConnectionsFrom(id) > 0 && !KEEL_MUTANT(kRefusalMeansDeath82)) {
     return OnCannotConnect(peer, Unavailable("the peer still has a connection to this member, but "
@@ -294,10 +294,10 @@ void PeerTransport::OnCannotConnect(Peer* peer, const Status& why) {
   KEEL_LOG(kWarning, "peer_cannot_connect").Id("peer", peer->id).Text("reason", why.message());
 }
 
-void PeerTransport::OnRejected(Peer* peer, node::Lane lane, const HelloReply& hello_reply) {
+void PeerTransport::OnRejected(Peer* peer, node::Traffic traffic, const HelloReply& hello_reply) {
   if (std::exchange(peer->last_refusal, hello_reply.refusal) == hello_reply.refusal) return;
   if (hello_reply.refusal == Refusal::kNotReady) return;
-  KEEL_LOG(kWarning, LinkEvent("peer_refused_connection", peer->id, lane))
+  KEEL_LOG(kWarning, LinkEvent("peer_refused_connection", peer->id, traffic))
       .Word("refusal", ToString(hello_reply.refusal))
       .Text("reason", hello_reply.reason);
   if (hello_reply.refusal == Refusal::kRemovedMember && environment_.on_removed) {
@@ -323,11 +323,11 @@ std::vector<PeerCounts> PeerTransport::counts() const {
 }
 
 size_t PeerTransport::CountConnectionsFrom(NodeId peer) const {
-  const auto lanes = std::ranges::count_if(incoming_, [peer](const auto& entry) {
+  const auto links = std::ranges::count_if(incoming_, [peer](const auto& entry) {
     const AcceptSession* const session = entry.second.session;
     return session != nullptr && session->hello().has_value() && session->hello()->from == peer;
   });
-  return static_cast<size_t>(lanes);
+  return static_cast<size_t>(links);
 }
 
 // ---- coming in ----
@@ -387,7 +387,7 @@ HelloReply PeerTransport::CheckHello(uint64_t number, const Hello& hello) {
     return {.refusal = Refusal::kUnknownMember,
             .reason = "too many unknown members have connected"};
   }
-  KEEL_LOG(kDebug, LinkEvent("peer_connected", hello.from, hello.lane));
+  KEEL_LOG(kDebug, LinkEvent("peer_connected", hello.from, hello.traffic));
   ReplaceConnectionOf(hello, number);
   Peer* const peer = AddPeer(hello.from);
   if (!peer->is_member) SetAddresses(peer, hello.peer_urls);
@@ -425,7 +425,8 @@ void PeerTransport::ReplaceConnectionOf(const Hello& hello, uint64_t number) {
   for (const auto& [other, incoming] : incoming_) {
     if (other == number || incoming.session == nullptr) continue;
     const std::optional<Hello>& known = incoming.session->hello();
-    if (!known.has_value() || known->from != hello.from || known->lane != hello.lane) continue;
+    if (!known.has_value() || known->from != hello.from || known->traffic != hello.traffic)
+      continue;
     incoming.connection->ReadAvailable();
     incoming.connection->Close(Aborted("the same peer has opened a new connection"));
   }
@@ -449,8 +450,8 @@ void PeerTransport::OnIncomingClosed(uint64_t number, const Status& why) {
   const std::optional<Hello>& hello = session->hello();
   const NodeId from = hello.has_value() ? hello->from : NodeId();
   if (hello.has_value()) {
-    if (session->has_timed_out()) LogTimeout(from, hello->lane, "incoming");
-    KEEL_LOG(kDebug, LinkEvent("peer_disconnected", from, hello->lane))
+    if (session->has_timed_out()) LogTimeout(from, hello->traffic, "incoming");
+    KEEL_LOG(kDebug, LinkEvent("peer_disconnected", from, hello->traffic))
         .Text("reason", why.ToString());
   }
   // The connection is still running its callback, so destroy it in a later task. By then, a

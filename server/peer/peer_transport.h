@@ -1,11 +1,11 @@
 // The transport between the members of a cluster: implements server/node/transport.h with TCP.
 //
-// Each member opens two connections to every other member, one for the urgent lane and one for the
-// bulk lane, and sends only on the connections that it opened. So two members have four
-// connections, no lane waits for another, and each member notices when the other's process dies. An
+// Each member opens two connections to every other member, one for the urgent link and one for the
+// bulk link, and sends only on the connections that it opened. So two members have four
+// connections, no link waits for another, and each member notices when the other's process dies. An
 // incoming connection must identify itself (server/peer/handshake.h). A new connection of the same
-// member and lane replaces the old one. Before the cluster runs, and for members that join it, the
-// same port also answers identity probes (server/node/bootstrap.h).
+// member and kind of traffic replaces the old one. Before the cluster runs, and for members that
+// join it, the same port also answers identity probes (server/node/bootstrap.h).
 //
 // The transport reports lost messages to the node at most once every `loss_gap_us` per peer; losses
 // in between are reported at the end of that time. A peer's process counts as dead when its port
@@ -89,7 +89,7 @@ class PeerTransport final : public node::Transport, public node::MemberProber {
   void Leave();
 
   // ---- node::Transport ----
-  void Send(NodeId to, node::Lane lane, node::PeerMessage message) override;
+  void Send(NodeId to, node::Traffic traffic, node::PeerMessage message) override;
 
   // ---- node::MemberProber ----
   void Probe(const node::MemberInfo& peer,
@@ -110,19 +110,19 @@ class PeerTransport final : public node::Transport, public node::MemberProber {
   };
 
   PeerTransport(TransportOptions options, Environment environment);
-  [[nodiscard]] PeerLink::Environment EnvironmentFor(Peer* peer, node::Lane lane);
+  [[nodiscard]] PeerLink::Environment EnvironmentFor(Peer* peer, node::Traffic traffic);
   void CloseIncoming(NodeId from);
   [[nodiscard]] size_t CountConnectionsFrom(NodeId peer) const;
   [[nodiscard]] net::Dialer::Environment DialingEnvironment();
   Peer* AddPeer(NodeId id);
   void SetAddresses(Peer* peer, const std::vector<std::string>& urls);
-  [[nodiscard]] Hello HelloTo(NodeId peer, node::Lane lane) const;
+  [[nodiscard]] Hello HelloTo(NodeId peer, node::Traffic traffic) const;
 
   void NoteLost(Peer* peer);
   void ReportLost(NodeId id);
   void ReportIfDead(NodeId id);
   void OnCannotConnect(Peer* peer, const Status& why);
-  void OnRejected(Peer* peer, node::Lane lane, const HelloReply& hello_reply);
+  void OnRejected(Peer* peer, node::Traffic traffic, const HelloReply& hello_reply);
 
   void OnAccept(std::unique_ptr<net::ByteStream> stream);
   [[nodiscard]] HelloReply CheckHello(uint64_t number, const Hello& hello);

@@ -1,4 +1,4 @@
-// The frames that wait to be sent to one peer on one lane, in order and with a limit in bytes.
+// The frames that wait to be sent to one peer on one link, in order and with a limit in bytes.
 //
 // If the queue is full, it refuses new frames instead of dropping old ones, so that no frame is
 // missing between two that are sent. The class belongs to a link and runs on its executor.

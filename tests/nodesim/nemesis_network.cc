@@ -119,7 +119,7 @@ bool Nemesis::StartHeldLane() {
   MemberSlot* const other = PickUp();
   if (one == other) return false;
   node_test::Network& network = simulation_->cluster().network();
-  const node::Lane lane = prng_.OneIn(2) ? node::Lane::kUrgent : node::Lane::kBulk;
+  const node::Traffic lane = prng_.OneIn(2) ? node::Traffic::kUrgent : node::Traffic::kBulk;
   const NodeId from = one->member->id();
   const NodeId to = other->member->id();
   network.Hold(from, to, lane);
@@ -144,7 +144,7 @@ void Nemesis::FollowPlan(std::vector<sim::LaneStep> steps) {
   const sim::LaneStep step = steps.front();
   steps.erase(steps.begin());
   node_test::Network& network = simulation_->cluster().network();
-  const node::Lane lane = step.is_urgent ? node::Lane::kUrgent : node::Lane::kBulk;
+  const node::Traffic lane = step.is_urgent ? node::Traffic::kUrgent : node::Traffic::kBulk;
   if (step.kind == sim::LaneStep::Kind::kHold) {
     network.Hold(step.from, step.to, lane);
   } else if (step.kind == sim::LaneStep::Kind::kRelease) {

@@ -80,7 +80,7 @@ TEST(Greeting, DecodesWhatItEncodes) {
   const Hello hello{.cluster_id = 77,
                     .from = kSelf,
                     .to = kOther,
-                    .lane = node::Lane::kBulk,
+                    .traffic = node::Traffic::kBulk,
                     .boot = raft::BootId(12),
                     .commit = Index(9),
                     .peer_urls = {"http://127.0.0.1:2380", "http://[::1]:2380"}};

@@ -134,7 +134,7 @@ TEST_F(PeerTlsTest, MembersReachEachOther) {
   ASSERT_TRUE(UntilOpen(/*has_tls=*/true));
   executor_.Post([&] {
     members_[kFirst].transport->Send(
-        kSecond, node::Lane::kUrgent,
+        kSecond, node::Traffic::kUrgent,
         node::CoreMessage{
             {.from = kFirst, .to = kSecond, .term = Term(1), .body = raft::HeartbeatRequest{}}});
   });
@@ -146,7 +146,7 @@ TEST_F(PeerTlsTest, AMemberWithTheCertificateOfAnotherHostIsRefused) {
   Issue(kSecond, {"10.0.0.1"});
   for (const NodeId id : {kFirst, kSecond}) ASSERT_NO_FATAL_FAILURE(Start(id, Tls::kOn));
   for (const NodeId id : {kFirst, kSecond}) Join(id);
-  // The first member refuses both lanes of the second one.
+  // The first member refuses both links of the second one.
   ASSERT_TRUE(Until([&] { return members_[kFirst].transport->refused_count() >= 2; }));
   EXPECT_FALSE(members_[kFirst].transport->counts()[0].is_open);
 }
@@ -160,10 +160,10 @@ TEST_F(PeerTlsTest, APeerThatIsNoMemberMayLeadButMayAskForNothing) {
   Join(kNewcomer);
   executor_.Post([&] {
     PeerTransport& stranger = *members_[kNewcomer].transport;
-    stranger.Send(kFirst, node::Lane::kBulk, node::Forward{});
-    stranger.Send(kFirst, node::Lane::kBulk, node::MemberChangeRequest{});
-    stranger.Send(kFirst, node::Lane::kBulk, node::ValueRequest{});
-    stranger.Send(kFirst, node::Lane::kBulk, node::SnapshotChunk{.transfer = 1});
+    stranger.Send(kFirst, node::Traffic::kBulk, node::Forward{});
+    stranger.Send(kFirst, node::Traffic::kBulk, node::MemberChangeRequest{});
+    stranger.Send(kFirst, node::Traffic::kBulk, node::ValueRequest{});
+    stranger.Send(kFirst, node::Traffic::kBulk, node::SnapshotChunk{.transfer = 1});
   });
   ASSERT_TRUE(Until([&] { return members_[kFirst].sink.has_chunk; }));
   EXPECT_EQ(members_[kFirst].sink.received, 1u);
@@ -193,7 +193,7 @@ TEST_F(PeerTlsTest, NoMessageIsLostWhenThePeerUrlsChange) {
   const auto send = [&](size_t count) {
     for (size_t i = 0; i < count; ++i) {
       members_[kFirst].transport->Send(
-          kSecond, node::Lane::kBulk,
+          kSecond, node::Traffic::kBulk,
           node::SnapshotChunk{
               .transfer = 1, .number = i, .bytes = Payload::Of(std::string(50'000, 'x'))});
     }

@@ -29,7 +29,7 @@ node::PeerMessage Chunk(uint64_t number, size_t bytes) {
 
 struct Member final : node::TransportSink {
   void OnPeerMessage(NodeId from, node::PeerMessage message) override {
-    order.push_back(node::LaneOf(message));
+    order.push_back(node::TrafficOf(message));
     received.emplace_back(from, std::move(message));
   }
   void OnPeerLost(const Loss& loss) override { losses.push_back(loss); }
@@ -39,7 +39,7 @@ struct Member final : node::TransportSink {
   }
 
   std::deque<std::pair<NodeId, node::PeerMessage>> received;
-  std::vector<node::Lane> order;
+  std::vector<node::Traffic> order;
   std::vector<Loss> losses;
   std::string description;
   std::unique_ptr<PeerTransport> transport;
@@ -94,8 +94,8 @@ class TransportTest : public testing::Test {
   }
   void Send(NodeId from, NodeId to, node::PeerMessage message) {
     InTask([&] {
-      const node::Lane lane = node::LaneOf(message);
-      members_[from].transport->Send(to, lane, std::move(message));
+      const node::Traffic traffic = node::TrafficOf(message);
+      members_[from].transport->Send(to, traffic, std::move(message));
     });
   }
   // Tells `at` that B was removed from the cluster.
@@ -152,7 +152,7 @@ constexpr NodeId kA(1);
 constexpr NodeId kB(2);
 constexpr NodeId kC(3);
 
-TEST_F(TransportTest, DeliversMessagesInOrderOnEachLane) {
+TEST_F(TransportTest, DeliversMessagesInOrderOnEachLink) {
   StartCluster(2);
   for (uint64_t i = 0; i < 100; ++i) {
     Send(kA, kB, Heartbeat(kA, kB, i));
@@ -192,29 +192,29 @@ TEST_F(TransportTest, APeerWithoutConnectionsToThisMemberIsNotOpen) {
   EXPECT_TRUE(UntilOpen(kA, kB));
 }
 
-TEST_F(TransportTest, TheUrgentLaneOvertakesAFullBulkLane) {
+TEST_F(TransportTest, TheUrgentLinkOvertakesAFullBulkLink) {
   StartCluster(2);
   ASSERT_TRUE(UntilOpen(kA, kB));
   InTask([&] {
     for (uint64_t i = 0; i < 60; ++i) {
-      members_[kA].transport->Send(kB, node::Lane::kBulk, Chunk(i, size_t{1} << 20));
+      members_[kA].transport->Send(kB, node::Traffic::kBulk, Chunk(i, size_t{1} << 20));
     }
-    members_[kA].transport->Send(kB, node::Lane::kUrgent, Heartbeat(kA, kB, 1));
+    members_[kA].transport->Send(kB, node::Traffic::kUrgent, Heartbeat(kA, kB, 1));
   });
   ASSERT_TRUE(Until([&] { return members_[kB].received.size() == 61; }));
   const auto& order = members_[kB].order;
-  const auto urgent = std::find(order.begin(), order.end(), node::Lane::kUrgent) - order.begin();
+  const auto urgent = std::find(order.begin(), order.end(), node::Traffic::kUrgent) - order.begin();
   EXPECT_LT(urgent, 20)
       << "the heartbeat arrived after too many of the megabytes that were sent before it";
 }
 
-TEST_F(TransportTest, ReportsMessagesThatAFullLaneDrops) {
+TEST_F(TransportTest, ReportsMessagesThatAFullLinkDrops) {
   options_.link.bulk_queue_bytes_max = size_t{4} << 20;
   StartCluster(2);
   ASSERT_TRUE(UntilOpen(kA, kB));
   InTask([&] {
     for (uint64_t i = 0; i < 50; ++i) {
-      members_[kA].transport->Send(kB, node::Lane::kBulk, Chunk(i, size_t{1} << 20));
+      members_[kA].transport->Send(kB, node::Traffic::kBulk, Chunk(i, size_t{1} << 20));
     }
     EXPECT_LE(members_[kA].transport->counts()[0].queued_bytes, size_t{4} << 20);
   });
@@ -362,7 +362,7 @@ TEST_F(TransportTest, AListenerThatClosesConnectionsCausesFewAttempts) {
   members_[kB].port = (*listener)->address().port;
   Join(kA);
   RunFor(2'000'000);
-  // B has two lanes. The pause between attempts doubles from 20 ms to one second, so each lane
+  // B has two links. The pause between attempts doubles from 20 ms to one second, so each link
   // makes about eight attempts.
   EXPECT_GE(accepted, 8u);
   EXPECT_LE(accepted, 40u);

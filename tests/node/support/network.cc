@@ -61,11 +61,11 @@ void Network::Tap(const node::PeerMessage& message) const {
   if (tap_ && core != nullptr) tap_(core->message);
 }
 
-void Network::Send(NodeId from, NodeId to, node::Lane lane, node::PeerMessage message) {
+void Network::Send(NodeId from, NodeId to, node::Traffic lane, node::PeerMessage message) {
   Tap(message);
   if (IsCutOneWay(from, to)) return ReportLost(from, to, false);
   if (!sinks_.contains(to)) return ReportLost(from, to, true);
-  if (lane == node::Lane::kBulk && cut_bulk_.contains({from, to})) return;
+  if (lane == node::Traffic::kBulk && cut_bulk_.contains({from, to})) return;
   Prng& prng = world_->prng();
   uint64_t due_us = world_->now_us() + prng.Between(latency_.least_us, latency_.most_us);
   if (link_faults_.delay_us_max > 0) due_us += prng.Below(link_faults_.delay_us_max);
@@ -90,7 +90,7 @@ void Network::Send(NodeId from, NodeId to, node::Lane lane, node::PeerMessage me
   Post(from, to, last_us, std::move(bytes));
 }
 
-void Network::Release(NodeId from, NodeId to, node::Lane lane) {
+void Network::Release(NodeId from, NodeId to, node::Traffic lane) {
   Held& held = held_.at({{from, to}, lane});
   if (--held.holds > 0) return;
   uint64_t& last_us = last_due_us_[{{from, to}, lane}];

@@ -61,9 +61,9 @@ class Network {
   }
   // A held lane keeps its messages, and delivers them in order after as many calls of Release,
   // unless the connection was lost meanwhile.
-  void Hold(NodeId from, NodeId to, node::Lane lane) { ++held_[{{from, to}, lane}].holds; }
-  void Release(NodeId from, NodeId to, node::Lane lane);
-  [[nodiscard]] bool IsHeld(NodeId from, NodeId to, node::Lane lane) const {
+  void Hold(NodeId from, NodeId to, node::Traffic lane) { ++held_[{{from, to}, lane}].holds; }
+  void Release(NodeId from, NodeId to, node::Traffic lane);
+  [[nodiscard]] bool IsHeld(NodeId from, NodeId to, node::Traffic lane) const {
     return held_.contains({{from, to}, lane});
   }
   void SetLinkFaults(const LinkFaults& link_faults) { link_faults_ = link_faults; }
@@ -79,7 +79,7 @@ class Network {
     return IsCut(from, to) || cut_one_way_.contains({from, to});
   }
 
-  void Send(NodeId from, NodeId to, node::Lane lane, node::PeerMessage message);
+  void Send(NodeId from, NodeId to, node::Traffic lane, node::PeerMessage message);
 
   [[nodiscard]] uint64_t delivered() const { return delivered_; }
 
@@ -102,12 +102,12 @@ class Network {
     size_t holds = 0;
     std::vector<std::pair<uint64_t, std::string>> messages;  // each with its epoch
   };
-  std::map<std::pair<std::pair<NodeId, NodeId>, node::Lane>, Held> held_;
+  std::map<std::pair<std::pair<NodeId, NodeId>, node::Traffic>, Held> held_;
   LinkFaults link_faults_;
   std::function<void(const raft::Message&)> tap_;
   // Increased when a connection is lost; messages with an older number do not arrive.
   std::map<std::pair<NodeId, NodeId>, uint64_t> epochs_;
-  std::map<std::pair<std::pair<NodeId, NodeId>, node::Lane>, uint64_t> last_due_us_;
+  std::map<std::pair<std::pair<NodeId, NodeId>, node::Traffic>, uint64_t> last_due_us_;
   std::map<NodeId, node::EncodedEntries> encoded_entries_;  // of each running process
   uint64_t delivered_ = 0;
 };
@@ -116,7 +116,7 @@ class Network {
 class SimTransport final : public node::Transport {
  public:
   SimTransport(Network* network, NodeId self) : network_(network), self_(self) {}
-  void Send(NodeId to, node::Lane lane, node::PeerMessage message) override {
+  void Send(NodeId to, node::Traffic lane, node::PeerMessage message) override {
     network_->Send(self_, to, lane, std::move(message));
   }
 

@@ -18,7 +18,7 @@ namespace keel::node_test {
 // Keeps all messages instead of sending them.
 class RecordingTransport final : public node::Transport {
  public:
-  void Send(NodeId to, node::Lane /*lane*/, node::PeerMessage message) override {
+  void Send(NodeId to, node::Traffic /*traffic*/, node::PeerMessage message) override {
     sent_.emplace_back(to, std::move(message));
   }
   // Removes and returns the messages of one type to one member.

@@ -55,7 +55,7 @@ struct SimTcp::Socket {
 struct SimTcp::Pair {
   Socket dialer;
   Socket acceptor;
-  std::optional<node::Lane> lane;  // from the greeting
+  std::optional<node::Traffic> lane;  // from the greeting
   bool is_forgotten = false;
 };
 
@@ -114,7 +114,7 @@ class SimTcp::Stream final : public net::ByteStream {
   void NoteLane(std::string_view first_frame) {
     if (socket_.get() != &socket_->pair->dialer) return;
     const auto hello = peers::DecodeHello(first_frame.substr(peers::kFrameHeaderBytes));
-    if (hello.has_value()) socket_->pair->lane = hello->lane;
+    if (hello.has_value()) socket_->pair->lane = hello->traffic;
   }
 
   SimTcp* const tcp_;
@@ -288,7 +288,7 @@ void SimTcp::OnSegment(const SocketPtr& socket, size_t size_bytes) {
   const bool has_moved = HostOf(from).ip != pair.dialer.ip || HostOf(to).ip != pair.acceptor.ip;
   if (pair.is_forgotten || has_moved || DropsPacket(from, to) ||
       (pair.lane.has_value() && faults_->IsHeld(from, to, *pair.lane)) ||
-      (pair.lane == node::Lane::kBulk && faults_->IsBulkCut(from, to))) {
+      (pair.lane == node::Traffic::kBulk && faults_->IsBulkCut(from, to))) {
     wire_.PostAfter(socket->retransmit_us, repeat);
     socket->retransmit_us = std::min(2 * socket->retransmit_us, kRetransmitUsMax);
     return;

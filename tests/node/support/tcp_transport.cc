@@ -43,7 +43,7 @@ void TcpTransport::SetMembers(const std::shared_ptr<const node::Membership>& mem
   transport_->SetMembers(std::move(with_urls), std::move(config));
 }
 
-void TcpTransport::Send(NodeId to, node::Lane lane, node::PeerMessage message) {
+void TcpTransport::Send(NodeId to, node::Traffic lane, node::PeerMessage message) {
   options_.network->Tap(message);
   transport_->Send(to, lane, std::move(message));
 }

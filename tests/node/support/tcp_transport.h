@@ -36,7 +36,7 @@ class TcpTransport final : public node::Transport,
   void Join(node::TransportSink* sink);
   void SetMembers(const std::shared_ptr<const node::Membership>& members,
                   std::shared_ptr<const raft::Config> config);
-  void Send(NodeId to, node::Lane lane, node::PeerMessage message) override;
+  void Send(NodeId to, node::Traffic lane, node::PeerMessage message) override;
   // True if a peer has said that this member was removed; keeld then stops.
   [[nodiscard]] bool is_removed() const { return is_removed_; }
 

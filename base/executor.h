@@ -32,10 +32,6 @@ class Executor {
 
   virtual void Post(Task task) = 0;
 
-  // Like Post, for a caller that is about to return and will not block before. The task may wait
-  // until then, so that it can run on the caller's thread.
-  virtual void Defer(Task task) { Post(std::move(task)); }
-
   // Never returns the none id.
   virtual TimerId PostAfter(uint64_t delay_us, Task task) = 0;
 

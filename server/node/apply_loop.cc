@@ -21,7 +21,7 @@ ApplyLoop::ApplyLoop(Options options, std::unique_ptr<StateMachine> machine)
 // ---- on the node role ----
 
 void ApplyLoop::Apply(std::vector<raft::Entry> entries) {
-  options_.roles.apply->Defer([this, entries = std::move(entries)]() mutable {
+  options_.roles.apply->Post([this, entries = std::move(entries)]() mutable {
     if (queue_.empty()) {
       queue_.swap(entries);
     } else {
@@ -95,11 +95,9 @@ void ApplyLoop::Drain() {
     if (applied->entries != 0) {
       damage_ = Status();
       applied->took_us = options_.clock->MonotonicUs() - began_us;
-      Task report = [this, applied = std::move(*applied)]() mutable {
+      options_.roles.node->Post([this, applied = std::move(*applied)]() mutable {
         options_.on_applied(std::move(applied));
-      };
-      Executor* const node = options_.roles.node;
-      rest.empty() ? node->Defer(std::move(report)) : node->Post(std::move(report));
+      });
     }
   }
   queue_.erase(queue_.begin(), queue_.end() - static_cast<ptrdiff_t>(rest.size()));

@@ -33,7 +33,7 @@ void Node::Read(ReadDone done) {
 }
 
 void Node::Submit(RequestBatch batch) {
-  environment_.roles.node->Defer([this, batch = std::move(batch)]() mutable {
+  Post([this, batch = std::move(batch)]() mutable {
     TakeProposals(batch.proposals);
     for (ReadDone& done : batch.reads) TakeRead(std::move(done));
   });

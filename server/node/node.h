@@ -106,8 +106,7 @@ class Node final : public TransportSink {
   void Propose(Proposal proposal);
   // Returns a view that contains every write that any member acknowledged before the call.
   void Read(ReadDone done);
-  // Submits many proposals and reads at once, which wakes the node role only once. It may wait
-  // until the caller's task has ended (Executor::Defer).
+  // Submits many proposals and reads at once, which wakes the node role only once.
   struct RequestBatch {
     std::vector<Proposal> proposals;
     std::vector<ReadDone> reads;

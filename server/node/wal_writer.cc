@@ -31,7 +31,7 @@ void WalWriter::WriteVote(const std::optional<raft::Vote>& vote, OnceCallback<> 
 }
 
 void WalWriter::Enqueue(Item item) {
-  options_.roles.wal->Defer([this, item = std::move(item)]() mutable {
+  options_.roles.wal->Post([this, item = std::move(item)]() mutable {
     queue_.push_back(std::move(item));
     Schedule();
   });
@@ -115,7 +115,7 @@ void WalWriter::Report() {
     options_.roles.node->Post([done = std::move(item.done)]() mutable { std::move(done)(); });
   }
   group_.clear();
-  if (!id.IsNone()) options_.roles.node->Defer([this, id] { options_.on_done(id); });
+  if (!id.IsNone()) options_.roles.node->Post([this, id] { options_.on_done(id); });
 }
 
 // A snapshot cuts the log, so it must be the first request of its group.

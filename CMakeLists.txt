@@ -11,13 +11,8 @@ include(keel_targets)
 enable_testing()
 
 # The layers, lowest first (docs/architecture.md). A folder joins the build when it exists.
-foreach(folder base api raft wal kv net config backup encryption server client tools tests jepsen examples)
+foreach(folder base api raft wal kv net schema backup encryption server client/cpp tools tests jepsen examples)
   if(EXISTS ${CMAKE_SOURCE_DIR}/${folder}/CMakeLists.txt)
     add_subdirectory(${folder})
   endif()
-endforeach()
-
-# These libraries spend their time in OpenSSL, in LevelDB, on the disk or in copying bytes.
-foreach(target backup backup_mutants etcd_files restore etcd_restore archiver archiver_mutants base_fs grpc_api peer_api otlp_api net_tls waldump_lib)
-  keel_optimise(${target} -O1)
 endforeach()

@@ -4,8 +4,8 @@
 #include <utility>
 
 #include "base/check.h"
-#include "kv/mvcc/layout.h"
-#include "kv/mvcc/state.h"
+#include "kv/index/layout.h"
+#include "kv/index/state.h"
 
 namespace keel::backup {
 

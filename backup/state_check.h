@@ -13,8 +13,8 @@
 #include <unordered_set>
 
 #include "base/status.h"
-#include "kv/mvcc/layout.h"
-#include "kv/mvcc/state.h"
+#include "kv/index/layout.h"
+#include "kv/index/state.h"
 #include "kv/snapshot/snapshot_format.h"
 
 namespace keel::backup {

@@ -1,5 +1,5 @@
 // Schemas are ordinary keys under one prefix, so backups, copies and the history include them.
-// The store notes when they change, and config/prefix_schema.h reads them.
+// The store notes when they change, and schema/prefix_schema.h reads them.
 #pragma once
 
 #include <string_view>

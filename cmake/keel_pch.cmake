@@ -11,14 +11,8 @@ set(KEEL_PCH_HEADERS
   <google/protobuf/generated_enum_reflection.h> <google/protobuf/generated_message_reflection.h>
   <google/protobuf/message.h> <google/protobuf/unknown_field_set.h>)
 
-# Keel throws no exceptions, and the code for them takes a fifth of the compiler's time. Only these
-# folders need it: the SDK, because its users may throw, and the users of Asio and yaml-cpp. All
-# files that include Asio must agree, because its classes differ without exceptions.
-set(KEEL_FOLDERS_WITH_EXCEPTIONS
-  "^(base|api|net|net/tls|client|server|tools/keelctl|jepsen/workload|examples.*|tests/(net|client|bench))$")
-
 # keel_use_pch(TARGET): lets the target use the compiled headers that fit it: with or without
-# GoogleTest, and with or without exceptions.
+# GoogleTest.
 function(keel_use_pch name)
   if(NOT KEEL_PCH)
     return()
@@ -28,11 +22,6 @@ function(keel_use_pch name)
   set(options "")
   set(framework "")
   file(RELATIVE_PATH folder ${PROJECT_SOURCE_DIR} ${CMAKE_CURRENT_SOURCE_DIR})
-  if(folder MATCHES "${KEEL_FOLDERS_WITH_EXCEPTIONS}")
-    string(APPEND pch _exceptions)
-  else()
-    list(APPEND options -fno-exceptions)
-  endif()
   if(folder STREQUAL "examples/shop")
     # Its seven programs would each spend most of their time on these.
     string(APPEND pch _shop)

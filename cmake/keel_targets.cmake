@@ -1,7 +1,7 @@
 # The functions with which a folder describes its targets. In all of them, DEPS are libraries of
 # this tree and LINKS are external libraries.
 #
-#   keel_library(raft DEPS base [LINKS ...] [SOURCES ...] [EXCLUDE main.cc] [MUTANTS])
+#   keel_library(raft DEPS base [LINKS ...] [SOURCES ...] [WITH_SUBFOLDERS] [EXCLUDE main.cc] [MUTANTS])
 #   keel_program(keel-sim SOURCES main.cc [DEPS ...] [LINKS ...] [MUTANTS])
 #   keel_test(raft_log_test SOURCES log_test.cc [DEPS ...] [LINKS ...] [OWN_MAIN]
 #             [ARGS ...] [LABELS unit] [TIMEOUT 300])     # TIMEOUT in seconds
@@ -110,9 +110,13 @@ function(keel_add_library name suffix has_mutants)
 endfunction()
 
 function(keel_library name)
-  cmake_parse_arguments(PARSE_ARGV 1 arg "MUTANTS" "" "DEPS;LINKS;SOURCES;EXCLUDE")
+  cmake_parse_arguments(PARSE_ARGV 1 arg "MUTANTS;WITH_SUBFOLDERS" "" "DEPS;LINKS;SOURCES;EXCLUDE")
   if(NOT arg_SOURCES)
-    file(GLOB arg_SOURCES RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS *.cc)
+    set(search GLOB)
+    if(arg_WITH_SUBFOLDERS)
+      set(search GLOB_RECURSE)
+    endif()
+    file(${search} arg_SOURCES RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS *.cc)
     if(arg_EXCLUDE)
       list(REMOVE_ITEM arg_SOURCES ${arg_EXCLUDE})
     endif()

@@ -35,14 +35,14 @@ if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
   add_compile_options("SHELL:--param ggc-min-heapsize=524288")
   # These two passes take time and make the programs no faster.
   add_compile_options(-fno-schedule-insns2 -fno-ipa-icf)
-  # This pass copies small structs with wide loads, which wait for the narrow stores before them.
-  add_compile_options(-fno-tree-slp-vectorize)
-  # Call shared libraries directly, not through a second jump.
-  add_compile_options(-fno-plt)
-  if(CMAKE_SYSTEM_PROCESSOR STREQUAL "x86_64")
-    # For structs of a few hundred bytes, memset and memcpy are faster than the `rep` instructions.
-    add_compile_options(-mstringop-strategy=libcall)
-  endif()
+endif()
+
+# -- Hardening, as in Debian's packages -----------------------------------------------------------
+add_compile_options(-fstack-protector-strong -fstack-clash-protection)
+add_link_options(LINKER:-z,relro,-z,now)
+if(NOT KEEL_SANITIZE)
+  # Sanitizers make the same checks, and do not see through the fortified functions.
+  add_compile_options(-U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=2)
 endif()
 
 # -- Warnings ------------------------------------------------------------------------------------

@@ -1,8 +1,8 @@
 # keel-jepsen injects faults into clusters and checks what their clients saw. history/ reads
-# histories, checker/ checks them and contains the program keel-check, and report/ draws an HTML
-# page. cluster/ starts servers and controls their network, and shim/ controls their disks and
+# histories, checker/ checks them, report/ draws an HTML page, and keel_check/ is the program for
+# both. cluster/ starts servers and controls their network, and shim/ controls their disks and
 # clocks. workload/ contains the clients, nemesis/ the faults, and chaos/ the program keel-jepsen.
-foreach(folder history checker report shim cluster workload nemesis chaos)
+foreach(folder history checker report keel_check shim cluster workload nemesis chaos)
   add_subdirectory(${folder})
 endforeach()
 keel_optimise(jepsen_history -O1)

@@ -5,5 +5,8 @@ find_library(KEEL_NGHTTP2 nghttp2 REQUIRED)
 find_package(ZLIB REQUIRED)
 find_package(Boost 1.74 REQUIRED)
 add_subdirectory(tls)
-keel_library(net DEPS base net_tls LINKS ${KEEL_NGHTTP2} ZLIB::ZLIB Boost::headers MUTANTS)
+file(GLOB sources RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS
+     *.cc http2/*.cc io/*.cc rpc/*.cc transport/*.cc)
+keel_library(net SOURCES ${sources} DEPS base net_tls
+             LINKS ${KEEL_NGHTTP2} ZLIB::ZLIB Boost::headers MUTANTS)
 add_subdirectory(services)

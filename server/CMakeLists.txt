@@ -8,14 +8,14 @@ endforeach()
 # Layer 4: the program keeld, which combines the layers below.
 find_package(yaml-cpp REQUIRED)
 find_library(KEEL_GFLAGS gflags REQUIRED)
-keel_library(keeld_parts EXCLUDE main.cc
+file(GLOB sources RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS
+     *.cc config/*.cc space/*.cc telemetry/*.cc)
+list(REMOVE_ITEM sources main.cc)
+keel_library(keeld_parts SOURCES ${sources}
              DEPS base base_fs net backup encryption node archiver peer server_api admin console
                   observe otlp_api
              LINKS yaml-cpp ${KEEL_GFLAGS} MUTANTS)
-# This library only starts, stops and observes the layers that serve requests.
-keel_optimise(keeld_parts -Og)
-# The linker takes the first copy of each inline function, so optimised libraries come first.
-keel_program(keeld SOURCES main.cc DEPS net server_api node kv raft keeld_parts)
+keel_program(keeld SOURCES main.cc DEPS keeld_parts)
 keel_link_allocator(keeld)
 target_compile_definitions(keeld_parts PUBLIC KEEL_VERSION="${PROJECT_VERSION}")
 

@@ -1,21 +1,22 @@
 // Everything with which one client thread serves its connections.
 //
-// The member has one for each client thread, to which it belongs. server/api/shared_state.h has
-// what the threads share. Each field outlives those below it.
+// The member has one for each client thread, to which it belongs.
+// server/api/services/shared_state.h has what the threads share. Each field outlives those below
+// it.
 #pragma once
 
 #include <memory>
 #include <vector>
 
 #include "base/clock.h"
-#include "net/call_counts.h"
-#include "net/event_loop.h"
-#include "net/http.h"
-#include "net/method_table.h"
-#include "net/server.h"
+#include "net/io/event_loop.h"
+#include "net/rpc/call_counts.h"
+#include "net/rpc/http.h"
+#include "net/rpc/method_table.h"
 #include "net/services/json_gateway.h"
+#include "net/transport/server.h"
 #include "server/admin/health.h"
-#include "server/api/services.h"
+#include "server/api/services/services.h"
 
 namespace keel::server {
 
@@ -24,7 +25,7 @@ struct ClientPort {
       : loop(on), calls("client-api-version", clock) {}
 
   net::EventLoop* const loop;
-  std::unique_ptr<api::Services> services;
+  std::unique_ptr<server_api::Services> services;
   std::unique_ptr<net::JsonGateway> gateway;
   std::unique_ptr<admin::Health> health;
   net::CallCounts calls;

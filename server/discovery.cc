@@ -9,10 +9,10 @@
 
 #include "api/etcdserverpb/kv.pb.h"
 #include "base/numbers.h"
-#include "net/asio_channel.h"
-#include "net/system_clock.h"
+#include "net/io/system_clock.h"
 #include "net/tls/client.h"
 #include "net/tls/context_source.h"
+#include "net/transport/asio_channel.h"
 #include "server/observe/log.h"
 
 namespace keel::server {

@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "base/result.h"
-#include "server/node/bootstrap.h"
+#include "server/node/members/bootstrap.h"
 
 namespace keel::server {
 

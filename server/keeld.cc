@@ -16,16 +16,16 @@
 #include "base/fs/posix_file_system.h"
 #include "base/mutant.h"
 #include "base/text.h"
-#include "net/signals.h"
-#include "server/async_log.h"
-#include "server/config.h"
-#include "server/disk_space.h"
+#include "net/io/signals.h"
+#include "server/config/config.h"
+#include "server/config/flags.h"
+#include "server/config/free_ports.h"
 #include "server/file_limit.h"
-#include "server/flags.h"
-#include "server/free_ports.h"
 #include "server/inbox.h"
 #include "server/member.h"
+#include "server/observe/async_log.h"
 #include "server/observe/log.h"
+#include "server/space/disk_space.h"
 
 extern char** environ;
 

@@ -2,7 +2,7 @@
 // main.cc contains almost no code.
 #pragma once
 
-#include "server/node/cluster_version.h"
+#include "server/node/members/cluster_version.h"
 
 namespace keel::server {
 

@@ -10,9 +10,9 @@
 
 #include "api/keel/console.pb.h"
 #include "base/fs/posix_file_system.h"
-#include "server/api/console_service.h"
-#include "server/api/slow_requests.h"
-#include "server/disk_space.h"
+#include "server/api/call/slow_requests.h"
+#include "server/api/services/console_service.h"
+#include "server/space/disk_space.h"
 
 namespace keel::server {
 
@@ -66,7 +66,7 @@ void LoadSampler::ReadPorts(size_t first, const Counters& sum) {
   if (first == environment_.ports->size()) return Sample(sum);
   const ClientPort* const port = &environment_.ports->at(first);
   port->loop->Post([this, first, port, now = sum]() mutable {
-    const api::ServiceCounts& served = port->services->counts();
+    const server_api::ServiceCounts& served = port->services->counts();
     now.reads += served.ranges.load(std::memory_order_relaxed);
     now.events += served.events;
     for (const char* path : kTimedMethods) {
@@ -92,8 +92,8 @@ void LoadSampler::Sample(Counters now) {
     ReadDisk();
     const ClientPort& port = environment_.ports->front();
     report_->clear_slow_requests();
-    for (const api::SlowRequestRecord& record : port.services->recent_slow_requests()) {
-      api::WriteSlowRequest(record, report_->add_slow_requests());
+    for (const server_api::SlowRequestRecord& record : port.services->recent_slow_requests()) {
+      server_api::WriteSlowRequest(record, report_->add_slow_requests());
     }
     environment_.publish(report_->SerializeAsString());
     port.loop->PostAfter(kSampleIntervalUs, [this] { Start(); });

@@ -22,6 +22,8 @@ namespace keel::api {
 class MemberReport;
 }
 
+namespace keel::server_api {}
+
 namespace keel::server {
 
 class LoadSampler {

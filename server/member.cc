@@ -12,12 +12,12 @@
 
 #include "base/numbers.h"
 #include "net/close_reasons.h"
-#include "net/system_network.h"
-#include "server/debug_log.h"
+#include "net/io/system_network.h"
 #include "server/discovery.h"
 #include "server/file_limit.h"
 #include "server/observe/log.h"
-#include "server/recovery_log.h"
+#include "server/telemetry/debug_log.h"
+#include "server/telemetry/recovery_log.h"
 
 namespace keel::server {
 

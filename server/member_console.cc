@@ -5,8 +5,8 @@
 #include "api/keel/console.pb.h"
 #include "backup/archive/catalogue.h"
 #include "backup/archive/find.h"
-#include "net/url.h"
-#include "server/api/console_service.h"
+#include "net/io/url.h"
+#include "server/api/services/console_service.h"
 #include "server/console/routes.h"
 #include "server/member.h"
 
@@ -59,11 +59,12 @@ void Member::StartConsole(ClientPort* port) {
     if (address.ok()) access.console_hosts->push_back(address->host);
   }
   port->http.SetAccess(std::move(access));
-  const auto fetch_report = [this](const node::MemberInfo& member, api::ConsoleSources::Done done) {
+  const auto fetch_report = [this](const node::MemberInfo& member,
+                                   server_api::ConsoleSources::Done done) {
     threads_->core.executor()->Post(
         [this, member, done = std::move(done)]() mutable { FetchReport(member, std::move(done)); });
   };
-  const auto list_archive = [this](api::ConsoleSources::Done done) {
+  const auto list_archive = [this](server_api::ConsoleSources::Done done) {
     if (archive_threads_ == nullptr) return std::move(done)(std::string());
     archive_threads_->base.executor()->Post(
         [this, done = std::move(done)]() mutable { std::move(done)(ListArchive()); });

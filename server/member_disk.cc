@@ -7,9 +7,9 @@
 
 #include "base/bytes.h"
 #include "raft/quorum.h"
-#include "server/disk_space.h"
 #include "server/member.h"
 #include "server/observe/log.h"
+#include "server/space/disk_space.h"
 
 namespace keel::server {
 

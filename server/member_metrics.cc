@@ -5,8 +5,8 @@
 #include <vector>
 
 #include "base/numbers.h"
-#include "server/disk_space.h"
 #include "server/member.h"
+#include "server/space/disk_space.h"
 
 namespace keel::server {
 
@@ -51,7 +51,7 @@ void AddApplied(const kv::OperationCounts& done, admin::Page* page) {
              "Leases that expired while this member was the leader.", done.leases_expired.value());
 }
 
-void AddServed(const api::ServiceCounts& served, admin::Page* page) {
+void AddServed(const server_api::ServiceCounts& served, admin::Page* page) {
   AddCounter(page, "etcd_debugging_mvcc_events_total", "Events sent to watchers.", served.events);
   page->Add({"etcd_debugging_mvcc_watch_stream_total", "Open watch streams."},
             static_cast<double>(served.watch_streams));
@@ -62,20 +62,21 @@ void AddServed(const api::ServiceCounts& served, admin::Page* page) {
             served.snapshots);
 }
 
-void AddLanes(const api::Services& services, admin::Page* page) {
+void AddLanes(const server_api::Services& services, admin::Page* page) {
   const auto by_lane = [&](const char* name, const char* help, Kind kind, auto value) {
-    for (size_t lane = 0; lane < std::size(api::kLaneNames); ++lane) {
-      const api::AdmissionQueue& queue = services.admission(static_cast<api::Lane>(lane));
+    for (size_t lane = 0; lane < std::size(server_api::kLaneNames); ++lane) {
+      const server_api::AdmissionQueue& queue =
+          services.admission(static_cast<server_api::Lane>(lane));
       page->Add({name, help, kind}, static_cast<double>((queue.*value)()),
-                {{"lane", std::string(api::kLaneNames[lane])}});
+                {{"lane", std::string(server_api::kLaneNames[lane])}});
     }
   };
   by_lane("keel_admission_running_bytes", "Size of the requests in progress.", Kind::kGauge,
-          &api::AdmissionQueue::running_bytes);
+          &server_api::AdmissionQueue::running_bytes);
   by_lane("keel_admission_waiting_bytes", "Size of the requests that wait for their turn.",
-          Kind::kGauge, &api::AdmissionQueue::waiting_bytes);
+          Kind::kGauge, &server_api::AdmissionQueue::waiting_bytes);
   by_lane("keel_admission_refused_total", "Requests that were refused because of overload.",
-          Kind::kCounter, &api::AdmissionQueue::refused);
+          Kind::kCounter, &server_api::AdmissionQueue::refused);
 }
 
 void AddConnections(const ClientPort& port, size_t thread, admin::Page* page) {

@@ -7,11 +7,11 @@
 #include <random>
 #include <utility>
 
-#include "net/unix_socket.h"
-#include "server/debug_log.h"
+#include "net/io/unix_socket.h"
 #include "server/file_limit.h"
 #include "server/member.h"
 #include "server/observe/log.h"
+#include "server/telemetry/debug_log.h"
 
 namespace keel::server {
 
@@ -26,8 +26,8 @@ constexpr uint64_t kDrainGraceUs = 2'000'000;
 constexpr uint64_t kReadyRetryUs = 100'000;
 constexpr auto kStopTimeout = std::chrono::seconds(20);
 
-api::ServiceOptions ServiceOptionsOf(const Config& config, AuditFile* audit,
-                                     TraceExporter* traces) {
+server_api::ServiceOptions ServiceOptionsOf(const Config& config, AuditFile* audit,
+                                            TraceExporter* traces) {
   return {.max_request_bytes = config.request_bytes_max,
           .max_txn_ops = config.txn_ops_max,
           .max_txn_read_bytes = config.txn_read_bytes_max,
@@ -215,9 +215,9 @@ Status Member::StartClients() {
 
 void Member::StartServices(size_t thread) {
   ClientPort* const port = &ports_[thread];
-  port->services = std::make_unique<api::Services>(
+  port->services = std::make_unique<server_api::Services>(
       ServiceOptionsOf(config_, audit_.get(), traces_.get()),
-      api::Services::Environment{
+      server_api::Services::Environment{
           .node = node_.get(),
           .clock = &clock_,
           .client_thread = port->loop,

@@ -19,8 +19,8 @@
 #include <vector>
 
 #include "base/run_on.h"
-#include "net/event_loop.h"
-#include "server/node/roles.h"
+#include "net/io/event_loop.h"
+#include "server/node/messages/roles.h"
 
 namespace keel::server {
 

@@ -9,8 +9,8 @@
 #include <utility>
 #include <vector>
 
+#include "net/io/url.h"
 #include "net/tls/issue.h"
-#include "net/url.h"
 #include "server/observe/log.h"
 
 namespace keel::server {

@@ -14,7 +14,7 @@
 #include "base/result.h"
 #include "net/tls/context_source.h"
 #include "server/admin/metrics.h"
-#include "server/config.h"
+#include "server/config/config.h"
 #include "server/peer/peer_transport.h"
 
 namespace keel::server {

@@ -11,7 +11,7 @@
 #include "backup/archive/catalogue.h"
 #include "backup/snapshot_writer.h"
 #include "base/file_system.h"
-#include "kv/mvcc/read_view.h"
+#include "kv/read/read_view.h"
 #include "kv/snapshot/snapshot_reader.h"
 
 namespace keel::backup {

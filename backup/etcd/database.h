@@ -11,7 +11,7 @@
 #include "api/authpb/auth.pb.h"
 #include "api/etcdserverpb/maintenance.pb.h"
 #include "backup/etcd/bolt_reader.h"
-#include "kv/mvcc/command.h"
+#include "kv/command/command.h"
 
 namespace keel::backup {
 

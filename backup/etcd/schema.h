@@ -7,7 +7,7 @@
 #include <string_view>
 
 #include "base/ids.h"
-#include "kv/mvcc/layout.h"
+#include "kv/index/layout.h"
 
 namespace keel::backup::etcd {
 

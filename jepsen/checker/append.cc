@@ -9,7 +9,7 @@
 #include "jepsen/checker/check.h"
 #include "jepsen/checker/cycle_report.h"
 #include "jepsen/checker/dependency_graph.h"
-#include "jepsen/checker/parts.h"
+#include "jepsen/checker/search/parts.h"
 
 namespace keel::jepsen {
 namespace {

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <unordered_set>
 
-#include "jepsen/checker/model.h"
+#include "jepsen/checker/search/model.h"
 
 namespace keel::jepsen {
 namespace {

@@ -16,8 +16,8 @@
 #include <vector>
 
 #include "base/result.h"
-#include "jepsen/checker/txn.h"
-#include "jepsen/checker/verdict.h"
+#include "jepsen/checker/search/txn.h"
+#include "jepsen/checker/search/verdict.h"
 
 namespace keel::jepsen {
 

@@ -14,7 +14,7 @@
 #include "jepsen/checker/check.h"
 #include "jepsen/checker/cycle_report.h"
 #include "jepsen/checker/dependency_graph.h"
-#include "jepsen/checker/verdict.h"
+#include "jepsen/checker/search/verdict.h"
 
 namespace keel::jepsen {
 namespace {

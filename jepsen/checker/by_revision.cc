@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "jepsen/checker/real_time.h"
-#include "jepsen/checker/verdict.h"
+#include "jepsen/checker/search/verdict.h"
 
 namespace keel::jepsen {
 namespace {

@@ -13,7 +13,7 @@
 
 #include <span>
 
-#include "jepsen/checker/verdict.h"
+#include "jepsen/checker/search/verdict.h"
 
 namespace keel::jepsen {
 

@@ -2,9 +2,9 @@
 #include <utility>
 
 #include "jepsen/checker/check.h"
-#include "jepsen/checker/parts.h"
-#include "jepsen/checker/shrink.h"
-#include "jepsen/checker/wgl.h"
+#include "jepsen/checker/search/parts.h"
+#include "jepsen/checker/search/shrink.h"
+#include "jepsen/checker/search/wgl.h"
 
 namespace keel::jepsen {
 

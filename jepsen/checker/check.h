@@ -14,8 +14,8 @@
 #include <vector>
 
 #include "base/result.h"
-#include "jepsen/checker/model.h"
-#include "jepsen/checker/verdict.h"
+#include "jepsen/checker/search/model.h"
+#include "jepsen/checker/search/verdict.h"
 #include "jepsen/history/history.h"
 
 namespace keel::jepsen {

@@ -5,7 +5,7 @@
 #include <span>
 
 #include "jepsen/checker/dependency_graph.h"
-#include "jepsen/checker/verdict.h"
+#include "jepsen/checker/search/verdict.h"
 
 namespace keel::jepsen {
 

@@ -3,7 +3,7 @@
 // checker searches each key separately.
 #include "jepsen/checker/by_revision.h"
 #include "jepsen/checker/check.h"
-#include "jepsen/checker/parts.h"
+#include "jepsen/checker/search/parts.h"
 
 namespace keel::jepsen {
 

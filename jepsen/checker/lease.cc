@@ -23,7 +23,7 @@
 #include <optional>
 
 #include "jepsen/checker/check.h"
-#include "jepsen/checker/verdict.h"
+#include "jepsen/checker/search/verdict.h"
 
 namespace keel::jepsen {
 namespace {

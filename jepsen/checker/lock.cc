@@ -12,9 +12,9 @@
 #include <optional>
 
 #include "jepsen/checker/check.h"
-#include "jepsen/checker/parts.h"
 #include "jepsen/checker/real_time.h"
-#include "jepsen/checker/verdict.h"
+#include "jepsen/checker/search/parts.h"
+#include "jepsen/checker/search/verdict.h"
 
 namespace keel::jepsen {
 namespace {

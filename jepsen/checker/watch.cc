@@ -13,8 +13,8 @@
 #include <utility>
 
 #include "jepsen/checker/check.h"
-#include "jepsen/checker/parts.h"
-#include "jepsen/checker/verdict.h"
+#include "jepsen/checker/search/parts.h"
+#include "jepsen/checker/search/verdict.h"
 
 namespace keel::jepsen {
 namespace {

@@ -24,8 +24,8 @@
 #include "jepsen/cluster/links.h"
 #include "jepsen/cluster/namespace_network.h"
 #include "jepsen/cluster/pipe.h"
-#include "net/system_clock.h"
-#include "net/tcp.h"
+#include "net/io/system_clock.h"
+#include "net/io/tcp.h"
 
 namespace keel::jepsen {
 

@@ -22,7 +22,7 @@
 #include "jepsen/cluster/firewall.h"
 #include "jepsen/cluster/links.h"
 #include "jepsen/cluster/packet_link.h"
-#include "net/system_clock.h"
+#include "net/io/system_clock.h"
 
 namespace keel::jepsen {
 

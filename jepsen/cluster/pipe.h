@@ -15,8 +15,8 @@
 
 #include "base/prng.h"
 #include "jepsen/cluster/links.h"
+#include "net/io/tcp.h"
 #include "net/lifetime_token.h"
-#include "net/tcp.h"
 
 namespace keel::jepsen {
 

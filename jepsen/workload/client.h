@@ -14,7 +14,7 @@
 
 #include "base/result.h"
 #include "jepsen/cluster/network.h"
-#include "net/asio_channel.h"
+#include "net/transport/asio_channel.h"
 
 namespace keel::jepsen {
 

@@ -2,7 +2,7 @@
 #include <map>
 #include <set>
 
-#include "jepsen/checker/verdict.h"
+#include "jepsen/checker/search/verdict.h"
 #include "jepsen/workload/judges.h"
 
 namespace keel::jepsen {

@@ -11,9 +11,9 @@
 #include <string_view>
 
 #include "base/result.h"
-#include "client/client.h"
-#include "client/raw.h"
 #include "jepsen/cluster/network.h"
+#include "keel/client.h"
+#include "keel/raw.h"
 
 namespace keel::jepsen {
 

@@ -19,10 +19,10 @@
 #include <vector>
 
 #include "kv/auth/key_set.h"
+#include "kv/command/command.h"
 #include "kv/engine/engine.h"
-#include "kv/mvcc/command.h"
-#include "kv/mvcc/layout.h"
-#include "kv/mvcc/state.h"
+#include "kv/index/layout.h"
+#include "kv/index/state.h"
 
 namespace keel::kv {
 

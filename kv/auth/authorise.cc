@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "base/mutant.h"
-#include "kv/mvcc/layout.h"
+#include "kv/index/layout.h"
 
 namespace keel::kv {
 

@@ -7,7 +7,7 @@
 #include <string_view>
 #include <vector>
 
-#include "kv/mvcc/types.h"
+#include "kv/command/types.h"
 
 namespace keel::kv {
 

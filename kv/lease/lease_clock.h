@@ -22,8 +22,8 @@
 #include <utility>
 #include <vector>
 
+#include "kv/command/command.h"
 #include "kv/lease/lease_table.h"
-#include "kv/mvcc/command.h"
 
 namespace keel::kv {
 

@@ -3,7 +3,6 @@
 #include <utility>
 
 #include "base/coding.h"
-#include "kv/mvcc/version_iterator.h"
 
 namespace keel::kv {
 

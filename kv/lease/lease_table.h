@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "kv/engine/engine.h"
-#include "kv/mvcc/layout.h"
+#include "kv/index/layout.h"
 
 namespace keel::kv {
 

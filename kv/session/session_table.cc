@@ -4,7 +4,6 @@
 
 #include "base/coding.h"
 #include "base/mutant.h"
-#include "kv/mvcc/version_iterator.h"
 
 namespace keel::kv {
 

@@ -19,10 +19,10 @@
 #include <string>
 #include <utility>
 
+#include "kv/command/command.h"
+#include "kv/command/outcome.h"
 #include "kv/engine/engine.h"
-#include "kv/mvcc/command.h"
-#include "kv/mvcc/layout.h"
-#include "kv/mvcc/outcome.h"
+#include "kv/index/layout.h"
 
 namespace keel::kv {
 

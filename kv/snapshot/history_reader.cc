@@ -2,8 +2,8 @@
 
 #include <algorithm>
 
-#include "kv/mvcc/layout.h"
-#include "kv/mvcc/version_iterator.h"
+#include "kv/index/layout.h"
+#include "kv/read/version_iterator.h"
 
 namespace keel::kv {
 

@@ -13,7 +13,7 @@
 #include <vector>
 
 #include "kv/engine/value_files.h"
-#include "kv/mvcc/read_view.h"
+#include "kv/read/read_view.h"
 
 namespace keel::kv {
 

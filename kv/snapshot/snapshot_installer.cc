@@ -3,8 +3,8 @@
 #include <utility>
 
 #include "base/mutant.h"
-#include "kv/mvcc/standby.h"
-#include "kv/mvcc/state.h"
+#include "kv/index/state.h"
+#include "kv/store/standby.h"
 
 namespace keel::kv {
 

@@ -14,7 +14,7 @@
 #include "base/result.h"
 #include "kv/engine/engine.h"
 #include "kv/engine/value_files.h"
-#include "kv/mvcc/layout.h"
+#include "kv/index/layout.h"
 #include "kv/snapshot/snapshot_format.h"
 
 namespace keel::kv {

@@ -2,10 +2,9 @@
 
 #include <utility>
 
-#include "kv/mvcc/compactor.h"
-#include "kv/mvcc/layout.h"
-#include "kv/mvcc/revision_index.h"
-#include "kv/mvcc/version_iterator.h"
+#include "kv/index/layout.h"
+#include "kv/index/revision_index.h"
+#include "kv/store/compactor.h"
 
 namespace keel::kv {
 

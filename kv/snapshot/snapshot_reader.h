@@ -12,7 +12,7 @@
 
 #include "base/result.h"
 #include "kv/engine/value_files.h"
-#include "kv/mvcc/read_view.h"
+#include "kv/read/read_view.h"
 #include "kv/snapshot/snapshot_format.h"
 
 namespace keel::kv {

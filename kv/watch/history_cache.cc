@@ -7,7 +7,7 @@
 #include <utility>
 
 #include "base/mutant.h"
-#include "kv/mvcc/revision_index.h"
+#include "kv/index/revision_index.h"
 
 namespace keel::kv {
 

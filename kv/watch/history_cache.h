@@ -17,7 +17,7 @@
 #include <vector>
 
 #include "base/result.h"
-#include "kv/mvcc/read_view.h"
+#include "kv/read/read_view.h"
 
 namespace keel::kv {
 

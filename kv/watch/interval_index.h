@@ -16,7 +16,7 @@
 #include <vector>
 
 #include "base/prng.h"
-#include "kv/mvcc/types.h"
+#include "kv/command/types.h"
 
 namespace keel::kv {
 

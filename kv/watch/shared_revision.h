@@ -6,7 +6,7 @@
 #include <span>
 #include <vector>
 
-#include "kv/mvcc/types.h"
+#include "kv/command/types.h"
 
 namespace keel::kv {
 

@@ -29,7 +29,7 @@
 #include <vector>
 
 #include "base/result.h"
-#include "kv/mvcc/read_view.h"
+#include "kv/read/read_view.h"
 #include "kv/watch/history_cache.h"
 #include "kv/watch/interval_index.h"
 #include "kv/watch/shared_revision.h"

@@ -9,8 +9,8 @@
 #include <string>
 #include <string_view>
 
-#include "net/method_table.h"
-#include "net/rpc.h"
+#include "net/rpc/method_table.h"
+#include "net/rpc/rpc.h"
 
 namespace keel::net {
 

@@ -16,9 +16,9 @@
 
 #include "base/clock.h"
 #include "base/executor.h"
-#include "net/call_counts.h"
-#include "net/http.h"
-#include "net/method_table.h"
+#include "net/rpc/call_counts.h"
+#include "net/rpc/http.h"
+#include "net/rpc/method_table.h"
 
 namespace keel::net {
 

@@ -10,7 +10,7 @@
 
 #include "base/payload.h"
 #include "base/result.h"
-#include "net/rpc.h"
+#include "net/rpc/rpc.h"
 
 namespace google::protobuf {
 class Descriptor;

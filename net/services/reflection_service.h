@@ -5,7 +5,7 @@
 // state; the table must outlive it.
 #pragma once
 
-#include "net/method_table.h"
+#include "net/rpc/method_table.h"
 
 namespace keel::net {
 

@@ -2,4 +2,3 @@
 find_package(prometheus-cpp REQUIRED)
 find_package(Protobuf REQUIRED)
 keel_library(admin DEPS base net node api LINKS prometheus-cpp::core protobuf::libprotobuf MUTANTS)
-keel_optimise(admin -Og)

@@ -6,8 +6,8 @@
 #include <string>
 
 #include "base/status.h"
-#include "net/call_counts.h"
-#include "net/method_table.h"
+#include "net/rpc/call_counts.h"
+#include "net/rpc/method_table.h"
 #include "server/admin/metrics.h"
 
 namespace keel::admin {

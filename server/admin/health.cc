@@ -8,7 +8,7 @@
 #include <utility>
 
 #include "api/version.h"
-#include "kv/mvcc/scrubber.h"
+#include "kv/store/scrubber.h"
 
 namespace keel::admin {
 

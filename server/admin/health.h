@@ -17,7 +17,7 @@
 #include <vector>
 
 #include "base/executor.h"
-#include "net/http.h"
+#include "net/rpc/http.h"
 #include "server/admin/metrics.h"
 #include "server/node/node.h"
 

@@ -20,8 +20,8 @@
 #include "base/executor.h"
 #include "base/histogram.h"
 #include "base/payload.h"
-#include "net/http.h"
-#include "net/method_table.h"
+#include "net/rpc/http.h"
+#include "net/rpc/method_table.h"
 #include "server/node/node.h"
 
 namespace keel::admin {

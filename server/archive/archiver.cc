@@ -7,8 +7,8 @@
 #include "backup/archive/position_record.h"
 #include "base/mutant.h"
 #include "base/numbers.h"
-#include "kv/mvcc/command.h"
-#include "server/node/envelope.h"
+#include "kv/command/command.h"
+#include "server/node/messages/envelope.h"
 
 namespace keel::server {
 

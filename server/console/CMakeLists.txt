@@ -13,4 +13,3 @@ target_include_directories(console_files PRIVATE ${PROJECT_SOURCE_DIR})
 target_compile_options(console_files PRIVATE -w)
 
 keel_library(console DEPS net LINKS console_files MUTANTS)
-keel_optimise(console -Og)

@@ -4,7 +4,7 @@
 // gateway, with the permissions of its user. The handlers belong to the transport's executor.
 #pragma once
 
-#include "net/http.h"
+#include "net/rpc/http.h"
 
 namespace keel::console {
 

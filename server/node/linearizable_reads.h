@@ -16,7 +16,7 @@
 #include <vector>
 
 #include "base/once_callback.h"
-#include "kv/mvcc/read_view.h"
+#include "kv/read/read_view.h"
 #include "raft/io.h"
 
 namespace keel::node {

@@ -8,7 +8,7 @@
 #include "base/check.h"
 #include "base/checksum.h"
 #include "base/mutant.h"
-#include "server/node/log_reader.h"
+#include "server/node/storage/log_reader.h"
 
 namespace keel::node {
 

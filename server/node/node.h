@@ -23,35 +23,35 @@
 #include "base/clock.h"
 #include "base/file_system.h"
 #include "base/histogram.h"
-#include "kv/mvcc/command.h"
+#include "kv/command/command.h"
 #include "raft/raft.h"
-#include "server/node/apply_loop.h"
-#include "server/node/apply_times.h"
+#include "server/node/apply/apply_loop.h"
+#include "server/node/apply/apply_times.h"
+#include "server/node/apply/defragmentation.h"
+#include "server/node/apply/maintenance.h"
+#include "server/node/apply/voided_entries.h"
 #include "server/node/cluster_clock.h"
-#include "server/node/corruption_monitor.h"
-#include "server/node/defragmentation.h"
-#include "server/node/engine_storage.h"
-#include "server/node/lease_router.h"
+#include "server/node/integrity/corruption_monitor.h"
+#include "server/node/integrity/value_repair.h"
+#include "server/node/leases/lease_router.h"
 #include "server/node/linearizable_reads.h"
-#include "server/node/log_retention.h"
-#include "server/node/maintenance.h"
-#include "server/node/member_files.h"
 #include "server/node/member_recovery.h"
-#include "server/node/membership_manager.h"
+#include "server/node/members/membership_manager.h"
+#include "server/node/messages/proposal.h"
+#include "server/node/messages/transport.h"
 #include "server/node/options.h"
 #include "server/node/outbox.h"
-#include "server/node/proposal.h"
-#include "server/node/proposal_router.h"
+#include "server/node/proposals/proposal_router.h"
 #include "server/node/published_status.h"
-#include "server/node/record_writer.h"
 #include "server/node/shutdown.h"
-#include "server/node/snapshot_installation.h"
-#include "server/node/snapshot_sender.h"
+#include "server/node/snapshots/snapshot_installation.h"
+#include "server/node/snapshots/snapshot_sender.h"
 #include "server/node/step_queue.h"
-#include "server/node/transport.h"
-#include "server/node/value_repair.h"
-#include "server/node/voided_entries.h"
-#include "server/node/wal_writer.h"
+#include "server/node/storage/engine_storage.h"
+#include "server/node/storage/log_retention.h"
+#include "server/node/storage/member_files.h"
+#include "server/node/storage/record_writer.h"
+#include "server/node/storage/wal_writer.h"
 
 namespace keel::node {
 
@@ -130,8 +130,6 @@ class Node final : public TransportSink {
   [[nodiscard]] NodeId id() const { return options_.raft.id; }
   [[nodiscard]] uint64_t cluster_id() const { return cluster_id_; }
   [[nodiscard]] Term term() const { return status_.term(); }
-  // Grows when the leader, the config or the membership in status() has changed.
-  [[nodiscard]] uint64_t status_changes() const { return status_.changes(); }
   [[nodiscard]] const Release& release() const { return options_.release; }
   // Returns whether view() has everything that this member may ever have shown to a client. A crash
   // loses the newest part of the state, and a new member has none. Such a member must first apply

@@ -11,8 +11,8 @@
 #include "kv/session/session_table.h"
 #include "raft/options.h"
 #include "raft/types.h"
-#include "server/node/cluster_version.h"
-#include "server/node/reconfig_rules.h"
+#include "server/node/members/cluster_version.h"
+#include "server/node/members/reconfig_rules.h"
 
 namespace keel::node {
 
@@ -23,7 +23,7 @@ struct NodeOptions {
   raft::Options raft;
   uint64_t seed = 0;  // combined with the member's id and boot into the seed of the core
 
-  // ---- proposals (server/node/pending_proposals.h) ----
+  // ---- proposals (server/node/proposals/pending_proposals.h) ----
   // Limits on the proposals that this node holds or has submitted. Beyond them a proposal is
   // Dropped with kOverloaded. For essential ones (deletes, compactions, revocations of leases,
   // membership changes) the limits are half as high again.
@@ -61,12 +61,12 @@ struct NodeOptions {
   uint64_t archive_hold_bytes_max = 0;
 
   // ---- the state ----
-  std::optional<raft::Position> void_entry = {};  // see server/node/voided_entries.h
+  std::optional<raft::Position> void_entry = {};  // see server/node/apply/voided_entries.h
   // Clients get their replies after each batch, and a small one stays in the processor's cache.
   size_t apply_batch_bytes_max = size_t{256} << 10;
   uint64_t slow_apply_ms = 100;  // batches that take this long are counted as slow; 0: none
   size_t watch_ring_bytes_max = size_t{16} << 20;
-  // See kv/mvcc/key_cache.h. This size is enough for eleven million keys.
+  // See kv/index/key_cache.h. This size is enough for eleven million keys.
   size_t key_cache_bytes_max = size_t{512} << 20;
   std::array<uint64_t, 2> key_cache_secret = {};
   kv::SessionLimits sessions;

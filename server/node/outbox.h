@@ -14,8 +14,8 @@
 
 #include "base/clock.h"
 #include "raft/io.h"
-#include "server/node/transport.h"
-#include "server/node/voided_entries.h"
+#include "server/node/apply/voided_entries.h"
+#include "server/node/messages/transport.h"
 
 namespace keel::node {
 

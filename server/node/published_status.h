@@ -12,7 +12,7 @@
 
 #include "base/ids.h"
 #include "raft/raft.h"
-#include "server/node/membership.h"
+#include "server/node/members/membership.h"
 
 namespace keel::node {
 
@@ -38,10 +38,6 @@ class PublishedStatus {
  public:
   void Set(NodeStatus status) {
     const std::lock_guard lock(mutex_);
-    if (status_.leader != status.leader || status_.config != status.config ||
-        status_.membership != status.membership) {
-      ++changes_;
-    }
     if (status_.term != status.term) term_ = status.term;
     status_ = std::move(status);
   }
@@ -52,8 +48,6 @@ class PublishedStatus {
 
   // Other threads need the following for each request, so they take no lock.
   [[nodiscard]] Term term() const { return term_.load(std::memory_order_relaxed); }
-  // Grows when the leader, the config or the membership has changed.
-  [[nodiscard]] uint64_t changes() const { return changes_.load(); }
   // The cluster's time minus this member's monotonic clock.
   [[nodiscard]] uint64_t time_offset_ms() const {
     return time_offset_ms_.load(std::memory_order_relaxed);
@@ -66,7 +60,6 @@ class PublishedStatus {
   mutable std::mutex mutex_;
   NodeStatus status_;  // guarded by mutex_
   std::atomic<Term> term_;
-  std::atomic<uint64_t> changes_ = 0;
   std::atomic<uint64_t> time_offset_ms_ = 0;
 };
 

@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "base/text.h"
-#include "net/url.h"
+#include "net/io/url.h"
 
 namespace keel::peers {
 

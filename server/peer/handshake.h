@@ -14,8 +14,8 @@
 #include <vector>
 
 #include "raft/config.h"
-#include "server/node/membership.h"
-#include "server/node/transport.h"
+#include "server/node/members/membership.h"
+#include "server/node/messages/transport.h"
 
 namespace keel::peers {
 

@@ -13,10 +13,10 @@
 #include <string>
 #include <vector>
 
-#include "net/connection.h"
-#include "net/dialer.h"
+#include "net/io/dialer.h"
 #include "net/lifetime_token.h"
-#include "server/node/bootstrap.h"
+#include "net/transport/connection.h"
+#include "server/node/members/bootstrap.h"
 #include "server/peer/framing.h"
 
 namespace keel::peers {

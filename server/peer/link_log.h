@@ -5,7 +5,7 @@
 
 #include "base/ids.h"
 #include "base/log_event.h"
-#include "server/node/transport.h"
+#include "server/node/messages/transport.h"
 #include "server/peer/handshake.h"
 
 namespace keel::peers {

@@ -14,9 +14,9 @@
 #include <vector>
 
 #include "base/prng.h"
-#include "net/connection.h"
-#include "net/dialer.h"
+#include "net/io/dialer.h"
 #include "net/lifetime_token.h"
+#include "net/transport/connection.h"
 #include "server/peer/dial_session.h"
 #include "server/peer/send_queue.h"
 

@@ -5,8 +5,8 @@
 
 #include "base/check.h"
 #include "base/mutant.h"
-#include "net/url.h"
-#include "server/node/wire.h"
+#include "net/io/url.h"
+#include "server/node/messages/wire.h"
 #include "server/observe/log.h"
 #include "server/peer/identity_probe.h"
 #include "server/peer/link_log.h"

@@ -1,11 +1,12 @@
-// The transport between the members of a cluster: implements server/node/transport.h with TCP.
+// The transport between the members of a cluster: implements server/node/messages/transport.h with
+// TCP.
 //
 // Each member opens two connections to every other member, one for the urgent link and one for the
 // bulk link, and sends only on the connections that it opened. So two members have four
 // connections, no link waits for another, and each member notices when the other's process dies. An
 // incoming connection must identify itself (server/peer/handshake.h). A new connection of the same
 // member and kind of traffic replaces the old one. Before the cluster runs, and for members that
-// join it, the same port also answers identity probes (server/node/bootstrap.h).
+// join it, the same port also answers identity probes (server/node/members/bootstrap.h).
 //
 // The transport reports lost messages to the node at most once every `loss_gap_us` per peer; losses
 // in between are reported at the end of that time. A peer's process counts as dead when its port
@@ -25,12 +26,12 @@
 
 #include "base/histogram.h"
 #include "base/log_throttle.h"
-#include "net/connection.h"
-#include "net/name_cache.h"
-#include "net/network.h"
-#include "server/node/bootstrap.h"
-#include "server/node/transport.h"
-#include "server/node/wire.h"
+#include "net/io/name_cache.h"
+#include "net/io/network.h"
+#include "net/transport/connection.h"
+#include "server/node/members/bootstrap.h"
+#include "server/node/messages/transport.h"
+#include "server/node/messages/wire.h"
 #include "server/peer/accept_session.h"
 #include "server/peer/certificate_rules.h"
 #include "server/peer/handshake.h"

@@ -27,7 +27,7 @@ struct AuditLines {
 class AuditTest : public AuditLines, public AuthTest {
  protected:
   AuditTest()
-      : AuthTest({.audit_rules = ParseAll<api::AuditRule>(
+      : AuthTest({.audit_rules = ParseAll<server_api::AuditRule>(
                       {"admin", "denied", "writes:a/w", "reads:a/secret/"}),
                   .audit = [all = &lines](const std::string& line) { *all += line; }}) {}
 
@@ -120,10 +120,9 @@ TEST_F(AuditTest, AWriteCannotHideBehindManyOtherKeys) {
 class RateLimitTest : public AuthTest {
  protected:
   RateLimitTest()
-      : AuthTest({.rate_limits =
-                      ParseAll<api::RateLimit>({"user:*=20/s", "user:ann=50/s",
-                                                "prefix:a/slow/=5/s", "prefix:a/large/=10KB/s"})}) {
-  }
+      : AuthTest({.rate_limits = ParseAll<server_api::RateLimit>({"user:*=20/s", "user:ann=50/s",
+                                                                  "prefix:a/slow/=5/s",
+                                                                  "prefix:a/large/=10KB/s"})}) {}
 
   // Reads a key `count` times at one moment, and returns how many reads no limit has refused.
   int Passing(const std::string& key, int count, const net::Metadata& user) {
@@ -186,7 +185,7 @@ TEST_F(RateLimitTest, OneRequestLocksAPrefixForAtMostTenSeconds) {
 TEST(RateLimit, InvalidLimitsAreRefused) {
   for (const char* text : {"", "ann=5/s", "user:=5/s", "user:ann", "user:ann=0/s", "user:ann=/s",
                            "user:ann=5/m", "user:ann=-1/s", "user:ann=99999999999999MB/s"}) {
-    EXPECT_FALSE(api::RateLimit::Parse(text).ok()) << text;
+    EXPECT_FALSE(server_api::RateLimit::Parse(text).ok()) << text;
   }
 }
 

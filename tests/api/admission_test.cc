@@ -1,5 +1,5 @@
 // Tests of admission: the queue alone, and in front of a simulated cluster.
-#include "server/api/admission.h"
+#include "server/api/call/admission.h"
 
 #include <gmock/gmock.h>
 
@@ -11,7 +11,7 @@
 namespace keel::api_test {
 namespace {
 
-using api::AdmissionQueue;
+using server_api::AdmissionQueue;
 
 // A member with room for 64 small requests, which finishes one of them in each millisecond.
 class AdmissionTest : public testing::Test {
@@ -58,8 +58,8 @@ class AdmissionTest : public testing::Test {
   World world_{1};
   node_test::SimExecutor executor_{&world_, {}};
   node_test::SimClock clock_{&world_, 0};
-  static constexpr api::AdmissionOptions kOptions{.running_bytes_max = kRoomBytes,
-                                                  .queue_ms_max = 300};
+  static constexpr server_api::AdmissionOptions kOptions{.running_bytes_max = kRoomBytes,
+                                                         .queue_ms_max = 300};
   AdmissionQueue::Group group_;
   AdmissionQueue queues_[2] = {{kOptions, &executor_, &clock_, &group_},
                                {kOptions, &executor_, &clock_, &group_}};
@@ -243,7 +243,8 @@ TEST(Overload, DeletesPassWaitingPutsAndRefusedPutsHaveNoEffect) {
   etcdserverpb::TxnRequest txn;
   txn.add_success()->mutable_request_delete_range()->set_key("other");
   EXPECT_EQ(cluster.Call<etcdserverpb::TxnResponse>("/etcdserverpb.KV/Txn", txn).status, Status());
-  EXPECT_GT(cluster.server(0).services().admission(api::Lane::kWrites).waiting_bytes(), 1'000'000U);
+  EXPECT_GT(cluster.server(0).services().admission(server_api::Lane::kWrites).waiting_bytes(),
+            1'000'000U);
   ASSERT_TRUE(
       cluster.RunUntil([&] { return ends[Code::kOk] + ends[Code::kResourceExhausted] == 1'000; }));
   EXPECT_GT(ends[Code::kResourceExhausted], 500);

@@ -19,7 +19,7 @@ inline const Status kDenied = PermissionDenied("etcdserver: permission denied");
 // (who may do nothing).
 class AuthTest : public testing::Test {
  protected:
-  explicit AuthTest(const api::ServiceOptions& services = {})
+  explicit AuthTest(const server_api::ServiceOptions& services = {})
       : cluster_({.members = 3, .services = services}) {
     for (const char* user : {"root", "ann", "bob"}) {
       etcdserverpb::AuthUserAddRequest add;

@@ -1,22 +1,22 @@
-#include "server/api/authoriser.h"
+#include "server/api/call/authoriser.h"
 
 #include <gtest/gtest.h>
 
 #include <memory>
 #include <string>
 
-#include "server/api/errors.h"
+#include "server/api/translate/errors.h"
 #include "tests/api/auth_fixture.h"
 
 namespace keel::api_test {
 namespace {
 
-using api::Access;
+using server_api::Access;
 
 class AuthoriserTest : public AuthTest {
  protected:
   node::Node& node() { return cluster_.sim().at(0).node(); }
-  Status Authorise(Access access, api::Caller caller) {
+  Status Authorise(Access access, server_api::Caller caller) {
     return authoriser_.Authorise(*node().view(), access, &caller);
   }
   std::string TokenOf(const std::string& user) {
@@ -25,11 +25,11 @@ class AuthoriserTest : public AuthTest {
 
   node_test::SimClock clock_{&cluster_.world(), 0};
   auth::Tokens tokens_{{.clock = &clock_}};
-  const api::Authoriser authoriser_{&node(), &tokens_};
+  const server_api::Authoriser authoriser_{&node(), &tokens_};
 };
 
 TEST_F(AuthoriserTest, ATokenNamesTheUserBeforeACertificate) {
-  api::Caller caller{.token = TokenOf("ann"), .certificate_name = "root"};
+  server_api::Caller caller{.token = TokenOf("ann"), .certificate_name = "root"};
   EXPECT_EQ(authoriser_.Authorise(*node().view(), Access::kUser, &caller), Status());
   EXPECT_EQ(caller.origin.user, "ann");
   EXPECT_EQ(Authorise(Access::kRoot, caller), kDenied);
@@ -47,7 +47,7 @@ TEST_F(AuthoriserTest, AnUnknownCallerMayUseOnlyTheMethodsForAnyone) {
 TEST_F(AuthoriserTest, AViewFromBeforeTheLoginIsBehind) {
   const std::shared_ptr<const kv::ReadView> before = node().view();
   Grant("bob", "a", "root");
-  const api::Caller caller{.token = TokenOf("bob")};
+  const server_api::Caller caller{.token = TokenOf("bob")};
   EXPECT_TRUE(authoriser_.IsBehind(*before, caller));
   EXPECT_FALSE(authoriser_.IsBehind(*node().view(), caller));
   EXPECT_FALSE(authoriser_.IsBehind(*before, {.certificate_name = "bob"}));
@@ -64,14 +64,14 @@ TEST_F(AuthoriserTest, OnlyRootInOneOfItsMethodsMustBeConfirmed) {
 }
 
 TEST_F(AuthoriserTest, ACallerThatRequiresALeaderIsRefusedWithoutOne) {
-  const api::Caller strict{.requires_leader = true};
-  EXPECT_EQ(authoriser_.CheckCaller(strict, api::Learners::kRefused), Status());
+  const server_api::Caller strict{.requires_leader = true};
+  EXPECT_EQ(authoriser_.CheckCaller(strict, server_api::Learners::kRefused), Status());
   cluster_.Kill(1);
   cluster_.Kill(2);
   ASSERT_TRUE(cluster_.RunUntil([&] { return node().status().leader.IsNone(); }));
-  EXPECT_EQ(authoriser_.CheckCaller(strict, api::Learners::kServed),
-            api::StatusOf(api::ApiError::kNoLeader));
-  EXPECT_EQ(authoriser_.CheckCaller({}, api::Learners::kRefused), Status());
+  EXPECT_EQ(authoriser_.CheckCaller(strict, server_api::Learners::kServed),
+            server_api::StatusOf(server_api::ApiError::kNoLeader));
+  EXPECT_EQ(authoriser_.CheckCaller({}, server_api::Learners::kRefused), Status());
 }
 
 }  // namespace

@@ -1,11 +1,11 @@
-#include "server/api/client_thread.h"
+#include "server/api/call/client_thread.h"
 
 #include <gtest/gtest.h>
 
 #include <memory>
 #include <vector>
 
-#include "server/api/serial_tasks.h"
+#include "server/api/call/serial_tasks.h"
 #include "tests/node/support/world.h"
 
 namespace keel::api_test {
@@ -15,9 +15,9 @@ class ClientThreadTest : public testing::Test {
  protected:
   node_test::World world_{1};
   node_test::SimExecutor executors_[2] = {{&world_, {}}, {&world_, {}}};
-  const std::shared_ptr<api::ClientThread> threads_[2] = {
-      std::make_shared<api::ClientThread>(&executors_[0], 100),
-      std::make_shared<api::ClientThread>(&executors_[1], 100)};
+  const std::shared_ptr<server_api::ClientThread> threads_[2] = {
+      std::make_shared<server_api::ClientThread>(&executors_[0], 100),
+      std::make_shared<server_api::ClientThread>(&executors_[1], 100)};
   std::vector<size_t> ran_;
 };
 
@@ -55,7 +55,7 @@ TEST_F(ClientThreadTest, NoFurtherRepliesAreMadeWhileTooManyAreUnsent) {
 }
 
 TEST_F(ClientThreadTest, SerialTasksRunInOrderOnTheirOwnThread) {
-  api::SerialTasks tasks;
+  server_api::SerialTasks tasks;
   const auto runs_at_once = [&](const char* key) {
     const auto has_run = std::make_shared<bool>();
     tasks.Run(key, threads_[0].get(), [has_run] { *has_run = true; });

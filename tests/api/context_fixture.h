@@ -7,7 +7,7 @@
 #include <memory>
 #include <utility>
 
-#include "server/api/context.h"
+#include "server/api/call/context.h"
 #include "tests/api/support/api_cluster.h"
 
 namespace keel::api_test {
@@ -35,9 +35,9 @@ class ContextTest : public testing::Test {
   ApiCluster cluster_{{.members = 3}};
   node_test::SimClock clock_{&cluster_.world(), 0};
   node_test::SimExecutor client_thread_{&cluster_.world(), {}};
-  const api::ContextPtr context_ = std::make_shared<api::Context>(
-      api::ServiceOptions{.election_timeout_ms = 150, .id_seed = 1},
-      api::Context::Environment{
+  const server_api::ContextPtr context_ = std::make_shared<server_api::Context>(
+      server_api::ServiceOptions{.election_timeout_ms = 150, .id_seed = 1},
+      server_api::Context::Environment{
           .node = &node(), .clock = &clock_, .client_thread = &client_thread_});
 };
 

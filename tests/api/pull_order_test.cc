@@ -1,10 +1,10 @@
-#include "server/api/pull_order.h"
+#include "server/api/watch/pull_order.h"
 
 #include <gtest/gtest.h>
 
 #include <vector>
 
-namespace keel::api {
+namespace keel::server_api {
 namespace {
 
 TEST(PullOrder, ScatteredWatchersReadEachPartOfTheHistoryInOneSeries) {
@@ -40,4 +40,4 @@ TEST(PullOrder, NobodyWaitsForWatchersThatNeverCatchUp) {
 }
 
 }  // namespace
-}  // namespace keel::api
+}  // namespace keel::server_api

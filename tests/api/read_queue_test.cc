@@ -1,11 +1,11 @@
-#include "server/api/read_queue.h"
+#include "server/api/call/read_queue.h"
 
 #include <gtest/gtest.h>
 
 #include <memory>
 #include <vector>
 
-#include "server/api/errors.h"
+#include "server/api/translate/errors.h"
 #include "tests/api/context_fixture.h"
 
 namespace keel::api_test {
@@ -17,7 +17,7 @@ class ReadQueueTest : public ContextTest {
   void Add(size_t count) {
     OnClientThread([&] {
       for (size_t i = 0; i < count; ++i) {
-        reads_->Add([this, token = token_](const Result<api::ViewPtr>& view) {
+        reads_->Add([this, token = token_](const Result<server_api::ViewPtr>& view) {
           EXPECT_TRUE(client_thread_.IsCurrent());
           views_.push_back(view);
         });
@@ -28,8 +28,8 @@ class ReadQueueTest : public ContextTest {
     return cluster_.RunUntil([&] { return views_.size() == count; });
   }
 
-  std::unique_ptr<api::ReadQueue> reads_ = std::make_unique<api::ReadQueue>(context_);
-  std::vector<Result<api::ViewPtr>> views_;
+  std::unique_ptr<server_api::ReadQueue> reads_ = std::make_unique<server_api::ReadQueue>(context_);
+  std::vector<Result<server_api::ViewPtr>> views_;
   const std::shared_ptr<int> token_ = std::make_shared<int>();  // each callback has a copy
 };
 
@@ -60,9 +60,9 @@ TEST_F(ReadQueueTest, ReadsFailWithoutAMajority) {
 }
 
 TEST_F(ReadQueueTest, ReadsBeyondTheLimitAreRefusedUntilThereIsRoom) {
-  Add(api::ReadQueue::kWaitingMax + 1);
-  ASSERT_TRUE(AwaitViews(api::ReadQueue::kWaitingMax + 1));
-  EXPECT_EQ(views_[0].status(), api::StatusOf(api::ApiError::kTooManyRequests));
+  Add(server_api::ReadQueue::kWaitingMax + 1);
+  ASSERT_TRUE(AwaitViews(server_api::ReadQueue::kWaitingMax + 1));
+  EXPECT_EQ(views_[0].status(), server_api::StatusOf(server_api::ApiError::kTooManyRequests));
   EXPECT_TRUE(views_[1].ok());
   views_.clear();
   Add(1);

@@ -6,7 +6,7 @@
 #include "api/etcdserverpb/lease.pb.h"
 #include "api/etcdserverpb/maintenance.pb.h"
 #include "api/keel/session.pb.h"
-#include "kv/mvcc/command.h"
+#include "kv/command/command.h"
 #include "tests/api/support/api_cluster.h"
 
 namespace keel::api_test {

@@ -1,4 +1,4 @@
-#include "server/api/reply_encoding.h"
+#include "server/api/scan/reply_encoding.h"
 
 #include <gtest/gtest.h>
 
@@ -7,9 +7,9 @@
 
 #include "api/etcdserverpb/kv.pb.h"
 #include "base/prng.h"
-#include "server/api/translate.h"
+#include "server/api/translate/translate.h"
 
-namespace keel::api {
+namespace keel::server_api {
 namespace {
 
 TEST(ReplyEncoding, ProducesTheBytesOfProtobuf) {
@@ -35,4 +35,4 @@ TEST(ReplyEncoding, ProducesTheBytesOfProtobuf) {
 }
 
 }  // namespace
-}  // namespace keel::api
+}  // namespace keel::server_api

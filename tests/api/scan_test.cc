@@ -11,9 +11,9 @@
 #include "api/etcdserverpb/lease.pb.h"
 #include "api/etcdserverpb/maintenance.pb.h"
 #include "api/etcdserverpb/watch.pb.h"
-#include "server/api/errors.h"
-#include "server/api/translate.h"
-#include "server/api/watch_encoder.h"
+#include "server/api/translate/errors.h"
+#include "server/api/translate/translate.h"
+#include "server/api/watch/watch_encoder.h"
 #include "tests/api/support/api_cluster.h"
 
 namespace keel::api_test {
@@ -98,8 +98,8 @@ class ScanTest : public testing::Test {
     single.set_key("missing");
     pb::RangeResponse response = cluster_.Call<pb::RangeResponse>(kScanRange, single).response;
     kv::RangeRequest range;
-    EXPECT_TRUE(api::ToRange(&request, &range).ok());
-    api::Write(view()->Range(range).value(), &response);
+    EXPECT_TRUE(server_api::ToRange(&request, &range).ok());
+    server_api::Write(view()->Range(range).value(), &response);
     return response.SerializeAsString();
   }
 
@@ -245,7 +245,7 @@ TEST_F(ScanTest, AStalledClientLosesItsViewAndBlocksNobody) {
   PartsCall& call = Start(kScanRange, AllKeys());
   call.window_bytes = 1;
   cluster_.RunFor(2'000'000);
-  EXPECT_EQ(server().services().admission(api::Lane::kReads).running_bytes(), 0u);
+  EXPECT_EQ(server().services().admission(server_api::Lane::kReads).running_bytes(), 0u);
   EXPECT_EQ(Await(Start(kScanRange, AllKeys())), Status());
   ASSERT_TRUE(cluster_.Put("later").status.ok());
   EXPECT_FALSE(read_view.expired()) << "the scan has run ahead of its client";
@@ -286,12 +286,12 @@ TEST_F(ScanTest, AWatcherGetsRecentPreviousValuesWithoutThePool) {
 }
 
 TEST(ReadFailure, ClientsRetryAfterADamagedValue) {
-  EXPECT_EQ(api::ReadFailure(DataLoss("damaged")), Unavailable("damaged"));
-  EXPECT_EQ(api::ReadFailure(Internal("broken")), Unknown("broken"));
+  EXPECT_EQ(server_api::ReadFailure(DataLoss("damaged")), Unavailable("damaged"));
+  EXPECT_EQ(server_api::ReadFailure(Internal("broken")), Unknown("broken"));
 }
 
 TEST(WatchEncoder, TheCacheIsBoundedAndKeepsNoRevisionInMemory) {
-  api::WatchEncoder encoder({.cache_bytes_max = 10'000});
+  server_api::WatchEncoder encoder({.cache_bytes_max = 10'000});
   for (uint64_t number = 1; number < 200; ++number) {
     auto revision = std::make_shared<kv::RevisionEvents>();
     revision->events.resize(2);

@@ -5,7 +5,7 @@
 
 #include "api/etcdserverpb/kv.pb.h"
 #include "api/keel/session.pb.h"
-#include "config/prefix_schema.h"
+#include "schema/prefix_schema.h"
 #include "tests/api/support/api_cluster.h"
 
 namespace keel::api_test {
@@ -129,7 +129,7 @@ TEST(SchemaGate, AnyRangeThatCoversATreeDeletesItEvenIfItIsTooLarge) {
     for (const auto& all : {MakeDelete(open, open), MakeDelete("a", "b")}) {
       ASSERT_EQ(RunOps(&cluster, {MakeDelete(kTreeSchemaKey)}), Status());
       for (const char* key : {"app/a", "app/b", "app/c"}) {
-        ASSERT_TRUE(cluster.Put(key, std::string(config::kTreeBytesMax / 2, 'v')).status.ok());
+        ASSERT_TRUE(cluster.Put(key, std::string(schema::kTreeBytesMax / 2, 'v')).status.ok());
       }
       ASSERT_TRUE(cluster.Put(kTreeSchemaKey, R"({"required":["c"]})").status.ok());
       EXPECT_THAT(remove(MakeDelete("a", "app/c"), in_txn), IsViolation());

@@ -1,5 +1,5 @@
 // Tests of two client threads of one member, at moments that real threads rarely hit.
-#include "server/api/shared_state.h"
+#include "server/api/services/shared_state.h"
 
 #include <gtest/gtest.h>
 
@@ -22,14 +22,14 @@ namespace pb = etcdserverpb;
 class TwoClientThreadsTest : public AuthTest {
  protected:
   void StartSecond(const std::string& user) {
-    services_ = std::make_unique<api::Services>(
-        api::ServiceOptions(),
-        api::Services::Environment{.node = &cluster_.sim().at(0).node(),
-                                   .clock = &clock_,
-                                   .client_thread = &client_thread_,
-                                   .pool = &pool_,
-                                   .client_threads = 2,
-                                   .sibling = &cluster_.server(0).services()});
+    services_ = std::make_unique<server_api::Services>(
+        server_api::ServiceOptions(),
+        server_api::Services::Environment{.node = &cluster_.sim().at(0).node(),
+                                          .clock = &clock_,
+                                          .client_thread = &client_thread_,
+                                          .pool = &pool_,
+                                          .client_threads = 2,
+                                          .sibling = &cluster_.server(0).services()});
     methods_ = std::make_unique<net::MethodTable>();
     services_->Register(methods_.get());
     channel_ =
@@ -53,7 +53,7 @@ class TwoClientThreadsTest : public AuthTest {
   node_test::SimExecutor client_thread_{&cluster_.world(), {}};
   node_test::SimExecutor pool_{&cluster_.world(), {0, 1'000}};
   std::unique_ptr<net::MethodTable> methods_;
-  std::unique_ptr<api::Services> services_;
+  std::unique_ptr<server_api::Services> services_;
   std::unique_ptr<net::LocalChannel> channel_;
 };
 

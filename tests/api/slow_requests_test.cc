@@ -1,5 +1,5 @@
 // Tests of the log lines for slow requests, which say how long each stage took.
-#include "server/api/slow_requests.h"
+#include "server/api/call/slow_requests.h"
 
 #include <gtest/gtest.h>
 
@@ -13,8 +13,8 @@ namespace keel::api_test {
 namespace {
 
 namespace pb = etcdserverpb;
-using api::SlowRequests;
-using api::Trace;
+using server_api::SlowRequests;
+using server_api::Trace;
 using Stage = Trace::Stage;
 using Lines = std::vector<std::string>;
 

@@ -1,4 +1,4 @@
-#include "server/api/stream_registry.h"
+#include "server/api/call/stream_registry.h"
 
 #include <gtest/gtest.h>
 
@@ -6,13 +6,13 @@
 #include <optional>
 
 #include "api/keel/standby.pb.h"
-#include "server/api/errors.h"
+#include "server/api/translate/errors.h"
 #include "tests/api/context_fixture.h"
 
 namespace keel::api_test {
 namespace {
 
-struct FakeStream final : api::OpenStream {
+struct FakeStream final : server_api::OpenStream {
   void End(const Status& why) override {
     ended = why;
     if (on_end) on_end();
@@ -33,7 +33,7 @@ class StreamRegistryTest : public ContextTest {
     streams_.Add(&second_);
   }
 
-  api::StreamRegistry streams_{context_};
+  server_api::StreamRegistry streams_{context_};
   FakeStream first_;
   FakeStream second_;
 };
@@ -42,7 +42,7 @@ TEST_F(StreamRegistryTest, StopEndsAllStreams) {
   EXPECT_FALSE(streams_.is_stopped());
   streams_.Stop();
   EXPECT_TRUE(streams_.is_stopped());
-  EXPECT_EQ(first_.ended, api::StatusOf(api::ApiError::kStopped));
+  EXPECT_EQ(first_.ended, server_api::StatusOf(server_api::ApiError::kStopped));
   EXPECT_EQ(second_.ended, first_.ended);
 }
 
@@ -60,7 +60,7 @@ TEST_F(StreamRegistryTest, OnlyStreamsThatRequireALeaderEndAfterThreeTimeoutsWit
   cluster_.RunFor(3 * context_->options().election_timeout_ms * 1'000 - 1);
   EXPECT_FALSE(first_.ended.has_value());
   ASSERT_TRUE(cluster_.RunUntil([&] { return first_.ended.has_value(); }));
-  EXPECT_EQ(first_.ended, api::StatusOf(api::ApiError::kNoLeader));
+  EXPECT_EQ(first_.ended, server_api::StatusOf(server_api::ApiError::kNoLeader));
   EXPECT_FALSE(second_.ended.has_value());
 }
 
@@ -75,7 +75,7 @@ TEST_F(StreamRegistryTest, StreamsThatShowKeysEndWhenAnotherClusterHasTakenOver)
               Status());
     cluster_.RunFor(200'000);
   }
-  EXPECT_EQ(first_.ended, api::StatusOf(kv::KvError::kFenced));
+  EXPECT_EQ(first_.ended, server_api::StatusOf(kv::KvError::kFenced));
   EXPECT_FALSE(second_.ended.has_value());
 }
 

@@ -1,11 +1,11 @@
-#include "server/api/write_queue.h"
+#include "server/api/call/write_queue.h"
 
 #include <gtest/gtest.h>
 
 #include <memory>
 #include <vector>
 
-#include "server/api/errors.h"
+#include "server/api/translate/errors.h"
 #include "tests/api/context_fixture.h"
 
 namespace keel::api_test {
@@ -17,7 +17,7 @@ class WriteQueueTest : public ContextTest {
   void Add(const std::vector<kv::PutOp>& puts) {
     OnClientThread([&] {
       for (const kv::PutOp& put : puts) {
-        api::Proposal proposal{.command = {.operation = put}};
+        server_api::Proposal proposal{.command = {.operation = put}};
         proposal.Encode();
         writes_->Add(proposal, [this, token = token_](const Result<node::Applied>& applied) {
           EXPECT_TRUE(client_thread_.IsCurrent());
@@ -30,7 +30,8 @@ class WriteQueueTest : public ContextTest {
     return cluster_.RunUntil([&] { return results_.size() == count; });
   }
 
-  std::unique_ptr<api::WriteQueue> writes_ = std::make_unique<api::WriteQueue>(context_);
+  std::unique_ptr<server_api::WriteQueue> writes_ =
+      std::make_unique<server_api::WriteQueue>(context_);
   std::vector<Result<node::Applied>> results_;
   const std::shared_ptr<int> token_ = std::make_shared<int>();  // each callback has a copy
 };
@@ -39,7 +40,7 @@ TEST_F(WriteQueueTest, EachWriteGetsItsOwnResultInOrder) {
   Add({{.key = "a"}, {.key = "b", .lease = kv::LeaseId(7)}, {.key = "c"}});
   ASSERT_TRUE(AwaitResults(3));
   EXPECT_EQ(results_[0].value().outcome.revision, Revision(2));
-  EXPECT_EQ(results_[1].status(), api::StatusOf(kv::KvError::kLeaseNotFound));
+  EXPECT_EQ(results_[1].status(), server_api::StatusOf(kv::KvError::kLeaseNotFound));
   EXPECT_EQ(results_[2].value().outcome.revision, Revision(3));
   EXPECT_EQ(context_->view()->revision(), Revision(3));
   EXPECT_EQ(token_.use_count(), 1);

@@ -10,7 +10,7 @@
 #include <string>
 
 #include "backup/archive/verify.h"
-#include "server/node/envelope.h"
+#include "server/node/messages/envelope.h"
 #include "tests/archive/sim_archiver.h"
 #include "tests/kv/support/store_world.h"
 #include "tests/simfs/simulated_file_system.h"

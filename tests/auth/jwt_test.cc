@@ -12,7 +12,7 @@
 #include <string>
 #include <vector>
 
-#include "net/metadata.h"
+#include "net/rpc/metadata.h"
 #include "net/tls/issue.h"
 
 namespace keel::auth {

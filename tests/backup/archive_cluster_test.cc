@@ -15,7 +15,7 @@
 #include "kv/snapshot/store_directory.h"
 #include "server/archive/archive_source.h"
 #include "server/archive/archiver.h"
-#include "server/node/envelope.h"
+#include "server/node/messages/envelope.h"
 #include "tests/archive/sim_archiver.h"
 #include "tests/kv/support/store_world.h"
 #include "tests/node/support/sim_cluster.h"

@@ -15,9 +15,9 @@
 #include "base/fs/posix_file_system.h"
 #include "base/numbers.h"
 #include "kv/engine/level_engine.h"
-#include "kv/mvcc/store.h"
 #include "kv/snapshot/store_directory.h"
-#include "net/system_clock.h"
+#include "kv/store/store.h"
+#include "net/io/system_clock.h"
 #include "tools/restore/archive_restore.h"
 
 namespace keel {

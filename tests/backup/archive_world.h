@@ -15,7 +15,7 @@
 #include "backup/archive/verify.h"
 #include "base/check.h"
 #include "raft/types.h"
-#include "server/node/envelope.h"
+#include "server/node/messages/envelope.h"
 #include "tests/kv/support/store_world.h"
 
 namespace keel::backup {

@@ -3,8 +3,8 @@
 #include <functional>
 #include <string>
 
-#include "kv/mvcc/compactor.h"
-#include "kv/mvcc/layout.h"
+#include "kv/index/layout.h"
+#include "kv/store/compactor.h"
 #include "tests/backup/backup_world.h"
 #include "tests/kv/support/random_commands.h"
 #include "tests/simfs/simulated_file_system.h"

@@ -16,7 +16,7 @@
 #include <vector>
 
 #include "base/prng.h"
-#include "client/kv.h"
+#include "keel/kv.h"
 
 DEFINE_string(endpoints, "127.0.0.1:2379", "endpoint of one member");
 DEFINE_string(operation, "put", "what to send: put or get");

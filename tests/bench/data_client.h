@@ -20,8 +20,8 @@
 #include <utility>
 #include <vector>
 
-#include "net/asio_channel.h"
-#include "net/system_clock.h"
+#include "net/io/system_clock.h"
+#include "net/transport/asio_channel.h"
 #include "tests/bench/data_keys.h"
 
 DECLARE_uint64(batch);

@@ -7,10 +7,10 @@
 
 #include "api/etcdserverpb/kv.pb.h"
 #include "api/etcdserverpb/watch.pb.h"
-#include "net/server.h"
+#include "net/io/url.h"
 #include "net/services/proto_call.h"
 #include "net/tls/client.h"
-#include "net/url.h"
+#include "net/transport/server.h"
 #include "tests/bench/data_client.h"
 #include "tests/bench/data_workloads.h"
 

@@ -21,8 +21,8 @@
 #include <vector>
 
 #include "base/check.h"
-#include "kv/mvcc/compactor.h"
-#include "kv/mvcc/layout.h"
+#include "kv/index/layout.h"
+#include "kv/store/compactor.h"
 #include "kv/watch/watch_hub.h"
 #include "tests/bench/kv_bench_data.h"
 

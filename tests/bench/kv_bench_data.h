@@ -17,7 +17,7 @@
 #include "base/fs/posix_file_system.h"
 #include "base/prng.h"
 #include "kv/engine/level_engine.h"
-#include "kv/mvcc/store.h"
+#include "kv/store/store.h"
 
 namespace keel::kv {
 

@@ -4,11 +4,11 @@
 
 #include <string>
 
-#include "net/asio_channel.h"
-#include "net/grpc_client_session.h"
-#include "net/grpc_server_session.h"
-#include "net/server.h"
-#include "net/system_clock.h"
+#include "net/io/system_clock.h"
+#include "net/transport/asio_channel.h"
+#include "net/transport/grpc_client_session.h"
+#include "net/transport/grpc_server_session.h"
+#include "net/transport/server.h"
 #include "tests/net/sans_io.h"
 #include "tests/net/test_service.h"
 

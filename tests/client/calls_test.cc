@@ -10,9 +10,9 @@
 #include <thread>
 
 #include "api/etcdserverpb/kv.pb.h"
-#include "client/kv.h"
-#include "client/maintenance.h"
-#include "client/raw.h"
+#include "keel/kv.h"
+#include "keel/maintenance.h"
+#include "keel/raw.h"
 #include "tests/client/fake_members.h"
 
 namespace keel::client {

@@ -17,10 +17,10 @@
 #include "api/etcdserverpb/cluster.pb.h"
 #include "api/etcdserverpb/maintenance.pb.h"
 #include "api/keel/session.pb.h"
-#include "client/client.h"
-#include "net/local_channel.h"
-#include "net/method_table.h"
-#include "net/system_clock.h"
+#include "keel/client.h"
+#include "net/io/system_clock.h"
+#include "net/rpc/local_channel.h"
+#include "net/rpc/method_table.h"
 
 namespace keel::client {
 

@@ -13,8 +13,8 @@
 
 #include "base/executor.h"
 #include "base/prng.h"
-#include "net/channel.h"
 #include "net/lifetime_token.h"
+#include "net/rpc/channel.h"
 
 namespace keel::client {
 

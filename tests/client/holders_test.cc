@@ -13,9 +13,9 @@
 #include "api/etcdserverpb/kv.pb.h"
 #include "api/etcdserverpb/lease.pb.h"
 #include "api/etcdserverpb/watch.pb.h"
-#include "client/election.h"
-#include "client/lease.h"
-#include "client/lock.h"
+#include "keel/election.h"
+#include "keel/lease.h"
+#include "keel/lock.h"
 #include "tests/client/fake_members.h"
 
 namespace keel::client {

@@ -6,7 +6,7 @@
 #include <sstream>
 #include <string>
 
-#include "client/options.h"
+#include "keel/options.h"
 
 namespace keel::client {
 

@@ -19,8 +19,8 @@
 #include <vector>
 
 #include "api/etcdserverpb/maintenance.pb.h"
-#include "client/keel.h"
-#include "client/raw.h"
+#include "keel/keel.h"
+#include "keel/raw.h"
 #include "tests/client/live_options.h"
 
 namespace keel::client {

@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "client/client.h"
+#include "keel/client.h"
 
 namespace keel::client {
 

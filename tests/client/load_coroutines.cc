@@ -9,7 +9,7 @@
 #include <string>
 #include <vector>
 
-#include "client/kv.h"
+#include "keel/kv.h"
 #include "tests/client/load.h"
 
 namespace keel::client {

@@ -4,8 +4,8 @@
 #include <thread>
 #include <vector>
 
-#include "client/kv.h"
-#include "client/lock.h"
+#include "keel/kv.h"
+#include "keel/lock.h"
 #include "tests/client/load.h"
 
 namespace keel::client {

@@ -4,7 +4,7 @@
 #include <mutex>
 #include <vector>
 
-#include "client/kv.h"
+#include "keel/kv.h"
 #include "tests/client/faulty_channel.h"
 #include "tests/client/load.h"
 

@@ -3,9 +3,9 @@
 #include <iostream>
 #include <thread>
 
-#include "client/kv.h"
-#include "client/pipeline.h"
-#include "client/watch.h"
+#include "keel/kv.h"
+#include "keel/pipeline.h"
+#include "keel/watch.h"
 #include "tests/client/load.h"
 
 namespace keel::client {

@@ -6,7 +6,7 @@
 
 #include "api/etcdserverpb/auth.pb.h"
 #include "api/etcdserverpb/kv.pb.h"
-#include "client/keel.h"
+#include "keel/keel.h"
 #include "tests/client/fake_members.h"
 
 namespace keel::client {

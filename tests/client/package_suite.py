@@ -34,7 +34,7 @@ foreach(program {programs})
 endforeach()
 target_link_libraries(archive PRIVATE Keel::archive)
 # The header takes most of the time. The build with pkg-config shows that it also works uncompiled.
-target_precompile_headers(first PRIVATE <client/keel.h>)
+target_precompile_headers(first PRIVATE <keel/keel.h>)
 foreach(program {programs})
   if(NOT program MATCHES "^(first|archive)$")
     target_precompile_headers(${{program}} REUSE_FROM first)
@@ -66,6 +66,15 @@ def write_if_changed(path, text):
         path.write_text(text, encoding="utf-8")
 
 
+def check_headers(folder):
+    """A program's own headers must not be able to replace those of the SDK, unless they are in a folder keel/."""
+    assert [path.name for path in folder.iterdir()] == ["keel"]
+    for header in folder.rglob("*.h"):
+        for name in re.findall(r'^#include ["<](.*?)[">]', header.read_text(encoding="utf-8"), re.MULTILINE):
+            is_ours = name.startswith("keel/") or (ROOT / name).exists() or name.endswith(".pb.h") and not name.startswith("google/")
+            assert not is_ours or (folder / name).exists(), f"{header} includes {name}, which is not installed"
+
+
 def build(build_dir, programs):
     """Builds all programs with CMake, and the first one also with pkg-config.
 
@@ -81,6 +90,7 @@ def build(build_dir, programs):
         text = "#include <cstdlib>\n" + text.replace(ENDPOINT, 'std::getenv("KEEL_TEST_ENDPOINT")')
         write_if_changed(source / f"{name}.cc", text)
     write_if_changed(source / "CMakeLists.txt", CONSUMER.format(programs=" ".join(programs)))
+    check_headers(prefix / "include")
     launcher = "ccache" if shutil.which("ccache") else ""
     run("cmake", "-G", "Ninja", "-S", source, "-B", out, f"-DCMAKE_PREFIX_PATH={prefix}",
         f"-DCMAKE_CXX_COMPILER_LAUNCHER={launcher}")

@@ -1,12 +1,12 @@
 // Tests of the parts of the client library that make decisions but send nothing.
 #include <gtest/gtest.h>
 
-#include "client/core/convert.h"
-#include "client/core/outcome.h"
-#include "client/core/pool.h"
-#include "client/core/session.h"
-#include "client/types.h"
-#include "net/channel.h"
+#include "client/cpp/core/convert.h"
+#include "client/cpp/core/outcome.h"
+#include "client/cpp/core/pool.h"
+#include "client/cpp/core/session.h"
+#include "keel/types.h"
+#include "net/rpc/channel.h"
 #include "tests/net/manual_executor.h"
 
 namespace keel::client {

@@ -36,7 +36,7 @@ def check_that_errors_are_found(folder):
     """Doxygen must warn about a copy of the headers in which a comment names a parameter that does not exist."""
     for part in ("client", "base", "docs"):
         shutil.copytree(ROOT / part, folder / part)
-    header = folder / "client" / "kv.h"
+    header = folder / "client/cpp/include/keel/kv.h"
     text = header.read_text(encoding="utf-8")
     invalid = re.sub(r"^(  // .*\n)(  \[\[nodiscard)", r"\1  // @param unknown does not exist\n\2", text, count=1, flags=re.MULTILINE)
     header.write_text(invalid, encoding="utf-8")

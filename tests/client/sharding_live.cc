@@ -13,8 +13,8 @@
 #include <vector>
 
 #include "base/prng.h"
-#include "client/core/shard_layout.h"
-#include "client/keel.h"
+#include "client/cpp/core/shard_layout.h"
+#include "keel/keel.h"
 
 namespace keel::client {
 namespace {

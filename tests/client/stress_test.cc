@@ -19,11 +19,11 @@
 #include "api/etcdserverpb/lease.pb.h"
 #include "api/etcdserverpb/watch.pb.h"
 #include "base/prng.h"
-#include "client/core/core.h"
-#include "client/kv.h"
-#include "client/lease.h"
-#include "client/lock.h"
-#include "client/watch.h"
+#include "client/cpp/core/dispatcher.h"
+#include "keel/kv.h"
+#include "keel/lease.h"
+#include "keel/lock.h"
+#include "keel/watch.h"
 #include "tests/client/fake_members.h"
 
 namespace keel::client {

@@ -17,7 +17,7 @@
 #include <vector>
 
 #include "base/prng.h"
-#include "client/keel.h"
+#include "keel/keel.h"
 #include "tests/client/faulty_channel.h"
 #include "tests/client/live_options.h"
 

@@ -12,7 +12,7 @@
 #include <vector>
 
 #include "api/etcdserverpb/watch.pb.h"
-#include "client/watch.h"
+#include "keel/watch.h"
 #include "tests/client/fake_members.h"
 
 namespace keel::client {

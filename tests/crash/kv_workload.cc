@@ -4,8 +4,8 @@
 #include <utility>
 
 #include "base/checksum.h"
-#include "kv/mvcc/compactor.h"
 #include "kv/snapshot/snapshot_reader.h"
+#include "kv/store/compactor.h"
 #include "tests/kv/support/memory_engine.h"
 #include "tests/kv/support/random_commands.h"
 

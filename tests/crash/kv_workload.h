@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "kv/engine/level_engine.h"
-#include "kv/mvcc/store.h"
+#include "kv/store/store.h"
 #include "tests/crash/workload.h"
 #include "tests/kv/support/log_segments.h"
 

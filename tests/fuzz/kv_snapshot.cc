@@ -8,8 +8,8 @@
 #include <string_view>
 
 #include "base/check.h"
-#include "kv/mvcc/store.h"
 #include "kv/snapshot/snapshot_installer.h"
+#include "kv/store/store.h"
 #include "tests/kv/support/memory_engine.h"
 
 namespace keel::kv {

@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "base/check.h"
-#include "kv/mvcc/store.h"
+#include "kv/store/store.h"
 #include "tests/kv/support/memory_engine.h"
 
 namespace keel::kv {

@@ -5,10 +5,10 @@
 #include <string_view>
 
 #include "base/check.h"
+#include "kv/command/outcome.h"
 #include "kv/engine/level_log.h"
-#include "kv/mvcc/layout.h"
-#include "kv/mvcc/outcome.h"
-#include "kv/mvcc/state.h"
+#include "kv/index/layout.h"
+#include "kv/index/state.h"
 
 namespace keel::kv {
 namespace {

@@ -12,8 +12,8 @@
 #include <string_view>
 
 #include "base/check.h"
-#include "net/grpc_client_session.h"
-#include "net/grpc_server_session.h"
+#include "net/transport/grpc_client_session.h"
+#include "net/transport/grpc_server_session.h"
 
 namespace keel::net {
 namespace {

@@ -7,7 +7,7 @@
 
 #include "base/check.h"
 #include "base/prng.h"
-#include "net/http1_session.h"
+#include "net/transport/http1_session.h"
 
 namespace keel::net {
 namespace {

@@ -11,7 +11,7 @@
 
 #include "base/check.h"
 #include "base/prng.h"
-#include "net/http2_session.h"
+#include "net/http2/http2_session.h"
 
 namespace keel::net {
 namespace {

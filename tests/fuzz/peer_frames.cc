@@ -6,7 +6,7 @@
 #include <string_view>
 
 #include "base/check.h"
-#include "server/node/wire.h"
+#include "server/node/messages/wire.h"
 #include "server/peer/accept_session.h"
 #include "server/peer/dial_session.h"
 #include "server/peer/identity_probe.h"

@@ -1,4 +1,4 @@
-#include "server/audit_file.h"
+#include "server/api/call/audit_file.h"
 
 #include <fcntl.h>
 #include <gtest/gtest.h>
@@ -11,7 +11,7 @@
 #include <future>
 #include <sstream>
 
-#include "net/system_clock.h"
+#include "net/io/system_clock.h"
 
 namespace keel::server {
 namespace {

@@ -9,7 +9,7 @@
 #include <string>
 #include <vector>
 
-#include "server/flags.h"
+#include "server/config/flags.h"
 
 namespace keel::server {
 namespace {
@@ -107,8 +107,8 @@ std::vector<gflags::CommandLineFlagInfo> DefinedFlags() {
   std::vector<gflags::CommandLineFlagInfo> flags;
   gflags::GetAllFlags(&flags);
   std::erase_if(flags, [](const auto& flag) {
-    return !flag.filename.ends_with("server/flags.cc") &&
-           !flag.filename.ends_with("server/tracing_flags.cc");
+    return !flag.filename.ends_with("server/config/flags.cc") &&
+           !flag.filename.ends_with("server/config/tracing_flags.cc");
   });
   return flags;
 }

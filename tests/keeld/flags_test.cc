@@ -1,4 +1,4 @@
-#include "server/flags.h"
+#include "server/config/flags.h"
 
 #include <gflags/gflags.h>
 #include <gtest/gtest.h>

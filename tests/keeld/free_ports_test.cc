@@ -1,10 +1,10 @@
-#include "server/free_ports.h"
+#include "server/config/free_ports.h"
 
 #include <gflags/gflags.h>
 #include <gtest/gtest.h>
 
-#include "net/system_clock.h"
-#include "server/flags.h"
+#include "net/io/system_clock.h"
+#include "server/config/flags.h"
 
 namespace keel::server {
 namespace {

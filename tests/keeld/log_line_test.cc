@@ -1,4 +1,4 @@
-#include "server/log_line.h"
+#include "server/observe/log_line.h"
 #include "server/observe/log.h"
 
 #include <gflags/gflags.h>
@@ -10,7 +10,7 @@
 #include <fstream>
 #include <sstream>
 
-#include "server/async_log.h"
+#include "server/observe/async_log.h"
 
 namespace keel::server {
 namespace {

@@ -4,8 +4,8 @@
 #include "server/admin/call_metrics.h"
 #include "server/admin/health.h"
 #include "server/admin/metrics.h"
-#include "server/auto_compaction.h"
 #include "server/join.h"
+#include "server/space/auto_compaction.h"
 
 namespace keel::server {
 namespace {

@@ -1,7 +1,7 @@
 #include <gtest/gtest.h>
 
-#include "server/disk_space.h"
-#include "server/quota.h"
+#include "server/space/disk_space.h"
+#include "server/space/quota.h"
 #include "tests/simfs/simulated_file_system.h"
 
 namespace keel::server {

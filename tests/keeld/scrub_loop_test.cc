@@ -1,4 +1,4 @@
-#include "server/scrub_loop.h"
+#include "server/space/scrub_loop.h"
 
 #include <gtest/gtest.h>
 

@@ -7,7 +7,7 @@
 
 #include "base/prng.h"
 #include "kv/auth/key_set.h"
-#include "kv/mvcc/compactor.h"
+#include "kv/store/compactor.h"
 #include "tests/kv/support/store_world.h"
 
 namespace keel::kv {

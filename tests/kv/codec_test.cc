@@ -5,9 +5,9 @@
 #include <vector>
 
 #include "base/prng.h"
-#include "kv/mvcc/command.h"
-#include "kv/mvcc/layout.h"
-#include "kv/mvcc/outcome.h"
+#include "kv/command/command.h"
+#include "kv/command/outcome.h"
+#include "kv/index/layout.h"
 #include "tests/kv/support/random_commands.h"
 
 namespace keel::kv {

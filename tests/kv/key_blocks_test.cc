@@ -1,5 +1,5 @@
 // Tests that counts are cheap for many keys. The model test checks that they are right.
-#include "kv/mvcc/key_blocks.h"
+#include "kv/read/key_blocks.h"
 
 #include <gtest/gtest.h>
 
@@ -7,7 +7,7 @@
 #include <utility>
 #include <vector>
 
-#include "kv/mvcc/compactor.h"
+#include "kv/store/compactor.h"
 #include "tests/kv/support/store_world.h"
 
 namespace keel::kv {

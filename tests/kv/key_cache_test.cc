@@ -1,4 +1,4 @@
-#include "kv/mvcc/key_cache.h"
+#include "kv/index/key_cache.h"
 
 #include <gtest/gtest.h>
 
@@ -6,7 +6,7 @@
 #include <string>
 
 #include "base/prng.h"
-#include "kv/mvcc/sip_hash.h"
+#include "kv/index/sip_hash.h"
 
 namespace keel::kv {
 namespace {

@@ -1,4 +1,4 @@
-#include "kv/mvcc/key_history.h"
+#include "kv/read/key_history.h"
 
 #include <gtest/gtest.h>
 
@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "base/prng.h"
-#include "kv/mvcc/compactor.h"
+#include "kv/store/compactor.h"
 #include "tests/kv/support/store_world.h"
 
 namespace keel::kv {

@@ -11,11 +11,11 @@
 
 #include "base/clock.h"
 #include "kv/engine/level_engine.h"
-#include "kv/mvcc/compactor.h"
-#include "kv/mvcc/layout.h"
-#include "kv/mvcc/store.h"
+#include "kv/index/layout.h"
 #include "kv/snapshot/snapshot_installer.h"
 #include "kv/snapshot/snapshot_reader.h"
+#include "kv/store/compactor.h"
+#include "kv/store/store.h"
 #include "kv/watch/watch_hub.h"
 #include "tests/simfs/simulated_file_system.h"
 

@@ -4,8 +4,8 @@
 #include <memory>
 #include <string>
 
-#include "kv/mvcc/scrubber.h"
 #include "kv/snapshot/store_directory.h"
+#include "kv/store/scrubber.h"
 #include "tests/kv/support/values_fixture.h"
 
 namespace keel::kv {

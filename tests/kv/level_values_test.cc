@@ -6,8 +6,8 @@
 
 #include "kv/engine/level_engine.h"
 #include "kv/engine/level_env.h"
-#include "kv/mvcc/hash_keys.h"
-#include "kv/mvcc/layout.h"
+#include "kv/index/layout.h"
+#include "kv/read/hash_keys.h"
 #include "kv/snapshot/snapshot_installer.h"
 #include "kv/snapshot/snapshot_reader.h"
 #include "tests/kv/support/values_fixture.h"

@@ -10,8 +10,8 @@
 #include <vector>
 
 #include "base/mutant.h"
+#include "kv/index/layout.h"
 #include "kv/lease/lease_clock.h"
-#include "kv/mvcc/layout.h"
 #include "kv/snapshot/snapshot_installer.h"
 #include "kv/snapshot/snapshot_reader.h"
 #include "kv/snapshot/store_directory.h"

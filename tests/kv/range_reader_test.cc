@@ -1,5 +1,5 @@
 // Tests of the memory of a RangeReader. The model test checks its results.
-#include "kv/mvcc/range_reader.h"
+#include "kv/read/range_reader.h"
 
 #include <gtest/gtest.h>
 

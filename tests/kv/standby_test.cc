@@ -1,5 +1,5 @@
 // Tests of the standby, and of the reader that lists a store's history for it.
-#include "kv/mvcc/standby.h"
+#include "kv/store/standby.h"
 
 #include <gtest/gtest.h>
 
@@ -9,9 +9,9 @@
 #include <utility>
 #include <vector>
 
-#include "kv/mvcc/compactor.h"
 #include "kv/snapshot/history_reader.h"
 #include "kv/snapshot/snapshot_installer.h"
+#include "kv/store/compactor.h"
 #include "tests/kv/support/random_commands.h"
 #include "tests/kv/support/store_world.h"
 

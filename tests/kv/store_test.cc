@@ -1,13 +1,13 @@
 // Tests of store rules that the model does not cover: sessions, alarms, quotas and restarts.
-#include "kv/mvcc/store.h"
+#include "kv/store/store.h"
 
 #include <gtest/gtest.h>
 
 #include <string>
 
-#include "kv/mvcc/compactor.h"
-#include "kv/mvcc/hash_keys.h"
-#include "kv/mvcc/layout.h"
+#include "kv/index/layout.h"
+#include "kv/read/hash_keys.h"
+#include "kv/store/compactor.h"
 #include "tests/kv/support/store_world.h"
 
 namespace keel::kv {

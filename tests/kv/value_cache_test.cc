@@ -1,4 +1,4 @@
-#include "kv/mvcc/value_cache.h"
+#include "kv/index/value_cache.h"
 
 #include <gtest/gtest.h>
 

@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "base/prng.h"
-#include "kv/mvcc/compactor.h"
+#include "kv/store/compactor.h"
 #include "tests/kv/support/store_world.h"
 
 namespace keel::kv {

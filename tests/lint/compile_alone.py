@@ -26,19 +26,23 @@ GENERATED = (".pb.cc", "/embedded_files.cc")
 INCLUDE = re.compile(r'^#include ["<](.*?)[">]', re.MULTILINE)
 
 
+def find(name):
+    return ROOT / "client/cpp/include" / name if name.startswith("keel/") else ROOT / name
+
+
 @functools.cache
 def large_headers_of(path):
     found = set()
     for name in INCLUDE.findall(path.read_text(encoding="utf-8")) if path.is_file() else ():
-        found |= {PROTOBUF} if name.endswith(".pb.h") else {name} & LARGE_HEADERS | large_headers_of(ROOT / name)
+        found |= {PROTOBUF} if name.endswith(".pb.h") else {name} & LARGE_HEADERS | large_headers_of(find(name))
     return frozenset(found)
 
 
 def precompile(headers, path):
     """Returns the compiler's options for using the result."""
     path.write_text("".join(f"#include <{name}>\n" for name in sorted(headers)), encoding="utf-8")
-    subprocess.run(["clang++", "-std=c++20", "-O2", "-D_GLIBCXX_ASSERTIONS", "-fpch-instantiate-templates",
-                    "-x", "c++-header", path, "-o", f"{path}.pch"], check=True)
+    subprocess.run(["clang++", "-std=c++20", "-O2", "-D_GLIBCXX_ASSERTIONS", "-D_FORTIFY_SOURCE=2", "-fstack-protector-strong",
+                    "-fpch-instantiate-templates", "-x", "c++-header", path, "-o", f"{path}.pch"], check=True)
     return ["-include-pch", f"{path}.pch"]
 
 

@@ -10,14 +10,18 @@ import sys
 import layers
 import shape
 import source
+import structure
 
 
 def complaints_about(sources):
+    yield from structure.check_folder_sizes(sources)
+    yield from structure.check_folder_cycles(sources)
     for file in sources.values():
         if file.is_cpp:
             yield from layers.check_arrows(file)
             yield from layers.check_libraries(file)
             yield from layers.check_core(file, sources)
+        yield from structure.check_class_sizes(file)
         yield from shape.check_header(file)
         yield from shape.check_mutants(file)
         yield from shape.check_file_length(file)

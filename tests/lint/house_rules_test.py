@@ -24,6 +24,25 @@ def function_lengths(text):
     return [last - first + 1 for first, last in shape.functions_of(source.Source("base/x.cc", text))]
 
 
+class Structure(unittest.TestCase):
+    def test_a_folder_has_at_most_forty_files(self):
+        tree = {f"kv/store/{number}.cc": "" for number in range(40)}
+        self.assertEqual(complaints({**tree, "kv/read/a.cc": ""}), {})
+        self.assertIn("kv/store/ has 41 files", complaints({**tree, "kv/store/a.cc": ""})["kv/store/0.cc:1"])
+
+    def test_folders_must_not_include_each_other(self):
+        tree = {"kv/a/a.h": HEADER + '#include "kv/b/b.h"\n', "kv/b/b.h": HEADER + '#include "kv/c/c.h"\n', "kv/c/c.h": HEADER}
+        self.assertEqual(complaints(tree), {})
+        found, = complaints({**tree, "kv/c/c.cc": '#include "kv/a/a.h"\n'}).values()
+        self.assertIn("include each other", found)
+
+    def test_a_class_has_at_most_thirty_fields(self):
+        fields = "".join(f"  int a{n}_;\n  Map<A, B> b{n}_ = {{1}};\n  std::function<void(int)> c{n}_{{}};\n" for n in range(10))
+        methods = "  A() : a0_{1} {}\n  int Get() { return a0_; }\n  struct Inner { int x_; };\n"
+        self.assertEqual(complaints({"kv/a.cc": f"class A final : public B {{\n{methods}{fields}}};\n"}), {})
+        self.assertIn("A has 31 fields", complaints({"kv/a.cc": f"class A {{\n{fields}  int last_[2];\n}};\n"})["kv/a.cc:1"])
+
+
 class Layers(unittest.TestCase):
     def assert_arrow(self, path, included, allowed):
         found = complaints({path: f'\n#include "{included}"\n'})
@@ -34,35 +53,35 @@ class Layers(unittest.TestCase):
                 ("raft/raft.cc", "base/ids.h"), ("wal/log.cc", "base/status.h"),
                 ("server/node/node.cc", "raft/raft.h"), ("server/node/node.cc", "kv/store.h"),
                 ("server/peer/link.cc", "server/node/node.h"), ("server/main.cc", "server/api/kv.h"),
-                ("client/client.cc", "net/channel.h"), ("tools/waldump.cc", "wal/log.h"),
-                ("jepsen/nemesis.cc", "client/client.h"), ("tests/sim/world.cc", "raft/raft.h"),
+                ("client/cpp/client.cc", "net/rpc/channel.h"), ("tools/waldump.cc", "wal/log.h"),
+                ("jepsen/nemesis.cc", "keel/client.h"), ("tests/sim/world.cc", "raft/raft.h"),
                 ("examples/three.cc", "raft/raft.h")):
             self.assert_arrow(path, included, allowed=True)
 
     def test_a_folder_may_include_its_own_files(self):
-        for path, included in (("raft/raft.cc", "raft/log.h"), ("kv/mvcc/a.cc", "kv/engine/b.h"),
+        for path, included in (("raft/raft.cc", "raft/log.h"), ("kv/store/a.cc", "kv/engine/b.h"),
                                ("tests/sim/a.cc", "tests/raft/b.h")):
             self.assert_arrow(path, included, allowed=True)
 
     def test_including_a_higher_layer_fails(self):
         for path, included in (
                 ("base/ids.cc", "raft/types.h"), ("raft/raft.cc", "server/node/node.h"),
-                ("server/node/node.cc", "server/peer/link.h"), ("server/api/kv.cc", "server/config.h"),
+                ("server/node/node.cc", "server/peer/link.h"), ("server/api/kv.cc", "server/config/config.h"),
                 ("kv/store.cc", "server/node/node.h")):
             self.assert_arrow(path, included, allowed=False)
 
     def test_including_the_same_layer_fails(self):
         for path, included in (
-                ("raft/raft.cc", "wal/log.h"), ("kv/store.cc", "net/channel.h"),
+                ("raft/raft.cc", "wal/log.h"), ("kv/store.cc", "net/rpc/channel.h"),
                 ("base/ids.cc", "api/kv.pb.h"), ("server/api/kv.cc", "server/peer/link.h")):
             self.assert_arrow(path, included, allowed=False)
 
     def test_folders_outside_the_layers_may_include_only_listed_folders(self):
         for path, included in (
-                ("client/client.cc", "raft/raft.h"), ("client/client.cc", "kv/store.h"),
+                ("client/cpp/client.cc", "raft/raft.h"), ("client/cpp/client.cc", "kv/store.h"),
                 ("tools/waldump.cc", "server/node/node.h"), ("tools/waldump.cc", "raft/raft.h"),
-                ("jepsen/model.cc", "server/config.h"), ("raft/raft.cc", "client/client.h"),
-                ("examples/a.cc", "server/config.h")):
+                ("jepsen/model.cc", "server/config/config.h"), ("raft/raft.cc", "keel/client.h"),
+                ("examples/a.cc", "server/config/config.h")):
             self.assert_arrow(path, included, allowed=False)
 
     def test_only_tests_may_include_tests(self):

@@ -15,7 +15,7 @@ LAYERS = {
     "wal": 1,
     "kv": 1,
     "net": 1,
-    "config": 1,
+    "schema": 1,
     "backup": 2,
     "server/auth": 2,
     "server/node": 2,
@@ -32,7 +32,7 @@ LAYERS = {
 # Folders outside the layers, each with the complete list of folders that it may include.
 VISITORS = {
     "client": {"base", "api", "net"},
-    "tools": {"base", "api", "net", "config", "client", "wal", "kv", "backup", "encryption", "tools/flags",
+    "tools": {"base", "api", "net", "schema", "client", "wal", "kv", "backup", "encryption", "tools/flags",
               "tools/restore"},
     "tools/flags": {"base"},
     # A restore creates the data directory of a member with the node's own code, and translates etcd's requests.
@@ -59,13 +59,15 @@ BANNED_CALLS_IN_CORE = re.compile(
 
 # Only code from server/ up may use logging and flags. Lower layers report by Status and by CHECK.
 BANNED_BELOW_SERVER = ("glog/", "gflags/")
-BELOW_SERVER = ("base", "api", "raft", "wal", "kv", "net", "config", "backup", "encryption", "client")
+BELOW_SERVER = ("base", "api", "raft", "wal", "kv", "net", "schema", "backup", "encryption", "client")
 
 INCLUDE = re.compile(r'\s*#\s*include\s*([<"])([^>"]+)[>"]')
 
 
 def folder_of(path):
     """Returns the innermost folder from the tables above that contains `path`, or None."""
+    if path.startswith("keel/"):
+        return "client"  # a public header of the SDK
     known = set(LAYERS) | set(VISITORS)
     parts = path.split("/")[:-1]
     for length in range(len(parts), 0, -1):
@@ -103,7 +105,7 @@ def check_arrows(source):
         return
     for number, bracket, name in includes_of(source):
         target = folder_of(name)
-        if bracket == "<":
+        if bracket == "<" and not name.startswith("keel/"):
             if target is not None and target != "tests":
                 yield Complaint(source.path, number, f"<{name}> is a file of this tree: include it in quotes")
             continue

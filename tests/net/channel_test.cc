@@ -1,14 +1,14 @@
 // Tests of the Channel interface. Each test runs in memory and over real sockets.
-#include "net/channel.h"
+#include "net/rpc/channel.h"
 
 #include <gtest/gtest.h>
 
 #include <functional>
 
-#include "net/asio_channel.h"
-#include "net/local_channel.h"
-#include "net/server.h"
-#include "net/system_clock.h"
+#include "net/io/system_clock.h"
+#include "net/rpc/local_channel.h"
+#include "net/transport/asio_channel.h"
+#include "net/transport/server.h"
 #include "tests/net/manual_executor.h"
 #include "tests/net/sans_io.h"
 #include "tests/net/test_service.h"

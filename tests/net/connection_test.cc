@@ -1,12 +1,12 @@
 // Tests of a connection, with a stream and an executor that the test controls.
-#include "net/connection.h"
+#include "net/transport/connection.h"
 
 #include <gtest/gtest.h>
 
 #include <array>
 
-#include "net/grpc_client_session.h"
-#include "net/server_session.h"
+#include "net/transport/grpc_client_session.h"
+#include "net/transport/server_session.h"
 #include "tests/net/fake_stream.h"
 #include "tests/net/frames.h"
 #include "tests/net/manual_executor.h"

@@ -1,5 +1,5 @@
 // Tests of Dialer and NameCache, on a network and a name server that the test controls.
-#include "net/dialer.h"
+#include "net/io/dialer.h"
 
 #include <gtest/gtest.h>
 #include <netinet/in.h>
@@ -14,8 +14,8 @@
 #include <utility>
 #include <vector>
 
-#include "net/system_clock.h"
-#include "net/system_network.h"
+#include "net/io/system_clock.h"
+#include "net/io/system_network.h"
 #include "tests/net/manual_executor.h"
 
 namespace keel::net {

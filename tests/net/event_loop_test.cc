@@ -1,4 +1,4 @@
-#include "net/event_loop.h"
+#include "net/io/event_loop.h"
 
 #include <gtest/gtest.h>
 
@@ -9,7 +9,7 @@
 #include <utility>
 #include <vector>
 
-#include "net/system_clock.h"
+#include "net/io/system_clock.h"
 
 namespace keel::net {
 namespace {

@@ -3,7 +3,7 @@
 #include <nghttp2/nghttp2.h>
 
 #include "base/check.h"
-#include "net/message_reader.h"
+#include "net/transport/message_reader.h"
 
 namespace keel::net::frames {
 

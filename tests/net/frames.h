@@ -7,7 +7,7 @@
 #include <string_view>
 #include <vector>
 
-#include "net/metadata.h"
+#include "net/rpc/metadata.h"
 
 namespace keel::net::frames {
 

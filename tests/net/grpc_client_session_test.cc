@@ -1,10 +1,10 @@
 // Tests of gRPC's client session: with a server's bytes written by hand, and with our own server
 // behind a connection that splits the bytes at random.
-#include "net/grpc_client_session.h"
+#include "net/transport/grpc_client_session.h"
 
 #include <gtest/gtest.h>
 
-#include "net/grpc_server_session.h"
+#include "net/transport/grpc_server_session.h"
 #include "tests/net/frames.h"
 #include "tests/net/sans_io.h"
 #include "tests/net/test_service.h"

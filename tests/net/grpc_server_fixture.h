@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "net/grpc_server_session.h"
+#include "net/transport/grpc_server_session.h"
 #include "tests/net/frames.h"
 #include "tests/net/sans_io.h"
 #include "tests/net/test_service.h"

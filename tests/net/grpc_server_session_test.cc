@@ -1,5 +1,5 @@
 // Tests of gRPC's server session with requests as bytes, and the exact texts of its errors.
-#include "net/gzip.h"
+#include "net/transport/gzip.h"
 #include "tests/net/grpc_server_fixture.h"
 
 namespace keel::net {

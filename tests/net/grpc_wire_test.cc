@@ -1,4 +1,4 @@
-#include "net/grpc_wire.h"
+#include "net/transport/grpc_wire.h"
 
 #include <gtest/gtest.h>
 

@@ -1,8 +1,8 @@
 // Tests of the classes that depend only on time: token bucket, flood guard and keepalive.
 #include <gtest/gtest.h>
 
-#include "net/flood_guard.h"
-#include "net/keepalive.h"
+#include "net/http2/flood_guard.h"
+#include "net/http2/keepalive.h"
 #include "net/token_bucket.h"
 
 namespace keel::net {

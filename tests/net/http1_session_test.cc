@@ -1,4 +1,4 @@
-#include "net/http1_session.h"
+#include "net/transport/http1_session.h"
 
 #include <gtest/gtest.h>
 

@@ -1,5 +1,5 @@
 // Tests of the places where Http2Codec relies on details of nghttp2, or makes up for them.
-#include "net/http2_codec.h"
+#include "net/http2/http2_codec.h"
 
 #include <gtest/gtest.h>
 
@@ -8,8 +8,8 @@
 #include <string_view>
 #include <vector>
 
-#include "net/counting_allocator.h"
-#include "net/http2_frames.h"
+#include "net/http2/counting_allocator.h"
+#include "net/http2/http2_frames.h"
 #include "tests/net/frames.h"
 #include "tests/net/http2_server.h"
 

@@ -1,7 +1,7 @@
 // Tests of the errors that RFC 9113 demands, and of the settings of the peer.
 #include <gtest/gtest.h>
 
-#include "net/http2_session.h"
+#include "net/http2/http2_session.h"
 #include "tests/net/frames.h"
 #include "tests/net/http2_server.h"
 

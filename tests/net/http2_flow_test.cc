@@ -1,7 +1,7 @@
 // Tests of flow control in both directions, with frames as bytes.
 #include <gtest/gtest.h>
 
-#include "net/http2_session.h"
+#include "net/http2/http2_session.h"
 #include "tests/net/frames.h"
 #include "tests/net/http2_server.h"
 

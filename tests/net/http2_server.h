@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "net/http2_session.h"
+#include "net/http2/http2_session.h"
 #include "tests/net/frames.h"
 
 namespace keel::net::frames {

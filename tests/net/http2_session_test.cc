@@ -1,4 +1,4 @@
-#include "net/http2_session.h"
+#include "net/http2/http2_session.h"
 
 #include <gtest/gtest.h>
 

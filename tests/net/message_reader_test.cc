@@ -1,9 +1,9 @@
-#include "net/message_reader.h"
+#include "net/transport/message_reader.h"
 
 #include <gtest/gtest.h>
 
 #include "base/prng.h"
-#include "net/gzip.h"
+#include "net/transport/gzip.h"
 #include "tests/net/frames.h"
 
 namespace keel::net {

@@ -1,4 +1,4 @@
-#include "net/metadata.h"
+#include "net/rpc/metadata.h"
 
 #include <gtest/gtest.h>
 

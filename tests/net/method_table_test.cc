@@ -1,4 +1,4 @@
-#include "net/method_table.h"
+#include "net/rpc/method_table.h"
 
 #include <gtest/gtest.h>
 

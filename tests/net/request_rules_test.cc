@@ -1,4 +1,4 @@
-#include "net/request_rules.h"
+#include "net/http2/request_rules.h"
 
 #include <gtest/gtest.h>
 

@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "base/prng.h"
-#include "net/channel.h"
+#include "net/rpc/channel.h"
 #include "net/session.h"
 
 namespace keel::net {

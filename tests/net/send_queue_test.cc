@@ -1,4 +1,4 @@
-#include "net/send_queue.h"
+#include "net/http2/send_queue.h"
 
 #include <gtest/gtest.h>
 

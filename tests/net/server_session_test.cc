@@ -1,4 +1,4 @@
-#include "net/server_session.h"
+#include "net/transport/server_session.h"
 
 #include <gtest/gtest.h>
 

@@ -1,5 +1,5 @@
 // Tests of a server and its clients on real sockets of 127.0.0.1: limits, drains and reconnects.
-#include "net/server.h"
+#include "net/transport/server.h"
 
 #include <gtest/gtest.h>
 #include <netinet/in.h>
@@ -12,9 +12,9 @@
 #include <fstream>
 #include <set>
 
-#include "net/asio_channel.h"
 #include "net/close_reasons.h"
-#include "net/system_clock.h"
+#include "net/io/system_clock.h"
+#include "net/transport/asio_channel.h"
 #include "tests/net/frames.h"
 #include "tests/net/sans_io.h"
 #include "tests/net/test_service.h"

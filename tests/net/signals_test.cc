@@ -1,4 +1,4 @@
-#include "net/signals.h"
+#include "net/io/signals.h"
 
 #include <gtest/gtest.h>
 #include <signal.h>

@@ -2,7 +2,7 @@
 
 #include <gtest/gtest.h>
 
-#include "net/rpc.h"
+#include "net/rpc/rpc.h"
 
 namespace keel::net {
 namespace {

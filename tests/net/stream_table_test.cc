@@ -1,4 +1,4 @@
-#include "net/stream_table.h"
+#include "net/http2/stream_table.h"
 
 #include <gtest/gtest.h>
 

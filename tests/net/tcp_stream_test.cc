@@ -1,5 +1,5 @@
 // Tests of the sockets below a connection: their notifications, their end, and their options.
-#include "net/tcp_stream.h"
+#include "net/io/tcp_stream.h"
 
 #include <fcntl.h>
 #include <gtest/gtest.h>
@@ -15,8 +15,8 @@
 #include <string>
 #include <vector>
 
-#include "net/system_clock.h"
-#include "net/system_network.h"
+#include "net/io/system_clock.h"
+#include "net/io/system_network.h"
 
 namespace keel::net {
 namespace {

@@ -10,10 +10,10 @@
 #include <memory>
 #include <thread>
 
-#include "net/server.h"
+#include "net/io/system_clock.h"
 #include "net/services/health_service.h"
 #include "net/services/reflection_service.h"
-#include "net/system_clock.h"
+#include "net/transport/server.h"
 #include "tests/net/test_service.h"
 
 int main(int argc, char** argv) {

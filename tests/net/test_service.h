@@ -12,8 +12,8 @@
 
 #include <cstdint>
 
-#include "net/http.h"
-#include "net/method_table.h"
+#include "net/rpc/http.h"
+#include "net/rpc/method_table.h"
 
 namespace keel::net {
 

@@ -1,4 +1,4 @@
-#include "net/turn_queue.h"
+#include "net/transport/turn_queue.h"
 
 #include <gtest/gtest.h>
 

@@ -1,4 +1,4 @@
-#include "server/node/apply_times.h"
+#include "server/node/apply/apply_times.h"
 
 #include <gtest/gtest.h>
 

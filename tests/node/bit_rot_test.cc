@@ -12,8 +12,8 @@
 #include <utility>
 #include <variant>
 
-#include "kv/mvcc/hash_keys.h"
-#include "kv/mvcc/scrubber.h"
+#include "kv/read/hash_keys.h"
+#include "kv/store/scrubber.h"
 #include "tests/node/support/sim_cluster.h"
 
 namespace keel::node_test {

@@ -1,4 +1,4 @@
-#include "server/node/bootstrap.h"
+#include "server/node/members/bootstrap.h"
 
 #include <gtest/gtest.h>
 

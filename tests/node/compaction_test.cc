@@ -7,8 +7,8 @@
 #include <utility>
 #include <vector>
 
-#include "kv/mvcc/layout.h"
-#include "server/node/maintenance.h"
+#include "kv/index/layout.h"
+#include "server/node/apply/maintenance.h"
 #include "tests/kv/support/memory_engine.h"
 #include "tests/node/support/world.h"
 

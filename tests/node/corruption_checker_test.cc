@@ -1,6 +1,6 @@
 // Tests how members compare their chain hashes: which member has diverged, and when that cannot be
 // decided.
-#include "server/node/corruption_checker.h"
+#include "server/node/integrity/corruption_checker.h"
 
 #include <gtest/gtest.h>
 

@@ -1,4 +1,4 @@
-#include "server/node/corruption_monitor.h"
+#include "server/node/integrity/corruption_monitor.h"
 
 #include <gtest/gtest.h>
 

@@ -1,4 +1,4 @@
-#include "server/node/defragmentation.h"
+#include "server/node/apply/defragmentation.h"
 
 #include <gtest/gtest.h>
 

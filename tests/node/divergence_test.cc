@@ -5,9 +5,9 @@
 #include <string>
 #include <variant>
 
-#include "kv/mvcc/command.h"
-#include "kv/mvcc/layout.h"
-#include "kv/mvcc/state.h"
+#include "kv/command/command.h"
+#include "kv/index/layout.h"
+#include "kv/index/state.h"
 #include "tests/node/support/sim_cluster.h"
 
 namespace keel::node_test {

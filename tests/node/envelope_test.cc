@@ -1,4 +1,4 @@
-#include "server/node/envelope.h"
+#include "server/node/messages/envelope.h"
 
 #include <gtest/gtest.h>
 

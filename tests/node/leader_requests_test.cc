@@ -4,7 +4,7 @@
 
 #include <optional>
 
-#include "kv/mvcc/command.h"
+#include "kv/command/command.h"
 #include "server/node/publisher.h"
 #include "tests/node/support/sim_cluster.h"
 

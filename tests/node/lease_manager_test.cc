@@ -1,4 +1,4 @@
-#include "server/node/lease_manager.h"
+#include "server/node/leases/lease_manager.h"
 
 #include <gtest/gtest.h>
 

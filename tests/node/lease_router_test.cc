@@ -1,4 +1,4 @@
-#include "server/node/lease_router.h"
+#include "server/node/leases/lease_router.h"
 
 #include <gtest/gtest.h>
 

@@ -1,4 +1,4 @@
-#include "server/node/log_retention.h"
+#include "server/node/storage/log_retention.h"
 
 #include <gtest/gtest.h>
 

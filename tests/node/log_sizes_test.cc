@@ -1,4 +1,4 @@
-#include "server/node/log_sizes.h"
+#include "server/node/storage/log_sizes.h"
 
 #include <gtest/gtest.h>
 

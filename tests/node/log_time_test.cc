@@ -5,7 +5,7 @@
 #include <utility>
 #include <variant>
 
-#include "kv/mvcc/command.h"
+#include "kv/command/command.h"
 #include "tests/node/support/sim_cluster.h"
 
 namespace keel::node_test {

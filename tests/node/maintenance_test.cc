@@ -1,4 +1,4 @@
-#include "server/node/maintenance.h"
+#include "server/node/apply/maintenance.h"
 
 #include <gtest/gtest.h>
 

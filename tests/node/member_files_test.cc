@@ -1,4 +1,4 @@
-#include "server/node/member_files.h"
+#include "server/node/storage/member_files.h"
 
 #include <gtest/gtest.h>
 

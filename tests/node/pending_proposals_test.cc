@@ -1,4 +1,4 @@
-#include "server/node/pending_proposals.h"
+#include "server/node/proposals/pending_proposals.h"
 
 #include <gtest/gtest.h>
 

@@ -1,4 +1,4 @@
-#include "server/node/proposal_router.h"
+#include "server/node/proposals/proposal_router.h"
 
 #include <gtest/gtest.h>
 
@@ -8,9 +8,9 @@
 #include <variant>
 #include <vector>
 
-#include "kv/mvcc/command.h"
-#include "server/node/cluster_version.h"
-#include "server/node/envelope.h"
+#include "kv/command/command.h"
+#include "server/node/members/cluster_version.h"
+#include "server/node/messages/envelope.h"
 #include "tests/node/support/parts.h"
 #include "tests/support/cluster.h"
 

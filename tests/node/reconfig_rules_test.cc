@@ -1,4 +1,4 @@
-#include "server/node/reconfig_rules.h"
+#include "server/node/members/reconfig_rules.h"
 
 #include <gtest/gtest.h>
 

@@ -1,4 +1,4 @@
-#include "server/node/record_writer.h"
+#include "server/node/storage/record_writer.h"
 
 #include <gtest/gtest.h>
 

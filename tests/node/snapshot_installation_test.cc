@@ -1,4 +1,4 @@
-#include "server/node/snapshot_installation.h"
+#include "server/node/snapshots/snapshot_installation.h"
 
 #include <gtest/gtest.h>
 

@@ -1,10 +1,10 @@
 // Tests how a member receives a snapshot, and what may replace it before it is installed.
-#include "server/node/snapshot_receiver.h"
+#include "server/node/snapshots/snapshot_receiver.h"
 
 #include <gtest/gtest.h>
 
-#include "kv/mvcc/store.h"
 #include "kv/snapshot/snapshot_reader.h"
+#include "kv/store/store.h"
 #include "tests/kv/support/memory_engine.h"
 #include "tests/node/support/sim_engine_storage.h"
 #include "tests/node/support/world.h"

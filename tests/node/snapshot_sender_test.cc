@@ -1,5 +1,5 @@
 // Sends a snapshot from a leader to a follower whose disk or connection fails for a while.
-#include "server/node/snapshot_sender.h"
+#include "server/node/snapshots/snapshot_sender.h"
 
 #include <gtest/gtest.h>
 
@@ -9,9 +9,9 @@
 #include <utility>
 #include <vector>
 
-#include "kv/mvcc/command.h"
-#include "kv/mvcc/store.h"
-#include "server/node/snapshot_receiver.h"
+#include "kv/command/command.h"
+#include "kv/store/store.h"
+#include "server/node/snapshots/snapshot_receiver.h"
 #include "tests/kv/support/memory_engine.h"
 #include "tests/node/support/sim_engine_storage.h"
 #include "tests/node/support/world.h"

@@ -1,4 +1,4 @@
-#include "server/node/value_repair.h"
+#include "server/node/integrity/value_repair.h"
 
 #include <gtest/gtest.h>
 
@@ -6,9 +6,9 @@
 #include <string>
 #include <vector>
 
-#include "kv/mvcc/command.h"
-#include "server/node/envelope.h"
-#include "server/node/level_engine_storage.h"
+#include "kv/command/command.h"
+#include "server/node/messages/envelope.h"
+#include "server/node/storage/level_engine_storage.h"
 #include "tests/node/support/parts.h"
 #include "tests/node/support/world.h"
 

@@ -6,7 +6,7 @@
 #include <utility>
 #include <vector>
 
-#include "kv/mvcc/hash_keys.h"
+#include "kv/read/hash_keys.h"
 #include "kv/snapshot/snapshot_reader.h"
 #include "tests/node/support/sim_cluster.h"
 

@@ -6,7 +6,7 @@
 #include <optional>
 #include <string>
 
-#include "kv/mvcc/command.h"
+#include "kv/command/command.h"
 #include "tests/node/support/sim_cluster.h"
 
 namespace keel::node_test {

@@ -1,5 +1,5 @@
 // Tests of --void-entry, and of the marker that names the entry at which a member has died.
-#include "server/node/voided_entries.h"
+#include "server/node/apply/voided_entries.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -11,8 +11,8 @@
 #include <variant>
 #include <vector>
 
-#include "kv/mvcc/command.h"
-#include "server/node/apply_marker.h"
+#include "kv/command/command.h"
+#include "server/node/apply/apply_marker.h"
 #include "tests/node/support/sim_cluster.h"
 
 namespace keel::node_test {

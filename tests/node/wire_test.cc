@@ -1,9 +1,9 @@
-#include "server/node/wire.h"
+#include "server/node/messages/wire.h"
 
 #include <gtest/gtest.h>
 
 #include "base/prng.h"
-#include "server/node/wire_entries.h"
+#include "server/node/messages/wire_entries.h"
 
 namespace keel::node {
 namespace {

@@ -2,8 +2,8 @@
 #include <utility>
 
 #include "base/check.h"
-#include "kv/mvcc/command.h"
-#include "server/node/envelope.h"
+#include "kv/command/command.h"
+#include "server/node/messages/envelope.h"
 #include "tests/nodesim/archive_judge.h"
 
 namespace keel::nodesim {

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "server/node/envelope.h"
+#include "server/node/messages/envelope.h"
 
 namespace keel::nodesim {
 

@@ -13,7 +13,7 @@
 #include <unordered_map>
 #include <vector>
 
-#include "kv/mvcc/types.h"
+#include "kv/command/types.h"
 
 namespace keel::nodesim {
 

@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "base/check.h"
-#include "server/node/envelope.h"
+#include "server/node/messages/envelope.h"
 
 namespace keel::nodesim {
 

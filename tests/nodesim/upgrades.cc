@@ -3,8 +3,8 @@
 #include <string>
 #include <utility>
 
-#include "server/node/envelope.h"
-#include "server/node/membership.h"
+#include "server/node/members/membership.h"
+#include "server/node/messages/envelope.h"
 
 namespace keel::nodesim {
 

@@ -6,8 +6,8 @@
 #include <string>
 #include <vector>
 
-#include "net/system_clock.h"
-#include "net/system_network.h"
+#include "net/io/system_clock.h"
+#include "net/io/system_network.h"
 #include "server/peer/peer_transport.h"
 #include "tests/net/tls/trust.h"
 

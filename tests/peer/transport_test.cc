@@ -10,8 +10,8 @@
 #include <utility>
 #include <vector>
 
-#include "net/system_clock.h"
-#include "net/system_network.h"
+#include "net/io/system_clock.h"
+#include "net/io/system_network.h"
 
 namespace keel::peers {
 namespace {

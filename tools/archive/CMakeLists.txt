@@ -1,6 +1,5 @@
-# The reader of archives for libkeel's History (client/archive.h).
+# The reader of archives for libkeel's History (keel/archive.h).
 keel_library(archive_history DEPS keel_client base_fs restore)
-keel_optimise(archive_history -O1)
 
 # The component `archive` adds it to an installed SDK, with the storage code that it needs.
 include(GNUInstallDirs)

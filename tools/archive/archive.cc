@@ -1,6 +1,6 @@
 // An archive has commands, not their effects. So a base is unpacked into the work directory, and
 // the commands are applied to it as far as needed.
-#include "client/archive.h"
+#include "keel/archive.h"
 
 #include <algorithm>
 #include <chrono>
@@ -14,9 +14,9 @@
 #include "base/fs/posix_file_system.h"
 #include "base/numbers.h"
 #include "base/timestamp.h"
-#include "kv/mvcc/key_history.h"
-#include "kv/mvcc/version_iterator.h"
-#include "net/system_clock.h"
+#include "kv/read/key_history.h"
+#include "kv/read/version_iterator.h"
+#include "net/io/system_clock.h"
 #include "tools/restore/archive_follower.h"
 
 namespace keel::client {

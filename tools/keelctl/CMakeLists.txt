@@ -4,7 +4,7 @@ list(REMOVE_ITEM sources main.cc)
 find_library(KEEL_LIBYAML yaml REQUIRED)
 find_library(KEEL_TOML tomlplusplus REQUIRED)
 keel_library(keelctl_lib LINKS ${KEEL_LIBYAML} ${KEEL_TOML}
-             DEPS keel_client config net api kv base_fs base_process archive_history backup restore etcd_restore stopped_member
+             DEPS keel_client schema net api kv base_fs base_process archive_history backup restore etcd_restore stopped_member
              SOURCES ${sources})
 target_compile_definitions(keelctl_lib PRIVATE KEEL_VERSION="${PROJECT_VERSION}")
 keel_optimise(keelctl_lib -Og)
@@ -18,6 +18,6 @@ if(KEEL_EDIT AND KEEL_EDIT_INCLUDE)
 endif()
 # Under the thread sanitizer protobuf's map fields grow, and Debian's library was built without it.
 if(KEEL_SANITIZE MATCHES "thread")
-  set_source_files_properties(text/export_lines.cc PROPERTIES COMPILE_OPTIONS
+  set_source_files_properties(output/export_lines.cc PROPERTIES COMPILE_OPTIONS
                               -U__SANITIZE_THREAD__)
 endif()

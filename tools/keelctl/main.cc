@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "tools/keelctl/calls/interrupt.h"
-#include "tools/keelctl/command/command.h"
+#include "tools/keelctl/cli/command.h"
 
 int main(int argc, char** argv) {
   keel::ctl::interrupt::Install();

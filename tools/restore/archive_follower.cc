@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "backup/archive/position_record.h"
-#include "server/node/state_machine.h"
+#include "server/node/apply/state_machine.h"
 #include "tools/restore/parts.h"
 #include "tools/restore/replay.h"
 

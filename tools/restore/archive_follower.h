@@ -8,7 +8,7 @@
 #include <string>
 
 #include "backup/archive/archive_reader.h"
-#include "kv/mvcc/store.h"
+#include "kv/store/store.h"
 #include "tools/restore/restore.h"
 
 namespace keel::node {

@@ -6,7 +6,7 @@
 
 #include "backup/etcd/database.h"
 #include "base/text.h"
-#include "server/api/translate.h"
+#include "server/api/translate/translate.h"
 
 namespace keel::restore {
 
@@ -90,11 +90,11 @@ MaybeOperation ToUncheckedOperation(const pb::InternalRaftRequest& from) {
 }
 
 Result<MaybeOperation> ToKeyOperation(pb::InternalRaftRequest* from) {
-  if (from->has_put()) return MaybeOperation(api::ToPut(from->mutable_put()));
+  if (from->has_put()) return MaybeOperation(server_api::ToPut(from->mutable_put()));
   if (from->has_delete_range())
-    return MaybeOperation(api::ToDeleteRange(from->mutable_delete_range()));
+    return MaybeOperation(server_api::ToDeleteRange(from->mutable_delete_range()));
   if (!from->has_txn()) return MaybeOperation();
-  KEEL_ASSIGN_OR_RETURN(kv::TxnOp txn, api::ToTxn(from->mutable_txn()));
+  KEEL_ASSIGN_OR_RETURN(kv::TxnOp txn, server_api::ToTxn(from->mutable_txn()));
   return MaybeOperation(std::move(txn));
 }
 

@@ -5,7 +5,7 @@
 
 #include "api/etcdserverpb/files.pb.h"
 #include "base/result.h"
-#include "kv/mvcc/store.h"
+#include "kv/store/store.h"
 
 namespace keel::restore {
 

@@ -12,7 +12,7 @@
 
 #include "backup/crypt.h"
 #include "backup/etcd/log_reader.h"
-#include "kv/mvcc/store.h"
+#include "kv/store/store.h"
 #include "tools/restore/etcd_request.h"
 #include "tools/restore/parts.h"
 #include "tools/restore/staging_directory.h"

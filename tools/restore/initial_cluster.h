@@ -11,7 +11,7 @@
 #include <string_view>
 #include <vector>
 
-#include "server/node/membership.h"
+#include "server/node/members/membership.h"
 
 namespace keel::restore {
 

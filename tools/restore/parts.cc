@@ -4,7 +4,7 @@
 
 #include "kv/engine/level_engine.h"
 #include "kv/snapshot/store_directory.h"
-#include "server/node/member_files.h"
+#include "server/node/storage/member_files.h"
 
 namespace keel::restore {
 

@@ -6,10 +6,10 @@
 #include <utility>
 #include <vector>
 
+#include "kv/command/command.h"
 #include "kv/lease/lease_table.h"
-#include "kv/mvcc/command.h"
-#include "server/node/envelope.h"
-#include "server/node/state_machine.h"
+#include "server/node/apply/state_machine.h"
+#include "server/node/messages/envelope.h"
 
 namespace keel::restore {
 

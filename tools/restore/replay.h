@@ -9,8 +9,8 @@
 
 #include "backup/archive/archive_reader.h"
 #include "kv/engine/engine.h"
-#include "kv/mvcc/state.h"
-#include "server/node/cluster_version.h"
+#include "kv/index/state.h"
+#include "server/node/members/cluster_version.h"
 #include "tools/restore/target.h"
 
 namespace keel::node {

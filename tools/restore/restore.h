@@ -16,7 +16,7 @@
 #include "base/clock.h"
 #include "base/file_system.h"
 #include "base/result.h"
-#include "server/node/cluster_version.h"
+#include "server/node/members/cluster_version.h"
 
 namespace keel::restore {
 

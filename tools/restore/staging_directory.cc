@@ -4,7 +4,7 @@
 #include <filesystem>
 
 #include "base/result.h"
-#include "server/node/member_files.h"
+#include "server/node/storage/member_files.h"
 
 namespace keel::restore {
 

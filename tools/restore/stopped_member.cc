@@ -18,11 +18,11 @@
 #include "kv/engine/level_engine.h"
 #include "kv/snapshot/snapshot_reader.h"
 #include "kv/snapshot/store_directory.h"
-#include "server/node/log_reader.h"
-#include "server/node/member_files.h"
-#include "server/node/membership.h"
-#include "server/node/state_machine.h"
-#include "server/node/voided_entries.h"
+#include "server/node/apply/state_machine.h"
+#include "server/node/apply/voided_entries.h"
+#include "server/node/members/membership.h"
+#include "server/node/storage/log_reader.h"
+#include "server/node/storage/member_files.h"
 #include "wal/recovery.h"
 
 namespace keel::restore {

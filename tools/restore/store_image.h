@@ -9,8 +9,8 @@
 #include <vector>
 
 #include "backup/etcd/database.h"
-#include "kv/mvcc/command.h"
-#include "kv/mvcc/read_view.h"
+#include "kv/command/command.h"
+#include "kv/read/read_view.h"
 
 namespace keel::restore {
 

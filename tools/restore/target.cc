@@ -5,9 +5,9 @@
 #include <variant>
 
 #include "base/timestamp.h"
-#include "kv/mvcc/command.h"
+#include "kv/command/command.h"
 #include "raft/types.h"
-#include "server/node/envelope.h"
+#include "server/node/messages/envelope.h"
 
 namespace keel::restore {
 

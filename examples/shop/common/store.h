@@ -9,7 +9,7 @@
 #include <string>
 #include <vector>
 
-#include "client/keel.h"
+#include <keel/keel.h>
 #include "examples/shop/common/basics.h"
 
 namespace shop {

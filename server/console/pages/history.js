@@ -36,7 +36,7 @@ async function readRevision(range, revision) {
   return changes;
 }
 
-// A key with a lease is a lock or says that a program is alive. The rules are those of client/undo.cc.
+// A key with a lease is a lock or says that a program is alive. The rules are those of client/cpp/undo.cc.
 async function planUndo({ key, before, after }) {
   const subject = (kind) => h('div.subject', h('span.mono', escapeBytes(fromBase64(key))), kind);
   const lease = before?.lease;

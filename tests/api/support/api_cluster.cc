@@ -29,15 +29,15 @@ class Recorder final : public net::CallObserver {
 
 }  // namespace
 
-Server::Server(World* world, SimMember* member, const api::ServiceOptions& options, Log log)
+Server::Server(World* world, SimMember* member, const server_api::ServiceOptions& options, Log log)
     : transport_(world, {}), pool_(world, {0, 1'000}), scans_(world, {0, 1'000}), clock_(world, 0) {
-  services_ = std::make_unique<api::Services>(
-      options, api::Services::Environment{.node = &member->node(),
-                                          .clock = &clock_,
-                                          .client_thread = &transport_,
-                                          .pool = &pool_,
-                                          .scans = {&scans_},
-                                          .log = std::move(log)});
+  services_ = std::make_unique<server_api::Services>(
+      options, server_api::Services::Environment{.node = &member->node(),
+                                                 .clock = &clock_,
+                                                 .client_thread = &transport_,
+                                                 .pool = &pool_,
+                                                 .scans = {&scans_},
+                                                 .log = std::move(log)});
   services_->Register(&methods_);
   Reconnect("");
 }
@@ -84,7 +84,7 @@ void ApiCluster::Start(size_t i) {
     const Status started = sim_.at(i).Start();
     KEEL_CHECK(started.ok()) << started;
   }
-  api::ServiceOptions services = options_.services;
+  server_api::ServiceOptions services = options_.services;
   services.id_seed = options_.seed * 100 + i + 1;
   servers_[i] = std::make_unique<Server>(&world(), &sim_.at(i), services, options_.log);
 }

@@ -11,9 +11,9 @@
 #include <vector>
 
 #include "api/etcdserverpb/kv.pb.h"
-#include "net/local_channel.h"
+#include "net/rpc/local_channel.h"
 #include "net/services/proto_call.h"
-#include "server/api/services.h"
+#include "server/api/services/services.h"
 #include "tests/api/support/gateway.h"
 #include "tests/node/support/sim_cluster.h"
 
@@ -26,13 +26,13 @@ using node_test::World;
 class Server {
  public:
   using Log = std::function<void(const LogEvent& event)>;
-  Server(World* world, SimMember* member, const api::ServiceOptions& options, Log log);
+  Server(World* world, SimMember* member, const server_api::ServiceOptions& options, Log log);
   ~Server();
 
   [[nodiscard]] net::LocalChannel& channel() { return *channel_; }
   // Replaces the channel by one whose client has a certificate with this name; empty: none.
   void Reconnect(const std::string& certificate_name);
-  [[nodiscard]] api::Services& services() { return *services_; }
+  [[nodiscard]] server_api::Services& services() { return *services_; }
   [[nodiscard]] net::MethodTable& methods() { return methods_; }
   [[nodiscard]] node_test::SimExecutor& transport() { return transport_; }
   [[nodiscard]] node_test::SimExecutor& pool() { return pool_; }
@@ -44,7 +44,7 @@ class Server {
   node_test::SimExecutor pool_;
   node_test::SimExecutor scans_;
   node_test::SimClock clock_;
-  std::unique_ptr<api::Services> services_;
+  std::unique_ptr<server_api::Services> services_;
   net::MethodTable methods_;
   std::unique_ptr<net::LocalChannel> channel_;
 };
@@ -70,7 +70,7 @@ class ApiCluster {
   struct Options {
     size_t members = 1;
     uint64_t seed = 1;
-    api::ServiceOptions services;
+    server_api::ServiceOptions services;
     node::NodeOptions node = node_test::SimCluster::SmallOptions();
     Server::Log log;
   };

@@ -8,7 +8,7 @@
 
 #include "base/check.h"
 #include "base/file_system.h"
-#include "kv/mvcc/store.h"
+#include "kv/store/store.h"
 
 namespace keel::kv {
 

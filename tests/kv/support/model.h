@@ -10,8 +10,8 @@
 #include <string>
 #include <vector>
 
-#include "kv/mvcc/command.h"
-#include "kv/mvcc/outcome.h"
+#include "kv/command/command.h"
+#include "kv/command/outcome.h"
 
 namespace keel::kv {
 

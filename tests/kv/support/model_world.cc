@@ -6,10 +6,10 @@
 
 #include "base/bytes.h"
 #include "base/check.h"
-#include "kv/mvcc/range_reader.h"
-#include "kv/mvcc/read_txn.h"
-#include "kv/mvcc/txn.h"
-#include "kv/mvcc/validate.h"
+#include "kv/command/txn.h"
+#include "kv/command/validate.h"
+#include "kv/read/range_reader.h"
+#include "kv/read/read_txn.h"
 
 namespace keel::kv {
 

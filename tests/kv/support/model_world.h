@@ -9,8 +9,8 @@
 #include <string>
 #include <vector>
 
-#include "kv/mvcc/compactor.h"
-#include "kv/mvcc/store.h"
+#include "kv/store/compactor.h"
+#include "kv/store/store.h"
 #include "kv/watch/watch_hub.h"
 #include "tests/kv/support/engines.h"
 #include "tests/kv/support/log_segments.h"

@@ -8,7 +8,7 @@
 #include <string>
 
 #include "base/prng.h"
-#include "kv/mvcc/command.h"
+#include "kv/command/command.h"
 
 namespace keel::kv {
 

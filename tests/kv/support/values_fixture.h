@@ -10,8 +10,8 @@
 
 #include "base/prng.h"
 #include "kv/engine/level_engine.h"
-#include "kv/mvcc/compactor.h"
-#include "kv/mvcc/hash_keys.h"
+#include "kv/read/hash_keys.h"
+#include "kv/store/compactor.h"
 #include "tests/kv/support/log_segments.h"
 #include "tests/kv/support/store_world.h"
 #include "tests/simfs/simulated_file_system.h"

@@ -4,7 +4,7 @@
 
 #include "api/grpc/health/v1/health.pb.h"
 #include "api/grpc/reflection/v1/reflection.pb.h"
-#include "net/local_channel.h"
+#include "net/rpc/local_channel.h"
 #include "net/services/health_service.h"
 #include "net/services/proto_call.h"
 #include "net/services/reflection_service.h"

@@ -1,13 +1,13 @@
 // Tests calls over TLS on real sockets: accepted and refused clients, their errors, and files that
 // change under load.
-#include "net/server.h"
+#include "net/transport/server.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "net/asio_channel.h"
 #include "net/close_reasons.h"
-#include "net/system_clock.h"
+#include "net/io/system_clock.h"
+#include "net/transport/asio_channel.h"
 #include "tests/net/test_service.h"
 #include "tests/net/tls/trust.h"
 

@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "base/check.h"
-#include "server/node/wire.h"
+#include "server/node/messages/wire.h"
 
 namespace keel::node_test {
 

@@ -1,5 +1,5 @@
 // A simulated network between nodes. It delays messages, and cuts and resets connections as the
-// test commands. Otherwise it keeps the contract of server/node/transport.h.
+// test commands. Otherwise it keeps the contract of server/node/messages/transport.h.
 //
 // Messages on one lane between two members arrive in order. When their connection is cut, messages
 // on their way are lost, and both members are notified. A process that does not run refuses
@@ -14,8 +14,8 @@
 #include <utility>
 #include <vector>
 
-#include "server/node/transport.h"
-#include "server/node/wire.h"
+#include "server/node/messages/transport.h"
+#include "server/node/messages/wire.h"
 #include "tests/node/support/world.h"
 
 namespace keel::node_test {

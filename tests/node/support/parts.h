@@ -8,8 +8,8 @@
 
 #include "base/check.h"
 #include "server/node/member_recovery.h"
-#include "server/node/membership.h"
-#include "server/node/transport.h"
+#include "server/node/members/membership.h"
+#include "server/node/messages/transport.h"
 #include "tests/node/support/sim_engine_storage.h"
 #include "tests/simfs/simulated_file_system.h"
 

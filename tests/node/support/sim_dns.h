@@ -9,7 +9,7 @@
 #include <string>
 #include <vector>
 
-#include "net/network.h"
+#include "net/io/network.h"
 #include "tests/node/support/network.h"
 #include "tests/node/support/sim_tcp.h"
 

@@ -12,7 +12,7 @@
 #include <utility>
 
 #include "base/prng.h"
-#include "server/node/engine_storage.h"
+#include "server/node/storage/engine_storage.h"
 #include "tests/kv/support/memory_engine.h"
 
 namespace keel::node_test {

@@ -12,8 +12,8 @@
 #include <utility>
 #include <vector>
 
-#include "server/node/level_engine_storage.h"
 #include "server/node/node.h"
+#include "server/node/storage/level_engine_storage.h"
 #include "tests/node/support/network.h"
 #include "tests/node/support/sim_engine_storage.h"
 #include "tests/node/support/world.h"

@@ -9,7 +9,7 @@
 #include <memory>
 #include <string>
 
-#include "net/network.h"
+#include "net/io/network.h"
 #include "server/peer/peer_transport.h"
 #include "tests/node/support/sim_dns.h"
 #include "tests/node/support/sim_tcp.h"

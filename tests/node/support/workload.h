@@ -12,7 +12,7 @@
 #include <string>
 #include <vector>
 
-#include "kv/mvcc/command.h"
+#include "kv/command/command.h"
 #include "tests/node/support/sim_cluster.h"
 
 namespace keel::node_test {

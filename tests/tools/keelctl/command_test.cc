@@ -1,14 +1,14 @@
 // Tests how keelctl reads its command line, environment and profiles, and what it prints as help.
-#include "tools/keelctl/command/command.h"
+#include "tools/keelctl/cli/command.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
 #include <set>
 
-#include "tools/keelctl/command/find.h"
-#include "tools/keelctl/command/help.h"
-#include "tools/keelctl/command/progress.h"
+#include "tools/keelctl/cli/find.h"
+#include "tools/keelctl/cli/help.h"
+#include "tools/keelctl/cli/progress.h"
 #include "tools/keelctl/commands/requests.h"
 #include "tools/keelctl/text/units.h"
 

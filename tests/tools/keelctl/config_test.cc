@@ -13,14 +13,14 @@ namespace keel::ctl {
 namespace {
 
 // An error is returned as the key "error".
-config::Keys KeysOfFile(const std::string& path, const std::string& text) {
+schema::Keys KeysOfFile(const std::string& path, const std::string& text) {
   ConfigFiles files({});
   const Status status = files.AddFile({path, text});
-  return status.ok() ? files.keys() : config::Keys{{"error", std::string(status.message())}};
+  return status.ok() ? files.keys() : schema::Keys{{"error", std::string(status.message())}};
 }
 
 TEST(ConfigFiles, AllFormatsGiveTheSameKeys) {
-  const config::Keys want = {
+  const schema::Keys want = {
       {"db/host", "é h"}, {"db/port", "5432"}, {"on", "true"}, {"tags", R"(["a",1.5])"}};
   EXPECT_EQ(KeysOfFile("a.yml", "db: {host: é h, port: 5432}\non: True\n---\ntags: [a, 1.5]\n"),
             want);
@@ -39,7 +39,7 @@ TEST(ConfigFiles, AllFormatsGiveTheSameKeys) {
 TEST(ConfigFiles, ScalarsStayAsTheyAreWritten) {
   EXPECT_EQ(
       KeysOfFile("a.yaml", "a: 1.10\nb: 0755\nc: no\nd:\ne: ~\nf: {}\ng: []\n~: [~, '1', {x: }]\n"),
-      (config::Keys{{"a", "1.10"},
+      (schema::Keys{{"a", "1.10"},
                     {"b", "0755"},
                     {"c", "no"},
                     {"d", ""},
@@ -50,11 +50,11 @@ TEST(ConfigFiles, ScalarsStayAsTheyAreWritten) {
   EXPECT_EQ(KeysOfFile("a.json", R"({"a":123456789012345678901234567890})").at("a"),
             "123456789012345678901234567890");
   EXPECT_EQ(KeysOfFile("a.toml", "a = 2026-01-02T03:04:05Z\nb = 2.0"),
-            (config::Keys{{"a", "2026-01-02T03:04:05Z"}, {"b", "2.0"}}));
+            (schema::Keys{{"a", "2026-01-02T03:04:05Z"}, {"b", "2.0"}}));
   EXPECT_EQ(KeysOfFile("a.properties", "a\\.b\\ c=\\ud83d\\ude00\\\\\nd"),
-            (config::Keys{{"a.b c", "😀\\"}, {"d", ""}}));
+            (schema::Keys{{"a.b c", "😀\\"}, {"d", ""}}));
   EXPECT_EQ(KeysOfFile("a.yaml", "a: &x {p: 1, q: 2}\nb: {q: 3, <<: *x}"),
-            (config::Keys{{"a/p", "1"}, {"a/q", "2"}, {"b/p", "1"}, {"b/q", "3"}}));
+            (schema::Keys{{"a/p", "1"}, {"a/q", "2"}, {"b/p", "1"}, {"b/q", "3"}}));
 }
 
 TEST(ConfigFiles, AnErrorNamesTheFileAndThePlace) {
@@ -133,17 +133,17 @@ TEST(ConfigFiles, AnyKeysSurviveTheWayThroughYamlAndJson) {
         out += parts[prng.Below(parts.size() - (is_binary ? 0 : 1))];
       return out;
     };
-    config::Keys keys;
+    schema::Keys keys;
     for (int i = 0; i < 20; ++i) keys[text()] = text();
-    const config::Value tree = config::BuildTree(keys, config::Parse::kReversible);
+    const schema::Value tree = schema::BuildTree(keys, schema::Parse::kReversible);
     ASSERT_EQ(KeysOfFile("a.yaml", ToYaml(tree)), keys) << ToYaml(tree);
     if (is_binary) continue;
-    ASSERT_EQ(KeysOfFile("a.json", ToJson(tree, config::JsonStyle::kIndented)), keys);
+    ASSERT_EQ(KeysOfFile("a.json", ToJson(tree, schema::JsonStyle::kIndented)), keys);
   }
 }
 
 std::string RenderText(const std::string& text) {
-  const config::Keys keys = {
+  const schema::Keys keys = {
       {"port", "80"}, {"s/a", "1"}, {"s/b", "2"}, {"s/d/x", "3"}, {"j", R"({"l":[1,{"n":"x"}]})"}};
   const templates::Source source{
       .get =
@@ -152,7 +152,7 @@ std::string RenderText(const std::string& text) {
           },
       .list =
           [&](const std::string& prefix) {
-            config::Keys found;
+            schema::Keys found;
             for (const auto& [key, value] : keys) {
               if (key.starts_with(prefix)) found[key.substr(prefix.size())] = value;
             }

@@ -1,12 +1,12 @@
 // Tests the findings of `keelctl doctor`: it must name each fault, and report none for a healthy
 // cluster.
-#include "tools/keelctl/commands/diagnosis.h"
+#include "tools/keelctl/commands/cluster/diagnosis.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "tools/keelctl/commands/forecast.h"
-#include "tools/keelctl/commands/prefixes.h"
+#include "tools/keelctl/commands/cluster/forecast.h"
+#include "tools/keelctl/commands/kv/prefixes.h"
 
 namespace keel::ctl {
 namespace {

@@ -1,4 +1,4 @@
-#include "tools/keelctl/text/export_lines.h"
+#include "tools/keelctl/output/export_lines.h"
 
 #include <gtest/gtest.h>
 

@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "backup/snapshot_check.h"
-#include "net/system_clock.h"
+#include "net/io/system_clock.h"
 #include "tests/backup/backup_world.h"
 
 namespace keel::ctl {

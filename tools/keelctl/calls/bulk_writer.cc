@@ -8,8 +8,8 @@
 #include <string>
 #include <utility>
 
-#include "client/raw.h"
-#include "client/types.h"
+#include "keel/raw.h"
+#include "keel/types.h"
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/calls/methods.h"
 #include "tools/keelctl/text/go_text.h"

@@ -7,8 +7,8 @@
 #include <thread>
 
 #include "api/etcdserverpb/maintenance.pb.h"
-#include "client/raw.h"
-#include "net/url.h"
+#include "keel/raw.h"
+#include "net/io/url.h"
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/calls/methods.h"
 #include "tools/keelctl/text/units.h"

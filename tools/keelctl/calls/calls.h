@@ -18,8 +18,8 @@
 #include <vector>
 
 #include "base/result.h"
-#include "client/options.h"
-#include "net/tcp.h"
+#include "keel/options.h"
+#include "net/io/tcp.h"
 
 // Only the commands that use more of libkeel include its headers, because those include Asio.
 namespace keel::client {

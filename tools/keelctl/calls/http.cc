@@ -3,7 +3,7 @@
 #include <ctime>
 #include <utility>
 
-#include "net/http_client.h"
+#include "net/transport/http_client.h"
 
 namespace keel::ctl {
 namespace {

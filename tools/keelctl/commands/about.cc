@@ -1,6 +1,6 @@
 // version, completion, man: the commands that need no cluster.
 #include "api/version.h"
-#include "tools/keelctl/command/help.h"
+#include "tools/keelctl/cli/help.h"
 #include "tools/keelctl/commands/all.h"
 #include "tools/keelctl/text/go_text.h"
 

@@ -1,7 +1,7 @@
 // The functions that run the commands. The table in command_table.cc refers to them.
 #pragma once
 
-#include "tools/keelctl/command/command.h"
+#include "tools/keelctl/cli/command.h"
 
 namespace keel::ctl {
 

@@ -4,7 +4,7 @@
 #include <string>
 #include <vector>
 
-#include "tools/keelctl/command/command.h"
+#include "tools/keelctl/cli/command.h"
 
 namespace keel::ctl {
 

@@ -12,7 +12,7 @@
 
 #include "api/etcdserverpb/kv.pb.h"
 #include "base/result.h"
-#include "tools/keelctl/command/command.h"
+#include "tools/keelctl/cli/command.h"
 
 namespace keel::ctl {
 

@@ -5,10 +5,10 @@
 #include <utility>
 
 #include "backup/etcd/bolt_reader.h"
-#include "client/raw.h"
+#include "keel/raw.h"
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/calls/methods.h"
-#include "tools/keelctl/command/progress.h"
+#include "tools/keelctl/cli/progress.h"
 #include "tools/keelctl/text/units.h"
 
 namespace keel::ctl {

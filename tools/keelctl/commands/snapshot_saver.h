@@ -17,7 +17,7 @@
 #include "base/clock.h"
 #include "base/fs/posix_file_system.h"
 #include "tools/keelctl/calls/calls.h"
-#include "tools/keelctl/command/terminal.h"
+#include "tools/keelctl/output/terminal.h"
 
 namespace keel::ctl {
 

@@ -28,16 +28,16 @@ std::string FormatOfFile(const std::string& path) {
   return "";
 }
 
-Result<std::vector<config::Value>> ParseDocuments(const std::string& format,
+Result<std::vector<schema::Value>> ParseDocuments(const std::string& format,
                                                   std::string_view text) {
   if (text.starts_with("\xEF\xBB\xBF")) text.remove_prefix(3);
   if (format == "yaml") return ParseYaml(text);
-  Result<config::Value> document =
+  Result<schema::Value> document =
       InvalidArgument("unknown format: set --format to yaml, json, toml or properties");
-  if (format == "json") document = config::ParseJson(text, kFileLimits);
+  if (format == "json") document = schema::ParseJson(text, kFileLimits);
   if (format == "toml") document = ParseToml(text);
   if (format == "properties") document = ParseProperties(text);
-  std::vector<config::Value> documents;
+  std::vector<schema::Value> documents;
   KEEL_ASSIGN_OR_RETURN(documents.emplace_back(), std::move(document));
   return documents;
 }
@@ -86,7 +86,7 @@ Status ConfigFiles::AddDirectory(const std::string& path, const Names& names) {
     const std::string format = FormatOfFile(file.path);
     if (!format.empty()) inner.back() = entry.stem();
     KEEL_RETURN_IF_ERROR(format.empty()
-                             ? AddValue(file.path, config::Value::String(file.text), &inner)
+                             ? AddValue(file.path, schema::Value::String(file.text), &inner)
                              : AddDocuments(file, format, inner));
   }
   return {};
@@ -96,15 +96,15 @@ Status ConfigFiles::AddDocuments(const File& file, const std::string& format, Na
   const auto documents = ParseDocuments(format, file.text);
   if (!documents.ok()) return documents.status().WithContext(file.path);
   // TOML and properties read an empty text as an empty map.
-  const auto is_blank = [&](const config::Value& document) {
+  const auto is_blank = [&](const schema::Value& document) {
     return format == "yaml" || format == "json" ? document.as_string != nullptr
                                                 : document.members.empty();
   };
   if (options_.refuses_empty && std::ranges::all_of(*documents, is_blank)) {
     return EmptyInputError(file.path);
   }
-  for (const config::Value& document : *documents) {
-    const bool is_map = document.kind == config::Value::Kind::kMap;
+  for (const schema::Value& document : *documents) {
+    const bool is_map = document.kind == schema::Value::Kind::kMap;
     const bool is_spread = is_map && names.size() < options_.depth;
     if (document.as_string != nullptr || (is_spread && document.members.empty())) continue;
     if (names.empty() && !is_map) {
@@ -115,9 +115,9 @@ Status ConfigFiles::AddDocuments(const File& file, const std::string& format, Na
   return {};
 }
 
-Status ConfigFiles::AddValue(const std::string& path, const config::Value& value, Names* names) {
+Status ConfigFiles::AddValue(const std::string& path, const schema::Value& value, Names* names) {
   if (!value.members.empty() && names->size() < options_.depth) {
-    for (const config::Member& member : value.members) {
+    for (const schema::Member& member : value.members) {
       names->push_back(member.name);
       KEEL_RETURN_IF_ERROR(AddValue(path, member.value, names));
       names->pop_back();
@@ -127,7 +127,7 @@ Status ConfigFiles::AddValue(const std::string& path, const config::Value& value
   const std::string key = Join(*names, "/");
   std::string text = value.as_string != nullptr ? value.as_string->text
                      : value.is_scalar()        ? value.text
-                                                : config::ToJson(value);
+                                                : schema::ToJson(value);
   if (!value.is_scalar() && !IsUtf8(text)) {
     return InvalidArgument(path + ": " + Quote(key) +
                            " is stored as JSON, which cannot hold binary data");

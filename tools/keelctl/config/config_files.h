@@ -1,4 +1,4 @@
-// Turns config files and directories into keys. It is the inverse of config::BuildTree, and
+// Turns config files and directories into keys. It is the inverse of schema::BuildTree, and
 // docs/config.md has the rules. One thread may use an object.
 #pragma once
 
@@ -11,14 +11,14 @@
 #include <vector>
 
 #include "base/result.h"
-#include "config/tree.h"
+#include "schema/tree.h"
 
 namespace keel::ctl {
 
 // Returns the format that the extension of a file stands for, or "" if there is none.
 [[nodiscard]] std::string FormatOfFile(const std::string& path);
 // `format` is yaml, json, toml or properties. Only YAML can have several documents, or none.
-[[nodiscard]] Result<std::vector<config::Value>> ParseDocuments(const std::string& format,
+[[nodiscard]] Result<std::vector<schema::Value>> ParseDocuments(const std::string& format,
                                                                 std::string_view text);
 // Adds a "/" to a prefix that is not empty and does not end with one.
 [[nodiscard]] std::string AsDirectory(std::string prefix);
@@ -42,7 +42,7 @@ class ConfigFiles {
   };
   Status AddFile(const File& file);
 
-  [[nodiscard]] const config::Keys& keys() const { return keys_; }
+  [[nodiscard]] const schema::Keys& keys() const { return keys_; }
 
  private:
   // The names on the way to a value.
@@ -50,10 +50,10 @@ class ConfigFiles {
 
   Status AddDirectory(const std::string& path, const Names& names);
   Status AddDocuments(const File& file, const std::string& format, Names names);
-  Status AddValue(const std::string& path, const config::Value& value, Names* names);
+  Status AddValue(const std::string& path, const schema::Value& value, Names* names);
 
   const Options options_;
-  config::Keys keys_;
+  schema::Keys keys_;
   std::map<std::string, std::string> path_by_key_;
 };
 

@@ -9,20 +9,20 @@
 #include <vector>
 
 #include "base/result.h"
-#include "config/value.h"
+#include "schema/value.h"
 
 namespace keel::ctl {
 
 // A file may be larger and deeper than the value of one key.
-inline constexpr config::JsonLimits kFileLimits = {.depth_max = 128, .values_max = 2'000'000};
+inline constexpr schema::JsonLimits kFileLimits = {.depth_max = 128, .values_max = 2'000'000};
 
 // Returns the documents of the file. A value that is left out is null, with an empty as_string.
-[[nodiscard]] Result<std::vector<config::Value>> ParseYaml(std::string_view text);
-[[nodiscard]] Result<config::Value> ParseToml(std::string_view text);
+[[nodiscard]] Result<std::vector<schema::Value>> ParseYaml(std::string_view text);
+[[nodiscard]] Result<schema::Value> ParseToml(std::string_view text);
 // Reads Java's format, in UTF-8. Returns a map of strings, with "/" for each dot of a name.
-[[nodiscard]] Result<config::Value> ParseProperties(std::string_view text);
+[[nodiscard]] Result<schema::Value> ParseProperties(std::string_view text);
 
 // Writes YAML that ParseYaml reads as the same value. Strings that are not UTF-8 become !!binary.
-[[nodiscard]] std::string ToYaml(const config::Value& value);
+[[nodiscard]] std::string ToYaml(const schema::Value& value);
 
 }  // namespace keel::ctl

@@ -20,14 +20,14 @@ std::string YamlText(const yaml_char_t* text) {
 }
 
 // Only JSON's numbers count as numbers, so that 0755 and 1_000 stay as they are written.
-config::Value ReadPlainScalar(const std::string& text) {
-  using config::Value;
+schema::Value ReadPlainScalar(const std::string& text) {
+  using schema::Value;
   if (text.empty()) return {.as_string = std::make_shared<const Value>(Value::String(""))};
   if (text == "~" || text == "null" || text == "Null" || text == "NULL") return {};
   if (text == "true" || text == "True" || text == "TRUE") return Value::Bool(true);
   if (text == "false" || text == "False" || text == "FALSE") return Value::Bool(false);
   const bool is_number = text.find_first_not_of("0123456789+-.eE") == std::string::npos &&
-                         config::ParseJson(text).ok();
+                         schema::ParseJson(text).ok();
   return is_number ? Value::Number(text) : Value::String(text);
 }
 
@@ -45,8 +45,8 @@ class YamlReader {
   YamlReader(const YamlReader&) = delete;
   YamlReader& operator=(const YamlReader&) = delete;
 
-  Result<std::vector<config::Value>> ReadDocuments() {
-    std::vector<config::Value> documents;
+  Result<std::vector<schema::Value>> ReadDocuments() {
+    std::vector<schema::Value> documents;
     while (event_.type != YAML_STREAM_END_EVENT) {
       KEEL_RETURN_IF_ERROR(Next());
       if (event_.type != YAML_DOCUMENT_START_EVENT) continue;
@@ -57,7 +57,7 @@ class YamlReader {
   }
 
  private:
-  using Value = config::Value;
+  using Value = schema::Value;
   struct Anchor {
     Value value;
     size_t size_bytes = 0;
@@ -79,10 +79,10 @@ class YamlReader {
   }
 
   static void Measure(const Value& value, size_t depth, Anchor* anchor) {
-    anchor->size_bytes += sizeof(config::Member) + value.text.size();
+    anchor->size_bytes += sizeof(schema::Member) + value.text.size();
     anchor->height = std::max(anchor->height, depth);
     for (const Value& item : value.items) Measure(item, depth + 1, anchor);
-    for (const config::Member& member : value.members) {
+    for (const schema::Member& member : value.members) {
       anchor->size_bytes += member.name.size();
       Measure(member.value, depth + 1, anchor);
     }
@@ -108,7 +108,7 @@ class YamlReader {
     const std::string name = YamlText(event_.data.scalar.anchor);
     const std::string tag = YamlText(event_.data.scalar.tag);
     if (!tag.empty() && tag != "!" && !tag.starts_with("tag:yaml.org,2002:")) {
-      return Error("the tag " + config::QuoteName(tag) + " is not supported");
+      return Error("the tag " + schema::QuoteName(tag) + " is not supported");
     }
     Result<Value> value = event_.type == YAML_SCALAR_EVENT           ? ReadScalar(false)
                           : event_.type == YAML_SEQUENCE_START_EVENT ? ReadList(depth)
@@ -146,7 +146,7 @@ class YamlReader {
   }
 
   Result<Value> ReadMap(size_t depth) {
-    std::vector<config::Member> members;
+    std::vector<schema::Member> members;
     std::set<std::string> names;
     std::vector<Value> merged;
     while (true) {
@@ -156,7 +156,7 @@ class YamlReader {
       KEEL_ASSIGN_OR_RETURN(const Value name, ReadScalar(true));
       const bool merges = name.text == "<<" && event_.data.scalar.plain_implicit != 0;
       if (!merges && !names.insert(name.text).second) {
-        return Error("the name " + config::QuoteName(name.text) + " occurs twice");
+        return Error("the name " + schema::QuoteName(name.text) + " occurs twice");
       }
       KEEL_RETURN_IF_ERROR(Next());
       KEEL_ASSIGN_OR_RETURN(Value value, ReadNode(depth + 1));
@@ -170,7 +170,7 @@ class YamlReader {
       }
     }
     for (Value& map : merged) {
-      for (config::Member& member : map.members) {
+      for (schema::Member& member : map.members) {
         if (names.insert(member.name).second) members.push_back(std::move(member));
       }
     }
@@ -185,8 +185,8 @@ class YamlReader {
 
 }  // namespace
 
-Result<std::vector<config::Value>> ParseYaml(std::string_view text) {
-  if (text.empty()) return std::vector<config::Value>();
+Result<std::vector<schema::Value>> ParseYaml(std::string_view text) {
+  if (text.empty()) return std::vector<schema::Value>();
   return YamlReader(text).ReadDocuments();
 }
 

@@ -9,8 +9,8 @@
 #include <vector>
 
 #include "base/text.h"
-#include "client/archive.h"
-#include "client/kv.h"
+#include "keel/archive.h"
+#include "keel/kv.h"
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/commands/all.h"
 #include "tools/keelctl/demo/demo_cluster.h"

@@ -8,8 +8,8 @@
 #include <utility>
 
 #include "base/text.h"
-#include "client/kv.h"
-#include "client/maintenance.h"
+#include "keel/kv.h"
+#include "keel/maintenance.h"
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/text/file.h"
 

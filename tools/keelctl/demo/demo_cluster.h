@@ -13,7 +13,7 @@
 #include "base/process/child.h"
 #include "base/process/ports.h"
 #include "base/process/temp_directory.h"
-#include "client/client.h"
+#include "keel/client.h"
 
 namespace keel::ctl {
 

@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "base/timestamp.h"
-#include "client/archive.h"
+#include "keel/archive.h"
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/history/moment.h"
 #include "tools/keelctl/output/print_changes.h"

@@ -8,9 +8,9 @@
 #include <string_view>
 
 #include "base/process/temp_directory.h"
-#include "client/history.h"
-#include "tools/keelctl/command/command.h"
-#include "tools/keelctl/command/progress.h"
+#include "keel/history.h"
+#include "tools/keelctl/cli/command.h"
+#include "tools/keelctl/cli/progress.h"
 
 namespace keel::ctl {
 

@@ -5,7 +5,7 @@
 #include <string_view>
 
 #include "base/result.h"
-#include "client/history.h"
+#include "keel/history.h"
 
 namespace keel::ctl {
 

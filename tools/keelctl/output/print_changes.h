@@ -15,9 +15,9 @@
 #include <string>
 #include <string_view>
 
-#include "client/changes.h"
-#include "tools/keelctl/command/terminal.h"
+#include "keel/changes.h"
 #include "tools/keelctl/output/json.h"
+#include "tools/keelctl/output/terminal.h"
 
 namespace keel::ctl {
 

@@ -14,8 +14,8 @@
 #include <vector>
 
 #include "base/result.h"
-#include "config/tree.h"
-#include "config/value.h"
+#include "schema/tree.h"
+#include "schema/value.h"
 
 namespace keel::ctl::templates {
 
@@ -23,36 +23,36 @@ namespace keel::ctl::templates {
 struct Source {
   std::function<Result<std::optional<std::string>>(const std::string& key)> get;
   // Returns the keys without the prefix.
-  std::function<Result<config::Keys>(const std::string& prefix)> list;
+  std::function<Result<schema::Keys>(const std::string& prefix)> list;
   // Returns an environment variable; empty if it is not set.
   std::function<std::string(const std::string& name)> variable;
 };
 
 struct Call {
   const Source& source;
-  std::span<const config::Value> arguments;
+  std::span<const schema::Value> arguments;
 };
 struct Function {
   std::string_view name;
   // One letter for each argument: t is text, n a whole number, l a list and a anything. Arguments
   // after ? are optional, and * repeats the last one.
   std::string_view parameters;
-  Result<config::Value> (*run)(const Call& call);
+  Result<schema::Value> (*run)(const Call& call);
 };
 [[nodiscard]] const Function* FindFunction(std::string_view name);
 // Returns an error unless the function takes this many arguments.
 Status CheckCount(const Function& function, size_t count);
 // Checks the kinds of the arguments, and runs the function.
-[[nodiscard]] Result<config::Value> CallFunction(const Function& function, const Call& call);
-[[nodiscard]] bool IsTruthy(const config::Value& value);
+[[nodiscard]] Result<schema::Value> CallFunction(const Function& function, const Call& call);
+[[nodiscard]] bool IsTruthy(const schema::Value& value);
 // Returns a value as a template prints it: lists and maps as JSON.
-[[nodiscard]] std::string TextOf(const config::Value& value);
+[[nodiscard]] std::string TextOf(const schema::Value& value);
 
 // A pipeline is nested calls here: `a | f b` is f(b, a).
 struct Expression {
   enum class Kind : uint8_t { kConstant, kVariable, kCall };
   Kind kind = Kind::kConstant;
-  config::Value constant;
+  schema::Value constant;
   std::string variable;  // "." or "$name"
   const Function* function = nullptr;
   std::vector<Expression> arguments;

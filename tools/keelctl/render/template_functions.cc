@@ -18,7 +18,7 @@
 namespace keel::ctl::templates {
 namespace {
 
-using config::Value;
+using schema::Value;
 using Returned = Result<Value>;
 
 const std::string& TextAt(const Call& call, size_t at) { return call.arguments[at].text; }
@@ -53,7 +53,7 @@ Returned HasKey(const Call& call) {
 
 template <bool kIsRecursive>
 Returned ListKeys(const Call& call) {
-  KEEL_ASSIGN_OR_RETURN(const config::Keys keys, call.source.list(AsDirectory(TextAt(call, 0))));
+  KEEL_ASSIGN_OR_RETURN(const schema::Keys keys, call.source.list(AsDirectory(TextAt(call, 0))));
   Value list = Value::List({});
   for (const auto& [name, value] : keys) {
     if (kIsRecursive || name.find('/') == std::string::npos)
@@ -63,7 +63,7 @@ Returned ListKeys(const Call& call) {
 }
 
 Returned ListDirectories(const Call& call) {
-  KEEL_ASSIGN_OR_RETURN(const config::Keys keys, call.source.list(AsDirectory(TextAt(call, 0))));
+  KEEL_ASSIGN_OR_RETURN(const schema::Keys keys, call.source.list(AsDirectory(TextAt(call, 0))));
   std::set<std::string> names;
   for (const auto& [name, value] : keys) {
     if (name.find('/') != std::string::npos) names.insert(name.substr(0, name.find('/')));
@@ -75,7 +75,7 @@ template <bool kOnlyValues>
 Returned MatchKeys(const Call& call) {
   const std::string& pattern = TextAt(call, 0);
   const std::string prefix = pattern.substr(0, pattern.find_first_of("*?[\\"));
-  KEEL_ASSIGN_OR_RETURN(const config::Keys keys, call.source.list(prefix));
+  KEEL_ASSIGN_OR_RETURN(const schema::Keys keys, call.source.list(prefix));
   Value list = Value::List({});
   for (const auto& [name, value] : keys) {
     if (fnmatch(pattern.c_str(), (prefix + name).c_str(), FNM_PATHNAME) != 0) continue;
@@ -85,8 +85,8 @@ Returned MatchKeys(const Call& call) {
 }
 
 Returned GetDocument(const Call& call) {
-  KEEL_ASSIGN_OR_RETURN(const config::Keys keys, call.source.list(AsDirectory(TextAt(call, 0))));
-  return config::BuildTree(keys, config::Parse::kReversible);
+  KEEL_ASSIGN_OR_RETURN(const schema::Keys keys, call.source.list(AsDirectory(TextAt(call, 0))));
+  return schema::BuildTree(keys, schema::Parse::kReversible);
 }
 
 Returned GetVariable(const Call& call) {
@@ -164,7 +164,7 @@ Returned DecodeBase64Text(const Call& call) {
 
 // ---- values ----
 
-Returned ReadJson(const Call& call) { return config::ParseJson(TextAt(call, 0)); }
+Returned ReadJson(const Call& call) { return schema::ParseJson(TextAt(call, 0)); }
 
 Returned ReadBool(const Call& call) {
   const std::string& text = TextAt(call, 0);
@@ -253,7 +253,7 @@ constexpr Function kFunctions[] = {
      [](const Call& c) -> Returned { return Value::String(ToJson(c.arguments[0])); }},
     {"toJSONPretty", "a",
      [](const Call& c) -> Returned {
-       return Value::String(ToJson(c.arguments[0], config::JsonStyle::kIndented));
+       return Value::String(ToJson(c.arguments[0], schema::JsonStyle::kIndented));
      }},
     {"toYAML", "a",
      [](const Call& c) -> Returned { return Value::String(ToYaml(c.arguments[0])); }},

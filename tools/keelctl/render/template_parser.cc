@@ -174,7 +174,7 @@ class Parser {
     } else if (Take("$")) {
       operand.variable = "$" + TakeName();
     } else if (!rest_.starts_with('.')) {
-      KEEL_ASSIGN_OR_RETURN(config::Value constant, ReadConstant());
+      KEEL_ASSIGN_OR_RETURN(schema::Value constant, ReadConstant());
       return Expression{.constant = std::move(constant)};
     }
     while (rest_.starts_with('.')) {
@@ -185,15 +185,15 @@ class Parser {
     return operand;
   }
 
-  Result<config::Value> ReadConstant() {
+  Result<schema::Value> ReadConstant() {
     if (rest_.starts_with('"') || rest_.starts_with('`')) {
       std::optional<std::string> text = TakeQuoted(&rest_);
       if (!text.has_value()) return InvalidArgument("a string has no end, or an invalid escape");
-      return config::Value::String(*std::move(text));
+      return schema::Value::String(*std::move(text));
     }
     const std::string_view word = rest_.substr(0, rest_.find_first_of(" \t\r\n|()}"));
     if (word.empty()) return Unexpected("a value");
-    Result<config::Value> constant = config::ParseJson(word == "nil" ? "null" : word);
+    Result<schema::Value> constant = schema::ParseJson(word == "nil" ? "null" : word);
     if (!constant.ok()) {
       return InvalidArgument(Quote(word) +
                              " is no value and no function; a call within a call needs ( )");

@@ -19,7 +19,7 @@ class Runner {
   }
 
  private:
-  using Value = config::Value;
+  using Value = schema::Value;
 
   Status RunNodes(const std::vector<Node>& nodes) {
     for (const Node& node : nodes) {
@@ -37,9 +37,9 @@ class Runner {
   }
 
   // The variables end with the block.
-  Status RunBlock(const std::vector<Node>& nodes, std::vector<config::Member> variables) {
+  Status RunBlock(const std::vector<Node>& nodes, std::vector<schema::Member> variables) {
     const size_t outer = variables_.size();
-    for (config::Member& variable : variables) variables_.push_back(std::move(variable));
+    for (schema::Member& variable : variables) variables_.push_back(std::move(variable));
     Status status = RunNodes(nodes);
     variables_.resize(outer);
     return status;
@@ -55,7 +55,7 @@ class Runner {
       KEEL_ASSIGN_OR_RETURN(Value* const variable, FindVariable(node.variables[0]));
       *variable = std::move(value);
     } else {
-      std::vector<config::Member> variables;
+      std::vector<schema::Member> variables;
       if (!node.variables.empty()) variables.push_back({node.variables[0], value});
       if (node.kind == Node::Kind::kWith && IsTruthy(value)) variables.push_back({".", value});
       return RunBlock(IsTruthy(value) ? node.body : node.otherwise, std::move(variables));
@@ -71,7 +71,7 @@ class Runner {
     const size_t count = is_list ? value.items.size() : value.members.size();
     for (size_t i = 0; i < count; ++i) {
       const Value& item = is_list ? value.items[i] : value.members[i].value;
-      std::vector<config::Member> variables = {{".", item}};
+      std::vector<schema::Member> variables = {{".", item}};
       if (!node.variables.empty()) variables.push_back({node.variables.back(), item});
       if (node.variables.size() == 2) {
         variables.push_back({node.variables[0], is_list ? Value::Number(std::to_string(i))
@@ -121,7 +121,7 @@ class Runner {
   }
 
   const Source& source_;
-  std::vector<config::Member> variables_;  // the innermost is last
+  std::vector<schema::Member> variables_;  // the innermost is last
   std::string out_;
   size_t line_ = 1;
 };

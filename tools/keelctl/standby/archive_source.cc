@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "base/fs/posix_file_system.h"
-#include "net/system_clock.h"
+#include "net/io/system_clock.h"
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/standby/source.h"
 #include "tools/restore/archive_follower.h"

@@ -4,7 +4,7 @@
 #include <iterator>
 
 #include "base/checksum.h"
-#include "tools/keelctl/command/progress.h"
+#include "tools/keelctl/cli/progress.h"
 #include "tools/keelctl/commands/walk.h"
 #include "tools/keelctl/text/go_text.h"
 #include "tools/keelctl/text/units.h"

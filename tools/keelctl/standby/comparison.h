@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "tools/keelctl/calls/calls.h"
-#include "tools/keelctl/command/terminal.h"
+#include "tools/keelctl/output/terminal.h"
 
 namespace keel::ctl {
 

@@ -7,7 +7,7 @@
 #include "base/text.h"
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/calls/methods.h"
-#include "tools/keelctl/command/progress.h"
+#include "tools/keelctl/cli/progress.h"
 #include "tools/keelctl/text/go_text.h"
 #include "tools/keelctl/text/units.h"
 

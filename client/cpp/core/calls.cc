@@ -1,0 +1,269 @@
+// Runs the attempts of a call: picks a member, interprets the result, and retries or ends the call.
+#include <algorithm>
+#include <array>
+#include <charconv>
+#include <utility>
+
+#include "api/etcdserverpb/auth.pb.h"
+#include "client/cpp/core/call.h"
+#include "client/cpp/core/dispatcher.h"
+#include "client/cpp/core/outcome.h"
+
+namespace keel::client {
+
+namespace {
+
+// A member that returns internal errors this often will not succeed on further attempts.
+constexpr uint32_t kAmbiguousFailuresMax = 3;
+constexpr uint32_t kAttemptTimeoutsCounted = 4;
+constexpr std::string_view kAuthenticate = "/etcdserverpb.Auth/Authenticate";
+
+// Returns whether a call may be sent again although the server may have executed it.
+bool IsRepeatable(Retry retry) { return retry != Retry::kUnsent && retry != Retry::kSafe; }
+
+void AddNumber(net::Metadata* metadata, std::string_view name, uint64_t number) {
+  std::array<char, 20> digits{};
+  const auto [end, error] = std::to_chars(digits.data(), digits.data() + digits.size(), number);
+  metadata->Add({name, std::string_view(digits.data(), static_cast<size_t>(end - digits.data()))});
+}
+
+}  // namespace
+
+// Receives the events of one attempt from its channel.
+class Dispatcher::Attempt final : public net::CallObserver {
+ public:
+  Attempt(Dispatcher* core, const Call& call)
+      : core_(core), number_(call.number), attempt_(call.attempts) {}
+
+  net::Flow OnMessage(std::string_view message) override {
+    ++messages_;
+    response_ = message;
+    return net::Flow::kMore;
+  }
+
+  void OnDone(const Status& status, const net::Metadata& trailers) override {
+    Status end = status;
+    if (end.ok() && messages_ != 1) {
+      end = Internal("the server did not send exactly one response to a unary call");
+    }
+    const Outcome outcome = OutcomeOf(end, trailers);
+    core_->OnAttemptEnd(number_, attempt_, outcome, std::move(end), std::move(response_));
+  }
+
+ private:
+  Dispatcher* const core_;
+  const uint64_t number_;
+  const uint32_t attempt_;
+  std::string response_;
+  uint64_t messages_ = 0;
+};
+
+void Dispatcher::TryCall(Call* call) {
+  call->timer = {};
+  const uint64_t now_us = NowUs();
+  if (call->deadline_us != 0 && now_us >= call->deadline_us) return GiveUp(call);
+  if (login_.is_needed() && call->spec.path != kAuthenticate) return TryOnceLoggedIn(call);
+  EndpointPool::Endpoint* endpoint = pool_.Pick(call->spec.route, call->failed_at);
+  // While the others elect a successor, they time out too and still name the hung leader. Going
+  // back to it would waste the longest attempt so far.
+  if (endpoint != nullptr && endpoint == call->hung_at &&
+      call->attempt_timeouts < pool_.endpoints().size()) {
+    endpoint = pool_.Pick(call->spec.route, call->hung_at);
+  }
+  if (endpoint == nullptr) {
+    if (call->spec.route.kind == Route::Kind::kEndpoint) {
+      return Finish(call, pool_.Parse(call->spec.route.endpoint).status());
+    }
+    if (call->spec.route.kind != Route::Kind::kLeader) return TryOnceMemberIsPicked(call);
+    member_discovery_.RefreshSoon();
+    return TryAgain(call, Unavailable("the leader is not known"), false);
+  }
+  ++call->attempts;
+  call->endpoint = endpoint;
+  call->attempt_us = now_us;
+  ++endpoint->in_flight;
+  net::CallOptions options{.path = std::string(call->spec.path), .metadata = Credentials()};
+  for (const auto& [name, value] : call->spec.metadata) options.metadata.Add({name, value});
+  if (call->once.sequence != 0) {
+    AddNumber(&options.metadata, "keel-session", call->once.session);
+    AddNumber(&options.metadata, "keel-sequence", call->once.sequence);
+    AddNumber(&options.metadata, "keel-acknowledged", session_.acknowledged());
+  }
+  if (call->deadline_us != 0) options.timeout_us = call->deadline_us - now_us;
+  const uint64_t limit_us = ToUs(options_.attempt_timeout)
+                            << std::min(call->attempt_timeouts, kAttemptTimeoutsCounted);
+  if (IsRepeatable(call->spec.retry) && !call->spec.patient && limit_us != 0 &&
+      call->spec.route.kind != Route::Kind::kEndpoint) {
+    if (options.timeout_us == 0 || options.timeout_us > limit_us) options.timeout_us = limit_us;
+  }
+  net::Channel* const channel = pool_.ChannelOf(endpoint);
+  call->running = channel->Start(std::move(options), std::make_unique<Attempt>(this, *call));
+  // A channel always accepts the first message. If the call has already ended, OnDone() reports
+  // that.
+  (void)channel->Write(call->running, call->request);
+  channel->CloseWrites(call->running);
+}
+
+void Dispatcher::TryOnceMemberIsPicked(Call* call) {
+  AwaitMember([this, number = call->number](const Status& status) {
+    const auto found = calls_.find(number);
+    if (found == calls_.end()) return;
+    Call* const waiting = found->second.get();
+    if (status.ok()) return TryCall(waiting);
+    if (waiting->spec.retry == Retry::kUnsent) return Finish(waiting, status);
+    TryAgain(waiting, status, false);
+  });
+}
+
+void Dispatcher::TryOnceLoggedIn(Call* call) {
+  login_.Await([this, number = call->number](const Status& status) {
+    const auto found = calls_.find(number);
+    if (found == calls_.end()) return;
+    status.ok() ? TryCall(found->second.get()) : Finish(found->second.get(), status);
+  });
+}
+
+void Dispatcher::Authenticate(std::function<void(Status, std::string token)> done) {
+  etcdserverpb::AuthenticateRequest request;
+  request.set_name(options_.user);
+  request.set_password(options_.password);
+  CallSpec spec{.path = kAuthenticate,
+                .request = request.SerializeAsString(),
+                .retry = Retry::kRead,
+                .timeout_us = ToUs(options_.timeout),
+                .by_client = true};
+  spec.done = [done = std::move(done)](const Result<std::string>& answer) {
+    etcdserverpb::AuthenticateResponse response;
+    if (answer.ok() && response.ParseFromString(*answer)) return done({}, response.token());
+    const bool is_off = answer.status().message().find("not enabled") != std::string_view::npos;
+    done(is_off ? Status() : answer.status(), {});
+  };
+  (void)Submit(std::move(spec));
+}
+
+void Dispatcher::OnAttemptEnd(uint64_t number, uint32_t attempt, Outcome outcome, Status status,
+                              std::string response) {
+  const auto found = calls_.find(number);
+  // The call was cancelled, or it has already started another attempt.
+  if (found == calls_.end() || found->second->attempts != attempt) return;
+  Call* const call = found->second.get();
+  NoteEnd(call, status, outcome == Outcome::kUnreachable);
+  const bool only_unsent = call->spec.retry == Retry::kUnsent;
+  const bool has_target = call->spec.route.kind == Route::Kind::kEndpoint;
+  switch (outcome) {
+    case Outcome::kFinal:
+      if (status.ok()) return Finish(call, std::move(response));
+      if (call->spec.path != kAuthenticate && login_.IsRefusal(status) &&
+          !std::exchange(call->has_logged_in_again, true)) {
+        return TryCall(call);
+      }
+      return Finish(call, std::move(status));
+    case Outcome::kUnreachable:
+      if (has_target || (only_unsent && call->attempts >= pool_.CountCandidates())) {
+        return Finish(call, std::move(status));
+      }
+      return TryAgain(call, status, true);
+    case Outcome::kNotDone:
+      if (has_target || only_unsent) return Finish(call, std::move(status));
+      return TryAgain(call, status, false);
+    case Outcome::kSessionGone:
+      return OnSessionGone(call, status);
+    case Outcome::kAnswerLost:
+      return Finish(call, OutcomeUnknownIfWrite(call->spec.retry, status));
+    case Outcome::kUnknown:
+      return OnUnknown(call, status);
+  }
+}
+
+// Updates the pool with what the result of an attempt says about its member.
+void Dispatcher::NoteEnd(Call* call, const Status& status, bool never_sent) {
+  EndpointPool::Endpoint* const endpoint = std::exchange(call->endpoint, nullptr);
+  --endpoint->in_flight;
+  last_failure_ = IndicatesLeaderChange(status) ? status : Status();
+  if (status.ok()) {
+    if (!call->spec.patient) pool_.OnAnswered(endpoint, NowUs() - call->attempt_us);
+    return;
+  }
+  call->failed_at = endpoint;
+  if (IndicatesLearner(status)) endpoint->learner = true;
+  if (!IndicatesLeaderChange(status)) return;
+  pool_.ForgetFirstIf(endpoint);
+  // If the caller's timeout is shorter than the attempt timeout, a timeout says nothing about the
+  // member.
+  const bool early = NowUs() - call->attempt_us < ToUs(options_.attempt_timeout);
+  if (status.code() == Code::kDeadlineExceeded && (call->spec.patient || early)) return;
+  const bool by_server = status.message().starts_with("etcdserver:");
+  if (never_sent || !by_server) pool_.OnUnreachable(endpoint);
+  if (pool_.leader() == endpoint) pool_.ForgetLeader();
+  member_discovery_.RefreshSoon();
+}
+
+void Dispatcher::OnUnknown(Call* call, const Status& status) {
+  const bool out_of_time = call->deadline_us != 0 && NowUs() >= call->deadline_us;
+  if (out_of_time) {
+    call->maybe_executed = true;
+    call->last_failure = status;
+    return GiveUp(call);
+  }
+  call->maybe_executed = true;
+  if (status.code() == Code::kDeadlineExceeded && ++call->attempt_timeouts == 1) {
+    call->hung_at = call->failed_at;
+  }
+  bool repeat = IsRepeatable(call->spec.retry) && call->spec.route.kind != Route::Kind::kEndpoint;
+  if (IsAmbiguous(status) && ++call->ambiguous_failures >= kAmbiguousFailuresMax) repeat = false;
+  if (repeat) return TryAgain(call, status, true);
+  Finish(call, OutcomeUnknownIfWrite(call->spec.retry, status));
+}
+
+void Dispatcher::TryAgain(Call* call, const Status& reason, bool at_once) {
+  call->last_failure = reason;
+  uint64_t wait_us = 0;
+  // Try another member at once. After all of them have failed, wait before the next attempt.
+  const bool hasty = at_once && ++call->immediate_retries < pool_.endpoints().size();
+  if (!hasty) {
+    wait_us = BackoffUs(call->attempts);
+    call->immediate_retries = 0;
+  }
+  const uint64_t now_us = NowUs();
+  if (call->deadline_us != 0 && now_us + wait_us >= call->deadline_us) {
+    wait_us = call->deadline_us > now_us ? call->deadline_us - now_us : 0;
+  }
+  call->timer = executor_->PostAfter(wait_us, [this, number = call->number] {
+    const auto found = calls_.find(number);
+    if (found != calls_.end()) TryCall(found->second.get());
+  });
+}
+
+void Dispatcher::GiveUp(Call* call) {
+  std::string words = "no answer within " + std::to_string(call->spec.timeout_us / 1000) +
+                      " ms from " + pool_.Names();
+  const Status& failure = call->last_failure.ok() ? last_failure_ : call->last_failure;
+  if (!failure.ok()) words += "; the last failure: " + failure.ToString();
+  const Status status = DeadlineExceeded(std::move(words));
+  Finish(call, call->maybe_executed ? OutcomeUnknownIfWrite(call->spec.retry, status) : status);
+}
+
+void Dispatcher::Finish(Call* call, Result<std::string> result) {
+  executor_->Cancel(call->timer);
+  auto node = calls_.extract(call->number);
+  if (call->endpoint != nullptr) {
+    --call->endpoint->in_flight;
+    call->endpoint->channel->Cancel(call->running);
+  }
+  if (!call->spec.by_client) {
+    operations_ -= 1;
+    operations_bytes_ -= call->request_bytes;
+  }
+  const bool counted = call->once.sequence != 0;
+  if (counted) session_.ReleaseSequence(call->once);
+  if (call->beginning) {
+    executor_->Post([done = std::move(call->spec.done), result = std::move(result)]() mutable {
+      done(std::move(result));
+    });
+  } else {
+    call->spec.done(std::move(result));
+  }
+  if (counted) StartWaiting();
+}
+
+}  // namespace keel::client

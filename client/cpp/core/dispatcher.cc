@@ -1,0 +1,257 @@
+#include "client/cpp/core/dispatcher.h"
+
+#include <algorithm>
+#include <random>
+
+#include "base/check.h"
+#include "base/run_on.h"
+#include "client/cpp/core/call.h"
+#include "net/transport/asio_channel.h"
+
+namespace keel::client {
+
+namespace {
+
+uint64_t SeedOf(const Options& options) {
+  if (options.seed != 0) return options.seed;
+  std::random_device device;
+  return (uint64_t{device()} << 32) | device();
+}
+
+}  // namespace
+
+Dispatcher::Dispatcher(Options options)
+    : options_(std::move(options)),
+      prng_(SeedOf(options_)),
+      session_(options_.writes_in_flight_max),
+      login_(
+          !options_.user.empty(),
+          [this](std::function<void(Status, std::string)> done) { Authenticate(std::move(done)); }),
+      executor_(std::make_unique<net::EventLoop>(&clock_)),
+      pool_({.options = &options_,
+             .executor = executor_.get(),
+             .clock = &clock_,
+             .make_channel = [this](const std::string& name) { return MakeChannel(name); },
+             .seed = prng_.Next()}),
+      member_discovery_({.pool = &pool_,
+                         .executor = executor_.get(),
+                         .clock = &clock_,
+                         .refresh_us = ToUs(options_.refresh_interval),
+                         .discover = options_.discover,
+                         .picks_first = options_.balance == Balance::kPickFirst,
+                         .credentials = [this] { return Credentials(); },
+                         .on_picked = [this](const Status& status) { OnMemberPicked(status); }}) {
+  bad_options_ = pool_.AddSeeds();
+  if (bad_options_.ok() && options_.tls.has_value()) bad_options_ = OpenTls();
+  if (!options_.exactly_once) session_.OnUnsupported();
+  if (options_.own_thread) thread_ = std::thread([this] { executor_->Run(); });
+}
+
+Dispatcher::~Dispatcher() {
+  if (thread_.joinable()) {
+    KEEL_CHECK(std::this_thread::get_id() != thread_.get_id())
+        << "a Client must not be destroyed on its own I/O thread";
+    executor_->Post([this] {
+      CloseAll();
+      executor_->Stop();
+    });
+    thread_.join();
+  } else {
+    CloseAll();
+  }
+}
+
+void Dispatcher::CloseAll() {
+  TakeInbox();
+  closing_ = true;
+  const Status closed = Cancelled("the client was closed");
+  while (!calls_.empty()) Finish(calls_.begin()->second.get(), closed);
+  OnMemberPicked(closed);
+  pool_.CloseChannels();
+}
+
+Status Dispatcher::OpenTls() {
+  TlsOptions tls = options_.tls.value_or(TlsOptions());
+  tls.protocols = {"h2"};
+  KEEL_ASSIGN_OR_RETURN(tls_contexts_, net::tls::ContextSource::Open(tls, /*on_change=*/nullptr));
+  tls_ = std::make_unique<net::tls::Client>(tls_contexts_.get());
+  return {};
+}
+
+std::unique_ptr<net::Channel> Dispatcher::MakeChannel(const std::string& name) {
+  const Result<net::Address> address = pool_.Parse(name);
+  KEEL_CHECK(address.ok()) << "the pool contains an endpoint that cannot be parsed";
+  net::AsioChannelOptions channel{.address = *address,
+                                  .connect_timeout_us = ToUs(options_.connect_timeout),
+                                  .backoff_us_max = 1'000'000,
+                                  .seed = prng_.Next()};
+  channel.grpc.authority = address->ToString();
+  channel.grpc.user_agent = "libkeel";
+  channel.grpc.message_bytes_max = options_.message_bytes_max;
+  // operations_max already limits the operations; the channel also carries watches and the client's
+  // own calls.
+  channel.grpc.calls_max += options_.operations_max;
+  channel.grpc.http2.keepalive_interval_us = ToUs(options_.keepalive_interval);
+  channel.grpc.http2.keepalive_timeout_us = ToUs(options_.keepalive_timeout);
+  if (address->tls != net::Address::Tls::kOff) {
+    channel.grpc.scheme = "https";
+    // Default options use no files, so they cannot fail.
+    if (tls_ == nullptr) KEEL_CHECK(OpenTls().ok());
+    channel.tls = tls_.get();
+  }
+  auto tcp = std::make_unique<net::AsioChannel>(executor_.get(), std::move(channel));
+  if (!options_.wrap_channel) return tcp;
+  return options_.wrap_channel(name, executor_.get(), std::move(tcp));
+}
+
+net::Metadata Dispatcher::Credentials() const {
+  net::Metadata metadata;
+  if (!login_.token().empty()) metadata.Add({"token", login_.token()});
+  if (!options_.credentials) return metadata;
+  for (const auto& [name, value] : options_.credentials()) metadata.Add({name, value});
+  return metadata;
+}
+
+// ---- any thread ----
+
+bool Dispatcher::IsCurrent() const { return executor_->IsCurrent(); }
+
+void Dispatcher::Post(Task task) {
+  if (IsCurrent()) return std::move(task)();
+  executor_->Post(std::move(task));
+}
+
+Operation Dispatcher::Submit(CallSpec spec) {
+  auto call = std::make_unique<Call>(std::move(spec));
+  call->number = ++last_number_;
+  call->begun_us = NowUs();
+  if (call->spec.timeout_us != 0) call->deadline_us = call->begun_us + call->spec.timeout_us;
+  Operation operation{.core = this, .number = call->number};
+  if (!call->spec.by_client) {
+    const size_t bytes = operations_bytes_ += call->request_bytes;
+    call->refused =
+        ++operations_ > options_.operations_max || bytes > options_.operations_bytes_max;
+  }
+  if (IsCurrent()) {
+    Begin(std::move(call));
+    return operation;
+  }
+  bool first = false;
+  {
+    const std::lock_guard lock(inbox_mutex_);
+    first = inbox_.empty();
+    inbox_.push_back(std::move(call));
+  }
+  if (first) executor_->Post([this] { TakeInbox(); });
+  return operation;
+}
+
+void Dispatcher::TakeInbox() {
+  std::vector<std::unique_ptr<Call>> calls;
+  {
+    const std::lock_guard lock(inbox_mutex_);
+    calls.swap(inbox_);
+  }
+  for (auto& call : calls) Begin(std::move(call));
+}
+
+void Dispatcher::Cancel(uint64_t number) {
+  // The cancellation must run after the submission, which may still be in the inbox.
+  executor_->Post([this, number] {
+    TakeInbox();
+    const auto found = calls_.find(number);
+    if (found == calls_.end()) return;
+    Finish(found->second.get(), Cancelled("the operation was cancelled"));
+  });
+}
+
+std::vector<Client::Endpoint> Dispatcher::Endpoints() {
+  const auto list = [this] {
+    std::vector<Client::Endpoint> all;
+    for (const auto& endpoint : pool_.endpoints()) {
+      all.push_back({.address = endpoint->name,
+                     .member = endpoint->member,
+                     .leader = endpoint.get() == pool_.leader(),
+                     .learner = endpoint->learner,
+                     .reachable = !endpoint->member.IsNone() && pool_.IsUp(*endpoint),
+                     .latency = Milliseconds(endpoint->latency_us / 1000)});
+    }
+    return all;
+  };
+  if (IsCurrent() || !thread_.joinable()) return list();
+  return RunOn(executor_.get(), list);
+}
+
+// ---- the executor ----
+
+void Dispatcher::Begin(std::unique_ptr<Call> owned) {
+  Call* const call = owned.get();
+  calls_.emplace(call->number, std::move(owned));
+  call->beginning = true;
+  call->request = Payload::Of(std::move(call->spec.request));
+  if (closing_) {
+    Finish(call, Cancelled("the client was closed"));
+    return;
+  }
+  if (!bad_options_.ok()) return Finish(call, bad_options_);
+  if (call->refused) {
+    return Finish(call, ResourceExhausted(
+                            "this client has too many operations or request bytes in flight: wait "
+                            "for some, or raise Options::operations_max and operations_bytes_max"));
+  }
+  member_discovery_.OnUse();
+  const uint64_t number = call->number;
+  if (call->spec.retry == Retry::kOnce) {
+    AssignSequence(call);
+  } else {
+    TryCall(call);
+  }
+  const auto found = calls_.find(number);
+  if (found != calls_.end()) found->second->beginning = false;
+}
+
+uint64_t Dispatcher::BackoffUs(uint32_t attempt) {
+  const uint64_t longest_us = ToUs(options_.backoff_max);
+  const uint64_t wait_us = std::min(longest_us, std::max<uint64_t>(1000, ToUs(options_.backoff_min))
+                                                    << std::min(attempt, 16U));
+  return prng_.Between(wait_us / 2, wait_us);
+}
+
+Stream Dispatcher::OpenStream(const std::string& path, const Route& route,
+                              const EndpointPool::Endpoint* not_this,
+                              const std::vector<std::pair<std::string, std::string>>& metadata,
+                              std::unique_ptr<net::CallObserver> observer) {
+  if (closing_ || !bad_options_.ok()) return {};
+  member_discovery_.OnUse();
+  Stream stream{.endpoint = pool_.Pick(route, not_this)};
+  if (stream.endpoint == nullptr) {
+    member_discovery_.RefreshSoon();
+    return {};
+  }
+  net::CallOptions call{.path = path, .metadata = Credentials()};
+  for (const auto& [name, value] : metadata) call.metadata.Add({name, value});
+  stream.channel = pool_.ChannelOf(stream.endpoint);
+  stream.call = stream.channel->Start(std::move(call), std::move(observer));
+  return stream;
+}
+
+void Dispatcher::OnStreamEnd(EndpointPool::Endpoint* endpoint, const Status& status,
+                             bool never_sent) {
+  if (closing_) return;
+  if (never_sent) pool_.OnUnreachable(endpoint);
+  (void)login_.IsRefusal(status);
+  if (status.code() != Code::kUnavailable) return;
+  pool_.ForgetFirstIf(endpoint);
+  member_discovery_.RefreshSoon();
+}
+
+void Dispatcher::AwaitMember(std::function<void(const Status&)> then) {
+  waiting_for_member_.push_back(std::move(then));
+  member_discovery_.PickFirst();
+}
+
+void Dispatcher::OnMemberPicked(const Status& status) {
+  for (const auto& then : std::exchange(waiting_for_member_, {})) then(status);
+}
+
+}  // namespace keel::client

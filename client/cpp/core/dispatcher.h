@@ -1,0 +1,181 @@
+// Serves all views of a client: sends each call to a suitable member, retries it where that is
+// safe, and opens streams.
+//
+// Any thread may call Submit, Cancel and Post; everything else runs on the executor. Submit() never
+// calls `done` itself, even if the call fails at once. Each call ends exactly once: with its
+// result, at its deadline, when it is cancelled, or when the client closes. core/outcome.h
+// interprets the result of an attempt, core/pool.h picks the next member, and core/session.h
+// numbers writes so that they take effect once.
+#pragma once
+
+#include <algorithm>
+#include <atomic>
+#include <cstdint>
+#include <deque>
+#include <functional>
+#include <memory>
+#include <mutex>
+#include <string>
+#include <string_view>
+#include <thread>
+#include <unordered_map>
+#include <utility>
+#include <vector>
+
+#include "base/prng.h"
+#include "client/cpp/core/login.h"
+#include "client/cpp/core/member_discovery.h"
+#include "client/cpp/core/outcome.h"
+#include "client/cpp/core/pool.h"
+#include "client/cpp/core/session.h"
+#include "keel/async.h"
+#include "keel/options.h"
+#include "keel/raw.h"
+#include "net/io/event_loop.h"
+#include "net/io/system_clock.h"
+#include "net/tls/client.h"
+
+namespace keel::client {
+
+// A negative duration becomes 0.
+[[nodiscard]] inline uint64_t ToUs(Milliseconds duration) {
+  return static_cast<uint64_t>(std::max<int64_t>(0, duration.count())) * 1000;
+}
+
+struct CallSpec {
+  // "/package.Service/Method". Callers whose string does not outlive the call set own_path instead.
+  std::string_view path;
+  std::string own_path;
+  std::string request;
+  Route route;
+  Retry retry = Retry::kSafe;
+  // Limit for all attempts together; 0: none.
+  uint64_t timeout_us = 0;
+  // The call may take long, so its attempts have no time limit of their own.
+  bool patient = false;
+  // The client makes this call for operations that are already counted, so the limits on operations
+  // do not apply to it.
+  bool by_client = false;
+  std::vector<std::pair<std::string, std::string>> metadata;
+  Done<Result<std::string>> done;
+};
+
+// One streaming call; see Dispatcher::OpenStream.
+struct Stream {
+  EndpointPool::Endpoint* endpoint = nullptr;
+  net::Channel* channel = nullptr;
+  net::ClientCallId call;
+};
+
+class Dispatcher {
+ public:
+  explicit Dispatcher(Options options);
+  Dispatcher(const Dispatcher&) = delete;
+  Dispatcher& operator=(const Dispatcher&) = delete;
+  ~Dispatcher();
+
+  [[nodiscard]] const Options& options() const { return options_; }
+  [[nodiscard]] const Status& status() const { return bad_options_; }
+  [[nodiscard]] net::EventLoop& executor() { return *executor_; }
+  [[nodiscard]] uint64_t NowUs() const { return clock_.MonotonicUs(); }
+
+  // ---- any thread ----
+  Operation Submit(CallSpec spec);
+  void Cancel(uint64_t number);
+  // Runs `task` on the executor: at once if the caller is on it, otherwise later. The task is
+  // dropped if the client closes first.
+  void Post(Task task);
+  [[nodiscard]] bool IsCurrent() const;
+  [[nodiscard]] std::vector<Client::Endpoint> Endpoints();
+
+  // ---- the executor ----
+  [[nodiscard]] bool closing() const { return closing_; }
+  [[nodiscard]] EndpointPool& pool() { return pool_; }
+  [[nodiscard]] MemberDiscovery& member_discovery() { return member_discovery_; }
+  // Streams log in before they open; other calls do so by themselves.
+  [[nodiscard]] Login& login() { return login_; }
+  [[nodiscard]] Prng& prng() { return prng_; }
+  // The delay before retry number `attempt`, with jitter.
+  [[nodiscard]] uint64_t BackoffUs(uint32_t attempt);
+  // Starts a streaming call, which the caller must restart itself after a failure. The channel is
+  // null if no member can be used now.
+  [[nodiscard]] Stream OpenStream(const std::string& path, const Route& route,
+                                  const EndpointPool::Endpoint* not_this,
+                                  const std::vector<std::pair<std::string, std::string>>& metadata,
+                                  std::unique_ptr<net::CallObserver> observer);
+  // Calls `then` once Balance::kPickFirst has picked a member, or with an error if no member
+  // replies.
+  void AwaitMember(std::function<void(const Status&)> then);
+  // Updates the pool with what the end of a stream says about its endpoint.
+  void OnStreamEnd(EndpointPool::Endpoint* endpoint, const Status& status, bool never_sent);
+
+ private:
+  struct Call;
+  class Attempt;
+  using Calls = std::unordered_map<uint64_t, std::unique_ptr<Call>>;
+
+  [[nodiscard]] Status OpenTls();
+  [[nodiscard]] std::unique_ptr<net::Channel> MakeChannel(const std::string& name);
+  [[nodiscard]] net::Metadata Credentials() const;
+  void TakeInbox();
+  void Begin(std::unique_ptr<Call> call);
+
+  // ---- core/calls.cc: the attempts of one call ----
+  void TryCall(Call* call);
+  void OnAttemptEnd(uint64_t number, uint32_t attempt, Outcome outcome, Status status,
+                    std::string response);
+  void NoteEnd(Call* call, const Status& status, bool never_sent);
+  void OnUnknown(Call* call, const Status& status);
+  void TryOnceMemberIsPicked(Call* call);
+  void TryOnceLoggedIn(Call* call);
+  void Authenticate(std::function<void(Status, std::string token)> done);
+  void TryAgain(Call* call, const Status& reason, bool at_once);
+  void GiveUp(Call* call);
+  void Finish(Call* call, Result<std::string> result);
+
+  // ---- core/exactly_once.cc: writes that take effect once ----
+  void AssignSequence(Call* call);
+  void OpenSession();
+  void OnSessionGone(Call* call, const Status& status);
+  void StartWaiting();
+  void ExpireWaiting();
+  void FailWaiting(const Status& status);
+
+  void OnMemberPicked(const Status& status);
+  void CloseAll();
+
+  const Options options_;
+  const net::SystemClock clock_;
+  Prng prng_;
+  Status bad_options_;
+  std::atomic<uint64_t> last_number_ = 0;
+  std::atomic<size_t> operations_ = 0;
+  std::atomic<size_t> operations_bytes_ = 0;
+  bool closing_ = false;
+
+  // Submitted calls that the executor has not taken yet.
+  std::mutex inbox_mutex_;
+  std::vector<std::unique_ptr<Call>> inbox_;  // guarded by inbox_mutex_
+
+  Calls calls_;
+  // The failure of the last attempt of any call; OK if a member answered it. A call that times out
+  // before its first attempt reports this failure.
+  Status last_failure_;
+  Session session_;
+  Login login_;
+  // The callbacks of AwaitMember.
+  std::vector<std::function<void(const Status&)>> waiting_for_member_;
+  // Writes that wait for a session, or for room in it.
+  std::deque<uint64_t> waiting_;
+  TimerId waiting_timer_;
+  bool starting_waiting_ = false;
+
+  std::unique_ptr<net::tls::ContextSource> tls_contexts_;
+  std::unique_ptr<net::tls::Client> tls_;
+  std::unique_ptr<net::EventLoop> executor_;
+  EndpointPool pool_;
+  MemberDiscovery member_discovery_;
+  std::thread thread_;
+};
+
+}  // namespace keel::client

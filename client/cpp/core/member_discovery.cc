@@ -1,0 +1,159 @@
+#include "client/cpp/core/member_discovery.h"
+
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "api/etcdserverpb/cluster.pb.h"
+#include "api/etcdserverpb/maintenance.pb.h"
+
+namespace keel::client {
+
+namespace {
+
+constexpr uint64_t kRoundGapUs = 50'000;
+constexpr uint64_t kAnswerTimeoutUs = 1'000'000;
+
+}  // namespace
+
+MemberDiscovery::~MemberDiscovery() { environment_.executor->Cancel(timer_); }
+
+void MemberDiscovery::OnUse() {
+  if (running_ > 0) return;
+  const uint64_t now_us = environment_.clock->MonotonicUs();
+  if (last_round_us_ != 0 && now_us - last_round_us_ < environment_.refresh_us) return;
+  Round();
+}
+
+void MemberDiscovery::RefreshSoon() {
+  if (running_ > 0) {
+    again_ = true;
+    return;
+  }
+  if (!timer_.IsNone()) return;
+  const uint64_t now_us = environment_.clock->MonotonicUs();
+  const uint64_t next_us = last_round_us_ == 0 ? now_us : last_round_us_ + kRoundGapUs;
+  if (next_us <= now_us) return Round();
+  timer_ = environment_.executor->PostAfter(next_us - now_us, [this] {
+    timer_ = {};
+    if (running_ == 0) Round();
+  });
+}
+
+void MemberDiscovery::PickFirst() {
+  if (running_ == 0) RefreshSoon();
+}
+
+void MemberDiscovery::Round() {
+  last_round_us_ = environment_.clock->MonotonicUs();
+  again_ = false;
+  listed_ = false;
+  leader_term_ = 0;
+  failures_.clear();
+  second_best_ = nullptr;
+  // Endpoints that are added during this round are queried in the next one.
+  std::vector<EndpointPool::Endpoint*> all;
+  for (const auto& endpoint : environment_.pool->endpoints()) {
+    if (endpoint->seed || endpoint->listed) all.push_back(endpoint.get());
+  }
+  running_ = all.size();
+  for (EndpointPool::Endpoint* const endpoint : all) RequestStatus(endpoint);
+}
+
+void MemberDiscovery::RequestStatus(EndpointPool::Endpoint* endpoint) {
+  endpoint->status_requested = true;
+  const uint64_t now_us = environment_.clock->MonotonicUs();
+  net::CallUnary(environment_.pool->ChannelOf(endpoint),
+                 {.path = "/etcdserverpb.Maintenance/Status",
+                  .metadata = environment_.credentials(),
+                  .timeout_us = kAnswerTimeoutUs},
+                 Payload(), alive_.Guard([this, endpoint, now_us](const net::UnaryResult& result) {
+                   OnStatus(endpoint, now_us, result);
+                   OnAnswer();
+                 }));
+}
+
+void MemberDiscovery::OnStatus(EndpointPool::Endpoint* endpoint, uint64_t began_us,
+                               const net::UnaryResult& result) {
+  EndpointPool* const pool = environment_.pool;
+  etcdserverpb::StatusResponse status;
+  if (!result.status.ok() || !status.ParseFromString(result.response)) {
+    failures_ += (failures_.empty() ? "" : "; ") + endpoint->name + ": " +
+                 std::string(result.status.message());
+    if (result.status.code() == Code::kUnavailable ||
+        result.status.code() == Code::kDeadlineExceeded) {
+      // Another round picks a new first member, also among those that have already replied.
+      if (endpoint == pool->first()) again_ = true;
+      pool->OnUnreachable(endpoint);
+      // A member that is catching up after a crash still answers calls that diagnose it.
+      const bool has_replied = result.status.message().starts_with("etcdserver: ");
+      if (has_replied && second_best_ == nullptr) second_best_ = endpoint;
+    } else {
+      // The member is reachable: it replied with an error, such as a missing login.
+      second_best_ = endpoint;
+    }
+    return;
+  }
+  pool->OnAnswered(endpoint, environment_.clock->MonotonicUs() - began_us);
+  endpoint->member = NodeId(status.header().member_id());
+  endpoint->learner = status.islearner();
+  if (status.leader() == 0 || status.islearner()) {
+    second_best_ = endpoint;
+  } else if (environment_.picks_first && pool->first() == nullptr) {
+    pool->SetFirst(endpoint);
+    environment_.on_picked(Status());
+  }
+  if (environment_.discover && !std::exchange(listed_, true)) RequestMemberList(endpoint);
+  // If members name different leaders, believe the one with the higher term.
+  if (status.leader() == 0 || status.raftterm() < leader_term_) return;
+  leader_term_ = status.raftterm();
+  for (const auto& other : pool->endpoints()) {
+    if (other->member.value() != status.leader()) continue;
+    // Skip a leader that is marked as down, unless this reply comes from that leader itself.
+    if (other.get() != endpoint && !pool->IsUp(*other)) continue;
+    pool->SetLeader(other.get());
+  }
+}
+
+void MemberDiscovery::RequestMemberList(EndpointPool::Endpoint* endpoint) {
+  ++running_;
+  net::CallUnary(environment_.pool->ChannelOf(endpoint),
+                 {.path = "/etcdserverpb.Cluster/MemberList",
+                  .metadata = environment_.credentials(),
+                  .timeout_us = kAnswerTimeoutUs},
+                 Payload(), alive_.Guard([this](const net::UnaryResult& result) {
+                   etcdserverpb::MemberListResponse list;
+                   if (result.status.ok() && list.ParseFromString(result.response)) {
+                     std::vector<std::string> addresses;
+                     for (const auto& member : list.members()) {
+                       for (const auto& url : member.clienturls()) addresses.push_back(url);
+                     }
+                     environment_.pool->SetListed(addresses);
+                   }
+                   OnAnswer();
+                 }));
+}
+
+void MemberDiscovery::OnAnswer() {
+  if (--running_ > 0) return;
+  // Request the status of the endpoints that the member list has added.
+  std::vector<EndpointPool::Endpoint*> strangers;
+  for (const auto& endpoint : environment_.pool->endpoints()) {
+    if (endpoint->listed && !endpoint->status_requested) strangers.push_back(endpoint.get());
+  }
+  running_ = strangers.size();
+  for (EndpointPool::Endpoint* const endpoint : strangers) RequestStatus(endpoint);
+  if (running_ > 0) return;
+  if (again_) return RefreshSoon();
+  if (environment_.picks_first && environment_.pool->first() == nullptr) PickSecondBest();
+}
+
+// Uses this member only for the calls that are waiting now, because it refuses most calls.
+void MemberDiscovery::PickSecondBest() {
+  environment_.pool->SetFirst(second_best_);
+  environment_.on_picked(
+      second_best_ != nullptr ? Status() : Unavailable("no endpoint answers: " + failures_));
+  environment_.pool->SetFirst(nullptr);
+}
+
+}  // namespace keel::client

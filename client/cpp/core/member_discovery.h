@@ -1,0 +1,69 @@
+// Finds the members of the cluster, their leader and their latencies.
+//
+// In each round it requests the status of every endpoint, and the member list from one of those
+// that answered. A round starts regularly while the client is in use, and at once if a call
+// indicates a new leader. Only one round runs at a time, with a minimum time between two of them.
+// The class belongs to the client's executor.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <string>
+
+#include "base/clock.h"
+#include "base/executor.h"
+#include "base/status.h"
+#include "client/cpp/core/pool.h"
+#include "net/lifetime_token.h"
+#include "net/rpc/channel.h"
+
+namespace keel::client {
+
+class MemberDiscovery {
+ public:
+  struct Environment {
+    EndpointPool* pool = nullptr;
+    Executor* executor = nullptr;
+    const Clock* clock = nullptr;
+    uint64_t refresh_us = 10'000'000;
+    bool discover = true;
+    bool picks_first = false;  // Balance::kPickFirst
+    std::function<net::Metadata()> credentials;
+    // Called when the pool has a first member, or with an error if no member replies.
+    std::function<void(const Status&)> on_picked;
+  };
+  explicit MemberDiscovery(Environment environment) : environment_(std::move(environment)) {}
+  ~MemberDiscovery();
+  MemberDiscovery(const MemberDiscovery&) = delete;
+  MemberDiscovery& operator=(const MemberDiscovery&) = delete;
+
+  // Called when the client is used. Starts a round if the last one is too old.
+  void OnUse();
+  // Starts a round soon, because the leader may have changed.
+  void RefreshSoon();
+  // Calls `on_picked` as soon as a member is picked, or when none has replied.
+  void PickFirst();
+
+ private:
+  void Round();
+  void RequestStatus(EndpointPool::Endpoint* endpoint);
+  void OnStatus(EndpointPool::Endpoint* endpoint, uint64_t began_us,
+                const net::UnaryResult& result);
+  void RequestMemberList(EndpointPool::Endpoint* endpoint);
+  void OnAnswer();
+  void PickSecondBest();
+
+  const Environment environment_;
+  uint64_t running_ = 0;  // running calls of this round
+  uint64_t last_round_us_ = 0;
+  bool again_ = false;
+  bool listed_ = false;  // this round has requested the member list
+  uint64_t leader_term_ = 0;
+  // A learner, or a member that knows no leader, that has replied in this round.
+  EndpointPool::Endpoint* second_best_ = nullptr;
+  std::string failures_;  // this round's errors, with their endpoints
+  TimerId timer_;
+  net::LifetimeToken alive_;
+};
+
+}  // namespace keel::client

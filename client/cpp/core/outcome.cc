@@ -1,0 +1,78 @@
+#include "client/cpp/core/outcome.h"
+
+#include <array>
+#include <string>
+#include <string_view>
+
+#include "net/rpc/channel.h"
+
+namespace keel::client {
+
+namespace {
+
+struct ErrorPattern {
+  std::string_view words;
+  Outcome outcome;
+};
+
+// The beginnings of server errors, with the outcome that each one means for the request.
+constexpr auto kErrorPatterns = std::to_array<ErrorPattern>({
+    {"etcdserver: no leader", Outcome::kNotDone},
+    {"etcdserver: leader changed", Outcome::kNotDone},
+    {"etcdserver: not leader", Outcome::kNotDone},
+    {"etcdserver: too many requests", Outcome::kNotDone},
+    {"etcdserver: too many unacknowledged answers in the session", Outcome::kNotDone},
+    {"etcdserver: rpc not supported for learner", Outcome::kNotDone},
+    {"etcdserver: this member is new or has crashed, and must catch up with a leader first: use "
+     "another member, or run keelctl doctor",
+     Outcome::kNotDone},
+    {"etcdserver: unhealthy cluster", Outcome::kFinal},
+    {"election: no leader", Outcome::kFinal},
+    {"election: not leader", Outcome::kFinal},
+    {"etcdserver: session not found", Outcome::kSessionGone},
+    {"etcdserver: carried out before; the answer is not kept", Outcome::kAnswerLost},
+});
+
+}  // namespace
+
+Outcome OutcomeOf(const Status& status, const net::Metadata& trailers) {
+  if (status.ok()) return Outcome::kFinal;
+  if (trailers.Find(net::kNeverSent).has_value()) return Outcome::kUnreachable;
+  for (const ErrorPattern& pattern : kErrorPatterns) {
+    if (status.message().starts_with(pattern.words)) return pattern.outcome;
+  }
+  switch (status.code()) {
+    case Code::kUnavailable:
+    case Code::kDeadlineExceeded:
+    case Code::kCancelled:
+    case Code::kUnknown:
+    case Code::kInternal:
+      return Outcome::kUnknown;
+    default:
+      // The error is final only if the server sent it, and not if the client lost the reply.
+      return trailers.Find(net::kAnswerLost).has_value() ? Outcome::kAnswerLost : Outcome::kFinal;
+  }
+}
+
+bool IndicatesLeaderChange(const Status& status) {
+  return status.code() == Code::kUnavailable || status.code() == Code::kDeadlineExceeded ||
+         status.message() == "etcdserver: not leader";
+}
+
+bool IndicatesLearner(const Status& status) {
+  return status.message() == "etcdserver: rpc not supported for learner";
+}
+
+bool IsAmbiguous(const Status& status) {
+  return status.code() == Code::kUnknown || status.code() == Code::kInternal;
+}
+
+Status OutcomeUnknown(const Status& status) {
+  return {status.code(), "outcome unknown: " + std::string(status.message())};
+}
+
+Status OutcomeUnknownIfWrite(Retry retry, const Status& status) {
+  return retry == Retry::kRead ? status : OutcomeUnknown(status);
+}
+
+}  // namespace keel::client

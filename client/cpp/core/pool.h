@@ -1,0 +1,128 @@
+// The members that a client knows, their state, and the choice of the member for the next call.
+//
+// An endpoint is never removed. If the cluster no longer lists it, it gets no new calls, but its
+// running calls can finish. Each endpoint has a channel, which is created at its first use. An
+// endpoint that cannot be reached gets no calls for some time, which grows with each failure,
+// unless there is no other. The pool belongs to the client's executor.
+#pragma once
+
+#include <cstdint>
+#include <memory>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "base/clock.h"
+#include "base/executor.h"
+#include "base/ids.h"
+#include "base/prng.h"
+#include "base/result.h"
+#include "keel/client.h"
+#include "keel/options.h"
+#include "net/io/tcp.h"
+#include "net/rpc/channel.h"
+
+namespace keel::client {
+
+struct Route {
+  enum class Kind : uint8_t {
+    kVoter,         // any voter
+    kMember,        // any member
+    kNearest,       // the member with the lowest latency
+    kPreferLeader,  // the leader or, while it is unknown, any voter
+    kLeader,        // only the leader
+    kEndpoint,      // only the given endpoint
+  };
+  Kind kind = Kind::kVoter;
+  std::string endpoint;
+
+  [[nodiscard]] static Route Of(const Target& target);
+  [[nodiscard]] static Route Of(ReadMode mode);
+};
+
+class EndpointPool {
+ public:
+  struct Endpoint {
+    std::string name;  // "host:port"; with a scheme if that is not the default
+    std::unique_ptr<net::Channel> channel;
+    NodeId member;
+    bool learner = false;
+    // True for endpoints from the options. They are used for discovery even if the cluster does not
+    // list them.
+    bool seed = false;
+    bool listed = false;
+    // MemberDiscovery has requested its status.
+    bool status_requested = false;
+    uint32_t weight = 1;
+    // The current value for smooth weighted round robin.
+    int64_t credit = 0;
+    uint32_t failures = 0;
+    uint64_t down_until_us = 0;
+    uint64_t latency_us = 0;  // 0: not measured
+    uint64_t in_flight = 0;
+  };
+
+  struct Environment {
+    const Options* options = nullptr;
+    Executor* executor = nullptr;
+    const Clock* clock = nullptr;
+    std::function<std::unique_ptr<net::Channel>(const std::string& name)> make_channel;
+    uint64_t seed = 1;
+  };
+  explicit EndpointPool(Environment environment);
+
+  // Parses an endpoint as users and members write it: "host:port", "http://host:port/", "host".
+  [[nodiscard]] Result<net::Address> Parse(std::string_view text) const;
+  // Adds the endpoints from the options. Returns an error if one of them is invalid.
+  [[nodiscard]] Status AddSeeds();
+  // Returns the endpoint with this address and creates it if necessary; null if the address is
+  // invalid.
+  Endpoint* Add(const std::string& text);
+  // Sets the addresses of all members, as the cluster has listed them.
+  void SetListed(const std::vector<std::string>& addresses);
+
+  // Returns null if only the leader may serve the call and no leader is known, if the address is
+  // invalid, or if Balance::kPickFirst has not picked a member yet. `not_this` is chosen only if
+  // there is no other.
+  [[nodiscard]] Endpoint* Pick(const Route& route, const Endpoint* not_this = nullptr);
+  [[nodiscard]] net::Channel* ChannelOf(Endpoint* endpoint);
+
+  void OnAnswered(Endpoint* endpoint, uint64_t latency_us);
+  void OnUnreachable(Endpoint* endpoint);
+  [[nodiscard]] bool IsUp(const Endpoint& endpoint) const;
+
+  // The member that Balance::kPickFirst has picked, or null.
+  [[nodiscard]] Endpoint* first() const { return first_; }
+  void SetFirst(Endpoint* endpoint) { first_ = endpoint; }
+  void ForgetFirstIf(const Endpoint* failed) {
+    if (first_ == failed) first_ = nullptr;
+  }
+  // Returns the number of endpoints that calls may go to if any member can serve them.
+  [[nodiscard]] size_t CountCandidates() const;
+
+  [[nodiscard]] Endpoint* leader() const { return leader_; }
+  // Null means that the leader is unknown.
+  void SetLeader(Endpoint* endpoint) { leader_ = endpoint; }
+  void ForgetLeader() { leader_ = nullptr; }
+  [[nodiscard]] const std::vector<std::unique_ptr<Endpoint>>& endpoints() const {
+    return endpoints_;
+  }
+  // The names of all endpoints, for error messages.
+  [[nodiscard]] std::string Names() const;
+  // Ends all calls.
+  void CloseChannels();
+
+ private:
+  [[nodiscard]] std::string NameOf(const net::Address& address) const;
+  [[nodiscard]] Endpoint* Choose(const std::vector<Endpoint*>& from, Balance balance);
+  [[nodiscard]] static Endpoint* Nearest(const std::vector<Endpoint*>& from);
+
+  const Environment environment_;
+  Prng prng_;
+  std::vector<std::unique_ptr<Endpoint>> endpoints_;
+  std::vector<Endpoint*> candidates_;  // used during Pick()
+  Endpoint* leader_ = nullptr;
+  Endpoint* first_ = nullptr;
+};
+
+}  // namespace keel::client

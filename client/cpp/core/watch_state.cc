@@ -1,0 +1,372 @@
+#include "client/cpp/core/watch_state.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "base/check.h"
+#include "client/cpp/core/convert.h"
+
+namespace keel::client {
+
+namespace {
+
+// The watch id in the reply to a progress request, which concerns all watches of the stream.
+constexpr int64_t kAllWatches = -1;
+// The watch gives up after servers have refused its request this many times in a row.
+constexpr uint32_t kRefusalsMax = 5;
+
+bool IsNetworkFailure(Code code) {
+  return code == Code::kUnavailable || code == Code::kDeadlineExceeded || code == Code::kCancelled;
+}
+
+}  // namespace
+
+class Watcher::State::Observer final : public net::CallObserver {
+ public:
+  Observer(std::shared_ptr<State> state, uint64_t generation)
+      : state_(std::move(state)), generation_(generation) {}
+
+  net::Flow OnMessage(std::string_view message) override {
+    if (generation_ != state_->generation_) return net::Flow::kMore;
+    return state_->OnMessage(message);
+  }
+  void OnDone(const Status& status, const net::Metadata& trailers) override {
+    if (generation_ != state_->generation_) return;
+    state_->OnStreamDone(status, trailers.Find(net::kNeverSent).has_value());
+  }
+
+ private:
+  const std::shared_ptr<State> state_;
+  const uint64_t generation_;
+};
+
+Watcher::State::State(const View& view, WatchRequest request, OnBatch on_batch)
+    : core_(view.core),
+      prefix_(view.prefix),
+      request_(std::move(request)),
+      route_(view.target.has_value() ? Route::Of(*view.target)
+                                     : Route{.kind = Route::Kind::kVoter}),
+      on_batch_(view.core, std::move(on_batch)),
+      next_(request_.start) {}
+
+void Watcher::State::Start() {
+  core_->Post([self = shared_from_this()] { self->Open(); });
+}
+
+// ---- the stream ----
+
+Payload Watcher::State::CreateRequest() const {
+  etcdserverpb::WatchRequest message;
+  auto& create = *message.mutable_create_request();
+  KeyRange range = WithPrefix(prefix_, request_.range);
+  create.set_key(std::move(range.begin));
+  create.set_range_end(std::move(range.end));
+  create.set_start_revision(static_cast<int64_t>(next().value()));
+  // Progress notifications let an idle watch resume at a recent revision that is not compacted.
+  create.set_progress_notify(true);
+  create.set_fragment(true);
+  create.set_prev_kv(request_.previous);
+  if (!request_.puts) create.add_filters(etcdserverpb::WatchCreateRequest::NOPUT);
+  if (!request_.deletes) create.add_filters(etcdserverpb::WatchCreateRequest::NODELETE);
+  return Payload::Of(message.SerializeAsString());
+}
+
+void Watcher::State::Open() {
+  if (!status().ok()) return;
+  if (core_->closing()) return End(Cancelled("the client was closed"));
+  if (!core_->status().ok()) return End(core_->status());
+  if (core_->login().is_needed()) {
+    return core_->login().Await([self = shared_from_this()](const Status& status) {
+      status.ok() ? self->Open() : self->End(status);
+    });
+  }
+  ++generation_;
+  pieces_.clear();
+  {
+    const std::lock_guard lock(mutex_);
+    paused_ = false;
+    ++streams_;
+  }
+  // With "hasleader", a member without a leader ends the stream, so the watch moves to another one.
+  stream_ =
+      core_->OpenStream("/etcdserverpb.Watch/Watch", route_, failed_at_, {{"hasleader", "true"}},
+                        std::make_unique<Observer>(shared_from_this(), generation_));
+  if (stream_.channel == nullptr) return OnFailure(Unavailable("no member to ask"));
+  (void)stream_.channel->Write(stream_.call, CreateRequest());
+  if (is_progress_wanted_) SendProgressRequest();
+  RepeatProgressRequest();
+}
+
+// Requests the server's progress periodically. Otherwise the revision of an idle watch would fall
+// behind, and the watch could not resume after a compaction.
+void Watcher::State::RepeatProgressRequest() {
+  const uint64_t interval_us = ToUs(request_.progress_interval);
+  if (interval_us == 0) return;
+  progress_timer_ = core_->executor().PostAfter(interval_us, [self = shared_from_this()] {
+    self->SendProgressRequest();
+    self->RepeatProgressRequest();
+  });
+}
+
+void Watcher::State::SendProgressRequest() {
+  if (stream_.channel == nullptr) return;
+  etcdserverpb::WatchRequest message;
+  message.mutable_progress_request();
+  (void)stream_.channel->Write(stream_.call, Payload::Of(message.SerializeAsString()));
+}
+
+void Watcher::State::OnFailure(const Status& status) {
+  if (route_.kind == Route::Kind::kEndpoint && stream_.endpoint == nullptr) return End(status);
+  ++failures_;
+  failed_at_ = stream_.endpoint;
+  if (!IsNetworkFailure(status.code()) && ++refusals_ == kRefusalsMax) return End(status);
+  // The first failure may concern only one member, so try another member at once.
+  const uint64_t wait_us = failures_ <= 1 ? 0 : core_->BackoffUs(failures_);
+  core_->executor().PostAfter(wait_us, [self = shared_from_this()] { self->Open(); });
+}
+
+void Watcher::State::LeaveStream() {
+  core_->executor().Cancel(progress_timer_);
+  ++generation_;
+  if (stream_.channel != nullptr) stream_.channel->Cancel(stream_.call);
+  stream_.channel = nullptr;
+}
+
+void Watcher::State::OnStreamDone(const Status& status, bool never_sent) {
+  stream_.channel = nullptr;
+  core_->executor().Cancel(progress_timer_);
+  core_->OnStreamEnd(stream_.endpoint, status, never_sent);
+  if (core_->closing()) return End(Cancelled("the client was closed"));
+  switch (status.code()) {
+    case Code::kUnimplemented:
+    case Code::kUnauthenticated:
+    case Code::kPermissionDenied:
+    case Code::kInvalidArgument:
+      return End(status);
+    default:
+      break;
+  }
+  // It is not a refusal if the server ended the stream with OK, or never received the request.
+  const bool refused = !status.ok() && !never_sent;
+  OnFailure(refused ? status : Unavailable(std::string(status.message())));
+}
+
+// ---- messages from the server ----
+
+net::Flow Watcher::State::OnMessage(std::string_view message) {
+  etcdserverpb::WatchResponse response;
+  arriving_bytes_ = message.size();
+  if (!response.ParseFromArray(message.data(), static_cast<int>(message.size()))) {
+    LeaveStream();
+    End(Internal("a message of the watch cannot be read"));
+    return net::Flow::kMore;
+  }
+  if (!OnResponse(&response)) return net::Flow::kMore;
+  const std::lock_guard lock(mutex_);
+  paused_ = bytes_ >= core_->options().stream_buffer_bytes_max;
+  return paused_ ? net::Flow::kPause : net::Flow::kMore;
+}
+
+bool Watcher::State::OnResponse(etcdserverpb::WatchResponse* response) {
+  const Revision now = ToRevision(response->header().revision());
+  if (response->canceled()) return OnCanceled(*response);
+  if (response->created()) {
+    const std::lock_guard lock(mutex_);
+    if (next_.IsNone()) next_ = now.Next();
+    created_ = true;
+    changed_.notify_all();
+    return true;
+  }
+  if (response->events_size() == 0 && !response->fragment() && pieces_.empty()) {
+    Advance(std::max(next(), now.Next()));
+    const bool is_wanted =
+        response->watch_id() == kAllWatches && std::exchange(is_progress_wanted_, false);
+    if (!request_.progress && !is_wanted) return true;
+    return Deliver({.header = ToHeader(response->header())});
+  }
+  for (auto& from : *response->mutable_events()) {
+    Event event = ToEvent(prefix_, &from);
+    // Never deliver an event twice, even if a faulty server repeats it.
+    if (event.kv.mod_revision <= delivered_) continue;
+    pieces_.push_back(std::move(event));
+  }
+  if (response->fragment() || pieces_.empty()) return true;
+  delivered_ = pieces_.back().kv.mod_revision;
+  Advance(delivered_.Next());
+  return Deliver({.header = ToHeader(response->header()), .events = std::exchange(pieces_, {})});
+}
+
+bool Watcher::State::OnCanceled(const etcdserverpb::WatchResponse& response) {
+  LeaveStream();
+  const Revision compacted = ToRevision(response.compact_revision());
+  {
+    const std::lock_guard lock(mutex_);
+    compacted_ = compacted;
+    end_header_ = ToHeader(response.header());
+  }
+  if (!compacted.IsNone()) {
+    End(OutOfRange("the watch has lost revisions from " + std::to_string(next().value()) +
+                   " on: everything below " + std::to_string(compacted.value()) +
+                   " has been compacted"));
+    return false;
+  }
+  const std::string& reason = response.cancel_reason();
+  if (core_->login().IsRefusal(Unauthenticated(reason))) {
+    OnFailure(Unavailable(reason));
+    return false;
+  }
+  const bool lasting = reason.find("permission denied") != std::string::npos ||
+                       reason.find("auth") != std::string::npos || response.created();
+  if (lasting) {
+    End(reason.find("permission") != std::string::npos ? PermissionDenied(reason)
+                                                       : FailedPrecondition(reason));
+    return false;
+  }
+  OnFailure(Unknown(reason.empty() ? "the server cancelled the watch without a reason" : reason));
+  return false;
+}
+
+bool Watcher::State::Deliver(WatchBatch batch) {
+  std::unique_lock lock(mutex_);
+  if (ended_) return false;
+  if (on_batch_) {
+    lock.unlock();
+    on_batch_.Call(std::move(batch));
+    return status().ok();
+  }
+  if (waiter_) {
+    Done<Result<WatchBatch>> waiter = std::move(waiter_);
+    lock.unlock();
+    waiter(std::move(batch));
+    return true;
+  }
+  batches_.push_back(std::move(batch));
+  sizes_.push_back(arriving_bytes_);
+  bytes_ += arriving_bytes_;
+  changed_.notify_all();
+  return true;
+}
+
+void Watcher::State::Advance(Revision next) {
+  failures_ = refusals_ = 0;
+  failed_at_ = nullptr;
+  const std::lock_guard lock(mutex_);
+  next_ = next;
+}
+
+// ---- any thread ----
+
+void Watcher::State::End(const Status& status) {
+  Done<Result<WatchBatch>> waiter;
+  {
+    const std::lock_guard lock(mutex_);
+    if (ended_) return;
+    ended_ = true;
+    end_ = status;
+    waiter = std::move(waiter_);
+    changed_.notify_all();
+  }
+  core_->Post([self = shared_from_this(), waiter = std::move(waiter), status]() mutable {
+    self->LeaveStream();
+    if (status.code() != Code::kCancelled) self->on_batch_.Call(status);
+    if (waiter) waiter(status);
+  });
+}
+
+void Watcher::State::RequestProgress() {
+  core_->Post([self = shared_from_this()] {
+    self->is_progress_wanted_ = true;
+    self->SendProgressRequest();
+  });
+}
+
+WatchBatch Watcher::State::TakeFirst() {
+  WatchBatch batch = std::move(batches_.front());
+  batches_.pop_front();
+  bytes_ -= sizes_.front();
+  sizes_.pop_front();
+  if (paused_ && bytes_ < core_->options().stream_buffer_bytes_max / 2) {
+    paused_ = false;
+    core_->executor().Post([self = shared_from_this()] { self->Resume(); });
+  }
+  return batch;
+}
+
+void Watcher::State::Resume() {
+  if (stream_.channel != nullptr) stream_.channel->ResumeReads(stream_.call);
+}
+
+Operation Watcher::State::StartNext(Done<Result<WatchBatch>> done) {
+  std::unique_lock lock(mutex_);
+  if (batches_.empty() && !ended_) {
+    KEEL_CHECK(!waiter_) << "one Next at a time";
+    waiter_ = std::move(done);
+    return {.instead = shared_from_this()};
+  }
+  Result<WatchBatch> answer = end_.ok() ? Result<WatchBatch>(WatchBatch{}) : end_;
+  if (!batches_.empty()) answer = TakeFirst();
+  lock.unlock();
+  core_->executor().Post(
+      [done = std::move(done), answer = std::move(answer)]() mutable { done(std::move(answer)); });
+  return {};
+}
+
+void Watcher::State::CancelOperation() {
+  Done<Result<WatchBatch>> waiter;
+  {
+    const std::lock_guard lock(mutex_);
+    waiter = std::move(waiter_);
+  }
+  if (!waiter) return;
+  core_->executor().Post(
+      [waiter = std::move(waiter)]() mutable { waiter(Cancelled("the operation was cancelled")); });
+}
+
+Result<std::optional<WatchBatch>> Watcher::State::WaitNext(const Milliseconds* timeout) {
+  internal::CheckMayWait(*core_);
+  std::unique_lock lock(mutex_);
+  const auto ready = [this] { return !batches_.empty() || ended_; };
+  if (timeout == nullptr) {
+    changed_.wait(lock, ready);
+  } else if (!changed_.wait_for(lock, *timeout, ready)) {
+    return std::optional<WatchBatch>();
+  }
+  if (batches_.empty()) return end_;
+  return std::optional<WatchBatch>(TakeFirst());
+}
+
+Status Watcher::State::WaitUntilCreated(Milliseconds timeout) {
+  internal::CheckMayWait(*core_);
+  std::unique_lock lock(mutex_);
+  if (!changed_.wait_for(lock, timeout, [this] { return created_ || ended_; })) {
+    return DeadlineExceeded("the watch was not created in time");
+  }
+  return end_;
+}
+
+Status Watcher::State::status() const {
+  const std::lock_guard lock(mutex_);
+  return end_;
+}
+
+Revision Watcher::State::next() const {
+  const std::lock_guard lock(mutex_);
+  return next_;
+}
+
+Revision Watcher::State::compacted() const {
+  const std::lock_guard lock(mutex_);
+  return compacted_;
+}
+
+Header Watcher::State::end_header() const {
+  const std::lock_guard lock(mutex_);
+  return end_header_;
+}
+
+uint64_t Watcher::State::reconnects() const {
+  const std::lock_guard lock(mutex_);
+  return streams_ == 0 ? 0 : streams_ - 1;
+}
+
+}  // namespace keel::client

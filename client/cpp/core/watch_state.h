@@ -1,0 +1,104 @@
+// The state of a watch, which connects the reader's thread to the stream on the I/O thread.
+//
+// The Watcher, the observer of its stream and its timers share it. `mutex_` guards the part that
+// the reader's thread uses; it is never held during a callback.
+#pragma once
+
+#include <condition_variable>
+#include <cstdint>
+#include <deque>
+#include <memory>
+#include <mutex>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "api/etcdserverpb/watch.pb.h"
+#include "client/cpp/core/callback.h"
+#include "client/cpp/core/dispatcher.h"
+#include "keel/watch.h"
+
+namespace keel::client {
+
+struct Watcher::State final : public Cancellable, public std::enable_shared_from_this<State> {
+ public:
+  State(const View& view, WatchRequest request, OnBatch on_batch);
+
+  // ---- any thread ----
+  void Start();
+  void End(const Status& status);
+  // After this has returned, no callback runs, except one that made this call itself.
+  void CloseCallback() { on_batch_.Close(); }
+  void RequestProgress();
+  [[nodiscard]] Operation StartNext(Done<Result<WatchBatch>> done);
+  void CancelOperation() override;
+  [[nodiscard]] Result<std::optional<WatchBatch>> WaitNext(const Milliseconds* timeout);
+  [[nodiscard]] Status WaitUntilCreated(Milliseconds timeout);
+
+  [[nodiscard]] Status status() const;
+  [[nodiscard]] Revision next() const;
+  [[nodiscard]] Revision compacted() const;
+  [[nodiscard]] Header end_header() const;
+  [[nodiscard]] uint64_t reconnects() const;
+  [[nodiscard]] Dispatcher* core() const { return core_; }
+
+ private:
+  class Observer;
+
+  // ---- the executor ----
+  void Open();
+  // Called when the stream has ended. Opens the next one, or ends the watch if that would not help.
+  void OnFailure(const Status& status);
+  [[nodiscard]] Payload CreateRequest() const;
+  [[nodiscard]] net::Flow OnMessage(std::string_view message);
+  // Returns false if the stream cannot be used any more.
+  [[nodiscard]] bool OnResponse(etcdserverpb::WatchResponse* response);
+  [[nodiscard]] bool OnCanceled(const etcdserverpb::WatchResponse& response);
+  void OnStreamDone(const Status& status, bool never_sent);
+  void LeaveStream();
+  void SendProgressRequest();
+  void RepeatProgressRequest();
+
+  [[nodiscard]] bool Deliver(WatchBatch batch);
+  // Records that all events of this watch before `next` have been delivered.
+  void Advance(Revision next);
+  void Resume();
+  [[nodiscard]] WatchBatch TakeFirst();
+
+  Dispatcher* const core_;
+  const std::string prefix_;
+  const WatchRequest request_;
+  const Route route_;
+  Callback<Result<WatchBatch>> on_batch_;
+
+  // ---- the executor ----
+  Stream stream_;
+  TimerId progress_timer_;
+  bool is_progress_wanted_ = false;  // the user has requested progress and has no reply yet
+  uint64_t generation_ = 0;  // number of the current stream; events of older ones are ignored
+  // Consecutive failures since the last event or progress notice.
+  uint32_t failures_ = 0;
+  uint32_t refusals_ = 0;  // how many of these failures were not broken connections
+  EndpointPool::Endpoint* failed_at_ = nullptr;
+  std::vector<Event> pieces_;  // events of a revision that is not complete yet
+  Revision delivered_;
+
+  // ---- guarded by mutex_ ----
+  mutable std::mutex mutex_;
+  std::condition_variable changed_;
+  std::deque<WatchBatch> batches_;
+  std::deque<size_t> sizes_;  // the sizes of batches_
+  size_t bytes_ = 0;
+  bool paused_ = false;
+  Done<Result<WatchBatch>> waiter_;
+  bool created_ = false;
+  bool ended_ = false;
+  Status end_;
+  Revision next_;
+  Revision compacted_;
+  Header end_header_;
+  uint64_t streams_ = 0;
+  size_t arriving_bytes_ = 0;
+};
+
+}  // namespace keel::client

@@ -1,0 +1,60 @@
+// Keys and values: get, put, delete, compare-and-swap, transactions, compaction, lists by page.
+//
+// Kv is a view (keel/client.h). Each operation has a form that waits and one with a completion
+// token (keel/async.h):
+//   Result<PutResult> put = kv.Put({.key = "a", .value = "1"});
+//   Result<PutResult> put = co_await kv.Put("a", "1", use_awaitable);
+//
+// Writes go through the client's session, so that the cluster executes each write once, however
+// often a network failure or a change of leader makes the client send it. If a write cannot use a
+// session, its outcome may stay unknown; IsOutcomeUnknown() recognises the Status of such a write.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <utility>
+
+#include "keel/async.h"
+#include "keel/client.h"
+#include "keel/requests.h"
+#include "keel/txn.h"
+#include "keel/types.h"
+
+namespace keel::client {
+
+class Pages;
+
+class Kv {
+ public:
+  explicit Kv(const Client* client, ViewOptions options = {}) : view_(client, std::move(options)) {}
+
+  // The key, or nothing if it does not exist.
+  KEEL_CLIENT_OPERATION(Result<std::optional<KeyValue>>, Get, std::string);
+  KEEL_CLIENT_OPERATION(Result<DeleteResult>, Delete, std::string);
+  Result<PutResult> Put(std::string key, std::string value) const {
+    return Put(PutRequest{.key = std::move(key), .value = std::move(value)});
+  }
+  template <class Token>
+  auto Put(std::string key, std::string value, Token&& token) const {
+    return Put(PutRequest{.key = std::move(key), .value = std::move(value)},
+               std::forward<Token>(token));
+  }
+
+  KEEL_CLIENT_OPERATION(Result<GetResult>, Get, GetRequest);
+  KEEL_CLIENT_OPERATION(Result<PutResult>, Put, PutRequest);
+  KEEL_CLIENT_OPERATION(Result<DeleteResult>, Delete, DeleteRequest);
+  KEEL_CLIENT_OPERATION(Result<SwapResult>, Swap, SwapRequest);
+  KEEL_CLIENT_OPERATION(Result<TxnResult>, Commit, Txn);
+  KEEL_CLIENT_OPERATION(Result<CompactResult>, Compact, CompactRequest);
+
+  // Returns the range as an input range (keel/pages.h), which fetches its pages when they are
+  // needed, all at the same revision.
+  [[nodiscard]] Pages List(KeyRange range) const;
+  [[nodiscard]] Pages List(GetRequest request, uint64_t page_size) const;
+
+ private:
+  View view_;
+};
+
+}  // namespace keel::client

@@ -1,0 +1,132 @@
+// Leases: the cluster deletes keys that are attached to a lease unless a client keeps renewing the
+// lease.
+//
+// `Leases` offers the server's operations on leases. `Lease` is a lease that this client renews in
+// the background. Destroying the object revokes the lease, which deletes its keys.
+#pragma once
+
+#include <chrono>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "keel/async.h"
+#include "keel/client.h"
+#include "keel/types.h"
+
+namespace keel::client {
+
+using Seconds = std::chrono::seconds;
+
+struct GrantRequest {
+  Seconds ttl{60};
+  LeaseId id;  // none: the server chooses one
+};
+struct GrantResult {
+  Header header;
+  LeaseId id;
+  Seconds ttl{0};  // granted by the server; may be more than was requested
+};
+struct RevokeRequest {
+  LeaseId id;
+};
+struct RevokeResult {
+  Header header;
+};
+struct RenewRequest {
+  LeaseId id;
+};
+struct RenewResult {
+  Header header;
+  Seconds ttl{0};  // 0: the lease no longer exists
+};
+struct TimeToLiveRequest {
+  LeaseId id;
+  bool keys = false;
+};
+struct TimeToLiveResult {
+  Header header;
+  LeaseId id;
+  Seconds left{0};  // -1: the lease does not exist
+  Seconds granted{0};
+  std::vector<std::string> keys;
+};
+struct LeaseListRequest {};
+struct LeaseListResult {
+  Header header;
+  std::vector<LeaseId> leases;
+};
+
+class Leases {
+ public:
+  explicit Leases(const Client* client, ViewOptions options = {})
+      : view_(client, std::move(options)) {}
+
+  KEEL_CLIENT_OPERATION(Result<GrantResult>, Grant, GrantRequest);
+  KEEL_CLIENT_OPERATION(Result<RevokeResult>, Revoke, RevokeRequest);
+  // Renews the lease once.
+  KEEL_CLIENT_OPERATION(Result<RenewResult>, Renew, RenewRequest);
+  KEEL_CLIENT_OPERATION(Result<TimeToLiveResult>, TimeToLive, TimeToLiveRequest);
+  KEEL_CLIENT_OPERATION(Result<LeaseListResult>, List, LeaseListRequest);
+
+ private:
+  View view_;
+};
+
+// One thread at a time may use a Lease; it can be moved. The destructor revokes the lease and waits
+// for the reply, at most a second; on the I/O thread it does not wait. If the revocation fails, the
+// lease expires by itself.
+//
+// `on_lost` does not run after the lease was destroyed, revoked or abandoned: each of these waits
+// until a running `on_lost` has returned. So the caller must not hold a mutex that `on_lost` takes.
+// On the I/O thread they do not wait, and `on_lost` itself may destroy the lease.
+class Lease {
+ public:
+  struct Options {
+    // Grant() requests this time to live. For Keep() it is the shortest time after which the
+    // existing lease may expire without a renewal.
+    Seconds ttl{10};
+    // Whether the destructor also revokes a lease that was passed to Keep().
+    bool revokes = false;
+    // Called once, on the I/O thread, as soon as the lease is lost. NOT_FOUND: the lease expired or
+    // was revoked. DEADLINE_EXCEEDED: the client could not renew the lease, for example because the
+    // network failed, and it may have expired. The client then stops renewing it, since its keys
+    // may already belong to another client.
+    std::function<void(const Status&)> on_lost;
+  };
+
+  // Grants a lease and starts to renew it, three times within its time to live.
+  [[nodiscard]] static Result<Lease> Grant(const Client* client, Options options);
+  // Starts to renew an existing lease. Destroying the object does not revoke that lease,
+  // unless `revokes` is set.
+  [[nodiscard]] static Lease Keep(const Client* client, LeaseId id, Options options);
+
+  Lease(Lease&& other) noexcept;
+  Lease& operator=(Lease&& other) noexcept;
+  ~Lease();
+
+  [[nodiscard]] LeaseId id() const;
+  // Returns false once the lease is lost, or once it may have expired by this machine's monotonic
+  // clock, and never returns true again. Work that needs the lease must stop then.
+  [[nodiscard]] bool alive() const;
+  // Stops renewing, revokes the lease and waits for the reply. Returns OK if the lease no longer
+  // existed.
+  Status Revoke();
+  // Stops renewing and lets the lease expire.
+  void Abandon();
+
+ private:
+  struct State;
+  explicit Lease(std::shared_ptr<State> state);
+  // `renewed_us`: when the lease was granted or last renewed, by the client's clock.
+  static Lease StartRenewing(const Client* client, LeaseId id, Options options,
+                             uint64_t renewed_us);
+  Status End(Milliseconds timeout);
+
+  std::shared_ptr<State> state_;
+};
+
+}  // namespace keel::client

@@ -1,0 +1,132 @@
+// Options of a client: endpoints, timeouts, retries, limits, and hooks that replace parts of the
+// transport.
+//
+// Plain values whose defaults suit a cluster in one region. The Client copies them when it is
+// constructed. A duration of zero means "none" or "never" where that makes sense.
+#pragma once
+
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "base/executor.h"
+#include "net/rpc/channel.h"
+#include "net/tls/options.h"
+
+namespace keel::client {
+
+using Milliseconds = std::chrono::milliseconds;
+
+// How fresh the result of a read is, and which member serves it.
+enum class ReadMode : uint8_t {
+  // The newest state, confirmed by a majority. Any voter can serve the read.
+  kLinearizable,
+  // The state of one member, which may be slightly old. No majority is needed.
+  kSerializable,
+  // Like kSerializable, from the member with the lowest latency.
+  kNearest,
+};
+
+// How the client distributes calls that any member can serve.
+enum class Balance : uint8_t {
+  kRoundRobin,
+  // In proportion to Options::weights: a member of weight 3 gets three times as many calls as a
+  // member of weight 1.
+  kWeighted,
+  // The client picks two members at random and uses the one with the lower latency.
+  kLatency,
+  // The client asks all members for their status. It sends all calls to the first voter that
+  // replies and knows a leader, until that member fails. So a member that hangs delays no call. If
+  // no member replies, a call may end up to a second after its timeout.
+  kPickFirst,
+};
+
+struct Weight {
+  std::string endpoint;
+  uint32_t weight = 1;
+};
+
+// The client reads the files again when they change.
+using TlsOptions = net::tls::Options;
+
+struct Options {
+  // "host:port", "http://host:port" or "https://host:port". One reachable endpoint is enough: the
+  // client learns the others.
+  std::vector<std::string> endpoints = {"127.0.0.1:2379"};
+  // For endpoints with https://. If it is set, endpoints without a scheme use TLS too.
+  std::optional<TlsOptions> tls;
+  // The client logs in as this user, and again when its login has expired. Empty: it does not log
+  // in. If the server does not use authentication, this has no effect.
+  std::string user;
+  std::string password;
+  // The client puts this prefix before every key, lock name and election name, and removes it from
+  // the keys that it returns.
+  std::string prefix;
+
+  // ---- time ----
+  // Limit for one operation with all its retries; 0: none.
+  Milliseconds timeout{30'000};
+  // Limit for the first attempt of an operation that can be repeated; then the client tries another
+  // member. Each attempt after a timeout gets twice as much time, so that the client does not flood
+  // a slow cluster. 0: none.
+  Milliseconds attempt_timeout{2'000};
+  Milliseconds connect_timeout{2'000};
+  // Delays between retries: the first and the longest one. The delay doubles each time and has
+  // jitter.
+  Milliseconds backoff_min{20};
+  Milliseconds backoff_max{1'000};
+  // If a connection with running calls has been silent for keepalive_interval, the client sends a
+  // ping. If no reply arrives within keepalive_timeout, the client closes the connection.
+  Milliseconds keepalive_interval{6'000};
+  Milliseconds keepalive_timeout{3'000};
+  // How often the client updates the member list and the leader while it is in use.
+  Milliseconds refresh_interval{10'000};
+
+  // ---- behaviour ----
+  ReadMode read = ReadMode::kLinearizable;
+  Balance balance = Balance::kRoundRobin;
+  std::vector<Weight> weights;
+  // Makes each write take effect exactly once, however often the client sends it. If this is off,
+  // or the server does not support sessions, the client does not repeat a write whose outcome is
+  // unknown.
+  bool exactly_once = true;
+  // Also uses members that `endpoints` does not name. If this is off, the client contacts only the
+  // named ones.
+  bool discover = true;
+
+  // ---- bounds ----
+  // Most writes of one session that are in flight; further writes wait. The server keeps 1,024
+  // replies for a session.
+  size_t writes_in_flight_max = 1'000;
+  // Most operations that wait or run, and most bytes of their requests. Beyond either limit, an
+  // operation fails at once with RESOURCE_EXHAUSTED.
+  size_t operations_max = 100'000;
+  size_t operations_bytes_max = size_t{256} << 20;
+  // Largest message that the client accepts.
+  size_t message_bytes_max = size_t{600} << 20;
+  // Most bytes that one watch or stream buffers for a slow reader before the client stops reading
+  // from the server.
+  size_t stream_buffer_bytes_max = size_t{4} << 20;
+
+  // ---- hooks ----
+  // If false, the client has no thread and works only while Client::Run() or RunReady() is called.
+  bool own_thread = true;
+  // Seed of all random choices; 0: the operating system provides one.
+  uint64_t seed = 0;
+  // Returns metadata for each attempt of each call, such as {"authorization", token}. The client
+  // calls it on the I/O thread.
+  std::function<std::vector<std::pair<std::string, std::string>>()> credentials;
+  // Wraps or replaces the channel that carries the calls to `endpoint`, for tests and tracing. The
+  // returned channel runs on `executor`, which belongs to the client.
+  std::function<std::unique_ptr<net::Channel>(const std::string& endpoint, Executor* executor,
+                                              std::unique_ptr<net::Channel> tcp)>
+      wrap_channel;
+};
+
+}  // namespace keel::client

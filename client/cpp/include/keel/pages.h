@@ -1,0 +1,78 @@
+// A range of keys that is read page by page: `for (const KeyValue& kv :
+// kv.List(KeyRange::Prefix("a/")))`.
+//
+// Pages is an input range: one thread can read it once, and it holds at most one page in memory.
+// All pages are read at the revision of the first page, so that the range is consistent. The loop
+// ends early if a page cannot be read or its revision has been compacted (OUT_OF_RANGE), so check
+// status() after the loop. Next() returns whole pages instead.
+#pragma once
+
+#include <cstddef>
+#include <iterator>
+#include <memory>
+#include <optional>
+#include <vector>
+
+#include "keel/kv.h"
+
+namespace keel::client {
+
+class Pages {
+ public:
+  Pages(Kv kv, GetRequest request, uint64_t page_size);
+
+  class Iterator {
+   public:
+    using iterator_concept = std::input_iterator_tag;
+    using value_type = KeyValue;
+    using difference_type = std::ptrdiff_t;
+
+    Iterator() = default;
+    explicit Iterator(Pages* pages) : pages_(pages) {}
+    [[nodiscard]] const KeyValue& operator*() const { return pages_->page_.kvs[pages_->position_]; }
+    [[nodiscard]] const KeyValue* operator->() const { return &**this; }
+    Iterator& operator++() {
+      pages_->Advance();
+      return *this;
+    }
+    void operator++(int) { ++*this; }
+    friend bool operator==(const Iterator& at, std::default_sentinel_t /*end*/) {
+      return at.AtEnd();
+    }
+
+   private:
+    [[nodiscard]] bool AtEnd() const { return pages_->finished_; }
+
+    Pages* pages_ = nullptr;
+  };
+
+  // Waits for the first page.
+  [[nodiscard]] Iterator begin();
+  [[nodiscard]] static std::default_sentinel_t end() { return {}; }
+
+  // Waits for the next page; an empty page marks the end.
+  [[nodiscard]] Result<std::vector<KeyValue>> Next();
+
+  // OK, or the error that ended the range early.
+  [[nodiscard]] const Status& status() const { return status_; }
+  // The revision at which all pages are read; none before the first page.
+  [[nodiscard]] Revision revision() const { return request_.revision; }
+  // Number of keys in the whole range, known after the first page.
+  [[nodiscard]] uint64_t count() const { return count_; }
+
+ private:
+  void Advance();
+  void Fetch();
+
+  Kv kv_;
+  GetRequest request_;
+  uint64_t left_ = 0;  // the rest of the request's own limit; 0 means no limit
+  GetResult page_;
+  size_t position_ = 0;
+  uint64_t count_ = 0;
+  bool last_page_ = false;
+  bool finished_ = false;
+  Status status_;
+};
+
+}  // namespace keel::client

@@ -1,0 +1,212 @@
+// Plans and writes an undo (keel/history.h).
+#include <algorithm>
+#include <array>
+#include <iterator>
+#include <map>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "base/schema_prefix.h"
+#include "keel/history.h"
+#include "keel/kv.h"
+#include "keel/lease.h"
+
+namespace keel::client {
+
+namespace {
+
+// Authors and times only help the reader of a plan, so the search for them is short.
+constexpr int kOriginPagesMax = 20;
+// Up to this number, WriteAtOnce() compares each key, and so notices a delete.
+constexpr size_t kComparedKeysMax = 128;
+
+bool HasKey(const std::vector<Change>& changes, const std::string& key) {
+  return std::ranges::binary_search(changes, key, {}, &Change::key);
+}
+
+// A key with a lease is a lock or says that a program is alive. Only that program should create or
+// delete it.
+bool InterferesWithLease(const Change& change) {
+  const LeaseId current = change.before.has_value() ? change.before->lease : LeaseId();
+  if (!change.after.has_value()) return !current.IsNone();
+  return !change.after->lease.IsNone() && change.after->lease != current;
+}
+
+template <class T>
+void MoveToEnd(std::vector<T> from, std::vector<T>* to) {
+  std::ranges::move(from, std::back_inserter(*to));
+}
+
+// Writes all changes without a conflict in one transaction that has no branch for single keys, so
+// the server checks only the complete result. Returns nothing if they do not fit.
+std::optional<WriteReport> WriteTogether(const Kv& kv, std::vector<Change> changes,
+                                         const WriteOptions& options) {
+  if (changes.size() > kComparedKeysMax) return std::nullopt;
+  std::vector<Change> conflicts;
+  while (true) {
+    if (options.on_progress && !options.on_progress(0)) {
+      return WriteReport{.status = Cancelled("interrupted")};
+    }
+    // Without a revision, the compare of a whole range fails: only compares of each key can hold.
+    WriteReport report = WriteAtOnce(kv, changes, {});
+    if (report.conflicts.empty()) {
+      const bool is_refused = IsTooLarge(report.status) || report.status.code() == Code::kAborted;
+      if (is_refused && report.unknown.empty()) return std::nullopt;
+      std::erase_if(conflicts, [](const Change& change) { return change.IsEmpty(); });
+      report.conflicts = std::move(conflicts);
+      return report;
+    }
+    std::erase_if(changes, [&](const Change& one) { return HasKey(report.conflicts, one.key); });
+    MoveToEnd(std::move(report.conflicts), &conflicts);
+  }
+}
+
+// A schema that goes or is replaced must not judge the old keys, so it is written before them. A
+// missing schema must not see half of a tree, so it is written after them.
+WriteReport WriteAroundSchemas(const Kv& kv, const std::string& view_prefix,
+                               const std::vector<Change>& changes, const WriteOptions& options) {
+  const auto is_schema = [&](const Change& change) {
+    return (view_prefix + change.key).starts_with(kSchemaPrefix);
+  };
+  if (std::ranges::none_of(changes, is_schema)) return WriteChanges(kv, changes, options);
+  std::array<std::vector<Change>, 3> stages;
+  const bool has_guards = options.on_conflict != WriteOptions::OnConflict::kOverwrite;
+  for (const Change& change : changes) {
+    stages[!is_schema(change) ? 1 : change.before.has_value() ? 0 : 2].push_back(change);
+  }
+  if (!has_guards) {
+    // Only guards need a transaction for each stage: they look as if a schema might stay.
+    MoveToEnd(std::exchange(stages[1], {}), &stages.front());
+    MoveToEnd(std::exchange(stages[2], {}), &stages.front());
+  } else if (std::optional<WriteReport> report = WriteTogether(kv, changes, options)) {
+    return *std::move(report);
+  }
+  WriteReport report;
+  size_t finished = 0;
+  const WriteOptions counting{.on_conflict = options.on_conflict, .on_progress = [&](size_t more) {
+                                return !options.on_progress || options.on_progress(finished + more);
+                              }};
+  for (const std::vector<Change>& stage : stages) {
+    WriteReport part = WriteChanges(kv, stage, counting);
+    report.status = std::move(part.status);
+    report.unknown = std::move(part.unknown);
+    MoveToEnd(std::move(part.written), &report.written);
+    MoveToEnd(std::move(part.conflicts), &report.conflicts);
+    MoveToEnd(std::move(part.revisions), &report.revisions);
+    if (!report.status.ok()) break;
+    finished += stage.size();
+  }
+  return report;
+}
+
+}  // namespace
+
+Status History::FindLastChanges(UndoPlan* plan) const {
+  const auto note = [plan](HistoryEntry entry) {
+    if (HasKey(plan->changes, entry.change.key)) {
+      plan->last_changes.try_emplace(std::move(entry.change.key), std::move(entry.origin));
+    }
+    return plan->last_changes.size() < plan->changes.size();
+  };
+  HistoryRequest request{.range = plan->range,
+                         .revision_min = plan->until.Next(),
+                         .revision_max = plan->read_at,
+                         .keys_only = true};
+  // The changes after `until` decide which keys are left alone, so none of them may be missing.
+  if (plan->until < plan->read_at) {
+    KEEL_ASSIGN_OR_RETURN(const Origin start, VisitChanges(request, note));
+    if (start.revision > plan->until && plan->last_changes.size() < plan->changes.size()) {
+      return OutOfRange("revision " + std::to_string(plan->until.value()) +
+                        " is before the kept history");
+    }
+  }
+  request.revision_min = plan->to.Next();
+  request.revision_max = plan->until;
+  for (int i = 0; i < kOriginPagesMax && plan->last_changes.size() < plan->changes.size(); ++i) {
+    Result<HistoryPage> page = ListChanges(request);
+    if (!page.ok()) break;
+    KEEL_RETURN_IF_ERROR(ReportRead(page->entries.size()));
+    for (HistoryEntry& entry : page->entries) note(std::move(entry));
+    request.page_token = std::move(page->next_page_token);
+    if (request.page_token.empty()) break;
+  }
+  return {};
+}
+
+Status History::SkipProtectedKeys(UndoPlan* plan) const {
+  using Reason = UndoPlan::Reason;
+  std::map<LeaseId, bool> is_alive = {{LeaseId(), true}};
+  for (Change& change : std::exchange(plan->changes, {})) {
+    const LeaseId lease = change.after.has_value() ? change.after->lease : LeaseId();
+    if (!is_alive.contains(lease)) {
+      KEEL_ASSIGN_OR_RETURN(const TimeToLiveResult found,
+                            Leases(client_, options_.view).TimeToLive({.id = lease}));
+      KEEL_RETURN_IF_ERROR(ReportRead(0));
+      is_alive[lease] = found.left.count() >= 0;
+    }
+    const auto last = plan->last_changes.find(change.key);
+    const bool is_changed = last != plan->last_changes.end() && last->second.revision > plan->until;
+    if (!is_alive[lease]) {
+      plan->skipped.push_back({std::move(change), Reason::kLeaseEnded});
+    } else if (!plan->force && (is_changed || InterferesWithLease(change))) {
+      plan->skipped.push_back(
+          {std::move(change), is_changed ? Reason::kChangedSince : Reason::kHasLease});
+    } else {
+      plan->changes.push_back(std::move(change));
+    }
+  }
+  return {};
+}
+
+Result<UndoPlan> History::PlanUndo(const UndoRequest& request) const {
+  UndoPlan plan{.range = request.range, .force = request.force};
+  KEEL_ASSIGN_OR_RETURN(plan.read_at, ReadCurrentRevision(request.range));
+  KEEL_ASSIGN_OR_RETURN(plan.to, ResolveBefore(request.to, plan.read_at));
+  KEEL_ASSIGN_OR_RETURN(plan.until, ResolveBefore(request.until, plan.read_at));
+  if (plan.until < plan.to) {
+    return InvalidArgument("the changes to undo end at revision " +
+                           std::to_string(plan.until.value()) + ", before they begin at " +
+                           std::to_string(plan.to.value()));
+  }
+  KEEL_ASSIGN_OR_RETURN(plan.changes, DiffRevisions(plan.range, plan.read_at, plan.to));
+  if (plan.changes.empty()) return plan;
+  KEEL_RETURN_IF_ERROR(FindLastChanges(&plan));
+  KEEL_RETURN_IF_ERROR(SkipProtectedKeys(&plan));
+  return plan;
+}
+
+WriteReport History::Undo(const UndoPlan& plan, std::function<bool(size_t)> on_progress) const {
+  WriteOptions options{.on_conflict = plan.force ? WriteOptions::OnConflict::kOverwrite
+                                                 : WriteOptions::OnConflict::kSkip,
+                       .on_progress = std::move(on_progress)};
+  const auto creates = [](const Change& change) { return !change.before.has_value(); };
+  if (plan.force || std::ranges::none_of(plan.changes, creates)) {
+    return WriteAroundSchemas(MakeKv(), options_.view.prefix, plan.changes, options);
+  }
+  // A transaction cannot see that a missing key was created and deleted again. The history can.
+  std::map<std::string, bool> is_deleted;
+  const Result<Origin> visited =
+      VisitChanges({.range = plan.range, .revision_min = plan.read_at.Next(), .keys_only = true},
+                   [&](const HistoryEntry& entry) {
+                     if (HasKey(plan.changes, entry.change.key)) {
+                       is_deleted.try_emplace(entry.change.key, !entry.change.after.has_value());
+                     }
+                     return true;
+                   });
+  if (!visited.ok() && visited.status().code() != Code::kUnimplemented) {
+    return {.status = visited.status()};
+  }
+  std::vector<Change> changes;
+  std::vector<Change> conflicts;
+  for (const Change& change : plan.changes) {
+    (creates(change) && is_deleted[change.key] ? conflicts : changes).push_back(change);
+  }
+  WriteReport report = WriteAroundSchemas(MakeKv(), options_.view.prefix, changes, options);
+  report.conflicts.insert(report.conflicts.end(), conflicts.begin(), conflicts.end());
+  std::ranges::sort(report.conflicts, {}, &Change::key);
+  return report;
+}
+
+}  // namespace keel::client

@@ -1,0 +1,52 @@
+#include "keel/watch.h"
+
+#include "client/cpp/core/watch_state.h"
+
+namespace keel::client {
+
+Watcher::Watcher(const Client* client, WatchRequest request, ViewOptions options, OnBatch on_batch)
+    : state_(std::make_shared<State>(View(client, std::move(options)), std::move(request),
+                                     std::move(on_batch))) {
+  state_->Start();
+}
+
+Watcher::~Watcher() {
+  Cancel();
+  state_->CloseCallback();
+}
+
+Result<WatchBatch> Watcher::Next() {
+  Result<std::optional<WatchBatch>> next = state_->WaitNext(nullptr);
+  KEEL_RETURN_IF_ERROR(next.status());
+  return std::move(**next);
+}
+
+Result<std::optional<WatchBatch>> Watcher::NextFor(Milliseconds timeout) {
+  return state_->WaitNext(&timeout);
+}
+
+Status Watcher::WaitUntilCreated(Milliseconds timeout) { return state_->WaitUntilCreated(timeout); }
+
+void Watcher::RequestProgress() { state_->RequestProgress(); }
+void Watcher::Cancel() { state_->End(Cancelled("the watch was cancelled")); }
+Revision Watcher::next_revision() const { return state_->next(); }
+Revision Watcher::compact_revision() const { return state_->compacted(); }
+Header Watcher::end_header() const { return state_->end_header(); }
+uint64_t Watcher::reconnects() const { return state_->reconnects(); }
+Status Watcher::status() const { return state_->status(); }
+
+Operation Watcher::StartNext(Done<Result<WatchBatch>> done) {
+  return state_->StartNext(std::move(done));
+}
+
+Watcher::Iterator& Watcher::Iterator::operator++() {
+  Result<WatchBatch> next = watcher_->Next();
+  if (next.ok()) {
+    batch_ = std::move(*next);
+  } else {
+    watcher_ = nullptr;
+  }
+  return *this;
+}
+
+}  // namespace keel::client

@@ -1,4 +1,0 @@
-# Layer 1: JSON values, keys as a tree, and JSON Schema. keeld and keelctl share them.
-find_library(KEEL_RE2 re2 REQUIRED)
-keel_library(config DEPS base LINKS ${KEEL_RE2} MUTANTS)
-keel_optimise(config -O1)

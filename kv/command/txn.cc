@@ -1,0 +1,96 @@
+#include "kv/command/txn.h"
+
+#include <algorithm>
+
+namespace keel::kv {
+
+namespace {
+
+template <class T>
+bool Satisfies(const T& have, const T& want, CompareResult result) {
+  switch (result) {
+    case CompareResult::kEqual:
+      return have == want;
+    case CompareResult::kGreater:
+      return have > want;
+    case CompareResult::kLess:
+      return have < want;
+    case CompareResult::kNotEqual:
+      return have != want;
+  }
+  return false;
+}
+
+void Count(const KeyRange& keys, TxnReadSummary* reads) {
+  ++reads->count;
+  reads->single_keys = reads->single_keys && keys.IsSingle();
+}
+
+void Count(const TxnOp& txn, TxnReadSummary* reads) {
+  for (const Compare& compare : txn.compares) Count(compare.keys, reads);
+  for (const auto* branch : {&txn.success, &txn.failure}) {
+    for (const RequestOp& op : *branch) {
+      if (const auto* range = std::get_if<RangeRequest>(&op)) Count(range->keys, reads);
+      if (const auto* nested = std::get_if<NestedTxn>(&op)) Count(nested->txn.front(), reads);
+      const bool changes =
+          std::holds_alternative<PutOp>(op) || std::holds_alternative<DeleteRangeOp>(op);
+      reads->only = reads->only && !changes;
+    }
+  }
+}
+
+// Returns whether `matches` is true for an operation in either branch, including nested ones.
+template <class Matches>
+bool AnyOf(const TxnOp& txn, const Matches& matches) {
+  const auto within = [&](const RequestOp& op) {
+    if (const auto* nested = std::get_if<NestedTxn>(&op)) {
+      return AnyOf(nested->txn.front(), matches);
+    }
+    return matches(op);
+  };
+  return std::any_of(txn.success.begin(), txn.success.end(), within) ||
+         std::any_of(txn.failure.begin(), txn.failure.end(), within);
+}
+
+}  // namespace
+
+bool Holds(const Compare& compare, const KeyValue& kv) {
+  switch (compare.target) {
+    case CompareTarget::kVersion:
+      return Satisfies(kv.version, compare.number, compare.result);
+    case CompareTarget::kCreate:
+      return Satisfies(kv.create.value(), compare.number, compare.result);
+    case CompareTarget::kMod:
+      return Satisfies(kv.mod.value(), compare.number, compare.result);
+    case CompareTarget::kValue:
+      return Satisfies(kv.value, compare.value, compare.result);
+    case CompareTarget::kLease:
+      // Clients see lease ids as signed numbers, and may choose negative ones.
+      return Satisfies(static_cast<int64_t>(kv.lease.value()), static_cast<int64_t>(compare.number),
+                       compare.result);
+  }
+  return false;
+}
+
+bool MatchesMissingKey(const Compare& compare) {
+  return compare.target != CompareTarget::kValue && Holds(compare, KeyValue());
+}
+
+TxnReadSummary SummarizeReads(const TxnOp& txn) {
+  TxnReadSummary reads;
+  Count(txn, &reads);
+  return reads;
+}
+
+bool Puts(const TxnOp& txn) {
+  return AnyOf(txn, [](const RequestOp& op) { return std::holds_alternative<PutOp>(op); });
+}
+
+bool ReadsOldRevision(const TxnOp& txn) {
+  return AnyOf(txn, [](const RequestOp& op) {
+    const auto* range = std::get_if<RangeRequest>(&op);
+    return range != nullptr && !range->revision.IsNone();
+  });
+}
+
+}  // namespace keel::kv

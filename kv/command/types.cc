@@ -1,0 +1,33 @@
+#include "kv/command/types.h"
+
+namespace keel::kv {
+
+KeyRange PrefixRange(std::string_view prefix) {
+  KeyRange range{.begin = std::string(prefix), .end = std::string(prefix)};
+  while (!range.end.empty() && static_cast<unsigned char>(range.end.back()) == 0xff) {
+    range.end.pop_back();
+  }
+  if (range.end.empty()) {
+    range.end.assign(1, '\0');
+    if (range.begin.empty()) range.begin.assign(1, '\0');
+    return range;
+  }
+  range.end.back() = static_cast<char>(static_cast<unsigned char>(range.end.back()) + 1);
+  return range;
+}
+
+KeyValue CopyOf(const KeyValueView& kv) {
+  return {std::string(kv.key), std::string(kv.value), kv.create, kv.mod, kv.version, kv.lease};
+}
+
+Event CopyOf(const EventView& event) { return {event.kind, CopyOf(event.kv), event.previous}; }
+
+std::span<const EventView> TakeRevision(std::span<const EventView>* events) {
+  const std::span<const EventView> all = *events;
+  size_t count = 0;
+  while (count < all.size() && all[count].kv.mod == all.front().kv.mod) ++count;
+  *events = all.subspan(count);
+  return all.first(count);
+}
+
+}  // namespace keel::kv

@@ -1,0 +1,46 @@
+// Records when and by whom each revision was made.
+//
+// One record of the engine covers all revisions of a batch. It is a list of runs: the number of
+// revisions that have the same time and user, the time as a distance from that of the previous run,
+// and the user. An object collects the runs of the current batch and belongs to the apply role.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "base/result.h"
+#include "kv/engine/engine.h"
+#include "kv/index/layout.h"
+
+namespace keel::kv {
+
+struct RevisionOrigin {
+  uint64_t time_ms = 0;  // the log time
+  std::string user;      // empty if authentication was off, or the cluster made the change
+
+  friend bool operator==(const RevisionOrigin&, const RevisionOrigin&) = default;
+};
+
+class RevisionTimes {
+ public:
+  // Adds the next revision.
+  void Add(uint64_t time_ms, std::string_view user);
+  // Puts the record into the batch, if there are revisions. The last of them is `last`.
+  void Flush(Revision last, WriteBatch* batch);
+
+  [[nodiscard]] static Result<std::optional<RevisionOrigin>> Find(EngineIterator* iterator,
+                                                                  Revision revision);
+
+ private:
+  void EndRun();
+
+  std::string runs_;
+  uint64_t revisions_ = 0;    // in runs_
+  uint64_t previous_ms_ = 0;  // the time of the last run in runs_
+  RevisionOrigin run_;
+  uint64_t run_revisions_ = 0;
+};
+
+}  // namespace keel::kv

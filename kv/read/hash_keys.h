@@ -1,0 +1,51 @@
+// Computes a hash of all keys as a reader at one revision sees them. If two members have different
+// hashes at the same revision, their data differs.
+//
+// The hash ignores older versions, so that a compaction does not change it. It reads the whole
+// key space, and may block for the disk.
+#pragma once
+
+#include <string>
+
+#include "base/checksum.h"
+#include "base/result.h"
+#include "kv/read/read_view.h"
+#include "kv/read/version_iterator.h"
+
+namespace keel::kv {
+
+struct KeysHash {
+  KvError error = KvError::kNone;
+  uint64_t hash = 0;
+  Revision at;
+  Revision compacted;
+
+  friend bool operator==(const KeysHash&, const KeysHash&) = default;
+};
+
+// If `at` is none, the view's own revision is used.
+[[nodiscard]] Result<KeysHash> HashKeys(const ReadView& view, Revision at);
+
+// Does the work of HashKeys in steps. It borrows the view. One thread at a time may use it.
+class KeysHasher {
+ public:
+  KeysHasher(const ReadView& view, Revision at);
+
+  // Hashes one key, and returns the number of bytes that it has read. Requires !done().
+  [[nodiscard]] Result<size_t> Step();
+  [[nodiscard]] bool done() const { return done_; }
+  // Requires done().
+  [[nodiscard]] const KeysHash& result() const { return result_; }
+
+ private:
+  const ReadView& view_;
+  const Revision at_;
+  const KeyRange all_keys_ = PrefixRange("");
+  VersionIterator iterator_;
+  StreamingChecksum checksum_;
+  std::string record_;  // kept to reuse its memory
+  KeysHash result_;
+  bool done_;
+};
+
+}  // namespace keel::kv

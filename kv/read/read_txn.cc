@@ -1,0 +1,102 @@
+#include "kv/read/read_txn.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "base/check.h"
+#include "kv/command/txn.h"
+
+namespace keel::kv {
+
+Result<size_t> CompareReader::Step() {
+  const bool with_value = compare_.target == CompareTarget::kValue;
+  const bool is_first = cursor_ == nullptr;
+  std::optional<KeyValue> kv;
+  if (compare_.keys.IsSingle()) {
+    KEEL_ASSIGN_OR_RETURN(kv, source_.Get(compare_.keys.begin, source_.revision(), with_value));
+  } else {
+    if (is_first) cursor_ = source_.Walk(compare_.keys, source_.revision(), /*fill_cache=*/true);
+    if (cursor_->Next()) {
+      KEEL_ASSIGN_OR_RETURN(kv, cursor_->ToKeyValue(with_value));
+    } else {
+      KEEL_RETURN_IF_ERROR(cursor_->status());
+    }
+  }
+  holds_ = kv.has_value() ? Holds(compare_, *kv) : !is_first || MatchesMissingKey(compare_);
+  done_ = !holds_ || !kv.has_value() || compare_.keys.IsSingle();
+  return kv.has_value() ? kv->key.size() + kv->value.size() : 0;
+}
+
+TxnReader::TxnReader(const ReadView& view, const TxnOp& txn, uint64_t bytes_max)
+    : view_(view), bytes_max_(bytes_max == 0 ? UINT64_MAX : bytes_max) {
+  open_.push_back({.txn = &txn});
+  outcome_.revision = view.revision();
+}
+
+Result<size_t> TxnReader::Step() {
+  OpenTxn& open = open_.back();
+  if (open.result.succeeded && open.next_compare < open.txn->compares.size()) {
+    return StepCompare(&open);
+  }
+  const auto& branch = open.result.succeeded ? open.txn->success : open.txn->failure;
+  if (open.result.results.size() == branch.size()) {
+    Close();
+    return size_t{0};
+  }
+  const RequestOp& op = branch[open.result.results.size()];
+  if (const auto* nested = std::get_if<NestedTxn>(&op)) {
+    open_.push_back({.txn = &nested->txn.front()});
+    return size_t{0};
+  }
+  const auto* range = std::get_if<RangeRequest>(&op);
+  KEEL_CHECK(range != nullptr) << "ReadTxn got a transaction that writes";
+  return StepRange(*range, &open);
+}
+
+Result<size_t> TxnReader::StepCompare(OpenTxn* open) {
+  if (!compare_.has_value()) compare_.emplace(view_, open->txn->compares[open->next_compare]);
+  KEEL_ASSIGN_OR_RETURN(const size_t bytes, compare_->Step());
+  if (!compare_->done()) return bytes;
+  open->result.succeeded = compare_->holds();
+  compare_.reset();
+  ++open->next_compare;
+  return bytes;
+}
+
+Result<size_t> TxnReader::StepRange(const RangeRequest& request, OpenTxn* open) {
+  if (!range_.has_value()) {
+    // At least one byte is passed, because 0 would mean no limit.
+    const uint64_t left_bytes = std::max<uint64_t>(bytes_max_ - result_bytes_, 1);
+    range_.emplace(view_, request, RangeCollector::Limits{.bytes_max = left_bytes});
+  }
+  KEEL_ASSIGN_OR_RETURN(const size_t bytes, range_->Step());
+  if (!range_->done()) return bytes;
+  result_bytes_ += range_->result_bytes();
+  held_bytes_ += range_->held_bytes();
+  RangeResult result = range_->TakeResult();
+  range_.reset();
+  outcome_.error = result_bytes_ > bytes_max_ ? KvError::kAnswerTooLarge : result.error;
+  open->result.results.emplace_back(std::move(result));
+  if (outcome_.error != KvError::kNone) open_.clear();
+  return bytes;
+}
+
+void TxnReader::Close() {
+  TxnResult result = std::move(open_.back().result);
+  open_.pop_back();
+  if (open_.empty()) {
+    outcome_.answer = std::move(result);
+    return;
+  }
+  NestedTxnResult nested;
+  nested.txn.push_back(std::move(result));
+  open_.back().result.results.emplace_back(std::move(nested));
+}
+
+Result<Outcome> ReadTxn(const ReadView& view, const TxnOp& txn, uint64_t bytes_max) {
+  TxnReader reader(view, txn, bytes_max);
+  while (!reader.done()) KEEL_RETURN_IF_ERROR(reader.Step().status());
+  return reader.TakeOutcome();
+}
+
+}  // namespace keel::kv

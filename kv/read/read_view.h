@@ -1,0 +1,106 @@
+// A consistent view of the key space after one applied entry. It does not change while it exists.
+//
+// Any thread may use it to read the current and older revisions while writes continue. A view holds
+// an engine snapshot, so a long-lived view keeps old records on the disk. The engine outlives the
+// view. The compacted revision belongs to the same state, so every revision from it on can be read.
+#pragma once
+
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "base/result.h"
+#include "kv/auth/auth_state.h"
+#include "kv/command/command.h"
+#include "kv/command/types.h"
+#include "kv/engine/engine.h"
+#include "kv/index/key_source.h"
+#include "kv/index/layout.h"
+#include "kv/index/revision_times.h"
+
+namespace keel::kv {
+
+class KeyBlocks;
+class KeyCache;
+class ValueCache;
+
+class ReadView final : public KeySource {
+ public:
+  struct Options {
+    Engine* engine = nullptr;
+    EngineSnapshotPtr snapshot;
+    Index applied;
+    Term applied_term;
+    uint64_t log_time_ms = 0;
+    Revision revision;
+    Revision compacted;
+    Revision schemas_changed;
+    bool is_loading = false;  // the store is a standby with half of its first copy
+    Fence fence = Fence::kNone;
+    std::shared_ptr<const AuthState> auth;
+    std::shared_ptr<const KeyBlocks> blocks;
+    std::shared_ptr<KeyCache> key_cache;
+    std::shared_ptr<ValueCache> value_cache;
+  };
+  explicit ReadView(Options options) : options_(std::move(options)) {}
+
+  [[nodiscard]] Index applied() const { return options_.applied; }
+  [[nodiscard]] Term applied_term() const { return options_.applied_term; }
+  // Returns the log time of that entry.
+  [[nodiscard]] uint64_t log_time_ms() const { return options_.log_time_ms; }
+  [[nodiscard]] Revision revision() const override { return options_.revision; }
+  [[nodiscard]] Revision compacted() const { return options_.compacted; }
+  [[nodiscard]] Fence fence() const { return options_.fence; }
+  // No key under kSchemaPrefix has changed after this revision.
+  [[nodiscard]] Revision schemas_changed() const { return options_.schemas_changed; }
+  // Returns the users and permissions of this view. The caller must check them before it reads from
+  // the view for a client.
+  [[nodiscard]] const AuthState& auth() const { return *options_.auth; }
+  [[nodiscard]] const EngineSnapshot* snapshot() const { return options_.snapshot.get(); }
+  [[nodiscard]] const KeyBlocks& blocks() const { return *options_.blocks; }
+  [[nodiscard]] Engine* engine() const { return options_.engine; }
+  [[nodiscard]] std::unique_ptr<EngineIterator> Iterate(bool fill_cache) const;
+
+  // A refused request has its error in the result; a Status means that the disk failed. See
+  // range_reader.h.
+  [[nodiscard]] Result<RangeResult> Range(const RangeRequest& request) const;
+  // The same, but a plain read of one key reuses the memory of `result`.
+  Status Range(const RangeRequest& request, RangeResult* result) const;
+
+  // ---- KeySource ----
+  [[nodiscard]] KvError CheckRevision(Revision at) const override;
+  [[nodiscard]] Result<std::optional<KeyValue>> Get(
+      std::string_view key, Revision at, bool with_value = true,
+      ReadEffort effort = ReadEffort::kWait) const override;
+  [[nodiscard]] std::unique_ptr<KeyCursor> Walk(const KeyRange& keys, Revision at,
+                                                bool fill_cache) const override;
+  [[nodiscard]] Result<std::string> ValueAt(std::string_view key, Revision mod) const override;
+  [[nodiscard]] CountedKeys Count(const KeyRange& keys, Revision at) const override;
+
+  // Returns the version written at exactly `mod`, or nothing if it was compacted or was a deletion.
+  [[nodiscard]] Result<std::optional<KeyValue>> VersionAt(std::string_view key, Revision mod) const;
+
+  // Returns when and by whom a revision was made, or nothing if this member has no record of it.
+  [[nodiscard]] Result<std::optional<RevisionOrigin>> OriginOf(Revision revision) const;
+
+  // Returns the event for a change in the revision index.
+  [[nodiscard]] Result<Event> EventOf(Revision at, const RevisionRecord& change) const;
+  // Reads whole revisions from `from` on until `bytes_max` is reached, but at least one, and sets
+  // *next to the first revision not read. Only events of keys in `keys` are returned. Requires from
+  // > compacted().
+  Status ReadRevisions(Revision from, size_t bytes_max, const KeyRange& keys,
+                       std::vector<RevisionEvents>* found, Revision* next) const;
+
+ private:
+  // Like Get, but reuses the memory of `kv`. Returns false if there is no such version.
+  [[nodiscard]] Result<bool> GetInto(std::string_view key, Revision at, bool with_value,
+                                     ReadEffort effort, KeyValue* kv) const;
+  // Reads the value of a version that the key cache has. Returns false if that needs more effort.
+  [[nodiscard]] Result<bool> TryReadValue(const KeyMetadata& head, bool may_wait,
+                                          KeyValue* kv) const;
+
+  const Options options_;
+};
+
+}  // namespace keel::kv

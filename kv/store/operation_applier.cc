@@ -1,0 +1,255 @@
+#include "kv/store/operation_applier.h"
+
+#include <algorithm>
+#include <optional>
+#include <utility>
+
+#include "base/check.h"
+#include "kv/command/txn.h"
+#include "kv/read/range_reader.h"
+#include "kv/read/read_txn.h"
+
+namespace keel::kv {
+
+namespace {
+
+// A search takes as long as passing many keys, even if it finds none.
+constexpr uint64_t kCursorCostBytes = 2'000;
+
+const std::vector<RequestOp>& Branch(const TxnOp& op, bool success) {
+  return success ? op.success : op.failure;
+}
+
+}  // namespace
+
+Result<Outcome> OperationApplier::Put(const PutOp& op) {
+  KEEL_ASSIGN_OR_RETURN(const KvError refused, CheckPut(op));
+  if (refused != KvError::kNone) return Outcome{.error = refused};
+  if (!op.prev_kv && !op.ignore_value && !op.ignore_lease) {
+    KEEL_RETURN_IF_ERROR(WritePut(op));
+    return Outcome{.answer = PutResult()};
+  }
+  KEEL_ASSIGN_OR_RETURN(PutResult result, PlanPut(op));
+  return Commit(std::move(result));
+}
+
+Result<Outcome> OperationApplier::DeleteRange(const DeleteRangeOp& op) {
+  if (!op.prev_kv && !parts_.is_trial) {
+    KEEL_ASSIGN_OR_RETURN(const uint64_t deleted, WriteDelete(op.keys));
+    return Outcome{.answer = DeleteRangeResult{.deleted = deleted}};
+  }
+  KEEL_ASSIGN_OR_RETURN(DeleteRangeResult result, PlanDelete(op));
+  return Commit(std::move(result));
+}
+
+Result<Outcome> OperationApplier::Txn(const TxnOp& op) {
+  // A transaction that may put keys is refused, even if its chosen branch puts none.
+  if (parts_.no_space && Puts(op)) return Outcome{.error = KvError::kNoSpace};
+  Path path;
+  KEEL_RETURN_IF_ERROR(Choose(op, &path));
+  if (IsOverBudget()) return Outcome{.error = KvError::kOverBudget};
+  size_t at = 0;
+  KEEL_ASSIGN_OR_RETURN(const KvError refused, Check(op, path, &at));
+  if (refused != KvError::kNone) return Outcome{.error = refused};
+  at = 0;
+  KEEL_ASSIGN_OR_RETURN(TxnResult result, PlanTxn(op, path, &at));
+  return Commit(std::move(result));
+}
+
+bool OperationApplier::IsOverBudget(uint64_t more_bytes) const {
+  if (parts_.is_trial) more_bytes += keys_.cursors() * kCursorCostBytes;
+  return parts_.budget_bytes != 0 &&
+         spent_bytes_ + keys_.skipped_bytes() + more_bytes > parts_.budget_bytes;
+}
+
+// ---- compares ----
+
+Result<bool> OperationApplier::Evaluate(const Compare& compare) {
+  CompareReader reader(keys_, compare);
+  while (!reader.done()) {
+    if (IsOverBudget()) return false;
+    KEEL_ASSIGN_OR_RETURN(const size_t bytes, reader.Step());
+    spent_bytes_ += kKeyCostBytes + bytes;
+  }
+  return reader.holds();
+}
+
+Status OperationApplier::Choose(const TxnOp& op, Path* path) {
+  bool success = true;
+  for (const Compare& compare : op.compares) {
+    KEEL_ASSIGN_OR_RETURN(const bool holds, Evaluate(compare));
+    success = success && holds;
+    if (!success) break;
+  }
+  path->push_back(success);
+  for (const RequestOp& request : Branch(op, success)) {
+    if (const auto* nested = std::get_if<NestedTxn>(&request)) {
+      KEEL_RETURN_IF_ERROR(Choose(nested->txn.front(), path));
+    }
+  }
+  return Status::Ok();
+}
+
+// ---- checks ----
+
+KvError OperationApplier::CheckRead(const RangeRequest& request) const {
+  if (request.revision > parts_.state->revision) return KvError::kFutureRevision;
+  if (!request.revision.IsNone() && request.revision < parts_.state->compacted) {
+    return KvError::kCompacted;
+  }
+  return KvError::kNone;
+}
+
+Result<KvError> OperationApplier::CheckPut(const PutOp& op) {
+  if (parts_.no_space) return KvError::kNoSpace;
+  if (!op.lease.IsNone() && !parts_.leases->Contains(op.lease)) return KvError::kLeaseNotFound;
+  if (!op.ignore_value && !op.ignore_lease) return KvError::kNone;
+  KEEL_ASSIGN_OR_RETURN(const auto head, parts_.pending->FindHead(op.key));
+  return head.has_value() ? KvError::kNone : KvError::kKeyNotFound;
+}
+
+Result<KvError> OperationApplier::Check(const TxnOp& op, const Path& path, size_t* at) {
+  for (const RequestOp& request : Branch(op, path[(*at)++])) {
+    KvError refused = KvError::kNone;
+    if (const auto* range = std::get_if<RangeRequest>(&request)) refused = CheckRead(*range);
+    if (const auto* put = std::get_if<PutOp>(&request)) {
+      KEEL_ASSIGN_OR_RETURN(refused, CheckPut(*put));
+    }
+    if (const auto* nested = std::get_if<NestedTxn>(&request)) {
+      KEEL_ASSIGN_OR_RETURN(refused, Check(nested->txn.front(), path, at));
+    }
+    if (refused != KvError::kNone) return refused;
+  }
+  return KvError::kNone;
+}
+
+// ---- the plan and the reply ----
+
+Result<TxnResult> OperationApplier::PlanTxn(const TxnOp& op, const Path& path, size_t* at) {
+  TxnResult result{.succeeded = path[(*at)++], .results = {}};
+  const std::vector<RequestOp>& requests = Branch(op, result.succeeded);
+  result.results.reserve(requests.size());
+  for (const RequestOp& request : requests) {
+    if (IsOverBudget()) break;
+    KEEL_ASSIGN_OR_RETURN(OpResult one, PlanOp(request, path, at));
+    result.results.push_back(std::move(one));
+  }
+  return result;
+}
+
+Result<OpResult> OperationApplier::PlanOp(const RequestOp& op, const Path& path, size_t* at) {
+  if (const auto* put = std::get_if<PutOp>(&op)) {
+    KEEL_ASSIGN_OR_RETURN(PutResult result, PlanPut(*put));
+    return OpResult(std::move(result));
+  }
+  if (const auto* remove = std::get_if<DeleteRangeOp>(&op)) {
+    KEEL_ASSIGN_OR_RETURN(DeleteRangeResult result, PlanDelete(*remove));
+    return OpResult(std::move(result));
+  }
+  if (const auto* nested = std::get_if<NestedTxn>(&op)) {
+    NestedTxnResult result;
+    KEEL_ASSIGN_OR_RETURN(TxnResult inner, PlanTxn(nested->txn.front(), path, at));
+    result.txn.push_back(std::move(inner));
+    return OpResult(std::move(result));
+  }
+  const auto* range = std::get_if<RangeRequest>(&op);
+  KEEL_CHECK(range != nullptr) << "validation accepted an empty request";
+  ++ranges_;
+  KEEL_ASSIGN_OR_RETURN(RangeResult result, Read(*range));
+  return OpResult(std::move(result));
+}
+
+Result<PutResult> OperationApplier::PlanPut(const PutOp& op) {
+  PutResult result;
+  if (op.prev_kv) {
+    KEEL_ASSIGN_OR_RETURN(RangeResult old, Read({.keys = {.begin = op.key}}));
+    if (!old.kvs.empty()) result.previous = std::move(old.kvs.front());
+  }
+  const PutOp* put = &op;
+  if (op.ignore_value || op.ignore_lease) {
+    KEEL_ASSIGN_OR_RETURN(std::optional<KeyValue> old,
+                          keys_.Get(op.key, keys_.revision(), op.ignore_value));
+    KEEL_CHECK(old.has_value()) << "CheckPut accepted a missing key";
+    spent_bytes_ += old->value.size();
+    PutOp& completed = completed_puts_.emplace_back(op);
+    if (op.ignore_lease) completed.lease = old->lease;
+    if (op.ignore_value) {
+      completed.value = std::move(old->value);
+      completed.value_offset = 0;
+    }
+    put = &completed;
+  }
+  keys_.PlanPut(put);
+  planned_.emplace_back(put);
+  return result;
+}
+
+// Deleting must always be possible, so except in a trial the keys that it removes cost nothing.
+Result<DeleteRangeResult> OperationApplier::PlanDelete(const DeleteRangeOp& op) {
+  const Cost cost = op.prev_kv || parts_.is_trial ? Cost::kCharged : Cost::kFree;
+  KEEL_ASSIGN_OR_RETURN(RangeResult old, Read({.keys = op.keys, .count_only = !op.prev_kv}, cost));
+  keys_.PlanDelete(op.keys);
+  planned_.emplace_back(&op);
+  return DeleteRangeResult{.deleted = old.count, .previous = std::move(old.kvs)};
+}
+
+Result<RangeResult> OperationApplier::Read(const RangeRequest& request, Cost cost) {
+  const uint64_t room_bytes = parts_.kept_bytes_max - std::min(parts_.kept_bytes_max, reply_bytes_);
+  RangeCollector collector(keys_, request,
+                           {.bytes_max = request.bytes_max, .kept_bytes_max = room_bytes});
+  const auto cost_bytes = [&] { return cost == Cost::kFree ? 0 : collector.cost_bytes(); };
+  while (!collector.done() && !IsOverBudget(cost_bytes())) {
+    KEEL_RETURN_IF_ERROR(collector.Step().status());
+  }
+  spent_bytes_ += cost_bytes();
+  if (!collector.done()) return RangeResult();
+  RangeResult result = collector.TakeResult();
+  if (result.error == KvError::kNone) reply_bytes_ += collector.result_bytes();
+  return result;
+}
+
+// ---- changes ----
+
+Result<Outcome> OperationApplier::Commit(OutcomeValue answer) {
+  if (IsOverBudget()) return Outcome{.error = KvError::kOverBudget};
+  for (const auto& change : planned_) {
+    const auto* const put = std::get_if<const PutOp*>(&change);
+    KEEL_RETURN_IF_ERROR(put != nullptr
+                             ? WritePut(**put)
+                             : WriteDelete(std::get<const DeleteRangeOp*>(change)->keys).status());
+  }
+  if (parts_.counts != nullptr) {
+    parts_.counts->ranges.Add(ranges_);
+    // etcd also counts only transactions with more than one operation.
+    if (planned_.size() + ranges_ > 1) parts_.counts->txns.Add();
+  }
+  return Outcome{.answer = std::move(answer), .is_partial = reply_bytes_ > parts_.kept_bytes_max};
+}
+
+Status OperationApplier::WritePut(const PutOp& op) {
+  if (parts_.counts != nullptr) {
+    parts_.counts->puts.Add();
+    parts_.counts->put_bytes.Add(op.key.size() + op.value.size());
+  }
+  return parts_.pending->Put(op);
+}
+
+Result<uint64_t> OperationApplier::WriteDelete(const KeyRange& keys) {
+  if (parts_.counts != nullptr) parts_.counts->deletes.Add();
+  if (keys.IsSingle()) {
+    KEEL_ASSIGN_OR_RETURN(const bool has_existed, parts_.pending->Delete(keys.begin));
+    return uint64_t{has_existed};
+  }
+  // The cursor shows the keys from before the command, so an earlier delete may have taken some.
+  const TxnKeys before(parts_.pending, *parts_.state);
+  const std::unique_ptr<KeyCursor> cursor = before.Walk(keys, before.revision(), true);
+  uint64_t deleted = 0;
+  while (cursor->Next()) {
+    KEEL_ASSIGN_OR_RETURN(const bool has_existed, parts_.pending->Delete(*cursor));
+    deleted += has_existed ? 1 : 0;
+  }
+  KEEL_RETURN_IF_ERROR(cursor->status());
+  return deleted;
+}
+
+}  // namespace keel::kv

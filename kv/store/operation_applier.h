@@ -1,0 +1,88 @@
+// Applies the operations on keys to one batch: puts, delete ranges and transactions, with etcd's
+// order of checks.
+//
+// A command first evaluates all its compares, including nested ones. Then it checks its operations,
+// then it plans them and reads its reply, and only then does it change keys. So a refused command
+// has no effect.
+//
+// Every member applies the command, so its reads are limited by its budget (command.h). The cost
+// depends only on the keys and their history, never on caches or on how much of the reply a member
+// keeps. So all members refuse the same commands. The object belongs to the apply role and lives
+// for one command.
+#pragma once
+
+#include <cstdint>
+#include <list>
+#include <variant>
+#include <vector>
+
+#include "base/result.h"
+#include "kv/command/command.h"
+#include "kv/command/outcome.h"
+#include "kv/lease/lease_table.h"
+#include "kv/store/operation_counts.h"
+#include "kv/store/pending_writes.h"
+#include "kv/store/txn_keys.h"
+
+namespace keel::kv {
+
+class OperationApplier {
+ public:
+  struct Parts {
+    PendingWrites* pending = nullptr;
+    const LeaseTable* leases = nullptr;
+    const StoreState* state = nullptr;
+    bool no_space = false;              // an alarm stops growth
+    OperationCounts* counts = nullptr;  // may be null
+    uint64_t budget_bytes = 0;          // see Command
+    bool is_trial = false;              // see Command
+    // If the reply has more keys and values than this, the outcome is partial.
+    uint64_t kept_bytes_max = UINT64_MAX;
+  };
+  explicit OperationApplier(const Parts& parts)
+      : parts_(parts), keys_(parts.pending, *parts.state, parts.budget_bytes) {}
+
+  // The outcomes have no revision yet; the store sets it.
+  [[nodiscard]] Result<Outcome> Put(const PutOp& op);
+  [[nodiscard]] Result<Outcome> DeleteRange(const DeleteRangeOp& op);
+  [[nodiscard]] Result<Outcome> Txn(const TxnOp& op);
+  // Returns the size of the keys and values in the complete reply.
+  [[nodiscard]] uint64_t reply_bytes() const { return reply_bytes_; }
+
+ private:
+  // The results of the compares, in the order in which Txn visits the transactions. They select the
+  // branches.
+  using Path = std::vector<bool>;
+
+  [[nodiscard]] Result<bool> Evaluate(const Compare& compare);
+  Status Choose(const TxnOp& op, Path* path);
+
+  [[nodiscard]] Result<KvError> Check(const TxnOp& op, const Path& path, size_t* at);
+  [[nodiscard]] Result<KvError> CheckPut(const PutOp& op);
+  [[nodiscard]] KvError CheckRead(const RangeRequest& request) const;
+
+  // Once the budget is exceeded, these functions read nothing more, and their results are wrong.
+  [[nodiscard]] Result<TxnResult> PlanTxn(const TxnOp& op, const Path& path, size_t* at);
+  [[nodiscard]] Result<OpResult> PlanOp(const RequestOp& op, const Path& path, size_t* at);
+  [[nodiscard]] Result<PutResult> PlanPut(const PutOp& op);
+  [[nodiscard]] Result<DeleteRangeResult> PlanDelete(const DeleteRangeOp& op);
+  enum class Cost : uint8_t { kCharged, kFree };
+  [[nodiscard]] Result<RangeResult> Read(const RangeRequest& request, Cost cost = Cost::kCharged);
+  [[nodiscard]] bool IsOverBudget(uint64_t more_bytes = 0) const;
+
+  // Makes the planned changes, unless the budget is exceeded.
+  [[nodiscard]] Result<Outcome> Commit(OutcomeValue answer);
+  Status WritePut(const PutOp& op);
+  // Returns the number of keys that it has deleted.
+  [[nodiscard]] Result<uint64_t> WriteDelete(const KeyRange& keys);
+
+  const Parts parts_;
+  TxnKeys keys_;
+  std::vector<std::variant<const PutOp*, const DeleteRangeOp*>> planned_;
+  std::list<PutOp> completed_puts_;  // copies with the value or the lease that the key has already
+  uint64_t ranges_ = 0;
+  uint64_t spent_bytes_ = 0;
+  uint64_t reply_bytes_ = 0;
+};
+
+}  // namespace keel::kv

@@ -1,0 +1,166 @@
+// The changes of one apply batch that are not yet in the engine. Reads see these changes, and the
+// engine gets them in one write.
+//
+// Every change of a key goes through Put and Delete, which write its records, keep its event and
+// update the byte counts. If a read of the engine fails, the batch is lost and the store becomes
+// unusable, so the apply role stops. A change allocates nothing: its event points into the log
+// entry and into an arena. The object belongs to the apply role.
+#pragma once
+
+#include <cstddef>
+#include <memory>
+#include <memory_resource>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <unordered_map>
+#include <vector>
+
+#include "base/result.h"
+#include "kv/command/command.h"
+#include "kv/command/types.h"
+#include "kv/engine/engine.h"
+#include "kv/engine/value_files.h"
+#include "kv/index/key_cache.h"
+#include "kv/index/key_source.h"
+#include "kv/index/layout.h"
+#include "kv/index/revision_index.h"
+#include "kv/index/revision_times.h"
+#include "kv/index/state.h"
+
+namespace keel::kv {
+
+class KeyBlocks;
+
+class PendingWrites {
+ public:
+  struct Parts {
+    Engine* engine = nullptr;
+    KeyCache* key_cache = nullptr;
+    KeyBlocks* blocks = nullptr;
+    StoreState* state = nullptr;
+  };
+  explicit PendingWrites(const Parts& parts) : parts_(parts), values_(parts.engine) {}
+
+  // ---- reads: they see the newest state, including this batch ----
+  [[nodiscard]] Result<std::optional<KeyMetadata>> FindHead(std::string_view key) {
+    return FindHead(key, HashOf(key));
+  }
+  // Returns the value of a version that exists.
+  [[nodiscard]] Result<std::string> ValueAt(std::string_view key, Revision mod);
+
+  // ---- for reads of ranges: the engine's keys, and the changes that it lacks ----
+  // The cursor also shows the keys that do not exist at `at`; see VersionIterator.
+  [[nodiscard]] std::unique_ptr<KeyCursor> WalkStored(const KeyRange& keys, Revision at) const;
+  // The changes of this batch before the current command. They are valid until the next change.
+  [[nodiscard]] std::span<const EventView> earlier_events() const {
+    return events().first(events_.size() - sub_);
+  }
+
+  // ---- changes: all changes of a command have one revision ----
+  struct Source {
+    std::string_view command;  // encoded; valid until Clear
+    LogPlace place;            // of `command`; valid while it is applied, like `user`
+    std::string_view user;
+  };
+  void BeginCommand(const Source& source) { source_ = source; }
+  // The revision begins with the first change, and EndCommand makes it current.
+  Status Put(const PutOp& op);
+  // Returns false if the key does not exist.
+  [[nodiscard]] Result<bool> Delete(std::string_view key);
+  // The same for a key that existed before this command, which saves a search.
+  [[nodiscard]] Result<bool> Delete(const KeyCursor& cursor);
+  // For a standby: the next revision follows `last`, which is not below the current one.
+  void SkipTo(Revision last);
+  // For a standby: writes a version of the source, even if its earlier versions are compacted.
+  Status Copy(const KeyValue& version);
+  [[nodiscard]] bool changed() const { return sub_ != 0; }
+  // Returns the revision that reads of the current command see.
+  [[nodiscard]] Revision revision() const {
+    return changed() ? parts_.state->revision.Next() : parts_.state->revision;
+  }
+  void EndCommand();
+
+  // Callers use the batch for records other than those of keys.
+  [[nodiscard]] WriteBatch& batch() { return batch_; }
+  // Returns the effects of the current command in canonical bytes, for the chain hash.
+  [[nodiscard]] std::string& effects() { return effects_; }
+
+  // Writes everything to the engine. Only events() may be called between this and Clear, which
+  // starts an empty batch.
+  Status Write();
+  void Clear();
+  // The changes of this batch, in order. They are valid until Clear.
+  [[nodiscard]] std::span<const EventView> events() const { return events_; }
+  [[nodiscard]] bool empty() const { return batch_.empty(); }
+  // Returns whether the batch should be written before the next command. Each range looks at all
+  // its changes, and a small command can copy large keys and values into it.
+  [[nodiscard]] bool is_full() const {
+    return events_.size() > 4'096 || kept_bytes_ > size_t{16} << 20;
+  }
+  // See ValueWriter::CloseFiles. Requires that no key has changed since the last Write.
+  void CloseValueFiles() { values_.CloseFiles(); }
+
+ private:
+  static constexpr size_t kArenaStartBytes = size_t{128} << 10;
+
+  struct Written {
+    size_t event_at = 0;  // position of the key's last change
+    size_t head_at = 0;   // position in heads_, unless that change is a deletion
+  };
+  struct FirstHalf {
+    size_t operator()(const Bits128& key_hash) const noexcept { return key_hash[0]; }
+  };
+  // The operator of std::array calls memcmp, whose wide loads wait for the stores of a new hash.
+  struct BothHalves {
+    bool operator()(const Bits128& a, const Bits128& b) const {
+      return a[0] == b[0] && a[1] == b[1];
+    }
+  };
+  // Allocated from an arena, because a batch makes many small allocations and frees them together.
+  using WrittenMap = std::pmr::unordered_map<Bits128, Written, FirstHalf, BothHalves>;
+
+  [[nodiscard]] Bits128 HashOf(std::string_view key) const { return parts_.key_cache->HashOf(key); }
+  [[nodiscard]] Result<std::optional<KeyMetadata>> FindHead(std::string_view key,
+                                                            const Bits128& key_hash);
+  [[nodiscard]] EngineIterator& iterator();
+  [[nodiscard]] Result<std::optional<KeyMetadata>> SeekHead(std::string_view key,
+                                                            const Bits128& key_hash);
+  // `kv.mod` is ignored. `value_offset` is as in PutOp.
+  Status PutVersion(KeyValueView kv, size_t value_offset, const Bits128& key_hash,
+                    const std::optional<KeyMetadata>& old);
+  void ClearWritten();
+  void DeleteVersion(std::string_view key, const KeyMetadata& old);
+  void PutDeletion(std::string_view key, Revision previous);
+  void Record(const Bits128& key_hash, const std::optional<KeyMetadata>& head,
+              const EventView& event);
+  // Returns a copy that is valid until Clear.
+  [[nodiscard]] std::string_view Keep(std::string_view bytes);
+  // Writes the two records of a change: the key's data and the entry in the revision index.
+  void PutRecords(std::string_view key, const DataRecord& data, const RevisionRecord& revision);
+
+  const Parts parts_;
+  WriteBatch batch_;
+  ValueWriter values_;
+  ChangePacker changes_;
+  RevisionTimes times_;
+  Source source_;
+  // This memory is enough for most batches.
+  std::unique_ptr<std::byte[]> arena_start_ =
+      std::make_unique_for_overwrite<std::byte[]>(kArenaStartBytes);
+  std::pmr::monotonic_buffer_resource arena_{arena_start_.get(), kArenaStartBytes / 2};
+  std::pmr::monotonic_buffer_resource written_arena_{arena_start_.get() + kArenaStartBytes / 2,
+                                                     kArenaStartBytes / 2};
+  std::optional<WrittenMap> written_{&written_arena_};
+  std::vector<KeyMetadata> heads_;
+  std::vector<EventView> events_;
+  std::unique_ptr<EngineIterator> iterator_;
+  size_t kept_bytes_ = 0;  // the keys and values in the arena
+  uint32_t sub_ = 0;
+  std::string effects_;
+  std::string key_bytes_;  // these two buffers are kept to reuse their memory
+  std::string value_bytes_;
+};
+
+}  // namespace keel::kv

@@ -1,0 +1,436 @@
+#include "kv/store/store.h"
+
+#include <algorithm>
+#include <array>
+#include <utility>
+
+#include "base/check.h"
+#include "base/checksum.h"
+#include "base/coding.h"
+#include "base/mutant.h"
+#include "base/schema_prefix.h"
+#include "kv/auth/authorise.h"
+#include "kv/command/txn.h"
+#include "kv/command/validate.h"
+#include "kv/index/layout.h"
+#include "kv/read/version_iterator.h"
+#include "kv/store/lease_applier.h"
+#include "kv/store/operation_applier.h"
+
+namespace keel::kv {
+
+namespace {
+
+// Once one call of Apply has built replies of this size, it builds no further large ones. Their
+// clients learn only that the command was executed.
+constexpr uint64_t kAwaitedBytesMax = uint64_t{128} << 20;
+
+// Returns whether the command reads data from the engine that earlier commands of the batch may
+// have changed.
+bool NeedsEngine(const Command& command, bool auth_enabled) {
+  if (std::holds_alternative<LeaseRevokeOp>(command.operation) ||
+      std::holds_alternative<CopyOp>(command.operation) ||
+      std::holds_alternative<PromoteOp>(command.operation)) {
+    return true;
+  }
+  if (auth_enabled && ReadsAttachedKeys(command)) return true;
+  const auto* txn = std::get_if<TxnOp>(&command.operation);
+  return txn != nullptr && ReadsOldRevision(*txn);
+}
+
+bool IsOfLeases(const Operation& operation) {
+  return std::holds_alternative<LeaseGrantOp>(operation) ||
+         std::holds_alternative<LeaseRevokeOp>(operation) ||
+         std::holds_alternative<LeaseCheckpointOp>(operation);
+}
+
+}  // namespace
+
+Status UnknownCommand(const LogEntry& entry) {
+  return FailedPrecondition("entry " + std::to_string(entry.index.value()) + " of term " +
+                            std::to_string(entry.term.value()) +
+                            " has a command of cluster version " +
+                            std::to_string(VersionOf(entry.payload)) +
+                            " that this release does not understand: install the newest release "
+                            "that another member runs; no data is lost");
+}
+
+Store::Store(StoreOptions options, const StoreState& state)
+    : options_(std::move(options)),
+      state_(state),
+      key_cache_(
+          std::make_shared<KeyCache>(options_.key_cache_bytes_max, options_.key_cache_secret)),
+      value_cache_(std::make_shared<ValueCache>(options_.key_cache_bytes_max / 4)),
+      blocks_(std::make_shared<KeyBlocks>(state, options_.block_keys_min)),
+      sessions_(options_.sessions),
+      pending_({.engine = options_.engine,
+                .key_cache = key_cache_.get(),
+                .blocks = blocks_.get(),
+                .state = &state_}),
+      standby_({.engine = options_.engine,
+                .pending = &pending_,
+                .store = &state_,
+                .leases = &leases_,
+                .auth = &auth_}) {}
+
+Result<std::unique_ptr<Store>> Store::Open(StoreOptions options) {
+  const std::string key = layout::NameKey(Family::kState, kStateName);
+  std::string bytes;
+  StoreState state;
+  KEEL_ASSIGN_OR_RETURN(const bool found, options.engine->Get(key, &bytes));
+  if (found && !DecodeState(bytes, &state)) return UndecodableRecord(key);
+  std::unique_ptr<Store> store(new Store(std::move(options), state));
+  KEEL_RETURN_IF_ERROR(store->Load());
+  return store;
+}
+
+Status Store::Load() {
+  if (KEEL_MUTANT(kCompactionLowersRevision41)) {
+    const auto iterator = options_.engine->Iterate({});
+    const std::string family = layout::Prefix(Family::kRevisions);
+    state_.revision = Revision(1);
+    for (iterator->Seek(family); iterator->Valid() && iterator->key().starts_with(family);
+         iterator->Next()) {
+      uint32_t sub = 0;
+      (void)ParseRevisionKey(iterator->key(), &state_.revision, &sub);
+    }
+  }
+  KEEL_RETURN_IF_ERROR(leases_.Load(options_.engine->Iterate({}).get()));
+  // A new store, or one from a snapshot, lacks records at which searches end.
+  for (const Family family : {Family::kDataEnd, Family::kFence}) {
+    std::string unused;
+    KEEL_ASSIGN_OR_RETURN(const bool exists, options_.engine->Get(layout::Prefix(family), &unused));
+    if (exists) continue;
+    pending_.batch().Put(layout::Prefix(family), {});
+    for (const auto& [id, lease] : leases_.leases())
+      pending_.batch().Put(layout::AttachedEnd(id), {});
+  }
+  KEEL_RETURN_IF_ERROR(sessions_.Load(options_.engine));
+  auto auth = std::make_shared<AuthState>();
+  KEEL_RETURN_IF_ERROR(auth->Load(options_.engine, state_));
+  auth_ = std::move(auth);
+  KEEL_RETURN_IF_ERROR(alarms_.Load(options_.engine));
+  KEEL_RETURN_IF_ERROR(standby_.Load());
+  KEEL_RETURN_IF_ERROR(switchover_.Load(options_.engine));
+  const std::string membership = layout::NameKey(Family::kState, kMembershipName);
+  KEEL_RETURN_IF_ERROR(options_.engine->Get(membership, &membership_).status());
+  std::string archived;
+  const std::string archived_key = layout::NameKey(Family::kState, kArchivedName);
+  KEEL_ASSIGN_OR_RETURN(const bool has_mark, options_.engine->Get(archived_key, &archived));
+  if (has_mark && archived.size() != 8) return UndecodableRecord(archived_key);
+  if (has_mark) archived_ = Index(DecodeFixed64(archived.data()));
+  Publish();
+  return Status::Ok();
+}
+
+ReadView Store::MakeView() const {
+  return ReadView({.engine = options_.engine,
+                   .snapshot = options_.engine->Snapshot(),
+                   .applied = state_.applied,
+                   .applied_term = state_.applied_term,
+                   .log_time_ms = state_.log_time_ms,
+                   .revision = state_.revision,
+                   .compacted = state_.compacted,
+                   .schemas_changed = schemas_changed_,
+                   .is_loading = standby().has_value() && standby()->is_loading,
+                   .fence = switchover_.fence(),
+                   .auth = auth_,
+                   .blocks = blocks_,
+                   .key_cache = key_cache_,
+                   .value_cache = value_cache_});
+}
+
+void Store::Publish() {
+  key_cache_->SetKeysInStore(state_.live_keys);
+  value_cache_->SetStoreBytes(state_.live_bytes);
+  auto view = std::make_shared<const ReadView>(MakeView());
+  const std::lock_guard lock(view_mutex_);
+  view_.swap(view);
+}
+
+std::shared_ptr<const ReadView> Store::view() const {
+  const std::lock_guard lock(view_mutex_);
+  return view_;
+}
+
+void Store::EnlargeKeyCache() { key_cache_->Enlarge(); }
+
+Result<std::optional<std::string>> Store::FillKeyCache(const std::string& from,
+                                                       size_t keys_max) const {
+  // Unused keys would push the used ones out.
+  if (!key_cache_->fits_most_keys()) return std::optional<std::string>();
+  const std::shared_ptr<const ReadView> seen = view();
+  const KeyRange rest{.begin = from, .end = std::string(1, '\0')};
+  VersionIterator keys(*seen, rest, seen->revision(), /*fill_cache=*/false);
+  std::vector<std::pair<Bits128, KeyMetadata>> found;
+  found.reserve(keys_max);
+  bool has_more = keys.Next();
+  for (; has_more && found.size() < keys_max; has_more = keys.Next()) {
+    found.emplace_back(key_cache_->HashOf(keys.key()), keys.record().MetadataAt(keys.mod()));
+  }
+  KEEL_RETURN_IF_ERROR(keys.status());
+  key_cache_->OfferAll(found, seen->revision());
+  return has_more ? std::optional<std::string>(keys.key()) : std::nullopt;
+}
+
+SessionTable::Scope Store::SessionScope() {
+  return {.batch = &pending_.batch(), .log_time_ms = state_.log_time_ms};
+}
+
+Status Store::Apply(std::span<const LogEntry> entries, std::vector<Outcome>* outcomes) {
+  KEEL_CHECK(thread_.IsCurrent()) << "Store belongs to the apply role";
+  if (entries.empty()) return Status::Ok();
+  awaited_bytes_ = 0;
+  for (const LogEntry& entry : entries) KEEL_RETURN_IF_ERROR(ApplyOne(entry, outcomes));
+  return Flush();
+}
+
+Status Store::Flush() {
+  KEEL_RETURN_IF_ERROR(pending_.Write());
+  const std::span<const EventView> events = pending_.events();
+  blocks_->Update(events, state_);
+  for (const EventView& event : events) {
+    if (event.kv.key.starts_with(kSchemaPrefix)) schemas_changed_ = event.kv.mod;
+  }
+  Publish();
+  if (options_.on_events && !events.empty()) options_.on_events(events);
+  pending_.Clear();
+  return Status::Ok();
+}
+
+Status Store::ApplyOne(const LogEntry& entry, std::vector<Outcome>* outcomes) {
+  KEEL_CHECK(entry.index == state_.applied.Next())
+      << "entry " << entry.index.value() << " after " << state_.applied.value();
+  const bool is_command = entry.kind == LogEntry::Kind::kCommand;
+  const std::optional<Command> command = is_command ? DecodeCommand(entry.payload) : std::nullopt;
+  // Members that understand the command execute it, so skipping it would make the data differ.
+  if (is_command && !command.has_value()) return UnknownCommand(entry);
+  // The earlier entries are complete, so the engine may get them before this one.
+  const bool needs_engine = is_command && NeedsEngine(*command, state_.auth_enabled);
+  if ((needs_engine && !pending_.empty()) || pending_.is_full()) {
+    KEEL_RETURN_IF_ERROR(Flush());
+  }
+  state_.log_time_ms = std::max(state_.log_time_ms, entry.stamped_ms);
+  pending_.effects().clear();
+  Outcome outcome;
+  if (is_command) {
+    KEEL_ASSIGN_OR_RETURN(outcome, ApplyCommand(entry, *command));
+  } else if (entry.kind == LogEntry::Kind::kMembership) {
+    membership_ = entry.payload;
+    pending_.batch().Put(layout::NameKey(Family::kState, kMembershipName), membership_);
+  }
+  state_.applied = entry.index;
+  state_.applied_term = entry.term;
+  outcome.revision = outcome.revision.IsNone() ? state_.revision : outcome.revision;
+  UpdateChainHash(entry, outcome);
+  outcomes->push_back(std::move(outcome));
+  return Status::Ok();
+}
+
+Result<Outcome> Store::ApplyCommand(const LogEntry& entry, const Command& command) {
+  // This comes first, because any later step may be the one that has stopped the members.
+  if (std::holds_alternative<VoidOp>(command.operation)) {
+    const Outcome voided{.error = KvError::kVoided, .revision = state_.revision};
+    if (sessions_.AwaitsOutcome(command.origin)) {
+      sessions_.SaveOutcome(command.origin, voided, SessionScope());
+    }
+    return voided;
+  }
+  sessions_.Expire(SessionScope());
+  if (command.origin.session.IsNone()) return CheckAndApply(entry, command);
+  SessionTable::DuplicateCheck admission = sessions_.CheckDuplicate(command.origin, SessionScope());
+  if (admission.answer.has_value()) return std::move(*admission.answer);
+  if (admission.refused != KvError::kNone) return Outcome{.error = admission.refused};
+  KEEL_ASSIGN_OR_RETURN(Outcome outcome, CheckAndApply(entry, command));
+  if (command.is_trial && outcome.error == KvError::kOverBudget) return outcome;
+  outcome.revision = state_.revision;
+  sessions_.SaveOutcome(command.origin, outcome, SessionScope());
+  return outcome;
+}
+
+Result<Outcome> Store::CheckAndApply(const LogEntry& entry, const Command& command) {
+  if (const KvError bad = ValidateCommand(command, {}); bad != KvError::kNone) {
+    return Outcome{.error = bad};
+  }
+  KEEL_ASSIGN_OR_RETURN(
+      const KvError refused,
+      AuthoriseCommand(command, {.auth = auth_.get(), .engine = options_.engine}));
+  if (refused != KvError::kNone) return Outcome{.error = refused};
+  if (switchover_.fence() != Fence::kNone && !IsAllowedWhileFenced(command)) {
+    return Outcome{.error = KvError::kFenced};
+  }
+  const bool lowers_alarm = std::holds_alternative<AlarmOp>(command.operation);
+  if (alarms_.IsRaised(AlarmKind::kCorrupt) && !lowers_alarm) {
+    return Outcome{.error = KvError::kCorrupt};
+  }
+  if (standby().has_value() && !IsAllowedInStandby(command)) {
+    return Outcome{.error = KvError::kStandby};
+  }
+  const Origin& origin = command.origin;
+  pending_.BeginCommand({.command = entry.payload,
+                         .place = entry.place,
+                         .user = origin.IsCluster() ? std::string_view() : origin.user});
+  Result<Outcome> outcome = ApplyOperation(entry, command);
+  if (outcome.ok()) pending_.EndCommand();
+  return outcome;
+}
+
+Result<Outcome> Store::ApplyOperation(const LogEntry& entry, const Command& command) {
+  const Operation& operation = command.operation;
+  if (const auto* op = std::get_if<CompactOp>(&operation)) return Outcome{.error = Compact(*op)};
+  if (IsOfLeases(operation)) return ApplyLeaseOperation(entry, command);
+  if (const auto* op = std::get_if<SessionOpenOp>(&operation)) {
+    return Outcome{.error = sessions_.Open(op->id, command.origin.user, SessionScope())};
+  }
+  if (const auto* op = std::get_if<SessionCloseOp>(&operation)) {
+    return Outcome{.error = sessions_.Close(op->id, command.origin.user, SessionScope())};
+  }
+  if (const auto* op = std::get_if<AlarmOp>(&operation)) {
+    alarms_.Apply(*op, &pending_.batch());
+    return Outcome();
+  }
+  if (const auto* op = std::get_if<ArchiveMarkOp>(&operation)) {
+    MarkArchived(*op);
+    return Outcome();
+  }
+  if (const auto* op = std::get_if<AuthOp>(&operation)) {
+    return Outcome{.error = ChangeAuth(*op)};
+  }
+  if (const auto* op = std::get_if<CopyOp>(&operation)) {
+    pending_.BeginCommand({});  // the sender is not the author of these changes
+    KEEL_ASSIGN_OR_RETURN(const KvError refused, standby_.Copy(*op, MakeLeaseApplier(), IsFull()));
+    return Outcome{.error = refused};
+  }
+  if (const auto* op = std::get_if<PromoteOp>(&operation)) return Promote(*op);
+  if (const auto* op = std::get_if<FenceOp>(&operation)) {
+    return Outcome{.error = switchover_.SetFence(*op, &pending_.batch())};
+  }
+  if (std::holds_alternative<ReleaseLeasesOp>(operation)) {
+    switchover_.HoldLeases(false, &pending_.batch());
+    return Outcome();
+  }
+  return ApplyKeyOperation(entry, command);
+}
+
+Result<Outcome> Store::Promote(const PromoteOp& op) {
+  KEEL_ASSIGN_OR_RETURN(const KvError refused, standby_.Promote(op));
+  if (refused != KvError::kNone || !op.holds_leases) return Outcome{.error = refused};
+  switchover_.HoldLeases(true, &pending_.batch());
+  // Held leases are renewed without a clock, so no checkpoint may shorten them afterwards.
+  LeaseCheckpointOp clearing;
+  for (const auto& [id, lease] : leases_.leases()) {
+    if (lease.remaining_s != 0) clearing.remainders.push_back({.id = id});
+  }
+  MakeLeaseApplier().Checkpoint(clearing);
+  return Outcome();
+}
+
+LeaseApplier Store::MakeLeaseApplier() {
+  return LeaseApplier({.pending = &pending_,
+                       .leases = &leases_,
+                       .engine = options_.engine,
+                       .is_full = IsFull(),
+                       .counts = options_.counts,
+                       .on_lease = &options_.on_lease});
+}
+
+Result<Outcome> Store::ApplyLeaseOperation(const LogEntry& entry, const Command& command) {
+  const Operation& operation = command.operation;
+  LeaseApplier executor = MakeLeaseApplier();
+  if (const auto* op = std::get_if<LeaseGrantOp>(&operation)) {
+    const bool is_limited = auth_->CheckRoot(command.origin) != KvError::kNone;
+    const uint64_t owner = is_limited ? Checksum(command.origin.user) | 1 : 0;
+    if (leases_.CountOf(owner) >= options_.user_leases_max) {
+      return Outcome{.error = KvError::kTooManyLeases};
+    }
+    return executor.Grant(*op, owner);
+  }
+  if (const auto* op = std::get_if<LeaseRevokeOp>(&operation)) {
+    KEEL_ASSIGN_OR_RETURN(const KvError refused, executor.Revoke(*op, entry.term));
+    return Outcome{.error = refused};
+  }
+  executor.Checkpoint(std::get<LeaseCheckpointOp>(operation));
+  return Outcome();
+}
+
+Result<Outcome> Store::ApplyKeyOperation(const LogEntry& entry, const Command& command) {
+  // Small replies are kept for clients even when there is no room for large ones.
+  uint64_t kept_bytes_max = options_.sessions.answer_bytes_max;
+  if (!entry.is_awaited && command.origin.session.IsNone()) kept_bytes_max = 0;
+  if (entry.is_awaited && awaited_bytes_ < kAwaitedBytesMax) kept_bytes_max = UINT64_MAX;
+  OperationApplier applier({.pending = &pending_,
+                            .leases = &leases_,
+                            .state = &state_,
+                            .no_space = IsFull(),
+                            .counts = options_.counts,
+                            .budget_bytes = command.budget_bytes,
+                            .is_trial = command.is_trial,
+                            .kept_bytes_max = kept_bytes_max});
+  const auto* const put = std::get_if<PutOp>(&command.operation);
+  const auto* const remove = std::get_if<DeleteRangeOp>(&command.operation);
+  Result<Outcome> outcome = put != nullptr      ? applier.Put(*put)
+                            : remove != nullptr ? applier.DeleteRange(*remove)
+                                                : applier.Txn(std::get<TxnOp>(command.operation));
+  if (entry.is_awaited && outcome.ok() && outcome->error == KvError::kNone) {
+    awaited_bytes_ += applier.reply_bytes();
+  }
+  return outcome;
+}
+
+KvError Store::Compact(const CompactOp& op) {
+  if (state_.has_compacted && op.revision <= state_.compacted) return KvError::kCompacted;
+  if (op.revision > state_.revision) return KvError::kFutureRevision;
+  state_.compacted = op.revision;
+  state_.has_compacted = true;
+  return KvError::kNone;
+}
+
+// Marks of two leaders may arrive in any order, but the archived index never goes back.
+void Store::MarkArchived(const ArchiveMarkOp& op) {
+  if (op.through <= archived_) return;
+  archived_ = op.through;
+  std::string value;
+  AppendFixed64(&value, archived_.value());
+  pending_.batch().Put(layout::NameKey(Family::kState, kArchivedName), value);
+}
+
+KvError Store::ChangeAuth(const AuthOp& op) {
+  auto changed = std::make_shared<AuthState>(*auth_);
+  const KvError refused = changed->Apply(op, &state_, &pending_.batch());
+  if (refused != KvError::kNone) return refused;
+  auth_ = std::move(changed);
+  if (op.action == AuthAction::kUserDelete) sessions_.DropAllOf(op.user, SessionScope());
+  return KvError::kNone;
+}
+
+void Store::UpdateChainHash(const LogEntry& entry, const Outcome& outcome) {
+  std::string& effects = pending_.effects();
+  char end[3 * sizeof(uint64_t) + 1];
+  EncodeFixed64(end, entry.index.value());
+  EncodeFixed64(end + sizeof(uint64_t), entry.term.value());
+  EncodeFixed64(end + 2 * sizeof(uint64_t), outcome.revision.value());
+  end[3 * sizeof(uint64_t)] = static_cast<char>(outcome.error);
+  effects.append(end, sizeof(end));
+  state_.chain_hash = Checksum(effects, Checksum(entry.payload, state_.chain_hash));
+  const uint64_t index = entry.index.value();
+  if (index % kChainEvery != 0) return;
+  std::string value;
+  AppendFixed64(&value, state_.chain_hash);
+  pending_.batch().Put(layout::NumberKey(Family::kChain, index), value);
+  if (index > kChainEvery * kChainKept) {
+    pending_.batch().Delete(layout::NumberKey(Family::kChain, index - kChainEvery * kChainKept));
+  }
+}
+
+Result<uint64_t> Store::ChainHashAt(Index index) const {
+  std::string value;
+  KEEL_ASSIGN_OR_RETURN(
+      const bool found,
+      options_.engine->Get(layout::NumberKey(Family::kChain, index.value()), &value));
+  if (!found || value.size() != 8) {
+    return NotFound("no chain hash is kept at index " + std::to_string(index.value()));
+  }
+  return DecodeFixed64(value.data());
+}
+
+}  // namespace keel::kv

@@ -1,0 +1,176 @@
+// The replicated state: the result of applying the log's commands, stored in an engine.
+//
+// The state changes only through Apply. Each call applies a run of entries and writes one batch to
+// the engine (rarely more, but always whole entries). The batch also contains the applied index and
+// term, so the data on disk always corresponds to exactly one log position. Apply reads no clock
+// and no random numbers, and it refuses commands based only on the log and the state. So members
+// that have applied the same entries have equal states; the chain hash checks this.
+//
+// Threads: Apply and all functions without another note belong to the apply role. Any thread may
+// call view(), and all reads use the returned view. Failures: a Status from Apply is final; the
+// store must then be opened again.
+#pragma once
+
+#include <array>
+#include <functional>
+#include <memory>
+#include <mutex>
+#include <optional>
+#include <span>
+#include <string>
+#include <vector>
+
+#include "base/ids.h"
+#include "base/result.h"
+#include "base/thread_checker.h"
+#include "kv/auth/auth_state.h"
+#include "kv/command/command.h"
+#include "kv/command/outcome.h"
+#include "kv/engine/engine.h"
+#include "kv/index/key_cache.h"
+#include "kv/index/state.h"
+#include "kv/index/value_cache.h"
+#include "kv/lease/lease_table.h"
+#include "kv/read/key_blocks.h"
+#include "kv/read/read_view.h"
+#include "kv/session/session_table.h"
+#include "kv/store/alarms.h"
+#include "kv/store/operation_counts.h"
+#include "kv/store/pending_writes.h"
+#include "kv/store/standby.h"
+#include "kv/store/switchover.h"
+#include "kv/store/value_collector.h"
+
+namespace keel::kv {
+
+// A committed entry. An entry that is no command has an empty payload or a membership.
+struct LogEntry {
+  enum class Kind : uint8_t { kCommand, kNothing, kMembership };
+  Kind kind = Kind::kCommand;
+  Index index;
+  Term term;
+  uint64_t stamped_ms =
+      0;  // the cluster's time, from the leader; log time is the greatest one so far
+  std::string_view payload;
+  LogPlace place;  // of the payload; without one, large values are copied
+  // If no client waits for the outcome on this member, it is complete only if a session stores it.
+  bool is_awaited = true;
+};
+
+// Returns the error with which a member stops at a command that it does not understand.
+[[nodiscard]] Status UnknownCommand(const LogEntry& entry);
+
+struct StoreOptions {
+  Engine* engine = nullptr;  // outlives the store
+  // See key_cache.h. The ValueCache gets a quarter of this size in addition.
+  size_t key_cache_bytes_max = size_t{128} << 20;
+  std::array<uint64_t, 2> key_cache_secret = {};
+  size_t block_keys_min = 256;  // see key_blocks.h
+  SessionLimits sessions;
+  // The most leases of a user who is not root. They take memory on every member, and need no
+  // permission. It must be the same on all members.
+  size_t user_leases_max = 500'000;
+  OperationCounts* counts = nullptr;  // may be null
+  // Apply calls this with the events of new revisions, once they are in the engine and visible to
+  // readers. The views are valid only during the call.
+  std::function<void(std::span<const EventView>)> on_events;
+  // Apply calls this for each change of a lease; a leader's LeaseClock needs it.
+  std::function<void(LeaseId, const Lease*)> on_lease;
+};
+
+class Store {
+ public:
+  [[nodiscard]] static Result<std::unique_ptr<Store>> Open(StoreOptions options);
+
+  // Applies entries, which must directly follow the last applied one, and appends one outcome for
+  // each entry to *outcomes.
+  Status Apply(std::span<const LogEntry> entries, std::vector<Outcome>* outcomes);
+
+  // Replaces view(). The old view's snapshot would keep the engine from freeing data that a
+  // Compactor has deleted.
+  void RenewView() { Publish(); }
+  // Lets the garbage collector have the value files to which Apply adds.
+  void CloseValueFiles() { pending_.CloseValueFiles(); }
+  // Gives the key cache room for all keys.
+  void EnlargeKeyCache();
+  [[nodiscard]] const KeyCache& key_cache() const { return *key_cache_; }
+  // Reads up to `keys_max` keys from `from` on into that cache, which is much faster than a search
+  // for each. Returns the key at which to continue, if any. Any thread may call it.
+  [[nodiscard]] Result<std::optional<std::string>> FillKeyCache(const std::string& from,
+                                                                size_t keys_max) const;
+  // These two are for background work; their headers name their threads.
+  [[nodiscard]] ValueCollector& collector() { return collector_; }
+  [[nodiscard]] KeyBlocks& blocks() const { return *blocks_; }
+
+  // Returns a view of the state after the last Apply. Any thread may call it.
+  [[nodiscard]] std::shared_ptr<const ReadView> view() const;
+
+  [[nodiscard]] const StoreState& state() const { return state_; }
+  [[nodiscard]] const LeaseTable& leases() const { return leases_; }
+  [[nodiscard]] const SessionTable& sessions() const { return sessions_; }
+  [[nodiscard]] const AuthState& auth() const { return *auth_; }
+  [[nodiscard]] const Alarms& alarms() const { return alarms_; }
+  [[nodiscard]] const std::optional<StandbyState>& standby() const { return standby_.state(); }
+  [[nodiscard]] const Switchover& switchover() const { return switchover_; }
+  [[nodiscard]] bool IsNew() const { return standby_.IsStoreNew(); }
+  // Returns whether an alarm stops growth.
+  [[nodiscard]] bool IsFull() const { return alarms_.IsRaised(AlarmKind::kNoSpace); }
+  [[nodiscard]] Engine& engine() const { return *options_.engine; }
+
+  // Returns the payload of the last membership entry in the server's format; it is empty if there
+  // was none.
+  [[nodiscard]] const std::string& membership() const { return membership_; }
+  // Returns the index up to which the archive has the log; none if there is no archive or it is
+  // empty.
+  [[nodiscard]] Index archived() const { return archived_; }
+  // Returns the chain hash after the entry at `index`. Only the last kChainKept multiples of
+  // kChainEvery are available; others are NOT_FOUND. Any thread may call it.
+  [[nodiscard]] Result<uint64_t> ChainHashAt(Index index) const;
+
+ private:
+  Store(StoreOptions options, const StoreState& state);
+  [[nodiscard]] Status Load();
+
+  Status ApplyOne(const LogEntry& entry, std::vector<Outcome>* outcomes);
+  [[nodiscard]] Result<Outcome> ApplyCommand(const LogEntry& entry, const Command& command);
+  [[nodiscard]] Result<Outcome> CheckAndApply(const LogEntry& entry, const Command& command);
+  [[nodiscard]] KvError ChangeAuth(const AuthOp& op);
+  [[nodiscard]] Result<Outcome> ApplyOperation(const LogEntry& entry, const Command& command);
+  [[nodiscard]] Result<Outcome> ApplyLeaseOperation(const LogEntry& entry, const Command& command);
+  [[nodiscard]] Result<Outcome> ApplyKeyOperation(const LogEntry& entry, const Command& command);
+  [[nodiscard]] Result<Outcome> Promote(const PromoteOp& op);
+  [[nodiscard]] KvError Compact(const CompactOp& op);
+  void MarkArchived(const ArchiveMarkOp& op);
+  void UpdateChainHash(const LogEntry& entry, const Outcome& outcome);
+  Status Flush();
+  void Publish();
+
+  [[nodiscard]] SessionTable::Scope SessionScope();
+  [[nodiscard]] LeaseApplier MakeLeaseApplier();
+  [[nodiscard]] ReadView MakeView() const;
+
+  const StoreOptions options_;
+  ThreadChecker thread_;
+  StoreState state_;
+  // Views share these three.
+  const std::shared_ptr<KeyCache> key_cache_;
+  const std::shared_ptr<ValueCache> value_cache_;
+  const std::shared_ptr<KeyBlocks> blocks_;
+  LeaseTable leases_;
+  SessionTable sessions_;
+  std::shared_ptr<const AuthState> auth_;  // replaced by each change; views keep theirs
+  Alarms alarms_;
+  std::string membership_;
+  Index archived_;
+  uint64_t awaited_bytes_ = 0;  // the replies of the running Apply for which clients wait
+  Revision schemas_changed_ = state_.revision;  // see ReadView
+  PendingWrites pending_;
+  Standby standby_;
+  Switchover switchover_;
+  ValueCollector collector_{options_.engine};
+
+  mutable std::mutex view_mutex_;
+  std::shared_ptr<const ReadView> view_;  // guarded by view_mutex_
+};
+
+}  // namespace keel::kv

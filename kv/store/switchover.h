@@ -1,0 +1,39 @@
+// The state that keeps a lock from having two holders when clients move to another cluster.
+//
+// The source is *fenced* in two steps. First it refuses writes and renewals, so that its last
+// changes can be copied. Then it also refuses linearizable reads and ends its streams. Only then is
+// the target promoted, where all leases start again. A source that cannot be fenced, such as etcd,
+// goes on renewing leases. So its target *holds* its leases: none expires until an operator
+// confirms that the source is stopped. The class belongs to the apply role.
+#pragma once
+
+#include <cstdint>
+
+#include "kv/command/command.h"
+#include "kv/command/error.h"
+#include "kv/engine/engine.h"
+#include "kv/index/layout.h"
+
+namespace keel::kv {
+
+// Returns whether a fenced cluster applies the command.
+[[nodiscard]] bool IsAllowedWhileFenced(const Command& command);
+
+class Switchover {
+ public:
+  Status Load(Engine* engine);
+
+  [[nodiscard]] Fence fence() const { return fence_.fence; }
+  [[nodiscard]] uint64_t target_id() const { return fence_.target_id; }
+  [[nodiscard]] bool holds_leases() const { return holds_leases_; }
+
+  // A fence is for one target, and advances step by step. Repeating a step changes nothing.
+  [[nodiscard]] KvError SetFence(const FenceOp& op, WriteBatch* batch);
+  void HoldLeases(bool holds, WriteBatch* batch);
+
+ private:
+  FenceOp fence_;
+  bool holds_leases_ = false;
+};
+
+}  // namespace keel::kv

@@ -1,0 +1,140 @@
+#include "kv/store/txn_keys.h"
+
+#include <utility>
+
+#include "kv/read/version_iterator.h"
+
+namespace keel::kv {
+
+// Merges the keys of the engine with the newer versions in memory.
+class TxnKeys::Cursor final : public KeyCursor {
+ public:
+  Cursor(const TxnKeys* source, const KeyRange& keys, Revision at)
+      : source_(source),
+        is_newest_(at == source->next_),
+        stored_(source->pending_->WalkStored(keys, at)) {
+    if (is_newest_) CollectNewer(keys);
+    next_newer_ = newer_.begin();
+  }
+
+  [[nodiscard]] bool Next() override {
+    while (Advance()) {
+      if (!record_.deleted && !(is_newest_ && source_->IsDeleted(key_))) return true;
+      // Each member removes compacted deletions in its own time, so they must not cost anything.
+      const bool is_free = record_.deleted && mod_ <= source_->compacted_;
+      if (!is_free) source_->skipped_bytes_ += PassCostBytes(key_);
+      if (source_->budget_bytes_ != 0 && source_->skipped_bytes_ > source_->budget_bytes_) break;
+    }
+    return false;
+  }
+  [[nodiscard]] Status status() const override { return failure_; }
+  [[nodiscard]] Result<std::string_view> value() override {
+    if (is_stored_) return stored_->value();
+    return record_.value;
+  }
+
+ private:
+  void CollectNewer(const KeyRange& keys) {
+    for (const EventView& event : source_->pending_->earlier_events()) {
+      if (keys.Contains(event.kv.key)) newer_[event.kv.key] = event.kv;
+    }
+    for (auto put = source_->puts_.lower_bound(keys.begin);
+         failure_.ok() && put != source_->puts_.end() && keys.Contains(put->first); ++put) {
+      const Result<KeyValueView> version = source_->VersionOf(*put->second);
+      failure_ = version.status();
+      if (version.ok()) newer_[put->first] = *version;
+    }
+  }
+
+  // Moves to the next key that has a version, even if that is a deletion.
+  [[nodiscard]] bool Advance() {
+    if (failure_.ok() && std::exchange(is_stored_used_, false)) {
+      has_stored_ = stored_->Next();
+      if (!has_stored_) failure_ = stored_->status();
+    }
+    const bool has_newer = next_newer_ != newer_.end();
+    if (!failure_.ok() || (!has_stored_ && !has_newer)) return false;
+    is_stored_used_ = has_stored_ && (!has_newer || stored_->key() <= next_newer_->first);
+    is_stored_ = is_stored_used_ && (!has_newer || stored_->key() != next_newer_->first);
+    if (is_stored_) {
+      key_ = stored_->key();
+      mod_ = stored_->mod();
+      record_ = stored_->record();
+      return true;
+    }
+    const KeyValueView& kv = next_newer_++->second;
+    key_ = kv.key;
+    mod_ = kv.mod;
+    record_ = {.deleted = kv.version == 0,
+               .create = kv.create,
+               .version = kv.version,
+               .lease = kv.lease,
+               .value = kv.value};
+    return true;
+  }
+
+  const TxnKeys* const source_;
+  const bool is_newest_;
+  const std::unique_ptr<KeyCursor> stored_;
+  std::map<std::string_view, KeyValueView> newer_;
+  std::map<std::string_view, KeyValueView>::const_iterator next_newer_;
+  bool has_stored_ = false;
+  bool is_stored_used_ = true;  // `stored_` must move before it is read again
+  bool is_stored_ = false;      // the current key comes from `stored_`
+  Status failure_;
+};
+
+bool TxnKeys::MayRead(uint64_t value_bytes) const {
+  if (budget_bytes_ == 0 || value_bytes <= budget_bytes_) return true;
+  skipped_bytes_ += value_bytes;
+  return false;
+}
+
+Result<KeyValueView> TxnKeys::VersionOf(const PutOp& op) const {
+  KEEL_ASSIGN_OR_RETURN(const std::optional<KeyMetadata> old, pending_->FindHead(op.key));
+  return KeyValueView{.key = op.key,
+                      .value = op.value,
+                      .create = old.has_value() ? old->create : next_,
+                      .mod = next_,
+                      .version = old.has_value() ? old->version + 1 : 1,
+                      .lease = op.lease};
+}
+
+Result<std::optional<KeyValue>> TxnKeys::Get(std::string_view key, Revision at, bool with_value,
+                                             ReadEffort /*effort*/) const {
+  std::optional<KeyValue> kv;
+  if (at != next_) {
+    const std::unique_ptr<KeyCursor> cursor = Walk({.begin = std::string(key)}, at, true);
+    if (cursor->Next()) {
+      with_value = with_value && MayRead(cursor->record().MetadataAt(cursor->mod()).value_bytes);
+      KEEL_ASSIGN_OR_RETURN(kv, cursor->ToKeyValue(with_value));
+    }
+    KEEL_RETURN_IF_ERROR(cursor->status());
+    return kv;
+  }
+  if (const auto put = puts_.find(key); put != puts_.end()) {
+    KEEL_ASSIGN_OR_RETURN(KeyValueView version, VersionOf(*put->second));
+    if (!with_value) version.value = {};
+    return std::optional(CopyOf(version));
+  }
+  if (IsDeleted(key)) return kv;
+  KEEL_ASSIGN_OR_RETURN(const std::optional<KeyMetadata> head, pending_->FindHead(key));
+  if (head.has_value()) kv = MetadataOf(key, *head);
+  if (head.has_value() && with_value && MayRead(head->value_bytes)) {
+    KEEL_ASSIGN_OR_RETURN(kv->value, pending_->ValueAt(key, head->mod));
+  }
+  return kv;
+}
+
+std::unique_ptr<KeyCursor> TxnKeys::Walk(const KeyRange& keys, Revision at,
+                                         bool /*fill_cache*/) const {
+  ++cursors_;
+  return std::make_unique<Cursor>(this, keys, at);
+}
+
+Result<std::string> TxnKeys::ValueAt(std::string_view key, Revision mod) const {
+  if (mod == next_) return puts_.at(key)->value;
+  return pending_->ValueAt(key, mod);
+}
+
+}  // namespace keel::kv

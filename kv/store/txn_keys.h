@@ -1,0 +1,78 @@
+// The keys as an operation of a command sees them: those of the engine, the earlier commands of the
+// batch, and the puts and deletes that the command has planned so far.
+//
+// A command plans all its changes before it makes the first one, so that it can still be refused
+// when it has read too much. Reads of the newest state use revision(), at which the planned changes
+// would happen. Reads of other revisions require an empty batch. The object belongs to the apply
+// role and lives for one command.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "kv/auth/key_set.h"
+#include "kv/command/command.h"
+#include "kv/index/key_source.h"
+#include "kv/store/pending_writes.h"
+
+namespace keel::kv {
+
+class TxnKeys final : public KeySource {
+ public:
+  // Cursors end early once skipped_bytes() exceeds `budget_bytes`, unless that is 0.
+  TxnKeys(PendingWrites* pending, const StoreState& state, uint64_t budget_bytes = 0)
+      : pending_(pending),
+        next_(state.revision.Next()),
+        compacted_(state.compacted),
+        budget_bytes_(budget_bytes) {}
+
+  // `op` must outlive this object, and must have its final value and lease. A command never puts a
+  // key twice, and never puts a key that it deletes.
+  void PlanPut(const PutOp* op) { puts_.emplace(op->key, op); }
+  void PlanDelete(const KeyRange& keys) { deleted_.Add(keys); }
+  // Returns the cost of the keys that cursors have skipped: deleted ones, and those that are
+  // newer than the revision that was read.
+  [[nodiscard]] uint64_t skipped_bytes() const { return skipped_bytes_; }
+  // Returns the number of cursors so far.
+  [[nodiscard]] uint64_t cursors() const { return cursors_; }
+
+  [[nodiscard]] Revision revision() const override { return next_; }
+  // The caller checks the revisions of a command before it reads.
+  [[nodiscard]] KvError CheckRevision(Revision /*at*/) const override { return KvError::kNone; }
+  [[nodiscard]] Result<std::optional<KeyValue>> Get(
+      std::string_view key, Revision at, bool with_value = true,
+      ReadEffort effort = ReadEffort::kWait) const override;
+  [[nodiscard]] std::unique_ptr<KeyCursor> Walk(const KeyRange& keys, Revision at,
+                                                bool fill_cache) const override;
+  [[nodiscard]] Result<std::string> ValueAt(std::string_view key, Revision mod) const override;
+  // The members' KeyBlocks differ, but a command must cost the same on all of them.
+  [[nodiscard]] CountedKeys Count(const KeyRange& keys, Revision /*at*/) const override {
+    return {.rest = {keys}};
+  }
+
+ private:
+  class Cursor;
+
+  [[nodiscard]] bool IsDeleted(std::string_view key) const {
+    return !deleted_.empty() && deleted_.Covers({.begin = std::string(key)});
+  }
+  // A value that alone exceeds the budget is charged, but not read.
+  [[nodiscard]] bool MayRead(uint64_t value_bytes) const;
+  // Returns the version that a planned put will write.
+  [[nodiscard]] Result<KeyValueView> VersionOf(const PutOp& op) const;
+
+  PendingWrites* const pending_;
+  const Revision next_;
+  const Revision compacted_;
+  const uint64_t budget_bytes_;
+  std::map<std::string_view, const PutOp*> puts_;
+  KeySet deleted_;
+  mutable uint64_t skipped_bytes_ = 0;
+  mutable uint64_t cursors_ = 0;
+};
+
+}  // namespace keel::kv

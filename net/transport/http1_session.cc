@@ -1,0 +1,288 @@
+#include "net/transport/http1_session.h"
+
+#include <algorithm>
+#include <boost/beast/core/string.hpp>
+#include <boost/beast/http/error.hpp>
+#include <boost/beast/http/parser.hpp>
+#include <boost/beast/http/string_body.hpp>
+#include <optional>
+#include <utility>
+
+#include "base/numbers.h"
+#include "base/text.h"
+#include "net/close_reasons.h"
+
+namespace keel::net {
+
+namespace http = boost::beast::http;
+
+namespace {
+
+std::string_view View(boost::beast::string_view text) { return {text.data(), text.size()}; }
+
+// Returns the reason for closing that belongs to the status of a refused request.
+Session::Cut CutOf(int status) {
+  if (status == 408)
+    return {.word = close_reasons::kRequestTimeout,
+            .detail = "the client did not finish a request in time"};
+  if (status == 413) return {.word = close_reasons::kRequestTooLarge, .detail = "the body"};
+  if (status == 431)
+    return {.word = close_reasons::kRequestTooLarge, .detail = "the header fields"};
+  return {.word = close_reasons::kBadRequest, .detail = "the request is not valid HTTP/1.1"};
+}
+
+int StatusOfError(const boost::beast::error_code& error) {
+  if (error == http::error::header_limit) return 431;
+  if (error == http::error::body_limit) return 413;
+  if (error == http::error::bad_version) return 505;
+  return 400;
+}
+
+}  // namespace
+
+struct Http1Session::Parser {
+  explicit Parser(const Http1Options& options) {
+    request.header_limit(options.header_bytes_max);
+    request.body_limit(options.body_bytes_max);
+    request.eager(true);
+  }
+
+  http::request_parser<http::string_body> request;
+  size_t taken_bytes = 0;
+  bool sent_continue = false;
+};
+
+Http1Session::Http1Session(const Http1Options& options, Environment environment, uint64_t now_us)
+    : options_(options),
+      environment_(std::move(environment)),
+      id_(environment_.registry->Add(static_cast<HttpSink*>(this))),
+      since_us_(now_us),
+      now_us_(now_us) {}
+
+Http1Session::~Http1Session() {
+  environment_.registry->Remove(id_);
+  if (stream_.on_gone) stream_.on_gone();
+}
+
+// ---- Session ----
+
+void Http1Session::Receive(std::string_view bytes, uint64_t now_us) {
+  now_us_ = now_us;
+  if (state_ == State::kClosing) return;
+  // Produce parses the input, because only Produce knows whether the socket has room for a
+  // response.
+  input_.append(bytes);
+}
+
+void Http1Session::Produce(OutputQueue* out) {
+  driving_ = true;
+  do {
+    out->Append(std::exchange(answer_, {}));
+    if (out->size_bytes() >= options_.buffer_bytes_max) break;
+    if (std::exchange(stream_wants_room_, false)) stream_.on_writable();
+    Parse();
+  } while (!answer_.empty());
+  driving_ = false;
+}
+
+void Http1Session::OnTime(uint64_t now_us) {
+  now_us_ = now_us;
+  if (now_us < NextWakeUs()) return;
+  if (state_ == State::kReading) return Refuse(408);
+  state_ = State::kClosing;
+}
+
+uint64_t Http1Session::NextWakeUs() const {
+  switch (state_) {
+    case State::kIdle:
+      return since_us_ + options_.idle_timeout_us;
+    case State::kReading:
+      return since_us_ + options_.request_timeout_us;
+    case State::kAnswering:
+    case State::kStreaming:
+      // While the session does not read, it cannot notice that the client of a long call has
+      // disconnected, so a timeout applies.
+      return stream_.on_gone && !WantsInput() ? since_us_ + options_.request_timeout_us : kNever;
+    case State::kClosing:
+      return kNever;
+  }
+  return kNever;
+}
+
+void Http1Session::StartDrain(uint64_t now_us) {
+  now_us_ = now_us;
+  keep_alive_ = false;
+  if (state_ == State::kIdle) state_ = State::kClosing;
+  if (!driving_) environment_.host->WantsFlush();
+}
+
+bool Http1Session::WantsClose() const { return state_ == State::kClosing && answer_.empty(); }
+
+void Http1Session::OnTransportClosed(const Status&) {
+  state_ = State::kClosing;
+  if (stream_.on_gone) std::exchange(stream_.on_gone, nullptr)();
+}
+
+Session::Held Http1Session::held() const {
+  const size_t body_bytes = parser_ == nullptr ? 0 : parser_->request.get().body().size();
+  return {.requests_bytes = input_.size() + body_bytes, .answers_bytes = answer_.size()};
+}
+
+// ---- receiving requests ----
+
+void Http1Session::Parse() {
+  while ((state_ == State::kIdle || state_ == State::kReading) && !input_.empty()) {
+    if (state_ == State::kIdle) {
+      parser_ = std::make_unique<Parser>(options_);
+      state_ = State::kReading;
+      since_us_ = now_us_;
+    }
+    boost::beast::error_code error;
+    const size_t taken =
+        parser_->request.put(boost::asio::buffer(input_.data(), input_.size()), error);
+    input_.erase(0, taken);
+    if (error && error != http::error::need_more) return Refuse(StatusOfError(error));
+    // Refuse a body that is sent in tiny chunks, because parsing them costs much time for little
+    // data.
+    parser_->taken_bytes += taken;
+    const size_t body_bytes = parser_->request.get().body().size();
+    if (parser_->taken_bytes > 2 * (body_bytes + options_.header_bytes_max)) return Refuse(413);
+    if (parser_->request.is_done()) return Dispatch();
+    if (parser_->request.is_header_done() && !parser_->sent_continue &&
+        boost::beast::iequals(parser_->request.get()[http::field::expect], "100-continue")) {
+      parser_->sent_continue = true;
+      answer_.append("HTTP/1.1 100 Continue\r\n\r\n");
+    }
+    // The parser takes body bytes at once. Bytes that it leaves belong to a header, a chunk's first
+    // line or trailers whose end has not arrived.
+    if (input_.size() > options_.header_bytes_max) return Refuse(431);
+    if (error == http::error::need_more || taken == 0) return;
+  }
+}
+
+void Http1Session::Dispatch() {
+  const auto message = std::exchange(parser_, nullptr)->request.release();
+  const auto hosts = message.equal_range(http::field::host);
+  const auto host_count = std::distance(hosts.first, hosts.second);
+  if (host_count > 1 || (message.version() == 11 && host_count == 0)) return Refuse(400);
+  const std::string_view target = View(message.target());
+  if (!target.starts_with('/')) return Refuse(400);
+  state_ = State::kAnswering;
+  ++request_number_;
+  keep_alive_ = keep_alive_ && message.keep_alive();
+  chunked_ = message.version() >= 11;
+  const std::string method(View(message.method_string()));
+  head_request_ = method == "HEAD";
+  const size_t question = std::min(target.find('?'), target.size());
+  const std::string path(target.substr(0, question));
+  Metadata headers;
+  for (const auto& field : message) {
+    headers.Add({LowerCase(View(field.name_string())), View(field.value())});
+  }
+  const CallId call{id_, StreamId(request_number_)};
+  allowed_origin_ = environment_.table->access().OriginFor(View(message[http::field::origin]));
+  const std::string_view host = View(message[http::field::host]);
+  if (auto response = environment_.table->access().Intercept({.method = method, .host = host})) {
+    return Respond(call, *std::move(response));
+  }
+  const HttpTable::Match match = environment_.table->Find(method, path);
+  if (match.handler == nullptr) {
+    const char* const text = match.status == 405 ? "method not allowed\n" : "not found\n";
+    return Respond(call, {.status = match.status, .body = text});
+  }
+  (*match.handler)(HttpCall(environment_.registry, call),
+                   {.method = method,
+                    .path = path,
+                    .query = target.substr(std::min(question + 1, target.size())),
+                    .headers = headers,
+                    .body = message.body(),
+                    .peer = environment_.peer});
+}
+
+void Http1Session::Refuse(int status) {
+  keep_alive_ = false;
+  head_request_ = false;
+  input_.clear();
+  cut_ = CutOf(status);
+  const auto reason = http::obsolete_reason(static_cast<http::status>(status));
+  Format({.status = status, .body = std::string(View(reason)) + "\n"}, true);
+  state_ = State::kClosing;
+}
+
+// ---- sending responses ----
+
+void Http1Session::Respond(CallId call, HttpResponse response) {
+  if (!IsCurrent(call, State::kAnswering)) return;
+  Format(response, !head_request_);
+  EndResponse();
+}
+
+void Http1Session::EndResponse() {
+  stream_ = {};
+  state_ = keep_alive_ ? State::kIdle : State::kClosing;
+  since_us_ = now_us_;
+  if (!driving_) environment_.host->WantsFlush();
+}
+
+void Http1Session::Subscribe(CallId call, HttpStreamEvents events) {
+  if (IsCurrent(call, State::kAnswering)) stream_ = std::move(events);
+}
+
+void Http1Session::BeginStream(CallId call, HttpResponse head) {
+  if (!IsCurrent(call, State::kAnswering)) return;
+  state_ = State::kStreaming;
+  stream_wants_room_ = false;
+  if (!chunked_) keep_alive_ = false;
+  FormatHead(head, chunked_ ? "\r\ntransfer-encoding: chunked" : "");
+  AppendChunk(head.body);
+  if (!driving_) environment_.host->WantsFlush();
+}
+
+WriteResult Http1Session::WriteStream(CallId call, std::string_view bytes) {
+  if (!IsCurrent(call, State::kStreaming)) return WriteResult::kGone;
+  stream_wants_room_ = answer_.size() >= options_.buffer_bytes_max;
+  if (stream_wants_room_) return WriteResult::kRefused;
+  AppendChunk(bytes);
+  if (!driving_) environment_.host->WantsFlush();
+  stream_wants_room_ = answer_.size() >= options_.buffer_bytes_max;
+  return stream_wants_room_ ? WriteResult::kFull : WriteResult::kMore;
+}
+
+void Http1Session::EndStream(CallId call) {
+  if (!IsCurrent(call, State::kStreaming)) return;
+  if (chunked_) answer_.append("0\r\n\r\n");
+  stream_wants_room_ = false;
+  EndResponse();
+}
+
+void Http1Session::AppendChunk(std::string_view bytes) {
+  // An empty chunk would end the response.
+  if (bytes.empty()) return;
+  if (chunked_) answer_.append(HexNumber(bytes.size())).append("\r\n");
+  answer_.append(bytes);
+  if (chunked_) answer_.append("\r\n");
+}
+
+void Http1Session::FormatHead(const HttpResponse& response, std::string_view length) {
+  const auto reason = http::obsolete_reason(static_cast<http::status>(response.status));
+  answer_.append("HTTP/1.1 ").append(std::to_string(response.status)).append(" ");
+  answer_.append(View(reason)).append("\r\ncontent-type: ").append(response.content_type);
+  answer_.append(length);
+  for (const Metadata::Field& field : response.headers) {
+    answer_.append("\r\n").append(field.name).append(": ").append(field.value);
+  }
+  if (!allowed_origin_.empty()) {
+    answer_.append("\r\naccess-control-allow-origin: ").append(allowed_origin_);
+    answer_.append("\r\naccess-control-allow-methods: ").append(HttpAccess::kMethods);
+    answer_.append("\r\naccess-control-allow-headers: ").append(HttpAccess::kHeaders);
+  }
+  if (!keep_alive_) answer_.append("\r\nconnection: close");
+  answer_.append("\r\n\r\n");
+}
+
+void Http1Session::Format(const HttpResponse& response, bool with_body) {
+  FormatHead(response, "\r\ncontent-length: " + std::to_string(response.text().size()));
+  if (with_body) answer_.append(response.text());
+}
+
+}  // namespace keel::net

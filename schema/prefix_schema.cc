@@ -1,0 +1,110 @@
+#include "schema/prefix_schema.h"
+
+#include <span>
+
+#include "base/schema_prefix.h"
+#include "schema/compiled_schema.h"
+
+namespace keel::schema {
+
+namespace {
+
+Status DescribeViolation(const SchemaTarget& target, std::string_view key,
+                         std::span<const std::string> path, const Violation& violation) {
+  std::string place;
+  for (const std::string& step : path) place += PointerStep(step);
+  return InvalidArgument("key " + QuoteName(key) + (place.empty() ? "" : " at " + place) + " " +
+                         violation.problem + " (rule " + violation.rule + " of the schema for " +
+                         target.Describe() + ")");
+}
+
+}  // namespace
+
+Result<SchemaTarget> SchemaTarget::FromKey(std::string_view key) {
+  for (const Scope scope : {Scope::kValues, Scope::kTree}) {
+    SchemaTarget target{.scope = scope};
+    if (!key.starts_with(target.Key())) continue;
+    target.prefix = key.substr(target.Key().size());
+    if (kSchemaPrefix.starts_with(target.prefix) || target.prefix.starts_with(kSchemaPrefix)) {
+      return InvalidArgument("the prefix " + QuoteName(target.prefix) +
+                             " includes the schemas in " + std::string(kSchemaPrefix) +
+                             ": choose another one");
+    }
+    if (scope == Scope::kTree && !target.prefix.ends_with('/')) {
+      return InvalidArgument("the prefix of a tree must end with /");
+    }
+    return target;
+  }
+  return InvalidArgument(std::string(kSchemaPrefix) + " is reserved: use `keelctl schema set`");
+}
+
+std::string SchemaTarget::Key() const {
+  return std::string(kSchemaPrefix).append(ScopeName()) + "/" + prefix;
+}
+
+std::string_view SchemaTarget::ScopeName() const {
+  return scope == Scope::kTree ? "tree" : "values";
+}
+
+std::string SchemaTarget::Describe() const {
+  return (scope == Scope::kTree ? "the tree " : "each value under ") + QuoteName(prefix);
+}
+
+Status PrefixSchema::CheckValue(const Entry& entry, Budget* budget) const {
+  budget->Spend(entry.value.size() / 2);
+  const Result<Value> value = ParseJson(entry.value);
+  std::optional<Violation> violation;
+  if (value.ok()) {
+    violation = schema.Check(*value, budget);
+  } else {
+    violation = {.rule = "#", .problem = "must be JSON: " + std::string(value.status().message())};
+  }
+  return violation ? DescribeViolation(target, entry.key, violation->path, *violation) : Status();
+}
+
+Status PrefixSchema::CheckTree(Keys keys, Budget* budget) const {
+  if (keys.empty()) return {};
+  size_t size_bytes = 0;
+  for (const auto& [name, value] : keys) size_bytes += name.size() + value.size();
+  if (keys.size() > kTreeKeysMax || size_bytes > kTreeBytesMax) return TreeTooLarge(target.prefix);
+  budget->Spend(size_bytes / 2 + 32 * keys.size());
+  // The keys below a key with a value would get names that no rule for that level sees.
+  for (auto at = keys.begin(); at != keys.end();) {
+    const auto below = keys.lower_bound(at->first + "/");
+    if (below == keys.end() || !below->first.starts_with(at->first + "/")) {
+      ++at;
+    } else if (at->second == "{}") {
+      at = keys.erase(at);
+    } else {
+      return DescribeViolation(
+          target, target.prefix + at->first, {},
+          {.rule = "#", .problem = "must not have both a value and keys below it"});
+    }
+  }
+  const Value tree = schema.ChooseTypes(BuildTree(keys, Parse::kAll), budget);
+  const std::optional<Violation> violation = schema.Check(tree, budget);
+  if (!violation.has_value()) return {};
+  // The path leads to a key, and then into its value.
+  std::span<const std::string> path = violation->path;
+  std::string name;
+  for (bool is_first = true; !path.empty() && (is_first || !keys.contains(name));
+       is_first = false) {
+    name += (is_first ? "" : "/") + path.front();
+    path = path.subspan(1);
+  }
+  return DescribeViolation(target, target.prefix + name, path, *violation);
+}
+
+Status LeaseNotAllowed(std::string_view key) {
+  return InvalidArgument("key " + QuoteName(key) +
+                         " must have no lease, because its expiry could not be checked");
+}
+
+Status TreeTooLarge(std::string_view prefix) {
+  return InvalidArgument("the tree " + QuoteName(prefix) + " has more than " +
+                         std::to_string(kTreeKeysMax) + " keys or " +
+                         std::to_string(kTreeBytesMax >> 20) +
+                         " MiB: remove its schema, and set schemas for its parts");
+}
+
+}  // namespace keel::schema

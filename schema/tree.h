@@ -1,0 +1,29 @@
+// Reads the keys under a prefix as one document, in which each "/" of a key starts a level.
+// docs/config.md has the rules. Pure functions; any thread may call them.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <string>
+
+#include "schema/value.h"
+
+namespace keel::schema {
+
+// Values by the part of their key that follows the prefix.
+using Keys = std::map<std::string, std::string>;
+
+// Says which values are read as JSON. All others are strings.
+enum class Parse : uint8_t {
+  // Only those that are written back with the same bytes, and into one key.
+  kReversible,
+  // All, except JSON strings. They keep their text in Value::as_string.
+  kAll,
+};
+
+// Returns a map. If a key has a value and also keys below it, their names keep the "/": the keys
+// a and a/b become {"a": 1, "a/b": 2}. So the names on the way to a value, joined by "/", are
+// always its key.
+[[nodiscard]] Value BuildTree(const Keys& keys, Parse parse);
+
+}  // namespace keel::schema

@@ -1,0 +1,60 @@
+#include "server/api/call/authoriser.h"
+
+#include <utility>
+
+#include "server/api/translate/errors.h"
+
+namespace keel::server_api {
+
+bool Authoriser::IsBehind(const kv::ReadView& now, const Caller& caller) const {
+  if (caller.token.empty()) return false;
+  return auth::Tokens::AppliedAtLogin(caller.token) > now.applied() ||
+         tokens_->IsOfLaterUser(caller.token, now.auth());
+}
+
+bool Authoriser::MustConfirmRoot(const kv::ReadView& now, const MethodRules& rules,
+                                 const Caller& caller) const {
+  if (rules.access != Access::kRoot || (rules.is_local && !now.auth().enabled())) return false;
+  Caller identified = caller;
+  return Authorise(now, Access::kRoot, &identified).ok();
+}
+
+Status Authoriser::Authorise(const kv::ReadView& now, Access access, Caller* caller) const {
+  const kv::AuthState& auth = now.auth();
+  if (!auth.enabled()) return {};
+  kv::Origin& origin = caller->origin;
+  if (!caller->token.empty()) {
+    if (auto identity = tokens_->Check(caller->token, auth)) {
+      origin.user = std::move(identity->user);
+      origin.auth_revision = identity->auth_revision;
+    } else {
+      caller->unidentified = StatusOf(ApiError::kInvalidAuthToken);
+    }
+  } else if (caller->certificate_name.find('\0') == std::string::npos) {
+    origin.user = caller->certificate_name;
+    origin.auth_revision = auth.revision();
+  }
+  if (access == Access::kAnyone) return {};
+  if (!caller->unidentified.ok()) return caller->unidentified;
+  if (origin.user.empty()) return StatusOf(kv::KvError::kUserEmpty);
+  const bool may = access == Access::kUser || auth.IsRoot(origin.user);
+  return may ? Status() : StatusOf(kv::KvError::kPermissionDenied);
+}
+
+Status Authoriser::CheckCaller(const Caller& caller, Learners learners) const {
+  if (!caller.bad_metadata.ok()) return caller.bad_metadata;
+  if (!caller.requires_leader && learners == Learners::kServed && node_->holds_state()) return {};
+  const node::NodeStatus status = node_->status();
+  if (caller.requires_leader && status.leader.IsNone()) return StatusOf(ApiError::kNoLeader);
+  const raft::Member* self = status.config == nullptr ? nullptr : status.config->Find(status.id);
+  if (self != nullptr && self->IsVoter()) return {};
+  // A new member may need a long time for the data, so its clients should not wait.
+  if (!node_->holds_state()) return StatusOf(ApiError::kCatchingUp);
+  if (learners == Learners::kServed || self == nullptr || !self->learns) return {};
+  const node::MemberInfo* info = status.membership->Find(status.id);
+  const bool will_vote =
+      self->promote_when_caught_up || (info != nullptr && info->votes_once_started);
+  return StatusOf(will_vote ? ApiError::kCatchingUp : ApiError::kNotSupportedForLearner);
+}
+
+}  // namespace keel::server_api

@@ -1,0 +1,46 @@
+// The metadata of a request: the session to which it belongs, and the conditions that the client
+// sets.
+//
+// It is read when the call begins. A plain value; any thread may use it.
+#pragma once
+
+#include <string>
+
+#include "base/status.h"
+#include "kv/command/command.h"
+#include "net/rpc/rpc.h"
+#include "server/api/call/request_summary.h"
+#include "server/api/call/trace_context.h"
+
+namespace keel::server_api {
+
+struct Caller {
+  const MethodInfo* method = nullptr;  // lives as long as the services
+  kv::Origin origin;
+  // Set by `hasleader: true`: the request must fail if this member knows no leader.
+  bool requires_leader = false;
+  // Set by `keel-snapshot: chunks`: the client wants a snapshot chunk by chunk
+  // (server/api/services/snapshot_stream.cc).
+  bool wants_chunks = false;
+  // Set by `keel-old-state: true`: a member that is still catching up may describe itself.
+  bool accepts_old_state = false;
+  // An error if the metadata is invalid.
+  Status bad_metadata;
+  // The client's credentials: the token from its login, or the name in its certificate.
+  std::string token;
+  std::string certificate_name;
+  std::string address;
+  // An error if auth is on and the token is invalid.
+  Status unidentified;
+  // The span of the client. It is read only while tracing is on.
+  TraceContext trace_parent;
+};
+
+// Reads the metadata of a call. `keel-session` and `keel-sequence` make a command take effect once,
+// however often the client sends it. `keel-acknowledged` is the highest sequence number up to which
+// the server may delete the stored replies.
+[[nodiscard]] Caller CallerOf(const net::CallContext& context, const MethodInfo* method);
+
+[[nodiscard]] Caller WithoutSession(Caller caller);
+
+}  // namespace keel::server_api

@@ -1,0 +1,43 @@
+#include "server/api/call/context.h"
+
+#include <random>
+
+namespace keel::server_api {
+
+namespace {
+
+// While the finished replies that a client thread has not taken yet are larger than its share of
+// this, no further range is read for it.
+constexpr size_t kFinishedReplyBytesMax = size_t{64} << 20;
+
+uint64_t SeedOf(const ServiceOptions& options) {
+  if (options.id_seed != 0) return options.id_seed;
+  std::random_device device;
+  return (uint64_t{device()} << 32) ^ device();
+}
+
+}  // namespace
+
+Context::Context(const ServiceOptions& options, const Environment& environment)
+    : options_(options),
+      environment_(environment),
+      client_thread_(std::make_shared<ClientThread>(
+          environment.client_thread, kFinishedReplyBytesMax / environment.client_threads)),
+      prng_(SeedOf(options)) {}
+
+etcdserverpb::ResponseHeader Context::Header(Revision revision) const {
+  etcdserverpb::ResponseHeader header;
+  header.set_cluster_id(node().cluster_id());
+  header.set_member_id(node().id().value());
+  header.set_revision(static_cast<int64_t>(revision.value()));
+  header.set_raft_term(node().term().value());
+  return header;
+}
+
+uint64_t Context::GenerateId() {
+  uint64_t id = 0;
+  while (id == 0) id = prng_.Next() >> 1;
+  return id;
+}
+
+}  // namespace keel::server_api

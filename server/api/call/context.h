@@ -1,0 +1,70 @@
+// The things that all parts of the client API work with: the options, the node, the clock, the
+// executors and the counters. It knows none of those parts, and holds no request.
+//
+// Each client thread has its own. Work on other threads holds a ContextPtr, because it may end
+// after the services. Any thread may call the methods, unless their comment says otherwise.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <utility>
+
+#include "api/etcdserverpb/header.pb.h"
+#include "base/clock.h"
+#include "base/prng.h"
+#include "kv/read/read_view.h"
+#include "server/api/call/client_thread.h"
+#include "server/api/call/service_options.h"
+#include "server/api/call/slow_requests.h"
+#include "server/node/node.h"
+
+namespace keel::server_api {
+
+using ViewPtr = std::shared_ptr<const kv::ReadView>;
+
+class Context {
+ public:
+  struct Environment {
+    node::Node* node = nullptr;
+    const Clock* clock = nullptr;
+    Executor* client_thread = nullptr;
+    Executor* pool = nullptr;   // for short work that may block
+    Executor* bulk = nullptr;   // for long work with low priority
+    size_t client_threads = 1;  // of the member
+    // All client threads share these two.
+    std::shared_ptr<RateLimiter> rate_limiter = nullptr;
+    std::shared_ptr<SlowRequests> slow_requests = nullptr;
+  };
+  Context(const ServiceOptions& options, const Environment& environment);
+
+  [[nodiscard]] const ServiceOptions& options() const { return options_; }
+  [[nodiscard]] node::Node& node() const { return *environment_.node; }
+  [[nodiscard]] const Clock& clock() const { return *environment_.clock; }
+  [[nodiscard]] ClientThread& client_thread() const { return *client_thread_; }
+  [[nodiscard]] Executor& pool() const { return *environment_.pool; }
+  [[nodiscard]] Executor& bulk() const { return *environment_.bulk; }
+  [[nodiscard]] RateLimiter& rate_limiter() const { return *environment_.rate_limiter; }
+  [[nodiscard]] SlowRequests& slow_requests() const { return *environment_.slow_requests; }
+  [[nodiscard]] ServiceCounts& counts() { return counts_; }
+
+  // The newest state on this member, which may be older than that of other members. It has every
+  // write that this member has acknowledged, on any client thread.
+  [[nodiscard]] ViewPtr view() const { return node().view(); }
+  [[nodiscard]] etcdserverpb::ResponseHeader Header(Revision revision) const;
+  // Runs a task that makes replies on the pool. It waits while too many earlier ones are unsent.
+  void ToPool(Task task) const { client_thread_->RunWhenRoom(&pool(), std::move(task)); }
+  // Only on the client thread. Returns a random id that is positive as a signed number.
+  [[nodiscard]] uint64_t GenerateId();
+
+ private:
+  const ServiceOptions options_;
+  const Environment environment_;
+  const std::shared_ptr<ClientThread> client_thread_;
+  ServiceCounts counts_;
+  Prng prng_;
+};
+
+using ContextPtr = std::shared_ptr<Context>;
+
+}  // namespace keel::server_api

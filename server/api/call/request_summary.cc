@@ -1,0 +1,168 @@
+#include "server/api/call/request_summary.h"
+
+#include <google/protobuf/reflection.h>
+
+#include <algorithm>
+
+#include "api/etcdserverpb/kv.pb.h"
+#include "base/numbers.h"
+
+namespace keel::server_api {
+
+namespace {
+
+using Field = google::protobuf::FieldDescriptor;
+
+constexpr RequestClass kReadClass = {RequestKind::kRead, Lane::kReads, true};
+constexpr RequestClass kWriteClass = {RequestKind::kWrite, Lane::kWrites, true};
+constexpr RequestClass kDeleteClass = {RequestKind::kWrite, Lane::kUrgent, true};
+// A rate limit must not keep a client from finding the leader, or from keeping or ending a lease.
+constexpr RequestClass kStatusClass = {RequestKind::kRead, Lane::kLocal, false};
+constexpr RequestClass kMembersClass = {RequestKind::kRead, Lane::kUrgent, false};
+constexpr RequestClass kReleaseClass = {RequestKind::kWrite, Lane::kUrgent, false};
+// Logins do not use the urgent lane, because any client could flood it with login attempts.
+constexpr RequestClass kLoginClass = {RequestKind::kAdmin, Lane::kReads, false};
+
+// All other methods are administrative and urgent.
+constexpr std::pair<std::string_view, RequestClass> kMethodClasses[] = {
+    {"KV/Range", kReadClass},
+    {"KV/RangeStream", kReadClass},
+    {"KV/Put", kWriteClass},
+    {"KV/Txn", kWriteClass},
+    {"KV/DeleteRange", kDeleteClass},
+    {"Watch/Watch", kReadClass},
+    {"Lease/LeaseGrant", kWriteClass},
+    {"Lease/LeaseRevoke", kReleaseClass},
+    {"Lease/LeaseKeepAlive", kReleaseClass},
+    {"Lease/LeaseTimeToLive", kReadClass},
+    {"Lease/LeaseLeases", kReadClass},
+    {"Lock/Lock", kWriteClass},
+    {"Lock/Unlock", kDeleteClass},
+    {"Election/Campaign", kWriteClass},
+    {"Election/Proclaim", kWriteClass},
+    {"Election/Resign", kDeleteClass},
+    {"Election/Leader", kReadClass},
+    {"Election/Observe", kReadClass},
+    {"Session/Open", kWriteClass},
+    {"Session/Close", kReleaseClass},
+    {"History/Changes", kReadClass},
+    {"History/RevisionAt", kReadClass},
+    {"Standby/Status", kReadClass},
+    {"Standby/Copy", kWriteClass},
+    {"Cluster/MemberList", kMembersClass},
+    {"Maintenance/Status", kStatusClass},
+    {"Console/GetCluster", kStatusClass},
+    {"Console/ListSlowRequests", kStatusClass},
+    {"Console/ListArchive", kStatusClass},
+    {"Auth/AuthStatus", kReadClass},
+    {"Auth/Authenticate", kLoginClass},
+};
+
+// Only these fields are copied, so that a new field with a secret cannot reach the audit log.
+constexpr std::string_view kArgumentFields[] = {"name",      "user",     "role",     "permType",
+                                                "ID",        "targetID", "memberID", "peerURLs",
+                                                "isLearner", "action",   "alarm",    "TTL"};
+
+RequestClass ClassOfTxn(const etcdserverpb::TxnRequest& txn) {
+  RequestClass found = kReadClass;
+  for (const auto* branch : {&txn.success(), &txn.failure()}) {
+    for (const etcdserverpb::RequestOp& op : *branch) {
+      const Lane nested = op.has_request_txn() ? ClassOfTxn(op.request_txn()).lane : Lane::kReads;
+      if (op.has_request_put() || nested == Lane::kWrites) return kWriteClass;
+      if (op.has_request_delete_range() || nested == Lane::kUrgent) found = kDeleteClass;
+    }
+  }
+  return found;
+}
+
+std::string ArgumentText(const google::protobuf::Message& message, const Field* field) {
+  const google::protobuf::Reflection& read = *message.GetReflection();
+  const auto number = [&](auto value) {
+    return field->name().ends_with("ID") ? HexNumber(value) : std::to_string(value);
+  };
+  if (field->is_repeated()) {
+    std::string list;
+    for (const std::string& one : read.GetRepeatedFieldRef<std::string>(message, field)) {
+      list += (list.empty() ? "" : ",") + one;
+    }
+    return list;
+  }
+  switch (field->cpp_type()) {
+    case Field::CPPTYPE_STRING:
+      return read.GetString(message, field);
+    case Field::CPPTYPE_INT64:
+      return number(read.GetInt64(message, field));
+    case Field::CPPTYPE_UINT64:
+      return number(read.GetUInt64(message, field));
+    case Field::CPPTYPE_BOOL:
+      return read.GetBool(message, field) ? "true" : "false";
+    case Field::CPPTYPE_ENUM: {
+      const auto* known = field->enum_type()->FindValueByNumber(read.GetEnumValue(message, field));
+      return known != nullptr ? known->name() : "invalid";
+    }
+    default:
+      return {};
+  }
+}
+
+}  // namespace
+
+MethodInfo MethodInfo::Of(std::string_view path) {
+  MethodInfo method{.path = std::string(path),
+                    .is_txn = path == "/etcdserverpb.KV/Txn",
+                    .is_range = path == "/etcdserverpb.KV/Range"};
+  for (const auto& [name, request_class] : kMethodClasses) {
+    if (path.ends_with(name)) method.usual = request_class;
+  }
+  return method;
+}
+
+RequestClass MethodInfo::Classify(const google::protobuf::Message& request) const {
+  if (is_range && static_cast<const etcdserverpb::RangeRequest&>(request).serializable()) {
+    return {RequestKind::kRead, Lane::kLocal, true};
+  }
+  return is_txn ? ClassOfTxn(static_cast<const etcdserverpb::TxnRequest&>(request)) : usual;
+}
+
+bool KeyAccess::Touches(std::string_view prefix) const {
+  return keys.begin.starts_with(prefix) || keys.Contains(prefix);
+}
+
+void RequestSummary::Read(const google::protobuf::Message& request) {
+  const google::protobuf::Descriptor& type = *request.GetDescriptor();
+  const google::protobuf::Reflection& read = *request.GetReflection();
+  const bool is_admin = request_class.kind == RequestKind::kAdmin;
+  const bool only_reads = request_class.kind == RequestKind::kRead ||
+                          type.name() == "RangeRequest" || type.name() == "Compare";
+  KeyAccess access{.reads = only_reads, .writes = !only_reads && !is_admin};
+  bool has_key = false;
+  for (int i = 0; i < type.field_count(); ++i) {
+    const Field* const field = type.field(i);
+    const std::string_view name = field->name();
+    if (field->message_type() != nullptr && field->is_repeated()) {
+      for (int at = 0; at < read.FieldSize(request, field); ++at) {
+        Read(read.GetRepeatedMessage(request, field, at));
+      }
+    } else if (field->message_type() != nullptr) {
+      if (read.HasField(request, field)) Read(read.GetMessage(request, field));
+    } else if (name == "key") {
+      has_key = true;
+      access.keys = {.begin = read.GetString(request, field)};
+      const Field* const end = type.FindFieldByName("range_end");
+      if (end != nullptr) access.keys.end = read.GetString(request, end);
+    } else if (name == "name" && field->type() == Field::TYPE_BYTES) {
+      // A lock or an election keeps its keys below its name.
+      if (!std::exchange(has_key, true)) {
+        access.keys = kv::PrefixRange(read.GetString(request, field) + "/");
+      }
+    } else if (name == "prev_kv") {
+      access.reads |= read.GetBool(request, field);
+    } else if ((is_admin && name == "revision") ||
+               std::count(std::begin(kArgumentFields), std::end(kArgumentFields), name) != 0) {
+      arguments.emplace_back(name, ArgumentText(request, field));
+    }
+  }
+  if (has_key) keys.push_back(std::move(access));
+}
+
+}  // namespace keel::server_api

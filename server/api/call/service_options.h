@@ -1,0 +1,73 @@
+// The options of the client API, and its counters. Plain values; the options never change.
+#pragma once
+
+#include <atomic>
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "base/histogram.h"
+#include "server/api/call/admission.h"
+#include "server/api/call/audit.h"
+#include "server/api/call/rate_limits.h"
+#include "server/auth/jwt.h"
+
+namespace keel::server_api {
+
+class Tracer;
+
+struct ServiceOptions {
+  size_t max_request_bytes = size_t{3} << 19;  // 1.5 MiB, the default of --max-request-bytes
+  size_t max_txn_ops = 128;                    // the default of --max-txn-ops
+  // The full budget of a command (kv::Command), and the largest reply of a read-only transaction.
+  uint64_t max_txn_read_bytes = uint64_t{64} << 20;
+  uint64_t watch_progress_interval_ms = 600'000;  // 0: this default; values below 100 become 100
+  uint64_t election_timeout_ms = 1'000;           // the shortest lease is 1.5 times as long
+  uint64_t quota_bytes = 0;                       // --quota-backend-bytes, which Status reports
+  // Largest total size of the keys and values in a response that must be complete in memory. Beyond
+  // it the call fails, and the error tells the client to set a limit.
+  size_t max_response_bytes = size_t{256} << 20;
+  // The memory that the watchers of root may take on this member. Other users get a quarter of it.
+  size_t user_watchers_bytes_max = size_t{512} << 20;
+  // Unary calls that take this long are logged and counted; 0: none.
+  uint64_t slow_request_ms = 300;
+  // Signs and checks tokens with keys from files; null: simple tokens.
+  std::shared_ptr<const auth::Jwt> jwt;
+  uint64_t token_ttl_ms = 300'000;  // as --auth-token-ttl
+  // As --bcrypt-cost; 0: passwords are hashed with yescrypt.
+  unsigned long bcrypt_cost = 0;
+  AdmissionOptions admission;
+  std::vector<RateLimit> rate_limits;
+  // `audit` gets a line for each request that matches one of the rules. It must not block.
+  std::vector<AuditRule> audit_rules;
+  std::function<void(const std::string& line)> audit;
+  // Must outlive the services; null: no request is traced.
+  Tracer* tracer = nullptr;
+  // Seed for the ids that the server generates; 0: the operating system provides one.
+  uint64_t id_seed = 0;
+  std::string cluster_token;  // only root may see it
+};
+
+// Counts of the work that does not go through the log, for metrics. The client thread updates them,
+// except those marked "any thread".
+struct ServiceCounts {
+  std::atomic<uint64_t> ranges = 0;  // ranges read, also by read-only transactions; any thread
+  std::atomic<uint64_t> txns = 0;    // read-only transactions with more than one range; any thread
+  uint64_t watch_streams = 0;        // open watch streams
+  uint64_t events = 0;               // events sent to watchers
+  Histogram hashes;                  // duration of each Hash; any thread
+  Histogram revision_hashes;
+  Histogram snapshots;  // duration of the snapshots that clients have read completely
+
+  // Any thread. Counts the ranges that one request has read.
+  void AddRead(uint64_t read_ranges) {
+    ranges.fetch_add(read_ranges, std::memory_order_relaxed);
+    // As in etcd, a transaction counts if it has more than one operation.
+    if (read_ranges > 1) txns.fetch_add(1, std::memory_order_relaxed);
+  }
+};
+
+}  // namespace keel::server_api

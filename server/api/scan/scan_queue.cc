@@ -1,0 +1,153 @@
+#include "server/api/scan/scan_queue.h"
+
+#include <algorithm>
+#include <iterator>
+#include <utility>
+
+namespace keel::server_api {
+
+namespace {
+
+// A connection's turn ends when it reaches one of these limits. No turn begins while the connection
+// has kScanTurnBytes of unsent replies, or kLongScansMax long scans (one, if memory is short).
+constexpr size_t kScanTurnBytes = size_t{1} << 20;
+constexpr uint64_t kScanTurnUs = 1'000;
+constexpr size_t kScansPerTurn = 64;
+constexpr size_t kLongScansMax = 16;
+// The queue polls a connection that has to wait, and backs off between these two delays.
+constexpr uint64_t kScanPauseUsMin = 250;
+constexpr uint64_t kScanPauseUsMax = 64'000;
+// The requests of all clients that have stopped reading may take this much memory.
+constexpr size_t kParkedBytesMax = size_t{64} << 20;
+
+}  // namespace
+
+void ScanQueue::Add(const Reply& reply, std::unique_ptr<Scan> scan) {
+  const uint64_t id = reply.connection();
+  const auto [entry, is_new] = connections_.try_emplace(id);
+  Connection& connection = entry->second;
+  if (is_new) connection.began_us = context_->clock().MonotonicUs();
+  connection.waiters.push_back({reply, std::make_unique<ScanWork>(std::move(scan))});
+  if (connection.waiters.size() == 1) Continue(id);
+}
+
+// The scan gets its view when it starts, because a view keeps deleted data on the disk.
+void ScanQueue::AddAfterRead(const Reply& reply, std::unique_ptr<Scan> scan) {
+  auto add = [this, reply, scan = std::move(scan)](const Result<ViewPtr>& view) mutable {
+    if (Status why = CheckCurrent(view); !why.ok()) return reply.Fail(std::move(why));
+    Add(reply, std::move(scan));
+  };
+  reads_->Add(std::move(add), reply.trace());
+}
+
+void ScanQueue::Continue(uint64_t id) {
+  Connection& connection = connections_.at(id);
+  if (connection.has_turn) return;
+  context_->client_thread().Cancel(std::exchange(connection.timer, {}));
+  std::erase_if(connection.unsent, [](const Reply& reply) { return !reply.call().IsSending(); });
+  if (connection.waiters.empty() && connection.unsent.empty()) {
+    if (connection.long_scans == 0) connections_.erase(id);
+    return;
+  }
+  if (TryAdmitTurn(connection)) return StartTurn(id, &connection);
+  connection.pause_us = std::clamp(4 * connection.pause_us, kScanPauseUsMin, kScanPauseUsMax);
+  connection.timer =
+      context_->client_thread().PostAfter(connection.pause_us, [this, id] { Continue(id); });
+  if (connection.pause_us == kScanPauseUsMax) ParkWaiters(&connection);
+}
+
+// While many connections scan, each must answer one ping to show that it reads its replies.
+// Otherwise a thousand clients that never read would each be given one large reply. The same proof
+// is needed for a scan beside a long one.
+bool ScanQueue::TryAdmitTurn(const Connection& connection) {
+  constexpr size_t kTrustedConnectionsMax = 8;
+  const size_t long_scans_max = long_scans_.is_short_of_memory() ? 1 : kLongScansMax;
+  if (connection.waiters.empty() || connection.long_scans >= long_scans_max) return false;
+  size_t unsent_bytes = 0;
+  for (const Reply& reply : connection.unsent) {
+    unsent_bytes += reply.size_bytes() + AdmissionQueue::kOverheadBytes;
+  }
+  if (unsent_bytes >= kScanTurnBytes) return false;
+  const net::ServerCall& call = connection.waiters.front().reply.call();
+  if (connection.long_scans > 0) return call.CheckClientReads();
+  return connections_.size() <= kTrustedConnectionsMax || call.CheckClientReads() ||
+         unverified_turns_.Take(context_->clock().MonotonicUs());
+}
+
+void ScanQueue::StartTurn(uint64_t id, Connection* connection) {
+  connection->has_turn = true;
+  connection->pause_us = 0;
+  std::vector<Waiter> turn;
+  while (!connection->waiters.empty() && turn.size() < kScansPerTurn) {
+    Waiter waiter = std::move(connection->waiters.front());
+    connection->waiters.pop_front();
+    parked_bytes_ -= std::exchange(waiter.parked_bytes, 0);
+    if (waiter.reply.IsWanted()) {
+      turn.push_back(std::move(waiter));
+    } else {
+      waiter.reply.Fail(Cancelled("the client left before its turn"));
+    }
+  }
+  context_->ToPool(
+      [this, context = context_, id, view = context_->view(), turn = std::move(turn)]() mutable {
+        const size_t started = RunTurn(context->clock(), view, &turn);
+        context->client_thread().Post([this, id, turn = std::move(turn), started]() mutable {
+          EndTurn(id, std::move(turn), started);
+        });
+      });
+}
+
+size_t ScanQueue::RunTurn(const Clock& clock, const ViewPtr& view, std::vector<Waiter>* turn) {
+  const uint64_t until_us = clock.MonotonicUs() + kScanTurnUs;
+  size_t started = 0;
+  for (size_t bytes = 0; started < turn->size() && bytes < kScanTurnBytes;) {
+    ScanWork& work = *(*turn)[started++].work;
+    work.Start(view);
+    work.RunSlice({.clock = &clock, .duration_us = kScanTurnUs});
+    if (!work.has_ended() || clock.MonotonicUs() >= until_us) break;
+    for (const Payload& piece : work.output.pieces) bytes += piece.size();
+  }
+  return started;
+}
+
+void ScanQueue::EndTurn(uint64_t id, std::vector<Waiter> turn, size_t started) {
+  Connection& connection = connections_.at(id);
+  connection.waiters.insert(connection.waiters.begin(), std::move_iterator(turn.begin() + started),
+                            std::move_iterator(turn.end()));
+  connection.long_scans += started;
+  for (size_t i = 0; i < started; ++i) long_scans_.Add(turn[i].reply, std::move(turn[i].work));
+  connection.has_turn = false;
+  Continue(id);
+}
+
+void ScanQueue::OnEnded(const Reply& reply, size_t parked_bytes) {
+  parked_bytes_ -= parked_bytes;
+  Connection& connection = connections_.at(reply.connection());
+  --connection.long_scans;
+  connection.unsent.push_back(reply);
+  Continue(reply.connection());
+}
+
+size_t ScanQueue::Park(const Reply& reply) {
+  if (parked_bytes_ >= kParkedBytesMax) return 0;
+  const size_t bytes = reply.LeaveAdmission();
+  parked_bytes_ += bytes;
+  return bytes;
+}
+
+// Takes the scans of a client that has stopped reading out of the admission queue, so that they do
+// not block other requests. That may start other requests, which append more scans.
+void ScanQueue::ParkWaiters(Connection* connection) {
+  for (size_t i = 0; i < connection->waiters.size(); ++i) {
+    Waiter& waiter = connection->waiters[i];
+    if (waiter.parked_bytes == 0) waiter.parked_bytes = Park(waiter.reply);
+    if (waiter.parked_bytes != 0) continue;
+    // The answer to the ping may still be on its way.
+    if (context_->clock().MonotonicUs() < connection->began_us + kUsPerSecond) return;
+    const Reply reply = std::move(waiter.reply);
+    connection->waiters.erase(connection->waiters.begin() + i--);
+    reply.Fail(UnreadReplies());
+  }
+}
+
+}  // namespace keel::server_api

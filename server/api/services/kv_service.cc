@@ -1,0 +1,337 @@
+#include <google/protobuf/arena.h>
+
+#include <algorithm>
+#include <memory>
+#include <optional>
+#include <utility>
+
+#include "api/etcdserverpb/kv.pb.h"
+#include "kv/auth/authorise.h"
+#include "kv/command/range.h"
+#include "kv/command/txn.h"
+#include "kv/command/validate.h"
+#include "kv/read/read_txn.h"
+#include "server/api/scan/range_scan.h"
+#include "server/api/scan/reply_encoding.h"
+#include "server/api/scan/scan_queue.h"
+#include "server/api/services/add_services.h"
+#include "server/api/services/methods.h"
+#include "server/api/translate/translate.h"
+
+namespace keel::server_api {
+
+namespace pb = etcdserverpb;
+
+namespace {
+
+// Calls `answer` on the client thread, perhaps at once, with a view that is new enough.
+template <class Answer>
+void Read(const PartsPtr& parts, bool serializable, const Reply& reply, Answer answer) {
+  if (serializable) return answer(*parts->context->view());
+  auto read = [reply, answer = std::move(answer)](const Result<ViewPtr>& view) mutable {
+    if (Status why = CheckCurrent(view); !why.ok()) return reply.Fail(std::move(why));
+    answer(**view);
+  };
+  parts->reads.Add(std::move(read), reply.trace());
+}
+
+void QueueScan(const PartsPtr& parts, bool serializable, const Reply& reply,
+               std::unique_ptr<Scan> scan) {
+  if (serializable) return parts->scans->Add(reply, std::move(scan));
+  parts->scans->AddAfterRead(reply, std::move(scan));
+}
+
+// ---- ranges ----
+
+// Runs first on the client thread, where waiting for the disk would delay all clients. If the read
+// fails there, the pool repeats it with more effort. A read that has to wait for its value goes to
+// the end of the pool's queue once, so that the disk reads the values of many gets at the same
+// time. A large value is read by a scan, which waits until the client has taken its earlier
+// replies.
+void AnswerSingleKey(const PartsPtr& parts, const kv::ReadView& view, kv::RangeRequest request,
+                     const kv::Origin& origin, const Reply& reply) {
+  Context& context = *parts->context;
+  const kv::KvError refused =
+      view.auth().CheckKeys(origin, request.keys, kv::AuthState::Access::kRead);
+  if (refused != kv::KvError::kNone) return reply.Fail(StatusOf(refused));
+  const Result<kv::RangeResult> result = view.Range(request);
+  if (!result.ok() && request.effort != kv::ReadEffort::kWait) {
+    const bool is_large = result.status().code() == Code::kResourceExhausted;
+    const bool is_on_pool = request.effort != kv::ReadEffort::kCached;
+    request.effort = is_large || is_on_pool ? kv::ReadEffort::kWait : kv::ReadEffort::kSearch;
+    if (is_large) {
+      auto scan = MakeRangeScan(&context, std::move(request), origin, RangeFormat::kWhole);
+      return context.client_thread().Post([parts, reply, scan = std::move(scan)]() mutable {
+        parts->scans->Add(reply, std::move(scan));
+      });
+    }
+    return context.ToPool([parts, request = std::move(request), origin, reply]() mutable {
+      AnswerSingleKey(parts, *parts->context->view(), std::move(request), origin, reply);
+    });
+  }
+  reply.NoteRead();
+  if (!result.ok()) return reply.Fail(ReadFailure(result.status()));
+  if (result->error != kv::KvError::kNone) return reply.Fail(StatusOf(result->error));
+  context.counts().AddRead(1);
+  reply.Send(EncodeRange(reply.Header(view.revision()), *result));
+}
+
+Status AcceptRange(const PartsPtr& parts, pb::RangeRequest* message, const Caller& caller,
+                   const Reply& reply, kv::RangeRequest* request) {
+  reply.trace()->SetKey(message->key());
+  if (!message->serializable()) {
+    KEEL_RETURN_IF_ERROR(parts->authoriser.CheckCaller(caller, Learners::kRefused));
+  }
+  KEEL_RETURN_IF_ERROR(ToRange(message, request));
+  request->bytes_max = parts->context->options().max_response_bytes;
+  return StatusOf(kv::CheckRange(*request));
+}
+
+void Range(const PartsPtr& parts, pb::RangeRequest& message, const Caller& caller,
+           const Reply& reply) {
+  kv::RangeRequest request;
+  if (Status why = AcceptRange(parts, &message, caller, reply, &request); !why.ok()) {
+    return reply.Fail(std::move(why));
+  }
+  if (!request.keys.IsSingle()) {
+    const auto format = reply.call().TakesParts() ? RangeFormat::kParts : RangeFormat::kWhole;
+    return QueueScan(
+        parts, message.serializable(), reply,
+        MakeRangeScan(parts->context.get(), std::move(request), caller.origin, format));
+  }
+  request.effort = kv::ReadEffort::kCached;
+  Read(parts, message.serializable(), reply,
+       [parts, request = std::move(request), origin = caller.origin,
+        reply](const kv::ReadView& view) mutable {
+         AnswerSingleKey(parts, view, std::move(request), origin, reply);
+       });
+}
+
+// Refuses the same requests as etcd, with its messages.
+void RangeStream(const PartsPtr& parts, pb::RangeRequest& message, const Caller& caller,
+                 const Reply& reply) {
+  kv::RangeRequest request;
+  if (Status why = AcceptRange(parts, &message, caller, reply, &request); !why.ok()) {
+    return reply.Fail(std::move(why));
+  }
+  const bool by_key =
+      request.sort_order == kv::SortOrder::kAscend && request.sort_target == kv::SortTarget::kKey;
+  if (request.sort_order != kv::SortOrder::kNone && !by_key) {
+    return reply.Fail(Unimplemented("RangeStream does not support custom sort orders"));
+  }
+  if (kv::HasBounds(request)) {
+    return reply.Fail(Unimplemented("RangeStream does not support revision filters"));
+  }
+  QueueScan(
+      parts, message.serializable(), reply,
+      MakeRangeScan(parts->context.get(), std::move(request), caller.origin, RangeFormat::kStream));
+}
+
+// ---- changes ----
+
+// Returns the first key of a transaction, which identifies the transaction in the log.
+std::string_view KeyOf(const pb::TxnRequest& message) {
+  if (message.compare_size() > 0) return message.compare(0).key();
+  if (message.success_size() == 0) return {};
+  const pb::RequestOp& op = message.success(0);
+  if (op.has_request_put()) return op.request_put().key();
+  if (op.has_request_delete_range()) return op.request_delete_range().key();
+  return op.has_request_range() ? op.request_range().key() : std::string_view();
+}
+
+void Put(const PartsPtr& parts, pb::PutRequest& message, const Caller& caller, const Reply& reply) {
+  reply.trace()->SetKey(message.key());
+  Proposal put{.command = {caller.origin, ToPut(&message)}, .reply = reply};
+  parts->proposer.Propose(std::move(put), [reply](Result<node::Applied> applied) {
+    if (!applied.ok()) return reply.Fail(applied.status());
+    pb::PutResponse response;
+    *response.mutable_header() = reply.Header(applied->outcome.revision);
+    Write(std::get<kv::PutResult>(std::move(applied->outcome.answer)), &response);
+    reply.Send(response);
+  });
+}
+
+void DeleteRange(const PartsPtr& parts, pb::DeleteRangeRequest& message, const Caller& caller,
+                 const Reply& reply) {
+  reply.trace()->SetKey(message.key());
+  Proposal remove{
+      .command = {caller.origin, ToDeleteRange(&message)}, .essential = true, .reply = reply};
+  parts->proposer.Propose(std::move(remove), [reply](Result<node::Applied> applied) {
+    if (!applied.ok()) return reply.Fail(applied.status());
+    pb::DeleteRangeResponse response;
+    *response.mutable_header() = reply.Header(applied->outcome.revision);
+    Write(std::get<kv::DeleteRangeResult>(std::move(applied->outcome.answer)), &response);
+    reply.Send(response);
+  });
+}
+
+// ---- transactions ----
+
+// A transaction with this many single-key reads or fewer is fast enough to run on the client
+// thread.
+constexpr uint64_t kClientThreadReadsMax = 4;
+constexpr size_t kSessionReadBytesMax = 4'096;
+
+Payload EncodeTxn(const Context& context, kv::Outcome&& outcome) {
+  // The response has three small objects for each operation.
+  google::protobuf::Arena arena;
+  auto& response = *google::protobuf::Arena::CreateMessage<pb::TxnResponse>(&arena);
+  *response.mutable_header() = context.Header(outcome.revision);
+  Write(std::move(std::get<kv::TxnResult>(outcome.answer)), outcome.revision, &response);
+  return net::SerializeMessage(response);
+}
+
+void ProposeTxn(const PartsPtr& parts, kv::TxnOp&& txn, const Caller& caller, const Reply& reply) {
+  parts->proposer.Propose({.command = {caller.origin, std::move(txn)}, .reply = reply},
+                          [reply](Result<node::Applied> applied) {
+                            if (!applied.ok()) return reply.Fail(applied.status());
+                            reply.Send(EncodeTxn(reply.context(), std::move(applied->outcome)));
+                          });
+}
+
+uint64_t CountRanges(const kv::TxnResult& txn) {
+  uint64_t ranges = 0;
+  for (const kv::OpResult& result : txn.results) {
+    const auto* nested = std::get_if<kv::NestedTxnResult>(&result);
+    ranges += nested == nullptr ? 1 : CountRanges(nested->txn.front());
+  }
+  return ranges;
+}
+
+Result<Payload> EncodeReadTxn(Context* context, kv::Outcome&& outcome) {
+  KEEL_RETURN_IF_ERROR(StatusOf(outcome.error));
+  context->counts().AddRead(CountRanges(std::get<kv::TxnResult>(outcome.answer)));
+  return EncodeTxn(*context, std::move(outcome));
+}
+
+// A read-only transaction over ranges or many keys. Its reply is collected in memory.
+class TxnScan final : public Scan {
+ public:
+  TxnScan(Context* context, kv::TxnOp txn, kv::Origin origin)
+      : context_(context), txn_(std::move(txn)), origin_(std::move(origin)) {}
+
+  [[nodiscard]] Status Start(const kv::ReadView& view) override {
+    reader_.emplace(view, txn_, context_->options().max_response_bytes);
+    return StatusOf(kv::AuthoriseReads(view.auth(), origin_, txn_));
+  }
+  [[nodiscard]] Status Continue(Slice* slice, Output* output) override {
+    while (!reader_->done()) {
+      if (slice->is_over()) return {};
+      const Result<size_t> bytes = reader_->Step();
+      if (!bytes.ok()) return ReadFailure(bytes.status());
+      if (reader_->held_bytes() > context_->options().max_txn_read_bytes) {
+        return StatusOf(kv::KvError::kAnswerTooLarge);
+      }
+      slice->CountStep(*bytes);
+    }
+    KEEL_ASSIGN_OR_RETURN(Payload message, EncodeReadTxn(context_, reader_->TakeOutcome()));
+    output->EndWith(std::move(message));
+    return {};
+  }
+  [[nodiscard]] size_t held_bytes() const override { return reader_->held_bytes(); }
+
+ private:
+  Context* const context_;
+  const kv::TxnOp txn_;
+  const kv::Origin origin_;
+  std::optional<kv::TxnReader> reader_;
+};
+
+// Returns whether the transaction has only a few gets, and compares no values.
+bool IsSmall(const kv::TxnOp& txn, const kv::TxnReadSummary& reads) {
+  const auto is_get = [](const kv::RequestOp& op) {
+    return std::holds_alternative<kv::RangeRequest>(op);
+  };
+  return reads.single_keys && reads.count <= kClientThreadReadsMax &&
+         std::ranges::all_of(txn.success, is_get) && std::ranges::all_of(txn.failure, is_get) &&
+         std::ranges::count(txn.compares, kv::CompareTarget::kValue, &kv::Compare::target) == 0;
+}
+
+void SetEffort(kv::ReadEffort effort, kv::TxnOp* txn) {
+  for (auto* branch : {&txn->success, &txn->failure}) {
+    for (kv::RequestOp& op : *branch) {
+      if (auto* range = std::get_if<kv::RangeRequest>(&op)) range->effort = effort;
+    }
+  }
+}
+
+// A scan takes over if a value is large or not cached.
+void AnswerSmallTxn(const PartsPtr& parts, const kv::ReadView& view, kv::TxnOp txn,
+                    const kv::Origin& origin, const Reply& reply) {
+  Context& context = *parts->context;
+  const kv::KvError refused = kv::AuthoriseReads(view.auth(), origin, txn);
+  if (refused != kv::KvError::kNone) return reply.Fail(StatusOf(refused));
+  SetEffort(kv::ReadEffort::kCached, &txn);
+  auto outcome = kv::ReadTxn(view, txn, context.options().max_response_bytes);
+  if (!outcome.ok()) {
+    SetEffort(kv::ReadEffort::kWait, &txn);
+    return parts->scans->Add(reply, std::make_unique<TxnScan>(&context, std::move(txn), origin));
+  }
+  reply.NoteRead();
+  Result<Payload> message = EncodeReadTxn(&context, std::move(*outcome));
+  if (!message.ok()) return reply.Fail(message.status());
+  reply.Send(std::move(*message));
+}
+
+void Txn(const PartsPtr& parts, pb::TxnRequest& message, const Caller& caller, const Reply& reply) {
+  reply.trace()->SetKey(KeyOf(message));
+  Result<kv::TxnOp> txn = ToTxn(&message);
+  if (!txn.ok()) return reply.Fail(txn.status());
+  const kv::TxnReadSummary reads = kv::SummarizeReads(*txn);
+  // In a session, a few gets are a command too, so that a retry gets the reply of the first
+  // attempt. Other reads never are: a user who may only read could delay all writes with them.
+  const bool is_in_session = !caller.origin.session.IsNone();
+  if (!reads.only ||
+      (is_in_session && IsSmall(*txn, reads) && reply.request_bytes() <= kSessionReadBytesMax)) {
+    return ProposeTxn(parts, std::move(*txn), caller, reply);
+  }
+  const kv::KvError bad =
+      kv::ValidateTxn(*txn, {.txn_ops_max = parts->context->options().max_txn_ops});
+  if (bad != kv::KvError::kNone) return reply.Fail(StatusOf(bad));
+  if (!IsSmall(*txn, reads)) {
+    return QueueScan(
+        parts, IsSerializable(message), reply,
+        std::make_unique<TxnScan>(parts->context.get(), std::move(*txn), caller.origin));
+  }
+  Read(parts, IsSerializable(message), reply,
+       [parts, txn = std::move(*txn), origin = caller.origin,
+        reply](const kv::ReadView& view) mutable {
+         AnswerSmallTxn(parts, view, std::move(txn), origin, reply);
+       });
+}
+
+void Compact(const PartsPtr& parts, const pb::CompactionRequest& message, const Caller& caller,
+             const Reply& reply) {
+  // This also applies if nothing was ever compacted, because etcd's compact revision starts at -1.
+  if (message.revision() < 0) return reply.Fail(StatusOf(kv::KvError::kCompacted));
+  const Revision revision(static_cast<uint64_t>(message.revision()));
+  parts->proposer.Propose(
+      {.command = {caller.origin, kv::CompactOp{revision}}, .essential = true, .reply = reply},
+      [reply, physical = message.physical()](const Result<node::Applied>& applied) {
+        if (!applied.ok()) return reply.Fail(applied.status());
+        pb::CompactionResponse response;
+        *response.mutable_header() = reply.Header(applied->outcome.revision);
+        if (!physical) return reply.Send(response);
+        reply.context().node().AwaitCompaction([reply, response](const Status& freed) {
+          if (!freed.ok()) return reply.Fail(StatusOf(ApiError::kStopped));
+          reply.Send(response);
+        });
+      });
+}
+
+}  // namespace
+
+void AddKv(const PartsPtr& parts, net::MethodTable* methods) {
+  methods->AddUnary("/etcdserverpb.KV/Range",
+                    Unary<pb::RangeRequest>(parts, {.learners = Learners::kServed}, Range));
+  methods->AddUnary("/etcdserverpb.KV/Put", Unary<pb::PutRequest>(parts, {}, Put));
+  methods->AddUnary("/etcdserverpb.KV/DeleteRange",
+                    Unary<pb::DeleteRangeRequest>(parts, {}, DeleteRange));
+  methods->AddUnary("/etcdserverpb.KV/Txn", Unary<pb::TxnRequest>(parts, {}, Txn));
+  methods->AddUnary("/etcdserverpb.KV/Compact",
+                    Unary<pb::CompactionRequest>(parts, {.access = Access::kRoot}, Compact));
+  methods->AddUnary("/etcdserverpb.KV/RangeStream",
+                    Unary<pb::RangeRequest>(parts, {.learners = Learners::kServed}, RangeStream));
+}
+
+}  // namespace keel::server_api

@@ -1,0 +1,149 @@
+#include "server/api/services/proposer.h"
+
+#include <algorithm>
+#include <memory>
+#include <string>
+#include <utility>
+#include <variant>
+
+#include "kv/command/validate.h"
+#include "server/api/translate/errors.h"
+
+namespace keel::server_api {
+
+namespace {
+
+constexpr uint64_t kFirstBudgetBytes = uint64_t{64} << 10;
+constexpr uint64_t kSecondBudgetBytes = uint64_t{2} << 20;
+constexpr uint64_t kFirstBudgetTurns = 48;
+constexpr uint64_t kSecondBudgetTurns = 4;
+// After a write with the full budget, its turn stays taken for as long again, up to this time.
+constexpr uint64_t kCostlyWritePauseUsMax = kUsPerSecond;
+
+bool MayReadMuch(const kv::Operation& operation) {
+  if (const auto* put = std::get_if<kv::PutOp>(&operation))
+    return put->prev_kv || put->ignore_value;
+  if (const auto* remove = std::get_if<kv::DeleteRangeOp>(&operation)) {
+    return remove->prev_kv || !remove->keys.IsSingle();
+  }
+  return std::holds_alternative<kv::TxnOp>(operation);
+}
+
+bool HasRange(const kv::TxnOp& txn) {
+  const auto is_range = [](const kv::RequestOp& op) {
+    if (const auto* range = std::get_if<kv::RangeRequest>(&op)) return !range->keys.IsSingle();
+    if (const auto* remove = std::get_if<kv::DeleteRangeOp>(&op)) return !remove->keys.IsSingle();
+    const auto* nested = std::get_if<kv::NestedTxn>(&op);
+    return nested != nullptr && HasRange(nested->txn.front());
+  };
+  return std::ranges::any_of(txn.success, is_range) || std::ranges::any_of(txn.failure, is_range) ||
+         std::ranges::any_of(txn.compares,
+                             [](const kv::Compare& compare) { return !compare.keys.IsSingle(); });
+}
+
+void SetBudget(const ServiceOptions& options, uint64_t budget_bytes, kv::Command* command) {
+  command->is_trial = budget_bytes < options.max_txn_read_bytes;
+  command->budget_bytes = std::min(budget_bytes, options.max_txn_read_bytes);
+  // A put reads one value at most, and is never refused for that.
+  if (!command->is_trial && std::holds_alternative<kv::PutOp>(command->operation))
+    command->budget_bytes = 0;
+}
+
+// Returns whether even the first trial must take a turn: a user's many walks over ranges add up.
+bool NeedsTurn(const kv::Command& command) {
+  if (!command.is_trial || command.origin.user.empty()) return false;
+  if (const auto* txn = std::get_if<kv::TxnOp>(&command.operation)) return HasRange(*txn);
+  const auto* remove = std::get_if<kv::DeleteRangeOp>(&command.operation);
+  return remove != nullptr && !remove->keys.IsSingle();
+}
+
+// Returns the alternative of kv::OutcomeValue that the handler of the operation expects.
+size_t AnswerKindOf(const kv::Operation& operation) {
+  kv::OutcomeValue answer;
+  if (std::holds_alternative<kv::PutOp>(operation)) answer = kv::PutResult();
+  if (std::holds_alternative<kv::DeleteRangeOp>(operation)) answer = kv::DeleteRangeResult();
+  if (std::holds_alternative<kv::TxnOp>(operation)) answer = kv::TxnResult();
+  if (std::holds_alternative<kv::LeaseGrantOp>(operation)) answer = kv::LeaseResult();
+  return answer.index();
+}
+
+// In a session, the client may have used the sequence number for another kind of request before.
+ProposeDone RefuseOtherAnswers(const kv::Operation& operation, ProposeDone done) {
+  return [kind = AnswerKindOf(operation),
+          done = std::move(done)](Result<node::Applied> applied) mutable {
+    if (applied.ok() && applied->outcome.answer.index() != kind) {
+      return std::move(done)(StatusOf(ApiError::kBadSession));
+    }
+    std::move(done)(std::move(applied));
+  };
+}
+
+}  // namespace
+
+void Proposer::Propose(Proposal&& proposal, ProposeDone done) {
+  const ServiceOptions& options = context_->options();
+  const auto shared = std::make_shared<Proposal>(std::move(proposal));
+  kv::Command& command = shared->command;
+  if (MayReadMuch(command.operation)) SetBudget(options, kFirstBudgetBytes, &command);
+  const kv::KvError bad = kv::ValidateCommand(command, {.txn_ops_max = options.max_txn_ops});
+  if (bad != kv::KvError::kNone) return std::move(done)(StatusOf(bad));
+  shared->Encode();
+  if (shared->encoded.size() > options.max_request_bytes) {
+    return std::move(done)(StatusOf(ApiError::kRequestTooLarge));
+  }
+  if (!command.origin.session.IsNone())
+    done = RefuseOtherAnswers(command.operation, std::move(done));
+  if (!command.is_trial) return gate_->Add(shared, std::move(done));
+  if (NeedsTurn(command)) return AwaitTurn(shared, std::move(done));
+  gate_->Add(shared, [this, shared, done = std::move(done)](Result<node::Applied> applied) mutable {
+    FinishOrRepeat(shared, std::move(applied), std::move(done));
+  });
+}
+
+// Waits for one of the user's turns for the command's budget.
+void Proposer::AwaitTurn(const ProposalPtr& proposal, ProposeDone done) {
+  const kv::Command& command = proposal->command;
+  const uint64_t turns =
+      command.budget_bytes == kFirstBudgetBytes ? kFirstBudgetTurns : kSecondBudgetTurns;
+  const std::string slot =
+      command.is_trial ? std::to_string(turns + context_->GenerateId() % turns) : "full";
+  const std::string turn = "write " + slot + " " + command.origin.user;
+  turns_->Run(turn, &context_->client_thread(),
+              [this, proposal, turn, done = std::move(done)]() mutable {
+                ProposeInTurn(proposal, turn, std::move(done));
+              });
+}
+
+void Proposer::ProposeInTurn(const ProposalPtr& proposal, const std::string& turn,
+                             ProposeDone done) {
+  if (proposal->reply.has_value() && !proposal->reply->IsWanted()) {
+    turns_->Leave(turn);
+    return std::move(done)(Cancelled("the client left before its turn"));
+  }
+  gate_->Add(proposal, [this, proposal, turn, began_us = context_->clock().MonotonicUs(),
+                        done = std::move(done)](Result<node::Applied> applied) mutable {
+    if (proposal->command.is_trial) {
+      turns_->Leave(turn);
+    } else {
+      const uint64_t took_us = context_->clock().MonotonicUs() - began_us;
+      context_->client_thread().PostAfter(std::min(took_us, kCostlyWritePauseUsMax),
+                                          [this, turn] { turns_->Leave(turn); });
+    }
+    FinishOrRepeat(proposal, std::move(applied), std::move(done));
+  });
+}
+
+void Proposer::FinishOrRepeat(const ProposalPtr& proposal, Result<node::Applied> applied,
+                              ProposeDone done) {
+  kv::Command& command = proposal->command;
+  if (applied.ok() || !command.is_trial || applied.status() != StatusOf(kv::KvError::kOverBudget)) {
+    return std::move(done)(std::move(applied));
+  }
+  proposal->RestoreOperation();
+  SetBudget(context_->options(),
+            command.budget_bytes < kSecondBudgetBytes ? kSecondBudgetBytes : UINT64_MAX, &command);
+  proposal->Encode();
+  AwaitTurn(proposal, std::move(done));
+}
+
+}  // namespace keel::server_api

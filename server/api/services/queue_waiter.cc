@@ -1,0 +1,176 @@
+#include "server/api/services/queue_waiter.h"
+
+#include <optional>
+#include <utility>
+
+#include "base/numbers.h"
+#include "server/api/services/key_search.h"
+
+namespace keel::server_api {
+
+namespace {
+
+constexpr uint64_t kOwnLeaseTtlS = 60;
+
+kv::Compare CreatedAt(const std::string& key, Revision revision) {
+  kv::Compare compare;
+  compare.keys.begin = key;
+  compare.target = kv::CompareTarget::kCreate;
+  compare.number = revision.value();
+  return compare;
+}
+
+}  // namespace
+
+QueueWaiter::QueueWaiter(PartsPtr parts, const Caller& caller, QueueRequest queue_request,
+                         Done done)
+    : parts_(std::move(parts)),
+      // One call becomes several commands, which cannot share the sequence number of its session.
+      caller_(WithoutSession(caller)),
+      request_(std::move(queue_request)),
+      done_(std::move(done)),
+      follower_(parts_->watches, [this] { Poll(); }) {}
+
+QueueWaiter::~QueueWaiter() {
+  parts_->shared->watcher_memory->Remove(caller_.origin.user, reserved_bytes_);
+}
+
+void QueueWaiter::Start() {
+  const size_t size_bytes =
+      WatcherMemory::BytesOfWaiter(request_.name.size() + request_.value.size());
+  if (!parts_->shared->watcher_memory->Add(parts_->context->view()->auth(), caller_.origin,
+                                           size_bytes)) {
+    return std::move(done_)(TooManyRequests(WatcherMemory::kFull));
+  }
+  reserved_bytes_ = size_bytes;
+  request_.lease.IsNone() ? Grant() : Join();
+}
+
+void QueueWaiter::Grant() {
+  request_.lease = kv::LeaseId(parts_->context->GenerateId());
+  const kv::LeaseGrantOp grant{.id = request_.lease, .ttl_s = kOwnLeaseTtlS};
+  parts_->proposer.Propose({.command = {caller_.origin, grant}},
+                           [self = shared_from_this()](const Result<node::Applied>& applied) {
+                             if (!applied.ok()) return self->Finish(applied.status());
+                             if (!self->given_up_) self->Join();
+                           });
+}
+
+void QueueWaiter::Join() {
+  key_ = PrefixOf(request_.name) + HexNumber(request_.lease.value());
+  kv::TxnOp txn;
+  txn.compares.push_back(CreatedAt(key_, Revision()));
+  kv::PutOp put;
+  put.key = key_;
+  put.value = request_.value;
+  put.lease = request_.lease;
+  txn.success.emplace_back(std::move(put));
+  kv::RangeRequest get;
+  get.keys.begin = key_;
+  txn.failure.emplace_back(std::move(get));
+  parts_->proposer.Propose({.command = {caller_.origin, std::move(txn)}},
+                           [self = shared_from_this()](const Result<node::Applied>& applied) {
+                             self->OnJoined(applied);
+                           });
+}
+
+void QueueWaiter::OnJoined(const Result<node::Applied>& applied) {
+  if (!applied.ok()) return Finish(applied.status());
+  const auto& txn = std::get<kv::TxnResult>(applied->outcome.answer);
+  if (txn.succeeded) {
+    revision_ = applied->outcome.revision;
+    has_created_key_ = true;
+    return given_up_ ? Leave() : Poll();
+  }
+  // A client with the same lease is already in the queue; this call shares its place.
+  const kv::KeyValue& own = std::get<kv::RangeResult>(txn.results.front()).kvs.front();
+  revision_ = own.create;
+  if (given_up_) return;
+  own.value == request_.value ? Poll() : Proclaim();
+}
+
+void QueueWaiter::Proclaim() {
+  kv::TxnOp txn;
+  txn.compares.push_back(CreatedAt(key_, revision_));
+  kv::PutOp put;
+  put.key = key_;
+  put.value = request_.value;
+  put.lease = request_.lease;
+  txn.success.emplace_back(std::move(put));
+  parts_->proposer.Propose({.command = {caller_.origin, std::move(txn)}},
+                           [self = shared_from_this()](const Result<node::Applied>& applied) {
+                             if (!applied.ok()) return self->Finish(applied.status());
+                             if (!self->given_up_) self->Poll();
+                           });
+}
+
+// Looks for the newest key that is older than this client's key. Its owner is directly ahead of
+// this client in the queue.
+void QueueWaiter::Poll() {
+  auto make_request = [self = shared_from_this()]() -> std::optional<kv::RangeRequest> {
+    if (self->given_up_) return std::nullopt;
+    kv::RangeRequest request{.keys = kv::PrefixRange(PrefixOf(self->request_.name)), .limit = 1};
+    request.sort_order = kv::SortOrder::kDescend;
+    request.sort_target = kv::SortTarget::kCreate;
+    request.max_create = self->revision_.Prev();
+    request.keys_only = true;
+    return request;
+  };
+  FindFirstKey(
+      parts_, caller_, std::move(make_request),
+      [self = shared_from_this()](const Result<FirstKey>& found) mutable {
+        ClientThread& client_thread = self->parts_->context->client_thread();
+        if (!found.ok()) {
+          return client_thread.Post([self = std::move(self), why = found.status()] {
+            if (!self->given_up_) self->Finish(why);
+          });
+        }
+        const Revision at = found->view->revision();
+        const auto own = found->view->Get(self->key_, at, false);
+        const bool has_key = own.ok() && own->has_value() && (*own)->create == self->revision_;
+        client_thread.Post([self = std::move(self),
+                            before = found->kv.has_value() ? found->kv->key : "", at, has_key] {
+          if (!self->given_up_) self->OnPreviousKey(before, at, has_key);
+        });
+      });
+}
+
+void QueueWaiter::OnPreviousKey(const std::string& before, Revision at, bool has_key) {
+  if (!before.empty()) {
+    kv::WatchRequest request{.keys = {.begin = before}, .start = at.Next()};
+    request.without_puts = true;
+    return follower_.Await(request);
+  }
+  if (!has_key) return Finish(StatusOf(request_.expired));
+  Finish(Turn{.key = key_, .revision = revision_, .lease = request_.lease, .now = at});
+}
+
+void QueueWaiter::Finish(Result<Turn> result) {
+  follower_.Stop();
+  if (!result.ok() && has_created_key_) Leave();
+  if (!result.ok()) result = AsEtcdClientError(result.status());
+  if (done_) std::move(done_)(std::move(result));
+}
+
+void QueueWaiter::GiveUp() {
+  if (given_up_ || !done_) return;
+  given_up_ = true;
+  done_ = Done();
+  follower_.Stop();
+  if (!revision_.IsNone()) Leave();
+}
+
+void QueueWaiter::Leave() {
+  kv::TxnOp txn;
+  txn.compares.push_back(CreatedAt(key_, revision_));
+  kv::DeleteRangeOp remove;
+  remove.keys.begin = key_;
+  txn.success.emplace_back(std::move(remove));
+  // Delete the key as the cluster, because the user may have lost write permission since it joined
+  // the queue.
+  parts_->proposer.Propose(
+      {.command = {kv::Origin::OfCluster(), std::move(txn)}, .essential = true},
+      [](const Result<node::Applied>&) {});
+}
+
+}  // namespace keel::server_api

@@ -1,0 +1,99 @@
+// The client API: all RPCs of etcd v3, served by one node.
+//
+// Each service has its own file. A handler runs on the client thread: it decodes the request,
+// passes it to one of the parts in service_parts.h, and makes the reply of that part's result.
+// Nothing here blocks. The Services are created once the node is open. They must outlive the client
+// thread's sessions and be destroyed before the node.
+//
+// A member with several client threads has Services for each; shared_state.h lists what they share.
+// None of them may be destroyed while the client thread of another one runs.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <deque>
+#include <functional>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "base/clock.h"
+#include "base/executor.h"
+#include "base/log_event.h"
+#include "net/rpc/method_table.h"
+#include "server/api/call/admission.h"
+#include "server/api/call/rate_limits.h"
+#include "server/api/call/service_options.h"
+#include "server/node/node.h"
+
+namespace keel::net {
+class HealthService;
+}
+
+namespace keel::server_api {
+
+struct ConsoleSources;
+struct ServiceParts;
+struct SlowRequestRecord;
+
+class Services {
+ public:
+  struct Environment {
+    node::Node* node = nullptr;
+    const Clock* clock = nullptr;
+    Executor* client_thread = nullptr;  // runs the handlers and sends the responses
+    Executor* pool = nullptr;           // for short work that may block
+    // Continue ranges and hashes that take more than one slice; none: use the pool.
+    std::vector<Executor*> scans = {};
+    // Hashes passwords; null: use the pool.
+    Executor* logins = nullptr;
+    // Checks the permissions for renewals of leases; null: use the pool.
+    Executor* renewals = nullptr;
+    // Checks writes against their schemas. Null: the pool.
+    Executor* schema_checks = nullptr;
+    // For long work with low priority, such as snapshots; null: use the pool.
+    Executor* bulk = nullptr;
+    // How many client threads the member has. They divide the memory for unsent replies.
+    size_t client_threads = 1;
+    // Writes a line to the log of the process. Called on the client thread; must not block. May be
+    // null.
+    std::function<void(const LogEvent& event)> log;
+    // Services of the same node on another client thread, with the same options; null: there are
+    // none yet.
+    const Services* sibling = nullptr;
+  };
+  Services(const ServiceOptions& options, const Environment& environment);
+  ~Services();
+  Services(const Services&) = delete;
+  Services& operator=(const Services&) = delete;
+
+  // Adds all services to the table, including health and reflection. Must be called once, before
+  // the table is used.
+  void Register(net::MethodTable* methods);
+  void RegisterConsole(ConsoleSources sources, net::MethodTable* methods);
+  // See node::Node::holds_state().
+  [[nodiscard]] bool holds_state() const;
+  // Called on the client thread. Ends all streams with UNAVAILABLE and a message that makes clients
+  // switch to another member.
+  void Stop();
+  // Called on the client thread when the cluster has removed this member.
+  void NoteRemoval();
+  // Called on the client thread.
+  [[nodiscard]] const ServiceCounts& counts() const;
+  // Called on the client thread.
+  [[nodiscard]] const AdmissionQueue& admission(Lane lane) const;
+
+  // ---- any thread; these include the siblings ----
+  // Number of unary calls that took ServiceOptions::slow_request_ms or longer.
+  [[nodiscard]] uint64_t slow_requests() const;
+  [[nodiscard]] std::deque<SlowRequestRecord> recent_slow_requests() const;
+  [[nodiscard]] const RateLimiter& rate_limiter() const;
+
+ private:
+  void ReportHealthyOnceCaughtUp();
+
+  const std::shared_ptr<ServiceParts> parts_;
+  const std::unique_ptr<net::HealthService> health_;
+};
+
+}  // namespace keel::server_api

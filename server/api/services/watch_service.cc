@@ -1,0 +1,29 @@
+#include <memory>
+
+#include "server/api/services/add_services.h"
+#include "server/api/services/methods.h"
+#include "server/api/watch/watch_stream.h"
+
+namespace keel::server_api {
+
+namespace {
+
+std::unique_ptr<net::CallHandler> MakeWatchStream(const PartsPtr& parts, net::ServerCall call,
+                                                  const Caller& caller) {
+  return std::make_unique<WatchStream>(
+      WatchStream::Environment{.dispatcher = parts->watches,
+                               .streams = parts->streams,
+                               .memory = parts->shared->watcher_memory},
+      call, caller);
+}
+
+}  // namespace
+
+// As in etcd, anyone may open the stream. A client without permission gets the error in the reply
+// to its watch request.
+void AddWatch(const PartsPtr& parts, net::MethodTable* methods) {
+  methods->AddStreaming("/etcdserverpb.Watch/Watch",
+                        Streaming(parts, {.access = Access::kAnyone}, MakeWatchStream));
+}
+
+}  // namespace keel::server_api

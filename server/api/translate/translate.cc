@@ -1,0 +1,262 @@
+#include "server/api/translate/translate.h"
+
+#include <limits>
+#include <utility>
+#include <vector>
+
+#include "server/api/translate/errors.h"
+
+namespace keel::server_api {
+
+namespace pb = etcdserverpb;
+
+namespace {
+
+// Clients send 0 for "none". Negative numbers mean the same.
+uint64_t Natural(int64_t number) { return number > 0 ? static_cast<uint64_t>(number) : 0; }
+
+// etcd does not ignore a negative bound on revisions. Revision 1 has the same effect, because the
+// first write gets revision 2.
+Revision ToBound(int64_t number) {
+  return Revision(number < 0 ? 1 : static_cast<uint64_t>(number));
+}
+
+int64_t Signed(uint64_t number) { return static_cast<int64_t>(number); }
+
+// Builds each operation in its place, because moving the variant is expensive.
+Status ToRequestOps(google::protobuf::RepeatedPtrField<pb::RequestOp>* from,
+                    std::vector<kv::RequestOp>* to) {
+  to->reserve(static_cast<size_t>(from->size()));
+  for (pb::RequestOp& op : *from) {
+    switch (op.request_case()) {
+      case pb::RequestOp::kRequestRange: {
+        kv::RangeRequest range;
+        KEEL_RETURN_IF_ERROR(ToRange(op.mutable_request_range(), &range));
+        to->emplace_back(std::move(range));
+        break;
+      }
+      case pb::RequestOp::kRequestPut:
+        to->emplace_back(ToPut(op.mutable_request_put()));
+        break;
+      case pb::RequestOp::kRequestDeleteRange:
+        to->emplace_back(ToDeleteRange(op.mutable_request_delete_range()));
+        break;
+      case pb::RequestOp::kRequestTxn: {
+        KEEL_ASSIGN_OR_RETURN(kv::TxnOp txn, ToTxn(op.mutable_request_txn()));
+        kv::NestedTxn nested;
+        nested.txn.push_back(std::move(txn));
+        to->emplace_back(std::move(nested));
+        break;
+      }
+      case pb::RequestOp::REQUEST_NOT_SET:
+        to->emplace_back();
+        break;
+    }
+  }
+  return {};
+}
+
+// Sets the number of a comparison. The store's numbers are never negative, so a comparison with a
+// negative number has the same result for every key. It is replaced by one that is always true or
+// always false.
+void SetNumber(int64_t number, kv::Compare* to) {
+  constexpr uint64_t kNever = std::numeric_limits<uint64_t>::max();
+  to->number = static_cast<uint64_t>(number);
+  if (number >= 0 || to->target == kv::CompareTarget::kLease) return;
+  const bool holds =
+      to->result == kv::CompareResult::kGreater || to->result == kv::CompareResult::kNotEqual;
+  to->number = kNever;
+  to->result = holds ? kv::CompareResult::kNotEqual : kv::CompareResult::kEqual;
+}
+
+Result<kv::Compare> ToCompare(pb::Compare* from) {
+  if (!pb::Compare::CompareResult_IsValid(from->result()) ||
+      !pb::Compare::CompareTarget_IsValid(from->target())) {
+    return StatusOf(ApiError::kBadRequest);
+  }
+  kv::Compare to;
+  to.keys = {std::move(*from->mutable_key()), std::move(*from->mutable_range_end())};
+  to.result = static_cast<kv::CompareResult>(from->result());
+  to.target = static_cast<kv::CompareTarget>(from->target());
+  switch (to.target) {
+    case kv::CompareTarget::kVersion:
+      SetNumber(from->version(), &to);
+      break;
+    case kv::CompareTarget::kCreate:
+      SetNumber(from->create_revision(), &to);
+      break;
+    case kv::CompareTarget::kMod:
+      SetNumber(from->mod_revision(), &to);
+      break;
+    case kv::CompareTarget::kLease:
+      SetNumber(from->lease(), &to);
+      break;
+    case kv::CompareTarget::kValue:
+      to.value = from->value();
+      break;
+  }
+  return to;
+}
+
+// The kinds of ranges in a transaction, including both branches and all nested transactions.
+struct RangeKinds {
+  bool serializable = false;
+  bool linearizable = false;
+};
+
+RangeKinds KindsIn(const pb::TxnRequest& txn) {
+  RangeKinds kinds;
+  for (const auto* branch : {&txn.success(), &txn.failure()}) {
+    for (const pb::RequestOp& op : *branch) {
+      RangeKinds more;
+      if (op.has_request_txn()) more = KindsIn(op.request_txn());
+      if (op.has_request_range()) {
+        more.serializable = op.request_range().serializable();
+        more.linearizable = !more.serializable;
+      }
+      kinds.serializable = kinds.serializable || more.serializable;
+      kinds.linearizable = kinds.linearizable || more.linearizable;
+    }
+  }
+  return kinds;
+}
+
+// Returns whether the transaction has changed a key.
+bool Changed(const kv::TxnResult& txn) {
+  for (const kv::OpResult& result : txn.results) {
+    if (std::holds_alternative<kv::PutResult>(result)) return true;
+    if (const auto* deleted = std::get_if<kv::DeleteRangeResult>(&result)) {
+      if (deleted->deleted > 0) return true;
+    }
+    if (const auto* nested = std::get_if<kv::NestedTxnResult>(&result)) {
+      if (Changed(nested->txn.front())) return true;
+    }
+  }
+  return false;
+}
+
+// `*now` is the revision that the next operation sees.
+void WriteOps(kv::TxnResult&& from, Revision after, Revision* now, pb::TxnResponse* to);
+
+struct OpWriter {
+  Revision after;
+  Revision* now;
+  pb::ResponseOp* to;
+
+  void operator()(kv::RangeResult& result) const {
+    pb::RangeResponse* response = to->mutable_response_range();
+    Write(std::move(result), response);
+    response->mutable_header()->set_revision(Signed(now->value()));
+  }
+  void operator()(kv::PutResult& result) const {
+    *now = after;
+    pb::PutResponse* response = to->mutable_response_put();
+    Write(std::move(result), response);
+    response->mutable_header()->set_revision(Signed(now->value()));
+  }
+  void operator()(kv::DeleteRangeResult& result) const {
+    if (result.deleted > 0) *now = after;
+    pb::DeleteRangeResponse* response = to->mutable_response_delete_range();
+    Write(std::move(result), response);
+    response->mutable_header()->set_revision(Signed(now->value()));
+  }
+  void operator()(kv::NestedTxnResult& result) const {
+    pb::TxnResponse* response = to->mutable_response_txn();
+    response->mutable_header();
+    WriteOps(std::move(result.txn.front()), after, now, response);
+  }
+};
+
+void WriteOps(kv::TxnResult&& from, Revision after, Revision* now, pb::TxnResponse* to) {
+  to->set_succeeded(from.succeeded);
+  for (kv::OpResult& result : from.results) {
+    std::visit(OpWriter{after, now, to->add_responses()}, result);
+  }
+}
+
+}  // namespace
+
+Status ToRange(pb::RangeRequest* from, kv::RangeRequest* to) {
+  if (!pb::RangeRequest::SortOrder_IsValid(from->sort_order()) ||
+      !pb::RangeRequest::SortTarget_IsValid(from->sort_target())) {
+    return StatusOf(kv::KvError::kInvalidSortOption);
+  }
+  to->keys = {std::move(*from->mutable_key()), std::move(*from->mutable_range_end())};
+  to->revision = Revision(Natural(from->revision()));
+  to->limit = Natural(from->limit());
+  to->sort_order = static_cast<kv::SortOrder>(from->sort_order());
+  to->sort_target = static_cast<kv::SortTarget>(from->sort_target());
+  to->keys_only = from->keys_only();
+  to->count_only = from->count_only();
+  to->min_mod = ToBound(from->min_mod_revision());
+  to->max_mod = ToBound(from->max_mod_revision());
+  to->min_create = ToBound(from->min_create_revision());
+  to->max_create = ToBound(from->max_create_revision());
+  return {};
+}
+
+kv::PutOp ToPut(pb::PutRequest* from) {
+  kv::PutOp to;
+  to.key = std::move(*from->mutable_key());
+  to.value = std::move(*from->mutable_value());
+  to.lease = kv::LeaseId(static_cast<uint64_t>(from->lease()));
+  to.prev_kv = from->prev_kv();
+  to.ignore_value = from->ignore_value();
+  to.ignore_lease = from->ignore_lease();
+  return to;
+}
+
+kv::DeleteRangeOp ToDeleteRange(pb::DeleteRangeRequest* from) {
+  return {.keys = {std::move(*from->mutable_key()), std::move(*from->mutable_range_end())},
+          .prev_kv = from->prev_kv()};
+}
+
+bool IsSerializable(const pb::TxnRequest& txn) {
+  const RangeKinds kinds = KindsIn(txn);
+  return kinds.serializable && !kinds.linearizable;
+}
+
+Result<kv::TxnOp> ToTxn(pb::TxnRequest* from) {
+  kv::TxnOp to;
+  for (pb::Compare& compare : *from->mutable_compare()) {
+    KEEL_ASSIGN_OR_RETURN(kv::Compare translated, ToCompare(&compare));
+    to.compares.push_back(std::move(translated));
+  }
+  KEEL_RETURN_IF_ERROR(ToRequestOps(from->mutable_success(), &to.success));
+  KEEL_RETURN_IF_ERROR(ToRequestOps(from->mutable_failure(), &to.failure));
+  return to;
+}
+
+void Write(kv::KeyValue&& from, mvccpb::KeyValue* to) {
+  to->set_key(std::move(from.key));
+  to->set_value(std::move(from.value));
+  to->set_create_revision(Signed(from.create.value()));
+  to->set_mod_revision(Signed(from.mod.value()));
+  to->set_version(Signed(from.version));
+  to->set_lease(Signed(from.lease.value()));
+}
+
+void Write(const kv::KeyValue& from, mvccpb::KeyValue* to) { Write(kv::KeyValue(from), to); }
+
+void Write(kv::RangeResult&& from, pb::RangeResponse* to) {
+  to->mutable_kvs()->Reserve(static_cast<int>(from.kvs.size()));
+  for (kv::KeyValue& kv : from.kvs) Write(std::move(kv), to->add_kvs());
+  to->set_more(from.more);
+  to->set_count(Signed(from.count));
+}
+
+void Write(kv::PutResult&& from, pb::PutResponse* to) {
+  if (from.previous.has_value()) Write(std::move(*from.previous), to->mutable_prev_kv());
+}
+
+void Write(kv::DeleteRangeResult&& from, pb::DeleteRangeResponse* to) {
+  to->set_deleted(Signed(from.deleted));
+  for (kv::KeyValue& kv : from.previous) Write(std::move(kv), to->add_prev_kvs());
+}
+
+void Write(kv::TxnResult&& from, Revision after, pb::TxnResponse* to) {
+  Revision now = Changed(from) ? after.Prev() : after;
+  WriteOps(std::move(from), after, &now, to);
+}
+
+}  // namespace keel::server_api

@@ -1,0 +1,134 @@
+#include "server/api/watch/watch_dispatcher.h"
+
+#include <algorithm>
+#include <utility>
+
+namespace keel::server_api {
+
+WatchDispatcher::WatchDispatcher(ContextPtr context)
+    : context_(std::move(context)),
+      encoder_({.fragment_bytes = context_->options().max_request_bytes}) {}
+
+// A running pull holds a reference to the dispatcher, so none is running here.
+WatchDispatcher::~WatchDispatcher() {
+  for (const auto& [watcher, entry] : entries_) hub().Remove(watcher);
+}
+
+kv::WatcherId WatchDispatcher::Add(const kv::WatchRequest& request, WatchTarget* target,
+                                   int64_t watch_id) {
+  const kv::WatcherId watcher = hub().Add(request, this);
+  entries_[watcher] = {.target = target, .watch_id = watch_id};
+  return watcher;
+}
+
+void WatchDispatcher::Drop(kv::WatcherId watcher) {
+  const auto found = entries_.find(watcher);
+  if (found->second.pulling) {
+    found->second.target = nullptr;
+    return;
+  }
+  hub().Remove(watcher);
+  entries_.erase(found);
+}
+
+void WatchDispatcher::OnReady(kv::WatcherId watcher) {
+  bool first = false;
+  {
+    const std::lock_guard lock(mutex_);
+    first = ready_.empty();
+    ready_.push_back(watcher);
+  }
+  if (!first) return;
+  context_->client_thread().Post([weak = weak_from_this()] {
+    if (const auto self = weak.lock(); self != nullptr) self->Wake();
+  });
+}
+
+void WatchDispatcher::Wake() {
+  std::vector<kv::WatcherId> ready;
+  {
+    const std::lock_guard lock(mutex_);
+    ready.swap(ready_);
+  }
+  std::vector<WatchTarget*> targets;
+  for (const kv::WatcherId watcher : ready) {
+    // This watcher may have been removed, and its number may belong to another one now. Then the
+    // only effect is an unnecessary pull.
+    const auto found = entries_.find(watcher);
+    if (found == entries_.end() || found->second.target == nullptr) continue;
+    found->second.target->OnReady(found->second.watch_id);
+    if (targets.empty() || targets.back() != found->second.target) {
+      targets.push_back(found->second.target);
+    }
+  }
+  std::sort(targets.begin(), targets.end());
+  targets.erase(std::unique(targets.begin(), targets.end()), targets.end());
+  for (WatchTarget* target : targets) {
+    if (!std::exchange(target->is_queued_, true)) to_pump_.push_back({target, target->exists_});
+  }
+  if (!is_pump_posted_) PumpSome();
+}
+
+// Each target may encode megabytes, so the connections get a turn in between.
+void WatchDispatcher::PumpSome() {
+  const uint64_t until_us = context_->clock().MonotonicUs() + kPumpUsMax;
+  while (!to_pump_.empty() && context_->clock().MonotonicUs() < until_us) {
+    const auto [target, exists] = std::move(to_pump_.front());
+    to_pump_.pop_front();
+    if (exists.expired()) continue;
+    target->is_queued_ = false;
+    target->Pump();
+  }
+  is_pump_posted_ = !to_pump_.empty();
+  if (!is_pump_posted_) return;
+  context_->client_thread().Post([weak = weak_from_this()] {
+    if (const auto self = weak.lock(); self != nullptr) self->PumpSome();
+  });
+}
+
+void WatchDispatcher::PullOnPool(kv::WatcherId watcher, size_t bytes_max) {
+  Entry& entry = entries_.at(watcher);
+  entry.pulling = true;
+  entry.pull_bytes_max = bytes_max;
+  const Revision position = hub().PositionOf(watcher).revision;
+  const Revision newest = context_->view()->revision();
+  if (old_pulls_.IsRecent(position, newest)) return StartPull(watcher);
+  old_pulls_.Push(watcher, position, newest);
+  PullNextOld();
+}
+
+void WatchDispatcher::PullNextOld() {
+  while (old_pull_.IsNone() && !old_pulls_.empty()) {
+    const kv::WatcherId watcher = old_pulls_.Pop();
+    Entry& entry = entries_.at(watcher);
+    if (entry.target != nullptr) return StartPull(old_pull_ = watcher);
+    entry.pulling = false;
+    Drop(watcher);
+  }
+}
+
+void WatchDispatcher::StartPull(kv::WatcherId watcher) {
+  const size_t bytes_max = entries_.at(watcher).pull_bytes_max;
+  context_->pool().Post([self = shared_from_this(), watcher, bytes_max] {
+    auto pulled = std::make_unique<Result<kv::Pulled>>(
+        self->hub().Pull(watcher, *self->context_->view(), bytes_max));
+    self->context_->client_thread().Post([self, watcher, pulled = std::move(pulled)] {
+      // The watcher's next pull joins the others before one of them is chosen.
+      const bool was_old = self->old_pull_ == watcher;
+      self->FinishPull(watcher, std::move(*pulled));
+      if (was_old) self->old_pull_ = kv::WatcherId();
+      self->PullNextOld();
+    });
+  });
+}
+
+void WatchDispatcher::FinishPull(kv::WatcherId watcher, Result<kv::Pulled> pulled) {
+  Entry& entry = entries_.at(watcher);
+  entry.pulling = false;
+  if (entry.target == nullptr) return Drop(watcher);
+  WatchTarget* const target = entry.target;
+  target->OnPulled(entry.watch_id, std::move(pulled));
+  target->Pump();
+}
+
+}  // namespace keel::server_api

@@ -1,0 +1,93 @@
+// Passes wake-ups from the watch hub, which runs on the apply role, to the watch streams, which
+// belong to the client thread. All wake-ups that arrive before the client thread runs are handled
+// in one task.
+//
+// The dispatcher owns the registrations in the hub. A watcher that is being read on the pool is
+// removed only after that read. The dispatcher is shared by all objects that may still refer to a
+// watcher. Its methods belong to the client thread unless the comment says otherwise.
+#pragma once
+
+#include <deque>
+#include <memory>
+#include <mutex>
+#include <unordered_map>
+#include <utility>
+#include <vector>
+
+#include "kv/watch/watch_hub.h"
+#include "server/api/call/context.h"
+#include "server/api/watch/pull_order.h"
+#include "server/api/watch/watch_encoder.h"
+
+namespace keel::server_api {
+
+// Receives the wake-ups of its watchers, such as a watch stream.
+class WatchTarget {
+ public:
+  WatchTarget() = default;
+  WatchTarget(const WatchTarget&) = delete;
+  WatchTarget& operator=(const WatchTarget&) = delete;
+  virtual ~WatchTarget() = default;
+
+  // The watcher has new events. Pump() is called after all watchers that woke up together have been
+  // reported.
+  virtual void OnReady(int64_t watch_id) = 0;
+  virtual void OnPulled(int64_t watch_id, Result<kv::Pulled> pulled) = 0;
+  virtual void Pump() = 0;
+
+ private:
+  friend class WatchDispatcher;
+  const std::shared_ptr<void> exists_ = std::make_shared<char>();
+  bool is_queued_ = false;  // it waits for a call of Pump
+};
+
+class WatchDispatcher final : public kv::WatchListener,
+                              public std::enable_shared_from_this<WatchDispatcher> {
+ public:
+  explicit WatchDispatcher(ContextPtr context);
+  ~WatchDispatcher() override;
+
+  [[nodiscard]] const ContextPtr& context() const { return context_; }
+  [[nodiscard]] kv::WatchHub& hub() const { return context_->node().hub(); }
+  [[nodiscard]] WatchEncoder& encoder() { return encoder_; }
+
+  [[nodiscard]] kv::WatcherId Add(const kv::WatchRequest& request, WatchTarget* target,
+                                  int64_t watch_id);
+  void Drop(kv::WatcherId watcher);
+  // Reads the watcher's events on the pool. OnPulled() is called later.
+  void PullOnPool(kv::WatcherId watcher, size_t bytes_max);
+
+  // Called by the hub, on any role, while the hub holds its lock.
+  void OnReady(kv::WatcherId watcher) override;
+
+ private:
+  struct Entry {
+    WatchTarget* target = nullptr;  // null: the watcher was dropped
+    int64_t watch_id = 0;
+    bool pulling = false;
+    size_t pull_bytes_max = 0;
+  };
+  struct Hash {
+    size_t operator()(kv::WatcherId id) const { return std::hash<uint64_t>()(id.value()); }
+  };
+  static constexpr uint64_t kPumpUsMax = 5'000;
+
+  void Wake();
+  void PumpSome();
+  void PullNextOld();
+  void StartPull(kv::WatcherId watcher);
+  void FinishPull(kv::WatcherId watcher, Result<kv::Pulled> pulled);
+
+  const ContextPtr context_;
+  WatchEncoder encoder_;
+  std::unordered_map<kv::WatcherId, Entry, Hash> entries_;
+  std::deque<std::pair<WatchTarget*, std::weak_ptr<void>>> to_pump_;
+  bool is_pump_posted_ = false;
+  PullOrder<kv::WatcherId> old_pulls_;  // of old revisions; they run one at a time
+  kv::WatcherId old_pull_;              // the one that runs
+
+  std::mutex mutex_;
+  std::vector<kv::WatcherId> ready_;  // guarded by mutex_
+};
+
+}  // namespace keel::server_api

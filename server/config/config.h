@@ -1,0 +1,165 @@
+// The configuration of one keeld: the values of its flags, checked.
+//
+// Made once at the start by ParseFlags (server/config/flags.h), constant afterwards; any thread.
+#pragma once
+
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "base/status.h"
+#include "encryption/master_key.h"
+#include "net/io/tcp.h"
+#include "net/rpc/http.h"
+#include "net/tls/options.h"
+#include "raft/types.h"
+#include "server/api/call/admission.h"
+#include "server/api/call/audit.h"
+#include "server/api/call/audit_file.h"
+#include "server/api/call/rate_limits.h"
+#include "server/auth/jwt.h"
+#include "server/node/members/membership.h"
+#include "server/observe/log_line.h"
+
+namespace keel::server {
+
+// The largest possible --max-request-bytes: an entry of the log holds one request, and a message
+// between members at least one entry (peers::DialSession's message_bytes_max).
+inline constexpr uint64_t kRequestBytesMax = uint64_t{16} << 20;
+
+enum class CompactionMode : uint8_t { kPeriodic, kRevision };
+
+struct TracingConfig {
+  net::Address collector;
+  std::string path;
+  std::string headers;  // lines that each end in "\r\n"
+  net::tls::Options tls;
+  std::string service_name;
+  std::string instance_id;
+  uint64_t samples_per_million = 0;
+};
+
+struct Config {
+  node::Release release;
+  std::string text_to_print;  // if not empty: print this, the help or the version, and exit
+
+  // ---- this member ----
+  std::string name;
+  std::string data_dir;
+  std::vector<std::string> listen_client_urls;
+  std::vector<std::string> listen_client_http_urls;  // empty: HTTP is served with gRPC
+  std::vector<std::string> listen_metrics_urls;      // in addition to the clients'
+  std::vector<std::string> advertise_client_urls;
+  std::vector<std::string> listen_peer_urls;
+  std::vector<std::string> initial_advertise_peer_urls;
+  bool insecure = false;
+
+  // ---- the cluster ----
+  bool joins = false;  // --initial-cluster-state existing
+  std::string token;
+  bool force_new_cluster = false;
+  std::optional<raft::Position> void_entry;
+  uint64_t heartbeat_ms = 0;
+  uint64_t election_ms = 0;
+  bool strict_reconfig = false;
+  uint64_t learners_max = 0;
+  std::vector<net::Address> discovery_addresses;  // empty: --initial-cluster names the members
+  std::string discovery_token;
+  net::tls::Options discovery_tls;
+
+  // ---- TLS ----
+  net::tls::Options client_tls;  // a self-signed certificate, or none, if it names no file
+  bool client_auto_tls = false;
+  net::tls::Options peer_tls;
+  net::tls::Options peer_dial_tls;  // if this names no file, the member dials with peer_tls
+  bool peer_auto_tls = false;
+  bool peer_checks_hosts = true;
+  int64_t self_signed_years = 1;
+
+  // ---- security ----
+  std::shared_ptr<const auth::Jwt> jwt;  // null: simple tokens
+  uint64_t token_ttl_ms = 0;
+  uint64_t bcrypt_cost = 0;  // 0: yescrypt
+  bool has_gateway = false;
+  bool has_console = false;
+  net::HttpAccess web_access;
+  AuditFile::Options audit_file;  // without a path there is no audit log
+  std::vector<server_api::AuditRule> audit_rules;
+
+  // ---- storage ----
+  CompactionMode compaction_mode = CompactionMode::kPeriodic;
+  uint64_t compaction_retention_ms = 0;         // kPeriodic; 0: never compacted
+  uint64_t compaction_retention_revisions = 0;  // kRevision; 0: never compacted
+  uint64_t quota_bytes = 0;                     // 0: no limit but the disk
+  uint64_t log_kept_bytes = 0;                  // for members that are behind
+  uint64_t scrub_bytes_per_s = 0;               // 0: no scrubbing
+  encryption::KeySource encryption_key;
+  encryption::KeySource encryption_previous_key;
+
+  // ---- the archive ----
+  std::string archive;  // a directory; empty: there is no archive
+  std::string archive_key_file;
+  uint64_t archive_interval_ms = 0;
+  uint64_t archive_base_interval_ms = 0;
+  uint64_t archive_retention_ms = 0;  // 0: everything is kept
+  uint64_t archive_hold_bytes = 0;
+
+  // ---- requests ----
+  uint64_t request_bytes_max = 0;
+  uint64_t txn_ops_max = 0;
+  uint64_t txn_read_bytes_max = 0;
+  uint64_t buffered_bytes_max = 0;
+  uint64_t streams_max = 0;
+  server_api::AdmissionOptions admission;
+  std::vector<server_api::RateLimit> rate_limits;
+  uint64_t slow_request_ms = 0;  // 0: no request is logged
+  uint64_t slow_apply_ms = 0;
+  uint64_t watch_progress_interval_ms = 0;
+  uint64_t keepalive_min_time_ms = 0;
+  uint64_t keepalive_interval_ms = 0;
+  uint64_t keepalive_timeout_ms = 0;
+
+  // ---- this process ----
+  uint64_t client_threads = 0;  // 0: depends on the cores
+  bool batch_scheduling = false;
+  std::string log_level;
+  LogFormat log_format = LogFormat::kConsole;
+  std::vector<std::string> log_outputs;
+  bool extensive_metrics = false;
+  std::optional<TracingConfig> tracing;  // none: tracing is off
+
+  // The socket on which systemd waits to hear that this member is ready; empty: there is none.
+  std::string notify_socket;
+
+  // On all client addresses together; keeld lowers it to what the limit of open files allows.
+  uint64_t connections_max = 20'000;
+
+  // ---- derived from the above by CompleteConfig ----
+  std::vector<net::Address> client_addresses;
+  std::vector<net::Address> http_addresses;
+  std::vector<net::Address> metrics_addresses;
+  std::vector<net::Address> peer_addresses;
+  std::vector<node::MemberInfo> initial_members;  // without ids
+  // Whether --initial-cluster is valid. It does not matter once this member belongs to a cluster.
+  Status initial_cluster_status;
+
+  // Flags that have no effect, and the like: logged once at the start.
+  std::vector<std::string> notes;
+};
+
+// Parses the URLs, adds those that are left out, and takes the members from `initial_cluster`.
+// Returns INVALID_ARGUMENT, with the flag's name, if a URL is invalid or may
+// not be used.
+[[nodiscard]] Status CompleteConfig(std::string_view initial_cluster, Config* config);
+
+// Takes the members from `initial_cluster`, which must contain this member. CompleteConfig calls
+// it.
+[[nodiscard]] Status FillMembers(std::string_view initial_cluster, Config* config);
+
+// Returns the addresses to listen on. An address that is listed with and without TLS serves both.
+[[nodiscard]] std::vector<net::Address> MergeTls(const std::vector<net::Address>& addresses);
+
+}  // namespace keel::server

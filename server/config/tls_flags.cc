@@ -1,0 +1,139 @@
+// The flags of keeld for TLS, with etcd's names. See server/config/flags.h.
+#include <gflags/gflags.h>
+
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "base/text.h"
+#include "server/config/flags.h"
+
+namespace keel::server {
+
+namespace {
+
+bool IsVersion(const char* /*flag*/, const std::string& value) {
+  return value.empty() || value == "TLS1.2" || value == "TLS1.3";
+}
+bool IsYears(const char* /*flag*/, uint64_t value) { return value >= 1 && value <= 100; }
+
+}  // namespace
+
+DEFINE_string(cert_file, "",
+              "TLS: Certificate for clients (PEM); https:// in --listen-client-urls needs one.");
+DEFINE_string(key_file, "", "TLS: Private key of --cert-file.");
+DEFINE_string(trusted_ca_file, "",
+              "TLS: CAs that sign the certificates of clients; with it, clients need one.");
+DEFINE_bool(client_cert_auth, false,
+            "TLS: Accept only clients with a certificate; needs --trusted-ca-file.");
+DEFINE_string(client_crl_file, "", "TLS: List of client certificates that were revoked.");
+DEFINE_string(client_cert_allowed_hostname, "",
+              "TLS: Hosts for one of which the certificate of a client must be valid.");
+DEFINE_bool(auto_tls, false,
+            "TLS: Serve clients with a self-signed certificate, kept in --data-dir.");
+
+DEFINE_string(peer_cert_file, "",
+              "TLS: Certificate for members (PEM); https:// in --listen-peer-urls needs one.");
+DEFINE_string(peer_key_file, "", "TLS: Private key of --peer-cert-file.");
+DEFINE_string(peer_trusted_ca_file, "",
+              "TLS: CAs that sign the certificates of members; with it, members need one.");
+DEFINE_bool(peer_client_cert_auth, false,
+            "TLS: Accept only members with a certificate; needs --peer-trusted-ca-file.");
+DEFINE_string(peer_crl_file, "", "TLS: List of member certificates that were revoked.");
+DEFINE_string(peer_cert_allowed_cn, "",
+              "TLS: Common names, one of which the certificate of a member must have.");
+DEFINE_string(peer_cert_allowed_hostname, "",
+              "TLS: Hosts for one of which the certificate of a member must be valid.");
+DEFINE_string(peer_client_cert_file, "",
+              "TLS: Certificate for connections to other members; by default --peer-cert-file.");
+DEFINE_string(peer_client_key_file, "", "TLS: Private key of --peer-client-cert-file.");
+DEFINE_bool(peer_skip_client_san_verification, false,
+            "TLS: Accept members whose certificate is not valid for their peer URLs.");
+DEFINE_bool(peer_auto_tls, false,
+            "TLS: Encrypt between members with certificates that nobody verifies.");
+
+DEFINE_uint64(self_signed_cert_validity, 1,
+              "TLS: Years for which the certificate of --auto-tls is valid, from 1 to 100.");
+DEFINE_validator(self_signed_cert_validity, IsYears);
+DEFINE_string(tls_min_version, "TLS1.2", "TLS: Lowest version that is accepted.");
+DEFINE_validator(tls_min_version, IsVersion);
+DEFINE_string(tls_max_version, "TLS1.3", "TLS: Highest version that is accepted.");
+DEFINE_validator(tls_max_version, IsVersion);
+DEFINE_string(cipher_suites, "",
+              "TLS: Accepted cipher suites, by their IANA names; by default the secure ones.");
+
+namespace {
+
+using net::tls::Options;
+using net::tls::Version;
+
+void SetVersionsAndCiphers(Options* options) {
+  if (FLAGS_tls_min_version == "TLS1.3") options->version_min = Version::kTls13;
+  if (FLAGS_tls_max_version == "TLS1.2") options->version_max = Version::kTls12;
+  options->cipher_suites = SplitList(FLAGS_cipher_suites);
+}
+
+// Checks the TLS flags whose names begin with `prefix`.
+Status CheckCertificate(const Options& options, bool needs_ca, const std::string& prefix) {
+  if (options.certificate_file.empty() != options.key_file.empty()) {
+    return InvalidArgument(prefix + "cert-file and " + prefix + "key-file go together: set both");
+  }
+  // Do not fall back to the system's CAs: anyone with a public certificate could connect.
+  if (needs_ca && options.trusted_ca_file.empty()) {
+    return InvalidArgument(prefix + "client-cert-auth needs " + prefix +
+                           "trusted-ca-file, with the CAs that sign these certificates");
+  }
+  // Without a CA nobody has to show a certificate, so these flags would keep nobody out.
+  const bool restricts =
+      !options.crl_file.empty() || !options.allowed_names.empty() || !options.allowed_hosts.empty();
+  if (restricts && options.trusted_ca_file.empty()) {
+    return InvalidArgument("a revocation list or a list of allowed names needs " + prefix +
+                           "trusted-ca-file, with the CAs that sign the certificates");
+  }
+  return {};
+}
+
+}  // namespace
+
+Status SetTls(Config* config) {
+  config->client_tls = {
+      .certificate_file = FLAGS_cert_file,
+      .key_file = FLAGS_key_file,
+      .trusted_ca_file = FLAGS_trusted_ca_file,
+      .crl_file = FLAGS_client_crl_file,
+      .requires_certificate = FLAGS_client_cert_auth || !FLAGS_trusted_ca_file.empty(),
+      .allowed_hosts = SplitList(FLAGS_client_cert_allowed_hostname),
+      .protocols = {"h2", "http/1.1"},
+  };
+  KEEL_RETURN_IF_ERROR(CheckCertificate(config->client_tls, FLAGS_client_cert_auth, "--"));
+  config->client_auto_tls = FLAGS_auto_tls && FLAGS_cert_file.empty();
+
+  config->peer_auto_tls = FLAGS_peer_auto_tls && FLAGS_peer_cert_file.empty();
+  config->peer_tls = {
+      .certificate_file = FLAGS_peer_cert_file,
+      .key_file = FLAGS_peer_key_file,
+      .trusted_ca_file = FLAGS_peer_trusted_ca_file,
+      .crl_file = FLAGS_peer_crl_file,
+      .requires_certificate = FLAGS_peer_client_cert_auth || !FLAGS_peer_trusted_ca_file.empty(),
+      .verifies_server = !config->peer_auto_tls,
+      .allowed_names = SplitList(FLAGS_peer_cert_allowed_cn),
+      .allowed_hosts = SplitList(FLAGS_peer_cert_allowed_hostname),
+      .protocols = {"keel-peer"},
+  };
+  KEEL_RETURN_IF_ERROR(CheckCertificate(config->peer_tls, FLAGS_peer_client_cert_auth, "--peer-"));
+  config->peer_checks_hosts = !FLAGS_peer_skip_client_san_verification;
+  for (Options* const options : {&config->client_tls, &config->peer_tls}) {
+    SetVersionsAndCiphers(options);
+  }
+  if (!FLAGS_peer_client_cert_file.empty()) {
+    config->peer_dial_tls = config->peer_tls;
+    config->peer_dial_tls.certificate_file = FLAGS_peer_client_cert_file;
+    config->peer_dial_tls.key_file = FLAGS_peer_client_key_file;
+    KEEL_RETURN_IF_ERROR(CheckCertificate(config->peer_dial_tls, false, "--peer-client-"));
+  }
+  config->self_signed_years = static_cast<int64_t>(FLAGS_self_signed_cert_validity);
+  return {};
+}
+
+}  // namespace keel::server

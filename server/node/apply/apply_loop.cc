@@ -1,0 +1,132 @@
+#include "server/node/apply/apply_loop.h"
+
+#include <algorithm>
+#include <iterator>
+#include <span>
+#include <utility>
+
+namespace keel::node {
+
+namespace {
+
+// A member waits half a minute for the repair of a value that an entry needs.
+constexpr uint64_t kRepairRetryUs = 200'000;
+constexpr int kRepairRetriesMax = 150;
+
+}  // namespace
+
+ApplyLoop::ApplyLoop(Options options, std::unique_ptr<StateMachine> machine)
+    : options_(std::move(options)), machine_(std::move(machine)) {}
+
+// ---- on the node role ----
+
+void ApplyLoop::Apply(std::vector<raft::Entry> entries) {
+  options_.roles.apply->Post([this, entries = std::move(entries)]() mutable {
+    if (queue_.empty()) {
+      queue_.swap(entries);
+    } else {
+      std::ranges::move(entries, std::back_inserter(queue_));
+    }
+    if (scheduled_ || ended_) return;
+    scheduled_ = true;
+    options_.roles.apply->Post([this] { Drain(); });
+  });
+}
+
+void ApplyLoop::Install(std::unique_ptr<kv::Engine> engine, OnceCallback<std::string> done) {
+  options_.roles.apply->Post([this, engine = std::move(engine), done = std::move(done)]() mutable {
+    if (ended_) return;
+    queue_.clear();  // the core has overtaken them
+    const Status status = machine_->Install(std::move(engine));
+    if (!status.ok()) return OnFailure(status);
+    options_.roles.node->Post(
+        [membership = machine_->membership(), done = std::move(done)]() mutable {
+          std::move(done)(std::move(membership));
+        });
+  });
+}
+
+void ApplyLoop::Sync() {
+  options_.roles.pool->Post([this] {
+    const Status status = machine_->Sync();
+    if (!status.ok()) options_.roles.apply->Post([this, status] { OnFailure(status); });
+  });
+}
+
+void ApplyLoop::Close(OnceCallback<Status> done) {
+  options_.roles.apply->Post([this, done = std::move(done)]() mutable {
+    const Status status = ended_ ? Status() : machine_->Sync();
+    ended_ = true;
+    options_.roles.node->Post(
+        [status, done = std::move(done)]() mutable { std::move(done)(std::move(status)); });
+  });
+}
+
+void ApplyLoop::Run(OnceCallback<const StateMachine&> task) {
+  options_.roles.apply->Post(
+      [this, task = std::move(task)]() mutable { std::move(task)(*machine_); });
+}
+
+// ---- on the apply role ----
+
+std::span<const raft::Entry> ApplyLoop::NextBatch(std::span<const raft::Entry> waiting) const {
+  if (options_.marker != nullptr) waiting = waiting.first(options_.marker->CountNext(waiting));
+  size_t count = 0;
+  for (size_t bytes = 0;
+       count < waiting.size() && (count == 0 || bytes < options_.batch_bytes_max);) {
+    bytes += raft::CostBytes(waiting[count++]);
+  }
+  return waiting.first(count);
+}
+
+void ApplyLoop::Drain() {
+  scheduled_ = false;
+  std::span<const raft::Entry> rest = queue_;
+  Status damage;
+  while (!rest.empty() && !ended_ && damage.ok()) {
+    const std::span<const raft::Entry> batch = NextBatch(rest);
+    if (options_.marker != nullptr) options_.marker->Begin(batch);
+    const uint64_t began_us = options_.clock->MonotonicUs();
+    Result<AppliedBatch> applied = machine_->Apply(batch, options_.places->Take(batch));
+    if (!applied.ok()) return OnFailure(applied.status());
+    if (options_.marker != nullptr) options_.marker->End(applied->through);
+    damage = applied->damage;
+    rest = rest.subspan(applied->entries);
+    if (applied->entries != 0) {
+      damage_ = Status();
+      applied->took_us = options_.clock->MonotonicUs() - began_us;
+      options_.roles.node->Post([this, applied = std::move(*applied)]() mutable {
+        options_.on_applied(std::move(applied));
+      });
+    }
+  }
+  queue_.erase(queue_.begin(), queue_.end() - static_cast<ptrdiff_t>(rest.size()));
+  if (!damage.ok()) RetryLater(damage);
+}
+
+void ApplyLoop::RetryLater(const Status& damage) {
+  // The message names the value. If it is another one, the last repair has succeeded.
+  if (std::exchange(damage_, damage) != damage) retries_ = 0;
+  if (++retries_ > kRepairRetriesMax) {
+    const std::string_view message = damage.message();
+    return OnFailure(DataLoss(std::string(message.substr(0, message.rfind(';'))) +
+                              ", and no peer has sent a copy of it. If the other members are "
+                              "healthy, delete the store (kv/ in "
+                              "the data directory) and restart this member, so that they send it a "
+                              "new copy. If it is the only member, "
+                              "delete nothing: start it with --void-entry=" +
+                              std::to_string(queue_.front().index.value()) + ":" +
+                              std::to_string(queue_.front().term.value()) +
+                              ", which refuses the write that needs the value (docs/recovery.md)"));
+  }
+  scheduled_ = true;
+  options_.roles.apply->PostAfter(kRepairRetryUs, [this] { Drain(); });
+}
+
+void ApplyLoop::OnFailure(const Status& status) {
+  if (ended_) return;
+  ended_ = true;
+  options_.roles.node->Post([this, status] { options_.on_failed(status); });
+}
+
+}  // namespace keel::node

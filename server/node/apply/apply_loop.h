@@ -1,0 +1,65 @@
+// Applies committed entries to the state machine on the apply role, and reports the results to the
+// node role.
+//
+// Entries that arrive while one batch is being applied form the next batch, up to a limit in bytes.
+// ApplyLoop owns the StateMachine. Its public methods are called on the node role and only post
+// tasks; the callbacks run on the node role. After a failure, which is reported once, it applies
+// nothing more. If an entry needs a damaged value, the loop waits for its repair.
+#pragma once
+
+#include <functional>
+#include <memory>
+#include <span>
+#include <vector>
+
+#include "base/clock.h"
+#include "server/node/apply/apply_marker.h"
+#include "server/node/apply/state_machine.h"
+#include "server/node/messages/roles.h"
+#include "server/node/storage/log_places.h"
+
+namespace keel::node {
+
+class ApplyLoop {
+ public:
+  struct Options {
+    Roles roles;
+    const Clock* clock = nullptr;
+    LogPlaces* places = nullptr;
+    ApplyMarker* marker = nullptr;  // may be null
+    size_t batch_bytes_max = size_t{4} << 20;
+    std::function<void(AppliedBatch)> on_applied;
+    std::function<void(Status)> on_failed;
+  };
+  ApplyLoop(Options options, std::unique_ptr<StateMachine> machine);
+
+  void Apply(std::vector<raft::Entry> entries);
+  // Replaces the state by the one in `engine`. `done` gets the membership that is stored there.
+  void Install(std::unique_ptr<kv::Engine> engine, OnceCallback<std::string> done);
+  // Makes all applied entries durable; the pool does the work.
+  void Sync();
+  // Makes the state durable and stops: later entries are not applied.
+  void Close(OnceCallback<Status> done);
+  // Runs `task` on the apply role, so that it can read the state machine's data.
+  void Run(OnceCallback<const StateMachine&> task);
+
+  // Any thread may call view(), hub() and durable() of the result.
+  [[nodiscard]] StateMachine& machine() { return *machine_; }
+  [[nodiscard]] const StateMachine& machine() const { return *machine_; }
+
+ private:
+  void Drain();
+  [[nodiscard]] std::span<const raft::Entry> NextBatch(std::span<const raft::Entry> waiting) const;
+  void RetryLater(const Status& damage);
+  void OnFailure(const Status& status);
+
+  const Options options_;
+  const std::unique_ptr<StateMachine> machine_;
+  std::vector<raft::Entry> queue_;
+  bool scheduled_ = false;
+  Status damage_;    // not OK while the next entry waits for a repair
+  int retries_ = 0;  // for that damage
+  bool ended_ = false;
+};
+
+}  // namespace keel::node

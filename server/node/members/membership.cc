@@ -1,0 +1,147 @@
+#include "server/node/members/membership.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "base/coding.h"
+
+namespace keel::node {
+
+namespace {
+
+void AppendStrings(std::string* out, const std::vector<std::string>& strings) {
+  AppendVarint64(out, strings.size());
+  for (const std::string& string : strings) AppendLengthPrefixed(out, string);
+}
+
+bool ReadStrings(ByteReader* reader, std::vector<std::string>* strings) {
+  uint64_t count = 0;
+  // Each string takes at least one byte, so a wrong count cannot make the reader allocate more than
+  // it received.
+  if (!reader->ReadVarint64(&count) || count > reader->rest().size()) return false;
+  for (uint64_t i = 0; i < count; ++i) {
+    std::string_view string;
+    if (!reader->ReadLengthPrefixed(&string)) return false;
+    strings->emplace_back(string);
+  }
+  return true;
+}
+
+bool ReadVersion(ByteReader* reader, ClusterVersion* version) {
+  uint8_t number = 0;
+  std::string_view release;
+  if (!reader->ReadByte(&number)) return false;
+  if (number > 1 && !reader->ReadLengthPrefixed(&release)) return false;
+  *version = {.number = number, .release = std::string(release)};
+  return number != 0;
+}
+
+bool ById(const MemberInfo& a, const MemberInfo& b) { return a.id < b.id; }
+
+}  // namespace
+
+Result<std::vector<MemberInfo>> ParseInitialCluster(std::string_view text) {
+  std::vector<MemberInfo> members;
+  while (!text.empty()) {
+    const std::string part(text.substr(0, text.find(',')));
+    text.remove_prefix(std::min(text.size(), part.size() + 1));
+    if (part.empty()) continue;
+    const size_t equals = part.find('=');
+    if (equals == std::string::npos || equals == 0) {
+      return InvalidArgument("--initial-cluster: invalid member \"" + part + "\": want NAME=URL");
+    }
+    const std::string name = part.substr(0, equals);
+    auto member = std::ranges::find(members, name, &MemberInfo::name);
+    if (member == members.end()) member = members.insert(member, {.name = name});
+    member->peer_urls.push_back(part.substr(equals + 1));
+  }
+  if (members.empty())
+    return InvalidArgument("--initial-cluster is empty: list all members as NAME=URL");
+  return members;
+}
+
+Membership::Membership(std::vector<MemberInfo> members, ClusterVersion version)
+    : members_(std::move(members)), version_(std::move(version)) {
+  std::sort(members_.begin(), members_.end(), ById);
+}
+
+const MemberInfo* Membership::Find(NodeId id) const {
+  const auto found = std::lower_bound(members_.begin(), members_.end(), MemberInfo{.id = id}, ById);
+  return found != members_.end() && found->id == id ? &*found : nullptr;
+}
+
+void Membership::Set(MemberInfo member) {
+  const auto found = std::lower_bound(members_.begin(), members_.end(), member, ById);
+  if (found != members_.end() && found->id == member.id) {
+    *found = std::move(member);
+  } else {
+    members_.insert(found, std::move(member));
+  }
+}
+
+void Membership::Prune(const raft::Config& config) {
+  std::erase_if(members_,
+                [&](const MemberInfo& member) { return config.Find(member.id) == nullptr; });
+}
+
+std::string Membership::Encode() const {
+  std::string bytes(1, static_cast<char>(version_.number));
+  // No release is too old for the first version, so none must be named.
+  if (version_.number > 1) AppendLengthPrefixed(&bytes, version_.release);
+  AppendVarint64(&bytes, members_.size());
+  for (const MemberInfo& member : members_) {
+    AppendVarint64(&bytes, member.id.value());
+    AppendLengthPrefixed(&bytes, member.name);
+    AppendStrings(&bytes, member.peer_urls);
+    AppendStrings(&bytes, member.client_urls);
+    bytes.push_back(member.votes_once_started ? 1 : 0);
+  }
+  return bytes;
+}
+
+std::optional<Membership> Membership::Decode(std::string_view bytes) {
+  ByteReader reader(bytes);
+  Membership membership;
+  uint64_t count = 0;
+  if (!ReadVersion(&reader, &membership.version_) || !reader.ReadVarint64(&count)) {
+    return std::nullopt;
+  }
+  for (uint64_t i = 0; i < count; ++i) {
+    uint64_t id = 0;
+    std::string_view name;
+    uint8_t flag = 0;
+    MemberInfo member;
+    if (!reader.ReadVarint64(&id) || !reader.ReadLengthPrefixed(&name) ||
+        !ReadStrings(&reader, &member.peer_urls) || !ReadStrings(&reader, &member.client_urls) ||
+        !reader.ReadByte(&flag) || flag > 1) {
+      return std::nullopt;
+    }
+    member.votes_once_started = flag == 1;
+    member.id = NodeId(id);
+    member.name = name;
+    // Ids must ascend, so that equal memberships have equal bytes.
+    const std::vector<MemberInfo>& members = membership.members_;
+    if (!members.empty() && members.back().id >= member.id) return std::nullopt;
+    membership.members_.push_back(std::move(member));
+  }
+  if (!reader.AtEnd()) return std::nullopt;
+  return membership;
+}
+
+std::optional<ClusterVersion> Membership::DecodeVersion(std::string_view bytes) {
+  ByteReader reader(bytes);
+  ClusterVersion version;
+  if (!ReadVersion(&reader, &version)) return std::nullopt;
+  return version;
+}
+
+ConfigAndMembers DecodeConfigEntry(std::string_view payload) {
+  const raft::Config::Decoded decoded = raft::Config::Decode(payload);
+  ConfigAndMembers result{.config = decoded.config};
+  if (decoded.config != nullptr && !decoded.context.empty()) {
+    result.membership = Membership::Decode(decoded.context);
+  }
+  return result;
+}
+
+}  // namespace keel::node

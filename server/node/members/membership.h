@@ -1,0 +1,71 @@
+// The names and addresses of the members, and the cluster version. The core's Config contains only
+// the ids of the members.
+//
+// The complete membership is stored after the config in each config entry of the log, and so
+// becomes part of the replicated state. A plain value; any thread may use it.
+#pragma once
+
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "base/ids.h"
+#include "base/result.h"
+#include "raft/config.h"
+#include "server/node/members/cluster_version.h"
+
+namespace keel::node {
+
+struct MemberInfo {
+  NodeId id;
+  std::string name;  // empty: the member was added and has not started yet
+  std::vector<std::string> peer_urls;
+  std::vector<std::string> client_urls;
+  // True for a member that was added as a learner and will become a voter: it is promoted after it
+  // has started and caught up.
+  bool votes_once_started = false;
+
+  friend bool operator==(const MemberInfo&, const MemberInfo&) = default;
+};
+
+// Parses the value of --initial-cluster: "a=http://h:1,b=http://h:2". A member with several URLs is
+// named several times. The caller checks the URLs.
+[[nodiscard]] Result<std::vector<MemberInfo>> ParseInitialCluster(std::string_view text);
+
+class Membership {
+ public:
+  Membership() = default;
+  explicit Membership(std::vector<MemberInfo> members, ClusterVersion version = {});
+
+  [[nodiscard]] const ClusterVersion& version() const { return version_; }
+  void set_version(ClusterVersion version) { version_ = std::move(version); }
+
+  [[nodiscard]] const std::vector<MemberInfo>& members() const { return members_; }  // by id
+  [[nodiscard]] const MemberInfo* Find(NodeId id) const;
+  void Set(MemberInfo member);
+  // Removes the members that are not in `config`.
+  void Prune(const raft::Config& config);
+
+  [[nodiscard]] std::string Encode() const;
+  [[nodiscard]] static std::optional<Membership> Decode(std::string_view bytes);
+  // Decodes only the version, which comes first in every format, also in those of later releases.
+  [[nodiscard]] static std::optional<ClusterVersion> DecodeVersion(std::string_view bytes);
+
+  friend bool operator==(const Membership&, const Membership&) = default;
+
+ private:
+  std::vector<MemberInfo> members_;
+  ClusterVersion version_;
+};
+
+// The decoded payload of a config entry.
+struct ConfigAndMembers {
+  std::shared_ptr<const raft::Config> config;  // null: the payload is malformed
+  std::optional<Membership> membership;        // nothing: the entry contains no membership
+};
+[[nodiscard]] ConfigAndMembers DecodeConfigEntry(std::string_view payload);
+
+}  // namespace keel::node

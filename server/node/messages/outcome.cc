@@ -1,0 +1,45 @@
+#include "server/node/messages/outcome.h"
+
+namespace keel::node {
+
+std::string_view ToString(DropReason reason) {
+  switch (reason) {
+    case DropReason::kNoLeader:
+      return "no leader";
+    case DropReason::kOverloaded:
+      return "overloaded";
+    case DropReason::kTooLarge:
+      return "too large";
+    case DropReason::kSuperseded:
+      return "superseded";
+    case DropReason::kShuttingDown:
+      return "shutting down";
+    case DropReason::kConfigRefused:
+      return "config refused";
+    case DropReason::kOutOfDate:
+      return "out of date";
+    case DropReason::kNeedsUpgrade:
+      return "needs a later cluster version";
+    case DropReason::kMalformed:
+      return "malformed";
+  }
+  return "?";
+}
+
+std::string_view ToString(UnknownReason reason) {
+  switch (reason) {
+    case UnknownReason::kLeaderChanged:
+      return "leader changed";
+    case UnknownReason::kLinkLost:
+      return "link lost";
+    case UnknownReason::kTimedOut:
+      return "timed out";
+    case UnknownReason::kReplacedBySnapshot:
+      return "replaced by a snapshot";
+    case UnknownReason::kShuttingDown:
+      return "shutting down";
+  }
+  return "?";
+}
+
+}  // namespace keel::node

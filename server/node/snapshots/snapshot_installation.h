@@ -1,0 +1,76 @@
+// Replaces this member's state by a snapshot that the Raft core has accepted.
+//
+// The order survives a crash at any point (pitfall 39). The vote is saved first, because the
+// snapshot may come from a newer term, then the state, then the config in the member record. Only
+// then does the log restart after the snapshot. Later writes of the core must wait meanwhile, so
+// all its writes pass through this class on their way to the WalWriter.
+//
+// The node owns the object, and it belongs to the node role.
+#pragma once
+
+#include <cstddef>
+#include <deque>
+#include <functional>
+#include <string>
+#include <utility>
+
+#include "base/status.h"
+#include "raft/raft.h"
+#include "server/node/apply/apply_loop.h"
+#include "server/node/messages/roles.h"
+#include "server/node/snapshots/snapshot_receiver.h"
+#include "server/node/storage/engine_storage.h"
+#include "server/node/storage/record_writer.h"
+#include "server/node/storage/wal_writer.h"
+
+namespace keel::node {
+
+class SnapshotInstallation {
+ public:
+  struct Options {
+    SnapshotReceiver::Options receiver;
+    const raft::Raft* core = nullptr;
+    WalWriter* log = nullptr;
+    ApplyLoop* apply = nullptr;
+    RecordWriter* record = nullptr;
+    // Called when the state is replaced, with its newest config entry and its last index. Returns
+    // the encoded Membership for the member record.
+    std::function<std::string(const std::string& config_entry, Index last)> on_state_replaced;
+    std::function<void()> on_installed;
+    std::function<void(const Status&)> on_failed;  // final: the member must stop
+  };
+  explicit SnapshotInstallation(Options options)
+      : options_(std::move(options)), receiver_(options_.receiver) {}
+
+  void OnChunk(NodeId from, SnapshotChunk chunk);
+  // Deletes an abandoned snapshot. The node calls it periodically.
+  void RunPeriodicTasks(NodeId leader, uint64_t now_ms);
+  // The core may handle an InstallSnapshot message only once the snapshot's data has arrived. The
+  // data then stays until the core has decided whether to accept it.
+  [[nodiscard]] bool MayPassToCore(const raft::Message& message);
+  // Must be called after each step of the core, also if it has nothing to write.
+  void Write(raft::Persist persist);
+  // A running installation does not go on to the log.
+  void Shutdown() { is_stopped_ = true; }
+
+  [[nodiscard]] bool is_running() const { return !held_.empty(); }
+
+ private:
+  [[nodiscard]] Index AppliedOrNone() const;
+  // The steps of an installation, in their order.
+  void SaveVote();
+  void ReplaceState();
+  void SaveConfig(const std::string& config_entry);
+  void RestartLog();
+  void RemoveOldStateLater();
+
+  const Options options_;
+  SnapshotReceiver receiver_;
+  // Writes that wait. The first one has the snapshot that is being installed.
+  std::deque<raft::Persist> held_;
+  // Snapshots that the core has accepted, and whose data is still in the receiver.
+  size_t accepted_count_ = 0;
+  bool is_stopped_ = false;
+};
+
+}  // namespace keel::node

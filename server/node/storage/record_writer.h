@@ -1,0 +1,64 @@
+// Changes the member record and the stop mark in the data directory while the member runs.
+//
+// RecordWriter owns the MemberFiles, and uses them only on the WAL role. The node owns it. Its
+// public methods are called on the node role and only post tasks; the callbacks run on the node
+// role.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "base/once_callback.h"
+#include "base/status.h"
+#include "raft/types.h"
+#include "server/node/messages/roles.h"
+#include "server/node/storage/member_files.h"
+#include "server/node/storage/wal_writer.h"
+
+namespace keel::node {
+
+class RecordWriter {
+ public:
+  struct Options {
+    Roles roles;
+    WalWriter* log = nullptr;
+    uint64_t full_disk_retry_us = 200'000;
+    // Called when an entry has become void and that is durable. May be null.
+    std::function<void(const raft::Position&)> on_voided;
+    std::function<void(const Status&)> on_failed;  // final: the member must stop
+  };
+  RecordWriter(Options options, std::unique_ptr<MemberFiles> files);
+
+  // Saves the config and then calls `then`, which may delete the log entries that contain it. If
+  // the disk is full, the save is retried. If several configs wait, only the newest is saved.
+  void SaveConfig(const raft::Position& base, std::string config, Task then);
+  // Saves the list before all later writes of the log. If that fails, none of them is made.
+  void SaveVoided(std::vector<raft::Position> voided);
+  // See MemberFiles::MarkStop. This also works after Shutdown().
+  void MarkStop(Index shown, Task done);
+  // From now on, the callbacks of saved configs are not called.
+  void Shutdown() { is_stopped_ = true; }
+
+ private:
+  struct ConfigSave {
+    raft::Position base;
+    std::string config;
+    std::vector<Task> then;
+  };
+  void BeginSave();
+  void TrySave(ConfigSave save);  // on the WAL role
+  void OnSaved(ConfigSave* save, const Status& status);
+
+  const Options options_;
+  const std::unique_ptr<MemberFiles> files_;
+  std::string newest_config_;  // saved, or about to be saved
+  std::optional<ConfigSave> next_save_;
+  bool is_saving_ = false;
+  bool is_stopped_ = false;
+};
+
+}  // namespace keel::node

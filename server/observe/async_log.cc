@@ -1,0 +1,103 @@
+#include "server/observe/async_log.h"
+
+#include <fcntl.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cstring>
+#include <utility>
+
+#include "base/check.h"
+#include "server/observe/log.h"
+
+namespace keel::server {
+
+namespace {
+
+int LowestSeverityOf(const std::string& level) {
+  if (level == "warn") return google::GLOG_WARNING;
+  return level == "error" ? google::GLOG_ERROR : google::GLOG_INFO;
+}
+
+// A failed CHECK ends the process at once, so its message is written directly instead of through
+// the queue.
+void WriteFailureMessage(const char* message) {
+  WriteFully(STDERR_FILENO, std::string(message) + '\n');
+}
+
+Result<int> OpenLogOutput(const std::string& name) {
+  constexpr int kGroupReads = 0640;
+  if (name == "stderr" || name == "default" || name == "systemd/journal") return STDERR_FILENO;
+  if (name == "stdout") return STDOUT_FILENO;
+  const int file = ::open(name.c_str(), O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, kGroupReads);
+  if (file >= 0) return file;
+  return InvalidArgument("--log-outputs " + name + " cannot be opened: " + std::strerror(errno) +
+                         ": use stderr, stdout, or a file in an existing directory");
+}
+
+}  // namespace
+
+Result<std::vector<int>> OpenLogOutputs(const std::vector<std::string>& names) {
+  std::vector<int> outputs;
+  for (const std::string& name : names) {
+    KEEL_ASSIGN_OR_RETURN(const int output, OpenLogOutput(name));
+    if (std::find(outputs.begin(), outputs.end(), output) == outputs.end()) {
+      outputs.push_back(output);
+    }
+  }
+  return outputs;
+}
+
+AsyncLog::AsyncLog(Options options)
+    : options_(std::move(options)),
+      writer_([this](std::string lines, uint64_t dropped) { Write(std::move(lines), dropped); }) {
+  // glog itself must write neither to files nor to stderr.
+  FLAGS_stderrthreshold = google::NUM_SEVERITIES;
+  FLAGS_logtostderr = false;
+  FLAGS_minloglevel = LowestSeverityOf(options_.level);
+  FLAGS_v = options_.level == "debug" ? 1 : 0;
+  for (int severity = 0; severity < google::NUM_SEVERITIES; ++severity) {
+    google::SetLogDestination(severity, "");
+  }
+  google::InitGoogleLogging(options_.program);
+  SetCheckFailureHook(WriteFailureMessage);
+  google::AddLogSink(this);
+}
+
+AsyncLog::~AsyncLog() {
+  google::RemoveLogSink(this);
+  SetCheckFailureHook(nullptr);
+  google::ShutdownGoogleLogging();
+}
+
+void AsyncLog::send(google::LogSeverity severity, const char* full_filename,
+                    const char* /*base_filename*/, int file_line,
+                    const google::LogMessageTime& time, const char* message, size_t message_bytes) {
+  constexpr std::string_view kLevels[] = {"info", "warn", "error", "fatal"};
+  const LogStatement* const statement = LogStatement::Current();
+  const bool is_debug = statement != nullptr && statement->level() == LogLevel::kDebug;
+  const LogLine entry{.level = is_debug ? "debug" : kLevels[severity],
+                      .at_s = time.timestamp(),
+                      .at_us = time.usec(),
+                      .file = full_filename,
+                      .file_line = file_line,
+                      .event = statement == nullptr ? nullptr : &statement->event(),
+                      .text = {message, message_bytes}};
+  writer_.Add(FormatLogLine(entry, options_.format));
+}
+
+void AsyncLog::Write(std::string lines, uint64_t dropped) const {
+  if (dropped > 0) {
+    const LogEvent note = LogEvent("log_lines_dropped").Number("count", dropped);
+    lines += FormatLogLine({.level = "warn",
+                            .at_s = std::time(nullptr),
+                            .file = __FILE__,
+                            .file_line = __LINE__,
+                            .event = &note},
+                           options_.format);
+  }
+  // Ignore write errors, so that the process keeps running if an output is closed.
+  for (const int output : options_.outputs) WriteFully(output, lines);
+}
+
+}  // namespace keel::server

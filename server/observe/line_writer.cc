@@ -1,0 +1,60 @@
+#include "server/observe/line_writer.h"
+
+#include <unistd.h>
+
+#include <cerrno>
+#include <chrono>
+#include <utility>
+
+namespace keel::server {
+
+size_t WriteFully(int output, std::string_view bytes) {
+  size_t at = 0;
+  while (at < bytes.size()) {
+    const ssize_t written = ::write(output, bytes.data() + at, bytes.size() - at);
+    if (written < 0 && errno == EINTR) continue;
+    if (written <= 0) break;
+    at += static_cast<size_t>(written);
+  }
+  return at;
+}
+
+LineWriter::LineWriter(Write write) : write_(std::move(write)), thread_([this] { Loop(); }) {}
+
+LineWriter::~LineWriter() {
+  {
+    const std::lock_guard lock(mutex_);
+    stopping_ = true;
+  }
+  wake_.notify_one();
+  thread_.join();
+}
+
+bool LineWriter::Add(std::string_view line) {
+  {
+    const std::lock_guard lock(mutex_);
+    if (lines_.size() >= kQueuedBytesMax) {
+      ++dropped_;
+      return false;
+    }
+    lines_ += line;
+  }
+  wake_.notify_one();
+  return true;
+}
+
+void LineWriter::Loop() {
+  while (true) {
+    std::unique_lock lock(mutex_);
+    wake_.wait(lock, [this] { return stopping_ || !lines_.empty(); });
+    if (lines_.empty()) return;
+    std::string lines = std::exchange(lines_, {});
+    const uint64_t dropped = std::exchange(dropped_, 0);
+    lock.unlock();
+    write_(std::move(lines), dropped);
+    // Sleep so that lines accumulate, and this thread does not wake up for each one.
+    std::this_thread::sleep_for(std::chrono::milliseconds(1));
+  }
+}
+
+}  // namespace keel::server

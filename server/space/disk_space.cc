@@ -1,0 +1,99 @@
+#include "server/space/disk_space.h"
+
+#include <algorithm>
+#include <memory>
+#include <optional>
+
+#include "base/status.h"
+
+namespace keel::server {
+
+namespace {
+
+constexpr uint64_t kMiB = uint64_t{1} << 20;
+
+std::string ReservePath(const std::string& directory) { return directory + "/start_reserve"; }
+
+}  // namespace
+
+// The free space must be enough for all writes until every member knows about the alarm, and for a
+// compaction of LevelDB, which writes new tables before it deletes the old ones. A compaction can
+// read twelve write buffers or 25 tables, so both sizes are small on a small disk. A starting
+// member also needs space for one log segment and one write buffer.
+DiskShares ShareDisk(uint64_t total_bytes) {
+  return {.segment_bytes = std::clamp(total_bytes / 64 / kMiB, uint64_t{4}, uint64_t{64}) * kMiB,
+          .log_kept_bytes_max = total_bytes / 8,
+          .write_buffer_bytes = std::clamp(total_bytes / 512, kMiB, 16 * kMiB),
+          .table_bytes = std::clamp(total_bytes / 1024, kMiB, 4 * kMiB),
+          .free_bytes_min =
+              std::min(total_bytes / 4, std::clamp(total_bytes / 20, 256 * kMiB, 1024 * kMiB)),
+          .start_reserve_bytes = std::min(total_bytes / 10, 128 * kMiB)};
+}
+
+Result<DiskRoom> FindScarcestDisk(FileSystem* files, const std::vector<std::string>& directories) {
+  std::optional<DiskRoom> scarcest;
+  Status failure = InvalidArgument("no directory is given");
+  for (const std::string& directory : directories) {
+    const Result<DiskSpace> space = files->Space(directory);
+    if (!space.ok()) {
+      failure = space.status();
+      continue;
+    }
+    const DiskRoom room{.directory = directory,
+                        .available_bytes = space->available_bytes,
+                        .free_bytes_min = ShareDisk(space->total_bytes).free_bytes_min};
+    const auto is_scarcer = [&](const DiskRoom& other) {
+      return room.available_bytes + other.free_bytes_min <
+             other.available_bytes + room.free_bytes_min;
+    };
+    if (!scarcest.has_value() || is_scarcer(*scarcest)) scarcest = room;
+  }
+  if (!scarcest.has_value()) return failure;
+  return *scarcest;
+}
+
+bool RememberLowDisk(FileSystem* files, const std::string& directory, bool is_low) {
+  const std::string path = directory + "/disk_was_low";
+  if (const Result<bool> exists = files->Exists(path); exists.ok() && *exists) return true;
+  // If the file is lost, an operator may have to clear the alarm after the next start.
+  if (is_low && files->OpenAppendable(path, OpenMode::kCreateOrKeep).ok()) {
+    (void)files->SyncDirectory(directory);
+  }
+  return is_low;
+}
+
+Result<bool> CreateStartReserve(FileSystem* files, const std::string& directory) {
+  const std::string path = ReservePath(directory);
+  KEEL_ASSIGN_OR_RETURN(const bool exists, files->Exists(path));
+  if (exists) return true;
+  KEEL_ASSIGN_OR_RETURN(const DiskSpace space, files->Space(directory));
+  const DiskShares shares = ShareDisk(space.total_bytes);
+  if (space.available_bytes < shares.free_bytes_min + 2 * shares.start_reserve_bytes) return false;
+  KEEL_ASSIGN_OR_RETURN(const auto file, files->OpenWritable(path, OpenMode::kCreateNew));
+  const Status status = file->Preallocate(shares.start_reserve_bytes);
+  if (status.ok()) return true;
+  (void)files->Remove(path);
+  return status;
+}
+
+Result<bool> UseStartReserve(FileSystem* files, const std::string& directory) {
+  KEEL_ASSIGN_OR_RETURN(const DiskSpace space, files->Space(directory));
+  if (space.available_bytes >= ShareDisk(space.total_bytes).free_bytes_min) return false;
+  const Status removed = files->Remove(ReservePath(directory));
+  if (removed.code() == Code::kNotFound) return false;
+  if (!removed.ok()) return removed;
+  return true;
+}
+
+Status ExplainFullDisk(const Status& status, FileSystem* files, const std::string& directory) {
+  if (status.code() != Code::kResourceExhausted) return status;
+  const Result<DiskRoom> room = FindScarcestDisk(files, {directory, directory + "/wal"});
+  // Other errors have the same code, such as too many open files.
+  if (!room.ok() || !room->IsLow()) return status;
+  return Status(status.code(), std::string(status.message()) + "; the disk of " + room->directory +
+                                   " is full, only " + std::to_string(room->available_bytes) +
+                                   " bytes are free: delete files that are not Keel's, or enlarge "
+                                   "the disk, then start this member again");
+}
+
+}  // namespace keel::server

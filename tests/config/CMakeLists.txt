@@ -1,1 +1,0 @@
-keel_test(config_test SOURCES schema_test.cc DEPS config)

@@ -1,0 +1,1 @@
+keel_test(schema_test SOURCES schema_test.cc DEPS schema)

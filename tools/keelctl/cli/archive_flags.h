@@ -1,0 +1,47 @@
+// The flags and help texts of `restore` and the `archive` commands, for the table of commands.
+#pragma once
+
+#include <array>
+#include <string_view>
+
+#include "tools/keelctl/cli/backup_flags.h"
+
+namespace keel::ctl {
+
+inline constexpr Flag kClusterIdFlag = {
+    "cluster-id", 0, FlagKind::kText, "",
+    "the id of the cluster (hexadecimal), if the directory has archives of several"};
+inline constexpr std::array<Flag, 2> kArchiveFlags = {kClusterIdFlag, kKeyFileFlag};
+inline constexpr std::array<Flag, 4> kArchivePruneFlags = {{
+    {"keep", 0, FlagKind::kDuration, "168h", "how far back every moment stays restorable"},
+    {"dry-run", 0, FlagKind::kSwitch, "false", "show what would be removed, but remove nothing"},
+    kClusterIdFlag,
+    kKeyFileFlag,
+}};
+inline constexpr std::array<Flag, 13> kArchiveRestoreFlags = {{
+    {"archive", 0, FlagKind::kText, "", "the archive directory (keeld's --archive)"},
+    {"to-time", 0, FlagKind::kText, "",
+     "restore every write up to this time: 2026-11-21T12:00:00.123Z, or milliseconds since 1970"},
+    {"to-revision", 0, FlagKind::kInteger, "0", "restore every write up to this revision"},
+    {"latest", 0, FlagKind::kSwitch, "false", "restore everything in the archive"},
+    kClusterIdFlag,
+    kRestoreFlags[0],
+    kRestoreFlags[1],
+    kRestoreFlags[2],
+    kRestoreFlags[3],
+    kRestoreFlags[4],
+    kRestoreFlags[5],
+    kRestoreFlags[6],
+    kRestoreFlags[7],
+}};
+inline constexpr std::string_view kArchiveRestoreDetails =
+    "Run it for each member with the same target, --initial-cluster and token, and the member's "
+    "own\n"
+    "--name; then start all of them. The old cluster must not run: otherwise it could archive\n"
+    "more data between two runs with --latest, and the members would not fit together. Times are\n"
+    "those in the log, which never go back.\n";
+inline constexpr std::string_view kArchiveVerifyDetails =
+    "Reads the whole archive. A gap that keeld has recorded is reported but is not an error:\n"
+    "moments before and after it can be restored.\n";
+
+}  // namespace keel::ctl

@@ -1,0 +1,86 @@
+// The flags and help texts of `apply`, `get --tree`, `schema` and `render`, for the table of
+// commands.
+#pragma once
+
+#include <array>
+#include <string_view>
+
+#include "tools/keelctl/cli/flags.h"
+
+namespace keel::ctl {
+
+inline constexpr std::array<Flag, 8> kApplyFlags = {{
+    {"file", 'f', FlagKind::kText, "",
+     "a file, a directory, or - for standard input; may be repeated"},
+    {"prefix", 0, FlagKind::kText, "", "the prefix of the keys, such as app/"},
+    {"dry-run", 0, FlagKind::kSwitch, "false", "show and check the changes, but write nothing"},
+    {"prune", 0, FlagKind::kSwitch, "false",
+     "delete the keys under the prefix that the files do not have"},
+    {"whole-store", 0, FlagKind::kSwitch, "false", "allow --prune without a prefix"},
+    {"format", 0, FlagKind::kText, "",
+     "yaml, json, toml or properties (default: by the extension)"},
+    {"depth", 0, FlagKind::kInteger, "0",
+     "store maps below this many levels as JSON in one key (0: never)"},
+    {"split", 0, FlagKind::kSwitch, "false",
+     "use several transactions if the changes do not fit into one"},
+}};
+inline constexpr std::string_view kApplyDetails =
+    "Each level of a map is a level of the key, and a list is one key with JSON. In a directory,\n"
+    "db.yaml sets the keys under db/, and a file of any other type is one key. All changes are\n"
+    "one transaction, which fails if another client has put one of the keys since they were read.\n"
+    "--prune refuses empty inputs, and keeps keys with a lease.\n"
+    "`keelctl get --tree PREFIX` prints keys in the same form.\n"
+    "\n"
+    "Example:\n"
+    "  keelctl apply -f app.yaml --prefix app/ --prune --dry-run\n";
+
+inline constexpr std::array<Flag, 2> kGetTreeFlags = {{
+    {"tree", 0, FlagKind::kSwitch, "false",
+     "print the keys under the prefix as a document for `apply`, except those with a lease"},
+    {"output", 'o', FlagKind::kText, "yaml", "the format of --tree: yaml or json"},
+}};
+
+inline constexpr std::array<Flag, 3> kSchemaSetFlags = {{
+    {"tree", 0, FlagKind::kSwitch, "false",
+     "check all keys together, as the document that `apply` has spread over them"},
+    {"force", 0, FlagKind::kSwitch, "false", "set the schema even if existing keys break it"},
+    {"dry-run", 0, FlagKind::kSwitch, "false", "only check the schema and the existing keys"},
+}};
+inline constexpr std::string_view kSchemaSetDetails =
+    "The file is a JSON Schema, in JSON or YAML; - is standard input. Without --tree, the value "
+    "of\n"
+    "each key under the prefix must be JSON that satisfies the schema. The members then refuse\n"
+    "every write that breaks it, from any client.\n";
+
+inline constexpr std::array<Flag, 9> kRenderFlags = {{
+    {"exec", 0, FlagKind::kText, "", "run this program, and restart it after a change"},
+    {"signal", 0, FlagKind::kText, "",
+     "send this signal, such as HUP, instead of a restart when files change"},
+    {"reload", 0, FlagKind::kText, "", "run this command, instead of a restart, when files change"},
+    {"check", 0, FlagKind::kText, "",
+     "replace a file only if this command succeeds; $KEEL_FILE is the new one"},
+    {"env", 0, FlagKind::kText, "",
+     "give the program the keys under this prefix as variables; may be repeated"},
+    {"once", 0, FlagKind::kSwitch, "false", "render once, and ignore later changes"},
+    {"mode", 0, FlagKind::kText, "",
+     "the permissions of the files, such as 0600 (default: keep them)"},
+    {"wait", 0, FlagKind::kDuration, "100ms", "time to collect further changes before rendering"},
+    {"kill-timeout", 0, FlagKind::kDuration, "10s", "time between TERM and KILL at a restart"},
+}};
+inline constexpr std::string_view kRenderDetails =
+    "app.conf.tmpl is written to app.conf, unless a destination follows the colon; - is standard\n"
+    "output. All files show one revision, and each is replaced atomically. After an error the old\n"
+    "files stay. The program gets keelctl's signals, and keelctl ends with its exit code.\n"
+    "A --check that fails is repeated; a --reload is not.\n"
+    "\n"
+    "Templates have Go's syntax, as in consul-template:\n"
+    "  port = {{ key \"app/port\" }}\n"
+    "  {{ range ls \"app/servers/\" }}server {{ .Key }} {{ .Value }}\n"
+    "  {{ end }}\n"
+    "\n"
+    "Examples:\n"
+    "  keelctl render haproxy.cfg.tmpl:/etc/haproxy/haproxy.cfg --reload 'systemctl reload "
+    "haproxy'\n"
+    "  keelctl render --env app/ --exec ./server\n";
+
+}  // namespace keel::ctl

@@ -1,0 +1,28 @@
+// Reads the encryption keys that flags name: for backups, and for a data directory.
+#pragma once
+
+#include <string>
+
+#include "backup/crypt.h"
+#include "base/fs/posix_file_system.h"
+#include "encryption/master_key.h"
+#include "tools/keelctl/cli/command.h"
+
+namespace keel::ctl {
+
+// Returns an empty string if the flag is not set.
+[[nodiscard]] inline Result<std::string> KeyOf(const Context& context) {
+  const std::string& path = context.flags().Text("key-file");
+  if (path.empty()) return std::string();
+  PosixFileSystem files;
+  return backup::ReadKeyFile(&files, path);
+}
+
+// Returns an empty string if neither flag is set.
+[[nodiscard]] inline Result<std::string> MemberKeyOf(const Context& context) {
+  PosixFileSystem files;
+  return encryption::LoadKey(&files, {.file = context.flags().Text("encryption-key-file"),
+                                      .command = context.flags().Text("encryption-key-command")});
+}
+
+}  // namespace keel::ctl

@@ -1,0 +1,122 @@
+// restore: creates a member's data directory from any moment in an archive.
+#include "backup/archive/find.h"
+#include "base/fs/posix_file_system.h"
+#include "base/timestamp.h"
+#include "net/io/system_clock.h"
+#include "tools/keelctl/calls/interrupt.h"
+#include "tools/keelctl/cli/backup_flags.h"
+#include "tools/keelctl/cli/progress.h"
+#include "tools/keelctl/commands/all.h"
+#include "tools/keelctl/commands/backup/archive_words.h"
+#include "tools/keelctl/commands/backup/key_file.h"
+#include "tools/keelctl/commands/endpoints.h"
+#include "tools/keelctl/output/json.h"
+#include "tools/keelctl/text/go_text.h"
+#include "tools/restore/archive_restore.h"
+
+namespace keel::ctl {
+namespace {
+
+Result<restore::Target> TargetOf(const Context& context) {
+  const FlagValues& flags = context.flags();
+  const int64_t revision = flags.Integer("to-revision");
+  const int target_count = (flags.IsSet("to-time") ? 1 : 0) + (flags.IsSet("to-revision") ? 1 : 0) +
+                           (flags.Switch("latest") ? 1 : 0);
+  if (target_count != 1)
+    return InvalidArgument("choose one of --to-time, --to-revision and --latest");
+  restore::Target target;
+  if (flags.IsSet("to-time")) {
+    target.kind = restore::Target::Kind::kTime;
+    KEEL_ASSIGN_OR_RETURN(target.time_ms, ParseTimestamp(flags.Text("to-time")));
+  } else if (flags.IsSet("to-revision")) {
+    if (revision <= 0) return InvalidArgument("--to-revision must be greater than 0");
+    target.kind = restore::Target::Kind::kRevision;
+    target.revision = Revision(static_cast<uint64_t>(revision));
+  }
+  return target;
+}
+
+std::string Summary(const restore::ArchiveRestoreOptions& options,
+                    const restore::RestoredPoint& point) {
+  const restore::RestoreOptions& member = options.member;
+  return "Restored " + member.name + ", member " + Hex(point.member_id, 1) +
+         " of the new cluster " + Hex(point.cluster_id, 1) + ", in " + member.data_dir +
+         "\nThe data is that of revision " + std::to_string(point.old_revision.value()) +
+         ", index " + std::to_string(point.index.value()) + ", " + FormatTimestamp(point.time_ms) +
+         "; " + std::to_string(point.entries) + " entries were applied after the base" +
+         "\nThe new cluster starts at revision " + std::to_string(point.revision.value()) +
+         ". Start it with --name=" + member.name + " --data-dir=" + member.data_dir +
+         " --initial-cluster-token=" + member.token + "\n";
+}
+
+std::string Json(const restore::RestoredPoint& point) {
+  return JsonObject()
+             .Unsigned("clusterId", point.cluster_id)
+             .Unsigned("memberId", point.member_id)
+             .Unsigned("firstRevision", point.revision.value())
+             .Unsigned("revision", point.old_revision.value())
+             .Unsigned("index", point.index.value())
+             .Unsigned("term", point.term.value())
+             .Unsigned("timeMs", point.time_ms)
+             .Unsigned("entries", point.entries)
+             .End() +
+         "\n";
+}
+
+}  // namespace
+
+ExitCode RunRestore(Context& context) {
+  const FlagValues& flags = context.flags();
+  if (!context.words().empty() || flags.Text("archive").empty()) {
+    return context.Fail(ExitCode::kBadArguments,
+                        "restore takes --archive DIR and no arguments; for a snapshot file: "
+                        "snapshot restore");
+  }
+  const auto target = TargetOf(context);
+  if (!target.ok()) return context.Fail(ExitCode::kBadArguments, target.status().message());
+  const auto key = KeyOf(context);
+  if (!key.ok()) return context.Fail(ExitCode::kIo, key.status().message());
+  PosixFileSystem files;
+  net::SystemClock clock;
+  const auto archive = backup::FindArchive(
+      &files, {.directory = flags.Text("archive"), .cluster = flags.Text("cluster-id")});
+  if (!archive.ok()) return FailForArchive(context, archive.status());
+  const Result<std::string> initial_cluster = InitialClusterOf(context);
+  if (!initial_cluster.ok()) return context.Fail(initial_cluster.status());
+  restore::ArchiveRestoreOptions options{
+      .member = {.files = &files,
+                 .clock = &clock,
+                 .key = *key,
+                 .name = flags.Text("name"),
+                 .data_dir = flags.Text("data-dir"),
+                 .initial_cluster = *initial_cluster,
+                 .token = flags.Text("initial-cluster-token"),
+                 .bump_revision = static_cast<uint64_t>(flags.Integer("bump-revision")),
+                 .mark_compacted = flags.Switch("mark-compacted")},
+      .archive = *archive,
+      .target = *target};
+  if (flags.Integer("bump-revision") < 0 || flags.Integer("bump-revision") > kBumpRevisionMax) {
+    return context.Fail(ExitCode::kBadFeature, kBadBumpRevision);
+  }
+  restore::RestoreOptions& member = options.member;
+  if (member.data_dir.empty()) member.data_dir = member.name + ".keel";
+  auto progress = std::make_unique<Progress>(&context.terminal(), BytesOf("restored"));
+  member.on_progress = [&](const restore::RestoreOptions::Progress& at) {
+    if (at.total_bytes > 0) {
+      progress->SetTotal(at.total_bytes);
+      progress->Update(at.done_bytes);
+    }
+    return interrupt::StopRequested() ? Cancelled("interrupted; nothing was created") : Status();
+  };
+  const auto point = restore::RestoreArchive(options);
+  progress.reset();
+  if (!point.ok()) return FailForArchive(context, point.status());
+  for (const std::string& damage : point->damaged_bases) {
+    context.terminal().Note("restored from an older base, because a newer one is damaged: " +
+                            damage);
+  }
+  return context.Print(Show(context.style(), {.simple = [&] { return Summary(options, *point); },
+                                              .json = [&] { return Json(*point); }}));
+}
+
+}  // namespace keel::ctl

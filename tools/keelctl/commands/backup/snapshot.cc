@@ -1,0 +1,104 @@
+// snapshot save: writes the state of a running or stopped member to a file, which is created only
+// when it is complete.
+#include <unistd.h>
+
+#include "base/text.h"
+#include "net/io/system_clock.h"
+#include "tools/keelctl/calls/interrupt.h"
+#include "tools/keelctl/calls/methods.h"
+#include "tools/keelctl/commands/all.h"
+#include "tools/keelctl/commands/backup/key_file.h"
+#include "tools/keelctl/commands/snapshot_saver.h"
+#include "tools/keelctl/text/units.h"
+#include "tools/restore/stopped_member.h"
+
+namespace keel::ctl {
+namespace {
+
+// Run with low priority, because clients may be waiting for a member on the same machine.
+constexpr int kNiceness = 10;
+constexpr const char* kSaveOffline =
+    "if the majority is lost, stop the member and save it with --data-dir (see `keelctl survivor`)";
+
+ExitCode SaveDataDirectory(Context& context) {
+  const std::string& path = context.words()[0];
+  const auto key = KeyOf(context);
+  if (!key.ok()) return context.Fail(ExitCode::kIo, key.status().message());
+  const auto member_key = MemberKeyOf(context);
+  if (!member_key.ok()) return context.Fail(ExitCode::kIo, member_key.status().message());
+  const net::SystemClock clock;
+  const auto member = restore::SaveStoppedMember(
+      {.clock = &clock,
+       .data_dir = context.flags().Text("data-dir"),
+       .encryption_key = *member_key,
+       .scratch_parent = DirectoryOf(path)},
+      {.path = path,
+       .key = *key,
+       .accepts_damage = context.flags().Switch("accept-damage"),
+       .on_progress = [] {
+         return interrupt::StopRequested() ? Cancelled("interrupted; no file was saved") : Status();
+       }});
+  if (!member.ok()) {
+    const bool is_interrupted = member.status().code() == Code::kCancelled;
+    return context.Fail(is_interrupted ? ExitCode::kInterrupted : ExitCode::kIo,
+                        member.status().message());
+  }
+  if (!member->problem.empty()) {
+    context.terminal().Note("acknowledged writes may be missing, because " + member->problem);
+  }
+  context.Out("Snapshot saved at " + path + "\n");
+  return ExitCode::kSuccess;
+}
+
+// Such a member does not learn that its last entries were committed, and has not applied them.
+bool HasNoLeader(Calls& calls) {
+  const auto status =
+      calls.Any<etcdserverpb::StatusResponse>(method::kStatus, etcdserverpb::StatusRequest());
+  return status.ok() && status->leader() == 0;
+}
+
+}  // namespace
+
+ExitCode RunSnapshotSave(Context& context) {
+  if (context.words().size() != 1) {
+    return context.Fail(ExitCode::kBadArguments, "snapshot save expects one argument");
+  }
+  if (context.flags().IsSet("data-dir")) return SaveDataDirectory(context);
+  if (context.endpoints().size() != 1) {
+    return context.Fail(ExitCode::kInterrupted,
+                        "snapshot must be requested to one selected node, not multiple [" +
+                            Join(context.endpoints(), " ") + "]");
+  }
+  const std::string& path = context.words()[0];
+  const auto rate = ParseBytes(context.flags().Text("rate"));
+  if (!rate.ok()) return context.Fail(ExitCode::kBadFeature, rate.status().message());
+  const auto key = KeyOf(context);
+  if (!key.ok()) return context.Fail(ExitCode::kIo, key.status().message());
+  net::SystemClock clock;
+  SnapshotSaver saving({.path = path, .key = *key, .clock = &clock});
+  if (const Status begun = saving.Begin(); !begun.ok()) {
+    return context.Fail(ExitCode::kIo, begun.message());
+  }
+  // This applies to this thread and the threads that it starts. A failure is harmless.
+  (void)!nice(kNiceness);
+  const Status status = ReceiveSnapshot({.calls = &context.calls(),
+                                         .terminal = &context.terminal(),
+                                         .bytes_per_s = *rate,
+                                         .wants_chunks = true},
+                                        &saving);
+  if (!status.ok()) {
+    if (NeverSent(status)) return context.Fail(status);
+    const std::string advice =
+        status.code() == Code::kUnavailable ? std::string("; ") + kSaveOffline : "";
+    return context.Fail(ExitCode::kInterrupted, DescribeFailure(status) + advice);
+  }
+  if (HasNoLeader(context.calls())) {
+    context.terminal().Note(
+        std::string("the member has no leader, so the snapshot may lack acknowledged writes; ") +
+        kSaveOffline);
+  }
+  context.Out("Snapshot saved at " + path + "\n");
+  return ExitCode::kSuccess;
+}
+
+}  // namespace keel::ctl

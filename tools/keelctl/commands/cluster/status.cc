@@ -1,0 +1,196 @@
+// status: shows the cluster on one screen.
+#include <algorithm>
+
+#include "base/text.h"
+#include "tools/keelctl/commands/all.h"
+#include "tools/keelctl/commands/cluster/diagnosis.h"
+#include "tools/keelctl/commands/cluster/screens.h"
+#include "tools/keelctl/output/json.h"
+#include "tools/keelctl/output/table.h"
+#include "tools/keelctl/text/go_text.h"
+#include "tools/keelctl/text/units.h"
+
+namespace keel::ctl {
+namespace {
+
+std::string RoleOf(const Survey& survey, const SurveyedMember& member) {
+  if (!member.answers) return survey.IsUp(member) ? "unreachable" : "down";
+  if (member.leads()) return "leader";
+  return member.status.islearner() ? "learner" : "follower";
+}
+
+Colour ColourOf(const std::string& role) {
+  if (role == "down") return Colour::kRed;
+  if (role == "leader") return Colour::kGreen;
+  return role == "learner" || role == "unreachable" ? Colour::kYellow : Colour::kPlain;
+}
+
+std::string LagOf(const Survey& survey, const SurveyedMember& member) {
+  const SurveyedMember* leader = survey.leader();
+  if (leader == nullptr || !member.answers) return "-";
+  const uint64_t head = leader->status.raftappliedindex();
+  const uint64_t here = member.status.raftappliedindex();
+  return here >= head ? "0" : std::to_string(head - here);
+}
+
+std::string MetricOf(const SurveyedMember& member, std::string_view name,
+                     std::string (*format)(double)) {
+  const auto value = member.metrics.Find(name);
+  return value ? format(*value) : "-";
+}
+
+std::string VersionOf(const SurveyedMember& member) {
+  if (!member.answers) return "-";
+  const auto builds = member.metrics.ByLabel("keel_build_info", "version");
+  return builds.empty() ? "etcd " + member.status.version() : "keel " + builds.begin()->first;
+}
+
+std::string Verdict(const Terminal& terminal, const Survey& survey) {
+  const auto findings = Diagnose(survey, survey);
+  const auto faults =
+      static_cast<size_t>(std::count_if(findings.begin(), findings.end(), [](const Finding& each) {
+        return each.severity == Finding::Severity::kFault;
+      }));
+  if (findings.empty()) return terminal.Paint(Colour::kGreen, "healthy");
+  std::string words = faults > 0 ? terminal.Paint(Colour::kRed, "unhealthy")
+                                 : terminal.Paint(Colour::kYellow, "attention");
+  std::vector<std::string> names;
+  for (const Finding& each : findings) {
+    if (std::find(names.begin(), names.end(), each.name) == names.end()) names.push_back(each.name);
+  }
+  return words + "\n" + Join(names, ", ") + ": keelctl doctor says what to do";
+}
+
+// Returns how many seconds of its source's writes a standby may lack, or nothing before it has
+// caught up once.
+std::optional<double> StandbyLagOf(const Metrics& metrics) {
+  const double complete = metrics.ValueOr("keel_standby_complete_time_seconds", 0);
+  if (complete == 0) return std::nullopt;
+  return std::max(0.0, metrics.ValueOr("keel_clock_seconds", 0) - complete);
+}
+
+std::string StandbyLine(const SurveyedMember& member) {
+  if (member.metrics.ValueOr("keel_standby", 0) == 0) return "";
+  const std::optional<double> lag = StandbyLagOf(member.metrics);
+  const double behind = member.metrics.ValueOr("keel_standby_source_revision", 0) -
+                        static_cast<double>(member.status.header().revision());
+  return "standby, refuses writes   " +
+         (lag ? "lag at most " + Fixed(*lag, 1) + " s" : "has not caught up yet") +
+         (behind > 0 ? "   " + HumanCount(behind) + " revisions behind" : "") + "\n";
+}
+
+std::string VersionLine(const Survey& survey) {
+  const uint32_t version = survey.ClusterVersion();
+  if (version == 0) return "";
+  std::vector<std::string> newer;
+  for (const SurveyedMember& each : survey.members) {
+    if (each.version_max() > version) newer.push_back(each.name());
+  }
+  const std::string line = "cluster version " + std::to_string(version);
+  if (newer.empty()) return line + "\n";
+  const std::string next = " version " + std::to_string(version + 1);
+  if (newer.size() < survey.members.size()) {
+    return line + "   only " + Join(newer, ", ") + " can use" + next + "\n";
+  }
+  return line + "   all members can use" + next + ": keelctl cluster upgrade (cannot be undone)\n";
+}
+
+std::string AsJson(const Survey& survey) {
+  JsonArray members;
+  for (const SurveyedMember& each : survey.members) {
+    members.Add(JsonObject()
+                    .Text("id", Hex(each.member.id()))
+                    .Text("name", each.name())
+                    .Text("endpoint", each.endpoint)
+                    .Text("role", RoleOf(survey, each))
+                    .Text("version", VersionOf(each))
+                    .Unsigned("clusterVersionMax", each.version_max())
+                    .Unsigned("raftTerm", each.status.raftterm())
+                    .Unsigned("raftAppliedIndex", each.status.raftappliedindex())
+                    .Number("dbSize", each.status.dbsize())
+                    .Text("error", each.reason)
+                    .End());
+  }
+  JsonArray alarms;
+  for (const auto& alarm : survey.alarms) alarms.Add(JsonOf(alarm));
+  JsonArray findings;
+  for (const Finding& each : Diagnose(survey, survey)) findings.Add(JsonString(each.name));
+  const SurveyedMember* leader = survey.leader();
+  JsonObject object;
+  if (leader != nullptr && leader->metrics.ValueOr("keel_standby", 0) != 0) {
+    const std::optional<double> lag = StandbyLagOf(leader->metrics);
+    object.Raw("standbyLagSeconds", lag ? Fixed(*lag, 3) : "null");
+  }
+  return object.Text("leader", leader == nullptr ? "" : leader->name())
+             .Unsigned("clusterVersion", survey.ClusterVersion())
+             .Raw("members", members.End())
+             .Raw("alarms", alarms.End())
+             .Raw("findings", findings.End())
+             .End() +
+         "\n";
+}
+
+}  // namespace
+
+std::string StatusScreen(const Terminal& terminal, const Survey& survey) {
+  const SurveyedMember* leader = survey.leader();
+  const SurveyedMember* source = leader;
+  for (const SurveyedMember& each : survey.members) {
+    if (source == nullptr && each.answers) source = &each;
+  }
+  std::string out = terminal.Paint(Colour::kBold, "cluster ");
+  if (source != nullptr) out += Hex(source->status.header().cluster_id()) + "  ";
+  out += Verdict(terminal, survey) + "\n\n";
+  Table table{.heading = {"NAME", "ID", "ENDPOINT", "ROLE", "LAG", "TERM", "APPLIED", "DISK",
+                          "MEMORY", "ANSWER", "VERSION"}};
+  std::string silent;
+  for (const SurveyedMember& each : survey.members) {
+    const std::string role = RoleOf(survey, each);
+    const bool up = each.answers;
+    table.rows.push_back({each.name(), Hex(each.member.id()), each.endpoint,
+                          terminal.Paint(ColourOf(role), role), LagOf(survey, each),
+                          up ? std::to_string(each.status.raftterm()) : "-",
+                          up ? std::to_string(each.status.raftappliedindex()) : "-",
+                          up ? HumanEstimate(static_cast<double>(each.status.dbsize()) +
+                                             each.metrics.ValueOr("keel_log_size_bytes", 0))
+                             : "-",
+                          MetricOf(each, "process_resident_memory_bytes", HumanEstimate),
+                          up ? Fixed(each.answered_in_ms, 1) + " ms" : "-", VersionOf(each)});
+    if (!up) silent += each.name() + " does not answer: " + each.reason + "\n";
+  }
+  out += table.DrawWithin(terminal.width(), {"TERM", "VERSION", "ID", "MEMORY", "APPLIED", "DISK"});
+  if (!silent.empty()) out += "\n" + silent;
+  if (source != nullptr) {
+    const double quota = QuotaBytes(*source);
+    const int64_t revision = source->status.header().revision();
+    out += "\nkeys " + MetricOf(*source, "etcd_debugging_mvcc_keys_total", HumanCount) +
+           "   live " + HumanEstimate(UsedBytes(*source)) +
+           (quota > 0 ? " of " + HumanEstimate(quota) + " (" +
+                            Fixed(100 * UsedBytes(*source) / quota, 0) + "%)"
+                      : "") +
+           "   revision " + (revision == 0 ? "-" : std::to_string(revision)) + "   leases " +
+           MetricOf(*source, "etcd_debugging_lease_leases", HumanCount) + "\n" +
+           StandbyLine(*source) + VersionLine(survey);
+  }
+  out += "read " + (survey.read_ms ? Fixed(*survey.read_ms, 1) + " ms through consensus"
+                                   : terminal.Paint(Colour::kRed, "fails: " + survey.read_reason));
+  std::vector<std::string> alarms;
+  for (const auto& alarm : survey.alarms) {
+    alarms.push_back(etcdserverpb::AlarmType_Name(alarm.alarm()) + " by " + Hex(alarm.memberid()));
+  }
+  return out + "   alarms " +
+         (alarms.empty() ? "none" : terminal.Paint(Colour::kRed, Join(alarms, ", "))) + "\n";
+}
+
+ExitCode RunStatus(Context& context) {
+  const auto survey = CollectSurvey(context.calls());
+  if (!survey.ok()) return context.Fail(survey.status());
+  const auto printed = context.Print(
+      Show(context.style(), {.simple = [&] { return StatusScreen(context.terminal(), *survey); },
+                             .json = [&] { return AsJson(*survey); }}));
+  if (printed != ExitCode::kSuccess) return printed;
+  const bool served = survey->HasLeader() && survey->read_ms.has_value();
+  return served ? ExitCode::kSuccess : ExitCode::kError;
+}
+
+}  // namespace keel::ctl

@@ -1,0 +1,291 @@
+// apply and get --tree: config files as keys, and keys as a config file.
+#include <algorithm>
+#include <map>
+#include <utility>
+
+#include "base/schema_prefix.h"
+#include "base/text.h"
+#include "keel/changes.h"
+#include "keel/kv.h"
+#include "tools/keelctl/calls/interrupt.h"
+#include "tools/keelctl/cli/progress.h"
+#include "tools/keelctl/commands/all.h"
+#include "tools/keelctl/commands/walk.h"
+#include "tools/keelctl/config/config_files.h"
+#include "tools/keelctl/config/formats.h"
+#include "tools/keelctl/output/print_changes.h"
+#include "tools/keelctl/text/go_text.h"
+#include "tools/keelctl/text/units.h"
+
+namespace keel::ctl {
+namespace {
+
+// Schemas are not part of the config of a prefix that happens to include them.
+bool IsForeignSchema(const mvccpb::KeyValue& kv, const std::string& prefix) {
+  return kv.key().starts_with(kSchemaPrefix) && !prefix.starts_with(kSchemaPrefix);
+}
+
+Status CheckApplyFlags(const Context& context) {
+  const FlagValues& flags = context.flags();
+  if (!flags.IsSet("file") || !context.words().empty()) {
+    return InvalidArgument("apply takes its files by -f: keelctl apply -f app.yaml --prefix app/");
+  }
+  // An empty prefix is more often an unset variable than a wish to prune everything.
+  if (flags.Switch("prune") && flags.Text("prefix").empty() && !flags.Switch("whole-store")) {
+    return InvalidArgument(
+        "--prune needs --prefix with a value; to delete all other keys of the cluster, add "
+        "--whole-store");
+  }
+  return flags.Integer("depth") < 0 ? InvalidArgument("--depth must not be negative") : Status();
+}
+
+// Returns the keys of the files, with the prefix.
+Result<schema::Keys> ReadWantedKeys(const Context& context) {
+  const FlagValues& flags = context.flags();
+  const auto depth = static_cast<size_t>(flags.Integer("depth"));
+  const bool reads_input = std::ranges::count(flags.All("file"), "-") != 0;
+  ConfigFiles files(
+      {.format = reads_input && !flags.IsSet("format") ? "yaml" : flags.Text("format"),
+       .depth = depth == 0 ? SIZE_MAX : depth,
+       .refuses_empty = flags.Switch("prune")});
+  for (const std::string& path : flags.All("file")) {
+    KEEL_RETURN_IF_ERROR(path != "-"
+                             ? files.AddPath(path)
+                             : files.AddFile({"standard input", context.terminal().ReadAll()}));
+  }
+  if (files.keys().empty()) {
+    return InvalidArgument("the files have no keys; to delete all keys, use keelctl del --prefix");
+  }
+  const std::string prefix = AsDirectory(flags.Text("prefix"));
+  schema::Keys wanted;
+  for (const auto& [name, value] : files.keys())
+    wanted.emplace_hint(wanted.end(), prefix + name, value);
+  if (wanted.contains("")) return InvalidArgument("an empty name at the top needs a --prefix");
+  return wanted;
+}
+
+struct ApplyPlan {
+  std::vector<client::Change> changes;
+  std::vector<client::KeyValue> unchanged;  // wanted keys that already have their value
+  Revision read_at;
+  size_t leased_kept = 0;  // keys that --prune leaves, because a running program owns them
+};
+
+// Returns sorted ranges that hold the keys: a narrow one for each top-level name.
+std::vector<WalkOptions> RangesOfKeys(const schema::Keys& keys) {
+  std::vector<WalkOptions> ranges;
+  for (const auto& [key, value] : keys) {
+    const size_t slash = key.find('/');
+    if (ranges.empty() || slash == std::string::npos ||
+        !ranges.back().prefix.starts_with(key.substr(0, slash + 1))) {
+      ranges.push_back({.prefix = key, .is_one_key = true});
+      continue;
+    }
+    std::string& prefix = ranges.back().prefix;
+    prefix.erase(std::ranges::mismatch(prefix, key).in1, prefix.end());
+    ranges.back().is_one_key = false;
+  }
+  return ranges;
+}
+
+Result<ApplyPlan> PlanApply(Context& context, const schema::Keys& wanted) {
+  const bool prunes = context.flags().Switch("prune");
+  const std::string prefix = AsDirectory(context.flags().Text("prefix"));
+  ApplyPlan plan;
+  std::vector<client::KeyValue> before;
+  std::map<std::string, client::LeaseId> leases;
+  Progress progress(&context.terminal(), {.what = "reading", .write = HumanCount});
+  uint64_t count = 0;
+  const auto take = [&](const mvccpb::KeyValue& kv) {
+    progress.Update(++count);
+    const auto found = wanted.find(kv.key());
+    if (found == wanted.end()) {
+      if (!prunes || IsForeignSchema(kv, prefix)) return true;
+      if (kv.lease() != 0) {
+        ++plan.leased_kept;
+        return true;
+      }
+    }
+    before.push_back({.key = kv.key(),
+                      .value = kv.value(),
+                      .create_revision = Revision(kv.create_revision()),
+                      .mod_revision = Revision(kv.mod_revision()),
+                      .version = static_cast<uint64_t>(kv.version()),
+                      .lease = client::LeaseId(kv.lease())});
+    if (kv.lease() != 0) leases[kv.key()] = before.back().lease;
+    if (found != wanted.end() && found->second == kv.value()) {
+      plan.unchanged.push_back({.key = kv.key(), .mod_revision = before.back().mod_revision});
+    }
+    return true;
+  };
+  const auto add_total = [&](uint64_t total) { progress.SetTotal(count + total); };
+  std::vector<WalkOptions> ranges = RangesOfKeys(wanted);
+  if (prunes) ranges.assign(1, WalkOptions{.prefix = prefix});
+  for (WalkOptions& range : ranges) {
+    range.revision = static_cast<int64_t>(plan.read_at.value());
+    KEEL_ASSIGN_OR_RETURN(const WalkResult walked,
+                          WalkPrefix(context.calls(), range, add_total, take));
+    plan.read_at = Revision(walked.revision);
+  }
+  std::vector<client::KeyValue> after;
+  for (const auto& [key, value] : wanted) {
+    after.push_back({.key = key,
+                     .value = value,
+                     .lease = leases.contains(key) ? leases[key] : client::LeaseId()});
+  }
+  plan.changes = client::DiffKeys(std::move(before), std::move(after));
+  return plan;
+}
+
+client::WriteReport WritePlan(Context& context, const ApplyPlan& plan) {
+  const bool is_dry = context.flags().Switch("dry-run");
+  const client::Kv kv(&context.calls().client());
+  client::WriteReport report = client::WriteAtOnce(
+      kv, plan.changes,
+      {.read_at = plan.read_at, .only_checks = is_dry, .unchanged = plan.unchanged});
+  if (is_dry && report.status.code() == Code::kPermissionDenied) {
+    context.terminal().Note("you may not write these keys, so no schema was checked");
+    return {};
+  }
+  if (!client::IsTooLarge(report.status) || !context.flags().Switch("split")) return report;
+  if (is_dry) {
+    context.terminal().Note("the changes need several transactions, so no schema was checked");
+    return {};
+  }
+  Progress progress(&context.terminal(),
+                    {.what = "writing", .write = HumanCount, .total = plan.changes.size()});
+  return client::WriteChanges(kv, plan.changes, {.on_progress = [&](size_t finished) {
+                                progress.Update(finished);
+                                return !interrupt::StopRequested();
+                              }});
+}
+
+ExitCode FailApply(const Context& context, const client::WriteReport& report) {
+  const std::string words = DescribeFailure(report.status);
+  std::string result = report.written.empty() ? "nothing was written"
+                                              : "only " + std::to_string(report.written.size()) +
+                                                    " changes were written";
+  if (!report.unknown.empty()) result = "the last transaction may have been written";
+  if (words.find("of the schema for each value") != std::string::npos) {
+    result += ". If the schema describes a whole file, set it with --tree, or apply with --depth";
+  }
+  if (client::IsTooLarge(report.status) && !context.flags().Switch("split")) {
+    return context.Fail(ExitCode::kError,
+                        "the changes do not fit into one transaction (" + words + "); " + result +
+                            ": use --split, if readers may see a part of them for a moment");
+  }
+  if (report.status.code() == Code::kInvalidArgument ||
+      report.status.code() == Code::kPermissionDenied) {
+    return context.Fail(ExitCode::kError, words + "; " + result);
+  }
+  const std::string key =
+      report.conflicts.empty() ? "" : ", such as " + Quote(report.conflicts[0].key);
+  return context.Fail(interrupt::StopRequested() ? ExitCode::kInterrupted : ExitCode::kError,
+                      words + key + "; " + result + ": run the command again");
+}
+
+std::string ApplyText(const Context& context, const ApplyPlan& plan,
+                      const client::WriteReport& report) {
+  std::string text = DiffText(context.terminal(), plan.changes) + CountChanges(plan.changes);
+  const std::vector<Revision>& revisions = report.revisions;
+  if (revisions.size() == 1) text += " at revision " + std::to_string(revisions[0].value());
+  if (revisions.size() > 1) {
+    text += " in " + std::to_string(revisions.size()) + " transactions, up to revision " +
+            std::to_string(revisions.back().value());
+  }
+  if (context.flags().Switch("dry-run") && !plan.changes.empty())
+    text += " (dry run: nothing was written)";
+  if (plan.leased_kept != 0)
+    text += "; keys with a lease, not pruned: " + std::to_string(plan.leased_kept);
+  return text + "\n";
+}
+
+}  // namespace
+
+ExitCode RunApply(Context& context) {
+  if (const Status status = CheckApplyFlags(context); !status.ok()) {
+    return context.Fail(ExitCode::kBadArguments, status.message());
+  }
+  // Find out now whether the result can be printed.
+  const auto nothing = [] { return std::string(); };
+  if (const Printed probe = Show(context.style(), {nothing, nothing}); !probe.ok())
+    return context.Print(probe);
+  const Result<schema::Keys> wanted = ReadWantedKeys(context);
+  if (!wanted.ok()) {
+    const bool is_content = wanted.status().code() == Code::kInvalidArgument;
+    return context.Fail(is_content ? ExitCode::kInvalidInput : ExitCode::kIo,
+                        wanted.status().message());
+  }
+  const Result<ApplyPlan> plan = PlanApply(context, *wanted);
+  if (!plan.ok()) return context.Fail(plan.status());
+  const client::WriteReport report = WritePlan(context, *plan);
+  if (!report.status.ok()) return FailApply(context, report);
+  const auto json = [&] {
+    JsonArray revisions;
+    for (const Revision revision : report.revisions)
+      revisions.Add(std::to_string(revision.value()));
+    return JsonObject()
+               .Bool("dry_run", context.flags().Switch("dry-run"))
+               .Raw("revisions", revisions.End())
+               .Raw("changes", ChangesJson(plan->changes))
+               .End() +
+           "\n";
+  };
+  return context.Print(
+      Show(context.style(), {[&] { return ApplyText(context, *plan, report); }, json}));
+}
+
+ExitCode RunGetTree(Context& context) {
+  const FlagValues& flags = context.flags();
+  const bool wants_json = !flags.IsSet("output") && context.style().format == Format::kJson;
+  const std::string format = wants_json ? "json" : flags.Text("output");
+  if ((!flags.Switch("tree") && !flags.Switch("prefix")) || context.words().size() > 1) {
+    return context.Fail(ExitCode::kBadArguments,
+                        "want one prefix: keelctl get --tree app/ -o yaml");
+  }
+  if (format != "yaml" && format != "json") {
+    return context.Fail(ExitCode::kBadFeature,
+                        "invalid -o " + Quote(format) + ": want yaml or json");
+  }
+  for (const std::string name :
+       {"order", "sort-by", "limit", "from-key", "keys-only", "count-only", "print-value-only"}) {
+    if (flags.IsSet(name))
+      return context.Fail(ExitCode::kBadArguments, "--tree does not take --" + name);
+  }
+  const std::string prefix = context.words().empty() ? "" : AsDirectory(context.words()[0]);
+  schema::Keys keys;
+  size_t leased = 0;
+  Progress progress(&context.terminal(), {.what = "reading", .write = HumanCount});
+  const auto walked = WalkPrefix(
+      context.calls(),
+      {.prefix = prefix,
+       .serializable = flags.Text("consistency") == "s",
+       .revision = std::max<int64_t>(0, flags.Integer("rev"))},
+      [&](uint64_t total) { progress.SetTotal(total); },
+      [&](const mvccpb::KeyValue& kv) {
+        // A file has no leases, so applying it would turn a lock into a permanent key.
+        if (kv.lease() != 0) {
+          ++leased;
+        } else if (!IsForeignSchema(kv, prefix)) {
+          keys.emplace(kv.key().substr(prefix.size()), kv.value());
+        }
+        progress.Update(keys.size() + leased);
+        return true;
+      });
+  if (!walked.ok()) return context.Fail(walked.status());
+  for (const auto& [name, value] : keys) {
+    if (format == "yaml" || (IsUtf8(name) && IsUtf8(value))) continue;
+    return context.Fail(
+        ExitCode::kBadFeature,
+        Quote(prefix + name) + " has binary data, which JSON cannot hold: use -o yaml");
+  }
+  const schema::Value tree = schema::BuildTree(keys, schema::Parse::kReversible);
+  context.Out(format == "yaml" ? ToYaml(tree) : ToJson(tree, schema::JsonStyle::kIndented) + "\n");
+  if (leased != 0) {
+    context.terminal().Note("keys with a lease, left out: " + std::to_string(leased) +
+                            "; get --prefix without -o shows them");
+  }
+  return ExitCode::kSuccess;
+}
+
+}  // namespace keel::ctl

@@ -1,0 +1,157 @@
+// history and diff: show the changes of keys one by one, or between two moments.
+#include "keel/history.h"
+
+#include <algorithm>
+#include <cstdio>
+#include <string>
+#include <utility>
+
+#include "base/timestamp.h"
+#include "tools/keelctl/commands/all.h"
+#include "tools/keelctl/history/history_access.h"
+#include "tools/keelctl/output/print_changes.h"
+
+namespace keel::ctl {
+namespace {
+
+// A word names one key if that key exists or has changes, and otherwise a prefix.
+Result<client::KeyRange> KeyOrPrefix(const Context& context, const HistoryAccess& access) {
+  const std::string& word = context.words().front();
+  const auto prefix = client::KeyRange::Prefix(word);
+  if (context.flags().Switch("prefix") || word.empty() || word.ends_with('/')) return prefix;
+  const auto key = client::KeyRange::One(word);
+  const client::History& history = access.history();
+  KEEL_ASSIGN_OR_RETURN(const client::HistoryPage page,
+                        history.ListChanges({.range = key, .keys_only = true, .page_size = 1}));
+  if (!page.entries.empty()) return key;
+  // The user may be allowed to read only the key.
+  const auto first =
+      client::Kv(&access.client()).Get({.range = prefix, .limit = 1, .keys_only = true});
+  if (first.status().code() == Code::kPermissionDenied) return key;
+  KEEL_RETURN_IF_ERROR(first.status());
+  return !first->kvs.empty() && first->kvs.front().key == word ? key : prefix;
+}
+
+Result<client::HistoryRequest> HistoryRequestOf(const Context& context, const HistoryAccess& access,
+                                                const client::DiffRequest& bounds) {
+  const FlagValues& flags = context.flags();
+  client::HistoryRequest request{.keys_only = flags.Switch("keys-only")};
+  if (flags.Integer("limit") > 0) request.page_size = static_cast<uint64_t>(flags.Integer("limit"));
+  KEEL_ASSIGN_OR_RETURN(request.range, KeyOrPrefix(context, access));
+  if (flags.IsSet("to")) {
+    KEEL_ASSIGN_OR_RETURN(request.revision_max, access.history().Resolve(bounds.to));
+  }
+  if (!flags.IsSet("from")) return request;
+  // If the history begins later, the command lists all of it and says where it begins.
+  const Result<Revision> from = access.history().Resolve(bounds.from);
+  if (from.status().code() != Code::kOutOfRange) KEEL_RETURN_IF_ERROR(from.status());
+  if (from.ok()) request.revision_min = from->Next();
+  return request;
+}
+
+JsonObject AddOrigin(const client::Origin& origin, JsonObject json) {
+  json.Unsigned("revision", origin.revision.value());
+  if (origin.time_ms != 0) json.Text("time", FormatTimestamp(origin.time_ms));
+  if (!origin.user.empty()) json.Text("user", origin.user);
+  return json;
+}
+
+std::string EntryText(const Terminal& terminal, const client::HistoryEntry& entry, Revision last,
+                      bool keys_only) {
+  std::string text;
+  if (entry.origin.revision != last) {
+    text = (last.IsNone() ? "" : "\n") +
+           terminal.Paint(Colour::kCyan, DescribeOrigin(entry.origin)) + "\n";
+  }
+  return text + (keys_only ? KeyLine(terminal, entry.change) : DiffText(terminal, entry.change));
+}
+
+Result<client::DiffRequest> BoundsOf(const Context& context) {
+  client::DiffRequest bounds;
+  KEEL_ASSIGN_OR_RETURN(bounds.from, MomentOf(context, "from"));
+  KEEL_ASSIGN_OR_RETURN(bounds.to, MomentOf(context, "to"));
+  return bounds;
+}
+
+ExitCode ShowHistory(Context& context, HistoryAccess& access) {
+  const Result<client::DiffRequest> bounds = BoundsOf(context);
+  if (!bounds.ok()) return context.Fail(ExitCode::kBadFeature, bounds.status().message());
+  const Result<client::HistoryRequest> request = HistoryRequestOf(context, access, *bounds);
+  if (!request.ok()) return access.Fail(request.status());
+  const bool is_json = context.style().format == Format::kJson;
+  const int64_t limit = context.flags().Integer("limit");
+  int64_t count = 0;
+  Revision last;
+  JsonArray changes;
+  const auto start =
+      access.history().VisitChanges(*request, [&](const client::HistoryEntry& entry) {
+        if (is_json) {
+          changes.Add(AddOrigin(entry.origin, ChangeJson(entry.change)).End());
+        } else {
+          access.EndProgress();
+          context.Out(EntryText(context.terminal(), entry, last, request->keys_only));
+        }
+        last = entry.origin.revision;
+        // A reader such as `head` may have closed the pipe.
+        return ++count != limit && std::ferror(stdout) == 0;
+      });
+  access.EndProgress();
+  if (!start.ok()) return access.Fail(start.status());
+  if (is_json) {
+    const std::string start_json = AddOrigin(*start, JsonObject()).End();
+    context.Out(JsonObject().Raw("changes", changes.End()).Raw("start", start_json).End() + "\n");
+    return ExitCode::kSuccess;
+  }
+  if (count == 0) context.terminal().Note("No changes were found.");
+  const bool is_cut = start->revision > std::max(request->revision_min.Prev(), Revision(1));
+  if (is_cut && (count != limit || limit == 0) && std::ferror(stdout) == 0) {
+    context.terminal().Note("The history begins after " + DescribeOrigin(*start) + "." +
+                            (access.has_archive() ? "" : " Add --archive for older changes."));
+  }
+  return ExitCode::kSuccess;
+}
+
+ExitCode ShowDiff(Context& context, HistoryAccess& access) {
+  Result<client::DiffRequest> request = BoundsOf(context);
+  if (!request.ok()) return context.Fail(ExitCode::kBadFeature, request.status().message());
+  request->range = client::KeyRange::Prefix(context.words().front());
+  const Result<client::DiffResult> diff = access.history().Diff(*request);
+  access.EndProgress();
+  if (!diff.ok()) return access.Fail(diff.status());
+  const auto simple = [&] {
+    return DiffText(context.terminal(), diff->changes) + (diff->changes.empty() ? "" : "\n") +
+           "From revision " + std::to_string(diff->from.value()) + " to " +
+           std::to_string(diff->to.value()) + ": " + CountChanges(diff->changes) + ".\n";
+  };
+  const auto json = [&] {
+    return JsonObject()
+               .Unsigned("from", diff->from.value())
+               .Unsigned("to", diff->to.value())
+               .Raw("changes", ChangesJson(diff->changes))
+               .End() +
+           "\n";
+  };
+  return context.Print(Show(context.style(), {.simple = simple, .json = json}));
+}
+
+}  // namespace
+
+ExitCode RunHistory(Context& context) {
+  if (context.words().size() != 1) {
+    return context.Fail(ExitCode::kBadArguments, "history takes one key or prefix; '' is all keys");
+  }
+  if (context.flags().Integer("limit") < 0) {
+    return context.Fail(ExitCode::kBadFeature, "--limit must not be negative; 0 shows all changes");
+  }
+  return HistoryAccess::Run(context, ShowHistory);
+}
+
+ExitCode RunDiff(Context& context) {
+  if (context.words().size() != 1 || !context.flags().IsSet("from")) {
+    return context.Fail(ExitCode::kBadArguments,
+                        "diff takes one prefix and --from, such as: diff app/ --from 15m");
+  }
+  return HistoryAccess::Run(context, ShowDiff);
+}
+
+}  // namespace keel::ctl

@@ -1,0 +1,184 @@
+// lock and elect: use the server's lock and election services, with a lease that this process keeps
+// alive.
+#include <chrono>
+#include <thread>
+
+#include "api/v3electionpb/v3election.pb.h"
+#include "api/v3lockpb/v3lock.pb.h"
+#include "keel/lease.h"
+#include "keel/raw.h"
+#include "tools/keelctl/calls/interrupt.h"
+#include "tools/keelctl/calls/methods.h"
+#include "tools/keelctl/calls/program.h"
+#include "tools/keelctl/commands/all.h"
+
+namespace keel::ctl {
+namespace {
+
+constexpr int64_t kElectionTtlSeconds = 60;
+constexpr std::chrono::milliseconds kQueuePollInterval(20);
+// No timeout: the command waits for the lock as long as necessary.
+constexpr Limits kForever = {.timeout_us = 0};
+
+// Grants a lease that is renewed until the object is destroyed, which revokes it.
+Result<client::Lease> KeepLease(Context& context, int64_t ttl_seconds) {
+  pb::LeaseGrantRequest request;
+  request.set_ttl(ttl_seconds);
+  const auto granted = context.calls().Any<pb::LeaseGrantResponse>(method::kLeaseGrant, request);
+  if (!granted.ok()) return granted.status();
+  return client::Lease::Keep(&context.calls().client(),
+                             client::LeaseId(static_cast<uint64_t>(granted->id())),
+                             {.ttl = client::Seconds(granted->ttl()), .revokes = true});
+}
+
+int64_t IdOf(const client::Lease& lease) { return static_cast<int64_t>(lease.id().value()); }
+
+// Prints the key. If it no longer exists, prints an error, sets *code and returns false.
+bool ShowKey(Context& context, const std::string& key, std::string_view lost, ExitCode* code) {
+  pb::RangeRequest read;
+  read.set_key(key);
+  const auto answer = context.calls().Any<pb::RangeResponse>(method::kRange, read);
+  if (!answer.ok()) {
+    *code = context.Fail(answer.status());
+    return false;
+  }
+  if (answer->kvs().empty()) {
+    *code = context.Fail(ExitCode::kError, lost);
+    return false;
+  }
+  *code = context.Print(PrintGet(context.style(), *answer));
+  return *code == ExitCode::kSuccess;
+}
+
+// Returns true when the user interrupts the command, or false if the lease is lost first.
+bool WaitForInterrupt(const client::Lease& lease) {
+  while (!interrupt::StopRequested()) {
+    if (!lease.alive()) return false;
+    std::this_thread::sleep_for(kQueuePollInterval);
+  }
+  return true;
+}
+
+Status Unlock(Context& context, const std::string& key) {
+  v3lockpb::UnlockRequest request;
+  request.set_key(key);
+  return context.calls()
+      .Any<v3lockpb::UnlockResponse>(method::kUnlock, request, {.uninterruptible = true})
+      .status();
+}
+
+// Runs the user's program while the lock is held, and returns its exit code.
+ExitCode RunHolding(Context& context, const v3lockpb::LockResponse& lock,
+                    const client::Lease& lease) {
+  const std::vector<std::string> program(context.words().begin() + 1, context.words().end());
+  bool is_lost = false;
+  const auto must_stop = [&] {
+    is_lost = !lease.alive();
+    if (is_lost) context.terminal().Note("The lock is lost, so the program gets SIGTERM.");
+    return is_lost;
+  };
+  const auto ended = RunProgram(
+      program,
+      {"ETCD_LOCK_KEY=" + lock.key(), "ETCD_LOCK_REV=" + std::to_string(lock.header().revision())},
+      must_stop);
+  if (is_lost) return context.Fail(ExitCode::kError, "session expired");
+  const Status unlocked = Unlock(context, lock.key());
+  if (!ended.ok()) return context.Fail(ExitCode::kError, ended.status().message());
+  if (*ended != 0) {
+    context.terminal().Note("Error: exit status " + std::to_string(*ended));
+    return static_cast<ExitCode>(*ended);
+  }
+  return unlocked.ok() ? ExitCode::kSuccess : context.Fail(unlocked);
+}
+
+// Prints each leader. libkeel's Elections::Observe() does not fit: it returns no headers, which the
+// JSON output contains, and the user cannot interrupt it.
+ExitCode Observe(Context& context, const std::string& election) {
+  while (true) {
+    auto stream = context.calls().Open(method::kObserve);
+    if (!stream.ok()) return context.Fail(stream.status());
+    v3electionpb::LeaderRequest request;
+    request.set_name(election);
+    if ((*stream)->Write(request)) (*stream)->CloseWrites();
+    v3electionpb::LeaderResponse leader;
+    bool heard = false;
+    ReadOutcome outcome{};
+    while ((outcome = ReadNext(stream->get(), &leader)) == ReadOutcome::kMessage) {
+      heard = true;
+      pb::RangeResponse shown;
+      *shown.mutable_header() = leader.header();
+      *shown.add_kvs() = leader.kv();
+      if (const auto code = context.Print(PrintGet(context.style(), shown));
+          code != ExitCode::kSuccess) {
+        return code;
+      }
+    }
+    if (outcome == ReadOutcome::kInterrupted) return ExitCode::kSuccess;
+    const Status status = (*stream)->status();
+    if (!heard || (!status.ok() && status.code() != Code::kUnavailable)) {
+      return status.ok() ? context.Fail(ExitCode::kError, "elect: observer lost")
+                         : context.Fail(status);
+    }
+  }
+}
+
+ExitCode Campaign(Context& context, const std::string& election, const std::string& proposal) {
+  const auto lease = KeepLease(context, kElectionTtlSeconds);
+  if (!lease.ok()) return context.Fail(lease.status());
+  v3electionpb::CampaignRequest request;
+  request.set_name(election);
+  request.set_lease(IdOf(*lease));
+  request.set_value(proposal);
+  const auto elected =
+      context.calls().Any<v3electionpb::CampaignResponse>(method::kCampaign, request, kForever);
+  if (!elected.ok()) return context.Fail(elected.status());
+  ExitCode code{};
+  if (!ShowKey(context, elected->leader().key(), "elect: lost on init", &code)) return code;
+  if (!WaitForInterrupt(*lease)) {
+    return context.Fail(ExitCode::kError, "elect: session expired");
+  }
+  v3electionpb::ResignRequest resign;
+  *resign.mutable_leader() = elected->leader();
+  const auto resigned = context.calls().Any<v3electionpb::ResignResponse>(
+      method::kResign, resign, {.uninterruptible = true});
+  return resigned.ok() ? ExitCode::kSuccess : context.Fail(resigned.status());
+}
+
+}  // namespace
+
+ExitCode RunLock(Context& context) {
+  if (context.words().empty()) {
+    return context.Fail(ExitCode::kBadArguments,
+                        "lock takes a lock name argument and an optional command to execute");
+  }
+  const auto lease = KeepLease(context, context.flags().Integer("ttl"));
+  if (!lease.ok()) return context.Fail(lease.status());
+  v3lockpb::LockRequest request;
+  request.set_name(context.words()[0]);
+  request.set_lease(IdOf(*lease));
+  const auto lock = context.calls().Any<v3lockpb::LockResponse>(method::kLock, request, kForever);
+  if (!lock.ok()) return context.Fail(lock.status());
+  if (context.words().size() > 1) return RunHolding(context, *lock, *lease);
+  ExitCode code{};
+  if (!ShowKey(context, lock->key(), "lock lost on init", &code)) return code;
+  if (!WaitForInterrupt(*lease)) return context.Fail(ExitCode::kError, "session expired");
+  const Status unlocked = Unlock(context, lock->key());
+  return unlocked.ok() ? ExitCode::kSuccess : context.Fail(unlocked);
+}
+
+ExitCode RunElect(Context& context) {
+  const auto& words = context.words();
+  const bool listen = context.flags().Switch("listen");
+  if (words.empty() || words.size() > 2) {
+    return context.Fail(ExitCode::kBadArguments,
+                        "elect takes one election name argument and an optional proposal argument");
+  }
+  if (words.size() == 1) {
+    if (listen) return Observe(context, words[0]);
+    return context.Fail(ExitCode::kBadArguments, "no proposal argument but -l not set");
+  }
+  if (listen) return context.Fail(ExitCode::kBadArguments, "proposal given but -l is set");
+  return Campaign(context, words[0], words[1]);
+}
+
+}  // namespace keel::ctl

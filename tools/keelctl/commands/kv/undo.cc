@@ -1,0 +1,247 @@
+// undo: shows how the old contents of a prefix differ, asks, and writes them as a new revision.
+#include <algorithm>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "base/text.h"
+#include "keel/history.h"
+#include "keel/kv.h"
+#include "tools/keelctl/calls/interrupt.h"
+#include "tools/keelctl/commands/all.h"
+#include "tools/keelctl/history/history_access.h"
+#include "tools/keelctl/output/print_changes.h"
+#include "tools/keelctl/text/go_text.h"
+#include "tools/keelctl/text/units.h"
+
+namespace keel::ctl {
+namespace {
+
+using client::UndoPlan;
+
+// More changes never share a transaction, so a dry run does not send them.
+constexpr size_t kCheckedChangesMax = 2'000;
+
+struct SkipWords {
+  std::string_view json;
+  std::string_view text;
+};
+// In the order of UndoPlan::Reason.
+constexpr SkipWords kSkipWords[] = {
+    {"changed_since", "it was changed after --until; --force includes it"},
+    {"has_lease", "it has a lease, so a program owns it; --force includes it"},
+    {"lease_ended", "its lease has ended"}};
+
+std::string KeyCount(size_t count) {
+  return std::to_string(count) + (count == 1 ? " key" : " keys");
+}
+
+Result<client::UndoRequest> UndoRequestOf(const Context& context) {
+  const FlagValues& flags = context.flags();
+  client::UndoRequest request{.range = flags.IsSet("prefix")
+                                           ? client::KeyRange::Prefix(flags.Text("prefix"))
+                                           : client::KeyRange::One(context.words().front()),
+                              .force = flags.Switch("force")};
+  KEEL_ASSIGN_OR_RETURN(request.until, MomentOf(context, "until"));
+  KEEL_ASSIGN_OR_RETURN(request.to, MomentOf(context, "to-time"));
+  if (!request.to.revision.IsNone()) {
+    return InvalidArgument(
+        "--to-time takes a time such as 2026-11-21T12:00:00Z, or an age such as "
+        "15m; for a revision, use --to-revision");
+  }
+  if (!flags.IsSet("to-revision")) return request;
+  const int64_t revision = flags.Integer("to-revision");
+  if (revision <= 0) return InvalidArgument("--to-revision must be greater than 0");
+  request.to = client::Moment::AtRevision(Revision(static_cast<uint64_t>(revision)));
+  return request;
+}
+
+std::string PreviewText(const Terminal& terminal, const UndoPlan& plan) {
+  std::string text;
+  for (const client::Change& change : plan.changes) {
+    const auto last = plan.last_changes.find(change.key);
+    text +=
+        DiffText(terminal, change,
+                 last == plan.last_changes.end() ? "" : "undoes " + DescribeOrigin(last->second));
+  }
+  for (const UndoPlan::Skipped& skipped : plan.skipped) {
+    text += terminal.Paint(Colour::kYellow, "! ") + Printable(skipped.change.key) +
+            " is left alone: " + std::string(kSkipWords[static_cast<size_t>(skipped.reason)].text) +
+            "\n";
+  }
+  return text + (text.empty() ? "" : "\n") + "Undo from revision " +
+         std::to_string(plan.until.value()) + " back to " + std::to_string(plan.to.value()) + ": " +
+         CountChanges(plan.changes) +
+         (plan.skipped.empty() ? "" : ", " + std::to_string(plan.skipped.size()) + " left alone") +
+         ".\n";
+}
+
+// `apply --prefix app` means app/, so a user may expect the same here. Returns "" if all is well.
+std::string PrefixWarning(const std::string& prefix, const UndoPlan& plan) {
+  if (prefix.empty() || prefix.ends_with('/')) return "";
+  const std::string directory = prefix + "/";
+  const auto is_outside = [&](const client::Change& change) {
+    return !change.key.starts_with(directory);
+  };
+  const auto outside = static_cast<size_t>(std::ranges::count_if(plan.changes, is_outside));
+  if (outside == 0 || outside == plan.changes.size()) return "";
+  return "Warning: --prefix " + Quote(prefix) + " also covers " + KeyCount(outside) + " outside " +
+         Quote(directory) + ", such as " +
+         Quote(std::ranges::find_if(plan.changes, is_outside)->key) +
+         ". To leave such keys alone, use --prefix " + Quote(directory) + ".";
+}
+
+// Returns the writes of a forced undo that have replaced another version than the preview showed.
+std::vector<client::Change> FindOverwritten(const UndoPlan& plan,
+                                            const client::WriteReport& report) {
+  std::vector<client::Change> overwritten;
+  for (const client::Change& change : report.written) {
+    const auto planned =
+        std::ranges::lower_bound(plan.changes, change.key, {}, &client::Change::key);
+    if (planned->before != change.before) overwritten.push_back(change);
+  }
+  return overwritten;
+}
+
+std::string ReportText(const Terminal& terminal, const UndoPlan& plan,
+                       const client::WriteReport& report) {
+  std::string text;
+  for (const client::Change& change : FindOverwritten(plan, report)) {
+    text += DiffText(terminal, change, "changed after the preview, and overwritten");
+  }
+  for (const client::Change& change : report.conflicts) {
+    text += terminal.Paint(Colour::kYellow, "! ") + Printable(change.key) +
+            " is left alone: it was changed after the preview\n";
+  }
+  if (report.revisions.empty()) return text;
+  text += "Restored " + KeyCount(report.written.size());
+  const std::string last = std::to_string(report.revisions.back().value());
+  if (report.revisions.size() == 1) return text + " as revision " + last + ".\n";
+  return text + " in " + std::to_string(report.revisions.size()) + " transactions, from revision " +
+         std::to_string(report.revisions.front().value()) + " to " + last + ".\n";
+}
+
+std::string UndoJson(const UndoPlan& plan, const client::WriteReport& report) {
+  JsonArray skipped;
+  for (const UndoPlan::Skipped& one : plan.skipped) {
+    skipped.Add(ChangeJson(one.change)
+                    .Text("reason", kSkipWords[static_cast<size_t>(one.reason)].json)
+                    .End());
+  }
+  JsonArray revisions;
+  for (const Revision revision : report.revisions) revisions.Add(std::to_string(revision.value()));
+  return JsonObject()
+             .Unsigned("to", plan.to.value())
+             .Unsigned("until", plan.until.value())
+             .Raw("changes", ChangesJson(plan.changes))
+             .Raw("skipped", skipped.End())
+             .Raw("written", ChangesJson(report.written))
+             .Raw("conflicts", ChangesJson(report.conflicts))
+             .Raw("unknown", ChangesJson(report.unknown))
+             .Raw("revisions", revisions.End())
+             .End() +
+         "\n";
+}
+
+// Returns kSuccess if the user agrees.
+ExitCode AskToUndo(const Context& context) {
+  context.terminal().Note("Write these changes? [y/N]");
+  const std::optional<std::string> line = context.terminal().ReadLine(/*take_unended=*/true);
+  if (interrupt::StopRequested()) {
+    return context.Fail(ExitCode::kInterrupted, "interrupted; nothing was written");
+  }
+  if (!line.has_value()) {
+    return context.Fail(ExitCode::kError, "nothing was written: add --yes to write without asking");
+  }
+  const std::string_view answer = Trim(*line);
+  if (answer == "y" || answer == "Y" || answer == "yes") return ExitCode::kSuccess;
+  return context.Fail(ExitCode::kError, "nothing was written, because the answer was not y");
+}
+
+// Lets the cluster check the result of the undo against its schemas. It writes nothing.
+Status CheckUndo(const Context& context, const client::Kv& kv, const UndoPlan& plan) {
+  if (plan.changes.size() <= kCheckedChangesMax) {
+    Status status = client::WriteAtOnce(kv, plan.changes, {.only_checks = true}).status;
+    if (status.code() == Code::kPermissionDenied) {
+      context.terminal().Note("you may not write these keys, so no schema was checked");
+      return {};
+    }
+    if (!client::IsTooLarge(status)) return status;
+  }
+  context.terminal().Note("the changes need several transactions, so no schema was checked");
+  return {};
+}
+
+ExitCode ExplainUndoEnd(const Context& context, const UndoPlan& plan,
+                        const client::WriteReport& report) {
+  if (report.status.ok()) {
+    if (report.conflicts.empty()) return ExitCode::kSuccess;
+    return context.Fail(ExitCode::kError,
+                        "another client changed " + KeyCount(report.conflicts.size()) +
+                            " after the preview: run the command again to see the new values");
+  }
+  const ExitCode code = context.Fail(report.status);
+  if (report.written.empty() && report.unknown.empty()) return code;
+  context.terminal().Note(
+      "The undo has restored " + std::to_string(report.written.size()) + " of " +
+      KeyCount(plan.changes.size()) +
+      (report.unknown.empty()
+           ? ""
+           : ", and perhaps " + std::to_string(report.unknown.size()) + " more") +
+      ". To finish it, run it again with --to-revision " + std::to_string(plan.to.value()) +
+      " --until " + std::to_string(plan.until.value()));
+  return code;
+}
+
+ExitCode Undo(Context& context, HistoryAccess& access) {
+  const Result<client::UndoRequest> request = UndoRequestOf(context);
+  if (!request.ok()) return context.Fail(ExitCode::kBadFeature, request.status().message());
+  const Result<UndoPlan> plan = access.history().PlanUndo(*request);
+  access.EndProgress();
+  if (!plan.ok()) return access.Fail(plan.status());
+  Terminal& terminal = context.terminal();
+  const bool is_json = context.style().format == Format::kJson;
+  const bool writes = !plan->changes.empty() && !context.flags().Switch("dry-run");
+  const bool asks = writes && !context.flags().Switch("yes");
+  if (!is_json) context.Out(PreviewText(terminal, *plan));
+  if (is_json && asks) terminal.Note(PreviewText(terminal, *plan));
+  if (const std::string warning = PrefixWarning(context.flags().Text("prefix"), *plan);
+      !warning.empty()) {
+    is_json ? terminal.Note(warning) : context.Out(terminal.Paint(Colour::kYellow, warning) + "\n");
+  }
+  if (const ExitCode answer = asks ? AskToUndo(context) : ExitCode::kSuccess;
+      answer != ExitCode::kSuccess) {
+    return answer;
+  }
+  client::WriteReport report;
+  if (writes) {
+    Progress progress(&terminal,
+                      {.what = "restored", .write = HumanCount, .total = plan->changes.size()});
+    report = access.history().Undo(*plan, [&](size_t finished) {
+      progress.Update(finished);
+      return !interrupt::StopRequested();
+    });
+    access.EndProgress();
+  } else {
+    report.status = CheckUndo(context, client::Kv(&access.client()), *plan);
+  }
+  context.Out(is_json ? UndoJson(*plan, report) : ReportText(terminal, *plan, report));
+  return ExplainUndoEnd(context, *plan, report);
+}
+
+}  // namespace
+
+ExitCode RunUndo(Context& context) {
+  const FlagValues& flags = context.flags();
+  const std::vector<std::string>& words = context.words();
+  if (words.size() != (flags.IsSet("prefix") ? 0 : 1) || (!words.empty() && words[0].empty())) {
+    return context.Fail(ExitCode::kBadArguments, "undo takes either --prefix PREFIX or one key");
+  }
+  if (flags.IsSet("to-time") == flags.IsSet("to-revision")) {
+    return context.Fail(ExitCode::kBadArguments,
+                        "choose one of --to-time and --to-revision; keelctl history shows both");
+  }
+  return HistoryAccess::Run(context, Undo);
+}
+
+}  // namespace keel::ctl

@@ -1,0 +1,281 @@
+// watch: shows the events of a key or a range, or runs a program for each event. In interactive
+// mode, there can be any number of watches.
+#include <algorithm>
+#include <atomic>
+#include <memory>
+#include <mutex>
+#include <thread>
+
+#include "base/text.h"
+#include "keel/watch.h"
+#include "tools/keelctl/calls/interrupt.h"
+#include "tools/keelctl/calls/program.h"
+#include "tools/keelctl/commands/all.h"
+#include "tools/keelctl/commands/requests.h"
+#include "tools/keelctl/text/go_text.h"
+
+namespace keel::ctl {
+namespace {
+
+struct WatchCommand {
+  client::WatchRequest request;
+  std::vector<std::string> program;  // runs for each event; may be empty
+};
+
+// Returns the variable KEELCTL_`name` or, if it is not set, ETCDCTL_`name`.
+std::string VariableOf(const Context& context, const std::string& name) {
+  const std::string own = context.Variable("KEELCTL_" + name);
+  return own.empty() ? context.Variable("ETCDCTL_" + name) : own;
+}
+
+Result<WatchCommand> WatchRequestOf(const Context& context, const FlagValues& flags,
+                                    const Arguments& arguments) {
+  const std::string key = VariableOf(context, "WATCH_KEY");
+  const std::string end = VariableOf(context, "WATCH_RANGE_END");
+  if (key.empty() && !end.empty()) {
+    return InvalidArgument("ETCDCTL_WATCH_KEY is empty but got ETCDCTL_WATCH_RANGE_END=" +
+                           Quote(end));
+  }
+  const auto split = arguments.words.begin() + static_cast<std::ptrdiff_t>(arguments.before_dashes);
+  std::vector<std::string> words(arguments.words.begin(), split);
+  WatchCommand command;
+  command.program.assign(split, arguments.words.end());
+  if (arguments.has_dashes && command.program.empty()) {
+    return InvalidArgument("bad number of arguments (found separator --, but no commands)");
+  }
+  if (!key.empty()) {
+    if (!words.empty()) {
+      return InvalidArgument("bad number of arguments (found conflicting environment key)");
+    }
+    words.push_back(key);
+    if (!end.empty()) words.push_back(end);
+  }
+  if (words.empty() || words.size() > 2) return InvalidArgument("bad number of arguments");
+  const bool prefix = flags.Switch("prefix");
+  if (words.size() == 2 && prefix) {
+    return InvalidArgument("`range_end` and `--prefix` are mutually exclusive");
+  }
+  client::WatchRequest& request = command.request;
+  request.range.begin = words[0].empty() ? std::string(1, '\0') : words[0];
+  if (words.size() == 2) request.range.end = words[1];
+  if (prefix) request.range.end = PrefixEnd(words[0]);
+  if (flags.Integer("rev") < 0) return InvalidArgument("--rev must not be negative");
+  request.start = Revision(static_cast<uint64_t>(flags.Integer("rev")));
+  request.previous = flags.Switch("prev-kv");
+  request.progress = flags.Switch("progress-notify");
+  // Like etcdctl, print only the reports that the server sends without a request.
+  if (request.progress) request.progress_interval = client::Milliseconds(0);
+  return command;
+}
+
+void Fill(const client::KeyValue& from, mvccpb::KeyValue* to) {
+  to->set_key(from.key);
+  to->set_value(from.value);
+  to->set_create_revision(static_cast<int64_t>(from.create_revision.value()));
+  to->set_mod_revision(static_cast<int64_t>(from.mod_revision.value()));
+  to->set_version(static_cast<int64_t>(from.version));
+  to->set_lease(static_cast<int64_t>(from.lease.value()));
+}
+
+// Converts a batch back to the server's message, which the printer takes.
+pb::WatchResponse ToResponse(int64_t number, const client::WatchBatch& batch) {
+  pb::WatchResponse response;
+  response.set_watch_id(number);
+  response.mutable_header()->set_cluster_id(batch.header.cluster_id);
+  response.mutable_header()->set_member_id(batch.header.member.value());
+  response.mutable_header()->set_revision(static_cast<int64_t>(batch.header.revision.value()));
+  response.mutable_header()->set_raft_term(batch.header.term.value());
+  for (const client::Event& from : batch.events) {
+    mvccpb::Event* event = response.add_events();
+    const bool is_put = from.kind == client::Event::Kind::kPut;
+    event->set_type(is_put ? mvccpb::Event::PUT : mvccpb::Event::DELETE);
+    Fill(from.kv, event->mutable_kv());
+    if (from.previous) Fill(*from.previous, event->mutable_prev_kv());
+  }
+  return response;
+}
+
+// Returns whether the server has cancelled the watch.
+bool IsCanceledByServer(const Status& status) {
+  return status.code() == Code::kOutOfRange || status.code() == Code::kFailedPrecondition ||
+         status.code() == Code::kPermissionDenied;
+}
+
+// The watches of one command. Show runs on one thread; the other functions may run on another.
+class Watches {
+ public:
+  explicit Watches(Context* context) : context_(*context) {}
+
+  void Add(WatchCommand command) {
+    const std::lock_guard lock(mutex_);
+    watches_.push_back(
+        std::make_shared<Watch>(++last_number_, context_.calls().client(), std::move(command)));
+  }
+  void RequestProgress() {
+    for (const auto& watch : List()) watch->watcher.RequestProgress();
+  }
+  // Makes Show() return soon.
+  void Stop() { stopped_ = true; }
+
+  // Shows events until all watches have ended or, if more of them may be added, until Stop() is
+  // called.
+  ExitCode Show(bool more_may_be_added) {
+    while (!stopped_) {
+      const auto watches = List();
+      if (watches.empty() && !more_may_be_added) {
+        return context_.Fail(ExitCode::kInterrupted, "watch is canceled by the server");
+      }
+      if (interrupt::StopRequested()) return ExitCode::kInterrupted;
+      if (watches.empty()) std::this_thread::sleep_for(kWatchPollInterval);
+      for (const auto& watch : watches) {
+        const auto batch = watch->watcher.NextFor(kWatchPollInterval / watches.size());
+        ExitCode code = ExitCode::kSuccess;
+        if (!batch.ok()) {
+          code = ShowEnd(*watch, batch.status());
+        } else if (batch->has_value()) {
+          code = ShowBatch(*watch, **batch);
+        }
+        if (code != ExitCode::kSuccess) return code;
+      }
+    }
+    return ExitCode::kSuccess;
+  }
+
+ private:
+  static constexpr client::Milliseconds kWatchPollInterval{50};
+
+  struct Watch {
+    Watch(int64_t with_number, const client::Client& client, WatchCommand command)
+        : number(with_number),
+          program(std::move(command.program)),
+          watcher(&client, std::move(command.request)) {}
+
+    const int64_t number;
+    const std::vector<std::string> program;
+    client::Watcher watcher;
+  };
+
+  std::vector<std::shared_ptr<Watch>> List() {
+    const std::lock_guard lock(mutex_);
+    return watches_;
+  }
+
+  ExitCode ShowEnd(const Watch& watch, const Status& status) {
+    if (!IsCanceledByServer(status)) return context_.Fail(status);
+    {
+      const std::lock_guard lock(mutex_);
+      std::erase_if(watches_, [&](const auto& each) { return each.get() == &watch; });
+    }
+    pb::WatchResponse response = ToResponse(watch.number, {.header = watch.watcher.end_header()});
+    response.set_canceled(true);
+    response.set_compact_revision(static_cast<int64_t>(watch.watcher.compact_revision().value()));
+    const std::string words = response.compact_revision() != 0
+                                  ? "etcdserver: mvcc: required revision has been compacted"
+                                  : std::string(status.message());
+    context_.terminal().Note("watch was canceled (" + words + ")");
+    context_.ExplainCompaction(words);
+    return context_.Print(PrintWatch(context_.style(), response));
+  }
+
+  ExitCode ShowBatch(const Watch& watch, const client::WatchBatch& batch) {
+    if (batch.events.empty()) {
+      context_.Out("progress notify: " + std::to_string(batch.header.revision.value()) + "\n");
+    }
+    const pb::WatchResponse response = ToResponse(watch.number, batch);
+    const ExitCode code = context_.Print(PrintWatch(context_.style(), response));
+    return code == ExitCode::kSuccess ? RunPrograms(watch.program, response) : code;
+  }
+
+  ExitCode RunPrograms(const std::vector<std::string>& program, const pb::WatchResponse& answer) {
+    if (program.empty()) return ExitCode::kSuccess;
+    for (const mvccpb::Event& event : answer.events()) {
+      const bool put = event.type() == mvccpb::Event::PUT;
+      const auto ended = RunProgram(
+          program, {"ETCD_WATCH_REVISION=" + std::to_string(answer.header().revision()),
+                    std::string("ETCD_WATCH_EVENT_TYPE=") + (put ? "\"PUT\"" : "\"DELETE\""),
+                    "ETCD_WATCH_KEY=" + Quote(event.kv().key()),
+                    "ETCD_WATCH_VALUE=" + Quote(event.kv().value())});
+      if (ended.ok() && *ended == 0) continue;
+      const std::string why = ended.ok() ? "exit status " + std::to_string(*ended)
+                                         : std::string(ended.status().message());
+      std::vector<std::string> quoted;
+      for (const std::string& word : program) quoted.push_back(Quote(word));
+      context_.terminal().Note("command [" + Join(quoted, " ") + "] error (" + why + ")");
+      return ExitCode::kError;
+    }
+    return ExitCode::kSuccess;
+  }
+
+  Context& context_;
+  std::atomic<bool> stopped_ = false;
+  std::mutex mutex_;
+  std::vector<std::shared_ptr<Watch>> watches_;  // guarded by mutex_
+  int64_t last_number_ = 0;                      // guarded by mutex_
+};
+
+// Handles one line of the interactive mode.
+void HandleLine(Context& context, const std::string& line, Watches* watches) {
+  const auto refuse = [&](const std::string& words) { context.terminal().Note(words); };
+  const auto words = SplitWords(line);
+  if (!words.ok() || words->empty()) {
+    return refuse("Invalid command: " + line + " (watch and progress supported)");
+  }
+  if (words->front() == "progress") return watches->RequestProgress();
+  if (words->front() != "watch") {
+    return refuse("Invalid command " + line + " (only support watch)");
+  }
+  FlagValues flags;
+  flags.Declare(context.command().flags);
+  const auto arguments = TakeFlags(std::span(*words).subspan(1), &flags);
+  if (!arguments.ok()) {
+    return refuse("Invalid command " + line + " (" + std::string(arguments.status().message()) +
+                  ")");
+  }
+  auto command = WatchRequestOf(context, flags, *arguments);
+  if (!command.ok()) {
+    return refuse("Invalid command " + line + " (" + std::string(command.status().message()) + ")");
+  }
+  watches->Add(*std::move(command));
+}
+
+// Reads the lines on this thread and shows the events on another one.
+ExitCode RunInteractive(Context& context) {
+  Watches watches(&context);
+  ExitCode shown = ExitCode::kSuccess;
+  std::atomic<bool> failed = false;
+  std::thread show([&] {
+    shown = watches.Show(/*more_may_be_added=*/true);
+    failed = shown != ExitCode::kSuccess;
+  });
+  while (const auto line = context.terminal().ReadLine()) {
+    if (failed) break;
+    HandleLine(context, *line, &watches);
+  }
+  watches.Stop();
+  show.join();
+  if (failed) return shown;
+  if (interrupt::StopRequested()) return ExitCode::kInterrupted;
+  return context.Fail(ExitCode::kInvalidInput, "error reading watch request line: EOF");
+}
+
+}  // namespace
+
+ExitCode RunWatch(Context& context) {
+  WatchCommand command;
+  const bool is_interactive = context.flags().Switch("interactive");
+  if (!is_interactive) {
+    auto parsed = WatchRequestOf(context, context.flags(), context.arguments());
+    if (!parsed.ok()) return context.Fail(ExitCode::kBadArguments, parsed.status().message());
+    command = *std::move(parsed);
+  }
+  // Fail now if there is no leader. Later, the watch waits for one without a timeout.
+  if (const Status status = context.calls().AwaitLeader(); !status.ok()) {
+    return context.Fail(status);
+  }
+  if (is_interactive) return RunInteractive(context);
+  Watches watches(&context);
+  watches.Add(std::move(command));
+  return watches.Show(/*more_may_be_added=*/false);
+}
+
+}  // namespace keel::ctl

@@ -400,7 +400,7 @@ void JsonGateway::AddTo(HttpTable* pages) {
       if (!allowed.ok()) return call.Respond(ErrorResponse(allowed));
       core->Call(method, OptionsOf(path, request), call, request.body);
     };
-    for (std::string url : method->options().GetRepeatedExtension(server_api::http_path)) {
+    for (std::string url : method->options().GetRepeatedExtension(api::http_path)) {
       pages->Add({.method = "POST", .path = url}, handler);
       // Older clients use /v3beta/, which etcd still serves.
       pages->Add({.method = "POST", .path = url.insert(url.find('/', 1), "beta")}, handler);

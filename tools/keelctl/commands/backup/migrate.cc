@@ -219,7 +219,7 @@ class Migration {
           "has taken over from, and run `" +
           CommandFor(from_.options(), "switchover confirm") + "` first");
     }
-    if (source->fence() == server_api::FENCE_NONE) return int64_t{0};
+    if (source->fence() == api::FENCE_NONE) return int64_t{0};
     Calls to(TargetOptions(context_));
     KEEL_ASSIGN_OR_RETURN(const api::StandbyResponse target, ReadStandby(to));
     if (source->fence_target_id() != target.header().cluster_id()) {
@@ -232,7 +232,7 @@ class Migration {
       return FailedPrecondition("a switch was interrupted: finish it with --switch, or run `" +
                                 CommandFor(from_.options(), "switchover undo") + "`");
     }
-    return source->fence() == server_api::FENCE_READS_AND_WRITES ? source->header().revision() : 0;
+    return source->fence() == api::FENCE_READS_AND_WRITES ? source->header().revision() : 0;
   }
 
   ExitCode FinishSwitch(int64_t fenced_revision) {
@@ -299,7 +299,7 @@ class Migration {
   Status SwitchFromKeel(Copier* copier) {
     KEEL_ASSIGN_OR_RETURN(const api::StandbyResponse target, ReadStandby(copier->target()));
     const uint64_t target_id = target.header().cluster_id();
-    KEEL_RETURN_IF_ERROR(SetFence(from_, server_api::FENCE_WRITES, target_id).status());
+    KEEL_RETURN_IF_ERROR(SetFence(from_, api::FENCE_WRITES, target_id).status());
     // The leader renews leases until it has applied the fence. It answers about an unknown lease
     // only after it has applied all that is committed.
     KEEL_RETURN_IF_ERROR(from_
@@ -309,7 +309,7 @@ class Migration {
                              .status());
     KEEL_RETURN_IF_ERROR(copier->Copy(Copier::Round::kFinal));
     KEEL_ASSIGN_OR_RETURN(const api::StandbyResponse fenced,
-                          SetFence(from_, server_api::FENCE_READS_AND_WRITES, target_id));
+                          SetFence(from_, api::FENCE_READS_AND_WRITES, target_id));
     return PromoteIfComplete(copier->target(), fenced.header().revision());
   }
 
@@ -447,7 +447,7 @@ ExitCode RunSwitchoverConfirm(Context& context) {
     return context.Fail(ExitCode::kBadArguments, "switchover confirm takes no arguments");
   const auto before = ReadStandby(context.calls());
   if (!before.ok()) return context.Fail(before.status());
-  if (before->is_standby() || before->fence() != server_api::FENCE_NONE) {
+  if (before->is_standby() || before->fence() != api::FENCE_NONE) {
     return context.Fail(
         ExitCode::kError,
         "this cluster has not taken over: run the command at the target, after the switch");
@@ -472,11 +472,11 @@ ExitCode RunSwitchoverUndo(Context& context) {
     return context.Fail(ExitCode::kError, "this cluster is etcd: run `keelctl alarm disarm`");
   }
   if (!before.ok()) return context.Fail(before.status());
-  if (before->fence() == server_api::FENCE_NONE) {
+  if (before->fence() == api::FENCE_NONE) {
     return context.Fail(ExitCode::kError,
                         "this cluster is not fenced: run the command at the source");
   }
-  const auto lifted = SetFence(context.calls(), server_api::FENCE_NONE, 0);
+  const auto lifted = SetFence(context.calls(), api::FENCE_NONE, 0);
   if (!lifted.ok()) return context.Fail(lifted.status());
   context.Out(
       "The fence is lifted. This cluster serves clients again; make sure that the cluster " +

@@ -209,7 +209,7 @@ TEST_F(EveryMethod, IsOpenOnlyToThoseWhoMayCallIt) {
 TEST_F(EveryMethod, HasTheSameRulesInTheGateway) {
   Gateway gateway = cluster_.server(0).MakeGateway();
   for (const auto& [path, method] : DescribeAll(&cluster_)) {
-    const auto& urls = method->options().GetRepeatedExtension(server_api::http_path);
+    const auto& urls = method->options().GetRepeatedExtension(api::http_path);
     EXPECT_TRUE(!urls.empty() || path.starts_with("/grpc.") || path.starts_with("/keel.") ||
                 path.ends_with("/RangeStream"))
         << path << " is missing in the gateway";

@@ -73,7 +73,7 @@ void PromoteStandby(const PartsPtr& parts, const api::PromoteRequest& message, c
 
 void ChangeFence(const PartsPtr& parts, const api::FenceRequest& message, const Caller& caller,
                  const Reply& reply) {
-  if (!FenceStep_IsValid(message.fence())) return reply.Fail(StatusOf(ApiError::kBadRequest));
+  if (!api::FenceStep_IsValid(message.fence())) return reply.Fail(StatusOf(ApiError::kBadRequest));
   ChangeStandby(parts, kv::FenceOp{static_cast<kv::Fence>(message.fence()), message.target_id()},
                 caller, reply);
 }

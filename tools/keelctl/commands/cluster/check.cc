@@ -23,7 +23,7 @@
 namespace keel::ctl {
 namespace {
 
-using Clock = std::chrono::steady_clock;
+using SteadyClock = std::chrono::steady_clock;
 constexpr uint64_t kCleanupUs = 30'000'000;
 
 struct Load {
@@ -61,10 +61,11 @@ class Puts {
     pb::PutRequest request;
     request.set_key(key);
     request.set_value(value);
-    const auto began = Clock::now();
+    const auto began = SteadyClock::now();
     calls_.Start(endpoint_, method::kPut, request.SerializeAsString(), {},
                  [this, began](const Result<std::string>& answer) {
-                   const double took = std::chrono::duration<double>(Clock::now() - began).count();
+                   const double took =
+                       std::chrono::duration<double>(SteadyClock::now() - began).count();
                    const std::lock_guard lock(mutex_);
                    if (answer.ok()) {
                      took_.push_back(took);
@@ -187,11 +188,12 @@ double PutSteadily(Context& context, Puts* puts, const Load& load, double second
   progress.SetTotal(total);
   const std::string prefix = context.flags().Text("prefix");
   const std::string value(1024, '\0');
-  const auto began = Clock::now();
+  const auto began = SteadyClock::now();
   for (size_t i = 0; i < total && !interrupt::StopRequested(); ++i) {
     const std::chrono::duration<double> due(static_cast<double>(i) / load.puts_per_second);
-    const auto due_at = began + std::chrono::duration_cast<Clock::duration>(due);
-    if (due.count() >= seconds || Clock::now() - began > std::chrono::duration<double>(seconds)) {
+    const auto due_at = began + std::chrono::duration_cast<SteadyClock::duration>(due);
+    if (due.count() >= seconds ||
+        SteadyClock::now() - began > std::chrono::duration<double>(seconds)) {
       break;
     }
     std::this_thread::sleep_until(due_at);
@@ -199,7 +201,7 @@ double PutSteadily(Context& context, Puts* puts, const Load& load, double second
     progress.Update(i);
   }
   puts->WaitForAll();
-  return std::chrono::duration<double>(Clock::now() - began).count();
+  return std::chrono::duration<double>(SteadyClock::now() - began).count();
 }
 
 Result<double> MemoryOf(Calls& calls, const std::string& endpoint) {

@@ -16,10 +16,10 @@ namespace keel::ctl {
 namespace {
 
 namespace pb = etcdserverpb;
-using Clock = std::chrono::steady_clock;
+using SteadyClock = std::chrono::steady_clock;
 
-double MillisecondsSince(Clock::time_point began) {
-  return std::chrono::duration<double, std::milli>(Clock::now() - began).count();
+double MillisecondsSince(SteadyClock::time_point began) {
+  return std::chrono::duration<double, std::milli>(SteadyClock::now() - began).count();
 }
 
 double WallSeconds() {
@@ -47,7 +47,7 @@ void QueryMetrics(Calls& calls, SurveyedMember* member, uint64_t timeout_us) {
 
 SurveyedMember QueryMember(Calls& calls, const std::string& endpoint, uint64_t timeout_us) {
   SurveyedMember member{.endpoint = endpoint};
-  const auto began = Clock::now();
+  const auto began = SteadyClock::now();
   const auto status = calls.At<pb::StatusResponse>(endpoint, method::kStatus, pb::StatusRequest(),
                                                    {.timeout_us = timeout_us});
   member.answered_in_ms = MillisecondsSince(began);
@@ -106,7 +106,7 @@ void ReadThroughConsensus(Calls& calls, Survey* survey, uint64_t timeout_us) {
   pb::RangeRequest read;
   read.set_key("health");
   read.set_limit(1);
-  const auto began = Clock::now();
+  const auto began = SteadyClock::now();
   const auto answer =
       calls.Any<pb::RangeResponse>(method::kRange, read, {.timeout_us = timeout_us});
   if (answer.ok() || answer.status().code() == Code::kPermissionDenied) {

@@ -1,6 +1,6 @@
 // Everything with which one client thread serves its connections.
 //
-// The member has one for each client thread, to which it belongs.
+// ClientPorts has one for each client thread, to which it belongs.
 // server/api/services/shared_state.h has what the threads share. Each field outlives those below
 // it.
 #pragma once

@@ -7,6 +7,8 @@
 #include <filesystem>
 #include <system_error>
 
+#include "server/observe/log.h"
+
 namespace keel::server {
 
 Status ScheduleInBatches(bool batches) {
@@ -53,6 +55,21 @@ void Scheduling::Poll() {
   }
   if (++calm_polls_seen_ < options_.calm_polls) return;
   options_.set(batches_ = false);
+}
+
+std::unique_ptr<Scheduling> StartScheduling(Executor* executor,
+                                            std::function<uint64_t()> work_done) {
+  if (!HasDefaultScheduling()) return nullptr;
+  const auto set_policy = [](bool batches) {
+    const Status set = ScheduleInBatches(batches);
+    if (!set.ok()) {
+      KEEL_LOG(kWarning, "no_batch_scheduling").Text("reason", set.message());
+    }
+  };
+  auto scheduling = std::make_unique<Scheduling>(Scheduling::Options{
+      .executor = executor, .work_done = std::move(work_done), .set = set_policy});
+  scheduling->Start();
+  return scheduling;
 }
 
 }  // namespace keel::server

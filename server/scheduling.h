@@ -13,6 +13,8 @@
 
 #include <cstdint>
 #include <functional>
+#include <memory>
+#include <utility>
 
 #include "base/executor.h"
 #include "base/status.h"
@@ -52,5 +54,10 @@ class Scheduling {
   int calm_polls_seen_ = 0;
   bool batches_ = false;
 };
+
+// Starts a Scheduling that sets the policy of this process. Returns null if the process was started
+// with another policy.
+[[nodiscard]] std::unique_ptr<Scheduling> StartScheduling(Executor* executor,
+                                                          std::function<uint64_t()> work_done);
 
 }  // namespace keel::server

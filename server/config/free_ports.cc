@@ -1,6 +1,13 @@
 #include "server/config/free_ports.h"
 
+#include <memory>
+#include <string>
+#include <string_view>
 #include <utility>
+
+#include "net/io/event_loop.h"
+#include "net/io/system_clock.h"
+#include "net/io/tcp.h"
 
 namespace keel::server {
 
@@ -35,6 +42,32 @@ Status FreePorts::ChooseFor(std::vector<std::string>* urls, std::vector<net::Add
     address.port = reserved_.emplace_back(*std::move(port)).port;
     const std::string& url = urls->at(i);
     urls->at(i) = url.substr(0, url.find("://") + 3) + address.ToString();
+  }
+  return {};
+}
+
+Status CheckPorts(const Config& config) {
+  const net::SystemClock clock;
+  net::EventLoop probe(&clock);
+  for (const auto& [flag, addresses] :
+       {std::pair("--listen-client-urls", &config.client_addresses),
+        std::pair("--listen-client-http-urls", &config.http_addresses),
+        std::pair("--listen-peer-urls", &config.peer_addresses),
+        std::pair("--listen-metrics-urls", &config.metrics_addresses)}) {
+    for (net::Address address : *addresses) {
+      address.tls = net::Address::Tls::kOff;
+      const auto listener = net::TcpListener::Listen(&probe, {.address = address},
+                                                     [](std::unique_ptr<net::ByteStream>) {});
+      if (!listener.ok()) {
+        const std::string_view hint =
+            address.path.empty()
+                ? ": another process has the port, or this machine has no such address"
+                : "";
+        return Status(listener.status().code(), std::string(flag) + ": " +
+                                                    std::string(listener.status().message()) +
+                                                    std::string(hint));
+      }
+    }
   }
   return {};
 }

@@ -1,5 +1,5 @@
 // Replaces port 0 in the listen URLs by a free port before the member starts, so that the member
-// can advertise the real port.
+// can advertise the real port. Also checks that the other ports are free.
 //
 // For each port, a socket that is bound but does not listen reserves it. SO_REUSEADDR allows the
 // real listener to bind to the same port. The class belongs to the main thread and must outlive the
@@ -27,5 +27,9 @@ class FreePorts {
 
   std::vector<net::ReservedPort> reserved_;
 };
+
+// Listens on each address of `config` for a moment. The error names the flag of the first address
+// that cannot be used.
+[[nodiscard]] Status CheckPorts(const Config& config);
 
 }  // namespace keel::server

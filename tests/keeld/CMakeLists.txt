@@ -1,7 +1,7 @@
 # keeld_test checks the parts of keeld: flags, joining, compaction and logging. keeld_cluster runs
 # real keeld processes.
 file(GLOB sources RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS *_test.cc)
-keel_test(keeld_test SOURCES ${sources} DEPS keeld_parts node_support kv_support simfs)
+keel_test(keeld_test SOURCES ${sources} DEPS keeld_parts base_process node_support kv_support simfs)
 keel_program(keeld-next SOURCES next_release.cc DEPS net server_api node kv raft keeld_parts)
 keel_link_allocator(keeld-next)
 

@@ -14,7 +14,6 @@ CLASS_FIELDS_MAX = 30
 # Classes that may have more fields: the limit of each, which is its size today, and the reason.
 LARGE_CLASSES = {
     ("raft/raft.h", "Raft"): 50,  # the state of the Raft paper, whose rules each read most of it
-    ("server/member.h", "Member"): 48,  # still to be split
 }
 
 CLASS = re.compile(r"\b(?:class|struct)\s+(?:\[\[\w+\]\]\s+)?((?:\w+::)*\w+)[^()]*$")

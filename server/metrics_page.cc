@@ -1,12 +1,14 @@
-// Adds the metrics of a member's parts.
-#include <limits>
+#include "server/metrics_page.h"
+
+#include <iterator>
 #include <map>
 #include <string>
+#include <string_view>
+#include <utility>
 #include <vector>
 
 #include "base/numbers.h"
-#include "server/member.h"
-#include "server/space/disk_space.h"
+#include "server/admin/call_metrics.h"
 
 namespace keel::server {
 
@@ -111,18 +113,21 @@ void AddConnections(const ClientPort& port, size_t thread, admin::Page* page) {
 
 }  // namespace
 
-void Member::CreateMetrics() {
+MetricsPage::MetricsPage(const Config& config, const Sources& sources)
+    : config_(config), sources_(sources), metrics_(MetricsEnvironment()) {}
+
+admin::Metrics::Environment MetricsPage::MetricsEnvironment() const {
   std::vector<Executor*> clients;
-  for (const ClientPort& port : ports_) clients.push_back(port.loop);
-  metrics_ = std::make_unique<admin::Metrics>(admin::Metrics::Environment{
-      .node = node_.get(),
-      .clock = &clock_,
-      .core = threads_->core.executor(),
+  for (const ClientPort& port : sources_.clients->ports()) clients.push_back(port.loop);
+  return {
+      .node = sources_.node,
+      .clock = sources_.clock,
+      .core = sources_.threads->core.executor(),
       .clients = std::move(clients),
-      .printer = threads_->metrics.executor(),
-      .core_counts = &core_counts_,
-      .wal_syncs = &wal_syncs_,
-      .state_syncs = &state_syncs_,
+      .printer = sources_.threads->metrics.executor(),
+      .core_counts = sources_.core_counts,
+      .wal_syncs = &sources_.directory->wal_syncs(),
+      .state_syncs = &sources_.directory->state_syncs(),
       .add_from_core =
           [this](admin::Page* page) {
             AddIdentity(page);
@@ -130,26 +135,26 @@ void Member::CreateMetrics() {
           },
       .add_from_client = [this](admin::Page* page) { AddShared(page); },
       .add_from_each_client = [this](size_t thread, admin::Page* page) { AddPort(thread, page); },
-      .version = config_.release.name});
+      .version = config_.release.name};
 }
 
 // keelctl needs these to choose a survivor and to print commands, also while nobody can log in.
-void Member::AddIdentity(admin::Page* page) const {
+void MetricsPage::AddIdentity(admin::Page* page) const {
   page->Add({"keel_member_info", "1, with the identity and the data directory of this member."}, 1,
             {{"name", config_.name},
-             {"id", HexNumber(record_.member.value())},
-             {"cluster_id", HexNumber(record_.cluster_id)},
-             {"data_dir", AbsoluteDataDirectory()}});
+             {"id", HexNumber(sources_.node->id().value())},
+             {"cluster_id", HexNumber(sources_.node->cluster_id())},
+             {"data_dir", sources_.directory->AbsolutePath()}});
   page->Add({"keel_raft_last_term", "Term of the newest entry in the log."},
-            static_cast<double>(node_->core().log().last().term.value()));
-  const node::NodeStatus status = node_->status();
+            static_cast<double>(sources_.node->core().log().last().term.value()));
+  const node::NodeStatus status = sources_.node->status();
   page->Add({"keel_raft_state_lost", "1 while this member's log does not continue its state."},
             status.applied < status.log_base ? 1 : 0);
 }
 
-void Member::AddPeers(admin::Page* page) const {
-  const std::vector<peers::PeerCounts> all = transport_->counts();
-  const std::string self = HexNumber(record_.member.value());
+void MetricsPage::AddPeers(admin::Page* page) const {
+  const std::vector<peers::PeerCounts> all = sources_.transport->counts();
+  const std::string self = HexNumber(sources_.node->id().value());
   const auto add_pair = [&](const admin::Page::Name& name, auto value_of) {
     for (const peers::PeerCounts& counts : all) {
       page->Add(name, static_cast<double>(value_of(counts)),
@@ -187,16 +192,16 @@ void Member::AddPeers(admin::Page* page) const {
       [](const auto& counts) { return counts.queued_bytes; });
   page->Add({"keel_peer_refused_total", "Refused incoming connections from other members.",
              Kind::kCounter},
-            static_cast<double>(transport_->refused_count()));
+            static_cast<double>(sources_.transport->refused_count()));
   AddSnapshots(page);
 }
 
-void Member::AddSnapshots(admin::Page* page) const {
+void MetricsPage::AddSnapshots(admin::Page* page) const {
   using Counts = node::SnapshotSender::Counts;
-  std::map<NodeId, Counts> all = node_->sender().counts();
+  std::map<NodeId, Counts> all = sources_.node->sender().counts();
   // Include peers without a snapshot, because Prometheus cannot compute a rate from a series that
   // does not exist.
-  for (const peers::PeerCounts& peer : transport_->counts()) all.try_emplace(peer.peer);
+  for (const peers::PeerCounts& peer : sources_.transport->counts()) all.try_emplace(peer.peer);
   const auto add = [&](const admin::Page::Name& name, auto value_of) {
     for (const auto& [peer, counts] : all) {
       page->Add(name, static_cast<double>(value_of(counts)), {{"To", HexNumber(peer.value())}});
@@ -213,68 +218,48 @@ void Member::AddSnapshots(admin::Page* page) const {
       [](const Counts& counts) { return counts.is_under_way ? 1 : 0; });
 }
 
-void Member::AddLimits(admin::Page* page) const {
-  page->Add({"keel_rate_limited_total", "Requests that were refused because of --rate-limits.",
-             Kind::kCounter},
-            static_cast<double>(ports_.front().services->rate_limiter().refused()));
+void MetricsPage::AddLimits(admin::Page* page) const {
+  page->Add(
+      {"keel_rate_limited_total", "Requests that were refused because of --rate-limits.",
+       Kind::kCounter},
+      static_cast<double>(sources_.clients->ports().front().services->rate_limiter().refused()));
   page->Add(
       {"keel_forced_compactions_total",
        "Compactions of the history because of the quota or a nearly full disk.", Kind::kCounter},
-      static_cast<double>(quota_->compactions()));
+      static_cast<double>(sources_.space->forced_compactions()));
   page->Add({"keel_audit_lines_lost_total", "Lines of the audit log that could not be written.",
              Kind::kCounter},
-            audit_ == nullptr ? 0 : static_cast<double>(audit_->lost()));
+            sources_.audit == nullptr ? 0 : static_cast<double>(sources_.audit->lost()));
   page->Add({"keel_traces_exported_total", "Traced requests that the collector has accepted.",
              Kind::kCounter},
-            traces_ == nullptr ? 0 : static_cast<double>(traces_->exported()));
+            sources_.traces == nullptr ? 0 : static_cast<double>(sources_.traces->exported()));
   page->Add({"keel_traces_dropped_total", "Traced requests that did not reach the collector.",
              Kind::kCounter},
-            traces_ == nullptr ? 0 : static_cast<double>(traces_->dropped()));
+            sources_.traces == nullptr ? 0 : static_cast<double>(sources_.traces->dropped()));
 }
 
-void Member::AddShared(admin::Page* page) const {
-  AddArchive(page);
-  tls_->AddTo(page);
-  scrub_loop_->AddTo(page);
-  // Without a quota the metric is infinite, so that etcd's alerts, which divide the size by the
-  // quota, never fire.
-  page->Add({"etcd_server_quota_backend_bytes",
-             "Limit on the size of the state on disk in bytes; +Inf without a quota."},
-            config_.quota_bytes > 0 ? static_cast<double>(config_.quota_bytes)
-                                    : std::numeric_limits<double>::infinity());
-  PosixFileSystem files;
-  if (const Result<DiskRoom> disk = FindScarcestDisk(&files, DiskDirectories()); disk.ok()) {
-    page->Add({"keel_disk_available_bytes", "Free space on the disk of the data directory."},
-              static_cast<double>(disk->available_bytes));
-    page->Add({"keel_disk_available_bytes_min", "With less free space, the disk is nearly full."},
-              static_cast<double>(disk->free_bytes_min));
-  }
+void MetricsPage::AddShared(admin::Page* page) const {
+  sources_.archive->AddTo(page);
+  sources_.tls->AddTo(page);
+  sources_.space->AddTo(page);
   page->Add({"etcd_disk_wal_write_bytes_total", "Bytes written to the log."},
-            static_cast<double>(wal_written_bytes_.load(std::memory_order_relaxed)));
-  AddApplied(node_->operations(), page);
+            static_cast<double>(sources_.directory->wal_written_bytes()));
+  AddApplied(sources_.node->operations(), page);
   AddLimits(page);
   if (config_.extensive_metrics) {
-    for (const auto& [role, seconds] : threads_->CpuSeconds()) {
+    for (const auto& [role, seconds] : sources_.threads->CpuSeconds()) {
       page->Add({"keel_role_cpu_seconds_total", "CPU time of each role.", Kind::kCounter}, seconds,
                 {{"role", role}});
     }
   }
   page->Add({"keel_slow_requests_total",
              "Calls that took --warning-unary-request-duration or longer.", Kind::kCounter},
-            static_cast<double>(ports_.front().services->slow_requests()));
-  const std::lock_guard lock(failures_mutex_);
-  page->Add(
-      {"keel_client_tls_failures_total", "TLS handshakes of clients that failed.", Kind::kCounter},
-      static_cast<double>(tls_failure_count_));
-  for (const auto& [reason, count] : cuts_) {
-    page->Add({"keel_client_connections_cut_total",
-               "Client connections that this member has closed, by reason.", Kind::kCounter},
-              static_cast<double>(count), {{"reason", std::string(reason)}});
-  }
+            static_cast<double>(sources_.clients->ports().front().services->slow_requests()));
+  sources_.clients->failures().AddTo(page);
 }
 
-void Member::AddPort(size_t thread, admin::Page* page) const {
-  const ClientPort& port = ports_[thread];
+void MetricsPage::AddPort(size_t thread, admin::Page* page) const {
+  const ClientPort& port = sources_.clients->ports()[thread];
   port.health->AddTo(page);
   admin::AddCalls(port.calls, port.methods, page);
   admin::AddRequestTimes(port.calls, port.methods, page);
@@ -287,8 +272,8 @@ void Member::AddPort(size_t thread, admin::Page* page) const {
   // The applied reads go with the served ones, so that their sum is complete or missing.
   ReadCounts reads{.ranges = port.services->counts().ranges, .txns = port.services->counts().txns};
   if (thread == 0) {
-    reads.ranges += node_->operations().ranges.value();
-    reads.txns += node_->operations().txns.value();
+    reads.ranges += sources_.node->operations().ranges.value();
+    reads.txns += sources_.node->operations().txns.value();
   }
   AddReads(reads, page);
   AddServed(port.services->counts(), page);

@@ -1,0 +1,58 @@
+// Runs a member's archiver (--archive) on threads of its own, and reports on the archive.
+//
+// Without --archive it starts nothing and reports an empty archive. The main thread starts and
+// stops it. After Start(), any thread may call the other methods.
+#pragma once
+
+#include <memory>
+#include <string>
+
+#include "base/clock.h"
+#include "base/file_system.h"
+#include "base/once_callback.h"
+#include "base/result.h"
+#include "server/admin/metrics.h"
+#include "server/archive/archive_source.h"
+#include "server/archive/archiver.h"
+#include "server/config/config.h"
+#include "server/node/node.h"
+#include "server/role_threads.h"
+
+namespace keel::server {
+
+// Returns an encoded api::ListArchiveResponse about the archive of a cluster. Blocks.
+[[nodiscard]] Result<std::string> ListArchive(const Config& config, FileSystem* disk,
+                                              uint64_t cluster_id);
+
+class ArchiveRunner {
+ public:
+  ArchiveRunner(const Config& config, FileSystem* disk, const Clock* clock)
+      : config_(config), disk_(disk), clock_(clock) {}
+  ArchiveRunner(const ArchiveRunner&) = delete;
+  ArchiveRunner& operator=(const ArchiveRunner&) = delete;
+
+  [[nodiscard]] Status Start(node::Node* node);
+  void StopThreads();
+  // Drops the archiver and its references to the state. Call it after the node's roles have ended,
+  // because they post to the archive's threads, and before the node is destroyed.
+  void Release();
+
+  [[nodiscard]] bool is_running() const { return archiver_ != nullptr; }
+  [[nodiscard]] ArchiveCounts counts() const;
+  void AddTo(admin::Page* page) const;
+  // Calls `done` on any thread with the result of ListArchive().
+  void List(OnceCallback<Result<std::string>> done);
+
+ private:
+  const Config& config_;
+  FileSystem* const disk_;
+  const Clock* const clock_;
+  uint64_t cluster_id_ = 0;
+  // Each of these outlives those below it.
+  std::unique_ptr<backup::DirectoryStore> store_;
+  std::unique_ptr<NodeArchiveSource> source_;
+  std::unique_ptr<Archiver> archiver_;
+  std::unique_ptr<ArchiveThreads> threads_;
+};
+
+}  // namespace keel::server

@@ -1,0 +1,251 @@
+#include "server/client_ports.h"
+
+#include <algorithm>
+#include <atomic>
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include "base/run_on.h"
+#include "net/io/url.h"
+#include "server/console/routes.h"
+#include "server/file_limit.h"
+#include "server/observe/log.h"
+#include "server/telemetry/debug_log.h"
+
+namespace keel::server {
+
+namespace {
+
+// Enough for Prometheus and a few health probes.
+constexpr size_t kMetricsConnectionsMax = 64;
+constexpr uint64_t kMessageOverheadBytes = uint64_t{512} << 10;
+constexpr uint64_t kDrainGraceUs = 2'000'000;
+
+server_api::ServiceOptions ServiceOptionsOf(const Config& config, AuditFile* audit,
+                                            TraceExporter* traces) {
+  return {.max_request_bytes = config.request_bytes_max,
+          .max_txn_ops = config.txn_ops_max,
+          .max_txn_read_bytes = config.txn_read_bytes_max,
+          .watch_progress_interval_ms = config.watch_progress_interval_ms,
+          .election_timeout_ms = config.election_ms,
+          .quota_bytes = config.quota_bytes,
+          .slow_request_ms = config.slow_request_ms,
+          .jwt = config.jwt,
+          .token_ttl_ms = config.token_ttl_ms,
+          .bcrypt_cost = config.bcrypt_cost,
+          .admission = config.admission,
+          .rate_limits = config.rate_limits,
+          .audit_rules = config.audit_rules,
+          .audit = [audit](const std::string& line) { audit->Add(line); },
+          .tracer = traces == nullptr ? nullptr : traces->tracer(),
+          .cluster_token = config.token};
+}
+
+}  // namespace
+
+net::ServerOptions ClientServerOptionsOf(const Config& config, uint64_t memory_bytes) {
+  net::ServerOptions options;
+  net::GrpcServerOptions& grpc = options.session.grpc;
+  // As in etcd, gRPC's overhead is allowed in addition to the largest request.
+  grpc.message_bytes_max = config.request_bytes_max + kMessageOverheadBytes;
+  // JSON has bytes as base64, which takes a third more.
+  options.session.http1.body_bytes_max = 2 * grpc.message_bytes_max;
+  grpc.http2.streams_max = static_cast<uint32_t>(config.streams_max);
+  grpc.http2.ping_interval_min_us = config.keepalive_min_time_ms * 1000;
+  grpc.http2.keepalive_interval_us = config.keepalive_interval_ms * 1000;
+  grpc.http2.keepalive_timeout_us = config.keepalive_timeout_ms * 1000;
+  // Each address has its own share, so that the clients of one address cannot use up the
+  // connections of another.
+  options.connections_max = std::max<size_t>(
+      config.connections_max / (config.client_addresses.size() + config.http_addresses.size()), 1);
+  options.held_bytes_max = std::min(config.buffered_bytes_max, memory_bytes / 2) /
+                           (config.client_addresses.size() + config.http_addresses.size());
+  return options;
+}
+
+ClientPorts::ClientPorts(const Config& config, const Environment& environment)
+    : config_(config), environment_(environment), failures_(environment.clock) {
+  for (RoleThread& thread : environment.threads->clients) {
+    ports_.emplace_back(thread.executor(), environment.clock);
+  }
+}
+
+void ClientPorts::StartServices(const server_api::ConsoleSources& sources,
+                                admin::Metrics* metrics) {
+  for (size_t thread = 0; thread < ports_.size(); ++thread) {
+    ClientPort* const port = &ports_[thread];
+    RunOn(port->loop, [&] {
+      AddServices(thread);
+      port->http.SetAccess(config_.web_access);
+      AddConsole(sources, port);
+      if (config_.has_gateway) AddGateway(port);
+      port->health = std::make_unique<admin::Health>(
+          admin::Health::Environment{.node = environment_.node, .executor = port->loop});
+      port->health->AddTo(&port->http);
+      metrics->AddTo(&port->methods, port->loop);
+      metrics->AddTo(&port->http, port->loop);
+    });
+  }
+}
+
+void ClientPorts::AddServices(size_t thread) {
+  RoleThreads* const threads = environment_.threads;
+  ClientPort* const port = &ports_[thread];
+  port->services = std::make_unique<server_api::Services>(
+      ServiceOptionsOf(config_, environment_.audit, environment_.traces),
+      server_api::Services::Environment{
+          .node = environment_.node,
+          .clock = environment_.clock,
+          .client_thread = port->loop,
+          .pool = threads->reads.executor(),
+          .scans = threads->ScanExecutors(thread),
+          .logins = threads->logins.executor(),
+          .renewals = threads->renewals.executor(),
+          .schema_checks = threads->schemas.executor(),
+          .bulk = threads->bulk.executor(),
+          .client_threads = ports_.size(),
+          .log =
+              [](const LogEvent& event) { KEEL_LOG(kWarning, event).Text("msg", "request stats"); },
+          .sibling = ports_.front().services.get()});
+  port->services->Register(&port->methods);
+  if (IsLogged(LogLevel::kDebug)) LogFailedCalls(&port->methods, &port->calls);
+}
+
+void ClientPorts::AddConsole(const server_api::ConsoleSources& sources, ClientPort* port) const {
+  if (!config_.has_console || !config_.has_gateway) return console::AddDisabledRoute(&port->http);
+  console::AddRoutes(&port->http);
+  net::HttpAccess access = port->http.access();
+  access.console_hosts = access.hosts;
+  for (const std::string& url : config_.advertise_client_urls) {
+    const Result<net::Address> address = net::ParseUrl(url);
+    if (address.ok()) access.console_hosts->push_back(address->host);
+  }
+  port->http.SetAccess(std::move(access));
+  port->services->RegisterConsole(sources, &port->methods);
+}
+
+void ClientPorts::AddGateway(ClientPort* port) const {
+  port->gateway = std::make_unique<net::JsonGateway>(net::JsonGateway::Options{
+      .methods = &port->methods,
+      .executor = port->loop,
+      .pool = environment_.threads->bulk.executor(),
+      .clock = environment_.clock,
+      .message_bytes_max = config_.request_bytes_max + kMessageOverheadBytes,
+      .counts = &port->calls});
+  port->gateway->AddTo(&port->http);
+}
+
+Status ClientPorts::ListenForClients() {
+  for (const net::Address& address : MergeTls(config_.client_addresses)) {
+    KEEL_RETURN_IF_ERROR(ServeAddress(address, /*serves_grpc=*/true));
+  }
+  for (const net::Address& address : MergeTls(config_.http_addresses)) {
+    KEEL_RETURN_IF_ERROR(ServeAddress(address, /*serves_grpc=*/false));
+  }
+  return {};
+}
+
+Status ClientPorts::ServeAddress(const net::Address& address, bool serves_grpc) {
+  const bool serves_http = !serves_grpc || config_.http_addresses.empty();
+  std::vector<net::EventLoop*> executors;
+  for (const ClientPort& port : ports_) executors.push_back(port.loop);
+  net::ServerOptions options = ServerOptions(address);
+  options.group = std::make_shared<net::ServerGroup>(executors);
+  // The first server listens, so it starts last.
+  for (auto port = ports_.rbegin(); port != ports_.rend(); ++port) {
+    options.session.grpc.counts = &port->calls;
+    const net::Server::Tables tables{.methods = serves_grpc ? &port->methods : &no_methods_,
+                                     .http = serves_http ? &port->http : &no_pages_};
+    const Status started = RunOn(port->loop, [&]() -> Status {
+      KEEL_ASSIGN_OR_RETURN(auto server, net::Server::Start(port->loop, options, tables));
+      port->servers.push_back(std::move(server));
+      return {};
+    });
+    KEEL_RETURN_IF_ERROR(started);
+  }
+  return {};
+}
+
+net::ServerOptions ClientPorts::ServerOptions(const net::Address& address) {
+  net::ServerOptions options = ClientServerOptionsOf(config_, MemoryBytes());
+  options.address = address;
+  if (IsLogged(LogLevel::kDebug)) LogConnections(&options);
+  options.tls = TlsOptions();
+  options.tls.handshakes_max = std::clamp<size_t>(config_.connections_max / 10, 10, 1'000);
+  options.on_accept_failed = [this](const Status& why) { failures_.OnAcceptFailed(why); };
+  options.on_cut = [this](std::string_view peer, const net::Session::Cut& cut) {
+    failures_.OnCut(peer, cut);
+  };
+  return options;
+}
+
+net::tls::AcceptorOptions ClientPorts::TlsOptions() {
+  return {.contexts = environment_.tls,
+          .on_failed = [this](std::string_view peer, const Status& why) {
+            failures_.OnTlsFailed(peer, why);
+          }};
+}
+
+Status ClientPorts::ListenForMetrics(admin::Metrics* metrics) {
+  const ClientPort& port = ports_.front();
+  return RunOn(port.loop, [&]() -> Status {
+    port.health->AddProbesTo(&metrics_pages_);
+    metrics->AddTo(&metrics_pages_, port.loop);
+    for (const net::Address& address : MergeTls(config_.metrics_addresses)) {
+      auto server = net::Server::Start(
+          port.loop,
+          {.address = address, .connections_max = kMetricsConnectionsMax, .tls = TlsOptions()},
+          {.methods = &no_methods_, .http = &metrics_pages_});
+      if (!server.ok()) return server.status();
+      metrics_servers_.push_back(std::move(*server));
+    }
+    return {};
+  });
+}
+
+std::future<void> ClientPorts::Drain(bool is_member_removed) {
+  const auto drained = std::make_shared<std::promise<void>>();
+  // The count starts at 1, so that it reaches 0 only after all servers have been added.
+  const auto left = std::make_shared<std::atomic<size_t>>(1);
+  const auto count_down = [drained, left] {
+    if (--*left == 0) drained->set_value();
+  };
+  std::future<void> future = drained->get_future();
+  for (ClientPort& port : ports_) {
+    RunOn(port.loop, [&] {
+      if (is_member_removed) port.services->NoteRemoval();
+      port.services->Stop();
+      *left += port.servers.size();
+      for (const auto& server : port.servers) server->Drain(kDrainGraceUs, count_down);
+    });
+  }
+  count_down();
+  return future;
+}
+
+void ClientPorts::Close() {
+  for (ClientPort& port : ports_) {
+    RunOn(port.loop, [&] {
+      port.gateway.reset();
+      port.servers.clear();
+      if (&port == &ports_.front()) metrics_servers_.clear();
+      port.loop->Stop();  // a late reply would use a server that is gone
+    });
+  }
+}
+
+void ClientPorts::ReleaseServices() {
+  for (ClientPort& port : ports_) {
+    port.health.reset();
+    port.services.reset();
+  }
+}
+
+uint64_t ClientPorts::CountSucceededCalls() const {
+  uint64_t count = 0;
+  for (const ClientPort& port : ports_) count += port.calls.succeeded();
+  return count;
+}
+
+}  // namespace keel::server

@@ -1,0 +1,145 @@
+#include "server/first_start.h"
+
+#include <chrono>
+#include <future>
+#include <map>
+#include <memory>
+#include <optional>
+
+#include "server/discovery.h"
+#include "server/observe/log.h"
+
+namespace keel::server {
+
+namespace {
+
+constexpr uint64_t kIdentityRetryMs = 500;
+constexpr int kIdentityTriesBeforeLog = 10;
+constexpr uint64_t kWaitLogIntervalMs = 5'000;
+
+Status JoinAs(const Identity& identity, node::MemberFiles* files) {
+  // A start that tried to create a cluster has drawn an id that nobody knows.
+  if (identity.member != files->record().member) {
+    KEEL_RETURN_IF_ERROR(files->ChangeId(identity.member));
+  }
+  node::MemberRecord record = files->record();
+  record.cluster_id = identity.cluster_id;
+  record.phase = node::MemberPhase::kMember;
+  KEEL_LOG(kInfo, "joining").Id("cluster", record.cluster_id).Id("member", record.member);
+  return files->Save(record);
+}
+
+}  // namespace
+
+Status FirstStart::BecomeMember(node::MemberFiles* files) {
+  if (files->record().phase >= node::MemberPhase::kMember) return {};
+  KEEL_RETURN_IF_ERROR(config_.initial_cluster_status);
+  if (files->record().phase == node::MemberPhase::kNew && config_.joins) {
+    KEEL_ASSIGN_OR_RETURN(const Identity identity, FindIdentity());
+    return JoinAs(identity, files);
+  }
+  KEEL_ASSIGN_OR_RETURN(const std::vector<node::MemberInfo> members,
+                        FindInitialMembers(files->record().member));
+  Status agreed = Agree(members, files);
+  if (agreed.code() != Code::kFailedPrecondition) return agreed;
+  if (files->record().phase != node::MemberPhase::kNew) return agreed;
+  // The cluster may be running, and waiting for a new member at this address. So a host with a new
+  // disk needs no other flags than before.
+  const Result<Identity> added = TryFindIdentity(members);
+  if (added.ok()) return JoinAs(*added, files);
+  return added.status().code() == Code::kUnavailable ? agreed : added.status();
+}
+
+Result<std::vector<node::MemberInfo>> FirstStart::FindInitialMembers(NodeId self) {
+  if (config_.discovery_addresses.empty()) return config_.initial_members;
+  KEEL_ASSIGN_OR_RETURN(const std::string members,
+                        DiscoverCluster(config_, self, environment_.inbox));
+  KEEL_LOG(kInfo, "discovery_done").Text("members", members);
+  Config discovered = config_;
+  KEEL_RETURN_IF_ERROR(FillMembers(members, &discovered).WithContext("discovery"));
+  return discovered.initial_members;
+}
+
+// The static bootstrap: all members agree on their ids before any of them votes.
+Status FirstStart::Agree(const std::vector<node::MemberInfo>& members, node::MemberFiles* files) {
+  node::Bootstrap::Options options;
+  options.roles = environment_.roles;
+  options.name = config_.name;
+  options.release = config_.release;
+  options.initial = members;
+  options.files = files;
+  options.member_prober = environment_.prober;
+  options.on_unresponsive = [clock = environment_.clock,
+                             logged_ms = std::map<std::string, uint64_t>(),
+                             began_ms = environment_.clock->MonotonicMs()](
+                                const std::string& name, const Status& why) mutable {
+    // Usually the members are started one after the other, so log a missing one only after some
+    // time.
+    uint64_t& last_ms = logged_ms.try_emplace(name, began_ms).first->second;
+    const uint64_t now_ms = clock->MonotonicMs();
+    if (now_ms < last_ms + kWaitLogIntervalMs) return;
+    last_ms = now_ms;
+    KEEL_LOG(kWarning, "bootstrap_waits").Word("member", name).Text("reason", why.message());
+  };
+  KEEL_RETURN_IF_ERROR(node::Bootstrap::Validate(options));
+  KEEL_LOG(kInfo, "bootstrap_begins").Number("members", options.initial.size());
+  environment_.start_bootstrap(std::move(options), [inbox = environment_.inbox](Status status) {
+    inbox->Put({Event::Kind::kBootstrapped, std::move(status)});
+  });
+  while (true) {
+    Event event = environment_.inbox->Take();
+    if (event.kind == Event::Kind::kSignal)
+      return Cancelled("the process was asked to stop during the bootstrap");
+    if (!event.status.ok()) return event.status;
+    if (event.kind == Event::Kind::kBootstrapped) break;
+  }
+  const node::MemberRecord& record = files->record();
+  KEEL_LOG(kInfo, "bootstrap_done").Id("cluster", record.cluster_id).Id("member", record.member);
+  return {};
+}
+
+Result<Identity> FirstStart::FindIdentity() {
+  for (int attempt = 1;; ++attempt) {
+    Result<Identity> found = TryFindIdentity(config_.initial_members);
+    if (found.ok() || found.status().code() != Code::kUnavailable) return found;
+    if (attempt % kIdentityTriesBeforeLog == 1) {
+      KEEL_LOG(kWarning, "join_waits").Text("reason", found.status().message());
+    }
+    const std::optional<Event> event =
+        environment_.inbox->TakeFor(std::chrono::milliseconds(kIdentityRetryMs));
+    if (event.has_value())
+      return Cancelled("the process was asked to stop before this member had joined the cluster");
+  }
+}
+
+Result<Identity> FirstStart::TryFindIdentity(const std::vector<node::MemberInfo>& members) {
+  const JoiningMember joining_member{.name = config_.name,
+                                     .peer_urls = config_.initial_advertise_peer_urls,
+                                     .token = config_.token,
+                                     .data_dir = environment_.absolute_data_dir};
+  Status why = Unavailable("--initial-cluster contains no other member: add one that is running");
+  for (const node::MemberInfo& member : members) {
+    if (member.name == config_.name) continue;
+    auto answer = std::make_shared<std::promise<Result<node::MemberDescription>>>();
+    std::future<Result<node::MemberDescription>> future = answer->get_future();
+    environment_.roles.node->Post([prober = environment_.prober, member, answer] {
+      prober->Probe(member, [answer](Result<node::MemberDescription> description) {
+        answer->set_value(std::move(description));
+      });
+    });
+    const Result<node::MemberDescription> description = future.get();
+    if (!description.ok()) {
+      why = Unavailable("the member " + member.name + ": " +
+                        std::string(description.status().message()));
+      continue;
+    }
+    KEEL_RETURN_IF_ERROR(
+        node::CheckVersion(description->config, config_.release.version_max).status());
+    Result<Identity> found = FindSelf(*description, joining_member);
+    if (found.ok() || found.status().code() != Code::kUnavailable) return found;
+    why = found.status();
+  }
+  return why;
+}
+
+}  // namespace keel::server

@@ -1,0 +1,54 @@
+// Gets a new member into its cluster: it agrees on the ids with the other initial members, or asks
+// a running cluster for the id that was assigned to it.
+//
+// It belongs to the main thread, which it blocks until the others answer or an event arrives in the
+// inbox. Nothing that it starts refers to it, so it may be destroyed at once.
+#pragma once
+
+#include <functional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "base/clock.h"
+#include "base/once_callback.h"
+#include "base/result.h"
+#include "server/config/config.h"
+#include "server/inbox.h"
+#include "server/join.h"
+#include "server/node/members/bootstrap.h"
+
+namespace keel::server {
+
+class FirstStart {
+ public:
+  struct Environment {
+    const Clock* clock = nullptr;
+    Inbox* inbox = nullptr;
+    node::Roles roles;
+    node::MemberProber* prober = nullptr;
+    // Creates a Bootstrap on the node role, starts it, and keeps it until the roles have ended.
+    std::function<void(node::Bootstrap::Options, OnceCallback<Status> done)> start_bootstrap;
+    std::string absolute_data_dir;  // for error messages
+  };
+  FirstStart(const Config& config, Environment environment)
+      : config_(config), environment_(std::move(environment)) {}
+
+  // Asks the members of --initial-cluster until one of them knows this member.
+  [[nodiscard]] Result<Identity> FindIdentity();
+  // Does nothing if `files` already belong to a member of a cluster. Returns FAILED_PRECONDITION if
+  // the cluster refuses this member, and CANCELLED after a signal. After an error, a bootstrap may
+  // use `files` until the roles have ended.
+  [[nodiscard]] Status BecomeMember(node::MemberFiles* files);
+
+ private:
+  [[nodiscard]] Result<std::vector<node::MemberInfo>> FindInitialMembers(NodeId self);
+  [[nodiscard]] Status Agree(const std::vector<node::MemberInfo>& members,
+                             node::MemberFiles* files);
+  [[nodiscard]] Result<Identity> TryFindIdentity(const std::vector<node::MemberInfo>& members);
+
+  const Config& config_;
+  const Environment environment_;
+};
+
+}  // namespace keel::server

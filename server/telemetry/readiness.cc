@@ -1,0 +1,47 @@
+#include "server/telemetry/readiness.h"
+
+#include <memory>
+#include <variant>
+
+#include "net/io/unix_socket.h"
+#include "server/observe/log.h"
+
+namespace keel::server {
+
+namespace {
+
+constexpr uint64_t kReadyRetryUs = 100'000;
+
+// For a unit with Type=notify, such as etcd's, systemd needs this message. Otherwise it stops the
+// process after a timeout.
+void NotifySystemd(net::EventLoop* loop, const std::string& notify_socket) {
+  if (notify_socket.empty()) return;
+  const Status sent = net::SendToUnixSocket(loop, notify_socket, "READY=1");
+  if (!sent.ok()) {
+    KEEL_LOG(kWarning, "systemd_not_notified").Text("reason", sent.message());
+  }
+}
+
+}  // namespace
+
+bool IsJoining(const node::NodeStatus& status) {
+  const node::MemberInfo* info = status.membership->Find(status.id);
+  const raft::Member* self = status.config == nullptr ? nullptr : status.config->Find(status.id);
+  return info == nullptr || info->name.empty() || self == nullptr || self->promote_when_caught_up;
+}
+
+void AnnounceWhenReady(node::Node* node, net::EventLoop* loop, const std::string& notify_socket) {
+  node->Read([=](const node::ReadOutcome& outcome, const node::ReadTimes&) {
+    const bool has_read = std::holds_alternative<std::shared_ptr<const kv::ReadView>>(outcome);
+    loop->Post([=] {
+      if (!has_read || IsJoining(node->status())) {
+        loop->PostAfter(kReadyRetryUs, [=] { AnnounceWhenReady(node, loop, notify_socket); });
+        return;
+      }
+      KEEL_LOG(kInfo, "ready").Text("msg", "ready to serve client requests");
+      NotifySystemd(loop, notify_socket);
+    });
+  });
+}
+
+}  // namespace keel::server

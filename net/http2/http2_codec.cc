@@ -18,6 +18,7 @@ constexpr size_t kIdleMemoryBytes = 32 * 1024;
 constexpr size_t kListBytesPerField = 32;  // RFC 9113, 6.5.2
 // Headers of this size cannot all be in the compression table, so they cost time in every request.
 constexpr size_t kWastefulListBytes = 8192;
+constexpr size_t kFrameBytesMax = 16'384;  // HTTP/2's default, which Keel does not raise
 constexpr size_t kPingBytes = 8;
 constexpr std::string_view kKeepalivePing{"\0\0\0\0\0\0\0\0", kPingBytes};
 constexpr std::string_view kShutdownPing = "draining";
@@ -331,8 +332,10 @@ void Http2Codec::CountFrame(const http2::FrameHeader& head) {
       return CloseForAbuse(flood_guard_->OnPing(now_us_));
     case NGHTTP2_WINDOW_UPDATE:
       return CloseForAbuse(flood_guard_->OnWindowUpdate(now_us_));
-    case NGHTTP2_CONTINUATION:  // nghttp2 limits these
-    case NGHTTP2_RST_STREAM:    // OnFrameReceived counts these
+    case NGHTTP2_CONTINUATION:  // nghttp2 limits their number, but not their size
+      if (head.payload_bytes() <= kFrameBytesMax) return;
+      return Fail(Http2Error::kFrameSizeError, "a CONTINUATION frame is too large");
+    case NGHTTP2_RST_STREAM:  // OnFrameReceived counts these
       return;
     default:
       break;

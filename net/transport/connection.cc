@@ -27,6 +27,15 @@ constexpr size_t kFirstReadBytes = 512;
 // thousands of calls at once.
 constexpr size_t kWastefulFrameCredits = 256;
 constexpr size_t kCreditsMax = 4'000 * kWastefulFrameCredits;
+// nghttp2 hashes stream ids without a secret. A client can keep thousands of streams open whose ids
+// collide, and each of its frames then takes a hundred times as long. So a connection with many
+// streams may use two turns for a read, and a microsecond for each byte. If it exceeds that for a
+// while, it is read slowly and a few frames at a time. One read counts only up to a limit, because
+// the kernel may have preempted the thread.
+constexpr size_t kManyStreams = 1'000;
+constexpr uint64_t kCountedReadUsMax = 2'000;
+constexpr uint64_t kOvertimeUsMax = 20'000;
+constexpr size_t kOvertimeReadBytes = 32;
 // Limits the reads of ReadAvailable. This many are enough to empty the socket's buffer.
 constexpr int kAvailableReadsMax = 100;
 constexpr uint64_t kStalledUs = 1'000'000;
@@ -158,11 +167,24 @@ void Connection::Read(uint64_t now_us) {
     credits_ = std::min(credits_ + outcome.bytes, kCreditsMax);
     const size_t cost = (session_->wasteful_frames() - wasted_before) * kWastefulFrameCredits;
     credits_ -= std::min(credits_, cost);
+    if (CountOvertime(outcome.bytes, now_us - began_us) && session_->WantsInput()) {
+      read_bytes_max_ = kOvertimeReadBytes;
+      return ReadLater();
+    }
     if (!has_more_input_ || !session_->WantsInput()) break;
     if (credits_ == 0 && environment_.slow_reads != nullptr) return ReadLater();
   }
   reading_paused_ = !session_->WantsInput();
   if (!reading_paused_) stream_->WaitReadable();
+}
+
+bool Connection::CountOvertime(size_t read_bytes, uint64_t took_us) {
+  if (environment_.slow_reads == nullptr) return false;
+  if (session_->open_streams() >= kManyStreams)
+    overtime_us_ += std::min(took_us, kCountedReadUsMax);
+  overtime_us_ -= std::min<uint64_t>(overtime_us_, 2 * TurnQueue::kTurnUs + read_bytes);
+  overtime_us_ = std::min(overtime_us_, 2 * kOvertimeUsMax);
+  return overtime_us_ > kOvertimeUsMax;
 }
 
 void Connection::ReadLater() {

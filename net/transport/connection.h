@@ -91,6 +91,8 @@ class Connection final : public SessionHost, private StreamOwner {
   // After `turn_us` the turn ends, even if there is more to read or write.
   void TakeTurn(uint64_t turn_us = TurnQueue::kTurnUs);
   void Read(uint64_t now_us);
+  // Returns whether the recent reads have taken much longer than their size justifies.
+  [[nodiscard]] bool CountOvertime(size_t read_bytes, uint64_t took_us);
   void ReadLater();
   void Take(std::string_view bytes, uint64_t now_us);
   void Flush();
@@ -114,6 +116,7 @@ class Connection final : public SessionHost, private StreamOwner {
   size_t turn_bytes_ = 0;  // read and written in the current turn
   size_t read_bytes_max_;
   size_t credits_ = 0;  // earned by each byte of input, spent on each wasteful frame
+  uint64_t overtime_us_ = 0;
   bool waits_for_turn_ = false;
   bool has_more_input_ = false;  // the last read has filled its buffer
   bool reads_later_ = false;

@@ -78,6 +78,7 @@ class GrpcServerSession final : public Session, public CallSink, private Http2Ev
   [[nodiscard]] uint64_t wasteful_frames() const override {
     return http2_.wasteful_frames() + refusals_ + inflated_bytes_ / kInflatedBytesPerWastefulFrame;
   }
+  [[nodiscard]] size_t open_streams() const override { return http2_.streams(); }
   void OnTime(uint64_t now_us) override;
   [[nodiscard]] uint64_t NextWakeUs() const override;
   void StartDrain(uint64_t now_us) override;

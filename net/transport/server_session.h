@@ -49,6 +49,9 @@ class ServerSession final : public Session {
   [[nodiscard]] uint64_t wasteful_frames() const override {
     return chosen_ == nullptr ? 0 : chosen_->wasteful_frames();
   }
+  [[nodiscard]] size_t open_streams() const override {
+    return chosen_ == nullptr ? 0 : chosen_->open_streams();
+  }
   void OnTime(uint64_t now_us) override;
   [[nodiscard]] uint64_t NextWakeUs() const override;
   void StartDrain(uint64_t now_us) override;

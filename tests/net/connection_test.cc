@@ -112,6 +112,36 @@ TEST_F(ConnectionTest, SendsTheResponsesOfManyStreamsInOneWrite) {
   EXPECT_EQ(frames::Of(frames::Cut(line_.outgoing), frames::kData).size(), 50u);
 }
 
+// As if the ids of the streams collided in nghttp2's hash table.
+TEST_F(ConnectionTest, ReadsSlowlyIfEachFrameTakesLongBesideManyStreams) {
+  int served = 0;
+  methods_.AddUnary("/slow/Call", [&](ServerCall call, auto&&...) {
+    executor_.Spend(1'000);
+    ++served;
+    call.Reply(Payload::Of(""));
+  });
+  uint32_t stream = 1;
+  const auto serve_at_once = [&](int count) {
+    served = 0;
+    for (int i = 0; i < count; ++i, stream += 2) Arrive(frames::Unary(stream, "/slow/Call", ""));
+    return served;
+  };
+  Arrive(frames::Preface());
+  EXPECT_EQ(serve_at_once(100), 100);
+  for (int i = 0; i < 1'000; ++i, stream += 2) {
+    Arrive(frames::Unary(stream, "/keel.test.Echo/Never", ""));
+  }
+  ASSERT_EQ(log_.waiting.size(), 1'000u);
+  EXPECT_EQ(serve_at_once(10), 10);
+  EXPECT_LT(serve_at_once(100), 50);
+  while (!line_.incoming.empty()) {
+    executor_.Pass(2'000);
+    Readable();
+  }
+  executor_.Pass(2'000);
+  EXPECT_EQ(served, 100);
+}
+
 TEST_F(ConnectionTest, RespondsBetweenTwoSlicesOfTheInput) {
   const std::string many = frames::Preface() + frames::Unary(1, "/keel.test.Echo/Unary", "one") +
                            std::string(frames::Unary(3, "/keel.test.Echo/Unary", "two"));

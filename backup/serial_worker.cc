@@ -9,46 +9,46 @@ SerialWorker::SerialWorker(size_t waiting_max)
 
 SerialWorker::~SerialWorker() {
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(&mutex_);
     closing_ = true;
   }
-  changed_.notify_all();
+  changed_.NotifyAll();
   thread_.join();
 }
 
 Status SerialWorker::Add(Job job) {
   {
-    std::unique_lock lock(mutex_);
-    changed_.wait(lock, [this] { return waiting_.size() < waiting_max_ || !failure_.ok(); });
+    const MutexLock lock(&mutex_);
+    while (waiting_.size() >= waiting_max_ && failure_.ok()) changed_.Wait(&mutex_);
     KEEL_RETURN_IF_ERROR(failure_);
     waiting_.push_back(std::move(job));
   }
-  changed_.notify_all();
+  changed_.NotifyAll();
   return {};
 }
 
 Status SerialWorker::Wait() {
-  std::unique_lock lock(mutex_);
-  changed_.wait(lock, [this] { return waiting_.empty() && !busy_; });
+  const MutexLock lock(&mutex_);
+  while (!waiting_.empty() || busy_) changed_.Wait(&mutex_);
   return failure_;
 }
 
 void SerialWorker::Run() {
-  std::unique_lock lock(mutex_);
+  MutexLock lock(&mutex_);
   while (true) {
-    changed_.wait(lock, [this] { return !waiting_.empty() || closing_; });
+    while (waiting_.empty() && !closing_) changed_.Wait(&mutex_);
     if (waiting_.empty()) return;
     const Job job = std::move(waiting_.front());
     waiting_.pop_front();
     busy_ = true;
-    lock.unlock();
-    changed_.notify_all();
+    lock.Unlock();
+    changed_.NotifyAll();
     const Status done = job();
-    lock.lock();
+    lock.Lock();
     busy_ = false;
     if (failure_.ok() && !done.ok()) failure_ = done;
     if (!failure_.ok()) waiting_.clear();
-    changed_.notify_all();
+    changed_.NotifyAll();
   }
 }
 

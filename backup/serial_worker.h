@@ -5,12 +5,11 @@
 // a time adds jobs. The destructor waits until all queued jobs are done.
 #pragma once
 
-#include <condition_variable>
 #include <deque>
 #include <functional>
-#include <mutex>
 #include <thread>
 
+#include "base/mutex.h"
 #include "base/status.h"
 
 namespace keel::backup {
@@ -32,12 +31,12 @@ class SerialWorker {
   void Run();
 
   const size_t waiting_max_;
-  std::mutex mutex_;
-  std::condition_variable changed_;
-  std::deque<Job> waiting_;  // guarded by mutex_
-  bool busy_ = false;        // guarded by mutex_
-  bool closing_ = false;     // guarded by mutex_
-  Status failure_;           // guarded by mutex_
+  Mutex mutex_;
+  ConditionVariable changed_;
+  std::deque<Job> waiting_ KEEL_GUARDED_BY(mutex_);
+  bool busy_ KEEL_GUARDED_BY(mutex_) = false;
+  bool closing_ KEEL_GUARDED_BY(mutex_) = false;
+  Status failure_ KEEL_GUARDED_BY(mutex_);
   std::thread thread_;
 };
 

@@ -4,13 +4,12 @@
 #pragma once
 
 #include <chrono>
-#include <condition_variable>
 #include <cstdint>
 #include <deque>
-#include <mutex>
 #include <optional>
 #include <utility>
 
+#include "base/mutex.h"
 #include "base/status.h"
 
 namespace keel::server {
@@ -29,33 +28,35 @@ class Inbox {
  public:
   void Put(Event event) {
     {
-      const std::lock_guard lock(mutex_);
+      const MutexLock lock(&mutex_);
       events_.push_back(std::move(event));
     }
-    wake_.notify_one();
+    wake_.NotifyOne();
   }
   [[nodiscard]] Event Take() {
-    std::unique_lock lock(mutex_);
-    wake_.wait(lock, [this] { return !events_.empty(); });
+    const MutexLock lock(&mutex_);
+    while (events_.empty()) wake_.Wait(&mutex_);
     return TakeFirst();
   }
   // Returns nothing if no event arrives within the timeout.
   [[nodiscard]] std::optional<Event> TakeFor(std::chrono::milliseconds timeout) {
-    std::unique_lock lock(mutex_);
-    if (!wake_.wait_for(lock, timeout, [this] { return !events_.empty(); })) return std::nullopt;
+    const MutexLock lock(&mutex_);
+    const auto deadline = ConditionVariable::After(timeout);
+    while (events_.empty() && wake_.WaitUntil(&mutex_, deadline)) continue;
+    if (events_.empty()) return std::nullopt;
     return TakeFirst();
   }
 
  private:
-  Event TakeFirst() {
+  Event TakeFirst() KEEL_REQUIRES(mutex_) {
     Event event = std::move(events_.front());
     events_.pop_front();
     return event;
   }
 
-  std::mutex mutex_;
-  std::condition_variable wake_;
-  std::deque<Event> events_;  // guarded by mutex_
+  Mutex mutex_;
+  ConditionVariable wake_;
+  std::deque<Event> events_ KEEL_GUARDED_BY(mutex_);
 };
 
 }  // namespace keel::server

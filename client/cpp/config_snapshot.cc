@@ -1,12 +1,11 @@
 #include "keel/config_snapshot.h"
 
 #include <algorithm>
-#include <condition_variable>
 #include <deque>
-#include <mutex>
 #include <set>
 #include <vector>
 
+#include "base/mutex.h"
 #include "keel/pages.h"
 #include "keel/watch.h"
 
@@ -38,9 +37,9 @@ struct ConfigSnapshot::State {
   std::vector<std::string> prefixes;
   std::vector<KeyRange> unwatched;
 
-  std::mutex mutex;
-  std::condition_variable wake;
-  bool has_changed = false;  // guarded by mutex
+  Mutex mutex;
+  ConditionVariable wake;
+  bool has_changed KEEL_GUARDED_BY(mutex) = false;
   // The watchers are destroyed first, because their callbacks use the members above.
   std::deque<Watcher> watchers;
 };
@@ -80,9 +79,9 @@ bool ConfigSnapshot::WaitForChange(Milliseconds timeout) {
   State& state = *state_;
   const auto on_batch = [&state](const Result<WatchBatch>& batch) {
     if (batch.ok() && batch->events.empty()) return;
-    const std::lock_guard lock(state.mutex);
+    const MutexLock lock(&state.mutex);
     state.has_changed = true;
-    state.wake.notify_one();
+    state.wake.NotifyOne();
   };
   for (const KeyRange& range : state.unwatched) {
     state.watchers.emplace_back(state.client,
@@ -90,9 +89,10 @@ bool ConfigSnapshot::WaitForChange(Milliseconds timeout) {
                                 ViewOptions(), on_batch);
   }
   state.unwatched.clear();
-  std::unique_lock lock(state.mutex);
-  return state.wake.wait_for(lock, timeout, [&] { return state.has_changed; }) ||
-         !state.status.ok();
+  const MutexLock lock(&state.mutex);
+  const auto deadline = ConditionVariable::After(timeout);
+  while (!state.has_changed && state.wake.WaitUntil(&state.mutex, deadline)) continue;
+  return state.has_changed || !state.status.ok();
 }
 
 }  // namespace keel::client

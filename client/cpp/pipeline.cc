@@ -1,8 +1,8 @@
 #include "keel/pipeline.h"
 
-#include <condition_variable>
-#include <mutex>
 #include <utility>
+
+#include "base/mutex.h"
 
 namespace keel::client {
 
@@ -10,15 +10,14 @@ struct Pipeline::State {
   explicit State(Options from) : options(from) {}
 
   const Options options;
-  std::mutex mutex;
-  std::condition_variable changed;
-  // Guarded by mutex:
-  size_t in_flight = 0;
-  uint64_t done = 0;
-  Status failure;
+  Mutex mutex;
+  ConditionVariable changed;
+  size_t in_flight KEEL_GUARDED_BY(mutex) = 0;
+  uint64_t done KEEL_GUARDED_BY(mutex) = 0;
+  Status failure KEEL_GUARDED_BY(mutex);
 
   void OnDone(const Status& status) {
-    const std::lock_guard lock(mutex);
+    const MutexLock lock(&mutex);
     --in_flight;
     if (status.ok()) {
       ++done;
@@ -26,7 +25,7 @@ struct Pipeline::State {
       failure = status;
     }
     // The one waiting thread waits either for room or for the last write to finish.
-    if (in_flight == 0 || in_flight == options.in_flight_max - 1) changed.notify_one();
+    if (in_flight == 0 || in_flight == options.in_flight_max - 1) changed.NotifyOne();
   }
 };
 
@@ -36,8 +35,8 @@ Pipeline::Pipeline(Kv kv, Options options)
 Pipeline::~Pipeline() { (void)Flush(); }
 
 bool Pipeline::TakeRoom() {
-  std::unique_lock lock(state_->mutex);
-  state_->changed.wait(lock, [this] { return state_->in_flight < state_->options.in_flight_max; });
+  const MutexLock lock(&state_->mutex);
+  while (state_->in_flight >= state_->options.in_flight_max) state_->changed.Wait(&state_->mutex);
   if (!state_->failure.ok()) return false;
   ++state_->in_flight;
   return true;
@@ -68,13 +67,13 @@ bool Pipeline::Commit(Txn txn) {
 }
 
 Status Pipeline::Flush() {
-  std::unique_lock lock(state_->mutex);
-  state_->changed.wait(lock, [this] { return state_->in_flight == 0; });
+  const MutexLock lock(&state_->mutex);
+  while (state_->in_flight != 0) state_->changed.Wait(&state_->mutex);
   return state_->failure;
 }
 
 uint64_t Pipeline::done() const {
-  const std::lock_guard lock(state_->mutex);
+  const MutexLock lock(&state_->mutex);
   return state_->done;
 }
 

@@ -1,9 +1,8 @@
 #include <algorithm>
-#include <condition_variable>
 #include <deque>
-#include <mutex>
 
 #include "base/check.h"
+#include "base/mutex.h"
 #include "client/cpp/core/dispatcher.h"
 #include "keel/raw.h"
 
@@ -31,24 +30,23 @@ struct RawStream::State : std::enable_shared_from_this<RawStream::State> {
   bool cancelled = false;
 
   // ---- both threads ----
-  std::mutex mutex;
-  std::condition_variable changed;
-  // Guarded by mutex:
-  std::deque<std::string> messages;
-  size_t bytes = 0;
-  bool paused = false;
+  Mutex mutex;
+  ConditionVariable changed;
+  std::deque<std::string> messages KEEL_GUARDED_BY(mutex);
+  size_t bytes KEEL_GUARDED_BY(mutex) = 0;
+  bool paused KEEL_GUARDED_BY(mutex) = false;
   // The result for the message that Write() has passed to the I/O thread.
-  std::optional<net::WriteResult> written;
-  bool full = false;
-  bool ended = false;
-  Status end;
+  std::optional<net::WriteResult> written KEEL_GUARDED_BY(mutex);
+  bool full KEEL_GUARDED_BY(mutex) = false;
+  bool ended KEEL_GUARDED_BY(mutex) = false;
+  Status end KEEL_GUARDED_BY(mutex);
 
   void End(const Status& status) {
-    const std::lock_guard lock(mutex);
+    const MutexLock lock(&mutex);
     if (ended) return;
     ended = true;
     end = status;
-    changed.notify_all();
+    changed.NotifyAll();
   }
 };
 
@@ -57,17 +55,17 @@ class RawStream::State::Observer final : public net::CallObserver {
   explicit Observer(std::shared_ptr<State> state) : state_(std::move(state)) {}
 
   net::Flow OnMessage(std::string_view message) override {
-    const std::lock_guard lock(state_->mutex);
+    const MutexLock lock(&state_->mutex);
     state_->messages.emplace_back(message);
     state_->bytes += message.size();
     state_->paused = state_->bytes >= state_->core->options().stream_buffer_bytes_max;
-    state_->changed.notify_all();
+    state_->changed.NotifyAll();
     return state_->paused ? net::Flow::kPause : net::Flow::kMore;
   }
   void OnWritable() override {
-    const std::lock_guard lock(state_->mutex);
+    const MutexLock lock(&state_->mutex);
     state_->full = false;
-    state_->changed.notify_all();
+    state_->changed.NotifyAll();
   }
   void OnDone(const Status& status, const net::Metadata& trailers) override {
     if (state_->stream.endpoint != nullptr) {
@@ -116,11 +114,11 @@ void RawStream::State::Send(Payload message) {
     // The client is still looking for the leader.
     result = net::WriteResult::kRefused;
   }
-  const std::lock_guard lock(mutex);
+  const MutexLock lock(&mutex);
   if (ended) result = net::WriteResult::kGone;
   full = result == net::WriteResult::kFull || result == net::WriteResult::kRefused;
   written = result;
-  changed.notify_all();
+  changed.NotifyAll();
 }
 
 RawStream::RawStream(const Client& client, const std::string& path, const RawOptions& options)
@@ -140,17 +138,19 @@ RawStream::~RawStream() { Cancel(); }
 bool RawStream::Write(const google::protobuf::MessageLite& message) {
   internal::CheckMayWait(*state_->core);
   const Payload payload = Payload::Of(message.SerializeAsString());
-  std::unique_lock lock(state_->mutex);
+  MutexLock lock(&state_->mutex);
   while (true) {
     // Before the stream is open, nothing reports that there is room, so check again soon.
-    state_->changed.wait_for(lock, std::chrono::milliseconds(50),
-                             [this] { return !state_->full || state_->ended; });
+    const auto deadline = ConditionVariable::After(std::chrono::milliseconds(50));
+    while (state_->full && !state_->ended) {
+      if (!state_->changed.WaitUntil(&state_->mutex, deadline)) break;
+    }
     if (state_->ended) return false;
     state_->written.reset();
-    lock.unlock();
+    lock.Unlock();
     state_->core->Post([state = state_, payload] { state->Send(payload); });
-    lock.lock();
-    state_->changed.wait(lock, [this] { return state_->written.has_value() || state_->ended; });
+    lock.Lock();
+    while (!state_->written.has_value() && !state_->ended) state_->changed.Wait(&state_->mutex);
     if (!state_->written.has_value() || *state_->written == net::WriteResult::kGone) return false;
     if (*state_->written != net::WriteResult::kRefused) return true;
   }
@@ -164,15 +164,18 @@ void RawStream::CloseWrites() {
 
 bool RawStream::WaitUntilReadable(Milliseconds timeout) {
   internal::CheckMayWait(*state_->core);
-  std::unique_lock lock(state_->mutex);
-  return state_->changed.wait_for(lock, timeout,
-                                  [this] { return !state_->messages.empty() || state_->ended; });
+  const MutexLock lock(&state_->mutex);
+  const auto deadline = ConditionVariable::After(timeout);
+  while (state_->messages.empty() && !state_->ended) {
+    if (!state_->changed.WaitUntil(&state_->mutex, deadline)) break;
+  }
+  return !state_->messages.empty() || state_->ended;
 }
 
 bool RawStream::ReadBytes(std::string* message) {
   internal::CheckMayWait(*state_->core);
-  std::unique_lock lock(state_->mutex);
-  state_->changed.wait(lock, [this] { return !state_->messages.empty() || state_->ended; });
+  MutexLock lock(&state_->mutex);
+  while (state_->messages.empty() && !state_->ended) state_->changed.Wait(&state_->mutex);
   if (state_->messages.empty()) return false;
   *message = std::move(state_->messages.front());
   state_->messages.pop_front();
@@ -180,7 +183,7 @@ bool RawStream::ReadBytes(std::string* message) {
   const bool resume =
       state_->paused && state_->bytes < state_->core->options().stream_buffer_bytes_max / 2;
   if (resume) state_->paused = false;
-  lock.unlock();
+  lock.Unlock();
   if (resume) {
     state_->core->Post([state = state_] {
       if (state->stream.channel != nullptr) state->stream.channel->ResumeReads(state->stream.call);
@@ -206,7 +209,7 @@ void RawStream::Cancel() {
 }
 
 Status RawStream::status() const {
-  const std::lock_guard lock(state_->mutex);
+  const MutexLock lock(&state_->mutex);
   return state_->end;
 }
 

@@ -106,12 +106,12 @@ NameServers::~NameServers() {
 }
 
 void NameServers::SetAddress(const std::string& name, uint32_t address) {
-  const std::lock_guard<std::mutex> lock(mutex_);
+  const MutexLock lock(&mutex_);
   names_[name] = address;
 }
 
 void NameServers::SetTrouble(Trouble trouble) {
-  const std::lock_guard<std::mutex> lock(mutex_);
+  const MutexLock lock(&mutex_);
   trouble_ = trouble;
 }
 
@@ -130,7 +130,7 @@ void NameServers::Serve() {
                                        reinterpret_cast<sockaddr*>(&client), &client_bytes);
       if (bytes <= 0) continue;
       query_count_++;
-      const std::lock_guard<std::mutex> lock(mutex_);
+      const MutexLock lock(&mutex_);
       const auto answer = AnswerQuery({query.data(), static_cast<size_t>(bytes)}, names_);
       if (!answer || i < trouble_.silent_count) continue;
       replies.emplace(now + trouble_.delay, DnsReply{sockets_[i], client, *answer});

@@ -10,13 +10,13 @@
 #include <cstdint>
 #include <map>
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <string>
 #include <string_view>
 #include <thread>
 #include <vector>
 
+#include "base/mutex.h"
 #include "base/result.h"
 
 namespace keel::jepsen {
@@ -56,9 +56,9 @@ class NameServers {
 
   std::vector<int> sockets_;
   std::vector<std::string> mounts_;
-  std::mutex mutex_;
-  NameTable names_;  // guarded by mutex_
-  Trouble trouble_;  // guarded by mutex_
+  Mutex mutex_;
+  NameTable names_ KEEL_GUARDED_BY(mutex_);
+  Trouble trouble_ KEEL_GUARDED_BY(mutex_);
   std::atomic<uint64_t> query_count_ = 0;
   std::atomic<bool> is_stopping_ = false;
   std::thread thread_;

@@ -82,34 +82,34 @@ PacketSwitch::~PacketSwitch() {
 
 void PacketSwitch::Apply(const Links& links) {
   auto next = std::make_shared<const Links>(links);
-  const std::lock_guard<std::mutex> lock(mutex_);
+  const MutexLock lock(&mutex_);
   next_links_ = std::move(next);
 }
 
 LinkCounters PacketSwitch::Counters() const {
-  const std::lock_guard<std::mutex> lock(mutex_);
+  const MutexLock lock(&mutex_);
   return reported_;
 }
 
 void PacketSwitch::SetAlias(size_t end, uint32_t address) {
-  const std::lock_guard<std::mutex> lock(mutex_);
+  const MutexLock lock(&mutex_);
   aliases_[end] = address;
 }
 
 void PacketSwitch::ForgetConnections(size_t node) {
-  const std::lock_guard<std::mutex> lock(mutex_);
+  const MutexLock lock(&mutex_);
   firewall_.Forget(node);
 }
 
 uint64_t PacketSwitch::CountForgottenPackets() const {
-  const std::lock_guard<std::mutex> lock(mutex_);
+  const MutexLock lock(&mutex_);
   return firewall_.dropped_count();
 }
 
 std::optional<size_t> PacketSwitch::Route(size_t from, std::string_view packet) {
   const uint32_t address = DestinationOf(packet);
   const size_t clients = ends_.size() - 1;
-  const std::lock_guard<std::mutex> lock(mutex_);
+  const MutexLock lock(&mutex_);
   for (size_t to = 0; to < ends_.size() && address != 0; to++) {
     if (address != ends_[to].address && address != aliases_[to]) continue;
     const bool is_between_nodes = from != clients && to != clients;
@@ -143,14 +143,14 @@ void PacketSwitch::Forward() {
     if (ready < 0 && errno != EINTR) return;
     if (ready > 0 && wanted[0].revents != 0) return;
     {
-      const std::lock_guard<std::mutex> lock(mutex_);
+      const MutexLock lock(&mutex_);
       links_ = next_links_;
     }
     for (size_t i = 0; ready > 0 && i < ends_.size(); i++) {
       if (wanted[i + 1].revents != 0) ReadAll(i);
     }
     WriteDue();
-    const std::lock_guard<std::mutex> lock(mutex_);
+    const MutexLock lock(&mutex_);
     reported_ = counters_;
   }
 }

@@ -10,13 +10,13 @@
 
 #include <cstdint>
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <string>
 #include <string_view>
 #include <thread>
 #include <vector>
 
+#include "base/mutex.h"
 #include "base/prng.h"
 #include "base/result.h"
 #include "jepsen/cluster/firewall.h"
@@ -63,11 +63,11 @@ class PacketSwitch {
   const std::vector<End> ends_;
   const net::SystemClock clock_;
   int stop_ = -1;  // an eventfd that tells the thread to stop
-  mutable std::mutex mutex_;
-  std::shared_ptr<const Links> next_links_;  // guarded by mutex_
-  LinkCounters reported_;                    // guarded by mutex_
-  std::vector<uint32_t> aliases_;            // guarded by mutex_
-  Firewall firewall_;                        // guarded by mutex_
+  mutable Mutex mutex_;
+  std::shared_ptr<const Links> next_links_ KEEL_GUARDED_BY(mutex_);
+  LinkCounters reported_ KEEL_GUARDED_BY(mutex_);
+  std::vector<uint32_t> aliases_ KEEL_GUARDED_BY(mutex_);
+  Firewall firewall_ KEEL_GUARDED_BY(mutex_);
   // Only the thread of the switch uses the members below.
   std::shared_ptr<const Links> links_;
   LinkCounters counters_;

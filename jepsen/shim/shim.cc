@@ -18,8 +18,8 @@
 #include <cstdio>
 #include <cstdlib>
 #include <cstring>
-#include <mutex>
 
+#include "base/mutex.h"
 #include "jepsen/shim/control.h"
 
 namespace {
@@ -60,7 +60,8 @@ struct Seen {
   int journal = -1;
 };
 Seen seen_by_descriptor[kDescriptors];
-std::mutex locks[kLocks];
+// The inode of a file selects the lock that keeps its writes and syncs apart.
+keel::Mutex locks[kLocks];
 
 int OpenJournal(const struct stat& status) {
   const char* directory = std::getenv(keel::jepsen::kShimUndoVariable);
@@ -148,7 +149,7 @@ template <class Work>
 auto Change(int descriptor, int64_t offset, uint64_t bytes, const Work& work) -> decltype(work()) {
   struct stat status {};
   if (::fstat(descriptor, &status) != 0 || !S_ISREG(status.st_mode)) return work();
-  const std::lock_guard<std::mutex> lock(locks[status.st_ino % kLocks]);
+  const keel::MutexLock lock(&locks[status.st_ino % kLocks]);
   const Seen* seen = DataFile(descriptor, &status);
   if (seen == nullptr) return work();
   const bool grows =
@@ -177,7 +178,7 @@ template <class Work>
 int Sync(int descriptor, const Work& work) {
   struct stat status {};
   if (::fstat(descriptor, &status) != 0 || !S_ISREG(status.st_mode)) return work();
-  const std::lock_guard<std::mutex> lock(locks[status.st_ino % kLocks]);
+  const keel::MutexLock lock(&locks[status.st_ino % kLocks]);
   const Seen* seen = DataFile(descriptor, &status);
   if (seen == nullptr) return work();
   if (const uint64_t slow_us = Control()->slow_sync_us; slow_us > 0) {

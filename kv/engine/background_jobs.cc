@@ -12,47 +12,47 @@ ThreadedJobs::ThreadedJobs(const char* name) : thread_([this] { Loop(); }) {
 
 ThreadedJobs::~ThreadedJobs() {
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(&mutex_);
     stopping_ = true;
   }
-  wake_.notify_one();
+  wake_.NotifyOne();
   thread_.join();
 }
 
 void ThreadedJobs::Add(Task job) {
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(&mutex_);
     jobs_.push_back(std::move(job));
   }
-  wake_.notify_one();
+  wake_.NotifyOne();
 }
 
 void ThreadedJobs::Loop() {
-  std::unique_lock lock(mutex_);
+  MutexLock lock(&mutex_);
   while (true) {
-    wake_.wait(lock, [this] { return stopping_ || !jobs_.empty(); });
+    while (!stopping_ && jobs_.empty()) wake_.Wait(&mutex_);
     if (jobs_.empty()) return;
     Task job = std::move(jobs_.front());
     jobs_.pop_front();
-    lock.unlock();
+    lock.Unlock();
     std::move(job)();
-    lock.lock();
+    lock.Lock();
   }
 }
 
 void DeferredJobs::Add(Task job) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(&mutex_);
   jobs_.push_back(std::move(job));
 }
 
 void DeferredJobs::RunAll() {
-  std::unique_lock lock(mutex_);
+  MutexLock lock(&mutex_);
   while (!jobs_.empty()) {
     Task job = std::move(jobs_.front());
     jobs_.pop_front();
-    lock.unlock();
+    lock.Unlock();
     std::move(job)();
-    lock.lock();
+    lock.Lock();
   }
 }
 

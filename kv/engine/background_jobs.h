@@ -6,11 +6,10 @@
 // Add, even while it holds a lock.
 #pragma once
 
-#include <condition_variable>
 #include <deque>
-#include <mutex>
 #include <thread>
 
+#include "base/mutex.h"
 #include "base/once_callback.h"
 
 namespace keel::kv {
@@ -39,10 +38,10 @@ class ThreadedJobs final : public BackgroundJobs {
  private:
   void Loop();
 
-  std::mutex mutex_;
-  std::condition_variable wake_;
-  std::deque<Task> jobs_;  // guarded by mutex_
-  bool stopping_ = false;  // guarded by mutex_
+  Mutex mutex_;
+  ConditionVariable wake_;
+  std::deque<Task> jobs_ KEEL_GUARDED_BY(mutex_);
+  bool stopping_ KEEL_GUARDED_BY(mutex_) = false;
   std::thread thread_;
 };
 
@@ -52,8 +51,8 @@ class DeferredJobs final : public BackgroundJobs {
   void RunAll() override;
 
  private:
-  std::mutex mutex_;
-  std::deque<Task> jobs_;  // guarded by mutex_
+  Mutex mutex_;
+  std::deque<Task> jobs_ KEEL_GUARDED_BY(mutex_);
 };
 
 }  // namespace keel::kv

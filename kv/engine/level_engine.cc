@@ -41,7 +41,7 @@ class LevelEngine::Held final : public EngineSnapshot {
   explicit Held(const LevelEngine& engine)
       : database_(engine.database_.get()), pin_(engine.values_.Pin()) {
     // With the lock, LevelDB gets no batch that is newer than the waiting ones meanwhile.
-    const std::lock_guard lock(engine.waiting_mutex_);
+    const MutexLock lock(&engine.waiting_mutex_);
     waiting_ = engine.waiting_;
     snapshot_ = database_->GetSnapshot();
   }
@@ -238,7 +238,7 @@ Status LevelEngine::Write(const WriteBatch& batch, Index applied) {
   const bool is_huge = batch.size_bytes() >= waiting_bytes_max;
   if (is_huge) KEEL_RETURN_IF_ERROR(WriteWaiting());
   const bool is_worth_sorting = !is_huge && batch.count() > options_.small_batch_records_max;
-  std::unique_lock lock(write_mutex_);
+  MutexLock lock(&write_mutex_);
   const auto before = waiting();
   const bool waits_for_values = values_.has_unsynced() && !KEEL_MUTANT(kPointerBeforeValue);
   const bool waits_its_turn = !before->empty() && !KEEL_MUTANT(kBatchOvertakes);
@@ -248,7 +248,7 @@ Status LevelEngine::Write(const WriteBatch& batch, Index applied) {
     KEEL_RETURN_IF_ERROR(WriteToDatabase(batch));
   }
   RaiseTo(&written_, applied.value());
-  lock.unlock();
+  lock.Unlock();
   const size_t waiting_bytes = waiting()->size_bytes();
   if (waiting_bytes >= waiting_bytes_max) KEEL_RETURN_IF_ERROR(WriteWaiting());
   const uint64_t value_bytes = values_.added_bytes() - synced_value_bytes_;
@@ -267,31 +267,31 @@ Status LevelEngine::WriteToDatabase(const WriteBatch& batch) {
 }
 
 Status LevelEngine::WriteWaiting() {
-  const std::lock_guard one_at_a_time(write_waiting_mutex_);
+  const MutexLock one_at_a_time(&write_waiting_mutex_);
   if (const Status failed = env_->failure(); !failed.ok()) return failed;
-  std::unique_lock lock(write_mutex_);
+  MutexLock lock(&write_mutex_);
   const SortedRuns runs = waiting()->Marked();
   if (runs.empty()) return {};
   SetWaiting(runs);
-  lock.unlock();
+  lock.Unlock();
   KEEL_RETURN_IF_ERROR(env_->Latch(values_.Sync()));
   runs.AddTo(&sorted_batch_);
   const Status written = WriteToDatabase(sorted_batch_);
   sorted_batch_.Clear();
   KEEL_RETURN_IF_ERROR(written);
-  lock.lock();
+  lock.Lock();
   SetWaiting(waiting()->WithoutMarked());
   return {};
 }
 
 std::shared_ptr<const SortedRuns> LevelEngine::waiting() const {
-  const std::lock_guard lock(waiting_mutex_);
+  const MutexLock lock(&waiting_mutex_);
   return waiting_;
 }
 
 void LevelEngine::SetWaiting(SortedRuns runs) {
   auto other = std::make_shared<const SortedRuns>(std::move(runs));
-  const std::lock_guard lock(waiting_mutex_);
+  const MutexLock lock(&waiting_mutex_);
   waiting_.swap(other);
 }
 
@@ -365,8 +365,8 @@ uint64_t LevelEngine::RecordBytes() {
 // Clients choose the ends of keys, so any key may exist, or be written at any moment. The locks
 // keep all writes out of LevelDB; those that wait in memory will follow the deletion.
 Status LevelEngine::DeleteMissingKeyAfter(std::string key) {
-  const std::lock_guard no_waiting_batch(write_waiting_mutex_);
-  const std::lock_guard no_new_batch(write_mutex_);
+  const MutexLock no_waiting_batch(&write_waiting_mutex_);
+  const MutexLock no_new_batch(&write_mutex_);
   leveldb::Status found;
   for (std::string value; found.ok();) {
     key.push_back('\0');

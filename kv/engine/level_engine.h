@@ -18,11 +18,11 @@
 #include <atomic>
 #include <functional>
 #include <memory>
-#include <mutex>
 #include <string>
 
 #include "base/clock.h"
 #include "base/file_system.h"
+#include "base/mutex.h"
 #include "kv/engine/engine.h"
 #include "kv/engine/level_env.h"
 #include "kv/engine/level_purge.h"
@@ -94,7 +94,7 @@ class LevelEngine final : public Engine {
   // Passes the waiting batches to LevelDB.
   [[nodiscard]] Status WriteWaiting();
   [[nodiscard]] std::shared_ptr<const SortedRuns> waiting() const;
-  void SetWaiting(SortedRuns runs);
+  void SetWaiting(SortedRuns runs) KEEL_REQUIRES(write_mutex_);
   void SyncInBackground();
 
   const LevelOptions options_;
@@ -113,12 +113,13 @@ class LevelEngine final : public Engine {
   std::unique_ptr<BackgroundJobs> purges_;  // null if the engine is deterministic
 
   // A thread that needs several of the mutexes takes them in this order.
-  std::mutex write_waiting_mutex_;  // held during WriteWaiting
-  WriteBatch sorted_batch_;         // for WriteWaiting, which reuses its memory
-  std::mutex write_mutex_;          // held during a write, and by all callers of SetWaiting
-  mutable std::mutex waiting_mutex_;
-  // LevelDB has no write that is newer than these. Guarded by waiting_mutex_.
-  std::shared_ptr<const SortedRuns> waiting_ = std::make_shared<const SortedRuns>();
+  Mutex write_waiting_mutex_;                                      // held during WriteWaiting
+  WriteBatch sorted_batch_ KEEL_GUARDED_BY(write_waiting_mutex_);  // kept to reuse its memory
+  Mutex write_mutex_;                                              // held during a write
+  mutable Mutex waiting_mutex_;
+  // LevelDB has no write that is newer than these.
+  std::shared_ptr<const SortedRuns> waiting_ KEEL_GUARDED_BY(waiting_mutex_) =
+      std::make_shared<const SortedRuns>();
 
   std::atomic<uint64_t> written_ = 0;  // log index of the last finished write
   std::atomic<uint64_t> durable_ = 0;

@@ -44,18 +44,18 @@ Status LogTail::Append(std::string_view bytes) {
 }
 
 Status LogTail::Sync() {
-  const std::lock_guard one_at_a_time(sync_mutex_);
+  const MutexLock one_at_a_time(&sync_mutex_);
   if (failure_.ok()) failure_ = file_->Sync();
   return failure_;
 }
 
 Status LevelEnv::failure() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(&mutex_);
   return failure_;
 }
 
 Status LevelEnv::Latch(const Status& status) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(&mutex_);
   if (failure_.ok()) failure_ = status;
   return status;
 }
@@ -63,7 +63,7 @@ Status LevelEnv::Latch(const Status& status) {
 Status LevelEnv::SyncLog() {
   std::shared_ptr<LogTail> log;
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(&mutex_);
     if (!failure_.ok()) return failure_;
     log = log_;
   }
@@ -72,14 +72,14 @@ Status LevelEnv::SyncLog() {
 }
 
 uint64_t LevelEnv::log_bytes() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(&mutex_);
   uint64_t size_bytes = 0;
   for (const auto& [path, log_size_bytes] : logs_) size_bytes += *log_size_bytes;
   return size_bytes;
 }
 
 uint64_t LevelEnv::newest_log_bytes() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(&mutex_);
   return log_ == nullptr ? 0 : log_->size_bytes()->load();
 }
 
@@ -110,7 +110,7 @@ leveldb::Status LevelEnv::NewLog(const std::string& path, leveldb::WritableFile*
   if (!named.ok()) return ToLevel(named);
   auto tail = std::make_shared<LogTail>(std::move(file).value());
   *result = NewLevelLogFile(this, tail).release();
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(&mutex_);
   logs_[path] = tail->size_bytes();
   log_ = std::move(tail);
   return leveldb::Status::OK();
@@ -151,7 +151,7 @@ leveldb::Status LevelEnv::GetChildren(const std::string& directory,
 leveldb::Status LevelEnv::RemoveFile(const std::string& path) {
   const Status removed = options_.files->Remove(path);
   if (removed.ok()) {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(&mutex_);
     logs_.erase(path);
   }
   return ToLevel(removed);

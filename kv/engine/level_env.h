@@ -18,12 +18,12 @@
 #include <atomic>
 #include <map>
 #include <memory>
-#include <mutex>
 #include <string>
 #include <vector>
 
 #include "base/clock.h"
 #include "base/file_system.h"
+#include "base/mutex.h"
 #include "kv/engine/background_jobs.h"
 #include "kv/engine/table_files.h"
 
@@ -42,8 +42,8 @@ class LogTail {
 
  private:
   const std::unique_ptr<AppendableFile> file_;
-  std::mutex sync_mutex_;  // held during Sync
-  Status failure_;         // guarded by sync_mutex_
+  Mutex sync_mutex_;  // held during Sync
+  Status failure_ KEEL_GUARDED_BY(sync_mutex_);
   const std::shared_ptr<std::atomic<uint64_t>> size_bytes_ =
       std::make_shared<std::atomic<uint64_t>>(0);
 };
@@ -111,10 +111,10 @@ class LevelEnv final : public leveldb::Env {
   leveldb::Status NewLog(const std::string& path, leveldb::WritableFile** result);
 
   const Options options_;
-  mutable std::mutex mutex_;
-  std::shared_ptr<LogTail> log_;               // guarded by mutex_
-  std::map<std::string, LogTail::Size> logs_;  // by path; guarded by mutex_
-  Status failure_;                             // guarded by mutex_
+  mutable Mutex mutex_;
+  std::shared_ptr<LogTail> log_ KEEL_GUARDED_BY(mutex_);
+  std::map<std::string, LogTail::Size> logs_ KEEL_GUARDED_BY(mutex_);  // by path
+  Status failure_ KEEL_GUARDED_BY(mutex_);
   std::atomic<uint64_t> unsynced_bytes_ = 0;
 };
 

@@ -11,11 +11,11 @@
 
 #include <algorithm>
 #include <cstdint>
-#include <mutex>
 #include <string>
 #include <utility>
 
 #include "base/magic.h"
+#include "base/mutex.h"
 
 namespace keel::kv {
 
@@ -76,7 +76,7 @@ class PurgeSchedule {
   };
   // Returns true if a purge should begin. The caller must then call End.
   [[nodiscard]] bool Begin(const Waste& waste) {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(&mutex_);
     wasted_comparisons_ += waste.comparisons;
     if (wasted_comparisons_ < kWastedComparisonsMax || waste.now_us < next_us_) return false;
     begun_us_ = waste.now_us;
@@ -84,7 +84,7 @@ class PurgeSchedule {
     return true;
   }
   void End(uint64_t now_us) {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(&mutex_);
     wasted_comparisons_ = 0;
     next_us_ = now_us + kPauseFactor * (now_us - begun_us_);
   }
@@ -95,10 +95,10 @@ class PurgeSchedule {
   // at most.
   static constexpr uint64_t kPauseFactor = 4;
 
-  std::mutex mutex_;  // guards all members below
-  uint64_t wasted_comparisons_ = 0;
-  uint64_t begun_us_ = 0;
-  uint64_t next_us_ = 0;
+  Mutex mutex_;
+  uint64_t wasted_comparisons_ KEEL_GUARDED_BY(mutex_) = 0;
+  uint64_t begun_us_ KEEL_GUARDED_BY(mutex_) = 0;
+  uint64_t next_us_ KEEL_GUARDED_BY(mutex_) = 0;
 };
 
 }  // namespace keel::kv

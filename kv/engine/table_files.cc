@@ -77,24 +77,25 @@ bool MeansDamage(const Status& failure) {
 }  // namespace
 
 void TableFiles::BeginManifest(std::string path, std::unique_ptr<AppendableFile> file) {
-  const std::lock_guard file_lock(file_mutex_);
+  const MutexLock file_lock(&file_mutex_);
   path_ = std::move(path);
   file_ = std::move(file);
   manifest_bytes_ = 0;
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(&mutex_);
   manifest_ = {};
 }
 
 Status TableFiles::AddEdits(const std::vector<std::string>& records) {
-  const std::lock_guard file_lock(file_mutex_);
+  const MutexLock file_lock(&file_mutex_);
   KEEL_RETURN_IF_ERROR(failure_);
   std::string bytes;
   for (const std::string& record : records) {
     bytes += FrameLevelRecord(record, manifest_bytes_ + bytes.size());
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(&mutex_);
     KEEL_CHECK(manifest_.Apply(record)) << "LevelDB has written an unknown record to its MANIFEST";
   }
-  if (manifest_bytes_ + bytes.size() > 2 * manifest_.needed_bytes + options_.manifest_slack_bytes) {
+  if (manifest_bytes_ + bytes.size() >
+      2 * manifest().needed_bytes + options_.manifest_slack_bytes) {
     // If the disk has no room for a second file, the old one grows.
     if (RewriteManifest().ok() || !failure_.ok()) return failure_;
   }
@@ -107,7 +108,7 @@ Status TableFiles::AddEdits(const std::vector<std::string>& records) {
 // The content is one record, because the start would take a damaged second one for a torn write.
 Status TableFiles::RewriteManifest() {
   const std::string draft = options_.directory + "/" + std::string(kManifestDraftName);
-  const std::string bytes = FrameLevelRecord(manifest_.Encode(), 0);
+  const std::string bytes = FrameLevelRecord(manifest().Encode(), 0);
   auto file = options_.files->OpenAppendable(draft, OpenMode::kCreateOrEmpty);
   Status written = file.ok() ? (*file)->Append(bytes) : file.status();
   if (written.ok()) written = (*file)->Sync();
@@ -123,7 +124,7 @@ Status TableFiles::RewriteManifest() {
 }
 
 Result<bool> TableFiles::VerifyManifest() {
-  const std::lock_guard file_lock(file_mutex_);
+  const MutexLock file_lock(&file_mutex_);
   KEEL_RETURN_IF_ERROR(failure_);
   std::string bytes(manifest_bytes_.load(), '\0');
   const auto file = options_.files->OpenReadable(path_, AccessPattern::kUncached);
@@ -135,14 +136,14 @@ Result<bool> TableFiles::VerifyManifest() {
 }
 
 std::optional<TableFiles::Table> TableFiles::FindFrom(uint64_t number) const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(&mutex_);
   const auto found = manifest_.tables.lower_bound(number);
   if (found == manifest_.tables.end()) return std::nullopt;
   return Table{.number = found->first, .size_bytes = found->second.size_bytes};
 }
 
 uint64_t TableFiles::EndNumber() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(&mutex_);
   return manifest_.next_file_number;
 }
 
@@ -160,13 +161,13 @@ Status TableFiles::NoteDamage(const std::string& description) {
       "; this member's store is damaged. If the other members are healthy, stop it, delete kv/ in "
       "its data directory and start it, so that its peers send it a new copy. If it is the only "
       "member, delete nothing and do not restart it: save a snapshot now (docs/recovery.md)");
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(&mutex_);
   if (damage_.ok()) damage_ = damage;
   return damage;
 }
 
 Status TableFiles::damage() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(&mutex_);
   return damage_;
 }
 

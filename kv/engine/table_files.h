@@ -11,7 +11,6 @@
 #include <atomic>
 #include <cstdint>
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -19,6 +18,7 @@
 #include <vector>
 
 #include "base/file_system.h"
+#include "base/mutex.h"
 #include "base/result.h"
 #include "kv/engine/level_log.h"
 
@@ -67,19 +67,23 @@ class TableFiles {
   [[nodiscard]] Status damage() const;
 
  private:
-  // Requires file_mutex_. If it fails without setting failure_, the old file is still in use.
-  Status RewriteManifest();
+  // If it fails without setting failure_, the old file is still in use.
+  Status RewriteManifest() KEEL_REQUIRES(file_mutex_);
+  // A change needs both mutexes, so either is enough for a read. The analysis cannot express that.
+  [[nodiscard]] const Manifest& manifest() const KEEL_REQUIRES(file_mutex_) KEEL_NO_LOCK_ANALYSIS {
+    return manifest_;
+  }
 
   const Options options_;
-  std::mutex file_mutex_;  // held while the MANIFEST is read or written; guards these three
-  std::string path_;
-  std::unique_ptr<AppendableFile> file_;
-  Status failure_;
+  Mutex file_mutex_;  // held while the MANIFEST is read or written
+  std::string path_ KEEL_GUARDED_BY(file_mutex_);
+  std::unique_ptr<AppendableFile> file_ KEEL_GUARDED_BY(file_mutex_);
+  Status failure_ KEEL_GUARDED_BY(file_mutex_);
   std::atomic<uint64_t> manifest_bytes_ = 0;
 
-  mutable std::mutex mutex_;  // taken after file_mutex_
-  Manifest manifest_;         // a change needs both mutexes, and a read either
-  Status damage_;             // guarded by mutex_
+  mutable Mutex mutex_;                        // taken after file_mutex_
+  Manifest manifest_ KEEL_GUARDED_BY(mutex_);  // a change also needs file_mutex_
+  Status damage_ KEEL_GUARDED_BY(mutex_);
 };
 
 }  // namespace keel::kv

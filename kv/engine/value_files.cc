@@ -34,14 +34,14 @@ std::string ValueFiles::PathOf(uint64_t file) const {
 }
 
 uint64_t ValueFiles::EndNumber() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(&mutex_);
   // A record may point to a file that is lost, and whose number a crash has made the store forget.
   return files_.empty() ? next_number_ : std::max(next_number_, files_.rbegin()->first + 1);
 }
 
 Status ValueFiles::Load(std::string_view sizes) {
   KEEL_ASSIGN_OR_RETURN(const auto names, options_.files->List(options_.directory));
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(&mutex_);
   for (std::string_view name : names) {
     if (!name.ends_with(kValueFileSuffix)) continue;
     name.remove_suffix(kValueFileSuffix.size());
@@ -60,7 +60,7 @@ Status ValueFiles::Load(std::string_view sizes) {
 }
 
 std::string ValueFiles::TakeSizes() {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(&mutex_);
   std::string sizes;
   if (!std::exchange(sizes_changed_, false)) return sizes;
   AppendVarint64(&sizes, next_number_);
@@ -72,7 +72,7 @@ std::string ValueFiles::TakeSizes() {
 }
 
 uint64_t ValueFiles::SizeBytes() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(&mutex_);
   uint64_t size_bytes = 0;
   for (const auto& [number, file] : files_) size_bytes += file.is_retired() ? 0 : file.value_bytes;
   return size_bytes;
@@ -84,7 +84,7 @@ uint64_t ValueFiles::AvailableBytes() const {
 }
 
 uint64_t ValueFiles::AddFile() {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(&mutex_);
   files_[next_number_].is_open = true;
   pin_ = nullptr;
   return next_number_++;
@@ -93,20 +93,20 @@ uint64_t ValueFiles::AddFile() {
 void ValueFiles::CountValues(uint64_t file, uint64_t value_bytes) {
   if (value_bytes == 0) return;
   added_bytes_ += value_bytes;
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(&mutex_);
   files_[file].value_bytes += value_bytes;
   sizes_changed_ = true;
 }
 
 void ValueFiles::RaiseSize(uint64_t file, uint64_t value_bytes) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(&mutex_);
   uint64_t& known_bytes = files_.at(file).value_bytes;
   sizes_changed_ |= known_bytes < value_bytes;
   known_bytes = std::max(known_bytes, value_bytes);
 }
 
 void ValueFiles::CloseFile(uint64_t number) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(&mutex_);
   File& file = files_[number];
   file.is_open = false;
   if (file.is_damaged) RequestCollection();
@@ -116,17 +116,17 @@ void ValueFiles::CloseFile(uint64_t number) {
 }
 
 void ValueFiles::NoteAppend(const std::shared_ptr<AppendableFile>& file) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(&mutex_);
   if (std::ranges::find(unsynced_, file) == unsynced_.end()) unsynced_.push_back(file);
   ++appends_;
 }
 
 Status ValueFiles::Sync() {
-  const std::lock_guard one_at_a_time(sync_mutex_);
-  std::unique_lock lock(mutex_);
+  const MutexLock one_at_a_time(&sync_mutex_);
+  MutexLock lock(&mutex_);
   const auto files = std::exchange(unsynced_, {});
   const uint64_t covered = appends_.load();
-  lock.unlock();
+  lock.Unlock();
   for (const auto& file : files) {
     if (sync_failure_.ok()) sync_failure_ = file->Sync();
   }
@@ -136,12 +136,12 @@ Status ValueFiles::Sync() {
 
 Result<std::map<uint64_t, ValueFiles::Usage>> ValueFiles::ListClosed() const {
   std::map<uint64_t, Usage> closed;
-  std::unique_lock lock(mutex_);
+  MutexLock lock(&mutex_);
   for (const auto& [number, file] : files_) {
     if ((file.is_open && !KEEL_MUTANT(kCollectsOpenFile)) || file.is_retired()) continue;
     closed[number] = {.value_bytes = file.value_bytes, .is_damaged = file.is_damaged};
   }
-  lock.unlock();
+  lock.Unlock();
   for (auto& [number, usage] : closed) {
     const Result<uint64_t> size_bytes = options_.files->SizeBytes(PathOf(number));
     if (!size_bytes.ok() && size_bytes.status().code() != Code::kNotFound) {
@@ -153,7 +153,7 @@ Result<std::map<uint64_t, ValueFiles::Usage>> ValueFiles::ListClosed() const {
 }
 
 std::shared_ptr<const void> ValueFiles::Pin() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(&mutex_);
   if (pin_ != nullptr) return pin_;
   auto tokens = std::make_shared<std::vector<std::shared_ptr<const void>>>();
   for (const auto& [number, file] : files_) tokens->push_back(file.token);
@@ -161,18 +161,18 @@ std::shared_ptr<const void> ValueFiles::Pin() const {
 }
 
 void ValueFiles::Retire(const std::vector<uint64_t>& files) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(&mutex_);
   for (const uint64_t number : files) retired_[number] = std::exchange(files_.at(number).token, {});
   pin_ = nullptr;
 }
 
 bool ValueFiles::has_retired() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(&mutex_);
   return !retired_.empty();
 }
 
 uint64_t ValueFiles::NewestPinnedRetired() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(&mutex_);
   uint64_t newest = 0;
   for (const auto& [number, token] : retired_) {
     if (!token.expired()) newest = number;
@@ -188,33 +188,33 @@ uint64_t ValueFiles::FindDeletable() const {
 }
 
 bool ValueFiles::CanDelete() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(&mutex_);
   return FindDeletable() != 0;
 }
 
 // One call deletes one file, because that can take long. Its space is free only after the sync.
 Status ValueFiles::DeleteRetired() {
-  std::unique_lock lock(mutex_);
+  MutexLock lock(&mutex_);
   const uint64_t number = FindDeletable();
   if (number == 0) return {};
   retired_.erase(number);
   const auto file = files_.extract(number);  // its handle is closed without the lock
   std::erase(with_handle_, number);
   sizes_changed_ = true;
-  lock.unlock();
+  lock.Unlock();
   const Status removed = options_.files->Remove(PathOf(number));
   if (!removed.ok()) return removed.code() == Code::kNotFound ? Status() : removed;
   return options_.files->SyncDirectory(options_.directory);
 }
 
 Result<std::shared_ptr<const ReadableFile>> ValueFiles::OpenHandle(uint64_t number) {
-  std::unique_lock lock(mutex_);
+  MutexLock lock(&mutex_);
   auto found = files_.find(number);
   if (found != files_.end() && found->second.handle != nullptr) return found->second.handle;
-  lock.unlock();
+  lock.Unlock();
   KEEL_ASSIGN_OR_RETURN(std::shared_ptr<const ReadableFile> handle,
                         options_.files->OpenReadable(PathOf(number), AccessPattern::kRandom));
-  lock.lock();
+  lock.Lock();
   found = files_.find(number);
   if (found == files_.end() || found->second.handle != nullptr) return handle;
   found->second.handle = handle;
@@ -228,9 +228,9 @@ Result<std::shared_ptr<const ReadableFile>> ValueFiles::OpenHandle(uint64_t numb
 
 // A read that bypasses the kernel's cache makes writers of the same file wait, such as the log.
 Result<std::shared_ptr<const ReadableFile>> ValueFiles::OpenUncached(uint64_t number) {
-  std::unique_lock lock(mutex_);
+  MutexLock lock(&mutex_);
   const bool is_open = files_.contains(number) && files_.at(number).is_open;
-  lock.unlock();
+  lock.Unlock();
   KEEL_ASSIGN_OR_RETURN(
       std::shared_ptr<const ReadableFile> handle,
       options_.files->OpenReadable(PathOf(number),
@@ -240,7 +240,7 @@ Result<std::shared_ptr<const ReadableFile>> ValueFiles::OpenUncached(uint64_t nu
 
 void ValueFiles::NoteDamage(std::string_view record_key, const ValuePointer& pointer) {
   ++damaged_reads_;
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(&mutex_);
   // A file that is missing gets an entry too, so that the collector finds its other values.
   if (!std::exchange(files_[pointer.file].is_damaged, true)) RequestCollection();
   if (damaged_.size() >= kDamagedMax || damaged_bytes_ >= kDamagedBytesMax) return;
@@ -249,7 +249,7 @@ void ValueFiles::NoteDamage(std::string_view record_key, const ValuePointer& poi
 
 ValueFiles::DamagedFiles ValueFiles::FindDamagedFiles() const {
   DamagedFiles damaged;
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(&mutex_);
   for (const auto& [number, file] : files_) {
     damaged.count += file.is_damaged && !file.is_retired();
     damaged.has_open |= file.is_damaged && file.is_open;
@@ -258,7 +258,7 @@ ValueFiles::DamagedFiles ValueFiles::FindDamagedFiles() const {
 }
 
 std::set<std::string> ValueFiles::TakeDamaged() {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(&mutex_);
   damaged_bytes_ = 0;
   return std::exchange(damaged_, {});
 }

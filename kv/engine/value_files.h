@@ -15,13 +15,13 @@
 #include <deque>
 #include <map>
 #include <memory>
-#include <mutex>
 #include <set>
 #include <string>
 #include <string_view>
 #include <vector>
 
 #include "base/file_system.h"
+#include "base/mutex.h"
 #include "base/result.h"
 #include "kv/engine/engine.h"
 #include "kv/engine/value_pointer.h"
@@ -115,8 +115,8 @@ class ValueFiles {
   };
 
   [[nodiscard]] uint64_t AddFile();
-  // Returns a retired file that no pin keeps, or 0. Requires the mutex.
-  [[nodiscard]] uint64_t FindDeletable() const;
+  // Returns a retired file that no pin keeps, or 0.
+  [[nodiscard]] uint64_t FindDeletable() const KEEL_REQUIRES(mutex_);
   void CountValues(uint64_t file, uint64_t value_bytes);
   void CloseFile(uint64_t file);
   void NoteAppend(const std::shared_ptr<AppendableFile>& file);
@@ -125,18 +125,20 @@ class ValueFiles {
   void NoteDamage(std::string_view record_key, const ValuePointer& pointer);
 
   const Options options_;
-  std::mutex sync_mutex_;     // held during Sync, so that a second call waits for the first
-  Status sync_failure_;       // guarded by sync_mutex_
-  mutable std::mutex mutex_;  // guards all members below that are not atomic
-  std::map<uint64_t, File> files_;
-  uint64_t next_number_ = 1;
-  bool sizes_changed_ = false;
-  std::deque<uint64_t> with_handle_;  // oldest first
-  std::vector<std::shared_ptr<AppendableFile>> unsynced_;
-  mutable std::shared_ptr<const void> pin_;  // null if the files have changed since the last Pin
-  std::map<uint64_t, std::weak_ptr<const void>> retired_;  // the tokens of the retired files
-  std::set<std::string> damaged_;
-  uint64_t damaged_bytes_ = 0;
+  Mutex sync_mutex_;  // held during Sync, so that a second call waits for the first
+  Status sync_failure_ KEEL_GUARDED_BY(sync_mutex_);
+  mutable Mutex mutex_;
+  std::map<uint64_t, File> files_ KEEL_GUARDED_BY(mutex_);
+  uint64_t next_number_ KEEL_GUARDED_BY(mutex_) = 1;
+  bool sizes_changed_ KEEL_GUARDED_BY(mutex_) = false;
+  std::deque<uint64_t> with_handle_ KEEL_GUARDED_BY(mutex_);  // oldest first
+  std::vector<std::shared_ptr<AppendableFile>> unsynced_ KEEL_GUARDED_BY(mutex_);
+  // Null if the files have changed since the last Pin.
+  mutable std::shared_ptr<const void> pin_ KEEL_GUARDED_BY(mutex_);
+  // The tokens of the retired files.
+  std::map<uint64_t, std::weak_ptr<const void>> retired_ KEEL_GUARDED_BY(mutex_);
+  std::set<std::string> damaged_ KEEL_GUARDED_BY(mutex_);
+  uint64_t damaged_bytes_ KEEL_GUARDED_BY(mutex_) = 0;
   std::atomic<uint64_t> appends_ = 0;
   std::atomic<uint64_t> synced_appends_ = 0;
   std::atomic<uint64_t> added_bytes_ = 0;

@@ -62,7 +62,7 @@ void DeadRanges::RangeSet::Exclude(std::string_view key) {
 }
 
 void DeadRanges::Update(std::span<const EventView> events) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(&mutex_);
   for (const EventView& event : events) {
     // A key with a previous version is in no range.
     if (!event.previous.IsNone()) continue;
@@ -93,7 +93,7 @@ std::optional<std::string> DeadRun::Extend(std::string_view key, const DataRecor
   range_.end.assign(key).push_back('\0');
   bool jumps = false;
   {
-    const std::lock_guard lock(ranges_.mutex_);
+    const MutexLock lock(&ranges_.mutex_);
     for (const DeadRanges::RangeSet* set : {&ranges_.compacted_, &ranges_.recent_}) {
       const DeadRanges::Range* known = set->Find(key);
       if (known == nullptr || known->since > reader_.at || known->end <= range_.end) continue;
@@ -122,14 +122,14 @@ void DeadRun::Close() {
 void DeadRun::Save() {
   if (cost_ < ranges_.keys_min_ || cost_ == saved_cost_) return;
   saved_cost_ = cost_;
-  const std::lock_guard lock(ranges_.mutex_);
+  const MutexLock lock(&ranges_.mutex_);
   if (reader_.newest < ranges_.known_after_) return;
   DeadRanges::RangeSet& set =
       range_.since <= reader_.compacted ? ranges_.compacted_ : ranges_.recent_;
   set.Add(begin_, range_);
   if (KEEL_MUTANT(kDeadRangeHidesNewKey)) return;
-  const auto& created = ranges_.created_;
-  for (auto at = created.rbegin(); at != created.rend() && at->first > reader_.newest; ++at) {
+  for (auto at = ranges_.created_.rbegin(); at != ranges_.created_.rend(); ++at) {
+    if (at->first <= reader_.newest) break;
     if (at->second >= begin_ && at->second < range_.end) set.Exclude(at->second);
   }
 }

@@ -14,13 +14,13 @@
 #include <cstdint>
 #include <deque>
 #include <map>
-#include <mutex>
 #include <optional>
 #include <span>
 #include <string>
 #include <string_view>
 #include <utility>
 
+#include "base/mutex.h"
 #include "kv/command/types.h"
 #include "kv/index/layout.h"
 
@@ -59,14 +59,14 @@ class DeadRanges {
   };
 
   const size_t keys_min_;
-  std::mutex mutex_;  // guards all members below
-  RangeSet compacted_;
-  RangeSet recent_;
+  Mutex mutex_;
+  RangeSet compacted_ KEEL_GUARDED_BY(mutex_);
+  RangeSet recent_ KEEL_GUARDED_BY(mutex_);
   // All keys that were created after `known_after_`, the oldest first. The reader that adds a range
   // may not have seen them.
-  std::deque<std::pair<Revision, std::string>> created_;
-  size_t created_bytes_ = 0;
-  Revision known_after_;
+  std::deque<std::pair<Revision, std::string>> created_ KEEL_GUARDED_BY(mutex_);
+  size_t created_bytes_ KEEL_GUARDED_BY(mutex_) = 0;
+  Revision known_after_ KEEL_GUARDED_BY(mutex_);
 };
 
 // The deleted keys that a reader has passed since the last key that was not deleted.

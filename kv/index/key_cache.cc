@@ -26,11 +26,12 @@ constexpr uint64_t kMissesBeforeEnlarging = 20'000;
 size_t LengthOf(uint8_t length) { return length & (kUsedAgain - 1U); }
 
 // A thread holds the mutex for less time than a search of the engine takes, unless it is preempted.
-std::unique_lock<std::mutex> TryLockSpinning(std::mutex* mutex) {
+bool TryLockSpinning(Mutex* mutex) KEEL_TRY_ACQUIRE(true, mutex) {
   constexpr int kTriesMax = 200;
-  std::unique_lock lock(*mutex, std::try_to_lock);
-  for (int tries = 1; tries < kTriesMax && !lock.owns_lock(); ++tries) (void)lock.try_lock();
-  return lock;
+  for (int tries = 0; tries < kTriesMax; ++tries) {
+    if (mutex->TryLock()) return true;
+  }
+  return false;
 }
 
 // Reads a number that Insert wrote, so it needs no validation.
@@ -64,7 +65,7 @@ void KeyCache::Enlarge() {
   const uint64_t keys = is_store_large() ? 3 * keys_ : 3 * keys_ / 2;
   const size_t count = std::clamp<size_t>(keys / kKeysPerBucket, 1, buckets_max_);
   HugeArray<Bucket> other = MakeHugeArray<Bucket>(count);
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(&mutex_);
   buckets_.swap(other);
   bucket_count_ = count;
   emptied_at_ = last_change_;
@@ -124,14 +125,16 @@ void KeyCache::MakeRoom(Bucket* bucket, size_t bytes) {
 
 std::optional<KeyMetadata> KeyCache::Find(const Bits128& key_hash) {
   const Hash hash = Split(key_hash);
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(&mutex_);
   return Lookup(hash, /*marks=*/false);
 }
 
 std::optional<KeyMetadata> KeyCache::TryFind(const Bits128& key_hash) {
   const Hash hash = Split(key_hash);
-  const std::unique_lock lock = TryLockSpinning(&mutex_);
-  return lock.owns_lock() ? Lookup(hash, /*marks=*/true) : std::nullopt;
+  if (!TryLockSpinning(&mutex_)) return std::nullopt;
+  std::optional<KeyMetadata> found = Lookup(hash, /*marks=*/true);
+  mutex_.Unlock();
+  return found;
 }
 
 std::optional<KeyMetadata> KeyCache::Lookup(const Hash& hash, bool marks) {
@@ -155,14 +158,15 @@ std::optional<KeyMetadata> KeyCache::Lookup(const Hash& hash, bool marks) {
 
 void KeyCache::Put(const Bits128& key_hash, const KeyMetadata& head) {
   const Hash hash = Split(key_hash);
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(&mutex_);
   Insert(&BucketToChange(hash, head.mod), hash, head);
 }
 
 void KeyCache::Offer(const Bits128& key_hash, const KeyMetadata& head, Revision seen_at) {
   const Hash hash = Split(key_hash);
-  const std::unique_lock lock = TryLockSpinning(&mutex_);
-  if (lock.owns_lock()) InsertIfNewest(hash, head, seen_at);
+  if (!TryLockSpinning(&mutex_)) return;
+  InsertIfNewest(hash, head, seen_at);
+  mutex_.Unlock();
 }
 
 void KeyCache::OfferAll(std::span<const std::pair<Bits128, KeyMetadata>> keys, Revision seen_at) {
@@ -170,7 +174,7 @@ void KeyCache::OfferAll(std::span<const std::pair<Bits128, KeyMetadata>> keys, R
   while (!keys.empty()) {
     const auto some = keys.first(std::min(keys.size(), kKeysPerLock));
     keys = keys.subspan(some.size());
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(&mutex_);
     for (const auto& [key_hash, head] : some) InsertIfNewest(Split(key_hash), head, seen_at);
   }
 }
@@ -209,7 +213,7 @@ void KeyCache::Insert(Bucket* bucket, const Hash& hash, const KeyMetadata& head)
 
 void KeyCache::Erase(const Bits128& key_hash, Revision at) {
   const Hash hash = Split(key_hash);
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(&mutex_);
   Bucket& bucket = BucketToChange(hash, at);
   if (const Spot spot = FindIn(bucket, hash); spot.number != bucket.count) Cut(&bucket, spot);
 }

@@ -20,12 +20,12 @@
 #include <bit>
 #include <cstddef>
 #include <cstdint>
-#include <mutex>
 #include <optional>
 #include <span>
 #include <string_view>
 #include <utility>
 
+#include "base/mutex.h"
 #include "kv/index/huge_array.h"
 #include "kv/index/layout.h"
 #include "kv/index/sip_hash.h"
@@ -106,21 +106,23 @@ class KeyCache {
   static void MakeRoom(Bucket* bucket, size_t bytes);
   static void Insert(Bucket* bucket, const Hash& hash, const KeyMetadata& head);
 
-  // These require the mutex.
-  [[nodiscard]] Bucket& BucketOf(const Hash& hash) const;
-  void InsertIfNewest(const Hash& hash, const KeyMetadata& head, Revision seen_at);
-  [[nodiscard]] Bucket& BucketToChange(const Hash& hash, Revision at);
-  [[nodiscard]] std::optional<KeyMetadata> Lookup(const Hash& hash, bool marks);
+  [[nodiscard]] Bucket& BucketOf(const Hash& hash) const KEEL_REQUIRES(mutex_);
+  void InsertIfNewest(const Hash& hash, const KeyMetadata& head, Revision seen_at)
+      KEEL_REQUIRES(mutex_);
+  [[nodiscard]] Bucket& BucketToChange(const Hash& hash, Revision at) KEEL_REQUIRES(mutex_);
+  [[nodiscard]] std::optional<KeyMetadata> Lookup(const Hash& hash, bool marks)
+      KEEL_REQUIRES(mutex_);
 
   const size_t buckets_max_;
   const Bits128 secret_;
   std::atomic<uint64_t> keys_ = 0;
   std::atomic<uint64_t> misses_ = 0;  // since the last Enlarge
   std::atomic<size_t> bucket_count_;  // changes only with the mutex
-  mutable std::mutex mutex_;          // guards the members below and the buckets
-  HugeArray<Bucket> buckets_;
-  Revision last_change_;
-  Revision emptied_at_;  // the buckets know nothing of the changes up to this one
+  mutable Mutex mutex_;
+  HugeArray<Bucket> buckets_ KEEL_GUARDED_BY(mutex_);
+  Revision last_change_ KEEL_GUARDED_BY(mutex_);
+  // The buckets know nothing of the changes up to this one.
+  Revision emptied_at_ KEEL_GUARDED_BY(mutex_);
 };
 
 }  // namespace keel::kv

@@ -36,7 +36,7 @@ ValueCache::Slot& ValueCache::Touch(const Bits128& key_hash) {
 }
 
 bool ValueCache::Find(const Id& id, std::string* value) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(&mutex_);
   Slot& slot = Touch(id.key_hash);
   if (slot.value_bytes == 0 || std::memcmp(&ring_[slot.offset], &id, sizeof(id)) != 0) return false;
   value->assign(&ring_[slot.offset + sizeof(id)], slot.value_bytes);
@@ -50,7 +50,7 @@ bool ValueCache::Find(const Id& id, std::string* value) {
 void ValueCache::Offer(const Id& id, std::string_view value) {
   if (value.empty() || value.size() > std::min(kCachedValueBytesMax, ring_bytes_ / 8)) return;
   const auto revision = static_cast<uint32_t>(id.mod.value());
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(&mutex_);
   Slot& slot = Touch(id.key_hash);
   if (slot.value_bytes == 0 && slot.offset == revision) return Append(id, value, &slot);
   slot.value_bytes = 0;

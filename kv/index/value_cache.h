@@ -13,11 +13,11 @@
 #include <atomic>
 #include <cstddef>
 #include <cstdint>
-#include <mutex>
 #include <string>
 #include <string_view>
 
 #include "base/ids.h"
+#include "base/mutex.h"
 #include "kv/index/huge_array.h"
 #include "kv/index/sip_hash.h"
 
@@ -49,20 +49,20 @@ class ValueCache {
   // The slot that was used last comes first.
   using Line = std::array<Slot, 8>;
 
-  [[nodiscard]] Line& LineOf(const Bits128& key_hash) const {
+  [[nodiscard]] Line& LineOf(const Bits128& key_hash) const KEEL_REQUIRES(mutex_) {
     return index_[(key_hash[0] >> 32) * line_count_ >> 32];
   }
-  // These two require the mutex. Touch takes over the oldest slot if the key has none.
-  [[nodiscard]] Slot& Touch(const Bits128& key_hash);
-  void Append(const Id& id, std::string_view value, Slot* slot);
+  // Takes over the oldest slot if the key has none.
+  [[nodiscard]] Slot& Touch(const Bits128& key_hash) KEEL_REQUIRES(mutex_);
+  void Append(const Id& id, std::string_view value, Slot* slot) KEEL_REQUIRES(mutex_);
 
   const size_t ring_bytes_;
   const size_t line_count_;
   std::atomic<size_t> used_bytes_max_ = ring_bytes_;
-  mutable std::mutex mutex_;  // guards the members below
-  const HugeArray<Line> index_;
-  const HugeArray<char> ring_;
-  size_t end_ = 0;  // of the newest value
+  mutable Mutex mutex_;
+  const HugeArray<Line> index_ KEEL_GUARDED_BY(mutex_);
+  const HugeArray<char> ring_ KEEL_GUARDED_BY(mutex_);
+  size_t end_ KEEL_GUARDED_BY(mutex_) = 0;  // of the newest value
 };
 
 }  // namespace keel::kv

@@ -85,7 +85,7 @@ KeyBlocks::KeyBlocks(const StoreState& state, size_t block_keys_min)
 
 void KeyBlocks::Update(std::span<const EventView> events, const StoreState& state) {
   dead_ranges_.Update(events);
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(&mutex_);
   for (const EventView& event : events) {
     const bool is_creation = event.previous.IsNone();
     // Neither an update nor the copy of a deletion without an earlier version changes a count.
@@ -118,7 +118,7 @@ void KeyBlocks::Add(Blocks::iterator at, std::string_view key, Revision revision
 bool KeyBlocks::MayExist(std::string_view key) const {
   const uint64_t hash = Checksum(key);
   const uint64_t bits = FilterBitsOf(hash);
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(&mutex_);
   const Block& block = std::prev(blocks_.upper_bound(key))->second;
   return !block.is_known || (block.filter[FilterWordOf(hash, block.filter.size())] & bits) == bits;
 }
@@ -132,7 +132,7 @@ CountedKeys KeyBlocks::Count(const KeyRange& keys, Revision at) const {
   CountedKeys counted;
   if (keys.IsSingle()) return {.rest = {keys}};
   if (!keys.Contains(keys.begin)) return counted;
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(&mutex_);
   const auto first = std::prev(blocks_.upper_bound(keys.begin));
   const auto end = keys.IsOpen() ? blocks_.end() : blocks_.lower_bound(keys.end);
   bool continues_rest = false;
@@ -157,7 +157,7 @@ CountedKeys KeyBlocks::Count(const KeyRange& keys, Revision at) const {
 }
 
 std::optional<std::string> KeyBlocks::FindMiddle(const KeyRange& keys, uint64_t keys_min) const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(&mutex_);
   auto middle = blocks_.upper_bound(keys.begin);
   uint64_t all = 0;
   uint64_t before_middle = 0;
@@ -169,7 +169,7 @@ std::optional<std::string> KeyBlocks::FindMiddle(const KeyRange& keys, uint64_t 
 }
 
 size_t KeyBlocks::block_count() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(&mutex_);
   return blocks_.size();
 }
 
@@ -182,9 +182,8 @@ size_t KeyBlocks::BlockKeys() const {
 // Reads keys with their creations and deletions from the engine, and makes blocks of them.
 class KeyBlocks::Reader {
  public:
-  // Requires the mutex of `blocks`. The iterator has every revision that they have; it may have
-  // more.
-  Reader(const KeyBlocks& blocks, Engine* engine)
+  // The iterator has every revision that the blocks have; it may have more.
+  Reader(const KeyBlocks& blocks, Engine* engine) KEEL_REQUIRES(blocks.mutex_)
       : iterator_(engine->Iterate({.fill_cache = false})),
         revision_(blocks.revision_),
         base_(
@@ -318,16 +317,16 @@ class KeyBlocks::Reader {
 };
 
 Status KeyBlocks::Rebuild(Engine* engine) {
-  std::unique_lock lock(mutex_);
+  MutexLock lock(&mutex_);
   if (merged_at_ != compacted_) MergeSmallBlocks();
   needs_rebuild_ = !to_rebuild_.empty();
   if (to_rebuild_.empty()) return {};
   const KeyRange keys = RangeOf(blocks_.find(*to_rebuild_.begin()));
   reading_ = Reading{.keys = keys};
   Reader reader(*this, engine);
-  lock.unlock();
+  lock.Unlock();
   Result<Blocks> read = reader.Read(keys);
-  lock.lock();
+  lock.Lock();
   const std::vector<Change> changes = std::exchange(reading_, std::nullopt)->changes;
   KEEL_RETURN_IF_ERROR(read.status());
   to_rebuild_.erase(keys.begin);

@@ -14,13 +14,13 @@
 #include <iterator>
 #include <map>
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <set>
 #include <span>
 #include <string>
 #include <vector>
 
+#include "base/mutex.h"
 #include "kv/command/types.h"
 #include "kv/engine/engine.h"
 #include "kv/index/dead_ranges.h"
@@ -85,24 +85,27 @@ class KeyBlocks {
   };
   class Reader;
 
-  [[nodiscard]] Blocks::iterator BlockOf(std::string_view key) {
+  [[nodiscard]] Blocks::iterator BlockOf(std::string_view key) KEEL_REQUIRES(mutex_) {
     return std::prev(blocks_.upper_bound(key));
   }
-  void Add(Blocks::iterator at, std::string_view key, Revision revision, bool is_creation);
-  void MergeSmallBlocks();
-  [[nodiscard]] KeyRange RangeOf(Blocks::const_iterator block) const;
-  [[nodiscard]] size_t BlockKeys() const;
+  void Add(Blocks::iterator at, std::string_view key, Revision revision, bool is_creation)
+      KEEL_REQUIRES(mutex_);
+  void MergeSmallBlocks() KEEL_REQUIRES(mutex_);
+  [[nodiscard]] KeyRange RangeOf(Blocks::const_iterator block) const KEEL_REQUIRES(mutex_);
+  [[nodiscard]] size_t BlockKeys() const KEEL_REQUIRES(mutex_);
 
   const size_t block_keys_min_;
   mutable DeadRanges dead_ranges_;
-  mutable std::mutex mutex_;  // guards all members below
-  Blocks blocks_;             // by their first key; the first block begins at the empty key
-  mutable std::set<std::string> to_rebuild_;
-  std::optional<Reading> reading_;
-  Revision revision_;
-  Revision compacted_;
-  Revision merged_at_;  // the compacted revision at the last MergeSmallBlocks
-  uint64_t live_keys_ = 0;
+  mutable Mutex mutex_;
+  // By their first key; the first block begins at the empty key.
+  Blocks blocks_ KEEL_GUARDED_BY(mutex_);
+  mutable std::set<std::string> to_rebuild_ KEEL_GUARDED_BY(mutex_);
+  std::optional<Reading> reading_ KEEL_GUARDED_BY(mutex_);
+  Revision revision_ KEEL_GUARDED_BY(mutex_);
+  Revision compacted_ KEEL_GUARDED_BY(mutex_);
+  // The compacted revision at the last MergeSmallBlocks.
+  Revision merged_at_ KEEL_GUARDED_BY(mutex_);
+  uint64_t live_keys_ KEEL_GUARDED_BY(mutex_) = 0;
   mutable std::atomic<bool> needs_rebuild_ = false;
 };
 

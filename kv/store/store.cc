@@ -144,12 +144,12 @@ void Store::Publish() {
   key_cache_->SetKeysInStore(state_.live_keys);
   value_cache_->SetStoreBytes(state_.live_bytes);
   auto view = std::make_shared<const ReadView>(MakeView());
-  const std::lock_guard lock(view_mutex_);
+  const MutexLock lock(&view_mutex_);
   view_.swap(view);
 }
 
 std::shared_ptr<const ReadView> Store::view() const {
-  const std::lock_guard lock(view_mutex_);
+  const MutexLock lock(&view_mutex_);
   return view_;
 }
 

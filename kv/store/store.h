@@ -14,13 +14,13 @@
 #include <array>
 #include <functional>
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <span>
 #include <string>
 #include <vector>
 
 #include "base/ids.h"
+#include "base/mutex.h"
 #include "base/result.h"
 #include "base/thread_checker.h"
 #include "kv/auth/auth_state.h"
@@ -169,8 +169,8 @@ class Store {
   Switchover switchover_;
   ValueCollector collector_{options_.engine};
 
-  mutable std::mutex view_mutex_;
-  std::shared_ptr<const ReadView> view_;  // guarded by view_mutex_
+  mutable Mutex view_mutex_;
+  std::shared_ptr<const ReadView> view_ KEEL_GUARDED_BY(view_mutex_);
 };
 
 }  // namespace keel::kv

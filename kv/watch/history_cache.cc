@@ -147,7 +147,7 @@ Result<std::shared_ptr<const HistoryCache::Chunk>> HistoryCache::ChunkAt(const R
                                                                          Revision at) {
   Revision end = view.revision().Next();
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(&mutex_);
     read_at_ = view.revision();
     if (const auto after = chunks_.upper_bound(at); after != chunks_.end()) {
       Entry& entry = after->second;
@@ -165,7 +165,7 @@ Result<std::shared_ptr<const HistoryCache::Chunk>> HistoryCache::ChunkAt(const R
 }
 
 void HistoryCache::Keep(std::shared_ptr<const Chunk> chunk) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(&mutex_);
   // Another thread may have read some of these revisions meanwhile.
   const auto after = chunks_.upper_bound(chunk->begin());
   if (after != chunks_.end() && after->second.chunk->begin() < chunk->end()) return;
@@ -184,14 +184,14 @@ void HistoryCache::Keep(std::shared_ptr<const Chunk> chunk) {
 }
 
 void HistoryCache::DropIfUnused(Revision current) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(&mutex_);
   if (chunks_.empty() || current <= read_at_ + kUnusedRevisionsMax) return;
   chunks_.clear();
   size_bytes_ = 0;
 }
 
 size_t HistoryCache::size_bytes() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(&mutex_);
   return size_bytes_;
 }
 

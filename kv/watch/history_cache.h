@@ -13,9 +13,9 @@
 #include <cstdint>
 #include <map>
 #include <memory>
-#include <mutex>
 #include <vector>
 
+#include "base/mutex.h"
 #include "base/result.h"
 #include "kv/read/read_view.h"
 
@@ -47,11 +47,12 @@ class HistoryCache {
   void Keep(std::shared_ptr<const Chunk> chunk);
 
   const size_t bytes_max_;
-  mutable std::mutex mutex_;          // guards all members below
-  std::map<Revision, Entry> chunks_;  // by the revision after their last one; they do not overlap
-  size_t size_bytes_ = 0;
-  uint64_t uses_ = 0;
-  Revision read_at_;  // the revision of the store at the last Read
+  mutable Mutex mutex_;
+  // By the revision after their last one; they do not overlap.
+  std::map<Revision, Entry> chunks_ KEEL_GUARDED_BY(mutex_);
+  size_t size_bytes_ KEEL_GUARDED_BY(mutex_) = 0;
+  uint64_t uses_ KEEL_GUARDED_BY(mutex_) = 0;
+  Revision read_at_ KEEL_GUARDED_BY(mutex_);  // the revision of the store at the last Read
 };
 
 }  // namespace keel::kv

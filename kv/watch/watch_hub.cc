@@ -101,7 +101,7 @@ WatchHub::WatchHub(const Options& options, Revision current)
       index_(options.secret) {}
 
 void WatchHub::Reset(Revision current) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(&mutex_);
   if (current == current_) return;
   ring_.clear();
   ring_bytes_ = 0;
@@ -119,7 +119,7 @@ void WatchHub::Reset(Revision current) {
 }
 
 bool WatchHub::SkipIfUnwatched(Revision last) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(&mutex_);
   if (watcher_count_ != 0) return false;
   ring_.clear();
   ring_bytes_ = 0;
@@ -130,13 +130,13 @@ bool WatchHub::SkipIfUnwatched(Revision last) {
 void WatchHub::Publish(std::span<const EventView> events) {
   if (events.empty()) return;
   const Revision last = events.back().kv.mod;
-  KEEL_CHECK(events.front().kv.mod > current_)
-      << "revision " << events.front().kv.mod.value() << " after " << current_.value();
+  KEEL_CHECK(events.front().kv.mod > current())
+      << "revision " << events.front().kv.mod.value() << " after " << current().value();
   history_.DropIfUnused(last);
   if (SkipIfUnwatched(last)) return;
-  if (SkipsRevisions(current_, events)) return Reset(last);
+  if (SkipsRevisions(current(), events)) return Reset(last);
   std::vector<SharedRevision> revisions = CopyRevisions(events);
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(&mutex_);
   for (SharedRevision& revision : revisions) {
     WakeWatchersOf(revision);
     const size_t bytes = sizeof(RingEntry) + CostBytes(revision.events);
@@ -206,7 +206,7 @@ const WatchHub::Watcher& WatchHub::At(WatcherId watcher) const {
 }
 
 WatcherId WatchHub::Add(const WatchRequest& request, WatchListener* listener) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(&mutex_);
   if (free_.empty()) {
     free_.push_back(static_cast<uint32_t>(watchers_.size()));
     watchers_.emplace_back();
@@ -227,7 +227,7 @@ WatcherId WatchHub::Add(const WatchRequest& request, WatchListener* listener) {
 }
 
 void WatchHub::Remove(WatcherId id) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(&mutex_);
   Watcher& watcher = At(id);
   const auto slot = static_cast<uint32_t>(id.value() - 1);
   index_.Remove(watcher.request.keys, slot);
@@ -350,7 +350,7 @@ Status WatchHub::PullFromView(WatcherId id, const WatchRequest& request, Revisio
     pulling->bytes += PayloadBytes(watched);
     pulled.revisions.push_back(std::move(watched));
   }
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(&mutex_);
   Watcher& watcher = At(id);
   watcher.next = KEEL_MUTANT(kWatchTwice48) && InRing(next.Prev()) ? next.Prev() : next;
   SetAsleep(&watcher, !pulled.compacted.has_value() && watcher.next > current_);
@@ -360,7 +360,7 @@ Status WatchHub::PullFromView(WatcherId id, const WatchRequest& request, Revisio
 
 std::optional<Pulled> WatchHub::PullFromMemory(WatcherId id, const ReadView& view,
                                                size_t bytes_max) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(&mutex_);
   Watcher& watcher = At(id);
   if (!ChooseRing(&watcher, view)) return std::nullopt;
   Pulling pulling{.view = view, .bytes_max = bytes_max};
@@ -371,26 +371,26 @@ std::optional<Pulled> WatchHub::PullFromMemory(WatcherId id, const ReadView& vie
 
 Result<Pulled> WatchHub::Pull(WatcherId id, const ReadView& view, size_t bytes_max) {
   Pulling pulling{.view = view, .bytes_max = bytes_max};
-  std::unique_lock lock(mutex_);
+  MutexLock lock(&mutex_);
   if (KEEL_MUTANT(kWatchGap48) && !ring_.empty()) {
     At(id).next = std::max(At(id).next, first_in_ring());
   }
   if (!ChooseRing(&At(id), view)) {
     At(id).avoids_ring = false;
     const Watcher copy = At(id);
-    lock.unlock();
+    lock.Unlock();
     KEEL_RETURN_IF_ERROR(PullFromView(id, copy.request, copy.next, &pulling));
     return std::move(pulling.pulled);
   }
   while (InRing(At(id).next)) {
     std::optional<WatchedRevision> incomplete = PullFromRing(&At(id), &pulling);
     if (!incomplete.has_value()) break;
-    lock.unlock();
+    lock.Unlock();
     const Result<std::vector<size_t>> positions = ReadPrevious(view, &*incomplete);
     // The next pull reports the failure, so that the revisions before it are not lost.
     if (!positions.ok() && !pulling.pulled.revisions.empty()) break;
     KEEL_RETURN_IF_ERROR(positions.status());
-    lock.lock();
+    lock.Lock();
     KeepPrevious(*incomplete, *positions);
     At(id).next = incomplete->revision.number().Next();
     pulling.bytes += PayloadBytes(*incomplete);
@@ -400,18 +400,18 @@ Result<Pulled> WatchHub::Pull(WatcherId id, const ReadView& view, size_t bytes_m
 }
 
 WatchHub::Position WatchHub::PositionOf(WatcherId watcher) const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(&mutex_);
   const Watcher& at = At(watcher);
   return {.synced = at.asleep, .revision = at.asleep ? current_ : at.next.Prev()};
 }
 
 size_t WatchHub::ring_bytes() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(&mutex_);
   return ring_bytes_;
 }
 
 size_t WatchHub::behind_count() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(&mutex_);
   return watcher_count_ - asleep_;
 }
 

@@ -23,11 +23,11 @@
 #include <deque>
 #include <functional>
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <span>
 #include <vector>
 
+#include "base/mutex.h"
 #include "base/result.h"
 #include "kv/read/read_view.h"
 #include "kv/watch/history_cache.h"
@@ -113,8 +113,9 @@ class WatchHub {
   // Empties the ring after a snapshot has replaced the store, or its revision has jumped. The
   // idle watchers then read only the revisions that the hub has not seen.
   void Reset(Revision current);
-  // Returns the last revision that was published. Belongs to the apply role.
-  [[nodiscard]] Revision current() const { return current_; }
+  // Returns the last revision that was published. Belongs to the apply role, which needs no lock
+  // for this because no other thread changes it.
+  [[nodiscard]] Revision current() const KEEL_NO_LOCK_ANALYSIS { return current_; }
 
   // The listener must outlive the watcher.
   [[nodiscard]] WatcherId Add(const WatchRequest& request, WatchListener* listener);
@@ -167,47 +168,52 @@ class WatchHub {
     Pulled pulled = {};
   };
 
-  void WakeWatchersOf(const SharedRevision& revision);
+  void WakeWatchersOf(const SharedRevision& revision) KEEL_REQUIRES(mutex_);
   // Puts each watcher that the revision concerns into found_, once.
-  void FindByWatcher(const SharedRevision& revision);
-  void Wake(std::span<const IntervalIndex::WatcherSlot> members, Revision revision);
-  [[nodiscard]] Watcher& At(WatcherId watcher);
-  [[nodiscard]] const Watcher& At(WatcherId watcher) const;
+  void FindByWatcher(const SharedRevision& revision) KEEL_REQUIRES(mutex_);
+  void Wake(std::span<const IntervalIndex::WatcherSlot> members, Revision revision)
+      KEEL_REQUIRES(mutex_);
+  [[nodiscard]] Watcher& At(WatcherId watcher) KEEL_REQUIRES(mutex_);
+  [[nodiscard]] const Watcher& At(WatcherId watcher) const KEEL_REQUIRES(mutex_);
   // Returns false if there is a watcher. Otherwise empties the ring, and advances to `last`.
   [[nodiscard]] bool SkipIfUnwatched(Revision last);
-  [[nodiscard]] Revision first_in_ring() const {
+  [[nodiscard]] Revision first_in_ring() const KEEL_REQUIRES(mutex_) {
     return Revision(current_.value() + 1 - ring_.size());
   }
-  [[nodiscard]] bool InRing(Revision next) const;
+  [[nodiscard]] bool InRing(Revision next) const KEEL_REQUIRES(mutex_);
   // Moves the watcher to the end if no published revision that it has not read concerns it.
-  void SkipIfUnconcerned(Watcher* watcher) const;
+  void SkipIfUnconcerned(Watcher* watcher) const KEEL_REQUIRES(mutex_);
   // Returns whether the watcher's next pull reads the ring, and not the history of `view`.
-  [[nodiscard]] bool ChooseRing(Watcher* watcher, const ReadView& view) const;
-  void SetAsleep(Watcher* watcher, bool asleep);
-  void TrimRing();
+  [[nodiscard]] bool ChooseRing(Watcher* watcher, const ReadView& view) const KEEL_REQUIRES(mutex_);
+  void SetAsleep(Watcher* watcher, bool asleep) KEEL_REQUIRES(mutex_);
+  void TrimRing() KEEL_REQUIRES(mutex_);
   // Returns the previous version of an event in the ring, or null if it is not in memory.
   [[nodiscard]] std::shared_ptr<const KeyValueView> FindPrevious(const RingEntry& entry,
-                                                                 uint32_t index) const;
-  void KeepPrevious(const WatchedRevision& watched, const std::vector<size_t>& positions);
+                                                                 uint32_t index) const
+      KEEL_REQUIRES(mutex_);
+  void KeepPrevious(const WatchedRevision& watched, const std::vector<size_t>& positions)
+      KEEL_REQUIRES(mutex_);
   // Reads from the ring, up to the first revision that lacks a previous version, and returns that
-  // revision. The caller holds the lock.
-  [[nodiscard]] std::optional<WatchedRevision> PullFromRing(Watcher* watcher, Pulling* pulling);
+  // revision.
+  [[nodiscard]] std::optional<WatchedRevision> PullFromRing(Watcher* watcher, Pulling* pulling)
+      KEEL_REQUIRES(mutex_);
   // Is called without the lock.
   [[nodiscard]] Status PullFromView(WatcherId id, const WatchRequest& request, Revision next,
                                     Pulling* pulling);
 
   const Options options_;
   HistoryCache history_;
-  mutable std::mutex mutex_;    // guards all members below; not held during reads of the engine
-  std::deque<RingEntry> ring_;  // contiguous revisions up to current_
-  size_t ring_bytes_ = 0;
-  Revision current_;
-  std::vector<Watcher> watchers_;
-  std::vector<uint32_t> free_;
+  mutable Mutex mutex_;                                 // not held during reads of the engine
+  std::deque<RingEntry> ring_ KEEL_GUARDED_BY(mutex_);  // contiguous revisions up to current_
+  size_t ring_bytes_ KEEL_GUARDED_BY(mutex_) = 0;
+  Revision current_ KEEL_GUARDED_BY(mutex_);
+  std::vector<Watcher> watchers_ KEEL_GUARDED_BY(mutex_);
+  std::vector<uint32_t> free_ KEEL_GUARDED_BY(mutex_);
   std::atomic<size_t> watcher_count_ = 0;
-  size_t asleep_ = 0;
-  IntervalIndex index_;
-  std::vector<IntervalIndex::WatcherSlot> found_;  // kept to reuse its memory
+  size_t asleep_ KEEL_GUARDED_BY(mutex_) = 0;
+  IntervalIndex index_ KEEL_GUARDED_BY(mutex_);
+  // Kept to reuse its memory.
+  std::vector<IntervalIndex::WatcherSlot> found_ KEEL_GUARDED_BY(mutex_);
 };
 
 }  // namespace keel::kv

@@ -40,7 +40,7 @@ EventLoop::~EventLoop() {
   while (true) {
     io_->context.shutdown();
     std::map<Due, Task> timers;  // is destroyed after the lock is released
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(&mutex_);
     if (timers_.empty()) return;
     timers.swap(timers_);
     due_us_of_.clear();
@@ -66,7 +66,7 @@ bool EventLoop::IsCurrent() const { return io_->context.get_executor().running_i
 TimerId EventLoop::PostAfter(uint64_t delay_us, Task task) {
   const uint64_t now_us = clock_->MonotonicUs();
   const uint64_t due_us = delay_us < kNever - now_us ? now_us + delay_us : kNever - 1;
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(&mutex_);
   const uint64_t number = ++last_timer_;
   timers_.emplace(Due(due_us, number), std::move(task));
   due_us_of_.emplace(number, due_us);
@@ -77,7 +77,7 @@ TimerId EventLoop::PostAfter(uint64_t delay_us, Task task) {
 // Asio's timer stays as it is. Most timers are cancelled, and setting it costs a system call.
 bool EventLoop::Cancel(TimerId timer) {
   Task cancelled;  // is destroyed after the lock is released
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(&mutex_);
   const auto found = due_us_of_.find(timer.value());
   if (found == due_us_of_.end()) return false;
   auto node = timers_.extract(Due(found->second, timer.value()));
@@ -98,7 +98,7 @@ void EventLoop::Arm(uint64_t now_us) {
 }
 
 void EventLoop::RunTimers() {
-  std::unique_lock lock(mutex_);
+  MutexLock lock(&mutex_);
   armed_us_ = 0;  // so that the tasks below do not call Arm
   // Timers that are set during this round wait for the next one, so that timers without delay
   // cannot starve I/O.
@@ -106,9 +106,9 @@ void EventLoop::RunTimers() {
   while (!timers_.empty() && timers_.begin()->first <= last) {
     auto node = timers_.extract(timers_.begin());
     due_us_of_.erase(node.key().second);
-    lock.unlock();
+    lock.Unlock();
     node.mapped()();
-    lock.lock();
+    lock.Lock();
   }
   Arm(clock_->MonotonicUs());
 }

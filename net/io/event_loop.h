@@ -17,12 +17,12 @@
 #include <limits>
 #include <map>
 #include <memory>
-#include <mutex>
 #include <unordered_map>
 #include <utility>
 
 #include "base/clock.h"
 #include "base/executor.h"
+#include "base/mutex.h"
 
 namespace keel::net {
 
@@ -53,18 +53,19 @@ class EventLoop final : public Executor {
   // The due time, and a number that orders timers with equal due times.
   using Due = std::pair<uint64_t, uint64_t>;
 
-  // Has RunTimers called when the first timer is due. The caller holds the mutex.
-  void Arm(uint64_t now_us);
+  // Has RunTimers called when the first timer is due.
+  void Arm(uint64_t now_us) KEEL_REQUIRES(mutex_);
   void RunTimers();
 
   const Clock* const clock_;
   const std::unique_ptr<Io> io_;
-  // Guards the members below and Asio's timer, because any thread may set a timer.
-  std::mutex mutex_;
-  std::map<Due, Task> timers_;
-  std::unordered_map<uint64_t, uint64_t> due_us_of_;
-  uint64_t last_timer_ = 0;
-  uint64_t armed_us_ = kNever;  // RunTimers will be called at this time, or earlier
+  // Also guards Asio's timer, because any thread may set a timer.
+  Mutex mutex_;
+  std::map<Due, Task> timers_ KEEL_GUARDED_BY(mutex_);
+  std::unordered_map<uint64_t, uint64_t> due_us_of_ KEEL_GUARDED_BY(mutex_);
+  uint64_t last_timer_ KEEL_GUARDED_BY(mutex_) = 0;
+  // RunTimers will be called at this time, or earlier.
+  uint64_t armed_us_ KEEL_GUARDED_BY(mutex_) = kNever;
 };
 
 }  // namespace keel::net

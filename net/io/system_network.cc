@@ -7,9 +7,9 @@
 
 #include <boost/asio/error.hpp>
 #include <cerrno>
-#include <mutex>
 #include <utility>
 
+#include "base/mutex.h"
 #include "net/io/asio_io.h"
 #include "net/io/asio_socket.h"
 #include "net/io/resolve.h"
@@ -85,8 +85,8 @@ class ConnectOperation final : public Network::Operation {
 }  // namespace
 
 struct SystemNetwork::Mailbox {
-  std::mutex mutex;
-  EventLoop* loop = nullptr;  // null once the network is destroyed
+  Mutex mutex;
+  EventLoop* loop KEEL_GUARDED_BY(mutex) = nullptr;  // null once the network is destroyed
 };
 
 struct SystemNetwork::Lookup {
@@ -97,7 +97,7 @@ struct SystemNetwork::Lookup {
     return nullptr;
   }
   void Finish(const LookupResult& result) {
-    const std::lock_guard lock(mailbox->mutex);
+    const MutexLock lock(&mailbox->mutex);
     if (mailbox->loop == nullptr) return;
     mailbox->loop->Post([callback = std::move(done), result]() mutable { callback(result); });
   }
@@ -112,7 +112,7 @@ SystemNetwork::SystemNetwork(EventLoop* loop) : loop_(loop), mailbox_(std::make_
 }
 
 SystemNetwork::~SystemNetwork() {
-  const std::lock_guard lock(mailbox_->mutex);
+  const MutexLock lock(&mailbox_->mutex);
   mailbox_->loop = nullptr;
 }
 

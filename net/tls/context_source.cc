@@ -38,8 +38,8 @@ Result<std::unique_ptr<ContextSource>> ContextSource::Open(const Options& option
   std::unique_ptr<ContextSource> source(new ContextSource(options, std::move(on_change)));
   FileStates states = source->Look();
   KEEL_ASSIGN_OR_RETURN(Files files, ReadFiles(options));
-  KEEL_ASSIGN_OR_RETURN(source->context_, Context::Make(options, std::move(files)));
-  source->states_ = std::move(states);
+  KEEL_ASSIGN_OR_RETURN(auto context, Context::Make(options, std::move(files)));
+  source->Use(std::move(states), std::move(context));
   return source;
 }
 
@@ -47,7 +47,7 @@ std::shared_ptr<const Context> ContextSource::Current() {
   FileStates states = Look();
   std::shared_ptr<const Context> context;
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(&mutex_);
     if (states == states_ && !IsRecent(states)) return context_;
     context = context_;
   }
@@ -66,7 +66,7 @@ std::shared_ptr<const Context> ContextSource::Current() {
   if (!failure.ok()) context = WithNewestCrl(options_, context);
   bool is_news = true;
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(&mutex_);
     states_ = std::move(states);
     // Another thread may have created a context from the same files meanwhile.
     is_news = failure.ok() ? context_->files() != context->files() : refused_ != failure.message();
@@ -78,7 +78,7 @@ std::shared_ptr<const Context> ContextSource::Current() {
 }
 
 void ContextSource::Use(FileStates states, std::shared_ptr<const Context> context) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(&mutex_);
   states_ = std::move(states);
   context_ = std::move(context);
   refused_.clear();

@@ -10,9 +10,9 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
-#include <mutex>
 #include <vector>
 
+#include "base/mutex.h"
 #include "base/result.h"
 #include "net/tls/context.h"
 
@@ -54,10 +54,11 @@ class ContextSource {
 
   const Options options_;
   const OnChange on_change_;
-  std::mutex mutex_;  // guards the fields below
-  std::shared_ptr<const Context> context_;
-  FileStates states_;    // when the files were last read
-  std::string refused_;  // the last reported reason; empty if the files are valid
+  Mutex mutex_;
+  std::shared_ptr<const Context> context_ KEEL_GUARDED_BY(mutex_);
+  FileStates states_ KEEL_GUARDED_BY(mutex_);  // when the files were last read
+  // The last reported reason; empty if the files are valid.
+  std::string refused_ KEEL_GUARDED_BY(mutex_);
 };
 
 }  // namespace keel::net::tls

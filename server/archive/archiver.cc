@@ -46,7 +46,7 @@ void Archiver::Poll() {
     leading_ = true;
     ++leadership_epoch_;
     failing_ = false;
-    const std::lock_guard lock(counts_mutex_);
+    const MutexLock lock(&counts_mutex_);
     counts_.leads = true;
     covered_as_of_ms_ = environment_.clock->MonotonicMs();
   }
@@ -58,7 +58,7 @@ void Archiver::Forget() {
   at_.reset();
   covered_ = Index();
   needs_base_ = false;
-  const std::lock_guard lock(counts_mutex_);
+  const MutexLock lock(&counts_mutex_);
   counts_.leads = false;
   counts_.has_alarm = false;
 }
@@ -179,7 +179,7 @@ Status Archiver::StoreSegment(const ArchiveSource::SourceStatus& source_status,
   begins_chain_ = false;
   tip_ms_ = environment_.clock->MonotonicMs();
   ++segments_since_maintenance_;
-  const std::lock_guard lock(counts_mutex_);
+  const MutexLock lock(&counts_mutex_);
   ++counts_.segments;
   counts_.bytes += sealed.bytes.size();
   counts_.shipped = at_->index;
@@ -212,7 +212,7 @@ void Archiver::PutTip(const ArchiveSource::SourceStatus& source_status) {
 }
 
 void Archiver::SetCovered(Index through, uint64_t as_of_ms) {
-  const std::lock_guard lock(counts_mutex_);
+  const MutexLock lock(&counts_mutex_);
   reported_covered_ = through;
   covered_as_of_ms_ = as_of_ms;
 }
@@ -225,7 +225,7 @@ bool Archiver::CheckStep(const Status& status, std::string_view what) {
     if (failing_) event.Text("reason", status.ToString());
     environment_.log(failing_, event);
   }
-  const std::lock_guard lock(counts_mutex_);
+  const MutexLock lock(&counts_mutex_);
   if (!status.ok()) ++counts_.failures;
   counts_.has_alarm = failing_ || needs_base_;
   return status.ok();
@@ -233,7 +233,7 @@ bool Archiver::CheckStep(const Status& status, std::string_view what) {
 
 ArchiveCounts Archiver::counts() const {
   const ArchiveSource::SourceStatus source_status = environment_.source->Poll();
-  const std::lock_guard lock(counts_mutex_);
+  const MutexLock lock(&counts_mutex_);
   ArchiveCounts counts = counts_;
   if (!source_status.leads) return counts;
   // A new leader has not looked at the archive yet, so its state is unknown.

@@ -20,7 +20,6 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -32,6 +31,7 @@
 #include "base/clock.h"
 #include "base/executor.h"
 #include "base/log_event.h"
+#include "base/mutex.h"
 #include "base/once_callback.h"
 #include "raft/types.h"
 
@@ -191,10 +191,10 @@ class Archiver {
   uint64_t segments_since_maintenance_ = 0;
   bool failing_ = false;
 
-  mutable std::mutex counts_mutex_;
-  ArchiveCounts counts_;           // guarded by counts_mutex_; without exposure_ms
-  uint64_t covered_as_of_ms_ = 0;  // guarded by counts_mutex_
-  Index reported_covered_;         // guarded by counts_mutex_
+  mutable Mutex counts_mutex_;
+  ArchiveCounts counts_ KEEL_GUARDED_BY(counts_mutex_);  // without exposure_ms
+  uint64_t covered_as_of_ms_ KEEL_GUARDED_BY(counts_mutex_) = 0;
+  Index reported_covered_ KEEL_GUARDED_BY(counts_mutex_);
 };
 
 }  // namespace keel::server

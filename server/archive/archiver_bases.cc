@@ -120,7 +120,7 @@ Status Archiver::ResumeAt(const ArchiveSource::SourceStatus& source_status,
   }
   at_ = end;
   covered_ = end.index;
-  const std::lock_guard lock(counts_mutex_);
+  const MutexLock lock(&counts_mutex_);
   counts_.shipped = end.index;
   counts_.base_time_ms = newest_base_ms_;
   return {};
@@ -131,7 +131,7 @@ void Archiver::ReportGap(Index behind, std::string_view reason) {
   if (reported_gap_ == behind) return;
   reported_gap_ = behind;
   environment_.log(true, LogEvent("archive_gap").Number("behind", behind).Text("reason", reason));
-  const std::lock_guard lock(counts_mutex_);
+  const MutexLock lock(&counts_mutex_);
   ++counts_.gaps;
   counts_.has_alarm = true;
 }
@@ -230,7 +230,7 @@ void Archiver::OnBase(const backup::BasePosition& place, const Status& status, b
     covered_ = place.index;
   }
   {
-    const std::lock_guard lock(counts_mutex_);
+    const MutexLock lock(&counts_mutex_);
     ++counts_.bases;
     counts_.base_time_ms = place.time_ms;
     counts_.has_alarm = failing_;

@@ -33,7 +33,7 @@ std::string LoginLimiter::Attempt::Key() const {
 }
 
 bool LoginLimiter::Begin(const std::string& key, uint64_t now_ms) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(&mutex_);
   if (buckets_.size() >= kBucketsMax) {
     std::erase_if(buckets_, [now_ms](const auto& entry) {
       Bucket bucket = entry.second;
@@ -50,7 +50,7 @@ bool LoginLimiter::Begin(const std::string& key, uint64_t now_ms) {
 }
 
 bool LoginLimiter::BeginWait(const std::string& host, size_t size_bytes) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(&mutex_);
   size_t& host_bytes = waiting_bytes_by_host_[host];
   const bool is_full = host_bytes >= kHostWaitingBytesMax || waiting_bytes_ >= kAllWaitingBytesMax;
   if (is_full && host_bytes > 0) return false;
@@ -60,13 +60,13 @@ bool LoginLimiter::BeginWait(const std::string& host, size_t size_bytes) {
 }
 
 void LoginLimiter::EndWait(const std::string& host, size_t size_bytes) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(&mutex_);
   waiting_bytes_ -= size_bytes;
   if ((waiting_bytes_by_host_[host] -= size_bytes) == 0) waiting_bytes_by_host_.erase(host);
 }
 
 void LoginLimiter::Succeed(const std::string& key) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(&mutex_);
   const auto found = buckets_.find(key);
   if (found == buckets_.end()) return;
   if (found->second.wrong > 0) --found->second.wrong;

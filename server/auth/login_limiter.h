@@ -6,10 +6,11 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <mutex>
 #include <string>
 #include <string_view>
 #include <unordered_map>
+
+#include "base/mutex.h"
 
 namespace keel::auth {
 
@@ -38,10 +39,10 @@ class LoginLimiter {
   };
   static void Lower(Bucket* bucket, uint64_t now_ms);
 
-  std::mutex mutex_;  // guards the members below
-  std::unordered_map<std::string, Bucket> buckets_;
-  std::unordered_map<std::string, size_t> waiting_bytes_by_host_;
-  size_t waiting_bytes_ = 0;
+  Mutex mutex_;
+  std::unordered_map<std::string, Bucket> buckets_ KEEL_GUARDED_BY(mutex_);
+  std::unordered_map<std::string, size_t> waiting_bytes_by_host_ KEEL_GUARDED_BY(mutex_);
+  size_t waiting_bytes_ KEEL_GUARDED_BY(mutex_) = 0;
 };
 
 }  // namespace keel::auth

@@ -93,14 +93,14 @@ std::string PasswordHasher::Fingerprint(const Check& check) const {
 }
 
 void PasswordHasher::Remember(std::string fingerprint) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(&mutex_);
   // This happens so rarely that forgetting all entries costs little.
   if (remembered_.size() >= options_.remembered_max) remembered_.clear();
   remembered_.insert(std::move(fingerprint));
 }
 
 bool PasswordHasher::Remembers(const std::string& fingerprint) const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(&mutex_);
   return remembered_.contains(fingerprint);
 }
 

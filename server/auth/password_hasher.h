@@ -10,11 +10,11 @@
 #pragma once
 
 #include <functional>
-#include <mutex>
 #include <string>
 #include <unordered_set>
 
 #include "base/executor.h"
+#include "base/mutex.h"
 #include "base/result.h"
 
 namespace keel::auth {
@@ -54,8 +54,8 @@ class PasswordHasher {
 
   const Options options_;
   const std::string fingerprint_key_;
-  mutable std::mutex mutex_;
-  std::unordered_set<std::string> remembered_;  // guarded by mutex_
+  mutable Mutex mutex_;
+  std::unordered_set<std::string> remembered_ KEEL_GUARDED_BY(mutex_);
 };
 
 }  // namespace keel::auth

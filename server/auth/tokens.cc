@@ -103,15 +103,15 @@ void Tokens::UseKeyOf(const kv::AuthState& auth) {
 
 std::optional<Tokens::Identity> Tokens::Check(std::string_view token, const kv::AuthState& auth) {
   const uint64_t now_ms = options_.clock->MonotonicMs();
-  std::unique_lock lock(mutex_);
+  MutexLock lock(&mutex_);
   UseKeyOf(auth);
   auto found = known_.find(token);
   if (found == known_.end()) {
-    lock.unlock();
+    lock.Unlock();
     std::optional<Known> checked =
         options_.jwt != nullptr ? CheckJwt(token) : CheckSimple(token, auth);
     if (!checked.has_value()) return std::nullopt;
-    lock.lock();
+    lock.Lock();
     UseKeyOf(auth);
     // This happens so rarely that forgetting all entries costs little.
     if (known_.size() >= kKnownMax) known_.clear();
@@ -173,7 +173,7 @@ bool Tokens::IsOfLaterUser(std::string_view token, const kv::AuthState& auth) co
   };
   {
     // Another thread may have checked the token with a newer state.
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(&mutex_);
     if (const auto found = known_.find(token); found != known_.end())
       return is_later(found->second);
   }

@@ -10,7 +10,6 @@
 
 #include <cstdint>
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -18,6 +17,7 @@
 
 #include "base/clock.h"
 #include "base/ids.h"
+#include "base/mutex.h"
 #include "base/result.h"
 #include "kv/auth/auth_state.h"
 #include "server/auth/jwt.h"
@@ -68,8 +68,8 @@ class Tokens {
     size_t operator()(std::string_view text) const { return std::hash<std::string_view>()(text); }
   };
 
-  // Forgets the known tokens if `auth` has another key. The caller holds the lock.
-  void UseKeyOf(const kv::AuthState& auth);
+  // Forgets the known tokens if `auth` has another key.
+  void UseKeyOf(const kv::AuthState& auth) KEEL_REQUIRES(mutex_);
   [[nodiscard]] std::optional<Known> CheckSimple(std::string_view token,
                                                  const kv::AuthState& auth) const;
   [[nodiscard]] std::optional<Known> CheckJwt(std::string_view token) const;
@@ -78,9 +78,10 @@ class Tokens {
   [[nodiscard]] std::optional<uint64_t> ToMonotonic(uint64_t wall_ms) const;
 
   const Options options_;
-  mutable std::mutex mutex_;  // guards the members below; not held while a signature is checked
-  std::string token_key_;     // the key under which the simple tokens in known_ were checked
-  std::unordered_map<std::string, Known, Hash, std::equal_to<>> known_;
+  mutable Mutex mutex_;  // not held while a signature is checked
+  // The key under which the simple tokens in known_ were checked.
+  std::string token_key_ KEEL_GUARDED_BY(mutex_);
+  std::unordered_map<std::string, Known, Hash, std::equal_to<>> known_ KEEL_GUARDED_BY(mutex_);
 };
 
 }  // namespace keel::auth

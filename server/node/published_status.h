@@ -7,10 +7,10 @@
 #include <atomic>
 #include <cstdint>
 #include <memory>
-#include <mutex>
 #include <utility>
 
 #include "base/ids.h"
+#include "base/mutex.h"
 #include "raft/raft.h"
 #include "server/node/members/membership.h"
 
@@ -37,12 +37,12 @@ struct NodeStatus {
 class PublishedStatus {
  public:
   void Set(NodeStatus status) {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(&mutex_);
     if (status_.term != status.term) term_ = status.term;
     status_ = std::move(status);
   }
   [[nodiscard]] NodeStatus Get() const {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(&mutex_);
     return status_;
   }
 
@@ -57,8 +57,8 @@ class PublishedStatus {
   }
 
  private:
-  mutable std::mutex mutex_;
-  NodeStatus status_;  // guarded by mutex_
+  mutable Mutex mutex_;
+  NodeStatus status_ KEEL_GUARDED_BY(mutex_);
   std::atomic<Term> term_;
   std::atomic<uint64_t> time_offset_ms_ = 0;
 };

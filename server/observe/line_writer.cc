@@ -23,34 +23,34 @@ LineWriter::LineWriter(Write write) : write_(std::move(write)), thread_([this] {
 
 LineWriter::~LineWriter() {
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(&mutex_);
     stopping_ = true;
   }
-  wake_.notify_one();
+  wake_.NotifyOne();
   thread_.join();
 }
 
 bool LineWriter::Add(std::string_view line) {
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(&mutex_);
     if (lines_.size() >= kQueuedBytesMax) {
       ++dropped_;
       return false;
     }
     lines_ += line;
   }
-  wake_.notify_one();
+  wake_.NotifyOne();
   return true;
 }
 
 void LineWriter::Loop() {
   while (true) {
-    std::unique_lock lock(mutex_);
-    wake_.wait(lock, [this] { return stopping_ || !lines_.empty(); });
+    MutexLock lock(&mutex_);
+    while (!stopping_ && lines_.empty()) wake_.Wait(&mutex_);
     if (lines_.empty()) return;
     std::string lines = std::exchange(lines_, {});
     const uint64_t dropped = std::exchange(dropped_, 0);
-    lock.unlock();
+    lock.Unlock();
     write_(std::move(lines), dropped);
     // Sleep so that lines accumulate, and this thread does not wake up for each one.
     std::this_thread::sleep_for(std::chrono::milliseconds(1));

@@ -5,13 +5,13 @@
 // lines. The destructor writes those that are queued.
 #pragma once
 
-#include <condition_variable>
 #include <cstdint>
 #include <functional>
-#include <mutex>
 #include <string>
 #include <string_view>
 #include <thread>
+
+#include "base/mutex.h"
 
 namespace keel::server {
 
@@ -36,11 +36,11 @@ class LineWriter {
   void Loop();
 
   const Write write_;
-  std::mutex mutex_;
-  std::condition_variable wake_;
-  std::string lines_;      // guarded by mutex_
-  uint64_t dropped_ = 0;   // guarded by mutex_
-  bool stopping_ = false;  // guarded by mutex_
+  Mutex mutex_;
+  ConditionVariable wake_;
+  std::string lines_ KEEL_GUARDED_BY(mutex_);
+  uint64_t dropped_ KEEL_GUARDED_BY(mutex_) = 0;
+  bool stopping_ KEEL_GUARDED_BY(mutex_) = false;
   std::thread thread_;
 };
 

@@ -13,14 +13,14 @@ ConnectionFailures::ConnectionFailures(const Clock* clock) : clock_(clock) {
 }
 
 void ConnectionFailures::OnAcceptFailed(const Status& why) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(&mutex_);
   const std::optional<uint64_t> left_out = accept_failures_.Allow(clock_->MonotonicUs());
   if (!left_out.has_value()) return;
   KEEL_LOG(kWarning, "accept_failed").Text("reason", why.message()).Number("omitted", *left_out);
 }
 
 void ConnectionFailures::OnTlsFailed(std::string_view peer, const Status& why) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(&mutex_);
   ++tls_failure_count_;
   const std::optional<uint64_t> left_out = tls_failures_.Allow(clock_->MonotonicUs());
   if (!left_out.has_value()) return;
@@ -31,7 +31,7 @@ void ConnectionFailures::OnTlsFailed(std::string_view peer, const Status& why) {
 }
 
 void ConnectionFailures::OnCut(std::string_view peer, const net::Session::Cut& cut) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(&mutex_);
   ++cuts_[cut.word];
   const std::optional<uint64_t> left_out = cut_log_throttle_.Allow(clock_->MonotonicUs());
   if (!left_out.has_value()) return;
@@ -44,7 +44,7 @@ void ConnectionFailures::OnCut(std::string_view peer, const net::Session::Cut& c
 
 void ConnectionFailures::AddTo(admin::Page* page) const {
   using Kind = admin::Page::Kind;
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(&mutex_);
   page->Add(
       {"keel_client_tls_failures_total", "TLS handshakes of clients that failed.", Kind::kCounter},
       static_cast<double>(tls_failure_count_));

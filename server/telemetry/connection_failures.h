@@ -6,11 +6,11 @@
 
 #include <cstdint>
 #include <map>
-#include <mutex>
 #include <string_view>
 
 #include "base/clock.h"
 #include "base/log_throttle.h"
+#include "base/mutex.h"
 #include "base/status.h"
 #include "net/transport/server.h"
 #include "server/admin/metrics.h"
@@ -29,14 +29,14 @@ class ConnectionFailures {
 
  private:
   const Clock* const clock_;
-  mutable std::mutex mutex_;  // guards all fields below
-  LogThrottle accept_failures_;
-  LogThrottle cut_log_throttle_;
-  LogThrottle tls_failures_;
-  uint64_t tls_failure_count_ = 0;
+  mutable Mutex mutex_;
+  LogThrottle accept_failures_ KEEL_GUARDED_BY(mutex_);
+  LogThrottle cut_log_throttle_ KEEL_GUARDED_BY(mutex_);
+  LogThrottle tls_failures_ KEEL_GUARDED_BY(mutex_);
+  uint64_t tls_failure_count_ KEEL_GUARDED_BY(mutex_) = 0;
   // The number of closed connections by reason. Every reason is present from the start, so that
   // Prometheus can compute a rate from the first event on.
-  std::map<std::string_view, uint64_t> cuts_;
+  std::map<std::string_view, uint64_t> cuts_ KEEL_GUARDED_BY(mutex_);
 };
 
 }  // namespace keel::server

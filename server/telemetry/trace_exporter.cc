@@ -56,18 +56,18 @@ TraceExporter::TraceExporter(TracingConfig config, std::unique_ptr<net::HttpClie
 TraceExporter::~TraceExporter() {
   client_->CloseAfter(kExportAtStopUs);
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(&mutex_);
     stopping_ = true;
   }
-  wake_.notify_one();
+  wake_.NotifyOne();
   thread_.join();
 }
 
 void TraceExporter::Add(std::unique_ptr<server_api::RequestSpan> span) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(&mutex_);
   if (queue_.size() >= kQueuedMax) return void(++dropped_);
   queue_.push_back(std::move(span));
-  if (queue_.size() == kSpansPerBatchMax) wake_.notify_one();
+  if (queue_.size() == kSpansPerBatchMax) wake_.NotifyOne();
 }
 
 void TraceExporter::Loop() {
@@ -78,10 +78,12 @@ void TraceExporter::Loop() {
 }
 
 RequestSpans TraceExporter::TakeBatch() {
-  std::unique_lock lock(mutex_);
+  const MutexLock lock(&mutex_);
   do {
-    wake_.wait_for(lock, kExportInterval,
-                   [this] { return stopping_ || queue_.size() >= kSpansPerBatchMax; });
+    const auto deadline = ConditionVariable::After(kExportInterval);
+    while (!stopping_ && queue_.size() < kSpansPerBatchMax) {
+      if (!wake_.WaitUntil(&mutex_, deadline)) break;
+    }
   } while (queue_.empty() && !stopping_);
   const auto end =
       queue_.begin() + static_cast<ptrdiff_t>(std::min(queue_.size(), kSpansPerBatchMax));
@@ -110,8 +112,10 @@ bool TraceExporter::Export(const RequestSpans& batch) {
     } else {
       LogFailure(reply.status());
     }
-    std::unique_lock lock(mutex_);
-    if (wake_.wait_for(lock, pause, [this] { return stopping_; })) return false;
+    const MutexLock lock(&mutex_);
+    const auto deadline = ConditionVariable::After(pause);
+    while (!stopping_ && wake_.WaitUntil(&mutex_, deadline)) continue;
+    if (stopping_) return false;
   }
 }
 

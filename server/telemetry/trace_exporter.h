@@ -7,16 +7,15 @@
 #pragma once
 
 #include <atomic>
-#include <condition_variable>
 #include <cstddef>
 #include <cstdint>
 #include <deque>
 #include <memory>
-#include <mutex>
 #include <thread>
 
 #include "base/clock.h"
 #include "base/log_throttle.h"
+#include "base/mutex.h"
 #include "base/result.h"
 #include "net/transport/http_client.h"
 #include "server/api/call/tracer.h"
@@ -61,10 +60,10 @@ class TraceExporter {
   LogThrottle failures_logged_;
   std::atomic<uint64_t> exported_ = 0;
   std::atomic<uint64_t> dropped_ = 0;
-  std::mutex mutex_;
-  std::condition_variable wake_;
-  std::deque<std::unique_ptr<server_api::RequestSpan>> queue_;  // guarded by mutex_
-  bool stopping_ = false;                                       // guarded by mutex_
+  Mutex mutex_;
+  ConditionVariable wake_;
+  std::deque<std::unique_ptr<server_api::RequestSpan>> queue_ KEEL_GUARDED_BY(mutex_);
+  bool stopping_ KEEL_GUARDED_BY(mutex_) = false;
   std::thread thread_;
 };
 

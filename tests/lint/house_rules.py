@@ -26,6 +26,7 @@ def complaints_about(sources):
         yield from shape.check_mutants(file)
         yield from shape.check_file_length(file)
         yield from shape.check_function_length(file)
+        yield from shape.check_mutexes(file)
         yield from shape.check_machine_paths(file)
         yield from shape.check_private_words(file)
         yield from shape.check_comment_openings(file)

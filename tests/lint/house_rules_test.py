@@ -122,6 +122,20 @@ class Mutants(unittest.TestCase):
         self.assertEqual(complaints({"raft/raft.cc": '\n#include "base/mutant.h"\nbool a = KEEL_MUTANT(kLate12);\n'}), {})
 
 
+class Mutexes(unittest.TestCase):
+    def test_only_tests_may_use_the_locks_of_the_standard_library(self):
+        for name in ("mutex", "shared_mutex", "recursive_mutex", "condition_variable", "lock_guard", "unique_lock"):
+            self.assertIn("base/mutex.h", complaints({"kv/a.cc": f"\nstd::{name} a;\n"})["kv/a.cc:2"])
+            self.assertEqual(complaints({"tests/a.cc": f"std::{name} a;\n", "kv/a.cc": f"// std::{name}\n"}), {})
+
+    def test_a_mutex_guards_a_field_or_has_a_comment(self):
+        for text in ("Mutex a_;\nint x_ KEEL_GUARDED_BY(a_);\n", "Mutex a_;  // orders the writes\n",
+                     "// Orders the writes.\nMutex a_[4];\n", "void Take(Mutex* a);\n"):
+            self.assertEqual(complaints({"kv/a.cc": text}), {}, text)
+        for text in ("Mutex a_;\nmutable Mutex b_;\nint x_ KEEL_GUARDED_BY(a_);\n", "int x_;  // a count\nMutex b_;\n"):
+            self.assertIn("b_ guards nothing", complaints({"kv/a.cc": text})["kv/a.cc:2"])
+
+
 class Core(unittest.TestCase):
     def test_clocks_threads_randomness_and_libraries_fail(self):
         for name in ("thread", "mutex", "random", "chrono", "condition_variable", "atomic", "iostream",

@@ -114,6 +114,28 @@ def without_brackets(text):
         text = shorter
 
 
+STANDARD_LOCK = re.compile(r"\bstd::(?:\w*mutex|condition_variable\w*|lock_guard|(?:unique|shared|scoped)_lock)\b")
+MUTEX = re.compile(r"\bMutex\s+(?P<name>\w+)\s*[;\[{]")
+
+
+def check_mutexes(source):
+    """Checks that the product locks in a way that clang's thread-safety analysis can follow."""
+    if not source.is_cpp or source.path.startswith(("tests/", "base/mutex.h")):
+        return
+    guarding = set(re.findall(r"KEEL_GUARDED_BY\((\w+)\)", "\n".join(source.code_lines)))
+    # A comment is about its own line or, if it fills the line, about the next one.
+    commented = {number + fills_line for number, _, fills_line in comment_lines(source)}
+    for number, line in enumerate(source.code_lines, start=1):
+        if match := STANDARD_LOCK.search(line):
+            yield Complaint(source.path, number,
+                            f"clang cannot check {match.group(0)}: use the classes of base/mutex.h")
+        match = MUTEX.search(line)
+        if match and match["name"] not in guarding and number not in commented:
+            yield Complaint(source.path, number,
+                            f"{match['name']} guards nothing: mark its fields with KEEL_GUARDED_BY, "
+                            f"or say in a comment what it is for")
+
+
 # Folders that exist only on one person's machine. A file that names them does not work elsewhere.
 MACHINE_FOLDERS = ("home", "root", "Users", "mnt", "work", "farm")
 MACHINE_PATH = re.compile(r"(?<![\w.~}$*-])/(?:" + "|".join(MACHINE_FOLDERS) + r")/")

@@ -6,11 +6,10 @@
 // as it returns.
 #pragma once
 
-#include <condition_variable>
 #include <functional>
-#include <mutex>
 #include <utility>
 
+#include "base/mutex.h"
 #include "client/cpp/core/dispatcher.h"
 
 namespace keel::client {
@@ -27,43 +26,43 @@ class Callback {
 
   // Call this on the I/O thread, but not from inside the function.
   void Call(Argument argument) {
-    std::unique_lock lock(mutex_);
+    MutexLock lock(&mutex_);
     if (closed_ || !given_) return;
     running_ = true;
-    lock.unlock();
-    function_(std::forward<Argument>(argument));
-    lock.lock();
-    if (closed_) Destroy(&lock);
+    Function* const function = &function_;  // nothing changes it while running_ is set
+    lock.Unlock();
+    (*function)(std::forward<Argument>(argument));
+    lock.Lock();
+    if (closed_) Destroy();
     running_ = false;
-    finished_.notify_all();
+    finished_.NotifyAll();
   }
 
   // Any thread may call this.
   void Close() {
-    std::unique_lock lock(mutex_);
+    const MutexLock lock(&mutex_);
     closed_ = true;
-    if (!core_->IsCurrent()) finished_.wait(lock, [this] { return !running_; });
-    if (!running_) Destroy(&lock);
+    while (running_ && !core_->IsCurrent()) finished_.Wait(&mutex_);
+    if (!running_) Destroy();
   }
 
  private:
   // Unlocks while it destroys the function, which may own objects whose destructors call this
   // class.
-  void Destroy(std::unique_lock<std::mutex>* lock) {
+  void Destroy() KEEL_REQUIRES(mutex_) {
     Function function = std::exchange(function_, nullptr);
-    lock->unlock();
+    mutex_.Unlock();
     function = nullptr;
-    lock->lock();
+    mutex_.Lock();
   }
 
   const Dispatcher* const core_;
   const bool given_;
-  std::mutex mutex_;
-  std::condition_variable finished_;
-  // Used only by the I/O thread while the function runs; otherwise guarded by mutex_.
-  Function function_;
-  bool running_ = false;
-  bool closed_ = false;
+  Mutex mutex_;
+  ConditionVariable finished_;
+  Function function_ KEEL_GUARDED_BY(mutex_);
+  bool running_ KEEL_GUARDED_BY(mutex_) = false;
+  bool closed_ KEEL_GUARDED_BY(mutex_) = false;
 };
 
 }  // namespace keel::client

@@ -138,7 +138,7 @@ Operation Dispatcher::Submit(CallSpec spec) {
   }
   bool first = false;
   {
-    const std::lock_guard lock(inbox_mutex_);
+    const MutexLock lock(&inbox_mutex_);
     first = inbox_.empty();
     inbox_.push_back(std::move(call));
   }
@@ -149,7 +149,7 @@ Operation Dispatcher::Submit(CallSpec spec) {
 void Dispatcher::TakeInbox() {
   std::vector<std::unique_ptr<Call>> calls;
   {
-    const std::lock_guard lock(inbox_mutex_);
+    const MutexLock lock(&inbox_mutex_);
     calls.swap(inbox_);
   }
   for (auto& call : calls) Begin(std::move(call));

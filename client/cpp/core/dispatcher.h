@@ -14,7 +14,6 @@
 #include <deque>
 #include <functional>
 #include <memory>
-#include <mutex>
 #include <string>
 #include <string_view>
 #include <thread>
@@ -22,6 +21,7 @@
 #include <utility>
 #include <vector>
 
+#include "base/mutex.h"
 #include "base/prng.h"
 #include "client/cpp/core/login.h"
 #include "client/cpp/core/member_discovery.h"
@@ -154,8 +154,8 @@ class Dispatcher {
   bool closing_ = false;
 
   // Submitted calls that the executor has not taken yet.
-  std::mutex inbox_mutex_;
-  std::vector<std::unique_ptr<Call>> inbox_;  // guarded by inbox_mutex_
+  Mutex inbox_mutex_;
+  std::vector<std::unique_ptr<Call>> inbox_ KEEL_GUARDED_BY(inbox_mutex_);
 
   Calls calls_;
   // The failure of the last attempt of any call; OK if a member answered it. A call that times out

@@ -83,7 +83,7 @@ void Watcher::State::Open() {
   ++generation_;
   pieces_.clear();
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(&mutex_);
     paused_ = false;
     ++streams_;
   }
@@ -162,7 +162,7 @@ net::Flow Watcher::State::OnMessage(std::string_view message) {
     return net::Flow::kMore;
   }
   if (!OnResponse(&response)) return net::Flow::kMore;
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(&mutex_);
   paused_ = bytes_ >= core_->options().stream_buffer_bytes_max;
   return paused_ ? net::Flow::kPause : net::Flow::kMore;
 }
@@ -171,10 +171,10 @@ bool Watcher::State::OnResponse(etcdserverpb::WatchResponse* response) {
   const Revision now = ToRevision(response->header().revision());
   if (response->canceled()) return OnCanceled(*response);
   if (response->created()) {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(&mutex_);
     if (next_.IsNone()) next_ = now.Next();
     created_ = true;
-    changed_.notify_all();
+    changed_.NotifyAll();
     return true;
   }
   if (response->events_size() == 0 && !response->fragment() && pieces_.empty()) {
@@ -200,7 +200,7 @@ bool Watcher::State::OnCanceled(const etcdserverpb::WatchResponse& response) {
   LeaveStream();
   const Revision compacted = ToRevision(response.compact_revision());
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(&mutex_);
     compacted_ = compacted;
     end_header_ = ToHeader(response.header());
   }
@@ -227,30 +227,30 @@ bool Watcher::State::OnCanceled(const etcdserverpb::WatchResponse& response) {
 }
 
 bool Watcher::State::Deliver(WatchBatch batch) {
-  std::unique_lock lock(mutex_);
+  MutexLock lock(&mutex_);
   if (ended_) return false;
   if (on_batch_) {
-    lock.unlock();
+    lock.Unlock();
     on_batch_.Call(std::move(batch));
     return status().ok();
   }
   if (waiter_) {
     Done<Result<WatchBatch>> waiter = std::move(waiter_);
-    lock.unlock();
+    lock.Unlock();
     waiter(std::move(batch));
     return true;
   }
   batches_.push_back(std::move(batch));
   sizes_.push_back(arriving_bytes_);
   bytes_ += arriving_bytes_;
-  changed_.notify_all();
+  changed_.NotifyAll();
   return true;
 }
 
 void Watcher::State::Advance(Revision next) {
   failures_ = refusals_ = 0;
   failed_at_ = nullptr;
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(&mutex_);
   next_ = next;
 }
 
@@ -259,12 +259,12 @@ void Watcher::State::Advance(Revision next) {
 void Watcher::State::End(const Status& status) {
   Done<Result<WatchBatch>> waiter;
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(&mutex_);
     if (ended_) return;
     ended_ = true;
     end_ = status;
     waiter = std::move(waiter_);
-    changed_.notify_all();
+    changed_.NotifyAll();
   }
   core_->Post([self = shared_from_this(), waiter = std::move(waiter), status]() mutable {
     self->LeaveStream();
@@ -297,7 +297,7 @@ void Watcher::State::Resume() {
 }
 
 Operation Watcher::State::StartNext(Done<Result<WatchBatch>> done) {
-  std::unique_lock lock(mutex_);
+  MutexLock lock(&mutex_);
   if (batches_.empty() && !ended_) {
     KEEL_CHECK(!waiter_) << "one Next at a time";
     waiter_ = std::move(done);
@@ -305,7 +305,7 @@ Operation Watcher::State::StartNext(Done<Result<WatchBatch>> done) {
   }
   Result<WatchBatch> answer = end_.ok() ? Result<WatchBatch>(WatchBatch{}) : end_;
   if (!batches_.empty()) answer = TakeFirst();
-  lock.unlock();
+  lock.Unlock();
   core_->executor().Post(
       [done = std::move(done), answer = std::move(answer)]() mutable { done(std::move(answer)); });
   return {};
@@ -314,7 +314,7 @@ Operation Watcher::State::StartNext(Done<Result<WatchBatch>> done) {
 void Watcher::State::CancelOperation() {
   Done<Result<WatchBatch>> waiter;
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(&mutex_);
     waiter = std::move(waiter_);
   }
   if (!waiter) return;
@@ -324,12 +324,13 @@ void Watcher::State::CancelOperation() {
 
 Result<std::optional<WatchBatch>> Watcher::State::WaitNext(const Milliseconds* timeout) {
   internal::CheckMayWait(*core_);
-  std::unique_lock lock(mutex_);
-  const auto ready = [this] { return !batches_.empty() || ended_; };
+  const MutexLock lock(&mutex_);
   if (timeout == nullptr) {
-    changed_.wait(lock, ready);
-  } else if (!changed_.wait_for(lock, *timeout, ready)) {
-    return std::optional<WatchBatch>();
+    while (batches_.empty() && !ended_) changed_.Wait(&mutex_);
+  } else {
+    const auto deadline = ConditionVariable::After(*timeout);
+    while (batches_.empty() && !ended_ && changed_.WaitUntil(&mutex_, deadline)) continue;
+    if (batches_.empty() && !ended_) return std::optional<WatchBatch>();
   }
   if (batches_.empty()) return end_;
   return std::optional<WatchBatch>(TakeFirst());
@@ -337,35 +338,35 @@ Result<std::optional<WatchBatch>> Watcher::State::WaitNext(const Milliseconds* t
 
 Status Watcher::State::WaitUntilCreated(Milliseconds timeout) {
   internal::CheckMayWait(*core_);
-  std::unique_lock lock(mutex_);
-  if (!changed_.wait_for(lock, timeout, [this] { return created_ || ended_; })) {
-    return DeadlineExceeded("the watch was not created in time");
-  }
+  const MutexLock lock(&mutex_);
+  const auto deadline = ConditionVariable::After(timeout);
+  while (!created_ && !ended_ && changed_.WaitUntil(&mutex_, deadline)) continue;
+  if (!created_ && !ended_) return DeadlineExceeded("the watch was not created in time");
   return end_;
 }
 
 Status Watcher::State::status() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(&mutex_);
   return end_;
 }
 
 Revision Watcher::State::next() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(&mutex_);
   return next_;
 }
 
 Revision Watcher::State::compacted() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(&mutex_);
   return compacted_;
 }
 
 Header Watcher::State::end_header() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(&mutex_);
   return end_header_;
 }
 
 uint64_t Watcher::State::reconnects() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(&mutex_);
   return streams_ == 0 ? 0 : streams_ - 1;
 }
 

@@ -4,16 +4,15 @@
 // the reader's thread uses; it is never held during a callback.
 #pragma once
 
-#include <condition_variable>
 #include <cstdint>
 #include <deque>
 #include <memory>
-#include <mutex>
 #include <string>
 #include <string_view>
 #include <vector>
 
 #include "api/etcdserverpb/watch.pb.h"
+#include "base/mutex.h"
 #include "client/cpp/core/callback.h"
 #include "client/cpp/core/dispatcher.h"
 #include "keel/watch.h"
@@ -63,7 +62,7 @@ struct Watcher::State final : public Cancellable, public std::enable_shared_from
   // Records that all events of this watch before `next` have been delivered.
   void Advance(Revision next);
   void Resume();
-  [[nodiscard]] WatchBatch TakeFirst();
+  [[nodiscard]] WatchBatch TakeFirst() KEEL_REQUIRES(mutex_);
 
   Dispatcher* const core_;
   const std::string prefix_;
@@ -82,23 +81,23 @@ struct Watcher::State final : public Cancellable, public std::enable_shared_from
   EndpointPool::Endpoint* failed_at_ = nullptr;
   std::vector<Event> pieces_;  // events of a revision that is not complete yet
   Revision delivered_;
-
-  // ---- guarded by mutex_ ----
-  mutable std::mutex mutex_;
-  std::condition_variable changed_;
-  std::deque<WatchBatch> batches_;
-  std::deque<size_t> sizes_;  // the sizes of batches_
-  size_t bytes_ = 0;
-  bool paused_ = false;
-  Done<Result<WatchBatch>> waiter_;
-  bool created_ = false;
-  bool ended_ = false;
-  Status end_;
-  Revision next_;
-  Revision compacted_;
-  Header end_header_;
-  uint64_t streams_ = 0;
   size_t arriving_bytes_ = 0;
+
+  // ---- any thread ----
+  mutable Mutex mutex_;
+  ConditionVariable changed_;
+  std::deque<WatchBatch> batches_ KEEL_GUARDED_BY(mutex_);
+  std::deque<size_t> sizes_ KEEL_GUARDED_BY(mutex_);  // the sizes of batches_
+  size_t bytes_ KEEL_GUARDED_BY(mutex_) = 0;
+  bool paused_ KEEL_GUARDED_BY(mutex_) = false;
+  Done<Result<WatchBatch>> waiter_ KEEL_GUARDED_BY(mutex_);
+  bool created_ KEEL_GUARDED_BY(mutex_) = false;
+  bool ended_ KEEL_GUARDED_BY(mutex_) = false;
+  Status end_ KEEL_GUARDED_BY(mutex_);
+  Revision next_ KEEL_GUARDED_BY(mutex_);
+  Revision compacted_ KEEL_GUARDED_BY(mutex_);
+  Header end_header_ KEEL_GUARDED_BY(mutex_);
+  uint64_t streams_ KEEL_GUARDED_BY(mutex_) = 0;
 };
 
 }  // namespace keel::client

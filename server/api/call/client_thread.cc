@@ -14,7 +14,7 @@ constexpr uint64_t kReplyRoomPollUs = 1'000;
 void ClientThread::Post(Task task) {
   std::shared_ptr<ClientThread> self;
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(&mutex_);
     if (tasks_.empty()) self = shared_from_this();
     tasks_.push_back(std::move(task));
   }
@@ -24,7 +24,7 @@ void ClientThread::Post(Task task) {
 void ClientThread::RunTasks() {
   std::vector<Task> tasks;
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(&mutex_);
     tasks.swap(tasks_);
   }
   for (Task& task : tasks) {

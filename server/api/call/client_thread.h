@@ -12,10 +12,10 @@
 #include <cstddef>
 #include <cstdint>
 #include <memory>
-#include <mutex>
 #include <vector>
 
 #include "base/executor.h"
+#include "base/mutex.h"
 
 namespace keel::server_api {
 
@@ -46,8 +46,8 @@ class ClientThread final : public Executor, public std::enable_shared_from_this<
   const size_t reply_bytes_max_;
   std::atomic<size_t> reply_bytes_ = 0;
   bool is_closed_ = false;
-  std::mutex mutex_;
-  std::vector<Task> tasks_;  // guarded by mutex_
+  Mutex mutex_;
+  std::vector<Task> tasks_ KEEL_GUARDED_BY(mutex_);
 };
 
 }  // namespace keel::server_api

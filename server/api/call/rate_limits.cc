@@ -62,7 +62,7 @@ RateLimiter::Buckets RateLimiter::Find(const RequestSummary& request, const kv::
   if (!request.request_class.is_rate_limited) return found;
   for (const RateLimit& limit : limits_) {
     if (!Applies(limit, request, auth)) continue;
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(&mutex_);
     Bucket& bucket = buckets_[{&limit, limit.is_prefix ? std::string() : request.user}];
     bucket.limit = &limit;
     found.push_back(&bucket);
@@ -72,7 +72,7 @@ RateLimiter::Buckets RateLimiter::Find(const RequestSummary& request, const kv::
 
 Status RateLimiter::TryCharge(const Buckets& buckets, const Use& use, uint64_t now_us) {
   if (buckets.empty()) return {};
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(&mutex_);
   const uint64_t allowed_until_ns = now_us * 1'000 + kNsPerSecond;
   for (const Bucket* bucket : buckets) {
     if (bucket->paid_at_ns < allowed_until_ns) continue;
@@ -86,7 +86,7 @@ Status RateLimiter::TryCharge(const Buckets& buckets, const Use& use, uint64_t n
 }
 
 void RateLimiter::Charge(const Buckets& buckets, const Use& use, uint64_t now_us) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(&mutex_);
   AddUse(buckets, use, now_us);
 }
 

@@ -8,12 +8,12 @@
 #include <atomic>
 #include <cstdint>
 #include <map>
-#include <mutex>
 #include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
 
+#include "base/mutex.h"
 #include "base/result.h"
 #include "kv/auth/auth_state.h"
 #include "server/api/call/request_summary.h"
@@ -56,14 +56,14 @@ class RateLimiter {
   [[nodiscard]] uint64_t refused() const { return refused_; }
 
  private:
-  static void AddUse(const Buckets& buckets, const Use& use, uint64_t now_us);
+  void AddUse(const Buckets& buckets, const Use& use, uint64_t now_us) KEEL_REQUIRES(mutex_);
   [[nodiscard]] bool Applies(const RateLimit& limit, const RequestSummary& request,
                              const kv::AuthState& auth) const;
 
   const std::vector<RateLimit> limits_;
-  std::mutex mutex_;  // guards the buckets
+  Mutex mutex_;
   // The user in the key is empty for a prefix, whose limit all users share.
-  std::map<std::pair<const RateLimit*, std::string>, Bucket> buckets_;
+  std::map<std::pair<const RateLimit*, std::string>, Bucket> buckets_ KEEL_GUARDED_BY(mutex_);
   std::atomic<uint64_t> refused_ = 0;
 };
 

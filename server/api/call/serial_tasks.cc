@@ -5,33 +5,33 @@
 namespace keel::server_api {
 
 void SerialTasks::Run(const std::string& key, ClientThread* thread, Task task) {
-  std::unique_lock lock(mutex_);
+  MutexLock lock(&mutex_);
   const auto [queue, is_first] = waiters_.try_emplace(key);
   if (!is_first) return queue->second.push_back({thread->shared_from_this(), std::move(task)});
-  lock.unlock();
+  lock.Unlock();
   std::move(task)();
 }
 
 void SerialTasks::Leave(const std::string& key) {
-  std::unique_lock lock(mutex_);
+  MutexLock lock(&mutex_);
   const auto queue = waiters_.find(key);
   if (queue == waiters_.end()) return;
   if (queue->second.empty()) return void(waiters_.erase(queue));
   Waiter next = std::move(queue->second.front());
   queue->second.pop_front();
-  lock.unlock();
+  lock.Unlock();
   next.thread->Post(std::move(next.task));
 }
 
 bool SerialTasks::HasWaiters(const std::string& key) const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(&mutex_);
   const auto queue = waiters_.find(key);
   return queue != waiters_.end() && !queue->second.empty();
 }
 
 void SerialTasks::Clear() {
   std::map<std::string, std::list<Waiter>> dropped;
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(&mutex_);
   dropped.swap(waiters_);
 }
 

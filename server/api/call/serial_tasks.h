@@ -6,10 +6,10 @@
 #include <list>
 #include <map>
 #include <memory>
-#include <mutex>
 #include <string>
 
 #include "base/executor.h"
+#include "base/mutex.h"
 #include "server/api/call/client_thread.h"
 
 namespace keel::server_api {
@@ -29,9 +29,9 @@ class SerialTasks {
     Task task;
   };
 
-  mutable std::mutex mutex_;
-  // Has an entry for each key whose turn is taken. Guarded by mutex_.
-  std::map<std::string, std::list<Waiter>> waiters_;
+  mutable Mutex mutex_;
+  // Has an entry for each key whose turn is taken.
+  std::map<std::string, std::list<Waiter>> waiters_ KEEL_GUARDED_BY(mutex_);
 };
 
 }  // namespace keel::server_api

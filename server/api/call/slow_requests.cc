@@ -57,14 +57,14 @@ SlowRequestRecord Trace::ToRecord(uint64_t now_ms, Code code) const {
 }
 
 std::deque<SlowRequestRecord> SlowRequests::recent() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(&mutex_);
   return recent_;
 }
 
 void SlowRequests::Log(const Trace& trace, uint64_t now_ms, Code code) {
   ++count_;
   if (options_.log == nullptr) return;
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(&mutex_);
   if (now_ms >= second_began_ms_ + 1'000) {
     second_began_ms_ = now_ms;
     lines_ = 0;

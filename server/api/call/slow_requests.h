@@ -11,7 +11,6 @@
 #include <cstdint>
 #include <deque>
 #include <functional>
-#include <mutex>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -19,6 +18,7 @@
 
 #include "base/clock.h"
 #include "base/log_event.h"
+#include "base/mutex.h"
 #include "base/status.h"
 #include "server/node/linearizable_reads.h"
 #include "server/node/messages/outcome.h"
@@ -101,11 +101,11 @@ class SlowRequests {
 
   const Options options_;
   std::atomic<uint64_t> count_ = 0;
-  mutable std::mutex mutex_;  // guards the members below
-  uint64_t second_began_ms_ = 0;
-  uint64_t lines_ = 0;  // lines written in the current second
-  uint64_t left_out_ = 0;
-  std::deque<SlowRequestRecord> recent_;
+  mutable Mutex mutex_;
+  uint64_t second_began_ms_ KEEL_GUARDED_BY(mutex_) = 0;
+  uint64_t lines_ KEEL_GUARDED_BY(mutex_) = 0;  // lines written in the current second
+  uint64_t left_out_ KEEL_GUARDED_BY(mutex_) = 0;
+  std::deque<SlowRequestRecord> recent_ KEEL_GUARDED_BY(mutex_);
 };
 
 }  // namespace keel::server_api

@@ -6,13 +6,13 @@ namespace keel::server_api {
 
 std::unique_ptr<RequestSpan> Tracer::Begin(const Caller& caller) {
   TraceContext context = caller.trace_parent;
-  std::unique_lock lock(mutex_);
+  MutexLock lock(&mutex_);
   if (context.span_id == 0 && prng_.Chance(options_.samples_per_million, kMillion)) {
     context = {.trace_id_high = prng_.Next(), .trace_id_low = prng_.Next(), .is_sampled = true};
   }
   if (!context.is_sampled) return nullptr;
   const uint64_t parent_id = std::exchange(context.span_id, prng_.Between(1, UINT64_MAX));
-  lock.unlock();
+  lock.Unlock();
   return std::make_unique<RequestSpan>(RequestSpan{.context = context,
                                                    .parent_id = parent_id,
                                                    .method = caller.method->path,

@@ -9,11 +9,11 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
-#include <mutex>
 #include <string>
 #include <utility>
 
 #include "base/clock.h"
+#include "base/mutex.h"
 #include "base/prng.h"
 #include "base/status.h"
 #include "server/api/call/caller.h"
@@ -55,8 +55,8 @@ class Tracer {
 
  private:
   const Options options_;
-  std::mutex mutex_;
-  Prng prng_;  // guarded by mutex_
+  Mutex mutex_;
+  Prng prng_ KEEL_GUARDED_BY(mutex_);
 };
 
 }  // namespace keel::server_api

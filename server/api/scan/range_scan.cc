@@ -3,13 +3,13 @@
 #include <algorithm>
 #include <atomic>
 #include <memory>
-#include <mutex>
 #include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
 
 #include "api/etcdserverpb/kv.pb.h"
+#include "base/mutex.h"
 #include "kv/read/range_reader.h"
 #include "net/rpc/rpc.h"
 #include "server/api/scan/reply_encoding.h"
@@ -74,7 +74,7 @@ class SecondHalf {
   [[nodiscard]] const std::string& first_key() const { return request_.keys.begin; }
 
   void RunSlice(const Slice::Options& options) {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(&mutex_);
     if (is_stopped_ || work_.size_bytes >= kSecondHalfBytesMax) return;
     for (Slice slice(options); !slice.is_over() && !is_stopped_;) {
       const kv::RangeReader::Step step = work_.reader->Next();
@@ -94,22 +94,22 @@ class SecondHalf {
   };
   [[nodiscard]] Work Stop() {
     is_stopped_ = true;
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(&mutex_);
     CutPiece();
     return std::move(work_);
   }
 
  private:
-  void CutPiece() {
+  void CutPiece() KEEL_REQUIRES(mutex_) {
     work_.size_bytes += piece_.size();
     if (piece_.size() != 0) work_.pieces.push_back(Payload::Of(piece_.Take()));
   }
 
   const kv::RangeRequest request_;
   std::atomic<bool> is_stopped_ = false;
-  std::mutex mutex_;  // guards the members below
-  Work work_;
-  ReplyPiece piece_;
+  Mutex mutex_;
+  Work work_ KEEL_GUARDED_BY(mutex_);
+  ReplyPiece piece_ KEEL_GUARDED_BY(mutex_);
 };
 
 class RangeScan final : public Scan {

@@ -1,9 +1,9 @@
 #include "server/api/schema/schema_gate.h"
 
-#include <mutex>
 #include <utility>
 #include <variant>
 
+#include "base/mutex.h"
 #include "kv/auth/authorise.h"
 #include "server/api/translate/errors.h"
 
@@ -91,11 +91,11 @@ bool SchemaGate::TryPass(Proposal* proposal) {
 
 Status SchemaGate::UpdateIndex(const kv::ReadView& view) {
   if (index_ != nullptr && index_->IsOf(view)) return {};
-  std::unique_lock lock(shared_->mutex);
+  MutexLock lock(&shared_->mutex);
   if (shared_->index == nullptr || !shared_->index->IsOf(view)) {
-    lock.unlock();
+    lock.Unlock();
     KEEL_ASSIGN_OR_RETURN(auto loaded, SchemaIndex::Load(view));
-    lock.lock();
+    lock.Lock();
     shared_->index.swap(loaded);
   }
   index_ = shared_->index;

@@ -10,9 +10,9 @@
 #pragma once
 
 #include <memory>
-#include <mutex>
 #include <vector>
 
+#include "base/mutex.h"
 #include "server/api/call/context.h"
 #include "server/api/call/proposal.h"
 #include "server/api/call/read_queue.h"
@@ -28,9 +28,9 @@ class SchemaGate {
   struct Shared {
     // Writes to trees take turns, because each makes the checks of the others out of date.
     SerialTasks tree_writes;
-    std::mutex mutex;
-    // The index that was loaded last, so that a schema is compiled once. Guarded by `mutex`.
-    std::shared_ptr<const SchemaIndex> index;
+    Mutex mutex;
+    // The index that was loaded last, so that a schema is compiled once.
+    std::shared_ptr<const SchemaIndex> index KEEL_GUARDED_BY(mutex);
   };
   struct Environment {
     ContextPtr context;

@@ -291,7 +291,7 @@ struct SchemaIndex::Job {
 
 Result<SchemaIndex::Compiled> SchemaIndex::Compile(const kv::ReadView& view, const Entry& entry,
                                                    schema::Budget* budget) const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(&mutex_);
   if (const auto found = compiled_.find(&entry); found != compiled_.end()) return found->second;
   const auto stored = view.Get(entry.target.Key(), view.revision());
   if (!stored.ok()) return ReadFailure(stored.status());

@@ -7,11 +7,11 @@
 
 #include <map>
 #include <memory>
-#include <mutex>
 #include <string>
 #include <string_view>
 #include <vector>
 
+#include "base/mutex.h"
 #include "base/result.h"
 #include "kv/command/command.h"
 #include "kv/read/read_view.h"
@@ -62,9 +62,9 @@ class SchemaIndex {
   // The ranges in which deletes need a check.
   std::vector<kv::KeyRange> trees_and_schemas_;
 
-  mutable std::mutex mutex_;
-  mutable std::map<const Entry*, Compiled> compiled_;  // guarded by mutex_
-  mutable size_t compiled_bytes_ = 0;                  // guarded by mutex_
+  mutable Mutex mutex_;
+  mutable std::map<const Entry*, Compiled> compiled_ KEEL_GUARDED_BY(mutex_);
+  mutable size_t compiled_bytes_ KEEL_GUARDED_BY(mutex_) = 0;
 };
 
 }  // namespace keel::server_api

@@ -34,7 +34,7 @@ void WatchDispatcher::Drop(kv::WatcherId watcher) {
 void WatchDispatcher::OnReady(kv::WatcherId watcher) {
   bool first = false;
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(&mutex_);
     first = ready_.empty();
     ready_.push_back(watcher);
   }
@@ -47,7 +47,7 @@ void WatchDispatcher::OnReady(kv::WatcherId watcher) {
 void WatchDispatcher::Wake() {
   std::vector<kv::WatcherId> ready;
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(&mutex_);
     ready.swap(ready_);
   }
   std::vector<WatchTarget*> targets;

@@ -9,11 +9,11 @@
 
 #include <deque>
 #include <memory>
-#include <mutex>
 #include <unordered_map>
 #include <utility>
 #include <vector>
 
+#include "base/mutex.h"
 #include "kv/watch/watch_hub.h"
 #include "server/api/call/context.h"
 #include "server/api/watch/pull_order.h"
@@ -86,8 +86,8 @@ class WatchDispatcher final : public kv::WatchListener,
   PullOrder<kv::WatcherId> old_pulls_;  // of old revisions; they run one at a time
   kv::WatcherId old_pull_;              // the one that runs
 
-  std::mutex mutex_;
-  std::vector<kv::WatcherId> ready_;  // guarded by mutex_
+  Mutex mutex_;
+  std::vector<kv::WatcherId> ready_ KEEL_GUARDED_BY(mutex_);
 };
 
 }  // namespace keel::server_api

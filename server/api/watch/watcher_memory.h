@@ -4,9 +4,9 @@
 
 #include <cstddef>
 #include <map>
-#include <mutex>
 #include <string>
 
+#include "base/mutex.h"
 #include "kv/auth/auth_state.h"
 #include "kv/command/command.h"
 #include "kv/command/types.h"
@@ -34,21 +34,21 @@ class WatcherMemory {
   [[nodiscard]] bool Add(const kv::AuthState& auth, const kv::Origin& origin, size_t size_bytes) {
     const bool is_root = auth.CheckRoot(origin) == kv::KvError::kNone;
     const size_t bytes_max = root_bytes_max_ / (is_root ? 1 : 4);
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(&mutex_);
     const auto found = bytes_by_user_.find(origin.user);
     if ((found == bytes_by_user_.end() ? 0 : found->second) + size_bytes > bytes_max) return false;
     bytes_by_user_[origin.user] += size_bytes;
     return true;
   }
   void Remove(const std::string& user, size_t size_bytes) {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(&mutex_);
     if ((bytes_by_user_[user] -= size_bytes) == 0) bytes_by_user_.erase(user);
   }
 
  private:
   const size_t root_bytes_max_;
-  std::mutex mutex_;
-  std::map<std::string, size_t> bytes_by_user_;  // guarded by mutex_
+  Mutex mutex_;
+  std::map<std::string, size_t> bytes_by_user_ KEEL_GUARDED_BY(mutex_);
 };
 
 }  // namespace keel::server_api

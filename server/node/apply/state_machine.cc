@@ -26,7 +26,7 @@ Result<std::unique_ptr<StateMachine>> StateMachine::Open(Options options,
   KEEL_RETURN_IF_ERROR(machine->OpenStore(std::move(engine)));
   const kv::WatchHub::Options hub{.ring_bytes_max = machine->options_.watch_ring_bytes_max,
                                   .secret = machine->options_.key_cache_secret[0]};
-  machine->hub_ = std::make_unique<kv::WatchHub>(hub, machine->store_->state().revision);
+  machine->hub_ = std::make_unique<kv::WatchHub>(hub, machine->store().state().revision);
   return machine;
 }
 
@@ -46,26 +46,26 @@ Status StateMachine::OpenStore(std::shared_ptr<kv::Engine> engine) {
     lease_changes_.push_back({id, lease == nullptr ? std::nullopt : std::optional(*lease)});
   };
   KEEL_ASSIGN_OR_RETURN(auto opened, kv::Store::Open(std::move(options)));
-  std::shared_ptr<kv::Store> store(
+  std::shared_ptr<kv::Store> other(
       opened.release(), [engine](kv::Store* unused) { std::default_delete<kv::Store>()(unused); });
   {
-    const std::lock_guard lock(mutex_);
-    store_.swap(store);
+    const MutexLock lock(&mutex_);
+    store_.swap(other);
   }
   engine_ = std::move(engine);
-  archived_.store(store_->archived().value(), std::memory_order_relaxed);
+  archived_.store(store().archived().value(), std::memory_order_relaxed);
   return {};  // destroys the old store and then the old engine, unless they are still in use
 }
 
 Status StateMachine::Install(std::unique_ptr<kv::Engine> engine) {
   KEEL_RETURN_IF_ERROR(OpenStore(std::move(engine)));
-  hub_->Reset(store_->state().revision);
+  hub_->Reset(store().state().revision);
   has_reported_leases_ = false;
   return {};
 }
 
 std::shared_ptr<kv::Store> StateMachine::ShareStore() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(&mutex_);
   return store_;
 }
 
@@ -137,7 +137,7 @@ Status StateMachine::ApplyToStore(std::span<const kv::LogEntry> entries, Status*
   const kv::ValueFiles* const values = engine_->values();
   const uint64_t damaged_reads = values == nullptr ? 0 : values->damaged_reads();
   outcomes_.clear();
-  Status applied = store_->Apply(entries, &outcomes_);
+  Status applied = own_store().Apply(entries, &outcomes_);
   if (applied.code() != Code::kDataLoss || values == nullptr ||
       values->damaged_reads() == damaged_reads) {
     return applied;
@@ -148,12 +148,12 @@ Status StateMachine::ApplyToStore(std::span<const kv::LogEntry> entries, Status*
 }
 
 LeaseUpdate StateMachine::TakeLeaseUpdate() {
-  LeaseUpdate update{.applied = {store_->state().applied, store_->state().applied_term},
+  LeaseUpdate update{.applied = {store().state().applied, store().state().applied_term},
                      .changes = std::exchange(lease_changes_, {}),
-                     .mode = LeaseModeOf(*store_),
-                     .is_corrupt = store_->alarms().IsRaised(kv::AlarmKind::kCorrupt)};
+                     .mode = LeaseModeOf(store()),
+                     .is_corrupt = store().alarms().IsRaised(kv::AlarmKind::kCorrupt)};
   if (!std::exchange(has_reported_leases_, true)) {
-    update.table = store_->leases().leases();
+    update.table = store().leases().leases();
     update.changes.clear();
   }
   return update;
@@ -180,11 +180,11 @@ Result<AppliedBatch> StateMachine::Apply(std::span<const raft::Entry> entries,
   }
   KEEL_RETURN_IF_ERROR(ApplyToStore(decoded, &batch.damage));
   // A standby can skip revisions without any event.
-  if (store_->state().revision != hub_->current()) hub_->Reset(store_->state().revision);
-  batch.entries = store_->state().applied - entries.front().index.Prev();
+  if (store().state().revision != hub_->current()) hub_->Reset(store().state().revision);
+  batch.entries = store().state().applied - entries.front().index.Prev();
   entries = entries.first(batch.entries);
   if (entries.empty()) return batch;
-  archived_.store(store_->archived().value(), std::memory_order_relaxed);
+  archived_.store(store().archived().value(), std::memory_order_relaxed);
   for (size_t i = 0; i < entries.size(); ++i) {
     if (!decoded[i].is_awaited) continue;
     if (batch.own.empty()) batch.own.reserve(entries.size() - i);
@@ -196,14 +196,14 @@ Result<AppliedBatch> StateMachine::Apply(std::span<const raft::Entry> entries,
   batch.through = entries.back().index;
   batch.term = entries.back().term;
   batch.members_changed = !configs_.empty();
-  batch.alarms = store_->alarms().raised();
+  batch.alarms = store().alarms().raised();
   batch.leases = TakeLeaseUpdate();
   const uint64_t before = entries.front().index.value() - 1;
   for (uint64_t at = before - before % kv::kChainEvery + kv::kChainEvery;
        at <= batch.through.value(); at += kv::kChainEvery) {
     // If the batch passes more hash indexes than the store keeps, report only the newest ones.
     if (batch.through.value() - at >= kv::kChainEvery * kv::kChainKept) continue;
-    KEEL_ASSIGN_OR_RETURN(const uint64_t hash, store_->ChainHashAt(Index(at)));
+    KEEL_ASSIGN_OR_RETURN(const uint64_t hash, store().ChainHashAt(Index(at)));
     batch.chain.push_back({.index = Index(at), .hash = hash});
   }
   return batch;

@@ -11,11 +11,11 @@
 #include <atomic>
 #include <functional>
 #include <memory>
-#include <mutex>
 #include <span>
 #include <string>
 #include <vector>
 
+#include "base/mutex.h"
 #include "kv/store/alarms.h"
 #include "kv/store/store.h"
 #include "kv/watch/watch_hub.h"
@@ -88,16 +88,18 @@ class StateMachine {
   Status Sync();
   // Replaces view(): an old view prevents the engine from freeing the space that a Compactor has
   // released.
-  void RenewView() { store_->RenewView(); }
+  void RenewView() { own_store().RenewView(); }
 
-  [[nodiscard]] const kv::Store& store() const { return *store_; }
+  [[nodiscard]] const kv::Store& store() const { return own_store(); }
   // Any thread may read these counters.
   [[nodiscard]] const kv::OperationCounts& counts() const { return counts_; }
   [[nodiscard]] kv::OperationCounts& counts() { return counts_; }
   // The newest membership entry; empty before the first one.
-  [[nodiscard]] const std::string& membership() const { return store_->membership(); }
+  [[nodiscard]] const std::string& membership() const { return store().membership(); }
 
  private:
+  // For the apply role, which needs no lock for this because no other thread replaces the store.
+  [[nodiscard]] kv::Store& own_store() const KEEL_NO_LOCK_ANALYSIS { return *store_; }
   explicit StateMachine(Options options) : options_(std::move(options)) {}
   [[nodiscard]] Status OpenStore(std::shared_ptr<kv::Engine> engine);
   // Returns an error if the member must stop, and sets *damage if a later try may succeed.
@@ -109,8 +111,8 @@ class StateMachine {
   const Options options_;
   kv::OperationCounts counts_;
   std::shared_ptr<kv::Engine> engine_;
-  std::shared_ptr<kv::Store> store_;  // also owns engine_; mutex_ guards it for other threads
-  mutable std::mutex mutex_;
+  mutable Mutex mutex_;
+  std::shared_ptr<kv::Store> store_ KEEL_GUARDED_BY(mutex_);  // also owns engine_
   std::atomic<uint64_t> archived_ = 0;
   std::atomic<uint64_t> changes_ = 0;
   std::unique_ptr<kv::WatchHub> hub_;

@@ -3,7 +3,7 @@
 namespace keel::node {
 
 void LogPlaces::Add(std::span<const wal::EntryView> entries, const wal::Appended& appended) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(&mutex_);
   if (paths_.empty() || paths_.back() != appended.path) paths_.push_back(appended.path);
   for (size_t i = 0; i < entries.size(); ++i) {
     while (!known_.empty() && known_.back().position.index >= entries[i].index) known_.PopBack();
@@ -15,7 +15,7 @@ void LogPlaces::Add(std::span<const wal::EntryView> entries, const wal::Appended
 
 std::vector<kv::LogPlace> LogPlaces::Take(std::span<const raft::Entry> entries) {
   std::vector<kv::LogPlace> places(entries.size());
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(&mutex_);
   while (!known_.empty() && &paths_.front() != known_.front().path) paths_.pop_front();
   for (size_t i = 0; i < entries.size(); ++i) {
     const raft::Position wanted{entries[i].index, entries[i].term};

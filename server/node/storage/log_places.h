@@ -7,11 +7,11 @@
 #pragma once
 
 #include <deque>
-#include <mutex>
 #include <span>
 #include <string>
 #include <vector>
 
+#include "base/mutex.h"
 #include "base/ring.h"
 #include "kv/engine/value_pointer.h"
 #include "raft/types.h"
@@ -37,9 +37,9 @@ class LogPlaces {
     const std::string* path = nullptr;  // one of paths_
   };
 
-  std::mutex mutex_;               // guards both
-  Ring<Known> known_;              // ascending
-  std::deque<std::string> paths_;  // of the segments, oldest first
+  Mutex mutex_;
+  Ring<Known> known_ KEEL_GUARDED_BY(mutex_);              // ascending
+  std::deque<std::string> paths_ KEEL_GUARDED_BY(mutex_);  // of the segments, oldest first
 };
 
 }  // namespace keel::node

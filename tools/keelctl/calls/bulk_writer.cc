@@ -2,12 +2,11 @@
 
 #include <algorithm>
 #include <chrono>
-#include <condition_variable>
 #include <deque>
-#include <mutex>
 #include <string>
 #include <utility>
 
+#include "base/mutex.h"
 #include "keel/raw.h"
 #include "keel/types.h"
 #include "tools/keelctl/calls/interrupt.h"
@@ -45,16 +44,15 @@ Result<std::array<etcdserverpb::TxnRequest, 2>> SplitTooLarge(
 }
 
 struct BulkWriter::State {
-  mutable std::mutex mutex;
-  std::condition_variable changed;
-  // The mutex guards all members below.
+  mutable Mutex mutex;
+  ConditionVariable changed;
   // For each transaction from number `done` on: how many of its parts are not executed yet.
-  std::deque<size_t> parts;
-  uint64_t done = 0;
-  size_t in_flight = 0;
-  Status failure;
+  std::deque<size_t> parts KEEL_GUARDED_BY(mutex);
+  uint64_t done KEEL_GUARDED_BY(mutex) = 0;
+  size_t in_flight KEEL_GUARDED_BY(mutex) = 0;
+  Status failure KEEL_GUARDED_BY(mutex);
 
-  void FinishPart(uint64_t number) {
+  void FinishPart(uint64_t number) KEEL_REQUIRES(mutex) {
     if (--parts.at(number - done) > 0) return;
     --in_flight;
     while (!parts.empty() && parts.front() == 0) {
@@ -91,7 +89,7 @@ void BulkWriter::OnAnswer(uint64_t number, const etcdserverpb::TxnRequest& reque
     const auto halves = SplitTooLarge(request, status);
     if (halves.ok()) {
       {
-        const std::lock_guard lock(state_->mutex);
+        const MutexLock lock(&state_->mutex);
         ++state_->parts.at(number - state_->done);
       }
       for (const etcdserverpb::TxnRequest& half : *halves) {
@@ -101,20 +99,20 @@ void BulkWriter::OnAnswer(uint64_t number, const etcdserverpb::TxnRequest& reque
     }
     status = halves.status();
   }
-  const std::lock_guard lock(state_->mutex);
+  const MutexLock lock(&state_->mutex);
   if (status.ok()) {
     state_->FinishPart(number);
   } else if (state_->failure.ok()) {
     state_->failure = std::move(status);
   }
-  state_->changed.notify_one();
+  state_->changed.NotifyOne();
 }
 
 Status BulkWriter::AwaitFewerThan(size_t count) {
-  std::unique_lock lock(state_->mutex);
+  const MutexLock lock(&state_->mutex);
   while (state_->failure.ok() && state_->in_flight >= count) {
     if (interrupt::StopRequested()) return Cancelled("interrupted");
-    state_->changed.wait_for(lock, kBulkPollInterval);
+    state_->changed.WaitUntil(&state_->mutex, ConditionVariable::After(kBulkPollInterval));
   }
   return state_->failure;
 }
@@ -123,7 +121,7 @@ Status BulkWriter::Send(const etcdserverpb::TxnRequest& request) {
   KEEL_RETURN_IF_ERROR(AwaitFewerThan(options_.in_flight_max));
   uint64_t number = 0;
   {
-    const std::lock_guard lock(state_->mutex);
+    const MutexLock lock(&state_->mutex);
     number = state_->done + state_->parts.size();
     state_->parts.push_back(1);
     ++state_->in_flight;
@@ -135,7 +133,7 @@ Status BulkWriter::Send(const etcdserverpb::TxnRequest& request) {
 Status BulkWriter::Flush() { return AwaitFewerThan(1); }
 
 uint64_t BulkWriter::done() const {
-  const std::lock_guard lock(state_->mutex);
+  const MutexLock lock(&state_->mutex);
   return state_->done;
 }
 

@@ -2,11 +2,10 @@
 
 #include <algorithm>
 #include <chrono>
-#include <condition_variable>
-#include <mutex>
 #include <thread>
 
 #include "api/etcdserverpb/maintenance.pb.h"
+#include "base/mutex.h"
 #include "keel/raw.h"
 #include "net/io/url.h"
 #include "tools/keelctl/calls/interrupt.h"
@@ -82,21 +81,21 @@ void Calls::Start(const std::string& endpoint, std::string_view method, std::str
 Result<std::string> Calls::Await(const std::string& endpoint, std::string_view method,
                                  const Message& request, const Limits& limits) {
   struct Shared {
-    std::mutex mutex;
-    std::condition_variable changed;
-    std::optional<Result<std::string>> answer;  // guarded by mutex
+    Mutex mutex;
+    ConditionVariable changed;
+    std::optional<Result<std::string>> answer KEEL_GUARDED_BY(mutex);
   };
   auto shared = std::make_shared<Shared>();
   Start(endpoint, method, request.SerializeAsString(), limits,
         [shared](Result<std::string> answer) {
-          const std::lock_guard lock(shared->mutex);
+          const MutexLock lock(&shared->mutex);
           shared->answer = std::move(answer);
-          shared->changed.notify_one();
+          shared->changed.NotifyOne();
         });
-  std::unique_lock lock(shared->mutex);
+  const MutexLock lock(&shared->mutex);
   while (!shared->answer.has_value()) {
     if (!limits.uninterruptible && interrupt::StopRequested()) return Cancelled("interrupted");
-    shared->changed.wait_for(lock, kInterruptPollInterval);
+    shared->changed.WaitUntil(&shared->mutex, ConditionVariable::After(kInterruptPollInterval));
   }
   return *std::move(shared->answer);
 }

@@ -45,13 +45,13 @@ Terminal::Terminal()
       coloured_(is_terminal_ && std::getenv("NO_COLOR") == nullptr) {}
 
 void Terminal::Out(std::string_view text) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(&mutex_);
   std::fwrite(text.data(), 1, text.size(), stdout);
   std::fflush(stdout);
 }
 
 void Terminal::Note(std::string_view line) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(&mutex_);
   std::fwrite(line.data(), 1, line.size(), stderr);
   std::fputc('\n', stderr);
 }

@@ -6,10 +6,11 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <mutex>
 #include <optional>
 #include <string>
 #include <string_view>
+
+#include "base/mutex.h"
 
 namespace keel::ctl {
 
@@ -48,7 +49,7 @@ class Terminal {
 
   const bool is_terminal_;
   const bool coloured_;
-  std::mutex mutex_;
+  Mutex mutex_;  // keeps the texts of several threads apart
   std::string pending_;
 };
 

@@ -20,14 +20,13 @@
 #include <boost/asio/execution/outstanding_work.hpp>
 #include <boost/asio/prefer.hpp>
 #include <boost/asio/system_executor.hpp>
-#include <condition_variable>
 #include <cstdint>
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <type_traits>
 #include <utility>
 
+#include "base/mutex.h"
 #include "base/once_callback.h"
 
 namespace keel::client {
@@ -70,9 +69,9 @@ void CheckMayWait(const Dispatcher& core);
 
 template <class Answer>
 struct Waiting {
-  std::mutex mutex;
-  std::condition_variable wake;
-  std::optional<Answer> answer;  // guarded by mutex
+  Mutex mutex;
+  ConditionVariable wake;
+  std::optional<Answer> answer KEEL_GUARDED_BY(mutex);
 };
 
 // Calls an Asio handler on the handler's associated executor.
@@ -140,13 +139,13 @@ Answer Await(const Dispatcher& core, Start start) {
   auto waiting = std::make_shared<Waiting<Answer>>();
   start(Done<Answer>([waiting](Answer answer) {
     {
-      const std::lock_guard lock(waiting->mutex);
+      const MutexLock lock(&waiting->mutex);
       waiting->answer.emplace(std::move(answer));
     }
-    waiting->wake.notify_one();
+    waiting->wake.NotifyOne();
   }));
-  std::unique_lock lock(waiting->mutex);
-  waiting->wake.wait(lock, [&] { return waiting->answer.has_value(); });
+  const MutexLock lock(&waiting->mutex);
+  while (!waiting->answer.has_value()) waiting->wake.Wait(&waiting->mutex);
   return std::move(*waiting->answer);
 }
 

@@ -5,12 +5,11 @@
 #include <array>
 #include <chrono>
 #include <cmath>
-#include <condition_variable>
 #include <cstdio>
-#include <mutex>
 #include <optional>
 #include <thread>
 
+#include "base/mutex.h"
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/calls/methods.h"
 #include "tools/keelctl/calls/metrics.h"
@@ -54,8 +53,8 @@ class Puts {
   // Waits until another put may start, then sends it.
   void Send(const std::string& key, const std::string& value) {
     {
-      std::unique_lock lock(mutex_);
-      changed_.wait(lock, [this] { return in_flight_ < in_flight_max_; });
+      const MutexLock lock(&mutex_);
+      while (in_flight_ >= in_flight_max_) changed_.Wait(&mutex_);
       ++in_flight_;
     }
     pb::PutRequest request;
@@ -66,29 +65,37 @@ class Puts {
                  [this, began](const Result<std::string>& answer) {
                    const double took =
                        std::chrono::duration<double>(SteadyClock::now() - began).count();
-                   const std::lock_guard lock(mutex_);
+                   const MutexLock lock(&mutex_);
                    if (answer.ok()) {
                      took_.push_back(took);
                    } else {
                      ++errors_[DescribeFailure(answer.status())];
                    }
                    --in_flight_;
-                   changed_.notify_all();
+                   changed_.NotifyAll();
                  });
   }
 
   void WaitForAll() {
-    std::unique_lock lock(mutex_);
-    changed_.wait(lock, [this] { return in_flight_ == 0; });
+    const MutexLock lock(&mutex_);
+    while (in_flight_ != 0) changed_.Wait(&mutex_);
   }
 
-  // These are valid after WaitForAll().
-  [[nodiscard]] const std::map<std::string, size_t>& errors() const { return errors_; }
-  [[nodiscard]] size_t count() const { return took_.size(); }
+  // These are complete after WaitForAll().
+  [[nodiscard]] std::map<std::string, size_t> errors() const {
+    const MutexLock lock(&mutex_);
+    return errors_;
+  }
+  [[nodiscard]] size_t count() const {
+    const MutexLock lock(&mutex_);
+    return took_.size();
+  }
   [[nodiscard]] double Slowest() const {
+    const MutexLock lock(&mutex_);
     return took_.empty() ? 0 : *std::max_element(took_.begin(), took_.end());
   }
   [[nodiscard]] double Deviation() const {
+    const MutexLock lock(&mutex_);
     if (took_.empty()) return 0;
     double mean = 0;
     for (const double each : took_) mean += each / static_cast<double>(took_.size());
@@ -101,11 +108,11 @@ class Puts {
   Calls& calls_;
   const std::string endpoint_;
   const size_t in_flight_max_;
-  std::mutex mutex_;
-  std::condition_variable changed_;
-  size_t in_flight_ = 0;
-  std::vector<double> took_;
-  std::map<std::string, size_t> errors_;
+  mutable Mutex mutex_;
+  ConditionVariable changed_;
+  size_t in_flight_ KEEL_GUARDED_BY(mutex_) = 0;
+  std::vector<double> took_ KEEL_GUARDED_BY(mutex_);
+  std::map<std::string, size_t> errors_ KEEL_GUARDED_BY(mutex_);
 };
 
 // Returns true if no key begins with the prefix. Otherwise prints an error and sets *code.

@@ -3,9 +3,9 @@
 #include <algorithm>
 #include <atomic>
 #include <memory>
-#include <mutex>
 #include <thread>
 
+#include "base/mutex.h"
 #include "base/text.h"
 #include "keel/watch.h"
 #include "tools/keelctl/calls/interrupt.h"
@@ -107,7 +107,7 @@ class Watches {
   explicit Watches(Context* context) : context_(*context) {}
 
   void Add(WatchCommand command) {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(&mutex_);
     watches_.push_back(
         std::make_shared<Watch>(++last_number_, context_.calls().client(), std::move(command)));
   }
@@ -156,14 +156,14 @@ class Watches {
   };
 
   std::vector<std::shared_ptr<Watch>> List() {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(&mutex_);
     return watches_;
   }
 
   ExitCode ShowEnd(const Watch& watch, const Status& status) {
     if (!IsCanceledByServer(status)) return context_.Fail(status);
     {
-      const std::lock_guard lock(mutex_);
+      const MutexLock lock(&mutex_);
       std::erase_if(watches_, [&](const auto& each) { return each.get() == &watch; });
     }
     pb::WatchResponse response = ToResponse(watch.number, {.header = watch.watcher.end_header()});
@@ -208,9 +208,9 @@ class Watches {
 
   Context& context_;
   std::atomic<bool> stopped_ = false;
-  std::mutex mutex_;
-  std::vector<std::shared_ptr<Watch>> watches_;  // guarded by mutex_
-  int64_t last_number_ = 0;                      // guarded by mutex_
+  Mutex mutex_;
+  std::vector<std::shared_ptr<Watch>> watches_ KEEL_GUARDED_BY(mutex_);
+  int64_t last_number_ KEEL_GUARDED_BY(mutex_) = 0;
 };
 
 // Handles one line of the interactive mode.

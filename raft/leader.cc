@@ -52,6 +52,9 @@ void Raft::LeaderTick() {
   }
   ExpireTransfer();
   PromoteLearners();
+  // A peer counts as caught up if it is less than a tick behind. Rounds for reads must not move
+  // this mark, or no distant peer would reach it while clients write and read.
+  commit_at_broadcast_ = commit_;
 }
 
 // A leader gives way when a write takes an election timeout, and three times as long as those of
@@ -139,7 +142,6 @@ bool Raft::ReachesMajority() {
 // Sends a heartbeat to every peer. Each such round also confirms the reads that wait.
 void Raft::Broadcast() {
   heartbeat_due_ = now_ + options_.heartbeat_ms;
-  commit_at_broadcast_ = commit_;
   ++round_;
   reads_.BeginRound(round_);
   const Index majority = MajorityMatch();

@@ -9,6 +9,7 @@ import base64
 import bisect
 import json
 import os
+import pathlib
 import random
 import shutil
 import subprocess
@@ -349,6 +350,16 @@ def a_lost_cluster_loses_only_the_last_moments(cluster):
     print(f"  {len(acknowledged)} writes in {died - acknowledged[0][0]} ms; the exposure was {max(exposures):.3f} s at "
           f"most in {len(exposures)} samples; lost: {len(lost)}, the oldest {died - min(lost, default=died)} ms old",
           flush=True)
+
+
+@SUITE.case(starts=False, nodes=1)
+def pruning_refuses_an_archive_of_another_format(cluster):
+    start(cluster)
+    kill_all(cluster)
+    for path in filter(pathlib.Path.is_file, pathlib.Path(cluster.archive).rglob("*")):
+        path.write_bytes(b"KEEL" + path.read_bytes()[4:])
+    pruned = keelctl("archive", "prune", cluster.archive, "--keep=1h")
+    check(pruned.returncode == 1 and "first release" in pruned.stderr, pruned.stdout + pruned.stderr)
 
 
 if __name__ == "__main__":

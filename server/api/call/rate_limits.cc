@@ -43,8 +43,8 @@ bool RateLimiter::Applies(const RateLimit& limit, const RequestSummary& request,
   if (limit.is_prefix) {
     // A user without permission for the keys must not use up the limit of those who have it.
     return std::any_of(request.keys.begin(), request.keys.end(), [&](const KeyAccess& access) {
-      using Access = kv::AuthState::Access;
-      const Access needed = access.writes ? Access::kWrite : Access::kRead;
+      const auto needed =
+          access.writes ? kv::AuthState::Access::kWrite : kv::AuthState::Access::kRead;
       return access.Touches(limit.name) &&
              (!auth.enabled() || auth.Permits(request.user, access.keys, needed));
     });

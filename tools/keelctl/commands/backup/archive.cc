@@ -6,6 +6,7 @@
 #include "backup/archive/find.h"
 #include "backup/archive/retention.h"
 #include "backup/archive/verify.h"
+#include "backup/snapshot_reader.h"
 #include "base/fs/posix_file_system.h"
 #include "base/timestamp.h"
 #include "net/io/system_clock.h"
@@ -138,6 +139,15 @@ std::string Json(const ArchiveReport& report) {
          "\n";
 }
 
+// Pruning skips a damaged base, so it would report success for an archive of another format.
+Status CheckFormat(OpenArchive* archive) {
+  if (archive->catalogue.bases.empty()) return {};
+  const auto path = archive->store->Fetch(archive->catalogue.bases.back().name);
+  if (!path.ok()) return {};
+  const Status read = backup::ReadFileHeader(&archive->files, *path).status();
+  return read.code() == Code::kFailedPrecondition ? read.WithContext(*path) : Status();
+}
+
 }  // namespace
 
 ExitCode RunArchiveStatus(Context& context) {
@@ -181,6 +191,9 @@ ExitCode RunArchiveVerify(Context& context) {
 ExitCode RunArchivePrune(Context& context) {
   const auto named = OpenNamedArchive(context);
   if (!named.ok()) return FailForArchive(context, named.status());
+  if (const Status format = CheckFormat(named->get()); !format.ok()) {
+    return FailForArchive(context, format);
+  }
   const uint64_t keep_ms = context.flags().DurationUs("keep") / 1000;
   const uint64_t now_ms = net::SystemClock().WallMs();
   const uint64_t from_ms = now_ms - std::min(now_ms, keep_ms);

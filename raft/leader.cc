@@ -20,7 +20,7 @@ void Raft::BecomeLeader() {
   quorum_check_due_ = now_ + options_.election_timeout_ms;
   yield_not_before_ = now_ + 2 * options_.election_timeout_ms;
   round_ = 0;
-  commit_at_broadcast_ = commit_;
+  commit_at_tick_ = commit_;
   peers_.clear();
   tail_.bytes = 0;
   tail_.settled = std::min(commit_, durability_.index());
@@ -54,7 +54,7 @@ void Raft::LeaderTick() {
   PromoteLearners();
   // A peer counts as caught up if it is less than a tick behind. Rounds for reads must not move
   // this mark, or no distant peer would reach it while clients write and read.
-  commit_at_broadcast_ = commit_;
+  commit_at_tick_ = commit_;
 }
 
 // A leader gives way when a write takes an election timeout, and three times as long as those of

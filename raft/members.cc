@@ -129,8 +129,7 @@ bool Raft::IsCaughtUp(NodeId learner) const {
   const Progress* peer = Peer(learner);
   return peer != nullptr && peer->caught_up && peer->health == Health::kWhole &&
          !peer->wants_snapshot && peer->state == FlowState::kReplicate &&
-         now_ < peer->heard_at + options_.election_timeout_ms &&
-         peer->match >= commit_at_broadcast_;
+         now_ < peer->heard_at + options_.election_timeout_ms && peer->match >= commit_at_tick_;
 }
 
 void Raft::PromoteLearners() {

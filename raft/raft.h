@@ -60,7 +60,7 @@ class Raft {
   [[nodiscard]] Health health() const;
   [[nodiscard]] bool state_lost() const { return state_lost_; }
   [[nodiscard]] const std::vector<Progress>& peers() const { return peers_; }
-  [[nodiscard]] Index commit_at_broadcast() const { return commit_at_broadcast_; }
+  [[nodiscard]] Index commit_at_tick() const { return commit_at_tick_; }
   [[nodiscard]] size_t uncommitted_bytes() const { return tail_.bytes; }
   [[nodiscard]] size_t unapplied_bytes() const { return apply_.unapplied_bytes; }
   // Returns the number of pending reads. On a leader they wait for their rounds, on a follower for
@@ -321,7 +321,7 @@ class Raft {
   Index commit_at_check_;  // the commit and last index at the last quorum check
   Index last_at_check_;
   uint64_t round_ = 0;
-  Index commit_at_broadcast_;
+  Index commit_at_tick_;
   ReadRounds reads_;
   struct HeldReads {
     std::vector<PendingReads> reads;

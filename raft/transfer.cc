@@ -85,7 +85,7 @@ void Raft::MaybeYieldToPriority() {
   for (const Progress& peer : peers_) {
     // This runs at the end of a quorum check window. A peer that was silent in it does not get
     // leadership automatically.
-    if (!peer.active || !IsFitToLead(peer) || peer.match < commit_at_broadcast_) continue;
+    if (!peer.active || !IsFitToLead(peer) || peer.match < commit_at_tick_) continue;
     // A peer with a degraded disk would soon hand the leadership back.
     if (peer.disk_ms > std::max(options_.election_timeout_ms / 2, 2 * DiskMs())) continue;
     const uint32_t priority = config().Find(peer.id)->priority;

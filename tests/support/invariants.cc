@@ -190,7 +190,7 @@ void ClusterChecker::OnStep(const Raft& core, const Output& out) {
   node.role = core.role();
   node.vote = core.vote();
   node.unapplied_bytes = core.unapplied_bytes();
-  node.commit_at_broadcast = core.commit_at_broadcast();
+  node.commit_at_tick = core.commit_at_tick();
   node.got_timeout_now = node.got_unforced_vote_request = false;
   node.inputs = 0;
 }

@@ -128,7 +128,7 @@ class ClusterChecker {
     // State of a leader.
     Instant progress_at;  // when the member last applied an entry, or had none to apply
     Instant commit_at;    // when the member last committed an entry, or had none to commit
-    Index commit_at_broadcast;
+    Index commit_at_tick;
     std::vector<Shadow> peers;
   };
 

@@ -67,9 +67,9 @@ void ClusterChecker::CheckChangedByLeader(Node& node, const Raft& core, const Co
   if (node.configs.current_index() > commit) {
     Report("one-change-at-a-time", node.id, "it changes the members while a change is pending");
   }
-  // The step may have broadcast before or after the promotion, so the lower of the two indexes
+  // The step may have had a tick before or after the promotion, so the lower of the two indexes
   // counts.
-  const Index must_hold = std::min(node.commit_at_broadcast, core.commit_at_broadcast());
+  const Index must_hold = std::min(node.commit_at_tick, core.commit_at_tick());
   for (const Member& member : after.members()) {
     const Member* before = node.configs.current().Find(member.id);
     const bool is_promoted = member.votes && (before == nullptr || !before->votes);

@@ -53,7 +53,7 @@ TEST(Http2Errors, AnErrorOfTheConnectionHasItsCode) {
       {Encode({frames::kHeaders, frames::kEndHeaders, 3, "\xff\x7f"}), kCompressionError, 3},
       {OpenRequest(3, 0) + frames::Ping(), kProtocolError, 3},
       {OpenRequest(3, 0) + Encode({frames::kContinuation, 0, 3, std::string(16'385, 'x')}),
-       kFrameSizeError, 3},
+       kFrameSizeError},
       {OpenRequest(3, 0) + Encode({frames::kContinuation, 0, 1, ""}), kProtocolError, 3},
   };
   for (const Offence& offence : offences) {

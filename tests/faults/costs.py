@@ -119,7 +119,8 @@ TABLE = {
     "/etcdserverpb.Lease/LeaseRevoke": [Attack("an unknown lease", b"\x08\x02", result="NOT_FOUND")],
     "/etcdserverpb.Lease/LeaseKeepAlive": [Attack("a lease with many keys", LEASE_ID, calls=5, messages=500)],
     "/etcdserverpb.Lease/LeaseTimeToLive": [Attack("a lease with many keys", LEASE_ID + b"\x10\x01", 1_000)],
-    "/etcdserverpb.Lease/LeaseLeases": [Attack("all leases", b"", 20)],
+    # Each lease costs a seek, which takes up to twenty times as long in some states of LevelDB. The calls must fit then too.
+    "/etcdserverpb.Lease/LeaseLeases": [Attack("all leases", b"", 2)],
     "/v3lockpb.Lock/Lock": [Attack("a long queue", field(1, b"data/many"), 5, result=WAITS),
                             Attack("a long name", field(1, LONG[:400_000]), 3)],
     "/v3lockpb.Lock/Unlock": [Attack("a long key", field(1, LONG), 1)],

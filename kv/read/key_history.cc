@@ -22,8 +22,7 @@ constexpr size_t kEntryWorkBytes = 16;
 }  // namespace
 
 ChangePageReader::ChangePageReader(const ReadView& view, Options options)
-    : view_(view),
-      options_(std::move(options)),
+    : options_(std::move(options)),
       iterator_(view.Iterate(/*fill_cache=*/false)),
       records_end_(layout::DataEnd(options_.keys)),
       values_(view.engine()),

@@ -78,7 +78,6 @@ class ChangePageReader {
   void AddFound(ChangePosition at, std::string_view key);
   [[nodiscard]] bool IsFull() const { return found_.size() > options_.changes_max; }
 
-  const ReadView& view_;
   const Options options_;
   const std::unique_ptr<EngineIterator> iterator_;
   const std::string records_end_;

@@ -41,6 +41,13 @@ node::NodeOptions PickOptions(Prng& prng) {
   return options;
 }
 
+// The archive gets a gap only if the log is deleted while it fails. That is rare, unless the
+// members keep next to no log for it.
+bool AimsAtGap(uint64_t seed) {
+  return std::ranges::any_of(sim::AimsOf(seed, NodeChart()),
+                             [](const sim::Cell& aim) { return aim.phase == sim::Phase::kGap; });
+}
+
 // A seed gets an archive if one of its aims needs one; half of the other seeds get one too.
 ArchiveProfile PickArchive(uint64_t seed, Prng& prng) {
   ArchiveProfile archive;
@@ -79,6 +86,7 @@ NodeProfile MakeNodeProfile(uint64_t seed, uint32_t voters) {
   profile.archive = PickArchive(seed, prng);
   if (profile.archive.is_on) {
     profile.node.archive_hold_bytes_max = prng.OneIn(2) ? prng.Between(16, 64) << 10 : 1u << 20;
+    if (AimsAtGap(seed)) profile.node.archive_hold_bytes_max = 1;
   }
   profile.node.raft.campaigns_at_start = !prng.OneIn(3);
   profile.uses_tcp = prng.Chance(2, 5);

@@ -47,7 +47,7 @@ server_api::ServiceOptions ServiceOptionsOf(const Config& config, AuditFile* aud
 net::ServerOptions ClientServerOptionsOf(const Config& config, uint64_t memory_bytes) {
   net::ServerOptions options;
   net::GrpcServerOptions& grpc = options.session.grpc;
-  // As in etcd, gRPC's overhead is allowed in addition to the largest request.
+  // A gRPC message may be somewhat larger than --max-request-bytes, because etcd allows that too.
   grpc.message_bytes_max = config.request_bytes_max + kMessageOverheadBytes;
   // JSON has bytes as base64, which takes a third more.
   options.session.http1.body_bytes_max = 2 * grpc.message_bytes_max;

@@ -26,7 +26,7 @@
 namespace keel::server {
 
 // Probes the other voters, and calls `done` with whether those whose disks have room form a quorum.
-// Both happen on the node role.
+// Call it on the node role; `done` runs there too.
 void CheckOtherDisks(const node::NodeStatus& status, node::MemberProber* prober,
                      std::function<void(bool)> done);
 

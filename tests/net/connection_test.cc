@@ -112,7 +112,7 @@ TEST_F(ConnectionTest, SendsTheResponsesOfManyStreamsInOneWrite) {
   EXPECT_EQ(frames::Of(frames::Cut(line_.outgoing), frames::kData).size(), 50u);
 }
 
-// As if the ids of the streams collided in nghttp2's hash table.
+// The slow handler stands for the time that nghttp2 needs to look up streams whose ids collide.
 TEST_F(ConnectionTest, ReadsSlowlyIfEachFrameTakesLongBesideManyStreams) {
   int served = 0;
   methods_.AddUnary("/slow/Call", [&](ServerCall call, auto&&...) {

@@ -37,7 +37,7 @@ struct ServiceOptions {
   // Signs and checks tokens with keys from files; null: simple tokens.
   std::shared_ptr<const auth::Jwt> jwt;
   uint64_t token_ttl_ms = 300'000;  // as --auth-token-ttl
-  // As --bcrypt-cost; 0: passwords are hashed with yescrypt.
+  // The cost with which bcrypt hashes new passwords. If it is 0, yescrypt hashes them instead.
   unsigned long bcrypt_cost = 0;
   AdmissionOptions admission;
   std::vector<RateLimit> rate_limits;
@@ -65,7 +65,7 @@ struct ServiceCounts {
   // Any thread. Counts the ranges that one request has read.
   void AddRead(uint64_t read_ranges) {
     ranges.fetch_add(read_ranges, std::memory_order_relaxed);
-    // As in etcd, a transaction counts if it has more than one operation.
+    // etcd's metric counts a read as a transaction only if it has several ranges, and so does ours.
     if (read_ranges > 1) txns.fetch_add(1, std::memory_order_relaxed);
   }
 };

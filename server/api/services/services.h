@@ -2,8 +2,8 @@
 //
 // Each service has its own file. A handler runs on the client thread: it decodes the request,
 // passes it to one of the parts in service_parts.h, and makes the reply of that part's result.
-// Nothing here blocks. The Services are created once the node is open. They must outlive the client
-// thread's sessions and be destroyed before the node.
+// No handler may block. The member creates the Services after it has opened the node. It destroys
+// them after the client thread's connections, and before the node.
 //
 // A member with several client threads has Services for each; shared_state.h lists what they share.
 // None of them may be destroyed while the client thread of another one runs.

@@ -19,8 +19,8 @@ std::unique_ptr<net::CallHandler> MakeWatchStream(const PartsPtr& parts, net::Se
 
 }  // namespace
 
-// As in etcd, anyone may open the stream. A client without permission gets the error in the reply
-// to its watch request.
+// Any client may open a watch stream, because etcd's clients expect that. The stream then checks
+// the permission for each watch request, and puts a refusal into its reply.
 void AddWatch(const PartsPtr& parts, net::MethodTable* methods) {
   methods->AddStreaming("/etcdserverpb.Watch/Watch",
                         Streaming(parts, {.access = Access::kAnyone}, MakeWatchStream));

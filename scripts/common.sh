@@ -7,9 +7,11 @@ die() {
   exit 1
 }
 
+HELP_COMMAND="./run help"
+
 die_usage() {
   say "run: $*" >&2
-  say "See ./run help." >&2
+  say "See ${HELP_COMMAND}." >&2
   exit 2
 }
 
@@ -23,6 +25,10 @@ value_of() {
 require_number() {
   [[ "$2" =~ ^[0-9]+$ ]] || die_usage "$1 needs a number, not '$2'"
 }
+
+# exec_program PROGRAM [ARGUMENT...]: replaces ./run by the program. ./run answers --help itself, so
+# --flags asks for the program's help.
+exec_program() { exec "${@/#--flags/--help}"; }
 
 jobs() { nproc; }
 

@@ -1,5 +1,20 @@
 # Implements ./run conformance, which tests etcd's clients. Sourced by ./run.
 
+help_conformance() {
+  cat <<'HELP'
+Usage: ./run conformance [--current [--only CLIENT]...]
+
+Tests three members with etcd's clients: those of Debian, and a pinned one from npm.
+
+  --current      Test the newest clients, from the registries that `go env GOPROXY`, `pip config`
+                 and `npm config` name. The run fails if a registry does not reply.
+  --only CLIENT  Test only this client; repeat the option for more. The clients are go, etcdctl,
+                 keelctl, grpcurl, node, etcd3, pyetcd, aetcd, etcd3-py, sslyze, patroni and
+                 migration. The tests of other projects are kubernetes-etcd3, kubernetes-cacher,
+                 etcd-common and etcd-e2e.
+HELP
+}
+
 command_conformance() {
   local current=0
   local -a clients=()

@@ -8,6 +8,16 @@ list_fuzz_targets() {
   done
 }
 
+help_fuzz() {
+  cat <<'HELP'
+Usage: ./run fuzz TARGET [--runs N]
+
+Runs the fuzzer tests/fuzz/TARGET.cc with sanitizers. `./run fuzz` lists the targets.
+
+  --runs N  Try N inputs (default 100000).
+HELP
+}
+
 command_fuzz() {
   local target="" runs=100000
   while (($#)); do

@@ -14,6 +14,16 @@ changed_sources() {
   } | grep '\.cc$' | LC_ALL=C sort -u || true
 }
 
+help_format() {
+  cat <<'HELP'
+Usage: ./run format [--check]
+
+Formats all C++ files in place.
+
+  --check  Change nothing, and list the files that are not formatted.
+HELP
+}
+
 command_format() {
   ensure_packages format
   case "${1:-}" in
@@ -28,6 +38,17 @@ check_format() {
     say "Some files are not formatted: run ./run format."
     return 1
   fi
+}
+
+help_lint() {
+  cat <<'HELP'
+Usage: ./run lint [--all]
+
+Checks the format and the house rules, and runs clang-tidy on the files that differ from the last
+commit.
+
+  --all  Run clang-tidy on every file.
+HELP
 }
 
 command_lint() {

@@ -25,8 +25,6 @@ readonly PACKAGES_CHAOS="chromium-headless-shell iproute2 nftables"
 readonly PACKAGES_KUBERNETES="busybox curl iproute2 python3-etcd3 python3-yaml"
 readonly PACKAGES_DOCS="mkdocs-material doxygen protobuf-compiler libprotobuf-dev python3-protobuf"
 readonly PACKAGES_PEERS="etcd-server"
-readonly PACKAGES_APPS="strace"
-readonly PACKAGES_PROFILE="linux-perf valgrind"
 readonly PACKAGES_PACKAGING="build-essential debhelper"
 # These tools test Keel's Debian packages in a clean system, and read its image.
 readonly PACKAGES_PACKAGING_TEST="debootstrap systemd-container skopeo"
@@ -63,8 +61,6 @@ packages_of() {
     kubernetes) say "${PACKAGES_KUBERNETES}" ;;
     docs) say "${PACKAGES_DOCS}" ;;
     peers) say "${PACKAGES_PEERS}" ;;
-    apps) say "${PACKAGES_APPS}" ;;
-    profile) say "${PACKAGES_PROFILE}" ;;
     packaging) say "${PACKAGES_PACKAGING}" ;;
     packaging-test) say "${PACKAGES_PACKAGING_TEST}" ;;
     clang) say "${PACKAGES_CLANG}" ;;

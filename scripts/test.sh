@@ -42,6 +42,21 @@ fuzz-txn    | 12 | a million malformed commands
 fuzz-log    | 20 | a million malformed logs
 fuzz-tls    | 45 | a million damaged TLS handshakes"
 
+help_test() {
+  cat <<'HELP'
+Usage: ./run test [--quick | --full] [--stage NAME]... [--budget-minutes N]
+
+Builds everything, then runs the unit tests, scenarios, examples, house rules, simulations and the
+tests of real members (docs/testing.md).
+
+  --quick             Run only the unit tests, the house rules and a few seeds.
+  --full              Also run the sanitizers, mutants, clang, the newest clients, fuzzers and lint,
+                      stage by stage. Each stage writes its log to build/logs/STAGE.log.
+  --stage NAME        Run only this stage; repeat the option for more. `--stage help` lists them.
+  --budget-minutes N  Leave out the stages that do not fit into N minutes, and list them.
+HELP
+}
+
 command_test() {
   local tier=default budget_minutes=0
   local -a only=()
@@ -110,7 +125,7 @@ stage_fuzz_http1() { command_fuzz net_http1 --runs 1000000; }
 stage_fuzz_tls() { command_fuzz net_tls --runs 1000000; }
 stage_fuzz_json() { command_fuzz net_gateway --runs 1000000; }
 stage_fuzz_jwt() { command_fuzz auth_jwt --runs 1000000; }
-stage_benchmarks() { KEEL_BENCH_KEYS=20000 command_bench; }
+stage_benchmarks() { KEEL_BENCH_KEYS=20000 command_bench --parts; }
 stage_current() { command_conformance --current; }
 stage_crash() { (command_crash --workload wal) && command_crash --workload kv; }
 

@@ -25,6 +25,18 @@ url_of() { say "$(scheme)://127.0.0.1:$1"; }
 
 member_directory() { say "${CLUSTER_DIRECTORY}/n$1"; }
 
+help_up() {
+  cat <<'HELP'
+Usage: ./run up [--nodes N] [--tls]
+
+Builds keeld, starts a cluster on this machine in the background, and prints how to use it. Members
+that already run are not restarted.
+
+  --nodes N  Start N members, 1 to 5 (default 3).
+  --tls      Make certificates, and encrypt and authenticate all connections.
+HELP
+}
+
 command_up() {
   local nodes tls=0
   # An existing cluster keeps its size.
@@ -229,6 +241,16 @@ Without a client:
   curl${curl_options} $(url_of "$(client_port_of 1)")/health
 The logs are ${CLUSTER_DIRECTORY}/n*/log. ./run down stops the cluster; ./run down --wipe also deletes its data.
 NEXT
+}
+
+help_down() {
+  cat <<'HELP'
+Usage: ./run down [--wipe]
+
+Stops the cluster that ./run up has started.
+
+  --wipe  Also delete its data.
+HELP
 }
 
 command_down() {

@@ -1,36 +1,28 @@
-# One benchmark program per subject: x_bench.cc becomes the program bench_x.
+# `./run bench --parts` runs these programs.
 keel_benchmark(bench_raft SOURCES raft_bench.cc DEPS raft)
 keel_benchmark(bench_wal SOURCES wal_bench.cc DEPS wal base_fs)
 keel_benchmark(bench_kv SOURCES kv_bench.cc DEPS kv base_fs)
-keel_benchmark(bench_net SOURCES net_bench.cc DEPS net_support)
 # Measures the alternative key layouts that docs/kv_layout.md compares, not the code of the store.
 keel_program(kv-layout-bench SOURCES kv_layout_bench.cc DEPS kv)
 # Measures the time to open a store and its memory for different numbers of keys. This is a separate
 # program, because each measurement needs its own process.
 keel_program(kv-open-bench SOURCES kv_open_bench.cc DEPS kv base_fs)
 keel_link_allocator(kv-open-bench)
-# Measures libkeel's puts against a running cluster. client_puts.py starts a cluster and compares
-# libkeel with h2load.
+# Measures libkeel's puts against a running cluster, for sdk_bench.py and backup_bench.py.
 find_library(KEEL_GFLAGS gflags REQUIRED)
 keel_program(client-bench SOURCES client_bench.cc DEPS keel_client LINKS ${KEEL_GFLAGS})
 # The load generator of data_side.py.
 keel_program(data-load SOURCES data_workloads.cc data_load.cc DEPS net api LINKS ${KEEL_GFLAGS})
 keel_link_allocator(data-load)
-find_library(KEEL_NGHTTP2 nghttp2 REQUIRED)
-keel_program(echo-server SOURCES echo_server.cc LINKS ${KEEL_NGHTTP2})
-keel_link_allocator(echo-server)
+# The slow disk of apps_bench.py.
+keel_program(slow-syncs SOURCES slow_syncs.cc)
 
-# Only `./run bench` builds these programs.
+# No test needs these programs, so they are built only on request.
 set_target_properties(kv-layout-bench kv-open-bench client-bench PROPERTIES EXCLUDE_FROM_ALL TRUE)
 
 if(KEEL_SANITIZE OR NOT TARGET keeld)
-  set_target_properties(data-load echo-server PROPERTIES EXCLUDE_FROM_ALL TRUE)
+  set_target_properties(data-load slow-syncs PROPERTIES EXCLUDE_FROM_ALL TRUE)
 else()
-  # profile_bench.py loads this library into the servers. It cannot work beside a sanitizer's allocator.
-  add_library(count-allocations SHARED count_allocations.cc)
-  target_link_libraries(count-allocations PRIVATE ${CMAKE_DL_LIBS})
-  set_target_properties(count-allocations PROPERTIES LIBRARY_OUTPUT_DIRECTORY ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
-
   find_program(KEEL_SYSTEM_PYTHON python3 PATHS /usr/bin NO_DEFAULT_PATH REQUIRED)
   keel_check(bench_smoke LABELS conformance TIMEOUT 600 HEAVY
              COMMAND ${KEEL_SYSTEM_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/smoke_test.py $<TARGET_FILE_DIR:keeld>)

@@ -91,10 +91,10 @@ def restart(side):
     side.leader = side.cluster.leader()
 
 
-def print_times(results, goal=""):
+def print_times(results):
     """`results` has the times of a client for each side."""
     for label in results[0]:
-        print_row(f"{label}, median ms", [statistics.median(each[label]) for each in results], goal)
+        print_row(f"{label}, median ms", [statistics.median(each[label]) for each in results])
         print_row("  the longest", [max(each[label]) for each in results])
 
 
@@ -169,7 +169,7 @@ def churn(sides, options):
         first, last = ([each[at][label] for each in rounds] for at in (0, -1))
         print_row(label, last)
         if all(first):
-            print_row("  as a multiple of the first round", divide(last, first), "<= 2")
+            print_row("  as a multiple of the first round", divide(last, first))
 
 
 def measure_backlog(side, options):
@@ -198,7 +198,7 @@ def backlog(sides, options):
     results = take_turns(sides, 1, "backlog", lambda side: measure_backlog(side, options))
     for at, title in enumerate((f"Beside {options.keys:,} compacted items", "The same after a restart")):
         print_heading(title, sides)
-        print_times([each[0][at] for each in results], "<= 5")
+        print_times([each[0][at] for each in results])
 
 
 def resume(side, starts):
@@ -229,7 +229,7 @@ def watchers(sides, options):
     results = take_turns(sides, 1, "watchers", lambda side: measure_watchers(side, options))
     print_heading(f"{options.watchers:,} watchers, {3 * options.keys:,} changes", sides)
     for at, label in enumerate(("CPU s, all from the first revision", "CPU s, each from an earlier revision")):
-        print_row(label, [each[0][at] for each in results], "ratio <= 3" if len(sides) > 1 else "")
+        print_row(label, [each[0][at] for each in results])
 
 
 def main():

@@ -1,19 +1,20 @@
 #!/usr/bin/python3
 """Compares Keel with etcd as applications use them: etcd's Go client calls all three members, with values of 1 KB.
 
-Both clusters run on this machine and take turns. The table shows medians. Only the ratios mean something.
-Each section is one kind of deployment:
+The clusters run on this machine and take turns. The table shows medians, and the ratios of Keel to each --peer. Only the
+ratios mean something. If a load fails against a peer, that round is left out. Each section is one kind of deployment:
 
   plain     no TLS and no users
-  secure    TLS for clients and members, and a user who is not root
-  disk      every sync takes 2 ms longer (needs strace)
-  distant   the members are 2 ms apart, there and back
+  secure    TLS for clients and members, and a user who is not root; etcd may fail the lock with "invalid auth token"
+  disk      every sync takes 2 ms longer
+  distant   the members are 2 ms apart, there and back; a relay in Python adds that time, and takes some of the CPU
 """
 
 import argparse
 import contextlib
 import json
 import pathlib
+import re
 import shutil
 import ssl
 import subprocess
@@ -23,8 +24,8 @@ sys.path += [f"{sys.path[0]}/../{folder}" for folder in ("support", "conformance
 
 import newest
 from cluster import Cluster
-from data_side import describe_machine, find_programs, make_parser, require, run_main, show_progress
-from distant_side import Relay
+from data_side import describe_machine, find_programs, make_parser, name_sides, require, run_main, show_progress
+from relay import Relay
 from report import medians, print_heading, print_row
 
 SECTIONS = ("plain", "secure", "disk", "distant")
@@ -45,55 +46,81 @@ LOADS = {
     "listed": ("puts beside lists of 20 MB, 16 callers", "-load=listed -callers=16"),
     "watched": ("puts with 5,000 watchers, 128 callers", "-load=watched -callers=128"),
 }
-# With -D the server remains the child process, so the cluster can measure and stop it.
-SLOW_SYNCS = "strace -D -f -qq --seccomp-bpf -o /dev/null -e trace=fsync,fdatasync -e inject=fsync,fdatasync:delay_exit=2000"
+SYNC_DELAY_US = 2000
+FAST_SYNCS = re.escape('etcd_disk_wal_fsync_duration_seconds_bucket{le="0.001"}')
+ROUND_TRIP_S = 0.002
 USERS = ("user add root:root", "user grant-role root root", "user add app:app", "role add app", "user grant-role app app",
          "role grant-permission app readwrite app/ --prefix", "auth enable")
 
 
 class SelfSignedCluster(Cluster):
     scheme = "https"
-    client_flags = ("--insecure-transport=false", "--insecure-skip-tls-verify")
+    client_flags = ("--insecure-transport=false", "--insecure-skip-tls-verify", "--dial-timeout=30s", "--command-timeout=30s")
     tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     tls.check_hostname = False
     tls.verify_mode = ssl.CERT_NONE
 
 
 class Deployment:
-    """A running cluster with 20,000 keys. `stack` stops it."""
+    """A running cluster under the condition of a section, which it verifies. `stack` stops it."""
 
-    def __init__(self, stack, program, client, section):
+    def __init__(self, stack, program, section, options):
         self.name = pathlib.Path(program).name
+        self.options = options
+        self.login = []
         if section == "secure":
             self.cluster = SelfSignedCluster(program, starts=False, extra=["--auto-tls", "--peer-auto-tls", "--bcrypt-cost=4"])
         else:
             self.cluster = Cluster(program, starts=False)
-        if section == "distant":
-            self.add_distance(stack)
-        for member in self.cluster.members:
-            member.runner = SLOW_SYNCS.split() if section == "disk" else []
-        stack.enter_context(self.cluster).start()
-        self.command = [client, "-endpoints=" + ",".join(member.client_url for member in self.cluster.members)]
+        stack.enter_context(self.cluster)
         if section == "secure":
-            for command in USERS:
-                self.cluster.etcdctl(*command.split()).check_returncode()
-            self.command.append("-user=app:app")
-        self.run("-load=fill", 0)
+            self.start_with_users()
+        elif section == "disk":
+            self.start_with_slow_syncs()
+        elif section == "distant":
+            self.start_far_apart(stack)
+        else:
+            self.cluster.start()
 
-    def add_distance(self, stack):
-        relay = Relay()
-        relay.delay_s = 0.001
+    def start_with_users(self):
+        self.cluster.start()
+        for command in USERS:
+            self.cluster.etcdctl(*command.split()).check_returncode()
+        self.login = ["-user=app:app"]
+        if "user name is empty" not in self.cluster.etcdctl("put", "app/key", "value").stderr:
+            sys.exit(f"bench: {self.name} does not refuse a put without a login")
+
+    def start_with_slow_syncs(self):
+        for member in self.cluster.members:
+            member.runner = [self.options.slow_syncs, str(SYNC_DELAY_US)]
+        self.cluster.start()
+        for member in self.cluster.members:
+            if member.metric(FAST_SYNCS, 30) != 0:
+                sys.exit(f"bench: {self.name} syncs its log in a way that slow-syncs does not delay")
+
+    def start_far_apart(self, stack):
+        relay = Relay(ROUND_TRIP_S / 2)
         relay.carry_peers(self.cluster)
         stack.callback(relay.close)
+        self.cluster.start()
+        if not relay.partners:
+            sys.exit(f"bench: the members of {self.name} do not connect through the relay")
 
     def run(self, flags, seconds):
-        before_s = self.cluster.cpu_s()
-        done = subprocess.run([*self.command, *flags.split(), f"-duration={seconds}s"], stdout=subprocess.PIPE, check=False)
-        if done.returncode != 0:
-            sys.exit(f"bench: the load `{flags}` failed against {self.name}")
-        result = argparse.Namespace(**json.loads(done.stdout))
+        """Returns the measurements of a load, or None if it has failed."""
+        endpoints = ",".join(member.client_url for member in self.cluster.members)
+        command = [self.options.client, f"-endpoints={endpoints}", *self.login, *flags.split(), f"-duration={seconds}s"]
+        with subprocess.Popen(command, stdout=subprocess.PIPE) as client:
+            client.stdout.readline()  # the CPU time leaves out handshakes, logins and the creation of watchers
+            before_s = self.cluster.cpu_s()
+            figures = client.stdout.readline()
+            cpu_s = self.cluster.cpu_s() - before_s
+        if client.returncode != 0:
+            show_progress(f"the load `{flags}` has failed against {self.name}")
+            return None
+        result = argparse.Namespace(**json.loads(figures))
         result.rate = result.count / result.elapsed_s
-        result.cpu_us = 1e6 * (self.cluster.cpu_s() - before_s) / result.count
+        result.cpu_us = 1e6 * cpu_s / result.count
         return result
 
 
@@ -114,37 +141,43 @@ def measure(sides, flags, options):
     results = {side: [] for side in sides}
     for number in range(options.rounds):
         for side in sides[::-1] if number % 2 else sides:
-            results[side].append(side.run(flags, options.seconds))
+            if result := side.run(flags, options.seconds):
+                results[side].append(result)
+            elif side is sides[0]:
+                sys.exit(1)
     return list(results.values())
 
 
 def print_load(name, results):
     label = LOADS[name][0]
     if name == "steady":
-        print_row(f"{label}: median latency, ms", medians(results, "p50_ms"), "ratio <= 1")
+        print_row(f"{label}: median latency, ms", medians(results, "p50_ms"))
         print_row("  until the watcher has the event, ms", medians(results, "other_p50_ms"))
     else:
-        print_row(f"{label}: a second", medians(results, "rate"), "ratio >= 1")
+        print_row(f"{label}: a second", medians(results, "rate"))
     print_row("  99th percentile, ms", medians(results, "p99_ms"))
     print_row("  CPU time of all members for each, µs", medians(results, "cpu_us"))
 
 
 def main():
     parser = make_parser(__doc__, SECTIONS)
-    parser.set_defaults(client=None)
+    parser.set_defaults(client=None)  # builds the program in apps/
+    parser.add_argument("--slow-syncs", default="build/bin/slow-syncs")
     parser.add_argument("--loads", nargs="+", choices=LOADS, default=LOADS, metavar="LOAD", help=" ".join(LOADS))
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--seconds", type=float, default=2, help="length of each load in each round")
     options = parser.parse_args()
     if options.rounds < 1 or options.seconds <= 0:
         parser.error("--rounds and --seconds must be above 0")
-    require(*["strace"] * ("disk" in options.only))
     options.client = options.client or build_client()
+    require(options.client, *[options.slow_syncs] * ("disk" in options.only))
     programs = find_programs(options)
     print(describe_machine())
     for section in options.only:
         with contextlib.ExitStack() as stack:
-            sides = [Deployment(stack, program, options.client, section) for program in programs]
+            sides = name_sides([Deployment(stack, program, section, options) for program in programs], programs)
+            if not all(side.run("-load=fill", 0) for side in sides):
+                sys.exit(1)
             print_heading(section, sides)
             for name in options.loads:
                 print_load(name, measure(sides, LOADS[name][1], options))

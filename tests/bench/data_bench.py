@@ -2,7 +2,7 @@
 """Compares Keel with etcd on data like that of Kubernetes: many keys with random values of 1 KB.
 
 Starts three members of each side and loads the keys once. The sides take turns, and the one that
-waits is stopped. The table shows medians, their ratio, and Keel's goals. The sections are:
+waits is stopped. The table shows medians and their ratios. The sections are:
 
   load       the first load: a tenth of the keys by single puts, the others by transactions
   reads      counts, pages and ranges
@@ -27,8 +27,7 @@ sys.path += [sys.path[0] + "/../support", sys.path[0] + "/../conformance"]
 
 from adaptive_timeout import wait_for
 from data_side import (BULK, CALL_TIMEOUT_S, PUT_BYTES, History, Side, find_programs, is_etcd, is_listening, locked_in_memory, make_parser,
-                       read_proc_number, run_client, run_main, show_progress, start_client, start_sides, take_turns)
-from ports import free_ports
+                       name_sides, read_proc_number, run_main, show_progress, start_sides, take_turns)
 from repeating import repeating
 from report import divide, medians, print_heading, print_row
 
@@ -37,14 +36,6 @@ FULL_READ_KEYS = 200_000
 SMALL_KEYS = 10_000
 # Puts per second beside a list, and in the section isolation.
 MODERATE_RATE = 300
-
-
-def measure_client_limit(options):
-    port = free_ports(1)[0]
-    url = f"http://127.0.0.1:{port}"
-    with start_client(options.client, url, mode="serve", seconds=CALL_TIMEOUT_S):
-        wait_for("the server that answers at once", lambda: is_listening(port))
-        return run_client(options.client, url, mode="put", seconds=min(options.seconds, 3)).rate
 
 
 def load_part(sides, rounds, label, numbers, **flags):
@@ -77,29 +68,29 @@ def load(sides, options):
     """Returns for each side a revision during the load, with the number of keys that it had."""
     keys, split = options.keys, options.keys // 10
     print_heading(f"First load of {keys:,} keys in random order", sides)
-    print_row("limit of the client: puts/s that are answered at once", [measure_client_limit(options)])
     # A new member preallocates its log. That is not a cost of the puts.
     take_turns(sides, 1, "waiting until the members are idle", Side.settle)
     single = load_part(sides, options.rounds, "first puts", range(split))
-    print_row("puts/s, 512 in flight", medians(single, "rate"), "ratio >= 4")
-    print_row("CPU of all members, µs per put", medians(single, "cpu_us"), "ratio <= 0.2")
-    print_row("bytes written per byte put, per member", bytes_per_byte(single), "<= 2.5")
+    print_row("puts/s, 512 in flight", medians(single, "rate"))
+    print_row("  client busy, %", medians(single, "client_percent"))
+    print_row("CPU of all members, µs per put", medians(single, "cpu_us"))
+    print_row("bytes written per byte put, per member", bytes_per_byte(single))
     bulk = load_part(sides, options.rounds, "bulk load", range(split, keys), **BULK)
     print_row(f"bulk load of {keys - split:,} keys, 100 a transaction, s",
-              [each / 1e6 for each in total(bulk, "elapsed_us")], "ratio <= 0.333")
-    print_row("bytes written per byte put in it, per member", bytes_per_byte(bulk), "<= 2.5")
+              [each / 1e6 for each in total(bulk, "elapsed_us")])
+    print_row("bytes written per byte put in it, per member", bytes_per_byte(bulk))
     return {side: each[-1].before for side, each in zip(sides, bulk)}
 
 
 def reads(sides, options, during_load):
-    def measure(label, mode, flags_of=lambda side: {}, count=1, goal="ratio <= 0.2"):
+    def measure(label, mode, flags_of=lambda side: {}, count=1):
         def read(side):
             if mode in ("keys", "read"):
                 side.cache_files()
             return side.run(mode, count=count, seconds=options.seconds, **flags_of(side))
 
         results = take_turns(sides, options.rounds, label, read)
-        print_row(f"{label}, ms", medians(results, "p50_us", 1e-3), goal)
+        print_row(f"{label}, ms", medians(results, "p50_us", 1e-3))
 
     def list_pages(side):
         before_lists.setdefault(side, {"revision": side.revision()})
@@ -114,10 +105,10 @@ def reads(sides, options, during_load):
     measure("first page of 500", "page", count=3)
     measure("keys only", "keys")
     read_keys = min(FULL_READ_KEYS, options.keys)
-    measure(f"full read of {read_keys / 1000:.0f} MB", "read", lambda side: {"read_keys": read_keys}, goal="ratio <= 0.5")
+    measure(f"full read of {read_keys / 1000:.0f} MB", "read", lambda side: {"read_keys": read_keys})
     before_lists = {}
     lists = take_turns(sides, options.rounds, "list in pages", list_pages)
-    print_row(f"list in pages of 500, beside {MODERATE_RATE} writes/s, ms", medians(lists, "whole_us", 1e-3), "ratio <= 0.2")
+    print_row(f"list in pages of 500, beside {MODERATE_RATE} writes/s, ms", medians(lists, "whole_us", 1e-3))
     for side, count in zip(sides, medians(lists, "count")):
         if count < side.keys:
             print(f"  {side.name} listed {count / side.keys:.0%} in the time limit (2 x --seconds); its figure is a lower estimate")
@@ -130,9 +121,9 @@ def puts(sides, options):
     print_heading(f"Overwriting random keys, with {options.history:g} s of history", sides)
     warm_up = take_turns(sides, 1, "filling the history", lambda side: histories[side].overwrite(seconds=options.history))
     peak = take_turns(sides, options.rounds, "puts", lambda side: histories[side].overwrite(seconds=options.seconds))
-    print_row("puts/s, 512 in flight", medians(peak, "rate"), "ratio >= 4")
-    print_row("CPU of all members, µs per put", medians(peak, "cpu_us"), "ratio <= 0.2")
-    print_row("bytes written per byte put, per member", bytes_per_byte(peak), "<= 1.5")
+    print_row("puts/s, 512 in flight", medians(peak, "rate"))
+    print_row("CPU of all members, µs per put", medians(peak, "cpu_us"))
+    print_row("bytes written per byte put, per member", bytes_per_byte(peak))
     # A store can write less for a while by not reclaiming space. These two rows show that.
     print_row("  puts per key until the end of that measurement",
               [(a + b) / options.keys for a, b in zip(total(warm_up, "count"), total(peak, "count"))])
@@ -140,7 +131,7 @@ def puts(sides, options):
     rate = math.ceil(medians(peak, "rate")[-1])
     paced = take_turns(sides, options.rounds, f"{rate} puts a second", lambda side: histories[side].overwrite(
         rate=rate, in_flight=2048, seconds=options.seconds))
-    print_row(f"p99 at the peak of {sides[-1].name[:13]} ({rate:,} puts/s), ms", medians(paced, "p99_us", 1e-3), "ratio <= 0.333")
+    print_row(f"p99 at the peak of {sides[-1].name[:13]} ({rate:,} puts/s), ms", medians(paced, "p99_us", 1e-3))
 
 
 def isolation(sides, options):
@@ -185,7 +176,7 @@ def isolation(sides, options):
         before, during = medians(alone, name, 1e-3), medians(disturbed, name, 1e-3)
         print_row(f"p99 of {label}, alone, ms", before)
         print_row(f"p99 of {label}, beside them, ms", during)
-        print_row("  as a multiple", divide(during, before), "<= 1.5")
+        print_row("  as a multiple", divide(during, before))
         print_row("  the same if the reader gets only idle CPU time", divide(medians(remote, name, 1e-3), before))
 
 
@@ -231,8 +222,7 @@ def compare_sizes(small, big, options, mode, order, note=""):
                          lambda side: side.run(mode, order=order, seconds=options.seconds / 2))
     rates = medians(results, "rate")
     print_row(f"{mode}s/s, " + ("90% of them to 1% of the keys" if order == "hot" else order) + note, rates[len(small):])
-    print_row(f"  as a share of the rate with {SMALL_KEYS:,} keys", divide(rates[len(small):], rates),
-              ">= 0.9" if order == "hot" else "")
+    print_row(f"  as a share of the rate with {SMALL_KEYS:,} keys", divide(rates[len(small):], rates))
 
 
 def compare_sizes_in_memory(small, big, options):
@@ -249,7 +239,7 @@ def compare_sizes_in_memory(small, big, options):
 def large(programs, options):
     seconds = options.seconds / 2
     with contextlib.ExitStack() as stack:
-        small, big = ([stack.enter_context(Side(program, options.client, keys, nodes=1)) for program in programs]
+        small, big = (name_sides([stack.enter_context(Side(program, options.client, keys, nodes=1)) for program in programs], programs)
                       for keys in (SMALL_KEYS, options.large_keys))
         print_heading(f"One member with {options.large_keys:,} keys", big)
         take_turns(small + big, 1, "bulk load in the order of the keys", fill)
@@ -259,8 +249,8 @@ def large(programs, options):
         for mode, order in (("get", "uniform"), ("put", "hot"), ("put", "uniform")):
             compare_sizes(small, big, options, mode, order)
         restarts = take_turns(big, options.rounds, "kill -9 under load", lambda side: restart_under_load(side, seconds))
-        print_row("peak resident memory, MiB", [max(one.resident_kib for one in each) / 1024 for each in restarts], "<= 1024")
-        print_row("first answer after kill -9 under load, s", medians(restarts, "seconds"), "<= 1")
+        print_row("peak resident memory, MiB", [max(one.resident_kib for one in each) / 1024 for each in restarts])
+        print_row("first answer after kill -9 under load, s", medians(restarts, "seconds"))
         cached = take_turns(small, 1, "single gets", lambda side: side.run("get", in_flight=1, seconds=1))
         print_row(f"one get at a time, cached ({SMALL_KEYS:,} keys), µs", medians(cached, "p50_us"))
         print_row("one get at a time, from the disk, µs", medians(take_turns(big, 1, "single gets", get_from_disk), "p50_us"))
@@ -282,8 +272,7 @@ def parse_options():
 def main():
     options = parse_options()
     compares = set(options.only) != {"large"}
-    if options.peer == "etcd" and not compares:
-        options.peer = ""
+    options.peer = [peer for peer in options.peer if compares or peer != "etcd"]
     programs = find_programs(options)
     if compares:
         with start_sides(programs, options.client, options.keys) as sides:

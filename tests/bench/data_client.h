@@ -31,7 +31,6 @@ DECLARE_uint64(in_flight);
 DECLARE_uint64(rate);
 DECLARE_double(seconds);
 DECLARE_string(token);
-DECLARE_uint64(windows);
 
 namespace keel::bench {
 
@@ -274,8 +273,7 @@ inline void RecordTimes(std::span<const uint64_t> took_us, const std::string& pr
   std::vector<uint64_t> sorted(took_us.begin(), took_us.end());
   std::sort(sorted.begin(), sorted.end());
   (*results)[prefix + "calls"] = sorted.size();
-  for (const auto& [name, per_mille] :
-       Results{{"p50_us", 500}, {"p99_us", 990}, {"p999_us", 999}}) {
+  for (const auto& [name, per_mille] : Results{{"p50_us", 500}, {"p99_us", 990}}) {
     (*results)[prefix + name] = sorted.empty() ? 0 : sorted[sorted.size() * per_mille / 1000];
   }
 }
@@ -297,10 +295,6 @@ inline Results RunLoad(Client* client, Load::Operation operation) {
   Results results = {
       {"count", took_us.size()}, {"elapsed_us", load.elapsed_us()}, {"client_cpu_us", cpu_us}};
   RecordTimes(took_us, "", &results);
-  for (uint64_t i = 0; i < FLAGS_windows; ++i) {
-    const size_t size = took_us.size() / FLAGS_windows;
-    RecordTimes(took_us.subspan(i * size, size), "window" + std::to_string(i) + "_", &results);
-  }
   return results;
 }
 

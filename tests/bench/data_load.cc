@@ -10,7 +10,6 @@
 #include "net/io/url.h"
 #include "net/services/proto_call.h"
 #include "net/tls/client.h"
-#include "net/transport/server.h"
 #include "tests/bench/data_client.h"
 #include "tests/bench/data_workloads.h"
 
@@ -19,24 +18,21 @@ DEFINE_string(certificates, "", "for https: directory with ca.pem, client.pem an
 DEFINE_string(token, "", "token of a login");
 DEFINE_string(mode, "put",
               "put, get, watch (puts and their events), count, page, keys, read (--read_keys at a "
-              "time), list (all pages, beside writes), serve (answer puts at once), or one of "
-              "data_workloads.h: fanout, grant, renew, ycsb, flood");
+              "time), list (all pages, beside writes), or one of data_workloads.h: "
+              "fanout, grant, renew, flood");
 DEFINE_uint64(keys, 1'000'000, "number of keys");
 DEFINE_uint64(value_bytes, 1024, "size of each value");
 DEFINE_uint64(connections, 8, "number of connections, which the calls use in turn");
 DEFINE_string(order, "uniform",
               "uniform, hot (1 % of the keys get 90 % of the calls), or each key once: shuffled or "
               "sorted");
-DEFINE_uint64(first, 0,
-              "shuffled, sorted and grant: number of keys or leases to skip; ycsb: number of "
-              "earlier inserts");
+DEFINE_uint64(first, 0, "shuffled, sorted and grant: number of keys or leases to skip");
 DEFINE_uint64(count, 0, "number of puts or reads; 0 is no limit");
 DEFINE_double(seconds, 600, "time after which no more calls start");
 DEFINE_uint64(in_flight, 512, "largest number of open puts or gets");
 DEFINE_uint64(rate, 0, "puts or gets per second; with 0, each call that ends starts the next");
 DEFINE_uint64(batch, 1, "puts in each call; more than 1 makes it a transaction");
 DEFINE_bool(leased, false, "put: attach each key to its own lease, which the mode grant has made");
-DEFINE_uint64(windows, 0, "also print the latencies of this many equal parts of the calls");
 DEFINE_uint64(read_keys, 200'000, "read: keys in each reply");
 DEFINE_int64(revision, 0, "count: revision to read");
 DEFINE_uint64(present, 0, "count: number of keys at that revision; 0 means --keys");
@@ -299,23 +295,6 @@ class DataLoad {
   Results results_;
 };
 
-// Answers every put at once, to measure how many puts the client can send.
-void Serve(const net::Address& address) {
-  const net::SystemClock clock;
-  net::EventLoop executor(&clock);
-  etcdserverpb::PutResponse reply;
-  reply.mutable_header()->set_revision(1);
-  net::MethodTable methods;
-  methods.AddUnary(kPut,
-                   [bytes = SerializeMessage(reply)](net::ServerCall call, const net::CallContext&,
-                                                     std::string_view) { call.Reply(bytes); });
-  const net::HttpTable pages;
-  const auto server = net::Server::Start(&executor, {.address = address}, {&methods, &pages});
-  if (!server.ok()) Fail(server.status().ToString());
-  executor.PostAfter(static_cast<uint64_t>(FLAGS_seconds * 1e6), [&] { executor.Stop(); });
-  executor.Run();
-}
-
 std::unique_ptr<net::tls::ContextSource> OpenCertificates() {
   if (FLAGS_certificates.empty()) return nullptr;
   const net::tls::Options files{.certificate_file = FLAGS_certificates + "/client.pem",
@@ -330,17 +309,13 @@ std::unique_ptr<net::tls::ContextSource> OpenCertificates() {
 void RunMode() {
   const auto address = net::ParseUrl(FLAGS_url);
   if (!address.ok()) Fail(address.status().ToString());
-  if (FLAGS_mode == "serve") return Serve(*address);
   const std::map<std::string, void (DataLoad::*)()> modes = {
       {"put", &DataLoad::Put},         {"get", &DataLoad::Get},
       {"watch", &DataLoad::Watch},     {"count", &DataLoad::Count},
       {"keys", &DataLoad::ReadKeys},   {"page", &DataLoad::ReadFirstPage},
       {"read", &DataLoad::ReadValues}, {"list", &DataLoad::List}};
-  const std::map<std::string, Results (*)(Client*)> workloads = {{"fanout", FanOut},
-                                                                 {"grant", GrantLeases},
-                                                                 {"renew", RenewLeases},
-                                                                 {"ycsb", RunYcsb},
-                                                                 {"flood", Flood}};
+  const std::map<std::string, Results (*)(Client*)> workloads = {
+      {"fanout", FanOut}, {"grant", GrantLeases}, {"renew", RenewLeases}, {"flood", Flood}};
   if (!modes.contains(FLAGS_mode) && !workloads.contains(FLAGS_mode))
     Fail("unknown --mode " + FLAGS_mode + "; see --help");
   if (FLAGS_batch > 1 && FLAGS_count == 0) Fail("--batch needs --count");

@@ -1,4 +1,4 @@
-"""The common part of the benchmarks that compare two servers: a cluster of each, the loads of data-load, and their costs."""
+"""The common part of the benchmarks that compare servers: a cluster of each, the loads of data-load, and their costs."""
 
 import argparse
 import contextlib
@@ -260,13 +260,20 @@ class History:
         self.side.compact(max((revision for at_s, revision in self.revisions if at_s <= now_s - self.kept_s), default=0))
 
 
+def name_sides(sides, programs):
+    """Gives each side the name of its program, with its folder if an earlier program has the same name. Returns the sides."""
+    paths = [pathlib.Path(program) for program in programs]
+    for number, (side, path) in enumerate(zip(sides, paths)):
+        is_taken = path.name in [earlier.name for earlier in paths[:number]]
+        side.name = f"{path.parent.name}/{path.name}" if is_taken else path.name
+    return sides
+
+
 @contextlib.contextmanager
 def start_sides(programs, client, keys, make=Side):
     with contextlib.ExitStack() as stack:
         sides = [stack.enter_context(make(program, client, keys)) for program in programs]
-        if len(sides) > 1 and sides[0].name == sides[1].name:
-            sides[1].name = "peer"
-        yield sides
+        yield name_sides(sides, programs)
 
 
 def take_turns(sides, rounds, label, measure):
@@ -279,14 +286,23 @@ def take_turns(sides, rounds, label, measure):
     return list(results.values())
 
 
-def make_parser(description, sections, peer="etcd"):
+def make_parser(description, sections):
     parser = argparse.ArgumentParser(description=description, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--server", default="build/bin/keeld")
-    parser.add_argument("--peer", default=peer, help="etcd (builds the current release), the path of an etcd or a keeld, or empty")
+    parser.add_argument("--peer", nargs="*", default=["etcd"], metavar="PROGRAM",
+                        help="the servers to compare with: etcd (builds the current release), paths of an etcd or a keeld, or none")
     parser.add_argument("--client", default="build/bin/data-load")
     parser.add_argument("--only", nargs="+", choices=sections, default=sections, metavar="SECTION")
     parser.add_argument("--directory", type=pathlib.Path, help="where the members keep their data; not a tmpfs")
     return parser
+
+
+def build_etcd():
+    show_progress("building the current etcd")
+    tools = pathlib.Path("build/newest").resolve()
+    program, release = newest.etcd(newest.Go(tools), tools)
+    print(release)
+    return program
 
 
 def find_programs(options):
@@ -295,23 +311,14 @@ def find_programs(options):
         free_ports(1)  # reserves a block of ports in the usual directory, where other tests see it
         options.directory.mkdir(parents=True, exist_ok=True)
         tempfile.tempdir = str(options.directory.resolve())
-    if options.peer == "etcd":
-        show_progress("building the current etcd")
-        tools = pathlib.Path("build/newest").resolve()
-        options.peer, release = newest.etcd(newest.Go(tools), tools)
-        print(release)
-    programs = [options.server] + ([options.peer] if options.peer else [])
-    require(*programs, options.client)
+    programs = [options.server, *(build_etcd() if peer == "etcd" else peer for peer in options.peer)]
+    require(*programs)
     return programs
 
 
 def describe_machine():
     model = re.search(r"model name\s*: (.*)", pathlib.Path("/proc/cpuinfo").read_text(encoding="utf-8"))
     return f"{len(os.sched_getaffinity(0))} cores, {model[1] if model else os.uname().machine}"
-
-
-def read_version(program):
-    return subprocess.run([program, "--version"], capture_output=True, text=True, check=False).stdout.partition("\n")[0]
 
 
 def require(*programs):

@@ -1,7 +1,6 @@
 #include "tests/bench/data_workloads.h"
 
-#include <cmath>
-#include <set>
+#include <map>
 #include <unordered_map>
 
 #include "api/etcdserverpb/auth.pb.h"
@@ -13,7 +12,6 @@ DECLARE_uint64(first);
 DEFINE_uint64(watchers, 10'000, "fanout: number of watchers");
 DEFINE_int64(ttl, 60, "grant: time to live, in seconds");
 DEFINE_uint64(leases, 100'000, "renew: number of leases");
-DEFINE_string(workload, "A", "ycsb: A to F");
 DEFINE_string(operation, "put", "flood: put or get of random keys, or login as bench:bench");
 DEFINE_string(prefix, "bench/", "flood: prefix of the keys");
 
@@ -104,123 +102,6 @@ class Watchers {
   uint64_t created_ = 0;
   std::vector<uint64_t> revisions_;                 // of the last event of each watcher
   std::unordered_map<uint64_t, uint64_t> missing_;  // events that each open put waits for
-};
-
-// Draws ranks with YCSB's skew, by the method in Gray et al., "Quickly Generating Billion-Record
-// Synthetic Databases". Rank 0 is the most frequent.
-class Zipfian {
- public:
-  explicit Zipfian(uint64_t size)
-      : size_(size),
-        zeta_(Zeta(size)),
-        eta_((1 - std::pow(2 / static_cast<double>(size), 1 - kSkew)) / (1 - zeta2_ / zeta_)) {}
-
-  uint64_t Draw(Prng* prng) const {
-    const double uniform = static_cast<double>(prng->Next() >> 11) * 0x1p-53;
-    if (uniform * zeta_ < 1) return 0;
-    if (uniform * zeta_ < zeta2_) return 1;
-    const double share = std::pow(eta_ * uniform - eta_ + 1, 1 / (1 - kSkew));
-    return std::min(static_cast<uint64_t>(static_cast<double>(size_) * share), size_ - 1);
-  }
-
- private:
-  static constexpr double kSkew = 0.99;
-
-  static double Zeta(uint64_t size) {
-    double sum = 0;
-    for (uint64_t i = 1; i <= size; ++i) sum += std::pow(static_cast<double>(i), -kSkew);
-    return sum;
-  }
-
-  const uint64_t size_;
-  const double zeta2_ = Zeta(2);
-  const double zeta_;
-  const double eta_;
-};
-
-class Ycsb {
- public:
-  explicit Ycsb(Client* client) : client_(client) {}
-
-  Results Run() {
-    struct Mix {
-      uint64_t read_percent;
-      void (Ycsb::*read)(Done);
-      void (Ycsb::*write)(Done);
-    };
-    const std::map<std::string, Mix> mixes = {
-        {"A", {50, &Ycsb::Read, &Ycsb::Update}},  {"B", {95, &Ycsb::Read, &Ycsb::Update}},
-        {"C", {100, &Ycsb::Read, &Ycsb::Update}}, {"D", {95, &Ycsb::ReadLatest, &Ycsb::Insert}},
-        {"E", {95, &Ycsb::Scan, &Ycsb::Insert}},  {"F", {50, &Ycsb::Read, &Ycsb::ReadAndUpdate}}};
-    if (!mixes.contains(FLAGS_workload))
-      Fail("unknown --workload " + FLAGS_workload + "; want A to F");
-    const Mix& mix = mixes.at(FLAGS_workload);
-    Results results = RunLoad(client_, [&](Load* load, Load::Step step) {
-      const bool reads = client_->prng()->Below(100) < mix.read_percent;
-      (this->*(reads ? mix.read : mix.write))([load, step] { load->Finish(step); });
-    });
-    results["inserted"] = end_ - keys_.size - FLAGS_first;
-    return results;
-  }
-
- private:
-  using Done = std::function<void()>;
-  static constexpr uint64_t kScanKeysMax = 100;
-
-  // Scatters the frequent records over all keys.
-  uint64_t Choose() { return ranks_.Draw(client_->prng()) * kShuffleStep % keys_.size; }
-  // All records below this number exist.
-  [[nodiscard]] uint64_t present() const { return inserting_.empty() ? end_ : *inserting_.begin(); }
-
-  void Read(Done done) { Get(Choose(), 1, std::move(done)); }
-  void ReadLatest(Done done) {
-    Get(present() - 1 - ranks_.Draw(client_->prng()), 1, std::move(done));
-  }
-  void Update(Done done) { Put(Choose(), std::move(done)); }
-
-  void Scan(Done done) {
-    const uint64_t first = Choose();
-    Get(first, std::min(1 + client_->prng()->Below(kScanKeysMax), present() - first),
-        std::move(done));
-  }
-
-  void ReadAndUpdate(Done done) {
-    const uint64_t number = Choose();
-    Get(number, 1, [this, number, done = std::move(done)] { Put(number, done); });
-  }
-
-  void Insert(Done done) {
-    const uint64_t number = end_++;
-    inserting_.insert(number);
-    Put(number, [this, number, done = std::move(done)] {
-      inserting_.erase(number);
-      done();
-    });
-  }
-
-  void Get(uint64_t first, uint64_t count, Done done) {
-    etcdserverpb::RangeRequest request;
-    request.set_key(keys_.Key(first));
-    if (count > 1) request.set_range_end(keys_.Key(first + count));
-    client_->Call(client_->NextChannel(), kRange, SerializeMessage(request),
-                  [first, count, done = std::move(done)](std::string_view reply) {
-                    Expect("the number of keys", RangeChecker(first, true).Check(reply).keys,
-                           count);
-                    done();
-                  });
-  }
-
-  void Put(uint64_t number, Done done) {
-    client_->Call(client_->NextChannel(), kPut,
-                  EncodePut(keys_.Key(number), {.key_number = number}, client_->prng()),
-                  [done = std::move(done)](std::string_view /*reply*/) { done(); });
-  }
-
-  Client* const client_;
-  const KeySpace keys_{FLAGS_keys};
-  const Zipfian ranks_{FLAGS_keys};
-  uint64_t end_ = FLAGS_keys + FLAGS_first;
-  std::set<uint64_t> inserting_;
 };
 
 class OpenCalls {
@@ -322,8 +203,6 @@ Results RenewLeases(Client* client) {
     streams[number % streams.size()].Write(SerializeMessage(request));
   });
 }
-
-Results RunYcsb(Client* client) { return Ycsb(client).Run(); }
 
 Results Flood(Client* client) { return OpenCalls(client).Run(); }
 

@@ -21,10 +21,6 @@ Results GrantLeases(Client* client);
 // Renews the first --leases in turn, with one stream on each connection.
 Results RenewLeases(Client* client);
 
-// Runs a core workload of the Yahoo! Cloud Serving Benchmark on --keys records. A record is one
-// value, and a scan names the end of its range.
-Results RunYcsb(Client* client);
-
 // Keeps --in_flight calls open on each connection. Unlike the other modes it never backs off: each
 // call that ends, also by a refusal, starts the next. The first second is a warm-up.
 Results Flood(Client* client);

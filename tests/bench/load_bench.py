@@ -1,8 +1,7 @@
 #!/usr/bin/python3
 """Measures three members under puts of 1 KB to random keys. The servers share one core, and the load has another.
 
-  overload   more requests than the cluster can serve, and one hostile client beside others
-  flood      only the hostile client
+  overload   more requests than the cluster can serve, and one greedy client beside others
   security   the cost of TLS, of auth, of the audit log and of encryption, and logins per second beside etcd
   encryption only the cost of encryption at rest
   follower   the cost of a follower that is dead, stopped, or has a stuck disk, and is far behind
@@ -20,10 +19,9 @@ import time
 
 sys.path += [f"{sys.path[0]}/../{folder}" for folder in ("support", "faults", "conformance")]
 
-import newest
 from calls import rpc
 from cluster import Cluster, field
-from data_side import parse_result
+from data_side import build_etcd, parse_result
 from h2load import h2load
 from many_clients_suite import mebibytes, resident_bytes
 from tls_cluster import TlsCluster
@@ -139,8 +137,7 @@ def security(options):
     compare_with_plain(options, "auth", Cluster(options.server))
     compare_with_plain(options, "audit", Cluster(options.server, extra=["--audit-log-path=stdout", "--audit-log-rules=reads,writes"]))
     encryption(options)
-    tools = pathlib.Path("build/newest").resolve()
-    for program in (options.server, options.etcd or newest.etcd(newest.Go(tools), tools)[0]):
+    for program in (options.server, build_etcd() if options.peer == "etcd" else options.peer):
         with pinned(Cluster(program)) as cluster:
             enable_auth(cluster)
             rate = load(cluster.leader(), operation="login", streams=1).rate
@@ -189,13 +186,13 @@ def follower(options):
 
 
 def main():
-    subjects = {function.__name__: function for function in (overload, flood, security, encryption, follower)}
+    subjects = {function.__name__: function for function in (overload, security, encryption, follower)}
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("subject", choices=subjects)
     parser.add_argument("--server", default="build/bin/keeld")
     parser.add_argument("--seconds", type=int, default=60, help="overload: length of each load, at least 4; encryption: the same, up to 15")
     parser.add_argument("--megabytes", type=int, default=2000, help="follower: size of the writes that it misses")
-    parser.add_argument("--etcd", help="security: program to compare with; by default the current release is built")
+    parser.add_argument("--peer", default="etcd", help="security: path of an etcd or another keeld; etcd builds the current one")
     options = parser.parse_args()
     os.sched_setaffinity(0, CORES[-1:])
     subjects[options.subject](options)

@@ -146,8 +146,10 @@ def commands_within_sentences_name_real_commands_and_flags(keeld):
             elif program == "keeld":
                 found = help_of(keeld, "--help")
             else:
-                found = help_of("./run", "help")
-                wanted = words[:1]  # many commands pass their flags to other programs
+                found = help_of("./run", "help", *words[:1]) + help_of("./run", "help")
+                if "--flags" in found:  # the command passes its flags to another program, except a benchmark's name
+                    wanted = wanted[:1] if words[0] == "bench" else []
+                wanted += words[:1]
             problems += [f"{page}: `{program} {rest}`: {word}" for word in wanted
                          if word != "--help" and not re.search(rf"{word}(?![a-z-])", found)]
     equal(problems, [], "not in the help")

@@ -1,5 +1,4 @@
-# net_support holds what the tests and the benchmark share. net_test_server serves clients in other
-# languages.
+# net_support holds what the tests share. net_test_server serves clients in other languages.
 keel_library(net_support DEPS net SOURCES test_service.cc frames.cc sans_io.cc)
 keel_program(net_test_server SOURCES test_server.cc DEPS net_support net_services)
 

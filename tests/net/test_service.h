@@ -1,5 +1,5 @@
-// A service with every kind of call, whose messages are raw bytes. The tests, the Python client and
-// the benchmark use it. Like a real service it stops writing when a queue is full.
+// A service with every kind of call, whose messages are raw bytes. The tests and the Python client
+// use it. Like a real service it stops writing when a queue is full.
 //
 //   /keel.test.Echo/Unary    returns the request
 //   /keel.test.Echo/Fail     fails; the first byte of the request is the code, the rest the message

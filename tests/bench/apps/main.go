@@ -1,5 +1,5 @@
 // The loads of apps_bench.py. They use etcd's Go client, which spreads its calls over all members.
-// The program runs one load and prints its measurements as JSON.
+// The program runs one load. It prints a line when the time starts, and then its measurements as JSON.
 package main
 
 import (
@@ -121,6 +121,7 @@ func main() {
 	for number := range operations {
 		operations[number] = load.NewCaller(pool[number%len(pool)])
 	}
+	fmt.Println("started")
 	began := time.Now()
 	if load.IsSteady {
 		startAtRandomTimes(operations[0], &calls)

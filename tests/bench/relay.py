@@ -1,4 +1,4 @@
-"""A side whose members are far apart. A relay delays their traffic, so this needs neither root nor netem."""
+"""Puts the members of a cluster far apart by delaying their traffic. This needs neither root nor netem."""
 
 import collections
 import contextlib
@@ -7,15 +7,14 @@ import socket
 import threading
 import time
 
-from data_side import Side
 from ports import free_ports
 
 
 class Relay:
     """Forwards TCP connections on its own thread, and delays the data in each direction by `delay_s`."""
 
-    def __init__(self):
-        self.delay_s = 0
+    def __init__(self, delay_s):
+        self.delay_s = delay_s
         self.listeners = {}  # the port to which each listener forwards
         self.partners = {}
         self.delayed = collections.deque()  # (due time, socket, data); no data closes the socket
@@ -72,14 +71,3 @@ class Relay:
         else:
             self.partners.pop(target, None)
             target.close()
-
-
-class DistantSide(Side):
-    def __enter__(self):
-        self.relay = Relay()
-        self.relay.carry_peers(self.cluster)
-        return super().__enter__()
-
-    def __exit__(self, kind, error, trace):
-        super().__exit__(kind, error, trace)
-        self.relay.close()

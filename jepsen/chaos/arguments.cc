@@ -12,6 +12,7 @@
 #include "tools/flags/flags.h"
 
 DEFINE_uint64(time, 60, "S: duration of the faults in seconds");
+DEFINE_bool(once, false, "instead of --time: end as soon as each fault has had an effect once");
 DEFINE_uint64(nodes, 3, "N: number of servers, 3 or 5");
 DEFINE_string(faults, "all", "LIST: the faults to inject, separated by commas");
 DEFINE_string(workload, "all", "LIST: the workloads to run, separated by commas");
@@ -133,7 +134,11 @@ Result<ChaosArguments> ArgumentsOfFlags() {
     return InvalidArgument("--network must be loopback, namespaces or packets, not '" +
                            FLAGS_network + "'");
   }
+  if (FLAGS_once && flags::IsGiven("time")) {
+    return InvalidArgument("--once and --time both say when the run ends: leave one of them out");
+  }
   ChaosArguments arguments{.seconds = FLAGS_time,
+                           .runs_each_fault_once = FLAGS_once,
                            .nodes = FLAGS_nodes,
                            .seed = FLAGS_seed,
                            .rate = FLAGS_rate,
@@ -236,11 +241,12 @@ std::vector<LeftOut> FaultsLeftOut(const ChaosArguments& arguments) {
 }
 
 std::string ReplayCommand(const ChaosArguments& arguments) {
+  const std::string length =
+      arguments.runs_each_fault_once ? " --once" : " --time " + std::to_string(arguments.seconds);
   std::string command =
-      "./run chaos --seed " + std::to_string(arguments.seed) + " --time " +
-      std::to_string(arguments.seconds) + " --nodes " + std::to_string(arguments.nodes) +
-      " --rate " + std::to_string(arguments.rate) + " --faults " + Join(arguments.faults, ",") +
-      " --workload " + Join(arguments.workloads, ",");
+      "./run chaos --seed " + std::to_string(arguments.seed) + length + " --nodes " +
+      std::to_string(arguments.nodes) + " --rate " + std::to_string(arguments.rate) + " --faults " +
+      Join(arguments.faults, ",") + " --workload " + Join(arguments.workloads, ",");
   if (const ValueSizes& sizes = arguments.value_sizes; sizes.bytes_max > 0) {
     command +=
         " --value-bytes " + std::to_string(sizes.bytes_min) + "-" + std::to_string(sizes.bytes_max);

@@ -13,6 +13,7 @@ namespace keel::jepsen {
 
 struct ChaosArguments {
   uint64_t seconds = 60;
+  bool runs_each_fault_once = false;  // instead of faults for `seconds`
   size_t nodes = 3;
   uint64_t seed = 0;  // 0 makes the parser choose a random seed
   uint64_t rate = 2000;

@@ -85,6 +85,7 @@ int HuntMutants(const ChaosArguments& arguments, Interrupt* interrupt) {
   for (const Planted& planted : kPlanted) {
     ChaosArguments round = arguments;
     round.seconds = kRoundSeconds;
+    round.runs_each_fault_once = false;
     round.rate = kRate;
     round.mutant = planted.mutant;
     round.workloads = planted.workloads;

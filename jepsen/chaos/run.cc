@@ -5,6 +5,7 @@
 #include <thread>
 
 #include "base/process/temp_directory.h"
+#include "base/text.h"
 #include "jepsen/chaos/attach.h"
 #include "jepsen/cluster/command.h"
 #include "jepsen/cluster/shims.h"
@@ -25,6 +26,7 @@ constexpr auto kReadTimeout = milliseconds(120'000);
 // The workloads start one more set of clients for each 600 operations per second.
 constexpr uint64_t kRateOfScaleOne = 600;
 constexpr uint64_t kScaleMax = 4;
+constexpr int kPassesMax = 20;
 
 Result<std::string> ServerOf(const ChaosArguments& arguments) {
   if (!arguments.server.empty()) return std::filesystem::absolute(arguments.server).string();
@@ -100,6 +102,7 @@ std::vector<Driver::Load> MakeLoads(const ChaosArguments& arguments, Client* cli
 // Runs the faults of one round and checks that the cluster recovers.
 Status RunRound(const std::vector<PlannedFault>& round, FaultContext* arena, Nemesis* nemesis,
                 RunResult* result) {
+  if (!arena->Sleep(kQuiet)) return Cancelled("interrupted");
   const Status faults = nemesis->Run(round);
   const Status healed = nemesis->Heal();
   KEEL_RETURN_IF_ERROR(faults);
@@ -112,13 +115,32 @@ Status RunRound(const std::vector<PlannedFault>& round, FaultContext* arena, Nem
   return {};
 }
 
+// A fault may find nothing to do while another one is active, and a slow machine may miss its turn.
+// The next pass has only those faults, so the work does not depend on the speed of the machine.
+Status RunEachFaultOnce(ChaosArguments left, FaultContext* arena, Nemesis* nemesis,
+                        RunResult* result) {
+  for (int pass = 0; pass < kPassesMax; pass++, left.seed++) {
+    for (const std::vector<PlannedFault>& round : MakeRoundsWithEachKindOnce(ScheduleOf(left))) {
+      KEEL_RETURN_IF_ERROR(RunRound(round, arena, nemesis, result));
+    }
+    for (const auto& [kind, tally] : nemesis->tallies()) {
+      if (tally.confirmed > 0) std::erase(left.faults, kind);
+    }
+    if (left.faults.empty()) return {};
+  }
+  return Internal("these faults never had an effect: " + Join(left.faults, ", "));
+}
+
 // Runs the faults, stops the clients and reads the final state.
 Status Live(const ChaosArguments& arguments, FaultContext* arena, Driver* driver, Nemesis* nemesis,
             RunResult* result) {
   KEEL_RETURN_IF_ERROR(driver->Start(arena->cluster()->For(kPrepareTimeout)));
-  for (const std::vector<PlannedFault>& round : MakeRounds(ScheduleOf(arguments))) {
-    if (!arena->Sleep(kQuiet)) return Cancelled("interrupted");
-    KEEL_RETURN_IF_ERROR(RunRound(round, arena, nemesis, result));
+  if (arguments.runs_each_fault_once) {
+    KEEL_RETURN_IF_ERROR(RunEachFaultOnce(arguments, arena, nemesis, result));
+  } else {
+    for (const std::vector<PlannedFault>& round : MakeRounds(ScheduleOf(arguments))) {
+      KEEL_RETURN_IF_ERROR(RunRound(round, arena, nemesis, result));
+    }
   }
   if (!arena->Sleep(kQuiet)) return Cancelled("interrupted");
   KEEL_RETURN_IF_ERROR(driver->Stop(arena->cluster()->For(kIdleTimeout)));

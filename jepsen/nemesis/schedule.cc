@@ -77,9 +77,7 @@ std::vector<PlannedFault> MakeSchedule(const ScheduleOptions& options) {
       faults.push_back(std::move(fault));
     }
   }
-  std::stable_sort(faults.begin(), faults.end(), [](const PlannedFault& a, const PlannedFault& b) {
-    return a.begin_ms < b.begin_ms;
-  });
+  std::ranges::stable_sort(faults, {}, &PlannedFault::begin_ms);
   return faults;
 }
 
@@ -102,6 +100,34 @@ std::vector<std::vector<PlannedFault>> MakeRounds(const ScheduleOptions& options
     }
     if (!round.empty()) rounds.push_back(std::move(round));
     if (!alone.empty()) rounds.push_back({alone[part]});
+  }
+  return rounds;
+}
+
+std::vector<std::vector<PlannedFault>> MakeRoundsWithEachKindOnce(const ScheduleOptions& options) {
+  constexpr uint64_t kTurnMs = kFaultMsMin + kGapMsMin;
+  Prng prng(options.seed);
+  std::vector<Kinds> lanes = LanesOf(options.groups);
+  uint64_t time_ms = 0;
+  for (const Kinds& kinds : lanes) time_ms = std::max(time_ms, kinds.size() * kTurnMs);
+  std::vector<PlannedFault> overlapping;
+  for (Kinds& kinds : lanes) {
+    Shuffle(&kinds, &prng);
+    // A lane with few kinds spreads them over the time that the longest lane needs.
+    const uint64_t share_ms = time_ms / kinds.size();
+    for (size_t i = 0; i < kinds.size(); i++) {
+      const uint64_t begin_ms = i * share_ms + prng.Between(0, share_ms - kTurnMs);
+      overlapping.push_back({.kind = kinds[i],
+                             .begin_ms = begin_ms,
+                             .end_ms = begin_ms + kFaultMsMin,
+                             .seed = prng.Next()});
+    }
+  }
+  std::ranges::stable_sort(overlapping, {}, &PlannedFault::begin_ms);
+  std::vector<std::vector<PlannedFault>> rounds;
+  if (!overlapping.empty()) rounds.push_back(std::move(overlapping));
+  for (const auto& [kind, length_ms] : options.alone) {
+    rounds.push_back({{.kind = kind, .begin_ms = 0, .end_ms = length_ms, .seed = prng.Next()}});
   }
   return rounds;
 }

@@ -44,6 +44,10 @@ struct ScheduleOptions {
 // longer than `time_ms`, and again as long as the other rounds keep 40 s each.
 [[nodiscard]] std::vector<std::vector<PlannedFault>> MakeRounds(const ScheduleOptions& options);
 
+// Returns rounds in which each kind of fault runs once, as briefly as possible. Ignores `time_ms`.
+[[nodiscard]] std::vector<std::vector<PlannedFault>> MakeRoundsWithEachKindOnce(
+    const ScheduleOptions& options);
+
 // Returns for how long the schedule has at least two faults at once.
 [[nodiscard]] uint64_t OverlapMs(const std::vector<PlannedFault>& faults);
 

@@ -7,14 +7,13 @@ keel_test(jepsen_parts_test DEPS jepsen_nemesis TIMEOUT 180
 keel_test(jepsen_cluster_test SOURCES cluster_test.cc DEPS jepsen_cluster OWN_MAIN)
 keel_test(jepsen_nemesis_test SOURCES nemesis_test.cc DEPS jepsen_nemesis OWN_MAIN)
 
-# The timeout leaves several times the normal duration for the faults, the recovery and the check,
-# because the machine may be slow. The run itself reports a cluster that does not recover. Sanitizer
-# builds skip these tests, because a sanitizer must be the first preloaded library.
-set(KEEL_CHAOS_SECONDS 120 CACHE STRING "Duration of the faults in the keel-jepsen test run, in seconds")
+# The timeouts leave many times the normal duration, because the machine may be slow. The run itself
+# reports a cluster that does not recover. Sanitizer builds skip these tests, because a sanitizer must
+# be the first preloaded library.
 if(TARGET keeld AND TARGET keelctl AND NOT KEEL_SANITIZE)
-  math(EXPR KEEL_CHAOS_TIMEOUT "${KEEL_CHAOS_SECONDS} * 4 + 1200")
-  keel_check(chaos_slice LABELS chaos TIMEOUT ${KEEL_CHAOS_TIMEOUT} HEAVY
-             COMMAND $<TARGET_FILE:keel-jepsen> --server $<TARGET_FILE:keeld> --time ${KEEL_CHAOS_SECONDS} --seed 1)
+  set(chaos $<TARGET_FILE:keel-jepsen> --server $<TARGET_FILE:keeld> --seed 1)
+  keel_check(chaos_slice LABELS chaos TIMEOUT 1200 HEAVY COMMAND ${chaos} --once --rate 600)
+  keel_check(chaos_slice_slow LABELS slow TIMEOUT 1800 HEAVY COMMAND ${chaos} --time 120)
   keel_check(chaos_cleanup LABELS chaos TIMEOUT 400 HEAVY
              COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/cleanup_suite.py
                      --jepsen $<TARGET_FILE:keel-jepsen> --server $<TARGET_FILE:keeld>)

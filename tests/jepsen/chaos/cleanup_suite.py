@@ -2,17 +2,20 @@
 namespace, link, rule or mount behind, and that its exit code is right."""
 
 import argparse
+import concurrent.futures
 import os
 import pathlib
 import signal
 import subprocess
 import sys
 import tempfile
-import time
 
 sys.path.append(sys.path[0] + "/../../support")
 
-from adaptive_timeout import wait_for
+from adaptive_timeout import wait_for, wait_for_end
+
+TIMEOUT_S = 120
+RUNS_AT_ONCE = 4  # they mostly wait
 
 
 def processes_with(text):
@@ -54,32 +57,38 @@ def users_of(namespaces):
     return [process for process in every if namespaces_of([process]) & namespaces]
 
 
-def interrupt(options, seconds, number, code, *arguments):
-    """Stops a run with a signal after the given time. The run uses a directory of its own."""
+def interrupt(options, moment, number, code, *arguments):
+    """Stops a run with a signal, at the "start" of its first server or during its first "fault". The run uses a
+    directory of its own."""
     before = links()
-    with tempfile.TemporaryDirectory(prefix="keel-cleanup-") as home:
-        command = [options.jepsen, "--server", options.server, "--time", "60", "--rate", "50", *arguments]
-        with subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE,
-                              env=dict(os.environ, TMPDIR=home)) as tool:
-            time.sleep(seconds)
-            assert tool.poll() is None, f"keel-jepsen exited too early: {tool.stderr.read()}"
-            had = len(processes_with(home))
-            namespaces = namespaces_of([*processes_with(home), (tool.pid, "")])
-            tool.send_signal(number)
-            tool.wait(30)
+    with tempfile.TemporaryDirectory(prefix="keel-cleanup-") as home, tempfile.NamedTemporaryFile() as log:
+        command = [options.jepsen, "--server", options.server, "--time", "290", "--rate", "50", "--seed", "1", *arguments]
+        output = pathlib.Path(log.name).read_text
+        has_come = {"start": lambda: processes_with(home), "fault": lambda: " start-" in output()}[moment]
+        with subprocess.Popen(command, stdout=log, stderr=log, env=dict(os.environ, TMPDIR=home)) as tool:
+            try:
+                wait_for(f"the first {moment}", lambda: tool.poll() is not None or has_come(), TIMEOUT_S)
+                assert tool.poll() is None, f"keel-jepsen exited too early: {output()}"
+                servers = processes_with(home)
+                assert servers, f"no server runs: {output()}"
+                namespaces = namespaces_of([*servers, (tool.pid, "")])
+                tool.send_signal(number)
+                assert wait_for_end(tool, 30) is not None, f"keel-jepsen did not end after the signal: {output()}"
+            finally:
+                tool.kill()
         assert tool.returncode == code, f"exit code {tool.returncode} instead of {code}"
         wait_for("no process is left", lambda: not processes_with(home))
         wait_for("no file is left", lambda: not os.listdir(home))
         wait_for("no process is left in a namespace", lambda: not users_of(namespaces))
         assert links() == before, f"{before} before and {links()} after"
-        print(f"ok: {signal.Signals(number).name} after {seconds} s, with {had} servers in {len(namespaces)} namespaces")
+        print(f"ok: {number.name} at the first {moment}, with {len(servers)} servers in {len(namespaces)} namespaces")
 
 
 def to_the_end(options, *arguments):
     """Runs the tool without interruption. It must find no anomaly and leave nothing behind."""
     before = links()
     with tempfile.TemporaryDirectory(prefix="keel-cleanup-") as home:
-        command = [options.jepsen, "--server", options.server, "--time", "15", "--rate", "300", *arguments]
+        command = [options.jepsen, "--server", options.server, "--once", "--rate", "200", "--seed", "1", *arguments]
         subprocess.run(command, check=True, env=dict(os.environ, TMPDIR=home))
         wait_for("no file is left", lambda: not os.listdir(home))
     assert links() == before, f"{before} before and {links()} after"
@@ -101,24 +110,23 @@ def main():
     parser.add_argument("--jepsen", required=True)
     parser.add_argument("--server", required=True)
     options = parser.parse_args()
-    interrupt(options, 0.3, signal.SIGINT, 130)
-    interrupt(options, 3.0, signal.SIGINT, 130)
-    interrupt(options, 5.0, signal.SIGTERM, 130)
-    interrupt(options, 4.0, signal.SIGKILL, -signal.SIGKILL)
+    networks = [["--faults", "pause,partition-leader,slow-disk"]]
     if may_make_namespaces():
-        wired = ["--network", "namespaces", "--faults", "kill,partition-halves,partition-one-way,loss,slow-links"]
-        to_the_end(options, *wired)
-        interrupt(options, 0.3, signal.SIGINT, 130, *wired)
-        interrupt(options, 4.0, signal.SIGTERM, 130, *wired)
-        interrupt(options, 4.0, signal.SIGKILL, -signal.SIGKILL, *wired)
+        networks.append(["--network", "namespaces", "--faults", "kill,partition-halves,partition-one-way,loss,slow-links"])
         if os.path.exists("/dev/net/tun"):
-            carried = ["--network", "packets", "--faults", "partition-halves,delay,loss,reorder,duplicate,slow-links"]
-            to_the_end(options, *carried)
-            interrupt(options, 0.3, signal.SIGINT, 130, *carried)
-            interrupt(options, 4.0, signal.SIGTERM, 130, *carried)
-            interrupt(options, 4.0, signal.SIGKILL, -signal.SIGKILL, *carried)
+            networks.append(["--network", "packets", "--faults", "partition-halves,delay,loss,reorder,duplicate,slow-links"])
         else:
             print("this machine has no /dev/net/tun: skipping these runs")
+    # The test chaos_slice has the complete run on the loopback interface.
+    runs = [(to_the_end, options, *network) for network in networks[1:]]
+    runs.append((interrupt, options, "fault", signal.SIGINT, 130, *networks[0]))
+    for network in networks:
+        runs += [(interrupt, options, "start", signal.SIGINT, 130, *network),
+                 (interrupt, options, "fault", signal.SIGTERM, 130, *network),
+                 (interrupt, options, "fault", signal.SIGKILL, -signal.SIGKILL, *network)]
+    with concurrent.futures.ThreadPoolExecutor(RUNS_AT_ONCE) as pool:
+        for result in [pool.submit(*run) for run in runs]:
+            result.result()
     print("cleanup: passed")
 
 

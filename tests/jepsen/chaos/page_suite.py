@@ -58,13 +58,12 @@ def size_of(picture):
 
 
 def look(options, home, page, tables, charts):
-    seen = Seen(browse(options, home, page, "--dump-dom"))
+    picture = pathlib.Path(home) / (page.stem + ".png")
+    seen = Seen(browse(options, home, page, "--dump-dom", f"--screenshot={picture}"))
     assert seen.count.get("h1") == 1, f"{page.name} has {seen.count.get('h1', 0)} headings"
     assert seen.count.get("table", 0) >= tables, f"{page.name} has too few tables"
     assert seen.count.get("svg", 0) >= charts, f"{page.name} has too few charts"
     assert seen.count.get("path", 0) + seen.count.get("polyline", 0) >= charts, f"{page.name} has a chart without a line"
-    picture = pathlib.Path(home) / (page.stem + ".png")
-    browse(options, home, page, f"--screenshot={picture}")
     assert size_of(picture) == (WIDTH, HEIGHT), f"the screenshot has the size {size_of(picture)}"
     assert picture.stat().st_size > LEAST_BYTES, f"the screenshot of {page.name} is empty: {picture.stat().st_size} bytes"
     print(f"ok: {page.name}, {sum(seen.count.values())} elements, a screenshot of {picture.stat().st_size} bytes")
@@ -80,7 +79,7 @@ def main():
     assert options.browser, "found no browser: apt-get install chromium-headless-shell, or use --browser"
     with tempfile.TemporaryDirectory(prefix="keel-page-") as home:
         out = pathlib.Path(home) / "out"
-        subprocess.run([options.jepsen, "--server", options.server, "--time", "8", "--rate", "200", "--seed", "1",
+        subprocess.run([options.jepsen, "--server", options.server, "--once", "--rate", "200", "--seed", "1",
                         "--faults", "kill,partition-leader", "--workload", "register,set", "--out", str(out)],
                        check=True, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
         index = look(options, home, out / "index.html", tables=1, charts=2)

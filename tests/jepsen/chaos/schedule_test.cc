@@ -44,6 +44,27 @@ TEST(Schedule, SingleGroupIsDividedBetweenTwoLanes) {
   EXPECT_GT(OverlapMs(faults), 5'000U);
 }
 
+TEST(Schedule, EachKindCanRunExactlyOnce) {
+  for (uint64_t seed = 1; seed < 50; seed++) {
+    ScheduleOptions options = Options(seed);
+    options.alone = {{.kind = "f", .length_ms = 70'000}};
+    const auto rounds = MakeRoundsWithEachKindOnce(options);
+    ASSERT_EQ(rounds.size(), 2U);
+    std::multiset<std::string> kinds;
+    uint64_t lane_ends_ms[2] = {};
+    for (const PlannedFault& fault : rounds[0]) {
+      kinds.insert(fault.kind);
+      uint64_t& lane_end_ms = lane_ends_ms[fault.kind <= "c" ? 0 : 1];
+      EXPECT_LE(lane_end_ms, fault.begin_ms);
+      lane_end_ms = fault.end_ms;
+    }
+    EXPECT_EQ(kinds, (std::multiset<std::string>{"a", "b", "c", "d", "e"}));
+    EXPECT_GT(OverlapMs(rounds[0]), 4'000U);
+    ASSERT_EQ(rounds[1].size(), 1U);
+    EXPECT_EQ(rounds[1][0].end_ms, 70'000U);
+  }
+}
+
 TEST(Schedule, WithoutFaultsThatRunAloneThereIsOneRound) {
   EXPECT_EQ(MakeRounds(Options(5)),
             std::vector<std::vector<PlannedFault>>{MakeSchedule(Options(5))});

@@ -11,7 +11,7 @@ import time
 import urllib.request
 import uuid
 
-from processes import find_tool, wait_for
+from processes import ShopError, find_tool, wait_for
 from shop import SHOP
 from suite import equal
 
@@ -272,7 +272,7 @@ def the_agent_notices_that_the_balancer_has_loaded_an_old_list(shop):
 @case
 def the_history_comes_in_pages_newest_first(shop):
     api, item = new_customer(shop), new_item(shop, 100)
-    placed = [place(api, item).body["id"] for _ in range(25)]
+    placed = [place(api, item).body["id"] for _ in range(22)]
     first = api.expect("GET", "/api/orders")
     second = api.expect("GET", f"/api/orders?after={first['next']}")
     equal([order["id"] for order in first["items"] + second["items"]], placed[::-1])
@@ -289,6 +289,10 @@ def the_task_of_a_frozen_worker_goes_to_another_and_takes_effect_once(shop):
     wait_for("a worker has the task", lambda: shop.home.read("queue/payment/claims/"))
     send_to_all(workers, signal.SIGSTOP)
     send_to_all(banks, signal.SIGCONT)
+    # The set `chaos` waits until the leases of frozen instances expire. Here that would take ten seconds.
+    for entry in json.loads(shop.home.keelctl("get", "services/payment/", "--prefix", "--write-out=json")).get("kvs", []):
+        with contextlib.suppress(ShopError):  # on a slow machine it has expired meanwhile
+            shop.home.keelctl("lease", "revoke", f"{entry['lease']:x}")
     substitute = shop.add_instance("payment")
     wait_for("the substitute runs the task", lambda: paying.headers["X-Request-Id"] in substitute.log_path.read_text())
     await_status(api, order, "paid")

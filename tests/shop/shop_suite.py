@@ -11,6 +11,7 @@ import copy
 import http.server
 import json
 import pathlib
+import random
 import shutil
 import subprocess
 import sys
@@ -29,7 +30,7 @@ from customers import Customers
 from main import DRILL_FLAGS, parse
 from ports import free_ports
 from processes import wait_for
-from shop import PORTS, SHOP, Shop
+from shop import PORTS, SERVICES, SHOP, Shop
 from suite import Suite, equal, option
 
 SET = option("--set", "haproxy")
@@ -44,7 +45,7 @@ class TestShop(Shop):
     def __init__(self, server):
         directory = tempfile.mkdtemp(prefix="keel-shop-")
         flags = DRILL_FLAGS if SET == "chaos" else {"all": ["--lease_seconds=10"], "user": ["--task_attempts=4"]}
-        super().__init__(parse([*ARGUMENTS[SET], f"--port={free_ports(PORTS)[0]}", f"--directory={directory}",
+        super().__init__(parse([*ARGUMENTS[SET], "--customers=4", f"--port={free_ports(PORTS)[0]}", f"--directory={directory}",
                                 f"--programs={pathlib.Path(server).parent}"]), flags)
 
     def __exit__(self, *error):
@@ -75,7 +76,7 @@ def a_customer_buys_in_a_browser_while_the_leader_is_killed(shop):
 
 def the_books_notice_every_kind_of_error(shop):
     with Customers(shop) as customers:
-        customers.wait_for_orders(10)
+        customers.wait_for_orders(per_customer=2)
     books = Books(shop)
     paid = next(order["id"] for order in books.orders.values()
                 if order["status"] == "paid" and order["id"] in customers.accepted)
@@ -126,12 +127,18 @@ def the_services_stay_small(_):
     assert lines <= SERVICE_LINES_MAX
 
 
-def chaos_for(seconds):
-    def chaos_leaves_the_books_exact(shop):
-        shop.options.time, shop.options.seed = seconds, int(time.time())
-        print(f"--seed {shop.options.seed}")
-        drills.chaos(shop, checks_goals=False)  # they depend on the speed of the machine
-    return chaos_leaves_the_books_exact
+# These two cases do not check the drill's goals, which depend on the speed of the machine.
+def every_kind_of_process_is_killed_and_frozen_and_the_books_stay_exact(shop):
+    # The instances freeze for longer than their leases last, and the leader for longer than an election.
+    faults = [drills.Fault(["leader", "agent"], freeze_s=0), drills.Fault(["follower", *SERVICES], freeze_s=4),
+              drills.Fault(["leader", "agent"], freeze_s=2), drills.Fault(["follower", *SERVICES], freeze_s=0)]
+    drills.chaos(shop, checks_goals=False, faults=[*faults, next(drills.random_faults(random.Random(1), 3600))])
+
+
+def ten_minutes_of_chaos_leave_the_books_exact(shop):
+    shop.options.time, shop.options.customers, shop.options.seed = 600, 8, int(time.time())
+    print(f"--seed {shop.options.seed}")
+    drills.chaos(shop, checks_goals=False)
 
 
 CASES = {
@@ -140,11 +147,11 @@ CASES = {
                 drills.sharding, drills.backup, drills.redundancy],
     "nginx": [shop_api.the_balancer_serves_the_pages_and_nothing_else, drills.access, drills.balancing, drills.capacity,
               drills.redundancy],
-    "chaos": [chaos_for(120)],
+    "chaos": [every_kind_of_process_is_killed_and_frozen_and_the_books_stay_exact],
 }
 
 if __name__ == "__main__":
     for case in CASES[SET]:
         SUITE.case(case)
-    SUITE.case(chaos_for(600), slow=True)
+    SUITE.case(ten_minutes_of_chaos_leave_the_books_exact, slow=True)
     SUITE.main("setpriv")

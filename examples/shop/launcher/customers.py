@@ -30,6 +30,7 @@ class Customers:
         self.seen_paid = {}  # when a customer first saw that an order was paid
         self.errors = []
         self.is_closing = threading.Event()
+        self.skips_pauses = threading.Event()
         self.is_abandoned = threading.Event()
         self.customers = [Customer(self, number) for number in range(shop.options.customers)]
         self.threads = [threading.Thread(target=customer.run, daemon=True) for customer in self.customers]
@@ -52,6 +53,7 @@ class Customers:
 
     def __exit__(self, kind, *_):
         self.is_closing.set()
+        self.skips_pauses.set()
         if kind is not None:
             self.is_abandoned.set()
             return
@@ -60,13 +62,16 @@ class Customers:
         if self.errors:
             raise ShopError(f"a customer got a wrong reply: {self.errors[0]}")
 
-    def wait_for_orders(self, count):
-        """Waits until the shop has accepted `count` more orders."""
-        goal, deadline = len(self.accepted) + count, time.monotonic() + WAIT_LIMIT_S
+    def wait_for_orders(self, per_customer, skips_pauses=True):
+        """Waits until the shop has accepted this many more orders for each customer, on average."""
+        goal, deadline = len(self.accepted) + per_customer * len(self.customers), time.monotonic() + WAIT_LIMIT_S
+        if skips_pauses:
+            self.skips_pauses.set()
         while len(self.accepted) < goal:
             if self.errors or time.monotonic() > deadline:
                 raise ShopError(f"the customers cannot buy: {(self.errors or self.failures or ['no reply'])[-1]}")
             time.sleep(0.05)
+        self.skips_pauses.clear()
 
 
 class Abandoned(Exception):
@@ -86,7 +91,8 @@ class Customer:
                 account = {"name": f"customer-{uuid.uuid4().hex[:12]}", "password": uuid.uuid4().hex}
                 self.api.token = self.ask("POST", "/api/users", account)["token"]
                 for _ in range(self.random.randint(1, 20)):
-                    if not self.group.is_closing.wait(self.random.uniform(0, 2 * THINK_TIME_S)):
+                    self.group.skips_pauses.wait(self.random.uniform(0, 2 * THINK_TIME_S))
+                    if not self.group.is_closing.is_set():
                         self.visit()
                 self.ask("POST", "/api/users/logout", allowed=["login_needed"])
         except Abandoned:

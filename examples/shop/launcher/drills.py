@@ -1,6 +1,8 @@
 """Drills: each one disturbs the open shop while customers buy, and then checks the books. A drill raises
 ShopError if the shop breaks a promise."""
 
+import collections
+import concurrent.futures
 import itertools
 import random
 import signal
@@ -18,6 +20,9 @@ FREEZE_S = 3
 KEPT_PREFIXES = ("orders/", "payment/", "bank/", "user/accounts/", "user/mails/")
 PUBLIC_SERVICES = ("user", "order", "payment", "article")
 
+# A fault freezes all its targets for `freeze_s` seconds, or kills them if that is 0. A pause follows the recovery.
+Fault = collections.namedtuple("Fault", "targets freeze_s pause_s", defaults=[0])
+
 
 def require(condition, message):
     if not condition:
@@ -28,33 +33,43 @@ def require_no_failure(customers):
     require(not customers.failures, f"{len(customers.failures)} requests failed: {customers.failures[:3]}")
 
 
-def chaos(shop, checks_goals=True):
+def random_faults(choose, seconds):
+    """Yields faults with one target each, until the time is over."""
+    targets = ["leader", "leader", "leader", "follower", "agent", "bank", "order", "payment", *PUBLIC_SERVICES]
+    faults = list(itertools.product(targets, (False, True)))
+    choose.shuffle(faults)
+    end = time.monotonic() + seconds
+    for target, freezes in itertools.takewhile(lambda _: time.monotonic() < end, itertools.cycle(faults)):
+        yield Fault([target], choose.uniform(1, 2 * FREEZE_S - 1) if freezes else 0, choose.uniform(1, 2))
+
+
+def find_target(shop, target, choose):
+    if target in ("leader", "follower"):
+        leader = shop.home.leader()
+        return leader if target == "leader" else choose.choice([one for one in shop.home.members if one is not leader])
+    return shop.agent if target == "agent" else choose.choice(shop.instances[target])
+
+
+def chaos(shop, checks_goals=True, faults=None):
     """Kills or freezes a member or an instance every few seconds."""
     choose = random.Random(shop.options.seed)
-    targets = ["leader", "leader", "leader", "follower", "agent", "bank", "order", "payment", *PUBLIC_SERVICES]
-    faults = list(itertools.product(("killed", "frozen"), targets))
-    choose.shuffle(faults)
     with Customers(shop) as customers:
-        customers.wait_for_orders(5)
-        end = time.monotonic() + shop.options.time
-        for fault, target in itertools.takewhile(lambda _: time.monotonic() < end, itertools.cycle(faults)):
-            if target in ("leader", "follower"):
-                leader = shop.home.leader()
-                process = leader if target == "leader" else choose.choice([one for one in shop.home.members if one is not leader])
-            else:
-                process = shop.agent if target == "agent" else choose.choice(shop.instances[target])
-            shop.report(fault, process.name + (" (leader)" if target == "leader" else ""))
-            if fault == "killed":
-                killed = process.popen
-                process.send(signal.SIGKILL)
-                killed.wait()
-            else:
-                process.send(signal.SIGSTOP)
-                time.sleep(choose.uniform(1, 2 * FREEZE_S - 1))
-                process.send(signal.SIGCONT)
+        customers.wait_for_orders(per_customer=1)
+        for fault in faults or random_faults(choose, shop.options.time):
+            processes = [find_target(shop, target, choose) for target in fault.targets]
+            for target, process in zip(fault.targets, processes):
+                shop.report("frozen" if fault.freeze_s else "killed", process.name + (" (leader)" if target == "leader" else ""))
+                popen = process.popen
+                process.send(signal.SIGSTOP if fault.freeze_s else signal.SIGKILL)
+                if not fault.freeze_s:
+                    popen.wait()
+            if fault.freeze_s:
+                time.sleep(fault.freeze_s)
+                for process in processes:
+                    process.send(signal.SIGCONT)
             shop.wait_until_complete()
-            time.sleep(choose.uniform(1, 2))
-            customers.wait_for_orders(1)
+            time.sleep(fault.pause_s)
+            customers.wait_for_orders(per_customer=0.25)
     close_books(shop, customers)
     if checks_goals:
         require(customers.availability_percent() >= AVAILABILITY_PERCENT_MIN and customers.longest_wait_s <= INTERRUPTION_S_MAX,
@@ -65,24 +80,29 @@ def redundancy(shop):
     """Kills one instance of every service and the leader of Keel, and does not start them again."""
     with Customers(shop) as customers:
         for process in [*(instances[0] for instances in shop.instances.values()), None]:
-            customers.wait_for_orders(4)
+            customers.wait_for_orders(per_customer=0.5)
             process = process or shop.home.leader()
             shop.report("killed", process.name)
             process.stop(signal.SIGKILL)
-        customers.wait_for_orders(15)
+        customers.wait_for_orders(per_customer=2)
     close_books(shop, customers)
     require_no_failure(customers)
 
 
 def upgrade(shop):
-    """Stops and starts every instance and every member, one after the other."""
-    with Customers(shop) as customers:
-        for process in [*shop.running_instances(), *shop.home.members]:
-            shop.report("upgraded", process.name)
-            require(process.stop() == 0, f"{process.name} did not stop cleanly: see {process.log_path}")
-            process.start()
+    """Stops and starts the agent, one instance of every service, the other instances, and then each member."""
+    def restart(process):
+        shop.report("upgraded", process.name)
+        require(process.stop() == 0, f"{process.name} did not stop cleanly: see {process.log_path}")
+        process.start()
+    services = [[process for process in instances if process.is_wanted] for instances in shop.instances.values()]
+    steps = [[shop.agent], *itertools.zip_longest(*services), *([member] for member in shop.home.members)]
+    with Customers(shop) as customers, concurrent.futures.ThreadPoolExecutor(len(services)) as pool:
+        customers.wait_for_orders(per_customer=0.25)
+        for step in steps:
+            list(pool.map(restart, filter(None, step)))
             shop.wait_until_complete()
-            customers.wait_for_orders(2)
+            customers.wait_for_orders(per_customer=0.25)
     close_books(shop, customers)
     require_no_failure(customers)
 
@@ -129,10 +149,10 @@ def detection(shop):
 def backup(shop):
     """Deletes all data while customers buy, and restores a chosen second from the archive."""
     with Customers(shop) as customers:
-        customers.wait_for_orders(15)
+        customers.wait_for_orders(per_customer=2)
         chosen_s = int(time.time()) + 1
         wait_for("two more seconds have passed", lambda: time.time() > chosen_s + 2)
-        customers.wait_for_orders(10)
+        customers.wait_for_orders(per_customer=1)
         customers.is_abandoned.set()
         say("killing everything, and deleting the data of all members")
         for cluster in shop.clusters:
@@ -152,7 +172,7 @@ def backup(shop):
     say(f"{len(books.orders)} of {len(customers.accepted)} orders were placed before that second; the shop opens again")
     wait_for("the balancer serves the shop", shop.fill_shelves)
     with Customers(shop) as customers:
-        customers.wait_for_orders(10)
+        customers.wait_for_orders(per_customer=1)
     close_books(shop, customers)
 
 
@@ -160,10 +180,10 @@ def sharding(shop):
     """Adds a second Keel cluster for the orders, and moves its share while customers buy."""
     second = shop.add_cluster()
     with Customers(shop) as customers:
-        customers.wait_for_orders(40)
+        customers.wait_for_orders(per_customer=5)
         shop.report("joined", second.name)
         print(shop.home.keelctl("shard", "add", "orders/", second.endpoints), end="")
-        customers.wait_for_orders(15)
+        customers.wait_for_orders(per_customer=2)
     print(shop.home.keelctl("shard", "list", "orders/"), end="")
     books = close_books(shop, customers)
     require(all(books.orders_by_shard), "a cluster has no orders")
@@ -193,13 +213,13 @@ def access(shop):
 def capacity(shop):
     """Measures the shop's writes while customers buy, and forecasts disk, memory and network."""
     with Customers(shop) as customers:
-        customers.wait_for_orders(10)
+        customers.wait_for_orders(per_customer=1)
 
         def count():
             kept = sum(shop.home.count(prefix) for prefix in KEPT_PREFIXES)
             return time.monotonic(), len(customers.accepted), shop.home.metric("etcd_mvcc_put_total"), kept
         before = count()
-        customers.wait_for_orders(40)
+        customers.wait_for_orders(per_customer=5, skips_pauses=False)
         seconds, orders, puts, new_keys = (now - then for now, then in zip(count(), before))
     arguments = ["plan", f"--writes={round(puts / seconds)}", f"--new-keys={new_keys / puts:.2f}", "--history=24h"]
     say(f"{orders / seconds:.1f} orders a second; each makes {puts / orders:.0f} puts and leaves {new_keys / orders:.1f} keys")

@@ -1,6 +1,7 @@
 """A Keel cluster for the shop: TLS, one user for each service, and a continuous archive."""
 
 import base64
+import concurrent.futures
 import json
 import os
 import re
@@ -69,14 +70,17 @@ class Cluster:
                 f"--election-timeout={min(election_ms, 1000)}", "--heartbeat-interval=30", *tls]
 
     def _create_users(self):
-        commands = [("role", "add", "root"), ("user", "add", "root", "--no-password"), ("user", "grant-role", "root", "root")]
-        for service, own in PERMISSIONS.items():
-            commands += [("role", "add", service), ("user", "add", service, "--no-password"),
-                         ("user", "grant-role", service, service)]
-            grants = [("read", "services/"), ("read", "tokens/"), ("readwrite", f"services/{service}/")]
-            grants += [(access, prefix) for access, prefixes in own.items() for prefix in prefixes]
-            commands += [("role", "grant-permission", service, access, prefix, "--prefix") for access, prefix in grants]
-        for command in [*commands, ("auth", "enable")]:
+        with concurrent.futures.ThreadPoolExecutor(len(PERMISSIONS) + 1) as pool:
+            list(pool.map(self._create_user, ["root", *PERMISSIONS]))
+        wait_for("logins are switched on", lambda: self.keelctl("auth", "enable"))
+
+    def _create_user(self, name):
+        commands = [("role", "add", name), ("user", "add", name, "--no-password"), ("user", "grant-role", name, name)]
+        if name != "root":
+            grants = [("read", "services/"), ("read", "tokens/"), ("readwrite", f"services/{name}/")]
+            grants += [(access, prefix) for access, prefixes in PERMISSIONS[name].items() for prefix in prefixes]
+            commands += [("role", "grant-permission", name, access, prefix, "--prefix") for access, prefix in grants]
+        for command in commands:
             wait_for(f"keelctl {' '.join(command)} succeeds", lambda command=command: self._create(command))
 
     def _create(self, command):

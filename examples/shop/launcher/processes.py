@@ -23,15 +23,15 @@ class ShopError(Exception):
 
 def wait_for(what, condition):
     """Calls `condition` until it returns a true value, and returns that value."""
-    deadline = time.monotonic() + WAIT_LIMIT_S
+    began = time.monotonic()
     reason = ""
-    while time.monotonic() < deadline:
+    while (waited_s := time.monotonic() - began) < WAIT_LIMIT_S:
         try:
             if result := condition():
                 return result
         except (OSError, ShopError) as error:
             reason = f" (last error: {error})"
-        time.sleep(0.05)
+        time.sleep(min(0.05 + waited_s / 5, 0.5))  # some conditions start programs, so a long wait polls less often
     raise ShopError(f"waited {WAIT_LIMIT_S} s in vain until {what}{reason}")
 
 

@@ -28,7 +28,7 @@ STATUS_WAIT_MS = 5000
 
 
 def say(text):
-    print(f"{time.strftime('%H:%M:%S')} {text}", flush=True)
+    print(f"{time.strftime('%H:%M:%S')} {text}\n", end="", flush=True)  # one write, because several threads print
 
 
 class Shop:

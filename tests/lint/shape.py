@@ -1,5 +1,6 @@
 """Checks the form of files: the start of headers, the length of files and functions, and forbidden words and paths."""
 
+import functools
 import re
 
 from source import TOKENS, Complaint
@@ -74,25 +75,20 @@ def functions_of(source):
     """
     stack = []  # (kind, line of the opening brace, text before the brace) of every open block
     head = ""
-    for number, line in enumerate(source.code_lines, start=1):
-        if line.lstrip().startswith("#"):
-            continue
-        for character in line:
-            if character == "{":
-                inside_code = any(kind != "scope" for kind, _, _ in stack)
-                stack.append(("inner" if inside_code else kind_of(head), number, head))
-                head = ""
-            elif character == "}" and stack:
-                kind, first, before = stack.pop()
-                if kind == "function":
-                    yield first, number
-                # After `: member_{1}` or `(v = {}` the head continues.
-                head = before + "{}" if kind == "value" else ""
-            elif character == ";":
-                head = ""
-            else:
-                head += character
-        head += " "
+    for number, code, character in source.braces_and_semicolons():
+        head += code
+        if character == "{":
+            inside_code = any(kind != "scope" for kind, _, _ in stack)
+            stack.append(("inner" if inside_code else kind_of(head), number, head))
+            head = ""
+        elif character == "}" and stack:
+            kind, first, before = stack.pop()
+            if kind == "function":
+                yield first, number
+            # After `: member_{1}` or `(v = {}` the head continues.
+            head = before + "{}" if kind == "value" else ""
+        else:
+            head = ""
 
 
 def kind_of(head):
@@ -160,16 +156,20 @@ IDENTIFIER = re.compile(r"[A-Za-z_]\w*")
 PART_OF_IDENTIFIER = re.compile(r"[A-Z]?[a-z]+|[A-Z]+")
 
 
+@functools.cache
+def private_words_in(identifier):
+    return [word.lower() for word in PART_OF_IDENTIFIER.findall(identifier) if word.lower() in PRIVATE_WORDS]
+
+
 def check_private_words(source):
     if not source.is_cpp:
         return
     for number, line in enumerate(source.code_lines, start=1):
         for identifier in IDENTIFIER.findall(line):
-            for word in PART_OF_IDENTIFIER.findall(identifier):
-                if word.lower() in PRIVATE_WORDS:
-                    yield Complaint(source.path, number,
-                                    f"'{identifier}': '{word.lower()}' is not a standard term: "
-                                    f"use the one from the glossary in CONTRIBUTING.md")
+            for word in private_words_in(identifier):
+                yield Complaint(source.path, number,
+                                f"'{identifier}': '{word}' is not a standard term: "
+                                f"use the one from the glossary in CONTRIBUTING.md")
 
 
 # A clause such as "What a leader knows" has no subject that does something: say who does what.

@@ -14,6 +14,7 @@ TEXT_SUFFIXES = CPP_SUFFIXES | {
 # at the top of the tree.
 SKIPPED_ANYWHERE = {"__pycache__", "node_modules", ".git"}
 SKIPPED_AT_THE_TOP = {"build", ".cache", ".vscode", ".idea"}
+BRACE_OR_SEMICOLON = re.compile(r"([{};])")
 
 
 @dataclasses.dataclass(frozen=True)
@@ -40,7 +41,19 @@ class Source:
         """The lines of C++ with spaces instead of comments and literals, so that columns stay the same."""
         return blank(self.text).split("\n")[: len(self.lines)]
 
-    @property
+    def braces_and_semicolons(self):
+        """Yields each {, } and ; outside of directives, as (line number, the code since the previous one, character)."""
+        code = ""
+        for number, line in enumerate(self.code_lines, start=1):
+            if line.lstrip().startswith("#"):
+                continue
+            *parts, rest = BRACE_OR_SEMICOLON.split(line)
+            for text, character in zip(parts[::2], parts[1::2]):
+                yield number, code + text, character
+                code = ""
+            code += rest + " "
+
+    @functools.cached_property
     def suffix(self):
         return pathlib.PurePosixPath(self.path).suffix
 
@@ -53,12 +66,13 @@ class Source:
 # the quote in 1'000'000 starts no character.
 TOKENS = re.compile(
     r"""
+    (?=[R/"'0-9])(?:  # only for speed
       (?P<raw>R"(?P<mark>[^()\s\\]{0,16})\(.*?\)(?P=mark)")
     | (?P<line>//[^\n]*)
     | (?P<block>/\*.*?\*/)
     | (?P<string>"(?:\\.|[^"\\\n])*")
     | (?P<number>\b[0-9][0-9a-zA-Z'.]*)
-    | (?P<character>'(?:\\.|[^'\\\n])+')
+    | (?P<character>'(?:\\.|[^'\\\n])+'))
     """,
     re.VERBOSE | re.DOTALL)
 
@@ -67,7 +81,7 @@ def blank(text):
     def replace(match):
         if match.lastgroup == "number" or match.group("number"):
             return match.group(0).replace("'", "0")
-        return re.sub(r"[^\n]", " ", match.group(0))
+        return "\n".join(" " * len(line) for line in match.group(0).split("\n"))
 
     return TOKENS.sub(replace, text)
 
@@ -76,11 +90,19 @@ def read_tree(root):
     """Returns all text files under `root`, keyed by their relative path."""
     root = pathlib.Path(root)
     sources = {}
-    for path in sorted(root.rglob("*")):
-        relative = path.relative_to(root)
-        if relative.parts[0] in SKIPPED_AT_THE_TOP or SKIPPED_ANYWHERE & set(relative.parts):
-            continue
-        if path.suffix in TEXT_SUFFIXES and path.is_file() and not path.is_symlink():
-            name = relative.as_posix()
+    for path in sorted(files_below(root, SKIPPED_ANYWHERE | SKIPPED_AT_THE_TOP)):
+        if path.suffix in TEXT_SUFFIXES:
+            name = path.relative_to(root).as_posix()
             sources[name] = Source(name, path.read_text(encoding="utf-8", errors="replace"))
     return sources
+
+
+def files_below(folder, skipped):
+    """Does not enter the skipped folders, because build/ may have far more files than the sources."""
+    for path in folder.iterdir():
+        if path.name in skipped or path.is_symlink():
+            continue
+        if path.is_dir():
+            yield from files_below(path, SKIPPED_ANYWHERE)
+        elif path.is_file():
+            yield path

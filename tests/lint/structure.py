@@ -53,17 +53,14 @@ def check_folder_cycles(sources):
 def classes_of(source):
     """Yields the name, the first line and the number of fields of each class."""
     stack = []  # for every open block: [name or None, line, fields]
-    head = ""
-    for number, line in enumerate(source.code_lines, start=1):
-        for character in "" if line.lstrip().startswith("#") else line + " ":
-            if character in "{;" and stack and stack[-1][0] and FIELD.search(head.partition("=")[0] + character) and ") :" not in head:
-                stack[-1][2] += 1
-            if character == "{":
-                found = CLASS.search(head) if kind_of(head) == "scope" else None
-                stack.append([found and found[1], number, 0])
-            elif character == "}" and stack and (block := stack.pop())[0]:
-                yield tuple(block)
-            head = "" if character in "{};" else head + character
+    for number, head, character in source.braces_and_semicolons():
+        if character in "{;" and stack and stack[-1][0] and FIELD.search(head.partition("=")[0] + character) and ") :" not in head:
+            stack[-1][2] += 1
+        if character == "{":
+            found = CLASS.search(head)
+            stack.append([found[1] if found and kind_of(head) == "scope" else None, number, 0])
+        elif character == "}" and stack and (block := stack.pop())[0]:
+            yield tuple(block)
 
 
 def check_class_sizes(source):

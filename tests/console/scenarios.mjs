@@ -42,60 +42,6 @@ const withoutLogin = {
     assert.equal(await page.locator('.rows a').count(), 200);
   },
 
-  async 'no edit or undo loses a write that it did not announce'() {
-    await other.put('race/key', 'one');
-    const second = await other.put('race/key', 'two');
-    const page = await open('keys?folder=race/&key=race/key');
-    await page.click('Edit');
-    await page.type('Value', 'mine');
-    await other.put('race/key', 'theirs');
-    await page.click('Save');
-    await page.see('theirs', page.dialog);
-    assert.equal(await other.get('race/key'), 'theirs');
-    await page.confirm('Save');
-    assert.equal(await other.get('race/key'), 'mine');
-
-    await page.see('mine', page.locator('.history'));
-    await page.click('Undo', revisionItem(page, second));
-    await page.see('This key has changed again since.');
-    await page.click('Undo', page.dialog);
-    await page.getByLabel('Overwrite the later changes').check();
-    assert.equal(await other.get('race/key'), 'mine');
-    await other.put('race/key', 'after the preview');
-    await page.click('Undo', page.dialog);
-    await page.see('Somebody has changed this key meanwhile.');
-    assert.equal(await other.get('race/key'), 'after the preview');
-  },
-
-  async 'a held Enter does not overwrite a conflict'() {
-    await other.put('held/key', 'one');
-    const page = await open('keys?folder=held/&key=held/key');
-    // The first press meets the conflict, and the second is a repeat.
-    const hold = async (warning) => {
-      await page.keyboard.down('Enter');
-      await page.see(warning, page.dialog);
-      await page.evaluate(() => addEventListener('submit', () => (window.wasRepeated = true), { capture: true, once: true }));
-      await page.keyboard.down('Enter');
-      await page.keyboard.up('Enter');
-      assert.equal(await page.evaluate(() => window.wasRepeated), undefined, 'the form was submitted again');
-      assert.equal(await other.get('held/key'), 'theirs');
-    };
-    await page.click('Edit');
-    await page.type('Value', 'mine');
-    await other.put('held/key', 'theirs');
-    await page.keyboard.down('Control');
-    await hold('Somebody has changed this key meanwhile');
-    await page.keyboard.press('Enter');
-    await page.keyboard.up('Control');
-    await page.see('mine', page.locator('.value'));
-
-    await other.put('held/key', 'theirs');
-    await page.reload();
-    await page.click('New key');
-    await page.type('Key', 'held/key');
-    await hold('This key already exists');
-  },
-
   async 'a write whose reply is lost may have taken effect, and the page says so'() {
     for (const [locale, edit, saveIt, warning] of [['en', 'Edit', 'Save', 'may still take effect'], ['zh-CN', '编辑', '保存', '仍可能生效']]) {
       await other.put('lost/key', 'old');
@@ -110,57 +56,6 @@ const withoutLogin = {
       await page.see(warning, page.dialog);
       assert.equal(await other.get('lost/key'), locale);
     }
-  },
-
-  async 'an undo takes or gives a lock only with consent, and never revives an expired one'() {
-    const { ID } = await other.call('lease/grant', { TTL: 3600 });
-    const taken = await other.put('locks/a', 'owner', ID);
-    const page = await open('keys?folder=locks/');
-    const preview = async (revision) => {
-      await page.reload();
-      await page.click('Undo', revisionItem(page, revision));
-    };
-    const undoWithConsent = async (revision) => {
-      await preview(revision);
-      await page.see('This key belongs to a lease.', page.dialog);
-      assert.equal(await page.dialog.locator('form').evaluate((form) => form.checkValidity()), false);
-      await page.getByLabel('Change the keys with leases').check();
-      await page.confirm('Undo');
-      return other.call('kv/range', { key: base64('locks/a') });
-    };
-    const released = await undoWithConsent(taken);
-    assert.equal(released.kvs, undefined);
-    assert.equal((await undoWithConsent(released)).kvs[0].lease, ID);
-
-    // A change of the value alone needs no consent.
-    await preview(await other.put('locks/a', 'changed', ID));
-    await page.confirm('Undo');
-    assert.deepEqual([await other.get('locks/a'), (await other.read('locks/a')).lease], ['owner', ID]);
-
-    await other.put('locks/b', 'owner', ID);
-    await other.put('locks/plain', 'x');
-    const deleted = await other.call('kv/deleterange', { key: base64('locks/b'), range_end: base64('locks0') });
-    const ended = await other.call('lease/revoke', { ID });
-    await preview(deleted);
-    await page.see('Its old lease has ended', page.dialog);
-    await page.confirm('Undo');
-    assert.deepEqual([await other.get('locks/b'), await other.get('locks/plain')], [null, 'x']);
-    await preview(ended);
-    await page.see('Nothing can be undone.', page.dialog);
-    assert.deepEqual(await page.dialog.getByRole('button').allTextContents(), ['Close']);
-  },
-
-  async 'the deletion of a folder is undone as a whole'() {
-    const keys = Array.from({ length: 30 }, (_, at) => `flags/${at}`);
-    await other.putAll(keys, (key) => key.repeat(3000));
-    await other.call('kv/deleterange', { key: base64('flags/'), range_end: base64('flags0') });
-    const page = await open('keys?folder=flags/');
-    await page.see('and 17+ more');
-    await page.click('Show older changes');
-    await page.see('Created', page.locator('.history'));
-    await page.click('Undo');
-    await page.confirm('Undo');
-    for (const key of keys) assert.equal(await other.get(key), key.repeat(3000));
   },
 
   async 'binary keys, large values and leases survive an edit'() {
@@ -308,7 +203,113 @@ const withoutLogin = {
   },
 };
 
+// The two groups run at the same time and take about equally long. This one begins while logins are still off.
 const withLogin = {
+  async 'no edit or undo loses a write that it did not announce'() {
+    await other.put('race/key', 'one');
+    const second = await other.put('race/key', 'two');
+    const page = await open('keys?folder=race/&key=race/key');
+    await page.click('Edit');
+    await page.type('Value', 'mine');
+    await other.put('race/key', 'theirs');
+    await page.click('Save');
+    await page.see('theirs', page.dialog);
+    assert.equal(await other.get('race/key'), 'theirs');
+    await page.confirm('Save');
+    assert.equal(await other.get('race/key'), 'mine');
+
+    await page.see('mine', page.locator('.history'));
+    await page.click('Undo', revisionItem(page, second));
+    await page.see('This key has changed again since.');
+    await page.click('Undo', page.dialog);
+    await page.getByLabel('Overwrite the later changes').check();
+    assert.equal(await other.get('race/key'), 'mine');
+    await other.put('race/key', 'after the preview');
+    await page.click('Undo', page.dialog);
+    await page.see('Somebody has changed this key meanwhile.');
+    assert.equal(await other.get('race/key'), 'after the preview');
+  },
+
+  async 'a held Enter does not overwrite a conflict'() {
+    await other.put('held/key', 'one');
+    const page = await open('keys?folder=held/&key=held/key');
+    // The first press meets the conflict, and the second is a repeat.
+    const hold = async (warning) => {
+      await page.keyboard.down('Enter');
+      await page.see(warning, page.dialog);
+      await page.evaluate(() => addEventListener('submit', () => (window.wasRepeated = true), { capture: true, once: true }));
+      await page.keyboard.down('Enter');
+      await page.keyboard.up('Enter');
+      assert.equal(await page.evaluate(() => window.wasRepeated), undefined, 'the form was submitted again');
+      assert.equal(await other.get('held/key'), 'theirs');
+    };
+    await page.click('Edit');
+    await page.type('Value', 'mine');
+    await other.put('held/key', 'theirs');
+    await page.keyboard.down('Control');
+    await hold('Somebody has changed this key meanwhile');
+    await page.keyboard.press('Enter');
+    await page.keyboard.up('Control');
+    await page.see('mine', page.locator('.value'));
+
+    await other.put('held/key', 'theirs');
+    await page.reload();
+    await page.click('New key');
+    await page.type('Key', 'held/key');
+    await hold('This key already exists');
+  },
+
+  async 'an undo takes or gives a lock only with consent, and never revives an expired one'() {
+    const { ID } = await other.call('lease/grant', { TTL: 3600 });
+    const taken = await other.put('locks/a', 'owner', ID);
+    const page = await open('keys?folder=locks/');
+    const preview = async (revision) => {
+      await page.reload();
+      await page.click('Undo', revisionItem(page, revision));
+    };
+    const undoWithConsent = async (revision) => {
+      await preview(revision);
+      await page.see('This key belongs to a lease.', page.dialog);
+      assert.equal(await page.dialog.locator('form').evaluate((form) => form.checkValidity()), false);
+      await page.getByLabel('Change the keys with leases').check();
+      await page.confirm('Undo');
+      return other.call('kv/range', { key: base64('locks/a') });
+    };
+    const released = await undoWithConsent(taken);
+    assert.equal(released.kvs, undefined);
+    assert.equal((await undoWithConsent(released)).kvs[0].lease, ID);
+
+    // A change of the value alone needs no consent.
+    await preview(await other.put('locks/a', 'changed', ID));
+    await page.confirm('Undo');
+    assert.deepEqual([await other.get('locks/a'), (await other.read('locks/a')).lease], ['owner', ID]);
+
+    await other.put('locks/b', 'owner', ID);
+    await other.put('locks/plain', 'x');
+    const deleted = await other.call('kv/deleterange', { key: base64('locks/b'), range_end: base64('locks0') });
+    const ended = await other.call('lease/revoke', { ID });
+    await preview(deleted);
+    await page.see('Its old lease has ended', page.dialog);
+    await page.confirm('Undo');
+    assert.deepEqual([await other.get('locks/b'), await other.get('locks/plain')], [null, 'x']);
+    await preview(ended);
+    await page.see('Nothing can be undone.', page.dialog);
+    assert.deepEqual(await page.dialog.getByRole('button').allTextContents(), ['Close']);
+  },
+
+  async 'the deletion of a folder is undone as a whole'() {
+    const keys = Array.from({ length: 30 }, (_, at) => `flags/${at}`);
+    await other.putAll(keys, (key) => key.repeat(3000));
+    await other.call('kv/deleterange', { key: base64('flags/'), range_end: base64('flags0') });
+    const page = await open('keys?folder=flags/');
+    await page.see('and 17+ more');
+    await page.click('Show older changes');
+    await page.see('Created', page.locator('.history'));
+    await page.click('Undo');
+    await page.confirm('Undo');
+    for (const key of keys) assert.equal(await other.get(key), key.repeat(3000));
+  },
+
   async 'root switches logins on, and adds a user who may only read'() {
     await other.call('auth/user/add', { name: 'root', password: 'secret' });
     await other.call('auth/user/grant', { user: 'root', role: 'root' });

@@ -5,6 +5,7 @@ scrapes a cluster under load. The mixin is that of Debian's etcd-server.
 Usage: monitoring_test.py [--server PATH/TO/keeld] [--only NAME]"""
 
 import contextlib
+import functools
 import gzip
 import itertools
 import json
@@ -50,6 +51,7 @@ def find(path):
     return found[0]
 
 
+@functools.cache
 def read_mixin(part):
     source = gzip.decompress(find("usr/share/doc/etcd-server/etcd-mixin/mixin.libsonnet.gz").read_bytes()).decode()
     return json.loads(subprocess.check_output(["jsonnet", "-"], input=f"({source}).{part}", text=True))

@@ -7,6 +7,7 @@ process namespaces, which needs root.
 Usage: quick_start_test.py PATH/TO/keeld PATH/TO/keelctl
 """
 
+import contextlib
 import os
 import pathlib
 import re
@@ -33,17 +34,29 @@ SHOWN = [
     (r"Snapshot saved", r"is complete and consistent", r"Restored copy"),
     (r"n3 is down",),
 ]
+# No pause of the page is long enough for every machine. In place of each `sleep`, the test waits until one of these succeeds.
+EVENTS = [
+    "curl -s 127.0.0.1:{2379,22379,32379}/metrics | grep '^etcd_debugging_mvcc_watcher_total 1'",
+    "grep -A1 -x shop/order/2 $OUTPUT | grep coffee",
+    "keelctl get shop/cart/ann -w json | grep -v kvs",
+    "test $(curl -s 127.0.0.1:{2379,22379,32379}/health | grep -o '\"health\":\"true\"' | wc -l) = 2",
+]
 
 
-def paste(blocks, environment):
-    """Returns the output of each block."""
+def paste(blocks, environment, output):
+    """Returns the output of each block. `output` is the path of a file for it."""
     mark = "---- the next block"
     script = "".join(f"{block}\necho '{mark}'\n" for block in blocks)
-    done = subprocess.run(
-        ["unshare", "--net", "--pid", "--fork", "--mount-proc", "bash", "-c", "ip link set lo up && exec bash"],
-        input=script, cwd=ROOT, env=environment, text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
-        timeout=PATIENCE_S, check=False)
-    return done.stdout.split(mark + "\n")[:-1]
+    events = iter(EVENTS)
+    script, count = re.subn(r"^sleep \d+", lambda _: f"until {next(events)}; do sleep 0.1; done >/dev/null 2>&1", script,
+                            flags=re.MULTILINE)
+    assert count == len(EVENTS), f"{PAGE} sleeps {count} times: give EVENTS an entry for each"
+    with open(output, "ab") as file, contextlib.suppress(subprocess.TimeoutExpired):
+        subprocess.run(
+            ["unshare", "--net", "--pid", "--fork", "--kill-child", "--mount-proc", "bash", "-c", "ip link set lo up && exec bash"],
+            input=script.encode(), cwd=ROOT, env={**environment, "OUTPUT": str(output)}, stdout=file, stderr=file,
+            timeout=PATIENCE_S, check=False)
+    return output.read_text().split(mark + "\n")[:-1]
 
 
 def main():
@@ -57,7 +70,7 @@ def main():
         environment = {name: value for name, value in os.environ.items() if not name.startswith(("KEEL", "ETCDCTL"))}
         environment |= {"KEEL_CLUSTER_DIRECTORY": f"{folder}/cluster", "KEEL_CLUSTER_PROGRAM": keeld,
                         "PATH": f"{os.path.dirname(keelctl)}:{os.environ['PATH']}"}
-        shown = paste(blocks, environment)
+        shown = paste(blocks, environment, pathlib.Path(folder, "output"))
     problems = [] if len(shown) == len(SHOWN) else [f"{len(shown)} blocks ran, not {len(SHOWN)}"]
     for number, (block, text, wanted) in enumerate(zip(blocks, shown, SHOWN), start=1):
         missing = [each for each in wanted if not re.search(each, text, re.MULTILINE)]

@@ -13,10 +13,14 @@ page.on('request', (request) => request.url().startsWith(url) || request.url().s
 
 await page.goto(`${url}/index.html`);
 const search = page.getByRole('textbox', { name: 'Search' });
-await search.pressSequentially('--rate-limits');
+// Every key starts a search, and the first letters of a word match most of the site.
+async function find(text) {
+  await search.fill(text.slice(0, -1));
+  await search.press(text.at(-1));
+}
+await find('--rate-limits');
 await page.locator('.md-search-result a[href*="operations.html"][href$="#rate-limits"]').waitFor();
-await search.clear();
-await search.pressSequentially('grantedTTL');
+await find('grantedTTL');
 await page.locator('.md-search-result a[href*="reference/lease.html"][href*="LeaseTimeToLiveResponse"]').click();
 await page.getByRole('cell', { name: 'the TTL after each renewal' }).waitFor();
 

@@ -8,6 +8,7 @@ Injects many faults at once into a cluster of real processes on this machine, an
 to its clients (docs/chaos.md). The histories and a report go to build/chaos/.
 
   --time S           Inject faults for S seconds.
+  --once             Instead, end as soon as each fault has had an effect once.
   --nodes 3|5        Start this many members.
   --seed N           Choose the faults and the calls by this seed.
   --rate N           Make N calls a second.

@@ -1,28 +1,25 @@
 #include "jepsen/chaos/interrupt.h"
 
+#include <csignal>
+#include <memory>
+
+#include "net/io/signals.h"
+
 namespace keel::jepsen {
 
 Interrupt::Interrupt() {
-  ::sigemptyset(&signals_);
-  for (const int number : {SIGINT, SIGTERM, SIGHUP}) ::sigaddset(&signals_, number);
-  ::pthread_sigmask(SIG_BLOCK, &signals_, nullptr);
   ::signal(SIGPIPE, SIG_IGN);
+  auto promise = std::make_shared<std::promise<void>>();
+  first_signal_ = promise->get_future();
+  net::WatchSignals({SIGINT, SIGTERM, SIGHUP}, [promise](int /*number*/) mutable {
+    if (promise != nullptr) promise->set_value();
+    promise = nullptr;
+  });
 }
 
 bool Interrupt::Sleep(std::chrono::milliseconds time) {
-  if (has_come_) return false;
-  const auto deadline = std::chrono::steady_clock::now() + time;
-  while (true) {
-    const auto left = std::chrono::duration_cast<std::chrono::nanoseconds>(
-        deadline - std::chrono::steady_clock::now());
-    const timespec wait{.tv_sec = left.count() > 0 ? left.count() / 1'000'000'000 : 0,
-                        .tv_nsec = left.count() > 0 ? left.count() % 1'000'000'000 : 0};
-    if (::sigtimedwait(&signals_, nullptr, &wait) > 0) {
-      has_come_ = true;
-      return false;
-    }
-    if (left.count() <= 0) return true;
-  }
+  has_come_ = first_signal_.wait_for(time) == std::future_status::ready;
+  return !has_come_;
 }
 
 }  // namespace keel::jepsen

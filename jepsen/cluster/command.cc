@@ -1,14 +1,16 @@
 #include "jepsen/cluster/command.h"
 
 #include <fcntl.h>
-#include <poll.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include <algorithm>
 #include <array>
+#include <boost/asio/buffer.hpp>
+#include <boost/asio/io_context.hpp>
+#include <boost/asio/posix/stream_descriptor.hpp>
+#include <boost/asio/read.hpp>
+#include <boost/asio/write.hpp>
 #include <cerrno>
-#include <climits>
 #include <csignal>
 #include <cstdlib>
 
@@ -21,61 +23,33 @@ namespace {
 // The directories of system programs, which are often missing from the PATH of an ordinary user.
 constexpr const char* kSystemPath = ":/usr/sbin:/sbin";
 
-struct Ends {
-  std::array<int, 2> in{-1, -1};
-  std::array<int, 2> out{-1, -1};
-  std::array<int, 2> complaints{-1, -1};
+// Asio's own `connect_pipe` does not set close-on-exec.
+struct CommandPipe {
+  explicit CommandPipe(boost::asio::io_context* context) : reader(*context), writer(*context) {}
 
-  bool Open() {
-    return ::pipe2(in.data(), O_CLOEXEC) == 0 && ::pipe2(out.data(), O_CLOEXEC) == 0 &&
-           ::pipe2(complaints.data(), O_CLOEXEC) == 0;
+  [[nodiscard]] bool Open() {
+    std::array<int, 2> ends{};
+    if (::pipe2(ends.data(), O_CLOEXEC) != 0) return false;
+    reader.assign(ends[0]);
+    writer.assign(ends[1]);
+    return true;
   }
-  ~Ends() {
-    for (const auto* pair : {&in, &out, &complaints}) {
-      for (const int end : *pair) Close(end);
-    }
+  // Appends to `text` until the command has closed its end.
+  void ReadInto(std::string* text) {
+    writer.close();
+    boost::asio::async_read(reader, boost::asio::dynamic_buffer(*text),
+                            [](boost::system::error_code, size_t) {});
   }
-  static void Close(int end) {
-    if (end >= 0) ::close(end);
+  // Writes `text`, which must stay alive, and then closes the pipe.
+  void Write(const std::string& text) {
+    reader.close();
+    boost::asio::async_write(writer, boost::asio::buffer(text),
+                             [this](boost::system::error_code, size_t) { writer.close(); });
   }
+
+  boost::asio::posix::stream_descriptor reader;
+  boost::asio::posix::stream_descriptor writer;
 };
-
-// Writes the input and reads standard output and standard error until the command has closed both.
-void ExchangeWithCommand(Ends* ends, std::string input, std::string* printed,
-                         std::string* complained) {
-  std::array<char, 16384> buffer{};
-  bool is_open = true;
-  while (is_open) {
-    if (input.empty() && ends->in[1] >= 0) {
-      ::close(ends->in[1]);
-      ends->in[1] = -1;
-    }
-    std::array<pollfd, 3> wanted = {
-        pollfd{.fd = ends->out[0], .events = POLLIN, .revents = 0},
-        pollfd{.fd = ends->complaints[0], .events = POLLIN, .revents = 0},
-        pollfd{.fd = ends->in[1], .events = POLLOUT, .revents = 0}};
-    if (::poll(wanted.data(), wanted.size(), -1) < 0 && errno != EINTR) return;
-    if (wanted[2].revents != 0) {
-      // A pipe that is ready for writing accepts PIPE_BUF bytes without blocking.
-      const size_t piece = std::min<size_t>(input.size(), PIPE_BUF);
-      const ssize_t sent = ::write(ends->in[1], input.data(), piece);
-      input.erase(0, sent < 0 ? input.size() : static_cast<size_t>(sent));
-    }
-    is_open = false;
-    for (size_t i = 0; i < 2; i++) {
-      int* const end = i == 0 ? &ends->out[0] : &ends->complaints[0];
-      if (*end >= 0 && wanted[i].revents != 0) {
-        const ssize_t got = ::read(*end, buffer.data(), buffer.size());
-        if (got > 0) (i == 0 ? printed : complained)->append(buffer.data(), got);
-        if (got == 0) {
-          ::close(*end);
-          *end = -1;
-        }
-      }
-      is_open = is_open || *end >= 0;
-    }
-  }
-}
 
 }  // namespace
 
@@ -93,24 +67,26 @@ Result<std::string> FindProgram(const std::string& name) {
 Result<std::string> RunCommand(const Command& command) {
   std::vector<std::string> words = command.words;
   KEEL_ASSIGN_OR_RETURN(words.front(), FindProgram(words.front()));
-  Ends ends;
-  if (!ends.Open()) return ErrnoStatus(errno, "pipe");
+  boost::asio::io_context context;
+  CommandPipe input(&context);
+  CommandPipe output(&context);
+  CommandPipe errors(&context);
+  if (!input.Open() || !output.Open() || !errors.Open()) return ErrnoStatus(errno, "pipe");
   // Ctrl-C must not end the commands that clean up after a run.
   const Result<pid_t> child = Spawn({.arguments = words,
                                      .has_own_group = true,
                                      .death_signal = SIGKILL,
-                                     .input = ends.in[0],
-                                     .output = ends.out[1],
-                                     .errors = ends.complaints[1],
+                                     .input = input.reader.native_handle(),
+                                     .output = output.writer.native_handle(),
+                                     .errors = errors.writer.native_handle(),
                                      .network = command.network});
   if (!child.ok()) return child.status();
-  for (int* end : {&ends.in[0], &ends.out[1], &ends.complaints[1]}) {
-    ::close(*end);
-    *end = -1;
-  }
   std::string printed;
   std::string complained;
-  ExchangeWithCommand(&ends, command.input, &printed, &complained);
+  input.Write(command.input);
+  output.ReadInto(&printed);
+  errors.ReadInto(&complained);
+  context.run();
   const int status = Reap(*child);
   if (WIFEXITED(status) && WEXITSTATUS(status) == 0) return printed;
   return Internal("`" + Join(command.words, " ") +

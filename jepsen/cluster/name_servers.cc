@@ -1,16 +1,18 @@
 #include "jepsen/cluster/name_servers.h"
 
-#include <arpa/inet.h>
-#include <poll.h>
 #include <sched.h>
 #include <sys/mount.h>
-#include <sys/socket.h>
-#include <unistd.h>
 
 #include <array>
+#include <boost/asio/buffer.hpp>
+#include <boost/asio/ip/udp.hpp>
 #include <cerrno>
 #include <fstream>
 #include <initializer_list>
+#include <utility>
+
+#include "net/io/asio_io.h"
+#include "net/io/asio_socket.h"
 
 namespace keel::jepsen {
 namespace {
@@ -22,7 +24,6 @@ constexpr uint32_t kNoSuchNameFlags = 0x8583;
 constexpr uint32_t kPointerToQuestion = 0xC00C;
 // The type A and the class IN.
 constexpr std::string_view kAddressRecord("\0\1\0\1", 4);
-constexpr int kDnsPollMs = 20;
 
 // Encodes the low 16 bits of each number in network byte order.
 std::string EncodeWords(std::initializer_list<uint32_t> words) {
@@ -31,12 +32,6 @@ std::string EncodeWords(std::initializer_list<uint32_t> words) {
     bytes += {static_cast<char>(word >> 8), static_cast<char>(word)};
   return bytes;
 }
-
-struct DnsReply {
-  int socket = -1;
-  sockaddr_in client{};
-  std::string bytes;
-};
 
 }  // namespace
 
@@ -62,18 +57,21 @@ std::optional<std::string> AnswerQuery(std::string_view query, const NameTable& 
          EncodeWords({0, 0, 4, found->second >> 16, found->second});
 }
 
+struct NameServers::Server {
+  size_t position = 0;  // in resolv.conf
+  boost::asio::ip::udp::socket socket;
+  boost::asio::ip::udp::endpoint client = {};
+  std::array<char, 512> query = {};
+};
+
+NameServers::NameServers() = default;
+
 Result<std::unique_ptr<NameServers>> NameServers::Start(const std::vector<std::string>& hosts,
                                                         const std::string& directory) {
   std::unique_ptr<NameServers> servers(new NameServers());
   std::string config;
   for (const std::string& host : hosts) {
-    const int socket = ::socket(AF_INET, SOCK_DGRAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
-    servers->sockets_.push_back(socket);
-    sockaddr_in address{.sin_family = AF_INET, .sin_port = htons(kDnsPort)};
-    ::inet_pton(AF_INET, host.c_str(), &address.sin_addr);
-    if (::bind(socket, reinterpret_cast<const sockaddr*>(&address), sizeof(address)) != 0) {
-      return ErrnoStatus(errno, "cannot start a name server at " + host);
-    }
+    KEEL_RETURN_IF_ERROR(servers->Listen(host));
     config += "nameserver " + host + "\n";
   }
   if (::unshare(CLONE_NEWNS) != 0 ||
@@ -82,8 +80,21 @@ Result<std::unique_ptr<NameServers>> NameServers::Start(const std::vector<std::s
   }
   KEEL_RETURN_IF_ERROR(servers->ReplaceFile(directory, "resolv.conf", config));
   KEEL_RETURN_IF_ERROR(servers->ReplaceFile(directory, "nsswitch.conf", "hosts: files dns\n"));
-  servers->thread_ = std::thread([raw = servers.get()] { raw->Serve(); });
   return servers;
+}
+
+Status NameServers::Listen(const std::string& host) {
+  using boost::asio::ip::udp;
+  udp::socket socket(thread_.loop()->io().context);
+  net::AsioError error;
+  const udp::endpoint address(boost::asio::ip::make_address(host, error), kDnsPort);
+  if (!error) error = net::OpenSocket(address.protocol(), &socket);
+  if (!error) socket.bind(address, error);
+  if (error) return ErrnoStatus(error.value(), "cannot start a name server at " + host);
+  servers_.push_back(
+      std::make_unique<Server>(Server{.position = servers_.size(), .socket = std::move(socket)}));
+  thread_.loop()->Post([this, server = servers_.back().get()] { Receive(server); });
+  return {};
 }
 
 Status NameServers::ReplaceFile(const std::string& directory, const std::string& name,
@@ -99,9 +110,7 @@ Status NameServers::ReplaceFile(const std::string& directory, const std::string&
 }
 
 NameServers::~NameServers() {
-  is_stopping_ = true;
-  if (thread_.joinable()) thread_.join();
-  for (const int socket : sockets_) ::close(socket);
+  thread_.Stop();
   for (const std::string& target : mounts_) ::umount2(target.c_str(), MNT_DETACH);
 }
 
@@ -115,33 +124,24 @@ void NameServers::SetTrouble(Trouble trouble) {
   trouble_ = trouble;
 }
 
-void NameServers::Serve() {
-  std::vector<pollfd> wanted;
-  for (const int socket : sockets_) wanted.push_back({.fd = socket, .events = POLLIN});
-  std::multimap<std::chrono::steady_clock::time_point, DnsReply> replies;
-  while (!is_stopping_) {
-    ::poll(wanted.data(), wanted.size(), kDnsPollMs);
-    const auto now = std::chrono::steady_clock::now();
-    for (size_t i = 0; i < sockets_.size(); i++) {
-      std::array<char, 512> query{};
-      sockaddr_in client{};
-      socklen_t client_bytes = sizeof(client);
-      const ssize_t bytes = ::recvfrom(sockets_[i], query.data(), query.size(), 0,
-                                       reinterpret_cast<sockaddr*>(&client), &client_bytes);
-      if (bytes <= 0) continue;
-      query_count_++;
-      const MutexLock lock(&mutex_);
-      const auto answer = AnswerQuery({query.data(), static_cast<size_t>(bytes)}, names_);
-      if (!answer || i < trouble_.silent_count) continue;
-      replies.emplace(now + trouble_.delay, DnsReply{sockets_[i], client, *answer});
-    }
-    while (!replies.empty() && replies.begin()->first <= now) {
-      const DnsReply& reply = replies.begin()->second;
-      ::sendto(reply.socket, reply.bytes.data(), reply.bytes.size(), 0,
-               reinterpret_cast<const sockaddr*>(&reply.client), sizeof(reply.client));
-      replies.erase(replies.begin());
-    }
-  }
+void NameServers::Receive(Server* server) {
+  const auto on_query = [this, server](const net::AsioError& error, size_t bytes) {
+    if (!error) Reply(server, {server->query.data(), bytes});
+    Receive(server);
+  };
+  server->socket.async_receive_from(boost::asio::buffer(server->query), server->client, on_query);
+}
+
+void NameServers::Reply(Server* server, std::string_view query) {
+  query_count_++;
+  const MutexLock lock(&mutex_);
+  const std::optional<std::string> reply = AnswerQuery(query, names_);
+  if (!reply || server->position < trouble_.silent_count) return;
+  const std::chrono::microseconds delay = trouble_.delay;
+  thread_.loop()->PostAfter(delay.count(), [server, client = server->client, bytes = *reply] {
+    net::AsioError ignored;  // the client asks again
+    server->socket.send_to(boost::asio::buffer(bytes), client, 0, ignored);
+  });
 }
 
 }  // namespace keel::jepsen

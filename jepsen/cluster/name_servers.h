@@ -13,11 +13,11 @@
 #include <optional>
 #include <string>
 #include <string_view>
-#include <thread>
 #include <vector>
 
 #include "base/mutex.h"
 #include "base/result.h"
+#include "jepsen/cluster/loop_thread.h"
 
 namespace keel::jepsen {
 
@@ -45,23 +45,26 @@ class NameServers {
     std::chrono::milliseconds delay{0};  // of each reply
   };
   void SetTrouble(Trouble trouble);
-  [[nodiscard]] size_t size() const { return sockets_.size(); }
+  [[nodiscard]] size_t size() const { return servers_.size(); }
   [[nodiscard]] uint64_t query_count() const { return query_count_; }
 
  private:
-  NameServers() = default;
+  struct Server;
+
+  NameServers();
+  Status Listen(const std::string& host);
   Status ReplaceFile(const std::string& directory, const std::string& name,
                      const std::string& text);
-  void Serve();
+  void Receive(Server* server);
+  void Reply(Server* server, std::string_view query);
 
-  std::vector<int> sockets_;
+  LoopThread thread_;
+  std::vector<std::unique_ptr<Server>> servers_;
   std::vector<std::string> mounts_;
   Mutex mutex_;
   NameTable names_ KEEL_GUARDED_BY(mutex_);
   Trouble trouble_ KEEL_GUARDED_BY(mutex_);
   std::atomic<uint64_t> query_count_ = 0;
-  std::atomic<bool> is_stopping_ = false;
-  std::thread thread_;
 };
 
 }  // namespace keel::jepsen

@@ -137,7 +137,12 @@ std::string NamespaceNetwork::HostOf(size_t node) { return Host(node + 1); }
 Result<std::unique_ptr<NamespaceNetwork>> NamespaceNetwork::Make(const Options& options) {
   std::unique_ptr<NamespaceNetwork> wires(new NamespaceNetwork(options));
   KEEL_RETURN_IF_ERROR(options.by_packets ? wires->BuildSwitch() : wires->BuildBridge());
-  KEEL_ASSIGN_OR_RETURN(wires->echo_, EchoServer::Start(wires->spaces_, kEchoPort));
+  for (const Namespace& space : wires->spaces_) {
+    Status listening;
+    space.Run(
+        [&] { listening = wires->echo_.Listen({.host = "0.0.0.0", .port = kEchoPort}).status(); });
+    if (!listening.ok()) return listening.WithContext("cannot start the echo server of a node");
+  }
   return wires;
 }
 
@@ -193,7 +198,7 @@ Status NamespaceNetwork::BuildSwitch() {
     for (const PacketSwitch::End& end : ends) ::close(end.descriptor);
     return made.WithContext("cannot create TUN devices, which need /dev/net/tun and iproute2");
   }
-  KEEL_ASSIGN_OR_RETURN(switch_, PacketSwitch::Start(std::move(ends), options_.seed));
+  KEEL_ASSIGN_OR_RETURN(switch_, PacketSwitch::Start(ends, options_.seed));
   return {};
 }
 
@@ -354,8 +359,7 @@ std::vector<std::optional<std::chrono::microseconds>> NamespaceNetwork::Pings(
       } else {
         make();
       }
-      socket->Connect(kEchoPort);
-      answers[i] = socket->Await({.bytes = pings[i].bytes, .deadline = deadline});
+      answers[i] = socket->Measure(kEchoPort, {.bytes = pings[i].bytes, .deadline = deadline});
     });
   }
   for (std::thread& thread : threads) thread.join();

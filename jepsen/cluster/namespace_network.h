@@ -74,7 +74,7 @@ class NamespaceNetwork {
   const Options options_;
   std::vector<Namespace> spaces_;
   std::unique_ptr<PacketSwitch> switch_;  // null if the bridge of the kernel forwards the packets
-  std::unique_ptr<EchoServer> echo_;
+  EchoServer echo_;
   std::unique_ptr<NameServers> name_servers_;  // null if the nodes use numeric addresses
   uint32_t peer_address_count_ = 0;
   // the tc commands in force for each node; empty if tc does not shape its port

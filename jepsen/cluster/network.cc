@@ -1,7 +1,7 @@
 #include "jepsen/cluster/network.h"
 
-#include <array>
 #include <charconv>
+#include <thread>
 
 #include "jepsen/cluster/peer_of.h"
 #include "jepsen/cluster/ping.h"
@@ -19,35 +19,6 @@ uint16_t PortOfAddress(std::string_view address) {
 
 }  // namespace
 
-// One connection that sends back all bytes that it receives.
-struct Network::Echo final : net::StreamOwner {
-  std::unique_ptr<net::ByteStream> stream;
-  std::function<void()> on_end;
-  std::string held;
-
-  void Pump() {
-    std::array<char, 65536> buffer;
-    while (true) {
-      const auto read = stream->Read(buffer);
-      if (read.kind == net::ByteStream::Outcome::Kind::kClosed) return on_end();
-      if (read.kind == net::ByteStream::Outcome::Kind::kWouldBlock) break;
-      held.append(buffer.data(), read.bytes);
-    }
-    while (!held.empty()) {
-      const std::string_view rest = held;
-      const auto written = stream->Write(std::span(&rest, 1));
-      if (written.kind == net::ByteStream::Outcome::Kind::kClosed) return on_end();
-      if (written.kind == net::ByteStream::Outcome::Kind::kWouldBlock) {
-        return stream->WaitWritable();
-      }
-      held.erase(0, written.bytes);
-    }
-    stream->WaitReadable();
-  }
-  void OnReadable() override { Pump(); }
-  void OnWritable() override { Pump(); }
-};
-
 Network::Network(std::unique_ptr<NamespaceNetwork> wires, std::span<const NodePorts> nodes,
                  uint64_t seed)
     : namespace_network_(std::move(wires)),
@@ -59,7 +30,6 @@ Network::Network(std::unique_ptr<NamespaceNetwork> wires, std::span<const NodePo
 
 Result<std::unique_ptr<Network>> Network::Start(std::span<const NodePorts> nodes, uint64_t seed) {
   std::unique_ptr<Network> network(new Network(nullptr, nodes, seed));
-  network->thread_ = std::thread([raw = network.get()] { raw->executor_.Run(); });
   const Status listening = network->Run([&] { return network->Listen(); });
   if (!listening.ok()) return listening;
   return network;
@@ -69,32 +39,13 @@ Result<std::unique_ptr<Network>> Network::StartOn(std::unique_ptr<NamespaceNetwo
                                                   std::span<const NodePorts> nodes) {
   std::unique_ptr<Network> network(new Network(std::move(wires), nodes, 0));
   network->proxied_ = network->real_;
-  network->thread_ = std::thread([raw = network.get()] { raw->executor_.Run(); });
   return network;
 }
 
 Network::~Network() { Stop(); }
 
-void Network::Stop() {
-  if (!thread_.joinable()) return;
-  executor_.Stop();
-  thread_.join();
-}
-
 Status Network::Listen() {
-  KEEL_ASSIGN_OR_RETURN(
-      echo_listener_,
-      net::TcpListener::Listen(&executor_, {}, [this](std::unique_ptr<net::ByteStream> stream) {
-        const uint64_t number = ++last_pipe_;
-        auto echo = std::make_unique<Echo>();
-        echo->stream = std::move(stream);
-        echo->on_end = [this, number] {
-          executor_.Post([this, number] { echoes_.erase(number); });
-        };
-        echo->stream->SetOwner(echo.get());
-        echo->stream->WaitReadable();
-        echoes_[number] = std::move(echo);
-      }));
+  KEEL_ASSIGN_OR_RETURN(echo_address_, echo_.Listen({}));
   for (size_t node = 0; node < real_.size(); node++) {
     for (const bool is_peer : {true, false}) {
       if (is_peer && real_[node].peer == 0) continue;
@@ -107,7 +58,7 @@ Status Network::Listen() {
 }
 
 Result<std::unique_ptr<net::TcpListener>> Network::ListenFor(size_t node, bool is_peer) {
-  return net::TcpListener::Listen(&executor_, {},
+  return net::TcpListener::Listen(executor(), {},
                                   [this, node, is_peer](std::unique_ptr<net::ByteStream> stream) {
                                     Accept(node, is_peer, std::move(stream));
                                   });
@@ -116,7 +67,7 @@ Result<std::unique_ptr<net::TcpListener>> Network::ListenFor(size_t node, bool i
 void Network::Accept(size_t node, bool is_peer, std::unique_ptr<net::ByteStream> stream) {
   const uint16_t from = PortOfAddress(stream->peer());
   if (const auto pinger = pingers_.find(from); pinger != pingers_.end()) {
-    return Open({.from = pinger->second, .to = node}, echo_listener_->address(), std::move(stream));
+    return Open({.from = pinger->second, .to = node}, echo_address_, std::move(stream));
   }
   const uint16_t real = is_peer ? real_[node].peer : real_[node].client;
   size_t source = links_.clients();
@@ -132,7 +83,7 @@ void Network::Open(Links::Way way, const net::Address& address,
                    std::unique_ptr<net::ByteStream> stream) {
   const uint64_t number = ++last_pipe_;
   pipes_[number] =
-      std::make_unique<Pipe>(Pipe::Options{.executor = &executor_,
+      std::make_unique<Pipe>(Pipe::Options{.executor = executor(),
                                            .links = &links_,
                                            .counters = &counters_,
                                            .way = way,
@@ -188,8 +139,8 @@ std::vector<std::optional<std::chrono::microseconds>> Network::Pings(
   for (size_t i = 0; i < pings.size(); i++) {
     threads.emplace_back([&, i] {
       const NodePorts& ports = proxied_[pings[i].way.to];
-      sockets[i]->Connect(ports.peer != 0 ? ports.peer : ports.client);
-      answers[i] = sockets[i]->Await({.bytes = pings[i].bytes, .deadline = deadline});
+      answers[i] = sockets[i]->Measure(ports.peer != 0 ? ports.peer : ports.client,
+                                       {.bytes = pings[i].bytes, .deadline = deadline});
     });
   }
   for (std::thread& thread : threads) thread.join();

@@ -16,15 +16,15 @@
 #include <optional>
 #include <span>
 #include <string>
-#include <thread>
 #include <vector>
 
 #include "base/result.h"
 #include "base/run_on.h"
+#include "jepsen/cluster/echo.h"
 #include "jepsen/cluster/links.h"
+#include "jepsen/cluster/loop_thread.h"
 #include "jepsen/cluster/namespace_network.h"
 #include "jepsen/cluster/pipe.h"
-#include "net/io/system_clock.h"
 #include "net/io/tcp.h"
 
 namespace keel::jepsen {
@@ -46,10 +46,10 @@ class Network {
   Network(const Network&) = delete;
   Network& operator=(const Network&) = delete;
   ~Network();
-  void Stop();
+  void Stop() { thread_.Stop(); }
 
-  [[nodiscard]] net::EventLoop* executor() { return &executor_; }
-  [[nodiscard]] const Clock& clock() const { return clock_; }
+  [[nodiscard]] net::EventLoop* executor() { return thread_.loop(); }
+  [[nodiscard]] const Clock& clock() const { return thread_.clock(); }
   // Returns the address at which clients and other nodes reach the node.
   [[nodiscard]] const NodePorts& PortsOf(size_t node) const { return proxied_[node]; }
   // Returns null if the network uses proxies.
@@ -75,12 +75,10 @@ class Network {
   // Runs `work` on the thread of the network and returns its result.
   template <class Work>
   auto Run(Work work) {
-    return RunOn(&executor_, std::move(work));
+    return RunOn(executor(), std::move(work));
   }
 
  private:
-  struct Echo;
-
   Network(std::unique_ptr<NamespaceNetwork> wires, std::span<const NodePorts> nodes, uint64_t seed);
   Status Listen();
   [[nodiscard]] Result<std::unique_ptr<net::TcpListener>> ListenFor(size_t node, bool is_peer);
@@ -88,8 +86,7 @@ class Network {
   void Open(Links::Way way, const net::Address& address, std::unique_ptr<net::ByteStream> stream);
 
   const std::unique_ptr<NamespaceNetwork> namespace_network_;
-  net::SystemClock clock_;
-  net::EventLoop executor_{&clock_};
+  LoopThread thread_;
   const std::vector<NodePorts> real_;
   std::vector<NodePorts> proxied_;
   Links links_;
@@ -99,11 +96,10 @@ class Network {
   // The local port of each ping, and the end from which the ping pretends to come.
   std::map<uint16_t, size_t> pingers_;
   uint64_t last_pipe_ = 0;
-  std::unique_ptr<net::TcpListener> echo_listener_;
+  EchoServer echo_;
+  net::Address echo_address_;
   std::vector<std::unique_ptr<net::TcpListener>> listeners_;
-  std::map<uint64_t, std::unique_ptr<Echo>> echoes_;
   std::map<uint64_t, std::unique_ptr<Pipe>> pipes_;
-  std::thread thread_;
 };
 
 }  // namespace keel::jepsen

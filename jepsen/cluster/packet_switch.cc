@@ -1,24 +1,27 @@
 #include "jepsen/cluster/packet_switch.h"
 
 #include <fcntl.h>
-#include <linux/if.h>
 #include <linux/if_tun.h>
-#include <poll.h>
-#include <sys/eventfd.h>
 #include <sys/ioctl.h>
 #include <unistd.h>
 
 #include <algorithm>
+#include <boost/asio/buffer.hpp>
+#include <boost/asio/posix/stream_descriptor.hpp>
 #include <cerrno>
 #include <cstring>
+#include <utility>
+
+#include "net/io/asio_io.h"
+#include "net/io/asio_socket.h"
+
+// This header must follow those of Asio, or it conflicts with the C library.
+#include <linux/if.h>
 
 namespace keel::jepsen {
 namespace {
 
 constexpr size_t kPacketBytesMax = 65536;
-// The switch reads at most this many packets from one end before it serves the next end.
-constexpr int kPacketsOfTurn = 64;
-constexpr long kNsPerUs = 1'000;
 constexpr size_t kHeaderBytes = 20;
 constexpr size_t kDestinationAt = 16;
 constexpr int kVersionShift = 4;
@@ -27,7 +30,7 @@ constexpr int kVersion = 4;
 }  // namespace
 
 Result<int> OpenTun(const std::string& name) {
-  const int device = ::open("/dev/net/tun", O_RDWR | O_NONBLOCK | O_CLOEXEC);
+  const int device = ::open("/dev/net/tun", O_RDWR | O_CLOEXEC);
   if (device < 0 && (errno == EACCES || errno == EPERM)) {
     return PermissionDenied(
         "this user may not open /dev/net/tun: run as root, or run chmod 666 /dev/net/tun");
@@ -54,41 +57,42 @@ uint32_t DestinationOf(std::string_view packet) {
   return address;
 }
 
-PacketSwitch::PacketSwitch(std::vector<End> ends, uint64_t seed)
-    : ends_(std::move(ends)),
-      next_links_(std::make_shared<Links>(ends_.size() - 1)),
-      aliases_(ends_.size()),
-      links_(next_links_),
-      prng_(seed),
-      buffer_(kPacketBytesMax, '\0'),
-      under_way_(ends_.size() * ends_.size()) {}
+struct PacketSwitch::Device {
+  boost::asio::posix::stream_descriptor descriptor;
+  uint32_t address = 0;
+  std::string buffer = std::string(kPacketBytesMax, '\0');
+};
 
-Result<std::unique_ptr<PacketSwitch>> PacketSwitch::Start(std::vector<End> ends, uint64_t seed) {
-  std::unique_ptr<PacketSwitch> made(new PacketSwitch(std::move(ends), seed));
-  made->stop_ = ::eventfd(0, EFD_CLOEXEC);
-  if (made->stop_ < 0) return ErrnoStatus(errno, "eventfd");
-  made->thread_ = std::thread([raw = made.get()] { raw->Forward(); });
+PacketSwitch::PacketSwitch(size_t end_count, uint64_t seed)
+    : links_(end_count - 1), aliases_(end_count), prng_(seed), under_way_(end_count * end_count) {}
+
+Result<std::unique_ptr<PacketSwitch>> PacketSwitch::Start(const std::vector<End>& ends,
+                                                          uint64_t seed) {
+  std::unique_ptr<PacketSwitch> made(new PacketSwitch(ends.size(), seed));
+  net::EventLoop* const loop = made->thread_.loop();
+  net::AsioError error;
+  for (const End& end : ends) {
+    boost::asio::posix::stream_descriptor descriptor(loop->io().context);
+    if (!error) descriptor.assign(end.descriptor, error);
+    if (!descriptor.is_open()) ::close(end.descriptor);
+    if (!error) descriptor.non_blocking(true, error);
+    made->devices_.push_back({.descriptor = std::move(descriptor), .address = end.address});
+  }
+  if (error) return ErrnoStatus(error.value(), "cannot start the packet switch");
+  for (size_t i = 0; i < ends.size(); i++) loop->Post([raw = made.get(), i] { raw->Receive(i); });
   return made;
 }
 
-PacketSwitch::~PacketSwitch() {
-  if (thread_.joinable()) {
-    ::eventfd_write(stop_, 1);
-    thread_.join();
-  }
-  if (stop_ >= 0) ::close(stop_);
-  for (const End& end : ends_) ::close(end.descriptor);
-}
+PacketSwitch::~PacketSwitch() { thread_.Stop(); }
 
 void PacketSwitch::Apply(const Links& links) {
-  auto next = std::make_shared<const Links>(links);
   const MutexLock lock(&mutex_);
-  next_links_ = std::move(next);
+  links_ = links;
 }
 
 LinkCounters PacketSwitch::Counters() const {
   const MutexLock lock(&mutex_);
-  return reported_;
+  return counters_;
 }
 
 void PacketSwitch::SetAlias(size_t end, uint32_t address) {
@@ -108,77 +112,53 @@ uint64_t PacketSwitch::CountForgottenPackets() const {
 
 std::optional<size_t> PacketSwitch::Route(size_t from, std::string_view packet) {
   const uint32_t address = DestinationOf(packet);
-  const size_t clients = ends_.size() - 1;
-  const MutexLock lock(&mutex_);
-  for (size_t to = 0; to < ends_.size() && address != 0; to++) {
-    if (address != ends_[to].address && address != aliases_[to]) continue;
+  const size_t clients = devices_.size() - 1;
+  for (size_t to = 0; to < devices_.size() && address != 0; to++) {
+    if (address != devices_[to].address && address != aliases_[to]) continue;
     const bool is_between_nodes = from != clients && to != clients;
     if (!is_between_nodes || firewall_.Admit({.from = from, .to = to}, packet)) return to;
   }
   return std::nullopt;
 }
 
-std::optional<uint64_t> PacketSwitch::LeftUs() const {
+// Each read takes one packet, so the ends take turns.
+void PacketSwitch::Receive(size_t from) {
+  const auto on_packet = [this, from](const net::AsioError& error, size_t bytes) {
+    if (error) return;  // the device is gone
+    Forward(from, devices_[from].buffer.substr(0, bytes));
+    WriteDue();
+    Receive(from);
+  };
+  devices_[from].descriptor.async_read_some(boost::asio::buffer(devices_[from].buffer), on_packet);
+}
+
+void PacketSwitch::Forward(size_t from, const std::string& packet) {
+  const MutexLock lock(&mutex_);
+  const std::optional<size_t> to = Route(from, packet);
+  if (!to) return;
+  PacketLink& link = under_way_[from * devices_.size() + *to];
+  link.Take(packet, {.now_us = thread_.clock().MonotonicUs(),
+                     .state = &links_.At({.from = from, .to = *to}),
+                     .prng = &prng_,
+                     .counters = &counters_});
+}
+
+void PacketSwitch::WriteDue() {
+  const uint64_t now_us = thread_.clock().MonotonicUs();
   std::optional<uint64_t> next_us;
-  for (const PacketLink& link : under_way_) {
-    const auto due_us = link.NextUs();
+  for (size_t i = 0; i < under_way_.size(); i++) {
+    while (const auto packet = under_way_[i].Leave(now_us)) {
+      net::AsioError ignored;  // a device with a full queue loses the packet, as a real one does
+      devices_[i % devices_.size()].descriptor.write_some(boost::asio::buffer(*packet), ignored);
+    }
+    const std::optional<uint64_t> due_us = under_way_[i].NextUs();
     if (due_us && (!next_us || *due_us < *next_us)) next_us = due_us;
   }
-  if (!next_us) return std::nullopt;
-  const uint64_t now_us = clock_.MonotonicUs();
-  return *next_us > now_us ? *next_us - now_us : 0;
-}
-
-void PacketSwitch::Forward() {
-  std::vector<pollfd> wanted = {{.fd = stop_, .events = POLLIN, .revents = 0}};
-  for (const End& end : ends_) {
-    wanted.push_back({.fd = end.descriptor, .events = POLLIN, .revents = 0});
-  }
-  while (true) {
-    const auto left_us = LeftUs();
-    const timespec wait{
-        .tv_sec = static_cast<time_t>(left_us.value_or(0) / kUsPerSecond),
-        .tv_nsec = static_cast<long>(left_us.value_or(0) % kUsPerSecond) * kNsPerUs};
-    const int ready = ::ppoll(wanted.data(), wanted.size(), left_us ? &wait : nullptr, nullptr);
-    if (ready < 0 && errno != EINTR) return;
-    if (ready > 0 && wanted[0].revents != 0) return;
-    {
-      const MutexLock lock(&mutex_);
-      links_ = next_links_;
-    }
-    for (size_t i = 0; ready > 0 && i < ends_.size(); i++) {
-      if (wanted[i + 1].revents != 0) ReadAll(i);
-    }
-    WriteDue();
-    const MutexLock lock(&mutex_);
-    reported_ = counters_;
-  }
-}
-
-void PacketSwitch::ReadAll(size_t from) {
-  for (int i = 0; i < kPacketsOfTurn; i++) {
-    const ssize_t bytes = ::read(ends_[from].descriptor, buffer_.data(), buffer_.size());
-    if (bytes <= 0) return;
-    const std::string packet(buffer_.data(), static_cast<size_t>(bytes));
-    const std::optional<size_t> to = Route(from, packet);
-    if (!to) continue;
-    const Links::Way way{.from = from, .to = *to};
-    LinkOf(way).Take(packet, {.now_us = clock_.MonotonicUs(),
-                              .state = &links_->At(way),
-                              .prng = &prng_,
-                              .counters = &counters_});
-  }
-}
-
-// If a device accepts no more packets, the packet is lost, as on a real device with a full queue.
-void PacketSwitch::WriteDue() {
-  const uint64_t now_us = clock_.MonotonicUs();
-  for (size_t i = 0; i < under_way_.size(); i++) {
-    const int to = ends_[i % ends_.size()].descriptor;
-    while (const auto packet = under_way_[i].Leave(now_us)) {
-      (void)!::write(to, packet->data(), packet->size());
-    }
-  }
+  thread_.loop()->Cancel(timer_);
+  if (!next_us) return;
+  // The writes have taken time.
+  const uint64_t left_us = *next_us - std::min(*next_us, thread_.clock().MonotonicUs());
+  timer_ = thread_.loop()->PostAfter(left_us, [this] { WriteDue(); });
 }
 
 }  // namespace keel::jepsen

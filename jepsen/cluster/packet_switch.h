@@ -13,7 +13,6 @@
 #include <optional>
 #include <string>
 #include <string_view>
-#include <thread>
 #include <vector>
 
 #include "base/mutex.h"
@@ -21,19 +20,19 @@
 #include "base/result.h"
 #include "jepsen/cluster/firewall.h"
 #include "jepsen/cluster/links.h"
+#include "jepsen/cluster/loop_thread.h"
 #include "jepsen/cluster/packet_link.h"
-#include "net/io/system_clock.h"
 
 namespace keel::jepsen {
 
 class PacketSwitch {
  public:
   struct End {
-    int descriptor = -1;   // the caller must set it to non-blocking mode
+    int descriptor = -1;
     uint32_t address = 0;  // IPv4 address in host byte order
   };
   // Starts the switch. The ends must be in the order of Links: first the nodes, then the clients.
-  static Result<std::unique_ptr<PacketSwitch>> Start(std::vector<End> ends, uint64_t seed);
+  static Result<std::unique_ptr<PacketSwitch>> Start(const std::vector<End>& ends, uint64_t seed);
   PacketSwitch(const PacketSwitch&) = delete;
   PacketSwitch& operator=(const PacketSwitch&) = delete;
   ~PacketSwitch();
@@ -48,33 +47,29 @@ class PacketSwitch {
   [[nodiscard]] uint64_t CountForgottenPackets() const;
 
  private:
-  PacketSwitch(std::vector<End> ends, uint64_t seed);
-  void Forward();
-  // Returns the time until the next packet is due, or nothing if no packet is queued.
-  [[nodiscard]] std::optional<uint64_t> LeftUs() const;
-  void ReadAll(size_t from);
-  // Returns the end that gets the packet, or nothing if the packet is dropped.
-  [[nodiscard]] std::optional<size_t> Route(size_t from, std::string_view packet);
-  void WriteDue();
-  [[nodiscard]] PacketLink& LinkOf(Links::Way way) {
-    return under_way_[way.from * ends_.size() + way.to];
-  }
+  struct Device;
 
-  const std::vector<End> ends_;
-  const net::SystemClock clock_;
-  int stop_ = -1;  // an eventfd that tells the thread to stop
+  PacketSwitch(size_t end_count, uint64_t seed);
+  void Receive(size_t from);
+  // Puts the packet on its link, or drops it.
+  void Forward(size_t from, const std::string& packet);
+  // Returns the end that gets the packet, or nothing if the packet is dropped.
+  [[nodiscard]] std::optional<size_t> Route(size_t from, std::string_view packet)
+      KEEL_REQUIRES(mutex_);
+  // Writes the packets that are due, and sets the timer for the next one.
+  void WriteDue();
+
+  LoopThread thread_;
   mutable Mutex mutex_;
-  std::shared_ptr<const Links> next_links_ KEEL_GUARDED_BY(mutex_);
-  LinkCounters reported_ KEEL_GUARDED_BY(mutex_);
+  Links links_ KEEL_GUARDED_BY(mutex_);
+  LinkCounters counters_ KEEL_GUARDED_BY(mutex_);
   std::vector<uint32_t> aliases_ KEEL_GUARDED_BY(mutex_);
   Firewall firewall_ KEEL_GUARDED_BY(mutex_);
-  // Only the thread of the switch uses the members below.
-  std::shared_ptr<const Links> links_;
-  LinkCounters counters_;
+  // After Start, only the thread of the switch uses the members below.
+  std::vector<Device> devices_;
   Prng prng_;
-  std::string buffer_;
   std::vector<PacketLink> under_way_;  // one link for each pair of ends
-  std::thread thread_;
+  TimerId timer_;
 };
 
 // Creates a TUN device in the network namespace of the calling thread and returns its descriptor.

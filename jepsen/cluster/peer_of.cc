@@ -5,12 +5,16 @@
 #include <linux/netlink.h>
 #include <linux/sock_diag.h>
 #include <sys/socket.h>
-#include <unistd.h>
 
+#include <boost/asio/buffer.hpp>
+#include <boost/asio/generic/datagram_protocol.hpp>
+#include <boost/asio/io_context.hpp>
 #include <filesystem>
 #include <fstream>
 #include <sstream>
 #include <string>
+
+#include "net/io/asio_socket.h"
 
 namespace keel::jepsen {
 namespace {
@@ -55,12 +59,13 @@ std::optional<uint64_t> QueryInode(PortPair ports) {
     nlmsghdr header;
     inet_diag_msg body;
   } reply{};
-  const int kernel = ::socket(AF_NETLINK, SOCK_DGRAM | SOCK_CLOEXEC, NETLINK_SOCK_DIAG);
-  if (kernel < 0) return std::nullopt;
-  const bool has_reply = ::send(kernel, &request, sizeof(request), 0) > 0 &&
-                         ::recv(kernel, &reply, sizeof(reply), MSG_DONTWAIT) > 0;
-  ::close(kernel);
-  if (!has_reply || reply.header.nlmsg_type != SOCK_DIAG_BY_FAMILY) return std::nullopt;
+  using Datagrams = boost::asio::generic::datagram_protocol;
+  boost::asio::io_context context;
+  Datagrams::socket kernel(context);
+  net::AsioError error = net::OpenSocket(Datagrams(AF_NETLINK, NETLINK_SOCK_DIAG), &kernel);
+  if (!error) kernel.send(boost::asio::buffer(&request, sizeof(request)), 0, error);
+  if (!error) kernel.receive(boost::asio::buffer(&reply, sizeof(reply)), 0, error);
+  if (error || reply.header.nlmsg_type != SOCK_DIAG_BY_FAMILY) return std::nullopt;
   return reply.body.idiag_inode;
 }
 

@@ -1,86 +1,65 @@
 #include "jepsen/cluster/ping.h"
 
-#include <arpa/inet.h>
-#include <fcntl.h>
-#include <netinet/in.h>
-#include <poll.h>
-#include <sys/socket.h>
-#include <unistd.h>
+#include <boost/asio/buffer.hpp>
+#include <boost/asio/io_context.hpp>
+#include <boost/asio/read.hpp>
+#include <boost/asio/write.hpp>
 
-#include <algorithm>
-#include <array>
-#include <string>
+#include "net/io/asio_socket.h"
 
 namespace keel::jepsen {
 namespace {
 
-constexpr timeval kConnectTimeout{.tv_sec = 0, .tv_usec = 200'000};
-
-sockaddr_in AddressOf(const std::string& host, uint16_t port) {
-  sockaddr_in address{};
-  address.sin_family = AF_INET;
-  ::inet_pton(AF_INET, host.c_str(), &address.sin_addr);
-  address.sin_port = htons(port);
-  return address;
-}
+constexpr std::chrono::milliseconds kConnectTimeout(200);
 
 }  // namespace
 
-PingSocket::PingSocket(const std::string& host)
-    : host_(host), socket_(::socket(AF_INET, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0)) {
-  const bool is_here = host.starts_with("127.");
-  sockaddr_in address = AddressOf(is_here ? host : "0.0.0.0", 0);
-  socklen_t bytes = sizeof(address);
-  if (::bind(socket_, reinterpret_cast<sockaddr*>(&address), bytes) != 0) return;
-  if (::getsockname(socket_, reinterpret_cast<sockaddr*>(&address), &bytes) != 0) return;
-  port_ = ntohs(address.sin_port);
+struct PingSocket::Io {
+  boost::asio::io_context context;
+  net::AsioSocket socket{context.get_executor()};
+};
+
+PingSocket::PingSocket(const std::string& host) : host_(host), io_(std::make_unique<Io>()) {
+  auto local = net::ToEndpoint({.host = host.starts_with("127.") ? host : "0.0.0.0"});
+  if (!local.ok()) return;
+  net::AsioError error = net::OpenSocket(local->protocol(), &io_->socket);
+  if (!error) io_->socket.bind(*local, error);
+  if (!error) *local = io_->socket.local_endpoint(error);
+  if (!error) port_ = net::ToAddress(*local).port;
 }
 
-PingSocket::~PingSocket() {
-  if (socket_ >= 0) ::close(socket_);
-}
+PingSocket::~PingSocket() = default;
 
-void PingSocket::Connect(uint16_t port) {
-  began_ = std::chrono::steady_clock::now();
-  const sockaddr_in address = AddressOf(host_, port);
-  // A non-blocking connect returns at once. Await detects whether the connection failed.
-  (void)::connect(socket_, reinterpret_cast<const sockaddr*>(&address), sizeof(address));
-}
-
-std::optional<std::chrono::microseconds> PingSocket::Await(const Load& load) {
-  std::string unsent(load.bytes, 'p');
-  size_t missing = load.bytes;
-  std::array<char, 65536> buffer{};
-  while (missing > 0) {
-    const auto left = std::chrono::duration_cast<std::chrono::milliseconds>(
-        load.deadline - std::chrono::steady_clock::now());
-    if (left.count() <= 0) return std::nullopt;
-    pollfd wanted{.fd = socket_, .events = POLLIN, .revents = 0};
-    if (!unsent.empty()) wanted.events |= POLLOUT;
-    if (::poll(&wanted, 1, static_cast<int>(left.count())) <= 0) continue;
-    if ((wanted.revents & (POLLERR | POLLHUP)) != 0) return std::nullopt;
-    if ((wanted.revents & POLLOUT) != 0) {
-      const ssize_t sent = ::send(socket_, unsent.data(), unsent.size(), MSG_NOSIGNAL);
-      if (sent > 0) unsent.erase(0, static_cast<size_t>(sent));
-    }
-    if ((wanted.revents & POLLIN) != 0) {
-      const ssize_t got = ::recv(socket_, buffer.data(), buffer.size(), 0);
-      if (got == 0) return std::nullopt;
-      if (got > 0) missing -= std::min(missing, static_cast<size_t>(got));
-    }
-  }
-  return std::chrono::duration_cast<std::chrono::microseconds>(std::chrono::steady_clock::now() -
-                                                               began_);
+std::optional<std::chrono::microseconds> PingSocket::Measure(uint16_t port, const Load& load) {
+  const auto server = net::ToEndpoint({.host = host_, .port = port});
+  if (!server.ok() || port_ == 0) return std::nullopt;
+  const std::string sent(load.bytes, 'p');
+  std::string echo(load.bytes, '\0');
+  std::optional<std::chrono::microseconds> round_trip;
+  const auto began = std::chrono::steady_clock::now();
+  const auto on_echo = [&](const net::AsioError& error, size_t /*bytes*/) {
+    const auto elapsed = std::chrono::steady_clock::now() - began;
+    if (!error) round_trip = std::chrono::duration_cast<std::chrono::microseconds>(elapsed);
+  };
+  io_->socket.async_connect(*server, [&](const net::AsioError& error) {
+    if (error) return;
+    // If the write fails, so does the read.
+    boost::asio::async_write(io_->socket, boost::asio::buffer(sent), [](net::AsioError, size_t) {});
+    boost::asio::async_read(io_->socket, boost::asio::buffer(echo), on_echo);
+  });
+  io_->context.run_until(load.deadline);
+  return round_trip;
 }
 
 bool AcceptsConnections(const std::string& host, uint16_t port) {
-  const int descriptor = ::socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
-  const sockaddr_in address = AddressOf(host, port);
-  // On Linux the send timeout also limits connect.
-  ::setsockopt(descriptor, SOL_SOCKET, SO_SNDTIMEO, &kConnectTimeout, sizeof(kConnectTimeout));
-  const bool is_open =
-      ::connect(descriptor, reinterpret_cast<const sockaddr*>(&address), sizeof(address)) == 0;
-  ::close(descriptor);
+  const auto server = net::ToEndpoint({.host = host, .port = port});
+  boost::asio::io_context context;
+  net::AsioSocket socket(context.get_executor());
+  if (!server.ok() || net::OpenSocket(server->protocol(), &socket)) return false;
+  bool is_open = false;
+  socket.async_connect(*server, [&](const net::AsioError& error) { is_open = !error; });
+  context.run_for(kConnectTimeout);
+  context.poll();  // on a busy machine, the time may be over before Asio has looked at the socket
   return is_open;
 }
 

@@ -1,5 +1,5 @@
 // Asio's sockets and endpoints as net/ uses them: one type serves both TCP and Unix sockets. Only
-// .cc files of net/ include this header. No state; any thread.
+// .cc files include this header. No state; any thread.
 #pragma once
 
 #include <sys/socket.h>
@@ -52,7 +52,8 @@ template <class Protocol, class Socket>
 // thread starts a program in between. That program would keep the connection or the port open.
 template <class Protocol, class Socket>
 [[nodiscard]] AsioError OpenSocket(const Protocol& protocol, Socket* socket) {
-  const int descriptor = ::socket(protocol.family(), protocol.type() | SOCK_CLOEXEC, 0);
+  const int descriptor =
+      ::socket(protocol.family(), protocol.type() | SOCK_CLOEXEC, protocol.protocol());
   if (descriptor < 0) return LastSystemError();
   return AttachSocket(protocol, DetachedSocket(descriptor), socket);
 }

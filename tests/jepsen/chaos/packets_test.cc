@@ -123,7 +123,7 @@ class PacketSwitchTest : public testing::Test {
       ours_[i] = pair[0];
       ends.push_back({.descriptor = pair[1], .address = kNetwork + i + 1});
     }
-    auto made = PacketSwitch::Start(std::move(ends), 1);
+    auto made = PacketSwitch::Start(ends, 1);
     ASSERT_TRUE(made.ok()) << made.status();
     switch_ = *std::move(made);
   }

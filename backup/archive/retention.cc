@@ -26,7 +26,8 @@ int TierOf(uint64_t size_bytes) {
 
 }  // namespace
 
-std::vector<std::string> PrunePlan(const PruneOptions& options, const Catalogue& catalogue) {
+Result<std::vector<std::string>> PrunePlan(const PruneOptions& options,
+                                           const Catalogue& catalogue) {
   const BaseObject* floor = nullptr;
   for (size_t i = catalogue.bases.size(); i-- > 0 && floor == nullptr;) {
     const BaseObject& base = catalogue.bases[i];
@@ -39,8 +40,10 @@ std::vector<std::string> PrunePlan(const PruneOptions& options, const Catalogue&
     if (is_in_gap) continue;
     const auto path = options.store->Fetch(base.name);
     if (!path.ok()) continue;
-    // If this base is damaged, older bases are kept.
     const auto header = ReadFileHeader(options.files, *path);
+    if (header.status().code() == Code::kFailedPrecondition)
+      return header.status().WithContext(*path);
+    // If this base is damaged, older bases are kept.
     const bool is_old = header.ok() && header->saved_ms <= options.from_ms &&
                         (!options.checks_log_time || base.time_ms <= options.from_ms);
     if (is_old && (!options.is_intact || options.is_intact(base))) floor = &base;

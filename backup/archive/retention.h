@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "backup/archive/catalogue.h"
+#include "base/result.h"
 
 namespace keel::backup {
 
@@ -27,9 +28,10 @@ struct PruneOptions {
   std::function<bool(const BaseObject&)> is_intact;
 };
 // Returns the objects that no restore to `from_ms` or later needs, in the order in which they must
-// be deleted. The age of a base comes from the clock of the leader that saved it.
-[[nodiscard]] std::vector<std::string> PrunePlan(const PruneOptions& options,
-                                                 const Catalogue& catalogue);
+// be deleted. The age of a base comes from the clock of the leader that saved it. Skips
+// damaged bases, but fails with FAILED_PRECONDITION if it meets a base of another format.
+[[nodiscard]] Result<std::vector<std::string>> PrunePlan(const PruneOptions& options,
+                                                         const Catalogue& catalogue);
 
 // Returns adjacent segments of similar size that should be merged, or none.
 [[nodiscard]] std::vector<SegmentObject> JoinPlan(const Catalogue& catalogue);

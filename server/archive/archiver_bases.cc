@@ -260,13 +260,15 @@ Status Archiver::PruneAndJoin() {
   KEEL_ASSIGN_OR_RETURN(auto objects, environment_.store->List());
   if (options_.retention_ms != 0) {
     const uint64_t now_ms = environment_.clock->WallMs();
-    const auto names =
+    const auto plan =
         backup::PrunePlan({.files = environment_.files,
                            .store = environment_.store,
                            .from_ms = now_ms - std::min(now_ms, options_.retention_ms),
                            .bases_min = BasesMin(),
                            .checks_log_time = false},
                           Catalogue::Of(objects));
+    // A base of another format must not stop the archiver. It goes once a newer one is old enough.
+    const auto names = plan.ok() ? *plan : std::vector<std::string>();
     // The old files may be removed only because newer ones replace them, so make those durable
     // first.
     if (!names.empty()) KEEL_RETURN_IF_ERROR(environment_.store->Settle({}));

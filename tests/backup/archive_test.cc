@@ -316,7 +316,15 @@ TEST_F(ArchiveTest, PruningKeepsAnOlderBaseIfTheNewerOneIsDamaged) {
   options.is_intact = [&](const BaseObject& base) {
     return CheckBase({.files = &files_, .store = &archive.store()}, base).ok();
   };
-  EXPECT_THAT(PrunePlan(options, archive.Listed()), IsEmpty());
+  EXPECT_THAT(PrunePlan(options, archive.Listed()).value(), IsEmpty());
+}
+
+TEST_F(ArchiveTest, PruningRefusesABaseOfAnotherFormat) {
+  ArchiveWorld archive(&files_, "/archive");
+  Fill(&archive);
+  ASSERT_TRUE(archive.store().Put(archive.Listed().bases.back().name, "KEELSNAP").ok());
+  const PruneOptions options{.files = &files_, .store = &archive.store(), .from_ms = 9'000};
+  EXPECT_EQ(PrunePlan(options, archive.Listed()).status().code(), Code::kFailedPrecondition);
 }
 
 TEST_F(ArchiveTest, TheTipShowsThatTheNewestSegmentsWereLost) {

@@ -100,7 +100,7 @@ class ArchiveWorld {
   }
   [[nodiscard]] Catalogue Listed() { return Catalogue::Of(store_.List().value()); }
   [[nodiscard]] std::vector<std::string> PlanToPrune(uint64_t from_ms) {
-    return PrunePlan({.files = files_, .store = &store_, .from_ms = from_ms}, Listed());
+    return PrunePlan({.files = files_, .store = &store_, .from_ms = from_ms}, Listed()).value();
   }
   [[nodiscard]] DirectoryStore& store() { return store_; }
   [[nodiscard]] const ArchivePosition& at() const { return at_; }

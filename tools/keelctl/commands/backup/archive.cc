@@ -6,7 +6,6 @@
 #include "backup/archive/find.h"
 #include "backup/archive/retention.h"
 #include "backup/archive/verify.h"
-#include "backup/snapshot_reader.h"
 #include "base/fs/posix_file_system.h"
 #include "base/timestamp.h"
 #include "net/io/system_clock.h"
@@ -139,15 +138,6 @@ std::string Json(const ArchiveReport& report) {
          "\n";
 }
 
-// Pruning skips a damaged base, so it would report success for an archive of another format.
-Status CheckFormat(OpenArchive* archive) {
-  if (archive->catalogue.bases.empty()) return {};
-  const auto path = archive->store->Fetch(archive->catalogue.bases.back().name);
-  if (!path.ok()) return {};
-  const Status read = backup::ReadFileHeader(&archive->files, *path).status();
-  return read.code() == Code::kFailedPrecondition ? read.WithContext(*path) : Status();
-}
-
 }  // namespace
 
 ExitCode RunArchiveStatus(Context& context) {
@@ -191,9 +181,6 @@ ExitCode RunArchiveVerify(Context& context) {
 ExitCode RunArchivePrune(Context& context) {
   const auto named = OpenNamedArchive(context);
   if (!named.ok()) return FailForArchive(context, named.status());
-  if (const Status format = CheckFormat(named->get()); !format.ok()) {
-    return FailForArchive(context, format);
-  }
   const uint64_t keep_ms = context.flags().DurationUs("keep") / 1000;
   const uint64_t now_ms = net::SystemClock().WallMs();
   const uint64_t from_ms = now_ms - std::min(now_ms, keep_ms);
@@ -212,15 +199,16 @@ ExitCode RunArchivePrune(Context& context) {
   const auto names = backup::PrunePlan(
       {.files = archive.files, .store = archive.store, .from_ms = from_ms, .is_intact = is_intact},
       (*named)->catalogue);
+  if (!names.ok()) return FailForArchive(context, names.status());
   if (!unreadable.ok()) return FailForArchive(context, unreadable);
   const bool is_dry = context.flags().Switch("dry-run");
   // The old objects may be removed only because newer ones replace them, so make those durable
   // first.
-  if (!is_dry && !names.empty()) {
+  if (!is_dry && !names->empty()) {
     const Status settled = (*named)->store->Settle({});
     if (!settled.ok()) return FailForArchive(context, settled);
   }
-  for (const std::string& name : names) {
+  for (const std::string& name : *names) {
     if (interrupt::StopRequested()) return context.Fail(ExitCode::kInterrupted, "interrupted");
     if (is_dry) {
       context.Out(name + "\n");
@@ -229,7 +217,7 @@ ExitCode RunArchivePrune(Context& context) {
       return FailForArchive(context, removed);
     }
   }
-  context.Out(std::to_string(names.size()) +
+  context.Out(std::to_string(names->size()) +
               (is_dry ? " objects would be removed" : " objects were removed") +
               "; every moment from " + FormatTimestamp(from_ms) + " on can still be restored\n");
   return ExitCode::kSuccess;

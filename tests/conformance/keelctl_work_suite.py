@@ -2,6 +2,7 @@
 """Tests keelctl commands that run for some time or during failures: watches, locks, elections,
 mirrors, snapshots and Keel's own commands."""
 
+import fcntl
 import json
 import os
 import pathlib
@@ -153,6 +154,19 @@ def an_interrupted_save_exits_soon_and_leaves_no_file(cluster):
             finally:
                 process.kill()
         equal(os.listdir(folder), [])
+
+
+@SUITE.case
+def an_interrupted_put_does_not_write_a_part_of_its_input(cluster):
+    command = cluster.client_command(KEELCTL, "put", "partial")
+    for _ in range(20):
+        with subprocess.Popen(command, stdin=subprocess.PIPE, stderr=subprocess.DEVNULL, env=ENVIRONMENT) as process:
+            # This is more than a pipe holds, so keelctl has begun to read when the write returns.
+            process.stdin.write(b"x" * (fcntl.fcntl(process.stdin, fcntl.F_GETPIPE_SZ) + 1))
+            process.stdin.flush()
+            process.send_signal(signal.SIGINT)
+            equal(process.wait(60), 5)
+    equal(run(cluster, "get", "partial", "--keys-only"), "")
 
 
 @SUITE.case

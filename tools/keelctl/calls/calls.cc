@@ -85,6 +85,8 @@ Result<std::string> Calls::Await(const std::string& endpoint, std::string_view m
     ConditionVariable changed;
     std::optional<Result<std::string>> answer KEEL_GUARDED_BY(mutex);
   };
+  // The signal may have cut off the input from which the request was made.
+  if (!limits.uninterruptible && interrupt::StopRequested()) return Cancelled("interrupted");
   auto shared = std::make_shared<Shared>();
   Start(endpoint, method, request.SerializeAsString(), limits,
         [shared](Result<std::string> answer) {

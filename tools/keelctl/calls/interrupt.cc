@@ -1,6 +1,10 @@
 #include "tools/keelctl/calls/interrupt.h"
 
+#include <poll.h>
+#include <unistd.h>
+
 #include <algorithm>
+#include <cerrno>
 #include <csignal>
 #include <thread>
 
@@ -38,6 +42,22 @@ void SleepUntil(std::chrono::steady_clock::time_point time) {
     if (left <= left.zero()) return;
     std::this_thread::sleep_for(std::min<std::chrono::nanoseconds>(left, kSignalPollInterval));
   }
+}
+
+size_t ReadInput(std::span<char> buffer, std::chrono::steady_clock::time_point deadline) {
+  while (!StopRequested()) {
+    const auto left =
+        std::chrono::ceil<std::chrono::milliseconds>(deadline - std::chrono::steady_clock::now());
+    if (left <= left.zero()) break;
+    pollfd input = {.fd = STDIN_FILENO, .events = POLLIN, .revents = 0};
+    const int ready =
+        poll(&input, 1, static_cast<int>(std::min(left, kSignalPollInterval).count()));
+    if (ready == 0 || (ready < 0 && errno == EINTR)) continue;
+    const ssize_t got = read(STDIN_FILENO, buffer.data(), buffer.size());
+    if (got >= 0) return static_cast<size_t>(got);
+    if (errno != EINTR) break;
+  }
+  return 0;
 }
 
 void Forget() { stop_requested = 0; }

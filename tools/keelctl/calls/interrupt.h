@@ -1,11 +1,13 @@
 // Records SIGINT and SIGTERM, so that a command can check whether it should stop.
 //
 // main installs the handlers once, before any thread starts. Any thread may check for a signal;
-// code that waits does so every few milliseconds.
+// code that waits does so every few milliseconds. docs/dependencies.md says why Asio is not used.
 #pragma once
 
 #include <chrono>
 #include <csignal>
+#include <cstddef>
+#include <span>
 
 namespace keel::ctl::interrupt {
 
@@ -16,6 +18,11 @@ void Install();
 [[nodiscard]] bool InterruptedByKey();
 // Sleeps until `time`, or until a signal arrives.
 void SleepUntil(std::chrono::steady_clock::time_point time);
+// Waits for standard input, and returns how many bytes it has read. Returns 0 at the end of the
+// input, after an error or a signal, and at the deadline.
+[[nodiscard]] size_t ReadInput(
+    std::span<char> buffer,
+    std::chrono::steady_clock::time_point deadline = std::chrono::steady_clock::time_point::max());
 // Clears the interrupt, so that the shell can continue with the next command.
 void Forget();
 

@@ -1,18 +1,10 @@
 #include "tools/keelctl/cli/keyboard.h"
 
-#include <poll.h>
 #include <unistd.h>
-
-#include <algorithm>
 
 #include "tools/keelctl/calls/interrupt.h"
 
 namespace keel::ctl {
-namespace {
-
-constexpr std::chrono::milliseconds kKeyboardPollInterval(50);
-
-}  // namespace
 
 Keyboard::Keyboard() {
   // tcsetattr stops a program that runs in the background.
@@ -28,17 +20,8 @@ Keyboard::~Keyboard() {
 }
 
 std::optional<char> Keyboard::ReadUntil(std::chrono::steady_clock::time_point time) {
-  while (is_open_ && !interrupt::StopRequested()) {
-    const auto left = std::chrono::duration_cast<std::chrono::milliseconds>(
-        time - std::chrono::steady_clock::now());
-    if (left.count() <= 0) return std::nullopt;
-    struct pollfd input = {.fd = STDIN_FILENO, .events = POLLIN, .revents = 0};
-    if (poll(&input, 1, static_cast<int>(std::min(left, kKeyboardPollInterval).count())) <= 0)
-      continue;
-    char key = 0;
-    if (read(STDIN_FILENO, &key, 1) != 1) break;  // the terminal was closed
-    return key;
-  }
+  char key = 0;
+  if (is_open_ && interrupt::ReadInput({&key, 1}, time) == 1) return key;
   interrupt::SleepUntil(time);
   return std::nullopt;
 }

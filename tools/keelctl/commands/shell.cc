@@ -3,10 +3,8 @@
 #ifdef KEEL_HAVE_LIBEDIT
 #include <editline/readline.h>
 #endif
-#include <poll.h>
 #include <unistd.h>
 
-#include <cerrno>
 #include <clocale>
 #include <cstdlib>
 #include <cstring>
@@ -101,15 +99,9 @@ char** CompleteWord(const char* word, int /*start*/, int end) {
 
 // libedit itself would miss a Ctrl-C that arrives just before it waits for a key.
 int ReadCharacter(FILE* /*input*/) {
-  constexpr int kSignalPollMs = 50;
   std::mbstate_t state{};
-  while (!interrupt::StopRequested()) {
-    pollfd input = {.fd = STDIN_FILENO, .events = POLLIN, .revents = 0};
-    if (poll(&input, 1, kSignalPollMs) <= 0) continue;
-    char byte = 0;
-    const ssize_t got = read(STDIN_FILENO, &byte, 1);
-    if (got < 0 && errno == EINTR) continue;
-    if (got <= 0) break;
+  char byte = 0;
+  while (interrupt::ReadInput({&byte, 1}) == 1) {
     wchar_t character = 0;
     const size_t used = std::mbrtowc(&character, &byte, 1, &state);
     if (used <= 1) return character;

@@ -1,12 +1,10 @@
 #include "tools/keelctl/output/terminal.h"
 
-#include <poll.h>
 #include <sys/ioctl.h>
 #include <termios.h>
 #include <unistd.h>
 
 #include <array>
-#include <cerrno>
 #include <cstdio>
 #include <cstdlib>
 #include <utility>
@@ -15,8 +13,6 @@
 
 namespace keel::ctl {
 namespace {
-
-constexpr int kPollMs = 50;
 
 std::string_view CodeOf(Colour colour) {
   switch (colour) {
@@ -69,17 +65,9 @@ Terminal::Size Terminal::size() const {
 
 bool Terminal::Fill() {
   std::array<char, 16384> buffer{};
-  while (!interrupt::StopRequested()) {
-    struct pollfd input = {.fd = STDIN_FILENO, .events = POLLIN, .revents = 0};
-    const int ready = poll(&input, 1, kPollMs);
-    if (ready == 0 || (ready < 0 && errno == EINTR)) continue;
-    const ssize_t got = read(STDIN_FILENO, buffer.data(), buffer.size());
-    if (got < 0 && errno == EINTR) continue;
-    if (got <= 0) return false;
-    pending_.append(buffer.data(), static_cast<size_t>(got));
-    return true;
-  }
-  return false;
+  const size_t bytes = interrupt::ReadInput(buffer);
+  pending_.append(buffer.data(), bytes);
+  return bytes > 0;
 }
 
 std::optional<std::string> Terminal::ReadLine(bool take_unended) {

@@ -8,6 +8,7 @@ import time
 
 STEPS = 20
 BETWEEN_SYNCS_S = 0.25
+PAUSE_S_MIN, PAUSE_S_MAX = 0.02, 0.2
 
 
 class AdaptiveTimeout:
@@ -50,11 +51,13 @@ def sync_disk():
         pass  # if the disk fails, the servers report the error
 
 
-def wait_for(what, condition, timeout_s=30.0, pause_s=0.02):
+def wait_for(what, condition, timeout_s=30.0, pause_s=None):
     """Calls `condition` until it returns a true value, and returns that value. Replies of a server
     may be incomplete while it starts, so an exception only ends up in the error message of a timeout.
+    Without `pause_s` the pauses grow with the wait, because many conditions start a program.
     """
     timeout = AdaptiveTimeout(timeout_s)
+    began = time.monotonic()
     reason = ""
     while True:
         try:
@@ -65,7 +68,8 @@ def wait_for(what, condition, timeout_s=30.0, pause_s=0.02):
             reason = f" (last error: {error!r})"
         if timeout.is_over():
             raise AssertionError(f"timed out after {timeout_s} s waiting for this: {what}{reason}")
-        time.sleep(pause_s)
+        growing_s = min(max((time.monotonic() - began) / 10, PAUSE_S_MIN), PAUSE_S_MAX)
+        time.sleep(growing_s if pause_s is None else pause_s)
 
 
 def wait_for_end(process, timeout_s, pause_s=0.02):

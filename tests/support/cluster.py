@@ -35,6 +35,10 @@ ENVIRONMENT.update(HOME=HOME.name, XDG_CONFIG_HOME=HOME.name, XDG_STATE_HOME=HOM
 # While all calls of a channel fail at once, gRPC continues its handshakes only every 5 s by default, so they time out.
 os.environ["GRPC_CLIENT_CHANNEL_BACKUP_POLL_INTERVAL_MS"] = "50"
 LOG_LINES = 25
+# On a busy machine a member may get no CPU time for seconds.
+CALL_TIMEOUT_S = 10.0
+# Each login checks a password, which takes a tenth of a second at the default cost.
+CHEAP_PASSWORDS = "--bcrypt-cost=4"
 SANITIZER_REPORT = re.compile(r"(?:(?:WARNING|ERROR): \w+Sanitizer:|^\S+: runtime error:).{0,20000}", re.DOTALL | re.MULTILINE)
 # etcdctl prints a line for the environment, and keelctl a flag.
 INITIAL_CLUSTER = re.compile(r"""(?:--initial-cluster=|ETCD_INITIAL_CLUSTER=")([^\s"]+)""")
@@ -152,12 +156,12 @@ class Member:
         status, body = self.fetch("/health")
         return status == 200 and json.loads(body)["health"] == "true"
 
-    def call(self, path, request, timeout_s=2.0):
+    def call(self, path, request, timeout_s=CALL_TIMEOUT_S):
         """Sends an encoded message to a gRPC method and returns the encoded reply."""
         with self.cluster.open_channel(self.endpoint) as channel:
             return channel.unary_unary(path)(request, timeout=timeout_s)
 
-    def put(self, key, value, timeout_s=2.0):
+    def put(self, key, value, timeout_s=CALL_TIMEOUT_S):
         """Returns whether the put was acknowledged."""
         try:
             self.call("/etcdserverpb.KV/Put", field(1, key.encode()) + field(2, value.encode()), timeout_s)

@@ -10,16 +10,22 @@
 
 Each case gets its own cluster. In a suite with `shared=True` all cases use the same cluster. They do
 not clean up, so each must use its own keys. A case must itself undo what it created outside the
-cluster, such as mounts. The last line is `suite=NAME passed=N failed=N`, followed by the failed
+cluster, such as mounts. A case with `beside=True` runs beside the others, always with its own
+cluster. Use it for cases that mostly wait.
+
+Take every random choice from a `random.Random` with a fixed seed. After a failure the suite prints
+the command that replays it. The last line is `suite=NAME passed=N failed=N`, followed by the failed
 cases and the reason for each. The exit code is 0 only if all cases passed."""
 
 import argparse
-import concurrent.futures
 import contextlib
+import os
+import shlex
 import shutil
 import sys
 import time
 import traceback
+from concurrent.futures import ThreadPoolExecutor
 
 from cluster import Cluster
 
@@ -31,13 +37,16 @@ class Suite:
         self.make = make  # creates the clusters
         self.parallel = parallel  # number of cases that run at a time
         self.cases = []
+        self.beside = set()  # functions of the cases with `beside`
 
-    def case(self, function=None, *, slow=False, make=None, **options):
+    def case(self, function=None, *, slow=False, beside=False, make=None, **options):
         """Registers a case. --slow runs only the cases that are marked `slow`. `make` creates
         another kind of cluster, and gets the other options."""
         if function is None:
-            return lambda function: self.case(function, slow=slow, make=make, **options)
+            return lambda function: self.case(function, slow=slow, beside=beside, make=make, **options)
         self.cases.append((function, slow, lambda program: (make or self.make)(program, **options)))
+        if beside:
+            self.beside.add(function)
         return function
 
     def main(self, *tools):
@@ -48,18 +57,36 @@ class Suite:
         parser.add_argument("--slow", action="store_true", help="run the long cases instead of the short ones")
         options = parser.parse_args()
         require(*tools)
-        chosen = [(function, make) for function, slow, make in self.cases
-                  if slow == options.slow and options.only in function.__name__]
-        with contextlib.ExitStack() as stack:
-            if self.shared:
-                cluster = stack.enter_context(self.make(options.server))
-                chosen = [(function, lambda _: contextlib.nullcontext(cluster)) for function, _ in chosen]
-            pool = stack.enter_context(concurrent.futures.ThreadPoolExecutor(self.parallel))
+        chosen = {function: make for function, slow, make in self.cases
+                  if slow == options.slow and options.only in function.__name__}
+
+        def run_alone(function):
+            if error := judge(function, chosen[function], options.server):
+                print_replay("--only", function.__name__)
+            return error
+
+        others = [function for function in chosen if function not in self.beside]
+        with ThreadPoolExecutor(len(self.beside) + 1) as background, ThreadPoolExecutor(self.parallel) as pool:
+            beside = background.map(run_alone, [function for function in chosen if function in self.beside])
             run = map if self.parallel == 1 else pool.map
-            errors = [error for error in run(lambda each: judge(*each, options.server), chosen) if error]
-            if self.shared and errors:
-                cluster.print_logs()
+            results = self.run_shared(others, options.server) if self.shared else run(run_alone, others)
+            errors = [error for error in (*results, *beside) if error]
         report(self.name, len(chosen) - len(errors), len(errors), errors)
+
+    def run_shared(self, functions, program):
+        with self.make(program) as cluster, ThreadPoolExecutor(self.parallel) as pool:
+            run = map if self.parallel == 1 else pool.map
+            results = list(run(lambda function: judge(function, contextlib.nullcontext, cluster), functions))
+            if any(results):
+                cluster.print_logs()
+                print_replay()  # of all cases, because each sees what the earlier ones have left
+        return results
+
+
+def print_replay(*more):
+    """Prints the command of this run, with more arguments."""
+    variables = [f"{name}={os.environ[name]}" for name in ("KEEL_CLIENT_THREADS",) if name in os.environ]
+    print("replay:", shlex.join([*variables, *sys.orig_argv, *more]), flush=True)
 
 
 def judge(function, make, program):

@@ -8,7 +8,7 @@ import subprocess
 
 import grpc
 
-from cluster import Cluster
+from cluster import CHEAP_PASSWORDS, Cluster
 from suite import equal
 
 DAY = 1
@@ -84,6 +84,9 @@ def client_flags(cluster, ca="ca", client="client"):
 class AuthCluster(TlsCluster):
     """A cluster with TLS and auth. USER may read and write the keys that begin with app/. The user root
     has a certificate instead of a password. The certificate client.pem belongs to no user."""
+
+    def __init__(self, program, extra=(), **options):
+        super().__init__(program, extra=[CHEAP_PASSWORDS, *extra], **options)
 
     def start(self, *more, **changed):
         super().start(*more, **changed)

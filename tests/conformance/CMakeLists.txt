@@ -12,6 +12,8 @@ if(TARGET keeld)
       COMMAND /usr/bin/python3 ${CMAKE_CURRENT_SOURCE_DIR}/${suite}_suite.py
               --server $<TARGET_FILE:keeld> ${options})
   endforeach()
+  keel_check(conformance_etcdctl_slow LABELS slow TIMEOUT 400
+    COMMAND /usr/bin/python3 ${CMAKE_CURRENT_SOURCE_DIR}/etcdctl_suite.py --server $<TARGET_FILE:keeld> --slow)
   # These suites compare keelctl with etcdctl and test its failures, repeated commands, keelctl
   # doctor, undo, the demo and TLS. If Debian's etcd is installed, two of them also run against etcd.
   foreach(suite keelctl keelctl_work keelctl_refusals keelctl_repeat keelctl_doctor keelctl_history
@@ -20,12 +22,12 @@ if(TARGET keeld)
       COMMAND /usr/bin/python3 ${CMAKE_CURRENT_SOURCE_DIR}/${suite}_suite.py
               --server $<TARGET_FILE:keeld> --keelctl $<TARGET_FILE:keelctl>)
   endforeach()
-  # This test interrupts and repeats commands as a hasty operator would. The short run uses fixed
-  # seeds, and the long one random seeds.
+  # This test interrupts and repeats commands as a hasty operator would. The short run has every
+  # kind of story, and the long one takes new seeds.
   set(operator /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/hurried_operator.py
                --server $<TARGET_FILE:keeld> --keelctl $<TARGET_FILE:keelctl>)
-  keel_check(hurried_operator LABELS conformance TIMEOUT 200 COMMAND ${operator} --seed 1 --seconds 25)
-  keel_check(hurried_operator_slow LABELS slow TIMEOUT 900 COMMAND ${operator} --seconds 600)
+  keel_check(hurried_operator LABELS conformance TIMEOUT 400 COMMAND ${operator})
+  keel_check(hurried_operator_slow LABELS slow TIMEOUT 1800 COMMAND ${operator} --seed new --stories 160)
   # This test checks how `./run conformance --current` reports a package registry that does not
   # respond. The run itself needs all registries, so it is not a test here.
   keel_check(conformance_newest LABELS conformance TIMEOUT 200

@@ -11,9 +11,10 @@ import urllib.request
 
 sys.path.append(sys.path[0] + "/../support")
 
+from cluster import CHEAP_PASSWORDS, Cluster
 from suite import Suite, equal
 
-SUITE = Suite("auth", shared=True)
+SUITE = Suite("auth", shared=True, make=lambda program: Cluster(program, extra=[CHEAP_PASSWORDS]))
 ROOT = ("--user", "root:root's password")
 ANN = ("--user", "ann:ann's password")
 

@@ -14,6 +14,8 @@ from cluster import end_client
 from suite import Suite, contains, equal
 
 SUITE = Suite("etcdctl", shared=True)
+# A lease must outlast the start of the next etcdctl on a busy machine.
+SHORT_TTL_S = 8
 
 
 def run(cluster, *arguments, **options):
@@ -135,11 +137,10 @@ def watches_see_puts_and_deletes_in_order(cluster):
     for number in range(1, 4):
         run(cluster, "put", f"watch/{number}", f"v{number}")
     run(cluster, "del", "watch/2")
-    time.sleep(0.5)
-    out = end_client(process)
     want = ["PUT", "watch/0", "x", "PUT", "watch/1", "v1", "PUT", "watch/2", "v2", "PUT", "watch/3", "v3"]
     want += ["DELETE", "watch/2", "v2", "watch/2"]
-    equal([line for line in out.split("\n") if line], want)
+    equal([process.stdout.readline().rstrip("\n") for _ in want], want)
+    equal(end_client(process).strip(), "")
 
 
 @SUITE.case
@@ -158,33 +159,34 @@ def a_watch_from_a_compacted_revision_says_so(cluster):
     contains(result.stdout + result.stderr, "compacted")
 
 
-@SUITE.case
+@SUITE.case(beside=True)
 def leases_expire_and_can_be_revoked(cluster):
-    out = run(cluster, "lease", "grant", "2")
-    contains(out, "granted with TTL(2s)")
+    out = run(cluster, "lease", "grant", str(SHORT_TTL_S))
+    contains(out, f"granted with TTL({SHORT_TTL_S}s)")
     lease = out.split()[1]
     run(cluster, "put", "leased", "x", f"--lease={lease}")
-    contains(run(cluster, "lease", "timetolive", lease, "--keys"), "attached keys([leased])")
-    contains(run(cluster, "lease", "list"), lease)
-    contains(run(cluster, "lease", "keep-alive", "--once", lease), "keepalived with TTL(2)")
-    equal(run(cluster, "get", "leased", "--print-value-only"), "x\n")
-    wait_for("the lease to expire", lambda: run(cluster, "get", "leased") == "", timeout_s=10)
+    wait_for("the lease to expire", lambda: run(cluster, "get", "leased") == "", timeout_s=SHORT_TTL_S + 8)
     contains(run(cluster, "lease", "timetolive", lease), "already expired")
     lease = run(cluster, "lease", "grant", "100").split()[1]
     run(cluster, "put", "leased", "x", f"--lease={lease}")
+    contains(run(cluster, "lease", "timetolive", lease, "--keys"), "attached keys([leased])")
+    contains(run(cluster, "lease", "list"), lease)
+    contains(run(cluster, "lease", "keep-alive", "--once", lease), "keepalived with TTL(100)")
+    equal(run(cluster, "get", "leased", "--print-value-only"), "x\n")
     contains(run(cluster, "lease", "revoke", lease), "revoked")
     equal(run(cluster, "get", "leased"), "")
     contains(fails(cluster, "lease", "revoke", lease), "requested lease not found")
 
 
-@SUITE.case
+@SUITE.case(beside=True)
 def a_lease_is_kept_alive_through_any_member(cluster):
-    lease = run(cluster, "lease", "grant", "2").split()[1]
+    lease = run(cluster, "lease", "grant", str(SHORT_TTL_S)).split()[1]
+    end = time.monotonic() + SHORT_TTL_S + 1
     run(cluster, "put", "kept", "x", f"--lease={lease}")
-    for _ in range(3):
+    while time.monotonic() < end:
         for member in cluster.members:
-            contains(run(cluster, "lease", "keep-alive", "--once", lease, endpoints=[member]), "TTL(2)")
-        time.sleep(1)
+            time.sleep(0.3)
+            contains(run(cluster, "lease", "keep-alive", "--once", lease, endpoints=[member]), f"TTL({SHORT_TTL_S})")
     equal(run(cluster, "get", "kept", "--print-value-only"), "x\n")
     run(cluster, "lease", "revoke", lease)
 
@@ -195,8 +197,7 @@ def a_lock_is_held_by_one(cluster):
     first = cluster.start_client("etcdctl", "lock", "the-lock")
     contains(first.stdout.readline(), "the-lock/")
     second = cluster.start_client("etcdctl", "lock", "the-lock")
-    time.sleep(0.5)
-    equal(len(run(cluster, "get", "the-lock/", "--prefix", "--keys-only").split()), 2)
+    wait_for("two clients in the queue", lambda: len(run(cluster, "get", "the-lock/", "--prefix", "--keys-only").split()) == 2)
     end_client(first)
     contains(second.stdout.readline(), "the-lock/")
     end_client(second)
@@ -332,12 +333,26 @@ def a_learner_is_promoted(cluster):
     cluster.members.remove(learner)
 
 
-@SUITE.case
-def the_checks_of_etcdctl_run_without_errors(cluster):
+@SUITE.case(beside=True, nodes=1)
+def check_datascale_passes(cluster):
     # etcdctl prints the verdict last, so a failure message must contain the end of the output.
-    out = cluster.etcdctl("check", "datascale", "--load=s", endpoints=cluster.members[:3], timeout_s=120)
+    out = cluster.etcdctl("check", "datascale", "--load=s", timeout_s=300)
     contains(out.stderr + out.stdout, "PASS")
-    out = cluster.etcdctl("check", "perf", "--load=s", endpoints=cluster.members[:3], timeout_s=120)
+
+
+@SUITE.case
+def check_perf_writes_its_keys(cluster):
+    """The command repeats the same put for a whole minute, so only the slow case waits for its verdict."""
+    process = cluster.start_client("etcdctl", "check", "perf", "--load=s", "--prefix=perf/")
+    try:
+        wait_for("the puts of a second", lambda: as_json(cluster, "get", "perf/", "--prefix", "--limit=1").get("count", 0) >= 150)
+    finally:
+        end_client(process)
+
+
+@SUITE.case(slow=True)
+def check_perf_runs_without_errors(cluster):
+    out = cluster.etcdctl("check", "perf", "--load=s", timeout_s=120)
     # Whether the rate is high enough depends on the machine, but no request may fail.
     said = out.stderr + out.stdout
     contains(said, " writes/s")

@@ -16,6 +16,9 @@ sys.path.append(sys.path[0] + "/../support")
 from newest import GO_SOURCES, HERE
 from program_suite import ProgramSuite
 
+# Compiling the client takes longer than the test, so it is not optimised. Go's own library is compiled already.
+QUICK_BUILD = ("-gcflags=all=-N -l -dwarf=false", "-gcflags=std=", "-ldflags=-s -w")
+
 
 class GoSuite(ProgramSuite):
     name = "go"
@@ -25,9 +28,11 @@ class GoSuite(ProgramSuite):
         folder.mkdir(parents=True, exist_ok=True)
         for name in GO_SOURCES:
             shutil.copy(HERE / "go" / name, folder / name)
-        environment = dict(os.environ, GO111MODULE="off", GOPATH="/usr/share/gocode", GOFLAGS="", GOTOOLCHAIN="local")
+        environment = dict(os.environ, GO111MODULE="off", GOPATH="/usr/share/gocode", GOFLAGS="", GOTOOLCHAIN="local",
+                           GOGC="400")
         environment.setdefault("GOCACHE", str(folder / "cache"))
-        subprocess.run(["/usr/bin/go", "build", "-o", "suite", *GO_SOURCES], cwd=folder, env=environment, check=True)
+        subprocess.run(["/usr/bin/go", "build", *QUICK_BUILD, "-o", "suite", *GO_SOURCES], cwd=folder, env=environment,
+                       check=True)
         return pathlib.Path(folder / "suite")
 
     def command(self, client, cluster):

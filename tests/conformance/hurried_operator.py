@@ -2,7 +2,7 @@
 """Acts as a hasty operator of real clusters, who interrupts commands at any moment, repeats them
 and gives wrong arguments.
 
-Usage: hurried_operator.py [--server KEELD] [--keelctl KEELCTL] [--seed N] [--seconds S]
+Usage: hurried_operator.py [--server KEELD] [--keelctl KEELCTL] [--seed N|new] [--stories N]
 
 Each seed gives one story. The cluster has three members, of which none, one or two may be down.
 The operator runs a command, which SIGINT or SIGKILL may end at a random moment, and then repeats
@@ -13,9 +13,9 @@ story checks these rules:
 - Only `member remove` may leave fewer voters than before. Other commands must announce it first.
 - The operator always reaches the goal by repeating the command or by following its advice.
 
-The program runs the stories from seed N on until S seconds have passed. It prints each seed
-before its story and stops at the first story that fails. The same seed repeats a story, except
-for the timing of the processes."""
+The kinds of stories take turns from seed to seed, and by default the program runs one round of
+them. It prints each seed before its story and stops at the first story that fails. The same seed
+repeats a story, except for the timing of the processes."""
 
 import json
 import os
@@ -37,6 +37,7 @@ from suite import contains, equal, option, report
 
 ATTEMPTS = 3
 KEYS = 2000
+STORIES_IN_A_ROUND = 10
 SIGNALS = (signal.SIGINT, signal.SIGKILL)
 ADVICE = re.compile(r"`keelctl (member (?:add|remove) [^`]+)`")
 
@@ -288,8 +289,10 @@ class Operator:
 
     def tell(self):
         without_majority = [self.without_a_majority, self.save_and_import_without_a_majority]
-        story = self.draw.choice([self.replace, self.replace, self.replace, self.replace_wrongly, self.add, self.remove,
-                                  self.carry_in, self.save_and_restore, *without_majority])
+        stories = [self.replace, self.replace_wrongly, self.add, self.remove, self.carry_in, self.save_and_restore,
+                   *without_majority, self.replace, self.replace]
+        assert len(stories) == STORIES_IN_A_ROUND
+        story = stories[self.seed % STORIES_IN_A_ROUND]
         if story in without_majority:
             story()
         else:
@@ -300,19 +303,18 @@ class Operator:
 
 def main():
     server = option("--server", "build/bin/keeld")
-    seed = int(option("--seed", str(random.SystemRandom().randrange(1 << 31))))
-    end = time.monotonic() + float(option("--seconds", "25"))
-    stories = 0
+    first = option("--seed", "0")
+    first = random.SystemRandom().randrange(1 << 31) if first == "new" else int(first)
+    stories = int(option("--stories", STORIES_IN_A_ROUND))
     with Cluster(server) as cluster:
-        while stories == 0 or time.monotonic() < end:
-            print(f"seed {seed + stories}", flush=True)
+        for seed in range(first, first + stories):
+            print(f"seed {seed}", flush=True)
             try:
-                Operator(cluster, seed + stories).tell()
+                Operator(cluster, seed).tell()
             except Exception:
-                print(f"suite=hurried-operator passed={stories} failed=1 "
-                      f"replay: tests/conformance/hurried_operator.py --seed {seed + stories} --seconds 0", flush=True)
+                print(f"suite=hurried-operator passed={seed - first} failed=1 "
+                      f"replay: tests/conformance/hurried_operator.py --seed {seed} --stories 1", flush=True)
                 raise
-            stories += 1
     report("hurried-operator", stories, 0)
 
 

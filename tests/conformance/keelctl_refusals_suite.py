@@ -7,6 +7,7 @@ and nothing to standard output. It must not hang or die by a signal. The table b
 every command of the help. It also marks the commands that can work in these cases; for example,
 a single member can report its status."""
 
+import concurrent.futures
 import os
 import re
 import subprocess
@@ -15,13 +16,16 @@ import tempfile
 
 sys.path.append(sys.path[0] + "/../support")
 
+from adaptive_timeout import wait_for
 from cluster import ENVIRONMENT
 from keelctl_calls import KEELCTL
 from suite import Suite, equal
 
 SUITE = Suite("keelctl-refusals", shared=True)
-# A command that hangs is killed after this time. Its own timeout is one second.
-HANG_SECONDS = 25
+# A command that hangs is killed after this time. Its own timeout is one second, unless it must get a reply.
+HANG_SECONDS = 60
+# Most commands only wait for their timeout.
+AT_ONCE = 8
 NOBODY = "127.0.0.1:1"
 NO_FILE = "/nonexistent/keel"
 
@@ -69,12 +73,19 @@ def helped():
     return re.findall(r"^  ([a-z-]+(?: [a-z-]+)?)  +\S", listing, re.MULTILINE)
 
 
-def call(endpoint, folder, command, *more):
+def timeout_of(command, works):
+    """A command that must get a reply needs time on a busy machine."""
+    if works == ALONE and command in ("status", "doctor", "top", "plan"):
+        return 4  # these also wait out their timeout for the majority
+    return 30 if works in COMMANDS[command][1] else 1
+
+
+def call(endpoint, folder, command, *more, timeout_s):
     words = [*command.split(), *COMMANDS[command][0].format(folder=folder).split(), *more]
     try:
         return subprocess.run(
-            [KEELCTL, f"--endpoints={endpoint}", "--command-timeout=1s", "--dial-timeout=1s", *words], input="\n\n\n", text=True,
-            capture_output=True, timeout=HANG_SECONDS, check=False, env=dict(ENVIRONMENT, EDITOR="true"))
+            [KEELCTL, f"--endpoints={endpoint}", f"--command-timeout={timeout_s}s", f"--dial-timeout={timeout_s}s", *words],
+            input="\n\n\n", text=True, capture_output=True, timeout=HANG_SECONDS, check=False, env=dict(ENVIRONMENT, EDITOR="true"))
     except subprocess.TimeoutExpired as error:
         raise AssertionError(f"keelctl {' '.join(words)} hangs: {error.stdout!r} {error.stderr!r}") from error
 
@@ -93,22 +104,24 @@ def shows(result, command):
 
 def judge(endpoint, works, extra=()):
     """Runs all commands with this endpoint and reports all failures together."""
-    failures = []
-    with tempfile.TemporaryDirectory() as folder:
+    def failure_of(command):
+        otherwise = COMMANDS[command][1]
+        try:
+            result = call(endpoint, folder, command, *extra, timeout_s=timeout_of(command, works))
+            if works in otherwise:
+                equal(result.returncode, 0, f"keelctl {command}: {result.stderr}")
+            elif works == ALONE and SHOWS in otherwise:
+                shows(result, command)
+            else:
+                refuses(result, command, each=EACH in otherwise and not extra)
+        except AssertionError as error:
+            return str(error)
+        return ""
+
+    with tempfile.TemporaryDirectory() as folder, concurrent.futures.ThreadPoolExecutor(AT_ONCE) as pool:
         with open(os.path.join(folder, "keys.jsonl"), "w", encoding="utf-8") as keys:
             keys.write('{"key":"a2V5","value":"dmFsdWU="}\n')
-        for command in COMMANDS:
-            try:
-                result = call(endpoint, folder, command, *extra)
-                otherwise = COMMANDS[command][1]
-                if works in otherwise:
-                    equal(result.returncode, 0, f"keelctl {command}: {result.stderr}")
-                elif works == ALONE and SHOWS in otherwise:
-                    shows(result, command)
-                else:
-                    refuses(result, command, each=EACH in otherwise and not extra)
-            except AssertionError as error:
-                failures.append(str(error))
+        failures = [failure for failure in pool.map(failure_of, COMMANDS) if failure]
     equal(failures, [], "\n".join(failures))
 
 
@@ -133,6 +146,8 @@ def a_missing_majority_gives_one_error_line(cluster):
     last, others = cluster.members[2], cluster.members[:2]
     for member in others:
         member.kill()
+    # A watch that has begun waits for the next leader.
+    wait_for("the last member has no leader", lambda: last.metric("etcd_server_has_leader") == 0)
     judge(last.endpoint, ALONE)
     for member in others:
         member.start()

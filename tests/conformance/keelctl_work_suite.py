@@ -6,16 +6,16 @@ import fcntl
 import json
 import os
 import pathlib
+import random
 import re
 import signal
 import subprocess
 import sys
-import time
 
 sys.path.append(sys.path[0] + "/../support")
 
-from adaptive_timeout import wait_for
-from cluster import ENVIRONMENT, Cluster, end_client
+from adaptive_timeout import wait_for, wait_for_end
+from cluster import ENVIRONMENT, Cluster, end_client, field
 from keelctl_calls import CODES, ETCDCTL, KEELCTL, identity_of, join_as_printed, keelctl, lines, poll, run
 from suite import Suite, contains, equal
 from terminal import Terminal, on_a_terminal
@@ -182,12 +182,12 @@ def a_mirror_follows_its_source(cluster):
     end_client(process)
 
 
-@SUITE.case
+@SUITE.case(beside=True, nodes=1)
 def the_checks_pass(cluster):
     # The test checks that there is a verdict, not that a busy machine is fast enough.
     contains(keelctl(cluster, "check", "perf", "--load=s", "--duration=1s").stdout, "Throughput")
     equal(run(cluster, "get", "/etcdctl-check-perf/", "--prefix"), "")
-    contains(run(cluster, "check", "datascale", "--load=s"), "PASS: Approximate system memory used : ")
+    contains(run(cluster, "check", "datascale", "--load=s", timeout_s=300), "PASS: Approximate system memory used : ")
 
 
 @SUITE.case
@@ -273,14 +273,20 @@ def the_screens_in_the_documentation_are_current(cluster):
     contains(page, f"by {healthy.split()[3]} checks")
 
 
+def fill(cluster, batch, choose):
+    """Puts 100 keys of 13 bytes with values of 500 bytes."""
+    puts = [field(1, b"fill/%04d%04d" % (batch, key)) + field(2, choose.randbytes(250).hex().encode()) for key in range(100)]
+    cluster.members[0].call("/etcdserverpb.KV/Txn", b"".join(field(2, field(2, put)) for put in puts), 60)
+
+
 @SUITE.case
 def a_forecast_from_existing_data_is_within_20_percent(cluster):
     if os.path.basename(cluster.program) == "etcd":
         return  # the file of etcd grows by other rules
+    choose = random.Random(1)
     with Cluster(cluster.program, nodes=1) as fresh:
         for number in range(90):  # writes 3,000 keys with three versions each
-            puts = "".join(f"put fill/{number % 30:04}{key:04} {os.urandom(250).hex()}\n" for key in range(100))
-            run(fresh, "txn", stdin=f"\n{puts}\n\n")
+            fill(fresh, number % 30, choose)
 
         def forecast():
             status = json.loads(run(fresh, "endpoint", "status", "-w", "json"))[0]["Status"]
@@ -297,10 +303,10 @@ def a_forecast_from_key_counts_is_within_20_percent(cluster):
     keys = 10_000
     plan = json.loads(run(cluster, "plan", f"--keys={keys}", "--writes=1", "--key-size=13", "--value-size=500", "-w", "json"))
     expected = plan["forecast"][0]["stateBytes"]
+    choose = random.Random(1)
     with Cluster(cluster.program, nodes=1) as fresh:
         for number in range(keys // 100):
-            puts = "".join(f"put fill/{number:04}{key:04} {os.urandom(250).hex()}\n" for key in range(100))
-            run(fresh, "txn", stdin=f"\n{puts}\n\n")
+            fill(fresh, number, choose)
         status = json.loads(run(fresh, "endpoint", "status", "-w", "json"))[0]["Status"]
     print(f"  forecast {expected}, measured {status['dbSize']}")
     equal(abs(expected / status["dbSize"] - 1) < 0.2, True, f"forecast {expected}, measured {status['dbSize']}")
@@ -315,12 +321,11 @@ def an_unreachable_cluster_is_reported_at_once(cluster):
         for endpoints in ([dead], [dead, dead]):
             if arguments[0] == "snapshot" and len(endpoints) == 2:
                 continue
-            began = time.monotonic()
-            result = keelctl(cluster, *arguments, endpoints=endpoints)
+            # A command that waited for its timeouts would not end in time.
+            result = keelctl(cluster, "--dial-timeout=10m", "--command-timeout=10m", *arguments, endpoints=endpoints)
             if result.returncode in (0, None) or result.stdout:
                 raise AssertionError(f"{arguments}: {result}")
             equal(len(result.stderr.splitlines()) in (1, 2, 3), True, result.stderr)
-            equal(time.monotonic() - began < 6, True, f"{arguments} took too long")
 
 
 @SUITE.case
@@ -415,7 +420,7 @@ def a_frozen_member_is_replaced(cluster):
     old.kill()
 
 
-@SUITE.case
+@SUITE.case(beside=True)
 def replace_fails_without_a_majority(cluster):
     """A leader that has just lost its majority still accepts a removal into its log. So keelctl
     must not send one."""
@@ -435,7 +440,7 @@ def replace_fails_without_a_majority(cluster):
     equal(run(cluster, "member", "list"), before)
 
 
-@SUITE.case
+@SUITE.case(beside=True)
 def without_a_majority_commands_end_in_time(cluster):
     if len(cluster.members) == 1:
         return
@@ -443,16 +448,12 @@ def without_a_majority_commands_end_in_time(cluster):
         member.kill()
     last = cluster.members[2:3]
     for arguments in (("get", "a"), ("put", "a", "x"), ("lease", "grant", "5"), ("endpoint", "health"), ("status",)):
-        began = time.monotonic()
-        result = keelctl(cluster, "--command-timeout=1s", *arguments, endpoints=last)
-        equal(result.returncode != 0, True, f"{arguments}: {result}")
-        equal(time.monotonic() - began < 8, True, f"{arguments} took too long")
+        process = cluster.start_client(KEELCTL, "--command-timeout=1s", *arguments)
+        code = wait_for_end(process, 8)
+        equal(code not in (0, None), True, f"{arguments} ended with {code}: {end_client(process)}")
     # The last member may still report connections to the others for a few seconds.
     wait_for("the finding no-quorum",
              lambda: "no-quorum" in keelctl(cluster, "--command-timeout=1s", "doctor", endpoints=last).stdout)
-    for member in cluster.members[:2]:
-        member.start()
-    cluster.wait_healthy()
 
 
 if __name__ == "__main__":

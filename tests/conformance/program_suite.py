@@ -14,7 +14,7 @@ import re
 import subprocess
 
 from cluster import Cluster
-from suite import report, require
+from suite import print_replay, report, require
 from tls_cluster import PASSWORD, USER, AuthCluster
 
 LIMIT_SECONDS = 300
@@ -45,6 +45,8 @@ class ProgramSuite:
         with AuthCluster(options.server) as cluster:
             login = [f"TEST_CERTIFICATES={cluster.authority.directory}", f"TEST_USER={USER}", f"TEST_PASSWORD={PASSWORD}"]
             auth_passed, auth_failed = self.follow(["env", *login, *self.command(client, cluster)], cluster)
+        if failed or auth_failed:
+            print_replay()
         report(self.name, passed + auth_passed, failed + auth_failed)
 
     def follow(self, command, cluster):

@@ -3,6 +3,7 @@
 openssl. It also changes the certificates and the schemes of the running cluster."""
 
 import pathlib
+import re
 import subprocess
 import sys
 
@@ -100,12 +101,15 @@ def only_secure_versions_and_cipher_suites_are_accepted(cluster):
     names = subprocess.run(["openssl", "ciphers", "ALL:COMPLEMENTOFALL:@SECLEVEL=0"], check=True, capture_output=True,
                            text=True).stdout.strip().split(":")
     accepted = set()
-    for name in names:
-        arguments = ["-tls1_3", "-ciphersuites", name]
-        if not name.startswith("TLS_"):
-            arguments = ["-tls1_2", "-cipher", f"{name}:@SECLEVEL=0"]
-        if f"Cipher is {name}" in s_client(cluster, *arguments):
-            accepted.add(name)
+    for version, flag, ending in (("-tls1_2", "-cipher", ":@SECLEVEL=0"), ("-tls1_3", "-ciphersuites", "")):
+        # Offer all suites that the server has not chosen yet, until it refuses the rest.
+        offered = {name for name in names if name.startswith("TLS_") == (version == "-tls1_3")}
+        while offered:
+            chosen = re.search(r"Cipher is (\S+)", s_client(cluster, version, flag, ":".join(sorted(offered)) + ending))[1]
+            if chosen == "(NONE)":
+                break
+            offered.remove(chosen)
+            accepted.add(chosen)
     equal(accepted, SECURE_SUITES)
 
 
@@ -117,7 +121,7 @@ def clients_choose_the_protocol_and_resume_sessions(cluster):
     equal(output.count("Reused, TLSv1.2"), 5, output)
 
 
-@SUITE.case
+@SUITE.case(beside=True, nodes=1)
 def refused_clients_and_the_log_hear_the_reason(cluster):
     member = cluster.members[0]
     other = Authority(cluster.directory / "others", "other")

@@ -3,9 +3,9 @@
 
     tests/client/package_suite.py --server build/bin/keeld --build-dir build
 
-The suite installs the component `sdk` below the build directory, and builds every program of the page with
-find_package(Keel), one of them also with pkg-config. Each program runs against three members, and must print
-what the page shows. Most of the time goes into compiling; later runs take the programs from the compiler cache.
+The suite installs the component `sdk` below the build directory, and builds the programs of the page with
+find_package(Keel), except one that it builds with pkg-config. Each program runs against three members, and must print
+what the page shows. Most of the time goes into compiling the headers, so programs with the same includes become one.
 """
 
 import argparse
@@ -23,23 +23,17 @@ from cluster import Cluster
 
 PAGE = ROOT / "docs" / "sdk.md"
 BLOCK = re.compile(r"^```(cpp|text) (\w+)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
+INCLUDE = re.compile(r"^#include .*\n", re.MULTILINE)
 ENDPOINT = '"127.0.0.1:2379"'
+ALONE = ("archive", "coroutines")  # these have other includes than the rest
 
 CONSUMER = """cmake_minimum_required(VERSION 3.25)
 project(consumer LANGUAGES CXX)
 find_package(Keel 0.1 REQUIRED)
-foreach(program {programs})
-  add_executable(${{program}} ${{program}}.cc)
-  target_link_libraries(${{program}} PRIVATE Keel::keel)
-endforeach()
+add_executable(together together.cc)
+target_link_libraries(together PRIVATE Keel::keel)
+add_executable(archive archive.cc)
 target_link_libraries(archive PRIVATE Keel::archive)
-# The header takes most of the time. The build with pkg-config shows that it also works uncompiled.
-target_precompile_headers(first PRIVATE <keel/keel.h>)
-foreach(program {programs})
-  if(NOT program MATCHES "^(first|archive)$")
-    target_precompile_headers(${{program}} REUSE_FROM first)
-  endif()
-endforeach()
 """
 
 
@@ -75,21 +69,33 @@ def check_headers(folder):
             assert not is_ours or (folder / name).exists(), f"{header} includes {name}, which is not installed"
 
 
-def build(build_dir, programs):
-    """Builds all programs with CMake, and the first one also with pkg-config.
+def join_programs(programs):
+    """Returns one program that has each of these in a namespace, and runs the one that its argument names."""
+    includes = {"".join(INCLUDE.findall(text)) for text in programs.values()}
+    assert len(includes) == 1, f"the programs have different includes; build the odd one alone: {includes}"
+    parts, calls = [includes.pop()], []
+    for name, text in programs.items():
+        # Only the real main may end without a return.
+        body = INCLUDE.sub("", text).rstrip().removesuffix("}")
+        parts.append(f"namespace page_{name} {{\n{body}  return 0;\n}}\n}}\n")
+        calls.append(f'  if (std::string_view(argv[1]) == "{name}") return page_{name}::main();\n')
+    return "".join([*parts, "int main(int, char** argv) {\n", *calls, "  return 2;\n}\n"])
 
-    Returns the folder of the former and the path of the latter."""
+
+def build(build_dir, programs):
+    """Builds the programs, and returns the command of each by its name."""
     package = build_dir / "sdk_package"
     prefix, source, out = package / "prefix", package / "source", package / "out"
     shutil.rmtree(prefix, ignore_errors=True)
     source.mkdir(parents=True, exist_ok=True)
     for component in ("sdk", "archive"):
         run("cmake", "--install", build_dir, "--component", component, "--prefix", prefix)
-    for name, text in programs.items():
-        assert ENDPOINT in text
+    assert all(ENDPOINT in text for text in programs.values())
+    together = {name: text for name, text in programs.items() if name not in ALONE}
+    for name, text in {"together": join_programs(together), **{name: programs[name] for name in ALONE}}.items():
         text = "#include <cstdlib>\n" + text.replace(ENDPOINT, 'std::getenv("KEEL_TEST_ENDPOINT")')
         write_if_changed(source / f"{name}.cc", text)
-    write_if_changed(source / "CMakeLists.txt", CONSUMER.format(programs=" ".join(programs)))
+    write_if_changed(source / "CMakeLists.txt", CONSUMER)
     check_headers(prefix / "include")
     launcher = "ccache" if shutil.which("ccache") else ""
     run("cmake", "-G", "Ninja", "-S", source, "-B", out, f"-DCMAKE_PREFIX_PATH={prefix}",
@@ -97,11 +103,10 @@ def build(build_dir, programs):
     run("cmake", "--build", out)
     found = {**os.environ, "PKG_CONFIG_PATH": str(prefix / "lib" / "pkgconfig")}
     flags = run("pkg-config", "--cflags", "--libs", "keel", env=found).split()
-    with_pkg_config = out / "first_by_pkg_config"
-    run(*([launcher] if launcher else []), "g++", "-std=c++20", "-c", source / "first.cc", "-o", out / "first.o",
+    run(*([launcher] if launcher else []), "g++", "-std=c++20", "-c", source / "coroutines.cc", "-o", out / "coroutines.o",
         *[flag for flag in flags if flag.startswith("-I")])
-    run("g++", out / "first.o", "-o", with_pkg_config, *[flag for flag in flags if not flag.startswith("-I")])
-    return out, with_pkg_config
+    run("g++", out / "coroutines.o", "-o", out / "coroutines", *[flag for flag in flags if not flag.startswith("-I")])
+    return {name: [out / name] if name in ALONE else [out / "together", name] for name in programs}
 
 
 def main():
@@ -110,18 +115,18 @@ def main():
     parser.add_argument("--build-dir", type=pathlib.Path, default=pathlib.Path("build"))
     options = parser.parse_args()
     programs, outputs = page_blocks()
-    out, with_pkg_config = build(options.build_dir.resolve(), programs)
+    commands = build(options.build_dir.resolve(), programs)
     failed = 0
     with Cluster(options.server, starts=False) as cluster:
         (cluster.directory / "archive").mkdir()
         cluster.start(archive=cluster.directory / "archive")
         environment = {**os.environ, "KEEL_TEST_ENDPOINT": cluster.members[0].endpoint}
-        for name, program in [*((name, out / name) for name in programs), ("first", with_pkg_config)]:
-            printed = run(program, env=environment, cwd=cluster.directory)
+        for name, command in commands.items():
+            printed = run(*command, env=environment, cwd=cluster.directory)
             same = printed == outputs[name]
             failed += not same
-            print(f"{'ok' if same else 'FAILED':6} {program.name}" + ("" if same else f"\n{printed}"), flush=True)
-    print(f"package: programs={len(programs) + 1} failed={failed}")
+            print(f"{'ok' if same else 'FAILED':6} {name}" + ("" if same else f"\n{printed}"), flush=True)
+    print(f"package: programs={len(programs)} failed={failed}")
     sys.exit(1 if failed else 0)
 
 

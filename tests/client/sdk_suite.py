@@ -125,14 +125,24 @@ def the_whole_api_works_with_healthy_members(cluster):
     Program("client_live_test", "--gtest_brief=1", "--gtest_filter=-Sharding.*:UndoModel.*", env=env).expect_success()
 
 
-@SUITE.case(nodes=1)
-def a_thousand_undos_lose_no_write_that_they_did_not_announce(cluster):
-    program = Program("client_live_test", "--gtest_filter=UndoModel.*", env={"KEEL_ENDPOINTS": endpoints(cluster)})
+def check_undos(cluster, rounds):
+    env = {"KEEL_ENDPOINTS": endpoints(cluster), "KEEL_UNDO_ROUNDS": str(rounds)}
+    program = Program("client_live_test", "--gtest_filter=UndoModel.*", env=env)
     program.expect_success()
     assert "] 0 tests" not in program.output
 
 
-@SUITE.case
+@SUITE.case(nodes=1)
+def undos_lose_no_write_that_they_did_not_announce(cluster):
+    check_undos(cluster, 300)
+
+
+@SUITE.case(nodes=1, slow=True)
+def a_thousand_undos_lose_no_write_that_they_did_not_announce(cluster):
+    check_undos(cluster, 1000)
+
+
+@SUITE.case(beside=True)
 def keys_move_between_clusters_while_members_are_killed(cluster):
     with Cluster(cluster.program, nodes=1) as second, Cluster(cluster.program, nodes=1) as third:
         env = {"KEEL_CLUSTERS": " ".join(map(endpoints, (cluster, second, third)))}
@@ -144,22 +154,22 @@ def keys_move_between_clusters_while_members_are_killed(cluster):
 
 @SUITE.case
 def clients_see_no_error_while_members_are_killed(cluster):
-    program = load(cluster, "coroutines", "--seconds=8")
-    kill_in_turn(cluster, program, 2.0)
+    program = load(cluster, "coroutines", "--seconds=3")
+    kill_in_turn(cluster, program, 0.6)
     program.expect_success()
 
 
 @SUITE.case
 def a_put_takes_effect_once(cluster):
     program = load(cluster, "once", "--count=4000", "--in_flight=64")
-    kill_in_turn(cluster, program, 2.0)
+    kill_in_turn(cluster, program, 0.6)
     program.expect_success()
 
 
 @SUITE.case
 def a_lock_has_one_holder_while_members_are_killed(cluster):
-    program = load(cluster, "locks", "--seconds=8")
-    kill_in_turn(cluster, program, 2.0)
+    program = load(cluster, "locks", "--seconds=3")
+    kill_in_turn(cluster, program, 0.6)
     program.expect_success()
 
 

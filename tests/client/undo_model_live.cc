@@ -6,6 +6,7 @@
 #include <gtest/gtest.h>
 
 #include <atomic>
+#include <cstdlib>
 #include <iostream>
 #include <map>
 #include <mutex>
@@ -24,9 +25,13 @@
 namespace keel::client {
 namespace {
 
-constexpr int kModelRounds = 1'000;
 constexpr int kModelWriters = 3;
 constexpr char kModelPrefix[] = "undo-model/";
+
+int ModelRounds() {
+  const char* const given = std::getenv("KEEL_UNDO_ROUNDS");
+  return given == nullptr ? 1'000 : std::stoi(given);
+}
 
 using Value = std::optional<std::string>;
 Value ValueIn(const std::optional<KeyValue>& kv) { return kv ? Value(kv->value) : std::nullopt; }
@@ -207,7 +212,7 @@ TEST_F(UndoModel, AnUndoNeverLosesAWriteThatItDidNotAnnounce) {
   Prng prng(100);
   std::vector<Revision> moments;
   std::vector<FinishedUndo> undos;
-  for (int round = 0; round < kModelRounds; ++round) {
+  for (int left = ModelRounds(); left > 0; --left) {
     moments.push_back(ChangeRandomKeys(kv, &prng, &model_));
     const size_t to =
         moments.size() - 1 -

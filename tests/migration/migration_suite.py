@@ -21,7 +21,7 @@ HERE = pathlib.Path(__file__).resolve().parent
 sys.path.append(str(HERE.parent / "support"))
 
 from adaptive_timeout import wait_for
-from cluster import ENVIRONMENT, Cluster
+from cluster import CHEAP_PASSWORDS, ENVIRONMENT, Cluster
 from contents import ALL, AS_ROOT, PASSWORDS, Client, Writer, add_users, check_logins, failure_of, fill, put_op, same
 from suite import Suite, contains, equal, option
 
@@ -29,7 +29,16 @@ ETCD = option("--etcd", shutil.which("etcd") or str(HERE.parents[1] / "build/too
 ETCDUTL = option("--etcdutl", "etcdctl")
 KEYS = int(option("--keys", "2000"))
 COMMAND_S = 600
-SUITE = Suite("migration")
+
+
+def make_cluster(program, nodes=3, extra=(), starts=True):
+    # A single etcd waits for an election timeout at each start, and no other member can take its place.
+    quick_start = ["--heartbeat-interval=10", "--election-timeout=100"] if program == ETCD and nodes == 1 else []
+    return Cluster(program, nodes, [CHEAP_PASSWORDS, *quick_start, *extra], starts)
+
+
+# The cases mostly wait for leases, elections and the copier.
+SUITE = Suite("migration", make=make_cluster, parallel=3)
 
 
 def run(*command, succeeds=True):
@@ -66,7 +75,7 @@ def contents_of(cluster, compacted):
 
 
 def check_the_way_back(keel, compacted, wanted):
-    with Cluster(ETCD, nodes=1, starts=False) as etcd:
+    with make_cluster(ETCD, nodes=1, starts=False) as etcd:
         restore(ETCDUTL, save(keel, etcd.directory / "keel.db"), etcd)
         same(contents_of(etcd, compacted), wanted)
 
@@ -106,7 +115,7 @@ def wait_until_equal(keel, source, copier):
 
 @SUITE.case(starts=False)
 def snapshots_go_from_etcd_to_keel_and_back(keel):
-    with Cluster(ETCD, nodes=1) as etcd:
+    with make_cluster(ETCD, nodes=1) as etcd:
         compacted = fill(Client(etcd.members[0]), KEYS)
         wanted = contents_of(etcd, compacted)
         file = save(etcd, keel.directory / "etcd.db")
@@ -123,7 +132,7 @@ def snapshots_go_from_etcd_to_keel_and_back(keel):
     run(keelctl_of(keel), "snapshot", "verify", own)
     file = save(keel, keel.directory / "keel.db")
     equal(status_of(ETCDUTL, file), status_of(keelctl_of(keel), file))
-    with Cluster(ETCD, nodes=1, starts=False) as etcd:
+    with make_cluster(ETCD, nodes=1, starts=False) as etcd:
         restore(ETCDUTL, file, etcd)
         same(contents_of(etcd, compacted), wanted)
         check_logins(etcd.members[0])
@@ -134,11 +143,11 @@ def snapshots_go_from_etcd_to_keel_and_back(keel):
         client.call("Compact", revision=client.revision(), physical=True)
         status_of(ETCDUTL, save(etcd, keel.directory / "again.db"))
     # A file of Keel is a backup, whoever has saved it: old revisions must not return.
-    with Cluster(keel.program, nodes=1, starts=False) as other:
+    with make_cluster(keel.program, nodes=1, starts=False) as other:
         restore(keelctl_of(keel), file, other)
         equal(Client(other.members[0]).revision(), wanted["revision"] + 1_000_000_000)
         file = save(other, keel.directory / "bumped.db")
-    with Cluster(ETCD, nodes=1, starts=False) as etcd:
+    with make_cluster(ETCD, nodes=1, starts=False) as etcd:
         restore(ETCDUTL, file, etcd)
         client = Client(etcd.members[0])
         equal((client.revision(), client.keys() == wanted["keys"]), (wanted["revision"] + 1_000_000_000, True))
@@ -146,7 +155,7 @@ def snapshots_go_from_etcd_to_keel_and_back(keel):
 
 @SUITE.case(nodes=1, starts=False)
 def a_data_directory_keeps_the_writes_that_are_only_in_its_log(keel):
-    with Cluster(ETCD, nodes=1) as etcd:
+    with make_cluster(ETCD, nodes=1) as etcd:
         member = etcd.members[0]
         compacted = fill(Client(member), KEYS)
         database = member.data_dir / "member/snap/db"
@@ -182,26 +191,26 @@ def a_data_directory_keeps_the_writes_that_are_only_in_its_log(keel):
 
 @SUITE.case(nodes=1, starts=False)
 def entries_that_etcd_has_not_committed_are_left_out(keel):
-    with Cluster(ETCD, extra=["--election-timeout=5000"]) as etcd:
+    with make_cluster(ETCD, extra=["--election-timeout=5000"]) as etcd:
         leader = etcd.leader()
         for key in ("first", "second"):
             wait_for("a put", lambda each=key: leader.put(each, "committed"))
         for member in etcd.others(leader):
             member.process.send_signal(signal.SIGSTOP)
-        assert not leader.put("third", "never committed")
+        assert not leader.put("third", "never committed", 2)
         wait_for("the entry is in the log",
                  lambda: b"never committed" in max((leader.data_dir / "member/wal").glob("*.wal")).read_bytes()[:100_000])
         leader.kill()
         restore(keelctl_of(keel), leader.data_dir, keel)
         assert keel.members[0].has("second", "committed") and not keel.members[0].has("third", "never committed")
-        with Cluster(keel.program, nodes=1, starts=False) as other:
+        with make_cluster(keel.program, nodes=1, starts=False) as other:
             restore(keelctl_of(keel), leader.data_dir, other, "--with-uncommitted")
             assert other.members[0].has("third", "never committed")
 
 
 @SUITE.case
 def a_running_etcd_is_migrated_through_interruptions(keel):
-    with Cluster(ETCD, nodes=1) as etcd:
+    with make_cluster(ETCD, nodes=1) as etcd:
         compacted = fill(Client(etcd.members[0]), KEYS)
         migrate = ["migrate", f"--from={endpoints(etcd)}"]
         direct = [keelctl_of(keel), *migrate, f"--to={endpoints(keel)}", f"--work-dir={keel.directory}/work", AS_ROOT]
@@ -277,7 +286,7 @@ def follow_and_promote(keel, source, flag):
 
 @SUITE.case(nodes=1, starts=False)
 def a_range_that_a_role_has_twice_permits_both_kinds_of_access(keel):
-    with Cluster(ETCD, nodes=1) as etcd:
+    with make_cluster(ETCD, nodes=1) as etcd:
         for words in ("role add both", "role grant-permission both read /a", "role grant-permission both read /a /b",
                       "role grant-permission both write /a /b"):
             equal(etcd.etcdctl(*words.split()).returncode, 0)
@@ -293,7 +302,7 @@ def a_restore_from_the_archive_of_a_standby_never_passes_its_revision(keel):
     archive.mkdir()
     keel.start(f"--archive={archive}")
     wait_for("the first base", lambda: list(archive.glob("*/base-*")))
-    with Cluster(keel.program, nodes=1) as source:
+    with make_cluster(keel.program, nodes=1) as source:
         for value in "abc":
             assert source.members[0].put("key", value, COMMAND_S)
         run(keelctl_of(keel), "migrate", f"--from={endpoints(source)}", f"--to={endpoints(keel)}", "--switch",
@@ -304,14 +313,14 @@ def a_restore_from_the_archive_of_a_standby_never_passes_its_revision(keel):
 
 @SUITE.case
 def a_standby_follows_a_running_cluster(keel):
-    with Cluster(keel.program, nodes=1) as source:
+    with make_cluster(keel.program, nodes=1) as source:
         follow_and_promote(keel, source, f"--from={endpoints(source)}")
 
 
 @SUITE.case(nodes=1)
 def a_standby_follows_an_archive(keel):
     (keel.directory / "archive").mkdir()
-    with Cluster(keel.program, nodes=1, extra=[f"--archive={keel.directory}/archive"]) as source:
+    with make_cluster(keel.program, nodes=1, extra=[f"--archive={keel.directory}/archive"]) as source:
         wait_for("the first base", lambda: list(keel.directory.glob("archive/*/base-*")))
         follow_and_promote(keel, source, f"--archive={keel.directory}/archive")
 
@@ -332,7 +341,7 @@ def lose_the_source_under_load(keel, source, flag):
             began = time.time()
             pool.map(write, range(8))
             wait_for("it has copied some writes", lambda: complete_time_of(keel) > began + 2)
-            time.sleep(random.random())
+            time.sleep(random.Random(flag.partition("=")[0]).random())
         finally:
             for member in source.members:
                 member.process.kill()
@@ -350,21 +359,21 @@ def lose_the_source_under_load(keel, source, flag):
 
 @SUITE.case(slow=True)
 def a_disaster_with_a_running_source(keel):
-    with Cluster(keel.program) as source:
+    with make_cluster(keel.program) as source:
         lose_the_source_under_load(keel, source, f"--from={endpoints(source)}")
 
 
 @SUITE.case(slow=True)
 def a_disaster_with_an_archive(keel):
     (keel.directory / "archive").mkdir()
-    with Cluster(keel.program, extra=[f"--archive={keel.directory}/archive"]) as source:
+    with make_cluster(keel.program, extra=[f"--archive={keel.directory}/archive"]) as source:
         wait_for("the first base", lambda: list(keel.directory.glob("archive/*/base-*")))
         lose_the_source_under_load(keel, source, f"--archive={keel.directory}/archive")
 
 
 @SUITE.case(nodes=1)
 def a_standby_keeps_its_leases_and_says_when_the_source_has_compacted_too_much(keel):
-    with Cluster(keel.program, nodes=1) as source:
+    with make_cluster(keel.program, nodes=1) as source:
         client = Client(source.members[0])
         follow = ["standby", "follow", f"--from={endpoints(source)}"]
         with client.leased(b"leased"), copying(keel, *follow) as copier:
@@ -384,12 +393,12 @@ def a_standby_keeps_its_leases_and_says_when_the_source_has_compacted_too_much(k
 @SUITE.case(nodes=1)
 def a_standby_does_not_follow_a_source_that_was_created_anew(keel):
     """etcd computes its cluster id from its flags, so the new cluster has the same one."""
-    with Cluster(ETCD, nodes=1) as source:
+    with make_cluster(ETCD, nodes=1) as source:
         member = source.members[0]
         assert member.put("key", "old", COMMAND_S)
         with copying(keel, "standby", "follow", f"--from={member.endpoint}") as copier:
             wait_for("it follows", lambda: "has caught up" in copier.log.read_text())
-            with Cluster(keel.program, nodes=1) as third, copying(third, "standby", "follow", f"--from={endpoints(keel)}") as chained:
+            with make_cluster(keel.program, nodes=1) as third, copying(third, "standby", "follow", f"--from={endpoints(keel)}") as chained:
                 assert chained.wait(COMMAND_S) != 0
                 contains(chained.log.read_text(), "a standby itself")
             copier.send_signal(signal.SIGSTOP)
@@ -405,7 +414,7 @@ def a_standby_does_not_follow_a_source_that_was_created_anew(keel):
 
 @SUITE.case(nodes=1)
 def a_promoted_cluster_without_keys_does_not_become_a_standby_again(keel):
-    with Cluster(keel.program, nodes=1) as source, copying(keel, "standby", "follow", f"--from={endpoints(source)}") as copier:
+    with make_cluster(keel.program, nodes=1) as source, copying(keel, "standby", "follow", f"--from={endpoints(source)}") as copier:
         wait_for("it follows", lambda: "has caught up" in copier.log.read_text())
         run(keelctl_of(keel), f"--endpoints={endpoints(keel)}", "standby", "promote", "--bump-revision=0")
         wait_for("the copier ends", lambda: copier.poll() == 0)
@@ -414,7 +423,7 @@ def a_promoted_cluster_without_keys_does_not_become_a_standby_again(keel):
 
 @SUITE.case(nodes=1)
 def a_switch_works_beside_a_follower_and_after_a_new_password(keel):
-    with Cluster(keel.program, nodes=1) as source:
+    with make_cluster(keel.program, nodes=1) as source:
         client = Client(source.members[0])
         add_users(client)
         follow = ["standby", "follow", f"--from={endpoints(source)}"]
@@ -428,7 +437,7 @@ def a_switch_works_beside_a_follower_and_after_a_new_password(keel):
             run(keelctl_of(keel), "migrate", *follow[2:], f"--to={endpoints(keel)}", AS_ROOT, "--switch",
                 f"--work-dir={keel.directory}/other")
             equal(copier.wait(COMMAND_S), 0)
-        with Cluster(keel.program, nodes=1) as third, copying(third, "migrate", *follow[2:]) as again:
+        with make_cluster(keel.program, nodes=1) as third, copying(third, "migrate", *follow[2:]) as again:
             assert again.wait(COMMAND_S) != 0
             contains(again.log.read_text(), "switched over already")
         run(keelctl_of(keel), "switchover", "undo", f"--endpoints={endpoints(source)}", "--user=root:another password")

@@ -331,8 +331,10 @@ def a_lost_cluster_loses_only_the_last_moments(cluster):
     writer = threading.Thread(target=put)
     writer.start()
     try:
-        wait_for("many writes", lambda: exposures.append(leader.metric("keel_archive_exposure_seconds") or 0)
-              or len(acknowledged) > 500, 120)
+        wait_for("some writes", lambda: len(acknowledged) > 50, 120)
+        committed = wait_for("the commit index", lambda: leader.metric("etcd_server_proposals_committed_total"))
+        wait_for("the archive has them", lambda: exposures.append(leader.metric("keel_archive_exposure_seconds") or 0)
+                 or (cluster.leader().metric("keel_archive_index") or 0) >= committed, 120)
         died = now_ms()
         kill_all(cluster)
     finally:

@@ -64,8 +64,10 @@ class Load:
 
 
 def fill(cluster):
-    for number in range(200):
-        wait_for("a put", lambda: cluster.members[number % 3].put(f"k{number % 50}", f"v{number}"))
+    for first in range(0, 200, 50):
+        puts = "".join(f"put k{number % 50} v{number}\n" for number in range(first, first + 50))
+        done = cluster.run_client(KEELCTL, "--command-timeout=20s", "txn", stdin=f"\n{puts}\n\n")
+        check(done.returncode == 0, done.stderr)
     lease = succeeds("lease", "grant", "600", member=cluster.members[0]).split()[1]
     succeeds("put", f"--lease={lease}", "leased", "x", member=cluster.members[0])
     succeeds("del", "k7", member=cluster.members[0])
@@ -156,7 +158,7 @@ def a_member_joins_a_restored_cluster(cluster):
     check([tuple(sorted(kv.items())) for kv in got.get("kvs", [])] == before_loss, "the keys of the new member differ")
 
 
-@SUITE.case
+@SUITE.case(nodes=1)
 def a_snapshot_needs_its_key_and_every_byte(cluster):
     """Encrypts a snapshot. A restore without the key, with another one or of a damaged file fails."""
     fill(cluster)
@@ -187,7 +189,7 @@ def a_snapshot_needs_its_key_and_every_byte(cluster):
     refused("cut off", f"--key-file={key}")
 
 
-@SUITE.case
+@SUITE.case(nodes=1)
 def keys_are_exported_and_imported(cluster):
     """Exports and imports keys as JSON lines, and resumes both after an interruption."""
     fill(cluster)
@@ -242,7 +244,6 @@ def write_export(path, sample, count):
 @SUITE.case
 def an_import_continues_after_a_member_dies(cluster):
     """Kills the member through which keys are imported. The import continues with the others and puts each key once."""
-    fill(cluster)
     first = cluster.leader()
     path = os.path.join(cluster.directory, "many.jsonl")
     count = 20000

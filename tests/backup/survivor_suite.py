@@ -116,8 +116,8 @@ def the_longer_log_of_a_deposed_leader_is_not_chosen(cluster):
 @SUITE.case(starts=False)
 def an_encrypted_survivor_is_saved_with_all_writes_after_a_kill_under_load(cluster):
     key, wrong_key = cluster.directory / "the key", cluster.directory / "wrong key"
-    for path in (key, wrong_key):
-        path.write_text(os.urandom(32).hex())
+    key.write_text("ab" * 32)
+    wrong_key.write_text("cd" * 32)
     cluster.start(f"--encryption-key-file={key}")
     leader = cluster.leader()
     acknowledged = set()

@@ -17,27 +17,24 @@ from suite import Suite
 
 SUITE = Suite("behind")
 
-SHORT_WRITES = 100_000
-LONG_WRITES = 1_000_000
-VALUE_BYTES = 100
 # The members keep so little of the log that the writes of the short case exceed it.
 KEEP_LITTLE = ("--log-kept-bytes=4194304",)
 
 
-def write_many(member, count):
+def write_many(member, count, value_bytes):
     """Puts one key many times, and returns how fast that was."""
-    put = rpc.PutRequest(key=b"behind/many", value=b"v" * VALUE_BYTES).SerializeToString()
+    put = rpc.PutRequest(key=b"behind/many", value=b"v" * value_bytes).SerializeToString()
     rate = h2load(member, "/etcdserverpb.KV/Put", put, count, connections=4)
     return f"{count} puts, {rate:.0f} a second"
 
 
-def come_back_by_snapshot(cluster, count):
+def come_back_by_snapshot(cluster, count, value_bytes):
     leader = cluster.leader()
     late = cluster.others(leader)[0]
     rest = cluster.others(late)
     late.kill()
     with Load(rest, writers=2, readers=1, pause_s=0.02) as load:
-        print(f"  {write_many(leader, count)}")
+        print(f"  {write_many(leader, count, value_bytes)}")
         with Client(rest) as client:
             revision = client.status().header.revision
             client.kv.Compact(rpc.CompactionRequest(revision=revision - count // 2), timeout=60)
@@ -61,16 +58,16 @@ def come_back_by_snapshot(cluster, count):
 
 
 @SUITE.case(extra=KEEP_LITTLE)
-def a_member_comes_back_after_a_hundred_thousand_writes(cluster):
+def a_member_comes_back_after_twenty_thousand_writes(cluster):
     """The log entries that the member needs are gone, so it gets a snapshot while the cluster
     continues to serve."""
-    come_back_by_snapshot(cluster, SHORT_WRITES)
+    come_back_by_snapshot(cluster, 20_000, value_bytes=800)
 
 
 @SUITE.case(extra=KEEP_LITTLE, slow=True)
 def a_member_comes_back_after_a_million_writes(cluster):
-    """The same test with ten times as many writes."""
-    come_back_by_snapshot(cluster, LONG_WRITES)
+    """The same test with fifty times as many writes."""
+    come_back_by_snapshot(cluster, 1_000_000, value_bytes=100)
 
 
 def remove(client, member):

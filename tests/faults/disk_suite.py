@@ -4,7 +4,7 @@
 Usage: disk_suite.py [--server PATH/TO/keeld] [--only NAME] [--slow]"""
 
 import os
-import secrets
+import random
 import shutil
 import subprocess
 import sys
@@ -26,6 +26,8 @@ SHARED_DISK_BYTES = 512 << 20
 VALUE_BYTES = 16 << 10
 LARGE_VALUE_BYTES = 256 << 10
 PATIENCE_S = 60
+CHOOSE = random.Random(1)
+TEXT = CHOOSE.randbytes(8 << 20).hex()
 
 
 class SmallDiskCluster(Cluster):
@@ -156,8 +158,9 @@ def a_member_whose_own_disk_is_low_frees_its_garbage(cluster):
 
 
 def large_value():
-    """Returns text that LevelDB can compress only by half."""
-    return secrets.token_hex(LARGE_VALUE_BYTES // 2)
+    """Returns text that can be compressed only by half."""
+    start = CHOOSE.randrange(len(TEXT) - LARGE_VALUE_BYTES)
+    return TEXT[start:start + LARGE_VALUE_BYTES]
 
 
 def put_until_refused(client):
@@ -252,11 +255,11 @@ def the_alarm_ends_if_space_was_freed_while_the_member_was_down(cluster):
         wait_for("writes are accepted again", lambda: client.tries("after", "v", 5), PATIENCE_S)
 
 
-@SUITE.case(make=SharedDiskCluster, nodes=1)
+@SUITE.case(make=SmallDiskCluster, nodes=1)
 def old_revisions_make_room_for_new_ones(cluster):
     """The same keys are written until their history would not fit on the disk."""
     with Client(cluster.members, timeout_s=30) as client:
-        for number in range(3 * SHARED_DISK_BYTES // 2 // LARGE_VALUE_BYTES):
+        for number in range(3 * DISK_BYTES // 2 // LARGE_VALUE_BYTES):
             key, value = f"disk/{number % 20}", large_value()
             wait_for("a write is accepted", lambda k=key, v=value: client.tries(k, v, 30), PATIENCE_S)
         if len(client.keys("disk/")) != 20:

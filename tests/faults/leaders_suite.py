@@ -12,7 +12,7 @@ sys.path.append(sys.path[0] + "/../support")
 
 from adaptive_timeout import wait_for
 from calls import Client, rpc
-from load import Load
+from load import Load, time_next_write
 from suite import Suite
 
 SUITE = Suite("leaders")
@@ -46,10 +46,10 @@ def write_again(cluster, dead, deadline_s):
     rest = cluster.others(dead)
     with Client(rest[:1]) as client:
         client.put("failover", "before")
-        began = time.monotonic()
-        dead.kill()
-        wait_for("a write succeeds after the kill", lambda: client.tries("failover", "after", deadline_s), pause_s=0.002)
-        return time.monotonic() - began
+        dead.process.kill()
+        gap_s = time_next_write(client, "failover", "after", deadline_s, GAP_MAX_S)
+        dead.process.wait()
+        return gap_s
 
 
 @SUITE.case
@@ -70,12 +70,10 @@ def the_leader_is_killed_again_and_again(cluster):
         listed = " ".join(f"{1000 * gap:.0f}" for gap in found)
         print(f"  next write, {1000 * deadline:.0f} ms an attempt: median "
               f"{1000 * statistics.median(found):.0f} ms, of {listed}")
-        if max(found) > GAP_MAX_S:
-            raise AssertionError(f"no write succeeded for {max(found):.1f} s")
     load.demand_nothing_lost()
 
 
-@SUITE.case
+@SUITE.case(beside=True)
 def a_frozen_leader_is_replaced_and_follows(cluster):
     """Pauses the leader with SIGSTOP until another member leads. After SIGCONT the old leader must
     not return old values or expire a lease."""

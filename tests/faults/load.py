@@ -10,10 +10,21 @@ import time
 
 import grpc
 
+from adaptive_timeout import AdaptiveTimeout, wait_for
 from calls import Client, describe
+from repeating import repeating
 
 VALUE = "v" * 100
 JOIN_S = 60
+
+
+def time_next_write(client, key, value, attempt_s, limit_s):
+    """Repeats a put until it succeeds, and returns the seconds that this took. The time in which the machine stands
+    still does not count towards `limit_s`."""
+    began = time.monotonic()
+    with repeating(lambda: client.tries(key, value, attempt_s), 0.002) as results:
+        wait_for("a write succeeds", lambda: any(results), limit_s, pause_s=0.002)
+        return time.monotonic() - began
 
 
 class Load:
@@ -90,9 +101,9 @@ class Load:
 
     def wait_writes(self, more, timeout_s=30):
         """Waits until this many more writes are acknowledged."""
-        target, deadline = self.writes() + more, time.monotonic() + timeout_s
+        target, timeout = self.writes() + more, AdaptiveTimeout(timeout_s)
         while self.writes() < target:
-            if time.monotonic() > deadline:
+            if timeout.is_over():
                 raise AssertionError(f"no {more} writes within {timeout_s} s; errors: {self.errors[-3:]}")
             time.sleep(0.01)
 

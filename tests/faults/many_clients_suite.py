@@ -12,6 +12,7 @@ import pathlib
 import queue
 import re
 import resource
+import socket
 import sys
 import threading
 import time
@@ -92,7 +93,7 @@ def ten_thousand_idle_connections_cost_little(cluster):
     before = resident_bytes(member)
     with contextlib.ExitStack() as stack:
         stack.enter_context(open_files(CONNECTIONS + 2_000))
-        with Load([member], writers=2, readers=1, pause_s=0.005) as load:
+        with Load([member], writers=2, readers=1, pause_s=0.05) as load:
             for _ in range(CONNECTIONS):
                 connection = stack.enter_context(contextlib.closing(Connection(member)))
                 connection.begin()
@@ -179,11 +180,11 @@ def read_through(connection, revision, count):
             got += 1
 
 
-@SUITE.case
+@SUITE.case(nodes=1)
 def watchers_that_do_not_read_cost_little(cluster):
     """The watchers do not read while 100 MB of events are written. Afterwards each watcher reads
     all events without a gap."""
-    member = cluster.others(cluster.leader())[0]
+    member = cluster.members[0]
     watchers = []
     with Client([member], timeout_s=30) as client:
         revision = client.put("slow/begin", "x").header.revision
@@ -196,7 +197,7 @@ def watchers_that_do_not_read_cost_little(cluster):
             if window_bytes > 65535:
                 watcher.grant(1, 1 << 24)
             watchers.append(watcher)
-        time.sleep(0.5)
+        wait_for("both watches exist", lambda: member.metric("etcd_debugging_mvcc_watcher_total") == 2)
         before = resident_bytes(member)
         value = "v" * EVENT_BYTES
         peak = before
@@ -206,6 +207,7 @@ def watchers_that_do_not_read_cost_little(cluster):
                 peak = max(peak, resident_bytes(member))
         peak = max(peak, resident_bytes(member))
         for watcher in watchers:
+            watcher.socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 1 << 20)
             read_through(watcher, revision + 1, EVENTS)
             watcher.close()
     print(f"  {EVENTS * EVENT_BYTES / 1e6:.0f} MB of events past two watchers: RSS {mebibytes(before)}, at most "
@@ -369,7 +371,7 @@ def unread_pages_over_http2_cost_little(cluster):
         raise AssertionError(f"the member grew by {mebibytes(grown)}: replies of {mebibytes(held)} must share their pages")
 
 
-@SUITE.case(extra=KEEPALIVE)
+@SUITE.case(beside=True, extra=(*KEEPALIVE, "--election-timeout=5000"))
 def connections_of_silent_clients_are_closed(cluster):
     """Connections on which nobody answers a ping are closed, whether or not the client ever sent a
     request."""

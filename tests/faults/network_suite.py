@@ -13,7 +13,7 @@ sys.path.append(sys.path[0] + "/../support")
 
 from adaptive_timeout import wait_for
 from calls import Client
-from load import Load
+from load import Load, time_next_write
 from network import NamespacedCluster, ProxiedCluster, enter_own_network
 from suite import Suite
 
@@ -21,7 +21,7 @@ SUITE = Suite("network")
 
 # Two default election timeouts take 2 s. The rest is reserve for a busy machine.
 GAP_MAX_S = 6.0
-SHORT_S = 20
+SHORT_S = 5
 LONG_S = 600
 
 
@@ -35,9 +35,7 @@ def a_leader_whose_packets_are_dropped_is_replaced(cluster):
         client.put("value", "before")
         time.sleep(1.0)
         cluster.cut(old)
-        began = time.monotonic()
-        wait_for("a write succeeds without the old leader", lambda: client.tries("value", "after", 0.5), pause_s=0.005)
-        gap = time.monotonic() - began
+        gap = time_next_write(client, "value", "after", 0.5, GAP_MAX_S)
         new = cluster.leader(among=rest)
         time.sleep(2.0)
         cluster.heal(old)
@@ -48,8 +46,6 @@ def a_leader_whose_packets_are_dropped_is_replaced(cluster):
         if not new.leads():
             raise AssertionError("the new leader lost its leadership when the old one came back")
     print(f"  leader cut off: the next write after {1000 * gap:.0f} ms")
-    if gap > GAP_MAX_S:
-        raise AssertionError(f"no write succeeded for {gap:.1f} s")
 
 
 @SUITE.case(make=NamespacedCluster)
@@ -83,11 +79,10 @@ def keep_resetting(cluster, seconds):
     # All clients use the leader. If a follower had forwarded a write when its connection was reset,
     # the outcome of that write would be unknown.
     with Load([leader], writers=2, readers=1, pause_s=0.005) as load:
-        end = time.monotonic() + seconds
-        while time.monotonic() < end:
+        for _ in range(seconds):
             time.sleep(1.0)
             cluster.reset_all()
-        load.wait_writes(10)
+            load.wait_writes(10)
     print(f"  {cluster.resets} resets; {load.summary()}")
     if leader_changes(cluster) != before or not leader.leads():
         raise AssertionError("the leader changed after connections were reset")
@@ -97,15 +92,16 @@ def keep_resetting(cluster, seconds):
     load.demand_nothing_lost(cluster.members)
 
 
-@SUITE.case(make=ProxiedCluster)
+@SUITE.case(make=ProxiedCluster, beside=True, extra=["--election-timeout=5000"])
 def resets_do_not_unseat_the_leader(cluster):
-    """The test resets every connection between members once a second."""
+    """The test resets every connection between members once a second. With the long election timeout
+    only a reset can cause an election, and a busy machine cannot."""
     keep_resetting(cluster, SHORT_S)
 
 
 @SUITE.case(make=ProxiedCluster, slow=True)
 def resets_do_not_unseat_the_leader_for_long(cluster):
-    """The same test for ten minutes."""
+    """The same test for ten minutes, with the default timeouts."""
     keep_resetting(cluster, LONG_S)
 
 

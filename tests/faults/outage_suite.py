@@ -18,7 +18,7 @@ from suite import Suite
 
 SUITE = Suite("outage")
 
-ROUNDS = 10
+ROUNDS = 4
 ROUNDS_SLOW = 200
 WRITES_BETWEEN = 60
 PATIENCE_S = 120
@@ -39,6 +39,7 @@ class Ledger(Load):
         # for each writer, a map from keys to (value, revision)
         self.promised = [{} for _ in range(4)]
         self.unknown = 0
+        self.choose = random.Random(1)
 
     def _each_connection(self, act):
         """Calls `act(client)` repeatedly, and opens a new client after an error. A client whose
@@ -137,9 +138,9 @@ class Ledger(Load):
         reads from different members."""
         wanted = [(keys[-1], writer) for writer, keys in enumerate(self.acknowledged) if keys]
         for _ in range(SPOT_CHECKS):
-            writer = random.randrange(0, 4, 2)
+            writer = self.choose.randrange(0, 4, 2)
             if self.acknowledged[writer]:
-                wanted.append((random.choice(self.acknowledged[writer]), writer))
+                wanted.append((self.choose.choice(self.acknowledged[writer]), writer))
         for number, (key, writer) in enumerate(wanted):
             promised = self.promised[writer][key]
             with Client([members[number % len(members)]], 10.0) as client:

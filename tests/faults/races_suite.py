@@ -25,17 +25,18 @@ KEYS = 1000
 PAUSE_S = 0.5
 ALL_KEYS = {"key": b"key/", "range_end": b"key0"}
 TIMEOUT_S = 120
+CHOOSE = random.Random(1)
 # A member may be down or overloaded, and a revision may be compacted.
 EXPECTED_CODES = (grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.RESOURCE_EXHAUSTED, grpc.StatusCode.OUT_OF_RANGE)
 
 
 def random_key():
-    return b"key/%05d;" % random.randrange(KEYS)
+    return b"key/%05d;" % CHOOSE.randrange(KEYS)
 
 
 def make_put(key, **fields):
     """The value repeats the key, so every reader can check it."""
-    return rpc.PutRequest(key=key, value=key * random.choice((6, 100, 500)), **fields)
+    return rpc.PutRequest(key=key, value=key * CHOOSE.choice((6, 100, 500)), **fields)
 
 
 def check_values(pairs):

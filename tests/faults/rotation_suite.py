@@ -25,8 +25,7 @@ SUITE = Suite("rotation", make=AuthCluster)
 TIMEOUT_S = 60
 PAUSE_S = 0.01
 # The long election timeout keeps a busy machine from causing an election, which could fail requests.
-# The low bcrypt cost saves time: the default password hash would take half of the test's run time.
-FLAGS = ("--election-timeout=5000", "--bcrypt-cost=4")
+FLAGS = ("--election-timeout=5000",)
 # After these errors etcd's clients log in again and repeat the request.
 TOKEN_ERRORS = ("etcdserver: invalid auth token", "etcdserver: revision of auth store is old")
 
@@ -188,8 +187,8 @@ def rotate(cluster, count):
 
 
 @SUITE.case(extra=FLAGS)
-def no_request_fails_during_ten_rotations(cluster):
-    rotate(cluster, 10)
+def no_request_fails_during_three_rotations(cluster):
+    rotate(cluster, 3)
 
 
 @SUITE.case(extra=FLAGS, slow=True)

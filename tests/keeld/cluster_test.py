@@ -13,7 +13,6 @@ import socket
 import sys
 import threading
 import time
-from unittest import mock
 
 import grpc
 
@@ -24,7 +23,7 @@ from cluster import field
 from ports import free_ports
 from suite import Suite, check
 
-SUITE = Suite("keeld")
+SUITE = Suite("keeld", parallel=2)  # the cases mostly wait
 PATIENCE_S = 30
 
 
@@ -144,8 +143,8 @@ def a_member_with_an_emptied_directory_is_refused(cluster):
 def a_single_member_serves_requests(cluster):
     """A single member serves requests, and environment variables set its flags."""
     member = cluster.members[0]
-    with mock.patch.dict(os.environ, ETCD_LOG_FORMAT="json"):
-        cluster.start()
+    member.runner = ["env", "ETCD_LOG_FORMAT=json"]
+    cluster.start()
     check(member.log().startswith('{"level":'), "the environment variable for --log-format has an effect")
     check(member.put("a", "b") and member.has("a", "b"), "the member serves requests")
     check(member.stop() == 0, "the member exits with code 0")
@@ -159,8 +158,8 @@ def keeld_notifies_systemd(cluster):
         with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as systemd:
             systemd.bind(name.replace("@", "\0"))
             systemd.settimeout(PATIENCE_S)
-            with mock.patch.dict(os.environ, NOTIFY_SOCKET=name):
-                member.start()
+            member.runner = ["env", f"NOTIFY_SOCKET={name}"]
+            member.start()
             check(systemd.recv(64) == b"READY=1", "keeld notifies systemd")
         check(member.put("a", "b"), "a put succeeds after the notification")
         member.kill()

@@ -4,7 +4,7 @@
 Usage: encryption_test.py [--server PATH/TO/keeld] [--waldump PATH/TO/waldump] [--only NAME]"""
 
 import hashlib
-import os
+import random
 import subprocess
 import sys
 
@@ -16,17 +16,18 @@ from suite import Suite, check, contains, equal, option
 SUITE = Suite("encryption")
 WALDUMP = option("--waldump", "build/bin/waldump")
 MARKER = "confidential"
+CHOOSE = random.Random(1)
 
 
 def new_key(cluster, name):
     path = cluster.directory / name
-    path.write_text(os.urandom(32).hex() + "\n")
+    path.write_text(CHOOSE.randbytes(32).hex() + "\n")
     return path
 
 
 def write(member, batch):
     """Writes small and large values, and returns them by key."""
-    pairs = {f"{MARKER}-key/{batch}/{size}": f"{MARKER}-value" + os.urandom(size).hex() for size in (1, 500, 50_000)}
+    pairs = {f"{MARKER}-key/{batch}/{size}": f"{MARKER}-value" + CHOOSE.randbytes(size).hex() for size in (1, 500, 50_000)}
     for key, value in pairs.items():
         wait_for("a put succeeds", lambda: member.put(key, value))
     return pairs

@@ -3,7 +3,8 @@
 
 Usage: limits_test.py [--server PATH/TO/keeld] [--only NAME]"""
 
-import secrets
+import base64
+import random
 import sys
 
 sys.path += [sys.path[0] + "/../support", sys.path[0] + "/../faults"]
@@ -16,10 +17,11 @@ SUITE = Suite("limits")
 TIMEOUT_S = 60
 MIB = 1 << 20
 QUOTA_BYTES = 8 * MIB
+CHOOSE = random.Random(1)
 
 
 def random_text(size_bytes):
-    return secrets.token_urlsafe(size_bytes)[:size_bytes]
+    return base64.b64encode(CHOOSE.randbytes(size_bytes * 3 // 4)).decode()
 
 
 def put(client, key, value):

@@ -81,7 +81,7 @@ def a_refused_start_leaves_nothing_and_the_printed_commands_replace_the_member(c
     refused_start(lost)
     check(not lost.data_dir.exists(), "the refused start has left no directory")
     lost.data_dir.mkdir()
-    (cluster.directory / "key").write_text(os.urandom(32).hex())
+    (cluster.directory / "key").write_text("5a" * 32)
     replace = refused_start(lost, f"--encryption-key-file={cluster.directory}/key")[0]
     equal(os.listdir(lost.data_dir), [])
     with running(cluster, replace) as (process, said):

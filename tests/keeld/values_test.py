@@ -5,6 +5,7 @@ Usage: values_test.py [--server PATH/TO/keeld] [--only NAME]"""
 
 import os
 import pathlib
+import random
 import shutil
 import sys
 import tempfile
@@ -18,10 +19,11 @@ from cluster import field
 from suite import Suite, check, contains, equal
 
 SUITE = Suite("values")
+CHOOSE = random.Random(1)
 
 
 def write(member, count, size=2_000):
-    pairs = {f"key/{number}": os.urandom(size // 2).hex() for number in range(count)}
+    pairs = {f"key/{number}": CHOOSE.randbytes(size // 2).hex() for number in range(count)}
     for key, value in pairs.items():
         wait_for("a put succeeds", lambda: member.put(key, value))
     return pairs

@@ -21,7 +21,7 @@ SUITE = Suite("behind")
 KEEP_LITTLE = ("--log-kept-bytes=4194304",)
 
 
-def write_many(member, count, value_bytes):
+def write_many(member, count, value_bytes=100):
     """Puts one key many times, and returns how fast that was."""
     put = rpc.PutRequest(key=b"behind/many", value=b"v" * value_bytes).SerializeToString()
     rate = h2load(member, "/etcdserverpb.KV/Put", put, count, connections=4)

@@ -156,18 +156,6 @@ CountedKeys KeyBlocks::Count(const KeyRange& keys, Revision at) const {
   return counted;
 }
 
-std::optional<std::string> KeyBlocks::FindMiddle(const KeyRange& keys, uint64_t keys_min) const {
-  const MutexLock lock(&mutex_);
-  auto middle = blocks_.upper_bound(keys.begin);
-  uint64_t all = 0;
-  uint64_t before_middle = 0;
-  for (auto block = middle; block != blocks_.end() && keys.Contains(block->first); ++block) {
-    all += block->second.live_keys;
-    while (middle != block && 2 * before_middle < all) before_middle += middle++->second.live_keys;
-  }
-  return all == 0 || all < keys_min ? std::nullopt : std::optional(middle->first);
-}
-
 size_t KeyBlocks::block_count() const {
   const MutexLock lock(&mutex_);
   return blocks_.size();

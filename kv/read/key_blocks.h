@@ -41,11 +41,6 @@ class KeyBlocks {
 
   [[nodiscard]] CountedKeys Count(const KeyRange& keys, Revision at) const;
 
-  // Returns a key after the beginning of the range that divides it roughly in halves, unless the
-  // range seems to have fewer than `keys_min` keys.
-  [[nodiscard]] std::optional<std::string> FindMiddle(const KeyRange& keys,
-                                                      uint64_t keys_min) const;
-
   // Update keeps these true, and Rebuild finds them before a client's read has to.
   [[nodiscard]] DeadRanges* dead_ranges() const { return &dead_ranges_; }
 

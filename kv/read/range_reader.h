@@ -51,10 +51,6 @@ class RangeReader {
   void Mark();
   void Rewind();
 
-  [[nodiscard]] bool has_all_keys_in_order() const { return !is_sorted_ && !has_bounds_; }
-  // Returns the number of keys of the result so far, including entry().
-  [[nodiscard]] uint64_t given_keys() const { return given_; }
-
   // A failure of the disk.
   [[nodiscard]] const Status& status() const { return status_; }
   // The reason for which the request is refused.

@@ -1,7 +1,6 @@
 #include "server/api/scan/range_scan.h"
 
 #include <algorithm>
-#include <atomic>
 #include <memory>
 #include <string>
 #include <string_view>
@@ -9,7 +8,6 @@
 #include <vector>
 
 #include "api/etcdserverpb/kv.pb.h"
-#include "base/mutex.h"
 #include "kv/read/range_reader.h"
 #include "net/rpc/rpc.h"
 #include "server/api/scan/reply_encoding.h"
@@ -28,8 +26,6 @@ constexpr size_t kOnePassBytesMax = size_t{1} << 20;
 // Without values, the second pass would double the work, so spare memory is used to avoid it.
 constexpr size_t kOnePassKeysOnlyBytesMax = size_t{64} << 20;
 constexpr size_t kRangePieceBytes = size_t{256} << 10;
-constexpr size_t kSecondHalfBytesMax = kOnePassKeysOnlyBytesMax / 2;
-constexpr uint64_t kTwoHalvesKeysMin = 10'000;
 // A piece is filled with zeros ahead of its keys, this far at most.
 constexpr size_t kPieceGrowthBytesMax = size_t{4} << 10;
 
@@ -61,57 +57,6 @@ class ReplyPiece {
   size_t size_ = 0;
 };
 
-// Encodes the second half of a long list of keys on another thread, because nothing can be sent
-// before the size of the whole reply is known. The scan later continues from this reader's
-// position.
-class SecondHalf {
- public:
-  // The view must outlive the call of Stop.
-  SecondHalf(const kv::ReadView& view, kv::RangeRequest request)
-      : request_(std::move(request)),
-        work_{.reader = std::make_unique<kv::RangeReader>(view, request_, 0)} {}
-
-  [[nodiscard]] const std::string& first_key() const { return request_.keys.begin; }
-
-  void RunSlice(const Slice::Options& options) {
-    const MutexLock lock(&mutex_);
-    if (is_stopped_ || work_.size_bytes >= kSecondHalfBytesMax) return;
-    for (Slice slice(options); !slice.is_over() && !is_stopped_;) {
-      const kv::RangeReader::Step step = work_.reader->Next();
-      if (step == kv::RangeReader::Step::kEnd) break;
-      const RangeEntry& entry = work_.reader->entry();
-      if (step == kv::RangeReader::Step::kKey) piece_.AppendKeyValue(entry, {});
-      slice.CountStep(entry.key.size());
-    }
-    if (piece_.size() < kRangePieceBytes) return;
-    CutPiece();
-    piece_.Reserve(kRangePieceBytes + kRangePieceBytes / 4);
-  }
-  struct Work {
-    std::unique_ptr<kv::RangeReader> reader;  // must not outlive this object
-    std::vector<Payload> pieces = {};
-    size_t size_bytes = 0;
-  };
-  [[nodiscard]] Work Stop() {
-    is_stopped_ = true;
-    const MutexLock lock(&mutex_);
-    CutPiece();
-    return std::move(work_);
-  }
-
- private:
-  void CutPiece() KEEL_REQUIRES(mutex_) {
-    work_.size_bytes += piece_.size();
-    if (piece_.size() != 0) work_.pieces.push_back(Payload::Of(piece_.Take()));
-  }
-
-  const kv::RangeRequest request_;
-  std::atomic<bool> is_stopped_ = false;
-  Mutex mutex_;
-  Work work_ KEEL_GUARDED_BY(mutex_);
-  ReplyPiece piece_ KEEL_GUARDED_BY(mutex_);
-};
-
 class RangeScan final : public Scan {
  public:
   RangeScan(Context* context, kv::RangeRequest request, kv::Origin origin, RangeFormat format)
@@ -120,17 +65,11 @@ class RangeScan final : public Scan {
         origin_(std::move(origin)),
         format_(format),
         phase_(format == RangeFormat::kStream ? Phase::kSending : Phase::kBuffering) {}
-  ~RangeScan() override {
-    if (second_half_ != nullptr) (void)second_half_->Stop();
-  }
 
   [[nodiscard]] Status Start(const kv::ReadView& view) override;
   [[nodiscard]] Status Continue(Slice* slice, Output* output) override;
-  // The second half counts in full. So the scan is not destroyed on the client thread, which must
-  // not wait for the other thread.
   [[nodiscard]] size_t held_bytes() const override {
-    return reader_->held_bytes() + cut_bytes_ + piece_.size() +
-           (second_half_ != nullptr ? kSecondHalfBytesMax : 0);
+    return reader_->held_bytes() + cut_bytes_ + piece_.size();
   }
 
  private:
@@ -140,8 +79,6 @@ class RangeScan final : public Scan {
     kSending,    // keys are encoded and sent
   };
 
-  void StartSecondHalf();
-  void TakeOverSecondHalf();
   // Handles the reader's entry, and returns the number of bytes that it has read.
   [[nodiscard]] Result<size_t> TakeEntry(const Slice& slice);
   [[nodiscard]] Status TakeEnd(Output* output);
@@ -155,12 +92,7 @@ class RangeScan final : public Scan {
   const kv::Origin origin_;
   const RangeFormat format_;
   Phase phase_;
-  const kv::ReadView* view_ = nullptr;
-  bool may_have_halves_ = false;
-  std::shared_ptr<SecondHalf> second_half_;  // null once it is taken over
-  std::shared_ptr<SecondHalf> taken_over_;   // owns the request that reader_ borrows
   std::unique_ptr<kv::RangeReader> reader_;
-  uint64_t first_half_keys_ = 0;
   std::string header_;        // the first field of the RangeResponse
   std::vector<Payload> cut_;  // full pieces that wait for the output
   size_t cut_bytes_ = 0;
@@ -173,10 +105,7 @@ class RangeScan final : public Scan {
 Status RangeScan::Start(const kv::ReadView& view) {
   KEEL_RETURN_IF_ERROR(
       StatusOf(view.auth().CheckKeys(origin_, request_.keys, kv::AuthState::Access::kRead)));
-  view_ = &view;
   reader_ = std::make_unique<kv::RangeReader>(view, request_, request_.bytes_max);
-  may_have_halves_ = format_ == RangeFormat::kParts && request_.keys_only && request_.limit == 0 &&
-                     reader_->has_all_keys_in_order();
   KEEL_RETURN_IF_ERROR(StatusOf(reader_->error()));
   context_->counts().AddRead(1);
   pb::RangeResponse head;
@@ -187,20 +116,10 @@ Status RangeScan::Start(const kv::ReadView& view) {
 }
 
 Status RangeScan::Continue(Slice* slice, Output* output) {
-  // The second half gets a slice for each one of the first, so it pauses whenever the scan does.
-  if (second_half_ != nullptr) {
-    context_->bulk().Post(
-        [half = second_half_, options = slice->options()] { half->RunSlice(options); });
-  }
   while (!slice->is_over() && !output->is_last) {
     size_t bytes = 0;
     const kv::RangeReader::Step step = reader_->Next();
     if (step == kv::RangeReader::Step::kKey) {
-      if (may_have_halves_ && slice->options().has_spare_memory) StartSecondHalf();
-      if (second_half_ != nullptr && reader_->entry().key >= second_half_->first_key()) {
-        TakeOverSecondHalf();
-        continue;
-      }
       KEEL_ASSIGN_OR_RETURN(bytes, TakeEntry(*slice));
     } else if (step == kv::RangeReader::Step::kEnd) {
       KEEL_RETURN_IF_ERROR(TakeEnd(output));
@@ -216,28 +135,6 @@ Status RangeScan::Continue(Slice* slice, Output* output) {
   return {};
 }
 
-void RangeScan::StartSecondHalf() {
-  may_have_halves_ = false;
-  if (phase_ != Phase::kBuffering) return;
-  kv::RangeRequest request = request_;
-  request.keys.begin = reader_->entry().key;
-  auto middle = view_->blocks().FindMiddle(request.keys, kTwoHalvesKeysMin);
-  if (!middle.has_value()) return;
-  request.keys.begin = *std::move(middle);
-  second_half_ = std::make_shared<SecondHalf>(*view_, std::move(request));
-}
-
-void RangeScan::TakeOverSecondHalf() {
-  taken_over_ = std::move(second_half_);
-  SecondHalf::Work work = taken_over_->Stop();
-  first_half_keys_ = reader_->given_keys() - 1;
-  reader_ = std::move(work.reader);
-  is_first_piece_ = false;
-  cut_bytes_ += piece_.size() + work.size_bytes;
-  cut_.push_back(Payload::Of(piece_.Take()));
-  cut_.insert(cut_.end(), work.pieces.begin(), work.pieces.end());
-}
-
 Result<size_t> RangeScan::TakeEntry(const Slice& slice) {
   const RangeEntry& entry = reader_->entry();
   if (phase_ == Phase::kBuffering && format_ == RangeFormat::kParts) {
@@ -246,7 +143,6 @@ Result<size_t> RangeScan::TakeEntry(const Slice& slice) {
     if (measured_bytes_ >= (saves_a_pass ? kOnePassKeysOnlyBytesMax : kOnePassBytesMax)) {
       reader_->Mark();
       phase_ = Phase::kMeasuring;
-      if (second_half_ != nullptr) (void)std::exchange(second_half_, nullptr)->Stop();
     }
   }
   if (phase_ == Phase::kMeasuring) {
@@ -305,7 +201,7 @@ Status RangeScan::TakeEnd(Output* output) {
 std::string RangeScan::EncodeTail() const {
   pb::RangeResponse tail;
   tail.set_more(reader_->more());
-  tail.set_count(static_cast<int64_t>(first_half_keys_ + reader_->count()));
+  tail.set_count(static_cast<int64_t>(reader_->count()));
   return tail.SerializeAsString();
 }
 

@@ -173,6 +173,13 @@ int Main(int count, char** arguments, const node::Release& release) {
   // So the first use comes before any other thread starts.
   (void)api::MemberReport::descriptor();
   const Result<FileLimit> file_limit = RaiseFileLimit();
+  if (file_limit.ok() && file_limit->now < kFilesMin + kFilesPerThread * config->client_threads) {
+    std::fprintf(stderr,
+                 "keeld: the process may open only %s files: raise the limit to 65536 "
+                 "(LimitNOFILE, ulimit -Hn)\n",
+                 std::to_string(file_limit->now).c_str());
+    return kExitFailed;
+  }
   // The Inbox is never destroyed, because the thread that waits for signals uses it until the
   // process ends.
   static Inbox* const inbox = new Inbox;

@@ -140,6 +140,19 @@ def a_member_with_an_emptied_directory_is_refused(cluster):
 
 
 @SUITE.case(nodes=1, starts=False)
+def too_few_open_files_are_refused(cluster):
+    """keeld says which limit to raise, and runs with the lowest limit that it accepts."""
+    member = cluster.members[0]
+    for files in (6, 9, 20, 67):
+        member.runner = ["prlimit", f"--nofile={files}:{files}"]
+        refused(member, "ulimit -Hn", client_threads="1")
+    member.runner = ["prlimit", "--nofile=68:68"]
+    member.start(client_threads="1")
+    cluster.wait_healthy()
+    check(member.put("a", "b"), "a put is acknowledged")
+
+
+@SUITE.case(nodes=1, starts=False)
 def a_single_member_serves_requests(cluster):
     """A single member serves requests, and environment variables set its flags."""
     member = cluster.members[0]

@@ -1,6 +1,7 @@
 // One write, on its way from a handler through the Proposer, the SchemaGate and the WriteQueue.
 //
-// The steps share it, because each may have to send it again. It belongs to the client thread.
+// The steps share it, because each may have to send it again. It belongs to the client thread, so
+// the node gets only the encoded command and its conditions (server/node/messages/proposal.h).
 #pragma once
 
 #include <memory>

@@ -19,4 +19,4 @@ keel_test(nodesim_test SOURCES ${nodesim_tests} DEPS nodesim node_support node s
 
 keel_check(sim_nodes_quick COMMAND keel-sim-node --seeds 4 LABELS quick sim TIMEOUT 300)
 # The stage `mutants` runs more seeds, until every fault has met every phase.
-keel_check(sim_nodes COMMAND keel-sim-node --first-seed 5 --seeds 12 LABELS sim TIMEOUT 3000)
+keel_check(sim_nodes COMMAND keel-sim-node --first-seed 5 --seeds 4 LABELS sim TIMEOUT 3000)

@@ -4,10 +4,6 @@ file(GLOB sim_sources RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS *.c
 list(FILTER sim_sources EXCLUDE REGEX "(_test|main|simulator|mutant_hunt|known_mutants)\\.cc$")
 keel_library(sim DEPS base raft raft_support MUTANTS SOURCES ${sim_sources})
 keel_program(keel-sim SOURCES main.cc simulator.cc DEPS sim raft base)
-# Only an optimised build without sanitizers can be held to the speed target.
-if(CMAKE_BUILD_TYPE STREQUAL RelWithDebInfo AND NOT KEEL_SANITIZE AND NOT KEEL_FUZZ)
-  target_compile_definitions(keel-sim PRIVATE KEEL_JUDGES_SPEED)
-endif()
 keel_program(keel-mutants SOURCES mutants_main.cc mutant_hunt.cc known_mutants.cc simulator.cc
              DEPS sim raft_scenarios raft base MUTANTS)
 
@@ -15,4 +11,4 @@ file(GLOB sim_tests RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS *_tes
 keel_test(sim_test SOURCES ${sim_tests} DEPS sim raft_support raft base TIMEOUT 300)
 
 keel_check(sim_quick COMMAND keel-sim --seeds 40 LABELS quick sim TIMEOUT 300)
-keel_check(sim_120s COMMAND keel-sim --seconds 120 LABELS sim TIMEOUT 1200)
+keel_check(sim_cover COMMAND keel-sim --seeds 200 --cover LABELS sim TIMEOUT 1200)

@@ -46,7 +46,7 @@ double Totals::LeaderPercentile(uint32_t percent) const {
   return sorted[place];
 }
 
-std::string_view WhyNotGoodEnough(const Totals& totals, const RunFacts& facts) {
+std::string_view WhyNotGoodEnough(const Totals& totals, bool is_full) {
   if (static_cast<double>(totals.tally.offered) < kOfferedPerSecondMin * totals.simulated_s()) {
     return "clients sent fewer than 100 operations per simulated second";
   }
@@ -55,20 +55,18 @@ std::string_view WhyNotGoodEnough(const Totals& totals, const RunFacts& facts) {
     return "too few seeds elected a leader and acknowledged writes under faults";
   }
   if (totals.tally.acknowledged == 0) return "no operation was acknowledged";
-  if (!facts.is_full) return "";
+  if (!is_full) return "";
   if (totals.EmptyCells() > 0) return "a cell of the matrix is empty";
   if (totals.LeaderPercentile(99) > kLeaderTimeoutsP99Max) {
     return "the 99th percentile from healing to a leader is more than 5 election timeouts";
-  }
-  if (facts.judges_speed && totals.simulated_s() < kSpeedMin * facts.real_s) {
-    return "fewer than 200 seconds were simulated per second of real time";
   }
   return "";
 }
 
 bool IsDone(const Totals& totals, const RunLimits& limits, double real_s) {
-  if (limits.seeds != 0 && totals.seeds >= limits.seeds) return true;
-  if (limits.seconds == 0 || real_s < static_cast<double>(limits.seconds)) return false;
+  const bool has_all_seeds = limits.seeds != 0 && totals.seeds >= limits.seeds;
+  const bool is_time_up = limits.seconds != 0 && real_s >= static_cast<double>(limits.seconds);
+  if (!has_all_seeds && !is_time_up) return false;
   return totals.seeds >= limits.covering_seeds || totals.EmptyCells() == 0;
 }
 

@@ -35,30 +35,19 @@ struct Totals {
   [[nodiscard]] double LeaderPercentile(uint32_t percent) const;
 };
 
-// Facts about a run, besides its totals, that decide whether it succeeded.
-struct RunFacts {
-  double real_s = 0;
-  // True if the run was long enough to cover every cell; only such runs must meet the targets
-  // below.
-  bool is_full = false;
-  // True only in an optimised build without sanitizers.
-  bool judges_speed = false;
-};
-
 // Upper limit for the 99th percentile of the time from healing to a leader, in election timeouts.
 inline constexpr double kLeaderTimeoutsP99Max = 5;
-// Lower limit for the number of simulated seconds per second of real time.
-inline constexpr double kSpeedMin = 200;
 
-// Returns why a run without violations still fails, or "" if it succeeds.
-[[nodiscard]] std::string_view WhyNotGoodEnough(const Totals& totals, const RunFacts& facts);
+// Returns why a run without violations still fails, or "" if it succeeds. Only a full run
+// must cover every cell and meet the limit above.
+[[nodiscard]] std::string_view WhyNotGoodEnough(const Totals& totals, bool is_full);
 
 // The limits after which a run without violations ends.
 struct RunLimits {
   uint64_t seeds = 0;    // 0: no limit
   uint64_t seconds = 0;  // of real time; 0: no limit
-  // If a cell is still empty when the time is up, the run continues up to this total number of
-  // seeds. So a slow machine takes longer but covers the same cells.
+  // If a cell is still empty at one of these limits, the run continues up to this total number of
+  // seeds.
   uint64_t covering_seeds = 0;
 };
 

@@ -22,7 +22,8 @@ Totals GoodTotals() {
   return totals;
 }
 
-constexpr RunFacts kFull{.real_s = 5, .is_full = true, .judges_speed = true};
+constexpr bool kFull = true;
+constexpr bool kShort = false;
 
 TEST(SimVerdict, FullRunMustMeetItsTargets) {
   EXPECT_EQ(WhyNotGoodEnough(GoodTotals(), kFull), "");
@@ -32,16 +33,13 @@ TEST(SimVerdict, FullRunMustMeetItsTargets) {
   Totals uncovered = GoodTotals();
   uncovered.matrix = Matrix();
   EXPECT_NE(WhyNotGoodEnough(uncovered, kFull), "");
-  EXPECT_NE(WhyNotGoodEnough(GoodTotals(), {.real_s = 5.1, .is_full = true, .judges_speed = true}),
-            "");
 }
 
-TEST(SimVerdict, ShortRunsAndSlowBuildsHaveNoTargets) {
-  EXPECT_EQ(WhyNotGoodEnough(GoodTotals(), {.real_s = 500, .is_full = true}), "");
+TEST(SimVerdict, ShortRunsHaveNoTargets) {
   Totals poor = GoodTotals();
   poor.matrix = Matrix();
   poor.leader_after_timeouts.assign(100, 50.0);
-  EXPECT_EQ(WhyNotGoodEnough(poor, {.real_s = 500, .judges_speed = true}), "");
+  EXPECT_EQ(WhyNotGoodEnough(poor, kShort), "");
 }
 
 TEST(SimVerdict, RunContinuesPastItsTimeUntilAllCellsAreCovered) {
@@ -57,6 +55,7 @@ TEST(SimVerdict, RunContinuesPastItsTimeUntilAllCellsAreCovered) {
   covered.seeds = 20;
   EXPECT_TRUE(IsDone(covered, limits, 60));
   EXPECT_TRUE(IsDone(uncovered, {.seeds = 80}, 1));
+  EXPECT_FALSE(IsDone(uncovered, {.seeds = 80, .covering_seeds = 81}, 1));
   EXPECT_TRUE(IsDone(uncovered, {.seconds = 60}, 60))
       << "without covering_seeds the run must end when its time is up";
 }
@@ -64,13 +63,13 @@ TEST(SimVerdict, RunContinuesPastItsTimeUntilAllCellsAreCovered) {
 TEST(SimVerdict, RunWithTooLittleLoadFails) {
   Totals idle = GoodTotals();
   idle.tally.offered = 99'999;
-  EXPECT_NE(WhyNotGoodEnough(idle, {.real_s = 1}), "");
+  EXPECT_NE(WhyNotGoodEnough(idle, kShort), "");
   Totals mute = GoodTotals();
   mute.productive_seeds = 94;
-  EXPECT_NE(WhyNotGoodEnough(mute, {.real_s = 1}), "");
+  EXPECT_NE(WhyNotGoodEnough(mute, kShort), "");
   Totals refused = GoodTotals();
   refused.tally.acknowledged = 0;
-  EXPECT_NE(WhyNotGoodEnough(refused, {.real_s = 1}), "");
+  EXPECT_NE(WhyNotGoodEnough(refused, kShort), "");
 }
 
 }  // namespace

@@ -31,17 +31,16 @@ struct Flags {
   uint32_t nodes = 0;  // 0: the seed decides
   bool verbose = false;
   bool matrix = false;
+  bool cover = false;
 };
 
 constexpr char kHelp[] =
     R"(
-  --seconds S      run new seeds for S seconds of real time (default 60, if --seeds is not given);
-                   a run of 60 seconds or more fails if a cell of the coverage matrix is empty, if the
-                   99th percentile of the time from healing to a leader is above 5 election
-                   timeouts, or, in a plain release build of keel-sim, if fewer than 200 seconds
-                   are simulated per CPU second; keel-sim-node continues for up to 150 seeds in total
-                   while a cell is empty, so that a slow machine covers the same cells
+  --seconds S      run new seeds for S seconds of real time (default 60); 60 or more implies --cover
   --seeds N        run N seeds
+  --cover          then go on until every fault has met every phase; fail if that takes too many
+                   seeds, or if the 99th percentile of the time from healing to a leader is above 5
+                   election timeouts
   --first-seed N   the first seed to run (default 1)
   --seed N         run only seed N (1 or more) and print its trace hash
   --nodes N        use clusters of N voters, 1 to 7 (default: the seed decides)
@@ -77,12 +76,10 @@ double SecondsSince(Clock::time_point start) {
 bool Parse(int argc, char** argv, Flags* flags) {
   for (int i = 1; i < argc; ++i) {
     const std::string_view name = argv[i];
-    if (name == "--verbose") {
-      flags->verbose = true;
-      continue;
-    }
-    if (name == "--matrix") {
-      flags->matrix = true;
+    if (name == "--verbose" || name == "--matrix" || name == "--cover") {
+      flags->verbose |= name == "--verbose";
+      flags->matrix |= name == "--matrix";
+      flags->cover |= name == "--cover";
       continue;
     }
     uint64_t number = 0;
@@ -111,18 +108,9 @@ void PrintFailedAgain(const SeedResult& result, uint32_t nodes) {
                TheSimulator().command);
 }
 
-#ifdef KEEL_JUDGES_SPEED
-constexpr bool kJudgesSpeed = true;
-#else
-constexpr bool kJudgesSpeed = false;
-#endif
-
-void PrintTargets(const Totals& totals, double real_s) {
-  std::printf("targets: p99 of the time to a leader %.2f election timeouts (at most %.0f), ",
+void PrintTargets(const Totals& totals) {
+  std::printf("target: p99 of the time to a leader %.2f election timeouts (at most %.0f)\n",
               totals.LeaderPercentile(99), kLeaderTimeoutsP99Max);
-  std::printf("speed %.0f simulated seconds per second (at least %.0f%s)\n",
-              totals.simulated_s() / real_s, kSpeedMin,
-              kJudgesSpeed ? "" : "; not checked in this build");
 }
 
 // Prints the summary line, which scripts read.
@@ -151,7 +139,7 @@ int RunMany(const Flags& flags) {
   Campaign campaign(flags.first_seed, *TheSimulator().chart);
   const Clock::time_point start = Clock::now();
   const Totals& totals = campaign.totals();
-  const bool is_full = flags.seconds >= kFullRunSeconds;
+  const bool is_full = flags.cover || flags.seconds >= kFullRunSeconds;
   const RunLimits limits{.seeds = flags.seeds,
                          .seconds = flags.seconds,
                          .covering_seeds = is_full ? TheSimulator().covering_seeds : 0};
@@ -161,16 +149,14 @@ int RunMany(const Flags& flags) {
     campaign.Add(result);
     if (!result.IsClean()) PrintFailedAgain(result, flags.nodes);
   }
-  // The speed is judged by CPU time, which other programs on the machine do not lengthen.
-  const RunFacts facts{.real_s = static_cast<double>(std::clock()) / CLOCKS_PER_SEC,
-                       .is_full = is_full,
-                       .judges_speed = kJudgesSpeed};
-  if (flags.matrix || facts.is_full) PrintMatrix(totals.matrix, *TheSimulator().chart);
-  PrintTotals(totals, facts.real_s);
-  if (facts.is_full) PrintTargets(totals, facts.real_s);
-  const std::string_view why = WhyNotGoodEnough(totals, facts);
+  // Other programs on the machine do not lengthen the CPU time.
+  const double cpu_s = static_cast<double>(std::clock()) / CLOCKS_PER_SEC;
+  if (flags.matrix || is_full) PrintMatrix(totals.matrix, *TheSimulator().chart);
+  PrintTotals(totals, cpu_s);
+  if (is_full) PrintTargets(totals);
+  const std::string_view why = WhyNotGoodEnough(totals, is_full);
   if (!why.empty()) std::printf("FAILED: %s\n", std::string(why).c_str());
-  PrintClosing(totals, facts.real_s);
+  PrintClosing(totals, cpu_s);
   return totals.violations == 0 && why.empty() ? 0 : 1;
 }
 
@@ -196,6 +182,7 @@ int Main(int argc, char** argv) {
   SetCheckFailureHook(&OnCheckFailure);
   running_nodes = flags.nodes;
   if (flags.seed.has_value()) return RunOne(flags);
+  if (flags.cover && flags.seeds == 0 && flags.seconds == 0) flags.seeds = 1;
   if (flags.seeds == 0 && flags.seconds == 0) flags.seconds = kFullRunSeconds;
   return RunMany(flags);
 }

@@ -4,7 +4,6 @@
 #include <unistd.h>
 
 #include <cerrno>
-#include <chrono>
 #include <csignal>
 #include <cstdio>
 #include <functional>
@@ -83,10 +82,8 @@ std::string RunApart(const std::function<void()>& body) {
 }
 
 void RunSeeds(const HuntLimits& limits) {
-  using Clock = std::chrono::steady_clock;
-  const Clock::time_point deadline = Clock::now() + std::chrono::seconds(limits.seconds);
   Campaign campaign(1, *TheSimulator().chart);
-  for (uint64_t i = 0; i < limits.seeds && (limits.seconds == 0 || Clock::now() < deadline); ++i) {
+  for (uint64_t i = 0; i < limits.seeds; ++i) {
     const uint64_t seed = campaign.PickSeed();
     Write("S " + std::to_string(seed) + "\n");
     const SeedResult result = TheSimulator().run(seed, 0, nullptr);

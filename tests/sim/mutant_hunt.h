@@ -23,7 +23,6 @@ struct KnownMutant {
 [[nodiscard]] const std::vector<KnownMutant>& KnownMutants();
 
 struct HuntLimits {
-  uint64_t seconds = 0;  // 0: no limit
   uint64_t seeds = 500;
 };
 

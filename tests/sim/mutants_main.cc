@@ -63,8 +63,9 @@ bool Parse(int argc, char** argv, Flags* flags) {
   return true;
 }
 
+// A few seeds are enough, because the simulator itself runs many more without a mutant.
 bool ControlSurvives() {
-  const Kill kill = HuntBySeeds(mutants::Mutant::kNone, {.seconds = 30, .seeds = 400});
+  const Kill kill = HuntBySeeds(mutants::Mutant::kNone, {.seeds = 3});
   std::printf("%-27s %s after %llu seeds\n", "(no mutant)",
               kill.is_killed ? "FAILED" : "survives, as expected,", Number{kill.seeds});
   if (kill.is_killed) {

@@ -8,6 +8,7 @@ const Simulator& TheSimulator() {
       .what = "tests clusters of Raft cores under a simulated clock, network and disk.",
       .command = "./run sim",
       .chart = &CoreChart(),
+      .covering_seeds = 1000,
       .run = [](uint64_t seed, uint32_t voters, TraceLog* trace_log) {
         return RunSeed(MakeProfile(seed, voters), trace_log);
       }};

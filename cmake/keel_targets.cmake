@@ -5,7 +5,7 @@
 #   keel_program(keel-sim SOURCES main.cc [DEPS ...] [LINKS ...] [MUTANTS])
 #   keel_test(raft_log_test SOURCES log_test.cc [DEPS ...] [LINKS ...] [OWN_MAIN]
 #             [ARGS ...] [LABELS unit] [TIMEOUT 300])     # TIMEOUT in seconds
-#   keel_check(sim_120s COMMAND keel-sim --seconds 120 LABELS sim TIMEOUT 300 [HEAVY])
+#   keel_check(sim_quick COMMAND keel-sim --seeds 40 LABELS sim TIMEOUT 300 [HEAVY])
 #   keel_benchmark(bench_raft SOURCES raft_bench.cc [DEPS ...])
 #   keel_fuzzer(raft_step SOURCES raft_step.cc [DEPS ...])
 #

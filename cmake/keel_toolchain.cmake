@@ -21,6 +21,9 @@ endif()
 # a build's time. Reports of sanitizers need them; other builds have them only with
 # -DKEEL_LINE_NUMBERS=ON.
 set(CMAKE_CXX_FLAGS_RELWITHDEBINFO "-O2")
+if(KEEL_SANITIZE)
+  set(CMAKE_CXX_FLAGS_RELWITHDEBINFO "-O1")  # builds faster, and reports show more frames
+endif()
 if(KEEL_LINE_NUMBERS OR KEEL_SANITIZE)
   add_compile_options(-g1)
 endif()
@@ -70,8 +73,7 @@ elseif(KEEL_PCH)
   # With this option ccache can tell from the preprocessed file which compiled header was used.
   add_compile_options(-fpch-preprocess)
   # With compiled headers g++ 12 treats system headers as ours, and warns of impossible errors
-  # inside std::string. Builds without compiled headers, including those with sanitizers, keep these
-  # warnings on.
+  # inside std::string.
   add_compile_options(-Wno-array-bounds -Wno-stringop-overread -Wno-stringop-overflow)
 endif()
 

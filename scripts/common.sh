@@ -43,8 +43,8 @@ build() {
   local preset="$1"
   shift
   case "${preset}" in
-    release | debug | asan-ubsan | tsan) ensure_packages build ;;
-    clang | fuzz) ensure_packages build clang ;;
+    release | debug | tsan) ensure_packages build ;;
+    asan-ubsan | clang | fuzz) ensure_packages build clang ;;
     *) die_usage "unknown preset '${preset}'" ;;
   esac
   configure "${preset}"

@@ -39,7 +39,7 @@ def has_json_message(member, pattern, start=0):
     return any(re.fullmatch(pattern, json.loads(line)["msg"]) for line in member.log()[start:].splitlines())
 
 
-@SUITE.case(extra=("--log-format=json",))
+@SUITE.case(extra=("--log-format=json", "--log-level=debug"))
 def the_json_log_reports_a_changed_and_a_lost_leader(cluster):
     """A voter loses the old leader when it votes. A learner does not vote, so it sees a direct change."""
     voters = list(cluster.members)
@@ -55,6 +55,7 @@ def the_json_log_reports_a_changed_and_a_lost_leader(cluster):
         return has_json_message(learner, r"raft\.node: \w+ changed leader from \w+ to \w+ at term \d+")
 
     wait_for("the learner logs the change", move_leader)
+    wait_for("the leader logs the transfer", lambda: has_event(voters, "leader_transfer"))
     last = cluster.leader()
     start = len(last.log())
     for one in cluster.others(last):
@@ -108,6 +109,27 @@ def the_debug_log_shows_connections_failures_elections_and_compactions(cluster):
     expect("peer_closed")
     expect("peer_disconnected")
     check(not any("secret" in one.log() for one in cluster.members), "no line contains a value")
+
+
+@SUITE.case(extra=("--log-format=json", "--log-level=debug", "--log-kept-bytes=4194304"))
+def the_debug_log_shows_why_a_member_gets_a_snapshot(cluster):
+    late = cluster.follower()
+    late.kill()
+    rest = cluster.others(late)
+    index_max = 20  # no member has this many entries after its start
+
+    def trimmed_index(member):
+        lines = map(json.loads, member.log().split("\n")[:-1])
+        return max((line["index"] for line in lines if line.get("event") == "log_trimmed"), default=0)
+
+    def write_until_trimmed():
+        for member in rest:
+            member.put("large", "v" * 1_000_000, PATIENCE_S)
+        return all(trimmed_index(member) > index_max for member in rest)
+
+    wait_for("the log is trimmed", write_until_trimmed, 120)
+    late.start()
+    wait_for("the leader logs that a snapshot is needed", lambda: has_event(rest, "snapshot_needed"))
 
 
 if __name__ == "__main__":

@@ -1,7 +1,9 @@
 # Compiles the headers that nearly every file includes only once, because reading the standard
-# library again and again takes a third of a build's time. Only the release build does this; the
-# other builds detect files that forget an include.
+# library again and again takes a third of a build's time. The stage `includes` finds the files
+# that forget an include.
 
+# A folder that needs other headers sets both variables for itself.
+set(KEEL_PCH_NAME keel_pch)
 set(KEEL_PCH_HEADERS
   ${PROJECT_SOURCE_DIR}/base/common_templates.h
   <algorithm> <array> <atomic> <chrono> <condition_variable> <cstdint> <cstring> <deque> <functional> <iostream>
@@ -17,17 +19,10 @@ function(keel_use_pch name)
   if(NOT KEEL_PCH)
     return()
   endif()
-  set(pch keel_pch)
+  set(pch ${KEEL_PCH_NAME})
   set(headers ${KEEL_PCH_HEADERS})
   set(options "")
   set(framework "")
-  file(RELATIVE_PATH folder ${PROJECT_SOURCE_DIR} ${CMAKE_CURRENT_SOURCE_DIR})
-  if(folder STREQUAL "examples/shop")
-    # Its seven programs would each spend most of their time on these.
-    string(APPEND pch _shop)
-    set(headers <boost/asio/awaitable.hpp> <boost/asio/io_context.hpp> <boost/asio/steady_timer.hpp>
-                <boost/asio/use_awaitable.hpp> <nlohmann/json.hpp>)
-  endif()
   get_target_property(links ${name} LINK_LIBRARIES)
   if("GTest::gtest" IN_LIST links)
     string(APPEND pch _tests)

@@ -139,18 +139,13 @@ function(keel_program name)
   target_include_directories(${name} PRIVATE ${PROJECT_SOURCE_DIR})
   target_link_libraries(${name} PRIVATE ${deps} ${arg_LINKS} Threads::Threads)
   if("GTest::gtest" IN_LIST arg_LINKS)
-    keel_optimise(${name} -O0)
+    # Optimising takes two thirds of the compiler's time, and the bodies of tests run only once.
+    target_compile_options(${name} PRIVATE -O0)
   endif()
   keel_use_pch(${name})
   if(arg_MUTANTS)
     set_target_properties(${name} PROPERTIES EXCLUDE_FROM_ALL TRUE)
   endif()
-endfunction()
-
-# keel_optimise(TARGET LEVEL): optimising takes two thirds of the compiler's time, so code whose speed
-# matters little gets a lower level: -O1, -Og, or -O0 for the bodies of tests.
-function(keel_optimise name level)
-  target_compile_options(${name} PRIVATE ${level})
 endfunction()
 
 # Registers a command with ctest. If a sanitizer finds an error, the test must end and print its

@@ -93,6 +93,12 @@ if(KEEL_SANITIZE)
     # have, and its first use crashes. The second one tells libstdc++ about TSan instead.
     add_compile_options(-U__SANITIZE_THREAD__ -D_GLIBCXX_TSAN=1)
   endif()
+  if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang" AND KEEL_SANITIZE MATCHES "address" AND NOT KEEL_FUZZ)
+    # Inline checks of every pointer take two fifths of the compiler's time. The address sanitizer still
+    # checks each access, by a call; only the fuzzers also check its alignment and type.
+    add_compile_options("SHELL:-mllvm -asan-instrumentation-with-call-threshold=0"
+                        -fno-sanitize=null,alignment,vptr,object-size)
+  endif()
   if(NOT CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
     # In instrumented code g++ wrongly warns of uninitialised variables.
     add_compile_options(-Wno-maybe-uninitialized)

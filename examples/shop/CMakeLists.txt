@@ -7,6 +7,10 @@ find_library(KEEL_CRYPT crypt REQUIRED)
 # Optimising would triple the time of the build. In a unity build g++ 12 wrongly warns of coroutines that
 # use private types.
 add_compile_options(-O0 $<$<CXX_COMPILER_ID:GNU>:-Wno-subobject-linkage>)
+# The seven programs would each spend most of their time on these headers.
+set(KEEL_PCH_NAME keel_pch_shop)
+set(KEEL_PCH_HEADERS <boost/asio/awaitable.hpp> <boost/asio/io_context.hpp> <boost/asio/steady_timer.hpp>
+                     <boost/asio/use_awaitable.hpp> <nlohmann/json.hpp>)
 
 file(GLOB sources RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS common/*.cc queue/*.cc)
 keel_library(shop_common SOURCES ${sources} DEPS keel_client

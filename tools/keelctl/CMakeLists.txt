@@ -7,7 +7,6 @@ keel_library(keelctl_lib LINKS ${KEEL_LIBYAML} ${KEEL_TOML}
              DEPS keel_client schema net api kv base_fs base_process archive_history backup restore etcd_restore stopped_member
              SOURCES ${sources})
 target_compile_definitions(keelctl_lib PRIVATE KEEL_VERSION="${PROJECT_VERSION}")
-keel_optimise(keelctl_lib -Og)
 keel_program(keelctl SOURCES main.cc DEPS keelctl_lib)
 # Without libedit, the shell works without line editing.
 find_path(KEEL_EDIT_INCLUDE editline/readline.h)
@@ -15,9 +14,4 @@ find_library(KEEL_EDIT edit)
 if(KEEL_EDIT AND KEEL_EDIT_INCLUDE)
   target_compile_definitions(keelctl_lib PRIVATE KEEL_HAVE_LIBEDIT)
   target_link_libraries(keelctl_lib PUBLIC ${KEEL_EDIT})
-endif()
-# Under the thread sanitizer protobuf's map fields grow, and Debian's library was built without it.
-if(KEEL_SANITIZE MATCHES "thread")
-  set_source_files_properties(output/export_lines.cc PROPERTIES COMPILE_OPTIONS
-                              -U__SANITIZE_THREAD__)
 endif()

@@ -195,14 +195,16 @@ stage_planted() {
 }
 stage_asan_sim() { simulate asan-ubsan --seeds 500; }
 stage_tsan_sim() { simulate tsan --seeds 500; }
-stage_asan_server() { test_sanitized_server asan-ubsan; }
+stage_asan_server() { test_sanitized_server asan-ubsan api_test; }
 stage_tsan_server() { test_sanitized_server tsan; }
 
-# A cluster survives the end of one member, so the suites also search the members' logs for reports.
+# test_sanitized_server PRESET [UNIT_TEST]. A cluster survives the end of one member, so the suites
+# also search the members' logs for reports.
 test_sanitized_server() {
-  build "$1" keeld
+  local suites='faults_(races|api_fuzz)|keeld_(threads|values)|conformance_(python|auth|tls_auth)'
+  build "$1" keeld "${@:2}"
   ensure_packages conformance
-  ctest --preset "$1" --tests-regex '^(faults_races|keeld_(threads|values)|conformance_(python|auth))$'
+  ctest --preset "$1" --parallel "$(jobs)" --tests-regex "^(${suites}${2:+|$2})\$"
 }
 
 # Beside the hunts, whole nodes are simulated until every fault has met every phase.
@@ -212,7 +214,7 @@ stage_mutants() {
   local -a limited=(timeout --foreground --preserve-status --verbose 20m)
   build release "${hunts[@]}" keel-scenarios-mutants keel-sim-node
   mkdir -p build/logs
-  build/bin/keel-sim-node --seconds 120 >build/logs/mutants.sim.log 2>&1 &
+  build/bin/keel-sim-node --cover >build/logs/mutants.sim.log 2>&1 &
   local simulation=$! code=0 hunt
   "${limited[@]}" build/bin/keel-scenarios-mutants --table tests/scenarios/mutants.txt || code=$?
   for hunt in "${hunts[@]}"; do "${limited[@]}" "build/bin/${hunt}" || code=$?; done
@@ -278,6 +280,8 @@ test_full() {
     table+=("${STAGE_RESULT}|${name}|${STAGE_SECONDS}|${STAGE_EVIDENCE}")
   done <<<"${STAGES}"
   print_table "${table[@]}"
+  local unfinished=$((${#table[@]} - passed - failed))
+  ((unfinished == 0)) || say "WARNING: ${unfinished} stages did not fit into the budget, and have checked nothing."
   say "stages: ${passed} passed, ${failed} failed"
   ((failed == 0))
 }

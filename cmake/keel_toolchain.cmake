@@ -131,7 +131,8 @@ find_program(KEEL_LLD ld.lld)
 if(KEEL_MOLD AND NOT KEEL_SANITIZE)
   add_link_options(-fuse-ld=mold)
   # The linker takes the first copy of each inline function. The objects of a test are not optimised,
-  # so the libraries come first, which mold allows. Some tests then take half the time.
+  # so the libraries come first, which mold allows. Otherwise node_test takes 57 s of CPU time
+  # instead of 36, and optimising the tests would double the time to compile them.
   set(CMAKE_CXX_LINK_EXECUTABLE
       "<CMAKE_CXX_COMPILER> <FLAGS> <CMAKE_CXX_LINK_FLAGS> <LINK_FLAGS> <LINK_LIBRARIES> <OBJECTS> -o <TARGET>")
 elseif(KEEL_LLD)

@@ -202,6 +202,7 @@ stage_tsan_server() { test_sanitized_server tsan; }
 # also search the members' logs for reports.
 test_sanitized_server() {
   local suites='faults_(races|api_fuzz)|keeld_(threads|values)|conformance_(python|auth|tls_auth)'
+  build release keelctl
   build "$1" keeld "${@:2}"
   ensure_packages conformance
   ctest --preset "$1" --parallel "$(jobs)" --tests-regex "^(${suites}${2:+|$2})\$"

@@ -11,6 +11,7 @@ import collections
 import contextlib
 import pathlib
 import random
+import shutil
 import sys
 
 sys.path.append(sys.path[0] + "/../support")
@@ -161,7 +162,8 @@ class Fuzzer:
         """Requires that nobody has written to the cluster."""
         with Cluster(self.cluster.program, nodes=1) as source:
             wait_for("a put at the source", lambda: source.members[0].put("a", "b"), TIMEOUT_S)
-            keelctl = str(pathlib.Path(self.cluster.program).with_name("keelctl"))
+            # The stages for sanitizers build only the server, and use the keelctl of the release build.
+            keelctl = shutil.which(pathlib.Path(self.cluster.program).with_name("keelctl")) or "build/bin/keelctl"
             follower = self.cluster.start_client(keelctl, "standby", "follow", "--from", source.members[0].endpoint)
             try:
                 wait_for("a complete copy", lambda: (status := self.call(STANDBY + "Status")).is_standby and not status.is_loading, TIMEOUT_S)

@@ -9,6 +9,8 @@ import pathlib
 import random
 import re
 import signal
+import socket
+import struct
 import subprocess
 import sys
 
@@ -167,6 +169,41 @@ def an_interrupted_put_does_not_write_a_part_of_its_input(cluster):
             process.send_signal(signal.SIGINT)
             equal(process.wait(60), 5)
     equal(run(cluster, "get", "partial", "--keys-only"), "")
+
+
+@SUITE.case
+def a_failed_read_of_the_input_writes_nothing(cluster):
+    for words, text in ((["put", "half"], b"first half"), (["shell"], b"put half first"), (["apply", "-f", "-"], b"half: first")):
+        with socket.create_server(("127.0.0.1", 0)) as listener, socket.create_connection(listener.getsockname()) as reader:
+            with listener.accept()[0] as writer:
+                writer.sendall(text)
+                writer.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))  # closes with a reset
+            done = subprocess.run(cluster.client_command(KEELCTL, *words), stdin=reader, capture_output=True, text=True,
+                                  env=ENVIRONMENT, timeout=60, check=False)
+        contains(done.stderr, "cannot read standard input")
+        equal(done.returncode != 0, True)
+    equal(run(cluster, "get", "half"), "")
+
+
+@SUITE.case
+def ctrl_c_ends_a_script_of_the_shell(cluster):
+    for rest in ("watch script/key\nput script/after 1\n", "put script/after 1"):
+        with cluster.start_client(KEELCTL, "shell") as process:
+            process.stdin.write("put script/key 1\n" + rest)
+            process.stdin.flush()
+            equal(process.stdout.readline(), "OK\n")
+            process.send_signal(signal.SIGINT)
+            equal(process.wait(60), 5)
+    equal(run(cluster, "get", "script/after"), "")
+
+
+@SUITE.case
+def an_interrupted_doctor_gives_no_diagnosis(cluster):
+    with cluster.start_client(KEELCTL, "doctor", "--watch-for", "100s") as process:
+        threads = pathlib.Path(f"/proc/{process.pid}/task")
+        wait_for("keelctl has begun its calls", lambda: len(list(threads.iterdir())) > 1)
+        process.send_signal(signal.SIGINT)
+        equal((process.stdout.read(), process.wait(60)), ("Error: interrupted\n", 5))
 
 
 @SUITE.case

@@ -44,20 +44,23 @@ void SleepUntil(std::chrono::steady_clock::time_point time) {
   }
 }
 
-size_t ReadInput(std::span<char> buffer, std::chrono::steady_clock::time_point deadline) {
+Result<size_t> ReadInput(std::span<char> buffer, std::chrono::steady_clock::time_point deadline) {
   while (!StopRequested()) {
     const auto left =
         std::chrono::ceil<std::chrono::milliseconds>(deadline - std::chrono::steady_clock::now());
-    if (left <= left.zero()) break;
+    if (left <= left.zero()) return size_t{0};
     pollfd input = {.fd = STDIN_FILENO, .events = POLLIN, .revents = 0};
     const int ready =
         poll(&input, 1, static_cast<int>(std::min(left, kSignalPollInterval).count()));
     if (ready == 0 || (ready < 0 && errno == EINTR)) continue;
     const ssize_t got = read(STDIN_FILENO, buffer.data(), buffer.size());
-    if (got >= 0) return static_cast<size_t>(got);
-    if (errno != EINTR) break;
+    // Ctrl-C also ends the program that writes the input, which then only seems complete.
+    if (got > 0 || (got == 0 && !StopRequested())) return static_cast<size_t>(got);
+    if (got < 0 && errno != EINTR && errno != EAGAIN) {
+      return ErrnoStatus(errno, "cannot read standard input");
+    }
   }
-  return 0;
+  return Cancelled("interrupted");
 }
 
 void Forget() { stop_requested = 0; }

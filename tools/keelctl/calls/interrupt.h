@@ -9,6 +9,8 @@
 #include <cstddef>
 #include <span>
 
+#include "base/result.h"
+
 namespace keel::ctl::interrupt {
 
 void Install();
@@ -19,8 +21,8 @@ void Install();
 // Sleeps until `time`, or until a signal arrives.
 void SleepUntil(std::chrono::steady_clock::time_point time);
 // Waits for standard input, and returns how many bytes it has read. Returns 0 at the end of the
-// input, after an error or a signal, and at the deadline.
-[[nodiscard]] size_t ReadInput(
+// input and at the deadline, and fails with CANCELLED after a signal.
+[[nodiscard]] Result<size_t> ReadInput(
     std::span<char> buffer,
     std::chrono::steady_clock::time_point deadline = std::chrono::steady_clock::time_point::max());
 // Clears the interrupt, so that the shell can continue with the next command.

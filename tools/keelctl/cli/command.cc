@@ -30,6 +30,10 @@ Calls& Context::calls() {
 }
 
 ExitCode Context::Fail(ExitCode code, std::string_view words) const {
+  // A signal cuts the input short, so a complaint about the input would mislead.
+  const bool blames_input = code == ExitCode::kBadArguments || code == ExitCode::kInvalidInput;
+  if (blames_input && interrupt::StopRequested())
+    return Fail(ExitCode::kInterrupted, "interrupted");
   terminal().Note("Error: " + std::string(words));
   ExplainCompaction(words);
   return code;

@@ -21,7 +21,7 @@ Keyboard::~Keyboard() {
 
 std::optional<char> Keyboard::ReadUntil(std::chrono::steady_clock::time_point time) {
   char key = 0;
-  if (is_open_ && interrupt::ReadInput({&key, 1}, time) == 1) return key;
+  if (is_open_ && interrupt::ReadInput({&key, 1}, time).value_or(0) == 1) return key;
   interrupt::SleepUntil(time);
   return std::nullopt;
 }

@@ -129,7 +129,7 @@ Result<pb::RangeRequest> RangeRequestOf(const FlagValues& flags, const WordList&
 }
 
 Result<pb::PutRequest> PutRequestOf(const FlagValues& flags, const WordList& words,
-                                    const std::function<std::string()>& read_value) {
+                                    const std::function<Result<std::string>()>& read_value) {
   const Status wrong =
       InvalidArgument("put command needs 1 argument and input from stdin or 2 arguments");
   if (words.empty()) return wrong;
@@ -143,7 +143,8 @@ Result<pb::PutRequest> PutRequestOf(const FlagValues& flags, const WordList& wor
       return InvalidArgument("put command needs only 1 argument when 'ignore-value' is set");
     }
   } else {
-    request.set_value(words.size() > 1 ? words[1] : read_value());
+    KEEL_ASSIGN_OR_RETURN(*request.mutable_value(),
+                          words.size() > 1 ? Result<std::string>(words[1]) : read_value());
     if (words.size() == 1 && request.value().empty()) return wrong;
   }
   const auto lease = LeaseOf(flags.Text("lease"));

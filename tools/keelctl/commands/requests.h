@@ -32,7 +32,8 @@ using WordList = std::vector<std::string>;
                                                                 const WordList& words);
 // `read_value` returns all of standard input.
 [[nodiscard]] Result<etcdserverpb::PutRequest> PutRequestOf(
-    const FlagValues& flags, const WordList& words, const std::function<std::string()>& read_value);
+    const FlagValues& flags, const WordList& words,
+    const std::function<Result<std::string>()>& read_value);
 [[nodiscard]] Result<etcdserverpb::DeleteRangeRequest> DeleteRequestOf(const FlagValues& flags,
                                                                        const WordList& words);
 

@@ -101,7 +101,7 @@ char** CompleteWord(const char* word, int /*start*/, int end) {
 int ReadCharacter(FILE* /*input*/) {
   std::mbstate_t state{};
   char byte = 0;
-  while (interrupt::ReadInput({&byte, 1}) == 1) {
+  while (interrupt::ReadInput({&byte, 1}).value_or(0) == 1) {
     wchar_t character = 0;
     const size_t used = std::mbrtowc(&character, &byte, 1, &state);
     if (used <= 1) return character;
@@ -165,9 +165,11 @@ bool RunShellLine(const std::string& line, const Environment& environment, Termi
     return false;
   }
   (void)RunLine(*words, environment, terminal);
-  const bool must_end = interrupt::StopRequested() && !interrupt::InterruptedByKey();
+  // At a prompt, Ctrl-C ends only the command. A script must not go on without it.
+  const bool is_typed = isatty(STDIN_FILENO) == 1;
+  if (interrupt::StopRequested() && !(is_typed && interrupt::InterruptedByKey())) return true;
   interrupt::Forget();
-  return must_end;
+  return false;
 }
 
 }  // namespace
@@ -197,9 +199,11 @@ ExitCode RunShell(Context& context) {
   }
 #endif
   while (const auto line = terminal.ReadLine(/*take_unended=*/true)) {
-    if (RunShellLine(*line, environment, &terminal)) break;
+    if (interrupt::StopRequested() || RunShellLine(*line, environment, &terminal)) break;
   }
-  return ExitCode::kSuccess;
+  if (interrupt::StopRequested()) return context.Fail(ExitCode::kInterrupted, "interrupted");
+  const Status& input = terminal.input_status();
+  return input.ok() ? ExitCode::kSuccess : context.Fail(ExitCode::kIo, input.message());
 }
 
 }  // namespace keel::ctl

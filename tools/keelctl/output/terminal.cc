@@ -65,9 +65,14 @@ Terminal::Size Terminal::size() const {
 
 bool Terminal::Fill() {
   std::array<char, 16384> buffer{};
-  const size_t bytes = interrupt::ReadInput(buffer);
-  pending_.append(buffer.data(), bytes);
-  return bytes > 0;
+  const Result<size_t> bytes = interrupt::ReadInput(buffer);
+  input_status_ = bytes.status();
+  if (!bytes.ok()) {
+    pending_.clear();  // a part of a line or of a value may mean something else than the whole
+    return false;
+  }
+  pending_.append(buffer.data(), *bytes);
+  return *bytes > 0;
 }
 
 std::optional<std::string> Terminal::ReadLine(bool take_unended) {
@@ -84,9 +89,10 @@ std::optional<std::string> Terminal::ReadLine(bool take_unended) {
   return line;
 }
 
-std::string Terminal::ReadAll() {
+Result<std::string> Terminal::ReadAll() {
   while (Fill()) {
   }
+  KEEL_RETURN_IF_ERROR(input_status_);
   return std::exchange(pending_, "");
 }
 

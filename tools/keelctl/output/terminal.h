@@ -11,6 +11,7 @@
 #include <string_view>
 
 #include "base/mutex.h"
+#include "base/result.h"
 
 namespace keel::ctl {
 
@@ -36,21 +37,24 @@ class Terminal {
   [[nodiscard]] size_t width() const { return is_terminal_ ? size().columns : SIZE_MAX; }
 
   // Returns the next line of standard input without its newline, or nothing at the end of the input
-  // or after an interruption. A last line without a newline counts only if `take_unended` is set.
+  // or after a failure. A last line without a newline counts only if `take_unended` is set.
   [[nodiscard]] std::optional<std::string> ReadLine(bool take_unended = false);
   // Returns the rest of standard input.
-  [[nodiscard]] std::string ReadAll();
+  [[nodiscard]] Result<std::string> ReadAll();
+  // Returns the failure of the last read: an error, or CANCELLED after a signal.
+  [[nodiscard]] const Status& input_status() const { return input_status_; }
   // Prompts for a password on the terminal without showing the input.
   [[nodiscard]] std::optional<std::string> PromptPassword(std::string_view prompt);
 
  private:
-  // Reads more of standard input into pending_. Returns false at its end or after an interruption.
+  // Reads more of standard input into pending_. Returns false at its end or after a failure.
   bool Fill();
 
   const bool is_terminal_;
   const bool coloured_;
   Mutex mutex_;  // keeps the texts of several threads apart
   std::string pending_;
+  Status input_status_;
 };
 
 }  // namespace keel::ctl

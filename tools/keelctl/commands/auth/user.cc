@@ -10,7 +10,11 @@ namespace {
 // Prompts twice on a terminal. With --interactive=false, reads one line of standard input.
 Result<std::string> NewPassword(Context& context, const std::string& user) {
   Terminal& terminal = context.terminal();
-  if (!context.flags().Switch("interactive")) return terminal.ReadLine(true).value_or("");
+  if (!context.flags().Switch("interactive")) {
+    std::string line = terminal.ReadLine(true).value_or("");
+    KEEL_RETURN_IF_ERROR(terminal.input_status());
+    return line;
+  }
   const auto first = terminal.PromptPassword("Password of " + user + ": ");
   if (!first || first->empty()) return InvalidArgument("empty password");
   const auto second =

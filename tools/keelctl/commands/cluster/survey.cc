@@ -9,6 +9,7 @@
 #include "api/etcdserverpb/kv.pb.h"
 #include "tools/keelctl/calls/calls.h"
 #include "tools/keelctl/calls/http.h"
+#include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/calls/methods.h"
 #include "tools/keelctl/text/go_text.h"
 
@@ -223,7 +224,7 @@ size_t Survey::voters_up() const {
 
 bool Survey::HasQuorum() const { return read_ms.has_value() || voters_up() * 2 > voters(); }
 
-Result<Survey> CollectSurvey(Calls& calls) {
+static Result<Survey> AskMembers(Calls& calls) {
   Survey survey;
   const uint64_t timeout_us =
       std::min<uint64_t>(calls.options().command_timeout_us, calls.options().dial_timeout_us);
@@ -257,6 +258,13 @@ Result<Survey> CollectSurvey(Calls& calls) {
       calls.Any<pb::AlarmResponse>(method::kAlarm, pb::AlarmRequest(), {.timeout_us = timeout_us});
   if (alarms.ok()) survey.alarms.assign(alarms->alarms().begin(), alarms->alarms().end());
   ReadThroughConsensus(calls, &survey, timeout_us);
+  return survey;
+}
+
+Result<Survey> CollectSurvey(Calls& calls) {
+  Result<Survey> survey = AskMembers(calls);
+  // Calls that a signal has ended must not look like members that are down.
+  if (interrupt::StopRequested()) return Cancelled("interrupted");
   return survey;
 }
 

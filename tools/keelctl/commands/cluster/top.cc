@@ -80,6 +80,7 @@ ExitCode RunTop(Context& context) {
   while (forever || left-- > 0) {
     if (WaitsForQuit(&keyboard, pause_us)) break;
     auto now = CollectSurvey(context.calls());
+    if (interrupt::StopRequested()) break;
     if (!now.ok()) return context.Fail(now.status());
     const auto now_at = std::chrono::steady_clock::now();
     const double seconds = std::chrono::duration<double>(now_at - before_at).count();

@@ -49,9 +49,12 @@ Result<schema::Keys> ReadWantedKeys(const Context& context) {
        .depth = depth == 0 ? SIZE_MAX : depth,
        .refuses_empty = flags.Switch("prune")});
   for (const std::string& path : flags.All("file")) {
-    KEEL_RETURN_IF_ERROR(path != "-"
-                             ? files.AddPath(path)
-                             : files.AddFile({"standard input", context.terminal().ReadAll()}));
+    if (path != "-") {
+      KEEL_RETURN_IF_ERROR(files.AddPath(path));
+      continue;
+    }
+    KEEL_ASSIGN_OR_RETURN(const std::string text, context.terminal().ReadAll());
+    KEEL_RETURN_IF_ERROR(files.AddFile({"standard input", text}));
   }
   if (files.keys().empty()) {
     return InvalidArgument("the files have no keys; to delete all keys, use keelctl del --prefix");

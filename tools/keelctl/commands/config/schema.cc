@@ -31,10 +31,8 @@ std::vector<SchemaTarget> TargetsOf(const std::string& prefix) {
 
 // Returns the JSON of the schema in a file.
 Result<std::string> ReadSchemaFile(const Context& context, const std::string& path) {
-  std::string text = path == "-" ? context.terminal().ReadAll() : "";
-  if (path != "-") {
-    KEEL_ASSIGN_OR_RETURN(text, ReadFile(path));
-  }
+  KEEL_ASSIGN_OR_RETURN(std::string text,
+                        path == "-" ? context.terminal().ReadAll() : ReadFile(path));
   if (schema::ParseJson(text).ok()) return text;
   const std::string format = FormatOfFile(path);
   const auto documents = ParseDocuments(format.empty() ? "yaml" : format, text);

@@ -84,6 +84,13 @@ TEST_F(WalDump, ReportsAMissingPath) {
   EXPECT_THAT(dump.error, HasSubstr("/nowhere"));
 }
 
+TEST_F(WalDump, DoesNotCallADirectoryWithoutALogValid) {
+  const Dump dump = Run({.path = "/"});
+  EXPECT_EQ(dump.code, ExitCode::kUnreadable);
+  EXPECT_THAT(dump.error, HasSubstr("DATA-DIR/wal"));
+  EXPECT_EQ(dump.text, "");
+}
+
 TEST(WalDumpArguments, AreParsedOrRefused) {
   const auto parse = [](std::vector<std::string> words) {
     const gflags::FlagSaver saver;

@@ -48,10 +48,10 @@ Examples:
 The last line is for scripts. For a log:
   waldump: segments=N records=N entries=N base=I first=I last=I term=T closed=0|1 cut=0|1 damage=0|1
 For a vote file:
-  waldump: term=T vote=M boot=N damaged=0|1 log=0|1 slots=1|2
+  waldump: term=T vote=M boot=N damaged=0|1 log=0|1 slots=N
 
 Exit code: 0 valid (also with an unfinished write at the end), 1 damaged, 2 invalid command line, 3 the
-files cannot be read. The format is described in docs/wal_format.md.
+files cannot be read, or there is no log. The format is described in docs/wal_format.md.
 )";
 }
 

@@ -83,6 +83,9 @@ class LogDump {
     Ignoring visitor;
     const auto recovered = wal::Recover(files_, *options, &visitor);
     if (!recovered.ok()) return Unreadable(recovered.status());
+    if (!recovered->report.found && !recovered->report.damage) {
+      return Unreadable(NotFound(arguments_.path + " has no log: name the directory DATA-DIR/wal"));
+    }
     for (const wal::RecoveredSegment& segment : recovered->segments) {
       const Status status = PrintSegment(segment);
       if (!status.ok()) return Unreadable(status);
@@ -160,7 +163,6 @@ class LogDump {
 
   void Explain(const wal::RecoveryReport& report) {
     std::string* text = &dump_.text;
-    if (!report.found) text->append("There is no log here.\n");
     if (report.headers_damaged != 0) {
       Print(text,
             "%llu segments have one unreadable header of two: nothing is lost, but the disk "
@@ -182,7 +184,7 @@ class LogDump {
               "then.\n");
     } else if (report.closed_cleanly) {
       text->append("Valid. The member closed the log when it stopped.\n");
-    } else if (report.found) {
+    } else {
       text->append("Valid. The member did not close the log: it was killed or is still running.\n");
     }
   }

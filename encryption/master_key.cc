@@ -31,7 +31,8 @@ void ReadAvailable(int pipe, std::string* output) {
 
 // Waits for the end of the process, not of the pipe: the command may leave an agent running that
 // keeps the pipe open.
-Result<std::string> CollectOutput(pid_t pid, int pipe, std::chrono::milliseconds timeout) {
+Result<std::string> CollectOutput(pid_t pid, int pipe, std::chrono::milliseconds timeout,
+                                  const std::function<bool()>& must_stop) {
   const auto deadline = std::chrono::steady_clock::now() + timeout;
   std::string output;
   int status = 0;
@@ -40,9 +41,11 @@ Result<std::string> CollectOutput(pid_t pid, int pipe, std::chrono::milliseconds
     if (ended < 0) return ErrnoStatus(errno, "wait for the command");
     ReadAvailable(pipe, &output);
     if (ended == pid) break;
-    if (std::chrono::steady_clock::now() >= deadline) {
+    const bool is_stopped = must_stop && must_stop();
+    if (is_stopped || std::chrono::steady_clock::now() >= deadline) {
       ::kill(-pid, SIGKILL);
       Reap(pid);
+      if (is_stopped) return Cancelled("the process was asked to stop");
       return DeadlineExceeded("the command did not finish within " +
                               std::to_string(timeout.count()) +
                               " ms: check that it can reach its key store and asks for no input");
@@ -55,7 +58,7 @@ Result<std::string> CollectOutput(pid_t pid, int pipe, std::chrono::milliseconds
   return Unavailable("the command failed with " + how + ": see its messages on standard error");
 }
 
-Result<std::string> RunKeyCommand(const KeySource& source) {
+Result<std::string> RunKeyCommand(const KeySource& source, const std::function<bool()>& must_stop) {
   std::array<int, 2> pipe;
   if (::pipe2(pipe.data(), O_CLOEXEC) != 0) return ErrnoStatus(errno, "create a pipe");
   ::fcntl(pipe[0], F_SETFL, O_NONBLOCK);
@@ -66,7 +69,8 @@ Result<std::string> RunKeyCommand(const KeySource& source) {
                                    .output = pipe[1]});
   ::close(pipe[1]);
   const Result<std::string> output =
-      pid.ok() ? CollectOutput(*pid, pipe[0], std::chrono::milliseconds(source.command_timeout_ms))
+      pid.ok() ? CollectOutput(*pid, pipe[0], std::chrono::milliseconds(source.command_timeout_ms),
+                               must_stop)
                : Result<std::string>(pid.status());
   ::close(pipe[0]);
   if (!output.ok()) return output.status();
@@ -81,11 +85,12 @@ Result<std::string> RunKeyCommand(const KeySource& source) {
 
 }  // namespace
 
-Result<std::string> LoadKey(FileSystem* files, const KeySource& source) {
+Result<std::string> LoadKey(FileSystem* files, const KeySource& source,
+                            const std::function<bool()>& must_stop) {
   if (source.file.empty() && source.command.empty()) return std::string();
   const bool is_file = !source.file.empty();
   Result<std::string> key =
-      is_file ? backup::ReadKeyFile(files, source.file) : RunKeyCommand(source);
+      is_file ? backup::ReadKeyFile(files, source.file) : RunKeyCommand(source, must_stop);
   if (!key.ok()) return key.status().WithContext(source.flag + (is_file ? "-file" : "-command"));
   return key;
 }

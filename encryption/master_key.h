@@ -5,6 +5,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <string>
 
 #include "base/file_system.h"
@@ -21,7 +22,9 @@ struct KeySource {
   uint64_t command_timeout_ms = 60'000;
 };
 
-// Returns the key, or "" if the source has neither a file nor a command.
-[[nodiscard]] Result<std::string> LoadKey(FileSystem* files, const KeySource& source);
+// Returns the key, or "" if the source has neither a file nor a command. If `must_stop` returns
+// true while the command runs, kills the command and fails with CANCELLED.
+[[nodiscard]] Result<std::string> LoadKey(FileSystem* files, const KeySource& source,
+                                          const std::function<bool()>& must_stop = nullptr);
 
 }  // namespace keel::encryption

@@ -26,7 +26,7 @@ DataDirectory::DataDirectory(const Config& config, const Clock* clock)
               .prefix = config.data_dir + "/kv/",
               .syncs = &state_syncs_}) {}
 
-Result<encryption::DirectoryOptions> DataDirectory::Prepare() {
+Result<encryption::DirectoryOptions> DataDirectory::Prepare(Inbox* inbox) {
   std::error_code error;
   const std::filesystem::path directory(config_.data_dir);
   existed_ = std::filesystem::exists(directory, error);
@@ -34,7 +34,7 @@ Result<encryption::DirectoryOptions> DataDirectory::Prepare() {
     return FailedPrecondition("--data-dir " + config_.data_dir +
                               " is a file: choose a directory; keeld creates it if necessary");
   }
-  KEEL_ASSIGN_OR_RETURN(encryption::DirectoryOptions keys, LoadKeys());
+  KEEL_ASSIGN_OR_RETURN(encryption::DirectoryOptions keys, LoadKeys(inbox));
   error.clear();
   if (directory.has_parent_path())
     std::filesystem::create_directories(directory.parent_path(), error);
@@ -45,15 +45,17 @@ Result<encryption::DirectoryOptions> DataDirectory::Prepare() {
   return keys;
 }
 
-Result<encryption::DirectoryOptions> DataDirectory::LoadKeys() {
+Result<encryption::DirectoryOptions> DataDirectory::LoadKeys(Inbox* inbox) {
+  const auto must_stop = [inbox] { return inbox->TakeFor({}).has_value(); };
   encryption::DirectoryOptions options = {.data_directory = config_.data_dir};
-  KEEL_ASSIGN_OR_RETURN(options.key, encryption::LoadKey(&disk_, config_.encryption_key));
+  KEEL_ASSIGN_OR_RETURN(options.key,
+                        encryption::LoadKey(&disk_, config_.encryption_key, must_stop));
   Status checked = encryption::CheckKeys(&disk_, options);
   // The previous key is loaded only if it is needed, so that it can be destroyed after a rotation
   // while its flag is still set.
   if (checked.code() == Code::kUnauthenticated) {
     KEEL_ASSIGN_OR_RETURN(options.previous_key,
-                          encryption::LoadKey(&disk_, config_.encryption_previous_key));
+                          encryption::LoadKey(&disk_, config_.encryption_previous_key, must_stop));
     checked = encryption::CheckKeys(&disk_, options);
   }
   if (!checked.ok()) return checked;

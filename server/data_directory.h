@@ -33,8 +33,9 @@ class DataDirectory {
   DataDirectory& operator=(const DataDirectory&) = delete;
 
   // Loads the master keys and checks that they open the directory. Only then it creates the
-  // directory's parents. Returns the keys, for StartEncryption().
-  [[nodiscard]] Result<encryption::DirectoryOptions> Prepare();
+  // directory's parents. Returns the keys, for StartEncryption(). An event in `inbox` interrupts
+  // the command that prints a key.
+  [[nodiscard]] Result<encryption::DirectoryOptions> Prepare(Inbox* inbox);
   // Returns whether an earlier start has created the directory.
   [[nodiscard]] Result<bool> IsMade();
   // Opens and locks the directory, or creates it for a member with `new_id`.
@@ -71,7 +72,7 @@ class DataDirectory {
   }
 
  private:
-  [[nodiscard]] Result<encryption::DirectoryOptions> LoadKeys();
+  [[nodiscard]] Result<encryption::DirectoryOptions> LoadKeys(Inbox* inbox);
   [[nodiscard]] Status MakeRoomToStart();
 
   const Config& config_;

@@ -20,7 +20,7 @@ namespace keel::server {
 inline constexpr uint64_t kFilesReserved = 1200;
 inline constexpr uint64_t kFilesPerThread = 4;
 // With fewer files, besides those of the client threads, not even an empty member can run.
-inline constexpr uint64_t kFilesMin = 64;
+inline constexpr uint64_t kFilesMin = 96;
 
 struct FileLimit {
   uint64_t at_start = 0;

@@ -173,7 +173,9 @@ int Main(int count, char** arguments, const node::Release& release) {
   // So the first use comes before any other thread starts.
   (void)api::MemberReport::descriptor();
   const Result<FileLimit> file_limit = RaiseFileLimit();
-  if (file_limit.ok() && file_limit->now < kFilesMin + kFilesPerThread * config->client_threads) {
+  const uint64_t files_min =
+      kFilesMin + kFilesPerThread * CountClientThreads(config->client_threads);
+  if (file_limit.ok() && file_limit->now < files_min) {
     std::fprintf(stderr,
                  "keeld: the process may open only %s files: raise the limit to 65536 "
                  "(LimitNOFILE, ulimit -Hn)\n",

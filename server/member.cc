@@ -25,11 +25,6 @@ constexpr auto kStopTimeout = std::chrono::seconds(20);
 
 // The other half of the cores is for Raft, the log, the state and scans. The number is limited
 // because each further thread makes the batches for the node smaller.
-size_t CountClientThreads(const Config& config) {
-  if (config.client_threads != 0) return config.client_threads;
-  return std::clamp<size_t>(Cores() / 2, 1, 8);
-}
-
 uint64_t DrawRandom() {
   std::random_device device;
   uint64_t drawn = 0;
@@ -60,7 +55,7 @@ Status Member::Start() {
   if (config_.tracing.has_value()) {
     KEEL_ASSIGN_OR_RETURN(traces_, TraceExporter::Start(*config_.tracing, &clock_, DrawRandom()));
   }
-  threads_ = std::make_unique<RoleThreads>(&clock_, CountClientThreads(config_));
+  threads_ = std::make_unique<RoleThreads>(&clock_, CountClientThreads(config_.client_threads));
   KEEL_RETURN_IF_ERROR(OpenPeerPort());
   KEEL_RETURN_IF_ERROR(OpenDirectory());
   KEEL_RETURN_IF_ERROR(OpenNode());
@@ -89,7 +84,7 @@ Status Member::OpenDirectory() {
                 .prober = peers_->transport(),
                 .start_bootstrap = std::bind_front(&PeerPort::StartBootstrap, peers_.get()),
                 .absolute_data_dir = directory_.AbsolutePath()});
-  KEEL_ASSIGN_OR_RETURN(const encryption::DirectoryOptions keys, directory_.Prepare());
+  KEEL_ASSIGN_OR_RETURN(const encryption::DirectoryOptions keys, directory_.Prepare(inbox_));
   KEEL_ASSIGN_OR_RETURN(const bool is_made, directory_.IsMade());
   NodeId new_id(DrawRandom());
   if (!is_made && config_.joins) {

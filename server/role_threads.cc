@@ -51,6 +51,10 @@ void RoleThread::Stop() {
   thread_.join();
 }
 
+size_t CountClientThreads(size_t wanted) {
+  return wanted != 0 ? wanted : std::clamp<size_t>(Cores() / 2, 1, 8);
+}
+
 RoleThreads::RoleThreads(const Clock* clock, size_t client_threads)
     : core("keel-core", clock),
       wal("keel-wal", clock),
@@ -88,6 +92,8 @@ std::map<std::string, double> RoleThreads::CpuSeconds() const {
 }
 
 void RoleThreads::Stop() {
+  // The queued hashes could take a minute, and nobody waits for them any more.
+  logins.executor()->Stop();
   for (RoleThread& thread : clients) thread.Stop();
   for (RoleThread& thread : scans) thread.Stop();
   for (RoleThread* thread :

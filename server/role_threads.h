@@ -3,9 +3,9 @@
 // core: the Raft core and the peers' sockets. clients: the clients' sockets, the services and the
 // health checks; each connection stays on one. wal: the log. apply: the state. pool: blocking work
 // of the node. reads: short blocking reads of clients. scans: long ranges and hashes, with low
-// priority. logins: the hashing of passwords. schemas: the checks of writes. metrics: the text of
-// /metrics. bulk: snapshots for clients, large JSON replies and the scrubber, with low priority.
-// The member owns the threads; they start at once.
+// priority. logins: the hashing of passwords. renewals: the permissions of lease renewals. schemas:
+// the checks of writes. metrics: the text of /metrics. bulk: snapshots for clients, large JSON
+// replies and the scrubber, with low priority. The member owns the threads; they start at once.
 //
 // Each role has its own thread and its own Asio loop, so a role that blocks delays no other.
 #pragma once
@@ -36,7 +36,8 @@ class RoleThread {
   RoleThread& operator=(const RoleThread&) = delete;
 
   [[nodiscard]] net::EventLoop* executor() { return &executor_; }
-  // Ends the thread after the running task. Tasks that have not run are destroyed with this object.
+  // Ends the thread after the tasks that are queued now. Later tasks are destroyed with this
+  // object.
   void Stop();
   // Returns 0 after the thread has ended. Any thread may call it.
   [[nodiscard]] double CpuSeconds() const;
@@ -66,6 +67,10 @@ struct ArchiveThreads {
   RoleThread ship;
   RoleThread base;
 };
+
+// Returns the number of client threads for the value of --client-threads, where 0 leaves the
+// choice.
+[[nodiscard]] size_t CountClientThreads(size_t wanted);
 
 struct RoleThreads {
   RoleThreads(const Clock* clock, size_t client_threads);

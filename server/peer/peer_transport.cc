@@ -352,9 +352,12 @@ void PeerTransport::OnAccept(std::unique_ptr<net::ByteStream> stream) {
             .on_protocol_error =
                 [this, number](const Status& what) {
                   ++refused_;
+                  const auto left_out = protocol_errors_.Allow(environment_.clock->MonotonicUs());
+                  if (!left_out.has_value()) return;
                   KEEL_LOG(kWarning, "peer_protocol_error")
                       .Word("address", incoming_[number].address)
-                      .Text("error", what.message());
+                      .Text("error", what.message())
+                      .Number("omitted", *left_out);
                 }},
         environment_.clock->MonotonicUs());
     incoming.session = session.get();

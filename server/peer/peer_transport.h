@@ -152,6 +152,7 @@ class PeerTransport final : public node::Transport, public node::MemberProber {
   uint64_t next_identity_probe_ = 1;
   uint64_t refused_ = 0;
   LogThrottle tls_failures_;
+  LogThrottle protocol_errors_;
   net::LifetimeToken alive_;
 };
 

@@ -3,6 +3,7 @@
 
 Usage: cluster_test.py [--server PATH/TO/keeld] [--only NAME]"""
 
+import contextlib
 import copy
 import json
 import os
@@ -139,14 +140,37 @@ def a_member_with_an_emptied_directory_is_refused(cluster):
     check(cluster.leader().put("still", "there"), "the other members still accept writes")
 
 
+@SUITE.case(nodes=1, extra=("--bcrypt-cost=13",))
+def a_stop_does_not_wait_for_queued_password_hashes(cluster):
+    """Hashing all of these passwords would take minutes."""
+    member = cluster.members[0]
+    with cluster.open_channel(member.endpoint) as channel:
+        add = channel.unary_unary("/etcdserverpb.Auth/UserAdd")
+        calls = [add.future(field(1, b"user%d" % number) + field(2, b"password"), timeout=600) for number in range(300)]
+        calls[0].result()
+    check(member.stop() == 0, "the member exits with code 0")
+
+
+@SUITE.case(nodes=1)
+def garbage_on_the_peer_port_does_not_flood_the_log(cluster):
+    member = cluster.members[0]
+    for _ in range(100):
+        with socket.create_connection(("127.0.0.1", int(member.peer_url.rpartition(":")[2])), timeout=60) as connection:
+            connection.sendall(b"\xff" * 64)
+            with contextlib.suppress(ConnectionError):
+                connection.recv(1)
+    member.stop()
+    check(0 < member.log().count("peer_protocol_error") < 20, "the log reports the errors in a few lines")
+
+
 @SUITE.case(nodes=1, starts=False)
 def too_few_open_files_are_refused(cluster):
     """keeld says which limit to raise, and runs with the lowest limit that it accepts."""
     member = cluster.members[0]
-    for files in (6, 9, 20, 67):
+    for files in (6, 9, 20, 99):
         member.runner = ["prlimit", f"--nofile={files}:{files}"]
         refused(member, "ulimit -Hn", client_threads="1")
-    member.runner = ["prlimit", "--nofile=68:68"]
+    member.runner = ["prlimit", "--nofile=100:100"]
     member.start(client_threads="1")
     cluster.wait_healthy()
     check(member.put("a", "b"), "a put is acknowledged")

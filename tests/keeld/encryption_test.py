@@ -4,6 +4,7 @@
 Usage: encryption_test.py [--server PATH/TO/keeld] [--waldump PATH/TO/waldump] [--only NAME]"""
 
 import hashlib
+import pathlib
 import random
 import subprocess
 import sys
@@ -111,6 +112,15 @@ def a_missing_or_wrong_key_changes_nothing(cluster):
     check(key.read_text().strip() not in member.log(), "the log does not contain the key")
     cluster.start(encryption_key_file=key)
     member.await_values(pairs)
+
+
+@SUITE.case(nodes=1, starts=False)
+def a_signal_ends_the_wait_for_the_key_command(cluster):
+    member, pid_file = cluster.members[0], cluster.directory / "pid"
+    member.start(encryption_key_command=f"echo $$ > {pid_file}; exec sleep 100")
+    wait_for("the command runs", lambda: pid_file.exists() and pid_file.read_text().strip())
+    equal(member.stop(), 0, "the exit code")
+    check(not pathlib.Path("/proc", pid_file.read_text().strip()).exists(), "the command has ended")
 
 
 @SUITE.case(nodes=1, starts=False)

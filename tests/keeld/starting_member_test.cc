@@ -25,13 +25,14 @@ class DataDirectoryTest : public testing::Test {
     config_.data_dir = scratch_->directory() + "/parent/data";
   }
   Status Open(DataDirectory* directory) {
-    KEEL_RETURN_IF_ERROR(directory->Prepare().status());
+    KEEL_RETURN_IF_ERROR(directory->Prepare(&inbox_).status());
     return directory->Open(NodeId(5));
   }
 
   const std::unique_ptr<TempDirectory> scratch_ = std::move(*TempDirectory::Start("keel_data"));
   const net::SystemClock clock_;
   Config config_;
+  Inbox inbox_;
 };
 
 TEST_F(DataDirectoryTest, ARefusedNewMemberLeavesNothing) {
@@ -65,11 +66,11 @@ TEST_F(DataDirectoryTest, AMemberThatHasPromisedItsIdIsNotErased) {
 
 TEST_F(DataDirectoryTest, RefusesAFileAndCreatesNothingWithoutItsKey) {
   config_.encryption_key.file = scratch_->directory() + "/missing";
-  EXPECT_FALSE(DataDirectory(config_, &clock_).Prepare().ok());
+  EXPECT_FALSE(DataDirectory(config_, &clock_).Prepare(&inbox_).ok());
   EXPECT_TRUE(std::filesystem::is_empty(scratch_->directory()));
   config_.data_dir = scratch_->directory() + "/file";
   std::ofstream(config_.data_dir) << "text";
-  const Status refused = DataDirectory(config_, &clock_).Prepare().status();
+  const Status refused = DataDirectory(config_, &clock_).Prepare(&inbox_).status();
   EXPECT_NE(refused.message().find("is a file"), std::string::npos) << refused;
 }
 

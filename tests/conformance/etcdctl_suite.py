@@ -2,6 +2,7 @@
 """Tests a cluster with the etcdctl on the PATH, which is Debian's by default. It runs every command
 that users type and checks exit code and output."""
 
+import itertools
 import json
 import os
 import sys
@@ -139,8 +140,10 @@ def watches_see_puts_and_deletes_in_order(cluster):
     run(cluster, "del", "watch/2")
     want = ["PUT", "watch/0", "x", "PUT", "watch/1", "v1", "PUT", "watch/2", "v2", "PUT", "watch/3", "v3"]
     want += ["DELETE", "watch/2", "v2", "watch/2"]
-    equal([process.stdout.readline().rstrip("\n") for _ in want], want)
-    equal(end_client(process).strip(), "")
+    run(cluster, "put", "watch/end", "last")  # a missing or extra event shows before this one
+    seen = [line.rstrip("\n") for line in itertools.takewhile(lambda line: line != "last\n", process.stdout)]
+    equal(seen, [*want, "", "PUT", "watch/end"])
+    end_client(process)
 
 
 @SUITE.case

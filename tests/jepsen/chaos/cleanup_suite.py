@@ -3,6 +3,7 @@ namespace, link, rule or mount behind, and that its exit code is right."""
 
 import argparse
 import concurrent.futures
+import contextlib
 import os
 import pathlib
 import signal
@@ -51,6 +52,16 @@ def namespaces_of(processes):
     return found - {os.readlink("/proc/self/ns/net")}
 
 
+def hold_namespaces(processes, stack):
+    """Like namespaces_of, and keeps them open, so that the kernel does not give their numbers to another run."""
+    found = set()
+    for process, _ in processes:
+        with contextlib.suppress(OSError):
+            file = stack.enter_context(open(f"/proc/{process}/ns/net", "rb"))
+            found.add(os.readlink(f"/proc/self/fd/{file.fileno()}"))
+    return found - {os.readlink("/proc/self/ns/net")}
+
+
 def users_of(namespaces):
     """Returns all processes that are still in one of these network namespaces."""
     every = [(int(name), "") for name in os.listdir("/proc") if name.isdigit()]
@@ -61,7 +72,8 @@ def interrupt(options, moment, number, code, *arguments):
     """Stops a run with a signal, at the "start" of its first server or during its first "fault". The run uses a
     directory of its own."""
     before = links()
-    with tempfile.TemporaryDirectory(prefix="keel-cleanup-") as home, tempfile.NamedTemporaryFile() as log:
+    with tempfile.TemporaryDirectory(prefix="keel-cleanup-") as home, tempfile.NamedTemporaryFile() as log, \
+            contextlib.ExitStack() as held:
         command = [options.jepsen, "--server", options.server, "--time", "290", "--rate", "50", "--seed", "1", *arguments]
         output = pathlib.Path(log.name).read_text
         has_come = {"start": lambda: processes_with(home), "fault": lambda: " start-" in output()}[moment]
@@ -71,7 +83,7 @@ def interrupt(options, moment, number, code, *arguments):
                 assert tool.poll() is None, f"keel-jepsen exited too early: {output()}"
                 servers = processes_with(home)
                 assert servers, f"no server runs: {output()}"
-                namespaces = namespaces_of([*servers, (tool.pid, "")])
+                namespaces = hold_namespaces([*servers, (tool.pid, "")], held)
                 tool.send_signal(number)
                 assert wait_for_end(tool, 30) is not None, f"keel-jepsen did not end after the signal: {output()}"
             finally:

@@ -1,6 +1,5 @@
 #include "server/member.h"
 
-#include <algorithm>
 #include <chrono>
 #include <functional>
 #include <future>
@@ -10,7 +9,6 @@
 
 #include "base/run_on.h"
 #include "server/config/free_ports.h"
-#include "server/file_limit.h"
 #include "server/first_start.h"
 #include "server/node_options.h"
 #include "server/observe/log.h"

@@ -151,7 +151,8 @@ def backup(shop):
     with Customers(shop) as customers:
         customers.wait_for_orders(per_customer=2)
         chosen_s = int(time.time()) + 1
-        wait_for("two more seconds have passed", lambda: time.time() > chosen_s + 2)
+        wait_for("the archives have that second and the next one",
+                 lambda: all(cluster.archived_until_ms() > (chosen_s + 1) * 1000 for cluster in shop.clusters))
         customers.wait_for_orders(per_customer=1)
         customers.is_abandoned.set()
         say("killing everything, and deleting the data of all members")

@@ -126,6 +126,9 @@ class Cluster:
                          if member.is_running() and "\netcd_server_is_leader 1" in self._page(member, "/metrics")), None)
         return wait_for(f"the cluster {self.name} has a leader", find)
 
+    def archived_until_ms(self):
+        return json.loads(run(self.shop.options.programs / "keelctl", "archive", "status", self.archive, "-w", "json"))["wholeUntilMs"]
+
     def destroy(self):
         """Kills all members and deletes their data. Only the archive is left."""
         for member in self.members:

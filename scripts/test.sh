@@ -8,7 +8,9 @@
 readonly STAGES="\
 release     | 25 | everything that ./run test runs
 mutants     | 11 | the tests catch every known bug that is put back in, and the simulator covers every fault
-includes    |  9 | each file compiles alone, so it includes what it uses
+asan-server | 15 | real members under the address and undefined-behaviour sanitizers
+tsan-server | 15 | real members under the thread sanitizer
+includes    | 20 | each file compiles alone, so it includes what it uses
 asan-sim    |  4 | 500 seeds under the address and undefined-behaviour sanitizers
 tsan-sim    |  4 | 500 seeds under the thread sanitizer
 fuzz-coding |  2 | a million malformed inputs for the decoder
@@ -26,8 +28,6 @@ fuzz-grpc   |  9 | a million malformed gRPC calls
 fuzz-http1  |  4 | a million malformed HTTP/1.1 requests
 fuzz-json   |  5 | a million malformed requests to the JSON gateway
 fuzz-jwt    |  5 | a million malformed JSON Web Tokens
-tsan-server | 15 | real members under the thread sanitizer
-asan-server | 15 | real members under the address and undefined-behaviour sanitizers
 sim-nodes   | 25 | two thousand seeds of whole nodes
 asan-unit   | 35 | unit tests and scenarios under the address and undefined-behaviour sanitizers
 tsan-unit   | 35 | unit tests and scenarios under the thread sanitizer

@@ -53,7 +53,7 @@ def namespaces_of(processes):
 
 
 def hold_namespaces(processes, stack):
-    """Like namespaces_of, and keeps them open, so that the kernel does not give their numbers to another run."""
+    """Returns the same namespaces, and keeps them open, so that the kernel does not give their numbers to another run."""
     found = set()
     for process, _ in processes:
         with contextlib.suppress(OSError):

@@ -19,6 +19,7 @@ SUITE = Suite("behind")
 
 # The members keep so little of the log that the writes of the short case exceed it.
 KEEP_LITTLE = ("--log-kept-bytes=4194304",)
+BY_SNAPSHOT = (*KEEP_LITTLE, "--log-level=debug", "--election-timeout=10000")
 
 
 def write_many(member, count, value_bytes=100):
@@ -33,11 +34,13 @@ def come_back_by_snapshot(cluster, count, value_bytes):
     late = cluster.others(leader)[0]
     rest = cluster.others(late)
     late.kill()
+    end = leader.last_index()
     with Load(rest, writers=2, readers=1, pause_s=0.02) as load:
         print(f"  {write_many(leader, count, value_bytes)}")
         with Client(rest) as client:
             revision = client.status().header.revision
             client.kv.Compact(rpc.CompactionRequest(revision=revision - count // 2), timeout=60)
+        wait_for("the others have trimmed their logs", lambda: all(one.has_trimmed(end) for one in rest), 120)
         late.start()
         wait_for(f"{late.name} is healthy", late.is_healthy, 120)
         with Client(rest) as client:
@@ -53,18 +56,17 @@ def come_back_by_snapshot(cluster, count, value_bytes):
     load.demand_nothing_lost(cluster.members)
     if not leader.leads():
         raise AssertionError("the leader changed during the test")
-    if not late.metric("keel_snapshots_received_total"):
-        raise AssertionError("the member needed no snapshot: the log still had its entries")
+    wait_for("the member counts a snapshot", lambda: late.metric("keel_snapshots_received_total"))
 
 
-@SUITE.case(extra=KEEP_LITTLE)
+@SUITE.case(extra=BY_SNAPSHOT)
 def a_member_comes_back_after_twenty_thousand_writes(cluster):
     """The log entries that the member needs are gone, so it gets a snapshot while the cluster
     continues to serve."""
     come_back_by_snapshot(cluster, 20_000, value_bytes=800)
 
 
-@SUITE.case(extra=KEEP_LITTLE, slow=True)
+@SUITE.case(extra=BY_SNAPSHOT, slow=True)
 def a_member_comes_back_after_a_million_writes(cluster):
     """The same test with fifty times as many writes."""
     come_back_by_snapshot(cluster, 1_000_000, value_bytes=100)

@@ -135,23 +135,26 @@ def run_actions(members):
 
 
 def leave_leader_behind(cluster, await_progress):
-    """Kills the leader and starts it later. Returns whether the others had cut their logs by then."""
+    """Kills the leader, and starts it when the others have trimmed their logs."""
     late = cluster.leader()
     late.kill()
-    with Client(cluster.others(late)) as client:
+    rest = cluster.others(late)
+    end = cluster.leader().last_index()
+    with Client(rest) as client:
         for number in range(8):
             wait_for("a large put", lambda: client.tries(f"large/{number}", "v" * 1_000_000, TIMEOUT_S), TIMEOUT_S)
     await_progress()
+    wait_for("the others have trimmed their logs", lambda: all(one.has_trimmed(end) for one in rest), TIMEOUT_S)
     late.start()
     cluster.wait_healthy(timeout_s=TIMEOUT_S)
-    return bool(late.metric("keel_snapshots_received_total", TIMEOUT_S))
+    wait_for("the member counts a snapshot", lambda: late.metric("keel_snapshots_received_total"), TIMEOUT_S)
 
 
-@SUITE.case(extra=("--client-threads=3", "--log-kept-bytes=1048576"))
+@SUITE.case(extra=("--client-threads=3", "--log-kept-bytes=1048576", "--log-level=debug"))
 def members_stop_and_catch_up_beside_every_kind_of_request(cluster):
     with run_actions(cluster.members) as await_progress:
         await_progress()
-        check(any(leave_leader_behind(cluster, await_progress) for _ in range(10)), "a member has needed a snapshot")
+        leave_leader_behind(cluster, await_progress)
         for member in cluster.members:
             await_progress()
             equal(member.stop(TIMEOUT_S), 0, "the exit code")

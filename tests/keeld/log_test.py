@@ -116,18 +116,10 @@ def the_debug_log_shows_why_a_member_gets_a_snapshot(cluster):
     late = cluster.follower()
     late.kill()
     rest = cluster.others(late)
-    index_max = 20  # no member has this many entries after its start
-
-    def trimmed_index(member):
-        lines = map(json.loads, member.log().split("\n")[:-1])
-        return max((line["index"] for line in lines if line.get("event") == "log_trimmed"), default=0)
-
-    def write_until_trimmed():
-        for member in rest:
-            member.put("large", "v" * 1_000_000, PATIENCE_S)
-        return all(trimmed_index(member) > index_max for member in rest)
-
-    wait_for("the log is trimmed", write_until_trimmed, 120)
+    end = cluster.leader().last_index()
+    for _ in range(6):
+        wait_for("a large put succeeds", lambda: rest[0].put("large", "v" * 1_000_000, PATIENCE_S))
+    wait_for("the others have trimmed their logs", lambda: all(one.has_trimmed(end) for one in rest), 120)
     late.start()
     wait_for("the leader logs that a snapshot is needed", lambda: has_event(rest, "snapshot_needed"))
 

@@ -40,6 +40,7 @@ CALL_TIMEOUT_S = 10.0
 # Each login checks a password, which takes a tenth of a second at the default cost.
 CHEAP_PASSWORDS = "--bcrypt-cost=4"
 SANITIZER_REPORT = re.compile(r"(?:(?:WARNING|ERROR): \w+Sanitizer:|^\S+: runtime error:).{0,20000}", re.DOTALL | re.MULTILINE)
+LOG_TRIMMED = re.compile(r"log_trimmed\W+index\W+(\d+)")
 # etcdctl prints a line for the environment, and keelctl a flag.
 INITIAL_CLUSTER = re.compile(r"""(?:--initial-cluster=|ETCD_INITIAL_CLUSTER=")([^\s"]+)""")
 
@@ -148,6 +149,14 @@ class Member:
         """Returns the value of a metric without labels, or None if the member does not reply."""
         found = re.search(rf"^{name} (\S+)$", self.fetch("/metrics", timeout_s)[1], re.MULTILINE)
         return float(found[1]) if found else None
+
+    def last_index(self):
+        return wait_for(f"{self.name} reports the end of its log", lambda: self.metric("keel_raft_last_index"))
+
+    def has_trimmed(self, index):
+        """Returns whether the log has lost the entry after `index`, so that a member whose log ends there needs a
+        snapshot. A periodic job trims the log, and reports that only with --log-level=debug."""
+        return any(int(base) > index for base in LOG_TRIMMED.findall(self.log()))
 
     def leads(self):
         return self.metric("etcd_server_is_leader") == 1

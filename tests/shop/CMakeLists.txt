@@ -4,4 +4,5 @@ set(suite ${KEEL_SYSTEM_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/shop_suite.py --s
 keel_check(shop_haproxy LABELS conformance TIMEOUT 1800 COMMAND ${suite} --set haproxy)
 keel_check(shop_nginx LABELS conformance TIMEOUT 900 COMMAND ${suite} --set nginx)
 keel_check(shop_chaos LABELS conformance TIMEOUT 900 COMMAND ${suite} --set chaos)
+keel_check(shop_haproxy_slow LABELS slow TIMEOUT 900 COMMAND ${suite} --set haproxy --slow)
 keel_check(shop_chaos_slow LABELS slow TIMEOUT 1800 HEAVY COMMAND ${suite} --set chaos --slow)

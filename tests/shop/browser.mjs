@@ -9,7 +9,7 @@ const browser = await chromium.launch({ executablePath, args: ['--disable-gpu', 
 const problems = [];
 
 async function open(options, path = '') {
-  const page = await browser.newPage({ ignoreHTTPSErrors: true, ...options });
+  const page = await browser.newPage({ ignoreHTTPSErrors: true, reducedMotion: 'reduce', ...options });
   page.setDefaultTimeout(180_000);
   page.on('pageerror', (error) => problems.push(error.message));
   page.on('console', (message) => message.text().includes('Content Security Policy') && problems.push(message.text()));
@@ -93,6 +93,7 @@ await customer.see('The second draft.');
 await customer.press('Earlier versions');
 await customer.getByText('Version 1').click();
 await customer.see('The first draft.');
+await Promise.all([customer.close(), clerk.close()]);
 
 const phone = await open({ locale: 'zh-CN', viewport: { width: 360, height: 640 }, deviceScaleFactor: 1.5, isMobile: true });
 await phone.follow('登录');

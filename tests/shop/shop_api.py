@@ -5,6 +5,7 @@ import concurrent.futures
 import contextlib
 import http.client
 import json
+import os
 import signal
 import subprocess
 import time
@@ -63,9 +64,16 @@ def in_parallel(count, work):
         return list(pool.map(work, range(count)))
 
 
-def send_to_all(processes, number):
+def freeze(*processes):
+    """Also waits until they have stopped, because their threads may run for a while after the signal."""
     for process in processes:
-        process.send(number)
+        process.send(signal.SIGSTOP)
+        os.waitid(os.P_PID, process.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
+
+
+def thaw(*processes):
+    for process in processes:
+        process.send(signal.SIGCONT)
 
 
 def call_instance(shop, process, method, path, token, body=None):
@@ -195,7 +203,7 @@ def abandoned_carts_and_unpaid_orders_give_their_stock_back(shop):
     equal(code_of(second.call("PUT", "/api/cart", {"items": {item: 1}})), (409, "sold_out"))
     equal(code_of(place(second, item)), (409, "sold_out"))
 
-    brief = shop.add_instance("order", "--cart_seconds=1", "--pay_seconds=1", "--weight=1")
+    brief = shop.add_instance("order", "--cart_seconds=4", "--pay_seconds=1", "--weight=1")
     shop.wait_until_complete()
     call_instance(shop, brief, "PUT", "/api/cart", first.token, {"items": {item: 2}})
     wait_for("the cart expires", lambda: available(shop, item) == 2)
@@ -210,11 +218,11 @@ def abandoned_carts_and_unpaid_orders_give_their_stock_back(shop):
 @case
 def a_request_that_the_balancer_has_given_up_is_not_executed(shop):
     api, process = new_customer(shop), shop.instances["order"][0]
-    process.send(signal.SIGSTOP)
+    freeze(process)
     with contextlib.closing(http.client.HTTPConnection(shop.addresses[process.name])) as connection:
         connection.request("PUT", "/api/cart", '{"items": {"tea": 1}}', {"Authorization": f"Bearer {api.token}"})
     abandoned = process.log_path.read_text().count("abandoned")
-    process.send(signal.SIGCONT)
+    thaw(process)
     wait_for("the instance drops the request", lambda: process.log_path.read_text().count("abandoned") > abandoned)
     equal(api.expect("GET", "/api/cart"), {"items": {}})
 
@@ -284,11 +292,11 @@ def the_task_of_a_frozen_worker_goes_to_another_and_takes_effect_once(shop):
     api = new_customer(shop)
     order = place(api, new_item(shop, 1)).body
     banks, workers = list(shop.instances["bank"]), list(shop.instances["payment"])
-    send_to_all(banks, signal.SIGSTOP)
+    freeze(*banks)
     paying = api.call("POST", f"/api/payments/{order['id']}", {"card": "good"}, new_key())
     wait_for("a worker has the task", lambda: shop.home.read("queue/payment/claims/"))
-    send_to_all(workers, signal.SIGSTOP)
-    send_to_all(banks, signal.SIGCONT)
+    freeze(*workers)
+    thaw(*banks)
     # The set `chaos` waits until the leases of frozen instances expire. Here that would take ten seconds.
     for entry in json.loads(shop.home.keelctl("get", "services/payment/", "--prefix", "--write-out=json")).get("kvs", []):
         with contextlib.suppress(ShopError):  # on a slow machine it has expired meanwhile
@@ -296,7 +304,7 @@ def the_task_of_a_frozen_worker_goes_to_another_and_takes_effect_once(shop):
     substitute = shop.add_instance("payment")
     wait_for("the substitute runs the task", lambda: paying.headers["X-Request-Id"] in substitute.log_path.read_text())
     await_status(api, order, "paid")
-    send_to_all(workers, signal.SIGCONT)
+    thaw(*workers)
     shop.wait_until_complete()
     substitute.stop()
     wait_for("the mail arrives", lambda: api.expect("GET", "/api/users/mails")["items"])

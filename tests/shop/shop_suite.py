@@ -48,6 +48,10 @@ class TestShop(Shop):
         super().__init__(parse([*ARGUMENTS[SET], "--customers=4", f"--port={free_ports(PORTS)[0]}", f"--directory={directory}",
                                 f"--programs={pathlib.Path(server).parent}"]), flags)
 
+    def _start_monitoring(self):
+        if SET == "haproxy":  # only its cases look at metrics and alerts
+            super()._start_monitoring()
+
     def __exit__(self, *error):
         super().__exit__(*error)
         shutil.rmtree(self.directory)
@@ -136,22 +140,23 @@ def every_kind_of_process_is_killed_and_frozen_and_the_books_stay_exact(shop):
 
 
 def ten_minutes_of_chaos_leave_the_books_exact(shop):
-    shop.options.time, shop.options.customers, shop.options.seed = 600, 8, int(time.time())
-    print(f"--seed {shop.options.seed}")
+    shop.options.time, shop.options.customers = 600, 8
     drills.chaos(shop, checks_goals=False)
 
 
 CASES = {
     "haproxy": [the_services_stay_small, a_customer_buys_in_a_browser_while_the_leader_is_killed, *shop_api.CASES,
                 drills.access, a_failure_is_posted_to_the_webhook, the_books_notice_every_kind_of_error, drills.upgrade, drills.balancing,
-                drills.sharding, drills.backup, drills.redundancy],
-    "nginx": [shop_api.the_balancer_serves_the_pages_and_nothing_else, drills.access, drills.balancing, drills.capacity,
-              drills.redundancy],
+                drills.backup, drills.redundancy],
+    "nginx": [shop_api.the_balancer_serves_the_pages_and_nothing_else, drills.balancing, drills.capacity, drills.redundancy],
     "chaos": [every_kind_of_process_is_killed_and_frozen_and_the_books_stay_exact],
 }
+# tests/client/sdk_suite.py also moves keys between clusters under load. After `sharding`, `backup` restores two clusters.
+SLOW_CASES = {"haproxy": [drills.sharding, drills.backup], "nginx": [], "chaos": [ten_minutes_of_chaos_leave_the_books_exact]}
 
 if __name__ == "__main__":
     for case in CASES[SET]:
         SUITE.case(case)
-    SUITE.case(ten_minutes_of_chaos_leave_the_books_exact, slow=True)
+    for case in SLOW_CASES[SET]:
+        SUITE.case(case, slow=True)
     SUITE.main("setpriv")

@@ -123,9 +123,12 @@ class Shop:
         wait_for("the agent has written the server list", (self.directory / "servers.conf").exists)
         self._start_balancer()
         self.wait_until_complete()
-        self.monitoring.start()
+        self._start_monitoring()
         if not wait_for("the balancer serves the shop", lambda: self.api().expect("GET", "/api/articles"))["items"]:
             wait_for("the shelves are filled", self.fill_shelves)
+
+    def _start_monitoring(self):
+        self.monitoring.start()
 
     def _start_service(self, name, service, flags):
         port = next(self.instance_ports)

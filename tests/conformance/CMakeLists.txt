@@ -35,7 +35,7 @@ if(TARGET keeld)
   find_program(KEEL_ETCD etcd)
   if(KEEL_ETCD)
     foreach(suite keelctl keelctl_work)
-      keel_check(conformance_${suite}_etcd LABELS conformance TIMEOUT 400
+      keel_check(conformance_${suite}_etcd LABELS slow TIMEOUT 400
         COMMAND /usr/bin/python3 ${CMAKE_CURRENT_SOURCE_DIR}/${suite}_suite.py
                 --server ${KEEL_ETCD} --keelctl $<TARGET_FILE:keelctl>)
     endforeach()

@@ -11,18 +11,18 @@ import urllib.request
 
 sys.path.append(sys.path[0] + "/../support")
 
-from cluster import CHEAP_PASSWORDS, Cluster
+from cluster import CHEAP_PASSWORDS
+from steady_cluster import SteadyCluster
 from suite import Suite, equal
 
-SUITE = Suite("auth", shared=True, make=lambda program: Cluster(program, extra=[CHEAP_PASSWORDS]))
+SUITE = Suite("auth", shared=True, make=lambda program: SteadyCluster(program, extra=[CHEAP_PASSWORDS]))
 ROOT = ("--user", "root:root's password")
 ANN = ("--user", "ann:ann's password")
 
 
 def run(cluster, *arguments, fails_with=None):
     """Runs etcdctl and returns its output. `fails_with` is a part of the expected error."""
-    # Passwords are hashed with low priority, which takes seconds on a busy machine.
-    done = cluster.etcdctl("--dial-timeout=20s", "--command-timeout=20s", *arguments)
+    done = cluster.etcdctl(*arguments)
     if fails_with is None:
         assert done.returncode == 0, f"{arguments}: {done.stderr}"
         return done.stdout

@@ -6,17 +6,15 @@ import itertools
 import json
 import os
 import sys
-import time
 
 sys.path.append(sys.path[0] + "/../support")
 
 from adaptive_timeout import wait_for
 from cluster import end_client
+from steady_cluster import SHORT_TTL_S, SteadyCluster
 from suite import Suite, contains, equal
 
-SUITE = Suite("etcdctl", shared=True)
-# A lease must outlast the start of the next etcdctl on a busy machine.
-SHORT_TTL_S = 8
+SUITE = Suite("etcdctl", shared=True, make=SteadyCluster)
 
 
 def run(cluster, *arguments, **options):
@@ -69,8 +67,9 @@ def gets_support_all_options(cluster):
         run(cluster, "put", f"range/{name}", f"value {name}")
     everything = [f"range/{name}" for name in "abcde"]
 
+    # The serializable read goes to the member of the reads before it, which is known to have the keys.
     def keys(*arguments):
-        return [line for line in run(cluster, "get", *arguments, "--keys-only").split("\n") if line]
+        return run(cluster, "get", *arguments, "--keys-only", endpoints=cluster.members[:1]).split()
 
     equal(keys("range/", "--prefix"), everything)
     equal(keys("range/b", "range/d"), ["range/b", "range/c"])
@@ -163,13 +162,27 @@ def a_watch_from_a_compacted_revision_says_so(cluster):
 
 
 @SUITE.case(beside=True)
-def leases_expire_and_can_be_revoked(cluster):
-    out = run(cluster, "lease", "grant", str(SHORT_TTL_S))
-    contains(out, f"granted with TTL({SHORT_TTL_S}s)")
-    lease = out.split()[1]
-    run(cluster, "put", "leased", "x", f"--lease={lease}")
-    wait_for("the lease to expire", lambda: run(cluster, "get", "leased") == "", timeout_s=SHORT_TTL_S + 8)
-    contains(run(cluster, "lease", "timetolive", lease), "already expired")
+def a_lease_expires_unless_it_is_kept_alive_through_any_member(cluster):
+    def grant(key):
+        out = run(cluster, "lease", "grant", str(SHORT_TTL_S))
+        contains(out, f"granted with TTL({SHORT_TTL_S}s)")
+        run(cluster, "put", key, "x", f"--lease={out.split()[1]}")
+        return out.split()[1]
+
+    def has_expired():
+        for member in cluster.members:
+            contains(run(cluster, "lease", "keep-alive", "--once", kept, endpoints=[member]), f"TTL({SHORT_TTL_S})")
+        return run(cluster, "get", "left") == ""
+
+    # Without renewals, the first lease would expire before the second.
+    kept, left = grant("kept"), grant("left")
+    wait_for("the lease to expire", has_expired, pause_s=1)
+    contains(run(cluster, "lease", "timetolive", left), "already expired")
+    equal(run(cluster, "get", "kept", "--print-value-only"), "x\n")
+
+
+@SUITE.case
+def leases_are_listed_and_revoked(cluster):
     lease = run(cluster, "lease", "grant", "100").split()[1]
     run(cluster, "put", "leased", "x", f"--lease={lease}")
     contains(run(cluster, "lease", "timetolive", lease, "--keys"), "attached keys([leased])")
@@ -179,19 +192,6 @@ def leases_expire_and_can_be_revoked(cluster):
     contains(run(cluster, "lease", "revoke", lease), "revoked")
     equal(run(cluster, "get", "leased"), "")
     contains(fails(cluster, "lease", "revoke", lease), "requested lease not found")
-
-
-@SUITE.case(beside=True)
-def a_lease_is_kept_alive_through_any_member(cluster):
-    lease = run(cluster, "lease", "grant", str(SHORT_TTL_S)).split()[1]
-    end = time.monotonic() + SHORT_TTL_S + 1
-    run(cluster, "put", "kept", "x", f"--lease={lease}")
-    while time.monotonic() < end:
-        for member in cluster.members:
-            time.sleep(0.3)
-            contains(run(cluster, "lease", "keep-alive", "--once", lease, endpoints=[member]), f"TTL({SHORT_TTL_S})")
-    equal(run(cluster, "get", "kept", "--print-value-only"), "x\n")
-    run(cluster, "lease", "revoke", lease)
 
 
 @SUITE.case
@@ -311,7 +311,7 @@ def a_member_joins_and_leaves(cluster):
     )
     wait_for("the name of the new member in the list", lambda: f"{identity}, started, joiner" in run(cluster, "member", "list"))
     contains(run(cluster, "member", "remove", identity, endpoints=cluster.members[:3]), "removed from cluster")
-    equal(len(run(cluster, "member", "list", endpoints=cluster.members[:3]).splitlines()), 3)
+    wait_for("a list of three", lambda: len(run(cluster, "member", "list", endpoints=cluster.members[:3]).splitlines()) == 3)
     joiner.process.wait(20)
     contains(fails(cluster, "member", "remove", identity, endpoints=cluster.members[:3]), "member not found")
     cluster.members.remove(joiner)

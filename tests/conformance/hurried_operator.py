@@ -31,8 +31,9 @@ import time
 sys.path.append(sys.path[0] + "/../support")
 
 from adaptive_timeout import wait_for
-from cluster import ENVIRONMENT, INITIAL_CLUSTER, Cluster
+from cluster import ENVIRONMENT, INITIAL_CLUSTER
 from keelctl_calls import KEELCTL, keelctl, run
+from steady_cluster import SteadyCluster
 from suite import contains, equal, option, report
 
 ATTEMPTS = 3
@@ -132,8 +133,10 @@ class Operator:
         moment = time.monotonic() + self.draw.uniform(0, within_s)
         path = pathlib.Path(self.cluster.directory) / "said"
         print(f"  keelctl {' '.join(arguments)}" + (f", {number.name}" if number else ""), flush=True)
+        # Without a majority, a command only waits for its timeout.
+        hurry = ["--command-timeout=2s"] if len(self.cluster.running()) == 1 and arguments[0] == "member" else []
         with open(path, "w", encoding="utf-8") as output, subprocess.Popen(
-                self.cluster.client_command(KEELCTL, "--command-timeout=2s", *arguments, endpoints=endpoints),
+                self.cluster.client_command(KEELCTL, *hurry, *arguments, endpoints=endpoints),
                 stdin=subprocess.DEVNULL, stdout=output, stderr=output, env=ENVIRONMENT) as process:
             while process.poll() is None:
                 if starts is not None and starts not in self.cluster.running():
@@ -235,7 +238,7 @@ class Operator:
         # makes sure that this member has applied the put
         run(self.cluster, "get", "saved", endpoints=member)
         equal(self.until_done("snapshot", "save", path, within_s=0.1, endpoints=member)[0], 0)
-        restored = Cluster(self.cluster.program, nodes=1)
+        restored = SteadyCluster(self.cluster.program, nodes=1)
         try:
             directory = restored.members[0].data_dir
             arguments = ("snapshot", "restore", path, "--name=n1", f"--data-dir={directory}",
@@ -306,7 +309,7 @@ def main():
     first = option("--seed", "0")
     first = random.SystemRandom().randrange(1 << 31) if first == "new" else int(first)
     stories = int(option("--stories", STORIES_IN_A_ROUND))
-    with Cluster(server) as cluster:
+    with SteadyCluster(server) as cluster:
         for seed in range(first, first + stories):
             print(f"seed {seed}", flush=True)
             try:

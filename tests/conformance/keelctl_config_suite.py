@@ -16,13 +16,14 @@ sys.path.append(sys.path[0] + "/../support")
 import yaml
 
 from adaptive_timeout import wait_for
-from cluster import ENVIRONMENT, Cluster, field
+from cluster import ENVIRONMENT, field
 from keelctl_calls import KEELCTL, keelctl, run
 from proxy import Proxy
+from steady_cluster import SteadyAuthCluster, SteadyCluster
 from suite import Suite, check, contains, equal
-from tls_cluster import PASSWORD, USER, AuthCluster, client_flags
+from tls_cluster import PASSWORD, USER, client_flags
 
-SUITE = Suite("keelctl-config")
+SUITE = Suite("keelctl-config", make=SteadyCluster)
 CONFIG = {"db": {"host": "db.example", "port": 5432}, "motd": "two\nlines\n", "none": None, "on": "no", "名字": "é",
           "servers": [{"name": "a", "tags": ["1", 2]}], "empty": {}}
 SCHEMA = {"type": "object", "required": ["db"], "properties": {"db": {
@@ -310,7 +311,7 @@ def a_dry_undo_is_checked_by_the_schemas(cluster):
     equal(revision(cluster), bad + 3)
 
 
-@SUITE.case(make=AuthCluster, nodes=1)
+@SUITE.case(make=SteadyAuthCluster, nodes=1)
 def all_commands_keep_to_a_role(cluster):
     root, user = client_flags(cluster, client="root"), [f"--user={USER}:{PASSWORD}"]
     schema = write(cluster, "schema.json", SCHEMA)
@@ -334,7 +335,7 @@ def all_commands_keep_to_a_role(cluster):
         shows("port=6")
 
 
-@SUITE.case(make=lambda _: Cluster(shutil.which("etcd") or "build/tools/usr/bin/etcd", nodes=1))
+@SUITE.case(make=lambda _: SteadyCluster(shutil.which("etcd") or "build/tools/usr/bin/etcd", nodes=1))
 def etcd_takes_apply_and_render_but_no_schema(cluster):
     large = {f"k{key}": key for key in range(500)}
     equal(apply(cluster, "app/", large).returncode, 0)

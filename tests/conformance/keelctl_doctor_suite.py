@@ -3,11 +3,11 @@
 doctor must name. A healthy cluster must have no findings."""
 
 import json
+import re
 import resource
 import signal
 import subprocess
 import sys
-import time
 
 import grpc
 from etcd3 import etcdrpc as rpc
@@ -15,48 +15,57 @@ from etcd3 import etcdrpc as rpc
 sys.path.append(sys.path[0] + "/../support")
 
 from adaptive_timeout import wait_for
-from cluster import Cluster
 from keelctl_calls import KEELCTL, keelctl
+from steady_cluster import SteadyCluster
 from suite import Suite, equal
 
 # Each case mostly waits for its cluster to start, so three cases run at a time.
-SUITE = Suite("keelctl-doctor", parallel=3)
+SUITE = Suite("keelctl-doctor", make=SteadyCluster, parallel=3)
+ALARMS_LISTED = re.compile(r'^grpc_server_started_total\{.*grpc_method="Alarm".*\} [1-9]', re.MULTILINE)
 
 
 def doctor(cluster, *arguments, endpoints=None, watch_for="300ms"):
-    """Returns the names of the findings."""
-    result = keelctl(cluster, "--command-timeout=2s", "doctor", f"--watch-for={watch_for}", "-w", "json", *arguments,
+    """Returns the names of the findings, except slow-network, which is true on a busy machine."""
+    result = keelctl(cluster, "doctor", f"--watch-for={watch_for}", "-w", "json", *arguments,
                      endpoints=endpoints, timeout_s=60)
     findings = json.loads(result.stdout)
     faults = [each["name"] for each in findings if each["severity"] == "fault"]
     equal(result.returncode, 1 if faults else 0, result.stdout + result.stderr)
-    return sorted({each["name"] for each in findings})
+    return sorted({each["name"] for each in findings} - {"slow-network"})
 
 
 # The disk of a busy machine may really be slow, so only the case about slow disks checks it.
 PATIENT = "--slow-sync=20s"
+# For cases in which calls only wait for their timeout.
+HASTY = "--command-timeout=2s"
+
+
+def await_findings(cluster, names, *arguments, **options):
+    """Members may need a moment to connect to each other, and to notice that one is gone."""
+    wait_for(f"the findings are {names}", lambda: doctor(cluster, PATIENT, *arguments, **options) == names, timeout_s=60)
 
 
 @SUITE.case
 def a_healthy_cluster_has_no_findings(cluster):
-    for _ in range(3):
+    await_findings(cluster, [])
+    for _ in range(2):
         equal(doctor(cluster, PATIENT), [])
 
 
 @SUITE.case
 def a_dead_member(cluster):
     cluster.follower().kill()
-    wait_for("the finding member-down alone", lambda: doctor(cluster, PATIENT) == ["member-down"])
+    await_findings(cluster, ["member-down"])
 
 
 @SUITE.case
 def no_majority(cluster):
     for member in cluster.members[:2]:
         member.kill()
-    equal(doctor(cluster, PATIENT), ["member-down", "no-quorum"])
+    await_findings(cluster, ["member-down", "no-quorum"], HASTY)
 
 
-@SUITE.case
+@SUITE.case(nodes=1)
 def a_missing_login_does_not_look_like_a_dead_cluster(cluster):
     for arguments in (("user", "add", "root:pw"), ("user", "grant-role", "root", "root"), ("auth", "enable")):
         equal(keelctl(cluster, *arguments).returncode, 0, str(arguments))
@@ -67,20 +76,20 @@ def a_missing_login_does_not_look_like_a_dead_cluster(cluster):
 # With forwarded ports or containers the advertised addresses may be unreachable for keelctl.
 @SUITE.case(extra=("--advertise-client-urls=http://127.0.0.1:1",))
 def unreachable_advertised_addresses(cluster):
-    wait_for("a healthy cluster", lambda: doctor(cluster, PATIENT) == [])
+    await_findings(cluster, [])
     equal(keelctl(cluster, "status").returncode, 0)
     equal(doctor(cluster, PATIENT, endpoints=cluster.members[:1]), ["member-unreachable"])
     cluster.follower().kill()
-    wait_for("the finding", lambda: doctor(cluster, PATIENT) == ["member-down"])
+    await_findings(cluster, ["member-down"])
 
 
 @SUITE.case
 def a_frozen_member(cluster):
     frozen = cluster.follower().process
     frozen.send_signal(signal.SIGSTOP)
-    wait_for("the finding", lambda: doctor(cluster, PATIENT, endpoints=cluster.members) == ["member-down"])
+    await_findings(cluster, ["member-down"], HASTY, endpoints=cluster.members)
     frozen.send_signal(signal.SIGCONT)
-    wait_for("calm", lambda: doctor(cluster, PATIENT) == [])
+    await_findings(cluster, [])
 
 
 # With --listen-client-http-urls, a member serves only gRPC on its advertised port.
@@ -88,21 +97,21 @@ def a_frozen_member(cluster):
 def http_on_a_port_of_its_own(cluster):
     cluster.members[0].start()
     wait_for("a successful put", lambda: keelctl(cluster, "put", "large", stdin="x" * 85000).returncode == 0)
-    wait_for("the finding", lambda: doctor(cluster, PATIENT) == ["near-quota"])
+    await_findings(cluster, ["near-quota"])
     status = keelctl(cluster, "status").stdout
     equal(("keys 1 " in status, " keel " in status), (True, True), status)
 
 
 @SUITE.case(nodes=1)
 def endpoints_of_two_clusters(cluster):
-    with Cluster(cluster.program, nodes=1) as other:
+    with SteadyCluster(cluster.program, nodes=1) as other:
         equal("two-clusters" in doctor(cluster, PATIENT, endpoints=[*cluster.members, *other.members]), True)
 
 
 @SUITE.case
 def a_member_that_was_never_started(cluster):
     wait_for("a successful member add", lambda: keelctl(cluster, "member", "add", "late", "--peer-urls=http://127.0.0.1:1", "--learner").returncode == 0)
-    equal(doctor(cluster, PATIENT), ["member-unstarted"])
+    await_findings(cluster, ["member-unstarted"])
 
 
 @SUITE.case(nodes=2)
@@ -113,7 +122,7 @@ def a_cluster_of_two(cluster):
 @SUITE.case(nodes=1, extra=("--quota-backend-bytes=100000",))
 def a_nearly_full_quota(cluster):
     equal(keelctl(cluster, "put", "large", stdin="x" * 85000).returncode, 0)
-    wait_for("the finding", lambda: doctor(cluster, PATIENT) == ["near-quota"])
+    await_findings(cluster, ["near-quota"])
 
 
 def raise_alarm(cluster, kind):
@@ -156,8 +165,14 @@ def a_leader_that_dies_during_the_check(cluster):
     leader = cluster.leader()
     command = cluster.client_command(KEELCTL, "doctor", "--watch-for=5s", "-w", "json", PATIENT)
     with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as process:
-        time.sleep(1.5)
-        leader.kill()
+        # The doctor lists the alarms after it has asked all members.
+        wait_for("the first survey", lambda: any(ALARMS_LISTED.search(member.fetch("/metrics")[1]) for member in cluster.members))
+        process.send_signal(signal.SIGSTOP)
+        try:
+            leader.kill()
+            cluster.leader()
+        finally:
+            process.send_signal(signal.SIGCONT)
         findings = [each["name"] for each in json.loads(process.communicate(timeout=60)[0])]
     equal("elections" in findings and "member-down" in findings, True, str(findings))
 

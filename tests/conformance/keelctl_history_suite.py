@@ -15,13 +15,14 @@ import urllib.request
 sys.path.append(sys.path[0] + "/../support")
 
 from adaptive_timeout import wait_for
-from cluster import ENVIRONMENT, Cluster, end_client, field
+from cluster import ENVIRONMENT, end_client, field
 from keelctl_calls import CODES, KEELCTL, keelctl, lines, run
 from proxy import Proxy
+from steady_cluster import SteadyAuthCluster, SteadyCluster
 from suite import Suite, check, contains, equal
-from tls_cluster import PASSWORD, USER, AuthCluster, client_flags
+from tls_cluster import PASSWORD, USER, client_flags
 
-SUITE = Suite("keelctl-history", make=lambda program, **options: Cluster(program, nodes=1, **options))
+SUITE = Suite("keelctl-history", make=lambda program, **options: SteadyCluster(program, nodes=1, **options))
 
 
 def as_json(cluster, *arguments):
@@ -270,12 +271,12 @@ def the_archive_has_what_the_cluster_has_compacted(cluster):
     equal(contents(cluster, "app/"), {"app/0": "new", "app/k": "1" * 2000})
 
 
-@SUITE.case(make=AuthCluster, nodes=1, starts=False)
+@SUITE.case(make=SteadyAuthCluster, nodes=1, starts=False)
 def users_see_who_changed_only_the_keys_that_they_may_read(cluster):
     archive = f"--archive={cluster.directory / 'archive'}"
     (cluster.directory / "archive").mkdir()
     cluster.start(archive)
-    root, user = client_flags(cluster, client="root"), [f"--user={USER}:{PASSWORD}", "--command-timeout=30s"]
+    root, user = client_flags(cluster, client="root"), [f"--user={USER}:{PASSWORD}"]
     put(cluster, "secret", "s", *root)
     good = put(cluster, "app/k", "1", *root)
     run(cluster, "compaction", put(cluster, "app/k", "2", *user), *root)
@@ -297,5 +298,5 @@ def with_etcd_revisions_work_and_times_need_keel(cluster):
 
 if __name__ == "__main__":
     if shutil.which("etcd"):
-        SUITE.case(with_etcd_revisions_work_and_times_need_keel, make=lambda _: Cluster("etcd", nodes=1))
+        SUITE.case(with_etcd_revisions_work_and_times_need_keel, make=lambda _: SteadyCluster("etcd", nodes=1))
     SUITE.main("openssl")

@@ -12,11 +12,12 @@ import sys
 sys.path.append(sys.path[0] + "/../support")
 
 from adaptive_timeout import wait_for
-from cluster import Cluster, end_client
+from cluster import end_client
 from keelctl_calls import CODES, KEELCTL, identity_of, join_as_printed, keelctl, run
+from steady_cluster import SteadyCluster
 from suite import Suite, contains, equal
 
-SUITE = Suite("keelctl-repeat", shared=True)
+SUITE = Suite("keelctl-repeat", shared=True, make=SteadyCluster)
 
 
 def names(cluster):
@@ -118,7 +119,7 @@ def an_import_skips_only_lines_that_it_has_imported(cluster):
     equal(failed.returncode, CODES["error"], failed.stderr)
     equal(count(cluster, "first/"), 500)
 
-    with Cluster(cluster.program, nodes=1) as other:
+    with SteadyCluster(cluster.program, nodes=1) as other:
         write_export(path, first)
         run(other, "import", path)
         equal(count(other, "first/"), 1000, "another cluster")
@@ -145,7 +146,7 @@ def an_import_skips_only_lines_that_it_has_imported(cluster):
 
     saved, changed = os.path.join(cluster.directory, "saved"), [(key, "changed") for key, _ in first]
     run(cluster, "snapshot", "save", saved, endpoints=cluster.members[:1])
-    with Cluster(cluster.program, nodes=1, starts=False) as restored:
+    with SteadyCluster(cluster.program, nodes=1, starts=False) as restored:
         member = restored.members[0]
         for damaged_line in (551, None):  # both restores make a cluster with the same id
             shutil.rmtree(member.data_dir, ignore_errors=True)
@@ -173,7 +174,7 @@ def an_import_respects_the_transaction_limits(cluster):
     write_export(path, [(f"large/{number}", "x" * size) for number, size in enumerate((1 << 19, 1 << 19, 5 << 18, 9, 1 << 19))])
     run(cluster, "import", path)
     equal(count(cluster, "large/"), 5)
-    with Cluster(cluster.program, nodes=1, extra=["--max-request-bytes=10000"]) as small:
+    with SteadyCluster(cluster.program, nodes=1, extra=["--max-request-bytes=10000"]) as small:
         write_export(path, [(f"small/{number:03}", "x" * 3000) for number in range(200)])
         run(small, "import", path)
         equal(count(small, "small/"), 200)
@@ -183,7 +184,7 @@ def an_import_respects_the_transaction_limits(cluster):
         equal(count(small, "mixed/"), 2000)
         transactions = revision_of(small) - revision
         equal(transactions < 50, True, f"only what is too large is split: {transactions} transactions")
-    with Cluster(cluster.program, nodes=1, extra=["--max-txn-ops=7", "--max-request-bytes=10000"]) as small:
+    with SteadyCluster(cluster.program, nodes=1, extra=["--max-txn-ops=7", "--max-request-bytes=10000"]) as small:
         write_export(path, [(f"few/{number:03}", "x") for number in range(200)])
         run(small, "import", path)
         equal(count(small, "few/"), 200)
@@ -196,7 +197,7 @@ def an_import_respects_the_transaction_limits(cluster):
 
 @SUITE.case
 def a_mirror_copies_large_changes(cluster):
-    with Cluster(cluster.program, nodes=1) as copy:
+    with SteadyCluster(cluster.program, nodes=1) as copy:
         process = cluster.start_client(KEELCTL, "make-mirror", "--prefix=mirrored/", copy.members[0].endpoint)
         for block in range(3):
             run(cluster, "txn", stdin="\n" + "".join(f"put mirrored/{block}/{n} x\n" for n in range(100)) + "\n\n")
@@ -214,7 +215,7 @@ def a_mirror_copies_large_changes(cluster):
 
 @SUITE.case
 def a_mirror_deletes_keys_that_were_deleted_while_it_was_stopped(cluster):
-    with Cluster(cluster.program, nodes=1) as copy:
+    with SteadyCluster(cluster.program, nodes=1) as copy:
         mirror = ("make-mirror", "--prefix=kept/", "--dest-prefix=copy/", copy.members[0].endpoint)
         for number in range(5):
             run(cluster, "put", f"kept/{number}", "x")
@@ -240,7 +241,7 @@ def a_mirror_deletes_keys_that_were_deleted_while_it_was_stopped(cluster):
 
 @SUITE.case
 def a_mirror_waits_for_members_that_restart(cluster):
-    with Cluster(cluster.program, nodes=1) as source, Cluster(cluster.program, nodes=1) as copy:
+    with SteadyCluster(cluster.program, nodes=1) as source, SteadyCluster(cluster.program, nodes=1) as copy:
         run(source, "put", "waits/first", "x")
         process = source.start_client(KEELCTL, "make-mirror", "--prefix=waits/", copy.members[0].endpoint)
         wait_for("the copy", lambda: count(copy, "waits/") == 1)
@@ -260,7 +261,7 @@ def a_mirror_waits_for_members_that_restart(cluster):
 
 @SUITE.case
 def a_mirror_that_missed_compacted_changes_copies_everything_again(cluster):
-    with Cluster(cluster.program, nodes=1) as source, Cluster(cluster.program, nodes=1) as copy:
+    with SteadyCluster(cluster.program, nodes=1) as source, SteadyCluster(cluster.program, nodes=1) as copy:
         for number in range(3):
             run(source, "put", f"behind/{number}", "x")
         process = source.start_client(KEELCTL, "make-mirror", "--prefix=behind/", copy.members[0].endpoint)

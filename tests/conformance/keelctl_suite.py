@@ -16,9 +16,11 @@ from adaptive_timeout import wait_for
 from cluster import end_client
 from keelctl_calls import (CODES, ETCDCTL, KEELCTL, MODERN, fields_masked, keelctl, lines, masked, run,
                            same, same_in_formats, without_revisions)
+from steady_cluster import SteadyCluster
 from suite import Suite, equal
 
-SUITE = Suite("keelctl", shared=True)
+# The cases share a single member, so that both programs see the same state.
+SUITE = Suite("keelctl", shared=True, make=lambda program, nodes=1: SteadyCluster(program, nodes=nodes))
 
 
 @SUITE.case
@@ -113,8 +115,11 @@ def leases_print_the_same(cluster):
     same(cluster, "lease", "revoke", "7b")
 
 
-@SUITE.case
+@SUITE.case(beside=True, nodes=3)
 def members_and_endpoints_print_the_same(cluster):
+    run(cluster, "put", "hashed", "x")
+    for member in cluster.members:
+        member.await_values({"hashed": "x"})
     same_in_formats(cluster, "member", "list", formats=("simple", "json", "table"))
     same_in_formats(cluster, "endpoint", "status", formats=("json",))
     same_in_formats(cluster, "endpoint", "status", "--cluster", formats=("json",))
@@ -130,16 +135,14 @@ def members_and_endpoints_print_the_same(cluster):
     same_in_formats(cluster, "member", "update", identity, f"--peer-urls={url}")
 
 
-@SUITE.case
+@SUITE.case(beside=True, nodes=3)
 def member_add_and_remove_print_the_same(cluster):
-    if len(cluster.members) == 1:
-        return  # a single etcd rejects a second member that is not running
     def shape(text):
         return re.sub(r" *[0-9a-f]{14,16}|127\.0\.0\.1:\d+", "X", re.sub(r'"(ID|member_id|cluster_id|raft_term|revision)":\d+', "", text))
     for name in ("simple", "json"):
         outputs = []
         for program in (ETCDCTL, KEELCTL):
-            voters = cluster.members[:3]
+            voters = cluster.members[:1]  # another member may not have applied the change yet
             added = wait_for("a successful member add", lambda p=program: (lambda r: r if r.returncode == 0 else None)(
                 cluster.run_client(p, "member", "add", "joiner", "--peer-urls=http://127.0.0.1:1", "--learner", "-w", name,
                      endpoints=voters)))

@@ -17,12 +17,13 @@ import sys
 sys.path.append(sys.path[0] + "/../support")
 
 from adaptive_timeout import wait_for, wait_for_end
-from cluster import ENVIRONMENT, Cluster, end_client, field
+from cluster import ENVIRONMENT, end_client, field
 from keelctl_calls import CODES, ETCDCTL, KEELCTL, identity_of, join_as_printed, keelctl, lines, poll, run
+from steady_cluster import SHORT_TTL_S, SteadyCluster
 from suite import Suite, contains, equal
 from terminal import Terminal, on_a_terminal
 
-SUITE = Suite("keelctl-work", shared=True)
+SUITE = Suite("keelctl-work", shared=True, make=SteadyCluster)
 
 
 @SUITE.case
@@ -60,9 +61,10 @@ def a_watch_from_a_compacted_revision_ends(cluster):
     contains(result.stderr, "--auto-compaction-retention=0 keeps all of it")
 
 
-@SUITE.case
+@SUITE.case(beside=True, nodes=1)
 def a_program_is_stopped_when_its_lock_is_lost(cluster):
-    holder = cluster.start_client(KEELCTL, "lock", "lost-lock", "--ttl=3", "--", "sh", "-c", "echo $ETCD_LOCK_KEY; exec sleep 600")
+    holder = cluster.start_client(KEELCTL, "lock", "lost-lock", f"--ttl={SHORT_TTL_S}", "--",
+                                  "sh", "-c", "echo $ETCD_LOCK_KEY; exec sleep 600")
     run(cluster, "lease", "revoke", holder.stdout.readline().strip().partition("/")[2])
     contains(holder.communicate(timeout=60)[0], "The lock is lost")
     equal(holder.returncode, 1)
@@ -99,13 +101,14 @@ def locks_and_elections_also_exclude_etcdctl(cluster):
     end_client(observer)
 
 
-@SUITE.case
+@SUITE.case(beside=True, nodes=1)
 def a_lease_is_kept_until_it_is_revoked(cluster):
-    lease = run(cluster, "lease", "grant", "2").split()[1]
+    lease = run(cluster, "lease", "grant", str(SHORT_TTL_S)).split()[1]
     process = cluster.start_client(KEELCTL, "lease", "keep-alive", lease)
-    equal(lines(process, 3), [f"lease {lease} keepalived with TTL(2)\n"] * 3)
+    renewed = f"lease {lease} keepalived with TTL({SHORT_TTL_S})\n"
+    equal(lines(process, 2), [renewed] * 2)
     run(cluster, "lease", "revoke", lease)
-    equal(process.stdout.read(), f"lease {lease} expired or revoked.\n")
+    equal(process.stdout.read().replace(renewed, ""), f"lease {lease} expired or revoked.\n")
     equal(process.wait(10), 0)
 
 
@@ -321,7 +324,7 @@ def a_forecast_from_existing_data_is_within_20_percent(cluster):
     if os.path.basename(cluster.program) == "etcd":
         return  # the file of etcd grows by other rules
     choose = random.Random(1)
-    with Cluster(cluster.program, nodes=1) as fresh:
+    with SteadyCluster(cluster.program, nodes=1) as fresh:
         for number in range(90):  # writes 3,000 keys with three versions each
             fill(fresh, number % 30, choose)
 
@@ -341,7 +344,7 @@ def a_forecast_from_key_counts_is_within_20_percent(cluster):
     plan = json.loads(run(cluster, "plan", f"--keys={keys}", "--writes=1", "--key-size=13", "--value-size=500", "-w", "json"))
     expected = plan["forecast"][0]["stateBytes"]
     choose = random.Random(1)
-    with Cluster(cluster.program, nodes=1) as fresh:
+    with SteadyCluster(cluster.program, nodes=1) as fresh:
         for number in range(keys // 100):
             fill(fresh, number, choose)
         status = json.loads(run(fresh, "endpoint", "status", "-w", "json"))[0]["Status"]
@@ -367,8 +370,6 @@ def an_unreachable_cluster_is_reported_at_once(cluster):
 
 @SUITE.case
 def a_watch_continues_when_its_member_dies(cluster):
-    if len(cluster.members) == 1:
-        return
     process = cluster.start_client(KEELCTL, "watch", "goes-on")
     wait_for("the first event", lambda: run(cluster, "put", "goes-on", "0") and poll(process))
     lines(process, 3)
@@ -389,11 +390,11 @@ def a_watch_continues_when_its_member_dies(cluster):
     end_client(process)
 
 
-def replace(cluster, old, name):
+def replace(cluster, old, name, *options):
     """Runs `member replace` and starts the new member with the flags that it prints. Returns the
     new member and the output."""
     fresh = cluster.new_member(name)
-    process = cluster.start_client(KEELCTL, "member", "replace", old.name, fresh.peer_url, f"--name={name}", "--wait=200s")
+    process = cluster.start_client(KEELCTL, "member", "replace", old.name, fresh.peer_url, f"--name={name}", "--wait=200s", *options)
     code, said = join_as_printed(process, fresh)
     equal(code, 0, said)
     contains(said, "--initial-cluster-token=")
@@ -428,8 +429,6 @@ def a_dead_member_is_replaced_in_one_step(cluster):
 
 @SUITE.case
 def a_live_member_is_replaced_in_one_step_even_if_it_leads(cluster):
-    if len(cluster.members) == 1:
-        return
     for number in range(2):
         old = cluster.leader()
         identity = identity_of(cluster, old)
@@ -447,12 +446,12 @@ def a_live_member_is_replaced_in_one_step_even_if_it_leads(cluster):
 def a_frozen_member_is_replaced(cluster):
     """The connections of a paused member stay open for some seconds, so keelctl first takes it for
     a running one. The case skips etcd, whose new members do not start beside a paused one."""
-    if len(cluster.members) == 1 or os.path.basename(cluster.program) == "etcd":
+    if os.path.basename(cluster.program) == "etcd":
         return
     old = cluster.follower()
     identity = identity_of(cluster, old)
     old.process.send_signal(signal.SIGSTOP)
-    said = replace(cluster, old, "thawed")[1]
+    said = replace(cluster, old, "thawed", "--dial-timeout=2s", "--command-timeout=5s")[1]
     check_order(cluster, said, identity)
     old.kill()
 
@@ -461,14 +460,12 @@ def a_frozen_member_is_replaced(cluster):
 def replace_fails_without_a_majority(cluster):
     """A leader that has just lost its majority still accepts a removal into its log. So keelctl
     must not send one."""
-    if len(cluster.members) == 1:
-        return
     leader = cluster.leader()
     others = cluster.others(leader)
     before = run(cluster, "member", "list")
     for member in others:
         member.kill()
-    result = keelctl(cluster, "member", "replace", others[0].name, "http://127.0.0.1:1", endpoints=[leader])
+    result = keelctl(cluster, "member", "replace", others[0].name, "http://127.0.0.1:1", "--command-timeout=5s", endpoints=[leader])
     equal((result.returncode, result.stdout), (CODES["error"], ""), result.stderr)
     contains(result.stderr, "no majority")
     for member in others:
@@ -479,14 +476,12 @@ def replace_fails_without_a_majority(cluster):
 
 @SUITE.case(beside=True)
 def without_a_majority_commands_end_in_time(cluster):
-    if len(cluster.members) == 1:
-        return
     for member in cluster.members[:2]:
         member.kill()
     last = cluster.members[2:3]
     for arguments in (("get", "a"), ("put", "a", "x"), ("lease", "grant", "5"), ("endpoint", "health"), ("status",)):
         process = cluster.start_client(KEELCTL, "--command-timeout=1s", *arguments)
-        code = wait_for_end(process, 8)
+        code = wait_for_end(process, 15)
         equal(code not in (0, None), True, f"{arguments} ended with {code}: {end_client(process)}")
     # The last member may still report connections to the others for a few seconds.
     wait_for("the finding no-quorum",

@@ -9,9 +9,10 @@ sys.path.append(sys.path[0] + "/../support")
 from adaptive_timeout import wait_for
 from auth_suite import b64, post, run
 from keelctl_calls import KEELCTL
+from steady_cluster import SteadyCluster
 from suite import Suite, contains, equal
 
-SUITE = Suite("limits")
+SUITE = Suite("limits", make=SteadyCluster)
 
 
 @SUITE.case(nodes=1, starts=False)

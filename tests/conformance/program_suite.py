@@ -13,9 +13,9 @@ import pathlib
 import re
 import subprocess
 
-from cluster import Cluster
+from steady_cluster import SteadyAuthCluster, SteadyCluster
 from suite import print_replay, report, require
-from tls_cluster import PASSWORD, USER, AuthCluster
+from tls_cluster import PASSWORD, USER
 
 LIMIT_SECONDS = 300
 
@@ -40,9 +40,9 @@ class ProgramSuite:
         options = parser.parse_args()
         require(*self.tools)
         client = (options.client or self.prepare(pathlib.Path(options.build_dir).resolve())).resolve()
-        with Cluster(options.server) as cluster:
+        with SteadyCluster(options.server) as cluster:
             passed, failed = self.follow(self.command(client, cluster), cluster)
-        with AuthCluster(options.server) as cluster:
+        with SteadyAuthCluster(options.server) as cluster:
             login = [f"TEST_CERTIFICATES={cluster.authority.directory}", f"TEST_USER={USER}", f"TEST_PASSWORD={PASSWORD}"]
             auth_passed, auth_failed = self.follow(["env", *login, *self.command(client, cluster)], cluster)
         if failed or auth_failed:

@@ -8,23 +8,23 @@ which they are installed."""
 import importlib
 import sys
 import threading
-import time
 
 import grpc
 
 sys.path.append(sys.path[0] + "/../support")
 
 from adaptive_timeout import wait_for
+from steady_cluster import SHORT_TTL_S, SteadyCluster
 from suite import Suite, equal, option
 
 MODULE = option("--module", "etcd3")
 etcd3 = importlib.import_module(MODULE)  # pyetcd is a fork of etcd3 and has the same names
-SUITE = Suite("python" if MODULE == "etcd3" else MODULE, shared=True)
+SUITE = Suite("python" if MODULE == "etcd3" else MODULE, shared=True, make=SteadyCluster)
 
 
 def connect(member):
     host, port = member.endpoint.split(":")
-    return etcd3.client(host=host, port=int(port), timeout=10)
+    return etcd3.client(host=host, port=int(port), timeout=30)
 
 
 def once_taken(what, call):
@@ -151,19 +151,16 @@ def a_watch_at_a_follower_continues_when_the_leader_dies(cluster):
     cluster.wait_healthy()
 
 
-@SUITE.case
+@SUITE.case(beside=True)
 def a_lease_deletes_its_keys_when_it_ends(cluster):
     client = connect(cluster.members[0])
-    lease = client.lease(2)
+    lease = client.lease(SHORT_TTL_S)
     client.put("py-leased", "x", lease)
     equal(lease.keys, [b"py-leased"])
-    for _ in range(4):
-        lease.refresh()
-        time.sleep(0.8)
+    # Without refreshes, the first lease would expire before this one.
+    client.put("py-left", "x", client.lease(SHORT_TTL_S))
+    wait_for("the lease to expire", lambda: lease.refresh() and client.get("py-left")[0] is None)
     equal(client.get("py-leased")[0], b"x")
-    wait_for("the lease to expire", lambda: client.get("py-leased")[0] is None, timeout_s=10)
-    lease = client.lease(60)
-    client.put("py-leased", "x", lease)
     lease.revoke()
     equal(client.get("py-leased")[0], None)
 

@@ -16,10 +16,11 @@ sys.path.append(sys.path[0] + "/../support")
 
 from auth_suite import b64, run
 from cluster import ENVIRONMENT
+from steady_cluster import SteadyAuthCluster
 from suite import Suite, equal
-from tls_cluster import PASSWORD, USER, AuthCluster, client_flags
+from tls_cluster import PASSWORD, USER, client_flags
 
-SUITE = Suite("tls-auth", shared=True, make=AuthCluster)
+SUITE = Suite("tls-auth", shared=True, make=SteadyAuthCluster)
 LOGIN = f"--user={USER}:{PASSWORD}"
 DENIED = "etcdserver: permission denied"
 TIMEOUT_S = 60
@@ -55,7 +56,7 @@ def etcdctl_uses_keys_watches_and_leases(cluster):
     run(cluster, LOGIN, "put", "app/etcdctl", "1", f"--lease={lease}")
     equal(run(cluster, LOGIN, "get", "app/etcdctl"), "app/etcdctl\n1\n")
     run(cluster, LOGIN, "lease", "keep-alive", "--once", lease)
-    with stream_output(cluster.client_command("etcdctl", LOGIN, "--dial-timeout=20s", "watch", "app/etcdctl", "--rev=1")) as lines:
+    with stream_output(cluster.client_command("etcdctl", LOGIN, "watch", "app/etcdctl", "--rev=1")) as lines:
         equal([next(lines) for _ in range(3)], ["PUT\n", "app/etcdctl\n", "1\n"])
         run(cluster, LOGIN, "lease", "revoke", lease)
         equal(next(lines), "DELETE\n")

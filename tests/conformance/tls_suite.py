@@ -14,8 +14,9 @@ sys.path.append(sys.path[0] + "/../support")
 from adaptive_timeout import wait_for
 from cluster import ENVIRONMENT
 from keelctl_calls import KEELCTL, join_as_printed
+from steady_cluster import SteadyTlsCluster
 from suite import Suite, contains, equal
-from tls_cluster import Authority, TlsCluster, client_flags
+from tls_cluster import Authority, client_flags
 
 SECURE_SUITES = {
     "ECDHE-ECDSA-AES256-GCM-SHA384",
@@ -25,7 +26,7 @@ SECURE_SUITES = {
     "TLS_CHACHA20_POLY1305_SHA256",
     "TLS_AES_128_GCM_SHA256",
 }
-SUITE = Suite("tls", shared=True, make=TlsCluster)
+SUITE = Suite("tls", shared=True, make=SteadyTlsCluster)
 
 
 def run(cluster, *arguments, **more):
@@ -37,8 +38,8 @@ def run(cluster, *arguments, **more):
 def keelctl(cluster, *arguments, ca="ca", client="client"):
     return subprocess.run(
         [KEELCTL, f"--endpoints={cluster.members[0].client_url}", *client_flags(cluster, ca, client),
-         "--command-timeout=3s", *arguments],
-        capture_output=True, text=True, check=False, timeout=20, env=ENVIRONMENT)
+         "--dial-timeout=20s", "--command-timeout=20s", *arguments],
+        capture_output=True, text=True, check=False, timeout=60, env=ENVIRONMENT)
 
 
 def s_client(cluster, *arguments, client="client"):
@@ -69,7 +70,7 @@ def the_python_client_reads_and_writes(cluster):
     path = cluster.authority.path
     port = int(cluster.members[0].client_url.rsplit(":", 1)[1])
     client = etcd3.client(host="localhost", port=port, ca_cert=path("ca.pem"), cert_cert=path("client.pem"),
-                          cert_key=path("client.key"), timeout=10)
+                          cert_key=path("client.key"), timeout=30)
     client.put("tls/py", "x")
     equal(client.get("tls/py")[0], b"x")
 

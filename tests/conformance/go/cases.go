@@ -172,36 +172,43 @@ func headers(w *world) {
 }
 
 func leases(w *world) {
-	lease, err := w.client.Grant(soon(), 2)
-	check(err)
-	_, err = w.client.Put(soon(), "go-leased", "x", clientv3.WithLease(lease.ID))
-	check(err)
-	ctx, cancel := context.WithCancel(context.Background())
-	alive, err := w.client.KeepAlive(ctx, lease.ID)
-	check(err)
-	for began := time.Now(); time.Since(began) < 4*time.Second; {
-		want((<-alive).TTL == 2, "kept alive")
+	const ttl = 8 // SHORT_TTL_S of steady_cluster.py
+	grant := func(key string) clientv3.LeaseID {
+		lease, err := w.client.Grant(soon(), ttl)
+		check(err)
+		_, err = w.client.Put(soon(), key, "x", clientv3.WithLease(lease.ID))
+		check(err)
+		return lease.ID
 	}
-	left, err := w.client.TimeToLive(soon(), lease.ID, clientv3.WithAttachedKeys())
+	kept := grant("go-kept")
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	alive, err := w.client.KeepAlive(ctx, kept)
 	check(err)
-	want(left.GrantedTTL == 2 && left.TTL >= 0 && len(left.Keys) == 1, "time to live: %v", left)
-	all, err := w.client.Leases(soon())
-	check(err)
-	want(len(all.Leases) >= 1, "leases: %v", all)
-	cancel()
-	for began := time.Now(); ; time.Sleep(100 * time.Millisecond) {
-		got, err := w.client.Get(soon(), "go-leased")
+	want((<-alive).TTL == ttl, "kept alive")
+	// Without further renewals, the first lease would expire before this one.
+	ended := grant("go-ended")
+	for ; ; time.Sleep(200 * time.Millisecond) {
+		got, err := w.client.Get(soon(), "go-ended")
 		check(err)
 		if len(got.Kvs) == 0 {
 			break
 		}
-		want(time.Since(began) < 10*time.Second, "the lease did not expire within 10 s")
 	}
-	left, err = w.client.TimeToLive(soon(), lease.ID)
+	want((<-alive).TTL == ttl, "kept alive again")
+	left, err := w.client.TimeToLive(soon(), kept, clientv3.WithAttachedKeys())
+	check(err)
+	want(left.GrantedTTL == ttl && left.TTL >= 0 && len(left.Keys) == 1, "time to live: %v", left)
+	all, err := w.client.Leases(soon())
+	check(err)
+	want(len(all.Leases) >= 1, "leases: %v", all)
+	left, err = w.client.TimeToLive(soon(), ended)
 	check(err)
 	want(left.TTL == -1, "time to live of an ended lease: %v", left)
-	_, err = w.client.KeepAliveOnce(soon(), lease.ID)
+	_, err = w.client.KeepAliveOnce(soon(), ended)
 	want(err == rpctypes.ErrLeaseNotFound, "keep alive of an ended lease: %v", err)
+	_, err = w.client.Revoke(soon(), kept)
+	check(err)
 }
 
 func locks(w *world) {
@@ -286,20 +293,23 @@ func maintenance(w *world) {
 }
 
 func members(w *world) {
-	list, err := w.client.MemberList(soon())
+	// The list comes from one member, which may not have applied a change through another one yet.
+	client := connect(w.urls[0])
+	defer client.Close()
+	list, err := client.MemberList(soon())
 	check(err)
 	want(len(list.Members) == len(w.urls), "members %v", list.Members)
-	added, err := w.client.MemberAddAsLearner(soon(), []string{"http://127.0.0.1:1"})
+	added, err := client.MemberAddAsLearner(soon(), []string{"http://127.0.0.1:1"})
 	check(err)
 	want(added.Member.IsLearner && added.Member.ID != 0, "added %v", added)
-	_, err = w.client.MemberPromote(soon(), added.Member.ID)
+	_, err = client.MemberPromote(soon(), added.Member.ID)
 	want(err == rpctypes.ErrMemberLearnerNotReady, "promoted: %v", err)
-	_, err = w.client.MemberUpdate(soon(), added.Member.ID, []string{"http://127.0.0.1:2"})
+	_, err = client.MemberUpdate(soon(), added.Member.ID, []string{"http://127.0.0.1:2"})
 	check(err)
-	list, err = w.client.MemberList(soon())
+	list, err = client.MemberList(soon())
 	check(err)
 	want(len(list.Members) == len(w.urls)+1, "members %v", list.Members)
-	removed, err := w.client.MemberRemove(soon(), added.Member.ID)
+	removed, err := client.MemberRemove(soon(), added.Member.ID)
 	check(err)
 	want(len(removed.Members) == len(w.urls), "members %v", removed.Members)
 }

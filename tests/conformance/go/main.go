@@ -39,7 +39,7 @@ func soon() context.Context {
 func connect(urls ...string) *clientv3.Client {
 	client, err := clientv3.New(clientv3.Config{
 		Endpoints:   urls,
-		DialTimeout: 5 * time.Second,
+		DialTimeout: 20 * time.Second,
 		DialOptions: []grpc.DialOption{grpc.WithBlock()},
 	})
 	check(err)

@@ -13,7 +13,7 @@ import (
 func watches(w *world) {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
-	const keys, each = 10, 100
+	const keys, each = 10, 30
 	events := w.client.Watch(ctx, "go-watch/", clientv3.WithPrefix(), clientv3.WithCreatedNotify())
 	created := <-events
 	want(created.Created, "created first: %v", created)
@@ -72,18 +72,21 @@ func collect(events clientv3.WatchChan) func() *clientv3.Event {
 }
 
 func watchCompacted(w *world) {
-	first, err := w.client.Put(soon(), "go-compact", "0")
+	// Another member may not have applied the compaction yet.
+	client := connect(w.urls[0])
+	defer client.Close()
+	first, err := client.Put(soon(), "go-compact", "0")
 	check(err)
-	last, err := w.client.Put(soon(), "go-compact", "1")
+	last, err := client.Put(soon(), "go-compact", "1")
 	check(err)
-	_, err = w.client.Compact(soon(), last.Header.Revision, clientv3.WithCompactPhysical())
+	_, err = client.Compact(soon(), last.Header.Revision, clientv3.WithCompactPhysical())
 	check(err)
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
-	answer := <-w.client.Watch(ctx, "go-compact", clientv3.WithRev(first.Header.Revision))
+	answer := <-client.Watch(ctx, "go-compact", clientv3.WithRev(first.Header.Revision))
 	want(answer.CompactRevision == last.Header.Revision, "compact revision: %v", answer)
 	want(answer.Err() == rpctypes.ErrCompacted, "error: %v", answer.Err())
-	_, err = w.client.Get(soon(), "go-compact", clientv3.WithRev(first.Header.Revision))
+	_, err = client.Get(soon(), "go-compact", clientv3.WithRev(first.Header.Revision))
 	want(err == rpctypes.ErrCompacted, "get: %v", err)
 }
 

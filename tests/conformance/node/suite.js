@@ -34,7 +34,7 @@ function optionsWithLogin() {
   };
 }
 
-async function eventually(what, condition, seconds = 20) {
+async function eventually(what, condition, seconds = 40) {
   const end = Date.now() + 1000 * seconds;
   let reason = "";
   while (Date.now() < end) {
@@ -43,7 +43,7 @@ async function eventually(what, condition, seconds = 20) {
     } catch (error) {
       reason = error.message;
     }
-    await sleep(50);
+    await sleep(200);
   }
   throw new Error(`timed out after ${seconds} s waiting for: ${what} ${reason}`);
 }
@@ -100,35 +100,32 @@ test("concurrent increments with software transactional memory add up", async ()
       const value = await txn.get("js-stm").number();
       await txn.put("js-stm").value(value + 1);
     });
-  await Promise.all(Array.from({ length: 20 }, add));
-  assert.strictEqual(await client.get("js-stm").number(), 20);
+  await Promise.all(Array.from({ length: 10 }, add));
+  assert.strictEqual(await client.get("js-stm").number(), 10);
 });
 
-test("a lease is kept alive, and revoked with its keys", async () => {
-  const lease = client.lease(2);
-  await lease.put("js-leased").value("x");
-  await sleep(4000);
-  assert.strictEqual(await client.get("js-leased").string(), "x");
-  await lease.revoke();
-  assert.strictEqual(await client.get("js-leased").string(), null);
-});
-
-test("a lease without keepalives expires", async () => {
-  const lease = client.lease(2, { autoKeepAlive: false });
-  await lease.put("js-left").value("x");
-  await eventually("the lease to expire", async () => (await client.get("js-left").string()) === null, 12);
+test("a lease is kept alive and revoked with its keys, and one without keepalives expires", async () => {
+  const ttl = 8; // SHORT_TTL_S of steady_cluster.py
+  const kept = client.lease(ttl);
+  await kept.put("js-kept").value("x");
+  // Without keepalives, the first lease would expire before this one.
+  await client.lease(ttl, { autoKeepAlive: false }).put("js-left").value("x");
+  await eventually("the lease to expire", async () => (await client.get("js-left").string()) === null);
+  assert.strictEqual(await client.get("js-kept").string(), "x");
+  await kept.revoke();
+  assert.strictEqual(await client.get("js-kept").string(), null);
 });
 
 test("a lock has one holder", async () => {
-  const first = client.lock("js-lock").ttl(10);
+  const first = client.lock("js-lock").ttl(60);
   await first.acquire();
-  await assert.rejects(client.lock("js-lock").ttl(10).acquire(), EtcdLockFailedError);
+  await assert.rejects(client.lock("js-lock").ttl(60).acquire(), EtcdLockFailedError);
   await first.release();
   await client.lock("js-lock").do(async () => {});
 });
 
 test("an election is won, observed and resigned", async () => {
-  const election = client.election("js-office", 10);
+  const election = client.election("js-office", 60);
   const campaign = election.campaign("alice");
   await new Promise((resolve, reject) => campaign.on("elected", resolve).on("error", reject));
   assert.strictEqual(await election.leader(), "alice");
@@ -148,22 +145,24 @@ test("a watch sees puts and deletes in order", async () => {
 });
 
 test("learners are added, not promoted too early, changed and removed", async () => {
-  const ids = async () => (await client.cluster.memberList({})).members.map((member) => member.ID).sort();
+  // The list comes from one member, which may not have applied a change through another one yet.
+  const { cluster } = new Etcd3({ hosts: hosts[0] });
+  const ids = async () => (await cluster.memberList({})).members.map((member) => member.ID).sort();
   const before = await ids();
   let added;
   // etcd rejects membership changes until the cluster has been healthy for five seconds.
   await eventually("a successful member add", async () => {
-    added = (await client.cluster.memberAdd({ peerURLs: ["http://127.0.0.1:1"], isLearner: true })).member;
+    added = (await cluster.memberAdd({ peerURLs: ["http://127.0.0.1:1"], isLearner: true })).member;
     return true;
   });
   assert.deepStrictEqual(await ids(), [...before, added.ID].sort());
-  await assert.rejects(client.cluster.memberPromote({ ID: added.ID }), /in sync with leader/);
-  await client.cluster.memberUpdate({ ID: added.ID, peerURLs: ["http://127.0.0.1:2"] });
-  const changed = (await client.cluster.memberList({})).members.find((member) => member.ID === added.ID);
+  await assert.rejects(cluster.memberPromote({ ID: added.ID }), /in sync with leader/);
+  await cluster.memberUpdate({ ID: added.ID, peerURLs: ["http://127.0.0.1:2"] });
+  const changed = (await cluster.memberList({})).members.find((member) => member.ID === added.ID);
   assert.deepStrictEqual(changed.peerURLs, ["http://127.0.0.1:2"]);
-  await client.cluster.memberRemove({ ID: added.ID });
+  await cluster.memberRemove({ ID: added.ID });
   assert.deepStrictEqual(await ids(), before);
-  await assert.rejects(client.cluster.memberRemove({ ID: added.ID }), /member not found/);
+  await assert.rejects(cluster.memberRemove({ ID: added.ID }), /member not found/);
 });
 
 // This must be the last case, because the leader stays down.

@@ -1,0 +1,39 @@
+"""Clusters for cases that are not about elections or timeouts, on a machine that may stand still for seconds.
+
+etcd's clients do not repeat a write that an election has interrupted. So these members keep their leader, and etcdctl
+and keelctl wait long for replies. A leader that is killed is still replaced at once. A command may set its own timeouts."""
+
+import pathlib
+
+from adaptive_timeout import wait_for
+from cluster import Cluster
+from tls_cluster import AuthCluster, TlsCluster
+
+ELECTION_TIMEOUT_MS = 5000
+# The shortest lease at this election timeout. It outlasts the next command on a busy machine.
+SHORT_TTL_S = 8
+
+
+class SteadyCluster(Cluster):
+    def __init__(self, program, extra=(), **options):
+        # etcd would wait for the whole timeout after each kill.
+        steady = [] if pathlib.Path(program).name == "etcd" else [f"--election-timeout={ELECTION_TIMEOUT_MS}"]
+        super().__init__(program, extra=[*steady, *extra], **options)
+
+    def start(self, *more, **changed):
+        """Also waits until the member list is complete, because a healthy member may not have published its URLs yet."""
+        super().start(*more, **changed)
+        for member in self.members:
+            wait_for(f"{member.name} lists both URLs of each member", lambda one=member: (
+                one.call("/etcdserverpb.Cluster/MemberList", b"").count(b"://") >= 2 * len(self.members)))
+
+    def client_command(self, program, *arguments, **options):
+        return super().client_command(program, "--dial-timeout=20s", "--command-timeout=20s", *arguments, **options)
+
+
+class SteadyTlsCluster(TlsCluster, SteadyCluster):
+    pass
+
+
+class SteadyAuthCluster(AuthCluster, SteadyCluster):
+    pass

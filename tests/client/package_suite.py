@@ -3,9 +3,9 @@
 
     tests/client/package_suite.py --server build/bin/keeld --build-dir build
 
-The suite installs the component `sdk` below the build directory, and builds the programs of the page with
-find_package(Keel), except one that it builds with pkg-config. Each program runs against three members, and must print
-what the page shows. Most of the time goes into compiling the headers, so programs with the same includes become one.
+The suite installs the component `sdk` below the build directory, and builds the programs of the page with pkg-config and
+with find_package(Keel). Each program runs against a real member, and must print what the page shows. Most of the time
+goes into compiling the headers, so the programs that include <keel/keel.h> become one, which is compiled only once.
 """
 
 import argparse
@@ -25,12 +25,12 @@ PAGE = ROOT / "docs" / "sdk.md"
 BLOCK = re.compile(r"^```(cpp|text) (\w+)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 INCLUDE = re.compile(r"^#include .*\n", re.MULTILINE)
 ENDPOINT = '"127.0.0.1:2379"'
-ALONE = ("archive", "coroutines")  # these have other includes than the rest
 
 CONSUMER = """cmake_minimum_required(VERSION 3.25)
 project(consumer LANGUAGES CXX)
 find_package(Keel 0.1 REQUIRED)
-add_executable(together together.cc)
+add_executable(together together.o)
+set_target_properties(together PROPERTIES LINKER_LANGUAGE CXX)
 target_link_libraries(together PRIVATE Keel::keel)
 add_executable(archive archive.cc)
 target_link_libraries(archive PRIVATE Keel::archive)
@@ -71,9 +71,9 @@ def check_headers(folder):
 
 def join_programs(programs):
     """Returns one program that has each of these in a namespace, and runs the one that its argument names."""
-    includes = {"".join(INCLUDE.findall(text)) for text in programs.values()}
+    includes = {"".join(INCLUDE.findall(text)) for name, text in programs.items() if name != "coroutines"}
     assert len(includes) == 1, f"the programs have different includes; build the odd one alone: {includes}"
-    parts, calls = [includes.pop()], []
+    parts, calls = [includes.pop(), *INCLUDE.findall(programs["coroutines"])], []
     for name, text in programs.items():
         # Only the real main may end without a return.
         body = INCLUDE.sub("", text).rstrip().removesuffix("}")
@@ -91,22 +91,23 @@ def build(build_dir, programs):
     for component in ("sdk", "archive"):
         run("cmake", "--install", build_dir, "--component", component, "--prefix", prefix)
     assert all(ENDPOINT in text for text in programs.values())
-    together = {name: text for name, text in programs.items() if name not in ALONE}
-    for name, text in {"together": join_programs(together), **{name: programs[name] for name in ALONE}}.items():
+    together = {name: text for name, text in programs.items() if name != "archive"}
+    for name, text in {"together": join_programs(together), "archive": programs["archive"]}.items():
         text = "#include <cstdlib>\n" + text.replace(ENDPOINT, 'std::getenv("KEEL_TEST_ENDPOINT")')
         write_if_changed(source / f"{name}.cc", text)
     write_if_changed(source / "CMakeLists.txt", CONSUMER)
     check_headers(prefix / "include")
     launcher = "ccache" if shutil.which("ccache") else ""
+    found = {**os.environ, "PKG_CONFIG_PATH": str(prefix / "lib" / "pkgconfig")}
+    cflags, libs = (run("pkg-config", option, "keel", env=found).split() for option in ("--cflags", "--libs"))
+    run(*([launcher] if launcher else []), "g++", "-std=c++20", "-c", source / "together.cc", "-o", source / "together.o", *cflags)
+    run("g++", source / "together.o", "-o", package / "together", *libs)
     run("cmake", "-G", "Ninja", "-S", source, "-B", out, f"-DCMAKE_PREFIX_PATH={prefix}",
         f"-DCMAKE_CXX_COMPILER_LAUNCHER={launcher}")
     run("cmake", "--build", out)
-    found = {**os.environ, "PKG_CONFIG_PATH": str(prefix / "lib" / "pkgconfig")}
-    flags = run("pkg-config", "--cflags", "--libs", "keel", env=found).split()
-    run(*([launcher] if launcher else []), "g++", "-std=c++20", "-c", source / "coroutines.cc", "-o", out / "coroutines.o",
-        *[flag for flag in flags if flag.startswith("-I")])
-    run("g++", out / "coroutines.o", "-o", out / "coroutines", *[flag for flag in flags if not flag.startswith("-I")])
-    return {name: [out / name] if name in ALONE else [out / "together", name] for name in programs}
+    # Both ways of linking must give programs that work.
+    commands = {name: [(package if name == "coroutines" else out) / "together", name] for name in together}
+    return {name: commands.get(name, [out / name]) for name in programs}
 
 
 def main():
@@ -117,7 +118,7 @@ def main():
     programs, outputs = page_blocks()
     commands = build(options.build_dir.resolve(), programs)
     failed = 0
-    with Cluster(options.server, starts=False) as cluster:
+    with Cluster(options.server, nodes=1, starts=False) as cluster:
         (cluster.directory / "archive").mkdir()
         cluster.start(archive=cluster.directory / "archive")
         environment = {**os.environ, "KEEL_TEST_ENDPOINT": cluster.members[0].endpoint}

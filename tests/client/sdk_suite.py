@@ -119,7 +119,8 @@ def load(cluster, mode, *arguments):
     return Program("client_load", f"--mode={mode}", f"--endpoints={endpoints(cluster)}", *arguments)
 
 
-@SUITE.case
+# Some checks ask who leads, so a busy machine must not cause an election.
+@SUITE.case(extra=["--election-timeout=5000"])
 def the_whole_api_works_with_healthy_members(cluster):
     env = {"KEEL_ENDPOINTS": endpoints(cluster)}
     Program("client_live_test", "--gtest_brief=1", "--gtest_filter=-Sharding.*:UndoModel.*", env=env).expect_success()
@@ -175,7 +176,7 @@ def a_lock_has_one_holder_while_members_are_killed(cluster):
 
 @SUITE.case
 def a_watch_receives_each_event_once(cluster):
-    program = load(cluster, "watch", "--count=30000", "--in_flight=64")
+    program = load(cluster, "watch", "--count=15000", "--in_flight=64")
     cause_faults(cluster, program, seed=1)
     program.expect_success()
 

@@ -1,5 +1,5 @@
 # Tests of the alerts. In every test, the series named "bad" must cause the listed alerts, and the good
-# series must cause none. tests/deploy/files_test.py runs them.
+# series must cause none. deploy/README.md has the command that runs them.
 rule_files:
   - alerts.yml
 evaluation_interval: 30s

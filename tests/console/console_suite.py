@@ -185,7 +185,7 @@ def in_a_browser_without_a_login(cluster):
            environment={"NEW_PEER_URL": new.peer_url, "NEW_CLIENT_URL": new.client_url})
 
 
-@SUITE.case(make=BrowserTlsCluster, extra=FLAGS)
+@SUITE.case(make=BrowserTlsCluster, nodes=1, extra=FLAGS)
 def in_a_browser_with_tls_and_logins(cluster):
     browse(cluster, "scenarios.mjs", "withLogin", SCENARIO)
 

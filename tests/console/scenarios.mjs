@@ -1,7 +1,7 @@
 // Uses the console as people do. console_suite.py runs it:
 //   node scenarios.mjs CHROMIUM URL GROUP [WORD]
 import assert from 'node:assert/strict';
-import { createHash, randomBytes } from 'node:crypto';
+import { createHash } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { ask, base64, closePages, finish, open, other, PHONE, problems, rest, url } from './driver.mjs';
 
@@ -62,7 +62,7 @@ const withoutLogin = {
     const key = Buffer.from('bin/\xff\x00\\\xe2\x80\xae\xe9\x94\xae', 'latin1');
     const { ID } = await other.call('lease/grant', { TTL: 3600, ID: '-5' });
     await other.put(key, Buffer.from('a\r\n\xfe\\x41\x00', 'latin1'), ID);
-    const large = randomBytes(1_400_000);
+    const large = createHash('shake128', { outputLength: 1_400_000 }).digest();
     await other.put('bin/large', large);
     const page = await open('keys?folder=bin/');
     await page.locator('.rows').getByRole('link', { name: String.raw`\xff\x00\\\xe2\x80\xae键` }).click();

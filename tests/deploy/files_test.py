@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""Checks the files in deploy/: the alerts with promtool, the unit with systemd-analyze and the
-flags with keeld.
+"""Checks the files in deploy/: the unit with systemd-analyze, the flags with keeld, and that each alert has a test.
+tests/docs/pages_suite.py runs those tests, with the commands of deploy/README.md.
 
 Usage: files_test.py [--server PATH/TO/keeld] [--only NAME]"""
 
@@ -41,16 +41,6 @@ def promtool(*arguments):
     check(program, "promtool is installed: use ./run test, which unpacks it, or apt-get install prometheus")
     code, said = run(program, *arguments)
     check(code == 0, said)
-
-
-@case
-def rules_are_well_formed(_keeld):
-    promtool("check", "rules", "alerts.yml")
-
-
-@case
-def alerts_fire_only_on_bad_series(_keeld):
-    promtool("test", "rules", "alerts_test.yml")
 
 
 @case

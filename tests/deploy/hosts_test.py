@@ -96,7 +96,9 @@ class Host:
 
     def start(self, text):
         """Starts a command block of the page in its own shell."""
-        environment = [f"NAME={self.name}", f"HOST={self.address}", "HOME=/root", "PATH=/usr/local/bin:/usr/bin:/usr/sbin:/bin:/sbin"]
+        environment = [f"NAME={self.name}", f"HOST={self.address}", "HOME=/root", "PATH=/usr/local/bin:/usr/bin:/usr/sbin:/bin:/sbin",
+                       # A busy machine must cause neither an election nor a timeout.
+                       "KEEL_ELECTION_TIMEOUT=5000", "KEELCTL_COMMAND_TIMEOUT=20s", "KEELCTL_DIAL_TIMEOUT=20s"]
         return subprocess.Popen(
             self.entered("env", "-i", *environment, "bash", "-euo", "pipefail", "-c", "cd /opt/keel\n" + text),
             stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)

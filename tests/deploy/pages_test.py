@@ -3,6 +3,7 @@
 
 Usage: pages_test.py PATH/TO/keeld"""
 
+import contextlib
 import pathlib
 import re
 import subprocess
@@ -46,26 +47,32 @@ def check_flags(keeld):
     compare("flags", there, named, "docs/operations.md and docs/security.md")
 
 
+def metrics_on(page):
+    return set(re.findall(r"^# TYPE (\S+) \S+$", page, re.MULTILINE))
+
+
+def documented_metrics():
+    return {name for cell in rows("docs/metrics.md") for name in re.findall(r"`([a-z_]+)(?:\{[^}]*\})?`", cell)}
+
+
 def exported(keeld):
     """Returns the metrics page of a leader that has served a request."""
     with Cluster(keeld, starts=False) as cluster:
-        cluster.start(metrics="extensive", auto_tls="true")
+        cluster.start(metrics="extensive", auto_tls="true", election_timeout=5000)
         # Only the leader exports the clocks of all members.
         member = cluster.leader()
         wait_for("a put succeeds", lambda: member.put("a", "b"))
-        size = r"^etcd_mvcc_db_total_size_in_bytes (\d+)"
-        page = wait_for("the state has a size while all of it is in the write buffer", lambda: next(
-            (text for text in [member.fetch("/metrics")[1]]
-             if int(re.search(size, text, re.MULTILINE).group(1)) > 0), None))
-    return page
+        wait_for("the state has a size while all of it is in the write buffer",
+                 lambda: member.metric("etcd_mvcc_db_total_size_in_bytes"))
+        # Some metrics appear with their first sample. If one never does, check_metrics names it.
+        with contextlib.suppress(AssertionError):
+            wait_for("all metrics exist", lambda: documented_metrics() <= metrics_on(member.fetch("/metrics")[1]))
+        return member.fetch("/metrics", 30)[1]
 
 
 def check_metrics(page):
-    there = dict(re.findall(r"^# TYPE (\S+) (\S+)$", page, re.MULTILINE))
-    named = set()
-    for cell in rows("docs/metrics.md"):
-        named |= set(re.findall(r"`([a-z_]+)(?:\{[^}]*\})?`", cell))
-    compare("metrics", set(there), named, "docs/metrics.md")
+    there = metrics_on(page)
+    compare("metrics", there, documented_metrics(), "docs/metrics.md")
     for name in there:
         if not re.search(rf"^# HELP {name} \S", page, re.MULTILINE):
             raise AssertionError(f"the metric {name} has no HELP line")

@@ -30,7 +30,8 @@ SHOWN = [
     (r"^SUCCESS$",),
     (r"^PUT\nshop/order/2\ncoffee$",),
     (r"^OK\n\Z",),
-    (r"member-down", r"healthy: 3 members"),
+    # The second diagnosis has no finding, except that a busy machine may really be slow.
+    (r"member-down", r"\A(?!(?s:.*^\w+ +member-down){2})", r"^(healthy: 3 members.*\n|(warning  slow-.*\n(  .*\n){3})+)\Z"),
     (r"Snapshot saved", r"is complete and consistent", r"Restored copy"),
     (r"n3 is down",),
 ]
@@ -69,7 +70,9 @@ def main():
         blocks = [block.replace("shop.keel", f"{folder}/shop.keel").replace("copy.keel-data", f"{folder}/copy") for block in blocks]
         environment = {name: value for name, value in os.environ.items() if not name.startswith(("KEEL", "ETCDCTL"))}
         environment |= {"KEEL_CLUSTER_DIRECTORY": f"{folder}/cluster", "KEEL_CLUSTER_PROGRAM": keeld,
-                        "PATH": f"{os.path.dirname(keelctl)}:{os.environ['PATH']}"}
+                        "PATH": f"{os.path.dirname(keelctl)}:{os.environ['PATH']}",
+                        # A busy machine must cause neither an election nor a timeout. The page's lease then lasts 8 s.
+                        "KEEL_ELECTION_TIMEOUT": "5000", "KEELCTL_COMMAND_TIMEOUT": "20s", "KEELCTL_DIAL_TIMEOUT": "20s"}
         shown = paste(blocks, environment, pathlib.Path(folder, "output"))
     problems = [] if len(shown) == len(SHOWN) else [f"{len(shown)} blocks ran, not {len(SHOWN)}"]
     for number, (block, text, wanted) in enumerate(zip(blocks, shown, SHOWN), start=1):

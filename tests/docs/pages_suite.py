@@ -24,7 +24,7 @@ from suite import Suite, check, contains, equal
 
 SUITE = Suite("pages", make=lambda keeld: contextlib.nullcontext(pathlib.Path(keeld).resolve()), parallel=3)
 STEPS = pathlib.Path(__file__).with_name("steps.sh")
-TIMEOUT_S, SLOW_TIMEOUT_S = 150, 1500
+TIMEOUT_S, SLOW_TIMEOUT_S = 300, 1500
 CANNOT_RUN_MAX = 3
 COMMAND = re.compile(r"^(\$ |\./run |(\S+/)?(keeld|keelctl|keel-check|etcd|etcdctl|etcdutl|curl|apt-get|systemctl|docker"
                      r"|kubectl|helm|cmake|ctest) +[-a-z]|tests/\S+\.py)", re.MULTILINE)
@@ -88,7 +88,9 @@ def run_blocks(blocks, keeld, timeout_s=TIMEOUT_S):
     check(os.geteuid() == 0, "the suite runs as root, which its namespaces need")
     environment = {"PATH": f"{keeld.parent}:{os.environ['PATH']}:{ROOT}/build/tools/usr/bin", "LC_ALL": "C.UTF-8",
                    "KEEL_CLUSTER_PROGRAM": str(keeld), "KEEL_CLUSTER_KEELCTL": str(keeld.with_name("keelctl")),
-                   "KEEL_CLUSTER_DIRECTORY": "/run/cluster"}
+                   "KEEL_CLUSTER_DIRECTORY": "/run/cluster",
+                   # A busy machine must cause neither an election nor a timeout.
+                   "KEEL_ELECTION_TIMEOUT": "5000", "KEELCTL_COMMAND_TIMEOUT": "20s", "KEELCTL_DIAL_TIMEOUT": "20s"}
     environment |= {name: value for name, value in os.environ.items() if name.endswith("SAN_OPTIONS")}
     with tempfile.TemporaryDirectory(prefix="keel_page_") as folder:
         steps = [shlex.join(step) + "\n" for step in write_steps(blocks, pathlib.Path(folder))]

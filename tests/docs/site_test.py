@@ -47,9 +47,9 @@ def the_reference_has_every_method_and_its_paths(site):
 @SUITE.case
 def no_markdown_is_left_on_a_page(site):
     for path in site.folder.rglob("*.html"):
-        prose = re.sub(r"<(code|script)\b.*?</\1>", "", path.read_text(), flags=re.DOTALL)
         if "libkeel" not in path.parts:
-            equal(re.findall(r".{0,40}(?:```|\|---|\]\(|\*\*|<!-- test|\n(?:-|\d\.) ).{0,40}", prose), [], path.name)
+            prose = re.sub(r"<(code|script)\b.*?</\1>", "", path.read_text(), flags=re.DOTALL)
+            equal(re.findall(r"(?:```|\|---|\]\(|\*\*|<!-- test|\n(?:-|\d\.) ).{0,80}", prose), [], path.name)
 
 
 @SUITE.case

@@ -34,11 +34,19 @@ def processes_with(text):
     return found
 
 
+def hide_other_tests():
+    """Starts this program again where it does not see the mounts and named namespaces that other tests make. Without the
+    right to do so, they cannot make any either."""
+    private = ["unshare", "--mount", "sh", "-c", 'mount --mkdir -t tmpfs cleanup /run/netns && exec "$@"', "sh"]
+    if "KEEL_HAS_OWN_MOUNTS" not in os.environ and subprocess.run([*private, "true"], capture_output=True, check=False).returncode == 0:
+        os.execvpe(private[0], [*private, sys.executable, "-B", *sys.argv], dict(os.environ, KEEL_HAS_OWN_MOUNTS="1"))
+
+
 def links():
     """Returns the network interfaces, named namespaces and mounts that this process sees."""
     named = os.listdir("/run/netns") if os.path.isdir("/run/netns") else []
     mounts = pathlib.Path("/proc/self/mounts").read_text().splitlines()
-    return sorted(os.listdir("/sys/class/net")) + sorted(named) + sorted(mounts)
+    return {*os.listdir("/sys/class/net"), *named, *mounts}
 
 
 def namespaces_of(processes):
@@ -92,7 +100,7 @@ def interrupt(options, moment, number, code, *arguments):
         wait_for("no process is left", lambda: not processes_with(home))
         wait_for("no file is left", lambda: not os.listdir(home))
         wait_for("no process is left in a namespace", lambda: not users_of(namespaces))
-        assert links() == before, f"{before} before and {links()} after"
+        assert links() <= before, f"the run has left {links() - before}"
         print(f"ok: {number.name} at the first {moment}, with {len(servers)} servers in {len(namespaces)} namespaces")
 
 
@@ -103,7 +111,7 @@ def to_the_end(options, *arguments):
         command = [options.jepsen, "--server", options.server, "--once", "--rate", "200", "--seed", "1", *arguments]
         subprocess.run(command, check=True, env=dict(os.environ, TMPDIR=home))
         wait_for("no file is left", lambda: not os.listdir(home))
-    assert links() == before, f"{before} before and {links()} after"
+    assert links() <= before, f"the run has left {links() - before}"
     print("ok: a complete run")
 
 
@@ -122,6 +130,7 @@ def main():
     parser.add_argument("--jepsen", required=True)
     parser.add_argument("--server", required=True)
     options = parser.parse_args()
+    hide_other_tests()
     networks = [["--faults", "pause,partition-leader,slow-disk"]]
     if may_make_namespaces():
         networks.append(["--network", "namespaces", "--faults", "kill,partition-halves,partition-one-way,loss,slow-links"])

@@ -233,17 +233,24 @@ function(keel_benchmark name)
   add_dependencies(benchmarks ${name})
 endfunction()
 
-# Adds a libFuzzer program fuzz_<name>. It exists only in the preset `fuzz`, where the target
-# `fuzzers` builds all of them.
+# Adds a libFuzzer program fuzz_<name>. In the preset `fuzz`, the target `fuzzers` builds all of them.
+# In the preset `asan-ubsan`, the target `fuzz_inputs` builds those that have fixed inputs in
+# corpus/<name>, and the test fuzz_inputs_<name> runs each input once.
 function(keel_fuzzer name)
-  if(NOT KEEL_FUZZ)
+  cmake_parse_arguments(PARSE_ARGV 1 arg "" "" "SOURCES;DEPS;LINKS")
+  file(GLOB inputs CONFIGURE_DEPENDS corpus/${name}/*)
+  if(KEEL_FUZZ)
+    set(group fuzzers)
+  elseif(inputs AND KEEL_SANITIZE MATCHES "address" AND CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
+    set(group fuzz_inputs)
+    keel_check(fuzz_inputs_${name} COMMAND fuzz_${name} ${inputs} LABELS unit)
+  else()
     return()
   endif()
-  cmake_parse_arguments(PARSE_ARGV 1 arg "" "" "SOURCES;DEPS;LINKS")
   keel_program(fuzz_${name} SOURCES ${arg_SOURCES} DEPS ${arg_DEPS} LINKS ${arg_LINKS})
   target_link_options(fuzz_${name} PRIVATE -fsanitize=fuzzer)
-  if(NOT TARGET fuzzers)
-    add_custom_target(fuzzers)
+  if(NOT TARGET ${group})
+    add_custom_target(${group})
   endif()
-  add_dependencies(fuzzers fuzz_${name})
+  add_dependencies(${group} fuzz_${name})
 endfunction()

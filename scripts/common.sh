@@ -42,11 +42,6 @@ fi
 build() {
   local preset="$1"
   shift
-  case "${preset}" in
-    release | debug | tsan) ensure_packages build ;;
-    asan-ubsan | clang | fuzz) ensure_packages build clang ;;
-    *) die_usage "unknown preset '${preset}'" ;;
-  esac
   configure "${preset}"
   if [[ "${preset}" == fuzz ]] && (($# == 0)); then set -- fuzzers; fi
   python3 -B scripts/progress.py build "$(directory_of "${preset}")" -j "$(jobs)" "$@"
@@ -54,7 +49,13 @@ build() {
 
 directory_of() { [[ "$1" == release ]] && say build || say "build/$1"; }
 
-# Ninja configures again when a CMake file changes, so only the first configuration is done here.
+# configure PRESET: installs the preset's packages. Ninja configures again when a CMake file changes,
+# so only the first configuration is done here.
 configure() {
+  case "$1" in
+    release | debug | tsan) ensure_packages build ;;
+    asan-ubsan | clang | fuzz | lint) ensure_packages build clang ;;
+    *) die_usage "unknown preset '$1'" ;;
+  esac
   [[ -f "$(directory_of "$1")/build.ninja" ]] || cmake --preset "$1" --log-level=WARNING >&2
 }

@@ -37,8 +37,8 @@ command_fuzz() {
   run_fuzzer "${target}" "${runs}"
 }
 
-# The fuzzer reads inputs from tests/fuzz/corpus first, which are worth keeping permanently. It adds
-# new ones to build/fuzz/corpus for the next run.
+# The fuzzer reads the fixed inputs in tests/fuzz/corpus first. It takes a new seed, and adds the inputs
+# that reach new code to build/fuzz/corpus for the next run.
 run_fuzzer() {
   local target="$1" runs="$2" code=0
   local corpus="build/fuzz/corpus/${target}" findings="build/fuzz/findings/${target}"
@@ -55,7 +55,8 @@ run_fuzzer() {
     say "fuzz: runs=${runs} crashes=0"
     return
   fi
-  say "The input is in ${findings}/; replay it with build/fuzz/bin/fuzz_${target} FILE"
+  say "replay: build/fuzz/bin/fuzz_${target} ${findings}/*"
+  say "After the fix, move the input to tests/fuzz/corpus/${target}/, where CI runs it."
   say "fuzz: runs=${runs} crashes=1"
   exit 1
 }

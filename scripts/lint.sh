@@ -72,7 +72,6 @@ command_lint() {
 # Compiles each file alone. The other builds read many files as one, so a file may rely on an
 # include of another file.
 check_each_file_alone() {
-  ensure_packages build clang
   configure lint
   cmake build/lint >/dev/null
   ninja -C build/lint -j "$(jobs)" generated_headers

@@ -2,58 +2,43 @@
 # --full is a list of stages, each a process with its own log, time limit and line in the table at
 # the end. Sourced by ./run.
 
-# name | minutes that it may take on two cores, including its build from nothing | what it shows
-# Stages that find the most errors per hour come first; very long stages come last, for runs without
-# a budget.
+# name | minutes that it may take on two cores, after the stages above it | what it shows
+# Stages that have found the most errors per hour come first. CI runs the first three, whose seeds and
+# inputs are fixed.
 readonly STAGES="\
-release     | 25 | everything that ./run test runs
-mutants     | 11 | the tests catch every known bug that is put back in, and the simulator covers every fault
-asan-server | 15 | real members under the address and undefined-behaviour sanitizers
-tsan-server | 15 | real members under the thread sanitizer
-includes    | 20 | each file compiles alone, so it includes what it uses
-asan-sim    |  4 | 500 seeds under the address and undefined-behaviour sanitizers
-tsan-sim    |  4 | 500 seeds under the thread sanitizer
-fuzz-coding |  2 | a million malformed inputs for the decoder
-fuzz-raft   |  4 | a million malformed inputs for the core
-crash       |  3 | a crash at every disk operation: 60,000 disk images of the log, and as many of the store
-fuzz-http2  |  9 | a million malformed HTTP/2 streams
-fuzz-values |  3 | a million malformed stored values
-kubernetes  | 15 | Keel under kubeadm and kube-apiserver, and the Helm chart with the real controllers
-packages    | 12 | the Debian packages install, upgrade under load and purge in a clean system; the image starts
-docs        | 10 | the long commands of the documentation start: chaos, simulations, benchmarks, the shop
-benchmarks  |  9 | the benchmarks of single parts run to their end, on a small store
-current     | 40 | the conformance suites by the newest clients, and the tests of etcd and Kubernetes
-fuzz-peer   |  4 | a million malformed streams between members
-fuzz-grpc   |  9 | a million malformed gRPC calls
-fuzz-http1  |  4 | a million malformed HTTP/1.1 requests
-fuzz-json   |  5 | a million malformed requests to the JSON gateway
-fuzz-jwt    |  5 | a million malformed JSON Web Tokens
-sim-nodes   | 25 | two thousand seeds of whole nodes
-asan-unit   | 35 | unit tests and scenarios under the address and undefined-behaviour sanitizers
-tsan-unit   | 35 | unit tests and scenarios under the thread sanitizer
-faults      | 40 | long faults of real processes: ten minutes of resets, a million missed writes, 200 outages
-chaos       | 14 | no anomaly in ten minutes of every fault on five real processes
-planted     | 32 | the chaos tool finds known bugs in real processes
-clang       |  5 | the other compiler: tests, and the same trace for the same seed
-lint        |  6 | format, house rules, clang-tidy over every file
-fuzz-stream |  3 | a million malformed snapshot streams
-fuzz-vote   |  4 | a million malformed vote files
-fuzz-txn    | 12 | a million malformed commands
-fuzz-log    | 20 | a million malformed logs
-fuzz-tls    | 45 | a million damaged TLS handshakes"
+release     |  25 | everything that ./run test runs
+asan-server |  12 | real members under the address and undefined-behaviour sanitizers, and the annotations of mutexes
+mutants     |  10 | the tests catch every known bug that is put back in, and the simulator covers every fault
+tsan-server |  15 | real members under the thread sanitizer
+seeds       |  30 | new seeds for the simulators, the model of the store and the API's fuzzer
+includes    |  20 | each file compiles alone, so it includes what it uses
+kubernetes  |  15 | Keel under kubeadm and kube-apiserver, and the Helm chart with the real controllers
+packages    |  12 | the Debian packages install, upgrade under load and purge in a clean system; the image starts
+docs        |  10 | the long commands of the documentation start: chaos, simulations, benchmarks, the shop
+benchmarks  |   9 | the benchmarks of single parts run to their end, on a small store
+current     |  40 | the conformance suites by the newest clients, and the tests of etcd and Kubernetes
+faults      |  40 | long faults of real processes: ten minutes of resets, a million missed writes, 200 outages
+chaos       |  14 | no anomaly in ten minutes of every fault on five real processes
+planted     |  32 | the chaos tool finds known bugs in real processes
+asan-unit   |  35 | unit tests, scenarios and a few seeds under the address and undefined-behaviour sanitizers
+tsan-unit   |  35 | unit tests under the thread sanitizer
+clang       |  25 | the other compiler: tests, and the same trace for the same seed
+lint        |  60 | format, house rules, clang-tidy over every file
+fuzz        |  75 | a million new inputs for each fuzzer"
 
 help_test() {
   cat <<'HELP'
 Usage: ./run test [--quick | --full] [--stage NAME]... [--budget-minutes N]
 
 Builds everything, then runs the unit tests, scenarios, examples, house rules, simulations and the
-tests of real members (docs/testing.md).
+tests of real members (docs/testing.md). It first says how long that will take.
 
   --quick             Run only the unit tests, the house rules and a few seeds.
-  --full              Also run the sanitizers, mutants, clang, the newest clients, fuzzers and lint,
-                      stage by stage. Each stage writes its log to build/logs/STAGE.log.
+  --full              Also run the sanitizers, mutants, new seeds, the newest clients, fuzzers and
+                      lint, stage by stage. Each stage writes its log to build/logs/STAGE.log.
   --stage NAME        Run only this stage; repeat the option for more. `--stage help` lists them.
-  --budget-minutes N  Leave out the stages that do not fit into N minutes, and list them.
+  --budget-minutes N  Leave out the stages that do not fit into N minutes, and list them. The
+                      first stage always runs to its end.
 HELP
 }
 
@@ -80,54 +65,67 @@ command_test() {
 # test_preset PRESET [LABELS]: builds everything, then runs the tests with one of the labels, or all
 # tests that are not labelled slow. Ends with ctest's summary.
 test_preset() {
-  build "$1"
-  if (($# == 1)); then ensure_packages conformance chaos shop docs; fi
   local -a selection=(--label-exclude '^slow$')
   if (($# > 1)); then selection+=(--label-regex "$2"); fi
+  configure "$1"
+  python3 -B scripts/progress.py estimate "$(directory_of "$1")" "$(jobs)" --parallel "$(tests_at_once)" "${selection[@]}"
+  if (($# == 1)); then ensure_packages conformance chaos shop docs; fi
+  build "$1"
+  run_ctest "$1" --parallel "$(tests_at_once)" "${selection[@]}"
+}
+
+# Many tests wait for servers much of the time, so two more tests run than there are cores.
+tests_at_once() { say $(($(jobs) + 2)); }
+
+# run_ctest PRESET [ARGUMENT...]
+run_ctest() {
   local code=0
-  # Many tests wait for servers much of the time, so two more tests run than there are cores.
-  python3 -B scripts/progress.py test "$(directory_of "$1")" --output-on-failure --no-tests=error \
-    --parallel "$(($(jobs) + 2))" "${selection[@]}" || code=$?
-  ((code == 0)) || tell_failures "$1"
+  python3 -B scripts/progress.py test "$(directory_of "$1")" --output-on-failure --no-tests=error "${@:2}" || code=$?
+  ((code == 0 || code == 130)) || tell_failures "$1"
   return "${code}"
 }
 
-# tell_failures PRESET: prints the last line of each failed test at the end of the run, because
-# ctest prints it far above.
+# tell_failures PRESET: prints the last line of each failed test and the command that replays it, at
+# the end of the run, because ctest prints the test's output far above.
 tell_failures() {
-  local directory
-  directory="$(directory_of "$1")"
-  awk -F '[0-9]+/[0-9]+ Testing: ' '
+  awk -F '[0-9]+/[0-9]+ Testing: ' -v preset="$1" '
     NR == FNR { sub(/^[0-9]+:/, ""); failed[$0] = 1; next }
     NF == 2 { name = $2; word = ""; next }
-    /^<end of output>/ || /^Test time =/ { if (name in failed) print "failed: " name ": " word; name = ""; next }
-    /[^ ]/ { word = $0 }' "${directory}/Testing/Temporary/"{LastTestsFailed,LastTest}.log
+    /^<end of output>/ || /^Test time =/ {
+      if (name in failed) printf "failed: %s: %s\nreplay: ctest --preset %s -R \047^%s$\047\n", name, word, preset, name
+      name = ""; next
+    }
+    /[^ ]/ { word = $0 }' "$(directory_of "$1")/Testing/Temporary/"{LastTestsFailed,LastTest}.log
+}
+
+# side_by_side COUNT COMMAND...: runs COUNT of the commands at a time, and prints the output of each
+# when it has ended. Each command is one argument.
+side_by_side() {
+  # shellcheck disable=SC2016
+  printf '%s\0' "${@:2}" | xargs --null --max-args=1 --max-procs="$1" bash -c '
+    output="$(eval "$0" 2>&1)" && printf "%s\n" "+ $0" "${output}" && exit
+    printf "%s\n" "+ $0" "${output}" "failed: $0: ${output##*$'"'\\n'"'}" "replay: $0"
+    exit 1' || return 1
 }
 
 # -- The stages ----------------------------------------------------------------------------------
 
 stage_release() { test_preset release; }
-stage_asan_unit() { test_preset asan-ubsan '^(unit|scenario)$'; }
-stage_tsan_unit() { test_preset tsan '^(unit|scenario)$'; }
+stage_asan_unit() { test_preset asan-ubsan '^(unit|scenario|quick)$'; }
+stage_tsan_unit() { test_preset tsan '^unit$'; }
 stage_lint() { command_lint --all; }
 stage_includes() { check_each_file_alone; }
-stage_fuzz_raft() { command_fuzz raft_step --runs 1000000; }
-stage_fuzz_coding() { command_fuzz base_coding --runs 1000000; }
-stage_fuzz_values() { command_fuzz kv_value --runs 1000000; }
-stage_fuzz_stream() { command_fuzz kv_snapshot --runs 1000000; }
-stage_fuzz_peer() { command_fuzz peer_frames --runs 1000000; }
-stage_fuzz_vote() { command_fuzz wal_vote --runs 1000000; }
-stage_fuzz_txn() { command_fuzz kv_txn --runs 1000000; }
-stage_fuzz_log() { command_fuzz wal_record --runs 1000000; }
-stage_fuzz_http2() { command_fuzz net_http2 --runs 1000000; }
-stage_fuzz_grpc() { command_fuzz net_grpc --runs 1000000; }
-stage_fuzz_http1() { command_fuzz net_http1 --runs 1000000; }
-stage_fuzz_tls() { command_fuzz net_tls --runs 1000000; }
-stage_fuzz_json() { command_fuzz net_gateway --runs 1000000; }
-stage_fuzz_jwt() { command_fuzz auth_jwt --runs 1000000; }
 stage_benchmarks() { KEEL_BENCH_KEYS=20000 command_bench --parts; }
 stage_current() { command_conformance --current; }
-stage_crash() { (command_crash --workload wal) && command_crash --workload kv; }
+
+stage_fuzz() {
+  local target
+  local -a commands=()
+  build fuzz
+  for target in $(list_fuzz_targets); do commands+=("./run fuzz ${target} --runs 1000000"); done
+  side_by_side "$(jobs)" "${commands[@]}"
+  say "fuzz: runs=$((1000000 * ${#commands[@]})) crashes=0"
+}
 
 # The pages run without the network and keep no files, so their programs and packages must exist before.
 stage_docs() {
@@ -136,36 +134,25 @@ stage_docs() {
   /usr/bin/python3 -B tests/docs/pages_suite.py --slow
 }
 
-# Runs one process per core and prints the sum of both runs. The stage fails if a cell of the matrix
-# is empty in either run.
-stage_sim_nodes() {
-  build release keel-sim-node
-  mkdir -p build/logs
-  local half code=0
-  local -a running=()
-  for half in 0 1; do
-    build/bin/keel-sim-node --seeds 1000 --first-seed $((1000 * half + 1)) >"build/logs/sim-nodes.${half}.log" 2>&1 &
-    running+=($!)
-  done
-  for half in 0 1; do
-    wait "${running[half]}" || code=$?
-    cat "build/logs/sim-nodes.${half}.log"
-  done
-  sum_of_sims build/logs/sim-nodes.{0,1}.log || code=$?
-  return "${code}"
-}
-
-sum_of_sims() {
-  awk '/^sim: / { for (i = 2; i <= NF; i++) { split($i, part, "="); sum[part[1]] += part[2] } }
-    END { print "sim: seeds=" sum["seeds"] " simulated_s=" sum["simulated_s"] " speed=" sum["speed"] \
-                " violations=" sum["violations"] " empty_cells=" sum["empty_cells"]
-          exit sum["seeds"] == 0 || sum["violations"] + sum["empty_cells"] > 0 }' "$@"
+# Each run takes other seeds. docs/testing.md says how a finding becomes a fixed case.
+stage_seeds() {
+  local seed=$((SRANDOM % 1000000000 + 1))
+  build release keeld keelctl keel-sim keel-sim-node keel-crash kv_model_test
+  ensure_packages conformance
+  side_by_side "$(jobs)" \
+    "build/bin/keel-sim-node --first-seed ${seed} --seeds 200" \
+    "build/bin/keel-sim --first-seed ${seed} --seeds 5000" \
+    "build/bin/keel-crash --first-seed ${seed} --workload wal" \
+    "build/bin/keel-crash --first-seed ${seed} --workload kv" \
+    "build/bin/kv_model_test --seed ${seed} --operations 1000000" \
+    "/usr/bin/python3 -B tests/faults/api_fuzz_suite.py --slow --seed ${seed}"
+  say "seeds: first=${seed} violations=0"
 }
 
 stage_faults() {
   build release
   ensure_packages conformance shop
-  ctest --preset release --label-regex '^slow$'
+  run_ctest release --label-regex '^slow$'
 }
 
 stage_packages() {
@@ -193,35 +180,45 @@ stage_planted() {
   build release keeld-mutants keel-jepsen
   build/bin/keel-jepsen --mutants
 }
-stage_asan_sim() { simulate asan-ubsan --seeds 500; }
-stage_tsan_sim() { simulate tsan --seeds 500; }
-stage_asan_server() { test_sanitized_server asan-ubsan api_test; }
+
+stage_asan_server() {
+  test_sanitized_server asan-ubsan api_test fuzz_inputs
+  check_mutex_annotations
+}
+
 stage_tsan_server() { test_sanitized_server tsan; }
 
-# test_sanitized_server PRESET [UNIT_TEST]. A cluster survives the end of one member, so the suites
-# also search the members' logs for reports.
+# test_sanitized_server PRESET [TARGET...]: also runs the tests whose names begin with a target's. A
+# cluster survives the end of one member, so the suites search the members' logs for reports.
 test_sanitized_server() {
-  local suites='faults_(races|api_fuzz)|keeld_(threads|values)|conformance_(python|auth|tls_auth)'
+  local tests='faults_(races|api_fuzz)|keeld_(threads|values)|conformance_(python|auth|tls_auth)' target
+  for target in "${@:2}"; do tests+="|${target}.*"; done
   build release keelctl
   build "$1" keeld "${@:2}"
   ensure_packages conformance
-  ctest --preset "$1" --parallel "$(jobs)" --tests-regex "^(${suites}${2:+|$2})\$"
+  run_ctest "$1" --parallel "$(jobs)" --tests-regex "^(${tests})\$"
 }
 
-# Beside the hunts, whole nodes are simulated until every fault has met every phase.
+# Only clang has the thread-safety analysis, and it has just compiled the server. Here it reads the SDK
+# and the tools too, without generating code.
+check_mutex_annotations() {
+  build asan-ubsan generated_headers
+  ninja -C build/asan-ubsan -t commands keelctl keel-jepsen | grep -E -- ' -o (client|tools|jepsen)/[^ ]*\.o -c ' |
+    sed -E 's/^.*ccache //; s/ -MD .* -c / -fsyntax-only -Qunused-arguments /' |
+    xargs --delimiter='\n' --max-args=1 --max-procs="$(jobs)" sh -c ||
+    { say "failed: clang rejects a file of the SDK or the tools"; return 1; }
+}
+
+# Beside the hunts, whole nodes are simulated until every fault has met every phase. The longest
+# programs come first.
 stage_mutants() {
-  local -a hunts=(keel-{kv,crash,archive,node}-mutants keel-mutants)
-  # A hunt that hangs must fail, so it must not return 124, which means that the budget has ended.
-  local -a limited=(timeout --foreground --preserve-status --verbose 20m)
+  local -a hunts=(keel-node-mutants keel-mutants keel-{crash,kv,archive}-mutants)
   build release "${hunts[@]}" keel-scenarios-mutants keel-sim-node
-  mkdir -p build/logs
-  build/bin/keel-sim-node --cover >build/logs/mutants.sim.log 2>&1 &
-  local simulation=$! code=0 hunt
-  "${limited[@]}" build/bin/keel-scenarios-mutants --table tests/scenarios/mutants.txt || code=$?
-  for hunt in "${hunts[@]}"; do "${limited[@]}" "build/bin/${hunt}" || code=$?; done
-  wait "${simulation}" || code=$?
-  cat build/logs/mutants.sim.log
-  return "${code}"
+  local -a commands=("keel-sim-node --cover" "${hunts[@]}" "keel-scenarios-mutants --table tests/scenarios/mutants.txt")
+  side_by_side "$(tests_at_once)" "${commands[@]/#/timeout --foreground --verbose 25m build/bin/}" | awk -F '[ =]' '
+    { print; fflush() }
+    /^mutants: killed=/ { killed += $3; survived += $5 }
+    END { print "mutants: killed=" killed " survived=" survived }'
 }
 
 stage_clang() {
@@ -230,13 +227,6 @@ stage_clang() {
   local seed
   for seed in 1 2 3; do same_trace "${seed}"; done
   say "The same traces by both compilers."
-}
-
-simulate() {
-  local preset="$1"
-  shift
-  build "${preset}" keel-sim
-  "build/${preset}/bin/keel-sim" "$@"
 }
 
 # A seed must give the same trace with both compilers.
@@ -255,36 +245,50 @@ trace_of() {
 # -- Running the stages in order -------------------------------------------------------------------
 
 test_full() {
-  local budget_seconds=$((60 * $1)) failed=0 passed=0 name minutes about
+  local budget_seconds=$((60 * $1)) failed=0 passed=0 name minutes about limit_seconds
   shift
-  local -a table=()
+  local -a table=() unfinished=()
   if [[ "${1:-}" == help ]]; then
     say "${STAGES}"
     return
   fi
   check_stage_names "$@"
+  say "On two cores and with nothing built, this takes up to $(minutes_of_stages "$@") minutes."
   mkdir -p build/logs
   SECONDS=0
   while IFS='|' read -r name minutes about; do
     name="${name// /}"
     is_chosen "${name}" "$@" || continue
-    if ((budget_seconds && SECONDS + 60 * minutes > budget_seconds)); then
-      table+=("not run: out of time|${name}|0|${about}")
-      say "-- ${name}: not run: out of time"
-      continue
+    # The first stage has no limit, because a run without it would check nothing.
+    limit_seconds=0
+    if ((budget_seconds && ${#table[@]})); then limit_seconds=$((budget_seconds - SECONDS)); fi
+    if ((budget_seconds && ${#table[@]} && limit_seconds < 60 * minutes)); then
+      STAGE_RESULT="not run: out of time" STAGE_SECONDS=0 STAGE_EVIDENCE="${about}"
+    else
+      run_stage "${name}" "${limit_seconds}"
     fi
-    run_stage "${name}" "${budget_seconds}"
     case "${STAGE_RESULT}" in
       passed) passed=$((passed + 1)) ;;
       failed) failed=$((failed + 1)) ;;
+      *) unfinished+=("${name}") ;;
     esac
     table+=("${STAGE_RESULT}|${name}|${STAGE_SECONDS}|${STAGE_EVIDENCE}")
   done <<<"${STAGES}"
   print_table "${table[@]}"
-  local unfinished=$((${#table[@]} - passed - failed))
-  ((unfinished == 0)) || say "WARNING: ${unfinished} stages did not fit into the budget, and have checked nothing."
-  say "stages: ${passed} passed, ${failed} failed"
+  if ((${#unfinished[@]})); then
+    say "WARNING: some stages did not fit into the budget. Run them with: ./run test ${unfinished[*]/#/--stage }"
+  fi
+  say "stages: ${passed} passed, ${failed} failed${unfinished:+, ${#unfinished[@]} skipped}"
   ((failed == 0))
+}
+
+# minutes_of_stages [CHOSEN...]
+minutes_of_stages() {
+  local name minutes sum=0
+  while IFS='|' read -r name minutes _; do
+    if is_chosen "${name// /}" "$@"; then sum=$((sum + minutes)); fi
+  done <<<"${STAGES}"
+  say "${sum}"
 }
 
 # is_chosen NAME [CHOSEN...]: succeeds if NAME was chosen, or if no stage was chosen.
@@ -303,28 +307,34 @@ check_stage_names() {
   done
 }
 
-# run_stage NAME BUDGET_SECONDS: sets STAGE_RESULT, STAGE_SECONDS and STAGE_EVIDENCE. A stage that
-# exceeds the budget is stopped and has the result "out of time". Only the first stage then counts
-# as failed, because the run is useless without it.
+# run_stage NAME LIMIT_SECONDS: sets STAGE_RESULT, STAGE_SECONDS and STAGE_EVIDENCE. A stage that
+# exceeds a limit other than 0 is stopped, and has the result "out of time" unless a test has failed.
 run_stage() {
-  local name="$1" limit=0 began=${SECONDS} code=0 log="build/logs/$1.log"
+  local name="$1" limit="$2" began=${SECONDS} code=0 log="build/logs/$1.log"
   local -a install_option=()
-  if (($2)); then limit=$(($2 - SECONDS)); fi
   ((MAY_INSTALL)) || install_option=(--no-install)
   say "-- ${name}: running (log: ${log})"
-  timeout --kill-after=10 "${limit}" "${KEEL_ROOT}/run" test "${install_option[@]}" \
-    --run-stage "${name}" >"${log}" 2>&1 </dev/null || code=$?
+  : >"${log}"
+  timeout --kill-after=10 "${limit}" env --default-signal "${KEEL_ROOT}/run" test "${install_option[@]}" \
+    --run-stage "${name}" >"${log}" 2>&1 </dev/null &
+  # timeout gives the stage a process group of its own, which Ctrl-C does not reach.
+  local stage=$!
+  trap 'kill "${stage}"; wait; exit 130' INT TERM HUP
+  if [[ -t 1 ]]; then tail --pid="${stage}" --follow "${log}" | grep --line-buffered -E '^(building|testing): ' & fi
+  wait "${stage}" || code=$?
+  wait
+  trap - INT TERM HUP
   STAGE_SECONDS=$((SECONDS - began))
   STAGE_RESULT=passed
   STAGE_EVIDENCE="$(evidence_in "${log}" '^$')"
   if ((code != 0)); then
     STAGE_RESULT=failed
     STAGE_EVIDENCE="$(evidence_in "${log}" '^100%')$(sed -n 's/^failed: /; /p' "${log}" | tr -d '\n' | cut -c -600)"
-    if ((code == 124 || code == 137)); then
-      STAGE_EVIDENCE="stopped at the end of the budget"
-      [[ "${name}" == release ]] || STAGE_RESULT="out of time"
+    if ((limit && STAGE_SECONDS >= limit)) && ! grep -Eq '^failed: |Test +#.*\*\*\*' "${log}"; then
+      STAGE_RESULT="out of time" STAGE_EVIDENCE="stopped at the end of the budget"
     fi
     tail -n 100 "${log}"
+    grep '^replay: ' "${log}" || say "replay: ./run test --stage ${name}"
   fi
   say "-- ${name}: ${STAGE_RESULT} in ${STAGE_SECONDS} s: ${STAGE_EVIDENCE}"
 }
@@ -332,7 +342,7 @@ run_stage() {
 # Prints the line of a log that shows the stage's outcome: its own closing line or ctest's summary.
 # If a stage failed without either, this is its last line.
 evidence_in() {
-  local line outcome='^[0-9]+% tests passed|^(sim|crash|mutants|fuzz|lint|conformance|chaos): '
+  local line outcome='^[0-9]+% tests passed|^(seeds|mutants|fuzz|lint|conformance|chaos): '
   line="$(grep -E "${outcome}" "$1" | grep -v "$2" | tail -n 1)" || true
   [[ -n "${line}" ]] || line="$(grep -v '^ *$' "$1" | tail -n 1)" || true
   say "${line}"

@@ -25,6 +25,7 @@ bool Take(std::string_view option, std::string_view value, Arguments* arguments)
     arguments->mutant = value;
     return true;
   }
+  if (option == "--first-seed") return TakeNumber(value, &arguments->first_seed);
   if (option == "--states-max") return TakeNumber(value, &arguments->states_max);
   if (option == "--seconds-max") return TakeNumber(value, &arguments->seconds_max);
   uint64_t seed = 0;

@@ -11,6 +11,7 @@ struct Arguments {
   bool wants_help = false;
   std::string workload;          // empty: all workloads
   std::optional<uint64_t> seed;  // if set, only this seed runs
+  uint64_t first_seed = 1;
   uint64_t states_max = 60'000;
   uint64_t seconds_max = 3600;
   std::string mutant;  // empty: all mutants

@@ -22,6 +22,7 @@ lost), opens each different one, compares it with the acknowledged data, and con
   --workload NAME    Run only this workload: )";
 
 constexpr const char* kHelpEnd = R"(
+  --first-seed N     Begin with this seed (default 1).
   --seed N           Run only this seed, to its end. This replays a violation.
 
 The last line is `crash: states=N violations=M`. The exit code is 0 without violations, 1 with, 2 if the
@@ -43,7 +44,7 @@ class Run {
   }
 
   int Whole() {
-    for (uint64_t seed = arguments_.seed.value_or(1); !IsDone(); ++seed) {
+    for (uint64_t seed = arguments_.seed.value_or(arguments_.first_seed); !IsDone(); ++seed) {
       if (!Turn(seed)) return 2;
       if (arguments_.seed) break;
     }

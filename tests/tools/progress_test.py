@@ -33,6 +33,14 @@ class Progress(unittest.TestCase):
             steps = progress.planned_steps(str(build), [])
             self.assertEqual(sum(" object " in step for step in steps), 2, steps)
 
+    def test_the_estimate_follows_the_work_that_is_left_and_the_machine(self):
+        units = 1200 / progress.UNIT_S
+        self.assertRegex(progress.describe_work(units, [60] * 40, cores=2, parallel=4, slowness=1),
+                         "about 20 min .*: 10 to build .*, and 10 for 40 tests")
+        self.assertIn(": 5 to build", progress.describe_work(units, [60] * 40, cores=2, parallel=4, slowness=0.5))
+        # Many cores do not shorten the longest test.
+        self.assertIn("2 tests will take about 5 min", progress.describe_work(0, [300, 1], cores=64, parallel=66, slowness=1))
+
 
 if __name__ == "__main__":
     unittest.main()

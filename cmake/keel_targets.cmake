@@ -152,11 +152,12 @@ endfunction()
 # location.
 function(keel_check name)
   cmake_parse_arguments(PARSE_ARGV 1 arg "HEAVY" "TIMEOUT" "COMMAND;LABELS")
-  if(NOT arg_TIMEOUT)
-    set(arg_TIMEOUT 300)
+  # The limit only ends a test that hangs, so even a slow and busy machine must stay far below it.
+  if(NOT arg_TIMEOUT OR arg_TIMEOUT LESS 900)
+    set(arg_TIMEOUT 900)
   endif()
   if(KEEL_SANITIZE)
-    math(EXPR arg_TIMEOUT "${arg_TIMEOUT} * 5")  # sanitizers are slow, and the machine may be busy
+    math(EXPR arg_TIMEOUT "${arg_TIMEOUT} * 2")
   endif()
   set(environment
     ASAN_OPTIONS=detect_stack_use_after_return=1

@@ -5,22 +5,22 @@ keel_test(backup_test SOURCES ${sources} TIMEOUT 300
 
 # These tests run real processes: they save snapshots under load, and recover a lost cluster.
 find_program(KEEL_SYSTEM_PYTHON python3 PATHS /usr/bin NO_DEFAULT_PATH REQUIRED)
-keel_check(backup_drill LABELS conformance TIMEOUT 180
+keel_check(backup_drill LABELS conformance TIMEOUT 600
            COMMAND ${KEEL_SYSTEM_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/drill_suite.py
                    --server $<TARGET_FILE:keeld> --keelctl $<TARGET_FILE:keelctl>)
-keel_check(backup_survivor LABELS conformance TIMEOUT 300
+keel_check(backup_survivor LABELS conformance TIMEOUT 600
            COMMAND ${KEEL_SYSTEM_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/survivor_suite.py
                    --server $<TARGET_FILE:keeld> --keelctl $<TARGET_FILE:keelctl>)
 keel_check(backup_ways_out LABELS conformance TIMEOUT 600
            COMMAND ${KEEL_SYSTEM_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/ways_out_suite.py
                    --server $<TARGET_FILE:keeld> --keelctl $<TARGET_FILE:keelctl>)
-keel_check(backup_pages LABELS conformance TIMEOUT 120
+keel_check(backup_pages LABELS conformance TIMEOUT 600
            COMMAND ${KEEL_SYSTEM_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/pages_test.py
                    $<TARGET_FILE:keeld> $<TARGET_FILE:keelctl>)
 
 # This test checks the continuous archive of real clusters.
 keel_program(keel-archive-probe SOURCES archive_probe.cc DEPS restore backup kv net base_fs)
-keel_check(backup_archive LABELS conformance TIMEOUT 300 HEAVY
+keel_check(backup_archive LABELS conformance TIMEOUT 600 HEAVY
            COMMAND ${KEEL_SYSTEM_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/archive_suite.py
                    --server $<TARGET_FILE:keeld> --keelctl $<TARGET_FILE:keelctl>
                    --probe $<TARGET_FILE:keel-archive-probe>)

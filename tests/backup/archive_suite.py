@@ -24,12 +24,12 @@ from etcd3 import etcdrpc as rpc
 sys.path.append(sys.path[0] + "/../support")
 
 from adaptive_timeout import wait_for
-from calls import KEELCTL, keelctl, succeeds
-from cluster import field
+from calls import KEELCTL, keelctl, succeeds, wait_until_archived
+from cluster import STEADY_LEADER, field
 from suite import Suite, check, option
 
 PROBE = option("--probe", "build/bin/keel-archive-probe")
-SUITE = Suite("backup-archive")
+SUITE = Suite("backup-archive", extra=[STEADY_LEADER])
 
 
 def now_ms():
@@ -39,7 +39,7 @@ def now_ms():
 def start(cluster, *more):
     cluster.archive = os.path.join(cluster.directory, "archive")
     os.mkdir(cluster.archive)
-    cluster.extra = [f"--archive={cluster.archive}", "--auto-compaction-retention=0", *more]
+    cluster.extra += [f"--archive={cluster.archive}", "--auto-compaction-retention=0", *more]
     cluster.start()
     wait_until_archived(cluster)
 
@@ -145,13 +145,6 @@ def make_leader(cluster, target):
     wait_for(f"{target.name} leads", moved, pause_s=0.2)
 
 
-def wait_until_archived(cluster):
-    """Waits until the archive contains all committed entries."""
-    leader = cluster.leader()
-    wait_for("the archive has received all entries",
-             lambda: leader.metric("keel_archive_exposure_seconds") == leader.metric("keel_archive_alarm") == 0)
-
-
 def kill_all(cluster):
     for member in cluster.running():
         member.kill()
@@ -215,6 +208,7 @@ def any_moment_can_be_restored(cluster):
         shutil.rmtree(lost.data_dir)
         writer.write(60)
         make_leader(cluster, third)
+        wait_for("the watch has caught up", lambda: max(model.changes, default=0) >= writer.writes[-1][2])
         succeeds("compaction", str(writer.writes[-1][2] - 5), member=third)
         writer.write(40)
         make_leader(cluster, second)

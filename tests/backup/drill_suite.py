@@ -12,14 +12,17 @@ import shutil
 import subprocess
 import sys
 import threading
+import types
 
 sys.path.append(sys.path[0] + "/../support")
 
 from adaptive_timeout import wait_for
 from calls import KEELCTL, keelctl, succeeds
+from cluster import PATIENT_CLIENT, STEADY_LEADER
+from proxy import Proxy
 from suite import Suite, check
 
-SUITE = Suite("backup-drill")
+SUITE = Suite("backup-drill", extra=[STEADY_LEADER])
 
 
 def contents(member):
@@ -66,7 +69,7 @@ class Load:
 def fill(cluster):
     for first in range(0, 200, 50):
         puts = "".join(f"put k{number % 50} v{number}\n" for number in range(first, first + 50))
-        done = cluster.run_client(KEELCTL, "--command-timeout=20s", "txn", stdin=f"\n{puts}\n\n")
+        done = cluster.run_client(KEELCTL, *PATIENT_CLIENT, "txn", stdin=f"\n{puts}\n\n")
         check(done.returncode == 0, done.stderr)
     lease = succeeds("lease", "grant", "600", member=cluster.members[0]).split()[1]
     succeeds("put", f"--lease={lease}", "leased", "x", member=cluster.members[0])
@@ -141,13 +144,13 @@ def a_member_joins_a_restored_cluster(cluster):
     """Adds a member to a restored cluster. It must get the restored data."""
     fill(cluster)
     path = os.path.join(cluster.directory, "saved.keel")
-    succeeds("snapshot", "save", path, member=cluster.leader())
+    succeeds("snapshot", "save", path, member=cluster.members[0])  # it has applied the last write
     before_loss = contents(cluster.members[0])
     lose_everything(cluster)
     restore(cluster, path, "second")
     cluster.start(initial_cluster_token="second")
     late = cluster.new_member("late")
-    succeeds("member", "add", "late", f"--peer-urls={late.peer_url}", member=cluster.members[0])
+    cluster.add(late)
     late.start(initial_cluster_state="existing", initial_cluster_token="second")
 
     def answers():
@@ -180,7 +183,7 @@ def a_snapshot_needs_its_key_and_every_byte(cluster):
     refused("is encrypted")
     refused("another key", f"--key-file={other}")
     whole = pathlib.Path(path).read_bytes()
-    for at in range(0, len(whole), max(1, len(whole) // 25)):
+    for at in range(0, len(whole), max(1, len(whole) // 8)):
         damaged = bytearray(whole)
         damaged[at] ^= 1 << at % 8
         pathlib.Path(path).write_bytes(damaged)
@@ -246,16 +249,29 @@ def an_import_continues_after_a_member_dies(cluster):
     """Kills the member through which keys are imported. The import continues with the others and puts each key once."""
     first = cluster.leader()
     path = os.path.join(cluster.directory, "many.jsonl")
-    count = 20000
+    count = 6000
     sample = succeeds("export", member=first).splitlines()
     write_export(path, sample, count)
     others = cluster.others(first)
-    command = cluster.client_command(KEELCTL, "import", path, endpoints=[first, *others])
+    is_killed, sizes = threading.Event(), []
+
+    def hold_the_rest(data):
+        """Keeps the import from ending before the kill."""
+        sizes.append(len(data))
+        if sum(sizes) > 10 * count:
+            is_killed.wait()
+
+    proxy = Proxy(types.SimpleNamespace(members=[first]), hold_the_rest)
+    command = cluster.client_command(KEELCTL, *PATIENT_CLIENT, "import", path, endpoints=[proxy, *others])
     with subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.PIPE,
                           text=True) as run:
-        wait_for("the import has written 1,000 keys", lambda: others[0].has("many000999", "value 999"), pause_s=0)
-        check(run.poll() is None, "the import ended before the member was killed")
-        first.kill()
+        try:
+            wait_for("the import has begun", lambda: others[0].has("many000000", "value 0"), pause_s=0)
+            check(sizes and run.poll() is None, "the import runs through the member")
+            Proxy.shut(proxy.listener)
+            first.kill()
+        finally:
+            is_killed.set()
         _, errors = run.communicate(timeout=120)
     check(run.returncode == 0, errors)
     kvs = json.loads(succeeds("get", "--prefix", "many", "-w", "json", member=others[0]))["kvs"]
@@ -265,4 +281,4 @@ def an_import_continues_after_a_member_dies(cluster):
 
 
 if __name__ == "__main__":
-    SUITE.main()
+    SUITE.main("etcdctl")

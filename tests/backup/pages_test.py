@@ -17,7 +17,8 @@ ROOT = pathlib.Path(__file__).resolve().parent.parent.parent
 sys.path.append(str(ROOT / "tests" / "support"))
 
 from adaptive_timeout import wait_for
-from cluster import Cluster
+from calls import wait_until_archived
+from cluster import STEADY_LEADER, Cluster
 from pages import shell_blocks
 
 STEP = re.compile(r"# step: (\w+)\n(.*)", re.DOTALL)
@@ -37,15 +38,9 @@ def run_blocks(page, expected, environment, between):
         print(f"{page}, {name}: ok", flush=True)
 
 
-def wait_until_archived(cluster):
-    leader = cluster.leader()
-    wait_for("the archive has received all entries",
-             lambda: leader.metric("keel_archive_exposure_seconds") == leader.metric("keel_archive_alarm") == 0)
-
-
 def main():
     keeld, keelctl = sys.argv[1:]
-    with Cluster(keeld, starts=False) as cluster, tempfile.TemporaryDirectory(prefix="keel_backups_") as backups:
+    with Cluster(keeld, extra=[STEADY_LEADER], starts=False) as cluster, tempfile.TemporaryDirectory(prefix="keel_backups_") as backups:
         environment = dict(os.environ, BACKUPS=backups, DATA=cluster.directory, NEW_TOKEN="after-the-fire",
                            INITIAL_CLUSTER=cluster.initial, MEMBER=cluster.members[0].endpoint,
                            MEMBERS=",".join(member.endpoint for member in cluster.members),

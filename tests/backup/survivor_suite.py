@@ -19,14 +19,14 @@ sys.path.append(sys.path[0] + "/../support")
 
 from adaptive_timeout import wait_for
 from calls import KEELCTL, keelctl, succeeds
-from cluster import Cluster, field
+from cluster import STEADY_LEADER, Cluster, field
 from suite import Suite, check, contains, equal
 
-SUITE = Suite("survivor", parallel=3)
+SUITE = Suite("survivor", parallel=3, extra=[STEADY_LEADER])
 
 
 def keys_of(member, *flags):
-    return set(succeeds("get", "--from-key", "", "--keys-only", "--command-timeout=30s", *flags, member=member).split())
+    return set(succeeds("get", "--from-key", "", "--keys-only", *flags, member=member).split())
 
 
 def write_all(member, keys, value="x"):
@@ -77,7 +77,7 @@ def depose_the_leader(cluster):
 
 
 # The long timeout keeps the old leader in office until it has appended the writes.
-@SUITE.case(nodes=5, extra=["--election-timeout=4000"])
+@SUITE.case(nodes=5)
 def the_longer_log_of_a_deposed_leader_is_not_chosen(cluster):
     deposed = depose_the_leader(cluster)
     for member in cluster.others(deposed):
@@ -181,7 +181,7 @@ def a_survivor_is_chosen_although_nobody_can_log_in(cluster):
     last = cluster.leader()
     write_all(last, ["secret"])
     for words in ("user add root:password", "user grant-role root root", "auth enable"):
-        succeeds(*words.split(), "--command-timeout=30s", member=last)
+        succeeds(*words.split(), member=last)
     for member in cluster.others(last):
         member.kill()
     equal(json.loads(succeeds("survivor", "-w", "json", member=last))["survivor"], last.name)

@@ -12,16 +12,16 @@ sys.path.append(sys.path[0] + "/../support")
 
 import grpc
 from adaptive_timeout import wait_for, wait_for_end
-from calls import keelctl, succeeds
-from cluster import Cluster, field
+from calls import keelctl, succeeds, wait_until_archived
+from cluster import STEADY_LEADER, Cluster, field
 from etcd3 import etcdrpc as rpc
 from suite import Suite, contains, equal
 
-SUITE = Suite("ways_out", parallel=2)
+# A member that applies nothing for ten election timeouts no longer leads, so the timeout is long.
+SUITE = Suite("ways_out", parallel=2, extra=[STEADY_LEADER])
 TIMEOUT_S = 60
 MANY = 20_000
-# A member that applies nothing for ten election timeouts no longer leads, so the timeout is long.
-NO_LIMITS = (f"--max-txn-ops={MANY}", f"--max-txn-read-bytes={1 << 60}", "--election-timeout=5000")
+NO_LIMITS = (f"--max-txn-ops={MANY}", f"--max-txn-read-bytes={1 << 60}")
 # That limit as a varint. The entries before the deadly one try the same request with smaller budgets.
 FULL_BUDGET = b"\x80" * 8 + b"\x10"
 TXN = "/etcdserverpb.KV/Txn"
@@ -242,7 +242,7 @@ def an_entry_that_stops_all_members_is_named_and_voided(cluster):
     for member in (first, second, absent):
         demand_void(member)
 
-    wait_for("the archive has received all entries", lambda: cluster.leader().metric("keel_archive_exposure_seconds") == 0)
+    wait_until_archived(cluster)
     for member in cluster.members:
         member.kill()
     with Cluster(cluster.program, nodes=1, starts=False) as restored:

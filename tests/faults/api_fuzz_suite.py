@@ -18,12 +18,12 @@ sys.path.append(sys.path[0] + "/../support")
 
 import grpc
 from adaptive_timeout import wait_for
-from cluster import Cluster, end_client, field
+from cluster import CHEAP_PASSWORDS, STEADY_LEADER, Cluster, end_client, field
 from google.protobuf import descriptor_pb2, descriptor_pool, empty_pb2, message_factory
 from google.protobuf.descriptor import FieldDescriptor as Field
 from suite import Suite, check, equal, option
 
-SUITE = Suite("api_fuzz")
+SUITE = Suite("api_fuzz", extra=[STEADY_LEADER, CHEAP_PASSWORDS, "--log-kept-bytes=1048576", "--log-level=debug"])
 SEED = int(option("--seed", 1))
 TIMEOUT_S = 60
 # Watches, locks and elections never end by themselves.
@@ -190,7 +190,9 @@ class Fuzzer:
             for member in self.call("/etcdserverpb.Cluster/MemberList", linearizable=True).members:
                 if not member.name:
                     self.call("/etcdserverpb.Cluster/MemberRemove", ID=member.ID)
-            self.revision = self.call("/etcdserverpb.KV/Put", key=b"a").header.revision
+            # Each of these puts comes after the random calls that its member still held.
+            for at in range(len(self.channels)):
+                self.revision = self.call("/etcdserverpb.KV/Put", at, key=b"a").header.revision
             return True
         except grpc.RpcError as error:
             print(f"not plain yet: {error.details()}")
@@ -217,11 +219,13 @@ def fuzz(cluster, rounds):
         for number in range(rounds):
             fuzzer.enter(STATES[number % len(STATES)])
             run_round()
-            # The others cut their logs meanwhile, so that this member may need a snapshot.
             late = cluster.members[1 + number % 2]
             late.kill()
+            end = cluster.leader().last_index()
             for _ in range(3):
                 wait_for("a large put", lambda: cluster.members[0].put("large", "v" * 1_000_000), TIMEOUT_S)
+            if STATES[number % len(STATES)] == "auth":  # after the other rounds, the member rarely needs a snapshot
+                wait_for("the others have trimmed their logs", lambda: all(one.has_trimmed(end) for one in cluster.running()), TIMEOUT_S)
             late.start()
             cluster.wait_healthy(timeout_s=TIMEOUT_S)
         for member in cluster.members:
@@ -235,12 +239,12 @@ def fuzz(cluster, rounds):
             check(fuzzer.successes["/etcdserverpb." + name] > 0, f"a random {name} has succeeded")
 
 
-@SUITE.case(extra=("--log-kept-bytes=1048576", "--bcrypt-cost=4"))
+@SUITE.case
 def members_survive_random_requests_in_every_state(cluster):
     fuzz(cluster, len(STATES))
 
 
-@SUITE.case(slow=True, extra=("--log-kept-bytes=1048576", "--bcrypt-cost=4"))
+@SUITE.case(slow=True)
 def members_survive_many_random_requests(cluster):
     fuzz(cluster, 40 * len(STATES))
 

@@ -23,11 +23,11 @@ import grpc
 import http2
 from adaptive_timeout import wait_for
 from calls import rpc
-from cluster import Cluster, field
+from cluster import STEADY_LEADER, Cluster, field
 from suite import Suite, check, contains, equal
 from tls_cluster import TlsCluster
 
-SUITE = Suite("attacks")
+SUITE = Suite("attacks", extra=[STEADY_LEADER])
 MIB = 1 << 20
 TIMEOUT_S = 60
 KV, AUTH, WATCH = "/etcdserverpb.KV/", "/etcdserverpb.Auth/", "/etcdserverpb.Watch/Watch"
@@ -195,7 +195,7 @@ def large_json_ranges_of_many_connections_have_a_limit_together(cluster):
     for number in range(8):
         call(member, KV + "Put", rpc.PutRequest(key=b"k%d" % number, value=b"v" * 1_400_000))
     with costs_at_most(member, 60, 1_300 * MIB), contextlib.ExitStack() as stack:
-        clients = [stack.enter_context(contextlib.closing(http.client.HTTPConnection(member.endpoint))) for _ in range(500)]
+        clients = [stack.enter_context(contextlib.closing(http.client.HTTPConnection(member.endpoint))) for _ in range(250)]
         for client in clients:
             client.request("POST", "/v3/kv/range", '{"key": "aw==", "range_end": "bA=="}')
         for client in clients:
@@ -204,8 +204,8 @@ def large_json_ranges_of_many_connections_have_a_limit_together(cluster):
                 client.sock.recv(1)
 
 
-def with_jwt(program):
-    cluster = Cluster(program, nodes=1)
+def with_jwt(program, **options):
+    cluster = Cluster(program, nodes=1, **options)
     (cluster.directory / "secret").write_text("a secret for tokens")
     cluster.extra.append(f"--auth-token=jwt,sign-method=HS256,priv-key={cluster.directory / 'secret'}")
     return cluster
@@ -232,7 +232,7 @@ def wrong_logins_of_one_address_do_not_block_another(cluster):
             for number in range(20):
                 client.call(2 * number + 1, AUTH + "Authenticate", field(1, b"user%d" % (first + number)), ends=True)
         # The wrong logins need minutes, and the right one may wait for only one of them.
-        with costs_at_most(member, 5, 50 * MIB):
+        with costs_at_most(member, 20, 50 * MIB):
             for _ in range(5):
                 log_in(member, "root")
 

@@ -7,19 +7,22 @@ Usage: behind_suite.py [--server PATH/TO/keeld] [--only NAME] [--slow]"""
 import shutil
 import sys
 
+import grpc
+
 sys.path.append(sys.path[0] + "/../support")
 
 from adaptive_timeout import wait_for
 from calls import Client, equal_hashes, rpc
+from cluster import STEADY_LEADER
 from h2load import h2load
 from load import Load
 from suite import Suite
 
-SUITE = Suite("behind")
+SUITE = Suite("behind", extra=[STEADY_LEADER])
 
 # The members keep so little of the log that the writes of the short case exceed it.
 KEEP_LITTLE = ("--log-kept-bytes=4194304",)
-BY_SNAPSHOT = (*KEEP_LITTLE, "--log-level=debug", "--election-timeout=10000")
+BY_SNAPSHOT = (*KEEP_LITTLE, "--log-level=debug")
 
 
 def write_many(member, count, value_bytes=100):
@@ -73,9 +76,18 @@ def a_member_comes_back_after_a_million_writes(cluster):
 
 
 def remove(client, member):
-    listed = client.cluster.MemberList(rpc.MemberListRequest(), timeout=5).members
+    listed = client.cluster.MemberList(rpc.MemberListRequest(), timeout=30).members
     identity = next(one.ID for one in listed if one.name == member.name)
-    client.cluster.MemberRemove(rpc.MemberRemoveRequest(ID=identity), timeout=10)
+
+    def is_accepted():
+        """The leader refuses the change while another member is behind."""
+        try:
+            return client.cluster.MemberRemove(rpc.MemberRemoveRequest(ID=identity), timeout=30)
+        except grpc.RpcError as error:
+            if "unhealthy cluster" not in error.details():
+                raise
+            return None
+    wait_for(f"{member.name} is removed", is_accepted)
 
 
 def remove_under_load(cluster, gone):
@@ -84,7 +96,7 @@ def remove_under_load(cluster, gone):
     with Load(rest, writers=2, readers=1, pause_s=0.005) as load, Client(rest) as client:
         load.wait_writes(20)
         remove(client, gone)
-        gone.process.wait(20)
+        gone.process.wait(60)
         load.wait_writes(50)
     print(f"  {load.summary()}")
     load.demand_nothing_lost(rest)

@@ -19,7 +19,7 @@ OPTIONS = (
     # Some tests stop all members for a second or two, and the default backoff would wait longer
     # than that. The minimum is also the time limit for establishing a connection.
     ("grpc.initial_reconnect_backoff_ms", 100),
-    ("grpc.min_reconnect_backoff_ms", 2000),
+    ("grpc.min_reconnect_backoff_ms", 10_000),
     ("grpc.max_reconnect_backoff_ms", 500),
 )
 # Errors which prove that the request was not sent: two of the Go client, and those of the C library
@@ -51,7 +51,7 @@ def describe(error):
 class Client:
     """A client with one connection to each member. Any thread may use it."""
 
-    def __init__(self, members, timeout_s=10.0, options=(), credentials=None):
+    def __init__(self, members, timeout_s=30.0, options=(), credentials=None):
         addresses = ",".join(member.endpoint for member in members)
         options = (*OPTIONS, *options)
         if credentials is None:
@@ -109,7 +109,7 @@ class Client:
         except grpc.RpcError:
             return False
 
-    def status(self, timeout_s=2.0):
+    def status(self, timeout_s=30.0):
         return self.maintenance.Status(rpc.StatusRequest(), timeout=timeout_s)
 
     def hash_kv(self, revision=0):

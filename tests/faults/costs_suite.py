@@ -16,10 +16,11 @@ import http2
 from api_fuzz_suite import read_methods
 from attacks_suite import KV, MIB, TIMEOUT_S, peak_bytes
 from calls import rpc
+from cluster import STEADY_LEADER
 from costs import OK, TABLE, WAITS, encode_calls, open_session, prepare
 from suite import Suite, equal
 
-SUITE = Suite("costs")
+SUITE = Suite("costs", extra=[STEADY_LEADER])
 CPU_S_MAX = 3
 MEMORY_BYTES_MAX = 400 * MIB
 
@@ -65,7 +66,7 @@ def result_of(channel, path, attack, metadata):
         replies.cancel()
 
 
-@SUITE.case(extra=("--bcrypt-cost=4", "--auth-token-ttl=3600", "--election-timeout=5000"))
+@SUITE.case(extra=("--bcrypt-cost=4", "--auth-token-ttl=3600"))
 def no_request_costs_a_member_much(cluster):
     users, member, failures = prepare(cluster), cluster.follower(), []
     with contextlib.ExitStack() as opened:

@@ -15,11 +15,11 @@ sys.path.append(sys.path[0] + "/../support")
 
 from adaptive_timeout import wait_for
 from calls import Client, describe, rpc
-from cluster import Cluster
+from cluster import STEADY_LEADER, Cluster
 from load import Load
 from suite import Suite
 
-SUITE = Suite("disk")
+SUITE = Suite("disk", extra=[STEADY_LEADER])
 
 DISK_BYTES = 192 << 20
 SHARED_DISK_BYTES = 512 << 20
@@ -85,7 +85,7 @@ def hand_over(leader, successor):
     """Moves the leadership with MoveLeader, as etcdctl does."""
     with Client([leader]) as client, Client([successor]) as other:
         target = other.status().header.member_id
-        client.maintenance.MoveLeader(rpc.MoveLeaderRequest(targetID=target), timeout=10)
+        client.maintenance.MoveLeader(rpc.MoveLeaderRequest(targetID=target), timeout=30)
     wait_for("another member leads", lambda: not leader.leads())
 
 
@@ -145,7 +145,7 @@ def a_member_whose_own_disk_is_low_frees_its_garbage(cluster):
     with Client(cluster.members, timeout_s=30) as client:
         for number in [*range(60), *range(0, 60, 2)]:
             client.put(f"disk/{number}", large_value())
-    if cluster.etcdctl("--command-timeout=25s", "compact", "--physical", "91", endpoints=[small]).returncode != 0:
+    if cluster.etcdctl("compact", "--physical", "91", endpoints=[small]).returncode != 0:
         raise AssertionError("the compaction has failed")
     with open(cluster.filler, "wb") as file:
         os.posix_fallocate(file.fileno(), 0, shutil.disk_usage(cluster.mount).free - (30 << 20))
@@ -205,9 +205,7 @@ def writes_are_refused_before_the_disk_is_full(cluster):
             raise AssertionError("a member exited before writes were refused")
         if len(client.get(keys[0])) != LARGE_VALUE_BYTES:
             raise AssertionError("a value is not complete")
-        listed = cluster.etcdctl("alarm", "list").stdout
-        if "NOSPACE" not in listed:
-            raise AssertionError(f"no member has raised the alarm: {listed}")
+        wait_for("the alarm is raised", lambda: "NOSPACE" in cluster.etcdctl("alarm", "list").stdout, PATIENCE_S)
         quarter = len(keys) // 4
         if delete(client, keys[0], keys[quarter]) != quarter:
             raise AssertionError("keys were not deleted")

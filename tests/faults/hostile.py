@@ -206,7 +206,7 @@ class Hostile:
                 if not goes_on:
                     self.selector.unregister(client.socket)
 
-    def wait_until_stuck(self, timeout_s=60):
+    def wait_until_stuck(self, timeout_s=180):
         """Waits until the server accepts no more data from any connection."""
         if not self.stuck.wait(timeout_s):
             raise AssertionError(f"after {timeout_s} s the server still accepts data from hostile clients")

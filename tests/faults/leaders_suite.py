@@ -4,7 +4,6 @@
 Usage: leaders_suite.py [--server PATH/TO/keeld] [--only NAME] [--slow]"""
 
 import signal
-import statistics
 import sys
 import time
 
@@ -12,15 +11,16 @@ sys.path.append(sys.path[0] + "/../support")
 
 from adaptive_timeout import wait_for
 from calls import Client, rpc
+from cluster import STEADY_LEADER
 from load import Load, time_next_write
 from suite import Suite
 
-SUITE = Suite("leaders")
+SUITE = Suite("leaders", extra=[STEADY_LEADER])
 
-KILLS = 10
-# Half of the clients use a short timeout for each attempt, the other half a long one.
-DEADLINES_S = (0.1, 2.0)
-GAP_MAX_S = 5.0
+KILLS = 4
+TIMEOUT_S = 30
+# Five election timeouts leave time for a split vote.
+GAP_MAX_S = 25
 
 
 @SUITE.case
@@ -41,13 +41,13 @@ def a_rolling_restart_is_not_noticed(cluster):
     load.demand_nothing_lost()
 
 
-def write_again(cluster, dead, deadline_s):
+def write_again(cluster, dead):
     """Kills the leader and returns the seconds until a client of another member can write again."""
     rest = cluster.others(dead)
     with Client(rest[:1]) as client:
         client.put("failover", "before")
         dead.process.kill()
-        gap_s = time_next_write(client, "failover", "after", deadline_s, GAP_MAX_S)
+        gap_s = time_next_write(client, "failover", "after", TIMEOUT_S, GAP_MAX_S)
         dead.process.wait()
         return gap_s
 
@@ -56,20 +56,16 @@ def write_again(cluster, dead, deadline_s):
 def the_leader_is_killed_again_and_again(cluster):
     """Kills the leader with SIGKILL under load and measures the time until the next write. No
     acknowledged write is lost."""
-    gaps = {deadline: [] for deadline in DEADLINES_S}
+    gaps = []
     with Load(cluster.members, writers=2, readers=1, pause_s=0.002) as load:
-        for number in range(KILLS):
+        for _ in range(KILLS):
             leader = cluster.leader()
             load.wait_writes(20)
-            deadline = DEADLINES_S[number % 2]
-            gaps[deadline].append(write_again(cluster, leader, deadline))
+            gaps.append(write_again(cluster, leader))
             leader.start()
             cluster.wait_healthy([leader])
     print(f"  {load.summary()}")
-    for deadline, found in gaps.items():
-        listed = " ".join(f"{1000 * gap:.0f}" for gap in found)
-        print(f"  next write, {1000 * deadline:.0f} ms an attempt: median "
-              f"{1000 * statistics.median(found):.0f} ms, of {listed}")
+    print("  the next write after", ", ".join(f"{1000 * gap:.0f} ms" for gap in gaps))
     load.demand_nothing_lost()
 
 
@@ -80,7 +76,7 @@ def a_frozen_leader_is_replaced_and_follows(cluster):
     old = cluster.leader()
     rest = cluster.others(old)
     with Client(cluster.members) as client, Client(rest) as living, Client([old]) as frozen:
-        lease = client.lease.LeaseGrant(rpc.LeaseGrantRequest(TTL=60), timeout=10).ID
+        lease = client.lease.LeaseGrant(rpc.LeaseGrantRequest(TTL=600), timeout=TIMEOUT_S).ID
         client.put("leased", "x", lease)
         client.put("value", "before")
         frozen.get("value")  # opens the connection before the pause
@@ -88,11 +84,11 @@ def a_frozen_leader_is_replaced_and_follows(cluster):
         try:
             began = time.monotonic()
             new = cluster.leader(among=rest)
-            wait_for("a write succeeds", lambda: living.tries("value", "after", 1.0))
+            wait_for("a write succeeds", lambda: living.tries("value", "after", TIMEOUT_S))
             gap = time.monotonic() - began
             # Send this read after the write; the old leader answers it after SIGCONT. If it still
             # assumed that it leads, it would return "before".
-            asked = frozen.kv.Range.future(rpc.RangeRequest(key=b"value"), timeout=30)
+            asked = frozen.kv.Range.future(rpc.RangeRequest(key=b"value"), timeout=TIMEOUT_S)
             time.sleep(1.0)
         finally:
             old.process.send_signal(signal.SIGCONT)

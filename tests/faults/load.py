@@ -31,7 +31,7 @@ class Load:
     """`with Load(members) as load:` runs the clients until the end of the block. Afterwards call
     summary() and the demand methods."""
 
-    def __init__(self, members, writers=4, readers=2, prefix="load/", timeout_s=10.0, pause_s=0.0, credentials=None):
+    def __init__(self, members, writers=4, readers=2, prefix="load/", timeout_s=30.0, pause_s=0.0, credentials=None):
         self.members = list(members)
         self.credentials = credentials
         self.prefix = prefix

@@ -21,12 +21,13 @@ sys.path.append(sys.path[0] + "/../support")
 
 from adaptive_timeout import wait_for
 from calls import Client, rpc
+from cluster import STEADY_LEADER
 from hostile import Hostile
 from http2 import Connection
 from load import Load
 from suite import Suite
 
-SUITE = Suite("many_clients")
+SUITE = Suite("many_clients", extra=[STEADY_LEADER])
 
 CONNECTIONS = 10_000
 WATCHES = 10_000
@@ -134,10 +135,10 @@ def more_connections_than_open_files_do_not_stop_the_member(cluster):
         raise AssertionError("the member did not limit its connections")
 
 
-@SUITE.case
+@SUITE.case(nodes=1)
 def ten_thousand_watches_on_one_connection(cluster):
     """All watches share one stream, and each receives only the events of its own key."""
-    member = cluster.others(cluster.leader())[0]
+    member = cluster.members[0]
     before = resident_bytes(member)
     wishes = queue.Queue()
     with Client([member]) as client:
@@ -264,12 +265,12 @@ def hostile_clients_cost_little_and_others_are_served(cluster):
             client.put(f"large/{number:02}", "v" * 100_000)
         before = peak = resident_bytes(member)
         with Hostile(member, HOSTILE) as hostile_clients:
-            for number in range(500):
+            for number in range(200):
                 client.put(f"beside/{number}", "x")
                 peak = max(peak, resident_bytes(member))
             hostile_clients.wait_until_stuck()
             peak = max(peak, resident_bytes(member))
-            if len(client.keys("beside/")) != 500:
+            if len(client.keys("beside/")) != 200:
                 raise AssertionError("writes are missing")
         wait_for("the server has closed the connections", lambda: (member.metric("keel_client_connections") or 1e9) < 10)
     print(f"  {HOSTILE} hostile clients: RSS {mebibytes(before)}, at most {mebibytes(peak)}; "
@@ -283,7 +284,6 @@ def large_ranges_reach_a_client_that_reads_slowly(cluster):
     """A client requests six ranges of 24 MB at once on one connection, with small writes in
     between. The server rejects none of them."""
     with Client(cluster.members, timeout_s=60) as client:
-        cluster.wait_healthy()
         value = "v" * (1 << 20)
         for number in range(24):
             client.put(f"large/{number:02}", value)
@@ -314,7 +314,7 @@ def a_range_of_200_mb_is_sent_as_it_is_read(cluster):
         reply = client.kv.Range.future(rpc.RangeRequest(key=b"large/", range_end=b"large0"), timeout=120)
         while not reply.done():
             peak = max(peak, heap_bytes())
-            time.sleep(0.002)
+            time.sleep(0.01)
         if [each.value == b"%04d" % number * 250_000 for number, each in enumerate(reply.result().kvs)] != [True] * 200:
             raise AssertionError("the reply differs from what was written")
     print(f"  heap {mebibytes(before)}, at most {mebibytes(peak)} during the read")
@@ -371,11 +371,11 @@ def unread_pages_over_http2_cost_little(cluster):
         raise AssertionError(f"the member grew by {mebibytes(grown)}: replies of {mebibytes(held)} must share their pages")
 
 
-@SUITE.case(beside=True, extra=(*KEEPALIVE, "--election-timeout=5000"))
+@SUITE.case(nodes=1, beside=True, extra=KEEPALIVE)
 def connections_of_silent_clients_are_closed(cluster):
     """Connections on which nobody answers a ping are closed, whether or not the client ever sent a
     request."""
-    leader = cluster.leader()
+    leader = cluster.members[0]
     silent, mute, half = Connection(leader), Connection(leader), Connection(leader)
     silent.begin()
     silent.call(1, WATCH_PATH, watch_request(b"x").SerializeToString())

@@ -7,6 +7,7 @@ namespaces of the members."""
 
 import asyncio
 import ctypes
+import itertools
 import os
 import socket
 import struct
@@ -21,6 +22,7 @@ CLONE_NEWNET = 0x40000000
 # With this option close() sends a reset instead of an orderly end of the connection.
 NO_LINGER = struct.pack("ii", 1, 0)
 CHUNK_BYTES = 65536
+HOST_NUMBERS = itertools.count(1)  # several clusters may share the bridge
 
 
 def command(*words):
@@ -52,14 +54,14 @@ class NamespacedCluster(Cluster):
         self.extra.append("--insecure")
         self.spaces = []
         try:
-            for number, member in enumerate(self.members, start=1):
-                self._connect(member, number)
+            for member in self.members:
+                self._connect(member, next(HOST_NUMBERS))
         except BaseException:
             self.close()
             raise
 
     def _connect(self, member, number):
-        space, port = f"keel-{os.getpid()}-{member.name}", f"port{number}"
+        space, port = f"keel-{os.getpid()}-{number}", f"port{number}"
         command("ip", "netns", "add", space)
         self.spaces.append(space)
         command("ip", "link", "add", port, "type", "veth", "peer", "name", "eth0", "netns", space)

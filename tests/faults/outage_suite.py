@@ -13,10 +13,11 @@ sys.path.append(sys.path[0] + "/../support")
 
 from adaptive_timeout import wait_for
 from calls import Client, rpc
+from cluster import STEADY_LEADER
 from load import VALUE, Load
 from suite import Suite
 
-SUITE = Suite("outage")
+SUITE = Suite("outage", extra=[STEADY_LEADER])
 
 ROUNDS = 4
 ROUNDS_SLOW = 200
@@ -35,7 +36,7 @@ class Ledger(Load):
     only if every step took effect exactly once."""
 
     def __init__(self, members):
-        super().__init__(members, writers=4, readers=2, prefix=PREFIX, timeout_s=2.0, pause_s=0.001)
+        super().__init__(members, writers=4, readers=2, prefix=PREFIX, pause_s=0.001)
         # for each writer, a map from keys to (value, revision)
         self.promised = [{} for _ in range(4)]
         self.unknown = 0
@@ -143,7 +144,7 @@ class Ledger(Load):
                 wanted.append((self.choose.choice(self.acknowledged[writer]), writer))
         for number, (key, writer) in enumerate(wanted):
             promised = self.promised[writer][key]
-            with Client([members[number % len(members)]], 10.0) as client:
+            with Client([members[number % len(members)]]) as client:
                 self._hold(client, key, promised)
         self.demand_no_loss()
 
@@ -178,7 +179,7 @@ def kill_all(cluster):
 
 def writes(cluster):
     with Client(cluster.members) as client:
-        return client.tries("probe", "x", 2.0)
+        return client.tries("probe", "x", 30)
 
 
 def outages(cluster, rounds):

@@ -18,14 +18,13 @@ sys.path.append(sys.path[0] + "/../support")
 
 from adaptive_timeout import wait_for
 from calls import rpc
+from cluster import STEADY_LEADER
 from suite import Suite, contains, equal
 from tls_cluster import PASSWORD, USER, AuthCluster, Authority
 
-SUITE = Suite("rotation", make=AuthCluster)
+SUITE = Suite("rotation", make=AuthCluster, extra=[STEADY_LEADER])
 TIMEOUT_S = 60
 PAUSE_S = 0.01
-# The long election timeout keeps a busy machine from causing an election, which could fail requests.
-FLAGS = ("--election-timeout=5000",)
 # After these errors etcd's clients log in again and repeat the request.
 TOKEN_ERRORS = ("etcdserver: invalid auth token", "etcdserver: revision of auth store is old")
 
@@ -186,12 +185,12 @@ def rotate(cluster, count):
     wait_for("a write through the restarted member", lambda: follower.put("app/restarted", "1"))
 
 
-@SUITE.case(extra=FLAGS)
+@SUITE.case
 def no_request_fails_during_three_rotations(cluster):
     rotate(cluster, 3)
 
 
-@SUITE.case(extra=FLAGS, slow=True)
+@SUITE.case(slow=True)
 def no_request_fails_during_a_thousand_rotations(cluster):
     rotate(cluster, 1000)
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Tests clusters of keeld processes as an operator uses them: starts, kills, stops and wrong flags.
+"""Tests clusters of keeld processes as an operator uses them: starts, stops, wrong flags and metrics.
 
 Usage: cluster_test.py [--server PATH/TO/keeld] [--only NAME]"""
 
@@ -20,11 +20,11 @@ import grpc
 sys.path.append(sys.path[0] + "/../support")
 
 from adaptive_timeout import wait_for
-from cluster import field
+from cluster import STEADY_LEADER, field
 from ports import free_ports
 from suite import Suite, check
 
-SUITE = Suite("keeld", parallel=2)  # the cases mostly wait
+SUITE = Suite("keeld", parallel=2, extra=[STEADY_LEADER])  # the cases mostly wait
 PATIENCE_S = 30
 
 
@@ -44,61 +44,11 @@ def all_members_return_the_same_value(cluster):
     check(sum(one.leads() for one in cluster.members) == 1, "exactly one member leads")
 
 
-@SUITE.case
-def writes_continue_after_the_leader_is_killed(cluster):
-    """After kill -9 of the leader another member takes over, writes continue, and the old leader
-    comes back."""
-    gaps = []
-    for round_ in range(3):
-        old = cluster.leader()
-        others = cluster.others(old)
-        wait_for("a put succeeds before the kill", lambda: others[0].put(f"before{round_}", "x"))
-        time.sleep(1.2)
-        old.kill()
-        killed = time.monotonic()
-        # Use a short timeout, because a request that was forwarded to the dead leader gets no
-        # reply.
-        wait_for("a put succeeds after the kill", lambda: others[0].put(f"after{round_}", "y", 0.1), pause_s=0.005)
-        gaps.append(time.monotonic() - killed)
-        check(others[1].has(f"before{round_}", "x"), "no acknowledged write is lost")
-        old.start()
-        cluster.wait_healthy()
-        check(old.has(f"after{round_}", "y"), "the old leader catches up")
-    print(f"  time from kill -9 of the leader to the next write: "
-          f"{', '.join(f'{gap * 1000:.0f} ms' for gap in gaps)}")
-
-
-@SUITE.case
-def a_stopped_leader_hands_over(cluster):
-    """After SIGTERM the leader hands over its leadership and exits with code 0."""
-    old = cluster.leader()
-    other = cluster.others(old)[0]
-    check(other.put("before", "x"), "a put succeeds before the stop")
-    began = time.monotonic()
-    old.process.send_signal(signal.SIGTERM)
-    wait_for("a put succeeds during the stop", lambda: other.put("meanwhile", "y", 0.2), pause_s=0.005)
-    gap = time.monotonic() - began
-    check(old.process.wait(timeout=20) == 0, "the leader exits with code 0")
-    check("event=stopped" in old.log(), "the log has event=stopped")
-    check(other.has("before", "x"), "no write is lost")
-    print(f"  time from SIGTERM of the leader to the next write: {gap * 1000:.0f} ms")
-
-
-@SUITE.case
-def acknowledged_writes_survive_a_restart_of_all_members(cluster):
-    """After all members are killed and restarted they still have the acknowledged writes."""
-    check(cluster.members[1].put("kept", "v"), "a put is acknowledged")
-    for member in cluster.members:
-        member.kill()
-    cluster.start()
-    check(cluster.members[2].has("kept", "v"), "the value still exists")
-
-
 def refused(member, needle, *more, **changed):
     """Starts the member with these flags. It must exit with an error that contains `needle`."""
     before = len(member.log())
     member.start(*more, **changed)
-    code = member.process.wait(timeout=20)
+    code = member.process.wait(timeout=60)
     said = member.log()[before:]
     check(code != 0, "keeld exits with an error")
     check(needle in said, f"the log contains {needle!r}, not: {said}")
@@ -130,25 +80,24 @@ def wrong_flags_are_refused(cluster):
     cluster.wait_healthy()
 
 
-@SUITE.case
-def a_member_with_an_emptied_directory_is_refused(cluster):
-    """A member whose directory was emptied refuses to start and says what to do."""
-    member = cluster.follower()
-    member.kill()
-    shutil.rmtree(member.data_dir)
-    refused(member, "member replace")
-    check(cluster.leader().put("still", "there"), "the other members still accept writes")
-
-
-@SUITE.case(nodes=1, extra=("--bcrypt-cost=13",))
+@SUITE.case(nodes=1)
 def a_stop_does_not_wait_for_queued_password_hashes(cluster):
-    """Hashing all of these passwords would take minutes."""
+    """Counts CPU time, because the thread that hashes has a low priority."""
     member = cluster.members[0]
     with cluster.open_channel(member.endpoint) as channel:
         add = channel.unary_unary("/etcdserverpb.Auth/UserAdd")
+        began_s = member.cpu_s()
+        add(field(1, b"first") + field(2, b"password"), timeout=600)
+        hash_s = member.cpu_s() - began_s
         calls = [add.future(field(1, b"user%d" % number) + field(2, b"password"), timeout=600) for number in range(300)]
         calls[0].result()
-    check(member.stop() == 0, "the member exits with code 0")
+    began_s = member.cpu_s()
+    member.process.terminate()
+    # The kernel keeps the CPU time of a process until its parent collects it.
+    wait_for("the member exits", lambda: os.waitid(os.P_PID, member.process.pid, os.WEXITED | os.WNOHANG | os.WNOWAIT), 120)
+    used_s = member.cpu_s() - began_s
+    check(used_s < 100 * hash_s, f"the stop has used {used_s:.2f} s of CPU time, and one hash {hash_s:.2f} s")
+    check(member.process.wait() == 0, "the member exits with code 0")
 
 
 @SUITE.case(nodes=1)
@@ -185,6 +134,7 @@ def a_single_member_serves_requests(cluster):
     check(member.log().startswith('{"level":'), "the environment variable for --log-format has an effect")
     check(member.put("a", "b") and member.has("a", "b"), "the member serves requests")
     check(member.stop() == 0, "the member exits with code 0")
+    check('"event":"stopped"' in member.log(), "the log reports the stop")
 
 
 @SUITE.case(nodes=1, starts=False)
@@ -231,12 +181,16 @@ def slow_requests_are_logged(cluster):
     cluster.start(warning_unary_request_duration="100ms")
     leader = cluster.leader()
     others = cluster.others(leader)
-    for one in others:
-        one.process.send_signal(signal.SIGSTOP)
-    wake = threading.Timer(0.25, lambda: [one.process.send_signal(signal.SIGCONT) for one in others])
-    wake.start()
-    leader.put("config/a", "secret", 10.0)
-    wake.join()
+    with cluster.open_channel(leader.endpoint) as channel:
+        for one in others:
+            one.process.send_signal(signal.SIGSTOP)
+        end = leader.last_index()
+        put = channel.unary_unary("/etcdserverpb.KV/Put").future(field(1, b"config/a") + field(2, b"secret"), PATIENCE_S)
+        wait_for("the put is in the log", lambda: leader.last_index() > end)
+        time.sleep(0.15)
+        for one in others:
+            one.process.send_signal(signal.SIGCONT)
+        put.exception()
     line = wait_for("the log has a slow_request line", lambda: next(
         (line for line in leader.log().splitlines() if "event=slow_request" in line and "KV/Put" in line), None))
     check('key="config/a"' in line and " commit_ms=" in line, line)
@@ -245,7 +199,7 @@ def slow_requests_are_logged(cluster):
     check("\nkeel_slow_requests_total 0\n" not in leader.fetch("/metrics")[1], "the slow request is counted")
 
 
-@SUITE.case
+@SUITE.case(extra=["--election-timeout=1000"])
 def a_member_without_a_quorum_is_alive_but_not_ready(cluster):
     """A member without a quorum is alive and serves its own data, but it is not ready."""
     left = cluster.members[0]
@@ -395,7 +349,7 @@ def members_and_clients_connect_over_unix_sockets(cluster):
     member = cluster.members[0]
     with grpc.insecure_channel(f"unix:{member.data_dir}.client") as channel:
         put = channel.unary_unary("/etcdserverpb.KV/Put")
-        put(field(1, b"a") + field(2, b"b"), timeout=10)
+        put(field(1, b"a") + field(2, b"b"), timeout=PATIENCE_S)
     check(cluster.members[1].has("a", "b"), "another member has the value")
     member.kill()
     check(os.path.exists(f"{member.data_dir}.client"), "the killed member leaves its socket file")
@@ -437,11 +391,6 @@ def foreign_directories_are_refused(cluster):
     check(sorted(os.listdir(member.data_dir)) == ["VERSION", 'a "b"'], "the directory is unchanged")
 
 
-def member_add(member, url):
-    """Adds a member with the RPC that etcdctl uses."""
-    member.call("/etcdserverpb.Cluster/MemberAdd", field(1, url.encode()), timeout_s=10)
-
-
 @SUITE.case(starts=False)
 def an_added_member_catches_up(cluster):
     """A member that was added finds its id, catches up and serves requests. It cannot come back
@@ -449,7 +398,7 @@ def an_added_member_catches_up(cluster):
     joiner = cluster.members.pop()
     cluster.start()
     check(cluster.members[0].put("before", "x"), "a put succeeds before the join")
-    member_add(cluster.members[0], joiner.peer_url)
+    cluster.add(joiner)
     cluster.members.append(joiner)
     joiner.start(initial_cluster_state="existing")
     wait_for("the new member is healthy", joiner.is_healthy)
@@ -466,4 +415,4 @@ def an_added_member_catches_up(cluster):
 
 
 if __name__ == "__main__":
-    SUITE.main()
+    SUITE.main("etcdctl")

@@ -10,14 +10,15 @@ import urllib.request
 sys.path.append(sys.path[0] + "/../support")
 
 from adaptive_timeout import wait_for
+from cluster import STEADY_LEADER
 from suite import Suite, check
 
-SUITE = Suite("joining")
+SUITE = Suite("joining", extra=[STEADY_LEADER])
 READY = "ready to serve client requests"
 
 
 def post(member, path, **request):
-    with urllib.request.urlopen(f"{member.client_url}/v3/{path}", json.dumps(request).encode(), timeout=10) as reply:
+    with urllib.request.urlopen(f"{member.client_url}/v3/{path}", json.dumps(request).encode(), timeout=30) as reply:
         return json.load(reply)
 
 
@@ -37,7 +38,7 @@ def start_registry(cluster, size):
 
 def check_refused(member, words, **flags):
     member.start(**flags)
-    check(member.process.wait(timeout=20) != 0, "keeld exits with an error")
+    check(member.process.wait(timeout=60) != 0, "keeld exits with an error")
     check(words in member.log(), f"the log contains {words!r}")
 
 
@@ -55,7 +56,7 @@ def join(cluster, is_learner):
 @SUITE.case(nodes=2, starts=False)
 def a_new_member_takes_writes_once_it_is_ready(cluster):
     join(cluster, is_learner=False)
-    check(cluster.members[1].put("a", "x", timeout_s=10), "the first put succeeds")
+    check(cluster.members[1].put("a", "x"), "the first put succeeds")
 
 
 @SUITE.case(nodes=2, starts=False)
@@ -88,6 +89,7 @@ def members_find_each_other_by_discovery(cluster):
 def discovery_refuses_a_name_that_is_used_twice(cluster):
     _, flags = start_registry(cluster, "2")
     cluster.members[1].start(name="twin", **flags)
+    wait_for("the first twin has registered", lambda: "event=discovery_waits" in cluster.members[1].log())
     check_refused(cluster.members[2], "twin is registered twice", name="twin", **flags)
 
 

@@ -11,9 +11,10 @@ sys.path += [sys.path[0] + "/../support", sys.path[0] + "/../faults"]
 
 from adaptive_timeout import wait_for
 from calls import Client
+from cluster import STEADY_LEADER
 from suite import Suite, check, contains
 
-SUITE = Suite("limits")
+SUITE = Suite("limits", parallel=2, extra=[STEADY_LEADER])
 TIMEOUT_S = 60
 MIB = 1 << 20
 QUOTA_BYTES = 8 * MIB

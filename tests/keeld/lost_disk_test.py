@@ -14,10 +14,10 @@ import sys
 sys.path.append(sys.path[0] + "/../support")
 
 from adaptive_timeout import wait_for, wait_for_end
-from cluster import ENVIRONMENT, Cluster
+from cluster import ENVIRONMENT, STEADY_LEADER, Cluster
 from suite import Suite, check, contains, equal
 
-SUITE = Suite("lost-disk", parallel=4)
+SUITE = Suite("lost-disk", parallel=4, extra=[STEADY_LEADER])
 START_COMMAND = re.compile(r"^  (keeld (?:.*\\\n)*.*[^\\])\n", re.MULTILINE)
 
 

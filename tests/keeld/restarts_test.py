@@ -4,6 +4,7 @@ crash. keelctl must be beside the server.
 
 Usage: restarts_test.py [--server PATH/TO/keeld] [--only NAME]"""
 
+import concurrent.futures
 import pathlib
 import shutil
 import sys
@@ -13,10 +14,10 @@ sys.path.append(sys.path[0] + "/../support")
 import grpc
 
 from adaptive_timeout import wait_for
-from cluster import field
+from cluster import STEADY_LEADER, field
 from suite import Suite
 
-SUITE = Suite("restarts", parallel=2)
+SUITE = Suite("restarts", parallel=2, extra=[STEADY_LEADER])
 SERIALIZABLE = bytes([7 << 3, 1])
 
 
@@ -32,7 +33,7 @@ def start_alone(member):
     wait_for("/livez answers", lambda: member.fetch("/livez")[0] == 200)
 
 
-def expect_unavailable(member, path, request=b""):
+def expect_unavailable(member, path, request):
     try:
         member.call(path, request, timeout_s=30)
     except grpc.RpcError as error:
@@ -49,15 +50,19 @@ def a_crashed_member_shows_nothing_before_it_has_caught_up(cluster):
         assert cluster.etcdctl(*command).returncode == 0
     crash(cluster)
     start_alone(member)
-    expect_unavailable(member, "/etcdserverpb.KV/Range", field(1, b"secret") + SERIALIZABLE)
-    expect_unavailable(member, "/etcdserverpb.Maintenance/Status")
-    expect_unavailable(member, "/etcdserverpb.Maintenance/Defragment")
+    requests = {"KV/Range": field(1, b"secret") + SERIALIZABLE, "Maintenance/Status": b"", "Maintenance/Defragment": b""}
+    with concurrent.futures.ThreadPoolExecutor(len(requests)) as pool:
+        list(pool.map(lambda name: expect_unavailable(member, f"/etcdserverpb.{name}", requests[name]), requests))
     assert member.metric("keel_catching_up") == 1
     assert member.metric("etcd_debugging_mvcc_current_revision") is None
     keelctl = pathlib.Path(cluster.program).with_name("keelctl")
-    for login in ((), ("--user=root:pw",)):
-        doctor = cluster.run_client(keelctl, "doctor", "--command-timeout=2s", *login, endpoints=cluster.members, timeout_s=120)
-        assert "no-quorum" in doctor.stdout and "member-catching-up" in doctor.stdout, doctor
+
+    def describes_the_member(*login):
+        """The short timeout ends the calls that need a majority, but on a busy machine it may end others too."""
+        said = cluster.run_client(keelctl, "doctor", "--command-timeout=2s", *login, endpoints=cluster.members, timeout_s=120).stdout
+        return "no-quorum" in said and "member-catching-up" in said
+    wait_for("doctor describes the member", describes_the_member)
+    wait_for("doctor describes the member with a login", lambda: describes_the_member("--user=root:pw"))
 
     cluster.members[1].start()
     read = ("get", "secret", "--consistency=s")

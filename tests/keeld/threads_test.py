@@ -22,12 +22,12 @@ from etcd3.etcdrpc import auth_pb2
 
 from adaptive_timeout import wait_for
 from calls import Client, rpc
-from cluster import field
+from cluster import STEADY_LEADER, field
 from h2load import h2load
 from suite import Suite, check, contains, equal
 from tls_cluster import TlsCluster
 
-SUITE = Suite("threads")
+SUITE = Suite("threads", extra=[STEADY_LEADER])
 THREADS = 3
 CLIENTS = 2 * THREADS
 FLAG = f"--client-threads={THREADS}"
@@ -160,12 +160,12 @@ def a_revoked_right_or_password_ends_on_all_connections_at_once(_, clients):
         expect(*get, Code.UNAUTHENTICATED)
 
 
-@case("--auth-token-ttl=3")
+@case("--auth-token-ttl=8", beside=True)
 def the_use_of_a_token_on_one_connection_renews_it_for_all(_, clients):
     enable_auth(clients[0])
     unused = log_in(clients[0], "ann")
     token = log_in(clients[0], "root")
-    expired_at = time.monotonic() + 3.2
+    expired_at = time.monotonic() + 8.2
     request = rpc.StatusRequest()
 
     def use_until_expiry():

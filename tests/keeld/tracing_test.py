@@ -21,7 +21,7 @@ from etcd3 import etcdrpc as rpc
 
 from adaptive_timeout import wait_for
 from calls import Client
-from cluster import Cluster, field
+from cluster import STEADY_LEADER, field
 from h2load import h2load
 from newest import fetch
 from suite import Suite, check, contains, equal
@@ -37,7 +37,7 @@ sys.path.append(str(FETCHED))
 from opentelemetry.proto.collector.trace.v1.trace_service_pb2 import ExportTraceServiceRequest
 from opentelemetry.proto.trace.v1.trace_pb2 import Span, Status
 
-SUITE = Suite("tracing", parallel=3)
+SUITE = Suite("tracing", parallel=3, extra=[STEADY_LEADER])
 ALL = "--distributed-tracing-sampling-rate=1000000"
 PARENT = "00f067aa0ba902b7"
 QUEUED_MAX, BATCH_MAX = 8192, 1024

@@ -11,9 +11,10 @@ import sys
 sys.path.append(sys.path[0] + "/../support")
 
 from adaptive_timeout import wait_for, wait_for_end
+from cluster import PATIENT_CLIENT, STEADY_LEADER
 from suite import Suite
 
-SUITE = Suite("upgrades", parallel=2)
+SUITE = Suite("upgrades", parallel=2, extra=[STEADY_LEADER])
 NEEDS_NEW_RELEASE = "install Keel 99.0.0 or later"
 
 
@@ -22,7 +23,7 @@ def program(cluster, name):
 
 
 def keelctl(cluster, *arguments):
-    return cluster.run_client(program(cluster, "keelctl"), *arguments)
+    return cluster.run_client(program(cluster, "keelctl"), *PATIENT_CLIENT, *arguments)
 
 
 def start(member, release):

@@ -15,10 +15,10 @@ import grpc
 sys.path.append(sys.path[0] + "/../support")
 
 from adaptive_timeout import wait_for
-from cluster import field
+from cluster import STEADY_LEADER, field
 from suite import Suite, check, contains, equal
 
-SUITE = Suite("values")
+SUITE = Suite("values", extra=[STEADY_LEADER])
 CHOOSE = random.Random(1)
 
 
@@ -44,7 +44,7 @@ def values_that_the_kernel_has_not_cached_are_read_at_the_first_try(cluster):
         contains(member.call("/etcdserverpb.KV/Range", field(1, key.encode())), value.encode())
 
 
-@SUITE.case
+@SUITE.case(extra=["--scrub-bytes-per-second=0"])  # so that the read is the first to find the damage
 def a_damaged_value_is_named_and_fetched_from_a_peer(cluster):
     member = cluster.follower()
     pairs = write(member, 20)
@@ -84,7 +84,7 @@ def the_scrubber_repairs_a_value_that_nobody_reads_once_a_peer_is_back(cluster):
         pairs = write(member, 20)
     revision = int(wait_for("the revision is known", lambda: member.metric("etcd_debugging_mvcc_current_revision")))
     for command in (("compact", str(revision)), ("defrag",)):
-        equal(cluster.etcdctl("--command-timeout=25s", *command, endpoints=[member]).returncode, 0, f"exit code of {command}")
+        equal(cluster.etcdctl(*command, endpoints=[member]).returncode, 0, f"exit code of {command}")
     wait_for("the collector has moved the values", lambda: len(value_files(member)) == 1)
     for other in others:
         other.kill()
@@ -93,7 +93,7 @@ def the_scrubber_repairs_a_value_that_nobody_reads_once_a_peer_is_back(cluster):
     for other in others:
         other.start()
     cluster.wait_healthy(timeout_s=60)
-    contains(member.log(), "event=value_repaired")
+    wait_for("the log reports the repair", lambda: "event=value_repaired" in member.log())
     check(member.metric("keel_scrub_findings_total", 30) >= 1, "the finding is counted")
     member.await_values(pairs)
 
@@ -141,7 +141,7 @@ def defrag_frees_the_space_of_compacted_values(cluster):
     for _ in range(4):
         pairs = write(member, 10, 200_000)
     equal(cluster.etcdctl("compact", "41").returncode, 0, "exit code of compact")
-    equal(cluster.etcdctl("--command-timeout=25s", "defrag").returncode, 0, "exit code of defrag")
+    equal(cluster.etcdctl("defrag").returncode, 0, "exit code of defrag")
     wait_for("only the live values are left", lambda: sum(path.stat().st_size for path in value_files(member)) == 2_000_000)
     member.await_values(pairs)
 

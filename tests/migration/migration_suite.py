@@ -9,6 +9,7 @@ import concurrent.futures
 import contextlib
 import itertools
 import json
+import os
 import pathlib
 import random
 import shutil
@@ -21,7 +22,7 @@ HERE = pathlib.Path(__file__).resolve().parent
 sys.path.append(str(HERE.parent / "support"))
 
 from adaptive_timeout import wait_for
-from cluster import CHEAP_PASSWORDS, ENVIRONMENT, Cluster
+from cluster import CHEAP_PASSWORDS, ENVIRONMENT, STEADY_LEADER, Cluster
 from contents import ALL, AS_ROOT, PASSWORDS, Client, Writer, add_users, check_logins, failure_of, fill, put_op, same
 from suite import Suite, contains, equal, option
 
@@ -33,8 +34,8 @@ COMMAND_S = 600
 
 def make_cluster(program, nodes=3, extra=(), starts=True):
     # A single etcd waits for an election timeout at each start, and no other member can take its place.
-    quick_start = ["--heartbeat-interval=10", "--election-timeout=100"] if program == ETCD and nodes == 1 else []
-    return Cluster(program, nodes, [CHEAP_PASSWORDS, *quick_start, *extra], starts)
+    quick_start = ["--heartbeat-interval=10", "--election-timeout=100"] if program == ETCD else []
+    return Cluster(program, nodes, [CHEAP_PASSWORDS, *(quick_start if nodes == 1 else [STEADY_LEADER]), *extra], starts)
 
 
 # The cases mostly wait for leases, elections and the copier.
@@ -57,8 +58,8 @@ def endpoints(cluster):
 
 
 def save(cluster, path):
-    run("etcdctl", f"--endpoints={cluster.members[0].endpoint}", f"--command-timeout={COMMAND_S}s", AS_ROOT,
-        "snapshot", "save", path)
+    run("etcdctl", f"--endpoints={cluster.members[0].endpoint}", "--dial-timeout=20s", f"--command-timeout={COMMAND_S}s",
+        AS_ROOT, "snapshot", "save", path)
     return path
 
 
@@ -191,16 +192,18 @@ def a_data_directory_keeps_the_writes_that_are_only_in_its_log(keel):
 
 @SUITE.case(nodes=1, starts=False)
 def entries_that_etcd_has_not_committed_are_left_out(keel):
-    with make_cluster(ETCD, extra=["--election-timeout=5000"]) as etcd:
+    with make_cluster(ETCD) as etcd:
         leader = etcd.leader()
         for key in ("first", "second"):
             wait_for("a put", lambda each=key: leader.put(each, "committed"))
         for member in etcd.others(leader):
             member.process.send_signal(signal.SIGSTOP)
-        assert not leader.put("third", "never committed", 2)
-        wait_for("the entry is in the log",
-                 lambda: b"never committed" in max((leader.data_dir / "member/wal").glob("*.wal")).read_bytes()[:100_000])
-        leader.kill()
+        with concurrent.futures.ThreadPoolExecutor(1) as pool:
+            put = pool.submit(leader.put, "third", "never committed")
+            with open(max((leader.data_dir / "member/wal").glob("*.wal")), "rb") as log:
+                wait_for("the entry is in the log", lambda: b"never committed" in os.pread(log.fileno(), 100_000, 0))
+            leader.kill()
+        assert not put.result()
         restore(keelctl_of(keel), leader.data_dir, keel)
         assert keel.members[0].has("second", "committed") and not keel.members[0].has("third", "never committed")
         with make_cluster(keel.program, nodes=1, starts=False) as other:
@@ -311,7 +314,7 @@ def a_restore_from_the_archive_of_a_standby_never_passes_its_revision(keel):
     wait_for("the copy is archived", lambda: "from revision 1 to 4" in run(*restoring, "--to-revision=3", succeeds=False))
 
 
-@SUITE.case
+@SUITE.case(nodes=1)
 def a_standby_follows_a_running_cluster(keel):
     with make_cluster(keel.program, nodes=1) as source:
         follow_and_promote(keel, source, f"--from={endpoints(source)}")

@@ -17,12 +17,12 @@ sys.path.append(str(HERE.parent / "support"))
 from etcd3 import etcdrpc as pb
 
 from adaptive_timeout import wait_for
-from cluster import ENVIRONMENT, Cluster, field
+from cluster import ENVIRONMENT, STEADY_LEADER, Cluster, field
 from contents import CALL_S, Client, failure_of
 from suite import Suite, contains, equal, option
 
 ETCD = option("--etcd", shutil.which("etcd") or str(HERE.parents[1] / "build/tools/usr/bin/etcd"))
-SUITE = Suite("switchover", parallel=3)
+SUITE = Suite("switchover", parallel=3, extra=[STEADY_LEADER])
 FENCED = "this cluster is fenced"
 
 

@@ -36,7 +36,12 @@ ENVIRONMENT.update(HOME=HOME.name, XDG_CONFIG_HOME=HOME.name, XDG_STATE_HOME=HOM
 os.environ["GRPC_CLIENT_CHANNEL_BACKUP_POLL_INTERVAL_MS"] = "50"
 LOG_LINES = 25
 # On a busy machine a member may get no CPU time for seconds.
-CALL_TIMEOUT_S = 10.0
+CALL_TIMEOUT_S = 30.0
+# With this flag such a pause causes no election. A start or a killed leader still causes one at once, but a leader
+# that is frozen or cut off stays for five to ten seconds, and the shortest lease lasts eight.
+STEADY_LEADER = "--election-timeout=5000"
+# With these flags etcdctl and keelctl outlast such a pause. Later flags override them.
+PATIENT_CLIENT = ("--dial-timeout=20s", "--command-timeout=20s")
 # Each login checks a password, which takes a tenth of a second at the default cost.
 CHEAP_PASSWORDS = "--bcrypt-cost=4"
 SANITIZER_REPORT = re.compile(r"(?:(?:WARNING|ERROR): \w+Sanitizer:|^\S+: runtime error:).{0,20000}", re.DOTALL | re.MULTILINE)
@@ -135,7 +140,7 @@ class Member:
     def log(self):
         return self.log_path.read_text(encoding="utf-8", errors="replace") if self.log_path.exists() else ""
 
-    def fetch(self, path, timeout_s=5.0):
+    def fetch(self, path, timeout_s=CALL_TIMEOUT_S):
         """Returns status and text of a GET request, or (None, "") if the member does not reply."""
         try:
             with urllib.request.urlopen(self.client_url + path, timeout=timeout_s, context=self.cluster.tls) as page:
@@ -145,7 +150,7 @@ class Member:
         except (OSError, http.client.HTTPException):
             return None, ""
 
-    def metric(self, name, timeout_s=2.0):
+    def metric(self, name, timeout_s=CALL_TIMEOUT_S):
         """Returns the value of a metric without labels, or None if the member does not reply."""
         found = re.search(rf"^{name} (\S+)$", self.fetch("/metrics", timeout_s)[1], re.MULTILINE)
         return float(found[1]) if found else None
@@ -158,8 +163,8 @@ class Member:
         snapshot. A periodic job trims the log, and reports that only with --log-level=debug."""
         return any(int(base) > index for base in LOG_TRIMMED.findall(self.log()))
 
-    def leads(self):
-        return self.metric("etcd_server_is_leader") == 1
+    def leads(self, timeout_s=CALL_TIMEOUT_S):
+        return self.metric("etcd_server_is_leader", timeout_s) == 1
 
     def is_healthy(self):
         status, body = self.fetch("/health")
@@ -241,7 +246,7 @@ class Cluster:
             member.start(*more, **changed)
         self.wait_healthy()
 
-    def wait_healthy(self, members=None, timeout_s=30):
+    def wait_healthy(self, members=None, timeout_s=60):
         for member in members or self.members:
             wait_for(f"{member.name} is healthy", member.is_healthy, timeout_s)
 
@@ -249,7 +254,8 @@ class Cluster:
         return [member for member in self.members if member.is_running()]
 
     def leader(self, among=None):
-        return wait_for("a member leads", lambda: next((one for one in among or self.running() if one.leads()), None))
+        # A frozen member must not delay the search for long.
+        return wait_for("a member leads", lambda: next((one for one in among or self.running() if one.leads(2)), None))
 
     def cpu_s(self):
         return sum(member.cpu_s() for member in self.running())
@@ -273,7 +279,7 @@ class Cluster:
                               capture_output=True, timeout=timeout_s, check=False, env=ENVIRONMENT)
 
     def etcdctl(self, *arguments, **options):
-        return self.run_client("etcdctl", *arguments, **options)
+        return self.run_client("etcdctl", *PATIENT_CLIENT, *arguments, **options)
 
     def add(self, member, *options):
         """Adds a member with etcdctl and returns the output. etcd rejects the command for some seconds

@@ -1,6 +1,6 @@
 """The common part of the suites that test clusters of real servers.
 
-    SUITE = Suite("leaders")
+    SUITE = Suite("leaders", extra=[STEADY_LEADER])
 
     @SUITE.case(nodes=3)
     def a_killed_leader_is_replaced(cluster): ...
@@ -31,11 +31,12 @@ from cluster import Cluster
 
 
 class Suite:
-    def __init__(self, name, shared=False, make=Cluster, parallel=1):
+    def __init__(self, name, shared=False, make=Cluster, parallel=1, extra=()):
         self.name = name
         self.shared = shared
         self.make = make  # creates the clusters
         self.parallel = parallel  # number of cases that run at a time
+        self.extra = extra  # flags for the servers of all cases; those of a case override them
         self.cases = []
         self.beside = set()  # functions of the cases with `beside`
 
@@ -44,6 +45,8 @@ class Suite:
         another kind of cluster, and gets the other options."""
         if function is None:
             return lambda function: self.case(function, slow=slow, beside=beside, make=make, **options)
+        if self.extra:
+            options["extra"] = (*self.extra, *options.get("extra", ()))
         self.cases.append((function, slow, lambda program: (make or self.make)(program, **options)))
         if beside:
             self.beside.add(function)
@@ -74,7 +77,8 @@ class Suite:
         report(self.name, len(chosen) - len(errors), len(errors), errors)
 
     def run_shared(self, functions, program):
-        with self.make(program) as cluster, ThreadPoolExecutor(self.parallel) as pool:
+        options = {"extra": self.extra} if self.extra else {}
+        with self.make(program, **options) as cluster, ThreadPoolExecutor(self.parallel) as pool:
             run = map if self.parallel == 1 else pool.map
             results = list(run(lambda function: judge(function, contextlib.nullcontext, cluster), functions))
             if any(results):

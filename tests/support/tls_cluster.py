@@ -103,9 +103,6 @@ class AuthCluster(TlsCluster):
         for member in self.members:
             self.run_as_root("get", "app/", endpoints=[member])
 
-    def etcdctl(self, *arguments, **options):
-        return super().etcdctl("--dial-timeout=20s", "--command-timeout=20s", *arguments, **options)
-
     def run_as_root(self, *arguments, **options):
         done = self.etcdctl(*client_flags(self, client="root"), *arguments, **options)
         equal(done.returncode, 0, f"etcdctl {' '.join(arguments)}: {done.stderr}")

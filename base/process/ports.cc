@@ -72,7 +72,9 @@ Result<std::unique_ptr<PortClaim>> PortClaim::Make(size_t count) {
   std::unique_ptr<PortClaim> claim(new PortClaim());
   for (int i = 0; i < kPortTriesMax && claim->ports_.size() < count; i++) {
     const auto port = static_cast<uint16_t>(prng.Between(kLowest, end - 1));
-    if (IsPortFree("127.0.0.1", port) && claim->Take(port)) claim->ports_.push_back(port);
+    // The check listens on the port for a moment, which would keep the server of another claim
+    // from starting. So the reservation comes first.
+    if (claim->Take(port) && IsPortFree("127.0.0.1", port)) claim->ports_.push_back(port);
   }
   if (claim->ports_.size() < count)
     return Unavailable("not enough free ports on the loopback interface: stop other test runs");

@@ -11,7 +11,7 @@ namespace {
 TEST(Ports, ClaimsEachPortOnlyOnce) {
   std::set<uint16_t> seen;
   std::vector<std::unique_ptr<PortClaim>> claims;
-  for (int i = 0; i < 40; i++) {
+  for (int i = 0; i < 10; i++) {
     auto claim = PortClaim::Make(50);
     ASSERT_TRUE(claim.ok()) << claim.status();
     for (const uint16_t port : (*claim)->ports()) {

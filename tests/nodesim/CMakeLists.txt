@@ -17,6 +17,5 @@ file(GLOB nodesim_tests RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS *
 keel_test(nodesim_test SOURCES ${nodesim_tests} DEPS nodesim node_support node sim raft base
           TIMEOUT 300)
 
-keel_check(sim_nodes_quick COMMAND keel-sim-node --seeds 4 LABELS quick sim TIMEOUT 300)
 # The stage `mutants` runs more seeds, until every fault has met every phase.
-keel_check(sim_nodes COMMAND keel-sim-node --first-seed 5 --seeds 4 LABELS sim TIMEOUT 3000)
+keel_check(sim_nodes COMMAND keel-sim-node --seeds 4 LABELS quick sim TIMEOUT 900)

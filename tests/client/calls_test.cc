@@ -90,20 +90,20 @@ TEST(Calls, AFirstWriteWithoutAConnectionReportsTheCause) {
   members.SetDown(0, true);
   Options options = members.ClientOptions();
   options.timeout = Milliseconds(100);
-  const Client client(std::move(options));
-  const Status status = Kv(&client).Put("k", "v").status();
+  const Client client(options);
+  const Status status = BeginWithTimeout(client, options.timeout, /*puts=*/true).get();
   EXPECT_EQ(status.code(), Code::kDeadlineExceeded);
   EXPECT_NE(status.message().find("connection refused"), std::string_view::npos) << status;
 }
 
 // A name with an empty label is invalid, so no DNS server is asked.
 TEST(Calls, TheErrorNamesAHostThatDoesNotResolve) {
-  const Client client({.endpoints = {"no..such:2379"}, .timeout = Milliseconds(500)});
-  for (const Status& status : {Kv(&client).Put("k", "v").status(), Kv(&client).Get("k").status()}) {
-    EXPECT_NE(status.message().find("the name \"no..such\" does not resolve"),
-              std::string_view::npos)
-        << status;
-  }
+  const Client client({.endpoints = {"no..such:2379"}, .connect_timeout = Milliseconds(20'000)});
+  etcdserverpb::RangeResponse response;
+  const Status status =
+      Call(client, kRange, etcdserverpb::RangeRequest(), &response, {.retry = Retry::kUnsent});
+  EXPECT_NE(status.message().find("the name \"no..such\" does not resolve"), std::string_view::npos)
+      << status;
 }
 
 TEST(Calls, AWriteThatHadNoEffectIsRepeatedEvenWithoutExactlyOnce) {
@@ -314,11 +314,10 @@ TEST(Calls, EndAtTheirDeadlineAndReportTheCause) {
   members.SetDown(0, true);
   members.SetDown(1, true);
   const Client client(members.ClientOptions());
-  const Kv hasty(&client, {.timeout = Milliseconds(100)});
-  const Status read = hasty.Get("k").status();
+  const Status read = BeginWithTimeout(client, Milliseconds(100), /*puts=*/false).get();
   EXPECT_EQ(read.code(), Code::kDeadlineExceeded);
   EXPECT_NE(read.message().find("connection refused"), std::string_view::npos) << read;
-  const Status write = hasty.Put("k", "v").status();
+  const Status write = BeginWithTimeout(client, Milliseconds(100), /*puts=*/true).get();
   EXPECT_EQ(write.code(), Code::kDeadlineExceeded);
   EXPECT_FALSE(IsOutcomeUnknown(write)) << write;
 }
@@ -332,7 +331,7 @@ TEST(Calls, AWriteWithoutAReplyHasAnUnknownOutcome) {
   const Client client(members.ClientOptions());
   // This call opens the session.
   EXPECT_TRUE(Kv(&client).Delete("k").ok());
-  const Status write = Kv(&client, {.timeout = Milliseconds(200)}).Put("k", "v").status();
+  const Status write = BeginWithTimeout(client, Milliseconds(200), /*puts=*/true).get();
   EXPECT_TRUE(IsOutcomeUnknown(write)) << write;
   EXPECT_EQ(write.code(), Code::kDeadlineExceeded);
 }
@@ -481,9 +480,7 @@ TEST(Calls, AWriteWaitsWhileTheWindowOfItsSessionIsFull) {
   Options options = members.ClientOptions();
   options.writes_in_flight_max = 3;
   const Client client(std::move(options));
-  const Kv kv(&client, {.timeout = Milliseconds(1'000)});
-  std::future<Status> first =
-      std::async(std::launch::async, [&] { return kv.Put("a", "").status(); });
+  std::future<Status> first = BeginWithTimeout(client, Milliseconds(1'000), /*puts=*/true);
   while (members.RequestsTo(kPut).empty()) std::this_thread::sleep_for(Milliseconds(1));
   const Kv patient(&client);
   EXPECT_TRUE(patient.Put("b", "").ok());

@@ -7,6 +7,7 @@
 #pragma once
 
 #include <functional>
+#include <future>
 #include <map>
 #include <memory>
 #include <mutex>
@@ -17,7 +18,9 @@
 #include "api/etcdserverpb/cluster.pb.h"
 #include "api/etcdserverpb/maintenance.pb.h"
 #include "api/keel/session.pb.h"
+#include "client/cpp/core/dispatcher.h"
 #include "keel/client.h"
+#include "keel/kv.h"
 #include "net/io/system_clock.h"
 #include "net/rpc/local_channel.h"
 #include "net/rpc/method_table.h"
@@ -81,10 +84,11 @@ class FakeMembers {
     for (auto& table : tables_) table->AddStreaming(path, method);
   }
 
-  // Returns options that name only the first member.
+  // Returns options that name only the first member. Even a busy machine reaches no timeout.
   [[nodiscard]] Options ClientOptions() {
     Options options{.endpoints = {NameOf(0)},
-                    .timeout = Milliseconds(5'000),
+                    .timeout = Milliseconds(120'000),
+                    .attempt_timeout = Milliseconds(60'000),
                     .backoff_min = Milliseconds(1),
                     .backoff_max = Milliseconds(20),
                     .seed = 7};
@@ -205,5 +209,17 @@ class FakeMembers {
   uint64_t term_ = 1;
   uint64_t sessions_ = 0;
 };
+
+// Begins a put, or else a get, on the client's own thread. On a busy machine the short timeout
+// could otherwise pass before that thread has woken up for the first attempt.
+inline std::future<Status> BeginWithTimeout(const Client& client, Milliseconds timeout, bool puts) {
+  const auto ended = std::make_shared<std::promise<Status>>();
+  std::future<Status> status = ended->get_future();
+  client.core()->Post([kv = Kv(&client, {.timeout = timeout}), ended, puts] {
+    const auto done = [ended](const auto& result) { ended->set_value(result.status()); };
+    puts ? kv.Put({.key = "k"}, done) : kv.Get({.range = KeyRange::One("k")}, done);
+  });
+  return status;
+}
 
 }  // namespace keel::client

@@ -36,7 +36,7 @@ class Holders : public testing::Test {
     members_.Serve("/etcdserverpb.Lease/LeaseGrant", [](const ReceivedRequest& /*received*/) {
       etcdserverpb::LeaseGrantResponse response;
       response.set_id(7);
-      response.set_ttl(1);
+      response.set_ttl(4);  // longer than a pause of a busy machine
       return FakeMembers::Answer{.message = response.SerializeAsString()};
     });
     members_.Serve(kRevoke, [](const ReceivedRequest& /*received*/) {
@@ -59,11 +59,13 @@ TEST_F(Holders, ALeaseThatCannotBeRenewedIsLostWhenItMayHaveExpired) {
   const Client client(members_.ClientOptions());
   std::promise<Status> lost;
   const Result<Lease> lease = Lease::Grant(
-      &client, {.ttl = Seconds(1), .on_lost = [&](const Status& why) { lost.set_value(why); }});
+      &client, {.ttl = Seconds(4), .on_lost = [&](const Status& why) { lost.set_value(why); }});
   ASSERT_TRUE(lease.ok()) << lease.status();
   const Status why = lost.get_future().get();
   EXPECT_EQ(why.code(), Code::kDeadlineExceeded) << why;
-  EXPECT_NE(why.message().find("request timed out"), std::string_view::npos) << why;
+  // The last failure is the member's reply, or the deadline of an attempt that began just before
+  // it.
+  EXPECT_NE(why.message().find("the last failure: "), std::string_view::npos) << why;
   EXPECT_FALSE(lease->alive());
 }
 

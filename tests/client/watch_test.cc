@@ -268,7 +268,7 @@ TEST_F(Watching, APausedReaderLimitsWhatTheServerSends) {
   options.stream_buffer_bytes_max = 250'000;
   client_ = std::make_unique<Client>(std::move(options));
   watcher_ = std::make_unique<Watcher>(client_.get(), WatchRequest{.range = KeyRange::All()});
-  ASSERT_TRUE(watcher_->WaitUntilCreated(Milliseconds(5'000)).ok());
+  ASSERT_TRUE(watcher_->WaitUntilCreated(Milliseconds(60'000)).ok());
   std::this_thread::sleep_for(Milliseconds(50));
   // The buffer holds two events, and one more may exceed its limit.
   EXPECT_LE(watcher_->next_revision().value(), 5U + 3U);

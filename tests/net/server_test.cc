@@ -13,9 +13,10 @@
 #include <set>
 
 #include "net/close_reasons.h"
-#include "net/io/system_clock.h"
+#include "net/io/tcp.h"
 #include "net/transport/asio_channel.h"
 #include "tests/net/frames.h"
+#include "tests/net/polled_clock.h"
 #include "tests/net/sans_io.h"
 #include "tests/net/test_service.h"
 
@@ -68,6 +69,7 @@ class ServerTest : public testing::Test {
   }
 
   void StartServer(ServerOptions options = {}) {
+    if (options.address.path.empty()) options.address.port = reserved_.port;
     auto server = Server::Start(&executor_, std::move(options), {&methods_, &pages_});
     ASSERT_TRUE(server.ok()) << server.status();
     server_ = std::move(server).value();
@@ -76,9 +78,7 @@ class ServerTest : public testing::Test {
     options.address = server_->address();
     return std::make_unique<AsioChannel>(&executor_, std::move(options));
   }
-  void RunUntil(const std::function<bool()>& done) {
-    while (!done()) executor_.RunReady();
-  }
+  void RunUntil(const std::function<bool()>& done) { clock_.RunUntil(&executor_, done); }
   UnaryResult SendRequest(Channel* channel, CallOptions options, std::string request) {
     UnaryResult result;
     bool done = false;
@@ -91,7 +91,9 @@ class ServerTest : public testing::Test {
   }
   static CallOptions Unary() { return {.path = "/keel.test.Echo/Unary"}; }
 
-  SystemClock clock_;
+  // No other program can take this port while a test keeps its server stopped.
+  const ReservedPort reserved_ = ReservePort("127.0.0.1").value();
+  PolledClock clock_;
   EventLoop executor_{&clock_};
   TestServiceLog log_;
   MethodTable methods_;
@@ -386,7 +388,6 @@ TEST_F(ServerTest, ADrainClosesCallsThatDoNotFinishInTime) {
 
 TEST_F(ServerTest, AChannelReconnectsWhenItsServerIsBack) {
   StartServer();
-  const Address address = server_->address();
   const auto channel = Dial({.backoff_us_min = 1'000, .backoff_us_max = 4'000});
   EXPECT_TRUE(SendRequest(channel.get(), Unary(), "hi").status.ok());
   server_.reset();
@@ -406,7 +407,7 @@ TEST_F(ServerTest, AChannelReconnectsWhenItsServerIsBack) {
   });
   for (int i = 0; i < 100; ++i) executor_.RunReady();
   EXPECT_FALSE(done);
-  StartServer({.address = address});
+  StartServer();
   RunUntil([&] { return done; });
   EXPECT_EQ(result.response, "patience");
 }

@@ -1,14 +1,16 @@
 // Tests TLS between members, and the change of a running cluster to TLS and back.
 #include <gtest/gtest.h>
 
+#include <functional>
 #include <map>
 #include <memory>
 #include <string>
 #include <vector>
 
-#include "net/io/system_clock.h"
 #include "net/io/system_network.h"
+#include "net/io/tcp.h"
 #include "server/peer/peer_transport.h"
+#include "tests/net/polled_clock.h"
 #include "tests/net/tls/trust.h"
 
 namespace keel::peers {
@@ -38,13 +40,13 @@ class PeerTlsTest : public testing::Test {
     std::unique_ptr<net::tls::ContextSource> contexts;
     std::unique_ptr<PeerTransport> transport;
     Sink sink;
-    uint16_t port = 0;
+    const net::ReservedPort reserved = net::ReservePort("127.0.0.1").value();
     uint64_t boot = 1;
   };
 
   static std::string NameOf(NodeId id) { return "member" + std::to_string(id.value()); }
   [[nodiscard]] std::string UrlOf(const Member& member) const {
-    return scheme_ + "://127.0.0.1:" + std::to_string(member.port);
+    return scheme_ + "://127.0.0.1:" + std::to_string(member.reserved.port);
   }
   void Start(NodeId id, Tls tls, Index commit = Index(5)) {
     Member& member = members_[id];
@@ -59,7 +61,7 @@ class PeerTlsTest : public testing::Test {
     member.transport.reset();
     member.contexts = *std::move(contexts);
     TransportOptions options;
-    options.listen = {{.port = member.port, .tls = tls}};
+    options.listen = {{.port = member.reserved.port, .tls = tls}};
     options.tls = {.accept = member.contexts.get(), .dial = member.contexts.get()};
     options.link.stable_us = 0;
     options.seed = id.value();
@@ -76,7 +78,6 @@ class PeerTlsTest : public testing::Test {
          .on_removed = [](const std::string&) {}});
     ASSERT_TRUE(started.ok()) << started.status();
     member.transport = *std::move(started);
-    member.port = member.transport->addresses()[0].port;
   }
   void Join(NodeId id) {
     Member& member = members_[id];
@@ -101,14 +102,8 @@ class PeerTlsTest : public testing::Test {
   void Issue(NodeId id, const std::vector<std::string>& hosts) {
     trust_.Save(NameOf(id), net::tls::MustIssue({.hosts = hosts}, &trust_.ca));
   }
-  template <class Done>
-  bool Until(Done done) {
-    const uint64_t end_us = clock_.MonotonicUs() + kTlsWaitTimeoutUs;
-    while (!done()) {
-      if (clock_.MonotonicUs() > end_us) return false;
-      executor_.RunReady();
-    }
-    return true;
+  bool Until(const std::function<bool()>& done) {
+    return clock_.RunUntil(&executor_, done, kTlsWaitTimeoutUs);
   }
   bool UntilOpen(bool has_tls) {
     return Until([&] {
@@ -120,7 +115,7 @@ class PeerTlsTest : public testing::Test {
     });
   }
 
-  net::SystemClock clock_;
+  net::PolledClock clock_;
   net::EventLoop executor_{&clock_};
   const net::tls::Trust trust_;
   std::string scheme_ = "https";

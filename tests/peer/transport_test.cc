@@ -5,13 +5,15 @@
 #include <gtest/gtest.h>
 
 #include <deque>
+#include <functional>
 #include <memory>
 #include <string>
 #include <utility>
 #include <vector>
 
-#include "net/io/system_clock.h"
 #include "net/io/system_network.h"
+#include "net/io/tcp.h"
+#include "tests/net/polled_clock.h"
 
 namespace keel::peers {
 namespace {
@@ -49,10 +51,12 @@ struct Member final : node::TransportSink {
 
 class TransportTest : public testing::Test {
  protected:
+  // Returns a port that no other program can take while its member is down.
+  uint16_t NewPort() { return ports_.emplace_back(net::ReservePort("127.0.0.1").value()).port; }
   void Start(NodeId id, uint16_t port = 0) {
     Member& member = members_[id];
     TransportOptions options = options_;
-    options.listen = {{.port = port}};
+    options.listen = {{.port = port == 0 ? NewPort() : port}};
     options.seed = id.value();
     auto started = PeerTransport::Start(
         options, {.executor = &executor_,
@@ -119,14 +123,8 @@ class TransportTest : public testing::Test {
     });
     ASSERT_TRUE(Until([&] { return done; }));
   }
-  template <class Done>
-  bool Until(Done done, uint64_t timeout_us = kWaitTimeoutUs) {
-    const uint64_t end_us = clock_.MonotonicUs() + timeout_us;
-    while (!done()) {
-      if (clock_.MonotonicUs() > end_us) return false;
-      executor_.RunReady();
-    }
-    return true;
+  bool Until(const std::function<bool()>& done, uint64_t timeout_us = kWaitTimeoutUs) {
+    return clock_.RunUntil(&executor_, done, timeout_us);
   }
   void RunFor(uint64_t us) {
     EXPECT_FALSE(Until([] { return false; }, us));
@@ -141,10 +139,11 @@ class TransportTest : public testing::Test {
     return Until([&] { return IsOpen(a, b) && IsOpen(b, a); });
   }
 
-  net::SystemClock clock_;
+  net::PolledClock clock_;
   net::EventLoop executor_{&clock_};
   TransportOptions options_;
   std::string removed_;
+  std::vector<net::ReservedPort> ports_;
   std::map<NodeId, Member> members_;
 };
 
@@ -354,16 +353,17 @@ TEST_F(TransportTest, AListenerThatClosesConnectionsCausesFewAttempts) {
   ASSERT_NO_FATAL_FAILURE(Start(kA));
   // This listener takes B's place: it accepts each connection and closes it at once.
   size_t accepted = 0;
-  auto listener = net::TcpListener::Listen(&executor_, {}, [&](auto stream) {
-    ++accepted;
-    stream->Close();
-  });
+  auto listener =
+      net::TcpListener::Listen(&executor_, {.address = {.port = NewPort()}}, [&](auto stream) {
+        ++accepted;
+        stream->Close();
+      });
   ASSERT_TRUE(listener.ok());
   members_[kB].port = (*listener)->address().port;
   Join(kA);
   RunFor(2'000'000);
-  // B has two links. The pause between attempts doubles from 20 ms to one second, so each link
-  // makes about eight attempts.
+  // B has two links. The pause between attempts doubles from 2 ms to one second, so each link
+  // makes about a dozen attempts.
   EXPECT_GE(accepted, 8u);
   EXPECT_LE(accepted, 40u);
   EXPECT_EQ(members_[kA].Refusals(), 0u)

@@ -42,7 +42,7 @@ TEST(PosixFile, DescriptorsAreClosedOnExec) {
 
 // With a limit on file sizes the kernel first writes less than requested and then fails.
 TEST(PosixFile, ShortWriteIsContinuedUntilAnError) {
-  const std::string path = ::testing::TempDir() + "/keel_short_write";
+  const std::string path = ::testing::TempDir() + "/keel_short_write_" + std::to_string(::getpid());
   const auto previous_handler = std::signal(SIGXFSZ, SIG_IGN);
   rlimit before = {};
   ASSERT_EQ(getrlimit(RLIMIT_FSIZE, &before), 0);

@@ -13,6 +13,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include <chrono>
 #include <csignal>
 #include <cstdlib>
 #include <filesystem>
@@ -33,12 +34,9 @@ inline int NoticeLate() {
   const int file = ::open(std::getenv(kShimControlVariable), O_RDWR);
   void* page = ::mmap(nullptr, sizeof(ShimControl), PROT_READ | PROT_WRITE, MAP_SHARED, file, 0);
   auto* control = static_cast<ShimControl*>(page);
-  bool has_failed = false;
-  while (!has_failed || control->fails_writes != 0) {
-    if (control->fails_writes != 0 && !has_failed) control->failed_writes++;
-    has_failed = has_failed || control->fails_writes != 0;
-    ::usleep(1'000);
-  }
+  while (control->fails_writes == 0) ::usleep(1'000);
+  control->failed_writes++;
+  while (control->fails_writes != 0) ::usleep(1'000);
   return 1;
 }
 
@@ -65,6 +63,8 @@ inline int Serve(int argc, char** argv, std::string_view manners) {
 class FakeNodesTest : public testing::Test {
  protected:
   void Start(Target target, const std::string& manners) {
+    // A node that obeys SIGTERM must not be killed because it had to wait for a CPU.
+    if (manners == "polite") stop_timeout_ = std::chrono::minutes(1);
     MakeDirectory();
     StartIn(target, [manners](size_t) {
       return std::vector<std::string>{std::string(kStopModeVariable) + "=" + manners};
@@ -84,7 +84,7 @@ class FakeNodesTest : public testing::Test {
                         .nodes = 3,
                         .attached = {},
                         .flags = {},
-                        .stop_timeout = std::chrono::milliseconds(300),
+                        .stop_timeout = stop_timeout_,
                         .environment = std::move(environment)});
     ASSERT_TRUE(cluster.ok()) << cluster.status();
     cluster_ = *std::move(cluster);
@@ -94,6 +94,7 @@ class FakeNodesTest : public testing::Test {
     std::filesystem::remove_all(directory_);
   }
 
+  std::chrono::milliseconds stop_timeout_{300};
   std::string directory_;
   std::unique_ptr<Cluster> cluster_;
 };

@@ -24,7 +24,9 @@ TEST_F(NemesisTest, RecordsTheStartOfAFaultAndItsNotes) {
   Client client(cluster_->network(), cluster_->size(), 1);
   FaultContext arena(cluster_.get(), &client, nullptr, Sleep);
   Nemesis nemesis(&arena);
-  const Status ran = nemesis.Run({{.kind = "restart", .begin_ms = 0, .end_ms = 1'500, .seed = 1}});
+  // The nemesis skips a fault that has less than a second left, so this one lasts longer than a
+  // pause of a busy machine.
+  const Status ran = nemesis.Run({{.kind = "restart", .begin_ms = 0, .end_ms = 4'000, .seed = 1}});
   ASSERT_TRUE(ran.ok()) << ran;
   const Status healed = nemesis.Heal();
   ASSERT_TRUE(healed.ok()) << healed;

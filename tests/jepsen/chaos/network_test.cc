@@ -15,7 +15,7 @@ using std::chrono::microseconds;
 using std::chrono::milliseconds;
 
 constexpr size_t kClients = 3;  // the number of the end that stands for all clients
-constexpr auto kWaitTimeout = milliseconds(5'000);
+constexpr auto kWaitTimeout = milliseconds(60'000);
 constexpr auto kLostAfter = milliseconds(150);
 
 class NetworkTest : public testing::Test {

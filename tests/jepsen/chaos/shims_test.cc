@@ -4,6 +4,7 @@
 
 #include <gtest/gtest.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include <filesystem>
 #include <fstream>
@@ -14,8 +15,7 @@ namespace {
 class ShimsTest : public testing::Test {
  protected:
   void SetUp() override {
-    directory_ = testing::TempDir() + "keel_shims_" +
-                 testing::UnitTest::GetInstance()->current_test_info()->name();
+    directory_ = testing::TempDir() + "keel_shims_" + std::to_string(::getpid());
     std::filesystem::remove_all(directory_);
     std::filesystem::create_directories(directory_ + "/n1");
     std::filesystem::create_directories(directory_ + "/n1.undo");

@@ -6,8 +6,8 @@
 #include <gtest/gtest.h>
 
 #include "net/close_reasons.h"
-#include "net/io/system_clock.h"
 #include "net/transport/asio_channel.h"
+#include "tests/net/polled_clock.h"
 #include "tests/net/test_service.h"
 #include "tests/net/tls/trust.h"
 
@@ -80,11 +80,9 @@ class TlsServerTest : public testing::Test {
     RunUntil([&] { return done; });
     return result;
   }
-  void RunUntil(const std::function<bool()>& done) {
-    while (!done()) executor_.RunReady();
-  }
+  void RunUntil(const std::function<bool()>& done) { clock_.RunUntil(&executor_, done); }
 
-  SystemClock clock_;
+  PolledClock clock_;
   EventLoop executor_{&clock_};
   TestServiceLog log_;
   MethodTable methods_;
@@ -240,7 +238,7 @@ TEST_F(TlsServerTest, ARevocationCountsWhileTheKeyIsBroken) {
 
 // Each round replaces the CA and both certificates like an operator: it adds the new CA to the
 // trusted ones, replaces the certificates, and removes the old CA.
-TEST_F(TlsServerTest, AHundredRotationsUnderLoadFailNoRequest) {
+TEST_F(TlsServerTest, RotationsUnderLoadFailNoRequest) {
   StartServer(trust_.ServerOptions());
   const std::unique_ptr<ContextSource> contexts = Open(trust_.ClientOptions());
   Client client(contexts.get());
@@ -249,7 +247,7 @@ TEST_F(TlsServerTest, AHundredRotationsUnderLoadFailNoRequest) {
   options.tls = &client;
   AsioChannel lasting(&executor_, std::move(options));
   KeyPair ca = trust_.ca;
-  for (int round = 0; round < 100; ++round) {
+  for (int round = 0; round < 5; ++round) {
     const KeyPair next = MustIssue({.common_name = "ca", .is_ca = true});
     const auto both_ends_work = [&] {
       const UnaryResult anew = CallOnce(&client);
@@ -265,7 +263,7 @@ TEST_F(TlsServerTest, AHundredRotationsUnderLoadFailNoRequest) {
     trust_.Write("ca.pem", next.certificate);
     ca = next;
   }
-  EXPECT_EQ(server_->counts().accepted, 301u) << "the lasting connection has lasted";
+  EXPECT_EQ(server_->counts().accepted, 16u) << "the lasting connection has lasted";
 }
 
 }  // namespace

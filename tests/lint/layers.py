@@ -3,6 +3,7 @@
 A file may include only files of its own folder and of lower layers. docs/architecture.md shows the layers.
 """
 
+import functools
 import re
 
 from source import Complaint
@@ -64,6 +65,7 @@ BELOW_SERVER = ("base", "api", "raft", "wal", "kv", "net", "schema", "backup", "
 INCLUDE = re.compile(r'\s*#\s*include\s*([<"])([^>"]+)[>"]')
 
 
+@functools.cache
 def folder_of(path):
     """Returns the innermost folder from the tables above that contains `path`, or None."""
     if path.startswith("keel/"):

@@ -49,7 +49,7 @@ def check_file_length(source):
 
 
 def check_function_length(source):
-    if not source.is_cpp:
+    if not source.is_cpp or len(source.lines) <= FUNCTION_LINES_MAX:
         return
     for first, last in functions_of(source):
         length = last - first + 1
@@ -110,7 +110,7 @@ def without_brackets(text):
         text = shorter
 
 
-STANDARD_LOCK = re.compile(r"\bstd::(?:\w*mutex|condition_variable\w*|lock_guard|(?:unique|shared|scoped)_lock)\b")
+STANDARD_LOCK = re.compile(r"std::(?:\w*mutex|condition_variable\w*|lock_guard|(?:unique|shared|scoped)_lock)\b")
 MUTEX = re.compile(r"\bMutex\s+(?P<name>\w+)\s*[;\[{]")
 
 
@@ -118,7 +118,9 @@ def check_mutexes(source):
     """Checks that the product locks in a way that clang's thread-safety analysis can follow."""
     if not source.is_cpp or source.path.startswith(("tests/", "base/mutex.h")):
         return
-    guarding = set(re.findall(r"KEEL_GUARDED_BY\((\w+)\)", "\n".join(source.code_lines)))
+    if not STANDARD_LOCK.search(source.code) and "Mutex" not in source.code:
+        return
+    guarding = set(re.findall(r"KEEL_GUARDED_BY\((\w+)\)", source.code))
     # A comment is about its own line or, if it fills the line, about the next one.
     commented = {number + fills_line for number, _, fills_line in comment_lines(source)}
     for number, line in enumerate(source.code_lines, start=1):
@@ -138,6 +140,8 @@ MACHINE_PATH = re.compile(r"(?<![\w.~}$*-])/(?:" + "|".join(MACHINE_FOLDERS) + r
 
 
 def check_machine_paths(source):
+    if not any(f"/{folder}/" in source.text for folder in MACHINE_FOLDERS):
+        return
     for number, line in enumerate(source.lines, start=1):
         if match := MACHINE_PATH.search(line):
             yield Complaint(source.path, number,
@@ -162,7 +166,7 @@ def private_words_in(identifier):
 
 
 def check_private_words(source):
-    if not source.is_cpp:
+    if not source.is_cpp or not any(map(private_words_in, set(IDENTIFIER.findall(source.code)))):
         return
     for number, line in enumerate(source.code_lines, start=1):
         for identifier in IDENTIFIER.findall(line):
@@ -205,5 +209,5 @@ def comment_lines(source):
                        not source.text[start:match.start()].strip())
     elif source.suffix in {".py", ".sh", ".cmake", ".txt", ""}:
         for number, line in enumerate(source.lines, start=1):
-            if match := HASH_COMMENT.search(line) or DOCSTRING.match(line):
+            if match := ("#" in line and HASH_COMMENT.search(line)) or DOCSTRING.match(line):
                 yield number, match.group("text"), line.lstrip().startswith("#")

@@ -37,9 +37,13 @@ class Source:
         return self.text.split("\n")[: -1 if self.text.endswith("\n") else None]
 
     @functools.cached_property
+    def code(self):
+        """The C++ with spaces instead of comments and literals, so that columns stay the same."""
+        return blank(self.text)
+
+    @functools.cached_property
     def code_lines(self):
-        """The lines of C++ with spaces instead of comments and literals, so that columns stay the same."""
-        return blank(self.text).split("\n")[: len(self.lines)]
+        return self.code.split("\n")[: len(self.lines)]
 
     def braces_and_semicolons(self):
         """Yields each {, } and ; outside of directives, as (line number, the code since the previous one, character)."""

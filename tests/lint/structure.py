@@ -64,7 +64,7 @@ def classes_of(source):
 
 
 def check_class_sizes(source):
-    if not is_product(source):
+    if not is_product(source) or len(FIELD.findall(source.code)) <= CLASS_FIELDS_MAX:
         return
     for name, line, fields in classes_of(source):
         limit = LARGE_CLASSES.get((source.path, name), CLASS_FIELDS_MAX)

@@ -19,8 +19,13 @@ inline const Status kDenied = PermissionDenied("etcdserver: permission denied");
 // (who may do nothing).
 class AuthTest : public testing::Test {
  protected:
+  // The default hash of a password is slow on purpose.
+  static server_api::ServiceOptions WithFastHashes(server_api::ServiceOptions services) {
+    services.bcrypt_cost = 4;
+    return services;
+  }
   explicit AuthTest(const server_api::ServiceOptions& services = {})
-      : cluster_({.members = 3, .services = services}) {
+      : cluster_({.members = 3, .services = WithFastHashes(services)}) {
     for (const char* user : {"root", "ann", "bob"}) {
       etcdserverpb::AuthUserAddRequest add;
       add.set_name(user);

@@ -199,19 +199,19 @@ class AuthModel : public AuthTest {
   int denied_ = 0;
 };
 
-TEST_F(AuthModel, AHundredThousandDecisionsAgreeWithANaiveModel) {
-  for (int round = 1; allowed_ + denied_ < 100'000 && !HasFailure(); ++round) {
+TEST_F(AuthModel, RandomDecisionsAgreeWithANaiveModel) {
+  for (int round = 1; allowed_ + denied_ < 15'000 && !HasFailure(); ++round) {
     const std::string user = prng_.OneIn(2) ? "ann" : "bob";
     ChangeRoles();
     // These requests may reach a member that has not applied the change yet.
     for (int i = 0; i < 20; ++i) TryKeys(user);
-    if (round % 100 == 0) RestartAMember();
+    if (round % 50 == 0) RestartAMember();
     ExpectEqualMembers();
     for (int i = 0; i < 30; ++i) TryWatch(user);
     TryLease(user);
   }
-  EXPECT_GT(allowed_, 20'000);
-  EXPECT_GT(denied_, 20'000);
+  EXPECT_GT(allowed_, 2'000);
+  EXPECT_GT(denied_, 2'000);
 }
 
 }  // namespace

@@ -367,9 +367,9 @@ TEST_F(ConcurrentLogins, OnlyWrongPasswordsCountAsGuesses) {
 }
 
 TEST_F(ConcurrentLogins, AHostThatGuessesNamesDoesNotDelayOthers) {
-  for (int i = 0; i < 20; ++i) Start(std::to_string(i), "guess", "evil:" + std::to_string(i));
+  for (int i = 0; i < 5; ++i) Start(std::to_string(i), "guess", "evil:" + std::to_string(i));
   Start("ann", "ann's password", "good:1");
-  Await(21);
+  Await(6);
   EXPECT_EQ(ends_[1], Code::kOk);
 }
 

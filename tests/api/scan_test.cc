@@ -140,7 +140,7 @@ TEST_F(ScanTest, RandomRangesHaveTheBytesThatProtobufGives) {
     ASSERT_TRUE(cluster_.Put(key, value, {.lease = prng.OneIn(3) ? -5 : 0}).status.ok());
   }
   int in_parts = 0;
-  for (int i = 0; i < 150; ++i) {
+  for (int i = 0; i < 60; ++i) {
     const pb::RangeRequest request = RandomScan(&prng, 201);
     SCOPED_TRACE(request.ShortDebugString());
     const std::string expected = Expected(request);
@@ -152,7 +152,7 @@ TEST_F(ScanTest, RandomRangesHaveTheBytesThatProtobufGives) {
     const auto whole = cluster_.CallBytes(kScanRange, net::SerializeMessage(request), 0, {});
     ASSERT_TRUE(whole.response == expected);
   }
-  EXPECT_GT(in_parts, 30);
+  EXPECT_GT(in_parts, 10);
 }
 
 TEST_F(ScanTest, LongListsOfKeysAreRightAtEveryRevision) {

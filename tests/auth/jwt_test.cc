@@ -44,7 +44,8 @@ KeyPair MakeKey(const std::string& method) {
   if (method == "ES256") return ToPem(EVP_EC_gen("P-256"));
   if (method == "ES384") return ToPem(EVP_EC_gen("P-384"));
   if (method == "ES512") return ToPem(EVP_EC_gen("P-521"));
-  return ToPem(EVP_RSA_gen(2048));
+  static const KeyPair rsa = ToPem(EVP_RSA_gen(2048));  // the search for primes takes long
+  return rsa;
 }
 
 std::unique_ptr<Jwt> Make(const Jwt::Options& options) {
@@ -105,7 +106,7 @@ TEST(Jwt, TheTokenDoesNotChooseTheMethod) {
 
 TEST(Jwt, RefusesKeysThatDoNotFit) {
   const KeyPair rsa = MakeKey("RS256");
-  const KeyPair other = MakeKey("RS256");
+  const KeyPair other = ToPem(EVP_RSA_gen(2048));
   const KeyPair curve = MakeKey("ES256");
   const std::vector<Jwt::Options> wrong = {
       {.method = "RS257", .private_key = rsa.private_key},

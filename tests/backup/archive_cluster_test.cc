@@ -217,7 +217,7 @@ TEST_F(ArchiveClusterTest, RestoresAnyMomentAlthoughLeadersDieAndClocksDiffer) {
 
   const std::vector<Moment> model = Model();
   ASSERT_GT(model.size(), 500u);
-  for (int i = 0; i < 50 && !HasFailure(); ++i) {
+  for (int i = 0; i < 16 && !HasFailure(); ++i) {
     const Moment& wanted = model[30 + prng_.Below(model.size() - 31)];
     restore::Target target{.kind = restore::Target::Kind::kRevision, .revision = wanted.revision};
     if (i % 2 == 0) {

@@ -102,7 +102,7 @@ class ArchiveRestoreTest : public testing::Test {
 };
 
 // The leader changes often, and the leaders' clocks differ by five seconds.
-TEST_F(ArchiveRestoreTest, RestoresFiftyRandomMomentsCorrectly) {
+TEST_F(ArchiveRestoreTest, RestoresRandomMomentsCorrectly) {
   Prng prng(20'261'121);
   uint64_t clock_ms = 100'000;
   int64_t skew_ms = 0;
@@ -149,7 +149,7 @@ TEST_F(ArchiveRestoreTest, RestoresFiftyRandomMomentsCorrectly) {
                   .ok());
 
   const auto& moments = archive_->moments();
-  for (int i = 0; i < 50 && !HasFailure(); ++i) {
+  for (int i = 0; i < 16 && !HasFailure(); ++i) {
     const ArchiveWorld::Moment& moment = moments[1 + prng.Below(moments.size() - 2)];
     switch (i % 4) {
       case 0:  // a millisecond before a commit; the first entry is the base

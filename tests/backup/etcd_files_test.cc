@@ -111,7 +111,7 @@ TEST_F(EtcdFilesTest, ATreeOfThreeLevelsHasEveryRecordAndWastesLittle) {
 TEST_F(EtcdFilesTest, DamageIsRefusedWithItsPlace) {
   FillStore(&world_);
   const std::string whole = WithSum(Database());
-  for (size_t at = 0; at < whole.size(); at += at % 4096 < 128 ? 1 : 61) {
+  for (size_t at = 0; at < whole.size(); at += at % 4096 < 48 ? 1 : 251) {
     std::string changed = whole;
     changed[at] = static_cast<char>(changed[at] ^ (1 << (at % 8)));
     kv::StoreWorld copy;

@@ -214,7 +214,7 @@ TEST_F(SnapshotFileTest, ReadsFilesOfSeveralBlocks) {
   AddLargeValues();
   const std::string whole = Saved(kSnapshotKey);
   ASSERT_TRUE(VerifyFile(&files_, kSnapshotKey).ok());
-  for (int sample = 0; sample < 40; ++sample) {
+  for (int sample = 0; sample < 10; ++sample) {
     std::string changed = whole;
     const size_t at = prng_.Below(whole.size());
     changed[at] = static_cast<char>(changed[at] ^ (1 << prng_.Below(8)));

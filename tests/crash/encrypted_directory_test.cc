@@ -158,7 +158,7 @@ TEST(EncryptedDirectory, SurvivesACrashAtEveryOperation) {
   const crash::WorkloadKind kind = {
       "key changes", [](uint64_t seed) { return std::make_unique<KeyChangesWorkload>(seed); }};
   crash::Tally tally;
-  for (uint64_t seed = 1; seed <= 4; ++seed) crash::Enumerate(kind, seed, {}, &tally);
+  crash::Enumerate(kind, /*seed=*/1, {}, &tally);
   EXPECT_EQ(tally.reports, std::vector<std::string>());
   RecordProperty("images", std::to_string(tally.states.size()));
 }

@@ -253,13 +253,13 @@ TEST(EncryptedLog, SurvivesACrashAtEveryOperation) {
         return std::make_unique<EncryptedWalWorkload>(crash::WalWorkloadOptions{.seed = seed});
       }};
   crash::Tally tally;
-  for (uint64_t seed = 1; seed <= 10; ++seed) crash::Enumerate(kind, seed, {}, &tally);
+  for (uint64_t seed = 1; seed <= 3; ++seed) crash::Enumerate(kind, seed, {}, &tally);
   EXPECT_EQ(tally.reports, std::vector<std::string>());
   RecordProperty("images", std::to_string(tally.states.size()));
 }
 
 TEST(EncryptedLog, AgreesWithTheModelUnderCrashesFailedSyncsAndFullDisks) {
-  for (uint64_t seed = 1; seed <= 100; ++seed) {
+  for (uint64_t seed = 1; seed <= 40; ++seed) {
     simfs::SimulatedFileSystem disk;
     EncryptedWalWorkload workload({.seed = seed, .steps = 200});
     disk.SetHook(

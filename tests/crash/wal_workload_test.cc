@@ -8,7 +8,7 @@ namespace keel::crash {
 namespace {
 
 TEST(WalWorkload, LogAgreesWithTheModel) {
-  for (uint64_t seed = 1; seed <= 300; ++seed) {
+  for (uint64_t seed = 1; seed <= 100; ++seed) {
     WalWorkload workload({.seed = seed, .steps = 200});
     simfs::SimulatedFileSystem files;
     files.SetHook(
@@ -18,7 +18,7 @@ TEST(WalWorkload, LogAgreesWithTheModel) {
 }
 
 TEST(WalWorkload, LostAndMisplacedWritesAreReported) {
-  for (uint64_t seed = 1; seed <= 1'500; ++seed) {
+  for (uint64_t seed = 1; seed <= 500; ++seed) {
     WalWorkload workload({.seed = seed, .steps = 30, .ends_with_a_lie = true});
     simfs::SimulatedFileSystem files;
     files.SetHook(

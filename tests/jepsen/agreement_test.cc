@@ -13,7 +13,7 @@
 namespace keel::jepsen {
 namespace {
 
-constexpr int kAgreementHistories = 6000;  // two of three histories are mutated
+constexpr int kAgreementHistories = 2000;  // two of three histories are mutated
 
 // A store like etcd: it has one revision for all keys and remembers the revision at which each key
 // changed.

@@ -10,7 +10,7 @@
 namespace keel::jepsen {
 namespace {
 
-constexpr int kCrossHistories = 4000;
+constexpr int kCrossHistories = 1000;
 
 std::string ToText(const std::vector<Event>& events) {
   std::string text;

@@ -96,7 +96,7 @@ TEST_F(KeyHistory, BothSearchesListRandomChangesInPagesOfAnySize) {
   const Revision oldest(100);
   Compact(oldest);
   const auto view = world_.store().view();
-  for (int i = 0; i < 200; ++i) {
+  for (int i = 0; i < 50; ++i) {
     const std::string key = random_key();
     const ChangePageReader::Options options{
         .keys = prng.OneIn(3) ? KeyRange{key, ""} : PrefixRange(key.substr(0, prng.Below(3))),

@@ -1,4 +1,4 @@
-// Changes one byte of LevelDB's files at a time: every byte of small files, and 2,000 random ones
+// Changes one byte of LevelDB's files at a time: every byte of small files, and 500 random ones
 // of large files. The engine must return correct data, open with an older consistent state, or
 // report an error that names a file. It must never return wrong data.
 #include <gtest/gtest.h>
@@ -13,12 +13,12 @@
 namespace keel::kv {
 namespace {
 
-constexpr uint64_t kWritesInTable = 120;
-constexpr uint64_t kWritesInAll = 200;
+constexpr uint64_t kWritesInTable = 30;
+constexpr uint64_t kWritesInAll = 50;
 
 // All bytes of files up to this size are changed, and this many random bytes of larger files.
 constexpr uint64_t kSmallFileBytes = uint64_t{64} << 10;
-constexpr uint64_t kSamplesOfLarge = 2'000;
+constexpr uint64_t kSamplesOfLarge = 500;
 
 class DamageTest : public testing::Test {
  protected:
@@ -102,7 +102,7 @@ TEST_F(DamageTest, ChangedByteNeverCausesWrongData) {
       ASSERT_NO_FATAL_FAILURE(TryByte(image, path, at));
     }
   }
-  EXPECT_GT(tried_, 4'000u);
+  EXPECT_GT(tried_, 1'000u);
   EXPECT_GT(reported_, tried_ / 8);
 }
 

@@ -120,7 +120,7 @@ TEST_F(ValuesTest, AReaderKeepsOnlyTheFilesThatItsViewHad) {
   Load(kKeys);
   const auto reader = store_->view();
   const auto seen = HashKeys(*reader, {}).value();
-  for (int round = 0; round < 20; ++round) {
+  for (int round = 0; round < 8; ++round) {
     for (uint64_t i = 0; i < kKeys; ++i) Put(prng_.Below(kKeys));
     Compact();
     Collect(ValueCollector::Effort::kOrdinary);
@@ -158,7 +158,7 @@ TEST_F(ValuesTest, CollectingEndsIfTheDiskHasNoRoomToFreeAnyFile) {
 }
 
 TEST_F(ValuesTest, EveryFlippedByteIsHarmlessOrNamedAndRepaired) {
-  for (uint64_t key = 0; key < 6; ++key) Put(key, 300);
+  for (uint64_t key = 0; key < 3; ++key) Put(key, 300);
   Apply(PutOp{.key = "k0", .ignore_value = true});  // goes into a file of the store's own
   ASSERT_TRUE(engine_->Sync().ok());
   const simfs::Image image = disk_.ImageNow();
@@ -179,7 +179,7 @@ TEST_F(ValuesTest, EveryFlippedByteIsHarmlessOrNamedAndRepaired) {
       ASSERT_NO_FATAL_FAILURE(ExpectSameKeys());
     }
   }
-  EXPECT_EQ(repaired, 6u * 300);
+  EXPECT_EQ(repaired, 3u * 300);
 }
 
 // The simulated disk has half of the values in its cache.

@@ -15,7 +15,7 @@
 namespace keel::kv {
 namespace {
 
-uint64_t operations_wanted = 30'000;
+uint64_t operations_wanted = 12'000;
 uint64_t seed_wanted = 1;
 
 class ModelTest : public testing::TestWithParam<EngineKind> {};

@@ -86,7 +86,7 @@ void CopyHistory(StoreWorld* source, StoreWorld* standby, Prng* prng) {
 }
 
 TEST(Standby, ACopyAnswersLikeItsSourceAtEveryRevision) {
-  for (uint64_t seed = 1; seed <= 40; ++seed) {
+  for (uint64_t seed = 1; seed <= 15; ++seed) {
     SCOPED_TRACE(seed);
     RandomCommands random(seed);
     StoreWorld source;

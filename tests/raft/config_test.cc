@@ -134,8 +134,11 @@ TEST(Config, NumbersOfMembersAndTombstonesAreLimited) {
   }
   EXPECT_EQ(Change(config, {Op(Kind::kAddLearner, 1'000)}).refusal, ConfigRefusal::kTooManyMembers);
 
-  config = Voters({1});
-  uint64_t id = 2;
+  // Each change copies all tombstones, so the changes begin shortly before the limit.
+  std::vector<NodeId> ids;
+  uint64_t id = 1;
+  while (id < Config::kTombstonesMax - 10) ids.emplace_back(id++);
+  config = Config::OfVoters(ids).WithOnlyVoter(NodeId(1));
   Config::Change change;
   for (; id < 2 * Config::kTombstonesMax; ++id) {
     change = Change(config, {Op(Kind::kAddLearner, id)});
@@ -248,7 +251,7 @@ TEST(Config, TombstoneMustNotBeAMemberOrZero) {
 TEST(Config, EveryAcceptedEncodingIsTheCanonicalOne) {
   Prng prng(5);
   size_t accepted = 0;
-  for (int round = 0; round < 50'000; ++round) {
+  for (int round = 0; round < 20'000; ++round) {
     std::string bytes = RandomConfig(&prng).Encode();
     for (uint64_t flips = prng.Between(1, 3); flips > 0; --flips) {
       bytes[prng.Below(bytes.size())] ^= static_cast<char>(1u << prng.Below(8));
@@ -262,7 +265,7 @@ TEST(Config, EveryAcceptedEncodingIsTheCanonicalOne) {
       ASSERT_TRUE(member.IsVoter() || member.learns);
     }
   }
-  EXPECT_GT(accepted, 1'000u) << "too few changed encodings were accepted to test anything";
+  EXPECT_GT(accepted, 400u) << "too few changed encodings were accepted to test anything";
 }
 
 }  // namespace

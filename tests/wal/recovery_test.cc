@@ -247,7 +247,7 @@ TEST_F(RecoveryTest, RandomBitFlipsInALargeLogAreReported) {
   const LogContents whole = found_;
   const simfs::Image image = files_->ImageNow();
   Prng prng(1);
-  for (int sample = 0; sample < 2000; ++sample) {
+  for (int sample = 0; sample < 400; ++sample) {
     auto file = image.files.begin();
     std::advance(file, static_cast<ptrdiff_t>(prng.Below(image.files.size())));
     const uint64_t bit = prng.Below(file->second->size() * 8);

@@ -43,7 +43,7 @@ Result<std::optional<RevisionOrigin>> RevisionTimes::Find(EngineIterator* iterat
   const uint64_t last = DecodeBigEndian64(key.substr(key.size() - sizeof(uint64_t)));
   ByteReader reader(iterator->value());
   uint64_t revisions = 0;
-  reader.ReadVarint64(&revisions);
+  if (!reader.ReadVarint64(&revisions)) return UndecodableRecord(key);
   if (last - revision.value() >= revisions) return origin;
   origin.emplace();
   for (uint64_t end = last - revisions; end < revision.value();) {

@@ -5,6 +5,7 @@
 
 #include "base/numbers.h"
 #include "server/api/services/key_search.h"
+#include "server/api/translate/errors.h"
 
 namespace keel::server_api {
 
@@ -120,14 +121,16 @@ void QueueWaiter::Poll() {
       parts_, caller_, std::move(make_request),
       [self = shared_from_this()](const Result<FirstKey>& found) mutable {
         ClientThread& client_thread = self->parts_->context->client_thread();
-        if (!found.ok()) {
-          return client_thread.Post([self = std::move(self), why = found.status()] {
+        const auto fail = [&](const Status& why) {
+          client_thread.Post([self = std::move(self), why] {
             if (!self->given_up_) self->Finish(why);
           });
-        }
+        };
+        if (!found.ok()) return fail(found.status());
         const Revision at = found->view->revision();
         const auto own = found->view->Get(self->key_, at, false);
-        const bool has_key = own.ok() && own->has_value() && (*own)->create == self->revision_;
+        if (!own.ok()) return fail(ReadFailure(own.status()));
+        const bool has_key = own->has_value() && (*own)->create == self->revision_;
         client_thread.Post([self = std::move(self),
                             before = found->kv.has_value() ? found->kv->key : "", at, has_key] {
           if (!self->given_up_) self->OnPreviousKey(before, at, has_key);

@@ -58,7 +58,10 @@ Server::~Server() {
 
 ApiCluster::ApiCluster(const Options& options)
     : options_(options),
-      sim_({.seed = options.seed, .members = options.members, .node = options.node}) {
+      sim_({.seed = options.seed,
+            .members = options.members,
+            .node = options.node,
+            .on_environment = options.on_environment}) {
   for (size_t i = 0; i < options.members; ++i) {
     servers_.push_back(nullptr);
     Start(i);

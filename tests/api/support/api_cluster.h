@@ -73,6 +73,7 @@ class ApiCluster {
     server_api::ServiceOptions services;
     node::NodeOptions node = node_test::SimCluster::SmallOptions();
     Server::Log log;
+    std::function<void(SimMember*, node::Node::Environment*)> on_environment;
   };
   explicit ApiCluster(const Options& options);
   ApiCluster() : ApiCluster(Options{}) {}

@@ -4,8 +4,8 @@
 #   keel_library(raft DEPS base [LINKS ...] [SOURCES ...] [WITH_SUBFOLDERS] [EXCLUDE main.cc] [MUTANTS])
 #   keel_program(keel-sim SOURCES main.cc [DEPS ...] [LINKS ...] [MUTANTS])
 #   keel_test(raft_log_test SOURCES log_test.cc [DEPS ...] [LINKS ...] [OWN_MAIN]
-#             [ARGS ...] [LABELS unit] [TIMEOUT 300])     # TIMEOUT in seconds
-#   keel_check(sim_quick COMMAND keel-sim --seeds 40 LABELS sim TIMEOUT 300 [HEAVY])
+#             [ARGS ...] [LABELS unit] [TIMEOUT 1800])    # TIMEOUT in seconds; the default is 900
+#   keel_check(sim_quick COMMAND keel-sim --seeds 40 LABELS sim [TIMEOUT 1800] [HEAVY])
 #   keel_benchmark(bench_raft SOURCES raft_bench.cc [DEPS ...])
 #   keel_fuzzer(raft_step SOURCES raft_step.cc [DEPS ...])
 #
@@ -153,7 +153,7 @@ endfunction()
 function(keel_check name)
   cmake_parse_arguments(PARSE_ARGV 1 arg "HEAVY" "TIMEOUT" "COMMAND;LABELS")
   # The limit only ends a test that hangs, so even a slow and busy machine must stay far below it.
-  if(NOT arg_TIMEOUT OR arg_TIMEOUT LESS 900)
+  if(NOT arg_TIMEOUT)
     set(arg_TIMEOUT 900)
   endif()
   if(KEEL_SANITIZE)

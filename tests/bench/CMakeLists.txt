@@ -24,6 +24,6 @@ if(KEEL_SANITIZE OR NOT TARGET keeld)
   set_target_properties(data-load slow-syncs PROPERTIES EXCLUDE_FROM_ALL TRUE)
 else()
   find_program(KEEL_SYSTEM_PYTHON python3 PATHS /usr/bin NO_DEFAULT_PATH REQUIRED)
-  keel_check(bench_smoke LABELS conformance TIMEOUT 600 HEAVY
+  keel_check(bench_smoke LABELS conformance HEAVY
              COMMAND ${KEEL_SYSTEM_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/smoke_test.py $<TARGET_FILE_DIR:keeld>)
 endif()

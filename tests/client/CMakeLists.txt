@@ -24,11 +24,11 @@ keel_test(client_test SOURCES ${sources} DEPS keel_client)
 
 # This suite installs the library as a user does. Nobody installs a build with a sanitizer.
 if(TARGET keeld AND NOT KEEL_SANITIZE)
-  keel_check(client_package_suite LABELS conformance TIMEOUT 600
+  keel_check(client_package_suite LABELS conformance
              COMMAND ${KEEL_SYSTEM_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/package_suite.py
                      --server $<TARGET_FILE:keeld> --build-dir ${PROJECT_BINARY_DIR})
 endif()
 
 # Doxygen must accept the public headers without a warning.
-keel_check(client_reference LABELS conformance TIMEOUT 200
+keel_check(client_reference LABELS conformance
            COMMAND ${KEEL_SYSTEM_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/reference_test.py)

@@ -6,18 +6,17 @@ and keelctl wait long for replies. A leader that is killed is still replaced at 
 import pathlib
 
 from adaptive_timeout import wait_for
-from cluster import Cluster
+from cluster import PATIENT_CLIENT, STEADY_LEADER, Cluster
 from tls_cluster import AuthCluster, TlsCluster
 
-ELECTION_TIMEOUT_MS = 5000
-# The shortest lease at this election timeout. It outlasts the next command on a busy machine.
+# The shortest lease with STEADY_LEADER. It outlasts the next command on a busy machine.
 SHORT_TTL_S = 8
 
 
 class SteadyCluster(Cluster):
     def __init__(self, program, extra=(), **options):
         # etcd would wait for the whole timeout after each kill.
-        steady = [] if pathlib.Path(program).name == "etcd" else [f"--election-timeout={ELECTION_TIMEOUT_MS}"]
+        steady = [] if pathlib.Path(program).name == "etcd" else [STEADY_LEADER]
         super().__init__(program, extra=[*steady, *extra], **options)
 
     def start(self, *more, **changed):
@@ -28,7 +27,7 @@ class SteadyCluster(Cluster):
                 one.call("/etcdserverpb.Cluster/MemberList", b"").count(b"://") >= 2 * len(self.members)))
 
     def client_command(self, program, *arguments, **options):
-        return super().client_command(program, "--dial-timeout=20s", "--command-timeout=20s", *arguments, **options)
+        return super().client_command(program, *PATIENT_CLIENT, *arguments, **options)
 
 
 class SteadyTlsCluster(TlsCluster, SteadyCluster):

@@ -4,10 +4,10 @@
 find_program(KEEL_SYSTEM_PYTHON python3 PATHS /usr/bin NO_DEFAULT_PATH REQUIRED)
 if(TARGET keeld)
   function(keel_faults suite)
-    cmake_parse_arguments(PARSE_ARGV 1 arg "" "SECONDS;SLOW_SECONDS" "")
+    cmake_parse_arguments(PARSE_ARGV 1 arg "" "SLOW_SECONDS" "")
     set(program ${KEEL_SYSTEM_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/${suite}_suite.py
                 --server $<TARGET_FILE:keeld>)
-    keel_check(faults_${suite} LABELS conformance TIMEOUT ${arg_SECONDS} HEAVY
+    keel_check(faults_${suite} LABELS conformance HEAVY
                COMMAND ${program})
     if(arg_SLOW_SECONDS)
       keel_check(faults_${suite}_slow LABELS slow TIMEOUT ${arg_SLOW_SECONDS} HEAVY
@@ -15,21 +15,21 @@ if(TARGET keeld)
     endif()
   endfunction()
 
-  keel_faults(leaders SECONDS 600)
-  keel_faults(outage SECONDS 600 SLOW_SECONDS 3000)
-  keel_faults(network SECONDS 600 SLOW_SECONDS 1500)
-  keel_faults(reconnect SECONDS 600 SLOW_SECONDS 600)
-  keel_faults(behind SECONDS 600 SLOW_SECONDS 900)
-  keel_faults(rotation SECONDS 600 SLOW_SECONDS 3000)
-  keel_faults(disk SECONDS 900)
-  keel_faults(many_clients SECONDS 900)
-  keel_faults(attacks SECONDS 600)
-  keel_faults(costs SECONDS 600)
-  keel_faults(api_fuzz SECONDS 600 SLOW_SECONDS 3000)
-  keel_check(faults_leases_slow LABELS slow TIMEOUT 600 HEAVY
+  keel_faults(leaders)
+  keel_faults(outage SLOW_SECONDS 3000)
+  keel_faults(network SLOW_SECONDS 1500)
+  keel_faults(reconnect SLOW_SECONDS 600)
+  keel_faults(behind SLOW_SECONDS 900)
+  keel_faults(rotation SLOW_SECONDS 3000)
+  keel_faults(disk)
+  keel_faults(many_clients)
+  keel_faults(attacks)
+  keel_faults(costs)
+  keel_faults(api_fuzz SLOW_SECONDS 3000)
+  keel_check(faults_leases_slow LABELS slow HEAVY
              COMMAND ${KEEL_SYSTEM_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/leases_suite.py
                      --server $<TARGET_FILE:keeld>)
   if(KEEL_SANITIZE)
-    keel_faults(races SECONDS 600)
+    keel_faults(races)
   endif()
 endif()

@@ -11,7 +11,7 @@ set(seconds_max 10)
 if(KEEL_SANITIZE)
   set(seconds_max 60)
 endif()
-keel_check(jepsen_program_test LABELS unit TIMEOUT 120
+keel_check(jepsen_program_test LABELS unit
            COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/program_test.py
                    $<TARGET_FILE:keel-check> ${seconds_max})
 add_subdirectory(chaos)

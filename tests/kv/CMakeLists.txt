@@ -16,7 +16,7 @@ list(REMOVE_ITEM sources model_test.cc)
 if(NOT tests_leveldb)
   list(FILTER sources EXCLUDE REGEX "^level_")
 endif()
-keel_test(kv_test SOURCES ${sources} DEPS kv_support TIMEOUT 300)
+keel_test(kv_test SOURCES ${sources} DEPS kv_support)
 
 # Every run executes a part of the model test. The million operations on each engine are a separate
 # check.

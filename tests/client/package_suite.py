@@ -105,7 +105,7 @@ def build(build_dir, programs):
     run("cmake", "-G", "Ninja", "-S", source, "-B", out, f"-DCMAKE_PREFIX_PATH={prefix}",
         f"-DCMAKE_CXX_COMPILER_LAUNCHER={launcher}")
     run("cmake", "--build", out)
-    # Both ways of linking must give programs that work.
+    # The example "coroutines" runs from the program that was linked with pkg-config, and the others from that of CMake.
     commands = {name: [(package if name == "coroutines" else out) / "together", name] for name in together}
     return {name: commands.get(name, [out / name]) for name in programs}
 

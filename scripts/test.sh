@@ -99,12 +99,13 @@ tell_failures() {
 }
 
 # side_by_side COUNT COMMAND...: runs COUNT of the commands at a time, and prints the output of each
-# when it has ended. Each command is one argument.
+# when it has ended. Each command is one argument. A command that takes new seeds prints its own replay.
 side_by_side() {
   # shellcheck disable=SC2016
   printf '%s\0' "${@:2}" | xargs --null --max-args=1 --max-procs="$1" bash -c '
     output="$(eval "$0" 2>&1)" && printf "%s\n" "+ $0" "${output}" && exit
-    printf "%s\n" "+ $0" "${output}" "failed: $0: ${output##*$'"'\\n'"'}" "replay: $0"
+    printf "%s\n" "+ $0" "${output}" "failed: $0: ${output##*$'"'\\n'"'}"
+    grep -q "^replay: " <<<"${output}" || echo "replay: $0"
     exit 1' || return 1
 }
 
@@ -215,10 +216,19 @@ stage_mutants() {
   local -a hunts=(keel-node-mutants keel-mutants keel-{crash,kv,archive}-mutants)
   build release "${hunts[@]}" keel-scenarios-mutants keel-sim-node
   local -a commands=("keel-sim-node --cover" "${hunts[@]}" "keel-scenarios-mutants --table tests/scenarios/mutants.txt")
-  side_by_side "$(tests_at_once)" "${commands[@]/#/timeout --foreground --verbose 25m build/bin/}" | awk -F '[ =]' '
-    { print; fflush() }
-    /^mutants: killed=/ { killed += $3; survived += $5 }
-    END { print "mutants: killed=" killed " survived=" survived }'
+  side_by_side "$(tests_at_once)" "${commands[@]/#/timeout --foreground --verbose 25m build/bin/}" | add_up_mutants
+}
+
+# Passes each line on at once. Debian's awk would hold a failure back, and lose it if the stage is stopped.
+add_up_mutants() {
+  local line killed=0 survived=0
+  while IFS= read -r line; do
+    say "${line}"
+    if [[ "${line}" =~ ^mutants:\ killed=([0-9]+)\ survived=([0-9]+) ]]; then
+      killed=$((killed + BASH_REMATCH[1])) survived=$((survived + BASH_REMATCH[2]))
+    fi
+  done
+  say "mutants: killed=${killed} survived=${survived}"
 }
 
 stage_clang() {
@@ -303,7 +313,7 @@ is_chosen() {
 check_stage_names() {
   local chosen
   for chosen in "$@"; do
-    grep -q "^${chosen} *|" <<<"${STAGES}" || die_usage "unknown stage '${chosen}'"
+    [[ $'\n'"${STAGES}" == *$'\n'"${chosen// /_} "* ]] || die_usage "unknown stage '${chosen}'"
   done
 }
 

@@ -129,10 +129,11 @@ Result<std::unique_ptr<MemberFiles>> MemberFiles::Open(FileSystem* files, const 
   KEEL_ASSIGN_OR_RETURN(const bool was_made, files->Exists(opened->PathOf("VERSION")));
   KEEL_RETURN_IF_ERROR(was_made ? opened->CheckFormat() : opened->CheckUnfinished());
   Result<std::unique_ptr<FileLock>> lock = files->Lock(opened->PathOf("LOCK"));
-  if (!lock.ok()) {
+  if (lock.status().code() == Code::kUnavailable) {
     return lock.status().WithContext("another process uses the data directory " +
                                      options.directory + ": stop it, or choose another --data-dir");
   }
+  if (!lock.ok()) return lock.status();
   opened->lock_ = std::move(*lock);
   KEEL_ASSIGN_OR_RETURN(const bool is_made, files->Exists(opened->PathOf("VERSION")));
   const NodeId new_id(std::max<uint64_t>(1, options.random));

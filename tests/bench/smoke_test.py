@@ -7,6 +7,7 @@
 import argparse
 import concurrent.futures
 import contextlib
+import os
 import pathlib
 import re
 import subprocess
@@ -15,9 +16,12 @@ import sys
 sys.path.append(sys.path[0] + "/../support")
 
 import apps_bench
+from cluster import STEADY_LEADER
 from suite import check, contains, equal, judge, report
 
 PROGRAMS = pathlib.Path(sys.argv[1])
+# An election ends a load with an error. The members of all benchmarks inherit this setting.
+os.environ["KEEL_ELECTION_TIMEOUT"] = STEADY_LEADER.partition("=")[2]
 
 
 def bench(script, arguments):

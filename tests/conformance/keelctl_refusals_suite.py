@@ -76,7 +76,7 @@ def helped():
 def timeout_of(command, works):
     """A command that must get a reply needs time on a busy machine."""
     if works == ALONE and command in ("status", "doctor", "top", "plan"):
-        return 4  # these also wait out their timeout for the majority
+        return 10  # these also wait out their timeout for the majority
     return 30 if works in COMMANDS[command][1] else 1
 
 

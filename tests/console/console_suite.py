@@ -21,16 +21,15 @@ sys.path.insert(0, str(HERE.parent / "support"))
 # pylint: disable=wrong-import-position
 from adaptive_timeout import wait_for
 from browser import browser_command
-from cluster import Cluster
+from cluster import STEADY_LEADER, Cluster
 from suite import Suite, check, contains, equal, option
 from tls_cluster import TlsCluster
 
 PAGES = HERE.parents[1] / "server/console/pages"
 SCENARIO = option("--scenario", "")
 SUITE = Suite("console", parallel=3)  # the cases mostly wait
-# Nearly every request counts as slow. The long election timeout keeps a busy machine from causing an
-# election, which would fail requests.
-FLAGS = ("--warning-unary-request-duration=1ms", "--election-timeout=3000")
+# Nearly every request counts as slow.
+FLAGS = ("--warning-unary-request-duration=1ms", STEADY_LEADER)
 
 
 class ArchivedCluster(Cluster):

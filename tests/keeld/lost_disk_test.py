@@ -14,7 +14,7 @@ import sys
 sys.path.append(sys.path[0] + "/../support")
 
 from adaptive_timeout import wait_for, wait_for_end
-from cluster import ENVIRONMENT, STEADY_LEADER, Cluster
+from cluster import PATIENT_ENVIRONMENT, STEADY_LEADER, Cluster
 from suite import Suite, check, contains, equal
 
 SUITE = Suite("lost-disk", parallel=4, extra=[STEADY_LEADER])
@@ -25,7 +25,7 @@ def start_shell(cluster, command, log_path):
     path = f"{pathlib.Path(cluster.program).resolve().parent}:{os.environ['PATH']}"
     with open(log_path, "ab") as log:
         return subprocess.Popen(["bash", "-c", f"exec {command}"], cwd=cluster.directory, stdout=log, stderr=log,
-                                env=dict(ENVIRONMENT, PATH=path))
+                                env=dict(PATIENT_ENVIRONMENT, PATH=path))
 
 
 @contextlib.contextmanager

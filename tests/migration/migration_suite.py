@@ -22,7 +22,7 @@ HERE = pathlib.Path(__file__).resolve().parent
 sys.path.append(str(HERE.parent / "support"))
 
 from adaptive_timeout import wait_for
-from cluster import CHEAP_PASSWORDS, ENVIRONMENT, STEADY_LEADER, Cluster
+from cluster import CHEAP_PASSWORDS, PATIENT_ENVIRONMENT, STEADY_LEADER, Cluster
 from contents import ALL, AS_ROOT, PASSWORDS, Client, Writer, add_users, check_logins, failure_of, fill, put_op, same
 from suite import Suite, contains, equal, option
 
@@ -44,7 +44,7 @@ SUITE = Suite("migration", make=make_cluster, parallel=3)
 
 def run(*command, succeeds=True):
     done = subprocess.run([str(word) for word in command], capture_output=True, text=True, timeout=COMMAND_S,
-                          env=ENVIRONMENT, check=False)
+                          env=PATIENT_ENVIRONMENT, check=False)
     equal(done.returncode == 0, succeeds, f"{command}: {done.stdout}{done.stderr}")
     return done.stdout if succeeds else done.stderr
 
@@ -91,7 +91,7 @@ def copying(keel, *words):
     """Runs `migrate` or `standby follow` in the background. Its output is in the attribute `log`."""
     log = keel.directory / f"copy-{time.monotonic_ns()}.log"
     command = [keelctl_of(keel), *words, f"--to={endpoints(keel)}", f"--work-dir={keel.directory}/work", AS_ROOT]
-    with open(log, "wb") as out, subprocess.Popen(command, stdout=out, stderr=out, env=ENVIRONMENT) as process:
+    with open(log, "wb") as out, subprocess.Popen(command, stdout=out, stderr=out, env=PATIENT_ENVIRONMENT) as process:
         process.log = log
         try:
             yield process
@@ -198,6 +198,7 @@ def entries_that_etcd_has_not_committed_are_left_out(keel):
             wait_for("a put", lambda each=key: leader.put(each, "committed"))
         for member in etcd.others(leader):
             member.process.send_signal(signal.SIGSTOP)
+            os.waitid(os.P_PID, member.process.pid, os.WSTOPPED | os.WNOWAIT)  # until then its threads still run
         with concurrent.futures.ThreadPoolExecutor(1) as pool:
             put = pool.submit(leader.put, "third", "never committed")
             with open(max((leader.data_dir / "member/wal").glob("*.wal")), "rb") as log:

@@ -42,6 +42,8 @@ CALL_TIMEOUT_S = 30.0
 STEADY_LEADER = "--election-timeout=5000"
 # With these flags etcdctl and keelctl outlast such a pause. Later flags override them.
 PATIENT_CLIENT = ("--dial-timeout=20s", "--command-timeout=20s")
+# The same for commands of keelctl that a test does not put together itself.
+PATIENT_ENVIRONMENT = dict(ENVIRONMENT, KEELCTL_DIAL_TIMEOUT="20s", KEELCTL_COMMAND_TIMEOUT="20s")
 # Each login checks a password, which takes a tenth of a second at the default cost.
 CHEAP_PASSWORDS = "--bcrypt-cost=4"
 SANITIZER_REPORT = re.compile(r"(?:(?:WARNING|ERROR): \w+Sanitizer:|^\S+: runtime error:).{0,20000}", re.DOTALL | re.MULTILINE)

@@ -120,7 +120,7 @@ unpack() {
   (
     cd "${TOOLS_DIRECTORY}"
     rm -f "$1"_*.deb
-    apt-get download "$1" </dev/null >&2
+    apt-get -o APT::Sandbox::User="$(id -un)" download "$1" </dev/null >&2
     dpkg-deb --extract "$1"_*.deb .
     rm -f "$1"_*.deb
   )

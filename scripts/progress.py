@@ -66,7 +66,7 @@ class Progress:
 
     def write(self, now):
         share = min(self.done / self.total, 1)
-        left = "" if share < 0.03 else f", about {minutes((now - self.began) * (1 - share) / share)} left"
+        left = "" if share < 0.1 else f", about {minutes((now - self.began) * (1 - share) / share)} left"
         line = f"{self.what}: {100 * share:.0f}%{left}"
         print(f"\r{line}\033[K" if self.is_terminal else line, end="" if self.is_terminal else "\n", flush=True)
 

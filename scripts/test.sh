@@ -39,15 +39,18 @@ tests of real members (docs/testing.md). It first says how long that will take.
   --stage NAME        Run only this stage; repeat the option for more. `--stage help` lists them.
   --budget-minutes N  Leave out the stages that do not fit into N minutes, and list them. The
                       first stage always runs to its end.
+
+Once everything is built, `ctest --preset release -N` lists the tests, and
+`ctest --preset release -R NAME` runs one. `./run unit` builds and runs one program of unit tests.
 HELP
 }
 
 command_test() {
-  local tier=default budget_minutes=0
+  local tier=default is_quick=0 budget_minutes=0
   local -a only=()
   while (($#)); do
     case "$1" in
-      --quick) tier=quick; shift ;;
+      --quick) is_quick=1; shift ;;
       --full) tier=full; shift ;;
       --budget-minutes) budget_minutes="$(value_of "$@")"; require_number "$1" "$2"; shift 2 ;;
       --stage) tier=full; only+=("$(value_of "$@")"); shift 2 ;;
@@ -55,6 +58,10 @@ command_test() {
       *) die_usage "test: unknown option '$1'" ;;
     esac
   done
+  if ((is_quick)); then
+    [[ "${tier}" == default ]] || die_usage "test: --quick does not go with --full or --stage"
+    tier=quick
+  fi
   case "${tier}" in
     quick) test_preset release '^(unit|lint|quick)$' ;;
     default) stage_release ;;
@@ -313,7 +320,7 @@ is_chosen() {
 check_stage_names() {
   local chosen
   for chosen in "$@"; do
-    [[ $'\n'"${STAGES}" == *$'\n'"${chosen// /_} "* ]] || die_usage "unknown stage '${chosen}'"
+    [[ $'\n'"${STAGES}" == *$'\n'"${chosen// /_} "* ]] || die_usage "unknown stage '${chosen}'; --stage help lists them"
   done
 }
 

@@ -62,6 +62,9 @@ class Suite:
         require(*tools)
         chosen = {function: make for function, slow, make in self.cases
                   if slow == options.slow and options.only in function.__name__}
+        if not chosen:
+            parser.error("no case matches; the cases are:\n" + "\n".join(
+                f"  {function.__name__}{' (with --slow)' * slow}" for function, slow, _ in self.cases))
 
         def run_alone(function):
             if error := judge(function, chosen[function], options.server):
@@ -90,7 +93,8 @@ class Suite:
 def print_replay(*more):
     """Prints the command of this run, with more arguments."""
     variables = [f"{name}={os.environ[name]}" for name in ("KEEL_CLIENT_THREADS",) if name in os.environ]
-    print("replay:", shlex.join([*variables, *sys.orig_argv, *more]), flush=True)
+    is_repeated = tuple(sys.orig_argv[-len(more):]) == more
+    print("replay:", shlex.join([*variables, *sys.orig_argv, *(() if is_repeated else more)]), flush=True)
 
 
 def judge(function, make, program):

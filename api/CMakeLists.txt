@@ -76,6 +76,7 @@ keel_protos(api DEPS grpc_api PROTOS
   keel/console.proto
   keel/history.proto
   keel/http.proto
+  keel/kv.proto
   keel/metrics.proto
   keel/session.proto
   keel/standby.proto

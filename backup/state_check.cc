@@ -12,9 +12,9 @@ namespace {
 
 constexpr size_t kNumberBytes = 8;
 
-std::string Binding(uint64_t lease, std::string_view key) {
+std::string Binding(uint64_t lease_or_deadline, std::string_view key) {
   std::string binding;
-  AppendFixed64(&binding, lease);
+  AppendFixed64(&binding, lease_or_deadline);
   return binding.append(key);
 }
 
@@ -37,6 +37,9 @@ Status StateCheck::Add(const kv::SnapshotRecord& record) {
       break;
     case kv::Family::kAttached:
       holds = AddAttached(rest);
+      break;
+    case kv::Family::kDeadlines:
+      holds = AddDeadline(record.key);
       break;
     case kv::Family::kLeases:
       holds = AddLease(rest);
@@ -102,6 +105,7 @@ void StateCheck::AddLive(const std::string& key, const kv::DataRecord& record) {
   ++live_keys_;
   live_bytes_ += key.size() + record.value.size();
   if (!record.lease.IsNone()) bound_.Add(Binding(record.lease.value(), key));
+  if (record.expires_at_ms != 0) expiring_.Add(Binding(record.expires_at_ms, key));
 }
 
 bool StateCheck::AddRevision(std::string_view key, std::string_view value) {
@@ -124,6 +128,14 @@ bool StateCheck::AddAttached(std::string_view key) {
   if (lease != last_lease_) leases_missing_.insert(lease);
   last_lease_ = lease;
   attached_.Add(Binding(lease, key.substr(kNumberBytes)));
+  return true;
+}
+
+bool StateCheck::AddDeadline(std::string_view key) {
+  const auto entry = kv::ParseDeadlineKey(key);
+  if (!entry.has_value()) return false;
+  deadlines_.Add(Binding(entry->expires_at_ms, entry->key));
+  first_deadline_ms_ = std::min(first_deadline_ms_, entry->expires_at_ms);
   return true;
 }
 
@@ -159,6 +171,10 @@ Status StateCheck::Finish(const kv::SnapshotHeader& header) const {
     wrong = "its data and its revision index have different changes";
   }
   if (attached_ != bound_) wrong = "its keys and their leases do not match";
+  if (deadlines_ != expiring_ || state_.expiring_keys != expiring_.count ||
+      state_.next_expiry_ms > first_deadline_ms_) {
+    wrong = "its keys and their deadlines do not match";
+  }
   if (!leases_missing_.empty()) wrong = "a key is attached to a missing lease";
   return wrong == nullptr ? Status() : DataLoss(wrong);
 }

@@ -52,6 +52,7 @@ class StateCheck {
   bool AddData(std::string_view key, std::string_view value);
   bool AddRevision(std::string_view key, std::string_view value);
   bool AddAttached(std::string_view key);
+  bool AddDeadline(std::string_view key);
   bool AddLease(std::string_view key);
   bool AddState(std::string_view key, std::string_view value);
   void AddLive(const std::string& key, const kv::DataRecord& record);
@@ -75,6 +76,9 @@ class StateCheck {
   Sum changes_of_index_;
   Sum attached_;
   Sum bound_;
+  Sum deadlines_;  // from the index
+  Sum expiring_;   // from the keys
+  uint64_t first_deadline_ms_ = UINT64_MAX;
   // Buffers for the current record. Reusing their memory saves half of the time.
   std::string user_key_;
   std::string change_;

@@ -97,7 +97,7 @@ Status PrefixSchema::CheckTree(Keys keys, Budget* budget) const {
 
 Status LeaseNotAllowed(std::string_view key) {
   return InvalidArgument("key " + QuoteName(key) +
-                         " must have no lease, because its expiry could not be checked");
+                         " must have no lease and no TTL, because its expiry could not be checked");
 }
 
 Status TreeTooLarge(std::string_view prefix) {

@@ -21,7 +21,8 @@ namespace {
 constexpr uint64_t kSampleIntervalUs = 2'000'000;
 constexpr int kSamplesMax = 150;
 constexpr const char* kTimedMethods[] = {"/etcdserverpb.KV/Range", "/etcdserverpb.KV/Put",
-                                         "/etcdserverpb.KV/DeleteRange", "/etcdserverpb.KV/Txn"};
+                                         "/etcdserverpb.KV/DeleteRange", "/etcdserverpb.KV/Txn",
+                                         "/keel.api.KV/Txn"};
 
 void AddBuckets(const Histogram& histogram, std::span<uint64_t> to) {
   for (size_t bucket = 0; bucket < to.size(); ++bucket) to[bucket] += histogram.count(bucket);

@@ -51,6 +51,8 @@ void AddApplied(const kv::OperationCounts& done, admin::Page* page) {
              "Renewals of leases by this member as the leader.", done.leases_renewed.value());
   AddCounter(page, "etcd_debugging_server_lease_expired_total",
              "Leases that expired while this member was the leader.", done.leases_expired.value());
+  AddCounter(page, "keel_keys_expired_total",
+             "Keys that this member has deleted at their deadline.", done.keys_expired.value());
 }
 
 void AddServed(const server_api::ServiceCounts& served, admin::Page* page) {

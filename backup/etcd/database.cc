@@ -201,7 +201,8 @@ Result<Revision> EtcdDatabase::ReadVersions(const Visitor& visit) const {
                   .create = Revision(static_cast<uint64_t>(stored.create_revision())),
                   .mod = last,
                   .version = static_cast<uint64_t>(stored.version()),
-                  .lease = kv::LeaseId(static_cast<uint64_t>(stored.lease()))});
+                  .lease = kv::LeaseId(static_cast<uint64_t>(stored.lease())),
+                  .expires_at_ms = static_cast<uint64_t>(stored.expires_at_ms())});
   };
   KEEL_RETURN_IF_ERROR(bolt_->ForEach(etcd::kKeyBucket, read));
   return std::max(last, facts_.compacted);

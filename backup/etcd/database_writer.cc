@@ -24,7 +24,7 @@ uint64_t MessageBytes(std::string_view key, Revision mod, const kv::DataRecord& 
                                 record.value_bytes(), record.lease.value()}) {
     bytes += 1 + VarintLength(number);
   }
-  return bytes;
+  return record.expires_at_ms == 0 ? bytes : bytes + 2 + VarintLength(record.expires_at_ms);
 }
 
 SmallBucket MetaOf(const kv::ReadView& view) {
@@ -141,6 +141,7 @@ Status EtcdDatabaseWriter::AddVersion(kv::KeyValue version, uint32_t sub) {
     stored.set_version(static_cast<int64_t>(version.version));
     stored.set_value(std::move(version.value));
     stored.set_lease(static_cast<int64_t>(version.lease.value()));
+    stored.set_expires_at_ms(static_cast<int64_t>(version.expires_at_ms));
   }
   bolt_->Add(key, stored.SerializeAsString());
   return {};

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "base/mutant.h"
+#include "kv/command/counter.h"
 #include "kv/index/layout.h"
 
 namespace keel::kv {
@@ -27,46 +28,43 @@ Result<bool> MayWriteAttached(const AuthScope& scope, const std::string& user, L
   return MayAccessAttached(scope, scope.engine->Iterate({}).get(), user, id, Access::kWrite);
 }
 
-using LeaseSet = std::set<LeaseId>;
-
-// This function and MayRun add the leases whose keys the user must be allowed to write.
-bool MayPut(const AuthState& auth, const std::string& user, const PutOp& put, LeaseSet* leases) {
-  const KeyRange key{.begin = put.key, .end = {}};
-  if (!put.lease.IsNone()) leases->insert(put.lease);
-  return auth.Permits(user, key, Access::kWrite) &&
-         (!put.prev_kv || auth.Permits(user, key, Access::kRead));
-}
-
-bool MayDelete(const AuthState& auth, const std::string& user, const DeleteRangeOp& op) {
-  if (!auth.Permits(user, op.keys, Access::kWrite)) return false;
-  return !op.prev_kv || auth.Permits(user, op.keys, Access::kRead);
-}
-
-bool MayRun(const AuthState& auth, const std::string& user, const TxnOp& txn, LeaseSet* leases) {
-  for (const Compare& compare : txn.compares) {
-    if (!auth.Permits(user, compare.keys, Access::kRead)) return false;
+// Checks the keys of a user's operations, and collects the leases whose keys the user must be
+// allowed to write. Keys with a placeholder pass; they are checked again with their numbers.
+struct KeyCheck {
+  [[nodiscard]] bool Permits(const KeyRange& keys, Access access) const {
+    return placeholders.OccurIn(keys) || auth.Permits(user, keys, access);
   }
-  for (const auto* branch : {&txn.success, &txn.failure}) {
-    for (const RequestOp& op : *branch) {
-      bool may = true;
-      if (const auto* range = std::get_if<RangeRequest>(&op)) {
-        may = auth.Permits(user, range->keys, Access::kRead);
-      }
-      if (const auto* put = std::get_if<PutOp>(&op)) {
-        may = MayPut(auth, user, *put, leases);
-      }
-      if (const auto* remove = std::get_if<DeleteRangeOp>(&op)) {
-        may = MayDelete(auth, user, *remove);
-      }
-      if (const auto* nested = std::get_if<NestedTxn>(&op)) {
-        may = MayRun(auth, user, nested->txn.front(), leases);
-        may |= KEEL_MUTANT(kNestedUnchecked63);
-      }
-      if (!may) return false;
+  [[nodiscard]] bool MayChange(const KeyRange& keys, bool also_reads) const {
+    return Permits(keys, Access::kWrite) && (!also_reads || Permits(keys, Access::kRead));
+  }
+  [[nodiscard]] bool MayPut(const PutOp& put) {
+    if (!put.lease.IsNone()) leases.insert(put.lease);
+    return MayChange({.begin = put.key}, put.prev_kv);
+  }
+  [[nodiscard]] bool MayRun(const RequestOp& op) {
+    if (const auto* get = std::get_if<RangeRequest>(&op)) return Permits(get->keys, Access::kRead);
+    if (const auto* put = std::get_if<PutOp>(&op)) return MayPut(*put);
+    if (const auto* add = std::get_if<AddOp>(&op)) return MayChange({.begin = add->key}, true);
+    if (const auto* remove = std::get_if<DeleteRangeOp>(&op)) {
+      return MayChange(remove->keys, remove->prev_kv);
     }
+    const auto* nested = std::get_if<NestedTxn>(&op);
+    return nested == nullptr || MayRun(nested->txn.front()) || KEEL_MUTANT(kNestedUnchecked63);
   }
-  return true;
-}
+  [[nodiscard]] bool MayRun(const TxnOp& txn) {
+    const auto may_read = [this](const Compare& compare) {
+      return auth.Permits(user, compare.keys, Access::kRead);
+    };
+    const auto may_run = [this](const RequestOp& op) { return MayRun(op); };
+    return std::ranges::all_of(txn.compares, may_read) &&
+           std::ranges::all_of(txn.success, may_run) && std::ranges::all_of(txn.failure, may_run);
+  }
+
+  const AuthState& auth;
+  const std::string& user;
+  Placeholders placeholders = {};
+  std::set<LeaseId> leases = {};
+};
 
 bool Attaches(const TxnOp& txn) {
   const auto attaches = [](const RequestOp& op) {
@@ -114,15 +112,15 @@ Result<KvError> AuthoriseCommand(const Command& command, const AuthScope& scope)
     return refused;
   }
   bool may = true;
-  LeaseSet leases;
-  if (const auto* put = std::get_if<PutOp>(&operation)) {
-    may = MayPut(*scope.auth, origin.user, *put, &leases);
-  }
+  KeyCheck check{.auth = *scope.auth, .user = origin.user};
+  std::set<LeaseId>& leases = check.leases;
+  if (const auto* put = std::get_if<PutOp>(&operation)) may = check.MayPut(*put);
   if (const auto* remove = std::get_if<DeleteRangeOp>(&operation)) {
-    may = MayDelete(*scope.auth, origin.user, *remove);
+    may = check.MayChange(remove->keys, remove->prev_kv);
   }
   if (const auto* txn = std::get_if<TxnOp>(&operation)) {
-    may = MayRun(*scope.auth, origin.user, *txn, &leases);
+    check.placeholders = Placeholders(*txn);
+    may = check.MayRun(*txn);
   }
   // Revoking a lease deletes its keys.
   if (const auto* revoke = std::get_if<LeaseRevokeOp>(&operation)) {
@@ -140,11 +138,11 @@ bool ReadsAttachedKeys(const Command& command) {
   return std::holds_alternative<LeaseRevokeOp>(command.operation);
 }
 
-KvError AuthoriseReads(const AuthState& auth, const Origin& origin, const TxnOp& txn) {
+KvError AuthoriseKeys(const AuthState& auth, const Origin& origin, const TxnOp& txn) {
   if (!auth.enabled() || origin.IsCluster()) return KvError::kNone;
   if (const KvError refused = auth.CheckUser(origin); refused != KvError::kNone) return refused;
-  LeaseSet none;
-  return MayRun(auth, origin.user, txn, &none) ? KvError::kNone : KvError::kPermissionDenied;
+  KeyCheck check{.auth = auth, .user = origin.user};
+  return check.MayRun(txn) ? KvError::kNone : KvError::kPermissionDenied;
 }
 
 }  // namespace keel::kv

@@ -27,6 +27,7 @@ class Encoder {
   void operator()(const std::string& bytes) { AppendLengthPrefixed(out_, bytes); }
   void operator()(bool value) { out_->push_back(value ? 1 : 0); }
   void operator()(uint64_t value) { AppendVarint64(out_, value); }
+  void operator()(int64_t value) { AppendVarint64(out_, static_cast<uint64_t>(value)); }
   template <class Tag>
   void operator()(const StrongId<Tag>& value) {
     AppendVarint64(out_, value.value());
@@ -89,6 +90,10 @@ class Decoder {
     value = byte == 1;
   }
   void operator()(uint64_t& value) { reader_.ReadVarint64(&value); }
+  void operator()(int64_t& value) {
+    uint64_t number = 0;
+    if (reader_.ReadVarint64(&number)) value = static_cast<int64_t>(number);
+  }
   template <class Tag>
   void operator()(StrongId<Tag>& value) {
     uint64_t number = 0;
@@ -175,6 +180,7 @@ void Visit(Codec& a, T& v) {
   a(v.mod);
   a(v.version);
   a(v.lease);
+  a(v.expires_at_ms);
 }
 
 }  // namespace keel::kv

@@ -33,6 +33,16 @@ void Visit(Codec& a, Is<RangeRequest> auto& v) {
   a(v.bytes_max);
 }
 
+// Most puts have no deadline, so flags say which of its fields follow.
+constexpr uint64_t kIgnoresLease = 1;
+constexpr uint64_t kHasTtl = 2;
+constexpr uint64_t kHasDeadline = 4;
+
+static uint64_t LifetimeFlags(const PutOp& put) {
+  return (put.ignore_lease ? kIgnoresLease : 0) | (put.ttl_ms != 0 ? kHasTtl : 0) |
+         (put.expires_at_ms != 0 ? kHasDeadline : 0);
+}
+
 template <class Codec>
 void Visit(Codec& a, Is<PutOp> auto& v) {
   a(v.key);
@@ -41,7 +51,26 @@ void Visit(Codec& a, Is<PutOp> auto& v) {
   a(v.lease);
   a(v.prev_kv);
   a(v.ignore_value);
-  a(v.ignore_lease);
+  uint64_t flags = LifetimeFlags(v);
+  a(flags);
+  if constexpr (Codec::kDecoding) {
+    v.ignore_lease = (flags & kIgnoresLease) != 0;
+    v.ttl_ms = v.expires_at_ms = 0;
+  }
+  if (flags & kHasTtl) a(v.ttl_ms);
+  if (flags & kHasDeadline) a(v.expires_at_ms);
+  if constexpr (Codec::kDecoding) {
+    if (flags != LifetimeFlags(v)) a.Fail();
+  }
+}
+
+template <class Codec>
+void Visit(Codec& a, Is<AddOp> auto& v) {
+  a(v.key);
+  a(v.delta);
+  a(v.min);
+  a(v.max);
+  a(v.placeholder);
 }
 
 template <class Codec>
@@ -54,7 +83,7 @@ template <class Codec>
 void Visit(Codec& a, Is<Compare> auto& v) {
   Visit(a, v.keys);
   a.Limited(v.result, CompareResult::kNotEqual);
-  a.Limited(v.target, CompareTarget::kLease);
+  a.Limited(v.target, CompareTarget::kCount);
   a(v.number);
   a(v.value);
 }
@@ -162,6 +191,9 @@ void Visit(Codec& /*a*/, Is<ReleaseLeasesOp> auto& /*v*/) {}
 
 template <class Codec>
 void Visit(Codec& /*a*/, Is<VoidOp> auto& /*v*/) {}
+
+template <class Codec>
+void Visit(Codec& /*a*/, Is<ExpireKeysOp> auto& /*v*/) {}
 
 template <class Codec>
 void Visit(Codec& a, Is<CopiedLease> auto& v) {

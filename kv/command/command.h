@@ -25,14 +25,31 @@ struct PutOp {
   LeaseId lease;
   bool prev_kv = false;
   bool ignore_value = false;
-  bool ignore_lease = false;
+  bool ignore_lease = false;  // it also keeps the deadline
+  // The deadline is this long after the time in the command's entry, or at this time; 0: not set.
+  uint64_t ttl_ms = 0;
+  uint64_t expires_at_ms = 0;
   // The offset of the value in the encoded command. DecodeCommand sets it; 0: unknown.
   size_t value_offset = 0;
 
+  [[nodiscard]] bool sets_deadline() const { return ttl_ms != 0 || expires_at_ms != 0; }
   friend bool operator==(const PutOp& a, const PutOp& b) {
     return a.key == b.key && a.value == b.value && a.lease == b.lease && a.prev_kv == b.prev_kv &&
-           a.ignore_value == b.ignore_value && a.ignore_lease == b.ignore_lease;
+           a.ignore_value == b.ignore_value && a.ignore_lease == b.ignore_lease &&
+           a.ttl_ms == b.ttl_ms && a.expires_at_ms == b.expires_at_ms;
   }
+};
+
+// Changes a counter (counter.h). It exists only within a transaction.
+struct AddOp {
+  std::string key;
+  int64_t delta = 0;
+  // The bounds of the new value, both included.
+  int64_t min = INT64_MIN;
+  int64_t max = INT64_MAX;
+  std::string placeholder;  // may be empty
+
+  friend bool operator==(const AddOp&, const AddOp&) = default;
 };
 
 struct DeleteRangeOp {
@@ -43,13 +60,21 @@ struct DeleteRangeOp {
 };
 
 enum class CompareResult : uint8_t { kEqual = 0, kGreater = 1, kLess = 2, kNotEqual = 3 };
-enum class CompareTarget : uint8_t { kVersion = 0, kCreate = 1, kMod = 2, kValue = 3, kLease = 4 };
+enum class CompareTarget : uint8_t {
+  kVersion = 0,
+  kCreate = 1,
+  kMod = 2,
+  kValue = 3,
+  kLease = 4,
+  kNumber = 5,  // the value of a counter
+  kCount = 6,   // the number of keys in the range
+};
 
 struct Compare {
   KeyRange keys;
   CompareResult result = CompareResult::kEqual;
   CompareTarget target = CompareTarget::kVersion;
-  uint64_t number = 0;  // used by every target except the value
+  uint64_t number = 0;  // used by every target except the value; signed for kLease and kNumber
   std::string value;
 
   friend bool operator==(const Compare&, const Compare&) = default;
@@ -61,7 +86,8 @@ struct NestedTxn {
   std::vector<TxnOp> txn;
 };
 // std::monostate stands for a request that the client left empty.
-using RequestOp = std::variant<std::monostate, RangeRequest, PutOp, DeleteRangeOp, NestedTxn>;
+using RequestOp =
+    std::variant<std::monostate, RangeRequest, PutOp, DeleteRangeOp, NestedTxn, AddOp>;
 
 struct TxnOp {
   std::vector<Compare> compares;
@@ -77,6 +103,12 @@ struct CompactOp {
   Revision revision;
 
   friend bool operator==(const CompactOp&, const CompactOp&) = default;
+};
+
+// Deletes keys whose deadline has passed at the time in the entry (kv/store/deadlines.h). Its
+// answer is a DeleteRangeResult.
+struct ExpireKeysOp {
+  friend bool operator==(const ExpireKeysOp&, const ExpireKeysOp&) = default;
 };
 
 // ---- leases ----
@@ -237,9 +269,10 @@ struct VoidOp {
 };
 
 // ---- the complete command ----
-using Operation = std::variant<PutOp, DeleteRangeOp, TxnOp, CompactOp, LeaseGrantOp, LeaseRevokeOp,
-                               LeaseCheckpointOp, SessionOpenOp, SessionCloseOp, AlarmOp, AuthOp,
-                               ArchiveMarkOp, CopyOp, PromoteOp, FenceOp, ReleaseLeasesOp, VoidOp>;
+using Operation =
+    std::variant<PutOp, DeleteRangeOp, TxnOp, CompactOp, LeaseGrantOp, LeaseRevokeOp,
+                 LeaseCheckpointOp, SessionOpenOp, SessionCloseOp, AlarmOp, AuthOp, ArchiveMarkOp,
+                 CopyOp, PromoteOp, FenceOp, ReleaseLeasesOp, VoidOp, ExpireKeysOp>;
 
 // Names the sender of a command. Without a session, a command that is sent twice may take effect
 // twice.

@@ -58,6 +58,18 @@ namespace keel::kv {
   X(kPermissionDenied, 51, kPermissionDenied, "permission denied")                                \
   X(kAuthOldRevision, 52, kInvalidArgument, "revision of auth store is old")                      \
   X(kInvalidAuthManagement, 53, kInvalidArgument, "invalid auth management")                      \
+  X(kNotANumber, 60, kFailedPrecondition, "the value is not a decimal 64-bit number")             \
+  X(kOutOfBounds, 61, kOutOfRange, "the counter would be outside its bounds")                     \
+  X(kOverflow, 62, kOutOfRange, "the counter would overflow 64 bits")                             \
+  X(kNumberDoesNotFit, 63, kOutOfRange,                                                           \
+    "the counter would be negative, or have more digits than its placeholder has bytes")          \
+  X(kBadPlaceholder, 64, kInvalidArgument,                                                        \
+    "invalid placeholder: use at most 8, each with at most 32 bytes, without digits and not "     \
+    "part of another; use each only in the operations that follow its Add, and neither in a "     \
+    "condition nor in the key of an Add that has a placeholder itself")                           \
+  X(kBadTtl, 65, kInvalidArgument,                                                                \
+    "invalid TTL: a put takes only one of lease, ignore_lease, ttl_ms and expires_at_ms, and "    \
+    "the last two must be between 1 and 9000000000000 milliseconds")                              \
   X(kStandby, 70, kFailedPrecondition,                                                            \
     "this cluster is a standby: write to its source, or promote it")                              \
   X(kNotStandby, 71, kFailedPrecondition, "this cluster is not a standby")                        \

@@ -44,6 +44,17 @@ void Visit(Codec& a, IsOutcomeValue<DeleteRangeResult> auto& v) {
 }
 
 template <class Codec>
+void Visit(Codec& a, IsOutcomeValue<AddResult> auto& v) {
+  a(v.value);
+  a(v.placeholder);
+}
+
+template <class Codec>
+void Visit(Codec& a, IsOutcomeValue<RefusedKey> auto& v) {
+  a(v.key);
+}
+
+template <class Codec>
 void Visit(Codec& a, IsOutcomeValue<NestedTxnResult> auto& v);
 
 template <class Codec>
@@ -71,6 +82,11 @@ void Visit(Codec& a, IsOutcomeValue<Outcome> auto& v) {
   a.Limited(v.error, kErrorGreatest);
   a(v.revision);
   a.OneOf(v.answer);
+}
+
+Outcome RefuseForKey(KvError error, std::string_view key) {
+  constexpr size_t kRefusedKeyBytesMax = 256;
+  return {.error = error, .answer = RefusedKey{std::string(key.substr(0, kRefusedKeyBytesMax))}};
 }
 
 std::string EncodeOutcome(const Outcome& outcome) {

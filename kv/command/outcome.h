@@ -24,11 +24,18 @@ struct DeleteRangeResult {
   friend bool operator==(const DeleteRangeResult&, const DeleteRangeResult&) = default;
 };
 
+struct AddResult {
+  int64_t value = 0;
+  std::string placeholder;  // of the AddOp
+  friend bool operator==(const AddResult&, const AddResult&) = default;
+};
+
 struct TxnResult;
 struct NestedTxnResult {
   std::vector<TxnResult> txn;
 };
-using OpResult = std::variant<RangeResult, PutResult, DeleteRangeResult, NestedTxnResult>;
+using OpResult =
+    std::variant<RangeResult, PutResult, DeleteRangeResult, NestedTxnResult, AddResult>;
 
 struct TxnResult {
   bool succeeded = false;
@@ -45,9 +52,15 @@ struct LeaseResult {
   friend bool operator==(const LeaseResult&, const LeaseResult&) = default;
 };
 
+// The answer that goes with an error about a counter.
+struct RefusedKey {
+  std::string key;  // the beginning of a long one
+  friend bool operator==(const RefusedKey&, const RefusedKey&) = default;
+};
+
 // std::monostate means that the command returns nothing but success or an error.
 using OutcomeValue =
-    std::variant<std::monostate, PutResult, DeleteRangeResult, TxnResult, LeaseResult>;
+    std::variant<std::monostate, PutResult, DeleteRangeResult, TxnResult, LeaseResult, RefusedKey>;
 
 struct Outcome {
   KvError error = KvError::kNone;
@@ -58,6 +71,8 @@ struct Outcome {
   bool is_partial = false;
   friend bool operator==(const Outcome&, const Outcome&) = default;
 };
+
+[[nodiscard]] Outcome RefuseForKey(KvError error, std::string_view key);
 
 [[nodiscard]] std::string EncodeOutcome(const Outcome& outcome);
 [[nodiscard]] std::optional<Outcome> DecodeOutcome(std::string_view bytes);

@@ -1,6 +1,8 @@
 #include "kv/command/txn.h"
 
-#include <algorithm>
+#include <optional>
+
+#include "kv/command/counter.h"
 
 namespace keel::kv {
 
@@ -21,6 +23,10 @@ bool Satisfies(const T& have, const T& want, CompareResult result) {
   return false;
 }
 
+bool IsPut(const RequestOp& op) {
+  return std::holds_alternative<PutOp>(op) || std::holds_alternative<AddOp>(op);
+}
+
 void Count(const KeyRange& keys, TxnReadSummary* reads) {
   ++reads->count;
   reads->single_keys = reads->single_keys && keys.IsSingle();
@@ -32,8 +38,7 @@ void Count(const TxnOp& txn, TxnReadSummary* reads) {
     for (const RequestOp& op : *branch) {
       if (const auto* range = std::get_if<RangeRequest>(&op)) Count(range->keys, reads);
       if (const auto* nested = std::get_if<NestedTxn>(&op)) Count(nested->txn.front(), reads);
-      const bool changes =
-          std::holds_alternative<PutOp>(op) || std::holds_alternative<DeleteRangeOp>(op);
+      const bool changes = IsPut(op) || std::holds_alternative<DeleteRangeOp>(op);
       reads->only = reads->only && !changes;
     }
   }
@@ -42,17 +47,20 @@ void Count(const TxnOp& txn, TxnReadSummary* reads) {
 // Returns whether `matches` is true for an operation in either branch, including nested ones.
 template <class Matches>
 bool AnyOf(const TxnOp& txn, const Matches& matches) {
-  const auto within = [&](const RequestOp& op) {
-    if (const auto* nested = std::get_if<NestedTxn>(&op)) {
-      return AnyOf(nested->txn.front(), matches);
-    }
-    return matches(op);
-  };
-  return std::any_of(txn.success.begin(), txn.success.end(), within) ||
-         std::any_of(txn.failure.begin(), txn.failure.end(), within);
+  bool any = false;
+  ForEachOperation(txn, [&](const RequestOp& op) { any = any || matches(op); });
+  return any;
 }
 
 }  // namespace
+
+bool ReadsValues(const Compare& compare) {
+  return compare.target == CompareTarget::kValue || compare.target == CompareTarget::kNumber;
+}
+
+bool HoldsForCount(const Compare& compare, uint64_t count) {
+  return Satisfies(count, compare.number, compare.result);
+}
 
 bool Holds(const Compare& compare, const KeyValue& kv) {
   switch (compare.target) {
@@ -68,6 +76,13 @@ bool Holds(const Compare& compare, const KeyValue& kv) {
       // Clients see lease ids as signed numbers, and may choose negative ones.
       return Satisfies(static_cast<int64_t>(kv.lease.value()), static_cast<int64_t>(compare.number),
                        compare.result);
+    case CompareTarget::kNumber: {
+      const std::optional<int64_t> number = kv.version == 0 ? 0 : ParseCounter(kv.value);
+      return number.has_value() &&
+             Satisfies(*number, static_cast<int64_t>(compare.number), compare.result);
+    }
+    case CompareTarget::kCount:
+      return HoldsForCount(compare, kv.version == 0 ? 0 : 1);
   }
   return false;
 }
@@ -82,9 +97,7 @@ TxnReadSummary SummarizeReads(const TxnOp& txn) {
   return reads;
 }
 
-bool Puts(const TxnOp& txn) {
-  return AnyOf(txn, [](const RequestOp& op) { return std::holds_alternative<PutOp>(op); });
-}
+bool Puts(const TxnOp& txn) { return AnyOf(txn, IsPut); }
 
 bool ReadsOldRevision(const TxnOp& txn) {
   return AnyOf(txn, [](const RequestOp& op) {

@@ -3,26 +3,46 @@
 #pragma once
 
 #include <cstdint>
+#include <variant>
 
 #include "kv/command/command.h"
 
 namespace keel::kv {
 
-// Returns whether a compare is true for this key.
+// Calls `visit` with each operation of both branches, and with those of nested transactions.
+template <class Visitor>
+void ForEachOperation(const TxnOp& txn, const Visitor& visit) {
+  for (const auto* branch : {&txn.success, &txn.failure}) {
+    for (const RequestOp& op : *branch) {
+      const auto* nested = std::get_if<NestedTxn>(&op);
+      if (nested == nullptr) {
+        visit(op);
+      } else if (!nested->txn.empty()) {
+        ForEachOperation(nested->txn.front(), visit);
+      }
+    }
+  }
+}
+
+// Returns whether the compare needs the values of its keys.
+[[nodiscard]] bool ReadsValues(const Compare& compare);
+// Returns whether a compare of kCount is true for a range with this many keys.
+[[nodiscard]] bool HoldsForCount(const Compare& compare, uint64_t count);
+// Returns whether a compare is true for this key, if the range has no other.
 [[nodiscard]] bool Holds(const Compare& compare, const KeyValue& kv);
 // Evaluates a compare whose range has no key. A missing key has no value, and its numbers are zero.
 [[nodiscard]] bool MatchesMissingKey(const Compare& compare);
 
 // The reads of a transaction, in both branches and in all nested transactions.
 struct TxnReadSummary {
-  bool only = true;         // no operation puts or deletes
+  bool only = true;         // no operation changes a key
   bool single_keys = true;  // every compare and range covers a single key
   uint64_t count = 0;       // number of compares and ranges
 };
 [[nodiscard]] TxnReadSummary SummarizeReads(const TxnOp& txn);
 
-// Returns whether any branch has a put. etcd refuses such transactions while a NOSPACE alarm is
-// raised.
+// Returns whether any branch has a put or an Add. etcd refuses such transactions while a NOSPACE
+// alarm is raised.
 [[nodiscard]] bool Puts(const TxnOp& txn);
 
 // Returns whether any range names its own revision. Then all earlier commands must be in the

@@ -17,7 +17,8 @@ KeyRange PrefixRange(std::string_view prefix) {
 }
 
 KeyValue CopyOf(const KeyValueView& kv) {
-  return {std::string(kv.key), std::string(kv.value), kv.create, kv.mod, kv.version, kv.lease};
+  return {std::string(kv.key), std::string(kv.value), kv.create, kv.mod, kv.version, kv.lease,
+          kv.expires_at_ms};
 }
 
 Event CopyOf(const EventView& event) { return {event.kind, CopyOf(event.kv), event.previous}; }

@@ -26,6 +26,7 @@ struct KeyValue {
   Revision mod;
   uint64_t version = 0;  // number of puts since the key was created, including that one
   LeaseId lease;
+  uint64_t expires_at_ms = 0;  // the deadline, in the cluster's time; 0: none
 
   friend bool operator==(const KeyValue&, const KeyValue&) = default;
 };
@@ -116,6 +117,7 @@ struct KeyValueView {
   Revision mod;
   uint64_t version = 0;
   LeaseId lease;
+  uint64_t expires_at_ms = 0;
 };
 
 struct EventView {
@@ -125,7 +127,7 @@ struct EventView {
 };
 
 [[nodiscard]] inline KeyValueView ViewOf(const KeyValue& kv) {
-  return {kv.key, kv.value, kv.create, kv.mod, kv.version, kv.lease};
+  return {kv.key, kv.value, kv.create, kv.mod, kv.version, kv.lease, kv.expires_at_ms};
 }
 [[nodiscard]] inline EventView ViewOf(const Event& event) {
   return {event.kind, ViewOf(event.kv), event.previous};

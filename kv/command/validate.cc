@@ -7,6 +7,7 @@
 #include <string_view>
 #include <vector>
 
+#include "kv/command/counter.h"
 #include "kv/command/range.h"
 
 namespace keel::kv {
@@ -17,7 +18,19 @@ KvError CheckPut(const PutOp& put) {
   if (put.key.empty()) return KvError::kEmptyKey;
   if (put.ignore_value && !put.value.empty()) return KvError::kValueProvided;
   if (put.ignore_lease && !put.lease.IsNone()) return KvError::kLeaseProvided;
-  return KvError::kNone;
+  if (!put.sets_deadline()) return KvError::kNone;
+  const bool is_alone =
+      !put.ignore_lease && put.lease.IsNone() && (put.ttl_ms == 0 || put.expires_at_ms == 0);
+  return is_alone && std::max(put.ttl_ms, put.expires_at_ms) <= kLeaseTtlMax * 1000
+             ? KvError::kNone
+             : KvError::kBadTtl;
+}
+
+// Returns the key that the operation puts or adds to, if any.
+const std::string* WrittenKey(const RequestOp& op) {
+  if (const auto* put = std::get_if<PutOp>(&op)) return &put->key;
+  const auto* add = std::get_if<AddOp>(&op);
+  return add == nullptr ? nullptr : &add->key;
 }
 
 KvError CheckShape(const TxnOp& txn, uint64_t ops_max);
@@ -27,6 +40,9 @@ KvError CheckOp(const RequestOp& op, uint64_t ops_left) {
   if (const auto* put = std::get_if<PutOp>(&op)) return CheckPut(*put);
   if (const auto* remove = std::get_if<DeleteRangeOp>(&op)) {
     return remove->keys.begin.empty() ? KvError::kEmptyKey : KvError::kNone;
+  }
+  if (const auto* add = std::get_if<AddOp>(&op)) {
+    return add->key.empty() ? KvError::kEmptyKey : KvError::kNone;
   }
   if (const auto* nested = std::get_if<NestedTxn>(&op)) {
     if (nested->txn.size() != 1) return KvError::kBadCommand;
@@ -81,8 +97,8 @@ bool Join(const Touched& more, Touched* all) {
 std::optional<Touched> CollectTouched(const std::vector<RequestOp>& ops) {
   Touched all;
   for (const RequestOp& op : ops) {
-    if (const auto* put = std::get_if<PutOp>(&op)) {
-      if (all.Deletes(put->key) || !all.puts.insert(put->key).second) return std::nullopt;
+    if (const std::string* key = WrittenKey(op)) {
+      if (all.Deletes(*key) || !all.puts.insert(*key).second) return std::nullopt;
       continue;
     }
     Touched one;
@@ -103,9 +119,9 @@ bool HasOnlyDistinctPuts(const std::vector<RequestOp>& ops) {
   hashes.reserve(ops.size());
   for (const RequestOp& op : ops) {
     if (std::holds_alternative<RangeRequest>(op)) continue;
-    const auto* put = std::get_if<PutOp>(&op);
-    if (put == nullptr) return false;
-    hashes.push_back(std::hash<std::string>()(put->key));
+    const std::string* key = WrittenKey(op);
+    if (key == nullptr) return false;
+    hashes.push_back(std::hash<std::string>()(*key));
   }
   std::ranges::sort(hashes);
   return std::ranges::adjacent_find(hashes) == hashes.end();
@@ -127,10 +143,16 @@ KvError CheckShape(const TxnOp& txn, uint64_t ops_max) {
 
 }  // namespace
 
-KvError ValidateTxn(const TxnOp& txn, const CommandLimits& limits) {
-  if (const KvError bad = CheckShape(txn, limits.txn_ops_max); bad != KvError::kNone) return bad;
+KvError CheckDuplicateKeys(const TxnOp& txn) {
   if (HasOnlyDistinctPuts(txn.success) && HasOnlyDistinctPuts(txn.failure)) return KvError::kNone;
   return CollectBranches(txn).has_value() ? KvError::kNone : KvError::kDuplicateKey;
+}
+
+KvError ValidateTxn(const TxnOp& txn, const CommandLimits& limits) {
+  if (const KvError bad = CheckShape(txn, limits.txn_ops_max); bad != KvError::kNone) return bad;
+  const Placeholders placeholders(txn);
+  if (placeholders.empty()) return CheckDuplicateKeys(txn);
+  return HasValidPlaceholders(txn, placeholders) ? KvError::kNone : KvError::kBadPlaceholder;
 }
 
 KvError ValidateCommand(const Command& command, const CommandLimits& limits) {

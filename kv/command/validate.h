@@ -16,5 +16,7 @@ struct CommandLimits {
 
 [[nodiscard]] KvError ValidateCommand(const Command& command, const CommandLimits& limits);
 [[nodiscard]] KvError ValidateTxn(const TxnOp& txn, const CommandLimits& limits);
+// ValidateTxn does this unless the transaction has placeholders. Those must be replaced first.
+[[nodiscard]] KvError CheckDuplicateKeys(const TxnOp& txn);
 
 }  // namespace keel::kv

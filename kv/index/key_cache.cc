@@ -12,12 +12,12 @@ namespace keel::kv {
 namespace {
 
 // An entry consists of the rest of the hash and these numbers: the revision, its distance from the
-// key's creation, the version, the lease, the value's size, and its file. If there is a file, the
-// offset and the checksum follow.
+// key's creation, the version, the lease, the value's size, and twice its file, plus one if a
+// deadline follows. If there is a file, the offset and the checksum come last.
 constexpr size_t kHashBytes = 11;
 constexpr size_t kNumbers = 6;
 constexpr size_t kCacheEntryBytesMax =
-    kHashBytes + (kNumbers + 1) * kVarint64BytesMax + sizeof(uint32_t);
+    kHashBytes + (kNumbers + 2) * kVarint64BytesMax + sizeof(uint32_t);
 // This bit of a length says that the entry was used since it was added or moved.
 constexpr uint8_t kUsedAgain = 0x80;
 static_assert(kCacheEntryBytesMax < kUsedAgain);
@@ -150,9 +150,11 @@ std::optional<KeyMetadata> KeyCache::Lookup(const Hash& hash, bool marks) {
                    .version = numbers[2],
                    .lease = LeaseId(numbers[3]),
                    .value_bytes = numbers[4]};
-  if (numbers[5] == 0) return head;
+  if (numbers[5] % 2 != 0) head.expires_at_ms = ReadNumber(&next);
+  const uint64_t file = numbers[5] / 2;
+  if (file == 0) return head;
   const uint64_t offset = ReadNumber(&next);
-  head.pointer = {numbers[5], offset, static_cast<uint32_t>(head.value_bytes), DecodeFixed32(next)};
+  head.pointer = {file, offset, static_cast<uint32_t>(head.value_bytes), DecodeFixed32(next)};
   return head;
 }
 
@@ -190,9 +192,10 @@ void KeyCache::Insert(Bucket* bucket, const Hash& hash, const KeyMetadata& head)
   char* end = std::copy_n(hash.rest, kHashBytes, bytes);
   for (const uint64_t number :
        {head.mod.value(), head.mod.value() - head.create.value(), head.version, head.lease.value(),
-        head.value_bytes, head.pointer.file}) {
+        head.value_bytes, 2 * head.pointer.file + (head.expires_at_ms == 0 ? 0 : 1)}) {
     end = EncodeVarint64(end, number);
   }
+  if (head.expires_at_ms != 0) end = EncodeVarint64(end, head.expires_at_ms);
   if (head.pointer.file != 0) {
     end = EncodeVarint64(end, head.pointer.offset);
     EncodeFixed32(end, head.pointer.checksum);

@@ -51,6 +51,7 @@ char* EncodeBigEndian32(char* at, uint32_t value) {
 constexpr uint8_t kDeleted = 1;
 constexpr uint8_t kLeased = 2;
 constexpr uint8_t kPointer = 4;
+constexpr uint8_t kExpires = 8;
 
 }  // namespace
 
@@ -130,6 +131,10 @@ std::string AttachedEnd(LeaseId lease) {
   return NumberKey(Family::kAttached, lease.value() + 1);
 }
 
+std::string DeadlineKey(uint64_t expires_at_ms, std::string_view key) {
+  return NumberKey(Family::kDeadlines, expires_at_ms).append(key);
+}
+
 std::string TimesKey(Revision last) {
   std::string out = NameKey(Family::kState, "times");
   AppendBigEndian64(&out, last.value());
@@ -176,6 +181,12 @@ std::optional<Revision> RevisionInDataKey(std::string_view bytes, std::string_vi
   return Revision(~DecodeBigEndian64(bytes.substr(prefix.size())));
 }
 
+std::optional<DeadlineEntry> ParseDeadlineKey(std::string_view bytes) {
+  if (bytes.size() < kFamilyPrefixBytes + kNumberBytes) return std::nullopt;
+  bytes.remove_prefix(kFamilyPrefixBytes);
+  return DeadlineEntry{DecodeBigEndian64(bytes), bytes.substr(kNumberBytes)};
+}
+
 void SetData(const DataRecord& record, std::string* out) {
   out->clear();
   if (record.deleted) {
@@ -183,13 +194,15 @@ void SetData(const DataRecord& record, std::string* out) {
     AppendVarint32(out, record.sub);
     return;
   }
-  char head[1 + 8 * kVarint64BytesMax];
+  char head[1 + 9 * kVarint64BytesMax];
   head[0] = static_cast<char>((record.lease.IsNone() ? 0 : kLeased) |
-                              (record.has_pointer() ? kPointer : 0));
+                              (record.has_pointer() ? kPointer : 0) |
+                              (record.expires_at_ms == 0 ? 0 : kExpires));
   char* end = EncodeVarint64(head + 1, record.sub);
   end = EncodeVarint64(end, record.create.value());
   end = EncodeVarint64(end, record.version);
   if (!record.lease.IsNone()) end = EncodeVarint64(end, record.lease.value());
+  if (record.expires_at_ms != 0) end = EncodeVarint64(end, record.expires_at_ms);
   if (record.has_pointer()) {
     end = EncodeVarint64(end, record.pointer.file);
     end = EncodeVarint64(end, record.pointer.offset);
@@ -224,13 +237,18 @@ std::string EncodeData(const DataRecord& record) {
   record->lease = LeaseId();
   record->value = {};
   record->pointer = {};
+  record->expires_at_ms = 0;
   if (record->deleted) return at == end;
-  if ((flags & ~(kLeased | kPointer)) != 0) return false;
+  if ((flags & ~(kLeased | kPointer | kExpires)) != 0) return false;
   uint64_t create = 0;
   uint64_t lease = 0;
   at = DecodeVarint64(at, end, &create);
   at = DecodeVarint64(at, end, &record->version);
   if ((flags & kLeased) != 0) at = DecodeVarint64(at, end, &lease);
+  if ((flags & kExpires) != 0) {
+    at = DecodeVarint64(at, end, &record->expires_at_ms);
+    if (record->expires_at_ms == 0) return false;
+  }
   if (at == nullptr || create == 0 || record->version == 0) return false;
   if ((flags & kLeased) != 0 && lease == 0) return false;
   record->create = Revision(create);
@@ -259,7 +277,9 @@ bool IsLocalRecord(std::string_view key, std::string_view record) {
   const char letter = key.front();
   const auto family = static_cast<Family>(letter);
   if (family == Family::kData) return IsStop(record);
-  if (family == Family::kAttached) return key.size() == kFamilyPrefixBytes + kNumberBytes;
+  if (family == Family::kAttached || family == Family::kDeadlines) {
+    return key.size() == kFamilyPrefixBytes + kNumberBytes;
+  }
   return family == Family::kDataEnd || family == Family::kStops || letter == kAfterAttached;
 }
 

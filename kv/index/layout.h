@@ -3,6 +3,7 @@
 // A key begins with the letter of its family:
 //   d  data:      escaped key, inverted revision      -> metadata, and the value or a pointer
 //   e  data end:  nothing                             -> nothing
+//   f  deadlines: deadline, key                       -> nothing
 //   r  revisions: revision, sub                       -> kind, previous revision, key
 //   l  leases:    id                                  -> ttl, remainder
 //   a  attached:  lease id, key                       -> nothing
@@ -32,6 +33,7 @@ namespace keel::kv {
 enum class Family : char {
   kData = 'd',
   kDataEnd = 'e',
+  kDeadlines = 'f',
   kRevisions = 'r',
   kLeases = 'l',
   kAttached = 'a',
@@ -66,6 +68,7 @@ void SetDataKey(std::string_view key, Revision revision, std::string* out);
 // Returns the key of an empty record that follows the attachments while the lease exists. A
 // search ends there, and not after the tombstones of other leases.
 [[nodiscard]] std::string AttachedEnd(LeaseId lease);
+[[nodiscard]] std::string DeadlineKey(uint64_t expires_at_ms, std::string_view key);
 // Returns the key of the times and users of a run of revisions that ends with `last`.
 [[nodiscard]] std::string TimesKey(Revision last);
 [[nodiscard]] std::string NameKey(Family family, std::string_view name);
@@ -86,6 +89,7 @@ struct KeyMetadata {
   uint64_t value_bytes = 0;
   // Where the value was, if it is large. The garbage collector may have moved it since.
   ValuePointer pointer;
+  uint64_t expires_at_ms = 0;
 
   friend bool operator==(const KeyMetadata&, const KeyMetadata&) = default;
 };
@@ -101,6 +105,13 @@ struct KeyMetadata {
 [[nodiscard]] std::optional<Revision> RevisionInDataKey(std::string_view bytes,
                                                         std::string_view prefix);
 
+struct DeadlineEntry {
+  uint64_t expires_at_ms = 0;
+  std::string_view key;  // empty in a record that only ends a search
+};
+// The reverse of DeadlineKey. The result points into `bytes`.
+[[nodiscard]] std::optional<DeadlineEntry> ParseDeadlineKey(std::string_view bytes);
+
 // The `sub` of a stop, which is a deletion that the compactor leaves among its tombstones.
 inline constexpr uint32_t kStopSub = UINT32_MAX;
 
@@ -112,6 +123,7 @@ struct DataRecord {
   uint32_t sub = 0;
   std::string_view value;  // empty if there is a pointer
   ValuePointer pointer;
+  uint64_t expires_at_ms = 0;
 
   [[nodiscard]] bool is_stop() const { return deleted && sub == kStopSub; }
   [[nodiscard]] bool has_pointer() const { return pointer.file != 0; }
@@ -120,13 +132,13 @@ struct DataRecord {
   }
   // Return the same version with the value itself, as snapshots have it, or with a pointer to it.
   [[nodiscard]] DataRecord With(std::string_view bytes) const {
-    return {deleted, create, version, lease, sub, bytes, {}};
+    return {deleted, create, version, lease, sub, bytes, {}, expires_at_ms};
   }
   [[nodiscard]] DataRecord With(const ValuePointer& place) const {
-    return {deleted, create, version, lease, sub, {}, place};
+    return {deleted, create, version, lease, sub, {}, place, expires_at_ms};
   }
   [[nodiscard]] KeyMetadata MetadataAt(Revision mod) const {
-    return {mod, create, version, lease, value_bytes(), pointer};
+    return {mod, create, version, lease, value_bytes(), pointer, expires_at_ms};
   }
 };
 [[nodiscard]] std::string EncodeData(const DataRecord& record);

@@ -23,7 +23,9 @@ struct StoreState {
   uint64_t log_time_ms = 0;
   uint64_t chain_hash = 0;
   uint64_t live_keys = 0;
-  uint64_t live_bytes = 0;  // live keys and their newest values
+  uint64_t live_bytes = 0;      // live keys and their newest values
+  uint64_t expiring_keys = 0;   // live keys that have a deadline
+  uint64_t next_expiry_ms = 0;  // none of them has an earlier one
   Revision auth_revision{1};
   bool auth_enabled = false;
 

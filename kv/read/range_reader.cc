@@ -119,7 +119,8 @@ inline RangeReader::Step RangeReader::NextInKeyOrder() {
             .mod = iterator_->mod(),
             .version = record.version,
             .lease = record.lease,
-            .value_bytes = request_.keys_only ? 0 : record.value_bytes()};
+            .value_bytes = request_.keys_only ? 0 : record.value_bytes(),
+            .expires_at_ms = record.expires_at_ms};
   return Step::kKey;
 }
 
@@ -147,6 +148,7 @@ RangeReader::Step RangeReader::Select() {
   kv.mod = iterator_->mod();
   kv.version = iterator_->record().version;
   kv.lease = iterator_->record().lease;
+  kv.expires_at_ms = iterator_->record().expires_at_ms;
   cost_bytes_ += kv.key.size();
   candidate_.value_bytes = iterator_->record().value_bytes();
   if (request_.sort_target == SortTarget::kValue) {
@@ -183,7 +185,8 @@ RangeReader::Step RangeReader::NextSorted() {
             .mod = kept.kv.mod,
             .version = kept.kv.version,
             .lease = kept.kv.lease,
-            .value_bytes = request_.keys_only ? 0 : kept.value_bytes};
+            .value_bytes = request_.keys_only ? 0 : kept.value_bytes,
+            .expires_at_ms = kept.kv.expires_at_ms};
   return Step::kKey;
 }
 
@@ -237,7 +240,8 @@ Result<size_t> RangeCollector::Step() {
                          .create = entry.create,
                          .mod = entry.mod,
                          .version = entry.version,
-                         .lease = entry.lease});
+                         .lease = entry.lease,
+                         .expires_at_ms = entry.expires_at_ms});
   return bytes;
 }
 

@@ -42,6 +42,7 @@ class RangeReader {
     uint64_t version = 0;
     LeaseId lease;
     uint64_t value_bytes = 0;  // 0 if the request is for keys only
+    uint64_t expires_at_ms = 0;
   };
   [[nodiscard]] const Entry& entry() const { return entry_; }
   // Reads the value of entry(). It has value_bytes bytes, and is valid until the next step.

@@ -4,12 +4,13 @@
 #include <utility>
 
 #include "base/check.h"
+#include "kv/command/counter.h"
 #include "kv/command/txn.h"
 
 namespace keel::kv {
 
 Result<size_t> CompareReader::Step() {
-  const bool with_value = compare_.target == CompareTarget::kValue;
+  const bool with_value = ReadsValues(compare_);
   const bool is_first = cursor_ == nullptr;
   std::optional<KeyValue> kv;
   if (compare_.keys.IsSingle()) {
@@ -22,8 +23,18 @@ Result<size_t> CompareReader::Step() {
       KEEL_RETURN_IF_ERROR(cursor_->status());
     }
   }
-  holds_ = kv.has_value() ? Holds(compare_, *kv) : !is_first || MatchesMissingKey(compare_);
-  done_ = !holds_ || !kv.has_value() || compare_.keys.IsSingle();
+  done_ = !kv.has_value() || compare_.keys.IsSingle();
+  if (compare_.target == CompareTarget::kCount) {
+    count_ += kv.has_value() ? 1 : 0;
+    holds_ = HoldsForCount(compare_, count_);
+    done_ |= count_ > compare_.number;  // further keys cannot change the result
+  } else {
+    holds_ = kv.has_value() ? Holds(compare_, *kv) : !is_first || MatchesMissingKey(compare_);
+    done_ |= !holds_;
+  }
+  if (compare_.target == CompareTarget::kNumber && kv.has_value() && !ParseCounter(kv->value)) {
+    refusal_ = RefuseForKey(KvError::kNotANumber, kv->key);
+  }
   return kv.has_value() ? kv->key.size() + kv->value.size() : 0;
 }
 
@@ -57,6 +68,12 @@ Result<size_t> TxnReader::StepCompare(OpenTxn* open) {
   if (!compare_.has_value()) compare_.emplace(view_, open->txn->compares[open->next_compare]);
   KEEL_ASSIGN_OR_RETURN(const size_t bytes, compare_->Step());
   if (!compare_->done()) return bytes;
+  if (compare_->refusal().has_value()) {
+    outcome_ = *compare_->refusal();
+    outcome_.revision = view_.revision();
+    open_.clear();
+    return bytes;
+  }
   open->result.succeeded = compare_->holds();
   compare_.reset();
   ++open->next_compare;

@@ -33,11 +33,15 @@ class CompareReader {
   [[nodiscard]] bool done() const { return done_; }
   // Requires done().
   [[nodiscard]] bool holds() const { return holds_; }
+  // Requires done(). It is set if a value that is compared as a number is none.
+  [[nodiscard]] const std::optional<Outcome>& refusal() const { return refusal_; }
 
  private:
   const KeySource& source_;
   const Compare& compare_;
   std::unique_ptr<KeyCursor> cursor_;
+  uint64_t count_ = 0;  // the keys so far
+  std::optional<Outcome> refusal_;
   bool holds_ = false;
   bool done_ = false;
 };

@@ -38,6 +38,7 @@ class ReadView final : public KeySource {
     Revision schemas_changed;
     bool is_loading = false;  // the store is a standby with half of its first copy
     Fence fence = Fence::kNone;
+    std::optional<uint64_t> next_expiry_ms;
     std::shared_ptr<const AuthState> auth;
     std::shared_ptr<const KeyBlocks> blocks;
     std::shared_ptr<KeyCache> key_cache;
@@ -52,6 +53,8 @@ class ReadView final : public KeySource {
   [[nodiscard]] Revision revision() const override { return options_.revision; }
   [[nodiscard]] Revision compacted() const { return options_.compacted; }
   [[nodiscard]] Fence fence() const { return options_.fence; }
+  // No key expires before this time. Returns nothing if the store would expire no key at any time.
+  [[nodiscard]] std::optional<uint64_t> next_expiry_ms() const { return options_.next_expiry_ms; }
   // No key under kSchemaPrefix has changed after this revision.
   [[nodiscard]] Revision schemas_changed() const { return options_.schemas_changed; }
   // Returns the users and permissions of this view. The caller must check them before it reads from

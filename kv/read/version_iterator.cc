@@ -30,6 +30,7 @@ void SetMetadata(std::string_view key, const KeyMetadata& head, KeyValue* kv) {
   kv->mod = head.mod;
   kv->version = head.version;
   kv->lease = head.lease;
+  kv->expires_at_ms = head.expires_at_ms;
 }
 
 KeyValue MetadataOf(std::string_view key, const KeyMetadata& head) {

@@ -2,10 +2,14 @@
 
 #include <algorithm>
 #include <optional>
+#include <string>
 #include <utility>
 
 #include "base/check.h"
+#include "kv/auth/authorise.h"
+#include "kv/command/counter.h"
 #include "kv/command/txn.h"
+#include "kv/command/validate.h"
 #include "kv/read/range_reader.h"
 #include "kv/read/read_txn.h"
 
@@ -20,12 +24,16 @@ const std::vector<RequestOp>& Branch(const TxnOp& op, bool success) {
   return success ? op.success : op.failure;
 }
 
+bool NeedsCompletion(const PutOp& op) {
+  return op.ignore_value || op.ignore_lease || op.sets_deadline();
+}
+
 }  // namespace
 
 Result<Outcome> OperationApplier::Put(const PutOp& op) {
   KEEL_ASSIGN_OR_RETURN(const KvError refused, CheckPut(op));
   if (refused != KvError::kNone) return Outcome{.error = refused};
-  if (!op.prev_kv && !op.ignore_value && !op.ignore_lease) {
+  if (!op.prev_kv && !NeedsCompletion(op)) {
     KEEL_RETURN_IF_ERROR(WritePut(op));
     return Outcome{.answer = PutResult()};
   }
@@ -47,7 +55,22 @@ Result<Outcome> OperationApplier::Txn(const TxnOp& op) {
   if (parts_.no_space && Puts(op)) return Outcome{.error = KvError::kNoSpace};
   Path path;
   KEEL_RETURN_IF_ERROR(Choose(op, &path));
-  if (IsOverBudget()) return Outcome{.error = KvError::kOverBudget};
+  if (HasFailed()) return Commit({});
+  return Placeholders(op).empty() ? Run(op, path) : RunNumbered(op, path);
+}
+
+Result<Outcome> OperationApplier::RunNumbered(const TxnOp& op, const Path& path) {
+  TxnOp filled;
+  size_t at = 0;
+  KEEL_RETURN_IF_ERROR(FillInNumbers(op, path, &at, &filled));
+  if (HasFailed()) return Commit({});
+  KvError refused = AuthoriseKeys(*parts_.auth, *parts_.origin, filled);
+  if (refused == KvError::kNone) refused = CheckDuplicateKeys(filled);
+  if (refused != KvError::kNone) return Outcome{.error = refused};
+  return Run(filled, path);
+}
+
+Result<Outcome> OperationApplier::Run(const TxnOp& op, const Path& path) {
   size_t at = 0;
   KEEL_ASSIGN_OR_RETURN(const KvError refused, Check(op, path, &at));
   if (refused != KvError::kNone) return Outcome{.error = refused};
@@ -71,6 +94,7 @@ Result<bool> OperationApplier::Evaluate(const Compare& compare) {
     KEEL_ASSIGN_OR_RETURN(const size_t bytes, reader.Step());
     spent_bytes_ += kKeyCostBytes + bytes;
   }
+  if (reader.refusal().has_value()) refusal_ = reader.refusal();
   return reader.holds();
 }
 
@@ -83,9 +107,59 @@ Status OperationApplier::Choose(const TxnOp& op, Path* path) {
   }
   path->push_back(success);
   for (const RequestOp& request : Branch(op, success)) {
+    if (refusal_.has_value()) break;
     if (const auto* nested = std::get_if<NestedTxn>(&request)) {
       KEEL_RETURN_IF_ERROR(Choose(nested->txn.front(), path));
     }
+  }
+  return Status::Ok();
+}
+
+// ---- counters ----
+
+// A transaction changes a key at most once, so the counter still has its value from before.
+Result<AddResult> OperationApplier::Sum(const AddOp& op) {
+  KEEL_ASSIGN_OR_RETURN(const auto head, parts_.pending->FindHead(op.key));
+  spent_bytes_ += kKeyCostBytes;
+  std::optional<int64_t> old = 0;
+  if (head.has_value() && head->value_bytes > kCounterBytesMax) {
+    old.reset();
+  } else if (head.has_value()) {
+    KEEL_ASSIGN_OR_RETURN(const std::string value, parts_.pending->ValueAt(op.key, head->mod));
+    old = ParseCounter(value);
+  }
+  AddResult sum{.placeholder = op.placeholder};
+  KvError refused = KvError::kNone;
+  if (!old.has_value()) {
+    refused = KvError::kNotANumber;
+  } else if (__builtin_add_overflow(*old, op.delta, &sum.value)) {
+    refused = KvError::kOverflow;
+  } else if (sum.value < op.min || sum.value > op.max) {
+    refused = KvError::kOutOfBounds;
+  } else if (!op.placeholder.empty() && !FitsPlaceholder(sum)) {
+    refused = KvError::kNumberDoesNotFit;
+  }
+  if (refused != KvError::kNone) refusal_ = RefuseForKey(refused, op.key);
+  return sum;
+}
+
+Status OperationApplier::FillInNumbers(const TxnOp& op, const Path& path, size_t* at,
+                                       TxnOp* filled) {
+  const bool success = path[(*at)++];
+  std::vector<RequestOp>& copies = success ? filled->success : filled->failure;
+  copies.reserve(Branch(op, success).size());
+  for (const RequestOp& request : Branch(op, success)) {
+    if (refusal_.has_value()) break;
+    if (const auto* nested = std::get_if<NestedTxn>(&request)) {
+      TxnOp& inner = std::get<NestedTxn>(copies.emplace_back(NestedTxn())).txn.emplace_back();
+      KEEL_RETURN_IF_ERROR(FillInNumbers(nested->txn.front(), path, at, &inner));
+      continue;
+    }
+    FillIn(numbers_, &copies.emplace_back(request));
+    const auto* add = std::get_if<AddOp>(&request);
+    if (add == nullptr || add->placeholder.empty()) continue;
+    KEEL_ASSIGN_OR_RETURN(AddResult number, Sum(*add));
+    numbers_.push_back(std::move(number));
   }
   return Status::Ok();
 }
@@ -130,7 +204,7 @@ Result<TxnResult> OperationApplier::PlanTxn(const TxnOp& op, const Path& path, s
   const std::vector<RequestOp>& requests = Branch(op, result.succeeded);
   result.results.reserve(requests.size());
   for (const RequestOp& request : requests) {
-    if (IsOverBudget()) break;
+    if (HasFailed()) break;
     KEEL_ASSIGN_OR_RETURN(OpResult one, PlanOp(request, path, at));
     result.results.push_back(std::move(one));
   }
@@ -140,6 +214,10 @@ Result<TxnResult> OperationApplier::PlanTxn(const TxnOp& op, const Path& path, s
 Result<OpResult> OperationApplier::PlanOp(const RequestOp& op, const Path& path, size_t* at) {
   if (const auto* put = std::get_if<PutOp>(&op)) {
     KEEL_ASSIGN_OR_RETURN(PutResult result, PlanPut(*put));
+    return OpResult(std::move(result));
+  }
+  if (const auto* add = std::get_if<AddOp>(&op)) {
+    KEEL_ASSIGN_OR_RETURN(AddResult result, PlanAdd(*add));
     return OpResult(std::move(result));
   }
   if (const auto* remove = std::get_if<DeleteRangeOp>(&op)) {
@@ -165,23 +243,41 @@ Result<PutResult> OperationApplier::PlanPut(const PutOp& op) {
     KEEL_ASSIGN_OR_RETURN(RangeResult old, Read({.keys = {.begin = op.key}}));
     if (!old.kvs.empty()) result.previous = std::move(old.kvs.front());
   }
-  const PutOp* put = &op;
+  PutOp* const completed = NeedsCompletion(op) ? &completed_puts_.emplace_back(op) : nullptr;
+  if (op.sets_deadline()) {
+    completed->expires_at_ms = std::max(op.expires_at_ms, parts_.now_ms + op.ttl_ms);
+  }
   if (op.ignore_value || op.ignore_lease) {
     KEEL_ASSIGN_OR_RETURN(std::optional<KeyValue> old,
                           keys_.Get(op.key, keys_.revision(), op.ignore_value));
     KEEL_CHECK(old.has_value()) << "CheckPut accepted a missing key";
     spent_bytes_ += old->value.size();
-    PutOp& completed = completed_puts_.emplace_back(op);
-    if (op.ignore_lease) completed.lease = old->lease;
-    if (op.ignore_value) {
-      completed.value = std::move(old->value);
-      completed.value_offset = 0;
+    if (op.ignore_lease) {
+      completed->lease = old->lease;
+      completed->expires_at_ms = old->expires_at_ms;
     }
-    put = &completed;
+    if (op.ignore_value) {
+      completed->value = std::move(old->value);
+      completed->value_offset = 0;
+    }
   }
+  const PutOp* const put = completed == nullptr ? &op : completed;
   keys_.PlanPut(put);
   planned_.emplace_back(put);
   return result;
+}
+
+Result<AddResult> OperationApplier::PlanAdd(const AddOp& op) {
+  KEEL_ASSIGN_OR_RETURN(AddResult sum, Sum(op));
+  KEEL_ASSIGN_OR_RETURN(const auto head, parts_.pending->FindHead(op.key));
+  const KeyMetadata old = head.value_or(KeyMetadata());
+  const PutOp* const put = &completed_puts_.emplace_back(PutOp{.key = op.key,
+                                                               .value = std::to_string(sum.value),
+                                                               .lease = old.lease,
+                                                               .expires_at_ms = old.expires_at_ms});
+  keys_.PlanPut(put);
+  planned_.emplace_back(put);
+  return sum;
 }
 
 // Deleting must always be possible, so except in a trial the keys that it removes cost nothing.
@@ -212,6 +308,7 @@ Result<RangeResult> OperationApplier::Read(const RangeRequest& request, Cost cos
 
 Result<Outcome> OperationApplier::Commit(OutcomeValue answer) {
   if (IsOverBudget()) return Outcome{.error = KvError::kOverBudget};
+  if (refusal_.has_value()) return *refusal_;
   for (const auto& change : planned_) {
     const auto* const put = std::get_if<const PutOp*>(&change);
     KEEL_RETURN_IF_ERROR(put != nullptr

@@ -1,9 +1,9 @@
 // Applies the operations on keys to one batch: puts, delete ranges and transactions, with etcd's
 // order of checks.
 //
-// A command first evaluates all its compares, including nested ones. Then it checks its operations,
-// then it plans them and reads its reply, and only then does it change keys. So a refused command
-// has no effect.
+// A command first evaluates all its compares, including nested ones. Then it replaces its
+// placeholders, checks its operations, plans them and reads its reply, and only then does it change
+// keys. So a refused command has no effect.
 //
 // Every member applies the command, so its reads are limited by its budget (command.h). The cost
 // depends only on the keys and their history, never on caches or on how much of the reply a member
@@ -13,10 +13,12 @@
 
 #include <cstdint>
 #include <list>
+#include <optional>
 #include <variant>
 #include <vector>
 
 #include "base/result.h"
+#include "kv/auth/auth_state.h"
 #include "kv/command/command.h"
 #include "kv/command/outcome.h"
 #include "kv/lease/lease_table.h"
@@ -38,6 +40,10 @@ class OperationApplier {
     bool is_trial = false;              // see Command
     // If the reply has more keys and values than this, the outcome is partial.
     uint64_t kept_bytes_max = UINT64_MAX;
+    uint64_t now_ms = 0;  // the time in the entry, from which a TTL counts
+    // For the permissions of numbered keys. The caller has checked all others.
+    const AuthState* auth = nullptr;
+    const Origin* origin = nullptr;
   };
   explicit OperationApplier(const Parts& parts)
       : parts_(parts), keys_(parts.pending, *parts.state, parts.budget_bytes) {}
@@ -57,6 +63,13 @@ class OperationApplier {
   [[nodiscard]] Result<bool> Evaluate(const Compare& compare);
   Status Choose(const TxnOp& op, Path* path);
 
+  // Returns the counter's new value, unless it sets refusal_.
+  [[nodiscard]] Result<AddResult> Sum(const AddOp& op);
+  // Copies the chosen branches to `filled`, with numbers in the place of their placeholders.
+  Status FillInNumbers(const TxnOp& op, const Path& path, size_t* at, TxnOp* filled);
+  [[nodiscard]] Result<Outcome> RunNumbered(const TxnOp& op, const Path& path);
+  [[nodiscard]] Result<Outcome> Run(const TxnOp& op, const Path& path);
+
   [[nodiscard]] Result<KvError> Check(const TxnOp& op, const Path& path, size_t* at);
   [[nodiscard]] Result<KvError> CheckPut(const PutOp& op);
   [[nodiscard]] KvError CheckRead(const RangeRequest& request) const;
@@ -65,12 +78,15 @@ class OperationApplier {
   [[nodiscard]] Result<TxnResult> PlanTxn(const TxnOp& op, const Path& path, size_t* at);
   [[nodiscard]] Result<OpResult> PlanOp(const RequestOp& op, const Path& path, size_t* at);
   [[nodiscard]] Result<PutResult> PlanPut(const PutOp& op);
+  [[nodiscard]] Result<AddResult> PlanAdd(const AddOp& op);
   [[nodiscard]] Result<DeleteRangeResult> PlanDelete(const DeleteRangeOp& op);
   enum class Cost : uint8_t { kCharged, kFree };
   [[nodiscard]] Result<RangeResult> Read(const RangeRequest& request, Cost cost = Cost::kCharged);
   [[nodiscard]] bool IsOverBudget(uint64_t more_bytes = 0) const;
 
-  // Makes the planned changes, unless the budget is exceeded.
+  // Returns whether the budget is exceeded or a counter has failed.
+  [[nodiscard]] bool HasFailed() const { return refusal_.has_value() || IsOverBudget(); }
+  // Makes the planned changes, unless the command has failed.
   [[nodiscard]] Result<Outcome> Commit(OutcomeValue answer);
   Status WritePut(const PutOp& op);
   // Returns the number of keys that it has deleted.
@@ -79,7 +95,9 @@ class OperationApplier {
   const Parts parts_;
   TxnKeys keys_;
   std::vector<std::variant<const PutOp*, const DeleteRangeOp*>> planned_;
-  std::list<PutOp> completed_puts_;  // copies with the value or the lease that the key has already
+  std::list<PutOp> completed_puts_;  // with their final value, lease and deadline
+  std::vector<AddResult> numbers_;   // of the placeholders so far
+  std::optional<Outcome> refusal_;
   uint64_t ranges_ = 0;
   uint64_t spent_bytes_ = 0;
   uint64_t reply_bytes_ = 0;

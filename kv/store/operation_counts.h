@@ -27,7 +27,8 @@ struct OperationCounts {
   Tally put_bytes;  // bytes of keys and values
   Tally deletes;
   Tally ranges;
-  Tally txns;  // transactions with more than one operation
+  Tally txns;          // transactions with more than one operation
+  Tally keys_expired;  // keys that were deleted at their deadline
   Tally leases_granted;
   Tally leases_revoked;  // including expired leases
   // Only the leader counts these, because it measures the leases' time.

@@ -20,7 +20,7 @@ constexpr size_t kKeptEventsMax = 8192;
 constexpr size_t kEffectsBytesMax = size_t{64} << 10;
 
 void AppendEffect(std::string* out, const EventView& event) {
-  char numbers[5 * kVarint64BytesMax];
+  char numbers[6 * kVarint64BytesMax];
   numbers[0] = static_cast<char>(event.kind);
   char* end = EncodeVarint64(numbers + 1, event.kv.key.size());
   out->append(numbers, static_cast<size_t>(end - numbers));
@@ -30,6 +30,7 @@ void AppendEffect(std::string* out, const EventView& event) {
                                 event.kv.lease.value(), event.previous.value()}) {
     end = EncodeVarint64(end, number);
   }
+  if (event.kv.expires_at_ms != 0) end = EncodeVarint64(end, event.kv.expires_at_ms);
   out->append(numbers, static_cast<size_t>(end - numbers));
 }
 
@@ -117,7 +118,8 @@ Status PendingWrites::Put(const PutOp& op) {
                      .value = op.value,
                      .create = old.has_value() ? old->create : parts_.state->revision.Next(),
                      .version = old.has_value() ? old->version + 1 : 1,
-                     .lease = op.lease},
+                     .lease = op.lease,
+                     .expires_at_ms = op.expires_at_ms},
                     op.value_offset, key_hash, old);
 }
 
@@ -131,9 +133,14 @@ Status PendingWrites::PutVersion(KeyValueView kv, size_t value_offset, const Bit
                    .create = kv.create,
                    .version = kv.version,
                    .lease = lease,
-                   .value_bytes = value.size()};
+                   .value_bytes = value.size(),
+                   .expires_at_ms = kv.expires_at_ms};
   const Revision previous = old.has_value() ? old->mod : Revision();
-  DataRecord data{.create = head.create, .version = head.version, .lease = lease, .sub = sub_};
+  DataRecord data{.create = head.create,
+                  .version = head.version,
+                  .lease = lease,
+                  .sub = sub_,
+                  .expires_at_ms = kv.expires_at_ms};
   if (values_.Takes(value, key.size())) {
     const LogPlace place = value_offset == 0 ? LogPlace() : source_.place.Plus(value_offset);
     KEEL_ASSIGN_OR_RETURN(data.pointer, values_.Add(value, place));
@@ -147,6 +154,11 @@ Status PendingWrites::PutVersion(KeyValueView kv, size_t value_offset, const Bit
   }
   if (!lease.IsNone() && (!old.has_value() || old->lease != lease)) {
     batch_.Put(layout::AttachedKey(lease, key), {});
+  }
+  if (const uint64_t old_ms = old.has_value() ? old->expires_at_ms : 0;
+      old_ms != kv.expires_at_ms) {
+    deadlines_.Remove(key, old_ms);
+    deadlines_.Add(key, kv.expires_at_ms);
   }
   const uint64_t gone_bytes = old.has_value() ? key.size() + old->value_bytes : 0;
   const uint64_t come_bytes = key.size() + value.size();
@@ -172,6 +184,7 @@ Result<bool> PendingWrites::Delete(const KeyCursor& cursor) {
 
 void PendingWrites::DeleteVersion(std::string_view key, const KeyMetadata& old) {
   if (!old.lease.IsNone()) batch_.Delete(layout::AttachedKey(old.lease, key));
+  deadlines_.Remove(key, old.expires_at_ms);
   parts_.state->live_keys -= 1;
   parts_.state->live_bytes -= key.size() + old.value_bytes;
   PutDeletion(key, old.mod);

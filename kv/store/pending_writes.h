@@ -28,6 +28,7 @@
 #include "kv/index/revision_index.h"
 #include "kv/index/revision_times.h"
 #include "kv/index/state.h"
+#include "kv/store/deadlines.h"
 
 namespace keel::kv {
 
@@ -84,6 +85,7 @@ class PendingWrites {
 
   // Callers use the batch for records other than those of keys.
   [[nodiscard]] WriteBatch& batch() { return batch_; }
+  [[nodiscard]] Deadlines& deadlines() { return deadlines_; }
   // Returns the effects of the current command in canonical bytes, for the chain hash.
   [[nodiscard]] std::string& effects() { return effects_; }
 
@@ -142,6 +144,7 @@ class PendingWrites {
 
   const Parts parts_;
   WriteBatch batch_;
+  Deadlines deadlines_{{.engine = parts_.engine, .batch = &batch_, .state = parts_.state}};
   ValueWriter values_;
   ChangePacker changes_;
   RevisionTimes times_;

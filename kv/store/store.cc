@@ -29,6 +29,7 @@ constexpr uint64_t kAwaitedBytesMax = uint64_t{128} << 20;
 // have changed.
 bool NeedsEngine(const Command& command, bool auth_enabled) {
   if (std::holds_alternative<LeaseRevokeOp>(command.operation) ||
+      std::holds_alternative<ExpireKeysOp>(command.operation) ||
       std::holds_alternative<CopyOp>(command.operation) ||
       std::holds_alternative<PromoteOp>(command.operation)) {
     return true;
@@ -124,20 +125,25 @@ Status Store::Load() {
 }
 
 ReadView Store::MakeView() const {
-  return ReadView({.engine = options_.engine,
-                   .snapshot = options_.engine->Snapshot(),
-                   .applied = state_.applied,
-                   .applied_term = state_.applied_term,
-                   .log_time_ms = state_.log_time_ms,
-                   .revision = state_.revision,
-                   .compacted = state_.compacted,
-                   .schemas_changed = schemas_changed_,
-                   .is_loading = standby().has_value() && standby()->is_loading,
-                   .fence = switchover_.fence(),
-                   .auth = auth_,
-                   .blocks = blocks_,
-                   .key_cache = key_cache_,
-                   .value_cache = value_cache_});
+  const bool expires_keys = state_.expiring_keys > 0 && !standby().has_value() &&
+                            switchover_.fence() == Fence::kNone &&
+                            !alarms_.IsRaised(AlarmKind::kCorrupt);
+  return ReadView(
+      {.engine = options_.engine,
+       .snapshot = options_.engine->Snapshot(),
+       .applied = state_.applied,
+       .applied_term = state_.applied_term,
+       .log_time_ms = state_.log_time_ms,
+       .revision = state_.revision,
+       .compacted = state_.compacted,
+       .schemas_changed = schemas_changed_,
+       .is_loading = standby().has_value() && standby()->is_loading,
+       .fence = switchover_.fence(),
+       .next_expiry_ms = expires_keys ? std::optional(state_.next_expiry_ms) : std::nullopt,
+       .auth = auth_,
+       .blocks = blocks_,
+       .key_cache = key_cache_,
+       .value_cache = value_cache_});
 }
 
 void Store::Publish() {
@@ -205,6 +211,9 @@ Status Store::ApplyOne(const LogEntry& entry, std::vector<Outcome>* outcomes) {
   const std::optional<Command> command = is_command ? DecodeCommand(entry.payload) : std::nullopt;
   // Members that understand the command execute it, so skipping it would make the data differ.
   if (is_command && !command.has_value()) return UnknownCommand(entry);
+  if (is_command && std::holds_alternative<ExpireKeysOp>(command->operation)) {
+    pending_.deadlines().PrepareSearch(entry.stamped_ms);
+  }
   // The earlier entries are complete, so the engine may get them before this one.
   const bool needs_engine = is_command && NeedsEngine(*command, state_.auth_enabled);
   if ((needs_engine && !pending_.empty()) || pending_.is_full()) {
@@ -278,6 +287,7 @@ Result<Outcome> Store::CheckAndApply(const LogEntry& entry, const Command& comma
 Result<Outcome> Store::ApplyOperation(const LogEntry& entry, const Command& command) {
   const Operation& operation = command.operation;
   if (const auto* op = std::get_if<CompactOp>(&operation)) return Outcome{.error = Compact(*op)};
+  if (std::holds_alternative<ExpireKeysOp>(operation)) return ExpireKeys(entry.stamped_ms);
   if (IsOfLeases(operation)) return ApplyLeaseOperation(entry, command);
   if (const auto* op = std::get_if<SessionOpenOp>(&operation)) {
     return Outcome{.error = sessions_.Open(op->id, command.origin.user, SessionScope())};
@@ -325,6 +335,18 @@ Result<Outcome> Store::Promote(const PromoteOp& op) {
   return Outcome();
 }
 
+// Deadlines use the entry's own time. The log time never goes back, so after a day with wrong
+// clocks no key might expire for years.
+Result<Outcome> Store::ExpireKeys(uint64_t now_ms) {
+  KEEL_ASSIGN_OR_RETURN(const std::vector<std::string> due, pending_.deadlines().TakeDue(now_ms));
+  for (const std::string& key : due) {
+    KEEL_ASSIGN_OR_RETURN(const bool deleted, pending_.Delete(key));
+    KEEL_CHECK(deleted) << "a missing key has a deadline";
+  }
+  if (options_.counts != nullptr) options_.counts->keys_expired.Add(due.size());
+  return Outcome{.answer = DeleteRangeResult{.deleted = due.size()}};
+}
+
 LeaseApplier Store::MakeLeaseApplier() {
   return LeaseApplier({.pending = &pending_,
                        .leases = &leases_,
@@ -365,7 +387,10 @@ Result<Outcome> Store::ApplyKeyOperation(const LogEntry& entry, const Command& c
                             .counts = options_.counts,
                             .budget_bytes = command.budget_bytes,
                             .is_trial = command.is_trial,
-                            .kept_bytes_max = kept_bytes_max});
+                            .kept_bytes_max = kept_bytes_max,
+                            .now_ms = entry.stamped_ms,
+                            .auth = auth_.get(),
+                            .origin = &command.origin});
   const auto* const put = std::get_if<PutOp>(&command.operation);
   const auto* const remove = std::get_if<DeleteRangeOp>(&command.operation);
   Result<Outcome> outcome = put != nullptr      ? applier.Put(*put)

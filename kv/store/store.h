@@ -139,6 +139,7 @@ class Store {
   [[nodiscard]] Result<Outcome> ApplyLeaseOperation(const LogEntry& entry, const Command& command);
   [[nodiscard]] Result<Outcome> ApplyKeyOperation(const LogEntry& entry, const Command& command);
   [[nodiscard]] Result<Outcome> Promote(const PromoteOp& op);
+  [[nodiscard]] Result<Outcome> ExpireKeys(uint64_t now_ms);
   [[nodiscard]] KvError Compact(const CompactOp& op);
   void MarkArchived(const ArchiveMarkOp& op);
   void UpdateChainHash(const LogEntry& entry, const Outcome& outcome);

@@ -69,7 +69,8 @@ class TxnKeys::Cursor final : public KeyCursor {
                .create = kv.create,
                .version = kv.version,
                .lease = kv.lease,
-               .value = kv.value};
+               .value = kv.value,
+               .expires_at_ms = kv.expires_at_ms};
     return true;
   }
 
@@ -97,7 +98,8 @@ Result<KeyValueView> TxnKeys::VersionOf(const PutOp& op) const {
                       .create = old.has_value() ? old->create : next_,
                       .mod = next_,
                       .version = old.has_value() ? old->version + 1 : 1,
-                      .lease = op.lease};
+                      .lease = op.lease,
+                      .expires_at_ms = op.expires_at_ms};
 }
 
 Result<std::optional<KeyValue>> TxnKeys::Get(std::string_view key, Revision at, bool with_value,

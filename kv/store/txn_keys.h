@@ -30,8 +30,8 @@ class TxnKeys final : public KeySource {
         compacted_(state.compacted),
         budget_bytes_(budget_bytes) {}
 
-  // `op` must outlive this object, and must have its final value and lease. A command never puts a
-  // key twice, and never puts a key that it deletes.
+  // `op` must outlive this object, and must have its final value, lease and deadline. A command
+  // never puts a key twice, and never puts a key that it deletes.
   void PlanPut(const PutOp* op) { puts_.emplace(op->key, op); }
   void PlanDelete(const KeyRange& keys) { deleted_.Add(keys); }
   // Returns the cost of the keys that cursors have skipped: deleted ones, and those that are

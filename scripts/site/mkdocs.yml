@@ -57,6 +57,7 @@ nav:
           - Recovery: docs/recovery.md
   - Program:
       - The API: docs/api.md
+      - Counters and TTLs: docs/counters.md
       - The C++ SDK: docs/sdk.md
       - Reference of the SDK: docs/libkeel/annotated.html
       - Reference of the API: SERVICES

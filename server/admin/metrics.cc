@@ -453,6 +453,8 @@ void Metrics::AddFromApply(const node::StateMachine& machine, Page* page) const 
   page->Add({"keel_live_bytes", "Size of the live keys and their newest values in bytes."},
             Of(state.live_bytes));
   page->Add({"etcd_debugging_mvcc_keys_total", "Number of live keys."}, Of(state.live_keys));
+  page->Add({"keel_expiring_keys", "Number of live keys that have a TTL."},
+            Of(state.expiring_keys));
   if (environment_.node->holds_state()) AddRevisions(state, page);
   page->Add({"etcd_debugging_lease_leases", "Number of active leases."},
             Of(machine.store().leases().leases().size()));

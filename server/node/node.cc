@@ -382,7 +382,9 @@ void Node::RunPeriodicTasks() {
   maintenance_.Advance();
   maintenance_.FlushWhenIdle(core_.log().last().index);
   value_repair_.RequestDamaged(core_.config());
-  status_.SetTimeOffset(ClusterTimeMs() - environment_.clock->MonotonicMs());
+  const uint64_t cluster_ms = ClusterTimeMs();
+  status_.SetTimeOffset(cluster_ms - environment_.clock->MonotonicMs());
+  expiry_.RunPeriodicTasks({.monotonic_ms = now_ms, .cluster_ms = cluster_ms});
   if (proposals_.HasWaiting(now_ms)) steps_.ScheduleStep();
   if (retention_.BeginCheck(now_ms)) RequestLogCompaction();
   MaybeFinishStop();

@@ -33,6 +33,7 @@
 #include "server/node/cluster_clock.h"
 #include "server/node/integrity/corruption_monitor.h"
 #include "server/node/integrity/value_repair.h"
+#include "server/node/leases/key_expiry.h"
 #include "server/node/leases/lease_router.h"
 #include "server/node/linearizable_reads.h"
 #include "server/node/member_recovery.h"
@@ -195,6 +196,7 @@ class Node final : public TransportSink {
   [[nodiscard]] MembershipManager::Options MembershipOptions();
   [[nodiscard]] ProposalRouter::Options ProposalOptions();
   [[nodiscard]] LeaseRouter::Options LeaseOptions();
+  [[nodiscard]] KeyExpiry::Options ExpiryOptions();
   [[nodiscard]] SnapshotSender::Options SenderOptions();
   [[nodiscard]] SnapshotInstallation::Options InstallationOptions();
 
@@ -266,6 +268,7 @@ class Node final : public TransportSink {
   ProposalRouter proposals_;
   LinearizableReads reads_;
   LeaseRouter leases_;
+  KeyExpiry expiry_;
   MembershipManager members_;
   std::vector<OnceCallback<raft::TransferOutcome>> transfers_;
 

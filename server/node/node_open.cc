@@ -77,6 +77,7 @@ Node::Node(Environment environment, RecoveredMember member)
               .reads_max = options_.raft.reads_pending_max,
               .timeout_ms = options_.leader_timeout_ms}),
       leases_(LeaseOptions()),
+      expiry_(ExpiryOptions()),
       members_(MembershipOptions()),
       sender_(SenderOptions()),
       installation_(InstallationOptions()),
@@ -179,6 +180,18 @@ LeaseRouter::Options Node::LeaseOptions() {
               .propose = propose,
               .confirm = [this](LeaseManager::Confirmed done) { ConfirmLeader(std::move(done)); },
               .counts = [this]() -> kv::OperationCounts& { return apply_.machine().counts(); }}};
+}
+
+KeyExpiry::Options Node::ExpiryOptions() {
+  const auto propose = [this](ProposalDone done) {
+    Propose({.command = Payload::Of(kv::EncodeClusterCommand(kv::ExpireKeysOp())),
+             .essential = true,
+             .leader_term = leadership_.term,
+             .done = std::move(done)});
+  };
+  return {.next_expiry_ms =
+              [this] { return leadership_.is_own ? view()->next_expiry_ms() : std::nullopt; },
+          .propose = propose};
 }
 
 SnapshotSender::Options Node::SenderOptions() {

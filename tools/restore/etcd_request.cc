@@ -4,6 +4,7 @@
 #include <string>
 #include <utility>
 
+#include "api/keel/kv.pb.h"
 #include "backup/etcd/database.h"
 #include "base/text.h"
 #include "server/api/translate/translate.h"
@@ -94,7 +95,9 @@ Result<MaybeOperation> ToKeyOperation(pb::InternalRaftRequest* from) {
   if (from->has_delete_range())
     return MaybeOperation(server_api::ToDeleteRange(from->mutable_delete_range()));
   if (!from->has_txn()) return MaybeOperation();
-  KEEL_ASSIGN_OR_RETURN(kv::TxnOp txn, server_api::ToTxn(from->mutable_txn()));
+  api::TxnRequest extended;
+  if (!extended.ParseFromString(from->txn().SerializeAsString())) return MaybeOperation();
+  KEEL_ASSIGN_OR_RETURN(kv::TxnOp txn, server_api::ToTxn(&extended));
   return MaybeOperation(std::move(txn));
 }
 

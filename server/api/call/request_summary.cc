@@ -3,8 +3,10 @@
 #include <google/protobuf/reflection.h>
 
 #include <algorithm>
+#include <variant>
 
 #include "api/etcdserverpb/kv.pb.h"
+#include "api/keel/kv.pb.h"
 #include "base/numbers.h"
 
 namespace keel::server_api {
@@ -63,12 +65,13 @@ constexpr std::string_view kArgumentFields[] = {"name",      "user",     "role",
                                                 "ID",        "targetID", "memberID", "peerURLs",
                                                 "isLearner", "action",   "alarm",    "TTL"};
 
-RequestClass ClassOfTxn(const etcdserverpb::TxnRequest& txn) {
+RequestClass ClassOfTxn(const api::TxnRequest& txn) {
   RequestClass found = kReadClass;
   for (const auto* branch : {&txn.success(), &txn.failure()}) {
-    for (const etcdserverpb::RequestOp& op : *branch) {
+    for (const api::RequestOp& op : *branch) {
       const Lane nested = op.has_request_txn() ? ClassOfTxn(op.request_txn()).lane : Lane::kReads;
-      if (op.has_request_put() || nested == Lane::kWrites) return kWriteClass;
+      if (op.has_request_put() || op.has_request_add() || nested == Lane::kWrites)
+        return kWriteClass;
       if (op.has_request_delete_range() || nested == Lane::kUrgent) found = kDeleteClass;
     }
   }
@@ -109,7 +112,7 @@ std::string ArgumentText(const google::protobuf::Message& message, const Field* 
 
 MethodInfo MethodInfo::Of(std::string_view path) {
   MethodInfo method{.path = std::string(path),
-                    .is_txn = path == "/etcdserverpb.KV/Txn",
+                    .is_txn = path.ends_with(".KV/Txn"),
                     .is_range = path == "/etcdserverpb.KV/Range"};
   for (const auto& [name, request_class] : kMethodClasses) {
     if (path.ends_with(name)) method.usual = request_class;
@@ -121,7 +124,7 @@ RequestClass MethodInfo::Classify(const google::protobuf::Message& request) cons
   if (is_range && static_cast<const etcdserverpb::RangeRequest&>(request).serializable()) {
     return {RequestKind::kRead, Lane::kLocal, true};
   }
-  return is_txn ? ClassOfTxn(static_cast<const etcdserverpb::TxnRequest&>(request)) : usual;
+  return is_txn ? ClassOfTxn(static_cast<const api::TxnRequest&>(request)) : usual;
 }
 
 bool KeyAccess::Touches(std::string_view prefix) const {
@@ -134,7 +137,8 @@ void RequestSummary::Read(const google::protobuf::Message& request) {
   const bool is_admin = request_class.kind == RequestKind::kAdmin;
   const bool only_reads = request_class.kind == RequestKind::kRead ||
                           type.name() == "RangeRequest" || type.name() == "Compare";
-  KeyAccess access{.reads = only_reads, .writes = !only_reads && !is_admin};
+  KeyAccess access{.reads = only_reads || type.name() == "AddRequest",
+                   .writes = !only_reads && !is_admin};
   bool has_key = false;
   for (int i = 0; i < type.field_count(); ++i) {
     const Field* const field = type.field(i);
@@ -155,6 +159,8 @@ void RequestSummary::Read(const google::protobuf::Message& request) {
       if (!std::exchange(has_key, true)) {
         access.keys = kv::PrefixRange(read.GetString(request, field) + "/");
       }
+    } else if (name == "placeholder") {
+      placeholders.Add(read.GetString(request, field));
     } else if (name == "prev_kv") {
       access.reads |= read.GetBool(request, field);
     } else if ((is_admin && name == "revision") ||
@@ -162,7 +168,26 @@ void RequestSummary::Read(const google::protobuf::Message& request) {
       arguments.emplace_back(name, ArgumentText(request, field));
     }
   }
-  if (has_key) keys.push_back(std::move(access));
+  if (!has_key) return;
+  if (placeholders.OccurIn(access.keys)) {
+    access.numbered = std::exchange(access.keys, placeholders.Cover(access.keys));
+  }
+  keys.push_back(std::move(access));
+}
+
+void RequestSummary::FillInNumbers(const kv::TxnResult& result) {
+  for (const kv::OpResult& one : result.results) {
+    if (const auto* nested = std::get_if<kv::NestedTxnResult>(&one)) {
+      FillInNumbers(nested->txn.front());
+    }
+    const auto* number = std::get_if<kv::AddResult>(&one);
+    if (number == nullptr || number->placeholder.empty()) continue;
+    for (KeyAccess& access : keys) {
+      if (!access.numbered.has_value()) continue;
+      kv::FillIn({number, 1}, &*access.numbered);
+      access.keys = placeholders.Cover(*access.numbered);
+    }
+  }
 }
 
 }  // namespace keel::server_api

@@ -6,11 +6,14 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
 
+#include "kv/command/counter.h"
+#include "kv/command/outcome.h"
 #include "kv/command/types.h"
 
 namespace google::protobuf {
@@ -47,6 +50,9 @@ struct KeyAccess {
   kv::KeyRange keys;
   bool reads = false;
   bool writes = false;
+  // The keys with their placeholders, if they have any. Until the numbers are known, `keys` covers
+  // all possible results.
+  std::optional<kv::KeyRange> numbered = std::nullopt;
 
   // Returns whether the range contains a key that begins with `prefix`.
   [[nodiscard]] bool Touches(std::string_view prefix) const;
@@ -60,9 +66,11 @@ struct RequestSummary {
   std::vector<KeyAccess> keys;  // of a transaction: those of both branches
   // The users, roles, members, leases and revisions that the request names, by field.
   std::vector<std::pair<std::string_view, std::string>> arguments;
+  kv::Placeholders placeholders = {};
 
-  // Fills `keys` and `arguments`.
+  // Fills `keys`, `arguments` and `placeholders`.
   void Read(const google::protobuf::Message& request);
+  void FillInNumbers(const kv::TxnResult& result);
 };
 
 }  // namespace keel::server_api

@@ -15,7 +15,7 @@ Result<node::Applied> ResultOf(node::ProposalOutcome&& outcome) {
   if (const auto* dropped = std::get_if<node::Dropped>(&outcome)) return StatusOf(*dropped);
   if (const auto* unknown = std::get_if<node::Unknown>(&outcome)) return StatusOf(*unknown);
   auto& applied = std::get<node::Applied>(outcome);
-  if (applied.outcome.error != kv::KvError::kNone) return StatusOf(applied.outcome.error);
+  if (applied.outcome.error != kv::KvError::kNone) return StatusOf(applied.outcome);
   if (applied.outcome.is_partial) return StatusOf(kv::KvError::kSessionAnswerDropped);
   return std::move(applied);
 }

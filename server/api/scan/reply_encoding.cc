@@ -15,7 +15,8 @@ namespace pb = etcdserverpb;
 
 namespace {
 
-// All field numbers are below 16, so each tag has one byte.
+// All field numbers but that of the deadline are below 16, so their tags have one byte.
+constexpr uint64_t kDeadlineTag = mvccpb::KeyValue::kExpiresAtMsFieldNumber << 3;
 char NumberTag(int field) { return static_cast<char>(field << 3); }
 char BytesTag(int field) { return static_cast<char>(field << 3 | 2); }
 
@@ -35,7 +36,9 @@ char* PutField(char* at, char tag, uint64_t number) {
 size_t KeyValueBytes(const kv::RangeReader::Entry& entry) {
   return BytesFieldBytes(entry.key.size()) + NumberFieldBytes(entry.create.value()) +
          NumberFieldBytes(entry.mod.value()) + NumberFieldBytes(entry.version) +
-         BytesFieldBytes(entry.value_bytes) + NumberFieldBytes(entry.lease.value());
+         BytesFieldBytes(entry.value_bytes) + NumberFieldBytes(entry.lease.value()) +
+         (entry.expires_at_ms == 0 ? 0
+                                   : VarintBytes(kDeadlineTag) + VarintBytes(entry.expires_at_ms));
 }
 
 char* PutBytesField(char* at, int field, std::string_view bytes) {
@@ -43,7 +46,7 @@ char* PutBytesField(char* at, int field, std::string_view bytes) {
 }
 
 kv::RangeReader::Entry EntryOf(const kv::KeyValue& kv) {
-  return {kv.key, kv.create, kv.mod, kv.version, kv.lease, kv.value.size()};
+  return {kv.key, kv.create, kv.mod, kv.version, kv.lease, kv.value.size(), kv.expires_at_ms};
 }
 
 }  // namespace
@@ -62,7 +65,9 @@ kv::RangeReader::Entry EntryOf(const kv::KeyValue& kv) {
   at = PutField(at, NumberTag(Fields::kModRevisionFieldNumber), entry.mod.value());
   at = PutField(at, NumberTag(Fields::kVersionFieldNumber), entry.version);
   at = PutBytesField(at, Fields::kValueFieldNumber, value);
-  return PutField(at, NumberTag(Fields::kLeaseFieldNumber), entry.lease.value());
+  at = PutField(at, NumberTag(Fields::kLeaseFieldNumber), entry.lease.value());
+  if (entry.expires_at_ms == 0) return at;
+  return EncodeVarint64(EncodeVarint64(at, kDeadlineTag), entry.expires_at_ms);
 }
 
 Payload EncodeRange(const pb::ResponseHeader& header, const kv::RangeResult& result) {

@@ -8,6 +8,7 @@
 #include <variant>
 
 #include "base/schema_prefix.h"
+#include "kv/command/counter.h"
 #include "kv/command/txn.h"
 #include "server/api/translate/errors.h"
 
@@ -84,7 +85,7 @@ Status AsViolation(const Status& status) {
 }
 
 Status RefuseLease(const kv::PutOp& put) {
-  return put.lease.IsNone() ? Status() : schema::LeaseNotAllowed(put.key);
+  return put.lease.IsNone() && !put.sets_deadline() ? Status() : schema::LeaseNotAllowed(put.key);
 }
 
 // Finds what an operation may do to one schema and to the keys under its prefix.
@@ -257,7 +258,19 @@ bool SchemaIndex::MayAffect(const kv::KeyRange& deleted) const {
                      [&](const kv::KeyRange& keys) { return Overlaps(deleted, keys); });
 }
 
+std::optional<std::string> SchemaIndex::FindComputedWrite(const kv::Operation& operation) const {
+  const kv::TxnOp* const txn = TxnIn(operation);
+  if (txn == nullptr) return std::nullopt;
+  for (const kv::KeyRange& keys : kv::FindComputedWrites(*txn)) {
+    const auto after = std::ranges::upper_bound(roots_, keys.begin);
+    if (MayAffect(keys.begin)) return *std::prev(after);
+    if (after != roots_.end() && keys.Contains(*after)) return *after;
+  }
+  return std::nullopt;
+}
+
 bool SchemaIndex::MayAffect(const kv::Operation& operation) const {
+  if (FindComputedWrite(operation).has_value()) return true;
   return AnyWrite(operation, [this](const kv::PutOp* put, const kv::KeyRange* deleted) {
     return put != nullptr ? MayAffect(std::string_view(put->key)) : MayAffect(*deleted);
   });
@@ -360,6 +373,11 @@ Result<std::vector<kv::Compare>> SchemaIndex::Check(const kv::ReadView& view,
                                                     const kv::Command& command) const {
   std::vector<kv::Compare> compares;
   if (!MayAffect(command.operation)) return compares;
+  if (const auto prefix = FindComputedWrite(command.operation)) {
+    return AsViolation(InvalidArgument(
+        "a counter or a numbered key may change a key under " + schema::QuoteName(*prefix) +
+        ", which its schema could not check: use a key that begins otherwise, or a plain put"));
+  }
   Job job{.view = view, .command = command};
   std::set<std::string_view> added;  // the keys of schemas that do not exist yet
   const Status new_schemas =

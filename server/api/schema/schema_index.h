@@ -7,6 +7,7 @@
 
 #include <map>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -50,6 +51,8 @@ class SchemaIndex {
 
   [[nodiscard]] bool MayAffect(std::string_view key) const;
   [[nodiscard]] bool MayAffect(const kv::KeyRange& deleted) const;
+  // Returns the prefix of a schema under which a counter may decide about a change.
+  [[nodiscard]] std::optional<std::string> FindComputedWrite(const kv::Operation& operation) const;
   [[nodiscard]] Result<Compiled> Compile(const kv::ReadView& view, const Entry& entry,
                                          schema::Budget* budget) const;
   // Checks the command's writes under one prefix. `stored` is null if it has no schema yet.

@@ -11,8 +11,8 @@
 
 namespace keel::server_api {
 
-// etcdserverpb.KV: ranges, puts, deletes, transactions and compaction. Reads of a few single keys
-// run on the client thread. All other reads may be large and run on the pool.
+// etcdserverpb.KV and keel.api.KV: ranges, puts, deletes, transactions and compaction. Reads of a
+// few single keys run on the client thread. All other reads may be large and run on the pool.
 void AddKv(const PartsPtr& parts, net::MethodTable* methods);
 
 // etcdserverpb.Watch: streams the changes of keys.

@@ -49,6 +49,7 @@ void WriteVersion(kv::PastChange::Version* from, api::KeyVersion* to) {
   to->set_mod_revision(ToNumber(from->kv.mod));
   to->set_version(static_cast<int64_t>(from->kv.version));
   to->set_lease(static_cast<int64_t>(from->kv.lease.value()));
+  to->set_expires_at_ms(static_cast<int64_t>(from->kv.expires_at_ms));
 }
 
 void WriteChange(kv::PastChange* from, api::KeyChange* to) {

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "api/etcdserverpb/kv.pb.h"
+#include "api/keel/kv.pb.h"
 #include "kv/auth/authorise.h"
 #include "kv/command/range.h"
 #include "kv/command/txn.h"
@@ -130,11 +131,12 @@ void RangeStream(const PartsPtr& parts, pb::RangeRequest& message, const Caller&
 // ---- changes ----
 
 // Returns the first key of a transaction, which identifies the transaction in the log.
-std::string_view KeyOf(const pb::TxnRequest& message) {
+std::string_view KeyOf(const api::TxnRequest& message) {
   if (message.compare_size() > 0) return message.compare(0).key();
   if (message.success_size() == 0) return {};
-  const pb::RequestOp& op = message.success(0);
+  const api::RequestOp& op = message.success(0);
   if (op.has_request_put()) return op.request_put().key();
+  if (op.has_request_add()) return op.request_add().key();
   if (op.has_request_delete_range()) return op.request_delete_range().key();
   return op.has_request_range() ? op.request_range().key() : std::string_view();
 }
@@ -172,21 +174,30 @@ void DeleteRange(const PartsPtr& parts, pb::DeleteRangeRequest& message, const C
 constexpr uint64_t kClientThreadReadsMax = 4;
 constexpr size_t kSessionReadBytesMax = 4'096;
 
-Payload EncodeTxn(const Context& context, kv::Outcome&& outcome) {
+// Both services take Keel's messages, which extend those of etcd. Only Keel's tells the time.
+enum class TxnService : uint8_t { kEtcd, kKeel };
+
+Payload EncodeTxn(Context& context, TxnService service, kv::Outcome&& outcome) {
   // The response has three small objects for each operation.
   google::protobuf::Arena arena;
-  auto& response = *google::protobuf::Arena::CreateMessage<pb::TxnResponse>(&arena);
+  auto& response = *google::protobuf::Arena::CreateMessage<api::TxnResponse>(&arena);
   *response.mutable_header() = context.Header(outcome.revision);
   Write(std::move(std::get<kv::TxnResult>(outcome.answer)), outcome.revision, &response);
+  if (service == TxnService::kKeel) {
+    response.set_time_ms(static_cast<int64_t>(context.node().TimeMs()));
+  }
   return net::SerializeMessage(response);
 }
 
-void ProposeTxn(const PartsPtr& parts, kv::TxnOp&& txn, const Caller& caller, const Reply& reply) {
-  parts->proposer.Propose({.command = {caller.origin, std::move(txn)}, .reply = reply},
-                          [reply](Result<node::Applied> applied) {
-                            if (!applied.ok()) return reply.Fail(applied.status());
-                            reply.Send(EncodeTxn(reply.context(), std::move(applied->outcome)));
-                          });
+void ProposeTxn(const PartsPtr& parts, TxnService service, kv::TxnOp&& txn, const Caller& caller,
+                const Reply& reply) {
+  parts->proposer.Propose(
+      {.command = {caller.origin, std::move(txn)}, .reply = reply},
+      [reply, service](Result<node::Applied> applied) {
+        if (!applied.ok()) return reply.Fail(applied.status());
+        reply.NoteNumbers(std::get<kv::TxnResult>(applied->outcome.answer));
+        reply.Send(EncodeTxn(reply.context(), service, std::move(applied->outcome)));
+      });
 }
 
 uint64_t CountRanges(const kv::TxnResult& txn) {
@@ -198,21 +209,21 @@ uint64_t CountRanges(const kv::TxnResult& txn) {
   return ranges;
 }
 
-Result<Payload> EncodeReadTxn(Context* context, kv::Outcome&& outcome) {
-  KEEL_RETURN_IF_ERROR(StatusOf(outcome.error));
+Result<Payload> EncodeReadTxn(Context* context, TxnService service, kv::Outcome&& outcome) {
+  KEEL_RETURN_IF_ERROR(StatusOf(outcome));
   context->counts().AddRead(CountRanges(std::get<kv::TxnResult>(outcome.answer)));
-  return EncodeTxn(*context, std::move(outcome));
+  return EncodeTxn(*context, service, std::move(outcome));
 }
 
 // A read-only transaction over ranges or many keys. Its reply is collected in memory.
 class TxnScan final : public Scan {
  public:
-  TxnScan(Context* context, kv::TxnOp txn, kv::Origin origin)
-      : context_(context), txn_(std::move(txn)), origin_(std::move(origin)) {}
+  TxnScan(Context* context, TxnService service, kv::TxnOp txn, kv::Origin origin)
+      : context_(context), service_(service), txn_(std::move(txn)), origin_(std::move(origin)) {}
 
   [[nodiscard]] Status Start(const kv::ReadView& view) override {
     reader_.emplace(view, txn_, context_->options().max_response_bytes);
-    return StatusOf(kv::AuthoriseReads(view.auth(), origin_, txn_));
+    return StatusOf(kv::AuthoriseKeys(view.auth(), origin_, txn_));
   }
   [[nodiscard]] Status Continue(Slice* slice, Output* output) override {
     while (!reader_->done()) {
@@ -224,7 +235,8 @@ class TxnScan final : public Scan {
       }
       slice->CountStep(*bytes);
     }
-    KEEL_ASSIGN_OR_RETURN(Payload message, EncodeReadTxn(context_, reader_->TakeOutcome()));
+    KEEL_ASSIGN_OR_RETURN(Payload message,
+                          EncodeReadTxn(context_, service_, reader_->TakeOutcome()));
     output->EndWith(std::move(message));
     return {};
   }
@@ -232,6 +244,7 @@ class TxnScan final : public Scan {
 
  private:
   Context* const context_;
+  const TxnService service_;
   const kv::TxnOp txn_;
   const kv::Origin origin_;
   std::optional<kv::TxnReader> reader_;
@@ -244,7 +257,7 @@ bool IsSmall(const kv::TxnOp& txn, const kv::TxnReadSummary& reads) {
   };
   return reads.single_keys && reads.count <= kClientThreadReadsMax &&
          std::ranges::all_of(txn.success, is_get) && std::ranges::all_of(txn.failure, is_get) &&
-         std::ranges::count(txn.compares, kv::CompareTarget::kValue, &kv::Compare::target) == 0;
+         std::ranges::none_of(txn.compares, kv::ReadsValues);
 }
 
 void SetEffort(kv::ReadEffort effort, kv::TxnOp* txn) {
@@ -256,24 +269,27 @@ void SetEffort(kv::ReadEffort effort, kv::TxnOp* txn) {
 }
 
 // A scan takes over if a value is large or not cached.
-void AnswerSmallTxn(const PartsPtr& parts, const kv::ReadView& view, kv::TxnOp txn,
-                    const kv::Origin& origin, const Reply& reply) {
+void AnswerSmallTxn(const PartsPtr& parts, TxnService service, const kv::ReadView& view,
+                    kv::TxnOp txn, const kv::Origin& origin, const Reply& reply) {
   Context& context = *parts->context;
-  const kv::KvError refused = kv::AuthoriseReads(view.auth(), origin, txn);
+  const kv::KvError refused = kv::AuthoriseKeys(view.auth(), origin, txn);
   if (refused != kv::KvError::kNone) return reply.Fail(StatusOf(refused));
   SetEffort(kv::ReadEffort::kCached, &txn);
   auto outcome = kv::ReadTxn(view, txn, context.options().max_response_bytes);
   if (!outcome.ok()) {
     SetEffort(kv::ReadEffort::kWait, &txn);
-    return parts->scans->Add(reply, std::make_unique<TxnScan>(&context, std::move(txn), origin));
+    return parts->scans->Add(reply,
+                             std::make_unique<TxnScan>(&context, service, std::move(txn), origin));
   }
   reply.NoteRead();
-  Result<Payload> message = EncodeReadTxn(&context, std::move(*outcome));
+  Result<Payload> message = EncodeReadTxn(&context, service, std::move(*outcome));
   if (!message.ok()) return reply.Fail(message.status());
   reply.Send(std::move(*message));
 }
 
-void Txn(const PartsPtr& parts, pb::TxnRequest& message, const Caller& caller, const Reply& reply) {
+template <TxnService kService>
+void Txn(const PartsPtr& parts, api::TxnRequest& message, const Caller& caller,
+         const Reply& reply) {
   reply.trace()->SetKey(KeyOf(message));
   Result<kv::TxnOp> txn = ToTxn(&message);
   if (!txn.ok()) return reply.Fail(txn.status());
@@ -283,7 +299,7 @@ void Txn(const PartsPtr& parts, pb::TxnRequest& message, const Caller& caller, c
   const bool is_in_session = !caller.origin.session.IsNone();
   if (!reads.only ||
       (is_in_session && IsSmall(*txn, reads) && reply.request_bytes() <= kSessionReadBytesMax)) {
-    return ProposeTxn(parts, std::move(*txn), caller, reply);
+    return ProposeTxn(parts, kService, std::move(*txn), caller, reply);
   }
   const kv::KvError bad =
       kv::ValidateTxn(*txn, {.txn_ops_max = parts->context->options().max_txn_ops});
@@ -291,12 +307,12 @@ void Txn(const PartsPtr& parts, pb::TxnRequest& message, const Caller& caller, c
   if (!IsSmall(*txn, reads)) {
     return QueueScan(
         parts, IsSerializable(message), reply,
-        std::make_unique<TxnScan>(parts->context.get(), std::move(*txn), caller.origin));
+        std::make_unique<TxnScan>(parts->context.get(), kService, std::move(*txn), caller.origin));
   }
   Read(parts, IsSerializable(message), reply,
        [parts, txn = std::move(*txn), origin = caller.origin,
         reply](const kv::ReadView& view) mutable {
-         AnswerSmallTxn(parts, view, std::move(txn), origin, reply);
+         AnswerSmallTxn(parts, kService, view, std::move(txn), origin, reply);
        });
 }
 
@@ -327,7 +343,9 @@ void AddKv(const PartsPtr& parts, net::MethodTable* methods) {
   methods->AddUnary("/etcdserverpb.KV/Put", Unary<pb::PutRequest>(parts, {}, Put));
   methods->AddUnary("/etcdserverpb.KV/DeleteRange",
                     Unary<pb::DeleteRangeRequest>(parts, {}, DeleteRange));
-  methods->AddUnary("/etcdserverpb.KV/Txn", Unary<pb::TxnRequest>(parts, {}, Txn));
+  methods->AddUnary("/etcdserverpb.KV/Txn",
+                    Unary<api::TxnRequest>(parts, {}, Txn<TxnService::kEtcd>));
+  methods->AddUnary("/keel.api.KV/Txn", Unary<api::TxnRequest>(parts, {}, Txn<TxnService::kKeel>));
   methods->AddUnary("/etcdserverpb.KV/Compact",
                     Unary<pb::CompactionRequest>(parts, {.access = Access::kRoot}, Compact));
   methods->AddUnary("/etcdserverpb.KV/RangeStream",

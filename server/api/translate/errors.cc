@@ -1,6 +1,9 @@
 #include "server/api/translate/errors.h"
 
 #include <string>
+#include <variant>
+
+#include "base/bytes.h"
 
 namespace keel::server_api {
 
@@ -121,6 +124,15 @@ Status StatusOf(kv::KvError error) {
   if (error == kv::KvError::kNone) return Status();
   const Row row = RowOf(error);
   return {row.code, row.words};
+}
+
+Status StatusOf(const kv::Outcome& outcome) {
+  constexpr size_t kShownKeyBytesMax = 255;
+  const auto* refused = std::get_if<kv::RefusedKey>(&outcome.answer);
+  if (refused == nullptr) return StatusOf(outcome.error);
+  const Row row = RowOf(outcome.error);
+  return {row.code, std::string(row.words) + ": key \"" +
+                        ToPrintable(refused->key, kShownKeyBytesMax) + "\""};
 }
 
 Status StatusOf(const node::Dropped& dropped) {

@@ -10,6 +10,7 @@
 
 #include "base/status.h"
 #include "kv/command/error.h"
+#include "kv/command/outcome.h"
 #include "raft/config.h"
 #include "raft/io.h"
 #include "server/node/messages/outcome.h"
@@ -79,6 +80,8 @@ enum class ApiError : uint8_t {
 [[nodiscard]] Status StatusOf(ApiError error);
 // kNone becomes OK.
 [[nodiscard]] Status StatusOf(kv::KvError error);
+// The error of the outcome. One about a counter ends with its key.
+[[nodiscard]] Status StatusOf(const kv::Outcome& outcome);
 [[nodiscard]] Status StatusOf(const node::Dropped& dropped);
 [[nodiscard]] Status StatusOf(const node::Unknown& unknown);
 [[nodiscard]] Status StatusOf(raft::ConfigRefusal refusal);

@@ -23,32 +23,64 @@ Revision ToBound(int64_t number) {
 
 int64_t Signed(uint64_t number) { return static_cast<int64_t>(number); }
 
+template <class Request>
+kv::PutOp ToPlainPut(Request* from) {
+  kv::PutOp to;
+  to.key = std::move(*from->mutable_key());
+  to.value = std::move(*from->mutable_value());
+  to.lease = kv::LeaseId(static_cast<uint64_t>(from->lease()));
+  to.prev_kv = from->prev_kv();
+  to.ignore_value = from->ignore_value();
+  to.ignore_lease = from->ignore_lease();
+  return to;
+}
+
+// A negative time becomes a huge one, which the validation refuses.
+kv::PutOp ToPutWithTtl(api::PutRequest* from) {
+  kv::PutOp to = ToPlainPut(from);
+  to.ttl_ms = static_cast<uint64_t>(from->ttl_ms());
+  to.expires_at_ms = static_cast<uint64_t>(from->expires_at_ms());
+  return to;
+}
+
+kv::AddOp ToAdd(api::AddRequest* from) {
+  kv::AddOp to{.key = std::move(*from->mutable_key()),
+               .delta = from->delta(),
+               .placeholder = from->placeholder()};
+  if (from->has_min()) to.min = from->min();
+  if (from->has_max()) to.max = from->max();
+  return to;
+}
+
 // Builds each operation in its place, because moving the variant is expensive.
-Status ToRequestOps(google::protobuf::RepeatedPtrField<pb::RequestOp>* from,
+Status ToRequestOps(google::protobuf::RepeatedPtrField<api::RequestOp>* from,
                     std::vector<kv::RequestOp>* to) {
   to->reserve(static_cast<size_t>(from->size()));
-  for (pb::RequestOp& op : *from) {
+  for (api::RequestOp& op : *from) {
     switch (op.request_case()) {
-      case pb::RequestOp::kRequestRange: {
+      case api::RequestOp::kRequestRange: {
         kv::RangeRequest range;
         KEEL_RETURN_IF_ERROR(ToRange(op.mutable_request_range(), &range));
         to->emplace_back(std::move(range));
         break;
       }
-      case pb::RequestOp::kRequestPut:
-        to->emplace_back(ToPut(op.mutable_request_put()));
+      case api::RequestOp::kRequestPut:
+        to->emplace_back(ToPutWithTtl(op.mutable_request_put()));
         break;
-      case pb::RequestOp::kRequestDeleteRange:
+      case api::RequestOp::kRequestAdd:
+        to->emplace_back(ToAdd(op.mutable_request_add()));
+        break;
+      case api::RequestOp::kRequestDeleteRange:
         to->emplace_back(ToDeleteRange(op.mutable_request_delete_range()));
         break;
-      case pb::RequestOp::kRequestTxn: {
+      case api::RequestOp::kRequestTxn: {
         KEEL_ASSIGN_OR_RETURN(kv::TxnOp txn, ToTxn(op.mutable_request_txn()));
         kv::NestedTxn nested;
         nested.txn.push_back(std::move(txn));
         to->emplace_back(std::move(nested));
         break;
       }
-      case pb::RequestOp::REQUEST_NOT_SET:
+      case api::RequestOp::REQUEST_NOT_SET:
         to->emplace_back();
         break;
     }
@@ -62,22 +94,27 @@ Status ToRequestOps(google::protobuf::RepeatedPtrField<pb::RequestOp>* from,
 void SetNumber(int64_t number, kv::Compare* to) {
   constexpr uint64_t kNever = std::numeric_limits<uint64_t>::max();
   to->number = static_cast<uint64_t>(number);
-  if (number >= 0 || to->target == kv::CompareTarget::kLease) return;
+  const bool is_signed =
+      to->target == kv::CompareTarget::kLease || to->target == kv::CompareTarget::kNumber;
+  if (number >= 0 || is_signed) return;
   const bool holds =
       to->result == kv::CompareResult::kGreater || to->result == kv::CompareResult::kNotEqual;
   to->number = kNever;
   to->result = holds ? kv::CompareResult::kNotEqual : kv::CompareResult::kEqual;
 }
 
-Result<kv::Compare> ToCompare(pb::Compare* from) {
+Result<kv::Compare> ToCompare(api::Compare* from) {
   if (!pb::Compare::CompareResult_IsValid(from->result()) ||
-      !pb::Compare::CompareTarget_IsValid(from->target())) {
+      !api::Compare::CompareTarget_IsValid(from->target())) {
     return StatusOf(ApiError::kBadRequest);
   }
   kv::Compare to;
   to.keys = {std::move(*from->mutable_key()), std::move(*from->mutable_range_end())};
   to.result = static_cast<kv::CompareResult>(from->result());
-  to.target = static_cast<kv::CompareTarget>(from->target());
+  to.target = from->target() == api::Compare::NUMBER ? kv::CompareTarget::kNumber
+              : from->target() == api::Compare::COUNT
+                  ? kv::CompareTarget::kCount
+                  : static_cast<kv::CompareTarget>(from->target());
   switch (to.target) {
     case kv::CompareTarget::kVersion:
       SetNumber(from->version(), &to);
@@ -90,6 +127,12 @@ Result<kv::Compare> ToCompare(pb::Compare* from) {
       break;
     case kv::CompareTarget::kLease:
       SetNumber(from->lease(), &to);
+      break;
+    case kv::CompareTarget::kNumber:
+      SetNumber(from->number(), &to);
+      break;
+    case kv::CompareTarget::kCount:
+      SetNumber(from->count(), &to);
       break;
     case kv::CompareTarget::kValue:
       to.value = from->value();
@@ -104,10 +147,10 @@ struct RangeKinds {
   bool linearizable = false;
 };
 
-RangeKinds KindsIn(const pb::TxnRequest& txn) {
+RangeKinds KindsIn(const api::TxnRequest& txn) {
   RangeKinds kinds;
   for (const auto* branch : {&txn.success(), &txn.failure()}) {
-    for (const pb::RequestOp& op : *branch) {
+    for (const api::RequestOp& op : *branch) {
       RangeKinds more;
       if (op.has_request_txn()) more = KindsIn(op.request_txn());
       if (op.has_request_range()) {
@@ -125,6 +168,7 @@ RangeKinds KindsIn(const pb::TxnRequest& txn) {
 bool Changed(const kv::TxnResult& txn) {
   for (const kv::OpResult& result : txn.results) {
     if (std::holds_alternative<kv::PutResult>(result)) return true;
+    if (std::holds_alternative<kv::AddResult>(result)) return true;
     if (const auto* deleted = std::get_if<kv::DeleteRangeResult>(&result)) {
       if (deleted->deleted > 0) return true;
     }
@@ -136,12 +180,12 @@ bool Changed(const kv::TxnResult& txn) {
 }
 
 // `*now` is the revision that the next operation sees.
-void WriteOps(kv::TxnResult&& from, Revision after, Revision* now, pb::TxnResponse* to);
+void WriteOps(kv::TxnResult&& from, Revision after, Revision* now, api::TxnResponse* to);
 
 struct OpWriter {
   Revision after;
   Revision* now;
-  pb::ResponseOp* to;
+  api::ResponseOp* to;
 
   void operator()(kv::RangeResult& result) const {
     pb::RangeResponse* response = to->mutable_response_range();
@@ -154,6 +198,10 @@ struct OpWriter {
     Write(std::move(result), response);
     response->mutable_header()->set_revision(Signed(now->value()));
   }
+  void operator()(const kv::AddResult& result) const {
+    *now = after;
+    to->mutable_response_add()->set_value(result.value);
+  }
   void operator()(kv::DeleteRangeResult& result) const {
     if (result.deleted > 0) *now = after;
     pb::DeleteRangeResponse* response = to->mutable_response_delete_range();
@@ -161,13 +209,13 @@ struct OpWriter {
     response->mutable_header()->set_revision(Signed(now->value()));
   }
   void operator()(kv::NestedTxnResult& result) const {
-    pb::TxnResponse* response = to->mutable_response_txn();
+    api::TxnResponse* response = to->mutable_response_txn();
     response->mutable_header();
     WriteOps(std::move(result.txn.front()), after, now, response);
   }
 };
 
-void WriteOps(kv::TxnResult&& from, Revision after, Revision* now, pb::TxnResponse* to) {
+void WriteOps(kv::TxnResult&& from, Revision after, Revision* now, api::TxnResponse* to) {
   to->set_succeeded(from.succeeded);
   for (kv::OpResult& result : from.results) {
     std::visit(OpWriter{after, now, to->add_responses()}, result);
@@ -195,30 +243,21 @@ Status ToRange(pb::RangeRequest* from, kv::RangeRequest* to) {
   return {};
 }
 
-kv::PutOp ToPut(pb::PutRequest* from) {
-  kv::PutOp to;
-  to.key = std::move(*from->mutable_key());
-  to.value = std::move(*from->mutable_value());
-  to.lease = kv::LeaseId(static_cast<uint64_t>(from->lease()));
-  to.prev_kv = from->prev_kv();
-  to.ignore_value = from->ignore_value();
-  to.ignore_lease = from->ignore_lease();
-  return to;
-}
+kv::PutOp ToPut(pb::PutRequest* from) { return ToPlainPut(from); }
 
 kv::DeleteRangeOp ToDeleteRange(pb::DeleteRangeRequest* from) {
   return {.keys = {std::move(*from->mutable_key()), std::move(*from->mutable_range_end())},
           .prev_kv = from->prev_kv()};
 }
 
-bool IsSerializable(const pb::TxnRequest& txn) {
+bool IsSerializable(const api::TxnRequest& txn) {
   const RangeKinds kinds = KindsIn(txn);
   return kinds.serializable && !kinds.linearizable;
 }
 
-Result<kv::TxnOp> ToTxn(pb::TxnRequest* from) {
+Result<kv::TxnOp> ToTxn(api::TxnRequest* from) {
   kv::TxnOp to;
-  for (pb::Compare& compare : *from->mutable_compare()) {
+  for (api::Compare& compare : *from->mutable_compare()) {
     KEEL_ASSIGN_OR_RETURN(kv::Compare translated, ToCompare(&compare));
     to.compares.push_back(std::move(translated));
   }
@@ -234,6 +273,7 @@ void Write(kv::KeyValue&& from, mvccpb::KeyValue* to) {
   to->set_mod_revision(Signed(from.mod.value()));
   to->set_version(Signed(from.version));
   to->set_lease(Signed(from.lease.value()));
+  to->set_expires_at_ms(Signed(from.expires_at_ms));
 }
 
 void Write(const kv::KeyValue& from, mvccpb::KeyValue* to) { Write(kv::KeyValue(from), to); }
@@ -254,7 +294,7 @@ void Write(kv::DeleteRangeResult&& from, pb::DeleteRangeResponse* to) {
   for (kv::KeyValue& kv : from.previous) Write(std::move(kv), to->add_prev_kvs());
 }
 
-void Write(kv::TxnResult&& from, Revision after, pb::TxnResponse* to) {
+void Write(kv::TxnResult&& from, Revision after, api::TxnResponse* to) {
   Revision now = Changed(from) ? after.Prev() : after;
   WriteOps(std::move(from), after, &now, to);
 }

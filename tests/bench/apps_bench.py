@@ -8,6 +8,10 @@ ratios mean something. If a load fails against a peer, that round is left out. E
   secure    TLS for clients and members, and a user who is not root; etcd may fail the lock with "invalid auth token"
   disk      every sync takes 2 ms longer
   distant   the members are 2 ms apart, there and back; a relay in Python adds that time, and takes some of the CPU
+
+In the load `orders`, 64 buyers want one product. Each order takes an item from the stock, draws a number, and writes the order and
+an entry in its buyer's index. Keel does that in one call of keel.api.KV/Txn, and etcd in a retry loop; in the load `hot`, both use
+the loop. After each round the client checks the stock, the numbers and the index. `--only plain --loads orders` runs it alone.
 """
 
 import argparse
@@ -26,10 +30,10 @@ import newest
 from cluster import Cluster
 from data_side import describe_machine, find_programs, make_parser, name_sides, require, run_main, show_progress
 from relay import Relay
-from report import medians, print_heading, print_row
+from report import divide, medians, print_heading, print_row
 
 SECTIONS = ("plain", "secure", "disk", "distant")
-# For each load: its label, and the flags of the program in apps/.
+# For each load: its label, and the flags of the program in apps/. Further flags are those of a load to compare it with.
 LOADS = {
     "put-1": ("puts, 1 caller", "-load=put"),
     "put-16": ("puts, 16 callers", "-load=put -callers=16"),
@@ -41,7 +45,8 @@ LOADS = {
     "get-clients": ("gets, 192 separate clients", "-load=get -callers=192 -clients=192"),
     "update": ("read, then write if unchanged, 128 callers", "-load=update -callers=128"),
     "steady": ("1,000 puts a second", "-load=steady"),
-    "hot": ("orders of one product, 64 callers", "-load=hot -callers=64"),
+    "orders": ("orders of one product, 64 callers", "-load=orders -callers=64", "-load=put -callers=64"),
+    "hot": ("the orders in a retry loop on all sides", "-load=hot -callers=64"),
     "lock": ("one lock, 16 callers", "-load=lock -callers=16"),
     "listed": ("puts beside lists of 20 MB, 16 callers", "-load=listed -callers=16"),
     "watched": ("puts with 5,000 watchers, 128 callers", "-load=watched -callers=128"),
@@ -120,6 +125,7 @@ class Deployment:
             return None
         result = argparse.Namespace(**json.loads(figures))
         result.rate = result.count / result.elapsed_s
+        result.attempts /= result.count
         result.cpu_us = 1e6 * cpu_s / result.count
         return result
 
@@ -136,19 +142,20 @@ def build_client():
     return str(folder / "apps")
 
 
-def measure(sides, flags, options):
-    """Returns a list of results for each side."""
-    results = {side: [] for side in sides}
+def measure(sides, loads, options):
+    """Returns, for each of the loads, a list of results for each side. The loads take turns, as the sides do."""
+    results = {flags: {side: [] for side in sides} for flags in loads}
     for number in range(options.rounds):
         for side in sides[::-1] if number % 2 else sides:
-            if result := side.run(flags, options.seconds):
-                results[side].append(result)
-            elif side is sides[0]:
-                sys.exit(1)
-    return list(results.values())
+            for flags in loads:
+                if result := side.run(flags, options.seconds):
+                    results[flags][side].append(result)
+                elif side is sides[0]:
+                    sys.exit(1)
+    return [list(by_side.values()) for by_side in results.values()]
 
 
-def print_load(name, results):
+def print_load(name, results, puts=None):
     label = LOADS[name][0]
     if name == "steady":
         print_row(f"{label}: median latency, ms", medians(results, "p50_ms"))
@@ -157,6 +164,13 @@ def print_load(name, results):
         print_row(f"{label}: a second", medians(results, "rate"))
     print_row("  99th percentile, ms", medians(results, "p99_ms"))
     print_row("  CPU time of all members for each, µs", medians(results, "cpu_us"))
+    if name in ("orders", "hot"):
+        print_row("  attempts for each", medians(results, "attempts"))
+    if puts:
+        print_row("  plain puts of as many callers: a second", medians(puts, "rate"))
+        print_row("  their 99th percentile, ms", medians(puts, "p99_ms"))
+        print_row("  rate ÷ that of the puts", divide(medians(results, "rate"), medians(puts, "rate")))
+        print_row("  99th percentile ÷ that of the puts", divide(medians(results, "p99_ms"), medians(puts, "p99_ms")))
 
 
 def main():
@@ -180,7 +194,7 @@ def main():
                 sys.exit(1)
             print_heading(section, sides)
             for name in options.loads:
-                print_load(name, measure(sides, LOADS[name][1], options))
+                print_load(name, *measure(sides, LOADS[name][1:], options))
 
 
 if __name__ == "__main__":

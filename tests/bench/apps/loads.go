@@ -14,7 +14,6 @@ import (
 const (
 	userCount  = 20_000
 	valueBytes = 1024
-	stockKey   = "app/stock"
 	eventsKey  = "app/events/"
 )
 
@@ -23,6 +22,8 @@ type Load struct {
 	Prepare func(client *clientv3.Client, others *Latencies)
 	// NewCaller returns the operation of one caller.
 	NewCaller func(client *clientv3.Client) func()
+	// Check runs after the measurement, with the number of operations.
+	Check func(client *clientv3.Client, count int)
 	// A steady load starts its operations at a fixed rate, without waiting for earlier ones.
 	IsSteady bool
 }
@@ -33,7 +34,8 @@ var loads = map[string]Load{
 	"get":     {NewCaller: getUser},
 	"update":  {NewCaller: updateUser},
 	"steady":  {Prepare: watchEvents, NewCaller: putEvent, IsSteady: true},
-	"hot":     {Prepare: createStock, NewCaller: placeOrder},
+	"hot":     {Prepare: createStock, NewCaller: orderInLoop, Check: checkBooks},
+	"orders":  {Prepare: createStock, NewCaller: orderInOneCall, Check: checkBooks},
 	"lock":    {NewCaller: takeLock},
 	"listed":  {Prepare: listUsers, NewCaller: putUser},
 	"watched": {Prepare: watchUsers, NewCaller: putUser},
@@ -52,11 +54,10 @@ func get(client *clientv3.Client, key string, options ...clientv3.OpOption) *cli
 	return reply
 }
 
-func ifUnchanged(client *clientv3.Client, key string, revision int64, writes ...clientv3.Op) *clientv3.TxnResponse {
+func ifUnchanged(client *clientv3.Client, key string, revision int64, write clientv3.Op) {
 	isUnchanged := clientv3.Compare(clientv3.ModRevision(key), "=", revision)
-	reply, err := client.Txn(background).If(isUnchanged).Then(writes...).Else(clientv3.OpGet(key)).Commit()
+	_, err := client.Txn(background).If(isUnchanged).Then(write).Else(clientv3.OpGet(key)).Commit()
 	check(err)
-	return reply
 }
 
 func createUsers(client *clientv3.Client, _ *Latencies) {
@@ -82,24 +83,6 @@ func updateUser(client *clientv3.Client) func() {
 	return func() {
 		key := userKey(rand.IntN(userCount))
 		ifUnchanged(client, key, get(client, key).Kvs[0].ModRevision, clientv3.OpPut(key, randomValue(valueBytes)))
-	}
-}
-
-func createStock(client *clientv3.Client, _ *Latencies) { put(client, stockKey, "1000000000") }
-
-// All callers order the same product, so most of their attempts fail and are repeated.
-func placeOrder(client *clientv3.Client) func() {
-	return func() {
-		for stock := get(client, stockKey).Kvs[0]; ; {
-			count, err := strconv.Atoi(string(stock.Value))
-			check(err)
-			reply := ifUnchanged(client, stockKey, stock.ModRevision, clientv3.OpPut(stockKey, strconv.Itoa(count-1)),
-				clientv3.OpPut(fmt.Sprint("app/orders/", count), randomValue(300)))
-			if reply.Succeeded {
-				return
-			}
-			stock = reply.Responses[0].GetResponseRange().Kvs[0]
-		}
 	}
 }
 

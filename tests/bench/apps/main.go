@@ -128,8 +128,11 @@ func main() {
 	} else {
 		repeat(operations, &calls)
 	}
-	figures := map[string]float64{"elapsed_s": time.Since(began).Seconds()}
+	figures := map[string]float64{"elapsed_s": time.Since(began).Seconds(), "attempts": float64(attempts.Load())}
 	calls.Report("", figures)
 	others.Report("other_", figures)
 	check(json.NewEncoder(os.Stdout).Encode(figures))
+	if load.Check != nil {
+		load.Check(pool[0], len(calls.all))
+	}
 }

@@ -30,6 +30,7 @@ Txn::Step WriteStep(const Change& change, bool previous) {
   return PutRequest{.key = change.key,
                     .value = change.after->value,
                     .lease = change.after->lease,
+                    .expires_at_ms = change.after->expires_at_ms,
                     .previous = previous};
 }
 
@@ -134,7 +135,8 @@ Status WriteOneTxn(const Kv& kv, std::span<const Change> changes, OnConflict on_
 
 bool Change::IsEmpty() const {
   if (!before.has_value() || !after.has_value()) return before.has_value() == after.has_value();
-  return before->value == after->value && before->lease == after->lease;
+  return before->value == after->value && before->lease == after->lease &&
+         before->expires_at_ms == after->expires_at_ms;
 }
 
 std::vector<Change> DiffKeys(std::vector<KeyValue> before, std::vector<KeyValue> after) {

@@ -39,7 +39,8 @@ KeyValue ToVersion(const std::string& key, api::KeyVersion* from) {
           .create_revision = ToRevision(from->create_revision()),
           .mod_revision = ToRevision(from->mod_revision()),
           .version = static_cast<uint64_t>(from->version()),
-          .lease = LeaseId(static_cast<uint64_t>(from->lease()))};
+          .lease = LeaseId(static_cast<uint64_t>(from->lease())),
+          .expires_at_ms = static_cast<uint64_t>(from->expires_at_ms())};
 }
 
 void RemovePrefix(std::string_view prefix, Change* change) {

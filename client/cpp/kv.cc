@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <variant>
+#include <vector>
 
 #include "client/cpp/core/convert.h"
 #include "client/cpp/core/view_call.h"
@@ -14,15 +15,15 @@ namespace {
 constexpr Method kRange{.path = "/etcdserverpb.KV/Range", .retry = Retry::kRead};
 constexpr Method kPut{.path = "/etcdserverpb.KV/Put", .retry = Retry::kOnce};
 constexpr Method kDelete{.path = "/etcdserverpb.KV/DeleteRange", .retry = Retry::kOnce};
-constexpr Method kTxn{.path = "/etcdserverpb.KV/Txn", .retry = Retry::kOnce};
-constexpr Method kReadTxn{.path = "/etcdserverpb.KV/Txn", .retry = Retry::kRead};
 constexpr Method kCompact{
     .path = "/etcdserverpb.KV/Compact", .retry = Retry::kOnce, .patient = true};
+constexpr const char* kEtcdTxnPath = "/etcdserverpb.KV/Txn";
+constexpr const char* kKeelTxnPath = "/keel.api.KV/Txn";
 constexpr uint64_t kPageSize = 1'000;
 
 Route ForWrites() { return {.kind = Route::Kind::kPreferLeader}; }
 
-// True if neither list of the transaction puts or deletes.
+// True if neither list of the transaction writes.
 bool ReadsOnly(const Txn& txn) {
   const auto reads = [](const Txn::Step& step) {
     if (const auto* nested = std::get_if<Txn>(&step)) return ReadsOnly(*nested);
@@ -30,6 +31,18 @@ bool ReadsOnly(const Txn& txn) {
   };
   return std::all_of(txn.then_steps().begin(), txn.then_steps().end(), reads) &&
          std::all_of(txn.else_steps().begin(), txn.else_steps().end(), reads);
+}
+
+template <class Answer>
+Done<Result<Answer>> ExplainKeelTxnErrors(std::string prefix, Done<Result<Answer>> done) {
+  return [prefix = std::move(prefix), done = std::move(done)](Result<Answer> answer) mutable {
+    if (answer.ok()) return done(std::move(answer));
+    if (answer.status().code() != Code::kUnimplemented) {
+      return done(WithoutKeyPrefix(prefix, answer.status()));
+    }
+    done(answer.status().WithContext(
+        "counters, TTLs and conditions on numbers need Keel, and this server seems to be etcd"));
+  };
 }
 
 }  // namespace
@@ -60,6 +73,9 @@ Operation Kv::StartGet(GetRequest request, Done<Result<GetResult>> done) const {
 }
 
 Operation Kv::StartPut(PutRequest request, Done<Result<PutResult>> done) const {
+  if (NeedsKeel(request)) {
+    return StartCommit(Txn().Then(std::move(request)), WithFirstAnswer(std::move(done)));
+  }
   return StartCall<etcdserverpb::PutResponse>(
       view_, kPut, ForWrites(), Encode(view_.prefix, std::move(request)), std::move(done),
       [prefix = view_.prefix](etcdserverpb::PutResponse* response) {
@@ -76,10 +92,49 @@ Operation Kv::StartDelete(DeleteRequest request, Done<Result<DeleteResult>> done
 }
 
 Operation Kv::StartCommit(Txn request, Done<Result<TxnResult>> done) const {
-  return StartCall<etcdserverpb::TxnResponse>(
-      view_, ReadsOnly(request) ? kReadTxn : kTxn, ForWrites(), Encode(view_.prefix, request),
-      std::move(done), [prefix = view_.prefix](etcdserverpb::TxnResponse* response) {
-        return Result<TxnResult>(Decode(prefix, response));
+  const bool needs_keel = NeedsKeel(request);
+  const Method method{.path = needs_keel ? kKeelTxnPath : kEtcdTxnPath,
+                      .retry = ReadsOnly(request) ? Retry::kRead : Retry::kOnce};
+  if (needs_keel) done = ExplainKeelTxnErrors(view_.prefix, std::move(done));
+  return StartCall<api::TxnResponse>(view_, method, ForWrites(), Encode(view_.prefix, request),
+                                     std::move(done),
+                                     [prefix = view_.prefix](api::TxnResponse* response) {
+                                       return Result<TxnResult>(Decode(prefix, response));
+                                     });
+}
+
+Operation Kv::StartAdd(AddRequest request, Done<Result<AddResult>> done) const {
+  return StartCommit(Txn().Then(std::move(request)), WithFirstAnswer(std::move(done)));
+}
+
+Operation Kv::StartRenew(RenewRequest request, Done<Result<PutResult>> done) const {
+  // A put with a TTL of 0 would remove the deadline. The server refuses a negative one.
+  const Milliseconds ttl = request.ttl.count() == 0 ? Milliseconds(-1) : request.ttl;
+  Txn txn;
+  txn.If(Exists(request.key));
+  txn.Then(PutRequest{.key = std::move(request.key), .ttl = ttl, .ignore_value = true});
+  return StartCommit(std::move(txn), [done = std::move(done)](Result<TxnResult> answer) mutable {
+    if (!answer.ok()) return done(answer.status());
+    if (!answer->succeeded) return done(NotFound("the key has expired, or it has never existed"));
+    done(PutResult{.header = answer->header});
+  });
+}
+
+Operation Kv::StartTimeToLive(std::string key, Done<Result<TtlResult>> done) const {
+  const Txn read = Txn().Then(GetRequest{.range = KeyRange::One(std::move(key))});
+  return StartCall<api::TxnResponse>(
+      view_, {.path = kKeelTxnPath, .retry = Retry::kRead}, ForWrites(), Encode(view_.prefix, read),
+      ExplainKeelTxnErrors(view_.prefix, std::move(done)), [](api::TxnResponse* response) {
+        const TxnResult found = Decode("", response);
+        const std::vector<KeyValue>& kvs = found.Get(0).kvs;
+        TtlResult result{.header = found.header,
+                         .exists = !kvs.empty(),
+                         .time_ms = static_cast<uint64_t>(response->time_ms())};
+        if (result.exists && kvs[0].expires_at_ms != 0) {
+          result.left =
+              Milliseconds(std::max(kvs[0].expires_at_ms, result.time_ms) - result.time_ms);
+        }
+        return Result<TtlResult>(result);
       });
 }
 
@@ -88,8 +143,13 @@ Operation Kv::StartSwap(SwapRequest request, Done<Result<SwapResult>> done) cons
   txn.If(ModRevisionOf(request.key) == request.expected);
   txn.Else(GetRequest{.range = KeyRange::One(request.key)});
   if (request.value.has_value()) {
-    txn.Then(
-        PutRequest{.key = request.key, .value = std::move(*request.value), .lease = request.lease});
+    const bool keeps_expiry =
+        !request.expected.IsNone() && request.lease.IsNone() && request.ttl.count() == 0;
+    txn.Then(PutRequest{.key = request.key,
+                        .value = std::move(*request.value),
+                        .lease = request.lease,
+                        .ttl = request.ttl,
+                        .ignore_lease = keeps_expiry});
   } else {
     txn.Then(DeleteRequest{.range = KeyRange::One(request.key)});
   }

@@ -1,5 +1,6 @@
 #include "keel/pipeline.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "base/mutex.h"
@@ -7,7 +8,7 @@
 namespace keel::client {
 
 struct Pipeline::State {
-  explicit State(Options from) : options(from) {}
+  explicit State(Options from) : options{std::max<size_t>(from.in_flight_max, 1)} {}
 
   const Options options;
   Mutex mutex;
@@ -53,6 +54,14 @@ bool Pipeline::Put(PutRequest request) {
 bool Pipeline::Delete(DeleteRequest request) {
   if (!TakeRoom()) return false;
   kv_.StartDelete(std::move(request), [state = state_](const Result<DeleteResult>& answer) {
+    state->OnDone(answer.status());
+  });
+  return true;
+}
+
+bool Pipeline::Add(AddRequest request) {
+  if (!TakeRoom()) return false;
+  kv_.StartAdd(std::move(request), [state = state_](const Result<AddResult>& answer) {
     state->OnDone(answer.status());
   });
   return true;

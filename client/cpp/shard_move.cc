@@ -81,7 +81,8 @@ class SlotMove {
                                              .Then(PutRequest{.key = shard::ExportKey(slot_)})
                                              .Else(GetRequest{.range = KeyRange::One(gate_)})));
     if (!begun.succeeded) {
-      if (begun.Get(0).kvs.at(0).value.empty()) return Overtaken();
+      const std::vector<KeyValue>& gate = begun.Get(0).kvs;
+      if (gate.empty() || gate[0].value.empty()) return Overtaken();
       return uint64_t{0};  // the slot has already moved
     }
     token_ = begun.header.revision;
@@ -116,10 +117,7 @@ class SlotMove {
     return result.header.revision;
   }
   // Tokens are padded, so that they compare as numbers do.
-  [[nodiscard]] std::string TokenText() const {
-    const std::string digits = std::to_string(token_.value());
-    return std::string(20 - digits.size(), '0') + digits;
-  }
+  [[nodiscard]] std::string TokenText() const { return PadNumber(token_.value()); }
 
   // Fences off all older attempts, and deletes what they have copied.
   Status ClaimTarget() {
@@ -137,8 +135,8 @@ class SlotMove {
         source_.List({.range = data_, .mod_revision_min = revision.Next()}, kMovePageKeys);
     for (const KeyValue& kv : pages) {
       copied_keys_.insert(kv.key);
-      KEEL_RETURN_IF_ERROR(
-          Write(PutRequest{.key = kv.key, .value = kv.value}, kv.key.size() + kv.value.size()));
+      PutRequest copy{.key = kv.key, .value = kv.value, .expires_at_ms = kv.expires_at_ms};
+      KEEL_RETURN_IF_ERROR(Write(std::move(copy), kv.key.size() + kv.value.size()));
     }
     KEEL_RETURN_IF_ERROR(pages.status());
     KEEL_RETURN_IF_ERROR(Flush());

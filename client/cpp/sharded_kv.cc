@@ -12,6 +12,7 @@
 #include <variant>
 
 #include "base/numbers.h"
+#include "client/cpp/core/convert.h"
 #include "client/cpp/core/shard_layout.h"
 #include "keel/watch.h"
 
@@ -159,15 +160,19 @@ class ShardCommit final : public ShardCall {
                                     .Then(std::move(*stored))
                                     .Else(GetRequest{.range = KeyRange::One(gate)}),
                                 Bind([this, place](Result<TxnResult> result) {
-                                  if (!result.ok()) return Fail(result.status());
-                                  if (result->succeeded) return Succeed(place, std::move(*result));
-                                  FollowGate(place, result->Get(0).kvs.at(0).value);
+                                  OnReply(place, std::move(result));
                                 }));
   }
 
-  void Succeed(const shard::Place& place, TxnResult result) {
-    place.ToUser(&result);
-    Finish<TxnResult>(&done_, std::get<TxnResult>(std::move(result.answers.at(0))));
+  void OnReply(const shard::Place& place, Result<TxnResult> result) {
+    if (!result.ok()) return Fail(WithoutKeyPrefix(shard::DataPrefix(place.slot), result.status()));
+    const std::vector<KeyValue>& gate = result->Get(0).kvs;
+    if (!gate.empty()) return FollowGate(place, gate[0].value);
+    place.ToUser(&*result);
+    auto* const inner =
+        result->answers.empty() ? nullptr : std::get_if<TxnResult>(&result->answers.front());
+    if (inner == nullptr) return Fail(MissingAnswerError());
+    Finish<TxnResult>(&done_, std::move(*inner));
   }
 
   void FollowGate(const shard::Place& place, const std::string& gate) {
@@ -234,15 +239,6 @@ class ShardWait final : public ShardCall {
   std::vector<std::unique_ptr<Watcher>> watchers_;
 };
 
-// Adapts the callback of a single operation to a transaction of one step.
-template <class Answer>
-Done<Result<TxnResult>> WithFirstAnswer(Done<Result<Answer>> done) {
-  return [done = std::move(done)](Result<TxnResult> result) mutable {
-    if (!result.ok()) return done(result.status());
-    done(std::get<Answer>(std::move(result->answers.at(0))));
-  };
-}
-
 }  // namespace
 
 Shards::Shards(const Client* home, Options options)
@@ -280,6 +276,10 @@ Operation ShardedKv::StartPut(PutRequest request, Done<Result<PutResult>> done) 
 }
 
 Operation ShardedKv::StartDelete(DeleteRequest request, Done<Result<DeleteResult>> done) const {
+  return StartCommit(Txn().Then(std::move(request)), WithFirstAnswer(std::move(done)));
+}
+
+Operation ShardedKv::StartAdd(AddRequest request, Done<Result<AddResult>> done) const {
   return StartCommit(Txn().Then(std::move(request)), WithFirstAnswer(std::move(done)));
 }
 

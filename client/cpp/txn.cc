@@ -2,6 +2,18 @@
 
 namespace keel::client {
 
+namespace {
+
+template <class Wanted>
+const Wanted& AnswerOrEmpty(const TxnResult& result, size_t step) {
+  static const Wanted kEmpty{};
+  const Wanted* const found =
+      step < result.answers.size() ? std::get_if<Wanted>(&result.answers[step]) : nullptr;
+  return found != nullptr ? *found : kEmpty;
+}
+
+}  // namespace
+
 Compared<uint64_t> VersionOf(KeyRange range) {
   return {.range = std::move(range), .subject = Compare::Subject::kVersion};
 }
@@ -28,7 +40,21 @@ Compared<Revision> ModRevisionOf(std::string key) {
 Compared<std::string> ValueOf(std::string key) { return ValueOf(KeyRange::One(std::move(key))); }
 Compared<LeaseId> LeaseOf(std::string key) { return LeaseOf(KeyRange::One(std::move(key))); }
 
+Compared<int64_t> NumberOf(std::string key) {
+  return {.range = KeyRange::One(std::move(key)), .subject = Compare::Subject::kNumber};
+}
+Compared<uint64_t> CountOf(KeyRange range) {
+  return {.range = std::move(range), .subject = Compare::Subject::kCount};
+}
+
 Compare Exists(std::string key) { return VersionOf(std::move(key)) > 0; }
 Compare Missing(std::string key) { return VersionOf(std::move(key)) == 0; }
+
+const GetResult& TxnResult::Get(size_t step) const { return AnswerOrEmpty<GetResult>(*this, step); }
+const PutResult& TxnResult::Put(size_t step) const { return AnswerOrEmpty<PutResult>(*this, step); }
+const DeleteResult& TxnResult::Delete(size_t step) const {
+  return AnswerOrEmpty<DeleteResult>(*this, step);
+}
+const AddResult& TxnResult::Add(size_t step) const { return AnswerOrEmpty<AddResult>(*this, step); }
 
 }  // namespace keel::client

@@ -1,5 +1,7 @@
 #include "keel/types.h"
 
+#include "base/bytes.h"
+
 namespace keel::client {
 
 namespace {
@@ -7,6 +9,7 @@ namespace {
 // In etcd's API, a range with this end has no upper bound.
 const std::string kNoEnd(1, '\0');
 constexpr std::string_view kOutcomeUnknown = "outcome unknown";
+constexpr std::string_view kOutOfBoundsWords = "the counter would be outside its bounds: key \"";
 
 }  // namespace
 
@@ -26,6 +29,10 @@ KeyRange KeyRange::From(std::string_view key) {
 
 KeyRange KeyRange::All() { return From(""); }
 
+bool KeyRange::Contains(std::string_view key) const {
+  return IsOne() ? key == begin : key >= begin && (end == kNoEnd || key < end);
+}
+
 bool IsOutcomeUnknown(const Status& status) {
   return !status.ok() && status.message().starts_with(kOutcomeUnknown);
 }
@@ -35,6 +42,21 @@ bool IsTooLarge(const Status& status) {
   return words.find("too many operations in txn request") != std::string_view::npos ||
          words.find("request is too large") != std::string_view::npos ||
          words.find("message larger than max") != std::string_view::npos;
+}
+
+bool IsOutOfBounds(const Status& status) {
+  return status.code() == Code::kOutOfRange &&
+         status.message().find(kOutOfBoundsWords) != std::string_view::npos;
+}
+
+bool IsOutOfBounds(const Status& status, std::string_view key) {
+  if (!IsOutOfBounds(status)) return false;
+  std::string_view shown = status.message();
+  shown.remove_prefix(shown.find(kOutOfBoundsWords) + kOutOfBoundsWords.size());
+  const std::string whole = ToPrintable(key, key.size()) + '"';
+  // The server shows only the beginning of a long key.
+  return shown == whole ||
+         (shown.ends_with(" more)\"") && whole.starts_with(shown.substr(0, shown.rfind("...("))));
 }
 
 }  // namespace keel::client

@@ -138,7 +138,13 @@ Status History::FindLastChanges(UndoPlan* plan) const {
 Status History::SkipProtectedKeys(UndoPlan* plan) const {
   using Reason = UndoPlan::Reason;
   std::map<LeaseId, bool> is_alive = {{LeaseId(), true}};
+  uint64_t now_ms = 0;
   for (Change& change : std::exchange(plan->changes, {})) {
+    const uint64_t deadline_ms = change.after.has_value() ? change.after->expires_at_ms : 0;
+    if (deadline_ms != 0 && now_ms == 0) {
+      KEEL_ASSIGN_OR_RETURN(const TtlResult clock, MakeKv().TimeToLive(change.key));
+      now_ms = clock.time_ms;
+    }
     const LeaseId lease = change.after.has_value() ? change.after->lease : LeaseId();
     if (!is_alive.contains(lease)) {
       KEEL_ASSIGN_OR_RETURN(const TimeToLiveResult found,
@@ -148,7 +154,7 @@ Status History::SkipProtectedKeys(UndoPlan* plan) const {
     }
     const auto last = plan->last_changes.find(change.key);
     const bool is_changed = last != plan->last_changes.end() && last->second.revision > plan->until;
-    if (!is_alive[lease]) {
+    if (!is_alive[lease] || (deadline_ms != 0 && deadline_ms <= now_ms)) {
       plan->skipped.push_back({std::move(change), Reason::kLeaseEnded});
     } else if (!plan->force && (is_changed || InterferesWithLease(change))) {
       plan->skipped.push_back(

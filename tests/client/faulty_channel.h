@@ -45,9 +45,9 @@ class FaultyChannel final : public net::Channel {
 
   [[nodiscard]] net::ClientCallId Start(net::CallOptions options,
                                         std::unique_ptr<net::CallObserver> observer) override {
-    const bool write = options.path == "/etcdserverpb.KV/Put" ||
-                       options.path == "/etcdserverpb.KV/Txn" ||
-                       options.path == "/etcdserverpb.KV/DeleteRange";
+    const bool write =
+        options.path == "/etcdserverpb.KV/Put" || options.path == "/etcdserverpb.KV/Txn" ||
+        options.path == "/keel.api.KV/Txn" || options.path == "/etcdserverpb.KV/DeleteRange";
     if (!write) return inner_->Start(std::move(options), std::move(observer));
     if (prng_.Chance(chances_.request_lost, 100)) return LoseRequest(std::move(observer));
     const bool lost = prng_.Chance(chances_.answer_lost, 100);

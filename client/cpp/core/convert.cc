@@ -1,6 +1,11 @@
 #include "client/cpp/core/convert.h"
 
+#include <algorithm>
 #include <utility>
+#include <variant>
+
+#include "base/bytes.h"
+#include "client/cpp/core/outcome.h"
 
 namespace keel::client {
 
@@ -19,6 +24,19 @@ void SetRange(std::string_view prefix, const KeyRange& range, std::string* key, 
   *end = std::move(whole.end);
 }
 
+template <class Message>
+Message EncodePut(std::string_view prefix, PutRequest request) {
+  Message to;
+  if (!prefix.empty()) request.key.insert(0, prefix);
+  to.set_key(std::move(request.key));
+  to.set_value(std::move(request.value));
+  to.set_lease(Signed(request.lease.value()));
+  to.set_prev_kv(request.previous);
+  to.set_ignore_value(request.ignore_value);
+  to.set_ignore_lease(request.ignore_lease);
+  return to;
+}
+
 }  // namespace
 
 Header ToHeader(const etcdserverpb::ResponseHeader& from) {
@@ -34,7 +52,8 @@ KeyValue ToKeyValue(std::string_view prefix, mvccpb::KeyValue* from) {
           .create_revision = ToRevision(from->create_revision()),
           .mod_revision = ToRevision(from->mod_revision()),
           .version = static_cast<uint64_t>(from->version()),
-          .lease = LeaseId(static_cast<uint64_t>(from->lease()))};
+          .lease = LeaseId(static_cast<uint64_t>(from->lease())),
+          .expires_at_ms = static_cast<uint64_t>(from->expires_at_ms())};
 }
 
 Event ToEvent(std::string_view prefix, mvccpb::Event* from) {
@@ -76,15 +95,7 @@ etcdserverpb::RangeRequest Encode(const GetEncoding& how, const GetRequest& requ
 }
 
 etcdserverpb::PutRequest Encode(std::string_view prefix, PutRequest request) {
-  etcdserverpb::PutRequest to;
-  if (!prefix.empty()) request.key.insert(0, prefix);
-  to.set_key(std::move(request.key));
-  to.set_value(std::move(request.value));
-  to.set_lease(Signed(request.lease.value()));
-  to.set_prev_kv(request.previous);
-  to.set_ignore_value(request.ignore_value);
-  to.set_ignore_lease(request.ignore_lease);
-  return to;
+  return EncodePut<etcdserverpb::PutRequest>(prefix, std::move(request));
 }
 
 etcdserverpb::DeleteRangeRequest Encode(std::string_view prefix, const DeleteRequest& request) {
@@ -96,10 +107,10 @@ etcdserverpb::DeleteRangeRequest Encode(std::string_view prefix, const DeleteReq
 
 namespace {
 
-void EncodeCompare(std::string_view prefix, const Compare& compare, etcdserverpb::Compare* to) {
+void EncodeCompare(std::string_view prefix, const Compare& compare, api::Compare* to) {
   SetRange(prefix, compare.range, to->mutable_key(), to->mutable_range_end());
   to->set_result(static_cast<etcdserverpb::Compare::CompareResult>(compare.relation));
-  to->set_target(static_cast<etcdserverpb::Compare::CompareTarget>(compare.subject));
+  to->set_target(static_cast<api::Compare::CompareTarget>(compare.subject));
   switch (compare.subject) {
     case Compare::Subject::kVersion:
       return to->set_version(Signed(compare.number));
@@ -111,18 +122,37 @@ void EncodeCompare(std::string_view prefix, const Compare& compare, etcdserverpb
       return to->set_value(compare.value);
     case Compare::Subject::kLease:
       return to->set_lease(Signed(compare.number));
+    case Compare::Subject::kNumber:
+      to->set_target(api::Compare::NUMBER);
+      return to->set_number(Signed(compare.number));
+    case Compare::Subject::kCount:
+      to->set_target(api::Compare::COUNT);
+      return to->set_count(Signed(compare.number));
   }
 }
 
 // Stores a step in the field of RequestOp that matches its type.
 struct StepEncoder {
   std::string_view prefix;
-  etcdserverpb::RequestOp* to;
+  api::RequestOp* to;
 
   void operator()(const GetRequest& get) const {
     *to->mutable_request_range() = Encode(GetEncoding{.prefix = prefix}, get);
   }
-  void operator()(const PutRequest& put) const { *to->mutable_request_put() = Encode(prefix, put); }
+  void operator()(const PutRequest& put) const {
+    api::PutRequest* const message = to->mutable_request_put();
+    *message = EncodePut<api::PutRequest>(prefix, put);
+    message->set_ttl_ms(put.ttl.count());
+    message->set_expires_at_ms(Signed(put.expires_at_ms));
+  }
+  void operator()(const AddRequest& add) const {
+    api::AddRequest* const message = to->mutable_request_add();
+    message->set_key(std::string(prefix) + add.key);
+    message->set_delta(add.delta);
+    if (add.min.has_value()) message->set_min(*add.min);
+    if (add.max.has_value()) message->set_max(*add.max);
+    message->set_placeholder(add.placeholder);
+  }
   void operator()(const DeleteRequest& remove) const {
     *to->mutable_request_delete_range() = Encode(prefix, remove);
   }
@@ -131,8 +161,8 @@ struct StepEncoder {
 
 }  // namespace
 
-etcdserverpb::TxnRequest Encode(std::string_view prefix, const Txn& txn) {
-  etcdserverpb::TxnRequest to;
+api::TxnRequest Encode(std::string_view prefix, const Txn& txn) {
+  api::TxnRequest to;
   for (const Compare& compare : txn.compares()) EncodeCompare(prefix, compare, to.add_compare());
   for (const Txn::Step& step : txn.then_steps()) {
     std::visit(StepEncoder{.prefix = prefix, .to = to.add_success()}, step);
@@ -141,6 +171,25 @@ etcdserverpb::TxnRequest Encode(std::string_view prefix, const Txn& txn) {
     std::visit(StepEncoder{.prefix = prefix, .to = to.add_failure()}, step);
   }
   return to;
+}
+
+bool NeedsKeel(const PutRequest& request) {
+  return request.ttl.count() != 0 || request.expires_at_ms != 0;
+}
+
+bool NeedsKeel(const Txn& txn) {
+  const auto is_keel_compare = [](const Compare& compare) {
+    return compare.subject == Compare::Subject::kNumber ||
+           compare.subject == Compare::Subject::kCount;
+  };
+  const auto is_keel_step = [](const Txn::Step& step) {
+    if (const auto* nested = std::get_if<Txn>(&step)) return NeedsKeel(*nested);
+    if (const auto* put = std::get_if<PutRequest>(&step)) return NeedsKeel(*put);
+    return std::holds_alternative<AddRequest>(step);
+  };
+  return std::ranges::any_of(txn.compares(), is_keel_compare) ||
+         std::ranges::any_of(txn.then_steps(), is_keel_step) ||
+         std::ranges::any_of(txn.else_steps(), is_keel_step);
 }
 
 // ---- responses ----
@@ -167,27 +216,44 @@ DeleteResult Decode(std::string_view prefix, etcdserverpb::DeleteRangeResponse* 
   return result;
 }
 
-TxnResult Decode(std::string_view prefix, etcdserverpb::TxnResponse* from) {
+TxnResult Decode(std::string_view prefix, api::TxnResponse* from) {
   TxnResult result{.header = ToHeader(from->header()), .succeeded = from->succeeded()};
   for (auto& answer : *from->mutable_responses()) {
     switch (answer.response_case()) {
-      case etcdserverpb::ResponseOp::kResponseRange:
+      case api::ResponseOp::kResponseRange:
         result.answers.emplace_back(Decode(prefix, answer.mutable_response_range()));
         break;
-      case etcdserverpb::ResponseOp::kResponsePut:
+      case api::ResponseOp::kResponsePut:
         result.answers.emplace_back(Decode(prefix, answer.mutable_response_put()));
         break;
-      case etcdserverpb::ResponseOp::kResponseDeleteRange:
+      case api::ResponseOp::kResponseDeleteRange:
         result.answers.emplace_back(Decode(prefix, answer.mutable_response_delete_range()));
         break;
-      case etcdserverpb::ResponseOp::kResponseTxn:
+      case api::ResponseOp::kResponseTxn:
         result.answers.emplace_back(Decode(prefix, answer.mutable_response_txn()));
         break;
-      case etcdserverpb::ResponseOp::RESPONSE_NOT_SET:
+      case api::ResponseOp::kResponseAdd:
+        result.answers.emplace_back(
+            AddResult{.header = result.header, .value = answer.response_add().value()});
+        break;
+      case api::ResponseOp::RESPONSE_NOT_SET:
         break;
     }
   }
   return result;
+}
+
+Status WithoutKeyPrefix(std::string_view prefix, const Status& status) {
+  const std::string mark = ": key \"";
+  const std::string shown = ToPrintable(prefix, prefix.size());
+  std::string message(status.message());
+  const size_t at = message.find(mark + shown);
+  if (at != std::string::npos) message.erase(at + mark.size(), shown.size());
+  return {status.code(), std::move(message)};
+}
+
+Status MissingAnswerError() {
+  return OutcomeUnknown(Internal("the reply to a transaction does not match its steps"));
 }
 
 }  // namespace keel::client

@@ -7,9 +7,12 @@
 
 #include <string>
 #include <string_view>
+#include <utility>
+#include <variant>
 
 #include "api/etcdserverpb/kv.pb.h"
 #include "api/etcdserverpb/watch.pb.h"
+#include "api/keel/kv.pb.h"
 #include "keel/kv.h"
 #include "keel/types.h"
 #include "keel/watch.h"
@@ -35,12 +38,33 @@ struct GetEncoding {
 [[nodiscard]] etcdserverpb::PutRequest Encode(std::string_view prefix, PutRequest request);
 [[nodiscard]] etcdserverpb::DeleteRangeRequest Encode(std::string_view prefix,
                                                       const DeleteRequest& request);
-[[nodiscard]] etcdserverpb::TxnRequest Encode(std::string_view prefix, const Txn& txn);
+// Keel's message extends etcd's. Only Keel's method may get one for which NeedsKeel() is true.
+[[nodiscard]] api::TxnRequest Encode(std::string_view prefix, const Txn& txn);
+[[nodiscard]] bool NeedsKeel(const PutRequest& request);
+[[nodiscard]] bool NeedsKeel(const Txn& txn);
 
 // These functions move the values out of the messages.
 [[nodiscard]] GetResult Decode(std::string_view prefix, etcdserverpb::RangeResponse* from);
 [[nodiscard]] PutResult Decode(std::string_view prefix, etcdserverpb::PutResponse* from);
 [[nodiscard]] DeleteResult Decode(std::string_view prefix, etcdserverpb::DeleteRangeResponse* from);
-[[nodiscard]] TxnResult Decode(std::string_view prefix, etcdserverpb::TxnResponse* from);
+[[nodiscard]] TxnResult Decode(std::string_view prefix, api::TxnResponse* from);
+
+// Removes the prefix from the key with which an error about a counter ends.
+[[nodiscard]] Status WithoutKeyPrefix(std::string_view prefix, const Status& status);
+
+[[nodiscard]] Status MissingAnswerError();
+
+// Adapts the callback of a single operation to a transaction of one step.
+template <class Answer>
+Done<Result<TxnResult>> WithFirstAnswer(Done<Result<Answer>> done) {
+  return [done = std::move(done)](Result<TxnResult> result) mutable {
+    if (!result.ok()) return done(result.status());
+    Answer* const first =
+        result->answers.empty() ? nullptr : std::get_if<Answer>(&result->answers.front());
+    if (first == nullptr) return done(MissingAnswerError());
+    first->header = result->header;
+    done(std::move(*first));
+  };
+}
 
 }  // namespace keel::client

@@ -37,10 +37,13 @@ Status CollectRanges(const Txn& txn, std::vector<KeyRange>* ranges) {
         ranges->push_back(removal->range);
       } else if (const auto* put = std::get_if<PutRequest>(&step)) {
         if (!put->lease.IsNone()) {
-          return InvalidArgument("the sharded key '" + put->key +
-                                 "' cannot have a lease: store it with Kv instead");
+          return InvalidArgument(
+              "the sharded key '" + put->key +
+              "' cannot have a lease: give it a TTL, or store it with Kv instead");
         }
         ranges->push_back(KeyRange::One(put->key));
+      } else if (const auto* add = std::get_if<AddRequest>(&step)) {
+        ranges->push_back(KeyRange::One(add->key));
       } else {
         KEEL_RETURN_IF_ERROR(CollectRanges(std::get<Txn>(step), ranges));
       }
@@ -63,6 +66,8 @@ Result<Txn::Step> StepToStored(const Place& place, Txn::Step step) {
     removal->range = place.ToStored(removal->range);
   } else if (auto* put = std::get_if<PutRequest>(&step)) {
     put->key.insert(0, DataPrefix(place.slot));
+  } else if (auto* add = std::get_if<AddRequest>(&step)) {
+    add->key.insert(0, DataPrefix(place.slot));
   } else {
     KEEL_ASSIGN_OR_RETURN(step, place.ToStored(std::get<Txn>(step)));
   }
@@ -197,8 +202,8 @@ void Place::ToUser(TxnResult* result) const {
       for (KeyValue& kv : removal->previous) KeyToUser(*this, &kv);
     } else if (auto* put = std::get_if<PutResult>(&answer)) {
       if (put->previous.has_value()) KeyToUser(*this, &*put->previous);
-    } else {
-      ToUser(&std::get<TxnResult>(answer));
+    } else if (auto* nested = std::get_if<TxnResult>(&answer)) {
+      ToUser(nested);
     }
     std::visit([&](auto& each) { each.header = header; }, answer);
   }

@@ -25,10 +25,10 @@ struct Change {
   std::string key;
   // Nothing: the key does not exist. A write compares its mod_revision.
   std::optional<KeyValue> before;
-  // Nothing: the key is deleted. A write uses its value and its lease.
+  // Nothing: the key is deleted. A write uses its value, and its lease or deadline.
   std::optional<KeyValue> after;
 
-  // Whether both sides have the same value and lease, or are both absent.
+  // Whether both sides have the same value, lease and deadline, or are both absent.
   [[nodiscard]] bool IsEmpty() const;
   friend bool operator==(const Change&, const Change&) = default;
 };
@@ -65,7 +65,7 @@ struct WriteReport {
 
 // Writes the changes in one transaction if they fit, and otherwise in several, in the given order.
 // With a server's default limits, a transaction holds 1.4 MB, and 128 changes with kStop or 2,000
-// with the other rules. No key may occur twice. A key that already has the wanted value and lease
+// with the other rules. No key may occur twice. A key that already has the wanted contents
 // is no conflict with kSkip.
 [[nodiscard]] WriteReport WriteChanges(const Kv& kv, std::span<const Change> changes,
                                        const WriteOptions& options = {});

@@ -35,7 +35,7 @@ struct Moment {
 struct Origin {
   Revision revision;
   uint64_t time_ms = 0;  // since 1970, on the leader's clock; 0 if it is unknown
-  std::string user;      // empty if authentication was off, or a lease expired
+  std::string user;      // empty if authentication was off, or a lease or a TTL expired
 };
 
 struct HistoryEntry {
@@ -119,7 +119,7 @@ struct UndoPlan {
   enum class Reason : uint8_t {
     kChangedSince,  // the key was changed after `until`
     kHasLease,      // the undo would create or delete a key with a lease, or attach it to one
-    kLeaseEnded,    // the old version's lease no longer exists; `force` does not change this
+    kLeaseEnded,    // the old version's lease or deadline is over, even with `force`
   };
   struct Skipped {
     Change change;

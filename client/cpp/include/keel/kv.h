@@ -1,4 +1,4 @@
-// Keys and values: get, put, delete, compare-and-swap, transactions, compaction, lists by page.
+// Keys and values: get, put, delete, counters, TTLs, transactions, compaction, lists by page.
 //
 // Kv is a view (keel/client.h). Each operation has a form that waits and one with a completion
 // token (keel/async.h):
@@ -44,14 +44,21 @@ class Kv {
   KEEL_CLIENT_OPERATION(Result<GetResult>, Get, GetRequest);
   KEEL_CLIENT_OPERATION(Result<PutResult>, Put, PutRequest);
   KEEL_CLIENT_OPERATION(Result<DeleteResult>, Delete, DeleteRequest);
+  KEEL_CLIENT_OPERATION(Result<AddResult>, Add, AddRequest);
+  // NOT_FOUND if the key is gone.
+  KEEL_CLIENT_OPERATION(Result<PutResult>, Renew, RenewRequest);
+  // The remaining time of a key, by the cluster's clock.
+  KEEL_CLIENT_OPERATION(Result<TtlResult>, TimeToLive, std::string);
   KEEL_CLIENT_OPERATION(Result<SwapResult>, Swap, SwapRequest);
   KEEL_CLIENT_OPERATION(Result<TxnResult>, Commit, Txn);
   KEEL_CLIENT_OPERATION(Result<CompactResult>, Compact, CompactRequest);
 
   // Returns the range as an input range (keel/pages.h), which fetches its pages when they are
-  // needed, all at the same revision.
+  // needed, all at the same revision. The order of the keys can be ascending or descending.
   [[nodiscard]] Pages List(KeyRange range) const;
   [[nodiscard]] Pages List(GetRequest request, uint64_t page_size) const;
+
+  [[nodiscard]] const View& view() const { return view_; }
 
  private:
   View view_;

@@ -20,7 +20,7 @@ namespace keel::client {
 class Pipeline {
  public:
   struct Options {
-    size_t in_flight_max = 512;
+    size_t in_flight_max = 512;  // 0 counts as 1
   };
 
   Pipeline(Kv kv, Options options);
@@ -32,6 +32,7 @@ class Pipeline {
   // Returns false if the pipeline has failed; Flush() returns the error.
   bool Put(PutRequest request);
   bool Delete(DeleteRequest request);
+  bool Add(AddRequest request);
   bool Commit(Txn txn);
 
   // Waits for all writes. Returns OK if all of them succeeded, otherwise the first error.

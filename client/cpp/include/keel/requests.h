@@ -1,8 +1,11 @@
 // Requests and results of the operations in keel/kv.h.
 //
-// Plain values; each field means the same as in etcd's API.
+// Plain values; each field means the same as in etcd's API. Counters and TTLs are Keel's additions
+// (docs/counters.md), which fail with UNIMPLEMENTED if the server is etcd.
 #pragma once
 
+#include <chrono>
+#include <cstddef>
 #include <cstdint>
 #include <optional>
 #include <string>
@@ -36,17 +39,65 @@ struct GetResult {
   uint64_t count = 0;  // keys in the range, regardless of the limit and the bounds
 };
 
+// A put has at most one of `lease`, `ttl`, `expires_at_ms` and `ignore_lease`. Without any, the key
+// loses its lease or deadline.
 struct PutRequest {
   std::string key;
   std::string value;
   LeaseId lease;
+  // The cluster deletes the key after this time; 0: never.
+  std::chrono::milliseconds ttl{0};
+  // The cluster deletes the key at this time, in milliseconds since 1970; 0: never.
+  uint64_t expires_at_ms = 0;
   bool previous = false;      // return the key and value that the put replaced
   bool ignore_value = false;  // keep the value; the key must exist
-  bool ignore_lease = false;  // keep the lease; the key must exist
+  bool ignore_lease = false;  // keep the lease or the deadline; the key must exist
 };
 struct PutResult {
   Header header;
   std::optional<KeyValue> previous;
+};
+
+// Adds to the decimal number in a key, which keeps its lease or deadline. A missing key counts as
+// 0.
+struct AddRequest {
+  std::string key;
+  int64_t delta = 1;
+  // Unless the new value is within these bounds, both included, the whole transaction fails with an
+  // error for which IsOutOfBounds() is true.
+  std::optional<int64_t> min;
+  std::optional<int64_t> max;
+  // The new value replaces this text in the keys and values of the later steps of a Txn, padded
+  // with zeros to the same length. Take it from NewPlaceholder().
+  std::string placeholder;
+};
+struct AddResult {
+  Header header;
+  int64_t value = 0;  // the new value
+};
+
+// Every 64-bit number fits into this many digits.
+inline constexpr size_t kNumberDigits = 20;
+// Returns kNumberDigits random letters, which no text from your users can contain. Use each
+// placeholder for one transaction only.
+[[nodiscard]] std::string NewPlaceholder();
+// Returns the text that takes the place of such a placeholder: "00000000000000000042".
+[[nodiscard]] std::string PadNumber(uint64_t number);
+
+// Gives a key a new deadline, and keeps its value.
+struct RenewRequest {
+  std::string key;
+  std::chrono::milliseconds ttl{0};  // counts from now, and must be positive
+};
+
+struct TtlResult {
+  Header header;
+  bool exists = false;
+  // The time until the key's deadline, at least 0. Nothing if the key is missing or has no
+  // deadline.
+  std::optional<std::chrono::milliseconds> left;
+  // The cluster's time, in milliseconds since 1970.
+  uint64_t time_ms = 0;
 };
 
 struct DeleteRequest {
@@ -74,7 +125,9 @@ struct SwapRequest {
   Revision expected;
   // Nothing: the swap deletes the key.
   std::optional<std::string> value;
+  // Without either of these, the key keeps its lease or deadline.
   LeaseId lease;
+  std::chrono::milliseconds ttl{0};
 };
 struct SwapResult {
   Header header;

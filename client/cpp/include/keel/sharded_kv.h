@@ -7,7 +7,7 @@
 // The part of a key before its first slash is its group, here "alice". A group lives in one
 // cluster, so a range or a transaction may use any keys of one group, but not of two. The map of
 // the clusters is stored in the home cluster, which is also the first shard. Keys cannot have
-// leases, because a lease belongs to one cluster.
+// leases, because a lease belongs to one cluster. They can have TTLs.
 //
 // When a group moves, its keys look as if they had been deleted and put again: they get higher
 // revisions, their versions begin at 1, and their history is lost (OUT_OF_RANGE). So a transaction
@@ -96,6 +96,7 @@ class ShardedKv {
   KEEL_CLIENT_OPERATION(Result<GetResult>, Get, GetRequest);
   KEEL_CLIENT_OPERATION(Result<PutResult>, Put, PutRequest);
   KEEL_CLIENT_OPERATION(Result<DeleteResult>, Delete, DeleteRequest);
+  KEEL_CLIENT_OPERATION(Result<AddResult>, Add, AddRequest);
   KEEL_CLIENT_OPERATION(Result<TxnResult>, Commit, Txn);
 
   // Watches the range. Returns true as soon as it may have changed, so that the caller should read

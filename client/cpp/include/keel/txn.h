@@ -6,11 +6,19 @@
 //        .Then(PutRequest{.key = "stock", .value = "41"}, PutRequest{.key = "order/7", ...})
 //        .Else(GetRequest{.range = KeyRange::One("stock")});
 //
+// Counters need no condition, and later steps can use their new values (docs/counters.md):
+//
+//   const std::string number = NewPlaceholder();
+//   Txn().Then(AddRequest{.key = "stock", .delta = -1, .min = 0},
+//              AddRequest{.key = "last-order", .placeholder = number},
+//              PutRequest{.key = "order/" + number, .value = "a teapot"});
+//
 // A Txn is a plain value; nothing runs until Kv::Commit(). A Txn can be an operation of another
 // Txn.
 #pragma once
 
 #include <concepts>
+#include <cstddef>
 #include <cstdint>
 #include <string>
 #include <utility>
@@ -23,15 +31,23 @@
 namespace keel::client {
 
 struct Compare {
-  enum class Subject : uint8_t { kVersion, kCreateRevision, kModRevision, kValue, kLease };
+  enum class Subject : uint8_t {
+    kVersion,
+    kCreateRevision,
+    kModRevision,
+    kValue,
+    kLease,
+    kNumber,
+    kCount
+  };
   enum class Relation : uint8_t { kEqual, kGreater, kLess, kNotEqual };
 
-  // If this is a range, the comparison must hold for every key in it. A key that does not exist
-  // counts as 0; for kValue no comparison holds for it.
+  // If this is a range, the comparison must hold for every key in it, except for kCount. A key that
+  // does not exist counts as 0; for kValue no comparison holds for it.
   KeyRange range;
   Subject subject = Subject::kVersion;
   Relation relation = Relation::kEqual;
-  uint64_t number = 0;  // for all subjects but kValue
+  uint64_t number = 0;  // for all subjects but kValue; for kNumber, the bits of an int64_t
   std::string value;    // for kValue
 };
 
@@ -45,8 +61,8 @@ struct Compared {
     Compare compare{.range = range, .subject = subject, .relation = relation};
     if constexpr (std::same_as<Value, std::string>) {
       compare.value = value;
-    } else if constexpr (std::same_as<Value, uint64_t>) {
-      compare.number = value;
+    } else if constexpr (std::integral<Value>) {
+      compare.number = static_cast<uint64_t>(value);
     } else {
       compare.number = value.value();
     }
@@ -76,12 +92,16 @@ struct Compared {
 [[nodiscard]] Compared<Revision> ModRevisionOf(std::string key);
 [[nodiscard]] Compared<std::string> ValueOf(std::string key);
 [[nodiscard]] Compared<LeaseId> LeaseOf(std::string key);
+// The value as a decimal number. A value that is no number fails the transaction.
+[[nodiscard]] Compared<int64_t> NumberOf(std::string key);
+// The number of keys in the range.
+[[nodiscard]] Compared<uint64_t> CountOf(KeyRange range);
 [[nodiscard]] Compare Exists(std::string key);
 [[nodiscard]] Compare Missing(std::string key);
 
 class Txn {
  public:
-  using Step = std::variant<GetRequest, PutRequest, DeleteRequest, Txn>;
+  using Step = std::variant<GetRequest, PutRequest, DeleteRequest, AddRequest, Txn>;
 
   template <class... Compares>
   Txn& If(Compares... compares) & {
@@ -122,7 +142,7 @@ class Txn {
 };
 
 struct TxnResult {
-  using Answer = std::variant<GetResult, PutResult, DeleteResult, TxnResult>;
+  using Answer = std::variant<GetResult, PutResult, DeleteResult, AddResult, TxnResult>;
 
   Header header;
   // True if the Then list ran, false if the Else list ran.
@@ -130,15 +150,11 @@ struct TxnResult {
   // One result for each step of the list, in order.
   std::vector<Answer> answers;
 
-  [[nodiscard]] const GetResult& Get(size_t step) const {
-    return std::get<GetResult>(answers[step]);
-  }
-  [[nodiscard]] const PutResult& Put(size_t step) const {
-    return std::get<PutResult>(answers[step]);
-  }
-  [[nodiscard]] const DeleteResult& Delete(size_t step) const {
-    return std::get<DeleteResult>(answers[step]);
-  }
+  // The result of one step. It is empty if the list that ran has no such step at that position.
+  [[nodiscard]] const GetResult& Get(size_t step) const;
+  [[nodiscard]] const PutResult& Put(size_t step) const;
+  [[nodiscard]] const DeleteResult& Delete(size_t step) const;
+  [[nodiscard]] const AddResult& Add(size_t step) const;
 };
 
 }  // namespace keel::client

@@ -34,6 +34,8 @@ struct KeyValue {
   uint64_t version = 0;
   // The lease whose end deletes the key; none: the key has no lease.
   LeaseId lease;
+  // The deadline of a key with a TTL, in milliseconds since 1970 on the cluster's clock; 0: none.
+  uint64_t expires_at_ms = 0;
 
   friend bool operator==(const KeyValue&, const KeyValue&) = default;
 };
@@ -51,6 +53,7 @@ struct KeyRange {
   [[nodiscard]] static KeyRange All();
 
   [[nodiscard]] bool IsOne() const { return end.empty(); }
+  [[nodiscard]] bool Contains(std::string_view key) const;
   friend bool operator==(const KeyRange&, const KeyRange&) = default;
 };
 
@@ -60,5 +63,9 @@ struct KeyRange {
 [[nodiscard]] bool IsOutcomeUnknown(const Status& status);
 // Returns whether a server refused a transaction as too large. It may accept smaller parts.
 [[nodiscard]] bool IsTooLarge(const Status& status);
+// Returns whether nothing was written because an Add would have passed its `min` or `max`. The
+// second form also asks whether that Add was the one to `key`.
+[[nodiscard]] bool IsOutOfBounds(const Status& status);
+[[nodiscard]] bool IsOutOfBounds(const Status& status, std::string_view key);
 
 }  // namespace keel::client

@@ -48,7 +48,7 @@ const withoutLogin = {
       const page = await open('keys?folder=lost/&key=lost/key', { locale });
       await page.click(edit);
       await page.locator('textarea').fill(locale);
-      await page.route('**/kv/txn', async (route) => {
+      await page.route('**/keel/txn', async (route) => {
         const response = await route.fetch();
         await (locale === 'en' ? route.abort('connectionreset') : route.fulfill({ response, body: '{"header":' }));
       });
@@ -295,6 +295,56 @@ const withLogin = {
     await preview(ended);
     await page.see('Nothing can be undone.', page.dialog);
     assert.deepEqual(await page.dialog.getByRole('button').allTextContents(), ['Close']);
+  },
+
+  async 'a TTL is set, kept and removed, and a counter is changed'() {
+    const deadline = async () => (await other.read('ttl/n')).expires_at_ms;
+    const page = await open('keys?folder=ttl/');
+    const edit = async (value, ttl) => {
+      await page.click('Edit');
+      await page.type('Value', value);
+      await page.type('TTL', ttl);
+      await page.confirm('Save');
+      await page.see(value, page.locator('.value'));
+    };
+    await page.click('New key');
+    await page.type('Key', 'ttl/n');
+    await page.type('TTL', '30');
+    await page.click('Save');
+    await page.see('Write the TTL as', page.dialog);
+    await page.type('TTL', '2d');
+    await page.confirm('Save');
+    await page.see('Expires', page.locator('.facts'));
+    const first = await deadline();
+    assert.equal(Math.round((first - Date.now()) / 3_600_000), 48);
+    await edit('9007199254740993', '');
+    await page.click('Add a number');
+    await page.type('Amount', '-9007199254740000');
+    await other.call('keel/txn', { success: [{ request_add: { key: base64('ttl/n'), delta: 7 } }] });
+    await page.confirm('Add a number');
+    await page.see('The new value is 1000.');
+    await page.see('1000', page.locator('.value'));
+    assert.equal(await deadline(), first);
+    await edit('for ever', '0');
+    assert.equal(await deadline(), undefined);
+    await page.see('for ever', page.locator('.history'));
+    await page.click('Undo');
+    await page.see('The key will expire at', page.dialog);
+    await page.confirm('Undo');
+    assert.equal(await deadline(), first);
+
+    // Neither the editor nor an undo brings an expired key back by mistake.
+    await page.see('1000', page.locator('.value'));
+    await page.click('Edit');
+    await other.call('keel/txn', { success: [{ request_put: { key: base64('ttl/n'), ignore_value: true, ttl_ms: 1 } }] });
+    await page.see('Deleted', page.locator('.history'));
+    await page.click('Save');
+    await page.see('Somebody has changed this key meanwhile', page.dialog);
+    await page.click('Save');
+    await page.see('This key is gone.', page.dialog);
+    await page.keyboard.press('Escape');
+    await page.click('Undo');
+    await page.see('Its old TTL has run out.', page.dialog);
   },
 
   async 'the deletion of a folder is undone as a whole'() {

@@ -118,12 +118,12 @@ export function decodeRange(message) {
 }
 
 // Runs the operations only if each key still has its revision; 0 means that it does not exist.
-// Returns whether they ran.
+// `lifetime` has the lease, ttl_ms or expires_at_ms of a put. Returns whether they ran.
 export async function writeIfUnchanged(writes) {
   const compare = writes.map(({ key, revision }) => ({ key: btoa(key), target: 'MOD', mod_revision: revision ?? 0 }));
-  const success = writes.map(({ key, value, lease }) =>
-    value === null ? { request_delete_range: { key: btoa(key) } } : { request_put: { key: btoa(key), value: btoa(value), lease } });
-  return (await call('kv/txn', { compare, success })).succeeded === true;
+  const success = writes.map(({ key, value, lifetime }) =>
+    value === null ? { request_delete_range: { key: btoa(key) } } : { request_put: { key: btoa(key), value: btoa(value), ...lifetime } });
+  return (await call('keel/txn', { compare, success })).succeeded === true;
 }
 
 export async function writeOrFail(writes) {

@@ -39,20 +39,23 @@ async function readRevision(range, revision) {
 // A key with a lease is a lock or says that a program is alive. The rules are those of client/cpp/undo.cc.
 async function planUndo({ key, before, after }) {
   const subject = (kind) => h('div.subject', h('span.mono', escapeBytes(fromBase64(key))), kind);
-  const lease = before?.lease;
+  const skip = (reason) => ({ isSkipped: true, preview: h('div.change', subject(badge(t('Skipped'))), note('neutral', reason)) });
+  const { lease, expires_at_ms } = before ?? {};
   if (lease && number((await call('lease/timetolive', { ID: lease })).TTL) < 0) {
-    const reason = note('neutral', t('Its old lease has ended, so nothing would ever delete this key.'));
-    return { isSkipped: true, preview: h('div.change', subject(badge(t('Skipped'))), reason) };
+    return skip(t('Its old lease has ended, so nothing would ever delete this key.'));
   }
+  if (expires_at_ms && number(expires_at_ms) <= number((await call('keel/txn')).time_ms)) return skip(t('Its old TTL has run out.'));
   const current = (await call('kv/range', { key })).kvs?.[0];
   const isChangedSince = current?.mod_revision !== after?.mod_revision;
   const interferesWithLease = before ? lease && lease !== current?.lease : current?.lease;
   const preview = h('div.change', subject(kindOf({ before: current, after: before })),
     isChangedSince && note('warn', t('This key has changed again since. The undo overwrites the later changes.')),
     interferesWithLease && note('warn', t('This key belongs to a lease. If it is a lock, the undo may change who holds it.')),
+    expires_at_ms && note('neutral', t('The key will expire at {time}.', { time: formatTime(expires_at_ms) })),
     diff(sideOf(current), sideOf(before)));
   const value = before ? fromBase64(before.value) : null;
-  return { isChangedSince, interferesWithLease, preview, key: fromBase64(key), revision: current?.mod_revision, value, lease };
+  const lifetime = { lease, expires_at_ms };
+  return { isChangedSince, interferesWithLease, preview, key: fromBase64(key), revision: current?.mod_revision, value, lifetime };
 }
 
 async function undo(range, revision) {

@@ -4,9 +4,9 @@
 // names and pauses after each batch.
 import { encodeRange, rangeOfKey, rangeOfPrefix } from './api.js';
 import { cluster, loadPermissions, mayWrite, mayWriteAnything, onCluster, readableRanges, readKeys } from './cluster.js';
-import { deleteKey, editKey } from './editor.js';
+import { addToCounter, deleteKey, editKey, isNumber } from './editor.js';
 import { historyOf } from './history.js';
-import { escapeBytes, formatBytes, formatCount, formatId, fromBase64, number, t, unescapeBytes } from './text.js';
+import { escapeBytes, formatBytes, formatCount, formatId, formatTime, fromBase64, number, t, unescapeBytes } from './text.js';
 import { button, card, empty, facts, failure, fill, folderOf, h, heading, icon, input, link, note, patch, renewable } from './ui.js';
 import { valueCard } from './value.js';
 
@@ -151,6 +151,7 @@ function describeKey(place, kv, onChange) {
   const disabled = !mayWrite(key);
   const actions = kv && [
     button(t('Delete'), () => deleteKey(key, kv).then(onChange), { kind: 'caution', disabled }),
+    isNumber(value) && button(t('Add a number'), () => addToCounter(key).then(onChange), { disabled }),
     button(t('Edit'), () => editKey(key, kv).then(onChange), { disabled }),
   ];
   const back = h('a.back', { href: linkTo({ ...place, key: '' }), 'aria-label': t('Back') }, icon('back'));
@@ -163,6 +164,7 @@ function describeKey(place, kv, onChange) {
       [t('Version'), formatCount(kv.version)],
       [t('Created at revision'), formatCount(kv.create_revision)],
       [t('Changed at revision'), formatCount(kv.mod_revision)],
+      kv.expires_at_ms && [t('Expires'), formatTime(kv.expires_at_ms)],
       [t('Lease'), kv.lease ? h('a.mono', { href: link('leases', { id: formatId(kv.lease) }) }, formatId(kv.lease)) : t('none')]),
     kv && valueCard(key, value));
 }

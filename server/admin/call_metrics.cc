@@ -147,9 +147,18 @@ void AddRequestTimes(const net::CallCounts& counts, const net::MethodTable& meth
   for (const std::string_view path : methods.Paths()) {
     const net::MethodTable::Method* const method = methods.Find(path);
     if (!IsTimedByEtcd(path) || !std::holds_alternative<net::UnaryMethod>(*method)) continue;
-    const net::CallCounts::MethodCounts& of = counts.Of(method);
-    page->Add(name, of.succeeded, {{"type", RequestType(path)}, {"success", "true"}});
-    page->Add(name, of.failed, {{"type", RequestType(path)}, {"success", "false"}});
+    // Keel's own transactions have the same label as those of etcd.
+    const net::MethodTable::Method* const twin =
+        path == "/etcdserverpb.KV/Txn" ? methods.Find("/keel.api.KV/Txn") : nullptr;
+    Histogram succeeded;
+    Histogram failed;
+    for (const net::MethodTable::Method* each : {method, twin}) {
+      if (each == nullptr) continue;
+      succeeded.Add(counts.Of(each).succeeded);
+      failed.Add(counts.Of(each).failed);
+    }
+    page->Add(name, succeeded, {{"type", RequestType(path)}, {"success", "true"}});
+    page->Add(name, failed, {{"type", RequestType(path)}, {"success", "false"}});
   }
 }
 

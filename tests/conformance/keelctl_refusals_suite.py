@@ -40,6 +40,7 @@ COMMANDS = {
     "status": ("", (SHOWS,)), "doctor": ("--watch-for=200ms", (SHOWS,)), "top": ("--count=1 --interval=100ms", (ALONE,)), "tree": ("", (ALONE,)),
     "stats": ("", (ALONE,)), "plan": ("", (ALONE,)), "edit": ("key", ()), "shell": ("", (OFFLINE, ALONE)), "put": ("key value", ()),
     "get": ("key", ()), "del": ("key", ()), "txn": ("", ()), "watch": ("key", ()), "compaction": ("1", ()),
+    "add": ("key -1", ()), "ttl": ("key", ()),
     "lease grant": ("60", ()), "lease revoke": ("7b", ()), "lease timetolive": ("7b", ()), "lease list": ("", ()),
     "lease keep-alive": ("--once 7b", ()), "member add": ("name --peer-urls=http://127.0.0.1:2", ()),
     "member remove": ("7b", ()), "member update": ("7b --peer-urls=http://127.0.0.1:2", ()), "member list": ("", ()),

@@ -28,6 +28,7 @@ SHOWN = [
     (r"shop/stock/coffee\n7\n", r'"mod_revision"'),
     (r"^12$",),
     (r"^SUCCESS$",),
+    (r"^6$",),
     (r"^PUT\nshop/order/2\ncoffee$",),
     (r"^OK\n\Z",),
     # The second diagnosis has no finding, except that a busy machine may really be slow.
@@ -71,7 +72,7 @@ def main():
         environment = {name: value for name, value in os.environ.items() if not name.startswith(("KEEL", "ETCDCTL"))}
         environment |= {"KEEL_CLUSTER_DIRECTORY": f"{folder}/cluster", "KEEL_CLUSTER_PROGRAM": keeld,
                         "PATH": f"{os.path.dirname(keelctl)}:{os.environ['PATH']}",
-                        # A busy machine must cause neither an election nor a timeout. The page's lease then lasts 8 s.
+                        # A busy machine must cause neither an election nor a timeout.
                         "KEEL_ELECTION_TIMEOUT": "5000", "KEELCTL_COMMAND_TIMEOUT": "20s", "KEELCTL_DIAL_TIMEOUT": "20s"}
         shown = paste(blocks, environment, pathlib.Path(folder, "output"))
     problems = [] if len(shown) == len(SHOWN) else [f"{len(shown)} blocks ran, not {len(SHOWN)}"]

@@ -10,12 +10,14 @@ from ports import free_ports
 
 class Proxy:
     """Forwards TCP connections to the members of a cluster in turn. `before_sending` gets each piece of data
-    from a client, and the piece waits until it returns."""
+    from a client, and the piece waits until it returns. `before_replying` does the same for the other direction.
+    An OSError from either closes the connection."""
 
-    def __init__(self, cluster, before_sending=lambda data: None):
+    def __init__(self, cluster, before_sending=lambda data: None, before_replying=lambda data: None):
         self.port, = free_ports(1)
         self.endpoint = f"127.0.0.1:{self.port}"
         self.before_sending = before_sending
+        self.before_replying = before_replying
         self.listener = socket.create_server(("127.0.0.1", self.port))
         self.sockets = []
         self.lock = threading.Lock()
@@ -40,7 +42,7 @@ class Proxy:
                 with self.lock:
                     server = socket.create_connection(("127.0.0.1", next(self.ports)))
                     self.sockets += [client, server]
-                for pair in ((client, server, self.before_sending), (server, client, lambda data: None)):
+                for pair in ((client, server, self.before_sending), (server, client, self.before_replying)):
                     pair[0].setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
                     threading.Thread(target=self.forward, args=pair, daemon=True).start()
 

@@ -32,7 +32,8 @@ KeyValue ToClientKeyValue(std::string key, kv::KeyValue kv) {
           .create_revision = kv.create,
           .mod_revision = kv.mod,
           .version = kv.version,
-          .lease = LeaseId(kv.lease.value())};
+          .lease = LeaseId(kv.lease.value()),
+          .expires_at_ms = kv.expires_at_ms};
 }
 
 HistoryEntry ToHistoryEntry(kv::PastChange past) {

@@ -6,6 +6,7 @@
 #include "tools/keelctl/cli/command.h"
 #include "tools/keelctl/cli/config_flags.h"
 #include "tools/keelctl/cli/history_flags.h"
+#include "tools/keelctl/cli/key_help.h"
 #include "tools/keelctl/cli/standby_flags.h"
 #include "tools/keelctl/commands/all.h"
 #include "tools/keelctl/commands/requests.h"
@@ -156,33 +157,6 @@ constexpr std::array<Flag, 2> kPermissionFlags = {{
      "the permission applies to the key and all greater keys"},
 }};
 
-constexpr std::string_view kPutDetails =
-    "A value that begins with '-' looks like a flag: write `keelctl put -- <key> <value>`.\n"
-    "If the value is missing, it is read from standard input (unless --ignore-value is set).\n";
-constexpr std::string_view kTxnDetails =
-    "Reads three lists from standard input, with one item per line and an empty line after each\n"
-    "list: the compares, the requests if all compares hold, and the requests otherwise.\n"
-    "\n"
-    "  compare   TARGET(\"KEY\") OP \"VALUE\": TARGET is ver, create, mod, val or lease, and OP is "
-    "one\n"
-    "            of = != < >\n"
-    "  request   put, get or del with their flags, as on the command line\n"
-    "\n"
-    "Example:\n"
-    "  keelctl txn <<'TXN'\n"
-    "  mod(\"key1\") > \"0\"\n"
-    "\n"
-    "  put key1 \"overwrote-key1\"\n"
-    "\n"
-    "  put key1 \"created-key1\"\n"
-    "\n"
-    "  TXN\n";
-constexpr std::string_view kWatchDetails =
-    "If there is a program after --, it runs for each event, with ETCD_WATCH_REVISION,\n"
-    "ETCD_WATCH_EVENT_TYPE, ETCD_WATCH_KEY and ETCD_WATCH_VALUE in its environment.\n"
-    "ETCDCTL_WATCH_KEY and ETCDCTL_WATCH_RANGE_END replace the arguments. With --interactive,\n"
-    "each line of standard input is `watch [options] KEY [RANGE_END] [-- PROGRAM]` or\n"
-    "`progress`. If the member fails, the watch continues on another one.\n";
 constexpr std::string_view kCertDetails =
     "Writes ca.pem, server.pem and client.pem for the client port, and peer-ca.pem and peer.pem\n"
     "for the peer port, each with its key. If the CAs exist, the command keeps them and replaces\n"
@@ -235,6 +209,8 @@ constexpr auto kCommands = std::to_array<Command>({
      RunPut},
     {"get", "[options] <key> [range_end]", "Gets a key or a range of keys", "", {}, RunGet},
     {"del", "[options] <key> [range_end]", "Deletes a key or a range of keys", "", {}, RunDelete},
+    {"add", "[options] <key> <delta>", "Adds a number to a counter", kAddDetails, {}, RunAdd},
+    {"ttl", "<key> [new TTL]", "Shows or renews the TTL of a key", kTtlDetails, {}, RunTtl},
     {"txn", "[options]", "Runs a transaction that is read from standard input", kTxnDetails,
      kTxnFlags, RunTxn},
     {"watch", "[options] [key or prefix] [range_end] [--] [exec-command arg1 arg2 ...]",
@@ -451,7 +427,7 @@ constexpr auto kGroups = std::to_array<Group>({
     {"role", "Role related commands"},
 });
 
-// Fills in the flags of put, get and del, which txn uses too.
+// Fills in the flags of put, get, del and add, which txn uses too.
 std::vector<Command> Complete() {
   static std::vector<Flag> get_flags(GetFlags().begin(), GetFlags().end());
   get_flags.insert(get_flags.end(), kGetTreeFlags.begin(), kGetTreeFlags.end());
@@ -460,6 +436,7 @@ std::vector<Command> Complete() {
     if (command.run == RunPut) command.flags = PutFlags();
     if (command.run == RunGet) command.flags = get_flags;
     if (command.run == RunDelete) command.flags = DeleteFlags();
+    if (command.run == RunAdd) command.flags = AddFlags();
   }
   return commands;
 }

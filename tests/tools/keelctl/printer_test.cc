@@ -84,8 +84,8 @@ TEST(Printer, PutsAndDeletesShowThePreviousValues) {
   EXPECT_EQ(PrintDelete(kSimple, erased).value(), "1\nfoo\nold\n");
 }
 
-pb::TxnResponse SomeTxn() {
-  auto answer = WithHeader<pb::TxnResponse>();
+api::TxnResponse SomeTxn() {
+  auto answer = WithHeader<api::TxnResponse>();
   answer.set_succeeded(true);
   answer.add_responses()->mutable_response_put()->mutable_header()->set_revision(3);
   *answer.add_responses()->mutable_response_range() = OneKey();
@@ -96,7 +96,7 @@ pb::TxnResponse SomeTxn() {
 
 TEST(Printer, ATransactionShowsEachReplyAfterAnEmptyLine) {
   EXPECT_EQ(PrintTxn(kSimple, SomeTxn()).value(), "SUCCESS\n\nOK\n\nfoo\nbar\n\n2\n");
-  EXPECT_EQ(PrintTxn(kSimple, pb::TxnResponse()).value(), "FAILURE\n");
+  EXPECT_EQ(PrintTxn(kSimple, api::TxnResponse()).value(), "FAILURE\n");
 }
 
 TEST(Printer, AOneofInJsonIsAnObjectInCamelCase) {

@@ -10,7 +10,7 @@
 #include "keel/raw.h"
 #include "keel/types.h"
 #include "tools/keelctl/calls/interrupt.h"
-#include "tools/keelctl/calls/methods.h"
+#include "tools/keelctl/calls/transactions.h"
 #include "tools/keelctl/text/go_text.h"
 
 namespace keel::ctl {
@@ -28,15 +28,15 @@ client::Options OptionsFor(const CallsOptions& options) {
 
 }  // namespace
 
-Result<std::array<etcdserverpb::TxnRequest, 2>> SplitTooLarge(
-    const etcdserverpb::TxnRequest& request, const Status& refusal) {
+Result<std::array<api::TxnRequest, 2>> SplitTooLarge(const api::TxnRequest& request,
+                                                     const Status& refusal) {
   const int size = request.success_size();
   if (size == 1) {
     return refusal.WithContext("the key " + Quote(request.success(0).request_put().key()) +
                                " and its value are larger than the server accepts: raise "
                                "--max-request-bytes on its members");
   }
-  std::array<etcdserverpb::TxnRequest, 2> halves;
+  std::array<api::TxnRequest, 2> halves;
   for (int i = 0; i < size; ++i) {
     *halves.at(i < size / 2 ? 0 : 1).add_success() = request.success(i);
   }
@@ -69,12 +69,12 @@ BulkWriter::BulkWriter(Options options)
 
 BulkWriter::~BulkWriter() = default;
 
-void BulkWriter::Start(uint64_t number, std::shared_ptr<const etcdserverpb::TxnRequest> request,
-                       bool once) {
+void BulkWriter::Start(uint64_t number, std::shared_ptr<const api::TxnRequest> request, bool once) {
   std::string bytes = request->SerializeAsString();
+  const std::string path(TxnMethodFor(*request));
   const client::RawOptions options{.retry =
                                        once ? client::Retry::kOnce : client::Retry::kIdempotent};
-  client::StartRaw(*client_, std::string(method::kTxn), std::move(bytes), options,
+  client::StartRaw(*client_, path, std::move(bytes), options,
                    [this, number, request = std::move(request),
                     once](const Result<std::string>& answer) mutable {
                      if (once && client::IsOutcomeUnknown(answer.status())) {
@@ -84,7 +84,7 @@ void BulkWriter::Start(uint64_t number, std::shared_ptr<const etcdserverpb::TxnR
                    });
 }
 
-void BulkWriter::OnAnswer(uint64_t number, const etcdserverpb::TxnRequest& request, Status status) {
+void BulkWriter::OnAnswer(uint64_t number, const api::TxnRequest& request, Status status) {
   if (client::IsTooLarge(status)) {
     const auto halves = SplitTooLarge(request, status);
     if (halves.ok()) {
@@ -92,8 +92,8 @@ void BulkWriter::OnAnswer(uint64_t number, const etcdserverpb::TxnRequest& reque
         const MutexLock lock(&state_->mutex);
         ++state_->parts.at(number - state_->done);
       }
-      for (const etcdserverpb::TxnRequest& half : *halves) {
-        Start(number, std::make_shared<const etcdserverpb::TxnRequest>(half), /*once=*/true);
+      for (const api::TxnRequest& half : *halves) {
+        Start(number, std::make_shared<const api::TxnRequest>(half), /*once=*/true);
       }
       return;
     }
@@ -117,7 +117,7 @@ Status BulkWriter::AwaitFewerThan(size_t count) {
   return state_->failure;
 }
 
-Status BulkWriter::Send(const etcdserverpb::TxnRequest& request) {
+Status BulkWriter::Send(const api::TxnRequest& request) {
   KEEL_RETURN_IF_ERROR(AwaitFewerThan(options_.in_flight_max));
   uint64_t number = 0;
   {
@@ -126,7 +126,7 @@ Status BulkWriter::Send(const etcdserverpb::TxnRequest& request) {
     state_->parts.push_back(1);
     ++state_->in_flight;
   }
-  Start(number, std::make_shared<const etcdserverpb::TxnRequest>(request), /*once=*/true);
+  Start(number, std::make_shared<const api::TxnRequest>(request), /*once=*/true);
   return {};
 }
 

@@ -11,7 +11,7 @@
 #include <cstdint>
 #include <memory>
 
-#include "api/etcdserverpb/kv.pb.h"
+#include "api/keel/kv.pb.h"
 #include "base/result.h"
 #include "tools/keelctl/calls/calls.h"
 
@@ -24,8 +24,8 @@ namespace keel::ctl {
 // Splits a transaction that a server has refused as too large (see IsTooLarge) into two halves. If
 // it has only one key, returns `refusal` with that key added to the message. The transaction must
 // have no compares, or only one key.
-[[nodiscard]] Result<std::array<etcdserverpb::TxnRequest, 2>> SplitTooLarge(
-    const etcdserverpb::TxnRequest& request, const Status& refusal);
+[[nodiscard]] Result<std::array<api::TxnRequest, 2>> SplitTooLarge(const api::TxnRequest& request,
+                                                                   const Status& refusal);
 
 class BulkWriter {
  public:
@@ -41,7 +41,7 @@ class BulkWriter {
 
   // Sends a transaction, and waits first if too many are in flight. Returns CANCELLED if the user
   // has interrupted the command.
-  Status Send(const etcdserverpb::TxnRequest& request);
+  Status Send(const api::TxnRequest& request);
   // Waits for all transactions. Returns OK if all of them succeeded.
   Status Flush();
   // Returns how many transactions, counted from the first, have been executed without a gap.
@@ -51,8 +51,8 @@ class BulkWriter {
   struct State;
 
   // Sends the transaction with this number, or a part of it.
-  void Start(uint64_t number, std::shared_ptr<const etcdserverpb::TxnRequest> request, bool once);
-  void OnAnswer(uint64_t number, const etcdserverpb::TxnRequest& request, Status status);
+  void Start(uint64_t number, std::shared_ptr<const api::TxnRequest> request, bool once);
+  void OnAnswer(uint64_t number, const api::TxnRequest& request, Status status);
   // Waits until fewer than `count` transactions are in flight, or one has failed.
   Status AwaitFewerThan(size_t count);
 

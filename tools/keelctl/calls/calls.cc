@@ -51,7 +51,7 @@ Calls::Calls(CallsOptions options)
     : options_(std::move(options)), client_([this] {
         client::Options out = ToClientOptions(options_);
         out.balance = client::Balance::kPickFirst;
-        out.exactly_once = false;
+        out.exactly_once = options_.exactly_once;
         const interrupt::BlockedSignals blocked;
         return std::make_unique<client::Client>(std::move(out));
       }()) {}
@@ -71,6 +71,7 @@ void Calls::Start(const std::string& endpoint, std::string_view method, std::str
       .target = TargetAt(endpoint),
       .retry = limits.is_idempotent ? client::Retry::kIdempotent : client::Retry::kUnsent,
       .timeout = ToMilliseconds(limits.timeout_us.value_or(options_.command_timeout_us))};
+  if (options_.exactly_once && method == method::kKeelTxn) options.retry = client::Retry::kOnce;
   // After a crash, a member describes itself only to those who know that its state may be old.
   if (method == method::kStatus || method == method::kMemberList) {
     options.metadata.emplace_back("keel-old-state", "true");
@@ -164,6 +165,10 @@ std::string DescribeFailure(const Status& status) {
       words.find("certificate") != std::string::npos || words.find("TLS") != std::string::npos;
   if (status.code() == Code::kDeadlineExceeded && !is_tls_failure) {
     return "context deadline exceeded";
+  }
+  if (status.code() == Code::kUnimplemented && words.find("keel.api.KV") != std::string::npos) {
+    return "the server is etcd, which has neither counters nor keys with a TTL: use a txn that "
+           "compares the old value, or a lease";
   }
   if (status.code() == Code::kUnimplemented) {
     return "the server does not support this request" + (words.empty() ? "" : " (" + words + ")");

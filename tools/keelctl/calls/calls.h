@@ -40,6 +40,8 @@ struct CallsOptions {
   std::optional<client::TlsOptions> tls;
   std::string user;
   std::string password;
+  // Keel's own transactions go through a session, so they are repeated after a failure.
+  bool exactly_once = false;
 };
 
 // Parses "host:port", with or without a scheme. An endpoint without a scheme uses TLS if

@@ -9,6 +9,7 @@ inline constexpr std::string_view kRange = "/etcdserverpb.KV/Range";
 inline constexpr std::string_view kPut = "/etcdserverpb.KV/Put";
 inline constexpr std::string_view kDelete = "/etcdserverpb.KV/DeleteRange";
 inline constexpr std::string_view kTxn = "/etcdserverpb.KV/Txn";
+inline constexpr std::string_view kKeelTxn = "/keel.api.KV/Txn";
 inline constexpr std::string_view kCompact = "/etcdserverpb.KV/Compact";
 inline constexpr std::string_view kWatch = "/etcdserverpb.Watch/Watch";
 

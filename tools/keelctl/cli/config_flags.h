@@ -28,7 +28,7 @@ inline constexpr std::string_view kApplyDetails =
     "Each level of a map is a level of the key, and a list is one key with JSON. In a directory,\n"
     "db.yaml sets the keys under db/, and a file of any other type is one key. All changes are\n"
     "one transaction, which fails if another client has put one of the keys since they were read.\n"
-    "--prune refuses empty inputs, and keeps keys with a lease.\n"
+    "--prune refuses empty inputs, and keeps keys with a lease or a TTL.\n"
     "`keelctl get --tree PREFIX` prints keys in the same form.\n"
     "\n"
     "Example:\n"
@@ -36,7 +36,7 @@ inline constexpr std::string_view kApplyDetails =
 
 inline constexpr std::array<Flag, 2> kGetTreeFlags = {{
     {"tree", 0, FlagKind::kSwitch, "false",
-     "print the keys under the prefix as a document for `apply`, except those with a lease"},
+     "print the keys under the prefix as a document for `apply`, except those that expire"},
     {"output", 'o', FlagKind::kText, "yaml", "the format of --tree: yaml or json"},
 }};
 

@@ -15,6 +15,11 @@ bool IsFalse(std::string_view text) {
   return text == "false" || text == "0" || text == "f" || text == "F" || text == "FALSE";
 }
 
+bool IsNegativeNumber(std::string_view word) {
+  return word.size() > 1 && word.front() == '-' &&
+         word.find_first_not_of("0123456789", 1) == std::string_view::npos;
+}
+
 Status CheckValue(const Flag& flag, std::string_view value) {
   const auto refuse = [&](std::string_view why) {
     return InvalidArgument("invalid argument " + Quote(value) + " for \"--" +
@@ -55,7 +60,7 @@ class FlagParser {
       }
       if (word.starts_with("--")) {
         KEEL_RETURN_IF_ERROR(Long(std::string_view(word).substr(2)));
-      } else if (word.size() > 1 && word.front() == '-') {
+      } else if (word.size() > 1 && word.front() == '-' && !IsNegativeNumber(word)) {
         KEEL_RETURN_IF_ERROR(Short(std::string_view(word).substr(1), word));
       } else {
         arguments_.words.push_back(word);

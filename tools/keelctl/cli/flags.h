@@ -2,7 +2,8 @@
 //
 // The forms are --name=value, --name value, -w value and -wvalue. A switch needs no value, but
 // accepts =true and =false. Flags may come before, between or after the arguments; after a bare --
-// nothing is a flag. Plain values and pure functions; any thread may use them.
+// nothing is a flag. A negative number is an argument. Plain values and pure functions; any thread
+// may use them.
 #pragma once
 
 #include <cstdint>

@@ -8,6 +8,8 @@ namespace keel::ctl {
 ExitCode RunPut(Context& context);
 ExitCode RunGet(Context& context);
 ExitCode RunDelete(Context& context);
+ExitCode RunAdd(Context& context);
+ExitCode RunTtl(Context& context);
 ExitCode RunTxn(Context& context);
 ExitCode RunWatch(Context& context);
 ExitCode RunHistory(Context& context);

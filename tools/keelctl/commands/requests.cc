@@ -6,6 +6,7 @@
 
 #include "base/text.h"
 #include "tools/keelctl/text/go_text.h"
+#include "tools/keelctl/text/units.h"
 
 namespace keel::ctl {
 namespace {
@@ -25,11 +26,12 @@ constexpr std::array<Flag, 10> kGetFlags = {{
      "print only the values (only with --write-out=simple)"},
 }};
 
-constexpr std::array<Flag, 4> kPutFlags = {{
+constexpr std::array<Flag, 5> kPutFlags = {{
+    {"ttl", 0, FlagKind::kText, "", "delete the key after this time, such as 30m or 12h"},
     {"lease", 0, FlagKind::kText, "0", "the ID of the lease to attach to the key (hexadecimal)"},
     {"prev-kv", 0, FlagKind::kSwitch, "false", "also show the previous value"},
     {"ignore-value", 0, FlagKind::kSwitch, "false", "keep the current value"},
-    {"ignore-lease", 0, FlagKind::kSwitch, "false", "keep the current lease"},
+    {"ignore-lease", 0, FlagKind::kSwitch, "false", "keep the current lease or TTL"},
 }};
 
 constexpr std::array<Flag, 4> kDeleteFlags = {{
@@ -37,6 +39,12 @@ constexpr std::array<Flag, 4> kDeleteFlags = {{
     {"prev-kv", 0, FlagKind::kSwitch, "false", "also show the deleted keys and values"},
     {"from-key", 0, FlagKind::kSwitch, "false", "delete the key and all greater keys"},
     {"range", 0, FlagKind::kSwitch, "false", "use the second key as the end of a range"},
+}};
+
+constexpr std::array<Flag, 3> kAddFlags = {{
+    {"min", 0, FlagKind::kInteger, "", "fail if the new value would be below this number"},
+    {"max", 0, FlagKind::kInteger, "", "fail if the new value would be above this number"},
+    {"placeholder", 0, FlagKind::kText, "", "the new value replaces this text in later requests"},
 }};
 
 std::optional<pb::RangeRequest::SortOrder> OrderNamed(const std::string& name) {
@@ -92,6 +100,8 @@ Result<KeyRange> RangeOf(const FlagValues& flags, const WordList& words) {
 std::span<const Flag> GetFlags() { return kGetFlags; }
 std::span<const Flag> PutFlags() { return kPutFlags; }
 std::span<const Flag> DeleteFlags() { return kDeleteFlags; }
+std::span<const Flag> AddFlags() { return std::span(kAddFlags).first(2); }
+std::span<const Flag> AddFlagsInTxn() { return kAddFlags; }
 
 Result<pb::RangeRequest> RangeRequestOf(const FlagValues& flags, const WordList& words) {
   if (words.empty()) {
@@ -128,12 +138,12 @@ Result<pb::RangeRequest> RangeRequestOf(const FlagValues& flags, const WordList&
   return request;
 }
 
-Result<pb::PutRequest> PutRequestOf(const FlagValues& flags, const WordList& words,
-                                    const std::function<Result<std::string>()>& read_value) {
+Result<api::PutRequest> PutRequestOf(const FlagValues& flags, const WordList& words,
+                                     const std::function<Result<std::string>()>& read_value) {
   const Status wrong =
       InvalidArgument("put command needs 1 argument and input from stdin or 2 arguments");
   if (words.empty()) return wrong;
-  pb::PutRequest request;
+  api::PutRequest request;
   request.set_key(words[0]);
   request.set_ignore_value(flags.Switch("ignore-value"));
   request.set_ignore_lease(flags.Switch("ignore-lease"));
@@ -156,6 +166,13 @@ Result<pb::PutRequest> PutRequestOf(const FlagValues& flags, const WordList& wor
     return InvalidArgument(text);
   }
   request.set_lease(*lease);
+  if (!flags.IsSet("ttl")) return request;
+  if (*lease != 0 || request.ignore_lease()) {
+    return InvalidArgument(
+        "a key has a lease or a TTL: choose one of --ttl, --lease and --ignore-lease");
+  }
+  KEEL_ASSIGN_OR_RETURN(const int64_t ttl_ms, TtlOf(flags.Text("ttl")));
+  request.set_ttl_ms(ttl_ms);
   return request;
 }
 
@@ -171,6 +188,33 @@ Result<pb::DeleteRangeRequest> DeleteRequestOf(const FlagValues& flags, const Wo
   request.set_range_end(range->end);
   request.set_prev_kv(flags.Switch("prev-kv"));
   return request;
+}
+
+Result<api::AddRequest> AddRequestOf(const FlagValues& flags, const WordList& words) {
+  if (words.size() != 2) {
+    return InvalidArgument("add needs two arguments: the key, and a number such as 1 or -1");
+  }
+  const auto delta = ParseInt(words[1], 10);
+  if (!delta.ok()) return InvalidArgument(Quote(words[1]) + " is not a whole 64-bit number");
+  api::AddRequest request;
+  request.set_key(words[0]);
+  request.set_delta(*delta);
+  if (flags.IsSet("min")) request.set_min(flags.Integer("min"));
+  if (flags.IsSet("max")) request.set_max(flags.Integer("max"));
+  if (request.has_min() && request.has_max() && request.min() > request.max()) {
+    return InvalidArgument("--min must not be greater than --max");
+  }
+  if (flags.Find("placeholder") != nullptr) request.set_placeholder(flags.Text("placeholder"));
+  return request;
+}
+
+Result<int64_t> TtlOf(const std::string& text) {
+  const uint64_t ttl_us = ParseDurationUs(text).value_or(0);
+  if (ttl_us == 0) {
+    return InvalidArgument("invalid TTL " + Quote(text) +
+                           ": want a time above 0 with a unit, such as 90s, 30m or 48h");
+  }
+  return static_cast<int64_t>(ToMilliseconds(ttl_us).count());
 }
 
 Result<int64_t> LeaseOf(const std::string& text) {

@@ -1,4 +1,4 @@
-// Builds the requests of get, put and del from flags and arguments. txn uses them too.
+// Builds the requests of get, put, del and add from flags and arguments. txn uses them too.
 //
 // The functions are pure, except that the value of a put may be read from standard input. Errors
 // have etcdctl's messages: INVALID_ARGUMENT for wrong arguments, UNIMPLEMENTED for an unknown value
@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "api/etcdserverpb/kv.pb.h"
+#include "api/keel/kv.pb.h"
 #include "base/result.h"
 #include "tools/keelctl/cli/command.h"
 
@@ -26,17 +27,23 @@ struct KeyRange {
 [[nodiscard]] std::span<const Flag> GetFlags();
 [[nodiscard]] std::span<const Flag> PutFlags();
 [[nodiscard]] std::span<const Flag> DeleteFlags();
+// Only a transaction can use a placeholder.
+[[nodiscard]] std::span<const Flag> AddFlags();
+[[nodiscard]] std::span<const Flag> AddFlagsInTxn();
 
 using WordList = std::vector<std::string>;
 [[nodiscard]] Result<etcdserverpb::RangeRequest> RangeRequestOf(const FlagValues& flags,
                                                                 const WordList& words);
 // `read_value` returns all of standard input.
-[[nodiscard]] Result<etcdserverpb::PutRequest> PutRequestOf(
+[[nodiscard]] Result<api::PutRequest> PutRequestOf(
     const FlagValues& flags, const WordList& words,
     const std::function<Result<std::string>()>& read_value);
 [[nodiscard]] Result<etcdserverpb::DeleteRangeRequest> DeleteRequestOf(const FlagValues& flags,
                                                                        const WordList& words);
+[[nodiscard]] Result<api::AddRequest> AddRequestOf(const FlagValues& flags, const WordList& words);
 
+// Parses a TTL, such as 30m, to milliseconds.
+[[nodiscard]] Result<int64_t> TtlOf(const std::string& text);
 // Parses the id of a lease.
 [[nodiscard]] Result<int64_t> LeaseOf(const std::string& text);
 // Parses the id of a member.

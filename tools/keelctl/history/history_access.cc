@@ -13,8 +13,7 @@
 namespace keel::ctl {
 
 ExitCode HistoryAccess::Run(Context& context, ExitCode (*command)(Context&, HistoryAccess&)) {
-  const auto nothing = [] { return std::string(); };
-  const Printed format = Show(context.style(), {.simple = nothing, .json = nothing});
+  const Printed format = CheckSimpleOrJson(context.style());
   if (!format.ok()) return context.Print(format);
   HistoryAccess access(&context);
   if (const Status opened = access.Open(); !opened.ok()) {

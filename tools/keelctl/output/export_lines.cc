@@ -59,6 +59,7 @@ std::string WriteExportLine(const ExportLine& line) {
           .Number("mod_revision", line.kv.mod_revision())
           .Number("version", line.kv.version())
           .Number("lease", line.kv.lease());
+      if (line.kv.expires_at_ms() != 0) object.Number("expires_at_ms", line.kv.expires_at_ms());
       break;
     case ExportLine::Kind::kEnd:
       object.Bool("end", true).Unsigned("keys", line.key_count);
@@ -100,6 +101,7 @@ Result<ExportLine> ParseExportLine(std::string_view text) {
   line.kv.set_mod_revision(NumberOf(object, "mod_revision"));
   line.kv.set_version(NumberOf(object, "version"));
   line.kv.set_lease(NumberOf(object, "lease"));
+  line.kv.set_expires_at_ms(NumberOf(object, "expires_at_ms"));
   return line;
 }
 

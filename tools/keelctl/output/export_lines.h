@@ -6,7 +6,7 @@
 //   {"end":true,"keys":2}
 //
 // UTF-8 is written as text. Other bytes are written as base64, in a field whose name ends in 64.
-// docs/keelctl.md describes the details. Pure functions; any thread may call them.
+// A key with a TTL also has "expires_at_ms". Pure functions; any thread may call them.
 #pragma once
 
 #include <cstdint>

@@ -31,7 +31,8 @@ std::string KeyFields(std::string_view prefix, const mvccpb::KeyValue& kv) {
   return TextField(start + "Key", kv.key()) +
          Field(start + "CreateRevision", kv.create_revision()) +
          Field(start + "ModRevision", kv.mod_revision()) + Field(start + "Version", kv.version()) +
-         TextField(start + "Value", kv.value()) + Field(start + "Lease", kv.lease());
+         TextField(start + "Value", kv.value()) + Field(start + "Lease", kv.lease()) +
+         (kv.expires_at_ms() == 0 ? "" : Field(start + "ExpiresAtMs", kv.expires_at_ms()));
 }
 
 }  // namespace keel::ctl

@@ -6,6 +6,7 @@
 
 #include "base/checksum.h"
 #include "base/text.h"
+#include "base/timestamp.h"
 #include "tools/keelctl/text/go_text.h"
 #include "tools/keelctl/text/line_diff.h"
 #include "tools/keelctl/text/units.h"
@@ -91,6 +92,17 @@ std::string LeaseNote(const client::Change& change) {
   return last.lease.IsNone() ? "" : "lease " + name(last);
 }
 
+std::string DeadlineNote(const client::Change& change) {
+  const auto name = [](const client::KeyValue& kv) {
+    return kv.expires_at_ms == 0 ? "none" : FormatTimestamp(kv.expires_at_ms);
+  };
+  const client::KeyValue& last = change.after.has_value() ? *change.after : *change.before;
+  if (change.before.has_value() && change.before->expires_at_ms != last.expires_at_ms) {
+    return "deadline " + name(*change.before) + " -> " + name(last);
+  }
+  return last.expires_at_ms == 0 ? "" : "deadline " + name(last);
+}
+
 std::string VersionJson(const client::KeyValue& kv) {
   JsonObject json;
   json.Unsigned("create_revision", kv.create_revision.value())
@@ -98,6 +110,7 @@ std::string VersionJson(const client::KeyValue& kv) {
       .Unsigned("version", kv.version)
       .Text("value", EncodePaddedBase64(kv.value));
   if (!kv.lease.IsNone()) json.Number("lease", static_cast<int64_t>(kv.lease.value()));
+  if (kv.expires_at_ms != 0) json.Unsigned("expires_at_ms", kv.expires_at_ms);
   return json.End();
 }
 
@@ -116,7 +129,7 @@ std::string KeyLine(const Terminal& terminal, const client::Change& change, std:
   const ChangeWords& words = kChangeWords[KindIndex(change)];
   std::string text = terminal.Paint(words.colour, std::string(words.sign)) +
                      terminal.Paint(Colour::kBold, Printable(change.key));
-  for (const std::string& part : {LeaseNote(change), std::string(note)}) {
+  for (const std::string& part : {LeaseNote(change), DeadlineNote(change), std::string(note)}) {
     if (!part.empty()) text += "  " + terminal.Paint(Colour::kDim, "(" + part + ")");
   }
   return text + "\n";

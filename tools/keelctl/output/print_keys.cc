@@ -28,13 +28,14 @@ std::string SimpleDelete(const Style& style, const pb::DeleteRangeResponse& answ
   return std::to_string(answer.deleted()) + "\n" + SimpleKeys(style, answer.prev_kvs());
 }
 
-std::string SimpleTxn(const Style& style, const pb::TxnResponse& answer) {
+std::string SimpleTxn(const Style& style, const api::TxnResponse& answer) {
   std::string out = answer.succeeded() ? "SUCCESS\n" : "FAILURE\n";
-  for (const pb::ResponseOp& op : answer.responses()) {
+  for (const api::ResponseOp& op : answer.responses()) {
     out += '\n';
     if (op.has_response_put()) out += SimplePut(style, op.response_put());
     if (op.has_response_range()) out += SimpleKeys(style, op.response_range().kvs());
     if (op.has_response_delete_range()) out += SimpleDelete(style, op.response_delete_range());
+    if (op.has_response_add()) out += std::to_string(op.response_add().value()) + "\n";
     if (op.has_response_txn()) out += SimpleTxn(style, op.response_txn());
   }
   return out;
@@ -54,12 +55,13 @@ std::string DeleteFields(const pb::DeleteRangeResponse& answer) {
   for (const auto& kv : answer.prev_kvs()) out += KeyFields("Prev", kv);
   return out;
 }
-std::string TxnFields(const pb::TxnResponse& answer) {
+std::string TxnFields(const api::TxnResponse& answer) {
   std::string out = HeaderFields(answer.header()) + BoolField("Succeeded", answer.succeeded());
-  for (const pb::ResponseOp& op : answer.responses()) {
+  for (const api::ResponseOp& op : answer.responses()) {
     if (op.has_response_put()) out += PutFields(op.response_put());
     if (op.has_response_range()) out += RangeFields(op.response_range());
     if (op.has_response_delete_range()) out += DeleteFields(op.response_delete_range());
+    if (op.has_response_add()) out += Field("Value", op.response_add().value());
     if (op.has_response_txn()) out += TxnFields(op.response_txn());
   }
   return out;
@@ -125,7 +127,7 @@ Printed PrintDelete(const Style& style, const pb::DeleteRangeResponse& answer) {
                       .protobuf = [&] { return answer.SerializeAsString(); }});
 }
 
-Printed PrintTxn(const Style& style, const pb::TxnResponse& answer) {
+Printed PrintTxn(const Style& style, const api::TxnResponse& answer) {
   return Show(style, {.simple = [&] { return SimpleTxn(style, answer); },
                       .json = [&] { return JsonOf(answer) + "\n"; },
                       .fields = [&] { return TxnFields(answer); },

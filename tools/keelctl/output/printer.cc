@@ -51,4 +51,9 @@ Printed Show(const Style& style, const OutputFormats& formats) {
   return Unimplemented("not supported as output format");
 }
 
+Printed CheckSimpleOrJson(const Style& style) {
+  const auto nothing = [] { return std::string(); };
+  return Show(style, {.simple = nothing, .json = nothing});
+}
+
 }  // namespace keel::ctl

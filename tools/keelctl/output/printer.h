@@ -19,6 +19,7 @@
 #include "api/etcdserverpb/lease.pb.h"
 #include "api/etcdserverpb/maintenance.pb.h"
 #include "api/etcdserverpb/watch.pb.h"
+#include "api/keel/kv.pb.h"
 #include "base/result.h"
 
 namespace keel::ctl {
@@ -46,12 +47,14 @@ struct OutputFormats {
   std::function<std::string()> protobuf;
 };
 [[nodiscard]] Printed Show(const Style& style, const OutputFormats& formats);
+// Fails for the other formats. A command calls it first if it must not write and then fail.
+[[nodiscard]] Printed CheckSimpleOrJson(const Style& style);
 
 // ---- keys ----
 [[nodiscard]] Printed PrintPut(const Style& style, const pb::PutResponse& answer);
 [[nodiscard]] Printed PrintGet(const Style& style, const pb::RangeResponse& answer);
 [[nodiscard]] Printed PrintDelete(const Style& style, const pb::DeleteRangeResponse& answer);
-[[nodiscard]] Printed PrintTxn(const Style& style, const pb::TxnResponse& answer);
+[[nodiscard]] Printed PrintTxn(const Style& style, const api::TxnResponse& answer);
 [[nodiscard]] Printed PrintWatch(const Style& style, const pb::WatchResponse& answer);
 
 // ---- leases ----

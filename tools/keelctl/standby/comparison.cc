@@ -11,21 +11,22 @@
 
 namespace keel::ctl {
 
-Result<KeysDigest> DigestKeys(Calls& calls, Terminal* terminal, int64_t revision) {
+Result<KeysDigest> DigestKeys(Calls& calls, Terminal* terminal, const DigestOptions& options) {
   constexpr uint64_t kKeysPerMark = 1000;
   KeysDigest digest;
   Progress progress(terminal, {.what = "hashed",
                                .write = [](double keys) { return HumanCount(keys) + " keys"; }});
-  const auto add = [&](const mvccpb::KeyValue& kv) {
+  const auto add = [&](mvccpb::KeyValue kv) {
+    if (!options.has_deadlines) kv.clear_expires_at_ms();
     digest.hash = Checksum(kv.SerializeAsString(), digest.hash);
     if (++digest.keys % kKeysPerMark == 0) digest.marks.emplace_back(kv.key(), digest.hash);
     progress.Update(digest.keys);
     return true;
   };
-  KEEL_ASSIGN_OR_RETURN(
-      const WalkResult walked,
-      WalkPrefix(
-          calls, {.revision = revision}, [&](uint64_t total) { progress.SetTotal(total); }, add));
+  KEEL_ASSIGN_OR_RETURN(const WalkResult walked,
+                        WalkPrefix(
+                            calls, {.revision = options.revision},
+                            [&](uint64_t total) { progress.SetTotal(total); }, add));
   digest.revision = walked.revision;
   return digest;
 }

@@ -22,8 +22,13 @@ struct KeysDigest {
   std::vector<std::pair<std::string, uint64_t>> marks;
 };
 
-// Revision 0 is the current one.
-[[nodiscard]] Result<KeysDigest> DigestKeys(Calls& calls, Terminal* terminal, int64_t revision);
+struct DigestOptions {
+  int64_t revision = 0;  // 0: the current one
+  // An etcd that began with a snapshot of Keel has deadlines in its files, but may not return them.
+  bool has_deadlines = true;
+};
+[[nodiscard]] Result<KeysDigest> DigestKeys(Calls& calls, Terminal* terminal,
+                                            const DigestOptions& options);
 // Returns DATA_LOSS if the digests differ.
 [[nodiscard]] Status CompareDigests(const KeysDigest& source, const KeysDigest& target);
 

@@ -68,8 +68,11 @@ class LiveSource final : public Source {
                             calls_.Any<pb::RangeResponse>(method::kRange, request, kRepeatable));
       KEEL_ASSIGN_OR_RETURN(auto there,
                             standby.Any<pb::RangeResponse>(method::kRange, request, kRepeatable));
-      here.clear_header();
-      there.clear_header();
+      for (pb::RangeResponse* reply : {&here, &there}) {
+        reply->clear_header();
+        // etcd may not return the deadlines that it got with a snapshot of Keel.
+        for (mvccpb::KeyValue& key : *reply->mutable_kvs()) key.clear_expires_at_ms();
+      }
       if (here.SerializeAsString() == there.SerializeAsString()) continue;
       return OutOfRange("it has other data than the standby at revision " +
                         std::to_string(at.value()) + ", so it was restored or created anew");
@@ -177,7 +180,8 @@ class LiveSource final : public Source {
             .create = from.create_revision,
             .mod = from.mod_revision,
             .version = from.version,
-            .lease = kv::LeaseId(static_cast<uint64_t>(from.lease.value()))};
+            .lease = kv::LeaseId(static_cast<uint64_t>(from.lease.value())),
+            .expires_at_ms = from.expires_at_ms};
   }
 
   [[nodiscard]] std::string ImagePath() const {

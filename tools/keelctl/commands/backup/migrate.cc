@@ -273,10 +273,12 @@ class Migration {
   Status CopyAndVerify(Copier* copier) {
     KEEL_RETURN_IF_ERROR(CheckSourceIsInUse());
     KEEL_RETURN_IF_ERROR(copier->Copy(Copier::Round::kCatchUp));
-    KEEL_ASSIGN_OR_RETURN(digest_, DigestKeys(from_, &context_.terminal(), 0));
+    DigestOptions options{.has_deadlines = is_source_keel_};
+    KEEL_ASSIGN_OR_RETURN(digest_, DigestKeys(from_, &context_.terminal(), options));
+    options.revision = digest_.revision;
     KEEL_RETURN_IF_ERROR(copier->Copy(Copier::Round::kCatchUp));
     KEEL_ASSIGN_OR_RETURN(const KeysDigest copy,
-                          DigestKeys(copier->target(), &context_.terminal(), digest_.revision));
+                          DigestKeys(copier->target(), &context_.terminal(), options));
     return CompareDigests(digest_, copy);
   }
 

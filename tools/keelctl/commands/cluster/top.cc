@@ -20,9 +20,13 @@ double Rate(const SurveyedMember& now, const SurveyedMember& before, std::string
 
 double CallRate(const SurveyedMember& now, const SurveyedMember& before, const std::string& method,
                 double seconds) {
-  const std::string name = "grpc_server_handled_total{grpc_code=\"OK\",grpc_method=\"" + method +
-                           "\",grpc_service=\"etcdserverpb.KV\",grpc_type=\"unary\"}";
-  return std::max(0.0, (now.metrics.ValueOr(name, 0) - before.metrics.ValueOr(name, 0)) / seconds);
+  double calls = 0;
+  for (const char* service : {"etcdserverpb.KV", "keel.api.KV"}) {
+    const std::string name = "grpc_server_handled_total{grpc_code=\"OK\",grpc_method=\"" + method +
+                             "\",grpc_service=\"" + service + "\",grpc_type=\"unary\"}";
+    calls += now.metrics.ValueOr(name, 0) - before.metrics.ValueOr(name, 0);
+  }
+  return std::max(0.0, calls / seconds);
 }
 
 std::string SyncCell(const SurveyedMember& now, const SurveyedMember& before) {

@@ -25,6 +25,11 @@ bool IsForeignSchema(const mvccpb::KeyValue& kv, const std::string& prefix) {
   return kv.key().starts_with(kSchemaPrefix) && !prefix.starts_with(kSchemaPrefix);
 }
 
+// A key with a lease or a TTL belongs to a running program, not to a config file.
+bool HasLeaseOrTtl(const mvccpb::KeyValue& kv) {
+  return kv.lease() != 0 || kv.expires_at_ms() != 0;
+}
+
 Status CheckApplyFlags(const Context& context) {
   const FlagValues& flags = context.flags();
   if (!flags.IsSet("file") || !context.words().empty()) {
@@ -71,7 +76,7 @@ struct ApplyPlan {
   std::vector<client::Change> changes;
   std::vector<client::KeyValue> unchanged;  // wanted keys that already have their value
   Revision read_at;
-  size_t leased_kept = 0;  // keys that --prune leaves, because a running program owns them
+  size_t temporary_kept = 0;  // keys that --prune leaves, because a running program owns them
 };
 
 // Returns sorted ranges that hold the keys: a narrow one for each top-level name.
@@ -96,7 +101,7 @@ Result<ApplyPlan> PlanApply(Context& context, const schema::Keys& wanted) {
   const std::string prefix = AsDirectory(context.flags().Text("prefix"));
   ApplyPlan plan;
   std::vector<client::KeyValue> before;
-  std::map<std::string, client::LeaseId> leases;
+  std::map<std::string, client::KeyValue> temporary;
   Progress progress(&context.terminal(), {.what = "reading", .write = HumanCount});
   uint64_t count = 0;
   const auto take = [&](const mvccpb::KeyValue& kv) {
@@ -104,8 +109,8 @@ Result<ApplyPlan> PlanApply(Context& context, const schema::Keys& wanted) {
     const auto found = wanted.find(kv.key());
     if (found == wanted.end()) {
       if (!prunes || IsForeignSchema(kv, prefix)) return true;
-      if (kv.lease() != 0) {
-        ++plan.leased_kept;
+      if (HasLeaseOrTtl(kv)) {
+        ++plan.temporary_kept;
         return true;
       }
     }
@@ -114,8 +119,9 @@ Result<ApplyPlan> PlanApply(Context& context, const schema::Keys& wanted) {
                       .create_revision = Revision(kv.create_revision()),
                       .mod_revision = Revision(kv.mod_revision()),
                       .version = static_cast<uint64_t>(kv.version()),
-                      .lease = client::LeaseId(kv.lease())});
-    if (kv.lease() != 0) leases[kv.key()] = before.back().lease;
+                      .lease = client::LeaseId(kv.lease()),
+                      .expires_at_ms = static_cast<uint64_t>(kv.expires_at_ms())});
+    if (HasLeaseOrTtl(kv)) temporary[kv.key()] = before.back();
     if (found != wanted.end() && found->second == kv.value()) {
       plan.unchanged.push_back({.key = kv.key(), .mod_revision = before.back().mod_revision});
     }
@@ -132,9 +138,11 @@ Result<ApplyPlan> PlanApply(Context& context, const schema::Keys& wanted) {
   }
   std::vector<client::KeyValue> after;
   for (const auto& [key, value] : wanted) {
-    after.push_back({.key = key,
-                     .value = value,
-                     .lease = leases.contains(key) ? leases[key] : client::LeaseId()});
+    after.push_back({.key = key, .value = value});
+    if (const auto old = temporary.find(key); old != temporary.end()) {
+      after.back().lease = old->second.lease;
+      after.back().expires_at_ms = old->second.expires_at_ms;
+    }
   }
   plan.changes = client::DiffKeys(std::move(before), std::move(after));
   return plan;
@@ -198,8 +206,8 @@ std::string ApplyText(const Context& context, const ApplyPlan& plan,
   }
   if (context.flags().Switch("dry-run") && !plan.changes.empty())
     text += " (dry run: nothing was written)";
-  if (plan.leased_kept != 0)
-    text += "; keys with a lease, not pruned: " + std::to_string(plan.leased_kept);
+  if (plan.temporary_kept != 0)
+    text += "; keys with a lease or TTL, not pruned: " + std::to_string(plan.temporary_kept);
   return text + "\n";
 }
 
@@ -209,9 +217,7 @@ ExitCode RunApply(Context& context) {
   if (const Status status = CheckApplyFlags(context); !status.ok()) {
     return context.Fail(ExitCode::kBadArguments, status.message());
   }
-  // Find out now whether the result can be printed.
-  const auto nothing = [] { return std::string(); };
-  if (const Printed probe = Show(context.style(), {nothing, nothing}); !probe.ok())
+  if (const Printed probe = CheckSimpleOrJson(context.style()); !probe.ok())
     return context.Print(probe);
   const Result<schema::Keys> wanted = ReadWantedKeys(context);
   if (!wanted.ok()) {
@@ -257,7 +263,7 @@ ExitCode RunGetTree(Context& context) {
   }
   const std::string prefix = context.words().empty() ? "" : AsDirectory(context.words()[0]);
   schema::Keys keys;
-  size_t leased = 0;
+  size_t left_out = 0;
   Progress progress(&context.terminal(), {.what = "reading", .write = HumanCount});
   const auto walked = WalkPrefix(
       context.calls(),
@@ -267,12 +273,12 @@ ExitCode RunGetTree(Context& context) {
       [&](uint64_t total) { progress.SetTotal(total); },
       [&](const mvccpb::KeyValue& kv) {
         // A file has no leases, so applying it would turn a lock into a permanent key.
-        if (kv.lease() != 0) {
-          ++leased;
+        if (HasLeaseOrTtl(kv)) {
+          ++left_out;
         } else if (!IsForeignSchema(kv, prefix)) {
           keys.emplace(kv.key().substr(prefix.size()), kv.value());
         }
-        progress.Update(keys.size() + leased);
+        progress.Update(keys.size() + left_out);
         return true;
       });
   if (!walked.ok()) return context.Fail(walked.status());
@@ -284,8 +290,8 @@ ExitCode RunGetTree(Context& context) {
   }
   const schema::Value tree = schema::BuildTree(keys, schema::Parse::kReversible);
   context.Out(format == "yaml" ? ToYaml(tree) : ToJson(tree, schema::JsonStyle::kIndented) + "\n");
-  if (leased != 0) {
-    context.terminal().Note("keys with a lease, left out: " + std::to_string(leased) +
+  if (left_out != 0) {
+    context.terminal().Note("keys with a lease or TTL, left out: " + std::to_string(left_out) +
                             "; get --prefix without -o shows them");
   }
   return ExitCode::kSuccess;

@@ -85,7 +85,8 @@ Result<Violations> FindViolations(Context& context, const schema::PrefixSchema& 
     progress.Update(++found.keys);
     schema::Budget budget;
     if (!is_tree) note(schema.CheckValue({kv.key(), kv.value()}, &budget));
-    if (is_tree && kv.lease() != 0) note(schema::LeaseNotAllowed(kv.key()));
+    if (is_tree && (kv.lease() != 0 || kv.expires_at_ms() != 0))
+      note(schema::LeaseNotAllowed(kv.key()));
     // One key beyond a limit is enough for the error.
     const bool has_room =
         tree.size() <= schema::kTreeKeysMax && tree_bytes <= schema::kTreeBytesMax;

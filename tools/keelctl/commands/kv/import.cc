@@ -17,8 +17,10 @@
 #include <deque>
 #include <fstream>
 #include <optional>
+#include <utility>
 #include <vector>
 
+#include "api/keel/kv.pb.h"
 #include "base/checksum.h"
 #include "base/schema_prefix.h"
 #include "tools/keelctl/calls/bulk_writer.h"
@@ -76,6 +78,8 @@ class Import {
     if (!status.ok()) return status.status();
     cluster_id_ = status->header().cluster_id();
     began_revision_ = status->header().revision();
+    const auto probe = context_.calls().Any<api::TxnResponse>(method::kKeelTxn, api::TxnRequest());
+    has_deadlines_ = probe.status().code() != Code::kUnimplemented;
     KEEL_RETURN_IF_ERROR(FindStart());
     bulk_.emplace(BulkWriter::Options{.calls = context_.calls().options()});
     const Status done = PutAll();
@@ -197,15 +201,21 @@ class Import {
 
   void Add(const mvccpb::KeyValue& kv) {
     if (options_.only_new) {
-      pb::Compare* compare = request_.add_compare();
+      api::Compare* compare = request_.add_compare();
       compare->set_key(kv.key());
-      compare->set_target(pb::Compare::VERSION);
+      compare->set_target(api::Compare::VERSION);
       compare->set_result(pb::Compare::EQUAL);
       compare->set_version(0);
     }
-    pb::PutRequest* put = request_.add_success()->mutable_request_put();
+    api::PutRequest* put = request_.add_success()->mutable_request_put();
     put->set_key(kv.key());
     put->set_value(kv.value());
+    if (has_deadlines_) {
+      put->set_expires_at_ms(kv.expires_at_ms());
+    } else if (kv.expires_at_ms() != 0 && !std::exchange(has_noted_deadlines_, true)) {
+      context_.terminal().Note("the server is etcd, which has no keys with a TTL: " +
+                               Quote(kv.key()) + " and other such keys will never expire");
+    }
     batch_bytes_ += kv.key().size() + kv.value().size();
   }
 
@@ -261,9 +271,11 @@ class Import {
   uint64_t cluster_id_ = 0;
   int64_t began_revision_ = 0;  // the cluster's revision before the first run
   uint64_t skipped_ = 0;        // lines that an earlier run has imported
+  bool has_deadlines_ = true;   // the server supports them
+  bool has_noted_deadlines_ = false;
   Position read_;
   std::vector<mvccpb::KeyValue> schemas_;
-  pb::TxnRequest request_;
+  api::TxnRequest request_;
   size_t batch_bytes_ = 0;
   std::optional<BulkWriter> bulk_;
   std::deque<Position> sent_;  // ends of the transactions that are still running

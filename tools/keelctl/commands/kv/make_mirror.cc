@@ -14,11 +14,13 @@
 #include <unordered_set>
 #include <utility>
 
+#include "api/keel/kv.pb.h"
 #include "keel/types.h"
 #include "keel/watch.h"
 #include "tools/keelctl/calls/bulk_writer.h"
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/calls/methods.h"
+#include "tools/keelctl/calls/transactions.h"
 #include "tools/keelctl/commands/all.h"
 #include "tools/keelctl/commands/requests.h"
 #include "tools/keelctl/commands/walk.h"
@@ -158,7 +160,7 @@ class Mirror {
             const std::string key = Renamed(kv.key());
             status = PassUntil(&there, &key);
             if (status.ok() && batch_bytes_ + kv.value().size() > kCopyBytesMax) status = Commit();
-            if (status.ok()) status = AddPut(kv.key(), kv.value());
+            if (status.ok()) status = AddPut(kv.key(), kv.value(), kv.expires_at_ms());
             ShowTotal();
             return status.ok();
           });
@@ -236,9 +238,10 @@ class Mirror {
     for (const client::Event& event : batch.events) {
       if (!last.IsNone() && event.kv.mod_revision > last) KEEL_RETURN_IF_ERROR(Commit());
       last = event.kv.mod_revision;
-      KEEL_RETURN_IF_ERROR(event.kind == client::Event::Kind::kPut
-                               ? AddPut(event.kv.key, event.kv.value)
-                               : AddDeletion(Renamed(event.kv.key)));
+      KEEL_RETURN_IF_ERROR(
+          event.kind == client::Event::Kind::kPut
+              ? AddPut(event.kv.key, event.kv.value, static_cast<int64_t>(event.kv.expires_at_ms))
+              : AddDeletion(Renamed(event.kv.key)));
     }
     return Commit();
   }
@@ -269,11 +272,12 @@ class Mirror {
     return {};
   }
 
-  Status AddPut(const std::string& key, const std::string& value) {
+  Status AddPut(const std::string& key, const std::string& value, int64_t expires_at_ms) {
     if (ops_.success_size() == kMirrorOpsMax) KEEL_RETURN_IF_ERROR(Commit());
-    pb::PutRequest* put = ops_.add_success()->mutable_request_put();
+    api::PutRequest* put = ops_.add_success()->mutable_request_put();
     put->set_key(Renamed(key));
     put->set_value(value);
+    if (keeps_deadlines_) put->set_expires_at_ms(expires_at_ms);
     batch_bytes_ += value.size();
     if (!options_.deletes) {
       gone_.erase(put->key());
@@ -289,19 +293,34 @@ class Mirror {
   }
 
   Status Commit() {
-    pb::TxnRequest request;
+    api::TxnRequest request;
     request.Swap(&ops_);
     batch_bytes_ = 0;
     return request.success().empty() ? Status() : Send(request);
   }
   // Sends a transaction. If it is too large for the destination, sends it in two halves.
-  Status Send(const pb::TxnRequest& request) {
-    const auto answer = to_.Call<pb::TxnResponse>(method::kTxn, request);
+  Status Send(const api::TxnRequest& request) {
+    const std::string_view path = TxnMethodFor(request);
+    const auto answer = to_.Call<api::TxnResponse>(path, request);
+    if (path == method::kKeelTxn && answer.status().code() == Code::kUnimplemented) {
+      return SendWithoutDeadlines(request);
+    }
     if (answer.ok()) total_ += request.success_size();
     if (!client::IsTooLarge(answer.status())) return answer.status();
     KEEL_ASSIGN_OR_RETURN(const auto halves, SplitTooLarge(request, answer.status()));
-    for (const pb::TxnRequest& half : halves) KEEL_RETURN_IF_ERROR(Send(half));
+    for (const api::TxnRequest& half : halves) KEEL_RETURN_IF_ERROR(Send(half));
     return {};
+  }
+  Status SendWithoutDeadlines(api::TxnRequest request) {
+    if (std::exchange(keeps_deadlines_, false)) {
+      context_.terminal().Note(
+          "the destination is etcd, which has no keys with a TTL: such keys expire there only "
+          "while this mirror runs");
+    }
+    for (api::RequestOp& op : *request.mutable_success()) {
+      if (op.has_request_put()) op.mutable_request_put()->clear_expires_at_ms();
+    }
+    return Send(request);
   }
 
   void ShowTotal() {
@@ -315,10 +334,11 @@ class Mirror {
   Side from_;
   Side to_;
   const Options options_;
-  pb::TxnRequest ops_;
-  size_t batch_bytes_ = 0;   // size of the values in ops_
-  bool may_compare_ = true;  // the user may read the destination
-  uint64_t surplus_ = 0;     // number of keys that only the destination has
+  api::TxnRequest ops_;
+  bool keeps_deadlines_ = true;  // until the destination turns out to be etcd
+  size_t batch_bytes_ = 0;       // size of the values in ops_
+  bool may_compare_ = true;      // the user may read the destination
+  uint64_t surplus_ = 0;         // number of keys that only the destination has
   std::string first_surplus_;
   bool is_complete_ = false;  // all keys were copied once
   // Without --delete: the destination's keys that this mirror has put there, and those among them

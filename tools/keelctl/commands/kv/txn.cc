@@ -1,10 +1,11 @@
 // txn: reads the compares, the requests for success and those for failure, one per line, with an
 // empty line after each of the three lists.
+#include "api/keel/kv.pb.h"
 #include "base/text.h"
 #include "tools/keelctl/text/txn_language.h"
 
 #include "tools/keelctl/calls/interrupt.h"
-#include "tools/keelctl/calls/methods.h"
+#include "tools/keelctl/calls/transactions.h"
 #include "tools/keelctl/commands/all.h"
 #include "tools/keelctl/commands/requests.h"
 #include "tools/keelctl/text/go_text.h"
@@ -12,7 +13,7 @@
 namespace keel::ctl {
 namespace {
 
-Result<pb::RequestOp> RequestOf(const std::string& line, Context& context) {
+Result<api::RequestOp> RequestOf(const std::string& line, Context& context) {
   const Status wrong = InvalidArgument("invalid txn request: " + line);
   const auto words = SplitWords(line);
   if (!words.ok()) return words.status();
@@ -21,14 +22,15 @@ Result<pb::RequestOp> RequestOf(const std::string& line, Context& context) {
   const auto flags_named = [&]() -> std::span<const Flag> {
     if (name == "put") return PutFlags();
     if (name == "get") return GetFlags();
+    if (name == "add") return AddFlagsInTxn();
     return DeleteFlags();
   };
-  if (name != "put" && name != "get" && name != "del") return wrong;
+  if (name != "put" && name != "get" && name != "del" && name != "add") return wrong;
   FlagValues flags;
   flags.Declare(flags_named());
   const auto arguments = TakeFlags(std::span(*words).subspan(1), &flags);
   if (!arguments.ok()) return wrong;
-  pb::RequestOp op;
+  api::RequestOp op;
   if (name == "put") {
     auto put =
         PutRequestOf(flags, arguments->words, [&context] { return context.terminal().ReadAll(); });
@@ -38,6 +40,8 @@ Result<pb::RequestOp> RequestOf(const std::string& line, Context& context) {
     auto range = RangeRequestOf(flags, arguments->words);
     if (!range.ok()) return range.status();
     *op.mutable_request_range() = *std::move(range);
+  } else if (name == "add") {
+    KEEL_ASSIGN_OR_RETURN(*op.mutable_request_add(), AddRequestOf(flags, arguments->words));
   } else {
     auto erase = DeleteRequestOf(flags, arguments->words);
     if (!erase.ok()) return erase.status();
@@ -60,7 +64,7 @@ Result<std::vector<std::string>> ReadPart(Context& context, std::string_view pro
 }
 
 Status ReadRequests(Context& context, std::string_view prompt,
-                    google::protobuf::RepeatedPtrField<pb::RequestOp>* ops) {
+                    google::protobuf::RepeatedPtrField<api::RequestOp>* ops) {
   const auto lines = ReadPart(context, prompt);
   if (!lines.ok()) return lines.status();
   for (const std::string& line : *lines) {
@@ -71,14 +75,17 @@ Status ReadRequests(Context& context, std::string_view prompt,
   return {};
 }
 
-Result<pb::TxnRequest> ReadTxn(Context& context) {
-  pb::TxnRequest request;
+Result<api::TxnRequest> ReadTxn(Context& context) {
+  api::TxnRequest request;
   const auto compares = ReadPart(context, "compares:");
   if (!compares.ok()) return compares.status();
   for (const std::string& line : *compares) {
     auto compare = ParseCompare(line);
     if (!compare.ok()) return compare.status();
-    *request.add_compare() = *std::move(compare);
+    // Keel's message has all fields of etcd's.
+    if (!request.add_compare()->ParseFromString(compare->SerializeAsString())) {
+      return InvalidArgument("malformed comparison: " + line);
+    }
   }
   KEEL_RETURN_IF_ERROR(
       ReadRequests(context, "success requests (get, put, del):", request.mutable_success()));
@@ -95,7 +102,7 @@ ExitCode RunTxn(Context& context) {
   }
   const auto request = ReadTxn(context);
   if (!request.ok()) return context.Fail(ExitCode::kInvalidInput, request.status().message());
-  const auto answer = context.calls().Any<pb::TxnResponse>(method::kTxn, *request);
+  const auto answer = SendTxn(context.calls(), *request);
   if (!answer.ok()) return context.Fail(answer.status());
   return context.Print(PrintTxn(context.style(), *answer));
 }

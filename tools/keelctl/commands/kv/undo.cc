@@ -32,6 +32,15 @@ constexpr SkipWords kSkipWords[] = {
     {"has_lease", "it has a lease, so a program owns it; --force includes it"},
     {"lease_ended", "its lease has ended"}};
 
+SkipWords WordsFor(const UndoPlan::Skipped& skipped) {
+  const auto& old = skipped.change.after;
+  if (skipped.reason == UndoPlan::Reason::kLeaseEnded && old.has_value() &&
+      old->expires_at_ms != 0) {
+    return {"ttl_ended", "its TTL has run out"};
+  }
+  return kSkipWords[static_cast<size_t>(skipped.reason)];
+}
+
 std::string KeyCount(size_t count) {
   return std::to_string(count) + (count == 1 ? " key" : " keys");
 }
@@ -66,8 +75,7 @@ std::string PreviewText(const Terminal& terminal, const UndoPlan& plan) {
   }
   for (const UndoPlan::Skipped& skipped : plan.skipped) {
     text += terminal.Paint(Colour::kYellow, "! ") + Printable(skipped.change.key) +
-            " is left alone: " + std::string(kSkipWords[static_cast<size_t>(skipped.reason)].text) +
-            "\n";
+            " is left alone: " + std::string(WordsFor(skipped).text) + "\n";
   }
   return text + (text.empty() ? "" : "\n") + "Undo from revision " +
          std::to_string(plan.until.value()) + " back to " + std::to_string(plan.to.value()) + ": " +
@@ -124,9 +132,7 @@ std::string ReportText(const Terminal& terminal, const UndoPlan& plan,
 std::string UndoJson(const UndoPlan& plan, const client::WriteReport& report) {
   JsonArray skipped;
   for (const UndoPlan::Skipped& one : plan.skipped) {
-    skipped.Add(ChangeJson(one.change)
-                    .Text("reason", kSkipWords[static_cast<size_t>(one.reason)].json)
-                    .End());
+    skipped.Add(ChangeJson(one.change).Text("reason", WordsFor(one).json).End());
   }
   JsonArray revisions;
   for (const Revision revision : report.revisions) revisions.Add(std::to_string(revision.value()));

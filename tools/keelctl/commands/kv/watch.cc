@@ -75,6 +75,7 @@ void Fill(const client::KeyValue& from, mvccpb::KeyValue* to) {
   to->set_mod_revision(static_cast<int64_t>(from.mod_revision.value()));
   to->set_version(static_cast<int64_t>(from.version));
   to->set_lease(static_cast<int64_t>(from.lease.value()));
+  to->set_expires_at_ms(static_cast<int64_t>(from.expires_at_ms));
 }
 
 // Converts a batch back to the server's message, which the printer takes.

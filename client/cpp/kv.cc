@@ -107,7 +107,7 @@ Operation Kv::StartAdd(AddRequest request, Done<Result<AddResult>> done) const {
   return StartCommit(Txn().Then(std::move(request)), WithFirstAnswer(std::move(done)));
 }
 
-Operation Kv::StartRenew(RenewRequest request, Done<Result<PutResult>> done) const {
+Operation Kv::StartRenew(RenewKeyRequest request, Done<Result<PutResult>> done) const {
   // A put with a TTL of 0 would remove the deadline. The server refuses a negative one.
   const Milliseconds ttl = request.ttl.count() == 0 ? Milliseconds(-1) : request.ttl;
   Txn txn;

@@ -1,12 +1,12 @@
 // Asynchronous operations: the caller waits for the result or passes an Asio completion token.
 //
-// Every operation has two forms. `kv.Put(request)` waits and returns the result; it must not be
-// called on the client's I/O thread. `kv.Put(request, token)` takes a completion token: a callback,
-// boost::asio::use_future, use_awaitable, deferred, ... The handler gets one argument, a Result<T>
-// or a Status; operations throw no exceptions. A handler runs on its associated executor or, if it
-// has none, on the I/O thread, where it must not block. The caller can cancel an operation through
-// the handler's cancellation slot. The operation then ends with CANCELLED, but a write that was
-// already sent may still take effect.
+// Every operation has two forms. `kv.Put(request)` waits and returns the result; on the client's
+// I/O thread it fails with FAILED_PRECONDITION. `kv.Put(request, token)` takes a completion token:
+// a callback, boost::asio::use_future, use_awaitable, deferred, ... The handler gets one argument,
+// a Result<T> or a Status; operations throw no exceptions. A handler runs on its associated
+// executor or, if it has none, on the I/O thread, where it must not block. The caller can cancel an
+// operation through the handler's cancellation slot. The operation then ends with CANCELLED, but a
+// write that was already sent may still take effect.
 //
 // g++ 12 has a bug: it destroys the members of a braced request twice if the request is written
 // inside a co_await expression. Store such a request in a variable first, or use the overloads that
@@ -28,6 +28,7 @@
 
 #include "base/mutex.h"
 #include "base/once_callback.h"
+#include "base/status.h"
 
 namespace keel::client {
 
@@ -63,9 +64,9 @@ struct Operation {
 
 namespace internal {
 
-// Stops the program if the caller is on the I/O thread: a blocking operation would wait there for
+// Returns an error if the caller is on the I/O thread: a blocking operation would wait there for
 // itself.
-void CheckMayWait(const Dispatcher& core);
+[[nodiscard]] Status CheckMayWait(const Dispatcher& core);
 
 template <class Answer>
 struct Waiting {
@@ -135,7 +136,7 @@ auto Initiate(Start start, Token&& token) {
 // Starts an operation and waits for its result.
 template <class Answer, class Start>
 Answer Await(const Dispatcher& core, Start start) {
-  CheckMayWait(core);
+  KEEL_RETURN_IF_ERROR(CheckMayWait(core));
   auto waiting = std::make_shared<Waiting<Answer>>();
   start(Done<Answer>([waiting](Answer answer) {
     {

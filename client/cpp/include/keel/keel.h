@@ -1,10 +1,13 @@
-// Includes all headers of libkeel's typed interface. docs/sdk.md explains how to use them.
+// Includes the headers of libkeel's typed interface, which docs/sdk.md explains. Two that take long
+// to compile are left out: keel/json.h and keel/async_transact.h.
 #pragma once
 
 #include "keel/acquire_options.h"  // IWYU pragma: export
+#include "keel/cache.h"            // IWYU pragma: export
 #include "keel/changes.h"          // IWYU pragma: export
 #include "keel/client.h"           // IWYU pragma: export
 #include "keel/cluster.h"          // IWYU pragma: export
+#include "keel/codec.h"            // IWYU pragma: export
 #include "keel/config_snapshot.h"  // IWYU pragma: export
 #include "keel/election.h"         // IWYU pragma: export
 #include "keel/history.h"          // IWYU pragma: export
@@ -16,6 +19,8 @@
 #include "keel/pages.h"            // IWYU pragma: export
 #include "keel/pipeline.h"         // IWYU pragma: export
 #include "keel/sharded_kv.h"       // IWYU pragma: export
+#include "keel/table.h"            // IWYU pragma: export
+#include "keel/transaction.h"      // IWYU pragma: export
 #include "keel/txn.h"              // IWYU pragma: export
 #include "keel/typed.h"            // IWYU pragma: export
 #include "keel/types.h"            // IWYU pragma: export

@@ -46,7 +46,7 @@ class Kv {
   KEEL_CLIENT_OPERATION(Result<DeleteResult>, Delete, DeleteRequest);
   KEEL_CLIENT_OPERATION(Result<AddResult>, Add, AddRequest);
   // NOT_FOUND if the key is gone.
-  KEEL_CLIENT_OPERATION(Result<PutResult>, Renew, RenewRequest);
+  KEEL_CLIENT_OPERATION(Result<PutResult>, Renew, RenewKeyRequest);
   // The remaining time of a key, by the cluster's clock.
   KEEL_CLIENT_OPERATION(Result<TtlResult>, TimeToLive, std::string);
   KEEL_CLIENT_OPERATION(Result<SwapResult>, Swap, SwapRequest);
@@ -58,6 +58,12 @@ class Kv {
   [[nodiscard]] Pages List(KeyRange range) const;
   [[nodiscard]] Pages List(GetRequest request, uint64_t page_size) const;
 
+  // Returns the same view with another timeout.
+  [[nodiscard]] Kv WithTimeout(Milliseconds timeout) const {
+    Kv copy = *this;
+    copy.view_.timeout = timeout;
+    return copy;
+  }
   [[nodiscard]] const View& view() const { return view_; }
 
  private:

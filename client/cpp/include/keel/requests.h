@@ -85,7 +85,7 @@ inline constexpr size_t kNumberDigits = 20;
 [[nodiscard]] std::string PadNumber(uint64_t number);
 
 // Gives a key a new deadline, and keeps its value.
-struct RenewRequest {
+struct RenewKeyRequest {
   std::string key;
   std::chrono::milliseconds ttl{0};  // counts from now, and must be positive
 };

@@ -103,6 +103,14 @@ class ShardedKv {
   // it again, and false if nothing has happened until the timeout.
   KEEL_CLIENT_OPERATION(Result<bool>, AwaitChange, ChangeRequest);
 
+  // Returns the same view with another timeout.
+  [[nodiscard]] ShardedKv WithTimeout(Milliseconds timeout) const {
+    ShardedKv copy = *this;
+    copy.view_.timeout = timeout;
+    return copy;
+  }
+  [[nodiscard]] const View& view() const { return view_; }
+
  private:
   std::shared_ptr<ShardRouter> router_;
   View view_;

@@ -1,10 +1,10 @@
-// Stores values of a C++ type under keys, and updates them without losing concurrent changes.
+// Stores values of one C++ type under keys, and updates one without losing concurrent changes.
 //
-// A codec defines how a T is stored: `static std::string Encode(const T&)` and `static Result<T>
-// Decode(std::string_view)`. Update() reads the value, lets a function change it, and writes it
-// back only if nobody else has changed it meanwhile; otherwise it starts again.
+// Update() reads the value, lets a function change it, and writes it back only if nobody else has
+// changed it meanwhile; otherwise it starts again. Update() and Swap() keep the key's lease or
+// deadline. To change several keys together, use keel/transaction.h.
 //
-//   TypedKv<Account, AccountCodec> accounts(kv);
+//   TypedKv<Account> accounts(kv);  // keel/codec.h says how an Account is stored
 //   accounts.Update("alice", [](std::optional<Account> now) -> Result<Account> { ... });
 #pragma once
 
@@ -13,6 +13,7 @@
 #include <string_view>
 #include <utility>
 
+#include "keel/codec.h"
 #include "keel/kv.h"
 
 namespace keel::client {
@@ -24,7 +25,7 @@ struct Versioned {
   uint64_t version = 0;
 };
 
-template <class T, class Codec>
+template <class T, class ValueCodec = Codec<T>>
 class TypedKv {
  public:
   explicit TypedKv(Kv kv) : kv_(std::move(kv)) {}
@@ -36,7 +37,8 @@ class TypedKv {
   }
 
   Result<PutResult> Put(const std::string& key, const T& value) const {
-    return kv_.Put(key, Codec::Encode(value));
+    KEEL_ASSIGN_OR_RETURN(std::string bytes, Result<std::string>(ValueCodec::Encode(value)));
+    return kv_.Put(key, std::move(bytes));
   }
 
   struct Swapped {
@@ -53,9 +55,10 @@ class TypedKv {
     Revision expected;
   };
   Result<Swapped> Swap(Expectation where, const T& value) const {
+    KEEL_ASSIGN_OR_RETURN(std::string bytes, Result<std::string>(ValueCodec::Encode(value)));
     KEEL_ASSIGN_OR_RETURN(SwapResult result, kv_.Swap({.key = std::move(where.key),
                                                        .expected = where.expected,
-                                                       .value = Codec::Encode(value)}));
+                                                       .value = std::move(bytes)}));
     if (result.swapped) return Swapped{.swapped = true, .revision = result.header.revision};
     KEEL_ASSIGN_OR_RETURN(std::optional<Versioned<T>> current, Decode(result.current));
     return Swapped{.current = std::move(current)};
@@ -84,7 +87,7 @@ class TypedKv {
  private:
   static Result<std::optional<Versioned<T>>> Decode(const std::optional<KeyValue>& found) {
     if (!found.has_value()) return std::optional<Versioned<T>>();
-    KEEL_ASSIGN_OR_RETURN(T value, Codec::Decode(found->value));
+    KEEL_ASSIGN_OR_RETURN(T value, ValueCodec::Decode(found->value));
     return std::optional<Versioned<T>>(Versioned<T>{
         .value = std::move(value), .mod_revision = found->mod_revision, .version = found->version});
   }

@@ -6,6 +6,7 @@ import contextlib
 import http.client
 import json
 import os
+import re
 import signal
 import subprocess
 import time
@@ -165,6 +166,15 @@ def the_last_items_are_sold_once(shop):
     item, customers = new_item(shop, 3), [new_customer(shop) for _ in range(8)]
     replies = in_parallel(8, lambda number: code_of(place(customers[number], item)))
     equal(sorted(replies), [(200, None)] * 3 + [(409, "sold_out")] * 5)
+
+
+@case
+def the_largest_cart_can_be_replaced_and_ordered(shop):
+    api, items = new_customer(shop), in_parallel(21, lambda _: new_item(shop, 1))
+    for chosen in (items[1:], items[:20]):
+        api.expect("PUT", "/api/cart", {"items": dict.fromkeys(chosen, 1)})
+    api.expect("POST", "/api/orders", {"items": dict.fromkeys(items[1:], 1), "cents": 2000}, new_key())
+    equal([available(shop, item) for item in items[:2]], [1, 0])
 
 
 @case
@@ -339,8 +349,7 @@ def articles_have_a_history_and_every_cache_follows_edits(shop):
             def read(process=process, path=path):
                 return call_instance(shop, process, "GET", path, "")
             wait_for("the instance has the edit", lambda: json.loads(read())["title"] == article["title"])
-            hits = 'shop_cache_hits_total{prefix="article/texts/"}'
-            wait_for("the cache is used", lambda: read() and hits in read(path="/metrics"))
+            wait_for("the cache is used", lambda: read() and re.search(r"\nshop_cache_hits_total [1-9]", read(path="/metrics")))
     equal(code_of(clerk.call("PUT", path, {**article, "title": "Late", "version": 1})), (409, "edited_meanwhile"))
     equal([each["title"] for each in clerk.expect("GET", f"{path}/history")["items"]], ["Title 2", "Title 1", "Title 0"])
     equal(new_customer(shop).call("PUT", path, {**article, "version": 3}).status, 403)

@@ -98,6 +98,8 @@ def the_books_notice_every_kind_of_error(shop):
             ("sum to zero", lambda wrong: of_paid(wrong.ledger)["accounts"].update(fees=-1)),
             ("has the mails", lambda wrong: wrong.mails.append(of_paid(wrong.mails))),
             ("are sold", lambda wrong: wrong.items["tea"].update(sold=wrong.items["tea"]["sold"] + 1)),
+            ("the numbers from 1", lambda wrong: wrong.orders[paid].update(number="0")),
+            ("the index", lambda wrong: wrong.mail_index.pop()),
             ("no request", lambda wrong: wrong.requests.clear())):
         wrong = copy.deepcopy(books)
         damage(wrong)

@@ -94,11 +94,11 @@ struct Progress {
 };
 
 Async<> WriteFiles(Progress* progress) {
-  Transaction txn(Context("", 5s));
-  const Entries entries = co_await txn.List(kRegistry);
+  Transaction txn(Home(Context("", 5s)));
+  const Json entries = co_await ListInstances(txn);
   std::map<std::string, Instances> by_service{{"bank", {}}};
   Json targets = Json::array();
-  for (const auto& [key, entry] : entries) {
+  for (const auto& [key, entry] : entries.items()) {
     const std::string service = key.substr(0, key.find('/'));
     const std::optional<Instance> instance = ParseInstance(key.substr(key.find('/') + 1), entry);
     if (!instance || !IsName(service)) continue;

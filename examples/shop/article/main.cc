@@ -8,7 +8,6 @@
 namespace shop {
 namespace {
 
-const std::string kTexts = "article/texts/";
 const std::string kList = "article/list/";
 constexpr size_t kVersionsListedMax = 20;
 
@@ -22,12 +21,14 @@ struct Article {
   int64_t published_ms = 0;
   int64_t edited_ms = 0;
 };
-SHOP_JSON(Article, id, title, text, language, author, version, published_ms, edited_ms)
+KEEL_JSON(Article, id, title, text, language, author, version, published_ms, edited_ms)
+
+const Table<Article> kTexts("article/texts");
 
 // `version` in the request is the version that the author has edited, or 0 for a new article.
 Async<Json> PutArticle(const Request& request, Transaction& txn) {
-  const std::optional<Json> stored = co_await txn.Get(kTexts + request.id);
-  const Article old = stored ? stored->get<Article>() : Article{.published_ms = NowMs()};
+  const auto stored = co_await kTexts.Get(txn, request.id, kOrThrow);
+  const Article old = stored.value_or(Article{.published_ms = NowMs()});
   const Article article{.id = request.id,
                         .title = request.Text("title", 200),
                         .text = request.Text("text", 16'000),
@@ -43,7 +44,7 @@ Async<Json> PutArticle(const Request& request, Transaction& txn) {
     throw Error(409, "edited_meanwhile",
                 "the article is at version " + std::to_string(old.version) + ": read it again");
   }
-  txn.Put(kTexts + article.id, article);
+  kTexts.Put(txn, article.id, article);
   Json entry = article;
   entry.erase("text");
   txn.Put(kList + SortableTime(article.published_ms) + "-" + article.id, entry);
@@ -54,18 +55,21 @@ Async<Json> ListArticles(const Request& request, Transaction& txn) {
   return ListNewestFirst(request, txn, kList);
 }
 
-Async<Json> GetArticle(Cache* cache, const Request& request, Transaction& txn) {
-  const std::optional<Json> article = co_await cache->Get(txn.context(), request.id);
-  if (!article) throw Error(404, "not_found", "there is no such article");
-  co_return *article;
+Async<Json> GetArticle(const Request& request, Transaction& /*txn*/) {
+  static const client::Cache cache(Keel(),
+                                   {.prefix = kTexts.KeyOf(""), .timeout = RequestTimeout()});
+  const auto article = co_await cache.Get<Article>(request.id, kOrThrow);
+  Metric("shop_cache_hits_total") = static_cast<double>(cache.hits());
+  Metric("shop_cache_misses_total") = static_cast<double>(cache.misses());
+  co_return Require(article, "article");
 }
 
 // Each version is the value of the key just before the revision that wrote the next one.
-Async<Json> ListVersions(const Request& request, Transaction& txn) {
+Async<Json> ListVersions(const Request& request, Transaction& /*txn*/) {
   Json versions = Json::array();
-  client::GetRequest read{.range = client::KeyRange::One(kTexts + request.id)};
+  client::GetRequest read{.range = client::KeyRange::One(kTexts.KeyOf(request.id))};
   while (versions.size() < kVersionsListedMax) {
-    const client::Kv kv(Keel(), {.timeout = txn.context().TimeLeft()});
+    const client::Kv kv = Home(request.context);
     keel::Result<client::GetResult> result = co_await kv.Get(read, use_awaitable);
     // Keel has compacted the older revisions.
     if (result.status().code() == keel::Code::kOutOfRange) break;
@@ -84,9 +88,8 @@ Async<Json> ListVersions(const Request& request, Transaction& txn) {
 int main(int argc, char** argv) {
   using namespace shop;
   Service service("article", argc, argv);
-  Cache cache(kTexts);
   service.Route("GET /api/articles", Access::kAnyone, ListArticles);
-  service.Route("GET /api/articles/*", Access::kAnyone, std::bind_front(GetArticle, &cache));
+  service.Route("GET /api/articles/*", Access::kAnyone, GetArticle);
   service.Route("PUT /api/articles/*", Access::kClerk, PutArticle);
   service.Route("GET /api/articles/*/history", Access::kAnyone, ListVersions);
   service.Run();

@@ -14,6 +14,6 @@ struct Transfer {
   std::string card;
   bool accepted = false;  // set by the bank
 };
-SHOP_JSON(Transfer, id, order, cents, card, accepted)
+KEEL_JSON(Transfer, id, order, cents, card, accepted)
 
 }  // namespace shop

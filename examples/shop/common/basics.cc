@@ -19,8 +19,8 @@ namespace {
 constexpr Duration kPauseAfterFailure = 250ms;
 
 const std::map<std::string, std::string> kMetricHelp = {
-    {"shop_cache_hits_total", "Reads that a cache has served."},
-    {"shop_cache_misses_total", "Reads that a cache has passed to Keel."},
+    {"shop_cache_hits_total", "Reads of articles that the cache has served."},
+    {"shop_cache_misses_total", "Reads of articles that the cache has passed to Keel."},
     {"shop_conflicts_total", "Transactions that ran again because their data had changed."},
     {"shop_dead_letters", "Tasks that have failed too often."},
     {"shop_instances", "Instances in the registry."},

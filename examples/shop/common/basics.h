@@ -6,6 +6,8 @@
 // that of Kv's constructor. So the shop gives such a value a name first, and passes the name.
 #pragma once
 
+#include <keel/json.h>
+
 #include <boost/asio/awaitable.hpp>
 #include <boost/asio/io_context.hpp>
 #include <boost/asio/use_awaitable.hpp>
@@ -25,10 +27,6 @@ using Json = nlohmann::json;
 using Duration = std::chrono::milliseconds;
 template <class T = void>
 using Async = boost::asio::awaitable<T>;
-
-// Lists the fields of a struct that is stored as JSON. A reader ignores fields that it does not
-// know and keeps the defaults of missing ones, so old and new versions of a service work together.
-#define SHOP_JSON NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT
 
 // Ends a request with an HTTP status. The page translates `code`.
 struct Error : std::runtime_error {

@@ -7,12 +7,10 @@
 #include <boost/asio/signal_set.hpp>
 #include <cstdlib>
 #include <iostream>
-#include <iterator>
 
 DEFINE_string(host, "127.0.0.1", "IPv4 address at which the balancer reaches this instance.");
 DEFINE_uint32(port, 0, "Port on which to listen; 0: any free port.");
 DEFINE_int32(weight, 10, "This instance's share of the requests, from 1 to 256.");
-DEFINE_uint32(timeout_ms, 1100, "Time for one request; keep it below the balancer's timeout.");
 DEFINE_uint32(lease_seconds, 3,
               "Time after which a silent instance loses its place and its tasks.");
 DEFINE_validator(port, [](const char*, uint32_t port) { return port <= 65535; });
@@ -111,15 +109,28 @@ std::string Request::IdempotencyKey() const {
   return key;
 }
 
+client::ListOptions Request::Page() const {
+  return {.descending = true, .limit = kPageSize, .after = Parameter("after")};
+}
+
+Json ToPage(const std::vector<client::Row<Json>>& rows) {
+  Json page = {{"items", Json::array()}};
+  for (const auto& row : rows) page["items"].push_back(row.value);
+  if (rows.size() == kPageSize) page["next"] = rows.back().id;
+  return page;
+}
+
 Async<Json> ListNewestFirst(const Request& request, Transaction& txn, std::string prefix) {
-  const Page page{.after = request.Parameter("after"), .limit = kPageSize, .newest_first = true};
-  const Entries entries = co_await txn.List(prefix, page);
-  Json reply = {{"items", Json::array()}};
-  for (auto each = entries.rbegin(); each != entries.rend(); ++each) {
-    reply["items"].push_back(each->second);
-  }
-  if (entries.size() == kPageSize) reply["next"] = entries.begin()->first;
-  co_return reply;
+  const client::ListOptions page = request.Page();
+  co_return ToPage(co_await txn.List<Json>(prefix, page, kOrThrow));
+}
+
+Async<Json> ListInstances(Transaction& txn) {
+  const auto rows = co_await txn.List(kRegistry, kAllRows, kOrThrow);
+  Json instances = Json::object();
+  for (const auto& [id, text] : rows)
+    instances[id] = Json::accept(text) ? Json::parse(text) : Json();
+  co_return instances;
 }
 
 void RefuseToStart(const std::string& reason) {
@@ -132,7 +143,7 @@ Service::Service(std::string name, int argc, char** argv)
   gflags::SetUsageMessage("the shop's " + name_ + " service; see docs/shop.md");
   gflags::ParseCommandLineFlags(&argc, &argv, true);
   try {
-    if (!Keel()->status().ok()) ThrowUnavailable(Keel()->status());
+    ValueOrThrow(Keel()->status());
     server_ = std::make_unique<HttpServer>(
         FLAGS_host, FLAGS_port, [this](HttpRequest http) { return Handle(std::move(http)); });
   } catch (const std::exception& error) {
@@ -162,13 +173,13 @@ Async<HttpReply> Service::Handle(HttpRequest http) {
 
   const auto began = std::chrono::steady_clock::now();
   const std::string given_id = HeaderOf(http, "x-request-id");
-  const Context context(IsName(given_id) ? given_id : RandomHex(8), Duration(FLAGS_timeout_ms));
-  Request request{.http = std::move(http)};
+  const Context context(IsName(given_id) ? given_id : RandomHex(8), RequestTimeout());
+  Request request{.context = context, .http = std::move(http)};
   std::string route = "none";
   int status = 200;
   Json body;
   try {
-    body = co_await Dispatch(context, request, route);
+    body = co_await Dispatch(request, route);
   } catch (const Error& error) {
     status = error.status;
     body = {{"code", error.code}, {"message", error.what()}};
@@ -191,7 +202,7 @@ Async<HttpReply> Service::Handle(HttpRequest http) {
   co_return HttpReply{status, body.dump(-1, ' ', false, Json::error_handler_t::replace)};
 }
 
-Async<Json> Service::Dispatch(Context context, Request& request, std::string& route) {
+Async<Json> Service::Dispatch(Request& request, std::string& route) {
   const HttpRequest& http = request.http;
   const std::string line = http.method + " " + http.target.substr(0, http.target.find('?'));
   const auto endpoint = std::find_if(endpoints_.begin(), endpoints_.end(), [&](const auto& each) {
@@ -206,7 +217,7 @@ Async<Json> Service::Dispatch(Context context, Request& request, std::string& ro
   if (!request.body.is_object()) throw BadRequest("the body must be a JSON object");
 
   Json reply;
-  co_await Transact(context, [&](Transaction& txn) -> Async<> {
+  co_await Transact(Home(request.context), [&](Transaction& txn) -> Async<> {
     if (endpoint->access != Access::kAnyone) {
       request.user = co_await Authorize(request, txn, endpoint->access);
     }
@@ -216,8 +227,8 @@ Async<Json> Service::Dispatch(Context context, Request& request, std::string& ro
 }
 
 Async<Json> Service::Call(Context context, std::string service, std::string path, Json body) {
-  Transaction txn(context);
-  const Entries instances = co_await txn.List(kRegistry + service + "/");
+  Transaction txn(Home(context));
+  const auto instances = co_await txn.List(kRegistry + service + "/", kAllRows, kOrThrow);
   if (instances.empty()) throw Error(503, "unavailable", "no instance of " + service + " runs");
   const HttpRequest request{.method = "POST",
                             .target = std::move(path),
@@ -226,9 +237,8 @@ Async<Json> Service::Call(Context context, std::string service, std::string path
   retry_budget_ = std::min(retry_budget_ + kRetriesPerCall, kRetryBudgetMax);
   const size_t first = calls_++;
   for (int attempt = 0;; ++attempt) {
-    const std::string address =
-        std::next(instances.begin(), (first + attempt) % instances.size())->first;
-    const Duration timeout = std::min(context.TimeLeft(), Duration(FLAGS_timeout_ms));
+    const std::string address = instances[(first + attempt) % instances.size()].id;
+    const Duration timeout = std::min(context.TimeLeft(), RequestTimeout());
     try {
       const HttpReply reply = co_await Fetch(address, request, timeout);
       if (reply.status == 200) co_return Json::parse(reply.body);
@@ -248,14 +258,15 @@ Async<> Service::StayRegistered() {
   if (is_stopping_) co_return co_await Sleep(kShutdownTimeout);
   const client::Leases leases(Keel());
   const client::GrantRequest grant{.ttl = LeaseTtl()};
-  const client::RenewRequest renew{ValueOrThrow(co_await leases.Grant(grant, use_awaitable)).id};
+  const auto granted = co_await leases.Grant(grant, kOrThrow);
+  const client::RenewRequest renew{granted.id};
   static const Instance instance{.address = server_->address(),
                                  .weight = FLAGS_weight,
                                  .pid = getpid(),
                                  .started_ms = NowMs()};
-  Transaction txn(Context("", LeaseTtl()));
-  txn.Put(registry_key_, instance, renew.id);
-  co_await txn.Commit();
+  Transaction txn(Home(Context("", LeaseTtl())));
+  txn.Put(registry_key_, instance, {.lease = renew.id});
+  co_await txn.Commit(kOrThrow);
   lease_ = renew.id;
   renewed_ = std::chrono::steady_clock::now();
   while (true) {

@@ -8,13 +8,12 @@
 #pragma once
 
 #include <functional>
-#include <map>
 #include <memory>
 #include <string>
 #include <vector>
 
+#include "examples/shop/common/connection.h"
 #include "examples/shop/common/http.h"
-#include "examples/shop/common/store.h"
 #include "examples/shop/common/tokens.h"
 
 namespace shop {
@@ -27,7 +26,7 @@ struct Instance {
   int64_t pid = 0;
   int64_t started_ms = 0;
 };
-SHOP_JSON(Instance, address, weight, pid, started_ms)
+KEEL_JSON(Instance, address, weight, pid, started_ms)
 
 // Returns the number of characters in UTF-8 text.
 [[nodiscard]] int64_t LengthOf(const std::string& text);
@@ -41,15 +40,21 @@ struct Request {
   [[nodiscard]] std::string Parameter(const std::string& name) const;
   // The client chooses this key, and repeats it when it repeats the request.
   [[nodiscard]] std::string IdempotencyKey() const;
+  // Lists newest first. The parameter `after=ID` asks for the next page.
+  [[nodiscard]] client::ListOptions Page() const;
 
+  Context context;
   HttpRequest http;
   std::string id;  // the part of the path that the route has as *
   Json body;
   Claims user;  // empty if the route is for anyone
 };
 
-// Returns {"items": [...], "next": KEY}. The parameter `after=KEY` asks for the next page.
+// Returns {"items": [...], "next": ID}, given the rows of a Page().
+[[nodiscard]] Json ToPage(const std::vector<client::Row<Json>>& rows);
 Async<Json> ListNewestFirst(const Request& request, Transaction& txn, std::string prefix);
+// Returns the registry as {"NAME/ADDRESS": instance}. An entry that is not JSON is null.
+Async<Json> ListInstances(Transaction& txn);
 
 [[noreturn]] void RefuseToStart(const std::string& reason);
 
@@ -86,7 +91,7 @@ class Service {
   };
 
   Async<HttpReply> Handle(HttpRequest http);
-  Async<Json> Dispatch(Context context, Request& request, std::string& route);
+  Async<Json> Dispatch(Request& request, std::string& route);
   Async<> StayRegistered();
   Async<> Stop();
   [[nodiscard]] bool IsReady() const;

@@ -86,7 +86,8 @@ std::string SignToken(const Claims& claims, const SigningKey& key) {
 }
 
 Async<Claims> VerifyToken(Transaction& txn, std::string token) {
-  static Cache public_keys(kPublicKeys);
+  static const client::Cache public_keys(Keel(),
+                                         {.prefix = kPublicKeys, .timeout = RequestTimeout()});
   if (std::count(token.begin(), token.end(), '.') != 2) throw InvalidToken();
   const size_t first_dot = token.find('.');
   const size_t last_dot = token.rfind('.');
@@ -95,7 +96,8 @@ Async<Claims> VerifyToken(Transaction& txn, std::string token) {
   const Json header = Json::parse(FromBase64(token.substr(0, first_dot)), nullptr, false);
   if (!header.contains("kid") || !header["kid"].is_string()) throw InvalidToken();
   const std::string key_id = header["kid"];
-  const std::optional<Json> key = co_await public_keys.Get(txn.context(), key_id);
+  if (!IsName(key_id)) throw InvalidToken();
+  const auto key = co_await public_keys.Get(key_id, kOrThrow);
   if (!key ||
       !IsSignedBy(*key, token.substr(0, last_dot), FromBase64(token.substr(last_dot + 1)))) {
     throw InvalidToken();
@@ -104,7 +106,7 @@ Async<Claims> VerifyToken(Transaction& txn, std::string token) {
       Json::parse(FromBase64(token.substr(first_dot + 1, last_dot - first_dot - 1)));
   if (claims.exp * 1000 <= NowMs()) throw InvalidToken();
   // This read is not cached, so that a logout takes effect in all instances at once.
-  const std::optional<Json> revoked = co_await txn.Get(kRevokedTokens + claims.jti);
+  const auto revoked = co_await txn.Get(kRevokedTokens + claims.jti, kOrThrow);
   if (revoked) throw InvalidToken();
   co_return claims;
 }

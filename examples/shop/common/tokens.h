@@ -7,7 +7,7 @@
 
 #include <string>
 
-#include "examples/shop/common/store.h"
+#include "examples/shop/common/connection.h"
 
 namespace shop {
 
@@ -21,7 +21,7 @@ struct Claims {
   std::string jti;  // the id of the token
   int64_t exp = 0;  // when it expires, in seconds since 1970
 };
-SHOP_JSON(Claims, sub, role, jti, exp)
+KEEL_JSON(Claims, sub, role, jti, exp)
 
 // The keys are in base64url.
 struct SigningKey {
@@ -29,7 +29,7 @@ struct SigningKey {
   std::string private_key;
   std::string public_key;
 };
-SHOP_JSON(SigningKey, id, private_key, public_key)
+KEEL_JSON(SigningKey, id, private_key, public_key)
 
 [[nodiscard]] SigningKey NewSigningKey();
 [[nodiscard]] std::string SignToken(const Claims& claims, const SigningKey& key);

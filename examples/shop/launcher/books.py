@@ -27,10 +27,15 @@ class Books:
                 for key, value in shop.home.read(prefix).items()}
         self.orders_by_shard = [list(cluster.read("orders/data/").values()) for cluster in shop.clusters]
         self.items = below(home, "order/items/")
+        for name, item in self.items.items():
+            item["sold"] = home.get(f"order/sold/{name}", 0)
+        self.last_number = home.get("order/last-number", 0)
         self.invoices = below(home, "payment/invoices/")
         self.ledger = list(below(home, "payment/ledger/").values())
         self.transfers = [each for each in below(home, "bank/transfers/").values() if each["accepted"]]
         self.mails = list(below(home, "user/mails/").values())
+        self.mail_users = {number: mail["user"] for number, mail in below(home, "user/mails/").items()}
+        self.mail_index = set(shop.home.read("user/mails.user/", parse=bytes))
         self.requests = below(home, "order/requests/")
         self.dead_letters = [key for key in home if key.startswith("queue/") and "/dead/" in key]
         waiting = [task for key, task in home.items() if key.startswith("queue/") and "/ready/" in key]
@@ -50,8 +55,12 @@ class Books:
             yield f"{name} has no order or no invoice"
         for name in set(orders) - {order["id"] for order in self.requests.values()}:
             yield f"the order {name} belongs to no request"
+        if sorted(int(order["number"]) for order in orders.values()) != list(range(1, self.last_number + 1)):
+            yield f"the {len(orders)} orders do not have the numbers from 1 to {self.last_number}"
+        for key in self.mail_index ^ {f"user/mails.user/{user}/{number}" for number, user in self.mail_users.items()}:
+            yield f"the index of the mails differs from them at {key}"
         for name, promise in accepted.items():
-            if any(orders.get(name, {}).get(field) != promise.order[field] for field in ("user", "items", "cents")):
+            if any(orders.get(name, {}).get(field) != promise.order[field] for field in ("number", "user", "items", "cents")):
                 yield f"the accepted order {name} is lost or changed"
         for name in seen_paid:
             if orders.get(name, {}).get("status") not in ("paid", "refunded"):

@@ -17,7 +17,7 @@ AVAILABILITY_PERCENT_MIN = 99.9
 INTERRUPTION_S_MAX = 2
 FREEZE_S = 3
 # The keys that never expire.
-KEPT_PREFIXES = ("orders/", "payment/", "bank/", "user/accounts/", "user/mails/")
+KEPT_PREFIXES = ("orders/", "payment/", "bank/", "user/accounts/", "user/mails")
 PUBLIC_SERVICES = ("user", "order", "payment", "article")
 
 # A fault freezes all its targets for `freeze_s` seconds, or kills them if that is 0. A pause follows the recovery.

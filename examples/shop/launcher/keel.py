@@ -100,10 +100,10 @@ class Cluster:
         return run(self.shop.options.programs / "keelctl", *self.client_flags(user), "--command-timeout=60s",
                    "--dial-timeout=60s", *arguments)
 
-    def read(self, prefix):
+    def read(self, prefix, parse=json.loads):
         """Returns all keys with the prefix and their JSON values, at one revision."""
         reply = json.loads(self.keelctl("get", prefix, "--prefix", "--write-out=json"))
-        return {base64.b64decode(kv["key"]).decode(): json.loads(base64.b64decode(kv["value"]))
+        return {base64.b64decode(kv["key"]).decode(): parse(base64.b64decode(kv["value"]))
                 for kv in reply.get("kvs", [])}
 
     def count(self, prefix):

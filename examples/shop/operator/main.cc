@@ -22,10 +22,10 @@ const std::string kSeriesQuery = "/api/v1/query?query=%7B__name__%3D~%22shop%3A.
 Async<Json> ListDeadLetters(Transaction& txn) {
   Json letters = Json::array();
   for (const Queue* queue : kQueues) {
-    const Entries dead = co_await queue->ListDead(txn);
+    const auto dead = co_await queue->ListDead(txn);
     Metric("shop_dead_letters{queue=\"" + queue->name() + "\"}") = static_cast<double>(dead.size());
     for (const auto& [id, task] : dead) {
-      letters.push_back({{"id", id}, {"queue", queue->name()}, {"error", task["error"]}});
+      letters.push_back({{"id", id}, {"queue", queue->name()}, {"error", task.error}});
     }
   }
   co_return letters;
@@ -43,7 +43,7 @@ Async<Json> QuerySeries() {
 }
 
 Async<Json> GetStatus(const Request& request, Transaction& txn) {
-  const Entries instances = co_await txn.List(kRegistry);
+  const Json instances = co_await ListInstances(txn);
   const Json events = co_await ListNewestFirst(request, txn, kEvents);
   const Json dead_letters = co_await ListDeadLetters(txn);
   const Json series = co_await QuerySeries();
@@ -57,7 +57,7 @@ Async<Json> PutEvent(const Request& request, Transaction& txn) {
   const Json event = {{"time_ms", request.Number("time_ms", INT64_MAX)},
                       {"kind", request.Text("kind", 64)},
                       {"subject", request.Text("subject", 200)}};
-  co_await txn.PutFor(1h, kEvents + request.id, event);
+  txn.Put(kEvents + request.id, event, {.ttl = 1h});
   co_return event;
 }
 
@@ -67,7 +67,7 @@ Async<Json> ReviveTask(const Request& request, Transaction& txn) {
 }
 
 Async<> CountDeadLetters() {
-  Transaction txn(Context("", 5s));
+  Transaction txn(Home(Context("", 5s)));
   co_await ListDeadLetters(txn);
   co_await Sleep(2s);
 }

@@ -17,32 +17,32 @@ constexpr int64_t kSuppliedMax = 1'000'000'000;
 }  // namespace
 
 Async<Json> ListItems(const Request& /*request*/, Transaction& txn) {
-  const Entries items = co_await txn.List(kItems);
-  const Entries holds = co_await txn.List(kHolds);
-  Cart held;
-  for (const auto& [key, count] : holds) held[key.substr(0, key.find('/'))] += count.get<int64_t>();
+  const auto items = co_await kItems.List(txn, kAllRows, kOrThrow);
+  const auto sold = co_await txn.List<int64_t>(kSold, kAllRows, kOrThrow);
+  const auto holds = co_await txn.List<int64_t>(kHolds, kAllRows, kOrThrow);
+  Cart taken;
+  for (const auto& [id, count] : sold) taken[id] += count;
+  for (const auto& [id, count] : holds) taken[id.substr(0, id.find('/'))] += count;
   Json reply = Json::object();
-  for (const auto& [id, stored] : items) {
-    const Item item = stored;
-    reply[id] = stored;
-    reply[id]["available"] = std::max<int64_t>(0, item.supplied - item.sold - held[id]);
+  for (const auto& [id, item] : items) {
+    reply[id] = item;
+    reply[id]["available"] = std::max<int64_t>(0, item.supplied - taken[id]);
   }
   co_return reply;
 }
 
 Async<Json> PutItem(const Request& request, Transaction& txn) {
-  const std::optional<Json> old = co_await txn.Get(kItems + request.id);
   const Item item{.name = request.Text("name", 100),
                   .name_zh = request.Text("name_zh", 100),
                   .picture = request.Text("picture", 32),
                   .cents = request.Number("cents", kCentsMax),
-                  .supplied = request.Number("supplied", kSuppliedMax),
-                  .sold = old ? old->get<Item>().sold : 0};
+                  .supplied = request.Number("supplied", kSuppliedMax)};
   if (item.cents == 0) throw Error(400, "bad_request", "'cents' must be at least 1");
-  if (item.supplied < item.sold) {
-    throw Error(409, "bad_request", std::to_string(item.sold) + " are already sold: supply more");
+  const auto sold = co_await txn.Get<int64_t>(kSold + request.id, kOrThrow);
+  if (sold > item.supplied) {
+    throw Error(409, "bad_request", std::to_string(*sold) + " are already sold: supply more");
   }
-  txn.Put(kItems + request.id, item);
+  kItems.Put(txn, request.id, item);
   co_return item;
 }
 
@@ -59,38 +59,40 @@ Cart CartIn(const Request& request) {
   return items->get<Cart>();
 }
 
-Async<Item> RequireStock(Transaction& txn, std::string user, std::string item_id, int64_t count) {
-  const Item item = co_await txn.Require(kItems + item_id, "item");
-  const Entries holds = co_await txn.List(kHolds + item_id + "/");
-  int64_t available = item.supplied - item.sold;
-  for (const auto& [holder, held] : holds) {
-    if (holder != user) available -= held.get<int64_t>();
-  }
-  if (available < count) throw Error(409, "sold_out", "too few of '" + item_id + "' are left");
-  co_return item;
+Async<int64_t> CountHeldByOthers(Transaction& txn, std::string user, std::string item_id) {
+  const auto holds = co_await txn.List<int64_t>(kHolds + item_id + "/", kAllRows, kOrThrow);
+  int64_t held = 0;
+  for (const auto& [holder, count] : holds) held += holder == user ? 0 : count;
+  co_return held;
 }
 
-Async<> ReplaceCart(Transaction& txn, std::string user, Cart cart) {
-  const std::optional<Json> old = co_await txn.Get(kCarts + user);
-  for (const auto& [item_id, count] : old.value_or(Json::object()).get<Cart>()) {
-    if (!cart.contains(item_id)) txn.Delete(kHolds + item_id + "/" + user);
-  }
-  if (cart.empty()) co_return txn.Delete(kCarts + user);
-  const client::LeaseId lease = co_await txn.LeaseFor(std::chrono::seconds(FLAGS_cart_seconds));
-  txn.Put(kCarts + user, cart, lease);
-  for (const auto& [item_id, count] : cart) txn.Put(kHolds + item_id + "/" + user, count, lease);
+Async<Cart> ReplaceCart(Transaction& txn, std::string user, Cart cart) {
+  const auto stored = co_await kCarts.Get(txn, user, kOrThrow);
+  const Cart old = stored.value_or(Cart());
+  for (const auto& [item_id, count] : old) txn.Delete(kHolds + item_id + "/" + user);
+  const client::Expiry expiry{.ttl = std::chrono::seconds(FLAGS_cart_seconds)};
+  for (const auto& [item_id, count] : cart) txn.Put(kHolds + item_id + "/" + user, count, expiry);
+  cart.empty() ? kCarts.Delete(txn, user) : kCarts.Put(txn, user, cart, expiry);
+  co_return old;
 }
 
 Async<Json> GetCart(const Request& request, Transaction& txn) {
-  const std::optional<Json> cart = co_await txn.Get(kCarts + request.user.sub);
-  co_return Json{{"items", cart.value_or(Json::object())}};
+  const auto cart = co_await kCarts.Get(txn, request.user.sub, kOrThrow);
+  co_return Json{{"items", cart.value_or(Cart())}};
 }
 
 // Replaces the whole cart, so that a repeated request adds nothing.
 Async<Json> PutCart(const Request& request, Transaction& txn) {
   const std::string& user = request.user.sub;
   const Cart cart = CartIn(request);
-  for (const auto& [item_id, count] : cart) co_await RequireStock(txn, user, item_id, count);
+  for (const auto& [item_id, count] : cart) {
+    const Item item = Require(co_await kItems.Get(txn, item_id, kOrThrow), "item");
+    const auto sold = co_await txn.Get<int64_t>(kSold + item_id, kOrThrow);
+    const int64_t held = co_await CountHeldByOthers(txn, user, item_id);
+    if (sold.value_or(0) + held + count > item.supplied) {
+      throw Error(409, "sold_out", "too few of '" + item_id + "' are left");
+    }
+  }
   co_await ReplaceCart(txn, user, cart);
   co_return Json{{"items", cart}};
 }

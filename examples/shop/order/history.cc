@@ -11,43 +11,41 @@ constexpr Duration kStatusWait = 5s;
 // Waiting requests must leave room for those that buy something.
 constexpr int kWaitingRequestsMax = 500;
 
-const client::Shards* OrderShards() {
+client::ShardedKv OrderShards(Duration timeout) {
   static const client::Shards shards(Keel(), [] {
     client::Options options = KeelOptions();
     options.prefix = "orders/";
     return options;
   }());
-  return &shards;
+  return client::ShardedKv(&shards, timeout);
 }
 
 }  // namespace
 
-Async<Json> ListOrders(const Request& request, Transaction& txn) {
-  Transaction shard(txn.context(), OrderShards());
+Async<Json> ListOrders(const Request& request, Transaction& /*txn*/) {
+  Transaction shard(OrderShards(request.context.TimeLeft()));
   co_return co_await ListNewestFirst(request, shard, request.user.sub + "/");
 }
 
 // With `seen=N`, the reply waits until the order's sequence is above N, or for five seconds.
-Async<Json> GetOrder(const Request& request, Transaction& txn) {
+Async<Json> GetOrder(const Request& request, Transaction& /*txn*/) {
   const std::string key = request.user.sub + "/" + request.id;
   const auto seen = keel::ParseNumber<int64_t>(request.Parameter("seen"));
   const auto until = std::chrono::steady_clock::now() + kStatusWait;
-  const Duration read_timeout = txn.context().TimeLeft();
+  const Duration read_timeout = request.context.TimeLeft();
   while (true) {
-    Transaction shard(Context(txn.context().request_id, read_timeout), OrderShards());
-    const std::optional<Json> order = co_await shard.Get(key);
+    Transaction shard(OrderShards(read_timeout));
+    const auto order = co_await shard.Get<Order>(key, kOrThrow);
     const auto left = std::chrono::floor<Duration>(until - std::chrono::steady_clock::now());
-    if (!seen || left <= 0ms || (order && order->at("sequence") > *seen)) {
-      if (!order) throw Error(404, "not_found", "there is no such order");
-      co_return *order;
-    }
+    if (!seen || left <= 0ms || (order && order->sequence > *seen))
+      co_return Require(order, "order");
     static int waiting = 0;
     if (waiting == kWaitingRequestsMax)
       throw Error(429, "unavailable", "too many pages wait: try again");
     const Counted counted(&waiting);
-    const client::ShardedKv orders(OrderShards(), left);
+    const client::ShardedKv orders = OrderShards(left);
     const client::ChangeRequest change{client::KeyRange::One(key), shard.revision()};
-    ValueOrThrow(co_await orders.AwaitChange(change, use_awaitable));
+    co_await orders.AwaitChange(change, kOrThrow);
   }
 }
 
@@ -55,28 +53,24 @@ Async<Order> StoreOrder(Context context, Order change) {
   const std::string key = change.user + "/" + change.id;
   Order order;
   const auto store = [&](Transaction& shard) -> Async<> {
-    const std::optional<Json> stored = co_await shard.Get(key);
+    const auto stored = co_await shard.Get<Order>(key, kOrThrow);
     if (!stored && change.sequence > 0)
       throw Error(503, "unavailable", "the order is not here yet");
-    order = stored ? stored->get<Order>() : change;
+    order = stored.value_or(change);
     // Tasks can overtake each other.
     if (stored && change.sequence <= order.sequence) co_return;
     order.status = change.status;
     order.sequence = change.sequence;
     shard.Put(key, order);
   };
-  co_await Transact(context, store, OrderShards());
+  co_await Transact(OrderShards(context.TimeLeft()), store);
   co_return order;
 }
 
-Async<> ApplyChange(const Json& change, Transaction& txn) {
-  const Order order = co_await StoreOrder(txn.context(), change);
+Async<> ApplyChange(const Context& context, const Json& change, Transaction& txn) {
+  const Order order = co_await StoreOrder(context, change);
   if (change["status"] != "cancelled" && change["status"] != "refunded") co_return;
-  for (const auto& [item_id, count] : order.items) {
-    Item item = co_await txn.Require(kItems + item_id, "item");
-    item.sold -= count;
-    txn.Put(kItems + item_id, item);
-  }
+  for (const auto& [item_id, count] : order.items) txn.Add(kSold + item_id, -count);
 }
 
 }  // namespace shop

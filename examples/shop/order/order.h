@@ -3,9 +3,11 @@
 // In the home cluster, where one transaction can change all of them:
 //
 //   order/items/ITEM         an Item
+//   order/sold/ITEM          a counter: how many of the item are in orders
+//   order/last-number        a counter: the number of the newest order
 //   order/carts/USER         a Cart
-//   order/holds/ITEM/USER    how many of the item that cart holds; the cart and its holds have a
-//                            lease, so an abandoned cart gives its stock back by itself
+//   order/holds/ITEM/USER    how many of the item that cart holds; the cart and its holds expire
+//                            together, so an abandoned cart gives its stock back by itself
 //   order/requests/USER/KEY  the order that an idempotency key has placed; it expires after a day
 //
 // In the user's shard, because there are more every day:
@@ -20,27 +22,22 @@
 
 namespace shop {
 
-inline const std::string kItems = "order/items/";
-inline const std::string kCarts = "order/carts/";
-inline const std::string kHolds = "order/holds/";
-inline const std::string kRequests = "order/requests/";
-
 struct Item {
   std::string name;
   std::string name_zh;
   std::string picture;
   int64_t cents = 0;
-  // How many the shop has ever had, and how many of them are in orders.
-  int64_t supplied = 0;
-  int64_t sold = 0;
+  int64_t supplied = 0;  // how many the shop has ever had
 };
-SHOP_JSON(Item, name, name_zh, picture, cents, supplied, sold)
+KEEL_JSON(Item, name, name_zh, picture, cents, supplied)
 
 // The count of each item.
 using Cart = std::map<std::string, int64_t>;
 
 struct Order {
   std::string id;
+  // For people: it counts the orders without gaps. Unlike an id, it is used again after a restore.
+  std::string number;
   std::string user;
   Cart items;
   int64_t cents = 0;
@@ -49,7 +46,12 @@ struct Order {
   std::string status = "open";
   int64_t sequence = 0;
 };
-SHOP_JSON(Order, id, user, items, cents, placed_ms, status, sequence)
+KEEL_JSON(Order, id, number, user, items, cents, placed_ms, status, sequence)
+
+inline const Table<Item> kItems("order/items");
+inline const Table<Cart> kCarts("order/carts");
+inline const std::string kSold = "order/sold/";
+inline const std::string kHolds = "order/holds/";
 
 // ---- cart.cc ----
 Async<Json> ListItems(const Request& request, Transaction& txn);
@@ -58,10 +60,10 @@ Async<Json> GetCart(const Request& request, Transaction& txn);
 Async<Json> PutCart(const Request& request, Transaction& txn);
 // Returns the field "items" of the request.
 [[nodiscard]] Cart CartIn(const Request& request);
-// Returns the item if `count` of it are neither sold nor in the cart of another user.
-Async<Item> RequireStock(Transaction& txn, std::string user, std::string item_id, int64_t count);
-// Replaces the user's cart and its holds. An empty cart is deleted.
-Async<> ReplaceCart(Transaction& txn, std::string user, Cart cart);
+// Returns how many of the item are in the carts of other users.
+Async<int64_t> CountHeldByOthers(Transaction& txn, std::string user, std::string item_id);
+// Replaces the user's cart and its holds, and returns the old cart. An empty cart is deleted.
+Async<Cart> ReplaceCart(Transaction& txn, std::string user, Cart cart);
 
 // ---- place_order.cc ----
 Async<Json> PlaceOrder(const Request& request, Transaction& txn);
@@ -73,6 +75,6 @@ Async<Json> GetOrder(const Request& request, Transaction& txn);
 Async<Order> StoreOrder(Context context, Order change);
 // The task of the order queue: stores a change, and takes back the stock of an order that has
 // ended.
-Async<> ApplyChange(const Json& change, Transaction& txn);
+Async<> ApplyChange(const Context& context, const Json& change, Transaction& txn);
 
 }  // namespace shop

@@ -10,9 +10,10 @@ namespace shop {
 
 Async<Json> PlaceOrder(const Request& request, Transaction& txn) {
   // A repeated request gets the order that the first one has placed.
-  const std::string request_key = kRequests + request.user.sub + "/" + request.IdempotencyKey();
-  const std::optional<Json> earlier = co_await txn.Get(request_key);
-  if (earlier && earlier->get<Order>().items != CartIn(request)) {
+  const std::string request_key =
+      "order/requests/" + request.user.sub + "/" + request.IdempotencyKey();
+  const auto earlier = co_await txn.Get<Order>(request_key, kOrThrow);
+  if (earlier && earlier->items != CartIn(request)) {
     throw Error(422, "key_reused", "this Idempotency-Key belongs to another order: use a new one");
   }
   if (earlier) co_return *earlier;
@@ -20,31 +21,39 @@ Async<Json> PlaceOrder(const Request& request, Transaction& txn) {
   Order order{.id = NewId(), .user = request.user.sub, .placed_ms = NowMs()};
   order.items = CartIn(request);
   if (order.items.empty()) throw Error(400, "bad_request", "an order needs at least one item");
+  Cart cart = co_await ReplaceCart(txn, order.user, Cart());
   for (const auto& [item_id, count] : order.items) {
-    Item item = co_await RequireStock(txn, order.user, item_id, count);
-    item.sold += count;
-    txn.Put(kItems + item_id, item);
+    const Item item = Require(co_await kItems.Get(txn, item_id, kOrThrow), "item");
+    // If the cart holds enough, the order reads nothing that other buyers change.
+    int64_t held = 0;
+    if (cart[item_id] < count) held = co_await CountHeldByOthers(txn, order.user, item_id);
+    txn.Add(kSold + item_id, count, {.max = item.supplied - held});
     order.cents += count * item.cents;
   }
   if (order.cents != request.Number("cents", INT64_MAX)) {
     throw Error(409, "price_changed", "the order costs " + std::to_string(order.cents) + " cents");
   }
-  co_await ReplaceCart(txn, order.user, Cart());
-  co_await txn.PutFor(24h, request_key, order);
-  txn.Put(kInvoices + order.id,
-          Invoice{.order = order.id, .user = order.user, .cents = order.cents});
-  kOrderQueue.Push(txn, order);
-  kPaymentQueue.Push(txn, {{"expire", order.id}}, std::chrono::seconds(FLAGS_pay_seconds));
+  const client::Number number = txn.Add("order/last-number", 1);
+  order.number = number.text();
+  txn.Put(request_key, order, {.ttl = 24h});
+  kInvoices.Put(txn, order.id, {.order = order.id, .user = order.user, .cents = order.cents},
+                kForever);
+  kOrderQueue.Push(request.context, txn, order);
+  kPaymentQueue.Push(request.context, txn, {{"expire", order.id}},
+                     std::chrono::seconds(FLAGS_pay_seconds));
 
   // One Keel transaction writes all of the above, or nothing.
-  co_await txn.Commit();
+  const keel::Status committed = co_await txn.Commit(use_awaitable);
+  if (client::IsOutOfBounds(committed)) throw Error(409, "sold_out", "too few items are left");
+  ValueOrThrow(committed);
+  order.number = client::PadNumber(number.value());
   ++Metric("shop_orders_total");
 
   // The user's shard may be another cluster. If this write fails, the task in the queue makes it.
   try {
-    co_await StoreOrder(txn.context(), order);
+    co_await StoreOrder(request.context, order);
   } catch (const Error& error) {
-    Log("postponed", {{"request_id", txn.context().request_id}, {"error", error.what()}});
+    Log("postponed", {{"request_id", request.context.request_id}, {"error", error.what()}});
   }
   co_return order;
 }

@@ -11,12 +11,9 @@
 
 #include <string>
 
-#include "examples/shop/common/basics.h"
+#include "examples/shop/common/connection.h"
 
 namespace shop {
-
-// The rest of the key is the id of the order.
-inline const std::string kInvoices = "payment/invoices/";
 
 struct Invoice {
   std::string order;
@@ -28,6 +25,9 @@ struct Invoice {
   // The id of the newest transfer that the bank was asked for.
   std::string transfer;
 };
-SHOP_JSON(Invoice, order, user, cents, status, sequence, transfer)
+KEEL_JSON(Invoice, order, user, cents, status, sequence, transfer)
+
+// The id of an invoice is that of its order.
+inline const Table<Invoice> kInvoices("payment/invoices");
 
 }  // namespace shop

@@ -5,7 +5,7 @@
 // the ledger, and queues the mail and the report to the order service.
 //
 //   payment/invoices/ORDER  an Invoice
-//   payment/ledger/ID       the amounts that one transfer adds to the accounts; their sum is zero
+//   payment/ledger/NUMBER   the amounts that one transfer adds to the accounts; their sum is zero
 #include "examples/shop/bank/transfer.h"
 #include "examples/shop/payment/invoice.h"
 #include "examples/shop/queue/queue.h"
@@ -13,31 +13,37 @@
 namespace shop {
 namespace {
 
-const std::string kLedger = "payment/ledger/";
+const Table<Json> kLedger("payment/ledger");
 constexpr int64_t kBankFeePercent = 2;
 
 bool IsUnpaid(const Invoice& invoice) {
   return invoice.status == "open" || invoice.status == "refused";
 }
 
-void SetStatus(Transaction& txn, Invoice* invoice, std::string status) {
-  invoice->status = std::move(status);
-  ++invoice->sequence;
-  txn.Put(kInvoices + invoice->order, *invoice);
-  kOrderQueue.Push(txn, {{"id", invoice->order},
-                         {"user", invoice->user},
-                         {"status", invoice->status},
-                         {"sequence", invoice->sequence}});
+Async<Invoice> GetInvoice(Transaction& txn, std::string order) {
+  co_return Require(co_await kInvoices.Get(txn, order, kOrThrow), "order");
 }
 
-void BeginTransfer(Transaction& txn, Invoice* invoice, const Transfer& transfer) {
+void SetStatus(const Context& context, Transaction& txn, Invoice* invoice, std::string status) {
+  invoice->status = std::move(status);
+  ++invoice->sequence;
+  kInvoices.Put(txn, invoice->order, *invoice);
+  kOrderQueue.Push(context, txn,
+                   {{"id", invoice->order},
+                    {"user", invoice->user},
+                    {"status", invoice->status},
+                    {"sequence", invoice->sequence}});
+}
+
+void BeginTransfer(const Context& context, Transaction& txn, Invoice* invoice,
+                   const Transfer& transfer) {
   invoice->transfer = transfer.id;
-  SetStatus(txn, invoice, transfer.cents > 0 ? "paying" : "refunding");
-  kPaymentQueue.Push(txn, {{"transfer", transfer}});
+  SetStatus(context, txn, invoice, transfer.cents > 0 ? "paying" : "refunding");
+  kPaymentQueue.Push(context, txn, {{"transfer", transfer}});
 }
 
 Async<Json> Pay(const Request& request, Transaction& txn) {
-  Invoice invoice = co_await txn.Require(kInvoices + request.id, "order");
+  Invoice invoice = co_await GetInvoice(txn, request.id);
   if (invoice.user != request.user.sub) throw Error(404, "not_found", "there is no such order");
   if (invoice.status == "cancelled") {
     throw Error(409, "cancelled", "the order was not paid in time: order again");
@@ -46,18 +52,19 @@ Async<Json> Pay(const Request& request, Transaction& txn) {
                           .order = invoice.order,
                           .cents = invoice.cents,
                           .card = request.Text("card", 32)};
-  if (IsUnpaid(invoice) && invoice.transfer != transfer.id) BeginTransfer(txn, &invoice, transfer);
+  if (IsUnpaid(invoice) && invoice.transfer != transfer.id)
+    BeginTransfer(request.context, txn, &invoice, transfer);
   co_return invoice;
 }
 
 Async<Json> Refund(const Request& request, Transaction& txn) {
-  Invoice invoice = co_await txn.Require(kInvoices + request.id, "order");
+  Invoice invoice = co_await GetInvoice(txn, request.id);
   if (invoice.status == "paid") {
     const Transfer transfer{.id = invoice.order + "/refund",
                             .order = invoice.order,
                             .cents = -invoice.cents,
                             .card = "good"};
-    BeginTransfer(txn, &invoice, transfer);
+    BeginTransfer(request.context, txn, &invoice, transfer);
   } else if (invoice.status != "refunding" && invoice.status != "refunded") {
     throw Error(409, "not_paid", "the order is " + invoice.status + ", so it cannot be refunded");
   }
@@ -68,7 +75,7 @@ Async<Json> Refund(const Request& request, Transaction& txn) {
 void Book(Transaction& txn, const Transfer& transfer) {
   const int64_t fee = transfer.cents * kBankFeePercent / 100;
   const Json accounts = {{"bank", transfer.cents - fee}, {"fees", fee}, {"sales", -transfer.cents}};
-  txn.Put(kLedger + NewId(), {{"order", transfer.order}, {"accounts", accounts}});
+  kLedger.Append(txn, {{"order", transfer.order}, {"accounts", accounts}});
 }
 
 bool IsWaitingFor(const Invoice& invoice, const Transfer& transfer) {
@@ -78,42 +85,42 @@ bool IsWaitingFor(const Invoice& invoice, const Transfer& transfer) {
 }
 
 // Only the first answer to the invoice's current transfer counts.
-Async<> RecordAnswer(Transaction& txn, Transfer answer) {
-  Invoice invoice = co_await txn.Require(kInvoices + answer.order, "order");
+Async<> RecordAnswer(const Context& context, Transaction& txn, Transfer answer) {
+  Invoice invoice = co_await GetInvoice(txn, answer.order);
   if (!IsWaitingFor(invoice, answer)) co_return;
   const bool is_refund = invoice.status == "refunding";
   if (is_refund && !answer.accepted) throw std::runtime_error("the bank has refused a refund");
-  SetStatus(txn, &invoice, is_refund ? "refunded" : answer.accepted ? "paid" : "refused");
+  SetStatus(context, txn, &invoice, is_refund ? "refunded" : answer.accepted ? "paid" : "refused");
   if (!answer.accepted) co_return;
   Book(txn, answer);
-  kMailQueue.Push(txn,
+  kMailQueue.Push(context, txn,
                   {{"user", invoice.user}, {"order", invoice.order}, {"status", invoice.status}});
 }
 
 // The balancer does not forward this route: it is for the bank alone.
 Async<Json> ReceiveAnswer(const Request& request, Transaction& txn) {
-  co_await RecordAnswer(txn, request.body);
+  co_await RecordAnswer(request.context, txn, request.body);
   co_return Json::object();
 }
 
-Async<> CancelIfUnpaid(Transaction& txn, std::string order) {
-  Invoice invoice = co_await txn.Require(kInvoices + order, "order");
-  if (IsUnpaid(invoice)) SetStatus(txn, &invoice, "cancelled");
+Async<> CancelIfUnpaid(const Context& context, Transaction& txn, std::string order) {
+  Invoice invoice = co_await GetInvoice(txn, order);
+  if (IsUnpaid(invoice)) SetStatus(context, txn, &invoice, "cancelled");
   // The bank may still refuse.
-  if (invoice.status == "paying") kPaymentQueue.Push(txn, {{"expire", order}}, 10s);
+  if (invoice.status == "paying") kPaymentQueue.Push(context, txn, {{"expire", order}}, 10s);
 }
 
-Async<> RunTask(Service* service, const Json& task, Transaction& txn) {
-  if (task.contains("expire")) co_return co_await CancelIfUnpaid(txn, task["expire"]);
+Async<> RunTask(Service* service, const Context& context, const Json& task, Transaction& txn) {
+  if (task.contains("expire")) co_return co_await CancelIfUnpaid(context, txn, task["expire"]);
   const Transfer transfer = task.at("transfer");
-  const Invoice invoice = co_await txn.Require(kInvoices + transfer.order, "order");
+  const Invoice invoice = co_await GetInvoice(txn, transfer.order);
   if (!IsWaitingFor(invoice, transfer)) co_return;
-  const Json answer = co_await service->Call(txn.context(), "bank", "/transfers", transfer);
-  co_await RecordAnswer(txn, answer);
+  const Json answer = co_await service->Call(context, "bank", "/transfers", transfer);
+  co_await RecordAnswer(context, txn, answer);
 }
 
 Async<Json> ListLedger(const Request& request, Transaction& txn) {
-  return ListNewestFirst(request, txn, kLedger);
+  return ListNewestFirst(request, txn, kLedger.KeyOf(""));
 }
 
 }  // namespace

@@ -23,27 +23,26 @@ constexpr Duration kPauseMax = 1s;
 
 }  // namespace
 
-void Queue::Push(Transaction& txn, Json payload, Duration delay) const {
-  Schedule(txn,
-           {.id = NewId(), .request_id = txn.context().request_id, .payload = std::move(payload)},
+void Queue::Push(const Context& context, Transaction& txn, Json payload, Duration delay) const {
+  Schedule(txn, {.id = NewId(), .request_id = context.request_id, .payload = std::move(payload)},
            delay);
 }
 
 void Queue::Schedule(Transaction& txn, const Task& task, Duration delay) const {
-  txn.Put(prefix_ + "ready/" + SortableTime(NowMs() + delay.count()) + "-" + task.id, task);
+  txn.Put(prefix_ + "ready/" + SortableTime(NowMs() + delay.count()) + "-" + task.id, task,
+          kForever);
 }
 
-Async<Entries> Queue::ListDead(Transaction& txn) const {
-  return txn.List(prefix_ + "dead/", {.limit = kDeadTasksListedMax});
+Async<std::vector<client::Row<Task>>> Queue::ListDead(Transaction& txn) const {
+  return txn.List<Task>(prefix_ + "dead/", {.limit = kDeadTasksListedMax}, kOrThrow);
 }
 
 Async<> Queue::Revive(Transaction& txn, std::string id) const {
-  const std::optional<Json> found = co_await txn.Get(prefix_ + "dead/" + id);
-  if (!found) co_return;
-  Task task = *found;
-  task.attempts = 0;
+  std::optional<Task> task = co_await txn.Get<Task>(prefix_ + "dead/" + id, kOrThrow);
+  if (!task) co_return;
+  task->attempts = 0;
   txn.Delete(prefix_ + "dead/" + id);
-  Schedule(txn, task, 0ms);
+  Schedule(txn, *task, 0ms);
 }
 
 Worker::Worker(Service* service, const Queue& queue, Handler handler)
@@ -71,7 +70,7 @@ Async<> Worker::StartDueTasks() {
                                .limit = kVisibleTasksMax},
             client::GetRequest{.range = client::KeyRange::Prefix(claims), .keys_only = true});
   const client::Kv kv(Keel());
-  const auto seen = ValueOrThrow(co_await kv.Commit(look, use_awaitable));
+  const auto seen = co_await kv.Commit(look, kOrThrow);
 
   // A claim of our own without a running task is left over from a failed request to Keel.
   std::set<std::string> taken = running_;
@@ -137,7 +136,7 @@ Async<std::optional<Task>> Worker::Claim(std::string key, client::KeyValue store
                                 .value = std::to_string(lease.value()),
                                 .lease = lease});
   const client::Kv kv(Keel());
-  const client::TxnResult result = ValueOrThrow(co_await kv.Commit(claim, use_awaitable));
+  const client::TxnResult result = co_await kv.Commit(claim, kOrThrow);
   if (!result.succeeded) co_return std::nullopt;
   co_return task;
 }
@@ -145,10 +144,10 @@ Async<std::optional<Task>> Worker::Claim(std::string key, client::KeyValue store
 // Runs the task, or schedules its next attempt, and deletes it in the same transaction.
 Async<> Worker::Release(std::string key, client::LeaseId lease, Task task, bool has_failed) {
   const Context context(task.request_id, kTaskTimeout);
-  co_await Transact(context, [&](Transaction& txn) -> Async<> {
+  co_await Transact(Home(context), [&](Transaction& txn) -> Async<> {
     // If our lease has expired, the task belongs to another worker now.
-    const std::optional<Json> owner = co_await txn.Get(queue_.prefix_ + "claims/" + key);
-    if (!owner || *owner != lease.value()) co_return;
+    const auto owner = co_await txn.Get(queue_.prefix_ + "claims/" + key, kOrThrow);
+    if (owner != std::to_string(lease.value())) co_return;
     txn.Delete(queue_.prefix_ + "claims/" + key);
     txn.Delete(queue_.prefix_ + "ready/" + key);
     if (task.attempts + (has_failed ? 1 : 0) > FLAGS_task_attempts) {
@@ -157,7 +156,7 @@ Async<> Worker::Release(std::string key, client::LeaseId lease, Task task, bool 
       const Duration delay = kFirstRetryDelay * (1 << std::min(task.attempts - 1, 20));
       queue_.Schedule(txn, task, std::min(delay, kRetryDelayMax));
     } else {
-      co_await handler_(task.payload, txn);
+      co_await handler_(context, task.payload, txn);
     }
   });
 }

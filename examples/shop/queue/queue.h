@@ -12,6 +12,7 @@
 #include <functional>
 #include <set>
 #include <string>
+#include <vector>
 
 #include "examples/shop/common/service.h"
 
@@ -24,17 +25,17 @@ struct Task {
   int attempts = 0;
   std::string error;  // why the last attempt failed
 };
-SHOP_JSON(Task, id, request_id, payload, attempts, error)
+KEEL_JSON(Task, id, request_id, payload, attempts, error)
 
 class Queue {
  public:
   explicit Queue(const char* name) : name_(name), prefix_("queue/" + name_ + "/") {}
 
   // The task exists if and only if the transaction commits.
-  void Push(Transaction& txn, Json payload, Duration delay = 0ms) const;
+  void Push(const Context& context, Transaction& txn, Json payload, Duration delay = 0ms) const;
 
   // Returns the oldest tasks that have failed too often.
-  Async<Entries> ListDead(Transaction& txn) const;
+  Async<std::vector<client::Row<Task>>> ListDead(Transaction& txn) const;
   // Gives such a task new attempts. Does nothing if there is no such task.
   Async<> Revive(Transaction& txn, std::string id) const;
 
@@ -58,7 +59,7 @@ inline const Queue kMailQueue("mail");
 class Worker {
  public:
   // If the handler throws, the task is tried again later, with growing delays.
-  using Handler = std::function<Async<>(const Json& payload, Transaction&)>;
+  using Handler = std::function<Async<>(const Context&, const Json& payload, Transaction&)>;
 
   Worker(Service* service, const Queue& queue, Handler handler);
 

@@ -1,10 +1,11 @@
 // The user service: accounts, logins and mails.
 //
 //   user/accounts/NAME     an Account
-//   user/signing-key       signs new tokens; when its lease ends, the next login makes a new key
+//   user/signing-key       signs new tokens; when it expires, the next login makes a new key
 //   user/failures/NAME/ID  a recent login with a wrong password
 //   user/last-logins/NAME  the time of the last login with the right password
-//   user/mails/NAME/ID     a mail; a real shop would hand it to a mail server
+//   user/mails/NUMBER      a mail, with an index by user; a real shop would hand it to a mail
+//   server
 #include <crypt.h>
 #include <gflags/gflags.h>
 #include <openssl/crypto.h>
@@ -23,11 +24,9 @@ DEFINE_uint32(key_seconds, 86400, "Time after which a new key signs the tokens."
 namespace shop {
 namespace {
 
-const std::string kAccounts = "user/accounts/";
 const std::string kSigningKey = "user/signing-key";
 const std::string kFailures = "user/failures/";
 const std::string kLastLogins = "user/last-logins/";
-const std::string kMails = "user/mails/";
 
 constexpr int64_t kPasswordLengthMin = 8;
 constexpr int64_t kPasswordLengthMax = 100;
@@ -39,7 +38,11 @@ struct Account {
   std::string password_hash;
   std::string role = "customer";
 };
-SHOP_JSON(Account, password_hash, role)
+KEEL_JSON(Account, password_hash, role)
+
+const Table<Account> kAccounts("user/accounts");
+const Table<Json> kMails("user/mails",
+                         {{"user", [](const Json& mail) { return mail.value("user", ""); }}});
 
 std::string NewSalt() {
   char salt[CRYPT_GENSALT_OUTPUT_SIZE];
@@ -64,7 +67,7 @@ Async<std::string> HashPassword(std::string password, std::string salt) {
 
 // Throws unless the password is right. After too many failures, even the right one is refused.
 Async<> CheckPassword(Transaction& txn, std::string name, std::string password, std::string hash) {
-  const Entries failures = co_await txn.List(kFailures + name + "/");
+  const auto failures = co_await txn.List(kFailures + name + "/", kAllRows, kOrThrow);
   if (failures.size() >= kFailuresMax) {
     throw Error(429, "too_many_logins", "too many wrong passwords: wait five minutes");
   }
@@ -74,19 +77,19 @@ Async<> CheckPassword(Transaction& txn, std::string name, std::string password, 
     txn.Put(kLastLogins + name, NowMs());
     co_return;
   }
-  co_await txn.PutFor(kFailureLifetime, kFailures + name + "/" + NewId(), true);
-  co_await txn.Commit();
+  txn.Put(kFailures + name + "/" + NewId(), true, {.ttl = kFailureLifetime});
+  co_await txn.Commit(kOrThrow);
   throw Error(401, "wrong_password", "the name or the password is wrong");
 }
 
 Async<Json> IssueToken(Transaction& txn, std::string name, std::string role) {
   const std::chrono::seconds token_lifetime(FLAGS_token_seconds);
   const std::chrono::seconds key_lifetime(FLAGS_key_seconds);
-  const std::optional<Json> stored = co_await txn.Get(kSigningKey);
-  const SigningKey key = stored ? stored->get<SigningKey>() : NewSigningKey();
+  const auto stored = co_await txn.Get<SigningKey>(kSigningKey, kOrThrow);
+  const SigningKey key = stored ? *stored : NewSigningKey();
   if (!stored) {
-    co_await txn.PutFor(key_lifetime, kSigningKey, key);
-    co_await txn.PutFor(2 * key_lifetime + token_lifetime, kPublicKeys + key.id, key.public_key);
+    txn.Put(kSigningKey, key, {.ttl = key_lifetime});
+    txn.Put(kPublicKeys + key.id, key.public_key, {.ttl = 2 * key_lifetime + token_lifetime});
   }
   const Claims claims{
       .sub = name, .role = role, .jti = NewId(), .exp = NowMs() / 1000 + token_lifetime.count()};
@@ -102,9 +105,9 @@ std::string NameIn(const Request& request) {
 Async<Json> LogIn(const Request& request, Transaction& txn) {
   const std::string name = NameIn(request);
   const std::string password = request.Text("password", kPasswordLengthMax);
-  const std::optional<Json> stored = co_await txn.Get(kAccounts + name);
+  const auto stored = co_await kAccounts.Get(txn, name, kOrThrow);
   // An unknown name gets the same reply as a wrong password, and after the same time.
-  const Account account = stored ? stored->get<Account>() : Account{.password_hash = NewSalt()};
+  const Account account = stored ? *stored : Account{.password_hash = NewSalt()};
   co_await CheckPassword(txn, name, password, account.password_hash);
   co_return co_await IssueToken(txn, name, account.role);
 }
@@ -115,11 +118,11 @@ Async<Json> Register(const Request& request, Transaction& txn) {
   if (LengthOf(password) < kPasswordLengthMin) {
     throw Error(400, "short_password", "a password needs at least 8 characters");
   }
-  const std::optional<Json> existing = co_await txn.Get(kAccounts + name);
+  const auto existing = co_await kAccounts.Get(txn, name, kOrThrow);
   if (!existing && name != "clerk") {
     Account account;
     account.password_hash = co_await HashPassword(password, NewSalt());
-    txn.Put(kAccounts + name, account);
+    kAccounts.Put(txn, name, account);
     co_return co_await IssueToken(txn, name, account.role);
   }
   // A repeated request has the same password, so it is a login.
@@ -133,22 +136,21 @@ Async<Json> Register(const Request& request, Transaction& txn) {
 
 Async<Json> LogOut(const Request& request, Transaction& txn) {
   const Duration until_expiry(request.user.exp * 1000 - NowMs());
-  co_await txn.PutFor(std::chrono::ceil<std::chrono::hours>(until_expiry + 1min),
-                      kRevokedTokens + request.user.jti, true);
+  txn.Put(kRevokedTokens + request.user.jti, true, {.ttl = until_expiry + 1min});
   co_return Json::object();
 }
 
 // The new role applies from the user's next login.
 Async<Json> SetRole(const Request& request, Transaction& txn) {
   // A clerk who has lost the role still has a token, and must not use it to get the role back.
-  const Account caller = co_await txn.Require(kAccounts + request.user.sub, "user");
+  const Account caller = Require(co_await kAccounts.Get(txn, request.user.sub, kOrThrow), "user");
   if (caller.role != "clerk") throw Error(403, "clerks_only", "only a clerk may do this");
-  Account account = co_await txn.Require(kAccounts + request.id, "user");
+  Account account = Require(co_await kAccounts.Get(txn, request.id, kOrThrow), "user");
   account.role = request.Text("role", 16);
   if (account.role != "customer" && account.role != "clerk") {
     throw Error(400, "bad_request", "'role' must be customer or clerk");
   }
-  txn.Put(kAccounts + request.id, account);
+  kAccounts.Put(txn, request.id, account);
   co_return Json::object();
 }
 
@@ -159,22 +161,24 @@ Async<Json> RotateKey(const Request& /*request*/, Transaction& txn) {
 }
 
 Async<Json> ListMails(const Request& request, Transaction& txn) {
-  return ListNewestFirst(request, txn, kMails + request.user.sub + "/");
+  const client::ListOptions page = request.Page();
+  co_return ToPage(co_await kMails.ListBy(txn, "user", request.user.sub, page, kOrThrow));
 }
 
-Async<> SendMail(const Json& mail, Transaction& txn) {
-  txn.Put(kMails + mail.at("user").get<std::string>() + "/" + NewId(), mail);
+Async<> SendMail(const Context& /*context*/, const Json& mail, Transaction& txn) {
+  if (!IsName(mail.value("user", ""))) throw std::runtime_error("the mail names no user");
+  kMails.Append(txn, mail);
   co_return;
 }
 
 Async<> CreateClerk(std::string password) {
-  Transaction txn(Context("", 5s));
-  const std::optional<Json> existing = co_await txn.Get(kAccounts + "clerk");
+  Transaction txn(Home(Context("", 5s)));
+  const auto existing = co_await kAccounts.Get(txn, "clerk", kOrThrow);
   if (existing) co_return co_await Sleep(1h);
   Account account{.role = "clerk"};
   account.password_hash = co_await HashPassword(password, NewSalt());
-  txn.Put(kAccounts + "clerk", account);
-  co_await txn.Commit();
+  kAccounts.Put(txn, "clerk", account);
+  co_await txn.Commit(kOrThrow);
 }
 
 }  // namespace

@@ -1,6 +1,5 @@
 #include "keel/client.h"
 
-#include "base/check.h"
 #include "client/cpp/core/dispatcher.h"
 #include "net/io/asio_io.h"
 
@@ -38,10 +37,11 @@ void Operation::Cancel() const {
   if (core != nullptr && number != 0) core->Cancel(number);
 }
 
-void internal::CheckMayWait(const Dispatcher& core) {
-  KEEL_CHECK(!core.IsCurrent())
-      << "a blocking operation was called on the client's I/O thread, where it would wait for "
-         "itself: pass a completion token instead";
+Status internal::CheckMayWait(const Dispatcher& core) {
+  if (!core.IsCurrent()) return {};
+  return FailedPrecondition(
+      "a blocking operation was called on the client's I/O thread, where it would wait for "
+      "itself: pass a completion token instead");
 }
 
 }  // namespace keel::client

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "base/mutex.h"
+#include "client/cpp/core/dispatcher.h"
 #include "keel/pages.h"
 #include "keel/watch.h"
 
@@ -90,7 +91,7 @@ bool ConfigSnapshot::WaitForChange(Milliseconds timeout) {
   }
   state.unwatched.clear();
   const MutexLock lock(&state.mutex);
-  const auto deadline = ConditionVariable::After(timeout);
+  const auto deadline = ConditionVariable::After(ClampDuration(timeout));
   while (!state.has_changed && state.wake.WaitUntil(&state.mutex, deadline)) continue;
   return state.has_changed || !state.status.ok();
 }

@@ -3,24 +3,22 @@
 #include <algorithm>
 #include <utility>
 
-#include "base/check.h"
-
 namespace keel::client {
 
 Pages::Pages(Kv kv, GetRequest request, uint64_t page_size)
     : kv_(std::move(kv)), request_(std::move(request)), left_(request_.limit) {
-  KEEL_CHECK(page_size > 0) << "page_size must be at least 1";
-  // In any other order, all keys would have to be read before the first page.
-  KEEL_CHECK(request_.order == GetRequest::Order::kNone ||
-             (request_.order == GetRequest::Order::kAscend &&
-              request_.order_by == GetRequest::Target::kKey))
-      << "Kv::List() returns keys in ascending order only: leave GetRequest::order at kNone";
   request_.limit = page_size;
+  if (page_size == 0) {
+    status_ = InvalidArgument("the size of a page must be at least 1");
+  } else if (request_.order_by != GetRequest::Target::kKey) {
+    // All keys would have to be read before the first page.
+    status_ = InvalidArgument("List() can sort only by key: use Get() for other orders");
+  }
+  finished_ = !status_.ok();
 }
 
 Pages::Iterator Pages::begin() {
-  if (request_.revision.IsNone() && !finished_) Fetch();
-  if (position_ >= page_.kvs.size()) Advance();
+  while (!finished_ && position_ >= page_.kvs.size()) Fetch();
   return Iterator(this);
 }
 
@@ -62,6 +60,10 @@ void Pages::Fetch() {
   }
   if (page_.kvs.empty()) {
     finished_ = true;
+  } else if (request_.order == GetRequest::Order::kDescend) {
+    // The end "\0" would mean that the range has no end.
+    if (page_.kvs.back().key == KeyRange::All().begin) last_page_ = true;
+    request_.range.end = page_.kvs.back().key;
   } else {
     // The smallest key that is greater than the last one.
     request_.range.begin = page_.kvs.back().key + '\0';

@@ -17,7 +17,7 @@ Operation StartRaw(const Client& client, const std::string& path, std::string re
                        .request = std::move(request),
                        .route = Route::Of(options.target),
                        .retry = options.retry,
-                       .timeout_us = static_cast<uint64_t>(timeout.count()) * 1000,
+                       .timeout_us = ToTimeoutUs(timeout),
                        .metadata = options.metadata,
                        .done = std::move(done)});
 }

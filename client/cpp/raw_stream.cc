@@ -1,7 +1,6 @@
 #include <algorithm>
 #include <deque>
 
-#include "base/check.h"
 #include "base/mutex.h"
 #include "client/cpp/core/dispatcher.h"
 #include "keel/raw.h"
@@ -47,6 +46,12 @@ struct RawStream::State : std::enable_shared_from_this<RawStream::State> {
     ended = true;
     end = status;
     changed.NotifyAll();
+  }
+  // Ends the stream if the caller is on the I/O thread.
+  bool MayWait() {
+    const Status refused = internal::CheckMayWait(*core);
+    if (!refused.ok()) End(refused);
+    return refused.ok();
   }
 };
 
@@ -128,7 +133,7 @@ RawStream::RawStream(const Client& client, const std::string& path, const RawOpt
   state_->options = options;
   const Milliseconds timeout = options.timeout.value_or(state_->core->options().timeout);
   if (timeout.count() > 0) {
-    state_->deadline_us = state_->core->NowUs() + static_cast<uint64_t>(timeout.count()) * 1000;
+    state_->deadline_us = state_->core->NowUs() + ToUs(timeout);
   }
   state_->core->Post([state = state_] { state->Open(); });
 }
@@ -136,7 +141,7 @@ RawStream::RawStream(const Client& client, const std::string& path, const RawOpt
 RawStream::~RawStream() { Cancel(); }
 
 bool RawStream::Write(const google::protobuf::MessageLite& message) {
-  internal::CheckMayWait(*state_->core);
+  if (!state_->MayWait()) return false;
   const Payload payload = Payload::Of(message.SerializeAsString());
   MutexLock lock(&state_->mutex);
   while (true) {
@@ -163,9 +168,9 @@ void RawStream::CloseWrites() {
 }
 
 bool RawStream::WaitUntilReadable(Milliseconds timeout) {
-  internal::CheckMayWait(*state_->core);
+  if (!state_->MayWait()) return false;
   const MutexLock lock(&state_->mutex);
-  const auto deadline = ConditionVariable::After(timeout);
+  const auto deadline = ConditionVariable::After(ClampDuration(timeout));
   while (state_->messages.empty() && !state_->ended) {
     if (!state_->changed.WaitUntil(&state_->mutex, deadline)) break;
   }
@@ -173,7 +178,7 @@ bool RawStream::WaitUntilReadable(Milliseconds timeout) {
 }
 
 bool RawStream::ReadBytes(std::string* message) {
-  internal::CheckMayWait(*state_->core);
+  if (!state_->MayWait()) return false;
   MutexLock lock(&state_->mutex);
   while (state_->messages.empty() && !state_->ended) state_->changed.Wait(&state_->mutex);
   if (state_->messages.empty()) return false;

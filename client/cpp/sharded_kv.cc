@@ -11,8 +11,10 @@
 #include <set>
 #include <variant>
 
+#include "base/check.h"
 #include "base/numbers.h"
 #include "client/cpp/core/convert.h"
+#include "client/cpp/core/dispatcher.h"
 #include "client/cpp/core/shard_layout.h"
 #include "keel/watch.h"
 
@@ -97,7 +99,7 @@ class ShardCall : public Cancellable, public std::enable_shared_from_this<ShardC
 
   template <class Handle>
   void After(Milliseconds delay, Handle handle) {
-    timer_.emplace(router_->executor, delay);
+    timer_.emplace(router_->executor, ClampDuration(delay));
     timer_->async_wait(Bind([handle](boost::system::error_code /*error*/) { handle(); }));
   }
 
@@ -249,12 +251,14 @@ Shards::Shards(const Client* home, Options options)
 Shards::~Shards() {
   using Clients = std::vector<std::unique_ptr<Client>>;
   // The clients are destroyed here, because their destructors wait for their threads.
-  internal::Await<Clients>(*home_->core(), [this](Done<Clients> done) {
-    boost::asio::post(router_->executor, [router = router_, done = std::move(done)]() mutable {
-      while (!router->calls.empty()) std::shared_ptr(*router->calls.begin())->CancelNow();
-      done(std::move(router->others));
-    });
-  });
+  const auto clients =
+      internal::Await<Result<Clients>>(*home_->core(), [this](Done<Result<Clients>> done) {
+        boost::asio::post(router_->executor, [router = router_, done = std::move(done)]() mutable {
+          while (!router->calls.empty()) std::shared_ptr(*router->calls.begin())->CancelNow();
+          done(std::move(router->others));
+        });
+      });
+  KEEL_CHECK(clients.ok()) << "Shards must not be destroyed on an I/O thread";
 }
 
 Operation ShardedKv::StartCommit(Txn request, Done<Result<TxnResult>> done) const {

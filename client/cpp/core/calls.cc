@@ -111,6 +111,7 @@ void Dispatcher::TryOnceMemberIsPicked(Call* call) {
     Call* const waiting = found->second.get();
     if (status.ok()) return TryCall(waiting);
     if (waiting->spec.retry == Retry::kUnsent) return Finish(waiting, status);
+    if (pool_.AllRefuseTls() && !waiting->maybe_executed) return Finish(waiting, status);
     TryAgain(waiting, status, false);
   });
 }
@@ -159,6 +160,10 @@ void Dispatcher::OnAttemptEnd(uint64_t number, uint32_t attempt, Outcome outcome
       }
       return Finish(call, std::move(status));
     case Outcome::kUnreachable:
+      if (IsTlsRefusal(status) && pool_.AllRefuseTls()) {
+        return Finish(
+            call, call->maybe_executed ? OutcomeUnknownIfWrite(call->spec.retry, status) : status);
+      }
       if (has_target || (only_unsent && call->attempts >= pool_.CountCandidates())) {
         return Finish(call, std::move(status));
       }
@@ -179,6 +184,7 @@ void Dispatcher::OnAttemptEnd(uint64_t number, uint32_t attempt, Outcome outcome
 void Dispatcher::NoteEnd(Call* call, const Status& status, bool never_sent) {
   EndpointPool::Endpoint* const endpoint = std::exchange(call->endpoint, nullptr);
   --endpoint->in_flight;
+  endpoint->refuses_tls = IsTlsRefusal(status);
   last_failure_ = IndicatesLeaderChange(status) ? status : Status();
   if (status.ok()) {
     if (!call->spec.patient) pool_.OnAnswered(endpoint, NowUs() - call->attempt_us);

@@ -23,7 +23,7 @@ uint64_t SeedOf(const Options& options) {
 Dispatcher::Dispatcher(Options options)
     : options_(std::move(options)),
       prng_(SeedOf(options_)),
-      session_(options_.writes_in_flight_max),
+      session_(std::max<size_t>(options_.writes_in_flight_max, 1)),
       login_(
           !options_.user.empty(),
           [this](std::function<void(Status, std::string)> done) { Authenticate(std::move(done)); }),
@@ -238,6 +238,7 @@ Stream Dispatcher::OpenStream(const std::string& path, const Route& route,
 void Dispatcher::OnStreamEnd(EndpointPool::Endpoint* endpoint, const Status& status,
                              bool never_sent) {
   if (closing_) return;
+  endpoint->refuses_tls = IsTlsRefusal(status);
   if (never_sent) pool_.OnUnreachable(endpoint);
   (void)login_.IsRefusal(status);
   if (status.code() != Code::kUnavailable) return;

@@ -10,6 +10,7 @@
 
 #include <algorithm>
 #include <atomic>
+#include <chrono>
 #include <cstdint>
 #include <deque>
 #include <functional>
@@ -37,9 +38,16 @@
 
 namespace keel::client {
 
-// A negative duration becomes 0.
+// Limits a caller's duration to between 0 and ten years, so that sums with it cannot overflow.
+[[nodiscard]] inline Milliseconds ClampDuration(Milliseconds duration) {
+  return std::clamp<Milliseconds>(duration, Milliseconds(0), std::chrono::years(10));
+}
 [[nodiscard]] inline uint64_t ToUs(Milliseconds duration) {
-  return static_cast<uint64_t>(std::max<int64_t>(0, duration.count())) * 1000;
+  return static_cast<uint64_t>(ClampDuration(duration).count()) * 1000;
+}
+// A negative timeout has already passed, so it must not become 0, which means none.
+[[nodiscard]] inline uint64_t ToTimeoutUs(Milliseconds timeout) {
+  return timeout.count() < 0 ? 1 : ToUs(timeout);
 }
 
 struct CallSpec {

@@ -4,6 +4,7 @@
 #include <chrono>
 
 #include "base/numbers.h"
+#include "client/cpp/core/dispatcher.h"
 #include "client/cpp/core/held_lease.h"
 #include "keel/kv.h"
 #include "keel/watch.h"
@@ -57,7 +58,8 @@ Status Queue::Join() {
     return {};
   }
   // This lease already has a key in the queue. Keep its position; only the value may change.
-  const KeyValue& mine = joined.Get(0).kvs.at(0);
+  if (joined.Get(0).kvs.empty()) return Internal("the reply lacks the key in the queue");
+  const KeyValue& mine = joined.Get(0).kvs[0];
   turn.revision = mine.create_revision;
   if (mine.value == queue_request.value) return {};
   return kv.Commit(Txn().If(CreateRevisionOf(turn.key) == turn.revision).Then(put)).status();
@@ -113,7 +115,7 @@ Result<Turn> WaitInQueue(const Client* client, const ViewOptions& view,
               .view = view,
               .kv = Kv(client, view),
               .queue_request = queue_request,
-              .deadline = std::chrono::steady_clock::now() + queue_request.timeout};
+              .deadline = std::chrono::steady_clock::now() + ClampDuration(queue_request.timeout)};
   if (const Status joined = queue.Join(); !joined.ok()) {
     const bool may_be_in = IsOutcomeUnknown(joined) || !queue.turn.revision.IsNone();
     if (queue_request.keeps_lease && may_be_in) queue.Leave();

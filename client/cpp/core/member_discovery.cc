@@ -6,6 +6,7 @@
 
 #include "api/etcdserverpb/cluster.pb.h"
 #include "api/etcdserverpb/maintenance.pb.h"
+#include "client/cpp/core/outcome.h"
 
 namespace keel::client {
 
@@ -77,6 +78,7 @@ void MemberDiscovery::OnStatus(EndpointPool::Endpoint* endpoint, uint64_t began_
                                const net::UnaryResult& result) {
   EndpointPool* const pool = environment_.pool;
   etcdserverpb::StatusResponse status;
+  endpoint->refuses_tls = IsTlsRefusal(result.status);
   if (!result.status.ok() || !status.ParseFromString(result.response)) {
     failures_ += (failures_.empty() ? "" : "; ") + endpoint->name + ": " +
                  std::string(result.status.message());

@@ -1,5 +1,6 @@
 #include "client/cpp/core/outcome.h"
 
+#include <algorithm>
 #include <array>
 #include <string>
 #include <string_view>
@@ -33,11 +34,18 @@ constexpr auto kErrorPatterns = std::to_array<ErrorPattern>({
     {"etcdserver: carried out before; the answer is not kept", Outcome::kAnswerLost},
 });
 
+constexpr auto kTlsRefusals = std::to_array<std::string_view>(
+    {"the server refused the certificate", "the server requires a certificate",
+     "the server's certificate (", "the server shares no TLS version",
+     "the server does not speak TLS"});
+
 }  // namespace
 
 Outcome OutcomeOf(const Status& status, const net::Metadata& trailers) {
   if (status.ok()) return Outcome::kFinal;
-  if (trailers.Find(net::kNeverSent).has_value()) return Outcome::kUnreachable;
+  // With TLS 1.3, a client sends its request before it hears that its certificate is refused.
+  if (trailers.Find(net::kNeverSent).has_value() || IsTlsRefusal(status))
+    return Outcome::kUnreachable;
   for (const ErrorPattern& pattern : kErrorPatterns) {
     if (status.message().starts_with(pattern.words)) return pattern.outcome;
   }
@@ -61,6 +69,14 @@ bool IndicatesLeaderChange(const Status& status) {
 
 bool IndicatesLearner(const Status& status) {
   return status.message() == "etcdserver: rpc not supported for learner";
+}
+
+bool IsTlsRefusal(const Status& status) {
+  if (status.code() != Code::kUnavailable) return false;
+  // These are parts of the explanations in net/tls/errors.cc.
+  return std::ranges::any_of(kTlsRefusals, [&](std::string_view words) {
+    return status.message().find(words) != std::string_view::npos;
+  });
 }
 
 bool IsAmbiguous(const Status& status) {

@@ -36,6 +36,9 @@ enum class Outcome : uint8_t {
 [[nodiscard]] bool IndicatesLeaderChange(const Status& status);
 // Returns whether the member is a learner, which does not serve this call.
 [[nodiscard]] bool IndicatesLearner(const Status& status);
+// Returns whether the client or the member has refused the other's certificate, or their TLS
+// settings do not fit. The member has not read the request then, and a retry would fail again.
+[[nodiscard]] bool IsTlsRefusal(const Status& status);
 // Returns whether the request itself may have caused the error. Such a call gets only a few
 // attempts.
 [[nodiscard]] bool IsAmbiguous(const Status& status);

@@ -137,6 +137,12 @@ size_t EndpointPool::CountCandidates() const {
                     [](const auto& endpoint) { return endpoint->seed || endpoint->listed; }));
 }
 
+bool EndpointPool::AllRefuseTls() const {
+  return std::ranges::all_of(endpoints_, [](const auto& endpoint) {
+    return endpoint->refuses_tls || (!endpoint->seed && !endpoint->listed);
+  });
+}
+
 EndpointPool::Endpoint* EndpointPool::Choose(const std::vector<Endpoint*>& from, Balance balance) {
   if (balance == Balance::kLatency) {
     Endpoint* const a = from[prng_.Below(from.size())];
@@ -171,6 +177,7 @@ net::Channel* EndpointPool::ChannelOf(Endpoint* endpoint) {
 
 void EndpointPool::OnAnswered(Endpoint* endpoint, uint64_t latency_us) {
   endpoint->failures = 0;
+  endpoint->refuses_tls = false;
   endpoint->down_until_us = 0;
   // Keep a moving average over about the last eight calls.
   endpoint->latency_us = endpoint->latency_us == 0

@@ -47,6 +47,8 @@ class EndpointPool {
     std::unique_ptr<net::Channel> channel;
     NodeId member;
     bool learner = false;
+    // The last attempt to connect has failed because of a certificate or of other TLS settings.
+    bool refuses_tls = false;
     // True for endpoints from the options. They are used for discovery even if the cluster does not
     // list them.
     bool seed = false;
@@ -99,6 +101,7 @@ class EndpointPool {
   }
   // Returns the number of endpoints that calls may go to if any member can serve them.
   [[nodiscard]] size_t CountCandidates() const;
+  [[nodiscard]] bool AllRefuseTls() const;
 
   [[nodiscard]] Endpoint* leader() const { return leader_; }
   // Null means that the leader is unknown.

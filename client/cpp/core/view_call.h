@@ -34,7 +34,7 @@ Operation StartCall(const View& view, const Method& method, Route route,
                             .request = request.SerializeAsString(),
                             .route = RouteFor(view, std::move(route)),
                             .retry = method.retry,
-                            .timeout_us = static_cast<uint64_t>(view.timeout.count()) * 1000,
+                            .timeout_us = ToTimeoutUs(view.timeout),
                             .patient = method.patient,
                             .done = [done = std::move(done), decode = std::move(decode),
                                      retry = method.retry](Result<std::string> answer) mutable {

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "base/check.h"
 #include "client/cpp/core/convert.h"
 
 namespace keel::client {
@@ -137,6 +136,7 @@ void Watcher::State::OnStreamDone(const Status& status, bool never_sent) {
   core_->executor().Cancel(progress_timer_);
   core_->OnStreamEnd(stream_.endpoint, status, never_sent);
   if (core_->closing()) return End(Cancelled("the client was closed"));
+  if (IsTlsRefusal(status) && core_->pool().AllRefuseTls()) return End(status);
   switch (status.code()) {
     case Code::kUnimplemented:
     case Code::kUnauthenticated:
@@ -298,12 +298,12 @@ void Watcher::State::Resume() {
 
 Operation Watcher::State::StartNext(Done<Result<WatchBatch>> done) {
   MutexLock lock(&mutex_);
-  if (batches_.empty() && !ended_) {
-    KEEL_CHECK(!waiter_) << "one Next at a time";
+  if (batches_.empty() && !ended_ && !waiter_) {
     waiter_ = std::move(done);
     return {.instead = shared_from_this()};
   }
-  Result<WatchBatch> answer = end_.ok() ? Result<WatchBatch>(WatchBatch{}) : end_;
+  Result<WatchBatch> answer =
+      ended_ ? end_ : FailedPrecondition("another Next() of this watcher is still waiting");
   if (!batches_.empty()) answer = TakeFirst();
   lock.Unlock();
   core_->executor().Post(
@@ -323,12 +323,12 @@ void Watcher::State::CancelOperation() {
 }
 
 Result<std::optional<WatchBatch>> Watcher::State::WaitNext(const Milliseconds* timeout) {
-  internal::CheckMayWait(*core_);
+  KEEL_RETURN_IF_ERROR(internal::CheckMayWait(*core_));
   const MutexLock lock(&mutex_);
   if (timeout == nullptr) {
     while (batches_.empty() && !ended_) changed_.Wait(&mutex_);
   } else {
-    const auto deadline = ConditionVariable::After(*timeout);
+    const auto deadline = ConditionVariable::After(ClampDuration(*timeout));
     while (batches_.empty() && !ended_ && changed_.WaitUntil(&mutex_, deadline)) continue;
     if (batches_.empty() && !ended_) return std::optional<WatchBatch>();
   }
@@ -337,9 +337,9 @@ Result<std::optional<WatchBatch>> Watcher::State::WaitNext(const Milliseconds* t
 }
 
 Status Watcher::State::WaitUntilCreated(Milliseconds timeout) {
-  internal::CheckMayWait(*core_);
+  KEEL_RETURN_IF_ERROR(internal::CheckMayWait(*core_));
   const MutexLock lock(&mutex_);
-  const auto deadline = ConditionVariable::After(timeout);
+  const auto deadline = ConditionVariable::After(ClampDuration(timeout));
   while (!created_ && !ended_ && changed_.WaitUntil(&mutex_, deadline)) continue;
   if (!created_ && !ended_) return DeadlineExceeded("the watch was not created in time");
   return end_;

@@ -59,6 +59,7 @@ nav:
       - The API: docs/api.md
       - Counters and TTLs: docs/counters.md
       - The C++ SDK: docs/sdk.md
+      - Recipes: docs/recipes.md
       - Reference of the SDK: docs/libkeel/annotated.html
       - Reference of the API: SERVICES
   - Internals:

@@ -139,13 +139,8 @@ TEST_F(Live, TransactionsCanCompareAndBeNested) {
   EXPECT_EQ(result->Get(0).kvs[0].value, "mine");
 }
 
-struct NumberCodec {
-  static std::string Encode(const int& number) { return std::to_string(number); }
-  static Result<int> Decode(std::string_view text) { return std::stoi(std::string(text)); }
-};
-
 TEST_F(Live, ConcurrentTypedUpdatesAreNotLost) {
-  const TypedKv<int, NumberCodec> numbers(MakeKv());
+  const TypedKv<int> numbers(MakeKv());
   const auto add_ten = [&] {
     for (int i = 0; i < 10; ++i) {
       const auto result = numbers.Update(

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Installs libkeel as a user does, and runs the programs of docs/sdk.md with it.
+"""Installs libkeel as a user does, and runs the programs of docs/sdk.md and docs/recipes.md with it.
 
     tests/client/package_suite.py --server build/bin/keeld --build-dir build
 
@@ -21,9 +21,10 @@ sys.path.append(str(ROOT / "tests" / "support"))
 
 from cluster import Cluster
 
-PAGE = ROOT / "docs" / "sdk.md"
+PAGES = (ROOT / "docs" / "sdk.md", ROOT / "docs" / "recipes.md")
 BLOCK = re.compile(r"^```(cpp|text) (\w+)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 INCLUDE = re.compile(r"^#include .*\n", re.MULTILINE)
+MORE_INCLUDES = ("coroutines", "recipes")
 ENDPOINT = '"127.0.0.1:2379"'
 
 CONSUMER = """cmake_minimum_required(VERSION 3.25)
@@ -47,10 +48,11 @@ def run(*command, **options):
 
 
 def page_blocks():
-    """Returns the programs of the page and their expected outputs, by name."""
+    """Returns the programs of the pages and their expected outputs, by name. Blocks with the same name are joined."""
     programs, outputs = {}, {}
-    for kind, name, text in BLOCK.findall(PAGE.read_text(encoding="utf-8")):
-        (programs if kind == "cpp" else outputs)[name] = text
+    for kind, name, text in BLOCK.findall("".join(page.read_text(encoding="utf-8") for page in PAGES)):
+        blocks = programs if kind == "cpp" else outputs
+        blocks[name] = blocks.get(name, "") + text
     assert programs and programs.keys() == outputs.keys()
     return programs, outputs
 
@@ -71,9 +73,9 @@ def check_headers(folder):
 
 def join_programs(programs):
     """Returns one program that has each of these in a namespace, and runs the one that its argument names."""
-    includes = {"".join(INCLUDE.findall(text)) for name, text in programs.items() if name != "coroutines"}
+    includes = {"".join(INCLUDE.findall(text)) for name, text in programs.items() if name not in MORE_INCLUDES}
     assert len(includes) == 1, f"the programs have different includes; build the odd one alone: {includes}"
-    parts, calls = [includes.pop(), *INCLUDE.findall(programs["coroutines"])], []
+    parts, calls = [includes.pop(), *INCLUDE.findall("".join(programs[name] for name in MORE_INCLUDES))], []
     for name, text in programs.items():
         # Only the real main may end without a return.
         body = INCLUDE.sub("", text).rstrip().removesuffix("}")

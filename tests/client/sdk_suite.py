@@ -10,6 +10,7 @@ The suite starts the members, kills and pauses them, and runs programs that use 
 import itertools
 import pathlib
 import random
+import shutil
 import signal
 import re
 import subprocess
@@ -22,9 +23,11 @@ sys.path.append(sys.path[0] + "/../support")
 from adaptive_timeout import wait_for_end
 from cluster import Cluster
 from suite import Suite, option
+from tls_cluster import TlsCluster
 
 SUITE = Suite("sdk")
 PROGRAMS = pathlib.Path(option("--programs", "build/bin"))
+ETCD = option("--etcd", shutil.which("etcd") or str(pathlib.Path(__file__).resolve().parents[2] / "build/tools/usr/bin/etcd"))
 # The programs take seconds. If an operation hangs, they report it after ten minutes, so wait longer than that.
 TIMEOUT_S = 700
 
@@ -123,14 +126,27 @@ def load(cluster, mode, *arguments):
 @SUITE.case(extra=["--election-timeout=5000"])
 def the_whole_api_works_with_healthy_members(cluster):
     env = {"KEEL_ENDPOINTS": endpoints(cluster)}
-    Program("client_live_test", "--gtest_brief=1", "--gtest_filter=-Sharding.*:UndoModel.*", env=env).expect_success()
+    Program("client_live_test", "--gtest_brief=1", "--gtest_filter=-Sharding.*:UndoModel.*:RefusedCertificate.*", env=env).expect_success()
+
+
+def run_tests(cluster, pattern, **env):
+    program = Program("client_live_test", "--gtest_brief=1", f"--gtest_filter={pattern}", env={"KEEL_ENDPOINTS": endpoints(cluster), **env})
+    program.expect_success()
+    assert "] 0 tests" not in program.output
+
+
+@SUITE.case(make=lambda _: Cluster(ETCD, nodes=1))
+def transactions_and_tables_work_with_etcd(cluster):
+    run_tests(cluster, "Transactions.*", KEEL_SERVER_IS_ETCD="1")
+
+
+@SUITE.case(make=lambda program: TlsCluster(program, nodes=1))
+def a_refused_certificate_fails_at_once(cluster):
+    run_tests(cluster, "RefusedCertificate.*", KEEL_CA=cluster.authority.path("ca.pem"))
 
 
 def check_undos(cluster, rounds):
-    env = {"KEEL_ENDPOINTS": endpoints(cluster), "KEEL_UNDO_ROUNDS": str(rounds)}
-    program = Program("client_live_test", "--gtest_filter=UndoModel.*", env=env)
-    program.expect_success()
-    assert "] 0 tests" not in program.output
+    run_tests(cluster, "UndoModel.*", KEEL_UNDO_ROUNDS=str(rounds))
 
 
 @SUITE.case(nodes=1)

@@ -87,6 +87,27 @@ TEST(Sharding, RefusesRequestsThatCannotStayInOneCluster) {
   }
 }
 
+TEST(Sharding, CountersAndDeadlinesMoveWithTheirGroup) {
+  const Program program;
+  const std::string group = FirstGroupToMove();
+  const auto append = [&](Transaction& txn) {
+    txn.Add(group + "/sold", 1, {.max = 2});
+    return Table<int>(group + "/rows").Append(txn, 7, {.ttl = std::chrono::hours(10)});
+  };
+  const auto deadline = [&] {
+    return program.kv.Get(group + "/rows/" + PadNumber(1)).value().value().expires_at_ms;
+  };
+  EXPECT_EQ(Transact(program.kv, append).value().value(), 1);
+  const uint64_t before_ms = deadline();
+  EXPECT_EQ(program.shards.Add(EndpointsOfCluster(1), StopAtOnce).status().code(),
+            Code::kCancelled);
+  EXPECT_EQ(program.KeysByCluster(), (std::vector<uint64_t>{0, 3}));
+  EXPECT_NE(before_ms, 0U);
+  EXPECT_EQ(deadline(), before_ms);
+  EXPECT_EQ(Transact(program.kv, append).value().value(), 2);
+  EXPECT_TRUE(IsOutOfBounds(Transact(program.kv, append).status(), group + "/sold"));
+}
+
 TEST(Sharding, RefusesClustersInWhichKeysWouldBeLost) {
   const Program program;
   EXPECT_EQ(program.shards.Add(EndpointsOfCluster(0)).status().code(), Code::kAlreadyExists);

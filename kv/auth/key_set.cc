@@ -51,6 +51,13 @@ bool KeySet::Covers(const KeyRange& keys) const {
   return keys.IsSingle() || !found->end.has_value() || (!keys.IsOpen() && keys.end <= *found->end);
 }
 
+bool KeySet::Overlaps(const KeyRange& keys) const {
+  const auto first = std::ranges::partition_point(intervals_, [&](const Interval& interval) {
+    return interval.end.has_value() && *interval.end <= keys.begin;
+  });
+  return first != intervals_.end() && (first->begin <= keys.begin || keys.Contains(first->begin));
+}
+
 std::optional<KeyRange> KeySet::FindRangeFrom(std::string_view key) const {
   const Interval* const found = Find(key);
   if (found == nullptr) return std::nullopt;

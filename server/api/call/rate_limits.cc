@@ -45,8 +45,12 @@ bool RateLimiter::Applies(const RateLimit& limit, const RequestSummary& request,
     return std::any_of(request.keys.begin(), request.keys.end(), [&](const KeyAccess& access) {
       const auto needed =
           access.writes ? kv::AuthState::Access::kWrite : kv::AuthState::Access::kRead;
-      return access.Touches(limit.name) &&
-             (!auth.enabled() || auth.Permits(request.user, access.keys, needed));
+      if (!access.Touches(limit.name)) return false;
+      // A numbered key needs no permission for its whole range, and can become any key in it.
+      return !auth.enabled() ||
+             (access.numbered.has_value()
+                  ? auth.PermitsAny(request.user, kv::PrefixRange(limit.name), needed)
+                  : auth.Permits(request.user, access.keys, needed));
     });
   }
   if (limit.name != "*") return limit.name == request.user;

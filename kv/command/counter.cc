@@ -104,13 +104,14 @@ size_t Placeholders::FindFirst(std::string_view text) const {
 }
 
 KeyRange Placeholders::Cover(const KeyRange& keys) const {
-  const auto cover = [this](std::string_view key) {
-    return PrefixRange(key.substr(0, FindFirst(key)));
+  const auto cover = [this](std::string_view key) -> std::optional<KeyRange> {
+    const size_t first = FindFirst(key);
+    if (first == key.size()) return std::nullopt;
+    return PrefixRange(key.substr(0, first));
   };
-  if (!OccurIn(keys)) return keys;
-  if (keys.IsSingle()) return cover(keys.begin);
-  return {.begin = cover(keys.begin).begin,
-          .end = OccurIn(keys.end) ? cover(keys.end).end : keys.end};
+  const std::optional<KeyRange> begins = cover(keys.begin);
+  if (keys.IsSingle()) return begins.value_or(keys);
+  return {.begin = begins.value_or(keys).begin, .end = cover(keys.end).value_or(keys).end};
 }
 
 bool HasValidPlaceholders(const TxnOp& txn, const Placeholders& placeholders) {

@@ -78,6 +78,16 @@ RequestClass ClassOfTxn(const api::TxnRequest& txn) {
   return found;
 }
 
+void CollectNumbers(const kv::TxnResult& result, std::vector<kv::AddResult>* numbers) {
+  for (const kv::OpResult& one : result.results) {
+    if (const auto* nested = std::get_if<kv::NestedTxnResult>(&one)) {
+      CollectNumbers(nested->txn.front(), numbers);
+    }
+    const auto* number = std::get_if<kv::AddResult>(&one);
+    if (number != nullptr && !number->placeholder.empty()) numbers->push_back(*number);
+  }
+}
+
 std::string ArgumentText(const google::protobuf::Message& message, const Field* field) {
   const google::protobuf::Reflection& read = *message.GetReflection();
   const auto number = [&](auto value) {
@@ -176,17 +186,12 @@ void RequestSummary::Read(const google::protobuf::Message& request) {
 }
 
 void RequestSummary::FillInNumbers(const kv::TxnResult& result) {
-  for (const kv::OpResult& one : result.results) {
-    if (const auto* nested = std::get_if<kv::NestedTxnResult>(&one)) {
-      FillInNumbers(nested->txn.front());
-    }
-    const auto* number = std::get_if<kv::AddResult>(&one);
-    if (number == nullptr || number->placeholder.empty()) continue;
-    for (KeyAccess& access : keys) {
-      if (!access.numbered.has_value()) continue;
-      kv::FillIn({number, 1}, &*access.numbered);
-      access.keys = placeholders.Cover(*access.numbered);
-    }
+  std::vector<kv::AddResult> numbers;
+  CollectNumbers(result, &numbers);
+  for (KeyAccess& access : keys) {
+    if (!access.numbered.has_value()) continue;
+    kv::FillIn(numbers, &*access.numbered);
+    access.keys = placeholders.Cover(*access.numbered);
   }
 }
 

@@ -8,6 +8,7 @@
 #include <variant>
 
 #include "base/schema_prefix.h"
+#include "kv/auth/key_set.h"
 #include "kv/command/counter.h"
 #include "kv/command/txn.h"
 #include "server/api/translate/errors.h"
@@ -82,6 +83,12 @@ Status CheckPuts(const kv::Operation& operation, const kv::KeyRange& keys, const
 
 Status AsViolation(const Status& status) {
   return status.WithContext("etcdserver: schema violation");
+}
+
+Status RefuseComputedWrite(std::string_view prefix) {
+  return AsViolation(InvalidArgument(
+      "a counter or a numbered key may change a key under " + schema::QuoteName(prefix) +
+      ", which its schema could not check: use a key that begins otherwise, or a plain put"));
 }
 
 Status RefuseLease(const kv::PutOp& put) {
@@ -373,11 +380,7 @@ Result<std::vector<kv::Compare>> SchemaIndex::Check(const kv::ReadView& view,
                                                     const kv::Command& command) const {
   std::vector<kv::Compare> compares;
   if (!MayAffect(command.operation)) return compares;
-  if (const auto prefix = FindComputedWrite(command.operation)) {
-    return AsViolation(InvalidArgument(
-        "a counter or a numbered key may change a key under " + schema::QuoteName(*prefix) +
-        ", which its schema could not check: use a key that begins otherwise, or a plain put"));
-  }
+  if (const auto prefix = FindComputedWrite(command.operation)) return RefuseComputedWrite(*prefix);
   Job job{.view = view, .command = command};
   std::set<std::string_view> added;  // the keys of schemas that do not exist yet
   const Status new_schemas =
@@ -390,9 +393,16 @@ Result<std::vector<kv::Compare>> SchemaIndex::Check(const kv::ReadView& view,
         return job.AddSchema(put);
       });
   KEEL_RETURN_IF_ERROR(new_schemas.WithContext(schema::kInvalidSchema).WithContext("etcdserver"));
+  const kv::TxnOp* const txn = TxnIn(command.operation);
+  const kv::KeySet computed(txn == nullptr || added.empty() ? std::vector<kv::KeyRange>()
+                                                            : kv::FindComputedWrites(*txn));
   for (const std::string_view key : added) {
     const Result<schema::SchemaTarget> target = schema::SchemaTarget::FromKey(key);
-    if (target.ok()) KEEL_RETURN_IF_ERROR(CheckTarget(*target, nullptr, &job));
+    if (!target.ok()) continue;
+    if (computed.Overlaps(kv::PrefixRange(target->prefix))) {
+      return RefuseComputedWrite(target->prefix);
+    }
+    KEEL_RETURN_IF_ERROR(CheckTarget(*target, nullptr, &job));
   }
   for (const Entry& entry : entries_) {
     if (!WritesInto(command.operation, entry.keys)) continue;

@@ -10,6 +10,10 @@
 // could not be corrected, because the log's time never goes back. A leader that knows no other
 // clock uses its own. So does one whose clock is within half a second of the median.
 //
+// A late message makes its sender's clock seem slow, and a time that is too early shortens the TTL
+// of a new key for good. So a member whose clock has agreed with a majority in the last ten
+// seconds, and has not jumped since, never uses an earlier time than its own.
+//
 // The class does no I/O and belongs to the node role.
 #pragma once
 
@@ -39,6 +43,8 @@ class ClusterClock {
 
   // Records that the wall clock of `peer` shows `wall_ms` now.
   void Note(NodeId peer, uint64_t wall_ms, uint64_t monotonic_ms);
+  // Records whether this member's clock agrees with a majority. The node calls it regularly.
+  void CheckOwnClock(const raft::Config& config, const Now& now);
   [[nodiscard]] uint64_t TimeMs(const raft::Config& config, const Now& now) const;
   // Returns the time that the wall clock of `peer` should show now, or nothing if the peer has been
   // silent for too long.
@@ -50,8 +56,11 @@ class ClusterClock {
     uint64_t at_ms = 0;
   };
 
+  [[nodiscard]] bool IsOwnClockTrusted(const Now& now) const;
+
   const Options options_;
   std::map<NodeId, Heard> heard_;
+  std::optional<Now> agreed_;  // when this member's clock last agreed with a majority
 };
 
 }  // namespace keel::node

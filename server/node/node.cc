@@ -382,6 +382,8 @@ void Node::RunPeriodicTasks() {
   maintenance_.Advance();
   maintenance_.FlushWhenIdle(core_.log().last().index);
   value_repair_.RequestDamaged(core_.config());
+  cluster_clock_.CheckOwnClock(core_.config(),
+                               {.monotonic_ms = NowMs(), .wall_ms = environment_.clock->WallMs()});
   const uint64_t cluster_ms = ClusterTimeMs();
   status_.SetTimeOffset(cluster_ms - environment_.clock->MonotonicMs());
   expiry_.RunPeriodicTasks({.monotonic_ms = now_ms, .cluster_ms = cluster_ms});

@@ -75,6 +75,25 @@ TEST_F(ClusterClockTest, AReceivedClockAdvancesUntilItIsTooOld) {
   EXPECT_EQ(clock.WallMsOf(NodeId(2), 51 + kSilenceMs), std::nullopt);
 }
 
+TEST_F(ClusterClockTest, LateMessagesDoNotSlowAClockThatHasJustAgreedWithAMajority) {
+  const raft::Config config = raft::Config::OfVoters({NodeId(1), NodeId(2), NodeId(3)});
+  ClusterClock clock({.self = NodeId(1), .silence_ms_max = kSilenceMs});
+  // Both peers seem five seconds slow. Returns how far the cluster's time is from the true one.
+  const auto error_ms = [&](uint64_t at_ms, uint64_t own_error_ms) {
+    for (const uint64_t peer : {2u, 3u}) clock.Note(NodeId(peer), kTrueMs + at_ms - 5'000, at_ms);
+    const ClusterClock::Now now{.monotonic_ms = at_ms, .wall_ms = kTrueMs + at_ms + own_error_ms};
+    clock.CheckOwnClock(config, now);
+    return static_cast<int64_t>(clock.TimeMs(config, now) - kTrueMs - at_ms);
+  };
+  clock.CheckOwnClock(config, {.monotonic_ms = 0, .wall_ms = kTrueMs});
+  EXPECT_EQ(error_ms(0, 0), -5'000) << "the clock has never agreed with another";
+  clock.Note(NodeId(2), kTrueMs, 0);
+  clock.CheckOwnClock(config, {.monotonic_ms = 0, .wall_ms = kTrueMs});
+  EXPECT_EQ(error_ms(9'000, 0), 0);
+  EXPECT_EQ(error_ms(9'000, kWeekMs), -5'000) << "the clock has jumped";
+  EXPECT_EQ(error_ms(11'000, 0), -5'000) << "the others have disagreed for too long";
+}
+
 TEST_F(ClusterClockTest, IgnoresTheClocksOfLearners) {
   const raft::Config config = raft::Config::OfMembers({{.id = NodeId(1), .votes = true},
                                                        {.id = NodeId(2), .learns = true},

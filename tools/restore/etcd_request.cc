@@ -95,6 +95,8 @@ Result<MaybeOperation> ToKeyOperation(pb::InternalRaftRequest* from) {
   if (from->has_delete_range())
     return MaybeOperation(server_api::ToDeleteRange(from->mutable_delete_range()));
   if (!from->has_txn()) return MaybeOperation();
+  // etcd logs fields that it does not know, and ignores them. They must not become Keel's.
+  from->mutable_txn()->DiscardUnknownFields();
   api::TxnRequest extended;
   if (!extended.ParseFromString(from->txn().SerializeAsString())) return MaybeOperation();
   KEEL_ASSIGN_OR_RETURN(kv::TxnOp txn, server_api::ToTxn(&extended));

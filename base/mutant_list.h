@@ -83,6 +83,8 @@
   X(kMoveUndoesCompaction, "moving a value brings back a version that a compaction has removed") \
   X(kCountMissesChange, "a block's count misses the changes during its rebuilding")              \
   X(kCachesOldVersion, "a reader of an old view puts its version into the cache")                \
+  X(kAddRepeated132, "a session does not keep the outcome of an Add, so a retry adds again")     \
+  X(kKeyExpiresEarly133, "an expiry also deletes the keys that are due within two seconds")      \
   X(kLeaseEndsEarly, "a lease is revoked after two thirds of its time to live")
 
 // The bugs of the whole node, in server/node. Mutants without a number break a guarantee of Keel.

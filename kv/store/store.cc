@@ -10,6 +10,7 @@
 #include "base/mutant.h"
 #include "base/schema_prefix.h"
 #include "kv/auth/authorise.h"
+#include "kv/command/counter.h"
 #include "kv/command/txn.h"
 #include "kv/command/validate.h"
 #include "kv/index/layout.h"
@@ -252,6 +253,10 @@ Result<Outcome> Store::ApplyCommand(const LogEntry& entry, const Command& comman
   if (admission.refused != KvError::kNone) return Outcome{.error = admission.refused};
   KEEL_ASSIGN_OR_RETURN(Outcome outcome, CheckAndApply(entry, command));
   if (command.is_trial && outcome.error == KvError::kOverBudget) return outcome;
+  if (KEEL_MUTANT(kAddRepeated132)) {
+    const auto* txn = std::get_if<TxnOp>(&command.operation);
+    if (txn != nullptr && !FindComputedWrites(*txn).empty()) return outcome;
+  }
   outcome.revision = state_.revision;
   sessions_.SaveOutcome(command.origin, outcome, SessionScope());
   return outcome;
@@ -338,10 +343,14 @@ Result<Outcome> Store::Promote(const PromoteOp& op) {
 // Deadlines use the entry's own time. The log time never goes back, so after a day with wrong
 // clocks no key might expire for years.
 Result<Outcome> Store::ExpireKeys(uint64_t now_ms) {
+  if (KEEL_MUTANT(kKeyExpiresEarly133)) now_ms += 2'000;
   KEEL_ASSIGN_OR_RETURN(const std::vector<std::string> due, pending_.deadlines().TakeDue(now_ms));
   for (const std::string& key : due) {
-    KEEL_ASSIGN_OR_RETURN(const bool deleted, pending_.Delete(key));
-    KEEL_CHECK(deleted) << "a missing key has a deadline";
+    KEEL_ASSIGN_OR_RETURN(const std::optional<KeyMetadata> head, pending_.FindHead(key));
+    if (!head.has_value() || head->expires_at_ms == 0 || head->expires_at_ms > now_ms) {
+      return DataLoss("the index of deadlines names a key that is not due");
+    }
+    KEEL_RETURN_IF_ERROR(pending_.Delete(key).status());
   }
   if (options_.counts != nullptr) options_.counts->keys_expired.Add(due.size());
   return Outcome{.answer = DeleteRangeResult{.deleted = due.size()}};

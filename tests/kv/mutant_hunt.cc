@@ -215,6 +215,14 @@ std::string RetryHunt() {
   return EncodeOutcome(first) == EncodeOutcome(again) ? "" : "a retry got a different reply";
 }
 
+std::string RepeatedAddHunt() {
+  StoreWorld world;
+  world.Apply(SessionOpenOp{.id = SessionId(1)});
+  const TxnOp txn{.success = {AddOp{.key = "sold", .delta = 1}}};
+  for (int i = 0; i < 2; ++i) world.Apply(txn, {.session = SessionId(1), .sequence = 1});
+  return world.Get("sold") == "1" ? "" : "a retry has added again";
+}
+
 std::string EarlyEndHunt() {
   const LeaseClock::Leases leases{{LeaseId(1), {.ttl_s = 60}}};
   LeaseClock clock = ClockOf(&leases);
@@ -393,6 +401,8 @@ std::vector<HuntTarget> AllHuntTargets() {
       {Mutant::kMoveUndoesCompaction, "kMoveUndoesCompaction", level},
       {Mutant::kCountMissesChange, "kCountMissesChange", model},
       {Mutant::kCachesOldVersion, "kCachesOldVersion", model},
+      {Mutant::kAddRepeated132, "kAddRepeated132", RepeatedAddHunt},
+      {Mutant::kKeyExpiresEarly133, "kKeyExpiresEarly133", model},
       {Mutant::kLeaseEndsEarly, "kLeaseEndsEarly", EarlyEndHunt},
   };
 }

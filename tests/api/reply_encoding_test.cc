@@ -26,7 +26,8 @@ TEST(ReplyEncoding, ProducesTheBytesOfProtobuf) {
                             .create = Revision(number()),
                             .mod = Revision(number()),
                             .version = number(),
-                            .lease = kv::LeaseId(number())});
+                            .lease = kv::LeaseId(number()),
+                            .expires_at_ms = number()});
     }
     const Payload encoded = EncodeRange(response.header(), result);
     Write(std::move(result), &response);

@@ -81,6 +81,22 @@ TEST_F(ContradictionTest, FindsALeaseWithAnUnknownKey) {
   });
 }
 
+TEST_F(ContradictionTest, FindsADeadlineThatIsMissingInTheIndex) {
+  world_.Apply(kv::PutOp{.key = "login", .ttl_ms = 5});
+  ExpectFoundAfter([&](kv::WriteBatch* batch) {
+    batch->Delete(kv::layout::DeadlineKey(world_.now_ms + 5, "login"));
+  });
+}
+
+TEST_F(ContradictionTest, FindsADeadlineThatNoSearchWouldReach) {
+  world_.Apply(kv::PutOp{.key = "login", .ttl_ms = 5});
+  ExpectFoundAfter([&](kv::WriteBatch* batch) {
+    kv::StoreState state = world_.store().state();
+    ++state.next_expiry_ms;
+    batch->Put(kv::layout::NameKey(kv::Family::kState, kv::kStateName), EncodeState(state));
+  });
+}
+
 TEST_F(ContradictionTest, FindsAWrongKeyCount) {
   ExpectFoundAfter([&](kv::WriteBatch* batch) {
     kv::StoreState state = world_.store().state();

@@ -1,5 +1,7 @@
 // Fuzzes the commands of the store. A command that decodes must encode to the same bytes, and after
-// it is applied the store must still answer, with a revision that has not decreased.
+// it is applied the store must still answer, with a revision that has not decreased. Its keys with
+// a deadline, and only these, must expire.
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <memory>
@@ -14,8 +16,12 @@
 namespace keel::kv {
 namespace {
 
-Status ApplyOne(Store* store, const std::string& payload, std::vector<Outcome>* outcomes) {
-  const LogEntry entry{.index = store->state().applied.Next(), .term = Term(1), .payload = payload};
+Status ApplyOne(Store* store, const std::string& payload, std::vector<Outcome>* outcomes,
+                uint64_t now_ms = 100) {
+  const LogEntry entry{.index = store->state().applied.Next(),
+                       .term = Term(1),
+                       .stamped_ms = now_ms,
+                       .payload = payload};
   return store->Apply(std::span(&entry, 1), outcomes);
 }
 
@@ -29,6 +35,7 @@ std::vector<std::string> PreparedState() {
   add(LeaseGrantOp{.id = LeaseId(1), .ttl_s = 10});
   add(SessionOpenOp{.id = SessionId(1)});
   for (const char* key : {"a", "b", "c"}) add(PutOp{.key = key, .value = key, .lease = LeaseId(1)});
+  add(PutOp{.key = "n", .value = "41", .ttl_ms = 10});
   add(CompactOp{.revision = Revision(2)});
   return payloads;
 }
@@ -82,6 +89,16 @@ void Run(std::string_view input) {
   KEEL_CHECK(DecodeOutcome(EncodeOutcome(outcome)) == outcome);
   const auto all = store.view()->Range({.keys = PrefixRange("")});
   KEEL_CHECK(all.ok() && all->count == store.state().live_keys);
+  constexpr uint64_t kEndOfTimeMs = INT64_MAX;
+  const auto has_deadline = [](const KeyValue& kv) { return kv.expires_at_ms != 0; };
+  const auto expiring = static_cast<uint64_t>(std::ranges::count_if(all->kvs, has_deadline));
+  KEEL_CHECK(expiring == store.state().expiring_keys);
+  if (!store.view()->next_expiry_ms().has_value()) return;
+  for (uint64_t i = 0; i < expiring && store.state().expiring_keys > 0; ++i) {
+    const std::string expire = EncodeClusterCommand(ExpireKeysOp());
+    KEEL_CHECK(ApplyOne(&store, expire, &outcomes, kEndOfTimeMs).ok());
+  }
+  KEEL_CHECK(store.state().live_keys == all->count - expiring);
 }
 
 }  // namespace

@@ -77,6 +77,20 @@ TEST_F(BudgetTest, ReadsCountEvenIfTheyAreNotInTheReply) {
   ExpectRefused(compares);
 }
 
+TEST_F(BudgetTest, CountersAndTheirConditionsCountToo) {
+  TxnOp counts = Repeat({}, 0);
+  counts.compares.assign(30, {.keys = all_, .target = CompareTarget::kCount, .number = 10});
+  ExpectRefused(counts);
+  TxnOp adds;
+  for (int i = 0; i < 300; ++i) adds.success.emplace_back(AddOp{.key = "n" + std::to_string(i)});
+  ExpectRefused(adds);
+  TxnOp numbered = Repeat(RangeRequest{.keys = {.begin = "k#"}}, 30);
+  numbered.success.front() = AddOp{.key = "n", .delta = 1, .placeholder = "#"};
+  ExpectRefused(numbered);
+  // The size of a value shows that it is no number.
+  EXPECT_EQ(Apply(Repeat(AddOp{.key = "k1"}, 1), 500).error, KvError::kNotANumber);
+}
+
 TEST_F(BudgetTest, KeysThatAreSkippedCountUntilTheyAreCompacted) {
   ExpectRefused(Repeat(RangeRequest{.keys = all_, .revision = Revision(1)}, 100));
   const Revision deleted = Apply(DeleteRangeOp{.keys = all_}).revision;

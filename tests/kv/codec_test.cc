@@ -80,6 +80,7 @@ TEST(Outcome, DecodesItsEncoding) {
   nested.txn.push_back(inner);
   TxnResult txn;
   txn.results.emplace_back(std::move(nested));
+  txn.results.emplace_back(AddResult{.value = -5, .placeholder = "##"});
   txn.results.emplace_back(RangeResult{.kvs = {KeyValue{.key = "a", .value = "b"}}, .count = 3});
   Outcome outcome;
   outcome.revision = Revision(9);
@@ -138,18 +139,20 @@ TEST(Layout, DecodesEncodedValues) {
                     .version = 2,
                     .lease = LeaseId(~uint64_t{0}),
                     .sub = 70'000,
-                    .value = "value"};
+                    .value = "value",
+                    .expires_at_ms = 1'700'000'000'000};
   DataRecord decoded;
   const std::string bytes = EncodeData(record);
   ASSERT_TRUE(DecodeData(bytes, &decoded));
   EXPECT_EQ(decoded.create, record.create);
   EXPECT_EQ(decoded.lease, record.lease);
   EXPECT_EQ(decoded.sub, record.sub);
+  EXPECT_EQ(decoded.expires_at_ms, record.expires_at_ms);
   EXPECT_EQ(decoded.value, "value");
   const std::string deleted = EncodeData({.deleted = true, .sub = 3});
   ASSERT_TRUE(DecodeData(deleted, &decoded));
   EXPECT_TRUE(decoded.deleted);
-  EXPECT_FALSE(DecodeData(std::string("\x08\0\1\1", 4), &decoded))
+  EXPECT_FALSE(DecodeData(std::string("\x10\0\1\1", 4), &decoded))
       << "a record with an unknown flag must be refused";
 }
 

@@ -3,6 +3,7 @@
 // member that took a failed read for a missing key would differ from its peers for ever.
 #include <gtest/gtest.h>
 
+#include <algorithm>
 #include <functional>
 #include <memory>
 #include <string>
@@ -37,20 +38,19 @@ class DryRunEngine final : public FailingEngine {
 
   Status Write(const WriteBatch& batch, Index /*applied*/) override {
     KEEL_RETURN_IF_ERROR(Call());
-    batch.ForEach(
-        [this](std::string_view key, std::string_view value) {
-          written_.append("+").append(key).append(value);
-        },
-        [this](std::string_view key) { written_.append("-").append(key); });
+    std::string& text = batches_.emplace_back();
+    batch.ForEach([&](std::string_view key,
+                      std::string_view value) { text.append("+").append(key).append(value); },
+                  [&](std::string_view key) { text.append("-").append(key); });
     return {};
   }
   ValueFiles* values() override { return &values_; }
-  [[nodiscard]] const std::string& written() const { return written_; }
+  [[nodiscard]] const std::vector<std::string>& batches() const { return batches_; }
 
  private:
   simfs::SimulatedFileSystem empty_disk_;
   ValueFiles values_{{.files = &empty_disk_, .directory = "/kv", .inline_bytes_max = 128}};
-  std::string written_;
+  std::vector<std::string> batches_;
 };
 
 class FailingEngineTest : public testing::TestWithParam<EngineFault::Kind> {
@@ -76,10 +76,13 @@ class FailingEngineTest : public testing::TestWithParam<EngineFault::Kind> {
       if (!engine.has_failed()) return;
       if (result.ok()) {
         EXPECT_EQ(*result, *expected) << name << ", fault " << count;
-        EXPECT_EQ(engine.written(), healthy.written()) << name << ", fault " << count;
+        EXPECT_EQ(engine.batches(), healthy.batches()) << name << ", fault " << count;
       } else {
         EXPECT_TRUE(IsTheFault(result.status())) << name << ": " << result.status();
-        EXPECT_TRUE(engine.written().empty() || engine.written() == healthy.written()) << name;
+        EXPECT_TRUE(
+            engine.batches().size() <= healthy.batches().size() &&
+            std::equal(engine.batches().begin(), engine.batches().end(), healthy.batches().begin()))
+            << name;
       }
     }
   }
@@ -145,6 +148,22 @@ TEST_P(FailingEngineTest, ACommandFailsOrHasItsUsualEffect) {
     if (sequence % 2 == 0) command.origin = {SessionId(1), sequence, sequence};
     SweepCommand(command);
   }
+}
+
+TEST_P(FailingEngineTest, AFailedReadNeitherResetsACounterNorSparesADueKey) {
+  world_.Put("next", "41");
+  world_.Put("stock", "5");
+  const TxnOp order{
+      .compares = {{.keys = {.begin = "stock"}, .target = CompareTarget::kNumber, .number = 5},
+                   {.keys = PrefixRange(""), .target = CompareTarget::kCount, .number = 2}},
+      .success = {AddOp{.key = "stock", .delta = -1},
+                  AddOp{.key = "next", .delta = 1, .placeholder = "##"},
+                  PutOp{.key = "a/##", .value = "v", .ttl_ms = 1},
+                  PutOp{.key = "b/##", .value = "v", .ttl_ms = 1}}};
+  EXPECT_EQ(SweepCommand({.operation = order}), KvError::kNone);
+  EXPECT_EQ(world_.Get("b/42"), "v");
+  EXPECT_EQ(SweepCommand({.operation = ExpireKeysOp()}), KvError::kNone);
+  EXPECT_EQ(world_.Get("b/42"), "(none)");
 }
 
 TEST_P(FailingEngineTest, AFailedReadOfALeasesKeysGrantsNoPermission) {

@@ -45,6 +45,7 @@ TEST(KeyCache, ReturnsTheLatestMetadataOrNothing) {
       if (prng.OneIn(2))
         head.pointer = {1 + prng.Below(300), prng.Next(), static_cast<uint32_t>(head.value_bytes),
                         static_cast<uint32_t>(prng.Next())};
+      if (prng.OneIn(2)) head.expires_at_ms = prng.Next();
       cache.Put(key, head);
       truth[key] = head;
     }

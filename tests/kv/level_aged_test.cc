@@ -68,18 +68,21 @@ class AgedStoreTest : public testing::Test, public WatchListener {
   }
   Outcome Apply(Operation operation) {
     const std::string payload = EncodeCommand({.operation = std::move(operation)});
-    const LogEntry entry{
-        .index = store_->state().applied.Next(), .term = Term(1), .payload = payload};
+    const LogEntry entry{.index = store_->state().applied.Next(),
+                         .term = Term(1),
+                         .stamped_ms = now_ms_,
+                         .payload = payload};
     std::vector<Outcome> outcomes;
     EXPECT_TRUE(store_->Apply({&entry, 1}, &outcomes).ok());
     EXPECT_EQ(outcomes.at(0).error, KvError::kNone);
     return outcomes.at(0);
   }
-  void PutItems(LeaseId lease = {}) {
+  void PutItems(LeaseId lease = {}, uint64_t ttl_ms = 0) {
     for (int first = 0; first < kAgedItems; first += 100) {
       TxnOp txn;
       for (int i = first; i < first + 100; ++i) {
-        txn.success.emplace_back(PutOp{.key = AgedItem(i), .value = "v", .lease = lease});
+        txn.success.emplace_back(
+            PutOp{.key = AgedItem(i), .value = "v", .lease = lease, .ttl_ms = ttl_ms});
       }
       Apply(std::move(txn));
     }
@@ -118,10 +121,28 @@ class AgedStoreTest : public testing::Test, public WatchListener {
     return events;
   }
 
+  uint64_t now_ms_ = 0;
   simfs::SimulatedFileSystem disk_;
   std::unique_ptr<Engine> engine_;
   std::unique_ptr<Store> store_;
 };
+
+TEST_F(AgedStoreTest, AnExpiryPassesNeitherPastNorDistantDeadlinesThatAreGone) {
+  const auto expire = [this] {
+    return std::get<DeleteRangeResult>(Apply(ExpireKeysOp()).answer).deleted;
+  };
+  PutItems({}, /*ttl_ms=*/1'800'000);
+  PutItems({}, /*ttl_ms=*/10);
+  now_ms_ = 10;
+  while (expire() > 0) {
+  }
+  for (const bool restarts : {false, true}) {
+    Apply(PutOp{.key = "login", .ttl_ms = 10});
+    if (restarts) Restart();
+    now_ms_ += 10;
+    EXPECT_LT(ComparisonsOf([&] { EXPECT_EQ(expire(), 1u); }), kShortComparisons);
+  }
+}
 
 TEST_F(AgedStoreTest, SearchesBesideAndAmongDeletedKeysAreShortEvenAfterARestart) {
   FinishItems();

@@ -29,6 +29,24 @@ TEST_F(ValuesTest, ValuesInTheLogAreNotWrittenAgain) {
   ExpectSameKeys();
 }
 
+TEST_F(ValuesTest, ALargeValueKeepsItsNumberAndItsDeadlineWhenItMoves) {
+  const std::string text(kValueBytes, 'v');
+  Apply(TxnOp{.success = {AddOp{.key = "next", .delta = 7, .placeholder = "###"},
+                          PutOp{.key = "numbered", .value = text + "###", .ttl_ms = 5},
+                          PutOp{.key = "plain/###", .value = text, .ttl_ms = 5}}});
+  LoadAndDeleteHalf();
+  Collect(ValueCollector::Effort::kThorough);
+  Open();
+  const KeyValue numbered = store_->view()->Get("numbered", store_->state().revision)->value();
+  EXPECT_EQ(numbered.value, text + "007");
+  EXPECT_EQ(numbered.expires_at_ms, memory_.now_ms + 5);
+  ExpectSameKeys();
+  memory_.now_ms += 5;
+  Apply(ExpireKeysOp());
+  EXPECT_EQ(memory_.Get("plain/007"), "(none)");
+  ExpectSameKeys();
+}
+
 TEST_F(ValuesTest, AValueStaysInItsRecordIfItWouldBeASmallPartOfTheLog) {
   const auto is_in_file = [this](size_t key_bytes, size_t value_bytes) {
     const uint64_t before_bytes = values().SizeBytes();

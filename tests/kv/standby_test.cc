@@ -112,6 +112,8 @@ TEST(Standby, ACopyAnswersLikeItsSourceAtEveryRevision) {
       const RangeRequest all{.keys = PrefixRange(""), .revision = at, .limit = at.value() % 3};
       ASSERT_EQ(*standby.store().view()->Range(all), *source.store().view()->Range(all));
     }
+    standby.now_ms = source.now_ms += 150;
+    ASSERT_EQ(standby.Apply(ExpireKeysOp()), source.Apply(ExpireKeysOp()));
     // Revoking a lease must delete the same keys in the source and in the copy.
     for (const auto& [id, lease] : std::map(source.store().leases().leases())) {
       ASSERT_EQ(standby.Apply(LeaseRevokeOp{{id}}), source.Apply(LeaseRevokeOp{{id}}));

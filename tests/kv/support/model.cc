@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "base/check.h"
+#include "tests/kv/support/counter_model.h"
 
 namespace keel::kv {
 
@@ -35,6 +36,12 @@ bool HoldsOf(const Compare& compare, const KeyValue& kv) {
     case CompareTarget::kValue:
       order = kv.value.compare(compare.value);
       break;
+    case CompareTarget::kNumber:
+      by(counter_model::ToNumber(kv.value).value_or(0), static_cast<int64_t>(compare.number));
+      break;
+    case CompareTarget::kCount:  // the caller passes the count as the version
+      by(kv.version, compare.number);
+      break;
   }
   switch (compare.result) {
     case CompareResult::kEqual:
@@ -49,24 +56,64 @@ bool HoldsOf(const Compare& compare, const KeyValue& kv) {
   return false;
 }
 
-bool Holds(const TxnOp& txn, const Model::Keys& keys) {
+void RefuseOnce(KvError error, const std::string& key, std::optional<Outcome>* refusal) {
+  if (refusal == nullptr || refusal->has_value() || error == KvError::kNone) return;
+  *refusal = Outcome{.error = error, .answer = RefusedKey{key}};
+}
+
+bool Holds(const TxnOp& txn, const Model::Keys& keys, std::optional<Outcome>* refusal = nullptr) {
   for (const Compare& compare : txn.compares) {
+    const bool counts = compare.target == CompareTarget::kCount;
     size_t matched = 0;
     for (const auto& [key, kv] : keys) {
       if (!In(compare.keys, key)) continue;
       ++matched;
-      if (!HoldsOf(compare, kv)) return false;
+      if (compare.target == CompareTarget::kNumber && !counter_model::ToNumber(kv.value)) {
+        RefuseOnce(KvError::kNotANumber, key, refusal);
+        return false;
+      }
+      if (!counts && !HoldsOf(compare, kv)) return false;
     }
-    if (matched > 0) continue;
-    if (compare.target == CompareTarget::kValue || !HoldsOf(compare, KeyValue())) return false;
+    if (matched > 0 && !counts) continue;
+    if (compare.target == CompareTarget::kValue) return false;
+    if (!HoldsOf(compare, {.version = matched})) return false;
   }
   return true;
+}
+
+// Removes the branches that will not run.
+void Prune(const Model::Keys& keys, TxnOp* txn, std::optional<Outcome>* refusal) {
+  (Holds(*txn, keys, refusal) ? txn->failure : txn->success).clear();
+  for (auto* branch : {&txn->success, &txn->failure}) {
+    for (RequestOp& op : *branch) {
+      if (auto* nested = std::get_if<NestedTxn>(&op)) Prune(keys, &nested->txn.front(), refusal);
+    }
+  }
+}
+
+counter_model::Sum SumIn(const Model::Keys& keys, const AddOp& add) {
+  return counter_model::AddTo(keys.contains(add.key) ? keys.at(add.key).value : "0", add);
+}
+
+// Replaces the placeholders of a pruned transaction.
+void DrawNumbers(const Model::Keys& keys, TxnOp* txn, std::optional<Outcome>* refusal) {
+  std::vector<RequestOp>& ops = txn->success.empty() ? txn->failure : txn->success;
+  for (size_t i = 0; i < ops.size(); ++i) {
+    if (auto* nested = std::get_if<NestedTxn>(&ops[i])) DrawNumbers(keys, &nested->txn[0], refusal);
+    const auto* add = std::get_if<AddOp>(&ops[i]);
+    if (add == nullptr || add->placeholder.empty()) continue;
+    const counter_model::Sum sum = SumIn(keys, *add);
+    RefuseOnce(sum.error, add->key, refusal);
+    for (size_t j = i + 1; j < ops.size(); ++j) {
+      counter_model::Substitute(add->placeholder, sum.value, &ops[j]);
+    }
+  }
 }
 
 // An operation that changes keys, and the branches (transaction, success) that lead to it.
 struct Change {
   std::vector<std::pair<const TxnOp*, bool>> branches;
-  const PutOp* put = nullptr;
+  const std::string* key = nullptr;  // of a put or an Add
   const DeleteRangeOp* remove = nullptr;
 };
 
@@ -75,9 +122,10 @@ void ListChanges(const TxnOp& txn, std::vector<std::pair<const TxnOp*, bool>> br
   for (const bool success : {true, false}) {
     branches.emplace_back(&txn, success);
     for (const RequestOp& op : success ? txn.success : txn.failure) {
-      const auto* put = std::get_if<PutOp>(&op);
+      if (const auto* put = std::get_if<PutOp>(&op)) changes->push_back({branches, &put->key});
+      if (const auto* add = std::get_if<AddOp>(&op)) changes->push_back({branches, &add->key});
       const auto* remove = std::get_if<DeleteRangeOp>(&op);
-      if (put != nullptr || remove != nullptr) changes->push_back({branches, put, remove});
+      if (remove != nullptr) changes->push_back({branches, nullptr, remove});
       if (const auto* nested = std::get_if<NestedTxn>(&op)) {
         ListChanges(nested->txn.front(), branches, changes);
       }
@@ -100,9 +148,9 @@ bool ChangesAKeyTwice(const TxnOp& txn) {
   ListChanges(txn, {}, &changes);
   for (size_t i = 0; i < changes.size(); ++i) {
     for (size_t j = 0; j < changes.size(); ++j) {
-      if (i == j || changes[i].put == nullptr || Exclude(changes[i], changes[j])) continue;
-      const std::string& key = changes[i].put->key;
-      if (changes[j].put != nullptr && changes[j].put->key == key) return true;
+      if (i == j || changes[i].key == nullptr || Exclude(changes[i], changes[j])) continue;
+      const std::string& key = *changes[i].key;
+      if (changes[j].key != nullptr && *changes[j].key == key) return true;
       if (changes[j].remove != nullptr && In(changes[j].remove->keys, key)) return true;
     }
   }
@@ -113,7 +161,10 @@ KvError Malformed(const PutOp& put) {
   if (put.key.empty()) return KvError::kEmptyKey;
   if (put.ignore_value && !put.value.empty()) return KvError::kValueProvided;
   if (put.ignore_lease && !put.lease.IsNone()) return KvError::kLeaseProvided;
-  return KvError::kNone;
+  const int lifetimes =
+      !put.lease.IsNone() + put.ignore_lease + (put.ttl_ms != 0) + (put.expires_at_ms != 0);
+  const bool is_too_far = std::max(put.ttl_ms, put.expires_at_ms) > 9'000'000'000'000;
+  return lifetimes > 1 || is_too_far ? KvError::kBadTtl : KvError::kNone;
 }
 
 KvError Malformed(const TxnOp& txn) {
@@ -125,6 +176,9 @@ KvError Malformed(const TxnOp& txn) {
       KvError bad = KvError::kNone;
       if (std::holds_alternative<std::monostate>(op)) bad = KvError::kKeyNotFound;
       if (const auto* put = std::get_if<PutOp>(&op)) bad = Malformed(*put);
+      if (const auto* add = std::get_if<AddOp>(&op); add != nullptr && add->key.empty()) {
+        bad = KvError::kEmptyKey;
+      }
       if (const auto* remove = std::get_if<DeleteRangeOp>(&op)) {
         if (remove->keys.begin.empty()) bad = KvError::kEmptyKey;
       }
@@ -239,6 +293,8 @@ PutResult Model::Put(const PutOp& put, Draft* draft) {
               .mod = draft->revision,
               .version = 1,
               .lease = put.lease};
+  if (put.ttl_ms != 0) kv.expires_at_ms = draft->now_ms + put.ttl_ms;
+  if (put.expires_at_ms != 0) kv.expires_at_ms = std::max(put.expires_at_ms, draft->now_ms);
   Event event{.kind = EventKind::kPut, .kv = {}, .previous = {}};
   if (found != draft->keys.end()) {
     const KeyValue& old = found->second;
@@ -246,6 +302,7 @@ PutResult Model::Put(const PutOp& put, Draft* draft) {
     kv.version = old.version + 1;
     if (put.ignore_value) kv.value = old.value;
     if (put.ignore_lease) kv.lease = old.lease;
+    if (put.ignore_lease) kv.expires_at_ms = old.expires_at_ms;
     if (put.prev_kv) result.previous = old;
     event.previous = old.mod;
   }
@@ -253,6 +310,24 @@ PutResult Model::Put(const PutOp& put, Draft* draft) {
   draft->keys[put.key] = kv;
   draft->events.push_back(event);
   return result;
+}
+
+AddResult Model::Add(const AddOp& add, Draft* draft) {
+  const counter_model::Sum sum = SumIn(draft->keys, add);
+  RefuseOnce(sum.error, add.key, &draft->refusal);
+  Put({.key = add.key, .value = std::to_string(sum.value), .ignore_lease = true}, draft);
+  return {sum.value, add.placeholder};
+}
+
+DeleteRangeResult Model::Expire(Draft* draft) {
+  std::set<std::pair<uint64_t, std::string>> due;
+  for (const auto& [key, kv] : draft->keys) {
+    if (kv.expires_at_ms != 0 && kv.expires_at_ms <= draft->now_ms) {
+      due.emplace(kv.expires_at_ms, key);
+    }
+  }
+  for (const auto& one : due) Delete({.keys = {.begin = one.second}}, draft);
+  return {.deleted = due.size()};
 }
 
 DeleteRangeResult Model::Delete(const DeleteRangeOp& op, Draft* draft) {
@@ -274,12 +349,29 @@ DeleteRangeResult Model::Delete(const DeleteRangeOp& op, Draft* draft) {
   return result;
 }
 
+Outcome Model::RunTxn(TxnOp txn, Draft* draft) {
+  if (const KvError bad = Malformed(txn); bad != KvError::kNone) return {.error = bad};
+  if (counter_model::MisusesPlaceholders(txn)) return {.error = KvError::kBadPlaceholder};
+  // With placeholders, only the keys that result count as duplicates.
+  if (counter_model::ListPlaceholders(txn).empty() && ChangesAKeyTwice(txn)) {
+    return {.error = KvError::kDuplicateKey};
+  }
+  Prune(now(), &txn, &draft->refusal);
+  DrawNumbers(now(), &txn, &draft->refusal);
+  if (draft->refusal.has_value()) return *draft->refusal;
+  const KvError bad = ChangesAKeyTwice(txn) ? KvError::kDuplicateKey : RefusesTxn(txn, now(), 0);
+  if (bad != KvError::kNone) return {.error = bad};
+  const Outcome done{.answer = Run(txn, now(), draft)};
+  return draft->refusal.value_or(done);
+}
+
 TxnResult Model::Run(const TxnOp& txn, const Keys& before, Draft* draft) {
   TxnResult result;
   // All comparisons use the state before the whole transaction.
   result.succeeded = Holds(txn, before);
   for (const RequestOp& op : result.succeeded ? txn.success : txn.failure) {
     if (const auto* put = std::get_if<PutOp>(&op)) result.results.emplace_back(Put(*put, draft));
+    if (const auto* add = std::get_if<AddOp>(&op)) result.results.emplace_back(Add(*add, draft));
     if (const auto* remove = std::get_if<DeleteRangeOp>(&op)) {
       result.results.emplace_back(Delete(*remove, draft));
     }
@@ -324,9 +416,10 @@ KvError Model::Revoke(const LeaseRevokeOp& op, Term entry_term) {
   return KvError::kNone;
 }
 
-Outcome Model::Apply(const Command& command, Term entry_term) {
+Outcome Model::Apply(const Command& command, Term entry_term, uint64_t now_ms) {
   Outcome outcome;
   Draft draft = Begin();
+  draft.now_ms = now_ms;
   if (const auto* put = std::get_if<PutOp>(&command.operation)) {
     outcome.error = Malformed(*put);
     if (outcome.error == KvError::kNone) outcome.error = RefusesPut(*put, now());
@@ -335,12 +428,10 @@ Outcome Model::Apply(const Command& command, Term entry_term) {
     if (remove->keys.begin.empty()) outcome.error = KvError::kEmptyKey;
     if (outcome.error == KvError::kNone) outcome.answer = Delete(*remove, &draft);
   } else if (const auto* txn = std::get_if<TxnOp>(&command.operation)) {
-    outcome.error = Malformed(*txn);
-    if (outcome.error == KvError::kNone && ChangesAKeyTwice(*txn)) {
-      outcome.error = KvError::kDuplicateKey;
-    }
-    if (outcome.error == KvError::kNone) outcome.error = RefusesTxn(*txn, now(), 0);
-    if (outcome.error == KvError::kNone) outcome.answer = Run(*txn, Keys(now()), &draft);
+    outcome = RunTxn(*txn, &draft);
+    if (outcome.error != KvError::kNone) draft = Begin();
+  } else if (std::holds_alternative<ExpireKeysOp>(command.operation)) {
+    outcome.answer = Expire(&draft);
   } else if (const auto* compact = std::get_if<CompactOp>(&command.operation)) {
     if (compact->revision > revision()) outcome.error = KvError::kFutureRevision;
     if (has_compacted_ && compact->revision <= compacted_) outcome.error = KvError::kCompacted;

@@ -1,7 +1,7 @@
 // A simple model of the store: it keeps a complete map of all keys for every revision.
 //
-// It follows etcd's documentation and shares only the value types with kv/, so that it does not
-// repeat mistakes of the store. It is slow. One thread.
+// It follows etcd's documentation and docs/counters.md, and shares only the value types with kv/,
+// so that it does not repeat mistakes of the store. It is slow. One thread.
 #pragma once
 
 #include <map>
@@ -21,7 +21,7 @@ class Model {
 
   Model() { history_[Revision(1)] = {}; }
 
-  Outcome Apply(const Command& command, Term entry_term);
+  Outcome Apply(const Command& command, Term entry_term, uint64_t now_ms = 0);
 
   [[nodiscard]] Revision revision() const { return history_.rbegin()->first; }
   [[nodiscard]] Revision compacted() const { return compacted_; }
@@ -41,13 +41,19 @@ class Model {
     Keys keys;
     std::vector<Event> events;
     Revision revision;
+    uint64_t now_ms = 0;
+    std::optional<Outcome> refusal;  // the first failure of a counter
   };
 
   [[nodiscard]] static RangeResult RangeOver(const Keys& keys, const RangeRequest& request);
   [[nodiscard]] KvError RefusesTxn(const TxnOp& txn, const Keys& keys, int depth) const;
   [[nodiscard]] KvError RefusesPut(const PutOp& put, const Keys& keys) const;
+  // The draft is valid only if the outcome has no error.
+  [[nodiscard]] Outcome RunTxn(TxnOp txn, Draft* draft);
   [[nodiscard]] TxnResult Run(const TxnOp& txn, const Keys& before, Draft* draft);
   static PutResult Put(const PutOp& put, Draft* draft);
+  static AddResult Add(const AddOp& add, Draft* draft);
+  static DeleteRangeResult Expire(Draft* draft);
   static DeleteRangeResult Delete(const DeleteRangeOp& op, Draft* draft);
   void Finish(Draft draft);
   [[nodiscard]] Draft Begin() const;

@@ -69,7 +69,8 @@ std::string ModelWorld::OpenStore() {
 RandomCommands::Hints ModelWorld::hints() const {
   return {.revision = model_.revision(),
           .compacted = model_.compacted(),
-          .term = log_.empty() ? Term(1) : log_.back().entry.term};
+          .term = log_.empty() ? Term(1) : log_.back().entry.term,
+          .now_ms = now_ms_};
 }
 
 LogEntry ModelWorld::EntryOf(const Logged& logged) const {
@@ -102,11 +103,14 @@ std::string ModelWorld::ApplyBatch() {
   for (uint64_t i = random_.prng().Between(1, 12); i > 0; --i) {
     Term term = hints().term;
     if (random_.prng().OneIn(50)) term = term.Next();
+    // The time of the entries may stand still, leap, and go back.
+    now_ms_ += random_.prng().OneIn(200) ? 70'000 : 10 * random_.prng().Below(4);
+    if (random_.prng().OneIn(100)) now_ms_ -= 500;
     const Command command = random_.Next(hints());
     Logged logged;
-    logged.entry = {.index = Index(log_.size() + 1), .term = term, .stamped_ms = log_.size()};
+    logged.entry = {.index = Index(log_.size() + 1), .term = term, .stamped_ms = now_ms_};
     logged.payload = EncodeCommand(command);
-    logged.outcome = model_.Apply(command, term);
+    logged.outcome = model_.Apply(command, term, now_ms_);
     log_.push_back(std::move(logged));
   }
   for (size_t i = first; i < log_.size(); ++i) entries.push_back(EntryOf(log_[i]));
@@ -157,6 +161,11 @@ std::string ModelWorld::CheckReadTxn() {
   const auto outcome = ReadTxn(*view, txn, 0);
   if (!outcome.ok()) return outcome.status().ToString();
   if (*outcome == expected) return {};
+  // A reader evaluates nested conditions only when it gets there, so a range may fail first.
+  if (expected.error == KvError::kNotANumber &&
+      (outcome->error == KvError::kCompacted || outcome->error == KvError::kFutureRevision)) {
+    return {};
+  }
   return At("different result of a read transaction", log_.size()) + ": " +
          std::string(KvErrorText(outcome->error)) + ", the model says " +
          std::string(KvErrorText(expected.error));
@@ -182,7 +191,7 @@ std::string ModelWorld::CheckRewind() {
     if (!value.ok()) return value.status().ToString();
     const RangeReader::Entry& entry = reader.entry();
     all.kvs.push_back({std::string(entry.key), std::string(*value), entry.create, entry.mod,
-                       entry.version, entry.lease});
+                       entry.version, entry.lease, entry.expires_at_ms});
   }
   if (!reader.status().ok()) return reader.status().ToString();
   all.error = reader.error();
@@ -194,8 +203,15 @@ std::string ModelWorld::CheckRewind() {
 
 std::string ModelWorld::CheckState() {
   uint64_t bytes = 0;
-  for (const auto& [key, kv] : model_.now()) bytes += key.size() + kv.value.size();
+  uint64_t expiring = 0;
   const StoreState& state = store_->state();
+  for (const auto& [key, kv] : model_.now()) {
+    bytes += key.size() + kv.value.size();
+    if (kv.expires_at_ms == 0) continue;
+    ++expiring;
+    if (kv.expires_at_ms < state.next_expiry_ms) return At("a missed deadline", log_.size());
+  }
+  if (state.expiring_keys != expiring) return At("different number of deadlines", log_.size());
   if (state.revision != model_.revision()) return At("different revision", log_.size());
   if (state.compacted != model_.compacted()) return At("different compacted revision", log_.size());
   if (state.live_keys != model_.now().size()) return At("different number of keys", log_.size());

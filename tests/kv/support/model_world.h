@@ -68,6 +68,7 @@ class ModelWorld {
   EngineWorld world_;
   LogSegments segments_{&world_.disk(), 3'000};
   Model model_;
+  uint64_t now_ms_ = 1'000'000;
   std::vector<Logged> log_;
   std::unique_ptr<WatchHub> hub_;
   std::unique_ptr<Store> store_;

@@ -1,8 +1,17 @@
 #include "tests/kv/support/random_commands.h"
 
+#include <iterator>
+#include <string_view>
 #include <utility>
 
 namespace keel::kv {
+
+namespace {
+
+// The last one overlaps the two before it, if these follow each other.
+constexpr const char* kRandomPlaceholders[] = {"#", "&&&&", "@@", "%%%%%%%%%%%%%%%%%%%%", "@%"};
+
+}  // namespace
 
 std::string RandomCommands::Key() {
   if (prng_.OneIn(200)) return {};
@@ -43,8 +52,34 @@ Revision RandomCommands::NextRevision(const Hints& hints) {
   return Revision(prng_.Between(low, hints.revision.value() + 1));
 }
 
-PutOp RandomCommands::Put() {
+void RandomCommands::Number(std::string* text) {
+  while (!placeholders_.empty() && prng_.OneIn(2)) {
+    *text += placeholders_[prng_.Below(placeholders_.size())];
+  }
+  if (prng_.OneIn(100)) *text += kRandomPlaceholders[prng_.Below(std::size(kRandomPlaceholders))];
+}
+
+AddOp RandomCommands::Add() {
+  AddOp add{.key = prng_.OneIn(3) ? Key() : "n" + std::to_string(prng_.Below(6)),
+            .delta = static_cast<int64_t>(prng_.Below(8)) - 2};
+  if (prng_.OneIn(30)) add.delta = prng_.OneIn(2) ? INT64_MAX : INT64_MIN;
+  if (prng_.OneIn(4)) add.min = 0;
+  if (prng_.OneIn(8)) add.max = static_cast<int64_t>(prng_.Below(10));
+  if (prng_.OneIn(3)) {
+    Number(&add.key);
+    return add;
+  }
+  add.placeholder = kRandomPlaceholders[next_placeholder_++ % std::size(kRandomPlaceholders)];
+  if (prng_.OneIn(50)) add.placeholder += prng_.OneIn(2) ? "7" : "?????????????";
+  if (prng_.OneIn(20)) Number(&add.key);
+  placeholders_.push_back(add.placeholder);
+  return add;
+}
+
+PutOp RandomCommands::Put(const Hints& hints) {
   PutOp put{.key = Key(), .value = Value(), .lease = {}, .prev_kv = prng_.OneIn(4)};
+  Number(&put.key);
+  Number(&put.value);
   if (prng_.OneIn(4)) put.lease = AnyLease();
   if (prng_.OneIn(12)) {
     put.ignore_value = true;
@@ -54,11 +89,21 @@ PutOp RandomCommands::Put() {
     put.ignore_lease = true;
     if (!prng_.OneIn(8)) put.lease = LeaseId();
   }
+  const bool has_lifetime = put.ignore_lease || !put.lease.IsNone();
+  if (prng_.OneIn(has_lifetime ? 30 : 4)) {
+    put.ttl_ms = prng_.OneIn(8) ? 100'000 : 10 * prng_.Between(1, 30);
+    if (prng_.OneIn(50)) put.ttl_ms = kLeaseTtlMax * 1'000 + prng_.Below(2);
+  }
+  if (prng_.OneIn(has_lifetime || put.ttl_ms != 0 ? 60 : 8)) {
+    put.expires_at_ms = (prng_.OneIn(4) ? 0 : hints.now_ms) + 10 * prng_.Between(1, 30);
+  }
   return put;
 }
 
 DeleteRangeOp RandomCommands::Delete() {
   DeleteRangeOp remove{.keys = NextKeys(), .prev_kv = prng_.OneIn(3)};
+  Number(&remove.keys.begin);
+  Number(&remove.keys.end);
   // Half of the deletes affect a single key, so that the store does not stay empty.
   if (prng_.OneIn(2)) remove.keys.end.clear();
   return remove;
@@ -66,6 +111,7 @@ DeleteRangeOp RandomCommands::Delete() {
 
 RangeRequest RandomCommands::NextRange(const Hints& hints) {
   RangeRequest range{.keys = NextKeys()};
+  Number(&range.keys.begin);
   if (prng_.OneIn(2)) range.revision = NextRevision(hints);
   if (prng_.OneIn(3)) range.limit = prng_.Below(6);
   range.sort_order = static_cast<SortOrder>(prng_.Below(3));
@@ -82,9 +128,14 @@ RangeRequest RandomCommands::NextRange(const Hints& hints) {
 Compare RandomCommands::NextCompare(const Hints& hints) {
   Compare compare{.keys = NextKeys(),
                   .result = static_cast<CompareResult>(prng_.Below(4)),
-                  .target = static_cast<CompareTarget>(prng_.Below(5))};
+                  .target = static_cast<CompareTarget>(prng_.Below(7))};
   compare.number = prng_.OneIn(2) ? prng_.Below(4) : NextRevision(hints).value();
   compare.value = Value();
+  if (compare.target == CompareTarget::kNumber && prng_.OneIn(2)) {
+    compare.keys = {.begin = "n" + std::to_string(prng_.Below(6))};
+    compare.number = prng_.Below(8) - 2;
+  }
+  if (prng_.OneIn(10)) Number(prng_.OneIn(2) ? &compare.value : &compare.keys.begin);
   return compare;
 }
 
@@ -92,10 +143,13 @@ TxnOp RandomCommands::Txn(const Hints& hints, int depth, Ops ops) {
   TxnOp txn;
   for (uint64_t i = prng_.Below(3); i > 0; --i) txn.compares.push_back(NextCompare(hints));
   for (auto* branch : {&txn.success, &txn.failure}) {
+    const size_t outer_placeholders = placeholders_.size();
+    while (ops == Ops::kAll && prng_.OneIn(4)) branch->emplace_back(Add());
     for (uint64_t i = prng_.Below(4); i > 0; --i) {
+      if (ops == Ops::kAll && prng_.OneIn(12)) branch->emplace_back(Add());
       const uint64_t kind = ops == Ops::kReads ? prng_.Between(6, 9) : prng_.Below(10);
       if (kind < 4) {
-        branch->emplace_back(Put());
+        branch->emplace_back(Put(hints));
       } else if (kind < 6) {
         branch->emplace_back(Delete());
       } else if (kind < 9 || depth >= 3) {
@@ -107,6 +161,7 @@ TxnOp RandomCommands::Txn(const Hints& hints, int depth, Ops ops) {
       }
     }
     if (prng_.OneIn(300)) branch->emplace_back();
+    placeholders_.resize(outer_placeholders);
   }
   return txn;
 }
@@ -114,9 +169,11 @@ TxnOp RandomCommands::Txn(const Hints& hints, int depth, Ops ops) {
 Command RandomCommands::Next(const Hints& hints) {
   Command command;
   const uint64_t kind = prng_.Below(100);
-  if (kind < 45) {
-    command.operation = Put();
-  } else if (kind < 58) {
+  if (kind < 5) {
+    command.operation = ExpireKeysOp();
+  } else if (kind < 46) {
+    command.operation = Put(hints);
+  } else if (kind < 56) {
     command.operation = Delete();
   } else if (kind < 90) {
     command.operation = Txn(hints, 0);

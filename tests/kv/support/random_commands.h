@@ -6,6 +6,7 @@
 
 #include <cstdint>
 #include <string>
+#include <vector>
 
 #include "base/prng.h"
 #include "kv/command/command.h"
@@ -21,6 +22,7 @@ class RandomCommands {
     Revision revision;
     Revision compacted;
     Term term;
+    uint64_t now_ms = 0;
   };
   [[nodiscard]] Command Next(const Hints& hints);
   [[nodiscard]] RangeRequest NextRange(const Hints& hints);
@@ -33,13 +35,18 @@ class RandomCommands {
   [[nodiscard]] std::string Key();
   [[nodiscard]] std::string Value();
   [[nodiscard]] LeaseId AnyLease() { return LeaseId(1 + prng_.Below(6)); }
-  [[nodiscard]] PutOp Put();
+  [[nodiscard]] PutOp Put(const Hints& hints);
+  [[nodiscard]] AddOp Add();
+  // Sometimes appends placeholders, which are nearly always valid at this place.
+  void Number(std::string* text);
   [[nodiscard]] DeleteRangeOp Delete();
   [[nodiscard]] Compare NextCompare(const Hints& hints);
   enum class Ops : uint8_t { kAll, kReads };
   [[nodiscard]] TxnOp Txn(const Hints& hints, int depth, Ops ops = Ops::kAll);
 
   Prng prng_;
+  std::vector<std::string> placeholders_;  // those that the next operation may use
+  size_t next_placeholder_ = 0;
 };
 
 }  // namespace keel::kv

@@ -5,6 +5,7 @@
 #include "api/etcdserverpb/watch.pb.h"
 #include "api/v3lockpb/v3lock.pb.h"
 #include "tests/api/auth_fixture.h"
+#include "tests/api/keel_txn.h"
 
 namespace keel::api_test {
 namespace {
@@ -93,6 +94,15 @@ TEST_F(AuditTest, FindsEveryWayToReadAPrefix) {
   EXPECT_THAT(LinesOf("/etcdserverpb.KV/Put", put), HasSubstr("readwrite"));
 }
 
+TEST_F(AuditTest, NamesNumberedKeysOrElseTheirFixedBeginning) {
+  const std::string order = AddText("a/n", "delta: 7 max: 7 placeholder: '##'") + PutText("a/w/##");
+  EXPECT_THAT(
+      LinesOf(kKeelTxn, ParseTxn(order)),
+      HasSubstr(R"([{"key":"a/n","access":"readwrite"},{"key":"a/w/07","access":"write"})"));
+  EXPECT_THAT(LinesOf(kKeelTxn, ParseTxn(order)), HasSubstr(R"({"key":"a/w/","range_end":"a/w0")"));
+  EXPECT_THAT(LinesOf(kKeelTxn, ParseTxn(AddText("a/secret/n", ""))), HasSubstr("readwrite"));
+}
+
 TEST_F(AuditTest, ALockWritesBelowItsName) {
   v3lockpb::LockRequest lock;
   lock.set_name("a/w");
@@ -120,9 +130,9 @@ TEST_F(AuditTest, AWriteCannotHideBehindManyOtherKeys) {
 class RateLimitTest : public AuthTest {
  protected:
   RateLimitTest()
-      : AuthTest({.rate_limits = ParseAll<server_api::RateLimit>({"user:*=20/s", "user:ann=50/s",
-                                                                  "prefix:a/slow/=5/s",
-                                                                  "prefix:a/large/=10KB/s"})}) {}
+      : AuthTest({.rate_limits = ParseAll<server_api::RateLimit>(
+                      {"user:*=20/s", "user:ann=50/s", "prefix:a/slow/=5/s", "prefix:b7/=1/s",
+                       "prefix:a/large/=10KB/s"})}) {}
 
   // Reads a key `count` times at one moment, and returns how many reads no limit has refused.
   int Passing(const std::string& key, int count, const net::Metadata& user) {
@@ -161,6 +171,21 @@ TEST_F(RateLimitTest, OnlyUsersWithPermissionShareTheLimitOfAPrefix) {
   EXPECT_EQ(Passing("a/slow/2", 10, ann_), 3);
   EXPECT_EQ(Put("a/slow/3", ann_).code(), Code::kResourceExhausted);
   EXPECT_EQ(Put("a/fast", ann_), Status());
+}
+
+TEST_F(RateLimitTest, ANumberedKeyCannotEvadeTheLimitOfItsPrefix) {
+  etcdserverpb::AuthRoleGrantPermissionRequest grant;
+  grant.set_name("a");
+  grant.mutable_perm()->set_permtype(authpb::Permission::READWRITE);
+  grant.mutable_perm()->set_key("b7/");
+  grant.mutable_perm()->set_range_end("b70");
+  const std::string seven = AddText("a/seven", "placeholder: '#'") + PutText("b#/x");
+  ASSERT_EQ(cluster_.Put("a/seven", "7", {.metadata = ann_}).status, Status());
+  for (int i = 0; i < 5; ++i) EXPECT_EQ(CallTxn(&cluster_, seven, ann_).status, kDenied);
+  Do<etcdserverpb::AuthRoleGrantPermissionResponse>("RoleGrantPermission", grant, "root");
+  EXPECT_EQ(CallTxn(&cluster_, seven, ann_).status, Status());
+  (void)CallTxn(&cluster_, seven, ann_);
+  EXPECT_EQ(CallTxn(&cluster_, seven, ann_).status.code(), Code::kResourceExhausted);
 }
 
 TEST_F(RateLimitTest, LargeRequestsAndRepliesLeaveADebt) {

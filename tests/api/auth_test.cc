@@ -67,6 +67,7 @@ std::map<std::string, MethodRow> KeyMethods() {
           {"/etcdserverpb.KV/Put", {Who::kAnn, Encode(put)}},
           {"/etcdserverpb.KV/DeleteRange", {Who::kAnn, Encode(remove)}},
           {"/etcdserverpb.KV/Txn", {Who::kAnn, Encode(txn)}},
+          {"/keel.api.KV/Txn", {Who::kAnn, Encode(txn)}},
           {"/v3lockpb.Lock/Lock", {Who::kAnn, Encode(lock)}},
           {"/v3lockpb.Lock/Unlock", {Who::kAnn, Encode(unlock)}},
           {"/v3electionpb.Election/Campaign", {Who::kAnn, Encode(campaign)}},

@@ -29,10 +29,11 @@ TIMEOUT_S = 60
 # Watches, locks and elections never end by themselves.
 CALL_TIMEOUT_S = 0.1
 # Few names, so that requests meet the results of earlier ones. None of them is "root".
-TEXTS = ("", "a", "b", "a/", "a/b", "c", "\0", "http://127.0.0.1:1", "{}", "x" * 5_000)
+TEXTS = ("", "a", "b", "a/", "a/b", "c", "\0", "http://127.0.0.1:1", "{}", "1", "#", "a/#", "x" * 5_000)
 NUMBERS = (0, 0, 0, 1, 1, 2, 3, 7, 100, -1, -7, 2**31 - 1, 2**63 - 1, -(2**63))
 NUMBER_BITS = {Field.CPPTYPE_INT32: -32, Field.CPPTYPE_INT64: -64, Field.CPPTYPE_UINT32: 32, Field.CPPTYPE_UINT64: 64}
 STANDBY = "/keel.api.Standby/"
+KEEL_TXN = "/keel.api.KV/Txn"
 STATES = ("plain", "no_space", "corrupt", "fenced", "auth")
 
 
@@ -121,11 +122,23 @@ class Fuzzer:
                     setattr(message, kind.name, self.pick(kind))
         return message
 
+    def make_request(self, path):
+        request = self.factory.GetPrototype(self.methods[path].input_type)()
+        if path != KEEL_TXN or self.random.random() < 0.5:
+            return self.fill(request)
+        # Few random requests have valid placeholders and TTLs.
+        key, value = (self.random.choice(TEXTS).encode() for _ in range(2))
+        request.success.add(request_add={"key": b"next", "delta": self.random.choice((1, 1, -1, 99)), "placeholder": b"@@@@"})
+        request.success.add(request_put={"key": key + b"@@@@", "value": value + b"@@@@", "ttl_ms": self.random.choice((1, 500, 10**7))})
+        if self.random.random() < 0.5:
+            self.fill(request.success.add(), 1)
+        return request
+
     def start(self, path):
         """Starts a random call, in a session twice, and returns the calls."""
         method = self.methods[path]
         count = self.random.randrange(4) if method.client_streaming else 1
-        requests = [self.fill(self.factory.GetPrototype(method.input_type)()).SerializeToString() for _ in range(count)]
+        requests = [self.make_request(path).SerializeToString() for _ in range(count)]
         metadata = list(self.root) if self.random.random() < 0.8 else []
         repeats = self.random.choice((1, 2))
         if repeats == 2:
@@ -237,6 +250,7 @@ def fuzz(cluster, rounds):
         equal(len(hashes), 1, "the number of different hashes")
         for name in ("KV/Put", "KV/Txn", "KV/DeleteRange"):
             check(fuzzer.successes["/etcdserverpb." + name] > 0, f"a random {name} has succeeded")
+        check(fuzzer.successes[KEEL_TXN] > 0, "a random transaction of Keel has succeeded")
 
 
 @SUITE.case

@@ -42,7 +42,21 @@ def prefix(name):
 
 def txn(*operations, **fields):
     names = {rpc.RangeRequest: "request_range", rpc.PutRequest: "request_put", rpc.DeleteRangeRequest: "request_delete_range"}
-    return rpc.TxnRequest(success=[rpc.RequestOp(**{names[type(each)]: each}) for each in operations], **fields)
+    return rpc.TxnRequest(success=[rpc.RequestOp(**{names[type(each)]: each}) if type(each) in names else each
+                                   for each in operations], **fields)
+
+
+# etcd's messages keep Keel's fields as unknown ones. Field 1000 has the tag c0 3e as a number, and c2 3e as a message.
+def add(key, placeholder=b""):
+    return rpc.RequestOp.FromString(b"\xc2\x3e" + field(1, field(1, key) + field(5, placeholder))[1:])
+
+
+def put_for_a_moment(key):
+    return rpc.PutRequest.FromString(field(1, key) + b"\xc0\x3e\x01")
+
+
+def with_placeholders(placeholders, put):
+    return txn(*(add(b"data/n%d" % number, each) for number, each in enumerate(placeholders)), put)
 
 
 def nest(operations, width=26):
@@ -72,6 +86,8 @@ MANY, GONE, LARGE = prefix(b"many"), prefix(b"gone"), prefix(b"large")
 GET_LARGE = rpc.RangeRequest(key=b"data/large/0")
 PUT = rpc.PutRequest(key=b"data/written")
 BY_VALUE = rpc.RangeRequest(**MANY, sort_target=rpc.RangeRequest.VALUE, sort_order=rpc.RangeRequest.DESCEND)
+NEAR_MISSES = [b"x" * 30 + bytes([letter]) + b"x" for letter in b"ABCDEFGH"]
+COUNT_MANY = rpc.Compare(**MANY, target=1001, result=rpc.Compare.NOT_EQUAL).SerializeToString() + b"\xc8\x3e\xff\xff\x7f"
 LEASE_ID = b"\x08\x01"
 ROOT_ONLY = {
     "etcdserverpb.KV": "Compact",
@@ -111,6 +127,11 @@ TABLE = {
                  Attack("many puts and deletes", puts_and_deletes(8_000), 1),
                  Attack("many empty ranges", nest([PUT, *[rpc.RangeRequest(key=b"data/a", range_end=b"data/b")] * 4_800]), 2),
                  Attack("a write that sorts", txn(PUT, BY_VALUE), 2)],
+    "/keel.api.KV/Txn": [Attack("many counters", nest([add(b"data/c%d" % number) for number in range(8_000)]), 1),
+                         Attack("many keys that expire", nest([put_for_a_moment(b"data/t%d" % number) for number in range(8_000)]), 1),
+                         Attack("a write that counts", txn(PUT, compare=[rpc.Compare.FromString(COUNT_MANY)] * 128), 1, result="RESOURCE_EXHAUSTED"),
+                         Attack("placeholders that almost match", with_placeholders(NEAR_MISSES, rpc.PutRequest(key=LONG)), 1),
+                         Attack("a placeholder at every byte", with_placeholders([b"x"], rpc.PutRequest(key=b"data/all", value=LONG)), 3)],
     "/etcdserverpb.Watch/Watch": [Attack("many watchers of one key", watch(key=b"data/watched"), calls=5, messages=5_000),
                                   Attack("a long key", watch(key=LONG), 3),
                                   Attack("large events", watch(**LARGE, start_revision=1, prev_kv=True), 5),

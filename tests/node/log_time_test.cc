@@ -1,7 +1,9 @@
 // Tests the log's time in clusters of whole nodes: it is right as long as most members' clocks are.
+// Keys with a TTL expire by that time.
 #include <gtest/gtest.h>
 
 #include <optional>
+#include <string>
 #include <utility>
 #include <variant>
 
@@ -40,6 +42,17 @@ class LogTime : public testing::Test {
     const uint64_t true_ms = SimClock(&cluster_.world(), 0).WallMs();
     return (static_cast<double>(log_ms) - static_cast<double>(true_ms)) / 1'000;
   }
+  // Returns the seconds until a leader has no keys.
+  double SecondsUntilEmpty(uint64_t since_us) {
+    const auto is_empty = [this] {
+      SimMember* const leader = cluster_.Leader();
+      if (leader == nullptr || !leader->node().holds_state()) return false;
+      const auto view = leader->node().view();
+      return view->Range({.keys = kv::PrefixRange(""), .count_only = true})->count == 0;
+    };
+    for (int i = 0; i < 400 && !is_empty(); ++i) cluster_.world().RunFor(50'000);
+    return static_cast<double>(cluster_.world().now_us() - since_us) / 1e6;
+  }
 
   SimCluster cluster_{{.seed = 1}};
 };
@@ -76,6 +89,58 @@ TEST_F(LogTime, AClusterThatWasStoppedForAWeekHasTheRightTimeAtOnce) {
   cluster_.StartAll();
   ASSERT_TRUE(cluster_.world().RunUntil([&] { return cluster_.Leader() != nullptr; }, 20'000'000));
   EXPECT_NEAR(LogAhead(), static_cast<double>(kWeekUs) / 1e6, 0.1);
+}
+
+TEST_F(LogTime, AKeyExpiresOnTimeIfAnyOneClockIsWrongBeforeOrAfterItsPut) {
+  for (size_t wrong = 0; wrong < cluster_.size(); ++wrong) {
+    for (const uint64_t ahead_us : {kYearUs, 0 - kYearUs, uint64_t{3'000'000}}) {
+      for (const bool is_wrong_first : {true, false}) {
+        SimClock& clock = cluster_.at(wrong).clock();
+        clock.SetWallAheadUs(is_wrong_first ? ahead_us : 0);
+        cluster_.world().RunFor(100'000);
+        const uint64_t put_us = cluster_.world().now_us();
+        ASSERT_EQ(Write(kv::PutOp{.key = "login", .ttl_ms = 2'000}), kv::KvError::kNone);
+        clock.SetWallAheadUs(is_wrong_first ? 0 : ahead_us);
+        EXPECT_NEAR(SecondsUntilEmpty(put_us), 2.2, 0.3) << wrong << " " << ahead_us;
+        clock.SetWallAheadUs(0);
+      }
+    }
+  }
+}
+
+TEST_F(LogTime, NeitherAFailoverNorARestartExtendsADeadline) {
+  const uint64_t put_us = cluster_.world().now_us();
+  ASSERT_EQ(Write(kv::PutOp{.key = "login", .ttl_ms = 8'000}), kv::KvError::kNone);
+  cluster_.world().RunFor(2'000'000);
+  cluster_.Leader()->Kill();
+  cluster_.world().RunFor(2'000'000);
+  for (size_t i = 0; i < cluster_.size(); ++i) {
+    if (cluster_.at(i).IsUp()) cluster_.at(i).Kill();
+  }
+  cluster_.world().RunFor(1'000'000);
+  cluster_.StartAll();
+  ASSERT_TRUE(cluster_.RunUntilEqual());
+  EXPECT_NEAR(SecondsUntilEmpty(put_us), 8.2, 0.3);
+}
+
+TEST_F(LogTime, ALeaderThatIsBehindExpiresKeysWithoutPauses) {
+  const uint64_t put_us = cluster_.world().now_us();
+  // One entry deletes four of these keys.
+  for (int i = 0; i < 40; ++i) {
+    const kv::PutOp put{.key = std::to_string(i) + std::string(300'000, 'k'),
+                        .expires_at_ms = SimClock(&cluster_.world(), 0).WallMs() + 5'000 -
+                                         (cluster_.world().now_us() - put_us) / 1'000};
+    ASSERT_EQ(Write(put), kv::KvError::kNone);
+  }
+  EXPECT_NEAR(SecondsUntilEmpty(put_us), 5.4, 0.5);
+}
+
+TEST_F(LogTime, ADistantDeadlineCostsAnIdleClusterNoEntries) {
+  ASSERT_EQ(Write(kv::PutOp{.key = "login", .ttl_ms = 3'600'000}), kv::KvError::kNone);
+  ASSERT_EQ(Write(kv::PutOp{.key = "brief", .ttl_ms = 1}), kv::KvError::kNone);
+  const Index before = cluster_.Leader()->node().core().commit();
+  cluster_.world().RunFor(10'000'000);
+  EXPECT_EQ(cluster_.Leader()->node().core().commit(), before.Next());
 }
 
 }  // namespace

@@ -14,6 +14,7 @@ constexpr uint64_t kServeWithinUs = 20'000'000;
 constexpr uint64_t kLeaderTimeouts = 20;
 constexpr uint64_t kSettleUs = 40'000'000;
 constexpr uint64_t kEndUs = 30'000'000;
+constexpr uint64_t kKeysExpireUs = 5'000'000;
 constexpr uint64_t kReadUs = 5'000'000;
 constexpr uint64_t kArchiveUs = 15'000'000;
 constexpr uint64_t kExposureMs = 1'000;
@@ -201,6 +202,8 @@ bool LivenessPhase::Run() {
     return simulation_->sessions().IsIdle() ? "" : "a put of a session has no reply";
   });
   if (!answered) return false;
+  const auto not_expired = [this] { return simulation_->orders().WhyNotExpired(); };
+  if (!Await(kKeysExpireUs + TimeoutsUs(kLeaderTimeouts), "keys-expire", not_expired)) return false;
   if (!Await(kEndUs, "replicas-equal", [this] { return WhyNotEqual(); })) return false;
   if (!AllMembersCanRead() || !StatesAreEqual() || !ArchiveIsWhole()) return false;
   // This wait comes last, because a lease may still expire during the others.
@@ -323,6 +326,7 @@ bool LivenessPhase::Judge() {
   }
   simulation_->watch_clients().Check();
   simulation_->leases().Check();
+  simulation_->orders().Check();
   return simulation_->checker().IsClean();
 }
 

@@ -303,11 +303,12 @@ void Nemesis::StartWrongClock() {
 bool Nemesis::StartSkew() {
   MemberSlot* slot = PickUp();
   if (slot == nullptr) return false;
-  const uint64_t millionths = prng_.Between(1'000, kSkewMillionthsMax);
+  const bool stays_good = simulation_->profile().has_good_clocks;
+  const uint64_t millionths = prng_.Between(1'000, kSkewMillionthsMax) / (stays_good ? 10 : 1);
   node_test::SimClock& clock = slot->member->clock();
   clock.SetPace(prng_.OneIn(2) ? node_test::SimClock::Pace{.fast_millionths = millionths}
                                : node_test::SimClock::Pace{.slow_millionths = millionths});
-  if (prng_.OneIn(2) && simulation_->now_us() >= clocks_right_from_us_) {
+  if (!stays_good && prng_.OneIn(2) && simulation_->now_us() >= clocks_right_from_us_) {
     clock.SetWallAheadUs(prng_.Below(120'000'000));
   }
   Begin(FaultKind::kSkew, [&clock] { clock.SetPace({}); });

@@ -93,6 +93,7 @@ NodeProfile MakeNodeProfile(uint64_t seed, uint32_t voters) {
   profile.dns_flaws = {.has_dead_first_address = prng.OneIn(5),
                        .has_silent_first_url = prng.OneIn(5),
                        .answers_only_once = prng.OneIn(5)};
+  profile.has_good_clocks = prng.OneIn(2);
   return profile;
 }
 

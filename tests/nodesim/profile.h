@@ -45,6 +45,9 @@ struct NodeProfile {
   node_test::Network::Latency latency;
   bool uses_tcp = false;  // the real peer transport runs, over a simulated TCP
   node_test::DnsFlaws dns_flaws;
+  // The wall clocks are right within half a second, except one that may be wrong by days. Only then
+  // do keys get a TTL.
+  bool has_good_clocks = false;
   ArchiveProfile archive;
 
   // ---- clients ----

@@ -33,7 +33,9 @@ std::string RevisionHistory::Add(std::shared_ptr<const kv::RevisionEvents> publi
   std::string wrong;
   for (const kv::Event& event : published->events) {
     touched_[event.kv.key].push_back(published->revision);
-    if (event.kind != kv::EventKind::kPut) continue;
+    // The value of a counter names no operation.
+    if (event.kind != kv::EventKind::kPut || event.kv.value.find(' ') == std::string::npos)
+      continue;
     const OpNumber op = OpOfValue(event.kv.value);
     const auto [place, is_new] = places_.emplace(op, published->revision);
     if (!is_new && place->second != published->revision) {

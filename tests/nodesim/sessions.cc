@@ -8,6 +8,7 @@ namespace keel::nodesim {
 namespace {
 
 constexpr size_t kClients = 3;
+constexpr uint64_t kOrderEvery = 5;
 constexpr uint64_t kSessionPauseUs = 150'000;
 constexpr uint64_t kSessionRetryUs = 100'000;
 
@@ -64,7 +65,13 @@ void Sessions::Put(Client* client, node_test::SimMember* member) {
   command.origin = {.session = client->session,
                     .sequence = client->sequence,
                     .lowest_unacknowledged = client->sequence};
-  command.operation = std::move(put);
+  command.operation = put;
+  if (client->op % kOrderEvery == 0) {
+    kv::TxnOp order = orders_->MakeOrder(client->op);
+    order.success.emplace_back(put);
+    order.failure.emplace_back(put);
+    command.operation = std::move(order);
+  }
   tracker_->Propose(
       member, std::move(command),
       [this, client](const node::ProposalOutcome* outcome) { OnPut(client, outcome); });
@@ -76,7 +83,8 @@ void Sessions::OnPut(Client* client, const node::ProposalOutcome* outcome) {
   if (applied == nullptr) return StepLater(client, kSessionRetryUs);
   Op& op = tracker_->history().At(client->op);
   client->op = 0;
-  if (applied->outcome.error == kv::KvError::kCorrupt) {
+  if (applied->outcome.error == kv::KvError::kCorrupt ||
+      applied->outcome.error == kv::KvError::kOutOfBounds) {
     op.outcome = Outcome::kRefused;
     --client->puts;
     return StepLater(client, kSessionPauseUs);

@@ -1,19 +1,20 @@
 // Clients with sessions. Each one puts its own key, one put at a time, and repeats a put at any
 // member until it gets a reply. Every put must take effect exactly once, so the key's version must
-// equal the number of puts.
+// equal the number of puts. Some puts are part of an order, which fails if nothing is left to sell.
 #pragma once
 
 #include <memory>
 #include <string>
 #include <vector>
 
+#include "tests/nodesim/orders.h"
 #include "tests/nodesim/request_tracker.h"
 
 namespace keel::nodesim {
 
 class Sessions {
  public:
-  explicit Sessions(RequestTracker* tracker) : tracker_(tracker) {}
+  Sessions(RequestTracker* tracker, const Orders* orders) : tracker_(tracker), orders_(orders) {}
   void Start();
   // Returns whether no client waits for a reply.
   [[nodiscard]] bool IsIdle() const;
@@ -34,6 +35,7 @@ class Sessions {
   void OnPut(Client* client, const node::ProposalOutcome* outcome);
 
   RequestTracker* const tracker_;
+  const Orders* const orders_;
   std::vector<std::unique_ptr<Client>> clients_;
 };
 

@@ -30,6 +30,7 @@ node_test::SimCluster::Options Simulation::ClusterOptions() {
           .latency = profile_.latency,
           .uses_tcp = profile_.uses_tcp,
           .dns_flaws = profile_.dns_flaws,
+          .walls_apart_us = profile_.has_good_clocks ? uint64_t{200'000} : uint64_t{60'000'000},
           .level_engine = profile_.level_engine,
           .on_environment =
               [this](SimMember* member, node::Node::Environment* environment) {
@@ -76,7 +77,10 @@ Simulation::Simulation(const NodeProfile& profile, sim::TraceLog* trace_log)
                 .seed = profile.seed ^ 0x6465736bu}),
       clients_(&tracker_, profile_),
       bank_(&tracker_),
-      sessions_(&tracker_),
+      orders_({.tracker = &tracker_,
+               .uses_ttls = profile.has_good_clocks,
+               .epoch_us = node_test::SimClock(&cluster_.world(), 0).WallUs() - now_us()}),
+      sessions_(&tracker_, &orders_),
       leases_(&tracker_, &phases_),
       watch_clients_(&tracker_, &revision_history_),
       archive_judge_({.shared_archive = &shared_archive_,

@@ -16,6 +16,7 @@
 #include "tests/nodesim/checker_feed.h"
 #include "tests/nodesim/clients.h"
 #include "tests/nodesim/leases.h"
+#include "tests/nodesim/orders.h"
 #include "tests/nodesim/profile.h"
 #include "tests/nodesim/request_tracker.h"
 #include "tests/nodesim/sessions.h"
@@ -93,6 +94,7 @@ class Simulation final : private sim::PhaseListener {
   [[nodiscard]] RevisionHistory& revision_history() { return revision_history_; }
   [[nodiscard]] RequestTracker& tracker() { return tracker_; }
   [[nodiscard]] Leases& leases() { return leases_; }
+  [[nodiscard]] const Orders& orders() const { return orders_; }
   [[nodiscard]] Sessions& sessions() { return sessions_; }
   [[nodiscard]] WatchClients& watch_clients() { return watch_clients_; }
   [[nodiscard]] SharedArchive& shared_archive() { return shared_archive_; }
@@ -124,6 +126,7 @@ class Simulation final : private sim::PhaseListener {
   RequestTracker tracker_;
   Clients clients_;
   Bank bank_;
+  Orders orders_;
   Sessions sessions_;
   Leases leases_;
   SteadyLease steady_lease_{&tracker_};

@@ -52,8 +52,8 @@ node::NodeOptions SimCluster::SmallOptions() {
 
 SimMember& SimCluster::Add() {
   SimMember::Options options{.world = &world_, .network = &network_, .number = members_.size() + 1};
-  // Let the wall clocks differ by up to a minute, because nothing may depend on them.
-  options.wall_ahead_us = world_.prng().Below(60'000'000);
+  // The wall clocks differ, because nothing but the deadlines of keys may depend on them.
+  options.wall_ahead_us = world_.prng().Below(options_.walls_apart_us);
   options.tcp = tcp_.get();
   options.dns = dns_.get();
   options.node = options_.node;

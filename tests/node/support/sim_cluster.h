@@ -24,6 +24,7 @@ class SimCluster {
     // which links are cut, lossy or slow.
     bool uses_tcp = false;
     DnsFlaws dns_flaws = {};
+    uint64_t walls_apart_us = 60'000'000;  // the wall clocks are ahead by less than this
     // These three are passed to each member; see SimMember::Options.
     bool level_engine = false;
     std::function<void(SimMember*, node::Node::Environment*)> on_environment;

@@ -425,10 +425,9 @@ void Metrics::AddFromCore(Page* page) const {
 void Metrics::AddClocks(const raft::Config& config, Page* page) const {
   const uint64_t time_ms = environment_.node->TimeMs();
   for (const raft::Member& member : config.members()) {
-    const std::optional<uint64_t> wall_ms = member.id == environment_.node->core().id()
-                                                ? environment_.clock->WallMs()
-                                                : environment_.node->cluster_clock().WallMsOf(
-                                                      member.id, environment_.clock->MonotonicMs());
+    std::optional<uint64_t> wall_ms =
+        environment_.node->cluster_clock().WallMsOf(member.id, environment_.clock->MonotonicMs());
+    if (member.id == environment_.node->core().id()) wall_ms = environment_.clock->WallMs();
     if (!wall_ms.has_value()) continue;
     page->Add({"keel_clock_offset_seconds",
                "How far the member's wall clock is ahead of the cluster's time, in seconds."},
@@ -453,8 +452,7 @@ void Metrics::AddFromApply(const node::StateMachine& machine, Page* page) const 
   page->Add({"keel_live_bytes", "Size of the live keys and their newest values in bytes."},
             Of(state.live_bytes));
   page->Add({"etcd_debugging_mvcc_keys_total", "Number of live keys."}, Of(state.live_keys));
-  page->Add({"keel_expiring_keys", "Number of live keys that have a TTL."},
-            Of(state.expiring_keys));
+  page->Add({"keel_expiring_keys", "Number of live keys with a TTL."}, Of(state.expiring_keys));
   if (environment_.node->holds_state()) AddRevisions(state, page);
   page->Add({"etcd_debugging_lease_leases", "Number of active leases."},
             Of(machine.store().leases().leases().size()));

@@ -43,6 +43,7 @@ class LinearizableReads {
     uint64_t timeout_ms = 5'000;
     // A read that waits longer for its index counts as slow, as in etcd.
     uint64_t slow_index_ms = 500;
+    bool has_kept_state = false;  // the member has started with all that it had ever shown
   };
   explicit LinearizableReads(const Options& options) : options_(options) {}
 
@@ -64,8 +65,9 @@ class LinearizableReads {
   void Shutdown();
 
   [[nodiscard]] size_t size() const { return pending_.size() + refused_.size() + waiting_.size(); }
-  // Any thread may call this. It becomes true just before the first read with kForState is served.
-  [[nodiscard]] bool has_succeeded() const { return has_succeeded_; }
+  // Any thread may call this. Unless the member has kept its state, it becomes true just before the
+  // first read with kForState is served.
+  [[nodiscard]] bool holds_state() const { return options_.has_kept_state || has_succeeded_; }
   // Number of reads that got their index late or not at all.
   [[nodiscard]] uint64_t slow_count() const { return slow_count_; }
   // Number of reads that ended without an index.

@@ -135,7 +135,7 @@ class Node final : public TransportSink {
   // Returns whether view() has everything that this member may ever have shown to a client. A crash
   // loses the newest part of the state, and a new member has none. Such a member must first apply
   // what a leader has confirmed as committed. Once true, the result stays true.
-  [[nodiscard]] bool holds_state() const { return has_kept_state_ || reads_.has_succeeded(); }
+  [[nodiscard]] bool holds_state() const { return reads_.holds_state(); }
   // The newest state on this node, which may be older than that of other members. Clients must not
   // see it before holds_state() is true.
   [[nodiscard]] std::shared_ptr<const kv::ReadView> view() const { return apply_.machine().view(); }
@@ -237,7 +237,6 @@ class Node final : public TransportSink {
   const NodeOptions options_;
   const Environment environment_;
   const uint64_t cluster_id_;
-  const bool has_kept_state_;
 
   // The core, with its inputs and its output.
   raft::Raft core_;

@@ -121,13 +121,12 @@ Status OperationApplier::Choose(const TxnOp& op, Path* path) {
 Result<AddResult> OperationApplier::Sum(const AddOp& op) {
   KEEL_ASSIGN_OR_RETURN(const auto head, parts_.pending->FindHead(op.key));
   spent_bytes_ += kKeyCostBytes;
-  std::optional<int64_t> old = 0;
-  if (head.has_value() && head->value_bytes > kCounterBytesMax) {
-    old.reset();
-  } else if (head.has_value()) {
-    KEEL_ASSIGN_OR_RETURN(const std::string value, parts_.pending->ValueAt(op.key, head->mod));
-    old = ParseCounter(value);
+  std::string value = head.has_value() ? "" : "0";
+  // A longer value is no number, so it need not be read.
+  if (head.has_value() && head->value_bytes <= kCounterBytesMax) {
+    KEEL_ASSIGN_OR_RETURN(value, parts_.pending->ValueAt(op.key, head->mod));
   }
+  const std::optional<int64_t> old = ParseCounter(value);
   AddResult sum{.placeholder = op.placeholder};
   KvError refused = KvError::kNone;
   if (!old.has_value()) {

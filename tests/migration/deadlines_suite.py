@@ -234,7 +234,7 @@ def check_restore(keel, command, wanted):
     with make_cluster(keel.program, nodes=1, starts=False) as restored:
         member, = restored.members
         run(keelctl_of(keel), *command, f"--name={member.name}", f"--data-dir={member.data_dir}", "--bump-revision=1000",
-            f"--initial-cluster={restored.initial}", f"--initial-advertise-peer-urls={member.peer_url}")
+            f"--initial-cluster={restored.initial}", f"--initial-advertise-peer-urls={member.peer_url}", "--initial-cluster-token=test")
         restored.start()
         wait_until_gone(restored, "short")
         equal({key: read(restored, key, revision=revision_of(restored) - 1) for key in wanted}, wanted)

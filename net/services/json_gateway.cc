@@ -47,7 +47,8 @@ std::unique_ptr<Message> NewMessage(const Descriptor* type) {
 Result<Payload> FromJson(const Descriptor* type, std::string_view text) {
   const std::unique_ptr<Message> message = NewMessage(type);
   json::JsonParseOptions options;
-  options.ignore_unknown_fields = true;
+  // etcd ignores unknown fields. Keel's own transactions must not lose a misspelled bound or TTL.
+  options.ignore_unknown_fields = type->full_name() != "keel.api.TxnRequest";
   const auto parsed = json::JsonStringToMessage(std::string(text), message.get(), options);
   if (!parsed.ok()) {
     return InvalidArgument("the request is not a valid " + type->name() + ": " +

@@ -89,7 +89,7 @@ class Reference:
                 used.append(name)
             return f"[{short_name(name)}](#{name[1:]})"
 
-        parts = [f"# {service.name}", f"The service `{file.package}.{service.name}`, from `{file.name}`.",
+        parts = [f"# {title_of(file, service)}", f"The service `{file.package}.{service.name}`, from `{file.name}`.",
                  self.comment(file.name, FILE_SYNTAX), self.comment(*place), "## Methods"]
         for at, method in enumerate(service.method):
             paths = self.options.FromString(method.options.SerializeToString()).Extensions[self.http_path]
@@ -103,6 +103,11 @@ class Reference:
         return "\n\n".join(part for part in parts if part) + "\n"
 
 
+def title_of(file, service):
+    """etcd and Keel both have a service named KV."""
+    return "Keel KV" if (file.package, service.name) == ("keel.api", "KV") else service.name
+
+
 def short_name(name):
     """Removes the package, whose parts begin with a lower-case letter."""
     return re.sub(r"^(\.[a-z]\w*)*\.", "", name)
@@ -112,5 +117,5 @@ def make_pages(root):
     """Returns the text of a page for each service by its path, etcd's services first."""
     reference = Reference(compile_protos(root))
     services = sorted(reference.services, key=lambda each: (each[0].package.startswith("keel"), each[1].name != "KV", each[1].name))
-    return {f"{FOLDER}/{service.name.lower()}.md": reference.describe_service(file, service, place)
+    return {f"{FOLDER}/{title_of(file, service).lower().replace(' ', '_')}.md": reference.describe_service(file, service, place)
             for file, service, place in services}

@@ -108,6 +108,8 @@ def check_counters(keel):
     add = {"request_add": {"key": encode("n"), "delta": -1, "min": 0}}
     equal(post(keel, "keel/txn", {"success": [add]})["responses"], [{"response_add": {}}])
     equal(post(keel, "keel/txn", {"success": [add]})["code"], 11)
+    misspelled = {"request_add": {"key": encode("n"), "delta": -1, "minimum": 0}}
+    equal(post(keel, "keel/txn", {"success": [misspelled]})["code"], 3)
     equal(keel.etcdctl("get", "n").stdout, "n\n0\n")
 
 

@@ -103,8 +103,9 @@ struct Transaction::State {
       if (status.code() != Code::kOutOfRange) return Fail(status);
       return NoteConflict("the revision of the transaction's reads is gone: try again");
     }
+    if (IsOutcomeUnknown(status)) return Fail(status);
     if (status.code() == Code::kUnimplemented && workspace.FallBackToEtcd()) return;
-    if (IsTooLarge(status) && !IsOutcomeUnknown(status)) {
+    if (IsTooLarge(status)) {
       return Fail(status.WithContext(
           "the transaction reads or writes too much (by default 128 keys each; with etcd, every "
           "listed key counts): split it, or raise the server's --max-txn-ops"));

@@ -234,6 +234,32 @@ TEST_F(Transactions, IndexesFollowTheirRows) {
   EXPECT_EQ(StoredKeys(), "p.email/1 p/b ");
 }
 
+TEST_F(Transactions, AnIndexOverANumberSeesItsDigits) {
+  const Table<std::string> codes(
+      "codes", {{"end", [](const std::string& code) { return code.substr(18); }, kUnique}});
+  const auto store = [&](const char* id) {
+    return Transact(kv_, [&](Transaction& txn) { codes.Put(txn, id, txn.Add("n", 1).text()); });
+  };
+  ASSERT_TRUE(store("a").ok());
+  EXPECT_EQ(StoredKeys(), "codes.end/01 codes/a n ");
+  ASSERT_TRUE(kv_.Delete("n").ok());
+  EXPECT_EQ(store("b").code(), Code::kAlreadyExists);
+
+  Transaction txn(kv_);
+  EXPECT_EQ(IdsOf(codes.ListBy(txn, "end", "01")), "a");
+  EXPECT_EQ(IdsOf(codes.ListBy(txn, "end", "01", {.after = "a"})), "");
+  codes.Put(txn, "c", "too short");
+  EXPECT_EQ(txn.Commit().code(), Code::kInvalidArgument) << "the index throws";
+}
+
+TEST_F(Transactions, ANumberedRowCanHaveNumberedChildren) {
+  ASSERT_TRUE(Transact(kv_, [&](Transaction& txn) {
+                const Number order = Table<std::string>("orders").Append(txn, "o");
+                Table<std::string>("lines/" + order.text()).Append(txn, "l");
+              }).ok());
+  EXPECT_TRUE(Stored().contains("lines/" + PadNumber(1) + "/" + PadNumber(1))) << StoredKeys();
+}
+
 TEST_F(Transactions, UpdatesKeepTheLease) {
   const LeaseId lease = Leases(&client_).Grant({.ttl = kFarTtl}).value().id;
   for (const char* key : {"blind", "read", "typed"}) {

@@ -158,6 +158,10 @@ void Dispatcher::OnAttemptEnd(uint64_t number, uint32_t attempt, Outcome outcome
           !std::exchange(call->has_logged_in_again, true)) {
         return TryCall(call);
       }
+      // A server without the method knows nothing of an earlier attempt.
+      if (call->maybe_executed && status.code() == Code::kUnimplemented) {
+        return Finish(call, OutcomeUnknownIfWrite(call->spec.retry, status));
+      }
       return Finish(call, std::move(status));
     case Outcome::kUnreachable:
       if (IsTlsRefusal(status) && pool_.AllRefuseTls()) {

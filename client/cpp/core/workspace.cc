@@ -1,6 +1,7 @@
 #include "client/cpp/core/workspace.h"
 
 #include <algorithm>
+#include <exception>
 
 #include "base/bytes.h"
 #include "base/numbers.h"
@@ -39,6 +40,24 @@ KeyRange RangeToList(const std::string& prefix, const ListOptions& options,
     range.begin = prefix + after + '\0';
   }
   return range;
+}
+
+// The application's functions may run on the client's I/O thread, where nobody else could catch.
+Result<std::vector<internal::IndexEntry>> FindEntries(const internal::RowIndexes& indexes,
+                                                      std::string_view value) {
+  try {
+    return indexes.find_entries(value);
+  } catch (const std::exception& error) {
+    return InvalidArgument(std::string("an index or a codec has thrown: ") + error.what());
+  } catch (...) {
+    return InvalidArgument("an index or a codec has thrown an exception");
+  }
+}
+
+void ReplaceAll(const std::string& placeholder, int64_t number, std::string* text) {
+  for (size_t at = text->find(placeholder); at != std::string::npos; at = text->find(placeholder)) {
+    text->replace(at, placeholder.size(), PadNumber(static_cast<uint64_t>(number)));
+  }
 }
 
 }  // namespace
@@ -108,11 +127,7 @@ size_t Workspace::FindPlaceholder(std::string_view text) const {
 
 std::string Workspace::FillInSums(std::string text) const {
   for (const Write* add : numbers_) {
-    if (!add->is_local) continue;
-    const std::string& placeholder = add->number->placeholder;
-    for (size_t at = text.find(placeholder); at != std::string::npos; at = text.find(placeholder)) {
-      text.replace(at, placeholder.size(), PadNumber(static_cast<uint64_t>(add->sum)));
-    }
+    if (add->is_local) ReplaceAll(add->number->placeholder, add->sum, &text);
   }
   return text;
 }
@@ -148,21 +163,28 @@ Status Workspace::AddLocally(const std::string& key, bool is_first, Write* add, 
 Result<Workspace::Changes> Workspace::ApplyLog() {
   numbers_.clear();
   Changes changes;
+  bool must_repeat = false;  // an earlier Add has become local
   for (Write& write : log_) {
     const auto [change, is_first] = changes.try_emplace(FillInSums(write.key));
     Pending& pending = change->second;
     // The server changes a key only once in a transaction.
     if (pending.add != nullptr) {
-      pending.add->is_local = true;
-      return ApplyLog();
+      std::exchange(pending.add, nullptr)->is_local = true;
+      must_repeat = true;
     }
     if (write.indexes.find_entries) pending.indexes = &write.indexes;
     if (write.number != nullptr) {
       write.is_local = write.is_local || is_etcd_ || !is_first;
-      if (write.is_local) {
-        KEEL_RETURN_IF_ERROR(AddLocally(change->first, is_first, &write, &pending));
-      } else {
+      // The server takes no placeholder from a counter whose own key is numbered.
+      if (!write.number->placeholder.empty() &&
+          FindPlaceholder(change->first) != std::string::npos) {
+        MakeNumbersLocal();
+        must_repeat = true;
+      }
+      if (!write.is_local) {
         pending.add = &write;
+      } else if (!must_repeat) {
+        KEEL_RETURN_IF_ERROR(AddLocally(change->first, is_first, &write, &pending));
       }
       if (!write.number->placeholder.empty()) numbers_.push_back(&write);
     } else if (write.value.has_value()) {
@@ -173,7 +195,22 @@ Result<Workspace::Changes> Workspace::ApplyLog() {
       pending.expiry = Expiry{.never = true};
     }
   }
-  return changes;
+  if (!must_repeat) return changes;
+  changes.clear();
+  return ApplyLog();
+}
+
+// An index may transform its value, so the placeholder need not show in its entries.
+bool Workspace::IndexesNumber(const Pending& row) const {
+  if (row.indexes == nullptr || !row.value.has_value()) return false;
+  if (FindPlaceholder(*row.value) == std::string::npos) return false;
+  std::string with_digits = *row.value;
+  for (const Write* add : numbers_) ReplaceAll(add->number->placeholder, 1, &with_digits);
+  const auto one = FindEntries(*row.indexes, *row.value);
+  const auto other = FindEntries(*row.indexes, with_digits);
+  return !one.ok() || !other.ok() ||
+         !std::ranges::equal(*one, *other, {}, &internal::IndexEntry::key,
+                             &internal::IndexEntry::key);
 }
 
 void Workspace::KeepExpiry(const std::string& key, Expiry* expiry) {
@@ -188,7 +225,7 @@ Status Workspace::DeleteOldEntries(const Changes& rows, Changes* entries) {
   for (const auto& [key, row] : rows) {
     const KeyValue* const old = row.indexes != nullptr ? FetchKey(key) : nullptr;
     if (old == nullptr) continue;
-    const auto found = row.indexes->find_entries(old->value);
+    const auto found = FindEntries(*row.indexes, old->value);
     if (!found.ok()) return internal::NameKeyIn(found.status(), key);
     for (const internal::IndexEntry& entry : *found) {
       const std::string entry_key = FillInSums(entry.key);
@@ -208,7 +245,7 @@ Status Workspace::PutNewEntries(bool checks_unique, Changes* rows, Changes* entr
     if (row.indexes == nullptr || !row.value.has_value()) continue;
     KeepExpiry(key, &row.expiry);
     const std::string id = FillInSums(row.indexes->id);
-    const auto found = row.indexes->find_entries(*row.value);
+    const auto found = FindEntries(*row.indexes, *row.value);
     if (!found.ok()) return internal::NameKeyIn(found.status(), key);
     for (const internal::IndexEntry& entry : *found) {
       const auto [change, is_first] = entries->try_emplace(FillInSums(entry.key));
@@ -228,6 +265,12 @@ Status Workspace::PutNewEntries(bool checks_unique, Changes* rows, Changes* entr
 
 Result<Workspace::Changes> Workspace::ComputeChanges(bool checks_unique) {
   KEEL_ASSIGN_OR_RETURN(Changes changes, ApplyLog());
+  // Until the counters are fetched, their numbers would name the wrong rows.
+  if (needs_fetch()) return changes;
+  if (std::ranges::any_of(changes, [this](const auto& one) { return IndexesNumber(one.second); })) {
+    MakeNumbersLocal();
+    return ComputeChanges(checks_unique);
+  }
   // All old entries go first, so that two rows can exchange their unique values.
   Changes entries;
   KEEL_RETURN_IF_ERROR(DeleteOldEntries(changes, &entries));
@@ -311,6 +354,9 @@ internal::StoredRows Workspace::Read(const internal::Query& query) {
       rows.push_back({key, {key.substr(query.key.size()), std::move(value)}});
       continue;
     }
+    // The entry of a unique index has no id in its key, by which a page could begin after it.
+    const std::string after = FillInSums(options.after.text());
+    if (!after.empty() && (options.descending ? value >= after : value <= after)) continue;
     const KeyRange row = KeyRange::One(FillInSums(*query.rows_prefix) + value);
     for (auto& [row_key, row_value] : Merge(changes, row, {}, Use::kIndexed)) {
       rows.push_back({row_key, {value, std::move(row_value)}});
@@ -371,6 +417,7 @@ std::vector<Compare> Workspace::PlanConditions(Use use_min) const {
 Result<Txn> Workspace::PlanCommit() {
   KEEL_ASSIGN_OR_RETURN(Changes changes, ComputeChanges(/*checks_unique=*/true));
   Txn txn;
+  if (needs_fetch()) return txn;
   // The Adds come first, because their placeholders are valid only after them.
   for (const Write& write : log_) {
     if (write.number == nullptr || write.is_local) continue;
@@ -384,7 +431,9 @@ Result<Txn> Workspace::PlanCommit() {
   for (const auto& [key, pending] : changes) {
     if (pending.value.has_value()) values_bytes += pending.value->size();
   }
-  const bool may_nest = values_bytes <= kRepeatedValuesBytesMax && changes.size() < kConditionsMax;
+  const bool may_nest =
+      values_bytes <= kRepeatedValuesBytesMax &&
+      std::max(changes.size(), PlanConditions(Use::kIndexed).size()) < kConditionsMax;
   for (auto& [key, pending] : changes) {
     if (pending.add == nullptr) txn.Then(PlanWrite(key, std::move(pending), may_nest));
   }

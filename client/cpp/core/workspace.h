@@ -92,6 +92,8 @@ class Workspace {
   [[nodiscard]] Status AddLocally(const std::string& key, bool is_first, Write* add,
                                   Pending* pending);
   [[nodiscard]] Result<Changes> ApplyLog();
+  // Returns whether the entries of a row depend on a number that only the server would know.
+  [[nodiscard]] bool IndexesNumber(const Pending& row) const;
   void KeepExpiry(const std::string& key, Expiry* expiry);
   [[nodiscard]] Status DeleteOldEntries(const Changes& rows, Changes* entries);
   [[nodiscard]] Status PutNewEntries(bool checks_unique, Changes* rows, Changes* entries);

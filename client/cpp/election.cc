@@ -155,6 +155,7 @@ Operation Elections::StartLeader(LeaderRequest request,
 
 Status Elections::Observe(const std::string& name,
                           const std::function<bool(const KeyValue&)>& on_leader) const {
+  if (!on_leader) return InvalidArgument("Observe() needs a function that takes the leader");
   ViewOptions patient = WithTimeout(options_, Milliseconds(0));
   // Another member could return an earlier leader.
   patient.read = ReadMode::kLinearizable;

@@ -195,6 +195,7 @@ Result<Revision> History::ResolveBefore(const Moment& moment, Revision now) cons
 }
 
 Result<Origin> History::VisitChanges(HistoryRequest request, const Archive::Visitor& visit) const {
+  if (!visit) return InvalidArgument("VisitChanges() needs a function that takes the changes");
   Origin start;
   // A compaction may cut a revision of which some changes were visited.
   Revision last_revision;

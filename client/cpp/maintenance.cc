@@ -112,6 +112,7 @@ Operation Maintenance::StartMoveLeader(MoveLeaderRequest request,
 
 keel::Status Maintenance::Snapshot(
     const std::function<keel::Status(const SnapshotPiece&)>& on_piece) const {
+  if (!on_piece) return InvalidArgument("Snapshot() needs a function that takes the pieces");
   RawStream stream(*client_, kSnapshot,
                    {.target = view_.target.value_or(Target::Any()), .timeout = view_.timeout});
   if (!stream.Write(etcdserverpb::SnapshotRequest())) return stream.status();

@@ -168,7 +168,7 @@ void RawStream::CloseWrites() {
 }
 
 bool RawStream::WaitUntilReadable(Milliseconds timeout) {
-  if (!state_->MayWait()) return false;
+  if (!state_->MayWait()) return true;  // Read() reports the end of the stream
   const MutexLock lock(&state_->mutex);
   const auto deadline = ConditionVariable::After(ClampDuration(timeout));
   while (state_->messages.empty() && !state_->ended) {

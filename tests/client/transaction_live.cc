@@ -102,6 +102,9 @@ TEST_F(Transactions, MistakesOfTheCallerAreErrors) {
   EXPECT_TRUE(TxnResult().Get(3).kvs.empty());
   EXPECT_TRUE(kv_.WithTimeout(Milliseconds::max()).Put("k", "no number").ok());
   EXPECT_EQ(kv_.WithTimeout(Milliseconds(-1)).Get("k").status().code(), Code::kDeadlineExceeded);
+  EXPECT_EQ(Maintenance(&client_).Snapshot({}).code(), Code::kInvalidArgument);
+  EXPECT_EQ(Elections(&client_).Observe("e", {}).code(), Code::kInvalidArgument);
+  EXPECT_EQ(History(&client_).VisitChanges({}, {}).status().code(), Code::kInvalidArgument);
   std::promise<Status> inner;
   kv_.Get("k", [&](const auto& /*found*/) { inner.set_value(kv_.Get("k").status()); });
   EXPECT_EQ(inner.get_future().get().code(), Code::kFailedPrecondition);

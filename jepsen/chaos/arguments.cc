@@ -46,6 +46,7 @@ constexpr uint64_t kLongRunSeconds = 300;
 constexpr uint64_t kSeedMax = 1'000'000'000;
 // A transaction writes several values, and must stay below the servers' limit for a request.
 constexpr uint64_t kValueBytesMax = 200'000;
+constexpr const char* kOnlyForKeel = "is supported for --target keel only";
 
 // Checks that the table has every given name and that this run supports it. An empty list and "all"
 // select every supported entry.
@@ -79,7 +80,7 @@ std::string WhyNot(const ChaosArguments& arguments, const FaultEntry& fault) {
   if (arguments.target != Target::kKeel && fault.keel_only) {
     return fault.group == FaultGroup::kDisk ? "needs a preloaded library, which has no effect on "
                                               "etcd because Go bypasses the C library"
-                                            : "is supported for --target keel only";
+                                            : kOnlyForKeel;
   }
   const bool has_packets = arguments.network != NetworkKind::kLoopback;
   const bool needs_packets =
@@ -90,6 +91,10 @@ std::string WhyNot(const ChaosArguments& arguments, const FaultEntry& fault) {
     return "needs --time " + std::to_string(kLongRunSeconds) + " or more, or its name in --faults";
   }
   return "";
+}
+
+std::string WhyNot(const ChaosArguments& arguments, const WorkloadEntry& workload) {
+  return arguments.target != Target::kKeel && workload.keel_only ? kOnlyForKeel : "";
 }
 
 Result<std::vector<net::Address>> Endpoints(const std::string& text) {
@@ -177,13 +182,10 @@ Status Complete(ChaosArguments* arguments) {
     const auto now = std::chrono::system_clock::now().time_since_epoch().count();
     arguments->seed = 1 + Prng(static_cast<uint64_t>(now)).Below(kSeedMax);
   }
-  KEEL_ASSIGN_OR_RETURN(arguments->faults,
-                        NamesIn("fault", Faults(), arguments->faults, [&](const FaultEntry& fault) {
-                          return WhyNot(*arguments, fault);
-                        }));
+  const auto why_not = [&](const auto& entry) { return WhyNot(*arguments, entry); };
+  KEEL_ASSIGN_OR_RETURN(arguments->faults, NamesIn("fault", Faults(), arguments->faults, why_not));
   KEEL_ASSIGN_OR_RETURN(arguments->workloads,
-                        NamesIn("workload", Workloads(), arguments->workloads,
-                                [](const WorkloadEntry& /*workload*/) { return std::string(); }));
+                        NamesIn("workload", Workloads(), arguments->workloads, why_not));
   return {};
 }
 
@@ -224,19 +226,20 @@ checks the histories of the clients. It does not need root, and removes all file
          "server crashed or did not recover, 130 if the run was interrupted.\n";
 }
 
-std::vector<LeftOut> FaultsLeftOut(const ChaosArguments& arguments) {
+std::vector<LeftOut> FindLeftOut(const ChaosArguments& arguments) {
   std::vector<LeftOut> all;
-  for (const FaultEntry& fault : Faults()) {
-    const std::string why = WhyNot(arguments, fault);
-    if (why.empty()) continue;
-    const auto same = std::find_if(all.begin(), all.end(),
-                                   [&](const LeftOut& left_out) { return left_out.why == why; });
+  const auto add = [&](const auto& entry) {
+    const std::string why = WhyNot(arguments, entry);
+    if (why.empty()) return;
+    const auto same = std::ranges::find(all, why, &LeftOut::why);
     if (same == all.end()) {
-      all.push_back({.why = why, .faults = {std::string(fault.name)}});
+      all.push_back({.why = why, .names = {std::string(entry.name)}});
     } else {
-      same->faults.emplace_back(fault.name);
+      same->names.emplace_back(entry.name);
     }
-  }
+  };
+  for (const FaultEntry& fault : Faults()) add(fault);
+  for (const WorkloadEntry& workload : Workloads()) add(workload);
   return all;
 }
 

@@ -33,16 +33,16 @@ struct ChaosArguments {
   bool wants_help = false;
 };
 
-// Parses the command line. By default a run uses all faults that its target supports, all workloads
-// and a random seed.
+// Parses the command line. By default a run uses all faults and workloads that its target
+// supports, and a random seed.
 Result<ChaosArguments> ParseChaosArguments(int argc, const char* const* argv);
 [[nodiscard]] std::string ChaosHelpText();
-// Faults that this target or network does not support, with the reason.
+// Faults and workloads that this target or network does not support, with the reason.
 struct LeftOut {
   std::string why;
-  std::vector<std::string> faults;
+  std::vector<std::string> names;
 };
-[[nodiscard]] std::vector<LeftOut> FaultsLeftOut(const ChaosArguments& arguments);
+[[nodiscard]] std::vector<LeftOut> FindLeftOut(const ChaosArguments& arguments);
 // Returns the command that repeats this run.
 [[nodiscard]] std::string ReplayCommand(const ChaosArguments& arguments);
 

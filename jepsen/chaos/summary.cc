@@ -65,11 +65,11 @@ std::string DamageLines(const RunResult& result) {
   return text;
 }
 
-// Lists the faults that the run left out, so that nobody assumes that they were tested.
+// Lists the faults and workloads that were left out, so that nobody assumes that they were tested.
 std::string LeftOutLines(const ChaosArguments& arguments) {
   std::string text;
-  for (const LeftOut& left_out : FaultsLeftOut(arguments)) {
-    text += "not supported here: " + Join(left_out.faults, ", ") + ": " + left_out.why + "\n";
+  for (const LeftOut& left_out : FindLeftOut(arguments)) {
+    text += "not supported here: " + Join(left_out.names, ", ") + ": " + left_out.why + "\n";
   }
   return text;
 }

@@ -324,7 +324,7 @@ class BitFlip final : public Fault {
 class WrongClock : public Fault {
  public:
   Result<Effect> Start(FaultContext* arena, Prng* prng) override {
-    bool has_effect = false;
+    const uint64_t all_before = CountWrongTimes(arena);
     for (const size_t node : arena->cluster()->RunningNodes()) {
       if (prng->OneIn(2)) continue;
       ShimControl* control = arena->shims()->Of(node);
@@ -332,10 +332,11 @@ class WrongClock : public Fault {
       nodes_.push_back(node);
       what_ += (what_.empty() ? "" : ", ") + arena->cluster()->NameOf(node) + " by " +
                Set(arena, control, prng);
-      if (Grows(arena, control->shifted_times, before)) has_effect = true;
+      (void)Grows(arena, control->shifted_times, before);
     }
-    if (!has_effect) KEEL_RETURN_IF_ERROR(Stop(arena));
-    return has_effect ? Effect::kConfirmed : Effect::kNothing;
+    // The checker of `expiry` must learn of every wrong time, also of one that a node read late.
+    if (CountWrongTimes(arena) == all_before) KEEL_RETURN_IF_ERROR(Stop(arena));
+    return CountWrongTimes(arena) == all_before ? Effect::kNothing : Effect::kConfirmed;
   }
 
   Status Stop(FaultContext* arena) override {
@@ -351,6 +352,14 @@ class WrongClock : public Fault {
   virtual std::string Set(FaultContext* arena, ShimControl* control, Prng* prng) = 0;
 
  private:
+  static uint64_t CountWrongTimes(FaultContext* arena) {
+    uint64_t count = 0;
+    for (size_t node = 0; node < arena->cluster()->size(); node++) {
+      count += arena->shims()->Of(node)->shifted_times;
+    }
+    return count;
+  }
+
   std::vector<size_t> nodes_;
 };
 

@@ -22,13 +22,13 @@ constexpr auto kServeTimeout = std::chrono::milliseconds(30'000);
 constexpr const char* kToken = "--initial-cluster-token=restored";
 
 // Maps each key to its value, its version and the revisions of its creation and last change. Keys
-// with leases are left out, because they expire independently in both clusters.
+// with leases or deadlines are left out, because they expire independently in both clusters.
 using Versions = std::map<std::string, std::tuple<std::string, int64_t, int64_t, int64_t>>;
 
 Versions VersionsIn(const etcdserverpb::RangeResponse& answer) {
   Versions versions;
   for (const auto& kv : answer.kvs()) {
-    if (kv.lease() != 0) continue;
+    if (kv.lease() != 0 || kv.expires_at_ms() != 0) continue;
     versions[kv.key()] = {kv.value(), kv.version(), kv.create_revision(), kv.mod_revision()};
   }
   return versions;

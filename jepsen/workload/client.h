@@ -23,6 +23,9 @@ class Sdk;
 // The error message of a call that was not sent because its node was not connected.
 constexpr std::string_view kNotSent = "not connected, so the request was not sent";
 
+// Keel's own transactions, with counters and TTLs.
+constexpr std::string_view kKeelTxnPath = "/keel.api.KV/Txn";
+
 // Returns whether the error proves that the call did not take effect and never will.
 [[nodiscard]] bool CertainlyNotDone(const Status& status);
 

@@ -1,7 +1,7 @@
 #include <algorithm>
-#include <limits>
 #include <map>
 
+#include "jepsen/workload/excuses.h"
 #include "jepsen/workload/judges.h"
 
 namespace keel::jepsen {
@@ -10,25 +10,6 @@ namespace {
 constexpr int64_t kNsPerSecond = 1'000'000'000;
 // After a partition, TCP may wait this long before it sends the renewals again.
 constexpr int64_t kRetransmissionNs = 7 * kNsPerSecond;
-
-struct Period {
-  int64_t begin_ns = 0;
-  int64_t end_ns = std::numeric_limits<int64_t>::max();
-};
-
-// Returns the periods in which a fault may have kept renewals from a leader.
-std::vector<Period> FindExcuses(std::span<const Event> faults) {
-  std::vector<Period> periods;
-  for (const std::string_view name : {"pause", "partition-clients"}) {
-    const std::string kind(name);
-    for (const Event& event : faults) {
-      if (event.f == "start-" + kind) periods.push_back({.begin_ns = *event.time_ns});
-      if (event.f != "stop-" + kind || periods.empty()) continue;
-      periods.back().end_ns = *event.time_ns + (kind == "pause" ? 0 : kRetransmissionNs);
-    }
-  }
-  return periods;
-}
 
 // Returns whether each node was sent a renewal at least every `interval_ns` during the period.
 bool IsRenewedOnTime(const std::vector<const Operation*>& renewals, Period period,
@@ -44,8 +25,7 @@ bool IsRenewedOnTime(const std::vector<const Operation*>& renewals, Period perio
 }
 
 // `renewals` are in the order of their calls.
-Judgement JudgeLease(const std::vector<const Operation*>& renewals,
-                     const std::vector<Period>& excuses) {
+Judgement JudgeLease(const std::vector<const Operation*>& renewals, const Excuses& excuses) {
   const Operation* confirmed = nullptr;
   const Operation* refused = nullptr;
   for (const Operation* renewal : renewals) {
@@ -59,11 +39,8 @@ Judgement JudgeLease(const std::vector<const Operation*>& renewals,
   if (confirmed == nullptr || refused == nullptr) return {};
   // The lease ended at some time in this period.
   const Period period{.begin_ns = *confirmed->call_time_ns, .end_ns = *refused->answer_time_ns};
-  const bool is_excused = std::ranges::any_of(excuses, [&](const Period& excuse) {
-    return excuse.begin_ns <= period.end_ns && period.begin_ns <= excuse.end_ns;
-  });
   const int64_t ttl_ns = confirmed->output.integer * kNsPerSecond;
-  if (is_excused || !IsRenewedOnTime(renewals, period, ttl_ns / 2)) return {};
+  if (excuses.Overlap(period) || !IsRenewedOnTime(renewals, period, ttl_ns / 2)) return {};
   return Wrong("lost-lease", "the lease ended although its holder renewed it on time at every node",
                {confirmed, refused});
 }
@@ -78,7 +55,10 @@ Result<Report> JudgeRenewals(const PairedHistory& history, std::span<const Event
     if (!renewal.key || !has_times) return BadOperation(renewal, "a renewal needs :key and :time");
     leases[renewal.key->integer].push_back(&renewal);
   }
-  const std::vector<Period> excuses = FindExcuses(faults);
+  // These faults may keep renewals from a leader.
+  Excuses excuses;
+  excuses.Add(faults, "pause", 0);
+  excuses.Add(faults, "partition-clients", kRetransmissionNs);
   Report report{.model = "renewal",
                 .operation_count = history.operations.size(),
                 .part_count = leases.size()};

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <span>
+#include <string_view>
 
 #include "jepsen/checker/check.h"
 
@@ -33,5 +34,29 @@ Result<Report> JudgeRenewals(const PairedHistory& history, std::span<const Event
 // Checks that no member's revision goes back. The history has one operation:
 //   :read      returns [member revision]
 Result<Report> JudgeRevisions(const PairedHistory& history);
+
+// Checks the books of shops. The :key is the shop, whose stock begins at 0. The operations are:
+//   :order     [id amount] takes the amount from the stock, or refills it if that is negative;
+//              returns [number stock], or :refused if the stock is too small
+//   :read      returns {:stock N, :last NUMBER, :orders {NUMBER ID ...}, :index {ID NUMBER ...}}
+// In every read, the numbers have no gap, the stock is what the orders leave and was never below
+// zero, and the index matches the orders. Each acknowledged order is there once, with its number,
+// and no refused one. An order is refused only if the stock was too small during the call.
+Result<Report> JudgeOrders(const PairedHistory& history);
+
+// Checks keys with a TTL. One client calls these on a :key, and stops when it has overwritten the
+// key, when the key is gone, or when the outcome of a write is unknown:
+//   :put, :renew  give the key a TTL in milliseconds; :renew may return :gone
+//   :update       keeps the deadline, or returns :gone
+//   :overwrite    removes the deadline
+//   :check        returns the deadline, 0 if there is none, or :gone
+// When all keys should have expired, a :read without a :key returns {KEY REMAINING_MS ...}, with
+// nil for a key without a deadline. It must find the overwritten keys and no others. No key may
+// expire more than a second early, and only a renewal may move a deadline. The clock faults among
+// `faults`, the events of the nemesis, excuse an early expiry and a deadline that is still ahead.
+Result<Report> JudgeExpiry(const PairedHistory& history, std::span<const Event> faults);
+
+// Makes a good verdict unknown if every call of `f` has failed, because then nothing was checked.
+void RequireSuccess(const PairedHistory& history, std::string_view f, Report* report);
 
 }  // namespace keel::jepsen

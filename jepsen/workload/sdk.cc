@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <array>
 
+#include "jepsen/workload/client.h"
+
 namespace keel::jepsen {
 namespace {
 
@@ -10,8 +12,8 @@ using std::chrono::milliseconds;
 
 // libkeel can send these writes in a session. It then repeats them until it gets a reply, and they
 // take effect once.
-constexpr std::array<std::string_view, 3> kWrites = {"/etcdserverpb.KV/Put", "/etcdserverpb.KV/Txn",
-                                                     "/etcdserverpb.KV/DeleteRange"};
+constexpr std::array<std::string_view, 4> kWrites = {"/etcdserverpb.KV/Put", "/etcdserverpb.KV/Txn",
+                                                     "/etcdserverpb.KV/DeleteRange", kKeelTxnPath};
 
 client::Options OptionsOf(Network* network, size_t nodes, uint64_t seed) {
   client::Options options;

@@ -25,6 +25,16 @@ constexpr std::array kWorkloads = {
     WorkloadEntry{"renewal", "leases that are renewed on time and must never be lost", 4,
                   &MakeRenewal},
     WorkloadEntry{"revision", "each member's revision, which must never go back", 6, &MakeRevision},
+    WorkloadEntry{.name = "orders",
+                  .help = "numbered orders from a stock, with an index",
+                  .weight = 10,
+                  .make = &MakeOrders,
+                  .keel_only = true},
+    WorkloadEntry{.name = "expiry",
+                  .help = "keys with a TTL, which must expire, but not early",
+                  .weight = 8,
+                  .make = &MakeExpiry,
+                  .keel_only = true},
 };
 
 }  // namespace

@@ -66,6 +66,8 @@ class Workload {
 
  protected:
   using KeyValues = etcdserverpb::RangeResponse;
+  // A last step that has to be repeated waits this long before it calls `done`.
+  static constexpr uint64_t kLastStepPauseUs = 100'000;
 
   // Returns the model of keel-check for the history. Workloads with their own checker do not need
   // it.
@@ -130,6 +132,7 @@ struct WorkloadEntry {
   unsigned weight;  // share of all operations that this workload gets
   std::unique_ptr<Workload> (*make)(const Workload::Context& context);
   bool pads_values = false;  // whether --value-bytes applies
+  bool keel_only = false;
 };
 [[nodiscard]] std::span<const WorkloadEntry> Workloads();
 
@@ -146,5 +149,7 @@ std::unique_ptr<Workload> MakeSession(const Workload::Context& context);
 std::unique_ptr<Workload> MakeCompaction(const Workload::Context& context);
 std::unique_ptr<Workload> MakeRenewal(const Workload::Context& context);
 std::unique_ptr<Workload> MakeRevision(const Workload::Context& context);
+std::unique_ptr<Workload> MakeOrders(const Workload::Context& context);
+std::unique_ptr<Workload> MakeExpiry(const Workload::Context& context);
 
 }  // namespace keel::jepsen

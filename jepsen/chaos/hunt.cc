@@ -42,6 +42,12 @@ const std::array kPlanted = {
             nullptr},
     Planted{"watch gap", "kWatchGap48", {"watch"}, {"kill", "restart"}, nullptr},
     Planted{"early lease expiry", "kLeaseEndsEarly", {"lease"}, {"pause", "delay"}, nullptr},
+    Planted{"repeated add",
+            "kAddRepeated132",
+            {"orders"},
+            {"pause", "kill", "partition-clients", "delay"},
+            nullptr},
+    Planted{"early key expiry", "kKeyExpiresEarly133", {"expiry"}, {"pause", "delay"}, nullptr},
 };
 
 // Returns the first anomaly that a checker found, or an empty string.

@@ -61,7 +61,7 @@ void ValueOrThrow(const keel::Status& status) {
   if (!status.ok()) throw Error(503, "unavailable", "Keel: " + status.ToString());
 }
 
-Async<> Transact(client::AnyKv kv, std::function<Async<>(Transaction&)> work) {
+Async<> RunTransaction(client::AnyKv kv, std::function<Async<>(Transaction&)> work) {
   int attempts = 0;
   const auto counted = [&](Transaction& txn) {
     if (++attempts > 1) ++Metric("shop_conflicts_total");

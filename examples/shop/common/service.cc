@@ -217,7 +217,7 @@ Async<Json> Service::Dispatch(Request& request, std::string& route) {
   if (!request.body.is_object()) throw BadRequest("the body must be a JSON object");
 
   Json reply;
-  co_await Transact(Home(request.context), [&](Transaction& txn) -> Async<> {
+  co_await RunTransaction(Home(request.context), [&](Transaction& txn) -> Async<> {
     if (endpoint->access != Access::kAnyone) {
       request.user = co_await Authorize(request, txn, endpoint->access);
     }

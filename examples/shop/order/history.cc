@@ -63,7 +63,7 @@ Async<Order> StoreOrder(Context context, Order change) {
     order.sequence = change.sequence;
     shard.Put(key, order);
   };
-  co_await Transact(OrderShards(context.TimeLeft()), store);
+  co_await RunTransaction(OrderShards(context.TimeLeft()), store);
   co_return order;
 }
 

@@ -144,7 +144,7 @@ Async<std::optional<Task>> Worker::Claim(std::string key, client::KeyValue store
 // Runs the task, or schedules its next attempt, and deletes it in the same transaction.
 Async<> Worker::Release(std::string key, client::LeaseId lease, Task task, bool has_failed) {
   const Context context(task.request_id, kTaskTimeout);
-  co_await Transact(Home(context), [&](Transaction& txn) -> Async<> {
+  co_await RunTransaction(Home(context), [&](Transaction& txn) -> Async<> {
     // If our lease has expired, the task belongs to another worker now.
     const auto owner = co_await txn.Get(queue_.prefix_ + "claims/" + key, kOrThrow);
     if (owner != std::to_string(lease.value())) co_return;

@@ -13,6 +13,7 @@ sys.path.append(sys.path[0] + "/../support")
 
 import grpc
 import http2
+from adaptive_timeout import wait_for
 from api_fuzz_suite import read_methods
 from attacks_suite import KV, MIB, TIMEOUT_S, peak_bytes
 from calls import rpc
@@ -37,8 +38,11 @@ def await_quiet(cluster, channels, metadata):
     """Waits until all members have applied the writes so far, and are idle. On a busy machine a thread may have work
     and still get no CPU time for a while."""
     put = rpc.PutRequest(key=b"other/").SerializeToString()
-    for reply in [channel.unary_unary(KV + "Put").future(put, TIMEOUT_S, metadata=metadata) for channel in channels]:
-        reply.result()
+
+    def has_applied():  # a put times out while its member is still busy with earlier writes
+        replies = [channel.unary_unary(KV + "Put").future(put, TIMEOUT_S, metadata=metadata) for channel in channels]
+        return not [reply for reply in replies if reply.exception() and ("timed out" in reply.details() or reply.result())]
+    wait_for("all members have applied a put", has_applied, 2 * TIMEOUT_S)
     used_s = None
     while used_s != (used_s := cluster.cpu_s()) or any(map(wants_cpu, cluster.members)):
         time.sleep(0.02)

@@ -127,11 +127,6 @@ TABLE = {
                  Attack("many puts and deletes", puts_and_deletes(8_000), 1),
                  Attack("many empty ranges", nest([PUT, *[rpc.RangeRequest(key=b"data/a", range_end=b"data/b")] * 4_800]), 2),
                  Attack("a write that sorts", txn(PUT, BY_VALUE), 2)],
-    "/keel.api.KV/Txn": [Attack("many counters", nest([add(b"data/c%d" % number) for number in range(8_000)]), 1),
-                         Attack("many keys that expire", nest([put_for_a_moment(b"data/t%d" % number) for number in range(8_000)]), 1),
-                         Attack("a write that counts", txn(PUT, compare=[rpc.Compare.FromString(COUNT_MANY)] * 128), 1, result="RESOURCE_EXHAUSTED"),
-                         Attack("placeholders that almost match", with_placeholders(NEAR_MISSES, rpc.PutRequest(key=LONG)), 1),
-                         Attack("a placeholder at every byte", with_placeholders([b"x"], rpc.PutRequest(key=b"data/all", value=LONG)), 3)],
     "/etcdserverpb.Watch/Watch": [Attack("many watchers of one key", watch(key=b"data/watched"), calls=5, messages=5_000),
                                   Attack("a long key", watch(key=LONG), 3),
                                   Attack("large events", watch(**LARGE, start_revision=1, prev_kv=True), 5),
@@ -151,6 +146,12 @@ TABLE = {
     "/v3electionpb.Election/Leader": [Attack("a long queue", field(1, b"data/many"), 5)],
     "/v3electionpb.Election/Observe": [Attack("a long queue", field(1, b"data/many"), 5),
                                        Attack("a long name", field(1, LONG), 10, result=WAITS)],
+    # These come last, because they make the history much longer, which the watches from revision 1 would have to read.
+    "/keel.api.KV/Txn": [Attack("many counters", nest([add(b"data/c%d" % number) for number in range(8_000)]), 1),
+                         Attack("many keys that expire", nest([put_for_a_moment(b"data/t%d" % number) for number in range(8_000)]), 1),
+                         Attack("a write that counts", txn(PUT, compare=[rpc.Compare.FromString(COUNT_MANY)] * 128), 1, result="RESOURCE_EXHAUSTED"),
+                         Attack("placeholders that almost match", with_placeholders(NEAR_MISSES, rpc.PutRequest(key=LONG)), 1),
+                         Attack("a placeholder at every byte", with_placeholders([b"x"], rpc.PutRequest(key=b"data/all", value=LONG)), 3)],
 }
 
 

@@ -146,7 +146,7 @@ TABLE = {
     "/v3electionpb.Election/Leader": [Attack("a long queue", field(1, b"data/many"), 5)],
     "/v3electionpb.Election/Observe": [Attack("a long queue", field(1, b"data/many"), 5),
                                        Attack("a long name", field(1, LONG), 10, result=WAITS)],
-    # These come last, because they make the history much longer, which the watches from revision 1 would have to read.
+    # These come last, because they leave a long history and a key of a megabyte, which make the watches costly (docs/ROADMAP.md).
     "/keel.api.KV/Txn": [Attack("many counters", nest([add(b"data/c%d" % number) for number in range(8_000)]), 1),
                          Attack("many keys that expire", nest([put_for_a_moment(b"data/t%d" % number) for number in range(8_000)]), 1),
                          Attack("a write that counts", txn(PUT, compare=[rpc.Compare.FromString(COUNT_MANY)] * 128), 1, result="RESOURCE_EXHAUSTED"),

@@ -78,7 +78,8 @@ TEST_F(ClusterClockTest, AReceivedClockAdvancesUntilItIsTooOld) {
 TEST_F(ClusterClockTest, LateMessagesDoNotSlowAClockThatHasJustAgreedWithAMajority) {
   const raft::Config config = raft::Config::OfVoters({NodeId(1), NodeId(2), NodeId(3)});
   ClusterClock clock({.self = NodeId(1), .silence_ms_max = kSilenceMs});
-  // Both peers seem five seconds slow. Returns how far the cluster's time is from the true one.
+  // This function reports that the clocks of both peers are five seconds slow, and returns the
+  // cluster's time minus the true time.
   const auto error_ms = [&](uint64_t at_ms, uint64_t own_error_ms) {
     for (const uint64_t peer : {2u, 3u}) clock.Note(NodeId(peer), kTrueMs + at_ms - 5'000, at_ms);
     const ClusterClock::Now now{.monotonic_ms = at_ms, .wall_ms = kTrueMs + at_ms + own_error_ms};

@@ -174,7 +174,8 @@ void DeleteRange(const PartsPtr& parts, pb::DeleteRangeRequest& message, const C
 constexpr uint64_t kClientThreadReadsMax = 4;
 constexpr size_t kSessionReadBytesMax = 4'096;
 
-// Both services take Keel's messages, which extend those of etcd. Only Keel's tells the time.
+// The handler parses the requests of both services as api::TxnRequest, which has all of etcd's
+// fields. It adds the field `time_ms` only to the replies of keel.api.KV.
 enum class TxnService : uint8_t { kEtcd, kKeel };
 
 Payload EncodeTxn(Context& context, TxnService service, kv::Outcome&& outcome) {

@@ -110,6 +110,7 @@ struct Transaction::State {
           "the transaction reads or writes too much (by default 128 keys each; with etcd, every "
           "listed key counts): split it, or raise the server's --max-txn-ops"));
     }
+    if (status.code() == Code::kAlreadyExists) return Fail(ExplainTakenNumber(status));
     if (!status.ok()) return Fail(status);
     if (!reply->succeeded) {
       return NoteConflict("another client has changed keys that the transaction has read");
@@ -182,6 +183,11 @@ class Transaction::AsyncRun final : public Cancellable,
   bool is_cancelled_ = false;
 };
 
+int64_t Number::value() const {
+  if (!state_->value.has_value()) state_->was_read_early = true;
+  return state_->value.value_or(0);
+}
+
 std::string Number::text() const {
   if (state_->value.has_value()) return KeyPart(*state_->value).text();
   if (state_->placeholder.empty()) state_->placeholder = NewPlaceholder();
@@ -199,12 +205,13 @@ Operation Transaction::StartRead(internal::Query query, Done<internal::StoredRow
 }
 
 void Transaction::PutRow(std::string key, Result<std::string> value, Expiry expiry,
-                         internal::RowIndexes indexes) {
+                         internal::RowIndexes indexes, bool is_appended) {
   if (!value.ok()) return state_->Fail(internal::NameKeyIn(value.status(), key));
   state_->Log({.key = std::move(key),
                .value = std::move(*value),
                .expiry = expiry,
-               .indexes = std::move(indexes)});
+               .indexes = std::move(indexes),
+               .is_appended = is_appended});
 }
 
 void Transaction::DeleteRow(std::string key, internal::RowIndexes indexes) {

@@ -37,10 +37,11 @@ void Visit(Codec& a, Is<RangeRequest> auto& v) {
 constexpr uint64_t kIgnoresLease = 1;
 constexpr uint64_t kHasTtl = 2;
 constexpr uint64_t kHasDeadline = 4;
+constexpr uint64_t kCreatesOnly = 8;
 
-static uint64_t LifetimeFlags(const PutOp& put) {
+static uint64_t FlagsOf(const PutOp& put) {
   return (put.ignore_lease ? kIgnoresLease : 0) | (put.ttl_ms != 0 ? kHasTtl : 0) |
-         (put.expires_at_ms != 0 ? kHasDeadline : 0);
+         (put.expires_at_ms != 0 ? kHasDeadline : 0) | (put.create_only ? kCreatesOnly : 0);
 }
 
 template <class Codec>
@@ -51,16 +52,17 @@ void Visit(Codec& a, Is<PutOp> auto& v) {
   a(v.lease);
   a(v.prev_kv);
   a(v.ignore_value);
-  uint64_t flags = LifetimeFlags(v);
+  uint64_t flags = FlagsOf(v);
   a(flags);
   if constexpr (Codec::kDecoding) {
     v.ignore_lease = (flags & kIgnoresLease) != 0;
+    v.create_only = (flags & kCreatesOnly) != 0;
     v.ttl_ms = v.expires_at_ms = 0;
   }
   if (flags & kHasTtl) a(v.ttl_ms);
   if (flags & kHasDeadline) a(v.expires_at_ms);
   if constexpr (Codec::kDecoding) {
-    if (flags != LifetimeFlags(v)) a.Fail();
+    if (flags != FlagsOf(v)) a.Fail();
   }
 }
 

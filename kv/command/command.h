@@ -29,6 +29,7 @@ struct PutOp {
   // The deadline is this long after the time in the command's entry, or at this time; 0: not set.
   uint64_t ttl_ms = 0;
   uint64_t expires_at_ms = 0;
+  bool create_only = false;  // the command fails if the key exists
   // The offset of the value in the encoded command. DecodeCommand sets it; 0: unknown.
   size_t value_offset = 0;
 
@@ -36,7 +37,8 @@ struct PutOp {
   friend bool operator==(const PutOp& a, const PutOp& b) {
     return a.key == b.key && a.value == b.value && a.lease == b.lease && a.prev_kv == b.prev_kv &&
            a.ignore_value == b.ignore_value && a.ignore_lease == b.ignore_lease &&
-           a.ttl_ms == b.ttl_ms && a.expires_at_ms == b.expires_at_ms;
+           a.ttl_ms == b.ttl_ms && a.expires_at_ms == b.expires_at_ms &&
+           a.create_only == b.create_only;
   }
 };
 

@@ -69,7 +69,8 @@ namespace keel::kv {
     "condition nor in the key of an Add that has a placeholder itself")                           \
   X(kBadTtl, 65, kInvalidArgument,                                                                \
     "invalid TTL: a put takes only one of lease, ignore_lease, ttl_ms and expires_at_ms, and "    \
-    "the last two must be between 1 and 9000000000000 milliseconds")                              \
+    "ttl_ms must be between 1 and 9000000000000, and expires_at_ms between 1 and twice that")     \
+  X(kKeyExists, 66, kAlreadyExists, "the key already exists")                                     \
   X(kStandby, 70, kFailedPrecondition,                                                            \
     "this cluster is a standby: write to its source, or promote it")                              \
   X(kNotStandby, 71, kFailedPrecondition, "this cluster is not a standby")                        \

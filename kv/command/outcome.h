@@ -52,7 +52,7 @@ struct LeaseResult {
   friend bool operator==(const LeaseResult&, const LeaseResult&) = default;
 };
 
-// The answer that goes with an error about a counter.
+// The answer that goes with an error about one key.
 struct RefusedKey {
   std::string key;  // the beginning of a long one
   friend bool operator==(const RefusedKey&, const RefusedKey&) = default;

@@ -21,7 +21,9 @@ KvError CheckPut(const PutOp& put) {
   if (!put.sets_deadline()) return KvError::kNone;
   const bool is_alone =
       !put.ignore_lease && put.lease.IsNone() && (put.ttl_ms == 0 || put.expires_at_ms == 0);
-  return is_alone && std::max(put.ttl_ms, put.expires_at_ms) <= kLeaseTtlMax * 1000
+  // A copy of a key must be able to name the deadline that the longest TTL has given it.
+  constexpr uint64_t kTtlMsMax = kLeaseTtlMax * 1000;
+  return is_alone && put.ttl_ms <= kTtlMsMax && put.expires_at_ms <= 2 * kTtlMsMax
              ? KvError::kNone
              : KvError::kBadTtl;
 }

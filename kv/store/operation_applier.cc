@@ -33,7 +33,7 @@ bool NeedsCompletion(const PutOp& op) {
 Result<Outcome> OperationApplier::Put(const PutOp& op) {
   KEEL_ASSIGN_OR_RETURN(const KvError refused, CheckPut(op));
   if (refused != KvError::kNone) return Outcome{.error = refused};
-  if (!op.prev_kv && !NeedsCompletion(op)) {
+  if (!op.prev_kv && !op.create_only && !NeedsCompletion(op)) {
     KEEL_RETURN_IF_ERROR(WritePut(op));
     return Outcome{.answer = PutResult()};
   }
@@ -238,6 +238,10 @@ Result<OpResult> OperationApplier::PlanOp(const RequestOp& op, const Path& path,
 
 Result<PutResult> OperationApplier::PlanPut(const PutOp& op) {
   PutResult result;
+  if (op.create_only) {
+    KEEL_ASSIGN_OR_RETURN(const auto head, parts_.pending->FindHead(op.key));
+    if (head.has_value()) refusal_ = RefuseForKey(KvError::kKeyExists, op.key);
+  }
   if (op.prev_kv) {
     KEEL_ASSIGN_OR_RETURN(RangeResult old, Read({.keys = {.begin = op.key}}));
     if (!old.kvs.empty()) result.previous = std::move(old.kvs.front());

@@ -84,7 +84,7 @@ class OperationApplier {
   [[nodiscard]] Result<RangeResult> Read(const RangeRequest& request, Cost cost = Cost::kCharged);
   [[nodiscard]] bool IsOverBudget(uint64_t more_bytes = 0) const;
 
-  // Returns whether the budget is exceeded or a counter has failed.
+  // Returns whether the budget is exceeded or an operation has failed.
   [[nodiscard]] bool HasFailed() const { return refusal_.has_value() || IsOverBudget(); }
   // Makes the planned changes, unless the command has failed.
   [[nodiscard]] Result<Outcome> Commit(OutcomeValue answer);

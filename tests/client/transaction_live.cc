@@ -14,6 +14,7 @@
 
 #include "api/mvccpb/kv.pb.h"
 #include "keel/async_transact.h"
+#include "keel/json.h"
 #include "keel/keel.h"
 #include "tests/client/live_options.h"
 
@@ -213,6 +214,47 @@ TEST_F(Transactions, NumberedRowsCanBeReadBeforeTheCommit) {
   EXPECT_EQ(second.value(), 2);
   EXPECT_EQ(Stored()["p.email/b"].value, PadNumber(2));
   EXPECT_EQ(Stored()["p.counter"].value, "2");
+}
+
+TEST_F(Transactions, AppendNeverReplacesARow) {
+  ASSERT_EQ(Save(1, {"old", "x"}), Status());
+  const std::string before = StoredKeys();
+  for (const bool reads_counter : {false, true}) {
+    const Status refused = Transact(kv_, [&](Transaction& txn) {
+      people_.Append(txn, {"new", "y"});
+      if (reads_counter) (void)txn.Get("p.counter");
+    });
+    EXPECT_EQ(refused.code(), Code::kAlreadyExists) << refused;
+    EXPECT_NE(refused.message().find("table's counter"), std::string_view::npos) << refused;
+    EXPECT_EQ(StoredKeys(), before);
+  }
+  ASSERT_TRUE(kv_.Put("p.counter", "1").ok());
+  EXPECT_EQ(Transact(kv_,
+                     [&](Transaction& txn) {
+                       people_.Put(txn, 1, {"old", "z"});
+                       people_.Append(txn, {"new", "y"});
+                       EXPECT_EQ(IdsOf(people_.List(txn)), "12");
+                     }),
+            Status());
+}
+
+TEST_F(Transactions, ANumberThatIsReadBeforeTheCommitFailsIt) {
+  const Status refused =
+      Transact(kv_, [](Transaction& txn) { txn.Put("copy", txn.Add("n", 1).value()); });
+  EXPECT_EQ(refused.code(), Code::kFailedPrecondition) << refused;
+  EXPECT_EQ(StoredKeys(), "");
+}
+
+TEST_F(Transactions, JsonThatIsNestedTooDeeplyIsAnError) {
+  ASSERT_TRUE(kv_.Put("deep", std::string(500'000, '[') + std::string(500'000, ']')).ok());
+  Transaction txn(kv_);
+  EXPECT_EQ(txn.Get<nlohmann::json>("deep").status().code(), Code::kFailedPrecondition);
+}
+
+TEST_F(Transactions, NegativeIdsSortFirstAndKeepTheirValue) {
+  for (const int id : {3, -1, -20}) ASSERT_EQ(Save(id, {}), Status());
+  Transaction txn(kv_);
+  EXPECT_EQ(IdsOf(people_.List(txn)), "-20-13");
 }
 
 TEST_F(Transactions, IndexesFollowTheirRows) {

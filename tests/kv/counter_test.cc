@@ -51,6 +51,18 @@ TEST_F(CounterTest, AMissingKeyCountsAsZeroAndBothBoundsAreIncluded) {
   EXPECT_EQ(world_.Get("order"), "(none)");
 }
 
+TEST_F(CounterTest, ANumberedPutThatOnlyCreatesReplacesNothing) {
+  const std::vector<RequestOp> append{AddOp{.key = "n", .delta = 1, .placeholder = "##"},
+                                      PutOp{.key = "row/##", .value = "new", .create_only = true}};
+  world_.Put("row/02", "old");
+  EXPECT_EQ(Send(append).error, KvError::kNone);
+  const Outcome refused = Send(append);
+  EXPECT_EQ(refused.error, KvError::kKeyExists);
+  EXPECT_EQ(std::get<RefusedKey>(refused.answer).key, "row/02");
+  EXPECT_EQ(world_.Get("row/02"), "old");
+  EXPECT_EQ(world_.Get("n"), "1");
+}
+
 TEST_F(CounterTest, ReachesBothEndsOf64BitsButDoesNotWrap) {
   for (const int64_t end : {INT64_MIN, INT64_MAX}) {
     world_.Put("n", "0");

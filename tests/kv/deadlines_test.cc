@@ -72,6 +72,12 @@ TEST_F(DeadlinesTest, APutHasOneKindOfLifetime) {
   }
 }
 
+TEST_F(DeadlinesTest, TheDeadlineOfTheLongestTtlCanBeCopied) {
+  constexpr uint64_t kYear2100Ms = 4'102'444'800'000;
+  const PutOp copy{.key = "a", .expires_at_ms = kYear2100Ms + kLeaseTtlMax * 1'000};
+  EXPECT_EQ(world_.Apply(copy).error, KvError::kNone);
+}
+
 TEST_F(DeadlinesTest, ATimeThatWasFarAheadOnceDoesNotAffectLaterKeys) {
   world_.Apply(PutOp{.key = "distant", .ttl_ms = 9'000'000});
   EXPECT_EQ(ExpireAt(8'000'000), 0u);

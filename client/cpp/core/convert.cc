@@ -144,6 +144,7 @@ struct StepEncoder {
     *message = EncodePut<api::PutRequest>(prefix, put);
     message->set_ttl_ms(put.ttl.count());
     message->set_expires_at_ms(Signed(put.expires_at_ms));
+    message->set_create_only(put.create_only);
   }
   void operator()(const AddRequest& add) const {
     api::AddRequest* const message = to->mutable_request_add();
@@ -174,7 +175,7 @@ api::TxnRequest Encode(std::string_view prefix, const Txn& txn) {
 }
 
 bool NeedsKeel(const PutRequest& request) {
-  return request.ttl.count() != 0 || request.expires_at_ms != 0;
+  return request.ttl.count() != 0 || request.expires_at_ms != 0 || request.create_only;
 }
 
 bool NeedsKeel(const Txn& txn) {

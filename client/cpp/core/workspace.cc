@@ -54,6 +54,10 @@ Result<std::vector<internal::IndexEntry>> FindEntries(const internal::RowIndexes
   }
 }
 
+Status TakenNumberError(std::string_view key) {
+  return ExplainTakenNumber(AlreadyExists("the key already exists: " + QuoteKey(key)));
+}
+
 void ReplaceAll(const std::string& placeholder, int64_t number, std::string* text) {
   for (size_t at = text->find(placeholder); at != std::string::npos; at = text->find(placeholder)) {
     text->replace(at, placeholder.size(), PadNumber(static_cast<uint64_t>(number)));
@@ -64,6 +68,10 @@ void ReplaceAll(const std::string& placeholder, int64_t number, std::string* tex
 
 Status internal::NameKeyIn(const Status& error, std::string_view key) {
   return error.WithContext(QuoteKey(key));
+}
+
+Status ExplainTakenNumber(const Status& exists) {
+  return exists.WithContext("cannot append a row: set the table's counter to its highest id");
 }
 
 // ---- stored keys ----
@@ -188,6 +196,10 @@ Result<Workspace::Changes> Workspace::ApplyLog() {
       }
       if (!write.number->placeholder.empty()) numbers_.push_back(&write);
     } else if (write.value.has_value()) {
+      if (write.is_appended && pending.value.has_value() && !must_repeat) {
+        return TakenNumberError(change->first);
+      }
+      if (write.is_appended && is_first) pending.must_be_new = true;
       pending.value = FillInSums(*write.value);
       if (IsSet(write.expiry)) pending.expiry = write.expiry;
     } else {
@@ -270,6 +282,9 @@ Result<Workspace::Changes> Workspace::ComputeChanges(bool checks_unique) {
   if (std::ranges::any_of(changes, [this](const auto& one) { return IndexesNumber(one.second); })) {
     MakeNumbersLocal();
     return ComputeChanges(checks_unique);
+  }
+  for (const auto& [key, pending] : changes) {
+    if (pending.must_be_new && FetchKey(key) != nullptr) return TakenNumberError(key);
   }
   // All old entries go first, so that two rows can exchange their unique values.
   Changes entries;
@@ -370,6 +385,7 @@ internal::StoredRows Workspace::Read(const internal::Query& query) {
 Txn::Step Workspace::PlanWrite(const std::string& key, Pending pending, bool may_nest) {
   if (!pending.value.has_value()) return DeleteRequest{.range = KeyRange::One(key)};
   PutRequest put{.key = key, .value = std::move(*pending.value)};
+  put.create_only = pending.must_be_new && FindPlaceholder(key) != std::string::npos;
   if (may_nest && !IsSet(pending.expiry) && FindPlaceholder(key) == std::string::npos &&
       !reads_.contains({key, "", 0, false})) {
     // The server keeps the expiry of a key that was not read, which saves a call and conflicts.
@@ -420,7 +436,12 @@ Result<Txn> Workspace::PlanCommit() {
   if (needs_fetch()) return txn;
   // The Adds come first, because their placeholders are valid only after them.
   for (const Write& write : log_) {
-    if (write.number == nullptr || write.is_local) continue;
+    if (write.number == nullptr) continue;
+    if (write.number->was_read_early) {
+      return FailedPrecondition("the value() of " + QuoteKey(write.key) +
+                                " is not known before the commit: use the Number's text()");
+    }
+    if (write.is_local) continue;
     txn.Then(AddRequest{.key = FillInSums(write.key),
                         .delta = write.delta,
                         .min = write.bounds.min,
@@ -435,6 +456,8 @@ Result<Txn> Workspace::PlanCommit() {
       values_bytes <= kRepeatedValuesBytesMax &&
       std::max(changes.size(), PlanConditions(Use::kIndexed).size()) < kConditionsMax;
   for (auto& [key, pending] : changes) {
+    // A row that was appended and deleted again must not delete an older row with its number.
+    if (pending.must_be_new && !pending.value.has_value()) continue;
     if (pending.add == nullptr) txn.Then(PlanWrite(key, std::move(pending), may_nest));
   }
   // Conditions on rows from an index only notice writes that bypass the table, so they may be left

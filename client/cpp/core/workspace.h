@@ -22,6 +22,9 @@
 
 namespace keel::client {
 
+// Adds advice to the error for a row that Table::Append would replace.
+[[nodiscard]] Status ExplainTakenNumber(const Status& exists);
+
 class Workspace {
  public:
   struct Write {
@@ -29,6 +32,7 @@ class Workspace {
     std::optional<std::string> value;  // nothing for a delete and for an Add
     Expiry expiry;
     internal::RowIndexes indexes;
+    bool is_appended = false;  // the key must not exist
 
     // ---- only for an Add ----
     std::shared_ptr<internal::NumberState> number;
@@ -79,6 +83,7 @@ class Workspace {
     Expiry expiry;
     Write* add = nullptr;  // an Add that is left to the server
     const internal::RowIndexes* indexes = nullptr;
+    bool must_be_new = false;  // the key must not exist before the transaction
   };
   using Changes = std::map<std::string, Pending>;
 

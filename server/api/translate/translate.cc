@@ -40,6 +40,7 @@ kv::PutOp ToPutWithTtl(api::PutRequest* from) {
   kv::PutOp to = ToPlainPut(from);
   to.ttl_ms = static_cast<uint64_t>(from->ttl_ms());
   to.expires_at_ms = static_cast<uint64_t>(from->expires_at_ms());
+  to.create_only = from->create_only();
   return to;
 }
 

@@ -163,7 +163,7 @@ KvError Malformed(const PutOp& put) {
   if (put.ignore_lease && !put.lease.IsNone()) return KvError::kLeaseProvided;
   const int lifetimes =
       !put.lease.IsNone() + put.ignore_lease + (put.ttl_ms != 0) + (put.expires_at_ms != 0);
-  const bool is_too_far = std::max(put.ttl_ms, put.expires_at_ms) > 9'000'000'000'000;
+  const bool is_too_far = put.ttl_ms > 9'000'000'000'000 || put.expires_at_ms > 18'000'000'000'000;
   return lifetimes > 1 || is_too_far ? KvError::kBadTtl : KvError::kNone;
 }
 
@@ -298,6 +298,7 @@ PutResult Model::Put(const PutOp& put, Draft* draft) {
   Event event{.kind = EventKind::kPut, .kv = {}, .previous = {}};
   if (found != draft->keys.end()) {
     const KeyValue& old = found->second;
+    if (put.create_only) RefuseOnce(KvError::kKeyExists, put.key, &draft->refusal);
     kv.create = old.create;
     kv.version = old.version + 1;
     if (put.ignore_value) kv.value = old.value;
@@ -424,6 +425,7 @@ Outcome Model::Apply(const Command& command, Term entry_term, uint64_t now_ms) {
     outcome.error = Malformed(*put);
     if (outcome.error == KvError::kNone) outcome.error = RefusesPut(*put, now());
     if (outcome.error == KvError::kNone) outcome.answer = Put(*put, &draft);
+    if (draft.refusal.has_value()) outcome = *std::exchange(draft, Begin()).refusal;
   } else if (const auto* remove = std::get_if<DeleteRangeOp>(&command.operation)) {
     if (remove->keys.begin.empty()) outcome.error = KvError::kEmptyKey;
     if (outcome.error == KvError::kNone) outcome.answer = Delete(*remove, &draft);

@@ -97,6 +97,7 @@ PutOp RandomCommands::Put(const Hints& hints) {
   if (prng_.OneIn(has_lifetime || put.ttl_ms != 0 ? 60 : 8)) {
     put.expires_at_ms = (prng_.OneIn(4) ? 0 : hints.now_ms) + 10 * prng_.Between(1, 30);
   }
+  put.create_only = prng_.OneIn(20);
   return put;
 }
 

@@ -12,6 +12,7 @@
 
 #include <exception>
 #include <nlohmann/json.hpp>
+#include <stdexcept>
 #include <string>
 #include <string_view>
 #include <type_traits>
@@ -25,6 +26,8 @@
 namespace keel::client {
 
 namespace internal {
+
+inline constexpr int kJsonDepthMax = 200;
 
 template <class T>
 concept JsonValue = !TextValue<T> && !NumberValue<T> && !ProtobufValue<T> &&
@@ -42,8 +45,13 @@ struct Codec<T> {
     }
   }
   static Result<T> Decode(std::string_view bytes) {
+    // The conversion is recursive, so a deeper value from another client could overflow the stack.
+    const auto check_depth = [](int depth, auto /*event*/, auto& /*parsed*/) {
+      if (depth > internal::kJsonDepthMax) throw std::length_error("it is nested too deeply");
+      return true;
+    };
     try {
-      return nlohmann::json::parse(bytes).get<T>();
+      return nlohmann::json::parse(bytes, check_depth).template get<T>();
     } catch (const std::exception& error) {
       return FailedPrecondition(std::string("the value is not the expected JSON: ") + error.what());
     }

@@ -52,6 +52,7 @@ struct PutRequest {
   bool previous = false;      // return the key and value that the put replaced
   bool ignore_value = false;  // keep the value; the key must exist
   bool ignore_lease = false;  // keep the lease or the deadline; the key must exist
+  bool create_only = false;   // fail with ALREADY_EXISTS if the key exists; only Keel has this
 };
 struct PutResult {
   Header header;

@@ -94,10 +94,12 @@ class Table {
     txn.PutRow(KeyOf(id), Codec<T>::Encode(row), expiry, IndexesOf(id));
   }
   // Creates a row whose id is the next number: 1, 2, 3 and so on, without gaps. This reads nothing,
-  // except for unique indexes, so it has no conflicts. Do not give such ids to new rows yourself.
+  // except for unique indexes, so it has no conflicts. If a row already has that number, the commit
+  // fails with ALREADY_EXISTS.
   Number Append(Transaction& txn, const T& row, Expiry expiry = {}) const {
     Number number = txn.Add(name_ + ".counter", 1);
-    Put(txn, number.text(), row, expiry);
+    const KeyPart id = number.text();
+    txn.PutRow(KeyOf(id), Codec<T>::Encode(row), expiry, IndexesOf(id), /*is_appended=*/true);
     return number;
   }
   void Delete(Transaction& txn, const KeyPart& id) const {

@@ -62,7 +62,13 @@ struct Row {
   T value;
 
   // The id as a number; 0 if it is none.
-  [[nodiscard]] int64_t number() const { return ParseNumber<int64_t>(id).value_or(0); }
+  [[nodiscard]] int64_t number() const {
+    // KeyPart writes a negative number as its two's complement, so that it sorts correctly.
+    if (id.size() > kNumberDigits && id.front() == '-') {
+      return static_cast<int64_t>(ParseNumber<uint64_t>(id.substr(1)).value_or(0));
+    }
+    return ParseNumber<int64_t>(id).value_or(0);
+  }
 };
 
 struct ListOptions {
@@ -91,6 +97,7 @@ namespace internal {
 struct NumberState {
   std::string placeholder;  // empty until somebody asks for it
   std::optional<int64_t> value;
+  bool was_read_early = false;
 };
 
 // The requests that the templates pass to the compiled code.
@@ -146,8 +153,9 @@ Result<std::optional<T>> DecodeFirstValue(StoredRows stored) {
 // The new value of a counter, which the cluster computes during the commit. Copies share it.
 class Number {
  public:
-  // The value after the commit, and 0 before it.
-  [[nodiscard]] int64_t value() const { return state_->value.value_or(0); }
+  // The value after the commit. Before it, this returns 0 and makes the commit fail, so that the
+  // wrong number is never stored.
+  [[nodiscard]] int64_t value() const;
   // The number for use in keys and values of the same transaction. Until the commit this is a
   // placeholder, which then becomes the padded digits. A transaction can use 8 numbers in this way.
   [[nodiscard]] std::string text() const;
@@ -238,7 +246,7 @@ class Transaction {
   Operation StartRead(internal::Query query, Done<internal::StoredRows> done);
   Operation StartCommit(Done<Status> done);
   void PutRow(std::string key, Result<std::string> value, Expiry expiry,
-              internal::RowIndexes indexes);
+              internal::RowIndexes indexes, bool is_appended = false);
   void DeleteRow(std::string key, internal::RowIndexes indexes);
 
   const std::shared_ptr<State> state_;

@@ -13,6 +13,10 @@
 namespace keel::ctl {
 namespace {
 
+const std::string kThreeLists =
+    "txn reads the compares, the requests for success and those for failure, and needs an empty "
+    "line after each of these lists, even after an empty one";
+
 Result<api::RequestOp> RequestOf(const std::string& line, Context& context) {
   const Status wrong = InvalidArgument("invalid txn request: " + line);
   const auto words = SplitWords(line);
@@ -56,7 +60,8 @@ Result<std::vector<std::string>> ReadPart(Context& context, std::string_view pro
   std::vector<std::string> lines;
   while (true) {
     auto line = context.terminal().ReadLine();
-    if (!line) return InvalidArgument(interrupt::StopRequested() ? "interrupted" : "EOF");
+    if (!line)
+      return InvalidArgument(interrupt::StopRequested() ? "interrupted" : "EOF: " + kThreeLists);
     const std::string_view bare = Trim(*line);
     if (bare.empty()) return lines;
     lines.emplace_back(bare);
@@ -81,6 +86,7 @@ Result<api::TxnRequest> ReadTxn(Context& context) {
   if (!compares.ok()) return compares.status();
   for (const std::string& line : *compares) {
     auto compare = ParseCompare(line);
+    if (!compare.ok() && line.find('(') == std::string::npos) context.terminal().Note(kThreeLists);
     if (!compare.ok()) return compare.status();
     // Keel's message has all fields of etcd's.
     if (!request.add_compare()->ParseFromString(compare->SerializeAsString())) {

@@ -30,6 +30,9 @@ class Attack:
     messages: int = 1  # in each call
     result: str = OK  # of the writer's call; it shows that the request gets as far as it should
     in_session: bool = False
+    # Every lookup next to such a key copies it, once LevelDB has moved it to a table (docs/operations.md). These attacks come last,
+    # so that the cost of the others does not depend on that moment.
+    leaves_long_key: bool = False
 
     @property
     def encoded(self):
@@ -138,7 +141,7 @@ TABLE = {
     # Each lease costs a seek, which takes up to twenty times as long in some states of LevelDB. The calls must fit then too.
     "/etcdserverpb.Lease/LeaseLeases": [Attack("all leases", b"", 2)],
     "/v3lockpb.Lock/Lock": [Attack("a long queue", field(1, b"data/many"), 5, result=WAITS),
-                            Attack("a long name", field(1, LONG[:400_000]), 3)],
+                            Attack("a long name", field(1, LONG[:400_000]), 3, leaves_long_key=True)],
     "/v3lockpb.Lock/Unlock": [Attack("a long key", field(1, LONG), 1)],
     "/v3electionpb.Election/Campaign": [Attack("a long value", field(1, b"data/many") + field(3, LONG), 3, result=WAITS)],
     "/v3electionpb.Election/Proclaim": [Attack("a long key", field(1, field(2, LONG[:700_000])), 1)],
@@ -146,13 +149,14 @@ TABLE = {
     "/v3electionpb.Election/Leader": [Attack("a long queue", field(1, b"data/many"), 5)],
     "/v3electionpb.Election/Observe": [Attack("a long queue", field(1, b"data/many"), 5),
                                        Attack("a long name", field(1, LONG), 10, result=WAITS)],
-    # These come last, because they leave a long history and a key of a megabyte, which make the watches costly (docs/ROADMAP.md).
     "/keel.api.KV/Txn": [Attack("many counters", nest([add(b"data/c%d" % number) for number in range(8_000)]), 1),
                          Attack("many keys that expire", nest([put_for_a_moment(b"data/t%d" % number) for number in range(8_000)]), 1),
                          Attack("a write that counts", txn(PUT, compare=[rpc.Compare.FromString(COUNT_MANY)] * 128), 1, result="RESOURCE_EXHAUSTED"),
-                         Attack("placeholders that almost match", with_placeholders(NEAR_MISSES, rpc.PutRequest(key=LONG)), 1),
+                         Attack("placeholders that almost match", with_placeholders(NEAR_MISSES, rpc.PutRequest(key=LONG)), 1,
+                                leaves_long_key=True),
                          Attack("a placeholder at every byte", with_placeholders([b"x"], rpc.PutRequest(key=b"data/all", value=LONG)), 3)],
 }
+ROWS = sorted(((path, attack) for path, attacks in TABLE.items() for attack in attacks), key=lambda row: row[1].leaves_long_key)
 
 
 def prepare(cluster):

@@ -18,7 +18,7 @@ from api_fuzz_suite import read_methods
 from attacks_suite import KV, MIB, TIMEOUT_S, peak_bytes
 from calls import rpc
 from cluster import STEADY_LEADER
-from costs import OK, TABLE, WAITS, encode_calls, open_session, prepare
+from costs import OK, ROWS, TABLE, WAITS, encode_calls, open_session, prepare
 from suite import Suite, equal
 
 SUITE = Suite("costs", extra=[STEADY_LEADER])
@@ -77,7 +77,7 @@ def no_request_costs_a_member_much(cluster):
         channel, *others = (opened.enter_context(grpc.insecure_channel(each.endpoint, [("grpc.max_receive_message_length", -1)]))
                             for each in (member, *cluster.others(member)))
         equal(sorted(set(read_methods(channel)) ^ set(TABLE)), [], "methods without a row in costs.py, or rows without a method")
-        for path, attack in [(path, attack) for path, attacks in TABLE.items() for attack in attacks]:
+        for path, attack in ROWS:
             before_s = [each.cpu_s() for each in cluster.members]
             if (result := result_of(channel, path, attack, users["writer"])) != attack.result:
                 failures.append(f"{path}, {attack.about}: got {result}, want {attack.result}")

@@ -358,14 +358,15 @@ def a_client_that_reads_overtakes_those_that_never_do(cluster):
 
 @SUITE.case(nodes=1)
 def unread_pages_over_http2_cost_little(cluster):
+    """All unread pages must fit well into --max-buffered-bytes, or the member closes connections instead."""
     member = cluster.members[0]
     before = resident_bytes(member)
-    with Hostile(member, 100, kinds=["pages over HTTP/2"]) as hostile_clients:
+    with Hostile(member, 40, kinds=["pages over HTTP/2"]) as hostile_clients:
         hostile_clients.wait_until_stuck()
         page_bytes = len(member.fetch("/metrics", 60)[1])
-        wait_for("the pages are queued", lambda: member.metric("keel_client_answers_bytes", 60) > 3_000 * page_bytes * 0.9, 120)
+        wait_for("the pages are queued", lambda: member.metric("keel_client_answers_bytes", 60) > 40 * 30 * page_bytes * 0.9, 120)
         held, grown = member.metric("keel_client_answers_bytes", 60), resident_bytes(member) - before
-    if held > 100 * 40 * page_bytes:
+    if held > 40 * 40 * page_bytes:
         raise AssertionError(f"the member holds {mebibytes(held)} of replies")
     if grown > held / 2:
         raise AssertionError(f"the member grew by {mebibytes(grown)}: replies of {mebibytes(held)} must share their pages")

@@ -89,18 +89,18 @@ Result<std::string> BlockOpener::Open(std::string_view block) {
   if (DecodeFixed64(block.data() + kLengthsBytes) != sum) {
     return DataLoss("a block is damaged, missing or out of order");
   }
-  chain_ = sum;
   std::string plain;
   if (cipher_ != nullptr) {
     KEEL_ASSIGN_OR_RETURN(plain, cipher_->Open({.number = count_, .bytes = stored}));
     stored = plain;
   }
-  ++count_;
   std::string raw(DecodeFixed32(block.data() + 4), '\0');
   const size_t size =
       ZSTD_decompressDCtx(context_, raw.data(), raw.size(), stored.data(), stored.size());
   if (ZSTD_isError(size) != 0 || size != raw.size())
     return DataLoss("a block cannot be decompressed");
+  chain_ = sum;
+  ++count_;
   return raw;
 }
 

@@ -36,14 +36,14 @@ PartFile::~PartFile() {
 }
 
 Status PartFile::Append(std::string_view bytes) {
-  sum_.Add(bytes);
+  sum_.Append(bytes);
   return file_->Append(bytes);
 }
 
-Status PartFile::Complete(bool reads_back) {
+Status PartFile::Complete() {
   KEEL_RETURN_IF_ERROR(file_->Sync());
   KEEL_RETURN_IF_ERROR(file_->Close());
-  if (reads_back) KEEL_RETURN_IF_ERROR(CheckBytes());
+  KEEL_RETURN_IF_ERROR(CheckBytes());
   KEEL_RETURN_IF_ERROR(files_->Rename({.from = part(), .to = path_}));
   named_ = true;
   lock_.reset();
@@ -52,15 +52,15 @@ Status PartFile::Complete(bool reads_back) {
 
 Status PartFile::CheckBytes() const {
   KEEL_ASSIGN_OR_RETURN(const auto file, files_->OpenReadable(part(), AccessPattern::kSequential));
-  Sha256 sum;
+  StreamingChecksum sum;
   std::string bytes(kCheckedAtOnceBytes, '\0');
   for (uint64_t offset = 0;;) {
     KEEL_ASSIGN_OR_RETURN(const size_t size, file->ReadAt(offset, {bytes.data(), bytes.size()}));
     if (size == 0) break;
-    sum.Add(std::string_view(bytes).substr(0, size));
+    sum.Append(std::string_view(bytes).substr(0, size));
     offset += size;
   }
-  if (sum.Finish() == Sum()) return {};
+  if (sum.Digest() == sum_.Digest()) return {};
   return DataLoss(part() +
                   " differs from the data that was written: another program writes to it, or its "
                   "disk is failing; give another path");

@@ -7,28 +7,25 @@
 #include <string>
 #include <string_view>
 
-#include "backup/crypt.h"
+#include "backup/store/object_store.h"
+#include "base/checksum.h"
 #include "base/file_system.h"
 #include "base/result.h"
 
 namespace keel::backup {
 
-class PartFile {
+class PartFile final : public ObjectWriter {
  public:
   // Creates the file, or empties one that a killed writer left behind. Returns UNAVAILABLE while
   // another writer uses the same path.
   [[nodiscard]] static Result<std::unique_ptr<PartFile>> Create(FileSystem* files,
                                                                 const std::string& path);
-  ~PartFile();
-  PartFile(const PartFile&) = delete;
-  PartFile& operator=(const PartFile&) = delete;
+  ~PartFile() override;
 
-  Status Append(std::string_view bytes);
-  // Returns the SHA-256 of everything appended so far.
-  [[nodiscard]] std::string Sum() const { return sum_.Finish(); }
-  // Gives the file its final name. With `reads_back` it first reads the file, and returns DATA_LOSS
-  // if the content differs from the written data. An older file then keeps the name.
-  Status Complete(bool reads_back = true);
+  Status Append(std::string_view bytes) override;
+  // Reads the file back, and gives it its final name. Returns DATA_LOSS if the content differs from
+  // the written data. An older file then keeps the name.
+  Status Complete() override;
 
  private:
   PartFile(FileSystem* files, const std::string& path) : files_(files), path_(path) {}
@@ -40,7 +37,7 @@ class PartFile {
   const std::string path_;
   std::unique_ptr<FileLock> lock_;
   std::unique_ptr<AppendableFile> file_;
-  Sha256 sum_;
+  StreamingChecksum sum_;
   bool named_ = false;
 };
 

@@ -23,23 +23,35 @@ Result<std::string> ChunkSplitter::Next() {
   return std::string(rest.substr(0, size));
 }
 
-Result<FileHeader> ReadFileHeader(FileSystem* files, const std::string& path) {
-  KEEL_ASSIGN_OR_RETURN(const auto file, files->OpenReadable(path, AccessPattern::kRandom));
-  std::string bytes(kFileHeaderBytes, '\0');
-  KEEL_ASSIGN_OR_RETURN(const size_t size, file->ReadAt(0, {bytes.data(), bytes.size()}));
-  bytes.resize(size);
-  return DecodeFileHeader(bytes);
+Result<FileHeader> ReadFileHeader(ObjectStore* store, const std::string& name) {
+  KEEL_ASSIGN_OR_RETURN(const auto file, store->Open(name));
+  return ReadAgainIfDamaged([&]() -> Result<FileHeader> {
+    std::string bytes(kFileHeaderBytes, '\0');
+    KEEL_ASSIGN_OR_RETURN(const size_t size, file->ReadAt(0, {bytes.data(), bytes.size()}));
+    bytes.resize(size);
+    return DecodeFileHeader(bytes);
+  });
 }
 
 Result<std::unique_ptr<SnapshotFileReader>> SnapshotFileReader::Open(const Options& options) {
-  std::unique_ptr<SnapshotFileReader> reader(new SnapshotFileReader(options));
-  KEEL_RETURN_IF_ERROR(reader->OpenFile(options));
+  KEEL_ASSIGN_OR_RETURN(auto file,
+                        options.files->OpenReadable(options.path, AccessPattern::kSequential));
+  std::unique_ptr<SnapshotFileReader> reader(new SnapshotFileReader(options.path, std::move(file)));
+  KEEL_RETURN_IF_ERROR(ReadAgainIfDamaged([&] { return reader->ReadEnds(options.key); }));
   return reader;
 }
 
-Status SnapshotFileReader::OpenFile(const Options& options) {
-  KEEL_ASSIGN_OR_RETURN(file_,
-                        options.files->OpenReadable(options.path, AccessPattern::kSequential));
+Result<std::unique_ptr<SnapshotFileReader>> SnapshotFileReader::Open(ObjectStore* store,
+                                                                     const std::string& name,
+                                                                     const std::string& key) {
+  KEEL_ASSIGN_OR_RETURN(auto file, store->Open(name));
+  std::unique_ptr<SnapshotFileReader> reader(
+      new SnapshotFileReader(store->address() + "/" + name, std::move(file)));
+  KEEL_RETURN_IF_ERROR(ReadAgainIfDamaged([&] { return reader->ReadEnds(key); }));
+  return reader;
+}
+
+Status SnapshotFileReader::ReadEnds(const std::string& key) {
   KEEL_ASSIGN_OR_RETURN(const uint64_t size, file_->SizeBytes());
   KEEL_ASSIGN_OR_RETURN(const std::string bytes, Read(0, kFileHeaderBytes));
   auto header = DecodeFileHeader(bytes);
@@ -62,7 +74,7 @@ Status SnapshotFileReader::OpenFile(const Options& options) {
   }
   ChainStart start{.seed = ChainSeed(bytes)};
   KEEL_ASSIGN_OR_RETURN(start.cipher, OpenCipher({.file = path_,
-                                                  .key = options.key,
+                                                  .key = key,
                                                   .is_encrypted = header_.is_encrypted,
                                                   .salt = header_.salt,
                                                   .key_check = header_.key_check}));
@@ -101,9 +113,9 @@ Result<std::string> SnapshotFileReader::Next() {
     auto chunk = splitter_.Next();
     if (!chunk.ok()) return Damaged(chunk.status());
     if (!chunk->empty() || ended_) return chunk;
-    if (const Status read = offset_ < blocks_end_ ? ReadBlock() : CheckTotals(); !read.ok()) {
-      return Damaged(read);
-    }
+    const Status read =
+        offset_ < blocks_end_ ? ReadAgainIfDamaged([this] { return ReadBlock(); }) : CheckTotals();
+    if (!read.ok()) return Damaged(read);
   }
 }
 

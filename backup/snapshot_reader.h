@@ -10,9 +10,11 @@
 #include <memory>
 #include <string>
 #include <string_view>
+#include <utility>
 
 #include "backup/blocks.h"
 #include "backup/snapshot_format.h"
+#include "backup/store/object_store.h"
 #include "base/file_system.h"
 #include "base/ids.h"
 #include "base/result.h"
@@ -48,7 +50,7 @@ class ChunkSplitter {
 };
 
 // Reads only the header of a file in Keel's own format. The header is never encrypted.
-[[nodiscard]] Result<FileHeader> ReadFileHeader(FileSystem* files, const std::string& path);
+[[nodiscard]] Result<FileHeader> ReadFileHeader(ObjectStore* store, const std::string& name);
 
 class SnapshotFileReader {
  public:
@@ -58,6 +60,9 @@ class SnapshotFileReader {
     std::string key;  // from the key file; empty: none was given
   };
   [[nodiscard]] static Result<std::unique_ptr<SnapshotFileReader>> Open(const Options& options);
+  [[nodiscard]] static Result<std::unique_ptr<SnapshotFileReader>> Open(ObjectStore* store,
+                                                                        const std::string& name,
+                                                                        const std::string& key);
 
   // Returns the next chunk. Returns an empty text after the last one, once the file's totals and
   // checksum are verified.
@@ -70,9 +75,10 @@ class SnapshotFileReader {
   [[nodiscard]] const FileTrailer& trailer() const { return trailer_; }
 
  private:
-  explicit SnapshotFileReader(const Options& options) : path_(options.path) {}
+  SnapshotFileReader(std::string path, std::unique_ptr<ReadableFile> file)
+      : path_(std::move(path)), file_(std::move(file)) {}
 
-  Status OpenFile(const Options& options);
+  Status ReadEnds(const std::string& key);
   [[nodiscard]] Result<std::string> Read(uint64_t offset, size_t size) const;
   Status ReadBlock();
   Status CheckTotals();

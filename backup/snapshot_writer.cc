@@ -16,13 +16,6 @@ constexpr size_t kBlocksWaitingMax = 4;
 
 }  // namespace
 
-Result<std::unique_ptr<SnapshotWriter>> SnapshotWriter::Create(Options options) {
-  std::unique_ptr<SnapshotWriter> writer(new SnapshotWriter(std::move(options)));
-  KEEL_ASSIGN_OR_RETURN(writer->file_,
-                        PartFile::Create(writer->options_.files, writer->options_.path));
-  return writer;
-}
-
 Status SnapshotWriter::AddChunk(std::string_view chunk) {
   if (ended_) return DataLoss("the snapshot has chunks after its end");
   kv::ChunkBody body;
@@ -88,6 +81,7 @@ Status SnapshotWriter::WriteBlock(std::string_view raw) { return Write(sealer_->
 
 Status SnapshotWriter::Write(std::string_view bytes) {
   trailer_.file_bytes += bytes.size();
+  sum_.Add(bytes);
   return file_->Append(bytes);
 }
 
@@ -98,9 +92,9 @@ Status SnapshotWriter::Complete() {
   trailer_.blocks = sealer_->count();
   trailer_.chain = sealer_->chain();
   trailer_.file_bytes += kFileTrailerBytes;
-  trailer_.sum = file_->Sum();
+  trailer_.sum = sum_.Finish();
   KEEL_RETURN_IF_ERROR(file_->Append(EncodeFileTrailer(trailer_)));
-  return file_->Complete(options_.reads_back);
+  return file_->Complete();
 }
 
 }  // namespace keel::backup

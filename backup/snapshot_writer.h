@@ -2,8 +2,8 @@
 //
 // The writer verifies the chunks' chain of checksums, their order and their number of records. The
 // file gets its final name when it is complete and synced; a writer that is destroyed before
-// deletes the file (part_file.h). All calls block, and one thread at a time uses the writer. With
-// `has_thread` the writer compresses and writes on a second thread.
+// deletes the file (store/object_store.h). All calls block, and one thread at a time uses the
+// writer. With `has_thread` the writer compresses and writes on a second thread.
 #pragma once
 
 #include <cstdint>
@@ -12,10 +12,10 @@
 #include <string_view>
 
 #include "backup/blocks.h"
-#include "backup/part_file.h"
+#include "backup/crypt.h"
 #include "backup/serial_worker.h"
 #include "backup/snapshot_format.h"
-#include "base/file_system.h"
+#include "backup/store/object_store.h"
 #include "base/result.h"
 #include "kv/snapshot/snapshot_format.h"
 
@@ -24,18 +24,15 @@ namespace keel::backup {
 class SnapshotWriter {
  public:
   struct Options {
-    FileSystem* files = nullptr;
-    std::string path;
     uint64_t cluster_id = 0;
     uint64_t member_id = 0;
     uint64_t saved_ms = 0;
     std::string key;  // from a key file; empty: not encrypted
     // Whether the writer compresses and writes on its own thread.
     bool has_thread = false;
-    // Whether Complete reads the whole file back before the file gets its name.
-    bool reads_back = true;
   };
-  [[nodiscard]] static Result<std::unique_ptr<SnapshotWriter>> Create(Options options);
+  SnapshotWriter(std::unique_ptr<ObjectWriter> file, Options options)
+      : options_(std::move(options)), file_(std::move(file)) {}
   SnapshotWriter(const SnapshotWriter&) = delete;
   SnapshotWriter& operator=(const SnapshotWriter&) = delete;
 
@@ -49,8 +46,6 @@ class SnapshotWriter {
   [[nodiscard]] const FileTrailer& trailer() const { return trailer_; }
 
  private:
-  explicit SnapshotWriter(Options options) : options_(std::move(options)) {}
-
   Status Begin(const kv::SnapshotHeader& header);
   // Encodes and writes at most one block of bytes, either at once or on the thread.
   Status PassOn(std::string raw);
@@ -58,7 +53,8 @@ class SnapshotWriter {
   Status Write(std::string_view bytes);
 
   const Options options_;
-  std::unique_ptr<PartFile> file_;
+  const std::unique_ptr<ObjectWriter> file_;
+  Sha256 sum_;
   uint64_t stream_chain_ = 0;
   bool ended_ = false;
   FileHeader header_;

@@ -146,7 +146,7 @@
   X(kArchiveReplayedTwice, "entries that two leaders archived are replayed twice")                \
   X(kArchiveBaseAhead, "a base is named after a later moment than its state")                     \
   X(kArchivePrunesNeeded, "retention deletes the segment that follows the oldest base")           \
-  X(kArchiveJoinsEarly, "the parts of a merged segment are deleted before it exists")             \
+  X(kArchivePrunesUnmerged, "a segment is deleted although the merged one ends before it")        \
   X(kArchiveTipAhead, "the tip covers moments with unfinished writes")                            \
   X(kArchiveHidesExposure, "the archive's backlog is reported only after a failure")
 

@@ -1,5 +1,5 @@
 # The folders of the server, lowest layer first.
-foreach(folder auth observe node archive peer api admin console)
+foreach(folder auth observe node archive restore peer api admin console)
   if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/${folder}/CMakeLists.txt)
     add_subdirectory(${folder})
   endif()
@@ -9,10 +9,10 @@ endforeach()
 find_package(yaml-cpp REQUIRED)
 find_library(KEEL_GFLAGS gflags REQUIRED)
 file(GLOB sources RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS
-     *.cc config/*.cc space/*.cc telemetry/*.cc)
+     *.cc config/*.cc rehearsal/*.cc space/*.cc telemetry/*.cc)
 list(REMOVE_ITEM sources main.cc)
 keel_library(keeld_parts SOURCES ${sources}
-             DEPS base base_fs net backup encryption node archiver peer server_api admin console
+             DEPS base base_fs net backup backup_s3 encryption node archiver restore peer server_api admin console
                   observe otlp_api
              LINKS yaml-cpp ${KEEL_GFLAGS} MUTANTS)
 keel_program(keeld SOURCES main.cc DEPS keeld_parts)

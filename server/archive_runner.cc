@@ -7,30 +7,38 @@
 #include "backup/archive/catalogue.h"
 #include "backup/archive/find.h"
 #include "backup/crypt.h"
+#include "backup/s3/address.h"
 #include "base/numbers.h"
 #include "server/observe/log.h"
 
 namespace keel::server {
 
-Result<std::string> ListArchive(const Config& config, FileSystem* disk, uint64_t cluster_id) {
-  backup::DirectoryStore store(
-      {.files = disk, .directory = backup::ArchiveDirectory(config.archive, cluster_id)});
-  KEEL_ASSIGN_OR_RETURN(const std::vector<backup::ObjectInfo> objects, store.List());
-  const backup::Catalogue catalogue = backup::Catalogue::Of(objects);
+namespace {
+
+// With the deletion of old tips, an idle cluster sends S3 less than a request a minute.
+constexpr uint64_t kRemoteTipEveryMs = 65'000;
+// One segment a second then keeps up with 14 MiB of writes a second.
+constexpr size_t kRemoteSegmentBytesMax = size_t{16} << 20;
+constexpr uint64_t kWritableRetryUs = 60'000'000;
+
+}  // namespace
+
+Result<std::string> ListArchive(const Config& config, backup::ObjectStore* archive) {
+  KEEL_ASSIGN_OR_RETURN(const backup::Catalogue catalogue, backup::ListCatalogue(archive));
   api::ListArchiveResponse response;
   response.set_directory(config.archive);
   response.set_is_encrypted(!config.archive_key_file.empty());
-  for (const backup::BaseObject& base : catalogue.bases) {
-    api::ListArchiveResponse::Base* const added = response.add_bases();
-    added->set_revision(base.revision.value());
-    added->set_time_ms(base.time_ms);
-    added->set_size_bytes(base.size_bytes);
+  for (const auto* bases : {&catalogue.old_bases, &catalogue.bases}) {
+    for (const backup::BaseObject& base : *bases) {
+      api::ListArchiveResponse::Base* const added = response.add_bases();
+      added->set_revision(base.revision.value());
+      added->set_time_ms(base.time_ms);
+      added->set_size_bytes(base.size_bytes);
+    }
   }
   response.set_segments(catalogue.segments.size());
   response.set_gaps(catalogue.gaps.size());
-  for (const backup::ObjectInfo& object : objects) {
-    response.set_size_bytes(response.size_bytes() + object.size_bytes);
-  }
+  response.set_size_bytes(catalogue.size_bytes);
   return response.SerializeAsString();
 }
 
@@ -40,45 +48,78 @@ Status ArchiveRunner::Start(node::Node* node) {
   if (!config_.archive_key_file.empty()) {
     KEEL_ASSIGN_OR_RETURN(key, backup::ReadKeyFile(disk_, config_.archive_key_file));
   }
-  cluster_id_ = node->cluster_id();
+  const auto must_stop = [this] { return is_stopping_.load(); };
+  const auto place = backup::OpenStore(config_.archive, {disk_, clock_, must_stop});
+  if (!place.ok()) return place.status().WithContext("--archive");
+  store_ = backup::ArchiveOfCluster(**place, node->cluster_id());
   threads_ = std::make_unique<ArchiveThreads>(clock_);
-  store_ = std::make_unique<backup::DirectoryStore>(backup::DirectoryStore::Options{
-      .files = disk_,
-      .directory = backup::ArchiveDirectory(config_.archive, cluster_id_),
-      .writer = HexNumber(node->id().value())});
   source_ = std::make_unique<NodeArchiveSource>(node);
+  Archiver::Options options{.cluster_id = node->cluster_id(),
+                            .member = node->id(),
+                            .key = key,
+                            .interval_ms = config_.archive_interval_ms,
+                            .base_interval_ms = config_.archive_base_interval_ms,
+                            .retention_ms = config_.archive_retention_ms,
+                            .daily_bases = config_.archive_daily_bases};
+  if (store_->is_remote()) {
+    options.tip_every_ms = kRemoteTipEveryMs;
+    options.segment_bytes_max = kRemoteSegmentBytesMax;
+  }
+  const auto log = [](bool is_error, const LogEvent& event) {
+    if (is_error) {
+      KEEL_LOG(kError, event);
+    } else {
+      KEEL_LOG(kInfo, event);
+    }
+  };
   archiver_ = std::make_unique<Archiver>(
-      Archiver::Options{.cluster_id = cluster_id_,
-                        .member = node->id(),
-                        .key = std::move(key),
-                        .interval_ms = config_.archive_interval_ms,
-                        .base_interval_ms = config_.archive_base_interval_ms,
-                        .retention_ms = config_.archive_retention_ms},
-      Archiver::Environment{.clock = clock_,
-                            .executor = threads_->ship.executor(),
-                            .base_executor = threads_->base.executor(),
-                            .files = disk_,
-                            .store = store_.get(),
-                            .prepare = [store = store_.get()] { return store->Prepare(); },
-                            .source = source_.get(),
-                            .log =
-                                [](bool is_error, const LogEvent& event) {
-                                  if (is_error) {
-                                    KEEL_LOG(kError, event);
-                                  } else {
-                                    KEEL_LOG(kInfo, event);
-                                  }
-                                }});
+      std::move(options), Archiver::Environment{.clock = clock_,
+                                                .executor = threads_->ship.executor(),
+                                                .base_executor = threads_->base.executor(),
+                                                .store = store_.get(),
+                                                .source = source_.get(),
+                                                .log = log});
+  rehearsal_ = std::make_unique<Rehearsal>(
+      config_, Rehearsal::Environment{.clock = clock_,
+                                      .executor = threads_->rehearsal.executor(),
+                                      .disk = disk_,
+                                      .node = node,
+                                      .archiver = archiver_.get(),
+                                      .archive = store_.get(),
+                                      .key = key,
+                                      .must_stop = must_stop});
   threads_->ship.executor()->Post([this] { archiver_->Start(); });
+  threads_->rehearsal.executor()->Post([this, id = node->id()] { CheckWritable(id); });
+  rehearsal_->Start();
   return {};
 }
 
+void ArchiveRunner::CheckWritable(NodeId member) {
+  const std::string name =
+      ".check-" + HexNumber(member.value()) + "-" + std::to_string(clock_->WallMs());
+  Status written = store_->Prepare();
+  if (written.ok()) written = store_->Put(name, "");
+  if (written.code() == Code::kCancelled) return;
+  const bool was_unwritable = is_unwritable_.exchange(!written.ok());
+  if (written.ok()) {
+    if (was_unwritable) KEEL_LOG(kInfo, "archive_recovered").Word("step", "check");
+    (void)store_->Remove({&name, 1});  // a bucket with object lock keeps it
+    return;
+  }
+  if (!was_unwritable)
+    KEEL_LOG(kError, "archive_failed").Word("step", "check").Text("reason", written.ToString());
+  threads_->rehearsal.executor()->PostAfter(kWritableRetryUs,
+                                            [this, member] { CheckWritable(member); });
+}
+
 void ArchiveRunner::StopThreads() {
+  is_stopping_ = true;
   if (threads_ != nullptr) threads_->Stop();
 }
 
 void ArchiveRunner::Release() {
   threads_.reset();  // their remaining tasks refer to the state too
+  rehearsal_.reset();
   archiver_.reset();
   source_.reset();
 }
@@ -87,16 +128,32 @@ ArchiveCounts ArchiveRunner::counts() const {
   return archiver_ == nullptr ? ArchiveCounts() : archiver_->counts();
 }
 
+RehearsalCounts ArchiveRunner::rehearsal_counts() const {
+  return rehearsal_ == nullptr ? RehearsalCounts() : rehearsal_->counts();
+}
+
 void ArchiveRunner::List(OnceCallback<Result<std::string>> done) {
   if (threads_ == nullptr) return std::move(done)(std::string());
   threads_->base.executor()->Post([this, done = std::move(done)]() mutable {
-    std::move(done)(ListArchive(config_, disk_, cluster_id_));
+    std::move(done)(ListArchive(config_, store_.get()));
   });
 }
 
 void ArchiveRunner::AddTo(admin::Page* page) const {
   using Kind = admin::Page::Kind;
   const ArchiveCounts now = counts();
+  page->Add({"keel_archive_enabled", "1 if this member has the flag --archive."},
+            is_running() ? 1 : 0);
+  page->Add({"keel_archive_unwritable",
+             "1 if this member has not been able to write the archive since its start."},
+            is_unwritable_ ? 1 : 0);
+  page->Add({"keel_archive_restorable_seconds",
+             "On the leader: the newest moment that can be restored, in seconds since 1970."},
+            static_cast<double>(now.restorable_ms) / 1e3);
+  page->Add(
+      {"keel_archive_cleaning_postponed",
+       "On the leader: 1 if old objects could not be merged or deleted, as with object lock."},
+      now.is_cleaning_failing ? 1 : 0);
   page->Add({"keel_archive_exposure_seconds",
              "On the leader: the age of the oldest committed write that is not archived yet, in "
              "seconds; 0 on other members."},
@@ -125,6 +182,27 @@ void ArchiveRunner::AddTo(admin::Page* page) const {
              "a gap can be restored.",
              Kind::kCounter},
             static_cast<double>(now.gaps));
+  AddRehearsalsTo(page);
+}
+
+void ArchiveRunner::AddRehearsalsTo(admin::Page* page) const {
+  const RehearsalCounts all = rehearsal_counts();
+  // Another member may have rehearsed since this one was the leader.
+  const RehearsalCounts now = counts().leads ? all : RehearsalCounts();
+  page->Add({"keel_archive_rehearsal_interval_seconds",
+             "The time between two rehearsals of a restore; 0 if there are none."},
+            is_running() ? static_cast<double>(config_.archive_rehearsal_interval_ms) / 1e3 : 0);
+  page->Add(
+      {"keel_archive_rehearsal_seconds",
+       "On the leader: the time of the last rehearsal that has passed, in seconds since 1970."},
+      static_cast<double>(now.passed_ms) / 1e3);
+  page->Add({"keel_archive_rehearsal_failed", "On the leader: 1 if the last rehearsal has failed."},
+            now.has_failed() ? 1 : 0);
+  page->Add({"keel_archive_rehearsals_skipped_total",
+             "Rehearsals that this member has given up, because disk space was short or the "
+             "archive did not answer.",
+             admin::Page::Kind::kCounter},
+            static_cast<double>(all.skipped));
 }
 
 }  // namespace keel::server

@@ -1,9 +1,11 @@
-// Runs a member's archiver (--archive) on threads of its own, and reports on the archive.
+// Runs a member's archiver (--archive) and its rehearsals on threads of its own, and reports on the
+// archive.
 //
 // Without --archive it starts nothing and reports an empty archive. The main thread starts and
 // stops it. After Start(), any thread may call the other methods.
 #pragma once
 
+#include <atomic>
 #include <memory>
 #include <string>
 
@@ -16,13 +18,13 @@
 #include "server/archive/archiver.h"
 #include "server/config/config.h"
 #include "server/node/node.h"
+#include "server/rehearsal/rehearsal.h"
 #include "server/role_threads.h"
 
 namespace keel::server {
 
 // Returns an encoded api::ListArchiveResponse about the archive of a cluster. Blocks.
-[[nodiscard]] Result<std::string> ListArchive(const Config& config, FileSystem* disk,
-                                              uint64_t cluster_id);
+[[nodiscard]] Result<std::string> ListArchive(const Config& config, backup::ObjectStore* archive);
 
 class ArchiveRunner {
  public:
@@ -39,19 +41,26 @@ class ArchiveRunner {
 
   [[nodiscard]] bool is_running() const { return archiver_ != nullptr; }
   [[nodiscard]] ArchiveCounts counts() const;
+  [[nodiscard]] RehearsalCounts rehearsal_counts() const;
   void AddTo(admin::Page* page) const;
   // Calls `done` on any thread with the result of ListArchive().
   void List(OnceCallback<Result<std::string>> done);
 
  private:
+  // Every member checks that it can write the archive, and not only when it becomes the leader.
+  void CheckWritable(NodeId member);
+  void AddRehearsalsTo(admin::Page* page) const;
+
   const Config& config_;
   FileSystem* const disk_;
   const Clock* const clock_;
-  uint64_t cluster_id_ = 0;
+  std::atomic<bool> is_stopping_ = false;
+  std::atomic<bool> is_unwritable_ = false;
   // Each of these outlives those below it.
-  std::unique_ptr<backup::DirectoryStore> store_;
+  std::unique_ptr<backup::ObjectStore> store_;
   std::unique_ptr<NodeArchiveSource> source_;
   std::unique_ptr<Archiver> archiver_;
+  std::unique_ptr<Rehearsal> rehearsal_;
   std::unique_ptr<ArchiveThreads> threads_;
 };
 

@@ -32,7 +32,12 @@ Status JoinAs(const Identity& identity, node::MemberFiles* files) {
 }  // namespace
 
 Status FirstStart::BecomeMember(node::MemberFiles* files) {
-  if (files->record().phase >= node::MemberPhase::kMember) return {};
+  if (files->record().phase == node::MemberPhase::kNew) restore_.Discard();
+  if (files->record().phase < node::MemberPhase::kMember) KEEL_RETURN_IF_ERROR(JoinOrFound(files));
+  return restore_.Finish(files->record());
+}
+
+Status FirstStart::JoinOrFound(node::MemberFiles* files) {
   KEEL_RETURN_IF_ERROR(config_.initial_cluster_status);
   if (files->record().phase == node::MemberPhase::kNew && config_.joins) {
     KEEL_ASSIGN_OR_RETURN(const Identity identity, FindIdentity());
@@ -43,6 +48,9 @@ Status FirstStart::BecomeMember(node::MemberFiles* files) {
   Status agreed = Agree(members, files);
   if (agreed.code() != Code::kFailedPrecondition) return agreed;
   if (files->record().phase != node::MemberPhase::kNew) return agreed;
+  restore_.Discard();
+  // No cluster runs if the members were about to restore one.
+  if (has_met_all_) return agreed;
   // The cluster may be running, and waiting for a new member at this address. So a host with a new
   // disk needs no other flags than before.
   const Result<Identity> added = TryFindIdentity(members);
@@ -83,6 +91,23 @@ Status FirstStart::Agree(const std::vector<node::MemberInfo>& members, node::Mem
   };
   KEEL_RETURN_IF_ERROR(node::Bootstrap::Validate(options));
   KEEL_LOG(kInfo, "bootstrap_begins").Number("members", options.initial.size());
+  options.restores =
+      !config_.restore_from.empty() && files->record().phase == node::MemberPhase::kNew;
+  if (options.restores) {
+    KEEL_RETURN_IF_ERROR(RunBootstrap(options));
+    has_met_all_ = true;
+    const Status built = restore_.Build(&options);
+    if (built.code() == Code::kCancelled) return built;
+    // This code makes the member remove its new directory.
+    if (!built.ok()) return FailedPrecondition("--restore-from: " + std::string(built.message()));
+  }
+  KEEL_RETURN_IF_ERROR(RunBootstrap(std::move(options)));
+  const node::MemberRecord& record = files->record();
+  KEEL_LOG(kInfo, "bootstrap_done").Id("cluster", record.cluster_id).Id("member", record.member);
+  return {};
+}
+
+Status FirstStart::RunBootstrap(node::Bootstrap::Options options) {
   environment_.start_bootstrap(std::move(options), [inbox = environment_.inbox](Status status) {
     inbox->Put({Event::Kind::kBootstrapped, std::move(status)});
   });
@@ -91,11 +116,8 @@ Status FirstStart::Agree(const std::vector<node::MemberInfo>& members, node::Mem
     if (event.kind == Event::Kind::kSignal)
       return Cancelled("the process was asked to stop during the bootstrap");
     if (!event.status.ok()) return event.status;
-    if (event.kind == Event::Kind::kBootstrapped) break;
+    if (event.kind == Event::Kind::kBootstrapped) return {};
   }
-  const node::MemberRecord& record = files->record();
-  KEEL_LOG(kInfo, "bootstrap_done").Id("cluster", record.cluster_id).Id("member", record.member);
-  return {};
 }
 
 Result<Identity> FirstStart::FindIdentity() {

@@ -14,6 +14,7 @@
 #include "base/once_callback.h"
 #include "base/result.h"
 #include "server/config/config.h"
+#include "server/founding_restore.h"
 #include "server/inbox.h"
 #include "server/join.h"
 #include "server/node/members/bootstrap.h"
@@ -25,6 +26,7 @@ class FirstStart {
   struct Environment {
     const Clock* clock = nullptr;
     Inbox* inbox = nullptr;
+    FileSystem* disk = nullptr;
     node::Roles roles;
     node::MemberProber* prober = nullptr;
     // Creates a Bootstrap on the node role, starts it, and keeps it until the roles have ended.
@@ -32,7 +34,9 @@ class FirstStart {
     std::string absolute_data_dir;  // for error messages
   };
   FirstStart(const Config& config, Environment environment)
-      : config_(config), environment_(std::move(environment)) {}
+      : config_(config),
+        environment_(std::move(environment)),
+        restore_(config, {environment_.clock, environment_.disk, environment_.inbox}) {}
 
   // Asks the members of --initial-cluster until one of them knows this member.
   [[nodiscard]] Result<Identity> FindIdentity();
@@ -42,6 +46,8 @@ class FirstStart {
   [[nodiscard]] Status BecomeMember(node::MemberFiles* files);
 
  private:
+  [[nodiscard]] Status JoinOrFound(node::MemberFiles* files);
+  [[nodiscard]] Status RunBootstrap(node::Bootstrap::Options options);
   [[nodiscard]] Result<std::vector<node::MemberInfo>> FindInitialMembers(NodeId self);
   [[nodiscard]] Status Agree(const std::vector<node::MemberInfo>& members,
                              node::MemberFiles* files);
@@ -49,6 +55,8 @@ class FirstStart {
 
   const Config& config_;
   const Environment environment_;
+  FoundingRestore restore_;
+  bool has_met_all_ = false;  // all initial members have answered as new ones before a restore
 };
 
 }  // namespace keel::server

@@ -46,6 +46,11 @@ class Inbox {
     if (events_.empty()) return std::nullopt;
     return TakeFirst();
   }
+  // Any thread may call this.
+  [[nodiscard]] bool HasEvents() {
+    const MutexLock lock(&mutex_);
+    return !events_.empty();
+  }
 
  private:
   Event TakeFirst() KEEL_REQUIRES(mutex_) {

@@ -78,6 +78,7 @@ Status Member::OpenDirectory() {
   FirstStart first_start(
       config_, {.clock = &clock_,
                 .inbox = inbox_,
+                .disk = directory_.disk(),
                 .roles = threads_->roles(),
                 .prober = peers_->transport(),
                 .start_bootstrap = std::bind_front(&PeerPort::StartBootstrap, peers_.get()),

@@ -54,18 +54,21 @@ class RoleThread {
   clockid_t cpu_clock_ = 0;
 };
 
-// The threads of the archive. They are separate, so that a slow archive directory delays nothing
-// else.
+// The threads of the archive. They are separate, so that a slow archive delays nothing else.
 struct ArchiveThreads {
   explicit ArchiveThreads(const Clock* clock)
-      : ship("keel-archive", clock), base("keel-arch-base", clock, RoleThread::kLowPriority) {}
+      : ship("keel-archive", clock),
+        base("keel-arch-base", clock, RoleThread::kLowPriority),
+        rehearsal("keel-rehearsal", clock, RoleThread::kLowPriority) {}
   void Stop() {
+    rehearsal.Stop();
     ship.Stop();
     base.Stop();
   }
 
   RoleThread ship;
   RoleThread base;
+  RoleThread rehearsal;
 };
 
 // Returns the number of client threads for the value of --client-threads, where 0 leaves the

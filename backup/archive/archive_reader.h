@@ -5,13 +5,16 @@
 // calls block; one thread at a time uses the reader.
 #pragma once
 
+#include <deque>
+#include <future>
 #include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "backup/archive/catalogue.h"
 #include "backup/archive/segment.h"
-#include "backup/archive/store.h"
+#include "backup/store/object_store.h"
 #include "base/result.h"
 
 namespace keel::backup {
@@ -25,32 +28,53 @@ struct JoinPosition {
 };
 [[nodiscard]] Result<std::vector<ArchivedEntry>> Follow(Segment segment, JoinPosition* place);
 
+struct SegmentSource {
+  ObjectStore* store = nullptr;
+  std::string key;          // from the key file; empty: none was given
+  uint64_t cluster_id = 0;  // 0: any
+};
+// Reads a segment and checks that its entries match its name.
+[[nodiscard]] Result<Segment> ReadSegment(const SegmentSource& source, const SegmentObject& object);
+
+// Reads a chain of segments. From a remote store it fetches several in advance, on other threads.
+// If a running leader has replaced a segment by a merged one, it continues with that.
+class SegmentQueue {
+ public:
+  SegmentQueue(SegmentSource source, const std::vector<SegmentObject>& chain)
+      : source_(std::move(source)), chain_(chain.begin(), chain.end()) {}
+
+  [[nodiscard]] bool empty() const { return chain_.empty(); }
+  // Requires !empty(). Sets `object` also after a failure, and then moves on.
+  [[nodiscard]] Result<Segment> Take(SegmentObject* object);
+
+ private:
+  [[nodiscard]] Result<Segment> ReadFirst();
+
+  const SegmentSource source_;
+  std::deque<SegmentObject> chain_;
+  std::deque<std::future<Result<std::string>>> fetched_;  // the first ones of the chain
+};
+
 class ArchiveReader {
  public:
   struct Options {
-    ArchiveStore* store = nullptr;
+    ObjectStore* store = nullptr;
     std::string key;  // from the key file; empty: none was given
     uint64_t cluster_id = 0;
     const Catalogue* catalogue = nullptr;
     ArchivePosition base;  // its hash is unknown
   };
-  explicit ArchiveReader(Options options);
+  explicit ArchiveReader(const Options& options);
 
-  // Returns the entries of the next segment, or none at the end of the chain.
+  // Returns the entries of the next segment, or none at the end of the chain. A failure is final.
   [[nodiscard]] Result<std::vector<ArchivedEntry>> Next();
   // Returns the position after the last entry that Next returned.
   [[nodiscard]] const ArchivePosition& at() const { return place_.at; }
   [[nodiscard]] bool knows_chain() const { return place_.knows_chain; }
 
  private:
-  const Options options_;
-  std::vector<SegmentObject> chain_;
-  size_t next_ = 0;
+  SegmentQueue segments_;
   JoinPosition place_;
 };
-
-// Reads a segment and checks that its entries match its name.
-[[nodiscard]] Result<Segment> ReadSegment(const ArchiveReader::Options& options,
-                                          const SegmentObject& object);
 
 }  // namespace keel::backup

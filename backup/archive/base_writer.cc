@@ -8,18 +8,13 @@ BaseWriter::BaseWriter(Options options)
     : options_(std::move(options)), reader_(options_.view, {}) {}
 
 Result<bool> BaseWriter::Step() {
-  const std::string name = BaseName(options_.place);
   if (writer_ == nullptr) {
-    KEEL_ASSIGN_OR_RETURN(writer_,
-                          SnapshotWriter::Create({.files = options_.files,
-                                                  .path = options_.store->StagingPath(name),
-                                                  .cluster_id = options_.cluster_id,
-                                                  .member_id = options_.member_id,
-                                                  .saved_ms = options_.saved_ms,
-                                                  .key = options_.key,
-                                                  // Reading a large base back would
-                                                  // block this thread for minutes.
-                                                  .reads_back = false}));
+    KEEL_ASSIGN_OR_RETURN(auto file, options_.store->Create(name()));
+    writer_ = std::make_unique<SnapshotWriter>(
+        std::move(file), SnapshotWriter::Options{.cluster_id = options_.cluster_id,
+                                                 .member_id = options_.member_id,
+                                                 .saved_ms = options_.stamp.written_ms,
+                                                 .key = options_.key});
   }
   KEEL_ASSIGN_OR_RETURN(const std::string chunk, reader_.Next());
   if (!chunk.empty()) {
@@ -28,7 +23,6 @@ Result<bool> BaseWriter::Step() {
     return false;
   }
   KEEL_RETURN_IF_ERROR(writer_->Complete());
-  KEEL_RETURN_IF_ERROR(options_.store->Publish(name));
   return true;
 }
 

@@ -10,7 +10,6 @@
 
 #include "backup/archive/catalogue.h"
 #include "backup/snapshot_writer.h"
-#include "base/file_system.h"
 #include "kv/read/read_view.h"
 #include "kv/snapshot/snapshot_reader.h"
 
@@ -19,13 +18,12 @@ namespace keel::backup {
 class BaseWriter {
  public:
   struct Options {
-    FileSystem* files = nullptr;
-    ArchiveStore* store = nullptr;
+    ObjectStore* store = nullptr;
     std::shared_ptr<const kv::ReadView> view;
     BasePosition place;  // the position of the view
     uint64_t cluster_id = 0;
     uint64_t member_id = 0;
-    uint64_t saved_ms = 0;
+    Stamp stamp;
     std::string key;  // from a key file; empty: not encrypted
   };
   explicit BaseWriter(Options options);
@@ -35,6 +33,7 @@ class BaseWriter {
   [[nodiscard]] Result<bool> Step();
   [[nodiscard]] uint64_t bytes_written() const { return bytes_written_; }
   [[nodiscard]] const BasePosition& place() const { return options_.place; }
+  [[nodiscard]] std::string name() const { return BaseName(options_.place, options_.stamp); }
 
  private:
   Options options_;

@@ -1,127 +1,168 @@
 #include "backup/archive/catalogue.h"
 
 #include <algorithm>
-#include <array>
-#include <span>
+#include <charconv>
+#include <functional>
 #include <tuple>
+#include <utility>
 
+#include "base/checksum.h"
+#include "base/mutant.h"
 #include "base/numbers.h"
+#include "base/text.h"
 
 namespace keel::backup {
 
 namespace {
 
-constexpr std::string_view kBase = "base-";
-constexpr std::string_view kBaseEnd = ".keel";
-constexpr std::string_view kSegment = "segment-";
-constexpr std::string_view kSegmentEnd = ".kseg";
-constexpr std::string_view kGap = "gap-";
 constexpr size_t kIndexDigits = 16;
+constexpr size_t kCheckDigits = 8;
 
-std::string IndexText(Index index) {
-  const std::string text = HexNumber(index.value());
+std::string PaddedHex(uint64_t number) {
+  const std::string text = HexNumber(number);
   return std::string(kIndexDigits - text.size(), '0') + text;
 }
 
-std::optional<Index> ParseIndex(std::string_view text) {
-  if (text.size() != kIndexDigits) return std::nullopt;
-  uint64_t value = 0;
-  for (const char digit : text) {
-    if ((digit < '0' || digit > '9') && (digit < 'a' || digit > 'f')) return std::nullopt;
-    value = value * 16 + static_cast<uint64_t>(digit <= '9' ? digit - '0' : digit - 'a' + 10);
+// A name has a kind, a first number in hexadecimal, further decimal numbers, and a stamp.
+struct NameParts {
+  std::string kind;
+  uint64_t first = 0;
+  std::vector<uint64_t> numbers;
+  Stamp stamp;
+
+  [[nodiscard]] bool Is(std::string_view its_kind, size_t count) const {
+    return kind == its_kind && numbers.size() == count;
   }
-  return Index(value);
+};
+
+std::string FormatName(const NameParts& parts) {
+  std::string name = parts.kind + "-" + PaddedHex(parts.first);
+  for (const uint64_t number : parts.numbers) {
+    name += "-" + (parts.kind == "segment" ? PaddedHex(number) : std::to_string(number));
+  }
+  name +=
+      "-" + std::to_string(parts.stamp.term.value()) + "-" + std::to_string(parts.stamp.written_ms);
+  name += "-" + PaddedHex(Checksum(name)).substr(0, kCheckDigits);
+  return name + (parts.kind == "base" ? ".keel" : parts.kind == "segment" ? ".kseg" : "");
 }
 
-// Returns the parts between the dashes of `name`, without `begin` and `end`. Returns none if `name`
-// does not have both.
-std::vector<std::string_view> PartsOf(std::string_view name, std::string_view begin,
-                                      std::string_view end) {
-  std::vector<std::string_view> parts;
-  if (!name.starts_with(begin) || !name.ends_with(end) || name.size() < begin.size() + end.size()) {
-    return parts;
+std::optional<NameParts> ParseName(std::string_view name) {
+  const std::vector<std::string> words = Split(name, '-');
+  if (words.size() < 5) return std::nullopt;
+  // Any mistake makes the comparison below fail.
+  const auto number_at = [&](size_t at, int base) {
+    uint64_t number = 0;
+    std::from_chars(words[at].data(), words[at].data() + words[at].size(), number, base);
+    return number;
+  };
+  const size_t stamp_at = words.size() - 3;
+  NameParts parts{.kind = words[0],
+                  .first = number_at(1, 16),
+                  .stamp = {Term(number_at(stamp_at, 10)), number_at(stamp_at + 1, 10)}};
+  for (size_t at = 2; at < stamp_at; ++at) {
+    parts.numbers.push_back(number_at(at, parts.kind == "segment" ? 16 : 10));
   }
-  name = name.substr(begin.size(), name.size() - begin.size() - end.size());
-  while (true) {
-    const size_t dash = name.find('-');
-    parts.push_back(name.substr(0, dash));
-    if (dash == std::string_view::npos) return parts;
-    name.remove_prefix(dash + 1);
-  }
+  return FormatName(parts) == name ? std::optional(std::move(parts)) : std::nullopt;
 }
 
-std::optional<BaseObject> ParseBase(const ObjectInfo& object) {
-  const auto parts = PartsOf(object.name, kBase, kBaseEnd);
-  if (parts.size() != 4) return std::nullopt;
-  const auto index = ParseIndex(parts[0]);
-  const auto term = ParseNumber<uint64_t>(parts[1]);
-  const auto revision = ParseNumber<uint64_t>(parts[2]);
-  const auto time_ms = ParseNumber<uint64_t>(parts[3]);
-  if (!index.has_value() || !term.has_value() || !revision.has_value() || !time_ms.has_value()) {
-    return std::nullopt;
-  }
-  return BaseObject{.index = *index,
-                    .term = Term(*term),
-                    .revision = Revision(*revision),
-                    .time_ms = *time_ms,
-                    .name = object.name,
-                    .size_bytes = object.size_bytes};
+struct StartObject {
+  Index base;
+  std::string name;
+};
+
+// Keeps the note that `rank` prefers, and marks the other one as obsolete.
+template <class Note, class Rank>
+void KeepNewer(Note note, std::optional<Note>* newest, const Rank& rank, Catalogue* catalogue) {
+  if (!newest->has_value()) return void(*newest = std::move(note));
+  if (std::invoke(rank, **newest) < std::invoke(rank, note)) std::swap(note, **newest);
+  catalogue->obsolete_names.push_back(std::move(note.name));
 }
 
-std::optional<SegmentObject> ParseSegment(const ObjectInfo& object) {
-  const auto parts = PartsOf(object.name, kSegment, kSegmentEnd);
-  if (parts.size() != 2) return std::nullopt;
-  const auto first = ParseIndex(parts[0]);
-  const auto last = ParseIndex(parts[1]);
-  if (!first.has_value() || !last.has_value() || first->IsNone() || *last < *first) {
-    return std::nullopt;
+// Returns false if the name is unknown.
+bool AddObject(const ObjectInfo& object, Catalogue* catalogue, std::optional<StartObject>* start) {
+  const NameParts parts = ParseName(object.name).value_or(NameParts());
+  const Index index(parts.first);
+  const std::vector<uint64_t>& numbers = parts.numbers;
+  if (parts.Is("base", 3)) {
+    catalogue->bases.push_back({index, Term(numbers[0]), Revision(numbers[1]), numbers[2],
+                                object.name, object.size_bytes, parts.stamp});
+  } else if (parts.Is("segment", 1) && !index.IsNone() && Index(numbers[0]) >= index) {
+    catalogue->segments.push_back(
+        {index, Index(numbers[0]), object.name, object.size_bytes, parts.stamp});
+  } else if (parts.Is("gap", 0)) {
+    catalogue->gaps.push_back({index, object.name});
+  } else if (parts.Is("tip", 0)) {
+    const auto rank = [](const TipObject& tip) { return std::tuple(tip.index, tip.stamp); };
+    KeepNewer(TipObject{index, parts.stamp, object.name}, &catalogue->tip, rank, catalogue);
+  } else if (parts.Is("start", 0)) {
+    KeepNewer(StartObject{index, object.name}, start, &StartObject::base, catalogue);
+  } else if (parts.Is("passed", 0) || parts.Is("failed", 0)) {
+    const bool has_passed = parts.kind == "passed";
+    KeepNewer(RehearsalObject{parts.stamp, Revision(parts.first), has_passed, object.name},
+              has_passed ? &catalogue->passed_rehearsal : &catalogue->failed_rehearsal,
+              &RehearsalObject::stamp, catalogue);
+  } else if (parts.Is("parent", 0)) {
+    catalogue->parent = ParentObject{parts.first, parts.stamp};
+  } else {
+    return false;
   }
-  return SegmentObject{
-      .first = *first, .last = *last, .name = object.name, .size_bytes = object.size_bytes};
-}
-
-std::optional<GapObject> ParseGap(const ObjectInfo& object) {
-  const auto parts = PartsOf(object.name, kGap, "");
-  if (parts.size() != 1) return std::nullopt;
-  const auto behind = ParseIndex(parts[0]);
-  if (!behind.has_value()) return std::nullopt;
-  return GapObject{.behind = *behind, .name = object.name};
+  return true;
 }
 
 }  // namespace
 
-std::string BaseName(const BasePosition& place) {
-  return std::string(kBase) + IndexText(place.index) + "-" + std::to_string(place.term.value()) +
-         "-" + std::to_string(place.revision.value()) + "-" + std::to_string(place.time_ms) +
-         std::string(kBaseEnd);
+std::string BaseName(const BasePosition& place, const Stamp& stamp) {
+  return FormatName({"base",
+                     place.index.value(),
+                     {place.term.value(), place.revision.value(), place.time_ms},
+                     stamp});
 }
 
-std::string SegmentName(const IndexRange& range) {
-  return std::string(kSegment) + IndexText(range.first) + "-" + IndexText(range.last) +
-         std::string(kSegmentEnd);
+std::string SegmentName(const IndexRange& range, const Stamp& stamp) {
+  return FormatName({"segment", range.first.value(), {range.last.value()}, stamp});
 }
 
-std::string GapName(Index behind) { return std::string(kGap) + IndexText(behind); }
+std::string GapName(Index behind, const Stamp& stamp) {
+  return FormatName({"gap", behind.value(), {}, stamp});
+}
+
+std::string TipName(Index index, const Stamp& stamp) {
+  return FormatName({"tip", index.value(), {}, stamp});
+}
+
+std::string StartName(Index base, const Stamp& stamp) {
+  return FormatName({"start", base.value(), {}, stamp});
+}
+
+std::string RehearsalName(Revision revision, bool has_passed, const Stamp& stamp) {
+  return FormatName({has_passed ? "passed" : "failed", revision.value(), {}, stamp});
+}
+
+std::string ParentName(uint64_t cluster_id, const Stamp& stamp) {
+  return FormatName({"parent", cluster_id, {}, stamp});
+}
+
+std::optional<Stamp> StampOf(std::string_view name) {
+  const std::optional<NameParts> parts = ParseName(name);
+  return parts.has_value() ? std::optional(parts->stamp) : std::nullopt;
+}
+
+std::string NameBeforeSegmentsAfter(Index index) {
+  return "segment-" + PaddedHex(index.Next().value());
+}
 
 Catalogue Catalogue::Of(const std::vector<ObjectInfo>& objects) {
   Catalogue catalogue;
+  std::optional<StartObject> start;
   for (const ObjectInfo& object : objects) {
-    if (auto base = ParseBase(object); base.has_value()) {
-      catalogue.bases.push_back(std::move(*base));
-    } else if (auto segment = ParseSegment(object); segment.has_value()) {
-      catalogue.segments.push_back(std::move(*segment));
-    } else if (auto gap = ParseGap(object); gap.has_value()) {
-      catalogue.gaps.push_back(std::move(*gap));
-    } else if (object.name == kTipName) {
-      catalogue.has_tip = true;
-    } else {
-      catalogue.unknown_names.push_back(object.name);
-    }
+    if (!AddObject(object, &catalogue, &start)) catalogue.unknown_names.push_back(object.name);
+    catalogue.size_bytes += object.size_bytes;
   }
+  catalogue.objects = objects.size();
   std::ranges::sort(catalogue.bases, {},
-                    [](const BaseObject& base) { return std::tuple(base.index, base.name); });
+                    [](const BaseObject& base) { return std::tuple(base.index, base.stamp); });
   std::ranges::sort(catalogue.segments, {}, [](const SegmentObject& segment) {
-    return std::tuple(segment.first, segment.last);
+    return std::tuple(segment.first, segment.last, segment.stamp);
   });
   std::ranges::sort(catalogue.gaps, {}, &GapObject::behind);
   std::erase_if(catalogue.segments, [&catalogue](const SegmentObject& segment) {
@@ -129,7 +170,26 @@ Catalogue Catalogue::Of(const std::vector<ObjectInfo>& objects) {
     if (is_late) catalogue.late.push_back(segment);
     return is_late;
   });
+  if (start.has_value()) catalogue.StartAt(start->base);
   return catalogue;
+}
+
+void Catalogue::StartAt(Index base) {
+  const auto kept = std::ranges::lower_bound(bases, base, {}, &BaseObject::index);
+  old_bases.insert(old_bases.end(), bases.begin(), kept);
+  bases.erase(bases.begin(), kept);
+  const auto give_up = [this](auto* list, const auto& is_obsolete) {
+    std::erase_if(*list, [&](const auto& object) {
+      if (is_obsolete(object)) obsolete_names.push_back(object.name);
+      return is_obsolete(object);
+    });
+  };
+  const auto ends_before = [base](const SegmentObject& segment) {
+    return KEEL_MUTANT(kArchivePrunesNeeded) ? segment.first <= base.Next() : segment.last <= base;
+  };
+  give_up(&segments, ends_before);
+  give_up(&late, [base](const SegmentObject& segment) { return segment.first <= base; });
+  give_up(&gaps, [base](const GapObject& gap) { return gap.behind < base; });
 }
 
 std::vector<SegmentObject> Catalogue::ChainBehind(Index index) const {
@@ -167,6 +227,27 @@ const BaseObject* Catalogue::BaseAt(Index index) const {
 
 bool Catalogue::HasGapNote(Index behind) const {
   return std::ranges::binary_search(gaps, behind, {}, &GapObject::behind);
+}
+
+std::optional<IndexRange> Catalogue::LostAfter(Index end) const {
+  if (!tip.has_value() || tip->index <= end || HasGapNote(end)) return std::nullopt;
+  return IndexRange{end.Next(), tip->index};
+}
+
+Result<Catalogue> ListCatalogue(ObjectStore* store, const std::string& after) {
+  constexpr int kListingsMax = 8;
+  std::vector<std::string> unknown_before;
+  for (int listings = 1; listings <= kListingsMax; ++listings) {
+    KEEL_ASSIGN_OR_RETURN(const auto objects, store->ListAfter(after));
+    Catalogue catalogue = Catalogue::Of(objects);
+    // An unknown name may be a known one that was damaged on its way.
+    if (!store->is_remote() || std::ranges::includes(unknown_before, catalogue.unknown_names)) {
+      return catalogue;
+    }
+    unknown_before = std::move(catalogue.unknown_names);
+  }
+  return Unavailable(store->address() +
+                     ": each listing has other damaged names: check the network");
 }
 
 }  // namespace keel::backup

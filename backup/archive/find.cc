@@ -1,14 +1,13 @@
 #include "backup/archive/find.h"
 
 #include <algorithm>
+#include <optional>
+#include <utility>
 #include <vector>
 
 #include "backup/archive/catalogue.h"
-#include "backup/archive/position_record.h"
-#include "backup/archive/segment_format.h"
-#include "backup/archive/store.h"
-#include "backup/snapshot_reader.h"
 #include "base/numbers.h"
+#include "base/text.h"
 #include "base/timestamp.h"
 
 namespace keel::backup {
@@ -20,80 +19,85 @@ bool IsClusterId(const std::string& name) {
          name.find_first_not_of("0123456789abcdef") == std::string::npos;
 }
 
-// Returns the last time that the archive covers. Unreadable objects are skipped, because the time
-// only helps a person to distinguish the clusters.
-uint64_t EndMs(DirectoryStore* store, const Catalogue& catalogue) {
-  uint64_t end_ms = catalogue.Newest()->time_ms;
-  if (!catalogue.segments.empty()) {
-    const auto bytes = store->Get(catalogue.segments.back().name);
-    if (bytes.ok() && bytes->size() >= kSegmentTrailerBytes) {
-      const std::string_view end =
-          std::string_view(*bytes).substr(bytes->size() - kSegmentTrailerBytes);
-      const auto trailer = DecodeSegmentTrailer(end);
-      if (trailer.ok()) end_ms = std::max(end_ms, trailer->last.time_ms);
-    }
+// Names of folders have no checksum, so a remote store must give the same ones twice.
+Result<std::vector<std::string>> ListClusters(ObjectStore* place, bool* is_archive) {
+  constexpr int kListingsMax = 8;
+  std::vector<std::vector<std::string>> earlier;
+  while (earlier.size() < kListingsMax) {
+    KEEL_ASSIGN_OR_RETURN(std::vector<std::string> names, place->ListNames());
+    *is_archive = std::ranges::any_of(
+        names, [](const std::string& name) { return StampOf(name).has_value(); });
+    std::erase_if(names, [](const std::string& name) { return !IsClusterId(name); });
+    if (*is_archive || !place->is_remote() || std::ranges::count(earlier, names) > 0) return names;
+    earlier.push_back(std::move(names));
   }
-  if (catalogue.has_tip) {
-    const auto bytes = store->Get(std::string(kTipName));
-    const auto tip = bytes.ok() ? DecodeTip(*bytes) : Result<Tip>(bytes.status());
-    if (tip.ok()) end_ms = std::max(end_ms, tip->whole_until_ms);
-  }
-  return end_ms;
+  return Unavailable(place->address() + ": each listing has other names: check the network");
 }
 
-// Returns the first time that the archive covers. A base of an empty store has no log time, so the
-// time at which it was saved is used.
-uint64_t BeginMs(FileSystem* files, const std::string& directory, const BaseObject& base) {
-  if (base.time_ms != 0) return base.time_ms;
-  const auto header = ReadFileHeader(files, directory + "/" + base.name);
-  return header.ok() ? header->saved_ms : 0;
-}
+// The times are those at which the leaders wrote the objects.
+struct ClusterArchive {
+  std::string id;
+  uint64_t begin_ms = 0;
+  uint64_t end_ms = 0;
+  std::optional<ParentObject> parent;
+};
 
-// Returns text such as "2026-11-20T08:00:00.000Z to 2026-11-21T12:00:00.123Z".
-std::string DescribeTimeRange(FileSystem* files, const std::string& directory) {
-  DirectoryStore store({.files = files, .directory = directory, .writer = "find"});
-  const auto objects = store.List();
-  if (!objects.ok()) return "cannot be read: " + std::string(objects.status().message());
-  const Catalogue catalogue = Catalogue::Of(*objects);
-  if (catalogue.bases.empty()) return "holds nothing yet";
-  const uint64_t begin_ms = BeginMs(files, directory, catalogue.bases.front());
-  return FormatTimestamp(begin_ms) + " to " +
-         FormatTimestamp(std::max(begin_ms, EndMs(&store, catalogue)));
+Result<std::vector<ClusterArchive>> SurveyClusters(const ObjectStore& place,
+                                                   const std::vector<std::string>& ids) {
+  std::vector<ClusterArchive> clusters;
+  for (const std::string& id : ids) {
+    KEEL_ASSIGN_OR_RETURN(const Catalogue catalogue, ListCatalogue(place.Folder(id).get()));
+    if (catalogue.bases.empty() && catalogue.segments.empty()) continue;
+    ClusterArchive cluster{.id = id, .begin_ms = UINT64_MAX, .parent = catalogue.parent};
+    const auto add = [&cluster](const auto& object) {
+      cluster.begin_ms = std::min(cluster.begin_ms, object.stamp.written_ms);
+      cluster.end_ms = std::max(cluster.end_ms, object.stamp.written_ms);
+    };
+    std::ranges::for_each(catalogue.bases, add);
+    std::ranges::for_each(catalogue.segments, add);
+    if (catalogue.tip.has_value()) add(*catalogue.tip);
+    clusters.push_back(std::move(cluster));
+  }
+  return clusters;
 }
 
 }  // namespace
 
-std::string ArchiveDirectory(const std::string& directory, uint64_t cluster_id) {
-  return directory + "/" + HexNumber(cluster_id);
+std::unique_ptr<ObjectStore> ArchiveOfCluster(const ObjectStore& place, uint64_t cluster_id) {
+  return place.Folder(HexNumber(cluster_id));
 }
 
-Result<std::string> FindArchive(FileSystem* files, const ArchiveSelector& wanted) {
-  KEEL_ASSIGN_OR_RETURN(const auto names, files->List(wanted.directory));
-  std::vector<ObjectInfo> objects;
-  std::vector<std::string> clusters;
-  for (const std::string& name : names) {
-    objects.push_back({.name = name});
-    if (IsClusterId(name)) clusters.push_back(name);
+Result<std::unique_ptr<ObjectStore>> FindArchive(ObjectStore* place, const std::string& cluster) {
+  bool is_archive = false;
+  KEEL_ASSIGN_OR_RETURN(const std::vector<std::string> ids, ListClusters(place, &is_archive));
+  if (is_archive) return place->Folder("");
+  if (!cluster.empty()) {
+    if (std::ranges::count(ids, cluster) > 0) return place->Folder(cluster);
+    return NotFound(place->address() + " has no archive of the cluster " + cluster);
   }
-  const Catalogue catalogue = Catalogue::Of(objects);
-  if (!catalogue.bases.empty() || !catalogue.segments.empty()) return wanted.directory;
-  if (!wanted.cluster.empty()) {
-    if (std::ranges::find(clusters, wanted.cluster) != clusters.end()) {
-      return wanted.directory + "/" + wanted.cluster;
-    }
-    return NotFound(wanted.directory + " has no archive of the cluster " + wanted.cluster);
+  if (ids.size() == 1) return place->Folder(ids.front());
+  KEEL_ASSIGN_OR_RETURN(const auto clusters, SurveyClusters(*place, ids));
+  if (clusters.empty()) {
+    return NotFound(place->address() +
+                    " has no archive: choose the address that was given to --archive");
   }
-  if (clusters.empty())
-    return NotFound(wanted.directory +
-                    " has no archive: choose the directory that was given to --archive");
-  if (clusters.size() == 1) return wanted.directory + "/" + clusters.front();
-  std::string all;
-  for (const std::string& one : clusters) {
-    all += (all.empty() ? "" : ", ") + one + " (" +
-           DescribeTimeRange(files, wanted.directory + "/" + one) + ")";
+  std::vector<std::string> current;
+  std::vector<std::string> described;
+  for (const ClusterArchive& one : clusters) {
+    // A cluster that has gone on after the restore was only copied.
+    const auto has_replaced_it = [&one](const ClusterArchive& other) {
+      return other.parent.has_value() && HexNumber(other.parent->cluster_id) == one.id &&
+             one.end_ms <= other.parent->stamp.written_ms;
+    };
+    if (std::ranges::none_of(clusters, has_replaced_it)) current.push_back(one.id);
+    described.push_back(one.id + " (" + FormatTimestamp(one.begin_ms) + " to " +
+                        FormatTimestamp(one.end_ms) + ")");
   }
-  return InvalidArgument(wanted.directory +
-                         " has archives of several clusters: choose one with --cluster-id: " + all);
+  if (current.size() == 1) return place->Folder(current.front());
+  return InvalidArgument(place->address() +
+                         " has archives of several clusters: add /ID to the address, or give "
+                         "keelctl a --cluster-id: " +
+                         Join(described, ", "));
 }
 
 }  // namespace keel::backup

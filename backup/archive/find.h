@@ -1,27 +1,25 @@
-// Finds the archive in a directory. --archive=DIR keeps the archive of each cluster in DIR/<cluster
+// Finds an archive in a store. --archive=PLACE keeps the archive of each cluster in PLACE/<cluster
 // id>, so that a restored cluster never writes into the archive from which it was restored.
 //
-// Only FindArchive reads the disk. Any thread may call these functions.
+// FindArchive blocks. Any thread may call it.
 #pragma once
 
 #include <cstdint>
+#include <memory>
 #include <string>
 
-#include "base/file_system.h"
+#include "backup/store/object_store.h"
 #include "base/result.h"
 
 namespace keel::backup {
 
-// Returns the directory of a cluster's archive under `directory`.
-[[nodiscard]] std::string ArchiveDirectory(const std::string& directory, uint64_t cluster_id);
+[[nodiscard]] std::unique_ptr<ObjectStore> ArchiveOfCluster(const ObjectStore& place,
+                                                            uint64_t cluster_id);
 
-// Returns `directory` itself if it contains archive objects, or else the archive in its
-// subdirectory. If there are several, `cluster` selects one by its id in the format of HexNumber;
-// without it the result is INVALID_ARGUMENT.
-struct ArchiveSelector {
-  std::string directory;
-  std::string cluster;  // empty: there must be only one
-};
-[[nodiscard]] Result<std::string> FindArchive(FileSystem* files, const ArchiveSelector& wanted);
+// Returns `place` itself if it contains archive objects, or else the archive in its subfolder.
+// `cluster` selects one of several by its id in the format of HexNumber. Without it the result is
+// INVALID_ARGUMENT, unless --restore-from has replaced all clusters but one.
+[[nodiscard]] Result<std::unique_ptr<ObjectStore>> FindArchive(ObjectStore* place,
+                                                               const std::string& cluster = "");
 
 }  // namespace keel::backup

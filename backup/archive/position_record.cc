@@ -62,6 +62,17 @@ Result<Tip> DecodeTip(std::string_view bytes) {
   return Tip{.cluster_id = record->cluster_id, .at = record->at, .whole_until_ms = record->time_ms};
 }
 
+Result<std::optional<Tip>> ReadTip(ObjectStore* store, const Catalogue& catalogue) {
+  if (!catalogue.tip.has_value()) return std::optional<Tip>();
+  return ReadAgainIfDamaged([&]() -> Result<std::optional<Tip>> {
+    const Result<std::string> bytes = store->Get(catalogue.tip->name);
+    if (bytes.status().code() == Code::kNotFound) return std::optional<Tip>();
+    KEEL_RETURN_IF_ERROR(bytes.status());
+    KEEL_ASSIGN_OR_RETURN(const Tip tip, DecodeTip(*bytes));
+    return std::optional(tip);
+  });
+}
+
 std::string EncodeGapNote(const GapNote& note) {
   return EncodePositionRecord(
       magic::kArchiveGap,

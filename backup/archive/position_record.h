@@ -1,7 +1,7 @@
 // The small records of an archive that hold a log position and a time: the tip and the gap notes.
 //
 // The tip says up to which time the archive is complete. While no entries are written, no segments
-// are added. The leader then replaces the tip from time to time, so that a restore to a time after
+// are added. The leader then writes a new tip from time to time, so that a restore to a time after
 // the last write can distinguish "no writes" from "not archived". The tip is valid only if its
 // position is the end of the archive.
 //
@@ -11,13 +11,15 @@
 // effect if segments cover the position after all.
 //
 // The records are not encrypted, so they leave out the chain hash, which is computed from the
-// entries. These are pure functions.
+// entries. Any thread may call these functions.
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 
+#include "backup/archive/catalogue.h"
 #include "backup/archive/segment_format.h"
 #include "base/result.h"
 
@@ -33,6 +35,8 @@ struct Tip {
 [[nodiscard]] std::string EncodeTip(const Tip& tip);
 // Returns DATA_LOSS for bytes that EncodeTip could not have produced.
 [[nodiscard]] Result<Tip> DecodeTip(std::string_view bytes);
+// Returns nothing if the catalogue has no tip, or if a running leader has deleted it since.
+[[nodiscard]] Result<std::optional<Tip>> ReadTip(ObjectStore* store, const Catalogue& catalogue);
 
 struct GapNote {
   uint64_t cluster_id = 0;

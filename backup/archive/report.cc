@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "base/timestamp.h"
+
 namespace keel::backup {
 
 namespace {
@@ -37,6 +39,14 @@ void ArchiveReport::ApplyTip(const Tip& tip) {
   if (tip.cluster_id != cluster_id) return;
   if (tip.at.index != end.index || tip.at.term != end.term) return;
   whole_until_ms = std::max(whole_until_ms, tip.whole_until_ms);
+}
+
+std::string DescribeLostEnd(const Catalogue& catalogue, const ArchivePosition& end) {
+  const std::optional<IndexRange> lost = catalogue.LostAfter(end.index);
+  if (!lost.has_value()) return "";
+  return "the newest segments were lost: the entries from index " +
+         std::to_string(lost->first.value()) + " to " + std::to_string(lost->last.value()) +
+         " are missing, so the archive reaches only " + FormatTimestamp(end.time_ms);
 }
 
 }  // namespace keel::backup

@@ -51,4 +51,7 @@ struct ArchiveReport {
   void ApplyTip(const Tip& tip);
 };
 
+// Returns a warning if the newest segments, those after `end`, are missing. Otherwise it is empty.
+[[nodiscard]] std::string DescribeLostEnd(const Catalogue& catalogue, const ArchivePosition& end);
+
 }  // namespace keel::backup

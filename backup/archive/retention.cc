@@ -1,9 +1,11 @@
 #include "backup/archive/retention.h"
 
 #include <algorithm>
+#include <map>
+#include <set>
+#include <tuple>
 #include <utility>
 
-#include "backup/archive/archive_reader.h"
 #include "backup/snapshot_reader.h"
 #include "base/mutant.h"
 
@@ -11,118 +13,80 @@ namespace keel::backup {
 
 namespace {
 
-// Each tier has sizes up to 16 times those of the tier below, so an entry is rewritten at most once
-// per tier.
-constexpr uint64_t kSmallestTierBytes = 1024;
-constexpr uint64_t kTierFactor = 16;
-constexpr size_t kPartsMin = 16;
-constexpr uint64_t kJoinedBytesMax = uint64_t{8} << 20;
+constexpr uint64_t kDayMs = 86'400'000;
 
-int TierOf(uint64_t size_bytes) {
-  int tier = 0;
-  for (uint64_t bound = kSmallestTierBytes; size_bytes > bound; bound *= kTierFactor) ++tier;
-  return tier;
-}
-
-}  // namespace
-
-Result<std::vector<std::string>> PrunePlan(const PruneOptions& options,
-                                           const Catalogue& catalogue) {
-  const BaseObject* floor = nullptr;
-  for (size_t i = catalogue.bases.size(); i-- > 0 && floor == nullptr;) {
+// Returns the newest base that is old enough, unless that is the oldest one.
+Result<std::optional<Index>> FindStart(const PruneOptions& options, const Catalogue& catalogue) {
+  for (size_t i = catalogue.bases.size(); options.from_ms != 0 && i-- > 1;) {
     const BaseObject& base = catalogue.bases[i];
-    if (catalogue.bases.size() - i < options.bases_min) continue;
+    const bool is_old = base.stamp.written_ms <= options.from_ms &&
+                        (!options.checks_log_time || base.time_ms <= options.from_ms);
+    if (!is_old || catalogue.bases.size() - i < options.bases_min) continue;
+    if (base.index == catalogue.bases.front().index) break;
     // Skip a base that lies inside a late segment: the entries after it may be missing, and only
     // the older gap note explains why.
     const bool is_in_gap = std::ranges::any_of(catalogue.late, [&](const SegmentObject& late) {
       return late.first <= base.index && base.index < late.last;
     });
     if (is_in_gap) continue;
-    const auto path = options.store->Fetch(base.name);
-    if (!path.ok()) continue;
-    const auto header = ReadFileHeader(options.files, *path);
-    if (header.status().code() == Code::kFailedPrecondition)
-      return header.status().WithContext(*path);
+    const Status header = ReadFileHeader(options.store, base.name).status();
+    if (header.code() == Code::kFailedPrecondition) return header.WithContext(base.name);
     // If this base is damaged, older bases are kept.
-    const bool is_old = header.ok() && header->saved_ms <= options.from_ms &&
-                        (!options.checks_log_time || base.time_ms <= options.from_ms);
-    if (is_old && (!options.is_intact || options.is_intact(base))) floor = &base;
-  }
-  std::vector<std::string> names;
-  if (floor == nullptr) return names;
-  for (const BaseObject& base : catalogue.bases) {
-    if (base.index < floor->index) names.push_back(base.name);
-  }
-  for (const SegmentObject& segment : catalogue.segments) {
-    const bool is_needless = KEEL_MUTANT(kArchivePrunesNeeded)
-                                 ? segment.first <= floor->index.Next()
-                                 : segment.last <= floor->index;
-    if (is_needless) names.push_back(segment.name);
-  }
-  // Late segments are deleted before the gap notes that mark them as late.
-  for (const SegmentObject& segment : catalogue.late) {
-    if (segment.first.Prev() < floor->index) names.push_back(segment.name);
-  }
-  for (const GapObject& gap : catalogue.gaps) {
-    if (gap.behind < floor->index) names.push_back(gap.name);
-  }
-  return names;
-}
-
-std::vector<SegmentObject> JoinPlan(const Catalogue& catalogue) {
-  std::vector<SegmentObject> run;
-  uint64_t size_bytes = 0;
-  for (const SegmentObject& segment : catalogue.segments) {
-    const bool goes_on = !run.empty() && segment.first == run.back().last.Next() &&
-                         TierOf(segment.size_bytes) == TierOf(run.back().size_bytes) &&
-                         size_bytes + segment.size_bytes <= kJoinedBytesMax;
-    if (!goes_on) {
-      if (run.size() >= kPartsMin) return run;
-      run.clear();
-      size_bytes = 0;
+    if (header.ok() && (!options.is_intact || options.is_intact(base))) {
+      return std::optional(base.index);
     }
-    run.push_back(segment);
-    size_bytes += segment.size_bytes;
-    if (run.size() == kPartsMin * kTierFactor) break;
   }
-  if (run.size() < kPartsMin) run.clear();
-  return run;
+  return std::optional<Index>();
 }
 
-namespace {
-
-Status RemoveAll(const JoinOptions& options) {
-  for (const SegmentObject& part : options.parts) {
-    KEEL_RETURN_IF_ERROR(options.store->Remove(part.name));
+// It counts days that have a base, and not the age, so a wrong clock cannot make it delete all.
+void AddSpareOldBases(const Catalogue& catalogue, size_t days_max, PrunePlan* plan) {
+  if (catalogue.bases.empty()) return;
+  std::set<uint64_t> days{catalogue.bases.front().stamp.written_ms / kDayMs};
+  for (auto base = catalogue.old_bases.rbegin(); base != catalogue.old_bases.rend(); ++base) {
+    const bool is_kept =
+        days.size() <= days_max && days.insert(base->stamp.written_ms / kDayMs).second;
+    if (!is_kept) plan->names.push_back(base->name);
   }
-  return {};
+}
+
+// Two leaders may have begun different hash chains, so only segments of one term replace each
+// other.
+void AddMergedSegments(std::vector<SegmentObject> segments, uint64_t before_ms, PrunePlan* plan) {
+  std::ranges::sort(segments, [](const SegmentObject& a, const SegmentObject& b) {
+    return std::tie(a.first, b.last, a.stamp) < std::tie(b.first, a.last, b.stamp);
+  });
+  std::map<Term, Index> covered_ends;
+  for (const SegmentObject& segment : segments) {
+    Index& end = covered_ends[segment.stamp.term];
+    if (segment.last <= end ||
+        (KEEL_MUTANT(kArchivePrunesUnmerged) && segment.first == end.Next())) {
+      plan->names.push_back(segment.name);
+    } else if (segment.stamp.written_ms < before_ms) {
+      end = segment.last;
+    }
+  }
 }
 
 }  // namespace
 
-Status JoinSegments(const JoinOptions& options) {
-  SegmentDraft draft{.written_ms = options.written_ms};
-  JoinPosition place;
-  for (const SegmentObject& part : options.parts) {
-    KEEL_ASSIGN_OR_RETURN(const std::string bytes, options.store->Get(part.name));
-    KEEL_ASSIGN_OR_RETURN(Segment segment,
-                          OpenSegment({.name = part.name, .bytes = bytes, .key = options.key}));
-    if (draft.entries.empty()) {
-      draft.cluster_id = segment.header.cluster_id;
-      draft.member_id = segment.header.member_id;
-      draft.previous = segment.header.previous;
-      draft.begins_chain = segment.header.begins_chain;
-      place = {.at = segment.header.previous, .knows_chain = true};
-    }
-    draft.revision = segment.trailer.revision;
-    KEEL_ASSIGN_OR_RETURN(auto entries, Follow(std::move(segment), &place));
-    for (ArchivedEntry& entry : entries) draft.entries.push_back(std::move(entry));
-  }
-  KEEL_ASSIGN_OR_RETURN(const SealedSegment joined, SealSegment(draft, options.key));
-  if (KEEL_MUTANT(kArchiveJoinsEarly)) KEEL_RETURN_IF_ERROR(RemoveAll(options));
-  const std::string name = SegmentName({draft.previous.index.Next(), joined.last.index});
-  KEEL_RETURN_IF_ERROR(options.store->Put(name, joined.bytes));
-  return KEEL_MUTANT(kArchiveJoinsEarly) ? Status() : RemoveAll(options);
+Result<PrunePlan> PlanPrune(const PruneOptions& options, Catalogue catalogue) {
+  PrunePlan plan;
+  KEEL_ASSIGN_OR_RETURN(plan.start, FindStart(options, catalogue));
+  if (plan.start.has_value()) catalogue.StartAt(*plan.start);
+  AddSpareOldBases(catalogue, options.daily_bases, &plan);
+  plan.names.insert(plan.names.end(), catalogue.obsolete_names.begin(),
+                    catalogue.obsolete_names.end());
+  AddMergedSegments(std::move(catalogue.segments), options.merged_before_ms, &plan);
+  return plan;
+}
+
+Status Prune(ObjectStore* store, const PrunePlan& plan, const Stamp& stamp) {
+  if (plan.names.empty() && !plan.start.has_value()) return {};
+  // The old objects may go only because newer ones replace them, so make those durable first.
+  KEEL_RETURN_IF_ERROR(store->Settle({}));
+  if (plan.start.has_value()) KEEL_RETURN_IF_ERROR(store->Put(StartName(*plan.start, stamp), ""));
+  return store->Remove(plan.names);
 }
 
 }  // namespace keel::backup

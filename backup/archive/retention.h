@@ -1,11 +1,13 @@
-// Limits the size of an archive: deletes old objects and merges small segments.
+// Limits the size of an archive: decides which objects may go, and deletes them.
 //
-// All calls block. At every point of the work, each time in the kept period can still be restored:
-// a merged segment is durable before its parts are deleted, and readers accept either.
+// Before anything is deleted for its age, a note moves the start of the archive. Readers ignore
+// what lies before that. So deletes may happen in any order, and a store may refuse some of them.
+// The plan depends only on the listing, so the next one finds what is left. All calls block.
 #pragma once
 
 #include <cstdint>
 #include <functional>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -15,33 +17,29 @@
 namespace keel::backup {
 
 struct PruneOptions {
-  FileSystem* files = nullptr;  // reads the files that the store fetches
-  ArchiveStore* store = nullptr;
-  uint64_t from_ms = 0;
+  ObjectStore* store = nullptr;
+  uint64_t from_ms = 0;  // every moment from this one on stays restorable; 0: the start stays
   // Number of newest bases that are always kept, with the segments after them, in case a clock is
   // wrong.
   size_t bases_min = 1;
+  // Before the start, the last base of this many days is kept.
+  size_t daily_bases = 0;
+  // Segments are deleted if a merged segment from before this time contains them. Until then a
+  // reader or a copying program that has listed them can still find them.
+  uint64_t merged_before_ms = 0;
   // Whether a base must also be old enough by log time, which never goes back. Log time stays ahead
   // permanently after one write with a time that is far in the future.
   bool checks_log_time = true;
   // Reads a whole base before older ones are given up for it. If empty, only its header is read.
   std::function<bool(const BaseObject&)> is_intact;
 };
-// Returns the objects that no restore to `from_ms` or later needs, in the order in which they must
-// be deleted. The age of a base comes from the clock of the leader that saved it. Skips
-// damaged bases, but fails with FAILED_PRECONDITION if it meets a base of another format.
-[[nodiscard]] Result<std::vector<std::string>> PrunePlan(const PruneOptions& options,
-                                                         const Catalogue& catalogue);
-
-// Returns adjacent segments of similar size that should be merged, or none.
-[[nodiscard]] std::vector<SegmentObject> JoinPlan(const Catalogue& catalogue);
-
-struct JoinOptions {
-  ArchiveStore* store = nullptr;
-  std::string key;
-  uint64_t written_ms = 0;
-  std::vector<SegmentObject> parts;
+struct PrunePlan {
+  std::optional<Index> start;  // nothing: the start stays
+  std::vector<std::string> names;
 };
-Status JoinSegments(const JoinOptions& options);
+// The age of a base comes from the clock of the leader that saved it. Skips damaged bases, but
+// fails with FAILED_PRECONDITION if it meets a base of another format.
+[[nodiscard]] Result<PrunePlan> PlanPrune(const PruneOptions& options, Catalogue catalogue);
+Status Prune(ObjectStore* store, const PrunePlan& plan, const Stamp& stamp);
 
 }  // namespace keel::backup

@@ -21,21 +21,19 @@ class Pass {
   explicit Pass(const VerifyOptions& options) : options_(options) {}
 
   Result<ArchiveReport> Run() {
-    // Read the tip first: a running leader may add segments and a newer tip during the pass.
-    const Result<std::string> tip = options_.store->Get(std::string(kTipName));
-    KEEL_ASSIGN_OR_RETURN(const auto objects, options_.store->List());
-    catalogue_ = Catalogue::Of(objects);
+    KEEL_ASSIGN_OR_RETURN(catalogue_, ListCatalogue(options_.store));
+    // A running leader deletes the tip when it has written newer ones.
+    const Result<std::optional<Tip>> tip = ReadTip(options_.store, catalogue_);
     if (catalogue_.bases.empty() && catalogue_.segments.empty()) {
       return NotFound("there is no archive");
     }
     for (const std::string& name : catalogue_.unknown_names) {
       report_.problems.push_back(name + ": this is not the name of an archive object");
     }
-    for (const BaseObject& base : catalogue_.bases) KEEL_RETURN_IF_ERROR(ReadBase(base));
-    reader_ = {.store = options_.store,
-               .key = options_.key,
-               .cluster_id = report_.cluster_id,
-               .catalogue = &catalogue_};
+    for (const auto* bases : {&catalogue_.old_bases, &catalogue_.bases}) {
+      for (const BaseObject& base : *bases) KEEL_RETURN_IF_ERROR(ReadBase(base));
+    }
+    source_ = {.store = options_.store, .key = options_.key, .cluster_id = report_.cluster_id};
     // The report begins with the first base, even if no segment follows it directly.
     if (!catalogue_.bases.empty()) report_.BeginWith(catalogue_.bases.front());
     for (const IndexRange& covered_range : catalogue_.CoveredRanges()) {
@@ -44,8 +42,8 @@ class Pass {
     KEEL_RETURN_IF_ERROR(ReadSpares());
     HoldBasesToEntries();
     if (!catalogue_.bases.empty()) report_.EndWith(catalogue_.bases.back());
-    ReadGapNotes();
-    CheckTip(tip);
+    KEEL_RETURN_IF_ERROR(ReadGapNotes());
+    KEEL_RETURN_IF_ERROR(CheckTip(tip));
     return std::move(report_);
   }
 
@@ -63,7 +61,13 @@ class Pass {
 
   Status ReadBase(const BaseObject& base) {
     ++report_.bases;
-    const auto found = CheckBase(options_, base);
+    VerifyOptions options = options_;
+    if (options_.on_progress) {
+      options.on_progress = [this](uint64_t bytes) {
+        return options_.on_progress(report_.size_bytes + bytes);
+      };
+    }
+    const auto found = CheckBase(options, base);
     if (!found.ok()) {
       KEEL_RETURN_IF_ERROR(Note(found.status()));
     } else if (report_.cluster_id != 0 && report_.cluster_id != found->cluster_id) {
@@ -75,29 +79,24 @@ class Pass {
     return Count(base.size_bytes);
   }
 
-  // If no base is readable, the first segment determines the cluster.
-  Result<Segment> Read(const SegmentObject& object) {
+  Status Count(const SegmentObject& object) {
     ++report_.segments;
-    KEEL_RETURN_IF_ERROR(Count(object.size_bytes));
-    if (reader_.cluster_id == 0) {
-      KEEL_ASSIGN_OR_RETURN(const std::string bytes, options_.store->Get(object.name));
-      const auto header = DecodeSegmentHeader(bytes);
-      if (header.ok()) reader_.cluster_id = report_.cluster_id = header->cluster_id;
-    }
-    return ReadSegment(reader_, object);
+    return Count(object.size_bytes);
   }
 
   Status VerifyRange(const IndexRange& covered_range) {
-    const std::vector<SegmentObject> chain = catalogue_.ChainBehind(covered_range.first.Prev());
+    SegmentQueue segments(source_, catalogue_.ChainBehind(covered_range.first.Prev()));
     std::optional<JoinPosition> place;
-    for (const SegmentObject& object : chain) {
+    for (SegmentObject object; !segments.empty();) {
+      auto segment = segments.Take(&object);
       used_.insert(object.name);
-      auto segment = Read(object);
+      KEEL_RETURN_IF_ERROR(Count(object));
       if (!segment.ok()) {
         KEEL_RETURN_IF_ERROR(Note(segment.status()));
         place.reset();  // continue after the damaged segment
         continue;
       }
+      if (report_.cluster_id == 0) report_.cluster_id = segment->header.cluster_id;
       if (!place.has_value()) {
         if (object.first == covered_range.first) BeginRange(*segment);
         place = JoinPosition{.at = segment->header.previous, .knows_chain = true};
@@ -166,12 +165,14 @@ class Pass {
   // they do. A segment that a deposed leader wrote after a gap only needs to be intact.
   Status ReadSpares() {
     for (const SegmentObject& object : catalogue_.late) {
-      const auto segment = Read(object);
-      if (!segment.ok()) KEEL_RETURN_IF_ERROR(Note(segment.status()));
+      KEEL_RETURN_IF_ERROR(Count(object));
+      KEEL_RETURN_IF_ERROR(Note(ReadSegment(source_, object).status()));
     }
     for (const SegmentObject& object : catalogue_.segments) {
       if (used_.contains(object.name)) continue;
-      const auto segment = Read(object);
+      const auto segment = ReadSegment(source_, object);
+      if (segment.status().code() == Code::kNotFound) continue;  // a running leader has deleted it
+      KEEL_RETURN_IF_ERROR(Count(object));
       if (!segment.ok()) {
         KEEL_RETURN_IF_ERROR(Note(segment.status()));
         continue;
@@ -198,37 +199,37 @@ class Pass {
 
   // Reads the gap notes. A note at the end of the archive means that nothing follows the gap yet.
   // The other gaps were found before, or a member whose log reached farther back has filled them.
-  void ReadGapNotes() {
+  Status ReadGapNotes() {
     for (const GapObject& object : catalogue_.gaps) {
-      const auto bytes = options_.store->Get(object.name);
-      const auto note = bytes.ok() ? DecodeGapNote(*bytes) : Result<GapNote>(bytes.status());
+      const auto note = ReadAgainIfDamaged([&]() -> Result<GapNote> {
+        KEEL_ASSIGN_OR_RETURN(const std::string bytes, options_.store->Get(object.name));
+        return DecodeGapNote(bytes);
+      });
       if (!note.ok()) {
-        report_.problems.push_back(object.name + ": " + std::string(note.status().message()));
+        KEEL_RETURN_IF_ERROR(Note(note.status().WithContext(object.name)));
       } else if (note->cluster_id != report_.cluster_id || note->behind.index != object.behind) {
         report_.problems.push_back(object.name + ": it does not match its name or its cluster");
-      } else if (object.behind == report_.end.index) {
+      } else if (object.behind == report_.end.index &&
+                 (report_.gaps.empty() || !report_.gaps.back().IsOpen())) {
         report_.EndOpen();
       }
     }
+    return {};
   }
 
-  void CheckTip(const Result<std::string>& bytes) {
+  Status CheckTip(const Result<std::optional<Tip>>& tip) {
     report_.whole_until_ms = report_.end.time_ms;
-    if (bytes.status().code() == Code::kNotFound) return;
-    const auto tip = bytes.ok() ? DecodeTip(*bytes) : Result<Tip>(bytes.status());
-    if (!tip.ok()) return void(report_.problems.emplace_back(tip.status().message()));
-    report_.ApplyTip(*tip);
-    // Damage and gaps also end the archive early, and they are reported already.
-    const Index end = report_.end.index;
-    if (tip->at.index <= end || !report_.problems.empty() || catalogue_.HasGapNote(end)) return;
-    report_.problems.push_back("the entries from index " + std::to_string(end.value() + 1) +
-                               " to " + std::to_string(tip->at.index.value()) +
-                               " are missing: the newest segments were lost");
+    if (!tip.ok()) return Note(tip.status());
+    if (tip->has_value()) report_.ApplyTip(**tip);
+    // Damage also ends the archive early, and it is reported already.
+    const std::string lost = DescribeLostEnd(catalogue_, report_.end);
+    if (!lost.empty() && report_.problems.empty()) report_.problems.push_back(lost);
+    return {};
   }
 
   const VerifyOptions& options_;
   Catalogue catalogue_;
-  ArchiveReader::Options reader_;
+  SegmentSource source_;
   ArchiveReport report_;
   std::set<std::string> used_;
   std::vector<Index> wanted_;
@@ -240,11 +241,11 @@ class Pass {
 Result<ArchiveReport> VerifyArchive(const VerifyOptions& options) { return Pass(options).Run(); }
 
 Result<BaseFindings> CheckBase(const VerifyOptions& options, const BaseObject& base) {
-  KEEL_ASSIGN_OR_RETURN(const std::string path, options.store->Fetch(base.name));
-  KEEL_ASSIGN_OR_RETURN(
-      const auto source,
-      SnapshotFileReader::Open({.files = options.files, .path = path, .key = options.key}));
-  const auto found = CheckSnapshot(source.get(), nullptr);
+  KEEL_ASSIGN_OR_RETURN(const auto source,
+                        SnapshotFileReader::Open(options.store, base.name, options.key));
+  const auto found = CheckSnapshot(source.get(), [&](const std::string& /*chunk*/) {
+    return options.on_progress ? options.on_progress(source->offset()) : Status();
+  });
   if (!found.ok()) {
     return found.status().code() == Code::kDataLoss ? found.status().WithContext(base.name)
                                                     : found.status();

@@ -11,16 +11,14 @@
 
 #include "backup/archive/catalogue.h"
 #include "backup/archive/report.h"
-#include "base/file_system.h"
 #include "base/result.h"
 
 namespace keel::backup {
 
 struct VerifyOptions {
-  FileSystem* files = nullptr;  // reads the files that the store fetches
-  ArchiveStore* store = nullptr;
+  ObjectStore* store = nullptr;
   std::string key;
-  // Called after each object. A failure ends the pass.
+  // Called regularly. A failure ends the pass.
   std::function<Status(uint64_t bytes_read)> on_progress;
 };
 

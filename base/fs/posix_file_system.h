@@ -19,7 +19,7 @@
 
 namespace keel {
 
-class PosixFileSystem final : public FileSystem {
+class PosixFileSystem : public FileSystem {
  public:
   Result<std::unique_ptr<ReadableFile>> OpenReadable(const std::string& path,
                                                      AccessPattern pattern) override;

@@ -10,6 +10,7 @@ ArchiveSource::SourceStatus NodeArchiveSource::Poll() {
   const node::NodeStatus status = node_->status();
   const std::shared_ptr<const kv::ReadView> view = node_->view();
   return {.leads = status.role == raft::Role::kLeader,
+          .term = status.term,
           .applied = view->applied(),
           .revision = view->revision(),
           .log_base = status.log_base,

@@ -14,6 +14,9 @@ namespace keel::server {
 
 namespace {
 
+// A member notices this soon that it has become the leader.
+constexpr uint64_t kFollowerPollMsMax = 250;
+
 // Returns whether a restore could show a difference because of this entry. A leader's first entry
 // and the archive's own marks change no data. If marks counted, each archived mark would cause
 // another one.
@@ -27,9 +30,22 @@ bool HasContent(const raft::Entry& entry, const std::optional<node::Envelope>& e
 }  // namespace
 
 Archiver::Archiver(Options options, const Environment& environment)
-    : options_(std::move(options)), environment_(environment) {}
+    : options_(std::move(options)),
+      environment_(environment),
+      cleaner_({.clock = environment.clock,
+                .store = environment.store,
+                .key = options_.key,
+                .base_interval_ms = options_.base_interval_ms,
+                .retention_ms = options_.retention_ms,
+                .daily_bases = options_.daily_bases,
+                .merged_kept_ms = options_.merged_kept_ms}),
+      merger_(options_.maintenance_every_segments) {}
 
 void Archiver::Start() { RunLater(0); }
+
+void Archiver::RequestBase() {
+  environment_.executor->Post([this] { base_due_ms_ = 0; });
+}
 
 void Archiver::RunLater(uint64_t delay_ms) {
   environment_.executor->PostAfter(delay_ms * 1000, [this] { Poll(); });
@@ -38,13 +54,12 @@ void Archiver::RunLater(uint64_t delay_ms) {
 void Archiver::Poll() {
   ReleaseWaitingBase();
   const ArchiveSource::SourceStatus source_status = environment_.source->Poll();
-  if (!source_status.leads) {
-    if (leading_) Forget();
-    return RunLater(options_.interval_ms);
-  }
+  if (leading_ && (!source_status.leads || source_status.term != term_)) Forget();
+  if (!source_status.leads) return RunLater(std::min(options_.interval_ms, kFollowerPollMsMax));
   if (!leading_) {
     leading_ = true;
-    ++leadership_epoch_;
+    term_ = source_status.term;
+    cleaning_.next.removes_unfinished = true;
     failing_ = false;
     const MutexLock lock(&counts_mutex_);
     counts_.leads = true;
@@ -58,15 +73,19 @@ void Archiver::Forget() {
   at_.reset();
   covered_ = Index();
   needs_base_ = false;
+  merger_.Clear();
   const MutexLock lock(&counts_mutex_);
   counts_.leads = false;
+  counts_.covered = Index();
+  counts_.restorable_ms = 0;
+  counts_.is_cleaning_failing = false;
   counts_.has_alarm = false;
 }
 
 // Each step does one thing, and its last line schedules the next step.
 void Archiver::RunAsLeader(const ArchiveSource::SourceStatus& source_status) {
   if (!prepared_) {
-    prepared_ = CheckStep(environment_.prepare(), "prepare");
+    prepared_ = CheckStep(environment_.store->Prepare(), "prepare");
     if (!prepared_) return RunLater(options_.retry_ms);
   }
   if (!at_.has_value() && !needs_base_) {
@@ -87,6 +106,8 @@ void Archiver::RunAsLeader(const ArchiveSource::SourceStatus& source_status) {
     at_.reset();  // the next step finds the position in the archive
     return RunLater(0);
   }
+  if (source_status.log_base == at_->index) unchecked_end_.reset();
+  if (unchecked_end_.has_value()) return Fetch(source_status);
   if (IsBaseDue()) BeginBase(/*begins_chain=*/false);
   if (source_status.applied > covered_ || IsBehindABase()) return Fetch(source_status);
   SetCovered(covered_, environment_.clock->MonotonicMs());
@@ -98,12 +119,14 @@ void Archiver::RunAsLeader(const ArchiveSource::SourceStatus& source_status) {
 void Archiver::Fetch(const ArchiveSource::SourceStatus& source_status) {
   const uint64_t as_of_ms = environment_.clock->MonotonicMs();
   environment_.source->Read(
-      {.first = at_->index.Next(), .size_bytes_max = options_.segment_bytes_max},
-      [this, source_status, as_of_ms, epoch = leadership_epoch_](std::vector<raft::Entry> entries) {
+      {.first = unchecked_end_.has_value() ? at_->index : at_->index.Next(),
+       .size_bytes_max = options_.segment_bytes_max},
+      [this, source_status, as_of_ms](std::vector<raft::Entry> entries) {
         environment_.executor->Post(
-            [this, source_status, as_of_ms, epoch, entries = std::move(entries)]() mutable {
-              if (epoch != leadership_epoch_ || !leading_ || !at_.has_value())
-                return RunLater(options_.interval_ms);
+            [this, source_status, as_of_ms, entries = std::move(entries)]() mutable {
+              if (!at_.has_value()) return RunLater(options_.interval_ms);
+              if (unchecked_end_.has_value() && !CheckHistory(&entries))
+                return RunLater(options_.retry_ms);
               const Index before = covered_;
               OnEntries(source_status, std::move(entries));
               if (covered_ >= source_status.applied) SetCovered(covered_, as_of_ms);
@@ -111,6 +134,18 @@ void Archiver::Fetch(const ArchiveSource::SourceStatus& source_status) {
               RunLater(failing_ ? options_.retry_ms : has_more ? 0 : options_.interval_ms);
             });
       });
+}
+
+// Takes the first entry. Two restores of one backup have the same cluster id, but not the same log.
+bool Archiver::CheckHistory(std::vector<raft::Entry>* entries) {
+  if (entries->empty()) return false;
+  const raft::Entry& own = entries->front();
+  if (own.term != unchecked_end_->term || own.payload.view() != unchecked_end_->payload) {
+    return CheckStep(DataLoss(std::string(kOtherHistory)), "follow");
+  }
+  entries->erase(entries->begin());
+  unchecked_end_.reset();
+  return true;
 }
 
 void Archiver::OnEntries(const ArchiveSource::SourceStatus& source_status,
@@ -121,10 +156,7 @@ void Archiver::OnEntries(const ArchiveSource::SourceStatus& source_status,
   // The log no longer has these entries, or cannot be read now. The next step finds out which.
   if (taken.empty()) return;
   if (taken.front().term < at_->term) {
-    (void)CheckStep(
-        DataLoss("the archive belongs to another history than this cluster, because it ends in a "
-                 "later term than the log has at that index: set --archive to another directory"),
-        "follow");
+    (void)CheckStep(DataLoss(std::string(kOtherHistory)), "follow");
     return;
   }
   const Index last = at_->index + taken.size();
@@ -132,8 +164,7 @@ void Archiver::OnEntries(const ArchiveSource::SourceStatus& source_status,
   // index would look like a gap.
   if (has_content || last < source_status.applied || IsBehindABase()) {
     if (!CheckStep(StoreSegment(source_status, std::move(taken)), "ship")) return;
-    if (segments_since_maintenance_ >= options_.maintenance_every_segments)
-      (void)CheckStep(PruneAndJoin(), "prune");
+    CountObject();
   }
   covered_ = std::max(covered_, last);
   MarkLater(source_status);
@@ -162,27 +193,35 @@ std::vector<backup::ArchivedEntry> Archiver::SelectEntries(const std::vector<raf
 Status Archiver::StoreSegment(const ArchiveSource::SourceStatus& source_status,
                               std::vector<backup::ArchivedEntry> entries) {
   const Index last = at_->index + entries.size();
-  KEEL_ASSIGN_OR_RETURN(
-      const backup::SealedSegment sealed,
-      backup::SealSegment(
-          {.cluster_id = options_.cluster_id,
-           .member_id = options_.member.value(),
-           .written_ms = environment_.clock->WallMs(),
-           .previous = *at_,
-           .begins_chain = begins_chain_,
-           .revision = last == source_status.applied ? source_status.revision : Revision(),
-           .entries = std::move(entries)},
-          options_.key));
-  const std::string name = backup::SegmentName({at_->index.Next(), last});
-  KEEL_RETURN_IF_ERROR(environment_.store->Put(name, sealed.bytes));
+  const backup::Stamp stamp = NewStamp();
+  backup::SegmentDraft draft{
+      .cluster_id = options_.cluster_id,
+      .member_id = options_.member.value(),
+      .written_ms = stamp.written_ms,
+      .previous = *at_,
+      .begins_chain = begins_chain_,
+      .revision = last == source_status.applied ? source_status.revision : Revision(),
+      .entries = std::move(entries)};
+  KEEL_ASSIGN_OR_RETURN(const backup::SealedSegment sealed,
+                        backup::SealSegment(draft, options_.key));
+  KEEL_RETURN_IF_ERROR(
+      environment_.store->Put(backup::SegmentName({at_->index.Next(), last}, stamp), sealed.bytes));
   at_ = sealed.last;
   begins_chain_ = false;
-  tip_ms_ = environment_.clock->MonotonicMs();
-  ++segments_since_maintenance_;
+  // The first tip after a write comes early, because it also shows if the last segments get lost.
+  tip_due_ms_ = environment_.clock->MonotonicMs() +
+                std::min(options_.tip_every_ms, options_.tip_margin_ms + 1'000);
+  for (backup::SegmentDraft& merged : merger_.Add(std::move(draft), sealed.last)) {
+    environment_.base_executor->Post([this, term = term_, merged = std::move(merged)]() mutable {
+      const Status stored = cleaner_.StoreMerged(std::move(merged), term);
+      if (!stored.ok()) environment_.executor->Post([this, stored] { OnCleaned(stored); });
+    });
+  }
   const MutexLock lock(&counts_mutex_);
   ++counts_.segments;
   counts_.bytes += sealed.bytes.size();
-  counts_.shipped = at_->index;
+  counts_.shipped = counts_.covered = at_->index;
+  counts_.restorable_ms = std::max(counts_.restorable_ms, at_->time_ms);
   return {};
 }
 
@@ -201,23 +240,27 @@ void Archiver::MarkLater(const ArchiveSource::SourceStatus& source_status) {
 void Archiver::PutTip(const ArchiveSource::SourceStatus& source_status) {
   const uint64_t now_ms = environment_.clock->MonotonicMs();
   const bool is_idle = source_status.is_idle || KEEL_MUTANT(kArchiveTipAhead);
-  if (!is_idle || now_ms < tip_ms_ + options_.tip_every_ms) return;
-  tip_ms_ = now_ms;
+  if (!is_idle || now_ms < tip_due_ms_) return;
+  tip_due_ms_ = now_ms + options_.tip_every_ms;
   const uint64_t time_ms = source_status.time_ms;
   const backup::Tip tip{.cluster_id = options_.cluster_id,
                         .at = *at_,
                         .whole_until_ms = time_ms - std::min(time_ms, options_.tip_margin_ms)};
-  (void)CheckStep(environment_.store->Put(std::string(backup::kTipName), backup::EncodeTip(tip)),
-                  "tip");
+  const std::string name = backup::TipName(at_->index, NewStamp());
+  if (!CheckStep(environment_.store->Put(name, backup::EncodeTip(tip)), "tip")) return;
+  CountObject();
+  const MutexLock lock(&counts_mutex_);
+  counts_.restorable_ms = std::max(counts_.restorable_ms, tip.whole_until_ms);
 }
 
 void Archiver::SetCovered(Index through, uint64_t as_of_ms) {
   const MutexLock lock(&counts_mutex_);
-  reported_covered_ = through;
+  reported_covered_ = counts_.covered = through;
   covered_as_of_ms_ = as_of_ms;
 }
 
 bool Archiver::CheckStep(const Status& status, std::string_view what) {
+  if (status.code() == Code::kCancelled) return false;  // the member is stopping
   if (status.ok() == failing_) {
     failing_ = !status.ok();
     LogEvent event(failing_ ? "archive_failed" : "archive_recovered");

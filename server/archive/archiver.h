@@ -13,7 +13,7 @@
 // during a write, so files that are visible now could still be lost.
 //
 // Threads: everything belongs to `executor`, a separate thread that may block on the archive.
-// `base_executor` writes the bases. Any thread may call counts().
+// `base_executor` writes the bases, and runs the ArchiveCleaner. Any thread may call counts().
 #pragma once
 
 #include <atomic>
@@ -26,14 +26,16 @@
 #include <vector>
 
 #include "backup/archive/base_writer.h"
+#include "backup/archive/merger.h"
 #include "backup/archive/segment.h"
-#include "backup/archive/store.h"
+#include "backup/store/object_store.h"
 #include "base/clock.h"
 #include "base/executor.h"
 #include "base/log_event.h"
 #include "base/mutex.h"
 #include "base/once_callback.h"
 #include "raft/types.h"
+#include "server/archive/archive_cleaner.h"
 
 namespace keel::server {
 
@@ -48,6 +50,7 @@ class ArchiveSource {
 
   struct SourceStatus {
     bool leads = false;
+    Term term;
     Index applied;         // all entries up to here are committed
     Revision revision;     // the revision of the state at `applied`
     Index log_base;        // the log contains the entries after this one
@@ -78,6 +81,13 @@ struct ArchiveCounts {
   // An upper bound on how long ago the oldest entry that is not archived yet was committed.
   uint64_t exposure_ms = 0;
   Index shipped;
+  // All changes up to this entry are archived. None until this leader has found the archive's end.
+  Index covered;
+  uint64_t restorable_ms = 0;  // the newest moment that can be restored; 0: unknown
+  // The newest rehearsals that the archive had notes of when this member began to lead; 0: none.
+  uint64_t rehearsal_passed_ms = 0;
+  uint64_t rehearsal_failed_ms = 0;
+  bool is_cleaning_failing = false;
   uint64_t segments = 0;
   uint64_t bytes = 0;
   uint64_t bases = 0;
@@ -97,6 +107,8 @@ class Archiver {
     size_t segment_bytes_max = size_t{4} << 20;
     uint64_t base_interval_ms = 86'400'000;
     uint64_t retention_ms = 7 * 86'400'000;  // 0: keep everything
+    size_t daily_bases = 0;                  // kept beyond the retention
+    uint64_t merged_kept_ms = 600'000;       // the parts of a merged segment stay this long
     uint64_t base_bytes_per_s = uint64_t{64} << 20;
     uint64_t mark_every_ms = 1'000;
     uint64_t tip_every_ms = 10'000;
@@ -105,21 +117,22 @@ class Archiver {
     uint64_t retry_ms = 1'000;
     // The alarm is raised when the archive is this far behind.
     uint64_t exposure_alarm_ms = 10'000;
+    // So many segments are merged into one, and the archive is cleaned after so many new objects.
     uint64_t maintenance_every_segments = 64;
   };
   struct Environment {
     const Clock* clock = nullptr;
     Executor* executor = nullptr;
     Executor* base_executor = nullptr;
-    FileSystem* files = nullptr;
-    backup::ArchiveStore* store = nullptr;
-    std::function<Status()> prepare;  // creates or checks the archive's directory
+    backup::ObjectStore* store = nullptr;
     ArchiveSource* source = nullptr;
     std::function<void(bool is_error, const LogEvent& event)> log;
   };
   Archiver(Options options, const Environment& environment);
 
   void Start();
+  // Writes a base soon, because the newest one may be useless. Any thread may call this.
+  void RequestBase();
   // Any thread may call this.
   [[nodiscard]] ArchiveCounts counts() const;
 
@@ -136,6 +149,8 @@ class Archiver {
       const std::vector<raft::Entry>& entries, Index through, bool* has_content) const;
   Status StoreSegment(const ArchiveSource::SourceStatus& source_status,
                       std::vector<backup::ArchivedEntry> entries);
+  [[nodiscard]] bool CheckHistory(std::vector<raft::Entry>* entries);
+  [[nodiscard]] backup::Stamp NewStamp() const { return {term_, environment_.clock->WallMs()}; }
   void MarkLater(const ArchiveSource::SourceStatus& source_status);
   void PutTip(const ArchiveSource::SourceStatus& source_status);
   void SetCovered(Index through, uint64_t as_of_ms);
@@ -146,7 +161,7 @@ class Archiver {
   Status Resume(const ArchiveSource::SourceStatus& source_status);
   Status CheckNewestBase(const backup::BaseObject& base);
   [[nodiscard]] Result<std::optional<backup::ArchivePosition>> FindEnd(
-      const backup::Catalogue& catalogue) const;
+      const backup::Catalogue& catalogue);
   Status ResumeAt(const ArchiveSource::SourceStatus& source_status,
                   const backup::Catalogue& catalogue, const backup::ArchivePosition& end);
   void ReportGap(Index behind, std::string_view reason);
@@ -155,29 +170,38 @@ class Archiver {
   void ReleaseWaitingBase();
   [[nodiscard]] bool IsBehindABase() const;
   void WriteBase(std::shared_ptr<backup::BaseWriter> writer, bool begins_chain);
-  void OnBase(const backup::BasePosition& place, const Status& status, bool begins_chain);
+  void OnBase(const backup::BasePosition& place, const std::string& name, const Status& status,
+              bool begins_chain);
   [[nodiscard]] bool IsSurelyAbsent(const backup::BasePosition& place) const;
   [[nodiscard]] bool IsBaseDue() const;
-  [[nodiscard]] size_t BasesMin() const;
-  Status PruneAndJoin();
+  void CountObject();
+  void Clean();
+  void OnCleaned(const Status& status);
 
   static constexpr std::string_view kLogIsGone =
       "the log no longer has the entries that follow the archive's last one: a new base is "
       "written, and the time in between cannot be restored";
+  static constexpr std::string_view kOtherHistory =
+      "the archive belongs to another cluster with the same id, which was probably restored from "
+      "the same backup: set --archive to another address, or restore with another "
+      "--initial-cluster-token";
 
   const Options options_;
   const Environment environment_;
+  const ArchiveCleaner cleaner_;
+  backup::SegmentMerger merger_;
 
   bool prepared_ = false;
   bool leading_ = false;
-  // Increases with each leadership; callbacks of an earlier one are ignored.
-  uint64_t leadership_epoch_ = 0;
+  Term term_;  // in which this member leads, or last led
   bool writing_base_ = false;
   // A periodic base waits here until the segments have reached it, so that it leaves no gap.
   std::shared_ptr<backup::BaseWriter> waiting_base_;
   // The position at which the archive ends. None until it has been found, or while a base is being
   // written.
   std::optional<backup::ArchivePosition> at_;
+  // The archive's last entry, until it has been compared with the log.
+  std::optional<backup::ArchivedEntry> unchecked_end_;
   bool begins_chain_ = false;
   bool needs_base_ = false;
   std::optional<Index> reported_gap_;  // the newest gap that was reported
@@ -187,8 +211,13 @@ class Archiver {
   Index newest_base_;
   Index covered_;  // everything up to here is archived or needs no archiving
   uint64_t marked_ms_ = 0;
-  uint64_t tip_ms_ = 0;
-  uint64_t segments_since_maintenance_ = 0;
+  uint64_t tip_due_ms_ = 0;
+  struct Cleaning {
+    bool is_running = false;
+    uint64_t new_objects = 0;     // since the last pass
+    uint64_t listed_objects = 0;  // in the last pass
+    ArchiveCleaner::Pass next;
+  } cleaning_;
   bool failing_ = false;
 
   mutable Mutex counts_mutex_;

@@ -3,7 +3,6 @@
 #include <utility>
 
 #include "backup/archive/position_record.h"
-#include "backup/archive/retention.h"
 #include "backup/crypt.h"
 #include "backup/snapshot_reader.h"
 #include "base/mutant.h"
@@ -20,11 +19,14 @@ constexpr uint64_t kUsPerS = 1'000'000;
 constexpr uint64_t kBaseRetryMs = 60'000;
 constexpr std::string_view kOtherKey =
     "the archive was created with another key: use the --archive-key-file that it was created "
-    "with, or set --archive to another directory";
+    "with, or set --archive to another address";
 constexpr std::string_view kArchiveIsEmpty =
-    "the archive directory is empty, but the cluster has archived data before: check that it is "
-    "mounted and the same on all members. A new base is written, and nothing before it can be "
-    "restored from this directory";
+    "the archive is empty, but the cluster has archived data before: check that --archive is the "
+    "same on all members, and that a directory is mounted. A new base is written, and nothing "
+    "before it can be "
+    "restored from this archive";
+// A listing takes a request for each 1,000 objects, so a large archive is cleaned less often.
+constexpr uint64_t kListedPerNewObjectMax = 16;
 
 }  // namespace
 
@@ -32,8 +34,7 @@ constexpr std::string_view kArchiveIsEmpty =
 // after the newest base. If neither is possible, there is a gap, and a new base is written. Makes
 // existing files durable first, and stores the note about a gap before anything that follows it.
 Status Archiver::Resume(const ArchiveSource::SourceStatus& source_status) {
-  KEEL_ASSIGN_OR_RETURN(const auto objects, environment_.store->List());
-  const Catalogue catalogue = Catalogue::Of(objects);
+  KEEL_ASSIGN_OR_RETURN(const Catalogue catalogue, backup::ListCatalogue(environment_.store));
   const backup::BaseObject* base = catalogue.Newest();
   KEEL_ASSIGN_OR_RETURN(const std::optional<ArchivePosition> end, FindEnd(catalogue));
   if (base == nullptr) {
@@ -41,6 +42,11 @@ Status Archiver::Resume(const ArchiveSource::SourceStatus& source_status) {
     if (!source_status.marked.IsNone()) ReportGap(Index(), kArchiveIsEmpty);
     needs_base_ = true;
     return {};
+  }
+  // Only a deposed leader knows less than the archive, and it learns of that soon.
+  const Index newest = std::max(base->index, end.value_or(ArchivePosition()).index);
+  if (newest > source_status.applied && source_status.is_idle && source_status.marked.IsNone()) {
+    return DataLoss(std::string(kOtherHistory));
   }
   KEEL_RETURN_IF_ERROR(CheckNewestBase(*base));
   const bool continues = end.has_value() && !catalogue.HasGapNote(end->index) &&
@@ -51,6 +57,7 @@ Status Archiver::Resume(const ArchiveSource::SourceStatus& source_status) {
   // soon.
   if (base->index > source_status.applied) return {};
   if (end.has_value()) KEEL_RETURN_IF_ERROR(NoteGap(catalogue, *end));
+  unchecked_end_.reset();
   return ResumeAt(
       source_status, catalogue,
       backup::BeginChain(options_.cluster_id,
@@ -61,10 +68,12 @@ Status Archiver::Resume(const ArchiveSource::SourceStatus& source_status) {
 // After that only the monotonic clock is used: a wrong wall clock can make only this next base come
 // too early, or one interval late.
 Status Archiver::CheckNewestBase(const backup::BaseObject& base) {
-  KEEL_ASSIGN_OR_RETURN(const std::string path, environment_.store->Fetch(base.name));
-  const auto header = backup::ReadFileHeader(environment_.files, path);
+  const auto header = backup::ReadFileHeader(environment_.store, base.name);
   // A damaged base is replaced by a newer one, but an archive of another format is left alone.
-  if (header.status().code() == Code::kFailedPrecondition) return header.status().WithContext(path);
+  const Code code = header.status().code();
+  if (!header.ok() && code != Code::kDataLoss && code != Code::kInvalidArgument) {
+    return header.status().WithContext(base.name);
+  }
   if (header.ok()) {
     const auto cipher = backup::OpenCipher({.file = base.name,
                                             .key = options_.key,
@@ -86,7 +95,8 @@ Status Archiver::CheckNewestBase(const backup::BaseObject& base) {
 
 // Returns the position of the last archived entry and makes it durable; nothing if there are no
 // entries.
-Result<std::optional<ArchivePosition>> Archiver::FindEnd(const Catalogue& catalogue) const {
+Result<std::optional<ArchivePosition>> Archiver::FindEnd(const Catalogue& catalogue) {
+  unchecked_end_.reset();
   std::vector<std::string> ends;
   if (catalogue.Newest() != nullptr) ends.push_back(catalogue.Newest()->name);
   const auto last = std::ranges::max_element(catalogue.segments, {}, &backup::SegmentObject::last);
@@ -103,6 +113,7 @@ Result<std::optional<ArchivePosition>> Archiver::FindEnd(const Catalogue& catalo
     return segment.status().WithContext(kOtherKey);
   }
   KEEL_RETURN_IF_ERROR(segment.status());
+  unchecked_end_ = segment->entries.back();
   return std::optional(segment->trailer.last);
 }
 
@@ -121,7 +132,13 @@ Status Archiver::ResumeAt(const ArchiveSource::SourceStatus& source_status,
   at_ = end;
   covered_ = end.index;
   const MutexLock lock(&counts_mutex_);
-  counts_.shipped = end.index;
+  counts_.shipped = counts_.covered = end.index;
+  counts_.restorable_ms = end.time_ms;
+  const auto time_of = [](const std::optional<backup::RehearsalObject>& note) {
+    return note.has_value() ? note->stamp.written_ms : 0;
+  };
+  counts_.rehearsal_passed_ms = time_of(catalogue.passed_rehearsal);
+  counts_.rehearsal_failed_ms = time_of(catalogue.failed_rehearsal);
   counts_.base_time_ms = newest_base_ms_;
   return {};
 }
@@ -140,7 +157,7 @@ Status Archiver::NoteGap(const Catalogue& catalogue, const ArchivePosition& behi
   if (catalogue.HasGapNote(behind.index)) return {};
   ReportGap(behind.index, kLogIsGone);
   const Status noted =
-      environment_.store->Put(backup::GapName(behind.index),
+      environment_.store->Put(backup::GapName(behind.index, NewStamp()),
                               backup::EncodeGapNote({.cluster_id = options_.cluster_id,
                                                      .behind = behind,
                                                      .noted_ms = environment_.clock->WallMs()}));
@@ -150,23 +167,23 @@ Status Archiver::NoteGap(const Catalogue& catalogue, const ArchivePosition& behi
 void Archiver::BeginBase(bool begins_chain) {
   writing_base_ = true;
   base_began_ms_ = environment_.clock->MonotonicMs();
-  environment_.source->ReadState([this, begins_chain](ArchiveSource::State state) {
-    auto writer = std::make_shared<backup::BaseWriter>(
-        backup::BaseWriter::Options{.files = environment_.files,
-                                    .store = environment_.store,
-                                    .view = std::move(state.view),
-                                    .place = state.place,
-                                    .cluster_id = options_.cluster_id,
-                                    .member_id = options_.member.value(),
-                                    .saved_ms = environment_.clock->WallMs(),
-                                    .key = options_.key});
-    if (begins_chain) {
-      environment_.base_executor->Post(
-          [this, writer] { WriteBase(writer, /*begins_chain=*/true); });
-    } else {
-      environment_.executor->Post([this, writer] { waiting_base_ = writer; });
-    }
-  });
+  environment_.source->ReadState(
+      [this, begins_chain, stamp = NewStamp()](ArchiveSource::State state) {
+        auto writer = std::make_shared<backup::BaseWriter>(
+            backup::BaseWriter::Options{.store = environment_.store,
+                                        .view = std::move(state.view),
+                                        .place = state.place,
+                                        .cluster_id = options_.cluster_id,
+                                        .member_id = options_.member.value(),
+                                        .stamp = stamp,
+                                        .key = options_.key});
+        if (begins_chain) {
+          environment_.base_executor->Post(
+              [this, writer] { WriteBase(writer, /*begins_chain=*/true); });
+        } else {
+          environment_.executor->Post([this, writer] { waiting_base_ = writer; });
+        }
+      });
 }
 
 // Drops the base if archiving has stopped, because its read view keeps deleted data on the disk.
@@ -199,14 +216,18 @@ void Archiver::WriteBase(std::shared_ptr<backup::BaseWriter> writer, bool begins
         [this, writer = std::move(writer), begins_chain] { WriteBase(writer, begins_chain); });
     return;
   }
-  environment_.executor->Post([this, place = writer->place(), status = done.status(),
-                               begins_chain] { OnBase(place, status, begins_chain); });
+  environment_.executor->Post([this, place = writer->place(), name = writer->name(),
+                               status = done.status(),
+                               begins_chain] { OnBase(place, name, status, begins_chain); });
 }
 
-void Archiver::OnBase(const backup::BasePosition& place, const Status& status, bool begins_chain) {
+void Archiver::OnBase(const backup::BasePosition& place, const std::string& name,
+                      const Status& status, bool begins_chain) {
   writing_base_ = false;
   if (!leading_) return;
+  cleaning_.next.removes_unfinished = true;
   if (!CheckStep(status, "base")) {
+    cleaning_.next.failed_base = name;
     if (!begins_chain) base_due_ms_ = environment_.clock->MonotonicMs() + kBaseRetryMs;
     // The base may have been stored in spite of the error. Then look at the archive again to decide
     // how to continue.
@@ -226,6 +247,7 @@ void Archiver::OnBase(const backup::BasePosition& place, const Status& status, b
     at_ = backup::BeginChain(options_.cluster_id,
                              {.index = place.index, .term = place.term, .time_ms = place.time_ms});
     begins_chain_ = true;
+    unchecked_end_.reset();
     needs_base_ = false;
     covered_ = place.index;
   }
@@ -233,14 +255,16 @@ void Archiver::OnBase(const backup::BasePosition& place, const Status& status, b
     const MutexLock lock(&counts_mutex_);
     ++counts_.bases;
     counts_.base_time_ms = place.time_ms;
+    counts_.covered = std::max(counts_.covered, place.index);
+    counts_.restorable_ms = std::max(counts_.restorable_ms, place.time_ms);
     counts_.has_alarm = failing_;
   }
-  (void)CheckStep(PruneAndJoin(), "prune");
+  Clean();
 }
 
 bool Archiver::IsSurelyAbsent(const backup::BasePosition& place) const {
-  const auto objects = environment_.store->List();
-  return objects.ok() && Catalogue::Of(*objects).BaseAt(place.index) == nullptr;
+  const auto catalogue = backup::ListCatalogue(environment_.store);
+  return catalogue.ok() && catalogue->BaseAt(place.index) == nullptr;
 }
 
 bool Archiver::IsBaseDue() const {
@@ -248,50 +272,39 @@ bool Archiver::IsBaseDue() const {
          environment_.clock->MonotonicMs() >= base_due_ms_;
 }
 
-// The number of bases to keep. There is one base per interval, so this many cover the retention
-// time, even if a wrong wall clock has made one of them come too early.
-size_t Archiver::BasesMin() const {
-  const uint64_t interval_ms = std::max<uint64_t>(options_.base_interval_ms, 1);
-  return (options_.retention_ms + interval_ms - 1) / interval_ms + 2;
+void Archiver::CountObject() {
+  const uint64_t due = std::max(options_.maintenance_every_segments,
+                                cleaning_.listed_objects / kListedPerNewObjectMax);
+  // A new leader removes the unfinished uploads of the old one soon.
+  if (++cleaning_.new_objects >= due ||
+      (cleaning_.next.removes_unfinished && cleaning_.new_objects > 1))
+    Clean();
 }
 
-Status Archiver::PruneAndJoin() {
-  segments_since_maintenance_ = 0;
-  KEEL_ASSIGN_OR_RETURN(auto objects, environment_.store->List());
-  if (options_.retention_ms != 0) {
-    const uint64_t now_ms = environment_.clock->WallMs();
-    const auto plan =
-        backup::PrunePlan({.files = environment_.files,
-                           .store = environment_.store,
-                           .from_ms = now_ms - std::min(now_ms, options_.retention_ms),
-                           .bases_min = BasesMin(),
-                           .checks_log_time = false},
-                          Catalogue::Of(objects));
-    // A base of another format must not stop the archiver. It goes once a newer one is old enough.
-    const auto names = plan.ok() ? *plan : std::vector<std::string>();
-    // The old files may be removed only because newer ones replace them, so make those durable
-    // first.
-    if (!names.empty()) KEEL_RETURN_IF_ERROR(environment_.store->Settle({}));
-    for (const std::string& name : names) {
-      const Status removed = environment_.store->Remove(name);
-      // An old leader may have removed the file already.
-      if (removed.code() != Code::kNotFound) KEEL_RETURN_IF_ERROR(removed);
-    }
-    KEEL_ASSIGN_OR_RETURN(objects, environment_.store->List());
-  }
-  const Catalogue catalogue = Catalogue::Of(objects);
-  // Write a new base at once if the segments no longer lead from the newest base to the newest
-  // entries. A lost segment or the gap note of a deposed leader can cause that.
-  if (at_.has_value() && at_->index > newest_base_) {
-    const auto chain = catalogue.ChainBehind(newest_base_);
-    if (chain.empty() || chain.back().last < at_->index) base_due_ms_ = 0;
-  }
-  auto parts = backup::JoinPlan(catalogue);
-  if (parts.empty()) return {};
-  return backup::JoinSegments({.store = environment_.store,
-                               .key = options_.key,
-                               .written_ms = environment_.clock->WallMs(),
-                               .parts = std::move(parts)});
+void Archiver::Clean() {
+  if (std::exchange(cleaning_.is_running, true)) return;
+  cleaning_.new_objects = 0;
+  ArchiveCleaner::Pass pass = std::exchange(cleaning_.next, {});
+  pass.term = term_;
+  if (at_.has_value()) pass.shipped = at_->index;
+  environment_.base_executor->Post([this, pass] {
+    environment_.executor->Post([this, base = pass.shipped, findings = cleaner_.Clean(pass)] {
+      cleaning_.is_running = false;
+      cleaning_.listed_objects = findings.objects;
+      if (findings.needs_base && !writing_base_ && newest_base_ < base) base_due_ms_ = 0;
+      OnCleaned(findings.status);
+    });
+  });
+}
+
+// Nothing is lost if old objects stay, as in a bucket with object lock. So this raises no alarm.
+void Archiver::OnCleaned(const Status& status) {
+  if (status.code() == Code::kCancelled) return;
+  MutexLock lock(&counts_mutex_);
+  const bool was_failing = std::exchange(counts_.is_cleaning_failing, !status.ok());
+  lock.Unlock();
+  if (status.ok() || was_failing) return;
+  environment_.log(false, LogEvent("archive_cleaning_postponed").Text("reason", status.ToString()));
 }
 
 }  // namespace keel::server

@@ -23,6 +23,7 @@
 #include "server/auth/jwt.h"
 #include "server/node/members/membership.h"
 #include "server/observe/log_line.h"
+#include "server/restore/target.h"
 
 namespace keel::server {
 
@@ -100,12 +101,16 @@ struct Config {
   encryption::KeySource encryption_previous_key;
 
   // ---- the archive ----
-  std::string archive;  // a directory; empty: there is no archive
+  std::string archive;  // a directory or an address of S3; empty: there is no archive
   std::string archive_key_file;
   uint64_t archive_interval_ms = 0;
   uint64_t archive_base_interval_ms = 0;
   uint64_t archive_retention_ms = 0;  // 0: everything is kept
+  uint64_t archive_daily_bases = 0;
+  uint64_t archive_rehearsal_interval_ms = 0;  // 0: no rehearsals
   uint64_t archive_hold_bytes = 0;
+  std::string restore_from;  // empty: a new cluster starts without data
+  restore::Target restore_target;
 
   // ---- requests ----
   uint64_t request_bytes_max = 0;

@@ -9,8 +9,10 @@
 #include <string_view>
 #include <vector>
 
+#include "backup/s3/address.h"
 #include "base/numbers.h"
 #include "base/text.h"
+#include "base/timestamp.h"
 #include "server/auth/tokens.h"
 
 namespace keel::server {
@@ -188,25 +190,39 @@ DEFINE_string(encryption_previous_key_command, "",
               "--encryption-previous-key-file.");
 
 DEFINE_string(archive, "",
-              "Archive: Existing directory, the same for all members, to which the leader copies "
-              "every write.");
+              "Archive: Where the leader copies every write, the same for all members: "
+              "s3://BUCKET/PREFIX, or an existing directory.");
 DEFINE_string(archive_key_file, "",
               "Archive: File with the key that encrypts the archive (openssl rand -hex 32), the "
               "same on all members; by default the archive is not encrypted.");
-DEFINE_string(archive_interval, "250ms",
+DEFINE_string(archive_interval, "",
               "Archive: Time between two copies to the archive, above 0; writes of this time can "
-              "be lost with the cluster.");
-DEFINE_validator(archive_interval, IsPositiveDuration);
+              "be lost with the cluster. By default 1.1s for S3, and 250ms for a directory.");
+DEFINE_validator(archive_interval, [](const char* flag, const std::string& value) {
+  return value.empty() || IsPositiveDuration(flag, value);
+});
 DEFINE_duration(archive_base_interval, "24h",
                 "Archive: Time between two full copies of the data in the archive; a restore "
                 "replays at most the writes of this time.");
 DEFINE_duration(archive_retention, "168h",
                 "Archive: Time for which every past moment can be restored; 0 keeps everything.");
+DEFINE_uint64(archive_daily_bases, 30,
+              "Archive: Number of days before the retention for which one full copy is kept.");
+DEFINE_duration(archive_rehearsal_interval, "24h",
+                "Archive: Time between two rehearsals, in which the leader restores the archive "
+                "and compares the result with its data; 0 turns them off.");
 DEFINE_uint64(
     archive_hold_bytes, uint64_t{1} << 30,
     "Archive: Bytes of log to keep for an archive that is behind, at least 1; if it needs "
     "more, the archive has a gap.");
 DEFINE_validator(archive_hold_bytes, IsPositive);
+DEFINE_string(restore_from, "",
+              "Archive: Archive or snapshot file, at a path or at s3://BUCKET/PREFIX, from which a "
+              "new cluster gets its data; it acts only if all initial members are empty.");
+DEFINE_string(
+    restore_to_time, "",
+    "Archive: Moment for --restore-from, such as 2026-11-21T12:00:00Z; by default the newest one.");
+DEFINE_uint64(restore_to_revision, 0, "Archive: Revision for --restore-from, instead of a moment.");
 
 DEFINE_uint64(max_request_bytes, 1'572'864,
               "Requests: Largest request in bytes, from 1 to 16777216 (16 MiB).");
@@ -349,6 +365,38 @@ Status FillAuditAndLimits(Config* config) {
   return ParseRules(FLAGS_rate_limits, &config->rate_limits).WithContext("--rate-limits");
 }
 
+Status FillBackups(Config* config) {
+  KEEL_RETURN_IF_ERROR(backup::CheckAddress(FLAGS_archive).WithContext("--archive"));
+  KEEL_RETURN_IF_ERROR(backup::CheckAddress(FLAGS_restore_from).WithContext("--restore-from"));
+  config->archive = FLAGS_archive;
+  config->archive_key_file = FLAGS_archive_key_file;
+  config->archive_base_interval_ms = Milliseconds(FLAGS_archive_base_interval);
+  config->archive_retention_ms = Milliseconds(FLAGS_archive_retention);
+  config->archive_daily_bases = FLAGS_archive_daily_bases;
+  config->archive_rehearsal_interval_ms = Milliseconds(FLAGS_archive_rehearsal_interval);
+  config->archive_hold_bytes = FLAGS_archive_hold_bytes;
+  // On S3 this leaves room for the merges and deletes within one request a second.
+  const char* const usual_interval = backup::IsUrl(FLAGS_archive) ? "1.1s" : "250ms";
+  config->archive_interval_ms =
+      Milliseconds(FLAGS_archive_interval.empty() ? usual_interval : FLAGS_archive_interval);
+  config->restore_from = FLAGS_restore_from;
+  const int targets = !FLAGS_restore_to_time.empty() + (FLAGS_restore_to_revision != 0);
+  if (targets > (FLAGS_restore_from.empty() ? 0 : 1)) {
+    return InvalidArgument(
+        "set at most one of --restore-to-time and --restore-to-revision, and only with "
+        "--restore-from");
+  }
+  if (FLAGS_restore_to_revision != 0) {
+    config->restore_target = {.kind = restore::Target::Kind::kRevision,
+                              .revision = Revision(FLAGS_restore_to_revision)};
+  } else if (!FLAGS_restore_to_time.empty()) {
+    const Result<uint64_t> time_ms = ParseTimestamp(FLAGS_restore_to_time);
+    if (!time_ms.ok()) return time_ms.status().WithContext("--restore-to-time");
+    config->restore_target = {.kind = restore::Target::Kind::kTime, .time_ms = *time_ms};
+  }
+  return {};
+}
+
 // Lowers a --max-request-bytes that is too large instead of failing, because etcd accepts any value
 // and its configurations must keep working.
 void LimitRequests(Config* config) {
@@ -389,12 +437,6 @@ Result<Config> MakeConfig() {
       .quota_bytes = static_cast<uint64_t>(std::max<int64_t>(FLAGS_quota_backend_bytes, 0)),
       .log_kept_bytes = FLAGS_log_kept_bytes,
       .scrub_bytes_per_s = FLAGS_scrub_bytes_per_second,
-      .archive = FLAGS_archive,
-      .archive_key_file = FLAGS_archive_key_file,
-      .archive_interval_ms = Milliseconds(FLAGS_archive_interval),
-      .archive_base_interval_ms = Milliseconds(FLAGS_archive_base_interval),
-      .archive_retention_ms = Milliseconds(FLAGS_archive_retention),
-      .archive_hold_bytes = FLAGS_archive_hold_bytes,
       .request_bytes_max = FLAGS_max_request_bytes,
       .txn_ops_max = FLAGS_max_txn_ops,
       .txn_read_bytes_max = FLAGS_max_txn_read_bytes,
@@ -420,6 +462,7 @@ Result<Config> MakeConfig() {
   KEEL_RETURN_IF_ERROR(FillTokens(&config));
   KEEL_RETURN_IF_ERROR(FillRetention(&config));
   KEEL_RETURN_IF_ERROR(FillEncryption(&config));
+  KEEL_RETURN_IF_ERROR(FillBackups(&config));
   KEEL_RETURN_IF_ERROR(FillAuditAndLimits(&config));
   LimitRequests(&config);
   KEEL_RETURN_IF_ERROR(CompleteConfig(FLAGS_initial_cluster, &config));

@@ -26,11 +26,11 @@ struct MutantCase {
 constexpr MutantCase kMutantCases[] = {
 #define KEEL_HUNTED(name) \
   { Mutant::name, #name }
-    KEEL_HUNTED(kArchiveBytesUnsynced), KEEL_HUNTED(kArchiveNameUnsynced),
-    KEEL_HUNTED(kArchiveNotResynced),   KEEL_HUNTED(kArchiveParentUnsynced),
-    KEEL_HUNTED(kArchiveMarkedEarly),   KEEL_HUNTED(kArchiveGapNotRecorded),
-    KEEL_HUNTED(kArchiveGapSkipped),    KEEL_HUNTED(kArchivePrunesNeeded),
-    KEEL_HUNTED(kArchiveJoinsEarly),    KEEL_HUNTED(kArchiveTipAhead),
+    KEEL_HUNTED(kArchiveBytesUnsynced),  KEEL_HUNTED(kArchiveNameUnsynced),
+    KEEL_HUNTED(kArchiveNotResynced),    KEEL_HUNTED(kArchiveParentUnsynced),
+    KEEL_HUNTED(kArchiveMarkedEarly),    KEEL_HUNTED(kArchiveGapNotRecorded),
+    KEEL_HUNTED(kArchiveGapSkipped),     KEEL_HUNTED(kArchivePrunesNeeded),
+    KEEL_HUNTED(kArchivePrunesUnmerged), KEEL_HUNTED(kArchiveTipAhead),
     KEEL_HUNTED(kArchiveHidesExposure),
 #undef KEEL_HUNTED
 };

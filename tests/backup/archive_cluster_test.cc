@@ -16,10 +16,10 @@
 #include "server/archive/archive_source.h"
 #include "server/archive/archiver.h"
 #include "server/node/messages/envelope.h"
+#include "server/restore/archive_restore.h"
 #include "tests/archive/sim_archiver.h"
 #include "tests/kv/support/store_world.h"
 #include "tests/node/support/sim_cluster.h"
-#include "tools/restore/archive_restore.h"
 
 namespace keel::server {
 namespace {

@@ -18,7 +18,7 @@
 #include "kv/snapshot/store_directory.h"
 #include "kv/store/store.h"
 #include "net/io/system_clock.h"
-#include "tools/restore/archive_restore.h"
+#include "server/restore/archive_restore.h"
 
 namespace keel {
 namespace {

@@ -1,4 +1,4 @@
-#include "tools/restore/archive_restore.h"
+#include "server/restore/archive_restore.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

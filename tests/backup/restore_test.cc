@@ -1,4 +1,4 @@
-#include "tools/restore/restore.h"
+#include "server/restore/restore.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -13,9 +13,9 @@
 #include "kv/snapshot/store_directory.h"
 #include "server/node/members/membership.h"
 #include "server/node/storage/member_files.h"
+#include "server/restore/initial_cluster.h"
 #include "tests/backup/backup_world.h"
 #include "tests/simfs/simulated_file_system.h"
-#include "tools/restore/initial_cluster.h"
 
 namespace keel::restore {
 namespace {

@@ -23,6 +23,7 @@ LAYERS = {
     "server/observe": 2,
     "encryption": 3,
     "server/archive": 3,
+    "server/restore": 3,
     "server/peer": 3,
     "server/api": 3,
     "server/admin": 3,
@@ -34,10 +35,11 @@ LAYERS = {
 VISITORS = {
     "client": {"base", "api", "net"},
     "tools": {"base", "api", "net", "schema", "client", "wal", "kv", "backup", "encryption", "tools/flags",
-              "tools/restore"},
+              "tools/restore", "server/restore"},
     "tools/flags": {"base"},
     # A restore creates the data directory of a member with the node's own code, and translates etcd's requests.
-    "tools/restore": {"base", "api", "raft", "wal", "kv", "backup", "encryption", "server/node", "server/api"},
+    "tools/restore": {"base", "api", "raft", "wal", "kv", "backup", "encryption", "server/node", "server/api",
+                      "server/restore"},
     "jepsen": {"base", "api", "net", "client", "wal", "kv", "tools/flags"},
     "examples": {"base", "api", "net", "client", "raft", "examples"},
     # Tests may include everything, but no other folder may include tests.

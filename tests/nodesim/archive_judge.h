@@ -19,11 +19,11 @@
 
 #include "backup/archive/archive_reader.h"
 #include "backup/archive/verify.h"
+#include "server/restore/archive_restore.h"
 #include "tests/kv/support/store_world.h"
 #include "tests/nodesim/revision_history.h"
 #include "tests/nodesim/shared_archive.h"
 #include "tests/support/invariants.h"
-#include "tools/restore/archive_restore.h"
 
 namespace keel::nodesim {
 

@@ -16,7 +16,7 @@ bool IsCoveredElsewhere(const KnownMutant& known) {
     case Mutant::kArchiveNotResynced:
     case Mutant::kArchiveParentUnsynced:
     case Mutant::kArchiveGapNotRecorded:
-    case Mutant::kArchiveJoinsEarly:
+    case Mutant::kArchivePrunesUnmerged:
     case Mutant::kArchiveTipAhead:
     case Mutant::kArchiveHidesExposure:
       return true;

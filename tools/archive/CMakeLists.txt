@@ -1,9 +1,9 @@
 # The reader of archives for libkeel's History (keel/archive.h).
-keel_library(archive_history DEPS keel_client base_fs restore)
+keel_library(archive_history DEPS keel_client base_fs backup_s3 restore)
 
 # The component `archive` adds it to an installed SDK, with the storage code that it needs.
 include(GNUInstallDirs)
-set(parts archive_history restore node backup raft wal kv base_fs peer_api)
+set(parts archive_history restore node backup backup_s3 raft wal kv base_fs base_process peer_api)
 list(TRANSFORM parts REPLACE "(.+)" "$<TARGET_OBJECTS:\\1>" OUTPUT_VARIABLE objects)
 add_library(keel_archive STATIC ${objects})
 set_target_properties(keel_archive PROPERTIES LINKER_LANGUAGE CXX)

@@ -11,13 +11,14 @@
 
 #include "backup/archive/find.h"
 #include "backup/crypt.h"
+#include "backup/s3/address.h"
 #include "base/fs/posix_file_system.h"
 #include "base/numbers.h"
 #include "base/timestamp.h"
 #include "kv/read/key_history.h"
 #include "kv/read/version_iterator.h"
 #include "net/io/system_clock.h"
-#include "tools/restore/archive_follower.h"
+#include "server/restore/archive_follower.h"
 
 namespace keel::client {
 namespace {
@@ -80,19 +81,18 @@ Status ArchiveHistory::Open() {
   if (follower_.has_value()) return {};
   KEEL_ASSIGN_OR_RETURN(const FindRevisionResult reply, History(client_).FindRevision({}));
   const uint64_t cluster_id = reply.header.cluster_id;
-  KEEL_ASSIGN_OR_RETURN(const std::string directory,
-                        backup::FindArchive(&files_, {.directory = options_.directory,
-                                                      .cluster = HexNumber(cluster_id)}));
-  backup::DirectoryStore store({.files = &files_, .directory = directory, .writer = "history"});
-  KEEL_ASSIGN_OR_RETURN(const auto objects, store.List());
-  catalogue_ = backup::Catalogue::Of(objects);
+  KEEL_ASSIGN_OR_RETURN(const auto place, backup::OpenStore(options_.directory,
+                                                            {.files = &files_, .clock = &clock_}));
+  KEEL_ASSIGN_OR_RETURN(auto store, backup::FindArchive(place.get(), HexNumber(cluster_id)));
+  const std::string directory = store->address();
+  KEEL_ASSIGN_OR_RETURN(catalogue_, backup::ListCatalogue(store.get()));
   follower_.emplace(
       restore::RestoreOptions{.files = &files_,
                               .clock = &clock_,
                               .key = key_,
                               .data_dir = options_.work_directory + "/keel-archive-store",
                               .on_progress = [this](const auto&) { return ReportProgress(); }},
-      directory);
+      std::move(store));
   const Result<uint64_t> found = follower_->ReadClusterId();
   if (found.ok() && *found == cluster_id) return {};
   follower_.reset();

@@ -13,9 +13,9 @@
 #include "backup/crypt.h"
 #include "backup/etcd/log_reader.h"
 #include "kv/store/store.h"
+#include "server/restore/parts.h"
+#include "server/restore/staging_directory.h"
 #include "tools/restore/etcd_request.h"
-#include "tools/restore/parts.h"
-#include "tools/restore/staging_directory.h"
 #include "tools/restore/store_image.h"
 
 namespace keel::restore {

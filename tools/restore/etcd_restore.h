@@ -9,7 +9,7 @@
 #include <cstdint>
 #include <optional>
 
-#include "tools/restore/restore.h"
+#include "server/restore/restore.h"
 
 namespace keel::restore {
 

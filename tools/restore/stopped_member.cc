@@ -98,19 +98,17 @@ class DirectoryReader {
       rest = rest.subspan(entries.size());
       KEEL_RETURN_IF_ERROR(snapshot.on_progress());
     }
-    KEEL_ASSIGN_OR_RETURN(const auto writer,
-                          backup::SnapshotWriter::Create({.files = &disk_,
-                                                          .path = snapshot.path,
-                                                          .cluster_id = member_.cluster_id,
-                                                          .member_id = member_.id.value(),
-                                                          .saved_ms = options_.clock->WallMs(),
-                                                          .key = snapshot.key,
-                                                          .has_thread = true}));
+    KEEL_ASSIGN_OR_RETURN(auto file, snapshot.create_file());
+    backup::SnapshotWriter writer(std::move(file), {.cluster_id = member_.cluster_id,
+                                                    .member_id = member_.id.value(),
+                                                    .saved_ms = options_.clock->WallMs(),
+                                                    .key = snapshot.key,
+                                                    .has_thread = true});
     kv::SnapshotReader reader(machine_->view(), {});
     while (true) {
       KEEL_ASSIGN_OR_RETURN(const std::string chunk, reader.Next());
-      if (chunk.empty()) return writer->Complete();
-      KEEL_RETURN_IF_ERROR(writer->AddChunk(chunk));
+      if (chunk.empty()) return writer.Complete();
+      KEEL_RETURN_IF_ERROR(writer.AddChunk(chunk));
       KEEL_RETURN_IF_ERROR(snapshot.on_progress());
     }
   }

@@ -9,8 +9,10 @@
 #include <cstdint>
 #include <functional>
 #include <map>
+#include <memory>
 #include <string>
 
+#include "backup/store/object_store.h"
 #include "base/clock.h"
 #include "base/ids.h"
 #include "base/result.h"
@@ -40,7 +42,7 @@ struct StoppedMember {
 [[nodiscard]] Result<StoppedMember> InspectStoppedMember(const StoppedMemberOptions& options);
 
 struct StoppedSnapshotOptions {
-  std::string path;
+  std::function<Result<std::unique_ptr<backup::ObjectWriter>>()> create_file;
   std::string key;  // for the snapshot file; empty: not encrypted
   // Saves as much as can be read, although the member has a problem.
   bool accepts_damage = false;

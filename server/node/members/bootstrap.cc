@@ -50,6 +50,8 @@ std::string EncodeMemberDescription(const MemberDescription& description) {
   message.set_is_disk_low(description.is_disk_low);
   message.set_version_max(description.version_max);
   message.set_report(description.report);
+  message.set_restores(description.restores);
+  message.set_restore_point(description.restore_point);
   for (const std::string& url : description.client_urls) message.add_client_urls(url);
   return message.SerializeAsString();
 }
@@ -74,7 +76,9 @@ std::optional<MemberDescription> DecodeMemberDescription(std::string_view bytes)
       .config = message.config(),
       .is_disk_low = message.is_disk_low(),
       .report = message.report(),
-      .version_max = message.version_max()};
+      .version_max = message.version_max(),
+      .restores = message.restores(),
+      .restore_point = message.restore_point()};
 }
 
 std::string EndpointsFlagOf(const MemberDescription& running) {
@@ -107,7 +111,10 @@ MemberInfo Bootstrap::Self() const {
 }
 
 MemberDescription Bootstrap::DescribeSelf() const {
-  return DescribeMember(record_, Self(), options_.release);
+  MemberDescription description = DescribeMember(record_, Self(), options_.release);
+  description.restores = options_.restores;
+  description.restore_point = options_.restore_point;
+  return description;
 }
 
 void Bootstrap::Start(OnceCallback<Status> done) {
@@ -147,8 +154,10 @@ void Bootstrap::OnReply(const std::string& name, const Result<MemberDescription>
 void Bootstrap::CheckReplies() {
   if (!done_) return;
   if (const Status never = CheckCanSucceed(); !never.ok()) return Finish(never);
-  if (record_.phase == MemberPhase::kNew && AllHaveReached(MemberPhase::kNew))
-    return Save(MakePreparedRecord());
+  if (record_.phase == MemberPhase::kNew && AllHaveReached(MemberPhase::kNew)) {
+    if (IsAboutToRestore()) return Finish({});
+    if (AllHaveRestored()) return Save(MakePreparedRecord());
+  }
   if (record_.phase == MemberPhase::kPrepared && AllHaveReached(MemberPhase::kPrepared)) {
     MemberRecord member = record_;
     member.phase = MemberPhase::kMember;
@@ -163,7 +172,36 @@ bool Bootstrap::AllHaveReached(MemberPhase phase) const {
                      [phase](const auto& reply) { return reply.second.phase >= phase; });
 }
 
+// A member that is prepared shows its state by the cluster's id.
+bool Bootstrap::AllHaveRestored() const {
+  return std::ranges::all_of(replies_, [this](const auto& reply) {
+    return reply.second.phase != MemberPhase::kNew ||
+           reply.second.restore_point == options_.restore_point;
+  });
+}
+
+Status Bootstrap::CheckSameBackup(const std::string& name, const MemberDescription& reply) const {
+  if (reply.restores != options_.restores) {
+    return FailedPrecondition(
+        "the member " + name + (reply.restores ? " has" : " lacks") +
+        " --restore-from, unlike this one: set it on all initial members, or on none");
+  }
+  if (IsAboutToRestore() || reply.restore_point.empty() ||
+      reply.restore_point == options_.restore_point)
+    return {};
+  return FailedPrecondition("the member " + name + " has restored " + reply.restore_point +
+                            ", but this one " + options_.restore_point +
+                            ": give all members the same --restore-from and the same moment; if "
+                            "the old cluster still writes the archive, set --restore-to-time");
+}
+
 Status Bootstrap::CheckCanSucceed() const {
+  // This comes first, because its advice also holds if another member has the wrong flags.
+  for (const auto& [name, reply] : replies_) {
+    const bool is_running = reply.phase == MemberPhase::kMember && reply.name == name &&
+                            reply.cluster_token == record_.cluster_token;
+    if (is_running && record_.phase == MemberPhase::kNew) return RefuseEmptyMember(Self(), reply);
+  }
   const MemberRecord prepared = MakePreparedRecord();
   const ConfigAndMembers agreed = DecodeConfigEntry(record_.config);
   for (const auto& [name, reply] : replies_) {
@@ -179,8 +217,8 @@ Status Bootstrap::CheckCanSucceed() const {
                                 ": correct the addresses in --initial-cluster");
     }
     if (record_.phase == MemberPhase::kNew) {
-      if (reply.phase == MemberPhase::kMember) return RefuseEmptyMember(Self(), reply);
-      const bool knows_all = replies_.size() + 1 == options_.initial.size();
+      if (reply.phase == MemberPhase::kNew) KEEL_RETURN_IF_ERROR(CheckSameBackup(name, reply));
+      const bool knows_all = replies_.size() + 1 == options_.initial.size() && !IsAboutToRestore();
       if (reply.phase == MemberPhase::kPrepared && knows_all &&
           reply.cluster_id != prepared.cluster_id) {
         return FailedPrecondition(
@@ -221,7 +259,9 @@ MemberRecord Bootstrap::MakePreparedRecord() const {
     if (member.name == options_.name) member.id = record_.member;
     ids.push_back(member.id);
   }
+  version = options_.restored_version.value_or(version);
   const Membership membership(std::move(members), version);
+  identity += options_.restore_point;
   // The hash covers the version, ids and names, but not addresses, which can be written in several
   // ways.
   AppendFixed64(&identity, version.number);
@@ -237,8 +277,10 @@ MemberRecord Bootstrap::MakePreparedRecord() const {
 }
 
 void Bootstrap::Save(MemberRecord record) {
-  options_.roles.wal->Post([this, record = std::move(record)] {
-    const Status saved = options_.files->Save(record);
+  options_.roles.wal->Post([this, record = std::move(record)]() mutable {
+    const bool has_hook = record.phase == MemberPhase::kPrepared && options_.on_prepare;
+    Status saved = has_hook ? options_.on_prepare(&record) : Status();
+    if (saved.ok()) saved = options_.files->Save(record);
     options_.roles.node->Post([this, record, saved] {
       if (!saved.ok()) return Finish(saved);
       record_ = record;

@@ -9,6 +9,8 @@
 //   wal/ kv/  the log, and the state
 //   restoring/
 //             what an unfinished restore has built so far; it moves VERSION to its place last
+//   rehearsal/
+//             the scratch copy of a running rehearsal (server/rehearsal/rehearsal.h)
 //   start_reserve
 //             disk space for a start on a full disk (server/space/disk_space.h)
 //
@@ -91,6 +93,8 @@ class MemberFiles {
   // directory is empty and this object must not be used.
   Status ChangeId(NodeId member);
   Status Erase();
+  // Makes a restored member begin after this term. Requires that TakeVoteFile() was not called.
+  Status SaveTerm(Term term) { return vote_->Save({.term = term, .vote = {}}); }
 
   // Returns the open vote file, whose boot count is already that of this start. May be called once.
   [[nodiscard]] std::unique_ptr<wal::VoteFile> TakeVoteFile() { return std::move(vote_); }

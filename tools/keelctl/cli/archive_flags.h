@@ -10,16 +10,17 @@ namespace keel::ctl {
 
 inline constexpr Flag kClusterIdFlag = {
     "cluster-id", 0, FlagKind::kText, "",
-    "the id of the cluster (hexadecimal), if the directory has archives of several"};
+    "the id of the cluster (hexadecimal), if the address has archives of several"};
 inline constexpr std::array<Flag, 2> kArchiveFlags = {kClusterIdFlag, kKeyFileFlag};
-inline constexpr std::array<Flag, 4> kArchivePruneFlags = {{
+inline constexpr std::array<Flag, 5> kArchivePruneFlags = {{
     {"keep", 0, FlagKind::kDuration, "168h", "how far back every moment stays restorable"},
+    {"daily-bases", 0, FlagKind::kInteger, "30", "for how many days before that one base is kept"},
     {"dry-run", 0, FlagKind::kSwitch, "false", "show what would be removed, but remove nothing"},
     kClusterIdFlag,
     kKeyFileFlag,
 }};
 inline constexpr std::array<Flag, 13> kArchiveRestoreFlags = {{
-    {"archive", 0, FlagKind::kText, "", "the archive directory (keeld's --archive)"},
+    {"archive", 0, FlagKind::kText, "", "the directory or the s3:// address (keeld's --archive)"},
     {"to-time", 0, FlagKind::kText, "",
      "restore every write up to this time: 2026-11-21T12:00:00.123Z, or milliseconds since 1970"},
     {"to-revision", 0, FlagKind::kInteger, "0", "restore every write up to this revision"},

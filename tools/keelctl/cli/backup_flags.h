@@ -46,6 +46,8 @@ inline constexpr std::string_view kSurvivorDetails =
     "It changes nothing, and prints the next steps.\n";
 inline constexpr std::string_view kSnapshotSaveDetails =
     "The file is compressed. It gets its name only when it is complete, synced and verified.\n"
+    "It may be s3://BUCKET/NAME, a FIFO, or - for standard output. Of several endpoints, the\n"
+    "first one that is up to date is used.\n"
     "Without a majority, stop the member and use --data-dir: that also saves the writes which are\n"
     "only in its log.\n";
 inline constexpr std::array<Flag, 6> kSnapshotSaveFlags = {{

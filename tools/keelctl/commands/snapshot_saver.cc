@@ -69,51 +69,36 @@ Status ReceiveSnapshot(const SnapshotTransfer& transfer, SnapshotSaver* saver) {
   }
 }
 
-SnapshotSaver::SnapshotSaver(Options options) : options_(std::move(options)) {}
-
-Status SnapshotSaver::Begin() {
-  KEEL_ASSIGN_OR_RETURN(writer_, backup::SnapshotWriter::Create(OptionsFor({})));
-  return {};
-}
+SnapshotSaver::SnapshotSaver(std::unique_ptr<backup::ObjectWriter> file, Options options)
+    : options_(std::move(options)), file_(std::move(file)) {}
 
 Status SnapshotSaver::Add(const etcdserverpb::SnapshotResponse& answer) {
-  if (form_ == Form::kUnknown) KEEL_RETURN_IF_ERROR(Choose(answer));
+  if (size_bytes_ == 0 && writer_ == nullptr) KEEL_RETURN_IF_ERROR(Begin(answer));
   size_bytes_ += answer.blob().size();
-  if (form_ == Form::kEtcd) return raw_->Append(sum_.Add(answer.blob()));
-  return writer_->AddChunk(answer.blob());
+  return writer_ != nullptr ? writer_->AddChunk(answer.blob())
+                            : file_->Append(sum_.Add(answer.blob()));
 }
 
 Status SnapshotSaver::Finish() {
-  if (form_ != Form::kEtcd) return writer_->Complete();
+  if (writer_ != nullptr) return writer_->Complete();
+  if (size_bytes_ == 0) return DataLoss("the stream ended before its last chunk");
   KEEL_RETURN_IF_ERROR(sum_.Check());
-  KEEL_RETURN_IF_ERROR(raw_->Append(sum_.sum()));
-  return raw_->Complete();
+  KEEL_RETURN_IF_ERROR(file_->Append(sum_.sum()));
+  return file_->Complete();
 }
 
-backup::SnapshotWriter::Options SnapshotSaver::OptionsFor(
-    const etcdserverpb::ResponseHeader& header) {
-  return {.files = &files_,
-          .path = options_.path,
-          .cluster_id = header.cluster_id(),
-          .member_id = header.member_id(),
-          .saved_ms = options_.clock->WallMs(),
-          .key = options_.key,
-          .has_thread = true};
-}
-
-Status SnapshotSaver::Choose(const etcdserverpb::SnapshotResponse& first) {
-  writer_.reset();
+Status SnapshotSaver::Begin(const etcdserverpb::SnapshotResponse& first) {
   if (backup::IsBoltFile(first.blob())) {
-    if (!options_.key.empty()) {
-      return FailedPrecondition(
-          "this server is etcd, and keelctl cannot encrypt its snapshots: remove --key-file");
-    }
-    form_ = Form::kEtcd;
-    KEEL_ASSIGN_OR_RETURN(raw_, backup::PartFile::Create(&files_, options_.path));
-    return {};
+    if (options_.key.empty()) return {};
+    return FailedPrecondition(
+        "this server is etcd, and keelctl cannot encrypt its snapshots: remove --key-file");
   }
-  form_ = Form::kChunks;
-  KEEL_ASSIGN_OR_RETURN(writer_, backup::SnapshotWriter::Create(OptionsFor(first.header())));
+  writer_ = std::make_unique<backup::SnapshotWriter>(
+      std::move(file_), backup::SnapshotWriter::Options{.cluster_id = first.header().cluster_id(),
+                                                        .member_id = first.header().member_id(),
+                                                        .saved_ms = options_.clock->WallMs(),
+                                                        .key = options_.key,
+                                                        .has_thread = true});
   return {};
 }
 

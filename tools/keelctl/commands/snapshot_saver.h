@@ -12,10 +12,8 @@
 
 #include "api/etcdserverpb/maintenance.pb.h"
 #include "backup/etcd/stream_sum.h"
-#include "backup/part_file.h"
 #include "backup/snapshot_writer.h"
 #include "base/clock.h"
-#include "base/fs/posix_file_system.h"
 #include "tools/keelctl/calls/calls.h"
 #include "tools/keelctl/output/terminal.h"
 
@@ -24,17 +22,13 @@ namespace keel::ctl {
 class SnapshotSaver {
  public:
   struct Options {
-    std::string path;
     std::string key;  // the key from the key file; empty: no encryption
     const Clock* clock = nullptr;
   };
-  explicit SnapshotSaver(Options options);
+  SnapshotSaver(std::unique_ptr<backup::ObjectWriter> file, Options options);
   SnapshotSaver(const SnapshotSaver&) = delete;
   SnapshotSaver& operator=(const SnapshotSaver&) = delete;
 
-  // Creates the file. Call this first, so that an invalid path is reported before a member sends
-  // anything.
-  Status Begin();
   // Adds the next message. After an error, nothing more may be added.
   Status Add(const etcdserverpb::SnapshotResponse& answer);
   // Must be called after the last message. Completes the file.
@@ -42,18 +36,13 @@ class SnapshotSaver {
   [[nodiscard]] uint64_t size_bytes() const { return size_bytes_; }
 
  private:
-  enum class Form : uint8_t { kUnknown, kChunks, kEtcd };
-
-  [[nodiscard]] backup::SnapshotWriter::Options OptionsFor(
-      const etcdserverpb::ResponseHeader& header);
-  Status Choose(const etcdserverpb::SnapshotResponse& first);
+  Status Begin(const etcdserverpb::SnapshotResponse& first);
 
   const Options options_;
-  PosixFileSystem files_;
-  Form form_ = Form::kUnknown;
   uint64_t size_bytes_ = 0;
+  // The writer takes the file, unless the snapshot is a database of etcd.
+  std::unique_ptr<backup::ObjectWriter> file_;
   std::unique_ptr<backup::SnapshotWriter> writer_;
-  std::unique_ptr<backup::PartFile> raw_;
   backup::StreamSum sum_;
 };
 
@@ -63,7 +52,7 @@ struct SnapshotTransfer {
   uint64_t bytes_per_s = 0;      // 0: no limit
   bool wants_chunks = false;     // otherwise Keel too sends a database of etcd
 };
-// Passes the snapshot of a member to a saver that has begun, and finishes it.
+// Passes the snapshot of a member to a saver, and finishes it.
 Status ReceiveSnapshot(const SnapshotTransfer& transfer, SnapshotSaver* saver);
 
 }  // namespace keel::ctl

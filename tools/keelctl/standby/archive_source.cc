@@ -5,9 +5,9 @@
 
 #include "base/fs/posix_file_system.h"
 #include "net/io/system_clock.h"
+#include "server/restore/archive_follower.h"
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/standby/source.h"
-#include "tools/restore/archive_follower.h"
 
 namespace keel::ctl {
 namespace {
@@ -17,7 +17,7 @@ constexpr size_t kArchivedBytesMax = size_t{1} << 20;
 
 class ArchiveSource final : public Source {
  public:
-  explicit ArchiveSource(const ArchiveSourceOptions& options)
+  explicit ArchiveSource(ArchiveSourceOptions options)
       : follower_({.files = &files_,
                    .clock = &clock_,
                    .key = options.key,
@@ -26,7 +26,7 @@ class ArchiveSource final : public Source {
                        [](const restore::RestoreOptions::Progress& /*at*/) {
                          return interrupt::StopRequested() ? Cancelled("interrupted") : Status();
                        }},
-                  options.archive) {}
+                  std::move(options.archive)) {}
 
   Result<uint64_t> ReadId() override { return follower_.ReadClusterId(); }
 
@@ -91,8 +91,8 @@ class ArchiveSource final : public Source {
 
 }  // namespace
 
-std::unique_ptr<Source> MakeArchiveSource(const ArchiveSourceOptions& options) {
-  return std::make_unique<ArchiveSource>(options);
+std::unique_ptr<Source> MakeArchiveSource(ArchiveSourceOptions options) {
+  return std::make_unique<ArchiveSource>(std::move(options));
 }
 
 }  // namespace keel::ctl

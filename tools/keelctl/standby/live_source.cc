@@ -8,6 +8,8 @@
 #include "api/etcdserverpb/kv.pb.h"
 #include "api/etcdserverpb/lease.pb.h"
 #include "api/keel/standby.pb.h"
+#include "backup/part_file.h"
+#include "base/fs/posix_file_system.h"
 #include "keel/watch.h"
 #include "net/io/system_clock.h"
 #include "tools/keelctl/calls/methods.h"
@@ -202,8 +204,8 @@ class LiveSource final : public Source {
   Result<std::shared_ptr<const backup::EtcdDatabase>> OpenSnapshot(const std::string& path,
                                                                    bool downloads) {
     if (downloads) {
-      SnapshotSaver saver({.path = path, .clock = &clock_});
-      KEEL_RETURN_IF_ERROR(saver.Begin());
+      KEEL_ASSIGN_OR_RETURN(auto file, backup::PartFile::Create(&files_, path));
+      SnapshotSaver saver(std::move(file), {.clock = &clock_});
       KEEL_RETURN_IF_ERROR(ReceiveSnapshot({.calls = &calls_, .terminal = terminal_}, &saver));
     }
     KEEL_ASSIGN_OR_RETURN(std::shared_ptr<const backup::EtcdDatabase> database,

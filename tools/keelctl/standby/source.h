@@ -9,6 +9,7 @@
 #include <string>
 #include <vector>
 
+#include "backup/store/object_store.h"
 #include "tools/keelctl/calls/calls.h"
 #include "tools/keelctl/output/terminal.h"
 #include "tools/restore/store_image.h"
@@ -68,10 +69,10 @@ class Source {
 [[nodiscard]] std::unique_ptr<Source> MakeLiveSource(Calls* calls, Terminal* terminal,
                                                      const std::string& work_directory);
 struct ArchiveSourceOptions {
-  std::string archive;
+  std::unique_ptr<backup::ObjectStore> archive;
   std::string key;
   std::string work_directory;
 };
-[[nodiscard]] std::unique_ptr<Source> MakeArchiveSource(const ArchiveSourceOptions& options);
+[[nodiscard]] std::unique_ptr<Source> MakeArchiveSource(ArchiveSourceOptions options);
 
 }  // namespace keel::ctl

@@ -1,18 +1,19 @@
 // archive status, verify, prune: the commands that work on an archive and need no member.
 #include <algorithm>
 #include <optional>
+#include <tuple>
 
 #include "backup/archive/archive_reader.h"
-#include "backup/archive/find.h"
 #include "backup/archive/retention.h"
 #include "backup/archive/verify.h"
-#include "base/fs/posix_file_system.h"
+#include "backup/snapshot_reader.h"
 #include "base/timestamp.h"
 #include "net/io/system_clock.h"
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/commands/all.h"
 #include "tools/keelctl/commands/backup/archive_words.h"
 #include "tools/keelctl/commands/backup/key_file.h"
+#include "tools/keelctl/commands/backup/places.h"
 #include "tools/keelctl/output/json.h"
 #include "tools/keelctl/text/go_text.h"
 
@@ -24,28 +25,23 @@ using backup::Catalogue;
 
 // An open archive and the key to read it.
 struct OpenArchive {
-  PosixFileSystem files;
   std::string directory;
   std::string key;
-  std::unique_ptr<backup::DirectoryStore> store;
+  std::unique_ptr<backup::ObjectStore> store;
   Catalogue catalogue;
 };
 
 Result<std::unique_ptr<OpenArchive>> OpenNamedArchive(const Context& context) {
   if (context.words().size() != 1) {
-    return InvalidArgument(std::string(context.command().name) +
-                           " requires one argument: the archive directory (keeld's --archive)");
+    return InvalidArgument(
+        std::string(context.command().name) +
+        " requires one argument: the address of the archive (keeld's --archive)");
   }
   auto named = std::make_unique<OpenArchive>();
   KEEL_ASSIGN_OR_RETURN(named->key, KeyOf(context));
-  KEEL_ASSIGN_OR_RETURN(
-      named->directory,
-      backup::FindArchive(&named->files, {.directory = context.words()[0],
-                                          .cluster = context.flags().Text("cluster-id")}));
-  named->store = std::make_unique<backup::DirectoryStore>(backup::DirectoryStore::Options{
-      .files = &named->files, .directory = named->directory, .writer = "keelctl"});
-  KEEL_ASSIGN_OR_RETURN(const auto objects, named->store->List());
-  named->catalogue = Catalogue::Of(objects);
+  KEEL_ASSIGN_OR_RETURN(named->store, OpenArchiveAt(context, context.words()[0]));
+  named->directory = named->store->address();
+  KEEL_ASSIGN_OR_RETURN(named->catalogue, backup::ListCatalogue(named->store.get()));
   return named;
 }
 
@@ -67,9 +63,8 @@ std::string GapText(const backup::ArchiveGap& gap) {
          " can be restored";
 }
 
-Result<backup::Segment> Open(OpenArchive* named, const std::string& name) {
-  KEEL_ASSIGN_OR_RETURN(const std::string bytes, named->store->Get(name));
-  return backup::OpenSegment({.name = name, .bytes = bytes, .key = named->key});
+Result<backup::Segment> Open(OpenArchive* named, const backup::SegmentObject& object) {
+  return backup::ReadSegment({.store = named->store.get(), .key = named->key}, object);
 }
 
 // Reads only the first and last objects of each continuous part of the archive, not the objects in
@@ -77,39 +72,43 @@ Result<backup::Segment> Open(OpenArchive* named, const std::string& name) {
 Result<ArchiveReport> SurveyArchives(OpenArchive* named) {
   ArchiveReport report;
   const Catalogue& catalogue = named->catalogue;
-  report.bases = catalogue.bases.size();
+  report.bases = catalogue.old_bases.size() + catalogue.bases.size();
   report.segments = catalogue.segments.size();
-  for (const auto& base : catalogue.bases) report.size_bytes += base.size_bytes;
-  for (const auto& segment : catalogue.segments) report.size_bytes += segment.size_bytes;
+  report.size_bytes = catalogue.size_bytes;
   if (catalogue.bases.empty()) return NotFound(named->directory + " contains no base");
   report.BeginWith(catalogue.bases.front());
   for (const backup::IndexRange& covered_range : catalogue.CoveredRanges()) {
     const auto chain = catalogue.ChainBehind(covered_range.first.Prev());
-    KEEL_ASSIGN_OR_RETURN(backup::Segment segment, Open(named, chain.front().name));
+    KEEL_ASSIGN_OR_RETURN(backup::Segment segment, Open(named, chain.front()));
     report.cluster_id = segment.header.cluster_id;
     if (const auto gap = report.GapBefore(segment.header.previous); gap.has_value()) {
       report.gaps.push_back(*gap);
     }
     if (chain.size() > 1) {
-      KEEL_ASSIGN_OR_RETURN(segment, Open(named, chain.back().name));
+      KEEL_ASSIGN_OR_RETURN(segment, Open(named, chain.back()));
     }
     report.end = segment.trailer.last;
   }
   report.EndWith(catalogue.bases.back());
   if (catalogue.HasGapNote(report.end.index)) report.EndOpen();
   report.whole_until_ms = report.end.time_ms;
-  if (catalogue.has_tip) {
-    KEEL_ASSIGN_OR_RETURN(const std::string bytes,
-                          named->store->Get(std::string(backup::kTipName)));
-    KEEL_ASSIGN_OR_RETURN(const backup::Tip tip, backup::DecodeTip(bytes));
-    // The archive has no segment that contains the cluster id.
-    if (report.cluster_id == 0) report.cluster_id = tip.cluster_id;
-    report.ApplyTip(tip);
+  KEEL_ASSIGN_OR_RETURN(const auto tip, backup::ReadTip(named->store.get(), catalogue));
+  if (report.cluster_id == 0) {
+    KEEL_ASSIGN_OR_RETURN(const auto header,
+                          backup::ReadFileHeader(named->store.get(), catalogue.Newest()->name));
+    report.cluster_id = header.cluster_id;
   }
+  if (tip.has_value()) report.ApplyTip(*tip);
   return report;
 }
 
-std::string Findings(const ArchiveReport& report) {
+const backup::RehearsalObject* LastRehearsal(const Catalogue& catalogue) {
+  const auto& [passed, failed] = std::tie(catalogue.passed_rehearsal, catalogue.failed_rehearsal);
+  if (failed.has_value() && (!passed.has_value() || passed->stamp < failed->stamp)) return &*failed;
+  return passed.has_value() ? &*passed : nullptr;
+}
+
+std::string Findings(const ArchiveReport& report, const Catalogue& catalogue) {
   std::string text = "  cluster " + Hex(report.cluster_id, 1) + ": " +
                      std::to_string(report.bases) + " bases, " + std::to_string(report.segments) +
                      " segments, " + HumanBytes(report.size_bytes) + "\n  from revision " +
@@ -118,10 +117,21 @@ std::string Findings(const ArchiveReport& report) {
                      At(report.end.index, report.end.time_ms) + ", complete until " +
                      FormatTimestamp(report.whole_until_ms) + "\n";
   for (const auto& gap : report.gaps) text += "  " + GapText(gap) + "\n";
+  for (const backup::BaseObject& base : catalogue.old_bases) {
+    text += "  daily base: revision " + std::to_string(base.revision.value()) + ", " +
+            At(base.index, base.time_ms) + "\n";
+  }
+  if (const backup::RehearsalObject* rehearsal = LastRehearsal(catalogue)) {
+    text += std::string("  the last rehearsal ") + (rehearsal->has_passed ? "passed" : "FAILED") +
+            " at " + FormatTimestamp(rehearsal->stamp.written_ms) + ", with revision " +
+            std::to_string(rehearsal->revision.value()) + "\n";
+  }
   return text;
 }
 
-std::string Json(const ArchiveReport& report) {
+std::string Json(const ArchiveReport& report, const Catalogue& catalogue) {
+  const backup::RehearsalObject* const rehearsal = LastRehearsal(catalogue);
+  const auto lost = catalogue.LostAfter(report.end.index);
   return JsonObject()
              .Unsigned("clusterId", report.cluster_id)
              .Unsigned("bases", report.bases)
@@ -134,6 +144,11 @@ std::string Json(const ArchiveReport& report) {
              .Unsigned("lastTimeMs", report.end.time_ms)
              .Unsigned("wholeUntilMs", report.whole_until_ms)
              .Unsigned("gaps", report.gaps.size())
+             .Unsigned("dailyBases", catalogue.old_bases.size())
+             .Unsigned("lostEntries", lost.has_value() ? lost->last - report.end.index : 0)
+             .Unsigned("rehearsalMs", rehearsal == nullptr ? 0 : rehearsal->stamp.written_ms)
+             .Raw("rehearsalPassed",
+                  rehearsal != nullptr && rehearsal->has_passed ? "true" : "false")
              .End() +
          "\n";
 }
@@ -145,36 +160,34 @@ ExitCode RunArchiveStatus(Context& context) {
   if (!named.ok()) return FailForArchive(context, named.status());
   const auto report = SurveyArchives(named->get());
   if (!report.ok()) return FailForArchive(context, report.status());
-  return context.Print(Show(
-      context.style(), {.simple = [&] { return (*named)->directory + "\n" + Findings(*report); },
-                        .json = [&] { return Json(*report); }}));
+  const std::string lost = backup::DescribeLostEnd((*named)->catalogue, report->end);
+  if (!lost.empty()) context.terminal().Note("warning: " + lost);
+  return context.Print(
+      Show(context.style(),
+           {.simple =
+                [&] { return (*named)->directory + "\n" + Findings(*report, (*named)->catalogue); },
+            .json = [&] { return Json(*report, (*named)->catalogue); }}));
 }
 
 ExitCode RunArchiveVerify(Context& context) {
   const auto named = OpenNamedArchive(context);
   if (!named.ok()) return FailForArchive(context, named.status());
   Progress progress(&context.terminal(), BytesOf("verified"));
-  uint64_t total_bytes = 0;
-  for (const auto& base : (*named)->catalogue.bases) total_bytes += base.size_bytes;
-  for (const auto& segment : (*named)->catalogue.segments) total_bytes += segment.size_bytes;
-  progress.SetTotal(total_bytes);
-  const auto report = backup::VerifyArchive({.files = &(*named)->files,
-                                             .store = (*named)->store.get(),
-                                             .key = (*named)->key,
-                                             .on_progress = [&](uint64_t bytes) {
-                                               progress.Update(bytes);
-                                               return interrupt::StopRequested()
-                                                          ? Cancelled("interrupted")
-                                                          : Status();
-                                             }});
+  progress.SetTotal((*named)->catalogue.size_bytes);
+  const auto report = backup::VerifyArchive(
+      {.store = (*named)->store.get(), .key = (*named)->key, .on_progress = [&](uint64_t bytes) {
+         progress.Update(bytes);
+         return interrupt::StopRequested() ? Cancelled("interrupted") : Status();
+       }});
   if (!report.ok()) return FailForArchive(context, report.status());
   if (!report->problems.empty()) {
     std::string words = (*named)->directory + " is damaged";
     for (const std::string& problem : report->problems) words += "\n  " + problem;
     return context.Fail(ExitCode::kError, words);
   }
-  context.Out((*named)->directory + " is complete and consistent\n" + Findings(*report) + "  " +
-              std::to_string(report->entries) + " entries\n");
+  context.Out((*named)->directory + " is complete and consistent\n" +
+              Findings(*report, (*named)->catalogue) + "  " + std::to_string(report->entries) +
+              " entries\n");
   return ExitCode::kSuccess;
 }
 
@@ -184,8 +197,7 @@ ExitCode RunArchivePrune(Context& context) {
   const uint64_t keep_ms = context.flags().DurationUs("keep") / 1000;
   const uint64_t now_ms = net::SystemClock().WallMs();
   const uint64_t from_ms = now_ms - std::min(now_ms, keep_ms);
-  const backup::VerifyOptions archive{
-      .files = &(*named)->files, .store = (*named)->store.get(), .key = (*named)->key};
+  const backup::VerifyOptions archive{.store = (*named)->store.get(), .key = (*named)->key};
   Status unreadable;
   const auto is_intact = [&](const backup::BaseObject& base) {
     const Status checked = backup::CheckBase(archive, base).status();
@@ -196,28 +208,23 @@ ExitCode RunArchivePrune(Context& context) {
     }
     return checked.ok();
   };
-  const auto names = backup::PrunePlan(
-      {.files = archive.files, .store = archive.store, .from_ms = from_ms, .is_intact = is_intact},
-      (*named)->catalogue);
-  if (!names.ok()) return FailForArchive(context, names.status());
+  const auto daily_bases = static_cast<size_t>(context.flags().Integer("daily-bases"));
+  const auto plan = backup::PlanPrune({.store = archive.store,
+                                       .from_ms = from_ms,
+                                       .daily_bases = daily_bases,
+                                       .is_intact = is_intact},
+                                      (*named)->catalogue);
+  if (!plan.ok()) return FailForArchive(context, plan.status());
   if (!unreadable.ok()) return FailForArchive(context, unreadable);
+  if (interrupt::StopRequested()) return context.Fail(ExitCode::kInterrupted, "interrupted");
   const bool is_dry = context.flags().Switch("dry-run");
-  // The old objects may be removed only because newer ones replace them, so make those durable
-  // first.
-  if (!is_dry && !names->empty()) {
-    const Status settled = (*named)->store->Settle({});
-    if (!settled.ok()) return FailForArchive(context, settled);
+  if (is_dry) {
+    for (const std::string& name : plan->names) context.Out(name + "\n");
+  } else if (const Status pruned = backup::Prune(archive.store, *plan, {.written_ms = now_ms});
+             !pruned.ok()) {
+    return FailForArchive(context, pruned);
   }
-  for (const std::string& name : *names) {
-    if (interrupt::StopRequested()) return context.Fail(ExitCode::kInterrupted, "interrupted");
-    if (is_dry) {
-      context.Out(name + "\n");
-    } else if (const Status removed = (*named)->store->Remove(name);
-               !removed.ok() && removed.code() != Code::kNotFound) {
-      return FailForArchive(context, removed);
-    }
-  }
-  context.Out(std::to_string(names->size()) +
+  context.Out(std::to_string(plan->names.size()) +
               (is_dry ? " objects would be removed" : " objects were removed") +
               "; every moment from " + FormatTimestamp(from_ms) + " on can still be restored\n");
   return ExitCode::kSuccess;

@@ -9,12 +9,12 @@
 #include "api/etcdserverpb/kv.pb.h"
 #include "api/etcdserverpb/lease.pb.h"
 #include "api/etcdserverpb/maintenance.pb.h"
-#include "backup/archive/find.h"
 #include "base/text.h"
 #include "base/timestamp.h"
 #include "tools/keelctl/calls/methods.h"
 #include "tools/keelctl/commands/all.h"
 #include "tools/keelctl/commands/backup/key_file.h"
+#include "tools/keelctl/commands/backup/places.h"
 #include "tools/keelctl/output/json.h"
 #include "tools/keelctl/standby/comparison.h"
 #include "tools/keelctl/standby/copier.h"
@@ -398,13 +398,12 @@ ExitCode RunStandbyFollow(Context& context) {
     source =
         MakeLiveSource(&from.emplace(SourceOptions(context)), &context.terminal(), work.path());
   } else {
-    PosixFileSystem files;
     const auto key = KeyOf(context);
     if (!key.ok()) return context.Fail(ExitCode::kIo, key.status().message());
-    const auto archive = backup::FindArchive(
-        &files, {.directory = flags.Text("archive"), .cluster = flags.Text("cluster-id")});
+    auto archive = OpenArchiveAt(context, flags.Text("archive"));
     if (!archive.ok()) return context.Fail(ExitCode::kIo, archive.status().message());
-    source = MakeArchiveSource({.archive = *archive, .key = *key, .work_directory = work.path()});
+    source = MakeArchiveSource(
+        {.archive = *std::move(archive), .key = *key, .work_directory = work.path()});
   }
   Copier copier(source.get(), CopierOptions(context), &context.terminal());
   return FollowUntilPromoted(context, &copier);

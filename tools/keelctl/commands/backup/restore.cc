@@ -1,18 +1,18 @@
 // restore: creates a member's data directory from any moment in an archive.
-#include "backup/archive/find.h"
 #include "base/fs/posix_file_system.h"
 #include "base/timestamp.h"
 #include "net/io/system_clock.h"
+#include "server/restore/archive_restore.h"
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/cli/backup_flags.h"
 #include "tools/keelctl/cli/progress.h"
 #include "tools/keelctl/commands/all.h"
 #include "tools/keelctl/commands/backup/archive_words.h"
 #include "tools/keelctl/commands/backup/key_file.h"
+#include "tools/keelctl/commands/backup/places.h"
 #include "tools/keelctl/commands/endpoints.h"
 #include "tools/keelctl/output/json.h"
 #include "tools/keelctl/text/go_text.h"
-#include "tools/restore/archive_restore.h"
 
 namespace keel::ctl {
 namespace {
@@ -69,7 +69,7 @@ ExitCode RunRestore(Context& context) {
   const FlagValues& flags = context.flags();
   if (!context.words().empty() || flags.Text("archive").empty()) {
     return context.Fail(ExitCode::kBadArguments,
-                        "restore takes --archive DIR and no arguments; for a snapshot file: "
+                        "restore takes --archive ADDRESS and no arguments; for a snapshot file: "
                         "snapshot restore");
   }
   const auto target = TargetOf(context);
@@ -78,8 +78,7 @@ ExitCode RunRestore(Context& context) {
   if (!key.ok()) return context.Fail(ExitCode::kIo, key.status().message());
   PosixFileSystem files;
   net::SystemClock clock;
-  const auto archive = backup::FindArchive(
-      &files, {.directory = flags.Text("archive"), .cluster = flags.Text("cluster-id")});
+  const auto archive = OpenArchiveAt(context, flags.Text("archive"));
   if (!archive.ok()) return FailForArchive(context, archive.status());
   const Result<std::string> initial_cluster = InitialClusterOf(context);
   if (!initial_cluster.ok()) return context.Fail(initial_cluster.status());
@@ -93,7 +92,7 @@ ExitCode RunRestore(Context& context) {
                  .token = flags.Text("initial-cluster-token"),
                  .bump_revision = static_cast<uint64_t>(flags.Integer("bump-revision")),
                  .mark_compacted = flags.Switch("mark-compacted")},
-      .archive = *archive,
+      .archive = archive->get(),
       .target = *target};
   if (flags.Integer("bump-revision") < 0 || flags.Integer("bump-revision") > kBumpRevisionMax) {
     return context.Fail(ExitCode::kBadFeature, kBadBumpRevision);
@@ -115,6 +114,7 @@ ExitCode RunRestore(Context& context) {
     context.terminal().Note("restored from an older base, because a newer one is damaged: " +
                             damage);
   }
+  if (!point->warning.empty()) context.terminal().Note("warning: " + point->warning);
   return context.Print(Show(context.style(), {.simple = [&] { return Summary(options, *point); },
                                               .json = [&] { return Json(*point); }}));
 }

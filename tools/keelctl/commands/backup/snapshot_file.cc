@@ -6,14 +6,15 @@
 #include "backup/snapshot_reader.h"
 #include "base/checksum.h"
 #include "base/coding.h"
-#include "base/fs/posix_file_system.h"
 #include "base/text.h"
 #include "net/io/system_clock.h"
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/cli/backup_flags.h"
 #include "tools/keelctl/cli/progress.h"
 #include "tools/keelctl/commands/all.h"
+#include "tools/keelctl/commands/backup/archive_words.h"
 #include "tools/keelctl/commands/backup/key_file.h"
+#include "tools/keelctl/commands/backup/places.h"
 #include "tools/keelctl/commands/endpoints.h"
 #include "tools/keelctl/output/json.h"
 #include "tools/keelctl/output/table.h"
@@ -23,11 +24,6 @@
 
 namespace keel::ctl {
 namespace {
-
-Progress::Options Bytes(std::string what) {
-  return {.what = std::move(what),
-          .write = [](double bytes) { return HumanBytes(static_cast<uint64_t>(bytes)); }};
-}
 
 struct CheckedSnapshot {
   bool is_etcd = false;  // `file` then has only the sizes
@@ -70,12 +66,12 @@ uint32_t ShortHash(const std::string& sum) {
 
 // Reads and checks the complete file.
 Result<CheckedSnapshot> CheckSnapshot(Context& context, const std::string& path) {
-  PosixFileSystem files;
+  SnapshotFiles files(path, &context.terminal());
   if (backup::EtcdDatabase::Recognises(&files, path)) return CheckEtcdSnapshot(&files, path);
   KEEL_ASSIGN_OR_RETURN(const std::string key, KeyOf(context));
   KEEL_ASSIGN_OR_RETURN(
       auto source, backup::SnapshotFileReader::Open({.files = &files, .path = path, .key = key}));
-  Progress progress(&context.terminal(), Bytes("verified"));
+  Progress progress(&context.terminal(), BytesOf("verified"));
   progress.SetTotal(source->summary().file_bytes);
   auto found = backup::CheckSnapshot(source.get(), [&](const std::string& /*chunk*/) {
     progress.Update(source->offset());
@@ -208,7 +204,7 @@ ExitCode RunSnapshotRestore(Context& context) {
     return context.Fail(ExitCode::kBadFeature, kBadBumpRevision);
   const auto key = KeyOf(context);
   if (!key.ok()) return context.Fail(ExitCode::kIo, key.status().message());
-  PosixFileSystem files;
+  SnapshotFiles files(context.words()[0], &context.terminal());
   net::SystemClock clock;
   const Result<std::string> initial_cluster = InitialClusterOf(context);
   if (!initial_cluster.ok()) return context.Fail(initial_cluster.status());
@@ -223,7 +219,7 @@ ExitCode RunSnapshotRestore(Context& context) {
                                   .bump_revision = static_cast<uint64_t>(bump),
                                   .mark_compacted = flags.Switch("mark-compacted")};
   if (options.data_dir.empty()) options.data_dir = options.name + ".keel";
-  auto progress = std::make_unique<Progress>(&context.terminal(), Bytes("restored"));
+  auto progress = std::make_unique<Progress>(&context.terminal(), BytesOf("restored"));
   options.on_progress = [&](const restore::RestoreOptions::Progress& at) {
     progress->SetTotal(at.total_bytes);
     progress->Update(at.done_bytes);

@@ -2,12 +2,12 @@
 #include <chrono>
 
 #include "net/io/url.h"
+#include "server/restore/initial_cluster.h"
 #include "tools/keelctl/calls/calls.h"
 #include "tools/keelctl/calls/methods.h"
 #include "tools/keelctl/commands/all.h"
 #include "tools/keelctl/commands/endpoints.h"
 #include "tools/keelctl/text/units.h"
-#include "tools/restore/initial_cluster.h"
 
 namespace keel::ctl {
 namespace {

@@ -1,10 +1,10 @@
-#include "tools/restore/restore.h"
+#include "server/restore/restore.h"
 
 #include <memory>
 #include <utility>
 
-#include "tools/restore/parts.h"
-#include "tools/restore/staging_directory.h"
+#include "server/restore/parts.h"
+#include "server/restore/staging_directory.h"
 
 namespace keel::restore {
 

@@ -1,4 +1,4 @@
-#include "tools/restore/parts.h"
+#include "server/restore/parts.h"
 
 #include <utility>
 
@@ -10,8 +10,6 @@ namespace keel::restore {
 
 namespace {
 
-// The new cluster's log begins after this entry, which exists nowhere (see kv::RestoreOptions).
-constexpr raft::Position kBase{Index(1), Term(1)};
 // Only this restore writes to the store, and it syncs everything at the end.
 constexpr size_t kWriteBufferBytes = size_t{32} << 20;
 
@@ -57,8 +55,8 @@ Status InitializeClusterState(const RestoreOptions& options, Membership* members
                         node::CheckVersion(engine, options.version_max));
   return kv::MakeRestored(engine, {.bump_revision = options.bump_revision,
                                    .mark_compacted = options.mark_compacted,
-                                   .applied = kBase.index,
-                                   .applied_term = kBase.term,
+                                   .applied = kRestoredBase.index,
+                                   .applied_term = kRestoredBase.term,
                                    .membership = membership->cluster.ConfigEntry()});
 }
 
@@ -70,11 +68,11 @@ Status MakeMember(const RestoreOptions& options, const Membership& membership,
                                                               .random = membership.self->id.value(),
                                                               .wall_ms = options.clock->WallMs()}));
   // No member has led in the term of the base, and none may do so later.
-  KEEL_RETURN_IF_ERROR(files->TakeVoteFile()->Save({.term = kBase.term, .vote = {}}));
+  KEEL_RETURN_IF_ERROR(files->SaveTerm(kRestoredBase.term));
   node::MemberRecord record = files->record();
   record.phase = node::MemberPhase::kMember;
   record.cluster_id = membership.cluster.id;
-  record.base = kBase;
+  record.base = kRestoredBase;
   record.config = membership.cluster.ConfigEntry();
   return files->Save(record);
 }

@@ -5,11 +5,12 @@
 #pragma once
 
 #include <memory>
+#include <optional>
 #include <string>
 
 #include "backup/archive/archive_reader.h"
 #include "kv/store/store.h"
-#include "tools/restore/restore.h"
+#include "server/restore/restore.h"
 
 namespace keel::node {
 class StateMachine;
@@ -21,7 +22,7 @@ class ArchiveFollower {
  public:
   // The follower builds its store in `scratch.data_dir`. It deletes that directory before and
   // after.
-  ArchiveFollower(RestoreOptions scratch, const std::string& archive);
+  ArchiveFollower(RestoreOptions scratch, std::unique_ptr<backup::ObjectStore> archive);
   ~ArchiveFollower();
 
   [[nodiscard]] Result<uint64_t> ReadClusterId();
@@ -42,14 +43,19 @@ class ArchiveFollower {
   void Close();
 
  private:
-  [[nodiscard]] Result<std::unique_ptr<backup::SnapshotFileReader>> OpenBase(
-      const backup::BaseObject& base);
+  // Lists the archive again, unless the last listing has segments that are not applied yet.
+  [[nodiscard]] Status Refresh();
   // Returns whether a newer base has the needed changes, and opens the store there.
-  [[nodiscard]] Result<bool> OpenStore(const backup::Catalogue& catalogue, Revision needed);
+  [[nodiscard]] Result<bool> OpenStore(Revision needed);
   void ReadTip();
 
   const RestoreOptions scratch_;
-  backup::DirectoryStore archive_;
+  const std::unique_ptr<backup::ObjectStore> archive_;
+  backup::Catalogue catalogue_;
+  std::optional<backup::SegmentQueue> segments_;
+  uint64_t listed_ms_ = 0;  // on the monotonic clock, like the next field
+  uint64_t listed_all_ms_ = 0;
+  std::string read_tip_;  // its name
   uint64_t cluster_id_ = 0;
   std::unique_ptr<node::StateMachine> machine_;
   Index base_;

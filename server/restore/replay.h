@@ -11,7 +11,7 @@
 #include "kv/engine/engine.h"
 #include "kv/index/state.h"
 #include "server/node/members/cluster_version.h"
-#include "tools/restore/target.h"
+#include "server/restore/target.h"
 
 namespace keel::node {
 class StateMachine;

@@ -25,7 +25,7 @@ struct Target {
 };
 
 // Returns the bases from which the target can be reached, the newest first, or OUT_OF_RANGE if the
-// archive begins later.
+// archive begins later. Before its start, the target must be the moment of an old base.
 [[nodiscard]] Result<std::vector<backup::BaseObject>> BasesBefore(
     const Target& target, const backup::Catalogue& catalogue);
 

@@ -1,4 +1,4 @@
-#include "tools/restore/staging_directory.h"
+#include "server/restore/staging_directory.h"
 
 #include <algorithm>
 #include <filesystem>
@@ -20,6 +20,8 @@ std::string Resolved(const std::string& path) {
   return (resolved.has_filename() ? resolved : resolved.parent_path()).string();
 }
 
+}  // namespace
+
 void RemoveTree(FileSystem* files, const std::string& path) {
   if (const auto names = files->List(path); names.ok()) {
     for (const std::string& name : *names) RemoveTree(files, path + "/" + name);
@@ -28,8 +30,6 @@ void RemoveTree(FileSystem* files, const std::string& path) {
     (void)files->Remove(path);
   }
 }
-
-}  // namespace
 
 StagingDirectory::StagingDirectory(FileSystem* files, const std::string& directory)
     : files_(files),

@@ -14,6 +14,9 @@
 
 namespace keel::restore {
 
+// Removes as much of a file or a directory as it can.
+void RemoveTree(FileSystem* files, const std::string& path);
+
 class StagingDirectory {
  public:
   StagingDirectory(FileSystem* files, const std::string& directory);

@@ -1,4 +1,4 @@
-#include "tools/restore/target.h"
+#include "server/restore/target.h"
 
 #include <algorithm>
 #include <string>
@@ -41,11 +41,23 @@ Result<std::vector<backup::BaseObject>> BasesBefore(const Target& target,
   }
   std::ranges::reverse(bases);
   if (!bases.empty()) return bases;
+  std::string before;
+  for (const backup::BaseObject& base : catalogue.old_bases) {
+    const bool is_time = target.kind == Target::Kind::kTime;
+    if (is_time ? base.time_ms == target.time_ms : base.revision == target.revision)
+      return std::vector{base};
+    if (before.empty() ||
+        (is_time ? base.time_ms < target.time_ms : base.revision < target.revision)) {
+      before = "; before that only daily bases can be restored, such as revision " +
+               std::to_string(base.revision.value()) + ", " + FormatTimestamp(base.time_ms);
+    }
+  }
   if (catalogue.bases.empty())
     return NotFound("the archive contains no base, so nothing can be restored");
   const backup::BaseObject& first = catalogue.bases.front();
   return OutOfRange("the archive begins later, at revision " +
-                    std::to_string(first.revision.value()) + ", " + FormatTimestamp(first.time_ms));
+                    std::to_string(first.revision.value()) + ", " + FormatTimestamp(first.time_ms) +
+                    before);
 }
 
 size_t CountWithin(std::span<const backup::ArchivedEntry> entries, const Target& target,

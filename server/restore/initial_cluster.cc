@@ -1,4 +1,4 @@
-#include "tools/restore/initial_cluster.h"
+#include "server/restore/initial_cluster.h"
 
 #include <algorithm>
 #include <utility>

@@ -10,10 +10,14 @@
 #include "backup/snapshot_reader.h"
 #include "kv/engine/engine.h"
 #include "kv/snapshot/snapshot_installer.h"
-#include "tools/restore/initial_cluster.h"
-#include "tools/restore/restore.h"
+#include "raft/types.h"
+#include "server/restore/initial_cluster.h"
+#include "server/restore/restore.h"
 
 namespace keel::restore {
+
+// The new cluster's log begins after this entry, which exists nowhere (see kv::RestoreOptions).
+inline constexpr raft::Position kRestoredBase{Index(1), Term(1)};
 
 // Unpacks and verifies the state into a new store below `root`. The store is created after the
 // first chunk has been verified.

@@ -1,4 +1,4 @@
-#include "tools/restore/replay.h"
+#include "server/restore/replay.h"
 
 #include <algorithm>
 #include <span>

@@ -1,4 +1,4 @@
-#include "tools/restore/archive_restore.h"
+#include "server/restore/archive_restore.h"
 
 #include <algorithm>
 #include <memory>
@@ -6,12 +6,13 @@
 
 #include "backup/archive/archive_reader.h"
 #include "backup/archive/position_record.h"
+#include "backup/archive/report.h"
 #include "backup/crypt.h"
 #include "base/coding.h"
 #include "base/timestamp.h"
-#include "tools/restore/parts.h"
-#include "tools/restore/replay.h"
-#include "tools/restore/staging_directory.h"
+#include "server/restore/parts.h"
+#include "server/restore/replay.h"
+#include "server/restore/staging_directory.h"
 
 namespace keel::restore {
 
@@ -32,18 +33,19 @@ std::string SumOf(uint64_t cluster_id, const kv::StoreState& state) {
 
 class Restoration {
  public:
-  explicit Restoration(const ArchiveRestoreOptions& options)
-      : options_(options),
-        member_(options.member),
-        store_({.files = member_.files, .directory = options.archive, .writer = "restore"}) {}
+  Restoration(const ArchiveRestoreOptions& options, std::string root)
+      : member_(options.member),
+        store_(options.archive),
+        target_(options.target),
+        root_(std::move(root)) {}
 
   Result<RestoredPoint> Run() {
-    KEEL_ASSIGN_OR_RETURN(members_, ParseInitialCluster(member_.initial_cluster));
-    // Check --initial-cluster before the long work.
-    KEEL_RETURN_IF_ERROR(FindSelf(member_, GenerateCluster(members_, {})).status());
-    KEEL_ASSIGN_OR_RETURN(const auto objects, store_.List());
-    catalogue_ = backup::Catalogue::Of(objects);
-    KEEL_ASSIGN_OR_RETURN(const auto bases, BasesBefore(options_.target, catalogue_));
+    KEEL_ASSIGN_OR_RETURN(catalogue_, backup::ListCatalogue(store_));
+    KEEL_ASSIGN_OR_RETURN(const auto bases, BasesBefore(target_, catalogue_));
+    // No entries follow an old base, so it is the target.
+    if (catalogue_.BaseAt(bases.front().index) == nullptr) {
+      target_ = {.kind = Target::Kind::kRevision, .revision = bases.front().revision};
+    }
     std::vector<std::string> damaged_bases;
     Status failure;
     for (const backup::BaseObject& base : bases) {
@@ -54,6 +56,7 @@ class Restoration {
         point->damaged_bases = std::move(damaged_bases);
         return point;
       }
+      RemoveTree(member_.files, root_);
       // Report the damage of the newest base, and not that an older base cannot reach the target
       // either.
       const Code code = point.status().code();
@@ -68,42 +71,25 @@ class Restoration {
 
  private:
   Result<RestoredPoint> RestoreFromBase() {
-    StagingDirectory site(member_.files, member_.data_dir);
-    KEEL_RETURN_IF_ERROR(site.Begin());
-    const std::string root = site.path() + "/kv";
-    KEEL_ASSIGN_OR_RETURN(const std::string path, store_.Fetch(base_->name));
-    const auto source = backup::SnapshotFileReader::Open(
-        {.files = member_.files, .path = path, .key = member_.key});
+    const auto source = backup::SnapshotFileReader::Open(store_, base_->name, member_.key);
     KEEL_RETURN_IF_ERROR(NoteDamage(source.status()));
     cluster_id_ = (*source)->summary().cluster_id;
     KEEL_RETURN_IF_ERROR(CheckSegments());
-    auto base = Unpack(source->get(), root);
+    auto base = Unpack(source->get(), root_);
     KEEL_RETURN_IF_ERROR(NoteDamage(base.status()));
     KEEL_ASSIGN_OR_RETURN(const Replayed replayed, ReplayBehind(*std::move(base)));
-    if (options_.target.kind == Target::Kind::kTime && replayed.state.revision <= Revision(1)) {
-      return OutOfRange("no key had been written at " + FormatTimestamp(options_.target.time_ms) +
+    if (target_.kind == Target::Kind::kTime && replayed.state.revision <= Revision(1)) {
+      return OutOfRange("no key had been written at " + FormatTimestamp(target_.time_ms) +
                         ": choose a later moment");
     }
-    Membership membership{
-        .cluster = GenerateCluster(members_, {.token = member_.token,
-                                              .snapshot_sum = SumOf(cluster_id_, replayed.state),
-                                              .bump_revision = member_.bump_revision,
-                                              .mark_compacted = member_.mark_compacted})};
-    KEEL_ASSIGN_OR_RETURN(membership.self, FindSelf(member_, membership.cluster));
-    {
-      KEEL_ASSIGN_OR_RETURN(const auto engine, OpenState(member_, root));
-      KEEL_RETURN_IF_ERROR(InitializeClusterState(member_, &membership, engine.get()));
-    }
-    KEEL_RETURN_IF_ERROR(MakeMember(member_, membership, site.path()));
-    KEEL_RETURN_IF_ERROR(site.Complete());
-    return RestoredPoint{.cluster_id = membership.cluster.id,
-                         .member_id = membership.self->id.value(),
-                         .revision = replayed.state.revision + member_.bump_revision,
+    return RestoredPoint{.old_cluster_id = cluster_id_,
+                         .sum = SumOf(cluster_id_, replayed.state),
                          .index = replayed.state.applied,
                          .term = replayed.state.applied_term,
                          .old_revision = replayed.state.revision,
                          .time_ms = replayed.time_ms,
-                         .entries = replayed.entries};
+                         .entries = replayed.entries,
+                         .warning = warning_};
   }
 
   // Adds the base's name to an error from reading the base, and records whether the base is
@@ -115,7 +101,7 @@ class Restoration {
   }
   [[nodiscard]] backup::ArchiveReader Reader() {
     return backup::ArchiveReader(
-        {.store = &store_,
+        {.store = store_,
          .key = member_.key,
          .cluster_id = cluster_id_,
          .catalogue = &catalogue_,
@@ -125,13 +111,14 @@ class Restoration {
   // Checks the segments before a large base is unpacked. For a revision as the target, only the
   // replay shows which segments are needed.
   Status CheckSegments() {
-    const Target& target = options_.target;
+    const Target& target = target_;
     if (target.kind == Target::Kind::kRevision) return {};
     backup::ArchiveReader reader = Reader();
     uint64_t first_write_ms = base_->time_ms;
     while (target.kind == Target::Kind::kLatest || reader.at().time_ms <= target.time_ms) {
       KEEL_ASSIGN_OR_RETURN(const auto entries, reader.Next());
       if (entries.empty()) break;
+      if (member_.on_progress) KEEL_RETURN_IF_ERROR(member_.on_progress({}));
       // Entries before the first write have no time.
       for (size_t i = 0; first_write_ms == 0 && i < entries.size(); ++i) {
         first_write_ms = entries[i].time_ms;
@@ -161,7 +148,7 @@ class Restoration {
     KEEL_ASSIGN_OR_RETURN(const Replayed replayed,
                           Replay({.engine = std::move(engine),
                                   .version_max = member_.version_max,
-                                  .target = options_.target,
+                                  .target = target_,
                                   .reader = &reader,
                                   .on_progress = [&] {
                                     return member_.on_progress ? member_.on_progress({}) : Status();
@@ -172,7 +159,7 @@ class Restoration {
 
   // Handles a replay that has reached the last entry before the target.
   Status CheckEnd(const backup::ArchivePosition& end, const Replayed& replayed) {
-    const Target& target = options_.target;
+    const Target& target = target_;
     const bool has_more =
         catalogue_.Newest()->index > end.index ||
         (!catalogue_.segments.empty() && catalogue_.segments.back().last > end.index);
@@ -184,7 +171,14 @@ class Restoration {
                         ": the time until the next base cannot be restored; choose a moment before "
                         "or after the gap (keelctl archive status shows both ends)");
     }
-    if (target.kind == Target::Kind::kLatest) return {};
+    const std::string lost = backup::DescribeLostEnd(catalogue_, end);
+    if (target.kind == Target::Kind::kLatest) {
+      warning_ = catalogue_.HasGapNote(end.index)
+                     ? "later writes were not archived, so the archive reaches only " +
+                           FormatTimestamp(end.time_ms)
+                     : lost;
+      return {};
+    }
     if (target.kind == Target::Kind::kTime) {
       KEEL_ASSIGN_OR_RETURN(const uint64_t whole_until_ms, WholeUntil(end));
       if (target.time_ms <= whole_until_ms) return {};
@@ -197,32 +191,60 @@ class Restoration {
     }
     if (target.kind == Target::Kind::kTime && target.time_ms <= replayed.time_ms) return {};
     return OutOfRange("the archive ends before the target, at " + at +
+                      (lost.empty() ? "" : " (" + lost + ")") +
                       ": use --latest to restore everything in the archive");
   }
 
   Result<uint64_t> WholeUntil(const backup::ArchivePosition& end) {
-    if (!catalogue_.has_tip) return 0;
-    KEEL_ASSIGN_OR_RETURN(const std::string bytes, store_.Get(std::string(backup::kTipName)));
-    KEEL_ASSIGN_OR_RETURN(const backup::Tip tip, backup::DecodeTip(bytes));
-    const bool fits =
-        tip.cluster_id == cluster_id_ && tip.at.index == end.index && tip.at.term == end.term;
-    return fits ? tip.whole_until_ms : 0;
+    KEEL_ASSIGN_OR_RETURN(const std::optional<backup::Tip> tip,
+                          backup::ReadTip(store_, catalogue_));
+    const bool fits = tip.has_value() && tip->cluster_id == cluster_id_ &&
+                      tip->at.index == end.index && tip->at.term == end.term;
+    return fits ? tip->whole_until_ms : 0;
   }
 
-  const ArchiveRestoreOptions& options_;
   const RestoreOptions& member_;
-  backup::DirectoryStore store_;
+  backup::ObjectStore* const store_;
+  Target target_;
+  const std::string root_;
   backup::Catalogue catalogue_;
-  std::vector<node::MemberInfo> members_;
   const backup::BaseObject* base_ = nullptr;
   bool base_is_damaged_ = false;
   uint64_t cluster_id_ = 0;
+  std::string warning_;
 };
 
 }  // namespace
 
+Result<RestoredPoint> RebuildState(const ArchiveRestoreOptions& options, const std::string& root) {
+  return Restoration(options, root).Run();
+}
+
 Result<RestoredPoint> RestoreArchive(const ArchiveRestoreOptions& options) {
-  return Restoration(options).Run();
+  const RestoreOptions& member = options.member;
+  KEEL_ASSIGN_OR_RETURN(const auto members, ParseInitialCluster(member.initial_cluster));
+  // Check --initial-cluster before the long work.
+  KEEL_RETURN_IF_ERROR(FindSelf(member, GenerateCluster(members, {})).status());
+  StagingDirectory site(member.files, member.data_dir);
+  KEEL_RETURN_IF_ERROR(site.Begin());
+  const std::string root = site.path() + "/kv";
+  KEEL_ASSIGN_OR_RETURN(RestoredPoint point, RebuildState(options, root));
+  Membership membership{.cluster =
+                            GenerateCluster(members, {.token = member.token,
+                                                      .snapshot_sum = point.sum,
+                                                      .bump_revision = member.bump_revision,
+                                                      .mark_compacted = member.mark_compacted})};
+  KEEL_ASSIGN_OR_RETURN(membership.self, FindSelf(member, membership.cluster));
+  {
+    KEEL_ASSIGN_OR_RETURN(const auto engine, OpenState(member, root));
+    KEEL_RETURN_IF_ERROR(InitializeClusterState(member, &membership, engine.get()));
+  }
+  KEEL_RETURN_IF_ERROR(MakeMember(member, membership, site.path()));
+  KEEL_RETURN_IF_ERROR(site.Complete());
+  point.cluster_id = membership.cluster.id;
+  point.member_id = membership.self->id.value();
+  point.revision = point.old_revision + member.bump_revision;
+  return point;
 }
 
 }  // namespace keel::restore

@@ -1,0 +1,53 @@
+// Opens the places of backups that a command line names: paths, addresses of S3, pipes, and "-" for
+// standard input and output. Ctrl-C interrupts all of them. The calls block the main thread.
+#pragma once
+
+#include <functional>
+#include <memory>
+#include <span>
+#include <string>
+#include <utility>
+
+#include "backup/store/object_store.h"
+#include "base/fs/posix_file_system.h"
+#include "tools/keelctl/cli/command.h"
+
+namespace keel::ctl {
+
+// Finds the archive at the address, with the help of --cluster-id.
+[[nodiscard]] Result<std::unique_ptr<backup::ObjectStore>> OpenArchiveAt(
+    const Context& context, const std::string& address);
+
+// Returns a directory for large temporary files.
+[[nodiscard]] std::string TemporaryDirectory();
+
+// Returns whether the address is standard input or output, or a pipe or a device.
+[[nodiscard]] bool IsStream(const std::string& address);
+// It checks that the place can be written, so that a mistake shows before a long transfer.
+[[nodiscard]] Result<std::unique_ptr<backup::ObjectWriter>> CreateSnapshotFile(
+    const std::string& address);
+
+// The machine's files, among which the snapshot at `address` can be read wherever it is. Readers
+// need the end of a snapshot first, so a stream is copied to a temporary file without a name. So is
+// a file of etcd in S3, which is read in random order.
+class SnapshotFiles final : public PosixFileSystem {
+ public:
+  SnapshotFiles(std::string address, Terminal* terminal)
+      : address_(std::move(address)), terminal_(terminal) {}
+  ~SnapshotFiles() override;
+
+  Result<std::unique_ptr<ReadableFile>> OpenReadable(const std::string& path,
+                                                     AccessPattern pattern) override;
+
+ private:
+  [[nodiscard]] Result<std::unique_ptr<ReadableFile>> OpenSnapshot(AccessPattern pattern);
+  [[nodiscard]] Status Copy(const std::function<Result<size_t>(uint64_t, std::span<char>)>& read);
+  [[nodiscard]] Status CopyStream();
+
+  const std::string address_;
+  Terminal* const terminal_;
+  int copy_ = -1;
+  Status failure_;  // a stream cannot be read again
+};
+
+}  // namespace keel::ctl

@@ -32,7 +32,7 @@ def run_blocks(page, expected, environment, between):
     for name, text in found:
         between.get(name, lambda: None)()
         result = subprocess.run(["bash", "-euo", "pipefail", "-c", text], env=environment, capture_output=True,
-                                text=True, timeout=60, check=False)
+                                cwd=environment["BACKUPS"], text=True, timeout=60, check=False)
         if result.returncode != 0:
             raise AssertionError(f"{page}, {name}: exit code {result.returncode}\n{result.stdout}{result.stderr}")
         print(f"{page}, {name}: ok", flush=True)
@@ -48,12 +48,16 @@ def main():
         archives = [os.path.join(backups, name) for name in ("archive", "later")]
         for archive in archives:
             os.mkdir(archive)
-        environment.update(ARCHIVE=archives[0], NEWER_TOKEN="after-the-mistake")
-        cluster.start(f"--archive={archives[0]}")
-        for number in range(100):
-            wait_for("a put", lambda: cluster.members[0].put(f"k{number}", f"v{number}"))
-        wait_until_archived(cluster)
-        run_blocks("docs/backup.md", ["key", "save", "archive", "export"], environment, {})
+        key_file = os.path.join(cluster.directory, "backup.key")
+        environment.update(ARCHIVE=archives[0], NEWER_TOKEN="after-the-mistake", KEY_FILE=key_file)
+
+        def fill():
+            cluster.start(f"--archive={archives[0]}", f"--archive-key-file={key_file}")
+            for number in range(100):
+                wait_for("a put", lambda: cluster.members[0].put(f"k{number}", f"v{number}"))
+            wait_until_archived(cluster)
+
+        run_blocks("docs/backup.md", ["key", "archive", "save", "export"], environment, {"archive": fill})
 
         def stop():
             for member in cluster.members:

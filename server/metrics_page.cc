@@ -64,6 +64,10 @@ void AddServed(const server_api::ServiceCounts& served, admin::Page* page) {
   page->Add({"etcd_disk_backend_snapshot_duration_seconds",
              "Duration of the snapshots that clients have downloaded."},
             served.snapshots);
+  page->Add({"keel_snapshot_served_seconds",
+             "When this member last sent a complete snapshot to a client, in seconds since 1970; 0 "
+             "if it has sent none since its start."},
+            static_cast<double>(served.snapshot_served_ms) / 1e3);
 }
 
 void AddLanes(const server_api::Services& services, admin::Page* page) {

@@ -17,21 +17,22 @@ sys.path.append(sys.path[0] + "/../support")
 from adaptive_timeout import wait_for
 from keelctl_calls import KEELCTL, keelctl
 from steady_cluster import SteadyCluster
-from suite import Suite, equal
+from suite import Suite, contains, equal
 
 # Each case mostly waits for its cluster to start, so three cases run at a time.
 SUITE = Suite("keelctl-doctor", make=SteadyCluster, parallel=3)
 ALARMS_LISTED = re.compile(r'^grpc_server_started_total\{.*grpc_method="Alarm".*\} [1-9]', re.MULTILINE)
 
 
-def doctor(cluster, *arguments, endpoints=None, watch_for="300ms"):
-    """Returns the names of the findings, except slow-network, which is true on a busy machine."""
+def doctor(cluster, *arguments, endpoints=None, watch_for="300ms", ignored=("no-backup",)):
+    """Returns the names of the findings, except slow-network, which is true on a busy machine.
+    Only the cases about backups have one."""
     result = keelctl(cluster, "doctor", f"--watch-for={watch_for}", "-w", "json", *arguments,
                      endpoints=endpoints, timeout_s=60)
     findings = json.loads(result.stdout)
     faults = [each["name"] for each in findings if each["severity"] == "fault"]
     equal(result.returncode, 1 if faults else 0, result.stdout + result.stderr)
-    return sorted({each["name"] for each in findings} - {"slow-network"})
+    return sorted({each["name"] for each in findings} - {"slow-network", *ignored})
 
 
 # The disk of a busy machine may really be slow, so only the case about slow disks checks it.
@@ -45,11 +46,52 @@ def await_findings(cluster, names, *arguments, **options):
     wait_for(f"the findings are {names}", lambda: doctor(cluster, PATIENT, *arguments, **options) == names, timeout_s=60)
 
 
-@SUITE.case
+def backup_status(cluster):
+    return json.loads(keelctl(cluster, "status", "-w", "json").stdout)["backup"]
+
+
+def start_with_archive(cluster, *flags, members=None):
+    (cluster.directory / "archive").mkdir()
+    for member in members or cluster.members:
+        member.start(f"--archive={cluster.directory / 'archive'}", *flags)
+
+
+@SUITE.case(starts=False)
 def a_healthy_cluster_has_no_findings(cluster):
-    await_findings(cluster, [])
+    start_with_archive(cluster)
+    wait_for("a successful put", lambda: keelctl(cluster, "put", "a", "b").returncode == 0)
+    wait_for("a rehearsal passes", lambda: backup_status(cluster)["rehearsal"] == "passed")
+    await_findings(cluster, [], ignored=())
     for _ in range(2):
-        equal(doctor(cluster, PATIENT), [])
+        equal(doctor(cluster, PATIENT, ignored=()), [])
+    wait_for("status shows the backup", lambda: re.search(
+        r"^backup restorable to 20\S+Z \(.* ago\)   rehearsal passed .* ago$", keelctl(cluster, "status").stdout, re.MULTILINE))
+
+
+@SUITE.case
+def no_backup_until_a_snapshot_is_saved(cluster):
+    await_findings(cluster, ["no-backup"], ignored=())
+    contains(keelctl(cluster, "status").stdout, "\nbackup none\n")
+    equal(backup_status(cluster)["snapshotTime"], None)
+    equal(keelctl(cluster, "snapshot", "save", str(cluster.directory / "saved"), endpoints=[cluster.follower()]).returncode, 0)
+    equal(doctor(cluster, PATIENT, ignored=()), [])
+    contains(keelctl(cluster, "status").stdout, "\nbackup snapshot saved ")
+
+
+@SUITE.case(starts=False)
+def an_archive_on_only_some_members(cluster):
+    start_with_archive(cluster, members=cluster.members[:1])
+    for member in cluster.members[1:]:
+        member.start()
+    cluster.leader()
+    await_findings(cluster, ["archive-partial"], ignored=())
+
+
+@SUITE.case(nodes=1, starts=False)
+def an_archive_without_rehearsals(cluster):
+    start_with_archive(cluster, "--archive-rehearsal-interval=0")
+    cluster.leader()
+    await_findings(cluster, ["rehearsals-off"], ignored=())
 
 
 @SUITE.case

@@ -308,6 +308,7 @@ def the_screens_in_the_documentation_are_current(cluster):
     equal(heads(on_a_terminal(cluster, "tree"))[:1], heads(block("$ keelctl tree --rows 5\n"))[:1], "tree")
     plan = ("plan", "--keys", "1000000", "--writes", "500", "--new-keys", "0.2", "--key-size", "32", "--value-size", "512", "--disk", "200GB")
     equal(on_a_terminal(cluster, *plan), block("$ keelctl " + " ".join(plan)).split("\n", 1)[1], "plan")
+    run(cluster, "snapshot", "save", str(cluster.directory / "for_doctor.keel"), endpoints=cluster.members[:1])
     healthy = re.search(r"healthy: .*", page)[0]
     wait_for("a healthy cluster", lambda: on_a_terminal(cluster, "doctor", "--slow-sync=20s") == healthy + "\n")
     contains(page, f"by {healthy.split()[3]} checks")

@@ -31,8 +31,9 @@ SHOWN = [
     (r"^6$",),
     (r"^PUT\nshop/order/2\ncoffee$",),
     (r"^OK\n\Z",),
-    # The second diagnosis has no finding, except that a busy machine may really be slow.
-    (r"member-down", r"\A(?!(?s:.*^\w+ +member-down){2})", r"^(healthy: 3 members.*\n|(warning  slow-.*\n(  .*\n){3})+)\Z"),
+    # The second diagnosis misses only a backup, except that a busy machine may really be slow.
+    (r"member-down", r"\A(?!(?s:.*^\w+ +member-down){2})",
+     r"^(?!fault|warning|  ).*\n(warning  slow-.*\n(  .*\n){3})*warning  no-backup\n(  .*\n){3}\Z"),
     (r"Snapshot saved", r"is complete and consistent", r"Restored copy"),
     (r"n3 is down",),
 ]

@@ -71,8 +71,9 @@ def start_as_printed(cluster, member, said):
 
 def check_whole(cluster, member):
     member.await_values({"before": "kept"})
-    wait_for("doctor finds nothing",
-             lambda: "nothing found" in run(cluster, f"keelctl doctor --watch-for=1ms --slow-sync=20s {endpoints(cluster)}")[1])
+    doctor = f"keelctl doctor --watch-for=1ms --slow-sync=20s {endpoints(cluster)}"
+    wait_for("doctor misses only a backup",
+             lambda: re.findall(r"^(?:fault|warning) +(\S+)", run(cluster, doctor)[1], re.MULTILINE) == ["no-backup"])
 
 
 @SUITE.case

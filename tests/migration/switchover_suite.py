@@ -45,7 +45,7 @@ def switch(source, target, code=0):
 def findings(cluster, code):
     said = keelctl(cluster, "doctor", "--watch-for=1ms", "--slow-sync=20s", "-w", "json", f"--endpoints={endpoints(cluster)}",
                    code=code)
-    return [each["name"] for each in json.loads(said)]
+    return [each["name"] for each in json.loads(said) if each["name"] != "no-backup"]  # these clusters have none
 
 
 def renew(client, lease):

@@ -61,6 +61,7 @@ struct ServiceCounts {
   Histogram hashes;                  // duration of each Hash; any thread
   Histogram revision_hashes;
   Histogram snapshots;  // duration of the snapshots that clients have read completely
+  std::atomic<uint64_t> snapshot_served_ms = 0;  // when the last of them ended; any thread
 
   // Any thread. Counts the ranges that one request has read.
   void AddRead(uint64_t read_ranges) {

@@ -42,7 +42,10 @@ class SnapshotSource : public PieceSource {
   [[nodiscard]] Result<Piece> Next() override {
     Piece piece;
     if (const Status read = Read(&piece); !read.ok()) return ReadFailure(read);
-    if (piece.last) context_->counts().snapshots.Add(context_->clock().MonotonicUs() - began_us_);
+    if (piece.last) {
+      context_->counts().snapshots.Add(context_->clock().MonotonicUs() - began_us_);
+      context_->counts().snapshot_served_ms = context_->clock().WallMs();
+    }
     return piece;
   }
 

@@ -248,8 +248,63 @@ TEST(Diagnosis, ReportsDamagedLogsAndDifferentStates) {
   EXPECT_THAT(NamesOf(survey), IsEmpty());
 }
 
-TEST(Diagnosis, ReportsAnArchiveThatIsBehind) {
+// All members have `metrics`, on day 10 of their clocks. They were started an hour ago.
+Survey WithMetrics(const std::string& metrics) {
   Survey survey = Healthy();
+  for (uint64_t id = 1; id <= 3; ++id) {
+    survey.members[id - 1] =
+        Member(id, "keel_clock_seconds 864000\nprocess_start_time_seconds 860400\n" + metrics);
+  }
+  return survey;
+}
+
+Survey Archived(const std::string& metrics = "") {
+  return WithMetrics(
+      "keel_archive_enabled 1\nkeel_archive_restorable_seconds 863999\n"
+      "keel_archive_rehearsal_interval_seconds 86400\n" +
+      metrics);
+}
+
+TEST(Diagnosis, WantsAnArchiveOrARecentSnapshot) {
+  const std::string no_archive = "keel_archive_enabled 0\n";
+  Survey survey = WithMetrics(no_archive);
+  EXPECT_THAT(NamesOf(survey), ElementsAre("no-backup"));
+  survey.members[1] = Member(2, no_archive + "keel_snapshot_served_seconds 600000\n");
+  EXPECT_THAT(NamesOf(survey), ElementsAre("no-backup"));
+  survey.members[1] = Member(2, no_archive + "keel_snapshot_served_seconds 770000\n");
+  EXPECT_THAT(NamesOf(survey), IsEmpty());
+  survey.members[1].answers = false;
+  survey.members[1].metrics = {};
+  EXPECT_THAT(NamesOf(survey), ElementsAre("member-down"));
+  EXPECT_THAT(NamesOf(WithMetrics(no_archive + "keel_standby 1\n")), Not(Contains("no-backup")));
+}
+
+TEST(Diagnosis, ReportsMembersThatWouldNotArchiveAsLeaders) {
+  Survey survey = Archived();
+  survey.members[1] = Member(2, "keel_archive_enabled 0\n");
+  EXPECT_THAT(NamesOf(survey), ElementsAre("archive-partial"));
+  survey.members[1] = Member(2, "keel_archive_enabled 1\nkeel_archive_unwritable 1\n");
+  EXPECT_THAT(NamesOf(survey), ElementsAre("archive-unwritable"));
+}
+
+TEST(Diagnosis, WantsARecentRehearsal) {
+  const std::string skipped = "keel_archive_rehearsals_skipped_total 1\n";
+  const std::string old_process = "process_start_time_seconds 600000\n";
+  const std::vector<std::pair<std::string, std::vector<std::string>>> cases = {
+      {"", {}},  // the first one may still run
+      {old_process, {"rehearsal-overdue"}},
+      {old_process + "keel_archive_restorable_seconds 0\n", {}},  // a new leader
+      {skipped, {"rehearsal-overdue"}},
+      {skipped + "keel_archive_rehearsal_seconds 770000\n", {}},
+      {"keel_archive_rehearsal_seconds 600000\n", {"rehearsal-overdue"}},
+      {"keel_archive_rehearsal_failed 1\n", {"rehearsal-failed"}},
+      {"keel_archive_rehearsal_interval_seconds 0\n", {"rehearsals-off"}}};
+  for (const auto& [metrics, names] : cases)
+    EXPECT_EQ(NamesOf(Archived(metrics)), names) << metrics;
+}
+
+TEST(Diagnosis, ReportsAnArchiveThatIsBehind) {
+  Survey survey = Archived();
   survey.members[1] = Member(2, "keel_archive_alarm 1\nkeel_archive_exposure_seconds 12.5\n");
   EXPECT_THAT(NamesOf(survey), ElementsAre("archive-behind"));
   survey.members[1] = Member(2, "keel_archive_alarm 0\nkeel_archive_exposure_seconds 0.2\n");

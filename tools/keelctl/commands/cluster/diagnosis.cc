@@ -7,6 +7,7 @@
 #include <set>
 
 #include "base/text.h"
+#include "tools/keelctl/commands/cluster/backups.h"
 #include "tools/keelctl/text/go_text.h"
 #include "tools/keelctl/text/units.h"
 
@@ -420,17 +421,8 @@ void CheckResources(const Case& c) {
   }
 }
 
-void CheckArchive(const Case& c) {
-  for (const SurveyedMember& each : c.after.members) {
-    if (each.metrics.ValueOr("keel_archive_alarm", 0) < 1) continue;
-    c.Find({.name = "archive-behind",
-            .what = "the archive is behind: the oldest write that is not archived is " +
-                    Fixed(each.metrics.ValueOr("keel_archive_exposure_seconds", 0), 1) + " s old",
-            .meaning = "if the cluster is lost now, these writes cannot be restored; the log is "
-                       "kept for the archive up to --archive-hold-bytes",
-            .advice = "check the archive directory, and look for event=archive_ in the log of " +
-                      each.name()});
-  }
+void CheckBackups(const Case& c) {
+  for (Finding& each : DiagnoseBackups(c.after)) c.Find(std::move(each));
 }
 
 void CheckStandby(const Case& c) {
@@ -480,7 +472,7 @@ void CheckHistory(const Case& c) {
 constexpr std::array<void (*)(const Case&), 17> kChecks = {
     CheckQuorum,  CheckMembers,   CheckAlarms,  CheckDamage,  CheckHashes, CheckIdentity,
     CheckNetwork, CheckLag,       CheckQuota,   CheckDisk,    CheckClocks, CheckElections,
-    CheckSize,    CheckResources, CheckStandby, CheckHistory, CheckArchive};
+    CheckSize,    CheckResources, CheckStandby, CheckHistory, CheckBackups};
 
 }  // namespace
 

@@ -1,8 +1,11 @@
 // status: shows the cluster on one screen.
 #include <algorithm>
+#include <cmath>
 
 #include "base/text.h"
+#include "base/timestamp.h"
 #include "tools/keelctl/commands/all.h"
+#include "tools/keelctl/commands/cluster/backups.h"
 #include "tools/keelctl/commands/cluster/diagnosis.h"
 #include "tools/keelctl/commands/cluster/screens.h"
 #include "tools/keelctl/output/json.h"
@@ -46,7 +49,9 @@ std::string VersionOf(const SurveyedMember& member) {
 }
 
 std::string Verdict(const Terminal& terminal, const Survey& survey) {
-  const auto findings = Diagnose(survey, survey);
+  auto findings = Diagnose(survey, survey);
+  // A cluster without a backup still works, and BackupLine() reports it.
+  std::erase_if(findings, [](const Finding& each) { return each.name == kNoBackup; });
   const auto faults =
       static_cast<size_t>(std::count_if(findings.begin(), findings.end(), [](const Finding& each) {
         return each.severity == Finding::Severity::kFault;
@@ -95,6 +100,51 @@ std::string VersionLine(const Survey& survey) {
   return line + "   all members can use" + next + ": keelctl cluster upgrade (cannot be undone)\n";
 }
 
+std::string MomentOf(double seconds) {
+  return FormatTimestamp(static_cast<uint64_t>(std::llround(seconds * 1e3)));
+}
+
+// Returns "off", "failed", "passed" or "none"; or "unknown" until a leader has read the archive.
+std::string RehearsalOf(const Backups& backups) {
+  if (backups.restorable_seconds == 0) return "unknown";
+  if (backups.rehearsal_interval_seconds == 0) return "off";
+  if (backups.has_rehearsal_failed) return "failed";
+  return backups.rehearsal_passed_seconds == 0 ? "none" : "passed";
+}
+
+std::string BackupLine(const Terminal& terminal, const Survey& survey) {
+  const std::optional<Backups> backups = FindBackups(survey);
+  if (!backups.has_value()) return "";
+  const auto ago = [&](double seconds) {
+    return HumanSeconds(std::max(0.0, backups->now_seconds - seconds)) + " ago";
+  };
+  if (backups->with_archive.empty()) {
+    if (backups->snapshot_seconds == 0) {
+      return "backup " + terminal.Paint(Colour::kYellow, "none") + "\n";
+    }
+    return "backup snapshot saved " + ago(backups->snapshot_seconds) + "   no archive\n";
+  }
+  if (backups->restorable_seconds == 0) return "backup no restorable moment is known\n";
+  std::string rehearsal = RehearsalOf(*backups);
+  if (rehearsal == "passed") rehearsal += " " + ago(backups->rehearsal_passed_seconds);
+  if (rehearsal == "failed") rehearsal = terminal.Paint(Colour::kRed, rehearsal);
+  return "backup restorable to " + MomentOf(backups->restorable_seconds) + " (" +
+         ago(backups->restorable_seconds) + ")   rehearsal " + rehearsal + "\n";
+}
+
+std::string BackupsAsJson(const Backups& backups) {
+  const auto moment = [](double seconds) {
+    return seconds == 0 ? "null" : JsonString(MomentOf(seconds));
+  };
+  return JsonObject()
+      .Bool("archive", !backups.with_archive.empty())
+      .Raw("restorableTime", moment(backups.restorable_seconds))
+      .Text("rehearsal", backups.with_archive.empty() ? "off" : RehearsalOf(backups))
+      .Raw("rehearsalPassedTime", moment(backups.rehearsal_passed_seconds))
+      .Raw("snapshotTime", moment(backups.snapshot_seconds))
+      .End();
+}
+
 std::string AsJson(const Survey& survey) {
   JsonArray members;
   for (const SurveyedMember& each : survey.members) {
@@ -121,6 +171,7 @@ std::string AsJson(const Survey& survey) {
     const std::optional<double> lag = StandbyLagOf(leader->metrics);
     object.Raw("standbyLagSeconds", lag ? Fixed(*lag, 3) : "null");
   }
+  if (const auto backups = FindBackups(survey)) object.Raw("backup", BackupsAsJson(*backups));
   return object.Text("leader", leader == nullptr ? "" : leader->name())
              .Unsigned("clusterVersion", survey.ClusterVersion())
              .Raw("members", members.End())
@@ -170,7 +221,7 @@ std::string StatusScreen(const Terminal& terminal, const Survey& survey) {
                       : "") +
            "   revision " + (revision == 0 ? "-" : std::to_string(revision)) + "   leases " +
            MetricOf(*source, "etcd_debugging_lease_leases", HumanCount) + "\n" +
-           StandbyLine(*source) + VersionLine(survey);
+           StandbyLine(*source) + VersionLine(survey) + BackupLine(terminal, survey);
   }
   out += "read " + (survey.read_ms ? Fixed(*survey.read_ms, 1) + " ms through consensus"
                                    : terminal.Paint(Colour::kRed, "fails: " + survey.read_reason));

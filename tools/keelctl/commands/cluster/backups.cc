@@ -1,0 +1,146 @@
+#include "tools/keelctl/commands/cluster/backups.h"
+
+#include <algorithm>
+
+#include "base/text.h"
+#include "tools/keelctl/text/units.h"
+
+namespace keel::ctl {
+namespace {
+
+// A daily snapshot may be late, or fail once.
+constexpr double kSnapshotAgeSecondsMax = 2 * 86'400;
+// A rehearsal may take as long as its interval, and at least this long.
+constexpr double kRehearsalGraceSecondsMin = 3'600;
+
+void CheckSnapshots(const Survey& survey, const Backups& backups, std::vector<Finding>* findings) {
+  // A member that does not answer may have served the snapshots.
+  if (backups.without_archive.size() < survey.members.size()) return;
+  // A standby is itself a copy of its source.
+  if (survey.members.front().metrics.ValueOr("keel_standby", 0) != 0) return;
+  const double age_seconds = backups.now_seconds - backups.snapshot_seconds;
+  if (backups.snapshot_seconds != 0 && age_seconds <= kSnapshotAgeSecondsMax) return;
+  findings->push_back(
+      {.severity = Finding::Severity::kWarning,
+       .name = kNoBackup,
+       .what = "no member has --archive, and " +
+               (backups.snapshot_seconds == 0
+                    ? "none has served a snapshot since its start"
+                    : "the newest snapshot is " + HumanSeconds(age_seconds) + " old"),
+       .meaning = "if the disks of all members are lost, there may be nothing recent to restore",
+       .advice = "start all members with --archive=s3://BUCKET/PREFIX, or run `keelctl snapshot "
+                 "save` every day; docs/backup.md has the steps"});
+}
+
+void CheckArchivers(const Survey& survey, const Backups& backups, std::vector<Finding>* findings) {
+  if (!backups.without_archive.empty()) {
+    findings->push_back(
+        {.severity = Finding::Severity::kWarning,
+         .name = "archive-partial",
+         .what = "--archive is set on " + Join(backups.with_archive, ", ") + ", but not on " +
+                 Join(backups.without_archive, ", "),
+         .meaning = "nothing is archived while a member without the flag leads",
+         .advice = "give all members the same --archive, and restart them one at a time"});
+  }
+  for (const SurveyedMember& each : survey.members) {
+    const std::string read_log = "event=archive_failed in the log of " + each.name();
+    if (each.metrics.ValueOr("keel_archive_unwritable", 0) != 0) {
+      findings->push_back({.severity = Finding::Severity::kWarning,
+                           .name = "archive-unwritable",
+                           .what = "member " + each.name() + " cannot write the archive",
+                           .meaning = "nothing is archived while it leads",
+                           .advice = "correct its --archive, its credentials or their "
+                                     "permissions; " +
+                                     read_log + " has the reason"});
+    }
+    if (each.metrics.ValueOr("keel_archive_alarm", 0) == 0) continue;
+    findings->push_back(
+        {.name = "archive-behind",
+         .what = "the archive is behind: the oldest write that is not archived is " +
+                 Fixed(each.metrics.ValueOr("keel_archive_exposure_seconds", 0), 1) + " s old",
+         .meaning = "if the cluster is lost now, these writes cannot be restored; the log is "
+                    "kept for the archive up to --archive-hold-bytes",
+         .advice = "check the bucket or the directory, and look for " + read_log});
+  }
+}
+
+void CheckRehearsals(const SurveyedMember& leader, const Backups& backups,
+                     std::vector<Finding>* findings) {
+  Finding finding{.severity = Finding::Severity::kWarning,
+                  .meaning = "nothing proves that the archive can be restored"};
+  const double interval = backups.rehearsal_interval_seconds;
+  if (interval == 0) {
+    finding.name = "rehearsals-off";
+    finding.what = "restores are not rehearsed, because --archive-rehearsal-interval is 0";
+    finding.advice = "remove that flag, or try `keelctl archive restore` yourself regularly";
+    return findings->push_back(std::move(finding));
+  }
+  if (backups.has_rehearsal_failed) {
+    finding.name = "rehearsal-failed";
+    finding.what = "the last rehearsal of a restore has failed";
+    finding.meaning = "the archive may not restore the newest data";
+    finding.advice =
+        "run `keelctl snapshot save` now, then `keelctl archive verify`; event=rehearsal_failed "
+        "in a member's log has the reason. The leader writes a new base and tries again";
+    return findings->push_back(std::move(finding));
+  }
+  // A new leader knows the earlier rehearsals only after it has read the archive.
+  if (backups.restorable_seconds == 0) return;
+  const bool has_passed = backups.rehearsal_passed_seconds != 0;
+  const double age_seconds =
+      backups.now_seconds - (has_passed ? backups.rehearsal_passed_seconds
+                                        : leader.metrics.ValueOr("process_start_time_seconds", 0));
+  const double skipped = leader.metrics.ValueOr("keel_archive_rehearsals_skipped_total", 0);
+  const bool is_late = age_seconds > interval + std::max(interval, kRehearsalGraceSecondsMin);
+  if (!is_late && (has_passed || skipped == 0)) return;
+  finding.name = "rehearsal-overdue";
+  finding.what = "no rehearsal of a restore has passed " +
+                 (has_passed ? "for " + HumanSeconds(age_seconds) : "yet");
+  if (skipped != 0) finding.what += "; " + leader.name() + " has skipped " + Fixed(skipped, 0);
+  finding.advice = "look for event=rehearsal_skipped in the log of " + leader.name() +
+                   "; a rehearsal needs free disk space for a second copy of the data";
+  findings->push_back(std::move(finding));
+}
+
+}  // namespace
+
+std::optional<Backups> FindBackups(const Survey& survey) {
+  Backups backups;
+  for (const SurveyedMember& each : survey.members) {
+    const std::optional<double> is_enabled = each.metrics.Find("keel_archive_enabled");
+    if (!is_enabled.has_value()) continue;
+    (*is_enabled != 0 ? backups.with_archive : backups.without_archive).push_back(each.name());
+    backups.now_seconds =
+        std::max(backups.now_seconds, each.metrics.ValueOr("keel_clock_seconds", 0));
+    backups.snapshot_seconds =
+        std::max(backups.snapshot_seconds, each.metrics.ValueOr("keel_snapshot_served_seconds", 0));
+  }
+  if (backups.with_archive.empty() && backups.without_archive.empty()) return std::nullopt;
+  if (const SurveyedMember* leader = survey.leader()) {
+    const Metrics& metrics = leader->metrics;
+    backups.restorable_seconds = metrics.ValueOr("keel_archive_restorable_seconds", 0);
+    backups.rehearsal_interval_seconds =
+        metrics.ValueOr("keel_archive_rehearsal_interval_seconds", 0);
+    backups.rehearsal_passed_seconds = metrics.ValueOr("keel_archive_rehearsal_seconds", 0);
+    backups.has_rehearsal_failed = metrics.ValueOr("keel_archive_rehearsal_failed", 0) != 0;
+  }
+  return backups;
+}
+
+std::vector<Finding> DiagnoseBackups(const Survey& survey) {
+  std::vector<Finding> findings;
+  const std::optional<Backups> backups = FindBackups(survey);
+  if (!backups.has_value()) return findings;
+  if (backups->with_archive.empty()) {
+    CheckSnapshots(survey, *backups, &findings);
+    return findings;
+  }
+  CheckArchivers(survey, *backups, &findings);
+  const SurveyedMember* leader = survey.leader();
+  if (leader != nullptr && leader->metrics.ValueOr("keel_archive_enabled", 0) != 0) {
+    CheckRehearsals(*leader, *backups, &findings);
+  }
+  return findings;
+}
+
+}  // namespace keel::ctl

@@ -40,6 +40,7 @@ class ArchiveRunner {
   void Release();
 
   [[nodiscard]] bool is_running() const { return archiver_ != nullptr; }
+  [[nodiscard]] bool is_unwritable() const { return is_unwritable_; }
   [[nodiscard]] ArchiveCounts counts() const;
   [[nodiscard]] RehearsalCounts rehearsal_counts() const;
   void AddTo(admin::Page* page) const;

@@ -47,8 +47,16 @@ std::string ConsoleReports::Encode() const {
   // The main thread may still be starting the archive until the first sample exists.
   if (!sampled_report_.empty() && environment_.archive->is_running()) {
     const ArchiveCounts counts = environment_.archive->counts();
-    report.mutable_archive()->set_has_alarm(counts.has_alarm);
-    report.mutable_archive()->set_exposure_ms(counts.exposure_ms);
+    const RehearsalCounts rehearsals = environment_.archive->rehearsal_counts();
+    api::MemberReport::Archive* const archive = report.mutable_archive();
+    archive->set_has_alarm(counts.has_alarm);
+    archive->set_exposure_ms(counts.exposure_ms);
+    archive->set_restorable_ms(counts.restorable_ms);
+    archive->set_rehearsal_interval_ms(config_.archive_rehearsal_interval_ms);
+    archive->set_rehearsal_passed_ms(rehearsals.passed_ms);
+    archive->set_rehearsal_failed_ms(rehearsals.failed_ms);
+    archive->set_rehearsals_skipped(rehearsals.skipped);
+    archive->set_is_unwritable(environment_.archive->is_unwritable());
   }
   // Protobuf merges messages that follow each other.
   return report.SerializeAsString() + sampled_report_;

@@ -169,6 +169,34 @@ const withoutLogin = {
     assert.equal((await other.call('maintenance/alarm')).alarms, undefined);
   },
 
+  async 'the backups page shows what can be restored, and how'() {
+    const page = await open('backups');
+    const tile = (label) => page.locator('.tile').filter({ hasText: label });
+    await page.see(/\d\d:\d\d:\d\d/, tile('Restorable up to'));
+    await page.see(/^Passed$/, tile('Restore rehearsal'));
+    await page.type('Moment, in your time zone', '2026-11-21T12:00:01');
+    await page.see(/--restore-from=\S+archive --restore-to-time=2026-11-2\dT\d\d:\d\d:01/);
+  },
+
+  async 'failed and overdue rehearsals are alarms'() {
+    const page = await open('alarms');
+    let change;
+    await page.route('**/v3/console/cluster', async (route) => {
+      const response = await other.call('console/cluster', route.request().postDataJSON());
+      for (const { report } of response.members) Object.assign(report?.archive ?? {}, change);
+      await route.fulfill({ json: response });
+    });
+    for (const [fields, title] of [
+      [{ rehearsal_passed_ms: '1', rehearsal_failed_ms: '2' }, 'The last restore rehearsal has failed'],
+      [{ rehearsal_passed_ms: '2', rehearsal_failed_ms: '1' }, 'A restore rehearsal is overdue'],
+      [{ is_unwritable: true }, 'n2 cannot write the archive'],
+    ]) {
+      change = fields;
+      await page.see(title);
+    }
+    await page.unrouteAll({ behavior: 'wait' });
+  },
+
   async 'a member is added with the command that the page shows'() {
     const page = await open();
     await page.click('Add a member');

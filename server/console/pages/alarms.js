@@ -1,6 +1,6 @@
 // Finds the problems of the cluster, and says what to do about each.
 import { call } from './api.js';
-import { cluster, linkBetween, nameOf, onCluster, poll } from './cluster.js';
+import { cluster, linkBetween, nameOf, onCluster, poll, rehearsalState } from './cluster.js';
 import { formatBytes, formatCount, number, t } from './text.js';
 import { badge, button, confirmDanger, empty, fill, h, heading, icon, link, patch } from './ui.js';
 
@@ -67,9 +67,25 @@ function* problemsOfMember(member) {
       effect: t('At the quota, history is compacted, and then writes fail.'),
       steps: [t('Delete keys that you do not need. `keelctl tree` shows the largest prefixes.')] };
   }
+  const steps = [t('Look for `event=archive_failed` in the log of {name}: it says what to change.', { name })];
   if (report.archive?.has_alarm) {
-    yield { level: 'bad', page: 'backups', title: t('The archive is failing or behind'), effect: t('The newest writes have no backup.'),
-      steps: [t('Check the space, the permissions and the mount of its directory on {name}.', { name })] };
+    yield { level: 'bad', page: 'backups', title: t('The archive is failing or behind'), steps,
+      effect: t('The newest writes have no backup.') };
+  } else if (report.archive?.is_unwritable) {
+    yield { level: 'warn', title: t('{name} cannot write the archive', { name }), effect: t('Nothing is archived while it leads.'), steps };
+  }
+}
+
+function* problemsOfRehearsals() {
+  const state = rehearsalState(cluster.leader?.report);
+  if (state === 'failed') {
+    yield { level: 'bad', page: 'backups', title: t('The last restore rehearsal has failed'),
+      effect: t('The archive may not restore the newest data.'),
+      steps: [t('Save a snapshot now.'), t('Run `keelctl archive verify`, and look for `event=rehearsal_failed` in the logs.')] };
+  } else if (state === 'overdue') {
+    yield { level: 'warn', page: 'backups', title: t('A restore rehearsal is overdue'),
+      effect: t('Nothing proves that the archive can be restored.'),
+      steps: [t('Look for `event=rehearsal_skipped` in the log of the leader. It needs disk space for a second copy of the data.')] };
   }
 }
 
@@ -110,14 +126,14 @@ function* problemsOfCluster() {
   if (cluster.leader?.report?.samples && !cluster.leader.report.archive) {
     yield { level: 'neutral', page: 'backups', title: t('There is no archive'),
       effect: t('You can restore only the snapshots that you save yourself.'),
-      steps: [t('Start all members with `--archive` and the same shared directory.')] };
+      steps: [t('Start all members with `--archive=s3://BUCKET/PREFIX`, or with a directory that they share.')] };
   }
 }
 
 // Returns the worst problems first.
 export function findProblems() {
   const ofMembers = cluster.members.flatMap((member) => [...problemsOfMember(member)]);
-  const all = [...raisedAlarms(), ...problemsOfCluster(), ...ofMembers, ...brokenLinks()];
+  const all = [...raisedAlarms(), ...problemsOfCluster(), ...problemsOfRehearsals(), ...ofMembers, ...brokenLinks()];
   return ['bad', 'warn', 'neutral'].flatMap((level) => all.filter((problem) => problem.level === level));
 }
 

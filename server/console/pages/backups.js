@@ -1,44 +1,53 @@
-// Shows the archive and the commands that restore from it, and downloads a snapshot.
+// Shows the archive and the flags that restore from it, and downloads a snapshot.
 import { call, stream } from './api.js';
-import { cluster, onCluster } from './cluster.js';
-import { formatBytes, formatCount, formatId, formatMicros, formatTime, fromBase64, number, quoteForShell, t, toArray } from './text.js';
+import { cluster, onCluster, rehearsalState } from './cluster.js';
+import {
+  formatBytes, formatClock, formatCount, formatDate, formatMicros, formatTime, fromBase64, number, quoteForShell, t, toArray,
+} from './text.js';
 import {
   button, card, command, download, empty, field, fill, h, heading, input, meter, needsRoot, note,
   patch, renewable, show, table, tile, toast,
 } from './ui.js';
 
-// A listing reads the whole directory, so it is repeated only now and then.
+// A listing reads the names of all objects, and S3 charges for it, so it is repeated only now and then.
 const RELIST_MS = 30_000;
 const PARTS_PER_BLOB = 64; // the browser can move blobs to its disk, but not arrays
 
 const timeOf = (base) => (base.time_ms ? formatTime(base.time_ms) : t('before the first write'));
 
-function archiveTiles({ bases = [], segments, size_bytes }) {
+function rehearsalTile(report) {
+  const [level, word] = {
+    unknown: ['warn', t('Unknown')], off: ['warn', t('Off')], failed: ['bad', t('Failed')],
+    overdue: ['warn', t('Overdue')], pending: ['neutral', t('Not yet')], passed: ['good', t('Passed')],
+  }[rehearsalState(report)];
+  const ms = report?.archive?.rehearsal_passed_ms;
+  return tile(t('Restore rehearsal'), h(`span.health.${level}`, word), ms && t('last passed: {time}', { time: formatTime(ms) }));
+}
+
+function archiveTiles({ segments, size_bytes }) {
   const state = cluster.leader?.report?.archive;
   const level = !state ? 'warn' : state.has_alarm ? 'bad' : 'good';
   const behind = state && t('{time} behind the cluster', { time: formatMicros(1000 * number(state.exposure_ms)) });
+  const newest = state?.restorable_ms;
   return h('div.tiles',
     tile(t('Archive'), h(`span.health.${level}`, { good: t('Up to date'), warn: t('Unknown'), bad: t('Failing') }[level]), behind),
-    tile(t('Oldest revision'), bases[0] ? formatCount(bases[0].revision) : '–', bases[0] && timeOf(bases[0])),
-    tile(t('Full snapshots'), formatCount(bases.length), bases[0] && t('last: {time}', { time: timeOf(bases.at(-1)) })),
+    tile(t('Restorable up to'), newest ? formatClock(newest) : '–', newest && formatDate(newest)),
+    rehearsalTile(cluster.leader?.report),
     tile(t('Size'), formatBytes(size_bytes), t('Segments: {count}', { count: formatCount(segments) })));
 }
 
-function restoreCard({ directory, is_encrypted }) {
+function restoreCard({ directory }) {
   const shown = h('div');
   const draw = (time) => {
-    const flags = [
-      `--archive=${quoteForShell(directory)} --cluster-id=${formatId(cluster.header.cluster_id)}`,
-      ...(is_encrypted ? ['--key-file=KEY_FILE'] : []),
-      Number.isNaN(time.getTime()) ? '--latest' : `--to-time=${time.toISOString()}`,
-      '--name=NAME --data-dir=DIRECTORY --initial-cluster=MEMBERS --initial-cluster-token=NEW_TOKEN',
-    ];
-    fill(shown, command(`keelctl restore ${flags.join(' \\\n  ')}`));
+    const target = Number.isNaN(time.getTime()) ? '' : ` --restore-to-time=${time.toISOString()}`;
+    fill(shown, command(`--restore-from=${quoteForShell(directory)}${target}`));
   };
   const moment = input({ type: 'datetime-local', step: 1, oninput: () => draw(new Date(moment.value)) });
   draw(new Date(moment.value));
   return card(t('Restore a moment'), null, h('div.body',
-    h('p', t('A restore makes a new cluster: stop all members, and run this for each one. For a few keys, use their history instead.')),
+    h('p', t('Stop all members, move their data directories away, and add these flags. For a few keys, use their history instead.')),
+    h('p', t('Each member needs the same --initial-cluster, and no --initial-cluster-state.')),
+    h('p', t('You can restore any moment within --archive-retention. Before that, only the daily full snapshots are left.')),
     field(t('Moment, in your time zone'), moment), shown));
 }
 
@@ -79,7 +88,7 @@ function snapshotCard(signal) {
 
 function drawArchive(archive) {
   if (!archive.directory) {
-    const hint = t('With --archive=DIRECTORY on all members, every write is saved within a second, and you can restore any moment.');
+    const hint = t('With --archive=s3://BUCKET/PREFIX or a shared directory on all members, you can restore any moment.');
     return h('section.card', empty('archive', t('There is no archive'), hint));
   }
   const toRow = (base) => ({ cells: [timeOf(base), formatCount(base.revision), formatBytes(base.size_bytes)] });

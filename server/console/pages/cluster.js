@@ -6,6 +6,7 @@ import { sleep } from './ui.js';
 export const WINDOW_MS = 300_000; // the members keep their samples this long
 const POLL_MS = 2000;
 const TRIES_MAX = 10;
+const REHEARSAL_GRACE_MS_MIN = 3_600_000;
 const HIDDEN_POLL_MS = 30_000; // often enough to keep the token valid
 
 // The fields of GetClusterResponse (api/keel/console.proto), with `members` as toMember returns
@@ -128,3 +129,16 @@ export function readableRanges(prefix) {
 
 export const mayWrite = (key) => cluster.is_root || permitted.write.some(({ from, to }) => from <= key && key < to);
 export const mayWriteAnything = () => cluster.is_root || permitted.write.length > 0;
+
+// Judges the rehearsals of restores in the leader's report, as keelctl doctor does.
+export function rehearsalState(report) {
+  const { restorable_ms, rehearsal_interval_ms, rehearsal_passed_ms, rehearsal_failed_ms, rehearsals_skipped } = report?.archive ?? {};
+  if (!restorable_ms) return 'unknown';
+  if (!rehearsal_interval_ms) return 'off';
+  if (number(rehearsal_failed_ms) > number(rehearsal_passed_ms)) return 'failed';
+  // The browser's clock may be wrong, so the newest restorable moment stands for the present.
+  const ageMs = restorable_ms - (rehearsal_passed_ms ?? report.started_ms);
+  if (ageMs > number(rehearsal_interval_ms) + Math.max(rehearsal_interval_ms, REHEARSAL_GRACE_MS_MIN)) return 'overdue';
+  if (rehearsal_passed_ms) return 'passed';
+  return rehearsals_skipped ? 'overdue' : 'pending';
+}

@@ -16,6 +16,7 @@ export function t(english, values = {}) {
 const exact = new Intl.NumberFormat(language);
 const rounded = new Intl.NumberFormat(language, { maximumSignificantDigits: 3 });
 const clock = new Intl.DateTimeFormat(language, { timeStyle: 'medium', hourCycle: 'h23' });
+const day = new Intl.DateTimeFormat(language, { dateStyle: 'medium' });
 const calendar = new Intl.DateTimeFormat(language, { dateStyle: 'medium', timeStyle: 'medium', hourCycle: 'h23' });
 
 // The gateway leaves out numbers that are 0, and sends those of 64 bits as strings.
@@ -23,6 +24,7 @@ export const number = (field) => Number(field ?? 0);
 export const formatCount = (count) => exact.format(number(count));
 export const formatRate = (rate) => rounded.format(rate < 10 ? Math.round(rate * 10) / 10 : rate);
 export const formatClock = (ms) => clock.format(number(ms));
+export const formatDate = (ms) => day.format(number(ms));
 export const formatTime = (ms) => calendar.format(number(ms));
 export const formatId = (id) => BigInt.asUintN(64, BigInt(id ?? 0)).toString(16);
 export const formatMicros = (us) => (us < 1e6 ? `${rounded.format(us / 1e3)} ms` : `${rounded.format(us / 1e6)} s`);

@@ -186,8 +186,8 @@ groups:
         annotations:
           summary: >-
             {{ $labels.instance }} cannot archive its writes, so the newest ones cannot be restored
-            from the archive. Check the archive directory, and look for event=archive_failed in the
-            log. Clients can still write.
+            from the archive. Check the bucket or the directory, and look for event=archive_failed
+            in the log. Clients can still write.
       - alert: KeelArchiveGap
         expr: increase(keel_archive_gaps_total[15m]) > 0
         labels:
@@ -197,6 +197,50 @@ groups:
             {{ $labels.instance }} has deleted log entries that were not archived, so the moments in
             that gap cannot be restored. The log line with event=archive_gap gives the reason;
             keelctl archive status shows the start and the end of the gap.
+      - alert: KeelArchiveUnwritable
+        expr: keel_archive_unwritable == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: >-
+            {{ $labels.instance }} cannot write the archive, so nothing is archived while it leads.
+            The log line with event=archive_failed says what to change.
+      # Only the leader knows the moment. An idle cluster advances it about once a minute.
+      - alert: KeelBackupStale
+        expr: >-
+          (time() - max by (job) (keel_archive_restorable_seconds) > 600)
+          and on (job) (max by (job) (keel_archive_enabled) == 1)
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: >-
+            No moment of the last ten minutes of {{ $labels.job }} can be restored from its archive.
+            Run keelctl doctor, and check that all members have --archive.
+      - alert: KeelRehearsalFailed
+        expr: keel_archive_rehearsal_failed == 1
+        labels:
+          severity: critical
+        annotations:
+          summary: >-
+            {{ $labels.instance }} could not restore its archive in a rehearsal. Run keelctl
+            snapshot save now, then keelctl archive verify. The log line with event=rehearsal_failed
+            gives the reason.
+      # The delay leaves time for the first rehearsal of a new cluster.
+      - alert: KeelRehearsalOverdue
+        expr: >-
+          (time() - max by (job) (keel_archive_rehearsal_seconds)
+          > 2 * max by (job) (keel_archive_rehearsal_interval_seconds))
+          and on (job) (max by (job) (keel_archive_rehearsal_interval_seconds) > 0)
+        for: 6h
+        labels:
+          severity: warning
+        annotations:
+          summary: >-
+            No rehearsal of a restore of {{ $labels.job }} has passed for twice the usual interval.
+            Look for event=rehearsal_skipped in the leader's log: a rehearsal needs free disk space
+            for a second copy of the data.
       # The hashes are comparable only if all members report the same index.
       - alert: KeelDivergence
         expr: >-

@@ -367,8 +367,8 @@ tests:
             exp_annotations:
               summary: >-
                 bad cannot archive its writes, so the newest ones cannot be restored from the
-                archive. Check the archive directory, and look for event=archive_failed in the log.
-                Clients can still write.
+                archive. Check the bucket or the directory, and look for event=archive_failed in the
+                log. Clients can still write.
   - name: KeelArchiveGap
     interval: 1m
     input_series:
@@ -391,6 +391,110 @@ tests:
                 archive status shows the start and the end of the gap.
       - eval_time: 30m
         alertname: KeelArchiveGap
+  - name: KeelArchiveUnwritable
+    interval: 1m
+    input_series:
+      - series: 'keel_archive_unwritable{job="keel", instance="bad"}'
+        values: 1x30
+      - series: 'keel_archive_unwritable{job="keel", instance="good"}'
+        values: 1 1 0x30
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: KeelArchiveUnwritable
+        exp_alerts:
+          - exp_labels:
+              severity: warning
+              job: keel
+              instance: bad
+            exp_annotations:
+              summary: >-
+                bad cannot write the archive, so nothing is archived while it leads. The log line
+                with event=archive_failed says what to change.
+  - name: KeelBackupStale
+    interval: 1m
+    input_series:
+      - series: 'keel_archive_enabled{job="keel", instance="bad"}'
+        values: 1x30
+      - series: 'keel_archive_restorable_seconds{job="keel", instance="bad"}'
+        values: 60x30
+      - series: 'keel_archive_enabled{job="keel-same", instance="good"}'
+        values: 1x30
+      - series: 'keel_archive_restorable_seconds{job="keel-same", instance="good"}'
+        values: 0+60x30
+      - series: 'keel_archive_enabled{job="keel-same", instance="follower"}'
+        values: 1x30
+      - series: 'keel_archive_restorable_seconds{job="keel-same", instance="follower"}'
+        values: 0x30
+      - series: 'keel_archive_enabled{job="keel-plain", instance="good"}'
+        values: 0x30
+      - series: 'keel_archive_restorable_seconds{job="keel-plain", instance="good"}'
+        values: 0x30
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: KeelBackupStale
+      - eval_time: 20m
+        alertname: KeelBackupStale
+        exp_alerts:
+          - exp_labels:
+              severity: critical
+              job: keel
+            exp_annotations:
+              summary: >-
+                No moment of the last ten minutes of keel can be restored from its archive. Run
+                keelctl doctor, and check that all members have --archive.
+  - name: KeelRehearsalFailed
+    interval: 1m
+    input_series:
+      - series: 'keel_archive_rehearsal_failed{job="keel", instance="bad"}'
+        values: 0 1x30
+      - series: 'keel_archive_rehearsal_failed{job="keel", instance="good"}'
+        values: 1 0x30
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: KeelRehearsalFailed
+        exp_alerts:
+          - exp_labels:
+              severity: critical
+              job: keel
+              instance: bad
+            exp_annotations:
+              summary: >-
+                bad could not restore its archive in a rehearsal. Run keelctl snapshot save now,
+                then keelctl archive verify. The log line with event=rehearsal_failed gives the
+                reason.
+  - name: KeelRehearsalOverdue
+    interval: 5m
+    input_series:
+      - series: 'keel_archive_rehearsal_interval_seconds{job="keel", instance="bad"}'
+        values: 3600x120
+      - series: 'keel_archive_rehearsal_seconds{job="keel", instance="bad"}'
+        values: 60x120
+      - series: 'keel_archive_rehearsal_interval_seconds{job="keel-same", instance="good"}'
+        values: 3600x120
+      - series: 'keel_archive_rehearsal_seconds{job="keel-same", instance="good"}'
+        values: 0+300x120
+      - series: 'keel_archive_rehearsal_interval_seconds{job="keel-same", instance="follower"}'
+        values: 3600x120
+      - series: 'keel_archive_rehearsal_seconds{job="keel-same", instance="follower"}'
+        values: 0x120
+      - series: 'keel_archive_rehearsal_interval_seconds{job="keel-off", instance="good"}'
+        values: 0x120
+      - series: 'keel_archive_rehearsal_seconds{job="keel-off", instance="good"}'
+        values: 0x120
+    alert_rule_test:
+      - eval_time: 7h
+        alertname: KeelRehearsalOverdue
+      - eval_time: 9h
+        alertname: KeelRehearsalOverdue
+        exp_alerts:
+          - exp_labels:
+              severity: warning
+              job: keel
+            exp_annotations:
+              summary: >-
+                No rehearsal of a restore of keel has passed for twice the usual interval. Look for
+                event=rehearsal_skipped in the leader's log: a rehearsal needs free disk space for a
+                second copy of the data.
   - name: KeelDivergence
     interval: 1m
     input_series:

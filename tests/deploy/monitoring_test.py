@@ -15,6 +15,7 @@ import queue
 import re
 import subprocess
 import sys
+import tempfile
 import urllib.parse
 import urllib.request
 
@@ -103,7 +104,8 @@ class Monitored:
 
 @contextlib.contextmanager
 def monitored_cluster(keeld):
-    with Cluster(keeld, extra=["--metrics=extensive"]) as cluster:
+    with (tempfile.TemporaryDirectory(prefix="keel_archive_") as archive,
+          Cluster(keeld, extra=["--metrics=extensive", f"--archive={archive}"]) as cluster):
         folder = cluster.directory
         (folder / "mixin.yml").write_text(json.dumps(read_mixin("prometheusAlerts")))
         (folder / "prometheus.yml").write_text(json.dumps({

@@ -30,6 +30,9 @@ UNUSED = re.compile(r"usr/share/(doc/[^/]+/(?!copyright$)|(man|info|locale|linti
                     r"|bash-completion|zsh|fish)(/|$))|usr/lib/([^/]+/gconv|systemd|sysusers\.d)(/|$)|etc/keel/")
 # The image takes two things from base-files: the release's name, which scanners read, and the licenses.
 USED_OF_BASE_FILES = re.compile(r"(etc|usr/lib)/os-release|etc/debian_version|usr/share/(common-licenses|doc)/")
+# From ca-certificates it takes only the license and the public CAs, which it joins into one file.
+PUBLIC_CAS = "usr/share/ca-certificates/"
+CA_BUNDLE = "etc/ssl/certs/ca-certificates.crt"
 TEXT_FILES = {
     "etc/passwd": f"root:x:0:0::/:/bin/sh\nkeel:x:{USER_ID}:{USER_ID}::/{DATA_DIRECTORY}:/bin/sh\n",
     "etc/group": f"root:x:0:\nkeel:x:{USER_ID}:\n",
@@ -71,12 +74,12 @@ class Archive:
 
 
 def download_packages(keel):
-    """Downloads BusyBox, base-files and all libraries that the packages `keel` need."""
+    """Downloads BusyBox, base-files, ca-certificates and all libraries that the packages `keel` need."""
     libraries = {name for deb in keel for name in dependency_names(deb.fields) if name.startswith(("lib", "zlib"))}
     # With an empty status file, apt plans an installation on an empty system.
     apt = ["apt-get", "-o", "Dir::State::status=/dev/null", "-o", "Dir::Cache::pkgcache="]
     plan = run(*apt, "--simulate", "--no-install-recommends", "install", "busybox", *sorted(libraries))
-    names = ["base-files", *re.findall(r"^Inst (\S+)", plan, re.MULTILINE)]
+    names = ["base-files", "ca-certificates", *re.findall(r"^Inst (\S+)", plan, re.MULTILINE)]
     # apt prints only the files that the current directory lacks, so it runs in an empty one.
     with tempfile.TemporaryDirectory(prefix="keel_image_") as empty:
         listed = run(*apt, "--print-uris", "download", *names, cwd=empty)
@@ -96,6 +99,8 @@ def unpack_package(deb, layer):
                 continue
             if deb.name == "base-files" and not USED_OF_BASE_FILES.match(path):
                 continue
+            if deb.name == "ca-certificates" and not path.startswith((PUBLIC_CAS, "usr/share/doc/")):
+                continue
             if entry.issym():
                 layer.add_link(path, entry.linkname)
             else:
@@ -112,11 +117,18 @@ def link_busybox_tools(layer):
                 layer.add_link(f"usr/bin/{tool}", "busybox")
 
 
+def bundle_public_cas(layer):
+    """Makes the file that libcurl reads. On Debian, a maintainer script of ca-certificates does that."""
+    taken = [layer.entries.pop(path) for path in sorted(layer.entries) if f"{path}/".startswith(PUBLIC_CAS)]
+    layer.add(CA_BUNDLE, b"".join(content.rstrip() + b"\n" for _, content in taken if content))
+
+
 def make_layer(debs):
     layer = Archive()
     for deb in debs:
         unpack_package(deb, layer)
     link_busybox_tools(layer)
+    bundle_public_cas(layer)
     for name in MERGED:
         layer.add_directory(f"usr/{name}")
         layer.add_link(name, f"usr/{name}")

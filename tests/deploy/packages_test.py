@@ -12,6 +12,7 @@ import os
 import pathlib
 import re
 import shutil
+import ssl
 import subprocess
 import sys
 import tarfile
@@ -121,6 +122,8 @@ def the_installation_does_not_start_the_service(system):
     system.run("apt-get install --yes /srv/old/keel-*.deb")
     equal(service_property(system, "ActiveState"), "inactive")
     equal(service_property(system, "UnitFileState"), "disabled")
+    equal(system.run("stat --format='%U %a' /etc/keel/keeld.env"), "root 600")
+    contains(system.run("cat /etc/ssl/certs/ca-certificates.crt"), "BEGIN CERTIFICATE")
     contains(system.run("zcat /usr/share/man/man1/keeld.1.gz"), r"\fB\-\-data\-dir\fR")
     contains(system.run("cat /usr/share/doc/keel-server/examples/dashboard.json"), '"uid": "keel"')
     contains(system.run("bash -c '. /usr/share/bash-completion/completions/keelctl; complete -p'"), "keelctl")
@@ -128,11 +131,12 @@ def the_installation_does_not_start_the_service(system):
 
 @SUITE.case
 def the_service_serves_in_its_sandbox(system):
-    system.run("systemctl enable --now keeld")
+    system.run("sed -i 's/^#AWS_REGION=/AWS_REGION=/' /etc/keel/keeld.env; systemctl enable --now keeld")
     wait_until_healthy(system)
     equal(system.run("keelctl put greeting hello"), "OK")
     equal(system.run("stat --format='%U %a' /var/lib/keel"), "keel 700")
     status = system.run(f"cat /proc/{service_property(system, 'MainPID')}/status")
+    contains(system.run(f"cat /proc/{service_property(system, 'MainPID')}/environ"), "AWS_REGION=")
     contains(status, "CapBnd:\t0000000000000000")
     contains(status, "NoNewPrivs:\t1")
     exposure = float(re.search(r"keeld.service: ([\d.]+)", system.run("systemd-analyze security keeld"))[1])
@@ -225,6 +229,8 @@ def the_image_is_small_and_serves(system):
     config = unpack_image(system.directory)
     equal((config["User"], config["Entrypoint"]), ("65532:65532", ["/usr/bin/keeld"]))
     files = system.directory / "files"
+    bundle = ssl.create_default_context(cafile=files / "etc/ssl/certs/ca-certificates.crt")
+    check(len(bundle.get_ca_certs()) > 50, "the image has the public CAs")
     # The image uses the network of the clean system, in which the service must free the ports.
     system.run("systemctl stop keeld || true")
     enter = ["nsenter", "--net", "--target", system.init_pid, shutil.which("unshare"), f"--root={files}",

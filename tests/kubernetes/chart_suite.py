@@ -5,28 +5,42 @@ Usage: chart_suite.py [--server PATH/TO/keeld] [--only NAME]
 
 keelctl must be beside keeld. The suite needs root for its namespaces."""
 
+import datetime
+import json
 import re
 import secrets
 import sys
 
-sys.path += [sys.path[0] + "/../support", sys.path[0] + "/../faults"]
+sys.path += [sys.path[0] + "/../support", sys.path[0] + "/../faults", sys.path[0] + "/../s3"]
 
 import programs
 from adaptive_timeout import wait_for
 from calls import Client
 from containers import VERSION
+from kubelet import SERVICE_ADDRESS
 from network import enter_own_network
 from pages import shell_blocks
 from release import CHART, SERVICE, WAIT_S, new_release
+from s3_servers import BUCKET, REGION, USER, Moto
 from suite import Suite, check, contains, equal
 
 SUITE = Suite("kubernetes-chart", make=new_release)
 AFFINITY = "affinity.podAntiAffinity.requiredDuringSchedulingIgnoredDuringExecution[0]"
 EVERY_OPTION = ("backup.claim=backups,backup.keySecret=key,storage.className=fast,priorityClassName=high,tls.create=false,"
                 "extraArgs={--log-format=json},nodeSelector.disk=ssd,tolerations[0].operator=Exists,podAnnotations.a=b,"
+                "archive.address=s3://b/k,archive.keySecret=key,restore.from=s3://b/k,restore.time=2026-11-21T12:00:00Z,"
+                "s3.endpoint=https://s3.example,s3.region=r,s3.addressingStyle=path,s3.credentialsSecret=s3,s3.caSecret=ca,"
+                "serviceAccount.create=true,serviceAccount.annotations.a=b,extraEnv[0].name=A,extraEnv[0].value=b,"
                 f"image.pullSecrets[0].name=registry,{AFFINITY}.topologyKey=zone,{AFFINITY}.labelSelector.matchLabels.a=b")
 CLAIM = {"metadata": {"name": "backups"},
          "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}}
+
+
+class MotoForPods(Moto):
+    """Listens on all addresses of the suite's own network, because pods cannot reach its loopback."""
+
+    def command(self):
+        return [word.replace("--host=127.0.0.1", "--host=0.0.0.0") for word in super().command()]
 
 
 def pods(count):
@@ -59,6 +73,8 @@ def the_api_server_accepts_every_manifest(release):
                            f"--filename={CHART.parent / 'kubeadm' / 'etcd.yaml'}")
     fails_with("invalid replicas 0", release.helm, "template", CHART, "--set=replicas=0")
     fails_with("needs replicas=1", release.helm, "template", CHART, "--set=backup.restore=a")
+    fails_with("want s3://", release.helm, "template", CHART, "--set=archive.address=/archive")
+    fails_with("needs restore.from", release.helm, "template", CHART, "--set=restore.time=2026-11-21T12:00:00Z")
 
 
 @SUITE.case
@@ -203,9 +219,45 @@ def a_backup_restores_a_new_release(release):
     equal(release.keelctl("get", "backup", "--print-value-only"), "2\n")
 
 
+def put_and_await_archive(release, value):
+    def status():
+        return json.loads(release.keelctl("status", "-w", "json"))["backup"]
+    wait_for("a rehearsal passes", lambda: status()["rehearsal"] == "passed", WAIT_S, pause_s=0.3)
+    release.keelctl("put", "greeting", value)
+    now = datetime.datetime.now(datetime.timezone.utc).isoformat(timespec="milliseconds")
+    wait_for("the put can be restored", lambda: release.keelctl("put", "later", "x") and (status()["restorableTime"] or "") > now,
+             WAIT_S, pause_s=0.3)
+
+
+@SUITE.case
+def the_archive_brings_back_a_cluster_that_lost_all_volumes(release):
+    _, _, back_up, restore, _, _ = shell_blocks("docs/kubernetes.md", __file__)
+    credentials = release.server.directory / "credentials"
+    credentials.write_text(f"[default]\naws_access_key_id = {USER.access_key}\naws_secret_access_key = {USER.secret_key}\n")
+    with MotoForPods() as store:
+        variables = {"BUCKET": BUCKET, "REGION": REGION, "CREDENTIALS": str(credentials),
+                     "S3_URL": f"http://{SERVICE_ADDRESS}:{store.port}"}
+        release.install("replicas=3")
+        with release.replacing(*pods(3)):
+            release.run_block(back_up, **variables)
+        put_and_await_archive(release, "first")
+        release.run_block(restore, **variables)
+        release.wait_ready()
+        equal(release.keelctl("get", "greeting", "--print-value-only"), "first\n")
+        # restore.from stays set. One empty pod must join the cluster, and three must restore the newer archive.
+        for lost in (["keel-1"], pods(3)):
+            put_and_await_archive(release, f"lost {len(lost)}")
+            before = release.members()
+            with release.replacing(*lost):
+                release.kubectl("delete", "pvc", *(f"data-{name}" for name in lost), "--wait=false")
+                release.kubectl("delete", "pod", *lost)
+            equal([name for name, member in sorted(release.members().items()) if before[name] != member], lost)
+            equal(release.keelctl("get", "greeting", "--print-value-only"), f"lost {len(lost)}\n")
+
+
 @SUITE.case
 def the_commands_of_the_documentation_work(release):
-    install, scale, back_up, restore = shell_blocks("docs/kubernetes.md", __file__)
+    install, scale, _, _, back_up, restore = shell_blocks("docs/kubernetes.md", __file__)
     contains(release.run_block(install, IMAGE="keel"), "healthy")
     release.run_block(scale)
     release.wait_ready()
@@ -222,5 +274,7 @@ def the_commands_of_the_documentation_work(release):
 
 
 if __name__ == "__main__":
+    with Moto():  # this fetches moto while there is still a network
+        pass
     enter_own_network()
     SUITE.main("busybox", "curl", "openssl")

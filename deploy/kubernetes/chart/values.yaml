@@ -11,8 +11,11 @@ image:
 
 # More flags of keeld, such as [--quota-backend-bytes=3000000000].
 extraArgs: []
+# More variables, such as [{name: HTTPS_PROXY, value: "http://proxy:3128"}].
+extraEnv: []
 
-# The volume of each member. Plan for twice the size of the data, and for 1 GiB of log.
+# The volume of each member. Plan for twice the size of the data and 1 GiB of log. Rehearsals of a
+# restore need 1.5 times the size of the data as free space.
 storage:
   size: 10Gi
   className: ""  # by default the default class of the cluster
@@ -23,8 +26,38 @@ tls:
   # Validity of the certificates. Each `helm upgrade` renews them; the CAs are valid for ten years.
   days: 1825
 
+# The archive receives every write, so that any moment can be restored.
+archive:
+  address: ""  # such as s3://bucket/keel; without one, there is no archive
+  # An existing secret whose entry `key` encrypts the archive. By default it is not encrypted.
+  keySecret: ""
+  retention: 168h  # any moment of this time can be restored
+  dailyBases: 30  # beyond that, one moment a day for this many days
+  rehearsalInterval: 24h  # 0 switches the rehearsals off
+
+# If the volumes of all members are empty, they restore this backup. Otherwise it has no effect.
+restore:
+  from: ""  # usually archive.address; archive.keySecret decrypts it
+  time: ""  # such as 2026-11-21T12:00:00Z; by default the newest moment
+
+# The service that has the archive.
+s3:
+  endpoint: ""  # by default AWS
+  region: ""
+  addressingStyle: ""  # path or virtual
+  # An existing secret whose entry `credentials` has the format of ~/.aws/credentials.
+  credentialsSecret: ""
+  # An existing secret whose entry `ca.crt` is the CA of the endpoint. By default public CAs are trusted.
+  caSecret: ""
+
+# With true, the members get the service account RELEASE, whose role can replace s3.credentialsSecret.
+serviceAccount:
+  create: false
+  annotations: {}  # such as {eks.amazonaws.com/role-arn: "arn:aws:iam::111122223333:role/keel"}
+
+# Snapshots in a volume, for clusters without S3.
 backup:
-  # An existing PersistentVolumeClaim for the snapshots. Without one, there are no backups.
+  # An existing PersistentVolumeClaim for the snapshots. Without one, none are saved.
   claim: ""
   schedule: "17 3 * * *"
   # Number of snapshots to keep.

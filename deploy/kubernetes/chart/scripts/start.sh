@@ -48,7 +48,7 @@ choose_state() {
   has_data || is_wanted || return 1
   if ! members=$(keelctl --endpoints="$endpoints" member list); then
     # No majority answers. This cannot create a second cluster: keeld starts a new cluster only after
-    # all of its members have reported that they are empty.
+    # all of its members have reported that they are empty. Only then does it use --restore-from.
     has_data || state=new
     return 0
   fi

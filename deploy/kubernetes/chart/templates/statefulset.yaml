@@ -4,6 +4,19 @@
 {{- if and .Values.backup.restore (ne (int .Values.replicas) 1) }}
 {{- fail "backup.restore needs replicas=1: restore one member, then clear backup.restore and scale up" }}
 {{- end }}
+{{- if and .Values.backup.restore .Values.restore.from }}
+{{- fail "set only one of backup.restore and restore.from" }}
+{{- end }}
+{{- if and .Values.restore.time (not .Values.restore.from) }}
+{{- fail "restore.time needs restore.from" }}
+{{- end }}
+{{- range $name, $address := dict "archive.address" .Values.archive.address "restore.from" .Values.restore.from }}
+{{- if and $address (not (hasPrefix "s3://" $address)) }}
+{{- fail (printf "invalid %s %s: want s3://BUCKET/PREFIX" $name $address) }}
+{{- end }}
+{{- end }}
+{{- /* Each of these secrets appears in /etc/keel/NAME, if it is set. */}}
+{{- $secrets := dict "archive-key" .Values.archive.keySecret "s3-credentials" .Values.s3.credentialsSecret "s3-ca" .Values.s3.caSecret }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -22,6 +35,9 @@ spec:
       annotations: {{ toJson .Values.podAnnotations }}
     spec:
       {{- include "keel.pod" . | nindent 6 }}
+      {{- if .Values.serviceAccount.create }}
+      serviceAccountName: {{ .Release.Name }}
+      {{- end }}
       {{- with .Values.priorityClassName }}
       priorityClassName: {{ . }}
       {{- end }}
@@ -55,6 +71,21 @@ spec:
             - --peer-trusted-ca-file=/etc/keel/peer-tls/ca.crt
             - --peer-client-cert-auth
             - --peer-cert-allowed-cn={{ .Release.Name }}-peer
+            {{- if .Values.archive.address }}
+            - {{ print "--archive=" .Values.archive.address | quote }}
+            - --archive-retention={{ .Values.archive.retention }}
+            - --archive-daily-bases={{ int .Values.archive.dailyBases }}
+            - --archive-rehearsal-interval={{ .Values.archive.rehearsalInterval }}
+            {{- end }}
+            {{- if .Values.archive.keySecret }}
+            - --archive-key-file=/etc/keel/archive-key/key
+            {{- end }}
+            {{- with .Values.restore.from }}
+            - {{ print "--restore-from=" . | quote }}
+            {{- end }}
+            {{- with .Values.restore.time }}
+            - --restore-to-time={{ . }}
+            {{- end }}
             {{- range .Values.extraArgs }}
             - {{ quote . }}
             {{- end }}
@@ -67,16 +98,33 @@ spec:
             - {name: RESTORE_FILE, value: "/backups/{{ .Values.backup.restore }}"}
             {{- include "keel.backupEnv" . | nindent 12 }}
             {{- end }}
+            {{- with .Values.s3 }}
+            {{- range $name, $value := dict "AWS_ENDPOINT_URL_S3" .endpoint "AWS_REGION" .region "AWS_S3_ADDRESSING_STYLE" .addressingStyle }}
+            {{- if $value }}
+            - {name: {{ $name }}, value: {{ quote $value }}}
+            {{- end }}
+            {{- end }}
+            {{- if .credentialsSecret }}
+            - {name: AWS_SHARED_CREDENTIALS_FILE, value: /etc/keel/s3-credentials/credentials}
+            {{- end }}
+            {{- if .caSecret }}
+            - {name: AWS_CA_BUNDLE, value: /etc/keel/s3-ca/ca.crt}
+            {{- end }}
+            {{- end }}
+            {{- range .Values.extraEnv }}
+            - {{ toJson . }}
+            {{- end }}
           ports:
             - {name: client, containerPort: 2379}
             - {name: peer, containerPort: 2380}
             - {name: metrics, containerPort: 2381}
           # The port of the probes opens only after a restore, and after the first start has found all members.
+          # So a start may take an hour, and a day if it may restore an archive.
           startupProbe:
             httpGet: {port: metrics, path: /livez}
             periodSeconds: 2
             timeoutSeconds: 5
-            failureThreshold: 1800
+            failureThreshold: {{ if .Values.restore.from }}43200{{ else }}1800{{ end }}
           livenessProbe:
             httpGet: {port: metrics, path: /livez}
             periodSeconds: 10
@@ -95,6 +143,11 @@ spec:
             - {name: member-tls, mountPath: /etc/keel/member-tls, readOnly: true}
             - {name: peer-tls, mountPath: /etc/keel/peer-tls, readOnly: true}
             {{- include "keel.mounts" . | nindent 12 }}
+            {{- range $name, $secret := $secrets }}
+            {{- if $secret }}
+            - {name: {{ $name }}, mountPath: /etc/keel/{{ $name }}, readOnly: true}
+            {{- end }}
+            {{- end }}
             {{- if .Values.backup.restore }}
             {{- include "keel.backupMounts" . | nindent 12 }}
             {{- end }}
@@ -106,6 +159,12 @@ spec:
         - name: peer-tls
           secret: {secretName: {{ .Release.Name }}-peer, defaultMode: 0440}
         {{- include "keel.volumes" . | nindent 8 }}
+        {{- range $name, $secret := $secrets }}
+        {{- if $secret }}
+        - name: {{ $name }}
+          secret: {secretName: {{ $secret }}, defaultMode: 0440}
+        {{- end }}
+        {{- end }}
         {{- if .Values.backup.restore }}
         {{- include "keel.backupVolumes" . | nindent 8 }}
         {{- end }}

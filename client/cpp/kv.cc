@@ -108,7 +108,7 @@ Operation Kv::StartAdd(AddRequest request, Done<Result<AddResult>> done) const {
 }
 
 Operation Kv::StartRenew(RenewKeyRequest request, Done<Result<PutResult>> done) const {
-  // A put with a TTL of 0 would remove the deadline. The server refuses a negative one.
+  // A renewal must not delete the key at once. The server refuses a negative TTL.
   const Milliseconds ttl = request.ttl.count() == 0 ? Milliseconds(-1) : request.ttl;
   Txn txn;
   txn.If(Exists(request.key));
@@ -144,7 +144,7 @@ Operation Kv::StartSwap(SwapRequest request, Done<Result<SwapResult>> done) cons
   txn.Else(GetRequest{.range = KeyRange::One(request.key)});
   if (request.value.has_value()) {
     const bool keeps_expiry =
-        !request.expected.IsNone() && request.lease.IsNone() && request.ttl.count() == 0;
+        !request.expected.IsNone() && request.lease.IsNone() && !request.ttl.has_value();
     txn.Then(PutRequest{.key = request.key,
                         .value = std::move(*request.value),
                         .lease = request.lease,

@@ -105,6 +105,10 @@ struct Transaction::State {
     }
     if (IsOutcomeUnknown(status)) return Fail(status);
     if (status.code() == Code::kUnimplemented && workspace.FallBackToEtcd()) return;
+    // A numbered key has turned out to be one that the transaction also names itself.
+    const bool is_duplicate =
+        status.message().find("duplicate key given") != std::string_view::npos;
+    if (is_duplicate && workspace.ResolveNumbers()) return;
     if (IsTooLarge(status)) {
       return Fail(status.WithContext(
           "the transaction reads or writes too much (by default 128 keys each; with etcd, every "

@@ -249,6 +249,19 @@ TEST_F(Transactions, JsonThatIsNestedTooDeeplyIsAnError) {
   ASSERT_TRUE(kv_.Put("deep", std::string(500'000, '[') + std::string(500'000, ']')).ok());
   Transaction txn(kv_);
   EXPECT_EQ(txn.Get<nlohmann::json>("deep").status().code(), Code::kFailedPrecondition);
+  txn.Put("copy", nlohmann::json::parse(txn.Get("deep").value().value()));
+  EXPECT_EQ(txn.Commit().code(), Code::kInvalidArgument);
+}
+
+TEST_F(Transactions, AnAppendedRowCanAlsoBeNamedByItsNumber) {
+  const Status replaced = Transact(kv_, [&](Transaction& txn) {
+    people_.Append(txn, {"first", "x"});
+    people_.Put(txn, 1, {"second", "x"});
+  });
+  ASSERT_EQ(replaced, Status());
+  Transaction txn(kv_);
+  EXPECT_EQ(IdsOf(people_.ListBy(txn, "email", "first")), "");
+  EXPECT_EQ(IdsOf(people_.ListBy(txn, "email", "second")), "1");
 }
 
 TEST_F(Transactions, NegativeIdsSortFirstAndKeepTheirValue) {
@@ -366,6 +379,11 @@ TEST_F(KeelOnly, AnOrderIsOneCallWithoutARead) {
   const Status full = kv_.Add({.key = "sold", .max = 2}).status();
   EXPECT_TRUE(IsOutOfBounds(full, "sold")) << full;
   EXPECT_FALSE(IsOutOfBounds(full, "old"));
+}
+
+TEST_F(KeelOnly, ATtlOfZeroDoesNotMakeAKeyPermanent) {
+  ASSERT_TRUE(kv_.Put({.key = "login", .ttl = Milliseconds(0)}).ok());
+  while (!Stored().empty()) std::this_thread::sleep_for(Milliseconds(20));
 }
 
 TEST_F(KeelOnly, ARowAndItsEntriesShareOneDeadline) {

@@ -129,7 +129,8 @@ class Fuzzer:
         # Few random requests have valid placeholders and TTLs.
         key, value = (self.random.choice(TEXTS).encode() for _ in range(2))
         request.success.add(request_add={"key": b"next", "delta": self.random.choice((1, 1, -1, 99)), "placeholder": b"@@@@"})
-        request.success.add(request_put={"key": key + b"@@@@", "value": value + b"@@@@", "ttl_ms": self.random.choice((1, 500, 10**7))})
+        request.success.add(request_put={"key": key + b"@@@@", "value": value + b"@@@@", "ttl_ms": self.random.choice((1, 500, 10**7)),
+                                         "create_only": len(key) % 2 == 0})
         if self.random.random() < 0.5:
             self.fill(request.success.add(), 1)
         return request

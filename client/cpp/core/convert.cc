@@ -142,7 +142,8 @@ struct StepEncoder {
   void operator()(const PutRequest& put) const {
     api::PutRequest* const message = to->mutable_request_put();
     *message = EncodePut<api::PutRequest>(prefix, put);
-    message->set_ttl_ms(put.ttl.count());
+    // On the wire, 0 means that the key stays for ever.
+    if (put.ttl.has_value()) message->set_ttl_ms(put.ttl->count() == 0 ? 1 : put.ttl->count());
     message->set_expires_at_ms(Signed(put.expires_at_ms));
     message->set_create_only(put.create_only);
   }
@@ -175,7 +176,7 @@ api::TxnRequest Encode(std::string_view prefix, const Txn& txn) {
 }
 
 bool NeedsKeel(const PutRequest& request) {
-  return request.ttl.count() != 0 || request.expires_at_ms != 0 || request.create_only;
+  return request.ttl.has_value() || request.expires_at_ms != 0 || request.create_only;
 }
 
 bool NeedsKeel(const Txn& txn) {

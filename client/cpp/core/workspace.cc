@@ -144,6 +144,12 @@ void Workspace::MakeNumbersLocal() {
   for (Write* add : numbers_) add->is_local = true;
 }
 
+bool Workspace::ResolveNumbers() {
+  const bool has_any = !std::ranges::all_of(numbers_, &Write::is_local);
+  MakeNumbersLocal();
+  return has_any;
+}
+
 // Follows the server's rules, and uses its words.
 Status Workspace::AddLocally(const std::string& key, bool is_first, Write* add, Pending* pending) {
   const KeyValue* const stored = is_first ? FetchKey(key) : nullptr;

@@ -58,6 +58,8 @@ class Workspace {
 
   // Makes further commits use only what etcd has. Returns false if they already do.
   bool FallBackToEtcd() { return !std::exchange(is_etcd_, true); }
+  // Makes the client compute all numbers. Returns false if it already does.
+  bool ResolveNumbers();
   // Forgets everything but the ranges that were read, which the first fetch then reads together.
   void Restart();
   [[nodiscard]] Revision revision() const { return revision_; }

@@ -12,10 +12,11 @@
 
 #include <exception>
 #include <nlohmann/json.hpp>
-#include <stdexcept>
 #include <string>
 #include <string_view>
 #include <type_traits>
+#include <utility>
+#include <vector>
 
 #include "keel/codec.h"
 
@@ -27,7 +28,23 @@ namespace keel::client {
 
 namespace internal {
 
-inline constexpr int kJsonDepthMax = 200;
+// The library copies, converts and prints values recursively, so a deeper one could overflow the
+// stack. It parses and destroys them without recursion.
+inline constexpr size_t kJsonDepthMax = 200;
+
+[[nodiscard]] inline bool IsTooDeep(const nlohmann::json& root) {
+  std::vector<std::pair<const nlohmann::json*, size_t>> open{{&root, 1}};
+  while (!open.empty()) {
+    const auto [value, depth] = open.back();
+    open.pop_back();
+    if (depth > kJsonDepthMax) return true;
+    if (!value->is_structured()) continue;
+    for (const nlohmann::json& child : *value) {
+      if (child.is_structured()) open.emplace_back(&child, depth + 1);
+    }
+  }
+  return false;
+}
 
 template <class T>
 concept JsonValue = !TextValue<T> && !NumberValue<T> && !ProtobufValue<T> &&
@@ -39,19 +56,19 @@ template <internal::JsonValue T>
 struct Codec<T> {
   static Result<std::string> Encode(const T& value) {
     try {
-      return nlohmann::json(value).dump();
+      const nlohmann::json& json = value;
+      if (internal::IsTooDeep(json)) return InvalidArgument("the JSON value is nested too deeply");
+      return json.dump();
     } catch (const std::exception& error) {
       return InvalidArgument(std::string("the value cannot be written as JSON: ") + error.what());
     }
   }
   static Result<T> Decode(std::string_view bytes) {
-    // The conversion is recursive, so a deeper value from another client could overflow the stack.
-    const auto check_depth = [](int depth, auto /*event*/, auto& /*parsed*/) {
-      if (depth > internal::kJsonDepthMax) throw std::length_error("it is nested too deeply");
-      return true;
-    };
     try {
-      return nlohmann::json::parse(bytes, check_depth).template get<T>();
+      const nlohmann::json json = nlohmann::json::parse(bytes);
+      if (internal::IsTooDeep(json))
+        return FailedPrecondition("the JSON value is nested too deeply");
+      return json.get<T>();
     } catch (const std::exception& error) {
       return FailedPrecondition(std::string("the value is not the expected JSON: ") + error.what());
     }

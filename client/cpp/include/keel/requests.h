@@ -45,8 +45,8 @@ struct PutRequest {
   std::string key;
   std::string value;
   LeaseId lease;
-  // The cluster deletes the key after this time; 0: never.
-  std::chrono::milliseconds ttl{0};
+  // The cluster deletes the key after this time; 0 means at once.
+  std::optional<std::chrono::milliseconds> ttl;
   // The cluster deletes the key at this time, in milliseconds since 1970; 0: never.
   uint64_t expires_at_ms = 0;
   bool previous = false;      // return the key and value that the put replaced
@@ -128,7 +128,7 @@ struct SwapRequest {
   std::optional<std::string> value;
   // Without either of these, the key keeps its lease or deadline.
   LeaseId lease;
-  std::chrono::milliseconds ttl{0};
+  std::optional<std::chrono::milliseconds> ttl;
 };
 struct SwapResult {
   Header header;

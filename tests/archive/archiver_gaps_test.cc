@@ -41,6 +41,7 @@ TEST_F(ArchiverTest, AFullLogCausesAGapAndANewBase) {
 // The archive's machine loses power twice: after a leader died during a write, and after the next
 // leader continued from the files that it found.
 TEST_F(ArchiverTest, ANewLeaderSyncsTheFilesOfADeadOne) {
+  log_.is_idle = false;  // the write of a tip would sync the directory too
   PutFor(1'000);
   for (int turn = 0; turn < 4; ++turn) {
     FailSyncsOfNames();
@@ -98,7 +99,8 @@ TEST_F(ArchiverTest, AGapIsRecordedBeforeTheEntriesAfterIt) {
   PutFor(3'000);
   files_.SetHook({});
   ASSERT_FALSE(order.empty());
-  EXPECT_THAT(order.front(), testing::HasSubstr(backup::GapName(behind)));
+  EXPECT_THAT(order.front(), testing::HasSubstr(Listed().gaps.at(0).name));
+  EXPECT_TRUE(Listed().HasGapNote(behind));
   EXPECT_EQ(Verified().gaps.size(), 1u);
   EXPECT_EQ(leader().archiver.counts().gaps, 1u);
 }
@@ -124,9 +126,7 @@ TEST_F(ArchiverTest, ABaseWhoseSyncFailedIsUsedIfItExists) {
   log_.base = log_.last();
   files_.SetHook({});
   PutFor(4'000);
-  const auto objects = leader().store.List();
-  ASSERT_TRUE(objects.ok()) << objects.status();
-  const backup::Catalogue catalogue = backup::Catalogue::Of(*objects);
+  const backup::Catalogue catalogue = Listed();
   EXPECT_GE(catalogue.bases.size(), 3u);
   for (const backup::BaseObject& base : catalogue.bases) {
     const bool has_successor = std::ranges::any_of(catalogue.segments, [&](const auto& segment) {
@@ -142,10 +142,10 @@ TEST_F(ArchiverTest, ABaseAfterDeletedEntriesDoesNotHideTheGap) {
   const Index shipped = leader().archiver.counts().shipped;
   PutFor(6'000);
   // The archive has a base, but has lost the entries that lead to it.
-  for (const auto& segment : backup::Catalogue::Of(leader().store.List().value()).segments) {
-    ASSERT_TRUE(segment.first <= shipped || leader().store.Remove(segment.name).ok());
+  for (const auto& segment : Listed().segments) {
+    ASSERT_TRUE(segment.first <= shipped || leader().store.Remove({&segment.name, 1}).ok());
   }
-  const auto catalogue = backup::Catalogue::Of(members_[0]->store.List().value());
+  const auto catalogue = Listed();
   ASSERT_EQ(catalogue.bases.size(), 2u);
   const Index end = catalogue.segments.back().last;
   ASSERT_LT(end, catalogue.bases.back().index);
@@ -153,7 +153,7 @@ TEST_F(ArchiverTest, ABaseAfterDeletedEntriesDoesNotHideTheGap) {
   Lead(1);
   PutFor(2'000);
   EXPECT_EQ(leader().archiver.counts().gaps, 1u);
-  EXPECT_TRUE(backup::Catalogue::Of(members_[0]->store.List().value()).HasGapNote(end));
+  EXPECT_TRUE(Listed().HasGapNote(end));
   EXPECT_EQ(Verified().gaps.size(), 1u);
 }
 
@@ -166,7 +166,7 @@ TEST_F(ArchiverTest, ASegmentThatArrivesAfterItsGapIsIgnored) {
     entries.push_back({.term = log_.term, .time_ms = leader().clock.WallMs(), .payload = "late"});
   }
   ASSERT_FALSE(entries.empty());
-  const auto last = backup::Catalogue::Of(members_[0]->store.List().value()).segments.back();
+  const auto last = Listed().segments.back();
   const std::string bytes = members_[0]->store.Get(last.name).value();
   const auto segment = backup::OpenSegment({.name = last.name, .bytes = bytes, .key = {}});
   const auto sealed = backup::SealSegment(
@@ -176,7 +176,8 @@ TEST_F(ArchiverTest, ASegmentThatArrivesAfterItsGapIsIgnored) {
   PutFor(1'500);
   ASSERT_TRUE(
       members_[0]
-          ->store.Put(backup::SegmentName({behind.Next(), sealed->last.index}), sealed->bytes)
+          ->store
+          .Put(backup::SegmentName({behind.Next(), sealed->last.index}, last.stamp), sealed->bytes)
           .ok());
   Lead(0);
   PutFor(1'500);
@@ -185,13 +186,13 @@ TEST_F(ArchiverTest, ASegmentThatArrivesAfterItsGapIsIgnored) {
 
 TEST_F(ArchiverTest, ALateGapNoteOfADeposedLeaderCausesANewBase) {
   PutFor(1'000);
-  const auto last = backup::Catalogue::Of(leader().store.List().value()).segments.back();
+  const auto last = Listed().segments.back();
   const std::string bytes = leader().store.Get(last.name).value();
   const auto behind = backup::OpenSegment({.name = last.name, .bytes = bytes})->trailer.last;
   Lead(1);
   PutFor(1'000);
   const std::string note = backup::EncodeGapNote({.cluster_id = kCluster, .behind = behind});
-  ASSERT_TRUE(members_[0]->store.Put(backup::GapName(behind.index), note).ok());
+  ASSERT_TRUE(members_[0]->store.Put(backup::GapName(behind.index, last.stamp), note).ok());
   PutFor(17'000);  // no periodic base is due yet
   const auto report = Verified();
   EXPECT_EQ(report.bases, 2U);
@@ -202,7 +203,7 @@ TEST_F(ArchiverTest, AnEmptiedArchiveStartsWithANewBase) {
   PutFor(1'000);
   const std::vector<backup::ObjectInfo> objects = members_[0]->store.List().value();
   for (const backup::ObjectInfo& object : objects) {
-    ASSERT_TRUE(members_[0]->store.Remove(object.name).ok());
+    ASSERT_TRUE(members_[0]->store.Remove({&object.name, 1}).ok());
   }
   Lead(1);
   PutFor(2'000);
@@ -213,11 +214,11 @@ TEST_F(ArchiverTest, AnEmptiedArchiveStartsWithANewBase) {
       << "an empty archive looks like one that is not mounted";
 }
 
-TEST_F(ArchiverTest, SegmentsThatCannotBeJoinedAreKept) {
+TEST_F(ArchiverTest, SegmentsThatCannotBeMergedAreKept) {
   size_t refused = 0;
   files_.SetHook([&refused](const simfs::Operation& operation) {
     simfs::Fault fault;
-    // Only joined segments are larger than this.
+    // Only merged segments are larger than this.
     if (operation.kind == simfs::OperationKind::kWrite && operation.path.ends_with(".kseg") &&
         operation.size_bytes > 10'000) {
       ++refused;

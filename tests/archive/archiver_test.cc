@@ -56,7 +56,7 @@ TEST_F(ArchiverTest, ChangesOfTheLeaderCauseNoGapAndNoOverlap) {
   const auto report = Verified();
   EXPECT_THAT(report.gaps, IsEmpty());
   EXPECT_EQ(report.begin.index.value() + report.entries, report.end.index.value());
-  const auto catalogue = backup::Catalogue::Of(members_[0]->store.List().value());
+  const auto catalogue = Listed();
   EXPECT_EQ(catalogue.bases.size(), 1u);
   Index at = report.begin.index;
   for (const backup::SegmentObject& segment : catalogue.segments) {
@@ -165,11 +165,13 @@ TEST_F(ArchiverTest, MakesNewBasesDuringWritesAndDeletesOldOnes) {
   EXPECT_GE(report.begin.time_ms, now_ms - 82'000) << "older objects must be deleted";
 }
 
-TEST_F(ArchiverTest, JoinsSmallSegments) {
+TEST_F(ArchiverTest, MergesSmallSegments) {
   PutFor(40'000);
-  const auto catalogue = backup::Catalogue::Of(members_[0]->store.List().value());
-  EXPECT_GT(leader().archiver.counts().segments, 100u);
-  EXPECT_LT(catalogue.segments.size(), 80u);
+  const auto catalogue = Listed();
+  const uint64_t written = leader().archiver.counts().segments;
+  EXPECT_GT(written, 100u);
+  EXPECT_LT(catalogue.ChainBehind(catalogue.bases.front().index).size(), 64u);
+  EXPECT_LT(catalogue.segments.size(), written - 60) << "the oldest parts must be deleted";
   const auto report = Verified();
   EXPECT_EQ(report.begin.index.value() + report.entries, report.end.index.value());
 }
@@ -200,22 +202,15 @@ TEST_F(ArchiverTest, RefusesAKeyForAnArchiveWithoutEncryption) {
     if (has_segments) PutFor(1'000);
     world_.RunFor(1'000 * kMs);
     const auto before = members_[0]->store.List().value();
-    ASSERT_EQ(before.size() > 1, has_segments);
-    MemberContext member(&world_, &log_, 2);
-    std::string lines;
-    const node_test::SimArchiver other(
-        {.world = &world_,
-         .clock = &member.clock,
-         .files = &files_,
-         .directory = "/archive",
-         .source = &member.source},
-        {.cluster_id = kCluster, .member = NodeId(3), .key = std::string(backup::kKeyBytes, 'K')},
-        [&lines](bool, const std::string& line) { lines += line; });
+    ASSERT_EQ(!Listed().segments.empty(), has_segments);
+    const Member other(
+        &world_, &log_, &files_, 2,
+        {.cluster_id = kCluster, .member = NodeId(3), .key = std::string(backup::kKeyBytes, 'K')});
     Lead(2);
-    log_.Append(kv::PutOp{.key = "k", .value = "v"}, member.clock.WallMs());
+    log_.Append(kv::PutOp{.key = "k", .value = "v"}, other.clock.WallMs());
     world_.RunFor(1'000 * kMs);
     EXPECT_TRUE(other.archiver.counts().has_alarm);
-    EXPECT_THAT(lines, testing::HasSubstr("--archive-key-file"));
+    EXPECT_THAT(other.lines, testing::HasSubstr("--archive-key-file"));
     EXPECT_EQ(members_[0]->store.List().value(), before);
     Lead(0);
   }

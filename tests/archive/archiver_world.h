@@ -10,6 +10,7 @@
 #include <string>
 
 #include "backup/archive/verify.h"
+#include "backup/store/directory_store.h"
 #include "server/node/messages/envelope.h"
 #include "tests/archive/sim_archiver.h"
 #include "tests/kv/support/store_world.h"
@@ -69,6 +70,7 @@ class LogSource final : public ArchiveSource {
 
   SourceStatus Poll() override {
     return {.leads = log_->leader == self_,
+            .term = log_->term,
             .applied = log_->last(),
             .revision = log_->state().store().state().revision,
             .log_base = log_->base,
@@ -110,25 +112,31 @@ class LogSource final : public ArchiveSource {
 
 // A member as its archiver sees it. Each member has a clock of its own.
 struct MemberContext {
-  MemberContext(World* world, Log* log, int self)
-      : clock(world, static_cast<uint64_t>(self) * 5'000 * kMs), source(log, self, &clock) {}
+  MemberContext(World* world, Log* log, FileSystem* files, int self)
+      : clock(world, static_cast<uint64_t>(self) * 5'000 * kMs),
+        source(log, self, &clock),
+        store({.files = files, .directory = "/archive"}) {}
 
   SimClock clock;
   LogSource source;
+  backup::DirectoryStore store;
+  std::string lines;  // the archiver's log
 };
 
 struct Member : MemberContext, node_test::SimArchiver {
-  Member(World* world, Log* log, simfs::SimulatedFileSystem* files, int self)
-      : MemberContext(world, log, self),
-        SimArchiver({.world = world,
-                     .clock = &clock,
-                     .files = files,
-                     .directory = "/archive",
-                     .source = &source},
-                    {.cluster_id = kCluster,
-                     .member = NodeId(static_cast<uint64_t>(self) + 1),
-                     .base_interval_ms = 20'000,
-                     .retention_ms = 40'000}) {}
+  static Archiver::Options UsualOptions(int self) {
+    return {.cluster_id = kCluster,
+            .member = NodeId(static_cast<uint64_t>(self) + 1),
+            .base_interval_ms = 20'000,
+            .retention_ms = 40'000,
+            .merged_kept_ms = 5'000};
+  }
+  Member(World* world, Log* log, FileSystem* files, int self)
+      : Member(world, log, files, self, UsualOptions(self)) {}
+  Member(World* world, Log* log, FileSystem* files, int self, const Archiver::Options& options)
+      : MemberContext(world, log, files, self),
+        SimArchiver({.world = world, .clock = &clock, .store = &store, .source = &source}, options,
+                    [this](bool, const std::string& line) { lines += line + "\n"; }) {}
 };
 
 class ArchiverTest : public testing::Test {
@@ -157,9 +165,12 @@ class ArchiverTest : public testing::Test {
     log_.leader = self;
     log_.term = log_.term.Next();
   }
+  [[nodiscard]] backup::Catalogue Listed() {
+    return backup::ListCatalogue(&members_[0]->store).value();
+  }
   // Checks the archive, and returns the report, which must contain no problems.
   backup::ArchiveReport Verified() {
-    const auto report = backup::VerifyArchive({.files = &files_, .store = &members_[0]->store});
+    const auto report = backup::VerifyArchive({.store = &members_[0]->store});
     KEEL_CHECK(report.ok()) << report.status();
     EXPECT_THAT(report->problems, IsEmpty());
     return *report;

@@ -1,5 +1,5 @@
-// An archiver in a simulated world, with its executors and its store on the test's disk, as in a
-// member's process. The objects in Place must outlive it. One thread.
+// An archiver in a simulated world, with its executors, as in a member's process.
+// The objects in Place must outlive it. One thread.
 #pragma once
 
 #include <functional>
@@ -17,8 +17,7 @@ struct SimArchiver {
   struct Place {
     World* world = nullptr;
     const Clock* clock = nullptr;  // the clock of the member
-    FileSystem* files = nullptr;
-    std::string directory;
+    backup::ObjectStore* store = nullptr;
     server::ArchiveSource* source = nullptr;
   };
   using LogFunction = std::function<void(bool is_error, const std::string& line)>;
@@ -27,25 +26,19 @@ struct SimArchiver {
       const LogFunction& log = [](bool, const std::string&) {})
       : ship(place.world, kUsual),
         base(place.world, {}),
-        store({.files = place.files,
-               .directory = place.directory,
-               .writer = std::to_string(options.member.value())}),
-        archiver(options,
-                 {.clock = place.clock,
-                  .executor = &ship,
-                  .base_executor = &base,
-                  .files = place.files,
-                  .store = &store,
-                  .prepare = [this] { return store.Prepare(); },
-                  .source = place.source,
-                  .log = [log](bool is_error,
-                               const LogEvent& event) { log(is_error, event.ToString()); }}) {
+        archiver(options, {.clock = place.clock,
+                           .executor = &ship,
+                           .base_executor = &base,
+                           .store = place.store,
+                           .source = place.source,
+                           .log = [log](bool is_error, const LogEvent& event) {
+                             log(is_error, event.ToString());
+                           }}) {
     archiver.Start();
   }
 
   SimExecutor ship;
   SimExecutor base;
-  backup::DirectoryStore store;
   server::Archiver archiver;
 };
 

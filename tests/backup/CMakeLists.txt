@@ -1,7 +1,7 @@
 # Tests of backup files and of data directories that are restored from them.
 file(GLOB sources RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS *_test.cc)
 keel_test(backup_test SOURCES ${sources}
-          DEPS keeld_parts etcd_restore restore backup node node_support kv_support simfs base_fs)
+          DEPS keeld_parts etcd_restore restore backup backup_s3 node node_support kv_support simfs base_fs)
 
 # These tests run real processes: they save snapshots under load, and recover a lost cluster.
 find_program(KEEL_SYSTEM_PYTHON python3 PATHS /usr/bin NO_DEFAULT_PATH REQUIRED)

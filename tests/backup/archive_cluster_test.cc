@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "backup/archive/verify.h"
+#include "backup/store/directory_store.h"
 #include "base/fs/posix_file_system.h"
 #include "kv/engine/level_engine.h"
 #include "kv/snapshot/store_directory.h"
@@ -32,14 +33,14 @@ constexpr uint64_t kCluster = 9;
 
 // The archiver that runs beside a node while its process lives.
 struct Process {
-  Process(World* world, SimMember* member, FileSystem* files, const std::string& directory)
+  Process(World* world, SimMember* member, backup::ObjectStore* store)
       : source(&member->node()),
-        sim_archiver({.world = world,
-                      .clock = &member->clock(),
-                      .files = files,
-                      .directory = directory,
-                      .source = &source},
-                     {.cluster_id = kCluster, .member = member->id(), .base_interval_ms = 4'000}) {}
+        sim_archiver({.world = world, .clock = &member->clock(), .store = store, .source = &source},
+                     {.cluster_id = kCluster,
+                      .member = member->id(),
+                      .base_interval_ms = 4'000,
+                      .merged_kept_ms = 500,
+                      .maintenance_every_segments = 2}) {}
 
   NodeArchiveSource source;
   node_test::SimArchiver sim_archiver;
@@ -78,8 +79,7 @@ class ArchiveClusterTest : public testing::Test {
     ASSERT_TRUE(cluster_->RunUntilSettled());
   }
   std::unique_ptr<Process> MakeProcess(size_t i) {
-    return std::make_unique<Process>(&cluster_->world(), &cluster_->at(i), &files_,
-                                     root_ + "/archive");
+    return std::make_unique<Process>(&cluster_->world(), &cluster_->at(i), &store_);
   }
   void Kill(size_t i) {
     cluster_->at(i).Kill();
@@ -162,7 +162,7 @@ class ArchiveClusterTest : public testing::Test {
                                                              .data_dir = path,
                                                              .initial_cluster = "a=http://h:1",
                                                              .token = "t"},
-                                                  .archive = root_ + "/archive",
+                                                  .archive = &store_,
                                                   .target = target})
                              .status());
     std::map<std::string, std::string> keys;
@@ -179,8 +179,7 @@ class ArchiveClusterTest : public testing::Test {
     return keys;
   }
   backup::ArchiveReport Verified() {
-    backup::DirectoryStore store({.files = &files_, .directory = root_ + "/archive"});
-    const auto report = backup::VerifyArchive({.files = &files_, .store = &store});
+    const auto report = backup::VerifyArchive({.store = &store_});
     KEEL_CHECK(report.ok()) << report.status();
     EXPECT_THAT(report->problems, testing::IsEmpty());
     return *report;
@@ -188,6 +187,7 @@ class ArchiveClusterTest : public testing::Test {
 
   const std::string root_;
   PosixFileSystem files_;
+  backup::DirectoryStore store_{{.files = &files_, .directory = root_ + "/archive"}};
   Prng prng_{3};
   std::unique_ptr<SimCluster> cluster_;
   std::vector<std::unique_ptr<Process>> processes_;

@@ -12,6 +12,7 @@
 
 #include "backup/archive/archive_reader.h"
 #include "backup/archive/find.h"
+#include "backup/store/directory_store.h"
 #include "base/fs/posix_file_system.h"
 #include "base/numbers.h"
 #include "kv/engine/level_engine.h"
@@ -27,11 +28,9 @@ std::string QuoteValue(const std::string& text) { return "\"" + text + "\""; }
 
 class Probe {
  public:
-  Probe(std::string archive, std::string scratch)
-      : archive_(std::move(archive)), scratch_(std::move(scratch)) {}
+  Probe(backup::ObjectStore* archive, std::string scratch)
+      : archive_(archive), scratch_(std::move(scratch)) {}
 
-  // If the archiver deletes or joins files meanwhile, this returns an error and the caller tries
-  // again.
   std::string Answer(const std::string& line) {
     if (line == "times") return Times();
     const size_t space = line.find(' ');
@@ -90,8 +89,7 @@ class Probe {
   }
 
   std::string Times() {
-    backup::DirectoryStore store({.files = &files_, .directory = archive_, .writer = "probe"});
-    const auto objects = store.List();
+    const auto objects = archive_->List();
     if (!objects.ok()) return Error(objects.status().ToString());
     const backup::Catalogue catalogue = backup::Catalogue::Of(*objects);
     if (catalogue.bases.empty()) return Error("the archive contains no base");
@@ -99,7 +97,7 @@ class Probe {
     const auto chain = catalogue.ChainBehind(base.index);
     std::string text;
     for (const backup::SegmentObject& object : chain) {
-      const auto bytes = store.Get(object.name);
+      const auto bytes = archive_->Get(object.name);
       if (!bytes.ok()) return Error(bytes.status().ToString());
       const auto segment = backup::OpenSegment({.name = object.name, .bytes = *bytes, .key = {}});
       if (!segment.ok()) return Error(segment.status().ToString());
@@ -110,7 +108,7 @@ class Probe {
     return "{\"times\":[" + text + "]}";
   }
 
-  const std::string archive_;
+  backup::ObjectStore* const archive_;
   const std::string scratch_;
   PosixFileSystem files_;
   net::SystemClock clock_;
@@ -122,12 +120,13 @@ int Main(int argc, char** argv) {
     return 2;
   }
   PosixFileSystem files;
-  const auto archive = backup::FindArchive(&files, {.directory = argv[1]});
+  backup::DirectoryStore place({.files = &files, .directory = argv[1]});
+  const auto archive = backup::FindArchive(&place);
   if (!archive.ok()) {
     std::cerr << archive.status() << "\n";
     return 1;
   }
-  Probe probe(*archive, argv[2]);
+  Probe probe(archive->get(), argv[2]);
   for (std::string line; std::getline(std::cin, line);)
     std::cout << probe.Answer(line) << std::endl;
   return 0;

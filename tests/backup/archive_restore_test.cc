@@ -6,8 +6,6 @@
 #include <filesystem>
 #include <string>
 
-#include "backup/archive/find.h"
-#include "backup/archive/position_record.h"
 #include "backup/archive/retention.h"
 #include "base/fs/posix_file_system.h"
 #include "base/prng.h"
@@ -45,7 +43,7 @@ class ArchiveRestoreTest : public testing::Test {
                        .data_dir = root_ + "/a",
                        .initial_cluster = "a=http://h:1,b=http://h:2",
                        .token = "new"},
-            .archive = root_ + "/archive",
+            .archive = &archive_->store(),
             .target = target};
   }
   static Target Time(uint64_t time_ms) { return {.kind = Target::Kind::kTime, .time_ms = time_ms}; }
@@ -107,6 +105,7 @@ TEST_F(ArchiveRestoreTest, RestoresRandomMomentsCorrectly) {
   uint64_t clock_ms = 100'000;
   int64_t skew_ms = 0;
   uint64_t lease = 1;
+  archive_->merger.emplace(4);
   archive_->Put("k0", "first", clock_ms);
   archive_->WriteBase(/*begins_chain=*/true);
   for (int i = 0; i < 600; ++i) {
@@ -144,9 +143,9 @@ TEST_F(ArchiveRestoreTest, RestoresRandomMomentsCorrectly) {
   const auto report = archive_->Verify();
   ASSERT_TRUE(report.ok()) << report.status();
   ASSERT_THAT(report->problems, testing::IsEmpty());
-  ASSERT_TRUE(backup::JoinSegments(
-                  {.store = &archive_->store(), .parts = backup::JoinPlan(archive_->Listed())})
-                  .ok());
+  const backup::PrunePlan plan = archive_->PlanToPrune({.merged_before_ms = clock_ms});
+  ASSERT_GT(plan.names.size(), 40u);
+  ASSERT_TRUE(backup::Prune(&archive_->store(), plan, {}).ok());
 
   const auto& moments = archive_->moments();
   for (int i = 0; i < 16 && !HasFailure(); ++i) {
@@ -205,11 +204,7 @@ TEST_F(ArchiveRestoreTest, RefusesATargetOutsideTheArchive) {
   ExpectRefused(At(Revision(1)), Code::kOutOfRange, "begins later");
   ExpectRefused(At(Revision(9)), Code::kOutOfRange, "--latest");
   // After the tip says that nothing was written until 9,000, times up to then can be restored.
-  ASSERT_TRUE(archive_->store()
-                  .Put("tip", backup::EncodeTip({.cluster_id = ArchiveWorld::kCluster,
-                                                 .at = archive_->at(),
-                                                 .whole_until_ms = 9'000}))
-                  .ok());
+  archive_->PutTip(9'000);
   ExpectRestores(Time(9'000), archive_->moments().back());
   ExpectRefused(Time(9'001), Code::kOutOfRange, "ends before the target");
 }
@@ -250,23 +245,19 @@ TEST_F(ArchiveRestoreTest, RefusesTargetsInsideAGap) {
   ExpectRestores(Time(5'500), *archive_->At(5'500));
   ExpectRestores(Target(), archive_->moments().back());
   // A segment that is missing without a record is a gap as well.
-  ASSERT_TRUE(archive_->store().Remove(archive_->Listed().segments[0].name).ok());
+  archive_->Remove(archive_->Listed().segments[0].name);
   ExpectRefused(Time(5'059), Code::kOutOfRange, "gap");
 }
 
 TEST_F(ArchiveRestoreTest, RefusesTargetsAfterTheStartOfAnOpenGap) {
   FillSmall();
-  const backup::ArchivePosition behind = archive_->at();
-  ASSERT_TRUE(archive_->store()
-                  .Put(backup::GapName(behind.index),
-                       backup::EncodeGapNote(
-                           {.cluster_id = ArchiveWorld::kCluster, .behind = behind, .noted_ms = 1}))
-                  .ok());
+  archive_->NoteGap();
   ExpectRestores(Time(5'059), *archive_->At(5'059));
   ExpectRestores(At(Revision(8)), *archive_->At(5'060));
   ExpectRefused(Time(5'060), Code::kOutOfRange, "gap");
   ExpectRefused(At(Revision(9)), Code::kOutOfRange, "gap");
   ExpectRestores(Target(), archive_->moments().back());
+  EXPECT_THAT(RestoreArchive(Options({}))->warning, HasSubstr("only 1970-01-01T00:00:05.060Z"));
 }
 
 // Flips every byte of a small segment, but only some of the base, which has tests of its own.
@@ -293,27 +284,38 @@ TEST_F(ArchiveRestoreTest, RefusesAnArchiveWithAFlippedBit) {
   ExpectRestores(Target(), archive_->moments().back());
 }
 
-TEST_F(ArchiveRestoreTest, FindsTheArchiveOfAClusterByItsId) {
-  const std::string many = root_ + "/many";
-  std::filesystem::create_directories(many);
-  ArchiveWorld one(&files_, many + "/4d");
-  one.Put("k", "v", 5'000);
-  one.WriteBase(/*begins_chain=*/true);
-  one.Put("k", "w", 7'000);
-  one.Seal();
-  const auto only = backup::FindArchive(&files_, {.directory = many});
-  ASSERT_TRUE(only.ok()) << only.status();
-  EXPECT_EQ(*only, backup::ArchiveDirectory(many, 0x4d));
-  std::filesystem::create_directories(many + "/5e");
-  const auto which = backup::FindArchive(&files_, {.directory = many});
-  EXPECT_THAT(std::string(which.status().message()),
-              HasSubstr("--cluster-id: 4d (1970-01-01T00:00:05.000Z to 1970-01-01T00:00:07.000Z), "
-                        "5e (holds nothing yet)"));
-  EXPECT_EQ(backup::FindArchive(&files_, {.directory = many, .cluster = "5e"}).value(),
-            many + "/5e");
+TEST_F(ArchiveRestoreTest, WarnsIfTheNewestSegmentsWereLost) {
   FillSmall();
-  EXPECT_EQ(backup::FindArchive(&files_, {.directory = root_ + "/archive"}).value(),
-            root_ + "/archive");
+  archive_->PutTip(9'000);
+  EXPECT_EQ(RebuildState(Options({}), root_ + "/whole")->warning, "");
+  archive_->Remove(archive_->Listed().segments.back().name);
+  const auto restored = RestoreArchive(Options({}));
+  ASSERT_TRUE(restored.ok()) << restored.status();
+  EXPECT_THAT(restored->warning, HasSubstr("from index 5 to 7 are missing"));
+  EXPECT_THAT(restored->warning, HasSubstr("reaches only 1970-01-01T00:00:05.030Z"));
+  EXPECT_EQ(KeysIn(root_ + "/a"), archive_->At(5'030)->keys);
+  ExpectRefused(Time(8'000), Code::kOutOfRange, "newest segments were lost");
+}
+
+TEST_F(ArchiveRestoreTest, BeforeTheRetentionOnlyDailyBasesCanBeRestored) {
+  constexpr uint64_t kDayMs = 86'400'000;
+  for (uint64_t day = 1; day <= 4; ++day) {
+    archive_->Put("k", "morning " + std::to_string(day), day * kDayMs);
+    archive_->WriteBase(/*begins_chain=*/day == 1);
+    archive_->Put("k", "evening " + std::to_string(day), day * kDayMs + 1'000);
+    archive_->Seal();
+  }
+  const auto plan = archive_->PlanToPrune({.from_ms = 4 * kDayMs, .daily_bases = 2});
+  ASSERT_TRUE(backup::Prune(&archive_->store(), plan, {}).ok());
+  for (const uint64_t day : {2, 3, 4}) {
+    const ArchiveWorld::Moment& moment = *archive_->At(day * kDayMs);
+    ExpectRestores(Time(moment.time_ms), moment);
+    ExpectRestores(At(moment.revision), moment);
+  }
+  ExpectRefused(Time(kDayMs), Code::kOutOfRange, "such as revision 4, 1970-01-03T00:00:00.000Z");
+  ExpectRefused(Time(3 * kDayMs + 1), Code::kOutOfRange, "such as revision 6, 1970-01-04");
+  ExpectRefused(At(Revision(5)), Code::kOutOfRange, "only daily bases can be restored");
+  ExpectRestores(Target(), archive_->moments().back());
 }
 
 TEST_F(ArchiveRestoreTest, UsesAnOlderBaseInsteadOfADamagedOne) {
@@ -323,7 +325,8 @@ TEST_F(ArchiveRestoreTest, UsesAnOlderBaseInsteadOfADamagedOne) {
     archive_ = std::make_unique<ArchiveWorld>(&files_, root_ + "/archive", key);
     FillSmall();
     const Revision revision = archive_->moments().back().revision;
-    const std::string name = BaseName(archive_->WriteBase(/*begins_chain=*/false));
+    archive_->WriteBase(/*begins_chain=*/false);
+    const std::string name = archive_->Listed().bases.back().name;
     archive_->Put("k1", "behind the base", 6'000);
     archive_->Seal();
     const std::string whole = backup::ReadBytes(&files_, root_ + "/archive/" + name);
@@ -341,7 +344,8 @@ TEST_F(ArchiveRestoreTest, UsesAnOlderBaseInsteadOfADamagedOne) {
 TEST_F(ArchiveRestoreTest, NamesADamagedBaseAfterAGap) {
   FillSmall();
   archive_->Put("never", "archived", 5'500);
-  const std::string name = BaseName(archive_->WriteBase(/*begins_chain=*/true));
+  archive_->WriteBase(/*begins_chain=*/true);
+  const std::string name = archive_->Listed().bases.back().name;
   archive_->Put("later", "x", 5'600);
   archive_->Seal();
   const std::string whole = backup::ReadBytes(&files_, root_ + "/archive/" + name);

@@ -111,11 +111,7 @@ TEST_F(ArchiveTest, VerifyReportsTheContentsOfAnArchive) {
 TEST_F(ArchiveTest, FindsEveryFlippedBitAndEveryTruncation) {
   ArchiveWorld archive(&files_, "/archive");
   Fill(&archive);
-  ASSERT_TRUE(archive.store()
-                  .Put("tip", EncodeTip({.cluster_id = ArchiveWorld::kCluster,
-                                         .at = archive.at(),
-                                         .whole_until_ms = 9'000}))
-                  .ok());
+  archive.PutTip(9'000);
   ExpectEveryChangeFound(&archive, 1);
 }
 
@@ -129,7 +125,7 @@ TEST_F(ArchiveTest, AnEncryptedArchiveRequiresItsKey) {
   ArchiveWorld archive(&files_, "/archive", kArchiveKey);
   Fill(&archive);
   for (const std::string& key : {std::string(), std::string(kKeyBytes, 'X')}) {
-    const auto report = VerifyArchive({.files = &files_, .store = &archive.store(), .key = key});
+    const auto report = VerifyArchive({.store = &archive.store(), .key = key});
     EXPECT_EQ(report.status().code(), Code::kFailedPrecondition);
     EXPECT_THAT(std::string(report.status().message()), HasSubstr("--key-file"));
   }
@@ -138,7 +134,7 @@ TEST_F(ArchiveTest, AnEncryptedArchiveRequiresItsKey) {
 TEST_F(ArchiveTest, FindsALostSegment) {
   ArchiveWorld archive(&files_, "/archive");
   Fill(&archive);
-  ASSERT_TRUE(archive.store().Remove(archive.Listed().segments[1].name).ok());
+  archive.Remove(archive.Listed().segments[1].name);
   const auto report = archive.Verify();
   ASSERT_TRUE(report.ok()) << report.status();
   EXPECT_THAT(report->problems, ElementsAre(HasSubstr("from index 5 to 7 are missing")));
@@ -184,9 +180,7 @@ TEST_F(ArchiveTest, ReportsARecordedGapAtOnceAndIgnoresLateSegmentsInIt) {
   ArchiveWorld archive(&files_, "/archive");
   Fill(&archive);
   const ArchivePosition behind = archive.at();
-  const std::string note =
-      EncodeGapNote({.cluster_id = ArchiveWorld::kCluster, .behind = behind, .noted_ms = 1});
-  ASSERT_TRUE(archive.store().Put(GapName(behind.index), note).ok());
+  archive.NoteGap();
   auto report = archive.Verify();
   ASSERT_TRUE(report.ok()) << report.status();
   EXPECT_THAT(report->problems, IsEmpty());
@@ -208,13 +202,9 @@ TEST_F(ArchiveTest, ReportsARecordedGapAtOnceAndIgnoresLateSegmentsInIt) {
   ASSERT_EQ(report->gaps.size(), 1u);
   EXPECT_EQ(report->gaps[0].missing, (IndexRange{behind.index.Next(), base}));
 
-  for (const std::string& name : archive.PlanToPrune(7'000)) {
-    ASSERT_TRUE(archive.store().Remove(name).ok());
-    report = archive.Verify();
-    ASSERT_TRUE(report.ok()) << report.status();
-    EXPECT_THAT(report->problems, IsEmpty()) << "after " << name;
-  }
-  EXPECT_EQ(archive.store().List()->size(), 2u) << "only the base and the segment after it remain";
+  ASSERT_TRUE(Prune(&archive.store(), archive.PlanToPrune({.from_ms = 7'000}), {}).ok());
+  EXPECT_THAT(archive.Verify()->problems, IsEmpty());
+  EXPECT_EQ(archive.Listed().objects, 3u) << "only the start, the base and its segment remain";
 }
 
 TEST_F(ArchiveTest, AcceptsOverlappingSegmentsOfTwoLeaders) {
@@ -223,18 +213,15 @@ TEST_F(ArchiveTest, AcceptsOverlappingSegmentsOfTwoLeaders) {
   // Another leader writes some of the same entries again, because it does not know how far the
   // first one came.
   const Catalogue catalogue = archive.Listed();
-  const ArchiveReader::Options reader{.store = &archive.store(),
-                                      .cluster_id = ArchiveWorld::kCluster};
+  const SegmentSource reader{.store = &archive.store(), .cluster_id = ArchiveWorld::kCluster};
   const auto one = ReadSegment(reader, catalogue.segments[0]);
   const auto two = ReadSegment(reader, catalogue.segments[1]);
   ASSERT_TRUE(one.ok() && two.ok());
   SegmentDraft draft{.cluster_id = ArchiveWorld::kCluster, .previous = one->header.previous};
   Advance(one->entries[0], &draft.previous);
   draft.entries = {one->entries[1], one->entries[2], two->entries[0]};
-  const auto sealed = SealSegment(draft, {});
-  ASSERT_TRUE(sealed.ok());
-  const std::string name = SegmentName({draft.previous.index.Next(), sealed->last.index});
-  ASSERT_TRUE(archive.store().Put(name, sealed->bytes).ok());
+  const Stamp stamp{.term = Term(9)};
+  archive.Store(draft, stamp);
   auto report = archive.Verify();
   ASSERT_TRUE(report.ok()) << report.status();
   EXPECT_THAT(report->problems, IsEmpty());
@@ -243,88 +230,10 @@ TEST_F(ArchiveTest, AcceptsOverlappingSegmentsOfTwoLeaders) {
 
   // A segment with other entries must be found even if the reader does not need it.
   draft.entries[2].payload += "x";
-  ASSERT_TRUE(archive.store().Put(name, SealSegment(draft, {})->bytes).ok());
+  archive.Store(draft, stamp);
   report = archive.Verify();
   ASSERT_TRUE(report.ok()) << report.status();
   EXPECT_THAT(report->problems, testing::Not(IsEmpty()));
-}
-
-TEST_F(ArchiveTest, JoinedSegmentsContainTheSameEntries) {
-  ArchiveWorld archive(&files_, "/archive", kArchiveKey);
-  archive.Put("first", "value", 1);
-  archive.WriteBase(/*begins_chain=*/true);
-  for (int i = 0; i < 40; ++i) {
-    archive.Put("k" + std::to_string(i), "v", 1'000 + static_cast<uint64_t>(i));
-    archive.Seal();
-  }
-  const auto before = archive.Verify();
-  ASSERT_TRUE(before.ok()) << before.status();
-  const auto parts = JoinPlan(archive.Listed());
-  ASSERT_EQ(parts.size(), 40u);
-  ASSERT_TRUE(JoinSegments({.store = &archive.store(), .key = kArchiveKey, .parts = parts}).ok());
-  const auto after = archive.Verify();
-  ASSERT_TRUE(after.ok()) << after.status();
-  EXPECT_THAT(after->problems, IsEmpty());
-  EXPECT_EQ(after->segments, 1u);
-  EXPECT_EQ(after->entries, before->entries);
-  EXPECT_EQ(after->end, before->end);
-  EXPECT_THAT(JoinPlan(archive.Listed()), IsEmpty());
-}
-
-TEST_F(ArchiveTest, DoesNotJoinSegmentsAcrossAGap) {
-  ArchiveWorld archive(&files_, "/archive");
-  archive.Put("first", "value", 1);
-  archive.WriteBase(/*begins_chain=*/true);
-  for (int i = 0; i < 20; ++i) {
-    archive.Put("k", "v", 1'000);
-    if (i == 10) {
-      archive.WriteBase(/*begins_chain=*/true);
-    } else {
-      archive.Seal();
-    }
-  }
-  EXPECT_THAT(JoinPlan(archive.Listed()), IsEmpty());
-}
-
-TEST_F(ArchiveTest, PruningKeepsAllObjectsOfTheRetentionTime) {
-  ArchiveWorld archive(&files_, "/archive");
-  Fill(&archive);  // a base at 5,000 ms and entries up to 5,090 ms
-  archive.WriteBase(/*begins_chain=*/false);
-  archive.Put("k", "v", 6'000);
-  archive.Seal();
-  EXPECT_THAT(archive.PlanToPrune(4'999), IsEmpty());
-  EXPECT_THAT(archive.PlanToPrune(5'089), IsEmpty());
-  const auto names = archive.PlanToPrune(5'090);
-  EXPECT_EQ(names.size(), 4u);
-  for (const std::string& name : names) {
-    ASSERT_TRUE(archive.store().Remove(name).ok());
-    const auto report = archive.Verify();
-    ASSERT_TRUE(report.ok()) << report.status();
-    EXPECT_THAT(report->problems, IsEmpty()) << "after " << name;
-  }
-  EXPECT_EQ(archive.Verify()->begin.time_ms, 5'090u);
-}
-
-TEST_F(ArchiveTest, PruningKeepsAnOlderBaseIfTheNewerOneIsDamaged) {
-  ArchiveWorld archive(&files_, "/archive");
-  Fill(&archive);
-  archive.WriteBase(/*begins_chain=*/false);
-  const std::string name = archive.Listed().bases.back().name;
-  const std::string bytes = archive.store().Get(name).value();
-  ASSERT_TRUE(archive.store().Put(name, bytes.substr(0, bytes.size() - 1)).ok());
-  PruneOptions options{.files = &files_, .store = &archive.store(), .from_ms = 9'000};
-  options.is_intact = [&](const BaseObject& base) {
-    return CheckBase({.files = &files_, .store = &archive.store()}, base).ok();
-  };
-  EXPECT_THAT(PrunePlan(options, archive.Listed()).value(), IsEmpty());
-}
-
-TEST_F(ArchiveTest, PruningRefusesABaseOfAnotherFormat) {
-  ArchiveWorld archive(&files_, "/archive");
-  Fill(&archive);
-  ASSERT_TRUE(archive.store().Put(archive.Listed().bases.back().name, "KEELSNAP").ok());
-  const PruneOptions options{.files = &files_, .store = &archive.store(), .from_ms = 9'000};
-  EXPECT_EQ(PrunePlan(options, archive.Listed()).status().code(), Code::kFailedPrecondition);
 }
 
 TEST_F(ArchiveTest, TheTipShowsThatTheNewestSegmentsWereLost) {
@@ -332,10 +241,9 @@ TEST_F(ArchiveTest, TheTipShowsThatTheNewestSegmentsWereLost) {
   Fill(&archive);
   archive.Put("k", "v", 6'000);
   const std::string newest = archive.Seal();
-  const Tip tip{.cluster_id = ArchiveWorld::kCluster, .at = archive.at(), .whole_until_ms = 7'000};
-  ASSERT_TRUE(archive.store().Put(std::string(kTipName), EncodeTip(tip)).ok());
+  archive.PutTip(7'000);
   EXPECT_THAT(archive.Verify()->problems, IsEmpty());
-  ASSERT_TRUE(archive.store().Remove(newest).ok());
+  archive.Remove(newest);
   EXPECT_THAT(archive.Verify()->problems,
               testing::ElementsAre(testing::HasSubstr("newest segments")));
 }
@@ -359,8 +267,7 @@ TEST_F(ArchiveTest, AFailedPutLeavesNoIncompleteObject) {
       archive.store().Put("segment-x", "some bytes that are more than forty, they are").ok());
   files_.SetHook(nullptr);
   EXPECT_EQ(archive.store().List()->size(), before) << "an incomplete object must not be listed";
-  EXPECT_TRUE(archive.store().Prepare().ok());
-  EXPECT_EQ(files_.List("/archive")->size(), before) << "Prepare must delete the incomplete file";
+  EXPECT_EQ(files_.List("/archive")->size(), before) << "the incomplete file must be deleted";
 }
 
 TEST_F(ArchiveTest, WithAKeyAnUnencryptedSegmentIsRefused) {

@@ -4,15 +4,18 @@
 
 #include <algorithm>
 #include <map>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "backup/archive/base_writer.h"
+#include "backup/archive/merger.h"
+#include "backup/archive/position_record.h"
 #include "backup/archive/retention.h"
 #include "backup/archive/segment.h"
 #include "backup/archive/verify.h"
-#include "backup/store/object_store.h"
+#include "backup/store/directory_store.h"
 #include "base/check.h"
 #include "raft/types.h"
 #include "server/node/messages/envelope.h"
@@ -32,9 +35,7 @@ class ArchiveWorld {
   };
 
   ArchiveWorld(FileSystem* files, const std::string& directory, std::string key = {})
-      : files_(files),
-        store_({.files = files, .directory = directory, .writer = "w"}),
-        key_(std::move(key)) {
+      : store_({.files = files, .directory = directory}), key_(std::move(key)) {
     KEEL_CHECK(store_.Prepare().ok());
   }
 
@@ -60,12 +61,11 @@ class ArchiveWorld {
   BasePosition WriteBase(bool begins_chain) {
     const kv::StoreState& state = world_.store().state();
     const BasePosition place{state.applied, state.applied_term, state.revision, state.log_time_ms};
-    BaseWriter writer({.files = files_,
-                       .store = &store_,
+    BaseWriter writer({.store = &store_,
                        .view = world_.store().view(),
                        .place = place,
                        .cluster_id = kCluster,
-                       .saved_ms = place.time_ms,
+                       .stamp = stamp(),
                        .key = key_});
     while (true) {
       const auto done = writer.Step();
@@ -87,21 +87,39 @@ class ArchiveWorld {
                              .begins_chain = std::exchange(begins_chain_, false),
                              .revision = world_.store().state().revision,
                              .entries = std::exchange(pending_, {})};
+    for (const ArchivedEntry& entry : draft.entries) Advance(entry, &at_);
+    if (merger.has_value()) {
+      for (const SegmentDraft& merged : merger->Add(draft, at_)) Store(merged, stamp());
+    }
+    return Store(draft, stamp());
+  }
+  std::string Store(const SegmentDraft& draft, const Stamp& stamp) {
     const auto sealed = SealSegment(draft, key_);
     KEEL_CHECK(sealed.ok()) << sealed.status();
-    const std::string name = SegmentName({at_.index.Next(), sealed->last.index});
+    const std::string name = SegmentName({draft.previous.index.Next(), sealed->last.index}, stamp);
     KEEL_CHECK(store_.Put(name, sealed->bytes).ok());
-    at_ = sealed->last;
     return name;
   }
+  void PutTip(uint64_t whole_until_ms) {
+    const Tip tip{.cluster_id = kCluster, .at = at_, .whole_until_ms = whole_until_ms};
+    KEEL_CHECK(store_.Put(TipName(at_.index, {world_.term, whole_until_ms}), EncodeTip(tip)).ok());
+  }
+  void NoteGap() {
+    const GapNote note{.cluster_id = kCluster, .behind = at_, .noted_ms = 1};
+    KEEL_CHECK(store_.Put(GapName(at_.index, stamp()), EncodeGapNote(note)).ok());
+  }
+  void Remove(const std::string& name) { KEEL_CHECK(store_.Remove({&name, 1}).ok()); }
 
   [[nodiscard]] Result<ArchiveReport> Verify() {
-    return VerifyArchive({.files = files_, .store = &store_, .key = key_});
+    return VerifyArchive({.store = &store_, .key = key_});
   }
   [[nodiscard]] Catalogue Listed() { return Catalogue::Of(store_.List().value()); }
-  [[nodiscard]] std::vector<std::string> PlanToPrune(uint64_t from_ms) {
-    return PrunePlan({.files = files_, .store = &store_, .from_ms = from_ms}, Listed()).value();
+  [[nodiscard]] PrunePlan PlanToPrune(PruneOptions options) {
+    options.store = &store_;
+    return PlanPrune(options, Listed()).value();
   }
+  // The writer's clock shows the time of the log.
+  [[nodiscard]] Stamp stamp() { return {world_.term, world_.store().state().log_time_ms}; }
   [[nodiscard]] DirectoryStore& store() { return store_; }
   [[nodiscard]] const ArchivePosition& at() const { return at_; }
   [[nodiscard]] kv::StoreWorld& world() { return world_; }
@@ -123,6 +141,8 @@ class ArchiveWorld {
     return found;
   }
 
+  std::optional<SegmentMerger> merger;  // if it is set, Seal also stores merged segments
+
  private:
   void Note() {
     const kv::StoreState& state = world_.store().state();
@@ -133,7 +153,6 @@ class ArchiveWorld {
     moments_.push_back(std::move(moment));
   }
 
-  FileSystem* const files_;
   DirectoryStore store_;
   const std::string key_;
   kv::StoreWorld world_;

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "backup/crypt.h"
+#include "backup/part_file.h"
 #include "backup/snapshot_check.h"
 #include "backup/snapshot_reader.h"
 #include "backup/snapshot_writer.h"
@@ -38,15 +39,17 @@ inline void FillStore(kv::StoreWorld* world) {
   world->Apply(kv::DeleteRangeOp{.keys = {.begin = "k3", .end = {}}});
 }
 
+inline Result<std::unique_ptr<SnapshotWriter>> CreateSnapshot(
+    FileSystem* files, const std::string& path, SnapshotWriter::Options options = {}) {
+  KEEL_ASSIGN_OR_RETURN(auto file, PartFile::Create(files, path));
+  return std::make_unique<SnapshotWriter>(std::move(file), std::move(options));
+}
+
 inline Status SaveChunks(FileSystem* files, const std::vector<std::string>& chunks,
                          const std::string& key = {}, bool has_thread = false) {
-  auto writer = SnapshotWriter::Create({.files = files,
-                                        .path = kSnapshotPath,
-                                        .cluster_id = 11,
-                                        .member_id = 12,
-                                        .saved_ms = 13,
-                                        .key = key,
-                                        .has_thread = has_thread});
+  auto writer = CreateSnapshot(
+      files, kSnapshotPath,
+      {.cluster_id = 11, .member_id = 12, .saved_ms = 13, .key = key, .has_thread = has_thread});
   KEEL_RETURN_IF_ERROR(writer.status());
   for (const std::string& chunk : chunks) KEEL_RETURN_IF_ERROR((*writer)->AddChunk(chunk));
   return (*writer)->Complete();

@@ -39,7 +39,7 @@ class RestoreTest : public testing::Test {
   ~RestoreTest() override { std::filesystem::remove_all(root_); }
 
   void Save() {
-    auto writer = backup::SnapshotWriter::Create({.files = &files_, .path = snapshot_});
+    auto writer = backup::CreateSnapshot(&files_, snapshot_);
     ASSERT_TRUE(writer.ok()) << writer.status();
     for (const std::string& chunk : backup::ChunksOf(world_.store().view())) {
       ASSERT_TRUE((*writer)->AddChunk(chunk).ok());

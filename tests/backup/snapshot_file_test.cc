@@ -234,18 +234,17 @@ TEST_F(SnapshotFileTest, WithAKeyAnUnencryptedFileIsRefused) {
 
 TEST_F(SnapshotFileTest, ASecondSaveToTheSamePathIsRefused) {
   const std::vector<std::string> chunks = ChunksOf(world_.store().view());
-  const SnapshotWriter::Options options{.files = &files_, .path = kSnapshotPath};
-  auto first = SnapshotWriter::Create(options);
+  auto first = CreateSnapshot(&files_, kSnapshotPath);
   ASSERT_TRUE(first.ok()) << first.status();
   for (const std::string& chunk : chunks) {
     ASSERT_TRUE((*first)->AddChunk(chunk).ok());
-    const auto second = SnapshotWriter::Create(options);
+    const auto second = CreateSnapshot(&files_, kSnapshotPath);
     ASSERT_EQ(second.status().code(), Code::kUnavailable);
     EXPECT_THAT(std::string(second.status().message()), HasSubstr("another path"));
   }
   ASSERT_TRUE((*first)->Complete().ok());
   EXPECT_TRUE(VerifyFile(&files_).ok());
-  EXPECT_TRUE(SnapshotWriter::Create(options).ok()) << "the first writer has finished";
+  EXPECT_TRUE(CreateSnapshot(&files_, kSnapshotPath).ok()) << "the first writer has finished";
 }
 
 // Another program may ignore the lock, or the disk may return wrong data.
@@ -253,7 +252,7 @@ TEST_F(SnapshotFileTest, AFileThatWasChangedDuringTheSaveReplacesNothing) {
   const std::string older = Saved();
   world_.Put("k1", "newer");
   const std::vector<std::string> chunks = ChunksOf(world_.store().view());
-  auto writer = SnapshotWriter::Create({.files = &files_, .path = kSnapshotPath});
+  auto writer = CreateSnapshot(&files_, kSnapshotPath);
   ASSERT_TRUE(writer.ok()) << writer.status();
   for (const std::string& chunk : chunks) {
     ASSERT_TRUE((*writer)->AddChunk(chunk).ok());

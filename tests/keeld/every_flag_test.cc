@@ -19,6 +19,7 @@ struct Example {
   std::string flag;
   std::string valid;
   std::optional<std::string> invalid = std::nullopt;
+  std::string needs = {};  // another argument, without which the flag is refused
 };
 const Example kExamples[] = {
     {"name", "a", ""},
@@ -62,12 +63,17 @@ const Example kExamples[] = {
     {"encryption-key-command", "cat /k"},
     {"encryption-previous-key-file", "/k"},
     {"encryption-previous-key-command", "cat /k"},
-    {"archive", "/a"},
+    {"archive", "s3://bucket/a", "gs://bucket/a"},
     {"archive-key-file", "/k"},
     {"archive-interval", "1s", "0"},
     {"archive-base-interval", "0", "1d"},
     {"archive-retention", "0", "24"},
+    {"archive-daily-bases", "0", "-1"},
+    {"archive-rehearsal-interval", "0", "24"},
     {"archive-hold-bytes", "1", "0"},
+    {"restore-from", "/a", "s3:/bucket"},
+    {"restore-to-time", "2026-11-21T12:00:00Z", "noon", "--restore-from=/a"},
+    {"restore-to-revision", "7", "-1", "--restore-from=/a"},
     {"max-request-bytes", "1", "0"},
     {"max-txn-ops", "1", "0"},
     {"max-txn-read-bytes", "1", "0"},
@@ -126,8 +132,9 @@ bool IsSwitch(const std::string& flag) {
   return gflags::GetCommandLineFlagInfoOrDie(WithUnderscores(flag).c_str()).type == "bool";
 }
 
-void ExpectValue(const Example& example, const std::vector<std::string>& arguments,
+void ExpectValue(const Example& example, std::vector<std::string> arguments,
                  const Environment& environment = {}) {
+  if (!example.needs.empty()) arguments.push_back(example.needs);
   const gflags::FlagSaver saver;
   const Result<Config> config = ParseFlags(arguments, environment);
   ASSERT_TRUE(config.ok()) << config.status();
@@ -136,9 +143,11 @@ void ExpectValue(const Example& example, const std::vector<std::string>& argumen
   EXPECT_EQ(gflags::GetCommandLineFlagInfoOrDie(name.c_str()).current_value, example.valid) << name;
 }
 
-void ExpectError(const std::string& argument, const std::string& words) {
+void ExpectError(const Example& example, const std::string& argument, const std::string& words) {
+  std::vector<std::string> arguments{argument};
+  if (!example.needs.empty()) arguments.insert(arguments.begin(), example.needs);
   const gflags::FlagSaver saver;
-  const Result<Config> config = ParseFlags({argument}, {});
+  const Result<Config> config = ParseFlags(arguments, {});
   const Status status = config.ok() ? config->initial_cluster_status : config.status();
   EXPECT_EQ(status.code(), Code::kInvalidArgument) << argument;
   EXPECT_NE(status.message().find(words), std::string::npos) << argument << ": " << status;
@@ -161,8 +170,8 @@ TEST(EveryFlag, AcceptsAValidValueInEachNotation) {
 TEST(EveryFlag, RefusesAnInvalidValueByName) {
   for (const Example& example : kExamples) {
     const std::string flag = "--" + example.flag;
-    if (example.invalid.has_value()) ExpectError(flag + '=' + *example.invalid, flag);
-    if (!IsSwitch(example.flag)) ExpectError(flag, flag + " needs a value");
+    if (example.invalid.has_value()) ExpectError(example, flag + '=' + *example.invalid, flag);
+    if (!IsSwitch(example.flag)) ExpectError(example, flag, flag + " needs a value");
   }
 }
 

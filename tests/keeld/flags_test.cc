@@ -397,6 +397,35 @@ TEST(Flags, InitialClusterMayNameAMemberMoreThanOnce) {
   EXPECT_EQ(members[0].peer_urls, (std::vector<std::string>{"http://h:1", "http://g:3"}));
 }
 
+TEST(Flags, TheArchiveIsWrittenLessOftenOnS3) {
+  EXPECT_EQ(Parse({"--archive=/a"})->archive_interval_ms, 250u);
+  EXPECT_EQ(Parse({"--archive=s3://b/a"})->archive_interval_ms, 1'100u);
+  EXPECT_EQ(Parse({"--archive=s3://b/a", "--archive-interval=50ms"})->archive_interval_ms, 50u);
+}
+
+TEST(Flags, ARestoreHasAtMostOneTarget) {
+  using Kind = restore::Target::Kind;
+  const std::string from = "--restore-from=s3://b/a";
+  const std::string time = "--restore-to-time=1970-01-01T00:00:05Z";
+  const std::string revision = "--restore-to-revision=7";
+  EXPECT_EQ(Parse({from})->restore_target.kind, Kind::kLatest);
+  EXPECT_EQ(Parse({from, time})->restore_target.kind, Kind::kTime);
+  EXPECT_EQ(Parse({from, time})->restore_target.time_ms, 5'000u);
+  EXPECT_EQ(Parse({from, revision})->restore_target.kind, Kind::kRevision);
+  EXPECT_EQ(Parse({from, revision})->restore_target.revision, Revision(7));
+  EXPECT_NE(ErrorOf({from, time, revision}).find("at most one"), std::string::npos);
+  EXPECT_NE(ErrorOf({time}).find("only with --restore-from"), std::string::npos);
+  EXPECT_NE(ErrorOf({revision}).find("only with --restore-from"), std::string::npos);
+}
+
+TEST(Flags, AWrongAddressOfAnArchiveIsNotShownBecauseItMayHoldASecret) {
+  for (const std::string flag : {"--archive", "--restore-from"}) {
+    const std::string error = ErrorOf({flag + "=s3://id:hush@bucket/a"});
+    EXPECT_NE(error.find(flag), std::string::npos) << error;
+    EXPECT_EQ(error.find("hush"), std::string::npos) << error;
+  }
+}
+
 TEST(Flags, VersionNamesThatOfKeelAndOfEtcdsApi) {
   const std::string text = Parse({"--version"})->text_to_print;
   EXPECT_NE(text.find("keeld " KEEL_VERSION "\n"), std::string::npos) << text;

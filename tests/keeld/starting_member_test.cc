@@ -116,6 +116,7 @@ class FirstStartTest : public testing::Test, public node::MemberProber {
     Executor* const role = core_.executor();
     return FirstStart(config_, {.clock = &clock_,
                                 .inbox = &inbox_,
+                                .disk = &disk_,
                                 .roles = {role, role, role, role},
                                 .prober = this,
                                 .start_bootstrap = refuse})

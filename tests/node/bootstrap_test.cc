@@ -1,6 +1,10 @@
 #include "server/node/members/bootstrap.h"
 
+#include <gmock/gmock.h>
 #include <gtest/gtest.h>
+
+#include <set>
+#include <utility>
 
 #include "tests/node/support/world.h"
 #include "tests/simfs/simulated_file_system.h"
@@ -10,6 +14,7 @@ namespace {
 
 using node_test::SimExecutor;
 using node_test::World;
+using testing::HasSubstr;
 
 // Members that can reach each other by name.
 class BootstrapTest : public testing::Test {
@@ -24,6 +29,9 @@ class BootstrapTest : public testing::Test {
     std::unique_ptr<SimExecutor> wal_role;
     std::vector<Status> ends;
     std::map<std::string, int> silent;
+    std::string backup;  // the state that --restore-from gives; empty: the flag is not set
+    int restores = 0;
+    std::string prepared;  // the state that is in the data directory
 
     void Probe(const MemberInfo& peer, OnceCallback<Result<MemberDescription>> done) override {
       Result<MemberDescription> answer = Unavailable("the member is down");
@@ -56,6 +64,11 @@ class BootstrapTest : public testing::Test {
         &member.disk, {.directory = "/d", .cluster_token = "t", .random = world_.prng().Next()});
     ASSERT_TRUE(files.ok()) << files.status();
     member.files = std::move(*files);
+    Run(name, "");
+  }
+  // As in FirstStart, a member that restores runs two bootstraps, and restores between them.
+  void Run(const std::string& name, const std::string& restore_point) {
+    Member& member = members_.at(name);
     Bootstrap::Options options;
     options.roles.node = member.node_role.get();
     options.roles.wal = member.wal_role.get();
@@ -67,8 +80,34 @@ class BootstrapTest : public testing::Test {
       EXPECT_FALSE(why.message().empty());
       ++member.silent[silent];
     };
+    options.restores = !member.backup.empty() && member.files->record().phase == MemberPhase::kNew;
+    options.restore_point = restore_point;
+    if (!restore_point.empty()) {
+      options.on_prepare = [this, &member, restore_point](MemberRecord* record) {
+        record->base = {Index(1), Term(1)};
+        member.prepared = restore_point;
+        return prepared_;
+      };
+    }
+    const bool will_restore = options.restores && restore_point.empty();
     member.bootstrap = std::make_unique<Bootstrap>(std::move(options));
-    member.bootstrap->Start([&member](const Status& status) { member.ends.push_back(status); });
+    member.bootstrap->Start([this, &member, will_restore](const Status& status) {
+      if (!status.ok() || !will_restore) return member.ends.push_back(status);
+      ++member.restores;
+      member.node_role->PostAfter(world_.prng().Below(500'000),
+                                  [this, &member] { Run(member.name, member.backup); });
+    });
+  }
+  void Restore(const std::string& name, const std::string& backup) {
+    members_.at(name).backup = backup;
+    Start(name);
+  }
+  [[nodiscard]] MemberPhase PhaseOf(const std::string& name) {
+    return members_.at(name).files->record().phase;
+  }
+  [[nodiscard]] std::string EndOf(const std::string& name) {
+    const std::vector<Status>& ends = members_.at(name).ends;
+    return ends.empty() ? "waits" : ends[0].ok() ? "runs" : ends[0].ToString();
   }
   // Kills the member's process. The executors go first and destroy the tasks that never ran.
   void Stop(const std::string& name) {
@@ -88,6 +127,7 @@ class BootstrapTest : public testing::Test {
   }
 
   World world_{1};
+  Status prepared_;  // the result of on_prepare
   std::map<std::string, Member> members_;
 };
 
@@ -138,6 +178,114 @@ TEST_F(BootstrapTest, AWipedMemberOfARunningClusterIsRefused) {
   const Status& end = members_.at("b").ends[0];
   EXPECT_EQ(end.code(), Code::kFailedPrecondition);
   EXPECT_NE(end.message().find("keelctl member replace b"), std::string_view::npos) << end;
+}
+
+TEST_F(BootstrapTest, MembersRestoreOnceAllHaveAnsweredAndThenFormOneCluster) {
+  Restore("a", "x");
+  Restore("b", "x");
+  world_.RunFor(5'000'000);
+  EXPECT_EQ(members_.at("a").restores, 0);
+  Restore("c", "x");
+  world_.RunFor(5'000'000);
+  for (auto& [name, member] : members_) {
+    EXPECT_EQ(EndOf(name), "runs");
+    EXPECT_EQ(member.prepared, "x");
+    EXPECT_EQ(member.files->record().base.index, Index(1));
+    EXPECT_EQ(member.files->record().cluster_id, members_.at("a").files->record().cluster_id);
+  }
+}
+
+TEST_F(BootstrapTest, MembersThatRestoredDifferentStatesPromiseNothing) {
+  Restore("a", "x");
+  Restore("b", "x");
+  Restore("c", "y");
+  world_.RunFor(5'000'000);
+  for (auto& [name, member] : members_) {
+    EXPECT_THAT(EndOf(name), HasSubstr(name == "c" ? "x, but this one y" : "y, but this one x"));
+    EXPECT_EQ(PhaseOf(name), MemberPhase::kNew);
+  }
+  for (auto& [name, member] : members_) Restore(name, "y");
+  world_.RunFor(5'000'000);
+  for (auto& [name, member] : members_) EXPECT_EQ(EndOf(name), "runs");
+}
+
+TEST_F(BootstrapTest, AllMembersMustRestoreOrNone) {
+  Restore("a", "x");
+  Restore("b", "x");
+  Start("c");
+  world_.RunFor(5'000'000);
+  for (auto& [name, member] : members_) {
+    EXPECT_THAT(EndOf(name),
+                HasSubstr(name == "c" ? "has --restore-from" : "c lacks --restore-from"));
+    EXPECT_EQ(PhaseOf(name), MemberPhase::kNew);
+    EXPECT_EQ(member.restores, 0);
+  }
+}
+
+TEST_F(BootstrapTest, AnEmptyMemberOfARunningClusterRestoresNothing) {
+  for (auto& [name, member] : members_) Restore(name, "x");
+  world_.RunFor(5'000'000);
+  Wipe("b");
+  Stop("c");
+  Start("b");
+  world_.RunFor(5'000'000);
+  EXPECT_THAT(EndOf("b"), HasSubstr("keelctl member replace b"));
+  EXPECT_EQ(members_.at("b").restores, 1);
+}
+
+TEST_F(BootstrapTest, AMemberThatCannotPrepareItsStatePromisesNothing) {
+  prepared_ = ResourceExhausted("no space");
+  for (auto& [name, member] : members_) Restore(name, "x");
+  world_.RunFor(5'000'000);
+  EXPECT_THAT(EndOf("a"), HasSubstr("no space"));
+  EXPECT_EQ(PhaseOf("a"), MemberPhase::kNew);
+}
+
+TEST_F(BootstrapTest, ARestoreContinuesAfterACrashBeforeAndAfterThePromise) {
+  for (auto& [name, member] : members_) Restore(name, "x");
+  // The member dies when the others have promised, and it is about to.
+  members_.at("b").wal_role->SetStalled(true);
+  world_.RunFor(5'000'000);
+  ASSERT_EQ(PhaseOf("a"), MemberPhase::kPrepared);
+  ASSERT_EQ(PhaseOf("b"), MemberPhase::kNew);
+  Restore("b", "y");
+  world_.RunFor(5'000'000);
+  EXPECT_THAT(EndOf("b"), HasSubstr("empty the directories of all initial members"));
+  Restore("a", "y");
+  Restore("b", "x");
+  world_.RunFor(5'000'000);
+  for (auto& [name, member] : members_) {
+    EXPECT_EQ(EndOf(name), "runs");
+    EXPECT_EQ(member.prepared, "x");
+  }
+  EXPECT_EQ(members_.at("a").restores, 1) << "a prepared member keeps its state";
+}
+
+// The members crash at random, and a start may find another state in the archive, or lack the flag.
+TEST_F(BootstrapTest, NoMemberRunsBesideOneWithAnotherState) {
+  const std::string backups[] = {"x", "x", "x", "x", "y", ""};
+  Prng& prng = world_.prng();
+  int clusters = 0;
+  for (int round = 0; round < 300; ++round) {
+    for (auto& [name, member] : members_) Restore(name, "x");
+    for (int crash = 0; crash < 8; ++crash) {
+      world_.RunFor(prng.Below(prng.OneIn(2) ? 600'000 : 3'000));
+      const std::string name(1, "abc"[prng.Below(3)]);
+      if (PhaseOf(name) == MemberPhase::kNew) members_.at(name).prepared.clear();
+      Restore(name, backups[prng.Below(std::size(backups))]);
+    }
+    world_.RunFor(2'000'000);
+    std::set<std::string> states;
+    bool runs = false;
+    for (auto& [name, member] : members_) {
+      runs = runs || PhaseOf(name) == MemberPhase::kMember;
+      states.insert(std::exchange(member.prepared, ""));
+    }
+    ASSERT_TRUE(!runs || states.size() == 1) << "round " << round;
+    clusters += runs ? 1 : 0;
+    for (auto& [name, member] : members_) Wipe(name);
+  }
+  EXPECT_GT(clusters, 50);
 }
 
 TEST_F(BootstrapTest, RefusesAMemberThatIsNotInTheInitialCluster) {

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "backup/snapshot_reader.h"
 #include "base/check.h"
 #include "kv/engine/level_engine.h"
 #include "kv/snapshot/store_directory.h"
@@ -36,9 +35,7 @@ backup::ArchivePosition PositionOf(const backup::BaseObject& base) {
 ArchiveJudge::CrashedArchive::CrashedArchive(const simfs::Image& its_image)
     : image(its_image),
       files(image),
-      store({.files = &files,
-             .directory = std::string(SharedArchive::kDirectory),
-             .writer = "judge"}) {}
+      store({.files = &files, .directory = std::string(SharedArchive::kDirectory)}) {}
 
 void ArchiveJudge::OnCommitted(std::span<const raft::Entry> entries) {
   if (options_.shared_archive->is_on()) log_.Add(entries);
@@ -72,6 +69,9 @@ Index ArchiveJudge::Judge(const simfs::Loss& loss, uint64_t restores) {
   (void)log_.Advance();
   CrashedArchive crashed_archive(options_.shared_archive->disk().ImageAfter(loss));
   std::string why = Survey(&crashed_archive);
+  if (const std::string& name = options_.shared_archive->repeated_name(); !name.empty()) {
+    why = name + " was written twice";
+  }
   if (why.empty()) why = CheckPromises(&crashed_archive);
   for (uint64_t i = 0; i < restores && why.empty() && !crashed_archive.catalogue.bases.empty();
        ++i) {
@@ -94,12 +94,14 @@ std::string ArchiveJudge::Survey(CrashedArchive* crashed_archive) {
   if (!objects.ok()) return objects.status().ToString();
   crashed_archive->catalogue = backup::Catalogue::Of(*objects);
   if (objects->empty()) return "";
-  const auto report = backup::VerifyArchive({.files = &crashed_archive->files,
-                                             .store = &crashed_archive->store,
-                                             .key = options_.shared_archive->profile().key});
+  const auto report = backup::VerifyArchive(
+      {.store = &crashed_archive->store, .key = options_.shared_archive->profile().key});
   if (!report.ok()) return report.status().ToString();
   if (!report->problems.empty()) return report->problems.front();
   crashed_archive->report = *report;
+  for (const backup::BaseObject& base : crashed_archive->catalogue.old_bases) {
+    if (!MatchesLog(base)) return base.name + " does not match the committed log";
+  }
   Index covered;
   for (const backup::BaseObject& base : crashed_archive->catalogue.bases) {
     if (base.index >= covered || crashed_archive->reach.empty()) {
@@ -111,6 +113,11 @@ std::string ArchiveJudge::Survey(CrashedArchive* crashed_archive) {
   return "";
 }
 
+bool ArchiveJudge::MatchesLog(const backup::BaseObject& base) const {
+  return base.index <= log_.last() && log_.At(base.index).time_ms == base.time_ms &&
+         log_.At(base.index).revision == base.revision;
+}
+
 // Checks that the archive holds each committed entry after the base exactly once and unchanged.
 std::string ArchiveJudge::CheckEntries(CrashedArchive* crashed_archive,
                                        const backup::BaseObject& base) {
@@ -120,10 +127,7 @@ std::string ArchiveJudge::CheckEntries(CrashedArchive* crashed_archive,
                                 .catalogue = &crashed_archive->catalogue,
                                 .base = PositionOf(base)});
   Index at = base.index;
-  if (at > log_.last() || log_.At(at).time_ms != base.time_ms ||
-      log_.At(at).revision != base.revision) {
-    return base.name + " does not match the committed log";
-  }
+  if (!MatchesLog(base)) return base.name + " does not match the committed log";
   while (true) {
     const auto entries = reader.Next();
     if (!entries.ok()) return entries.status().ToString();
@@ -143,14 +147,6 @@ std::string ArchiveJudge::CheckEntries(CrashedArchive* crashed_archive,
   return "";
 }
 
-// Returns when the base was saved, by the clock of the leader that saved it.
-uint64_t ArchiveJudge::SavedMs(CrashedArchive* crashed_archive, const backup::BaseObject& base) {
-  const auto path = crashed_archive->store.Fetch(base.name);
-  if (!path.ok()) return 0;
-  const auto header = backup::ReadFileHeader(&crashed_archive->files, *path);
-  return header.ok() ? header->saved_ms : 0;
-}
-
 // Checks that every completed base and every entry that members were allowed to delete is in the
 // archive, or in a gap that the archive records.
 std::string ArchiveJudge::CheckPromises(CrashedArchive* crashed_archive) {
@@ -158,9 +154,9 @@ std::string ArchiveJudge::CheckPromises(CrashedArchive* crashed_archive) {
   const SharedArchive& shared_archive = *options_.shared_archive;
   const Index first = bases.empty() ? Index() : bases.front().index;
   const uint64_t retention_ms = shared_archive.profile().retention_ms;
-  const bool may_prune = !bases.empty() && retention_ms != 0 &&
-                         SavedMs(crashed_archive, bases.front()) + retention_ms <=
-                             shared_archive.wall_ms_max() + kWallSlackMs;
+  const bool may_prune =
+      !bases.empty() && retention_ms != 0 &&
+      bases.front().stamp.written_ms + retention_ms <= shared_archive.wall_ms_max() + kWallSlackMs;
   for (const Index base : shared_archive.bases()) {
     if (crashed_archive->catalogue.BaseAt(base) != nullptr || (base < first && may_prune)) continue;
     return "the base at " + Name(base) + " was completed, but is missing";
@@ -209,7 +205,13 @@ std::set<Index> ArchiveJudge::IdleBases(const CrashedArchive& crashed_archive) {
   return idle;
 }
 
-Target ArchiveJudge::PickTarget() {
+Target ArchiveJudge::PickTarget(const backup::Catalogue& catalogue) {
+  if (!catalogue.old_bases.empty() && prng_.OneIn(3)) {
+    const backup::BaseObject& base = catalogue.old_bases[prng_.Below(catalogue.old_bases.size())];
+    return {.kind = prng_.OneIn(2) ? Target::Kind::kTime : Target::Kind::kRevision,
+            .time_ms = base.time_ms,
+            .revision = base.revision};
+  }
   if (prng_.OneIn(6)) return {};
   const Index at(prng_.Between(1, log_.last().value()));
   const CommittedLog::LogPoint& point = log_.At(at);
@@ -228,15 +230,22 @@ const backup::BaseObject* ArchiveJudge::BaseFor(const CrashedArchive& crashed_ar
                                                                : base.revision <= target.revision);
     if (is_before) found = &base;
   }
+  for (const backup::BaseObject& base : crashed_archive.catalogue.old_bases) {
+    const bool is_at = target.kind == Target::Kind::kTime ? base.time_ms == target.time_ms
+                                                          : base.revision == target.revision;
+    if (found == nullptr && is_at) found = &base;
+  }
   return found;
 }
 
 std::string ArchiveJudge::HoldRestore(CrashedArchive* crashed_archive) {
-  const Target target = PickTarget();
+  const Target target = PickTarget(crashed_archive->catalogue);
   const backup::BaseObject* const base = BaseFor(*crashed_archive, target);
   bool must = base != nullptr;
-  if (must) {
-    const CommittedLog::LogPoint& end = log_.At(crashed_archive->reach.at(base->index));
+  Index reach = must ? base->index : Index();
+  if (crashed_archive->reach.contains(reach)) {
+    reach = crashed_archive->reach.at(reach);
+    const CommittedLog::LogPoint& end = log_.At(reach);
     if (target.kind == Target::Kind::kTime) {
       must = end.time_ms > target.time_ms && log_.HasWriteBy(target.time_ms);
     }
@@ -253,13 +262,12 @@ std::string ArchiveJudge::HoldRestore(CrashedArchive* crashed_archive) {
                                           .initial_cluster = "a=http://h:1",
                                           .token = "t",
                                           .version_max = node::kClusterVersionMax + 1},
-                               .archive = std::string(SharedArchive::kDirectory),
+                               .archive = &crashed_archive->store,
                                .target = target});
   std::string why;
   if (point.ok()) {
-    why = base == nullptr
-              ? "the restore succeeded although no base is old enough"
-              : Compare(&files, {target, crashed_archive->reach.at(base->index)}, *point);
+    why = base == nullptr ? "the restore succeeded although no base is old enough"
+                          : Compare(&files, {target, reach}, *point);
   } else if (must || point.status().code() != Code::kOutOfRange) {
     why = point.status().ToString();
   }

@@ -1,10 +1,10 @@
 // Checks the archive against the committed log.
 //
-// It looks at the archive as a loss of power would leave it, and checks three things. Every
-// archived entry equals the committed one. Every entry that a base covers, or that members were
-// allowed to delete from their log, is in the archive or in a gap that the archive records.
-// Restores to random revisions and times, with the code of keelctl, give the state that the log
-// gives there. One thread.
+// It looks at the archive as a loss of power would leave it, and checks four things. No name is
+// written twice. Every archived entry equals the committed one. Every entry that a base covers, or
+// that members were allowed to delete from their log, is in the archive or in a gap that the
+// archive records. Restores to random revisions and times, with the code of keelctl, give the state
+// that the log gives there. One thread.
 #pragma once
 
 #include <algorithm>
@@ -94,15 +94,15 @@ class ArchiveJudge {
   Index Judge(const simfs::Loss& loss, uint64_t restores);
   // Each of these functions returns the error that it found, or an empty string.
   [[nodiscard]] std::string Survey(CrashedArchive* crashed_archive);
+  [[nodiscard]] bool MatchesLog(const backup::BaseObject& base) const;
   [[nodiscard]] std::string CheckEntries(CrashedArchive* crashed_archive,
                                          const backup::BaseObject& base);
   [[nodiscard]] std::string CheckPromises(CrashedArchive* crashed_archive);
-  [[nodiscard]] static uint64_t SavedMs(CrashedArchive* crashed_archive,
-                                        const backup::BaseObject& base);
   [[nodiscard]] static std::set<Index> IdleBases(const CrashedArchive& crashed_archive);
   [[nodiscard]] std::string HoldRestore(CrashedArchive* crashed_archive);
-  [[nodiscard]] restore::Target PickTarget();
-  // Returns the newest base that is not later than the target.
+  [[nodiscard]] restore::Target PickTarget(const backup::Catalogue& catalogue);
+  // Returns the newest base that is not later than the target. A base before the start of the
+  // archive serves only its own moment.
   [[nodiscard]] static const backup::BaseObject* BaseFor(const CrashedArchive& crashed_archive,
                                                          const restore::Target& target);
   struct Wanted {

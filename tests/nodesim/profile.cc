@@ -58,6 +58,8 @@ ArchiveProfile PickArchive(uint64_t seed, Prng& prng) {
   archive.segment_bytes_max = prng.OneIn(2) ? prng.Between(4'000, 16'000) : size_t{1} << 20;
   archive.base_interval_ms = prng.Between(3'000, 20'000);
   archive.retention_ms = prng.OneIn(3) ? 0 : prng.Between(5'000, 30'000);
+  archive.daily_bases = seed % 3;
+  archive.merged_parts = 3 + seed % 7 * 3;
   archive.mark_every_ms = prng.Between(50, 500);
   archive.tip_margin_ms = 5'000;
   return archive;

@@ -24,6 +24,8 @@ struct ArchiveProfile {
   size_t segment_bytes_max = 0;
   uint64_t base_interval_ms = 0;
   uint64_t retention_ms = 0;
+  size_t daily_bases = 0;
+  uint64_t merged_parts = 0;
   uint64_t mark_every_ms = 0;
   uint64_t tip_margin_ms = 0;
 };

@@ -30,8 +30,7 @@ struct SharedArchive::Process {
         source(&member->node()),
         beside({.world = shared_archive->options_.world,
                 .clock = &member->clock(),
-                .files = &shared_archive->disk_,
-                .directory = std::string(kDirectory),
+                .store = &shared_archive->store_,
                 .source = &source},
                shared_archive->ArchiverOptions(member->id()),
                [shared_archive](bool, const std::string& line) { shared_archive->OnLine(line); }) {}
@@ -77,11 +76,13 @@ server::Archiver::Options SharedArchive::ArchiverOptions(NodeId member) const {
           .segment_bytes_max = profile.segment_bytes_max,
           .base_interval_ms = profile.base_interval_ms,
           .retention_ms = profile.retention_ms,
+          .daily_bases = profile.daily_bases,
+          .merged_kept_ms = 500,
           .mark_every_ms = profile.mark_every_ms,
           .tip_every_ms = 2'000,
           .tip_margin_ms = profile.tip_margin_ms,
           .retry_ms = 200,
-          .maintenance_every_segments = 24};
+          .maintenance_every_segments = profile.merged_parts};
 }
 
 void SharedArchive::OnOpened(node_test::SimMember* member) {
@@ -117,6 +118,9 @@ simfs::Fault SharedArchive::OnOperation(const simfs::Operation& operation) {
   if (process->is_dead) return fails("its process is dead");
   if (errors_per_mille_ > 0 && prng_.Below(1'000) < errors_per_mille_) {
     return fails("Input/output error");
+  }
+  if (operation.kind == simfs::OperationKind::kRename && !names_.insert(operation.path).second) {
+    repeated_name_ = operation.path;
   }
   return {};
 }

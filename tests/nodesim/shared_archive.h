@@ -14,6 +14,7 @@
 #include <set>
 #include <string>
 
+#include "backup/store/directory_store.h"
 #include "server/archive/archive_source.h"
 #include "server/archive/archiver.h"
 #include "tests/node/support/sim_member.h"
@@ -73,6 +74,8 @@ class SharedArchive {
   // The bases that leaders have completed, and the latest wall time of any leader.
   [[nodiscard]] const std::set<Index>& bases() const { return bases_; }
   [[nodiscard]] uint64_t wall_ms_max() const { return wall_ms_max_; }
+  // Returns a name that was given to two objects, or an empty text.
+  [[nodiscard]] const std::string& repeated_name() const { return repeated_name_; }
 
  private:
   struct Process;
@@ -87,6 +90,9 @@ class SharedArchive {
   const Options options_;
   Prng prng_;
   simfs::SimulatedFileSystem disk_;
+  backup::DirectoryStore store_{{.files = &disk_, .directory = std::string(kDirectory)}};
+  std::set<std::string> names_;
+  std::string repeated_name_;
   std::map<NodeId, std::unique_ptr<Process>> processes_;
   uint32_t errors_per_mille_ = 0;
   bool is_slow_ = false;

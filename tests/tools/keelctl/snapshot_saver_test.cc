@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "backup/snapshot_check.h"
+#include "base/fs/posix_file_system.h"
 #include "net/io/system_clock.h"
 #include "tests/backup/backup_world.h"
 
@@ -32,8 +33,8 @@ class SnapshotSaverTest : public testing::Test {
   }
   [[nodiscard]] Answers InChunks() { return AnswersOf(backup::ChunksOf(world_.store().view())); }
   Status Save(const Answers& answers) {
-    SnapshotSaver saving({.path = path_, .clock = &clock_});
-    KEEL_RETURN_IF_ERROR(saving.Begin());
+    KEEL_ASSIGN_OR_RETURN(auto file, backup::PartFile::Create(&files_, path_));
+    SnapshotSaver saving(std::move(file), {.clock = &clock_});
     for (const auto& answer : answers) KEEL_RETURN_IF_ERROR(saving.Add(answer));
     return saving.Finish();
   }

@@ -350,11 +350,13 @@ def a_lost_cluster_loses_only_the_last_moments(cluster):
 
 @SUITE.case(starts=False, nodes=1)
 def pruning_refuses_an_archive_of_another_format(cluster):
-    start(cluster)
+    start(cluster, "--archive-base-interval=100ms")
+    one = cluster.members[0]
+    wait_for("a second base can replace the first", lambda: one.put("k", "v") and one.log().count("event=archive_base") > 1)
     kill_all(cluster)
     for path in filter(pathlib.Path.is_file, pathlib.Path(cluster.archive).rglob("*")):
         path.write_bytes(b"KEEL" + path.read_bytes()[4:])
-    pruned = keelctl("archive", "prune", cluster.archive, "--keep=1h")
+    pruned = keelctl("archive", "prune", cluster.archive, "--keep=1ms")
     check(pruned.returncode == 1 and "first release" in pruned.stderr, pruned.stdout + pruned.stderr)
 
 

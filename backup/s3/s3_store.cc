@@ -146,11 +146,18 @@ class S3Store final : public ObjectStore {
         listing.folders.push_back(path.substr(prefix_.size(), path.size() - prefix_.size() - 1));
       }
       if (!page.child("IsTruncated").text().as_bool()) return listing;
-      const std::string token = page.child_value("NextContinuationToken");
-      if (std::exchange(request.query["continuation-token"], token) == token) {
+      const auto before = request.query;
+      request.query.erase("start-after");
+      request.query.erase("continuation-token");
+      // A damaged token can skip objects unnoticed, but the names in an archive have checksums.
+      if (page.child("Contents") && !page.child("CommonPrefixes")) {
+        request.query["start-after"] = prefix_ + listing.objects.back().name;
+      } else {
+        request.query["continuation-token"] = page.child_value("NextContinuationToken");
+      }
+      if (request.query == before) {
         return Unavailable(address() + ": the server repeats a page of its list");
       }
-      request.query.erase("start-after");
     }
   }
 

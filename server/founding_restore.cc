@@ -60,7 +60,7 @@ FoundingRestore::FoundingRestore(const Config& config, const Environment& enviro
 void FoundingRestore::Discard() { restore::RemoveTree(environment_.disk, staging_); }
 
 Status FoundingRestore::Build(node::Bootstrap::Options* options) {
-  KEEL_LOG(kInfo, "restore_begins").Word("from", config_.restore_from);
+  KEEL_LOG(kInfo, "restore_begins").Text("from", config_.restore_from);
   restore::RestoreOptions member{.files = environment_.disk,
                                  .clock = environment_.clock,
                                  .version_max = config_.release.version_max};
@@ -125,7 +125,7 @@ Result<std::string> FoundingRestore::BuildFromArchive(restore::RestoreOptions me
   if (!point.warning.empty())
     KEEL_LOG(kWarning, "restore_incomplete").Text("reason", point.warning);
   KEEL_LOG(kInfo, "restored")
-      .Word("from", (*archive)->address())
+      .Text("from", (*archive)->address())
       .Number("revision", point.old_revision)
       .Word("time", FormatTimestamp(point.time_ms));
   parent_id_ = point.old_cluster_id;
@@ -141,7 +141,7 @@ Result<std::string> FoundingRestore::BuildFromSnapshot(const restore::RestoreOpt
   KEEL_ASSIGN_OR_RETURN(const restore::BuiltState built, restore::BuildState(member, file, root_));
   const Revision revision = built.findings.state.revision;
   KEEL_LOG(kInfo, "restored")
-      .Word("from", config_.restore_from)
+      .Text("from", config_.restore_from)
       .Number("revision", revision)
       .Word("time", FormatTimestamp(file->summary().saved_ms));
   parent_id_ = file->summary().cluster_id;

@@ -44,7 +44,10 @@ Archiver::Archiver(Options options, const Environment& environment)
 void Archiver::Start() { RunLater(0); }
 
 void Archiver::RequestBase() {
-  environment_.executor->Post([this] { base_due_ms_ = 0; });
+  environment_.executor->Post([this] {
+    base_due_ms_ = 0;
+    is_base_requested_ = true;
+  });
 }
 
 void Archiver::RunLater(uint64_t delay_ms) {

@@ -208,6 +208,7 @@ class Archiver {
   uint64_t newest_base_ms_ = 0;
   uint64_t base_began_ms_ = 0;  // by the monotonic clock, like the next member
   uint64_t base_due_ms_ = 0;
+  bool is_base_requested_ = false;  // then it is written even if nothing has changed
   Index newest_base_;
   Index covered_;  // everything up to here is archived or needs no archiving
   uint64_t marked_ms_ = 0;

@@ -243,6 +243,7 @@ void Archiver::OnBase(const backup::BasePosition& place, const std::string& name
   newest_base_ = place.index;
   newest_base_ms_ = place.time_ms;
   base_due_ms_ = base_began_ms_ + options_.base_interval_ms;
+  is_base_requested_ = false;
   if (begins_chain && needs_base_) {
     at_ = backup::BeginChain(options_.cluster_id,
                              {.index = place.index, .term = place.term, .time_ms = place.time_ms});
@@ -268,7 +269,7 @@ bool Archiver::IsSurelyAbsent(const backup::BasePosition& place) const {
 }
 
 bool Archiver::IsBaseDue() const {
-  return !writing_base_ && at_->index > newest_base_ &&
+  return !writing_base_ && (at_->index > newest_base_ || is_base_requested_) &&
          environment_.clock->MonotonicMs() >= base_due_ms_;
 }
 

@@ -22,6 +22,8 @@ These measure Keel under faults and attacks, and the costs of its features:
   --security    The cost of TLS, auth, the audit log and encryption, and logins beside etcd.
   --encryption  Only the cost of encryption at rest.
   --backup      Saving, verifying and restoring beside Debian's etcdctl, and puts during a save.
+  --backup --s3 With SeaweedFS: puts beside the archive, writes lost in a disaster, requests, and
+                the rates and the memory of backups and restores. It needs micromamba.
   --sdk         The CPU time and the rate of libkeel's puts, with and without a session.
   --parts       The Raft core, the log and the store alone; --benchmark_filter=REGEX selects.
 HELP
@@ -41,7 +43,10 @@ command_bench() {
       script=(tests/bench/load_bench.py "${name}")
       programs+=(data-load keel-chaos)
       ;;
-    backup) programs+=(keelctl client-bench); packages+=(peers) ;;
+    backup)
+      programs+=(keelctl client-bench)
+      if [[ "${1:-}" == --s3 ]]; then script=(tests/bench/s3_bench.py); shift; else packages+=(peers); fi
+      ;;
     sdk) programs+=(client-bench) ;;
     parts) bench_parts "$@"; return ;;
     *) die_usage "bench: unknown benchmark '--${name}'" ;;

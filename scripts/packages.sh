@@ -7,9 +7,10 @@ readonly PACKAGES_BUILD="g++ cmake ninja-build ccache mold python3
   libgtest-dev libgmock-dev libbenchmark-dev python3-grpcio nghttp2-client pkg-config libedit-dev nlohmann-json3-dev
   libcurl4-openssl-dev libpugixml-dev libre2-dev libyaml-dev libtomlplusplus-dev json-schema-test-suite python3-yaml"
 # Debian's clients of etcd, for the conformance tests, and doxygen, which generates the SDK's
-# reference. jsonnet evaluates etcd's mixin, and pip fetches OpenTelemetry's messages. nodejs and npm
-# may also come from elsewhere.
-readonly PACKAGES_CONFORMANCE="etcd-client python3-etcd3 golang-go golang-etcd-server-dev curl doxygen jsonnet python3-pip"
+# reference. jsonnet evaluates etcd's mixin, and pip fetches OpenTelemetry's messages and a light
+# S3 server. botocore checks Keel's signatures. nodejs and npm may also come from elsewhere.
+readonly PACKAGES_CONFORMANCE="etcd-client python3-etcd3 golang-go golang-etcd-server-dev curl doxygen jsonnet python3-pip
+  python3-botocore"
 # The newest Python clients are installed in their own virtual environment. The tests of etcd
 # and Kubernetes run in network namespaces.
 readonly PACKAGES_CURRENT="python3-venv iproute2"
@@ -22,7 +23,7 @@ readonly TOOLS_DIRECTORY="build/tools"
 # namespaces.
 readonly PACKAGES_CHAOS="chromium-headless-shell iproute2 nftables"
 # The tests of Kubernetes run pods with these. tests/kubernetes/programs.py finds Kubernetes itself.
-readonly PACKAGES_KUBERNETES="busybox curl iproute2 python3-etcd3 python3-yaml"
+readonly PACKAGES_KUBERNETES="busybox curl iproute2 python3-botocore python3-etcd3 python3-yaml"
 readonly PACKAGES_DOCS="mkdocs-material doxygen protobuf-compiler libprotobuf-dev python3-protobuf"
 readonly PACKAGES_PEERS="etcd-server"
 readonly PACKAGES_PACKAGING="build-essential debhelper"

@@ -3,11 +3,12 @@
 # the end. Sourced by ./run.
 
 # name | minutes that it may take on two cores, after the stages above it | what it shows
-# Stages that have found the most errors per hour come first. CI runs the first three, whose seeds and
+# Stages that have found the most errors per hour come first. CI runs the first four, whose seeds and
 # inputs are fixed.
 readonly STAGES="\
 release     |  25 | everything that ./run test runs
 asan-server |  12 | real members under the address and undefined-behaviour sanitizers, and the annotations of mutexes
+s3          |   4 | backups, disasters and faults with SeaweedFS, a real S3 server; it needs micromamba
 mutants     |  10 | the tests catch every known bug that is put back in, and the simulator covers every fault
 tsan-server |  15 | real members under the thread sanitizer
 seeds       |  30 | new seeds for the simulators, the model of the store and the API's fuzzer
@@ -167,6 +168,14 @@ stage_packages() {
   command_image
   ensure_packages packaging-test
   /usr/bin/python3 -B tests/deploy/packages_test.py
+}
+
+# The slow cases mostly wait, so they run beside the others.
+stage_s3() {
+  build release keeld keelctl
+  ensure_packages conformance
+  local suite="/usr/bin/python3 -B tests/s3/s3_suite.py --store seaweedfs"
+  side_by_side 2 "${suite}" "${suite} --slow"
 }
 
 stage_chaos() {

@@ -110,7 +110,7 @@ class Member:
         with open(self.log_path, "ab") as log:
             self.process = subprocess.Popen(  # pylint: disable=consider-using-with
                 [*self.runner, self.cluster.program, *arguments, *self.cluster.extra, *more],
-                stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+                stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=self.cluster.environment)
 
     def join(self, output):
         """Starts a member that was added to a running cluster, with the --initial-cluster that
@@ -208,6 +208,8 @@ class Cluster:
     tls = None  # the ssl.SSLContext for HTTP
     client_flags = ()  # of etcdctl and keelctl, such as --cacert
     open_channel = staticmethod(grpc.insecure_channel)
+
+    environment = None  # of the servers; None: that of the test
 
     def __init__(self, program, nodes=3, extra=(), starts=True):
         self.program = str(program)

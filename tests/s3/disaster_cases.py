@@ -1,0 +1,173 @@
+"""Cases in which all members are lost, and --restore-from brings the cluster back."""
+
+import re
+import secrets
+import shlex
+import shutil
+import time
+
+from adaptive_timeout import wait_for
+from archive_suite import now_ms
+from calls import wait_until_archived
+from s3_cluster import QUICK, SUITE, await_log, await_more, await_refusal, revision_of, variables_of
+from suite import check, contains, equal
+
+
+def write_and_destroy(cluster, count=30):
+    cluster.load.write(count)
+    wait_until_archived(cluster)
+    cluster.destroy()
+
+
+def lose_the_cluster_under_load(cluster):
+    """Returns how many writes the archive must have: those acknowledged before its last segment but one arrived."""
+    with cluster.load.running():
+        await_more(cluster, 3)
+        goal = cluster.load.acknowledged + 20
+        wait_for("writes that are not archived yet", lambda: cluster.load.acknowledged >= goal)
+        cluster.destroy()
+    arrived_s = cluster.proxy.done("put", "segment")[-2].arrived_s
+    return sum(write.acknowledged_s < arrived_s for write in cluster.load.writes[:cluster.load.acknowledged])
+
+
+@SUITE.case
+def one_flag_brings_a_lost_cluster_back_twice(cluster):
+    """The members have no other flag of the archive than its address."""
+    cluster.extra.append(f"--restore-from={cluster.archive}")
+    for life in range(2):
+        before = revision_of(cluster.leader())
+        needed = lose_the_cluster_under_load(cluster)
+        cluster.start()
+        count = cluster.check_restored()
+        check(count >= needed, f"{count} writes were restored, but the archive must have {needed}")
+        check(cluster.load.revision_of(count) > before, "the restored writes are those of the newest cluster")
+        check(revision_of(cluster.leader()) > cluster.load.revision_of(cluster.load.acknowledged), "no revision is used twice")
+        lost = max(cluster.load.acknowledged - count, 0)
+        print(f"  disaster {life + 1} lost {lost} acknowledged writes, those of {cluster.load.rewind(count):.2f} s", flush=True)
+
+
+@SUITE.case(extra=QUICK)
+def the_flag_is_harmless_in_a_living_cluster(cluster):
+    write_and_destroy(cluster)
+    cluster.extra.append(f"--restore-from={cluster.archive}")
+    cluster.start()
+    cluster.load.rewind(cluster.check_restored())
+    # The archive lacks these writes, so another restore would lose them.
+    cluster.proxy.choose_fault = lambda request: "503"
+    cluster.load.write(10)
+    for member in cluster.members:
+        member.kill()
+    cluster.start()
+    cluster.proxy.release()
+    for member in cluster.members:
+        equal(cluster.load.check_state(member), 40, "writes after a restart")
+
+    empty = cluster.follower()
+    empty.kill()
+    shutil.rmtree(empty.data_dir)
+    empty.start()
+    advice = re.search(r"`keelctl (member replace [^`]+)`", await_refusal(empty))
+    check(advice, f"the refusal names member replace: {empty.log()[-500:]}")
+    replace = cluster.start_keelctl(*shlex.split(advice[1]), variables={"KEELCTL_ENDPOINTS": None})
+    wait_for("the cluster expects the new member", lambda: "unstarted" in cluster.keelctl("member", "list").stdout)
+    empty.start()
+    replaced = cluster.finish(replace)
+    equal(replaced.returncode, 0, replaced.stderr)
+    cluster.wait_healthy()
+    equal(cluster.load.check_state(empty), 40, "writes on the new member")
+    for member in cluster.members:
+        equal(member.log().count("event=restore_begins"), 1, f"restores of {member.name}")
+
+
+@SUITE.case(extra=QUICK)
+def the_members_must_agree_on_the_moment(cluster):
+    wait_until_archived(cluster)
+    early = cluster.load.write(10)
+    time.sleep(0.002)  # the log's times are in milliseconds
+    moment = now_ms()
+    time.sleep(0.002)
+    write_and_destroy(cluster)
+    source = f"--restore-from={cluster.archive}"
+    for first, others, words in (([source, f"--restore-to-revision={early}"], [source], "the same moment"),
+                                 ([], [source], "set it on all initial members"),
+                                 ([source + "-typo"], [source + "-typo"], "has no archive")):
+        for member in cluster.members:
+            member.start(*(first if member is cluster.members[0] else others))
+        refusing = wait_for("a member ends", lambda: [one for one in cluster.members if not one.is_running()], 60)[0]
+        contains(await_refusal(refusing), words)
+        equal([one.name for one in cluster.members if "bootstrap_done" in one.log()], [], "members that have founded a cluster")
+        for member in cluster.running():
+            member.kill()
+    # The refusals have left nothing that an operator must delete.
+    cluster.start(source, f"--restore-to-time={moment}")
+    equal(cluster.check_restored(), 10, "writes before the moment")
+
+
+@SUITE.case(extra=QUICK)
+def a_kill_during_the_restore_does_no_harm(cluster):
+    write_and_destroy(cluster)
+    cluster.extra.append(f"--restore-from={cluster.archive}")
+    fast, _, slow = cluster.members
+    usual, user = cluster.environment, cluster.proxy.add_user()
+    cluster.proxy.choose_fault = lambda request: "hang" if request.key_id == user.access_key and request.does("get", "segment") else None
+
+    def start(member):
+        cluster.environment = usual | variables_of(user) if member is slow else usual
+        member.start()
+    for member in cluster.members:
+        start(member)
+    await_log(fast, "restore_waits_for_members")
+    wait_for("a member is in the middle of its restore", cluster.proxy.injected)
+    equal(slow.stop(), 0, "the exit code after SIGTERM")
+    hung = len(cluster.proxy.injected())
+    start(slow)
+    wait_for("it is there again", lambda: len(cluster.proxy.injected()) > hung)
+    for member in (slow, fast):
+        check("bootstrap_done" not in member.log(), "the cluster waits for all members")
+        member.kill()
+    cluster.proxy.release()
+    for member in (slow, fast):
+        start(member)
+    cluster.wait_healthy()
+    equal(cluster.check_restored(), 30, "restored writes")
+    equal(list(cluster.directory.glob("*/restoring")), [], "remains of the restore")
+
+
+@SUITE.case(archives=False)
+def a_snapshot_file_brings_a_cluster_back(cluster):
+    cluster.load.write(20)
+    cluster.succeeds("snapshot", "save", f"{cluster.folder}/one.keel")
+    cluster.load.write(5)
+    cluster.destroy()
+    cluster.start(f"--restore-from={cluster.folder}/one.keel")
+    equal(cluster.check_restored(), 20, "restored writes")
+
+
+def files_with_plain_values(directory):
+    return [path for path in directory.rglob("*") if path.is_file() and path.name != "start_reserve" and b"plain-" in path.read_bytes()]
+
+
+def encrypt(cluster):
+    """Gives the archive and the data directories a key each. Returns the flag for the first."""
+    for name in ("archive", "encryption"):
+        path = cluster.directory / f"{name}.key"
+        path.touch(0o600)
+        path.write_text(secrets.token_hex(32), encoding="ascii")
+        cluster.extra.append(f"--{name}-key-file={path}")
+    return cluster.extra[-2]
+
+
+@SUITE.case(nodes=1, starts=False, extra=QUICK)
+def an_encrypted_archive_is_restored_into_an_encrypted_directory(cluster):
+    key = encrypt(cluster)
+    cluster.start()
+    write_and_destroy(cluster)
+    with cluster.beside(f"--restore-from={cluster.archive}", starts=False) as member:
+        member.start()
+        contains(await_refusal(member), "is encrypted")
+    with cluster.beside(f"--restore-from={cluster.archive}", key) as member:
+        check(files_with_plain_values(member.data_dir), "the search finds values in a directory without a key")
+    equal([name for name in cluster.objects() if b"plain-" in cluster.store.get(name)], [], "objects with readable values")
+    cluster.start(f"--restore-from={cluster.archive}")
+    equal(cluster.check_restored(), 30, "restored writes")
+    equal(files_with_plain_values(cluster.members[0].data_dir), [], "files with readable values")

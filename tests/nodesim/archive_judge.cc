@@ -26,6 +26,20 @@ std::string Name(const Target& target) {
                                             : "revision " + std::to_string(target.revision.value());
 }
 
+std::string Describe(const backup::Catalogue& catalogue) {
+  const auto is_merged = [&](const backup::SegmentObject& segment) {
+    return std::ranges::any_of(catalogue.segments, [&](const backup::SegmentObject& other) {
+      return other.stamp.term == segment.stamp.term && other.first == segment.first &&
+             other.last < segment.last;
+    });
+  };
+  return "well, with bases=" + std::to_string(catalogue.bases.size()) +
+         " old_bases=" + std::to_string(catalogue.old_bases.size()) +
+         " segments=" + std::to_string(catalogue.segments.size()) +
+         " newly_merged=" + std::to_string(std::ranges::count_if(catalogue.segments, is_merged)) +
+         " obsolete=" + std::to_string(catalogue.obsolete_names.size());
+}
+
 backup::ArchivePosition PositionOf(const backup::BaseObject& base) {
   return {.index = base.index, .term = base.term, .time_ms = base.time_ms};
 }
@@ -77,7 +91,8 @@ Index ArchiveJudge::Judge(const simfs::Loss& loss, uint64_t restores) {
        ++i) {
     why = HoldRestore(&crashed_archive);
   }
-  options_.log("archive checked after " + loss.ToString() + ": " + (why.empty() ? "well" : why));
+  options_.log("archive checked after " + loss.ToString() + ": " +
+               (why.empty() ? Describe(crashed_archive.catalogue) : why));
   if (!why.empty()) {
     if (const auto objects = crashed_archive.store.List(); objects.ok()) {
       for (const auto& object : *objects) options_.log("the archive holds " + object.name);

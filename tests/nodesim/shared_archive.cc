@@ -119,6 +119,10 @@ simfs::Fault SharedArchive::OnOperation(const simfs::Operation& operation) {
   if (errors_per_mille_ > 0 && prng_.Below(1'000) < errors_per_mille_) {
     return fails("Input/output error");
   }
+  if (operation.kind == simfs::OperationKind::kRemove && profile().refuses_deletes &&
+      !prng_.OneIn(4)) {
+    return fails("the object is locked");
+  }
   if (operation.kind == simfs::OperationKind::kRename && !names_.insert(operation.path).second) {
     repeated_name_ = operation.path;
   }

@@ -19,6 +19,7 @@ import sys
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 sys.path.append(str(ROOT / "tests" / "support"))
 
+from adaptive_timeout import wait_for
 from cluster import Cluster
 
 PAGES = (ROOT / "docs" / "sdk.md", ROOT / "docs" / "recipes.md")
@@ -123,6 +124,7 @@ def main():
     with Cluster(options.server, nodes=1, starts=False) as cluster:
         (cluster.directory / "archive").mkdir()
         cluster.start(archive=cluster.directory / "archive")
+        wait_for("the first base", lambda: list(cluster.directory.glob("archive/*/base-*")))
         environment = {**os.environ, "KEEL_TEST_ENDPOINT": cluster.members[0].endpoint}
         for name, command in commands.items():
             printed = run(*command, env=environment, cwd=cluster.directory)

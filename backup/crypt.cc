@@ -151,17 +151,18 @@ Result<std::unique_ptr<Cipher>> OpenCipher(const CipherRequest& wanted) {
         wanted.file +
         " is not encrypted, although a key was given: somebody without the key may have put it "
         "there. If you trust it, leave "
-        "out --key-file");
+        "out --key-file of keelctl");
   }
   if (wanted.key.empty()) {
     return FailedPrecondition(wanted.file +
                               " is encrypted: give the key that it was saved with "
-                              "(--key-file)");
+                              "(--key-file, or --archive-key-file for keeld)");
   }
   auto cipher = std::make_unique<Cipher>(Cipher::Options{.key = wanted.key, .salt = wanted.salt});
   if (cipher->key_check() != wanted.key_check) {
     return FailedPrecondition(wanted.file +
-                              " was encrypted with another key: give that key with --key-file");
+                              " was encrypted with another key: give that key with --key-file, or "
+                              "--archive-key-file for keeld");
   }
   return cipher;
 }

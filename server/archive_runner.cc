@@ -1,5 +1,9 @@
 #include "server/archive_runner.h"
 
+#include <algorithm>
+#include <chrono>
+#include <future>
+#include <thread>
 #include <utility>
 #include <vector>
 
@@ -8,6 +12,7 @@
 #include "backup/archive/find.h"
 #include "backup/crypt.h"
 #include "backup/s3/address.h"
+#include "backup/snapshot_reader.h"
 #include "base/numbers.h"
 #include "server/observe/log.h"
 
@@ -19,7 +24,10 @@ namespace {
 constexpr uint64_t kRemoteTipEveryMs = 65'000;
 // One segment a second then keeps up with 14 MiB of writes a second.
 constexpr size_t kRemoteSegmentBytesMax = size_t{16} << 20;
-constexpr uint64_t kWritableRetryUs = 60'000'000;
+constexpr uint64_t kFirstAccessPauseUs = 1'000'000;
+constexpr uint64_t kAccessPauseUsMax = 60'000'000;
+constexpr std::chrono::seconds kFlushTimeout(3);
+constexpr std::chrono::milliseconds kFlushPoll(10);
 
 }  // namespace
 
@@ -46,12 +54,15 @@ Status ArchiveRunner::Start(node::Node* node) {
   if (config_.archive.empty()) return {};
   std::string key;
   if (!config_.archive_key_file.empty()) {
-    KEEL_ASSIGN_OR_RETURN(key, backup::ReadKeyFile(disk_, config_.archive_key_file));
+    const Result<std::string> read = backup::ReadKeyFile(disk_, config_.archive_key_file);
+    if (!read.ok()) return read.status().WithContext("--archive-key-file");
+    key = *read;
   }
   const auto must_stop = [this] { return is_stopping_.load(); };
-  const auto place = backup::OpenStore(config_.archive, {disk_, clock_, must_stop});
+  auto place = backup::OpenStore(config_.archive, {disk_, clock_, must_stop});
   if (!place.ok()) return place.status().WithContext("--archive");
-  store_ = backup::ArchiveOfCluster(**place, node->cluster_id());
+  place_ = *std::move(place);
+  store_ = backup::ArchiveOfCluster(*place_, node->cluster_id());
   threads_ = std::make_unique<ArchiveThreads>(clock_);
   source_ = std::make_unique<NodeArchiveSource>(node);
   Archiver::Options options{.cluster_id = node->cluster_id(),
@@ -85,31 +96,76 @@ Status ArchiveRunner::Start(node::Node* node) {
                                       .disk = disk_,
                                       .node = node,
                                       .archiver = archiver_.get(),
+                                      .place = place_.get(),
                                       .archive = store_.get(),
                                       .key = key,
                                       .must_stop = must_stop});
   threads_->ship.executor()->Post([this] { archiver_->Start(); });
-  threads_->rehearsal.executor()->Post([this, id = node->id()] { CheckWritable(id); });
+  threads_->rehearsal.executor()->Post(
+      [this, check = AccessCheck{node->id(), key, kFirstAccessPauseUs}] { CheckAccess(check); });
   rehearsal_->Start();
   return {};
 }
 
-void ArchiveRunner::CheckWritable(NodeId member) {
-  const std::string name =
-      ".check-" + HexNumber(member.value()) + "-" + std::to_string(clock_->WallMs());
-  Status written = store_->Prepare();
-  if (written.ok()) written = store_->Put(name, "");
-  if (written.code() == Code::kCancelled) return;
-  const bool was_unwritable = is_unwritable_.exchange(!written.ok());
-  if (written.ok()) {
-    if (was_unwritable) KEEL_LOG(kInfo, "archive_recovered").Word("step", "check");
-    (void)store_->Remove({&name, 1});  // a bucket with object lock keeps it
-    return;
+void ArchiveRunner::CheckAccess(AccessCheck check) {
+  const Status access = TryAccess(&check);
+  if (access.code() == Code::kCancelled) return;
+  const bool was_unwritable = is_unwritable_.exchange(!access.ok());
+  if (access.ok() && was_unwritable) KEEL_LOG(kInfo, "archive_recovered").Word("step", "check");
+  if (!access.ok() && !was_unwritable) {
+    KEEL_LOG(kError, "archive_failed").Word("step", "check").Text("reason", access.ToString());
   }
-  if (!was_unwritable)
-    KEEL_LOG(kError, "archive_failed").Word("step", "check").Text("reason", written.ToString());
-  threads_->rehearsal.executor()->PostAfter(kWritableRetryUs,
-                                            [this, member] { CheckWritable(member); });
+  if (access.ok() && check.has_seen_base) return;
+  const uint64_t pause_us = check.pause_us;
+  check.pause_us = std::min(2 * pause_us, kAccessPauseUsMax);
+  threads_->rehearsal.executor()->PostAfter(pause_us, [this, check] { CheckAccess(check); });
+}
+
+// The listing comes first, because some servers create a missing bucket for a write.
+Status ArchiveRunner::TryAccess(AccessCheck* check) {
+  const bool has_archived = !source_->Poll().marked.IsNone();
+  KEEL_RETURN_IF_ERROR(store_->Prepare());
+  KEEL_ASSIGN_OR_RETURN(const backup::Catalogue catalogue, backup::ListCatalogue(store_.get()));
+  if (!check->has_written) {
+    const std::string name =
+        ".check-" + HexNumber(check->member.value()) + "-" + std::to_string(clock_->WallMs());
+    KEEL_RETURN_IF_ERROR(store_->Put(name, ""));
+    (void)store_->Remove({&name, 1});  // a bucket with object lock keeps it
+    check->has_written = true;
+  }
+  if (catalogue.bases.empty()) {
+    if (!has_archived) return {};
+    return FailedPrecondition(
+        store_->address() +
+        " is empty, but the cluster has an archive: give all members the same --archive");
+  }
+  check->has_seen_base = true;
+  const Status opened =
+      backup::SnapshotFileReader::Open(store_.get(), catalogue.Newest()->name, check->key).status();
+  // Damage is no matter of access, and a rehearsal reports it.
+  if (opened.code() == Code::kDataLoss || opened.code() == Code::kInvalidArgument) return {};
+  return opened.code() == Code::kFailedPrecondition
+             ? opened.WithContext("all members need the same --archive-key-file")
+             : opened;
+}
+
+void ArchiveRunner::Flush() {
+  if (archiver_ == nullptr || has_flush_failed_ || !counts().leads) return;
+  const auto deadline = std::chrono::steady_clock::now() + kFlushTimeout;
+  const Index applied = source_->Poll().applied;
+  for (ArchiveCounts now = counts(); now.leads && now.covered < applied; now = counts()) {
+    has_flush_failed_ = now.has_alarm || std::chrono::steady_clock::now() >= deadline;
+    if (has_flush_failed_) {
+      KEEL_LOG(kWarning, "archive_behind_at_stop")
+          .Number("archived", now.covered)
+          .Number("applied", applied);
+      return;
+    }
+    std::this_thread::sleep_for(kFlushPoll);
+  }
+  const auto tipped = std::make_shared<std::promise<void>>();
+  archiver_->RequestTip([tipped] { tipped->set_value(); });
+  has_flush_failed_ = tipped->get_future().wait_until(deadline) != std::future_status::ready;
 }
 
 void ArchiveRunner::StopThreads() {

@@ -34,6 +34,9 @@ class ArchiveRunner {
   ArchiveRunner& operator=(const ArchiveRunner&) = delete;
 
   [[nodiscard]] Status Start(node::Node* node);
+  // Waits a moment until a leader has archived what it has applied, so that a planned stop of all
+  // members loses nothing.
+  void Flush();
   void StopThreads();
   // Drops the archiver and its references to the state. Call it after the node's roles have ended,
   // because they post to the archive's threads, and before the node is destroyed.
@@ -48,8 +51,17 @@ class ArchiveRunner {
   void List(OnceCallback<Result<std::string>> done);
 
  private:
-  // Every member checks that it can write the archive, and not only when it becomes the leader.
-  void CheckWritable(NodeId member);
+  // Every member checks that it could continue the archive, and not only when it becomes the
+  // leader. It repeats that, with growing pauses, until it has seen a base.
+  struct AccessCheck {
+    NodeId member;
+    std::string key;
+    uint64_t pause_us = 0;
+    bool has_written = false;
+    bool has_seen_base = false;
+  };
+  void CheckAccess(AccessCheck check);
+  [[nodiscard]] Status TryAccess(AccessCheck* check);
   void AddRehearsalsTo(admin::Page* page) const;
 
   const Config& config_;
@@ -57,7 +69,9 @@ class ArchiveRunner {
   const Clock* const clock_;
   std::atomic<bool> is_stopping_ = false;
   std::atomic<bool> is_unwritable_ = false;
+  bool has_flush_failed_ = false;
   // Each of these outlives those below it.
+  std::unique_ptr<backup::ObjectStore> place_;
   std::unique_ptr<backup::ObjectStore> store_;
   std::unique_ptr<NodeArchiveSource> source_;
   std::unique_ptr<Archiver> archiver_;

@@ -1,5 +1,6 @@
 #include "server/first_start.h"
 
+#include <algorithm>
 #include <chrono>
 #include <future>
 #include <map>
@@ -33,7 +34,12 @@ Status JoinAs(const Identity& identity, node::MemberFiles* files) {
 
 Status FirstStart::BecomeMember(node::MemberFiles* files) {
   if (files->record().phase == node::MemberPhase::kNew) restore_.Discard();
-  if (files->record().phase < node::MemberPhase::kMember) KEEL_RETURN_IF_ERROR(JoinOrFound(files));
+  if (files->record().phase < node::MemberPhase::kMember) {
+    KEEL_RETURN_IF_ERROR(JoinOrFound(files));
+  } else if (!config_.restore_from.empty()) {
+    KEEL_LOG(kInfo, "restore_not_needed")
+        .Text("reason", "this member has data, so it ignores --restore-from");
+  }
   return restore_.Finish(files->record());
 }
 
@@ -45,15 +51,14 @@ Status FirstStart::JoinOrFound(node::MemberFiles* files) {
   }
   KEEL_ASSIGN_OR_RETURN(const std::vector<node::MemberInfo> members,
                         FindInitialMembers(files->record().member));
+  witnesses_ = members;
   Status agreed = Agree(members, files);
   if (agreed.code() != Code::kFailedPrecondition) return agreed;
   if (files->record().phase != node::MemberPhase::kNew) return agreed;
   restore_.Discard();
-  // No cluster runs if the members were about to restore one.
-  if (has_met_all_) return agreed;
   // The cluster may be running, and waiting for a new member at this address. So a host with a new
   // disk needs no other flags than before.
-  const Result<Identity> added = TryFindIdentity(members);
+  const Result<Identity> added = TryFindIdentity(witnesses_);
   if (added.ok()) return JoinAs(*added, files);
   return added.status().code() == Code::kUnavailable ? agreed : added.status();
 }
@@ -95,11 +100,17 @@ Status FirstStart::Agree(const std::vector<node::MemberInfo>& members, node::Mem
       !config_.restore_from.empty() && files->record().phase == node::MemberPhase::kNew;
   if (options.restores) {
     KEEL_RETURN_IF_ERROR(RunBootstrap(options));
-    has_met_all_ = true;
+    witnesses_.clear();  // all have answered as new members
     const Status built = restore_.Build(&options);
     if (built.code() == Code::kCancelled) return built;
     // This code makes the member remove its new directory.
     if (!built.ok()) return FailedPrecondition("--restore-from: " + std::string(built.message()));
+    if (const auto survivor = FindSurvivor(members); survivor.has_value()) {
+      witnesses_ = {*survivor};
+      return FailedPrecondition(
+          "the cluster of the backup is still running: run `keelctl member replace` instead of "
+          "restoring it");
+    }
   }
   KEEL_RETURN_IF_ERROR(RunBootstrap(std::move(options)));
   const node::MemberRecord& record = files->record();
@@ -120,6 +131,36 @@ Status FirstStart::RunBootstrap(node::Bootstrap::Options options) {
   }
 }
 
+Result<node::MemberDescription> FirstStart::Probe(const node::MemberInfo& member) {
+  auto answer = std::make_shared<std::promise<Result<node::MemberDescription>>>();
+  std::future<Result<node::MemberDescription>> future = answer->get_future();
+  environment_.roles.node->Post([prober = environment_.prober, member, answer] {
+    prober->Probe(member, [answer](Result<node::MemberDescription> description) {
+      answer->set_value(std::move(description));
+    });
+  });
+  return future.get();
+}
+
+JoiningMember FirstStart::Self() const {
+  return {.name = config_.name,
+          .peer_urls = config_.initial_advertise_peer_urls,
+          .token = config_.token,
+          .data_dir = environment_.absolute_data_dir};
+}
+
+// A cluster may have grown, so that --initial-cluster names none of the members that still run.
+std::optional<node::MemberInfo> FirstStart::FindSurvivor(
+    const std::vector<node::MemberInfo>& initial) {
+  for (const node::MemberInfo& former : restore_.former_members()) {
+    if (std::ranges::count(initial, former.peer_urls, &node::MemberInfo::peer_urls) > 0) continue;
+    const Result<node::MemberDescription> description = Probe(former);
+    if (!description.ok() || description->cluster_token != config_.token) continue;
+    if (FindSelf(*description, Self()).status().code() != Code::kUnavailable) return former;
+  }
+  return std::nullopt;
+}
+
 Result<Identity> FirstStart::FindIdentity() {
   for (int attempt = 1;; ++attempt) {
     Result<Identity> found = TryFindIdentity(config_.initial_members);
@@ -135,21 +176,10 @@ Result<Identity> FirstStart::FindIdentity() {
 }
 
 Result<Identity> FirstStart::TryFindIdentity(const std::vector<node::MemberInfo>& members) {
-  const JoiningMember joining_member{.name = config_.name,
-                                     .peer_urls = config_.initial_advertise_peer_urls,
-                                     .token = config_.token,
-                                     .data_dir = environment_.absolute_data_dir};
   Status why = Unavailable("--initial-cluster contains no other member: add one that is running");
   for (const node::MemberInfo& member : members) {
     if (member.name == config_.name) continue;
-    auto answer = std::make_shared<std::promise<Result<node::MemberDescription>>>();
-    std::future<Result<node::MemberDescription>> future = answer->get_future();
-    environment_.roles.node->Post([prober = environment_.prober, member, answer] {
-      prober->Probe(member, [answer](Result<node::MemberDescription> description) {
-        answer->set_value(std::move(description));
-      });
-    });
-    const Result<node::MemberDescription> description = future.get();
+    const Result<node::MemberDescription> description = Probe(member);
     if (!description.ok()) {
       why = Unavailable("the member " + member.name + ": " +
                         std::string(description.status().message()));
@@ -157,7 +187,7 @@ Result<Identity> FirstStart::TryFindIdentity(const std::vector<node::MemberInfo>
     }
     KEEL_RETURN_IF_ERROR(
         node::CheckVersion(description->config, config_.release.version_max).status());
-    Result<Identity> found = FindSelf(*description, joining_member);
+    Result<Identity> found = FindSelf(*description, Self());
     if (found.ok() || found.status().code() != Code::kUnavailable) return found;
     why = found.status();
   }

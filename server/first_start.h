@@ -6,6 +6,7 @@
 #pragma once
 
 #include <functional>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -47,6 +48,11 @@ class FirstStart {
 
  private:
   [[nodiscard]] Status JoinOrFound(node::MemberFiles* files);
+  [[nodiscard]] Result<node::MemberDescription> Probe(const node::MemberInfo& member);
+  [[nodiscard]] JoiningMember Self() const;
+  // Returns a member of the backup's cluster that still runs and counts this one among its own.
+  [[nodiscard]] std::optional<node::MemberInfo> FindSurvivor(
+      const std::vector<node::MemberInfo>& initial);
   [[nodiscard]] Status RunBootstrap(node::Bootstrap::Options options);
   [[nodiscard]] Result<std::vector<node::MemberInfo>> FindInitialMembers(NodeId self);
   [[nodiscard]] Status Agree(const std::vector<node::MemberInfo>& members,
@@ -56,7 +62,8 @@ class FirstStart {
   const Config& config_;
   const Environment environment_;
   FoundingRestore restore_;
-  bool has_met_all_ = false;  // all initial members have answered as new ones before a restore
+  // The members that may know a running cluster, if the bootstrap is refused.
+  std::vector<node::MemberInfo> witnesses_;
 };
 
 }  // namespace keel::server

@@ -1,5 +1,6 @@
 #include "server/founding_restore.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "backup/archive/find.h"
@@ -9,6 +10,8 @@
 #include "base/log_throttle.h"
 #include "base/numbers.h"
 #include "base/timestamp.h"
+#include "kv/index/layout.h"
+#include "kv/index/state.h"
 #include "server/observe/log.h"
 #include "server/restore/archive_restore.h"
 #include "server/restore/parts.h"
@@ -85,23 +88,66 @@ Status FoundingRestore::Build(node::Bootstrap::Options* options) {
                                                     ? BuildFromArchive(member)
                                                     : BuildFromSnapshot(member, snapshot.get()));
   member.on_progress = nullptr;
-  {
-    KEEL_ASSIGN_OR_RETURN(const auto engine, restore::OpenState(member, root_));
-    KEEL_ASSIGN_OR_RETURN(options->restored_version,
-                          node::CheckVersion(engine.get(), member.version_max));
-  }
+  KEEL_RETURN_IF_ERROR(ReadMembership(member, options));
+  parent_.first_revision = parent_.revision + member.bump_revision;
+  KEEL_RETURN_IF_ERROR(CheckEarlierRestores());
+  member.bump_revision = parent_.first_revision - parent_.revision;
+  options->restore_point +=
+      ", continued at revision " + std::to_string(parent_.first_revision.value());
   KEEL_RETURN_IF_ERROR(member.files->SyncDirectory(staging_));
   KEEL_RETURN_IF_ERROR(member.files->SyncDirectory(config_.data_dir));
   options->on_prepare = [member, root = root_,
                          files = options->files](node::MemberRecord* record) -> Status {
     record->base = restore::kRestoredBase;
     KEEL_ASSIGN_OR_RETURN(const auto engine, restore::OpenState(member, root));
-    KEEL_RETURN_IF_ERROR(kv::MakeRestored(engine.get(), {.applied = record->base.index,
+    KEEL_RETURN_IF_ERROR(kv::MakeRestored(engine.get(), {.bump_revision = member.bump_revision,
+                                                         .applied = record->base.index,
                                                          .applied_term = record->base.term,
                                                          .membership = record->config}));
     return files->SaveTerm(record->base.term);
   };
   KEEL_LOG(kInfo, "restore_waits_for_members").Text("state", options->restore_point);
+  return {};
+}
+
+Status FoundingRestore::ReadMembership(const restore::RestoreOptions& member,
+                                       node::Bootstrap::Options* options) {
+  KEEL_ASSIGN_OR_RETURN(const auto engine, restore::OpenState(member, root_));
+  std::string entry;
+  KEEL_RETURN_IF_ERROR(
+      engine->Get(kv::layout::NameKey(kv::Family::kState, kv::kMembershipName), &entry).status());
+  KEEL_ASSIGN_OR_RETURN(options->restored_version, node::CheckVersion(entry, member.version_max));
+  const node::ConfigAndMembers old = node::DecodeConfigEntry(entry);
+  if (old.membership.has_value()) former_members_ = old.membership->members();
+  return {};
+}
+
+// The flag may have stayed in a unit file since the last disaster.
+Status FoundingRestore::CheckEarlierRestores() {
+  if (config_.archive.empty()) return {};
+  KEEL_ASSIGN_OR_RETURN(const auto place,
+                        backup::OpenStore(config_.archive, StoreEnvironmentOf(environment_)));
+  const auto earlier = backup::FindDescendants(place.get(), parent_.cluster_id);
+  if (earlier.status().code() == Code::kNotFound) return {};
+  if (!earlier.ok())
+    return earlier.status().WithContext("--archive cannot be searched for newer data");
+  const uint64_t bump = parent_.first_revision - parent_.revision;
+  for (const backup::Descendant& cluster : *earlier) {
+    if (cluster.has_changed && cluster.restored == parent_.revision) {
+      return FailedPrecondition(
+          "this backup was restored before, and that cluster has archived newer data: set "
+          "--restore-from=" +
+          place->Folder(cluster.id)->address() +
+          " to get it, or set --archive to another address to give it up");
+    }
+    if (!cluster.has_base) {
+      KEEL_LOG(kWarning, "restore_incomplete")
+          .Text("reason", "the restored cluster " + cluster.id +
+                              " ended before its first backup, so any writes to it are lost");
+    }
+    // Clients may have seen the revisions of that cluster.
+    parent_.first_revision = std::max(parent_.first_revision, cluster.newest + bump);
+  }
   return {};
 }
 
@@ -128,7 +174,7 @@ Result<std::string> FoundingRestore::BuildFromArchive(restore::RestoreOptions me
       .Text("from", (*archive)->address())
       .Number("revision", point.old_revision)
       .Word("time", FormatTimestamp(point.time_ms));
-  parent_id_ = point.old_cluster_id;
+  parent_ = {.cluster_id = point.old_cluster_id, .revision = point.old_revision};
   return DescribeState(point.old_cluster_id, point.old_revision, point.sum);
 }
 
@@ -144,8 +190,8 @@ Result<std::string> FoundingRestore::BuildFromSnapshot(const restore::RestoreOpt
       .Text("from", config_.restore_from)
       .Number("revision", revision)
       .Word("time", FormatTimestamp(file->summary().saved_ms));
-  parent_id_ = file->summary().cluster_id;
-  return DescribeState(parent_id_, revision, file->summary().sum);
+  parent_ = {.cluster_id = file->summary().cluster_id, .revision = revision};
+  return DescribeState(parent_.cluster_id, revision, file->summary().sum);
 }
 
 Status FoundingRestore::Finish(const node::MemberRecord& record) {
@@ -156,7 +202,7 @@ Status FoundingRestore::Finish(const node::MemberRecord& record) {
   KEEL_RETURN_IF_ERROR(disk->SyncDirectory(config_.data_dir));
   KEEL_RETURN_IF_ERROR(disk->SyncDirectory(staging_));
   Discard();
-  if (parent_id_ == 0 || config_.archive.empty()) return {};
+  if (parent_.cluster_id == 0 || config_.archive.empty()) return {};
   // Without the note, a later restore needs the id of this cluster.
   if (const Status noted = NoteParent(record.cluster_id); !noted.ok()) {
     KEEL_LOG(kError, "archive_failed").Word("step", "parent").Text("reason", noted.ToString());
@@ -169,8 +215,8 @@ Status FoundingRestore::NoteParent(uint64_t cluster_id) {
                         backup::OpenStore(config_.archive, StoreEnvironmentOf(environment_)));
   const auto archive = backup::ArchiveOfCluster(*place, cluster_id);
   KEEL_RETURN_IF_ERROR(archive->Prepare());
-  return archive->Put(backup::ParentName(parent_id_, {.written_ms = environment_.clock->WallMs()}),
-                      "");
+  parent_.stamp.written_ms = environment_.clock->WallMs();
+  return archive->Put(backup::ParentName(parent_), "");
 }
 
 }  // namespace keel::server

@@ -7,6 +7,7 @@
 
 #include <cstdint>
 #include <string>
+#include <vector>
 
 #include "base/clock.h"
 #include "base/file_system.h"
@@ -30,6 +31,10 @@ class FoundingRestore {
   void Discard();
   // Builds the state, and sets the options with which the members agree on it.
   [[nodiscard]] Status Build(node::Bootstrap::Options* options);
+  // Returns the members that the old cluster had, if they ever changed. Requires Build().
+  [[nodiscard]] const std::vector<node::MemberInfo>& former_members() const {
+    return former_members_;
+  }
   // Moves the state to its place, if there is one. Every start of a member must call it, because
   // the last one may have ended before.
   [[nodiscard]] Status Finish(const node::MemberRecord& record);
@@ -39,13 +44,18 @@ class FoundingRestore {
   [[nodiscard]] Result<std::string> BuildFromArchive(restore::RestoreOptions member);
   [[nodiscard]] Result<std::string> BuildFromSnapshot(const restore::RestoreOptions& member,
                                                       backup::SnapshotFileReader* file);
+  // Refuses a backup that an earlier restore has made obsolete, and chooses the first revision.
+  [[nodiscard]] Status CheckEarlierRestores();
+  [[nodiscard]] Status ReadMembership(const restore::RestoreOptions& member,
+                                      node::Bootstrap::Options* options);
   [[nodiscard]] Status NoteParent(uint64_t cluster_id);
 
   const Config& config_;
   const Environment environment_;
   const std::string staging_;
   const std::string root_;
-  uint64_t parent_id_ = 0;
+  backup::ParentObject parent_;
+  std::vector<node::MemberInfo> former_members_;
 };
 
 }  // namespace keel::server

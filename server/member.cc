@@ -232,10 +232,12 @@ Status Member::ServeClients() {
 // The node serves the remaining clients until they have disconnected. Both steps have a timeout.
 Status Member::Stop() {
   if (threads_ == nullptr) return {};
+  archive_.Flush();
   std::future<void> drained;
   if (clients_ != nullptr) drained = clients_->Drain(peers_->is_removed());
   if (node_ != nullptr) node_->TransferLeadership(NodeId(), [](raft::TransferOutcome) {});
   if (drained.valid()) drained.wait_for(kStopTimeout);
+  archive_.Flush();  // the last member of a cluster is still its leader
   Status stopped = StopNode();
   if (clients_ != nullptr) clients_->Close();
   peers_->Leave();

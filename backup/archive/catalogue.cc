@@ -101,8 +101,9 @@ bool AddObject(const ObjectInfo& object, Catalogue* catalogue, std::optional<Sta
     KeepNewer(RehearsalObject{parts.stamp, Revision(parts.first), has_passed, object.name},
               has_passed ? &catalogue->passed_rehearsal : &catalogue->failed_rehearsal,
               &RehearsalObject::stamp, catalogue);
-  } else if (parts.Is("parent", 0)) {
-    catalogue->parent = ParentObject{parts.first, parts.stamp};
+  } else if (parts.Is("parent", 2)) {
+    catalogue->parent =
+        ParentObject{parts.first, parts.stamp, Revision(numbers[0]), Revision(numbers[1])};
   } else {
     return false;
   }
@@ -138,8 +139,11 @@ std::string RehearsalName(Revision revision, bool has_passed, const Stamp& stamp
   return FormatName({has_passed ? "passed" : "failed", revision.value(), {}, stamp});
 }
 
-std::string ParentName(uint64_t cluster_id, const Stamp& stamp) {
-  return FormatName({"parent", cluster_id, {}, stamp});
+std::string ParentName(const ParentObject& parent) {
+  return FormatName({"parent",
+                     parent.cluster_id,
+                     {parent.revision.value(), parent.first_revision.value()},
+                     parent.stamp});
 }
 
 std::optional<Stamp> StampOf(std::string_view name) {

@@ -64,6 +64,8 @@ struct RehearsalObject {
 struct ParentObject {
   uint64_t cluster_id = 0;
   Stamp stamp;
+  Revision revision;        // that was restored
+  Revision first_revision;  // of this cluster
 };
 
 struct BasePosition {
@@ -86,7 +88,7 @@ struct IndexRange {
 // entries up to the base with this index.
 [[nodiscard]] std::string StartName(Index base, const Stamp& stamp);
 [[nodiscard]] std::string RehearsalName(Revision revision, bool has_passed, const Stamp& stamp);
-[[nodiscard]] std::string ParentName(uint64_t cluster_id, const Stamp& stamp);
+[[nodiscard]] std::string ParentName(const ParentObject& parent);
 // Returns nothing if the name is not that of an archive's object.
 [[nodiscard]] std::optional<Stamp> StampOf(std::string_view name);
 // Returns a text that sorts before the names of the tips, and of the segments that begin after the

@@ -1,11 +1,13 @@
 #include "backup/archive/find.h"
 
 #include <algorithm>
+#include <map>
 #include <optional>
 #include <utility>
 #include <vector>
 
 #include "backup/archive/catalogue.h"
+#include "backup/archive/segment_format.h"
 #include "base/numbers.h"
 #include "base/text.h"
 #include "base/timestamp.h"
@@ -61,6 +63,21 @@ Result<std::vector<ClusterArchive>> SurveyClusters(const ObjectStore& place,
   return clusters;
 }
 
+// Returns none if the last segment does not tell.
+Revision ReadNewestRevision(ObjectStore* archive, const Catalogue& catalogue) {
+  const Revision based =
+      catalogue.bases.empty() ? catalogue.parent->first_revision : catalogue.Newest()->revision;
+  const auto last = std::ranges::max_element(catalogue.segments, {}, &SegmentObject::last);
+  if (last == catalogue.segments.end()) return based;
+  const auto trailer = ReadAgainIfDamaged([&]() -> Result<SegmentTrailer> {
+    KEEL_ASSIGN_OR_RETURN(const std::string bytes, archive->Get(last->name));
+    return DecodeSegmentTrailer(std::string_view(bytes).substr(
+        bytes.size() - std::min(bytes.size(), kSegmentTrailerBytes)));
+  });
+  return trailer.ok() && !trailer->revision.IsNone() ? std::max(based, trailer->revision)
+                                                     : Revision();
+}
+
 }  // namespace
 
 std::unique_ptr<ObjectStore> ArchiveOfCluster(const ObjectStore& place, uint64_t cluster_id) {
@@ -84,9 +101,13 @@ Result<std::unique_ptr<ObjectStore>> FindArchive(ObjectStore* place, const std::
   std::vector<std::string> current;
   std::vector<std::string> described;
   for (const ClusterArchive& one : clusters) {
-    // A cluster that has gone on after the restore was only copied.
+    // A restore replaces its source, and earlier restores of the same source. But a cluster that
+    // has gone on afterwards was only copied.
     const auto has_replaced_it = [&one](const ClusterArchive& other) {
-      return other.parent.has_value() && HexNumber(other.parent->cluster_id) == one.id &&
+      if (!other.parent.has_value() || other.id == one.id) return false;
+      const bool is_sibling =
+          one.parent.has_value() && one.parent->cluster_id == other.parent->cluster_id;
+      return (is_sibling || HexNumber(other.parent->cluster_id) == one.id) &&
              one.end_ms <= other.parent->stamp.written_ms;
     };
     if (std::ranges::none_of(clusters, has_replaced_it)) current.push_back(one.id);
@@ -98,6 +119,36 @@ Result<std::unique_ptr<ObjectStore>> FindArchive(ObjectStore* place, const std::
                          " has archives of several clusters: add /ID to the address, or give "
                          "keelctl a --cluster-id: " +
                          Join(described, ", "));
+}
+
+Result<std::vector<Descendant>> FindDescendants(ObjectStore* place, uint64_t cluster_id) {
+  bool is_archive = false;
+  KEEL_ASSIGN_OR_RETURN(const std::vector<std::string> ids, ListClusters(place, &is_archive));
+  std::multimap<std::string, Descendant> by_parent;
+  for (const std::string& id : ids) {
+    const auto archive = place->Folder(id);
+    KEEL_ASSIGN_OR_RETURN(const Catalogue catalogue, ListCatalogue(archive.get()));
+    if (!catalogue.parent.has_value()) continue;
+    const Revision first = catalogue.parent->first_revision;
+    const Revision newest = ReadNewestRevision(archive.get(), catalogue);
+    by_parent.emplace(HexNumber(catalogue.parent->cluster_id),
+                      Descendant{.id = id,
+                                 .restored = catalogue.parent->revision,
+                                 .newest = std::max(first, newest),
+                                 .has_base = !catalogue.bases.empty(),
+                                 .has_changed = newest != first});
+  }
+  std::vector<Descendant> found;
+  const auto take_children = [&](const std::string& parent, Revision restored) {
+    while (auto child = by_parent.extract(parent)) {
+      found.push_back(std::move(child.mapped()));
+      if (!restored.IsNone()) found.back().restored = restored;
+    }
+  };
+  take_children(HexNumber(cluster_id), Revision());
+  for (size_t i = 0; i < found.size(); ++i)
+    take_children(std::string(found[i].id), found[i].restored);
+  return found;
 }
 
 }  // namespace keel::backup

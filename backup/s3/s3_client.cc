@@ -29,6 +29,8 @@ constexpr int kRefusalsMax = 3;
 constexpr long kStallS = 5;
 constexpr long kSlowStallS = 300;
 constexpr long kCleanupStallS = 2;
+constexpr size_t kSocketBufferBytes = size_t{6} << 20;
+constexpr size_t kSlowBytesPerS = 40'000;
 // Servers allow a difference of 5 to 15 minutes.
 constexpr uint64_t kClockSkewMsMin = 300'000;
 
@@ -129,6 +131,7 @@ Status S3Client::Explain(const S3Request& request, const HttpReply& reply,
   const std::string said = " (HTTP " + std::to_string(reply.status) +
                            (code.empty() ? "" : " " + code) + " from " + bucket_url_ + ")";
   if (MayPass(reply.status, code)) return Unavailable("the server has failed" + said);
+  if (reply.status == 501) return Unimplemented("the server does not support the request" + said);
   if (code == "NoSuchBucket") {
     return FailedPrecondition("the bucket " + options_.bucket + " does not exist" + said +
                               ": create it, or correct its name");
@@ -196,6 +199,10 @@ Result<HttpReply> S3Client::Send(const S3Request& request) {
     http.stall_s = request.is_cleanup ? kCleanupStallS
                    : request.is_slow  ? kSlowStallS
                                       : kStallS * std::min(attempt, 4);
+    // The kernel takes some megabytes at once, and a slow link then sends them without any sign.
+    if (attempt > 1)
+      http.stall_s +=
+          static_cast<long>(std::min(request.body.size(), kSocketBufferBytes) / kSlowBytesPerS);
     Result<HttpReply> reply = SendOnce(request, http);
     const Code code = reply.status().code();
     if (reply.ok() || code == Code::kCancelled) return reply;

@@ -39,6 +39,9 @@ class S3Store final : public ObjectStore {
   Result<std::vector<std::string>> ListNames() override {
     KEEL_ASSIGN_OR_RETURN(Listing listing, ListAll(""));
     for (ObjectInfo& object : listing.objects) listing.folders.push_back(std::move(object.name));
+    // Some servers repeat the folder that a marker names.
+    std::ranges::sort(listing.folders);
+    listing.folders.erase(std::ranges::unique(listing.folders).begin(), listing.folders.end());
     return std::move(listing.folders);
   }
   Result<std::string> Get(const std::string& name) override {
@@ -119,7 +122,9 @@ class S3Store final : public ObjectStore {
   // A damaged page must not look like one with fewer objects.
   [[nodiscard]] bool IsWholePage(const pugi::xml_node& page) const {
     const std::string_view is_truncated = page.child_value("IsTruncated");
-    const bool can_continue = is_truncated == "true" && page.child("NextContinuationToken").text();
+    const bool has_any = page.child("Contents") || page.child("CommonPrefixes");
+    const bool can_continue =
+        is_truncated == "true" && (has_any || page.child("NextMarker").text());
     for (const pugi::xml_node object : page.children("Contents")) {
       if (!std::string_view(object.child_value("Key")).starts_with(prefix_)) return false;
     }
@@ -129,11 +134,11 @@ class S3Store final : public ObjectStore {
   Result<Listing> ListAll(const std::string& after) {
     Listing listing;
     pugi::xml_document document;
-    S3Request request{.query = {{"delimiter", "/"}, {"list-type", "2"}, {"prefix", prefix_}},
+    S3Request request{.query = {{"delimiter", "/"}, {"prefix", prefix_}},
                       .is_valid = [&](const HttpReply& /*reply*/) {
                         return IsWholePage(document.document_element());
                       }};
-    if (!after.empty()) request.query["start-after"] = prefix_ + after;
+    if (!after.empty()) request.query["marker"] = prefix_ + after;
     while (true) {
       KEEL_ASSIGN_OR_RETURN(const pugi::xml_node page, Ask(request, "ListBucketResult", &document));
       for (const pugi::xml_node object : page.children("Contents")) {
@@ -146,16 +151,12 @@ class S3Store final : public ObjectStore {
         listing.folders.push_back(path.substr(prefix_.size(), path.size() - prefix_.size() - 1));
       }
       if (!page.child("IsTruncated").text().as_bool()) return listing;
-      const auto before = request.query;
-      request.query.erase("start-after");
-      request.query.erase("continuation-token");
-      // A damaged token can skip objects unnoticed, but the names in an archive have checksums.
-      if (page.child("Contents") && !page.child("CommonPrefixes")) {
-        request.query["start-after"] = prefix_ + listing.objects.back().name;
-      } else {
-        request.query["continuation-token"] = page.child_value("NextContinuationToken");
+      // A damaged marker could skip objects unnoticed, but the names in an archive have checksums.
+      std::string marker = page.child_value("NextMarker");
+      if (page.child("Contents") && (marker.empty() || !page.child("CommonPrefixes"))) {
+        marker = prefix_ + listing.objects.back().name;
       }
-      if (request.query == before) {
+      if (marker.empty() || std::exchange(request.query["marker"], marker) == marker) {
         return Unavailable(address() + ": the server repeats a page of its list");
       }
     }
@@ -165,7 +166,6 @@ class S3Store final : public ObjectStore {
   Result<std::string> RemoveSome(std::span<const std::string> names) {
     pugi::xml_document document;
     pugi::xml_node list = document.append_child("Delete");
-    list.append_child("Quiet").text() = "true";
     for (const std::string& name : names) {
       list.append_child("Object").append_child("Key").text() = (prefix_ + name).c_str();
     }

@@ -1,7 +1,7 @@
 // Keeps objects below a prefix in a bucket of S3, or of a compatible service.
 //
-// It uses ListObjectsV2, GetObject, PutObject, DeleteObjects and multipart uploads, and no
-// conditional writes.
+// It uses the first version of ListObjects, which all services have, GetObject, PutObject,
+// DeleteObjects and multipart uploads, and no conditional writes.
 #pragma once
 
 #include <memory>

@@ -16,6 +16,8 @@ namespace {
 
 // A member notices this soon that it has become the leader.
 constexpr uint64_t kFollowerPollMsMax = 250;
+// Beyond this, segments stay as they are, so that a slow store takes no more memory.
+constexpr size_t kWaitingMergesMax = 4;
 
 // Returns whether a restore could show a difference because of this entry. A leader's first entry
 // and the archive's own marks change no data. If marks counted, each archived mark would cause
@@ -50,6 +52,18 @@ void Archiver::RequestBase() {
   });
 }
 
+void Archiver::RequestTip(OnceCallback<> done) {
+  environment_.executor->Post([this, done = std::move(done)]() mutable {
+    const ArchiveSource::SourceStatus source_status = environment_.source->Poll();
+    if (source_status.leads && source_status.term == term_ && at_.has_value() &&
+        !unchecked_end_.has_value()) {
+      tip_due_ms_ = 0;
+      PutTip(source_status);
+    }
+    std::move(done)();
+  });
+}
+
 void Archiver::RunLater(uint64_t delay_ms) {
   environment_.executor->PostAfter(delay_ms * 1000, [this] { Poll(); });
 }
@@ -62,6 +76,7 @@ void Archiver::Poll() {
   if (!leading_) {
     leading_ = true;
     term_ = source_status.term;
+    is_only_writer_ = false;
     cleaning_.next.removes_unfinished = true;
     failing_ = false;
     const MutexLock lock(&counts_mutex_);
@@ -112,7 +127,10 @@ void Archiver::RunAsLeader(const ArchiveSource::SourceStatus& source_status) {
   if (source_status.log_base == at_->index) unchecked_end_.reset();
   if (unchecked_end_.has_value()) return Fetch(source_status);
   if (IsBaseDue()) BeginBase(/*begins_chain=*/false);
-  if (source_status.applied > covered_ || IsBehindABase()) return Fetch(source_status);
+  if (source_status.applied > covered_ || IsBehindABase()) {
+    if (!failing_) PutTip(source_status);
+    return Fetch(source_status);
+  }
   SetCovered(covered_, environment_.clock->MonotonicMs());
   MarkLater(source_status);
   PutTip(source_status);
@@ -211,13 +229,17 @@ Status Archiver::StoreSegment(const ArchiveSource::SourceStatus& source_status,
       environment_.store->Put(backup::SegmentName({at_->index.Next(), last}, stamp), sealed.bytes));
   at_ = sealed.last;
   begins_chain_ = false;
-  // The first tip after a write comes early, because it also shows if the last segments get lost.
-  tip_due_ms_ = environment_.clock->MonotonicMs() +
-                std::min(options_.tip_every_ms, options_.tip_margin_ms + 1'000);
+  // A tip also shows if the last segments get lost, so the first one in a pause comes early.
+  idle_tip_due_ms_ = environment_.clock->MonotonicMs() + options_.tip_margin_ms + 1'000;
   for (backup::SegmentDraft& merged : merger_.Add(std::move(draft), sealed.last)) {
+    if (cleaning_.waiting_merges == kWaitingMergesMax) break;
+    ++cleaning_.waiting_merges;
     environment_.base_executor->Post([this, term = term_, merged = std::move(merged)]() mutable {
       const Status stored = cleaner_.StoreMerged(std::move(merged), term);
-      if (!stored.ok()) environment_.executor->Post([this, stored] { OnCleaned(stored); });
+      environment_.executor->Post([this, stored] {
+        --cleaning_.waiting_merges;
+        if (!stored.ok()) OnCleaned(stored);
+      });
     });
   }
   const MutexLock lock(&counts_mutex_);
@@ -238,14 +260,17 @@ void Archiver::MarkLater(const ArchiveSource::SourceStatus& source_status) {
   environment_.source->Mark(at_->index);
 }
 
-// Records that nothing has changed up to a moment shortly before now. The margin covers writes with
-// an earlier timestamp that may still arrive.
+// Records how far the archive reaches. In a pause it also records that nothing has changed up to a
+// moment shortly before now. The margin covers writes with an earlier timestamp that may still
+// arrive.
 void Archiver::PutTip(const ArchiveSource::SourceStatus& source_status) {
   const uint64_t now_ms = environment_.clock->MonotonicMs();
-  const bool is_idle = source_status.is_idle || KEEL_MUTANT(kArchiveTipAhead);
-  if (!is_idle || now_ms < tip_due_ms_) return;
+  const bool is_idle =
+      (source_status.is_idle || KEEL_MUTANT(kArchiveTipAhead)) && covered_ >= source_status.applied;
+  if (now_ms < (is_idle ? std::min(tip_due_ms_, idle_tip_due_ms_) : tip_due_ms_)) return;
   tip_due_ms_ = now_ms + options_.tip_every_ms;
-  const uint64_t time_ms = source_status.time_ms;
+  if (now_ms >= idle_tip_due_ms_ && is_idle) idle_tip_due_ms_ = UINT64_MAX;
+  const uint64_t time_ms = is_idle ? source_status.time_ms : 0;
   const backup::Tip tip{.cluster_id = options_.cluster_id,
                         .at = *at_,
                         .whole_until_ms = time_ms - std::min(time_ms, options_.tip_margin_ms)};

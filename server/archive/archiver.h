@@ -133,6 +133,8 @@ class Archiver {
   void Start();
   // Writes a base soon, because the newest one may be useless. Any thread may call this.
   void RequestBase();
+  // Writes a tip now if this member leads, and then calls `done`. Any thread may call this.
+  void RequestTip(OnceCallback<> done);
   // Any thread may call this.
   [[nodiscard]] ArchiveCounts counts() const;
 
@@ -159,6 +161,7 @@ class Archiver {
 
   // ---- archiver_bases.cc: bases, gaps, and removal of old files ----
   Status Resume(const ArchiveSource::SourceStatus& source_status);
+  [[nodiscard]] bool HasOtherWriter(const backup::Catalogue& catalogue) const;
   Status CheckNewestBase(const backup::BaseObject& base);
   [[nodiscard]] Result<std::optional<backup::ArchivePosition>> FindEnd(
       const backup::Catalogue& catalogue);
@@ -192,6 +195,7 @@ class Archiver {
   backup::SegmentMerger merger_;
 
   bool prepared_ = false;
+  bool is_only_writer_ = false;  // the archive had no objects of this term when it began
   bool leading_ = false;
   Term term_;  // in which this member leads, or last led
   bool writing_base_ = false;
@@ -205,18 +209,19 @@ class Archiver {
   bool begins_chain_ = false;
   bool needs_base_ = false;
   std::optional<Index> reported_gap_;  // the newest gap that was reported
-  uint64_t newest_base_ms_ = 0;
-  uint64_t base_began_ms_ = 0;  // by the monotonic clock, like the next member
+  uint64_t base_began_ms_ = 0;         // by the monotonic clock, like the next member
   uint64_t base_due_ms_ = 0;
   bool is_base_requested_ = false;  // then it is written even if nothing has changed
   Index newest_base_;
   Index covered_;  // everything up to here is archived or needs no archiving
   uint64_t marked_ms_ = 0;
   uint64_t tip_due_ms_ = 0;
+  uint64_t idle_tip_due_ms_ = UINT64_MAX;
   struct Cleaning {
     bool is_running = false;
     uint64_t new_objects = 0;     // since the last pass
     uint64_t listed_objects = 0;  // in the last pass
+    size_t waiting_merges = 0;
     ArchiveCleaner::Pass next;
   } cleaning_;
   bool failing_ = false;

@@ -35,6 +35,11 @@ constexpr uint64_t kListedPerNewObjectMax = 16;
 // existing files durable first, and stores the note about a gap before anything that follows it.
 Status Archiver::Resume(const ArchiveSource::SourceStatus& source_status) {
   KEEL_ASSIGN_OR_RETURN(const Catalogue catalogue, backup::ListCatalogue(environment_.store));
+  if (!is_only_writer_ && HasOtherWriter(catalogue)) {
+    // A cluster that has archived before only has a newer leader, of which this one learns soon.
+    return source_status.marked.IsNone() ? DataLoss(std::string(kOtherHistory)) : Status();
+  }
+  is_only_writer_ = true;
   const backup::BaseObject* base = catalogue.Newest();
   KEEL_ASSIGN_OR_RETURN(const std::optional<ArchivePosition> end, FindEnd(catalogue));
   if (base == nullptr) {
@@ -64,6 +69,13 @@ Status Archiver::Resume(const ArchiveSource::SourceStatus& source_status) {
                          {.index = base->index, .term = base->term, .time_ms = base->time_ms}));
 }
 
+// A term has one leader, and this one has not written anything yet.
+bool Archiver::HasOtherWriter(const Catalogue& catalogue) const {
+  const auto is_not_older = [this](const auto& object) { return object.stamp.term >= term_; };
+  return std::ranges::any_of(catalogue.bases, is_not_older) ||
+         std::ranges::any_of(catalogue.segments, is_not_older);
+}
+
 // Checks that the base was written with this archive's key, and computes when the next base is due.
 // After that only the monotonic clock is used: a wrong wall clock can make only this next base come
 // too early, or one interval late.
@@ -89,7 +101,6 @@ Status Archiver::CheckNewestBase(const backup::BaseObject& base) {
                    std::min(age_ms, options_.base_interval_ms);
   }
   newest_base_ = base.index;
-  newest_base_ms_ = base.time_ms;
   return {};
 }
 
@@ -104,13 +115,18 @@ Result<std::optional<ArchivePosition>> Archiver::FindEnd(const Catalogue& catalo
   if (has_last) ends.push_back(last->name);
   KEEL_RETURN_IF_ERROR(environment_.store->Settle(ends));
   if (!has_last) return std::optional<ArchivePosition>();
-  KEEL_ASSIGN_OR_RETURN(const std::string bytes, environment_.store->Get(last->name));
-  const Status header = backup::DecodeSegmentHeader(bytes).status();
-  if (header.code() == Code::kFailedPrecondition) return header.WithContext(last->name);
-  const auto segment =
-      backup::OpenSegment({.name = last->name, .bytes = bytes, .key = options_.key});
-  if (segment.status().code() == Code::kFailedPrecondition) {
-    return segment.status().WithContext(kOtherKey);
+  const auto segment = backup::ReadAgainIfDamaged([&]() -> Result<backup::Segment> {
+    KEEL_ASSIGN_OR_RETURN(const std::string bytes, environment_.store->Get(last->name));
+    const Status header = backup::DecodeSegmentHeader(bytes).status();
+    if (header.code() == Code::kFailedPrecondition) return header.WithContext(last->name);
+    auto opened = backup::OpenSegment({.name = last->name, .bytes = bytes, .key = options_.key});
+    if (opened.status().code() != Code::kFailedPrecondition) return opened;
+    return opened.status().WithContext(kOtherKey);
+  });
+  // After a gap note readers ignore the damaged segment, and the next step writes a new base.
+  if (segment.status().code() == Code::kDataLoss) {
+    ReportGap(last->first.Prev(), segment.status().message());
+    KEEL_RETURN_IF_ERROR(NoteGap(catalogue, {.index = last->first.Prev()}));
   }
   KEEL_RETURN_IF_ERROR(segment.status());
   unchecked_end_ = segment->entries.back();
@@ -139,7 +155,7 @@ Status Archiver::ResumeAt(const ArchiveSource::SourceStatus& source_status,
   };
   counts_.rehearsal_passed_ms = time_of(catalogue.passed_rehearsal);
   counts_.rehearsal_failed_ms = time_of(catalogue.failed_rehearsal);
-  counts_.base_time_ms = newest_base_ms_;
+  counts_.base_time_ms = catalogue.Newest()->time_ms;
   return {};
 }
 
@@ -241,7 +257,6 @@ void Archiver::OnBase(const backup::BasePosition& place, const std::string& name
       false,
       LogEvent("archive_base").Number("index", place.index).Number("revision", place.revision));
   newest_base_ = place.index;
-  newest_base_ms_ = place.time_ms;
   base_due_ms_ = base_began_ms_ + options_.base_interval_ms;
   is_base_requested_ = false;
   if (begins_chain && needs_base_) {
@@ -292,7 +307,11 @@ void Archiver::Clean() {
     environment_.executor->Post([this, base = pass.shipped, findings = cleaner_.Clean(pass)] {
       cleaning_.is_running = false;
       cleaning_.listed_objects = findings.objects;
-      if (findings.needs_base && !writing_base_ && newest_base_ < base) base_due_ms_ = 0;
+      if (findings.needs_base && !writing_base_ && newest_base_ < base) {
+        ReportGap(newest_base_,
+                  "segments after the newest base are missing: a new base is written");
+        base_due_ms_ = 0;
+      }
       OnCleaned(findings.status);
     });
   });

@@ -4,6 +4,8 @@
 #include <chrono>
 #include <thread>
 
+#include "backup/archive/archive_reader.h"
+#include "backup/archive/find.h"
 #include "encryption/encrypted_files.h"
 #include "kv/read/hash_keys.h"
 #include "kv/store/store.h"
@@ -62,6 +64,8 @@ bool Rehearsal::IsDue() const {
 
 void Rehearsal::Run() {
   const uint64_t began_ms = paused_ms_ = environment_.clock->MonotonicMs();
+  // The next rehearsal reads the segments from this time on.
+  const backup::Stamp stamp{.written_ms = environment_.clock->WallMs()};
   Sample sample;
   const Status result = Rehearse(&sample);
   restore::RemoveTree(environment_.disk, scratch_);
@@ -74,10 +78,10 @@ void Rehearsal::Run() {
     ++counts_.skipped;
     return;
   }
-  const backup::Stamp stamp{.written_ms = environment_.clock->WallMs()};
   // Without the note, the next leader only rehearses earlier.
   (void)environment_.archive->Put(backup::RehearsalName(sample.revision, result.ok(), stamp), "");
   if (result.ok()) {
+    CheckAddress();
     KEEL_LOG(kInfo, "rehearsal_passed")
         .Number("revision", sample.revision)
         .Number("took_ms", ended_ms - began_ms);
@@ -98,11 +102,13 @@ Status Rehearsal::Rehearse(Sample* sample) {
   const uint64_t gaps = environment_.archiver->counts().gaps;
   KEEL_ASSIGN_OR_RETURN(*sample, Hash(*environment_.node->view()));
   KEEL_RETURN_IF_ERROR(AwaitArchived(sample->index));
-  const Result<Sample> restored = RestoreAndHash(sample->revision);
+  const Status checked = CheckSegments();
+  const Result<Sample> restored = checked.ok() ? RestoreAndHash(sample->revision) : checked;
   if (environment_.archiver->counts().gaps != gaps)
     return Aborted("the archive got a gap meanwhile");
   const Code code = restored.status().code();
-  if (code == Code::kOutOfRange || code == Code::kNotFound || code == Code::kInvalidArgument) {
+  if (code == Code::kOutOfRange || code == Code::kNotFound || code == Code::kInvalidArgument ||
+      code == Code::kPermissionDenied || code == Code::kFailedPrecondition) {
     return DataLoss(std::string(restored.status().message()));
   }
   KEEL_RETURN_IF_ERROR(restored.status());
@@ -157,6 +163,45 @@ Result<Rehearsal::Sample> Rehearsal::RestoreAndHash(Revision revision) {
   KEEL_ASSIGN_OR_RETURN(const auto engine, restore::OpenState(member, scratch_));
   KEEL_ASSIGN_OR_RETURN(const auto store, kv::Store::Open({.engine = engine.get()}));
   return Hash(*store->view());
+}
+
+// Damage is reported once. The new base then makes later moments independent of it.
+Status Rehearsal::CheckSegments() {
+  const RehearsalCounts last = counts();
+  const uint64_t since_ms = std::max(last.passed_ms, last.failed_ms);
+  KEEL_ASSIGN_OR_RETURN(const backup::Catalogue catalogue,
+                        backup::ListCatalogue(environment_.archive));
+  Index end;
+  for (const backup::IndexRange& range : catalogue.CoveredRanges()) {
+    std::vector<backup::SegmentObject> chain = catalogue.ChainBehind(range.first.Prev());
+    const auto is_old = [since_ms](const backup::SegmentObject& segment) {
+      return segment.stamp.written_ms < since_ms;
+    };
+    if (!end.IsNone() && !catalogue.HasGapNote(end) && !is_old(chain.front())) {
+      return DataLoss("the segments from index " + std::to_string(end.value() + 1) +
+                      " on are missing");
+    }
+    end = range.last;
+    std::erase_if(chain, is_old);
+    backup::SegmentQueue segments({.store = environment_.archive, .key = environment_.key}, chain);
+    for (backup::SegmentObject object; !segments.empty();) {
+      KEEL_RETURN_IF_ERROR(segments.Take(&object).status());
+      KEEL_RETURN_IF_ERROR(Pause());
+    }
+  }
+  return {};
+}
+
+void Rehearsal::CheckAddress() const {
+  const auto found = backup::FindArchive(environment_.place);
+  const std::string own = environment_.archive->address();
+  if (found.ok() ? (*found)->address() == own : found.status().code() != Code::kInvalidArgument)
+    return;
+  KEEL_LOG(kWarning, "archive_ambiguous")
+      .Text("reason",
+            "--archive also has the archives of other clusters, so a restore of this one needs "
+            "--restore-from=" +
+                own);
 }
 
 // The member refuses writes below free_bytes_min, so a rehearsal stays well above that.

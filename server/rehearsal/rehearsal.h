@@ -1,5 +1,6 @@
 // Rehearses a restore: the leader restores its archive into DATA-DIR/rehearsal, and compares the
-// hash of the keys with its own at the same revision.
+// hash of the keys with its own at the same revision. That needs only the segments after the newest
+// base, so it also reads all others that are newer than the last rehearsal.
 //
 // The result is a note in the archive, so the next leader continues the schedule. After a failure
 // the archiver writes a new base. A rehearsal is skipped or abandoned when disk space is short. If
@@ -39,6 +40,7 @@ class Rehearsal {
     FileSystem* disk = nullptr;
     node::Node* node = nullptr;
     Archiver* archiver = nullptr;
+    backup::ObjectStore* place = nullptr;  // at the address of --archive
     backup::ObjectStore* archive = nullptr;
     std::string key;  // of the archive
     std::function<bool()> must_stop;
@@ -66,6 +68,8 @@ class Rehearsal {
   [[nodiscard]] Result<Sample> Hash(const kv::ReadView& view);
   [[nodiscard]] Status AwaitArchived(Index index) const;
   [[nodiscard]] Result<Sample> RestoreAndHash(Revision revision);
+  [[nodiscard]] Status CheckSegments();
+  void CheckAddress() const;
   [[nodiscard]] Status CheckSpace(uint64_t needed_bytes) const;
   // Sleeps as long as the work since the last pause has taken. Returns CANCELLED at a stop.
   [[nodiscard]] Status Pause();

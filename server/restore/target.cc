@@ -4,6 +4,7 @@
 #include <string>
 #include <variant>
 
+#include "base/numbers.h"
 #include "base/timestamp.h"
 #include "kv/command/command.h"
 #include "raft/types.h"
@@ -51,6 +52,11 @@ Result<std::vector<backup::BaseObject>> BasesBefore(const Target& target,
       before = "; before that only daily bases can be restored, such as revision " +
                std::to_string(base.revision.value()) + ", " + FormatTimestamp(base.time_ms);
     }
+  }
+  if (catalogue.parent.has_value()) {
+    before += "; this cluster was restored from the cluster " +
+              HexNumber(catalogue.parent->cluster_id) + ", so for an earlier moment add /" +
+              HexNumber(catalogue.parent->cluster_id) + " to the address of its archive";
   }
   if (catalogue.bases.empty())
     return NotFound("the archive contains no base, so nothing can be restored");

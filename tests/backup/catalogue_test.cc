@@ -33,7 +33,7 @@ class CatalogueTest : public testing::Test {
             StartName(Index(26), stamp),
             RehearsalName(Revision(30), /*has_passed=*/true, stamp),
             RehearsalName(Revision(31), /*has_passed=*/false, stamp),
-            ParentName(UINT64_MAX, stamp)};
+            ParentName({.cluster_id = UINT64_MAX, .stamp = stamp})};
   }
   void Add(const std::vector<std::string>& names) {
     for (const std::string& name : names) ASSERT_TRUE(store_.Put(name, "x").ok());
@@ -44,7 +44,7 @@ class CatalogueTest : public testing::Test {
   }
   // Adds a cluster that has archived for a second, and that may be restored from another.
   void AddCluster(uint64_t id, const Stamp& begin, uint64_t parent = 0) {
-    if (parent != 0) AddToCluster(id, ParentName(parent, begin));
+    if (parent != 0) AddToCluster(id, ParentName({.cluster_id = parent, .stamp = begin}));
     AddToCluster(id, BaseName({.index = Index(1)}, begin));
     AddToCluster(id, SegmentName({Index(2), Index(3)}, {begin.term, begin.written_ms + 1'000}));
   }
@@ -150,7 +150,7 @@ TEST_F(CatalogueTest, FindsTheArchiveOfAClusterByItsId) {
 
 TEST_F(CatalogueTest, ARestoredClusterReplacesItsParentOnceItHasABase) {
   AddCluster(0xc, {Term(1), 5'000});
-  AddToCluster(0xa, ParentName(0xc, {.written_ms = 7'000}));
+  AddToCluster(0xa, ParentName({.cluster_id = 0xc, .stamp = {.written_ms = 7'000}}));
   EXPECT_EQ(Find(), "/place/c");
   AddCluster(0xa, {Term(2), 7'000});
   EXPECT_EQ(Find(), "/place/a");

@@ -65,7 +65,7 @@ def an_archive_is_checked_restored_and_pruned(cluster):
     cluster.destroy()
     status = json.loads(cluster.succeeds("archive", "status", archive, "-w", "json"))
     equal((status["bases"], status["segments"], status["gaps"]), (len(cluster.objects("base")), len(cluster.objects("segment")), 0), "status")
-    check({"continuation-token", "start-after"} <= {name for one in cluster.proxy.done("list") for name in one.query},
+    check({"marker"} <= {name for one in cluster.proxy.done("list") for name in one.query},
           "the listings of folders and of objects have several pages")
     contains(cluster.succeeds("archive", "verify", archive), "complete and consistent")
     with cluster.restored_by_keelctl("restore", f"--archive={archive}", f"--to-revision={revision - 3}") as member:

@@ -171,3 +171,92 @@ def an_encrypted_archive_is_restored_into_an_encrypted_directory(cluster):
     cluster.start(f"--restore-from={cluster.archive}")
     equal(cluster.check_restored(), 30, "restored writes")
     equal(files_with_plain_values(cluster.members[0].data_dir), [], "files with readable values")
+
+
+@SUITE.case(nodes=1, extra=QUICK)
+def a_founder_that_has_lost_its_disk_does_not_split_a_grown_cluster(cluster):
+    founder, alone = cluster.members[0], cluster.initial
+    for name in ("second", "third"):
+        member = cluster.new_member(name)
+        added = cluster.add(member)
+        cluster.members.append(member)
+        member.join(added)
+        cluster.wait_healthy()
+    wait_until_archived(cluster)
+    founder.kill()
+    shutil.rmtree(founder.data_dir)
+    founder.start(f"--restore-from={cluster.archive}", initial_cluster=alone)
+    contains(await_refusal(founder), "keelctl member replace")
+
+
+@SUITE.case(nodes=1, extra=QUICK)
+def a_flag_from_the_last_disaster_brings_back_no_old_data(cluster):
+    member = cluster.members[0]
+    write_and_destroy(cluster)
+    first = f"--restore-from={cluster.archive}/{cluster.objects('base')[0].split('/')[-2]}"
+    cluster.start(first)
+    cluster.load.rewind(cluster.check_restored())
+    write_and_destroy(cluster, 10)
+    member.start(first)
+    contains(await_refusal(member), "has archived newer data")
+    # An earlier moment is a new decision. Its cluster replaces both others, and repeats no revision.
+    cluster.start(first, f"--restore-to-revision={cluster.load.revision_of(20)}")
+    check(revision_of(member) > cluster.load.revision_of(40), "no revision is used twice")
+    cluster.load.rewind(cluster.check_restored())
+    wait_until_archived(cluster)
+    equal(cluster.restore_beside(), 20, "writes of the newest cluster")
+
+
+@SUITE.case(nodes=1, archives=False)
+def two_restores_of_one_snapshot_do_not_share_an_archive(cluster):
+    member = cluster.members[0]
+    cluster.load.write(5)
+    cluster.succeeds("snapshot", "save", "one.keel")
+
+    def restore():
+        cluster.destroy()
+        cluster.succeeds("snapshot", "restore", "one.keel", f"--name={member.name}", f"--data-dir={member.data_dir}",
+                         "--initial-cluster-token=test", f"--initial-cluster={cluster.initial}")
+        cluster.start(f"--archive={cluster.archive}", *QUICK)
+    restore()
+    wait_until_archived(cluster)
+    restore()
+    contains(await_log(member, "step=resume"), "another cluster with the same id")
+
+
+@SUITE.case(nodes=1)
+def a_planned_stop_archives_the_last_write(cluster):
+    wait_until_archived(cluster)
+    cluster.load.write(20)
+    equal(cluster.members[0].stop(), 0, "the exit code")
+    # On a starved machine the member gives up, and says so.
+    if "archive_behind_at_stop" not in cluster.members[0].log():
+        equal(cluster.restore_beside(), 20, "restored writes")
+
+
+@SUITE.case(nodes=1, extra=QUICK)
+def a_damaged_last_segment_becomes_a_gap(cluster):
+    wait_until_archived(cluster)
+    cluster.load.write(10)
+    wait_until_archived(cluster)
+    cluster.members[0].kill()
+    cluster.store.put(cluster.objects("segment")[-1], cluster.store.get(cluster.objects("segment")[-1])[:-1])
+    cluster.start()
+    await_log(cluster.members[0], "archive_gap")
+    cluster.load.write(5)
+    wait_until_archived(cluster)
+    equal(cluster.restore_beside(), 15, "restored writes")
+
+
+@SUITE.case(extra=QUICK)
+def a_follower_with_another_key_or_address_says_so_at_once(cluster):
+    wait_until_archived(cluster)
+    cluster.load.write(5)
+    await_more(cluster, 1, kind="tip")
+    follower, key = cluster.follower(), cluster.directory / "other.key"
+    key.write_text(secrets.token_hex(32), encoding="ascii")
+    for flag, words in ((f"--archive-key-file={key}", "the same --archive-key-file"), (f"--archive={cluster.archive}-typo", "-typo/")):
+        follower.kill()
+        follower.start(flag)
+        contains(await_log(follower, words), "archive_failed")
+        wait_for("the metric shows it", lambda: follower.metric("keel_archive_unwritable") == 1)

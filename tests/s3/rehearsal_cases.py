@@ -105,3 +105,20 @@ def the_scratch_copy_is_encrypted_and_removed_after_a_crash(cluster):
     cluster.proxy.release()
     cluster.start()
     wait_for("the scratch copy is removed", lambda: not scratch.exists())
+
+
+@SUITE.case(nodes=1, extra=QUICK)
+def a_rehearsal_finds_damage_before_the_newest_base(cluster):
+    member = cluster.members[0]
+    wait_until_archived(cluster)
+    cluster.load.write(10)
+    wait_until_archived(cluster)
+    damaged = cluster.objects("segment")[0]
+    member.kill()
+    cluster.start("--archive-base-interval=100ms")
+    with cluster.load.running():
+        await_more(cluster, 3, kind="base")
+    member.kill()
+    cluster.store.put(damaged, cluster.store.get(damaged)[:-1])
+    cluster.start("--archive-rehearsal-interval=1h")
+    contains(await_log(member, "rehearsal_failed"), damaged.rpartition("/")[2])

@@ -10,7 +10,7 @@ namespace keel::ctl {
 
 inline constexpr Flag kOlderArchiveFlag = {
     "archive", 0, FlagKind::kText, "",
-    "keeld's archive directory, for moments before the kept history (or KEELCTL_ARCHIVE)"};
+    "keeld's --archive, for moments before the kept history (or KEELCTL_ARCHIVE)"};
 
 inline constexpr std::array<Flag, 7> kHistoryFlags = {{
     {"prefix", 0, FlagKind::kSwitch, "false", "the argument is a prefix, even if it is a key too"},

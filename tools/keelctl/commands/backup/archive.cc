@@ -29,6 +29,7 @@ struct OpenArchive {
   std::string key;
   std::unique_ptr<backup::ObjectStore> store;
   Catalogue catalogue;
+  bool is_encrypted = false;  // SurveyArchives() sets it
 };
 
 Result<std::unique_ptr<OpenArchive>> OpenNamedArchive(const Context& context) {
@@ -58,7 +59,7 @@ std::string GapText(const backup::ArchiveGap& gap) {
            FormatTimestamp(gap.begins_ms) + " can be restored";
   }
   return "gap: indexes " + std::to_string(gap.missing.first.value()) + " to " +
-         std::to_string(gap.missing.last.value()) + " were not archived; no moment from " +
+         std::to_string(gap.missing.last.value()) + " are missing; no moment from " +
          FormatTimestamp(gap.begins_ms) + " until before " + FormatTimestamp(gap.ends_ms) +
          " can be restored";
 }
@@ -80,7 +81,6 @@ Result<ArchiveReport> SurveyArchives(OpenArchive* named) {
   for (const backup::IndexRange& covered_range : catalogue.CoveredRanges()) {
     const auto chain = catalogue.ChainBehind(covered_range.first.Prev());
     KEEL_ASSIGN_OR_RETURN(backup::Segment segment, Open(named, chain.front()));
-    report.cluster_id = segment.header.cluster_id;
     if (const auto gap = report.GapBefore(segment.header.previous); gap.has_value()) {
       report.gaps.push_back(*gap);
     }
@@ -93,11 +93,10 @@ Result<ArchiveReport> SurveyArchives(OpenArchive* named) {
   if (catalogue.HasGapNote(report.end.index)) report.EndOpen();
   report.whole_until_ms = report.end.time_ms;
   KEEL_ASSIGN_OR_RETURN(const auto tip, backup::ReadTip(named->store.get(), catalogue));
-  if (report.cluster_id == 0) {
-    KEEL_ASSIGN_OR_RETURN(const auto header,
-                          backup::ReadFileHeader(named->store.get(), catalogue.Newest()->name));
-    report.cluster_id = header.cluster_id;
-  }
+  const auto header = backup::ReadFileHeader(named->store.get(), catalogue.Newest()->name);
+  if (!header.ok()) return header.status().WithContext(catalogue.Newest()->name);
+  report.cluster_id = header->cluster_id;
+  named->is_encrypted = header->is_encrypted;
   if (tip.has_value()) report.ApplyTip(*tip);
   return report;
 }
@@ -120,6 +119,11 @@ std::string Findings(const ArchiveReport& report, const Catalogue& catalogue) {
   for (const backup::BaseObject& base : catalogue.old_bases) {
     text += "  daily base: revision " + std::to_string(base.revision.value()) + ", " +
             At(base.index, base.time_ms) + "\n";
+  }
+  if (catalogue.parent.has_value()) {
+    text += "  restored from revision " + std::to_string(catalogue.parent->revision.value()) +
+            " of the cluster " + Hex(catalogue.parent->cluster_id, 1) +
+            ", whose archive has the earlier moments\n";
   }
   if (const backup::RehearsalObject* rehearsal = LastRehearsal(catalogue)) {
     text += std::string("  the last rehearsal ") + (rehearsal->has_passed ? "passed" : "FAILED") +
@@ -161,6 +165,8 @@ ExitCode RunArchiveStatus(Context& context) {
   const auto report = SurveyArchives(named->get());
   if (!report.ok()) return FailForArchive(context, report.status());
   const std::string lost = backup::DescribeLostEnd((*named)->catalogue, report->end);
+  if (!(*named)->is_encrypted)
+    context.terminal().Note("the archive is not encrypted; see keeld's --archive-key-file");
   if (!lost.empty()) context.terminal().Note("warning: " + lost);
   return context.Print(
       Show(context.style(),
@@ -185,9 +191,11 @@ ExitCode RunArchiveVerify(Context& context) {
     for (const std::string& problem : report->problems) words += "\n  " + problem;
     return context.Fail(ExitCode::kError, words);
   }
-  context.Out((*named)->directory + " is complete and consistent\n" +
-              Findings(*report, (*named)->catalogue) + "  " + std::to_string(report->entries) +
-              " entries\n");
+  context.Out(
+      (*named)->directory +
+      (report->gaps.empty() ? " is complete and consistent\n" : " is consistent, but has gaps\n") +
+      Findings(*report, (*named)->catalogue) + "  " + std::to_string(report->entries) +
+      " entries\n");
   return ExitCode::kSuccess;
 }
 

@@ -132,7 +132,8 @@ Result<std::unique_ptr<backup::ObjectWriter>> CreateSnapshotFile(const std::stri
         return upload.name == place.name || (is_old && upload.name.ends_with(".keel"));
       });
   // A user who may only upload can still save.
-  if (cleaned.code() != Code::kPermissionDenied && cleaned.code() != Code::kNotFound)
+  if (cleaned.code() != Code::kPermissionDenied && cleaned.code() != Code::kNotFound &&
+      cleaned.code() != Code::kUnimplemented)
     KEEL_RETURN_IF_ERROR(cleaned);
   return place.store->Create(place.name);
 }

@@ -45,13 +45,14 @@ void CheckArchivers(const Survey& survey, const Backups& backups, std::vector<Fi
   for (const SurveyedMember& each : survey.members) {
     const std::string read_log = "event=archive_failed in the log of " + each.name();
     if (each.metrics.ValueOr("keel_archive_unwritable", 0) != 0) {
-      findings->push_back({.severity = Finding::Severity::kWarning,
-                           .name = "archive-unwritable",
-                           .what = "member " + each.name() + " cannot write the archive",
-                           .meaning = "nothing is archived while it leads",
-                           .advice = "correct its --archive, its credentials or their "
-                                     "permissions; " +
-                                     read_log + " has the reason"});
+      findings->push_back(
+          {.severity = Finding::Severity::kWarning,
+           .name = "archive-unwritable",
+           .what = "member " + each.name() + " cannot write the archive",
+           .meaning = "nothing is archived while it leads",
+           .advice = "correct its --archive, its key file, its credentials or their "
+                     "permissions; " +
+                     read_log + " has the reason"});
     }
     if (each.metrics.ValueOr("keel_archive_alarm", 0) == 0) continue;
     findings->push_back(

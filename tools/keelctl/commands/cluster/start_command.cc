@@ -87,7 +87,8 @@ std::string ExplainStart(Context& context, const etcdserverpb::MemberListRespons
       "--initial-cluster-state=existing --initial-cluster-token=" +
           ShellQuote(ReadClusterToken(context)),
       "--initial-cluster=" + ShellQuote(InitialClusterWith(list, added))};
-  return "with this command (add the flags for TLS and encryption if the other members have "
+  return "with this command (add the flags and variables for TLS, encryption and the archive if "
+         "the other members have "
          "them):\n" +
          Join(lines, " \\\n    ") + "\n";
 }

@@ -179,7 +179,6 @@ def a_founder_that_has_lost_its_disk_does_not_split_a_grown_cluster(cluster):
     for name in ("second", "third"):
         member = cluster.new_member(name)
         added = cluster.add(member)
-        cluster.members.append(member)
         member.join(added)
         cluster.wait_healthy()
     wait_until_archived(cluster)

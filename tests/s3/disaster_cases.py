@@ -14,6 +14,7 @@ from suite import check, contains, equal
 
 
 def write_and_destroy(cluster, count=30):
+    wait_until_archived(cluster)  # so that the writes are in segments, and not in the first base
     cluster.load.write(count)
     wait_until_archived(cluster)
     cluster.destroy()
@@ -178,8 +179,8 @@ def a_founder_that_has_lost_its_disk_does_not_split_a_grown_cluster(cluster):
     founder, alone = cluster.members[0], cluster.initial
     for name in ("second", "third"):
         member = cluster.new_member(name)
-        added = cluster.add(member)
-        member.join(added)
+        add = ("member", "add", name, f"--peer-urls={member.peer_url}", f"--endpoints={founder.endpoint}")
+        member.join(wait_for("the member is added", lambda: cluster.keelctl(*add, variables={"KEELCTL_ENDPOINTS": None}).stdout))
         cluster.wait_healthy()
     wait_until_archived(cluster)
     founder.kill()
@@ -202,8 +203,9 @@ def a_flag_from_the_last_disaster_brings_back_no_old_data(cluster):
     cluster.start(first, f"--restore-to-revision={cluster.load.revision_of(20)}")
     check(revision_of(member) > cluster.load.revision_of(40), "no revision is used twice")
     cluster.load.rewind(cluster.check_restored())
+    cluster.load.write(3)
     wait_until_archived(cluster)
-    equal(cluster.restore_beside(), 20, "writes of the newest cluster")
+    equal(cluster.restore_beside(), 23, "writes of the newest cluster")
 
 
 @SUITE.case(nodes=1, archives=False)

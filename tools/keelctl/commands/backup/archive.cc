@@ -165,14 +165,16 @@ ExitCode RunArchiveStatus(Context& context) {
   const auto report = SurveyArchives(named->get());
   if (!report.ok()) return FailForArchive(context, report.status());
   const std::string lost = backup::DescribeLostEnd((*named)->catalogue, report->end);
-  if (!(*named)->is_encrypted)
-    context.terminal().Note("the archive is not encrypted; see keeld's --archive-key-file");
   if (!lost.empty()) context.terminal().Note("warning: " + lost);
   return context.Print(
-      Show(context.style(),
-           {.simple =
-                [&] { return (*named)->directory + "\n" + Findings(*report, (*named)->catalogue); },
-            .json = [&] { return Json(*report, (*named)->catalogue); }}));
+      Show(context.style(), {.simple =
+                                 [&] {
+                                   return (*named)->directory + "\n" +
+                                          ((*named)->is_encrypted ? "  encrypted\n"
+                                                                  : "  not encrypted\n") +
+                                          Findings(*report, (*named)->catalogue);
+                                 },
+                             .json = [&] { return Json(*report, (*named)->catalogue); }}));
 }
 
 ExitCode RunArchiveVerify(Context& context) {

@@ -9,6 +9,7 @@
 
 #include "base/bytes.h"
 #include "base/check.h"
+#include "base/numbers.h"
 #include "base/text.h"
 
 namespace keel::backup {
@@ -32,6 +33,10 @@ struct Transfer {
 size_t OnBody(char* bytes, size_t /*one*/, size_t size, void* context) {
   auto* const transfer = static_cast<Transfer*>(context);
   if (transfer->reply.body.size() + size > transfer->request->reply_bytes_max) return 0;
+  if (transfer->reply.body.empty()) {
+    const auto length = ParseNumber<size_t>(transfer->reply.Header("content-length"));
+    transfer->reply.body.reserve(std::min(length.value_or(0), transfer->request->reply_bytes_max));
+  }
   transfer->reply.body.append(bytes, size);
   return size;
 }

@@ -73,7 +73,7 @@ void CheckRehearsals(const SurveyedMember& leader, const Backups& backups,
   if (interval == 0) {
     finding.name = "rehearsals-off";
     finding.what = "restores are not rehearsed, because --archive-rehearsal-interval is 0";
-    finding.advice = "remove that flag, or try `keelctl archive restore` yourself regularly";
+    finding.advice = "remove that flag, or try `keelctl restore` yourself regularly";
     return findings->push_back(std::move(finding));
   }
   if (backups.has_rehearsal_failed) {

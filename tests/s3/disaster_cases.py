@@ -182,6 +182,8 @@ def a_founder_that_has_lost_its_disk_does_not_split_a_grown_cluster(cluster):
         add = ("member", "add", name, f"--peer-urls={member.peer_url}", f"--endpoints={founder.endpoint}")
         member.join(wait_for("the member is added", lambda: cluster.keelctl(*add, variables={"KEELCTL_ENDPOINTS": None}).stdout))
         cluster.wait_healthy()
+        # Until then, the next member's --initial-cluster would lack this name.
+        wait_for("the founder knows the name", lambda: name in cluster.keelctl("member", "list", add[-1], variables={"KEELCTL_ENDPOINTS": None}).stdout)
     wait_until_archived(cluster)
     founder.kill()
     shutil.rmtree(founder.data_dir)

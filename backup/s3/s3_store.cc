@@ -41,7 +41,8 @@ class S3Store final : public ObjectStore {
     for (ObjectInfo& object : listing.objects) listing.folders.push_back(std::move(object.name));
     // Some servers repeat the folder that a marker names.
     std::ranges::sort(listing.folders);
-    listing.folders.erase(std::ranges::unique(listing.folders).begin(), listing.folders.end());
+    listing.folders.erase(std::unique(listing.folders.begin(), listing.folders.end()),
+                          listing.folders.end());
     return std::move(listing.folders);
   }
   Result<std::string> Get(const std::string& name) override {

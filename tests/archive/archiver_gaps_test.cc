@@ -41,15 +41,15 @@ TEST_F(ArchiverTest, AFullLogCausesAGapAndANewBase) {
 // The archive's machine loses power twice: after a leader died during a write, and after the next
 // leader continued from the files that it found.
 TEST_F(ArchiverTest, ANewLeaderSyncsTheFilesOfADeadOne) {
-  log_.is_idle = false;  // the write of a tip would sync the directory too
   PutFor(1'000);
   for (int turn = 0; turn < 4; ++turn) {
     FailSyncsOfNames();
     PutFor(1'000);  // the new files are visible but not durable
     world_.RunFor(2'500 * kMs);
-    ClearFaults();
+    FailWrites();  // the write of a tip would sync the directory too
     Lead(1 - log_.leader);
     world_.RunFor(3'000 * kMs);  // there is nothing new to archive
+    ClearFaults();
     log_.base = log_.marked;     // now only the archive has these entries
     files_.Crash({.mode = simfs::LossMode::kEverything});
     PutFor(1'000);

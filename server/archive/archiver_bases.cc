@@ -317,7 +317,8 @@ void Archiver::Clean() {
   });
 }
 
-// Nothing is lost if old objects stay, as in a bucket with object lock. So this raises no alarm.
+// The archiver logs a failed cleanup but raises no alarm, because extra objects harm no restore.
+// A bucket with object lock refuses deletes all the time.
 void Archiver::OnCleaned(const Status& status) {
   if (status.code() == Code::kCancelled) return;
   MutexLock lock(&counts_mutex_);

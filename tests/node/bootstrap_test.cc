@@ -66,7 +66,8 @@ class BootstrapTest : public testing::Test {
     member.files = std::move(*files);
     Run(name, "");
   }
-  // As in FirstStart, a member that restores runs two bootstraps, and restores between them.
+  // The first bootstrap waits until all members answer. The member then restores its backup, and
+  // the second bootstrap makes the members agree on the restored state.
   void Run(const std::string& name, const std::string& restore_point) {
     Member& member = members_.at(name);
     Bootstrap::Options options;

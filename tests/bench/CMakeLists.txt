@@ -14,14 +14,16 @@ keel_program(client-bench SOURCES client_bench.cc DEPS keel_client LINKS ${KEEL_
 # The load generator of data_side.py.
 keel_program(data-load SOURCES data_workloads.cc data_load.cc DEPS net api LINKS ${KEEL_GFLAGS})
 keel_link_allocator(data-load)
-# The slow disk of apps_bench.py.
+# The application of partitions_bench.py.
+keel_program(steady-client SOURCES steady_client.cc DEPS keel_client LINKS ${KEEL_GFLAGS})
+# The slow disk of apps_bench.py and partitions_bench.py.
 keel_program(slow-syncs SOURCES slow_syncs.cc)
 
 # No test needs these programs, so they are built only on request.
 set_target_properties(kv-layout-bench kv-open-bench client-bench PROPERTIES EXCLUDE_FROM_ALL TRUE)
 
 if(KEEL_SANITIZE OR NOT TARGET keeld)
-  set_target_properties(data-load slow-syncs PROPERTIES EXCLUDE_FROM_ALL TRUE)
+  set_target_properties(data-load steady-client slow-syncs PROPERTIES EXCLUDE_FROM_ALL TRUE)
 else()
   find_program(KEEL_SYSTEM_PYTHON python3 PATHS /usr/bin NO_DEFAULT_PATH REQUIRED)
   keel_check(bench_smoke LABELS conformance HEAVY

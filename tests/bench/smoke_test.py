@@ -53,6 +53,17 @@ def each_condition_of_the_main_benchmark_takes_effect(_):
             apps_bench.Deployment(stack, PROGRAMS / "keeld", section, argparse.Namespace(slow_syncs=PROGRAMS / "slow-syncs"))
 
 
+def a_partition_and_its_price_are_measured(_):
+    """The sections with faults need root."""
+    sections = ["jitter", "disk", "idle", *["failover", "application"] * (os.geteuid() == 0)]
+    command = [sys.executable, "-B", f"{sys.path[0]}/partitions_bench.py", f"--server={PROGRAMS}/keeld", "--peer",
+               f"--client={PROGRAMS}/steady-client", f"--slow-syncs={PROGRAMS}/slow-syncs", "--kinds=dropped", "--members=3",
+               "--apart=20", "--faults=1", "--pause=0.1", "--minutes=0.005", "--only", *sections]
+    output = subprocess.run(command, stdout=subprocess.PIPE, text=True, check=True).stdout
+    for section in sections:
+        check(re.search(rf"^{section}.*\n  .* [\d,.]+$", output, re.MULTILINE), f"{section} has a figure in {output}")
+
+
 def an_attack_runs_beside_another_user(_):
     command = [sys.executable, "-B", f"{sys.path[0]}/costs_bench.py", f"--server={PROGRAMS}/keeld", "--seconds=0.1", "--only", "DeleteRange"]
     contains(subprocess.run(command, stdout=subprocess.PIPE, text=True, check=True).stdout, "DeleteRange, deleted keys")
@@ -73,7 +84,8 @@ def the_scenarios_have_all_their_figures(_):
 
 if __name__ == "__main__":
     CASES = (a_cluster_is_compared_with_another_build, restarts_and_failovers_are_timed, the_scenarios_have_all_their_figures,
-             each_condition_of_the_main_benchmark_takes_effect, an_attack_runs_beside_another_user, the_aged_store_has_all_its_figures)
+             each_condition_of_the_main_benchmark_takes_effect, an_attack_runs_beside_another_user, the_aged_store_has_all_its_figures,
+             a_partition_and_its_price_are_measured)
     with concurrent.futures.ThreadPoolExecutor() as pool:
         ERRORS = [error for error in pool.map(lambda case: judge(case, contextlib.nullcontext, None), CASES) if error]
     report("bench", len(CASES) - len(ERRORS), len(ERRORS), ERRORS)

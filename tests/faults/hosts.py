@@ -29,7 +29,9 @@ RECORD_TYPES = {1: socket.AF_INET, 28: socket.AF_INET6}  # A and AAAA
 FIREWALL = """table bridge firewall {
   set dead { type ipv4_addr; }
   set forgotten { type ipv4_addr . inet_service . ipv4_addr . inet_service; }
+  chain faults { }
   chain everywhere {
+    jump faults
     ip saddr @dead drop
     ip daddr @dead drop
     ip saddr . tcp sport . ip daddr . tcp dport @forgotten drop
@@ -38,7 +40,6 @@ FIREWALL = """table bridge firewall {
   }
   chain arriving { type filter hook prerouting priority 0; jump everywhere; }
   chain leaving { type filter hook output priority 0; jump everywhere; }
-  chain between { type filter hook forward priority 0; }
 }"""
 
 
@@ -50,6 +51,11 @@ def batch(words, text):
 
 def nft(text):
     batch(["nft", "-f", "-"], text + "\n")
+
+
+def drop(matches):
+    """Drops the packets with any of these matches of nft, all from the same moment on."""
+    nft("\n".join(f"add rule bridge firewall faults {match} drop" for match in matches))
 
 
 def encode(text):
@@ -180,12 +186,31 @@ class HostsCluster(Cluster):
             raise AssertionError(f"there is no connection to port {port}")
         nft(f"add element bridge firewall forgotten {{ {', '.join(elements)} }}")
 
-    def start_blackout(self):
-        """Drops all packets between the members. Clients and name servers can still be reached."""
-        nft("add rule bridge firewall between ether type ip drop")
+    def drop_packets(self, links):
+        """Drops all packets from the first member of each pair to the second."""
+        drop(f"ip saddr {sender.address} ip daddr {receiver.address}" for sender, receiver in links)
 
-    def end_blackout(self):
-        nft("flush chain bridge firewall between")
+    def block(self, links, clients_of=()):
+        """Silences the connections that the first member of each pair opens to the peer URL of the second, as a firewall
+        does. A member of Keel sends only on those, so the other direction still works. Also silences the client port of
+        the members in `clients_of`."""
+        def both_ways(source, url):
+            host, port = url.removeprefix("http://").split(":")
+            target = self.dns.addresses.get(host, [host])[0]
+            return [f"ip saddr {source} ip daddr {target} tcp dport {port}", f"ip daddr {source} ip saddr {target} tcp sport {port}"]
+
+        routes = [(sender.address, receiver.peer_url) for sender, receiver in links]
+        routes += [("0.0.0.0/0", member.client_url) for member in clients_of]
+        drop(match for route in routes for match in both_ways(*route))
+
+    def cut_off(self, member, from_clients=False):
+        """Cuts all links between the member and its peers."""
+        links = [link for other in self.others(member) for link in ((member, other), (other, member))]
+        self.block(links, [member] * from_clients)
+
+    def heal(self):
+        """Ends the faults of the three methods above."""
+        nft("flush chain bridge firewall faults")
 
     def close(self):
         self.dns.close()
@@ -193,17 +218,23 @@ class HostsCluster(Cluster):
         super().close()
 
 
-def post(member, path, request, timeout_s=1.0):
-    """Calls the JSON gateway. Returns the reply, or None after an error."""
+def call(member, path, request, timeout_s):
+    """Calls the JSON gateway. Returns the HTTP status and the reply, or (None, None) if there is no reply."""
     connection = http.client.HTTPConnection(member.endpoint, timeout=timeout_s)
     try:
         connection.request("POST", path, json.dumps(request))
         reply = connection.getresponse()
-        return json.load(reply) if reply.status == 200 else None
-    except (OSError, http.client.HTTPException):
-        return None
+        return reply.status, json.load(reply)
+    except (OSError, http.client.HTTPException, json.JSONDecodeError):
+        return None, None
     finally:
         connection.close()
+
+
+def post(member, path, request, timeout_s=1.0):
+    """Calls the JSON gateway. Returns the reply, or None after an error."""
+    status, reply = call(member, path, request, timeout_s)
+    return reply if status == 200 else None
 
 
 def writes(member, key="key", value="value"):

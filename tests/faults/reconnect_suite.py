@@ -8,6 +8,7 @@ cases mostly wait, so all of them run at once."""
 
 import contextlib
 import http.client
+import itertools
 import json
 import pathlib
 import subprocess
@@ -76,10 +77,10 @@ def a_follower_returns_at_a_new_address(cluster):
 
 def black_out(cluster, seconds):
     settle(cluster)
-    cluster.start_blackout()
+    cluster.drop_packets(itertools.permutations(cluster.members, 2))
     equal(writes(cluster.members[0]), False, "a write during the blackout")
     time.sleep(seconds - 1)
-    cluster.end_blackout()
+    cluster.heal()
     return measure_recovery(cluster.members)
 
 

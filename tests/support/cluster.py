@@ -15,6 +15,7 @@ import os
 import pathlib
 import re
 import shutil
+import signal
 import subprocess
 import tempfile
 import urllib.error
@@ -124,6 +125,14 @@ class Member:
     def kill(self):
         self.process.kill()
         self.process.wait()
+
+    def freeze(self):
+        """Stops all threads of the server with SIGSTOP. Its connections stay open."""
+        self.process.send_signal(signal.SIGSTOP)
+        os.waitid(os.P_PID, self.process.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
+
+    def wake(self):
+        self.process.send_signal(signal.SIGCONT)
 
     def stop(self, timeout_s=30):
         """Sends SIGTERM to the server and returns its exit code."""

@@ -130,7 +130,7 @@ def failover(stack, program, label, options, fault, nodes, apart_ms):
             stream = await_write(connection, CALL_TIMEOUT_S)
             time.sleep(random.uniform(0.1, 0.2))  # so that the faults meet all phases of the heartbeats
             began = time.monotonic()
-            with silenced(cluster, leader, fault, options.pause):
+            with silenced(cluster, leader, fault, options.hold):
                 await_write(connection, 0, stream)
                 gaps_ms.append(1000 * (time.monotonic() - began))
                 cluster.leader(among=cluster.others(leader))  # fails if the fault had no effect
@@ -144,7 +144,7 @@ def application(stack, program, label, options, fault, nodes, apart_ms):
     waits_ms, errors = [], take_figures().errors
     for _ in range(options.faults):
         with silenced(cluster, cluster.follower() if options.follower else cluster.leader(), fault, 0):
-            time.sleep(options.pause)
+            time.sleep(options.hold)
             during = take_figures()
         settle(cluster, options.pause)
         after = take_figures()
@@ -274,13 +274,14 @@ def parse_options():
     parser.add_argument("--members", nargs="+", type=int, choices=(3, 5, 7), default=(3, 5))
     parser.add_argument("--apart", nargs="+", type=int, default=(0, 20), metavar="MS", help="round trips between members; default: 0 20")
     parser.add_argument("--faults", type=int, default=10, help="how many faults each cluster meets")
-    parser.add_argument("--pause", type=float, default=2, help="the seconds of a fault, and between two faults")
+    parser.add_argument("--hold", type=float, default=2, help="the seconds of a fault; Keel takes a short one for a false alarm")
+    parser.add_argument("--pause", type=float, default=2, help="the seconds between two faults")
     parser.add_argument("--follower", action="store_true", help="silence a follower instead of the leader in `application`")
     parser.add_argument("--minutes", type=float, default=10, help="the length of jitter, disk and load; idle takes at most 2")
     parser.add_argument("--parallel", type=int, default=6)
     options = parser.parse_args()
-    if min(options.faults, options.pause, options.minutes, options.parallel) <= 0 or min(options.apart) < 0:
-        parser.error("want --faults, --pause, --minutes and --parallel above 0, and --apart of at least 0")
+    if min(options.faults, options.pause, options.minutes, options.parallel) <= 0 or min(options.hold, *options.apart) < 0:
+        parser.error("want --faults, --pause, --minutes and --parallel above 0, and --hold and --apart of at least 0")
     if {"failover", "application"} & set(options.only):
         if os.geteuid() != 0:
             parser.error("the sections failover and application need root for their namespaces: use sudo, or --only")

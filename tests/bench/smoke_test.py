@@ -21,7 +21,7 @@ from suite import check, contains, equal, judge, report
 
 PROGRAMS = pathlib.Path(sys.argv[1])
 # An election ends a load with an error. The members of all benchmarks inherit this setting.
-os.environ["KEEL_ELECTION_TIMEOUT"] = STEADY_LEADER.partition("=")[2]
+os.environ["KEEL_ELECTION_TIMEOUT"] = os.environ["KEEL_ELECTION_TIMEOUT_MIN"] = STEADY_LEADER.partition("=")[2]
 
 
 def bench(script, arguments):
@@ -58,8 +58,9 @@ def a_partition_and_its_price_are_measured(_):
     sections = ["jitter", "disk", "idle", *["failover", "application"] * (os.geteuid() == 0)]
     command = [sys.executable, "-B", f"{sys.path[0]}/partitions_bench.py", f"--server={PROGRAMS}/keeld", "--peer",
                f"--client={PROGRAMS}/steady-client", f"--slow-syncs={PROGRAMS}/slow-syncs", "--kinds=dropped", "--members=3",
-               "--apart=20", "--faults=1", "--pause=0.1", "--minutes=0.005", "--only", *sections]
-    output = subprocess.run(command, stdout=subprocess.PIPE, text=True, check=True).stdout
+               "--apart=20", "--faults=1", "--hold=0.1", "--pause=0.1", "--minutes=0.005", "--only", *sections]
+    defaults = {name: value for name, value in os.environ.items() if not name.startswith("KEEL_ELECTION_")}
+    output = subprocess.run(command, stdout=subprocess.PIPE, text=True, check=True, env=defaults).stdout
     for section in sections:
         check(re.search(rf"^{section}.*\n  .* [\d,.]+$", output, re.MULTILINE), f"{section} has a figure in {output}")
 

@@ -1,6 +1,6 @@
 # These suites test real server processes under faults: kills, pauses, network failures, full disks,
-# old logs and many clients. The suites network, reconnect and disk need root, because they create
-# network namespaces and mount a small disk. Without root they fail and say so.
+# old logs and many clients. The suites network, partitions, libkeel, reconnect and disk need root,
+# because they create network namespaces and mount a small disk. Without root they fail and say so.
 find_program(KEEL_SYSTEM_PYTHON python3 PATHS /usr/bin NO_DEFAULT_PATH REQUIRED)
 if(TARGET keeld)
   function(keel_faults suite)
@@ -18,6 +18,8 @@ if(TARGET keeld)
   keel_faults(leaders)
   keel_faults(outage SLOW_SECONDS 3000)
   keel_faults(network SLOW_SECONDS 1500)
+  keel_faults(partitions)
+  keel_faults(libkeel)
   keel_faults(reconnect SLOW_SECONDS 600)
   keel_faults(behind SLOW_SECONDS 900)
   keel_faults(rotation SLOW_SECONDS 3000)

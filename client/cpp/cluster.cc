@@ -12,13 +12,16 @@ namespace {
 // it took effect.
 constexpr Method kList{.path = "/etcdserverpb.Cluster/MemberList", .retry = Retry::kRead};
 constexpr Method kAdd{
-    .path = "/etcdserverpb.Cluster/MemberAdd", .retry = Retry::kSafe, .patient = true};
-constexpr Method kRemove{
-    .path = "/etcdserverpb.Cluster/MemberRemove", .retry = Retry::kSafe, .patient = true};
-constexpr Method kUpdate{
-    .path = "/etcdserverpb.Cluster/MemberUpdate", .retry = Retry::kSafe, .patient = true};
-constexpr Method kPromote{
-    .path = "/etcdserverpb.Cluster/MemberPromote", .retry = Retry::kSafe, .patient = true};
+    .path = "/etcdserverpb.Cluster/MemberAdd", .retry = Retry::kSafe, .length = Length::kUnlimited};
+constexpr Method kRemove{.path = "/etcdserverpb.Cluster/MemberRemove",
+                         .retry = Retry::kSafe,
+                         .length = Length::kUnlimited};
+constexpr Method kUpdate{.path = "/etcdserverpb.Cluster/MemberUpdate",
+                         .retry = Retry::kSafe,
+                         .length = Length::kUnlimited};
+constexpr Method kPromote{.path = "/etcdserverpb.Cluster/MemberPromote",
+                          .retry = Retry::kSafe,
+                          .length = Length::kUnlimited};
 
 Route ForChanges() { return {.kind = Route::Kind::kPreferLeader}; }
 

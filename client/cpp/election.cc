@@ -13,7 +13,9 @@ namespace keel::client {
 namespace {
 
 constexpr Method kProclaim{.path = "/v3electionpb.Election/Proclaim", .retry = Retry::kOnce};
-constexpr Method kResign{.path = "/v3electionpb.Election/Resign", .retry = Retry::kIdempotent};
+constexpr Method kResign{.path = "/v3electionpb.Election/Resign",
+                         .retry = Retry::kOnce,
+                         .retry_without_session = Retry::kIdempotent};
 constexpr Method kLeader{.path = "/v3electionpb.Election/Leader", .retry = Retry::kRead};
 
 Route ForElections() { return {.kind = Route::Kind::kPreferLeader}; }

@@ -16,7 +16,8 @@ namespace keel::client {
 
 namespace {
 
-constexpr Method kListChanges{.path = "/keel.api.History/Changes", .retry = Retry::kRead};
+constexpr Method kListChanges{
+    .path = "/keel.api.History/Changes", .retry = Retry::kRead, .length = Length::kLong};
 constexpr Method kRevisionAt{.path = "/keel.api.History/RevisionAt", .retry = Retry::kRead};
 constexpr uint64_t kDiffPageKeys = 1'000;
 

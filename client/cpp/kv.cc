@@ -13,10 +13,11 @@ namespace keel::client {
 namespace {
 
 constexpr Method kRange{.path = "/etcdserverpb.KV/Range", .retry = Retry::kRead};
+constexpr Method kScan{.path = kRange.path, .retry = Retry::kRead, .length = Length::kLong};
 constexpr Method kPut{.path = "/etcdserverpb.KV/Put", .retry = Retry::kOnce};
 constexpr Method kDelete{.path = "/etcdserverpb.KV/DeleteRange", .retry = Retry::kOnce};
 constexpr Method kCompact{
-    .path = "/etcdserverpb.KV/Compact", .retry = Retry::kOnce, .patient = true};
+    .path = "/etcdserverpb.KV/Compact", .retry = Retry::kOnce, .length = Length::kUnlimited};
 constexpr const char* kEtcdTxnPath = "/etcdserverpb.KV/Txn";
 constexpr const char* kKeelTxnPath = "/keel.api.KV/Txn";
 constexpr uint64_t kPageSize = 1'000;
@@ -31,6 +32,16 @@ bool ReadsOnly(const Txn& txn) {
   };
   return std::all_of(txn.then_steps().begin(), txn.then_steps().end(), reads) &&
          std::all_of(txn.else_steps().begin(), txn.else_steps().end(), reads);
+}
+
+bool ReadsRange(const Txn& txn) {
+  const auto reads_range = [](const Txn::Step& step) {
+    if (const auto* nested = std::get_if<Txn>(&step)) return ReadsRange(*nested);
+    const auto* get = std::get_if<GetRequest>(&step);
+    return get != nullptr && !get->range.IsOne();
+  };
+  return std::ranges::any_of(txn.then_steps(), reads_range) ||
+         std::ranges::any_of(txn.else_steps(), reads_range);
 }
 
 template <class Answer>
@@ -65,7 +76,7 @@ Operation Kv::StartGet(GetRequest request, Done<Result<GetResult>> done) const {
   const bool serializable =
       view_.read == ReadMode::kSerializable || view_.read == ReadMode::kNearest;
   return StartCall<etcdserverpb::RangeResponse>(
-      view_, kRange, Route::Of(view_.read),
+      view_, request.range.IsOne() ? kRange : kScan, Route::Of(view_.read),
       Encode(GetEncoding{.prefix = view_.prefix, .serializable = serializable}, request),
       std::move(done), [prefix = view_.prefix](etcdserverpb::RangeResponse* response) {
         return Result<GetResult>(Decode(prefix, response));
@@ -94,7 +105,8 @@ Operation Kv::StartDelete(DeleteRequest request, Done<Result<DeleteResult>> done
 Operation Kv::StartCommit(Txn request, Done<Result<TxnResult>> done) const {
   const bool needs_keel = NeedsKeel(request);
   const Method method{.path = needs_keel ? kKeelTxnPath : kEtcdTxnPath,
-                      .retry = ReadsOnly(request) ? Retry::kRead : Retry::kOnce};
+                      .retry = ReadsOnly(request) ? Retry::kRead : Retry::kOnce,
+                      .length = ReadsRange(request) ? Length::kLong : Length::kShort};
   if (needs_keel) done = ExplainKeelTxnErrors(view_.prefix, std::move(done));
   return StartCall<api::TxnResponse>(view_, method, ForWrites(), Encode(view_.prefix, request),
                                      std::move(done),

@@ -10,11 +10,13 @@ namespace {
 
 constexpr Method kGrant{.path = "/etcdserverpb.Lease/LeaseGrant", .retry = Retry::kOnce};
 constexpr Method kRevoke{.path = "/etcdserverpb.Lease/LeaseRevoke", .retry = Retry::kOnce};
-constexpr Method kTimeToLive{.path = "/etcdserverpb.Lease/LeaseTimeToLive", .retry = Retry::kRead};
-constexpr Method kLeases{.path = "/etcdserverpb.Lease/LeaseLeases", .retry = Retry::kRead};
-// A stream of requests and responses. With one of each, it works like a unary call.
-constexpr Method kKeepAlive{.path = "/etcdserverpb.Lease/LeaseKeepAlive",
-                            .retry = Retry::kIdempotent};
+constexpr Method kTimeToLive{
+    .path = "/etcdserverpb.Lease/LeaseTimeToLive", .retry = Retry::kRead, .length = Length::kLong};
+constexpr Method kLeases{
+    .path = "/etcdserverpb.Lease/LeaseLeases", .retry = Retry::kRead, .length = Length::kLong};
+// A stream of requests and responses. With one of each, it works like a unary call. A renewal
+// changes no data, so it is repeated and hedged like a read.
+constexpr Method kKeepAlive{.path = "/etcdserverpb.Lease/LeaseKeepAlive", .retry = Retry::kRead};
 
 Route ForLeases() { return {.kind = Route::Kind::kPreferLeader}; }
 int64_t Signed(LeaseId id) { return static_cast<int64_t>(id.value()); }

@@ -9,7 +9,10 @@ namespace keel::client {
 
 namespace {
 
-constexpr Method kUnlock{.path = "/v3lockpb.Lock/Unlock", .retry = Retry::kIdempotent};
+// The session keeps a late copy from deleting the key of a later request with the same lease.
+constexpr Method kUnlock{.path = "/v3lockpb.Lock/Unlock",
+                         .retry = Retry::kOnce,
+                         .retry_without_session = Retry::kIdempotent};
 
 Route ForLocks() { return {.kind = Route::Kind::kPreferLeader}; }
 

@@ -11,14 +11,17 @@ namespace {
 
 constexpr Method kStatus{.path = "/etcdserverpb.Maintenance/Status", .retry = Retry::kRead};
 constexpr Method kAlarm{.path = "/etcdserverpb.Maintenance/Alarm", .retry = Retry::kIdempotent};
-constexpr Method kDefragment{
-    .path = "/etcdserverpb.Maintenance/Defragment", .retry = Retry::kIdempotent, .patient = true};
+constexpr Method kDefragment{.path = "/etcdserverpb.Maintenance/Defragment",
+                             .retry = Retry::kIdempotent,
+                             .length = Length::kUnlimited};
 constexpr Method kHash{
-    .path = "/etcdserverpb.Maintenance/Hash", .retry = Retry::kRead, .patient = true};
-constexpr Method kHashKv{
-    .path = "/etcdserverpb.Maintenance/HashKV", .retry = Retry::kRead, .patient = true};
-constexpr Method kMoveLeader{
-    .path = "/etcdserverpb.Maintenance/MoveLeader", .retry = Retry::kSafe, .patient = true};
+    .path = "/etcdserverpb.Maintenance/Hash", .retry = Retry::kRead, .length = Length::kUnlimited};
+constexpr Method kHashKv{.path = "/etcdserverpb.Maintenance/HashKV",
+                         .retry = Retry::kRead,
+                         .length = Length::kUnlimited};
+constexpr Method kMoveLeader{.path = "/etcdserverpb.Maintenance/MoveLeader",
+                             .retry = Retry::kSafe,
+                             .length = Length::kUnlimited};
 constexpr const char* kSnapshot = "/etcdserverpb.Maintenance/Snapshot";
 
 // Learners reject most of these calls, so they go to a voter.

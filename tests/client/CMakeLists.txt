@@ -6,7 +6,7 @@ find_library(KEEL_GFLAGS gflags REQUIRED)
 keel_program(client_live_test SOURCES live_test.cc sharding_live.cc transaction_live.cc undo_model_live.cc
              DEPS keel_client LINKS GTest::gtest GTest::gtest_main)
 keel_program(client_load
-             SOURCES load_main.cc load_coroutines.cc load_locks.cc load_once.cc load_watch.cc
+             SOURCES load_main.cc load_coroutines.cc load_locks.cc load_once.cc load_silence.cc load_watch.cc
              DEPS keel_client LINKS ${KEEL_GFLAGS})
 
 # The suite starts three members, and kills and pauses them. With --slow it runs the full number of

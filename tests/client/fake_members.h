@@ -36,6 +36,7 @@ struct ReceivedRequest {
   std::string sequence;
   std::string acknowledged;
   std::string token;
+  bool is_probe = false;  // a linearizable MemberList
 };
 
 class FakeMembers {
@@ -50,7 +51,13 @@ class FakeMembers {
   };
   using Method = std::function<Answer(const ReceivedRequest&)>;
 
-  explicit FakeMembers(size_t count) : down_(count) {
+  enum class Fault : uint8_t {
+    kNone,
+    kFrozen,  // the member replies to no unary call
+    kCutOff,  // it only describes itself and lists the members, without asking its peers
+  };
+
+  explicit FakeMembers(size_t count) : down_(count), faults_(count) {
     for (size_t i = 0; i < count; ++i) tables_.push_back(std::make_unique<net::MethodTable>());
     Serve("/etcdserverpb.Maintenance/Status", [this](const ReceivedRequest& received) {
       etcdserverpb::StatusResponse response;
@@ -83,12 +90,17 @@ class FakeMembers {
   void ServeStream(const std::string& path, const net::StreamingMethod& method) {
     for (auto& table : tables_) table->AddStreaming(path, method);
   }
+  void ServeStreamAt(size_t member, const std::string& path, net::StreamingMethod method) {
+    tables_[member]->AddStreaming(path, std::move(method));
+  }
 
-  // Returns options that name only the first member. Even a busy machine reaches no timeout.
+  // Returns options that name only the first member. Even a busy machine reaches no timeout,
+  // and sends no request twice.
   [[nodiscard]] Options ClientOptions() {
     Options options{.endpoints = {NameOf(0)},
                     .timeout = Milliseconds(120'000),
                     .attempt_timeout = Milliseconds(60'000),
+                    .hedge_delay_min = Milliseconds(0),
                     .backoff_min = Milliseconds(1),
                     .backoff_max = Milliseconds(20),
                     .seed = 7};
@@ -105,6 +117,15 @@ class FakeMembers {
   void SetDown(size_t member, bool down) {
     const std::lock_guard lock(mutex_);
     down_[member] = down;
+  }
+  void SetFault(size_t member, Fault fault) {
+    const std::lock_guard lock(mutex_);
+    faults_[member] = fault;
+  }
+  // Sends `answer` for all requests to `path` that have got no reply from this member. Call this on
+  // the client's thread.
+  void Release(size_t member, const std::string& path, const Answer& answer) {
+    for (const net::ServerCall& call : std::exchange(held_[{member, path}], {})) Send(call, answer);
   }
   void SetLeader(size_t member) {
     const std::lock_guard lock(mutex_);
@@ -167,44 +188,57 @@ class FakeMembers {
     return down_[member];
   }
 
+  static void Send(const net::ServerCall& call, const Answer& answer) {
+    if (answer.lost) {
+      net::Metadata trailers;
+      trailers.Add({net::kAnswerLost, "true"});
+      return call.Finish({.status = answer.status, .trailers = std::move(trailers)});
+    }
+    if (!answer.status.ok()) return call.Finish(answer.status);
+    call.Reply(Payload::Of(answer.message));
+  }
+
   void AddTo(size_t member, const std::string& path) {
-    tables_[member]->AddUnary(
-        path, [this, member, path](net::ServerCall call, const net::CallContext& context,
-                                   std::string_view request) {
-          const auto field = [&](std::string_view name) {
-            return std::string(context.metadata.Find(name).value_or(std::string_view()));
-          };
-          const ReceivedRequest received{.member = member,
-                                         .path = path,
-                                         .message = std::string(request),
-                                         .session = field("keel-session"),
-                                         .sequence = field("keel-sequence"),
-                                         .acknowledged = field("keel-acknowledged"),
-                                         .token = field("token")};
-          Answer answer;
-          {
-            const std::lock_guard lock(mutex_);
-            received_.push_back(received);
-            answer = methods_.at(path)(received);
-          }
-          if (answer.silent) return;
-          if (answer.lost) {
-            net::Metadata trailers;
-            trailers.Add({net::kAnswerLost, "true"});
-            return call.Finish({.status = answer.status, .trailers = std::move(trailers)});
-          }
-          if (!answer.status.ok()) return call.Finish(answer.status);
-          call.Reply(Payload::Of(answer.message));
-        });
+    tables_[member]->AddUnary(path, [this, member, path](net::ServerCall call,
+                                                         const net::CallContext& context,
+                                                         std::string_view request) {
+      const auto field = [&](std::string_view name) {
+        return std::string(context.metadata.Find(name).value_or(std::string_view()));
+      };
+      etcdserverpb::MemberListRequest list;
+      const bool lists =
+          path == "/etcdserverpb.Cluster/MemberList" && list.ParseFromString(std::string(request));
+      const ReceivedRequest received{.member = member,
+                                     .path = path,
+                                     .message = std::string(request),
+                                     .session = field("keel-session"),
+                                     .sequence = field("keel-sequence"),
+                                     .acknowledged = field("keel-acknowledged"),
+                                     .token = field("token"),
+                                     .is_probe = list.linearizable()};
+      const bool is_local =
+          path == "/etcdserverpb.Maintenance/Status" || (lists && !received.is_probe);
+      Answer answer{.silent = true};
+      {
+        const std::lock_guard lock(mutex_);
+        received_.push_back(received);
+        if (faults_[member] == Fault::kNone || (faults_[member] == Fault::kCutOff && is_local)) {
+          answer = methods_.at(path)(received);
+        }
+      }
+      answer.silent ? held_[{member, path}].push_back(call) : Send(call, answer);
+    });
   }
 
   const net::SystemClock clock_;
   std::vector<std::unique_ptr<net::MethodTable>> tables_;
+  std::map<std::pair<size_t, std::string>, std::vector<net::ServerCall>> held_;
   std::mutex mutex_;
   // mutex_ protects the members below.
   std::map<std::string, Method> methods_;
   std::vector<ReceivedRequest> received_;
   std::vector<bool> down_;
+  std::vector<Fault> faults_;
   size_t leader_ = 0;
   uint64_t term_ = 1;
   uint64_t sessions_ = 0;

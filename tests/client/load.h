@@ -30,6 +30,10 @@ struct LoadOptions {
 // order.
 [[nodiscard]] bool LoadWatch(const LoadOptions& options);
 
+// Uses every kind of operation while the suite silences a member; load_silence.cc has the protocol.
+// Each must succeed without the help of a timeout.
+[[nodiscard]] bool LoadSilence(const LoadOptions& options);
+
 // Four clients increment a number, protected only by a lock. No increment may be lost.
 [[nodiscard]] bool LoadLocks(const LoadOptions& options);
 

@@ -1,6 +1,6 @@
 // Runs one workload of load.h against a cluster:
 //
-// client_load --mode coroutines|locks|once|watch --endpoints A,B,C
+// client_load --mode coroutines|locks|once|silence|watch --endpoints A,B,C
 #include <gflags/gflags.h>
 
 #include <iostream>
@@ -8,7 +8,7 @@
 
 #include "tests/client/load.h"
 
-DEFINE_string(mode, "", "coroutines, locks, once or watch");
+DEFINE_string(mode, "", "coroutines, locks, once, silence or watch");
 DEFINE_string(endpoints, "", "client addresses of the cluster, separated by commas");
 DEFINE_uint64(count, 1000,
               "number of puts in `once`, of changes in `watch`, and of operations in `coroutines` "
@@ -32,10 +32,12 @@ int main(int argc, char** argv) {
     is_ok = keel::client::LoadOnce(options);
   } else if (FLAGS_mode == "watch") {
     is_ok = keel::client::LoadWatch(options);
+  } else if (FLAGS_mode == "silence") {
+    is_ok = keel::client::LoadSilence(options);
   } else if (FLAGS_mode == "locks") {
     is_ok = keel::client::LoadLocks(options);
   } else {
-    std::cerr << "invalid --mode: want coroutines, locks, once or watch\n";
+    std::cerr << "invalid --mode: want coroutines, locks, once, silence or watch\n";
   }
   std::cout << (is_ok ? "ok" : "FAILED") << std::endl;
   return is_ok ? 0 : 1;

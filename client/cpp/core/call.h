@@ -1,6 +1,8 @@
 // The state of one unary call, from Submit() until it ends. Only core/*.cc include this header.
 #pragma once
 
+#include <algorithm>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -10,9 +12,32 @@
 
 namespace keel::client {
 
+// One request of a call at one member.
+struct Dispatcher::Attempt {
+  uint32_t number = 0;
+  EndpointPool::Endpoint* endpoint = nullptr;
+  net::ClientCallId id;
+  uint64_t sent_us = 0;
+  // Its member is silent, so another attempt has taken over. Only its success still matters.
+  bool is_replaced = false;
+};
+
 struct Dispatcher::Call {
+  struct Failure {
+    Outcome outcome;
+    Status status;
+  };
+
   explicit Call(CallSpec from) : spec(std::move(from)), request_bytes(spec.request.size()) {
     if (!spec.own_path.empty()) spec.path = spec.own_path;
+  }
+
+  // Two members may work on a read at once, and on a write whose sequence number is the same.
+  [[nodiscard]] bool MayRunTwice() const {
+    return spec.retry == Retry::kRead || once.sequence != 0;
+  }
+  [[nodiscard]] bool HasActiveAttempt() const {
+    return std::ranges::any_of(running, [](const Attempt& each) { return !each.is_replaced; });
   }
 
   CallSpec spec;
@@ -27,12 +52,16 @@ struct Dispatcher::Call {
   // Begin().
   bool beginning = false;
 
-  // ---- the running attempt, if any ----
-  EndpointPool::Endpoint* endpoint = nullptr;
-  net::ClientCallId running;
-  uint64_t attempt_us = 0;
+  // The oldest one is first. A call adds an attempt only at a member that has none, or in place of
+  // one that has ended, so there are no more of them than members.
+  std::vector<Attempt> running;
+  // A call takes from the budget only once.
+  bool is_hedged = false;
+  // The failure that ends a write unless one of its running attempts gets the reply.
+  std::optional<Failure> deferred;
 
   uint32_t attempts = 0;
+  uint32_t backoffs = 0;
   bool has_logged_in_again = false;
   uint32_t ambiguous_failures = 0;
   // Attempts that timed out.

@@ -1,8 +1,10 @@
-// Runs the attempts of a call: picks a member, interprets the result, and retries or ends the call.
+// Runs the attempts of a call: picks a member, adds another one if the reply is late, interprets
+// the results, and retries or ends the call.
 #include <algorithm>
 #include <array>
 #include <charconv>
 #include <utility>
+#include <vector>
 
 #include "api/etcdserverpb/auth.pb.h"
 #include "client/cpp/core/call.h"
@@ -21,6 +23,11 @@ constexpr std::string_view kAuthenticate = "/etcdserverpb.Auth/Authenticate";
 // Returns whether a call may be sent again although the server may have executed it.
 bool IsRepeatable(Retry retry) { return retry != Retry::kUnsent && retry != Retry::kSafe; }
 
+Hedging::Kind KindOf(const CallSpec& spec) {
+  if (spec.retry != Retry::kRead) return Hedging::Kind::kWrite;
+  return spec.path == kAuthenticate ? Hedging::Kind::kLogin : Hedging::Kind::kRead;
+}
+
 void AddNumber(net::Metadata* metadata, std::string_view name, uint64_t number) {
   std::array<char, 20> digits{};
   const auto [end, error] = std::to_chars(digits.data(), digits.data() + digits.size(), number);
@@ -30,9 +37,9 @@ void AddNumber(net::Metadata* metadata, std::string_view name, uint64_t number) 
 }  // namespace
 
 // Receives the events of one attempt from its channel.
-class Dispatcher::Attempt final : public net::CallObserver {
+class Dispatcher::AttemptObserver final : public net::CallObserver {
  public:
-  Attempt(Dispatcher* core, const Call& call)
+  AttemptObserver(Dispatcher* core, const Call& call)
       : core_(core), number_(call.number), attempt_(call.attempts) {}
 
   net::Flow OnMessage(std::string_view message) override {
@@ -72,16 +79,17 @@ void Dispatcher::TryCall(Call* call) {
   }
   if (endpoint == nullptr) {
     if (call->spec.route.kind == Route::Kind::kEndpoint) {
-      return Finish(call, pool_.Parse(call->spec.route.endpoint).status());
+      return Fail(call, pool_.Parse(call->spec.route.endpoint).status());
     }
     if (call->spec.route.kind != Route::Kind::kLeader) return TryOnceMemberIsPicked(call);
     member_discovery_.RefreshSoon();
     return TryAgain(call, Unavailable("the leader is not known"), false);
   }
+  StartAttempt(call, endpoint, now_us);
+}
+
+void Dispatcher::StartAttempt(Call* call, EndpointPool::Endpoint* endpoint, uint64_t now_us) {
   ++call->attempts;
-  call->endpoint = endpoint;
-  call->attempt_us = now_us;
-  ++endpoint->in_flight;
   net::CallOptions options{.path = std::string(call->spec.path), .metadata = Credentials()};
   for (const auto& [name, value] : call->spec.metadata) options.metadata.Add({name, value});
   if (call->once.sequence != 0) {
@@ -92,16 +100,66 @@ void Dispatcher::TryCall(Call* call) {
   if (call->deadline_us != 0) options.timeout_us = call->deadline_us - now_us;
   const uint64_t limit_us = ToUs(options_.attempt_timeout)
                             << std::min(call->attempt_timeouts, kAttemptTimeoutsCounted);
-  if (IsRepeatable(call->spec.retry) && !call->spec.patient && limit_us != 0 &&
+  if (IsRepeatable(call->spec.retry) && call->spec.length != Length::kUnlimited && limit_us != 0 &&
       call->spec.route.kind != Route::Kind::kEndpoint) {
     if (options.timeout_us == 0 || options.timeout_us > limit_us) options.timeout_us = limit_us;
   }
   net::Channel* const channel = pool_.ChannelOf(endpoint);
-  call->running = channel->Start(std::move(options), std::make_unique<Attempt>(this, *call));
+  const net::ClientCallId id =
+      channel->Start(std::move(options), std::make_unique<AttemptObserver>(this, *call));
+  call->running.push_back(
+      {.number = call->attempts, .endpoint = endpoint, .id = id, .sent_us = now_us});
   // A channel always accepts the first message. If the call has already ended, OnDone() reports
   // that.
-  (void)channel->Write(call->running, call->request);
-  channel->CloseWrites(call->running);
+  (void)channel->Write(id, call->request);
+  channel->CloseWrites(id);
+  silence_detector_.OnCallStarted(now_us);
+}
+
+bool Dispatcher::CheckLateCalls() {
+  const uint64_t now_us = NowUs();
+  bool is_waiting = false;
+  std::vector<Call*> late;
+  for (const auto& [number, call] : calls_) {
+    if (call->spec.route.kind == Route::Kind::kEndpoint) continue;
+    const uint64_t delay_us = hedging_.DelayUs(KindOf(call->spec));
+    bool is_late = false;
+    for (const Attempt& attempt : call->running) {
+      if (attempt.is_replaced) continue;
+      is_waiting = true;
+      if (now_us < attempt.sent_us + delay_us && !attempt.endpoint->silent) continue;
+      is_late = true;
+      silence_detector_.OnLateCall(attempt.endpoint, attempt.sent_us);
+    }
+    const bool has_time = call->deadline_us == 0 || now_us < call->deadline_us;
+    if (is_late && has_time && call->MayRunTwice() && !call->deferred) late.push_back(call.get());
+  }
+  // The budget goes to the calls that have waited longest.
+  std::ranges::sort(late, {}, &Call::number);
+  for (Call* const call : late) SendToAnotherMember(call, now_us);
+  return is_waiting;
+}
+
+// The earlier attempts go on, because their member may answer first, or have the only full reply.
+void Dispatcher::SendToAnotherMember(Call* call, uint64_t now_us) {
+  const auto stuck = std::ranges::find_if(call->running, [](const Attempt& attempt) {
+    return attempt.endpoint->silent && !attempt.is_replaced;
+  });
+  const bool is_hedge = stuck == call->running.end();
+  if (is_hedge && (call->is_hedged || call->spec.length != Length::kShort || !hedging_.HasBudget()))
+    return;
+  std::vector<EndpointPool::Endpoint*> taken;
+  taken.reserve(call->running.size());
+  for (const Attempt& attempt : call->running) taken.push_back(attempt.endpoint);
+  EndpointPool::Endpoint* const endpoint = pool_.PickAnother(call->spec.route, taken);
+  if (endpoint == nullptr) return;
+  if (is_hedge) {
+    hedging_.Spend();
+    call->is_hedged = true;
+  } else {
+    stuck->is_replaced = true;
+  }
+  StartAttempt(call, endpoint, now_us);
 }
 
 void Dispatcher::TryOnceMemberIsPicked(Call* call) {
@@ -111,7 +169,7 @@ void Dispatcher::TryOnceMemberIsPicked(Call* call) {
     Call* const waiting = found->second.get();
     if (status.ok()) return TryCall(waiting);
     if (waiting->spec.retry == Retry::kUnsent) return Finish(waiting, status);
-    if (pool_.AllRefuseTls() && !waiting->maybe_executed) return Finish(waiting, status);
+    if (pool_.AllRefuseTls() && !waiting->maybe_executed) return Fail(waiting, status);
     TryAgain(waiting, status, false);
   });
 }
@@ -120,7 +178,7 @@ void Dispatcher::TryOnceLoggedIn(Call* call) {
   login_.Await([this, number = call->number](const Status& status) {
     const auto found = calls_.find(number);
     if (found == calls_.end()) return;
-    status.ok() ? TryCall(found->second.get()) : Finish(found->second.get(), status);
+    status.ok() ? TryCall(found->second.get()) : Fail(found->second.get(), status);
   });
 }
 
@@ -145,53 +203,74 @@ void Dispatcher::Authenticate(std::function<void(Status, std::string token)> don
 void Dispatcher::OnAttemptEnd(uint64_t number, uint32_t attempt, Outcome outcome, Status status,
                               std::string response) {
   const auto found = calls_.find(number);
-  // The call was cancelled, or it has already started another attempt.
-  if (found == calls_.end() || found->second->attempts != attempt) return;
+  // The call was cancelled, or another attempt has ended it.
+  if (found == calls_.end()) return;
   Call* const call = found->second.get();
-  NoteEnd(call, status, outcome == Outcome::kUnreachable);
+  const auto place = std::ranges::find(call->running, attempt, &Attempt::number);
+  const Attempt ended = *place;
+  call->running.erase(place);
+  NoteEnd(call, ended, status, outcome == Outcome::kUnreachable);
+  if (status.ok()) return Finish(call, std::move(response));
+  if (outcome == Outcome::kUnknown || outcome == Outcome::kAnswerLost) call->maybe_executed = true;
+  if (call->deferred) {
+    if (!call->running.empty()) return;
+    const Call::Failure failure = *std::exchange(call->deferred, std::nullopt);
+    return OnFailure(call, failure.outcome, failure.status);
+  }
+  if (ended.is_replaced) return;
+  if (outcome == Outcome::kFinal && call->spec.path != kAuthenticate && login_.IsRefusal(status)) {
+    if (call->HasActiveAttempt()) return;
+    return std::exchange(call->has_logged_in_again, true) ? Fail(call, status) : TryCall(call);
+  }
+  // Another attempt may still get the reply of this write. It may also execute the write, so the
+  // write must neither be reported as refused nor move to a new session yet.
+  const bool lacks_reply = outcome == Outcome::kAnswerLost || outcome == Outcome::kSessionGone ||
+                           (outcome == Outcome::kFinal && IsRefusalAtEntry(status));
+  if (lacks_reply && call->once.sequence != 0 && !call->running.empty()) {
+    call->deferred = {.outcome = outcome, .status = std::move(status)};
+    return;
+  }
+  const bool is_transient = !lacks_reply && outcome != Outcome::kFinal;
+  if (!is_transient || !call->HasActiveAttempt()) OnFailure(call, outcome, status);
+}
+
+void Dispatcher::OnFailure(Call* call, Outcome outcome, const Status& status) {
   const bool only_unsent = call->spec.retry == Retry::kUnsent;
   const bool has_target = call->spec.route.kind == Route::Kind::kEndpoint;
   switch (outcome) {
     case Outcome::kFinal:
-      if (status.ok()) return Finish(call, std::move(response));
-      if (call->spec.path != kAuthenticate && login_.IsRefusal(status) &&
-          !std::exchange(call->has_logged_in_again, true)) {
-        return TryCall(call);
-      }
-      // A server without the method knows nothing of an earlier attempt.
-      if (call->maybe_executed && status.code() == Code::kUnimplemented) {
-        return Finish(call, OutcomeUnknownIfWrite(call->spec.retry, status));
-      }
-      return Finish(call, std::move(status));
+      return IsRefusalAtEntry(status) ? Fail(call, status) : Finish(call, status);
     case Outcome::kUnreachable:
-      if (IsTlsRefusal(status) && pool_.AllRefuseTls()) {
-        return Finish(
-            call, call->maybe_executed ? OutcomeUnknownIfWrite(call->spec.retry, status) : status);
-      }
+      if (IsTlsRefusal(status) && pool_.AllRefuseTls()) return Fail(call, status);
       if (has_target || (only_unsent && call->attempts >= pool_.CountCandidates())) {
-        return Finish(call, std::move(status));
+        return Finish(call, status);
       }
       return TryAgain(call, status, true);
     case Outcome::kNotDone:
-      if (has_target || only_unsent) return Finish(call, std::move(status));
+      if (has_target || only_unsent) return Finish(call, status);
       return TryAgain(call, status, false);
     case Outcome::kSessionGone:
       return OnSessionGone(call, status);
     case Outcome::kAnswerLost:
-      return Finish(call, OutcomeUnknownIfWrite(call->spec.retry, status));
+      return Fail(call, status);
     case Outcome::kUnknown:
       return OnUnknown(call, status);
   }
 }
 
 // Updates the pool with what the result of an attempt says about its member.
-void Dispatcher::NoteEnd(Call* call, const Status& status, bool never_sent) {
-  EndpointPool::Endpoint* const endpoint = std::exchange(call->endpoint, nullptr);
-  --endpoint->in_flight;
+void Dispatcher::NoteEnd(Call* call, const Attempt& attempt, const Status& status,
+                         bool never_sent) {
+  EndpointPool::Endpoint* const endpoint = attempt.endpoint;
+  const uint64_t now_us = NowUs();
+  const bool is_unlimited = call->spec.length == Length::kUnlimited;
   endpoint->refuses_tls = IsTlsRefusal(status);
   last_failure_ = IndicatesLeaderChange(status) ? status : Status();
   if (status.ok()) {
-    if (!call->spec.patient) pool_.OnAnswered(endpoint, NowUs() - call->attempt_us);
+    if (!is_unlimited) pool_.OnAnswered(endpoint, now_us - attempt.sent_us);
+    if (call->spec.length == Length::kShort) {
+      hedging_.OnReply(KindOf(call->spec), {.sent_us = attempt.sent_us, .received_us = now_us});
+    }
     return;
   }
   call->failed_at = endpoint;
@@ -200,10 +279,14 @@ void Dispatcher::NoteEnd(Call* call, const Status& status, bool never_sent) {
   pool_.ForgetFirstIf(endpoint);
   // If the caller's timeout is shorter than the attempt timeout, a timeout says nothing about the
   // member.
-  const bool early = NowUs() - call->attempt_us < ToUs(options_.attempt_timeout);
-  if (status.code() == Code::kDeadlineExceeded && (call->spec.patient || early)) return;
+  const bool early = now_us - attempt.sent_us < ToUs(options_.attempt_timeout);
+  if (status.code() == Code::kDeadlineExceeded && (is_unlimited || early)) return;
   const bool by_server = status.message().starts_with("etcdserver:");
-  if (never_sent || !by_server) pool_.OnUnreachable(endpoint);
+  if (never_sent || !by_server) {
+    pool_.OnUnreachable(endpoint);
+  } else if (call->spec.route.kind != Route::Kind::kEndpoint) {
+    silence_detector_.OnNoLeader(endpoint, now_us);
+  }
   if (pool_.leader() == endpoint) pool_.ForgetLeader();
   member_discovery_.RefreshSoon();
 }
@@ -211,11 +294,9 @@ void Dispatcher::NoteEnd(Call* call, const Status& status, bool never_sent) {
 void Dispatcher::OnUnknown(Call* call, const Status& status) {
   const bool out_of_time = call->deadline_us != 0 && NowUs() >= call->deadline_us;
   if (out_of_time) {
-    call->maybe_executed = true;
     call->last_failure = status;
     return GiveUp(call);
   }
-  call->maybe_executed = true;
   if (status.code() == Code::kDeadlineExceeded && ++call->attempt_timeouts == 1) {
     call->hung_at = call->failed_at;
   }
@@ -231,7 +312,7 @@ void Dispatcher::TryAgain(Call* call, const Status& reason, bool at_once) {
   // Try another member at once. After all of them have failed, wait before the next attempt.
   const bool hasty = at_once && ++call->immediate_retries < pool_.endpoints().size();
   if (!hasty) {
-    wait_us = BackoffUs(call->attempts);
+    wait_us = BackoffUs(call->backoffs++);
     call->immediate_retries = 0;
   }
   const uint64_t now_us = NowUs();
@@ -249,17 +330,18 @@ void Dispatcher::GiveUp(Call* call) {
                       " ms from " + pool_.Names();
   const Status& failure = call->last_failure.ok() ? last_failure_ : call->last_failure;
   if (!failure.ok()) words += "; the last failure: " + failure.ToString();
-  const Status status = DeadlineExceeded(std::move(words));
-  Finish(call, call->maybe_executed ? OutcomeUnknownIfWrite(call->spec.retry, status) : status);
+  Fail(call, DeadlineExceeded(std::move(words)));
+}
+
+void Dispatcher::Fail(Call* call, const Status& status) {
+  const bool is_in_doubt = call->maybe_executed || !call->running.empty();
+  Finish(call, is_in_doubt ? OutcomeUnknownIfWrite(call->spec.retry, status) : status);
 }
 
 void Dispatcher::Finish(Call* call, Result<std::string> result) {
   executor_->Cancel(call->timer);
   auto node = calls_.extract(call->number);
-  if (call->endpoint != nullptr) {
-    --call->endpoint->in_flight;
-    call->endpoint->channel->Cancel(call->running);
-  }
+  for (const Attempt& attempt : call->running) attempt.endpoint->channel->Cancel(attempt.id);
   if (!call->spec.by_client) {
     operations_ -= 1;
     operations_bytes_ -= call->request_bytes;

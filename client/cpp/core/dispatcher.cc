@@ -27,6 +27,7 @@ Dispatcher::Dispatcher(Options options)
       login_(
           !options_.user.empty(),
           [this](std::function<void(Status, std::string)> done) { Authenticate(std::move(done)); }),
+      hedging_({.delay_us_min = ToUs(options_.hedge_delay_min), .percent = options_.hedge_percent}),
       executor_(std::make_unique<net::EventLoop>(&clock_)),
       pool_({.options = &options_,
              .executor = executor_.get(),
@@ -40,7 +41,17 @@ Dispatcher::Dispatcher(Options options)
                          .discover = options_.discover,
                          .picks_first = options_.balance == Balance::kPickFirst,
                          .credentials = [this] { return Credentials(); },
-                         .on_picked = [this](const Status& status) { OnMemberPicked(status); }}) {
+                         .on_picked = [this](const Status& status) { OnMemberPicked(status); }}),
+      silence_detector_({.pool = &pool_,
+                         .hedging = &hedging_,
+                         .executor = executor_.get(),
+                         .clock = &clock_,
+                         .enabled = ToUs(options_.hedge_delay_min) != 0,
+                         .watch_probe_us = ToUs(options_.watch_probe_interval),
+                         .credentials = [this] { return Credentials(); },
+                         .check_calls = [this] { return CheckLateCalls(); },
+                         .on_change = [this] { member_discovery_.RefreshSoon(); },
+                         .on_refusal = [this](const Status& status) { OnProbeRefused(status); }}) {
   bad_options_ = pool_.AddSeeds();
   if (bad_options_.ok() && options_.tls.has_value()) bad_options_ = OpenTls();
   if (!options_.exactly_once) session_.OnUnsupported();
@@ -64,6 +75,7 @@ Dispatcher::~Dispatcher() {
 void Dispatcher::CloseAll() {
   TakeInbox();
   closing_ = true;
+  silence_detector_.Stop();
   const Status closed = Cancelled("the client was closed");
   while (!calls_.empty()) Finish(calls_.begin()->second.get(), closed);
   OnMemberPicked(closed);
@@ -110,6 +122,12 @@ net::Metadata Dispatcher::Credentials() const {
   if (!options_.credentials) return metadata;
   for (const auto& [name, value] : options_.credentials()) metadata.Add({name, value});
   return metadata;
+}
+
+// A client that only watches makes no call that would renew its token, and a member refuses a probe
+// without asking its peers. If this login fails, only the next call tries again.
+void Dispatcher::OnProbeRefused(const Status& status) {
+  if (!login_.is_needed() && login_.IsRefusal(status)) login_.Await([](const Status& /*end*/) {});
 }
 
 // ---- any thread ----

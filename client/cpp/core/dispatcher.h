@@ -5,7 +5,8 @@
 // calls `done` itself, even if the call fails at once. Each call ends exactly once: with its
 // result, at its deadline, when it is cancelled, or when the client closes. core/outcome.h
 // interprets the result of an attempt, core/pool.h picks the next member, and core/session.h
-// numbers writes so that they take effect once.
+// numbers writes so that they take effect once. core/hedging.h and core/silence_detector.h decide
+// when a call also goes to another member.
 #pragma once
 
 #include <algorithm>
@@ -24,11 +25,13 @@
 
 #include "base/mutex.h"
 #include "base/prng.h"
+#include "client/cpp/core/hedging.h"
 #include "client/cpp/core/login.h"
 #include "client/cpp/core/member_discovery.h"
 #include "client/cpp/core/outcome.h"
 #include "client/cpp/core/pool.h"
 #include "client/cpp/core/session.h"
+#include "client/cpp/core/silence_detector.h"
 #include "keel/async.h"
 #include "keel/options.h"
 #include "keel/raw.h"
@@ -50,6 +53,16 @@ namespace keel::client {
   return timeout.count() < 0 ? 1 : ToUs(timeout);
 }
 
+// How long a healthy member may need for a call.
+enum class Length : uint8_t {
+  // About as long as for other calls, so the client hedges the call if it is late.
+  kShort,
+  // The time depends on the data. The call goes to another member only if the first one is silent.
+  kLong,
+  // Like kLong, and its attempts have no time limit of their own.
+  kUnlimited,
+};
+
 struct CallSpec {
   // "/package.Service/Method". Callers whose string does not outlive the call set own_path instead.
   std::string_view path;
@@ -57,10 +70,11 @@ struct CallSpec {
   std::string request;
   Route route;
   Retry retry = Retry::kSafe;
+  // Replaces Retry::kOnce if the client has no session.
+  Retry retry_without_session = Retry::kSafe;
   // Limit for all attempts together; 0: none.
   uint64_t timeout_us = 0;
-  // The call may take long, so its attempts have no time limit of their own.
-  bool patient = false;
+  Length length = Length::kShort;
   // The client makes this call for operations that are already counted, so the limits on operations
   // do not apply to it.
   bool by_client = false;
@@ -100,6 +114,7 @@ class Dispatcher {
   [[nodiscard]] bool closing() const { return closing_; }
   [[nodiscard]] EndpointPool& pool() { return pool_; }
   [[nodiscard]] MemberDiscovery& member_discovery() { return member_discovery_; }
+  [[nodiscard]] SilenceDetector& silence_detector() { return silence_detector_; }
   // Streams log in before they open; other calls do so by themselves.
   [[nodiscard]] Login& login() { return login_; }
   [[nodiscard]] Prng& prng() { return prng_; }
@@ -119,26 +134,35 @@ class Dispatcher {
 
  private:
   struct Call;
-  class Attempt;
+  struct Attempt;
+  class AttemptObserver;
   using Calls = std::unordered_map<uint64_t, std::unique_ptr<Call>>;
 
   [[nodiscard]] Status OpenTls();
   [[nodiscard]] std::unique_ptr<net::Channel> MakeChannel(const std::string& name);
   [[nodiscard]] net::Metadata Credentials() const;
+  void OnProbeRefused(const Status& status);
   void TakeInbox();
   void Begin(std::unique_ptr<Call> call);
 
   // ---- core/calls.cc: the attempts of one call ----
   void TryCall(Call* call);
+  void StartAttempt(Call* call, EndpointPool::Endpoint* endpoint, uint64_t now_us);
+  // Sends late calls to a further member where that is allowed. Returns whether any call is open.
+  bool CheckLateCalls();
+  void SendToAnotherMember(Call* call, uint64_t now_us);
   void OnAttemptEnd(uint64_t number, uint32_t attempt, Outcome outcome, Status status,
                     std::string response);
-  void NoteEnd(Call* call, const Status& status, bool never_sent);
+  void NoteEnd(Call* call, const Attempt& attempt, const Status& status, bool never_sent);
+  void OnFailure(Call* call, Outcome outcome, const Status& status);
   void OnUnknown(Call* call, const Status& status);
   void TryOnceMemberIsPicked(Call* call);
   void TryOnceLoggedIn(Call* call);
   void Authenticate(std::function<void(Status, std::string token)> done);
   void TryAgain(Call* call, const Status& reason, bool at_once);
   void GiveUp(Call* call);
+  // Ends the call with this error, and says so if an attempt may have executed a write.
+  void Fail(Call* call, const Status& status);
   void Finish(Call* call, Result<std::string> result);
 
   // ---- core/exactly_once.cc: writes that take effect once ----
@@ -171,6 +195,7 @@ class Dispatcher {
   Status last_failure_;
   Session session_;
   Login login_;
+  Hedging hedging_;
   // The callbacks of AwaitMember.
   std::vector<std::function<void(const Status&)>> waiting_for_member_;
   // Writes that wait for a session, or for room in it.
@@ -183,6 +208,7 @@ class Dispatcher {
   std::unique_ptr<net::EventLoop> executor_;
   EndpointPool pool_;
   MemberDiscovery member_discovery_;
+  SilenceDetector silence_detector_;
   std::thread thread_;
 };
 

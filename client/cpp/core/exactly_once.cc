@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "api/keel/session.pb.h"
+#include "base/check.h"
 #include "client/cpp/core/call.h"
 #include "client/cpp/core/dispatcher.h"
 #include "client/cpp/core/outcome.h"
@@ -18,7 +19,7 @@ constexpr uint64_t kExpireUs = 50'000;
 void Dispatcher::AssignSequence(Call* call) {
   switch (session_.state()) {
     case Session::State::kUnsupported:
-      call->spec.retry = Retry::kSafe;
+      call->spec.retry = call->spec.retry_without_session;
       return TryCall(call);
     case Session::State::kOpen:
       // Writes start in the order of their submission: none overtakes those that wait.
@@ -41,9 +42,11 @@ void Dispatcher::AssignSequence(Call* call) {
 
 void Dispatcher::OpenSession() {
   session_.OnOpening();
+  // A repetition only leaves an unused session behind, which expires. That is too much for a hedge.
   CallSpec spec{.path = "/keel.api.Session/Open",
                 .route = {.kind = Route::Kind::kPreferLeader},
-                .retry = Retry::kIdempotent,
+                .retry = Retry::kRead,
+                .length = Length::kLong,
                 .by_client = true};
   spec.done = [this](const Result<std::string>& answer) {
     keel::api::OpenResponse response;
@@ -66,6 +69,7 @@ void Dispatcher::OpenSession() {
 }
 
 void Dispatcher::OnSessionGone(Call* call, const Status& status) {
+  KEEL_CHECK(call->running.empty() || call->once.sequence == 0);
   session_.OnGone(call->once.session);
   session_.ReleaseSequence(std::exchange(call->once, {}));
   // An earlier attempt may have executed the write while the session existed; its reply was lost
@@ -91,7 +95,7 @@ void Dispatcher::StartWaiting() {
     if (counted) {
       call->once = session_.Take();
     } else {
-      call->spec.retry = Retry::kSafe;
+      call->spec.retry = call->spec.retry_without_session;
     }
     TryCall(call);
   }

@@ -55,7 +55,7 @@ void MemberDiscovery::Round() {
   // Endpoints that are added during this round are queried in the next one.
   std::vector<EndpointPool::Endpoint*> all;
   for (const auto& endpoint : environment_.pool->endpoints()) {
-    if (endpoint->seed || endpoint->listed) all.push_back(endpoint.get());
+    if (endpoint->IsCandidate()) all.push_back(endpoint.get());
   }
   running_ = all.size();
   for (EndpointPool::Endpoint* const endpoint : all) RequestStatus(endpoint);
@@ -96,10 +96,14 @@ void MemberDiscovery::OnStatus(EndpointPool::Endpoint* endpoint, uint64_t began_
     }
     return;
   }
-  pool->OnAnswered(endpoint, environment_.clock->MonotonicUs() - began_us);
+  const uint64_t took_us = environment_.clock->MonotonicUs() - began_us;
+  pool->OnAnswered(endpoint, took_us);
+  if (endpoint->round_trip_us == 0 || took_us < endpoint->round_trip_us) {
+    endpoint->round_trip_us = took_us;
+  }
   endpoint->member = NodeId(status.header().member_id());
   endpoint->learner = status.islearner();
-  if (status.leader() == 0 || status.islearner()) {
+  if (status.leader() == 0 || status.islearner() || endpoint->silent) {
     second_best_ = endpoint;
   } else if (environment_.picks_first && pool->first() == nullptr) {
     pool->SetFirst(endpoint);
@@ -110,10 +114,8 @@ void MemberDiscovery::OnStatus(EndpointPool::Endpoint* endpoint, uint64_t began_
   if (status.leader() == 0 || status.raftterm() < leader_term_) return;
   leader_term_ = status.raftterm();
   for (const auto& other : pool->endpoints()) {
-    if (other->member.value() != status.leader()) continue;
-    // Skip a leader that is marked as down, unless this reply comes from that leader itself.
-    if (other.get() != endpoint && !pool->IsUp(*other)) continue;
-    pool->SetLeader(other.get());
+    if (other->member.value() == status.leader() && pool->IsUp(*other))
+      pool->SetLeader(other.get());
   }
 }
 

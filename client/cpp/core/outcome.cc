@@ -79,6 +79,11 @@ bool IsTlsRefusal(const Status& status) {
   });
 }
 
+bool IsRefusalAtEntry(const Status& status) {
+  return status.code() == Code::kUnimplemented || status.code() == Code::kResourceExhausted ||
+         status.code() == Code::kPermissionDenied || status.code() == Code::kUnauthenticated;
+}
+
 bool IsAmbiguous(const Status& status) {
   return status.code() == Code::kUnknown || status.code() == Code::kInternal;
 }

@@ -39,6 +39,9 @@ enum class Outcome : uint8_t {
 // Returns whether the client or the member has refused the other's certificate, or their TLS
 // settings do not fit. The member has not read the request then, and a retry would fail again.
 [[nodiscard]] bool IsTlsRefusal(const Status& status);
+// Returns whether a member may have refused the request before it looked into the session. Such an
+// error says nothing about other attempts of the same write.
+[[nodiscard]] bool IsRefusalAtEntry(const Status& status);
 // Returns whether the request itself may have caused the error. Such a call gets only a few
 // attempts.
 [[nodiscard]] bool IsAmbiguous(const Status& status);

@@ -1,6 +1,7 @@
 #include "client/cpp/core/pool.h"
 
 #include <algorithm>
+#include <tuple>
 
 #include "net/io/url.h"
 
@@ -95,51 +96,65 @@ void EndpointPool::SetListed(const std::vector<std::string>& addresses) {
 }
 
 bool EndpointPool::IsUp(const Endpoint& endpoint) const {
-  return endpoint.down_until_us <= environment_.clock->MonotonicUs();
+  return !endpoint.silent && endpoint.down_until_us <= environment_.clock->MonotonicUs();
 }
 
 EndpointPool::Endpoint* EndpointPool::Pick(const Route& route, const Endpoint* not_this) {
   if (route.kind == Route::Kind::kEndpoint) return Add(route.endpoint);
-  const bool wants_leader =
-      route.kind == Route::Kind::kLeader || route.kind == Route::Kind::kPreferLeader;
-  if (wants_leader && leader_ != nullptr && IsUp(*leader_) && leader_ != not_this) return leader_;
+  if (route.WantsLeader() && leader_ != nullptr && IsUp(*leader_) && leader_ != not_this)
+    return leader_;
   if (route.kind == Route::Kind::kLeader) return leader_;
   if (environment_.options->balance == Balance::kPickFirst && CountCandidates() > 1) {
     return first_;
   }
-  const bool learners = route.kind == Route::Kind::kMember || route.kind == Route::Kind::kNearest;
-  // Try the endpoints that are up first, then those that are down.
-  for (const bool down : {false, true}) {
-    candidates_.clear();
-    for (const auto& endpoint : endpoints_) {
-      if (!endpoint->seed && !endpoint->listed) continue;
-      if (endpoint->learner && !learners) continue;
-      if (IsUp(*endpoint) != down) candidates_.push_back(endpoint.get());
-    }
-    if (candidates_.size() > 1) std::erase(candidates_, not_this);
-    const bool only_the_last = candidates_.size() == 1 && candidates_.front() == not_this;
-    if (candidates_.empty() || (only_the_last && !down && endpoints_.size() > 1)) continue;
-    if (down) {
-      return *std::min_element(
-          candidates_.begin(), candidates_.end(),
-          [](const Endpoint* a, const Endpoint* b) { return a->down_until_us < b->down_until_us; });
-    }
-    if (route.kind == Route::Kind::kNearest) return Nearest(candidates_);
-    return Choose(candidates_, environment_.options->balance);
+  FindCandidates(route);
+  if (candidates_.size() > 1) std::erase(candidates_, not_this);
+  // If only learners are left, take the first endpoint.
+  if (candidates_.empty()) return endpoints_.front().get();
+  const auto is_down = [this](const Endpoint* endpoint) { return !IsUp(*endpoint); };
+  if (std::ranges::all_of(candidates_, is_down)) {
+    // A silent member would hold the call, so even the one that has just failed is better.
+    FindCandidates(route);
+    return *std::ranges::min_element(candidates_, {}, [not_this](const Endpoint* endpoint) {
+      return std::tuple(endpoint->silent, endpoint == not_this, endpoint->down_until_us);
+    });
   }
-  // Only learners and the endpoint that has just failed are left, so take the first endpoint.
-  return endpoints_.front().get();
+  std::erase_if(candidates_, is_down);
+  if (route.kind == Route::Kind::kNearest) return Nearest(candidates_);
+  return Choose(candidates_, environment_.options->balance);
+}
+
+EndpointPool::Endpoint* EndpointPool::PickAnother(const Route& route,
+                                                  const std::vector<Endpoint*>& taken) {
+  if (route.kind == Route::Kind::kEndpoint) return nullptr;
+  FindCandidates(route);
+  std::erase_if(candidates_, [&](const Endpoint* endpoint) {
+    return !IsUp(*endpoint) || std::ranges::count(taken, endpoint) != 0;
+  });
+  if (route.WantsLeader() && std::ranges::count(candidates_, leader_) != 0) return leader_;
+  if (route.kind == Route::Kind::kLeader || candidates_.empty()) return nullptr;
+  if (route.kind == Route::Kind::kNearest) return Nearest(candidates_);
+  return Choose(candidates_, environment_.options->balance);
+}
+
+void EndpointPool::FindCandidates(const Route& route) {
+  const bool learners = route.kind == Route::Kind::kMember || route.kind == Route::Kind::kNearest;
+  candidates_.clear();
+  for (const auto& endpoint : endpoints_) {
+    if (endpoint->IsCandidate() && (learners || !endpoint->learner))
+      candidates_.push_back(endpoint.get());
+  }
 }
 
 size_t EndpointPool::CountCandidates() const {
   return static_cast<size_t>(
       std::count_if(endpoints_.begin(), endpoints_.end(),
-                    [](const auto& endpoint) { return endpoint->seed || endpoint->listed; }));
+                    [](const auto& endpoint) { return endpoint->IsCandidate(); }));
 }
 
 bool EndpointPool::AllRefuseTls() const {
   return std::ranges::all_of(endpoints_, [](const auto& endpoint) {
-    return endpoint->refuses_tls || (!endpoint->seed && !endpoint->listed);
+    return endpoint->refuses_tls || !endpoint->IsCandidate();
   });
 }
 
@@ -193,6 +208,12 @@ void EndpointPool::OnUnreachable(Endpoint* endpoint) {
   endpoint->down_until_us = environment_.clock->MonotonicUs() + jittered_us;
   if (leader_ == endpoint) leader_ = nullptr;
   ForgetFirstIf(endpoint);
+}
+
+void EndpointPool::OnSilent(Endpoint* endpoint, Endpoint* successor) {
+  endpoint->silent = true;
+  if (first_ == endpoint) first_ = successor;
+  if (leader_ == endpoint) leader_ = nullptr;
 }
 
 std::string EndpointPool::Names() const {

@@ -3,7 +3,8 @@
 // An endpoint is never removed. If the cluster no longer lists it, it gets no new calls, but its
 // running calls can finish. Each endpoint has a channel, which is created at its first use. An
 // endpoint that cannot be reached gets no calls for some time, which grows with each failure,
-// unless there is no other. The pool belongs to the client's executor.
+// unless there is no other. The same holds while it is silent (core/silence_detector.h). The pool
+// belongs to the client's executor.
 #pragma once
 
 #include <cstdint>
@@ -36,6 +37,9 @@ struct Route {
   Kind kind = Kind::kVoter;
   std::string endpoint;
 
+  [[nodiscard]] bool WantsLeader() const {
+    return kind == Kind::kLeader || kind == Kind::kPreferLeader;
+  }
   [[nodiscard]] static Route Of(const Target& target);
   [[nodiscard]] static Route Of(ReadMode mode);
 };
@@ -61,7 +65,12 @@ class EndpointPool {
     uint32_t failures = 0;
     uint64_t down_until_us = 0;
     uint64_t latency_us = 0;  // 0: not measured
-    uint64_t in_flight = 0;
+    // The shortest time in which it has reported its status; 0: not measured.
+    uint64_t round_trip_us = 0;
+    bool silent = false;
+
+    // Returns whether calls may go to it if any member can serve them.
+    [[nodiscard]] bool IsCandidate() const { return seed || listed; }
   };
 
   struct Environment {
@@ -87,10 +96,15 @@ class EndpointPool {
   // invalid, or if Balance::kPickFirst has not picked a member yet. `not_this` is chosen only if
   // there is no other.
   [[nodiscard]] Endpoint* Pick(const Route& route, const Endpoint* not_this = nullptr);
+  // Picks a member for a further attempt of a call that is running at those in `taken`. Returns
+  // null if no other suitable member is up.
+  [[nodiscard]] Endpoint* PickAnother(const Route& route, const std::vector<Endpoint*>& taken);
   [[nodiscard]] net::Channel* ChannelOf(Endpoint* endpoint);
 
   void OnAnswered(Endpoint* endpoint, uint64_t latency_us);
   void OnUnreachable(Endpoint* endpoint);
+  // With Balance::kPickFirst, `successor` takes the place of the silent member.
+  void OnSilent(Endpoint* endpoint, Endpoint* successor);
   [[nodiscard]] bool IsUp(const Endpoint& endpoint) const;
 
   // The member that Balance::kPickFirst has picked, or null.
@@ -99,7 +113,6 @@ class EndpointPool {
   void ForgetFirstIf(const Endpoint* failed) {
     if (first_ == failed) first_ = nullptr;
   }
-  // Returns the number of endpoints that calls may go to if any member can serve them.
   [[nodiscard]] size_t CountCandidates() const;
   [[nodiscard]] bool AllRefuseTls() const;
 
@@ -117,6 +130,8 @@ class EndpointPool {
 
  private:
   [[nodiscard]] std::string NameOf(const net::Address& address) const;
+  // Fills candidates_ with the endpoints that suit the route.
+  void FindCandidates(const Route& route);
   [[nodiscard]] Endpoint* Choose(const std::vector<Endpoint*>& from, Balance balance);
   [[nodiscard]] static Endpoint* Nearest(const std::vector<Endpoint*>& from);
 

@@ -17,7 +17,8 @@ namespace keel::client {
 struct Method {
   const char* path;
   Retry retry;
-  bool patient = false;
+  Length length = Length::kShort;
+  Retry retry_without_session = Retry::kSafe;
 };
 
 // Returns the view's own target if it has one.
@@ -34,8 +35,9 @@ Operation StartCall(const View& view, const Method& method, Route route,
                             .request = request.SerializeAsString(),
                             .route = RouteFor(view, std::move(route)),
                             .retry = method.retry,
+                            .retry_without_session = method.retry_without_session,
                             .timeout_us = ToTimeoutUs(view.timeout),
-                            .patient = method.patient,
+                            .length = method.length,
                             .done = [done = std::move(done), decode = std::move(decode),
                                      retry = method.retry](Result<std::string> answer) mutable {
                               if (!answer.ok()) return done(answer.status());

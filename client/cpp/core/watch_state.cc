@@ -91,6 +91,11 @@ void Watcher::State::Open() {
       core_->OpenStream("/etcdserverpb.Watch/Watch", route_, failed_at_, {{"hasleader", "true"}},
                         std::make_unique<Observer>(shared_from_this(), generation_));
   if (stream_.channel == nullptr) return OnFailure(Unavailable("no member to ask"));
+  if (route_.kind != Route::Kind::kEndpoint) {
+    core_->silence_detector().AddWatch(stream_.endpoint, this, [weak = weak_from_this()] {
+      if (const auto self = weak.lock()) self->Move();
+    });
+  }
   (void)stream_.channel->Write(stream_.call, CreateRequest());
   if (is_progress_wanted_) SendProgressRequest();
   RepeatProgressRequest();
@@ -124,7 +129,14 @@ void Watcher::State::OnFailure(const Status& status) {
   core_->executor().PostAfter(wait_us, [self = shared_from_this()] { self->Open(); });
 }
 
+void Watcher::State::Move() {
+  LeaveStream();
+  failed_at_ = stream_.endpoint;
+  Open();
+}
+
 void Watcher::State::LeaveStream() {
+  core_->silence_detector().RemoveWatch(stream_.endpoint, this);
   core_->executor().Cancel(progress_timer_);
   ++generation_;
   if (stream_.channel != nullptr) stream_.channel->Cancel(stream_.call);
@@ -133,7 +145,7 @@ void Watcher::State::LeaveStream() {
 
 void Watcher::State::OnStreamDone(const Status& status, bool never_sent) {
   stream_.channel = nullptr;
-  core_->executor().Cancel(progress_timer_);
+  LeaveStream();
   core_->OnStreamEnd(stream_.endpoint, status, never_sent);
   if (core_->closing()) return End(Cancelled("the client was closed"));
   if (IsTlsRefusal(status) && core_->pool().AllRefuseTls()) return End(status);

@@ -54,6 +54,8 @@ struct Watcher::State final : public Cancellable, public std::enable_shared_from
   [[nodiscard]] bool OnResponse(etcdserverpb::WatchResponse* response);
   [[nodiscard]] bool OnCanceled(const etcdserverpb::WatchResponse& response);
   void OnStreamDone(const Status& status, bool never_sent);
+  // Continues at another member, because this one is silent.
+  void Move();
   void LeaveStream();
   void SendProgressRequest();
   void RepeatProgressRequest();

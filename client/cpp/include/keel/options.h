@@ -76,6 +76,15 @@ struct Options {
   // member. Each attempt after a timeout gets twice as much time, so that the client does not flood
   // a slow cluster. 0: none.
   Milliseconds attempt_timeout{2'000};
+  // A reply is late after about twice the usual latency, but not before this time. The client then
+  // sends a read, or a write in a session, to a second member too. It also probes the first member,
+  // and leaves it if it is silent. 0: the client does neither.
+  Milliseconds hedge_delay_min{50};
+  // Most requests that go to a second member, for every hundred replies. Calls that leave a silent
+  // member do not count.
+  uint32_t hedge_percent = 10;
+  // How often the client probes a member that serves any of its watches; 0: never.
+  Milliseconds watch_probe_interval{400};
   Milliseconds connect_timeout{2'000};
   // Delays between retries: the first and the longest one. The delay doubles each time and has
   // jitter.

@@ -1,0 +1,196 @@
+#include "client/cpp/core/silence_detector.h"
+
+#include <algorithm>
+
+#include "api/etcdserverpb/cluster.pb.h"
+#include "client/cpp/core/outcome.h"
+
+namespace keel::client {
+
+namespace {
+
+constexpr uint64_t kProbeTimeoutUs = 2'000'000;
+// The time between two probes of a member that is silent, keeps failing, or runs one long call.
+constexpr uint64_t kReprobeUs = 400'000;
+constexpr uint32_t kProbeDoublingsMax = 8;
+
+}  // namespace
+
+void SilenceDetector::OnCallStarted(uint64_t now_us) { TickAt(now_us + TickUs()); }
+
+void SilenceDetector::OnLateCall(Endpoint* endpoint, uint64_t sent_us) {
+  uint64_t& newest_us = members_[endpoint].late_call_us;
+  newest_us = std::max(newest_us, sent_us);
+}
+
+void SilenceDetector::OnNoLeader(Endpoint* endpoint, uint64_t now_us) {
+  members_[endpoint].no_leader_us = now_us;
+  TickAt(now_us + TickUs());
+}
+
+void SilenceDetector::AddWatch(Endpoint* endpoint, const void* watch, std::function<void()> move) {
+  if (environment_.watch_probe_us != 0) TickAt(environment_.clock->MonotonicUs() + TickUs());
+  members_[endpoint].watches[watch] = std::move(move);
+}
+
+void SilenceDetector::RemoveWatch(Endpoint* endpoint, const void* watch) {
+  if (endpoint != nullptr) members_[endpoint].watches.erase(watch);
+}
+
+void SilenceDetector::Stop() {
+  is_stopped_ = true;
+  environment_.executor->Cancel(timer_);
+}
+
+uint64_t SilenceDetector::TickUs() const {
+  const Hedging& hedging = *environment_.hedging;
+  return std::min(hedging.DelayUs(Hedging::Kind::kRead), hedging.DelayUs(Hedging::Kind::kWrite)) /
+         2;
+}
+
+void SilenceDetector::TickAt(uint64_t due_us) {
+  if (due_us >= due_us_ || !environment_.enabled || is_stopped_) return;
+  due_us_ = due_us;
+  environment_.executor->Cancel(timer_);
+  const uint64_t now_us = environment_.clock->MonotonicUs();
+  timer_ = environment_.executor->PostAfter(due_us - std::min(due_us, now_us), [this] { Tick(); });
+}
+
+void SilenceDetector::Tick() {
+  const uint64_t now_us = environment_.clock->MonotonicUs();
+  // If this thread was paused, the replies may be waiting in its sockets.
+  const bool was_paused = now_us > std::exchange(due_us_, UINT64_MAX) + TickUs();
+  has_skipped_tick_ = was_paused && !has_skipped_tick_;
+  if (has_skipped_tick_) return TickAt(now_us + TickUs());
+  for (auto& [endpoint, member] : members_) {
+    member.late_call_us = now_us < member.no_leader_us + kReprobeUs ? member.no_leader_us : 0;
+  }
+  uint64_t next_us = environment_.check_calls() ? now_us + TickUs() : UINT64_MAX;
+  // A check may add endpoints to the pool.
+  for (size_t i = 0; i < environment_.pool->endpoints().size(); ++i) {
+    next_us = std::min(next_us, Check(environment_.pool->endpoints()[i].get(), now_us));
+  }
+  TickAt(next_us);
+}
+
+uint64_t SilenceDetector::NextProbeUs(const Member& member) const {
+  if (member.late_call_us > member.probed_us) return 0;
+  uint64_t next_us = member.late_call_us == 0 ? UINT64_MAX : member.probed_us + kReprobeUs;
+  if (!member.watches.empty() && environment_.watch_probe_us != 0) {
+    next_us = std::min(next_us, member.probed_us + environment_.watch_probe_us);
+  }
+  return next_us;
+}
+
+uint64_t SilenceDetector::Check(Endpoint* endpoint, uint64_t now_us) {
+  Member& member = members_[endpoint];
+  if (endpoint->silent && endpoint->IsCandidate() && now_us >= member.probed_us + kReprobeUs) {
+    Probe(endpoint, now_us);
+  }
+  const uint64_t probe_us = NextProbeUs(member);
+  if (probe_us != UINT64_MAX) {
+    member.is_needed = true;
+  } else if (!member.is_probing) {
+    member.suspected_us = 0;
+  }
+  if (member.suspected_us == 0) {
+    if (now_us < probe_us) return probe_us;
+    // With a single address there is nowhere to go. Discovery may find more later.
+    if (environment_.pool->CountCandidates() < 2) return now_us + kReprobeUs;
+    member.suspected_us = now_us;
+    member.overtaken_us = 0;
+  }
+  Probe(endpoint, now_us);
+  const uint64_t delay_us = environment_.hedging->ProbeDelayUs(now_us);
+  const uint64_t late_us = member.suspected_us + delay_us;
+  if (now_us < late_us) return late_us;
+  if (member.overtaken_us == 0) {
+    if (member.is_needed) ProbeAllVoters(now_us);
+    return now_us + TickUs();
+  }
+  // After an election the members answer at about the same time, but the distant ones later.
+  const uint64_t silent_us =
+      std::max(late_us, member.overtaken_us) + delay_us / 2 + 2 * endpoint->round_trip_us;
+  if (now_us < silent_us) return silent_us;
+  OnSilent(endpoint);
+  return now_us + TickUs();
+}
+
+// All of them become suspects, because a partition may have taken several members.
+void SilenceDetector::ProbeAllVoters(uint64_t now_us) {
+  for (const auto& endpoint : environment_.pool->endpoints()) {
+    if (!endpoint->IsCandidate() || endpoint->learner || endpoint->silent) continue;
+    Probe(endpoint.get(), now_us);
+    Member& member = members_[endpoint.get()];
+    if (member.suspected_us != 0) continue;
+    member.suspected_us = now_us;
+    member.overtaken_us = 0;
+    member.is_needed = false;
+  }
+}
+
+void SilenceDetector::Probe(Endpoint* endpoint, uint64_t now_us) {
+  Member& member = members_[endpoint];
+  if (member.is_probing) return;
+  // An election may fail one probe, so only further failures cause a pause.
+  const uint64_t pause_us = TickUs() << std::min(member.failures, kProbeDoublingsMax);
+  if (member.failures > 1 && now_us < member.probed_us + std::min(pause_us, kReprobeUs)) return;
+  member.is_probing = true;
+  member.probed_us = now_us;
+  etcdserverpb::MemberListRequest request;
+  request.set_linearizable(true);
+  net::CallUnary(environment_.pool->ChannelOf(endpoint),
+                 {.path = "/etcdserverpb.Cluster/MemberList",
+                  .metadata = environment_.credentials(),
+                  .timeout_us = kProbeTimeoutUs},
+                 Payload::Of(request.SerializeAsString()),
+                 alive_.Guard([this, endpoint](const net::UnaryResult& result) {
+                   if (!is_stopped_) OnProbeEnd(endpoint, result);
+                 }));
+}
+
+void SilenceDetector::OnProbeEnd(Endpoint* endpoint, const net::UnaryResult& result) {
+  const uint64_t now_us = environment_.clock->MonotonicUs();
+  Member& member = members_[endpoint];
+  member.is_probing = false;
+  // A refusal, such as that of a missing login, shows at least that the member is running.
+  const bool is_learner = IndicatesLearner(result.status);
+  if (OutcomeOf(result.status, result.trailers) != Outcome::kFinal && !is_learner) {
+    if (++member.failures == 1 && member.suspected_us != 0) Probe(endpoint, now_us);
+    return;
+  }
+  member.failures = 0;
+  member.suspected_us = 0;
+  const uint64_t limit_us =
+      environment_.hedging->ProbeDelayUs(now_us) + 2 * endpoint->round_trip_us;
+  if (result.status.ok()) {
+    environment_.hedging->OnReply(Hedging::Kind::kRead,
+                                  {.sent_us = member.probed_us, .received_us = now_us});
+  } else {
+    environment_.on_refusal(result.status);
+  }
+  if (endpoint->silent) {
+    if (now_us > member.probed_us + limit_us) return;
+    endpoint->silent = false;
+    environment_.on_change();
+  }
+  if (is_learner) return;
+  for (auto& [other, suspect] : members_) {
+    if (suspect.suspected_us == 0 || suspect.overtaken_us != 0) continue;
+    suspect.overtaken_us = now_us;
+    suspect.overtaken_by = endpoint;
+  }
+}
+
+void SilenceDetector::OnSilent(Endpoint* endpoint) {
+  Member& member = members_[endpoint];
+  member.suspected_us = 0;
+  if (!endpoint->silent) {
+    environment_.pool->OnSilent(endpoint, member.overtaken_by);
+    environment_.on_change();
+    (void)environment_.check_calls();
+  }
+  for (const auto& [watch, move] : std::exchange(member.watches, {})) move();
+}
+
+}  // namespace keel::client

@@ -4,7 +4,7 @@
 #pragma once
 
 #include "jepsen/chaos/arguments.h"
-#include "jepsen/chaos/interrupt.h"
+#include "jepsen/cluster/interrupt.h"
 
 namespace keel::jepsen {
 

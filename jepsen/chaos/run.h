@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "jepsen/chaos/arguments.h"
-#include "jepsen/chaos/interrupt.h"
+#include "jepsen/cluster/interrupt.h"
 #include "jepsen/nemesis/nemesis.h"
 #include "jepsen/workload/driver.h"
 

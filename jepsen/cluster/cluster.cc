@@ -82,16 +82,24 @@ Status Cluster::BeginNetwork() {
     KEEL_ASSIGN_OR_RETURN(network_, Network::StartOn(std::move(wires), ports_));
     return {};
   }
+  std::vector<Network::NodePorts> proxies;
   if (options_.attached.empty()) {
-    KEEL_ASSIGN_OR_RETURN(claim_, PortClaim::Make(2 * size()));
+    // Each node needs three ports. The fourth is a spare, because the claim may contain the fixed
+    // client ports.
+    KEEL_ASSIGN_OR_RETURN(claim_, PortClaim::Make(4 * size()));
+    std::vector<uint16_t> free = claim_->ports();
+    const uint16_t first = options_.first_client_port;
+    std::erase_if(free, [&](uint16_t port) { return port >= first && port < first + size(); });
     for (size_t i = 0; i < size(); i++) {
-      ports_.push_back({.peer = claim_->ports()[2 * i], .client = claim_->ports()[2 * i + 1]});
+      ports_.push_back({.peer = free[3 * i], .client = free[3 * i + 1]});
+      proxies.push_back(
+          {.peer = free[3 * i + 2], .client = static_cast<uint16_t>(first == 0 ? 0 : first + i)});
     }
   }
   for (const net::Address& address : options_.attached) {
     ports_.push_back({.host = address.host, .peer = 0, .client = address.port});
   }
-  KEEL_ASSIGN_OR_RETURN(network_, Network::Start(ports_, options_.seed));
+  KEEL_ASSIGN_OR_RETURN(network_, Network::Start(ports_, options_.seed, proxies));
   return {};
 }
 
@@ -169,8 +177,10 @@ Status Cluster::Launch(size_t node, const Origin& origin) {
   const uint64_t log_bytes = std::filesystem::file_size(LogOf(node), error);
   started.log_begin = error ? 0 : log_bytes;
   KEEL_RETURN_IF_ERROR(AwaitFreePorts(node));
-  Child::Options child{
-      .arguments = CommandOf(node, origin), .environment = {}, .log_path = LogOf(node)};
+  Child::Options child{.arguments = CommandOf(node, origin),
+                       .environment = {},
+                       .log_path = LogOf(node),
+                       .is_isolated = options_.is_isolated};
   if (network_->wires() != nullptr) child.network = network_->wires()->NamespaceOf(node);
   if (options_.environment) child.environment = options_.environment(node);
   KEEL_ASSIGN_OR_RETURN(started.process, Child::Start(child));

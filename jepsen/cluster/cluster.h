@@ -45,6 +45,11 @@ class Cluster {
     // Client addresses of servers that are already running. The cluster does not start, stop or
     // harm them.
     std::vector<net::Address> attached;
+    // With proxies, clients reach the first node at this port and the others at the next ones. If
+    // it is 0, the system chooses the ports.
+    uint16_t first_client_port = 0;
+    // Whether the servers get neither the environment of the tool nor the signals of its terminal.
+    bool is_isolated = false;
     uint64_t seed = 1;
     std::vector<std::string> flags;  // server flags in addition to those that form the cluster
     // time that a server may take to exit after SIGTERM
@@ -69,6 +74,14 @@ class Cluster {
   [[nodiscard]] std::string DataOf(size_t node) const;
   [[nodiscard]] std::string LogOf(size_t node) const;
   [[nodiscard]] std::string PeerUrl(size_t node) const;
+  // Returns the address at which the node itself serves clients. No proxy is before it.
+  [[nodiscard]] net::Address DirectAddressOf(size_t node) const {
+    return {.host = ports_[node].host, .port = ports_[node].client};
+  }
+  // Returns 0 if the node is down.
+  [[nodiscard]] pid_t ProcessOf(size_t node) const {
+    return StateOf(node) == NodeState::kDown ? 0 : nodes_[node].process->pid();
+  }
   // Returns the last lines of the node's log.
   [[nodiscard]] std::string LogTail(size_t node, size_t lines) const;
 

@@ -48,6 +48,19 @@ class Links {
   [[nodiscard]] LinkState& At(Way way) { return states_[Place(way)]; }
   [[nodiscard]] const LinkState& At(Way way) const { return states_[Place(way)]; }
 
+  [[nodiscard]] bool AreConnected(size_t one, size_t other) const {
+    return !At({.from = one, .to = other}).is_cut && !At({.from = other, .to = one}).is_cut;
+  }
+  // Returns whether `node` is up, and forms a majority with the nodes that are up and connected to
+  // it.
+  [[nodiscard]] bool ReachesMajority(size_t node, const std::vector<bool>& is_up) const {
+    size_t together = 0;
+    for (size_t other = 0; other < nodes_; other++) {
+      if (is_up[other] && (other == node || AreConnected(node, other))) together++;
+    }
+    return is_up[node] && together > nodes_ / 2;
+  }
+
  private:
   [[nodiscard]] size_t Place(Way way) const {
     KEEL_CHECK(way.from <= nodes_ && way.to <= nodes_)
@@ -58,6 +71,15 @@ class Links {
   size_t nodes_;
   std::vector<LinkState> states_;
 };
+
+// Returns whether a running node can exchange messages with enough running nodes to form a majority
+// of the cluster.
+[[nodiscard]] inline bool HasMajority(const Links& links, const std::vector<bool>& is_up) {
+  for (size_t node = 0; node < links.nodes(); node++) {
+    if (links.ReachesMajority(node, is_up)) return true;
+  }
+  return false;
+}
 
 // A ping that sends bytes from one end to another and waits for the same bytes to return.
 struct LinkPing {

@@ -28,8 +28,10 @@ Network::Network(std::unique_ptr<NamespaceNetwork> wires, std::span<const NodePo
       prng_(seed),
       processes_(nodes.size(), 0) {}
 
-Result<std::unique_ptr<Network>> Network::Start(std::span<const NodePorts> nodes, uint64_t seed) {
+Result<std::unique_ptr<Network>> Network::Start(std::span<const NodePorts> nodes, uint64_t seed,
+                                                std::span<const NodePorts> proxies) {
   std::unique_ptr<Network> network(new Network(nullptr, nodes, seed));
+  if (!proxies.empty()) network->proxied_.assign(proxies.begin(), proxies.end());
   const Status listening = network->Run([&] { return network->Listen(); });
   if (!listening.ok()) return listening;
   return network;
@@ -46,22 +48,32 @@ Network::~Network() { Stop(); }
 
 Status Network::Listen() {
   KEEL_ASSIGN_OR_RETURN(echo_address_, echo_.Listen({}));
-  for (size_t node = 0; node < real_.size(); node++) {
-    for (const bool is_peer : {true, false}) {
-      if (is_peer && real_[node].peer == 0) continue;
-      KEEL_ASSIGN_OR_RETURN(auto listener, ListenFor(node, is_peer));
-      (is_peer ? proxied_[node].peer : proxied_[node].client) = listener->address().port;
-      listeners_.push_back(std::move(listener));
-    }
-  }
+  for (size_t node = 0; node < real_.size(); node++) KEEL_RETURN_IF_ERROR(ListenFor(node));
   return {};
 }
 
-Result<std::unique_ptr<net::TcpListener>> Network::ListenFor(size_t node, bool is_peer) {
-  return net::TcpListener::Listen(executor(), {},
-                                  [this, node, is_peer](std::unique_ptr<net::ByteStream> stream) {
-                                    Accept(node, is_peer, std::move(stream));
-                                  });
+Status Network::ListenFor(size_t node) {
+  std::vector<std::unique_ptr<net::TcpListener>> listeners;
+  for (const bool is_peer : {true, false}) {
+    if (is_peer && real_[node].peer == 0) continue;
+    uint16_t& port = is_peer ? proxied_[node].peer : proxied_[node].client;
+    const auto accept = [this, node, is_peer](std::unique_ptr<net::ByteStream> stream) {
+      Accept(node, is_peer, std::move(stream));
+    };
+    KEEL_ASSIGN_OR_RETURN(
+        auto listener, net::TcpListener::Listen(executor(), {.address = {.port = port}}, accept));
+    port = listener->address().port;
+    listeners.push_back(std::move(listener));
+  }
+  listeners_[node] = std::move(listeners);
+  return {};
+}
+
+Status Network::SetListening(size_t node, bool listens) {
+  return Run([&] {
+    if (!listens) listeners_.erase(node);
+    return listens && !listeners_.contains(node) ? ListenFor(node) : Status();
+  });
 }
 
 void Network::Accept(size_t node, bool is_peer, std::unique_ptr<net::ByteStream> stream) {

@@ -37,8 +37,10 @@ class Network {
     uint16_t client = 0;
   };
   // Starts the proxies. `nodes` has the ports on which the nodes listen, and `seed` determines the
-  // random choices of the links.
-  static Result<std::unique_ptr<Network>> Start(std::span<const NodePorts> nodes, uint64_t seed);
+  // random choices of the links. `proxies` has the ports of the proxies; if it is empty, the system
+  // chooses them.
+  static Result<std::unique_ptr<Network>> Start(std::span<const NodePorts> nodes, uint64_t seed,
+                                                std::span<const NodePorts> proxies = {});
   // Starts a network without proxies. The namespace network applies the link states and sends the
   // pings.
   static Result<std::unique_ptr<Network>> StartOn(std::unique_ptr<NamespaceNetwork> wires,
@@ -55,9 +57,16 @@ class Network {
   // Returns null if the network uses proxies.
   [[nodiscard]] NamespaceNetwork* wires() { return namespace_network_.get(); }
 
+  // Only code on the executor may call these two.
+  [[nodiscard]] const Links& links() const { return links_; }
+  [[nodiscard]] const std::vector<pid_t>& processes() const { return processes_; }
+
   // Sets the process id of the node, by which a proxy recognises who connects. 0 means that the
   // node has no process.
   void SetProcess(size_t node, pid_t process);
+  // Closes or opens the ports of the node's proxies. A closed port refuses connections and pings,
+  // like that of a crashed server. Open connections stay.
+  Status SetListening(size_t node, bool listens);
   // Changes links on the thread of the network. Returns an error if the kernel rejects the change.
   Status Change(const std::function<void(Links*)>& change);
   Status Heal();
@@ -81,7 +90,7 @@ class Network {
  private:
   Network(std::unique_ptr<NamespaceNetwork> wires, std::span<const NodePorts> nodes, uint64_t seed);
   Status Listen();
-  [[nodiscard]] Result<std::unique_ptr<net::TcpListener>> ListenFor(size_t node, bool is_peer);
+  Status ListenFor(size_t node);
   void Accept(size_t node, bool is_peer, std::unique_ptr<net::ByteStream> stream);
   void Open(Links::Way way, const net::Address& address, std::unique_ptr<net::ByteStream> stream);
 
@@ -98,7 +107,7 @@ class Network {
   uint64_t last_pipe_ = 0;
   EchoServer echo_;
   net::Address echo_address_;
-  std::vector<std::unique_ptr<net::TcpListener>> listeners_;
+  std::map<size_t, std::vector<std::unique_ptr<net::TcpListener>>> listeners_;  // by node
   std::map<uint64_t, std::unique_ptr<Pipe>> pipes_;
 };
 

@@ -34,32 +34,29 @@ Pipe::Pipe(Options options, std::unique_ptr<net::ByteStream> near)
   near_side_.pipe = far_side_.pipe = this;
   near_side_.reads = far_side_.writes = &out_;
   near_side_.writes = far_side_.reads = &back_;
+  out_.from = back_.to = near_.get();
   near_->SetOwner(&near_side_);
-  Connect();
+  OnLinksChanged();
 }
 
 void Pipe::Connect() {
   if (is_closed_ || far_ != nullptr || connector_ != nullptr) return;
-  if (options_.links->At(out_.way).is_cut || options_.links->At(back_.way).is_cut) return;
+  if (!options_.links->AreConnected(out_.way.from, out_.way.to)) return;
   connector_ = std::make_unique<net::TcpConnector>(
       options_.executor, options_.address,
       alive_.Guard([this](Result<std::unique_ptr<net::ByteStream>> stream) {
         if (!stream.ok()) return Close();
         far_ = *std::move(stream);
         far_->SetOwner(&far_side_);
-        out_.from = near_.get();
-        out_.to = far_.get();
-        back_.from = far_.get();
-        back_.to = near_.get();
+        out_.to = back_.from = far_.get();
         OnLinksChanged();
       }));
 }
 
 void Pipe::OnLinksChanged() {
   Connect();
-  if (far_ == nullptr) return;
   Pump(&out_);
-  if (!is_closed_) Pump(&back_);
+  if (far_ != nullptr) Pump(&back_);
 }
 
 void Pipe::Close() {
@@ -73,7 +70,15 @@ void Pipe::Close() {
 }
 
 void Pipe::Pump(Direction* direction) {
-  if (is_closed_ || far_ == nullptr || options_.links->At(direction->way).is_cut) return;
+  if (is_closed_) return;
+  if (connector_ == nullptr) {
+    // A cut holds the handshake. During a long cut, the connections whose clients have given up
+    // would otherwise use up all file descriptors.
+    ReadAll(&out_);
+    if (out_.has_ended) Close();
+    return;
+  }
+  if (far_ == nullptr || options_.links->At(direction->way).is_cut) return;
   ReadAll(direction);
   if (!is_closed_) WriteDue(direction);
 }

@@ -2,9 +2,10 @@
 // links.
 //
 // The pipe connects to the server only while neither direction is cut, because a TCP handshake
-// needs both. When either side closes the connection, the pipe delivers the queued bytes and closes
-// both sides; a cut link also hides the close. After that the pipe calls `on_end` once, from a
-// later task. Use it on the executor only.
+// needs both; if the client gives up before that, the server never sees the connection. When either
+// side closes the connection, the pipe delivers the queued bytes and closes both sides; a cut link
+// also hides the close. After that the pipe calls `on_end` once, from a later task. Use it on the
+// executor only.
 #pragma once
 
 #include <deque>

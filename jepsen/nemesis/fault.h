@@ -225,8 +225,4 @@ std::unique_ptr<Fault> MakeSilentDns();
 std::unique_ptr<Fault> MakeDegradingDisk();
 std::unique_ptr<Fault> MakeHugeDelete();
 
-// Returns whether a running node can exchange messages with enough running nodes to form a majority
-// of the cluster.
-[[nodiscard]] bool HasMajority(const Links& links, const std::vector<bool>& is_up);
-
 }  // namespace keel::jepsen

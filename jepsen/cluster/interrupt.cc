@@ -1,4 +1,4 @@
-#include "jepsen/chaos/interrupt.h"
+#include "jepsen/cluster/interrupt.h"
 
 #include <csignal>
 #include <memory>

@@ -2,6 +2,7 @@
 # histories, checker/ checks them, report/ draws an HTML page, and keel_check/ is the program for
 # both. cluster/ starts servers and controls their network, and shim/ controls their disks and
 # clocks. workload/ contains the clients, nemesis/ the faults, and chaos/ the program keel-jepsen.
-foreach(folder history checker report keel_check shim cluster workload nemesis chaos)
+# sandbox/ is the program keel-sandbox, with which users break a cluster under their own programs.
+foreach(folder history checker report keel_check shim cluster workload nemesis chaos sandbox)
   add_subdirectory(${folder})
 endforeach()

@@ -60,6 +60,7 @@ nav:
       - Counters and TTLs: docs/counters.md
       - The C++ SDK: docs/sdk.md
       - Recipes: docs/recipes.md
+      - Test with partitions: docs/partitions.md
       - Reference of the SDK: docs/libkeel/annotated.html
       - Reference of the API: SERVICES
   - Internals:

@@ -7,6 +7,12 @@ keel_test(jepsen_parts_test DEPS jepsen_nemesis
 keel_test(jepsen_cluster_test SOURCES cluster_test.cc DEPS jepsen_cluster OWN_MAIN)
 keel_test(jepsen_nemesis_test SOURCES nemesis_test.cc DEPS jepsen_nemesis OWN_MAIN)
 
+if(TARGET keeld)
+  keel_check(chaos_sandbox LABELS chaos
+             COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/sandbox_suite.py
+                     --server $<TARGET_FILE:keeld>)
+endif()
+
 # The timeouts leave many times the normal duration, because the machine may be slow. The run itself
 # reports a cluster that does not recover. Sanitizer builds skip these tests, because a sanitizer must
 # be the first preloaded library.

@@ -1,0 +1,221 @@
+// keel-sandbox starts a cluster for the user's own program, and breaks it on command
+// (docs/partitions.md).
+#include <gflags/gflags.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <chrono>
+#include <cstdio>
+#include <cstdlib>
+#include <filesystem>
+#include <random>
+
+#include "base/numbers.h"
+#include "base/text.h"
+#include "jepsen/sandbox/control.h"
+#include "jepsen/sandbox/remote.h"
+#include "jepsen/sandbox/serve.h"
+#include "tools/flags/flags.h"
+
+DEFINE_string(port, "2391",
+              "N: the client port of n1, which also selects the sandbox; the other members have "
+              "the next ports. KEEL_SANDBOX_PORT changes the default");
+DEFINE_string(timeout, "30s", "TIME: how long a command waits for a leader or a recovery");
+DEFINE_uint64(nodes, 3, "N: start 3 or 5 members");
+DEFINE_bool(detach, false, "start in the background, and return when the cluster serves");
+DEFINE_string(server, "", "PROGRAM: start this server instead of the keeld beside this tool");
+DEFINE_bool(clients, false, "also cut or delay the links to the clients");
+DEFINE_bool(one_way, false, "cut or delay only the data from A to B");
+DEFINE_bool(json, false, "print the status as JSON");
+DEFINE_string(time, "10m", "TIME: the duration of the random schedule");
+DEFINE_string(interval, "10s",
+              "TIME: the mean length of a random fault, and of the pause after it");
+DEFINE_uint64(seed, 0, "N: repeat the random schedule that has printed this seed");
+DEFINE_string(faults, "",
+              "LIST: the commands that the random schedule may use, such as cut,freeze");
+
+namespace keel::jepsen {
+namespace {
+
+using Words = std::vector<std::string>;
+
+constexpr size_t kAnyNumber = SIZE_MAX;
+constexpr uint16_t kPortMin = 1'024;
+constexpr uint16_t kPortMax = 65'531;
+constexpr uint32_t kRandomSeedMax = 1'000'000'000;
+
+struct CommandEntry {
+  std::string_view name;
+  std::string_view arguments;
+  size_t words_min;
+  size_t words_max;
+  std::string_view flags;  // besides --port and --timeout
+  std::string_view help;
+};
+
+constexpr std::array<CommandEntry, 14> kCommands = {{
+    {"start", "[-- FLAGS]", 0, kAnyNumber, "nodes,detach,server",
+     "Run a cluster until Ctrl-C or stop. FLAGS go to keeld."},
+    {"stop", "", 0, 0, "", "Stop the members and delete their data."},
+    {"status", "", 0, 0, "json", "Show the members, their roles and the faults."},
+    {"endpoints", "", 0, 0, "", "Print the addresses for clients."},
+    {"leader", "", 0, 0, "", "Wait for a leader that reaches a majority, and print its name."},
+    {"cut", "A [B]", 1, 2, "clients,one-way",
+     "Cut the links between A and B, or between A and the other members."},
+    {"split", "[GROUP...]", 0, kAnyNumber, "",
+     "Let members talk only within groups; by default the leader's is a minority."},
+    {"bridge", "MEMBER", 1, 1, "", "Split the other members into halves that both reach MEMBER."},
+    {"delay", "TIME [A [B]]", 1, 3, "clients,one-way",
+     "Delay all links between members, or those of A, by 50ms or 20ms-70ms."},
+    {"freeze", "MEMBERS", 1, kAnyNumber, "",
+     "Suspend processes with SIGSTOP. Their connections stay open."},
+    {"kill", "MEMBERS", 1, kAnyNumber, "",
+     "Kill processes with SIGKILL. Their ports refuse connections."},
+    {"restart", "MEMBERS", 1, kAnyNumber, "",
+     "Stop members with SIGTERM if they run, and start them with their data."},
+    {"heal", "[MEMBERS]", 0, kAnyNumber, "",
+     "End all faults, or those of MEMBERS, and wait until the cluster serves."},
+    {"random", "", 0, 0, "time,interval,seed,faults",
+     "Inject and heal one random fault after another, for ten minutes."},
+}};
+
+std::string UsageOf(const CommandEntry& command) {
+  return std::string(Trim(std::string(command.name) + " " + std::string(command.arguments)));
+}
+
+std::string MakeHelp(const std::string& program) {
+  std::string text =
+      "Usage: " + program + " COMMAND [FLAGS]\n\n" +
+      "Runs a Keel cluster on this machine, and breaks it while your program uses it.\n\n";
+  for (const CommandEntry& command : kCommands) {
+    std::string row = "  " + UsageOf(command);
+    row.resize(22, ' ');
+    text += row + std::string(command.help) + "\n";
+  }
+  return text +
+         "\nMembers are n1, n2, ..., leader, follower or all, or a list such as n1,n2. A and B can "
+         "also be\n"
+         "clients. Faults add up until heal, and each command returns when it is in effect.\n\n" +
+         flags::Describe(__FILE__) +
+         "\nExit codes: 0 success, 1 failure, 2 invalid command line, 3 no sandbox runs, 130 "
+         "interrupted.";
+}
+
+Status CheckCommand(const std::string& name, const Words& words) {
+  const auto* const command = std::ranges::find(kCommands, name, &CommandEntry::name);
+  if (command == kCommands.end())
+    return InvalidArgument("unknown command '" + name + "'; see --help");
+  const bool lacks_dashes = name == "start" && !words.empty() && !words[0].starts_with('-');
+  if (words.size() < command->words_min || words.size() > command->words_max || lacks_dashes) {
+    return InvalidArgument("wrong arguments: want " + UsageOf(*command) + "; see --help");
+  }
+  for (const CommandEntry& other : kCommands) {
+    for (const std::string& flag : SplitList(other.flags)) {
+      if (flags::IsGiven(flag.c_str()) &&
+          std::ranges::count(SplitList(command->flags), flag) == 0) {
+        return InvalidArgument("--" + flag + " is a flag of " + std::string(other.name) +
+                               ", not of " + name);
+      }
+    }
+  }
+  return {};
+}
+
+Result<uint16_t> ParsePort() {
+  const char* const variable = std::getenv("KEEL_SANDBOX_PORT");
+  const bool uses_variable = variable != nullptr && *variable != '\0' && !flags::IsGiven("port");
+  const std::string text = uses_variable ? variable : FLAGS_port;
+  const auto port = ParseNumber<uint16_t>(text);
+  if (port && *port >= kPortMin && *port <= kPortMax) return *port;
+  return InvalidArgument("invalid port '" + text + "': want " + std::to_string(kPortMin) + " to " +
+                         std::to_string(kPortMax));
+}
+
+// A number without a unit counts seconds, as in keel-jepsen.
+Result<std::chrono::milliseconds> ParseTime(const std::string& text) {
+  auto time_ns = ParseDurationNs(text);
+  if (!time_ns) time_ns = ParseDurationNs(text + "s");
+  constexpr uint64_t kYearNs = uint64_t{365} * 24 * 3'600 * 1'000'000'000;
+  if (time_ns && *time_ns <= kYearNs) return std::chrono::milliseconds(*time_ns / 1'000'000);
+  return InvalidArgument("invalid time '" + text + "': want one such as 500ms, 30s or 10m");
+}
+
+Result<std::string> Start(uint16_t port, const Words& server_flags, const std::string& program) {
+  if (FLAGS_nodes != 3 && FLAGS_nodes != 5) {
+    return InvalidArgument("--nodes must be 3 or 5, not " + std::to_string(FLAGS_nodes));
+  }
+  std::error_code error;
+  const auto beside =
+      std::filesystem::read_symlink("/proc/self/exe", error).parent_path() / "keeld";
+  const std::string server =
+      FLAGS_server.empty() ? beside : std::filesystem::absolute(FLAGS_server, error);
+  if (::access(server.c_str(), X_OK) != 0) {
+    return FailedPrecondition("there is no program " + server +
+                              ": install keel-server, or name keeld with --server");
+  }
+  const SandboxOptions options{.port = port,
+                               .nodes = FLAGS_nodes,
+                               .server = server,
+                               .server_flags = server_flags,
+                               .program = program};
+  if (FLAGS_detach) return DetachSandbox(options);
+  KEEL_RETURN_IF_ERROR(ServeSandbox(options));
+  return std::string();
+}
+
+Result<std::string> BreakAtRandom(const RemoteSandbox& sandbox) {
+  KEEL_ASSIGN_OR_RETURN(const auto time, ParseTime(FLAGS_time));
+  KEEL_ASSIGN_OR_RETURN(const auto interval, ParseTime(FLAGS_interval));
+  const uint64_t seed =
+      flags::IsGiven("seed") ? FLAGS_seed : std::random_device()() % kRandomSeedMax;
+  KEEL_RETURN_IF_ERROR(RunRandomFaults(
+      sandbox, {.seed = seed, .interval = interval, .faults = SplitList(FLAGS_faults)}, time));
+  return std::string();
+}
+
+// Returns the text to print.
+Result<std::string> Run(int argc, char** argv) {
+  const std::string program = argv[0];
+  KEEL_ASSIGN_OR_RETURN(flags::CommandLine line, flags::Parse(__FILE__, argc, argv));
+  if (line.wants_help || line.words == Words{"help"}) return MakeHelp(program);
+  if (line.words.empty()) return InvalidArgument("name a command, such as start; see --help");
+  const std::string name = line.words.front();
+  const Words arguments(line.words.begin() + 1, line.words.end());
+  KEEL_RETURN_IF_ERROR(CheckCommand(name, arguments));
+  RemoteSandbox sandbox;
+  KEEL_ASSIGN_OR_RETURN(sandbox.port, ParsePort());
+  KEEL_ASSIGN_OR_RETURN(sandbox.timeout, ParseTime(FLAGS_timeout));
+  if (name == "start") {
+    const std::string port_flag = flags::IsGiven("port") ? " --port " + FLAGS_port : "";
+    return Start(sandbox.port, arguments, program + port_flag);
+  }
+  if (name == "random") return BreakAtRandom(sandbox);
+  for (const std::string& argument : arguments) {
+    if (argument.find(' ') == std::string::npos && !argument.starts_with('-')) continue;
+    return InvalidArgument("invalid argument '" + argument + "': write a list as n1,n2");
+  }
+  if (FLAGS_clients) line.words.emplace_back("--clients");
+  if (FLAGS_one_way) line.words.emplace_back("--one-way");
+  if (FLAGS_json) line.words.emplace_back("--json");
+  return RunRemotely(sandbox, Join(line.words, " "));
+}
+
+int ExitCodeOf(Code code) {
+  if (code == Code::kInvalidArgument) return 2;
+  if (code == kNoSandbox) return 3;
+  return code == Code::kCancelled ? 130 : 1;
+}
+
+}  // namespace
+}  // namespace keel::jepsen
+
+int main(int argc, char** argv) {
+  const keel::Result<std::string> text = keel::jepsen::Run(argc, argv);
+  if (!text.ok()) {
+    std::fprintf(stderr, "keel-sandbox: %s\n", std::string(text.status().message()).c_str());
+    return keel::jepsen::ExitCodeOf(text.status().code());
+  }
+  if (!text->empty()) std::puts(text->c_str());
+  return 0;
+}

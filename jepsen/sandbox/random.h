@@ -1,0 +1,46 @@
+// The endless schedule of `keel-sandbox random`: one fault at a time, each followed by `heal`.
+//
+// The steps are commands that the user could type. They depend only on the options, and every kind
+// of fault occurs once before any occurs again. Any one thread may use a schedule.
+#pragma once
+
+#include <chrono>
+#include <cstdint>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "base/prng.h"
+#include "base/result.h"
+
+namespace keel::jepsen {
+
+class RandomSchedule {
+ public:
+  struct Options {
+    uint64_t seed = 0;
+    size_t nodes = 0;
+    std::chrono::milliseconds interval{0};  // the mean time between two steps
+    std::vector<std::string> faults;        // the commands to use; empty means all
+  };
+  struct Step {
+    std::string command;
+    std::chrono::milliseconds pause{0};  // before the next step
+  };
+
+  // Fails if a name in `faults` is unknown.
+  static Result<RandomSchedule> Make(const Options& options);
+  Step Next();
+
+ private:
+  explicit RandomSchedule(const Options& options) : options_(options), prng_(options.seed) {}
+  std::string DrawFault();
+
+  Options options_;
+  Prng prng_;
+  std::vector<std::string_view> kinds_;
+  std::vector<std::string_view> deck_;  // the kinds that are left in this round
+  bool is_broken_ = false;
+};
+
+}  // namespace keel::jepsen

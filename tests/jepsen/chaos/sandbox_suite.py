@@ -1,0 +1,266 @@
+#!/usr/bin/python3
+"""Tests keel-sandbox, which must be beside the server. The cases see each fault as a client does."""
+
+import base64
+import json
+import os
+import pathlib
+import re
+import shutil
+import signal
+import socket
+import sys
+import time
+import urllib.error
+import urllib.request
+
+sys.path.append(sys.path[0] + "/../../support")
+
+from adaptive_timeout import wait_for, wait_for_end
+from sandbox import TIMEOUT_S, Sandbox
+from suite import Suite, check, contains, equal
+
+SUITE = Suite("sandbox", make=Sandbox, parallel=4)  # the cases mostly wait
+SILENCE_S = 0.3  # a slow machine can only make a reply later
+NOBODY = 65534
+
+
+def call(endpoint, path, request=None, timeout_s=TIMEOUT_S):
+    with urllib.request.urlopen(f"http://{endpoint}/v3/{path}", json.dumps(request or {}).encode(), timeout_s) as response:
+        return json.load(response)
+
+
+def key(text):
+    return base64.b64encode(text.encode()).decode()
+
+
+def write(endpoint, name):
+    wait_for(f"a write through {endpoint}", lambda: call(endpoint, "kv/put", {"key": key(name)}), TIMEOUT_S)
+
+
+def has_key(endpoint, name):
+    """Reads the member's own copy."""
+    return "kvs" in call(endpoint, "kv/range", {"key": key(name), "serializable": True})
+
+
+def failure_of(endpoint, path="maintenance/status", request=None):
+    """Returns the type of the error of a call, or None."""
+    try:
+        call(endpoint, path, request, SILENCE_S)
+    except OSError as error:
+        return type(error.reason if type(error) is urllib.error.URLError else error)  # pylint: disable=unidiomatic-typecheck
+    return None
+
+
+def cuts_of(sandbox):
+    return {f"{link['from']}>{link['to']}" for link in sandbox.status()["links"] if link["cut"]}
+
+
+def both_ways(*pairs):
+    return {">".join(ends) for pair in pairs for ends in (pair.split("-"), pair.split("-")[::-1])}
+
+
+def states_of(sandbox):
+    return [member["state"] for member in sandbox.status()["members"]]
+
+
+@SUITE.case
+def a_leader_that_is_cut_off_is_replaced_and_catches_up(sandbox):
+    old = sandbox.run("cut", "leader").split()[0]
+    new = sandbox.run("leader")
+    check(new != old, "the command leader does not name the member that is cut off")
+    write(sandbox.endpoints[new], "during")
+    check(not has_key(sandbox.endpoints[old], "during"), "clients still reach the old leader, and the write does not")
+    check(failure_of(sandbox.endpoints[old], "kv/put", {"key": key("lost")}), "the old leader accepts no write")
+    wait_for("the old leader steps down", lambda: sandbox.member(old)["role"] == "leaderless", TIMEOUT_S)
+    contains(sandbox.run("status"), "is cut.")
+    sandbox.run("heal")
+    check(has_key(sandbox.endpoints[old], "during"), "the old leader has caught up when heal returns")
+    contains(sandbox.run("status"), "All links work.")
+
+
+@SUITE.case
+def discovered_addresses_go_through_the_faults_and_a_login_hides_no_leader(sandbox):
+    first = sandbox.endpoints["n1"]
+    equal(sandbox.run("endpoints"), ",".join(sandbox.endpoints.values()))
+    equal(call(first, "kv/range", {"key": key("\0"), "range_end": key("\0")}).get("kvs"), None, "keys of the tool")
+    members = wait_for("the list of members", lambda: [(each["name"], *each["clientURLs"]) for each in
+                                                       call(first, "cluster/member/list")["members"]], TIMEOUT_S)
+    equal(dict(members), {name: f"http://{endpoint}" for name, endpoint in sandbox.endpoints.items()})
+    cut = re.fullmatch(r"(n\d) <-> n\d,n\d,clients is cut", sandbox.run("cut", "follower", "--clients"))[1]
+    equal(failure_of(sandbox.endpoints[cut]), TimeoutError)
+    sandbox.run("heal", cut)
+    # The request arrives, and its reply is lost.
+    with socket.create_connection(("127.0.0.1", sandbox.port)) as connection:
+        connection.sendall(b"GET /version HTTP/1.1\r\nHost: localhost\r\n\r\n")
+        contains(connection.recv(65536).decode(), "200")
+        sandbox.run("cut", "n1", "clients", "--one-way")
+        body = json.dumps({"key": key("doubtful")})
+        connection.sendall(f"POST /v3/kv/put HTTP/1.1\r\nHost: localhost\r\nContent-Length: {len(body)}\r\n\r\n{body}".encode())
+        wait_for("the write takes effect", lambda: has_key(sandbox.endpoints["n3"], "doubtful"), TIMEOUT_S)
+        connection.settimeout(SILENCE_S)
+        try:
+            check(b"revision" not in connection.recv(65536), "the reply is held")
+        except TimeoutError:
+            pass
+    sandbox.run("heal")
+    sandbox.run("delay", "100ms", "clients")
+    began = time.monotonic()
+    call(first, "maintenance/status")
+    check(time.monotonic() - began >= 0.2, "the request and the reply are both delayed")
+    sandbox.run("heal", "clients")
+    equal(sandbox.status()["links"], [])
+    call(first, "auth/user/add", {"name": "root", "password": "root"})
+    call(first, "auth/user/grant", {"user": "root", "role": "root"})
+    call(first, "auth/enable")
+    sandbox.run("restart", "leader")
+
+
+@SUITE.case
+def processes_freeze_die_and_return_with_their_data(sandbox):
+    write(sandbox.endpoints["n1"], "before")
+    frozen = sandbox.run("freeze", "leader").split()[1]
+    contains(pathlib.Path(f"/proc/{sandbox.member(frozen)['pid']}/status").read_text(encoding="utf-8"), "T (stopped)")
+    equal(failure_of(sandbox.endpoints[frozen]), TimeoutError)
+    killed = sandbox.run("kill", "leader").split()[1]
+    check(killed != frozen, "kill has waited for the next leader")
+    equal(failure_of(sandbox.endpoints[killed]), ConnectionRefusedError)
+    equal(sorted(states_of(sandbox)), ["frozen", "killed", "running"])
+    contains(sandbox.fail(1, "leader"), "no member reaches a majority")
+    contains(sandbox.fail(1, "freeze", killed), f"{killed} is down")
+    with socket.create_server(("127.0.0.1", int(sandbox.endpoints[killed].split(":")[1]))):
+        contains(sandbox.fail(1, "restart", killed), f"cannot start {killed}")
+    sandbox.run("restart", killed)
+    check(has_key(sandbox.endpoints[killed], "before"), "the member serves its data when restart returns")
+    os.kill(sandbox.member(killed)["pid"], signal.SIGKILL)
+    wait_for("the sandbox notices the exit", lambda: f"{killed} has exited" in sandbox.output(), TIMEOUT_S)
+    equal(sandbox.member(killed)["state"], "exited")
+    sandbox.run("heal")
+    equal(states_of(sandbox), ["running"] * 3)
+    pids = {member["pid"] for member in sandbox.status()["members"]}
+    sandbox.run("restart", "all")
+    equal(pids & {member["pid"] for member in sandbox.status()["members"]}, set(), "processes that were not replaced")
+    check(all(has_key(endpoint, "before") for endpoint in sandbox.endpoints.values()), "all members have their data")
+
+
+@SUITE.case(nodes=5)
+def five_members_split_in_every_way(sandbox):
+    equal(sandbox.run("split", "n1,n2"), "split into n1,n2 | n3,n4,n5")
+    equal(cuts_of(sandbox), both_ways("n1-n3", "n1-n4", "n1-n5", "n2-n3", "n2-n4", "n2-n5"))
+    write(sandbox.endpoints["n5"], "majority")
+    check(not has_key(sandbox.endpoints["n1"], "majority"), "the minority does not get the write")
+    for command, cuts in (("bridge n3", both_ways("n1-n4", "n1-n5", "n2-n4", "n2-n5")),
+                          ("split n1,n2 n2,n3 n3,n4 n4,n5 n5,n1", both_ways("n1-n3", "n1-n4", "n2-n4", "n2-n5", "n3-n5")),
+                          ("cut n1,n2 n3 --one-way", {"n1>n3", "n2>n3"})):
+        sandbox.run("heal")
+        sandbox.run(*command.split())
+        equal(cuts_of(sandbox), cuts, command)
+    sandbox.run("heal")
+    sandbox.run("delay", "20ms-30ms")
+    equal([(link["delay_ms"], link["jitter_ms"]) for link in sandbox.status()["links"]], [(20, 10)] * 20)
+    began = time.monotonic()
+    write(sandbox.endpoints["n1"], "slow")
+    check(time.monotonic() - began >= 0.04, "a write needs a round trip between members")
+    sandbox.run("cut", "all")
+    contains(sandbox.run("status"), "No member reaches a majority")
+
+
+@SUITE.case
+def a_seed_repeats_a_schedule_which_ends_healed(sandbox):
+    def commands_in(output):
+        return re.findall(r"^ *[\d.]+ s  (.*?) *#", output, re.MULTILINE)
+
+    def run_until(count, *flags):
+        log = sandbox.directory / "random.log"
+        with open(log, "wb") as file, sandbox.spawn("random", *flags, stdout=file, stderr=file) as schedule:
+            try:
+                wait_for(f"{count} steps", lambda: schedule.poll() or len(commands_in(log.read_text())) >= count, 5 * TIMEOUT_S)
+                contains(sandbox.fail(1, "random"), "another random schedule runs")
+            finally:
+                schedule.send_signal(signal.SIGINT)
+        equal((schedule.returncode, sandbox.status()["links"], states_of(sandbox)), (130, [], ["running"] * 3), log.read_text())
+        return log.read_text()
+
+    commands = commands_in(run_until(32, "--interval=2ms", "--seed=7"))
+    equal({command.split()[0] for command in commands}, {"cut", "split", "bridge", "delay", "freeze", "kill", "restart", "heal"})
+    output = run_until(6, "--interval=2ms", "--seed=7")
+    contains(output, "--seed 7")
+    equal(commands_in(output)[:6], commands[:6])
+    check(commands_in(run_until(6, "--interval=2ms", "--seed=8"))[:6] != commands[:6], "another seed gives other steps")
+    # The time ends during the first fault.
+    commands = commands_in(sandbox.run("random", "--time=0.5", "--interval=1h", "--faults=bridge"))
+    equal([command.split()[0] for command in commands], ["bridge", "heal"])
+    equal(commands_in(run_until(1, "--interval=1h", "--faults=freeze"))[1:], ["heal"], "the step after Ctrl-C")
+
+
+@SUITE.case
+def mistakes_get_clear_errors_and_change_nothing(sandbox):
+    for command, message in (("cut n4", "unknown member 'n4': want n1 to n3"), ("kill n1,x", "unknown member 'x'"),
+                             ("cut", "want cut A [B]"), ("cut n1 n1", "both ends"), ("freeze clients", "only members"),
+                             ("split all", "separate no members"), ("bridge n1,n2", "one member"), ("delay 50", "such as 50ms"),
+                             ("delay 1h", "up to 10s"), ("kill n1 --one-way", "not of kill"), ("explode", "unknown command"),
+                             ("start --nodes 4", "3 or 5"), ("start 5", "wrong arguments"), ("status --port 80", "invalid port"),
+                             ("random --faults flood", "choose from"), ("random --time soon", "invalid time"), ("", "name a command")):
+        contains(sandbox.fail(2, *command.split()), message)
+    for flags in ((), ("--detach",)):
+        contains(sandbox.fail(1, "start", *flags), f"a sandbox already runs at port {sandbox.port}")
+        contains(sandbox.fail(1, "start", *flags, f"--port={sandbox.port + 2}"), f"port {sandbox.port + 2} is in use")
+    contains(sandbox.fail(3, "status", f"--port={sandbox.port + 1}"), "no sandbox runs")
+    equal((sandbox.status()["links"], states_of(sandbox)), ([], ["running"] * 3))
+    sandbox.run("stop")
+    contains(sandbox.fail(1, "start", "--detach", "--", "--no-such-flag"), "no-such-flag")
+    contains(sandbox.fail(1, "start", "--server=/nowhere"), "there is no program /nowhere")
+    equal(sandbox.leftovers(), [])
+
+
+@SUITE.case(starts=False)
+def nothing_is_left_after_a_signal(sandbox):
+    for number, code in ((signal.SIGKILL, -signal.SIGKILL), (signal.SIGINT, 0)):
+        sandbox.start()
+        sandbox.run("freeze", "n1")
+        check(len(sandbox.leftovers()) >= 5, "the test sees the members, the tool and the data")
+        sandbox.process.send_signal(number)
+        equal(wait_for_end(sandbox.process, TIMEOUT_S), code)
+        wait_for("nothing is left", lambda: not sandbox.leftovers(), TIMEOUT_S)
+
+
+@SUITE.case(starts=False)
+def a_script_without_root_starts_and_stops_a_sandbox(sandbox):
+    # The copies show that the tool needs nothing from the source tree, which the user may not be able to read.
+    for program in (sandbox.tool, sandbox.tool.with_name("keeld")):
+        shutil.copy(program, sandbox.directory)
+    sandbox.tool = sandbox.directory / sandbox.tool.name
+    sandbox.directory.chmod(0o755)
+    sandbox.home.chmod(0o777)
+    sandbox.user = NOBODY if os.geteuid() == 0 else None
+    sandbox.environment["KEEL_ARCHIVE"] = "/of/another/cluster"
+    contains(sandbox.run("start", "--detach"), f"http://{sandbox.endpoints['n1']}/console")
+    call(sandbox.endpoints["n3"], "kv/range", {"key": key("ready")})
+    sandbox.run("cut", "leader")
+    sandbox.run("freeze", "leader")
+    if sandbox.user:
+        sandbox.user = NOBODY - 1
+        contains(sandbox.fail(1, "stop"), "belongs to another user")
+        sandbox.user = NOBODY
+    sandbox.run("stop")
+    equal(sandbox.leftovers(), [])
+    contains(sandbox.fail(3, "stop"), "no sandbox runs")
+
+
+@SUITE.case
+def a_long_cut_keeps_no_abandoned_connections(sandbox):
+    def count_descriptors():
+        return len(os.listdir(f"/proc/{sandbox.process.pid}/fd"))
+
+    sandbox.run("cut", "n1", "clients")
+    before = count_descriptors()
+    connections = [socket.create_connection(("127.0.0.1", sandbox.port)) for _ in range(200)]
+    wait_for("the proxy accepts the connections", lambda: count_descriptors() > before + 150, TIMEOUT_S)
+    for connection in connections:
+        connection.sendall(b"GET /version HTTP/1.1\r\n\r\n")
+        connection.close()
+    wait_for("the proxy closes them", lambda: count_descriptors() < before + 50, TIMEOUT_S)
+
+
+if __name__ == "__main__":
+    SUITE.main()

@@ -6,14 +6,14 @@ help_package() {
   cat <<'HELP'
 Usage: ./run package
 
-Makes the Debian packages keel-server, keel-client and libkeel-dev, and their SBOM, in
+Makes the Debian packages keel-server, keel-client, keel-sandbox and libkeel-dev, and their SBOM, in
 build/packages/ (docs/packages.md).
 HELP
 }
 
 command_package() {
   (($# == 0)) || die_usage "package takes no options"
-  build release keeld keelctl keel
+  build release keeld keelctl keel-sandbox keel
   ensure_packages packaging
   python3 -B scripts/packaging/debs.py "${RELEASE_DIRECTORY}"
 }

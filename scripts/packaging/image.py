@@ -194,7 +194,7 @@ def make_image(layer_tar, architecture, time_s):
 
 
 def main(directory):
-    keel = [Deb(path) for path in sorted(directory.glob("keel-*.deb"))]
+    keel = [Deb(path) for path in sorted([*directory.glob("keel-client_*.deb"), *directory.glob("keel-server_*.deb")])]
     if [deb.name for deb in keel] != ["keel-client", "keel-server"]:
         sys.exit(f"{directory} must contain one keel-client and one keel-server package: run ./run package")
     debs = keel + download_packages(keel)

@@ -44,6 +44,15 @@ while [ ! -e /srv/stop ]; do
   if {KEELCTL} put load/$1/$n value; then echo load/$1/$n >>/srv/acknowledged; else echo load/$1/$n >>/srv/failed; fi
 done >/dev/null
 """
+PARTITION_SCRIPT = f"""cd /
+keel-sandbox start --detach
+trap 'keel-sandbox stop' EXIT
+keel-sandbox cut n1 --clients
+keel-sandbox leader
+keelctl --endpoints=127.0.0.1:2392 --command-timeout={TIMEOUT_S}s put greeting written-during-the-cut
+keel-sandbox heal
+keelctl --endpoints=127.0.0.1:2391 --command-timeout={TIMEOUT_S}s get greeting
+"""
 CMAKE_PROJECT = """cmake_minimum_required(VERSION 3.25)
 project(first LANGUAGES CXX)
 find_package(Keel REQUIRED)
@@ -153,6 +162,14 @@ def a_program_builds_with_the_sdk(system):
     system.run("cd /srv; g++ -std=c++20 first.cc $(pkg-config --cflags --libs keel)")
     for program in ("/srv/out/first", "/srv/a.out"):
         equal(system.run(program), blocks["text"].strip(), program)
+
+
+@SUITE.case
+def a_user_without_root_breaks_a_cluster_beside_the_service(system):
+    system.path("/srv/partition").write_text(PARTITION_SCRIPT)
+    contains(system.run("setpriv --reuid=65534 --regid=65534 --clear-groups sh -eu /srv/partition"), "written-during-the-cut")
+    equal(system.run("find /tmp -name 'keel-sandbox-*'"), "")
+    contains(system.run("zcat -f /usr/share/doc/keel-sandbox/partitions.md*"), "# Test with partitions")
 
 
 @SUITE.case

@@ -12,6 +12,7 @@ import re
 import signal
 import subprocess
 import sys
+import types
 import urllib.error
 import urllib.request
 
@@ -22,6 +23,7 @@ sys.path.insert(0, str(HERE.parent / "support"))
 from adaptive_timeout import wait_for
 from browser import browser_command
 from cluster import STEADY_LEADER, Cluster
+from sandbox import Sandbox
 from suite import Suite, check, contains, equal, option
 from tls_cluster import TlsCluster
 
@@ -187,6 +189,17 @@ def in_a_browser_without_a_login(cluster):
 @SUITE.case(make=BrowserTlsCluster, nodes=1, extra=FLAGS)
 def in_a_browser_with_tls_and_logins(cluster):
     browse(cluster, "scenarios.mjs", "withLogin", SCENARIO)
+
+
+@SUITE.case(make=Sandbox, beside=True)
+def in_a_browser_during_partitions(sandbox):
+    members = {name: types.SimpleNamespace(client_url=f"http://{endpoint}") for name, endpoint in sandbox.endpoints.items()}
+
+    def lead(name):
+        target = call(members[name], "maintenance/status")["header"]["member_id"]
+        call(members[sandbox.run("leader")], "maintenance/transfer-leadership", {"targetID": target})
+    browse(types.SimpleNamespace(program=sandbox.program, members=[members["n1"]]), "scenarios.mjs", "withPartitions", SCENARIO,
+           actions={"sandbox": sandbox.run, "lead": lead})
 
 
 if __name__ == "__main__":

@@ -225,7 +225,7 @@ const withoutLogin = {
     await watching.see('restart/missed');
     await ask('kill', 'n2', 'n3');
     await page.see('n2 is unreachable');
-    await page.see('There is no leader');
+    await page.see(/^No leader/);
     await page.go('keys?key=config/shop/limits');
     await page.see('per_minute', page.locator('.value'));
   },
@@ -482,9 +482,38 @@ const withLogin = {
   },
 };
 
+// The members run in keel-sandbox, and the console is that of n1.
+const withPartitions = {
+  async 'the map shows only what the members know about a partition'() {
+    const page = await open('overview');
+    // The lines are n1-n2, n1-n3 and n2-n3.
+    const seeLinks = (...states) => page.waitForFunction(
+      (wanted) => [...document.querySelectorAll('.map .link')].every((line, at) => wanted[at].split('|').includes(line.classList[1])), states);
+    const WORKS = 'open|replicates';
+    await page.see('Healthy');
+    await ask('lead', 'n3');
+    await page.see(/^Leader$/, page.row('n3'));
+    await ask('sandbox', 'freeze', 'n3');
+    await page.see('n3 led before');
+    await page.see('Unreachable', page.row('n3'));
+    await seeLinks(WORKS, 'broken', 'broken');
+    await ask('sandbox', 'heal');
+    await ask('sandbox', 'cut', 'n1', 'n2');
+    await page.see('Unreachable', page.row('n2'));
+    await seeLinks('broken', WORKS, WORKS);
+    await ask('sandbox', 'cut', 'n1');
+    await page.see('No leader', page.row('n1'));
+    await seeLinks('broken', 'broken', 'unknown');
+    await ask('sandbox', 'freeze', 'n1');
+    await page.see('The member does not answer.');
+    await ask('sandbox', 'heal');
+    await page.see('Healthy');
+  },
+};
+
 // The scenarios of a group build on each other, so the first failure ends the run.
 const [group, word = ''] = rest;
-for (const [name, scenario] of Object.entries({ withoutLogin, withLogin }[group]).filter(([each]) => each.includes(word))) {
+for (const [name, scenario] of Object.entries({ withoutLogin, withLogin, withPartitions }[group]).filter(([each]) => each.includes(word))) {
   const beganMs = Date.now();
   try {
     await scenario();

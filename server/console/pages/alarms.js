@@ -103,7 +103,7 @@ function* brokenLinks() {
 
 function* problemsOfCluster() {
   if (!cluster.leader) {
-    yield { level: 'bad', title: t('There is no leader'), effect: t('Writes and up-to-date reads fail.'),
+    yield { level: 'bad', title: t('No leader'), effect: t('Writes and up-to-date reads fail here. Other members may have a leader.'),
       steps: [
         t('Start the members that are down, and check the network between them.'),
         t('Only if most voters are lost for good, start one survivor with `--force-new-cluster`.'),

@@ -5,7 +5,7 @@
 import { fromBase64, t } from './text.js';
 
 const GATEWAY = new URL('../v3/', import.meta.url);
-const TIMEOUT_MS = 15_000; // for calls without a signal; longer than the timeouts of the server
+const TIMEOUTS_MS = { 'console/cluster': 5000, other: 15_000 }; // the poll finds a frozen member; others outlast the server's timeouts
 const READS = /^console\/|\b(authenticate|changes|get|leases|list|range|snapshot|timetolive|watch)$/; // all other paths may write
 
 export const session = {
@@ -19,7 +19,7 @@ const EXPLANATIONS = [
   ['permission denied', t('Your roles do not allow this. Ask an administrator for the permission.')],
   ['authentication failed', t('The name or the password is wrong.')],
   ['too many wrong passwords', t('Too many wrong passwords. Try again in a second.')],
-  ['no leader', t('The cluster has no leader. Start the members that are down.')],
+  ['no leader', t('This member has no leader. Check the other members and the network.')],
   ['timed out', UNKNOWN_OUTCOME],
   ['database space exceeded', t('The cluster is out of space. See the alarms.')],
   ['request is too large', t('The request is larger than --max-request-bytes allows.')],
@@ -51,7 +51,7 @@ async function post(path, requests, signal) {
     const token = path === 'auth/authenticate' ? '' : session.token;
     const headers = { 'keel-console': '1', ...(token && { authorization: token }) };
     const body = requests.map((request) => JSON.stringify(request)).join('');
-    const request = { method: 'POST', headers, body, signal: signal ?? AbortSignal.timeout(TIMEOUT_MS) };
+    const request = { method: 'POST', headers, body, signal: signal ?? AbortSignal.timeout(TIMEOUTS_MS[path] ?? TIMEOUTS_MS.other) };
     const response = await fetch(new URL(path, GATEWAY), request).catch(noReply(path, signal));
     if (response.ok) return response;
     if (response.status === 413) throw toError({ message: 'request is too large' });

@@ -57,11 +57,12 @@ function update(response) {
   members.forEach((member, at) => (member.colour = `series-${at % 7}`));
   const self = members.find((member) => member.isSelf);
   const leader = members.find((member) => member.id === self?.report?.leader);
+  const formerLeader = [cluster.leader, cluster.formerLeader].find((each) => each && each.id !== leader?.id);
   // A member that has come back has samples from the time in which it did not answer.
   const countReports = (list) => list.filter((member) => member.report).length;
   polledMs = cluster.header && countReports(members) !== countReports(cluster.members) ? 0 : Date.now();
   for (const name of Object.keys(cluster)) delete cluster[name];
-  Object.assign(cluster, response, { members, self, leader, error: null });
+  Object.assign(cluster, response, { members, self, leader, formerLeader, error: null });
 }
 
 export async function poll() {

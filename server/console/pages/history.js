@@ -141,6 +141,5 @@ export function historyOf(range, { onChange, signal, showsKeys }) {
     list.isLoading = false;
   };
 
-  const reload = () => loadMore({ changes: [], signal: nextSignal() });
-  return { element, reload };
+  return { element, reload: () => loadMore({ changes: [], signal: nextSignal() }) };
 }

@@ -25,9 +25,10 @@ function tiles() {
   const up = t('{up} of {all} voters are up', { up: voters.filter((member) => member.isUp).length, all: voters.length });
   const size = formatBytes(cluster.self?.history.samples.at(-1)?.data_bytes);
   const oldest = Math.max(1, number(cluster.compact_revision));
+  const former = cluster.leader && cluster.formerLeader ? ` · ${t('{name} led before', { name: cluster.formerLeader.name })}` : '';
   return h('div.tiles',
     tile(t('State'), health, problem?.title ?? up),
-    tile(t('Leader'), cluster.leader?.name ?? t('none'), t('term {term}', { term: formatCount(cluster.header.raft_term) })),
+    tile(t('Leader'), cluster.leader?.name ?? t('none'), t('term {term}', { term: formatCount(cluster.header.raft_term) }) + former),
     tile(t('Keys'), formatCount(cluster.keys), t('{size} with history', { size })),
     tile(t('Revision'), formatCount(cluster.header.revision), t('history from revision {revision}', { revision: formatCount(oldest) })));
 }
@@ -36,6 +37,7 @@ function roleOf(member) {
   if (!member.hasStarted) return { text: t('Not started'), level: 'warn' };
   if (!member.isUp) return { text: t('Unreachable'), level: 'bad' };
   if (member === cluster.leader) return { text: t('Leader'), level: 'accent' };
+  if (member.report && !member.report.leader) return { text: t('No leader'), level: 'warn' };
   if (member.isLearner) return { text: t('Learner'), level: 'neutral' };
   return member.votes ? { text: t('Follower'), level: 'neutral' } : { text: t('Catching up'), level: 'warn' };
 }
@@ -57,13 +59,13 @@ function placeMembers() {
 
 function mapLink(a, b) {
   const known = [linkBetween(a.member, b.member), linkBetween(b.member, a.member)].filter(Boolean);
-  const isOpen = known.length > 0 && known.every((each) => each.is_open) && a.member.isUp && b.member.isUp;
-  const isUnknown = !a.member.hasStarted || !b.member.hasStarted || (known.length === 0 && a.member.isUp && b.member.isUp);
+  // Only its ends know whether a link works: a member that this one cannot reach may still talk to the others.
+  const isKnown = known.length > 0 && a.member.hasStarted && b.member.hasStarted;
   const [from, to] = b.member === cluster.leader ? [b, a] : [a, b];
   const replicates = from.member === cluster.leader;
-  const state = isUnknown ? 'unknown' : isOpen ? (replicates ? 'replicates' : 'open') : 'broken';
+  const state = !isKnown ? 'unknown' : known.some((each) => !each.is_open) ? 'broken' : replicates ? 'replicates' : 'open';
   const roundTripUs = Math.max(...known.map((each) => number(each.round_trip_us)));
-  const hasLabel = isOpen && roundTripUs > 0 && (replicates || cluster.members.length <= 3);
+  const hasLabel = roundTripUs > 0 && (state === 'replicates' || (state === 'open' && cluster.members.length <= 3));
   const [x, y] = [(a.x + b.x) / 2, (a.y + b.y) / 2];
   const ends = { x1: from.x, y1: from.y, x2: to.x, y2: to.y };
   return {
@@ -92,7 +94,7 @@ function memberMap() {
   return h('figure.map',
     h('svg', { viewBox: '0 0 360 280', role: 'img', 'aria-label': t('Map of the members') },
       links.map(({ line }) => line), links.map(({ label }) => label), places.map(mapMember)),
-    h('figcaption', t('Rings show the used disk, and links the round trip.')));
+    h('figcaption', t('As {name} sees it. Rings show disk usage, and red lines broken links.', { name: cluster.self?.name })));
 }
 
 // ---- the list ----

@@ -9,8 +9,7 @@ export const language = wanted.startsWith('zh') ? 'zh-CN' : 'en';
 
 // `english` must be a literal, so that a test can check that chinese.js has it.
 export function t(english, values = {}) {
-  const text = language === 'en' ? english : CHINESE[english];
-  return text.replace(/\{(\w+)\}/g, (_, name) => values[name]);
+  return (language === 'en' ? english : CHINESE[english]).replace(/\{(\w+)\}/g, (_, name) => values[name]);
 }
 
 const exact = new Intl.NumberFormat(language);

@@ -142,8 +142,7 @@ export function copyButton(text) {
 export const command = (text) => h('div.command', h('pre', { tabindex: 0 }, text), copyButton(text));
 
 export function download(name, parts) {
-  const blob = new Blob(parts, { type: 'application/octet-stream' });
-  const href = URL.createObjectURL(blob);
+  const href = URL.createObjectURL(new Blob(parts, { type: 'application/octet-stream' }));
   h('a', { href, download: name }).click();
   setTimeout(() => URL.revokeObjectURL(href), 60000);
 }

@@ -144,7 +144,7 @@ TEST_F(SilenceDetectorTest, AWholeMinorityIsSilentOnceTheOthersHaveANewLeader) {
   StartCall();
   PassMs(300);
   EXPECT_EQ(Silent(), "");
-  PassMs(50);
+  PassMs(30);
   EXPECT_EQ(Silent(), "01");
 }
 

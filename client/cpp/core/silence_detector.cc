@@ -97,23 +97,27 @@ uint64_t SilenceDetector::Check(Endpoint* endpoint, uint64_t now_us) {
     if (now_us < probe_us) return probe_us;
     // With a single address there is nowhere to go. Discovery may find more later.
     if (environment_.pool->CountCandidates() < 2) return now_us + kReprobeUs;
-    member.suspected_us = now_us;
-    member.overtaken_us = 0;
+    Suspect(&member, now_us);
   }
   Probe(endpoint, now_us);
-  const uint64_t delay_us = environment_.hedging->ProbeDelayUs(now_us);
-  const uint64_t late_us = member.suspected_us + delay_us;
+  const uint64_t late_us = member.suspected_us + environment_.hedging->ProbeDelayUs(now_us);
   if (now_us < late_us) return late_us;
   if (member.overtaken_us == 0) {
     if (member.is_needed) ProbeAllVoters(now_us);
     return now_us + TickUs();
   }
-  // After an election the members answer at about the same time, but the distant ones later.
   const uint64_t silent_us =
-      std::max(late_us, member.overtaken_us) + delay_us / 2 + 2 * endpoint->round_trip_us;
+      std::max(late_us, member.overtaken_us) + member.grace_us + 2 * endpoint->round_trip_us;
   if (now_us < silent_us) return silent_us;
   OnSilent(endpoint);
   return now_us + TickUs();
+}
+
+void SilenceDetector::Suspect(Member* member, uint64_t now_us) const {
+  member->suspected_us = now_us;
+  member->overtaken_us = 0;
+  // This is fixed now, because the replies that have waited for an election lengthen the delay.
+  member->grace_us = environment_.hedging->ProbeDelayUs(now_us) / 2;
 }
 
 // All of them become suspects, because a partition may have taken several members.
@@ -123,8 +127,7 @@ void SilenceDetector::ProbeAllVoters(uint64_t now_us) {
     Probe(endpoint.get(), now_us);
     Member& member = members_[endpoint.get()];
     if (member.suspected_us != 0) continue;
-    member.suspected_us = now_us;
-    member.overtaken_us = 0;
+    Suspect(&member, now_us);
     member.is_needed = false;
   }
 }

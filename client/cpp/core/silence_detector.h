@@ -73,6 +73,8 @@ class SilenceDetector {
     // When another member first answered during that time, and which one.
     uint64_t overtaken_us = 0;
     Endpoint* overtaken_by = nullptr;
+    // How much later it may still answer. After an election all members answer, but not at once.
+    uint64_t grace_us = 0;
     // The last probe, and how many have failed in a row.
     bool is_probing = false;
     uint64_t probed_us = 0;
@@ -85,6 +87,7 @@ class SilenceDetector {
   [[nodiscard]] uint64_t Check(Endpoint* endpoint, uint64_t now_us);
   // Returns when the next probe of a member that is not suspected is due, or UINT64_MAX.
   [[nodiscard]] uint64_t NextProbeUs(const Member& member) const;
+  void Suspect(Member* member, uint64_t now_us) const;
   void ProbeAllVoters(uint64_t now_us);
   void Probe(Endpoint* endpoint, uint64_t now_us);
   void OnProbeEnd(Endpoint* endpoint, const net::UnaryResult& result);

@@ -31,12 +31,7 @@ Async<> FollowChanges(std::string prefix, std::function<void(const client::Event
 }  // namespace
 
 client::Options KeelOptions() {
-  // After a short wait for one member, libkeel tries another.
-  client::Options options{.endpoints = {},
-                          .timeout = 5s,
-                          .attempt_timeout = 200ms,
-                          .backoff_max = 100ms,
-                          .keepalive_interval = 5s};
+  client::Options options{.endpoints = {}, .timeout = 5s, .backoff_max = 100ms};
   std::istringstream list(FLAGS_endpoints);
   for (std::string each; std::getline(list, each, ',');) options.endpoints.push_back(each);
   if (!FLAGS_cacert.empty()) {

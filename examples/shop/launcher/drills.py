@@ -15,6 +15,7 @@ from shop import say
 
 AVAILABILITY_PERCENT_MIN = 99.9
 INTERRUPTION_S_MAX = 2
+FAILOVER_S_MAX = 0.6
 FREEZE_S = 3
 # The keys that never expire.
 KEPT_PREFIXES = ("orders/", "payment/", "bank/", "user/accounts/", "user/mails")
@@ -50,7 +51,7 @@ def find_target(shop, target, choose):
     return shop.agent if target == "agent" else choose.choice(shop.instances[target])
 
 
-def chaos(shop, checks_goals=True, faults=None):
+def chaos(shop, checks_goals=True, faults=None, interruption_s_max=INTERRUPTION_S_MAX):
     """Kills or freezes a member or an instance every few seconds."""
     choose = random.Random(shop.options.seed)
     with Customers(shop) as customers:
@@ -72,8 +73,15 @@ def chaos(shop, checks_goals=True, faults=None):
             customers.wait_for_orders(per_customer=0.25)
     close_books(shop, customers)
     if checks_goals:
-        require(customers.availability_percent() >= AVAILABILITY_PERCENT_MIN and customers.longest_wait_s <= INTERRUPTION_S_MAX,
-                f"the goals are {AVAILABILITY_PERCENT_MIN}% and {INTERRUPTION_S_MAX} s; is this machine busy with other work?")
+        require(customers.availability_percent() >= AVAILABILITY_PERCENT_MIN and customers.longest_wait_s <= interruption_s_max,
+                f"the goals are {AVAILABILITY_PERCENT_MIN}% and {interruption_s_max} s; is this machine busy with other work?")
+
+
+def failover(shop):
+    """Freezes and kills only members of Keel, ten times; no customer may wait longer than 0.6 seconds."""
+    faults = [Fault(["leader"], FREEZE_S, 1), Fault(["follower"], FREEZE_S, 1), Fault(["leader"], FREEZE_S, 1),
+              Fault(["leader"], 0, 1), Fault(["leader"], FREEZE_S, 1)]
+    chaos(shop, faults=2 * faults, interruption_s_max=FAILOVER_S_MAX)
 
 
 def redundancy(shop):
@@ -229,4 +237,4 @@ def capacity(shop):
 
 
 DRILLS = {drill.__name__: drill for drill in
-          (chaos, redundancy, detection, upgrade, balancing, capacity, backup, access, sharding)}
+          (chaos, failover, redundancy, detection, upgrade, balancing, capacity, backup, access, sharding)}

@@ -61,13 +61,11 @@ class Cluster:
                for flag in (f"cert-file={certificates}/{name}.pem", f"key-file={certificates}/{name}.key",
                             f"trusted-ca-file={certificates}/{prefix}ca.pem", "client-cert-auth")]
         token = self.token_file.read_text() if self.token_file.exists() else self.name
-        election_ms = min(self.shop.options.timeout_ms // 4, 1000)
         return [self.shop.options.programs / "keeld", f"--name={member}", f"--data-dir={self.shop.directory / member}",
                 f"--listen-client-urls=https://127.0.0.1:{client}", f"--advertise-client-urls=https://127.0.0.1:{client}",
                 f"--listen-peer-urls=https://127.0.0.1:{peer}", f"--initial-advertise-peer-urls=https://127.0.0.1:{peer}",
                 f"--listen-metrics-urls=http://127.0.0.1:{metrics}", f"--initial-cluster={self.initial}",
-                f"--initial-cluster-token={token}", f"--archive={self.archive}", "--auto-compaction-retention=24h",
-                f"--election-timeout={election_ms}", f"--heartbeat-interval={election_ms // 10}", *tls]
+                f"--initial-cluster-token={token}", f"--archive={self.archive}", "--auto-compaction-retention=24h", *tls]
 
     def _create_users(self):
         with concurrent.futures.ThreadPoolExecutor(len(PERMISSIONS) + 1) as pool:

@@ -13,6 +13,7 @@
 #include "backup/crypt.h"
 #include "backup/s3/address.h"
 #include "backup/snapshot_reader.h"
+#include "base/coding.h"
 #include "base/numbers.h"
 #include "server/observe/log.h"
 
@@ -63,10 +64,12 @@ Status ArchiveRunner::Start(node::Node* node) {
   if (!place.ok()) return place.status().WithContext("--archive");
   place_ = *std::move(place);
   store_ = backup::ArchiveOfCluster(*place_, node->cluster_id());
+  KEEL_ASSIGN_OR_RETURN(const std::string random, backup::RandomBytes(sizeof(uint64_t)));
   threads_ = std::make_unique<ArchiveThreads>(clock_);
   source_ = std::make_unique<NodeArchiveSource>(node);
   Archiver::Options options{.cluster_id = node->cluster_id(),
                             .member = node->id(),
+                            .new_owner = DecodeFixed64(random.data()) | 1,
                             .key = key,
                             .interval_ms = config_.archive_interval_ms,
                             .base_interval_ms = config_.archive_base_interval_ms,

@@ -14,6 +14,7 @@
 #include "kv/index/state.h"
 #include "server/observe/log.h"
 #include "server/restore/archive_restore.h"
+#include "server/restore/initial_cluster.h"
 #include "server/restore/parts.h"
 #include "server/restore/staging_directory.h"
 
@@ -154,7 +155,8 @@ Status FoundingRestore::CheckEarlierRestores() {
 Result<std::string> FoundingRestore::BuildFromArchive(restore::RestoreOptions member) {
   KEEL_ASSIGN_OR_RETURN(const auto place,
                         backup::OpenStore(config_.restore_from, StoreEnvironmentOf(environment_)));
-  const auto archive = backup::FindArchive(place.get());
+  const auto archive = backup::FindArchive(
+      place.get(), {.founders = restore::HashFounders(config_.initial_members)});
   if (archive.status().code() == Code::kNotFound) {
     return NotFound(std::string(archive.status().message()) +
                     "; to start a cluster without data, remove --restore-from");
@@ -215,6 +217,7 @@ Status FoundingRestore::NoteParent(uint64_t cluster_id) {
                         backup::OpenStore(config_.archive, StoreEnvironmentOf(environment_)));
   const auto archive = backup::ArchiveOfCluster(*place, cluster_id);
   KEEL_RETURN_IF_ERROR(archive->Prepare());
+  parent_.founders = restore::HashFounders(config_.initial_members);
   parent_.stamp.written_ms = environment_.clock->WallMs();
   return archive->Put(backup::ParentName(parent_), "");
 }

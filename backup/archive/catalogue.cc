@@ -101,9 +101,11 @@ bool AddObject(const ObjectInfo& object, Catalogue* catalogue, std::optional<Sta
     KeepNewer(RehearsalObject{parts.stamp, Revision(parts.first), has_passed, object.name},
               has_passed ? &catalogue->passed_rehearsal : &catalogue->failed_rehearsal,
               &RehearsalObject::stamp, catalogue);
-  } else if (parts.Is("parent", 2)) {
-    catalogue->parent =
-        ParentObject{parts.first, parts.stamp, Revision(numbers[0]), Revision(numbers[1])};
+  } else if (parts.Is("parent", 3)) {
+    catalogue->parent = ParentObject{parts.first, parts.stamp, Revision(numbers[0]),
+                                     Revision(numbers[1]), numbers[2]};
+  } else if (parts.Is("claim", 0) || parts.Is("owner", 0)) {
+    (parts.kind == "claim" ? catalogue->claims : catalogue->owners).insert(parts.first);
   } else {
     return false;
   }
@@ -142,8 +144,16 @@ std::string RehearsalName(Revision revision, bool has_passed, const Stamp& stamp
 std::string ParentName(const ParentObject& parent) {
   return FormatName({"parent",
                      parent.cluster_id,
-                     {parent.revision.value(), parent.first_revision.value()},
+                     {parent.revision.value(), parent.first_revision.value(), parent.founders},
                      parent.stamp});
+}
+
+std::string ClaimName(uint64_t owner, const Stamp& stamp) {
+  return FormatName({"claim", owner, {}, stamp});
+}
+
+std::string OwnerName(uint64_t owner, const Stamp& stamp) {
+  return FormatName({"owner", owner, {}, stamp});
 }
 
 std::optional<Stamp> StampOf(std::string_view name) {

@@ -8,6 +8,7 @@
 
 #include <cstdint>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -66,6 +67,7 @@ struct ParentObject {
   Stamp stamp;
   Revision revision;        // that was restored
   Revision first_revision;  // of this cluster
+  uint64_t founders = 0;    // see HashFounders() in server/restore/initial_cluster.h
 };
 
 struct BasePosition {
@@ -89,6 +91,9 @@ struct IndexRange {
 [[nodiscard]] std::string StartName(Index base, const Stamp& stamp);
 [[nodiscard]] std::string RehearsalName(Revision revision, bool has_passed, const Stamp& stamp);
 [[nodiscard]] std::string ParentName(const ParentObject& parent);
+// These two are empty too; see ownership.h.
+[[nodiscard]] std::string ClaimName(uint64_t owner, const Stamp& stamp);
+[[nodiscard]] std::string OwnerName(uint64_t owner, const Stamp& stamp);
 // Returns nothing if the name is not that of an archive's object.
 [[nodiscard]] std::optional<Stamp> StampOf(std::string_view name);
 // Returns a text that sorts before the names of the tips, and of the segments that begin after the
@@ -109,6 +114,8 @@ struct Catalogue {
   std::optional<RehearsalObject> passed_rehearsal;
   std::optional<RehearsalObject> failed_rehearsal;
   std::optional<ParentObject> parent;
+  std::set<uint64_t> claims;
+  std::set<uint64_t> owners;
   // Objects that no reader needs: those before the start, and notes that have a successor.
   std::vector<std::string> obsolete_names;
   std::vector<std::string> unknown_names;  // names that no object of an archive has

@@ -84,7 +84,8 @@ std::unique_ptr<ObjectStore> ArchiveOfCluster(const ObjectStore& place, uint64_t
   return place.Folder(HexNumber(cluster_id));
 }
 
-Result<std::unique_ptr<ObjectStore>> FindArchive(ObjectStore* place, const std::string& cluster) {
+Result<std::unique_ptr<ObjectStore>> FindArchive(ObjectStore* place, const ArchiveChoice& choice) {
+  const std::string& cluster = choice.cluster;
   bool is_archive = false;
   KEEL_ASSIGN_OR_RETURN(const std::vector<std::string> ids, ListClusters(place, &is_archive));
   if (is_archive) return place->Folder("");
@@ -98,7 +99,7 @@ Result<std::unique_ptr<ObjectStore>> FindArchive(ObjectStore* place, const std::
     return NotFound(place->address() +
                     " has no archive: choose the address that was given to --archive");
   }
-  std::vector<std::string> current;
+  std::vector<const ClusterArchive*> current;
   std::vector<std::string> described;
   for (const ClusterArchive& one : clusters) {
     // A restore replaces its source, and earlier restores of the same source. But a cluster that
@@ -110,11 +111,18 @@ Result<std::unique_ptr<ObjectStore>> FindArchive(ObjectStore* place, const std::
       return (is_sibling || HexNumber(other.parent->cluster_id) == one.id) &&
              one.end_ms <= other.parent->stamp.written_ms;
     };
-    if (std::ranges::none_of(clusters, has_replaced_it)) current.push_back(one.id);
-    described.push_back(one.id + " (" + FormatTimestamp(one.begin_ms) + " to " +
-                        FormatTimestamp(one.end_ms) + ")");
+    if (std::ranges::none_of(clusters, has_replaced_it)) current.push_back(&one);
+    described.push_back(
+        one.id + " (" + FormatTimestamp(one.begin_ms) + " to " + FormatTimestamp(one.end_ms) +
+        (one.parent.has_value() ? ", restored from " + HexNumber(one.parent->cluster_id) : "") +
+        ")");
   }
-  if (current.size() == 1) return place->Folder(current.front());
+  if (current.size() == 1) {
+    const std::optional<ParentObject>& parent = current.front()->parent;
+    const bool may_be_drill = clusters.size() > 1 && parent.has_value() &&
+                              choice.founders.value_or(parent->founders) != parent->founders;
+    if (!may_be_drill) return place->Folder(current.front()->id);
+  }
   return InvalidArgument(place->address() +
                          " has archives of several clusters: add /ID to the address, or give "
                          "keelctl a --cluster-id: " +

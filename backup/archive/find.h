@@ -6,6 +6,7 @@
 
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -19,10 +20,16 @@ namespace keel::backup {
                                                             uint64_t cluster_id);
 
 // Returns `place` itself if it contains archive objects, or else the archive in its subfolder.
-// `cluster` selects one of several by its id in the format of HexNumber. Without it the result is
-// INVALID_ARGUMENT, unless --restore-from has replaced all clusters but one.
+// Without a `cluster`, several archives are INVALID_ARGUMENT, unless --restore-from has replaced
+// all clusters but one.
+struct ArchiveChoice {
+  std::string cluster;  // its id in the format of HexNumber
+  // A restore sets this to its own founders. It then does not choose a cluster with other
+  // founders, which may be a drill whose source has died just after its start.
+  std::optional<uint64_t> founders;
+};
 [[nodiscard]] Result<std::unique_ptr<ObjectStore>> FindArchive(ObjectStore* place,
-                                                               const std::string& cluster = "");
+                                                               const ArchiveChoice& choice = {});
 
 // A cluster that --restore-from has made from a given one, directly or through others.
 struct Descendant {

@@ -156,6 +156,7 @@ void Visit(Codec& a, Is<AlarmOp> auto& v) {
 template <class Codec>
 void Visit(Codec& a, Is<ArchiveMarkOp> auto& v) {
   a(v.through);
+  a(v.owner);
 }
 
 template <class Codec>

@@ -168,6 +168,7 @@ struct AlarmOp {
 // all later entries in their logs.
 struct ArchiveMarkOp {
   Index through;
+  uint64_t owner = 0;  // becomes StoreState::archive_owner, unless that is set already
   friend bool operator==(const ArchiveMarkOp&, const ArchiveMarkOp&) = default;
 };
 

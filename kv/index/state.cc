@@ -22,7 +22,8 @@ std::string EncodeState(const StoreState& state) {
   for (const uint64_t number :
        {state.applied.value(), state.applied_term.value(), state.revision.value(),
         state.compacted.value(), state.log_time_ms, state.live_keys, state.live_bytes,
-        state.auth_revision.value(), FlagsOf(state), state.expiring_keys, state.next_expiry_ms}) {
+        state.auth_revision.value(), FlagsOf(state), state.expiring_keys, state.next_expiry_ms,
+        state.archive_owner}) {
     AppendVarint64(&out, number);
   }
   AppendFixed64(&out, state.chain_hash);
@@ -33,7 +34,7 @@ bool DecodeState(std::string_view bytes, StoreState* state) {
   ByteReader reader(bytes);
   uint8_t format = 0;
   if (!reader.ReadByte(&format) || format != kStateFormat) return false;
-  uint64_t numbers[11] = {};
+  uint64_t numbers[12] = {};
   for (uint64_t& number : numbers) reader.ReadVarint64(&number);
   reader.ReadFixed64(&state->chain_hash);
   const uint64_t flags = numbers[8];
@@ -49,6 +50,7 @@ bool DecodeState(std::string_view bytes, StoreState* state) {
   state->auth_revision = Revision(numbers[7]);
   state->expiring_keys = numbers[9];
   state->next_expiry_ms = numbers[10];
+  state->archive_owner = numbers[11];
   state->auth_enabled = (flags & kAuthEnabled) != 0;
   state->has_compacted = !state->compacted.IsNone() || (flags & kCompactedAtZero) != 0;
   return true;

@@ -39,6 +39,7 @@ class ReadView final : public KeySource {
     bool is_loading = false;  // the store is a standby with half of its first copy
     Fence fence = Fence::kNone;
     std::optional<uint64_t> next_expiry_ms;
+    uint64_t archive_owner = 0;
     std::shared_ptr<const AuthState> auth;
     std::shared_ptr<const KeyBlocks> blocks;
     std::shared_ptr<KeyCache> key_cache;
@@ -55,6 +56,7 @@ class ReadView final : public KeySource {
   [[nodiscard]] Fence fence() const { return options_.fence; }
   // No key expires before this time. Returns nothing if the store would expire no key at any time.
   [[nodiscard]] std::optional<uint64_t> next_expiry_ms() const { return options_.next_expiry_ms; }
+  [[nodiscard]] uint64_t archive_owner() const { return options_.archive_owner; }
   // No key under kSchemaPrefix has changed after this revision.
   [[nodiscard]] Revision schemas_changed() const { return options_.schemas_changed; }
   // Returns the users and permissions of this view. The caller must check them before it reads from

@@ -130,6 +130,7 @@ Status MakeRestored(Engine* engine, const RestoreOptions& options) {
   state.applied = options.applied;
   state.applied_term = options.applied_term;
   state.chain_hash = 0;
+  state.archive_owner = 0;
   if (!KEEL_MUTANT(kRestoreRevision51)) {
     state.revision = state.revision + options.bump_revision;
     if (options.mark_compacted) {

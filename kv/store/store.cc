@@ -141,6 +141,7 @@ ReadView Store::MakeView() const {
        .is_loading = standby().has_value() && standby()->is_loading,
        .fence = switchover_.fence(),
        .next_expiry_ms = expires_keys ? std::optional(state_.next_expiry_ms) : std::nullopt,
+       .archive_owner = state_.archive_owner,
        .auth = auth_,
        .blocks = blocks_,
        .key_cache = key_cache_,
@@ -421,6 +422,7 @@ KvError Store::Compact(const CompactOp& op) {
 
 // Marks of two leaders may arrive in any order, but the archived index never goes back.
 void Store::MarkArchived(const ArchiveMarkOp& op) {
+  if (state_.archive_owner == 0) state_.archive_owner = op.owner;
   if (op.through <= archived_) return;
   archived_ = op.through;
   std::string value;

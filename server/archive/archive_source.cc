@@ -15,6 +15,7 @@ ArchiveSource::SourceStatus NodeArchiveSource::Poll() {
           .revision = view->revision(),
           .log_base = status.log_base,
           .marked = status.archived,
+          .owner = view->archive_owner(),
           .is_idle = status.last == view->applied(),
           .time_ms = node_->TimeMs()};
 }
@@ -38,8 +39,8 @@ void NodeArchiveSource::ReadState(OnceCallback<State> done) {
   });
 }
 
-void NodeArchiveSource::Mark(Index through) {
-  node_->Propose({.command = Payload::Of(kv::EncodeClusterCommand(kv::ArchiveMarkOp{through})),
+void NodeArchiveSource::Mark(const kv::ArchiveMarkOp& mark) {
+  node_->Propose({.command = Payload::Of(kv::EncodeClusterCommand(mark)),
                   .essential = true,
                   .leader_term = node_->term(),
                   .done = [](const node::ProposalOutcome&) {}});

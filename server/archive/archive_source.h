@@ -16,7 +16,7 @@ class NodeArchiveSource final : public ArchiveSource {
   SourceStatus Poll() override;
   void Read(const Piece& piece, OnceCallback<std::vector<raft::Entry>> done) override;
   void ReadState(OnceCallback<State> done) override;
-  void Mark(Index through) override;
+  void Mark(const kv::ArchiveMarkOp& mark) override;
 
  private:
   node::Node* const node_;

@@ -106,6 +106,10 @@ void Archiver::RunAsLeader(const ArchiveSource::SourceStatus& source_status) {
     prepared_ = CheckStep(environment_.store->Prepare(), "prepare");
     if (!prepared_) return RunLater(options_.retry_ms);
   }
+  if (source_status.owner == 0) {
+    environment_.source->Mark({.owner = options_.new_owner});
+    return RunLater(std::min(options_.interval_ms, kFollowerPollMsMax));
+  }
   if (!at_.has_value() && !needs_base_) {
     if (!CheckStep(Resume(source_status), "resume")) return RunLater(options_.retry_ms);
   }
@@ -157,7 +161,7 @@ void Archiver::Fetch(const ArchiveSource::SourceStatus& source_status) {
       });
 }
 
-// Takes the first entry. Two restores of one backup have the same cluster id, but not the same log.
+// Takes the first entry. A cluster on copied disks has the same owner number, but another log.
 bool Archiver::CheckHistory(std::vector<raft::Entry>* entries) {
   if (entries->empty()) return false;
   const raft::Entry& own = entries->front();
@@ -253,11 +257,11 @@ Status Archiver::StoreSegment(const ArchiveSource::SourceStatus& source_status,
 void Archiver::MarkLater(const ArchiveSource::SourceStatus& source_status) {
   const uint64_t now_ms = environment_.clock->MonotonicMs();
   if (KEEL_MUTANT(kArchiveMarkedEarly) && source_status.applied > source_status.marked) {
-    return environment_.source->Mark(source_status.applied);
+    return environment_.source->Mark({.through = source_status.applied});
   }
   if (at_->index <= source_status.marked || now_ms < marked_ms_ + options_.mark_every_ms) return;
   marked_ms_ = now_ms;
-  environment_.source->Mark(at_->index);
+  environment_.source->Mark({.through = at_->index});
 }
 
 // Records how far the archive reaches. In a pause it also records that nothing has changed up to a

@@ -34,6 +34,7 @@
 #include "base/log_event.h"
 #include "base/mutex.h"
 #include "base/once_callback.h"
+#include "kv/command/command.h"
 #include "raft/types.h"
 #include "server/archive/archive_cleaner.h"
 
@@ -55,6 +56,7 @@ class ArchiveSource {
     Revision revision;     // the revision of the state at `applied`
     Index log_base;        // the log contains the entries after this one
     Index marked;          // how far the archive has come, according to the log
+    uint64_t owner = 0;    // see backup/archive/ownership.h; 0: the log has none yet
     bool is_idle = false;  // no proposals are running
     uint64_t time_ms = 0;  // the timestamp that a new entry would get now
   };
@@ -72,7 +74,7 @@ class ArchiveSource {
     backup::BasePosition place;
   };
   virtual void ReadState(OnceCallback<State> done) = 0;
-  virtual void Mark(Index through) = 0;
+  virtual void Mark(const kv::ArchiveMarkOp& mark) = 0;
 };
 
 // For metrics and alarms.
@@ -102,6 +104,7 @@ class Archiver {
   struct Options {
     uint64_t cluster_id = 0;
     NodeId member;
+    uint64_t new_owner = 1;      // a random number, for a cluster that has no owner number yet
     std::string key;             // the key from the key file; empty: no encryption
     uint64_t interval_ms = 250;  // between two steps
     size_t segment_bytes_max = size_t{4} << 20;
@@ -185,9 +188,8 @@ class Archiver {
       "the log no longer has the entries that follow the archive's last one: a new base is "
       "written, and the time in between cannot be restored";
   static constexpr std::string_view kOtherHistory =
-      "the archive belongs to another cluster with the same id, which was probably restored from "
-      "the same backup: set --archive to another address, or restore with another "
-      "--initial-cluster-token";
+      "the archive belongs to another cluster with the same id: one of the two runs on copies of "
+      "the other's disks, and needs another --archive";
 
   const Options options_;
   const Environment environment_;

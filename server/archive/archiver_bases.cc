@@ -2,6 +2,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "backup/archive/ownership.h"
 #include "backup/archive/position_record.h"
 #include "backup/crypt.h"
 #include "backup/snapshot_reader.h"
@@ -34,11 +35,11 @@ constexpr uint64_t kListedPerNewObjectMax = 16;
 // after the newest base. If neither is possible, there is a gap, and a new base is written. Makes
 // existing files durable first, and stores the note about a gap before anything that follows it.
 Status Archiver::Resume(const ArchiveSource::SourceStatus& source_status) {
-  KEEL_ASSIGN_OR_RETURN(const Catalogue catalogue, backup::ListCatalogue(environment_.store));
-  if (!is_only_writer_ && HasOtherWriter(catalogue)) {
-    // A cluster that has archived before only has a newer leader, of which this one learns soon.
-    return source_status.marked.IsNone() ? DataLoss(std::string(kOtherHistory)) : Status();
-  }
+  KEEL_ASSIGN_OR_RETURN(
+      const Catalogue catalogue,
+      backup::ListOwnArchive(environment_.store, source_status.owner, NewStamp()));
+  // There is a newer leader, of which this one learns soon.
+  if (!is_only_writer_ && HasOtherWriter(catalogue)) return {};
   is_only_writer_ = true;
   const backup::BaseObject* base = catalogue.Newest();
   KEEL_ASSIGN_OR_RETURN(const std::optional<ArchivePosition> end, FindEnd(catalogue));
@@ -47,11 +48,6 @@ Status Archiver::Resume(const ArchiveSource::SourceStatus& source_status) {
     if (!source_status.marked.IsNone()) ReportGap(Index(), kArchiveIsEmpty);
     needs_base_ = true;
     return {};
-  }
-  // Only a deposed leader knows less than the archive, and it learns of that soon.
-  const Index newest = std::max(base->index, end.value_or(ArchivePosition()).index);
-  if (newest > source_status.applied && source_status.is_idle && source_status.marked.IsNone()) {
-    return DataLoss(std::string(kOtherHistory));
   }
   KEEL_RETURN_IF_ERROR(CheckNewestBase(*base));
   const bool continues = end.has_value() && !catalogue.HasGapNote(end->index) &&

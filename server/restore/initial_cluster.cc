@@ -32,6 +32,10 @@ std::string NewCluster::ConfigEntry() const {
   return raft::Config::OfVoters(voters).Encode(node::Membership(members, version).Encode());
 }
 
+uint64_t HashFounders(std::vector<node::MemberInfo> members) {
+  return GenerateCluster(std::move(members), {}).id;
+}
+
 NewCluster GenerateCluster(std::vector<node::MemberInfo> members, const Origin& origin) {
   // The order in --initial-cluster may differ between the machines.
   for (node::MemberInfo& member : members) std::ranges::sort(member.peer_urls);

@@ -27,6 +27,9 @@ struct NewCluster {
   [[nodiscard]] std::string ConfigEntry() const;
 };
 
+// Returns a number that is the same for the same names and peer URLs, in any order.
+[[nodiscard]] uint64_t HashFounders(std::vector<node::MemberInfo> members);
+
 struct Origin {
   std::string token;         // --initial-cluster-token
   std::string snapshot_sum;  // hash of the restored file

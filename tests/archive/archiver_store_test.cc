@@ -85,7 +85,9 @@ TEST_F(ArchiverTest, ASecondClusterWithTheSameIdRefusesTheArchive) {
   members_[0]->ship.SetStalled(true);
   const auto before = members_[0]->store.List().value();
   Log other_log(&world_);
-  const Member other(&world_, &other_log, &files_, 0);
+  Archiver::Options options = Member::UsualOptions(0);
+  options.new_owner = 77;
+  const Member other(&world_, &other_log, &files_, 0, options);
   // At first its log is shorter than the archive, and later it is longer.
   for (const int puts : {10, 200}) {
     for (int i = 0; i < puts; ++i) {
@@ -96,6 +98,23 @@ TEST_F(ArchiverTest, ASecondClusterWithTheSameIdRefusesTheArchive) {
     EXPECT_THAT(other.lines, HasSubstr("another cluster with the same id"));
     EXPECT_EQ(members_[0]->store.List().value(), before);
   }
+}
+
+TEST_F(ArchiverTest, ASecondClusterWithTheSameIdRefusesBeforeTheFirstBaseIsComplete) {
+  members_[0]->base.SetStalled(true);
+  PutFor(1'000);
+  ASSERT_EQ(leader().archiver.counts().bases, 0u);
+  Log other_log(&world_);
+  other_log.Append(kv::PutOp{.key = "other", .value = "v"}, leader().clock.WallMs());
+  Archiver::Options options = Member::UsualOptions(0);
+  options.new_owner = 77;
+  const Member other(&world_, &other_log, &files_, 0, options);
+  PutFor(2'000);
+  members_[0]->base.SetStalled(false);
+  PutFor(2'000);
+  EXPECT_THAT(other.lines, HasSubstr("another cluster with the same id"));
+  EXPECT_FALSE(leader().archiver.counts().has_alarm);
+  EXPECT_EQ(Verified().bases, 1u);
 }
 
 TEST_F(ArchiverTest, ABaseIsWrittenOnRequest) {

@@ -75,6 +75,7 @@ class LogSource final : public ArchiveSource {
             .revision = log_->state().store().state().revision,
             .log_base = log_->base,
             .marked = log_->marked,
+            .owner = log_->state().store().state().archive_owner,
             .is_idle = log_->is_idle,
             .time_ms = TimeMs()};
   }
@@ -96,10 +97,10 @@ class LogSource final : public ArchiveSource {
                                .revision = state.revision,
                                .time_ms = state.log_time_ms}});
   }
-  void Mark(Index through) override {
+  void Mark(const kv::ArchiveMarkOp& mark) override {
     if (log_->leader != self_) return;
-    log_->Append(kv::ArchiveMarkOp{through}, TimeMs());
-    log_->marked = std::max(log_->marked, through);
+    log_->Append(mark, TimeMs());
+    log_->marked = std::max(log_->marked, mark.through);
   }
 
  private:
@@ -127,6 +128,7 @@ struct Member : MemberContext, node_test::SimArchiver {
   static Archiver::Options UsualOptions(int self) {
     return {.cluster_id = kCluster,
             .member = NodeId(static_cast<uint64_t>(self) + 1),
+            .new_owner = static_cast<uint64_t>(self) + 1,
             .base_interval_ms = 20'000,
             .retention_ms = 40'000,
             .merged_kept_ms = 5'000};

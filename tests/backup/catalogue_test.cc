@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "backup/archive/find.h"
+#include "backup/archive/ownership.h"
 #include "backup/store/directory_store.h"
 #include "tests/backup/remote_store.h"
 #include "tests/simfs/simulated_file_system.h"
@@ -50,7 +51,7 @@ class CatalogueTest : public testing::Test {
   }
   // Returns the address of the archive, or the error.
   std::string Find(const std::string& cluster = "") {
-    const auto found = FindArchive(&store_, cluster);
+    const auto found = FindArchive(&store_, {.cluster = cluster});
     return found.ok() ? (*found)->address() : std::string(found.status().message());
   }
 
@@ -163,6 +164,45 @@ TEST_F(CatalogueTest, AClusterThatWentOnAfterARestoreWasOnlyCopied) {
   AddCluster(0xb, {Term(2), 7'000}, /*parent=*/0xa);
   AddToCluster(0xa, TipName(Index(3), {Term(1), 7'001}));
   EXPECT_THAT(Find(), HasSubstr("several clusters"));
+}
+
+TEST_F(CatalogueTest, ARestoreDoesNotChooseAClusterWithOtherFounders) {
+  AddCluster(0xa, {Term(1), 5'000});
+  AddCluster(0xb, {Term(2), 7'000});
+  AddToCluster(0xb, ParentName({.cluster_id = 0xa, .stamp = {Term(), 7'000}, .founders = 12}));
+  EXPECT_EQ(FindArchive(&store_, {.founders = 12}).value()->address(), "/place/b");
+  EXPECT_THAT(std::string(FindArchive(&store_, {.founders = 13}).status().message()),
+              HasSubstr("00:00:08.000Z, restored from a)"));
+}
+
+TEST_F(CatalogueTest, AnArchiveKeepsItsFirstOwner) {
+  ASSERT_TRUE(store_.Prepare().ok());
+  ASSERT_TRUE(ListOwnArchive(&store_, 7, {Term(1), 1}).ok());
+  const auto objects = store_.List().value();
+  EXPECT_EQ(ListOwnArchive(&store_, 8, {Term(1), 2}).status().code(), Code::kDataLoss);
+  EXPECT_TRUE(ListOwnArchive(&store_, 7, {Term(2), 3}).ok());
+  EXPECT_EQ(store_.List().value(), objects);
+  // A rival that listed the folder while it was empty leaves its claim later.
+  ASSERT_TRUE(store_.Put(ClaimName(8, {Term(1), 4}), "").ok());
+  EXPECT_TRUE(ListOwnArchive(&store_, 7, {Term(3), 5}).ok());
+  EXPECT_EQ(ListOwnArchive(&store_, 8, {Term(1), 6}).status().code(), Code::kDataLoss);
+}
+
+TEST_F(CatalogueTest, OfTwoClustersThatClaimAtTheSameTimeAtMostOneOwnsTheArchive) {
+  // The second cluster does everything right after the first or the second listing of the first.
+  for (const int turn : {1, 2}) {
+    const auto archive = store_.Folder("race" + std::to_string(turn));
+    ASSERT_TRUE(archive->Prepare().ok());
+    RemoteStore first(archive.get());
+    int listings = 0;
+    bool second_owns = false;
+    first.on_list = [&](std::vector<ObjectInfo>*) {
+      if (++listings == turn) second_owns = ListOwnArchive(archive.get(), 8, {Term(1), 1}).ok();
+    };
+    EXPECT_EQ(ListOwnArchive(&first, 7, {Term(1), 1}).ok(), turn == 2);
+    EXPECT_EQ(second_owns, turn == 1);
+    EXPECT_EQ(ListCatalogue(archive.get())->owners.size(), 1u);
+  }
 }
 
 }  // namespace

@@ -53,7 +53,7 @@ TEST(Command, UsedCommandKeepsNothingOfTheEarlierOne) {
 }
 
 TEST(Command, DecodesAnArchiveMark) {
-  const Command command{.operation = ArchiveMarkOp{Index(300)}};
+  const Command command{.operation = ArchiveMarkOp{Index(300), 77}};
   const auto decoded = DecodeCommand(EncodeCommand(command));
   ASSERT_TRUE(decoded.has_value());
   EXPECT_TRUE(decoded->operation == command.operation);

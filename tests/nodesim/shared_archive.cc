@@ -71,6 +71,7 @@ server::Archiver::Options SharedArchive::ArchiverOptions(NodeId member) const {
   const ArchiveProfile& profile = options_.profile;
   return {.cluster_id = kCluster,
           .member = member,
+          .new_owner = member.value(),
           .key = profile.key,
           .interval_ms = profile.interval_ms,
           .segment_bytes_max = profile.segment_bytes_max,

@@ -207,7 +207,13 @@ def a_flag_from_the_last_disaster_brings_back_no_old_data(cluster):
     cluster.load.rewind(cluster.check_restored())
     cluster.load.write(3)
     wait_until_archived(cluster)
-    equal(cluster.restore_beside(), 23, "writes of the newest cluster")
+    # On other machines, the newest cluster could be a drill, so a restore lets the operator choose.
+    with cluster.beside(starts=False) as other:
+        other.start(f"--restore-from={cluster.archive}")
+        contains(await_refusal(other), "several clusters")
+    cluster.destroy()
+    cluster.start(f"--restore-from={cluster.archive}")
+    equal(cluster.check_restored(), 23, "writes of the newest cluster")
 
 
 @SUITE.case(nodes=1, archives=False)

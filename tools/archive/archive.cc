@@ -83,7 +83,8 @@ Status ArchiveHistory::Open() {
   const uint64_t cluster_id = reply.header.cluster_id;
   KEEL_ASSIGN_OR_RETURN(const auto place, backup::OpenStore(options_.directory,
                                                             {.files = &files_, .clock = &clock_}));
-  KEEL_ASSIGN_OR_RETURN(auto store, backup::FindArchive(place.get(), HexNumber(cluster_id)));
+  KEEL_ASSIGN_OR_RETURN(auto store,
+                        backup::FindArchive(place.get(), {.cluster = HexNumber(cluster_id)}));
   const std::string directory = store->address();
   KEEL_ASSIGN_OR_RETURN(catalogue_, backup::ListCatalogue(store.get()));
   follower_.emplace(

@@ -103,9 +103,11 @@ std::string TemporaryDirectory() {
 }
 
 Result<std::unique_ptr<backup::ObjectStore>> OpenArchiveAt(const Context& context,
-                                                           const std::string& address) {
+                                                           const std::string& address,
+                                                           std::optional<uint64_t> founders) {
   KEEL_ASSIGN_OR_RETURN(const auto place, backup::OpenStore(address, LocalEnvironment()));
-  return backup::FindArchive(place.get(), context.flags().Text("cluster-id"));
+  return backup::FindArchive(place.get(),
+                             {.cluster = context.flags().Text("cluster-id"), .founders = founders});
 }
 
 bool IsStream(const std::string& address) {

@@ -4,6 +4,7 @@
 
 #include <functional>
 #include <memory>
+#include <optional>
 #include <span>
 #include <string>
 #include <utility>
@@ -14,9 +15,9 @@
 
 namespace keel::ctl {
 
-// Finds the archive at the address, with the help of --cluster-id.
+// Finds the archive at the address, with the help of --cluster-id. See backup::ArchiveChoice.
 [[nodiscard]] Result<std::unique_ptr<backup::ObjectStore>> OpenArchiveAt(
-    const Context& context, const std::string& address);
+    const Context& context, const std::string& address, std::optional<uint64_t> founders = {});
 
 // Returns a directory for large temporary files.
 [[nodiscard]] std::string TemporaryDirectory();

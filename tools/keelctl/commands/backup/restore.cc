@@ -3,6 +3,7 @@
 #include "base/timestamp.h"
 #include "net/io/system_clock.h"
 #include "server/restore/archive_restore.h"
+#include "server/restore/initial_cluster.h"
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/cli/backup_flags.h"
 #include "tools/keelctl/cli/progress.h"
@@ -78,10 +79,13 @@ ExitCode RunRestore(Context& context) {
   if (!key.ok()) return context.Fail(ExitCode::kIo, key.status().message());
   PosixFileSystem files;
   net::SystemClock clock;
-  const auto archive = OpenArchiveAt(context, flags.Text("archive"));
-  if (!archive.ok()) return FailForArchive(context, archive.status());
   const Result<std::string> initial_cluster = InitialClusterOf(context);
   if (!initial_cluster.ok()) return context.Fail(initial_cluster.status());
+  const auto founders = restore::ParseInitialCluster(*initial_cluster);
+  if (!founders.ok()) return FailForArchive(context, founders.status());
+  const auto archive =
+      OpenArchiveAt(context, flags.Text("archive"), restore::HashFounders(*founders));
+  if (!archive.ok()) return FailForArchive(context, archive.status());
   restore::ArchiveRestoreOptions options{
       .member = {.files = &files,
                  .clock = &clock,

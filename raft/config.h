@@ -28,7 +28,7 @@ struct Member {
   bool learns = false;          // a learner gets all entries, but does not vote
   bool promote_when_caught_up = false;
   // The voter with the highest priority leads if it can. A voter with priority 0 campaigns only
-  // when the cluster needs its log.
+  // when the cluster needs its log, or has been without a leader for long.
   uint32_t priority = 1;
 
   [[nodiscard]] bool IsVoter() const { return votes || votes_outgoing; }

@@ -1,6 +1,7 @@
 // Elects leaders: pre-votes, votes, stickiness and priorities (Raft §5.2, §5.4.1; dissertation
 // §4.2.3, §9.6).
 #include <algorithm>
+#include <utility>
 
 #include "base/check.h"
 #include "base/mutant.h"
@@ -14,17 +15,45 @@ constexpr std::string_view kLogIsBehind = "the log is not up to date";
 // In a fast election, a member gives a pre-vote at least this many campaign gaps to be answered,
 // and another candidate twice as many to win.
 constexpr DurationMs kReplyGaps = 10;
+// No member waits more election timeouts than this between two campaigns.
+constexpr DurationMs kCampaignTimeoutsMax = 4;
 
 }  // namespace
 
 void Raft::ResetElectionTimer() {
-  const DurationMs timeout_ms = options_.election_timeout_ms;
+  const DurationMs timeout_ms = detector_.ElectionTimeoutMs();
   const DurationMs spread_ms = prng_.Below(timeout_ms);
   election_due_ = now_ + timeout_ms + spread_ms + PriorityRank() * timeout_ms / 2;
 }
 
-// Called when there is probably no leader: its process has ended, or this member has just started.
-// The voters take turns by priority and id, so that the first one need not wait.
+void Raft::CheckLeader() {
+  if (!detector_.IsOverdue()) return;
+  trace_("suspects the leader, which has been silent for ", now_ - detector_.heard_at(), " ms");
+  SuspectLeader();
+}
+
+void Raft::SuspectLeader() {
+  detector_.Suspect();
+  DropForwardedReads(ReadRefusal::kLeaderChanged);
+  BeginFastElection();
+}
+
+bool Raft::HadLeaderLately() const {
+  const Instant heard_at = detector_.heard_at();
+  return !leader().IsNone() ||
+         (!heard_at.IsNone() && now_ < heard_at + options_.election_timeout_ms);
+}
+
+bool Raft::IsCutOff() const {
+  const DurationMs timeout_ms = options_.election_timeout_ms;
+  return !HadLeaderLately() && campaign_.last_refused_at > detector_.heard_at() &&
+         now_ >= campaign_.first_refused_at + timeout_ms &&
+         now_ < campaign_.last_refused_at + kCampaignTimeoutsMax * timeout_ms;
+}
+
+// Called when there is probably no leader: this member suspects it, or has just started. The voters
+// take turns by priority and id, so that the first one need not wait. Members suspect a leader at
+// slightly different times, so a higher priority gets a longer head start.
 void Raft::BeginFastElection() {
   const Member* self = config().Find(id());
   if (self == nullptr || !MayCampaign()) return;
@@ -34,7 +63,10 @@ void Raft::BeginFastElection() {
   };
   const auto turn = static_cast<DurationMs>(std::ranges::count_if(config().members(), is_ahead));
   fast_election_ = {.since = now_, .until = now_ + options_.election_timeout_ms};
-  election_due_ = now_ + 1 + turn * options_.campaign_gap_ms;
+  const bool is_outranked = std::ranges::any_of(config().members(), [&](const Member& other) {
+    return is_ahead(other) && other.priority > self->priority;
+  });
+  election_due_ = now_ + 1 + (turn + (is_outranked ? kReplyGaps : 0)) * options_.campaign_gap_ms;
 }
 
 // A pre-vote changes no state, so a member may soon try again. Replies to the earlier one then no
@@ -46,14 +78,17 @@ void Raft::RepeatPreVoteWithin(DurationMs delay_ms) {
 // The delays between the campaigns of a fast election may be shorter than the write of a vote. Two
 // members that win the pre-vote would split the votes, and the term would end without a leader. So
 // a member that grants a pre-vote waits for the other candidate; if two grant each other's, the one
-// with the lower id waits.
+// with the lower id waits. A follower waits only once, because in a partial partition the other
+// candidate may never win.
 void Raft::YieldTo(NodeId other) {
+  if (std::exchange(fast_election_.has_yielded, true) && role_ != Role::kPreCandidate) return;
   if (role_ == Role::kPreCandidate) {
     if (other < id()) return;
     BecomeFollower(term(), NodeId(), "a candidate with a higher id campaigns at the same time");
   }
   const DurationMs reply_ms = kReplyGaps * options_.campaign_gap_ms;
-  election_due_ = now_ + 2 * reply_ms + (now_ - fast_election_.since) + prng_.Below(reply_ms + 1);
+  election_due_ =
+      now_ + 2 * (reply_ms + DiskMs()) + (now_ - fast_election_.since) + prng_.Below(reply_ms + 1);
 }
 
 bool Raft::MayCampaign() const {
@@ -69,7 +104,10 @@ bool Raft::MayCampaign() const {
     self = configs_.At(configs_.current_index().Prev())->Find(id());
   }
   if (self == nullptr || !self->IsVoter()) return false;
-  return self->priority > 0 || log_is_needed_;
+  // All voters with a higher priority may be gone.
+  const Instant leaderless_since = std::max(started_at_, detector_.heard_at());
+  return self->priority > 0 || log_is_needed_ ||
+         now_ >= leaderless_since + kCampaignTimeoutsMax * options_.election_timeout_ms;
 }
 
 // Returns how many priority levels are above this member's own. Each level makes it wait longer
@@ -98,15 +136,13 @@ void Raft::OnElectionTimeout() {
     ResetElectionTimer();
     return;
   }
-  StartPreVote(leader_is_dead_ ? "the leader's process has ended"
-                               : "it has not heard from a leader");
+  StartPreVote(detector_.suspects() ? "it suspects the leader" : "it has not heard from a leader");
 }
 
 void Raft::StartPreVote(std::string_view why) {
   trace_("requests pre-votes for term ", term().Next(), ": ", why);
   role_ = Role::kPreCandidate;
   leader_ = NodeId();
-  leader_is_dead_ = false;
   DropForwardedReads(ReadRefusal::kLeaderChanged);
   RequestVotes(/*pre=*/true, /*forced=*/false);
 }
@@ -117,7 +153,8 @@ void Raft::StartElection(bool forced) {
   trace_("requests votes for term ", term());
   role_ = Role::kCandidate;
   leader_ = NodeId();
-  leader_is_dead_ = false;
+  detector_.StopWatching();
+  campaign_.last_refused_at = Instant();
   DropForwardedReads(ReadRefusal::kLeaderChanged);
   RequestVotes(/*pre=*/false, forced);
 }
@@ -160,7 +197,8 @@ void Raft::OnVoteRequest(const Message& message, const VoteRequest& request) {
                         .granted = objection.empty(),
                         .removed = removed,
                         .for_term = request.for_term,
-                        .round = request.round};
+                        .round = request.round,
+                        .has_leader = IsSticky(message.from)};
   if (!objection.empty()) {
     trace_("refuses ", message.from, request.pre ? " a pre-vote" : " a vote", " for term ",
            request.for_term, ": ", objection);
@@ -180,7 +218,8 @@ void Raft::OnVoteRequest(const Message& message, const VoteRequest& request) {
   }
   // A member that ignores a candidate does not adopt its term either; this protects a working
   // leader.
-  const bool is_heard = request.forced || !IsSticky() || KEEL_MUTANT(kRemovedDisrupts21);
+  const bool is_heard =
+      request.forced || !IsSticky(message.from) || KEEL_MUTANT(kRemovedDisrupts21);
   if (request.for_term > term() && !removed && is_heard) {
     BecomeFollower(request.for_term, NodeId(), "a candidate requests its vote");
   }
@@ -199,7 +238,7 @@ std::string_view Raft::CheckVoteRequest(const Message& message, const VoteReques
   if (health() != Health::kWhole) return "this member has lost data";
   if (request.for_term < term()) return "the term has passed";
   if (request.pre && request.for_term == term()) return "the term has already begun";
-  if (!request.forced && IsSticky() && !KEEL_MUTANT(kRemovedDisrupts21)) {
+  if (!request.forced && IsSticky(message.from) && !KEEL_MUTANT(kRemovedDisrupts21)) {
     return "a leader is active";
   }
   if (!request.pre && request.for_term == term()) {
@@ -212,10 +251,10 @@ std::string_view Raft::CheckVoteRequest(const Message& message, const VoteReques
 }
 
 // Returns whether this member must not help to replace the leader, because a leader is active.
-bool Raft::IsSticky() const {
-  if (role_ == Role::kLeader) return true;
-  if (leader_.IsNone() || leader_is_dead_) return false;
-  return now_ < heard_at_ + options_.election_timeout_ms;
+bool Raft::IsSticky(NodeId candidate) const {
+  // In a bridge, the only majority may consist of the candidate's neighbours and the old leader.
+  if (role_ == Role::kLeader) return !LacksMajority(/*even_with=*/candidate);
+  return !leader().IsNone() && now_ < detector_.heard_at() + options_.election_timeout_ms;
 }
 
 bool Raft::IsRemovedForGood(NodeId candidate) const {
@@ -229,10 +268,18 @@ void Raft::OnVoteReply(const Message& message, const VoteReply& reply) {
   if (reply.for_term != (reply.pre ? term().Next() : term())) return;
   if (reply.round != campaign_.round && !KEEL_MUTANT(kOldPreVotes26)) return;
   if (reply.removed) return OnRemoved();
+  if (reply.has_leader) NoteLeaderElsewhere();
   RecordBallot(message.from, reply.granted);
   CountBallots();
-  // The voter may notice a little later that the leader's process has ended.
+  // The voter may suspect the leader a little later.
   if (reply.pre && !reply.granted) RepeatPreVoteWithin(1 + (now_ - fast_election_.since));
+}
+
+void Raft::NoteLeaderElsewhere() {
+  const Instant last = std::exchange(campaign_.last_refused_at, now_);
+  const bool continues = last > detector_.heard_at() &&
+                         now_ < last + kCampaignTimeoutsMax * options_.election_timeout_ms;
+  if (!continues) campaign_.first_refused_at = now_;
 }
 
 void Raft::RecordBallot(NodeId voter, bool granted) {

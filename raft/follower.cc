@@ -19,14 +19,18 @@ bool Raft::AcceptLeader(const Message& message) {
     Drop(message, "the term has another leader");
     return false;
   }
+  const Instant election_due = election_due_;
   if (role_ != Role::kFollower || leader_ != message.from) {
     BecomeFollower(term(), message.from, "the term has a leader");
     trace_("follows leader ", message.from);
   }
-  leader_is_dead_ = false;
+  if (!detector_.OnLeaderMessage(message)) {
+    // A leader that gets no replies can commit nothing, so it must not delay an election.
+    election_due_ = election_due;
+    return true;
+  }
   log_is_needed_ = false;
   fast_election_ = {};
-  heard_at_ = now_;
   ResetElectionTimer();
   return true;
 }

@@ -18,7 +18,6 @@ void Raft::BecomeLeader() {
   campaign_.ballots.clear();
   duties_due_ = now_ + options_.heartbeat_ms;
   quorum_check_due_ = now_ + options_.election_timeout_ms;
-  yield_not_before_ = now_ + 2 * options_.election_timeout_ms;
   round_ = 0;
   commit_at_tick_ = commit_;
   peers_.clear();
@@ -139,15 +138,37 @@ bool Raft::ReachesMajority() {
          }) == VoteResult::kWon;
 }
 
+bool Raft::IsUnanswered(const Progress& peer) const {
+  return !peer.unanswered_since.IsNone() &&
+         now_ > peer.unanswered_since + options_.heartbeat_ms * 3 / 2;
+}
+
+bool Raft::LacksMajority(NodeId even_with) const {
+  if (options_.suspicion_ms_min == 0) return false;
+  return CountVotes(config(), [&](NodeId voter) {
+           const Progress* peer = Peer(voter);
+           const bool is_silent = peer != nullptr && voter != even_with && IsUnanswered(*peer);
+           return is_silent ? Ballot::kNo : Ballot::kYes;
+         }) != VoteResult::kWon;
+}
+
 // Sends a heartbeat to every peer. Each such round also confirms the reads that wait.
 void Raft::Broadcast() {
   heartbeat_due_ = now_ + options_.heartbeat_ms;
   ++round_;
   reads_.BeginRound(round_);
   const Index majority = MajorityMatch();
-  for (const Progress& peer : peers_) {
+  const bool lacks_majority = LacksMajority(/*even_with=*/NodeId());
+  for (Progress& peer : peers_) {
+    const bool is_unanswered = IsUnanswered(peer);
+    if (is_unanswered) peer.steady_since = Instant();
+    if (peer.unanswered_since.IsNone()) peer.unanswered_since = now_;
     const Index known = KEEL_MUTANT(kCommitBeyondVerified6) ? commit_ : peer.match;
-    HeartbeatRequest heartbeat{.commit = std::min(commit_, known), .round = round_};
+    HeartbeatRequest heartbeat{
+        .commit = std::min(commit_, known),
+        .round = round_,
+        .is_unanswered = (is_unanswered || lacks_majority) && options_.suspicion_ms_min != 0,
+        .patience_ms = detector_.PatienceMs()};
     // Tells a damaged peer when it counts as healthy again: once a majority without it holds
     // everything up to its target, including an entry of this term.
     const bool is_covered = peer.heal_target >= term_start_ && majority >= peer.heal_target;
@@ -204,7 +225,9 @@ void Raft::OnHeartbeatReply(const Message& message, const HeartbeatReply& reply)
 bool Raft::NoteHealth(Progress& peer, BootId boot, Health health) {
   if (boot < peer.boot) return false;
   peer.silent_from = now_ + options_.election_timeout_ms;
+  peer.unanswered_since = Instant();
   const bool is_new_start = boot > peer.boot;
+  if (is_new_start || peer.steady_since.IsNone()) peer.steady_since = now_;
   if (is_new_start) {
     peer.boot = boot;
     peer.wants_snapshot = false;

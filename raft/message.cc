@@ -141,6 +141,7 @@ std::string ToString(const Message& message) {
                        << m.round;
                    if (!m.healed_boot.IsNone())
                      out << ", repaired since boot " << m.healed_boot.value();
+                   if (m.is_unanswered) out << ", unanswered";
                  },
                  [&](const HeartbeatReply& m) {
                    out << "heartbeat reply" << in_term << ", commit " << m.commit.value()

@@ -37,6 +37,7 @@ struct VoteReply {
   bool removed = false;  // the candidate was removed from the cluster and should stop
   Term for_term;
   uint64_t round = 0;
+  bool has_leader = false;  // the voter is a leader, or hears one
 };
 
 struct AppendRequest {
@@ -64,6 +65,9 @@ struct HeartbeatRequest {
   BootId healed_boot;   // this boot of a damaged receiver becomes healthy
   Index healed_from;    // once its durable log reaches this index
   BootId damaged_boot;  // this boot lacks entries that an earlier one acknowledged
+  // The leader has no reply to its last two heartbeats from the receiver, or from a majority.
+  bool is_unanswered = false;
+  DurationMs patience_ms = 0;  // see FailureDetector::PatienceMs()
 };
 
 // A HeartbeatReply with this round answers a message of an older term. Only its term counts.

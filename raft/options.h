@@ -17,10 +17,13 @@ struct Options {
   uint64_t seed = 0;  // for this core's random numbers; use a new one for every member and boot
 
   DurationMs heartbeat_ms = 100;
-  // The shortest silence of the leader after which a follower campaigns; the longest is twice that.
-  // All members must have the same value, because check-quorum and stickiness depend on it.
+  // A follower suspects a silent leader after this time at the latest. All members must have the
+  // same value, because check-quorum and stickiness depend on it.
   DurationMs election_timeout_ms = 1000;
-  // When the leader's process has ended, the voters campaign one after the other, this far apart.
+  // The lower limit of that time; failure_detector.h chooses between the two. 0: a follower
+  // campaigns after one to two election timeouts, as in the Raft paper.
+  DurationMs suspicion_ms_min = 0;
+  // When they suspect the leader, the voters campaign one after the other, this far apart.
   DurationMs campaign_gap_ms = 5;
   // Whether a member that starts asks for pre-votes without waiting for an election timeout. The
   // members that hear from a leader refuse them.

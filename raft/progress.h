@@ -68,13 +68,15 @@ struct Progress {
   bool answered = false;
 
   // Liveness, for check-quorum and read rounds.
-  bool active = false;      // the peer has replied since the last quorum check
-  bool was_active = false;  // the peer replied between the last two quorum checks
-  Instant heard_at;         // the time of its last heartbeat reply
-  Instant silent_from;      // an election timeout after its last reply of any kind
-  Index received;           // its log equals the leader's up to here, durable or not; none: unknown
-  Index received_before;    // the value of `received` at the last quorum check
-  Index applied;            // index that its state machine has applied
+  bool active = false;       // the peer has replied since the last quorum check
+  bool was_active = false;   // the peer replied between the last two quorum checks
+  Instant heard_at;          // the time of its last heartbeat reply
+  Instant silent_from;       // an election timeout after its last reply of any kind
+  Instant unanswered_since;  // the first heartbeat after that reply; none: none was sent
+  Instant steady_since;      // this boot has replied without a pause since then
+  Index received;         // its log equals the leader's up to here, durable or not; none: unknown
+  Index received_before;  // the value of `received` at the last quorum check
+  Index applied;          // index that its state machine has applied
   bool is_disk_idle = false;  // as its last heartbeat reply says
   DurationMs disk_ms = 0;     // likewise
   uint64_t round_acked = 0;   // the newest broadcast that the peer replied to

@@ -41,6 +41,7 @@ Raft::Raft(const Options& options, InitialState past, TraceSink* sink)
       configs_(std::move(past.configs_)),
       durability_(past.vote, log_.last().index),
       unsaved_from_(log_.last().index.Next()),
+      detector_(options),
       damaged_(past.damaged) {
   const std::string wrong = options_.Validate();
   KEEL_CHECK(wrong.empty()) << wrong;
@@ -74,8 +75,9 @@ void Raft::Step(std::span<const Input> inputs, Output& out) {
   out_ = &out;
   for (const Input& input : inputs) {
     now_ = std::max(now_, input.now);
-    if (!started_) {
-      started_ = true;
+    if (detector_.AdvanceTo(now_)) ResetElectionTimer();
+    if (started_at_.IsNone()) {
+      started_at_ = std::max(now_, Instant(1));
       ResetElectionTimer();
       // The only voter has no leader to wait for.
       const bool is_alone = config().VoterCount() == 1 && config().IsVoter(id());
@@ -113,6 +115,7 @@ void Raft::OnTick() {
     return;
   }
   ExpireForwardedReads();
+  CheckLeader();
   if (now_ >= election_due_) OnElectionTimeout();
 }
 
@@ -123,7 +126,9 @@ void Raft::Drop(const Message& message, std::string_view why) {
 
 void Raft::OnMessage(const Message& message) {
   if (message.to != id() || !IsWellFormed(message)) return Drop(message, "it is malformed");
+  detector_.OnAnyMessage(message);
   if (const auto* request = std::get_if<VoteRequest>(&message.body)) {
+    CheckLeader();
     return OnVoteRequest(message, *request);
   }
   if (!AdoptTerm(message)) return;
@@ -194,6 +199,9 @@ void Raft::BecomeFollower(Term new_term, NodeId new_leader, std::string_view why
   if (led) AbandonLeadership();
   if (new_term != term()) {
     SetVote({new_term, NodeId()});
+    detector_.StopWatching();
+    campaign_.last_refused_at = Instant();
+    if (led) detector_.OnDeposed();
   } else if (KEEL_MUTANT(kVoteErasedOnStepDown2) && role_ != Role::kFollower) {
     SetVote({new_term, NodeId()});
   }
@@ -201,7 +209,6 @@ void Raft::BecomeFollower(Term new_term, NodeId new_leader, std::string_view why
   campaign_.ballots.clear();
   if (new_times) {
     leader_ = new_leader;
-    leader_is_dead_ = false;
     verified_ = commit_;
     heal_from_ = Index();
     pending_reply_ = {};
@@ -236,7 +243,7 @@ void Raft::OnPersistDone(const PersistDone& done) {
   if (role_ == Role::kCandidate && durability_.vote() == vote_ && vote_.candidate == id()) {
     // The candidate's requests are sent only now, and the voters' disks may take as long as its own
     // did.
-    election_due_ = std::max(election_due_, now_ + options_.election_timeout_ms + 2 * DiskMs());
+    election_due_ = std::max(election_due_, now_ + detector_.ElectionTimeoutMs() + 2 * DiskMs());
     RecordBallot(id(), true);
     CountBallots();
   }
@@ -260,10 +267,9 @@ void Raft::OnPeerLost(const PeerLost& lost) {
   // A broken connection alone proves nothing. The leader's process has ended only if its machine
   // also refuses a new connection.
   if (!lost.refused || lost.peer != leader_ || leader_.IsNone()) return;
-  if (leader_is_dead_ || role_ != Role::kFollower) return;
-  leader_is_dead_ = true;
+  if (detector_.suspects() || role_ != Role::kFollower) return;
   trace_("finds that the leader's process has ended");
-  BeginFastElection();
+  SuspectLeader();
 }
 
 void Raft::Send(NodeId to, Body body) {
@@ -380,6 +386,11 @@ Instant Raft::NextWake() const {
   const bool leads = role_ == Role::kLeader;
   Instant wake = leads ? std::min(heartbeat_due_, duties_due_) : election_due_;
   if (now_ < apply_.fetch_not_before) wake = std::min(wake, apply_.fetch_not_before);
+  if (const Instant due = detector_.NextWake(); !due.IsNone()) wake = std::min(wake, due);
+  // The driver must see when HadLeaderLately() changes.
+  if (leader().IsNone() && HadLeaderLately()) {
+    wake = std::min(wake, detector_.heard_at() + options_.election_timeout_ms);
+  }
   if (!leads && !forwarded_reads_.empty()) {
     wake = std::min(wake, forwarded_reads_.front().requested_at + 2 * options_.election_timeout_ms);
   }

@@ -20,6 +20,7 @@
 #include "base/prng.h"
 #include "raft/config_history.h"
 #include "raft/durability.h"
+#include "raft/failure_detector.h"
 #include "raft/initial_state.h"
 #include "raft/io.h"
 #include "raft/log.h"
@@ -47,7 +48,13 @@ class Raft {
   [[nodiscard]] NodeId id() const { return options_.id; }
   [[nodiscard]] const Options& options() const { return options_; }
   [[nodiscard]] Role role() const { return role_; }
-  [[nodiscard]] NodeId leader() const { return leader_; }
+  // Returns no id while this member suspects the leader.
+  [[nodiscard]] NodeId leader() const { return detector_.suspects() ? NodeId() : leader_; }
+  // Returns whether there is a leader, or was one less than an election timeout ago.
+  [[nodiscard]] bool HadLeaderLately() const;
+  // Returns whether the others have had a leader for an election timeout, and this member has not.
+  [[nodiscard]] bool IsCutOff() const;
+  [[nodiscard]] const FailureDetector& detector() const { return detector_; }
   [[nodiscard]] const Vote& vote() const { return vote_; }
   [[nodiscard]] Term term() const { return vote_.term; }
   [[nodiscard]] const Log& log() const { return log_; }
@@ -111,6 +118,8 @@ class Raft {
 
   // ---- election.cc ----
   void ResetElectionTimer();
+  void CheckLeader();
+  void SuspectLeader();
   void BeginFastElection();
   [[nodiscard]] bool IsElectionFast() const { return now_ < fast_election_.until; }
   void RepeatPreVoteWithin(DurationMs delay_ms);
@@ -125,9 +134,10 @@ class Raft {
   [[nodiscard]] std::string_view CheckVoteRequest(const Message& message,
                                                   const VoteRequest& request) const;
   void OnVoteReply(const Message& message, const VoteReply& reply);
+  void NoteLeaderElsewhere();
   void CountBallots();
   void RecordBallot(NodeId voter, bool granted);
-  [[nodiscard]] bool IsSticky() const;
+  [[nodiscard]] bool IsSticky(NodeId candidate) const;
   [[nodiscard]] bool IsRemovedForGood(NodeId id) const;
   void OnRemoved();
 
@@ -154,6 +164,8 @@ class Raft {
   void CheckQuorum();
   [[nodiscard]] bool ReachesMajority();
   [[nodiscard]] bool IsAppliedFurtherElsewhere() const;
+  [[nodiscard]] bool IsUnanswered(const Progress& peer) const;
+  [[nodiscard]] bool LacksMajority(NodeId even_with) const;
   void Broadcast();
   void OnPropose(const Propose& propose);
   [[nodiscard]] ProposalRefusal CheckProposal(const Payload& payload) const;
@@ -227,7 +239,7 @@ class Raft {
   TraceWriter trace_;
   Prng prng_;
   Instant now_;
-  bool started_ = false;   // the first input has set the clock
+  Instant started_at_;     // the time of the first input
   Output* out_ = nullptr;  // the output of the current step
 
   // State that is on disk, or being written.
@@ -265,15 +277,15 @@ class Raft {
   // State of every role.
   Role role_ = Role::kFollower;
   NodeId leader_;
-  Instant heard_at_;  // when the leader was last heard
+  FailureDetector detector_;
   Instant election_due_;
-  bool leader_is_dead_ = false;  // the leader's process has ended: stickiness does not apply
   // a candidate with a shorter log was refused, and no leader has appeared since
   bool log_is_needed_ = false;
   // The time in which this member expects that there is no leader, and repeats pre-votes quickly.
   struct FastElection {
     Instant since;
     Instant until;
+    bool has_yielded = false;
   };
   FastElection fast_election_;
   bool damaged_ = false;
@@ -303,6 +315,9 @@ class Raft {
   struct Campaign {
     uint64_t round = 0;  // counts all campaigns of this boot
     std::vector<RecordedBallot> ballots;
+    // The first and the last of a series of refusals by members that have a leader.
+    Instant first_refused_at;
+    Instant last_refused_at;
   };
   Campaign campaign_;
 
@@ -336,7 +351,12 @@ class Raft {
     bool sent = false;
   };
   std::optional<Transfer> transfer_;
-  Instant yield_not_before_;
+  // Transfers because of priorities. They are remembered beyond the term.
+  struct Yields {
+    uint32_t count = 0;
+    Instant last_at;
+  };
+  Yields yields_;
   bool resign_at_finish_ = false;
 };
 

@@ -75,7 +75,7 @@ void Raft::RefuseReads(const PendingReads& reads, ReadRefusal reason) {
 
 void Raft::ForwardReads(std::vector<ReadId> ids) {
   const bool is_full = forwarded_reads_.size() + ids.size() > options_.reads_pending_max;
-  if (leader_.IsNone() || is_full) {
+  if (leader().IsNone() || is_full) {
     const ReadRefusal reason = is_full ? ReadRefusal::kTooMany : ReadRefusal::kNoLeader;
     return RefuseReads({id(), std::move(ids), Index()}, reason);
   }

@@ -6,6 +6,16 @@
 
 namespace keel::raft {
 
+namespace {
+
+// A peer with a higher priority must have replied steadily for this many election timeouts. The
+// time doubles with each transfer, so a peer that keeps failing leads ever more rarely.
+constexpr DurationMs kSteadyTimeouts = 5;
+constexpr uint32_t kDoublingsMax = 6;
+constexpr DurationMs kYieldsForgottenTimeouts = 900;
+
+}  // namespace
+
 void Raft::OnTransferLeadership(const TransferLeadership& request) {
   const auto answer = [&](NodeId target, TransferOutcome outcome) {
     trace_("is asked to transfer leadership to ", target, ": ", ToString(outcome));
@@ -75,19 +85,23 @@ NodeId Raft::BestSuccessor() const {
   return best == nullptr ? NodeId() : best->id;
 }
 
-// Transfers leadership to a caught-up peer of higher priority, but not too often.
+// Transfers leadership to a caught-up peer of higher priority.
 void Raft::MaybeYieldToPriority() {
-  if (transfer_.has_value() || now_ < yield_not_before_ || config().IsJoint()) return;
+  if (transfer_.has_value() || config().IsJoint()) return;
+  const DurationMs timeout_ms = options_.election_timeout_ms;
+  if (now_ >= yields_.last_at + kYieldsForgottenTimeouts * timeout_ms) yields_.count = 0;
+  const DurationMs steady_ms = kSteadyTimeouts * timeout_ms
+                               << std::min(yields_.count, kDoublingsMax);
   const Member* self = config().Find(id());
   if (self == nullptr) return;
   NodeId heir;
   uint32_t highest = self->priority;
   for (const Progress& peer : peers_) {
-    // This runs at the end of a quorum check window. A peer that was silent in it does not get
-    // leadership automatically.
-    if (!peer.active || !IsFitToLead(peer) || peer.match < commit_at_tick_) continue;
+    if (peer.steady_since.IsNone()) continue;
+    if (now_ < std::max(peer.steady_since, yields_.last_at) + steady_ms) continue;
+    if (!IsFitToLead(peer) || peer.match < commit_at_tick_) continue;
     // A peer with a degraded disk would soon hand the leadership back.
-    if (peer.disk_ms > std::max(options_.election_timeout_ms / 2, 2 * DiskMs())) continue;
+    if (peer.disk_ms > std::max(timeout_ms / 2, 2 * DiskMs())) continue;
     const uint32_t priority = config().Find(peer.id)->priority;
     if (priority <= highest) continue;
     heir = peer.id;
@@ -95,7 +109,7 @@ void Raft::MaybeYieldToPriority() {
   }
   if (heir.IsNone()) return;
   trace_("transfers leadership to ", heir, ", which has a higher priority");
-  yield_not_before_ = now_ + 10 * options_.election_timeout_ms;
+  yields_ = {.count = yields_.count + 1, .last_at = now_};
   StartTransfer(heir, /*is_requested=*/false);
 }
 

@@ -35,6 +35,7 @@ node::NodeOptions NodeOptionsOf(const Config& config, FileSystem* disk, const Cl
   options.release = config.release;
   options.raft.heartbeat_ms = config.heartbeat_ms;
   options.raft.election_timeout_ms = config.election_ms;
+  options.raft.suspicion_ms_min = config.election_ms_min;
   options.raft.campaigns_at_start = true;
   // This limit is the same on all members, whatever their --max-request-bytes, because any of them
   // may become the leader.

@@ -206,7 +206,7 @@ void Health::Poll(net::HttpCall call, Reach reach, Format format) {
   auto check = std::make_shared<HealthCheck>();
   check->call = call;
   check->format = std::move(format);
-  check->finding.has_leader = !status.leader.IsNone();
+  check->finding.has_leader = status.had_leader_lately;
   check->finding.is_learner = self != nullptr && self->learns;
   // Without a leader the read would only time out, so do not wait for it.
   const bool needs_quorum = reach == Reach::kCluster && check->finding.has_leader;

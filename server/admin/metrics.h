@@ -8,8 +8,6 @@
 // that arrive meanwhile share the next one. Metrics must outlive its HTTP table.
 #pragma once
 
-#include <prometheus/metric_family.h>
-
 #include <cstdint>
 #include <functional>
 #include <string>
@@ -22,36 +20,10 @@
 #include "base/payload.h"
 #include "net/rpc/http.h"
 #include "net/rpc/method_table.h"
+#include "server/admin/page.h"
 #include "server/node/node.h"
 
 namespace keel::admin {
-
-class Page {
- public:
-  enum class Kind : uint8_t { kCounter, kGauge };
-  struct Name {
-    std::string_view name;
-    std::string_view help;
-    Kind kind = Kind::kGauge;
-  };
-  struct Label {
-    std::string_view name;
-    std::string value;
-  };
-  // Values of the same name must be added one after the other.
-  void Add(const Name& name, double value, const std::vector<Label>& labels = {});
-  void Add(const Name& name, const Histogram& histogram, const std::vector<Label>& labels = {});
-  // Appends the metrics of another page. The two pages must have no name in common.
-  void Append(Page page);
-  // Adds the values of another page to those with the same name and labels, and appends the others.
-  void Merge(Page page);
-  [[nodiscard]] std::string ToString() const;
-
- private:
-  [[nodiscard]] prometheus::MetricFamily& Family(const Name& name);
-
-  std::vector<prometheus::MetricFamily> families_;
-};
 
 // Counts of events in the Raft core. They are updated and read on the node role.
 struct CoreCounts {
@@ -59,14 +31,16 @@ struct CoreCounts {
   uint64_t snapshots = 0;  // snapshots that replaced this member's state
   uint64_t late_heartbeats = 0;
   NodeId leader;
+  Term leader_term;  // of the last leader
   // When this member sent its last heartbeat as the leader; 0: it does not lead.
   uint64_t heartbeat_ms = 0;
 
-  void OnStep(NodeId now) {
-    if (now == leader) return;
-    // As in etcd, the first leader that this member learns of after a start is not a change.
-    if (!now.IsNone()) ++leader_changes;
+  void OnStep(NodeId now, Term term) {
     leader = now;
+    // A leader that was only suspected for a moment has not changed.
+    if (now.IsNone() || term == leader_term) return;
+    ++leader_changes;
+    leader_term = term;
   }
   // Followers of a leader whose heartbeats are more than two intervals apart may soon start an
   // election.

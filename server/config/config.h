@@ -65,6 +65,8 @@ struct Config {
   std::optional<raft::Position> void_entry;
   uint64_t heartbeat_ms = 0;
   uint64_t election_ms = 0;
+  uint64_t election_ms_min = 0;
+  uint32_t leader_priority = 1;
   bool strict_reconfig = false;
   uint64_t learners_max = 0;
   std::vector<net::Address> discovery_addresses;  // empty: --initial-cluster names the members

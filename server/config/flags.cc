@@ -115,8 +115,15 @@ DEFINE_uint64(heartbeat_interval, 100,
               "Cluster: Milliseconds between two heartbeats of the leader, at least 1.");
 DEFINE_validator(heartbeat_interval, IsPositive);
 DEFINE_uint64(election_timeout, 1'000,
-              "Cluster: Milliseconds without a heartbeat after which an election begins; the same "
+              "Cluster: Most milliseconds without a heartbeat before an election begins; the same "
               "on all members.");
+DEFINE_uint64(
+    election_timeout_min, 0,
+    "Cluster: Fewest milliseconds without a heartbeat before an election begins; 0 is 2.5 "
+    "times --heartbeat-interval. The time adapts between this and --election-timeout.");
+DEFINE_uint32(leader_priority, 1,
+              "Cluster: The healthy member with the highest priority leads; one with 0 leads only "
+              "if no other can.");
 DEFINE_bool(strict_reconfig_check, true,
             "Cluster: Refuse membership changes that would leave too few members running; the "
             "leader's value counts.");
@@ -298,6 +305,11 @@ Status InvalidValue(const std::string& flag, const std::string& value, const std
 
 Status CheckElectionTimeout() {
   constexpr uint64_t kElectionTimeoutMsMax = 50'000;  // etcd's own
+  if (FLAGS_election_timeout_min != 0 &&
+      FLAGS_election_timeout_min / 2 < FLAGS_heartbeat_interval) {
+    return InvalidValue("--election-timeout-min", std::to_string(FLAGS_election_timeout_min),
+                        "0, or at least twice --heartbeat-interval");
+  }
   if (FLAGS_election_timeout / 5 >= FLAGS_heartbeat_interval &&
       FLAGS_election_timeout <= kElectionTimeoutMsMax) {
     return {};
@@ -426,6 +438,9 @@ Result<Config> MakeConfig() {
       .void_entry = ParseEntry(FLAGS_void_entry),
       .heartbeat_ms = FLAGS_heartbeat_interval,
       .election_ms = FLAGS_election_timeout,
+      .election_ms_min = FLAGS_election_timeout_min != 0 ? FLAGS_election_timeout_min
+                                                         : (FLAGS_heartbeat_interval * 5 + 1) / 2,
+      .leader_priority = FLAGS_leader_priority,
       .strict_reconfig = FLAGS_strict_reconfig_check,
       .learners_max = FLAGS_max_learners,
       .bcrypt_cost = FLAGS_bcrypt_cost,

@@ -57,6 +57,14 @@ std::vector<raft::ReadId> LinearizableReads::RetryRefused() {
   return new_ids;
 }
 
+void LinearizableReads::EndRefused(uint64_t now_ms) {
+  for (PendingRead& read : std::exchange(refused_, {})) {
+    NoteIndexed(&read, now_ms);
+    ++failed_count_;
+    std::move(read.done)(raft::ReadRefusal::kNoLeader, read.times);
+  }
+}
+
 void LinearizableReads::OnApplied(const std::shared_ptr<const kv::ReadView>& view,
                                   uint64_t now_ms) {
   while (!waiting_.empty() &&

@@ -57,6 +57,8 @@ class LinearizableReads {
   [[nodiscard]] bool OnRefused(const raft::ReadRefused& refused, uint64_t now_ms);
   // Returns the new ids of all reads to retry, in the order of their requests.
   [[nodiscard]] std::vector<raft::ReadId> RetryRefused();
+  // Ends the reads that wait for such a retry.
+  void EndRefused(uint64_t now_ms);
   // Refuses the reads that have timed out. A member that was removed or is cut off may never apply
   // the index that a read waits for.
   void Expire(uint64_t now_ms);

@@ -204,7 +204,7 @@ void Node::OnApplied(AppliedBatch batch) {
   for (AppliedBatch::Own& own : batch.own) {
     proposals_.pending().OnApplied(own.sequence, std::move(own.applied));
   }
-  proposals_.pending().OnAppliedThrough({batch.through, batch.term});
+  proposals_.pending().OnAppliedThrough({batch.through, batch.term}, now_ms);
   if (reads_.size() > 0) reads_.OnApplied(view(), now_ms);
   if (!shutdown_.is_closed()) corruption_.OnOwnHashes(std::move(batch.chain));
   corruption_.OnAlarms(batch.alarms);
@@ -276,6 +276,7 @@ void Node::FinishReads() {
 }
 
 void Node::RetryReads() {
+  if (core_.IsCutOff()) return RefuseWaitingRequests();
   std::vector<raft::ReadId> ids = reads_.RetryRefused();
   if (!ids.empty()) steps_.Add(raft::ReadRequest{std::move(ids)});
 }
@@ -341,6 +342,7 @@ void Node::PublishStatus() {
                .role = core_.role(),
                .health = core_.health(),
                .leader = leadership_.leader,
+               .had_leader_lately = core_.HadLeaderLately(),
                .term = core_.term(),
                .last = core_.log().last().index,
                .commit = core_.commit(),
@@ -374,6 +376,7 @@ void Node::RunPeriodicTasks() {
   const uint64_t now_ms = NowMs();
   proposals_.pending().Settle(now_ms);
   reads_.Expire(now_ms);
+  if (core_.IsCutOff()) RefuseWaitingRequests();
   CatchUp();
   members_.Settle();
   sender_.RunPeriodicTasks();
@@ -390,6 +393,13 @@ void Node::RunPeriodicTasks() {
   if (proposals_.HasWaiting(now_ms)) steps_.ScheduleStep();
   if (retention_.BeginCheck(now_ms)) RequestLogCompaction();
   MaybeFinishStop();
+}
+
+// Other members have a leader, so the clients are better off there.
+void Node::RefuseWaitingRequests() {
+  proposals_.pending().DropHeld();
+  reads_.EndRefused(NowMs());
+  leases_.requests().EndAll();
 }
 
 void Node::RequestLogCompaction() {

@@ -227,6 +227,7 @@ class Node final : public TransportSink {
   [[nodiscard]] uint64_t ClusterTimeMs() const;
   void SchedulePeriodicTasks();
   void RunPeriodicTasks();
+  void RefuseWaitingRequests();
   void RequestLogCompaction();
 
   // ---- the end ----

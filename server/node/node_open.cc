@@ -154,6 +154,7 @@ ProposalRouter::Options Node::ProposalOptions() {
                       .proposals_max = options_.proposals_max,
                       .leader_timeout_ms = options_.leader_timeout_ms,
                       .settle_ms = options_.settle_ms,
+                      .election_timeout_ms = options_.raft.election_timeout_ms,
                       .proposal_timeout_ms = options_.proposal_timeout_ms},
           .forward_bytes_max = options_.forward_bytes_max,
           .core = &core_,

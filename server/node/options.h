@@ -33,7 +33,7 @@ struct NodeOptions {
   // kNoLeader.
   uint64_t leader_timeout_ms = 5'000;
   // How long this node waits for a submitted proposal after its leader was lost. Then it is
-  // Unknown.
+  // Unknown. A follower that only suspects the leader waits an election timeout longer.
   uint64_t settle_ms = 1'000;
   // How long a submitted proposal may take in any case. Then it is Unknown.
   uint64_t proposal_timeout_ms = 10'000;

@@ -22,6 +22,8 @@ struct NodeStatus {
   raft::Role role = raft::Role::kFollower;
   raft::Health health = raft::Health::kWhole;
   NodeId leader;
+  // It stays true during a short election, which etcd's clients must not notice.
+  bool had_leader_lately = false;
   Term term;
   Index last;
   Index commit;

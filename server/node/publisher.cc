@@ -25,12 +25,27 @@ void Publisher::Poll() {
   if (is_version_saved && known->name == options_.self.name &&
       known->client_urls == options_.self.client_urls) {
     done_ = true;
-    return;
+    return PublishPriority(status);
   }
   MemberInfo self = *known;  // only operators change the peer URLs
   self.name = options_.self.name;
   self.client_urls = options_.self.client_urls;
   Publish(std::move(self), /*claims=*/known->name.empty());
+}
+
+void Publisher::PublishPriority(const NodeStatus& status) {
+  const raft::Member* self = status.committed_config->Find(status.id);
+  if (self == nullptr) return;
+  if (self->priority == options_.priority) return;
+  MemberChange change;
+  change.ops.push_back(
+      {.kind = raft::ConfigOpKind::kSetPriority, .id = status.id, .priority = options_.priority});
+  options_.node->ChangeMembers(std::move(change), [this](const ProposalOutcome& outcome) {
+    const auto* dropped = std::get_if<Dropped>(&outcome);
+    if (dropped == nullptr || dropped->config != raft::ConfigRefusal::kNobodyMayLead)
+      return PollLater();
+    if (options_.on_priority_refused) options_.on_priority_refused();
+  });
 }
 
 void Publisher::Publish(MemberInfo self, bool claims) {

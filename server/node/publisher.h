@@ -1,4 +1,4 @@
-// Reports this member's name and client URLs to the cluster after it has started.
+// Reports this member's name, client URLs and priority to the cluster after it has started.
 //
 // The publisher retries until the membership contains them, and then stops. A new member without a
 // name claims its id in this way: the log accepts only one claim (MemberChange), and the
@@ -20,9 +20,12 @@ class Publisher {
     Node* node = nullptr;
     Executor* role = nullptr;  // the executor of the node role
     MemberInfo self;           // only its name and client URLs are used
+    uint32_t priority = 1;
     uint64_t retry_us = 200'000;
     // Called if another process has claimed this member's id. This member must stop.
     std::function<void()> on_taken;
+    // Called if the member keeps its old priority, because all voters would have the priority 0.
+    std::function<void()> on_priority_refused;
   };
   explicit Publisher(Options options) : options_(std::move(options)) {}
 
@@ -34,6 +37,7 @@ class Publisher {
   void Poll();
   void PollLater();
   void Publish(MemberInfo self, bool claims);
+  void PublishPriority(const NodeStatus& status);
 
   const Options options_;
   bool done_ = false;

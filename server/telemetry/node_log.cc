@@ -47,7 +47,7 @@ void NodeLog::OnStep(const raft::Raft& core, const raft::Output& out) {
   }
   const NodeId leader = core.role() == raft::Role::kLeader ? core.id() : core.leader();
   if (leader != counts_.leader) LogLeader(core, leader);
-  counts_.OnStep(leader);
+  counts_.OnStep(leader, core.term());
   NoteHeartbeats(core, out);
   if (!out.persist.snapshot.has_value()) return;
   ++counts_.snapshots;

@@ -38,6 +38,8 @@ const Example kExamples[] = {
     {"void-entry", "12:3", "12"},
     {"heartbeat-interval", "200", "0"},
     {"election-timeout", "50000", "50001"},
+    {"election-timeout-min", "200", "199"},
+    {"leader-priority", "0", "-1"},
     {"strict-reconfig-check", "false", "no-such"},
     {"max-learners", "0", "-1"},
     {"auth-token", "simple", "jwt"},

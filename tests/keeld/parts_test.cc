@@ -307,7 +307,9 @@ TEST(Metrics, CountsHeartbeatsAfterTwoIntervalsAsLate) {
 
 TEST(Metrics, CountsEachNewLeader) {
   admin::CoreCounts counts;
-  for (const uint64_t leader : {0, 1, 1, 0, 0, 2, 1}) counts.OnStep(NodeId(leader));
+  // The first leader is only suspected at first.
+  for (const uint64_t leader : {0, 1, 1, 0, 1, 0, 2}) counts.OnStep(NodeId(leader), Term(leader));
+  counts.OnStep(NodeId(1), Term(3));
   EXPECT_EQ(counts.leader_changes, 3u);
 }
 

@@ -39,6 +39,7 @@ class FastCluster : public SimCluster {
     node::NodeOptions options = SmallOptions();
     options.raft.heartbeat_ms = 100;
     options.raft.election_timeout_ms = 1'000;
+    options.raft.suspicion_ms_min = 250;
     options.raft.campaigns_at_start = true;
     return options;
   }

@@ -48,7 +48,7 @@ TEST_F(PendingTest, AnAppliedProposalEndsOnce) {
   const uint64_t sequence = TakeOne();
   pending_.OnAppended(sequence, {Index(5), Term(2)});
   pending_.OnApplied(sequence, {.index = Index(5), .term = Term(2)});
-  pending_.OnAppliedThrough({Index(9), Term(2)});
+  pending_.OnAppliedThrough({Index(9), Term(2)}, now_ms_);
   pending_.OnApplied(sequence, {.index = Index(5), .term = Term(2)});
   pending_.Shutdown();
   ASSERT_EQ(outcomes.size(), 1u);
@@ -57,12 +57,12 @@ TEST_F(PendingTest, AnAppliedProposalEndsOnce) {
   EXPECT_EQ(pending_.size_bytes(), 0u);
 }
 
-TEST_F(PendingTest, IsDroppedIfAnotherEntryTakesItsIndex) {
+TEST_F(PendingTest, IsDroppedIfAnotherEntryTakesItsIndexAndItsTimeIsUp) {
   auto& outcomes = Propose("a");
   pending_.OnAppended(TakeOne(), {Index(5), Term(2)});
-  pending_.OnAppliedThrough({Index(4), Term(2)});
+  pending_.OnAppliedThrough({Index(4), Term(2)}, now_ms_);
   EXPECT_TRUE(outcomes.empty());
-  pending_.OnAppliedThrough({Index(5), Term(2)});
+  pending_.OnAppliedThrough({Index(5), Term(2)}, now_ms_ + 100);
   EXPECT_EQ(Why(outcomes), DropReason::kSuperseded);
 }
 
@@ -71,9 +71,10 @@ TEST_F(PendingTest, ALaterLeaderMayAssignALowerIndex) {
   pending_.OnAppended(TakeOne(), {Index(9), Term(2)});
   auto& second = Propose("b");
   pending_.OnAppended(TakeOne(), {Index(5), Term(3)});
-  pending_.OnAppliedThrough({Index(5), Term(4)});
+  pending_.OnAppliedThrough({Index(5), Term(4)}, now_ms_);
   EXPECT_TRUE(first.empty());
-  EXPECT_EQ(Why(second), DropReason::kSuperseded);
+  EXPECT_TRUE(second.empty());
+  EXPECT_EQ(pending_.Take({kOther, Term(4)}, SIZE_MAX, now_ms_).at(0).command.view(), "b");
 }
 
 TEST_F(PendingTest, ProposalsEndInAnyOrderAndEachAtItsOwnDeadline) {
@@ -123,7 +124,7 @@ TEST_F(PendingTest, IsUnknownAfterTheLeaderIsLostUnlessItIsApplied) {
   EXPECT_TRUE(std::holds_alternative<Applied>(found[0]));
 }
 
-TEST_F(PendingTest, ACommitInALaterTermEndsTheProposalsOfALostLeader) {
+TEST_F(PendingTest, ACommitInALaterTermLetsTheProposalsOfALostLeaderGoToTheNewOne) {
   auto& forwarded = Propose("a");
   auto& placed = Propose("b");
   const auto taken = pending_.Take({kOther, Term(2)}, SIZE_MAX, now_ms_);
@@ -134,26 +135,25 @@ TEST_F(PendingTest, ACommitInALaterTermEndsTheProposalsOfALostLeader) {
   const auto again = pending_.Take({kSelfInPending, Term(3)}, SIZE_MAX, now_ms_);
   ASSERT_EQ(again.size(), 1u);
   // Entries of the lost leader may be committed before those of the new one.
-  pending_.OnAppliedThrough({Index(6), Term(2)});
-  EXPECT_TRUE(forwarded.empty());
-  EXPECT_TRUE(placed.empty());
-  pending_.OnAppliedThrough({Index(7), Term(3)});
-  ASSERT_EQ(forwarded.size(), 1u);
-  EXPECT_EQ(std::get<Unknown>(forwarded[0]).reason, UnknownReason::kLinkLost);
-  EXPECT_EQ(Why(placed), DropReason::kSuperseded);
-  EXPECT_TRUE(next.empty());
+  pending_.OnAppliedThrough({Index(6), Term(2)}, now_ms_);
+  EXPECT_FALSE(pending_.HasHeld());
+  pending_.OnAppliedThrough({Index(7), Term(3)}, now_ms_);
+  const auto repeated = pending_.Take({kSelfInPending, Term(3)}, SIZE_MAX, now_ms_);
+  ASSERT_EQ(repeated.size(), 2u);
+  EXPECT_GT(repeated[0].sequence, again[0].sequence);
+  // Late news of the first attempts change nothing.
+  pending_.Refused(taken[0].sequence, raft::ProposalRefusal::kNotLeader, now_ms_);
+  pending_.OnAppliedThrough({Index(9), Term(4)}, now_ms_);
+  EXPECT_FALSE(pending_.HasHeld());
+  EXPECT_TRUE(forwarded.empty() && placed.empty() && next.empty());
 }
 
-// The leader has stepped down but is reachable, so its refusal may still arrive.
-TEST_F(PendingTest, WaitsForTheRefusalOfALeaderThatSteppedDown) {
-  auto& outcomes = Propose("a");
-  const uint64_t first = TakeOne();
-  pending_.OnLeaderLost(kOther, UnknownReason::kLeaderChanged, now_ms_);
-  pending_.OnAppliedThrough({Index(7), Term(3)});
-  EXPECT_TRUE(outcomes.empty());
-  pending_.Refused(first, raft::ProposalRefusal::kNotLeader, now_ms_);
-  EXPECT_TRUE(outcomes.empty());
-  EXPECT_TRUE(pending_.HasHeld());
+TEST_F(PendingTest, AProposalForOneTermIsNotRepeatedInTheNext) {
+  auto& outcomes = Propose("a", Term(2));
+  TakeOne(kSelfInPending);
+  pending_.OnLeaderLost(kSelfInPending, UnknownReason::kLeaderChanged, now_ms_);
+  pending_.OnAppliedThrough({Index(7), Term(3)}, now_ms_);
+  EXPECT_EQ(Why(outcomes), DropReason::kSuperseded);
 }
 
 // A connection that breaks and recovers does not change the log.
@@ -161,24 +161,11 @@ TEST_F(PendingTest, ACommitInALaterTermKeepsTheProposalsOfOtherLeaders) {
   auto& outcomes = Propose("a");
   ASSERT_EQ(pending_.Take({kSelfInPending, Term(3)}, SIZE_MAX, now_ms_).size(), 1u);
   pending_.OnLeaderLost(kOther, UnknownReason::kLinkLost, now_ms_);
-  pending_.OnAppliedThrough({Index(7), Term(4)});
+  pending_.OnAppliedThrough({Index(7), Term(4)}, now_ms_);
   EXPECT_TRUE(outcomes.empty());
 }
 
-// The leader was lost, was elected again, and only then appended the forwarded proposal.
-TEST_F(PendingTest, ALostLeaderThatIsElectedAgainMayAppendItLater) {
-  auto& outcomes = Propose("a");
-  const auto taken = pending_.Take({kOther, Term(2)}, SIZE_MAX, now_ms_);
-  pending_.OnLeaderLost(kOther, UnknownReason::kLeaderChanged, now_ms_);
-  pending_.OnAppended(taken.at(0).sequence, {Index(9), Term(4)});
-  pending_.OnAppliedThrough({Index(8), Term(4)});
-  EXPECT_TRUE(outcomes.empty());
-  pending_.OnApplied(taken[0].sequence, {.index = Index(9), .term = Term(4)});
-  ASSERT_EQ(outcomes.size(), 1u);
-  EXPECT_TRUE(std::holds_alternative<Applied>(outcomes[0]));
-}
-
-// Pitfall 58: a forwarded proposal is never forwarded again, whoever leads next.
+// Pitfall 58: a new leader alone does not prove that a forwarded proposal is in no log.
 TEST_F(PendingTest, IsNotForwardedAgainAfterALeaderChange) {
   Propose("a");
   TakeOne();

@@ -84,10 +84,23 @@ TEST_F(ProposalRouterTest, AForwardedProposalIsAcceptedOnceAndItsIndexIsReturned
   EXPECT_FALSE(leader_.Accept(kFollows, forward, 0).has_value());
   leader_.OnResult({.batch = batch->batch, .accepted = 1, .first = Index(9), .term = Term(1)}, 0);
   follower_.OnReply(transport_.Take<node::ForwardReply>(kFollows).at(0), 0);
-  follower_.pending().OnAppliedThrough({Index(8), Term(1)});
-  EXPECT_TRUE(dropped_.empty());
-  follower_.pending().OnAppliedThrough({Index(9), Term(2)});
-  EXPECT_EQ(dropped_, std::vector{node::DropReason::kSuperseded});
+  follower_.pending().OnAppliedThrough({Index(8), Term(1)}, 0);
+  EXPECT_FALSE(follower_.HasWaiting(0));
+  follower_.pending().OnAppliedThrough({Index(9), Term(2)}, 0);
+  EXPECT_TRUE(follower_.HasWaiting(0));
+}
+
+// By then the follower may have submitted it again, so it would be applied twice.
+TEST_F(ProposalRouterTest, ALeaderThatWasElectedAgainRefusesAProposalOfItsEarlierTerm) {
+  const node::Forward forward = ForwardOne();
+  for (const auto& [from, to] : {std::pair(kLeads, kFollows), std::pair(kFollows, kLeads)}) {
+    cluster_->Transfer(from, to);
+    cluster_->Settle();
+  }
+  ASSERT_EQ(cluster_->leader(), kLeads);
+  EXPECT_FALSE(leader_.Accept(kFollows, forward, 0).has_value());
+  EXPECT_EQ(transport_.Take<node::ForwardReply>(kFollows).at(0).items.at(0).refusal,
+            raft::ProposalRefusal::kNotLeader);
 }
 
 TEST_F(ProposalRouterTest, ARefusedProposalWaitsAMomentOrForTheNextLeader) {

@@ -41,7 +41,8 @@ std::vector<PeerMessage> EveryKind() {
   all.emplace_back(Core(install));
   all.emplace_back(Core(raft::ReadIndexRequest{ids}));
   all.emplace_back(Core(raft::ReadIndexReply{ids, Index(8), true, true}));
-  all.emplace_back(Forward{raft::BootId(2), {{1, Payload::Of("x")}, {2, Payload::Of("")}}});
+  all.emplace_back(
+      Forward{raft::BootId(2), {{1, Payload::Of("x")}, {2, Payload::Of("")}}, Term(4)});
   all.emplace_back(ForwardReply{raft::BootId(2),
                                 Term(3),
                                 {{1, Index(7), raft::ProposalRefusal::kNone},

@@ -97,6 +97,7 @@ NodeProfile MakeNodeProfile(uint64_t seed, uint32_t voters) {
                        .has_silent_first_url = prng.OneIn(5),
                        .answers_only_once = prng.OneIn(5)};
   profile.has_good_clocks = prng.OneIn(2);
+  if (!prng.OneIn(4)) profile.node.raft.suspicion_ms_min = profile.node.raft.heartbeat_ms * 5 / 2;
   return profile;
 }
 

@@ -67,6 +67,7 @@ Profile MakeProfile(uint64_t seed, uint32_t voters) {
   profile.reads_astray_percent = prng.OneIn(3) ? 90 : profile.astray_percent;
   profile.client_timeout = prng.Between(2, 6) * kSecond;
   profile.options.campaigns_at_start = !prng.OneIn(3);
+  if (!prng.OneIn(4)) profile.options.suspicion_ms_min = profile.options.heartbeat_ms * 5 / 2;
   return profile;
 }
 

@@ -39,7 +39,8 @@ LOG_LINES = 25
 # On a busy machine a member may get no CPU time for seconds.
 CALL_TIMEOUT_S = 30.0
 # With this flag such a pause causes no election. A start or a killed leader still causes one at once, but a leader
-# that is frozen or cut off stays for five to ten seconds, and the shortest lease lasts eight.
+# that is frozen or cut off stays for five seconds, and the shortest lease lasts eight. Member.start raises
+# --election-timeout-min with it.
 STEADY_LEADER = "--election-timeout=5000"
 # With these flags etcdctl and keelctl outlast such a pause. Later flags override them.
 PATIENT_CLIENT = ("--dial-timeout=20s", "--command-timeout=20s")
@@ -107,6 +108,8 @@ class Member:
             **self.joined,
             **{name.replace("_", "-"): value for name, value in changed.items()},
         }
+        if STEADY_LEADER in (*self.cluster.extra, *more) and pathlib.Path(self.cluster.program).name != "etcd":
+            flags.setdefault("election-timeout-min", 5000)
         arguments = [f"--{name}={value}" for name, value in flags.items() if value is not None]
         with open(self.log_path, "ab") as log:
             self.process = subprocess.Popen(  # pylint: disable=consider-using-with

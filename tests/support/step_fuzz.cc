@@ -30,6 +30,7 @@ Options SmallOptions(ByteSource& source) {
   options.config_context_bytes_max = 16;
   options.snapshot_timeout_ms = 2'000;
   options.campaigns_at_start = source.Flag();
+  if (options.campaigns_at_start) options.suspicion_ms_min = 2 * options.heartbeat_ms;
   return options;
 }
 

@@ -45,7 +45,7 @@ Status Authoriser::CheckCaller(const Caller& caller, Learners learners) const {
   if (!caller.bad_metadata.ok()) return caller.bad_metadata;
   if (!caller.requires_leader && learners == Learners::kServed && node_->holds_state()) return {};
   const node::NodeStatus status = node_->status();
-  if (caller.requires_leader && status.leader.IsNone()) return StatusOf(ApiError::kNoLeader);
+  if (caller.requires_leader && !status.had_leader_lately) return StatusOf(ApiError::kNoLeader);
   const raft::Member* self = status.config == nullptr ? nullptr : status.config->Find(status.id);
   if (self != nullptr && self->IsVoter()) return {};
   // A new member may need a long time for the data, so its clients should not wait.

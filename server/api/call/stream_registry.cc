@@ -42,7 +42,7 @@ void StreamRegistry::CheckLater() {
 }
 
 void StreamRegistry::Check() {
-  const bool is_leaderless = context_->node().status().leader.IsNone();
+  const bool is_leaderless = !context_->node().status().had_leader_lately;
   leaderless_checks_ = is_leaderless ? leaderless_checks_ + 1 : 0;
   // The first check without a leader only starts the count, because the leader may have been lost
   // just before.

@@ -62,7 +62,7 @@ void LeaseRequestTracker::RunPeriodicTasks(uint64_t now_ms) {
   }
 }
 
-void LeaseRequestTracker::Shutdown() {
+void LeaseRequestTracker::EndAll() {
   std::map<uint64_t, PendingQuery> ended;
   ended.swap(pending_);
   for (auto& [sequence, pending] : ended) std::move(pending.done)(LeaseQueryResult{});

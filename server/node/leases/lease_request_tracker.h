@@ -38,7 +38,8 @@ class LeaseRequestTracker {
   // Sends postponed requests again and ends those that have timed out. The node calls it
   // periodically.
   void RunPeriodicTasks(uint64_t now_ms);
-  void Shutdown();
+  // Ends all requests as if they had timed out.
+  void EndAll();
 
   [[nodiscard]] size_t size() const { return pending_.size(); }
 

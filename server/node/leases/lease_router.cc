@@ -48,7 +48,7 @@ void LeaseRouter::Shutdown() {
   is_stopped_ = true;
   is_leader_ = false;
   manager_.SetTerm(Term());
-  requests_.Shutdown();
+  requests_.EndAll();
 }
 
 }  // namespace keel::node

@@ -42,6 +42,7 @@ struct Forward {
   };
   raft::BootId boot;  // the sender's boot
   std::vector<Item> items;
+  Term term;  // the commands may enter the log only in this term
 
   friend bool operator==(const Forward&, const Forward&) = default;
 };

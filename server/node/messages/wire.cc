@@ -34,6 +34,7 @@ void Write(const raft::VoteReply& m, peer::CoreMessage* out) {
   to->set_pre(m.pre);
   to->set_granted(m.granted);
   to->set_removed(m.removed);
+  to->set_has_leader(m.has_leader);
   to->set_for_term(m.for_term.value());
   to->set_round(m.round);
 }
@@ -60,6 +61,8 @@ void Write(const raft::HeartbeatRequest& m, peer::CoreMessage* out) {
   to->set_healed_boot(m.healed_boot.value());
   to->set_healed_from(m.healed_from.value());
   to->set_damaged_boot(m.damaged_boot.value());
+  to->set_is_unanswered(m.is_unanswered);
+  to->set_patience_ms(m.patience_ms);
 }
 
 void Write(const raft::HeartbeatReply& m, peer::CoreMessage* out) {
@@ -110,6 +113,7 @@ void Write(const CoreMessage& from, peer::Frame* frame) {
 void Write(const Forward& m, peer::Frame* frame) {
   peer::Forward* to = frame->mutable_forward();
   to->set_boot(m.boot.value());
+  to->set_term(m.term.value());
   for (const Forward::Item& item : m.items) {
     peer::Forward::Item* added = to->add_items();
     added->set_sequence(item.sequence);

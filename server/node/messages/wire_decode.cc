@@ -44,7 +44,8 @@ std::optional<raft::Body> Body(peer::VoteReply* from) {
                          .granted = from->granted(),
                          .removed = from->removed(),
                          .for_term = Term(from->for_term()),
-                         .round = from->round()};
+                         .round = from->round(),
+                         .has_leader = from->has_leader()};
 }
 
 std::optional<raft::Body> Body(peer::AppendRequest* from) {
@@ -78,7 +79,9 @@ std::optional<raft::Body> Body(peer::HeartbeatRequest* from) {
                                 .round = from->round(),
                                 .healed_boot = raft::BootId(from->healed_boot()),
                                 .healed_from = Index(from->healed_from()),
-                                .damaged_boot = raft::BootId(from->damaged_boot())};
+                                .damaged_boot = raft::BootId(from->damaged_boot()),
+                                .is_unanswered = from->is_unanswered(),
+                                .patience_ms = from->patience_ms()};
 }
 
 std::optional<raft::Body> Body(peer::HeartbeatReply* from) {
@@ -156,7 +159,7 @@ std::optional<PeerMessage> Message(peer::CoreMessage* core) {
 }
 
 std::optional<PeerMessage> Message(peer::Forward* from) {
-  Forward to{.boot = raft::BootId(from->boot())};
+  Forward to{.boot = raft::BootId(from->boot()), .term = Term(from->term())};
   for (peer::Forward::Item& item : *from->mutable_items()) {
     // A kind of a later version counts as the strictest one.
     const auto kind = std::min(item.check_kind(), static_cast<uint32_t>(WriteCheck::Kind::kSchema));

@@ -44,6 +44,7 @@ void PendingProposals::Hold(Entry&& entry) {
   KEEL_CHECK(static_cast<bool>(entry.proposal.done)) << "a proposal needs a callback";
   entry.stage = Stage::kHeld;
   entry.submitted_ms = 0;
+  entry.leader_lost = false;
   SetDeadline(&entry, entry.added_ms + options_.leader_timeout_ms);
   ring_.PushBack(std::move(entry));
   ++count_;
@@ -93,7 +94,6 @@ void PendingProposals::OnAppended(uint64_t sequence, const raft::Position& posit
   Entry* const entry = Find(sequence);
   if (entry == nullptr || entry->stage != Stage::kProposed) return;
   entry->stage = Stage::kInLog;
-  entry->position = position;
   const std::pair place(position.index, sequence);
   if (in_log_.empty() || in_log_.back() < place) {
     in_log_.push_back(place);
@@ -112,11 +112,7 @@ void PendingProposals::Refused(uint64_t sequence, raft::ProposalRefusal refusal,
     case raft::ProposalRefusal::kNotLeader:
     case raft::ProposalRefusal::kTransferring:
       if (KEEL_MUTANT(kOutcomeLost)) return (void)Remove(sequence);
-      if (!entry->proposal.leader_term.IsNone() ||
-          now_ms >= entry->added_ms + options_.leader_timeout_ms) {
-        return Finish(sequence, Dropped{DropReason::kNoLeader});
-      }
-      return Hold(Remove(sequence));
+      return HoldAgain(sequence, DropReason::kNoLeader, now_ms);
     case raft::ProposalRefusal::kTooLarge:
       return Finish(sequence, Dropped{DropReason::kTooLarge});
     case raft::ProposalRefusal::kNone:
@@ -158,32 +154,32 @@ void PendingProposals::OnApplied(uint64_t sequence, Applied applied) {
   Finish(sequence, std::move(applied));
 }
 
-void PendingProposals::OnAppliedThrough(const raft::Position& last) {
+// Requires a proof that the proposal will never be applied under this sequence number.
+void PendingProposals::HoldAgain(uint64_t sequence, DropReason reason, uint64_t now_ms) {
+  const Entry& entry = *Find(sequence);
+  if (!entry.proposal.leader_term.IsNone() ||
+      now_ms >= entry.added_ms + options_.leader_timeout_ms) {
+    return Finish(sequence, Dropped{reason});
+  }
+  Hold(Remove(sequence));
+}
+
+void PendingProposals::OnAppliedThrough(const raft::Position& last, uint64_t now_ms) {
   while (!in_log_.empty() && in_log_.front().first <= last.index) {
     const uint64_t sequence = in_log_.front().second;
     in_log_.pop_front();
-    // Another entry was applied at this proposal's index, so the proposal can never be applied.
-    if (Find(sequence) != nullptr) Finish(sequence, Dropped{DropReason::kSuperseded});
+    if (Find(sequence) != nullptr) HoldAgain(sequence, DropReason::kSuperseded, now_ms);
   }
-  if (!lost_term_.IsNone() && lost_term_ < last.term) EndLostBefore(last.term);
+  if (!lost_term_.IsNone() && lost_term_ < last.term) HoldLostBefore(last.term, now_ms);
 }
 
-// Terms never decrease along the log, so a proposal at a later index with an earlier term is in no
-// member's log. A proposal without a known index may still reach its former leader and be accepted
-// if that leader is elected again.
-void PendingProposals::EndLostBefore(Term term) {
+// Terms never decrease along the log, so no entry of an earlier term can be committed any more.
+void PendingProposals::HoldLostBefore(Term term, uint64_t now_ms) {
   lost_term_ = Term();
   ForEach([&](uint64_t sequence, const Entry& entry) {
     if (!entry.leader_lost) return;
-    const bool is_in_log = entry.stage == Stage::kInLog;
-    const Term term_in_log = is_in_log ? entry.position.term : entry.leader.term;
-    if (term_in_log >= term) {
-      NoteLost(term_in_log);
-    } else if (is_in_log) {
-      Finish(sequence, Dropped{DropReason::kSuperseded});
-    } else if (entry.link_lost) {
-      Finish(sequence, Unknown{entry.why});
-    }
+    if (entry.leader.term >= term) return NoteLost(entry.leader.term);
+    HoldAgain(sequence, DropReason::kSuperseded, now_ms);
   });
 }
 
@@ -198,14 +194,16 @@ void PendingProposals::OnSnapshotInstalled() {
 }
 
 void PendingProposals::OnLeaderLost(NodeId leader, UnknownReason reason, uint64_t now_ms) {
-  const uint64_t deadline_ms = now_ms + options_.settle_ms;
+  // A follower may suspect its leader an election timeout before the others do.
+  const bool may_be_early = reason == UnknownReason::kLeaderChanged && leader != options_.self;
+  const uint64_t deadline_ms =
+      now_ms + options_.settle_ms + (may_be_early ? options_.election_timeout_ms : 0);
   ForEach([&](uint64_t sequence, Entry& entry) {
     if (entry.stage == Stage::kHeld || entry.leader.id != leader) return;
     if (KEEL_MUTANT(kForwardedAgain58) && reason == UnknownReason::kLeaderChanged) {
       return Hold(Remove(sequence));
     }
     entry.leader_lost = true;
-    entry.link_lost = entry.link_lost || reason == UnknownReason::kLinkLost;
     NoteLost(entry.leader.term);
     if (deadline_ms >= entry.deadline_ms) return;
     SetDeadline(&entry, deadline_ms);
@@ -227,6 +225,12 @@ void PendingProposals::Settle(uint64_t now_ms) {
   });
   // If this node applies nothing, the indexes of ended proposals must not pile up.
   std::erase_if(in_log_, [this](const auto& place) { return Find(place.second) == nullptr; });
+}
+
+void PendingProposals::DropHeld() {
+  ForEach([&](uint64_t sequence, const Entry& entry) {
+    if (entry.stage == Stage::kHeld) Finish(sequence, Dropped{DropReason::kNoLeader});
+  });
 }
 
 void PendingProposals::Shutdown() {

@@ -5,14 +5,13 @@
 //   in log     at a known index and term
 //
 // A held proposal is in no log, so it can be dropped safely. A proposed one ends when this node
-// applies its entry, whoever leads then. It is Dropped if another entry was applied at its index.
-// Only a refusal, which proves that it is in no log, makes it held again, under a new sequence
-// number. It is never submitted a second time for any other reason (pitfall 58).
+// applies its entry, whoever leads then. It is held again, under a new sequence number, only after
+// a proof that it can never be applied (pitfall 58). There are three: the leader has refused it,
+// this node has applied another entry at its index, or this node has applied an entry of a later
+// term. The last one holds because a leader accepts a proposal only in the term in which it was
+// submitted.
 //
-// When its leader loses the leadership, a proposal has `settle_ms` to be applied or refused, and is
-// Unknown after that. If the connection to the leader is lost too, no refusal can arrive, so the
-// proposal is Unknown as soon as this node applies an entry of a later term. In both cases it is
-// Dropped if another entry is known to be at its index.
+// When its leader is lost, a proposal has a limited time for that, and is Unknown afterwards.
 //
 // Every callback is called exactly once, from within a method of this class. A proposal that is
 // applied after it was reported as Unknown is only counted. The class belongs to the node role.
@@ -42,6 +41,7 @@ class PendingProposals {
     size_t proposals_max = 0;
     uint64_t leader_timeout_ms = 0;
     uint64_t settle_ms = 0;
+    uint64_t election_timeout_ms = 0;
     uint64_t proposal_timeout_ms = 0;
   };
   explicit PendingProposals(const Options& options) : options_(options) {}
@@ -66,10 +66,9 @@ class PendingProposals {
   void OnRejected(uint64_t sequence, Rejection rejection);
 
   // OnApplied() ends the proposal whose entry was applied. OnAppliedThrough() must be called after
-  // it with the last applied entry. It ends the proposals whose index another entry has taken, and
-  // those of lost leaders of earlier terms.
+  // it with the last applied entry. It holds the proposals again that can no longer be applied.
   void OnApplied(uint64_t sequence, Applied applied);
-  void OnAppliedThrough(const raft::Position& last);
+  void OnAppliedThrough(const raft::Position& last, uint64_t now_ms);
   // Must be called when a snapshot has replaced entries that may contain pending proposals.
   void OnSnapshotInstalled();
 
@@ -78,6 +77,8 @@ class PendingProposals {
 
   // Ends the proposals that have timed out.
   void Settle(uint64_t now_ms);
+  // Ends the held proposals, because no leader is within reach.
+  void DropHeld();
   // Ends all proposals because this node is shutting down. Later ones end at once.
   void Shutdown();
 
@@ -97,9 +98,6 @@ class PendingProposals {
     uint64_t deadline_ms = 0;
     Leader leader;
     bool leader_lost = false;  // its leader has lost the leadership, as far as this node knows
-    // The connection to that leader is lost, so it cannot refuse the proposal any more.
-    bool link_lost = false;
-    raft::Position position;
     UnknownReason why = UnknownReason::kTimedOut;  // the reason to report if the deadline passes
   };
 
@@ -112,7 +110,8 @@ class PendingProposals {
   [[nodiscard]] Entry Remove(uint64_t sequence);
   void SetDeadline(Entry* entry, uint64_t deadline_ms);
   void Finish(uint64_t sequence, ProposalOutcome outcome);
-  void EndLostBefore(Term term);
+  void HoldAgain(uint64_t sequence, DropReason reason, uint64_t now_ms);
+  void HoldLostBefore(Term term, uint64_t now_ms);
   void NoteLost(Term term);
 
   const Options options_;

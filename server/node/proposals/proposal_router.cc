@@ -40,7 +40,8 @@ std::optional<raft::Propose> ProposalRouter::Submit(uint64_t now_ms) {
 
 Forward ProposalRouter::TakeWaiting(NodeId leader, size_t size_bytes_max, uint64_t now_ms) {
   return {.boot = options_.pending.boot,
-          .items = pending_.Take({leader, options_.core->term()}, size_bytes_max, now_ms)};
+          .items = pending_.Take({leader, options_.core->term()}, size_bytes_max, now_ms),
+          .term = options_.core->term()};
 }
 
 // The sequence numbers of one start of a member only grow. If one is not higher than the last, this
@@ -59,6 +60,12 @@ std::optional<raft::Propose> ProposalRouter::Accept(NodeId from, const Forward& 
   for (const Forward::Item& item : forward.items) {
     if (item.sequence <= last.sequence && !KEEL_MUTANT(kForwardAcceptedTwice58)) continue;
     last.sequence = item.sequence;
+    if (forward.term != options_.core->term()) {
+      // The sender may already have submitted it again (pending_proposals.h).
+      rejected.items.push_back(
+          {.sequence = item.sequence, .refusal = raft::ProposalRefusal::kNotLeader});
+      continue;
+    }
     if (const Rejection why = Check(item); why != Rejection::kNone) {
       rejected.items.push_back({.sequence = item.sequence, .rejection = why});
       continue;

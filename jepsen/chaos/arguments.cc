@@ -35,7 +35,7 @@ DEFINE_string(
     "LIST: test running servers at these client addresses, with only the faults that need "
     "no control of the server processes");
 DEFINE_bool(mutants, false, "run servers with known bugs, and report which bugs were found");
-DEFINE_string(out, "", "DIR: save the histories as EDN, and an HTML page about the run");
+DEFINE_string(out, "", "DIR: save the report, the logs and the histories here");
 
 namespace keel::jepsen {
 namespace {
@@ -267,7 +267,7 @@ std::string ReplayCommand(const ChaosArguments& arguments) {
     command += (i == 0 ? " --attach " : ",") + arguments.attached[i].ToString();
   }
   if (!arguments.server.empty()) command += " --server " + arguments.server;
-  return command;
+  return arguments.mutant.empty() ? command : "CHAOS_MUTANT=" + arguments.mutant + " " + command;
 }
 
 }  // namespace keel::jepsen

@@ -5,7 +5,7 @@
 #include <filesystem>
 
 #include "jepsen/chaos/run.h"
-#include "jepsen/chaos/summary.h"
+#include "jepsen/chaos/save.h"
 
 namespace keel::jepsen {
 namespace {
@@ -73,12 +73,16 @@ std::string OwnCheckIn(const RunResult& result, const Planted& planted) {
   return "";
 }
 
-// Runs one test and returns the evidence for the mutant, or an empty string. A failed run is no
-// evidence, because a busy machine or a bug in this tool can also make a run fail.
+// Runs one test and returns the evidence for the mutant with the path of its report, or an empty
+// string. A failed run is no evidence, because a busy machine or a bug in this tool can also make a
+// run fail.
 std::string Hunt(const Planted& planted, const ChaosArguments& round, Interrupt* interrupt) {
   const RunResult result = RunChaos(round, interrupt);
   const std::string anomaly = AnomalyIn(result);
-  return anomaly.empty() ? OwnCheckIn(result, planted) : anomaly;
+  std::string evidence = anomaly.empty() ? OwnCheckIn(result, planted) : anomaly;
+  if (evidence.empty() || round.out.empty()) return evidence;
+  const Result<std::string> report = Save(round, result);
+  return evidence + "\n  report: " + (report.ok() ? *report : report.status().ToString());
 }
 
 }  // namespace
@@ -94,6 +98,7 @@ int HuntMutants(const ChaosArguments& arguments, Interrupt* interrupt) {
     round.runs_each_fault_once = false;
     round.rate = kRate;
     round.mutant = planted.mutant;
+    if (!round.out.empty()) round.out += "/" + round.mutant;
     round.workloads = planted.workloads;
     round.faults = planted.faults;
     if (round.server.empty()) round.server = (self.parent_path() / "keeld-mutants").string();

@@ -42,11 +42,9 @@ int main(int argc, char** argv) {
     std::fputs("keel-jepsen: interrupted; all servers and temporary files are removed\n", stderr);
     return kInterrupted;
   }
-  if (!arguments->out.empty()) {
-    const keel::Status saved = Save(*arguments, result);
-    if (result.status.ok()) result.status = saved;
-  }
-  std::fputs(keel::jepsen::Summary(*arguments, result).c_str(), stdout);
+  const auto report = arguments->out.empty() ? std::string() : Save(*arguments, result);
+  if (result.status.ok()) result.status = report.status();
+  std::fputs(Summary(*arguments, result, report.ok() ? *report : "").c_str(), stdout);
   if (keel::jepsen::AnomalyCount(result) > 0) return kAnomaly;
   return result.status.ok() ? 0 : kRunFailed;
 }

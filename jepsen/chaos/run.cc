@@ -7,6 +7,7 @@
 #include "base/process/temp_directory.h"
 #include "base/text.h"
 #include "jepsen/chaos/attach.h"
+#include "jepsen/chaos/monitor.h"
 #include "jepsen/cluster/command.h"
 #include "jepsen/cluster/shims.h"
 #include "jepsen/nemesis/liveness.h"
@@ -194,6 +195,26 @@ Status Judge(const Driver& driver, const std::vector<Event>& nemesis, RunResult*
   return {};
 }
 
+// Fills in the result after the executor of the network has stopped.
+Status Evaluate(const Driver& driver, const Nemesis& nemesis, const Monitor& monitor,
+                RunResult* result) {
+  result->tallies = nemesis.tallies();
+  result->overlap = nemesis.overlap();
+  result->notes = nemesis.notes();
+  result->steps = driver.steps();
+  KEEL_RETURN_IF_ERROR(Judge(driver, nemesis.events(), result));
+  const History faults{.events = nemesis.events()};
+  Recording recording{.history = &faults,
+                      .origin_ns = nemesis.began_ns(),
+                      .stopped_ns = driver.stopped_ns(),
+                      .members = monitor.history()};
+  for (const WorkloadResult& workload : result->workloads) {
+    recording.operations.emplace_back(workload.paired.operations);
+  }
+  result->analysis = Analyse(std::move(recording));
+  return {};
+}
+
 }  // namespace
 
 RunResult RunChaos(const ChaosArguments& arguments, Interrupt* interrupt) {
@@ -246,6 +267,7 @@ RunResult RunChaos(const ChaosArguments& arguments, Interrupt* interrupt) {
   const auto sleep = [interrupt](milliseconds time) { return interrupt->Sleep(time); };
   FaultContext arena(cluster->get(), &client, has_shims ? shims->get() : nullptr, sleep);
   Nemesis nemesis(&arena);
+  Monitor monitor(cluster->get());
   Driver driver((*cluster)->network(), MakeLoads(arguments, &client), arguments.rate, sleep);
   const auto live = [&] { return Live(arguments, &arena, &driver, &nemesis, &result); };
   const Status serving = AwaitLiveness(&arena, {.write = kStartTimeout, .serve = kStartTimeout});
@@ -254,14 +276,10 @@ RunResult RunChaos(const ChaosArguments& arguments, Interrupt* interrupt) {
                      : live());
   (*cluster)->network()->Stop();
   client.Close();
-  result.tallies = nemesis.tallies();
-  result.overlap = nemesis.overlap();
-  result.notes = nemesis.notes();
-  result.skipped = driver.skipped();
-  for (size_t i = 0; i < (*cluster)->size(); i++) {
+  for (size_t i = 0; !is_attached && i < (*cluster)->size(); i++) {
     result.logs.emplace_back((*cluster)->NameOf(i), (*cluster)->LogTail(i, SIZE_MAX));
   }
-  if (!interrupt->has_come()) fail(Judge(driver, nemesis.events(), &result));
+  if (!interrupt->has_come()) fail(Evaluate(driver, nemesis, monitor, &result));
   return result;
 }
 

@@ -10,6 +10,7 @@
 #include "jepsen/chaos/arguments.h"
 #include "jepsen/cluster/interrupt.h"
 #include "jepsen/nemesis/nemesis.h"
+#include "jepsen/report/analysis.h"
 #include "jepsen/workload/driver.h"
 
 namespace keel::jepsen {
@@ -35,7 +36,8 @@ struct RunResult {
   std::chrono::milliseconds healed_after{0};
   // notes of the nemesis about faults that went differently than planned
   std::vector<std::string> notes;
-  size_t skipped = 0;
+  Driver::Steps steps;
+  Analysis analysis;
   std::vector<std::pair<std::string, std::string>> logs;  // name and log of each node
 };
 

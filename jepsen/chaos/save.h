@@ -1,5 +1,5 @@
-// Saves a run in a directory: the history of each workload as EDN and as an HTML page, the server
-// logs, and index.html with the verdicts, the seed, the replay command and the cost of the faults.
+// Saves a run in the directory of --out: the history of each workload as EDN, the logs of the
+// servers, and the report.
 #pragma once
 
 #include <string>
@@ -8,7 +8,7 @@
 
 namespace keel::jepsen {
 
-[[nodiscard]] std::string IndexPage(const ChaosArguments& arguments, const RunResult& result);
-Status Save(const ChaosArguments& arguments, const RunResult& result);
+// Returns the absolute path of the report.
+Result<std::string> Save(const ChaosArguments& arguments, const RunResult& result);
 
 }  // namespace keel::jepsen

@@ -1,21 +1,22 @@
-// The text that a run prints at its end: tables for people, and a last line that scripts parse.
+// Describes a finished run, in the terminal and in the report. The text for the terminal ends with
+// a line that scripts parse. These functions are pure.
 #pragma once
 
 #include <string>
 
 #include "jepsen/chaos/run.h"
-#include "jepsen/report/faults.h"
+#include "jepsen/report/page.h"
 
 namespace keel::jepsen {
 
 // Counts the histories that are not linearizable or whose verdict is unknown.
 [[nodiscard]] size_t AnomalyCount(const RunResult& result);
-[[nodiscard]] size_t OkCount(const RunResult& result);
-// Returns the operations of all workloads, with only the fields that MeasureFaults needs.
-[[nodiscard]] std::vector<Operation> Outlines(const RunResult& result);
-// Returns the effect of each kind of fault on all workloads together.
-[[nodiscard]] std::vector<FaultEffect> EffectsOf(const RunResult& result);
 
-[[nodiscard]] std::string Summary(const ChaosArguments& arguments, const RunResult& result);
+// Returns the content of the report, which refers to `result`.
+[[nodiscard]] Page DescribeRun(const ChaosArguments& arguments, const RunResult& result);
+
+// `report` is the path of the saved report, or empty.
+[[nodiscard]] std::string Summary(const ChaosArguments& arguments, const RunResult& result,
+                                  const std::string& report);
 
 }  // namespace keel::jepsen

@@ -58,9 +58,16 @@ keel::Result<keel::jepsen::Report> CheckFile(const keel::jepsen::Arguments& argu
   auto report = keel::jepsen::Check(*paired, arguments.check);
   if (!report.ok()) return report.status().WithContext(arguments.file);
   if (!arguments.html.empty()) {
-    const std::string page =
-        keel::jepsen::MakePage(*history, *paired, *report, {.title = arguments.file});
-    KEEL_RETURN_IF_ERROR(WriteAll(arguments.html, page));
+    const keel::jepsen::Page page{
+        .subject = "The history",
+        .settings = "Checked by keel-check",
+        .histories = {{.name = arguments.file == "-" ? "standard input" : arguments.file,
+                       .help = "model " + report->model,
+                       .report = &*report,
+                       .operations = paired->operations}}};
+    const auto analysis =
+        keel::jepsen::Analyse({.history = &*history, .operations = {paired->operations}});
+    KEEL_RETURN_IF_ERROR(WriteAll(arguments.html, MakePage(page, analysis)));
   }
   return report;
 }

@@ -39,9 +39,8 @@ void Nemesis::Note(const std::string& f, const std::string& what, int64_t time_n
   event.f = f;
   if (!what.empty()) event.value = Value::String(what);
   event.time_ns = time_ns;
-  if (events_.empty()) first_ns_ = *event.time_ns;
   std::fprintf(stderr, "%8.1f s  %-28s %s\n",
-               static_cast<double>(*event.time_ns - first_ns_) / kNsPerSecond, f.c_str(),
+               static_cast<double>(*event.time_ns - began_ns_) / kNsPerSecond, f.c_str(),
                what.c_str());
   events_.push_back(std::move(event));
 }

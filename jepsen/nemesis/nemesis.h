@@ -18,7 +18,7 @@ namespace keel::jepsen {
 
 class Nemesis {
  public:
-  explicit Nemesis(FaultContext* arena) : arena_(arena) {}
+  explicit Nemesis(FaultContext* arena) : arena_(arena), began_ns_(NowNs()) {}
 
   // Runs the schedule. Returns Cancelled if the run must stop. Run and Heal also run the
   // deferred tasks of the faults.
@@ -28,6 +28,8 @@ class Nemesis {
   // Returns the events of the process :nemesis: start-KIND, stop-KIND and note.
   [[nodiscard]] const std::vector<Event>& events() const { return events_; }
   [[nodiscard]] const std::vector<std::string>& notes() const { return notes_; }
+  // Returns the :time from which the printed times count.
+  [[nodiscard]] int64_t began_ns() const { return began_ns_; }
   struct Tally {
     size_t confirmed = 0;
     size_t nothing = 0;
@@ -57,11 +59,11 @@ class Nemesis {
   [[nodiscard]] int64_t NowNs() const;
 
   FaultContext* const arena_;
+  const int64_t began_ns_;
   std::vector<PlannedFault> schedule_;
   std::vector<Active> active_;
   std::vector<Event> events_;
   std::vector<std::string> notes_;
-  int64_t first_ns_ = 0;  // time of the first event
   std::map<std::string, Tally> tallies_;
   std::chrono::milliseconds overlap_{0};
   std::chrono::steady_clock::time_point two_since_;

@@ -41,7 +41,10 @@ std::string Shown(FaultContext* arena, const Ways& ways) {
       return end == arena->cluster()->size() ? std::string("clients")
                                              : arena->cluster()->NameOf(end);
     };
-    text += (text.empty() ? "" : " ") + name(way.from) + ">" + name(way.to);
+    const bool is_mutual = ways.contains({.from = way.to, .to = way.from});
+    if (is_mutual && way.from > way.to) continue;
+    text +=
+        (text.empty() ? "cuts " : ", ") + name(way.from) + (is_mutual ? "↔" : "→") + name(way.to);
   }
   return text;
 }

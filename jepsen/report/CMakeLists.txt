@@ -1,2 +1,22 @@
-# This library writes the report about a run as a single HTML file.
-keel_library(jepsen_report DEPS jepsen_checker jepsen_history base)
+# This library writes the report about a run as a single HTML file. The style, the script and the
+# chart library are compiled in, so that the program needs no other file and the page no network.
+find_file(KEEL_D3 d3.min.js PATHS /usr/share/javascript/d3 NO_DEFAULT_PATH)
+if(NOT KEEL_D3)
+  message(FATAL_ERROR "d3.min.js is missing: install libjs-d3, or name D3 3.5 with -DKEEL_D3=FILE")
+endif()
+set(assets ${CMAKE_CURRENT_SOURCE_DIR}/assets)
+set(styles ${PROJECT_SOURCE_DIR}/server/console/pages/base.css ${assets}/report.css)
+set(scripts ${assets}/d3_license.js ${KEEL_D3} ${assets}/timeline.js)
+set(embedded ${CMAKE_CURRENT_BINARY_DIR}/assets.cc)
+add_custom_command(
+  OUTPUT ${embedded}
+  COMMAND ${CMAKE_COMMAND} "-DStyle=${styles}" "-DScript=${scripts}" -DOUTPUT=${embedded}
+          -P ${assets}/embed.cmake
+  DEPENDS ${styles} ${scripts} ${assets}/embed.cmake
+  COMMENT "Embedding the report's files"
+  VERBATIM)
+add_library(jepsen_report_assets STATIC ${embedded})
+target_include_directories(jepsen_report_assets PRIVATE ${PROJECT_SOURCE_DIR})
+target_compile_options(jepsen_report_assets PRIVATE -w)
+
+keel_library(jepsen_report DEPS jepsen_checker jepsen_history base LINKS jepsen_report_assets)

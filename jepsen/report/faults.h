@@ -1,11 +1,11 @@
-// Finds the time spans of the faults in a history and measures how each kind affected the clients.
+// Finds the time spans of the faults in a history.
 //
-// Events of the nemesis mark the faults. A function that begins with "start" opens a band, and one
-// that begins with "stop" and has the same suffix closes it ("start-partition", "stop-partition").
-// The functions "heal", "recover" and "resume" close all bands. These functions are pure.
+// Events of the nemesis mark the faults. A function that begins with "start" begins a fault, and
+// one that begins with "stop" and has the same suffix ends it ("start-partition",
+// "stop-partition"). The functions "heal", "recover" and "resume" end all faults. This function is
+// pure.
 #pragma once
 
-#include <span>
 #include <string>
 #include <vector>
 
@@ -13,31 +13,16 @@
 
 namespace keel::jepsen {
 
-struct Band {
+struct FaultSpan {
   std::string kind;
+  std::string detail;  // the members or links that the fault hit
   int64_t begin_ns = 0;
   int64_t end_ns = 0;
 };
 
-// Returns the :time of an event, or its position if the history has no times.
-[[nodiscard]] int64_t TimeOf(const Event& event, size_t place);
-
-[[nodiscard]] std::vector<Band> FindFaults(const History& history);
-
-// The effect of all faults of one kind.
-struct FaultEffect {
-  std::string kind;
-  size_t band_count = 0;
-  size_t called_count = 0;        // operations that clients called during the faults
-  size_t acknowledged_count = 0;  // operations among these that succeeded
-  // longest time without an acknowledged write, up to the first one after the fault
-  int64_t longest_write_gap_ns = 0;
-  // longest time from the end of a fault to the first reply to a later call
-  int64_t longest_recovery_ns = 0;
-  bool has_recovered = true;
-};
-
-[[nodiscard]] std::vector<FaultEffect> MeasureFaults(std::span<const Band> bands,
-                                                     std::span<const Operation> operations);
+// Returns the faults in order of their begin. Their times count from `origin_ns`, and a fault that
+// never stops lasts until `end_ns`.
+[[nodiscard]] std::vector<FaultSpan> FindFaults(const History& history, int64_t origin_ns,
+                                                int64_t end_ns);
 
 }  // namespace keel::jepsen

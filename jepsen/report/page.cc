@@ -2,173 +2,273 @@
 
 #include <algorithm>
 
-#include "jepsen/checker/timeline.h"
-#include "jepsen/report/chart.h"
-#include "jepsen/report/faults.h"
+#include "base/text.h"
+#include "jepsen/report/anomaly_view.h"
+#include "jepsen/report/assets.h"
+#include "jepsen/report/html.h"
+#include "jepsen/report/timeline_data.h"
 
 namespace keel::jepsen {
 namespace {
 
-constexpr size_t kBuckets = 120;
-constexpr size_t kShownMax = 60;
-constexpr size_t kContextMax = 40;
-constexpr double kNsPerMs = 1e6;
-constexpr double kNsPerSecond = 1e9;
+constexpr size_t kAnomaliesOfHistoryMax = 3;
+constexpr size_t kOpenOutageRowsMax = 10;
+constexpr size_t kOutageRowsMax = 2000;
+constexpr size_t kFaultsOfOutageMax = 6;
+constexpr size_t kFailureBytesMax = 20'000;
 
-constexpr std::string_view kStyle =
-    "body{font:15px sans-serif;max-width:1000px;margin:2em auto;padding:0 1em;color:#222}"
-    "svg{width:100%;font-size:11px}svg text{fill:#555}pre{background:#f6f6f6;padding:1em;"
-    "overflow-x:auto}table{border-collapse:collapse}td,th{padding:.2em .8em;border-bottom:1px "
-    "solid "
-    "#ddd;text-align:right}td:first-child,th:first-child{text-align:left}"
-    ".linearizable{color:#17702b}.not-linearizable{color:#b00020}.unknown{color:#9a6700}";
+// The policy forbids every request, so the page behaves the same with and without a network.
+constexpr std::string_view kPageHead =
+    "<meta charset=\"utf-8\">"
+    "<meta name=\"viewport\" content=\"width=device-width, initial-scale=1\">"
+    "<meta http-equiv=\"Content-Security-Policy\" content=\"default-src 'none'; "
+    "style-src 'unsafe-inline'; script-src 'unsafe-inline'\">";
 
-struct Bucket {
-  size_t ok_count = 0;
-  size_t other_count = 0;
-  std::vector<double> latencies_ms;
-};
-
-// Divides the run into equal time spans and collects the throughput and latency of each.
-class Load {
- public:
-  Load(const History& history, std::span<const Operation> operations) {
-    if (history.events.empty()) return;
-    begin_ns_ = TimeOf(history.events.front(), 0);
-    end_ns_ = begin_ns_ + 1;
-    for (size_t i = 0; i < history.events.size(); i++) {
-      end_ns_ = std::max(end_ns_, TimeOf(history.events[i], i));
-    }
-    for (const Operation& operation : operations) Add(operation);
-  }
-
-  [[nodiscard]] Chart Throughput() const {
-    Chart chart{.title = "Answers", .unit = "/s", .begin_ns = begin_ns_, .end_ns = end_ns_};
-    Series ok{.name = "acknowledged", .colour = "#17702b", .points = {}};
-    Series other{.name = "failed, unknown", .colour = "#b00020", .points = {}};
-    const double seconds = static_cast<double>(end_ns_ - begin_ns_) / kNsPerSecond / kBuckets;
-    for (size_t i = 0; i < kBuckets; i++) {
-      ok.points.emplace_back(TimeAt(i), static_cast<double>(buckets_[i].ok_count) / seconds);
-      other.points.emplace_back(TimeAt(i), static_cast<double>(buckets_[i].other_count) / seconds);
-    }
-    chart.series = {std::move(ok), std::move(other)};
-    return chart;
-  }
-
-  [[nodiscard]] Chart Latency() const {
-    Chart chart{.title = "Latency", .unit = "ms", .begin_ns = begin_ns_, .end_ns = end_ns_};
-    Series median{.name = "median", .colour = "#2457a6", .points = {}};
-    Series slow{.name = "99 %", .colour = "#c06000", .points = {}};
-    for (size_t i = 0; i < kBuckets; i++) {
-      std::vector<double> latencies = buckets_[i].latencies_ms;
-      if (latencies.empty()) continue;
-      std::sort(latencies.begin(), latencies.end());
-      median.points.emplace_back(TimeAt(i), latencies[latencies.size() / 2]);
-      slow.points.emplace_back(TimeAt(i), latencies[latencies.size() * 99 / 100]);
-    }
-    chart.series = {std::move(median), std::move(slow)};
-    return chart;
-  }
-
- private:
-  void Add(const Operation& operation) {
-    const bool is_ok = operation.outcome == Outcome::kOk;
-    const auto place = is_ok ? operation.answered : operation.called;
-    const auto& time = is_ok ? operation.answer_time_ns : operation.call_time_ns;
-    const int64_t at_ns = time.value_or(static_cast<int64_t>(place));
-    Bucket& bucket = buckets_[BucketOf(at_ns)];
-    (is_ok ? bucket.ok_count : bucket.other_count)++;
-    if (is_ok && operation.call_time_ns && operation.answer_time_ns) {
-      bucket.latencies_ms.push_back(
-          static_cast<double>(*operation.answer_time_ns - *operation.call_time_ns) / kNsPerMs);
-    }
-  }
-
-  [[nodiscard]] size_t BucketOf(int64_t at_ns) const {
-    const double share = static_cast<double>(std::max<int64_t>(0, at_ns - begin_ns_)) /
-                         static_cast<double>(end_ns_ - begin_ns_);
-    return std::min(kBuckets - 1, static_cast<size_t>(share * kBuckets));
-  }
-
-  [[nodiscard]] int64_t TimeAt(size_t bucket) const {
-    return begin_ns_ + (end_ns_ - begin_ns_) * static_cast<int64_t>(2 * bucket + 1) /
-                           static_cast<int64_t>(2 * kBuckets);
-  }
-
-  int64_t begin_ns_ = 0;
-  int64_t end_ns_ = 1;
-  std::vector<Bucket> buckets_ = std::vector<Bucket>(kBuckets);
-};
-
-std::string FaultTable(std::span<const FaultEffect> effects) {
-  if (effects.empty()) return "";
-  std::string html =
-      "<h2>Faults</h2>\n<table><tr><th>kind</th><th>times</th><th>calls</th><th>acknowledged</th>"
-      "<th>longest write gap</th><th>time to recover</th></tr>\n";
-  for (const FaultEffect& effect : effects) {
-    const double share = effect.called_count == 0
-                             ? 0
-                             : 100.0 * static_cast<double>(effect.acknowledged_count) /
-                                   static_cast<double>(effect.called_count);
-    html += "<tr><td>" + EscapeHtml(effect.kind) + "</td><td>" + std::to_string(effect.band_count) +
-            "</td><td>" + std::to_string(effect.called_count) + "</td><td>" + Rounded(share) +
-            " %</td><td>" + Rounded(static_cast<double>(effect.longest_write_gap_ns) / kNsPerMs) +
-            " ms</td><td>" +
-            (effect.has_recovered
-                 ? Rounded(static_cast<double>(effect.longest_recovery_ns) / kNsPerMs) + " ms"
-                 : "never") +
-            "</td></tr>\n";
-  }
-  return html + "</table>\n";
+std::string ToneOf(Verdict verdict) {
+  if (verdict == Verdict::kLinearizable) return "good";
+  return verdict == Verdict::kUnknown ? "warn" : "bad";
 }
 
-// Draws the history before the end of the counterexample: all operations on any key that were
-// called until then.
-std::string Around(const Judgement& judgement, std::span<const Operation> operations) {
-  if (judgement.counterexample.empty()) return "";
-  size_t end = 0;
-  for (const Operation& operation : judgement.counterexample) {
-    end = std::max(end, operation.answered == kNever ? operation.called : operation.answered);
+size_t CountOutcomes(std::span<const Operation> operations, Outcome outcome) {
+  return std::ranges::count(operations, outcome, &Operation::outcome);
+}
+
+size_t CountAcknowledged(const Page& page) {
+  size_t count = 0;
+  for (const CheckedHistory& history : page.histories) {
+    count += CountOutcomes(history.operations, Outcome::kOk);
   }
-  const auto after = std::upper_bound(
-      operations.begin(), operations.end(), end,
-      [](size_t place, const Operation& operation) { return place < operation.called; });
-  const auto count = static_cast<size_t>(after - operations.begin());
-  return "<h3>The history up to this point</h3>\n<pre>" +
-         EscapeHtml(DrawTimeline(operations.first(count), kContextMax)) + "</pre>\n";
+  return count;
+}
+
+std::vector<std::string> NamesWith(const Page& page, Verdict verdict) {
+  std::vector<std::string> names;
+  for (const CheckedHistory& history : page.histories) {
+    if (history.report->verdict == verdict) names.push_back(history.name);
+  }
+  return names;
+}
+
+std::string ListNames(std::span<const std::string> names) {
+  const std::string others = Join(names.first(names.size() - 1), ", ");
+  return (others.empty() ? "" : others + " and ") + names.back();
+}
+
+Html DrawVerdict(const Page& page, const Analysis& analysis) {
+  const bool is_bad = !page.failure.empty() || !NamesWith(page, Verdict::kNotLinearizable).empty();
+  const bool is_open = !NamesWith(page, Verdict::kUnknown).empty();
+  const std::string tone = is_bad ? "bad" : is_open ? "warn" : "good";
+  Html html = Element("h1", {StateVerdict(page, analysis)});
+  html += Element("p", {page.settings});
+  if (!page.failure.empty()) html += Element("pre", {Abridge(page.failure, kFailureBytesMax)});
+  return Element("header.verdict." + tone, {html});
+}
+
+Html Tile(const std::string& label, const std::string& value, const Html& hint) {
+  return Element("div.tile",
+                 {Element("span", {label}), Element("strong", {value}), Element("small", {hint})});
+}
+
+Html DrawTiles(const Page& page, const Analysis& analysis) {
+  if (analysis.load.empty()) return {};
+  size_t calls = 0;
+  for (const CheckedHistory& history : page.histories) calls += history.operations.size();
+  Html tiles = Tile("Acknowledged", FormatShare(CountAcknowledged(page), calls),
+                    "of " + FormatCount(calls, "call"));
+  const std::vector<const Outage*> sorted = analysis.LongestOutages(analysis.outages.size());
+  if (sorted.empty()) {
+    tiles += Tile("Outages", analysis.has_writes ? "0" : "-", "");
+  } else {
+    const Outage& longest = *sorted.front();
+    tiles += Tile("Outages", FormatCount(sorted.size()),
+                  FormatLength(analysis.TotalOutageNs()) + " in all; median " +
+                      FormatLength(sorted[sorted.size() / 2]->length_ns()));
+    tiles += Tile(
+        "Longest outage", FormatLength(longest.length_ns()),
+        TimelineLink("at " + FormatSeconds(longest.begin_ns), longest.begin_ns, longest.end_ns));
+  }
+  if (!analysis.members.names.empty()) {
+    tiles += Tile("Leader changes", FormatCount(analysis.members.CountLeaderChanges()),
+                  "in " + FormatLength(analysis.end_ns));
+  }
+  return Element("div.tiles", {tiles});
+}
+
+Html DrawAnomalies(const Page& page, const Analysis& analysis, std::vector<AnomalyMark>* marks) {
+  Html html;
+  bool has_operations = false;
+  for (const CheckedHistory& history : page.histories) {
+    const std::vector<Judgement>& all = history.report->judgements;
+    for (size_t i = 0; i < std::min(all.size(), kAnomaliesOfHistoryMax); i++) {
+      const std::string kind(all[i].anomaly.empty() ? ToString(all[i].verdict) : all[i].anomaly);
+      const Html summary = Element(
+          "summary", {Element("strong", {history.name}),
+                      Element("span.badge." + ToneOf(all[i].verdict), {kind}),
+                      Element("small", {FormatCount(i + 1) + " of " + FormatCount(all.size())})});
+      html += Element("details", {summary, DrawAnomaly(all[i], history.operations, analysis)},
+                      i == 0 ? Attributes{{"open", ""}} : Attributes{});
+      has_operations |= !all[i].counterexample.empty();
+      if (const auto time_ns = AnomalyTimeNs(all[i], analysis)) {
+        marks->push_back({.name = history.name + ": " + kind, .time_ns = *time_ns});
+      }
+    }
+  }
+  if (html.markup().empty()) return {};
+  return Card("anomalies", "Anomalies",
+              has_operations
+                  ? "The red operations are the proof, and the grey ones ran around them. Each "
+                    "shows its key and its arguments, its result after an arrow, and its revision "
+                    "after @. A bar reaches from the call to the reply, in order but not to scale; "
+                    "it fades if the outcome is unknown."
+                  : "",
+              html);
+}
+
+Html DrawTimelineCard(const Analysis& analysis, std::span<const AnomalyMark> marks) {
+  if (analysis.load.empty()) {
+    return Card("timeline", "Timeline", "There is none, because no operation has a time.", {});
+  }
+  return Card(
+      "timeline", "Timeline", "Point at a moment to see its details, and drag to zoom in.",
+      Element("div.timeline", {Element("noscript", {"The timeline needs JavaScript."}),
+                               Element("script", {Html::Raw(MakeTimelineData(analysis, marks))},
+                                       {{"type", "application/json"}})}));
+}
+
+Html DrawFaultsOf(const Outage& outage) {
+  Html html;
+  for (size_t i = 0; i < std::min(outage.faults.size(), kFaultsOfOutageMax); i++) {
+    const FaultSpan& fault = outage.faults[i];
+    const bool is_over = fault.end_ns <= outage.begin_ns;
+    html += Element(is_over ? "div.over" : "div",
+                    {fault.kind + " ", Element("small", {is_over ? "just ended" : fault.detail})});
+  }
+  if (outage.faults.size() > kFaultsOfOutageMax) {
+    html += Element("small",
+                    {"and " + FormatCount(outage.faults.size() - kFaultsOfOutageMax) + " more"});
+  }
+  return outage.faults.empty() ? "none" : html;
+}
+
+Html DrawOutages(const Analysis& analysis) {
+  if (analysis.load.empty()) return {};
+  std::vector<std::vector<Html>> rows;
+  for (const Outage* outage : analysis.LongestOutages(kOutageRowsMax)) {
+    rows.push_back({Element("strong", {FormatLength(outage->length_ns())}),
+                    TimelineLink(FormatSeconds(outage->begin_ns), outage->begin_ns, outage->end_ns),
+                    outage->cause, DrawFaultsOf(*outage)});
+  }
+  std::string text = DefineOutage(analysis);
+  if (rows.empty()) {
+    return Card("outages", "Outages", text + (analysis.has_writes ? " There was none." : ""), {});
+  }
+  text += rows.size() < analysis.outages.size()
+              ? " The table has the " + FormatCount(rows.size()) + " longest."
+              : " The longest comes first.";
+  const std::vector<std::string> headings = {"Length", "Began at", "Cause", "Faults"};
+  const size_t open_count = std::min(rows.size(), kOpenOutageRowsMax);
+  Html tables = HtmlTable(headings, std::span(rows).first(open_count));
+  if (rows.size() > open_count) {
+    tables += Element(
+        "details", {Element("summary", {FormatCount(rows.size() - open_count, "shorter outage")}),
+                    HtmlTable(headings, std::span(rows).subspan(open_count))});
+  }
+  return Card("outages", "Outages", text, tables);
+}
+
+Html DrawFaultEffects(const Page& page, const Analysis& analysis) {
+  std::vector<std::vector<Html>> rows;
+  for (const auto& [kind, effect] : analysis.effects) {
+    const auto help = page.fault_help.find(kind);
+    Html name = kind;
+    if (help != page.fault_help.end()) name += Element("small", {help->second});
+    rows.push_back({name, FormatCount(effect.fault_count), FormatCount(effect.called_count),
+                    FormatShare(effect.acknowledged_count, effect.called_count),
+                    effect.OutageText(), effect.RecoveryText()});
+  }
+  if (rows.empty()) return {};
+  return Card(
+      "faults", "Faults",
+      "Faults overlap, so a row includes the effects of others. Recovery is the longest time from "
+      "the end of a fault to the next successful call.",
+      HtmlTable({"Fault", "Times", "Calls", "Acknowledged", "Longest outage", "Recovery"}, rows));
+}
+
+Html DrawHistories(const Page& page) {
+  std::vector<std::vector<Html>> rows;
+  for (const CheckedHistory& history : page.histories) {
+    const Verdict verdict = history.report->verdict;
+    Html name = history.name;
+    if (!history.file.empty()) name = Element("a", {name}, {{"href", history.file}});
+    name += Element("small", {history.help});
+    rows.push_back({name, FormatCount(CountOutcomes(history.operations, Outcome::kOk)),
+                    FormatCount(CountOutcomes(history.operations, Outcome::kFailed)),
+                    FormatCount(CountOutcomes(history.operations, Outcome::kUnknown)),
+                    Element("span.badge." + ToneOf(verdict), {std::string(ToString(verdict))})});
+  }
+  if (rows.empty()) return {};
+  return Card("histories", "Histories",
+              "A failed call certainly had no effect, like a request for a lock that is taken. An "
+              "unknown one may have had an effect. Neither is an anomaly.",
+              HtmlTable({"History", "Acknowledged", "Failed", "Unknown", "Verdict"}, rows));
+}
+
+Html DrawRun(const Page& page) {
+  if (page.replay.empty()) return {};
+  Html notes;
+  for (const std::string& note : page.notes) notes += Element("li", {note});
+  Html logs;
+  for (const std::string& log : page.logs) logs += Element("a", {log}, {{"href", log}});
+  return Card(
+      "run", "About this run", "",
+      Element("div.body",
+              {Element("ul", {notes}),
+               page.logs.empty() ? Html() : Element("div.chips", {"Logs of the members:", logs}),
+               Element("div", {"This command repeats the schedule of faults:"}),
+               Element("div.command", {Element("pre", {page.replay})})}));
 }
 
 }  // namespace
 
-std::string DrawCost(const History& history, std::span<const Operation> operations) {
-  const std::vector<Band> bands = FindFaults(history);
-  const Load load(history, operations);
-  return DrawChart(load.Throughput(), bands) + DrawChart(load.Latency(), bands) +
-         FaultTable(MeasureFaults(bands, operations));
+std::string StateVerdict(const Page& page, const Analysis& analysis) {
+  if (const auto names = NamesWith(page, Verdict::kNotLinearizable); !names.empty()) {
+    return page.subject + " failed: the checker found " +
+           (names.size() == 1 ? "an anomaly in " : "anomalies in ") + ListNames(names) + ".";
+  }
+  if (!page.failure.empty()) {
+    return page.histories.empty() ? "The run failed before it checked anything."
+                                  : "The run failed, although the replies show no anomaly.";
+  }
+  if (const auto names = NamesWith(page, Verdict::kUnknown); !names.empty()) {
+    return "There is no verdict: the checker could not decide about " + ListNames(names) + ".";
+  }
+  return page.subject + " passed: no anomaly in " +
+         FormatCount(CountAcknowledged(page), "acknowledged operation") +
+         (analysis.faults.empty() ? "" : " under " + FormatCount(analysis.faults.size(), "fault")) +
+         ".";
 }
 
-std::string MakePage(const History& history, const PairedHistory& paired, const Report& report,
-                     const PageOptions& options) {
-  const std::string verdict(ToString(report.verdict));
-  std::string html = "<!doctype html>\n<html lang=\"en\"><head><meta charset=\"utf-8\"><title>" +
-                     EscapeHtml(options.title) + ": " + verdict + "</title><style>" +
-                     std::string(kStyle) + "</style></head><body>\n<h1 class=\"" + verdict + "\">" +
-                     verdict + "</h1>\n<p>" + EscapeHtml(options.title) + ": model " +
-                     EscapeHtml(report.model) + ", " + std::to_string(report.operation_count) +
-                     " operations</p>\n";
-  if (!options.seed.empty()) html += "<p>Seed " + EscapeHtml(options.seed) + "</p>\n";
-  if (!options.replay.empty()) {
-    html += "<p>Repeat this run with:</p>\n<pre>" + EscapeHtml(options.replay) + "</pre>\n";
-  }
-  if (!report.judgements.empty()) {
-    const Judgement& first = report.judgements.front();
-    html += "<h2>" + EscapeHtml(first.anomaly.empty() ? "Why" : first.anomaly) + "</h2>\n<p>";
-    if (first.key) html += "Key " + EscapeHtml(first.key->ToString()) + ": ";
-    html += EscapeHtml(first.reason) + "</p>\n<pre>" +
-            EscapeHtml(DrawTimeline(first.counterexample, kShownMax)) + "</pre>\n" +
-            Around(first, paired.operations);
-  }
-  return html + DrawCost(history, paired.operations) + "</body></html>\n";
+std::string DefineOutage(const Analysis& analysis) {
+  if (!analysis.has_writes) return "Outages were not measured, because the clients did not write.";
+  return "An outage is a time of at least " + FormatLength(analysis.outage_ns_min) +
+         " in which no client got a write acknowledged.";
+}
+
+std::string MakePage(const Page& page, const Analysis& analysis) {
+  std::vector<AnomalyMark> marks;
+  const Html anomalies = DrawAnomalies(page, analysis, &marks);
+  const Html head =
+      Element("head", {Html::Raw(kPageHead), Element("title", {StateVerdict(page, analysis)}),
+                       Element("style", {Html::Raw(EmbeddedStyle())})});
+  const Html content =
+      Element("main.page", {DrawVerdict(page, analysis), DrawTiles(page, analysis), anomalies,
+                            DrawTimelineCard(analysis, marks), DrawOutages(analysis),
+                            DrawFaultEffects(page, analysis), DrawHistories(page), DrawRun(page)});
+  const Html script =
+      analysis.load.empty() ? Html() : Element("script", {Html::Raw(EmbeddedScript())});
+  return "<!doctype html>\n" +
+         Element("html", {head, Element("body", {content, script})}, {{"lang", "en"}}).markup() +
+         "\n";
 }
 
 }  // namespace keel::jepsen

@@ -57,7 +57,7 @@ void Driver::Tick() {
   const uint64_t now_us = network_->clock().MonotonicUs();
   for (Running& running : running_) {
     if (running.next_us + kBehindUsMax < now_us) {
-      skipped_ += (now_us - running.next_us) / running.period_us;
+      steps_.skipped_late += (now_us - running.next_us) / running.period_us;
       running.next_us = now_us;
     }
     for (; running.next_us <= now_us; running.next_us += running.period_us) Take(&running);
@@ -67,9 +67,10 @@ void Driver::Tick() {
 
 void Driver::Take(Running* running) {
   if (running->free.empty()) {
-    skipped_++;
+    steps_.skipped_waiting++;
     return;
   }
+  steps_.taken++;
   const size_t slot = running->free.back();
   running->free.pop_back();
   under_way_++;
@@ -91,7 +92,10 @@ Status Driver::AwaitIdle(AdaptiveTimeout timeout) {
 }
 
 Status Driver::Stop(AdaptiveTimeout timeout) {
-  network_->Run([this] { is_on_ = false; });
+  network_->Run([this] {
+    is_on_ = false;
+    stopped_ns_ = static_cast<int64_t>(network_->clock().MonotonicUs()) * 1000;
+  });
   return AwaitIdle(timeout);
 }
 

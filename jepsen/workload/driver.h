@@ -8,6 +8,7 @@
 #include <chrono>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -37,7 +38,16 @@ class Driver {
   Status ReadAll(AdaptiveTimeout timeout);
 
   [[nodiscard]] const std::vector<Load>& loads() const { return loads_; }
-  [[nodiscard]] size_t skipped() const { return skipped_; }
+
+  // Read these two only after the executor has stopped.
+  struct Steps {
+    size_t taken = 0;
+    size_t skipped_waiting = 0;  // all clients of the workload were waiting for replies
+    size_t skipped_late = 0;     // this process was behind its schedule
+  };
+  [[nodiscard]] const Steps& steps() const { return steps_; }
+  // Returns when Stop was called, as a time of the histories.
+  [[nodiscard]] std::optional<int64_t> stopped_ns() const { return stopped_ns_; }
 
  private:
   struct Running {
@@ -58,7 +68,8 @@ class Driver {
   std::vector<Running> running_;
   bool is_on_ = false;
   std::atomic<size_t> under_way_ = 0;
-  std::atomic<size_t> skipped_ = 0;
+  Steps steps_;
+  std::optional<int64_t> stopped_ns_;
 };
 
 }  // namespace keel::jepsen

@@ -3,6 +3,7 @@
 keel_library(jepsen_support DEPS jepsen_checker SOURCES generate.cc naive.cc)
 
 keel_test(jepsen_checker_test SOURCES edn_test.cc cross_test.cc agreement_test.cc DEPS jepsen_support)
+keel_test(jepsen_report_test SOURCES report_test.cc DEPS jepsen_report)
 
 # This test runs keel-check as a user would and checks verdicts, exit codes, limits and speed. The
 # variable KEEL_HISTORIES can name a folder with more histories.

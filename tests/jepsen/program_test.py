@@ -157,13 +157,14 @@ class Balance(html.parser.HTMLParser):
         if tag != "meta":
             self.open.append(tag)
         for name, value in attrs:
-            assert name not in ("src", "href"), f"the page must not load {value}"
+            assert name not in ("src", "href") or value.startswith("#"), f"the page must not load {value}"
 
     def handle_endtag(self, tag):
         assert self.open.pop() == tag, tag
 
     def handle_data(self, data):
-        self.text += data
+        if not {"script", "style"} & set(self.open):
+            self.text += data + " "
 
 
 class Page(unittest.TestCase):
@@ -189,7 +190,7 @@ class Page(unittest.TestCase):
         lines.append(event(1, "invoke", "read", "nil", ", :time 2000000000"))
         lines.append(event(1, "ok", "read", 3, ", :time 2001000000"))
         text = self.page_of(lines)
-        for words in ("not-linearizable", "read -> 3", "partition", "0 %", "252 ms", "52 ms", "Latency", "acknowledged"):
+        for words in ("The history failed", "not-linearizable", "read -> 3", "252 ms 0.300 s", "partition 1 20 0.0 % 252 ms 52 ms"):
             self.assertIn(words, text)
 
     def test_page_of_a_history_without_times_or_events(self):

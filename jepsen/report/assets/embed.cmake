@@ -1,0 +1,11 @@
+# Joins the files of the lists Style and Script, and writes the functions of assets.h to OUTPUT.
+set(code "#include \"jepsen/report/assets.h\"\n")
+foreach(kind Style Script)
+  string(APPEND code "std::string_view keel::jepsen::Embedded${kind}() {\n  return R\"embedded(")
+  foreach(path ${${kind}})
+    file(READ ${path} text)
+    string(APPEND code "${text}\n")
+  endforeach()
+  string(APPEND code ")embedded\";\n}\n")
+endforeach()
+file(WRITE ${OUTPUT} "${code}")

@@ -59,7 +59,9 @@ class RawStream::State::Observer final : public net::CallObserver {
  public:
   explicit Observer(std::shared_ptr<State> state) : state_(std::move(state)) {}
 
+  void OnPartialMessage() override { NoteData(SilenceDetector::Message::kPartial); }
   net::Flow OnMessage(std::string_view message) override {
+    NoteData(SilenceDetector::Message::kComplete);
     const MutexLock lock(&state_->mutex);
     state_->messages.emplace_back(message);
     state_->bytes += message.size();
@@ -82,6 +84,10 @@ class RawStream::State::Observer final : public net::CallObserver {
   }
 
  private:
+  void NoteData(SilenceDetector::Message message) {
+    state_->core->silence_detector().OnStreamData(state_->stream.endpoint, message);
+  }
+
   const std::shared_ptr<State> state_;
 };
 

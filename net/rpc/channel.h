@@ -55,6 +55,8 @@ class CallObserver {
 
   // Called if the response's headers arrive before its end. `metadata` is valid during the call.
   virtual void OnMetadata(const Metadata& /*metadata*/) {}
+  // Called when more bytes of a message have arrived, but not yet all of them.
+  virtual void OnPartialMessage() {}
   [[nodiscard]] virtual Flow OnMessage(std::string_view message) = 0;
   // Called when there is room again after a Write that returned kFull or kRefused.
   virtual void OnWritable() {}

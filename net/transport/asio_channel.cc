@@ -26,6 +26,7 @@ class AsioChannel::Followed final : public CallObserver {
       : channel_(channel), id_(id), inner_(std::move(inner)) {}
 
   void OnMetadata(const Metadata& metadata) override { inner_->OnMetadata(metadata); }
+  void OnPartialMessage() override { inner_->OnPartialMessage(); }
   Flow OnMessage(std::string_view message) override { return inner_->OnMessage(message); }
   void OnWritable() override { inner_->OnWritable(); }
   void OnDone(const Status& status, const Metadata& trailers) override {

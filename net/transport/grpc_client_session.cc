@@ -212,6 +212,9 @@ void GrpcClientSession::OnData(StreamId stream, std::string_view bytes) {
   call->reader.Append(bytes);
   call->held_bytes += bytes.size();
   Deliver(stream);
+  call = Find(stream);
+  if (call == nullptr || call->paused || call->reader.buffered_bytes() == 0) return;
+  call->observer->OnPartialMessage();
 }
 
 void GrpcClientSession::OnEnd(StreamId stream) {

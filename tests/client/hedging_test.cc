@@ -37,6 +37,18 @@ TEST_F(HedgingTest, QuickRepliesLeaveTheDelayAtItsMinimum) {
   EXPECT_EQ(DelayMs(Kind::kLogin), 250U);
 }
 
+TEST_F(HedgingTest, TheTimeForUploadsRisesAtOnceAndFallsByHalves) {
+  EXPECT_EQ(hedging_.UploadUs(0), 0U);
+  EXPECT_EQ(hedging_.UploadUs(100'000), 800'000U);
+  EXPECT_EQ(hedging_.UploadUs(100'000'000), 5'000'000U);
+  hedging_.OnUpload(100'000, {.received_us = 1'000});
+  EXPECT_EQ(hedging_.UploadUs(100'000), 400'000U);
+  for (int i = 0; i < 10; ++i) hedging_.OnUpload(100'000, {.received_us = 1'000});
+  EXPECT_EQ(hedging_.UploadUs(100'000), 2'000U);
+  hedging_.OnUpload(100'000, {.received_us = 1'000'000});
+  EXPECT_EQ(hedging_.UploadUs(100'000), 2'000'000U);
+}
+
 TEST_F(HedgingTest, TheDelayFollowsTheLatencyOfItsOwnKind) {
   Reply(Kind::kWrite, 400, 6);
   EXPECT_GT(DelayMs(Kind::kWrite), 400U);

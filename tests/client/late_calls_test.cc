@@ -114,6 +114,23 @@ TEST_F(LateCalls, AScanStaysAtAMemberThatAnswersProbes) {
   EXPECT_EQ(members_.RequestsTo(kRangePath).size(), 1U);
 }
 
+TEST_F(LateCalls, NeitherALargeWriteNorOneBehindItIsHedged) {
+  ServeOnlyAtFollowers({});
+  ConnectToLeader();
+  auto large =
+      Kv(client_.get())
+          .Put({.key = "k", .value = std::string(1'000'000, 'x')}, boost::asio::use_future);
+  auto small = StartPut();
+  Await([&] { return members_.RequestsTo(kPutPath).size() >= 2; });
+  AwaitProbe();
+  Release(kPutPath, {});
+  EXPECT_TRUE(large.get().ok());
+  EXPECT_TRUE(small.get().ok());
+  EXPECT_EQ(members_.RequestsTo(kPutPath).size(), 2U);
+  // Hedging resumes after the upload.
+  EXPECT_TRUE(StartPut().get().ok());
+}
+
 TEST_F(LateCalls, AWriteToEtcdIsNotSentTwiceButLaterOnesAvoidTheMember) {
   ServeOnlyAtFollowers({});
   members_.Serve(kOpenPath, [](const ReceivedRequest& /*received*/) {

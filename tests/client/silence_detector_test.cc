@@ -5,6 +5,7 @@
 
 #include <algorithm>
 #include <array>
+#include <functional>
 #include <memory>
 #include <string>
 #include <utility>
@@ -16,6 +17,7 @@ namespace {
 
 class SilenceDetectorTest : public testing::Test {
  protected:
+  using Message = SilenceDetector::Message;
   static constexpr uint64_t kNeverMs = 1'000'000'000;
   struct Peer {
     // It holds all probes until this time.
@@ -85,8 +87,11 @@ class SilenceDetectorTest : public testing::Test {
     }
     return is_waiting;
   }
-  void Watch(const void* watch) {
-    detector_.AddWatch(At(0), watch, [this] { ++moves_; });
+  void Watch(const void* watch, uint32_t earlier_moves = 0) {
+    detector_.AddWatch(At(0), watch, earlier_moves, [this] { ++moves_; });
+  }
+  void RepeatForMs(uint64_t ms, uint64_t gap_ms, const std::function<void()>& step) {
+    for (const uint64_t end_ms = NowMs() + ms; NowMs() < end_ms; PassMs(gap_ms)) step();
   }
   [[nodiscard]] std::string Silent() {
     std::string names;
@@ -218,6 +223,72 @@ TEST_F(SilenceDetectorTest, AMemberComesBackOnlyWhenItAnswersInTime) {
   PassMs(50);
   EXPECT_EQ(Silent(), "");
   EXPECT_EQ(changes_, 2);
+}
+
+TEST_F(SilenceDetectorTest, AMemberIsSilentOnlyWhenItsLargeReplyStopsArriving) {
+  peers_[0].answers_from_ms = kNeverMs;
+  StartCall();
+  RepeatForMs(30'000, 300, [&] { detector_.OnReplyData(At(0), call_us_, Message::kPartial); });
+  EXPECT_EQ(Silent(), "");
+  EXPECT_TRUE(detector_.IsTransferring(At(0)));
+  PassMs(250);
+  EXPECT_EQ(Silent(), "0");
+  EXPECT_FALSE(detector_.IsTransferring(At(0)));
+}
+
+TEST_F(SilenceDetectorTest, OnlyRepliesThatAreAheadOfTheProbeExcuseIt) {
+  peers_[0].answers_from_ms = kNeverMs;
+  StartCall();
+  RepeatForMs(1'000, 10, [&] { detector_.OnReplyData(At(0), call_us_, Message::kComplete); });
+  EXPECT_EQ(Silent(), "");
+  // A member that is cut off from its peers still serves serializable reads.
+  RepeatForMs(100, 10, [&] { detector_.OnReplyData(At(0), NowMs() * 1000, Message::kPartial); });
+  EXPECT_EQ(Silent(), "0");
+}
+
+TEST_F(SilenceDetectorTest, AWatchStaysWhileALargeEventArrives) {
+  peers_[0].answers_from_ms = NowMs() + 30'000;
+  Watch(this);
+  RepeatForMs(30'000, 300, [&] { detector_.OnStreamData(At(0), Message::kPartial); });
+  detector_.OnStreamData(At(0), Message::kComplete);
+  PassMs(1'000);
+  EXPECT_EQ(changes_ + moves_, 0);
+}
+
+TEST_F(SilenceDetectorTest, ASteadyStreamOfEventsExcusesTheProbeForTwoSeconds) {
+  peers_[0].answers_from_ms = kNeverMs;
+  Watch(this);
+  const auto event = [&] { detector_.OnStreamData(At(0), Message::kComplete); };
+  RepeatForMs(2'000, 10, event);
+  EXPECT_EQ(moves_, 0);
+  RepeatForMs(150, 10, event);
+  EXPECT_EQ(moves_, 1);
+}
+
+TEST_F(SilenceDetectorTest, OnlyLargeRequestsThatAreAheadOfTheProbeGiveItMoreTime) {
+  peers_[0].answers_from_ms = kNeverMs;
+  At(0)->upload_bytes = 100'000;
+  StartCall();
+  PassMs(900);
+  EXPECT_EQ(Silent(), "");
+  At(0)->upload_bytes *= 10;
+  PassMs(50);
+  EXPECT_EQ(Silent(), "0");
+}
+
+TEST_F(SilenceDetectorTest, AWatchThatKeepsMovingWithoutProgressStaysLongerEachTime) {
+  peers_[0].answers_from_ms = kNeverMs;
+  const uint64_t opened_ms = NowMs();
+  for (uint32_t moves = 0; moves < peers_.size(); ++moves) Watch(&peers_.at(moves), moves * 2);
+  PassMs(150);
+  EXPECT_EQ(moves_, 1);
+  for (const uint64_t stay_ms : {500U, 2'000U, 8'000U}) {
+    const int before = moves_;
+    PassMs(opened_ms + stay_ms - 1 - NowMs());
+    EXPECT_EQ(moves_, before);
+    PassMs(500);
+    EXPECT_EQ(moves_, before + 1);
+  }
 }
 
 TEST_F(SilenceDetectorTest, ProbingEndsWithTheLastCallEvenIfNobodyAnswers) {

@@ -1,18 +1,20 @@
 #!/usr/bin/env python3
-"""Tests that an application on libkeel leaves a silent member. The firewall needs root.
+"""Tests that an application on libkeel leaves a silent member, and no busy one. The firewall needs root.
 
 The application is tests/client/load_silence.cc. It has no timeouts, and the election timeout is so long that no member gives up
 a request or a watch, so only libkeel's probes can explain its progress. The cases print its times, and assert none."""
 
 import pathlib
+import re
 import subprocess
 import sys
 
 sys.path.append(sys.path[0] + "/../support")
 
-from adaptive_timeout import wait_for_end
-from hosts import HostsCluster
-from suite import Suite, equal
+from adaptive_timeout import wait_for, wait_for_end
+from cluster import ENVIRONMENT
+from hosts import HostsCluster, batch, writes
+from suite import Suite, check, equal
 
 SUITE = Suite("libkeel", make=HostsCluster, parallel=2, extra=["--election-timeout=50000"])
 TIMEOUT_S = 60
@@ -35,6 +37,36 @@ def survive(cluster, victims, silence):
         output = application.stdout.read()
     print("  " + output.partition("\n")[0])
     assert code == 0, f"the application hangs or has failed: {output}"
+
+
+def slow_down_replies(member):
+    batch(["tc", "-n", member.host, "-batch", "-"], """qdisc add dev eth0 root handle 1: htb
+        class add dev eth0 parent 1: classid 1:1 htb rate 10gbit
+        qdisc add dev eth0 parent 1:1 tbf rate 3mbit burst 64k latency 20ms
+        filter add dev eth0 parent 1: protocol ip u32 match ip sport 2379 0xffff flowid 1:1\n""")
+
+
+def replied_bytes(member):
+    return int(re.search(r"tbf.*\n Sent (\d+)", subprocess.check_output(["tc", "-n", member.host, "-s", "qdisc"], text=True))[1])
+
+
+@SUITE.case
+def a_watch_stays_with_a_member_whose_large_events_delay_the_probes(cluster):
+    count, size = 3, 1_000_000
+    leader = cluster.leader()
+    for i in range(count):
+        wait_for("a large put", lambda: writes(leader, f"large/{i}", "x" * size))
+    for member in cluster.members:
+        slow_down_replies(member)
+    events = cluster.directory / "events"
+    command = cluster.client_command(pathlib.Path(cluster.program).parent / "keelctl", "watch", "--prefix", "large/", "--rev=1")
+    with events.open("wb") as output, subprocess.Popen(command, stdout=output, env=ENVIRONMENT) as watch:
+        try:
+            wait_for("all events", lambda: events.stat().st_size >= count * size, TIMEOUT_S)
+        finally:
+            watch.kill()
+    traffic = sum(map(replied_bytes, cluster.members))
+    check(traffic < 1.5 * count * size, f"the members sent {traffic} bytes for {count * size} bytes of events")
 
 
 @SUITE.case
@@ -63,4 +95,4 @@ def two_of_five_members_without_power_are_left(cluster):
 
 
 if __name__ == "__main__":
-    SUITE.main("nft")
+    SUITE.main("nft", "tc")

@@ -18,6 +18,8 @@ struct Dispatcher::Attempt {
   EndpointPool::Endpoint* endpoint = nullptr;
   net::ClientCallId id;
   uint64_t sent_us = 0;
+  // The member's upload_bytes just after this request was sent.
+  uint64_t queued_bytes = 0;
   // Its member is silent, so another attempt has taken over. Only its success still matters.
   bool is_replaced = false;
 };
@@ -35,6 +37,9 @@ struct Dispatcher::Call {
   // Two members may work on a read at once, and on a write whose sequence number is the same.
   [[nodiscard]] bool MayRunTwice() const {
     return spec.retry == Retry::kRead || once.sequence != 0;
+  }
+  [[nodiscard]] uint64_t UploadBytes() const {
+    return request_bytes < Hedging::kUploadBytesMin ? 0 : request_bytes;
   }
   [[nodiscard]] bool HasActiveAttempt() const {
     return std::ranges::any_of(running, [](const Attempt& each) { return !each.is_replaced; });
@@ -57,6 +62,8 @@ struct Dispatcher::Call {
   std::vector<Attempt> running;
   // A call takes from the budget only once.
   bool is_hedged = false;
+  // How often the call has left a silent member.
+  uint32_t moves = 0;
   // The failure that ends a write unless one of its running attempts gets the reply.
   std::optional<Failure> deferred;
 

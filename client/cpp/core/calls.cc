@@ -39,10 +39,13 @@ void AddNumber(net::Metadata* metadata, std::string_view name, uint64_t number) 
 // Receives the events of one attempt from its channel.
 class Dispatcher::AttemptObserver final : public net::CallObserver {
  public:
-  AttemptObserver(Dispatcher* core, const Call& call)
-      : core_(core), number_(call.number), attempt_(call.attempts) {}
+  AttemptObserver(Dispatcher* core, const Call& call, const Attempt& attempt)
+      : core_(core), number_(call.number), attempt_(attempt) {}
+
+  void OnPartialMessage() override { NoteData(SilenceDetector::Message::kPartial); }
 
   net::Flow OnMessage(std::string_view message) override {
+    NoteData(SilenceDetector::Message::kComplete);
     ++messages_;
     response_ = message;
     return net::Flow::kMore;
@@ -54,13 +57,17 @@ class Dispatcher::AttemptObserver final : public net::CallObserver {
       end = Internal("the server did not send exactly one response to a unary call");
     }
     const Outcome outcome = OutcomeOf(end, trailers);
-    core_->OnAttemptEnd(number_, attempt_, outcome, std::move(end), std::move(response_));
+    core_->OnAttemptEnd(number_, attempt_.number, outcome, std::move(end), std::move(response_));
   }
 
  private:
+  void NoteData(SilenceDetector::Message message) {
+    core_->silence_detector_.OnReplyData(attempt_.endpoint, attempt_.sent_us, message);
+  }
+
   Dispatcher* const core_;
   const uint64_t number_;
-  const uint32_t attempt_;
+  const Attempt attempt_;
   std::string response_;
   uint64_t messages_ = 0;
 };
@@ -105,14 +112,18 @@ void Dispatcher::StartAttempt(Call* call, EndpointPool::Endpoint* endpoint, uint
     if (options.timeout_us == 0 || options.timeout_us > limit_us) options.timeout_us = limit_us;
   }
   net::Channel* const channel = pool_.ChannelOf(endpoint);
-  const net::ClientCallId id =
-      channel->Start(std::move(options), std::make_unique<AttemptObserver>(this, *call));
-  call->running.push_back(
-      {.number = call->attempts, .endpoint = endpoint, .id = id, .sent_us = now_us});
+  endpoint->upload_bytes += call->UploadBytes();
+  Attempt attempt{.number = call->attempts,
+                  .endpoint = endpoint,
+                  .sent_us = now_us,
+                  .queued_bytes = endpoint->upload_bytes};
+  attempt.id =
+      channel->Start(std::move(options), std::make_unique<AttemptObserver>(this, *call, attempt));
+  call->running.push_back(attempt);
   // A channel always accepts the first message. If the call has already ended, OnDone() reports
   // that.
-  (void)channel->Write(id, call->request);
-  channel->CloseWrites(id);
+  (void)channel->Write(attempt.id, call->request);
+  channel->CloseWrites(attempt.id);
   silence_detector_.OnCallStarted(now_us);
 }
 
@@ -140,14 +151,20 @@ bool Dispatcher::CheckLateCalls() {
   return is_waiting;
 }
 
+bool Dispatcher::MayHedge(const Call& call) {
+  if (call.is_hedged || call.spec.length != Length::kShort || !hedging_.HasBudget()) return false;
+  return std::ranges::none_of(call.running, [this](const Attempt& attempt) {
+    return !attempt.is_replaced && silence_detector_.IsTransferring(attempt.endpoint);
+  });
+}
+
 // The earlier attempts go on, because their member may answer first, or have the only full reply.
 void Dispatcher::SendToAnotherMember(Call* call, uint64_t now_us) {
   const auto stuck = std::ranges::find_if(call->running, [](const Attempt& attempt) {
     return attempt.endpoint->silent && !attempt.is_replaced;
   });
   const bool is_hedge = stuck == call->running.end();
-  if (is_hedge && (call->is_hedged || call->spec.length != Length::kShort || !hedging_.HasBudget()))
-    return;
+  if (is_hedge ? !MayHedge(*call) : now_us < stuck->sent_us + Hedging::StayUs(call->moves)) return;
   std::vector<EndpointPool::Endpoint*> taken;
   taken.reserve(call->running.size());
   for (const Attempt& attempt : call->running) taken.push_back(attempt.endpoint);
@@ -158,6 +175,7 @@ void Dispatcher::SendToAnotherMember(Call* call, uint64_t now_us) {
     call->is_hedged = true;
   } else {
     stuck->is_replaced = true;
+    ++call->moves;
   }
   StartAttempt(call, endpoint, now_us);
 }
@@ -209,6 +227,7 @@ void Dispatcher::OnAttemptEnd(uint64_t number, uint32_t attempt, Outcome outcome
   const auto place = std::ranges::find(call->running, attempt, &Attempt::number);
   const Attempt ended = *place;
   call->running.erase(place);
+  ended.endpoint->upload_bytes -= call->UploadBytes();
   NoteEnd(call, ended, status, outcome == Outcome::kUnreachable);
   if (status.ok()) return Finish(call, std::move(response));
   if (outcome == Outcome::kUnknown || outcome == Outcome::kAnswerLost) call->maybe_executed = true;
@@ -268,9 +287,9 @@ void Dispatcher::NoteEnd(Call* call, const Attempt& attempt, const Status& statu
   last_failure_ = IndicatesLeaderChange(status) ? status : Status();
   if (status.ok()) {
     if (!is_unlimited) pool_.OnAnswered(endpoint, now_us - attempt.sent_us);
-    if (call->spec.length == Length::kShort) {
-      hedging_.OnReply(KindOf(call->spec), {.sent_us = attempt.sent_us, .received_us = now_us});
-    }
+    const Hedging::Reply reply{.sent_us = attempt.sent_us, .received_us = now_us};
+    if (call->spec.length == Length::kShort) hedging_.OnReply(KindOf(call->spec), reply);
+    if (call->UploadBytes() != 0) hedging_.OnUpload(attempt.queued_bytes, reply);
     return;
   }
   call->failed_at = endpoint;
@@ -341,7 +360,10 @@ void Dispatcher::Fail(Call* call, const Status& status) {
 void Dispatcher::Finish(Call* call, Result<std::string> result) {
   executor_->Cancel(call->timer);
   auto node = calls_.extract(call->number);
-  for (const Attempt& attempt : call->running) attempt.endpoint->channel->Cancel(attempt.id);
+  for (const Attempt& attempt : call->running) {
+    attempt.endpoint->upload_bytes -= call->UploadBytes();
+    attempt.endpoint->channel->Cancel(attempt.id);
+  }
   if (!call->spec.by_client) {
     operations_ -= 1;
     operations_bytes_ -= call->request_bytes;

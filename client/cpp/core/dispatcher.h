@@ -150,6 +150,7 @@ class Dispatcher {
   void StartAttempt(Call* call, EndpointPool::Endpoint* endpoint, uint64_t now_us);
   // Sends late calls to a further member where that is allowed. Returns whether any call is open.
   bool CheckLateCalls();
+  [[nodiscard]] bool MayHedge(const Call& call);
   void SendToAnotherMember(Call* call, uint64_t now_us);
   void OnAttemptEnd(uint64_t number, uint32_t attempt, Outcome outcome, Status status,
                     std::string response);

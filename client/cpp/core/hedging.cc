@@ -13,6 +13,11 @@ constexpr uint64_t kRequestPercent = 100;
 // A client logs in too rarely to learn how long that takes.
 constexpr uint64_t kLoginDelayFactor = 5;
 constexpr uint64_t kRecentWriteUs = 1'000'000;
+constexpr uint64_t kUploadUsMax = 5'000'000;
+// A partition may take two of five members, and a call may meet both.
+constexpr uint32_t kFreeMoves = 2;
+constexpr uint64_t kFirstStayUs = 500'000;
+constexpr uint32_t kStayDoublingsMax = 12;
 
 }  // namespace
 
@@ -44,6 +49,20 @@ uint64_t Hedging::ProbeDelayUs(uint64_t now_us) const {
   const uint64_t written_us = estimates_.at(static_cast<size_t>(Kind::kWrite)).sampled_us;
   const bool is_writing = now_us < written_us + write_us + kRecentWriteUs;
   return std::max(DelayUs(Kind::kRead), is_writing ? write_us : 0);
+}
+
+uint64_t Hedging::StayUs(uint32_t moves) {
+  return moves < kFreeMoves ? 0 : kFirstStayUs << std::min(moves - kFreeMoves, kStayDoublingsMax);
+}
+
+// A slow link may let a short burst pass at once, so one sample at most halves the estimate.
+void Hedging::OnUpload(uint64_t bytes, Reply reply) {
+  upload_byte_ns_ =
+      std::max((reply.received_us - reply.sent_us) * 1000 / bytes, upload_byte_ns_ / 2);
+}
+
+uint64_t Hedging::UploadUs(uint64_t bytes) const {
+  return std::min(2 * bytes * upload_byte_ns_ / 1000, kUploadUsMax);
 }
 
 bool Hedging::HasBudget() const { return budget_percent_ >= kRequestPercent; }

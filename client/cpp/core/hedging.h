@@ -25,6 +25,12 @@ class Hedging {
   };
   // The budget starts with this many requests, and never holds more.
   static constexpr uint64_t kBurst = 10;
+  // A request of this size is an upload: on a slow link it delays everything behind it.
+  static constexpr uint64_t kUploadBytesMin = 16 * 1024;
+
+  // Returns how long a call or a watch stays with its member, even a silent one, after it has moved
+  // this often without progress. The time doubles, so the slowest transfer finally completes.
+  [[nodiscard]] static uint64_t StayUs(uint32_t moves);
 
   explicit Hedging(Options options);
 
@@ -35,6 +41,11 @@ class Hedging {
   // Returns the time after which a probe is late. A member that is busy with this client's writes
   // gets as much time as they do.
   [[nodiscard]] uint64_t ProbeDelayUs(uint64_t now_us) const;
+  // Learns the speed of the link from an upload. `bytes` includes the uploads that were ahead of
+  // it.
+  void OnUpload(uint64_t bytes, Reply reply);
+  // Returns how long uploads of this total size may delay a probe.
+  [[nodiscard]] uint64_t UploadUs(uint64_t bytes) const;
   [[nodiscard]] bool HasBudget() const;
   // Takes one request from the budget. Requires HasBudget().
   void Spend();
@@ -48,7 +59,8 @@ class Hedging {
 
   const Options options_;
   std::array<Estimate, 3> estimates_;
-  uint64_t budget_percent_;  // a request costs 100
+  uint64_t budget_percent_;          // a request costs 100
+  uint64_t upload_byte_ns_ = 4'000;  // the time for one byte; at first that of 2 Mbit/s
 };
 
 }  // namespace keel::client

@@ -68,6 +68,8 @@ class EndpointPool {
     // The shortest time in which it has reported its status; 0: not measured.
     uint64_t round_trip_us = 0;
     bool silent = false;
+    // The total size of the large requests that are running at it.
+    uint64_t upload_bytes = 0;
 
     // Returns whether calls may go to it if any member can serve them.
     [[nodiscard]] bool IsCandidate() const { return seed || listed; }

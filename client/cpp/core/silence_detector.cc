@@ -1,6 +1,7 @@
 #include "client/cpp/core/silence_detector.h"
 
 #include <algorithm>
+#include <vector>
 
 #include "api/etcdserverpb/cluster.pb.h"
 #include "client/cpp/core/outcome.h"
@@ -9,7 +10,12 @@ namespace keel::client {
 
 namespace {
 
-constexpr uint64_t kProbeTimeoutUs = 2'000'000;
+// A probe may wait behind the 1 MiB of a connection's window, which takes 4.2 s at 2 Mbit/s.
+constexpr uint64_t kProbeTimeoutUs = 5'000'000;
+// The longest gap within a message. A full link loses packets, and TCP resends them after 200 ms.
+constexpr uint64_t kMessageGapUs = 500'000;
+// A message of a stream may be ahead of a probe if it begins to arrive within this time after it.
+constexpr uint64_t kStreamBacklogUs = 2'000'000;
 // The time between two probes of a member that is silent, keeps failing, or runs one long call.
 constexpr uint64_t kReprobeUs = 400'000;
 constexpr uint32_t kProbeDoublingsMax = 8;
@@ -28,9 +34,33 @@ void SilenceDetector::OnNoLeader(Endpoint* endpoint, uint64_t now_us) {
   TickAt(now_us + TickUs());
 }
 
-void SilenceDetector::AddWatch(Endpoint* endpoint, const void* watch, std::function<void()> move) {
-  if (environment_.watch_probe_us != 0) TickAt(environment_.clock->MonotonicUs() + TickUs());
-  members_[endpoint].watches[watch] = std::move(move);
+void SilenceDetector::OnReplyData(Endpoint* endpoint, uint64_t sent_us, Message message) {
+  Member& member = members_[endpoint];
+  if (member.suspected_us != 0 && sent_us > member.suspected_us) return;
+  member.data_us = environment_.clock->MonotonicUs();
+  member.data = message;
+}
+
+void SilenceDetector::OnStreamData(Endpoint* endpoint, Message message) {
+  uint64_t& began_us = members_[endpoint].stream_message_us;
+  if (began_us == 0) began_us = environment_.clock->MonotonicUs();
+  OnReplyData(endpoint, began_us - std::min(began_us, kStreamBacklogUs), message);
+  if (message == Message::kComplete) began_us = 0;
+}
+
+bool SilenceDetector::IsTransferring(Endpoint* endpoint) {
+  const Member& member = members_[endpoint];
+  return endpoint->upload_bytes != 0 ||
+         (member.data == Message::kPartial &&
+          environment_.clock->MonotonicUs() < member.data_us + kMessageGapUs);
+}
+
+void SilenceDetector::AddWatch(Endpoint* endpoint, const void* watch, uint32_t moves,
+                               std::function<void()> move) {
+  const uint64_t now_us = environment_.clock->MonotonicUs();
+  if (environment_.watch_probe_us != 0) TickAt(now_us + TickUs());
+  members_[endpoint].watches[watch] = {.stays_until_us = now_us + Hedging::StayUs(moves),
+                                       .move = std::move(move)};
 }
 
 void SilenceDetector::RemoveWatch(Endpoint* endpoint, const void* watch) {
@@ -97,11 +127,12 @@ uint64_t SilenceDetector::Check(Endpoint* endpoint, uint64_t now_us) {
     if (now_us < probe_us) return probe_us;
     // With a single address there is nowhere to go. Discovery may find more later.
     if (environment_.pool->CountCandidates() < 2) return now_us + kReprobeUs;
-    Suspect(&member, now_us);
+    Suspect(endpoint, now_us);
   }
   Probe(endpoint, now_us);
-  const uint64_t late_us = member.suspected_us + environment_.hedging->ProbeDelayUs(now_us);
-  if (now_us < late_us) return late_us;
+  const uint64_t late_us = LateUs(member, now_us);
+  // The end of a message can make the probe late sooner.
+  if (now_us < late_us) return std::min(late_us, now_us + TickUs());
   if (member.overtaken_us == 0) {
     if (member.is_needed) ProbeAllVoters(now_us);
     return now_us + TickUs();
@@ -109,15 +140,23 @@ uint64_t SilenceDetector::Check(Endpoint* endpoint, uint64_t now_us) {
   const uint64_t silent_us =
       std::max(late_us, member.overtaken_us) + member.grace_us + 2 * endpoint->round_trip_us;
   if (now_us < silent_us) return silent_us;
-  OnSilent(endpoint);
+  OnSilent(endpoint, now_us);
   return now_us + TickUs();
 }
 
-void SilenceDetector::Suspect(Member* member, uint64_t now_us) const {
-  member->suspected_us = now_us;
-  member->overtaken_us = 0;
+uint64_t SilenceDetector::LateUs(const Member& member, uint64_t now_us) const {
+  const uint64_t delay_us = environment_.hedging->ProbeDelayUs(now_us);
+  const uint64_t gap_us = std::max(delay_us, member.data == Message::kPartial ? kMessageGapUs : 0);
+  return std::max(member.suspected_us + member.upload_us + delay_us, member.data_us + gap_us);
+}
+
+void SilenceDetector::Suspect(Endpoint* endpoint, uint64_t now_us) {
+  Member& member = members_[endpoint];
+  member.suspected_us = now_us;
+  member.overtaken_us = 0;
+  member.upload_us = environment_.hedging->UploadUs(endpoint->upload_bytes);
   // This is fixed now, because the replies that have waited for an election lengthen the delay.
-  member->grace_us = environment_.hedging->ProbeDelayUs(now_us) / 2;
+  member.grace_us = environment_.hedging->ProbeDelayUs(now_us) / 2;
 }
 
 // All of them become suspects, because a partition may have taken several members.
@@ -127,7 +166,7 @@ void SilenceDetector::ProbeAllVoters(uint64_t now_us) {
     Probe(endpoint.get(), now_us);
     Member& member = members_[endpoint.get()];
     if (member.suspected_us != 0) continue;
-    Suspect(&member, now_us);
+    Suspect(endpoint.get(), now_us);
     member.is_needed = false;
   }
 }
@@ -185,7 +224,7 @@ void SilenceDetector::OnProbeEnd(Endpoint* endpoint, const net::UnaryResult& res
   }
 }
 
-void SilenceDetector::OnSilent(Endpoint* endpoint) {
+void SilenceDetector::OnSilent(Endpoint* endpoint, uint64_t now_us) {
   Member& member = members_[endpoint];
   member.suspected_us = 0;
   if (!endpoint->silent) {
@@ -193,7 +232,14 @@ void SilenceDetector::OnSilent(Endpoint* endpoint) {
     environment_.on_change();
     (void)environment_.check_calls();
   }
-  for (const auto& [watch, move] : std::exchange(member.watches, {})) move();
+  // A watch that stays causes more probes, and moves after one of those.
+  std::vector<std::function<void()>> moves;
+  for (const auto& [key, watch] : member.watches) {
+    if (now_us >= watch.stays_until_us) moves.push_back(watch.move);
+  }
+  std::erase_if(member.watches,
+                [now_us](const auto& entry) { return now_us >= entry.second.stays_until_us; });
+  for (const auto& move : moves) move();
 }
 
 }  // namespace keel::client

@@ -6,6 +6,10 @@
 // one of them answers and it still does not. So nobody is silent during an election, or while all
 // members are slow. A silent member is used again once it answers a probe in time.
 //
+// On a slow link the probe waits behind the payload of its connection. So it is not late while data
+// arrives that may be ahead of it, and it gets more time behind large requests. Newer data does not
+// count, because a member without a majority still serves serializable reads.
+//
 // The detector has no timer unless a call or a watch is open. It belongs to the client's executor.
 #pragma once
 
@@ -26,6 +30,7 @@ namespace keel::client {
 class SilenceDetector {
  public:
   using Endpoint = EndpointPool::Endpoint;
+  enum class Message : uint8_t { kPartial, kComplete };
   struct Environment {
     EndpointPool* pool = nullptr;
     Hedging* hedging = nullptr;
@@ -52,16 +57,26 @@ class SilenceDetector {
   void OnLateCall(Endpoint* endpoint, uint64_t sent_us);
   // Called when a member has refused a call for lack of a leader. That counts as a late call.
   void OnNoLeader(Endpoint* endpoint, uint64_t now_us);
-  // Calls `move` if the member falls silent before RemoveWatch().
-  void AddWatch(Endpoint* endpoint, const void* watch, std::function<void()> move);
+  // Called when bytes arrive of the reply to a request that was sent at `sent_us`.
+  void OnReplyData(Endpoint* endpoint, uint64_t sent_us, Message message);
+  void OnStreamData(Endpoint* endpoint, Message message);
+  // Returns whether a large request or reply may be delaying the calls at this member.
+  [[nodiscard]] bool IsTransferring(Endpoint* endpoint);
+  // Calls `move` if the member falls silent before RemoveWatch(). The watch has moved `moves` times
+  // since its last progress.
+  void AddWatch(Endpoint* endpoint, const void* watch, uint32_t moves, std::function<void()> move);
   void RemoveWatch(Endpoint* endpoint, const void* watch);
   // Must be called before the channels are closed.
   void Stop();
 
  private:
+  struct Watch {
+    uint64_t stays_until_us = 0;
+    std::function<void()> move;
+  };
   // In all times, 0 means none.
   struct Member {
-    std::map<const void*, std::function<void()>> watches;
+    std::map<const void*, Watch> watches;
     // When the newest of its late calls was sent. Each tick finds this anew.
     uint64_t late_call_us = 0;
     uint64_t no_leader_us = 0;
@@ -75,6 +90,13 @@ class SilenceDetector {
     Endpoint* overtaken_by = nullptr;
     // How much later it may still answer. After an election all members answer, but not at once.
     uint64_t grace_us = 0;
+    // The additional time for the large requests that are ahead of the probe.
+    uint64_t upload_us = 0;
+    // When data last arrived that may be ahead of the probe, and whether it ended a message.
+    uint64_t data_us = 0;
+    Message data = Message::kComplete;
+    // When the unfinished message of a stream began to arrive.
+    uint64_t stream_message_us = 0;
     // The last probe, and how many have failed in a row.
     bool is_probing = false;
     uint64_t probed_us = 0;
@@ -87,11 +109,13 @@ class SilenceDetector {
   [[nodiscard]] uint64_t Check(Endpoint* endpoint, uint64_t now_us);
   // Returns when the next probe of a member that is not suspected is due, or UINT64_MAX.
   [[nodiscard]] uint64_t NextProbeUs(const Member& member) const;
-  void Suspect(Member* member, uint64_t now_us) const;
+  // Returns the time from which the probe of a suspected member is late.
+  [[nodiscard]] uint64_t LateUs(const Member& member, uint64_t now_us) const;
+  void Suspect(Endpoint* endpoint, uint64_t now_us);
   void ProbeAllVoters(uint64_t now_us);
   void Probe(Endpoint* endpoint, uint64_t now_us);
   void OnProbeEnd(Endpoint* endpoint, const net::UnaryResult& result);
-  void OnSilent(Endpoint* endpoint);
+  void OnSilent(Endpoint* endpoint, uint64_t now_us);
   [[nodiscard]] uint64_t TickUs() const;
 
   const Environment environment_;

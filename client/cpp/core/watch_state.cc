@@ -25,8 +25,12 @@ class Watcher::State::Observer final : public net::CallObserver {
   Observer(std::shared_ptr<State> state, uint64_t generation)
       : state_(std::move(state)), generation_(generation) {}
 
+  void OnPartialMessage() override {
+    if (generation_ == state_->generation_) NoteData(SilenceDetector::Message::kPartial);
+  }
   net::Flow OnMessage(std::string_view message) override {
     if (generation_ != state_->generation_) return net::Flow::kMore;
+    NoteData(SilenceDetector::Message::kComplete);
     return state_->OnMessage(message);
   }
   void OnDone(const Status& status, const net::Metadata& trailers) override {
@@ -35,6 +39,10 @@ class Watcher::State::Observer final : public net::CallObserver {
   }
 
  private:
+  void NoteData(SilenceDetector::Message message) {
+    state_->core_->silence_detector().OnStreamData(state_->stream_.endpoint, message);
+  }
+
   const std::shared_ptr<State> state_;
   const uint64_t generation_;
 };
@@ -92,7 +100,7 @@ void Watcher::State::Open() {
                         std::make_unique<Observer>(shared_from_this(), generation_));
   if (stream_.channel == nullptr) return OnFailure(Unavailable("no member to ask"));
   if (route_.kind != Route::Kind::kEndpoint) {
-    core_->silence_detector().AddWatch(stream_.endpoint, this, [weak = weak_from_this()] {
+    core_->silence_detector().AddWatch(stream_.endpoint, this, moves_, [weak = weak_from_this()] {
       if (const auto self = weak.lock()) self->Move();
     });
   }
@@ -130,6 +138,7 @@ void Watcher::State::OnFailure(const Status& status) {
 }
 
 void Watcher::State::Move() {
+  ++moves_;
   LeaveStream();
   failed_at_ = stream_.endpoint;
   Open();
@@ -260,7 +269,7 @@ bool Watcher::State::Deliver(WatchBatch batch) {
 }
 
 void Watcher::State::Advance(Revision next) {
-  failures_ = refusals_ = 0;
+  failures_ = refusals_ = moves_ = 0;
   failed_at_ = nullptr;
   const MutexLock lock(&mutex_);
   next_ = next;

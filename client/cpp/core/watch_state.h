@@ -80,6 +80,7 @@ struct Watcher::State final : public Cancellable, public std::enable_shared_from
   // Consecutive failures since the last event or progress notice.
   uint32_t failures_ = 0;
   uint32_t refusals_ = 0;  // how many of these failures were not broken connections
+  uint32_t moves_ = 0;     // how often the watch has left a silent member in that time
   EndpointPool::Endpoint* failed_at_ = nullptr;
   std::vector<Event> pieces_;  // events of a revision that is not complete yet
   Revision delivered_;

@@ -23,6 +23,7 @@ namespace {
 
 // With the deletion of old tips, an idle cluster sends S3 less than a request a minute.
 constexpr uint64_t kRemoteTipEveryMs = 65'000;
+constexpr uint64_t kRemoteOwnerCheckMs = 1'200'000;
 // One segment a second then keeps up with 14 MiB of writes a second.
 constexpr size_t kRemoteSegmentBytesMax = size_t{16} << 20;
 constexpr uint64_t kFirstAccessPauseUs = 1'000'000;
@@ -77,6 +78,7 @@ Status ArchiveRunner::Start(node::Node* node) {
                             .daily_bases = config_.archive_daily_bases};
   if (store_->is_remote()) {
     options.tip_every_ms = kRemoteTipEveryMs;
+    options.owner_check_ms = kRemoteOwnerCheckMs;
     options.segment_bytes_max = kRemoteSegmentBytesMax;
   }
   const auto log = [](bool is_error, const LogEvent& event) {

@@ -71,6 +71,7 @@ Status FoundingRestore::Build(node::Bootstrap::Options* options) {
   if (!config_.archive_key_file.empty()) {
     KEEL_ASSIGN_OR_RETURN(member.key, backup::ReadKeyFile(member.files, config_.archive_key_file));
   }
+  parent_.founders = restore::HashFounders(options->initial, config_.token);
   LogThrottle throttle;
   member.on_progress = [&](const restore::RestoreOptions::Progress& at) {
     if (throttle.Allow(environment_.clock->MonotonicUs()).has_value()) {
@@ -91,7 +92,9 @@ Status FoundingRestore::Build(node::Bootstrap::Options* options) {
   member.on_progress = nullptr;
   KEEL_RETURN_IF_ERROR(ReadMembership(member, options));
   parent_.first_revision = parent_.revision + member.bump_revision;
-  KEEL_RETURN_IF_ERROR(CheckEarlierRestores());
+  KEEL_RETURN_IF_ERROR(
+      CheckEarlierRestores(/*is_chosen_moment=*/snapshot != nullptr ||
+                           config_.restore_target.kind != restore::Target::Kind::kLatest));
   member.bump_revision = parent_.first_revision - parent_.revision;
   options->restore_point +=
       ", continued at revision " + std::to_string(parent_.first_revision.value());
@@ -124,7 +127,7 @@ Status FoundingRestore::ReadMembership(const restore::RestoreOptions& member,
 }
 
 // The flag may have stayed in a unit file since the last disaster.
-Status FoundingRestore::CheckEarlierRestores() {
+Status FoundingRestore::CheckEarlierRestores(bool is_chosen_moment) {
   if (config_.archive.empty()) return {};
   KEEL_ASSIGN_OR_RETURN(const auto place,
                         backup::OpenStore(config_.archive, StoreEnvironmentOf(environment_)));
@@ -134,12 +137,18 @@ Status FoundingRestore::CheckEarlierRestores() {
     return earlier.status().WithContext("--archive cannot be searched for newer data");
   const uint64_t bump = parent_.first_revision - parent_.revision;
   for (const backup::Descendant& cluster : *earlier) {
-    if (cluster.has_changed && cluster.restored == parent_.revision) {
-      return FailedPrecondition(
-          "this backup was restored before, and that cluster has archived newer data: set "
-          "--restore-from=" +
-          place->Folder(cluster.id)->address() +
-          " to get it, or set --archive to another address to give it up");
+    if (cluster.has_changed && (cluster.restored == parent_.revision || !is_chosen_moment)) {
+      const std::string address = place->Folder(cluster.id)->address();
+      if (cluster.founders == parent_.founders) {
+        return FailedPrecondition(
+            "this backup was restored before, and that cluster has archived newer data: set "
+            "--restore-from=" +
+            address + " to get it, or set --archive to another address to give it up");
+      }
+      KEEL_LOG(kWarning, "restore_incomplete")
+          .Text("reason", address +
+                              " has newer data of a cluster that was restored from this backup on "
+                              "other machines: unless that was a drill, restore it instead");
     }
     if (!cluster.has_base) {
       KEEL_LOG(kWarning, "restore_incomplete")
@@ -155,8 +164,7 @@ Status FoundingRestore::CheckEarlierRestores() {
 Result<std::string> FoundingRestore::BuildFromArchive(restore::RestoreOptions member) {
   KEEL_ASSIGN_OR_RETURN(const auto place,
                         backup::OpenStore(config_.restore_from, StoreEnvironmentOf(environment_)));
-  const auto archive = backup::FindArchive(
-      place.get(), {.founders = restore::HashFounders(config_.initial_members)});
+  const auto archive = backup::FindArchive(place.get(), {.founders = parent_.founders});
   if (archive.status().code() == Code::kNotFound) {
     return NotFound(std::string(archive.status().message()) +
                     "; to start a cluster without data, remove --restore-from");
@@ -176,7 +184,8 @@ Result<std::string> FoundingRestore::BuildFromArchive(restore::RestoreOptions me
       .Text("from", (*archive)->address())
       .Number("revision", point.old_revision)
       .Word("time", FormatTimestamp(point.time_ms));
-  parent_ = {.cluster_id = point.old_cluster_id, .revision = point.old_revision};
+  parent_.cluster_id = point.old_cluster_id;
+  parent_.revision = point.old_revision;
   return DescribeState(point.old_cluster_id, point.old_revision, point.sum);
 }
 
@@ -192,7 +201,8 @@ Result<std::string> FoundingRestore::BuildFromSnapshot(const restore::RestoreOpt
       .Text("from", config_.restore_from)
       .Number("revision", revision)
       .Word("time", FormatTimestamp(file->summary().saved_ms));
-  parent_ = {.cluster_id = file->summary().cluster_id, .revision = revision};
+  parent_.cluster_id = file->summary().cluster_id;
+  parent_.revision = revision;
   return DescribeState(parent_.cluster_id, revision, file->summary().sum);
 }
 
@@ -217,7 +227,6 @@ Status FoundingRestore::NoteParent(uint64_t cluster_id) {
                         backup::OpenStore(config_.archive, StoreEnvironmentOf(environment_)));
   const auto archive = backup::ArchiveOfCluster(*place, cluster_id);
   KEEL_RETURN_IF_ERROR(archive->Prepare());
-  parent_.founders = restore::HashFounders(config_.initial_members);
   parent_.stamp.written_ms = environment_.clock->WallMs();
   return archive->Put(backup::ParentName(parent_), "");
 }

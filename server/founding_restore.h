@@ -45,7 +45,7 @@ class FoundingRestore {
   [[nodiscard]] Result<std::string> BuildFromSnapshot(const restore::RestoreOptions& member,
                                                       backup::SnapshotFileReader* file);
   // Refuses a backup that an earlier restore has made obsolete, and chooses the first revision.
-  [[nodiscard]] Status CheckEarlierRestores();
+  [[nodiscard]] Status CheckEarlierRestores(bool is_chosen_moment);
   [[nodiscard]] Status ReadMembership(const restore::RestoreOptions& member,
                                       node::Bootstrap::Options* options);
   [[nodiscard]] Status NoteParent(uint64_t cluster_id);

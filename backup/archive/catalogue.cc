@@ -104,8 +104,11 @@ bool AddObject(const ObjectInfo& object, Catalogue* catalogue, std::optional<Sta
   } else if (parts.Is("parent", 3)) {
     catalogue->parent = ParentObject{parts.first, parts.stamp, Revision(numbers[0]),
                                      Revision(numbers[1]), numbers[2]};
-  } else if (parts.Is("claim", 0) || parts.Is("owner", 0)) {
-    (parts.kind == "claim" ? catalogue->claims : catalogue->owners).insert(parts.first);
+  } else if (parts.Is("claim", 0)) {
+    catalogue->claims.insert(parts.first);
+  } else if (parts.Is("owner", 0)) {
+    catalogue->owners.insert(parts.first);
+    catalogue->owner_name = object.name;
   } else {
     return false;
   }

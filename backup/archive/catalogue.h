@@ -116,6 +116,7 @@ struct Catalogue {
   std::optional<ParentObject> parent;
   std::set<uint64_t> claims;
   std::set<uint64_t> owners;
+  std::string owner_name;  // of any owner note
   // Objects that no reader needs: those before the start, and notes that have a successor.
   std::vector<std::string> obsolete_names;
   std::vector<std::string> unknown_names;  // names that no object of an archive has

@@ -143,6 +143,7 @@ Result<std::vector<Descendant>> FindDescendants(ObjectStore* place, uint64_t clu
                       Descendant{.id = id,
                                  .restored = catalogue.parent->revision,
                                  .newest = std::max(first, newest),
+                                 .founders = catalogue.parent->founders,
                                  .has_base = !catalogue.bases.empty(),
                                  .has_changed = newest != first});
   }

@@ -36,6 +36,7 @@ struct Descendant {
   std::string id;
   Revision restored;  // the revision of the given cluster from which it comes
   Revision newest;    // its own newest revision, as far as its archive tells
+  uint64_t founders = 0;
   bool has_base = false;
   bool has_changed = false;  // since its restore
 };

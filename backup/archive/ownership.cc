@@ -30,7 +30,8 @@ Result<Catalogue> ListOwnArchive(ObjectStore* archive, uint64_t owner, const Sta
                        ": a listing lacks an object that was just written: the store must be "
                        "consistent after writes");
   }
-  KEEL_RETURN_IF_ERROR(archive->Put(OwnerName(owner, stamp), ""));
+  catalogue.owner_name = OwnerName(owner, stamp);
+  KEEL_RETURN_IF_ERROR(archive->Put(catalogue.owner_name, ""));
   return catalogue;
 }
 

@@ -76,7 +76,7 @@ void Archiver::Poll() {
   if (!leading_) {
     leading_ = true;
     term_ = source_status.term;
-    is_only_writer_ = false;
+    ownership_ = {.leads_since_ms = environment_.clock->MonotonicMs()};
     cleaning_.next.removes_unfinished = true;
     failing_ = false;
     const MutexLock lock(&counts_mutex_);
@@ -102,6 +102,7 @@ void Archiver::Forget() {
 
 // Each step does one thing, and its last line schedules the next step.
 void Archiver::RunAsLeader(const ArchiveSource::SourceStatus& source_status) {
+  if (at_.has_value()) CheckOwnerNote();
   if (!prepared_) {
     prepared_ = CheckStep(environment_.store->Prepare(), "prepare");
     if (!prepared_) return RunLater(options_.retry_ms);

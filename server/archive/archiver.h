@@ -115,6 +115,8 @@ class Archiver {
     uint64_t base_bytes_per_s = uint64_t{64} << 20;
     uint64_t mark_every_ms = 1'000;
     uint64_t tip_every_ms = 10'000;
+    // A leader looks this often whether somebody has emptied the archive.
+    uint64_t owner_check_ms = 10'000;
     // For this long, an old leader may not know that it has lost the leadership.
     uint64_t tip_margin_ms = 5'000;
     uint64_t retry_ms = 1'000;
@@ -165,6 +167,8 @@ class Archiver {
   // ---- archiver_bases.cc: bases, gaps, and removal of old files ----
   Status Resume(const ArchiveSource::SourceStatus& source_status);
   [[nodiscard]] bool HasOtherWriter(const backup::Catalogue& catalogue) const;
+  [[nodiscard]] Status CheckNewerLeaderIsPossible() const;
+  void CheckOwnerNote();
   Status CheckNewestBase(const backup::BaseObject& base);
   [[nodiscard]] Result<std::optional<backup::ArchivePosition>> FindEnd(
       const backup::Catalogue& catalogue);
@@ -188,8 +192,8 @@ class Archiver {
       "the log no longer has the entries that follow the archive's last one: a new base is "
       "written, and the time in between cannot be restored";
   static constexpr std::string_view kOtherHistory =
-      "the archive belongs to another cluster with the same id: one of the two runs on copies of "
-      "the other's disks, and needs another --archive";
+      "the archive belongs to another history of this cluster, which probably runs on older copies "
+      "of its disks: set --archive to another address";
 
   const Options options_;
   const Environment environment_;
@@ -197,7 +201,12 @@ class Archiver {
   backup::SegmentMerger merger_;
 
   bool prepared_ = false;
-  bool is_only_writer_ = false;  // the archive had no objects of this term when it began
+  struct Ownership {
+    bool is_only_writer = false;  // the archive had no objects of this term when it began
+    uint64_t leads_since_ms = 0;
+    std::string note;  // the name of the owner note
+    uint64_t check_due_ms = 0;
+  } ownership_;
   bool leading_ = false;
   Term term_;  // in which this member leads, or last led
   bool writing_base_ = false;

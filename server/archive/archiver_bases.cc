@@ -38,9 +38,10 @@ Status Archiver::Resume(const ArchiveSource::SourceStatus& source_status) {
   KEEL_ASSIGN_OR_RETURN(
       const Catalogue catalogue,
       backup::ListOwnArchive(environment_.store, source_status.owner, NewStamp()));
-  // There is a newer leader, of which this one learns soon.
-  if (!is_only_writer_ && HasOtherWriter(catalogue)) return {};
-  is_only_writer_ = true;
+  if (!ownership_.is_only_writer && HasOtherWriter(catalogue)) return CheckNewerLeaderIsPossible();
+  ownership_.is_only_writer = true;
+  ownership_.note = catalogue.owner_name;
+  ownership_.check_due_ms = environment_.clock->MonotonicMs() + options_.owner_check_ms;
   const backup::BaseObject* base = catalogue.Newest();
   KEEL_ASSIGN_OR_RETURN(const std::optional<ArchivePosition> end, FindEnd(catalogue));
   if (base == nullptr) {
@@ -49,6 +50,8 @@ Status Archiver::Resume(const ArchiveSource::SourceStatus& source_status) {
     needs_base_ = true;
     return {};
   }
+  const Index newest = std::max(base->index, end.value_or(ArchivePosition()).index);
+  if (newest > source_status.applied && source_status.is_idle) return CheckNewerLeaderIsPossible();
   KEEL_RETURN_IF_ERROR(CheckNewestBase(*base));
   const bool continues = end.has_value() && !catalogue.HasGapNote(end->index) &&
                          (end->index >= base->index || source_status.log_base <= end->index);
@@ -70,6 +73,24 @@ bool Archiver::HasOtherWriter(const Catalogue& catalogue) const {
   const auto is_not_older = [this](const auto& object) { return object.stamp.term >= term_; };
   return std::ranges::any_of(catalogue.bases, is_not_older) ||
          std::ranges::any_of(catalogue.segments, is_not_older);
+}
+
+// Called when the archive is ahead of this leader. A deposed leader soon learns of its successor.
+Status Archiver::CheckNewerLeaderIsPossible() const {
+  const uint64_t led_ms = environment_.clock->MonotonicMs() - ownership_.leads_since_ms;
+  return led_ms <= options_.tip_margin_ms ? Status() : DataLoss(std::string(kOtherHistory));
+}
+
+// Without its note the archive was emptied or removed, and another cluster may have claimed it.
+void Archiver::CheckOwnerNote() {
+  const uint64_t now_ms = environment_.clock->MonotonicMs();
+  if (now_ms < ownership_.check_due_ms) return;
+  ownership_.check_due_ms = now_ms + options_.owner_check_ms;
+  if (environment_.store->Get(ownership_.note).status().code() != Code::kNotFound) return;
+  prepared_ = false;
+  at_.reset();
+  merger_.Clear();
+  reported_gap_.reset();
 }
 
 // Checks that the base was written with this archive's key, and computes when the next base is due.

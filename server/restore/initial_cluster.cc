@@ -32,8 +32,8 @@ std::string NewCluster::ConfigEntry() const {
   return raft::Config::OfVoters(voters).Encode(node::Membership(members, version).Encode());
 }
 
-uint64_t HashFounders(std::vector<node::MemberInfo> members) {
-  return GenerateCluster(std::move(members), {}).id;
+uint64_t HashFounders(std::vector<node::MemberInfo> members, std::string token) {
+  return GenerateCluster(std::move(members), {.token = std::move(token)}).id;
 }
 
 NewCluster GenerateCluster(std::vector<node::MemberInfo> members, const Origin& origin) {

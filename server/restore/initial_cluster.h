@@ -27,8 +27,8 @@ struct NewCluster {
   [[nodiscard]] std::string ConfigEntry() const;
 };
 
-// Returns a number that is the same for the same names and peer URLs, in any order.
-[[nodiscard]] uint64_t HashFounders(std::vector<node::MemberInfo> members);
+// Returns a number that is the same for the same token, names and peer URLs, in any order.
+[[nodiscard]] uint64_t HashFounders(std::vector<node::MemberInfo> members, std::string token);
 
 struct Origin {
   std::string token;         // --initial-cluster-token

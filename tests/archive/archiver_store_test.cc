@@ -23,7 +23,11 @@ TEST_F(ArchiverTest, ARemoteStoreGetsOneRequestASecondAndOneAMinuteWhileIdle) {
   backup::RemoteStore store(&member.store);
   const node_test::SimArchiver remote(
       {.world = &world_, .clock = &member.clock, .store = &store, .source = &member.source},
-      {.cluster_id = kCluster, .member = NodeId(3), .interval_ms = 1'100, .tip_every_ms = 65'000});
+      {.cluster_id = kCluster,
+       .member = NodeId(3),
+       .interval_ms = 1'100,
+       .tip_every_ms = 65'000,
+       .owner_check_ms = 1'200'000});
   constexpr size_t kBusyS = 1'200;
   for (size_t i = 0; i < 2 * kBusyS; ++i) {
     log_.Append(kv::PutOp{.key = "k", .value = "v"}, member.clock.WallMs());
@@ -115,6 +119,26 @@ TEST_F(ArchiverTest, ASecondClusterWithTheSameIdRefusesBeforeTheFirstBaseIsCompl
   EXPECT_THAT(other.lines, HasSubstr("another cluster with the same id"));
   EXPECT_FALSE(leader().archiver.counts().has_alarm);
   EXPECT_EQ(Verified().bases, 1u);
+}
+
+TEST_F(ArchiverTest, AnIdleLeaderNoticesThatItsArchiveWasEmptied) {
+  PutFor(1'000);
+  world_.RunFor(2'000 * kMs);
+  ASSERT_TRUE(leader().store.Remove(leader().store.ListNames().value()).ok());
+  world_.RunFor(12'000 * kMs);
+  EXPECT_THAT(leader().lines, HasSubstr("the archive is empty"));
+  EXPECT_EQ(Verified().bases, 1u);
+}
+
+TEST_F(ArchiverTest, AClusterOnOlderCopiesOfItsDisksSaysWhyItCannotArchive) {
+  PutFor(1'000);
+  world_.RunFor(2'000 * kMs);
+  members_[0]->ship.SetStalled(true);
+  Log older_log(&world_);
+  older_log.Append(kv::PutOp{.key = "other", .value = "v"}, leader().clock.WallMs());
+  const Member older(&world_, &older_log, &files_, 0);
+  world_.RunFor(10'000 * kMs);
+  EXPECT_THAT(older.lines, HasSubstr("older copies"));
 }
 
 TEST_F(ArchiverTest, ABaseIsWrittenOnRequest) {

@@ -207,11 +207,14 @@ def a_flag_from_the_last_disaster_brings_back_no_old_data(cluster):
     cluster.load.rewind(cluster.check_restored())
     cluster.load.write(3)
     wait_until_archived(cluster)
+    # The first address alone would bring back the writes that this restore has undone.
+    cluster.destroy()
+    member.start(first)
+    contains(await_refusal(member), "has archived newer data")
     # On other machines, the newest cluster could be a drill, so a restore lets the operator choose.
     with cluster.beside(starts=False) as other:
         other.start(f"--restore-from={cluster.archive}")
         contains(await_refusal(other), "several clusters")
-    cluster.destroy()
     cluster.start(f"--restore-from={cluster.archive}")
     equal(cluster.check_restored(), 23, "writes of the newest cluster")
 

@@ -84,7 +84,8 @@ ExitCode RunRestore(Context& context) {
   const auto founders = restore::ParseInitialCluster(*initial_cluster);
   if (!founders.ok()) return FailForArchive(context, founders.status());
   const auto archive =
-      OpenArchiveAt(context, flags.Text("archive"), restore::HashFounders(*founders));
+      OpenArchiveAt(context, flags.Text("archive"),
+                    restore::HashFounders(*founders, flags.Text("initial-cluster-token")));
   if (!archive.ok()) return FailForArchive(context, archive.status());
   restore::ArchiveRestoreOptions options{
       .member = {.files = &files,

@@ -61,8 +61,6 @@ std::string_view ToString(ConfigRefusal refusal) {
       return "not a learner";
     case ConfigRefusal::kLearnerBehind:
       return "the learner has not caught up";
-    case ConfigRefusal::kNobodyMayLead:
-      return "every remaining voter would have priority 0";
     case ConfigRefusal::kNoVoterLeft:
       return "no voter would be left";
     case ConfigRefusal::kTooManyMembers:
@@ -179,15 +177,12 @@ Config::Change Config::Apply(const std::vector<ConfigOp>& ops,
 
   bool voters_change = false;
   bool voter_left = false;
-  bool may_lead = false;
   for (const Member& member : next->members_) {
     const Member* before = Find(member.id);
     voters_change |= (before != nullptr && before->votes) != member.votes;
     voter_left |= member.votes;
-    may_lead |= member.votes && member.priority > 0;
   }
   if (!voter_left) return {ConfigRefusal::kNoVoterLeft, nullptr};
-  if (!may_lead) return {ConfigRefusal::kNobodyMayLead, nullptr};
   if (tombstones_.size() + members_.size() > kTombstonesMax) {
     return {ConfigRefusal::kTooManyTombstones, nullptr};
   }

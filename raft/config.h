@@ -27,8 +27,7 @@ struct Member {
   bool votes_outgoing = false;  // votes in the outgoing majority of a joint config
   bool learns = false;          // a learner gets all entries, but does not vote
   bool promote_when_caught_up = false;
-  // The voter with the highest priority leads if it can. A voter with priority 0 campaigns only
-  // when the cluster needs its log, or has been without a leader for long.
+  // The voter with the highest priority leads if it can.
   uint32_t priority = 1;
 
   [[nodiscard]] bool IsVoter() const { return votes || votes_outgoing; }
@@ -67,7 +66,6 @@ enum class ConfigRefusal : uint8_t {
   kNotLearner,     // a promotion names a member that already votes
   kLearnerBehind,  // a promotion names a learner that has not caught up
   kNoVoterLeft,
-  kNobodyMayLead,      // every remaining voter would have priority 0
   kTooManyMembers,     // kMembersMax
   kTooManyTombstones,  // kTombstonesMax
   kContextTooLarge,    // Options::config_context_bytes_max

@@ -103,11 +103,7 @@ bool Raft::MayCampaign() const {
   if (is_leaving && configs_.current_index() > commit_) {
     self = configs_.At(configs_.current_index().Prev())->Find(id());
   }
-  if (self == nullptr || !self->IsVoter()) return false;
-  // All voters with a higher priority may be gone.
-  const Instant leaderless_since = std::max(started_at_, detector_.heard_at());
-  return self->priority > 0 || log_is_needed_ ||
-         now_ >= leaderless_since + kCampaignTimeoutsMax * options_.election_timeout_ms;
+  return self != nullptr && self->IsVoter();
 }
 
 // Returns how many priority levels are above this member's own. Each level makes it wait longer
@@ -189,9 +185,6 @@ void Raft::RequestVotes(bool pre, bool forced) {
 
 void Raft::OnVoteRequest(const Message& message, const VoteRequest& request) {
   const std::string_view objection = CheckVoteRequest(message, request);
-  // The candidate's log is behind this one, so it may never win. This member's log may be the only
-  // one that can.
-  if (objection == kLogIsBehind) log_is_needed_ = true;
   const bool removed = IsRemovedForGood(message.from);
   const VoteReply reply{.pre = request.pre,
                         .granted = objection.empty(),

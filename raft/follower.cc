@@ -19,17 +19,12 @@ bool Raft::AcceptLeader(const Message& message) {
     Drop(message, "the term has another leader");
     return false;
   }
-  const Instant election_due = election_due_;
+  // A leader that gets no replies can commit nothing, so it must not delay or end a pre-vote.
+  if (!detector_.OnLeaderMessage(message)) return true;
   if (role_ != Role::kFollower || leader_ != message.from) {
     BecomeFollower(term(), message.from, "the term has a leader");
     trace_("follows leader ", message.from);
   }
-  if (!detector_.OnLeaderMessage(message)) {
-    // A leader that gets no replies can commit nothing, so it must not delay an election.
-    election_due_ = election_due;
-    return true;
-  }
-  log_is_needed_ = false;
   fast_election_ = {};
   ResetElectionTimer();
   return true;

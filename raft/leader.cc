@@ -14,7 +14,6 @@ void Raft::BecomeLeader() {
   trace_("becomes the leader of term ", term());
   role_ = Role::kLeader;
   leader_ = id();
-  log_is_needed_ = false;
   campaign_.ballots.clear();
   duties_due_ = now_ + options_.heartbeat_ms;
   quorum_check_due_ = now_ + options_.election_timeout_ms;
@@ -110,10 +109,11 @@ void Raft::CheckQuorum() {
     constexpr std::string_view kWhy = "it has not heard from a majority";
     return is_deaf ? Resign(kWhy) : StepDown(kWhy);
   }
+  const Index commit_at_last_check = commit_at_check_;
   if (!ReachesMajority() && !KEEL_MUTANT(kLeadsWithoutProgress61)) {
     return Resign("its entries reach no majority");
   }
-  MaybeYieldToPriority();
+  MaybeYieldToPriority(/*caught_up=*/commit_at_last_check);
   for (Progress& peer : peers_) {
     peer.was_active = std::exchange(peer.active, false);
     peer.received_before = peer.received;
@@ -154,6 +154,11 @@ bool Raft::LacksMajority(NodeId even_with) const {
 
 // Sends a heartbeat to every peer. Each such round also confirms the reads that wait.
 void Raft::Broadcast() {
+  // If this leader was paused, the replies may be waiting unread.
+  const DurationMs late_ms = now_ - std::min(now_, heartbeat_due_);
+  for (Progress& peer : peers_) {
+    if (!peer.unanswered_since.IsNone()) peer.unanswered_since = peer.unanswered_since + late_ms;
+  }
   heartbeat_due_ = now_ + options_.heartbeat_ms;
   ++round_;
   reads_.BeginRound(round_);

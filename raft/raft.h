@@ -231,7 +231,7 @@ class Raft {
   void StartTransfer(NodeId target, bool is_requested);
   void AdvanceTransfer();
   void ExpireTransfer();
-  void MaybeYieldToPriority();
+  void MaybeYieldToPriority(Index caught_up);
   [[nodiscard]] NodeId BestSuccessor() const;
   [[nodiscard]] bool IsFitToLead(const Progress& peer) const;
 
@@ -279,8 +279,6 @@ class Raft {
   NodeId leader_;
   FailureDetector detector_;
   Instant election_due_;
-  // a candidate with a shorter log was refused, and no leader has appeared since
-  bool log_is_needed_ = false;
   // The time in which this member expects that there is no leader, and repeats pre-votes quickly.
   struct FastElection {
     Instant since;

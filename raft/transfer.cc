@@ -27,8 +27,8 @@ void Raft::OnTransferLeadership(const TransferLeadership& request) {
   const NodeId target = request.target.IsNone() ? BestSuccessor() : request.target;
   const Member* member = config().Find(target);
   const Progress* peer = Peer(target);
-  const bool may_lead = member != nullptr && member->votes && member->priority > 0 &&
-                        peer != nullptr && peer->health == Health::kWhole && !peer->wants_snapshot;
+  const bool may_lead = member != nullptr && member->votes && peer != nullptr &&
+                        peer->health == Health::kWhole && !peer->wants_snapshot;
   if (!may_lead) return answer(request.target, TransferOutcome::kUnknownTarget);
   answer(target, TransferOutcome::kStarted);
   StartTransfer(target, /*is_requested=*/true);
@@ -67,7 +67,7 @@ void Raft::OnTimeoutNow(const Message& message) {
 
 bool Raft::IsFitToLead(const Progress& peer) const {
   const Member* member = config().Find(peer.id);
-  return member != nullptr && member->votes && member->priority > 0 && peer.IsRecentlyActive() &&
+  return member != nullptr && member->votes && peer.IsRecentlyActive() &&
          peer.health == Health::kWhole && !peer.wants_snapshot;
 }
 
@@ -85,8 +85,8 @@ NodeId Raft::BestSuccessor() const {
   return best == nullptr ? NodeId() : best->id;
 }
 
-// Transfers leadership to a caught-up peer of higher priority.
-void Raft::MaybeYieldToPriority() {
+// Transfers leadership to a peer of higher priority that has applied the entries up to `caught_up`.
+void Raft::MaybeYieldToPriority(Index caught_up) {
   if (transfer_.has_value() || config().IsJoint()) return;
   const DurationMs timeout_ms = options_.election_timeout_ms;
   if (now_ >= yields_.last_at + kYieldsForgottenTimeouts * timeout_ms) yields_.count = 0;
@@ -99,7 +99,7 @@ void Raft::MaybeYieldToPriority() {
   for (const Progress& peer : peers_) {
     if (peer.steady_since.IsNone()) continue;
     if (now_ < std::max(peer.steady_since, yields_.last_at) + steady_ms) continue;
-    if (!IsFitToLead(peer) || peer.match < commit_at_tick_) continue;
+    if (!IsFitToLead(peer) || peer.applied < caught_up) continue;
     // A peer with a degraded disk would soon hand the leadership back.
     if (peer.disk_ms > std::max(timeout_ms / 2, 2 * DiskMs())) continue;
     const uint32_t priority = config().Find(peer.id)->priority;

@@ -11,8 +11,8 @@ These compare Keel with the current etcd, or with the programs after --peer, suc
   --data        A million keys of 1 KB: puts, bytes written, counts, lists and long reads.
   --scenarios   10,000 watchers, 100,000 leases and ten million keys.
   --aged        Queues, locks, events and watchers in a store that has deleted much.
-  --partitions  Failover from a leader that is frozen or cut off, libkeel's longest wait, and needless
-                elections under load, jitter and slow syncs. It needs root.
+  --partitions  Failover from a leader that is frozen or cut off, libkeel's longest wait, and
+                needless elections under load, jitter and slow syncs. It needs root.
   --reconnect   Recovery from forgotten connections, blackouts and DNS failures. It needs root.
 
 These measure Keel under faults and attacks, and the costs of its features:

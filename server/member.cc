@@ -147,18 +147,12 @@ void Member::RunNode() {
   const auto on_taken = [inbox = inbox_, why = IdIsTaken(config_.data_dir)] {
     inbox->Put({Event::Kind::kFailed, why});
   };
-  const auto on_priority_refused = [] {
-    KEEL_LOG(kWarning, "flag_note")
-        .Text("note",
-              "--leader-priority=0 has no effect, because one voter needs a higher priority");
-  };
   publisher_ = std::make_unique<node::Publisher>(
       node::Publisher::Options{.node = node_.get(),
                                .role = threads_->core.executor(),
                                .self = MemberInfoOf(config_),
                                .priority = config_.leader_priority,
-                               .on_taken = on_taken,
-                               .on_priority_refused = on_priority_refused});
+                               .on_taken = on_taken});
   publisher_->Start();
 }
 

@@ -122,8 +122,7 @@ DEFINE_uint64(
     "Cluster: Fewest milliseconds without a heartbeat before an election begins; 0 is 2.5 "
     "times --heartbeat-interval. The time adapts between this and --election-timeout.");
 DEFINE_uint32(leader_priority, 1,
-              "Cluster: The healthy member with the highest priority leads; one with 0 leads only "
-              "if no other can.");
+              "Cluster: The healthy member with the highest priority leads; 0 is the lowest.");
 DEFINE_bool(strict_reconfig_check, true,
             "Cluster: Refuse membership changes that would leave too few members running; the "
             "leader's value counts.");

@@ -36,16 +36,13 @@ void Publisher::Poll() {
 void Publisher::PublishPriority(const NodeStatus& status) {
   const raft::Member* self = status.committed_config->Find(status.id);
   if (self == nullptr) return;
+  // A member that has just started may not know yet that a later change is committed.
+  if (status.config != status.committed_config) return PollLater();
   if (self->priority == options_.priority) return;
   MemberChange change;
   change.ops.push_back(
       {.kind = raft::ConfigOpKind::kSetPriority, .id = status.id, .priority = options_.priority});
-  options_.node->ChangeMembers(std::move(change), [this](const ProposalOutcome& outcome) {
-    const auto* dropped = std::get_if<Dropped>(&outcome);
-    if (dropped == nullptr || dropped->config != raft::ConfigRefusal::kNobodyMayLead)
-      return PollLater();
-    if (options_.on_priority_refused) options_.on_priority_refused();
-  });
+  options_.node->ChangeMembers(std::move(change), [this](const ProposalOutcome&) { PollLater(); });
 }
 
 void Publisher::Publish(MemberInfo self, bool claims) {

@@ -24,8 +24,6 @@ class Publisher {
     uint64_t retry_us = 200'000;
     // Called if another process has claimed this member's id. This member must stop.
     std::function<void()> on_taken;
-    // Called if the member keeps its old priority, because all voters would have the priority 0.
-    std::function<void()> on_priority_refused;
   };
   explicit Publisher(Options options) : options_(std::move(options)) {}
 

@@ -58,7 +58,7 @@ def documented_metrics():
 def exported(keeld):
     """Returns the metrics page of a leader that has served a request."""
     with Cluster(keeld, starts=False) as cluster:
-        cluster.start(metrics="extensive", auto_tls="true", election_timeout=5000)
+        cluster.start(metrics="extensive", auto_tls="true", election_timeout=5000, election_timeout_min=5000)
         # Only the leader exports the clocks of all members.
         member = cluster.leader()
         wait_for("a put succeeds", lambda: member.put("a", "b"))

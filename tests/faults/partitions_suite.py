@@ -375,22 +375,6 @@ def leadership_returns_after_move_leader(cluster):
     await_leader(preferred)
 
 
-@SUITE.case(starts=False, extra=[STEADY_LEADER])
-def move_leader_refuses_a_member_with_priority_0(cluster):
-    *others, last_resort = start_with_priorities(cluster, 1, 1, 0)
-
-    def is_refused():
-        """The member reports its priority soon after its start, and may get the leadership until then."""
-        leader = cluster.leader()
-        if leader is last_resort:
-            move_leader(leader, others[0])
-            return False
-        status, reply = move_leader(leader, last_resort)
-        return status != 200 and reply
-
-    contains(wait_for("a refusal", is_refused)["message"], "bad leader transferee")
-
-
 @SUITE.case(starts=False, extra=["--election-timeout=2000", "--election-timeout-min=2000"])
 def a_preferred_member_that_keeps_failing_does_not_get_the_leadership(cluster):
     """It would have to run for five election timeouts. It catches up in each of its lives, and together they last longer."""

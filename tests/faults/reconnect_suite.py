@@ -135,7 +135,7 @@ def count_elections_after_proxy_restarts(cluster):
 
 
 # The long election timeout keeps a slow machine from causing an election.
-@SUITE.case(make=ProxiedCluster, extra=["--election-timeout=3000"])
+@SUITE.case(make=ProxiedCluster, extra=["--election-timeout=3000", "--election-timeout-min=3000"])
 def the_proxy_before_the_leader_restarts(cluster):
     elections = count_elections_after_proxy_restarts(cluster)
     equal(elections, 0, f"elections after {PROXY_RESTARTS} restarts")

@@ -19,6 +19,7 @@ constexpr uint64_t kUsPerMs = 1'000;
 constexpr uint64_t kUsPerMinute = 60'000'000;
 constexpr Network::Latency kOneRoom{50, 300};
 constexpr Network::Latency kTwentyMsApart{20'000, 22'000};
+constexpr Network::Latency kFarApart{70'000, 72'000};
 
 class DefaultCluster : public SimCluster {
  public:
@@ -128,6 +129,22 @@ TEST(SilentLeader, DistantMembersDoNotSplitTheirVotes) {
   for (const size_t members : {3, 5}) {
     EXPECT_LE(MeasureFailovers(Freeze, members, kTwentyMsApart)[26], 600u) << members;
   }
+}
+
+TEST(SilentLeader, HeartbeatsOfADeafLeaderDoNotEndPreVotesThatTakeLonger) {
+  EXPECT_LE(MeasureFailovers(Deafen, 3, kFarApart)[15], 1'500u);
+}
+
+TEST(SilentLeader, LeadershipReturnsToADistantMemberUnderLoad) {
+  DefaultCluster cluster(1, 3, kFarApart);
+  SimMember* const preferred = cluster.Followers()[0];
+  cluster.SetPriority(preferred, 9);
+  Workload load(&cluster, {.clients = 30});
+  load.Start();
+  EXPECT_TRUE(
+      cluster.world().RunUntil([&] { return cluster.Leader() == preferred; }, 10'000 * kUsPerMs));
+  load.Stop();
+  EXPECT_TRUE(cluster.world().RunUntil([&] { return load.IsIdle(); }, kUsPerMinute));
 }
 
 TEST(SilentLeader, TheFollowerWithTheHighestPriorityTakesOver) {

@@ -101,10 +101,6 @@ TEST(Config, PrioritiesNeedNoJointConfig) {
   EXPECT_EQ(change.config->Find(NodeId(2))->priority, 7u);
 }
 
-ConfigOp Powerless(uint64_t id) {
-  return {.kind = ConfigOpKind::kSetPriority, .id = NodeId(id), .priority = 0};
-}
-
 TEST(Config, RefusesInvalidChangesWithAReason) {
   const Config config = WithLearner4();
   const std::pair<std::vector<ConfigOp>, ConfigRefusal> cases[] = {
@@ -120,7 +116,6 @@ TEST(Config, RefusesInvalidChangesWithAReason) {
       {{Op(Kind::kPromote, 1)}, ConfigRefusal::kNotLearner},
       {{Op(Kind::kRemove, 1), Op(Kind::kRemove, 2), Op(Kind::kRemove, 3)},
        ConfigRefusal::kNoVoterLeft},
-      {{Powerless(1), Powerless(2), Powerless(3)}, ConfigRefusal::kNobodyMayLead},
   };
   for (const auto& [ops, refusal] : cases) {
     EXPECT_EQ(Change(config, ops).refusal, refusal) << ToString(refusal);

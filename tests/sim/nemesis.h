@@ -106,7 +106,6 @@ class Nemesis {
   bool ProposeChange(FaultKind kind, std::vector<raft::ConfigOp> ops);
   [[nodiscard]] Host* Spare();
   [[nodiscard]] bool MayLoseVoter(const raft::Config& config);
-  [[nodiscard]] static bool AllMembersCanLead(const raft::Config& config);
   [[nodiscard]] NodeId PickMember(const raft::Config& config, bool voters, NodeId besides);
 
   World* world_;

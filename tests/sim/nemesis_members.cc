@@ -103,12 +103,6 @@ bool Nemesis::MayLoseVoter(const raft::Config& config) {
   return config.VoterCount() > 1 && UnwholeVoters(config) == 0;
 }
 
-bool Nemesis::AllMembersCanLead(const raft::Config& config) {
-  return std::none_of(
-      config.members().begin(), config.members().end(),
-      [](const raft::Member& member) { return member.IsVoter() && member.priority == 0; });
-}
-
 bool Nemesis::StartPromote() {
   Host* const leader = world_->Leader();
   if (leader == nullptr) return false;
@@ -163,12 +157,7 @@ bool Nemesis::StartPriority() {
   const raft::Config& config = leader->core().config();
   const NodeId whom = PickMember(config, /*voters=*/true, NodeId());
   if (whom.IsNone()) return false;
-  uint32_t priority = static_cast<uint32_t>(prng_.Between(1, 4));
-  // One voter may get priority 0, so that it never leads, if all voters have their data and all
-  // others may lead. Otherwise the members that have all entries might not be those that may lead.
-  const bool may_rest =
-      config.VoterCount() >= 3 && UnwholeVoters(config) == 0 && AllMembersCanLead(config);
-  if (may_rest && prng_.OneIn(3)) priority = 0;
+  const auto priority = static_cast<uint32_t>(prng_.Below(5));
   return ProposeChange(
       FaultKind::kPriority,
       {{.kind = raft::ConfigOpKind::kSetPriority, .id = whom, .priority = priority}});

@@ -49,7 +49,7 @@ SlotSet Watchdog::FindWellMajority() const {
   for (const auto& host : world_->hosts()) {
     if (!IsWell(*host)) continue;
     const raft::Member* self = host->core().config().Find(host->id());
-    if (self != nullptr && self->IsVoter() && self->priority > 0) well.push_back(host->slot());
+    if (self != nullptr && self->IsVoter()) well.push_back(host->slot());
   }
   constexpr size_t kTriedMax = 10;  // limits the number of subsets that are tried
   if (well.size() > kTriedMax) well.resize(kTriedMax);

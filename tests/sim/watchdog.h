@@ -1,7 +1,7 @@
 // The watchdog checks progress during faults: while some majority is healthy, clients must get
 // replies.
 //
-// A healthy majority is a set of voters that may lead and that form a majority in every config in
+// A healthy majority is a set of voters that form a majority in every config in
 // their logs. All of them must be up, have all their data and working disks, and be connected in
 // both directions without link faults. Such a set must elect a leader and commit within twenty
 // election timeouts, whatever the other members do. The time does not count while the leader has a

@@ -119,6 +119,7 @@ class ClusterChecker {
     Term heard_in;
     Instant heard_at;
     std::vector<NodeId> lost;     // peers lost in this step that refused a new connection
+    bool is_unanswered = false;   // as the last heartbeat said
     bool leader_is_gone = false;  // the leader's process has ended, and with it stickiness
     // Events since the member started.
     std::deque<PendingRead> reads;

@@ -8,6 +8,24 @@ namespace keel::raft {
 
 namespace {
 
+DurationMs ShortestTimeoutMs(const Options& options) {
+  return options.suspicion_ms_min != 0 ? options.suspicion_ms_min : options.election_timeout_ms;
+}
+
+bool HearsMajority(const Raft& leader, Instant now) {
+  if (leader.options().suspicion_ms_min == 0) return true;
+  return CountVotes(leader.config(), [&](NodeId voter) {
+           const auto peer = std::ranges::find(leader.peers(), voter, &Progress::id);
+           const bool is_heard = peer != leader.peers().end() &&
+                                 now <= peer->heard_at + leader.options().heartbeat_ms;
+           return is_heard || voter == leader.id() ? Ballot::kYes : Ballot::kNo;
+         }) == VoteResult::kWon;
+}
+
+}  // namespace
+
+namespace {
+
 std::string OfTerm(Term term) { return "term " + std::to_string(term.value()); }
 
 }  // namespace
@@ -143,23 +161,27 @@ void ClusterChecker::RecordLeaderContact(Node& node, const Input& input) {
              std::holds_alternative<InstallSnapshot>(message->body)) {
     node.heard_from = message->from;
     node.heard_in = message->term;
-    node.heard_at = input.now;
+    if (const auto* heartbeat = std::get_if<HeartbeatRequest>(&message->body)) {
+      node.is_unanswered = heartbeat->is_unanswered;
+    }
+    node.heard_at = node.is_unanswered ? Instant() : input.now;
   }
 }
 
 // Dissertation §4.2.3: a leader, and a member that has heard from its leader within the shortest
 // election timeout, grants no other candidate a vote, unless the leader transfers leadership or its
-// process has ended. This keeps removed and isolated members from disturbing a working cluster.
+// process has ended, or the leader gets no replies. This keeps removed and isolated members from
+// disturbing a working cluster.
 void ClusterChecker::CheckStickiness(Node& node, const Raft& core, const Output& out) {
   if (node.inputs == 1 && node.got_unforced_vote_request) {
     const bool follows = !node.leader.IsNone() && node.leader == node.heard_from &&
                          node.heard_in == node.vote.term && !node.leader_is_gone &&
-                         node.now < node.heard_at + core.options().election_timeout_ms;
+                         node.now < node.heard_at + ShortestTimeoutMs(core.options());
     const auto check = [&](const std::vector<Message>& messages) {
       for (const Message& message : messages) {
         const auto* reply = std::get_if<VoteReply>(&message.body);
         if (reply == nullptr || !reply->granted) continue;
-        if (!follows && node.role != Role::kLeader) continue;
+        if (!follows && !(node.role == Role::kLeader && HearsMajority(core, node.now))) continue;
         Report("sticks-to-leader", node.id,
                "it votes for " + HexNumber(message.to.value()) + " although a leader is active");
       }

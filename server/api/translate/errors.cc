@@ -91,7 +91,6 @@ ApiError ErrorOf(raft::ConfigRefusal refusal) {
     case ConfigRefusal::kLearnerBehind:
       return ApiError::kLearnerNotReady;
     case ConfigRefusal::kNoVoterLeft:
-    case ConfigRefusal::kNobodyMayLead:
       return ApiError::kMemberNotEnoughStarted;
     case ConfigRefusal::kTooManyMembers:
     case ConfigRefusal::kTooManyTombstones:

@@ -9,7 +9,7 @@ keel_test(jepsen_nemesis_test SOURCES nemesis_test.cc DEPS jepsen_nemesis OWN_MA
 
 if(TARGET keeld)
   keel_check(chaos_sandbox LABELS chaos
-             COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/sandbox_suite.py
+             COMMAND ${KEEL_SYSTEM_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/sandbox_suite.py
                      --server $<TARGET_FILE:keeld>)
 endif()
 

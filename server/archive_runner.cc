@@ -259,6 +259,10 @@ void ArchiveRunner::AddRehearsalsTo(admin::Page* page) const {
       static_cast<double>(now.passed_ms) / 1e3);
   page->Add({"keel_archive_rehearsal_failed", "On the leader: 1 if the last rehearsal has failed."},
             now.has_failed() ? 1 : 0);
+  page->Add({"keel_archive_ambiguous",
+             "On the leader: 1 if a restore from the address of --archive would not choose this "
+             "cluster."},
+            now.is_address_ambiguous ? 1 : 0);
   page->Add({"keel_archive_rehearsals_skipped_total",
              "Rehearsals that this member has given up, because disk space was short or the "
              "archive did not answer.",

@@ -9,7 +9,6 @@
 #include "backup/archive/catalogue.h"
 #include "backup/archive/segment_format.h"
 #include "base/numbers.h"
-#include "base/text.h"
 #include "base/timestamp.h"
 
 namespace keel::backup {
@@ -42,13 +41,15 @@ struct ClusterArchive {
   uint64_t begin_ms = 0;
   uint64_t end_ms = 0;
   std::optional<ParentObject> parent;
+  Catalogue catalogue;
 };
 
+// Returns the oldest cluster first.
 Result<std::vector<ClusterArchive>> SurveyClusters(const ObjectStore& place,
                                                    const std::vector<std::string>& ids) {
   std::vector<ClusterArchive> clusters;
   for (const std::string& id : ids) {
-    KEEL_ASSIGN_OR_RETURN(const Catalogue catalogue, ListCatalogue(place.Folder(id).get()));
+    KEEL_ASSIGN_OR_RETURN(Catalogue catalogue, ListCatalogue(place.Folder(id).get()));
     if (catalogue.bases.empty() && catalogue.segments.empty()) continue;
     ClusterArchive cluster{.id = id, .begin_ms = UINT64_MAX, .parent = catalogue.parent};
     const auto add = [&cluster](const auto& object) {
@@ -58,15 +59,18 @@ Result<std::vector<ClusterArchive>> SurveyClusters(const ObjectStore& place,
     std::ranges::for_each(catalogue.bases, add);
     std::ranges::for_each(catalogue.segments, add);
     if (catalogue.tip.has_value()) add(*catalogue.tip);
+    cluster.catalogue = std::move(catalogue);
     clusters.push_back(std::move(cluster));
   }
+  std::ranges::sort(clusters, {}, &ClusterArchive::begin_ms);
   return clusters;
 }
 
 // Returns none if the last segment does not tell.
 Revision ReadNewestRevision(ObjectStore* archive, const Catalogue& catalogue) {
-  const Revision based =
-      catalogue.bases.empty() ? catalogue.parent->first_revision : catalogue.Newest()->revision;
+  const Revision based = catalogue.bases.empty()
+                             ? catalogue.parent.value_or(ParentObject()).first_revision
+                             : catalogue.Newest()->revision;
   const auto last = std::ranges::max_element(catalogue.segments, {}, &SegmentObject::last);
   if (last == catalogue.segments.end()) return based;
   const auto trailer = ReadAgainIfDamaged([&]() -> Result<SegmentTrailer> {
@@ -76,6 +80,16 @@ Revision ReadNewestRevision(ObjectStore* archive, const Catalogue& catalogue) {
   });
   return trailer.ok() && !trailer->revision.IsNone() ? std::max(based, trailer->revision)
                                                      : Revision();
+}
+
+std::string DescribeCluster(const ObjectStore& place, const ClusterArchive& cluster) {
+  const Revision newest = ReadNewestRevision(place.Folder(cluster.id).get(), cluster.catalogue);
+  return cluster.id + ": " + FormatTimestamp(cluster.begin_ms) + " to " +
+         FormatTimestamp(cluster.end_ms) + ", newest revision " +
+         (newest.IsNone() ? "unknown" : std::to_string(newest.value())) +
+         (newest == Revision(1) ? " (empty)" : "") +
+         (cluster.parent.has_value() ? ", restored from " + HexNumber(cluster.parent->cluster_id)
+                                     : "");
 }
 
 }  // namespace
@@ -100,7 +114,6 @@ Result<std::unique_ptr<ObjectStore>> FindArchive(ObjectStore* place, const Archi
                     " has no archive: choose the address that was given to --archive");
   }
   std::vector<const ClusterArchive*> current;
-  std::vector<std::string> described;
   for (const ClusterArchive& one : clusters) {
     // A restore replaces its source, and earlier restores of the same source. But a cluster that
     // has gone on afterwards was only copied.
@@ -112,10 +125,6 @@ Result<std::unique_ptr<ObjectStore>> FindArchive(ObjectStore* place, const Archi
              one.end_ms <= other.parent->stamp.written_ms;
     };
     if (std::ranges::none_of(clusters, has_replaced_it)) current.push_back(&one);
-    described.push_back(
-        one.id + " (" + FormatTimestamp(one.begin_ms) + " to " + FormatTimestamp(one.end_ms) +
-        (one.parent.has_value() ? ", restored from " + HexNumber(one.parent->cluster_id) : "") +
-        ")");
   }
   if (current.size() == 1) {
     const std::optional<ParentObject>& parent = current.front()->parent;
@@ -123,10 +132,11 @@ Result<std::unique_ptr<ObjectStore>> FindArchive(ObjectStore* place, const Archi
                               choice.founders.value_or(parent->founders) != parent->founders;
     if (!may_be_drill) return place->Folder(current.front()->id);
   }
-  return InvalidArgument(place->address() +
-                         " has archives of several clusters: add /ID to the address, or give "
-                         "keelctl a --cluster-id: " +
-                         Join(described, ", "));
+  std::string message = place->address() +
+                        " has archives of several clusters: add /ID to the address, or give "
+                        "keelctl a --cluster-id. The oldest comes first:";
+  for (const ClusterArchive& one : clusters) message += "\n  " + DescribeCluster(*place, one);
+  return InvalidArgument(std::move(message));
 }
 
 Result<std::vector<Descendant>> FindDescendants(ObjectStore* place, uint64_t cluster_id) {

@@ -51,6 +51,10 @@ Status DirectoryStore::Prepare() {
   KEEL_ASSIGN_OR_RETURN(const bool exists, options_.files->Exists(options_.directory));
   if (!exists) {
     const Status made = options_.files->CreateDirectory(options_.directory);
+    if (made.code() == Code::kNotFound) {
+      return NotFound("the directory " + DirectoryOf(options_.directory) +
+                      " does not exist: mount or create it");
+    }
     if (!made.ok() && made.code() != Code::kAlreadyExists) return made;
   }
   return exists && KEEL_MUTANT(kArchiveParentUnsynced) ? Status() : SyncNamesAbove();

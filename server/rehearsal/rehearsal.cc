@@ -33,7 +33,7 @@ void SleepMs(uint64_t ms) { std::this_thread::sleep_for(std::chrono::millisecond
 void Rehearsal::Start() {
   environment_.executor->Post([this] {
     restore::RemoveTree(environment_.disk, scratch_);
-    if (config_.archive_rehearsal_interval_ms != 0) Poll();
+    Poll();
   });
 }
 
@@ -42,18 +42,23 @@ RehearsalCounts Rehearsal::counts() const {
   const MutexLock lock(&mutex_);
   return {.passed_ms = std::max(counts_.passed_ms, archive.rehearsal_passed_ms),
           .failed_ms = std::max(counts_.failed_ms, archive.rehearsal_failed_ms),
-          .skipped = counts_.skipped};
+          .skipped = counts_.skipped,
+          .is_address_ambiguous = counts_.is_address_ambiguous};
 }
 
 void Rehearsal::Poll() {
-  if (IsDue()) Run();
+  const ArchiveCounts archive = environment_.archiver->counts();
+  if (archive.covered.IsNone()) {
+    has_checked_address_ = false;
+  } else if (!archive.has_alarm) {
+    if (!std::exchange(has_checked_address_, true)) CheckAddress();
+    if (IsDue()) Run();
+  }
   environment_.executor->PostAfter(kRehearsalPollMs * 1'000, [this] { Poll(); });
 }
 
 bool Rehearsal::IsDue() const {
-  const ArchiveCounts archive = environment_.archiver->counts();
-  if (archive.covered.IsNone() || archive.has_alarm ||
-      environment_.clock->MonotonicMs() < retry_ms_)
+  if (config_.archive_rehearsal_interval_ms == 0 || environment_.clock->MonotonicMs() < retry_ms_)
     return false;
   const RehearsalCounts last = counts();
   // A time in the future comes from a wrong clock, and must not end the rehearsals.
@@ -192,16 +197,21 @@ Status Rehearsal::CheckSegments() {
   return {};
 }
 
-void Rehearsal::CheckAddress() const {
+void Rehearsal::CheckAddress() {
   const auto found = backup::FindArchive(environment_.place);
+  if (!found.ok() && found.status().code() != Code::kInvalidArgument) return;  // proves nothing
   const std::string own = environment_.archive->address();
-  if (found.ok() ? (*found)->address() == own : found.status().code() != Code::kInvalidArgument)
-    return;
+  const bool is_ambiguous = !found.ok() || (*found)->address() != own;
+  {
+    const MutexLock lock(&mutex_);
+    const bool was_ambiguous = std::exchange(counts_.is_address_ambiguous, is_ambiguous);
+    if (was_ambiguous || !is_ambiguous) return;
+  }
   KEEL_LOG(kWarning, "archive_ambiguous")
       .Text("reason",
             "--archive also has the archives of other clusters, so a restore of this one needs "
             "--restore-from=" +
-                own);
+                own + "; see docs/recovery.md, Several clusters at one address");
 }
 
 // The member refuses writes below free_bytes_min, so a rehearsal stays well above that.

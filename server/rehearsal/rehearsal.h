@@ -6,6 +6,9 @@
 // the archiver writes a new base. A rehearsal is skipped or abandoned when disk space is short. If
 // the data directory is encrypted, the scratch copy is too, with a key that is never stored.
 //
+// A new leader, and each rehearsal that passes, also checks that a restore from the address of
+// --archive would choose this cluster.
+//
 // Everything runs on `executor`, a thread with low priority that it blocks for long. Any thread may
 // call counts().
 #pragma once
@@ -28,6 +31,7 @@ struct RehearsalCounts {
   uint64_t passed_ms = 0;
   uint64_t failed_ms = 0;
   uint64_t skipped = 0;
+  bool is_address_ambiguous = false;
 
   [[nodiscard]] bool has_failed() const { return failed_ms > passed_ms; }
 };
@@ -69,7 +73,7 @@ class Rehearsal {
   [[nodiscard]] Status AwaitArchived(Index index) const;
   [[nodiscard]] Result<Sample> RestoreAndHash(Revision revision);
   [[nodiscard]] Status CheckSegments();
-  void CheckAddress() const;
+  void CheckAddress();
   [[nodiscard]] Status CheckSpace(uint64_t needed_bytes) const;
   // Sleeps as long as the work since the last pause has taken. Returns CANCELLED at a stop.
   [[nodiscard]] Status Pause();
@@ -79,6 +83,7 @@ class Rehearsal {
   const std::string scratch_;
   uint64_t retry_ms_ = 0;  // on the monotonic clock, like the next field
   uint64_t paused_ms_ = 0;
+  bool has_checked_address_ = false;  // since this member began to lead
   mutable Mutex mutex_;
   RehearsalCounts counts_ KEEL_GUARDED_BY(mutex_);
 };

@@ -141,10 +141,15 @@ TEST_F(CatalogueTest, FindsTheArchiveOfAClusterByItsId) {
   AddCluster(0x4d, {Term(1), 5'000});
   EXPECT_EQ(Find(), "/place/4d");
   EXPECT_EQ(FindArchive(store_.Folder("4d").get()).value()->address(), "/place/4d");
-  AddCluster(0x5e, {Term(1), 8'000});
-  EXPECT_THAT(Find(),
-              HasSubstr("--cluster-id: 4d (1970-01-01T00:00:05.000Z to 1970-01-01T00:00:06.000Z), "
-                        "5e (1970-01-01T00:00:08.000Z"));
+  AddCluster(0x5e, {Term(1), 3'000});
+  AddToCluster(0x3c, BaseName({.index = Index(2), .revision = Revision(1)}, {Term(1), 8'000}));
+  EXPECT_THAT(
+      Find(),
+      testing::EndsWith(
+          "\n  5e: 1970-01-01T00:00:03.000Z to 1970-01-01T00:00:04.000Z, newest revision unknown"
+          "\n  4d: 1970-01-01T00:00:05.000Z to 1970-01-01T00:00:06.000Z, newest revision unknown"
+          "\n  3c: 1970-01-01T00:00:08.000Z to 1970-01-01T00:00:08.000Z, newest revision 1 "
+          "(empty)"));
   EXPECT_EQ(Find("5e"), "/place/5e");
   EXPECT_THAT(Find("6f"), HasSubstr("no archive of the cluster 6f"));
 }
@@ -172,7 +177,12 @@ TEST_F(CatalogueTest, ARestoreDoesNotChooseAClusterWithOtherFounders) {
   AddToCluster(0xb, ParentName({.cluster_id = 0xa, .stamp = {Term(), 7'000}, .founders = 12}));
   EXPECT_EQ(FindArchive(&store_, {.founders = 12}).value()->address(), "/place/b");
   EXPECT_THAT(std::string(FindArchive(&store_, {.founders = 13}).status().message()),
-              HasSubstr("00:00:08.000Z, restored from a)"));
+              testing::EndsWith(", restored from a"));
+}
+
+TEST_F(CatalogueTest, AMissingDirectoryIsNotCreatedBecauseItMayBeAMissingMount) {
+  EXPECT_EQ(ArchiveOfCluster(*store_.Folder("mount"), 0xa)->Prepare().message(),
+            "the directory /place/mount does not exist: mount or create it");
 }
 
 TEST_F(CatalogueTest, AnArchiveKeepsItsFirstOwner) {

@@ -219,6 +219,25 @@ def a_flag_from_the_last_disaster_brings_back_no_old_data(cluster):
     equal(cluster.check_restored(), 23, "writes of the newest cluster")
 
 
+@SUITE.case(nodes=1, extra=[*QUICK, "--archive-rehearsal-interval=0"])
+def an_empty_cluster_in_the_place_of_a_restore_is_reported(cluster):
+    member = cluster.members[0]
+    write_and_destroy(cluster)
+    old = set(cluster.objects())
+    cluster.start()
+    wait_for("doctor warns", lambda: "archives of other clusters" in cluster.keelctl("doctor", "--watch-for=1ms").stdout, 60)
+    contains(await_log(member, "archive_ambiguous"), "--restore-from=")
+    listed = cluster.fails("archive", "status", cluster.archive)
+    equal(re.findall(r"^  \w+: .* newest revision (.*)$", listed, re.MULTILINE), [str(cluster.load.revision_of(30)), "1 (empty)"], listed)
+    cluster.destroy()
+    for key in set(cluster.objects()) - old:
+        cluster.store.call("DELETE", key)
+    cluster.start(f"--restore-from={cluster.archive}", "--archive-rehearsal-interval=1h")
+    equal(cluster.check_restored(), 30, "restored writes")
+    await_log(member, "rehearsal_passed")
+    equal(member.metric("keel_archive_ambiguous"), 0, "the warning in a restored cluster")
+
+
 @SUITE.case(nodes=1, archives=False)
 def two_restores_of_one_snapshot_do_not_share_an_archive(cluster):
     member = cluster.members[0]

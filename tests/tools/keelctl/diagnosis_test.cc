@@ -287,6 +287,10 @@ TEST(Diagnosis, ReportsMembersThatWouldNotArchiveAsLeaders) {
   EXPECT_THAT(NamesOf(survey), ElementsAre("archive-unwritable"));
 }
 
+TEST(Diagnosis, ReportsAnAddressWithTheArchivesOfOtherClusters) {
+  EXPECT_THAT(NamesOf(Archived("keel_archive_ambiguous 1\n")), ElementsAre("archive-ambiguous"));
+}
+
 TEST(Diagnosis, WantsARecentRehearsal) {
   const std::string skipped = "keel_archive_rehearsals_skipped_total 1\n";
   const std::string old_process = "process_start_time_seconds 600000\n";

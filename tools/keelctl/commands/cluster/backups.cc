@@ -65,6 +65,20 @@ void CheckArchivers(const Survey& survey, const Backups& backups, std::vector<Fi
   }
 }
 
+void CheckAddress(const SurveyedMember& leader, std::vector<Finding>* findings) {
+  if (leader.metrics.ValueOr("keel_archive_ambiguous", 0) == 0) return;
+  findings->push_back(
+      {.severity = Finding::Severity::kWarning,
+       .name = "archive-ambiguous",
+       .what = "the address of --archive also has the archives of other clusters",
+       .meaning = "a restore does not choose this cluster unless you add its /ID to the address",
+       .advice = "`keelctl archive status ADDRESS` lists them. If this cluster is empty and you "
+                 "meant to restore, stop it, move its folder away, and start empty members with "
+                 "--restore-from. If one is a drill, stop it and move its folder away. If they "
+                 "share the address on purpose, give each its own, or always restore with /ID. "
+                 "docs/recovery.md has the steps"});
+}
+
 void CheckRehearsals(const SurveyedMember& leader, const Backups& backups,
                      std::vector<Finding>* findings) {
   Finding finding{.severity = Finding::Severity::kWarning,
@@ -139,6 +153,7 @@ std::vector<Finding> DiagnoseBackups(const Survey& survey) {
   CheckArchivers(survey, *backups, &findings);
   const SurveyedMember* leader = survey.leader();
   if (leader != nullptr && leader->metrics.ValueOr("keel_archive_enabled", 0) != 0) {
+    CheckAddress(*leader, &findings);
     CheckRehearsals(*leader, *backups, &findings);
   }
   return findings;

@@ -117,6 +117,14 @@ std::vector<std::string> CoverageNotes(const ChaosArguments& arguments, const Ru
         "These faults found nothing to do, such as no leader to move: " + Join(idle, ", ") + ".");
   }
   NoteDamage(result, &notes);
+  std::vector<std::string> missed = arguments.faults;
+  for (const auto& [kind, tally] : result.tallies) {
+    if (tally.confirmed > 0) std::erase(missed, kind);
+  }
+  if (!missed.empty()) {
+    notes.push_back("Not tested: " + Join(missed, ", ") +
+                    ". The run ended before they had an effect; raise --time, or use --once.");
+  }
   for (const LeftOut& left_out : FindLeftOut(arguments)) {
     notes.push_back("Not tested: " + Join(left_out.names, ", ") + ". Each " + left_out.why + ".");
   }

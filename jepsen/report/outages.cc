@@ -80,12 +80,17 @@ SeenTerm HighestTerm(std::span<const ClusterSample> samples) {
   return highest;
 }
 
-std::string DescribeElection(const MemberHistory& members, SeenTerm elected, const Outage& outage) {
+std::string DescribeElection(const MemberHistory& members, uint64_t old_term, SeenTerm elected,
+                             const Outage& outage) {
   const std::optional<size_t> leader = members.LeaderOf(elected.term);
   const int64_t time_ns = std::min(elected.time_ns, outage.end_ns);
   std::string text = (leader ? members.names[*leader] : "Another member") + " was elected after " +
                      FormatLength(time_ns - outage.begin_ns) + " (term " +
                      std::to_string(elected.term) + ")";
+  // Each election has its own term.
+  if (old_term != 0 && elected.term > old_term + 1) {
+    text += ", in the last of " + FormatCount(elected.term - old_term, "election");
+  }
   if (outage.has_ended && outage.end_ns - time_ns >= kOutageNsMin) {
     text += ", and the first write succeeded " + FormatLength(outage.end_ns - time_ns) + " later";
   }
@@ -120,8 +125,27 @@ std::vector<std::string> DescribeMembers(const MemberHistory& members, const Out
     sentences.push_back("For " + FormatLength(no_majority_ns) +
                         ", no majority was running and connected.");
   }
-  if (is_replaced) sentences.push_back(DescribeElection(members, last, outage));
+  if (is_replaced) sentences.push_back(DescribeElection(members, old_term, last, outage));
   return sentences;
+}
+
+// A member may exit when its disk refuses writes or syncs, although no fault has killed it.
+void DescribeExits(const MemberHistory& members, const Outage& outage,
+                   std::vector<std::string>* sentences) {
+  const auto samples = members.Between(outage.begin_ns - kOutageNsMin, outage.end_ns);
+  for (const FaultSpan& fault : outage.faults) {
+    if (fault.kind != "disk-full" && fault.kind != "sync-error") continue;
+    const auto name = std::ranges::find(members.names, fault.detail);
+    if (name == members.names.end()) continue;
+    const auto is_down = [&](size_t at) {
+      return samples[at].members[name - members.names.begin()].state == MemberState::kDown;
+    };
+    for (size_t at = 1; at < samples.size() && samples[at].time_ns <= fault.end_ns; at++) {
+      if (samples[at].time_ns < fault.begin_ns || !is_down(at) || is_down(at - 1)) continue;
+      sentences->push_back(*name + " exited under " + fault.kind + ".");
+      break;
+    }
+  }
 }
 
 }  // namespace
@@ -189,6 +213,7 @@ void ExplainOutage(const MemberHistory& members, std::span<const FaultSpan> faul
       outage->faults.begin(), outage->faults.end(),
       [&](const FaultSpan& a, const FaultSpan& b) { return distance(a) < distance(b); });
   std::vector<std::string> sentences = DescribeMembers(members, *outage);
+  DescribeExits(members, *outage, &sentences);
   int64_t paused_ns = 0;
   for (const auto& [begin_ns, end_ns] : members.pauses) {
     paused_ns += std::max<int64_t>(

@@ -242,10 +242,11 @@ std::string StateVerdict(const Page& page, const Analysis& analysis) {
   if (const auto names = NamesWith(page, Verdict::kUnknown); !names.empty()) {
     return "There is no verdict: the checker could not decide about " + ListNames(names) + ".";
   }
+  const std::string under = " under " + FormatCount(analysis.faults.size(), "fault") + " of " +
+                            FormatCount(analysis.effects.size(), "kind");
   return page.subject + " passed: no anomaly in " +
          FormatCount(CountAcknowledged(page), "acknowledged operation") +
-         (analysis.faults.empty() ? "" : " under " + FormatCount(analysis.faults.size(), "fault")) +
-         ".";
+         (analysis.faults.empty() ? "" : under) + ".";
 }
 
 std::string DefineOutage(const Analysis& analysis) {

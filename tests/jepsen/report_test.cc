@@ -121,7 +121,17 @@ TEST(Causes, MeasureTheTimeWithoutAMajority) {
                  {1700 * kMs, {{kDown}, {kLeader, 3}, {kFollower, 3}}}});
   EXPECT_EQ(Explained(members, 1710).cause,
             "The leader n1 was down. For 500 ms, no majority was running and connected. "
-            "n2 was elected after 700 ms (term 3).");
+            "n2 was elected after 700 ms (term 3), in the last of 2 elections.");
+}
+
+TEST(Causes, NameAMemberThatExitedUnderADiskFault) {
+  const MemberHistory members =
+      AfterCalm({{990 * kMs, {{kLeader, 1, {1, 2}}, {kFollower, 1, {0}}, {kFollower, 1, {0}}}},
+                 {1100 * kMs, {{kDown}, {kFollower, 1, {0}}, {kFollower, 1, {0}}}}});
+  EXPECT_EQ(Explained(members, 1250, {{"disk-full", "n1", 0, 3000 * kMs}}).cause,
+            "The leader n1 was cut off from the majority. n1 exited under disk-full.");
+  EXPECT_EQ(Explained(members, 1250, {{"disk-full", "n2", 0, 3000 * kMs}}).cause,
+            "The leader n1 was cut off from the majority.");
 }
 
 TEST(Causes, DoNotBlameAFaultThatWasNotActive) {

@@ -89,7 +89,8 @@
   }
 
   function drawMembers() {
-    const key = [...STATES.map((state) => [state, classOf(state)]), ['cut off from the majority', 'cut'], ['a number is the term', null]];
+    const explain = (state) => (state === 'no reply' ? 'no reply (starting, busy, or cut off from the clients)' : state);
+    const key = [...STATES.map((state) => [explain(state), classOf(state)]), ['cut off from the majority', 'cut'], ['a number is the term', null]];
     const svg = addPart('Members', key, data.members.length * 30);
     data.members.forEach(({ name, phases }, at) => {
       const y = at * 30 + 2;

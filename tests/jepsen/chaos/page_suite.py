@@ -40,6 +40,14 @@ def main():
         assert len(lines) == len(set(lines)), f"a line is printed twice:\n{output}"
         for link in re.findall(r'<a href="([^#"]+)"', (out / "index.html").read_text(encoding="utf-8")):
             assert (out / link).is_file(), f"the report links to {link}, which does not exist"
+        assert "before they had an effect" not in output, output
+        # Even the shortest run accounts for each selected fault.
+        faults = ["kill", "pause", "restart", "delay", "loss", "slow-links", "transfer", "partition-halves", "partition-bridge"]
+        output = subprocess.run([options.jepsen, "--server", options.server, "--time", "5", "--rate", "100", "--seed", "1",
+                                 "--faults", ",".join(faults), "--workload", "register", "--out", out / "short"],
+                                check=True, stdout=subprocess.PIPE, text=True).stdout
+        missed = re.search(r"^Not tested: (.*)\. The run ended before", output, re.MULTILINE)[1].split(", ")
+        assert missed == [fault for fault in faults if f"\n{fault} " not in f"\n{output}"], output
         checked = subprocess.run([options.jepsen.with_name("keel-check"), "--html", out / "anomaly.html", "-"],
                                  input=STALE_READ, text=True, stdout=subprocess.DEVNULL, check=False)
         assert checked.returncode == 1, f"keel-check exited with {checked.returncode}"

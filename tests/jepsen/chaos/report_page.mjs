@@ -27,7 +27,7 @@ async function open(file, width) {
 
 await open('index.html', 375);
 const run = await open('index.html', 1280);
-assert.match(await run.textContent('h1'), /^Keel passed: no anomaly in [\d,]+ acknowledged operations under \d+ faults\.$/);
+assert.match(await run.textContent('h1'), /^Keel passed: no anomaly in [\d,]+ acknowledged operations under \d+ faults of 2 kinds\.$/);
 assert.deepEqual(await run.texts('.lane .name'), ['n1', 'n2', 'n3', 'kill-all', 'partition-leader', 'outages']);
 for (const kind of ['leader', 'follower', 'down', 'cut', 'fault', 'outage']) {
   assert.ok(await run.locator(`.span.${kind}`).count() > 0, `the timeline has a span "${kind}"`);

@@ -49,6 +49,7 @@ void NodeLog::OnStep(const raft::Raft& core, const raft::Output& out) {
   if (leader != counts_.leader) LogLeader(core, leader);
   counts_.OnStep(leader, core.term());
   NoteHeartbeats(core, out);
+  LogHandover(core, out);
   if (!out.persist.snapshot.has_value()) return;
   ++counts_.snapshots;
   KEEL_LOG(kInfo, "snapshot_received")
@@ -86,6 +87,24 @@ void NodeLog::LogLeader(const raft::Raft& core, NodeId leader) const {
   event.Word("leader", now).Number("term", term);
   if (leader == core.id()) event.Bool("self", true);
   KEEL_LOG(kInfo, event).Text("msg", self + change + at_term);
+}
+
+// A leader starts a transfer without a request only because of priorities.
+void NodeLog::LogHandover(const raft::Raft& core, const raft::Output& out) {
+  if (core.role() != raft::Role::kLeader) {
+    is_transfer_requested_ = false;
+    return;
+  }
+  for (const raft::TransferResult& result : out.transfers) {
+    if (result.outcome == raft::TransferOutcome::kStarted) is_transfer_requested_ = true;
+    if (result.outcome == raft::TransferOutcome::kTimedOut) is_transfer_requested_ = false;
+  }
+  for (const raft::Message& message : out.send_now) {
+    if (is_transfer_requested_ || !std::holds_alternative<raft::TimeoutNow>(message.body)) continue;
+    KEEL_LOG(kInfo, "leader_handover")
+        .Id("to", message.to)
+        .Text("reason", "that member has a higher --leader-priority");
+  }
 }
 
 void NodeLog::LogSlowApply(const node::AppliedBatch& batch) {

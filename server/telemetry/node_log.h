@@ -36,6 +36,7 @@ class NodeLog {
   void OnStep(const raft::Raft& core, const raft::Output& out);
   void NoteHeartbeats(const raft::Raft& core, const raft::Output& out);
   void LogLeader(const raft::Raft& core, NodeId leader) const;
+  void LogHandover(const raft::Raft& core, const raft::Output& out);
   void LogSlowApply(const node::AppliedBatch& batch);
   void LogDamagedValues(const std::vector<node::ValueName>& names);
   void LogRepairedValue(const node::ValueName& name);
@@ -45,6 +46,7 @@ class NodeLog {
   const node::Node* node_ = nullptr;
   StepLog steps_;
   admin::CoreCounts counts_;
+  bool is_transfer_requested_ = false;
   LogThrottle slow_applies_logged_;
   LogThrottle damaged_values_logged_;
   LogThrottle repaired_values_logged_;

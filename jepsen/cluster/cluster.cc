@@ -145,6 +145,7 @@ std::vector<std::string> Cluster::CommandOf(size_t node, const Origin& origin) c
   const bool is_apart = options_.network != NetworkKind::kLoopback;
   if (is_apart && options_.target == Target::kKeel) command.emplace_back("--insecure");
   command.insert(command.end(), options_.flags.begin(), options_.flags.end());
+  command.insert(command.end(), nodes_[node].flags.begin(), nodes_[node].flags.end());
   return command;
 }
 

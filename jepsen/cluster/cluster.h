@@ -85,6 +85,8 @@ class Cluster {
   // Returns the last lines of the node's log.
   [[nodiscard]] std::string LogTail(size_t node, size_t lines) const;
 
+  // Flags of one node for its next starts. They follow those of all nodes, and so override them.
+  [[nodiscard]] std::vector<std::string>* FlagsOf(size_t node) { return &nodes_[node].flags; }
   Status StartNode(size_t node);
   // Marks a node that was removed from the cluster or has not joined it yet. Faults ignore this
   // node, and it may exit at any time. Only Wipe and Join may be called for it.
@@ -145,6 +147,7 @@ class Cluster {
     bool has_given_up = false;
     bool is_withdrawn = false;
     bool is_damaged = false;
+    std::vector<std::string> flags;
     uint64_t log_begin = 0;  // size of the log file at the last start
     std::optional<AdaptiveTimeout> stop_timeout;
     std::unique_ptr<Child> process;

@@ -10,6 +10,7 @@
 #include <cstdlib>
 #include <filesystem>
 #include <random>
+#include <utility>
 
 #include "base/numbers.h"
 #include "base/text.h"
@@ -41,6 +42,7 @@ namespace {
 using Words = std::vector<std::string>;
 
 constexpr size_t kAnyNumber = SIZE_MAX;
+constexpr size_t kHelpColumn = 22;
 constexpr uint16_t kPortMin = 1'024;
 constexpr uint16_t kPortMax = 65'531;
 constexpr uint32_t kRandomSeedMax = 1'000'000'000;
@@ -72,8 +74,8 @@ constexpr std::array<CommandEntry, 14> kCommands = {{
      "Suspend processes with SIGSTOP. Their connections stay open."},
     {"kill", "MEMBERS", 1, kAnyNumber, "",
      "Kill processes with SIGKILL. Their ports refuse connections."},
-    {"restart", "MEMBERS", 1, kAnyNumber, "",
-     "Stop members with SIGTERM if they run, and start them with their data."},
+    {"restart", "MEMBERS [-- FLAGS]", 1, kAnyNumber, "",
+     "Stop members cleanly, and start them with their data. They keep FLAGS."},
     {"heal", "[MEMBERS]", 0, kAnyNumber, "",
      "End all faults, or those of MEMBERS, and wait until the cluster serves."},
     {"random", "", 0, 0, "time,interval,seed,faults",
@@ -90,7 +92,8 @@ std::string MakeHelp(const std::string& program) {
       "Runs a Keel cluster on this machine, and breaks it while your program uses it.\n\n";
   for (const CommandEntry& command : kCommands) {
     std::string row = "  " + UsageOf(command);
-    row.resize(22, ' ');
+    if (row.size() >= kHelpColumn) text += std::exchange(row, "") + "\n";
+    row.resize(kHelpColumn, ' ');
     text += row + std::string(command.help) + "\n";
   }
   return text +
@@ -107,7 +110,9 @@ Status CheckCommand(const std::string& name, const Words& words) {
   if (command == kCommands.end())
     return InvalidArgument("unknown command '" + name + "'; see --help");
   const bool lacks_dashes = name == "start" && !words.empty() && !words[0].starts_with('-');
-  if (words.size() < command->words_min || words.size() > command->words_max || lacks_dashes) {
+  const bool lacks_members = name == "restart" && !words.empty() && words[0].starts_with('-');
+  if (words.size() < command->words_min || words.size() > command->words_max || lacks_dashes ||
+      lacks_members) {
     return InvalidArgument("wrong arguments: want " + UsageOf(*command) + "; see --help");
   }
   for (const CommandEntry& other : kCommands) {
@@ -174,10 +179,20 @@ Result<std::string> BreakAtRandom(const RemoteSandbox& sandbox) {
   return std::string();
 }
 
+Result<flags::CommandLine> ParseCommandLine(int argc, char** argv) {
+  Result<flags::CommandLine> line = flags::Parse(__FILE__, argc, argv);
+  const bool starts_members = std::any_of(argv, argv + argc, [](std::string_view word) {
+    return word == "start" || word == "restart";
+  });
+  if (!starts_members || !line.status().message().starts_with("unknown flag")) return line;
+  return InvalidArgument(std::string(line.status().message()) +
+                         ". Flags for keeld follow --, as in: start -- --election-timeout=500");
+}
+
 // Returns the text to print.
 Result<std::string> Run(int argc, char** argv) {
   const std::string program = argv[0];
-  KEEL_ASSIGN_OR_RETURN(flags::CommandLine line, flags::Parse(__FILE__, argc, argv));
+  KEEL_ASSIGN_OR_RETURN(flags::CommandLine line, ParseCommandLine(argc, argv));
   if (line.wants_help || line.words == Words{"help"}) return MakeHelp(program);
   if (line.words.empty()) return InvalidArgument("name a command, such as start; see --help");
   const std::string name = line.words.front();
@@ -192,8 +207,10 @@ Result<std::string> Run(int argc, char** argv) {
   }
   if (name == "random") return BreakAtRandom(sandbox);
   for (const std::string& argument : arguments) {
-    if (argument.find(' ') == std::string::npos && !argument.starts_with('-')) continue;
-    return InvalidArgument("invalid argument '" + argument + "': write a list as n1,n2");
+    const bool is_stray_flag = argument.starts_with('-') && name != "restart";
+    if (argument.find(' ') == std::string::npos && !is_stray_flag) continue;
+    return InvalidArgument("invalid argument '" + argument +
+                           "': write a list as n1,n2, and use no spaces");
   }
   if (FLAGS_clients) line.words.emplace_back("--clients");
   if (FLAGS_one_way) line.words.emplace_back("--one-way");

@@ -163,6 +163,10 @@ Result<std::string> Sandbox::ChangeLinks(const Selection& selection, const std::
     }
   }
   KEEL_RETURN_IF_ERROR(ApplyLinks());
+  Ends others = selection.to;
+  if (!selection.is_one_way) others.erase(links_.clients());
+  if (selection.from == others)
+    return "every link among " + NamesOf(selection.to) + " is " + effect;
   return NamesOf(selection.from) + (selection.is_one_way ? " -> " : " <-> ") +
          NamesOf(selection.to) + " is " + effect;
 }
@@ -220,7 +224,10 @@ Result<std::string> Sandbox::Bridge(const Words& words) {
   for (const size_t node : MembersExcept(bridge)) {
     groups[groups[0].size() > cluster_->size() / 2 ? 1 : 0].insert(node);
   }
-  return Separate(std::move(groups));
+  KEEL_RETURN_IF_ERROR(Separate(groups).status());
+  for (Ends& group : groups) group.erase(*bridge.begin());
+  return NamesOf(groups[0]) + " <-> " + NamesOf(groups[1]) + " is cut, and " + NamesOf(bridge) +
+         " is between them";
 }
 
 // ---- processes ----
@@ -278,10 +285,30 @@ Status Sandbox::StartMembers(const Ends& members) {
 }
 
 Result<std::string> Sandbox::Restart(const Words& words) {
-  KEEL_ASSIGN_OR_RETURN(const Ends members, ResolveMembers(Join(words, ",")));
+  const auto first_flag =
+      std::ranges::find_if(words, [](const std::string& word) { return word.starts_with('-'); });
+  const Words flags(first_flag, words.end());
+  KEEL_ASSIGN_OR_RETURN(const Ends members,
+                        ResolveMembers(Join(Words(words.begin(), first_flag), ",")));
   for (const size_t node : members) KEEL_RETURN_IF_ERROR(StopMember(node));
-  KEEL_RETURN_IF_ERROR(StartMembers(members));
-  return "restarted " + NamesOf(members);
+  for (const size_t node : members) {
+    Words* const kept = cluster_->FlagsOf(node);
+    kept->insert(kept->end(), flags.begin(), flags.end());
+  }
+  const Status started = StartMembers(members);
+  if (!started.ok() && !flags.empty()) {
+    // The member must not keep flags that it refuses, or it could never start again.
+    for (const size_t node : members) {
+      cluster_->FlagsOf(node)->resize(cluster_->FlagsOf(node)->size() - flags.size());
+    }
+    (void)cluster_->RunningNodes();  // notices the exit
+    for (const size_t node : members) KEEL_RETURN_IF_ERROR(StopMember(node));
+    KEEL_RETURN_IF_ERROR(StartMembers(members));
+    return Internal(std::string(Trim(started.message())) + "\nrestarted " + NamesOf(members) +
+                    " without " + Join(flags, " "));
+  }
+  KEEL_RETURN_IF_ERROR(started);
+  return "restarted " + NamesOf(members) + (flags.empty() ? "" : " with " + Join(flags, " "));
 }
 
 Result<std::string> Sandbox::Heal(const Words& words) {

@@ -143,6 +143,23 @@ def processes_freeze_die_and_return_with_their_data(sandbox):
     check(all(has_key(endpoint, "before") for endpoint in sandbox.endpoints.values()), "all members have their data")
 
 
+@SUITE.case
+def a_member_keeps_the_flags_of_a_restart_unless_it_refuses_them(sandbox):
+    chosen = sandbox.run("restart", "follower", "--", "--leader-priority=5").split()[1]
+    contains(sandbox.fail(1, "restart", chosen, "--", "--leader-priorty=1"), "did you mean")
+    command = pathlib.Path(f"/proc/{sandbox.member(chosen)['pid']}/cmdline").read_text(encoding="utf-8")
+    check(command.endswith("\0--leader-priority=5\0"), command)
+
+    def has_handed_over():
+        if any("event=leader_handover" in pathlib.Path(each["log"]).read_text(encoding="utf-8") for each in sandbox.status()["members"]):
+            return True
+        # On a slow machine, the member may have won an election instead.
+        if sandbox.run("leader") == chosen:
+            sandbox.run("restart", chosen)
+        return False
+    wait_for("a leader logs that it hands over", has_handed_over, TIMEOUT_S)
+
+
 @SUITE.case(nodes=5)
 def five_members_split_in_every_way(sandbox):
     equal(sandbox.run("split", "n1,n2"), "split into n1,n2 | n3,n4,n5")
@@ -161,7 +178,8 @@ def five_members_split_in_every_way(sandbox):
     began = time.monotonic()
     write(sandbox.endpoints["n1"], "slow")
     check(time.monotonic() - began >= 0.04, "a write needs a round trip between members")
-    sandbox.run("cut", "all")
+    equal(sandbox.run("bridge", "n2"), "n1,n3 <-> n4,n5 is cut, and n2 is between them")
+    equal(sandbox.run("cut", "all"), "every link among n1,n2,n3,n4,n5 is cut")
     contains(sandbox.run("status"), "No member reaches a majority")
 
 
@@ -200,6 +218,7 @@ def mistakes_get_clear_errors_and_change_nothing(sandbox):
                              ("split all", "separate no members"), ("bridge n1,n2", "one member"), ("delay 50", "such as 50ms"),
                              ("delay 1h", "up to 10s"), ("kill n1 --one-way", "not of kill"), ("explode", "unknown command"),
                              ("start --nodes 4", "3 or 5"), ("start 5", "wrong arguments"), ("status --port 80", "invalid port"),
+                             ("start --election-timeout=500", "follow --"), ("restart -- --leader-priority=5", "want restart MEMBERS"),
                              ("random --faults flood", "choose from"), ("random --time soon", "invalid time"), ("", "name a command")):
         contains(sandbox.fail(2, *command.split()), message)
     for flags in ((), ("--detach",)):

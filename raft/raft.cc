@@ -76,8 +76,8 @@ void Raft::Step(std::span<const Input> inputs, Output& out) {
   for (const Input& input : inputs) {
     now_ = std::max(now_, input.now);
     if (detector_.AdvanceTo(now_)) ResetElectionTimer();
-    if (started_at_.IsNone()) {
-      started_at_ = std::max(now_, Instant(1));
+    if (!started_) {
+      started_ = true;
       ResetElectionTimer();
       // The only voter has no leader to wait for.
       const bool is_alone = config().VoterCount() == 1 && config().IsVoter(id());

@@ -239,7 +239,7 @@ class Raft {
   TraceWriter trace_;
   Prng prng_;
   Instant now_;
-  Instant started_at_;     // the time of the first input
+  bool started_ = false;   // the first input has set the clock
   Output* out_ = nullptr;  // the output of the current step
 
   // State that is on disk, or being written.

@@ -2,6 +2,8 @@
 # include/keel, and include nothing from core/.
 file(GLOB sources CONFIGURE_DEPENDS *.cc core/*.cc)
 keel_library(keel_client DEPS base net api SOURCES ${sources})
+# tests/clients links copies of these files with planted bugs in their place.
+set_source_files_properties(core/calls.cc core/watch_state.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 target_include_directories(keel_client PUBLIC include)
 target_compile_definitions(keel_client PRIVATE KEEL_VERSION="${PROJECT_VERSION}")
 

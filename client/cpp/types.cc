@@ -1,6 +1,9 @@
 #include "keel/types.h"
 
+#include <array>
+
 #include "base/bytes.h"
+#include "client/cpp/core/outcome.h"
 
 namespace keel::client {
 
@@ -10,6 +13,32 @@ namespace {
 const std::string kNoEnd(1, '\0');
 constexpr std::string_view kOutcomeUnknown = "outcome unknown";
 constexpr std::string_view kOutOfBoundsWords = "the counter would be outside its bounds: key \"";
+
+struct KindRule {
+  Code code;
+  std::string_view words;  // a part of the message; empty: any message
+  ErrorKind kind;
+};
+
+// The first rule that matches decides.
+constexpr auto kKindRules = std::to_array<KindRule>({
+    {Code::kUnavailable, "", ErrorKind::kUnavailable},
+    {Code::kDeadlineExceeded, "conflicts with other clients", ErrorKind::kConflict},
+    {Code::kDeadlineExceeded, "", ErrorKind::kUnavailable},
+    {Code::kAborted, "", ErrorKind::kConflict},
+    {Code::kInvalidArgument, "etcdserver: authentication failed", ErrorKind::kDenied},
+    {Code::kInvalidArgument, "etcdserver: user name is empty", ErrorKind::kDenied},
+    {Code::kInvalidArgument, "", ErrorKind::kInvalidArgument},
+    {Code::kPermissionDenied, "", ErrorKind::kDenied},
+    {Code::kUnauthenticated, "", ErrorKind::kDenied},
+    {Code::kOutOfRange, "the counter would", ErrorKind::kOutOfRange},
+    {Code::kOutOfRange, "has been compacted", ErrorKind::kCompacted},
+    {Code::kAlreadyExists, "", ErrorKind::kAlreadyExists},
+    {Code::kNotFound, "requested lease not found", ErrorKind::kLeaseNotFound},
+    {Code::kNotFound, "the lease has expired", ErrorKind::kLeaseNotFound},
+    {Code::kUnimplemented, "", ErrorKind::kUnsupported},
+    {Code::kCancelled, "", ErrorKind::kClosed},
+});
 
 }  // namespace
 
@@ -31,6 +60,18 @@ KeyRange KeyRange::All() { return From(""); }
 
 bool KeyRange::Contains(std::string_view key) const {
   return IsOne() ? key == begin : key >= begin && (end == kNoEnd || key < end);
+}
+
+ErrorKind ErrorKindOf(const Status& status) {
+  if (status.ok()) return ErrorKind::kNone;
+  if (IsOutcomeUnknown(status)) return ErrorKind::kOutcomeUnknown;
+  if (IsTlsRefusal(status)) return ErrorKind::kTls;
+  for (const KindRule& rule : kKindRules) {
+    if (rule.code == status.code() && status.message().find(rule.words) != std::string_view::npos) {
+      return rule.kind;
+    }
+  }
+  return ErrorKind::kOther;
 }
 
 bool IsOutcomeUnknown(const Status& status) {

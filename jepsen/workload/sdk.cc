@@ -17,6 +17,8 @@ constexpr std::array<std::string_view, 4> kWrites = {"/etcdserverpb.KV/Put", "/e
 
 client::Options OptionsOf(Network* network, size_t nodes, uint64_t seed) {
   client::Options options;
+  // A client may start during a fault.
+  options.first_contact_timeout = client::Milliseconds(0);
   options.endpoints.clear();
   for (size_t node = 0; node < nodes; node++) {
     const Network::NodePorts& ports = network->PortsOf(node);

@@ -101,6 +101,7 @@ class FakeMembers {
                     .timeout = Milliseconds(120'000),
                     .attempt_timeout = Milliseconds(60'000),
                     .hedge_delay_min = Milliseconds(0),
+                    .first_contact_timeout = Milliseconds(0),
                     .backoff_min = Milliseconds(1),
                     .backoff_max = Milliseconds(20),
                     .seed = 7};

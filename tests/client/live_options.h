@@ -11,7 +11,7 @@
 namespace keel::client {
 
 inline Options LiveOptions() {
-  Options options{.endpoints = {}, .timeout = std::chrono::minutes(10)};
+  Options options{.timeout = std::chrono::minutes(10), .first_contact_timeout = Milliseconds(0)};
   const char* const given = std::getenv("KEEL_ENDPOINTS");
   std::stringstream text(given == nullptr ? "" : given);
   for (std::string each; std::getline(text, each, ',');) options.endpoints.push_back(each);

@@ -284,6 +284,7 @@ void Dispatcher::NoteEnd(Call* call, const Attempt& attempt, const Status& statu
   const uint64_t now_us = NowUs();
   const bool is_unlimited = call->spec.length == Length::kUnlimited;
   endpoint->refuses_tls = IsTlsRefusal(status);
+  if (IsReplyOfMember(status)) pool_.OnContact();
   last_failure_ = IndicatesLeaderChange(status) ? status : Status();
   if (status.ok()) {
     if (!is_unlimited) pool_.OnAnswered(endpoint, now_us - attempt.sent_us);
@@ -300,8 +301,7 @@ void Dispatcher::NoteEnd(Call* call, const Attempt& attempt, const Status& statu
   // member.
   const bool early = now_us - attempt.sent_us < ToUs(options_.attempt_timeout);
   if (status.code() == Code::kDeadlineExceeded && (is_unlimited || early)) return;
-  const bool by_server = status.message().starts_with("etcdserver:");
-  if (never_sent || !by_server) {
+  if (never_sent || !IsReplyOfMember(status)) {
     pool_.OnUnreachable(endpoint);
   } else if (call->spec.route.kind != Route::Kind::kEndpoint) {
     silence_detector_.OnNoLeader(endpoint, now_us);
@@ -326,6 +326,9 @@ void Dispatcher::OnUnknown(Call* call, const Status& status) {
 }
 
 void Dispatcher::TryAgain(Call* call, const Status& reason, bool at_once) {
+  if (const Status contact = pool_.CheckFirstContact(call->begun_us, reason); !contact.ok()) {
+    return Fail(call, contact);
+  }
   call->last_failure = reason;
   uint64_t wait_us = 0;
   // Try another member at once. After all of them have failed, wait before the next attempt.

@@ -6,6 +6,7 @@
 #include "base/check.h"
 #include "base/run_on.h"
 #include "client/cpp/core/call.h"
+#include "client/cpp/core/environment.h"
 #include "net/transport/asio_channel.h"
 
 namespace keel::client {
@@ -21,7 +22,7 @@ uint64_t SeedOf(const Options& options) {
 }  // namespace
 
 Dispatcher::Dispatcher(Options options)
-    : options_(std::move(options)),
+    : options_(FillFromEnvironment(std::move(options))),
       prng_(SeedOf(options_)),
       session_(std::max<size_t>(options_.writes_in_flight_max, 1)),
       login_(
@@ -85,7 +86,10 @@ void Dispatcher::CloseAll() {
 Status Dispatcher::OpenTls() {
   TlsOptions tls = options_.tls.value_or(TlsOptions());
   tls.protocols = {"h2"};
-  KEEL_ASSIGN_OR_RETURN(tls_contexts_, net::tls::ContextSource::Open(tls, /*on_change=*/nullptr));
+  auto contexts = net::tls::ContextSource::Open(tls, /*on_change=*/nullptr);
+  // NOT_FOUND for a missing file would look like the reply to a request.
+  if (!contexts.ok()) return InvalidArgument(std::string(contexts.status().message()));
+  tls_contexts_ = std::move(*contexts);
   tls_ = std::make_unique<net::tls::Client>(tls_contexts_.get());
   return {};
 }

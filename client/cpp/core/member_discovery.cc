@@ -79,6 +79,7 @@ void MemberDiscovery::OnStatus(EndpointPool::Endpoint* endpoint, uint64_t began_
   EndpointPool* const pool = environment_.pool;
   etcdserverpb::StatusResponse status;
   endpoint->refuses_tls = IsTlsRefusal(result.status);
+  if (IsReplyOfMember(result.status)) pool->OnContact();
   if (!result.status.ok() || !status.ParseFromString(result.response)) {
     failures_ += (failures_.empty() ? "" : "; ") + endpoint->name + ": " +
                  std::string(result.status.message());

@@ -71,6 +71,10 @@ bool IndicatesLearner(const Status& status) {
   return status.message() == "etcdserver: rpc not supported for learner";
 }
 
+bool IsReplyOfMember(const Status& status) {
+  return status.ok() || status.message().starts_with("etcdserver:");
+}
+
 bool IsTlsRefusal(const Status& status) {
   if (status.code() != Code::kUnavailable) return false;
   // These are parts of the explanations in net/tls/errors.cc.

@@ -153,9 +153,18 @@ size_t EndpointPool::CountCandidates() const {
 }
 
 bool EndpointPool::AllRefuseTls() const {
-  return std::ranges::all_of(endpoints_, [](const auto& endpoint) {
+  return !has_contact_ && std::ranges::all_of(endpoints_, [](const auto& endpoint) {
     return endpoint->refuses_tls || !endpoint->IsCandidate();
   });
+}
+
+Status EndpointPool::CheckFirstContact(uint64_t begun_us, const Status& failure) const {
+  const Milliseconds limit = environment_.options->first_contact_timeout;
+  const auto waited_ms = static_cast<int64_t>(environment_.clock->MonotonicUs() - begun_us) / 1000;
+  if (has_contact_ || limit.count() <= 0 || waited_ms < limit.count()) return {};
+  return Unavailable("no member answers at " + Names() +
+                     ": check the endpoints, and whether they need TLS; the last failure: " +
+                     std::string(failure.message()));
 }
 
 EndpointPool::Endpoint* EndpointPool::Choose(const std::vector<Endpoint*>& from, Balance balance) {

@@ -116,7 +116,14 @@ class EndpointPool {
     if (first_ == failed) first_ = nullptr;
   }
   [[nodiscard]] size_t CountCandidates() const;
+
+  // A member has replied, even if with an error. From then on the settings count as right, and
+  // neither of the next two functions reports a problem.
+  void OnContact() { has_contact_ = true; }
   [[nodiscard]] bool AllRefuseTls() const;
+  // Returns an error if an operation that began at `begun_us` should not wait for the first reply
+  // any longer. `failure` is that of its last attempt.
+  [[nodiscard]] Status CheckFirstContact(uint64_t begun_us, const Status& failure) const;
 
   [[nodiscard]] Endpoint* leader() const { return leader_; }
   // Null means that the leader is unknown.
@@ -143,6 +150,7 @@ class EndpointPool {
   std::vector<Endpoint*> candidates_;  // used during Pick()
   Endpoint* leader_ = nullptr;
   Endpoint* first_ = nullptr;
+  bool has_contact_ = false;
 };
 
 }  // namespace keel::client

@@ -49,6 +49,7 @@ class Watcher::State::Observer final : public net::CallObserver {
 
 Watcher::State::State(const View& view, WatchRequest request, OnBatch on_batch)
     : core_(view.core),
+      begun_us_(view.core->NowUs()),
       prefix_(view.prefix),
       request_(std::move(request)),
       route_(view.target.has_value() ? Route::Of(*view.target)
@@ -84,7 +85,8 @@ void Watcher::State::Open() {
   if (!core_->status().ok()) return End(core_->status());
   if (core_->login().is_needed()) {
     return core_->login().Await([self = shared_from_this()](const Status& status) {
-      status.ok() ? self->Open() : self->End(status);
+      // A watch outlasts an outage of any length, so a login that times out does not end it.
+      status.ok() || status.code() == Code::kDeadlineExceeded ? self->Open() : self->End(status);
     });
   }
   ++generation_;
@@ -129,6 +131,9 @@ void Watcher::State::SendProgressRequest() {
 
 void Watcher::State::OnFailure(const Status& status) {
   if (route_.kind == Route::Kind::kEndpoint && stream_.endpoint == nullptr) return End(status);
+  if (const Status contact = core_->pool().CheckFirstContact(begun_us_, status); !contact.ok()) {
+    return End(contact);
+  }
   ++failures_;
   failed_at_ = stream_.endpoint;
   if (!IsNetworkFailure(status.code()) && ++refusals_ == kRefusalsMax) return End(status);

@@ -67,6 +67,7 @@ struct Watcher::State final : public Cancellable, public std::enable_shared_from
   [[nodiscard]] WatchBatch TakeFirst() KEEL_REQUIRES(mutex_);
 
   Dispatcher* const core_;
+  const uint64_t begun_us_;
   const std::string prefix_;
   const WatchRequest request_;
   const Route route_;

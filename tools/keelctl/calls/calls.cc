@@ -40,6 +40,8 @@ client::Options ToClientOptions(const CallsOptions& options) {
   out.password = options.password;
   out.timeout = ToMilliseconds(options.command_timeout_us);
   out.connect_timeout = ToMilliseconds(options.dial_timeout_us);
+  // The user's --command-timeout also says how long to wait for a cluster that is starting.
+  out.first_contact_timeout = client::Milliseconds(0);
   out.keepalive_interval = ToMilliseconds(options.keepalive_us);
   out.keepalive_timeout = ToMilliseconds(options.keepalive_timeout_us);
   // The advertised addresses of the members may be unreachable from this machine.

@@ -57,8 +57,9 @@ using TlsOptions = net::tls::Options;
 
 struct Options {
   // "host:port", "http://host:port" or "https://host:port". One reachable endpoint is enough: the
-  // client learns the others.
-  std::vector<std::string> endpoints = {"127.0.0.1:2379"};
+  // client learns the others. Empty: keelctl's variables, such as KEELCTL_ENDPOINTS, provide the
+  // endpoints (by default 127.0.0.1:2379), and also `tls` and the login unless they are set here.
+  std::vector<std::string> endpoints;
   // For endpoints with https://. If it is set, endpoints without a scheme use TLS too.
   std::optional<TlsOptions> tls;
   // The client logs in as this user, and again when its login has expired. Empty: it does not log
@@ -86,6 +87,9 @@ struct Options {
   // How often the client probes a member that serves any of its watches; 0: never.
   Milliseconds watch_probe_interval{400};
   Milliseconds connect_timeout{2'000};
+  // Until a member has answered once, an operation fails with UNAVAILABLE after this time, because
+  // the endpoints are probably wrong. 0: it waits for the cluster until its timeout.
+  Milliseconds first_contact_timeout{2'000};
   // Delays between retries: the first and the longest one. The delay doubles each time and has
   // jitter.
   Milliseconds backoff_min{20};

@@ -57,6 +57,25 @@ struct KeyRange {
   friend bool operator==(const KeyRange&, const KeyRange&) = default;
 };
 
+// The kinds of error that the libraries of all languages tell apart (docs/clients.md).
+enum class ErrorKind : uint8_t {
+  kNone,
+  kUnavailable,  // nothing was written
+  kOutcomeUnknown,
+  kInvalidArgument,
+  kDenied,  // a permission is missing, or the login has failed
+  kTls,
+  kCompacted,
+  kOutOfRange,  // of a counter
+  kAlreadyExists,
+  kLeaseNotFound,
+  kUnsupported,  // the server is etcd
+  kConflict,     // of a transaction, until its timeout
+  kClosed,       // the client was closed, or the operation was cancelled
+  kOther,
+};
+[[nodiscard]] ErrorKind ErrorKindOf(const Status& status);
+
 // True if the write may have taken effect and the client cannot find out. The message of such a
 // Status begins with "outcome unknown". Any other error of a write means that it did not take
 // effect, except CANCELLED, which the caller has requested.

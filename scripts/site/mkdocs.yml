@@ -58,6 +58,7 @@ nav:
   - Program:
       - The API: docs/api.md
       - Counters and TTLs: docs/counters.md
+      - How clients behave: docs/clients.md
       - The C++ SDK: docs/sdk.md
       - Recipes: docs/recipes.md
       - Test with partitions: docs/partitions.md

@@ -27,6 +27,7 @@ These measure Keel under faults and attacks, and the costs of its features:
   --backup --s3 With SeaweedFS: puts beside the archive, writes lost in a disaster, requests, and
                 the rates and the memory of backups and restores. It needs micromamba.
   --sdk         The CPU time and the rate of libkeel's puts, with and without a session.
+  --clients     The libraries for Python, Go and Java beside python-etcd3, clientv3 and jetcd.
   --parts       The Raft core, the log and the store alone; --benchmark_filter=REGEX selects.
 HELP
 }
@@ -53,6 +54,7 @@ command_bench() {
       programs+=(keelctl client-bench)
       if [[ "${1:-}" == --s3 ]]; then script=(tests/bench/s3_bench.py); shift; else packages+=(peers); fi
       ;;
+    clients) packages+=(clients) ;;
     sdk) programs+=(client-bench) ;;
     parts) bench_parts "$@"; return ;;
     *) die_usage "bench: unknown benchmark '--${name}'" ;;

@@ -14,6 +14,8 @@ readonly PACKAGES_CONFORMANCE="etcd-client python3-etcd3 golang-go golang-etcd-s
 # The newest Python clients are installed in their own virtual environment. The tests of etcd
 # and Kubernetes run in network namespaces.
 readonly PACKAGES_CURRENT="python3-venv iproute2"
+# The tests of the client libraries. A JDK and Maven may also come from elsewhere.
+readonly PACKAGES_CLIENTS="python3-venv"
 readonly PACKAGES_PATRONI="postgresql"
 # The libraries that HAProxy and nginx need.
 readonly PACKAGES_SHOP="liblua5.3-0 libopentracing-c-wrapper0 libpcre2-8-0"
@@ -56,6 +58,11 @@ packages_of() {
       command -v npm >/dev/null || say "nodejs npm"
       ;;
     current) say "${PACKAGES_CURRENT}" ;;
+    clients)
+      say "${PACKAGES_CLIENTS}"
+      command -v javac >/dev/null || say "default-jdk-headless"
+      command -v mvn >/dev/null || say "maven"
+      ;;
     patroni) say "${PACKAGES_PATRONI}" ;;
     chaos) say "${PACKAGES_CHAOS}" ;;
     shop) say "${PACKAGES_SHOP}" ;;

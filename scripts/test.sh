@@ -3,10 +3,11 @@
 # the end. Sourced by ./run.
 
 # name | minutes that it may take on two cores, after the stages above it | what it shows
-# Stages that have found the most errors per hour come first. CI runs the first four, whose seeds and
+# Stages that have found the most errors per hour come first. CI runs the first five, whose seeds and
 # inputs are fixed.
 readonly STAGES="\
 release     |  25 | everything that ./run test runs
+clients     |   6 | the libraries for C++, Python, Go and Java pass the same scenarios, which find their planted bugs
 asan-server |  12 | real members under the address and undefined-behaviour sanitizers, and the annotations of mutexes
 s3          |   4 | backups, disasters and faults with SeaweedFS, a real S3 server; it needs micromamba
 mutants     |  10 | the tests catch every known bug that is put back in, and the simulator covers every fault
@@ -20,6 +21,7 @@ benchmarks  |   9 | the benchmarks of single parts run to their end, on a small 
 current     |  40 | the conformance suites by the newest clients, and the tests of etcd and Kubernetes
 faults      |  40 | long faults of real processes: ten minutes of resets, a million missed writes, 200 outages
 chaos       |  14 | no anomaly in ten minutes of every fault on five real processes
+client-load |   7 | no error and no anomaly in five minutes of all faults, with the libraries of all languages
 planted     |  32 | the chaos tool finds known bugs in real processes
 asan-unit   |  35 | unit tests, scenarios and a few seeds under the address and undefined-behaviour sanitizers
 tsan-unit   |  35 | unit tests under the thread sanitizer
@@ -176,6 +178,19 @@ stage_s3() {
   ensure_packages conformance
   local suite="/usr/bin/python3 -B tests/s3/s3_suite.py --store seaweedfs"
   side_by_side 2 "${suite}" "${suite} --slow"
+}
+
+stage_clients() {
+  build release keeld keelctl keel-sandbox keel-check client_driver{,_retry_without_session,_watch_resumes_late}
+  ensure_packages conformance clients
+  /usr/bin/python3 -B tests/clients/clients_suite.py
+  /usr/bin/python3 -B tests/clients/clients_suite.py --slow
+}
+
+stage_client_load() {
+  build release keeld keel-sandbox keel-check client_driver
+  ensure_packages conformance clients
+  /usr/bin/python3 -B tests/clients/long_run.py
 }
 
 stage_chaos() {

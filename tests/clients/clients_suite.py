@@ -1,0 +1,250 @@
+#!/usr/bin/env python3
+"""Runs the same scenarios with the client libraries of all languages (README.md).
+
+Usage: clients_suite.py [--server PATH/TO/keeld] [--languages cpp,python,go,java] [--etcd PATH] [--only NAME] [--slow]
+
+keel-sandbox, keel-check and client_driver must be beside the server. --slow opens 1,000 clients instead of 60, runs the
+libraries' lint, and plants the bugs in all languages instead of only in Python."""
+
+import contextlib
+import functools
+import os
+import pathlib
+import re
+import shutil
+import sys
+
+sys.path.append(sys.path[0] + "/../support")
+
+import abilities
+import lost_replies
+import security
+from adaptive_timeout import wait_for
+from cluster import STEADY_LEADER, Cluster
+from direct import Gateway, LossyCluster
+from drivers import VARIANTS, Language, for_each, run_all
+from planted import ROOT, plant
+from sandbox import Sandbox
+from suite import Suite, check, contains, equal, option
+from tls_cluster import AuthCluster, TlsCluster
+from workload import Workload
+
+SUITE = Suite("clients", parallel=2)
+ETCD = option("--etcd", shutil.which("etcd") or str(ROOT / "build/tools/usr/bin/etcd"))
+SERVER = option("--server", "build/bin/keeld")
+PROGRAMS = pathlib.Path(SERVER).resolve().parent
+NAMES = option("--languages", ",".join(VARIANTS)).split(",")
+ALL = []  # the running drivers
+# The scenario that must find each planted bug, and a part of its complaint.
+HUNTS = {"retry_without_session": (lost_replies.a_write_whose_reply_is_lost_takes_effect_once, "executions of"),
+         "watch_resumes_late": (lost_replies.a_watch_resumes_without_a_gap, "revisions of the events")}
+
+
+def complete_drivers():
+    return [driver for driver in ALL if driver.is_complete]
+
+
+def one_member(program):
+    return Cluster(program, nodes=1)
+
+
+def add_case(scenario, make, drivers=complete_drivers, **options):
+    SUITE.case(functools.wraps(scenario)(lambda cluster: scenario(cluster, drivers())), make=make, **options)
+
+
+def check_abilities(cluster, scenarios):
+    gateway = Gateway(cluster.members[0].endpoint)
+
+    def run(driver):
+        with driver.open(gateway.endpoint) as client:
+            run_all({each.__name__: functools.partial(each, client, f"{driver.name}/{each.__name__}/", gateway)
+                     for each in scenarios}, at_once=6)
+
+    for_each(complete_drivers(), run)
+
+
+@SUITE.case(make=one_member)
+def every_ability_works(cluster):
+    check_abilities(cluster, abilities.COMMON + abilities.KEEL_ONLY)
+
+
+@SUITE.case(make=lambda _: one_member(ETCD))
+def with_etcd_an_ability_works_or_fails_clearly(cluster):
+    check_abilities(cluster, abilities.COMMON + abilities.ETCD_ONLY)
+
+
+@SUITE.case(make=one_member)
+def languages_share_values_locks_and_elections(cluster):
+    with contextlib.ExitStack() as stack:
+        clients = [stack.enter_context(driver.open(cluster.members[0].endpoint)) for driver in complete_drivers()]
+        for writer, successor in zip(clients, clients[1:] + clients[:1]):
+            for kind, value in abilities.TYPED_VALUES.items():
+                writer.put_typed(key=kind, type=kind, value=value)
+                for reader in clients:
+                    equal(reader.get_typed(key=kind, type=kind)["value"], value, f"{reader.driver.name} reads {writer.driver.name}")
+            for op, fields in (("lock", {"lock": "shared"}), ("campaign", {"election": "shared", "value": writer.driver.name})):
+                with writer.create(op, ttl_s=abilities.LONG_TTL_S, **fields):
+                    waiting = successor.begin(op, ttl_s=abilities.LONG_TTL_S, **fields)
+                    wait_for("both are in the queue", lambda: len(writer.list(prefix="shared/")["kvs"]) == 2)
+                    equal(successor.leader(election="shared")["value"], fields.get("value", ""))
+                    check(not waiting.future.done(), f"{successor.driver.name} waits for {writer.driver.name}")
+                waiting.await_reply()
+                waiting.close()
+
+
+@SUITE.case(nodes=3, extra=[STEADY_LEADER])
+def one_follower_is_enough_to_find_the_leader_and_the_others(cluster):
+    leader, seed = cluster.leader(), cluster.follower()
+
+    def count_writes(member):
+        return sum(map(float, re.findall(r'^grpc_server_started_total{.*"(?:Put|Txn)".*} (\S+)$', member.fetch("/metrics")[1], re.M)))
+
+    def writes_go_to_the_leader(client):
+        before = count_writes(leader)
+        for _ in range(5):
+            client.put(key="k", value="v")
+        return count_writes(leader) >= before + 5
+
+    with contextlib.ExitStack() as stack:
+        clients = {driver: stack.enter_context(driver.open(seed.endpoint)) for driver in complete_drivers()}
+        for driver, client in clients.items():
+            for _ in range(3):  # a client that takes the members in turn could be lucky once
+                wait_for(f"{driver.name} sends its writes to the leader", lambda: writes_go_to_the_leader(client))
+        seed.kill()
+        for_each(clients, lambda driver: [equal(clients[driver].read("k"), "v") for _ in range(3)])
+
+
+def survive(sandbox, drivers, faults):
+    """All work must go on during each fault. Afterwards the history is compacted as far as all watches have come."""
+    with Workload(drivers, list(sandbox.endpoints.values()), pause_s=0.1) as workload:
+        workload.await_progress()
+        for fault in faults:
+            print(f"fault: {fault}: {sandbox.run(*fault.split())}".partition("\n")[0], flush=True)
+            revision = workload.await_progress()
+            sandbox.run("heal")
+            Gateway(sandbox.endpoints["n1"]).compact(revision)
+        workload.judge(PROGRAMS / "keel-check", sandbox.directory)
+
+
+@SUITE.case(make=Sandbox)
+def kills_and_partitions_cause_no_error_and_no_anomaly(sandbox):
+    survive(sandbox, complete_drivers(), ["kill leader", "cut leader", "cut leader clients --one-way"])
+
+
+@SUITE.case(make=Sandbox)
+def silent_members_cause_no_error_and_no_anomaly(sandbox):
+    survive(sandbox, complete_drivers(), ["freeze n1", "freeze n2", "freeze n3"])
+
+
+@SUITE.case(make=Sandbox, slow=True)
+def with_the_dial_option_kills_cause_no_error_and_no_anomaly(sandbox):
+    survive(sandbox, ALL, ["kill leader", "kill follower", "restart leader"])
+
+
+add_case(lost_replies.a_write_whose_reply_is_lost_takes_effect_once, LossyCluster, drivers=lambda: ALL)
+add_case(lost_replies.without_sessions_a_write_is_not_repeated, lambda _: LossyCluster(ETCD), drivers=lambda: ALL)
+add_case(lost_replies.a_watch_resumes_without_a_gap, LossyCluster)
+add_case(lost_replies.a_watch_reports_events_that_were_compacted, LossyCluster)
+add_case(lost_replies.a_timeout_says_whether_something_may_be_written, LossyCluster, beside=True)
+add_case(lost_replies.a_lease_that_cannot_be_renewed_counts_as_lost, LossyCluster, beside=True)
+add_case(security.a_wrong_endpoint_fails_early_and_is_named, contextlib.nullcontext)
+add_case(security.a_wrong_certificate_or_password_fails_early_and_is_named, AuthCluster, nodes=1)
+add_case(security.without_endpoints_the_variables_of_keelctl_apply, AuthCluster, nodes=1)
+add_case(security.a_login_renews_itself, AuthCluster, nodes=1, extra=[f"--auth-token-ttl={security.TOKEN_TTL_S}"], beside=True)
+add_case(security.new_certificates_need_no_restart, TlsCluster, nodes=1)
+
+
+def check_leaks(cluster, count):
+    """Each client writes, watches and holds a lease. Every other one is closed while its watch is open."""
+    def use_clients(driver, how_many):
+        for number in range(how_many):
+            with driver.open(cluster.members[0].endpoint, name="client") as client:
+                client.put(key="k", value="v")
+                if driver.is_complete:
+                    watch = client.create("watch", name="watch", key="idle")
+                    client.create("lease", name="lease", ttl_s=abilities.LONG_TTL_S).close()
+                    if number % 2:
+                        watch.close()
+
+    def count_resources(driver):
+        files, threads = (len(os.listdir(f"/proc/{driver.process.pid}/{folder}")) for folder in ("fd", "task"))
+        return {"files": files, "threads": threads, "tasks": driver.call("census")["tasks"]}
+
+    def measure(shared):
+        with shared.language.start(shared.name) as driver:
+            use_clients(driver, 16)
+            before = count_resources(driver)
+            use_clients(driver, count)
+            with contextlib.suppress(AssertionError):
+                # Runtimes start some threads of their own at any time.
+                wait_for("resources are freed", lambda: all(now <= before[name] + 12 for name, now in count_resources(driver).items()))
+                print(f"{driver.name}: {before} before {count} clients, {count_resources(driver)} afterwards", flush=True)
+                return
+            raise AssertionError(f"{before} before {count} clients, but {count_resources(driver)} afterwards")
+
+    for_each(ALL, measure)
+
+
+@SUITE.case(make=one_member)
+def closed_clients_leave_nothing_behind(cluster):
+    check_leaks(cluster, 60)
+
+
+@SUITE.case(make=one_member, slow=True)
+def a_thousand_closed_clients_leave_nothing_behind(cluster):
+    check_leaks(cluster, 1000)
+
+
+def hunt_bugs(names):
+    def hunt(name, bug):
+        scenario, complaint = HUNTS[bug]
+        with Language(name, PROGRAMS, bug).build().start() as driver, LossyCluster(SERVER) as cluster:
+            try:
+                scenario(cluster, [driver])
+            except AssertionError as error:
+                return contains(str(error), complaint)
+        raise AssertionError("the scenario passes in spite of the bug")
+
+    run_all({f"{name}: {bug}": functools.partial(hunt, name, bug) for name in names for bug in HUNTS}, at_once=2)
+
+
+@SUITE.case(make=contextlib.nullcontext)
+def planted_bugs_fit_the_source_and_are_found_in_python(_):
+    for name in NAMES:
+        for bug in HUNTS:
+            plant(name, bug)
+    hunt_bugs({"python"} & set(NAMES))
+
+
+@SUITE.case(make=contextlib.nullcontext, slow=True)
+def planted_bugs_are_found_in_the_compiled_languages(_):
+    hunt_bugs([name for name in NAMES if name != "python"])
+
+
+def run_task(task):
+    """The tests and the lint of libkeel are those of all C++."""
+    run_all({name: functools.partial(Language(name, PROGRAMS).run, task) for name in NAMES if name != "cpp"}, at_once=1)
+
+
+@SUITE.case(make=contextlib.nullcontext)
+def unit_tests_pass_and_generated_code_is_current(_):
+    run_task("check")
+
+
+@SUITE.case(make=contextlib.nullcontext, slow=True)
+def lint_passes_and_the_libraries_install(_):
+    run_task("lint")
+
+
+def main():
+    if unknown := set(NAMES) - set(VARIANTS):
+        sys.exit(f"unknown language {min(unknown)}: choose from {', '.join(VARIANTS)}")
+    sys.argv += ["--server", SERVER]
+    languages = run_all({name: Language(name, PROGRAMS).build for name in NAMES}, at_once=2)
+    with contextlib.ExitStack() as stack:
+        ALL.extend(stack.enter_context(languages[name].start(variant)) for name in NAMES for variant in VARIANTS[name])
+        SUITE.main("etcdctl", "openssl")
+
+
+if __name__ == "__main__":
+    main()

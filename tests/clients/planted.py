@@ -1,0 +1,24 @@
+#!/usr/bin/env python3
+"""Applies the bugs of LANG/bugs.json to copies of a library's source.
+
+Usage: planted.py LANG BUG FILE    writes the changed source file to FILE"""
+
+import json
+import pathlib
+import sys
+
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+
+
+def plant(language, name):
+    """Returns the path of the bug's file, relative to the root, and its text with the bug."""
+    bugs = f"tests/clients/{language}/bugs.json"
+    bug = json.loads((ROOT / bugs).read_text(encoding="utf-8"))[name]
+    text = (ROOT / bug["file"]).read_text(encoding="utf-8")
+    if text.count(bug["old"]) != 1:
+        raise AssertionError(f"{bug['file']} must contain {bug['old']!r} exactly once: update {name} in {bugs}")
+    return bug["file"], text.replace(bug["old"], bug["new"])
+
+
+if __name__ == "__main__":
+    pathlib.Path(sys.argv[3]).write_text(plant(sys.argv[1], sys.argv[2])[1], encoding="utf-8")

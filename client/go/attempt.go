@@ -1,0 +1,129 @@
+package keel
+
+import (
+	"context"
+	"strings"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/peer"
+	"google.golang.org/grpc/status"
+)
+
+// The client's own questions to a member have this timeout.
+const askTimeout = 2 * time.Second
+
+// An effect says whether a request may be executed twice.
+type effect uint8
+
+const (
+	reads      effect = iota // It needs no session, and has no outcome that could be unknown.
+	writes                   // Only a session makes a repetition safe.
+	idempotent               // It uses the session if there is one, but may be repeated without.
+)
+
+// A method is a kind of request.
+type method struct {
+	path   string
+	effect effect
+	// A long request is not hedged, and its time says nothing about other requests.
+	isLong bool
+}
+
+var (
+	methodGet     = method{path: "/etcdserverpb.KV/Range"}
+	methodList    = method{path: "/etcdserverpb.KV/Range", isLong: true}
+	methodPut     = method{path: "/etcdserverpb.KV/Put", effect: writes}
+	methodDelete  = method{path: "/etcdserverpb.KV/DeleteRange", effect: writes}
+	methodTxn     = method{path: "/etcdserverpb.KV/Txn", effect: writes}
+	methodKeelTxn = method{path: "/keel.api.KV/Txn", effect: writes}
+	methodWatch   = method{path: "/etcdserverpb.Watch/Watch"}
+	// A repetition only leaves an unused lease behind, which expires.
+	methodGrant  = method{path: "/etcdserverpb.Lease/LeaseGrant", effect: idempotent}
+	methodRevoke = method{path: "/etcdserverpb.Lease/LeaseRevoke", effect: idempotent}
+	// This is a stream in both directions. With one message of each, it works like a unary call.
+	methodKeepAlive = method{path: "/etcdserverpb.Lease/LeaseKeepAlive"}
+	methodLogin     = method{path: "/etcdserverpb.Auth/Authenticate"}
+	methodStatus    = method{path: "/etcdserverpb.Maintenance/Status", isLong: true}
+	methodMembers   = method{path: "/etcdserverpb.Cluster/MemberList", isLong: true}
+	methodProbe     = method{path: "/etcdserverpb.Cluster/MemberList"}
+	// A repetition leaves an unused session behind. That is harmless, but too much for a hedge.
+	methodOpenSession  = method{path: "/keel.api.Session/Open", isLong: true}
+	methodCloseSession = method{path: "/keel.api.Session/Close", effect: writes}
+)
+
+// An attempt is the result of sending a request to one member.
+type attempt struct {
+	member  *member
+	token   *string // the token that was sent
+	reply   []byte
+	err     error
+	outcome outcome
+	took    time.Duration
+}
+
+func (a *attempt) String() string { return a.member.String() + ": " + messageOf(a.err) }
+
+func (a *attempt) isFromServer() bool { return strings.HasPrefix(messageOf(a.err), "etcdserver: ") }
+
+// blamesMember reports whether the member seems to be down, or to have lost its leader.
+func (a *attempt) blamesMember() bool {
+	return status.Code(a.err) == codes.Unavailable || a.outcome == unreachable ||
+		messageOf(a.err) == "etcdserver: not leader"
+}
+
+// send makes one attempt.
+func (c *Client) send(ctx context.Context, to *member, m method, request []byte, t *ticket) *attempt {
+	a := &attempt{member: to}
+	if m != methodLogin {
+		a.token = c.login.token.Load()
+	}
+	if pairs := t.appendTo(appendToken(make([]string, 0, 8), a.token)); len(pairs) > 0 {
+		ctx = metadata.AppendToOutgoingContext(ctx, pairs...)
+	}
+	// gRPC names the peer only if the request has got a stream on a connection.
+	var server peer.Peer
+	sentAt := time.Now()
+	a.err = to.conn.Invoke(ctx, m.path, request, &a.reply, grpc.Peer(&server))
+	now := time.Now()
+	a.outcome, a.took = outcomeOf(a.err, server.Addr != nil), now.Sub(sentAt)
+	if a.err == nil {
+		c.hedging.onReply(m, sentAt, now)
+	}
+	// An attempt that the client has ended says nothing about its member.
+	if a.err == nil || ctx.Err() == nil {
+		c.pool.onEnd(a)
+	}
+	return a
+}
+
+// ask sends one of the client's own requests to a member, once.
+func (c *Client) ask(to *member, m method, request, reply message) *attempt {
+	ctx, cancel := context.WithTimeout(c.tasks.ctx, askTimeout)
+	defer cancel()
+	// These requests have no fields that could fail.
+	encoded, _ := marshal(request)
+	a := c.send(ctx, to, m, encoded, &ticket{})
+	if a.err == nil {
+		a.err = unmarshal(a.reply, reply)
+	}
+	// A client that only watches makes no call that would renew its token. If this login fails,
+	// only the next call tries again.
+	if a.outcome == tokenRefused && c.login.expire(a.token) {
+		c.tasks.start(func() { _ = c.login.await(c.tasks.ctx) })
+	}
+	return a
+}
+
+// onFailure makes the client look for a better member.
+func (c *Client) onFailure(a *attempt) {
+	if !a.blamesMember() {
+		return
+	}
+	if a.isFromServer() {
+		c.silence.suspect(a.member, time.Now())
+	}
+	c.discovery.refresh()
+}

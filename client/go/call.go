@@ -1,0 +1,206 @@
+package keel
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+)
+
+const (
+	// A client that has never worked tries to connect for this long.
+	firstContactTimeout = time.Second
+	// A call ends after so many internal errors, refused tokens or expired sessions in a row.
+	setbacksMax = 3
+)
+
+// A call sends one request until it has a reply that counts. One goroutine at a time uses it.
+type call struct {
+	client  *Client
+	method  method
+	request []byte
+	ticket  ticket
+	beganAt time.Time
+	// isInDoubt is set once an attempt of a write may have been executed.
+	isInDoubt bool
+	isHedged  bool
+
+	lastFailure                *attempt
+	setbacks, timeouts         int
+	immediateRetries, backoffs int
+}
+
+// call sends a request, and repeats it as far as that is safe.
+func (c *Client) call(ctx context.Context, m method, request, reply message) error {
+	encoded, err := marshal(request)
+	if err != nil {
+		return errorf(ErrInvalidArgument, "%w", err)
+	}
+	if encoded, err = c.callEncoded(ctx, m, encoded); err != nil {
+		return err
+	}
+	if err := unmarshal(encoded, reply); err != nil {
+		return invalidReplyError(m)
+	}
+	c.discovery.onHeader(reply.(interface{ GetHeader() *pb.ResponseHeader }).GetHeader())
+	return nil
+}
+
+func invalidReplyError(m method) error {
+	kind := ErrOutcomeUnknown
+	if m.effect == reads {
+		kind = ErrUnavailable
+	}
+	return errorf(kind, "the server's reply to %s is invalid", m.path)
+}
+
+func (c *Client) callEncoded(ctx context.Context, m method, request []byte) ([]byte, error) {
+	ctx, cancel := c.withTimeout(ctx)
+	defer cancel()
+	k := &call{client: c, method: m, request: request, beganAt: time.Now()}
+	defer k.ticket.release()
+	for {
+		if err := k.prepare(ctx); err != nil {
+			return nil, k.fail(err)
+		}
+		a := k.race(ctx, c.pool.pick(k.failedAt()))
+		switch {
+		case a.err == nil:
+			return a.reply, nil
+		case a.outcome == final:
+			return nil, refusalError(a.err)
+		}
+		if err := k.recover(ctx, a); err != nil {
+			return nil, k.fail(err)
+		}
+	}
+}
+
+func (c *Client) openSession(ctx context.Context) (fields, error) {
+	return c.callEncoded(ctx, methodOpenSession, nil)
+}
+
+// prepare gets what the next attempt needs: a login, and for a write its place in the session.
+func (k *call) prepare(ctx context.Context) error {
+	c := k.client
+	if c.tasks.isClosed() {
+		return errClientClosed
+	}
+	err := ctx.Err()
+	if err == nil {
+		c.noteUse()
+		if k.method != methodLogin {
+			err = c.login.await(ctx)
+		}
+	}
+	if err == nil && k.method.effect != reads && !k.ticket.isValid() {
+		k.ticket, err = c.sessions.take(ctx, c.openSession)
+	}
+	if err != nil && err == ctx.Err() {
+		return k.timeoutError(err)
+	}
+	return err
+}
+
+func (k *call) failedAt() *member {
+	if k.lastFailure == nil {
+		return nil
+	}
+	return k.lastFailure.member
+}
+
+// isRepeatable reports whether the request may be sent although it may have been executed.
+func (k *call) isRepeatable() bool { return k.method.effect != writes || k.ticket.isValid() }
+
+// recover prepares a failed call for its next attempt, or returns the error that ends it.
+func (k *call) recover(ctx context.Context, a *attempt) error {
+	c := k.client
+	if a.outcome == refused || a.outcome == replyLost {
+		return refusalError(a.err)
+	}
+	if ctx.Err() != nil || c.tasks.isClosed() {
+		return nil
+	}
+	k.lastFailure = a
+	if a.outcome == tokenRefused || a.outcome == sessionGone || (a.outcome == unknown && isInternal(a.err)) {
+		if k.setbacks++; k.setbacks == setbacksMax {
+			return refusalError(a.err)
+		}
+	} else {
+		k.setbacks = 0
+	}
+	switch a.outcome {
+	case tokenRefused:
+		if c.config.User == "" {
+			return refusalError(a.err)
+		}
+		c.login.expire(a.token)
+		k.lastFailure = nil
+		return nil
+	case sessionGone:
+		c.sessions.forget(&k.ticket)
+		// The reply of an earlier attempt was lost with the session.
+		if k.isInDoubt {
+			return errors.New(a.String())
+		}
+		k.lastFailure = nil
+		return nil
+	case unknown:
+		if !k.isRepeatable() {
+			return fmt.Errorf("%v; the server has no sessions, so the write cannot be repeated", a)
+		}
+	}
+	return k.pause(ctx, a)
+}
+
+// pause tries each member at once after a broken connection, and otherwise waits.
+func (k *call) pause(ctx context.Context, a *attempt) error {
+	c := k.client
+	if k.immediateRetries++; a.outcome != notDone && k.immediateRetries < len(c.pool.all()) {
+		return nil
+	}
+	pause := backoffAfter(k.backoffs)
+	k.immediateRetries = 0
+	k.backoffs++
+	if hasWorked, err := c.pool.connectError(); !hasWorked && err != nil {
+		left := firstContactTimeout - time.Since(k.beganAt)
+		if left <= 0 {
+			return err
+		}
+		pause = min(pause, left)
+	}
+	c.tasks.sleep(ctx, pause)
+	return nil
+}
+
+func (k *call) timeoutError(cause error) error {
+	if cause == context.Canceled {
+		return errorf(ErrUnavailable, "%w", cause)
+	}
+	if _, err := k.client.pool.connectError(); err != nil {
+		return fmt.Errorf("%w: %w", err, cause)
+	}
+	return errorf(ErrUnavailable, "%w: no reply within %v from %s",
+		cause, time.Since(k.beganAt).Round(time.Millisecond), k.client.pool.describe(k.lastFailure))
+}
+
+// fail returns the error of a call that has no reply from the cluster.
+func (k *call) fail(err error) error {
+	if !k.isInDoubt {
+		return err
+	}
+	return outcomeUnknown(err)
+}
+
+// outcomeUnknown hides the kind of an error, because every other kind promises that nothing was
+// written.
+func outcomeUnknown(err error) error {
+	for _, cause := range []error{context.Canceled, context.DeadlineExceeded} {
+		if errors.Is(err, cause) {
+			return errorf(ErrOutcomeUnknown, "%w (%v)", cause, err)
+		}
+	}
+	return errorf(ErrOutcomeUnknown, "%v", err)
+}

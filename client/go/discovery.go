@@ -1,0 +1,196 @@
+package keel
+
+import (
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+)
+
+const (
+	// A member is asked for its status at most this often.
+	statusGap = 50 * time.Millisecond
+	// A client that is in use asks at these intervals, with and without a known leader.
+	refreshInterval      = 10 * time.Second
+	leaderSearchInterval = time.Second
+	listGap              = time.Second
+)
+
+// discovery finds the members and their leader. It asks each member in a goroutine of its own, so
+// that a silent one delays nothing.
+type discovery struct {
+	client *Client
+	// term is the highest Raft term of any reply.
+	term atomic.Uint64
+
+	mu sync.Mutex
+	// asking has the members that are being asked, and whether they must be asked again.
+	asking      map[*member]bool
+	refreshedAt time.Time
+	listedAt    time.Time
+}
+
+// refresh asks all members in the background.
+func (d *discovery) refresh() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.refreshedAt = time.Now()
+	for _, m := range d.client.pool.all() {
+		_, isRunning := d.asking[m]
+		d.asking[m] = true
+		if !isRunning {
+			d.client.tasks.start(func() { d.keepAsking(m) })
+		}
+	}
+}
+
+func (d *discovery) refreshIfDue() {
+	p := &d.client.pool
+	interval := refreshInterval
+	p.mu.Lock()
+	if p.leader == nil {
+		interval = leaderSearchInterval
+	}
+	p.mu.Unlock()
+	d.mu.Lock()
+	isDue := time.Since(d.refreshedAt) >= interval
+	d.mu.Unlock()
+	if isDue {
+		d.refresh()
+	}
+}
+
+// onHeader notices a new leader even if the old one still forwards all calls.
+func (d *discovery) onHeader(header *pb.ResponseHeader) {
+	if known := d.term.Load(); header.GetRaftTerm() > known && d.term.CompareAndSwap(known, header.RaftTerm) && known != 0 {
+		d.refresh()
+	}
+}
+
+func (d *discovery) keepAsking(m *member) {
+	tasks := d.client.tasks
+	for d.takeRequest(m) {
+		d.askStatus(m)
+		if !tasks.sleep(tasks.ctx, statusGap) {
+			return
+		}
+	}
+}
+
+func (d *discovery) takeRequest(m *member) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if !d.asking[m] {
+		delete(d.asking, m)
+		return false
+	}
+	d.asking[m] = false
+	return true
+}
+
+func (d *discovery) askStatus(m *member) {
+	var status pb.StatusResponse
+	a := d.client.ask(m, methodStatus, &pb.StatusRequest{}, &status)
+	if a.outcome == unreachable {
+		return
+	}
+	if a.err == nil {
+		d.onStatus(m, &status, a.took)
+	}
+	p := &d.client.pool
+	p.mu.Lock()
+	isVerified := m.isVerified
+	p.mu.Unlock()
+	d.mu.Lock()
+	isDue := time.Since(d.listedAt) >= listGap
+	d.mu.Unlock()
+	// etcd may tell only root its status. Then the header of the list verifies the member.
+	var list pb.MemberListResponse
+	if (isDue || !isVerified) && d.client.ask(m, methodMembers, &pb.MemberListRequest{}, &list).err == nil {
+		d.onList(m, &list, status.Leader != 0)
+	}
+}
+
+func (d *discovery) onStatus(m *member, status *pb.StatusResponse, took time.Duration) {
+	p := &d.client.pool
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	m.isVerified = m.isVerified || status.Header.GetClusterId() == m.listedBy
+	if !m.isVerified {
+		return
+	}
+	m.isLearner = status.IsLearner
+	if m.roundTrip == 0 || took < m.roundTrip {
+		m.roundTrip = took
+	}
+	// Only a member's own claim counts, and of two claims the one with the higher term.
+	leads := status.Leader != 0 && status.Leader == status.Header.GetMemberId() && !m.isSilent
+	if !leads {
+		p.forgetLeader(m)
+	} else if (p.leader == nil || status.RaftTerm > p.leaderTerm) && slices.Contains(p.members, m) {
+		p.leader, p.leaderTerm = m, status.RaftTerm
+	}
+}
+
+// onList adds the listed members. If the list is current, it also removes those that have left.
+func (d *discovery) onList(from *member, list *pb.MemberListResponse, isCurrent bool) {
+	p := &d.client.pool
+	cluster := list.Header.GetClusterId()
+	p.mu.Lock()
+	from.isVerified = from.isVerified || cluster == from.listedBy
+	if !from.isVerified || d.client.tasks.isClosed() {
+		p.mu.Unlock()
+		return
+	}
+	listed := endpointsOf(list, from.usesTLS)
+	var members []*member
+	for _, m := range p.members {
+		if m.isSeed || !isCurrent || slices.Contains(listed, m.endpoint) || !d.retire(m) {
+			members = append(members, m)
+		}
+	}
+	known := len(members)
+	for _, address := range listed {
+		if slices.ContainsFunc(members, func(m *member) bool { return m.endpoint == address }) {
+			continue
+		}
+		if conn, err := d.client.dialer.dial(address); err == nil {
+			members = append(members, &member{endpoint: address, conn: conn, listedBy: cluster})
+		}
+	}
+	p.members = members
+	p.mu.Unlock()
+
+	d.mu.Lock()
+	d.listedAt = time.Now()
+	d.mu.Unlock()
+	if len(members) > known {
+		d.refresh()
+	}
+}
+
+// retire closes the connection of a former member after its calls have had time to end. It reports
+// false if the client is being closed. The caller holds the mutex of the pool.
+func (d *discovery) retire(m *member) bool {
+	tasks := d.client.tasks
+	d.client.pool.forgetLeader(m)
+	return tasks.start(func() {
+		tasks.sleep(tasks.ctx, d.client.config.Timeout)
+		m.conn.Close()
+	})
+}
+
+// endpointsOf returns the addresses in a list. A client that uses TLS never goes to one without.
+func endpointsOf(list *pb.MemberListResponse, needsTLS bool) []endpoint {
+	var endpoints []endpoint
+	for _, listed := range list.Members {
+		for _, text := range listed.ClientURLs {
+			if address, err := parseEndpoint(text, needsTLS); err == nil && (address.usesTLS || !needsTLS) {
+				endpoints = append(endpoints, address)
+			}
+		}
+	}
+	return endpoints
+}

@@ -1,0 +1,35 @@
+// Package keel is the Go client of Keel, a replicated key-value store with etcd's API.
+//
+// A [Client] finds all members from any one of them, sends its calls to the leader, leaves a member
+// that falls silent, and repeats calls that fail. The cluster executes a repeated write only once.
+// Keel's page docs/clients.md describes this behaviour, which is the same in every language.
+//
+// # Values
+//
+// Keys are strings, and may contain any bytes. A value is stored according to its type: strings
+// and byte slices as they are, integers as decimal text, which [Client.Add] can change, Protobuf
+// messages in their binary format, and everything else as JSON. [Get], [List] and [Decode] turn
+// the stored bytes back into the type that you name.
+//
+// # Timeouts
+//
+// A call is repeated until its context ends. If the context has no deadline, [Config.Timeout]
+// applies. Watches, and the waits of [Client.Lock] and [Client.Campaign], end only with their
+// context.
+//
+// # Errors
+//
+// Test errors with [errors.Is]. After [ErrOutcomeUnknown], a write may or may not have taken
+// effect. After any other error, it has not. If the context has ended the call, the error also
+// matches [context.Canceled] or [context.DeadlineExceeded].
+//
+// # With etcd
+//
+// Counters outside [Client.Transact] and TTLs fail with [ErrUnsupported], and everything else works.
+// etcd has no sessions, so a write whose reply is lost fails with [ErrOutcomeUnknown].
+//
+// A program that is written for etcd's clientv3 gets safe retries from [SafeRetries].
+package keel
+
+// Version is the version of this library.
+const Version = "0.1.0"

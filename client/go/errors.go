@@ -1,0 +1,98 @@
+package keel
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+)
+
+// These are the kinds of error. Each error of this package matches one of them with [errors.Is].
+var (
+	// ErrUnavailable means that the cluster could not serve the call in time. Nothing was written.
+	ErrUnavailable = errors.New("keel: unavailable")
+	// ErrOutcomeUnknown means that the write may or may not have taken effect.
+	ErrOutcomeUnknown = errors.New("keel: outcome unknown")
+	// ErrInvalidArgument means that a request or setting is wrong, or that a value has another type.
+	ErrInvalidArgument = errors.New("keel: invalid argument")
+	// ErrPermissionDenied means that the login has failed, or that the user lacks a permission.
+	ErrPermissionDenied = errors.New("keel: permission denied")
+	// ErrTLS means that a TLS file is unusable, or that client and members refuse each other.
+	ErrTLS = errors.New("keel: TLS failed")
+	// ErrNotFound means that the key does not exist, or that an election has no leader.
+	ErrNotFound = errors.New("keel: not found")
+	// ErrCompacted means that the cluster no longer has the revision of a read or watch.
+	ErrCompacted = errors.New("keel: compacted")
+	// ErrOutOfRange means that a counter would have passed its [Min] or [Max], or 64 bits.
+	ErrOutOfRange = errors.New("keel: counter out of range")
+	// ErrAlreadyExists means that a put with [CreateOnly] has found its key.
+	ErrAlreadyExists = errors.New("keel: already exists")
+	// ErrLeaseNotFound means that a lease has ended, and with it any lock or leadership.
+	ErrLeaseNotFound = errors.New("keel: lease not found")
+	// ErrUnsupported means that the call needs Keel, but the server is etcd.
+	ErrUnsupported = errors.New("keel: unsupported")
+	// ErrConflict means that other clients kept changing what a transaction read, or kept a lock,
+	// until the time was over.
+	ErrConflict = errors.New("keel: conflict")
+	// ErrClosed means that the client, watcher or transaction has ended.
+	ErrClosed = errors.New("keel: closed")
+)
+
+var errClientClosed = errorf(ErrClosed, "the client was closed")
+
+// errorf returns an error of the given kind.
+func errorf(kind error, format string, arguments ...any) error {
+	return fmt.Errorf("%w: %w", kind, fmt.Errorf(format, arguments...))
+}
+
+// refusals has parts of the servers' messages, with their kind of error and advice.
+var refusals = []struct {
+	words  string
+	kind   error
+	advice string
+}{
+	{"has been compacted", ErrCompacted, "read a newer revision"},
+	{"requested lease not found", ErrLeaseNotFound, "it has expired or was revoked"},
+	{"authentication failed", ErrPermissionDenied, "check the user and the password"},
+	{"user name is empty", ErrPermissionDenied, "the cluster needs a login with a user and a password"},
+	{"invalid auth token", ErrPermissionDenied, ""},
+	{"permission denied", ErrPermissionDenied, ""},
+	{"future revision", ErrInvalidArgument, ""},
+	{"too large lease TTL", ErrInvalidArgument, ""},
+	{"too many operations", ErrInvalidArgument, "split the transaction, or raise the server's --max-txn-ops"},
+	{"request is too large", ErrInvalidArgument, "write less at once, or raise the server's --max-request-bytes"},
+	{"larger than max", ErrInvalidArgument, "write less at once, or raise the server's --max-request-bytes"},
+}
+
+// refusalError turns the error with which a server has refused a request into an error of this
+// package.
+func refusalError(err error) error {
+	refusal := status.Convert(err)
+	// Some messages end with a quoted key, which may contain any words.
+	words, _, _ := strings.Cut(refusal.Message(), `"`)
+	for _, known := range refusals {
+		if !strings.Contains(words, known.words) {
+			continue
+		}
+		if known.advice == "" {
+			return errorf(known.kind, "%s", refusal.Message())
+		}
+		return errorf(known.kind, "%s: %s", refusal.Message(), known.advice)
+	}
+	kind := ErrUnavailable
+	switch refusal.Code() {
+	case codes.InvalidArgument, codes.FailedPrecondition, codes.NotFound:
+		kind = ErrInvalidArgument
+	case codes.PermissionDenied, codes.Unauthenticated:
+		kind = ErrPermissionDenied
+	case codes.OutOfRange:
+		kind = ErrOutOfRange
+	case codes.AlreadyExists:
+		kind = ErrAlreadyExists
+	case codes.Unimplemented:
+		kind = ErrUnsupported
+	}
+	return errorf(kind, "%s", refusal.Message())
+}

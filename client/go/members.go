@@ -1,0 +1,211 @@
+package keel
+
+import (
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc"
+)
+
+// A member that cannot be reached is avoided for a time that doubles within these limits.
+const (
+	downTimeMin = 100 * time.Millisecond
+	downTimeMax = 5 * time.Second
+)
+
+// A member is one address of the cluster, with the connection to it.
+type member struct {
+	endpoint
+	conn   *grpc.ClientConn
+	isSeed bool // The application has named this address.
+
+	// The mutex of the pool guards the other fields.
+
+	// An address from a member list gets calls only after it has answered from the same cluster.
+	// Behind a NAT, it may lead nowhere, or to another cluster.
+	isVerified bool
+	listedBy   uint64 // the id of the cluster that has listed the address
+	isLearner  bool
+	isSilent   bool
+	failures   int
+	downUntil  time.Time
+	// connectFailure says why the last request could not be sent.
+	connectFailure error
+	roundTrip      time.Duration // the shortest one so far
+}
+
+func (m *member) isVoter() bool { return m.isVerified && !m.isLearner }
+
+func (m *member) isUp() bool {
+	return !m.isSilent && (m.failures == 0 || time.Now().After(m.downUntil))
+}
+
+// A pool has the members that a client knows, and chooses among them.
+type pool struct {
+	mu         sync.Mutex
+	members    []*member // replaced, never changed
+	leader     *member
+	leaderTerm uint64
+	turn       int
+	// hasWorked is set when any member has answered. Until then, the settings may be wrong.
+	hasWorked bool
+	// lastFailure explains a timeout to the calls that only waited for a login or session.
+	lastFailure *attempt
+}
+
+func (p *pool) all() []*member {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.members
+}
+
+func (p *pool) voters() []*member {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return slices.DeleteFunc(slices.Clone(p.members), func(m *member) bool { return !m.isVoter() })
+}
+
+func (p *pool) isSilent(m *member) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return m.isSilent
+}
+
+// pick returns the leader, unless that is unknown or the call has just failed there.
+func (p *pool) pick(failedAt *member) *member {
+	p.mu.Lock()
+	leader := p.leader
+	p.mu.Unlock()
+	if leader != nil && leader != failedAt {
+		return leader
+	}
+	return p.pickAny(failedAt)
+}
+
+// pickAny takes the best members in turn.
+func (p *pool) pickAny(failedAt *member) *member {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	// A silent member would hold the call, so even the one that has just failed is better.
+	rank := func(m *member) int {
+		return slices.Index([]bool{!m.isVerified, m.isLearner, m.isSilent, m == failedAt, !m.isUp(), true}, true)
+	}
+	var best []*member
+	for _, m := range p.members {
+		if len(best) == 0 || rank(m) > rank(best[0]) {
+			best = []*member{m}
+		} else if rank(m) == rank(best[0]) {
+			best = append(best, m)
+		}
+	}
+	p.turn++
+	return best[p.turn%len(best)]
+}
+
+// pickAnother returns a working member that is not taken, or nil.
+func (p *pool) pickAnother(isTaken func(*member) bool) *member {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.leader != nil && !isTaken(p.leader) {
+		return p.leader
+	}
+	p.turn++
+	for i := range p.members {
+		if m := p.members[(p.turn+i)%len(p.members)]; m.isVoter() && m.isUp() && !isTaken(m) {
+			return m
+		}
+	}
+	return nil
+}
+
+// onEnd notes what the end of an attempt says about its member.
+func (p *pool) onEnd(a *attempt) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	m := a.member
+	m.connectFailure = nil
+	if a.outcome != unreachable && a.outcome != unknown {
+		p.hasWorked, m.failures = true, 0
+	}
+	if a.err == nil {
+		return
+	}
+	if a.outcome == unreachable {
+		m.connectFailure = a.err
+	}
+	m.isLearner = m.isLearner || messageOf(a.err) == learnerRefusal
+	if !a.blamesMember() {
+		return
+	}
+	if m.isVerified {
+		p.lastFailure = a
+	}
+	p.forgetLeader(m)
+	if !a.isFromServer() {
+		downTime := min(downTimeMax, downTimeMin<<min(m.failures, 16))
+		m.failures++
+		m.downUntil = time.Now().Add(downTime - rand.N(downTime/4))
+	}
+}
+
+// forgetLeader notes that a member may not be the leader. The caller holds the mutex.
+func (p *pool) forgetLeader(m *member) {
+	if p.leader == m {
+		p.leader = nil
+	}
+}
+
+// setSilent reports whether the state of the member has changed.
+func (p *pool) setSilent(m *member, isSilent bool) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if m.isSilent == isSilent {
+		return false
+	}
+	m.isSilent = isSilent
+	p.forgetLeader(m)
+	return true
+}
+
+// connectError returns an error if the client can connect to none of its members, and reports
+// whether it ever could.
+func (p *pool) connectError() (hasWorked bool, err error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	kind := ErrUnavailable
+	var explanations []string
+	for _, m := range p.members {
+		if !m.isVerified {
+			continue
+		}
+		if m.connectFailure == nil {
+			return p.hasWorked, nil
+		}
+		kindHere, explanation := explainConnectFailure(m.connectFailure)
+		if kindHere == ErrTLS {
+			kind = ErrTLS
+		}
+		explanations = append(explanations, m.String()+": "+explanation)
+	}
+	return p.hasWorked, errorf(kind, "%s", strings.Join(explanations, "; "))
+}
+
+// describe names the members, and the last failure of any of them unless a call has its own.
+func (p *pool) describe(failure *attempt) string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	var names []string
+	for _, m := range p.members {
+		names = append(names, m.String())
+	}
+	if failure == nil {
+		failure = p.lastFailure
+	}
+	if failure == nil {
+		return strings.Join(names, ", ")
+	}
+	return strings.Join(names, ", ") + "; the last failure: " + failure.String()
+}

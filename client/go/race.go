@@ -1,0 +1,188 @@
+package keel
+
+import (
+	"context"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+)
+
+// An attempt that may be repeated ends after this time, and the next one gets twice as long.
+const (
+	attemptTimeout      = 2 * time.Second
+	attemptDoublingsMax = 4
+)
+
+// A race is a set of attempts of one call that run at the same time, by rules 3, 5 and 6 of
+// docs/clients.md. The caller's goroutine makes the first attempt. Only if that is late, a second
+// goroutine takes over the call, and adds further attempts.
+type race struct {
+	*call
+	ctx     context.Context
+	cancel  context.CancelFunc
+	delay   time.Duration
+	ends    chan *attempt
+	verdict chan *attempt
+	running map[*member]*runner
+	// deferred is an error that counts only if no other attempt brings the reply of the write.
+	deferred *attempt
+}
+
+type runner struct {
+	sentAt time.Time
+	// The member is silent, and another attempt has taken the place of this one.
+	isReplaced bool
+}
+
+// race returns the attempt that decides what happens next. No attempt is running by then.
+func (k *call) race(ctx context.Context, first *member) *attempt {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	r := &race{
+		call: k, ctx: ctx, cancel: cancel, delay: k.client.hedging.delay(k.method),
+		ends: make(chan *attempt), verdict: make(chan *attempt),
+	}
+	late := time.AfterFunc(r.delay, func() { r.supervise(first) })
+	a := r.send(first)
+	if late.Stop() {
+		r.note(a)
+		return a
+	}
+	r.ends <- a
+	return <-r.verdict
+}
+
+func (r *race) send(to *member) *attempt {
+	return r.client.send(r.ctx, to, r.method, r.request, &r.ticket)
+}
+
+func (r *race) note(a *attempt) {
+	if a.err == nil {
+		return
+	}
+	r.isInDoubt = r.isInDoubt || (r.method.effect != reads && a.outcome.mayHaveExecuted())
+	if r.ctx.Err() == nil {
+		r.client.onFailure(a)
+	}
+}
+
+func (r *race) supervise(first *member) {
+	r.running = map[*member]*runner{first: {sentAt: time.Now().Add(-r.delay)}}
+	ticker := time.NewTicker(r.delay / 2)
+	defer ticker.Stop()
+	verdict := r.onTick()
+	for verdict == nil {
+		select {
+		case a := <-r.ends:
+			verdict = r.onEnd(a)
+		case <-ticker.C:
+			verdict = r.onTick()
+		}
+	}
+	// Only their ends tell whether the other attempts were sent.
+	r.cancel()
+	for range len(r.running) {
+		a := <-r.ends
+		r.note(a)
+		if a.err == nil {
+			verdict = a
+		}
+	}
+	r.verdict <- verdict
+}
+
+// onEnd returns the verdict, or nil if the other attempts should go on.
+func (r *race) onEnd(a *attempt) *attempt {
+	wasReplaced := r.running[a.member].isReplaced
+	delete(r.running, a.member)
+	r.note(a)
+	switch {
+	case a.err == nil:
+		return a
+	case wasReplaced:
+	case a.outcome == final, a.outcome == refused && !r.ticket.isValid():
+		return a
+	case a.outcome == refused, a.outcome == sessionGone, a.outcome == replyLost:
+		if r.deferred == nil {
+			r.deferred = a
+		}
+	}
+	for m, other := range r.running {
+		if r.deferred != nil || (!other.isReplaced && !r.client.pool.isSilent(m)) {
+			return nil
+		}
+	}
+	if r.deferred != nil {
+		return r.deferred
+	}
+	return a
+}
+
+// onTick looks after the late attempts. It returns a verdict if all of them have run out of time.
+func (r *race) onTick() *attempt {
+	c := r.client
+	if r.ctx.Err() != nil {
+		return nil
+	}
+	c.noteUse()
+	var newest, stuck *member
+	for m, attempt := range r.running {
+		if newest == nil || attempt.sentAt.After(r.running[newest].sentAt) {
+			newest = m
+		}
+		if attempt.isReplaced {
+			continue
+		}
+		if time.Since(attempt.sentAt) >= r.delay {
+			c.silence.suspect(m, attempt.sentAt)
+		}
+		if c.pool.isSilent(m) {
+			stuck = m
+		}
+	}
+	if !r.isRepeatable() {
+		return nil
+	}
+	if limit := attemptTimeout << min(r.timeouts, attemptDoublingsMax); time.Since(r.running[newest].sentAt) >= limit {
+		return r.timeOut(newest, limit)
+	}
+	if r.deferred == nil {
+		r.addAttempt(stuck)
+	}
+	return nil
+}
+
+func (r *race) timeOut(m *member, limit time.Duration) *attempt {
+	if r.deferred != nil {
+		return r.deferred
+	}
+	r.timeouts++
+	a := &attempt{member: m, outcome: unknown, err: status.Errorf(codes.Unavailable, "no reply within %v", limit)}
+	r.client.pool.onEnd(a)
+	r.client.onFailure(a)
+	return a
+}
+
+// addAttempt replaces the attempt at a silent member, or else hedges the call once. The earlier
+// attempts go on, because their member may answer first, or have the only full reply.
+func (r *race) addAttempt(stuck *member) {
+	// Without a session, a second copy of a write could take effect long after the first.
+	mayHedge := !r.isHedged && !r.method.isLong && (r.method.effect == reads || r.ticket.isValid())
+	if stuck == nil && !mayHedge {
+		return
+	}
+	to := r.client.pool.pickAnother(func(m *member) bool { return r.running[m] != nil })
+	switch {
+	case to == nil:
+		return
+	case stuck != nil:
+		r.running[stuck].isReplaced = true
+	case r.client.hedging.spend():
+		r.isHedged = true
+	default:
+		return
+	}
+	r.running[to] = &runner{sentAt: time.Now()}
+	go func() { r.ends <- r.send(to) }()
+}

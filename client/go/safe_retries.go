@@ -1,0 +1,202 @@
+package keel
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/connectivity"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/peer"
+	"google.golang.org/grpc/status"
+)
+
+// SafeRetries returns a dial option for etcd's clientv3. With it, a put, delete or transaction, and
+// the grant or revocation of a lease, is repeated until its context ends if a member fails or the
+// reply is lost, and the cluster executes it only once:
+//
+//	client, err := clientv3.New(clientv3.Config{
+//		Endpoints:   endpoints,
+//		DialOptions: []grpc.DialOption{keel.SafeRetries()},
+//	})
+//
+// clientv3 still chooses the member, so give it all endpoints. An attempt at a silent member, also
+// that of a read, ends after two seconds. If a write fails although it may have taken effect, the
+// error matches [ErrOutcomeUnknown]; other errors stay as they are. With etcd, writes are left alone.
+func SafeRetries() grpc.DialOption {
+	return grpc.WithChainUnaryInterceptor((&retrier{}).intercept)
+}
+
+// A retrier keeps a session for each connection, because several clients may share one option.
+type retrier struct {
+	sessions sync.Map // *grpc.ClientConn to *sessions
+}
+
+func (r *retrier) sessionsOf(conn *grpc.ClientConn) *sessions {
+	found, isKnown := r.sessions.Load(conn)
+	if isKnown {
+		return found.(*sessions)
+	}
+	if found, isKnown = r.sessions.LoadOrStore(conn, &sessions{}); !isKnown {
+		go func() {
+			for state := conn.GetState(); state != connectivity.Shutdown; state = conn.GetState() {
+				conn.WaitForStateChange(context.Background(), state)
+			}
+			r.sessions.Delete(conn)
+		}()
+	}
+	return found.(*sessions)
+}
+
+func (r *retrier) intercept(ctx context.Context, path string, request, reply any, conn *grpc.ClientConn,
+	invoke grpc.UnaryInvoker, options ...grpc.CallOption) error {
+	k := &interceptedCall{conn: conn, invoke: invoke, options: options, path: path, request: request, reply: reply}
+	switch path {
+	case methodGet.path:
+	case methodTxn.path:
+		if txn, isKnown := request.(*pb.TxnRequest); !isKnown || hasWrites(txn) {
+			k.sessions = r.sessionsOf(conn)
+		}
+	case methodPut.path, methodDelete.path, methodGrant.path, methodRevoke.path:
+		k.sessions = r.sessionsOf(conn)
+	default:
+		return invoke(ctx, path, request, reply, conn, options...)
+	}
+	return k.run(ctx)
+}
+
+func hasWrites(txn *pb.TxnRequest) bool {
+	return slices.ContainsFunc(slices.Concat(txn.GetSuccess(), txn.GetFailure()), func(op *pb.RequestOp) bool {
+		if nested := op.GetRequestTxn(); nested != nil {
+			return hasWrites(nested)
+		}
+		return op.GetRequestRange() == nil
+	})
+}
+
+// An interceptedCall repeats one request on a connection of clientv3.
+type interceptedCall struct {
+	conn           *grpc.ClientConn
+	invoke         grpc.UnaryInvoker
+	options        []grpc.CallOption
+	path           string
+	request, reply any
+	sessions       *sessions // nil for a read
+	ticket         ticket
+	isInDoubt      bool
+	timeouts       int
+}
+
+func (k *interceptedCall) run(ctx context.Context) error {
+	defer k.ticket.release()
+	for failures, setbacks := 0, 0; ; failures++ {
+		if k.sessions != nil && !k.ticket.isValid() {
+			var err error
+			if k.ticket, err = k.sessions.take(ctx, k.openSession); err != nil {
+				return statusOf(err)
+			}
+			if !k.ticket.isValid() {
+				return k.invoke(ctx, k.path, k.request, k.reply, k.conn, k.options...)
+			}
+		}
+		outcome, err := k.send(ctx)
+		if outcome == final {
+			return err
+		}
+		k.isInDoubt = k.isInDoubt || (k.sessions != nil && outcome.mayHaveExecuted())
+		if outcome == sessionGone && k.sessions != nil {
+			k.sessions.forget(&k.ticket)
+		}
+		if outcome == sessionGone || isInternal(err) {
+			setbacks++
+		}
+		if setbacks == setbacksMax || !k.mayRetry(ctx, outcome, err) || !pauseAfter(ctx, failures) {
+			return k.fail(ctx, err)
+		}
+	}
+}
+
+func (k *interceptedCall) send(ctx context.Context) (outcome, error) {
+	ctx, cancel := context.WithTimeout(ctx, attemptTimeout<<min(k.timeouts, attemptDoublingsMax))
+	defer cancel()
+	if pairs := k.ticket.appendTo(nil); pairs != nil {
+		ctx = metadata.AppendToOutgoingContext(ctx, pairs...)
+	}
+	var server peer.Peer
+	err := k.invoke(ctx, k.path, k.request, k.reply, k.conn, append(slices.Clip(k.options), grpc.Peer(&server))...)
+	if status.Code(err) == codes.DeadlineExceeded {
+		k.timeouts++
+	}
+	// gRPC reports a reply above the client's limit like a refusal of the server.
+	if status.Code(err) == codes.ResourceExhausted && strings.HasPrefix(messageOf(err), "grpc: received message") {
+		return replyLost, err
+	}
+	return outcomeOf(err, server.Addr != nil), err
+}
+
+func (k *interceptedCall) mayRetry(ctx context.Context, o outcome, err error) bool {
+	switch o {
+	case sessionGone:
+		return !k.isInDoubt
+	case notDone:
+		// With WithRequireLeader, the application asks to hear that there is no leader.
+		sent, _ := metadata.FromOutgoingContext(ctx)
+		return k.isInDoubt || len(sent.Get("hasleader")) == 0 || messageOf(err) != "etcdserver: no leader"
+	case unreachable:
+		return status.Code(err) == codes.Unavailable || status.Code(err) == codes.DeadlineExceeded
+	}
+	return o == unknown && k.conn.GetState() != connectivity.Shutdown
+}
+
+// fail must hide the status of a write that may have been executed. After some errors, such as an
+// expired token, clientv3 would send it again, and it would get a new sequence.
+func (k *interceptedCall) fail(ctx context.Context, err error) error {
+	switch {
+	case k.isInDoubt && ctx.Err() != nil:
+		return outcomeUnknown(ctx.Err())
+	case k.isInDoubt:
+		return outcomeUnknown(err)
+	case ctx.Err() != nil:
+		return statusOf(ctx.Err())
+	}
+	return err
+}
+
+func (k *interceptedCall) openSession(ctx context.Context) (fields, error) {
+	// Any message type will do that leaves the session among its unknown fields.
+	var reply pb.CompactionResponse
+	open := &interceptedCall{
+		conn: k.conn, invoke: k.invoke, options: k.options,
+		path: methodOpenSession.path, request: &pb.StatusRequest{}, reply: &reply,
+	}
+	err := open.run(ctx)
+	if status.Code(err) == codes.Unimplemented {
+		return nil, ErrUnsupported
+	}
+	return extensionsOf(&reply), err
+}
+
+// statusOf returns the error of a context as gRPC does, and leaves other errors alone.
+func statusOf(err error) error {
+	if errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
+		return status.FromContextError(err).Err()
+	}
+	return err
+}
+
+// pauseAfter reports whether there is time for another attempt.
+func pauseAfter(ctx context.Context, failures int) bool {
+	if failures > 0 {
+		select {
+		case <-time.After(backoffAfter(failures - 1)):
+		case <-ctx.Done():
+		}
+	}
+	return ctx.Err() == nil
+}

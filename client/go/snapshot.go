@@ -1,0 +1,90 @@
+package keel
+
+import (
+	"context"
+	"maps"
+	"slices"
+)
+
+// This is below a server's default limit of 128 operations.
+const readsPerCallMax = 100
+
+// A snapshot reads the store at one revision, and knows the conditions under which all that it has
+// read is still true.
+type snapshot struct {
+	client   *Client
+	revision int64
+	fetched  map[read][]KeyValue
+	used     map[read]bool
+	// expected has the reads of the previous run, which the first call fetches together.
+	expected []read
+}
+
+// fetch makes sure that the results of these reads are in fetched, and that the commit depends on them.
+func (s *snapshot) fetch(ctx context.Context, wanted ...read) error {
+	if s.fetched == nil {
+		s.fetched, s.used = map[read][]KeyValue{}, map[read]bool{}
+	}
+	var missing []read
+	for _, r := range slices.Concat(wanted, s.expected) {
+		if _, isFetched := s.fetched[r]; !isFetched && !slices.Contains(missing, r) {
+			missing = append(missing, r)
+		}
+	}
+	s.expected = nil
+	for reads := range slices.Chunk(missing, readsPerCallMax) {
+		var txn Txn
+		for _, r := range reads {
+			txn.Then = append(txn.Then, opRange(r.request(s.revision)))
+		}
+		result, err := s.client.Commit(ctx, txn)
+		if err != nil {
+			return err
+		}
+		if s.revision == 0 {
+			s.revision = result.Revision
+		}
+		for i, r := range reads {
+			s.fetched[r] = result.Results[i].KeyValues
+		}
+	}
+	for _, r := range wanted {
+		s.used[r] = true
+	}
+	return nil
+}
+
+func (s *snapshot) usedReads() []read { return slices.Collect(maps.Keys(s.used)) }
+
+func (s *snapshot) conditions(isEtcd bool) []Condition {
+	var conditions []Condition
+	for r := range s.used {
+		found, keys := s.fetched[r], r.keys
+		if keys.isSingle() {
+			var revision int64
+			if len(found) > 0 {
+				revision = found[0].ModRevision
+			}
+			conditions = append(conditions, ModRevisionOf(keys.start).Equal(revision))
+			continue
+		}
+		// The keys beyond a full page do not matter.
+		if r.limit != 0 && len(found) == r.limit {
+			if last := found[len(found)-1].Key; r.isDescending {
+				keys.start = last
+			} else {
+				keys.end = last + "\x00"
+			}
+		}
+		// The first condition finds puts, and the others find deletes.
+		conditions = append(conditions, modRevisionsOf(keys).Less(s.revision+1))
+		if isEtcd {
+			for _, kv := range found {
+				conditions = append(conditions, Exists(kv.Key))
+			}
+		} else if len(found) > 0 {
+			conditions = append(conditions, countOf(keys).Equal(int64(len(found))))
+		}
+	}
+	return conditions
+}

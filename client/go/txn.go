@@ -1,0 +1,199 @@
+package keel
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+)
+
+// A Txn is one atomic step: if all conditions are true, the cluster executes the operations of
+// Then, and otherwise those of Else. If an operation fails, nothing is written. A key may be
+// changed only once. To decide in Go what to write, use [Client.Transact].
+type Txn struct {
+	If         []Condition
+	Then, Else []Op
+}
+
+// A TxnResult is the reply to a [Txn].
+type TxnResult struct {
+	// Succeeded reports whether all conditions were true.
+	Succeeded bool
+	// Revision is the revision of the store after the transaction.
+	Revision int64
+	// Results has one element for each operation of the list that was executed.
+	Results []OpResult
+
+	timeMs int64
+}
+
+// An OpResult is the result of an [Op].
+type OpResult struct {
+	KeyValues []KeyValue // the keys that [OpGet] has found
+	Deleted   int64      // the number of keys that [OpDelete] has deleted
+	Counter   int64      // the new value after [OpAdd]
+}
+
+// An Op is an operation of a [Txn].
+type Op struct {
+	request *pb.RequestOp
+	traits
+}
+
+// The traits of a transaction's parts decide how it is sent.
+type traits struct {
+	needsKeel, writes, isLong bool
+	err                       error
+}
+
+func (t *traits) add(other traits) {
+	t.needsKeel = t.needsKeel || other.needsKeel
+	t.writes = t.writes || other.writes
+	t.isLong = t.isLong || other.isLong
+	t.err = cmp.Or(t.err, other.err)
+}
+
+// OpGet reads a key or a prefix.
+func OpGet(keys Range) Op { return opRange(read{keys: keys}.request(0)) }
+
+func opRange(request *pb.RangeRequest) Op {
+	return Op{
+		&pb.RequestOp{Request: &pb.RequestOp_RequestRange{RequestRange: request}},
+		traits{isLong: len(request.RangeEnd) > 0},
+	}
+}
+
+// OpPut stores a value, as [Client.Put] does. With etcd, use the condition [Missing] instead of
+// the option [CreateOnly].
+func OpPut(key string, value any, options ...PutOption) Op {
+	p, err := newPut(key, value, options)
+	op := p.op()
+	op.err = err
+	return op
+}
+
+func (p *put) op() Op {
+	return Op{
+		&pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: p.request()}},
+		traits{writes: true, needsKeel: p.needsKeel()},
+	}
+}
+
+// OpDelete deletes a key or a prefix.
+func OpDelete(keys Range) Op {
+	request := &pb.DeleteRangeRequest{Key: []byte(keys.start), RangeEnd: []byte(keys.end)}
+	return Op{
+		&pb.RequestOp{Request: &pb.RequestOp_RequestDeleteRange{RequestDeleteRange: request}},
+		traits{writes: true, isLong: !keys.isSingle()},
+	}
+}
+
+// OpAdd adds to a counter, as [Client.Add] does.
+func OpAdd(key string, delta int64, options ...AddOption) Op {
+	return opAdd(key, delta, apply(unbounded, options))
+}
+
+func opAdd(key string, delta int64, settings addSettings) Op {
+	add := fields{}.withBytes(fieldAddKey, []byte(key)).withInt(fieldAddDelta, delta)
+	if settings.min != unbounded.min {
+		add = add.withInt(fieldAddMin, settings.min)
+	}
+	if settings.max != unbounded.max {
+		add = add.withInt(fieldAddMax, settings.max)
+	}
+	if settings.placeholder != "" {
+		add = add.withBytes(fieldAddPlaceholder, []byte(settings.placeholder))
+	}
+	request := &pb.RequestOp{}
+	fields{}.withBytes(fieldRequestAdd, add).attachTo(request)
+	return Op{request, traits{writes: true, needsKeel: true}}
+}
+
+func (t Txn) op() Op {
+	request, traits := t.request()
+	return Op{&pb.RequestOp{Request: &pb.RequestOp_RequestTxn{RequestTxn: request}}, traits}
+}
+
+func (t Txn) request() (*pb.TxnRequest, traits) {
+	var all traits
+	request := &pb.TxnRequest{}
+	for _, condition := range t.If {
+		if condition.compare == nil {
+			all.err = errorf(ErrInvalidArgument, "the transaction has an empty Condition")
+			continue
+		}
+		all.add(traits{needsKeel: condition.compare.Target == targetCount, err: condition.err})
+		request.Compare = append(request.Compare, condition.compare)
+	}
+	requestsOf := func(ops []Op) (requests []*pb.RequestOp) {
+		for _, op := range ops {
+			if op.request == nil {
+				op.err = errorf(ErrInvalidArgument, "the transaction has an empty Op")
+			}
+			all.add(op.traits)
+			requests = append(requests, op.request)
+		}
+		return requests
+	}
+	request.Success, request.Failure = requestsOf(t.Then), requestsOf(t.Else)
+	return request, all
+}
+
+// Commit executes a transaction. False conditions are no error: see [TxnResult.Succeeded].
+func (c *Client) Commit(ctx context.Context, txn Txn) (TxnResult, error) {
+	return c.commit(ctx, txn, writes)
+}
+
+// commit sends a transaction that has the given effect if it writes at all.
+func (c *Client) commit(ctx context.Context, txn Txn, effectOfWrites effect) (TxnResult, error) {
+	request, traits := txn.request()
+	if traits.err != nil {
+		return TxnResult{}, traits.err
+	}
+	m := methodTxn
+	if traits.needsKeel {
+		m = methodKeelTxn
+	}
+	m.effect, m.isLong = reads, traits.isLong
+	if traits.writes {
+		m.effect = effectOfWrites
+	}
+	var reply pb.TxnResponse
+	err := c.call(ctx, m, request, &reply)
+	if traits.needsKeel && errors.Is(err, ErrUnsupported) {
+		err = fmt.Errorf("%w: counters and TTLs need Keel, and this server seems to be etcd", err)
+	}
+	if err != nil {
+		return TxnResult{}, err
+	}
+	executed := txn.Else
+	if reply.Succeeded {
+		executed = txn.Then
+	}
+	if len(reply.Responses) != len(executed) {
+		return TxnResult{}, invalidReplyError(m)
+	}
+	return txnResultOf(&reply), nil
+}
+
+func txnResultOf(reply *pb.TxnResponse) TxnResult {
+	result := TxnResult{
+		Succeeded: reply.Succeeded,
+		Revision:  reply.Header.GetRevision(),
+		Results:   make([]OpResult, len(reply.Responses)),
+		timeMs:    extensionsOf(reply).int(fieldTxnTime),
+	}
+	for i, response := range reply.Responses {
+		switch each := response.Response.(type) {
+		case *pb.ResponseOp_ResponseRange:
+			result.Results[i].KeyValues = keyValuesOf(each.ResponseRange.GetKvs())
+		case *pb.ResponseOp_ResponseDeleteRange:
+			result.Results[i].Deleted = each.ResponseDeleteRange.GetDeleted()
+		case nil:
+			result.Results[i].Counter = extensionsOf(response).nested(fieldResponseAdd).int(fieldAddValue)
+		}
+	}
+	return result
+}

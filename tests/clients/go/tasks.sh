@@ -1,0 +1,61 @@
+#!/bin/bash
+# The tasks of the Go library; tests/clients/README.md describes them.
+set -euo pipefail
+
+here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
+library=$(cd "$here/../../../client/go" && pwd)
+task=$1
+out=$2
+shift 2
+
+# The library must also work with this API module, which another generator has made.
+NEWEST_API=go.etcd.io/etcd/api/v3@v3.7.5
+
+export GOWORK=off GOFLAGS=-buildvcs=false
+
+# Follows the README in a new module, and builds its program with the oldest and the newest API module.
+try_installation() {
+  rm -rf "$out/app"
+  mkdir "$out/app"
+  cd "$out/app"
+  awk '/^```/ { inside = ($0 == "```go") && !seen; seen = seen || inside; next } inside' "$library/README.md" > main.go
+  go mod init app
+  go mod edit -replace "keel/client=$library"
+  go get keel/client
+  go build .
+  go get "$NEWEST_API"
+  go mod tidy
+  go vet . keel/client
+}
+
+case $task in
+  build)
+    go -C "$here" build -o "$out/driver" ./driver
+    ;;
+  driver)
+    exec "$out/driver" "$@"
+    ;;
+  check)
+    go -C "$library" test -race -count=1 .
+    ;;
+  lint)
+    unformatted=$(gofmt -l "$library" "$here")
+    if [[ -n $unformatted ]]; then
+      echo "run gofmt -w on these files: $unformatted" >&2
+      exit 1
+    fi
+    for module in "$library" "$here"; do
+      go -C "$module" mod tidy -diff
+      go -C "$module" vet ./...
+    done
+    try_installation
+    ;;
+  bench)
+    go -C "$here" build -o "$out/bench" ./bench
+    exec "$out/bench" "$@"
+    ;;
+  *)
+    echo "unknown task $task: want build, driver, check, lint or bench" >&2
+    exit 2
+    ;;
+esac

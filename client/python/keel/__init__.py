@@ -1,0 +1,120 @@
+"""The client for Keel, a replicated key-value store with etcd's API.
+
+    import keel
+
+    with keel.Client("127.0.0.1:2379") as client:
+        client.put("greeting", "hello")
+        print(client.get("greeting"))
+
+`Client` blocks, and `AsyncClient` has the same methods for asyncio. All errors are subclasses of
+`KeelError`. The logger "keel" reports silent members at INFO, and failed attempts at DEBUG.
+"""
+
+from ._async_client import AsyncClient, Pending
+from ._client import Client
+from ._conditions import (
+    Condition,
+    Operand,
+    count,
+    create_revision,
+    exists,
+    missing,
+    mod_revision,
+    number,
+    value,
+    version,
+)
+from ._entries import Entry, Event
+from ._errors import (
+    AlreadyExistsError,
+    ClosedError,
+    CompactedError,
+    ConflictError,
+    CounterOutOfRangeError,
+    DecodeError,
+    InvalidArgumentError,
+    KeelError,
+    LeaseNotFoundError,
+    LoginError,
+    OutcomeUnknownError,
+    PermissionDeniedError,
+    TlsError,
+    UnavailableError,
+    UnsupportedError,
+    WaitTimeoutError,
+)
+from ._keys import Range, pad, prefix
+from ._lease import AsyncLease, Lease
+from ._locks import AsyncLeadership, AsyncLock, AsyncObserver, Leadership, Lock, Observer
+from ._number import Number
+from ._operations import Add, Delete, Get, Operation, Put, TxnResult
+from ._scan import AsyncScan, Scan
+from ._settings import Tls
+from ._transact import AsyncTransaction, Transaction
+from ._watch import AsyncWatch, Watch
+
+__version__ = "0.1.0"
+
+__all__ = [
+    "Add",
+    "AlreadyExistsError",
+    "AsyncClient",
+    "AsyncLeadership",
+    "AsyncLease",
+    "AsyncLock",
+    "AsyncObserver",
+    "AsyncScan",
+    "AsyncTransaction",
+    "AsyncWatch",
+    "Client",
+    "ClosedError",
+    "CompactedError",
+    "Condition",
+    "ConflictError",
+    "CounterOutOfRangeError",
+    "DecodeError",
+    "Delete",
+    "Entry",
+    "Event",
+    "Get",
+    "InvalidArgumentError",
+    "KeelError",
+    "Leadership",
+    "Lease",
+    "LeaseNotFoundError",
+    "Lock",
+    "LoginError",
+    "Number",
+    "Observer",
+    "Operand",
+    "Operation",
+    "OutcomeUnknownError",
+    "Pending",
+    "PermissionDeniedError",
+    "Put",
+    "Range",
+    "Scan",
+    "Tls",
+    "TlsError",
+    "Transaction",
+    "TxnResult",
+    "UnavailableError",
+    "UnsupportedError",
+    "WaitTimeoutError",
+    "Watch",
+    "count",
+    "create_revision",
+    "exists",
+    "missing",
+    "mod_revision",
+    "number",
+    "pad",
+    "prefix",
+    "value",
+    "version",
+]
+
+# Tracebacks then show keel.ConflictError, and not the private module.
+for _name in __all__:
+    if _name.endswith("Error"):
+        globals()[_name].__module__ = __name__

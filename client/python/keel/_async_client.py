@@ -1,0 +1,284 @@
+"""The client for asyncio."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Coroutine, Generator, Iterable
+from typing import Any, Callable, TypeVar, overload
+
+from ._conditions import Condition
+from ._core.waiting import ASYNCIO
+from ._entries import Entry
+from ._keys import Key, Range, narrow
+from ._lease import AsyncLease, grant
+from ._locks import AsyncLeadership, AsyncLock, AsyncObserver, acquire, find_leader
+from ._operations import Add, LeaseOrId, Operation, Txn, TxnResult
+from ._scan import AsyncScan
+from ._settings import Duration, Tls, make_settings
+from ._store import Store
+from ._transact import AsyncTransaction, transact
+from ._watch import AsyncWatch
+
+T = TypeVar("T")
+L = TypeVar("L", bound=AsyncLease)
+
+
+class Pending(Coroutine[Any, Any, L]):
+    """A lease, lock or leadership to come. Get it with `await`, or hold it with `async with`."""
+
+    def __init__(self, coroutine: Coroutine[Any, Any, L]) -> None:
+        self._coroutine = coroutine
+
+    # These make it a coroutine, which asyncio.create_task accepts.
+    def send(self, value: Any) -> Any:
+        return self._coroutine.send(value)
+
+    def throw(self, *exception: Any) -> Any:
+        return self._coroutine.throw(*exception)
+
+    def close(self) -> None:
+        self._coroutine.close()
+
+    def __await__(self) -> Generator[Any, None, L]:
+        return self._coroutine.__await__()
+
+    async def __aenter__(self) -> L:
+        self._lease = await self._coroutine
+        return self._lease
+
+    async def __aexit__(self, kind: object, error: object, traceback: object) -> None:
+        await self._lease.__aexit__(kind, error, traceback)
+
+
+class AsyncClient:
+    """The `Client` for asyncio, with the same arguments and behaviour.
+
+    It belongs to no event loop, so it may be made before the loop starts. A call whose task is
+    cancelled ends at once; a write that was already sent may still take effect.
+    """
+
+    def __init__(
+        self,
+        endpoints: str | Iterable[str] | None = None,
+        *,
+        tls: Tls | None = None,
+        user: str | None = None,
+        password: str | None = None,
+        timeout: Duration = 30,
+        connect_timeout: Duration = 2,
+        discover: bool = True,
+    ) -> None:
+        settings = make_settings(endpoints, tls, user, password, timeout, connect_timeout, discover)
+        self._store = Store(settings, ASYNCIO)
+
+    @overload
+    async def get(self, key: Key, *, timeout: Duration | None = ...) -> str | None: ...
+    @overload
+    async def get(self, key: Key, type: type[T], *, timeout: Duration | None = ...) -> T | None: ...
+    async def get(self, key: Key, type: type[Any] = str, *, timeout: Duration | None = None) -> Any:
+        """Returns the value of a key as the given type, or None if the key does not exist."""
+        return await self._store.get(key, type, timeout)
+
+    @overload
+    async def entry(
+        self, key: Key, *, revision: int = ..., timeout: Duration | None = ...
+    ) -> Entry[str] | None: ...
+    @overload
+    async def entry(
+        self, key: Key, type: type[T], *, revision: int = ..., timeout: Duration | None = ...
+    ) -> Entry[T] | None: ...
+    async def entry(
+        self, key: Key, type: type[Any] = str, *, revision: int = 0, timeout: Duration | None = None
+    ) -> Entry[Any] | None:
+        """Returns a key with its metadata, now or at an earlier revision, or None."""
+        return await self._store.entry(key, type, revision, timeout)
+
+    async def put(
+        self,
+        key: Key,
+        value: object,
+        *,
+        ttl: Duration | None = None,
+        lease: LeaseOrId | None = None,
+        create_only: bool = False,
+        timeout: Duration | None = None,
+    ) -> int:
+        """Writes a key, and returns the revision.
+
+        Text is stored as UTF-8, numbers as decimal text, bytes as they are, and Protobuf messages
+        in binary. Other values become JSON: dataclasses, Pydantic models, dicts and lists.
+
+        The cluster deletes the key after `ttl`, or when `lease` ends. Without either, the key
+        loses the one that it had. With `create_only`, an existing key raises `AlreadyExistsError`.
+        """
+        return await self._store.put(key, value, ttl, lease, create_only, timeout)
+
+    async def delete(self, key: Key | Range, *, timeout: Duration | None = None) -> int:
+        """Deletes a key, or a range such as `keel.prefix("users/")`. Returns the number of keys."""
+        return await self._store.delete(key, timeout)
+
+    @overload
+    def scan(
+        self,
+        prefix: Key | Range,
+        *,
+        reverse: bool = ...,
+        limit: int | None = ...,
+        after: Key | None = ...,
+        page_size: int = ...,
+        revision: int = ...,
+    ) -> AsyncScan[str]: ...
+    @overload
+    def scan(
+        self,
+        prefix: Key | Range,
+        type: type[T],
+        *,
+        reverse: bool = ...,
+        limit: int | None = ...,
+        after: Key | None = ...,
+        page_size: int = ...,
+        revision: int = ...,
+    ) -> AsyncScan[T]: ...
+    def scan(
+        self,
+        prefix: Key | Range,
+        type: type[Any] = str,
+        *,
+        reverse: bool = False,
+        limit: int | None = None,
+        after: Key | None = None,
+        page_size: int = 1000,
+        revision: int = 0,
+    ) -> AsyncScan[Any]:
+        """Iterates over the entries with a prefix or in a range, sorted by key, at one revision.
+
+        It yields at most `limit` entries. To get the next ones, pass the last key as `after`.
+        """
+        keys = narrow(prefix, after, reverse)
+        return AsyncScan(self._store, keys, type, reverse, limit, page_size, revision)
+
+    async def add(
+        self,
+        key: Key,
+        delta: int = 1,
+        *,
+        min: int | None = None,
+        max: int | None = None,
+        timeout: Duration | None = None,
+    ) -> int:
+        """Adds to a counter, and returns its new value. A missing key counts as 0.
+
+        If the sum is outside the bounds, it raises `CounterOutOfRangeError` and changes nothing.
+        """
+        return await self._store.add(Add(key, delta, min=min, max=max), timeout)
+
+    async def ttl(self, key: Key, *, timeout: Duration | None = None) -> float | None:
+        """Returns the seconds until a key expires, or None if it is missing or has no TTL."""
+        return await self._store.ttl(key, timeout)
+
+    async def renew(self, key: Key, ttl: Duration, *, timeout: Duration | None = None) -> bool:
+        """Gives a key a new TTL. Returns False if the key does not exist."""
+        return await self._store.renew(key, ttl, timeout)
+
+    async def txn(
+        self,
+        *,
+        when: Iterable[Condition] = (),
+        then: Iterable[Operation] = (),
+        otherwise: Iterable[Operation] = (),
+        timeout: Duration | None = None,
+    ) -> TxnResult:
+        """Runs `then` if all conditions hold, and else `otherwise`, as one atomic step.
+
+        For example: `await client.txn(when=[keel.missing("a")], then=[keel.Put("a", 1)])`.
+        """
+        return await self._store.txn(Txn(when, then, otherwise), timeout)
+
+    async def transact(
+        self,
+        function: Callable[[AsyncTransaction], Awaitable[T]],
+        *,
+        timeout: Duration | None = None,
+    ) -> T:
+        """Runs a function as one transaction, and returns its result.
+
+        If another client changes a key that the function has read, the function runs again, so it
+        should change nothing outside the transaction. If it raises an exception, nothing is
+        written. If the conflicts last until the timeout, this raises `ConflictError`.
+        """
+        return await transact(self._store, lambda each: function(AsyncTransaction(each)), timeout)
+
+    @overload
+    def watch(
+        self, key: Key | Range, *, start: int = ..., previous: bool = ...
+    ) -> AsyncWatch[str]: ...
+    @overload
+    def watch(
+        self, key: Key | Range, type: type[T], *, start: int = ..., previous: bool = ...
+    ) -> AsyncWatch[T]: ...
+    def watch(
+        self, key: Key | Range, type: type[Any] = str, *, start: int = 0, previous: bool = False
+    ) -> AsyncWatch[Any]:
+        """Watches a key, or a range such as `keel.prefix("users/")`.
+
+        The watch has all changes from now on, or from the revision `start` on. With `previous`,
+        each event also has the key as it was before.
+        """
+        return AsyncWatch(self._store, key, type, start, previous)
+
+    def lease(self, ttl: Duration = 10) -> Pending[AsyncLease]:
+        """Grants a lease, and keeps it alive. If this program dies, it ends after `ttl`."""
+
+        async def begin() -> AsyncLease:
+            return AsyncLease(self._store, await grant(self._store, ttl))
+
+        return Pending(begin())
+
+    def lock(
+        self, name: Key, *, ttl: Duration = 10, wait: Duration | None = None
+    ) -> Pending[AsyncLock]:
+        """Waits for a lock, which is not reentrant. If this program dies, it is free after `ttl`.
+
+        If others hold it for longer than `wait`, this raises `WaitTimeoutError`.
+        """
+
+        async def begin() -> AsyncLock:
+            return AsyncLock(self._store, await acquire(self._store, name, b"", ttl, wait))
+
+        return Pending(begin())
+
+    def campaign(
+        self, name: Key, value: object, *, ttl: Duration = 10, wait: Duration | None = None
+    ) -> Pending[AsyncLeadership]:
+        """Waits until this client is elected, as `lock` does. Others then see its `value`."""
+
+        async def begin() -> AsyncLeadership:
+            return AsyncLeadership(self._store, await acquire(self._store, name, value, ttl, wait))
+
+        return Pending(begin())
+
+    @overload
+    async def leader(self, name: Key) -> Entry[str] | None: ...
+    @overload
+    async def leader(self, name: Key, type: type[T]) -> Entry[T] | None: ...
+    async def leader(self, name: Key, type: type[Any] = str) -> Entry[Any] | None:
+        """Returns the key and the value of an election's leader, or None if nobody is elected."""
+        return await find_leader(self._store, name, type)
+
+    @overload
+    def observe(self, name: Key) -> AsyncObserver[str]: ...
+    @overload
+    def observe(self, name: Key, type: type[T]) -> AsyncObserver[T]: ...
+    def observe(self, name: Key, type: type[Any] = str) -> AsyncObserver[Any]:
+        """Iterates over the leader of an election, and then over each new leader or value."""
+        return AsyncObserver(self._store, name, type)
+
+    async def aclose(self) -> None:
+        """Revokes the leases, ends all calls and watches, and closes the connections."""
+        await self._store.close()
+
+    async def __aenter__(self) -> AsyncClient:
+        return self
+
+    async def __aexit__(self, *exception: object) -> None:
+        await self.aclose()

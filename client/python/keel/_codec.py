@@ -1,0 +1,175 @@
+"""Turns values into the bytes that Keel stores, and back, as the clients in other languages do."""
+
+from __future__ import annotations
+
+import collections.abc
+import dataclasses
+import datetime
+import decimal
+import enum
+import functools
+import json
+import re
+import types
+import typing
+import uuid
+from typing import Any, TypeVar
+
+from ._errors import DecodeError, InvalidArgumentError
+from ._keys import decode_key
+from ._number import Number
+
+T = TypeVar("T")
+
+_INTEGER = re.compile(rb"-?[0-9]+")
+_UNIONS = (typing.Union, getattr(types, "UnionType", typing.Union))
+_TIMES = (datetime.date, datetime.time)
+_TEXTS = (uuid.UUID, decimal.Decimal)
+_SEQUENCES: dict[type, type] = {
+    list: list,
+    tuple: tuple,
+    set: set,
+    frozenset: frozenset,
+    collections.abc.Sequence: list,
+}
+
+
+def encode(value: Any) -> bytes:
+    if isinstance(value, bytes):
+        return value
+    try:
+        if isinstance(value, str):
+            return value.encode()
+        if isinstance(value, (bytearray, memoryview)):
+            return bytes(value)
+        if isinstance(value, Number):
+            return str(value).encode()
+        if isinstance(value, float):
+            return float.__repr__(value).removesuffix(".0").encode()
+        if hasattr(value, "SerializeToString"):
+            return bytes(value.SerializeToString())
+        if value is None:
+            raise TypeError("delete the key instead")
+        return json.dumps(
+            value,
+            default=_to_json,
+            separators=(",", ":"),
+            sort_keys=True,
+            ensure_ascii=False,
+            allow_nan=False,
+        ).encode()
+    except (TypeError, ValueError, RecursionError) as error:
+        raise InvalidArgumentError(f"cannot store this {type(value).__name__}: {error}") from None
+
+
+def _to_json(value: Any) -> Any:
+    if dataclasses.is_dataclass(value):
+        return {field.name: getattr(value, field.name) for field in dataclasses.fields(value)}
+    if hasattr(value, "model_dump"):
+        return value.model_dump(mode="json", by_alias=True)
+    if isinstance(value, enum.Enum):
+        return value.value
+    if isinstance(value, _TIMES):
+        return value.isoformat()
+    if isinstance(value, (Number, *_TEXTS)):
+        return str(value)
+    if isinstance(value, (set, frozenset)):
+        return sorted(value)
+    raise TypeError(f"{type(value).__name__} has no JSON form; use a dataclass, a dict or bytes")
+
+
+def decode(key: bytes, data: bytes, kind: type[T]) -> T:
+    """Returns the value of a key as the given type."""
+    try:
+        value: T = _decode(data, kind)
+        return value
+    except Exception as error:  # Constructors and validators raise errors of their own.
+        name = getattr(kind, "__name__", kind)
+        raise DecodeError(f"cannot read the key {decode_key(key)!r} as {name}: {error}") from error
+
+
+def _decode(data: bytes, kind: Any) -> Any:
+    if kind is str:
+        return data.decode()
+    if kind is bytes:
+        return data
+    if kind is int:
+        if not _INTEGER.fullmatch(data):
+            raise ValueError("the value is not a decimal number")
+        return int(data)
+    if kind is float:
+        return float(data)
+    if hasattr(kind, "FromString"):
+        return kind.FromString(data)
+    if isinstance(kind, enum.EnumMeta) and issubclass(kind, str):
+        return kind(data.decode())
+    return _from_json(json.loads(data), kind)
+
+
+@functools.lru_cache(maxsize=1024)
+def _find_fields(kind: Any) -> dict[str, Any]:
+    hints = typing.get_type_hints(kind)
+    return {field.name: hints[field.name] for field in dataclasses.fields(kind) if field.init}
+
+
+def _expect(value: Any, *kinds: type) -> Any:
+    if not isinstance(value, kinds) or (isinstance(value, bool) and bool not in kinds):
+        raise TypeError(f"want {kinds[0].__name__}, but found {type(value).__name__}")
+    return value
+
+
+def _from_json(value: Any, hint: Any) -> Any:
+    """Converts parsed JSON to the type of a hint."""
+    kind, arguments = typing.get_origin(hint) or hint, typing.get_args(hint)
+    if kind in _UNIONS:
+        if value is None and type(None) in arguments:
+            return None
+        for option in arguments[:-1]:
+            try:
+                return _from_json(value, option)
+            except (TypeError, ValueError):
+                continue
+        return _from_json(value, arguments[-1])
+    if kind is Any or kind is object or not isinstance(kind, type):
+        return value
+    if hasattr(kind, "model_validate_json"):
+        return kind.model_validate_json(json.dumps(value))
+    if dataclasses.is_dataclass(kind):
+        # Unknown fields are ignored and missing ones keep their defaults, so that old and new
+        # versions of a program work together.
+        fields = _find_fields(kind)
+        known = {name: each for name, each in _expect(value, dict).items() if name in fields}
+        return kind(**{name: _from_json(each, fields[name]) for name, each in known.items()})
+    if kind in _SEQUENCES:
+        # Go writes an empty slice or map as null.
+        items = [] if value is None else _expect(value, list)
+        if kind is tuple and arguments and arguments[-1] is not ...:
+            if len(items) != len(arguments):
+                raise ValueError(f"want {len(arguments)} items, but found {len(items)}")
+            return tuple(map(_from_json, items, arguments))
+        items = [_from_json(each, arguments[0] if arguments else Any) for each in items]
+        return _SEQUENCES[kind](items)
+    if issubclass(kind, collections.abc.Mapping):
+        key_hint, item_hint = arguments or (Any, Any)
+        return {
+            int(name) if key_hint is int else _from_json(name, key_hint): _from_json(
+                each, item_hint
+            )
+            for name, each in ({} if value is None else _expect(value, dict)).items()
+        }
+    return _from_json_scalar(value, kind)
+
+
+def _from_json_scalar(value: Any, kind: Any) -> Any:
+    if kind is float:
+        return float(_expect(value, float, int))
+    if issubclass(kind, _TIMES):
+        return kind.fromisoformat(_expect(value, str).replace("Z", "+00:00"))
+    if issubclass(kind, _TEXTS):
+        return kind(str(value))
+    if issubclass(kind, enum.Enum):
+        return kind(value)
+    if issubclass(kind, tuple) and hasattr(kind, "_fields"):
+        hints = typing.get_type_hints(kind)
+        return kind(*map(_from_json, _expect(value, list), (hints.get(f) for f in kind._fields)))
+    return _expect(value, kind)

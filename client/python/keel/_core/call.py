@@ -1,0 +1,228 @@
+"""Brings a call to its end when its first attempt could not start, is late, or has failed."""
+
+from __future__ import annotations
+
+import asyncio
+import copy
+import time
+from typing import TYPE_CHECKING, Any
+
+from .._errors import KeelError, OutcomeUnknownError, UnavailableError
+from .failure import Failure, Outcome
+from .members import Member
+from .methods import AUTHENTICATE, Method
+from .session import Session
+from .transport import Attempt
+from .waiting import Signal, backoff_s
+
+if TYPE_CHECKING:
+    from .engine import Engine
+
+# An attempt that may be repeated ends after this time, and the next one gets twice as long.
+_ATTEMPT_TIMEOUT_S = 2.0
+# A member that returns internal errors or refuses new tokens this often will go on doing so.
+_STRIKES_MAX = 3
+
+
+class Call:
+    """One request and its result. It belongs to its caller until a `Retrier` takes it over."""
+
+    session: Session | None = None
+    sequence = 0
+    reply = b""
+    error: BaseException | None = None
+
+    def __init__(self, method: Method[Any], request: bytes, timeout_s: float) -> None:
+        self.method = method
+        self.request = request
+        self.timeout_s = timeout_s
+        self.began = time.monotonic()
+        self.done = Signal()
+
+    @property
+    def is_repeatable(self) -> bool:
+        return self.session is not None or not self.method.writes or self.method.is_idempotent
+
+    def leave_session(self) -> None:
+        session, self.session = self.session, None
+        if session is not None:
+            session.release(self.sequence)
+
+    def finish(self, reply: bytes = b"", error: BaseException | None = None) -> None:
+        if not self.done.is_set:
+            self.reply, self.error = reply, error
+            self.leave_session()
+            self.done.set()
+
+
+class Retrier:
+    """Runs the attempts of one call, by rules 2, 3 and 6 for silent members."""
+
+    def __init__(self, engine: Engine, call: Call, first: tuple[Attempt, Member] | None) -> None:
+        self._engine = engine
+        self._call = call
+        self._running: dict[Attempt, Member] = dict([first] if first else [])
+        self._replaced: set[Attempt] = set()  # attempts at silent members that have a successor
+        self._ended: asyncio.Queue[Attempt] = asyncio.Queue()
+        self._verdict: Failure | None = None  # a refusal that waits for the other attempts
+        self._failed_at: Member | None = None
+        self._last_failure = ""
+        self._may_be_executed = False
+        self._is_hedged = False
+        self._retries = self._timeouts = self._internal_errors = self._refused_tokens = 0
+        self._timer = engine.loop.call_at(call.began + call.timeout_s, self._give_up)
+        self._task = engine.spawn(self._run())
+
+    def note_end(self, attempt: Attempt) -> None:
+        if attempt.failure is not None:
+            self._ended.put_nowait(attempt)
+        elif attempt in self._running:
+            self._engine.note_reply(self._call, attempt, self._running.pop(attempt))
+            self._finish(attempt.reply)
+
+    def check(self, now: float) -> None:
+        """Times out, hedges or replaces the attempts that are late."""
+        call, engine = self._call, self._engine
+        delay_s = engine.hedging.latency_of(call.method).delay_s
+        timeout_s = _ATTEMPT_TIMEOUT_S * (1 << min(self._timeouts, 4))
+        for attempt, member in list(self._running.items()):
+            age_s = now - attempt.sent_at
+            if call.is_repeatable and age_s >= timeout_s:
+                attempt.cancel("DEADLINE_EXCEEDED", f"no reply within {timeout_s:g} s")
+            elif attempt not in self._replaced and (age_s >= delay_s or member.is_silent):
+                engine.silence.note_late_call(member, attempt.sent_at)
+                may_run_twice = call.session is not None or not call.method.writes
+                if may_run_twice and self._verdict is None:
+                    self._send_elsewhere(attempt, member, now)
+
+    def _send_elsewhere(self, late: Attempt, member: Member, now: float) -> None:
+        # The late attempt goes on, because it may be answered first, or have the only full reply.
+        if not member.is_silent and (self._is_hedged or self._call.method.is_long):
+            return
+        other = self._engine.members.pick_another(now, {each.id for each in self._running.values()})
+        if other is None or other is member:
+            return
+        if member.is_silent:
+            self._replaced.add(late)
+        elif self._engine.hedging.take_token():
+            self._is_hedged = True
+        else:
+            return
+        self._send(other)
+
+    def _send(self, member: Member) -> None:
+        attempt = self._engine.make_attempt(self._call, member)
+        self._running[attempt] = member
+        attempt.start(lambda: self._engine.post(self.note_end, attempt))
+
+    def _has_active_attempt(self) -> bool:
+        return any(
+            attempt not in self._replaced and not member.is_silent
+            for attempt, member in self._running.items()
+        )
+
+    async def _run(self) -> None:
+        try:
+            if not self._running:
+                await self._try_again()
+            while not self._call.done.is_set:
+                await self._handle_failure(await self._ended.get())
+        except Exception as error:
+            self.fail(error)
+
+    async def _try_again(self) -> None:
+        call, engine = self._call, self._engine
+        await engine.prepare(needs_login=call.method is not AUTHENTICATE)
+        has_waited = False
+        while call.method.writes and call.session is None and not engine.is_etcd:
+            session = engine.session
+            if session is None:
+                await engine.prepare(needs_session=True)
+            elif sequence := session.take(has_waited):
+                call.session, call.sequence = session, sequence
+            else:
+                await session.wait_for_room()
+                has_waited = True
+        self._send(engine.members.pick(time.monotonic(), avoid=self._failed_at))
+
+    async def _handle_failure(self, attempt: Attempt) -> None:
+        failure, member = attempt.failure, self._running.pop(attempt)
+        assert failure is not None
+        outcome = failure.outcome
+        self._failed_at, self._last_failure = member, f"{member.address}: {failure}"
+        self._engine.note_failure(member, attempt.connection, failure)
+        self._may_be_executed |= outcome in (Outcome.UNKNOWN, Outcome.REPLY_LOST)
+        self._timeouts += failure.code == "DEADLINE_EXCEEDED"
+        self._internal_errors += failure.is_ambiguous
+        self._refused_tokens = self._refused_tokens + 1 if outcome is Outcome.NEEDS_LOGIN else 0
+
+        if outcome is Outcome.NEEDS_LOGIN:
+            can_log_in = self._engine.login.note_refusal(attempt.metadata)
+            is_lasting = not can_log_in or self._refused_tokens > _STRIKES_MAX
+        elif outcome is Outcome.UNKNOWN:
+            is_lasting = not self._call.is_repeatable or self._internal_errors >= _STRIKES_MAX
+        else:
+            is_lasting = outcome not in (Outcome.NOT_SENT, Outcome.NOT_DONE)
+        if is_lasting and attempt not in self._replaced:
+            if outcome is Outcome.REFUSED and not failure.is_refusal_at_entry:
+                # In a session, this is the reply of the one execution of the write.
+                return self._finish(error=failure.to_error())
+            self._verdict = self._verdict or failure
+
+        if self._verdict is not None:
+            # Another attempt may still execute the write, or get its full reply.
+            if not (self._running and self._call.method.writes):
+                await self._apply(self._verdict)
+        elif not self._has_active_attempt():
+            await self._pause(outcome)
+            if not self._has_active_attempt():
+                await self._try_again()
+
+    async def _apply(self, verdict: Failure) -> None:
+        if verdict.outcome is not Outcome.SESSION_GONE:
+            raise verdict.to_error()
+        self._engine.forget_session(self._call.session)
+        if self._may_be_executed and not self._call.method.is_idempotent:
+            raise verdict.to_error()
+        self._call.leave_session()
+        self._verdict = None
+        await self._pause(verdict.outcome)
+        await self._try_again()
+
+    async def _pause(self, outcome: Outcome) -> None:
+        # Each other member gets an attempt at once, and then the client waits.
+        self._retries += 1
+        rounds, place = divmod(self._retries, max(1, len(self._engine.members.voters())))
+        if place == 0 or outcome is Outcome.NOT_DONE:
+            await asyncio.sleep(backoff_s(max(0, rounds - 1)))
+
+    def _give_up(self) -> None:
+        engine = self._engine
+        if not engine.discovery.connected.is_set:
+            return self.fail(engine.discovery.explain())
+        names = ", ".join(str(member.address) for member in engine.members.all)
+        message = f"no answer within {self._call.timeout_s:.3g} s from {names}"
+        if last_failure := self._last_failure or engine.last_failure:
+            message += f"; the last failure was at {last_failure}"
+        self.fail(UnavailableError(message))
+
+    def fail(self, error: Exception) -> None:
+        """Ends the call with an error that says nothing about its attempts."""
+        unsettled = any(
+            each.failure is None or each.failure.outcome in (Outcome.UNKNOWN, Outcome.REPLY_LOST)
+            for each in self._running
+        )
+        if self._call.method.writes and (self._may_be_executed or unsettled):
+            error = OutcomeUnknownError(f"the outcome of the write is unknown: {error}")
+        elif isinstance(error, KeelError):
+            error = copy.copy(error)  # Several calls may have waited for the same failed login.
+        self._finish(error=error)
+
+    def _finish(self, reply: bytes = b"", error: Exception | None = None) -> None:
+        self._engine.retriers.pop(self._call, None)
+        self._timer.cancel()
+        self._task.cancel()
+        running, self._running = self._running, {}
+        self._call.finish(reply, error)
+        for attempt in running:
+            attempt.cancel()

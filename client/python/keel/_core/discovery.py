@@ -1,0 +1,156 @@
+"""Makes the first contact with the cluster, and finds its members and its leader."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import math
+import threading
+import time
+from typing import TYPE_CHECKING
+
+from .. import _proto as pb
+from .._errors import InvalidArgumentError, KeelError, TlsError, UnavailableError
+from .._settings import Address
+from .failure import Failure, Outcome
+from .members import Member
+from .methods import MEMBER_LIST, STATUS
+from .tls import diagnose
+from .waiting import ASYNCIO, SharedTask, Signal
+
+if TYPE_CHECKING:
+    from .engine import Engine
+
+_QUERY_TIMEOUT_S = 2.0
+_QUERY_GAP_S = 0.05
+_REFRESH_S = 10.0
+_REFRESH_WITHOUT_LEADER_S = 0.5
+
+
+class Discovery:
+    def __init__(self, engine: Engine, has_connected: bool) -> None:
+        self.connected = Signal()
+        self.connected.is_set = has_connected
+        self.connect = SharedTask(self._connect)
+        self._engine = engine
+        self._members = engine.members
+        self._querying: set[Member] = set()
+        self._again: set[Member] = set()
+        self._failures: dict[Member, Failure] = {}
+        self._diagnoses: dict[Member, KeelError | None] = {}
+        self._refreshed_at = self._listed_at = -math.inf
+        self._is_status_refused = False
+
+    async def _connect(self) -> None:
+        """Waits for the first answer of any seed, or raises the reason why there is none."""
+        settings = self._engine.settings
+        deadline = time.monotonic() + settings.connect_timeout_s
+        self._failures, self._diagnoses = {}, {}
+        while True:
+            self.refresh()
+            if await ASYNCIO.wait(self.connected, 0.1):
+                return
+            for member, failure in self._failures.items():
+                if member not in self._diagnoses and failure.code != "DEADLINE_EXCEEDED":
+                    self._diagnose(member)
+            found = [self._diagnoses.get(member) for member in self._members.all]
+            if all(isinstance(each, TlsError) for each in found) or time.monotonic() >= deadline:
+                raise self.explain()
+
+    def _diagnose(self, member: Member) -> None:
+        diagnoses, tls = self._diagnoses, self._engine.settings.tls
+        diagnoses[member] = None
+
+        def run() -> None:
+            diagnoses[member] = diagnose(member.address, tls)
+
+        threading.Thread(target=run, name="keel-diagnosis", daemon=True).start()
+
+    def explain(self) -> KeelError:
+        """Returns the error for a client that has never reached its cluster."""
+        found = {member: self._diagnoses.get(member) for member in self._members.all}
+        reasons = "; ".join(
+            str(error or f"{member.address}: {self._failures.get(member, 'no answer')}")
+            for member, error in found.items()
+        )
+        if any(isinstance(error, TlsError) for error in found.values()):
+            return TlsError(f"TLS has failed: {reasons}")
+        return UnavailableError(
+            f"no endpoint answers ({reasons}): check the endpoints, and that the cluster runs"
+        )
+
+    def refresh_if_due(self, now: float) -> None:
+        is_urgent = self._members.leader is None and not self._is_status_refused
+        interval_s = _REFRESH_WITHOUT_LEADER_S if is_urgent else _REFRESH_S
+        if self.connected.is_set and now >= self._refreshed_at + interval_s:
+            self.refresh()
+
+    def refresh(self) -> None:
+        """Queries all members. Each has its own task, so that a silent one delays no other."""
+        self._refreshed_at = time.monotonic()
+        for member in self._members.all:
+            self._query_soon(member)
+
+    def _query_soon(self, member: Member) -> None:
+        self._again.add(member)
+        if member not in self._querying:
+            self._querying.add(member)
+            self._engine.spawn(self._keep_querying(member))
+
+    async def _keep_querying(self, member: Member) -> None:
+        try:
+            while member in self._again:
+                self._again.remove(member)
+                await self._query(member)
+                await asyncio.sleep(_QUERY_GAP_S)
+        finally:
+            self._querying.remove(member)
+
+    async def _query(self, member: Member) -> None:
+        began = time.monotonic()
+        timeout_s = _QUERY_TIMEOUT_S
+        if not self.connected.is_set:
+            timeout_s = max(timeout_s, self._engine.settings.connect_timeout_s)
+        status = await self._engine.query(member, STATUS, pb.StatusRequest(), timeout_s)
+        if isinstance(status, Failure):
+            self._failures[member] = status
+            if status.is_from_server:
+                self.connected.set()
+            if status.is_from_server and status.outcome is Outcome.REFUSED:
+                # Some versions of etcd tell only root their status.
+                self._is_status_refused = True
+                await self._list(member)
+            return
+        took_s = time.monotonic() - began
+        member.round_trip_s = min(member.round_trip_s or took_s, took_s)
+        member.is_learner = status.isLearner
+        self._members.identify(member, status.header.cluster_id, status.header.member_id)
+        self._members.note_leader(member, status.leader, status.raftTerm)
+        self.connected.set()
+        if self._listed_at < self._refreshed_at and self._members.belongs(member):
+            await self._list(member)
+
+    async def _list(self, member: Member) -> None:
+        if not self._engine.settings.discovers:
+            return
+        reply = await self._engine.query(
+            member, MEMBER_LIST, pb.MemberListRequest(), _QUERY_TIMEOUT_S
+        )
+        if isinstance(reply, Failure):
+            return
+        self._members.identify(member, reply.header.cluster_id, reply.header.member_id)
+        if not self._members.belongs(member):
+            return
+        self._listed_at = time.monotonic()
+        addresses = []
+        for url in (url for each in reply.members for url in each.clientURLs):
+            with contextlib.suppress(InvalidArgumentError):
+                addresses.append(Address.parse(url, member.address.has_tls))
+        known = self._members.all
+        # A client that uses TLS must never send its password or its data without it.
+        secure = [each for each in addresses if each.has_tls or not member.address.has_tls]
+        for gone in self._members.set_listed(secure):
+            self._engine.connector.retire(gone.address)
+        for each in self._members.all:
+            if each not in known:
+                self._query_soon(each)

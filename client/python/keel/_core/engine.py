@@ -1,0 +1,319 @@
+"""Sends the calls of one client in one process.
+
+The caller's own thread sends the first attempt of a call to the leader, and usually gets the reply.
+If the attempt fails, or a tick finds it late, a `Retrier` on the engine's thread takes over. The
+thread that removes a call from `_direct` decides how it goes on.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import math
+import threading
+import time
+from typing import Any
+
+from .. import _proto as pb
+from .._errors import ClosedError, OutcomeUnknownError, UnavailableError, UnsupportedError
+from .._settings import Settings
+from .call import Call, Retrier
+from .discovery import Discovery
+from .failure import Failure, Outcome
+from .hedging import Hedging
+from .leases import LeaseKeeper
+from .login import Login
+from .loop import LoopThread
+from .members import Member, Members
+from .methods import AUTHENTICATE, OPEN_SESSION, Method, Reply
+from .session import Session
+from .silence import TICK_S, SilenceDetector
+from .tls import TlsFiles
+from .transport import Attempt, Connection, Connector
+from .waiting import ASYNCIO, SharedTask, Signal, Waiter, backoff_s
+from .watches import WatchStream
+
+_log = logging.getLogger("keel")
+
+# The ticks go on for this time after a call, so that the next one need not wake the thread.
+_LINGER_S = 0.25
+# A lease that cannot be revoked within this time is left to expire.
+_CLOSE_TIMEOUT_S = 1.0
+
+
+class Engine:
+    """Any thread may use `call`, `post` and `closed_error`. The rest is for the engine's thread."""
+
+    def __init__(self, settings: Settings, files: TlsFiles, parent: Engine | None) -> None:
+        """`parent` is the client's engine in the process from which this one was forked."""
+        self.settings = settings
+        self.connector = Connector(files)
+        self.members = Members(settings.seeds)
+        if parent is not None:
+            self.members.set_listed(member.address for member in parent.members.all)
+            self.members.cluster_id = parent.members.cluster_id
+        self.hedging = Hedging()
+        self.discovery: Discovery = Discovery(
+            self, bool(parent and parent.discovery.connected.is_set)
+        )
+        self.silence = SilenceDetector(self)
+        self.login = Login(self)
+        self.watches = WatchStream(self)
+        self.leases: set[LeaseKeeper] = set()
+        self.session: Session | None = None
+        self.is_etcd = False
+        self.retriers: dict[Call, Retrier] = {}
+        self.last_failure = ""
+        self._open_session_task = SharedTask(self._open_session)
+        self._direct: dict[Call, tuple[Attempt, Member]] = {}
+        self._used_at = -math.inf
+        self._is_ticking = False  # whether a tick is due within TICK_S
+        self._has_skipped_tick = False
+        self._timer: asyncio.TimerHandle | None = None
+        self.thread = LoopThread(self._on_stop)
+        self.loop, self.post, self.spawn = self.thread.loop, self.thread.post, self.thread.spawn
+
+    # ---- any thread ----
+
+    async def call(
+        self, waiter: Waiter, method: Method[Reply], request: pb.Message, timeout_s: float
+    ) -> Reply:
+        call = Call(method, request.SerializeToString(), timeout_s)
+        try:
+            self._begin(waiter, call)
+            if not call.done.is_set:
+                await waiter.wait(call.done)
+        except BaseException:
+            self.post(self._abandon, call)
+            raise
+        if call.error is not None:
+            raise call.error
+        reply: Any = method.reply.FromString(call.reply)
+        if reply.header.raft_term > self.members.term > 0:
+            self.post(self.discovery.refresh)
+        return reply  # type: ignore[no-any-return]
+
+    def _begin(self, waiter: Waiter, call: Call) -> None:
+        if self.thread.is_inherited:
+            raise self.closed_error()
+        self._used_at = call.began
+        if not self._reserve(call):
+            if not self.post(self._take_over, call, None):
+                call.finish(error=self.closed_error())
+            return
+        member = self.members.pick(call.began)
+        attempt = self.make_attempt(call, member)
+        self._direct[call] = attempt, member
+        if not self._is_ticking:
+            self.post(self.wake)
+        if waiter.blocks:
+            attempt.run()
+            self._end_direct(call, attempt)
+        else:
+            attempt.start(lambda: self._end_direct(call, attempt))
+
+    def _reserve(self, call: Call) -> bool:
+        """Returns whether the call can start at once, and gives a write its sequence."""
+        if self.login.is_needed or not self.discovery.connected.is_set:
+            return False
+        if self.is_etcd or not call.method.writes:
+            return True
+        session = self.session
+        if session is None or not (sequence := session.take()):
+            return False
+        call.session, call.sequence = session, sequence
+        return True
+
+    def make_attempt(self, call: Call, member: Member) -> Attempt:
+        metadata = () if call.method is AUTHENTICATE else self.login.metadata
+        if call.session is not None:
+            metadata += call.session.describe(call.sequence)
+        connection = self.connector.connect(member.address)
+        attempt = Attempt(connection, call.method.path, call.request, metadata)
+        attempt.is_repeatable = call.is_repeatable
+        return attempt
+
+    def _end_direct(self, call: Call, attempt: Attempt) -> None:
+        first = self._direct.pop(call, None)
+        if first is not None and attempt.failure is None:
+            self.note_reply(call, *first)
+            call.finish(attempt.reply)
+        elif not self.post(self._report_end, call, attempt, first) and first is not None:
+            assert attempt.failure is not None
+            error: Exception = self.closed_error()
+            if call.method.writes and attempt.failure.outcome is not Outcome.NOT_SENT:
+                error = OutcomeUnknownError(f"the outcome of the write is unknown: {error}")
+            call.finish(error=error)
+
+    def note_reply(self, call: Call, attempt: Attempt, member: Member) -> None:
+        self.hedging.note_reply(call.method, attempt.sent_at, time.monotonic())
+        member.note_answer()
+        self.last_failure = ""
+
+    def closed_error(self) -> ClosedError:
+        if self.thread.is_inherited:
+            return ClosedError("this object belongs to the parent process: make a new one")
+        return ClosedError("the client is closed")
+
+    # ---- calls on the engine's thread ----
+
+    def _take_over(self, call: Call, first: tuple[Attempt, Member] | None) -> None:
+        if not call.done.is_set:
+            self.retriers[call] = Retrier(self, call, first)
+            self.wake()
+
+    def _report_end(
+        self, call: Call, attempt: Attempt, first: tuple[Attempt, Member] | None
+    ) -> None:
+        if first is not None:
+            self._take_over(call, first)
+        if call in self.retriers:
+            self.retriers[call].note_end(attempt)
+
+    def _abandon(self, call: Call) -> None:
+        if first := self._direct.pop(call, None):
+            first[0].cancel()
+        if call in self.retriers:
+            self.retriers[call].fail(self.closed_error())
+        call.finish(error=self.closed_error())
+
+    async def prepare(self, needs_login: bool = True, needs_session: bool = False) -> None:
+        """Waits for the first contact, the login and the session, as long as the caller does."""
+        if not self.discovery.connected.is_set:
+            await self.discovery.connect.join()
+        while True:
+            try:
+                if needs_login and self.login.is_needed:
+                    await self.login.task.join()
+                if needs_session and self.session is None and not self.is_etcd:
+                    await self._open_session_task.join()
+                return
+            except UnavailableError:
+                await asyncio.sleep(backoff_s(0))
+
+    async def _open_session(self) -> None:
+        try:
+            reply = await self.call(
+                ASYNCIO, OPEN_SESSION, pb.OpenRequest(), self.settings.timeout_s
+            )
+            self.session = Session(reply.session)
+        except UnsupportedError:
+            self.is_etcd = True
+
+    def forget_session(self, session: Session | None) -> None:
+        if session is not None and session is self.session:
+            self.session = None
+            session.wake(everyone=True)
+
+    async def query(
+        self, member: Member, method: Method[Reply], request: pb.Message, timeout_s: float
+    ) -> Reply | Failure:
+        """Sends one attempt to one member."""
+        connection = self.connector.connect(member.address)
+        attempt = Attempt(connection, method.path, request.SerializeToString(), self.login.metadata)
+        ended = Signal()
+        attempt.start(ended.set, timeout_s)
+        await ASYNCIO.wait(ended)
+        failure = attempt.failure
+        if failure is None:
+            member.note_answer()
+            return method.reply.FromString(attempt.reply)
+        if failure.outcome is Outcome.NEEDS_LOGIN:
+            # Only a token that has expired is renewed here; a call reports a failed first login.
+            if attempt.metadata and not self.login.is_needed:
+                self.login.note_refusal(attempt.metadata)
+                self.login.task.start()
+        elif not failure.is_answer and not failure.is_from_server:
+            self._note_unreachable(member, connection, failure)
+            self.connector.close_retired()
+        return failure
+
+    def note_failure(self, member: Member, connection: Connection, failure: Failure) -> None:
+        """Learns what the failure of a call or a stream says about its member."""
+        _log.debug("an attempt at %s has failed: %s", member.address, failure)
+        self.last_failure = f"{member.address}: {failure}"
+        if "not supported for learner" in failure.message:
+            member.is_learner = True
+        if failure.is_answer or (failure.is_from_server and failure.code != "UNAVAILABLE"):
+            return
+        if failure.is_from_server:
+            self.silence.note_no_leader(member, time.monotonic())
+            self.members.forget_leader(member)
+        else:
+            self._note_unreachable(member, connection, failure)
+        self.discovery.refresh()
+
+    def _note_unreachable(self, member: Member, connection: Connection, failure: Failure) -> None:
+        # A new connection has the newest certificates, and does not wait for gRPC's backoff.
+        connection.is_retired = True
+        if failure.code != "CANCELLED":
+            member.note_unreachable(time.monotonic())
+            self.members.forget_leader(member)
+
+    # ---- ticks ----
+
+    def wake(self) -> None:
+        if not self._is_ticking:
+            self._is_ticking = True
+            self._tick_at(time.monotonic() + TICK_S)
+
+    def _tick_at(self, due: float) -> None:
+        if self._timer is not None:
+            self._timer.cancel()
+        self._timer = None if due == math.inf else self.loop.call_at(due, self._tick, due)
+
+    def _tick(self, due: float) -> None:
+        now = time.monotonic()
+        # If this process was paused, the replies may be waiting in its sockets.
+        self._has_skipped_tick = now > due + TICK_S and not self._has_skipped_tick
+        if self._has_skipped_tick:
+            return self._tick_at(now + TICK_S)
+        for call, (attempt, member) in self._direct.copy().items():
+            patience_s = min(self.hedging.latency_of(call.method).delay_s, call.timeout_s)
+            is_late = now >= attempt.sent_at + patience_s or member.is_silent
+            if is_late and self._direct.pop(call, None) is not None:
+                self._take_over(call, (attempt, member))
+        for retrier in list(self.retriers.values()):
+            retrier.check(now)
+        if self.session is not None:
+            self.session.wake()
+        due = self.silence.check(now)
+        self.discovery.refresh_if_due(now)
+        self.connector.close_retired()
+        # A caller that misses the flag has registered its call before the next line looks.
+        self._is_ticking = False
+        if self._direct or self.retriers or now < self._used_at + _LINGER_S:
+            self._is_ticking, due = True, now + TICK_S
+        self._tick_at(due)
+
+    # ---- the end ----
+
+    def close(self) -> None:
+        self.spawn(self._revoke_and_stop())
+
+    def close_at_exit(self) -> None:
+        """Closes a client that the application has left open. Any thread may call this."""
+        # The garbage collector must not wait, but the interpreter must not exit too early.
+        if self.post(self.close) and not threading.main_thread().is_alive():
+            self.thread.join()
+
+    async def _revoke_and_stop(self) -> None:
+        self._fail_calls()
+        revocations = [each.try_to_revoke(_CLOSE_TIMEOUT_S) for each in self.leases]
+        await asyncio.gather(*revocations, return_exceptions=True)
+        self.thread.stop()
+
+    def _fail_calls(self) -> None:
+        for call in self._direct.copy():
+            if first := self._direct.pop(call, None):
+                self._take_over(call, first)
+        for retrier in list(self.retriers.values()):
+            retrier.fail(self.closed_error())
+        self.watches.fail_all(self.closed_error())
+
+    def _on_stop(self) -> None:
+        self._fail_calls()
+        for lease in self.leases:
+            lease.ended.set()
+        self.connector.close()
+        self._tick_at(math.inf)

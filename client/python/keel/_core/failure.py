@@ -1,0 +1,113 @@
+"""Decides from a gRPC status whether a request was executed, and which error to raise."""
+
+from __future__ import annotations
+
+import enum
+
+from .. import _errors as errors
+
+
+class Outcome(enum.Enum):
+    REFUSED = enum.auto()  # another attempt would get the same answer
+    NOT_SENT = enum.auto()
+    NOT_DONE = enum.auto()  # the member could not serve the request at this moment
+    UNKNOWN = enum.auto()
+    NEEDS_LOGIN = enum.auto()
+    SESSION_GONE = enum.auto()
+    REPLY_LOST = enum.auto()  # the write was executed, but the cluster has not kept its reply
+
+
+_OUTCOME_BY_BEGINNING = {
+    "etcdserver: no leader": Outcome.NOT_DONE,
+    "etcdserver: leader changed": Outcome.NOT_DONE,
+    "etcdserver: not leader": Outcome.NOT_DONE,
+    "etcdserver: too many requests": Outcome.NOT_DONE,
+    "etcdserver: too many unacknowledged answers": Outcome.NOT_DONE,
+    "etcdserver: rpc not supported for learner": Outcome.NOT_DONE,
+    "etcdserver: this member is new or has crashed": Outcome.NOT_DONE,
+    "etcdserver: invalid auth token": Outcome.NEEDS_LOGIN,
+    "etcdserver: revision of auth store is old": Outcome.NEEDS_LOGIN,
+    "etcdserver: user name is empty": Outcome.NEEDS_LOGIN,
+    "etcdserver: session not found": Outcome.SESSION_GONE,
+    "etcdserver: carried out before; the answer is not kept": Outcome.REPLY_LOST,
+    # gRPC fails a call with these words if it has no connection on which to send it.
+    "failed to connect to all addresses": Outcome.NOT_SENT,
+    "connections to all backends failing": Outcome.NOT_SENT,
+    "DNS resolution failed": Outcome.NOT_SENT,
+    "errors resolving": Outcome.NOT_SENT,
+}
+_UNKNOWN_CODES = ("UNAVAILABLE", "DEADLINE_EXCEEDED", "CANCELLED", "UNKNOWN", "INTERNAL")
+_ENTRY_CODES = ("PERMISSION_DENIED", "UNAUTHENTICATED", "RESOURCE_EXHAUSTED", "UNIMPLEMENTED")
+
+_TOO_LARGE = ": split the request"
+_ERROR_BY_WORDS: dict[str, tuple[type[errors.KeelError], str]] = {
+    "the counter would": (errors.CounterOutOfRangeError, ""),
+    "has been compacted": (errors.CompactedError, ""),
+    "future revision": (errors.InvalidArgumentError, ""),
+    "lease not found": (errors.LeaseNotFoundError, ""),
+    "TTL": (errors.InvalidArgumentError, ""),
+    "not a decimal": (errors.InvalidArgumentError, ""),
+    "authentication failed": (errors.LoginError, ""),
+    "user name is empty": (errors.LoginError, ": the cluster requires a user and a password"),
+    "larger than max": (errors.InvalidArgumentError, _TOO_LARGE),
+    "request is too large": (errors.InvalidArgumentError, _TOO_LARGE),
+    "too many operations": (errors.InvalidArgumentError, _TOO_LARGE + ", or raise --max-txn-ops"),
+}
+_ERROR_BY_CODE: dict[str, type[errors.KeelError]] = {
+    "INVALID_ARGUMENT": errors.InvalidArgumentError,
+    "PERMISSION_DENIED": errors.PermissionDeniedError,
+    "UNAUTHENTICATED": errors.LoginError,
+    "ALREADY_EXISTS": errors.AlreadyExistsError,
+    "UNAVAILABLE": errors.UnavailableError,
+}
+
+
+class Failure:
+    """The failure of one attempt. `code` is the name of gRPC's status code."""
+
+    def __init__(self, code: str, message: str, outcome: Outcome | None = None) -> None:
+        self.code = code
+        self.message = message
+        self.outcome = outcome or self._classify()
+
+    def _classify(self) -> Outcome:
+        for beginning, outcome in _OUTCOME_BY_BEGINNING.items():
+            if self.message.startswith(beginning):
+                return outcome
+        return Outcome.UNKNOWN if self.code in _UNKNOWN_CODES else Outcome.REFUSED
+
+    @property
+    def is_from_server(self) -> bool:
+        return self.message.startswith("etcdserver:")
+
+    @property
+    def is_answer(self) -> bool:
+        """Whether a working member has refused the request."""
+        return self.outcome in (Outcome.REFUSED, Outcome.NEEDS_LOGIN)
+
+    @property
+    def is_refusal_at_entry(self) -> bool:
+        """Whether the member may have refused the request without a look at the session."""
+        return self.code in _ENTRY_CODES
+
+    @property
+    def is_ambiguous(self) -> bool:
+        """Whether this may be a lasting error of the server as well as a broken connection."""
+        return self.code in ("UNKNOWN", "INTERNAL") and not self.message.startswith(
+            ("Stream removed", "Received RST_STREAM")
+        )
+
+    def to_error(self) -> errors.KeelError:
+        if self.code == "UNIMPLEMENTED":
+            return errors.UnsupportedError(
+                f"the server lacks this feature; counters and TTLs need Keel, not etcd ({self})"
+            )
+        # The server's own words come before any key that the message quotes.
+        words = self.message.partition('"')[0]
+        for part, (kind, advice) in _ERROR_BY_WORDS.items():
+            if part in words:
+                return kind(self.message + advice)
+        return _ERROR_BY_CODE.get(self.code, errors.KeelError)(self.message or self.code)
+
+    def __str__(self) -> str:
+        return self.message or self.code

@@ -1,0 +1,61 @@
+"""Decides when a reply is late, and limits the hedged requests (rules 1 and 3 for silent members).
+
+Any thread may report a reply. A race between two of them only loses a sample.
+"""
+
+from __future__ import annotations
+
+from .methods import AUTHENTICATE, Method, Reply
+
+DELAY_S_MIN = 0.05
+_TOKENS_MAX = 10.0
+_TOKENS_PER_REPLY = 0.1
+
+
+class Latency:
+    """An estimate as in RFC 6298. A reply is late after `delay_s`."""
+
+    def __init__(self, delay_s_min: float) -> None:
+        self.delay_s = self._delay_s_min = delay_s_min
+        self.sampled_at = float("-inf")
+        self._mean_s = self._deviation_s = 0.0
+
+    def sample(self, sent_at: float, now: float) -> None:
+        # The requests that waited for one election must not make the client slow to notice the
+        # next one. So only one sample counts per round trip, and only up to twice the delay.
+        if sent_at < self.sampled_at:
+            return
+        error_s = min(now - sent_at, 2 * self.delay_s) - self._mean_s
+        self._mean_s += error_s / 8
+        self._deviation_s += (abs(error_s) - self._deviation_s) / 4
+        self.delay_s = max(self._delay_s_min, 2 * (self._mean_s + self._deviation_s))
+        self.sampled_at = now
+
+
+class Hedging:
+    def __init__(self) -> None:
+        self.reads = Latency(DELAY_S_MIN)
+        self._writes = Latency(DELAY_S_MIN)
+        self._logins = Latency(5 * DELAY_S_MIN)
+        self._tokens = _TOKENS_MAX
+
+    def latency_of(self, method: Method[Reply]) -> Latency:
+        if method.writes:
+            return self._writes
+        return self._logins if method is AUTHENTICATE else self.reads
+
+    def note_reply(self, method: Method[Reply], sent_at: float, now: float) -> None:
+        if self._tokens < _TOKENS_MAX:
+            self._tokens += _TOKENS_PER_REPLY
+        if not method.is_long:
+            self.latency_of(method).sample(sent_at, now)
+
+    def probe_delay_s(self, now: float) -> float:
+        is_writing = now < self._writes.sampled_at + self._writes.delay_s + 1
+        return max(self.reads.delay_s, self._writes.delay_s if is_writing else 0)
+
+    def take_token(self) -> bool:
+        if self._tokens < 1:
+            return False
+        self._tokens -= 1
+        return True

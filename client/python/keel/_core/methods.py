@@ -1,0 +1,43 @@
+"""The methods of the API that the library calls, and how each one may be repeated."""
+
+from __future__ import annotations
+
+import dataclasses
+from typing import Generic, TypeVar
+
+from .. import _proto as pb
+
+Reply = TypeVar("Reply", bound=pb.Message)
+
+
+@dataclasses.dataclass(frozen=True)
+class Method(Generic[Reply]):
+    path: str
+    reply: type[Reply]
+    # A write runs in the client's session.
+    writes: bool = False
+    # An idempotent write may be repeated even without a session.
+    is_idempotent: bool = False
+    # A long call is not hedged, and its latency says nothing about its member.
+    is_long: bool = False
+
+
+RANGE = Method("/etcdserverpb.KV/Range", pb.RangeResponse)
+SCAN = Method(RANGE.path, pb.RangeResponse, is_long=True)
+PUT = Method("/etcdserverpb.KV/Put", pb.PutResponse, writes=True)
+DELETE = Method("/etcdserverpb.KV/DeleteRange", pb.DeleteRangeResponse, writes=True)
+ETCD_TXN = "/etcdserverpb.KV/Txn"
+KEEL_TXN = "/keel.api.KV/Txn"
+
+# A repetition without a session leaves an unused lease behind, which expires.
+GRANT = Method("/etcdserverpb.Lease/LeaseGrant", pb.LeaseGrantResponse, True, is_idempotent=True)
+REVOKE = Method("/etcdserverpb.Lease/LeaseRevoke", pb.LeaseRevokeResponse, True, is_idempotent=True)
+# This is a stream. With one request and one reply, it works like a unary call.
+KEEP_ALIVE = Method("/etcdserverpb.Lease/LeaseKeepAlive", pb.LeaseKeepAliveResponse)
+WATCH = "/etcdserverpb.Watch/Watch"
+
+AUTHENTICATE = Method("/etcdserverpb.Auth/Authenticate", pb.AuthenticateResponse)
+# A repetition leaves an unused session behind. That is too much for a hedge.
+OPEN_SESSION = Method("/keel.api.Session/Open", pb.OpenResponse, is_long=True)
+STATUS = Method("/etcdserverpb.Maintenance/Status", pb.StatusResponse)
+MEMBER_LIST = Method("/etcdserverpb.Cluster/MemberList", pb.MemberListResponse)

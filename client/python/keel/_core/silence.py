@@ -1,0 +1,165 @@
+"""Finds members that have fallen silent (rules 4 and 5 for silent members).
+
+A member is silent if its probe stays unanswered although another member has answered one. So
+nobody is silent during an election, or while the whole cluster is slow.
+"""
+
+from __future__ import annotations
+
+import logging
+import math
+import time
+import weakref
+from typing import TYPE_CHECKING, Callable
+
+from .. import _proto as pb
+from .failure import Failure
+from .hedging import DELAY_S_MIN
+from .members import Member
+from .methods import MEMBER_LIST
+
+if TYPE_CHECKING:
+    from .engine import Engine
+
+_log = logging.getLogger("keel")
+
+TICK_S = DELAY_S_MIN / 2
+_PROBE_TIMEOUT_S = 2.0
+_PROBE_INTERVAL_S = 0.4
+_NEVER = -math.inf
+
+
+class _Probing:
+    """The state of the probes of one member."""
+
+    def __init__(self) -> None:
+        self.is_running = False
+        self.failures = 0
+        self.sent_at = _NEVER
+        self.late_call_at = _NEVER  # when the newest call was sent that is late now
+        self.no_leader_at = _NEVER
+        self.suspected_at: float | None = None
+        self.overtaken_at: float | None = None  # when another member has answered
+        self.grace_s = 0.0
+        self.is_needed = False  # whether a call or a watch waits for this member
+
+    def suspect(self, now: float, delay_s: float) -> None:
+        self.suspected_at, self.overtaken_at = now, None
+        # This is fixed now, because the replies that wait for an election lengthen the delay.
+        self.grace_s = delay_s / 2
+
+
+class SilenceDetector:
+    def __init__(self, engine: Engine) -> None:
+        # The member that serves the watches, and the function that moves them.
+        self.watched: tuple[Member, Callable[[], None]] | None = None
+        self._engine = engine
+        self._states: weakref.WeakKeyDictionary[Member, _Probing] = weakref.WeakKeyDictionary()
+
+    def _state_of(self, member: Member) -> _Probing:
+        if member not in self._states:
+            self._states[member] = _Probing()
+        return self._states[member]
+
+    def note_late_call(self, member: Member, sent_at: float) -> None:
+        state = self._state_of(member)
+        state.late_call_at = max(state.late_call_at, sent_at)
+
+    def note_no_leader(self, member: Member, now: float) -> None:
+        self._state_of(member).no_leader_at = now
+
+    def check(self, now: float) -> float:
+        """Sends the probes that are due, and returns the time of the next check."""
+        return min(
+            (self._check(each, now) for each in self._engine.members.voters()), default=math.inf
+        )
+
+    def _next_probe_at(self, member: Member, state: _Probing, now: float) -> float:
+        late_at, state.late_call_at = state.late_call_at, _NEVER
+        if now < state.no_leader_at + _PROBE_INTERVAL_S:
+            late_at = max(late_at, state.no_leader_at)
+        if late_at > state.sent_at:
+            return now
+        is_watched = self.watched is not None and self.watched[0] is member
+        return state.sent_at + _PROBE_INTERVAL_S if is_watched or late_at > _NEVER else math.inf
+
+    def _check(self, member: Member, now: float) -> float:
+        state = self._state_of(member)
+        delay_s = self._engine.hedging.probe_delay_s(now)
+        if member.is_silent and now >= state.sent_at + _PROBE_INTERVAL_S:
+            self._probe(member, now)
+        probe_at = self._next_probe_at(member, state, now)
+        if probe_at != math.inf:
+            state.is_needed = True
+        elif not state.is_running:
+            state.suspected_at = None
+        if state.suspected_at is None:
+            if now < probe_at:
+                return probe_at
+            if len(self._engine.members.voters()) < 2:
+                return now + _PROBE_INTERVAL_S  # There is nowhere to go.
+            state.suspect(now, delay_s)
+        self._probe(member, now)
+        assert state.suspected_at is not None
+        late_at = state.suspected_at + delay_s
+        if now < late_at:
+            return late_at
+        if state.overtaken_at is None:
+            if state.is_needed:
+                self._probe_all(now, delay_s)
+        elif now >= max(late_at, state.overtaken_at) + state.grace_s + 2 * member.round_trip_s:
+            state.suspected_at = None
+            self._leave(member)
+        return now + TICK_S
+
+    def _probe_all(self, now: float, delay_s: float) -> None:
+        # All of them become suspects, because a partition may have taken several members.
+        for member in self._engine.members.voters():
+            if not member.is_silent:
+                self._probe(member, now)
+                state = self._state_of(member)
+                if state.suspected_at is None:
+                    state.suspect(now, delay_s)
+                    state.is_needed = False
+
+    def _probe(self, member: Member, now: float) -> None:
+        state = self._state_of(member)
+        # An election may fail one probe, so only further failures cause a pause.
+        pause_s = min(TICK_S * (1 << min(state.failures, 8)), _PROBE_INTERVAL_S)
+        if not state.is_running and (state.failures < 2 or now >= state.sent_at + pause_s):
+            state.is_running, state.sent_at = True, now
+            self._engine.spawn(self._run_probe(member, state))
+
+    async def _run_probe(self, member: Member, state: _Probing) -> None:
+        request = pb.MemberListRequest(linearizable=True)
+        reply = await self._engine.query(member, MEMBER_LIST, request, _PROBE_TIMEOUT_S)
+        now = time.monotonic()
+        state.is_running = False
+        # A refusal, such as that of an old token, shows at least that the member is running.
+        if isinstance(reply, Failure) and not reply.is_answer:
+            state.failures += 1
+            if state.failures == 1 and state.suspected_at is not None:
+                self._probe(member, now)
+            return
+        state.failures, state.suspected_at = 0, None
+        limit_s = self._engine.hedging.probe_delay_s(now) + 2 * member.round_trip_s
+        if not isinstance(reply, Failure):
+            self._engine.hedging.note_reply(MEMBER_LIST, state.sent_at, now)
+        if member.is_silent:
+            if now > state.sent_at + limit_s:
+                return
+            _log.info("%s answers again", member.address)
+            member.is_silent = False
+            self._engine.discovery.refresh()
+        for other in self._states.values():
+            if other.suspected_at is not None and other.overtaken_at is None:
+                other.overtaken_at = now
+
+    def _leave(self, member: Member) -> None:
+        if not member.is_silent:
+            _log.info("%s is silent: using the other members", member.address)
+            member.is_silent = True
+            self._engine.members.forget_leader(member)
+            self._engine.discovery.refresh()
+        if self.watched is not None and self.watched[0] is member:
+            self.watched[1]()

@@ -1,0 +1,134 @@
+"""Reads the files for TLS, and explains why a member cannot be reached.
+
+gRPC reports most failed handshakes as a closed socket. So `diagnose` repeats the handshake with
+Python's own TLS, which tells the reason.
+"""
+
+from __future__ import annotations
+
+import logging
+import pathlib
+import socket
+import ssl
+from typing import NamedTuple
+
+from .._errors import KeelError, TlsError, UnavailableError
+from .._settings import Address, Tls
+
+_log = logging.getLogger("keel")
+
+# The start of an HTTP/2 connection: the preface, and an empty SETTINGS frame.
+_GREETING = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + bytes([0, 0, 0, 4, 0, 0, 0, 0, 0])
+_DIAGNOSIS_TIMEOUT_S = 1.0
+
+
+class Pems(NamedTuple):
+    ca: bytes | None = None
+    key: bytes | None = None
+    cert: bytes | None = None
+
+
+def _make_context(tls: Tls) -> ssl.SSLContext:
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.set_alpn_protocols(["h2"])
+    try:
+        if tls.ca:
+            context.load_verify_locations(tls.ca)
+    except OSError as error:
+        raise TlsError(f"{tls.ca} has no CA certificate in PEM format: {error}") from None
+    try:
+        if tls.cert:
+            context.load_cert_chain(tls.cert, tls.key, password=lambda: b"")
+    except OSError as error:
+        raise TlsError(
+            f"{tls.cert} and {tls.key} are not a certificate and its unencrypted key: {error}"
+        ) from None
+    return context
+
+
+class TlsFiles:
+    """The newest valid contents of the files. Any thread may use it."""
+
+    def __init__(self, tls: Tls | None) -> None:
+        self._tls = tls or Tls()
+        self._pems = Pems()
+        if tls is not None:
+            self._load()
+
+    def _load(self) -> None:
+        # Without a CA file of the system, gRPC uses the public CAs that it brings along.
+        ca = self._tls.ca or ssl.get_default_verify_paths().cafile
+        paths = ca, self._tls.key, self._tls.cert
+        try:
+            pems = Pems(*(pathlib.Path(path).read_bytes() if path else None for path in paths))
+        except OSError as error:
+            raise TlsError(
+                f"cannot read the certificate or key {error.filename}: {error.strerror}"
+            ) from None
+        if pems != self._pems:
+            _make_context(self._tls)
+            self._pems = pems
+
+    def read(self) -> Pems:
+        try:
+            self._load()
+        except TlsError as error:
+            # During a rotation, a file may be missing or may not yet match the other.
+            _log.warning("keeping the previous certificates: %s", error)
+        return self._pems
+
+
+def _greet(address: Address, context: ssl.SSLContext | None) -> bytes:
+    """Returns the first bytes with which the server answers the start of HTTP/2."""
+    with socket.create_connection((address.host, address.port), _DIAGNOSIS_TIMEOUT_S) as plain:
+        if context is None:
+            plain.sendall(_GREETING)
+            return plain.recv(9)
+        with context.wrap_socket(plain, server_hostname=address.host) as secure:
+            # With TLS 1.3, the refusal of our certificate arrives after the handshake. A write
+            # could fail first and hide it, and servers send their settings without being greeted.
+            return secure.recv(9)
+
+
+def _speaks(address: Address, has_tls: bool) -> bool:
+    """Returns whether the server answers with TLS, or with plain HTTP/2."""
+    try:
+        if not has_tls:
+            return _greet(address, None)[3:4] == b"\x04"
+        _greet(address, _make_context(Tls()))
+    except OSError as error:
+        return isinstance(error, ssl.SSLCertVerificationError)
+    return True
+
+
+def diagnose(address: Address, tls: Tls | None) -> KeelError | None:
+    """Returns the reason why no connection works, if it can be found. This blocks."""
+    try:
+        context = _make_context(tls or Tls()) if address.has_tls else None
+        if context is not None and not (tls and tls.ca):
+            context.load_default_certs()
+        answer = _greet(address, context)
+        if address.has_tls or answer[3:4] == b"\x04":
+            return None
+    except TlsError as error:
+        return error
+    except ssl.SSLCertVerificationError as error:
+        return TlsError(
+            f"the certificate of the server {address} is not trusted ({error.verify_message}): "
+            "check the CA file and the host name"
+        )
+    except socket.gaierror as error:
+        return UnavailableError(f"{address}: the host name is unknown ({error.strerror})")
+    except (ssl.SSLError, ConnectionResetError, ConnectionAbortedError, BrokenPipeError) as error:
+        reason = getattr(error, "reason", None) or ""
+        if "ALERT" in reason:
+            has_cert = tls is not None and tls.cert
+            problem = "refused the client's certificate" if has_cert else "requires a certificate"
+            return TlsError(f"the server {address} {problem} ({reason}): check cert and key")
+    except OSError as error:
+        return UnavailableError(f"{address}: {error.strerror or error}")
+    if not _speaks(address, not address.has_tls):
+        return UnavailableError(f"{address}: the server is neither Keel nor etcd")
+    if address.has_tls:
+        return TlsError(f"the server {address} does not speak TLS: connect without certificates")
+    return TlsError(f"the server {address} requires TLS: give the client its CA certificate")

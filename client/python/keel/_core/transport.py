@@ -1,0 +1,306 @@
+"""Connections, single attempts and streams. Only this module uses gRPC, and any thread may use it.
+
+A blocking call of grpcio is much faster than one with a future, but only the closing of its channel
+can cancel it. So each blocking attempt borrows a channel for itself. All channels of a `Connection`
+have the same options, which makes gRPC use one TCP connection for them.
+"""
+
+from __future__ import annotations
+
+import itertools
+import queue
+import threading
+import time
+from collections.abc import Sequence
+from typing import Any, Callable
+
+import grpc  # type: ignore[import-untyped, unused-ignore]
+
+from .._settings import Address
+from . import fork
+from .failure import Failure, Outcome
+from .tls import TlsFiles
+
+Metadata = Sequence[tuple[str, str]]
+
+_OPTIONS = (
+    ("grpc.max_receive_message_length", -1),
+    ("grpc.enable_retries", 0),
+    ("grpc.enable_http_proxy", 0),
+    ("grpc.service_config_disable_resolution", 1),
+    ("grpc.keepalive_time_ms", 6000),
+    ("grpc.keepalive_timeout_ms", 3000),
+    ("grpc.http2.ping_timeout_ms", 3000),
+    ("grpc.http2.max_pings_without_data", 0),
+)
+# Beyond this number, a channel is closed after its attempt.
+_IDLE_CHANNELS_MAX = 256
+# A stream's reader waits while this many of its messages have not been handled.
+_MESSAGES_AHEAD_MAX = 8
+_CLOSED = Failure("CANCELLED", "the connection was closed", Outcome.NOT_SENT)
+
+_connection_numbers = itertools.count()
+
+
+def _to_failure(error: Any) -> Failure:
+    return Failure(error.code().name, error.details() or "")
+
+
+class _Channel(dict[str, Any]):
+    """A channel of gRPC, which maps the paths of unary methods to their stubs."""
+
+    def __init__(self, raw: Any) -> None:
+        self.raw = raw
+
+    def __missing__(self, path: str) -> Any:
+        stub = self[path] = self.raw.unary_unary(path)
+        return stub
+
+
+class Connection:
+    """One TCP connection to a member. A retired connection is closed when its calls have ended."""
+
+    def __init__(self, address: Address, files: TlsFiles) -> None:
+        self.is_retired = False
+        self.users: set[Attempt | Stream] = set()
+        self._address = address
+        self._pems = files.read() if address.has_tls else None
+        self._options = (*_OPTIONS, ("keel.connection", next(_connection_numbers)))
+        self._channels: dict[int, _Channel] = {}
+        self._idle: list[_Channel] = []
+        self._shared: _Channel | None = None
+
+    def _open(self) -> _Channel:
+        with fork.lock:
+            if self.is_retired:
+                raise ValueError("closed")  # gRPC raises the same for a closed channel.
+            if self._pems is None:
+                raw = grpc.insecure_channel(self._address.target, self._options)
+            else:
+                credentials = grpc.ssl_channel_credentials(*self._pems)
+                raw = grpc.secure_channel(self._address.target, credentials, self._options)
+            channel = _Channel(raw)
+            self._channels[id(channel)] = channel
+            return channel
+
+    def share(self) -> _Channel:
+        """Returns the channel for all calls that have a future."""
+        if self._shared is None:
+            with fork.lock:
+                if self._shared is None:
+                    self._shared = self._open()
+        return self._shared
+
+    def borrow(self) -> _Channel:
+        try:
+            return self._idle.pop()
+        except IndexError:
+            return self._open()
+
+    def give_back(self, channel: _Channel) -> None:
+        if len(self._idle) < _IDLE_CHANNELS_MAX:
+            self._idle.append(channel)
+        else:
+            self.discard(channel)
+
+    def discard(self, channel: _Channel) -> None:
+        with fork.lock:
+            if self._channels.pop(id(channel), None) is not None:
+                channel.raw.close()
+
+    def close(self) -> None:
+        with fork.lock:
+            self.is_retired = True
+            for channel in list(self._channels.values()):
+                self.discard(channel)
+
+
+class Connector:
+    """Owns the connections of a client."""
+
+    def __init__(self, files: TlsFiles) -> None:
+        self._files = files
+        self._current: dict[Address, Connection] = {}
+        self._all: set[Connection] = set()
+        self._is_closed = False
+        with fork.lock:
+            fork.participants.add(self)
+
+    def connect(self, address: Address) -> Connection:
+        connection = self._current.get(address)
+        if connection is not None and not connection.is_retired:
+            return connection
+        with fork.lock:
+            connection = self._current.get(address)
+            if connection is None or connection.is_retired:
+                connection = self._current[address] = Connection(address, self._files)
+                connection.is_retired = self._is_closed
+                self._all.add(connection)
+            return connection
+
+    def retire(self, address: Address) -> None:
+        if address in self._current:
+            self._current[address].is_retired = True
+
+    def close_retired(self) -> None:
+        for connection in self._all.copy():
+            if connection.is_retired and not connection.users:
+                with fork.lock:
+                    connection.close()
+                    self._all.discard(connection)
+
+    def drain(self) -> bool:
+        for connection in self._all:
+            connection.is_retired = True
+        return all(user.is_repeatable for each in self._all for user in each.users.copy())
+
+    def disconnect(self) -> bool:
+        connections, self._all = self._all, set()
+        for connection in connections:
+            connection.close()
+        return bool(connections)
+
+    def close(self) -> None:
+        with fork.lock:
+            self._is_closed = True
+            self.disconnect()
+
+
+class Attempt:
+    """One request to one member. When it has ended, it has a `reply` or a `failure`."""
+
+    reply = b""
+    failure: Failure | None = None
+    is_repeatable = True
+    _future: Any = None
+    _reason: Failure | None = None
+
+    def __init__(self, connection: Connection, path: str, request: bytes, metadata: Metadata):
+        self.connection = connection
+        self.metadata = metadata
+        self.sent_at = time.monotonic()
+        self._path = path
+        self._request = request
+        # The thread that takes the channel out of this list may close it or give it back.
+        self._borrowed: list[_Channel] = []
+
+    def run(self) -> None:
+        """Sends the request, and blocks until the attempt has ended."""
+        self.connection.users.add(self)
+        try:
+            channel = self.connection.borrow()
+            self._borrowed.append(channel)
+            if self._reason is not None:
+                raise ValueError("cancelled")
+            self.reply = channel[self._path](self._request, metadata=self.metadata)
+        except grpc.RpcError as error:
+            self.failure = self._reason or _to_failure(error)
+        except ValueError:
+            self.failure = _CLOSED
+        finally:
+            self.connection.users.discard(self)
+        self._hand_over(self.connection.give_back)
+
+    def start(self, on_end: Callable[[], object], timeout_s: float | None = None) -> None:
+        """Sends the request. Any thread may call `on_end`, which must not block."""
+
+        def finish(future: Any) -> None:
+            if future is None:
+                self.failure = _CLOSED
+            elif future.code() == grpc.StatusCode.OK:
+                self.reply = future.result() or b""
+            else:
+                self.failure = self._reason or _to_failure(future)
+            self._future = None
+            self.connection.users.discard(self)
+            on_end()
+
+        self.connection.users.add(self)
+        try:
+            stub = self.connection.share()[self._path]
+            self._future = future = stub.future(self._request, timeout_s, self.metadata)
+        except ValueError:
+            finish(None)
+        else:
+            future.add_done_callback(finish)
+
+    def cancel(self, code: str = "CANCELLED", message: str = "the call was cancelled") -> None:
+        self._reason = Failure(code, message)
+        future = self._future
+        if future is not None:
+            future.cancel()
+        self._hand_over(self.connection.discard)
+
+    def _hand_over(self, receiver: Callable[[_Channel], None]) -> None:
+        try:
+            channel = self._borrowed.pop()
+        except IndexError:
+            return
+        receiver(channel)
+
+
+class Stream:
+    """A call with many requests and replies. `post` runs its two callbacks on another thread."""
+
+    is_repeatable = True
+
+    def __init__(
+        self,
+        connection: Connection,
+        path: str,
+        metadata: Metadata,
+        post: Callable[..., bool],
+        on_message: Callable[[bytes], None],
+        on_end: Callable[[Failure], None],
+    ) -> None:
+        self.connection = connection
+        self._post, self._on_message, self._on_end = post, on_message, on_end
+        self._requests: queue.SimpleQueue[bytes | None] = queue.SimpleQueue()
+        self._room = threading.Semaphore(_MESSAGES_AHEAD_MAX)
+        self._is_closed = False
+        self._call: Any = None
+        try:
+            stub = connection.share().raw.stream_stream(path)
+            self._call = stub(iter(self._requests.get, None), metadata=metadata)
+        except ValueError:
+            post(self._end, _CLOSED)
+            return
+        connection.users.add(self)
+        threading.Thread(
+            target=self._read, args=[self._call], name="keel-watch", daemon=True
+        ).start()
+
+    def send(self, request: bytes) -> None:
+        self._requests.put(request)
+
+    def close(self) -> None:
+        """Ends the call. No callback runs afterwards."""
+        self._is_closed = True
+        if self._call is not None:
+            self._call.cancel()
+            self._call = None
+        self._requests.put(None)
+        self._room.release()
+        self.connection.users.discard(self)
+
+    def _read(self, call: Any) -> None:
+        failure = Failure("UNAVAILABLE", "etcdserver: the stream has ended")
+        try:
+            for message in call:
+                self._room.acquire()
+                if self._is_closed or not self._post(self._deliver, message):
+                    return
+        except grpc.RpcError as error:
+            failure = _to_failure(error)
+            # The call is its own exception, and the traceback would keep it alive in a cycle.
+            error.__traceback__ = None
+        self._post(self._end, failure)
+
+    def _deliver(self, message: bytes) -> None:
+        self._room.release()
+        if not self._is_closed:
+            self._on_message(message)
+
+    def _end(self, failure: Failure) -> None:
+        if not self._is_closed:
+            self._on_end(failure)

@@ -1,0 +1,65 @@
+"""The exceptions, one class for each kind of failure."""
+
+
+class KeelError(Exception):
+    """The base of all errors. Only after an `OutcomeUnknownError` may a write have taken effect."""
+
+
+class UnavailableError(KeelError):
+    """The cluster could not be reached in time. Nothing was written."""
+
+
+class OutcomeUnknownError(KeelError):
+    """The write may or may not have taken effect. Read the key to find out."""
+
+
+class InvalidArgumentError(KeelError, ValueError):
+    """The library or the cluster has refused an argument."""
+
+
+class DecodeError(InvalidArgumentError):
+    """A stored value does not have the requested type."""
+
+
+class PermissionDeniedError(KeelError):
+    """The user may not do this."""
+
+
+class LoginError(PermissionDeniedError):
+    """The user name or the password is wrong or missing."""
+
+
+class TlsError(KeelError):
+    """A certificate cannot be read, or one side has refused that of the other."""
+
+
+class CompactedError(KeelError):
+    """The cluster no longer has the revision. Read the keys again, and go on from there."""
+
+
+class CounterOutOfRangeError(KeelError):
+    """The counter would leave its bounds or overflow 64 bits."""
+
+
+class AlreadyExistsError(KeelError):
+    """A put with `create_only` has found its key."""
+
+
+class LeaseNotFoundError(KeelError):
+    """The lease has expired or was revoked, and with it any lock or leadership."""
+
+
+class UnsupportedError(KeelError):
+    """The server lacks this feature. etcd has no counters, numbered keys or TTLs."""
+
+
+class ConflictError(KeelError):
+    """Other clients kept changing the keys that a transaction read, until its timeout."""
+
+
+class WaitTimeoutError(KeelError, TimeoutError):
+    """A lock or an election was not won within the time that the caller wanted to wait."""
+
+
+class ClosedError(KeelError):
+    """The object was closed, or belongs to the process from which this one was forked."""

@@ -1,0 +1,229 @@
+# generate.py has made this file from the .proto files in api/. Do not edit it.
+
+from typing import Any, Sequence, TypeVar
+
+_M = TypeVar("_M")
+
+class Message:
+    def __init__(self, **fields: Any) -> None: ...
+    @classmethod
+    def FromString(cls: type[_M], data: bytes) -> _M: ...
+    def SerializeToString(self) -> bytes: ...
+    def HasField(self, name: str) -> bool: ...
+
+class AuthenticateRequest(Message):
+    name: str
+    password: str
+
+class AuthenticateResponse(Message):
+    header: ResponseHeader
+    token: str
+
+class DeleteRangeRequest(Message):
+    key: bytes
+    range_end: bytes
+    prev_kv: bool
+
+class DeleteRangeResponse(Message):
+    header: ResponseHeader
+    deleted: int
+    prev_kvs: Sequence[KeyValue]
+
+class DowngradeInfo(Message):
+    enabled: bool
+    targetVersion: str
+
+class LeaseGrantRequest(Message):
+    TTL: int
+    ID: int
+
+class LeaseGrantResponse(Message):
+    header: ResponseHeader
+    ID: int
+    TTL: int
+    error: str
+
+class LeaseKeepAliveRequest(Message):
+    ID: int
+
+class LeaseKeepAliveResponse(Message):
+    header: ResponseHeader
+    ID: int
+    TTL: int
+
+class LeaseRevokeRequest(Message):
+    ID: int
+
+class LeaseRevokeResponse(Message):
+    header: ResponseHeader
+
+class Member(Message):
+    ID: int
+    name: str
+    peerURLs: Sequence[str]
+    clientURLs: Sequence[str]
+    isLearner: bool
+
+class MemberListRequest(Message):
+    linearizable: bool
+
+class MemberListResponse(Message):
+    header: ResponseHeader
+    members: Sequence[Member]
+
+class PutResponse(Message):
+    header: ResponseHeader
+    prev_kv: KeyValue
+
+class RangeRequest(Message):
+    key: bytes
+    range_end: bytes
+    limit: int
+    revision: int
+    sort_order: int
+    sort_target: int
+    serializable: bool
+    keys_only: bool
+    count_only: bool
+    min_mod_revision: int
+    max_mod_revision: int
+    min_create_revision: int
+    max_create_revision: int
+
+class RangeResponse(Message):
+    header: ResponseHeader
+    kvs: Sequence[KeyValue]
+    more: bool
+    count: int
+
+class ResponseHeader(Message):
+    cluster_id: int
+    member_id: int
+    revision: int
+    raft_term: int
+
+class StatusRequest(Message): ...
+
+class StatusResponse(Message):
+    header: ResponseHeader
+    version: str
+    dbSize: int
+    leader: int
+    raftIndex: int
+    raftTerm: int
+    raftAppliedIndex: int
+    errors: Sequence[str]
+    dbSizeInUse: int
+    isLearner: bool
+    storageVersion: str
+    dbSizeQuota: int
+    downgradeInfo: DowngradeInfo
+
+class WatchCancelRequest(Message):
+    watch_id: int
+
+class WatchCreateRequest(Message):
+    key: bytes
+    range_end: bytes
+    start_revision: int
+    progress_notify: bool
+    filters: Sequence[int]
+    prev_kv: bool
+    watch_id: int
+    fragment: bool
+
+class WatchProgressRequest(Message): ...
+
+class WatchRequest(Message):
+    create_request: WatchCreateRequest
+    cancel_request: WatchCancelRequest
+    progress_request: WatchProgressRequest
+
+class WatchResponse(Message):
+    header: ResponseHeader
+    watch_id: int
+    created: bool
+    canceled: bool
+    compact_revision: int
+    cancel_reason: str
+    fragment: bool
+    events: Sequence[Event]
+
+class AddRequest(Message):
+    key: bytes
+    delta: int
+    min: int
+    max: int
+    placeholder: bytes
+
+class AddResponse(Message):
+    value: int
+
+class Compare(Message):
+    result: int
+    target: int
+    key: bytes
+    version: int
+    create_revision: int
+    mod_revision: int
+    value: bytes
+    lease: int
+    number: int
+    count: int
+    range_end: bytes
+
+class OpenRequest(Message): ...
+
+class OpenResponse(Message):
+    header: ResponseHeader
+    session: int
+
+class PutRequest(Message):
+    key: bytes
+    value: bytes
+    lease: int
+    prev_kv: bool
+    ignore_value: bool
+    ignore_lease: bool
+    ttl_ms: int
+    expires_at_ms: int
+    create_only: bool
+
+class RequestOp(Message):
+    request_range: RangeRequest
+    request_put: PutRequest
+    request_delete_range: DeleteRangeRequest
+    request_txn: TxnRequest
+    request_add: AddRequest
+
+class ResponseOp(Message):
+    response_range: RangeResponse
+    response_put: PutResponse
+    response_delete_range: DeleteRangeResponse
+    response_txn: TxnResponse
+    response_add: AddResponse
+
+class TxnRequest(Message):
+    compare: Sequence[Compare]
+    success: Sequence[RequestOp]
+    failure: Sequence[RequestOp]
+
+class TxnResponse(Message):
+    header: ResponseHeader
+    succeeded: bool
+    responses: Sequence[ResponseOp]
+    time_ms: int
+
+class Event(Message):
+    type: int
+    kv: KeyValue
+    prev_kv: KeyValue
+
+class KeyValue(Message):
+    key: bytes
+    create_revision: int
+    mod_revision: int
+    version: int
+    value: bytes
+    lease: int
+    expires_at_ms: int

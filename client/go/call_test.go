@@ -1,0 +1,234 @@
+package keel
+
+import (
+	"context"
+	"errors"
+	"net"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/mvccpb"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
+)
+
+// A fakeMember fails in ways that a real one rarely does.
+type fakeMember struct {
+	address string
+	// put returns the error of each put, and watch serves each watch.
+	put   func(ctx context.Context) error
+	watch func(request *pb.WatchCreateRequest, stream grpc.ServerStream) error
+	// listed has the URLs in the member list.
+	listed    []string
+	clusterID uint64
+	leads     bool
+
+	mu       sync.Mutex
+	sessions int64
+	tickets  []string // of each put, as SESSION/SEQUENCE
+}
+
+func (f *fakeMember) start(t *testing.T) *fakeMember {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	succeeds(t, err)
+	f.address = listener.Addr().String()
+	server := grpc.NewServer(grpc.ForceServerCodec(wireCodec{}), grpc.UnknownServiceHandler(f.serve))
+	go server.Serve(listener)
+	t.Cleanup(server.Stop)
+	return f
+}
+
+func (f *fakeMember) seenTickets() string {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return strings.Join(f.tickets, " ")
+}
+
+func (f *fakeMember) serve(_ any, stream grpc.ServerStream) error {
+	var request []byte
+	if err := stream.RecvMsg(&request); err != nil {
+		return err
+	}
+	header := &pb.ResponseHeader{ClusterId: f.clusterID, MemberId: 1, Revision: 1}
+	switch path, _ := grpc.MethodFromServerStream(stream); path {
+	case methodOpenSession.path:
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		f.sessions++
+		return stream.SendMsg([]byte(fields{}.withInt(fieldOpenedSession, f.sessions)))
+	case methodPut.path:
+		sent, _ := metadata.FromIncomingContext(stream.Context())
+		f.mu.Lock()
+		f.tickets = append(f.tickets, strings.Join(append(sent["keel-session"], sent["keel-sequence"]...), "/"))
+		f.mu.Unlock()
+		if err := f.put(stream.Context()); err != nil {
+			return err
+		}
+	case methodStatus.path:
+		if f.leads {
+			return stream.SendMsg(&pb.StatusResponse{Header: header, Leader: 1})
+		}
+	case methodMembers.path:
+		return stream.SendMsg(&pb.MemberListResponse{Header: header, Members: []*pb.Member{{ClientURLs: f.listed}}})
+	case methodWatch.path:
+		var create pb.WatchRequest
+		if err := unmarshal(request, &create); err != nil {
+			return err
+		}
+		return f.watch(create.GetCreateRequest(), stream)
+	}
+	return stream.SendMsg(&pb.PutResponse{Header: header})
+}
+
+// failWith returns these errors in turn, and then nil.
+func failWith(errs ...error) func(context.Context) error {
+	next := make(chan error, len(errs))
+	for _, err := range errs {
+		next <- err
+	}
+	close(next)
+	return func(context.Context) error { return <-next }
+}
+
+var (
+	errTimedOut    = status.Error(codes.Unavailable, "etcdserver: request timed out")
+	errNoLeader    = status.Error(codes.Unavailable, "etcdserver: no leader")
+	errNoSession   = status.Error(codes.FailedPrecondition, "etcdserver: session not found")
+	errReplyLost   = status.Error(codes.FailedPrecondition, "etcdserver: carried out before; the answer is not kept")
+	errDenied      = status.Error(codes.PermissionDenied, "etcdserver: permission denied")
+	errOldToken    = status.Error(codes.Unauthenticated, "etcdserver: invalid auth token")
+	errNoSuchLease = status.Error(codes.NotFound, "etcdserver: requested lease not found")
+	errInternal    = status.Error(codes.Internal, "a bug")
+)
+
+var failingWrites = map[string]struct {
+	errs    []error
+	want    error
+	tickets string
+}{
+	"repeated":                  {[]error{errTimedOut, errNoLeader}, nil, "1/1 1/1 1/1"},
+	"expired session":           {[]error{errNoLeader, errNoSession}, nil, "1/1 1/1 2/1"},
+	"expired session, in doubt": {[]error{errTimedOut, errNoSession}, ErrOutcomeUnknown, "1/1 1/1"},
+	"reply not kept":            {[]error{errReplyLost}, ErrOutcomeUnknown, "1/1"},
+	"refused":                   {[]error{errNoLeader, errDenied}, ErrPermissionDenied, "1/1 1/1"},
+	"refused, in doubt":         {[]error{errTimedOut, errDenied}, ErrOutcomeUnknown, "1/1 1/1"},
+	"old token, in doubt":       {[]error{errTimedOut, errOldToken}, ErrOutcomeUnknown, "1/1 1/1"},
+	"stored error":              {[]error{errTimedOut, errNoSuchLease}, ErrLeaseNotFound, "1/1 1/1"},
+	"internal errors":           {[]error{errInternal, errInternal, errInternal}, ErrOutcomeUnknown, "1/1 1/1 1/1"},
+}
+
+func TestAWriteIsRepeatedOnlyWhereThatIsSafe(t *testing.T) {
+	for name, c := range failingWrites {
+		t.Run(name, func(t *testing.T) {
+			member := (&fakeMember{put: failWith(c.errs...)}).start(t)
+			_, err := newClient(t, Config{Endpoints: []string{member.address}}).Put(background, "key", "")
+			failsWith(t, err, c.want)
+			equal(t, errors.Is(err, ErrPermissionDenied), c.want == ErrPermissionDenied)
+			equal(t, member.seenTickets(), c.tickets)
+		})
+	}
+}
+
+func TestTheDialOptionFollowsTheSameRules(t *testing.T) {
+	option := SafeRetries()
+	for name, c := range failingWrites {
+		t.Run(name, func(t *testing.T) {
+			member := (&fakeMember{put: failWith(c.errs...)}).start(t)
+			conn, err := grpc.NewClient(member.address, grpc.WithTransportCredentials(insecure.NewCredentials()), option)
+			succeeds(t, err)
+			defer conn.Close()
+			_, err = pb.NewKVClient(conn).Put(background, &pb.PutRequest{Key: []byte("key")})
+			if c.want == nil || c.want == ErrOutcomeUnknown {
+				failsWith(t, err, c.want)
+				// clientv3 repeats a call after some statuses.
+				_, hasStatus := status.FromError(err)
+				equal(t, hasStatus, err == nil)
+			} else {
+				failsWith(t, err, c.errs[len(c.errs)-1])
+			}
+			equal(t, member.seenTickets(), c.tickets)
+		})
+	}
+}
+
+func TestACancelledWriteIsInDoubtOnlyIfItWasSent(t *testing.T) {
+	ctx, cancel := context.WithCancel(background)
+	member := (&fakeMember{put: func(ctx context.Context) error { cancel(); <-ctx.Done(); return ctx.Err() }}).start(t)
+	client := newClient(t, Config{Endpoints: []string{member.address}})
+	for _, kind := range []error{ErrOutcomeUnknown, ErrUnavailable} {
+		_, err := client.Put(ctx, "key", "")
+		failsWith(t, err, kind)
+		failsWith(t, err, context.Canceled)
+	}
+}
+
+func awaitLeader(t *testing.T, client *Client, leader *fakeMember) {
+	waitFor(t, "the leader is known", func() bool {
+		client.Get(background, "key")
+		client.pool.mu.Lock()
+		defer client.pool.mu.Unlock()
+		return client.pool.leader != nil && client.pool.leader.address == leader.address
+	})
+}
+
+func TestAHedgeWithoutTheReplyWaitsForTheFirstAttempt(t *testing.T) {
+	hedged := make(chan struct{})
+	onHedge := sync.OnceFunc(func() { close(hedged) })
+	follower := (&fakeMember{put: func(context.Context) error { onHedge(); return errReplyLost }}).start(t)
+	leader := (&fakeMember{leads: true, put: func(ctx context.Context) error {
+		<-hedged
+		// This gives a faulty client the time to cancel the attempt.
+		time.Sleep(100 * time.Millisecond)
+		return ctx.Err()
+	}}).start(t)
+	client := newClient(t, Config{Endpoints: []string{leader.address, follower.address}})
+	awaitLeader(t, client, leader)
+	_, err := client.Put(background, "key", "")
+	succeeds(t, err)
+	equal(t, follower.seenTickets(), leader.seenTickets())
+}
+
+func TestAListedAddressOfAnotherClusterGetsNoCalls(t *testing.T) {
+	stranger := (&fakeMember{clusterID: 2, leads: true, put: failWith()}).start(t)
+	leader := (&fakeMember{clusterID: 1, leads: true, put: failWith(errNoLeader, errNoLeader, errNoLeader)}).start(t)
+	seed := (&fakeMember{
+		clusterID: 1, listed: []string{stranger.address, leader.address}, put: failWith(errNoLeader, errNoLeader, errNoLeader),
+	}).start(t)
+	client := newClient(t, Config{Endpoints: []string{seed.address}})
+	awaitLeader(t, client, leader)
+	_, err := client.Put(background, "key", "")
+	succeeds(t, err)
+	equal(t, stranger.seenTickets(), "")
+}
+
+func TestAWatchDropsAnIncompleteRevisionAndResumesAfterProgress(t *testing.T) {
+	event := func(key string) []*mvccpb.Event {
+		return []*mvccpb.Event{{Kv: &mvccpb.KeyValue{Key: []byte(key), ModRevision: 9}}}
+	}
+	scripts := map[int64][]*pb.WatchResponse{
+		2: {{Created: true}, {Header: &pb.ResponseHeader{Revision: 7}}, {Events: event("a"), Fragment: true}},
+		8: {{Created: true}, {Events: event("a"), Fragment: true}, {Events: event("b")}},
+	}
+	member := (&fakeMember{watch: func(request *pb.WatchCreateRequest, stream grpc.ServerStream) error {
+		if scripts[request.StartRevision] == nil {
+			return errDenied
+		}
+		for _, response := range scripts[request.StartRevision] {
+			stream.SendMsg(response)
+		}
+		return errNoLeader
+	}}).start(t)
+	watcher, err := newClient(t, Config{Endpoints: []string{member.address}}).Watch(background, Prefix(""))
+	succeeds(t, err)
+	events, err := watcher.Next()
+	succeeds(t, err)
+	equal(t, events, []Event{{KeyValue: KeyValue{Key: "a", ModRevision: 9}}, {KeyValue: KeyValue{Key: "b", ModRevision: 9}}})
+	_, err = watcher.Next()
+	failsWith(t, err, ErrPermissionDenied)
+}

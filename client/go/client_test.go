@@ -1,0 +1,113 @@
+package keel
+
+import (
+	"context"
+	"runtime"
+	"sync"
+	"testing"
+	"time"
+)
+
+func TestPagesHandleKeysAtTheEndsOfTheRange(t *testing.T) {
+	client := newClient(t, Config{})
+	keys := []string{"\xff", "\xff\x00", "\xff\xff", "\xff\xff\xff"}
+	store := model{}
+	for _, key := range keys {
+		_, err := client.Put(background, key, "")
+		succeeds(t, err)
+		store[key] = ""
+	}
+	for _, after := range append(keys, "", "\x00", "a") {
+		equal(t, listAll(t, client, "\xff", PageSize(1), After(after)), store.list("\xff", after, false, 0))
+		equal(t, listAll(t, client, "\xff", PageSize(2), After(after), Descending(), Limit(3)), store.list("\xff", after, true, 3))
+	}
+}
+
+func TestMoreWritesThanTheSessionHoldsAllCount(t *testing.T) {
+	client := newClient(t, Config{Timeout: patience})
+	var writers sync.WaitGroup
+	for range 2 * writesInFlightMax {
+		writers.Add(1)
+		go func() {
+			defer writers.Done()
+			if _, err := client.Add(background, t.Name(), 1); err != nil {
+				t.Error(err)
+			}
+		}()
+	}
+	writers.Wait()
+	sum, err := Get[int](background, client, t.Name())
+	succeeds(t, err)
+	equal(t, sum, 2*writesInFlightMax)
+}
+
+func TestAWatchEndsWithItsContextItsClientOrClose(t *testing.T) {
+	client := newClient(t, Config{})
+	ctx, cancel := context.WithCancel(background)
+	for _, end := range []func(*Watcher){
+		func(w *Watcher) { w.Close() },
+		func(*Watcher) { cancel(); ctx = background },
+		func(*Watcher) { client.Close() },
+	} {
+		watcher, err := client.Watch(ctx, Key(t.Name()))
+		succeeds(t, err)
+		ended := make(chan error)
+		go func() { _, err := watcher.Next(); ended <- err }()
+		end(watcher)
+		failsWith(t, <-ended, ErrClosed)
+	}
+}
+
+func TestASecondLoopContinuesWithinARevision(t *testing.T) {
+	client := newClient(t, Config{})
+	watcher, err := client.Watch(background, Prefix(t.Name()))
+	succeeds(t, err)
+	_, err = client.Commit(background, Txn{Then: []Op{OpPut(t.Name()+"1", ""), OpPut(t.Name()+"2", "")}})
+	succeeds(t, err)
+	for _, want := range []string{"1", "2"} {
+		for event, err := range watcher.Events() {
+			succeeds(t, err)
+			equal(t, event.Key, t.Name()+want)
+			break
+		}
+	}
+}
+
+func TestAWaiterThatGivesUpLeavesTheQueue(t *testing.T) {
+	client := newClient(t, Config{})
+	first, err := client.Lock(background, t.Name(), patience)
+	succeeds(t, err)
+	ctx, cancel := context.WithCancel(background)
+	ended := make(chan error)
+	go func() { _, err := client.Lock(ctx, t.Name(), time.Hour); ended <- err }()
+	waitFor(t, "the second client is in the queue", func() bool { return len(listAll(t, client, t.Name()+"/")) == 2 })
+	cancel()
+	failsWith(t, <-ended, context.Canceled)
+	waitFor(t, "it has left", func() bool { return len(listAll(t, client, t.Name()+"/")) == 1 })
+
+	succeeds(t, first.Unlock(background))
+	failsWith(t, first.Err(), ErrLeaseNotFound)
+	second, err := client.Lock(background, t.Name(), patience)
+	succeeds(t, err)
+	equal(t, second.Token() > first.Token(), true)
+}
+
+func TestCloseGivesUpLocksAndEndsAllGoroutines(t *testing.T) {
+	witness := newClient(t, Config{})
+	listAll(t, witness, t.Name())
+	before := runtime.NumGoroutine()
+	for range 20 {
+		client := newClient(t, Config{})
+		lock, err := client.Lock(background, t.Name(), time.Hour)
+		succeeds(t, err)
+		_, err = client.Watch(background, Key(t.Name()))
+		succeeds(t, err)
+		client.Close()
+		<-lock.Done()
+		failsWith(t, lock.Err(), ErrClosed)
+		_, err = client.Put(background, t.Name(), "")
+		failsWith(t, err, ErrClosed)
+		waitFor(t, "the lock is free", func() bool { return len(listAll(t, witness, t.Name())) == 0 })
+	}
+	waitFor(t, "the goroutines have ended", func() bool { return runtime.NumGoroutine() <= before+2 })
+}

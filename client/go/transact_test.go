@@ -1,0 +1,227 @@
+package keel
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+)
+
+func listAll(t *testing.T, from Reader, prefix string, options ...ListOption) (rows []string) {
+	t.Helper()
+	for kv, err := range from.List(background, prefix, options...) {
+		succeeds(t, err)
+		rows = append(rows, kv.Key+"="+string(kv.Value))
+	}
+	return rows
+}
+
+// A model is a store that executes each step at once.
+type model map[string]string
+
+func (m model) list(prefix, after string, isDescending bool, limit int) (rows []string) {
+	keys := slices.Sorted(maps.Keys(m))
+	if isDescending {
+		slices.Reverse(keys)
+	}
+	for _, key := range keys {
+		isAfter := after == "" || (key != after && (key < after) == isDescending)
+		if strings.HasPrefix(key, prefix) && isAfter && (limit == 0 || len(rows) < limit) {
+			rows = append(rows, key+"="+m[key])
+		}
+	}
+	return rows
+}
+
+// A trial does the same random steps with a transaction and with a model.
+type trial struct {
+	*testing.T
+	random  *rand.Rand
+	prefix  string
+	model   model
+	numbers map[*Number]int64
+	last    *Number
+}
+
+// pick returns a number as the transaction and as the model write it.
+func (r *trial) pick() (forTx, forModel string) {
+	if r.last != nil && r.random.IntN(3) == 0 {
+		return r.last.Text(), Pad(r.numbers[r.last])
+	}
+	number := Pad(r.random.Int64N(4))
+	return number, number
+}
+
+func (r *trial) pickKey() (forTx, forModel string) {
+	folder := r.prefix + []string{"a/", "b/"}[r.random.IntN(2)]
+	forTx, forModel = r.pick()
+	return folder + forTx, folder + forModel
+}
+
+func (r *trial) step(tx *Tx) {
+	key, modelKey := r.pickKey()
+	switch r.random.IntN(7) {
+	case 0, 1:
+		value, modelValue := r.pick()
+		tx.Put(key, value)
+		r.model[modelKey] = modelValue
+	case 2:
+		tx.Delete(key)
+		delete(r.model, modelKey)
+	case 3, 4:
+		counter := r.prefix + "counter" + strconv.Itoa(r.random.IntN(3))
+		sum, _ := strconv.ParseInt(r.model[counter], 10, 64)
+		r.last = tx.Add(counter, 1)
+		r.numbers[r.last], r.model[counter] = sum+1, strconv.FormatInt(sum+1, 10)
+	case 5:
+		kv, err := tx.Get(background, key)
+		equal(r.T, errors.Is(err, ErrNotFound), r.model[modelKey] == "")
+		equal(r.T, string(kv.Value), r.model[modelKey])
+	case 6:
+		prefix, limit, isDescending := r.prefix+[]string{"", "a/"}[r.random.IntN(2)], r.random.IntN(3), r.random.IntN(2) == 0
+		if r.random.IntN(2) == 0 {
+			key, modelKey = "", ""
+		}
+		options := []ListOption{After(key), Limit(limit)}
+		if isDescending {
+			options = append(options, Descending())
+		}
+		equal(r.T, listAll(r.T, tx, prefix, options...), r.model.list(prefix, modelKey, isDescending, limit))
+	}
+}
+
+func TestRandomTransactionsAgreeWithAModel(t *testing.T) {
+	client := newClient(t, Config{})
+	for seed := range 100 {
+		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
+			r := trial{T: t, random: rand.New(rand.NewPCG(uint64(seed), 0)), prefix: t.Name() + "/", model: model{}}
+			for range 4 {
+				r.numbers, r.last = map[*Number]int64{}, nil
+				succeeds(t, client.Transact(background, func(_ context.Context, tx *Tx) error {
+					tx.isEtcd = seed%4 == 0
+					for range r.random.IntN(10) {
+						r.step(tx)
+					}
+					return nil
+				}))
+				for number, want := range r.numbers {
+					equal(t, number.Value(), want)
+				}
+				equal(t, listAll(t, client, r.prefix, PageSize(3), Descending()), r.model.list(r.prefix, "", true, 0))
+			}
+		})
+	}
+}
+
+func TestOnlyAChangeInTheListedPartIsAConflict(t *testing.T) {
+	client := newClient(t, Config{})
+	for name, c := range map[string]struct {
+		change func(prefix string) Op
+		runs   int
+	}{
+		"put within":    {func(prefix string) Op { return OpPut(prefix+"2", "") }, 2},
+		"delete within": {func(prefix string) Op { return OpDelete(Key(prefix + "1")) }, 2},
+		"put beyond":    {func(prefix string) Op { return OpPut(prefix+"4", "") }, 1},
+	} {
+		for _, isEtcd := range []bool{false, true} {
+			prefix := fmt.Sprint(t.Name(), name, isEtcd, "/")
+			_, err := client.Commit(background, Txn{Then: []Op{OpPut(prefix+"1", ""), OpPut(prefix+"3", ""), OpPut(prefix+"5", "")}})
+			succeeds(t, err)
+			runs := 0
+			succeeds(t, client.Transact(background, func(ctx context.Context, tx *Tx) (err error) {
+				tx.isEtcd = isEtcd
+				tx.Put("seen", listAll(t, tx, prefix, Limit(2)))
+				if runs++; runs == 1 {
+					_, err = client.Commit(ctx, Txn{Then: []Op{c.change(prefix)}})
+				}
+				return err
+			}))
+			equal(t, runs, c.runs)
+		}
+	}
+}
+
+func TestAPutInATransactionKeepsTheTTL(t *testing.T) {
+	client := newClient(t, Config{})
+	for name, c := range map[string]struct {
+		write func(tx *Tx, key string)
+		keeps bool
+	}{
+		"unread":   {func(tx *Tx, key string) { tx.Put(key, "2") }, true},
+		"large":    {func(tx *Tx, key string) { tx.Put(key, make([]byte, 1<<20)) }, true},
+		"read":     {func(tx *Tx, key string) { tx.Get(background, key); tx.Put(key, "2") }, true},
+		"added":    {func(tx *Tx, key string) { tx.Add(key, 1); tx.Add(key, 1) }, true},
+		"deleted":  {func(tx *Tx, key string) { tx.Delete(key); tx.Put(key, "2") }, false},
+		"explicit": {func(tx *Tx, key string) { tx.Put(key, "2", NoExpiry()) }, false},
+	} {
+		key := t.Name() + name
+		_, err := client.Put(background, key, 1, TTL(time.Hour))
+		succeeds(t, err)
+		succeeds(t, client.Transact(background, func(_ context.Context, tx *Tx) error { c.write(tx, key); return nil }))
+		kv, err := client.Get(background, key)
+		succeeds(t, err)
+		equal(t, []any{name, kv.Version, !kv.ExpiresAt.IsZero()}, []any{name, int64(2), c.keeps})
+	}
+}
+
+func TestATransactionCanWrite128Keys(t *testing.T) {
+	client := newClient(t, Config{})
+	for _, count := range []int{126, 127, 128, 129} {
+		err := client.Transact(background, func(_ context.Context, tx *Tx) error {
+			for i := range count {
+				tx.Put(fmt.Sprint(t.Name(), i), i)
+			}
+			return nil
+		})
+		if count > 128 {
+			failsWith(t, err, ErrInvalidArgument)
+		} else {
+			succeeds(t, err)
+		}
+	}
+}
+
+func TestATransactionRunsAgainAfterItsRevisionWasCompacted(t *testing.T) {
+	client := newClient(t, Config{})
+	runs := 0
+	succeeds(t, client.Transact(background, func(ctx context.Context, tx *Tx) error {
+		tx.Get(ctx, "first")
+		if runs++; runs == 1 {
+			revision, err := client.Put(ctx, t.Name(), "")
+			succeeds(t, err)
+			compact := method{path: "/etcdserverpb.KV/Compact", effect: writes}
+			succeeds(t, client.call(ctx, compact, &pb.CompactionRequest{Revision: revision}, &pb.CompactionResponse{}))
+		}
+		// The function ignores the error of this read.
+		tx.Get(ctx, "second")
+		return nil
+	}))
+	equal(t, runs, 2)
+}
+
+func TestAMisusedTransactionWritesNothing(t *testing.T) {
+	client := newClient(t, Config{})
+	for _, misuse := range []func(*Tx){
+		func(tx *Tx) { tx.Add("counter", 1).Value() },
+		func(tx *Tx) { tx.Put("key", nil) },
+		func(tx *Tx) { tx.Put("key", "", TTL(0)) },
+		func(tx *Tx) { tx.Put("key", "", TTL(time.Hour), WithLease(1)) },
+		func(tx *Tx) { tx.Put("", "") },
+	} {
+		failsWith(t, client.Transact(background, func(_ context.Context, tx *Tx) error {
+			tx.Put(t.Name(), "")
+			misuse(tx)
+			return nil
+		}), ErrInvalidArgument)
+	}
+	_, err := client.Get(background, t.Name())
+	failsWith(t, err, ErrNotFound)
+}

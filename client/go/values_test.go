@@ -1,0 +1,58 @@
+package keel
+
+import (
+	"math"
+	"testing"
+	"time"
+
+	"go.etcd.io/etcd/api/v3/mvccpb"
+	"google.golang.org/protobuf/types/known/durationpb"
+)
+
+// roundTrip checks how a value is stored, and that it comes back with the same bytes.
+func roundTrip[T any](t *testing.T, value T, want string) {
+	t.Helper()
+	encoded, err := encode("key", value)
+	succeeds(t, err)
+	equal(t, string(encoded), want)
+	decoded, err := Decode[T](KeyValue{Value: encoded})
+	succeeds(t, err)
+	encoded, err = encode("key", decoded)
+	succeeds(t, err)
+	equal(t, string(encoded), want)
+}
+
+func TestValuesAreStoredAsInOtherLanguages(t *testing.T) {
+	type name string
+	text := "<ä>"
+	roundTrip(t, text, "<ä>")
+	roundTrip(t, &text, "<ä>")
+	roundTrip(t, name("ann"), "ann")
+	roundTrip(t, []byte{0xff, 0}, "\xff\x00")
+	roundTrip(t, int64(math.MinInt64), "-9223372036854775808")
+	roundTrip(t, uint64(math.MaxUint64), "18446744073709551615")
+	roundTrip(t, 1.5, "1.5")
+	roundTrip(t, true, "true")
+	roundTrip(t, time.Unix(0, 0).UTC(), `"1970-01-01T00:00:00Z"`)
+	roundTrip(t, &struct{ A []string }{[]string{text}}, `{"A":["<ä>"]}`)
+	roundTrip(t, &durationpb.Duration{Seconds: 5}, "\x08\x05")
+	roundTrip(t, &mvccpb.KeyValue{Version: 5}, "\x20\x05")
+}
+
+func TestAValueOfAnotherTypeIsAnInvalidArgument(t *testing.T) {
+	_, err := Decode[int8](KeyValue{Value: []byte("128")})
+	failsWith(t, err, ErrInvalidArgument)
+	_, err = Decode[struct{}](KeyValue{Value: []byte("text")})
+	failsWith(t, err, ErrInvalidArgument)
+	for _, value := range []any{nil, (*durationpb.Duration)(nil), make(chan int), math.NaN()} {
+		_, err = encode("key", value)
+		failsWith(t, err, ErrInvalidArgument)
+	}
+}
+
+func TestAPaddedNumberIsAnInteger(t *testing.T) {
+	equal(t, Pad(42), "00000000000000000042")
+	number, err := Decode[int](KeyValue{Value: []byte(Pad(42))})
+	succeeds(t, err)
+	equal(t, number, 42)
+}

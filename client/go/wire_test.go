@@ -1,0 +1,46 @@
+package keel
+
+import (
+	"os"
+	"regexp"
+	"strconv"
+	"strings"
+	"testing"
+)
+
+func readProto(t *testing.T, name string) string {
+	t.Helper()
+	text, err := os.ReadFile("../../api/" + name)
+	succeeds(t, err)
+	return string(text)
+}
+
+// This package's only copy of the .proto files is these numbers.
+func TestTheFieldsAreThoseOfTheProtoFiles(t *testing.T) {
+	for _, field := range []struct {
+		file, message, declaration string
+		number                     int
+	}{
+		{"mvccpb/kv.proto", "KeyValue", "int64 expires_at_ms", fieldExpiresAt},
+		{"keel/kv.proto", "PutRequest", "int64 ttl_ms", fieldPutTTL},
+		{"keel/kv.proto", "PutRequest", "bool create_only", fieldPutCreateOnly},
+		{"keel/kv.proto", "RequestOp", "AddRequest request_add", fieldRequestAdd},
+		{"keel/kv.proto", "ResponseOp", "AddResponse response_add", fieldResponseAdd},
+		{"keel/kv.proto", "AddRequest", "bytes key", fieldAddKey},
+		{"keel/kv.proto", "AddRequest", "int64 delta", fieldAddDelta},
+		{"keel/kv.proto", "AddRequest", "optional int64 min", fieldAddMin},
+		{"keel/kv.proto", "AddRequest", "optional int64 max", fieldAddMax},
+		{"keel/kv.proto", "AddRequest", "bytes placeholder", fieldAddPlaceholder},
+		{"keel/kv.proto", "AddResponse", "int64 value", fieldAddValue},
+		{"keel/kv.proto", "TxnResponse", "int64 time_ms", fieldTxnTime},
+		{"keel/kv.proto", "Compare", "int64 count", fieldCompareCount},
+		{"keel/kv.proto", "Compare", "COUNT", targetCount},
+		{"keel/session.proto", "OpenResponse", "uint64 session", fieldOpenedSession},
+		{"keel/session.proto", "CloseRequest", "uint64 session", fieldClosedSession},
+	} {
+		body := regexp.MustCompile(`(?ms)^message ` + field.message + ` \{.*?^\}`).FindString(readProto(t, field.file))
+		if want := " " + field.declaration + " = " + strconv.Itoa(field.number) + ";"; !strings.Contains(body, want) {
+			t.Errorf("%s in api/%s lacks%s update wire.go", field.message, field.file, want)
+		}
+	}
+}

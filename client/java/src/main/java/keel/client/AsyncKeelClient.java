@@ -1,0 +1,165 @@
+package keel.client;
+
+import java.time.Duration;
+import java.util.Optional;
+import java.util.concurrent.CompletableFuture;
+import java.util.function.Function;
+
+/**
+ * The calls of a {@link KeelClient}, with futures instead of waiting. A future fails with the
+ * {@link KeelException} that the blocking call would throw.
+ *
+ * <p>Futures complete on a small pool of the client, never on the thread of its connections. A
+ * callback may make blocking calls of the client; pass other long work to an executor of your own.
+ *
+ * <p>Calls that run at the same time may take effect in any order. Cancelling a future ends its
+ * call, but a write that was already sent may still take effect. A cancelled wait for a lock leaves
+ * the queue.
+ */
+public final class AsyncKeelClient {
+  private final KeelClient client;
+  private final Caller caller;
+  private final Values values;
+
+  AsyncKeelClient(KeelClient client, Caller caller) {
+    this.client = client;
+    this.caller = caller;
+    this.values = caller.values();
+  }
+
+  /** Reads a key, as {@link KeelClient#get(CharSequence)} does. */
+  public CompletableFuture<Optional<KeyValue>> get(CharSequence key) {
+    return caller.start(() -> Operation.get(values, key));
+  }
+
+  /** Reads a key, as {@link KeelClient#get(CharSequence, Class)} does. */
+  public <T> CompletableFuture<Optional<T>> get(CharSequence key, Class<T> type) {
+    return caller.start(() -> Operation.get(values, key, type));
+  }
+
+  /** Reads the first page of a range, as {@link KeelClient#page(Range)} does. */
+  public CompletableFuture<Page> page(Range range) {
+    return caller.start(() -> Operation.page(values, range));
+  }
+
+  /** Writes a key, as {@link KeelClient#put(CharSequence, Object)} does. */
+  public CompletableFuture<Long> put(CharSequence key, Object value) {
+    return put(key, value, Expiry.never());
+  }
+
+  /** Writes a key, as {@link KeelClient#put(CharSequence, Object, Expiry)} does. */
+  public CompletableFuture<Long> put(CharSequence key, Object value, Expiry expiry) {
+    return caller.start(() -> Operation.put(values, key, value, expiry));
+  }
+
+  /** Writes a new key, as {@link KeelClient#create(CharSequence, Object)} does. */
+  public CompletableFuture<Long> create(CharSequence key, Object value) {
+    return create(key, value, Expiry.never());
+  }
+
+  /** Writes a new key, as {@link KeelClient#create(CharSequence, Object, Expiry)} does. */
+  public CompletableFuture<Long> create(CharSequence key, Object value, Expiry expiry) {
+    return caller.start(() -> Operation.create(values, key, value, expiry));
+  }
+
+  /** Deletes keys, as {@link KeelClient#delete(CharSequence)} does. */
+  public CompletableFuture<Boolean> delete(CharSequence key) {
+    return caller.start(() -> Operation.delete(Range.key(key)).map(count -> count > 0));
+  }
+
+  /** Deletes keys, as {@link KeelClient#delete(Range)} does. */
+  public CompletableFuture<Long> delete(Range range) {
+    return caller.start(() -> Operation.delete(range));
+  }
+
+  /** Adds to a counter, as {@link KeelClient#add(CharSequence, long)} does. */
+  public CompletableFuture<Long> add(CharSequence key, long delta) {
+    return add(key, delta, Bounds.NONE);
+  }
+
+  /** Adds to a counter, as {@link KeelClient#add(CharSequence, long, Bounds)} does. */
+  public CompletableFuture<Long> add(CharSequence key, long delta, Bounds bounds) {
+    return caller.start(() -> Operation.add(values, key, delta, bounds));
+  }
+
+  /** Reads the remaining time of a key, as {@link KeelClient#timeToLive(CharSequence)} does. */
+  public CompletableFuture<Optional<Duration>> timeToLive(CharSequence key) {
+    return caller.start(() -> Operation.timeToLive(values, key));
+  }
+
+  /** Gives a key a new TTL, as {@link KeelClient#renew(CharSequence, Duration)} does. */
+  public CompletableFuture<Boolean> renew(CharSequence key, Duration ttl) {
+    return caller.start(() -> Operation.renew(values, key, ttl));
+  }
+
+  /** Sends one transaction, as {@link KeelClient#commit(Txn)} does. */
+  public CompletableFuture<TxnResult> commit(Txn txn) {
+    return caller.start(() -> Operation.commit(values, txn));
+  }
+
+  /**
+   * Runs a function in a transaction, on a thread of its own, as {@link
+   * KeelClient#transact(Function)} does.
+   */
+  public <T> CompletableFuture<T> transact(Function<? super Transaction, T> function) {
+    return caller.startBlocking(() -> client.transact(function), unused -> {});
+  }
+
+  /** Watches a range, as {@link KeelClient#watch(Range)} does. */
+  public CompletableFuture<Watch<Event>> watch(Range range) {
+    return watch(range, WatchOptions.fromNow());
+  }
+
+  /** Watches a range, as {@link KeelClient#watch(Range, WatchOptions)} does. */
+  public CompletableFuture<Watch<Event>> watch(Range range, WatchOptions options) {
+    return caller.startBlocking(() -> client.watch(range, options), Watch::close);
+  }
+
+  /** Gets a lease, as {@link KeelClient#lease(Duration)} does. */
+  public CompletableFuture<Lease> lease(Duration ttl) {
+    return caller.startBlocking(() -> client.lease(ttl), Lease::close);
+  }
+
+  /** Waits for a lock, as {@link KeelClient#lock(CharSequence)} does. */
+  public CompletableFuture<Lock> lock(CharSequence name) {
+    return lock(name, KeelClient.LOCK_TTL);
+  }
+
+  /** Waits for a lock, as {@link KeelClient#lock(CharSequence, Duration)} does. */
+  public CompletableFuture<Lock> lock(CharSequence name, Duration ttl) {
+    return caller.startBlocking(() -> client.lock(name, ttl), Lock::close);
+  }
+
+  /**
+   * Waits a limited time for a lock, as {@link KeelClient#tryLock(CharSequence, Duration)} does.
+   */
+  public CompletableFuture<Optional<Lock>> tryLock(CharSequence name, Duration wait) {
+    return tryLock(name, wait, KeelClient.LOCK_TTL);
+  }
+
+  /**
+   * Waits a limited time for a lock, as {@link KeelClient#tryLock(CharSequence, Duration,
+   * Duration)} does.
+   */
+  public CompletableFuture<Optional<Lock>> tryLock(CharSequence name, Duration wait, Duration ttl) {
+    return caller.startBlocking(
+        () -> client.tryLock(name, wait, ttl), lock -> lock.ifPresent(Lock::close));
+  }
+
+  /** Waits to lead an election, as {@link KeelClient#campaign(CharSequence, Object)} does. */
+  public CompletableFuture<Leadership> campaign(CharSequence election, Object value) {
+    return campaign(election, value, KeelClient.LOCK_TTL);
+  }
+
+  /**
+   * Waits to lead an election, as {@link KeelClient#campaign(CharSequence, Object, Duration)} does.
+   */
+  public CompletableFuture<Leadership> campaign(CharSequence election, Object value, Duration ttl) {
+    return caller.startBlocking(() -> client.campaign(election, value, ttl), Leadership::close);
+  }
+
+  /** Reads the leader of an election, as {@link KeelClient#leader(CharSequence)} does. */
+  public CompletableFuture<Optional<KeyValue>> leader(CharSequence election) {
+    return caller.start(() -> Operation.leader(values, election));
+  }
+}

@@ -1,0 +1,121 @@
+package keel.client;
+
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ExecutionException;
+import java.util.concurrent.Future;
+import java.util.concurrent.FutureTask;
+import java.util.function.Consumer;
+import java.util.function.Supplier;
+import keel.client.internal.Dispatcher;
+
+/** Runs operations with one timeout, and either waits for them or returns futures. */
+record Caller(Dispatcher dispatcher, Threads threads, Values values, long timeoutUs) {
+  Caller withTimeoutUs(long otherTimeoutUs) {
+    return new Caller(dispatcher, threads, values, otherTimeoutUs);
+  }
+
+  <T> T call(Operation<T> operation) {
+    if (Thread.currentThread().isInterrupted()) {
+      throw interrupted();
+    }
+    Dispatcher.Pending pending = dispatcher.submit(operation.request(), timeoutUs);
+    byte[] reply;
+    try {
+      reply = getOrThrow(pending.reply());
+    } catch (InterruptedException e) {
+      // Only the call knows whether it has sent a write, so it makes the error.
+      pending.abort(new KeelException.Interrupted("the thread was interrupted"));
+      pending.reply().handle((result, error) -> null).join();
+      Thread.currentThread().interrupt();
+      reply = await(pending.reply());
+    }
+    return operation.decode().apply(reply);
+  }
+
+  /** Starts the operation. An invalid argument fails the future too. */
+  <T> CompletableFuture<T> start(Supplier<Operation<T>> prepare) {
+    Operation<T> operation;
+    try {
+      operation = prepare.get();
+    } catch (KeelException e) {
+      return CompletableFuture.failedFuture(e);
+    }
+    Dispatcher.Pending pending = dispatcher.submit(operation.request(), timeoutUs);
+    var result = new CompletableFuture<T>();
+    result.whenComplete(
+        (value, error) -> {
+          if (!pending.reply().isDone()) {
+            pending.abort(new KeelException("the call was cancelled"));
+          }
+        });
+    pending
+        .reply()
+        .whenCompleteAsync(
+            (reply, error) -> {
+              if (error != null) {
+                result.completeExceptionally(error);
+              } else {
+                complete(result, () -> operation.decode().apply(reply));
+              }
+            },
+            threads::runCallback);
+    return result;
+  }
+
+  /**
+   * Runs blocking work on a thread of its own. A cancellation interrupts it, and a result that
+   * comes too late goes to {@code discard}.
+   */
+  <T> CompletableFuture<T> startBlocking(Supplier<T> work, Consumer<? super T> discard) {
+    var result = new CompletableFuture<T>();
+    var outcome = new CompletableFuture<T>();
+    // The interrupt must reach only the work, and not the callbacks that follow it.
+    var task = new FutureTask<Void>(() -> complete(outcome, work), null);
+    result.whenComplete((value, error) -> task.cancel(true));
+    threads.runBlocking(
+        () -> {
+          task.run();
+          Thread.interrupted();
+          outcome.whenComplete(
+              (value, error) -> {
+                if (error != null) {
+                  result.completeExceptionally(error);
+                } else if (!result.complete(value)) {
+                  discard.accept(value);
+                }
+              });
+        });
+    return result;
+  }
+
+  /** Waits for a future that can fail only with a KeelException. */
+  static <T> T await(Future<T> future) {
+    try {
+      return getOrThrow(future);
+    } catch (InterruptedException e) {
+      throw interrupted();
+    }
+  }
+
+  static KeelException interrupted() {
+    Thread.currentThread().interrupt();
+    return new KeelException.Interrupted("the thread was interrupted");
+  }
+
+  private static <T> T getOrThrow(Future<T> future) throws InterruptedException {
+    try {
+      return future.get();
+    } catch (ExecutionException e) {
+      // The loop has made the error, but the reader of a log needs the stack of the caller.
+      throw (KeelException) e.getCause().fillInStackTrace();
+    }
+  }
+
+  private static <T> void complete(CompletableFuture<T> future, Supplier<T> work) {
+    try {
+      future.complete(work.get());
+    } catch (Throwable e) {
+      future.completeExceptionally(e);
+    }
+  }
+}

@@ -1,0 +1,234 @@
+package keel.client;
+
+import java.time.Duration;
+import java.util.Optional;
+import java.util.function.Consumer;
+import java.util.function.Function;
+import keel.client.internal.Time;
+
+/**
+ * A client of a Keel cluster, with blocking calls. {@link #async} has the same calls with futures.
+ *
+ * <pre>{@code
+ * try (KeelClient keel = KeelClient.builder().endpoints("127.0.0.1:2379").build()) {
+ *   keel.put("users/ann", new User("Ann", "ann@example.com"));
+ *   Optional<User> ann = keel.get("users/ann", User.class);
+ * }
+ * }</pre>
+ *
+ * <p>The client finds all members, sends writes to the leader, and repeats a call until its timeout
+ * if members fail. The cluster executes a repeated write only once. Reads return the newest data.
+ *
+ * <p>A client is thread-safe, and has a thread and connections of its own. So create one for the
+ * whole program. Any call may throw a {@link KeelException}.
+ */
+public final class KeelClient implements AutoCloseable {
+  static final Duration LOCK_TTL = Duration.ofSeconds(10);
+
+  private final Caller caller;
+  private final Values values;
+
+  KeelClient(Caller caller) {
+    this.caller = caller;
+    this.values = caller.values();
+  }
+
+  /** Returns a builder. Without further options, it uses keelctl's environment variables. */
+  public static KeelClientBuilder builder() {
+    return new KeelClientBuilder();
+  }
+
+  /** Returns the asynchronous calls of this client. */
+  public AsyncKeelClient async() {
+    return new AsyncKeelClient(this, caller);
+  }
+
+  /** Returns a view of this client with another timeout. Closing either one closes both. */
+  public KeelClient withTimeout(Duration timeout) {
+    return new KeelClient(
+        caller.withTimeoutUs(Time.toUs(Expiry.checkPositive("timeout", timeout))));
+  }
+
+  /** Reads a key with its metadata. */
+  public Optional<KeyValue> get(CharSequence key) {
+    return caller.call(Operation.get(values, key));
+  }
+
+  /** Reads the value of a key as this type. {@link Codec} describes the types. */
+  public <T> Optional<T> get(CharSequence key, Class<T> type) {
+    return caller.call(Operation.get(values, key, type));
+  }
+
+  /** Reads all keys of a range at one revision, page by page as you iterate. */
+  public Listing list(Range range) {
+    return new Listing(range, this::page);
+  }
+
+  /** Reads the first page of a range. */
+  public Page page(Range range) {
+    return caller.call(Operation.page(values, range));
+  }
+
+  /** Writes a key, removes its TTL or lease, and returns the revision of the write. */
+  public long put(CharSequence key, Object value) {
+    return put(key, value, Expiry.never());
+  }
+
+  /** Writes a key with a TTL or lease, and returns the revision of the write. */
+  public long put(CharSequence key, Object value, Expiry expiry) {
+    return caller.call(Operation.put(values, key, value, expiry));
+  }
+
+  /**
+   * Writes a new key, and returns the revision of the write.
+   *
+   * @throws KeelException.AlreadyExists if the key exists
+   */
+  public long create(CharSequence key, Object value) {
+    return create(key, value, Expiry.never());
+  }
+
+  /** Like {@link #create(CharSequence, Object)}, with a TTL or lease. */
+  public long create(CharSequence key, Object value, Expiry expiry) {
+    return caller.call(Operation.create(values, key, value, expiry));
+  }
+
+  /** Deletes a key, and returns whether it existed. */
+  public boolean delete(CharSequence key) {
+    return delete(Range.key(key)) > 0;
+  }
+
+  /** Deletes the keys of a range at once, and returns their number. */
+  public long delete(Range range) {
+    return caller.call(Operation.delete(range));
+  }
+
+  /** Adds to a counter, and returns its new value. A missing key counts as 0. It needs Keel. */
+  public long add(CharSequence key, long delta) {
+    return add(key, delta, Bounds.NONE);
+  }
+
+  /**
+   * Adds to a counter, and returns its new value.
+   *
+   * @throws KeelException.OutOfRange if that value would be outside the bounds
+   */
+  public long add(CharSequence key, long delta, Bounds bounds) {
+    return caller.call(Operation.add(values, key, delta, bounds));
+  }
+
+  /**
+   * Returns the remaining time of a key, or nothing if it is missing or has no TTL. It needs Keel.
+   */
+  public Optional<Duration> timeToLive(CharSequence key) {
+    return caller.call(Operation.timeToLive(values, key));
+  }
+
+  /** Gives a key a new TTL and keeps its value. Returns false if the key is gone. It needs Keel. */
+  public boolean renew(CharSequence key, Duration ttl) {
+    return caller.call(Operation.renew(values, key, ttl));
+  }
+
+  /** Sends one transaction, exactly as you have written it. */
+  public TxnResult commit(Txn txn) {
+    return caller.call(Operation.commit(values, txn));
+  }
+
+  /**
+   * Runs a function as if no other client existed, commits its writes, and returns its result. If
+   * another client has changed a key that the function has read, it runs again. So it should change
+   * nothing outside the transaction. If it throws an exception, nothing is written.
+   *
+   * <pre>{@code
+   * PendingNumber number = keel.transact(txn -> {
+   *   txn.add("stock/tea", -1, Bounds.atLeast(0));
+   *   PendingNumber next = txn.add("orders.counter", 1);
+   *   txn.create("orders/" + next, order);
+   *   return next;
+   * });
+   * }</pre>
+   *
+   * @throws KeelException.Conflict if the conflicts last until the timeout
+   */
+  public <T> T transact(Function<? super Transaction, T> function) {
+    return Transaction.run(caller, function);
+  }
+
+  /** Like {@link #transact}, for a function that returns nothing. */
+  public void transactWithoutResult(Consumer<? super Transaction> function) {
+    transact(
+        txn -> {
+          function.accept(txn);
+          return null;
+        });
+  }
+
+  /** Watches a range. The watch delivers every change after this call has returned. */
+  public Watch<Event> watch(Range range) {
+    return watch(range, WatchOptions.fromNow());
+  }
+
+  /** Watches a range from an earlier revision, or with the previous values. */
+  public Watch<Event> watch(Range range, WatchOptions options) {
+    return EventSource.open(caller, range, options);
+  }
+
+  /** Returns a new lease, which the client renews. The time to live is rounded up to seconds. */
+  public Lease lease(Duration ttl) {
+    return Lease.grant(caller, ttl);
+  }
+
+  /** Waits for a lock as long as it takes. The lock ends ten seconds after its holder has died. */
+  public Lock lock(CharSequence name) {
+    return lock(name, LOCK_TTL);
+  }
+
+  /** Waits for a lock as long as it takes. The lock ends {@code ttl} after its holder has died. */
+  public Lock lock(CharSequence name, Duration ttl) {
+    return new Lock(LockQueue.acquire(caller, name, "", ttl, Time.FOREVER_US).orElseThrow());
+  }
+
+  /** Waits for a lock, and returns nothing if others still hold it after {@code wait}. */
+  public Optional<Lock> tryLock(CharSequence name, Duration wait) {
+    return tryLock(name, wait, LOCK_TTL);
+  }
+
+  /** Like {@link #tryLock(CharSequence, Duration)}, with the time to live of the lock. */
+  public Optional<Lock> tryLock(CharSequence name, Duration wait, Duration ttl) {
+    return LockQueue.acquire(caller, name, "", ttl, Time.toUs(wait)).map(Lock::new);
+  }
+
+  /** Waits until this client leads the election, and publishes the value. See {@link #lock}. */
+  public Leadership campaign(CharSequence election, Object value) {
+    return campaign(election, value, LOCK_TTL);
+  }
+
+  /** Like {@link #campaign(CharSequence, Object)}, with the time to live of the leadership. */
+  public Leadership campaign(CharSequence election, Object value, Duration ttl) {
+    return new Leadership(
+        caller, LockQueue.acquire(caller, election, value, ttl, Time.FOREVER_US).orElseThrow());
+  }
+
+  /** Returns the key and value of an election's leader, if it has one. */
+  public Optional<KeyValue> leader(CharSequence election) {
+    return caller.call(Operation.leader(values, election));
+  }
+
+  /**
+   * Delivers the current leader of an election, and then each new leader or value. It may skip one
+   * that is replaced quickly. This call does not block.
+   */
+  public Watch<KeyValue> observe(CharSequence election) {
+    return LeaderSource.open(caller, election);
+  }
+
+  /**
+   * Ends all calls and watches, and frees the connections and threads. Leases and locks that are
+   * still open are no longer renewed, and expire.
+   */
+  @Override
+  public void close() {
+    caller.dispatcher().close();
+    caller.threads().close();
+  }
+}

@@ -1,0 +1,114 @@
+package keel.client;
+
+import com.google.protobuf.ByteString;
+import java.time.Duration;
+import java.time.temporal.ChronoUnit;
+import java.util.Optional;
+import keel.client.internal.Time;
+import keel.client.internal.etcdserverpb.RangeRequest;
+
+/**
+ * The queue of a lock or an election, in etcd's layout. Each client puts the key NAME/LEASE, and
+ * the oldest key wins. A client leaves the queue by revoking its lease.
+ */
+final class LockQueue {
+  // A waiting client watches only the key before its own, so it checks its own key this often.
+  private static final long CHECK_INTERVAL_US = 3_000_000;
+
+  private final Caller caller;
+  private final CharSequence name;
+  private final Lease lease;
+  private final Key key;
+
+  /** The first place in a queue. The revision is that at which the key was created. */
+  record Turn(Key key, long revision, Lease lease) {}
+
+  private LockQueue(Caller caller, CharSequence name, Lease lease) {
+    this.caller = caller;
+    this.name = name;
+    this.lease = lease;
+    this.key =
+        new Key(prefixOf(name).concat(ByteString.copyFromUtf8(Long.toHexString(lease.id()))));
+  }
+
+  /** Waits for the first place, and returns nothing if the time passes. */
+  static Optional<Turn> acquire(
+      Caller caller, CharSequence name, Object value, Duration ttl, long waitUs) {
+    long deadlineUs = Time.nowUs() + waitUs;
+    Key.encode(name);
+    byte[] bytes = caller.values().encode(value).toByteArray();
+    Lease lease = Lease.grant(caller, ttl);
+    Optional<Turn> turn = Optional.empty();
+    try {
+      var queue = new LockQueue(caller, name, lease);
+      turn = queue.awaitTurn(queue.join(bytes), deadlineUs);
+      return turn;
+    } finally {
+      if (turn.isEmpty()) {
+        lease.close();
+      }
+    }
+  }
+
+  static Range rangeOf(CharSequence name) {
+    return Range.prefix(new Key(prefixOf(name)));
+  }
+
+  /** Returns the request for the key in the first place. */
+  static RangeRequest firstOf(CharSequence name) {
+    return byAge(name).setSortOrder(RangeRequest.SortOrder.ASCEND).build();
+  }
+
+  private static RangeRequest.Builder byAge(CharSequence name) {
+    return rangeOf(name).limit(1).toRequest().toBuilder()
+        .setSortTarget(RangeRequest.SortTarget.CREATE);
+  }
+
+  private static ByteString prefixOf(CharSequence name) {
+    return Key.encode(name).concat(ByteString.copyFromUtf8("/"));
+  }
+
+  private long join(byte[] value) {
+    Txn txn =
+        Txn.when(Condition.missing(key))
+            .then(Op.put(key, value, Expiry.with(lease)))
+            .otherwise(Op.get(key));
+    TxnResult result = caller.call(Operation.commit(caller.values(), txn).repeatable());
+    return result.succeeded() ? result.revision() : result.get(0).orElseThrow().createRevision();
+  }
+
+  private Optional<Turn> awaitTurn(long revision, long deadlineUs) {
+    RangeRequest previous =
+        byAge(name)
+            .setSortOrder(RangeRequest.SortOrder.DESCEND)
+            .setMaxCreateRevision(revision - 1)
+            .setKeysOnly(true)
+            .build();
+    Txn poll = Txn.of(Op.read(previous), Op.get(key));
+    while (true) {
+      TxnResult seen = caller.call(Operation.commit(caller.values(), poll));
+      if (!lease.isAlive()
+          || seen.get(1).filter(own -> own.createRevision() == revision).isEmpty()) {
+        throw new KeelException.LeaseNotFound(
+            "the lease was lost while waiting for \"" + name + "\": try again");
+      }
+      if (seen.get(0).isEmpty()) {
+        return Optional.of(new Turn(key, revision, lease));
+      }
+      long leftUs = deadlineUs - Time.nowUs();
+      if (leftUs <= 0) {
+        return Optional.empty();
+      }
+      awaitChange(seen.get(0).get(), seen.revision(), Math.min(leftUs, CHECK_INTERVAL_US));
+    }
+  }
+
+  private void awaitChange(KeyValue previous, long seenRevision, long waitUs) {
+    var options = WatchOptions.fromRevision(seenRevision + 1);
+    try (Watch<Event> watch = EventSource.open(caller, Range.key(previous.binaryKey()), options)) {
+      watch.poll(Duration.of(waitUs, ChronoUnit.MICROS));
+    } catch (KeelException.Compacted e) {
+      // The caller looks at the queue again.
+    }
+  }
+}

@@ -1,0 +1,170 @@
+package keel.client;
+
+import com.google.protobuf.Parser;
+import java.time.Duration;
+import java.util.List;
+import java.util.Optional;
+import java.util.function.Function;
+import java.util.function.Predicate;
+import keel.client.internal.Request;
+import keel.client.internal.Request.Kind;
+import keel.client.internal.Rpc;
+import keel.client.internal.api.Compare;
+import keel.client.internal.api.RequestOp;
+import keel.client.internal.api.TxnRequest;
+import keel.client.internal.api.TxnResponse;
+import keel.client.internal.etcdserverpb.DeleteRangeResponse;
+import keel.client.internal.etcdserverpb.PutRequest;
+import keel.client.internal.etcdserverpb.PutResponse;
+import keel.client.internal.etcdserverpb.RangeRequest;
+import keel.client.internal.etcdserverpb.RangeResponse;
+
+/**
+ * A request, and the way from its reply to a result. The blocking and the asynchronous client share
+ * these, so each operation is written once.
+ */
+record Operation<T>(Request request, Function<byte[], T> decode) {
+  static <M> Operation<M> of(Request request, Parser<M> parser) {
+    return new Operation<>(request, reply -> Rpc.parse(parser, reply));
+  }
+
+  <R> Operation<R> map(Function<? super T, R> convert) {
+    return new Operation<>(request, decode.andThen(convert));
+  }
+
+  /** Marks a write whose repetition does no harm, so that it is repeated with etcd too. */
+  Operation<T> repeatable() {
+    return new Operation<>(
+        new Request(request.rpc(), Kind.REPEATABLE_WRITE, request.bytes()), decode);
+  }
+
+  static Operation<RangeResponse> range(RangeRequest request) {
+    Kind kind = request.getRangeEnd().isEmpty() ? Kind.READ : Kind.SCAN;
+    return of(new Request(Rpc.RANGE, kind, request), RangeResponse.parser());
+  }
+
+  static Operation<Optional<KeyValue>> get(Values values, CharSequence key) {
+    return range(RangeRequest.newBuilder().setKey(Key.encode(key)).build())
+        .map(
+            reply ->
+                reply.getKvsCount() == 0
+                    ? Optional.empty()
+                    : Optional.of(new KeyValue(reply.getKvs(0), values)));
+  }
+
+  static <T> Operation<Optional<T>> get(Values values, CharSequence key, Class<T> type) {
+    return get(values, key).map(found -> found.map(entry -> entry.value(type)));
+  }
+
+  static Operation<Page> page(Values values, Range range) {
+    RangeRequest request = range.toPageRequest();
+    return range(request)
+        .map(
+            reply -> {
+              // The header has the current revision, even if an older one was read.
+              long revision =
+                  request.getRevision() != 0
+                      ? request.getRevision()
+                      : reply.getHeader().getRevision();
+              List<KeyValue> entries =
+                  reply.getKvsList().stream().map(stored -> new KeyValue(stored, values)).toList();
+              int count = entries.size();
+              Range rest =
+                  reply.getMore() && count > 0
+                      ? range.rest(entries.get(count - 1).binaryKey(), count, revision)
+                      : null;
+              return new Page(entries, revision, Optional.ofNullable(rest));
+            });
+  }
+
+  static Operation<Long> put(Values values, CharSequence key, Object value, Expiry expiry) {
+    if (expiry.needsKeel()) {
+      return commit(values, Txn.of(Op.put(key, value, expiry))).map(TxnResult::revision);
+    }
+    PutRequest request =
+        PutRequest.newBuilder()
+            .setKey(Key.encode(key))
+            .setValue(values.encode(value))
+            .setLease(expiry.lease())
+            .build();
+    return of(new Request(Rpc.PUT, Kind.WRITE, request), PutResponse.parser())
+        .map(reply -> reply.getHeader().getRevision());
+  }
+
+  static Operation<Long> create(Values values, CharSequence key, Object value, Expiry expiry) {
+    return commit(values, Txn.when(Condition.missing(key)).then(Op.put(key, value, expiry)))
+        .map(
+            result -> {
+              if (!result.succeeded()) {
+                throw new KeelException.AlreadyExists("the key \"" + key + "\" already exists");
+              }
+              return result.revision();
+            });
+  }
+
+  static Operation<Long> delete(Range range) {
+    return of(new Request(Rpc.DELETE, Kind.WRITE, Op.toDelete(range)), DeleteRangeResponse.parser())
+        .map(DeleteRangeResponse::getDeleted);
+  }
+
+  static Operation<Long> add(Values values, CharSequence key, long delta, Bounds bounds) {
+    return commit(values, Txn.of(Op.add(key, delta, bounds))).map(result -> result.counter(0));
+  }
+
+  static Operation<Boolean> renew(Values values, CharSequence key, Duration ttl) {
+    var put = Expiry.after(ttl).newPut().setKey(Key.encode(key)).setIgnoreValue(true);
+    var renewal = new Op(unused -> RequestOp.newBuilder().setRequestPut(put));
+    return commit(values, Txn.when(Condition.exists(key)).then(renewal)).map(TxnResult::succeeded);
+  }
+
+  static Operation<Optional<Duration>> timeToLive(Values values, CharSequence key) {
+    TxnRequest request = Txn.of(Op.get(key)).encode(values);
+    // Only Keel's own method reports the cluster's time.
+    return of(new Request(Rpc.KEEL_TXN, Kind.READ, request), TxnResponse.parser())
+        .map(
+            reply ->
+                new TxnResult(reply, values)
+                    .get(0)
+                    .flatMap(KeyValue::expiresAt)
+                    .map(
+                        end ->
+                            Duration.ofMillis(
+                                Math.max(0, end.toEpochMilli() - reply.getTimeMs()))));
+  }
+
+  static Operation<Optional<KeyValue>> leader(Values values, CharSequence election) {
+    return range(LockQueue.firstOf(election))
+        .map(reply -> reply.getKvsList().stream().findFirst().map(kv -> new KeyValue(kv, values)));
+  }
+
+  static Operation<TxnResult> commit(Values values, Txn txn) {
+    return txn(txn.encode(values)).map(reply -> new TxnResult(reply, values));
+  }
+
+  /** Keel's messages extend etcd's, so one type serves both methods. */
+  static Operation<TxnResponse> txn(TxnRequest request) {
+    boolean writes = anyOperation(request, op -> !op.hasRequestRange() && !op.hasRequestTxn());
+    boolean isLong = anyOperation(request, op -> !op.getRequestRange().getRangeEnd().isEmpty());
+    Kind kind = writes ? (isLong ? Kind.LONG_WRITE : Kind.WRITE) : (isLong ? Kind.SCAN : Kind.READ);
+    boolean needsKeel =
+        anyOperation(request, Operation::needsKeel)
+            || request.getCompareList().stream()
+                .anyMatch(compare -> compare.getTarget() == Compare.CompareTarget.COUNT);
+    return of(new Request(needsKeel ? Rpc.KEEL_TXN : Rpc.TXN, kind, request), TxnResponse.parser());
+  }
+
+  private static boolean needsKeel(RequestOp operation) {
+    var put = operation.getRequestPut();
+    return operation.hasRequestAdd()
+        || put.getTtlMs() != 0
+        || put.getExpiresAtMs() != 0
+        || put.getCreateOnly();
+  }
+
+  private static boolean anyOperation(TxnRequest request, Predicate<RequestOp> test) {
+    Predicate<RequestOp> matches =
+        op -> test.test(op) || (op.hasRequestTxn() && anyOperation(op.getRequestTxn(), test));
+    return request.getSuccessList().stream().anyMatch(matches)
+        || request.getFailureList().stream().anyMatch(matches);
+  }
+}

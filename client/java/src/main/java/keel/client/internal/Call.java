@@ -1,0 +1,316 @@
+package keel.client.internal;
+
+import io.grpc.Metadata;
+import io.grpc.Status;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.concurrent.CompletableFuture;
+import keel.client.KeelException;
+
+/**
+ * One request with all its attempts. It picks a member, adds another one if the reply is late,
+ * interprets the errors, and retries until its timeout.
+ */
+final class Call implements Dispatcher.Task {
+  private static final long ATTEMPT_TIMEOUT_US = 2_000_000;
+  private static final int ATTEMPT_DOUBLINGS_MAX = 4;
+  // After so many internal errors, or refusals of a fresh token, no further attempt will succeed.
+  private static final int STUBBORN_FAILURES_MAX = 3;
+
+  final Request request;
+  final CompletableFuture<byte[]> reply = new CompletableFuture<>();
+
+  private final Dispatcher dispatcher;
+  private final Dispatcher.Patience patience;
+  private final List<Attempt> running = new ArrayList<>(2);
+  private Session.Ticket ticket;
+  private boolean hasEnded;
+  private boolean mayBeExecuted;
+  private boolean isHedged;
+  // This error waits for the other attempts, which may still execute the write or bring its reply.
+  private Exchange deferred;
+  private Member failedAt;
+  private Member hungAt;
+  private int attemptTimeouts;
+  private int internalErrors;
+  private int tokenRefusals;
+  private int immediateRetries;
+  private int pauses;
+
+  private final class Attempt {
+    final Exchange exchange;
+    final int login = dispatcher.login.generation();
+    final long timeoutUs = ATTEMPT_TIMEOUT_US << Math.min(attemptTimeouts, ATTEMPT_DOUBLINGS_MAX);
+    // Its member is silent, and another attempt has taken over.
+    boolean isReplaced;
+
+    Attempt(Member member) {
+      exchange = new Exchange(member, ended -> onAttemptEnd(this));
+    }
+  }
+
+  /** Any thread may construct a call. */
+  Call(Dispatcher dispatcher, Request request, long timeoutUs) {
+    this.dispatcher = dispatcher;
+    this.request = request;
+    this.patience = dispatcher.new Patience(timeoutUs);
+  }
+
+  void start() {
+    if (request.kind().writes()) {
+      dispatcher.session.admit(this);
+    } else {
+      tryNext();
+    }
+  }
+
+  /** Starts a write. The ticket is null if the server has no sessions. */
+  void startInSession(Session.Ticket assigned) {
+    ticket = assigned;
+    tryNext();
+  }
+
+  @Override
+  public void check(long nowUs) {
+    KeelException overdue = patience.check(nowUs);
+    if (overdue != null) {
+      fail(overdue);
+      return;
+    }
+    long delayUs = dispatcher.hedging.delayUs(request.kind());
+    boolean isLate = false;
+    for (Attempt attempt : running) {
+      Exchange exchange = attempt.exchange;
+      if (nowUs >= exchange.startedUs + attempt.timeoutUs
+          && (isRepeatable() || !exchange.wasSent())) {
+        exchange.expire();
+        return;
+      }
+      if (!attempt.isReplaced
+          && (nowUs >= exchange.startedUs + delayUs || exchange.member.isSilent)) {
+        isLate = true;
+        dispatcher.silence.noteLateCall(exchange.member, exchange.startedUs);
+      }
+    }
+    if (isLate && deferred == null && (ticket != null || !request.kind().writes())) {
+      sendToAnotherMember();
+    }
+  }
+
+  /** Ends the call. The error becomes "outcome unknown" if a write may have been executed. */
+  @Override
+  public void fail(KeelException error) {
+    boolean isInDoubt = mayBeExecuted;
+    for (Attempt attempt : running) {
+      attempt.exchange.cancel();
+      isInDoubt |= attempt.exchange.wasSent();
+    }
+    if (isInDoubt && request.kind().writes()) {
+      error =
+          new KeelException.OutcomeUnknown(
+              "the write may or may not have taken effect: " + error.getMessage(), error);
+    }
+    finish(null, error);
+  }
+
+  private boolean isRepeatable() {
+    return ticket != null
+        || !request.kind().writes()
+        || request.kind() == Request.Kind.REPEATABLE_WRITE;
+  }
+
+  private void tryNext() {
+    if (hasEnded) {
+      return;
+    }
+    if (dispatcher.login.isNeeded() && request.kind() != Request.Kind.LOGIN) {
+      dispatcher.login.await(this::onLogin);
+      return;
+    }
+    boolean prefersLeader = request.kind().prefersLeader();
+    Member member = dispatcher.members.pick(prefersLeader, failedAt);
+    // While the others elect a successor, they time out too and still name the hung leader. Going
+    // back to it would waste the longest attempt so far.
+    if (member == hungAt && attemptTimeouts < dispatcher.members.countCandidates()) {
+      member = dispatcher.members.pick(prefersLeader, hungAt);
+    }
+    send(member);
+  }
+
+  private void onLogin(KeelException error) {
+    if (error == null) {
+      tryNext();
+    } else {
+      fail(error);
+    }
+  }
+
+  private void send(Member member) {
+    Metadata metadata =
+        request.kind() == Request.Kind.LOGIN ? new Metadata() : dispatcher.login.newMetadata();
+    if (ticket != null) {
+      ticket.addTo(metadata);
+    }
+    var attempt = new Attempt(member);
+    running.add(attempt);
+    // The dispatcher's tick ends the attempt, which is cheaper than a timer for each one.
+    attempt.exchange.start(request.rpc(), request.bytes(), metadata, 0);
+  }
+
+  // The earlier attempts go on, because their member may answer first, or have the only full reply.
+  private void sendToAnotherMember() {
+    Attempt stuck =
+        running.stream()
+            .filter(attempt -> attempt.exchange.member.isSilent && !attempt.isReplaced)
+            .findFirst()
+            .orElse(null);
+    if (stuck == null && (isHedged || !request.kind().isShort())) {
+      return;
+    }
+    Member member =
+        dispatcher.members.pickUsable(
+            request.kind().prefersLeader(),
+            other -> running.stream().anyMatch(attempt -> attempt.exchange.member == other));
+    if (member == null) {
+      return;
+    }
+    if (stuck != null) {
+      stuck.isReplaced = true;
+      send(member);
+    } else if (dispatcher.hedging.trySpend()) {
+      isHedged = true;
+      send(member);
+    }
+  }
+
+  private void onAttemptEnd(Attempt attempt) {
+    running.remove(attempt);
+    Exchange exchange = attempt.exchange;
+    if (exchange.status.isOk()) {
+      onSuccess(exchange);
+      return;
+    }
+    Outcome outcome = exchange.outcome();
+    mayBeExecuted |= outcome == Outcome.UNKNOWN || outcome == Outcome.REPLY_LOST;
+    failedAt = exchange.member;
+    dispatcher.noteFailure(exchange.member, exchange.status);
+    if (deferred != null) {
+      if (running.isEmpty()) {
+        Exchange earlier = deferred;
+        deferred = null;
+        onFailure(earlier);
+      }
+    } else if (!attempt.isReplaced) {
+      onActiveAttemptFailed(attempt, outcome);
+    }
+  }
+
+  private void onSuccess(Exchange exchange) {
+    if (request.kind().isShort()) {
+      dispatcher.hedging.onReply(request.kind(), exchange.startedUs, Time.nowUs());
+    }
+    if (request.kind().writes()) {
+      dispatcher.discovery.onWriteReply(exchange.reply);
+    }
+    finish(exchange.reply, null);
+  }
+
+  private void onActiveAttemptFailed(Attempt attempt, Outcome outcome) {
+    Exchange exchange = attempt.exchange;
+    boolean hasActiveAttempt = running.stream().anyMatch(other -> !other.isReplaced);
+    if (request.kind() != Request.Kind.LOGIN
+        && outcome.isRefusal()
+        && dispatcher.login.noteRefusal(Errors.textOf(exchange.status), attempt.login)) {
+      if (hasActiveAttempt) {
+        return;
+      }
+      if (++tokenRefusals > STUBBORN_FAILURES_MAX) {
+        fail(
+            new KeelException.Denied("a new login was refused: " + Errors.textOf(exchange.status)));
+      } else {
+        tryNext();
+      }
+      return;
+    }
+    boolean lacksReply =
+        outcome == Outcome.REPLY_LOST
+            || outcome == Outcome.SESSION_GONE
+            || outcome == Outcome.REFUSED_AT_ENTRY;
+    if (lacksReply && ticket != null && !running.isEmpty()) {
+      deferred = exchange;
+    } else if (lacksReply || outcome == Outcome.REFUSED || !hasActiveAttempt) {
+      onFailure(exchange);
+    }
+  }
+
+  private void onFailure(Exchange exchange) {
+    Status status = exchange.status;
+    switch (exchange.outcome()) {
+      case REFUSED -> finish(null, Errors.toException(status, request.rpc()));
+      case REFUSED_AT_ENTRY, REPLY_LOST -> fail(Errors.toException(status, request.rpc()));
+      case UNSENT -> retry(true);
+      case NOT_DONE -> retry(false);
+      case SESSION_GONE -> onSessionGone(status);
+      case UNKNOWN -> onUnknown(exchange);
+    }
+  }
+
+  private void onSessionGone(Status status) {
+    if (ticket != null) {
+      dispatcher.session.onGone(ticket);
+    }
+    // If an earlier attempt has executed the write, its reply was lost with the session.
+    if (ticket == null || (mayBeExecuted && request.kind() != Request.Kind.REPEATABLE_WRITE)) {
+      fail(new KeelException(Errors.textOf(status)));
+    } else {
+      ticket = null;
+      dispatcher.session.admit(this);
+    }
+  }
+
+  private void onUnknown(Exchange exchange) {
+    Status.Code code = exchange.status.getCode();
+    if (code == Status.Code.DEADLINE_EXCEEDED && ++attemptTimeouts == 1) {
+      hungAt = exchange.member;
+    }
+    // gRPC uses these codes for broken connections too, but then the status has a cause.
+    boolean isInternal =
+        (code == Status.Code.UNKNOWN || code == Status.Code.INTERNAL)
+            && exchange.status.getCause() == null;
+    if (isRepeatable() && !(isInternal && ++internalErrors >= STUBBORN_FAILURES_MAX)) {
+      retry(true);
+    } else {
+      Member member = exchange.member;
+      fail(new KeelException(member + ": " + Errors.explain(exchange.status, member.endpoint)));
+    }
+  }
+
+  /** Tries each other member at once if that is allowed, and then pauses. */
+  private void retry(boolean atOnce) {
+    tokenRefusals = 0;
+    if (atOnce && ++immediateRetries < dispatcher.members.countCandidates()) {
+      tryNext();
+    } else {
+      immediateRetries = 0;
+      dispatcher.loop.schedule(Time.backoffUs(pauses++), this::tryNext);
+    }
+  }
+
+  private void finish(byte[] result, KeelException error) {
+    if (hasEnded) {
+      return;
+    }
+    hasEnded = true;
+    running.forEach(attempt -> attempt.exchange.cancel());
+    running.clear();
+    dispatcher.onCallEnd(this);
+    if (request.kind().writes()) {
+      dispatcher.session.release(this, ticket);
+    }
+    if (error == null) {
+      reply.complete(result);
+    } else {
+      reply.completeExceptionally(error);
+    }
+  }
+}

@@ -1,0 +1,92 @@
+package keel.client.internal;
+
+import io.grpc.CallOptions;
+import io.grpc.ClientCall;
+import io.grpc.ConnectivityState;
+import io.grpc.ManagedChannel;
+import io.grpc.netty.shaded.io.grpc.netty.NettyChannelBuilder;
+import io.grpc.netty.shaded.io.netty.channel.ChannelOption;
+import io.grpc.netty.shaded.io.netty.channel.socket.nio.NioSocketChannel;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.concurrent.TimeUnit;
+
+/**
+ * The channel to one endpoint. A channel that cannot connect is replaced: gRPC would wait up to two
+ * minutes for its next try, and would keep the old TLS files.
+ */
+final class Connection {
+  private static final int CONNECT_TIMEOUT_MS = 2_000;
+  private static final long HANDSHAKE_TIMEOUT_US = 10_000_000;
+  private static final long RECONNECT_GAP_US = 20_000;
+  // grpc-java accepts no shorter interval.
+  private static final long KEEPALIVE_INTERVAL_S = 10;
+  private static final long KEEPALIVE_TIMEOUT_S = 3;
+
+  private final Endpoint endpoint;
+  private final Loop loop;
+  private final TlsFiles tls;
+  // These channels take no new calls, but may still be finishing old ones.
+  private final List<ManagedChannel> replaced = new ArrayList<>();
+  private ManagedChannel channel;
+  private long openedUs;
+
+  Connection(Endpoint endpoint, Loop loop, TlsFiles tls) {
+    this.endpoint = endpoint;
+    this.loop = loop;
+    this.tls = tls;
+  }
+
+  ClientCall<byte[], byte[]> newCall(Rpc rpc, CallOptions options) {
+    if (channel == null || needsReplacement()) {
+      replaceChannel();
+    }
+    return channel.newCall(rpc.method, options);
+  }
+
+  /** Begins to close all channels, and returns them. */
+  List<ManagedChannel> close() {
+    if (channel != null) {
+      replaced.add(channel);
+    }
+    replaced.forEach(ManagedChannel::shutdownNow);
+    return replaced;
+  }
+
+  private boolean needsReplacement() {
+    ConnectivityState state = channel.getState(false);
+    return state != ConnectivityState.READY
+        && Time.nowUs() - openedUs
+            > (state == ConnectivityState.CONNECTING ? HANDSHAKE_TIMEOUT_US : RECONNECT_GAP_US);
+  }
+
+  private void replaceChannel() {
+    replaced.removeIf(ManagedChannel::isTerminated);
+    if (channel != null) {
+      boolean hangs = channel.getState(false) == ConnectivityState.CONNECTING;
+      replaced.add(hangs ? channel.shutdownNow() : channel.shutdown());
+    }
+    NettyChannelBuilder builder =
+        NettyChannelBuilder.forAddress(endpoint.host(), endpoint.port())
+            .eventLoopGroup(loop.group)
+            .channelType(NioSocketChannel.class)
+            .withOption(ChannelOption.CONNECT_TIMEOUT_MILLIS, CONNECT_TIMEOUT_MS)
+            .executor(loop)
+            .keepAliveTime(KEEPALIVE_INTERVAL_S, TimeUnit.SECONDS)
+            .keepAliveTimeout(KEEPALIVE_TIMEOUT_S, TimeUnit.SECONDS)
+            // Unlike the default, a fixed window needs no pings, which servers count as abuse.
+            .flowControlWindow(4 << 20)
+            .maxInboundMessageSize(Integer.MAX_VALUE)
+            .disableRetry()
+            .disableServiceConfigLookUp()
+            .userAgent("keel-java");
+    if (endpoint.usesTls()) {
+      builder.sslContext(tls.current());
+    } else {
+      builder.usePlaintext();
+    }
+    channel = builder.build();
+    channel.getState(true);
+    openedUs = Time.nowUs();
+  }
+}

@@ -1,0 +1,173 @@
+package keel.client.internal;
+
+import com.google.protobuf.CodedInputStream;
+import com.google.protobuf.WireFormat;
+import java.io.IOException;
+import java.util.ArrayList;
+import java.util.HashSet;
+import java.util.List;
+import java.util.Set;
+import java.util.function.Consumer;
+import keel.client.KeelException;
+import keel.client.internal.etcdserverpb.MemberListResponse;
+import keel.client.internal.etcdserverpb.ResponseHeader;
+import keel.client.internal.etcdserverpb.StatusResponse;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
+
+/** Finds all members from any one of them, and finds the leader. An idle client sends nothing. */
+final class Discovery {
+  private static final Logger LOG = LoggerFactory.getLogger(Discovery.class);
+  private static final long REFRESH_US = 10_000_000;
+  private static final long REFRESH_WITHOUT_LEADER_US = 500_000;
+  private static final long ROUND_GAP_US = 50_000;
+  private static final long TIMEOUT_US = 2_000_000;
+  // Every reply has its header in field 1.
+  private static final int HEADER_TAG = 1 << 3 | WireFormat.WIRETYPE_LENGTH_DELIMITED;
+
+  private final Dispatcher dispatcher;
+  private final Members members;
+  // A member has one request at a time, so that a silent one does not delay the next round.
+  private final Set<Member> waitingFor = new HashSet<>();
+  private long roundUs;
+  private boolean isRoundScheduled;
+  private boolean needsList;
+  private long clusterId;
+  private long term;
+
+  Discovery(Dispatcher dispatcher, Members members) {
+    this.dispatcher = dispatcher;
+    this.members = members;
+  }
+
+  /** Starts a round if the last one is old. */
+  void onUse(long nowUs) {
+    long ageUs = nowUs - roundUs;
+    if (ageUs > REFRESH_US
+        || (ageUs > REFRESH_WITHOUT_LEADER_US && members.leader(nowUs) == null)) {
+      refreshSoon();
+    }
+  }
+
+  /** Notices a new term in the reply to a write, because a leader may hand over without errors. */
+  void onWriteReply(byte[] reply) {
+    try {
+      CodedInputStream input = CodedInputStream.newInstance(reply);
+      if (input.readTag() == HEADER_TAG
+          && ResponseHeader.parseFrom(input.readByteArray()).getRaftTerm() > term
+          && members.leaderId != 0) {
+        refreshSoon();
+      }
+    } catch (IOException e) {
+      // The caller parses the reply too, and reports the error.
+    }
+  }
+
+  void refreshSoon() {
+    if (isRoundScheduled || dispatcher.isClosed()) {
+      return;
+    }
+    long waitUs = roundUs + ROUND_GAP_US - Time.nowUs();
+    if (waitUs <= 0) {
+      startRound();
+    } else {
+      isRoundScheduled = true;
+      dispatcher.loop.schedule(waitUs, this::startRound);
+    }
+  }
+
+  private void startRound() {
+    isRoundScheduled = false;
+    roundUs = Time.nowUs();
+    needsList = true;
+    // A restored cluster may have a lower term.
+    term = 0;
+    for (Member member : members.all()) {
+      if (member.isSeed || member.isListed) {
+        requestStatus(member);
+      }
+    }
+  }
+
+  private void requestStatus(Member member) {
+    if (waitingFor.add(member)) {
+      send(member, Rpc.STATUS, this::onStatus);
+    }
+  }
+
+  private void send(Member member, Rpc rpc, Consumer<Exchange> onEnd) {
+    dispatcher.sendOnce(member, rpc, new byte[0], TIMEOUT_US, onEnd);
+  }
+
+  private void onStatus(Exchange exchange) {
+    Member member = exchange.member;
+    waitingFor.remove(member);
+    if (exchange.status.isOk()) {
+      long tookUs = Time.nowUs() - exchange.startedUs;
+      member.roundTripUs = member.roundTripUs == 0 ? tookUs : Math.min(member.roundTripUs, tookUs);
+      noteStatus(member, Rpc.parse(StatusResponse.parser(), exchange.reply));
+    } else if (!exchange.outcome().isRefusal()) {
+      return;
+    } else if (!member.isCandidate()) {
+      // etcd shows its status only to root. The header of the member list identifies it too.
+      send(member, Rpc.MEMBER_LIST, this::onMemberList);
+    }
+    if (needsList && member.isCandidate() && !member.isSilent) {
+      needsList = false;
+      send(member, Rpc.MEMBER_LIST, this::onMemberList);
+    }
+  }
+
+  private void noteStatus(Member member, StatusResponse status) {
+    identify(member, status.getHeader());
+    member.isLearner = status.getIsLearner();
+    // If members name different leaders, the one with the higher term is right.
+    if (member.isCandidate()
+        && !member.isSilent
+        && status.getLeader() != 0
+        && status.getRaftTerm() >= term) {
+      if (members.leaderId != status.getLeader()) {
+        LOG.debug("The leader is member {}", Long.toHexString(status.getLeader()));
+      }
+      term = status.getRaftTerm();
+      members.leaderId = status.getLeader();
+    }
+  }
+
+  private void identify(Member member, ResponseHeader header) {
+    if (member.isSeed) {
+      clusterId = header.getClusterId();
+    }
+    member.id = header.getMemberId();
+    member.isVerified = header.getClusterId() == clusterId;
+  }
+
+  private void onMemberList(Exchange exchange) {
+    if (!exchange.status.isOk()) {
+      needsList = true;
+      return;
+    }
+    MemberListResponse list = Rpc.parse(MemberListResponse.parser(), exchange.reply);
+    boolean wasCandidate = exchange.member.isCandidate();
+    identify(exchange.member, list.getHeader());
+    if (!wasCandidate || !exchange.member.isCandidate()) {
+      return;
+    }
+    List<Endpoint> endpoints = new ArrayList<>();
+    for (var member : list.getMembersList()) {
+      for (String url : member.getClientURLsList()) {
+        try {
+          endpoints.add(Endpoint.parse(url, false));
+        } catch (KeelException e) {
+          LOG.debug("The client cannot use the address {} of a member", url);
+        }
+      }
+    }
+    members.setListed(endpoints);
+    for (Member member : members.all()) {
+      if (member.isListed && !member.isCandidate()) {
+        requestStatus(member);
+      }
+    }
+  }
+}

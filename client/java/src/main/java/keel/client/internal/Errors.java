@@ -1,0 +1,116 @@
+package keel.client.internal;
+
+import io.grpc.Status;
+import io.grpc.netty.shaded.io.netty.handler.ssl.NotSslRecordException;
+import java.net.UnknownHostException;
+import java.security.cert.CertificateException;
+import java.util.Objects;
+import javax.net.ssl.SSLException;
+import keel.client.KeelException;
+
+/** Turns the statuses of gRPC into the exceptions of the API, and into words. */
+final class Errors {
+  private Errors() {}
+
+  static String textOf(Status status) {
+    return Objects.requireNonNullElse(status.getDescription(), status.getCode().name());
+  }
+
+  /** Returns whether a member has sent this error, rather than the transport or a proxy. */
+  static boolean isFromMember(Status status) {
+    return textOf(status).startsWith("etcdserver:");
+  }
+
+  static KeelException closed() {
+    return new KeelException.Closed("the client is closed");
+  }
+
+  /** Returns the exception for an error that a member has sent. */
+  static KeelException toException(Status status, Rpc rpc) {
+    String text = textOf(status);
+    if (text.contains("authentication failed")) {
+      return new KeelException.Denied("the login failed: check the user and password: " + text);
+    }
+    if (text.contains("user name is empty")) {
+      return new KeelException.Denied(
+          "the cluster needs a login: set a user and password: " + text);
+    }
+    if (text.contains("revision has been compacted")) {
+      return new KeelException.Compacted(text);
+    }
+    if (text.contains("requested lease not found")) {
+      return new KeelException.LeaseNotFound(text);
+    }
+    if (text.contains("too many operations in txn")) {
+      return new KeelException.InvalidArgument(
+          text + ": split the transaction, or raise the server's --max-txn-ops");
+    }
+    if (text.contains("message larger than max") || text.contains("not a decimal 64-bit number")) {
+      return new KeelException.InvalidArgument(text);
+    }
+    return switch (status.getCode()) {
+      case INVALID_ARGUMENT -> new KeelException.InvalidArgument(text);
+      case PERMISSION_DENIED, UNAUTHENTICATED -> new KeelException.Denied(text);
+      case ALREADY_EXISTS -> new KeelException.AlreadyExists(text);
+      case OUT_OF_RANGE ->
+          text.contains("future revision") || rpc != Rpc.KEEL_TXN
+              ? new KeelException.InvalidArgument(text)
+              : new KeelException.OutOfRange(text);
+      case UNIMPLEMENTED ->
+          new KeelException.Unsupported(
+              rpc == Rpc.KEEL_TXN
+                  ? "counters, numbered keys and TTLs need Keel, but this server seems to be etcd"
+                  : "the endpoint seems to be neither Keel nor etcd: " + text);
+      default -> new KeelException(text);
+    };
+  }
+
+  /** Returns why TLS has failed for good, or null if the error is of another kind. */
+  static String explainTls(Status status) {
+    if (findCause(status, NotSslRecordException.class) != null) {
+      return "the member does not use TLS: use http:// in the endpoint";
+    }
+    Throwable untrusted = findCause(status, CertificateException.class);
+    if (untrusted != null) {
+      return "this client does not trust the member's TLS certificate: check the CA file and the "
+          + ("host name (" + untrusted.getMessage() + ")");
+    }
+    Throwable alert = findCause(status, SSLException.class);
+    if (alert != null && String.valueOf(alert.getMessage()).contains("fatal alert")) {
+      return "the member has refused the TLS connection: check this client's certificate ("
+          + (alert.getMessage() + ")");
+    }
+    return null;
+  }
+
+  /** Returns why an attempt at this endpoint has failed. */
+  static String explain(Status status, Endpoint endpoint) {
+    String tls = explainTls(status);
+    if (tls != null) {
+      return tls;
+    }
+    if (findCause(status, UnknownHostException.class) != null) {
+      return "the host name is unknown";
+    }
+    String text = textOf(status).lines().findFirst().orElse("");
+    if (status.getCause() != null) {
+      text = String.valueOf(status.getCause().getMessage());
+    }
+    // A member that expects TLS, or another certificate, may just close the connection.
+    if (text.matches("(?si).*(closed|reset|broken pipe|SETTINGS).*") && !isFromMember(status)) {
+      return text
+          + (endpoint.usesTls()
+              ? " (the member may not use TLS, or may refuse this client's certificate)"
+              : " (if the member uses TLS, use https:// and set the certificate files)");
+    }
+    return text;
+  }
+
+  private static Throwable findCause(Status status, Class<?> type) {
+    Throwable cause = status.getCause();
+    while (cause != null && !type.isInstance(cause)) {
+      cause = cause.getCause();
+    }
+    return cause;
+  }
+}

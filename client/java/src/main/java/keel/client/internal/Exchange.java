@@ -1,0 +1,96 @@
+package keel.client.internal;
+
+import io.grpc.Attributes;
+import io.grpc.CallOptions;
+import io.grpc.ClientCall;
+import io.grpc.ClientStreamTracer;
+import io.grpc.Metadata;
+import io.grpc.Status;
+import java.util.concurrent.TimeUnit;
+import java.util.function.Consumer;
+
+/** One request to one member, without retries. */
+final class Exchange extends ClientCall.Listener<byte[]> {
+  final Member member;
+  final long startedUs = Time.nowUs();
+  // These two are set when the exchange ends. The reply is valid only if the status is OK.
+  Status status;
+  byte[] reply;
+
+  private final Consumer<Exchange> onEnd;
+  private final SendTracer tracer = new SendTracer();
+  private ClientCall<byte[], byte[]> call;
+
+  /** The callback runs later on the loop, unless the exchange is cancelled. */
+  Exchange(Member member, Consumer<Exchange> onEnd) {
+    this.member = member;
+    this.onEnd = onEnd;
+  }
+
+  /** Sends the request. The timeout 0 means none. */
+  void start(Rpc rpc, byte[] request, Metadata metadata, long timeoutUs) {
+    CallOptions options = CallOptions.DEFAULT.withStreamTracerFactory(tracer);
+    if (timeoutUs != 0) {
+      options = options.withDeadlineAfter(timeoutUs, TimeUnit.MICROSECONDS);
+    }
+    call = member.connection.newCall(rpc, options);
+    call.start(this, metadata);
+    call.request(1);
+    call.sendMessage(request);
+    call.halfClose();
+  }
+
+  void cancel() {
+    status = Status.CANCELLED;
+    call.cancel("the client needs no reply", null);
+  }
+
+  /** Ends the exchange with DEADLINE_EXCEEDED. */
+  void expire() {
+    cancel();
+    status = Status.DEADLINE_EXCEEDED.withDescription("no reply came in time");
+    member.noteResult(status);
+    onEnd.accept(this);
+  }
+
+  /** Returns false only if the request certainly has not left this process. */
+  boolean wasSent() {
+    return tracer.wasSent;
+  }
+
+  Outcome outcome() {
+    return Outcome.of(status, wasSent());
+  }
+
+  @Override
+  public void onMessage(byte[] message) {
+    reply = message;
+  }
+
+  @Override
+  public void onClose(Status end, Metadata trailers) {
+    if (status != null) {
+      return;
+    }
+    boolean lacksReply = end.isOk() && reply == null;
+    status = lacksReply ? Status.UNAVAILABLE.withDescription("the member sent no reply") : end;
+    member.noteResult(status);
+    onEnd.accept(this);
+  }
+
+  /** Notices that gRPC gives the request to a connection. */
+  private static final class SendTracer extends ClientStreamTracer.Factory {
+    volatile boolean wasSent;
+
+    @Override
+    public ClientStreamTracer newClientStreamTracer(
+        ClientStreamTracer.StreamInfo info, Metadata headers) {
+      return new ClientStreamTracer() {
+        @Override
+        public void streamCreated(Attributes transport, Metadata metadata) {
+          wasSent = true;
+        }
+      };
+    }
+  }
+}

@@ -1,0 +1,44 @@
+package keel.client.internal;
+
+import io.grpc.netty.shaded.io.netty.channel.EventLoop;
+import io.grpc.netty.shaded.io.netty.channel.EventLoopGroup;
+import io.grpc.netty.shaded.io.netty.channel.nio.NioEventLoopGroup;
+import io.grpc.netty.shaded.io.netty.util.concurrent.DefaultThreadFactory;
+import java.util.concurrent.Executor;
+import java.util.concurrent.Future;
+import java.util.concurrent.RejectedExecutionException;
+import java.util.concurrent.TimeUnit;
+
+/**
+ * The thread of one client. It runs both the sockets and the client's logic, so a call changes
+ * threads only once in each direction. Any thread may call these methods.
+ */
+final class Loop implements Executor {
+  final EventLoopGroup group = new NioEventLoopGroup(1, new DefaultThreadFactory("keel-io", true));
+  private final EventLoop thread = group.next();
+
+  /** Queues the task, even on the loop itself. Returns false if the loop has stopped. */
+  boolean post(Runnable task) {
+    try {
+      thread.execute(task);
+      return true;
+    } catch (RejectedExecutionException e) {
+      return false;
+    }
+  }
+
+  @Override
+  public void execute(Runnable task) {
+    post(task);
+  }
+
+  Future<?> schedule(long delayUs, Runnable task) {
+    return thread.schedule(task, delayUs, TimeUnit.MICROSECONDS);
+  }
+
+  /** Runs the queued tasks, closes all sockets, and waits for the end of the thread. */
+  void stop() {
+    group.shutdownGracefully(0, 5, TimeUnit.SECONDS);
+    thread.terminationFuture().awaitUninterruptibly(10, TimeUnit.SECONDS);
+  }
+}

@@ -1,0 +1,79 @@
+package keel.client.internal;
+
+import io.grpc.Status;
+import java.util.concurrent.ThreadLocalRandom;
+
+/** One endpoint of the cluster, and what the client has learned about it. */
+final class Member {
+  private static final long DOWN_US_MIN = 100_000;
+  private static final long DOWN_US_MAX = 5_000_000;
+
+  final Endpoint endpoint;
+  final Connection connection;
+  // The application has named this endpoint.
+  final boolean isSeed;
+  // The newest member list names this endpoint.
+  boolean isListed;
+  // The endpoint has answered as a member of this cluster. An advertised address may be unreachable
+  // from here, or lead to another cluster, as "localhost" does behind a tunnel.
+  boolean isVerified;
+  boolean isLearner;
+  boolean isSilent;
+  boolean hasAnswered;
+  long id;
+  long roundTripUs;
+  long downUntilUs;
+  // The error of the last request, or null if the member has answered it.
+  Status failure;
+
+  private int failures;
+
+  Member(Endpoint endpoint, Connection connection, boolean isSeed) {
+    this.endpoint = endpoint;
+    this.connection = connection;
+    this.isSeed = isSeed;
+  }
+
+  boolean isCandidate() {
+    return isSeed || (isListed && isVerified);
+  }
+
+  boolean isUp(long nowUs) {
+    return !isSilent && downUntilUs <= nowUs;
+  }
+
+  boolean refusesTls() {
+    return failure != null && Errors.explainTls(failure) != null;
+  }
+
+  /** Returns whether the last request got an error, rather than no reply. */
+  boolean refusesCalls() {
+    return failure != null && failure.getCode() != Status.Code.DEADLINE_EXCEEDED;
+  }
+
+  /** Records the end of a request. A member that cannot be reached is avoided for a while. */
+  void noteResult(Status status) {
+    if (status.isOk() || Outcome.of(status, true).isRefusal()) {
+      hasAnswered = true;
+      failure = null;
+      failures = 0;
+      downUntilUs = 0;
+      return;
+    }
+    failure = status;
+    long nowUs = Time.nowUs();
+    if (Errors.isFromMember(status)) {
+      hasAnswered = true;
+      isLearner |= Errors.textOf(status).equals(Outcome.LEARNER);
+    } else if (downUntilUs <= nowUs) {
+      // A broken connection fails many requests at once, which count as one failure.
+      long waitUs = Math.min(DOWN_US_MAX, DOWN_US_MIN << Math.min(failures++, 6));
+      downUntilUs = nowUs + ThreadLocalRandom.current().nextLong(waitUs * 3 / 4, waitUs);
+    }
+  }
+
+  @Override
+  public String toString() {
+    return endpoint.toString();
+  }
+}

@@ -1,0 +1,60 @@
+package keel.client.internal;
+
+import io.grpc.Status;
+import java.util.List;
+
+/** The meaning of a failed attempt for its request. See "The outcome of a write" in docs/api.md. */
+enum Outcome {
+  /** The cluster has refused the request, and would do so again. */
+  REFUSED,
+  /** A member has refused the request, perhaps before it looked for earlier attempts. */
+  REFUSED_AT_ENTRY,
+  /** The request was not executed, but another attempt may succeed. */
+  NOT_DONE,
+  /** The request has not left this process. */
+  UNSENT,
+  /** The request may have been executed. */
+  UNKNOWN,
+  /** The cluster no longer has the session. This attempt was not executed. */
+  SESSION_GONE,
+  /** The request was executed, but the cluster has not kept its reply. */
+  REPLY_LOST;
+
+  static final String LEARNER = "etcdserver: rpc not supported for learner";
+
+  private static final List<String> NOT_DONE_ERRORS =
+      List.of(
+          "etcdserver: no leader",
+          "etcdserver: leader changed",
+          "etcdserver: not leader",
+          "etcdserver: too many requests",
+          "etcdserver: too many unacknowledged answers in the session",
+          "etcdserver: this member is new or has crashed",
+          LEARNER);
+
+  static Outcome of(Status status, boolean wasSent) {
+    String text = Errors.textOf(status);
+    if (!wasSent) {
+      return UNSENT;
+    }
+    if (NOT_DONE_ERRORS.stream().anyMatch(text::startsWith)) {
+      return NOT_DONE;
+    }
+    if (text.startsWith("etcdserver: session not found")) {
+      return SESSION_GONE;
+    }
+    if (text.startsWith("etcdserver: carried out before")) {
+      return REPLY_LOST;
+    }
+    return switch (status.getCode()) {
+      case UNAVAILABLE, DEADLINE_EXCEEDED, CANCELLED, UNKNOWN, INTERNAL -> UNKNOWN;
+      case UNIMPLEMENTED, RESOURCE_EXHAUSTED, PERMISSION_DENIED, UNAUTHENTICATED ->
+          REFUSED_AT_ENTRY;
+      default -> REFUSED;
+    };
+  }
+
+  boolean isRefusal() {
+    return this == REFUSED || this == REFUSED_AT_ENTRY;
+  }
+}

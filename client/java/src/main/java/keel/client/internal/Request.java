@@ -1,0 +1,43 @@
+package keel.client.internal;
+
+import com.google.protobuf.MessageLite;
+
+/** An encoded request, with the rules for sending it. */
+public record Request(Rpc rpc, Kind kind, byte[] bytes) {
+  /** Encodes the message. */
+  public Request(Rpc rpc, Kind kind, MessageLite message) {
+    this(rpc, kind, message.toByteArray());
+  }
+
+  /** Decides where a request goes, and whether it may be repeated and hedged. */
+  public enum Kind {
+    /** A read of single keys. */
+    READ,
+    /** A read that may take long, so that a late reply is no reason to hedge it. */
+    SCAN,
+    /** A login. */
+    LOGIN,
+    /** The renewal of a lease. It changes no data, so it is repeated like a read. */
+    RENEWAL,
+    /** Opens a session. A repetition leaves an unused session, which is too much for a hedge. */
+    OPEN,
+    /** A write that must take effect only once. */
+    WRITE,
+    /** A write that also reads ranges, and may take long. */
+    LONG_WRITE,
+    /** A write whose repetition does no harm, even without a session. */
+    REPEATABLE_WRITE;
+
+    boolean writes() {
+      return this == WRITE || this == LONG_WRITE || this == REPEATABLE_WRITE;
+    }
+
+    boolean prefersLeader() {
+      return this != READ && this != SCAN && this != LOGIN;
+    }
+
+    boolean isShort() {
+      return this != SCAN && this != OPEN && this != LONG_WRITE;
+    }
+  }
+}

@@ -1,0 +1,89 @@
+package keel.client.internal;
+
+import com.google.protobuf.InvalidProtocolBufferException;
+import com.google.protobuf.Parser;
+import io.grpc.Drainable;
+import io.grpc.KnownLength;
+import io.grpc.MethodDescriptor;
+import java.io.ByteArrayInputStream;
+import java.io.IOException;
+import java.io.InputStream;
+import java.io.OutputStream;
+import java.io.UncheckedIOException;
+import keel.client.KeelException;
+
+/**
+ * The methods that the client calls. They carry bytes, so that the caller's thread encodes and
+ * decodes the messages, and a retry does not encode its request again.
+ */
+public enum Rpc {
+  RANGE("etcdserverpb.KV/Range"),
+  PUT("etcdserverpb.KV/Put"),
+  DELETE("etcdserverpb.KV/DeleteRange"),
+  TXN("etcdserverpb.KV/Txn"),
+  KEEL_TXN("keel.api.KV/Txn"),
+  WATCH("etcdserverpb.Watch/Watch"),
+  GRANT("etcdserverpb.Lease/LeaseGrant"),
+  REVOKE("etcdserverpb.Lease/LeaseRevoke"),
+  // This is a stream, which works like a unary call if it carries one request.
+  KEEP_ALIVE("etcdserverpb.Lease/LeaseKeepAlive"),
+  AUTHENTICATE("etcdserverpb.Auth/Authenticate"),
+  STATUS("etcdserverpb.Maintenance/Status"),
+  MEMBER_LIST("etcdserverpb.Cluster/MemberList"),
+  OPEN_SESSION("keel.api.Session/Open"),
+  CLOSE_SESSION("keel.api.Session/Close");
+
+  final MethodDescriptor<byte[], byte[]> method;
+
+  Rpc(String name) {
+    var bytes = new BytesMarshaller();
+    method =
+        MethodDescriptor.newBuilder(bytes, bytes)
+            .setFullMethodName(name)
+            .setType(
+                name.endsWith("/Watch")
+                    ? MethodDescriptor.MethodType.BIDI_STREAMING
+                    : MethodDescriptor.MethodType.UNARY)
+            .build();
+  }
+
+  /** Decodes a reply. Any thread may call it. */
+  public static <T> T parse(Parser<T> parser, byte[] reply) {
+    try {
+      return parser.parseFrom(reply);
+    } catch (InvalidProtocolBufferException e) {
+      throw new KeelException("the server's reply is invalid: check that it is Keel or etcd", e);
+    }
+  }
+
+  private static final class BytesMarshaller implements MethodDescriptor.Marshaller<byte[]> {
+    @Override
+    public InputStream stream(byte[] message) {
+      return new MessageStream(message);
+    }
+
+    @Override
+    public byte[] parse(InputStream stream) {
+      try {
+        return stream instanceof KnownLength
+            ? stream.readNBytes(stream.available())
+            : stream.readAllBytes();
+      } catch (IOException e) {
+        throw new UncheckedIOException(e);
+      }
+    }
+  }
+
+  /** Lets gRPC copy a message straight into its frame. */
+  private static final class MessageStream extends ByteArrayInputStream
+      implements KnownLength, Drainable {
+    MessageStream(byte[] message) {
+      super(message);
+    }
+
+    @Override
+    public int drainTo(OutputStream target) throws IOException {
+      return (int) transferTo(target);
+    }
+  }
+}

@@ -1,0 +1,133 @@
+package keel.client.internal;
+
+import io.grpc.Metadata;
+import java.util.Iterator;
+import java.util.LinkedHashSet;
+import java.util.List;
+import java.util.Set;
+import keel.client.KeelException;
+import keel.client.internal.api.CloseRequest;
+import keel.client.internal.api.OpenResponse;
+
+/** Numbers the writes, so that the cluster executes each one once. See docs/api.md. */
+final class Session {
+  // The cluster keeps 1,024 replies for a session. Further writes wait.
+  private static final int WINDOW = 1_000;
+  private static final long CLOSE_TIMEOUT_US = 500_000;
+  private static final Metadata.Key<String> SESSION = keyOf("keel-session");
+  private static final Metadata.Key<String> SEQUENCE = keyOf("keel-sequence");
+  private static final Metadata.Key<String> ACKNOWLEDGED = keyOf("keel-acknowledged");
+
+  private final Dispatcher dispatcher;
+  private final Set<Call> waiting = new LinkedHashSet<>();
+  private Window window;
+  private boolean isOpening;
+  private boolean isUnsupported;
+
+  /** The sequence numbers of one session of the cluster. */
+  private static final class Window {
+    final long id;
+    final String idText;
+    final boolean[] hasEnded = new boolean[WINDOW];
+    long last;
+    long acknowledged;
+
+    Window(long id) {
+      this.id = id;
+      this.idText = Long.toUnsignedString(id);
+    }
+  }
+
+  /** The number of one write. All its attempts carry it. */
+  record Ticket(Window window, long sequence) {
+    void addTo(Metadata metadata) {
+      metadata.put(SESSION, window.idText);
+      metadata.put(SEQUENCE, Long.toString(sequence));
+      metadata.put(ACKNOWLEDGED, Long.toString(window.acknowledged));
+    }
+  }
+
+  Session(Dispatcher dispatcher) {
+    this.dispatcher = dispatcher;
+  }
+
+  /** Starts the write as soon as it has a number. No write overtakes those that wait. */
+  void admit(Call call) {
+    waiting.add(call);
+    startWaiting();
+  }
+
+  /** Notes that a write has ended. The ticket is null if it had none. */
+  void release(Call call, Ticket ticket) {
+    if (ticket == null) {
+      waiting.remove(call);
+      return;
+    }
+    Window own = ticket.window;
+    own.hasEnded[(int) (ticket.sequence % WINDOW)] = true;
+    while (own.hasEnded[(int) ((own.acknowledged + 1) % WINDOW)]) {
+      own.hasEnded[(int) (++own.acknowledged % WINDOW)] = false;
+    }
+    startWaiting();
+  }
+
+  /** Notes that the cluster no longer has the session of this ticket. */
+  void onGone(Ticket ticket) {
+    if (ticket.window == window) {
+      window = null;
+      startWaiting();
+    }
+  }
+
+  /** Frees the session in the cluster. If that fails, it expires after an hour. */
+  void close(Runnable then) {
+    Member member = dispatcher.members.pickUsable(true, other -> other.failure != null);
+    if (window == null || member == null) {
+      then.run();
+      return;
+    }
+    byte[] request = CloseRequest.newBuilder().setSession(window.id).build().toByteArray();
+    new Exchange(member, exchange -> then.run())
+        .start(Rpc.CLOSE_SESSION, request, dispatcher.login.newMetadata(), CLOSE_TIMEOUT_US);
+  }
+
+  private void startWaiting() {
+    while (!waiting.isEmpty() && !dispatcher.isClosed()) {
+      if (window == null && !isUnsupported) {
+        open();
+        return;
+      }
+      if (window != null && window.last - window.acknowledged >= WINDOW) {
+        return;
+      }
+      Iterator<Call> first = waiting.iterator();
+      Call call = first.next();
+      first.remove();
+      call.startInSession(isUnsupported ? null : new Ticket(window, ++window.last));
+    }
+  }
+
+  private void open() {
+    if (!isOpening) {
+      isOpening = true;
+      var request = new Request(Rpc.OPEN_SESSION, Request.Kind.OPEN, new byte[0]);
+      dispatcher.submitOwn(request, OpenResponse.parser(), this::onOpened);
+    }
+  }
+
+  private void onOpened(OpenResponse reply, KeelException error) {
+    isOpening = false;
+    if (error == null) {
+      window = new Window(reply.getSession());
+    } else if (error instanceof KeelException.Unsupported) {
+      isUnsupported = true;
+    } else if (!Dispatcher.isTimeout(error)) {
+      List.copyOf(waiting).forEach(call -> call.fail(error));
+    }
+    startWaiting();
+  }
+
+  private static Metadata.Key<String> keyOf(String name) {
+    return Metadata.Key.of(name, Metadata.ASCII_STRING_MARSHALLER);
+  }
+}

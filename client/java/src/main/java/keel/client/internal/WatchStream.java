@@ -1,0 +1,311 @@
+package keel.client.internal;
+
+import io.grpc.CallOptions;
+import io.grpc.ClientCall;
+import io.grpc.Metadata;
+import io.grpc.Status;
+import java.util.ArrayList;
+import java.util.List;
+import keel.client.KeelException;
+import keel.client.internal.etcdserverpb.WatchCreateRequest;
+import keel.client.internal.etcdserverpb.WatchProgressRequest;
+import keel.client.internal.etcdserverpb.WatchRequest;
+import keel.client.internal.etcdserverpb.WatchResponse;
+import keel.client.internal.mvccpb.Event;
+
+/**
+ * One watch. If its stream breaks or its member falls silent, it goes on at another member, at the
+ * revision after the last complete one. Any thread may call the public methods.
+ */
+public final class WatchStream implements Dispatcher.Task {
+  // A member without a leader ends a stream with this header, so the watch moves on.
+  private static final Metadata.Key<String> HAS_LEADER =
+      Metadata.Key.of("hasleader", Metadata.ASCII_STRING_MARSHALLER);
+  private static final byte[] PROGRESS_REQUEST =
+      WatchRequest.newBuilder()
+          .setProgressRequest(WatchProgressRequest.getDefaultInstance())
+          .build()
+          .toByteArray();
+  // Without progress, the revision of an idle watch would fall behind the compactions.
+  private static final long PROGRESS_INTERVAL_US = 10_000_000;
+  private static final int REFUSALS_MAX = 5;
+
+  private final Dispatcher dispatcher;
+  private final WatchCreateRequest request;
+  private final Sink sink;
+  private final Dispatcher.Patience patience;
+  private Stream stream;
+  private Member failedAt;
+  private long nextRevision;
+  private long deliveredRevision;
+  private boolean isEstablished;
+  private boolean isPaused;
+  private boolean hasEnded;
+  private int failures;
+  private int refusals;
+
+  /** Receives the results of a watch. It is called on the loop, and must not block. */
+  public interface Sink {
+    /** Called once, when a member has accepted the watch. */
+    void onEstablished();
+
+    /** Takes whole revisions. If it returns false, the stream waits for {@link #resume}. */
+    boolean onEvents(List<Event> events);
+
+    /** Called last. */
+    void onEnd(KeelException error);
+  }
+
+  /** Creates a watch that fails unless a member accepts it within the timeout. */
+  public WatchStream(Dispatcher dispatcher, WatchCreateRequest request, long timeoutUs, Sink sink) {
+    this.dispatcher = dispatcher;
+    this.request = request;
+    this.sink = sink;
+    this.patience = dispatcher.new Patience(timeoutUs);
+    this.nextRevision = request.getStartRevision();
+  }
+
+  /** Opens the first stream. */
+  public void start() {
+    Runnable first =
+        () -> {
+          if (dispatcher.add(this)) {
+            open();
+          }
+        };
+    if (!dispatcher.loop.post(first)) {
+      sink.onEnd(Errors.closed());
+    }
+  }
+
+  /** Reads on after the sink has refused further events. */
+  public void resume() {
+    dispatcher.loop.post(
+        () -> {
+          if (isPaused) {
+            isPaused = false;
+            if (stream != null) {
+              stream.readNext();
+            }
+          }
+        });
+  }
+
+  /** Ends the watch. */
+  public void close() {
+    dispatcher.loop.post(() -> fail(new KeelException.Closed("the watch is closed")));
+  }
+
+  boolean isEstablished() {
+    return isEstablished;
+  }
+
+  @Override
+  public void check(long nowUs) {
+    KeelException overdue = isEstablished ? null : patience.check(nowUs);
+    if (overdue != null) {
+      fail(overdue);
+    } else if (stream != null) {
+      stream.check(nowUs);
+    }
+  }
+
+  @Override
+  public void fail(KeelException error) {
+    if (!hasEnded) {
+      hasEnded = true;
+      leaveStream();
+      dispatcher.remove(this);
+      sink.onEnd(error);
+    }
+  }
+
+  private void open() {
+    if (hasEnded) {
+      return;
+    }
+    if (dispatcher.login.isNeeded()) {
+      dispatcher.login.await(this::onLogin);
+      return;
+    }
+    dispatcher.discovery.onUse(Time.nowUs());
+    stream = new Stream(dispatcher.members.pick(false, failedAt));
+    WatchCreateRequest.Builder create =
+        request.toBuilder().setProgressNotify(true).setFragment(true);
+    create.setStartRevision(nextRevision);
+    stream.start(WatchRequest.newBuilder().setCreateRequest(create).build().toByteArray());
+  }
+
+  private void onLogin(KeelException error) {
+    if (error == null) {
+      open();
+    } else if (isEstablished && !(error instanceof KeelException.Denied)) {
+      reopen();
+    } else {
+      fail(error);
+    }
+  }
+
+  private void leaveStream() {
+    if (stream != null) {
+      failedAt = stream.member;
+      stream.call.cancel("the watch has left this stream", null);
+      stream = null;
+    }
+  }
+
+  private void reopen() {
+    leaveStream();
+    // The first failure may concern only one member, so another one is tried at once.
+    dispatcher.loop.schedule(failures == 0 ? 0 : Time.backoffUs(failures), this::open);
+    failures++;
+  }
+
+  private void onRefusal(String reason) {
+    if (++refusals < REFUSALS_MAX) {
+      reopen();
+    } else {
+      fail(new KeelException("the members keep ending the watch: " + reason));
+    }
+  }
+
+  private void advance(long revision) {
+    nextRevision = Math.max(nextRevision, revision + 1);
+    failures = 0;
+    refusals = 0;
+  }
+
+  /** The stream to one member. It ignores its messages once the watch has left it. */
+  private final class Stream extends ClientCall.Listener<byte[]> {
+    final Member member;
+    final ClientCall<byte[], byte[]> call;
+    private final int login = dispatcher.login.generation();
+    // The events of a revision that arrives in several messages.
+    private List<Event> pieces = new ArrayList<>();
+    private long progressUs = Time.nowUs();
+    private boolean isCreated;
+    private boolean isReading;
+
+    Stream(Member member) {
+      this.member = member;
+      this.call = member.connection.newCall(Rpc.WATCH, CallOptions.DEFAULT);
+    }
+
+    void start(byte[] create) {
+      Metadata metadata = dispatcher.login.newMetadata();
+      metadata.put(HAS_LEADER, "true");
+      call.start(this, metadata);
+      call.sendMessage(create);
+      readNext();
+    }
+
+    void readNext() {
+      if (!isPaused && !isReading) {
+        isReading = true;
+        call.request(1);
+      }
+    }
+
+    void check(long nowUs) {
+      dispatcher.silence.noteWatch(member);
+      if (member.isSilent && dispatcher.members.pickUsable(false, other -> false) != null) {
+        leaveStream();
+        open();
+      } else if (isCreated && !isPaused && nowUs >= progressUs + PROGRESS_INTERVAL_US) {
+        progressUs = nowUs;
+        call.sendMessage(PROGRESS_REQUEST);
+      }
+    }
+
+    @Override
+    public void onMessage(byte[] message) {
+      if (stream != this) {
+        return;
+      }
+      isReading = false;
+      member.noteResult(Status.OK);
+      try {
+        onReply(Rpc.parse(WatchResponse.parser(), message));
+      } catch (KeelException e) {
+        fail(e);
+      }
+      if (stream == this) {
+        readNext();
+      }
+    }
+
+    @Override
+    public void onClose(Status status, Metadata trailers) {
+      if (stream != this) {
+        return;
+      }
+      member.noteResult(status);
+      dispatcher.noteFailure(member, status);
+      String reason = Errors.textOf(status);
+      Outcome outcome = Outcome.of(status, true);
+      if (status.isOk() || !outcome.isRefusal() || dispatcher.login.noteRefusal(reason, login)) {
+        reopen();
+      } else if (status.getCode() == Status.Code.RESOURCE_EXHAUSTED) {
+        onRefusal(reason);
+      } else {
+        fail(Errors.toException(status, Rpc.WATCH));
+      }
+    }
+
+    private void onReply(WatchResponse reply) {
+      if (reply.getCanceled()) {
+        onCanceled(reply);
+      } else if (reply.getCreated()) {
+        isCreated = true;
+        if (nextRevision == 0) {
+          advance(reply.getHeader().getRevision());
+        }
+        if (!isEstablished) {
+          isEstablished = true;
+          sink.onEstablished();
+        }
+      } else if (reply.getEventsCount() == 0 && !reply.getFragment() && pieces.isEmpty()) {
+        advance(reply.getHeader().getRevision());
+      } else {
+        onEvents(reply);
+      }
+    }
+
+    private void onEvents(WatchResponse reply) {
+      for (Event event : reply.getEventsList()) {
+        // No event is delivered twice, even if a faulty server repeats it.
+        if (event.getKv().getModRevision() > deliveredRevision) {
+          pieces.add(event);
+        }
+      }
+      if (reply.getFragment() || pieces.isEmpty()) {
+        return;
+      }
+      deliveredRevision = pieces.get(pieces.size() - 1).getKv().getModRevision();
+      // Old versions of etcd report progress ahead of their events, so this may move backwards.
+      nextRevision = 0;
+      advance(deliveredRevision);
+      isPaused = !sink.onEvents(pieces);
+      pieces = new ArrayList<>();
+    }
+
+    private void onCanceled(WatchResponse reply) {
+      String reason = reply.getCancelReason();
+      if (reply.getCompactRevision() != 0) {
+        fail(
+            new KeelException.Compacted(
+                ("the watch needs revision %d, but all below %d are compacted: read the keys again,"
+                        + " and watch from the revision after that read")
+                    .formatted(nextRevision, reply.getCompactRevision())));
+      } else if (dispatcher.login.noteRefusal(reason, login)) {
+        reopen();
+      } else if (reason.matches("(?s).*(permission denied|auth|user name is empty).*")) {
+        fail(Errors.toException(Status.PERMISSION_DENIED.withDescription(reason), Rpc.WATCH));
+      } else if (reply.getCreated()) {
+        fail(new KeelException("the member has refused the watch: " + reason));
+      } else {
+        onRefusal(reason);
+      }
+    }
+  }
+}

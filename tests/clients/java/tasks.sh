@@ -1,0 +1,81 @@
+#!/usr/bin/env bash
+# Builds and runs the Java library for the suite. ../README.md describes the tasks.
+# The task `format` applies the formatter.
+set -euo pipefail
+
+HERE="$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)"
+ROOT="$(cd "${HERE}/../../.." && pwd)"
+readonly HERE ROOT LIBRARY="${ROOT}/client/java" TASK="$1" OUT="$2"
+readonly DEPENDENCY_PLUGIN=org.apache.maven.plugins:maven-dependency-plugin:3.8.1
+readonly FORMATTER=com.google.googlejavaformat:google-java-format:1.28.0:jar:all-deps
+# Programs that run for seconds are faster without the optimising compiler.
+readonly QUICK_JVM=(-XX:TieredStopAtLevel=1 -XX:+UseSerialGC)
+shift 2
+
+maven() { MAVEN_OPTS="${MAVEN_OPTS:-} ${QUICK_JVM[*]}" mvn --batch-mode --quiet "$@" >&2; }
+maven_library() { maven --file "${LIBRARY}/pom.xml" "-Dkeel.output=${OUT}/library" "$@"; }
+class_path() { echo "${OUT}/library/classes:$(cat "${OUT}/library.classpath")"; }
+
+# Runs a command unless it has succeeded for the same files. Usage: if_changed NAME COMMAND PATH...
+if_changed() {
+  local stamp="${OUT}/$1.stamp" command="$2" hash
+  shift 2
+  hash="$(find "$@" -type f -print0 | sort -z | xargs -0 cat | sha256sum)"
+  [[ -f "${stamp}" && "$(cat "${stamp}")" == "${hash}" ]] && return
+  rm -f "${stamp}"
+  "${command}"
+  echo "${hash}" >"${stamp}"
+}
+
+build_library() {
+  maven_library compile "${DEPENDENCY_PLUGIN}:build-classpath" "-Dmdep.outputFile=${OUT}/library.classpath"
+}
+
+build_driver() {
+  javac -Xlint:all -Werror -cp "$(class_path)" -d "${OUT}/driver" "${HERE}"/driver/*.java
+}
+
+build_bench() {
+  maven --file "${HERE}/pom.xml" "${DEPENDENCY_PLUGIN}:build-classpath" "-Dmdep.outputFile=${OUT}/jetcd.classpath"
+  javac -cp "$(class_path):$(cat "${OUT}/jetcd.classpath")" -d "${OUT}/bench" "${HERE}"/bench/*.java
+}
+
+format() {
+  maven "${DEPENDENCY_PLUGIN}:copy" "-Dartifact=${FORMATTER}" "-DoutputDirectory=${OUT}/formatter" \
+    --file "${HERE}/pom.xml"
+  find "${LIBRARY}/src" "${HERE}" -name '*.java' -print0 |
+    xargs -0 java "${QUICK_JVM[@]}" -jar "${OUT}"/formatter/*.jar "$@"
+}
+
+case "${TASK}" in
+  build)
+    if_changed library build_library "${ROOT}/api" "${LIBRARY}/pom.xml" "${LIBRARY}/src/main"
+    if_changed driver build_driver "${HERE}/driver" "${OUT}/library.stamp"
+    ;;
+  driver)
+    exec java "${QUICK_JVM[@]}" -cp "${OUT}/driver:$(class_path)" Driver "$@"
+    ;;
+  check)
+    # The build generates the messages from api/, so no generated code can be stale.
+    maven_library test
+    ;;
+  lint)
+    format --dry-run --set-exit-if-changed
+    # `mvn install` does the same, and then copies the jar to the user's repository.
+    maven_library -DskipTests -Dmaven.compiler.failOnWarning package javadoc:javadoc
+    ;;
+  format)
+    format --replace
+    ;;
+  bench)
+    if_changed bench build_bench "${HERE}/bench" "${HERE}/pom.xml" "${OUT}/library.stamp"
+    # Each library runs with its own version of gRPC.
+    libraries="$(class_path)"
+    [[ " $* " == *" --library etcd "* ]] && libraries="$(cat "${OUT}/jetcd.classpath")"
+    exec java -cp "${OUT}/bench:${libraries}" Bench "$@"
+    ;;
+  *)
+    echo "unknown task ${TASK}: want build, driver, check, lint, format or bench" >&2
+    exit 2
+    ;;
+esac

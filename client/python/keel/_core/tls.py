@@ -108,7 +108,8 @@ def diagnose(address: Address, tls: Tls | None) -> KeelError | None:
         if context is not None and not (tls and tls.ca):
             context.load_default_certs()
         answer = _greet(address, context)
-        if address.has_tls or answer[3:4] == b"\x04":
+        # On a port with TLS, Keel answers a plain greeting too, and then closes the connection.
+        if address.has_tls or (answer[3:4] == b"\x04" and not _speaks(address, has_tls=True)):
             return None
     except TlsError as error:
         return error

@@ -1,0 +1,152 @@
+"""Tests the things that are special to Python; tests/clients has those that all clients share."""
+
+import asyncio
+import gc
+import re
+import threading
+
+from servers import LIBRARY, ServerTest, wait_for
+
+import keel
+
+
+class ClientTest(ServerTest):
+    def test_a_slow_reader_pauses_its_watch_and_loses_nothing(self):
+        with self.client.watch("big", bytes) as slow, self.client.watch("small") as other:
+            revisions = [self.client.put("big", bytes(1 << 20)) for _ in range(20)]
+            wait_for("the watch pauses", lambda: slow._subscription.is_paused)
+            self.client.put("small", "goes on")
+            self.assertEqual(next(other).value, "goes on")
+            self.assertEqual([next(slow).revision for _ in revisions], revisions)
+            self.assertIsNone(slow.poll())
+
+    def test_many_watches_share_one_stream(self):
+        watches = [self.client.watch(f"k{each}", int) for each in range(100)]
+        self.assertLess(threading.active_count(), 20)
+        self.client.txn(then=[keel.Put(f"k{each}", each) for each in range(100)])
+        self.assertEqual([next(watch).value for watch in watches], list(range(100)))
+
+    def test_forgotten_watches_and_clients_end_their_threads(self):
+        def count(name):
+            gc.collect()
+            return sum(thread.name == name for thread in threading.enumerate())
+
+        client = keel.Client(self.member.endpoint)
+        watch = client.watch("a")
+        wait_for("both run", lambda: (count("keel-watch"), count("keel-client")) == (1, 2))
+        del watch
+        wait_for("the stream ends", lambda: count("keel-watch") == 0)
+        del client
+        wait_for("the client ends", lambda: count("keel-client") == 1)
+
+    def test_closing_ends_a_blocked_call_and_a_blocked_watch(self):
+        errors, watch = [], self.client.watch("a")
+
+        def run(function):
+            try:
+                function()
+            except keel.KeelError as error:
+                errors.append(type(error))
+
+        self.member.freeze()
+        self.addCleanup(self.member.wake)
+        functions = lambda: self.client.get("a"), lambda: next(watch)
+        threads = [threading.Thread(target=run, args=[each]) for each in functions]
+        for thread in threads:
+            thread.start()
+        wait_for("the call is late", lambda: self.client._store.engine.retriers)
+        self.client.close()
+        for thread in threads:
+            thread.join()
+        self.assertEqual(errors, [keel.ClosedError] * 2)
+
+    def test_a_write_moves_to_a_new_session_if_the_old_one_has_ended(self):
+        number = int(dict(self.client._store.engine.session.describe(0))["keel-session"])
+        # The only field of a CloseRequest has the type and the number of a lease's id.
+        self.member.call(
+            "/keel.api.Session/Close", keel._proto.LeaseRevokeRequest(ID=number).SerializeToString()
+        )
+        old = self.client._store.engine.session
+        self.assertEqual(self.client.add("n"), 1)
+        self.assertIsNot(self.client._store.engine.session, old)
+
+    def test_more_writes_than_fit_into_a_session_wait_for_room(self):
+        async def main():
+            async with keel.AsyncClient(self.member.endpoint, timeout=300) as client:
+                return await asyncio.gather(*(client.add("n") for _ in range(2500)))
+
+        self.assertEqual(sorted(asyncio.run(main())), list(range(1, 2501)))
+
+    def test_a_cancelled_task_leaves_the_queue_of_a_lock(self):
+        async def main():
+            async with keel.AsyncClient(self.member.endpoint) as client, client.lock("l"):
+                waiting = asyncio.create_task(client.lock("l", ttl=3600))
+                async with client.watch(
+                    keel.prefix("l/"), start=1 + self.client.put("a", 1)
+                ) as watch:
+                    self.assertEqual((await watch.poll(300)).type, "put")
+                    waiting.cancel()
+                    self.assertEqual((await watch.poll(300)).type, "delete")
+
+        asyncio.run(main())
+
+    def test_an_asyncio_client_outlives_its_event_loop(self):
+        client = keel.AsyncClient(self.member.endpoint)
+        self.assertEqual([asyncio.run(client.add("n")) for _ in range(2)], [1, 2])
+        asyncio.run(client.aclose())
+
+    def test_a_program_that_exits_releases_its_lock(self):
+        self.run_python(
+            "-c", "import keel; c = keel.Client(); c.lock('l', ttl=3600); w = c.watch('a')"
+        )
+        # The revocation gets only a second, so its result may come after the exit.
+        wait_for("the lock is free", lambda: self.client.leader("l") is None)
+
+    def test_the_messages_do_not_enter_the_default_pool_of_protobuf(self):
+        from google.protobuf import descriptor_pool
+
+        for name in "etcdserverpb.RangeRequest", "keel.client.RangeRequest":
+            self.assertRaises(KeyError, descriptor_pool.Default().FindMessageTypeByName, name)
+
+    def test_a_busy_client_works_in_the_parent_and_in_its_forked_children(self):
+        self.run_python(str(LIBRARY / "tests/forking.py"))
+
+
+class ExamplesTest(ServerTest):
+    def test_the_readme_stores_a_user_and_an_order(self):
+        program = re.search(r"```python\n(.*?)```", (LIBRARY / "README.md").read_text(), re.S)[1]
+        output = self.run_python("-c", program.replace("127.0.0.1:2379", self.member.endpoint))
+        self.assertEqual(
+            output.splitlines(),
+            [
+                "User(name='Ann', email='ann@example.com')",
+                "order 1",
+                f"orders/ann/{keel.pad(1)} {{'item': 'teapot'}}",
+            ],
+        )
+
+    def test_the_quick_starts_run(self):
+        for name in "quick_start.py", "quick_start_asyncio.py":
+            self.assertEqual(
+                self.run_python(str(LIBRARY / "examples" / name)), "hello\ngood night\n"
+            )
+
+    def test_the_recipes_run(self):
+        self.assertEqual(self.run_python(str(LIBRARY / "examples/recipes.py")), RECIPES_OUTPUT)
+
+
+RECIPES_OUTPUT = """\
+another user has the e-mail ann@example.com
+User(name='ann', email='ann@example.com')
+order 1
+order 2
+order 3
+order 3
+sold out
+3 Order(user='ann', item='teapot')
+1 Order(user='ann', item='cup')
+ann
+pack
+ship
+all is well
+"""

@@ -1,0 +1,126 @@
+"""Compares `transact` with a model, and tests the corners of counters and TTLs in it."""
+
+import asyncio
+import functools
+import random
+
+from servers import ServerTest
+
+import keel
+
+
+class Model:
+    """A transaction on a dict. It knows each number at once."""
+
+    def __init__(self, data):
+        self.data = data
+
+    def get(self, key):
+        return self.data.get(key)
+
+    def put(self, key, value):
+        self.data[key] = value
+
+    def delete(self, key):
+        self.data.pop(key, None)
+
+    def add(self, key, delta):
+        self.data[key] = str(int(self.data.get(key, 0)) + delta)
+        return keel.pad(int(self.data[key]))
+
+    def scan(self, prefix, reverse, limit):
+        found = sorted(item for item in self.data.items() if item[0].startswith(prefix))
+        return (found[::-1] if reverse else found)[:limit]
+
+
+def play(txn, seed):
+    """Runs random steps, and returns all that they have read."""
+    choices, numbers, seen = random.Random(seed), [], []
+    for _ in range(choices.randint(1, 9)):
+        number = choices.choice(numbers) if numbers and choices.random() < 0.5 else None
+        name = str(number) if number else choices.choice(["a", "b", *map(keel.pad, (1, 2, 3))])
+        key, step = f"{choices.choice('xy')}/{name}", choices.randrange(8)
+        if step == 0:
+            seen.append(txn.get(key))
+        elif step == 1:
+            rows = txn.scan(
+                key[:2], reverse=choices.random() < 0.5, limit=choices.choice([None, 1, 2])
+            )
+            seen.append([row if isinstance(row, tuple) else (row.key, row.value) for row in rows])
+        elif step == 2:
+            txn.delete(key)
+        elif step < 5:
+            txn.put(key, str(choices.choice([*numbers, 1, 2])))
+        else:
+            numbers.append(txn.add(key, choices.randint(0, 2)))
+    return seen, numbers
+
+
+class TransactTest(ServerTest):
+    def test_random_transactions_agree_with_a_model(self):
+        data = {}
+        for seed in range(300):
+            seen, numbers = self.client.transact(lambda txn, seed=seed: play(txn, seed))
+            self.assertEqual((seen, list(map(str, numbers))), play(Model(data), seed), seed)
+            self.assertEqual({each.key: each.value for each in self.client.scan("")}, data, seed)
+
+    def test_a_put_keeps_the_ttl_unless_it_says_otherwise(self):
+        def change(txn, value):
+            txn.get("read")
+            txn.delete("deleted")
+            txn.put("cleared", 2, keep_ttl=False)
+            for key in "read", "unread", "deleted":
+                txn.put(key, value)
+
+        for value in "small", "large" * 20000:
+            keys = "read", "unread", "deleted", "cleared"
+            for key in keys:
+                self.client.put(key, 1, ttl=3600)
+            self.client.transact(functools.partial(change, value=value))
+            self.assertEqual([key for key in keys if self.client.ttl(key)], ["read", "unread"])
+
+    def test_a_transaction_may_have_many_numbers_and_128_writes(self):
+        def write(txn):
+            for each in range(64):
+                txn.put(f"rows/{each}/{txn.add(f'counters/{each}')}", each)
+
+        self.client.transact(write)
+        self.assertEqual(self.client.get(f"rows/63/{keel.pad(1)}", int), 63)
+
+    def test_a_number_has_no_value_before_the_commit(self):
+        with self.assertRaisesRegex(keel.InvalidArgumentError, "before the commit"):
+            self.client.transact(lambda txn: txn.add("n").value)
+        self.assertIsNone(self.client.get("n"))
+
+    def test_a_transaction_cannot_be_used_after_its_function(self):
+        txn = self.client.transact(lambda txn: txn)
+        self.assertRaises(keel.InvalidArgumentError, txn.put, "a", 1)
+
+    def test_a_compaction_restarts_even_a_function_that_swallows_errors(self):
+        runs = []
+
+        def read(txn):
+            runs.append(txn.get("a"))
+            if len(runs) == 1:
+                revision = self.client.put("b", "new")
+                self.member.cluster.etcdctl("compact", str(revision))
+            try:
+                return txn.get("b")
+            except keel.KeelError:
+                return "swallowed"
+
+        self.assertEqual((self.client.transact(read), len(runs)), ("new", 2))
+
+    def test_concurrent_reads_of_one_transaction_see_one_revision(self):
+        async def increment(txn):
+            a, b = await asyncio.gather(txn.get("a", int), txn.get("b", int))
+            self.assertEqual(a, b)
+            txn.put("a", (a or 0) + 1)
+            txn.put("b", (b or 0) + 1)
+
+        async def main():
+            async with keel.AsyncClient(self.member.endpoint, timeout=300) as client:
+                await asyncio.gather(*(client.transact(increment) for _ in range(20)))
+
+        asyncio.run(main())
+        self.assertEqual(self.client.get("b", int), 20)

@@ -1,0 +1,143 @@
+"""Tests the parts that need no server: values, keys, settings and the shape of the interface."""
+
+import dataclasses
+import datetime
+import enum
+import inspect
+import os
+import unittest
+from typing import Optional
+from unittest import mock
+
+import keel
+from keel._codec import decode, encode
+from keel._core.hedging import Hedging, Latency
+from keel._core.methods import RANGE
+from keel._core.session import Session
+from keel._settings import Address
+
+
+class Colour(enum.Enum):
+    RED = "red"
+
+
+@dataclasses.dataclass
+class Item:
+    name: str
+    colour: Colour = Colour.RED
+
+
+@dataclasses.dataclass
+class Basket:
+    items: list[Item]
+    counts: dict[int, float] = dataclasses.field(default_factory=dict)
+    paid: Optional[datetime.datetime] = None
+
+
+class ValuesTest(unittest.TestCase):
+    def test_values_are_stored_as_libkeel_stores_them(self):
+        for value, data in [
+            ("tée", "tée".encode()),
+            (b"\xff", b"\xff"),
+            (-12, b"-12"),
+            (2.0, b"2"),
+            (0.1, b"0.1"),
+            (True, b"true"),
+            ({"b": [1], "a": "é"}, '{"a":"é","b":[1]}'.encode()),
+            (Item("cup"), b'{"colour":"red","name":"cup"}'),
+        ]:
+            self.assertEqual(encode(value), data)
+            self.assertEqual(decode(b"k", data, type(value)), value)
+
+    def test_nested_dataclasses_come_back_with_their_types(self):
+        basket = Basket([Item("cup")], {3: 1.5}, datetime.datetime(2024, 5, 6, 7, 8))
+        self.assertEqual(decode(b"k", encode(basket), Basket), basket)
+
+    def test_a_reader_ignores_unknown_fields_and_keeps_defaults(self):
+        self.assertEqual(decode(b"k", b'{"items":null,"new":1}', Basket), Basket([]))
+
+    def test_a_value_of_another_type_names_its_key(self):
+        for data, kind in (b"1_0", int), (b"\xff", str), (b'{"name":1}', Item), (b"[]", Item):
+            with self.assertRaisesRegex(keel.DecodeError, "'users/ann'"):
+                decode(b"users/ann", data, kind)
+
+    def test_a_value_without_a_stored_form_is_refused(self):
+        for value in None, object(), {"a": float("nan")}, "\ud800":
+            self.assertRaises(keel.InvalidArgumentError, encode, value)
+
+    def test_a_prefix_ends_after_its_last_key(self):
+        self.assertEqual(keel.prefix(b"a\xff").end, b"b")
+        self.assertIn(b"\xff\xff\xff", keel.prefix(b"\xff"))
+        self.assertIn(b"\0", keel.prefix(""))
+
+    def test_a_condition_cannot_be_mistaken_for_its_result(self):
+        self.assertRaises(keel.InvalidArgumentError, bool, keel.value("a") == 1)
+
+
+class SettingsTest(unittest.TestCase):
+    def test_endpoints_have_a_default_port_and_scheme(self):
+        self.assertEqual(Address.parse("db", True), ("db", 2379, True))
+        self.assertEqual(Address.parse("http://[::1]:5/", True).target, "ipv6:[::1]:5")
+
+    def test_invalid_settings_fail_in_the_constructor(self):
+        for endpoints in "", [], "a:99999", "a:b", "ftp://a", "a/b", [7]:
+            self.assertRaises(keel.InvalidArgumentError, keel.Client, endpoints)
+        for options in {"timeout": 0}, {"user": "ann"}, {"tls": keel.Tls(cert="a")}, {"tls": True}:
+            self.assertRaises(keel.InvalidArgumentError, keel.Client, "a", **options)
+        with self.assertRaisesRegex(keel.TlsError, "absent.pem"):
+            keel.Client("a", tls=keel.Tls("absent.pem"))
+
+    def test_only_a_client_without_endpoints_reads_the_variables(self):
+        variables = {"KEELCTL_ENDPOINTS": "", "ETCDCTL_ENDPOINTS": "a,b", "KEELCTL_USER": "u:p:q"}
+        with mock.patch.dict(os.environ, variables, clear=True):
+            settings = keel.Client()._store.settings
+            self.assertEqual([seed.host for seed in settings.seeds], ["a", "b"])
+            self.assertEqual((settings.user, settings.password), ("u", "p:q"))
+            self.assertEqual(keel.Client("c")._store.settings.user, "")
+
+
+class CoreTest(unittest.TestCase):
+    def test_a_session_acknowledges_nothing_beyond_a_running_write(self):
+        session = Session(7)
+        sequences = list(iter(session.take, 0))
+        self.assertEqual(len(sequences), 1000)
+        for sequence in sequences[1:]:
+            session.release(sequence)
+        self.assertEqual((dict(session.describe(1))["keel-acknowledged"], session.take()), ("0", 0))
+        session.release(1)
+        self.assertEqual(dict(session.describe(session.take()))["keel-acknowledged"], "1000")
+
+    def test_calls_that_waited_for_one_election_hardly_raise_the_delay(self):
+        latency = Latency(0.05)
+        for _ in range(100):
+            latency.sample(sent_at=0, now=3)
+        self.assertLess(latency.delay_s, 0.1)
+
+    def test_hedges_are_limited_to_a_tenth_of_the_replies(self):
+        hedging = Hedging()
+        self.assertEqual(len(list(iter(hedging.take_token, False))), 10)
+        for _ in range(25):
+            hedging.note_reply(RANGE, 0, 0)
+        self.assertEqual(len(list(iter(hedging.take_token, False))), 2)
+
+
+class InterfaceTest(unittest.TestCase):
+    def test_both_clients_have_the_same_methods_and_defaults(self):
+        def describe(kind):
+            return {
+                name: [
+                    (each.name, each.default) for each in inspect.signature(f).parameters.values()
+                ]
+                for name, f in vars(kind).items()
+                if name == "__init__" or not (name.startswith("_") or name.endswith("close"))
+            }
+
+        self.assertEqual(describe(keel.Client), describe(keel.AsyncClient))
+        self.assertEqual(describe(keel.Transaction), describe(keel.AsyncTransaction))
+
+    def test_everything_public_has_a_docstring(self):
+        for name in keel.__all__:
+            thing = getattr(keel, name)
+            self.assertTrue(thing.__doc__, name)
+            for method, function in inspect.getmembers(thing, inspect.isfunction):
+                self.assertTrue(method.startswith("_") or inspect.getdoc(function), (name, method))

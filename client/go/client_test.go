@@ -2,7 +2,11 @@ package keel
 
 import (
 	"context"
+	"os"
+	"os/exec"
+	"path/filepath"
 	"runtime"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -75,7 +79,7 @@ func TestASecondLoopContinuesWithinARevision(t *testing.T) {
 
 func TestAWaiterThatGivesUpLeavesTheQueue(t *testing.T) {
 	client := newClient(t, Config{})
-	first, err := client.Lock(background, t.Name(), patience)
+	first, err := client.Lock(background, t.Name(), time.Hour)
 	succeeds(t, err)
 	ctx, cancel := context.WithCancel(background)
 	ended := make(chan error)
@@ -85,9 +89,12 @@ func TestAWaiterThatGivesUpLeavesTheQueue(t *testing.T) {
 	failsWith(t, <-ended, context.Canceled)
 	waitFor(t, "it has left", func() bool { return len(listAll(t, client, t.Name()+"/")) == 1 })
 
-	succeeds(t, first.Unlock(background))
+	// Even a context that has ended must not leave the lock held until its lease expires.
+	failsWith(t, first.Unlock(ctx), context.Canceled)
 	failsWith(t, first.Err(), ErrLeaseNotFound)
-	second, err := client.Lock(background, t.Name(), patience)
+	ctx, cancel = context.WithTimeout(background, patience)
+	defer cancel()
+	second, err := client.Lock(ctx, t.Name(), patience)
 	succeeds(t, err)
 	equal(t, second.Token() > first.Token(), true)
 }
@@ -110,4 +117,21 @@ func TestCloseGivesUpLocksAndEndsAllGoroutines(t *testing.T) {
 		waitFor(t, "the lock is free", func() bool { return len(listAll(t, witness, t.Name())) == 0 })
 	}
 	waitFor(t, "the goroutines have ended", func() bool { return runtime.NumGoroutine() <= before+2 })
+}
+
+func TestTheProgramOfTheReadmeStoresAnOrder(t *testing.T) {
+	readme, err := os.ReadFile("README.md")
+	succeeds(t, err)
+	_, program, _ := strings.Cut(string(readme), "```go\n")
+	program, _, _ = strings.Cut(program, "```")
+	path := filepath.Join(t.TempDir(), "main.go")
+	succeeds(t, os.WriteFile(path, []byte(program), 0o600))
+	run := exec.Command("go", "run", path)
+	run.Stderr = os.Stderr
+	output, err := run.Output()
+	succeeds(t, err)
+	equal(t, string(output), "orders/ann/00000000000000000001 tea\n")
+	// The examples use the same keys.
+	_, err = newClient(t, Config{}).Commit(background, Txn{Then: []Op{OpDelete(Prefix(""))}})
+	succeeds(t, err)
 }

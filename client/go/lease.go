@@ -119,8 +119,14 @@ func (l *Lease) Err() error {
 }
 
 // Revoke ends the lease, and deletes its keys. It is no error if the lease has already ended. If the
-// call fails, the lease expires by itself.
-func (l *Lease) Revoke(ctx context.Context) error { return l.revoke(ctx, errLeaseGone) }
+// context ends first, the client tries again in the background. If that fails too, the lease expires.
+func (l *Lease) Revoke(ctx context.Context) error {
+	err := l.revoke(ctx, errLeaseGone)
+	if tasks := l.client.tasks; err != nil && ctx.Err() != nil {
+		tasks.start(func() { _ = l.revoke(tasks.ctx, errLeaseGone) })
+	}
+	return err
+}
 
 func (l *Lease) revoke(ctx context.Context, reason error) error {
 	l.end(reason)

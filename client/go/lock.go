@@ -23,7 +23,7 @@ func (c *Client) Lock(ctx context.Context, name string, ttl time.Duration) (*Loc
 	return &Lock{turn}, nil
 }
 
-// Unlock releases the lock. If the call fails, the cluster does that after the time to live.
+// Unlock releases the lock by revoking its lease; see [Lease.Revoke].
 func (l *Lock) Unlock(ctx context.Context) error { return l.lease.Revoke(ctx) }
 
 // A Leadership is a lock whose holder publishes a value, such as its address. It is safe for
@@ -55,7 +55,7 @@ func (l *Leadership) Proclaim(ctx context.Context, value any) error {
 	return err
 }
 
-// Resign lets the next candidate lead. If the call fails, the cluster does that after the time to live.
+// Resign lets the next candidate lead, by revoking the lease; see [Lease.Revoke].
 func (l *Leadership) Resign(ctx context.Context) error { return l.lease.Revoke(ctx) }
 
 // Leader returns the key and the value of an election's leader, or [ErrNotFound].

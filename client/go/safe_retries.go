@@ -27,8 +27,10 @@ import (
 //	})
 //
 // clientv3 still chooses the member, so give it all endpoints. An attempt at a silent member, also
-// that of a read, ends after two seconds. If a write fails although it may have taken effect, the
-// error matches [ErrOutcomeUnknown]; other errors stay as they are. With etcd, writes are left alone.
+// that of a read, ends after two seconds, and the next one gets twice as long.
+//
+// If a write fails although it may have taken effect, the error matches [ErrOutcomeUnknown]; other
+// errors stay as they are. With etcd, writes are left alone.
 func SafeRetries() grpc.DialOption {
 	return grpc.WithChainUnaryInterceptor((&retrier{}).intercept)
 }
@@ -123,7 +125,8 @@ func (k *interceptedCall) run(ctx context.Context) error {
 }
 
 func (k *interceptedCall) send(ctx context.Context) (outcome, error) {
-	ctx, cancel := context.WithTimeout(ctx, attemptTimeout<<min(k.timeouts, attemptDoublingsMax))
+	// The time keeps doubling, so that a request that needs minutes still succeeds, as it did before.
+	ctx, cancel := context.WithTimeout(ctx, attemptTimeout<<min(k.timeouts, 16))
 	defer cancel()
 	if pairs := k.ticket.appendTo(nil); pairs != nil {
 		ctx = metadata.AppendToOutgoingContext(ctx, pairs...)

@@ -55,7 +55,7 @@ func conflictError(conflicts int) error {
 }
 
 // A Tx is one run of the function of [Client.Transact]. Only one goroutine at a time may use it.
-// Its writes return no errors; Transact reports them.
+// Its writes return no errors; Transact reports them. A write after the function has returned panics.
 type Tx struct {
 	snapshot snapshot
 	log      []*write

@@ -1,9 +1,11 @@
 package keel
 
 import (
+	"bytes"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"math"
 	"net"
 	"net/url"
@@ -39,7 +41,7 @@ type dialer struct {
 
 // dial returns a channel to one member, which connects when it is used.
 func (d *dialer) dial(to endpoint) (*grpc.ClientConn, error) {
-	security := insecure.NewCredentials()
+	var security credentials.TransportCredentials = plainText{insecure.NewCredentials()}
 	if to.usesTLS {
 		security = rotatingTLS{credentials.NewTLS(nil), d}
 	}
@@ -123,6 +125,37 @@ func (c alertingConn) Write(data []byte) (int, error) {
 	return written, err
 }
 
+// plainText notices if a member needs TLS. Such a member accepts HTTP/2, only to say so in a GOAWAY
+// frame. gRPC would take that for a working connection, and open the next one without a pause.
+type plainText struct {
+	credentials.TransportCredentials
+}
+
+func (p plainText) ClientHandshake(ctx context.Context, authority string, conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
+	return p.TransportCredentials.ClientHandshake(ctx, authority, &plainConn{Conn: conn})
+}
+
+func (p plainText) Clone() credentials.TransportCredentials { return p }
+
+type plainConn struct {
+	net.Conn
+	hasRead bool
+}
+
+// inadequateSecurity is a GOAWAY frame after its length: the type, flags, stream, last stream and code.
+const inadequateSecurity = "\x07\x00" + "\x00\x00\x00\x00" + "\x00\x00\x00\x00" + "\x00\x00\x00\x0c"
+
+var errNeedsTLS = errors.New("INADEQUATE_SECURITY")
+
+func (c *plainConn) Read(buffer []byte) (int, error) {
+	count, err := c.Conn.Read(buffer)
+	if !c.hasRead && bytes.Contains(buffer[:count], []byte(inadequateSecurity)) {
+		return 0, errNeedsTLS
+	}
+	c.hasRead = true
+	return count, err
+}
+
 // connectFailures has parts of the errors of connections, with their kind and explanation.
 var connectFailures = []struct {
 	words       string
@@ -130,6 +163,7 @@ var connectFailures = []struct {
 	explanation string
 }{
 	{"does not look like a TLS handshake", ErrTLS, "the member does not speak TLS; use http:// and no certificate"},
+	{errNeedsTLS.Error(), ErrTLS, "the member requires TLS; use https://, and name its CA"},
 	{"x509: ", ErrTLS, "the client does not accept the member's certificate; check the CA file and the host name"},
 	{"tls: certificate required", ErrTLS, "the member requires a client certificate"},
 	{"remote error: tls: ", ErrTLS, "the member refuses the client's certificate or its version of TLS"},

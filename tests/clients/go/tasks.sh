@@ -11,17 +11,20 @@ shift 2
 # The library must also work with this API module, which another generator has made.
 NEWEST_API=go.etcd.io/etcd/api/v3@v3.7.5
 
-export GOWORK=off GOFLAGS=-buildvcs=false
+export GOWORK=off GOFLAGS="${GOFLAGS:-} -buildvcs=false"
+
+readme_block() {
+  sed -n "/^\`\`\`$1\$/,/^\`\`\`\$/ { /^\`\`\`/!p }" "$library/README.md"
+}
 
 # Follows the README in a new module, and builds its program with the oldest and the newest API module.
 try_installation() {
   rm -rf "$out/app"
   mkdir "$out/app"
   cd "$out/app"
-  awk '/^```/ { inside = ($0 == "```go") && !seen; seen = seen || inside; next } inside' "$library/README.md" > main.go
-  go mod init app
-  go mod edit -replace "keel/client=$library"
-  go get keel/client
+  go mod init shop
+  readme_block sh | KEEL="$library/../.." bash -e
+  readme_block go > main.go
   go build .
   go get "$NEWEST_API"
   go mod tidy

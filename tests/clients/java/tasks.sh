@@ -57,7 +57,8 @@ case "${TASK}" in
     ;;
   check)
     # The build generates the messages from api/, so no generated code can be stale.
-    maven_library test
+    # The classes *IT need a server, so `mvn install` leaves them out.
+    maven_library test '-Dtest=*Test,*IT' "-DargLine=${QUICK_JVM[*]}"
     ;;
   lint)
     format --dry-run --set-exit-if-changed

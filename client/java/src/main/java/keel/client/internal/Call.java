@@ -246,8 +246,9 @@ final class Call implements Dispatcher.Task {
   private void onFailure(Exchange exchange) {
     Status status = exchange.status;
     switch (exchange.outcome()) {
-      case REFUSED -> finish(null, Errors.toException(status, request.rpc()));
-      case REFUSED_AT_ENTRY, REPLY_LOST -> fail(Errors.toException(status, request.rpc()));
+      case REFUSED -> finish(null, Errors.toException(status, request.rpc(), exchange.member));
+      case REFUSED_AT_ENTRY, REPLY_LOST ->
+          fail(Errors.toException(status, request.rpc(), exchange.member));
       case UNSENT -> retry(true);
       case NOT_DONE -> retry(false);
       case SESSION_GONE -> onSessionGone(status);

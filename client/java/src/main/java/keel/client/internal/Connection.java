@@ -7,6 +7,8 @@ import io.grpc.ManagedChannel;
 import io.grpc.netty.shaded.io.grpc.netty.NettyChannelBuilder;
 import io.grpc.netty.shaded.io.netty.channel.ChannelOption;
 import io.grpc.netty.shaded.io.netty.channel.socket.nio.NioSocketChannel;
+import io.grpc.netty.shaded.io.netty.util.NetUtil;
+import java.net.InetSocketAddress;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.concurrent.TimeUnit;
@@ -60,6 +62,13 @@ final class Connection {
             > (state == ConnectivityState.CONNECTING ? HANDSHAKE_TIMEOUT_US : RECONNECT_GAP_US);
   }
 
+  /** An IP address needs no resolver, which would run on a thread of its own. */
+  private NettyChannelBuilder newBuilder() {
+    return NetUtil.createByteArrayFromIpAddressString(endpoint.host()) == null
+        ? NettyChannelBuilder.forAddress(endpoint.host(), endpoint.port())
+        : NettyChannelBuilder.forAddress(new InetSocketAddress(endpoint.host(), endpoint.port()));
+  }
+
   private void replaceChannel() {
     replaced.removeIf(ManagedChannel::isTerminated);
     if (channel != null) {
@@ -67,7 +76,7 @@ final class Connection {
       replaced.add(hangs ? channel.shutdownNow() : channel.shutdown());
     }
     NettyChannelBuilder builder =
-        NettyChannelBuilder.forAddress(endpoint.host(), endpoint.port())
+        newBuilder()
             .eventLoopGroup(loop.group)
             .channelType(NioSocketChannel.class)
             .withOption(ChannelOption.CONNECT_TIMEOUT_MILLIS, CONNECT_TIMEOUT_MS)

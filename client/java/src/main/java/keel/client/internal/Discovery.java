@@ -34,6 +34,7 @@ final class Discovery {
   private boolean needsList;
   private long clusterId;
   private long term;
+  private long writeTerm;
 
   Discovery(Dispatcher dispatcher, Members members) {
     this.dispatcher = dispatcher;
@@ -53,10 +54,12 @@ final class Discovery {
   void onWriteReply(byte[] reply) {
     try {
       CodedInputStream input = CodedInputStream.newInstance(reply);
-      if (input.readTag() == HEADER_TAG
-          && ResponseHeader.parseFrom(input.readByteArray()).getRaftTerm() > term
-          && members.leaderId != 0) {
-        refreshSoon();
+      if (input.readTag() == HEADER_TAG) {
+        long replyTerm = ResponseHeader.parseFrom(input.readByteArray()).getRaftTerm();
+        if (replyTerm != writeTerm && replyTerm > term) {
+          refreshSoon();
+        }
+        writeTerm = replyTerm;
       }
     } catch (IOException e) {
       // The caller parses the reply too, and reports the error.

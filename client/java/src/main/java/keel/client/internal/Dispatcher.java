@@ -11,7 +11,6 @@ import java.util.concurrent.ExecutionException;
 import java.util.concurrent.Future;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
-import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.BiConsumer;
 import java.util.function.Consumer;
 import keel.client.KeelException;
@@ -41,7 +40,6 @@ public final class Dispatcher {
 
   private final long timeoutUs;
   private final Set<Task> tasks = new LinkedHashSet<>();
-  private final AtomicBoolean isClosing = new AtomicBoolean();
   private boolean isClosed;
   private int calls;
   private long callsBytes;
@@ -127,8 +125,8 @@ public final class Dispatcher {
   }
 
   /** Ends all calls, watches and renewals, and waits until the sockets and the thread are gone. */
-  public void close() {
-    if (isClosing.getAndSet(true)) {
+  public synchronized void close() {
+    if (loop.group.isShuttingDown()) {
       return;
     }
     var channels = new CompletableFuture<List<ManagedChannel>>();

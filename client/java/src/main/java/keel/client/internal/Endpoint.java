@@ -1,5 +1,7 @@
 package keel.client.internal;
 
+import java.net.URI;
+import java.net.URISyntaxException;
 import java.util.Locale;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
@@ -9,7 +11,8 @@ import keel.client.KeelException;
 public record Endpoint(String host, int port, boolean usesTls) {
   private static final int DEFAULT_PORT = 2379;
   private static final Pattern SYNTAX =
-      Pattern.compile("(?:(https?)://)?(?:\\[([0-9a-f:.]+)]|([\\w.-]+))(?::(\\d{1,5}))?/?");
+      Pattern.compile(
+          "(?:(https?)://)?(?:\\[([0-9a-f]*:[0-9a-f:.]+)]|([\\w.-]+))(?::(\\d{1,5}))?/?");
 
   /** Parses an address. One without a scheme uses TLS if {@code tlsByDefault} is set. */
   public static Endpoint parse(String text, boolean tlsByDefault) {
@@ -23,10 +26,16 @@ public record Endpoint(String host, int port, boolean usesTls) {
       throw new KeelException.InvalidArgument(
           "invalid port in the endpoint \"" + text + "\": want 1 to 65535");
     }
+    String host = parts.group(2) != null ? parts.group(2) : parts.group(3);
+    try {
+      // gRPC accepts only these hosts, and would say so only when it connects.
+      new URI(null, null, host, port, null, null, null).parseServerAuthority();
+    } catch (URISyntaxException e) {
+      throw new KeelException.InvalidArgument(
+          "invalid host in the endpoint \"" + text + "\": want an IP address, or a name without _");
+    }
     return new Endpoint(
-        parts.group(2) != null ? parts.group(2) : parts.group(3),
-        port,
-        parts.group(1) == null ? tlsByDefault : parts.group(1).equals("https"));
+        host, port, parts.group(1) == null ? tlsByDefault : parts.group(1).equals("https"));
   }
 
   @Override

@@ -26,7 +26,7 @@ final class Errors {
   }
 
   /** Returns the exception for an error that a member has sent. */
-  static KeelException toException(Status status, Rpc rpc) {
+  static KeelException toException(Status status, Rpc rpc, Member member) {
     String text = textOf(status);
     if (text.contains("authentication failed")) {
       return new KeelException.Denied("the login failed: check the user and password: " + text);
@@ -60,7 +60,7 @@ final class Errors {
           new KeelException.Unsupported(
               rpc == Rpc.KEEL_TXN
                   ? "counters, numbered keys and TTLs need Keel, but this server seems to be etcd"
-                  : "the endpoint seems to be neither Keel nor etcd: " + text);
+                  : "the endpoint " + member + " seems to be neither Keel nor etcd: " + text);
       default -> new KeelException(text);
     };
   }

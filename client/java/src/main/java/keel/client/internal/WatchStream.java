@@ -248,7 +248,7 @@ public final class WatchStream implements Dispatcher.Task {
       } else if (status.getCode() == Status.Code.RESOURCE_EXHAUSTED) {
         onRefusal(reason);
       } else {
-        fail(Errors.toException(status, Rpc.WATCH));
+        fail(Errors.toException(status, Rpc.WATCH, member));
       }
     }
 
@@ -300,7 +300,9 @@ public final class WatchStream implements Dispatcher.Task {
       } else if (dispatcher.login.noteRefusal(reason, login)) {
         reopen();
       } else if (reason.matches("(?s).*(permission denied|auth|user name is empty).*")) {
-        fail(Errors.toException(Status.PERMISSION_DENIED.withDescription(reason), Rpc.WATCH));
+        fail(
+            Errors.toException(
+                Status.PERMISSION_DENIED.withDescription(reason), Rpc.WATCH, member));
       } else if (reply.getCreated()) {
         fail(new KeelException("the member has refused the watch: " + reason));
       } else {

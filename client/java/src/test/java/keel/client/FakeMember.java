@@ -1,0 +1,137 @@
+package keel.client;
+
+import com.google.protobuf.MessageLite;
+import io.grpc.HandlerRegistry;
+import io.grpc.Metadata;
+import io.grpc.MethodDescriptor;
+import io.grpc.Server;
+import io.grpc.ServerCall;
+import io.grpc.ServerMethodDefinition;
+import io.grpc.Status;
+import io.grpc.netty.shaded.io.grpc.netty.NettyServerBuilder;
+import java.io.ByteArrayInputStream;
+import java.io.IOException;
+import java.io.InputStream;
+import java.io.UncheckedIOException;
+import java.net.InetSocketAddress;
+import java.util.Map;
+import java.util.concurrent.BlockingQueue;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.LinkedBlockingQueue;
+import java.util.concurrent.atomic.AtomicLong;
+import keel.client.internal.api.OpenResponse;
+import keel.client.internal.etcdserverpb.StatusResponse;
+
+/** A member whose replies the test writes. It answers sessions, discovery and gets by itself. */
+final class FakeMember implements AutoCloseable {
+  private final Map<String, BlockingQueue<Received>> requests = new ConcurrentHashMap<>();
+  private final AtomicLong sessions = new AtomicLong();
+  private final Server server;
+
+  /** The first message of a call, which waits for the test's answer. */
+  record Received(ServerCall<byte[], byte[]> call, Metadata metadata, byte[] bytes) {
+    String header(String name) {
+      return metadata.get(Metadata.Key.of(name, Metadata.ASCII_STRING_MARSHALLER));
+    }
+
+    String ticket() {
+      return header("keel-session") + "/" + header("keel-sequence");
+    }
+
+    void send(MessageLite message) {
+      call.sendMessage(message.toByteArray());
+    }
+
+    void reply(MessageLite message) {
+      send(message);
+      call.close(Status.OK, new Metadata());
+    }
+
+    void fail(Status status, String text) {
+      call.close(status.withDescription(text), new Metadata());
+    }
+  }
+
+  FakeMember() throws IOException {
+    var registry =
+        new HandlerRegistry() {
+          @Override
+          public ServerMethodDefinition<?, ?> lookupMethod(String name, String authority) {
+            return ServerMethodDefinition.create(
+                MethodDescriptor.newBuilder(new Bytes(), new Bytes())
+                    .setFullMethodName(name)
+                    .setType(MethodDescriptor.MethodType.BIDI_STREAMING)
+                    .build(),
+                FakeMember.this::accept);
+          }
+        };
+    server =
+        NettyServerBuilder.forAddress(new InetSocketAddress("127.0.0.1", 0))
+            .fallbackHandlerRegistry(registry)
+            .build()
+            .start();
+  }
+
+  KeelClientBuilder builder() {
+    return KeelClient.builder().endpoints("127.0.0.1:" + server.getPort());
+  }
+
+  /** Returns a client as soon as the member answers it, which takes long in a young JVM. */
+  KeelClient connect() {
+    KeelClient client = builder().build();
+    while (client.async().get("ready").handle((found, error) -> error).join() != null) {
+      Thread.onSpinWait();
+    }
+    return client;
+  }
+
+  /** Waits for the next call of a method, such as "Put". */
+  Received next(String method) throws InterruptedException {
+    return queueOf(method).take();
+  }
+
+  @Override
+  public void close() {
+    server.shutdownNow();
+  }
+
+  private BlockingQueue<Received> queueOf(String method) {
+    return requests.computeIfAbsent(method, unused -> new LinkedBlockingQueue<>());
+  }
+
+  private ServerCall.Listener<byte[]> accept(ServerCall<byte[], byte[]> call, Metadata metadata) {
+    call.sendHeaders(new Metadata());
+    call.request(1);
+    return new ServerCall.Listener<>() {
+      @Override
+      public void onMessage(byte[] message) {
+        var received = new Received(call, metadata, message);
+        String method = call.getMethodDescriptor().getBareMethodName();
+        switch (method) {
+          case "Open" ->
+              received.reply(
+                  OpenResponse.newBuilder().setSession(sessions.incrementAndGet()).build());
+          case "Status", "MemberList", "Close", "Range" ->
+              received.reply(StatusResponse.getDefaultInstance());
+          default -> queueOf(method).add(received);
+        }
+      }
+    };
+  }
+
+  private static final class Bytes implements MethodDescriptor.Marshaller<byte[]> {
+    @Override
+    public InputStream stream(byte[] value) {
+      return new ByteArrayInputStream(value);
+    }
+
+    @Override
+    public byte[] parse(InputStream stream) {
+      try {
+        return stream.readAllBytes();
+      } catch (IOException e) {
+        throw new UncheckedIOException(e);
+      }
+    }
+  }
+}

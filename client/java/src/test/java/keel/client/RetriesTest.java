@@ -1,0 +1,164 @@
+package keel.client;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertInstanceOf;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import com.google.protobuf.ByteString;
+import io.grpc.Status;
+import java.io.IOException;
+import java.util.List;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CompletionException;
+import keel.client.internal.etcdserverpb.AuthenticateResponse;
+import keel.client.internal.etcdserverpb.PutResponse;
+import keel.client.internal.etcdserverpb.ResponseHeader;
+import keel.client.internal.etcdserverpb.WatchRequest;
+import keel.client.internal.etcdserverpb.WatchResponse;
+import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.Timeout;
+
+/** Tests the answers that a real cluster gives too rarely. */
+@Timeout(value = 120, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
+class RetriesTest {
+  private static final String TIMED_OUT = "etcdserver: request timed out";
+  private static final String NO_SESSION = "etcdserver: session not found";
+  private static final PutResponse DONE = PutResponse.getDefaultInstance();
+
+  private final FakeMember member = new FakeMember();
+  private final KeelClient keel = member.connect();
+
+  RetriesTest() throws IOException {}
+
+  @AfterEach
+  void close() {
+    keel.close();
+    member.close();
+  }
+
+  private static void assertFails(Class<?> kind, CompletableFuture<?> future) {
+    assertInstanceOf(kind, assertThrows(CompletionException.class, future::join).getCause());
+  }
+
+  @Test
+  void aWriteMovesToANewSessionIfNoAttemptMayHaveBeenExecuted() throws Exception {
+    var put = keel.async().put("k", "v");
+    member.next("Put").fail(Status.UNAVAILABLE, "etcdserver: no leader");
+    var second = member.next("Put");
+    assertEquals("1/1", second.ticket());
+    second.fail(Status.NOT_FOUND, NO_SESSION);
+    var third = member.next("Put");
+    assertEquals("2/1", third.ticket());
+    third.reply(DONE);
+    put.join();
+  }
+
+  @Test
+  void anErrorAfterAnAttemptThatMayHaveBeenExecutedIsAnUnknownOutcome() throws Exception {
+    for (Status status : List.of(Status.PERMISSION_DENIED, Status.NOT_FOUND)) {
+      var put = keel.async().put("k", "v");
+      member.next("Put").fail(Status.UNAVAILABLE, TIMED_OUT);
+      member.next("Put").fail(status, status == Status.NOT_FOUND ? NO_SESSION : "denied");
+      assertFails(KeelException.OutcomeUnknown.class, put);
+    }
+  }
+
+  @Test
+  void aWriteIsAcknowledgedOnlyAfterAllEarlierOnes() throws Exception {
+    var slow = keel.async().put("k", "v");
+    var first = member.next("Put");
+    var quick = keel.async().put("k", "v");
+    member.next("Put").reply(DONE);
+    quick.join();
+    keel.async().put("k", "v");
+    assertEquals("0", member.next("Put").header("keel-acknowledged"));
+    first.reply(DONE);
+    slow.join();
+    keel.async().put("k", "v");
+    assertEquals("2", member.next("Put").header("keel-acknowledged"));
+  }
+
+  @Test
+  void aRefusedTokenIsReplacedAndTheWriteKeepsItsNumber() throws Exception {
+    try (KeelClient user = member.builder().login("ann", "secret").build()) {
+      var put = user.async().put("k", "v");
+      member.next("Authenticate").reply(AuthenticateResponse.newBuilder().setToken("a").build());
+      member.next("Put").fail(Status.UNAUTHENTICATED, "etcdserver: invalid auth token");
+      member.next("Authenticate").reply(AuthenticateResponse.newBuilder().setToken("b").build());
+      var second = member.next("Put");
+      assertEquals(List.of("b", "1/1"), List.of(second.header("token"), second.ticket()));
+      second.reply(DONE);
+      put.join();
+    }
+  }
+
+  @Test
+  void aWriteThatIsInterruptedOrClosedHasAnUnknownOutcome() throws Exception {
+    var interrupted = new CompletableFuture<Boolean>();
+    var thread =
+        new Thread(
+            () -> {
+              try {
+                keel.put("k", "v");
+              } catch (KeelException.OutcomeUnknown e) {
+                interrupted.complete(Thread.interrupted());
+              }
+            });
+    thread.start();
+    member.next("Put");
+    thread.interrupt();
+    assertTrue(interrupted.join());
+
+    var put = keel.async().put("k", "v");
+    var read = keel.async().timeToLive("k");
+    member.next("Put");
+    keel.close();
+    assertFails(KeelException.OutcomeUnknown.class, put);
+    assertFails(KeelException.Closed.class, read);
+    assertFails(KeelException.Closed.class, keel.async().lock("k"));
+  }
+
+  @Test
+  void aBlockedCallbackDoesNotBlockOtherCalls() throws Exception {
+    var blocked = keel.async().put("k", "v").thenApply(revision -> keel.put("nested", "v"));
+    member.next("Put").reply(DONE);
+    member.next("Put").reply(DONE);
+    blocked.join();
+  }
+
+  @Test
+  void aWatchDropsAnIncompleteRevisionAndAsksForItAgain() throws Exception {
+    var opening = keel.async().watch(Range.prefix(""));
+    var first = member.next("Watch");
+    var created = WatchResponse.newBuilder().setCreated(true);
+    first.send(created.setHeader(ResponseHeader.newBuilder().setRevision(4)).build());
+    try (Watch<Event> watch = opening.join()) {
+      first.send(events(5, "a").build());
+      first.send(events(7, "b").setFragment(true).build());
+      first.fail(Status.UNAVAILABLE, "etcdserver: no leader");
+      var second = member.next("Watch");
+      assertEquals(6, WatchRequest.parseFrom(second.bytes()).getCreateRequest().getStartRevision());
+      second.send(created.build());
+      second.send(events(7, "b").setFragment(true).build());
+      second.send(events(7, "c").build());
+      second.send(WatchResponse.newBuilder().setCanceled(true).setCompactRevision(9).build());
+      var changes = watch.iterator();
+      for (String key : List.of("a", "b", "c")) {
+        assertEquals(key, changes.next().entry().key());
+      }
+      assertThrows(KeelException.Compacted.class, changes::hasNext);
+    }
+  }
+
+  private static WatchResponse.Builder events(long revision, String key) {
+    var reply = WatchResponse.newBuilder();
+    reply
+        .addEventsBuilder()
+        .getKvBuilder()
+        .setKey(ByteString.copyFromUtf8(key))
+        .setModRevision(revision);
+    return reply;
+  }
+}

@@ -19,8 +19,10 @@ import java.util.concurrent.TimeUnit;
  */
 final class Connection {
   private static final int CONNECT_TIMEOUT_MS = 2_000;
-  private static final long HANDSHAKE_TIMEOUT_US = 10_000_000;
   private static final long RECONNECT_GAP_US = 20_000;
+  // A handshake gets this long. The JVM also remembers an unknown host for this long, and each new
+  // channel would only log another warning.
+  private static final long PATIENT_GAP_US = 10_000_000;
   // grpc-java accepts no shorter interval.
   private static final long KEEPALIVE_INTERVAL_S = 10;
   private static final long KEEPALIVE_TIMEOUT_S = 3;
@@ -32,6 +34,7 @@ final class Connection {
   private final List<ManagedChannel> replaced = new ArrayList<>();
   private ManagedChannel channel;
   private long openedUs;
+  boolean isHostUnknown;
 
   Connection(Endpoint endpoint, Loop loop, TlsFiles tls) {
     this.endpoint = endpoint;
@@ -57,9 +60,9 @@ final class Connection {
 
   private boolean needsReplacement() {
     ConnectivityState state = channel.getState(false);
+    boolean isPatient = state == ConnectivityState.CONNECTING || isHostUnknown;
     return state != ConnectivityState.READY
-        && Time.nowUs() - openedUs
-            > (state == ConnectivityState.CONNECTING ? HANDSHAKE_TIMEOUT_US : RECONNECT_GAP_US);
+        && Time.nowUs() - openedUs > (isPatient ? PATIENT_GAP_US : RECONNECT_GAP_US);
   }
 
   /** An IP address needs no resolver, which would run on a thread of its own. */

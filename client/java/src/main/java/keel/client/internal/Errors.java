@@ -21,6 +21,10 @@ final class Errors {
     return textOf(status).startsWith("etcdserver:");
   }
 
+  static boolean isUnknownHost(Status status) {
+    return findCause(status, UnknownHostException.class) != null;
+  }
+
   static KeelException closed() {
     return new KeelException.Closed("the client is closed");
   }
@@ -89,7 +93,7 @@ final class Errors {
     if (tls != null) {
       return tls;
     }
-    if (findCause(status, UnknownHostException.class) != null) {
+    if (isUnknownHost(status)) {
       return "the host name is unknown";
     }
     String text = textOf(status).lines().findFirst().orElse("");

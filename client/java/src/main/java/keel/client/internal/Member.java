@@ -53,6 +53,7 @@ final class Member {
 
   /** Records the end of a request. A member that cannot be reached is avoided for a while. */
   void noteResult(Status status) {
+    connection.isHostUnknown = Errors.isUnknownHost(status);
     if (status.isOk() || Outcome.of(status, true).isRefusal()) {
       hasAnswered = true;
       failure = null;

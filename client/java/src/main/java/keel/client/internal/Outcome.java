@@ -11,7 +11,7 @@ enum Outcome {
   REFUSED_AT_ENTRY,
   /** The request was not executed, but another attempt may succeed. */
   NOT_DONE,
-  /** The request has not left this process. */
+  /** The request has not reached a member. */
   UNSENT,
   /** The request may have been executed. */
   UNKNOWN,
@@ -34,7 +34,8 @@ enum Outcome {
 
   static Outcome of(Status status, boolean wasSent) {
     String text = Errors.textOf(status);
-    if (!wasSent) {
+    // gRPC reports the 404 of a web server or a proxy as UNIMPLEMENTED, which would pass for etcd.
+    if (!wasSent || text.startsWith("HTTP status code 404")) {
       return UNSENT;
     }
     if (NOT_DONE_ERRORS.stream().anyMatch(text::startsWith)) {

@@ -304,7 +304,11 @@ public final class WatchStream implements Dispatcher.Task {
             Errors.toException(
                 Status.PERMISSION_DENIED.withDescription(reason), Rpc.WATCH, member));
       } else if (reply.getCreated()) {
-        fail(new KeelException("the member has refused the watch: " + reason));
+        String text = "the member has refused the watch: " + reason;
+        fail(
+            reason.contains("range is empty")
+                ? new KeelException.InvalidArgument(text)
+                : new KeelException(text));
       } else {
         onRefusal(reason);
       }

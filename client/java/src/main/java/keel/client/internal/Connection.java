@@ -65,10 +65,12 @@ final class Connection {
         && Time.nowUs() - openedUs > (isPatient ? PATIENT_GAP_US : RECONNECT_GAP_US);
   }
 
-  /** An IP address needs no resolver, which would run on a thread of its own. */
+  /**
+   * Names the resolver, because other libraries may change the default. An IP address needs none.
+   */
   private NettyChannelBuilder newBuilder() {
     return NetUtil.createByteArrayFromIpAddressString(endpoint.host()) == null
-        ? NettyChannelBuilder.forAddress(endpoint.host(), endpoint.port())
+        ? NettyChannelBuilder.forTarget("dns:///" + endpoint.host() + ":" + endpoint.port())
         : NettyChannelBuilder.forAddress(new InetSocketAddress(endpoint.host(), endpoint.port()));
   }
 

@@ -2,8 +2,13 @@ package keel
 
 import (
 	"context"
+	"encoding/pem"
 	"errors"
 	"net"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
@@ -166,6 +171,19 @@ func TestACancelledWriteIsInDoubtOnlyIfItWasSent(t *testing.T) {
 		failsWith(t, err, kind)
 		failsWith(t, err, context.Canceled)
 	}
+}
+
+func TestAProxyWithoutARouteIsNotTakenForEtcd(t *testing.T) {
+	proxy := httptest.NewUnstartedServer(http.NotFoundHandler())
+	proxy.EnableHTTP2 = true
+	proxy.StartTLS()
+	t.Cleanup(proxy.Close)
+	caFile := filepath.Join(t.TempDir(), "ca.pem")
+	succeeds(t, os.WriteFile(caFile, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: proxy.Certificate().Raw}), 0o600))
+	client := newClient(t, Config{Endpoints: []string{proxy.URL}, CAFile: caFile})
+	_, err := client.Put(background, "key", "")
+	failsWith(t, err, ErrUnavailable)
+	equal(t, client.sessions.isUnsupported.Load(), false)
 }
 
 func awaitLeader(t *testing.T, client *Client, leader *fakeMember) {

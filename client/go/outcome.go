@@ -12,7 +12,7 @@ type outcome uint8
 
 const (
 	final        outcome = iota // The cluster has replied, and a repetition would get the same reply.
-	unreachable                 // The request never left the client.
+	unreachable                 // The request has reached no member.
 	notDone                     // The member could not execute the request now.
 	unknown                     // The request may have been executed.
 	refused                     // This member has refused the request without consulting the session.
@@ -21,7 +21,7 @@ const (
 	replyLost                   // The write was executed, but the cluster has not kept its reply.
 )
 
-// outcomes has the beginnings of the servers' messages that decide an outcome.
+// outcomes has the beginnings of the messages that decide an outcome.
 var outcomes = []struct {
 	words   string
 	outcome outcome
@@ -38,9 +38,14 @@ var outcomes = []struct {
 	{"etcdserver: user name is empty", tokenRefused},
 	{"etcdserver: session not found", sessionGone},
 	{"etcdserver: carried out before; the answer is not kept", replyLost},
+	// gRPC gives this the code with which etcd says that it has no sessions.
+	{notFoundByProxy, unreachable},
 }
 
-const learnerRefusal = "etcdserver: rpc not supported for learner"
+const (
+	learnerRefusal  = "etcdserver: rpc not supported for learner"
+	notFoundByProxy = "unexpected HTTP status code received from server: 404"
+)
 
 func outcomeOf(err error, wasSent bool) outcome {
 	if err == nil {

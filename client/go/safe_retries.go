@@ -152,7 +152,7 @@ func (k *interceptedCall) mayRetry(ctx context.Context, o outcome, err error) bo
 		sent, _ := metadata.FromOutgoingContext(ctx)
 		return k.isInDoubt || len(sent.Get("hasleader")) == 0 || messageOf(err) != "etcdserver: no leader"
 	case unreachable:
-		return status.Code(err) == codes.Unavailable || status.Code(err) == codes.DeadlineExceeded
+		return slices.Contains([]codes.Code{codes.Unavailable, codes.DeadlineExceeded, codes.Unimplemented}, status.Code(err))
 	}
 	return o == unknown && k.conn.GetState() != connectivity.Shutdown
 }

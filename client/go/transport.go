@@ -167,6 +167,7 @@ var connectFailures = []struct {
 	{"x509: ", ErrTLS, "the client does not accept the member's certificate; check the CA file and the host name"},
 	{"tls: certificate required", ErrTLS, "the member requires a client certificate"},
 	{"remote error: tls: ", ErrTLS, "the member refuses the client's certificate or its version of TLS"},
+	{notFoundByProxy, ErrUnavailable, "the endpoint is a web server, or a proxy without a route to a member"},
 	{"server preface", ErrUnavailable, "the endpoint does not answer like a member; check its port, and whether it needs TLS (https://)"},
 	{"handshake failed", ErrUnavailable, "the endpoint does not finish the TLS handshake; check its port, and whether it speaks TLS"},
 }

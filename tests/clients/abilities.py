@@ -138,11 +138,13 @@ def transact_writes_nothing_if_its_function_fails(client, at, _):
 
 
 @scenario(COMMON)
-def transact_reports_endless_conflicts(client, at, gateway):
+def endless_conflicts_end_at_the_timeout(client, at, gateway):
     with client.driver.open(gateway.endpoint, timeout_ms=5000) as hurried:
-        # The timeout may also strike during the commit, whose outcome is then unknown.
-        with fails("conflict", "outcome_unknown"):
-            hurried.transact(steps=[step("append", at + "a", "!"), step("interfere", at + "a", "v", runs=10**9)])
+        # The timeout usually strikes in a pause, but it may also cut off a read or the commit.
+        with fails("conflict", "unavailable", "outcome_unknown"):
+            hurried.transact(steps=[step("get", at + "a"), step("interfere", at + "a", "v", runs=10**9), step("put", at + "b", "v")])
+    equal(client.read(at + "b"), None)
+    check(client.get(key=at + "a")["kv"]["version"] > 1, "the function has run again")
 
 
 @scenario(COMMON)

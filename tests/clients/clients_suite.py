@@ -202,7 +202,9 @@ def hunt_bugs(names):
             try:
                 scenario(cluster, [driver])
             except AssertionError as error:
-                return contains(str(error), complaint)
+                contains(str(error), complaint)
+                print(f"As expected, that failure has found the planted bug {bug} in {name}.", flush=True)
+                return
         raise AssertionError("the scenario passes in spite of the bug")
 
     run_all({f"{name}: {bug}": functools.partial(hunt, name, bug) for name in names for bug in HUNTS}, at_once=2)
@@ -236,6 +238,16 @@ def lint_passes_and_the_libraries_install(_):
     run_task("lint")
 
 
+def warm_up():
+    """On a busy machine a JVM needs seconds to load gRPC, which must not count against the short timeouts of some cases."""
+    def write(driver):
+        with driver.open(cluster.members[0].endpoint) as client:
+            client.put(key="k", value="v")
+
+    with one_member(SERVER) as cluster:
+        for_each(ALL, write)
+
+
 def main():
     if unknown := set(NAMES) - set(VARIANTS):
         sys.exit(f"unknown language {min(unknown)}: choose from {', '.join(VARIANTS)}")
@@ -243,6 +255,7 @@ def main():
     languages = run_all({name: Language(name, PROGRAMS).build for name in NAMES}, at_once=2)
     with contextlib.ExitStack() as stack:
         ALL.extend(stack.enter_context(languages[name].start(variant)) for name in NAMES for variant in VARIANTS[name])
+        warm_up()
         SUITE.main("etcdctl", "openssl")
 
 

@@ -3,17 +3,24 @@
 import collections
 import concurrent.futures
 import contextlib
+import functools
 import itertools
 import json
 import os
 import pathlib
+import re
 import shutil
 import subprocess
+import sys
 import threading
 import traceback
 
 from adaptive_timeout import wait_for, wait_for_end
 from planted import ROOT, plant
+
+sys.path.append(str(ROOT / "tests/conformance"))
+
+import newest
 
 # The drivers of each language: their names, with the arguments of the task `driver`.
 VARIANTS = {"cpp": {"cpp": []},
@@ -33,6 +40,14 @@ class CallError(Exception):
         super().__init__(f"{request['op']} failed with {reply['error']}: {reply.get('message')}")
         self.kind = reply["error"]
         self.message = reply.get("message", "")
+
+
+@functools.cache
+def ensure_go():
+    """Debian 12 has Go 1.19, and the library needs 1.23. So an older Go fetches a current one for the tasks."""
+    version = subprocess.run(["go", "env", "GOVERSION"], text=True, capture_output=True, check=True).stdout
+    if int(re.search(r"go1\.(\d+)", version)[1]) < 23:
+        ENVIRONMENT["PATH"] = os.path.dirname(newest.Go(ROOT / "build/newest").program) + os.pathsep + ENVIRONMENT["PATH"]
 
 
 class Language:
@@ -60,6 +75,8 @@ class Language:
     def build(self):
         if self.name == "cpp":  # CMake builds its drivers
             return self
+        if self.name == "go":
+            ensure_go()
         if self.bug:
             shutil.rmtree(self.root, ignore_errors=True)
             for folder in ("api", f"client/{self.name}", f"tests/clients/{self.name}"):

@@ -29,7 +29,8 @@ class Client:
 
     It connects when it is first used. It finds all members from any one, sends calls to the leader,
     and repeats them until their timeout; the cluster executes each write once. After a `fork`, it
-    works in both processes, and its watches, leases and locks stay with the parent.
+    works in both processes, and its watches, leases and locks stay with the parent. For that,
+    this module sets GRPC_POLL_STRATEGY=poll if grpcio is older than 1.60.
 
     All times are seconds, or a `timedelta`.
 

@@ -90,6 +90,21 @@ class ClientTest(ServerTest):
 
         asyncio.run(main())
 
+    def test_a_client_that_closes_right_after_a_cancellation_leaves_the_queue(self):
+        async def main():
+            async with keel.AsyncClient(self.member.endpoint) as client:
+                waiting = asyncio.create_task(client.lock("l", ttl=3600))
+                await asyncio.to_thread(wait_for, "it has joined", lambda: count() == 2)
+                waiting.cancel()
+                await asyncio.wait([waiting])
+
+        def count():
+            return len(list(self.client.scan("l/")))
+
+        with self.client.lock("l"):
+            asyncio.run(main())
+            wait_for("it has left", lambda: count() == 1)
+
     def test_an_asyncio_client_outlives_its_event_loop(self):
         client = keel.AsyncClient(self.member.endpoint)
         self.assertEqual([asyncio.run(client.add("n")) for _ in range(2)], [1, 2])
@@ -110,6 +125,13 @@ class ClientTest(ServerTest):
 
     def test_a_busy_client_works_in_the_parent_and_in_its_forked_children(self):
         self.run_python(str(LIBRARY / "tests/forking.py"))
+
+    def test_a_fork_leaves_no_epoll_object_to_share(self):
+        program = "import keel, os; c = keel.Client(); c.get('a'); os.fork() and os._exit(0)\n"
+        program += "for fd in os.scandir('/proc/self/fd'): print(os.readlink(fd))"
+        files = self.run_python("-W", "ignore", "-c", program)
+        self.assertIn("pipe:", files)
+        self.assertNotIn("eventpoll", files)
 
 
 class ExamplesTest(ServerTest):

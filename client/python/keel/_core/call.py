@@ -27,16 +27,15 @@ _STRIKES_MAX = 3
 class Call:
     """One request and its result. It belongs to its caller until a `Retrier` takes it over."""
 
-    session: Session | None = None
-    sequence = 0
-    reply = b""
-    error: BaseException | None = None
-
     def __init__(self, method: Method[Any], request: bytes, timeout_s: float) -> None:
         self.method = method
         self.request = request
         self.timeout_s = timeout_s
         self.began = time.monotonic()
+        self.session: Session | None = None
+        self.sequence = 0
+        self.reply = b""
+        self.error: BaseException | None = None
         self.done = Signal()
 
     @property
@@ -51,7 +50,8 @@ class Call:
     def finish(self, reply: bytes = b"", error: BaseException | None = None) -> None:
         if not self.done.is_set:
             self.reply, self.error = reply, error
-            self.leave_session()
+            if self.session is not None:
+                self.leave_session()
             self.done.set()
 
 

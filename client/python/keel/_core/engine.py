@@ -69,6 +69,7 @@ class Engine:
         self._used_at = -math.inf
         self._is_ticking = False  # whether a tick is due within TICK_S
         self._has_skipped_tick = False
+        self._checks_term = False
         self._timer: asyncio.TimerHandle | None = None
         self.thread = LoopThread(self._on_stop)
         self.loop, self.post, self.spawn = self.thread.loop, self.thread.post, self.thread.spawn
@@ -88,10 +89,16 @@ class Engine:
             raise
         if call.error is not None:
             raise call.error
-        reply: Any = method.reply.FromString(call.reply)
+        reply = method.reply.FromString(call.reply)
+        if self._checks_term:
+            self._check_term(reply)
+        return reply
+
+    def _check_term(self, reply: Any) -> None:
+        """Notices a change of the leader that has failed no call. Once per tick is enough."""
+        self._checks_term = False
         if reply.header.raft_term > self.members.term > 0:
             self.post(self.discovery.refresh)
-        return reply  # type: ignore[no-any-return]
 
     def _begin(self, waiter: Waiter, call: Call) -> None:
         if self.thread.is_inherited:
@@ -130,7 +137,8 @@ class Engine:
             metadata += call.session.describe(call.sequence)
         connection = self.connector.connect(member.address)
         attempt = Attempt(connection, call.method.path, call.request, metadata)
-        attempt.is_repeatable = call.is_repeatable
+        if self.is_etcd:
+            attempt.is_repeatable = call.is_repeatable
         return attempt
 
     def _end_direct(self, call: Call, attempt: Attempt) -> None:
@@ -147,7 +155,8 @@ class Engine:
 
     def note_reply(self, call: Call, attempt: Attempt, member: Member) -> None:
         self.hedging.note_reply(call.method, attempt.sent_at, time.monotonic())
-        member.note_answer()
+        if member.failures:
+            member.note_answer()
         self.last_failure = ""
 
     def closed_error(self) -> ClosedError:
@@ -277,6 +286,7 @@ class Engine:
             retrier.check(now)
         if self.session is not None:
             self.session.wake()
+        self._checks_term = True
         due = self.silence.check(now)
         self.discovery.refresh_if_due(now)
         self.connector.close_retired()
@@ -311,9 +321,9 @@ class Engine:
             retrier.fail(self.closed_error())
         self.watches.fail_all(self.closed_error())
 
-    def _on_stop(self) -> None:
+    async def _on_stop(self) -> None:
         self._fail_calls()
         for lease in self.leases:
             lease.ended.set()
-        self.connector.close()
         self._tick_at(math.inf)
+        await self.connector.close()

@@ -7,6 +7,7 @@ need to. The parent's calls and watches continue as after any broken connection.
 
 from __future__ import annotations
 
+import functools
 import glob
 import os
 import pathlib
@@ -22,17 +23,20 @@ _GRPC_THREADS = ("grpc", "event_engine", "lifeguard", "timer_manager", "default-
 
 class Participant(Protocol):
     def drain(self) -> bool:
-        """Starts no further calls, and returns whether those have ended that a fork would harm."""
+        """Starts no further calls, and returns whether the connections can be closed safely."""
 
     def disconnect(self) -> bool:
         """Closes all connections, and returns whether there were any."""
 
 
+class Inheritable(Protocol):
+    is_inherited: bool
+
+
 # Hold this lock to open or close a channel. The thread that forks holds it throughout.
 lock = threading.RLock()
 participants: weakref.WeakSet[Participant] = weakref.WeakSet()
-# The number of forks between the first process and this one.
-generation = 0
+threads: weakref.WeakSet[Inheritable] = weakref.WeakSet()
 
 
 def _has_grpc_stopped() -> bool:
@@ -51,7 +55,7 @@ def _wait_until(condition: Callable[[], bool]) -> None:
         time.sleep(0.002)
 
 
-def _before_fork() -> None:
+def _disconnect_all() -> None:
     lock.acquire()
     everyone = list(participants)
     _wait_until(lambda: all([each.drain() for each in everyone]))
@@ -60,13 +64,27 @@ def _before_fork() -> None:
 
 
 def _after_fork_in_child() -> None:
-    global generation
-    generation += 1
+    for thread in threads:
+        thread.is_inherited = True
     participants.clear()
     lock.release()
 
 
-if hasattr(os, "register_at_fork"):
-    os.register_at_fork(
-        before=_before_fork, after_in_parent=lock.release, after_in_child=_after_fork_in_child
-    )
+def _register(before: Callable[[], object], after_in_child: Callable[[], object]) -> None:
+    if hasattr(os, "register_at_fork"):
+        os.register_at_fork(
+            before=before, after_in_parent=lock.release, after_in_child=after_in_child
+        )
+
+
+@functools.cache
+def note_first_channel() -> None:
+    """Registers the hook that closes the connections.
+
+    With GRPC_ENABLE_FORK_SUPPORT, gRPC's first channel registers a hook that suspends the threads
+    which the closing needs. Hooks run in reverse order, so this one must be registered later.
+    """
+    _register(_disconnect_all, lock.release)
+
+
+_register(lock.acquire, _after_fork_in_child)

@@ -63,11 +63,12 @@ class LeaseKeeper:
         with contextlib.suppress(LeaseNotFoundError):
             await self.engine.call(waiter, REVOKE, pb.LeaseRevokeRequest(ID=self.id), timeout_s)
         self._is_gone = True
+        self.engine.post(self.engine.leases.discard, self)
 
     async def try_to_revoke(self, timeout_s: float) -> None:
         with contextlib.suppress(KeelError):
             await self.revoke(ASYNCIO, timeout_s)
-        self._is_gone = True
+        self.engine.leases.discard(self)
 
     def abandon(self) -> None:
         """Revokes the lease in the background."""
@@ -88,7 +89,9 @@ class LeaseKeeper:
                 await self._renew(ASYNCIO, self._left_s())
             except KeelError:
                 await asyncio.sleep(min(_RETRY_S, self._left_s()))
-        self.engine.leases.discard(self)
+        # A lease whose revocation is under way stays listed, so that closing the client repeats it.
+        if self._is_gone or self._left_s() <= 0:
+            self.engine.leases.discard(self)
 
     async def _renew(self, waiter: Waiter, timeout_s: float) -> None:
         began = time.monotonic()

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import selectors
 import threading
-from collections.abc import Coroutine
+from collections.abc import Awaitable, Coroutine
 from typing import Any, Callable
 
 from . import fork
@@ -15,24 +15,21 @@ from .waiting import Signal
 class LoopThread:
     """Runs functions and tasks until `stop`, and then calls `on_stop`. Any thread may post."""
 
-    def __init__(self, on_stop: Callable[[], None]) -> None:
+    def __init__(self, on_stop: Callable[[], Awaitable[None]]) -> None:
         # A forked child would share an epoll object with its parent, and could change it.
         selector = getattr(selectors, "PollSelector", selectors.SelectSelector)()
         self.loop = asyncio.SelectorEventLoop(selector)
         self.stopped = Signal()
         self._on_stop = on_stop
-        self._generation = fork.generation
+        # Whether the thread runs in the process from which this one was forked.
+        self.is_inherited = False
+        fork.threads.add(self)
         self._tasks: set[asyncio.Task[None]] = set()
         # The garbage collector may close a watch, and so post, in the middle of another post.
         self._lock = threading.RLock()
         self._is_stopping = False
         self._thread = threading.Thread(target=self._run, name="keel-client", daemon=True)
         self._thread.start()
-
-    @property
-    def is_inherited(self) -> bool:
-        """Whether the thread runs in the process from which this one was forked."""
-        return self._generation != fork.generation
 
     def post(self, function: Callable[..., object], *arguments: object) -> bool:
         """Runs the function on the thread. Returns False if it is too late for that."""
@@ -68,7 +65,7 @@ class LoopThread:
             self.stopped.set()
 
     async def _wind_down(self) -> None:
-        self._on_stop()
+        await self._on_stop()
         while tasks := asyncio.all_tasks() - {asyncio.current_task()}:
             for task in tasks:
                 task.cancel()

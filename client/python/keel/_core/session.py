@@ -32,7 +32,9 @@ class Session:
     def release(self, sequence: int) -> None:
         """Ends a write, whatever its outcome. The cluster then refuses late copies of it."""
         with self._lock:
-            if sequence > self._acknowledged:
+            if sequence == self._acknowledged + 1:
+                self._acknowledged = sequence
+            elif sequence > self._acknowledged:
                 self._ended.add(sequence)
             while self._acknowledged + 1 in self._ended:
                 self._acknowledged += 1

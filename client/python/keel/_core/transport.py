@@ -7,8 +7,11 @@ have the same options, which makes gRPC use one TCP connection for them.
 
 from __future__ import annotations
 
+import asyncio
 import itertools
+import os
 import queue
+import sys
 import threading
 import time
 from collections.abc import Sequence
@@ -26,6 +29,7 @@ Metadata = Sequence[tuple[str, str]]
 _OPTIONS = (
     ("grpc.max_receive_message_length", -1),
     ("grpc.enable_retries", 0),
+    ("grpc.enable_channelz", 0),
     ("grpc.enable_http_proxy", 0),
     ("grpc.service_config_disable_resolution", 1),
     ("grpc.keepalive_time_ms", 6000),
@@ -37,9 +41,16 @@ _OPTIONS = (
 _IDLE_CHANNELS_MAX = 256
 # A stream's reader waits while this many of its messages have not been handled.
 _MESSAGES_AHEAD_MAX = 8
+# A healthy member completes a handshake within this time.
+_HANDSHAKE_S = 1.0
 _CLOSED = Failure("CANCELLED", "the connection was closed", Outcome.NOT_SENT)
 
 _connection_numbers = itertools.count()
+
+# Before 1.60, gRPC's epoll object outlives its shutdown. A forked child would share it, take its
+# parent's events, and crash. The strategy "poll" has no such object.
+if tuple(map(int, grpc.__version__.split(".")[:2])) < (1, 60) and sys.platform == "linux":
+    os.environ.setdefault("GRPC_POLL_STRATEGY", "poll")
 
 
 def _to_failure(error: Any) -> Failure:
@@ -63,12 +74,24 @@ class Connection:
     def __init__(self, address: Address, files: TlsFiles) -> None:
         self.is_retired = False
         self.users: set[Attempt | Stream] = set()
+        self.is_established = False
+        self._opened_at = time.monotonic()
         self._address = address
         self._pems = files.read() if address.has_tls else None
         self._options = (*_OPTIONS, ("keel.connection", next(_connection_numbers)))
         self._channels: dict[int, _Channel] = {}
         self._idle: list[_Channel] = []
         self._shared: _Channel | None = None
+
+    @property
+    def is_busy(self) -> bool:
+        """Whether closing it now would leave the outcome of a write unknown, or leak a socket.
+
+        grpcio 1.51 never frees a connection whose channel is closed during the handshake.
+        """
+        is_new = not self.is_established and time.monotonic() < self._opened_at + _HANDSHAKE_S
+        users = self.users.copy() if self._channels else ()
+        return any(is_new or not user.is_repeatable for user in users)
 
     def _open(self) -> _Channel:
         with fork.lock:
@@ -79,6 +102,7 @@ class Connection:
             else:
                 credentials = grpc.ssl_channel_credentials(*self._pems)
                 raw = grpc.secure_channel(self._address.target, credentials, self._options)
+            fork.note_first_channel()
             channel = _Channel(raw)
             self._channels[id(channel)] = channel
             return channel
@@ -111,6 +135,9 @@ class Connection:
     def close(self) -> None:
         with fork.lock:
             self.is_retired = True
+            for user in self.users.copy():
+                if isinstance(user, Stream):
+                    user.interrupt()
             for channel in list(self._channels.values()):
                 self.discard(channel)
 
@@ -150,9 +177,10 @@ class Connector:
                     self._all.discard(connection)
 
     def drain(self) -> bool:
-        for connection in self._all:
+        connections = self._all.copy()
+        for connection in connections:
             connection.is_retired = True
-        return all(user.is_repeatable for each in self._all for user in each.users.copy())
+        return not any(each.is_busy for each in connections)
 
     def disconnect(self) -> bool:
         connections, self._all = self._all, set()
@@ -160,24 +188,27 @@ class Connector:
             connection.close()
         return bool(connections)
 
-    def close(self) -> None:
+    async def close(self) -> None:
         with fork.lock:
             self._is_closed = True
+        deadline = time.monotonic() + _HANDSHAKE_S
+        while not self.drain() and time.monotonic() < deadline:
+            await asyncio.sleep(0.002)
+        with fork.lock:
             self.disconnect()
 
 
 class Attempt:
     """One request to one member. When it has ended, it has a `reply` or a `failure`."""
 
-    reply = b""
-    failure: Failure | None = None
-    is_repeatable = True
-    _future: Any = None
-    _reason: Failure | None = None
-
     def __init__(self, connection: Connection, path: str, request: bytes, metadata: Metadata):
         self.connection = connection
         self.metadata = metadata
+        self.reply = b""
+        self.failure: Failure | None = None
+        self.is_repeatable = True
+        self._future: Any = None
+        self._reason: Failure | None = None
         self.sent_at = time.monotonic()
         self._path = path
         self._request = request
@@ -192,7 +223,8 @@ class Attempt:
             self._borrowed.append(channel)
             if self._reason is not None:
                 raise ValueError("cancelled")
-            self.reply = channel[self._path](self._request, metadata=self.metadata)
+            self.reply = channel[self._path](self._request, None, self.metadata or None)
+            self.connection.is_established = True
         except grpc.RpcError as error:
             self.failure = self._reason or _to_failure(error)
         except ValueError:
@@ -209,6 +241,7 @@ class Attempt:
                 self.failure = _CLOSED
             elif future.code() == grpc.StatusCode.OK:
                 self.reply = future.result() or b""
+                self.connection.is_established = True
             else:
                 self.failure = self._reason or _to_failure(future)
             self._future = None
@@ -259,16 +292,17 @@ class Stream:
         self._room = threading.Semaphore(_MESSAGES_AHEAD_MAX)
         self._is_closed = False
         self._call: Any = None
-        try:
-            stub = connection.share().raw.stream_stream(path)
-            self._call = stub(iter(self._requests.get, None), metadata=metadata)
-        except ValueError:
-            post(self._end, _CLOSED)
-            return
-        connection.users.add(self)
-        threading.Thread(
-            target=self._read, args=[self._call], name="keel-watch", daemon=True
-        ).start()
+        with fork.lock:
+            try:
+                stub = connection.share().raw.stream_stream(path)
+                self._call = stub(iter(self._requests.get, None), metadata=metadata)
+            except ValueError:
+                post(self._end, _CLOSED)
+                return
+            connection.users.add(self)
+            threading.Thread(
+                target=self._read, args=[self._call], name="keel-watch", daemon=True
+            ).start()
 
     def send(self, request: bytes) -> None:
         self._requests.put(request)
@@ -276,22 +310,28 @@ class Stream:
     def close(self) -> None:
         """Ends the call. No callback runs afterwards."""
         self._is_closed = True
-        if self._call is not None:
-            self._call.cancel()
-            self._call = None
+        self.interrupt()
+        self.connection.users.discard(self)
+
+    def interrupt(self) -> None:
+        """Ends the call and its two threads, which would keep gRPC from shutting down."""
+        call, self._call = self._call, None
+        if call is not None:
+            call.cancel()
         self._requests.put(None)
         self._room.release()
-        self.connection.users.discard(self)
 
     def _read(self, call: Any) -> None:
         failure = Failure("UNAVAILABLE", "etcdserver: the stream has ended")
         try:
             for message in call:
+                self.connection.is_established = True
                 self._room.acquire()
-                if self._is_closed or not self._post(self._deliver, message):
-                    return
+                if self._call is None or not self._post(self._deliver, message):
+                    failure = _CLOSED
+                    break
         except grpc.RpcError as error:
-            failure = _to_failure(error)
+            failure = _CLOSED if self._call is None else _to_failure(error)
             # The call is its own exception, and the traceback would keep it alive in a cycle.
             error.__traceback__ = None
         self._post(self._end, failure)

@@ -73,7 +73,11 @@ final class FakeMember implements AutoCloseable {
   }
 
   KeelClientBuilder builder() {
-    return KeelClient.builder().endpoints("127.0.0.1:" + server.getPort());
+    return KeelClient.builder().endpoints(endpoint());
+  }
+
+  String endpoint() {
+    return "127.0.0.1:" + server.getPort();
   }
 
   /** Returns a client as soon as the member answers it, which takes long in a young JVM. */

@@ -1,5 +1,6 @@
 package keel.client;
 
+import static org.junit.jupiter.api.Assertions.assertDoesNotThrow;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertInstanceOf;
 import static org.junit.jupiter.api.Assertions.assertThrows;
@@ -78,6 +79,17 @@ class RetriesTest {
     slow.join();
     keel.async().put("k", "v");
     assertEquals("2", member.next("Put").header("keel-acknowledged"));
+  }
+
+  @Test
+  void aCallReturnsToAMemberThatHungIfTheOthersAreDown() throws Exception {
+    try (KeelClient client =
+        KeelClient.builder().endpoints(member.endpoint(), "127.0.0.1:1").build()) {
+      var put = client.async().put("k", "v");
+      member.next("Put");
+      CompletableFuture.runAsync(() -> assertDoesNotThrow(() -> member.next("Put")).reply(DONE));
+      put.join();
+    }
   }
 
   @Test

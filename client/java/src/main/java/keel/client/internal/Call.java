@@ -130,9 +130,10 @@ final class Call implements Dispatcher.Task {
     boolean prefersLeader = request.kind().prefersLeader();
     Member member = dispatcher.members.pick(prefersLeader, failedAt);
     // While the others elect a successor, they time out too and still name the hung leader. Going
-    // back to it would waste the longest attempt so far.
+    // back to it would waste the longest attempt so far, unless the others are down.
     if (member == hungAt && attemptTimeouts < dispatcher.members.countCandidates()) {
-      member = dispatcher.members.pick(prefersLeader, hungAt);
+      Member another = dispatcher.members.pickUsable(prefersLeader, other -> other == hungAt);
+      member = another != null ? another : hungAt;
     }
     send(member);
   }

@@ -22,6 +22,7 @@ if TYPE_CHECKING:
     from .engine import Engine
 
 _QUERY_TIMEOUT_S = 2.0
+_CONNECT_STEP_S = 0.1
 _QUERY_GAP_S = 0.05
 _REFRESH_S = 10.0
 _REFRESH_WITHOUT_LEADER_S = 0.5
@@ -43,18 +44,20 @@ class Discovery:
 
     async def _connect(self) -> None:
         """Waits for the first answer of any seed, or raises the reason why there is none."""
-        settings = self._engine.settings
-        deadline = time.monotonic() + settings.connect_timeout_s
+        left_s = self._engine.settings.connect_timeout_s
         self._failures, self._diagnoses = {}, {}
         while True:
             self.refresh()
-            if await ASYNCIO.wait(self.connected, 0.1):
+            began = time.monotonic()
+            if await ASYNCIO.wait(self.connected, _CONNECT_STEP_S):
                 return
+            # A pause of this process says nothing about the endpoints.
+            left_s -= min(time.monotonic() - began, 2 * _CONNECT_STEP_S)
             for member, failure in self._failures.items():
                 if member not in self._diagnoses and failure.code != "DEADLINE_EXCEEDED":
                     self._diagnose(member)
             found = [self._diagnoses.get(member) for member in self._members.all]
-            if all(isinstance(each, TlsError) for each in found) or time.monotonic() >= deadline:
+            if all(isinstance(each, TlsError) for each in found) or left_s <= 0:
                 raise self.explain()
 
     def _diagnose(self, member: Member) -> None:

@@ -35,6 +35,7 @@ class Subscription:
 
     def __init__(self, begin: bytes, end: bytes, start: int, wants_previous: bool) -> None:
         self.next_revision = start
+        self.delivered_revision = 0
         self.created = Signal()
         self.changed = Signal()  # a reader clears it before it looks into the buffer
         self.error: KeelError | None = None
@@ -58,7 +59,8 @@ class Subscription:
         events, self.pieces = self.pieces, []
         event_bytes, self.pieces_bytes = self.pieces_bytes // len(events), 0
         event_bytes += _EVENT_OVERHEAD_BYTES
-        self.next_revision = events[-1].kv.mod_revision + 1
+        self.delivered_revision = events[-1].kv.mod_revision
+        self.next_revision = self.delivered_revision + 1
         with self._lock:
             self._buffer.extend((event, event_bytes) for event in events)
             self._buffer_bytes += event_bytes * len(events)
@@ -225,8 +227,9 @@ class WatchStream:
 
     def _on_events(self, subscription: Subscription, reply: pb.WatchResponse, size: int) -> None:
         self._failures = self._refusals = 0
-        start = subscription.next_revision
-        subscription.pieces += [event for event in reply.events if event.kv.mod_revision >= start]
+        # Old releases of etcd report progress before they have sent the events up to it.
+        last = subscription.delivered_revision
+        subscription.pieces += [event for event in reply.events if event.kv.mod_revision > last]
         subscription.pieces_bytes += size
         if subscription.pieces and not reply.fragment:
             subscription.deliver_pieces()

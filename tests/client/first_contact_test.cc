@@ -45,6 +45,22 @@ TEST(FirstContact, ACertificateThatIsRefusedLaterIsTriedAgain) {
   EXPECT_EQ(requests, 3);
 }
 
+TEST(FirstContact, ACallReturnsToAMemberThatHungIfTheOthersAreDown) {
+  FakeMembers members(2);
+  std::atomic<int> requests = 0;
+  members.Serve(kRangeMethod, [&](const ReceivedRequest&) {
+    return FakeMembers::Answer{.silent = ++requests == 1};
+  });
+  members.SetDown(1, true);
+  Options options = members.ClientOptions();
+  options.endpoints.push_back(FakeMembers::NameOf(1));
+  options.timeout = Milliseconds(20'000);
+  options.attempt_timeout = Milliseconds(50);
+  const Client client(options);
+  const Status status = Kv(&client).Get("k").status();
+  EXPECT_TRUE(status.ok()) << status;
+}
+
 TEST(FirstContact, AWatchOutlastsALoginThatTimesOut) {
   FakeMembers members(1);
   members.Serve("/etcdserverpb.Auth/Authenticate", [](const ReceivedRequest&) {

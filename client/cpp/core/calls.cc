@@ -79,10 +79,11 @@ void Dispatcher::TryCall(Call* call) {
   if (login_.is_needed() && call->spec.path != kAuthenticate) return TryOnceLoggedIn(call);
   EndpointPool::Endpoint* endpoint = pool_.Pick(call->spec.route, call->failed_at);
   // While the others elect a successor, they time out too and still name the hung leader. Going
-  // back to it would waste the longest attempt so far.
+  // back to it would waste the longest attempt so far, unless the others are down.
   if (endpoint != nullptr && endpoint == call->hung_at &&
       call->attempt_timeouts < pool_.endpoints().size()) {
-    endpoint = pool_.Pick(call->spec.route, call->hung_at);
+    EndpointPool::Endpoint* const other = pool_.Pick(call->spec.route, call->hung_at);
+    if (other == nullptr || pool_.IsUp(*other)) endpoint = other;
   }
   if (endpoint == nullptr) {
     if (call->spec.route.kind == Route::Kind::kEndpoint) {

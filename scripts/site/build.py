@@ -14,6 +14,7 @@ import shutil
 import subprocess
 import sys
 import tempfile
+import textwrap
 
 import api_reference
 import links
@@ -22,7 +23,11 @@ HERE = pathlib.Path(__file__).resolve().parent
 ROOT = HERE.parents[1]
 SDK = "docs/libkeel"
 IMAGES = {".png", ".svg", ".jpg", ".gif", ".webp"}
-LANGUAGES = {".yml": "yaml", ".yaml": "yaml", ".json": "json", ".h": "cpp", ".cc": "cpp", ".py": "python"}
+LANGUAGES = {".yml": "yaml", ".yaml": "yaml", ".json": "json", ".h": "cpp", ".cc": "cpp", ".py": "python",
+             ".go": "go", ".java": "java", ".xml": "xml"}
+BUILD_OUTPUT = {"target", "__pycache__"}
+# A heading that names a language begins a tab, and the next heading ends it.
+TAB = re.compile(r"^### (C\+\+|Python|Go|Java)\n((?:```.*?^```\n|(?!#)[^\n]*\n)*)", re.MULTILINE | re.DOTALL)
 FENCED = re.compile(r"(^ *```.*?^ *```$)", re.MULTILINE | re.DOTALL)
 LINK = re.compile(r'(?:(?<=\]\()|(?<= src="))(?![a-z]+:)[^)#"\s]+(?=[)#"])')
 
@@ -31,7 +36,7 @@ def page_of_files(path):
     """Returns a page that shows a file, or the files of a folder."""
     parts = [f"# {path.relative_to(ROOT)}"]
     for file in sorted(path.rglob("*")) if path.is_dir() else [path]:
-        if file.is_file():
+        if file.is_file() and BUILD_OUTPUT.isdisjoint(file.relative_to(ROOT).parts):
             parts += [f"## {file.relative_to(path)}"] * path.is_dir()
             parts.append(f"````{LANGUAGES.get(file.suffix, 'text')}\n{file.read_text(encoding='utf-8')}````")
     return "\n\n".join(parts) + "\n"
@@ -50,6 +55,10 @@ def adapt(text):
             padding = " " * (-part.index("`") % 4)
             parts[at] = padding + re.sub(r"(```\w+).*", r"\1", part, count=1).replace("\n", "\n" + padding)
     return "".join(parts)
+
+
+def make_tabs(text):
+    return TAB.sub(lambda tab: f'=== "{tab[1]}"\n{textwrap.indent(tab[2], "    ")}', text)
 
 
 class Sources:
@@ -73,7 +82,7 @@ class Sources:
         if path.suffix == ".md":
             parts = FENCED.split(adapt(path.read_text(encoding="utf-8")))
             parts[::2] = [LINK.sub(lambda link: self.follow(path, link[0].rstrip("/")), part) for part in parts[::2]]
-            self.write(name, "".join(parts))
+            self.write(name, make_tabs("".join(parts)))
         return suffix
 
     def follow(self, page, link):

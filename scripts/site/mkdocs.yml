@@ -24,7 +24,8 @@ plugins:
 markdown_extensions:
   - attr_list
   - pymdownx.highlight
-  - pymdownx.superfences
+  - pymdownx.superfences: {preserve_tabs: true}
+  - pymdownx.tabbed: {alternate_style: true}
   - toc:
       permalink: true
       slugify: !!python/object/apply:pymdownx.slugs.slugify {kwds: {case: lower}}
@@ -59,7 +60,11 @@ nav:
       - The API: docs/api.md
       - Counters and TTLs: docs/counters.md
       - How clients behave: docs/clients.md
-      - The C++ SDK: docs/sdk.md
+      - Libraries:
+          - C++: docs/sdk.md
+          - Python: client/python/README.md
+          - Go: client/go/README.md
+          - Java: client/java/README.md
       - Recipes: docs/recipes.md
       - Test with partitions: docs/partitions.md
       - Reference of the SDK: docs/libkeel/annotated.html

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Installs libkeel as a user does, and runs the programs of docs/sdk.md and docs/recipes.md with it.
+"""Installs libkeel as a user does, and runs the C++ programs of the SDK's page, the quick start and the recipes.
 
     tests/client/package_suite.py --server build/bin/keeld --build-dir build
 
@@ -21,9 +21,10 @@ sys.path.append(str(ROOT / "tests" / "support"))
 
 from adaptive_timeout import wait_for
 from cluster import Cluster
+from pages import join_blocks
 
-PAGES = (ROOT / "docs" / "sdk.md", ROOT / "docs" / "recipes.md")
-BLOCK = re.compile(r"^```(cpp|text) (\w+)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
+# The recipes come first, because they need an empty store.
+PAGES = ("docs/recipes.md", "docs/quick_start.md", "docs/sdk.md")
 INCLUDE = re.compile(r"^#include .*\n", re.MULTILINE)
 MORE_INCLUDES = ("coroutines", "recipes")
 ENDPOINT = '"127.0.0.1:2379"'
@@ -46,16 +47,6 @@ def run(*command, **options):
     if result.returncode != 0:
         raise SystemExit(f"{command}: {result.returncode}\n{(result.stdout + result.stderr)[-4000:]}")
     return result.stdout
-
-
-def page_blocks():
-    """Returns the programs of the pages and their expected outputs, by name. Blocks with the same name are joined."""
-    programs, outputs = {}, {}
-    for kind, name, text in BLOCK.findall("".join(page.read_text(encoding="utf-8") for page in PAGES)):
-        blocks = programs if kind == "cpp" else outputs
-        blocks[name] = blocks.get(name, "") + text
-    assert programs and programs.keys() == outputs.keys()
-    return programs, outputs
 
 
 def write_if_changed(path, text):
@@ -93,10 +84,10 @@ def build(build_dir, programs):
     source.mkdir(parents=True, exist_ok=True)
     for component in ("sdk", "archive"):
         run("cmake", "--install", build_dir, "--component", component, "--prefix", prefix)
-    assert all(ENDPOINT in text for text in programs.values())
+    assert all(ENDPOINT in text or "Client client;" in text for text in programs.values())
     together = {name: text for name, text in programs.items() if name != "archive"}
     for name, text in {"together": join_programs(together), "archive": programs["archive"]}.items():
-        text = "#include <cstdlib>\n" + text.replace(ENDPOINT, 'std::getenv("KEEL_TEST_ENDPOINT")')
+        text = "#include <cstdlib>\n" + text.replace(ENDPOINT, 'std::getenv("KEELCTL_ENDPOINTS")')
         write_if_changed(source / f"{name}.cc", text)
     write_if_changed(source / "CMakeLists.txt", CONSUMER)
     check_headers(prefix / "include")
@@ -118,14 +109,16 @@ def main():
     parser.add_argument("--server", default="build/bin/keeld")
     parser.add_argument("--build-dir", type=pathlib.Path, default=pathlib.Path("build"))
     options = parser.parse_args()
-    programs, outputs = page_blocks()
+    programs, outputs = join_blocks(PAGES, "cpp"), join_blocks(PAGES, "text")
+    assert programs and programs.keys() == outputs.keys()
     commands = build(options.build_dir.resolve(), programs)
     failed = 0
     with Cluster(options.server, nodes=1, starts=False) as cluster:
         (cluster.directory / "archive").mkdir()
         cluster.start(archive=cluster.directory / "archive")
         wait_for("the first base", lambda: list(cluster.directory.glob("archive/*/base-*")))
-        environment = {**os.environ, "KEEL_TEST_ENDPOINT": cluster.members[0].endpoint}
+        environment = {name: value for name, value in os.environ.items() if not name.startswith(("KEELCTL_", "ETCDCTL_"))}
+        environment["KEELCTL_ENDPOINTS"] = cluster.members[0].endpoint
         for name, command in commands.items():
             printed = run(*command, env=environment, cwd=cluster.directory)
             same = printed == outputs[name]

@@ -18,6 +18,7 @@ sys.path.append(sys.path[0] + "/../support")
 
 import abilities
 import lost_replies
+import page_programs
 import security
 from adaptive_timeout import wait_for
 from cluster import STEADY_LEADER, Cluster
@@ -221,6 +222,16 @@ def planted_bugs_fit_the_source_and_are_found_in_python(_):
 @SUITE.case(make=contextlib.nullcontext, slow=True)
 def planted_bugs_are_found_in_the_compiled_languages(_):
     hunt_bugs([name for name in NAMES if name != "python"])
+
+
+SUITE.case(page_programs.every_example_is_shown_in_all_languages, make=contextlib.nullcontext)
+
+
+@SUITE.case(make=one_member)
+def the_examples_print_what_their_pages_show(cluster):
+    for name in NAMES:
+        if name != "cpp":
+            page_programs.run_programs(Language(name, PROGRAMS), cluster.members[0].endpoint)
 
 
 def run_task(task):

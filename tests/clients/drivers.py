@@ -63,9 +63,9 @@ class Language:
     def command(self, task, *arguments):
         return ["bash", self.root / f"tests/clients/{self.name}/tasks.sh", task, self.folder / "out", *arguments]
 
-    def run(self, task, *arguments):
+    def run(self, task, *arguments, **variables):
         """Returns the standard output of a task, which must succeed."""
-        done = subprocess.run(self.command(task, *arguments), env={**ENVIRONMENT, "KEEL_BIN": str(self.programs)},
+        done = subprocess.run(self.command(task, *arguments), env={**ENVIRONMENT, "KEEL_BIN": str(self.programs), **variables},
                               stdin=subprocess.DEVNULL, text=True, capture_output=True, check=False)
         if done.returncode != 0:
             print(done.stdout, done.stderr)

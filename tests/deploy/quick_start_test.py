@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
-"""Runs every block of docs/quick_start.md in one shell, as a reader pastes them, and checks what each block prints.
+"""Runs the commands of docs/quick_start.md in one shell, as a reader pastes them, and checks what each block prints.
 
 The page uses fixed ports and kills a process that it finds by its flags. The shell therefore runs in its own network and
-process namespaces, which needs root.
+process namespaces, which needs root. tests/clients/page_programs.py runs the page's programs.
 
 Usage: quick_start_test.py PATH/TO/keeld PATH/TO/keelctl
 """

@@ -27,6 +27,11 @@ await page.getByRole('cell', { name: 'the TTL after each renewal' }).waitFor();
 await page.getByRole('link', { name: 'Reference of the SDK' }).click();
 await page.getByRole('link', { name: 'Watcher', exact: true }).waitFor();
 
+await page.goto(`${url}/docs/recipes.html`);
+await page.locator('.tabbed-labels > label', { hasText: 'Go' }).first().click();
+await page.locator('code', { hasText: 'func writeReportAlone' }).waitFor();
+await page.locator('code', { hasText: 'Status WriteReportAlone' }).waitFor({ state: 'hidden' });
+
 await page.setViewportSize({ width: 390, height: 800 });
 await page.goto(`${url}/docs/operations.html`);
 assert.ok(await page.evaluate(() => document.documentElement.scrollWidth <= innerWidth), 'the page is wider than a phone');

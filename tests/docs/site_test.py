@@ -49,7 +49,7 @@ def no_markdown_is_left_on_a_page(site):
     for path in site.folder.rglob("*.html"):
         if "libkeel" not in path.parts:
             prose = re.sub(r"<(code|script)\b.*?</\1>", "", path.read_text(), flags=re.DOTALL)
-            equal(re.findall(r"(?:```|\|---|\]\(|\*\*|<!-- test|\n(?:-|\d\.) ).{0,80}", prose), [], path.name)
+            equal(re.findall(r"(?:```|\|---|\]\(|\*\*|=== |<!-- test|\n(?:-|\d\.) ).{0,80}", prose), [], path.name)
 
 
 @SUITE.case

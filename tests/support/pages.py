@@ -77,6 +77,17 @@ def read(page):
     return parse(page, (ROOT / page).read_text(encoding="utf-8"))
 
 
+def join_blocks(pages, language):
+    """Returns the programs or outputs of some pages by name. The blocks that begin with "```LANGUAGE NAME" are joined."""
+    texts = {}
+    for page in pages:
+        for block in read(page):
+            kind, _, name = block.language.partition(" ")
+            if kind == language and name:
+                texts[name] = texts.get(name, "") + block.text
+    return texts
+
+
 def shell_blocks(page, test):
     """Returns the blocks of a page that the test in the file `test` must run, all of them."""
     name = str(pathlib.Path(test).resolve().relative_to(ROOT))

@@ -38,6 +38,15 @@ case $task in
   driver)
     exec "$out/driver" "$@"
     ;;
+  build-examples)
+    cd "$out/examples"
+    cp "$here"/go.{mod,sum} .
+    go mod edit -replace "keel/client=$library"
+    go build -o bin/ ./...
+    ;;
+  example)
+    exec "$out/examples/bin/$(basename "$(dirname "$1")")"
+    ;;
   check)
     go -C "$library" test -race -count=1 .
     ;;
@@ -58,7 +67,7 @@ case $task in
     exec "$out/bench" "$@"
     ;;
   *)
-    echo "unknown task $task: want build, driver, check, lint or bench" >&2
+    echo "unknown task $task: want build, driver, build-examples, example, check, lint or bench" >&2
     exit 2
     ;;
 esac

@@ -55,6 +55,12 @@ case "${TASK}" in
   driver)
     exec java "${QUICK_JVM[@]}" -cp "${OUT}/driver:$(class_path)" Driver "$@"
     ;;
+  build-examples)
+    javac "${QUICK_JVM[@]/#/-J}" -Xlint:all -Werror -cp "$(class_path)" "${OUT}"/examples/*.java
+    ;;
+  example)
+    exec java "${QUICK_JVM[@]}" -cp "${OUT}/examples:$(class_path)" "$(basename "$1" .java)"
+    ;;
   check)
     # The build generates the messages from api/, so no generated code can be stale.
     # The classes *IT need a server, so `mvn install` leaves them out.
@@ -76,7 +82,7 @@ case "${TASK}" in
     exec java -cp "${OUT}/bench:${libraries}" Bench "$@"
     ;;
   *)
-    echo "unknown task ${TASK}: want build, driver, check, lint, format or bench" >&2
+    echo "unknown task ${TASK}: want build, driver, build-examples, example, check, lint, format or bench" >&2
     exit 2
     ;;
 esac

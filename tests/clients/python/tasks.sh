@@ -24,6 +24,10 @@ case $task in
   driver)
     PYTHONPATH=$library exec "$python" "$here/driver.py" "$@"
     ;;
+  build-examples) ;;
+  example)
+    PYTHONPATH=$library exec "$python" "$1"
+    ;;
   check)
     "$python" "$library/generate.py" --check
     PYTHONPATH=$library "$python" -m unittest discover --start-directory "$library/tests" "$@"
@@ -48,7 +52,7 @@ case $task in
     PYTHONPATH=$library exec "$python" "$here/bench.py" "$@"
     ;;
   *)
-    echo "unknown task $task: want build, driver, check, lint or bench" >&2
+    echo "unknown task $task: want build, driver, build-examples, example, check, lint or bench" >&2
     exit 2
     ;;
 esac

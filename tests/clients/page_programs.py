@@ -1,0 +1,36 @@
+"""Runs the programs of the quick start and the recipes. tests/client/package_suite.py runs those in C++."""
+
+import shutil
+
+import pages
+from direct import Gateway, encode
+from suite import equal
+
+PAGES = ("docs/quick_start.md", "docs/recipes.md")
+LANGUAGES = ["cpp", "python", "go", "java"]
+FILES = {"python": "{name}.py", "go": "{name}/main.go", "java": "{class_name}.java"}
+
+
+def every_example_is_shown_in_all_languages(_):
+    for page in PAGES:
+        shown = [block.language.split()[0] for block in pages.read(page) if not block.is_shell and "text" not in block.language]
+        equal(shown, LANGUAGES * (len(shown) // len(LANGUAGES)), f"the languages of the blocks of {page}")
+    outputs = pages.join_blocks(PAGES, "text")
+    equal(len(outputs), len(PAGES), "the number of outputs")
+    for language in LANGUAGES:
+        equal(list(pages.join_blocks(PAGES, language)), list(outputs), f"the programs in {language}")
+
+
+def run_programs(language, endpoint):
+    """Builds all programs of a language at once. Each then runs on an empty store, and must print what its page shows."""
+    folder = language.folder / "out" / "examples"
+    shutil.rmtree(folder, ignore_errors=True)
+    paths = {}
+    for name, text in pages.join_blocks(PAGES, language.name).items():
+        paths[name] = folder / FILES[language.name].format(name=name, class_name=name.title().replace("_", ""))
+        paths[name].parent.mkdir(parents=True, exist_ok=True)
+        paths[name].write_text(text, encoding="utf-8")
+    language.run("build-examples")
+    for name, output in pages.join_blocks(PAGES, "text").items():
+        Gateway(endpoint).post("kv/deleterange", key=encode("\0"), range_end=encode("\0"))
+        equal(language.run("example", paths[name], KEELCTL_ENDPOINTS=endpoint), output, f"the output of {name} in {language.name}")

@@ -60,13 +60,13 @@ nav:
       - The API: docs/api.md
       - Counters and TTLs: docs/counters.md
       - How clients behave: docs/clients.md
+      - Recipes: docs/recipes.md
+      - Test with partitions: docs/partitions.md
       - Libraries:
           - C++: docs/sdk.md
           - Python: client/python/README.md
           - Go: client/go/README.md
           - Java: client/java/README.md
-      - Recipes: docs/recipes.md
-      - Test with partitions: docs/partitions.md
       - Reference of the SDK: docs/libkeel/annotated.html
       - Reference of the API: SERVICES
   - Internals:

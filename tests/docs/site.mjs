@@ -21,7 +21,8 @@ async function find(text) {
 await find('--rate-limits');
 await page.locator('.md-search-result a[href*="operations.html"][href$="#rate-limits"]').waitFor();
 await find('grantedTTL');
-await page.locator('.md-search-result a[href*="reference/lease.html"][href*="LeaseTimeToLiveResponse"]').click();
+// The theme folds a result with a low score away, and the scores depend on all other pages.
+await page.locator('.md-search-result a[href*="reference/lease.html"][href*="LeaseTimeToLiveResponse"]').dispatchEvent('click');
 await page.getByRole('cell', { name: 'the TTL after each renewal' }).waitFor();
 
 await page.getByRole('link', { name: 'Reference of the SDK' }).click();

@@ -4,7 +4,7 @@ for (const clicked of tabLabels) {
   clicked.addEventListener('click', () => {
     const top = clicked.getBoundingClientRect().top;
     for (const label of tabLabels) {
-      if (label.textContent === clicked.textContent) label.control.checked = true;
+      if (label.textContent === clicked.textContent) label.control.click();
     }
     // The examples above have changed their heights.
     scrollBy(0, clicked.getBoundingClientRect().top - top);

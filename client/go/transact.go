@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"iter"
 	"math/rand/v2"
 	"strings"
@@ -29,13 +30,10 @@ func (c *Client) Transact(ctx context.Context, run func(ctx context.Context, tx 
 	reserve := min(time.Until(deadline)/5, time.Second)
 	var expected []read
 	for conflicts := 0; ; conflicts++ {
-		beganAt := time.Now()
 		tx := &Tx{snapshot: snapshot{client: c, expected: expected}}
 		err := tx.run(ctx, run)
-		took := time.Since(beganAt)
-		// The conflicts have used up the time, unless this run has waited long for the cluster.
-		if conflicts > 0 && took < attemptTimeout && errors.Is(err, ErrUnavailable) && errors.Is(err, context.DeadlineExceeded) {
-			return conflictError(conflicts)
+		if conflicts > 0 && errors.Is(err, ErrUnavailable) && time.Until(deadline) <= 0 {
+			return fmt.Errorf("%w (the last run: %v)", conflictError(conflicts), err)
 		}
 		if !tx.hasConflict {
 			return err

@@ -207,6 +207,20 @@ func TestATransactionRunsAgainAfterItsRevisionWasCompacted(t *testing.T) {
 	equal(t, runs, 2)
 }
 
+func TestATimeoutInAReadAfterAConflictIsAConflict(t *testing.T) {
+	client := newClient(t, Config{Timeout: 5 * time.Second})
+	failsWith(t, client.Transact(background, func(ctx context.Context, tx *Tx) error {
+		if _, err := tx.Get(ctx, t.Name()); err == nil {
+			<-ctx.Done()
+			_, err = tx.Get(ctx, "late")
+			return err
+		}
+		tx.Put("late", "")
+		_, err := client.Put(ctx, t.Name(), "")
+		return err
+	}), ErrConflict)
+}
+
 func TestAMisusedTransactionWritesNothing(t *testing.T) {
 	client := newClient(t, Config{})
 	for _, misuse := range []func(*Tx){

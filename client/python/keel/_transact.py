@@ -10,7 +10,7 @@ from typing import Any, Callable, TypeVar, overload
 from ._codec import decode
 from ._core.waiting import run_blocking
 from ._entries import Entry
-from ._errors import ConflictError
+from ._errors import ConflictError, UnavailableError
 from ._keys import Key, Range, check_integer, encode_key, narrow, to_bytes
 from ._number import Number
 from ._operations import LeaseOrId, make_add, make_put
@@ -36,7 +36,9 @@ async def transact(
             result = await function(workspace)
             if not workspace.has_conflict and await workspace.commit():
                 return result
-        except Exception:
+        except Exception as error:
+            if conflicts and isinstance(error, UnavailableError) and time.monotonic() >= deadline:
+                raise _conflict_error(timeout_s, conflicts) from error
             if not workspace.has_conflict:
                 raise
         finally:
@@ -44,11 +46,15 @@ async def transact(
         pause_s = random.uniform(0, 0.001 * (1 << min(conflicts, _PAUSE_DOUBLINGS_MAX)))
         conflicts += 1
         if time.monotonic() + pause_s >= deadline:
-            raise ConflictError(
-                f"the transaction did not finish within {timeout_s:g} s, after {conflicts} "
-                "conflicts with other clients: read fewer keys, or use add() for counters"
-            )
+            raise _conflict_error(timeout_s, conflicts)
         await store.waiter.sleep(pause_s)
+
+
+def _conflict_error(timeout_s: float, conflicts: int) -> ConflictError:
+    return ConflictError(
+        f"the transaction did not finish within {timeout_s:g} s, after {conflicts} "
+        "conflicts with other clients: read fewer keys, or use add() for counters"
+    )
 
 
 class _Transaction:

@@ -111,6 +111,19 @@ class TransactTest(ServerTest):
 
         self.assertEqual((self.client.transact(read), len(runs)), ("new", 2))
 
+    def test_a_timeout_in_a_read_after_a_conflict_is_a_conflict(self):
+        def change(txn):
+            if txn.get("a") is not None:
+                self.member.freeze()
+                txn.get("b")
+            self.client.put("a", 1)
+            txn.put("b", 1)
+
+        try:
+            self.assertRaises(keel.ConflictError, self.client.transact, change, timeout=5)
+        finally:
+            self.member.wake()
+
     def test_concurrent_reads_of_one_transaction_see_one_revision(self):
         async def increment(txn):
             a, b = await asyncio.gather(txn.get("a", int), txn.get("b", int))

@@ -113,6 +113,9 @@ public final class Transaction {
           return result;
         }
       } catch (RuntimeException e) {
+        if (conflicts > 0 && e instanceof KeelException.Unavailable && Time.nowUs() >= deadlineUs) {
+          throw (KeelException) conflictError(conflicts).initCause(e);
+        }
         // The function may have wrapped the error of a compacted revision, which is a conflict.
         if (!snapshot.isCompacted()) {
           throw e;
@@ -128,16 +131,20 @@ public final class Transaction {
     long limitMs = 1L << Math.min(earlierConflicts, PAUSE_DOUBLINGS_MAX);
     long pauseMs = ThreadLocalRandom.current().nextLong(limitMs);
     if (Time.nowUs() + pauseMs * 1000 >= deadlineUs) {
-      throw new KeelException.Conflict(
-          "the transaction has had %d conflicts with other clients, and its time is up: read fewer"
-                  .formatted(earlierConflicts + 1)
-              + " keys, or use add for counters");
+      throw conflictError(earlierConflicts + 1);
     }
     try {
       Thread.sleep(pauseMs);
     } catch (InterruptedException e) {
       throw Caller.interrupted();
     }
+  }
+
+  private static KeelException conflictError(int conflicts) {
+    return new KeelException.Conflict(
+        "the transaction has had %d conflicts with other clients, and its time is up: read fewer"
+                .formatted(conflicts)
+            + " keys, or use add for counters");
   }
 
   /** Returns false after a conflict. */

@@ -17,6 +17,7 @@ import java.util.Random;
 import java.util.TreeMap;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;
+import java.util.function.Consumer;
 import java.util.stream.LongStream;
 import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.BeforeAll;
@@ -50,6 +51,25 @@ class ClientIT {
     assertEquals(
         LongStream.rangeClosed(1, 3000).boxed().toList(),
         adds.stream().map(CompletableFuture::join).sorted().toList());
+  }
+
+  @Test
+  void aTimeoutInAReadAfterAConflictIsAConflict(@TempDir Path folder) throws IOException {
+    var doomed = new RealMember(folder, "http");
+    try (KeelClient hurried = doomed.connect(KeelClient.builder().timeout(Duration.ofSeconds(5)))) {
+      Consumer<Transaction> change =
+          txn -> {
+            if (txn.get("a").isPresent()) {
+              doomed.close();
+              txn.get("b");
+            }
+            hurried.put("a", "v");
+            txn.put("b", "v");
+          };
+      assertThrows(KeelException.Conflict.class, () -> hurried.transactWithoutResult(change));
+    } finally {
+      doomed.close();
+    }
   }
 
   @Test

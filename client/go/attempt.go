@@ -12,7 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// The client's own questions to a member have this timeout.
+// The client's own questions to a member have this timeout, unless they are probes.
 const askTimeout = 2 * time.Second
 
 // An effect says whether a request may be executed twice.
@@ -85,12 +85,20 @@ func (c *Client) send(ctx context.Context, to *member, m method, request []byte,
 	}
 	// gRPC names the peer only if the request has got a stream on a connection.
 	var server peer.Peer
+	var queuedBytes int64
+	if size := int64(len(request)); size >= uploadBytesMin {
+		queuedBytes = to.uploadBytes.Add(size)
+		defer to.uploadBytes.Add(-size)
+	}
 	sentAt := time.Now()
 	a.err = to.conn.Invoke(ctx, m.path, request, &a.reply, grpc.Peer(&server))
 	now := time.Now()
 	a.outcome, a.took = outcomeOf(a.err, server.Addr != nil), now.Sub(sentAt)
 	if a.err == nil {
 		c.hedging.onReply(m, sentAt, now)
+		if queuedBytes > 0 {
+			c.hedging.onUpload(queuedBytes, a.took)
+		}
 	}
 	// An attempt that the client has ended says nothing about its member.
 	if a.err == nil || ctx.Err() == nil {
@@ -101,7 +109,11 @@ func (c *Client) send(ctx context.Context, to *member, m method, request []byte,
 
 // ask sends one of the client's own requests to a member, once.
 func (c *Client) ask(to *member, m method, request, reply message) *attempt {
-	ctx, cancel := context.WithTimeout(c.tasks.ctx, askTimeout)
+	timeout := askTimeout
+	if m == methodProbe {
+		timeout = probeTimeout
+	}
+	ctx, cancel := context.WithTimeout(c.tasks.ctx, timeout)
 	defer cancel()
 	// These requests have no fields that could fail.
 	encoded, _ := marshal(request)

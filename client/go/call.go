@@ -26,6 +26,7 @@ type call struct {
 	// isInDoubt is set once an attempt of a write may have been executed.
 	isInDoubt bool
 	isHedged  bool
+	moves     int // how often the call has left a silent member
 
 	lastFailure                *attempt
 	setbacks, timeouts         int

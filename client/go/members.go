@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
@@ -21,6 +22,8 @@ type member struct {
 	endpoint
 	conn   *grpc.ClientConn
 	isSeed bool // The application has named this address.
+	// uploadBytes is the size of the uploads in flight.
+	uploadBytes atomic.Int64
 
 	// The mutex of the pool guards the other fields.
 
@@ -35,12 +38,22 @@ type member struct {
 	// connectFailure says why the last request could not be sent.
 	connectFailure error
 	roundTrip      time.Duration // the shortest one so far
+	// The first unanswered probe was sent at probedAt, and its delay counts from busyUntil.
+	probedAt, busyUntil time.Time
 }
 
 func (m *member) isVoter() bool { return m.isVerified && !m.isLearner }
 
 func (m *member) isUp() bool {
 	return !m.isSilent && (m.failures == 0 || time.Now().After(m.downUntil))
+}
+
+// noteData restarts the delay of the member's probe if data of this age may have been ahead of it.
+// Newer data does not count, because a member without a majority may still send some.
+func (m *member) noteData(age time.Duration) {
+	if now := time.Now(); now.Add(-age).Before(m.probedAt) && now.After(m.busyUntil) {
+		m.busyUntil = now
+	}
 }
 
 // A pool has the members that a client knows, and chooses among them.
@@ -131,6 +144,7 @@ func (p *pool) onEnd(a *attempt) {
 		p.hasWorked, m.failures = true, 0
 	}
 	if a.err == nil {
+		m.noteData(a.took)
 		return
 	}
 	if a.outcome == unreachable {
@@ -149,6 +163,26 @@ func (p *pool) onEnd(a *attempt) {
 		m.failures++
 		m.downUntil = time.Now().Add(downTime - rand.N(downTime/4))
 	}
+}
+
+func (p *pool) onStreamMessage(m *member) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	m.noteData(streamBacklog)
+}
+
+func (p *pool) onFirstProbe(m *member, uploadTime time.Duration) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	m.probedAt = time.Now()
+	m.busyUntil = m.probedAt.Add(uploadTime)
+}
+
+// busyFor returns the time until the delay of the member's probe starts. It is negative afterwards.
+func (p *pool) busyFor(m *member) time.Duration {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return time.Until(m.busyUntil)
 }
 
 // forgetLeader notes that a member may not be the leader. The caller holds the mutex.

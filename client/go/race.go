@@ -169,7 +169,10 @@ func (r *race) timeOut(m *member, limit time.Duration) *attempt {
 func (r *race) addAttempt(stuck *member) {
 	// Without a session, a second copy of a write could take effect long after the first.
 	mayHedge := !r.isHedged && !r.method.isLong && (r.method.effect == reads || r.ticket.isValid())
-	if stuck == nil && !mayHedge {
+	for m, attempt := range r.running {
+		mayHedge = mayHedge && (attempt.isReplaced || m.uploadBytes.Load() == 0)
+	}
+	if (stuck == nil && !mayHedge) || (stuck != nil && time.Since(r.running[stuck].sentAt) < stayAfter(r.moves)) {
 		return
 	}
 	to := r.client.pool.pickAnother(func(m *member) bool { return r.running[m] != nil })
@@ -178,6 +181,7 @@ func (r *race) addAttempt(stuck *member) {
 		return
 	case stuck != nil:
 		r.running[stuck].isReplaced = true
+		r.moves++
 	case r.client.hedging.spend():
 		r.isHedged = true
 	default:

@@ -8,8 +8,13 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
-// A member is probed at this interval while it serves watches, is silent, or runs one long call.
-const probeInterval = 400 * time.Millisecond
+const (
+	// A member is probed at this interval while it serves watches, is silent, or runs one long call.
+	probeInterval = 400 * time.Millisecond
+	probeTimeout  = 5 * time.Second
+	// A message of a stream may have been ahead of a probe if it arrives within this time after it.
+	streamBacklog = 2 * time.Second
+)
 
 // A silenceDetector finds members that neither answer nor fail, by rules 4 and 5 of docs/clients.md.
 type silenceDetector struct {
@@ -62,16 +67,23 @@ func (s *silenceDetector) examine(suspect *member) bool {
 	if len(c.pool.all()) < 2 {
 		return false
 	}
-	ctx, cancel := context.WithTimeout(c.tasks.ctx, askTimeout)
+	ctx, cancel := context.WithCancel(c.tasks.ctx)
 	defer cancel()
+	c.pool.onFirstProbe(suspect, c.hedging.uploadTime(suspect.uploadBytes.Load()))
 	answers := make(chan *member)
 	c.tasks.start(func() { s.probeUntilAnswered(ctx, suspect, answers) })
 	delay := c.hedging.probeDelay()
 	late := time.After(delay)
-	var graceOver <-chan time.Time
+	grace := delay/2 + 2*s.roundTrip(suspect)
+	var graceOver, nobodyAnswers <-chan time.Time
 	for {
 		select {
 		case <-late:
+			if left := c.pool.busyFor(suspect) + delay; left > 0 {
+				late = time.After(left)
+				continue
+			}
+			nobodyAnswers = time.After(askTimeout)
 			c.discovery.refreshIfDue()
 			for _, other := range c.pool.voters() {
 				if other != suspect {
@@ -83,10 +95,16 @@ func (s *silenceDetector) examine(suspect *member) bool {
 				return false
 			}
 			if graceOver == nil {
-				graceOver = time.After(delay/2 + 2*s.roundTrip(suspect))
+				graceOver, nobodyAnswers = time.After(grace), nil
 			}
 		case <-graceOver:
-			return true
+			left := c.pool.busyFor(suspect) + delay + grace
+			if left <= 0 {
+				return true
+			}
+			graceOver = time.After(left)
+		case <-nobodyAnswers:
+			return false
 		case <-ctx.Done():
 			return false
 		}
@@ -151,7 +169,7 @@ func (s *silenceDetector) leave(m *member) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for stream := range s.watches {
-		if stream.member == m {
+		if stream.member == m && time.Since(stream.openedAt) >= stream.stay {
 			stream.cancel()
 		}
 	}

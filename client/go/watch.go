@@ -58,6 +58,7 @@ type Watcher struct {
 
 	lastFailure        *attempt
 	failures, refusals int
+	moves              int // how often the watch has left a silent member since its last progress
 }
 
 var errWatcherClosed = errorf(ErrClosed, "the watcher was closed")
@@ -203,6 +204,7 @@ func (w *Watcher) open(ctx context.Context) error {
 	}
 	w.fragments = nil
 	w.stream = w.client.newWatchStream(w.ctx, w.client.pool.pickAny(failedAt))
+	w.stream.stay = stayAfter(w.moves)
 	defer context.AfterFunc(ctx, w.stream.cancel)()
 	err := w.stream.start(&pb.WatchCreateRequest{
 		Key:           []byte(w.keys.start),
@@ -225,6 +227,7 @@ func (w *Watcher) receive() error {
 	if err := w.stream.grpc.RecvMsg(&response); err != nil {
 		return w.onFailure(err)
 	}
+	w.client.pool.onStreamMessage(w.stream.member)
 	switch {
 	case response.CompactRevision != 0:
 		return errorf(ErrCompacted, "the watch has lost the revisions from %d on: everything below %d has been compacted",
@@ -263,7 +266,7 @@ func (w *Watcher) onEvents(response *pb.WatchResponse) {
 
 func (w *Watcher) advance(next int64) {
 	w.next = next
-	w.failures, w.refusals = 0, 0
+	w.failures, w.refusals, w.moves = 0, 0, 0
 }
 
 // cancellationError returns the error with which a call would have failed for the same reason.
@@ -285,6 +288,9 @@ func cancellationError(response *pb.WatchResponse) error {
 func (w *Watcher) onFailure(err error) error {
 	c, stream := w.client, w.stream
 	w.stream = nil
+	if stream.ctx.Err() != nil {
+		w.moves++
+	}
 	a := stream.end(err)
 	// The stream of an idle watch may have worked without any message.
 	if time.Since(stream.openedAt) > attemptTimeout {

@@ -24,6 +24,7 @@ type watchStream struct {
 	ctx      context.Context
 	cancel   context.CancelFunc
 	openedAt time.Time
+	stay     time.Duration // It stays this long even if its member is silent.
 	grpc     grpc.ClientStream
 }
 

@@ -4,7 +4,7 @@
 Usage: clients_suite.py [--server PATH/TO/keeld] [--languages cpp,python,go,java] [--etcd PATH] [--only NAME] [--slow]
 
 keel-sandbox, keel-check and client_driver must be beside the server. --slow opens 1,000 clients instead of 60, runs the
-libraries' lint, and plants the bugs in all languages instead of only in Python."""
+libraries' lint and the slow link, and plants the bugs in all languages instead of only in Python."""
 
 import contextlib
 import functools
@@ -20,6 +20,7 @@ import abilities
 import lost_replies
 import page_programs
 import security
+import slow_link
 from adaptive_timeout import wait_for
 from cluster import STEADY_LEADER, Cluster
 from direct import Gateway, LossyCluster
@@ -140,6 +141,15 @@ def silent_members_cause_no_error_and_no_anomaly(sandbox):
 @SUITE.case(make=Sandbox, slow=True)
 def with_the_dial_option_kills_cause_no_error_and_no_anomaly(sandbox):
     survive(sandbox, ALL, ["kill leader", "kill follower", "restart leader"])
+
+
+@SUITE.case(make=contextlib.nullcontext, slow=True)
+def large_values_pass_a_slow_link(_):
+    def transfer(driver):
+        with slow_link.DistantCluster(SERVER) as cluster:
+            slow_link.transfer_large_values(cluster, driver)
+
+    for_each(complete_drivers(), transfer)
 
 
 add_case(lost_replies.a_write_whose_reply_is_lost_takes_effect_once, LossyCluster, drivers=lambda: ALL)

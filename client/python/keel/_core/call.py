@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 from .._errors import KeelError, OutcomeUnknownError, UnavailableError
 from .failure import Failure, Outcome
+from .hedging import stay_s
 from .members import Member
 from .methods import AUTHENTICATE, Method
 from .session import Session
@@ -69,6 +70,7 @@ class Retrier:
         self._last_failure = ""
         self._may_be_executed = False
         self._is_hedged = False
+        self._moves = 0
         self._retries = self._timeouts = self._internal_errors = self._refused_tokens = 0
         self._timer = engine.loop.call_at(call.began + call.timeout_s, self._give_up)
         self._task = engine.spawn(self._run())
@@ -97,13 +99,17 @@ class Retrier:
 
     def _send_elsewhere(self, late: Attempt, member: Member, now: float) -> None:
         # The late attempt goes on, because it may be answered first, or have the only full reply.
-        if not member.is_silent and (self._is_hedged or self._call.method.is_long):
+        if member.is_silent:
+            if now < late.sent_at + stay_s(self._moves):
+                return
+        elif self._is_hedged or self._call.method.is_long or late.connection.uploads:
             return
         other = self._engine.members.pick_another(now, {each.id for each in self._running.values()})
         if other is None or other is member:
             return
         if member.is_silent:
             self._replaced.add(late)
+            self._moves += 1
         elif self._engine.hedging.take_token():
             self._is_hedged = True
         else:

@@ -154,7 +154,11 @@ class Engine:
             call.finish(error=error)
 
     def note_reply(self, call: Call, attempt: Attempt, member: Member) -> None:
-        self.hedging.note_reply(call.method, attempt.sent_at, time.monotonic())
+        now = time.monotonic()
+        self.hedging.note_reply(call.method, attempt.sent_at, now)
+        if attempt.queued_bytes:
+            self.hedging.note_upload(attempt.queued_bytes, now - attempt.sent_at)
+        member.note_data(attempt.sent_at, now)
         if member.failures:
             member.note_answer()
         self.last_failure = ""

@@ -10,6 +10,12 @@ from .methods import AUTHENTICATE, Method, Reply
 DELAY_S_MIN = 0.05
 _TOKENS_MAX = 10.0
 _TOKENS_PER_REPLY = 0.1
+_UPLOAD_S_MAX = 5.0
+
+
+def stay_s(moves: int) -> float:
+    """Returns how long a call or a watch stays with its member after moves without progress."""
+    return 0 if moves < 2 else 0.5 * (1 << min(moves - 2, 12))
 
 
 class Latency:
@@ -38,6 +44,7 @@ class Hedging:
         self._writes = Latency(DELAY_S_MIN)
         self._logins = Latency(5 * DELAY_S_MIN)
         self._tokens = _TOKENS_MAX
+        self._byte_s = 4e-6  # the time to upload one byte; at first that of 2 Mbit/s
 
     def latency_of(self, method: Method[Reply]) -> Latency:
         if method.writes:
@@ -53,6 +60,14 @@ class Hedging:
     def probe_delay_s(self, now: float) -> float:
         is_writing = now < self._writes.sampled_at + self._writes.delay_s + 1
         return max(self.reads.delay_s, self._writes.delay_s if is_writing else 0)
+
+    def note_upload(self, queued_bytes: int, latency_s: float) -> None:
+        # A slow link may let a short burst pass at once, so one sample at most halves the time.
+        self._byte_s = max(self._byte_s / 2, latency_s / queued_bytes)
+
+    def upload_s(self, queued_bytes: int) -> float:
+        """Returns how long uploads of this total size may delay a probe."""
+        return min(_UPLOAD_S_MAX, 2 * queued_bytes * self._byte_s)
 
     def take_token(self) -> bool:
         if self._tokens < 1:

@@ -25,6 +25,13 @@ class Member:
         self.round_trip_s = 0.0
         self.failures = 0
         self.down_until = 0.0
+        self.probed_at = 0.0  # when the first of its unanswered probes was sent
+        self.busy_until = 0.0  # the delay of that probe counts from this time
+
+    def note_data(self, sent_at: float, now: float) -> None:
+        # Newer data does not count, because a member without a majority may still send some.
+        if sent_at <= self.probed_at:
+            self.busy_until = max(self.busy_until, now)
 
     def is_up(self, now: float) -> bool:
         return not self.is_silent and self.down_until <= now

@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 _log = logging.getLogger("keel")
 
 TICK_S = DELAY_S_MIN / 2
-_PROBE_TIMEOUT_S = 2.0
+_PROBE_TIMEOUT_S = 5.0
 _PROBE_INTERVAL_S = 0.4
 _NEVER = -math.inf
 
@@ -38,15 +38,10 @@ class _Probing:
         self.sent_at = _NEVER
         self.late_call_at = _NEVER  # when the newest call was sent that is late now
         self.no_leader_at = _NEVER
-        self.suspected_at: float | None = None
+        self.is_suspected = False
         self.overtaken_at: float | None = None  # when another member has answered
         self.grace_s = 0.0
         self.is_needed = False  # whether a call or a watch waits for this member
-
-    def suspect(self, now: float, delay_s: float) -> None:
-        self.suspected_at, self.overtaken_at = now, None
-        # This is fixed now, because the replies that wait for an election lengthen the delay.
-        self.grace_s = delay_s / 2
 
 
 class SilenceDetector:
@@ -92,25 +87,32 @@ class SilenceDetector:
         if probe_at != math.inf:
             state.is_needed = True
         elif not state.is_running:
-            state.suspected_at = None
-        if state.suspected_at is None:
+            state.is_suspected = False
+        if not state.is_suspected:
             if now < probe_at:
                 return probe_at
             if len(self._engine.members.voters()) < 2:
                 return now + _PROBE_INTERVAL_S  # There is nowhere to go.
-            state.suspect(now, delay_s)
+            self._suspect(member, now, delay_s)
         self._probe(member, now)
-        assert state.suspected_at is not None
-        late_at = state.suspected_at + delay_s
+        late_at = member.busy_until + delay_s
         if now < late_at:
             return late_at
         if state.overtaken_at is None:
             if state.is_needed:
                 self._probe_all(now, delay_s)
         elif now >= max(late_at, state.overtaken_at) + state.grace_s + 2 * member.round_trip_s:
-            state.suspected_at = None
+            state.is_suspected = False
             self._leave(member)
         return now + TICK_S
+
+    def _suspect(self, member: Member, now: float, delay_s: float) -> None:
+        state = self._state_of(member)
+        state.is_suspected, state.overtaken_at = True, None
+        # This is fixed now, because the replies that wait for an election lengthen the delay.
+        state.grace_s = delay_s / 2
+        upload_bytes = self._engine.connector.upload_bytes(member.address)
+        member.probed_at, member.busy_until = now, now + self._engine.hedging.upload_s(upload_bytes)
 
     def _probe_all(self, now: float, delay_s: float) -> None:
         # All of them become suspects, because a partition may have taken several members.
@@ -118,8 +120,8 @@ class SilenceDetector:
             if not member.is_silent:
                 self._probe(member, now)
                 state = self._state_of(member)
-                if state.suspected_at is None:
-                    state.suspect(now, delay_s)
+                if not state.is_suspected:
+                    self._suspect(member, now, delay_s)
                     state.is_needed = False
 
     def _probe(self, member: Member, now: float) -> None:
@@ -138,10 +140,10 @@ class SilenceDetector:
         # A refusal, such as that of an old token, shows at least that the member is running.
         if isinstance(reply, Failure) and not reply.is_answer:
             state.failures += 1
-            if state.failures == 1 and state.suspected_at is not None:
+            if state.failures == 1 and state.is_suspected:
                 self._probe(member, now)
             return
-        state.failures, state.suspected_at = 0, None
+        state.failures, state.is_suspected = 0, False
         limit_s = self._engine.hedging.probe_delay_s(now) + 2 * member.round_trip_s
         if not isinstance(reply, Failure):
             self._engine.hedging.note_reply(MEMBER_LIST, state.sent_at, now)
@@ -152,7 +154,7 @@ class SilenceDetector:
             member.is_silent = False
             self._engine.discovery.refresh()
         for other in self._states.values():
-            if other.suspected_at is not None and other.overtaken_at is None:
+            if other.is_suspected and other.overtaken_at is None:
                 other.overtaken_at = now
 
     def _leave(self, member: Member) -> None:

@@ -43,6 +43,8 @@ _IDLE_CHANNELS_MAX = 256
 _MESSAGES_AHEAD_MAX = 8
 # A healthy member completes a handshake within this time.
 _HANDSHAKE_S = 1.0
+# A request of this size is an upload: on a slow link it delays everything behind it.
+_UPLOAD_BYTES_MIN = 16 << 10
 _CLOSED = Failure("CANCELLED", "the connection was closed", Outcome.NOT_SENT)
 
 _connection_numbers = itertools.count()
@@ -74,6 +76,7 @@ class Connection:
     def __init__(self, address: Address, files: TlsFiles) -> None:
         self.is_retired = False
         self.users: set[Attempt | Stream] = set()
+        self.uploads: dict[Attempt, int] = {}  # those in flight, with their sizes
         self.is_established = False
         self._opened_at = time.monotonic()
         self._address = address
@@ -92,6 +95,10 @@ class Connection:
         is_new = not self.is_established and time.monotonic() < self._opened_at + _HANDSHAKE_S
         users = self.users.copy() if self._channels else ()
         return any(is_new or not user.is_repeatable for user in users)
+
+    @property
+    def upload_bytes(self) -> int:
+        return sum(self.uploads.copy().values())
 
     def _open(self) -> _Channel:
         with fork.lock:
@@ -165,6 +172,9 @@ class Connector:
                 self._all.add(connection)
             return connection
 
+    def upload_bytes(self, address: Address) -> int:
+        return self._current[address].upload_bytes if address in self._current else 0
+
     def retire(self, address: Address) -> None:
         if address in self._current:
             self._current[address].is_retired = True
@@ -214,6 +224,10 @@ class Attempt:
         self._request = request
         # The thread that takes the channel out of this list may close it or give it back.
         self._borrowed: list[_Channel] = []
+        self.queued_bytes = 0  # for an upload: its size plus that of the uploads ahead of it
+        if len(request) >= _UPLOAD_BYTES_MIN:
+            connection.uploads[self] = len(request)
+            self.queued_bytes = connection.upload_bytes
 
     def run(self) -> None:
         """Sends the request, and blocks until the attempt has ended."""
@@ -231,6 +245,7 @@ class Attempt:
             self.failure = _CLOSED
         finally:
             self.connection.users.discard(self)
+            self.connection.uploads.pop(self, None)
         self._hand_over(self.connection.give_back)
 
     def start(self, on_end: Callable[[], object], timeout_s: float | None = None) -> None:
@@ -246,6 +261,7 @@ class Attempt:
                 self.failure = self._reason or _to_failure(future)
             self._future = None
             self.connection.users.discard(self)
+            self.connection.uploads.pop(self, None)
             on_end()
 
         self.connection.users.add(self)

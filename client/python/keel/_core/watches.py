@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import collections
 import copy
+import functools
 import threading
 import time
 from typing import TYPE_CHECKING
@@ -12,6 +13,7 @@ from typing import TYPE_CHECKING
 from .. import _proto as pb
 from .._errors import CompactedError, KeelError, PermissionDeniedError
 from .failure import Failure, Outcome
+from .hedging import stay_s
 from .members import Member
 from .methods import WATCH
 from .transport import Stream
@@ -28,6 +30,8 @@ _PROGRESS_INTERVAL_S = 1.0
 _PROGRESS_REQUEST = pb.WatchRequest(progress_request=pb.WatchProgressRequest()).SerializeToString()
 _ALL_WATCHES = -1
 _REFUSALS_MAX = 5
+# A message may have been ahead of a probe if it arrives within this time after it.
+_BACKLOG_S = 2.0
 
 
 class Subscription:
@@ -44,6 +48,7 @@ class Subscription:
         self.pieces: list[pb.Event] = []  # the beginning of a revision that arrives in fragments
         self.pieces_bytes = 0
         self.earlier_progress_requests = 0
+        self.moves = 0  # how often it has left a silent member since its last progress
         self._fields = {"key": begin, "range_end": end, "prev_kv": wants_previous}
         self._lock = threading.Lock()
         self._buffer: collections.deque[tuple[pb.Event, int]] = collections.deque()
@@ -61,6 +66,7 @@ class Subscription:
         event_bytes += _EVENT_OVERHEAD_BYTES
         self.delivered_revision = events[-1].kv.mod_revision
         self.next_revision = self.delivered_revision + 1
+        self.moves = 0
         with self._lock:
             self._buffer.extend((event, event_bytes) for event in events)
             self._buffer_bytes += event_bytes * len(events)
@@ -162,11 +168,13 @@ class WatchStream:
         connection = engine.connector.connect(member.address)
         self._ended = Signal()
         self._progress_requests = self._progress_replies = 0
-        stream = Stream(connection, WATCH, metadata, engine.post, self._receive, self._end)
+        receive = functools.partial(self._receive, member)
+        stream = Stream(connection, WATCH, metadata, engine.post, receive, self._end)
         self._stream = stream
         for subscription in self._subscriptions:
             self._create(subscription)
-        engine.silence.watched = member, lambda: self._end(None)
+        stays_until = time.monotonic() + stay_s(max(each.moves for each in self._subscriptions))
+        engine.silence.watched = member, lambda: self._move(stays_until)
         engine.wake()
         while not await ASYNCIO.wait(self._ended, _PROGRESS_INTERVAL_S):
             if self._by_id:
@@ -183,6 +191,12 @@ class WatchStream:
         if is_lasting or self._refusals >= _REFUSALS_MAX:
             self.fail_all(failure.to_error())
 
+    def _move(self, not_before: float) -> None:
+        if time.monotonic() >= not_before:
+            for each in self._subscriptions:
+                each.moves += not each.is_paused
+            self._end(None)
+
     def _end(self, failure: Failure | None) -> None:
         if self._stream is not None:
             self._stream.close()
@@ -195,7 +209,9 @@ class WatchStream:
 
     # ---- messages from the server ----
 
-    def _receive(self, message: bytes) -> None:
+    def _receive(self, member: Member, message: bytes) -> None:
+        now = time.monotonic()
+        member.note_data(now - _BACKLOG_S, now)
         reply = pb.WatchResponse.FromString(message)
         if reply.created:
             self._on_created(self._creating.popleft(), reply)
@@ -224,6 +240,7 @@ class WatchStream:
             # The reply to an earlier request says nothing about a watch that was created later.
             if self._progress_replies > each.earlier_progress_requests and not each.pieces:
                 each.next_revision = max(each.next_revision, revision + 1)
+                each.moves = 0
 
     def _on_events(self, subscription: Subscription, reply: pb.WatchResponse, size: int) -> None:
         self._failures = self._refusals = 0

@@ -36,6 +36,7 @@ final class Call implements Dispatcher.Task {
   private int tokenRefusals;
   private int immediateRetries;
   private int pauses;
+  private int moves;
 
   private final class Attempt {
     final Exchange exchange;
@@ -165,7 +166,7 @@ final class Call implements Dispatcher.Task {
             .filter(attempt -> attempt.exchange.member.isSilent && !attempt.isReplaced)
             .findFirst()
             .orElse(null);
-    if (stuck == null && (isHedged || !request.kind().isShort())) {
+    if (stuck == null ? !mayHedge() : stuck.exchange.ageUs() < Hedging.stayUs(moves)) {
       return;
     }
     Member member =
@@ -177,11 +178,18 @@ final class Call implements Dispatcher.Task {
     }
     if (stuck != null) {
       stuck.isReplaced = true;
+      moves++;
       send(member);
     } else if (dispatcher.hedging.trySpend()) {
       isHedged = true;
       send(member);
     }
+  }
+
+  private boolean mayHedge() {
+    return !isHedged
+        && request.kind().isShort()
+        && running.stream().allMatch(a -> a.isReplaced || a.exchange.member.uploadBytes == 0);
   }
 
   private void onAttemptEnd(Attempt attempt) {
@@ -209,6 +217,9 @@ final class Call implements Dispatcher.Task {
   private void onSuccess(Exchange exchange) {
     if (request.kind().isShort()) {
       dispatcher.hedging.onReply(request.kind(), exchange.startedUs, Time.nowUs());
+    }
+    if (exchange.queuedBytes > 0) {
+      dispatcher.hedging.onUpload(exchange.queuedBytes, exchange.ageUs());
     }
     if (request.kind().writes()) {
       dispatcher.discovery.onWriteReply(exchange.reply);

@@ -16,10 +16,13 @@ final class Exchange extends ClientCall.Listener<byte[]> {
   // These two are set when the exchange ends. The reply is valid only if the status is OK.
   Status status;
   byte[] reply;
+  // For an upload, this is its size plus that of the uploads ahead of it.
+  long queuedBytes;
 
   private final Consumer<Exchange> onEnd;
   private final SendTracer tracer = new SendTracer();
   private ClientCall<byte[], byte[]> call;
+  private int uploadBytes;
 
   /** The callback runs later on the loop, unless the exchange is cancelled. */
   Exchange(Member member, Consumer<Exchange> onEnd) {
@@ -34,6 +37,11 @@ final class Exchange extends ClientCall.Listener<byte[]> {
       options = options.withDeadlineAfter(timeoutUs, TimeUnit.MICROSECONDS);
     }
     call = member.connection.newCall(rpc, options);
+    if (request.length >= Hedging.UPLOAD_BYTES_MIN) {
+      uploadBytes = request.length;
+      member.uploadBytes += uploadBytes;
+      queuedBytes = member.uploadBytes;
+    }
     call.start(this, metadata);
     call.request(1);
     call.sendMessage(request);
@@ -41,7 +49,7 @@ final class Exchange extends ClientCall.Listener<byte[]> {
   }
 
   void cancel() {
-    status = Status.CANCELLED;
+    end(Status.CANCELLED);
     call.cancel("the client needs no reply", null);
   }
 
@@ -58,6 +66,10 @@ final class Exchange extends ClientCall.Listener<byte[]> {
     return tracer.wasSent;
   }
 
+  long ageUs() {
+    return Time.nowUs() - startedUs;
+  }
+
   Outcome outcome() {
     return Outcome.of(status, wasSent());
   }
@@ -65,17 +77,24 @@ final class Exchange extends ClientCall.Listener<byte[]> {
   @Override
   public void onMessage(byte[] message) {
     reply = message;
+    member.noteData(startedUs);
   }
 
   @Override
-  public void onClose(Status end, Metadata trailers) {
+  public void onClose(Status result, Metadata trailers) {
     if (status != null) {
       return;
     }
-    boolean lacksReply = end.isOk() && reply == null;
-    status = lacksReply ? Status.UNAVAILABLE.withDescription("the member sent no reply") : end;
+    boolean lacksReply = result.isOk() && reply == null;
+    end(lacksReply ? Status.UNAVAILABLE.withDescription("the member sent no reply") : result);
     member.noteResult(status);
     onEnd.accept(this);
+  }
+
+  private void end(Status result) {
+    status = result;
+    member.uploadBytes -= uploadBytes;
+    uploadBytes = 0;
   }
 
   /** Notices that gRPC gives the request to a connection. */

@@ -3,6 +3,9 @@ package keel.client.internal;
 /** Decides when a reply is late, and limits the hedged requests. See docs/clients.md. */
 final class Hedging {
   static final long DELAY_US_MIN = 50_000;
+  // A request of this size is an upload: on a slow link it delays everything behind it.
+  static final int UPLOAD_BYTES_MIN = 16 << 10;
+  private static final long UPLOAD_US_MAX = 5_000_000;
   private static final long LOGIN_DELAY_US_MIN = 5 * DELAY_US_MIN;
   private static final long RECENT_WRITE_US = 1_000_000;
   private static final int REPLIES_PER_HEDGE = 10;
@@ -12,6 +15,23 @@ final class Hedging {
   private final Estimate writes = new Estimate(DELAY_US_MIN);
   private final Estimate logins = new Estimate(LOGIN_DELAY_US_MIN);
   private int budget = BUDGET_MAX;
+  // The time to upload one byte; at first that of 2 Mbit/s.
+  private double byteUs = 4;
+
+  /** Returns how long a call or a watch stays with its member after moves without progress. */
+  static long stayUs(int moves) {
+    return moves < 2 ? 0 : 500_000L << Math.min(moves - 2, 12);
+  }
+
+  // A slow link may let a short burst pass at once, so one sample at most halves the time.
+  void onUpload(long queuedBytes, long latencyUs) {
+    byteUs = Math.max(byteUs / 2, (double) latencyUs / queuedBytes);
+  }
+
+  /** Returns how long uploads of this total size may delay a probe. */
+  long uploadUs(long queuedBytes) {
+    return Math.min(UPLOAD_US_MAX, (long) (2 * queuedBytes * byteUs));
+  }
 
   void onReply(Request.Kind kind, long sentUs, long receivedUs) {
     budget = Math.min(BUDGET_MAX, budget + 1);

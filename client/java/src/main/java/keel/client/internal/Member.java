@@ -23,6 +23,11 @@ final class Member {
   long id;
   long roundTripUs;
   long downUntilUs;
+  // The size of the uploads in flight.
+  long uploadBytes;
+  // When the first of its unanswered probes was sent, and the time from which its delay counts.
+  long firstProbeUs;
+  long busyUntilUs;
   // The error of the last request, or null if the member has answered it.
   Status failure;
 
@@ -49,6 +54,13 @@ final class Member {
   /** Returns whether the last request got an error, rather than no reply. */
   boolean refusesCalls() {
     return failure != null && failure.getCode() != Status.Code.DEADLINE_EXCEEDED;
+  }
+
+  /** Restarts the delay of the probe, unless this data was sent after it. */
+  void noteData(long sentUs) {
+    if (sentUs <= firstProbeUs) {
+      busyUntilUs = Math.max(busyUntilUs, Time.nowUs());
+    }
   }
 
   /** Records the end of a request. A member that cannot be reached is avoided for a while. */

@@ -13,7 +13,7 @@ import org.slf4j.LoggerFactory;
  */
 final class SilenceDetector {
   private static final Logger LOG = LoggerFactory.getLogger(SilenceDetector.class);
-  private static final long PROBE_TIMEOUT_US = 2_000_000;
+  private static final long PROBE_TIMEOUT_US = 5_000_000;
   private static final long REPROBE_US = 400_000;
   // A member can answer this only while it reaches a majority.
   private static final byte[] PROBE =
@@ -93,10 +93,10 @@ final class SilenceDetector {
       if (!isDue || members.countCandidates() < 2) {
         return;
       }
-      suspect(probing, nowUs);
+      suspect(member, probing, nowUs);
     }
     probe(member, nowUs);
-    long lateUs = probing.suspectedUs + hedging.probeDelayUs(nowUs);
+    long lateUs = member.busyUntilUs + hedging.probeDelayUs(nowUs);
     if (nowUs < lateUs) {
       return;
     }
@@ -111,7 +111,9 @@ final class SilenceDetector {
     }
   }
 
-  private void suspect(Probing probing, long nowUs) {
+  private void suspect(Member member, Probing probing, long nowUs) {
+    member.firstProbeUs = nowUs;
+    member.busyUntilUs = nowUs + hedging.uploadUs(member.uploadBytes);
     probing.suspectedUs = nowUs;
     probing.overtakenUs = 0;
     // This is fixed now, because the replies that have waited for an election lengthen the delay.
@@ -125,7 +127,7 @@ final class SilenceDetector {
         probe(member, nowUs);
         Probing probing = probingOf(member);
         if (probing.suspectedUs == 0) {
-          suspect(probing, nowUs);
+          suspect(member, probing, nowUs);
           probing.isNeeded = false;
         }
       }

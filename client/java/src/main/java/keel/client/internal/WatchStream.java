@@ -29,6 +29,8 @@ public final class WatchStream implements Dispatcher.Task {
   // Without progress, the revision of an idle watch would fall behind the compactions.
   private static final long PROGRESS_INTERVAL_US = 10_000_000;
   private static final int REFUSALS_MAX = 5;
+  // A message may have been ahead of a probe if it arrives within this time after it.
+  private static final long BACKLOG_US = 2_000_000;
 
   private final Dispatcher dispatcher;
   private final WatchCreateRequest request;
@@ -43,6 +45,7 @@ public final class WatchStream implements Dispatcher.Task {
   private boolean hasEnded;
   private int failures;
   private int refusals;
+  private int moves;
 
   /** Receives the results of a watch. It is called on the loop, and must not block. */
   public interface Sink {
@@ -173,6 +176,7 @@ public final class WatchStream implements Dispatcher.Task {
     nextRevision = Math.max(nextRevision, revision + 1);
     failures = 0;
     refusals = 0;
+    moves = 0;
   }
 
   /** The stream to one member. It ignores its messages once the watch has left it. */
@@ -180,6 +184,7 @@ public final class WatchStream implements Dispatcher.Task {
     final Member member;
     final ClientCall<byte[], byte[]> call;
     private final int login = dispatcher.login.generation();
+    private final long staysUntilUs = Time.nowUs() + Hedging.stayUs(moves);
     // The events of a revision that arrives in several messages.
     private List<Event> pieces = new ArrayList<>();
     private long progressUs = Time.nowUs();
@@ -208,7 +213,10 @@ public final class WatchStream implements Dispatcher.Task {
 
     void check(long nowUs) {
       dispatcher.silence.noteWatch(member);
-      if (member.isSilent && dispatcher.members.pickUsable(false, other -> false) != null) {
+      if (member.isSilent
+          && nowUs >= staysUntilUs
+          && dispatcher.members.pickUsable(false, other -> false) != null) {
+        moves++;
         leaveStream();
         open();
       } else if (isCreated && !isPaused && nowUs >= progressUs + PROGRESS_INTERVAL_US) {
@@ -224,6 +232,7 @@ public final class WatchStream implements Dispatcher.Task {
       }
       isReading = false;
       member.noteResult(Status.OK);
+      member.noteData(Time.nowUs() - BACKLOG_US);
       try {
         onReply(Rpc.parse(WatchResponse.parser(), message));
       } catch (KeelException e) {

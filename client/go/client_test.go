@@ -2,6 +2,7 @@ package keel
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -25,6 +26,73 @@ func TestPagesHandleKeysAtTheEndsOfTheRange(t *testing.T) {
 		equal(t, listAll(t, client, "\xff", PageSize(1), After(after)), store.list("\xff", after, false, 0))
 		equal(t, listAll(t, client, "\xff", PageSize(2), After(after), Descending(), Limit(3)), store.list("\xff", after, true, 3))
 	}
+}
+
+func TestGetAndListReadAnOldRevision(t *testing.T) {
+	client := newClient(t, Config{})
+	a, b := t.Name()+"a", t.Name()+"b"
+	old, err := client.Commit(background, Txn{Then: []Op{OpPut(a, "old"), OpPut(b, "old")}})
+	succeeds(t, err)
+	_, err = client.Commit(background, Txn{Then: []Op{OpPut(a, "new"), OpDelete(Key(b))}})
+	succeeds(t, err)
+
+	kv, err := client.GetAt(background, a, old.Revision)
+	succeeds(t, err)
+	equal(t, string(kv.Value), "old")
+	var revision int64
+	equal(t, listAll(t, client, t.Name(), AtRevision(old.Revision), PageSize(1), RevisionInto(&revision)), []string{a + "=old", b + "=old"})
+	equal(t, revision, old.Revision)
+	for _, invalid := range []int64{-1, 1 << 60} {
+		_, err = client.GetAt(background, a, invalid)
+		failsWith(t, err, ErrInvalidArgument)
+	}
+	failsWith(t, client.Transact(background, func(ctx context.Context, tx *Tx) error {
+		for _, err := range tx.List(ctx, t.Name(), AtRevision(old.Revision)) {
+			return err
+		}
+		return nil
+	}), ErrInvalidArgument)
+}
+
+func TestATimeWithoutAUnitIsRefused(t *testing.T) {
+	client := newClient(t, Config{})
+	_, ofTimeout := New(Config{Timeout: 30})
+	_, ofPut := client.Put(background, t.Name(), "", TTL(1800))
+	_, ofGrant := client.Grant(background, 10)
+	_, ofLock := client.Lock(background, t.Name(), 10)
+	for _, err := range []error{ofTimeout, ofPut, ofGrant, ofLock, client.Renew(background, t.Name(), time.Millisecond-1)} {
+		failsWith(t, err, ErrInvalidArgument)
+		equal(t, strings.Contains(err.Error(), "unit"), true)
+	}
+	_, err := client.Put(background, t.Name(), "", TTL(time.Millisecond))
+	succeeds(t, err)
+}
+
+func TestANumberIsFormattedAsItsText(t *testing.T) {
+	client := newClient(t, Config{})
+	succeeds(t, client.Transact(background, func(ctx context.Context, tx *Tx) error {
+		number := tx.Add(t.Name(), 7)
+		tx.Put(fmt.Sprintf("%s/%d", t.Name(), number), fmt.Sprintf("%v %[1]s %020[1]d %[1]q", number))
+		return nil
+	}))
+	equal(t, listAll(t, client, t.Name()+"/"), []string{t.Name() + strings.ReplaceAll(`/#=# # # "#"`, "#", Pad(7))})
+}
+
+func TestACheckedTransactionCommitsOnlyWhileTheLockIsHeld(t *testing.T) {
+	client := newClient(t, Config{})
+	lock, err := client.Lock(background, t.Name(), time.Hour)
+	succeeds(t, err)
+	write := func(value string, meanwhile func()) error {
+		return client.Transact(background, func(ctx context.Context, tx *Tx) error {
+			_ = lock.Check(ctx, tx)
+			meanwhile()
+			tx.Put(t.Name(), value)
+			return nil
+		})
+	}
+	succeeds(t, write("held", func() {}))
+	failsWith(t, write("lost", func() { succeeds(t, lock.Unlock(background)) }), ErrLeaseNotFound)
+	equal(t, listAll(t, client, t.Name()), []string{t.Name() + "=held"})
 }
 
 func TestMoreWritesThanTheSessionHoldsAllCount(t *testing.T) {
@@ -130,7 +198,9 @@ func TestTheProgramOfTheReadmeStoresAnOrder(t *testing.T) {
 	run.Stderr = os.Stderr
 	output, err := run.Output()
 	succeeds(t, err)
-	equal(t, string(output), "orders/ann/00000000000000000001 tea\n")
+	equal(t, string(output), "orders/ann/00000000000000000001 teapot\n")
+	// The programs in the READMEs of the other languages store the same.
+	equal(t, listAll(t, newClient(t, Config{}), "orders/ann/"), []string{"orders/ann/" + Pad(1) + `={"user":"ann","item":"teapot"}`})
 	// The examples use the same keys.
 	_, err = newClient(t, Config{}).Commit(background, Txn{Then: []Op{OpDelete(Prefix(""))}})
 	succeeds(t, err)

@@ -25,6 +25,7 @@ const (
 type Config struct {
 	// Endpoints has the addresses of one or more members, such as "10.0.0.1:2379" or
 	// "https://keel.internal:2379". An address without a scheme uses TLS if a TLS file is set.
+	// An element may have several addresses, separated by commas.
 	Endpoints []string
 
 	// CAFile has the certificates of the authorities that sign the members' certificates. Without
@@ -62,7 +63,7 @@ func switchVariable(name string, otherwise bool) (bool, error) {
 }
 
 func (c *Config) fillFromEnvironment() error {
-	c.Endpoints = strings.Split(cmp.Or(variable("ENDPOINTS"), defaultEndpoint), ",")
+	c.Endpoints = []string{cmp.Or(variable("ENDPOINTS"), defaultEndpoint)}
 	c.CAFile = cmp.Or(c.CAFile, variable("CACERT"))
 	c.CertFile = cmp.Or(c.CertFile, variable("CERT"))
 	c.KeyFile = cmp.Or(c.KeyFile, variable("KEY"))
@@ -93,15 +94,15 @@ func (c *Config) complete() ([]endpoint, error) {
 	}
 	c.Timeout = cmp.Or(c.Timeout, defaultTimeout)
 	switch {
-	case c.Timeout < 0:
-		return nil, errorf(ErrInvalidArgument, "the timeout %v is negative", c.Timeout)
+	case c.Timeout < time.Millisecond:
+		return nil, tooShortError("the timeout", c.Timeout)
 	case (c.CertFile == "") != (c.KeyFile == ""):
 		return nil, errorf(ErrTLS, "a client certificate needs both its file and its key file")
 	case c.User == "" && c.Password != "":
 		return nil, errorf(ErrInvalidArgument, "there is a password, but no user")
 	}
 	var endpoints []endpoint
-	for _, text := range c.Endpoints {
+	for _, text := range strings.Split(strings.Join(c.Endpoints, ","), ",") {
 		parsed, err := parseEndpoint(text, c.requiresTLS || c.CAFile != "" || c.CertFile != "")
 		if err != nil {
 			return nil, err

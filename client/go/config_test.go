@@ -35,10 +35,10 @@ func TestOnlyAClientWithoutEndpointsReadsTheEnvironment(t *testing.T) {
 	equal(t, endpoints, []endpoint{{"a:1", true}, {"b:2", true}})
 	equal(t, []string{config.User, config.Password}, []string{"ann", "se:cret"})
 
-	config = Config{Endpoints: []string{"c:3"}}
+	config = Config{Endpoints: []string{"c:3, d:4", "e:5"}}
 	endpoints, err = config.complete()
 	succeeds(t, err)
-	equal(t, endpoints, []endpoint{{"c:3", false}})
+	equal(t, endpoints, []endpoint{{"c:3", false}, {"d:4", false}, {"e:5", false}})
 	equal(t, config.User, "")
 }
 

@@ -9,13 +9,14 @@
 // Keys are strings, and may contain any bytes. A value is stored according to its type: strings
 // and byte slices as they are, integers as decimal text, which [Client.Add] can change, Protobuf
 // messages in their binary format, and everything else as JSON. [Get], [List] and [Decode] turn
-// the stored bytes back into the type that you name.
+// the stored bytes back into the type that you name. JSON has only the exported fields of a struct,
+// so a struct whose fields are all unexported is refused.
 //
 // # Timeouts
 //
 // A call is repeated until its context ends. If the context has no deadline, [Config.Timeout]
 // applies. Watches, and the waits of [Client.Lock] and [Client.Campaign], end only with their
-// context.
+// context. A Timeout or TTL below a millisecond is refused, because it probably lacks its unit.
 //
 // # Errors
 //

@@ -10,8 +10,17 @@ import (
 
 // Get returns the newest version of a key, or [ErrNotFound]. The function [Get] also decodes it.
 func (c *Client) Get(ctx context.Context, key string) (KeyValue, error) {
+	return c.GetAt(ctx, key, 0)
+}
+
+// GetAt returns a key as it was at a revision, or [ErrNotFound] or [ErrCompacted]. 0 means the
+// newest revision. [Decode] decodes the value.
+func (c *Client) GetAt(ctx context.Context, key string, revision int64) (KeyValue, error) {
+	if err := checkRevision(revision); err != nil {
+		return KeyValue{}, err
+	}
 	var reply pb.RangeResponse
-	if err := c.call(ctx, methodGet, &pb.RangeRequest{Key: []byte(key)}, &reply); err != nil {
+	if err := c.call(ctx, methodGet, &pb.RangeRequest{Key: []byte(key), Revision: revision}, &reply); err != nil {
 		return KeyValue{}, err
 	}
 	if len(reply.Kvs) == 0 {
@@ -88,11 +97,13 @@ func (c *Client) List(ctx context.Context, prefix string, options ...ListOption)
 
 func (c *Client) list(ctx context.Context, prefix string, settings listSettings, yield func(KeyValue, error) bool) (err error) {
 	keys, hasMore := settings.rangeOf(prefix)
-	if !hasMore {
+	revision := settings.atRevision
+	if revision != 0 {
+		*settings.revision = revision
+	} else if !hasMore {
 		*settings.revision, err = c.currentRevision(ctx, Prefix(prefix))
 		return err
 	}
-	var revision int64
 	for listed := 0; hasMore && (settings.limit == 0 || listed < settings.limit); {
 		page := read{keys: keys, limit: settings.pageSize, isDescending: settings.isDescending}
 		if settings.limit != 0 {

@@ -38,8 +38,8 @@ var (
 // to live. That is rounded up to whole seconds, and to the cluster's minimum. The context limits
 // only this call.
 func (c *Client) Grant(ctx context.Context, ttl time.Duration) (*Lease, error) {
-	if ttl <= 0 {
-		return nil, errorf(ErrInvalidArgument, "the TTL of the lease is %v: want a positive time", ttl)
+	if ttl < time.Millisecond {
+		return nil, tooShortError("the TTL of the lease", ttl)
 	}
 	ctx, cancel := c.withTimeout(ctx)
 	defer cancel()

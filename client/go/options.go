@@ -1,6 +1,7 @@
 package keel
 
 import (
+	"fmt"
 	"math"
 	"time"
 
@@ -69,8 +70,8 @@ func newPut(key string, value any, options []PutOption) (put, error) {
 	if p.expiries > 1 {
 		return p, errorf(ErrInvalidArgument, "the put of %q can have only one of TTL, WithLease and NoExpiry", key)
 	}
-	if p.ttl != nil && *p.ttl <= 0 {
-		return p, errorf(ErrInvalidArgument, "the TTL of %q is %v: want a positive time", key, *p.ttl)
+	if p.ttl != nil && *p.ttl < time.Millisecond {
+		return p, tooShortError(fmt.Sprintf("the TTL of %q", key), *p.ttl)
 	}
 	var err error
 	p.value, err = encode(key, value)
@@ -94,6 +95,12 @@ func (p *put) request() *pb.PutRequest {
 		extensions.attachTo(request)
 	}
 	return request
+}
+
+// tooShortError is for a time below a millisecond, which is usually a number without a unit.
+func tooShortError(name string, duration time.Duration) error {
+	return errorf(ErrInvalidArgument,
+		"%s is %v: want at least 1ms; a plain number means nanoseconds, so add a unit, as in 30*time.Second", name, duration)
 }
 
 // roundUp returns the number of units that cover a positive duration.
@@ -126,6 +133,7 @@ type listSettings struct {
 	isDescending    bool
 	limit, pageSize int
 	after           string
+	atRevision      int64
 	revision        *int64
 }
 
@@ -141,6 +149,17 @@ func After(key string) ListOption { return func(s *listSettings) { s.after = key
 
 // PageSize sets how many keys [Client.List] reads with one call. The default is 1,000.
 func PageSize(keys int) ListOption { return func(s *listSettings) { s.pageSize = keys } }
+
+// AtRevision makes [Client.List] read the keys as they were at a revision, or fail with
+// [ErrCompacted]. 0 means the newest one.
+func AtRevision(revision int64) ListOption { return func(s *listSettings) { s.atRevision = revision } }
+
+func checkRevision(revision int64) error {
+	if revision < 0 {
+		return errorf(ErrInvalidArgument, "the revision is %d: want at least 1, or 0 for the newest one", revision)
+	}
+	return nil
+}
 
 // RevisionInto stores the revision of the listing in a variable, before the first key is yielded
 // and also if there is none. A watch that starts one revision later misses no change.
@@ -159,7 +178,7 @@ func newListSettings(options []ListOption) (listSettings, error) {
 	if s.revision == nil {
 		s.revision = new(int64)
 	}
-	return s, nil
+	return s, checkRevision(s.atRevision)
 }
 
 // rangeOf returns the keys to list, and reports whether there can be any.

@@ -28,6 +28,20 @@ func (p *place) Key() string { return p.key }
 // relies on it.
 func (p *place) Held() Condition { return CreateRevisionOf(p.key).Equal(p.revision) }
 
+// Check is the fencing check for [Client.Transact]: the transaction commits only while the caller
+// is the holder. Otherwise it fails with [ErrLeaseNotFound], even if the function ignores this error.
+func (p *place) Check(ctx context.Context, tx *Tx) error {
+	if tx.hasEnded {
+		return errTxEnded
+	}
+	stored, err := tx.stored(ctx, p.key)
+	if err == nil && (stored == nil || stored.CreateRevision != p.revision) {
+		err = errorf(ErrLeaseNotFound, "this client no longer holds %q: acquire it again", p.key)
+	}
+	tx.fail(err)
+	return err
+}
+
 // Token returns a number that is higher for each later holder. Other systems can use it to refuse
 // the requests of earlier ones.
 func (p *place) Token() int64 { return p.revision }

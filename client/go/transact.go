@@ -19,6 +19,9 @@ const conflictDoublingsMax = 7
 // has read has changed. Otherwise the function runs again, so it should change nothing outside the
 // transaction. If the conflicts last until the timeout, the error is [ErrConflict].
 //
+// Only calls on the [Tx] belong to the transaction. A call on the client inside the function takes
+// effect at once, and again in each run.
+//
 // If the function returns an error, nothing is written, and Transact returns that error. With a
 // server's defaults, a transaction can write 128 keys and depend on 128 reads, of which a listing
 // counts as two. With etcd, each listed key counts.
@@ -88,6 +91,9 @@ func (tx *Tx) List(ctx context.Context, prefix string, options ...ListOption) it
 	return func(yield func(KeyValue, error) bool) {
 		var found []KeyValue
 		settings, err := newListSettings(options)
+		if err == nil && settings.atRevision != 0 {
+			err = errorf(ErrInvalidArgument, "a transaction reads at its own revision: use the client to read at another one")
+		}
 		if err == nil {
 			found, err = tx.read(ctx, prefix, &settings)
 			*settings.revision = tx.snapshot.revision
@@ -208,7 +214,19 @@ func (n *Number) Text() string {
 	return n.placeholder
 }
 
-// MarshalText makes a Number in a JSON value stand for its [Number.Text].
+// String returns [Number.Text].
+func (n *Number) String() string { return n.Text() }
+
+// Format makes every verb of package fmt print [Number.Text], also %d.
+func (n *Number) Format(state fmt.State, verb rune) {
+	if verb != 'q' {
+		verb = 's'
+	}
+	fmt.Fprintf(state, fmt.FormatString(state, verb), n.Text())
+}
+
+// MarshalText makes a Number in a JSON value stand for its [Number.Text]. It is stored as a padded
+// string, such as "00000000000000000042", so the field that reads it must be a string.
 func (n *Number) MarshalText() ([]byte, error) { return []byte(n.Text()), nil }
 
 // Value returns the number after [Client.Transact] has succeeded. An earlier call returns 0, and

@@ -3,10 +3,13 @@ package keel
 import (
 	"bytes"
 	"context"
+	"encoding"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"iter"
 	"reflect"
+	"slices"
 	"strconv"
 
 	"google.golang.org/protobuf/proto"
@@ -148,11 +151,40 @@ func encodeValue(value reflect.Value) ([]byte, error) {
 	case asPointer:
 		return encodeValue(value.Elem())
 	}
+	if hidden := findHiddenStruct(value.Type()); hidden != nil {
+		return nil, fmt.Errorf("%v has no exported fields, so its JSON would be empty; begin their names with capitals", hidden)
+	}
 	var text bytes.Buffer
 	encoder := json.NewEncoder(&text)
 	encoder.SetEscapeHTML(false)
 	err := encoder.Encode(value.Interface())
 	return bytes.TrimSuffix(text.Bytes(), []byte("\n")), err
+}
+
+// findHiddenStruct returns the type, or that of its elements, if JSON would omit all its fields.
+func findHiddenStruct(t reflect.Type) reflect.Type {
+	// A type can be its own element, so the search needs a limit.
+	const depthMax = 8
+	for depth := range depthMax {
+		if encodesItself(t) || depth > 0 && encodesItself(reflect.PointerTo(t)) {
+			return nil
+		}
+		switch t.Kind() {
+		case reflect.Pointer, reflect.Slice, reflect.Array, reflect.Map:
+			t = t.Elem()
+			continue
+		case reflect.Struct:
+			if t.NumField() > 0 && !slices.ContainsFunc(reflect.VisibleFields(t), reflect.StructField.IsExported) {
+				return t
+			}
+		}
+		return nil
+	}
+	return nil
+}
+
+func encodesItself(t reflect.Type) bool {
+	return t.Implements(reflect.TypeFor[json.Marshaler]()) || t.Implements(reflect.TypeFor[encoding.TextMarshaler]())
 }
 
 func decodeInto(value reflect.Value, data []byte) error {

@@ -2,6 +2,7 @@ package keel
 
 import (
 	"math"
+	"net/netip"
 	"testing"
 	"time"
 
@@ -48,6 +49,18 @@ func TestAValueOfAnotherTypeIsAnInvalidArgument(t *testing.T) {
 		_, err = encode("key", value)
 		failsWith(t, err, ErrInvalidArgument)
 	}
+}
+
+func TestAStructWithoutExportedFieldsIsRefused(t *testing.T) {
+	type hidden struct{ name string }
+	for _, value := range []any{hidden{"ann"}, &hidden{"ann"}, []hidden{{"ann"}}, map[string]*hidden{"a": {"ann"}}} {
+		_, err := encode("key", value)
+		failsWith(t, err, ErrInvalidArgument)
+	}
+	type named struct{ Name string }
+	roundTrip(t, struct{ named }{named{"ann"}}, `{"Name":"ann"}`)
+	roundTrip(t, netip.IPv6Loopback(), `"::1"`)
+	roundTrip(t, struct{}{}, "{}")
 }
 
 func TestAPaddedNumberIsAnInteger(t *testing.T) {

@@ -12,7 +12,7 @@ public class Shop {
       keel.put("logins/f3a9", "ann", Expiry.after(Duration.ofMinutes(30)));
 
       keel.add("stock/teapot", 10);
-      PendingNumber number = keel.transact(txn -> { // all of this happens, or none
+      PendingNumber number = keel.transact(txn -> { // all or none; calls on keel are not part of it
         txn.add("stock/teapot", -1, Bounds.atLeast(0)); // KeelException.OutOfRange if sold out
         PendingNumber next = txn.add("last-order", 1);
         txn.put("orders/ann/" + next, new Order("ann", "teapot"));

@@ -8,7 +8,7 @@ from typing import Any, Callable, TypeVar, overload
 from ._conditions import Condition
 from ._core.waiting import ASYNCIO
 from ._entries import Entry
-from ._keys import Key, Range, narrow
+from ._keys import Key, Range, narrow, warn_if_like_prefix
 from ._lease import AsyncLease, grant
 from ._locks import AsyncLeadership, AsyncLock, AsyncObserver, acquire, find_leader
 from ._operations import Add, LeaseOrId, Operation, Txn, TxnResult
@@ -113,7 +113,11 @@ class AsyncClient:
         return await self._store.put(key, value, ttl, lease, create_only, timeout)
 
     async def delete(self, key: Key | Range, *, timeout: Duration | None = None) -> int:
-        """Deletes a key, or a range such as `keel.prefix("users/")`. Returns the number of keys."""
+        """Deletes a key, or a range such as `keel.prefix("users/")`. Returns the number of keys.
+
+        Unlike in `scan`, a plain string is one key, and not a prefix.
+        """
+        warn_if_like_prefix("delete", key)
         return await self._store.delete(key, timeout)
 
     @overload
@@ -202,6 +206,9 @@ class AsyncClient:
     ) -> T:
         """Runs a function as one transaction, and returns its result.
 
+        Only calls on the function's argument belong to the transaction. A call on the client
+        inside the function takes effect at once, and again in each run.
+
         If another client changes a key that the function has read, the function runs again, so it
         should change nothing outside the transaction. If it raises an exception, nothing is
         written. If the conflicts last until the timeout, this raises `ConflictError`.
@@ -221,9 +228,12 @@ class AsyncClient:
     ) -> AsyncWatch[Any]:
         """Watches a key, or a range such as `keel.prefix("users/")`.
 
+        Unlike in `scan`, a plain string is one key, and not a prefix.
+
         The watch has all changes from now on, or from the revision `start` on. With `previous`,
         each event also has the key as it was before.
         """
+        warn_if_like_prefix("watch", key)
         return AsyncWatch(self._store, key, type, start, previous)
 
     def lease(self, ttl: Duration = 10) -> Pending[AsyncLease]:

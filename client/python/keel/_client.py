@@ -10,7 +10,7 @@ from ._conditions import Condition
 from ._core.waiting import BLOCKING, run_blocking
 from ._entries import Entry
 from ._errors import InvalidArgumentError
-from ._keys import Key, Range, narrow
+from ._keys import Key, Range, narrow, warn_if_like_prefix
 from ._lease import Lease, grant
 from ._locks import Leadership, Lock, Observer, acquire, find_leader
 from ._operations import Add, LeaseOrId, Operation, Txn, TxnResult
@@ -102,7 +102,11 @@ class Client:
         return run_blocking(self._store.put(key, value, ttl, lease, create_only, timeout))
 
     def delete(self, key: Key | Range, *, timeout: Duration | None = None) -> int:
-        """Deletes a key, or a range such as `keel.prefix("users/")`. Returns the number of keys."""
+        """Deletes a key, or a range such as `keel.prefix("users/")`. Returns the number of keys.
+
+        Unlike in `scan`, a plain string is one key, and not a prefix.
+        """
+        warn_if_like_prefix("delete", key)
         return run_blocking(self._store.delete(key, timeout))
 
     @overload
@@ -188,6 +192,9 @@ class Client:
     ) -> T:
         """Runs a function as one transaction, and returns its result.
 
+        Only calls on the function's argument belong to the transaction. A call on the client
+        inside the function takes effect at once, and again in each run.
+
         If another client changes a key that the function has read, the function runs again, so it
         should change nothing outside the transaction. If it raises an exception, nothing is
         written. If the conflicts last until the timeout, this raises `ConflictError`.
@@ -211,9 +218,12 @@ class Client:
     ) -> Watch[Any]:
         """Watches a key, or a range such as `keel.prefix("users/")`.
 
+        Unlike in `scan`, a plain string is one key, and not a prefix.
+
         The watch has all changes from now on, or from the revision `start` on. With `previous`,
         each event also has the key as it was before.
         """
+        warn_if_like_prefix("watch", key)
         watch = Watch(self._store, key, type, start, previous)
         run_blocking(watch._open())
         return watch

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import warnings
 from typing import Union
 
 from ._errors import InvalidArgumentError
@@ -71,6 +72,16 @@ def prefix(text: Key) -> Range:
     begin = to_bytes(text)
     stem = begin.rstrip(b"\xff")
     return Range(begin, stem[:-1] + bytes([stem[-1] + 1]) if stem else None)
+
+
+def warn_if_like_prefix(method: str, keys: Key | Range) -> None:
+    """Warns the caller of a method that takes a string as one key."""
+    if isinstance(keys, str) and keys.endswith("/"):
+        warnings.warn(
+            f"{method}({keys!r}) means only this one key: pass keel.prefix({keys!r}) for all keys "
+            "that begin with it, or pass bytes if you do mean one key",
+            stacklevel=3,
+        )
 
 
 def to_bounds(keys: Key | Range) -> tuple[bytes, bytes]:

@@ -25,6 +25,7 @@ from ._lease import AsyncLease, Lease, _Lease, grant
 from ._operations import Get, Put, Txn, txn_method
 from ._settings import Duration, to_wait
 from ._store import Store
+from ._transact import AsyncTransaction, Transaction
 from ._watch import Watcher
 
 T = TypeVar("T")
@@ -111,7 +112,7 @@ class _Holder(_Lease):
 
     @property
     def key(self) -> str:
-        """The holder's key. Read it in `transact` to commit only while it exists."""
+        """The holder's key. It exists while this is the holder."""
         return decode_key(self._turn.key)
 
     @property
@@ -123,16 +124,39 @@ class _Holder(_Lease):
         """Returns the fencing check for `txn`: the condition that this is still the holder."""
         return create_revision(self._turn.key) == self._turn.revision
 
+    async def _check(self, txn: Transaction | AsyncTransaction) -> None:
+        if await txn._workspace.create_revision(self._turn.key) != self._turn.revision:
+            raise LeaseNotFoundError(f"this client no longer holds {self.key!r}: acquire it again")
+
     async def _proclaim(self, value: object) -> None:
         put = Put(self._turn.key, value, lease=self.id)
         if not await self._store.txn(Txn([self.held()], [put], [])):
             raise LeaseNotFoundError("this client is no longer elected: campaign again")
 
 
-class Lock(_Holder, Lease):
+class _BlockingHolder(_Holder, Lease):
+    def check(self, txn: Transaction) -> None:
+        """The fencing check for `transact`: it commits only while this is still the holder.
+
+        Otherwise this raises `LeaseNotFoundError`.
+        """
+        run_blocking(self._check(txn))
+
+
+class _AsyncHolder(_Holder, AsyncLease):
+    async def check(self, txn: AsyncTransaction) -> None:
+        """The fencing check for `transact`: it commits only while this is still the holder.
+
+        Otherwise this raises `LeaseNotFoundError`.
+        """
+        await self._check(txn)
+
+
+class Lock(_BlockingHolder):
     """A lock that this client holds, until `release` or the end of a `with` block.
 
-    A program that was paused may have lost it without knowing, so protect writes with `held()`.
+    A program that was paused may have lost it without knowing, so protect writes with `held()`
+    in `txn`, or with `check` in `transact`.
     """
 
     def release(self) -> None:
@@ -140,7 +164,7 @@ class Lock(_Holder, Lease):
         self.revoke()
 
 
-class AsyncLock(_Holder, AsyncLease):
+class AsyncLock(_AsyncHolder):
     """The `Lock` of an `AsyncClient`."""
 
     async def release(self) -> None:
@@ -148,7 +172,7 @@ class AsyncLock(_Holder, AsyncLease):
         await self.revoke()
 
 
-class Leadership(_Holder, Lease):
+class Leadership(_BlockingHolder):
     """An election that this client has won, until `resign` or the end of a `with` block."""
 
     def proclaim(self, value: object) -> None:
@@ -160,7 +184,7 @@ class Leadership(_Holder, Lease):
         self.revoke()
 
 
-class AsyncLeadership(_Holder, AsyncLease):
+class AsyncLeadership(_AsyncHolder):
     """The `Leadership` of an `AsyncClient`."""
 
     async def proclaim(self, value: object) -> None:

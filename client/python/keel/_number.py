@@ -15,6 +15,9 @@ class Number:
     Before the commit, `str(number)` is a placeholder. Use it in the keys and values of the same
     transaction, as in `f"orders/{number}"`, and the cluster replaces it by the number with 20
     digits. After the commit, `str(number)` is these digits, and `value` is the integer.
+
+    Inside a JSON value it becomes a padded string, such as "00000000000000000042", so the field
+    must be a `str`.
     """
 
     def __init__(self) -> None:

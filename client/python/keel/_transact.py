@@ -69,14 +69,17 @@ class _Transaction:
         ttl: Duration | None = None,
         lease: LeaseOrId | None = None,
         keep_ttl: bool = True,
+        create_only: bool = False,
     ) -> None:
         """Writes a key at the commit.
 
         Without `ttl` or `lease`, the key keeps the one that it has, unless `keep_ttl` is false.
+        With `create_only`, an existing key makes `transact` raise `AlreadyExistsError`.
         """
         put = make_put(key, value, ttl, lease)
         keeps_expiry = keep_ttl and ttl is None and lease is None
-        self._workspace.write(Change(put.key, put.value, put.ttl_ms, put.lease, keeps_expiry))
+        change = Change(put.key, put.value, put.ttl_ms, put.lease, keeps_expiry, create_only)
+        self._workspace.write(change)
 
     def delete(self, key: Key) -> None:
         """Deletes a key at the commit."""

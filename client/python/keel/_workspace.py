@@ -17,6 +17,7 @@ from . import _proto as pb
 from ._codec import decode
 from ._core.methods import RANGE, SCAN, Method
 from ._errors import (
+    AlreadyExistsError,
     CompactedError,
     ConflictError,
     CounterOutOfRangeError,
@@ -56,6 +57,7 @@ class Change(NamedTuple):
     ttl_ms: int = 0
     lease: int = 0
     keeps_expiry: bool = False
+    create_only: bool = False
 
 
 class Workspace:
@@ -180,8 +182,20 @@ class Workspace:
                 continue
             value = None if write.value is None else self._fill_in(write.value)
             base = earlier if write.keeps_expiry and earlier is not None else write
-            changes[key] = base._replace(key=key, value=value)
+            if write.create_only:
+                await self._check_missing(key, earlier)
+            # Only the cluster can check a key that it numbers.
+            create_only = bool((earlier or write).create_only and self._numbers_in(key))
+            changes[key] = base._replace(key=key, value=value, create_only=create_only)
         return changes
+
+    async def _check_missing(self, key: bytes, earlier: Change | None) -> None:
+        if earlier is not None:
+            exists = earlier.value is not None
+        else:
+            exists = not self._numbers_in(key) and await self._fetch(key) is not None
+        if exists:
+            raise AlreadyExistsError(f"the key {decode_key(key)!r} already exists")
 
     async def _changes_in(self, keys: Range) -> dict[bytes, Change]:
         """Returns the pending changes in a range, with all their numbers."""
@@ -223,6 +237,12 @@ class Workspace:
             return change.value
         stored = await self._fetch(key)
         return None if stored is None else stored.value
+
+    async def create_revision(self, key: bytes) -> int:
+        """Returns the revision that has created the stored key, or 0. This counts as a read."""
+        self.check_open()
+        stored = await self._fetch(key)
+        return 0 if stored is None else stored.create_revision
 
     async def scan(self, keys: Range, reverse: bool, limit: int | None) -> list[pb.KeyValue]:
         if limit == 0:
@@ -266,6 +286,7 @@ class Workspace:
         put = pb.RequestOp(
             request_put=pb.PutRequest(ttl_ms=change.ttl_ms, lease=change.lease, **fields)
         )
+        put.request_put.create_only = change.create_only
         if not change.keeps_expiry or self._numbers_in(key):
             return put
         keep = pb.RequestOp(request_put=pb.PutRequest(ignore_lease=True, **fields))
@@ -283,7 +304,12 @@ class Workspace:
 
     async def _send_commit(self) -> bool:
         self._make_local(self._find_used_numbers()[_PLACEHOLDERS_MAX:])
-        changes = (await self._apply_log()).values()
+        # A numbered key that was created and deleted again must not delete an older key.
+        changes = [
+            change
+            for change in (await self._apply_log()).values()
+            if change.value is not None or not change.create_only
+        ]
         remote = [each for each in self._additions() if not each.is_local]
         used = {id(each) for each in self._find_used_numbers()}
         # The additions come first, because their placeholders are valid only after them.

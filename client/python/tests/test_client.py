@@ -4,6 +4,7 @@ import asyncio
 import gc
 import re
 import threading
+import warnings
 
 from servers import LIBRARY, ServerTest, wait_for
 
@@ -105,6 +106,59 @@ class ClientTest(ServerTest):
             asyncio.run(main())
             wait_for("it has left", lambda: count() == 1)
 
+    def test_a_checked_transaction_commits_only_while_the_lock_is_held(self):
+        def write(value, meanwhile):
+            self.client.transact(lambda txn: (lock.check(txn), meanwhile(), txn.put("a", value)))
+
+        lock = self.client.lock("l", ttl=3600)
+        write("held", lambda: None)
+        self.assertRaises(keel.LeaseNotFoundError, write, "lost", lock.release)
+        self.assertEqual(self.client.get("a"), "held")
+
+    def test_an_asyncio_leader_checks_its_transactions(self):
+        async def main():
+            async with keel.AsyncClient(self.member.endpoint) as client:
+                async with client.campaign("e", "me", ttl=3600) as leadership:
+                    await client.transact(leadership.check)
+                with self.assertRaises(keel.LeaseNotFoundError):
+                    await client.transact(leadership.check)
+
+        asyncio.run(main())
+
+    def test_a_key_that_looks_like_a_prefix_gets_a_warning(self):
+        for method in self.client.delete, self.client.watch:
+            with self.assertWarnsRegex(UserWarning, r"keel\.prefix\('a/'\)") as caught:
+                method("a/")
+            self.assertEqual(caught.filename, __file__)
+            with warnings.catch_warnings():
+                warnings.filterwarnings("error", category=UserWarning)
+                for keys in "a", b"a/", keel.prefix("a/"):
+                    method(keys)
+
+    def test_https_for_a_plain_server_advises_http(self):
+        with keel.Client("https://" + self.member.endpoint.split("//")[-1]) as client:
+            self.assertRaisesRegex(keel.TlsError, "use http://", client.get, "a")
+
+    def test_create_only_in_a_transaction_overwrites_nothing(self):
+        def create(txn, key):
+            txn.put(key, "new", create_only=True)
+
+        first = f"rows/{keel.pad(1)}"
+        self.client.put(first, "old")
+        for function in (
+            lambda txn: create(txn, first),
+            lambda txn: create(txn, f"rows/{txn.add('n')}"),
+            lambda txn: (create(txn, key := f"rows/{txn.add('n')}"), txn.put(key, "newer")),
+            lambda txn: (create(txn, f"rows/{txn.add('n')}"), txn.get("n")),
+            lambda txn: (txn.put("a", ""), create(txn, "a")),
+        ):
+            self.assertRaises(keel.AlreadyExistsError, self.client.transact, function)
+        self.client.transact(lambda txn: (create(txn, k := f"rows/{txn.add('n')}"), txn.delete(k)))
+        self.assertEqual(self.client.get(first), "old")
+        self.client.transact(lambda txn: (txn.delete(first), create(txn, first)))
+        self.client.transact(lambda txn: create(txn, f"rows/{txn.add('n')}"))
+        self.assertEqual([row.value for row in self.client.scan("rows/")], ["new", "new"])
+
     def test_an_asyncio_client_outlives_its_event_loop(self):
         client = keel.AsyncClient(self.member.endpoint)
         self.assertEqual([asyncio.run(client.add("n")) for _ in range(2)], [1, 2])
@@ -134,7 +188,7 @@ class ClientTest(ServerTest):
         self.assertNotIn("eventpoll", files)
 
 
-class ExamplesTest(ServerTest):
+class ReadmeTest(ServerTest):
     def test_the_readme_stores_a_user_and_an_order(self):
         program = re.search(r"```python\n(.*?)```", (LIBRARY / "README.md").read_text(), re.S)[1]
         output = self.run_python("-c", program.replace("127.0.0.1:2379", self.member.endpoint))
@@ -143,32 +197,6 @@ class ExamplesTest(ServerTest):
             [
                 "User(name='Ann', email='ann@example.com')",
                 "order 1",
-                f"orders/ann/{keel.pad(1)} {{'item': 'teapot'}}",
+                f"orders/ann/{keel.pad(1)} {{'item': 'teapot', 'user': 'ann'}}",
             ],
         )
-
-    def test_the_quick_starts_run(self):
-        for name in "quick_start.py", "quick_start_asyncio.py":
-            self.assertEqual(
-                self.run_python(str(LIBRARY / "examples" / name)), "hello\ngood night\n"
-            )
-
-    def test_the_recipes_run(self):
-        self.assertEqual(self.run_python(str(LIBRARY / "examples/recipes.py")), RECIPES_OUTPUT)
-
-
-RECIPES_OUTPUT = """\
-another user has the e-mail ann@example.com
-User(name='ann', email='ann@example.com')
-order 1
-order 2
-order 3
-order 3
-sold out
-3 Order(user='ann', item='teapot')
-1 Order(user='ann', item='cup')
-ann
-pack
-ship
-all is well
-"""

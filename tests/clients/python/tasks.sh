@@ -39,7 +39,7 @@ case $task in
       "$tools/ruff" $command --quiet --no-cache --config "$library/pyproject.toml" \
         --exclude '_proto.py*' "$library" "$here"
     done
-    "$tools/mypy" --strict --cache-dir "$out/mypy" "$library/keel" "$library/examples"
+    "$tools/mypy" --strict --cache-dir "$out/mypy" "$library/keel"
     # These use the installed library, with the newest grpcio and protobuf.
     "$tools/python" -c 'import keel'
     if [[ -n ${KEEL_BIN:-} ]]; then

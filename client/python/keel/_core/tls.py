@@ -131,5 +131,5 @@ def diagnose(address: Address, tls: Tls | None) -> KeelError | None:
     if not _speaks(address, not address.has_tls):
         return UnavailableError(f"{address}: the server is neither Keel nor etcd")
     if address.has_tls:
-        return TlsError(f"the server {address} does not speak TLS: connect without certificates")
+        return TlsError(f"the server {address} does not speak TLS: use http:// and no certificates")
     return TlsError(f"the server {address} requires TLS: give the client its CA certificate")

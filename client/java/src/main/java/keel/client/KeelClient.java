@@ -139,6 +139,9 @@ public final class KeelClient implements AutoCloseable {
    * another client has changed a key that the function has read, it runs again. So it should change
    * nothing outside the transaction. If it throws an exception, nothing is written.
    *
+   * <p>Only calls on the {@link Transaction} belong to it. A call on the client inside the function
+   * takes effect at once, and again in each run.
+   *
    * <pre>{@code
    * PendingNumber number = keel.transact(txn -> {
    *   txn.add("stock/tea", -1, Bounds.atLeast(0));

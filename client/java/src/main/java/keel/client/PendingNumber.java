@@ -25,7 +25,8 @@ public final class PendingNumber {
   }
 
   /**
-   * Returns a text that is stored as the number, padded to 20 digits. In JSON it must be a string.
+   * Returns a text that is stored as the number, padded to 20 digits. Inside a JSON value it stays
+   * a padded string, so the field must be a {@code String}.
    */
   public String text() {
     if (value != null) {

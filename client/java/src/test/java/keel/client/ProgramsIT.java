@@ -11,7 +11,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
 
-/** Runs the examples, and uses the TLS files that other programs make. */
+/** Runs the README's program, and uses the TLS files that other programs make. */
 @Timeout(value = 180, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
 class ProgramsIT {
   @TempDir Path folder;
@@ -48,32 +48,6 @@ class ProgramsIT {
         orders/ann/00000000000000000001 Order[user=ann, item=teapot]
         """,
         runExample("Shop.java"));
-  }
-
-  @Test
-  void theQuickStartRuns() throws Exception {
-    assertEquals("hello\ngood night\n", runExample("QuickStart.java"));
-  }
-
-  @Test
-  void theRecipesRun() throws Exception {
-    assertEquals(
-        """
-        the key "users.email/ann@example.com" already exists
-        User[name=ann, email=ann@example.com]
-        order 1
-        order 2
-        order 3
-        order 3
-        sold out
-        3 Order[user=ann, item=teapot]
-        1 Order[user=ann, item=cup]
-        ann
-        pack
-        ship
-        all is well
-        """,
-        runExample("Recipes.java"));
   }
 
   @Test

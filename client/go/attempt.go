@@ -122,8 +122,9 @@ func (c *Client) ask(to *member, m method, request, reply message) *attempt {
 		a.err = unmarshal(a.reply, reply)
 	}
 	// A client that only watches makes no call that would renew its token. If this login fails,
-	// only the next call tries again.
-	if a.outcome == tokenRefused && c.login.expire(a.token) {
+	// only the next call tries again. An unverified address may lead to another cluster, which would
+	// refuse every token.
+	if a.outcome == tokenRefused && c.pool.isVerified(to) && c.login.expire(a.token) {
 		c.tasks.start(func() { _ = c.login.await(c.tasks.ctx) })
 	}
 	return a

@@ -20,6 +20,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 )
 
@@ -249,4 +250,38 @@ func TestAWatchDropsAnIncompleteRevisionAndResumesAfterProgress(t *testing.T) {
 	equal(t, events, []Event{{KeyValue: KeyValue{Key: "a", ModRevision: 9}}, {KeyValue: KeyValue{Key: "b", ModRevision: 9}}})
 	_, err = watcher.Next()
 	failsWith(t, err, ErrPermissionDenied)
+}
+
+func TestAnUnverifiedAddressCannotCauseALogin(t *testing.T) {
+	stranger := (&fakeMember{put: failWith(errOldToken)}).start(t)
+	client := newClient(t, Config{Endpoints: []string{freeAddress()}, User: "ann"})
+	token := "valid"
+	client.login.token.Store(&token)
+	listed, err := client.dialer.newMember(endpoint{address: stranger.address})
+	succeeds(t, err)
+	defer listed.close()
+	waitFor(t, "the stranger refuses the token", func() bool {
+		return client.ask(listed, methodPut, &pb.PutRequest{}, &pb.PutResponse{}).outcome == tokenRefused
+	})
+	equal(t, client.login.token.Load(), &token)
+}
+
+func TestWatchesHaveAConnectionOfTheirOwn(t *testing.T) {
+	var sources sync.Map
+	note := func(ctx context.Context) error {
+		from, _ := peer.FromContext(ctx)
+		if _, isShared := sources.LoadOrStore(from.Addr.String(), true); isShared {
+			return errDenied
+		}
+		return nil
+	}
+	member := (&fakeMember{put: note, watch: func(_ *pb.WatchCreateRequest, stream grpc.ServerStream) error {
+		note(stream.Context())
+		return stream.SendMsg(&pb.WatchResponse{Created: true})
+	}}).start(t)
+	client := newClient(t, Config{Endpoints: []string{member.address}})
+	_, err := client.Watch(background, Prefix(""))
+	succeeds(t, err)
+	_, err = client.Put(background, "key", "")
+	succeeds(t, err)
 }

@@ -57,12 +57,13 @@ func New(config Config) (*Client, error) {
 		if slices.Contains(endpoints[:i], address) {
 			continue
 		}
-		conn, err := c.dialer.dial(address)
+		seed, err := c.dialer.newMember(address)
 		if err != nil {
 			c.Close()
 			return nil, errorf(ErrInvalidArgument, "invalid endpoint %q: %w", address, err)
 		}
-		c.pool.members = append(c.pool.members, &member{endpoint: address, conn: conn, isSeed: true, isVerified: true})
+		seed.isSeed, seed.isVerified = true, true
+		c.pool.members = append(c.pool.members, seed)
 	}
 	c.tasks.start(c.monitor)
 	return c, nil
@@ -87,7 +88,7 @@ func (c *Client) Close() error {
 		c.tasks.close()
 		c.closeSession(ctx)
 		for _, m := range c.pool.all() {
-			m.conn.Close()
+			m.close()
 		}
 	})
 	return nil

@@ -101,8 +101,13 @@ func (c *Config) complete() ([]endpoint, error) {
 	case c.User == "" && c.Password != "":
 		return nil, errorf(ErrInvalidArgument, "there is a password, but no user")
 	}
+	list := strings.Join(c.Endpoints, ",")
+	// This comes before the split, because a password may contain commas.
+	if strings.Contains(list, "@") {
+		return nil, errorf(ErrInvalidArgument, "invalid endpoint with an @: want HOST:PORT, and the login in User and Password")
+	}
 	var endpoints []endpoint
-	for _, text := range strings.Split(strings.Join(c.Endpoints, ","), ",") {
+	for _, text := range strings.Split(list, ",") {
 		parsed, err := parseEndpoint(text, c.requiresTLS || c.CAFile != "" || c.CertFile != "")
 		if err != nil {
 			return nil, err

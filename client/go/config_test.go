@@ -49,3 +49,9 @@ func TestAnUnusableTLSFileIsNamedAtOnce(t *testing.T) {
 		equal(t, strings.Contains(err.Error(), config.CAFile+config.CertFile), true)
 	}
 }
+
+func TestAnErrorDoesNotShowThePasswordInAnEndpoint(t *testing.T) {
+	_, err := New(Config{Endpoints: []string{"https://bob:secret,secret@a:1"}})
+	failsWith(t, err, ErrInvalidArgument)
+	equal(t, strings.Contains(err.Error(), "secret"), false)
+}

@@ -99,10 +99,7 @@ func (d *discovery) askStatus(m *member) {
 	if a.err == nil {
 		d.onStatus(m, &status, a.took)
 	}
-	p := &d.client.pool
-	p.mu.Lock()
-	isVerified := m.isVerified
-	p.mu.Unlock()
+	isVerified := d.client.pool.isVerified(m)
 	d.mu.Lock()
 	isDue := time.Since(d.listedAt) >= listGap
 	d.mu.Unlock()
@@ -156,8 +153,9 @@ func (d *discovery) onList(from *member, list *pb.MemberListResponse, isCurrent 
 		if slices.ContainsFunc(members, func(m *member) bool { return m.endpoint == address }) {
 			continue
 		}
-		if conn, err := d.client.dialer.dial(address); err == nil {
-			members = append(members, &member{endpoint: address, conn: conn, listedBy: cluster})
+		if m, err := d.client.dialer.newMember(address); err == nil {
+			m.listedBy = cluster
+			members = append(members, m)
 		}
 	}
 	p.members = members
@@ -171,14 +169,14 @@ func (d *discovery) onList(from *member, list *pb.MemberListResponse, isCurrent 
 	}
 }
 
-// retire closes the connection of a former member after its calls have had time to end. It reports
+// retire closes the connections of a former member after its calls have had time to end. It reports
 // false if the client is being closed. The caller holds the mutex of the pool.
 func (d *discovery) retire(m *member) bool {
 	tasks := d.client.tasks
 	d.client.pool.forgetLeader(m)
 	return tasks.start(func() {
 		tasks.sleep(tasks.ctx, d.client.config.Timeout)
-		m.conn.Close()
+		m.close()
 	})
 }
 

@@ -17,11 +17,13 @@ const (
 	downTimeMax = 5 * time.Second
 )
 
-// A member is one address of the cluster, with the connection to it.
+// A member is one address of the cluster, with the connections to it.
 type member struct {
 	endpoint
-	conn   *grpc.ClientConn
-	isSeed bool // The application has named this address.
+	conn *grpc.ClientConn
+	// A member limits the streams of a connection, so watches must not use up those of the calls.
+	watchConn *grpc.ClientConn
+	isSeed    bool // The application has named this address.
 	// uploadBytes is the size of the uploads in flight.
 	uploadBytes atomic.Int64
 
@@ -40,6 +42,11 @@ type member struct {
 	roundTrip      time.Duration // the shortest one so far
 	// The first unanswered probe was sent at probedAt, and its delay counts from busyUntil.
 	probedAt, busyUntil time.Time
+}
+
+func (m *member) close() {
+	m.conn.Close()
+	m.watchConn.Close()
 }
 
 func (m *member) isVoter() bool { return m.isVerified && !m.isLearner }
@@ -79,6 +86,12 @@ func (p *pool) voters() []*member {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return slices.DeleteFunc(slices.Clone(p.members), func(m *member) bool { return !m.isVoter() })
+}
+
+func (p *pool) isVerified(m *member) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return m.isVerified
 }
 
 func (p *pool) isSilent(m *member) bool {

@@ -39,6 +39,19 @@ type dialer struct {
 	newest atomic.Pointer[tls.Config]
 }
 
+func (d *dialer) newMember(at endpoint) (*member, error) {
+	conn, err := d.dial(at)
+	if err != nil {
+		return nil, err
+	}
+	watchConn, err := d.dial(at)
+	if err != nil {
+		conn.Close()
+		return nil, err
+	}
+	return &member{endpoint: at, conn: conn, watchConn: watchConn}, nil
+}
+
 // dial returns a channel to one member, which connects when it is used.
 func (d *dialer) dial(to endpoint) (*grpc.ClientConn, error) {
 	var security credentials.TransportCredentials = plainText{insecure.NewCredentials()}

@@ -39,7 +39,7 @@ func (c *Client) newWatchStream(ctx context.Context, at *member) *watchStream {
 // start sends the request that creates the watch.
 func (s *watchStream) start(request *pb.WatchCreateRequest) error {
 	context.AfterFunc(s.ctx, s.client.silence.guard(s))
-	stream, err := s.member.conn.NewStream(s.ctx, &grpc.StreamDesc{ClientStreams: true, ServerStreams: true}, methodWatch.path)
+	stream, err := s.member.watchConn.NewStream(s.ctx, &grpc.StreamDesc{ClientStreams: true, ServerStreams: true}, methodWatch.path)
 	if err != nil {
 		return err
 	}

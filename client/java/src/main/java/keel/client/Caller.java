@@ -9,9 +9,10 @@ import java.util.function.Supplier;
 import keel.client.internal.Dispatcher;
 
 /** Runs operations with one timeout, and either waits for them or returns futures. */
-record Caller(Dispatcher dispatcher, Threads threads, Values values, long timeoutUs) {
+record Caller(
+    Dispatcher dispatcher, Threads threads, OpenLeases leases, Values values, long timeoutUs) {
   Caller withTimeoutUs(long otherTimeoutUs) {
-    return new Caller(dispatcher, threads, values, otherTimeoutUs);
+    return new Caller(dispatcher, threads, leases, values, otherTimeoutUs);
   }
 
   <T> T call(Operation<T> operation) {

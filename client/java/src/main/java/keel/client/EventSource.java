@@ -3,6 +3,7 @@ package keel.client;
 import java.util.List;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
+import keel.client.internal.Time;
 import keel.client.internal.WatchStream;
 import keel.client.internal.etcdserverpb.RangeRequest;
 import keel.client.internal.etcdserverpb.WatchCreateRequest;
@@ -27,13 +28,20 @@ final class EventSource implements WatchStream.Sink {
   /** Opens a watch, and waits until a member has accepted it. */
   static Watch<Event> open(Caller caller, Range range, WatchOptions options) {
     RangeRequest keys = range.toPlainRequest("a watch");
+    long deadlineUs = Time.nowUs() + caller.timeoutUs();
+    long startRevision = options.startRevision;
+    if (startRevision == 0) {
+      // The member of the watch may be behind, so its own revision could bring changes of the past.
+      var read = RangeRequest.newBuilder().setKey(keys.getKey()).setCountOnly(true).build();
+      startRevision = caller.call(Operation.range(read)).getHeader().getRevision() + 1;
+    }
     var source =
         new EventSource(
-            caller,
+            caller.withTimeoutUs(Math.max(0, deadlineUs - Time.nowUs())),
             WatchCreateRequest.newBuilder()
                 .setKey(keys.getKey())
                 .setRangeEnd(keys.getRangeEnd())
-                .setStartRevision(options.startRevision)
+                .setStartRevision(startRevision)
                 .setPrevKv(options.hasPrevious)
                 .build());
     source.watch.onClose(source.stream::close);

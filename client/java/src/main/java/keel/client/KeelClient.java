@@ -226,11 +226,13 @@ public final class KeelClient implements AutoCloseable {
   }
 
   /**
-   * Ends all calls and watches, and frees the connections and threads. Leases and locks that are
-   * still open are no longer renewed, and expire.
+   * Revokes the open leases, and so gives up the locks and leaderships. It waits at most a second
+   * for that; a lease that it could not revoke expires by itself. Then it ends all calls and
+   * watches, and frees the connections and threads.
    */
   @Override
   public void close() {
+    caller.leases().close();
     caller.dispatcher().close();
     caller.threads().close();
   }

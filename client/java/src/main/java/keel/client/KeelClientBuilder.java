@@ -94,7 +94,8 @@ public final class KeelClientBuilder {
   public KeelClient build() {
     var dispatcher = new Dispatcher(toSettings(System.getenv()));
     return new KeelClient(
-        new Caller(dispatcher, new Threads(), new Values(codec), Time.toUs(timeout)));
+        new Caller(
+            dispatcher, new Threads(), new OpenLeases(), new Values(codec), Time.toUs(timeout)));
   }
 
   Settings toSettings(Map<String, String> environment) {
@@ -107,13 +108,20 @@ public final class KeelClientBuilder {
             || certificateFile != null
             || keyFile != null
             || !variables.flag("INSECURE_TRANSPORT", true);
+    String list =
+        endpoints != null
+            ? String.join(",", endpoints)
+            : variables.text("ENDPOINTS", DEFAULT_ENDPOINT);
+    // This comes before the split, because a password may contain commas.
+    if (list.contains("@")) {
+      throw new KeelException.InvalidArgument(
+          "invalid endpoint with an @: want HOST:PORT, and the user and password in login()");
+    }
     List<Endpoint> parsed =
-        (endpoints != null ? endpoints : List.of(variables.text("ENDPOINTS", DEFAULT_ENDPOINT)))
-            .stream()
-                .flatMap(list -> Arrays.stream(list.split(",")))
-                .filter(text -> !text.isBlank())
-                .map(text -> Endpoint.parse(text, tlsByDefault))
-                .toList();
+        Arrays.stream(list.split(","))
+            .filter(text -> !text.isBlank())
+            .map(text -> Endpoint.parse(text, tlsByDefault))
+            .toList();
     if (parsed.isEmpty()) {
       throw new KeelException.InvalidArgument("no endpoint is given: name at least one member");
     }

@@ -29,13 +29,27 @@ public final class Lease implements AutoCloseable {
   private final Duration ttl;
   private final Renewer renewer;
   private final AtomicBoolean isClosed = new AtomicBoolean();
+  private CompletableFuture<byte[]> revocation;
 
   private Lease(Caller caller, LeaseGrantResponse grant, long requestedUs) {
     this.caller = caller;
     this.id = grant.getID();
     this.ttl = Duration.ofSeconds(grant.getTTL());
     this.renewer = new Renewer(caller.dispatcher(), id, grant.getTTL(), requestedUs);
+  }
+
+  private Lease start() {
+    caller.leases().add(this);
+    renewer
+        .end()
+        .thenAccept(
+            reason -> {
+              if (reason instanceof KeelException.LeaseNotFound) {
+                caller.leases().remove(this);
+              }
+            });
     renewer.start();
+    return this;
   }
 
   static Lease grant(Caller caller, Duration ttl) {
@@ -49,7 +63,7 @@ public final class Lease implements AutoCloseable {
       // A grant that has waited for an election may leave no time for the first renewal.
       boolean isFresh = Time.nowUs() - requestedUs < TimeUnit.SECONDS.toMicros(reply.getTTL()) / 2;
       if (isFresh || grants == GRANTS_MAX) {
-        return new Lease(caller, reply, requestedUs);
+        return new Lease(caller, reply, requestedUs).start();
       }
     }
   }
@@ -96,20 +110,29 @@ public final class Lease implements AutoCloseable {
       return;
     }
     boolean wasAlive = isAlive();
-    renewer.stop();
-    var message = LeaseRevokeRequest.newBuilder().setID(id).build();
-    var request = new Request(Rpc.REVOKE, Request.Kind.REPEATABLE_WRITE, message);
     // The call goes on even if this thread is interrupted, so that a lock is released in any case.
-    var revocation =
-        caller.dispatcher().submit(request, Math.min(caller.timeoutUs(), Time.toUs(ttl)));
+    var revoked = revoke();
     try {
       if (wasAlive) {
-        Caller.await(revocation.reply());
+        Caller.await(revoked);
       }
     } catch (KeelException.LeaseNotFound | KeelException.Interrupted e) {
       LOG.debug("Lease {} is not revoked yet, or was gone: {}", Long.toHexString(id), e.toString());
     } catch (KeelException e) {
       LOG.warn("Lease {} was not revoked, and will expire: {}", Long.toHexString(id), e.toString());
     }
+  }
+
+  /** Stops the renewals and starts the revocation, unless that has been done. */
+  synchronized CompletableFuture<byte[]> revoke() {
+    if (revocation == null) {
+      renewer.stop();
+      var message = LeaseRevokeRequest.newBuilder().setID(id).build();
+      var request = new Request(Rpc.REVOKE, Request.Kind.REPEATABLE_WRITE, message);
+      long timeoutUs = Math.min(caller.timeoutUs(), Time.toUs(ttl));
+      revocation = caller.dispatcher().submit(request, timeoutUs).reply();
+      revocation.whenComplete((reply, error) -> caller.leases().remove(this));
+    }
+    return revocation;
   }
 }

@@ -37,17 +37,21 @@ final class LockQueue {
     long deadlineUs = Time.nowUs() + waitUs;
     Key.encode(name);
     byte[] bytes = caller.values().encode(value).toByteArray();
-    Lease lease = Lease.grant(caller, ttl);
     Optional<Turn> turn = Optional.empty();
-    try {
-      var queue = new LockQueue(caller, name, lease);
-      turn = queue.awaitTurn(queue.join(bytes), deadlineUs);
-      return turn;
-    } finally {
-      if (turn.isEmpty()) {
-        lease.close();
+    do {
+      Lease lease = Lease.grant(caller, ttl);
+      try {
+        var queue = new LockQueue(caller, name, lease);
+        turn = queue.awaitTurn(queue.join(bytes), deadlineUs);
+      } catch (KeelException.LeaseNotFound e) {
+        // A client that has lost its lease while waiting has held nothing, so it queues again.
+      } finally {
+        if (turn.isEmpty()) {
+          lease.close();
+        }
       }
-    }
+    } while (turn.isEmpty() && Time.nowUs() < deadlineUs);
+    return turn;
   }
 
   static Range rangeOf(CharSequence name) {
@@ -89,8 +93,7 @@ final class LockQueue {
       TxnResult seen = caller.call(Operation.commit(caller.values(), poll));
       if (!lease.isAlive()
           || seen.get(1).filter(own -> own.createRevision() == revision).isEmpty()) {
-        throw new KeelException.LeaseNotFound(
-            "the lease was lost while waiting for \"" + name + "\": try again");
+        throw new KeelException.LeaseNotFound("the lease was lost while waiting");
       }
       if (seen.get(0).isEmpty()) {
         return Optional.of(new Turn(key, revision, lease));
@@ -105,10 +108,11 @@ final class LockQueue {
 
   private void awaitChange(KeyValue previous, long seenRevision, long waitUs) {
     var options = WatchOptions.fromRevision(seenRevision + 1);
-    try (Watch<Event> watch = EventSource.open(caller, Range.key(previous.binaryKey()), options)) {
+    Caller hurried = caller.withTimeoutUs(waitUs);
+    try (Watch<Event> watch = EventSource.open(hurried, Range.key(previous.binaryKey()), options)) {
       watch.poll(Duration.of(waitUs, ChronoUnit.MICROS));
-    } catch (KeelException.Compacted e) {
-      // The caller looks at the queue again.
+    } catch (KeelException.Compacted | KeelException.Unavailable e) {
+      // The caller looks at the queue again, which works even if no stream is left for a watch.
     }
   }
 }

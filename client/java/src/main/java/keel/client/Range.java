@@ -2,6 +2,8 @@ package keel.client;
 
 import com.google.protobuf.ByteString;
 import java.util.Arrays;
+import java.util.function.Predicate;
+import java.util.function.UnaryOperator;
 import keel.client.internal.etcdserverpb.RangeRequest;
 
 /**
@@ -43,13 +45,7 @@ public final class Range {
   /** Returns the keys that begin with the prefix. The empty prefix stands for all keys. */
   public static Range prefix(CharSequence prefix) {
     ByteString begin = Key.bytesOf(prefix);
-    byte[] end = begin.toByteArray();
-    for (int i = end.length - 1; i >= 0; i--) {
-      if (++end[i] != 0) {
-        return new Range(begin, ByteString.copyFrom(Arrays.copyOf(end, i + 1)));
-      }
-    }
-    return new Range(begin, ZERO);
+    return new Range(begin, endOfPrefix(begin));
   }
 
   /** Returns the keys from {@code begin} up to {@code end}, which is excluded. */
@@ -92,6 +88,20 @@ public final class Range {
         + ", "
         + request.getRangeEnd().toStringUtf8()
         + ")";
+  }
+
+  /** Returns this range with the keys that define it replaced. A prefix stays a prefix. */
+  Range mapKeys(UnaryOperator<ByteString> replace) {
+    ByteString begin = replace.apply(request.getKey());
+    boolean isPrefix = request.getRangeEnd().equals(endOfPrefix(request.getKey()));
+    ByteString end = isPrefix ? endOfPrefix(begin) : replace.apply(request.getRangeEnd());
+    return new Range(
+        request.toBuilder().setKey(begin).setRangeEnd(end), replace.apply(after), pageSize);
+  }
+
+  /** Returns whether any of the keys that define this range passes the test. */
+  boolean mentions(Predicate<ByteString> test) {
+    return test.test(request.getKey()) || test.test(request.getRangeEnd()) || test.test(after);
   }
 
   /** Returns the request for all keys of the range. */
@@ -143,6 +153,16 @@ public final class Range {
 
   static int compare(ByteString a, ByteString b) {
     return ByteString.unsignedLexicographicalComparator().compare(a, b);
+  }
+
+  private static ByteString endOfPrefix(ByteString prefix) {
+    byte[] end = prefix.toByteArray();
+    for (int i = end.length - 1; i >= 0; i--) {
+      if (++end[i] != 0) {
+        return ByteString.copyFrom(Arrays.copyOf(end, i + 1));
+      }
+    }
+    return ZERO;
   }
 
   private static Range empty() {

@@ -8,7 +8,6 @@ import java.util.function.Function;
 import keel.client.internal.Time;
 import keel.client.internal.api.TxnRequest;
 import keel.client.internal.api.TxnResponse;
-import keel.client.internal.etcdserverpb.RangeRequest;
 
 /**
  * The store as the function of {@link KeelClient#transact} sees it. Reads see one revision and the
@@ -45,12 +44,11 @@ public final class Transaction {
 
   /** Reads a range. A put or a delete in the part that it returns is a conflict. */
   public List<KeyValue> list(Range range) {
-    RangeRequest request = range.toRequest();
-    if (request.getRevision() != 0) {
+    if (range.toRequest().getRevision() != 0) {
       throw new KeelException.InvalidArgument(
           "a transaction reads at its own revision: use the client to read at another one");
     }
-    return workspace().read(request).stream().map(entry -> new KeyValue(entry, values)).toList();
+    return workspace().read(range).stream().map(entry -> new KeyValue(entry, values)).toList();
   }
 
   /** Writes a key. Unlike the client's put, this keeps the key's TTL or lease. */

@@ -101,16 +101,12 @@ final class Workspace {
   }
 
   /** Reads a key or range as it would be after the writes so far. */
-  List<KeyValue> read(RangeRequest wanted) {
-    if (findPlaceholder(wanted.getKey()) >= 0 || findPlaceholder(wanted.getRangeEnd()) >= 0) {
+  List<KeyValue> read(Range wanted) {
+    if (wanted.mentions(key -> findPlaceholder(key) >= 0)) {
       makeNumbersLocal();
     }
     NavigableMap<ByteString, Change> changes = replay();
-    RangeRequest request =
-        wanted.toBuilder()
-            .setKey(fillInSums(wanted.getKey()))
-            .setRangeEnd(fillInSums(wanted.getRangeEnd()))
-            .build();
+    RangeRequest request = wanted.mapKeys(this::fillInSums).toRequest();
     for (Map.Entry<ByteString, Change> entry : changes.entrySet()) {
       if (makeReadable(entry.getKey(), entry.getValue(), request)) {
         return read(wanted);

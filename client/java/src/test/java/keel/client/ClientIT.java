@@ -119,6 +119,41 @@ class ClientIT {
   }
 
   @Test
+  void aWaiterThatLosesItsPlaceQueuesAgain() {
+    try (Lock lock = keel.lock("again", LONG);
+        Watch<Event> queue = keel.watch(Range.prefix("again/"))) {
+      var waiting = keel.async().lock("again", LONG);
+      keel.delete(queue.iterator().next().entry().key());
+      lock.close();
+      try (Lock next = waiting.join()) {
+        assertTrue(keel.commit(Txn.when(next.held())).succeeded());
+      }
+    }
+  }
+
+  @Test
+  void theWordsInAKeyDoNotChangeTheKindOfAnError() {
+    for (String key : List.of("authentication failed", "future revision")) {
+      assertThrows(KeelException.OutOfRange.class, () -> keel.add(key, 1, Bounds.atMost(0)));
+    }
+  }
+
+  @Test
+  void aRangeMayEndInAPendingNumber() {
+    keel.put("o.counter", 8);
+    keel.put("o/" + Key.pad(8), "before");
+    keel.put("o/" + Key.pad(10), "after");
+    keel.transactWithoutResult(
+        txn -> {
+          String key = "o/" + txn.add("o.counter", 1);
+          txn.put(key + "/a", "own");
+          String own = "o/" + Key.pad(9) + "/a=own";
+          assertEquals("[" + own + "]", show(txn.list(Range.prefix(key))));
+          assertEquals("[" + own + "]", show(txn.list(Range.prefix("o/").after(key).limit(1))));
+        });
+  }
+
+  @Test
   void aLostLockFailsTheTransactionThatChecksIt() {
     try (Lock lock = keel.lock("fence", LONG)) {
       assertThrows(

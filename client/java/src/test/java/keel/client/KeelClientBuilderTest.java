@@ -1,6 +1,7 @@
 package keel.client;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 
 import java.util.List;
@@ -27,6 +28,13 @@ class KeelClientBuilderTest {
   @Test
   void aClientWithEndpointsReadsNoVariables() {
     assertEquals("", KeelClient.builder().endpoints("b").toSettings(VARIABLES).user());
+  }
+
+  @Test
+  void anErrorDoesNotShowThePasswordInAnEndpoint() {
+    var builder = KeelClient.builder().endpoints("https://bob:secret,secret@a:1");
+    var error = assertThrows(KeelException.InvalidArgument.class, builder::build);
+    assertFalse(error.getMessage().contains("secret"));
   }
 
   @Test

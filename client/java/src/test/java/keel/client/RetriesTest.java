@@ -3,16 +3,21 @@ package keel.client;
 import static org.junit.jupiter.api.Assertions.assertDoesNotThrow;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertInstanceOf;
+import static org.junit.jupiter.api.Assertions.assertNotEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import com.google.protobuf.ByteString;
+import io.grpc.Grpc;
 import io.grpc.Status;
 import java.io.IOException;
+import java.time.Duration;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;
 import keel.client.internal.etcdserverpb.AuthenticateResponse;
+import keel.client.internal.etcdserverpb.LeaseGrantResponse;
+import keel.client.internal.etcdserverpb.LeaseRevokeRequest;
 import keel.client.internal.etcdserverpb.PutResponse;
 import keel.client.internal.etcdserverpb.ResponseHeader;
 import keel.client.internal.etcdserverpb.WatchRequest;
@@ -162,6 +167,46 @@ class RetriesTest {
       }
       assertThrows(KeelException.Compacted.class, changes::hasNext);
     }
+  }
+
+  @Test
+  void aWatchStartsAfterAReadAndOutlastsARateLimit() throws Exception {
+    var opening = keel.async().watch(Range.prefix(""));
+    var created = WatchResponse.newBuilder().setCreated(true);
+    var stream = member.next("Watch");
+    assertEquals(1, WatchRequest.parseFrom(stream.bytes()).getCreateRequest().getStartRevision());
+    stream.send(created.build());
+    try (Watch<Event> watch = opening.join()) {
+      stream.fail(Status.UNAVAILABLE, "etcdserver: no leader");
+      var refusal = created.clone().setCanceled(true);
+      for (int i = 0; i < 6; i++) {
+        member.next("Watch").send(refusal.setCancelReason("etcdserver: too many requests").build());
+      }
+      stream = member.next("Watch");
+      stream.send(created.build());
+      stream.send(events(5, "a").build());
+      assertEquals("a", watch.iterator().next().entry().key());
+    }
+  }
+
+  @Test
+  void watchesHaveAConnectionOfTheirOwn() throws Exception {
+    keel.async().watch(Range.prefix(""));
+    keel.async().put("k", "v");
+    assertNotEquals(
+        member.next("Watch").call().getAttributes().get(Grpc.TRANSPORT_ATTR_REMOTE_ADDR),
+        member.next("Put").call().getAttributes().get(Grpc.TRANSPORT_ATTR_REMOTE_ADDR));
+  }
+
+  @Test
+  void closingAClientRevokesItsLeasesEvenOnAnInterruptedThread() throws Exception {
+    var granting = keel.async().lease(Duration.ofMinutes(10));
+    member.next("LeaseGrant").reply(LeaseGrantResponse.newBuilder().setID(7).setTTL(600).build());
+    granting.join();
+    Thread.currentThread().interrupt();
+    keel.close();
+    assertTrue(Thread.interrupted());
+    assertEquals(7, LeaseRevokeRequest.parseFrom(member.next("LeaseRevoke").bytes()).getID());
   }
 
   private static WatchResponse.Builder events(long revision, String key) {

@@ -32,24 +32,27 @@ final class Errors {
   /** Returns the exception for an error that a member has sent. */
   static KeelException toException(Status status, Rpc rpc, Member member) {
     String text = textOf(status);
-    if (text.contains("authentication failed")) {
+    // Some messages end with a quoted key, which may contain any words.
+    String words = text.split("\"", 2)[0];
+    if (words.contains("authentication failed")) {
       return new KeelException.Denied("the login failed: check the user and password: " + text);
     }
-    if (text.contains("user name is empty")) {
+    if (words.contains("user name is empty")) {
       return new KeelException.Denied(
           "the cluster needs a login: set a user and password: " + text);
     }
-    if (text.contains("revision has been compacted")) {
+    if (words.contains("revision has been compacted")) {
       return new KeelException.Compacted(text);
     }
-    if (text.contains("requested lease not found")) {
+    if (words.contains("requested lease not found")) {
       return new KeelException.LeaseNotFound(text);
     }
-    if (text.contains("too many operations in txn")) {
+    if (words.contains("too many operations in txn")) {
       return new KeelException.InvalidArgument(
           text + ": split the transaction, or raise the server's --max-txn-ops");
     }
-    if (text.contains("message larger than max") || text.contains("not a decimal 64-bit number")) {
+    if (words.contains("message larger than max")
+        || words.contains("not a decimal 64-bit number")) {
       return new KeelException.InvalidArgument(text);
     }
     return switch (status.getCode()) {
@@ -57,7 +60,7 @@ final class Errors {
       case PERMISSION_DENIED, UNAUTHENTICATED -> new KeelException.Denied(text);
       case ALREADY_EXISTS -> new KeelException.AlreadyExists(text);
       case OUT_OF_RANGE ->
-          text.contains("future revision") || rpc != Rpc.KEEL_TXN
+          words.contains("future revision") || rpc != Rpc.KEEL_TXN
               ? new KeelException.InvalidArgument(text)
               : new KeelException.OutOfRange(text);
       case UNIMPLEMENTED ->

@@ -10,6 +10,8 @@ final class Member {
 
   final Endpoint endpoint;
   final Connection connection;
+  // A member limits the streams of a connection, so watches must not use up those of the calls.
+  final Connection watchConnection;
   // The application has named this endpoint.
   final boolean isSeed;
   // The newest member list names this endpoint.
@@ -33,9 +35,10 @@ final class Member {
 
   private int failures;
 
-  Member(Endpoint endpoint, Connection connection, boolean isSeed) {
+  Member(Endpoint endpoint, Loop loop, TlsFiles tls, boolean isSeed) {
     this.endpoint = endpoint;
-    this.connection = connection;
+    this.connection = new Connection(endpoint, loop, tls);
+    this.watchConnection = new Connection(endpoint, loop, tls);
     this.isSeed = isSeed;
   }
 
@@ -66,6 +69,7 @@ final class Member {
   /** Records the end of a request. A member that cannot be reached is avoided for a while. */
   void noteResult(Status status) {
     connection.isHostUnknown = Errors.isUnknownHost(status);
+    watchConnection.isHostUnknown = connection.isHostUnknown;
     if (status.isOk() || Outcome.of(status, true).isRefusal()) {
       hasAnswered = true;
       failure = null;

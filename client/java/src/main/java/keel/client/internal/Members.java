@@ -8,6 +8,7 @@ import java.util.List;
 import java.util.concurrent.ThreadLocalRandom;
 import java.util.function.Predicate;
 import java.util.stream.Collectors;
+import java.util.stream.Stream;
 import keel.client.KeelException;
 
 /** The members that the client knows, and the choice among them. */
@@ -124,7 +125,10 @@ final class Members {
 
   /** Begins to close all channels, and returns them. */
   List<ManagedChannel> close() {
-    return all.stream().flatMap(member -> member.connection.close().stream()).toList();
+    return all.stream()
+        .flatMap(member -> Stream.of(member.connection, member.watchConnection))
+        .flatMap(connection -> connection.close().stream())
+        .toList();
   }
 
   private static String describe(Member member) {
@@ -136,7 +140,7 @@ final class Members {
 
   private void add(Endpoint endpoint, boolean isSeed) {
     if (all.stream().noneMatch(member -> member.endpoint.equals(endpoint))) {
-      all.add(new Member(endpoint, new Connection(endpoint, loop, tls), isSeed));
+      all.add(new Member(endpoint, loop, tls, isSeed));
     }
   }
 }

@@ -38,7 +38,7 @@ enum Outcome {
     if (!wasSent || text.startsWith("HTTP status code 404")) {
       return UNSENT;
     }
-    if (NOT_DONE_ERRORS.stream().anyMatch(text::startsWith)) {
+    if (isNotDone(text)) {
       return NOT_DONE;
     }
     if (text.startsWith("etcdserver: session not found")) {
@@ -53,6 +53,10 @@ enum Outcome {
           REFUSED_AT_ENTRY;
       default -> REFUSED;
     };
+  }
+
+  static boolean isNotDone(String error) {
+    return NOT_DONE_ERRORS.stream().anyMatch(error::startsWith);
   }
 
   boolean isRefusal() {

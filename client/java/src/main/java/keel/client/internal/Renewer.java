@@ -52,7 +52,7 @@ public final class Renewer implements Dispatcher.Task {
 
   /** Stops the renewals. */
   public void stop() {
-    var closed = new KeelException.Closed("the lease is closed");
+    var closed = new KeelException.Closed("the lease or its client is closed");
     end.complete(closed);
     dispatcher.loop.post(() -> fail(closed));
   }

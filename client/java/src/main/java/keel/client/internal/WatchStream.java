@@ -59,7 +59,7 @@ public final class WatchStream implements Dispatcher.Task {
     void onEnd(KeelException error);
   }
 
-  /** Creates a watch that fails unless a member accepts it within the timeout. */
+  /** Creates a watch with a start revision. It fails unless a member accepts it in time. */
   public WatchStream(Dispatcher dispatcher, WatchCreateRequest request, long timeoutUs, Sink sink) {
     this.dispatcher = dispatcher;
     this.request = request;
@@ -193,7 +193,7 @@ public final class WatchStream implements Dispatcher.Task {
 
     Stream(Member member) {
       this.member = member;
-      this.call = member.connection.newCall(Rpc.WATCH, CallOptions.DEFAULT);
+      this.call = member.watchConnection.newCall(Rpc.WATCH, CallOptions.DEFAULT);
     }
 
     void start(byte[] create) {
@@ -266,9 +266,6 @@ public final class WatchStream implements Dispatcher.Task {
         onCanceled(reply);
       } else if (reply.getCreated()) {
         isCreated = true;
-        if (nextRevision == 0) {
-          advance(reply.getHeader().getRevision());
-        }
         if (!isEstablished) {
           isEstablished = true;
           sink.onEstablished();
@@ -299,14 +296,15 @@ public final class WatchStream implements Dispatcher.Task {
     }
 
     private void onCanceled(WatchResponse reply) {
-      String reason = reply.getCancelReason();
+      // The reason may be the text of a gRPC error, with its code in front.
+      String reason = reply.getCancelReason().replaceFirst("^rpc error: code = \\w+ desc = ", "");
       if (reply.getCompactRevision() != 0) {
         fail(
             new KeelException.Compacted(
                 ("the watch needs revision %d, but all below %d are compacted: read the keys again,"
                         + " and watch from the revision after that read")
                     .formatted(nextRevision, reply.getCompactRevision())));
-      } else if (dispatcher.login.noteRefusal(reason, login)) {
+      } else if (Outcome.isNotDone(reason) || dispatcher.login.noteRefusal(reason, login)) {
         reopen();
       } else if (reason.matches("(?s).*(permission denied|auth|user name is empty).*")) {
         fail(

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import base64
 import collections.abc
 import dataclasses
 import datetime
@@ -22,6 +23,7 @@ from ._number import Number
 T = TypeVar("T")
 
 _INTEGER = re.compile(rb"-?[0-9]+")
+_FRACTION = re.compile(r"(?<=\.)[0-9]+")
 _UNIONS = (typing.Union, getattr(types, "UnionType", typing.Union))
 _TIMES = (datetime.date, datetime.time)
 _TEXTS = (uuid.UUID, decimal.Decimal)
@@ -73,6 +75,8 @@ def _to_json(value: Any) -> Any:
         return value.isoformat()
     if isinstance(value, (Number, *_TEXTS)):
         return str(value)
+    if isinstance(value, (bytes, bytearray)):
+        return base64.b64encode(value).decode()
     if isinstance(value, (set, frozenset)):
         return sorted(value)
     raise TypeError(f"{type(value).__name__} has no JSON form; use a dataclass, a dict or bytes")
@@ -164,7 +168,12 @@ def _from_json_scalar(value: Any, kind: Any) -> Any:
     if kind is float:
         return float(_expect(value, float, int))
     if issubclass(kind, _TIMES):
-        return kind.fromisoformat(_expect(value, str).replace("Z", "+00:00"))
+        # Go writes up to nine digits of a second, but Python before 3.11 reads only three or six.
+        text = _FRACTION.sub(lambda digits: digits[0][:6].ljust(6, "0"), _expect(value, str))
+        return kind.fromisoformat(text.replace("Z", "+00:00"))
+    if kind in (bytes, bytearray):
+        # Go writes an empty slice as null.
+        return kind(base64.b64decode("" if value is None else _expect(value, str), validate=True))
     if issubclass(kind, _TEXTS):
         return kind(str(value))
     if issubclass(kind, enum.Enum):

@@ -57,6 +57,17 @@ async def acquire(
     """Joins the queue, and waits until all earlier contenders have left it."""
     queue, wait_s = _queue_of(name), to_wait(wait)
     deadline = math.inf if wait_s is None else time.monotonic() + wait_s
+    while True:
+        # A contender that has lost its lease while waiting has held nothing, so it queues again.
+        with contextlib.suppress(LeaseNotFoundError):
+            return await _queue_once(store, queue, value, ttl, deadline)
+        if time.monotonic() >= deadline:
+            raise WaitTimeoutError(f"the lease was lost, and the time to wait for {name!r} is over")
+
+
+async def _queue_once(
+    store: Store, queue: Range, value: object, ttl: Duration, deadline: float
+) -> Turn:
     keeper = await grant(store, ttl)
     try:
         key = queue.begin + b"%x" % keeper.id

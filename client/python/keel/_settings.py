@@ -49,9 +49,14 @@ class Address(NamedTuple):
     @classmethod
     def parse(cls, text: str, has_tls: bool) -> Address:
         """Parses an endpoint. `has_tls` applies if it has no scheme."""
+        if "@" in str(text):
+            raise InvalidArgumentError(
+                f"invalid endpoint '...@{str(text).rpartition('@')[2]}': "
+                "pass the user and the password separately"
+            )
         try:
             url = urlsplit(text if "://" in text else f"{'https' if has_tls else 'http'}://{text}")
-            is_bare = not (url.path.strip("/") or url.query or url.username or " " in text)
+            is_bare = not (url.path.strip("/") or url.query or " " in text)
             if url.scheme in ("http", "https") and url.hostname and url.port != 0 and is_bare:
                 return cls(url.hostname, url.port or _DEFAULT_PORT, url.scheme == "https")
         except (ValueError, TypeError):
@@ -139,7 +144,9 @@ def make_settings(
         elif password is None:
             password = _read_variable("PASSWORD")
     if isinstance(endpoints, str):
-        endpoints = [text.strip() for text in endpoints.split(",") if text.strip()]
+        # An error must not show a part of a password that has a comma.
+        texts = [endpoints] if "@" in endpoints else endpoints.split(",")
+        endpoints = [text.strip() for text in texts if text.strip()]
     if not isinstance(tls, (Tls, type(None))):
         raise InvalidArgumentError(f"invalid tls {tls!r}: want keel.Tls(ca, cert, key)")
     seeds = tuple(dict.fromkeys(Address.parse(text, tls is not None) for text in endpoints))

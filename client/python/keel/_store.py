@@ -31,6 +31,10 @@ from ._settings import Duration, Settings, to_timeout
 
 T = TypeVar("T")
 
+# An engine stops within about two seconds, unless it needs a lock of the code that a signal handler
+# has interrupted. It then stops after the handler.
+_CLOSE_WAIT_S = 10.0
+
 
 class Store:
     """Any thread may use it. It starts an engine at its first use, and again after a fork."""
@@ -62,9 +66,9 @@ class Store:
         engine = self._engine
         if engine is not None and not engine.thread.is_inherited:
             engine.post(engine.close)
-            await self.waiter.wait(engine.thread.stopped)
-            engine.thread.join()
-            self._finalizer()
+            if await self.waiter.wait(engine.thread.stopped, _CLOSE_WAIT_S):
+                engine.thread.join()
+                self._finalizer()
 
     def timeout_s(self, timeout: Duration | None) -> float:
         return self.settings.timeout_s if timeout is None else to_timeout(timeout)

@@ -11,7 +11,7 @@ from ._codec import decode
 from ._core.waiting import run_blocking
 from ._entries import Entry
 from ._errors import ConflictError, UnavailableError
-from ._keys import Key, Range, check_integer, encode_key, narrow, to_bytes
+from ._keys import Key, Range, check_integer, encode_key, narrow, prefix, to_bytes
 from ._number import Number
 from ._operations import LeaseOrId, make_add, make_put
 from ._settings import Duration
@@ -110,6 +110,11 @@ class _Transaction:
             check_integer(limit, "limit", 0)
         if not isinstance(keys, Range):
             keys = await workspace.resolve(to_bytes(keys))
+        elif keys.end == prefix(keys.begin).end:
+            # The end of a prefix may have a placeholder with a changed last letter.
+            keys = prefix(await workspace.resolve(keys.begin))
+        else:
+            keys = Range(await workspace.resolve(keys.begin), await workspace.resolve(keys.end))
         if after is not None:
             after = await workspace.resolve(to_bytes(after))
         kvs = await workspace.scan(narrow(keys, after, reverse), reverse, limit)

@@ -10,12 +10,13 @@ import keel
 
 LIBRARY = pathlib.Path(__file__).resolve().parents[1]
 ROOT = LIBRARY.parents[1]
+KEELD = pathlib.Path(os.environ.get("KEEL_BIN", ROOT / "build/bin"), "keeld")
 sys.path.append(str(ROOT / "tests/support"))
 
 from adaptive_timeout import wait_for  # noqa: E402
 from cluster import Cluster  # noqa: E402
 
-__all__ = ["LIBRARY", "ServerTest", "wait_for"]
+__all__ = ["KEELD", "LIBRARY", "Cluster", "ServerTest", "wait_for"]
 
 
 class ServerTest(unittest.TestCase):
@@ -23,7 +24,7 @@ class ServerTest(unittest.TestCase):
 
     @classmethod
     def setUpClass(cls):
-        cluster = Cluster(pathlib.Path(os.environ.get("KEEL_BIN", ROOT / "build/bin"), "keeld"), 1)
+        cluster = Cluster(KEELD, 1)
         cls.member = cluster.__enter__().members[0]
         cls.addClassCleanup(cluster.close)
 

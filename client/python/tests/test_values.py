@@ -53,6 +53,14 @@ class ValuesTest(unittest.TestCase):
         basket = Basket([Item("cup")], {3: 1.5}, datetime.datetime(2024, 5, 6, 7, 8))
         self.assertEqual(decode(b"k", encode(basket), Basket), basket)
 
+    def test_times_and_bytes_in_json_are_read_and_written_as_in_go(self):
+        for fraction, microseconds in ("123456789", 123456), ("5", 500000):
+            time = decode(b"k", f'"2024-05-06T07:08:09.{fraction}Z"'.encode(), datetime.datetime)
+            self.assertEqual(time.microsecond, microseconds)
+        self.assertEqual(encode([b"\xff\0"]), b'["/wA="]')
+        self.assertEqual(decode(b"k", b'["/wA=",null]', list[bytes]), [b"\xff\0", b""])
+        self.assertRaises(keel.DecodeError, decode, b"k", b'["?"]', list[bytes])
+
     def test_a_reader_ignores_unknown_fields_and_keeps_defaults(self):
         self.assertEqual(decode(b"k", b'{"items":null,"new":1}', Basket), Basket([]))
 
@@ -87,6 +95,12 @@ class SettingsTest(unittest.TestCase):
         with self.assertRaisesRegex(keel.TlsError, "absent.pem"):
             keel.Client("a", tls=keel.Tls("absent.pem"))
 
+    def test_an_invalid_endpoint_does_not_show_its_password(self):
+        for endpoints in "https://bob:secret@h:1", "bob:secret,secret@h:1", [":secret@h:1"]:
+            with self.assertRaisesRegex(keel.InvalidArgumentError, "@h:1") as caught:
+                keel.Client(endpoints)
+            self.assertNotRegex(str(caught.exception), "bob|secret")
+
     def test_only_a_client_without_endpoints_reads_the_variables(self):
         variables = {"KEELCTL_ENDPOINTS": "", "ETCDCTL_ENDPOINTS": "a,b", "KEELCTL_USER": "u:p:q"}
         with mock.patch.dict(os.environ, variables, clear=True):
@@ -99,13 +113,13 @@ class SettingsTest(unittest.TestCase):
 class CoreTest(unittest.TestCase):
     def test_a_session_acknowledges_nothing_beyond_a_running_write(self):
         session = Session(7)
-        sequences = list(iter(session.take, 0))
-        self.assertEqual(len(sequences), 1000)
-        for sequence in sequences[1:]:
-            session.release(sequence)
-        self.assertEqual((dict(session.describe(1))["keel-acknowledged"], session.take()), ("0", 0))
-        session.release(1)
-        self.assertEqual(dict(session.describe(session.take()))["keel-acknowledged"], "1000")
+        self.assertEqual([session.take(write) for write in range(1001)], [*range(1, 1001), 0])
+        for write in range(1, 1000):
+            session.release(write)
+        self.assertEqual(dict(session.describe(1))["keel-acknowledged"], "0")
+        self.assertEqual(session.take("next"), 0)
+        session.release(0)
+        self.assertEqual(dict(session.describe(session.take("next")))["keel-acknowledged"], "1000")
 
     def test_calls_that_waited_for_one_election_hardly_raise_the_delay(self):
         latency = Latency(0.05)

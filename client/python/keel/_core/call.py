@@ -43,10 +43,18 @@ class Call:
     def is_repeatable(self) -> bool:
         return self.session is not None or not self.method.writes or self.method.is_idempotent
 
+    def join_session(self, session: Session, has_waited: bool = False) -> bool:
+        """Takes a sequence if there is room. After an interrupt, `finish` still releases it."""
+        self.session = session
+        self.sequence = session.take(self, has_waited)
+        if not self.sequence:
+            self.session = None
+        return self.sequence != 0
+
     def leave_session(self) -> None:
-        session, self.session = self.session, None
-        if session is not None:
-            session.release(self.sequence)
+        if (session := self.session) is not None:
+            session.release(self)
+            self.session = None
 
     def finish(self, reply: bytes = b"", error: BaseException | None = None) -> None:
         if not self.done.is_set:
@@ -144,9 +152,7 @@ class Retrier:
             session = engine.session
             if session is None:
                 await engine.prepare(needs_session=True)
-            elif sequence := session.take(has_waited):
-                call.session, call.sequence = session, sequence
-            else:
+            elif not call.join_session(session, has_waited):
                 await session.wait_for_room()
                 has_waited = True
         self._send(engine.members.pick(time.monotonic(), avoid=self._failed_at))

@@ -14,7 +14,7 @@ from .._errors import InvalidArgumentError, KeelError, TlsError, UnavailableErro
 from .._settings import Address
 from .failure import Failure, Outcome
 from .members import Member
-from .methods import MEMBER_LIST, STATUS
+from .methods import AUTH_STATUS, MEMBER_LIST, STATUS
 from .tls import diagnose
 from .waiting import ASYNCIO, SharedTask, Signal
 
@@ -109,7 +109,19 @@ class Discovery:
         finally:
             self._querying.remove(member)
 
+    async def _may_get_token(self, member: Member) -> bool:
+        """Tries to learn the cluster of an advertised address without showing it the token."""
+        reply = await self._engine.query(
+            member, AUTH_STATUS, pb.StatusRequest(), _QUERY_TIMEOUT_S, sends_token=False
+        )
+        if isinstance(reply, Failure):
+            return reply.is_answer  # This server can be identified only with the token.
+        return reply.header.cluster_id == self._members.cluster_id
+
     async def _query(self, member: Member) -> None:
+        is_stranger = self._engine.settings.user and not self._members.belongs(member)
+        if is_stranger and not await self._may_get_token(member):
+            return
         began = time.monotonic()
         timeout_s = _QUERY_TIMEOUT_S
         if not self.connected.is_set:

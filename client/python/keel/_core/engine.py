@@ -39,6 +39,8 @@ _log = logging.getLogger("keel")
 _LINGER_S = 0.25
 # A lease that cannot be revoked within this time is left to expire.
 _CLOSE_TIMEOUT_S = 1.0
+# If something other than etcd has refused a session as unimplemented, the client asks again.
+_NO_SESSION_S = 0.1
 
 
 class Engine:
@@ -126,10 +128,7 @@ class Engine:
         if self.is_etcd or not call.method.writes:
             return True
         session = self.session
-        if session is None or not (sequence := session.take()):
-            return False
-        call.session, call.sequence = session, sequence
-        return True
+        return session is not None and call.join_session(session)
 
     def make_attempt(self, call: Call, member: Member) -> Attempt:
         metadata = () if call.method is AUTHENTICATE else self.login.metadata
@@ -137,7 +136,7 @@ class Engine:
             metadata += call.session.describe(call.sequence)
         connection = self.connector.connect(member.address)
         attempt = Attempt(connection, call.method.path, call.request, metadata)
-        if self.is_etcd:
+        if call.session is None:
             attempt.is_repeatable = call.is_repeatable
         return attempt
 
@@ -210,8 +209,11 @@ class Engine:
                 ASYNCIO, OPEN_SESSION, pb.OpenRequest(), self.settings.timeout_s
             )
             self.session = Session(reply.session)
-        except UnsupportedError:
+        except UnsupportedError as error:
             self.is_etcd = True
+            # A proxy's 404 has the same code, but not etcd's words.
+            if "unknown service" not in str(error):
+                self.loop.call_later(_NO_SESSION_S, setattr, self, "is_etcd", False)
 
     def forget_session(self, session: Session | None) -> None:
         if session is not None and session is self.session:
@@ -219,11 +221,17 @@ class Engine:
             session.wake(everyone=True)
 
     async def query(
-        self, member: Member, method: Method[Reply], request: pb.Message, timeout_s: float
+        self,
+        member: Member,
+        method: Method[Reply],
+        request: pb.Message,
+        timeout_s: float,
+        sends_token: bool = True,
     ) -> Reply | Failure:
         """Sends one attempt to one member."""
         connection = self.connector.connect(member.address)
-        attempt = Attempt(connection, method.path, request.SerializeToString(), self.login.metadata)
+        metadata = self.login.metadata if sends_token else ()
+        attempt = Attempt(connection, method.path, request.SerializeToString(), metadata)
         ended = Signal()
         attempt.start(ended.set, timeout_s)
         await ASYNCIO.wait(ended)
@@ -233,7 +241,8 @@ class Engine:
             return method.reply.FromString(attempt.reply)
         if failure.outcome is Outcome.NEEDS_LOGIN:
             # Only a token that has expired is renewed here; a call reports a failed first login.
-            if attempt.metadata and not self.login.is_needed:
+            # A member of another cluster would refuse every token.
+            if metadata and not self.login.is_needed and self.members.belongs(member):
                 self.login.note_refusal(attempt.metadata)
                 self.login.task.start()
         elif not failure.is_answer and not failure.is_from_server:

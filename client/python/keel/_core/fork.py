@@ -17,6 +17,7 @@ import weakref
 from typing import Callable, Protocol
 
 _WAIT_S_MAX = 2.0
+_BRIEF_WAIT_S = 0.05
 # Linux shows the first 15 characters of a thread's name.
 _GRPC_THREADS = ("grpc", "event_engine", "lifeguard", "timer_manager", "default-ex", "resolver-ex")
 
@@ -37,6 +38,8 @@ class Inheritable(Protocol):
 lock = threading.RLock()
 participants: weakref.WeakSet[Participant] = weakref.WeakSet()
 threads: weakref.WeakSet[Inheritable] = weakref.WeakSet()
+# Another library's channel keeps gRPC running. Long waits are useless then, and cost leases.
+_did_grpc_stop = True
 
 
 def _has_grpc_stopped() -> bool:
@@ -49,18 +52,21 @@ def _has_grpc_stopped() -> bool:
     return not any(name.startswith(_GRPC_THREADS) for name in names)
 
 
-def _wait_until(condition: Callable[[], bool]) -> None:
-    deadline = time.monotonic() + _WAIT_S_MAX
-    while not condition() and time.monotonic() < deadline:
+def _wait_until(condition: Callable[[], bool], limit_s: float = _WAIT_S_MAX) -> bool:
+    deadline = time.monotonic() + limit_s
+    while not (is_met := condition()) and time.monotonic() < deadline:
         time.sleep(0.002)
+    return is_met
 
 
 def _disconnect_all() -> None:
+    global _did_grpc_stop
     lock.acquire()
     everyone = list(participants)
     _wait_until(lambda: all([each.drain() for each in everyone]))
     if any([each.disconnect() for each in everyone]):
-        _wait_until(_has_grpc_stopped)
+        limit_s = _WAIT_S_MAX if _did_grpc_stop else _BRIEF_WAIT_S
+        _did_grpc_stop = _wait_until(_has_grpc_stopped, limit_s)
 
 
 def _after_fork_in_child() -> None:

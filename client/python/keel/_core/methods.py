@@ -37,6 +37,8 @@ KEEP_ALIVE = Method("/etcdserverpb.Lease/LeaseKeepAlive", pb.LeaseKeepAliveRespo
 WATCH = "/etcdserverpb.Watch/Watch"
 
 AUTHENTICATE = Method("/etcdserverpb.Auth/Authenticate", pb.AuthenticateResponse)
+# This needs no login. Only the header of its reply is read, so any message with a header will do.
+AUTH_STATUS = Method("/etcdserverpb.Auth/AuthStatus", pb.LeaseRevokeResponse)
 # A repetition leaves an unused session behind. That is too much for a hedge.
 OPEN_SESSION = Method("/keel.api.Session/Open", pb.OpenResponse, is_long=True)
 STATUS = Method("/etcdserverpb.Maintenance/Status", pb.StatusResponse)

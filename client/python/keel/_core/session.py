@@ -18,27 +18,24 @@ class Session:
         self._lock = threading.Lock()
         self._last = 0
         self._acknowledged = 0  # all writes up to this one have ended
-        self._ended: set[int] = set()  # the later ones that have ended
+        # The key is the write itself, because an interrupt may keep it from learning its sequence.
+        self._running: collections.OrderedDict[object, int] = collections.OrderedDict()
         self._waiting: collections.deque[asyncio.Future[None]] = collections.deque()
 
-    def take(self, has_waited: bool = False) -> int:
+    def take(self, write: object, has_waited: bool = False) -> int:
         """Returns the next sequence, or 0 if the write must wait for room."""
         with self._lock:
             if self._last - self._acknowledged >= _WINDOW or (self._waiting and not has_waited):
                 return 0
+            self._running[write] = self._last + 1
             self._last += 1
             return self._last
 
-    def release(self, sequence: int) -> None:
+    def release(self, write: object) -> None:
         """Ends a write, whatever its outcome. The cluster then refuses late copies of it."""
         with self._lock:
-            if sequence == self._acknowledged + 1:
-                self._acknowledged = sequence
-            elif sequence > self._acknowledged:
-                self._ended.add(sequence)
-            while self._acknowledged + 1 in self._ended:
-                self._acknowledged += 1
-                self._ended.remove(self._acknowledged)
+            self._running.pop(write, None)
+            self._acknowledged = next(iter(self._running.values()), self._last + 1) - 1
 
     def describe(self, sequence: int) -> tuple[tuple[str, str], ...]:
         """Returns the metadata of a write."""

@@ -8,6 +8,7 @@ have the same options, which makes gRPC use one TCP connection for them.
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import itertools
 import os
 import queue
@@ -43,6 +44,8 @@ _IDLE_CHANNELS_MAX = 256
 _MESSAGES_AHEAD_MAX = 8
 # A healthy member completes a handshake within this time.
 _HANDSHAKE_S = 1.0
+# The closing of a connection waits this long for the channels that other threads have borrowed.
+_ABORT_WAIT_S = 0.2
 # A request of this size is an upload: on a slow link it delays everything behind it.
 _UPLOAD_BYTES_MIN = 16 << 10
 _CLOSED = Failure("CANCELLED", "the connection was closed", Outcome.NOT_SENT)
@@ -135,9 +138,24 @@ class Connection:
             self.discard(channel)
 
     def discard(self, channel: _Channel) -> None:
+        """Closes a channel that no other thread has borrowed."""
         with fork.lock:
             if self._channels.pop(id(channel), None) is not None:
                 channel.raw.close()
+
+    def abort(self, channel: _Channel) -> threading.Thread:
+        """Closes a borrowed channel on a new thread.
+
+        A signal may have stopped the borrower while it holds gRPC's lock of the channel.
+        """
+        closer = threading.Thread(target=channel.raw.close, name="keel-abort", daemon=True)
+        with fork.lock:
+            if self._channels.pop(id(channel), None) is not None:
+                try:
+                    closer.start()
+                except RuntimeError:  # Python 3.12 starts no threads while it exits.
+                    channel.raw.close()
+        return closer
 
     def close(self) -> None:
         with fork.lock:
@@ -145,8 +163,15 @@ class Connection:
             for user in self.users.copy():
                 if isinstance(user, Stream):
                     user.interrupt()
-            for channel in list(self._channels.values()):
-                self.discard(channel)
+            if self._shared is not None:
+                self.discard(self._shared)
+            with contextlib.suppress(IndexError):
+                while True:
+                    self.discard(self._idle.pop())
+            closers = [self.abort(channel) for channel in list(self._channels.values())]
+        deadline = time.monotonic() + _ABORT_WAIT_S
+        for closer in filter(threading.Thread.is_alive, closers):
+            closer.join(max(0, deadline - time.monotonic()))
 
 
 class Connector:
@@ -243,6 +268,10 @@ class Attempt:
             self.failure = self._reason or _to_failure(error)
         except ValueError:
             self.failure = _CLOSED
+        except BaseException:
+            # An interrupt can leave gRPC's lock of the channel held by this thread.
+            self._hand_over(self.connection.discard)
+            raise
         finally:
             self.connection.users.discard(self)
             self.connection.uploads.pop(self, None)
@@ -278,9 +307,9 @@ class Attempt:
         future = self._future
         if future is not None:
             future.cancel()
-        self._hand_over(self.connection.discard)
+        self._hand_over(self.connection.abort)
 
-    def _hand_over(self, receiver: Callable[[_Channel], None]) -> None:
+    def _hand_over(self, receiver: Callable[[_Channel], object]) -> None:
         try:
             channel = self._borrowed.pop()
         except IndexError:

@@ -39,7 +39,9 @@ class Subscription:
 
     def __init__(self, begin: bytes, end: bytes, start: int, wants_previous: bool) -> None:
         self.next_revision = start
-        self.delivered_revision = 0
+        self.delivered_revision = 0  # the reader wants no events up to this one
+        self.early_start = 0  # where the current stream begins, if that is before `next_revision`
+        self.rejections = 0  # how often in a row a member was too busy to create it
         self.created = Signal()
         self.changed = Signal()  # a reader clears it before it looks into the buffer
         self.error: KeelError | None = None
@@ -58,6 +60,7 @@ class Subscription:
         create = pb.WatchCreateRequest(
             start_revision=self.next_revision, fragment=True, **self._fields
         )
+        create.start_revision = self.early_start or create.start_revision
         return pb.WatchRequest(create_request=create).SerializeToString()
 
     def deliver_pieces(self) -> None:
@@ -105,6 +108,7 @@ class WatchStream:
     def add(self, subscription: Subscription) -> None:
         if subscription.error is not None:
             return  # Another thread has already closed it.
+        subscription.delivered_revision = subscription.next_revision - 1
         self._subscriptions.add(subscription)
         self._create(subscription)
         if not self._is_running:
@@ -127,12 +131,23 @@ class WatchStream:
         for subscription in list(self._subscriptions):
             self.remove(subscription, copy.copy(error))
 
-    def _create(self, subscription: Subscription) -> None:
+    def _create(self, subscription: Subscription, early_start: int = 0) -> None:
         if self._stream is not None and not subscription.is_paused:
+            subscription.early_start = early_start
             subscription.pieces, subscription.pieces_bytes = [], 0
             subscription.earlier_progress_requests = self._progress_requests
             self._creating.append(subscription)
             self._stream.send(subscription.make_request())
+
+    def _create_later(self, subscription: Subscription) -> None:
+        stream = self._stream
+
+        def create() -> None:
+            if self._stream is stream and subscription in self._subscriptions:
+                self._create(subscription, subscription.early_start)
+
+        self._engine.loop.call_later(backoff_s(subscription.rejections), create)
+        subscription.rejections += 1
 
     def _cancel(self, subscription: Subscription) -> None:
         watch_id = self._ids.pop(subscription, None)
@@ -187,7 +202,8 @@ class WatchStream:
         is_lasting = failure.outcome is Outcome.REFUSED and failure.code != "RESOURCE_EXHAUSTED"
         if failure.outcome is Outcome.NEEDS_LOGIN:
             is_lasting = not engine.login.note_refusal(metadata)
-        self._refusals += failure.is_answer or failure.is_ambiguous
+        if failure.outcome is not Outcome.NOT_DONE:
+            self._refusals += failure.is_answer or failure.is_ambiguous
         if is_lasting or self._refusals >= _REFUSALS_MAX:
             self.fail_all(failure.to_error())
 
@@ -228,10 +244,15 @@ class WatchStream:
         if reply.canceled:
             return self._on_canceled(subscription, reply)
         self._by_id[reply.watch_id], self._ids[subscription] = subscription, reply.watch_id
-        subscription.was_accepted = True
-        subscription.created.set()
+        subscription.was_accepted, subscription.rejections = True, 0
+        revision = reply.header.revision
         if subscription not in self._subscriptions:
             self._cancel(subscription)
+        elif subscription.delivered_revision > revision and not subscription.early_start:
+            # A member reports no progress to a stream while one of its watches is in the future.
+            self._cancel(subscription)
+            self._create(subscription, early_start=revision + 1)
+        subscription.created.set()
 
     def _on_progress(self, revision: int) -> None:
         self._failures = self._refusals = 0
@@ -247,7 +268,7 @@ class WatchStream:
         # Old releases of etcd report progress before they have sent the events up to it.
         last = subscription.delivered_revision
         subscription.pieces += [event for event in reply.events if event.kv.mod_revision > last]
-        subscription.pieces_bytes += size
+        subscription.pieces_bytes += size if subscription.pieces else 0
         if subscription.pieces and not reply.fragment:
             subscription.deliver_pieces()
             if subscription.is_paused:
@@ -257,6 +278,12 @@ class WatchStream:
         # etcd puts gRPC's description of the status before its own words.
         reason = reply.cancel_reason.rpartition("desc = ")[2]
         failure = Failure("UNKNOWN", reason or "etcdserver: the watch was cancelled")
+        if reply.created and "too many requests" in reason:
+            self._engine.last_failure = f"the creation of a watch: {reason}"
+            return self._create_later(subscription)
+        if subscription.early_start and 0 < reply.compact_revision <= subscription.next_revision:
+            self._cancel(subscription)
+            return self._create(subscription)  # Only unwanted revisions have been compacted.
         if reply.compact_revision:
             lost = f"the watch cannot continue at revision {subscription.next_revision}"
             error: KeelError = CompactedError(

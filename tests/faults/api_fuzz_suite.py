@@ -196,9 +196,10 @@ class Fuzzer:
             self.log_in()
             for alarm in self.call("/etcdserverpb.Maintenance/Alarm").alarms:
                 self.call("/etcdserverpb.Maintenance/Alarm", action=2, alarm=alarm.alarm, memberID=alarm.memberID)
-            self.call(STANDBY + "Fence")
+            # A standby refuses to lift a fence, so the promotion comes first.
             if self.call(STANDBY + "Status").is_standby:
                 self.call(STANDBY + "Promote")
+            self.call(STANDBY + "Fence")
             self.call("/etcdserverpb.Auth/AuthDisable")
             self.root = []
             for member in self.call("/etcdserverpb.Cluster/MemberList", linearizable=True).members:

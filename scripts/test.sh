@@ -235,7 +235,8 @@ test_sanitized_server() {
 # and the tools too, without generating code.
 check_mutex_annotations() {
   build asan-ubsan generated_headers
-  ninja -C build/asan-ubsan -t commands keelctl keel-jepsen | grep -E -- ' -o (client|tools|jepsen)/[^ ]*\.o -c ' |
+  ninja -C build/asan-ubsan -t commands keelctl keel-jepsen keel-sandbox |
+    grep -E -- ' -o (client|tools|jepsen)/[^ ]*\.o -c ' | grep -v '/assets\.cc$' |
     sed -E 's/^.*ccache //; s/ -MD .* -c / -fsyntax-only -Qunused-arguments /' |
     xargs --delimiter='\n' --max-args=1 --max-procs="$(jobs)" sh -c ||
     { say "failed: clang rejects a file of the SDK or the tools"; return 1; }

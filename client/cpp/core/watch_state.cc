@@ -102,9 +102,10 @@ void Watcher::State::Open() {
                         std::make_unique<Observer>(shared_from_this(), generation_));
   if (stream_.channel == nullptr) return OnFailure(Unavailable("no member to ask"));
   if (route_.kind != Route::Kind::kEndpoint) {
-    core_->silence_detector().AddWatch(stream_.endpoint, this, moves_, [weak = weak_from_this()] {
-      if (const auto self = weak.lock()) self->Move();
-    });
+    core_->silence_detector().AddWatch(stream_.endpoint, this, setbacks_.moves,
+                                       [weak = weak_from_this()] {
+                                         if (const auto self = weak.lock()) self->Move();
+                                       });
   }
   (void)stream_.channel->Write(stream_.call, CreateRequest());
   if (is_progress_wanted_) SendProgressRequest();
@@ -134,16 +135,16 @@ void Watcher::State::OnFailure(const Status& status) {
   if (const Status contact = core_->pool().CheckFirstContact(begun_us_, status); !contact.ok()) {
     return End(contact);
   }
-  ++failures_;
+  ++setbacks_.failures;
   failed_at_ = stream_.endpoint;
-  if (!IsNetworkFailure(status.code()) && ++refusals_ == kRefusalsMax) return End(status);
+  if (!IsNetworkFailure(status.code()) && ++setbacks_.refusals == kRefusalsMax) return End(status);
   // The first failure may concern only one member, so try another member at once.
-  const uint64_t wait_us = failures_ <= 1 ? 0 : core_->BackoffUs(failures_);
+  const uint64_t wait_us = setbacks_.failures <= 1 ? 0 : core_->BackoffUs(setbacks_.failures);
   core_->executor().PostAfter(wait_us, [self = shared_from_this()] { self->Open(); });
 }
 
 void Watcher::State::Move() {
-  ++moves_;
+  ++setbacks_.moves;
   LeaveStream();
   failed_at_ = stream_.endpoint;
   Open();
@@ -274,7 +275,7 @@ bool Watcher::State::Deliver(WatchBatch batch) {
 }
 
 void Watcher::State::Advance(Revision next) {
-  failures_ = refusals_ = moves_ = 0;
+  setbacks_ = {};
   failed_at_ = nullptr;
   const MutexLock lock(&mutex_);
   next_ = next;

@@ -78,10 +78,13 @@ struct Watcher::State final : public Cancellable, public std::enable_shared_from
   TimerId progress_timer_;
   bool is_progress_wanted_ = false;  // the user has requested progress and has no reply yet
   uint64_t generation_ = 0;  // number of the current stream; events of older ones are ignored
-  // Consecutive failures since the last event or progress notice.
-  uint32_t failures_ = 0;
-  uint32_t refusals_ = 0;  // how many of these failures were not broken connections
-  uint32_t moves_ = 0;     // how often the watch has left a silent member in that time
+  // Counts of the trouble since the last event or progress notice.
+  struct Setbacks {
+    uint32_t failures = 0;
+    uint32_t refusals = 0;  // how many of these failures were not broken connections
+    uint32_t moves = 0;     // how often the watch has left a silent member
+  };
+  Setbacks setbacks_;
   EndpointPool::Endpoint* failed_at_ = nullptr;
   std::vector<Event> pieces_;  // events of a revision that is not complete yet
   Revision delivered_;

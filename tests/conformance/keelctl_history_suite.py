@@ -276,6 +276,7 @@ def users_see_who_changed_only_the_keys_that_they_may_read(cluster):
     archive = f"--archive={cluster.directory / 'archive'}"
     (cluster.directory / "archive").mkdir()
     cluster.start(archive)
+    wait_for("the first base", lambda: list(cluster.directory.glob("archive/*/base-*")))
     root, user = client_flags(cluster, client="root"), [f"--user={USER}:{PASSWORD}"]
     put(cluster, "secret", "s", *root)
     good = put(cluster, "app/k", "1", *root)

@@ -11,7 +11,7 @@ Key = Union[str, bytes]
 
 NUMBER_DIGITS = 20
 INT64_MIN, INT64_MAX = -(2**63), 2**63 - 1
-# As the beginning of a range this is the first key, and as its end it means that there is no end.
+# The lowest possible key. If a range ends with it, the server applies no upper limit.
 _ZERO = b"\0"
 
 

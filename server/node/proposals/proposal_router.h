@@ -1,7 +1,7 @@
 // Brings each proposal to the leader's Raft core, and its outcome back to the proposer.
 //
 // Before each step, the node calls Submit(). On the leader, all proposals that wait then become one
-// batch for the core. A follower forwards them to the leader instead, once. The leader treats its
+// batch for the core. A follower forwards them to the leader instead. The leader treats its
 // own proposals and forwarded ones alike: it checks them (CommandGate, WriteFence), puts them into
 // envelopes, and tells the proposer their indexes or why it has refused them. PendingProposals
 // decides their outcomes.

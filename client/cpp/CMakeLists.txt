@@ -1,7 +1,10 @@
 # libkeel, the C++ SDK. It depends only on base, net and api. Its public headers are in
-# include/keel, and include nothing from core/.
+# include/keel, and include nothing from core/ or live/.
 file(GLOB sources CONFIGURE_DEPENDS *.cc core/*.cc)
-keel_library(keel_client DEPS base net api SOURCES ${sources})
+file(GLOB live_sources CONFIGURE_DEPENDS live/*.cc)
+keel_library(keel_client DEPS base net api SOURCES ${sources} ${live_sources})
+# Only live config and services need the JSON library, which takes long to compile.
+set_source_files_properties(${live_sources} PROPERTIES UNITY_GROUP live)
 # tests/clients links copies of these files with planted bugs in their place.
 set_source_files_properties(core/calls.cc core/watch_state.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 target_include_directories(keel_client PUBLIC include)

@@ -1,0 +1,172 @@
+#include "keel/releases.h"
+
+#include <openssl/sha.h>
+
+#include <algorithm>
+#include <array>
+
+#include "base/bytes.h"
+#include "base/numbers.h"
+#include "base/text.h"
+#include "client/cpp/live/json_object.h"
+
+namespace keel::client {
+
+namespace {
+
+std::array<unsigned char, SHA256_DIGEST_LENGTH> Sha256Of(std::string_view bytes) {
+  std::array<unsigned char, SHA256_DIGEST_LENGTH> digest{};
+  SHA256(reinterpret_cast<const unsigned char*>(bytes.data()), bytes.size(), digest.data());
+  return digest;
+}
+
+// Returns valid UTF-8 that fits into a report.
+std::string CutReason(std::string_view reason) {
+  std::string cut;
+  while (!reason.empty()) {
+    const CodePoint point = DecodeUtf8(reason);
+    const size_t size_before = cut.size();
+    AppendUtf8(&cut, point.value);
+    if (cut.size() > InstanceReport::kReasonBytesMax) return cut.substr(0, size_before);
+    reason.remove_prefix(point.bytes);
+  }
+  return cut;
+}
+
+bool HasLabel(const Instance& instance, const Labels::value_type& label) {
+  if (label.first == "instance") return label.second == instance.name;
+  const auto found = instance.labels.find(label.first);
+  return found != instance.labels.end() && found->second == label.second;
+}
+
+}  // namespace
+
+std::string ConfigVersion(const ConfigValues& values) {
+  constexpr size_t kVersionBytes = 6;
+  std::string hashed;
+  for (const auto& [name, value] : values) {
+    if (name.empty()) continue;
+    hashed.append(std::to_string(name.size())).append(":").append(name);
+    hashed.append(std::to_string(value.size())).append(":").append(value);
+  }
+  const auto digest = Sha256Of(hashed);
+  return Hex({reinterpret_cast<const char*>(digest.data()), kVersionBytes});
+}
+
+Status CheckConfigPrefix(std::string_view prefix) {
+  if (prefix.ends_with('/')) return {};
+  return InvalidArgument("invalid prefix " + QuoteValue(prefix) +
+                         ": the prefix of a config must end in /, such as shop/");
+}
+
+Status AddLabels(std::string_view text, Labels* labels) {
+  for (const std::string& label : SplitList(text)) {
+    const size_t equals = label.find('=');
+    const std::string name(Trim(std::string_view(label).substr(0, equals)));
+    if (equals == std::string::npos || name.empty()) {
+      return InvalidArgument("invalid label " + QuoteValue(label) +
+                             ": want NAME=VALUE, such as zone=a");
+    }
+    (*labels)[name] = Trim(std::string_view(label).substr(equals + 1));
+  }
+  return {};
+}
+
+std::string DraftKey(std::string_view prefix) { return kDraftsPrefix + std::string(prefix); }
+std::string ReleaseKey(std::string_view prefix) { return kReleasesPrefix + std::string(prefix); }
+std::string CandidatePrefix(std::string_view prefix) {
+  return kCandidatesPrefix + std::string(prefix);
+}
+std::string ReportsPrefix(std::string_view prefix) {
+  return kInstancesPrefix + std::string(prefix) + "@";
+}
+std::string ReportKey(std::string_view prefix, LeaseId lease) {
+  return ReportsPrefix(prefix) + HexNumber(lease.value());
+}
+
+int Instance::Bucket(std::string_view prefix) const {
+  const auto digest = Sha256Of(std::string(prefix) + '\0' + name);
+  uint64_t number = 0;
+  for (size_t i = 0; i < sizeof(number); ++i) number = number << 8 | digest[i];
+  return static_cast<int>(number % 100);
+}
+
+std::optional<Draft> Draft::Parse(std::string_view json) {
+  return ReadJsonObject(json, [](const JsonObject& draft) {
+    return Draft{.version = draft.Text("version"),
+                 .base = draft.Text("base"),
+                 .note = draft.Text("note"),
+                 .proposer = draft.Text("proposer")};
+  });
+}
+
+std::string Draft::Encode() const {
+  return WriteJson({{"version", version}, {"base", base}, {"note", note}, {"proposer", proposer}});
+}
+
+bool Release::Chooses(std::string_view prefix, const Instance& instance) const {
+  const int bucket = instance.Bucket(prefix);
+  return std::any_of(targets.begin(), targets.end(), [&](const Target& target) {
+    return bucket < target.percent &&
+           std::all_of(target.labels.begin(), target.labels.end(),
+                       [&](const auto& label) { return HasLabel(instance, label); });
+  });
+}
+
+std::optional<Release> Release::Parse(std::string_view json) {
+  return ReadJsonObject(json, [](const JsonObject& object) {
+    Release release{.version = object.Text("version"),
+                    .base = object.Text("base"),
+                    .base_revision = Revision(std::max<int64_t>(object.Number("base_revision"), 0)),
+                    .note = object.Text("note"),
+                    .proposer = object.Text("proposer"),
+                    .releaser = object.Text("releaser")};
+    for (const JsonObject& target : object.Objects("targets")) {
+      const int64_t percent = std::clamp<int64_t>(target.Number("percent"), 0, 100);
+      release.targets.push_back(
+          {.percent = static_cast<int>(percent), .labels = target.Texts("labels")});
+    }
+    return release;
+  });
+}
+
+std::string Release::Encode() const {
+  nlohmann::json list = nlohmann::json::array();
+  for (const Target& target : targets) {
+    list.push_back({{"percent", target.percent}, {"labels", target.labels}});
+  }
+  return WriteJson({{"version", version},
+                    {"base", base},
+                    {"base_revision", base_revision.value()},
+                    {"targets", list},
+                    {"note", note},
+                    {"proposer", proposer},
+                    {"releaser", releaser}});
+}
+
+std::optional<InstanceReport> InstanceReport::Parse(std::string_view json) {
+  return ReadJsonObject(json, [](const JsonObject& object) {
+    InstanceReport report{
+        .prefix = object.Text("prefix"),
+        .instance = {.name = object.Text("instance"), .labels = object.Texts("labels")},
+        .version = object.Text("version")};
+    if (object.Has("rejected")) {
+      const JsonObject rejected = object.Object("rejected");
+      report.rejected = {.version = rejected.Text("version"), .reason = rejected.Text("reason")};
+    }
+    return report;
+  });
+}
+
+std::string InstanceReport::Encode() const {
+  nlohmann::json json = {{"prefix", prefix},
+                         {"instance", instance.name},
+                         {"labels", instance.labels},
+                         {"version", version}};
+  if (rejected) {
+    json["rejected"] = {{"version", rejected->version}, {"reason", CutReason(rejected->reason)}};
+  }
+  return WriteJson(json);
+}
+
+}  // namespace keel::client

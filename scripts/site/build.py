@@ -96,9 +96,9 @@ def write_settings(folder, sources):
     """Adds the pages of the navigation to the sources, and returns the path of the settings for MkDocs."""
     settings = (HERE / "mkdocs.yml").read_text(encoding="utf-8")
     listed = re.findall(r"(\S+\.md)$", settings, re.MULTILINE)
-    for page in sorted(ROOT.glob("docs/*.md")):
-        if f"docs/{page.name}" not in listed:
-            sys.exit(f"docs: add docs/{page.name} to the navigation in scripts/site/mkdocs.yml")
+    for page in sorted(ROOT.glob("docs/**/*.md")):
+        if str(page.relative_to(ROOT)) not in listed:
+            sys.exit(f"docs: add {page.relative_to(ROOT)} to the navigation in scripts/site/mkdocs.yml")
     for name in listed:
         sources.add(ROOT / name)
     services = api_reference.make_pages(ROOT)

@@ -35,6 +35,7 @@ nav:
       - Overview: README.md
       - Quick start: docs/quick_start.md
       - Keel as a config store: docs/config.md
+      - Staged releases: docs/guides/releases.md
       - The console: docs/console.md
       - keelctl: docs/keelctl.md
       - The example shop: docs/shop.md
@@ -61,6 +62,8 @@ nav:
       - Counters and TTLs: docs/counters.md
       - How clients behave: docs/clients.md
       - Recipes: docs/recipes.md
+      - Live config: docs/guides/live_config.md
+      - Service discovery: docs/guides/services.md
       - Test with partitions: docs/partitions.md
       - Libraries:
           - C++: docs/sdk.md
@@ -73,6 +76,7 @@ nav:
       - Architecture: docs/architecture.md
       - The Raft core: raft/README.md
       - Network: docs/net.md
+      - Releases and services: docs/design/config_and_services.md
       - Values: docs/values.md
       - Performance: docs/performance.md
       - Formats:

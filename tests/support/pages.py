@@ -50,7 +50,7 @@ def without_comment(line):
 
 
 def all_pages():
-    patterns = ("README*.md", "docs/*.md", "deploy/README.md")
+    patterns = ("README*.md", "docs/**/*.md", "deploy/README.md")
     return [str(path.relative_to(ROOT)) for pattern in patterns for path in sorted(ROOT.glob(pattern))]
 
 

@@ -1,10 +1,12 @@
 #!/usr/bin/env python3
 """Runs the same scenarios with the client libraries of all languages (README.md).
 
-Usage: clients_suite.py [--server PATH/TO/keeld] [--languages cpp,python,go,java] [--etcd PATH] [--only NAME] [--slow]
+Usage: clients_suite.py [--server PATH/TO/keeld] [--languages cpp,python,go,java] [--etcd PATH] [--only NAME]
+                        [--slow] [--outage-s SECONDS]
 
 keel-sandbox, keel-check and client_driver must be beside the server. --slow opens 1,000 clients instead of 60, runs the
-libraries' lint and the slow link, and plants the bugs in all languages instead of only in Python."""
+libraries' lint, the slow link, a restore and the three applications, and plants the bugs in all languages instead of only
+in Python. --outage-s says how long the applications must serve without a cluster."""
 
 import contextlib
 import functools
@@ -22,9 +24,10 @@ import page_programs
 import security
 import slow_link
 from adaptive_timeout import wait_for
-from cluster import STEADY_LEADER, Cluster
+from cluster import CHEAP_PASSWORDS, STEADY_LEADER, Cluster
 from direct import Gateway, LossyCluster
 from drivers import VARIANTS, Language, for_each, run_all
+from live import applications, caches, configs, outages, releases, services
 from planted import ROOT, plant
 from sandbox import Sandbox
 from suite import Suite, check, contains, equal, option
@@ -36,6 +39,8 @@ ETCD = option("--etcd", shutil.which("etcd") or str(ROOT / "build/tools/usr/bin/
 SERVER = option("--server", "build/bin/keeld")
 PROGRAMS = pathlib.Path(SERVER).resolve().parent
 NAMES = option("--languages", ",".join(VARIANTS)).split(",")
+OUTAGE_S = float(option("--outage-s", "15"))
+LIVE = configs.SCENARIOS + releases.SCENARIOS + services.SCENARIOS + caches.SCENARIOS
 ALL = []  # the running drivers
 # The scenario that must find each planted bug, and a part of its complaint.
 HUNTS = {"retry_without_session": (lost_replies.a_write_whose_reply_is_lost_takes_effect_once, "executions of"),
@@ -58,7 +63,7 @@ def check_abilities(cluster, scenarios):
     gateway = Gateway(cluster.members[0].endpoint)
 
     def run(driver):
-        with driver.open(gateway.endpoint) as client:
+        with driver.connect(gateway.endpoint) as client:
             run_all({each.__name__: functools.partial(each, client, f"{driver.name}/{each.__name__}/", gateway)
                      for each in scenarios}, at_once=6)
 
@@ -73,6 +78,16 @@ def every_ability_works(cluster):
 @SUITE.case(make=lambda _: one_member(ETCD))
 def with_etcd_an_ability_works_or_fails_clearly(cluster):
     check_abilities(cluster, abilities.COMMON + abilities.ETCD_ONLY)
+
+
+@SUITE.case(make=one_member)
+def live_config_and_services_work(cluster):
+    check_abilities(cluster, LIVE)
+
+
+@SUITE.case(make=lambda _: one_member(ETCD))
+def with_etcd_live_config_and_services_work(cluster):
+    check_abilities(cluster, LIVE)
 
 
 @SUITE.case(make=one_member)
@@ -163,6 +178,26 @@ add_case(security.a_wrong_certificate_or_password_fails_early_and_is_named, Auth
 add_case(security.without_endpoints_the_variables_of_keelctl_apply, AuthCluster, nodes=1)
 add_case(security.a_login_renews_itself, AuthCluster, nodes=1, extra=[f"--auth-token-ttl={security.TOKEN_TTL_S}"], beside=True)
 add_case(security.new_certificates_need_no_restart, TlsCluster, nodes=1)
+add_case(services.an_instance_has_its_variables_and_disappears_with_its_process, LossyCluster, beside=True)
+add_case(caches.an_instance_needs_only_the_permission_for_its_prefix, Cluster, nodes=1, extra=[CHEAP_PASSWORDS])
+add_case(caches.a_refused_certificate_does_not_lead_to_the_cache, TlsCluster, nodes=1)
+add_case(outages.a_config_is_never_a_mix_in_spite_of_failovers_and_compactions, Cluster, extra=[STEADY_LEADER])
+add_case(outages.changes_that_were_compacted_meanwhile_arrive, LossyCluster)
+add_case(outages.programs_outlast_killed_members, Cluster, extra=[STEADY_LEADER], beside=True)
+add_case(outages.programs_outlast_frozen_members, Cluster, extra=[STEADY_LEADER], beside=True)
+add_case(outages.programs_outlast_a_lost_quorum, Cluster, extra=[STEADY_LEADER], beside=True)
+add_case(outages.programs_follow_a_restore_to_an_older_revision, Cluster, nodes=1, slow=True, beside=True)
+
+
+def three_applications_serve_through_an_outage(cluster):
+    languages = [Language(name, PROGRAMS) for name in applications.SERVICES]
+    for language in languages:
+        language.run("build-app")
+    applications.serve_through_an_outage(cluster, languages, PROGRAMS / "keelctl", OUTAGE_S)
+
+
+if set(applications.SERVICES) <= set(NAMES):
+    SUITE.case(three_applications_serve_through_an_outage, extra=[STEADY_LEADER], slow=True, beside=True)
 
 
 def check_leaks(cluster, count):

@@ -10,8 +10,17 @@ from cluster import CALL_TIMEOUT_S, Cluster
 from proxy import Proxy
 
 
+def to_bytes(text):
+    return text if isinstance(text, bytes) else text.encode()
+
+
 def encode(text):
-    return base64.b64encode(text.encode()).decode()
+    return base64.b64encode(to_bytes(text)).decode()
+
+
+def key_range(prefix):
+    """The prefix must end in `/`."""
+    return {"key": encode(prefix), "range_end": encode(prefix[:-1] + "0")}
 
 
 class Gateway:
@@ -19,14 +28,30 @@ class Gateway:
 
     def __init__(self, endpoint):
         self.endpoint = endpoint
+        self.headers = {}
 
-    def post(self, path, **request):
-        with urllib.request.urlopen(f"http://{self.endpoint}/v3/{path}", json.dumps(request).encode(), CALL_TIMEOUT_S) as reply:
+    def post(self, path, **fields):
+        request = urllib.request.Request(f"http://{self.endpoint}/v3/{path}", json.dumps(fields).encode(), self.headers)
+        with urllib.request.urlopen(request, timeout=CALL_TIMEOUT_S) as reply:
             return json.load(reply)
 
-    def put(self, key, value):
+    def log_in(self, user, password):
+        self.headers = {"Authorization": self.post("auth/authenticate", name=user, password=password)["token"]}
+
+    def put(self, key, value, **options):
         """Returns the revision."""
-        return int(self.post("kv/put", key=encode(key), value=encode(value))["header"]["revision"])
+        return int(self.post("kv/put", key=encode(key), value=encode(value), **options)["header"]["revision"])
+
+    def commit(self, changes):
+        """Puts these values in one transaction, and deletes the keys whose value is None. Returns the revision."""
+        steps = [{"request_delete_range": {"key": encode(key)}} if value is None else
+                 {"request_put": {"key": encode(key), "value": encode(value)}} for key, value in changes.items()]
+        return int(self.post("kv/txn", success=steps)["header"]["revision"])
+
+    def list(self, prefix):
+        """Returns the keys and values under a prefix, as bytes."""
+        kvs = self.post("kv/range", **key_range(prefix)).get("kvs", [])
+        return {base64.b64decode(kv["key"]): base64.b64decode(kv.get("value", "")) for kv in kvs}
 
     def find(self, key):
         return next(iter(self.post("kv/range", key=encode(key)).get("kvs", [])), None)

@@ -29,7 +29,8 @@ VARIANTS = {"cpp": {"cpp": []},
             "java": {"java": []}}
 # Longer than the libraries' default timeout, so that a scenario shows their error.
 REPLY_TIMEOUT_S = 90
-ENVIRONMENT = {name: value for name, value in os.environ.items() if not name.startswith(("ETCDCTL_", "KEELCTL_"))}
+ENVIRONMENT = {name: value for name, value in os.environ.items()
+               if not name.startswith(("ETCDCTL_", "KEELCTL_", "KEEL_INSTANCE", "KEEL_LABELS", "KEEL_CACHE_DIRECTORY"))}
 NUMBERS = itertools.count(1)
 
 
@@ -149,6 +150,12 @@ class Driver:
 
     def call(self, op, **fields):
         return await_reply(self.send(op, **fields), op)
+
+    def connect(self, *endpoints, **options):
+        """Opens a client that has had its first answer, so that it takes every later outage for temporary."""
+        client = self.open(*endpoints, **options)
+        client.read("app/")
+        return client
 
     def open(self, *endpoints, name=None, **options):
         name = name or new_name()

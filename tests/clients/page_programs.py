@@ -1,4 +1,4 @@
-"""Runs the programs of the quick start and the recipes. tests/client/package_suite.py runs those in C++."""
+"""Runs the programs of the quick start, the recipes and the guides. tests/client/package_suite.py runs those in C++."""
 
 import shutil
 
@@ -6,7 +6,7 @@ import pages
 from direct import Gateway, encode
 from suite import equal
 
-PAGES = ("docs/quick_start.md", "docs/recipes.md")
+PAGES = ("docs/quick_start.md", "docs/recipes.md", "docs/guides/live_config.md", "docs/guides/services.md")
 LANGUAGES = ["cpp", "python", "go", "java"]
 FILES = {"python": "{name}.py", "go": "{name}/main.go", "java": "{class_name}.java"}
 

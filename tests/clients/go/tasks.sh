@@ -47,8 +47,17 @@ case $task in
   example)
     exec "$out/examples/bin/$(basename "$(dirname "$1")")"
     ;;
+  build-app)
+    go -C "$here" build -o "$out/service" ./app
+    ;;
+  app)
+    exec "$out/service"
+    ;;
+  build-checks)
+    go -C "$here" build -o "$out/" ./fleet ./grpcnaming
+    ;;
   check)
-    go -C "$library" test -race -count=1 .
+    go -C "$library" test -race -count=1 ./...
     ;;
   lint)
     unformatted=$(gofmt -l "$library" "$here")
@@ -67,7 +76,7 @@ case $task in
     exec "$out/bench" "$@"
     ;;
   *)
-    echo "unknown task $task: want build, driver, build-examples, example, check, lint or bench" >&2
+    echo "unknown task $task: want build, driver, build-examples, example, build-app, app, build-checks, check, lint or bench" >&2
     exit 2
     ;;
 esac

@@ -32,6 +32,12 @@ func handleWithKeel(r *request) (object, error) {
 		return object{"alive": lookUp[interface{ Err() error }](r.Name).Err() == nil}, nil
 	case "proclaim":
 		return nil, lookUp[*keel.Leadership](r.Name).Proclaim(background, r.value())
+	case "current":
+		return currentConfig(r), nil
+	case "instances":
+		return listInstances(r), nil
+	case "pick":
+		return pick(r)
 	}
 	handle := clientOps[r.Op]
 	if handle == nil {
@@ -44,6 +50,7 @@ var clientOps = map[string]func(*keel.Client, *request) (object, error){
 	"get": get, "put": put, "delete": deleteKeys, "list": list, "add": add, "ttl": timeToLive, "renew": renew,
 	"put_typed": putTyped, "get_typed": getTyped, "txn": commit, "transact": transact,
 	"watch": watch, "lease": grant, "lock": lock, "campaign": campaign, "leader": leader, "observe": observe,
+	"load_config": loadConfig, "register": register, "resolve": resolve,
 }
 
 // optional returns a reply with one field, which is null if the library has found nothing.

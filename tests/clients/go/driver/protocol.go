@@ -47,6 +47,17 @@ type request struct {
 	Lock, Election text
 	TTLSeconds     int64  `json:"ttl_s"`
 	WaitMs         *int64 `json:"wait_ms"`
+
+	Instance, Reason string
+	Labels           map[string]string
+	CacheDirectory   string `json:"cache_directory"`
+	AllowEmpty       bool   `json:"allow_empty"`
+	Reject           *int64
+
+	Service, Address string
+	Weight           *int
+	Count            int
+	RoundRobin       bool `json:"round_robin"`
 }
 
 type condition struct {

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"io"
 	"time"
 
 	keel "keel/client"
@@ -30,8 +31,10 @@ func startStream(ctx context.Context, cancel context.CancelFunc, name string, ru
 
 func closeNamed(name string) error {
 	switch found := lookUp[any](name).(type) {
-	case *keel.Client:
+	case io.Closer:
 		return found.Close()
+	case *subscription:
+		return found.subject.Close()
 	case *keel.Lease:
 		return found.Revoke(background)
 	case *keel.Lock:

@@ -1,0 +1,156 @@
+// Package leased keeps a key in the cluster for as long as the program runs. The report of a live
+// config and the registration of a service are such keys.
+package leased
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"time"
+
+	keel "keel/client"
+	"keel/client/internal/follow"
+)
+
+const (
+	leaseTTL = 10 * time.Second
+	// After this time, the client goes on revoking a lease in the background.
+	revokeTimeout = 3 * time.Second
+)
+
+// A Key is put again, with a new lease if necessary, whenever it may be gone.
+type Key struct {
+	client  *keel.Client
+	name    func(keel.LeaseID) string
+	value   atomic.Pointer[string]
+	changed chan struct{}
+	started chan error
+	cancel  context.CancelFunc
+	done    chan struct{}
+
+	// Only the goroutine of the key uses these. The key may still have one of the lost leases.
+	lease *keel.Lease
+	lost  []*keel.Lease
+}
+
+// Keep puts a key in the background. Its name may depend on its lease. Failures are logged with
+// the warning.
+func Keep(client *keel.Client, name func(keel.LeaseID) string, value, warning string) *Key {
+	ctx, cancel := context.WithCancel(context.Background())
+	k := &Key{
+		client: client, name: name, cancel: cancel,
+		changed: make(chan struct{}, 1), started: make(chan error, 1), done: make(chan struct{}),
+	}
+	k.value.Store(&value)
+	go func() {
+		defer close(k.done)
+		follow.Repeat(ctx, warning, k.hold)
+		k.retireLease()
+		k.revokeLost(context.Background())
+	}()
+	return k
+}
+
+// Started delivers the first result of a put that is not an outage.
+func (k *Key) Started() <-chan error { return k.started }
+
+// Set changes the value in the background.
+func (k *Key) Set(value string) {
+	if *k.value.Swap(&value) != value {
+		select {
+		case k.changed <- struct{}{}:
+		default:
+		}
+	}
+}
+
+// Close revokes the lease, and waits for that if the cluster answers in time.
+func (k *Key) Close() {
+	k.cancel()
+	<-k.done
+}
+
+// hold puts the key and its later values, and returns when the key may be gone.
+func (k *Key) hold(ctx context.Context) error {
+	revision, err := k.establish(ctx)
+	if !follow.IsOutage(err) {
+		select {
+		case k.started <- err:
+		default:
+		}
+	}
+	if err != nil {
+		return err
+	}
+	changes := follow.Watch(ctx, k.client, keel.Key(k.name(k.lease.ID())), revision)
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-k.lease.Done():
+			return nil
+		case <-k.changed:
+			if _, err := k.put(ctx); err != nil {
+				return err
+			}
+		case batch := <-changes:
+			// A user who may write the key but not read it still notices a lost lease.
+			if batch.Err != nil && !errors.Is(batch.Err, keel.ErrPermissionDenied) {
+				return batch.Err
+			}
+			// A put by a successor with the same address is no reason to take the key back.
+			if count := len(batch.Events); count > 0 && batch.Events[count-1].IsDelete {
+				return nil
+			}
+		}
+	}
+}
+
+// establish puts the key with a lease that is alive, and returns the revision.
+func (k *Key) establish(ctx context.Context) (revision int64, err error) {
+	if k.lease != nil && k.lease.Err() != nil {
+		if errors.Is(k.lease.Err(), keel.ErrClosed) {
+			return 0, k.lease.Err()
+		}
+		k.retireLease()
+	}
+	if k.lease == nil {
+		if k.lease, err = k.client.Grant(ctx, leaseTTL); err != nil {
+			return 0, err
+		}
+	}
+	// A lease that only seemed to be lost still has the key until this put, so it must stay until then.
+	if revision, err = k.put(ctx); err == nil {
+		k.revokeLost(ctx)
+	}
+	return revision, err
+}
+
+func (k *Key) put(ctx context.Context) (int64, error) {
+	// This put covers all changes so far.
+	select {
+	case <-k.changed:
+	default:
+	}
+	revision, err := k.client.Put(ctx, k.name(k.lease.ID()), *k.value.Load(), keel.WithLease(k.lease.ID()))
+	if errors.Is(err, keel.ErrLeaseNotFound) {
+		k.retireLease()
+	}
+	return revision, err
+}
+
+func (k *Key) retireLease() {
+	if k.lease != nil {
+		k.lost, k.lease = append(k.lost, k.lease), nil
+	}
+}
+
+func (k *Key) revokeLost(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, revokeTimeout)
+	defer cancel()
+	for _, lease := range k.lost {
+		// If this fails, the lease expires.
+		_ = lease.Revoke(ctx)
+	}
+	k.lost = nil
+}

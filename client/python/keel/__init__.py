@@ -7,7 +7,8 @@
         print(client.get("greeting"))
 
 `Client` blocks, and `AsyncClient` has the same methods for asyncio. All errors are subclasses of
-`KeelError`. The logger "keel" reports silent members at INFO, and failed attempts at DEBUG.
+`KeelError`. The logger "keel" reports trouble with live config and services at WARNING, silent
+members at INFO, and failed attempts at DEBUG.
 """
 
 from ._async_client import AsyncClient, Pending
@@ -29,6 +30,7 @@ from ._errors import (
     AlreadyExistsError,
     ClosedError,
     CompactedError,
+    ConfigRejectedError,
     ConflictError,
     CounterOutOfRangeError,
     DecodeError,
@@ -36,6 +38,7 @@ from ._errors import (
     KeelError,
     LeaseNotFoundError,
     LoginError,
+    NoInstanceError,
     OutcomeUnknownError,
     PermissionDeniedError,
     TlsError,
@@ -45,6 +48,10 @@ from ._errors import (
 )
 from ._keys import Range, pad, prefix
 from ._lease import AsyncLease, Lease
+from ._live.config import AsyncLiveConfig, ConfigVersion, LiveConfig, Rejection
+from ._live.instances import Instance
+from ._live.registration import AsyncRegistration, Registration
+from ._live.resolver import AsyncResolver, Resolver
 from ._locks import AsyncLeadership, AsyncLock, AsyncObserver, Leadership, Lock, Observer
 from ._number import Number
 from ._operations import Add, Delete, Get, Operation, Put, TxnResult
@@ -61,8 +68,11 @@ __all__ = [
     "AsyncClient",
     "AsyncLeadership",
     "AsyncLease",
+    "AsyncLiveConfig",
     "AsyncLock",
     "AsyncObserver",
+    "AsyncRegistration",
+    "AsyncResolver",
     "AsyncScan",
     "AsyncTransaction",
     "AsyncWatch",
@@ -70,6 +80,8 @@ __all__ = [
     "ClosedError",
     "CompactedError",
     "Condition",
+    "ConfigRejectedError",
+    "ConfigVersion",
     "ConflictError",
     "CounterOutOfRangeError",
     "DecodeError",
@@ -77,13 +89,16 @@ __all__ = [
     "Entry",
     "Event",
     "Get",
+    "Instance",
     "InvalidArgumentError",
     "KeelError",
     "Leadership",
     "Lease",
     "LeaseNotFoundError",
+    "LiveConfig",
     "Lock",
     "LoginError",
+    "NoInstanceError",
     "Number",
     "Observer",
     "Operand",
@@ -93,6 +108,9 @@ __all__ = [
     "PermissionDeniedError",
     "Put",
     "Range",
+    "Registration",
+    "Rejection",
+    "Resolver",
     "Scan",
     "Tls",
     "TlsError",

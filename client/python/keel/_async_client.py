@@ -2,28 +2,36 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Coroutine, Generator, Iterable
-from typing import Any, Callable, TypeVar, overload
+from collections.abc import Awaitable, Coroutine, Generator, Iterable, Mapping
+from typing import Any, Callable, Protocol, TypeVar, overload
 
 from ._conditions import Condition
 from ._core.waiting import ASYNCIO
 from ._entries import Entry
 from ._keys import Key, Range, narrow, warn_if_like_prefix
 from ._lease import AsyncLease, grant
+from ._live.config import AsyncLiveConfig, ConfigJob, ConfigVersion
+from ._live.instances import Instance
+from ._live.registration import AsyncRegistration, RegistrationJob
+from ._live.resolver import AsyncResolver, ResolverJob
 from ._locks import AsyncLeadership, AsyncLock, AsyncObserver, acquire, find_leader
 from ._operations import Add, LeaseOrId, Operation, Txn, TxnResult
 from ._scan import AsyncScan
-from ._settings import Duration, Tls, make_settings
+from ._settings import Duration, Path, Tls, make_settings
 from ._store import Store
 from ._transact import AsyncTransaction, transact
 from ._watch import AsyncWatch
 
 T = TypeVar("T")
-L = TypeVar("L", bound=AsyncLease)
+L = TypeVar("L", bound="_Closable")
+
+
+class _Closable(Protocol):
+    async def __aexit__(self, kind: object, error: object, traceback: object) -> None: ...
 
 
 class Pending(Coroutine[Any, Any, L]):
-    """A lease, lock or leadership to come. Get it with `await`, or hold it with `async with`."""
+    """A lease, lock, config or the like to come. Get it with `await`, or with `async with`."""
 
     def __init__(self, coroutine: Coroutine[Any, Any, L]) -> None:
         self._coroutine = coroutine
@@ -42,11 +50,11 @@ class Pending(Coroutine[Any, Any, L]):
         return self._coroutine.__await__()
 
     async def __aenter__(self) -> L:
-        self._lease = await self._coroutine
-        return self._lease
+        self._held = await self._coroutine
+        return self._held
 
     async def __aexit__(self, kind: object, error: object, traceback: object) -> None:
-        await self._lease.__aexit__(kind, error, traceback)
+        await self._held.__aexit__(kind, error, traceback)
 
 
 class AsyncClient:
@@ -283,8 +291,95 @@ class AsyncClient:
         """Iterates over the leader of an election, and then over each new leader or value."""
         return AsyncObserver(self._store, name, type)
 
+    def load_config(
+        self,
+        prefix: Key,
+        type: type[T],
+        *,
+        check: Callable[[T], object] | None = None,
+        on_change: Callable[[ConfigVersion[T]], object] | None = None,
+        instance: str | None = None,
+        labels: Mapping[str, str] | None = None,
+        cache_directory: Path | None = None,
+        allow_empty: bool = False,
+    ) -> Pending[AsyncLiveConfig[T]]:
+        """Loads the keys under a prefix as one object, and keeps it up to date.
+
+        If the cluster is unavailable for three seconds, or offers no acceptable version, this
+        takes the version in the cache. Without one it raises `UnavailableError` or
+        `ConfigRejectedError`. Later, a rejected version leaves the last good one in place.
+
+        Both functions run in the current event loop, one at a time, and may be async. Once that
+        loop is closed, and in a forked child, they run on another thread.
+
+        Args:
+            prefix: The prefix of the keys, with a final "/".
+            type: A dataclass, a Pydantic model or `dict`. The key `db/port` becomes the field
+                `port` of the field `db`. A `str` field gets the text as it is, and others parse it
+                as JSON. Without a type, as in a plain `dict`, a value is JSON if it can be.
+            check: Gets each new object, also the first. It rejects it by raising an exception,
+                whose text others can read in the report, or by returning False.
+            on_change: Gets each accepted version after the first. It may skip versions.
+            instance: The name by which releases choose; by default KEEL_INSTANCE or the host name.
+            labels: The labels by which releases choose; by default KEEL_LABELS.
+            cache_directory: The place for a copy on the disk; by default KEEL_CACHE_DIRECTORY.
+            allow_empty: Whether to accept a prefix without keys.
+        """
+
+        async def begin() -> AsyncLiveConfig[T]:
+            job = ConfigJob(
+                self._store,
+                prefix,
+                type,
+                check,
+                on_change,
+                instance,
+                labels,
+                cache_directory,
+                allow_empty,
+            )
+            return AsyncLiveConfig(await job.start())
+
+        return Pending(begin())
+
+    def register(
+        self, name: str, address: str, *, weight: int = 1, labels: Mapping[str, str] | None = None
+    ) -> Pending[AsyncRegistration]:
+        """Lists an address, such as "10.0.0.7:8080", as an instance of a service.
+
+        The instance disappears about ten seconds after this process dies, and comes back by itself
+        after an outage. If the cluster is unavailable now, this returns after three seconds and
+        goes on in the background. The weight is from 0 to 10,000.
+        """
+
+        async def begin() -> AsyncRegistration:
+            job = RegistrationJob(self._store, name, address, weight, labels)
+            return AsyncRegistration(await job.start())
+
+        return Pending(begin())
+
+    def resolve(
+        self,
+        name: str,
+        *,
+        cache_directory: Path | None = None,
+        on_change: Callable[[list[Instance]], object] | None = None,
+    ) -> Pending[AsyncResolver]:
+        """Returns the live list of a service's instances. Make one for each service, and keep it.
+
+        If the cluster is unavailable for three seconds, the list comes from the cache; without one
+        this raises `UnavailableError`. `on_change` gets the later lists. It and `cache_directory`
+        work as in `load_config`.
+        """
+
+        async def begin() -> AsyncResolver:
+            job = ResolverJob(self._store, name, cache_directory, on_change)
+            return AsyncResolver(await job.start())
+
+        return Pending(begin())
+
     async def aclose(self) -> None:
-        """Revokes the leases, ends all calls and watches, and closes the connections."""
+        """Revokes the leases, ends all calls and background work, and closes the connections."""
         await self._store.close()
 
     async def __aenter__(self) -> AsyncClient:

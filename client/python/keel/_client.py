@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import inspect
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from typing import Any, Callable, TypeVar, overload
 
 from ._conditions import Condition
@@ -12,10 +12,14 @@ from ._entries import Entry
 from ._errors import InvalidArgumentError
 from ._keys import Key, Range, narrow, warn_if_like_prefix
 from ._lease import Lease, grant
+from ._live.config import ConfigJob, ConfigVersion, LiveConfig
+from ._live.instances import Instance
+from ._live.registration import Registration, RegistrationJob
+from ._live.resolver import Resolver, ResolverJob
 from ._locks import Leadership, Lock, Observer, acquire, find_leader
 from ._operations import Add, LeaseOrId, Operation, Txn, TxnResult
 from ._scan import Scan
-from ._settings import Duration, Tls, make_settings
+from ._settings import Duration, Path, Tls, make_settings
 from ._store import Store
 from ._transact import Transaction, transact
 from ._watch import Watch
@@ -29,8 +33,9 @@ class Client:
 
     It connects when it is first used. It finds all members from any one, sends calls to the leader,
     and repeats them until their timeout; the cluster executes each write once. After a `fork`, it
-    works in both processes, and its watches, leases and locks stay with the parent. For that,
-    this module sets GRPC_POLL_STRATEGY=poll if grpcio is older than 1.60.
+    works in both processes, and so do its configs and resolvers. Its watches, leases, locks and
+    registrations stay with the parent. For that, this module sets GRPC_POLL_STRATEGY=poll if grpcio
+    is older than 1.60.
 
     All times are seconds, or a `timedelta`.
 
@@ -261,8 +266,82 @@ class Client:
         """Iterates over the leader of an election, and then over each new leader or value."""
         return Observer(self._store, name, type)
 
+    def load_config(
+        self,
+        prefix: Key,
+        type: type[T],
+        *,
+        check: Callable[[T], object] | None = None,
+        on_change: Callable[[ConfigVersion[T]], object] | None = None,
+        instance: str | None = None,
+        labels: Mapping[str, str] | None = None,
+        cache_directory: Path | None = None,
+        allow_empty: bool = False,
+    ) -> LiveConfig[T]:
+        """Loads the keys under a prefix as one object, and keeps it up to date.
+
+        If the cluster is unavailable for three seconds, or offers no acceptable version, this
+        takes the version in the cache. Without one it raises `UnavailableError` or
+        `ConfigRejectedError`. Later, a rejected version leaves the last good one in place.
+
+        Both functions run on a thread of the library, one at a time, and may use the client.
+
+        Args:
+            prefix: The prefix of the keys, with a final "/".
+            type: A dataclass, a Pydantic model or `dict`. The key `db/port` becomes the field
+                `port` of the field `db`. A `str` field gets the text as it is, and others parse it
+                as JSON. Without a type, as in a plain `dict`, a value is JSON if it can be.
+            check: Gets each new object, also the first. It rejects it by raising an exception,
+                whose text others can read in the report, or by returning False.
+            on_change: Gets each accepted version after the first. It may skip versions.
+            instance: The name by which releases choose; by default KEEL_INSTANCE or the host name.
+            labels: The labels by which releases choose; by default KEEL_LABELS.
+            cache_directory: The place for a copy on the disk; by default KEEL_CACHE_DIRECTORY.
+            allow_empty: Whether to accept a prefix without keys.
+        """
+        job = ConfigJob(
+            self._store,
+            prefix,
+            type,
+            check,
+            on_change,
+            instance,
+            labels,
+            cache_directory,
+            allow_empty,
+        )
+        return LiveConfig(run_blocking(job.start()))
+
+    def register(
+        self, name: str, address: str, *, weight: int = 1, labels: Mapping[str, str] | None = None
+    ) -> Registration:
+        """Lists an address, such as "10.0.0.7:8080", as an instance of a service.
+
+        The instance disappears about ten seconds after this process dies, and comes back by itself
+        after an outage. If the cluster is unavailable now, this returns after three seconds and
+        goes on in the background. The weight is from 0 to 10,000.
+        """
+        job = RegistrationJob(self._store, name, address, weight, labels)
+        return Registration(run_blocking(job.start()))
+
+    def resolve(
+        self,
+        name: str,
+        *,
+        cache_directory: Path | None = None,
+        on_change: Callable[[list[Instance]], object] | None = None,
+    ) -> Resolver:
+        """Returns the live list of a service's instances. Make one for each service, and keep it.
+
+        If the cluster is unavailable for three seconds, the list comes from the cache; without one
+        this raises `UnavailableError`. `on_change` gets the later lists. It and `cache_directory`
+        work as in `load_config`.
+        """
+        job = ResolverJob(self._store, name, cache_directory, on_change)
+        return Resolver(run_blocking(job.start()))
+
     def close(self) -> None:
-        """Revokes the leases, ends all calls and watches, and closes the connections."""
+        """Revokes the leases, ends all calls and background work, and closes the connections."""
         run_blocking(self._store.close())
 
     def __enter__(self) -> Client:

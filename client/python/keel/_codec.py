@@ -24,10 +24,10 @@ T = TypeVar("T")
 
 _INTEGER = re.compile(rb"-?[0-9]+")
 _FRACTION = re.compile(r"(?<=\.)[0-9]+")
-_UNIONS = (typing.Union, getattr(types, "UnionType", typing.Union))
-_TIMES = (datetime.date, datetime.time)
-_TEXTS = (uuid.UUID, decimal.Decimal)
-_SEQUENCES: dict[type, type] = {
+UNIONS = (typing.Union, getattr(types, "UnionType", typing.Union))
+TIMES = (datetime.date, datetime.time)
+TEXTS = (uuid.UUID, decimal.Decimal)
+SEQUENCES: dict[type, type] = {
     list: list,
     tuple: tuple,
     set: set,
@@ -71,9 +71,9 @@ def _to_json(value: Any) -> Any:
         return value.model_dump(mode="json", by_alias=True)
     if isinstance(value, enum.Enum):
         return value.value
-    if isinstance(value, _TIMES):
+    if isinstance(value, TIMES):
         return value.isoformat()
-    if isinstance(value, (Number, *_TEXTS)):
+    if isinstance(value, (Number, *TEXTS)):
         return str(value)
     if isinstance(value, (bytes, bytearray)):
         return base64.b64encode(value).decode()
@@ -107,11 +107,11 @@ def _decode(data: bytes, kind: Any) -> Any:
         return kind.FromString(data)
     if isinstance(kind, enum.EnumMeta) and issubclass(kind, str):
         return kind(data.decode())
-    return _from_json(json.loads(data), kind)
+    return from_json(json.loads(data), kind)
 
 
 @functools.lru_cache(maxsize=1024)
-def _find_fields(kind: Any) -> dict[str, Any]:
+def find_fields(kind: Any) -> dict[str, Any]:
     hints = typing.get_type_hints(kind)
     return {field.name: hints[field.name] for field in dataclasses.fields(kind) if field.init}
 
@@ -122,18 +122,20 @@ def _expect(value: Any, *kinds: type) -> Any:
     return value
 
 
-def _from_json(value: Any, hint: Any) -> Any:
+def from_json(value: Any, hint: Any) -> Any:
     """Converts parsed JSON to the type of a hint."""
     kind, arguments = typing.get_origin(hint) or hint, typing.get_args(hint)
-    if kind in _UNIONS:
+    if kind in UNIONS:
         if value is None and type(None) in arguments:
             return None
         for option in arguments[:-1]:
             try:
-                return _from_json(value, option)
+                return from_json(value, option)
             except (TypeError, ValueError):
                 continue
-        return _from_json(value, arguments[-1])
+        return from_json(value, arguments[-1])
+    if kind is typing.Literal and (type(value), value) not in [(type(a), a) for a in arguments]:
+        raise ValueError(f"want one of {arguments}")
     if kind is Any or kind is object or not isinstance(kind, type):
         return value
     if hasattr(kind, "model_validate_json"):
@@ -141,24 +143,22 @@ def _from_json(value: Any, hint: Any) -> Any:
     if dataclasses.is_dataclass(kind):
         # Unknown fields are ignored and missing ones keep their defaults, so that old and new
         # versions of a program work together.
-        fields = _find_fields(kind)
+        fields = find_fields(kind)
         known = {name: each for name, each in _expect(value, dict).items() if name in fields}
-        return kind(**{name: _from_json(each, fields[name]) for name, each in known.items()})
-    if kind in _SEQUENCES:
+        return kind(**{name: from_json(each, fields[name]) for name, each in known.items()})
+    if kind in SEQUENCES:
         # Go writes an empty slice or map as null.
         items = [] if value is None else _expect(value, list)
         if kind is tuple and arguments and arguments[-1] is not ...:
             if len(items) != len(arguments):
                 raise ValueError(f"want {len(arguments)} items, but found {len(items)}")
-            return tuple(map(_from_json, items, arguments))
-        items = [_from_json(each, arguments[0] if arguments else Any) for each in items]
-        return _SEQUENCES[kind](items)
+            return tuple(map(from_json, items, arguments))
+        items = [from_json(each, arguments[0] if arguments else Any) for each in items]
+        return SEQUENCES[kind](items)
     if issubclass(kind, collections.abc.Mapping):
         key_hint, item_hint = arguments or (Any, Any)
         return {
-            int(name) if key_hint is int else _from_json(name, key_hint): _from_json(
-                each, item_hint
-            )
+            int(name) if key_hint is int else from_json(name, key_hint): from_json(each, item_hint)
             for name, each in ({} if value is None else _expect(value, dict)).items()
         }
     return _from_json_scalar(value, kind)
@@ -167,18 +167,18 @@ def _from_json(value: Any, hint: Any) -> Any:
 def _from_json_scalar(value: Any, kind: Any) -> Any:
     if kind is float:
         return float(_expect(value, float, int))
-    if issubclass(kind, _TIMES):
+    if issubclass(kind, TIMES):
         # Go writes up to nine digits of a second, but Python before 3.11 reads only three or six.
         text = _FRACTION.sub(lambda digits: digits[0][:6].ljust(6, "0"), _expect(value, str))
         return kind.fromisoformat(text.replace("Z", "+00:00"))
     if kind in (bytes, bytearray):
         # Go writes an empty slice as null.
         return kind(base64.b64decode("" if value is None else _expect(value, str), validate=True))
-    if issubclass(kind, _TEXTS):
+    if issubclass(kind, TEXTS):
         return kind(str(value))
     if issubclass(kind, enum.Enum):
         return kind(value)
     if issubclass(kind, tuple) and hasattr(kind, "_fields"):
         hints = typing.get_type_hints(kind)
-        return kind(*map(_from_json, _expect(value, list), (hints.get(f) for f in kind._fields)))
+        return kind(*map(from_json, _expect(value, list), (hints.get(f) for f in kind._fields)))
     return _expect(value, kind)

@@ -21,6 +21,14 @@ class DecodeError(InvalidArgumentError):
     """A stored value does not have the requested type."""
 
 
+class ConfigRejectedError(KeelError):
+    """A config cannot be loaded, because it is empty, does not fit its type or fails its check."""
+
+
+class NoInstanceError(KeelError):
+    """A service has no instance that could be picked."""
+
+
 class PermissionDeniedError(KeelError):
     """The user may not do this."""
 

@@ -10,7 +10,7 @@ import unittest
 import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 
-from servers import ServerTest
+from servers import ServerTest, wait_for
 
 APPLICATION = """
 import keel
@@ -20,9 +20,15 @@ client.put("hits", 0)
 lease = client.lease(3600)
 client.put("master", "here", lease=lease)
 watch = client.watch("hits")
+client.put("shop/greeting", "old")
+config = client.load_config("shop/", dict)
+client.register("shop", "master:1")
+resolver = client.resolve("shop")
 
 def application(environment, start_response):
     start_response("200 OK", [])
+    if environment["PATH_INFO"] == "/live":
+        return [f"{config.current().value['greeting']} {len(resolver.instances())}".encode()]
     return [str(client.add("hits")).encode()]
 """
 
@@ -64,6 +70,13 @@ class GunicornTest(ServerTest):
             hits = pool.map(lambda _: int(opener.open(url, timeout=120).read()), range(100))
             self.assertEqual(sorted(hits), list(range(1, 101)))
         self.assertEqual(self.client.get("master"), "here")
+        self.assertIsNotNone(self.client.get("services/shop/master:1"))
+        self.client.put("shop/greeting", "new")
+        with self.client.register("shop", "other:1"):
+            wait_for(
+                "a worker has both changes",
+                lambda: opener.open(url + "/live", timeout=120).read() == b"new 2",
+            )
 
 
 if __name__ == "__main__":

@@ -43,10 +43,24 @@ class Person:
     tags: list[str] = dataclasses.field(default_factory=list)
 
 
+@dataclasses.dataclass
+class Database:
+    host: str = ""
+    port: int = 0
+
+
+@dataclasses.dataclass
+class Settings:
+    name: str = ""
+    limit: int = 0
+    tags: list[str] = dataclasses.field(default_factory=list)
+    db: Database = dataclasses.field(default_factory=Database)
+
+
 TYPES = {"text": str, "int": int, "bytes": bytes, "json": Person, "proto": Duration}
 
 objects = {}
-streams = set()  # the names of the streams that may still print
+streams = {}  # the names of the streams that may still print, each with a token of its own
 output_lock = threading.RLock()
 tasks = set()
 
@@ -130,6 +144,18 @@ def read_put(step, placeholder):
     ]
 
 
+def open_stream(name):
+    """Returns a function that prints a message, unless the stream was closed or replaced."""
+    token = streams[name] = object()
+
+    def send(message):
+        with output_lock:
+            if streams.get(name) is token:
+                emit({"stream": name, **message})
+
+    return send
+
+
 def start_stream(name, items, convert):
     async def pump():
         try:
@@ -138,13 +164,8 @@ def start_stream(name, items, convert):
         except Exception as error:
             send(show_error(error))
 
-    def send(message):
-        with output_lock:
-            if name in streams and objects.get(name) is items:
-                emit({"stream": name, **message})
-
     objects[name] = items
-    streams.add(name)
+    send = open_stream(name)
     start(pump())
 
 
@@ -160,7 +181,7 @@ async def op_open(_, request):
 async def op_close(_, request):
     target = objects[request["name"]]
     with output_lock:
-        streams.discard(request["name"])
+        streams.pop(request["name"], None)
     method = next(
         name for name in ("release", "resign", "revoke", "aclose", "close") if hasattr(target, name)
     )
@@ -341,6 +362,92 @@ async def op_observe(client, request):
 
 async def op_alive(_, request):
     return {"alive": objects[request["name"]].alive}
+
+
+def show_config(config):
+    raw = [
+        [show(name.encode(errors="surrogateescape")), show(value)]
+        for name, value in config.raw.items()
+    ]
+    flags = {name: getattr(config, name) for name in ("version", "is_candidate", "from_cache")}
+    return {"value": dataclasses.asdict(config.value), "raw": raw, **flags}
+
+
+async def op_load_config(client, request):
+    send = open_stream(request["name"])
+
+    def check(settings):
+        send({"checked": dataclasses.asdict(settings)})
+        if settings.limit == request.get("reject"):
+            raise ValueError(request.get("reason", "the limit is not allowed"))
+        if settings.name == "check crashes":
+            raise RuntimeError("the check has crashed")
+
+    async def note(config):
+        send({"config": show_config(config)})
+        if config.value.name == "callback crashes":
+            raise RuntimeError("the callback has crashed")
+        if config.value.name == "callback closes":
+            await wait(live.aclose() if IS_ASYNC else live.close())
+            send({"closed": True})
+
+    live = objects[request["name"]] = await wait(
+        client.load_config(
+            read(request["prefix"]),
+            Settings,
+            check=check,
+            on_change=note if IS_ASYNC else lambda config: run_to_end(note(config)),
+            **choose(request, "instance", "labels", "cache_directory", "allow_empty"),
+        )
+    )
+    return {"config": show_config(live.current())}
+
+
+async def op_current(_, request):
+    live = objects[request["name"]]
+    config, rejected = live.current(), live.rejected
+    return {"config": show_config(config), "rejected": rejected and dataclasses.asdict(rejected)}
+
+
+async def op_register(client, request):
+    options = choose(request, "weight", "labels")
+    registration = await wait(client.register(request["service"], request["address"], **options))
+    objects[request["name"]] = registration
+
+
+def show_instances(instances):
+    return {"instances": [dataclasses.asdict(each) for each in instances]}
+
+
+async def op_resolve(client, request):
+    send = open_stream(request["name"])
+    objects[request["name"]] = await wait(
+        client.resolve(
+            request["service"],
+            on_change=lambda instances: send(show_instances(instances)),
+            **choose(request, "cache_directory"),
+        )
+    )
+    return await op_instances(client, request)
+
+
+async def op_instances(_, request):
+    resolver = objects[request["name"]]
+    is_stale = resolver.is_stale
+    return {**show_instances(resolver.instances()), "is_stale": is_stale}
+
+
+async def op_pick(_, request):
+    resolver = objects[request["name"]]
+
+    def pick():
+        try:
+            method = resolver.pick_round_robin if request.get("round_robin") else resolver.pick
+            return method().address
+        except keel.NoInstanceError:
+            return None
+
+    return {"addresses": [pick() for _ in range(request["count"])]}
 
 
 async def op_census(_, request):

@@ -28,6 +28,12 @@ case $task in
   example)
     PYTHONPATH=$library exec "$python" "$1"
     ;;
+  build-app)
+    "$python" -c 'import flask'
+    ;;
+  app)
+    PYTHONPATH=$library exec "$python" "$here/app.py"
+    ;;
   check)
     "$python" "$library/generate.py" --check
     PYTHONPATH=$library "$python" -m unittest discover --start-directory "$library/tests" "$@"
@@ -52,7 +58,7 @@ case $task in
     PYTHONPATH=$library exec "$python" "$here/bench.py" "$@"
     ;;
   *)
-    echo "unknown task $task: want build, driver, build-examples, example, check, lint or bench" >&2
+    echo "unknown task $task: want build, driver, build-examples, example, build-app, app, check, lint or bench" >&2
     exit 2
     ;;
 esac

@@ -62,6 +62,8 @@ class Engine:
         self.login = Login(self)
         self.watches = WatchStream(self)
         self.leases: set[LeaseKeeper] = set()
+        self.jobs: set[asyncio.Task[None]] = set()  # of configs, registrations and resolvers
+        self.is_closing = False
         self.session: Session | None = None
         self.is_etcd = False
         self.retriers: dict[Call, Retrier] = {}
@@ -321,6 +323,10 @@ class Engine:
             self.thread.join()
 
     async def _revoke_and_stop(self) -> None:
+        # A registration would otherwise replace its revoked lease.
+        self.is_closing = True
+        for task in self.jobs:
+            task.cancel()
         self._fail_calls()
         revocations = [each.try_to_revoke(_CLOSE_TIMEOUT_S) for each in self.leases]
         await asyncio.gather(*revocations, return_exceptions=True)

@@ -1,0 +1,57 @@
+"""Registers an instance of a service."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from .._errors import InvalidArgumentError
+from .._keys import to_bytes
+from .._store import Store
+from .instances import WEIGHT_MAX, Instance, encode_instance, to_service_prefix
+from .job import PATIENCE_S, REFUSALS, AsyncHandle, BlockingHandle, Job, log
+from .kept_key import KeptKey
+from .releases import check_labels
+
+
+class RegistrationJob(Job):
+    runs_in_children = False
+
+    def __init__(
+        self, store: Store, name: str, address: str, weight: int, labels: Mapping[str, str] | None
+    ) -> None:
+        prefix = to_service_prefix(name)
+        if not isinstance(address, str) or not address:
+            raise InvalidArgumentError(
+                f'invalid address {address!r}: want a text such as "10.0.0.7:8080"'
+            )
+        if not isinstance(weight, int) or isinstance(weight, bool) or not 0 <= weight <= WEIGHT_MAX:
+            raise InvalidArgumentError(
+                f"invalid weight {weight!r}: want an integer from 0 to {WEIGHT_MAX}"
+            )
+        key = prefix + to_bytes(address)
+        instance = Instance(address, weight, {} if labels is None else check_labels(labels))
+        super().__init__(store, f"{address} as an instance of {name!r}")
+        self._key = KeptKey(self, lambda _: key, encode_instance(instance))
+
+    async def run(self) -> None:
+        self.engine.loop.call_later(PATIENCE_S, self._go_on_in_background)
+        try:
+            await self._key.run("register")
+        except REFUSALS as error:
+            raise type(error)(f"cannot register {self.subject}: {error}") from None
+
+    def _go_on_in_background(self) -> None:
+        if not self.ready.is_set and not self._key.is_ending:
+            log.warning("cannot register %s yet, and will keep trying", self.subject)
+            self.ready.set()
+
+
+class Registration(BlockingHandle[RegistrationJob]):
+    """Keeps an instance listed until it or its client is closed, or the process ends.
+
+    After a `fork` it stays with the parent. Closing it in the child does nothing.
+    """
+
+
+class AsyncRegistration(AsyncHandle[RegistrationJob]):
+    """The `Registration` of an `AsyncClient`. A busy event loop does not make it expire."""

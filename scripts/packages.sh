@@ -5,7 +5,8 @@ readonly PACKAGES_BUILD="g++ cmake ninja-build ccache mold python3
   libxxhash-dev libleveldb-dev libcrypt-dev libssl-dev openssl libnghttp2-dev libboost1.81-dev zlib1g-dev libzstd-dev
   libjemalloc-dev libprotobuf-dev protobuf-compiler libgoogle-glog-dev libgflags-dev prometheus-cpp-dev libyaml-cpp-dev
   libgtest-dev libgmock-dev libbenchmark-dev python3-grpcio nghttp2-client pkg-config libedit-dev nlohmann-json3-dev
-  libcurl4-openssl-dev libpugixml-dev libre2-dev libyaml-dev libtomlplusplus-dev json-schema-test-suite python3-yaml libjs-d3"
+  libcurl4-openssl-dev libpugixml-dev libre2-dev libyaml-dev libtomlplusplus-dev json-schema-test-suite python3-yaml libjs-d3
+  libjs-codemirror"
 # Debian's clients of etcd, for the conformance tests, and doxygen, which generates the SDK's
 # reference. jsonnet evaluates etcd's mixin, and pip fetches OpenTelemetry's messages and a light
 # S3 server. botocore checks Keel's signatures. nodejs and npm may also come from elsewhere.

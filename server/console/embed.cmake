@@ -1,9 +1,9 @@
-# Writes the files in FOLDER to the C++ file OUTPUT, which defines EmbeddedFiles() of files.h.
-file(GLOB names RELATIVE ${FOLDER} ${FOLDER}/*)
+# Writes the FILES to the C++ file OUTPUT, which defines EmbeddedFiles() of files.h.
 set(rows "")
-foreach(name ${names})
-  file(READ ${FOLDER}/${name} digits HEX)
-  file(SIZE ${FOLDER}/${name} size)
+foreach(path ${FILES})
+  cmake_path(GET path FILENAME name)
+  file(READ ${path} digits HEX)
+  file(SIZE ${path} size)
   string(REGEX REPLACE "(..)" "\\\\x\\1" bytes "${digits}")
   string(APPEND rows "      {\"${name}\", {\"${bytes}\", ${size}}},\n")
 endforeach()

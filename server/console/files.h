@@ -1,5 +1,5 @@
-// The files in server/console/pages, which embed.cmake compiles into the program. They are
-// constant, so any thread may read them.
+// The files in server/console/pages and those of CodeMirror, which embed.cmake compiles into the
+// program. They are constant, so any thread may read them.
 #pragma once
 
 #include <span>

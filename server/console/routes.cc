@@ -25,6 +25,7 @@ constexpr net::Metadata::Field kPageHeaders[] = {
 };
 // All links are relative, so that a proxy can serve a member below a path.
 constexpr net::Metadata::Field kRedirectHeaders[] = {{"location", "../console"}};
+constexpr net::Metadata::Field kRootRedirectHeaders[] = {{"location", "console"}};
 
 std::string ContentTypeOf(std::string_view name) {
   if (name.ends_with(".html")) return "text/html; charset=utf-8";
@@ -51,6 +52,7 @@ void AddRoutes(net::HttpTable* table) {
                 table);
   }
   AddConstant("/console/", {.status = 302, .headers = kRedirectHeaders}, table);
+  AddConstant("/", {.status = 302, .headers = kRootRedirectHeaders}, table);
 }
 
 void AddDisabledRoute(net::HttpTable* table) {

@@ -1,7 +1,10 @@
 #!/usr/bin/python3
-"""Tests the web console: its files, its part of the server, and its pages in Chromium (scenarios.mjs).
+"""Tests the web console: its files, its part of the server, and its pages in Chromium (scenarios.mjs
+and config_scenarios.mjs).
 
     tests/console/console_suite.py [--only CASE] [--scenario WORD]
+
+With CONSOLE_PAGES=$PWD/server/console/pages the browser takes the pages from there, so keeld needs no new build.
 """
 
 import base64
@@ -67,6 +70,12 @@ def call(member, path, request=None, **headers):
     return json.loads(body)
 
 
+def keelctl(cluster, *words):
+    program = pathlib.Path(cluster.program).resolve().with_name("keelctl")
+    subprocess.run([program, f"--endpoints={cluster.members[0].client_url}", *words], cwd=cluster.directory, check=True, timeout=120,
+                   stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL)
+
+
 def browse(cluster, script, *arguments, actions=None, environment=None):
     """Runs a script on the first member's console, and does the `actions` for which it asks."""
     command = browser_command(pathlib.Path(cluster.program).parents[1], HERE / script, HERE / "driver.mjs")
@@ -103,7 +112,7 @@ def every_text_exists_in_both_languages(_):
 @SUITE.case(nodes=0)
 def the_pages_stay_small_and_readable(_):
     lines = [line for path in PAGES.iterdir() for line in path.read_text(encoding="utf-8").splitlines()]
-    check(len(lines) <= 3100, f"{len(lines)} lines are at most 3100")
+    check(len(lines) <= 4400, f"{len(lines)} lines are at most 4400")
     equal([line for line in lines if len(line) > 140], [], "long lines")
 
 
@@ -116,7 +125,9 @@ def only_the_console_itself_may_call_the_gateway(cluster):
         equal((status, body == path.read_bytes()), (200, True), path.name)
         contains(headers["content-security-policy"], "frame-ancestors 'none'")
         check(not re.search(r"unsafe|\*|:", headers["content-security-policy"]), "the policy allows only this server")
-    contains(send(member, "/console/")[2].decode(), "<title>Keel")
+    for path in ("/", "/console/"):
+        contains(send(member, path)[2].decode(), "<title>Keel")
+    contains(send(member, "/console/codemirror.js")[2].decode(), "MIT license")
 
     def status_from(origin, **headers):
         return send(member, "/v3/console/cluster", {}, origin=origin, **headers)[0]
@@ -189,6 +200,11 @@ def in_a_browser_without_a_login(cluster):
 @SUITE.case(make=BrowserTlsCluster, nodes=1, extra=FLAGS)
 def in_a_browser_with_tls_and_logins(cluster):
     browse(cluster, "scenarios.mjs", "withLogin", SCENARIO)
+
+
+@SUITE.case(nodes=1, extra=[STEADY_LEADER], beside=True)
+def in_a_browser_with_releases_and_services(cluster):
+    browse(cluster, "config_scenarios.mjs", "config", SCENARIO, actions={"keelctl": lambda *words: keelctl(cluster, *words)})
 
 
 @SUITE.case(make=Sandbox, beside=True)

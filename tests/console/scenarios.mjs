@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
-import { ask, base64, closePages, finish, open, other, PHONE, problems, rest, url } from './driver.mjs';
+import { ask, base64, open, other, PHONE, problems, runScenarios, url } from './driver.mjs';
 
 const PAGES = ['overview', 'keys', 'watch', 'leases', 'access', 'alarms', 'backups', 'slow'];
 const limits = (perMinute) => `{"id":12345678901234567890,"per_minute":${perMinute},"burst":20}`;
@@ -15,6 +15,13 @@ async function save(page, name) {
 }
 
 const withoutLogin = {
+  async 'the root leads to the overview, which says which protections are off'() {
+    const page = await open();
+    await page.goto(url);
+    await page.see('Healthy');
+    assert.deepEqual(await page.locator('.protections a').allTextContents(), ['TLS is off', 'Logins are off']);
+  },
+
   async 'a key is found by keyboard, and a change in its history is undone'() {
     await other.putAll(Array.from({ length: 6000 }, (_, at) => `carts/${String(at).padStart(5, '0')}`), () => 'x'.repeat(1024));
     await other.put('config/shop/limits', limits(600));
@@ -47,7 +54,7 @@ const withoutLogin = {
       await other.put('lost/key', 'old');
       const page = await open('keys?folder=lost/&key=lost/key', { locale });
       await page.click(edit);
-      await page.locator('textarea').fill(locale);
+      await page.edit(locale);
       await page.route('**/keel/txn', async (route) => {
         const response = await route.fetch();
         await (locale === 'en' ? route.abort('connectionreset') : route.fulfill({ response, body: '{"header":' }));
@@ -68,6 +75,7 @@ const withoutLogin = {
     await page.locator('.rows').getByRole('link', { name: String.raw`\xff\x00\\\xe2\x80\xae键` }).click();
     await page.see('61 0d 0a fe', page.locator('.value'));
     await page.click('Edit');
+    await page.locator('.CodeMirror-focused').waitFor();
     await page.keyboard.press('Control+End');
     await page.keyboard.type(String.raw`\xff`);
     await page.confirm('Save');
@@ -238,10 +246,11 @@ const withLogin = {
     const second = await other.put('race/key', 'two');
     const page = await open('keys?folder=race/&key=race/key');
     await page.click('Edit');
-    await page.type('Value', 'mine');
+    await page.edit('mine');
     await other.put('race/key', 'theirs');
     await page.click('Save');
-    await page.see('theirs', page.dialog);
+    await page.see('Somebody has changed this key meanwhile', page.dialog);
+    await page.see('theirs', page.dialog.locator('ins'));
     assert.equal(await other.get('race/key'), 'theirs');
     await page.confirm('Save');
     assert.equal(await other.get('race/key'), 'mine');
@@ -272,7 +281,7 @@ const withLogin = {
       assert.equal(await other.get('held/key'), 'theirs');
     };
     await page.click('Edit');
-    await page.type('Value', 'mine');
+    await page.edit('mine');
     await other.put('held/key', 'theirs');
     await page.keyboard.down('Control');
     await hold('Somebody has changed this key meanwhile');
@@ -330,7 +339,7 @@ const withLogin = {
     const page = await open('keys?folder=ttl/');
     const edit = async (value, ttl) => {
       await page.click('Edit');
-      await page.type('Value', value);
+      await page.edit(value);
       await page.type('TTL', ttl);
       await page.confirm('Save');
       await page.see(value, page.locator('.value'));
@@ -364,6 +373,7 @@ const withLogin = {
     // Neither the editor nor an undo brings an expired key back by mistake.
     await page.see('1000', page.locator('.value'));
     await page.click('Edit');
+    await page.dialog.waitFor();
     await other.call('keel/txn', { success: [{ request_put: { key: base64('ttl/n'), ignore_value: true, ttl_ms: 1 } }] });
     await page.see('Deleted', page.locator('.history'));
     await page.click('Save');
@@ -418,9 +428,12 @@ const withLogin = {
     await page.see('reader', page.row('ann').first());
     await page.go('keys?key=app/colour');
     await page.click('Edit');
-    await page.type('Value', 'blue');
+    await page.edit('blue');
     await page.confirm('Save');
     await page.see(/^root · /);
+    await page.go('overview');
+    await page.see('Backups are off');
+    assert.deepEqual(await page.locator('.protections a').allTextContents(), ['Backups are off']);
     await page.go('slow');
     await page.see(/Authenticate|GetCluster/, page.getByRole('table'));
   },
@@ -468,7 +481,7 @@ const withLogin = {
     await other.call('auth/user/grant', { user: 'bob', role: 'root' });
     await page.logIn('bob', 'old');
     await page.click('Edit');
-    await page.type('Value', 'green');
+    await page.edit('green');
     await other.call('auth/user/changepw', { name: 'bob', password: 'new' });
     await page.see('Your login has expired.');
     await page.logIn('bob', 'new');
@@ -511,18 +524,4 @@ const withPartitions = {
   },
 };
 
-// The scenarios of a group build on each other, so the first failure ends the run.
-const [group, word = ''] = rest;
-for (const [name, scenario] of Object.entries({ withoutLogin, withLogin, withPartitions }[group]).filter(([each]) => each.includes(word))) {
-  const beganMs = Date.now();
-  try {
-    await scenario();
-    await closePages();
-    assert.deepEqual(problems, []);
-    console.log(`  ok ${((Date.now() - beganMs) / 1000).toFixed(1).padStart(5)} s  ${name}`);
-  } catch (error) {
-    console.log(`FAILED ${name}: ${error.stack} ${problems.join('\n')}`);
-    await finish(1);
-  }
-}
-await finish();
+await runScenarios({ withoutLogin, withLogin, withPartitions });

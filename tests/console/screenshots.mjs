@@ -1,26 +1,25 @@
 // Fills a cluster with the data of a small shop and takes pictures of the console. screenshots.py runs it.
+import { createHash } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { ask, base64, finish, open, other, PHONE, problems, rest, url } from './driver.mjs';
+import { ask, base64, finish, open, other, PHONE, prefixOf, problems, rest, url } from './driver.mjs';
 
 const [folder, seconds, takesAll] = rest;
 const KEY = 'keys?folder=config/checkout/&key=config/checkout/limits';
+const RELEASE = 'releases?name=config/search/';
+const EDIT = [KEY, 'Edit', { text: '{\n  "orders_per_minute": 6000,\n  "cart_items_max": 50,\n  "payment_timeout": "8s"\n}' }];
 const USERS = { root: 'root', deploy: 'config', oncall: 'config', checkout: 'shop' };
-const ROLES = { config: { 'config/': 'READWRITE', 'services/': 'READ' }, shop: { 'carts/': 'READWRITE', 'orders/': 'READWRITE', 'config/': 'READ' } };
-const prefix = (key) => ({ key: base64(key), range_end: base64(key.replace(/\/$/, '0')) });
+const ROLES = { config: { 'config/': 'READWRITE', '__keel/': 'READWRITE', 'services/': 'READ' }, shop: { 'carts/': 'READWRITE', 'orders/': 'READWRITE', 'config/': 'READ' } };
 const names = (start, count) => Array.from({ length: count }, (_, at) => start + String(at).padStart(5, '0'));
 
-for (const [name, permissions] of Object.entries(ROLES)) {
-  await other.call('auth/role/add', { name });
-  for (const [key, permType] of Object.entries(permissions)) await other.call('auth/role/grant', { name, perm: { permType, ...prefix(key) } });
-}
-for (const [name, role] of Object.entries(USERS)) {
-  await other.call('auth/user/add', { name, password: name });
-  await other.call('auth/user/grant', { user: name, role });
-}
+for (const [name, permissions] of Object.entries(ROLES)) await other.addRole(name, permissions);
+for (const [name, role] of Object.entries(USERS)) await other.addUser(name, role);
+await other.call('history/keep', { prefix: base64('config/'), for_ms: 365 * 86_400_000 });
+await other.put('__keel/schemas/values/config/checkout/limits', '{"properties":{"orders_per_minute":{"type":"integer","maximum":1000}}}');
 await other.putAll([...names('carts/', 12000), ...names('orders/', 3481)], () => '{"items":["teapot"],"total_cents":3200}');
-for (const [at, service] of ['checkout', 'checkout', 'payment', 'search'].entries()) {
-  const { ID } = await other.call('lease/grant', { TTL: 90 + 30 * at });
-  await other.put(`services/${service}/10.0.1.${11 + at}:8080`, '{"zone":"a"}', ID);
+for (const [at, service] of ['checkout', 'checkout', 'checkout', 'checkout', 'payment', 'search', 'search'].entries()) {
+  const { ID } = await other.call('lease/grant', { TTL: 900 + 30 * at });
+  const instance = { Op: 0, Addr: `10.0.1.${11 + at}:8080`, Metadata: null, Weight: [4, 4, 2, 0][at % 4], Labels: { zone: 'ab'[at % 2], tier: 'web' } };
+  await other.put(`services/${service}/${instance.Addr}`, JSON.stringify(instance), ID);
 }
 await other.call('auth/enable');
 await other.logIn('deploy', 'deploy');
@@ -29,11 +28,30 @@ for (const [name, value] of Object.entries(settings)) await other.put(`config/ch
 const limits = { orders_per_minute: 600, cart_items_max: 50, payment_timeout: '8s' };
 await other.put('config/checkout/limits', JSON.stringify(limits));
 await other.logIn('oncall', 'oncall');
-await other.put('config/checkout/limits', JSON.stringify({ ...limits, orders_per_minute: 6 }));
+await ask('keelctl', 'oncall', 'put', 'config/checkout/limits', JSON.stringify({ ...limits, orders_per_minute: 6 }), '-m', 'Slow down while the payment provider fails');
+
+// A release at 10%, which one of its instances rejects, and a draft for another prefix.
+async function propose(prefix, note, ...pairs) {
+  await ask('write', 'draft.json', JSON.stringify(Object.fromEntries(pairs)));
+  await ask('keelctl', 'deploy', 'rollout', 'propose', '-f', 'draft.json', '--prefix', prefix, '-m', note);
+}
+await other.putAll(['config/search/index/host', 'config/search/timeout_ms'], (key) => (key.endsWith('host') ? 'index-1.example' : '500'));
+await propose('config/search/', 'Move to the new index', ['index/host', 'index-2.example'], ['timeout_ms', 200]);
+await ask('keelctl', 'oncall', 'rollout', 'start', '--prefix', 'config/search/', '--percent', '10');
+await other.put('config/payment/retry.yaml', '# Calls of the provider\nattempts: 3\nbackoff:\n  first: 100ms\n  jitter: true\n');
+await propose('config/payment/', 'Try more often', ['retry.yaml', '# Calls of the provider\nattempts: 5\nbackoff:\n  first: 100ms\n  jitter: true\n']);
+const { version, base } = JSON.parse(await other.get('__keel/releases/config/search/'));
+let rejections = 0;
+await other.putAll(names('__keel/instances/config/search/@', 120), (key) => {
+  const at = Number(key.slice(-5));
+  const report = { prefix: 'config/search/', instance: `search-${at}`, labels: { zone: 'ab'[at % 2] }, version: base };
+  if (createHash('sha256').update(`config/search/\0${report.instance}`).digest().readBigUInt64BE() % 100n >= 10) return JSON.stringify(report);
+  return JSON.stringify({ ...report, ...(rejections++ > 0 ? { version } : { rejected: { version, reason: 'index/host: no route from zone b' } }) });
+});
 await ask('load');
 await other.logIn('root', 'root');
 // The charts need time, and a watcher.
-fetch(`${url}/v3/watch`, { method: 'POST', headers: { authorization: other.token }, body: JSON.stringify({ create_request: prefix('carts/') }) })
+fetch(`${url}/v3/watch`, { method: 'POST', headers: { authorization: other.token }, body: JSON.stringify({ create_request: prefixOf('carts/') }) })
   .then((response) => response.body.pipeTo(new WritableStream())).catch(() => {});
 await sleep(1000 * seconds);
 
@@ -42,10 +60,12 @@ async function take(options, pictures) {
   if (takesAll) await page.dialog.waitFor().then(() => page.screenshot({ path: `${folder}/${Object.keys(pictures)[0]}-login.png` }));
   await page.logIn('root', 'root');
   await page.locator('main').waitFor();
+  const CHINESE = options.locale && (await page.evaluate(async () => (await import('/console/chinese.js')).CHINESE));
   for (const [name, [route, ...buttons]] of Object.entries(pictures)) {
     await page.go(route);
-    for (const button of buttons) await page.click(button);
-    await sleep(700);
+    await sleep(500);
+    for (const step of buttons) await (step.text ? page.edit(step.text) : page.click(CHINESE?.[step] ?? step));
+    await sleep(buttons.length > 1 ? 1500 : 700);
     await page.screenshot({ path: `${folder}/${name}.png`, fullPage: Boolean(takesAll) && buttons.length === 0 });
     await page.keyboard.press('Escape');
   }
@@ -54,17 +74,26 @@ async function take(options, pictures) {
 
 if (takesAll) {
   await ask('stall');
-  const routes = ['overview', 'keys', 'watch', 'leases', 'access', 'backups', 'slow'];
-  const all = (size) => Object.fromEntries([...routes.map((route) => [`${size}-${route}`, [route]]), [`${size}-key`, [KEY]]]);
-  await take({}, { ...all('wide'), edit: [KEY, 'Edit'], undo: [KEY, 'Undo'], add: ['overview', 'Add a member'], member: ['overview', 'Details'] });
-  await take({ ...PHONE, colorScheme: 'dark' }, all('phone'));
+  const routes = ['overview', 'keys', 'services', 'schemas', 'watch', 'leases', 'access', 'alarms', 'backups', 'slow'];
+  const [FOLDER, DRAFT] = ['keys?folder=config/', 'releases?name=config/payment/'];
+  const all = {
+    ...Object.fromEntries(routes.map((route) => [route, [route]])), key: [KEY], folder: [FOLDER], release: [RELEASE], draft: [DRAFT],
+    edit: EDIT, undo: [KEY, 'Undo'], delete: [FOLDER, 'Delete the folder'], keep: [FOLDER, 'Keep the history'],
+    propose: [DRAFT, 'Propose a change'], start: [DRAFT, 'Start the release'], widen: [RELEASE, 'Widen'], promote: [RELEASE, 'Promote'],
+    abort: [RELEASE, 'Abort'], add: ['overview', 'Add a member'], member: ['overview', 'Details'],
+  };
+  const chinese = { locale: 'zh-CN', colorScheme: 'dark' };
+  for (const [look, options] of Object.entries({ wide: {}, 'wide-zh': chinese, phone: PHONE, 'phone-zh': { ...PHONE, ...chinese } })) {
+    await take(options, Object.fromEntries(Object.entries(all).map(([name, steps]) => [`${look}-${name}`, steps])));
+  }
   await other.call('cluster/member/add', { peerURLs: ['http://127.0.0.1:9'] });
   await ask('kill');
   await take({ locale: 'zh-CN', colorScheme: 'dark', viewport: { width: 1000, height: 760 } }, { broken: ['overview'], alarms: ['alarms'] });
 } else {
-  await take({ viewport: { width: 1280, height: 900 } }, { overview: ['overview'] });
-  await take({ viewport: { width: 1280, height: 760 }, colorScheme: 'dark' }, { key: [KEY] });
-  await take({ viewport: { width: 1280, height: 900 }, locale: 'zh-CN', colorScheme: 'dark' }, { 'overview-zh': ['overview'] });
+  await take({ viewport: { width: 1280, height: 900 } }, { overview: ['overview'], release: [RELEASE] });
+  await take({ viewport: { width: 1280, height: 760 }, colorScheme: 'dark' }, { key: [KEY], editor: EDIT });
+  await take({ viewport: { width: 1280, height: 560 } }, { services: ['services'] });
+  await take({ viewport: { width: 1280, height: 900 }, locale: 'zh-CN', colorScheme: 'dark' }, { 'overview-zh': ['overview'], 'release-zh': [RELEASE] });
   await take(PHONE, { 'phone-undo': [KEY, 'Undo'] });
   await ask('kill');
   await sleep(2000);

@@ -54,7 +54,10 @@ def main():
             leader.process.send_signal(signal.SIGSTOP)
             time.sleep(random.uniform(0.15, 0.4))
             leader.process.send_signal(signal.SIGCONT)
-        console_suite.browse(cluster, "screenshots.mjs", *arguments, actions={"load": load, "stall": stall, "kill": cluster.members[2].kill})
+        actions = {"load": load, "stall": stall, "kill": cluster.members[2].kill,
+                   "write": lambda name, text: (cluster.directory / name).write_text(text),
+                   "keelctl": lambda user, *words: console_suite.keelctl(cluster, f"--user={user}:{user}", *words)}
+        console_suite.browse(cluster, "screenshots.mjs", *arguments, actions=actions)
         stop.set()
 
 

@@ -118,13 +118,24 @@ function* problemsOfCluster() {
       effect: t('The cluster stops if one of them fails.'),
       steps: [t('Add members until there are three.')] };
   }
+}
+
+export function* missingProtections() {
+  const urls = [location.origin, ...cluster.members.flatMap((member) => [...member.clientUrls, ...member.peerUrls])];
+  const plain = urls.findLast((url) => url.startsWith('http:'));
+  if (plain) {
+    yield { level: 'neutral', title: t('TLS is off'),
+      effect: t('Others on the network can read and change the traffic of {url}, passwords included.', { url: plain }),
+      steps: [t('Give all members certificates and https URLs, with `--cert-file` and `--peer-cert-file`.')] };
+  }
   if (!cluster.auth_enabled) {
     yield { level: 'neutral', page: 'access', title: t('Logins are off'),
       effect: t('Everybody who can connect may read and change everything.'),
       steps: [t('Add the user root and one for each program, and then require a login.')] };
   }
-  if (cluster.leader?.report?.samples && !cluster.leader.report.archive) {
-    yield { level: 'neutral', page: 'backups', title: t('There is no archive'),
+  const report = (cluster.leader ?? cluster.self)?.report;
+  if (report?.samples && !report.archive) {
+    yield { level: 'neutral', page: 'backups', title: t('Backups are off'),
       effect: t('You can restore only the snapshots that you save yourself.'),
       steps: [t('Start all members with `--archive=s3://BUCKET/PREFIX`, or with a directory that they share.')] };
   }
@@ -134,6 +145,7 @@ function* problemsOfCluster() {
 export function findProblems() {
   const ofMembers = cluster.members.flatMap((member) => [...problemsOfMember(member)]);
   const all = [...raisedAlarms(), ...problemsOfCluster(), ...problemsOfRehearsals(), ...ofMembers, ...brokenLinks()];
+  all.push(...missingProtections());
   return ['bad', 'warn', 'neutral'].flatMap((level) => all.filter((problem) => problem.level === level));
 }
 

@@ -2,11 +2,11 @@
 //
 // The token is sent in a header and never in a cookie, so other sites cannot use it. It lasts as
 // long as the tab. The password is not stored.
-import { fromBase64, t } from './text.js';
+import { encodeUtf8, fromBase64, number, t } from './text.js';
 
 const GATEWAY = new URL('../v3/', import.meta.url);
 const TIMEOUTS_MS = { 'console/cluster': 5000, other: 15_000 }; // the poll finds a frozen member; others outlast the server's timeouts
-const READS = /^console\/|\b(authenticate|changes|get|leases|list|range|snapshot|timetolive|watch)$/; // all other paths may write
+const READS = /^console\/|\b(authenticate|changes|get|kept|leases|list|range|snapshot|timetolive|watch)$/; // all other paths may write
 
 export const session = {
   user: sessionStorage.getItem('keel-user') ?? '',
@@ -23,6 +23,7 @@ const EXPLANATIONS = [
   ['timed out', UNKNOWN_OUTCOME],
   ['database space exceeded', t('The cluster is out of space. See the alarms.')],
   ['request is too large', t('The request is larger than --max-request-bytes allows.')],
+  ['too many operations', t('The changes do not fit into one transaction. See --max-txn-ops.')],
   ['unhealthy cluster', t('Too few members would be up after this change. Start the members that are down.')],
   ['member URLs are invalid', t('The URL must look like https://10.0.0.4:2380.')],
   ['URLs already exists', t('A member already has this URL.')],
@@ -34,6 +35,8 @@ const EXPLANATIONS = [
 ];
 
 function toError({ message = '', code }) {
+  const [, reason] = /^etcdserver: (?:schema violation|invalid schema):? (.*)/s.exec(message) ?? [];
+  if (reason) return Object.assign(new Error(t('The schema check fails: {reason}', { reason })), { code, isSchemaError: true });
   const explained = EXPLANATIONS.find(([words]) => message.includes(words));
   return Object.assign(new Error(explained?.[1] ?? message.replace('etcdserver: ', '')), { code });
 }
@@ -42,14 +45,15 @@ const noReply = (path, signal) => (error) => {
   throw signal?.aborted ? error : new Error(READS.test(path) ? t('The member does not answer.') : UNKNOWN_OUTCOME);
 };
 
-const needsLogin = ({ message = '' }) => /invalid auth token|user name is empty|auth store is old/.test(message);
+// Other errors may quote these words from a key or a schema.
+const needsLogin = ({ message = '' }) => /^[^"]*(invalid auth token|user name is empty|auth store is old)/.test(message);
 
 // Returns the successful response. A request that was refused for lack of a login had no effect,
 // so it is sent again after the login.
-async function post(path, requests, signal) {
+async function post(path, requests, signal, note) {
   for (;;) {
     const token = path === 'auth/authenticate' ? '' : session.token;
-    const headers = { 'keel-console': '1', ...(token && { authorization: token }) };
+    const headers = { 'keel-console': '1', ...(token && { authorization: token }), ...(note && { 'keel-note': note }) };
     const body = requests.map((request) => JSON.stringify(request)).join('');
     const request = { method: 'POST', headers, body, signal: signal ?? AbortSignal.timeout(TIMEOUTS_MS[path] ?? TIMEOUTS_MS.other) };
     const response = await fetch(new URL(path, GATEWAY), request).catch(noReply(path, signal));
@@ -64,8 +68,8 @@ async function post(path, requests, signal) {
   }
 }
 
-export const call = async (path, request = {}, signal = undefined) =>
-  (await post(path, [request], signal)).json().catch(noReply(path, signal));
+export const call = async (path, request = {}, signal = undefined, note = '') =>
+  (await post(path, [request], signal, encodeURIComponent(note.toWellFormed()))).json().catch(noReply(path, signal));
 
 // Yields the messages of a streaming method.
 export async function* stream(path, requests, signal) {
@@ -108,6 +112,8 @@ export function rangeOfPrefix(prefix) {
 
 export const rangeOfKey = (key) => ({ from: key, to: `${key}\0` });
 
+export const overlap = (a, b) => a.from < b.to && b.from < a.to;
+
 export function encodeRange({ from, to }) {
   return to === `${from}\0` ? { key: btoa(from) } : { key: btoa(from), range_end: btoa(to === NO_END ? '\0' : to) };
 }
@@ -117,15 +123,43 @@ export function decodeRange(message) {
   return to ? { from, to: to === '\0' ? NO_END : to } : rangeOfKey(from);
 }
 
-// Runs the operations only if each key still has its revision; 0 means that it does not exist.
-// `lifetime` has the lease, ttl_ms or expires_at_ms of a put. Returns whether they ran.
-export async function writeIfUnchanged(writes) {
-  const compare = writes.map(({ key, revision }) => ({ key: btoa(key), target: 'MOD', mod_revision: revision ?? 0 }));
-  const success = writes.map(({ key, value, lifetime }) =>
-    value === null ? { request_delete_range: { key: btoa(key) } } : { request_put: { key: btoa(key), value: btoa(value), ...lifetime } });
-  return (await call('keel/txn', { compare, success })).succeeded === true;
+// ---- transactions ----
+
+export const NOTE_BYTES_MAX = 1024;
+const FLAT_OPERATIONS_MAX = 128; // the default of --max-txn-ops
+
+export const deleteOperation = (range) => ({ request_delete_range: encodeRange(range) });
+
+// The value null deletes the key. `lifetime` has the lease, ttl_ms or expires_at_ms of a put.
+export const writeOperation = ({ key, value, lifetime }) =>
+  (value === null ? deleteOperation(rangeOfKey(key)) : { request_put: { key: btoa(key), value: btoa(value), ...lifetime } });
+
+// A key that does not exist has the revision 0.
+export const hasRevision = (key, revision) => ({ key: btoa(key), target: 'MOD', mod_revision: revision ?? 0 });
+const isOlder = (range, revision) => ({ ...encodeRange(range), target: 'MOD', result: 'LESS', mod_revision: revision });
+
+// The conditions that no key was put or deleted since the range had `count` keys at `revision`.
+export const isUnchanged = (range, revision, count) =>
+  [isOlder(range, number(revision) + 1), { ...encodeRange(range), target: 'COUNT', count }];
+
+// Runs the operations if all conditions hold, and returns whether they ran. The server limits the
+// sum of the operations of a transaction and of one nested in it, so a square holds far more than a list.
+export async function transact(compare, operations, note = '') {
+  if (encodeUtf8(note).length > NOTE_BYTES_MAX) throw new Error(t('A note has at most 1,024 bytes. Shorten it.'));
+  const side = Math.ceil(Math.sqrt(operations.length));
+  const toRow = (_, row) => ({ request_txn: { success: operations.slice(row * side, (row + 1) * side) } });
+  const success = operations.length <= FLAT_OPERATIONS_MAX ? operations : Array.from({ length: side }, toRow);
+  return (await call('keel/txn', { compare, success }, undefined, note)).succeeded === true;
 }
 
-export async function writeOrFail(writes) {
-  if (!(await writeIfUnchanged(writes))) throw new Error(t('Somebody has changed this key meanwhile. Close this dialog and look again.'));
+// Throws if the cluster would refuse the operations. No revision is below 0, so nothing is written.
+export const checkWrites = (range, operations) => transact([isOlder(range, 0)], operations);
+
+// Makes the writes only if each key still has its `revision`, and returns whether it did.
+export const writeIfUnchanged = (writes, note) =>
+  transact(writes.map(({ key, revision }) => hasRevision(key, revision)), writes.map(writeOperation), note);
+
+export async function writeOrFail(writes, note) {
+  if (await writeIfUnchanged(writes, note)) return;
+  throw new Error(t('Somebody has changed this key meanwhile. Close this dialog and look again.'));
 }

@@ -10,6 +10,9 @@ import { cluster, onCluster, poll, pollForever } from './cluster.js';
 import { keysPage } from './keys.js';
 import { leasesPage } from './leases.js';
 import { overviewPage } from './overview.js';
+import { releasesPage } from './releases.js';
+import { schemasPage } from './schemas.js';
+import { servicesPage } from './services.js';
 import { slowPage } from './slow.js';
 import { language, t } from './text.js';
 import { badge, button, closeDialogs, dialog, field, fill, h, icon, input, link, note, patch, renewable, sleep, toasts } from './ui.js';
@@ -18,6 +21,9 @@ import { watchPage } from './watch.js';
 const PAGES = [
   { name: 'overview', title: t('Overview'), symbol: 'overview', open: overviewPage },
   { name: 'keys', title: t('Keys'), symbol: 'key', open: keysPage },
+  { name: 'releases', title: t('Releases'), symbol: 'release', open: releasesPage },
+  { name: 'services', title: t('Services'), symbol: 'service', open: servicesPage },
+  { name: 'schemas', title: t('Schemas'), symbol: 'schema', open: schemasPage },
   { name: 'watch', title: t('Watch'), symbol: 'watch', open: watchPage },
   { name: 'leases', title: t('Leases'), symbol: 'lease', open: leasesPage },
   { name: 'access', title: t('Users and roles'), symbol: 'user', open: accessPage },

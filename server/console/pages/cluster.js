@@ -1,5 +1,5 @@
 // Polls the state of the cluster for all pages, and knows the permissions of the user.
-import { call, decodeRange, rangeOfPrefix, session } from './api.js';
+import { call, decodeRange, rangeOfKey, rangeOfPrefix, session } from './api.js';
 import { formatId, number, t } from './text.js';
 import { sleep } from './ui.js';
 
@@ -38,6 +38,7 @@ function toMember({ member, report, error, votes, is_pending }, selfId) {
     id: member.ID,
     name: member.name ?? t('new member'),
     peerUrls: member.peerURLs ?? [],
+    clientUrls: member.clientURLs ?? [],
     // Other members choose these URLs, and the page links to them.
     consoleUrl: member.clientURLs?.filter((url) => /^https?:\/\//.test(url)).map((url) => `${url}/console`)[0],
     hasStarted: Boolean(member.name),
@@ -128,7 +129,10 @@ export function readableRanges(prefix) {
   return permitted.read.map(clip).filter(({ from, to }) => from < to);
 }
 
-export const mayWrite = (key) => cluster.is_root || permitted.write.some(({ from, to }) => from <= key && key < to);
+const covers = (ranges, range) => cluster.is_root || ranges.some(({ from, to }) => from <= range.from && range.to <= to);
+export const mayReadAll = (range) => covers(permitted.read, range);
+export const mayWriteAll = (range) => covers(permitted.write, range);
+export const mayWrite = (key) => mayWriteAll(rangeOfKey(key));
 export const mayWriteAnything = () => cluster.is_root || permitted.write.length > 0;
 
 // Judges the rehearsals of restores in the leader's report, as keelctl doctor does.

@@ -1,42 +1,10 @@
 // Creates, edits and deletes keys, and adds to counters. No write overwrites a change that the user has not seen.
-import { call, writeIfUnchanged, writeOrFail } from './api.js';
-import { encodeUtf8, escapeBytes, formatBytes, formatTime, fromArray, fromBase64, t, unescapeBytes } from './text.js';
-import { checkbox, confirmDanger, dialog, field, fill, h, input, toast } from './ui.js';
+import { call, rangeOfKey, writeIfUnchanged, writeOperation, writeOrFail } from './api.js';
+import { loadEditor, valueEditor } from './code.js';
+import { schemaVerdict } from './schemas.js';
+import { escapeBytes, formatTime, fromBase64, t, unescapeBytes } from './text.js';
+import { confirmDanger, dialog, field, fill, h, input, noteField, toast, whenIdle } from './ui.js';
 import { diff, isJson, textOf } from './value.js';
-
-const EDITED_BYTES_MAX = 262144;
-const FILE_BYTES_MAX = 16 << 20;
-
-const escapeLines = (bytes) => bytes.split('\n').map(escapeBytes).join('\n');
-
-// Returns the fields for a value, and a function that reads its bytes from them.
-function valueFields(bytes) {
-  // A text area cannot keep carriage returns, so such values need escapes too.
-  const plainText = (each) => (each.includes('\r') ? null : textOf(each));
-  const isLarge = bytes.length > EDITED_BYTES_MAX;
-  let usesEscapes = !isLarge && plainText(bytes) === null;
-  const placeholder = isLarge &&
-    t('The value has {size}, which is too large to edit here. Replace it with a file.', { size: formatBytes(bytes.length) });
-  const area = h('textarea.mono', { rows: 12, spellcheck: 'false', autocapitalize: 'off', disabled: isLarge, placeholder });
-  if (!isLarge) area.value = usesEscapes ? escapeLines(bytes) : plainText(bytes);
-  area.onkeydown = (event) => {
-    if (event.key === 'Enter' && (event.ctrlKey || event.metaKey) && !event.repeat) area.form.requestSubmit();
-  };
-  const typed = () => (usesEscapes ? unescapeBytes(area.value) : encodeUtf8(area.value));
-  const switchEscapes = ({ target }) => {
-    const text = target.checked ? escapeLines(typed()) : plainText(typed());
-    usesEscapes = target.checked = target.checked || text === null;
-    if (text !== null) area.value = text;
-  };
-  const file = h('input', { type: 'file', onchange: () => (area.disabled = isLarge || file.files.length > 0) });
-  const read = async () => {
-    if (file.files.length === 0) return isLarge ? bytes : typed();
-    if (file.files[0].size > FILE_BYTES_MAX) throw new Error(t('The request is larger than --max-request-bytes allows.'));
-    return fromArray(new Uint8Array(await file.files[0].arrayBuffer()));
-  };
-  const escapes = checkbox(t('Write bytes as \\xNN'), { checked: usesEscapes, disabled: isLarge, onchange: switchEscapes });
-  return { read, fields: [field(t('Value'), area), h('div.split', escapes, h('label.check', t('Or use a file:'), file))] };
-}
 
 const UNITS_MS = { s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 };
 
@@ -57,15 +25,21 @@ function ttlField(kv) {
 // Edits the key `kv`, or without it creates one whose name begins with `name`. Resolves to the
 // saved key, or to null.
 export async function editKey(name, kv) {
+  await loadEditor();
   const original = fromBase64(kv?.value);
-  const value = valueFields(original);
-  const conflict = h('div');
-  const keyInput = !kv && input({ name: 'key', value: escapeBytes(name), required: true });
+  const [verdict, changes, conflict] = [h('div', { role: 'status' }), h('div', h('small', t('Nothing has changed.'))), h('div')];
   let seen = { key: name, kv }; // the state of the key that the user knows
   let brokenJson = null;
+  const typedKey = () => (kv ? name : unescapeBytes(keyInput.value));
+  const review = whenIdle(verdict, async () => {
+    const [key, bytes] = [typedKey(), await value.read()];
+    fill(changes, diff(key === seen.key && seen.kv ? { bytes: fromBase64(seen.kv.value) } : null, { bytes }));
+    return key && schemaVerdict(rangeOfKey(key), [writeOperation({ key, value: bytes })]);
+  });
+  const value = valueEditor(name, original, review);
+  const keyInput = !kv && input({ value: escapeBytes(name), required: true, oninput: review });
   const submit = async (form) => {
-    const key = kv ? name : unescapeBytes(form.key);
-    const bytes = await value.read();
+    const [key, bytes] = [typedKey(), await value.read()];
     if (isJson(textOf(original)) && !isJson(textOf(bytes)) && brokenJson !== bytes) {
       brokenJson = bytes;
       throw new Error(t('The value is no longer valid JSON. Correct it, or save again to write it anyway.'));
@@ -73,14 +47,22 @@ export async function editKey(name, kv) {
     if (key !== seen.key) seen = { key };
     const ttl = form.ttl?.trim() ?? '';
     if (kv?.expires_at_ms && !seen.kv && !ttl) throw new Error(t('This key is gone. To create it again, give it a TTL, or 0 for none.'));
-    if (await writeIfUnchanged([{ key, revision: seen.kv?.mod_revision, value: bytes, lifetime: lifetimeOf(ttl, seen.kv) }])) return;
+    const write = { key, revision: seen.kv?.mod_revision, value: bytes, lifetime: lifetimeOf(ttl, seen.kv) };
+    if (await writeIfUnchanged([write], form.note)) return;
     seen.kv = (await call('kv/range', { key: btoa(key) })).kvs?.[0];
     fill(conflict, diff(kv && { bytes: original }, seen.kv && { bytes: fromBase64(seen.kv.value) }));
+    conflict.scrollIntoView({ block: 'nearest' });
+    review();
     if (!kv) throw new Error(t('This key already exists, with the value above. Save again to overwrite it.'));
     throw new Error(t('Somebody has changed this key meanwhile, as shown above. Save again to overwrite that change.'));
   };
-  const content = [keyInput && field(t('Key'), keyInput), value.fields, ttlField(kv), conflict];
-  const closed = dialog({ title: kv ? escapeBytes(name) : t('New key'), content, action: t('Save'), submit, style: 'wide' });
+  const content = [
+    keyInput && field(t('Key'), keyInput),
+    h('div.sides', value.element, h('div', h('h3', t('Changes')), verdict, changes)),
+    h('div.sides', noteField(), ttlField(kv)),
+    conflict,
+  ];
+  const closed = dialog({ title: kv ? escapeBytes(name) : t('New key'), content, action: t('Save'), submit, style: 'huge' });
   if (keyInput) keyInput.selectionStart = keyInput.value.length;
   if (!(await closed)) return null;
   toast(t('Saved.'));
@@ -101,9 +83,10 @@ export function addToCounter(key) {
 }
 
 export async function deleteKey(key, kv) {
-  const submit = () => writeOrFail([{ key, revision: kv.mod_revision, value: null }]);
+  const submit = ({ note }) => writeOrFail([{ key, revision: kv.mod_revision, value: null }], note);
   const title = t('Delete {name}?', { name: escapeBytes(key) });
-  const isDeleted = await confirmDanger(title, t('You can undo this until the history is compacted.'), t('Delete'), submit);
+  const content = [h('p', t('You can undo this for as long as the history has it.')), noteField()];
+  const isDeleted = await confirmDanger(title, content, t('Delete'), submit);
   if (isDeleted) toast(t('Deleted.'));
   return isDeleted;
 }

@@ -1,8 +1,8 @@
 // Lists the changes of a key or folder by revision, and undoes a revision after a preview.
 import { call, encodeRange, writeOrFail } from './api.js';
 import { mayWrite } from './cluster.js';
-import { escapeBytes, formatCount, formatTime, fromBase64, number, t } from './text.js';
-import { badge, button, checkbox, dialog, empty, failure, h, keyLink, note, patch, renewable, toast } from './ui.js';
+import { escapeBytes, formatCount, formatTime, fromBase64, number, printable, t } from './text.js';
+import { badge, button, checkbox, dialog, empty, failure, h, keyLink, note, noteField, patch, renewable, toast } from './ui.js';
 import { diff } from './value.js';
 
 const CHANGES_PER_PAGE = 20;
@@ -67,8 +67,9 @@ async function undo(range, revision) {
     plans.map(({ preview }) => preview),
     writes.some(({ isChangedSince }) => isChangedSince) && checkbox(t('Overwrite the later changes'), { required: true }),
     writes.some(({ interferesWithLease }) => interferesWithLease) && checkbox(t('Change the keys with leases'), { required: true }),
+    writes.length > 0 && noteField(),
   ];
-  const submit = writes.length > 0 && (() => writeOrFail(writes));
+  const submit = writes.length > 0 && ((form) => writeOrFail(writes, form.note));
   const name = { revision: formatCount(revision) };
   const isUndone = await dialog({ title: t('Undo revision {revision}', name), content, action: t('Undo'), submit, style: 'wide' });
   if (isUndone) toast(t('Revision {revision} is undone.', name));
@@ -92,7 +93,7 @@ export function historyOf(range, { onChange, signal, showsKeys }) {
   const nextSignal = renewable(signal);
 
   const drawRevision = (changes, mayContinue) => {
-    const [{ revision, time_ms, user }] = changes;
+    const [{ revision, time_ms, user, note: remark }] = changes;
     const disabled = !changes.every(({ key }) => mayWrite(fromBase64(key)));
     const drawChange = (change) => h('div.change',
       showsKeys && h('div.subject', keyLink(fromBase64(change.key)), kindOf(change)), diff(sideOf(change.before), sideOf(change.after)));
@@ -101,6 +102,7 @@ export function historyOf(range, { onChange, signal, showsKeys }) {
       h('header', h('strong', t('Revision {revision}', { revision: formatCount(revision) })), !showsKeys && kindOf(changes[0]),
         h('span.who', [user, time_ms && formatTime(time_ms)].filter(Boolean).join(' · ')),
         button(t('Undo'), () => undo(range, revision).then(onChange), { kind: 'quiet', symbol: 'undo', disabled })),
+      remark && h('blockquote', printable(remark, 1024)),
       changes.slice(0, KEYS_SHOWN_MAX).map(drawChange),
       hidden > 0 && h('p.cut', t('and {count} more', { count: formatCount(hidden) + (mayContinue || changes.at(-1).isCut ? '+' : '') })));
   };

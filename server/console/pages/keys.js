@@ -5,9 +5,11 @@
 import { encodeRange, rangeOfKey, rangeOfPrefix } from './api.js';
 import { cluster, loadPermissions, mayWrite, mayWriteAnything, onCluster, readableRanges, readKeys } from './cluster.js';
 import { addToCounter, deleteKey, editKey, isNumber } from './editor.js';
+import { describeFolder } from './folder.js';
 import { historyOf } from './history.js';
+import { readNames } from './records.js';
 import { escapeBytes, formatBytes, formatCount, formatId, formatTime, fromBase64, number, t, unescapeBytes } from './text.js';
-import { button, card, empty, facts, failure, fill, folderOf, h, heading, icon, input, link, note, patch, renewable } from './ui.js';
+import { button, card, empty, facts, failure, fill, folderOf, h, heading, icon, input, link, note, patch, renewable, show } from './ui.js';
 import { valueCard } from './value.js';
 
 const ROWS_PER_BATCH = 100;
@@ -18,21 +20,6 @@ const TYPING_PAUSE_MS = 150;
 
 const linkTo = ({ folder, key = '', find = '' }) =>
   link('keys', { folder: escapeBytes(folder), key: escapeBytes(key), find: escapeBytes(find) });
-
-// Yields the names in the ranges, one page for each request. The caller may set `page.next` to
-// continue at a later key.
-async function* readNames(ranges, limit, signal) {
-  let next = '';
-  for (const range of ranges) {
-    for (let from = next > range.from ? next : range.from; from < range.to; from = next) {
-      const response = await readKeys({ ...encodeRange({ from, to: range.to }), keys_only: true, limit }, signal);
-      const keys = (response.kvs ?? []).map(({ key }) => fromBase64(key));
-      const page = { keys, isFull: Boolean(response.more), next: response.more ? `${keys.at(-1)}\0` : range.to };
-      yield page;
-      next = page.next;
-    }
-  }
-}
 
 async function countKeys(prefix, signal) {
   const counts = await Promise.all(readableRanges(prefix).map((range) => readKeys({ ...encodeRange(range), count_only: true }, signal)));
@@ -200,7 +187,9 @@ function showFolderHistory(parent, { folder }, onChange, signal) {
     h('a.button.quiet', { href: link('watch', { prefix: escapeBytes(folder) }) }, icon('watch'), t('Watch')),
     button(t('Reload'), changes.reload, { kind: 'quiet' }),
   ];
-  fill(parent, card(t('Recent changes'), actions, changes ? changes.element : empty('folder', t('Choose a folder or a key'))));
+  const summary = h('div.stack');
+  if (folder.endsWith('/')) show(summary, () => describeFolder(folder, onChange, signal), signal);
+  fill(parent, summary, card(t('Recent changes'), actions, changes ? changes.element : empty('folder', t('Choose a folder or a key'))));
   if (changes) changes.reload();
 }
 

@@ -18,7 +18,7 @@ function keyList(keys = [], shownMax = KEYS_SHOWN_MAX) {
 
 async function revoke(ID) {
   const { keys } = await call('lease/timetolive', { ID, keys: true });
-  const text = [h('p', t('This deletes the keys of the lease:')), keyList(keys, 20)];
+  const text = [h('p', t('This deletes the keys of the lease:')), h('div', keyList(keys, 20))];
   const name = { name: formatId(ID) };
   const submit = () => call('lease/revoke', { ID });
   if (await confirmDanger(t('Revoke {name}?', name), text, t('Revoke'), submit)) toast(t('Revoked {name}.', name));

@@ -1,5 +1,5 @@
 // The first page: the main figures, a map and a list of the members, and the charts.
-import { findProblems } from './alarms.js';
+import { findProblems, missingProtections } from './alarms.js';
 import { call } from './api.js';
 import { charts } from './charts.js';
 import { cluster, linkBetween, onCluster, poll } from './cluster.js';
@@ -14,7 +14,7 @@ export function overviewPage(root, _, signal) {
   const add = button(t('Add a member'), addMember, { kind: 'primary', symbol: 'plus', disabled: !cluster.is_root });
   if (add.disabled) add.title = t('This needs the role root.');
   fill(root, heading(t('Overview'), t('Cluster {id}', { id: formatId(cluster.header.cluster_id) }), add), live, charts(signal));
-  onCluster(signal, () => patch(live, tiles(), card(t('Members'), null, h('div.members', memberMap(), memberTable()))));
+  onCluster(signal, () => patch(live, tiles(), protections(), card(t('Members'), null, h('div.members', memberMap(), memberTable()))));
 }
 
 function tiles() {
@@ -31,6 +31,11 @@ function tiles() {
     tile(t('Leader'), cluster.leader?.name ?? t('none'), t('term {term}', { term: formatCount(cluster.header.raft_term) }) + former),
     tile(t('Keys'), formatCount(cluster.keys), t('{size} with history', { size })),
     tile(t('Revision'), formatCount(cluster.header.revision), t('history from revision {revision}', { revision: formatCount(oldest) })));
+}
+
+function protections() {
+  const toNote = ({ title, effect }) => note('warn', h('a', { href: link('alarms') }, title), h('small', effect));
+  return h('div.protections', [...missingProtections()].map(toNote));
 }
 
 function roleOf(member) {

@@ -52,6 +52,9 @@ const ICONS = {
   overview: 'M8 1.5a2 2 0 1 0 .01 0M3.5 10a2 2 0 1 0 .01 0M12.5 10a2 2 0 1 0 .01 0M7 5.3l-2.5 4.9M9 5.3l2.5 4.9M5.5 12h5',
   key: 'M2 11a3 3 0 1 0 6 0a3 3 0 1 0-6 0M7.2 8.8L13.5 2.5M11.5 4.5l2 2M9.5 6.5L11 8',
   folder: 'M2 4.5a1 1 0 0 1 1-1h3l1.5 1.7H13a1 1 0 0 1 1 1V12a1 1 0 0 1-1 1H3a1 1 0 0 1-1-1z',
+  release: 'M2 13.5h4v-4h4v-4h4M2.5 8L8 2.5M4.5 2.5H8V6',
+  service: 'M2.5 2.5h11v4.5h-11zM2.5 9h11v4.5h-11zM5 4.7v.1M5 11.2v.1',
+  schema: 'M8 1.8l5 1.7V8c0 3-2 5-5 6.2C5 13 3 11 3 8V3.5zM5.8 8l1.6 1.6 2.8-3.2',
   watch: 'M1.5 8h3l2-5 3 10 2-5h3',
   lease: 'M4 2h8M4 14h8M5 2v2.5L8 8l3-3.5V2M5 14v-2.5L8 8l3 3.5V14',
   user: 'M5.3 5a2.7 2.7 0 1 0 5.4 0a2.7 2.7 0 1 0-5.4 0M2.7 14c.5-5 10.1-5 10.6 0',
@@ -102,7 +105,8 @@ export function toast(text, level = 'good') {
 
 // The levels are good, warn, bad, accent and neutral.
 export const badge = (text, level = 'neutral') => h(`span.badge.${level}`, text);
-export const note = (level, ...content) => h(`div.note.${level}`, icon(level === 'neutral' ? 'info' : 'warning'), h('div', content));
+export const note = (level, ...content) =>
+  h(`div.note.${level}`, icon({ neutral: 'info', good: 'check' }[level] ?? 'warning'), h('div', content));
 export const empty = (symbol, title, hint) => h('div.empty', icon(symbol), h('strong', title), hint && h('p', hint));
 export const needsRoot = () =>
   h('section.card', empty('lock', t('This page needs the role root'), t('Log in as an administrator to see it.')));
@@ -151,6 +155,8 @@ export function download(name, parts) {
 
 export const input = (attributes) => h('input', { autocomplete: 'off', autocapitalize: 'off', spellcheck: 'false', ...attributes });
 export const field = (label, control, hint) => h('div.field', h('label', h('span', label), control), hint && h('small', hint));
+export const noteField = (value) =>
+  field(t('Note'), input({ name: 'note', value, placeholder: t('Why? The history shows this.') }));
 export const checkbox = (label, attributes) => h('label.check', h('input', { type: 'checkbox', ...attributes }), label);
 export const select = (name, options) => h('select', { name }, options.map(([value, label]) => h('option', { value }, label)));
 
@@ -189,7 +195,7 @@ export function dialog({ title, content, action, submit, kind = 'primary', style
 }
 
 export const closeDialogs = () => document.querySelectorAll('dialog:not(.login)').forEach((each) => each.close());
-export const confirmDanger = (title, text, action, submit) => dialog({ title, content: h('div', text), action, submit, kind: 'danger' });
+export const confirmDanger = (title, content, action, submit) => dialog({ title, content, action, submit, kind: 'danger' });
 
 // Fills `parent` with the result of `load`, or with its error and a button to try again.
 export async function show(parent, load, signal) {
@@ -199,6 +205,21 @@ export async function show(parent, load, signal) {
   } catch (error) {
     if (!signal.aborted) fill(parent, failure(error, () => show(parent, load, signal)));
   }
+}
+
+// Returns a function to call after each input. When the user pauses, `parent` gets the result of `load`.
+export function whenIdle(parent, load) {
+  let calls = 0;
+  return async () => {
+    const call = (calls += 1);
+    parent.ariaBusy = 'true';
+    await sleep(400);
+    if (call !== calls || !parent.isConnected) return;
+    const content = await load().catch((error) => note('bad', error.message));
+    if (call !== calls) return;
+    fill(parent, content);
+    parent.ariaBusy = null;
+  };
 }
 
 export const failure = (error, retry) => h('div.failure', { role: 'alert' }, note('bad', error.message), button(t('Try again'), retry));

@@ -24,7 +24,7 @@ export function isJson(text) {
 }
 
 // Changes only white space. JSON.stringify would round large numbers and reorder fields.
-function indentJson(text) {
+export function indentJson(text) {
   let depth = 0;
   const newLine = () => `\n${'  '.repeat(Math.min(depth, 40))}`;
   return text.match(JSON_TOKEN).map((token) => {

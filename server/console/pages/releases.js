@@ -1,0 +1,130 @@
+// Shows for a prefix its release, its draft, and which instances run or reject which version.
+import { follow, instanceTable, labelChips, listPage } from './live.js';
+import { isChosen, listPrefixes, mayTake, objections, readState, whyNotPromote, whyNotStart } from './rollout.js';
+import { askToAbort, askToPromote, askToPropose, askToStart, askToWiden, configDiff } from './steps.js';
+import { escapeBytes, formatCount, printable, t } from './text.js';
+import { badge, button, card, empty, facts, fill, h, heading, link, meter, note, patch, table } from './ui.js';
+
+const GROUPS_SHOWN_MAX = 10;
+const NAMES_SHOWN_MAX = 3;
+
+const andMore = (count) => count > 0 && h('small', t('and {count} more', { count: formatCount(count) }));
+const versionText = (version) => h('span.mono', printable(version, 16) || '–');
+
+function versionTag({ promoted, release }, version) {
+  const kind = version === release?.version ? badge(t('Candidate'), 'accent')
+    : version === promoted?.version ? badge(t('Promoted'), 'good') : promoted && version && badge(t('Other'), 'warn');
+  return h('div.chips', versionText(version), kind);
+}
+
+// A table with a row for each of the largest groups of reports.
+function groupTable(columns, reports, groupOf, toCells, rank = () => 0) {
+  const groups = [...Map.groupBy(reports, groupOf).values()].sort((a, b) => rank(b[0]) - rank(a[0]) || b.length - a.length);
+  return [
+    table(columns, groups.slice(0, GROUPS_SHOWN_MAX).map((group) => ({ cells: toCells(group[0], group) }))),
+    groups.length > GROUPS_SHOWN_MAX && h('footer', andMore(groups.length - GROUPS_SHOWN_MAX)),
+  ];
+}
+
+function summaryCard(state, act) {
+  const { prefix, promoted, reports, parts } = state;
+  const toCells = ({ version }, group) => [versionTag(state, version), formatCount(group.length), meter(group.length / reports.length)];
+  return h('section.card.key.summary',
+    h('header', h('h2.mono', escapeBytes(prefix)), h('div.actions',
+      h('a.button.quiet', { href: link('keys', { folder: escapeBytes(prefix) }) }, t('Keys and history')),
+      act('propose', t('Propose a change'), askToPropose))),
+    !(promoted && parts.release && parts.draft && reports) &&
+      note('neutral', t('Your roles may not read all of the keys, the draft, the release and the reports, so something may be missing.')),
+    facts(
+      [t('Promoted version'), versionText(promoted?.values.size ? promoted.version : '')],
+      [t('Keys'), promoted ? formatCount(promoted.values.size) : '–'],
+      [t('Instances'), reports ? formatCount(reports.length) : '–']),
+    reports?.length > 0 && groupTable([t('Running version'), t('Instances'), t('Share')], reports, ({ version }) => version, toCells,
+      ({ version }) => Number([promoted?.version, state.release?.version].includes(version))));
+}
+
+function rejectionsCard(state) {
+  const rejecting = state.reports?.filter(({ rejected }) => rejected) ?? [];
+  const toCells = ({ rejected, reason }, group) => [
+    versionTag(state, rejected),
+    h('span.reason', printable(reason, 1000)),
+    [group.slice(0, NAMES_SHOWN_MAX).map(({ name }) => h('div.mono', printable(name, 80))), andMore(group.length - NAMES_SHOWN_MAX)],
+  ];
+  return rejecting.length > 0 && h('div.rejections', card(t('Rejections'), badge(formatCount(rejecting.length), 'bad'),
+    groupTable([t('Version'), t('Reason'), t('Instances')], rejecting, ({ rejected, reason }) => `${rejected} ${reason}`, toCells,
+      ({ rejected }) => Number(rejected === state.release?.version))));
+}
+
+const person = (label, name) => name && [label, printable(name)];
+const noteFact = (text) => text && [t('Note'), printable(text, 1024)];
+
+function releaseCard(state, act, changesTo) {
+  const { release, reports, candidate } = state;
+  const obstacle = whyNotPromote(state);
+  const chosen = reports?.filter((report) => isChosen(report, release.targets));
+  const running = chosen?.filter(({ version }) => version === release.version).length;
+  const actions = [
+    act('abort', t('Abort'), askToAbort, { kind: 'caution' }),
+    act('widen', t('Widen'), askToWiden, { isBlocked: !release.version }),
+    act('promote', t('Promote'), askToPromote, { kind: 'primary', isBlocked: obstacle }),
+  ];
+  const drawTarget = ({ percent, labels }) => h('div.chips', `${percent}%`, labelChips(labels));
+  return h('div.release', card(t('Release in progress'), actions, h('div.body',
+    obstacle && note('bad', obstacle),
+    release.version && Object.entries(objections(state)).map(([kind, text]) => note(kind === 'rejecting' ? 'bad' : 'neutral', text)),
+    facts(
+      [t('Candidate'), versionText(release.version)],
+      [t('Targets'), [release.targets.slice(-GROUPS_SHOWN_MAX).map(drawTarget), andMore(release.targets.length - GROUPS_SHOWN_MAX)]],
+      chosen && [t('Chosen instances that run it'), t('{left} of {all}', { left: formatCount(running), all: formatCount(chosen.length) })],
+      person(t('Proposed by'), release.proposer), person(t('Started by'), release.releaser), noteFact(release.note)),
+    candidate && changesTo(candidate))));
+}
+
+function draftCard(state, act, changesTo) {
+  const { draft } = state;
+  const obstacle = whyNotStart(state);
+  const action = act('start', t('Start the release'), askToStart, { kind: 'primary', isBlocked: obstacle });
+  return h('div.draft', card(t('Draft'), action, h('div.body',
+    obstacle && note('warn', obstacle),
+    facts([t('Version'), versionText(draft.version)], person(t('Proposed by'), draft.proposer), noteFact(draft.note)),
+    changesTo(draft.config))));
+}
+
+function showPrefix(parent, prefix, signal) {
+  if (!prefix.endsWith('/')) return fill(parent, h('section.card', empty('release', t('A prefix must end with a slash'))));
+  const [problem, cards] = [h('div.stack'), h('div.stack')];
+  const list = instanceTable([t('Name'), t('Running version'), t('Labels')]);
+  const act = (step, label, ask, { kind, isBlocked } = {}) => {
+    const element = button(label, () => ask(prefix).finally(reload), { kind, disabled: Boolean(isBlocked) || !mayTake(step, prefix) });
+    if (!mayTake(step, prefix)) element.title = t('Your roles do not allow this. Ask an administrator for the permission.');
+    return element;
+  };
+  const view = {};
+  const draw = (state, shown = view.shown) => {
+    view.shown = shown;
+    const changesTo = ({ values }) => state.promoted && configDiff(state.promoted.values, values, (more) => draw(state, more), shown);
+    patch(cards, summaryCard(state, act), state.release && releaseCard(state, act, changesTo), rejectionsCard(state),
+      state.draft && draftCard(state, act, changesTo));
+    list.show(state.reports ?? [], ({ name, version, rejected, labels }) => [
+      h('span.mono', printable(name)),
+      [versionTag(state, version), rejected && h('small.reason', t('It has rejected {version}.', { version: printable(rejected, 16) }))],
+      labelChips(labels),
+    ]);
+  };
+  fill(parent, problem, cards, list.element);
+  const reload = follow(problem, (known) => readState(prefix, known, signal), draw, signal);
+}
+
+const toItem = ([name, { hasDraft, hasRelease }]) =>
+  ({ name, extra: hasRelease ? badge(t('Candidate'), 'accent') : hasDraft && badge(t('Draft')) });
+
+export const releasesPage = (root, parameters, signal) => listPage(root, parameters, signal, {
+  page: 'releases',
+  symbol: 'release',
+  header: heading(t('Releases'), t('See who runs which version of a config, and release a change in stages.')),
+  searchLabel: t('Find or type a prefix'),
+  nothing: [t('No releases, drafts or instances'), t('Type a prefix, such as shop/, to propose a change to it.')],
+  offer: (text) => ({ name: text.replace(/\/?$/, '/'), extra: h('small', t('Open')) }),
+  list: async () => [...(await listPrefixes(signal))].map(toItem),
+  open: showPrefix,
+});

@@ -62,6 +62,7 @@ const config = {
     await page.click('Edit');
     await page.click('Format');
     await page.see('12345678901234567890', page.locator('.cm-number'));
+    await page.locator('.CodeMirror-gutters').waitFor();
     await page.see('The schema accepts this.');
     await page.edit('{"rate":500}');
     await page.see('must be at most 100', page.dialog.getByRole('status'));

@@ -67,7 +67,7 @@ async function take(options, pictures) {
     for (const step of buttons) await (step.text ? page.edit(step.text) : page.click(CHINESE?.[step] ?? step));
     await sleep(buttons.length > 1 ? 1500 : 700);
     await page.screenshot({ path: `${folder}/${name}.png`, fullPage: Boolean(takesAll) && buttons.length === 0 });
-    await page.keyboard.press('Escape');
+    await page.evaluate(() => document.querySelector('dialog')?.close());
   }
   await page.close();
 }
@@ -90,7 +90,8 @@ if (takesAll) {
   await ask('kill');
   await take({ locale: 'zh-CN', colorScheme: 'dark', viewport: { width: 1000, height: 760 } }, { broken: ['overview'], alarms: ['alarms'] });
 } else {
-  await take({ viewport: { width: 1280, height: 900 } }, { overview: ['overview'], release: [RELEASE] });
+  await take({ viewport: { width: 1280, height: 900 } }, { overview: ['overview'] });
+  await take({ viewport: { width: 1280, height: 920 } }, { release: [RELEASE] });
   await take({ viewport: { width: 1280, height: 760 }, colorScheme: 'dark' }, { key: [KEY], editor: EDIT });
   await take({ viewport: { width: 1280, height: 560 } }, { services: ['services'] });
   await take({ viewport: { width: 1280, height: 900 }, locale: 'zh-CN', colorScheme: 'dark' }, { 'overview-zh': ['overview'], 'release-zh': [RELEASE] });

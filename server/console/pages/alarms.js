@@ -121,11 +121,11 @@ function* problemsOfCluster() {
 }
 
 export function* missingProtections() {
-  const urls = [location.origin, ...cluster.members.flatMap((member) => [...member.clientUrls, ...member.peerUrls])];
-  const plain = urls.findLast((url) => url.startsWith('http:'));
+  const urls = [...cluster.members.flatMap((member) => [...member.clientUrls, ...member.peerUrls]), location.origin];
+  const plain = urls.find((url) => url.startsWith('http:'));
   if (plain) {
     yield { level: 'neutral', title: t('TLS is off'),
-      effect: t('Others on the network can read and change the traffic of {url}, passwords included.', { url: plain }),
+      effect: t('The traffic of {url} is not encrypted, and neither are its passwords.', { url: plain }),
       steps: [t('Give all members certificates and https URLs, with `--cert-file` and `--peer-cert-file`.')] };
   }
   if (!cluster.auth_enabled) {

@@ -14,7 +14,8 @@ async function deleteFolder(folder) {
   const { header, count, kvs = [] } = await call('kv/range', { ...encodeRange(range), keys_only: true, limit: NAMES_SHOWN_MAX });
   if (kvs.length === 0) throw new Error(t('No keys here'));
   const content = [
-    h('p', t('You can undo this for as long as the history has it.'), ' ', t('Keys to delete: {count}', { count: formatCount(count) })),
+    h('p', t('You can undo this for as long as the history has it.')),
+    h('strong', t('Keys to delete: {count}', { count: formatCount(count) })),
     h('div.diff', h('pre.code', { tabindex: 0 }, kvs.map(({ key }) => h('del', escapeBytes(fromBase64(key))))),
       count > kvs.length && h('p.cut', t('and {count} more', { count: formatCount(count - kvs.length) }))),
     kvs.some(({ lease }) => lease) && note('warn', t('Some of these keys have leases. They may be locks or running instances.')),

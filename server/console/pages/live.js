@@ -3,7 +3,7 @@ import { cluster, loadPermissions, onCluster } from './cluster.js';
 import { escapeBytes, formatCount, printable, t, unescapeBytes } from './text.js';
 import { button, empty, failure, fill, h, icon, input, link, patch, renewable, table } from './ui.js';
 
-const ROWS_PER_BATCH = 25;
+const ROWS_PER_BATCH = 20;
 const ITEMS_SHOWN_MAX = 200;
 const LABELS_SHOWN_MAX = 8;
 const PERMISSION_DENIED = 7;
@@ -31,7 +31,7 @@ export function follow(problem, load, draw, signal) {
       revision = null;
     }
     // A large result is read less often.
-    idleUntilMs = Date.now() + Math.min(Date.now() - beganMs, 10_000);
+    idleUntilMs = Date.now() + Math.min(2 * (Date.now() - beganMs), 10_000);
   };
   onCluster(signal, () => revision !== cluster.header.revision && Date.now() >= idleUntilMs && reload());
   return reload;
@@ -98,7 +98,7 @@ export function instanceTable(columns) {
       found.length === 0 ? empty('search', t('No instance matches'))
         : table(columns, found.slice(0, shown).map((instance) => ({ cells: all.toCells(instance) }))),
       found.length > shown && h('footer', h('small', t('{left} of {all}', { left: formatCount(shown), all: formatCount(found.length) })),
-        button(t('Show more'), () => draw(4 * ROWS_PER_BATCH))));
+        button(t('Show more'), () => draw(5 * ROWS_PER_BATCH))));
   };
   const label = t('Find an instance or a label');
   const search = input({ type: 'search', placeholder: label, 'aria-label': label, oninput: () => draw(ROWS_PER_BATCH - shown) });

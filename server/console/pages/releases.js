@@ -99,12 +99,14 @@ function showPrefix(parent, prefix, signal) {
     if (!mayTake(step, prefix)) element.title = t('Your roles do not allow this. Ask an administrator for the permission.');
     return element;
   };
-  const view = {};
-  const draw = (state, shown = view.shown) => {
-    view.shown = shown;
+  let changesShown;
+  const draw = (state, shown = changesShown) => {
+    changesShown = shown;
     const changesTo = ({ values }) => state.promoted && configDiff(state.promoted.values, values, (more) => draw(state, more), shown);
-    patch(cards, summaryCard(state, act), state.release && releaseCard(state, act, changesTo), rejectionsCard(state),
-      state.draft && draftCard(state, act, changesTo));
+    // Each card keeps its element, so that a focused button does not turn into another one.
+    const all = [summaryCard(state, act), rejectionsCard(state), state.release && releaseCard(state, act, changesTo),
+      state.draft && draftCard(state, act, changesTo)];
+    patch(cards, all.map((each) => each || h('div', { hidden: true })));
     list.show(state.reports ?? [], ({ name, version, rejected, labels }) => [
       h('span.mono', printable(name)),
       [versionTag(state, version), rejected && h('small.reason', t('It has rejected {version}.', { version: printable(rejected, 16) }))],

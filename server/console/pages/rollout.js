@@ -81,8 +81,9 @@ const reportOf = memoize((kv, prefix) => parseRecord(kv, (json) => {
   return { name, version, labels, bucket, words, rejected: asText(rejected.version), reason: asText(rejected.reason) };
 }));
 
+const { compare: compareNames } = new Intl.Collator('en', { numeric: true });
 const reportsOf = memoize((kvs, prefix) =>
-  [...kvs.values()].map((kv) => reportOf(kv, prefix)).filter(Boolean).sort((a, b) => (a.name < b.name ? -1 : 1)));
+  [...kvs.values()].map((kv) => reportOf(kv, prefix)).filter(Boolean).sort((a, b) => compareNames(a.name, b.name)));
 
 // A proposer can write any name into a draft, so the history is asked who wrote it.
 async function proposerOf(kv, claimed, signal) {

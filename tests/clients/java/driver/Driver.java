@@ -25,6 +25,8 @@ import keel.client.Listing;
 import keel.client.Lock;
 import keel.client.Watch;
 import keel.client.WatchOptions;
+import keel.client.config.LiveConfig;
+import keel.client.services.Resolver;
 
 /** Turns lines of JSON into calls of the Java library. ../../README.md describes the protocol. */
 public final class Driver {
@@ -65,6 +67,15 @@ public final class Driver {
           AutoCloseable held = objects.get(name);
           return Wire.object(
               "alive", held instanceof Lock lock ? lock.isAlive() : ((Lease) held).isAlive());
+        }
+        case "current" -> {
+          return Live.show((LiveConfig<?>) objects.get(name));
+        }
+        case "instances" -> {
+          return Live.show((Resolver) objects.get(name));
+        }
+        case "pick" -> {
+          return Live.pick((Resolver) objects.get(name), request);
         }
         case "census" -> {
           return Wire.object("tasks", Thread.getAllStackTraces().size());
@@ -189,6 +200,12 @@ public final class Driver {
         CharSequence election = Wire.key(request.get("election"));
         Leadership won = client.campaign(election, Wire.bytes(request.get("value")), ttl);
         yield Wire.object("key", keep(name, won).key());
+      }
+      case "load_config" -> Live.show(keep(name, Live.loadConfig(client, request)));
+      case "resolve" -> Live.show(keep(name, Live.resolve(client, request)));
+      case "register" -> {
+        keep(name, Live.register(client, request));
+        yield Wire.object();
       }
       default -> throw new IllegalArgumentException("unknown request " + request);
     };

@@ -1,0 +1,251 @@
+package keel.client.config;
+
+import com.fasterxml.jackson.databind.node.ObjectNode;
+import java.nio.ByteBuffer;
+import java.time.Duration;
+import java.util.HashSet;
+import java.util.List;
+import java.util.Optional;
+import java.util.Set;
+import java.util.concurrent.ThreadLocalRandom;
+import java.util.function.Consumer;
+import keel.client.Event;
+import keel.client.KeelClient;
+import keel.client.KeelException;
+import keel.client.Range;
+import keel.client.Watch;
+import keel.client.WatchOptions;
+import keel.client.config.Offers.Offer;
+import keel.client.internal.live.CacheFile;
+import keel.client.internal.live.FirstContact;
+import keel.client.internal.live.Json;
+import keel.client.internal.live.KeptKey;
+import keel.client.internal.live.Worker;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
+
+/**
+ * The keys under a prefix as an object that follows their changes and staged releases. It keeps the
+ * last good version through bad ones and through outages, and reports to the cluster what it runs.
+ * It is thread-safe, and ends when it or its client is closed.
+ *
+ * <pre>{@code
+ * record Shop(String greeting, int limit) {}
+ *
+ * LiveConfig<Shop> config = keel.loadConfig("shop/", Shop.class);
+ * Shop shop = config.current().value();  // Take it once for each request.
+ * }</pre>
+ *
+ * @param <T> the program's type
+ * @see ConfigOptions
+ */
+public final class LiveConfig<T> implements AutoCloseable {
+  private static final Logger LOG = LoggerFactory.getLogger(LiveConfig.class);
+  private static final String INSTANCES = "__keel/instances/";
+  // No event tells of a cluster that was restored to an older revision.
+  private static final long REREAD_MS = 60_000;
+
+  private final KeelClient keel;
+  private final String prefix;
+  private final Identity identity;
+  private final Consumer<? super ConfigVersion<T>> onChange;
+  private final CacheFile cache;
+  private final Worker worker;
+  private final Offers offers;
+  private final Judge<T> judge;
+  private volatile ConfigVersion<T> current;
+  private volatile Rejection rejected;
+  private volatile KeptKey report;
+
+  private LiveConfig(KeelClient keel, String prefix, ConfigOptions<T> options) {
+    if (!prefix.endsWith("/")) {
+      throw new KeelException.InvalidArgument(
+          "invalid prefix \"" + prefix + "\" of a config: it must end in /, as in shop/");
+    }
+    this.keel = keel;
+    this.prefix = prefix;
+    identity = Identity.of(options, System.getenv());
+    onChange = options.onChange;
+    cache = new CacheFile(options.cacheDirectory, "config", prefix);
+    worker = new Worker("the config " + prefix);
+    offers = new Offers(prefix, identity);
+    judge = new Judge<>(prefix, options, worker);
+  }
+
+  /** Does the same as {@link KeelClient#loadConfig(String, ConfigOptions)}. */
+  public static <T> LiveConfig<T> load(KeelClient keel, String prefix, ConfigOptions<T> options) {
+    var config = new LiveConfig<>(keel, prefix, options);
+    config.current = config.findFirst(options, config::save);
+    if (config.current.fromCache()) {
+      LOG.warn("The config {} begins with version {}", prefix, config.current);
+    }
+    config.report =
+        new KeptKey(
+            keel,
+            "the report under " + INSTANCES + prefix,
+            lease -> INSTANCES + prefix + "@" + Long.toHexString(lease),
+            config.makeReport());
+    config.worker.start("keel-config", config::runRound, config.report::close);
+    return config;
+  }
+
+  /**
+   * Returns the version with which loading would begin, but does not save, report or follow it.
+   * This is for frameworks that need the config before they can check it completely.
+   */
+  public static <T> ConfigVersion<T> preview(
+      KeelClient keel, String prefix, ConfigOptions<T> options) {
+    return new LiveConfig<>(keel, prefix, options).findFirst(options, version -> {});
+  }
+
+  /** Returns the version that this instance runs. It never blocks, and works after a close too. */
+  public ConfigVersion<T> current() {
+    return current;
+  }
+
+  /** Returns the version that this instance has refused, for as long as that is on offer. */
+  public Optional<Rejection> rejected() {
+    return Optional.ofNullable(rejected);
+  }
+
+  /**
+   * Stops following the changes, and removes the report. It waits up to five seconds for a running
+   * callback, unless that is the caller.
+   */
+  @Override
+  public void close() {
+    worker.close();
+  }
+
+  private ConfigVersion<T> findFirst(ConfigOptions<T> options, Consumer<ConfigVersion<T>> onFound) {
+    KeelException outage = null;
+    try {
+      FirstContact.await(keel, prefix, options.startTimeout);
+      var found = choose(offers.read(keel.withTimeout(FirstContact.CALL_TIMEOUT)).offers());
+      if (found.isPresent()) {
+        onFound.accept(found.get());
+        return found.get();
+      }
+    } catch (KeelException e) {
+      if (FirstContact.isFatal(e)) {
+        throw e;
+      }
+      outage = e;
+    }
+    Optional<Offer> cached = cache.read().map(LiveConfig::decodeCache);
+    Optional<ConfigVersion<T>> found = cached.flatMap(offer -> accept(offer, true));
+    if (found.isEmpty() && options.isOptional) {
+      found = accept(new Offer(RawConfig.EMPTY, false), false);
+    }
+    if (found.isPresent()) {
+      return found.get();
+    }
+    String fallback =
+        cached
+            .map(
+                offer -> "the cache was rejected: " + judge.judge(offer.raw()).rejection().reason())
+            .orElse("there is no usable cache");
+    if (outage != null) {
+      throw new KeelException.Unavailable(
+          "cannot load the config %s: %s; %s".formatted(prefix, outage.getMessage(), fallback));
+    }
+    throw new KeelException.InvalidArgument(
+        "cannot load the config %s: version %s was rejected: %s; %s"
+            .formatted(prefix, rejected.version(), rejected.reason(), fallback));
+  }
+
+  /** Returns the first acceptable offer, and notes the first one that is not. */
+  private Optional<ConfigVersion<T>> choose(List<Offer> offered) {
+    Set<String> known = new HashSet<>();
+    offered.forEach(offer -> known.add(offer.raw().version()));
+    if (current != null) {
+      known.add(current.version());
+    }
+    judge.retain(known);
+    var found = offered.stream().flatMap(offer -> accept(offer, false).stream()).findFirst();
+    rejected = judge.judge(offered.get(0).raw()).rejection();
+    return found;
+  }
+
+  private Optional<ConfigVersion<T>> accept(Offer offer, boolean fromCache) {
+    return Optional.ofNullable(judge.judge(offer.raw()).value())
+        .map(value -> new ConfigVersion<>(value, offer.raw(), offer.isCandidate(), fromCache));
+  }
+
+  private void runRound() {
+    Offers.Reading reading = offers.read(keel);
+    worker.noteSuccess();
+    choose(reading.offers()).ifPresent(this::adopt);
+    report.set(makeReport());
+    worker.clearWakeups();
+    var next = WatchOptions.fromRevision(reading.revision() + 1);
+    try (Watch<Event> keys = keel.watch(Range.prefix(prefix), next);
+        Watch<Event> release = watchRelease(next)) {
+      wakeOnEvent(keys);
+      if (release != null) {
+        wakeOnEvent(release);
+      }
+      // The random part keeps many instances from reading at the same moment.
+      long waitMs = ThreadLocalRandom.current().nextLong(REREAD_MS * 3 / 4, REREAD_MS);
+      worker.await(Duration.ofMillis(waitMs));
+    }
+  }
+
+  private Watch<Event> watchRelease(WatchOptions next) {
+    try {
+      return keel.watch(Range.key(Offers.RELEASES + prefix), next);
+    } catch (KeelException.Denied e) {
+      // The read of the release has warned of that.
+      return null;
+    }
+  }
+
+  private void wakeOnEvent(Watch<Event> watch) {
+    watch
+        .listen(event -> worker.wake())
+        .exceptionally(
+            error -> {
+              worker.wake();
+              return null;
+            });
+  }
+
+  private void adopt(ConfigVersion<T> next) {
+    boolean isNew = !next.version().equals(current.version());
+    if (isNew || next.isCandidate() != current.isCandidate()) {
+      save(next);
+    }
+    current = next;
+    if (isNew) {
+      LOG.info("The config {} has changed to version {}", prefix, next);
+      Throwable failure = worker.callProgram(() -> onChange.accept(next));
+      if (failure != null) {
+        LOG.warn("The callback of the config {} has failed", prefix, failure);
+      }
+    }
+  }
+
+  private String makeReport() {
+    ObjectNode json = Json.newObject().put("prefix", prefix).put("instance", identity.name());
+    json.set("labels", Json.fromLabels(identity.labels()));
+    json.put("version", current.version());
+    if (rejected != null) {
+      json.putObject("rejected")
+          .put("version", rejected.version())
+          .put("reason", rejected.reason());
+    }
+    return json.toString();
+  }
+
+  // The first byte says whether the version is a candidate.
+  private void save(ConfigVersion<T> version) {
+    byte[] keys = version.raw().encode();
+    byte kind = (byte) (version.isCandidate() ? 'C' : 'P');
+    cache.write(ByteBuffer.allocate(1 + keys.length).put(kind).put(keys).array());
+  }
+
+  private static Offer decodeCache(byte[] bytes) {
+    var keys = ByteBuffer.wrap(bytes, 1, bytes.length - 1);
+    return new Offer(RawConfig.decode(keys), bytes[0] == 'C');
+  }
+}

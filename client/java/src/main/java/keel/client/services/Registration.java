@@ -1,0 +1,63 @@
+package keel.client.services;
+
+import keel.client.KeelClient;
+import keel.client.KeelException;
+import keel.client.internal.live.FirstContact;
+import keel.client.internal.live.KeptKey;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
+
+/**
+ * Keeps an instance in the list of its service until it or its client is closed. The instance
+ * disappears ten seconds after its process has died, and comes back by itself after an outage. It
+ * is thread-safe.
+ */
+public final class Registration implements AutoCloseable {
+  private static final Logger LOG = LoggerFactory.getLogger(Registration.class);
+
+  private final KeptKey key;
+
+  private Registration(KeptKey key) {
+    this.key = key;
+  }
+
+  /** Does the same as {@link KeelClient#register(String, ServiceInstance)}. */
+  public static Registration start(KeelClient keel, String service, ServiceInstance instance) {
+    String name = Layout.prefixOf(service) + instance.address();
+    boolean isReachable = isReachable(keel, name);
+    var key =
+        new KeptKey(
+            keel, "the registration " + name, lease -> name, Layout.encode(instance).toString());
+    try {
+      if (isReachable) {
+        key.awaitFirstPut(FirstContact.CALL_TIMEOUT);
+      }
+    } catch (KeelException e) {
+      key.close();
+      throw e;
+    }
+    return new Registration(key);
+  }
+
+  /** Removes the instance at once. Call it before the program stops serving. */
+  @Override
+  public void close() {
+    key.close();
+  }
+
+  private static boolean isReachable(KeelClient keel, String name) {
+    try {
+      FirstContact.await(keel, name, FirstContact.WAIT);
+      return true;
+    } catch (KeelException.Denied e) {
+      // The user may still have the permission to write the key.
+      return true;
+    } catch (KeelException e) {
+      if (FirstContact.isFatal(e)) {
+        throw e;
+      }
+      LOG.warn("The registration {} goes on in the background: {}", name, e.getMessage());
+      return false;
+    }
+  }
+}

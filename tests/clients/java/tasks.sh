@@ -5,7 +5,7 @@ set -euo pipefail
 
 HERE="$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)"
 ROOT="$(cd "${HERE}/../../.." && pwd)"
-readonly HERE ROOT LIBRARY="${ROOT}/client/java" TASK="$1" OUT="$2"
+readonly HERE ROOT LIBRARY="${ROOT}/client/java" STARTER="${ROOT}/client/spring" TASK="$1" OUT="$2"
 readonly DEPENDENCY_PLUGIN=org.apache.maven.plugins:maven-dependency-plugin:3.8.1
 readonly FORMATTER=com.google.googlejavaformat:google-java-format:1.28.0:jar:all-deps
 # Programs that run for seconds are faster without the optimising compiler.
@@ -14,6 +14,11 @@ shift 2
 
 maven() { MAVEN_OPTS="${MAVEN_OPTS:-} ${QUICK_JVM[*]}" mvn --batch-mode --quiet "$@" >&2; }
 maven_library() { maven --file "${LIBRARY}/pom.xml" "-Dkeel.output=${OUT}/library" "$@"; }
+# Runs Maven for the library and the starter. Usage: maven_reactor FOLDER ARGUMENT...
+maven_reactor() {
+  maven --file "${HERE}/reactor.xml" "-Dkeel.output=$1/library" "-Dkeel.spring.output=$1/starter" "${@:2}"
+}
+maven_starter() { maven_reactor "${OUT}" --projects :keel-spring-boot-starter --also-make "$@"; }
 class_path() { echo "${OUT}/library/classes:$(cat "${OUT}/library.classpath")"; }
 
 # Runs a command unless it has succeeded for the same files. Usage: if_changed NAME COMMAND PATH...
@@ -35,6 +40,12 @@ build_driver() {
   javac -Xlint:all -Werror -cp "$(class_path)" -d "${OUT}/driver" "${HERE}"/driver/*.java
 }
 
+# It has its own copy of the library, because drivers may be running. The last module writes the class path.
+build_app() {
+  maven_reactor "${OUT}/app" "-Dkeel.app.output=${OUT}/app/shop" --projects :keel-spring-app --also-make \
+    compile "${DEPENDENCY_PLUGIN}:build-classpath" -DincludeScope=runtime "-Dmdep.outputFile=${OUT}/app.classpath"
+}
+
 build_bench() {
   maven --file "${HERE}/pom.xml" "${DEPENDENCY_PLUGIN}:build-classpath" "-Dmdep.outputFile=${OUT}/jetcd.classpath"
   javac -cp "$(class_path):$(cat "${OUT}/jetcd.classpath")" -d "${OUT}/bench" "${HERE}"/bench/*.java
@@ -43,7 +54,7 @@ build_bench() {
 format() {
   maven "${DEPENDENCY_PLUGIN}:copy" "-Dartifact=${FORMATTER}" "-DoutputDirectory=${OUT}/formatter" \
     --file "${HERE}/pom.xml"
-  find "${LIBRARY}/src" "${HERE}" -name '*.java' -print0 |
+  find "${LIBRARY}/src" "${STARTER}/src" "${HERE}" -name '*.java' -print0 |
     xargs -0 java "${QUICK_JVM[@]}" -jar "${OUT}"/formatter/*.jar "$@"
 }
 
@@ -61,15 +72,22 @@ case "${TASK}" in
   example)
     exec java "${QUICK_JVM[@]}" -cp "${OUT}/examples:$(class_path)" "$(basename "$1" .java)"
     ;;
+  build-app)
+    if_changed app build_app "${OUT}/library.stamp" "${STARTER}/pom.xml" "${STARTER}/src/main" "${HERE}/app"
+    ;;
+  app)
+    exec java "${QUICK_JVM[@]}" -cp "${OUT}/app/shop/classes:$(cat "${OUT}/app.classpath")" shop.ShopApplication
+    ;;
   check)
     # The build generates the messages from api/, so no generated code can be stale.
     # The classes *IT need a server, so `mvn install` leaves them out.
-    maven_library test '-Dtest=*Test,*IT' "-DargLine=${QUICK_JVM[*]}"
+    maven_starter test '-Dtest=*Test,*IT' "-DargLine=${QUICK_JVM[*]}"
     ;;
   lint)
     format --dry-run --set-exit-if-changed
     # `mvn install` does the same, and then copies the jar to the user's repository.
-    maven_library -DskipTests -Dmaven.compiler.failOnWarning package javadoc:javadoc
+    maven_starter -DskipTests -Dmaven.compiler.failOnWarning package
+    maven_library javadoc:javadoc
     ;;
   format)
     format --replace
@@ -82,7 +100,7 @@ case "${TASK}" in
     exec java -cp "${OUT}/bench:${libraries}" Bench "$@"
     ;;
   *)
-    echo "unknown task ${TASK}: want build, driver, build-examples, example, check, lint, format or bench" >&2
+    echo "unknown task ${TASK}: want build, driver, build-examples, example, build-app, app, check, lint, format or bench" >&2
     exit 2
     ;;
 esac

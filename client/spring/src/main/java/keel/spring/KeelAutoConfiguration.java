@@ -1,0 +1,66 @@
+package keel.spring;
+
+import java.util.LinkedHashMap;
+import java.util.Map;
+import keel.client.KeelClient;
+import org.springframework.beans.factory.config.BeanDefinition;
+import org.springframework.beans.factory.config.BeanFactoryPostProcessor;
+import org.springframework.boot.actuate.info.InfoContributor;
+import org.springframework.boot.autoconfigure.AutoConfiguration;
+import org.springframework.boot.autoconfigure.condition.ConditionalOnClass;
+import org.springframework.boot.autoconfigure.condition.ConditionalOnMissingBean;
+import org.springframework.boot.context.properties.ConfigurationPropertiesBindHandlerAdvisor;
+import org.springframework.context.ConfigurableApplicationContext;
+import org.springframework.context.annotation.Bean;
+import org.springframework.context.annotation.Configuration;
+import org.springframework.context.annotation.Role;
+import org.springframework.core.env.ConfigurableEnvironment;
+
+/** Defines the beans for live config, and a {@link KeelClient} for the application's own use. */
+@AutoConfiguration
+public class KeelAutoConfiguration {
+  @Bean
+  @Role(BeanDefinition.ROLE_INFRASTRUCTURE)
+  static KeelConnection keelConnection(ConfigurableEnvironment environment) {
+    return KeelConnection.open(environment);
+  }
+
+  @Bean(destroyMethod = "")
+  @ConditionalOnMissingBean
+  static KeelClient keelClient(KeelConnection connection) {
+    return connection.client();
+  }
+
+  @Bean
+  @Role(BeanDefinition.ROLE_INFRASTRUCTURE)
+  @ConditionalOnMissingBean
+  static KeelConfig keelConfig(ConfigurableApplicationContext context, KeelConnection connection) {
+    return new KeelConfig(context, connection.client());
+  }
+
+  @Bean
+  static BeanFactoryPostProcessor keelImmutableProperties(ConfigurableEnvironment environment) {
+    return KeelImport.findAll(environment).isEmpty()
+        ? beans -> {}
+        : Refresher::moveImmutableBeansToScope;
+  }
+
+  @Bean
+  @Role(BeanDefinition.ROLE_INFRASTRUCTURE)
+  static ConfigurationPropertiesBindHandlerAdvisor keelJsonAsText() {
+    return KeelPropertySource::withJsonAsText;
+  }
+
+  @Configuration(proxyBeanMethods = false)
+  @ConditionalOnClass(InfoContributor.class)
+  static class Actuator {
+    @Bean
+    InfoContributor keelInfo(KeelConfig config) {
+      return info -> {
+        Map<String, KeelConfig.Status> byPrefix = new LinkedHashMap<>();
+        config.status().forEach(status -> byPrefix.put(status.prefix(), status));
+        info.withDetail("keel", byPrefix);
+      };
+    }
+  }
+}

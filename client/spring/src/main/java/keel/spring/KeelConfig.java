@@ -1,0 +1,184 @@
+package keel.spring;
+
+import java.util.ArrayList;
+import java.util.List;
+import java.util.concurrent.CompletableFuture;
+import keel.client.KeelClient;
+import keel.client.KeelException;
+import keel.client.config.Rejection;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
+import org.springframework.beans.factory.DisposableBean;
+import org.springframework.beans.factory.InitializingBean;
+import org.springframework.beans.factory.config.BeanPostProcessor;
+import org.springframework.context.ApplicationListener;
+import org.springframework.context.ConfigurableApplicationContext;
+import org.springframework.context.event.ApplicationContextEvent;
+import org.springframework.context.event.ContextClosedEvent;
+import org.springframework.context.event.ContextRefreshedEvent;
+import org.springframework.core.Ordered;
+
+/**
+ * Keeps the imports of an application current, and tells which versions it runs. It is thread-safe.
+ *
+ * <p>It processes no beans. It is a post-processor only because Spring creates those at the right
+ * moment: when all beans are defined, and before it creates those of the application.
+ */
+public final class KeelConfig
+    implements BeanPostProcessor,
+        Ordered,
+        InitializingBean,
+        DisposableBean,
+        ApplicationListener<ApplicationContextEvent> {
+  private static final Logger LOG = LoggerFactory.getLogger(KeelConfig.class);
+
+  private final ConfigurableApplicationContext context;
+  private final KeelClient keel;
+  private final List<KeelImport> imports;
+  // Later versions wait for this, because beans that are being created cannot be refreshed.
+  private final CompletableFuture<Void> started = new CompletableFuture<>();
+  // It lets the imports change one at a time, so that each is checked against the others.
+  private final Object changeLock = new Object();
+  private volatile boolean isStopping;
+  private BeanCheck check;
+  private Refresher refresher;
+
+  /**
+   * The state of one import.
+   *
+   * @param prefix the imported prefix
+   * @param version the version that the application runs
+   * @param candidate whether that is the candidate of a release
+   * @param fromCache whether it comes from the local disk, and the cluster has not confirmed it yet
+   * @param rejected the version on offer that the application has refused, or null
+   */
+  public record Status(
+      String prefix, String version, boolean candidate, boolean fromCache, Rejection rejected) {}
+
+  KeelConfig(ConfigurableApplicationContext context, KeelClient keel) {
+    this.context = context;
+    this.keel = keel;
+    imports = KeelImport.findAll(context.getEnvironment());
+  }
+
+  /** Returns the state of each import, the one with the highest precedence first. */
+  public List<Status> status() {
+    return imports.stream().map(KeelImport::status).toList();
+  }
+
+  /** Returns whether any import runs a version from the cache. */
+  public boolean isFromCache() {
+    return status().stream().anyMatch(Status::fromCache);
+  }
+
+  @Override
+  public int getOrder() {
+    return Ordered.HIGHEST_PRECEDENCE;
+  }
+
+  @Override
+  public void afterPropertiesSet() {
+    if (imports.isEmpty()) {
+      return;
+    }
+    check = new BeanCheck(context);
+    refresher = new Refresher(context, check);
+    try {
+      loadAll();
+    } catch (RuntimeException e) {
+      destroy();
+      throw e;
+    }
+    status().forEach(status -> LOG.info("Loaded the config {}", status));
+  }
+
+  @Override
+  public void onApplicationEvent(ApplicationContextEvent event) {
+    if (event.getApplicationContext() != context) {
+      return;
+    }
+    if (event instanceof ContextRefreshedEvent) {
+      started.complete(null);
+    } else if (event instanceof ContextClosedEvent) {
+      destroy();
+    }
+  }
+
+  @Override
+  public void destroy() {
+    isStopping = true;
+    started.complete(null);
+    imports.forEach(KeelImport::close);
+  }
+
+  /**
+   * Loads each import with a version that has no problems at all. A problem may also come from
+   * another import's preview, or from a trial that differs from the real bean. So if no import can
+   * be loaded, one may ignore the problems that the application has without its keys too.
+   */
+  private void loadAll() {
+    List<KeelImport> pending = new ArrayList<>(imports);
+    while (!pending.isEmpty()) {
+      List<KeelException> failures = new ArrayList<>();
+      if (!loadOne(pending, null, failures) && !loadOne(pending, PropertySet.EMPTY, failures)) {
+        throw failures.get(0);
+      }
+    }
+  }
+
+  private boolean loadOne(
+      List<KeelImport> pending, PropertySet baseline, List<KeelException> failures) {
+    Thread starter = Thread.currentThread();
+    for (KeelImport each : pending) {
+      try {
+        PropertySet first =
+            each.load(
+                keel,
+                next -> {
+                  if (Thread.currentThread() == starter) {
+                    check.check(each, next, baseline);
+                  } else {
+                    change(each, () -> checkAndApply(each, next));
+                  }
+                },
+                // This has an effect only for a version that was checked earlier, as after an
+                // abort.
+                next -> change(each, () -> refresher.refresh(each, next)));
+        refresher.changeEnvironment(each, first);
+        return pending.remove(each);
+      } catch (KeelException.InvalidArgument | KeelException.Unavailable e) {
+        failures.add(e);
+      }
+    }
+    return false;
+  }
+
+  private void change(KeelImport changed, Runnable action) {
+    started.join();
+    synchronized (changeLock) {
+      if (!isStopping) {
+        action.run();
+        return;
+      }
+    }
+    // A closed config neither saves nor reports the version that it was checking.
+    changed.close();
+  }
+
+  /** The check includes the refresh, so that a bean which fails in it rejects the version too. */
+  private void checkAndApply(KeelImport changed, PropertySet next) {
+    PropertySet running = changed.source.get();
+    check.check(changed, next, running);
+    try {
+      refresher.refresh(changed, next);
+    } catch (RuntimeException e) {
+      LOG.warn("The refresh with {} has failed, and is taken back", changed.source.getName(), e);
+      try {
+        refresher.refresh(changed, running);
+      } catch (RuntimeException again) {
+        LOG.error("The refresh with the last good version has failed too", again);
+      }
+      throw new IllegalArgumentException("the refresh failed: " + Problem.describeFailure(e));
+    }
+  }
+}

@@ -28,7 +28,7 @@ from cluster import CHEAP_PASSWORDS, STEADY_LEADER, Cluster
 from direct import Gateway, LossyCluster
 from drivers import VARIANTS, Language, for_each, run_all
 from live import applications, caches, configs, outages, releases, services
-from planted import ROOT, plant
+from planted import ROOT, bugs_of, plant
 from sandbox import Sandbox
 from suite import Suite, check, contains, equal, option
 from tls_cluster import AuthCluster, TlsCluster
@@ -44,7 +44,9 @@ LIVE = configs.SCENARIOS + releases.SCENARIOS + services.SCENARIOS + caches.SCEN
 ALL = []  # the running drivers
 # The scenario that must find each planted bug, and a part of its complaint.
 HUNTS = {"retry_without_session": (lost_replies.a_write_whose_reply_is_lost_takes_effect_once, "executions of"),
-         "watch_resumes_late": (lost_replies.a_watch_resumes_without_a_gap, "revisions of the events")}
+         "watch_resumes_late": (lost_replies.a_watch_resumes_without_a_gap, "revisions of the events"),
+         "config_mixes_revisions": (outages.a_config_that_changes_between_pages_comes_from_one_revision, "fields of one version"),
+         "resolver_forgets_outage": (outages.programs_outlast_killed_members, "keeps its instances")}
 
 
 def complete_drivers():
@@ -181,7 +183,8 @@ add_case(security.new_certificates_need_no_restart, TlsCluster, nodes=1)
 add_case(services.an_instance_has_its_variables_and_disappears_with_its_process, LossyCluster, beside=True)
 add_case(caches.an_instance_needs_only_the_permission_for_its_prefix, Cluster, nodes=1, extra=[CHEAP_PASSWORDS])
 add_case(caches.a_refused_certificate_does_not_lead_to_the_cache, TlsCluster, nodes=1)
-add_case(outages.a_config_is_never_a_mix_in_spite_of_failovers_and_compactions, Cluster, extra=[STEADY_LEADER])
+add_case(outages.a_config_that_changes_between_pages_comes_from_one_revision, LossyCluster)
+add_case(outages.versions_stay_whole_and_in_order_during_releases_and_a_failover, Cluster, extra=[STEADY_LEADER])
 add_case(outages.changes_that_were_compacted_meanwhile_arrive, LossyCluster)
 add_case(outages.programs_outlast_killed_members, Cluster, extra=[STEADY_LEADER], beside=True)
 add_case(outages.programs_outlast_frozen_members, Cluster, extra=[STEADY_LEADER], beside=True)
@@ -244,7 +247,7 @@ def a_thousand_closed_clients_leave_nothing_behind(cluster):
 def hunt_bugs(names):
     def hunt(name, bug):
         scenario, complaint = HUNTS[bug]
-        with Language(name, PROGRAMS, bug).build().start() as driver, LossyCluster(SERVER) as cluster:
+        with builds[name, bug].start() as driver, LossyCluster(SERVER) as cluster:
             try:
                 scenario(cluster, [driver])
             except AssertionError as error:
@@ -253,13 +256,14 @@ def hunt_bugs(names):
                 return
         raise AssertionError("the scenario passes in spite of the bug")
 
-    run_all({f"{name}: {bug}": functools.partial(hunt, name, bug) for name in names for bug in HUNTS}, at_once=2)
+    builds = run_all({(name, bug): Language(name, PROGRAMS, bug).build for name in names for bug in bugs_of(name)}, at_once=2)
+    run_all({f"{name}: {bug}": functools.partial(hunt, name, bug) for name, bug in builds}, at_once=4)
 
 
-@SUITE.case(make=contextlib.nullcontext)
+@SUITE.case(make=contextlib.nullcontext, beside=True)
 def planted_bugs_fit_the_source_and_are_found_in_python(_):
     for name in NAMES:
-        for bug in HUNTS:
+        for bug in bugs_of(name):
             plant(name, bug)
     hunt_bugs({"python"} & set(NAMES))
 

@@ -10,10 +10,14 @@ import sys
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 
 
+def bugs_of(language):
+    return json.loads((ROOT / f"tests/clients/{language}/bugs.json").read_text(encoding="utf-8"))
+
+
 def plant(language, name):
     """Returns the path of the bug's file, relative to the root, and its text with the bug."""
     bugs = f"tests/clients/{language}/bugs.json"
-    bug = json.loads((ROOT / bugs).read_text(encoding="utf-8"))[name]
+    bug = bugs_of(language)[name]
     text = (ROOT / bug["file"]).read_text(encoding="utf-8")
     if text.count(bug["old"]) != 1:
         raise AssertionError(f"{bug['file']} must contain {bug['old']!r} exactly once: update {name} in {bugs}")

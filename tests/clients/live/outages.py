@@ -2,6 +2,7 @@
 
 import contextlib
 import shutil
+import threading
 import time
 
 from adaptive_timeout import wait_for
@@ -18,46 +19,67 @@ from suite import check, equal
 FILLER = {f"filler/{number:04}": "" for number in range(1100)}
 
 
-def a_config_is_never_a_mix_in_spite_of_failovers_and_compactions(cluster, drivers):
-    """Every transaction writes one number into several keys, of the promoted config or of a candidate."""
-    def numbered(number):
-        return {"db/port": str(number), "limit": str(number), "name": str(number)}
+def numbered(number):
+    return {"db/port": str(number), "limit": str(number), "name": str(number)}
 
-    def fill(prefix, names):
-        for start in range(0, len(names), 100):
-            large.gateway.commit({prefix + name: "" for name in names[start:start + 100]})
 
-    def write_round(gateway, numbers):
-        large.gateway = staged.gateway = gateway
+def check_unmixed(live):
+    for value in live.lines("checked"):
+        equal((value["db"]["port"], int(value["name"])), (value["limit"],) * 2, "the fields of one version")
+
+
+def a_config_that_changes_between_pages_comes_from_one_revision(cluster, drivers):
+    """While a library loads, the config changes before each of its requests, and now and then the history is compacted."""
+    def interfere(_):
+        with lock:
+            if numbers:
+                number = numbers.pop(0)
+                revision = gateway.commit({keys.prefix + name: value for name, value in numbered(number).items()})
+                if number % 4 == 0:
+                    gateway.compact(revision)
+
+    gateway, numbers, lock = cluster.gateway, [], threading.Lock()
+    keys = with_config(gateway, "app/", numbered(100))
+    for start in range(0, len(FILLER), 100):
+        gateway.commit({keys.prefix + name: "" for name in list(FILLER)[start:start + 100]})
+    cluster.proxy.before_sending = interfere
+    for driver in drivers:
+        with driver.connect(cluster.endpoint) as client:
+            numbers.extend(range(101, 121))
+            with LiveConfig(client, keys) as live:
+                while numbers:
+                    interfere(None)
+                live.await_running(numbered(120) | FILLER)
+                check_unmixed(live)
+
+
+def versions_stay_whole_and_in_order_during_releases_and_a_failover(cluster, drivers):
+    def release(numbers):
+        keys.gateway = Gateway(cluster.leader().endpoint)
         for number in numbers:
-            gateway.commit({large.prefix + name: value for name, value in numbered(number).items()})
-            staged.start(numbered(number), EVERYONE)
-            revision = staged.promote()
+            keys.start(numbered(number), EVERYONE)
+            revision = keys.promote()
             if number % 5 == 0:
-                gateway.compact(revision)
+                keys.gateway.compact(revision)
 
-    def check_round(driver, last):
-        for live, more in zip(configs[driver.name], (FILLER, {})):
-            live.await_running(numbered(last) | more)
-            await_equal(lambda: [each["value"]["limit"] for each in live.lines("config")[-1:]], [last], "the last callback")
-            for value in live.lines("checked"):
-                equal((value["db"]["port"], int(value["name"])), (value["limit"],) * 2, "the fields of one version")
-            limits = [each["value"]["limit"] for each in live.lines("config")]
-            equal(limits, sorted(set(limits)), "the order of the callbacks")
-            for each in live.lines("config"):
-                equal((each["version"], version_of(raw_of(each))), (version_of(numbered(each["value"]["limit"]) | more),) * 2)
+    def judge(driver):
+        live = configs[driver.name]
+        live.await_running(numbered(140))
+        await_equal(lambda: [each["value"]["limit"] for each in live.lines("config")[-1:]], [140], "the last callback")
+        check_unmixed(live)
+        limits = [each["value"]["limit"] for each in live.lines("config")]
+        equal(limits, sorted(set(limits)), "the order of the callbacks")
+        for each in live.lines("config"):
+            equal((each["version"], version_of(raw_of(each))), (version_of(numbered(each["value"]["limit"])),) * 2)
 
-    gateway = Gateway(cluster.leader().endpoint)
-    large, staged = (with_config(gateway, prefix, numbered(100)) for prefix in ("large/", "staged/"))
-    fill(large.prefix, list(FILLER))
+    keys = with_config(Gateway(cluster.leader().endpoint), "app/", numbered(100))
     with contextlib.ExitStack() as stack:
-        clients = for_each(drivers, lambda driver: stack.enter_context(driver.connect(gateway.endpoint)))
-        configs = {name: [stack.enter_context(LiveConfig(client, keys)) for keys in (large, staged)] for name, client in clients.items()}
-        write_round(gateway, range(101, 121))
-        old = cluster.leader()
-        old.kill()
-        write_round(Gateway(cluster.leader().endpoint), range(121, 141))
-        for_each(drivers, lambda driver: check_round(driver, 140))
+        configs = for_each(drivers, lambda driver: stack.enter_context(
+            LiveConfig(stack.enter_context(driver.connect(keys.gateway.endpoint)), keys)))
+        release(range(101, 121))
+        cluster.leader().kill()
+        release(range(121, 141))
+        for_each(drivers, judge)
 
 
 def changes_that_were_compacted_meanwhile_arrive(cluster, drivers):

@@ -22,6 +22,8 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
+
+	"keel/client/internal/testserver"
 )
 
 // A fakeMember fails in ways that a real one rarely does.
@@ -254,7 +256,7 @@ func TestAWatchDropsAnIncompleteRevisionAndResumesAfterProgress(t *testing.T) {
 
 func TestAnUnverifiedAddressCannotCauseALogin(t *testing.T) {
 	stranger := (&fakeMember{put: failWith(errOldToken)}).start(t)
-	client := newClient(t, Config{Endpoints: []string{freeAddress()}, User: "ann"})
+	client := newClient(t, Config{Endpoints: []string{testserver.FreeAddress()}, User: "ann"})
 	token := "valid"
 	client.login.token.Store(&token)
 	listed, err := client.dialer.newMember(endpoint{address: stranger.address})

@@ -4,6 +4,9 @@
 // that falls silent, and repeats calls that fail. The cluster executes a repeated write only once.
 // Keel's page docs/clients.md describes this behaviour, which is the same in every language.
 //
+// The package [keel/client/liveconfig] keeps a struct current from the keys under a prefix, and
+// [keel/client/services] lets services find each other.
+//
 // # Values
 //
 // Keys are strings, and may contain any bytes. A value is stored according to its type: strings

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode/utf8"
 )
 
 // A node is one level of the names of a config, or a part of a value that is JSON.
@@ -60,6 +61,7 @@ func (n *node) misfit(t reflect.Type) error {
 
 func (n *node) decode(v reflect.Value) error {
 	var fits bool
+	isBytes := v.Kind() == reflect.Slice && v.Type().Elem().Kind() == reflect.Uint8
 	switch target := v.Addr().Interface(); {
 	case v.Kind() == reflect.Pointer:
 		if n.isNull() && (n.isJSON || v.Type().Elem().Kind() != reflect.String) {
@@ -70,6 +72,7 @@ func (n *node) decode(v reflect.Value) error {
 			v.Set(reflect.New(v.Type().Elem()))
 		}
 		return n.decode(v.Elem())
+	case !utf8.ValidString(n.text) && !isBytes:
 	case is[*time.Duration](target):
 		text, isText := n.asString()
 		duration, err := time.ParseDuration(text)
@@ -88,7 +91,7 @@ func (n *node) decode(v reflect.Value) error {
 	case v.Kind() == reflect.String && !n.isJSON:
 		v.SetString(n.text)
 		fits = true
-	case v.Kind() == reflect.Slice && v.Type().Elem().Kind() == reflect.Uint8:
+	case isBytes:
 		v.SetBytes([]byte(n.text))
 		fits = !n.isJSON || json.Unmarshal([]byte(n.text), target) == nil
 	case v.Kind() == reflect.Slice, v.Kind() == reflect.Array:

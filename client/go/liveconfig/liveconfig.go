@@ -12,7 +12,7 @@
 // in [encoding/json], with its struct tags. Unknown keys are ignored, and a missing key leaves the
 // zero value. Keys have no types, so the type of the field decides:
 //
-//   - A string or []byte gets the value as it is.
+//   - A string or []byte gets the value as it is. Only a []byte accepts one that is not UTF-8.
 //   - A [time.Duration] needs a unit, as in 1m30s.
 //   - An [encoding.TextUnmarshaler], such as [net/netip.Addr] or [time.Time], gets the value as its text.
 //   - A struct or map gets the keys below its name, or a value that is a JSON object.
@@ -122,8 +122,10 @@ func Load[T any](ctx context.Context, client *keel.Client, prefix string, option
 		c.cancel()
 		return nil, err
 	}
-	c.report = leased.Keep(client, self.reportKey, c.reportText(),
-		"keel: cannot report which version of the config "+prefix+" this instance runs")
+	c.report = leased.Keep(client, leased.Settings{
+		Name:    self.reportKey,
+		Warning: "keel: cannot report which version of the config " + prefix + " this instance runs",
+	}, c.reportText())
 	go follow.Repeat(c.ctx, "keel: cannot read the config "+prefix+", so the current version stays", c.follow)
 	return c, nil
 }

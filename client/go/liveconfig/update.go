@@ -6,7 +6,6 @@ import (
 	"errors"
 	"log/slog"
 	"maps"
-	"math/rand/v2"
 	"slices"
 	"strings"
 	"time"
@@ -15,11 +14,7 @@ import (
 	"keel/client/internal/follow"
 )
 
-const (
-	// The watches begin anew about this often, because a restored cluster may be far behind them.
-	restartInterval = time.Minute
-	reasonBytesMax  = 1000
-)
+const reasonBytesMax = 1000
 
 // A verdict is the result of decoding and checking a version.
 type verdict[T any] struct {
@@ -36,7 +31,7 @@ func (c *Config[T]) follow(ctx context.Context) error {
 	s := &c.source
 	keys := follow.Watch(ctx, s.client, keel.Prefix(s.prefix), s.revision)
 	releases := follow.Watch(ctx, s.client, keel.Key(s.releaseKey()), s.revision)
-	restart := time.After(restartInterval - rand.N(restartInterval/4))
+	restart := time.After(follow.RereadInterval())
 	for {
 		var batch follow.Batch
 		select {

@@ -47,8 +47,11 @@ func Register(ctx context.Context, client *keel.Client, name, address string, op
 	}
 	// Strings and numbers cannot fail.
 	value, _ := json.Marshal(record{Addr: address, Weight: instance.Weight, Labels: instance.Labels})
-	key := leased.Keep(client, func(keel.LeaseID) string { return prefix + address }, string(value),
-		"keel: cannot register "+address+" for the service "+name)
+	key := leased.Keep(client, leased.Settings{
+		Name:      func(keel.LeaseID) string { return prefix + address },
+		IsWatched: true,
+		Warning:   "keel: cannot register " + address + " for the service " + name,
+	}, string(value))
 	select {
 	case err = <-key.Started():
 	case <-time.After(follow.StartTimeout):

@@ -17,11 +17,16 @@ const StartTimeout = 3 * time.Second
 
 const (
 	pauseMin = 50 * time.Millisecond
-	// An outage must be noticed to end soon. Other errors last until a person mends them.
+	// A program must soon notice the end of an outage. Other errors last until a person mends them.
 	pauseMaxInOutage   = 400 * time.Millisecond
 	pauseMaxOtherwise  = 10 * time.Second
 	warningIntervalMin = time.Minute
 )
+
+// RereadInterval returns a random time of almost a minute, after which a loop reads its keys again.
+// A watch alone is not enough, because it sees nothing in a cluster that was restored to an older
+// revision.
+func RereadInterval() time.Duration { return time.Minute - rand.N(15*time.Second) }
 
 // IsOutage reports whether an error may end without anybody changing settings or permissions.
 func IsOutage(err error) bool {

@@ -18,33 +18,42 @@ const (
 	revokeTimeout = 3 * time.Second
 )
 
+// Settings describes a [Key].
+type Settings struct {
+	// Name returns the name of the key, which may depend on its lease.
+	Name func(keel.LeaseID) string
+	// IsWatched brings a deleted key back at once instead of within a minute. That costs a stream.
+	IsWatched bool
+	// Warning is logged with failures.
+	Warning string
+}
+
 // A Key is put again, with a new lease if necessary, whenever it may be gone.
 type Key struct {
-	client  *keel.Client
-	name    func(keel.LeaseID) string
-	value   atomic.Pointer[string]
-	changed chan struct{}
-	started chan error
-	cancel  context.CancelFunc
-	done    chan struct{}
+	client   *keel.Client
+	settings Settings
+	value    atomic.Pointer[string]
+	changed  chan struct{}
+	started  chan error
+	cancel   context.CancelFunc
+	done     chan struct{}
 
 	// Only the goroutine of the key uses these. The key may still have one of the lost leases.
 	lease *keel.Lease
 	lost  []*keel.Lease
 }
 
-// Keep puts a key in the background. Its name may depend on its lease. Failures are logged with
-// the warning.
-func Keep(client *keel.Client, name func(keel.LeaseID) string, value, warning string) *Key {
+// Keep puts a key in the background.
+func Keep(client *keel.Client, settings Settings, value string) *Key {
 	ctx, cancel := context.WithCancel(context.Background())
 	k := &Key{
-		client: client, name: name, cancel: cancel,
+		client: client, settings: settings, cancel: cancel,
 		changed: make(chan struct{}, 1), started: make(chan error, 1), done: make(chan struct{}),
 	}
 	k.value.Store(&value)
 	go func() {
 		defer close(k.done)
-		follow.Repeat(ctx, warning, k.hold)
+		follow.Repeat(ctx, settings.Warning, k.hold)
 		k.retireLease()
 		k.revokeLost(context.Background())
 	}()
@@ -82,7 +91,13 @@ func (k *Key) hold(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	changes := follow.Watch(ctx, k.client, keel.Key(k.name(k.lease.ID())), revision)
+	name := k.settings.Name(k.lease.ID())
+	var changes <-chan follow.Batch
+	if k.settings.IsWatched {
+		changes = follow.Watch(ctx, k.client, keel.Key(name), revision)
+	}
+	reread := time.NewTicker(follow.RereadInterval())
+	defer reread.Stop()
 	for {
 		select {
 		case <-ctx.Done():
@@ -92,6 +107,10 @@ func (k *Key) hold(ctx context.Context) error {
 		case <-k.changed:
 			if _, err := k.put(ctx); err != nil {
 				return err
+			}
+		case <-reread.C:
+			if _, err := k.client.Get(ctx, name); errors.Is(err, keel.ErrNotFound) {
+				return nil
 			}
 		case batch := <-changes:
 			// A user who may write the key but not read it still notices a lost lease.
@@ -132,7 +151,7 @@ func (k *Key) put(ctx context.Context) (int64, error) {
 	case <-k.changed:
 	default:
 	}
-	revision, err := k.client.Put(ctx, k.name(k.lease.ID()), *k.value.Load(), keel.WithLease(k.lease.ID()))
+	revision, err := k.client.Put(ctx, k.settings.Name(k.lease.ID()), *k.value.Load(), keel.WithLease(k.lease.ID()))
 	if errors.Is(err, keel.ErrLeaseNotFound) {
 		k.retireLease()
 	}

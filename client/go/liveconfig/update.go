@@ -22,7 +22,7 @@ type verdict[T any] struct {
 	rejection *Rejection
 }
 
-// follow refreshes the config after each change that concerns the instance, for about a minute. The
+// follow refreshes the config after each change that concerns the instance, for up to a minute. The
 // watches stay open meanwhile, because thousands of instances would otherwise open theirs at once.
 func (c *Config[T]) follow(ctx context.Context) error {
 	if err := c.update(ctx); err != nil {

@@ -23,10 +23,10 @@ const (
 	warningIntervalMin = time.Minute
 )
 
-// RereadInterval returns a random time of almost a minute, after which a loop reads its keys again.
+// RereadInterval returns a random time of up to a minute, after which a loop reads its keys again.
 // A watch alone is not enough, because it sees nothing in a cluster that was restored to an older
-// revision.
-func RereadInterval() time.Duration { return time.Minute - rand.N(15*time.Second) }
+// revision. The wide range spreads the reads of instances that have started together.
+func RereadInterval() time.Duration { return time.Minute - rand.N(30*time.Second) }
 
 // IsOutage reports whether an error may end without anybody changing settings or permissions.
 func IsOutage(err error) bool {

@@ -64,6 +64,7 @@ nav:
       - Recipes: docs/recipes.md
       - Live config: docs/guides/live_config.md
       - Service discovery: docs/guides/services.md
+      - Spring Boot: docs/guides/spring_boot.md
       - Test with partitions: docs/partitions.md
       - Libraries:
           - C++: docs/sdk.md

@@ -54,6 +54,10 @@ std::string ConfigVersion(const ConfigValues& values) {
 }
 
 Status CheckConfigPrefix(std::string_view prefix) {
+  // A config that contains its own reports would change with each of them.
+  if (prefix.starts_with("__keel/")) {
+    return InvalidArgument("invalid prefix " + QuoteValue(prefix) + ": Keel itself uses __keel/");
+  }
   if (prefix.ends_with('/')) return {};
   return InvalidArgument("invalid prefix " + QuoteValue(prefix) +
                          ": the prefix of a config must end in /, such as shop/");

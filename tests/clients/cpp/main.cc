@@ -9,18 +9,12 @@
 #include <mutex>
 #include <thread>
 
+#include "tests/clients/cpp/live.h"
 #include "tests/clients/cpp/wire.h"
 
 namespace keel::client::driver {
 
 namespace {
-
-void Print(const Json& line) {
-  static std::mutex mutex;
-  const std::string text = line.dump(-1, ' ', false, Json::error_handler_t::replace);
-  const std::lock_guard lock(mutex);
-  std::cout << text << '\n' << std::flush;
-}
 
 // Anything that the suite has named. The client comes first, because it must outlive its views.
 struct Object {
@@ -29,6 +23,7 @@ struct Object {
   std::optional<Lease> lease;
   std::optional<Lock> lock;
   std::optional<Election> election;
+  std::optional<LiveObject> live;
   std::atomic<bool> is_closed = false;
 };
 
@@ -97,6 +92,8 @@ Json Create(const std::shared_ptr<Object>& object, const std::string& op, const 
     return {{"key", object->election->key()}};
   } else if (op == "observe") {
     std::thread(Observe, object, request).detach();
+  } else if (op == "load_config" || op == "register" || op == "resolve") {
+    return object->live.emplace().Create(client, op, request);
   } else if (op != "open") {
     throw Failure{Internal("unknown op " + op)};
   }
@@ -124,7 +121,10 @@ class Driver {
       const std::filesystem::directory_iterator tasks("/proc/self/task");
       return {{"tasks", std::distance(begin(tasks), end(tasks))}};
     }
-    if (op == "close" || op == "alive" || op == "proclaim") return RunOnObject(op, request);
+    if (op == "close" || op == "alive" || op == "proclaim" || op == "current" ||
+        op == "instances" || op == "pick") {
+      return RunOnObject(op, request);
+    }
     const auto object = std::make_shared<Object>();
     object->client = op == "open" ? std::make_shared<Client>(OptionsOf(request))
                                   : Find(request.at("client"))->client;
@@ -144,6 +144,7 @@ class Driver {
 
   Json RunOnObject(const std::string& op, const Json& request) {
     const std::shared_ptr<Object> object = Find(request.at("name"));
+    if (object->live) return object->live->Run(op, request);
     if (op == "alive") {
       if (object->lease) return {{"alive", object->lease->alive()}};
       return {{"alive", object->lock ? object->lock->alive() : object->election.value().alive()}};

@@ -1,8 +1,17 @@
 #include "tests/clients/cpp/wire.h"
 
+#include <iostream>
 #include <map>
+#include <mutex>
 
 namespace keel::client::driver {
+
+void Print(const Json& line) {
+  static std::mutex mutex;
+  const std::string text = line.dump(-1, ' ', false, Json::error_handler_t::replace);
+  const std::lock_guard lock(mutex);
+  std::cout << text << '\n' << std::flush;
+}
 
 std::string BytesOf(const Json& text) {
   if (text.is_string()) return text.get<std::string>();

@@ -34,6 +34,9 @@ std::optional<T> FindField(const Json& object, const char* name) {
   return object[name].get<T>();
 }
 
+// Writes a line to the standard output.
+void Print(const Json& line);
+
 [[nodiscard]] std::string BytesOf(const Json& text);
 [[nodiscard]] Json ToJson(const std::string& bytes);
 [[nodiscard]] Json ToJson(const std::optional<KeyValue>& kv);

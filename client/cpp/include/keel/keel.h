@@ -1,5 +1,5 @@
-// Includes the headers of libkeel's typed interface, which docs/sdk.md explains. Two that take long
-// to compile are left out: keel/json.h and keel/async_transact.h.
+// Includes the headers of libkeel's typed interface, which docs/sdk.md explains. Three that take
+// long to compile are left out: keel/json.h, keel/live_config.h and keel/async_transact.h.
 #pragma once
 
 #include "keel/acquire_options.h"  // IWYU pragma: export
@@ -18,6 +18,7 @@
 #include "keel/options.h"          // IWYU pragma: export
 #include "keel/pages.h"            // IWYU pragma: export
 #include "keel/pipeline.h"         // IWYU pragma: export
+#include "keel/services.h"         // IWYU pragma: export
 #include "keel/sharded_kv.h"       // IWYU pragma: export
 #include "keel/table.h"            // IWYU pragma: export
 #include "keel/transaction.h"      // IWYU pragma: export

@@ -1,0 +1,115 @@
+#include "client/cpp/live/kept_key.h"
+
+#include <utility>
+
+namespace keel::client {
+
+namespace {
+
+constexpr Milliseconds kKeptKeyTimeout{3'000};
+constexpr Milliseconds kFinalRevokeTimeout{2'000};
+// The pause after a failure that the cluster has answered, such as a missing permission.
+constexpr Milliseconds kPauseAfterRefusal{2'000};
+
+}  // namespace
+
+KeptKey::KeptKey(const Client* client, Options options)
+    : client_(client), options_(std::move(options)), value_(options_.value) {
+  worker_.Start([this] { Run(); });
+}
+
+void KeptKey::Set(std::string value) {
+  const MutexLock lock(&mutex_);
+  if (value == value_) return;
+  value_ = std::move(value);
+  must_put_ = true;
+  worker_.waiter().Wake();
+}
+
+void KeptKey::Run() {
+  Waiter& waiter = worker_.waiter();
+  while (!waiter.is_stopped()) {
+    Status status = RefreshLease();
+    if (status.ok()) status = PutIfNeeded();
+    is_stored_ = status.ok();
+    if (status.ok()) {
+      worker_.FinishStart({});
+      waiter.WaitUntil(renewal_due_);
+    } else if (!waiter.is_stopped()) {
+      OnFailure(status);
+    }
+  }
+  is_stored_ = false;
+  watcher_.reset();
+  if (lease_.IsNone()) return;
+  const Leases leases(client_, {.timeout = kFinalRevokeTimeout});
+  (void)Waiter().Call<RevokeResult>(leases, &Leases::StartRevoke, RevokeRequest{lease_},
+                                    kFinalRevokeTimeout);
+}
+
+Status KeptKey::RefreshLease() {
+  const auto now = Waiter::Clock::now();
+  if (!lease_.IsNone() && now < renewal_due_) return {};
+  const Leases leases(client_, {.timeout = kKeptKeyTimeout});
+  if (!lease_.IsNone()) {
+    const Result<RenewResult> renewed = worker_.waiter().Call<RenewResult>(
+        leases, &Leases::StartRenew, RenewRequest{lease_}, kKeptKeyTimeout);
+    if (!renewed.ok() && renewed.status().code() != Code::kNotFound) return renewed.status();
+    if (!renewed.ok() || renewed->ttl.count() <= 0) lease_ = {};
+    // A cluster that was restored may have the lease, but not the newest value.
+    if (renewed.ok() && renewed->header.revision < put_revision_) must_put_ = true;
+  }
+  if (lease_.IsNone()) {
+    KEEL_ASSIGN_OR_RETURN(
+        const GrantResult granted,
+        worker_.waiter().Call<GrantResult>(leases, &Leases::StartGrant,
+                                           GrantRequest{.ttl = options_.ttl}, kKeptKeyTimeout));
+    lease_ = granted.id;
+    must_put_ = true;
+  }
+  renewal_due_ = now + Milliseconds(options_.ttl) / 3;
+  return {};
+}
+
+Status KeptKey::PutIfNeeded() {
+  if (!must_put_) return {};
+  watcher_.reset();
+  PutRequest put{.key = options_.key(lease_), .lease = lease_};
+  {
+    const MutexLock lock(&mutex_);
+    put.value = value_;
+    must_put_ = false;
+  }
+  const Kv kv(client_, {.timeout = kKeptKeyTimeout});
+  KEEL_ASSIGN_OR_RETURN(const PutResult result,
+                        worker_.waiter().Call<PutResult>(kv, &Kv::StartPut, put, kKeptKeyTimeout));
+  put_revision_ = result.header.revision;
+  const WatchRequest deletes{
+      .range = KeyRange::One(put.key), .start = put_revision_.Next(), .puts = false};
+  watcher_.emplace(client_, deletes, ViewOptions(), [this](const Result<WatchBatch>& batch) {
+    // A user that may only write the key keeps it without a watch.
+    if (batch.status().code() == Code::kPermissionDenied) return;
+    must_put_ = true;
+    // After a failure of the watch, the put waits for the next renewal, so that it cannot loop.
+    if (batch.ok()) worker_.waiter().Wake();
+  });
+  return {};
+}
+
+void KeptKey::OnFailure(const Status& status) {
+  must_put_ = true;
+  const ErrorKind kind = ErrorKindOf(status);
+  if (kind == ErrorKind::kLeaseNotFound) lease_ = {};
+  if (kind == ErrorKind::kLeaseNotFound || kind == ErrorKind::kUnavailable ||
+      kind == ErrorKind::kOutcomeUnknown) {
+    return worker_.waiter().Pause(kPauseAfterFailure);
+  }
+  const bool is_returned =
+      options_.is_awaited && IsLastingFailure(status) && worker_.FinishStart(status);
+  if (!is_returned && !std::exchange(has_warned_, true)) {
+    PrintWarning("cannot write " + options_.description + ": " + std::string(status.message()));
+  }
+  worker_.waiter().Pause(kPauseAfterRefusal);
+}
+
+}  // namespace keel::client

@@ -1,0 +1,272 @@
+// Follows the instances of a service. docs/design/config_and_services.md has the rules for outages.
+#include <algorithm>
+#include <map>
+#include <utility>
+
+#include "client/cpp/core/dispatcher.h"
+#include "client/cpp/live/cache_file.h"
+#include "client/cpp/live/picker.h"
+#include "client/cpp/live/snapshot.h"
+#include "client/cpp/live/worker.h"
+#include "keel/services.h"
+
+namespace keel::client {
+
+namespace {
+
+constexpr Milliseconds kProbeInterval{3'000};
+constexpr Milliseconds kProbeTimeout{2'000};
+constexpr Milliseconds kStaleAfter{6'000};
+// After an outage, the instances have this long to register again.
+constexpr Milliseconds kRemovalDelay{15'000};
+
+using InstanceMap = std::map<std::string, ServiceInstance>;
+
+InstanceMap ParseInstances(const std::map<std::string, std::string>& values) {
+  InstanceMap instances;
+  for (const auto& [name, value] : values) {
+    if (auto instance = ServiceInstance::Parse(value)) instances[name] = *std::move(instance);
+  }
+  return instances;
+}
+
+}  // namespace
+
+// The worker's thread shares this with the owner, so that a callback may destroy its resolver.
+class Resolver::State {
+ public:
+  State(const Client* client, const std::string& name, ResolveOptions options)
+      : client_(client),
+        prefix_(kServicesPrefix + name + "/"),
+        options_(std::move(options)),
+        cache_({.directory = options_.cache_directory,
+                .kind = "service",
+                .subject = Kv(client).view().prefix + name}) {}
+
+  [[nodiscard]] Worker& worker() { return worker_; }
+  [[nodiscard]] std::vector<ServiceInstance> instances() const {
+    const MutexLock lock(&mutex_);
+    return picker_.instances();
+  }
+  [[nodiscard]] std::optional<ServiceInstance> Pick(bool by_weight) {
+    const MutexLock lock(&mutex_);
+    return by_weight ? picker_.PickByWeight() : picker_.PickInTurn();
+  }
+  [[nodiscard]] bool is_stale() const {
+    const MutexLock lock(&mutex_);
+    return Clock::now() >= fresh_until_;
+  }
+
+  void Run() {
+    Waiter& waiter = worker_.waiter();
+    const Status started = Load();
+    worker_.FinishStart(started);
+    while (started.ok() && !waiter.is_stopped()) {
+      const Status status = Refresh();
+      if (waiter.is_stopped()) break;
+      if (!status.ok()) OnFailure(status);
+      if (Publish() && options_.on_change && !waiter.is_stopped()) {
+        CallSafely("the callback of the resolver for " + prefix_,
+                   [this] { options_.on_change(instances()); });
+      }
+      if (!status.ok() || HasLostWatch()) {
+        waiter.Pause(kPauseAfterFailure);
+      } else {
+        waiter.WaitUntil(Clock::now() < keep_until_ ? std::min(keep_until_, probe_due_)
+                                                    : probe_due_);
+      }
+    }
+    watcher_.reset();
+  }
+
+  void Close() {
+    worker_.Stop();
+    if (worker_.IsCurrent()) watcher_.reset();
+    const MutexLock lock(&mutex_);
+    fresh_until_ = {};
+  }
+
+ private:
+  using Clock = Waiter::Clock;
+
+  Status Load() {
+    const Status status = RetryFor(ClampDuration(options_.start_timeout), &worker_.waiter(),
+                                   [this](Milliseconds left) { return List(left); });
+    if (status.ok()) {
+      Confirm();
+      Publish();
+      return {};
+    }
+    if (IsLastingFailure(status)) return status;
+    const std::optional<CacheFile::Entries> entries = cache_.Read();
+    if (!entries.has_value()) return status.WithContext("cannot list " + prefix_);
+    PrintWarning("the list of " + prefix_ +
+                 " comes from the cache: " + std::string(status.message()));
+    std::vector<ServiceInstance> cached;
+    for (auto& [address, instance] : ParseInstances(*entries))
+      cached.push_back(std::move(instance));
+    const MutexLock lock(&mutex_);
+    picker_.Set(std::move(cached));
+    return {};
+  }
+
+  // Makes sure that the cluster has a quorum, and that the watch continues a list of this cluster.
+  Status Refresh() {
+    const bool has_lost_watch = HasLostWatch();
+    if (!is_stale() && !has_lost_watch && Clock::now() < probe_due_) return {};
+    KEEL_ASSIGN_OR_RETURN(const bool has_gone_back, Probe());
+    const bool is_recovering = has_gone_back || is_stale();
+    if (is_recovering || has_lost_watch) KEEL_RETURN_IF_ERROR(List(std::nullopt));
+    if (is_recovering || is_stale()) keep_until_ = Clock::now() + kRemovalDelay;
+    Confirm();
+    return {};
+  }
+
+  // Returns whether the revision is lower than one that was seen before, as after a restore.
+  Result<bool> Probe() {
+    const Revision seen =
+        watcher_ ? std::max(revision_, watcher_->next_revision().Prev()) : revision_;
+    const Kv kv(client_, {.timeout = kProbeTimeout, .read = ReadMode::kLinearizable});
+    KEEL_ASSIGN_OR_RETURN(
+        const GetResult result,
+        worker_.waiter().Call<GetResult>(
+            kv, &Kv::StartGet, GetRequest{.range = KeyRange::One(prefix_)}, kProbeTimeout));
+    revision_ = result.header.revision;
+    return revision_ < seen;
+  }
+
+  Status List(std::optional<Milliseconds> timeout) {
+    Snapshot snapshot(client_, &worker_.waiter(),
+                      {.timeout = timeout, .read = ReadMode::kLinearizable});
+    KEEL_ASSIGN_OR_RETURN(const auto values, snapshot.List(prefix_));
+    revision_ = snapshot.revision();
+    watcher_.reset();
+    InstanceMap listed = ParseInstances(values);
+    {
+      const MutexLock lock(&mutex_);
+      registered_.swap(listed);
+    }
+    watcher_.emplace(client_,
+                     WatchRequest{.range = KeyRange::Prefix(prefix_), .start = revision_.Next()},
+                     ViewOptions(), [this](const Result<WatchBatch>& batch) { OnBatch(batch); });
+    return {};
+  }
+
+  [[nodiscard]] bool HasLostWatch() const { return !watcher_ || !watcher_->status().ok(); }
+
+  // Runs on the I/O thread.
+  void OnBatch(const Result<WatchBatch>& batch) {
+    if (batch.ok()) {
+      const MutexLock lock(&mutex_);
+      for (const Event& event : batch->events) {
+        const std::string name = event.kv.key.substr(prefix_.size());
+        registered_.erase(name);
+        if (event.kind != Event::Kind::kPut) continue;
+        if (auto instance = ServiceInstance::Parse(event.kv.value))
+          registered_[name] = *std::move(instance);
+      }
+    }
+    worker_.waiter().Wake();
+  }
+
+  void Confirm() {
+    probe_due_ = Clock::now() + kProbeInterval;
+    const MutexLock lock(&mutex_);
+    fresh_until_ = Clock::now() + kStaleAfter;
+  }
+
+  void OnFailure(const Status& status) {
+    if (IsLastingFailure(status) && !std::exchange(has_warned_, true)) {
+      PrintWarning("cannot list " + prefix_ +
+                   ", so the last list stays: " + std::string(status.message()));
+    }
+    const MutexLock lock(&mutex_);
+    fresh_until_ = {};
+  }
+
+  // Makes the list follow the keys. Returns whether it has changed.
+  bool Publish() {
+    const std::vector<ServiceInstance> before = instances();
+    InstanceMap by_address;
+    {
+      const MutexLock lock(&mutex_);
+      for (const auto& [name, instance] : registered_)
+        by_address.emplace(instance.address, instance);
+    }
+    if (is_stale() || Clock::now() < keep_until_) {
+      for (const ServiceInstance& instance : before) by_address.emplace(instance.address, instance);
+    }
+    std::vector<ServiceInstance> list;
+    for (auto& [address, instance] : by_address) list.push_back(std::move(instance));
+    const bool has_changed = list != before;
+    if (has_changed) {
+      const MutexLock lock(&mutex_);
+      picker_.Set(list);
+    }
+    if (has_changed || !std::exchange(is_saved_, true)) {
+      CacheFile::Entries entries;
+      for (const ServiceInstance& instance : list) entries[instance.address] = instance.Encode();
+      cache_.Write(entries);
+    }
+    return has_changed;
+  }
+
+  const Client* const client_;
+  const std::string prefix_;
+  const ResolveOptions options_;
+
+  mutable Mutex mutex_;
+  // The instances that the cluster has, by the end of their key.
+  InstanceMap registered_ KEEL_GUARDED_BY(mutex_);
+  Picker picker_ KEEL_GUARDED_BY(mutex_);
+  Clock::time_point fresh_until_ KEEL_GUARDED_BY(mutex_);
+
+  // ---- the worker's thread ----
+  Worker worker_;
+  CacheFile cache_;
+  std::optional<Watcher> watcher_;
+  Revision revision_;  // of the last read
+  Clock::time_point probe_due_;
+  // Until then, the list loses no instance.
+  Clock::time_point keep_until_;
+  bool is_saved_ = false;
+  bool has_warned_ = false;
+};
+
+Result<Resolver> Resolver::Resolve(const Client* client, const std::string& name,
+                                   ResolveOptions options) {
+  KEEL_RETURN_IF_ERROR(internal::CheckMayWait(*client->core()));
+  KEEL_RETURN_IF_ERROR(CheckServiceName(name));
+  const auto state = std::make_shared<State>(client, name, std::move(options));
+  Resolver resolver(state);
+  state->worker().Start([state] { state->Run(); });
+  KEEL_RETURN_IF_ERROR(state->worker().AwaitStart());
+  return resolver;
+}
+
+Resolver::Resolver(std::shared_ptr<State> state) : state_(std::move(state)) {}
+Resolver::Resolver(Resolver&& other) noexcept = default;
+
+Resolver& Resolver::operator=(Resolver&& other) noexcept {
+  if (this != &other) {
+    Close();
+    state_ = std::move(other.state_);
+  }
+  return *this;
+}
+
+Resolver::~Resolver() { Close(); }
+
+std::vector<ServiceInstance> Resolver::instances() const { return state_->instances(); }
+std::optional<ServiceInstance> Resolver::Pick() const { return state_->Pick(/*by_weight=*/true); }
+std::optional<ServiceInstance> Resolver::PickRoundRobin() const {
+  return state_->Pick(/*by_weight=*/false);
+}
+bool Resolver::is_stale() const { return state_->is_stale(); }
+
+void Resolver::Close() {
+  // A running callback may destroy this object meanwhile.
+  if (const std::shared_ptr<State> state = state_) state->Close();
+}
+
+}  // namespace keel::client

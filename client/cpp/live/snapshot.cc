@@ -1,0 +1,72 @@
+#include "client/cpp/live/snapshot.h"
+
+#include <algorithm>
+
+namespace keel::client {
+
+std::map<std::string, std::string> EntriesUnder(const std::map<std::string, std::string>& entries,
+                                                const std::string& prefix) {
+  std::map<std::string, std::string> found;
+  for (auto at = entries.lower_bound(prefix); at != entries.end() && at->first.starts_with(prefix);
+       ++at) {
+    found.emplace_hint(found.end(), at->first.substr(prefix.size()), at->second);
+  }
+  return found;
+}
+
+bool Snapshot::IsListed(const std::string& key) const {
+  return std::any_of(prefixes_.begin(), prefixes_.end(),
+                     [&](const std::string& prefix) { return key.starts_with(prefix); });
+}
+
+Status Snapshot::Read(const KeyRange& range) {
+  constexpr uint64_t kPageKeys = 500;
+  KEEL_RETURN_IF_ERROR(internal::CheckMayWait(*client_->core()));
+  GetRequest request{.range = range, .limit = kPageKeys, .revision = revision_};
+  while (true) {
+    KEEL_ASSIGN_OR_RETURN(
+        GetResult page, waiter_->Call<GetResult>(kv_, &Kv::StartGet, request, kv_.view().timeout));
+    if (request.revision.IsNone()) request.revision = page.header.revision;
+    for (KeyValue& kv : page.kvs) values_[kv.key] = std::move(kv.value);
+    if (!page.more || page.kvs.empty()) break;
+    request.range.begin = page.kvs.back().key + '\0';
+  }
+  revision_ = request.revision;
+  unwatched_.push_back(range);
+  return {};
+}
+
+Result<std::optional<std::string>> Snapshot::Get(const std::string& key) {
+  // No key is empty, and a server would refuse the request.
+  if (!key.empty() && !keys_.contains(key) && !IsListed(key)) {
+    KEEL_RETURN_IF_ERROR(Read(KeyRange::One(key)));
+    keys_.insert(key);
+  }
+  const auto found = values_.find(key);
+  return found == values_.end() ? std::nullopt : std::optional(found->second);
+}
+
+Result<std::map<std::string, std::string>> Snapshot::List(const std::string& prefix) {
+  if (!IsListed(prefix)) {
+    KEEL_RETURN_IF_ERROR(Read(KeyRange::Prefix(prefix)));
+    prefixes_.push_back(prefix);
+  }
+  return EntriesUnder(values_, prefix);
+}
+
+bool Snapshot::WaitForChange(Waiter::Clock::time_point deadline) {
+  const auto on_batch = [this](const Result<WatchBatch>& batch) {
+    if (batch.ok() && batch->events.empty()) return;
+    if (!batch.ok()) has_lost_watch_ = true;
+    has_changed_ = true;
+    waiter_->Wake();
+  };
+  for (const KeyRange& range : std::exchange(unwatched_, {})) {
+    watchers_.emplace_back(client_, WatchRequest{.range = range, .start = revision_.Next()},
+                           ViewOptions(), on_batch);
+  }
+  while (!has_changed_ && waiter_->WaitUntil(deadline)) continue;
+  return has_changed_;
+}
+
+}  // namespace keel::client

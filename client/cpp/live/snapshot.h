@@ -1,0 +1,61 @@
+// Reads keys at one revision, and notices when any of them changes. keel/config_snapshot.h
+// describes the methods. Unlike that class, this one waits through a Waiter, so that another thread
+// can stop it, and it does not remember failures.
+//
+// Only the Waiter's thread may use a Snapshot.
+#pragma once
+
+#include <atomic>
+#include <deque>
+#include <map>
+#include <optional>
+#include <set>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "client/cpp/live/waiter.h"
+#include "keel/watch.h"
+
+namespace keel::client {
+
+// Returns the entries whose key has the prefix, without it.
+[[nodiscard]] std::map<std::string, std::string> EntriesUnder(
+    const std::map<std::string, std::string>& entries, const std::string& prefix);
+
+class Snapshot {
+ public:
+  Snapshot(const Client* client, Waiter* waiter, ViewOptions options)
+      : client_(client), kv_(client, std::move(options)), waiter_(waiter) {}
+
+  [[nodiscard]] Result<std::optional<std::string>> Get(const std::string& key);
+  [[nodiscard]] Result<std::map<std::string, std::string>> List(const std::string& prefix);
+  [[nodiscard]] Revision revision() const { return revision_; }
+
+  // Returns whether anything that was read has changed, or may have.
+  [[nodiscard]] bool WaitForChange(Waiter::Clock::time_point deadline);
+  // Whether a watch has ended with an error.
+  [[nodiscard]] bool has_lost_watch() const { return has_lost_watch_; }
+
+ private:
+  [[nodiscard]] bool IsListed(const std::string& key) const;
+  [[nodiscard]] Status Read(const KeyRange& range);
+
+  const Client* const client_;
+  const Kv kv_;
+  Waiter* const waiter_;
+  Revision revision_;
+  std::map<std::string, std::string> values_;
+  // The keys and prefixes that have been read.
+  std::set<std::string> keys_;
+  std::vector<std::string> prefixes_;
+  std::vector<KeyRange> unwatched_;
+
+  // The I/O thread sets these.
+  std::atomic<bool> has_changed_ = false;
+  std::atomic<bool> has_lost_watch_ = false;
+  // The watchers are destroyed first, because their callbacks use the members above.
+  std::deque<Watcher> watchers_;
+};
+
+}  // namespace keel::client

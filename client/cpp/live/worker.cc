@@ -1,0 +1,88 @@
+#include "client/cpp/live/worker.h"
+
+#include <cstdio>
+#include <exception>
+#include <utility>
+
+namespace keel::client {
+
+bool IsLastingFailure(const Status& status) {
+  const ErrorKind kind = ErrorKindOf(status);
+  return kind == ErrorKind::kDenied || kind == ErrorKind::kTls ||
+         kind == ErrorKind::kInvalidArgument;
+}
+
+void PrintWarning(const std::string& text) {
+  const std::string line = "keel: " + text + "\n";
+  (void)std::fwrite(line.data(), 1, line.size(), stderr);
+}
+
+void CallSafely(const std::string& name, const std::function<void()>& callback) {
+  try {
+    callback();
+  } catch (const std::exception& error) {
+    PrintWarning(name + " has thrown an exception: " + error.what());
+  } catch (...) {
+    PrintWarning(name + " has thrown an exception");
+  }
+}
+
+Status RetryFor(Milliseconds timeout, Waiter* waiter,
+                const std::function<Status(Milliseconds)>& read) {
+  const auto deadline = Waiter::Clock::now() + timeout;
+  Status status = Unavailable("the cluster is unavailable");
+  for (Milliseconds left = timeout; left.count() > 0;
+       left = std::chrono::floor<Milliseconds>(deadline - Waiter::Clock::now())) {
+    Status attempt = read(left);
+    if (attempt.ok() || IsLastingFailure(attempt)) return attempt;
+    // The first attempt has had the most time to find the cause.
+    if (left == timeout) status = std::move(attempt);
+    if (Waiter::Clock::now() < deadline) waiter->Pause(kPauseAfterFailure);
+  }
+  return status;
+}
+
+Worker::~Worker() {
+  Stop();
+  if (thread_.joinable()) thread_.detach();
+}
+
+void Worker::Start(std::function<void()> run) {
+  const MutexLock lock(&thread_mutex_);
+  thread_ = std::thread([this, run = std::move(run)] {
+    id_ = std::this_thread::get_id();
+    run();
+  });
+}
+
+void Worker::Stop() {
+  waiter_.Stop();
+  if (IsCurrent()) return;
+  const MutexLock lock(&thread_mutex_);
+  if (thread_.joinable()) thread_.join();
+  // A later thread may get the same id.
+  id_ = std::thread::id();
+}
+
+bool Worker::FinishStart(const Status& status) {
+  const MutexLock lock(&start_mutex_);
+  if (start_.has_value()) return false;
+  start_ = status;
+  started_.NotifyAll();
+  return true;
+}
+
+Status Worker::AwaitStart(std::optional<Milliseconds> timeout) {
+  const auto deadline = ConditionVariable::After(timeout.value_or(Milliseconds(0)));
+  const MutexLock lock(&start_mutex_);
+  while (!start_.has_value()) {
+    if (!timeout.has_value()) {
+      started_.Wait(&start_mutex_);
+    } else if (!started_.WaitUntil(&start_mutex_, deadline) && !start_.has_value()) {
+      start_ = Status();
+    }
+  }
+  return *start_;
+}
+
+}  // namespace keel::client

@@ -199,7 +199,7 @@ class InstancesTest(unittest.TestCase):
         self.assertEqual("".join(picker.pick().address for _ in range(14)), "aabacaa" * 2)
         self.assertEqual("".join(picker.pick_round_robin().address for _ in range(4)), "abca")
 
-    def test_a_list_that_changes_before_each_pick_starves_nobody(self):
+    def test_a_list_that_changes_often_starves_nobody(self):
         picker, counts = Picker([]), collections.Counter()
         for turn in range(120):
             picker.update([keel.Instance(each) for each in "abcd"[: 3 + turn // 2 % 2]])

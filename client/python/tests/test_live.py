@@ -3,9 +3,11 @@
 import asyncio
 import gc
 import logging
+import os
 import queue
 import re
 import threading
+from unittest import mock
 
 from servers import LIBRARY, ServerTest, wait_for
 
@@ -135,4 +137,6 @@ class LiveTest(ServerTest):
         self.assertEqual(output, "hello from 10.0.0.7:8080\n")
 
     def test_a_child_follows_config_and_services_and_leaves_the_registration_alone(self):
-        self.run_python(LIBRARY / "tests/forking_live.py")
+        # grpcio 1.51 sometimes logs a cancelled timer as an error when it shuts down.
+        with mock.patch.dict(os.environ, GRPC_VERBOSITY="NONE"):
+            self.run_python(LIBRARY / "tests/forking_live.py")

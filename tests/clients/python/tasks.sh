@@ -39,7 +39,7 @@ case $task in
     PYTHONPATH=$library "$python" -m unittest discover --start-directory "$library/tests" "$@"
     ;;
   lint)
-    install newest --upgrade "$library" grpcio protobuf mypy 'ruff==0.17.8' gunicorn
+    install newest --upgrade "$library" grpcio protobuf mypy 'ruff==0.17.8' gunicorn pydantic
     tools=$out/newest/bin
     for command in "format --check" check; do
       "$tools/ruff" $command --quiet --no-cache --config "$library/pyproject.toml" \

@@ -120,7 +120,7 @@ public final class LiveConfig<T> implements AutoCloseable {
   private ConfigVersion<T> findFirst(ConfigOptions<T> options, Consumer<ConfigVersion<T>> onFound) {
     KeelException outage = null;
     try {
-      FirstContact.await(keel, prefix, options.startTimeout);
+      awaitCluster(options);
       var found = choose(offers.read(keel.withTimeout(FirstContact.CALL_TIMEOUT)).offers());
       if (found.isPresent()) {
         onFound.accept(found.get());
@@ -152,6 +152,17 @@ public final class LiveConfig<T> implements AutoCloseable {
     throw new KeelException.InvalidArgument(
         "cannot load the config %s: version %s was rejected: %s; %s"
             .formatted(prefix, rejected.version(), rejected.reason(), fallback));
+  }
+
+  private void awaitCluster(ConfigOptions<T> options) {
+    try {
+      FirstContact.await(keel, prefix, options.startTimeout);
+    } catch (KeelException.Unavailable e) {
+      // If the start depends on the cluster, a slow one gets the longer timeout of the read.
+      if (options.isOptional || cache.read().isPresent()) {
+        throw e;
+      }
+    }
   }
 
   /** Returns the first acceptable offer, and notes the first one that is not. */

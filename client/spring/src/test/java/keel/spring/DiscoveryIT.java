@@ -1,0 +1,133 @@
+package keel.spring;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import java.net.URI;
+import java.nio.file.Path;
+import java.util.List;
+import java.util.Map;
+import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.stream.Stream;
+import keel.client.KeelClient;
+import keel.client.Range;
+import keel.client.internal.live.Json;
+import keel.client.services.ServiceInstance;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.Timeout;
+import org.junit.jupiter.api.io.TempDir;
+import org.springframework.boot.autoconfigure.EnableAutoConfiguration;
+import org.springframework.cloud.client.discovery.DiscoveryClient;
+import org.springframework.cloud.client.loadbalancer.LoadBalanced;
+import org.springframework.cloud.client.loadbalancer.LoadBalancerClient;
+import org.springframework.context.SmartLifecycle;
+import org.springframework.context.annotation.Bean;
+import org.springframework.context.annotation.Configuration;
+import org.springframework.web.client.RestClient;
+
+/** Runs a whole web application with the actuator and Spring Cloud LoadBalancer. */
+@Timeout(value = 300, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
+class DiscoveryIT {
+  @Configuration(proxyBeanMethods = false)
+  @EnableAutoConfiguration
+  static class Orders {
+    @Bean
+    @LoadBalanced
+    RestClient.Builder http() {
+      return RestClient.builder();
+    }
+
+    @Bean
+    StopObserver observer(KeelClient client) {
+      return new StopObserver(client, new CopyOnWriteArrayList<>());
+    }
+  }
+
+  /** Counts the registrations just before the web server begins to stop. */
+  record StopObserver(KeelClient client, List<Integer> counts) implements SmartLifecycle {
+    @Override
+    public int getPhase() {
+      return DEFAULT_PHASE - 1023;
+    }
+
+    @Override
+    public void start() {}
+
+    @Override
+    public void stop() {
+      counts.add(client.page(Range.prefix("services/orders/")).entries().size());
+    }
+
+    @Override
+    public boolean isRunning() {
+      return counts.isEmpty();
+    }
+  }
+
+  @Test
+  void anApplicationRegistersCallsItselfByNameAndLeavesFirst(@TempDir Path folder)
+      throws Exception {
+    try (var member = new Member(folder)) {
+      member.write("orders/", "keel/discovery/weight=4");
+      StopObserver observer;
+      try (var app =
+          member.run(
+              Orders.class,
+              "spring.application.name=orders",
+              "spring.config.import=keel:",
+              "spring.main.web-application-type=servlet",
+              "spring.cloud.loadbalancer.configurations=weighted",
+              "management.endpoints.web.exposure.include=info,health",
+              "server.address=127.0.0.1",
+              "server.port=0",
+              "keel.labels.zone=a")) {
+        observer = app.getBean(StopObserver.class);
+        String address = "127.0.0.1:" + app.getEnvironment().getProperty("local.server.port");
+        DiscoveryClient discovery = app.getBean(DiscoveryClient.class);
+        var own = discovery.getInstances("orders").get(0);
+        assertEquals(URI.create("http://" + address), own.getUri());
+        assertEquals(Map.of("zone", "a", "weight", "4"), own.getMetadata());
+        assertEquals(List.of("orders"), discovery.getServices());
+        var reactive = new KeelReactiveDiscoveryClient(app.getBean(KeelDiscoveryClient.class));
+        assertEquals(own, reactive.getInstances("orders").blockFirst());
+
+        RestClient http = app.getBean(RestClient.Builder.class).build();
+        String version = app.getBean(KeelConfig.class).status().get(0).version();
+        var status = Json.parse(get(http, "info")).path("keel").path("orders/");
+        assertEquals(version, status.path("version").asText());
+        assertEquals("false", status.path("fromCache").asText());
+
+        checkWeights(member.client, discovery, app.getBean(LoadBalancerClient.class));
+        String bad = member.release("orders/", "server/tomcat/threads/max=many");
+        assertTrue(member.awaitRejection("orders/", bad).contains("server.tomcat.threads.max"));
+        member.awaitVersion("orders/", member.release("orders/", "server/tomcat/threads/max=50"));
+
+        member.stop();
+        assertEquals("UP", Json.parse(get(http, "health")).path("status").asText());
+        member.start();
+        // The lease may have been lost meanwhile.
+        Member.await(() -> member.client.get("services/orders/" + address).isPresent());
+      }
+      assertEquals(List.of(0), observer.counts());
+    }
+  }
+
+  private static byte[] get(RestClient http, String endpoint) {
+    return http.get().uri("http://orders/actuator/" + endpoint).retrieve().body(byte[].class);
+  }
+
+  private static void checkWeights(
+      KeelClient client, DiscoveryClient discovery, LoadBalancerClient balancer) throws Exception {
+    var heavy = client.register("stock", new ServiceInstance("heavy:80", 3, Map.of()));
+    client.register("stock", new ServiceInstance("light:80", 1, Map.of()));
+    client.register("stock", new ServiceInstance("drained:80", 0, Map.of()));
+    assertEquals(
+        List.of("heavy", "heavy", "heavy", "light"),
+        Stream.generate(() -> balancer.choose("stock").getHost()).limit(4).sorted().toList());
+    heavy.close();
+    Member.await(() -> discovery.getInstances("stock").size() == 1);
+    assertEquals(
+        List.of("light", "light"),
+        Stream.generate(() -> balancer.choose("stock").getHost()).limit(2).toList());
+  }
+}

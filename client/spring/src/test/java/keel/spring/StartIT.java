@@ -1,0 +1,191 @@
+package keel.spring;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertNull;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import java.io.IOException;
+import java.nio.file.Path;
+import java.util.List;
+import java.util.stream.Stream;
+import keel.client.KeelClient;
+import keel.client.KeelException;
+import org.junit.jupiter.api.AfterAll;
+import org.junit.jupiter.api.BeforeAll;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.Timeout;
+import org.junit.jupiter.api.io.TempDir;
+import org.springframework.beans.factory.BeanCreationException;
+import org.springframework.context.ConfigurableApplicationContext;
+import org.springframework.core.NestedExceptionUtils;
+
+/** Starts applications with good config, with bad config, and without a cluster. */
+@Timeout(value = 180, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
+class StartIT {
+  private static Member member;
+
+  @TempDir Path folder;
+
+  @BeforeAll
+  static void start(@TempDir Path data) throws IOException {
+    member = new Member(data);
+  }
+
+  @AfterAll
+  static void stop() {
+    member.close();
+  }
+
+  private ConfigurableApplicationContext run(Member at, String imports, String... properties) {
+    var common =
+        Stream.of(
+            "spring.config.import=" + imports,
+            "keel.labels=zone=a",
+            "keel.instance=web-1",
+            "keel.cache-directory=" + folder.resolve("cache"));
+    return at.run(Shop.class, Stream.concat(common, Stream.of(properties)).toArray(String[]::new));
+  }
+
+  private static String greet(ConfigurableApplicationContext app) {
+    return app.getBean(Shop.Greeter.class).greet();
+  }
+
+  @Test
+  void profilesDocumentsAndLaterImportsOverrideInTheirOrder() {
+    member.write("common/", "greeting=common", "from=common");
+    member.write(
+        "a/",
+        "application.yaml=a: yaml\nb: yaml\nc: yaml\nd: yaml\ngreeting: hello\n"
+            + "---\nspring.config.activate.on-profile: test\na: test\n",
+        "application.properties=e=grün",
+        "b=key",
+        "c=key",
+        "d=key",
+        "db/replicas=[{\"host\": \"r1\"}, {\"host\": \"r2\"}]",
+        "limits/burst/maxSize=4",
+        "application-prod.yaml=c: prod yaml\nd: prod yaml",
+        "application-test.yaml={ not read",
+        "profiles/prod/d=prod key",
+        "profiles/prod/db/replicas=[{\"host\": \"p\"}]",
+        "profiles/prod/limits/burst/max-size=5",
+        "profiles/test/d=test key");
+    String imports = "keel:common/,keel:a,optional:keel:none/";
+    try (var app = run(member, imports, "spring.profiles.active=prod")) {
+      assertEquals(
+          List.of("yaml", "key", "prod yaml", "prod key", "grün", "hello", "common"),
+          Stream.of("a", "b", "c", "d", "e", "greeting", "from")
+              .map(app.getEnvironment()::getProperty)
+              .toList());
+      assertEquals(List.of(new Shop.Replica("p", 0)), app.getBean(Shop.Database.class).replicas());
+      assertEquals(5, app.getBean(Shop.Limits.class).getBurst().getMaxSize());
+      assertNull(app.getEnvironment().getProperty("profiles.test.d"));
+    }
+  }
+
+  @Test
+  void badCandidatesOfTwoImportsAreReportedAndThePromotedVersionsRun() throws Exception {
+    member.write("b/", "greeting=hello");
+    member.write("c/", "limits/rate=5");
+    String first = member.release("b/", "greeting=bad", "db/port=-1");
+    String second = member.release("c/", "limits/rate=secret");
+    try (var app = run(member, "keel:b/;keel:c/")) {
+      assertEquals("hello [] null", greet(app));
+      assertEquals(5, app.getBean(Shop.Limits.class).getRate());
+      assertEquals("db: the port must not be negative", member.awaitRejection("b/", first));
+      assertTrue(member.awaitRejection("c/", second).contains("limits.rate"));
+      assertEquals("web-1", member.report("b/").get("instance").asText());
+    }
+  }
+
+  @Test
+  void aCandidateThatPassesTheChecksFailsOnlyOneStart() throws Exception {
+    member.write("d/", "greeting=hello");
+    String version = member.release("d/", "greeting=bad", "link=a secret");
+    assertThrows(BeanCreationException.class, () -> run(member, "keel:d/"));
+    try (var app = run(member, "keel:d/")) {
+      assertEquals("hello [] null", greet(app));
+      assertEquals(
+          "the last start failed: URISyntaxException in the bean scopedTarget.greeter",
+          member.awaitRejection("d/", version));
+    }
+  }
+
+  @Test
+  void badPromotedConfigFailsTheStartUnlessTheCacheHasABetterVersion() {
+    var missing = assertThrows(KeelException.class, () -> run(member, "keel:e/"));
+    assertTrue(missing.getMessage().contains("no keys under e/"), missing.getMessage());
+    member.write("e/", "greeting=bad", "limits/rate=0");
+    var invalid = assertThrows(RuntimeException.class, () -> run(member, "keel:e/"));
+    String message = NestedExceptionUtils.getMostSpecificCause(invalid).getMessage();
+    assertTrue(message.contains("was rejected: limits.rate"), message);
+
+    member.write("e/", "greeting=hello");
+    run(member, "keel:e/").close();
+    member.write("e/", "greeting=bad", "limits/rate=0");
+    try (var app = run(member, "keel:e/")) {
+      assertEquals("hello [] null", greet(app));
+      assertTrue(app.getBean(KeelConfig.class).isFromCache());
+    }
+  }
+
+  @Test
+  void anApplicationStartsWithoutTheClusterAndCatchesUp() throws Exception {
+    try (var own = new Member(folder)) {
+      own.write("f/", "greeting=hello");
+      run(own, "keel:f/").close();
+      own.write("f/", "greeting=hi");
+      own.write("g/", "db/host=db1");
+      own.stop();
+      try (var app = run(own, "keel:f/,optional:keel:g/")) {
+        KeelConfig config = app.getBean(KeelConfig.class);
+        assertEquals("hello [] null", greet(app));
+        assertTrue(config.isFromCache());
+        own.start();
+        Member.await(() -> greet(app).equals("hi [] db1") && !config.isFromCache());
+      }
+    }
+  }
+
+  @Test
+  void tlsAndALoginWorkAndAWrongPasswordIsNotHiddenByTheCache() throws Exception {
+    Member.keelctl("cert", "--dir", folder.toString());
+    var root =
+        KeelClient.builder()
+            .trustedCa(folder.resolve("ca.pem"))
+            .certificate(folder.resolve("client.pem"), folder.resolve("client.key"))
+            .login("root", "right");
+    try (var own =
+        new Member(
+            folder,
+            "https",
+            root,
+            "--cert-file=" + folder.resolve("server.pem"),
+            "--key-file=" + folder.resolve("server.key"),
+            "--trusted-ca-file=" + folder.resolve("ca.pem"),
+            "--client-cert-auth",
+            "--bcrypt-cost=4")) {
+      own.write("h/", "greeting=hello");
+      String flags = " --endpoints=%s --cacert=@/ca.pem --cert=@/client.pem --key=@/client.key";
+      for (String step :
+          List.of(
+              "user add root:right", "role add root", "user grant-role root root", "auth enable")) {
+        Member.keelctl((step + flags.formatted(own.endpoint)).replace("@", "" + folder).split(" "));
+      }
+      String[] settings = {
+        "keel.tls.ca=" + folder.resolve("ca.pem"),
+        "keel.tls.certificate=" + folder.resolve("client.pem"),
+        "keel.tls.key=" + folder.resolve("client.key"),
+        "keel.user=root",
+        "keel.password=right"
+      };
+      try (var app = run(own, "keel:h/", settings)) {
+        assertEquals("hello [] null", greet(app));
+        assertFalse(app.getBean(KeelConfig.class).isFromCache());
+      }
+      settings[4] = "keel.password=wrong";
+      assertThrows(KeelException.Denied.class, () -> run(own, "optional:keel:h/", settings));
+    }
+  }
+}

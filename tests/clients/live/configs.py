@@ -70,13 +70,16 @@ def a_version_is_the_hash_of_names_and_values(client, prefix, gateway):
 
 def a_value_that_does_not_fit_is_rejected_and_stays_secret(client, prefix, gateway):
     keys = with_config(gateway, prefix)
+    misfits = [("limit", "s3cret"), ("limit", "7654.5"), ("limit", "7654 3"), ("limit", ""), ("limit", "true"), ("limit", "null"),
+               ("db/port", '"s3cret"'), ("tags", '{"a": "s3cret"}'), ("tags", '["s3cret"'), ("tags", '"s3cret"'), ("tags", "[7654]"),
+               ("db", "s3cret")]
+    if client.driver.name != "cpp":  # its strings hold any bytes
+        misfits.append(("name", b"s3cret\xff"))
     with LiveConfig(client, keys) as live:
-        for name, value, secret in (("limit", "s3cret", "s3cret"), ("limit", "7654.5", "7654"), ("limit", "7654 3", "7654"),
-                                    ("limit", "", "s3cret"), ("db/port", '"s3cret"', "s3cret"), ("tags", '{"a": "s3cret"}', "s3cret"),
-                                    ("tags", '["s3cret"', "s3cret"), ("name", b"s3cret\xff", "s3cret")):
+        for name, value in misfits:
             keys.apply({**TWO, name: value})
             reason = live.await_rejected({**TWO, name: value})
-            check(name in reason and secret not in reason, f"{reason!r} names {name}, but not the value {value!r}")
+            check(name in reason and "s3cret" not in reason and "7654" not in reason, f"{reason!r} names {name}, but not the value {value!r}")
         live.await_running(ONE)
         equal((len(live.lines("checked")), live.lines("config")), (1, []), "checks and callbacks")
 

@@ -185,6 +185,7 @@ stage_clients() {
   ensure_packages conformance clients
   /usr/bin/python3 -B tests/clients/clients_suite.py
   /usr/bin/python3 -B tests/clients/clients_suite.py --slow
+  /usr/bin/python3 -B tests/clients/go/go_suite.py
 }
 
 stage_client_load() {

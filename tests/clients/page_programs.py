@@ -13,7 +13,7 @@ FILES = {"python": "{name}.py", "go": "{name}/main.go", "java": "{class_name}.ja
 
 def every_example_is_shown_in_all_languages(_):
     for page in PAGES:
-        shown = [block.language.split()[0] for block in pages.read(page) if not block.is_shell and "text" not in block.language]
+        shown = [kind for block in pages.read(page) if (kind := block.language.partition(" ")[0]) in LANGUAGES]
         equal(shown, LANGUAGES * (len(shown) // len(LANGUAGES)), f"the languages of the blocks of {page}")
     outputs = pages.join_blocks(PAGES, "text")
     equal(len(outputs), len(PAGES), "the number of outputs")

@@ -7,6 +7,7 @@
 #include "tools/keelctl/cli/config_flags.h"
 #include "tools/keelctl/cli/history_flags.h"
 #include "tools/keelctl/cli/key_help.h"
+#include "tools/keelctl/cli/service_flags.h"
 #include "tools/keelctl/cli/standby_flags.h"
 #include "tools/keelctl/commands/all.h"
 #include "tools/keelctl/commands/requests.h"
@@ -234,6 +235,16 @@ constexpr auto kCommands = std::to_array<Command>({
     {"schema show", "<prefix>", "Prints the schema of a prefix", "", {}, RunSchemaShow},
     {"schema list", "", "Lists the prefixes that have schemas", "", {}, RunSchemaList},
     {"schema remove", "<prefix>", "Removes the schema of a prefix", "", {}, RunSchemaRemove},
+    {"services",
+     "[name]",
+     "Lists the services, or the instances of one",
+     kServicesDetails,
+     {},
+     RunServices},
+    {"services list", "[name]", "The same as services", "", {}, RunServices},
+    {"services register", "[options] <name> <address>",
+     "Keeps an instance of a service registered until it is stopped", kServicesRegisterDetails,
+     kServicesRegisterFlags, RunServicesRegister},
     {"lease grant",
      "<ttl>",
      "Creates a lease with a time to live in seconds",

@@ -158,7 +158,20 @@ std::string RenderText(const std::string& text) {
             }
             return found;
           },
-      .variable = [](const std::string& name) { return name == "HOST" ? "h" : ""; }};
+      .variable = [](const std::string& name) { return name == "HOST" ? "h" : ""; },
+      .service =
+          [](const std::string& /*name*/) {
+            return std::vector<client::ServiceInstance>{
+                {.address = "10.0.0.1:80", .weight = 3, .labels = {{"zone", "a"}}},
+                {.address = "[::1]:80", .weight = 0},
+                {.address = "web-1.example:65535"},
+                {.address = "10.0.0.2:80 backup"},
+                {.address = "10.0.0.2:80\n"},
+                {.address = "a;b:80"},
+                {.address = "10.0.0.2:65536"},
+                {.address = "10.0.0.2:0"},
+                {.address = "10.0.0.2"}};
+          }};
   const auto parsed = templates::Template::Parse(text);
   const Result<std::string> out = parsed.ok() ? parsed->Render(source) : parsed.status();
   return out.ok() ? *out : std::string(out.status().message());
@@ -172,6 +185,9 @@ TEST(Template, RendersLikeGo) {
       {R"({{range $i, $p := tree "s/"}}{{if $i}},{{end}}{{$p.Key}}{{end}})", "a,b,d/x"},
       {R"({{range gets "s/*/x"}}{{.Key}} {{base .Key}}{{end}} {{getvs "s/*" | join "+"}} {{lsdir "s"}})",
        R"(s/d/x x 1+2 ["d"])"},
+      {R"({{range service "s"}}{{.Address}} {{.Weight}} {{index .Labels "zone" | default "-"}};{{end}})",
+       "10.0.0.1:80 3 a;[::1]:80 0 -;web-1.example:65535 1 -;"},
+      {R"({{fromCache}} {{regexMatch "^a+" "aab"}} {{regexMatch "^b" "aab"}})", "false true false"},
       {R"({{range ls "none"}}x{{else}}empty{{end}})", "empty"},
       {R"({{with key "j" | parseJSON}}{{(index .l 1).n}} {{len .l}} {{index . "z" | default 5}}{{end}})",
        "x 2 5"},
@@ -198,6 +214,7 @@ TEST(Template, AnErrorNamesTheLine) {
       {"{{with ls \"s\"}}{{.Nope}}{{end}}", "no field \"Nope\""},
       {"{{if true}}{{$a := 1}}{{end}}{{$a}}", "not declared"},
       {"{{div 1 0}}", "div: "},
+      {"{{regexMatch `(` `a`}}", "invalid pattern"},
       {"{{add 1 \"x\"}}", "argument 2 must be a whole number"},
       {"{{printf \"%\"}}", "want %s"},
       {"{{" + std::string(100'000, '('), "nesting"},

@@ -52,7 +52,7 @@ inline constexpr std::string_view kSchemaSetDetails =
     "each key under the prefix must be JSON that satisfies the schema. The members then refuse\n"
     "every write that breaks it, from any client.\n";
 
-inline constexpr std::array<Flag, 9> kRenderFlags = {{
+inline constexpr std::array<Flag, 13> kRenderFlags = {{
     {"exec", 0, FlagKind::kText, "", "run this program, and restart it after a change"},
     {"signal", 0, FlagKind::kText, "",
      "send this signal, such as HUP, instead of a restart when files change"},
@@ -61,6 +61,14 @@ inline constexpr std::array<Flag, 9> kRenderFlags = {{
      "replace a file only if this command succeeds; $KEEL_FILE is the new one"},
     {"env", 0, FlagKind::kText, "",
      "give the program the keys under this prefix as variables; may be repeated"},
+    {"prefix", 0, FlagKind::kText, "",
+     "follow the releases of the config under this prefix, and report the version"},
+    {"instance", 0, FlagKind::kText, "",
+     "the name of this instance in releases (default: $KEEL_INSTANCE, or the host name)"},
+    {"label", 0, FlagKind::kText, "",
+     "a label such as zone=a for releases; may be repeated (default: $KEEL_LABELS)"},
+    {"cache-directory", 0, FlagKind::kText, "",
+     "keep a copy here, to start while Keel is down (default: $KEEL_CACHE_DIRECTORY)"},
     {"once", 0, FlagKind::kSwitch, "false", "render once, and ignore later changes"},
     {"mode", 0, FlagKind::kText, "",
      "the permissions of the files, such as 0600 (default: keep them)"},
@@ -72,10 +80,12 @@ inline constexpr std::string_view kRenderDetails =
     "output. All files show one revision, and each is replaced atomically. After an error the old\n"
     "files stay. The program gets keelctl's signals, and keelctl ends with its exit code.\n"
     "A --check that fails is repeated; a --reload is not.\n"
+    "With --prefix, a version that fails a template or --check is reported as rejected.\n"
+    "A program that starts from the cache gets KEEL_FROM_CACHE=true.\n"
     "\n"
     "Templates have Go's syntax, as in consul-template:\n"
     "  port = {{ key \"app/port\" }}\n"
-    "  {{ range ls \"app/servers/\" }}server {{ .Key }} {{ .Value }}\n"
+    "  {{ range service \"orders\" }}server {{ .Address }} weight={{ .Weight }};\n"
     "  {{ end }}\n"
     "\n"
     "Examples:\n"

@@ -124,6 +124,9 @@ Found FindCommand(std::span<const std::string> line) {
     name += (depth == 0 ? "" : " ") + std::string(meanings.front());
     found.command = CommandNamed(name);
     if (found.command == nullptr) continue;
+    // A command with arguments may also have subcommands, which cannot be abbreviated.
+    if (depth == 0 && plain.size() > 1 && CommandNamed(name + " " + words[plain[1]]) != nullptr)
+      continue;
     for (size_t i = depth + 1; i > 0; --i) {
       words.erase(words.begin() + static_cast<std::ptrdiff_t>(plain[i - 1]));
     }

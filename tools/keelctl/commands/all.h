@@ -25,6 +25,8 @@ ExitCode RunSchemaShow(Context& context);
 ExitCode RunSchemaList(Context& context);
 ExitCode RunSchemaRemove(Context& context);
 ExitCode RunRender(Context& context);
+ExitCode RunServices(Context& context);
+ExitCode RunServicesRegister(Context& context);
 
 ExitCode RunLeaseGrant(Context& context);
 ExitCode RunLeaseRevoke(Context& context);

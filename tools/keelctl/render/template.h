@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "base/result.h"
+#include "keel/services.h"
 #include "schema/tree.h"
 #include "schema/value.h"
 
@@ -26,6 +27,9 @@ struct Source {
   std::function<Result<schema::Keys>(const std::string& prefix)> list;
   // Returns an environment variable; empty if it is not set.
   std::function<std::string(const std::string& name)> variable;
+  std::function<Result<std::vector<client::ServiceInstance>>(const std::string& name)> service;
+  // Whether the data comes from the cache, and the cluster has not confirmed it.
+  bool from_cache = false;
 };
 
 struct Call {

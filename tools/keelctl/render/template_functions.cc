@@ -1,6 +1,7 @@
 // The functions of templates. They have the names of consul-template, and those of confd where the
 // two do not conflict.
 #include <fnmatch.h>
+#include <re2/re2.h>
 
 #include <algorithm>
 #include <cctype>
@@ -94,7 +95,39 @@ Returned GetVariable(const Call& call) {
   return text.empty() && call.arguments.size() == 2 ? call.arguments[1] : Value::String(text);
 }
 
+// ---- services ----
+
+// An instance chooses its own address. Any other text there could break a proxy's configuration,
+// or add to it.
+bool IsHostAndPort(const std::string& address) {
+  static const RE2 pattern(R"((?:\w[\w.-]*|\[[0-9A-Fa-f:.]+\]):([0-9]{1,5}))");
+  std::string port;
+  return RE2::FullMatch(address, pattern, &port) && ParseNumber<uint16_t>(port).value_or(0) != 0;
+}
+
+Returned ListService(const Call& call) {
+  KEEL_ASSIGN_OR_RETURN(const auto instances, call.source.service(TextAt(call, 0)));
+  Value list = Value::List({});
+  for (const client::ServiceInstance& instance : instances) {
+    if (!IsHostAndPort(instance.address)) continue;
+    std::vector<schema::Member> labels;
+    for (const auto& [name, value] : instance.labels)
+      labels.push_back({name, Value::String(value)});
+    list.items.push_back(Value::Map({{"Address", Value::String(instance.address)},
+                                     {"Weight", Value::Number(std::to_string(instance.weight))},
+                                     {"Labels", Value::Map(std::move(labels)).value()}})
+                             .value());
+  }
+  return list;
+}
+
 // ---- text ----
+
+Returned MatchPattern(const Call& call) {
+  const RE2 pattern(TextAt(call, 0), RE2::Quiet);
+  if (!pattern.ok()) return InvalidArgument("invalid pattern: " + pattern.error());
+  return Value::Bool(RE2::PartialMatch(TextAt(call, 1), pattern));
+}
 
 Returned SplitText(const Call& call) {
   const std::string& separator = TextAt(call, 0);
@@ -241,6 +274,8 @@ constexpr Function kFunctions[] = {
     {"gets", "t", MatchKeys<false>},
     {"getvs", "t", MatchKeys<true>},
     {"config", "t", GetDocument},
+    {"service", "t", ListService},
+    {"fromCache", "", [](const Call& c) -> Returned { return Value::Bool(c.source.from_cache); }},
     {"env", "t?a", GetVariable},
     {"getenv", "t?a", GetVariable},
     {"parseJSON", "t", ReadJson},
@@ -260,6 +295,7 @@ constexpr Function kFunctions[] = {
     {"base64Encode", "t",
      [](const Call& c) -> Returned { return Value::String(EncodePaddedBase64(TextAt(c, 0))); }},
     {"base64Decode", "t", DecodeBase64Text},
+    {"regexMatch", "tt", MatchPattern},
     {"split", "tt", SplitText},
     {"join", "tl", JoinItems},
     {"replaceAll", "ttt",

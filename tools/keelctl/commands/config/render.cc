@@ -1,21 +1,14 @@
-// render: keeps files and the environment of a program in step with keys.
+// render: keeps files and the environment of a program in step with keys, releases and services.
 #include <algorithm>
-#include <cctype>
-#include <map>
-#include <memory>
 #include <optional>
-#include <thread>
 #include <utility>
 
-#include "keel/config_snapshot.h"
+#include "base/text.h"
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/commands/all.h"
-#include "tools/keelctl/config/config_files.h"
-#include "tools/keelctl/render/supervisor.h"
-#include "tools/keelctl/render/template.h"
-#include "tools/keelctl/text/file.h"
-#include "tools/keelctl/text/go_text.h"
-#include "tools/keelctl/text/shell_command.h"
+#include "tools/keelctl/render/inputs.h"
+#include "tools/keelctl/render/installer.h"
+#include "tools/keelctl/render/plan.h"
 #include "tools/keelctl/text/units.h"
 
 namespace keel::ctl {
@@ -24,273 +17,237 @@ namespace {
 constexpr std::chrono::milliseconds kRenderPollInterval(20);
 constexpr std::chrono::seconds kRenderRetryInterval(1);
 constexpr std::chrono::seconds kCheckRetryIntervalMax(30);
-// Linux starts no program with a longer variable.
-constexpr size_t kVariableBytesMax = (size_t{128} << 10) - 1;
 
-struct RenderTarget {
-  std::string source;
-  std::string destination;
-  templates::Template parsed;
-};
-
-struct RenderPlan {
-  std::vector<RenderTarget> targets;
-  std::vector<std::string> program;
-  std::optional<int> signal;
-  std::optional<uint32_t> mode;
-};
-
-Result<RenderTarget> ReadRenderTarget(const std::string& word) {
-  RenderTarget target{.source = word.substr(0, word.find(':'))};
-  KEEL_ASSIGN_OR_RETURN(const std::string text, ReadFile(target.source));
-  if (target.source != word) {
-    target.destination = word.substr(target.source.size() + 1);
-  } else if (word.ends_with(".tmpl") || word.ends_with(".tpl") || word.ends_with(".ctmpl")) {
-    target.destination = word.substr(0, word.rfind('.'));
-  }
-  if (target.destination.empty() || target.destination == target.source) {
-    return InvalidArgument(target.source + " needs a destination: write " + target.source +
-                           ":FILE, or " + target.source + ":- for standard output");
-  }
-  Result<templates::Template> parsed = templates::Template::Parse(text);
-  if (!parsed.ok()) return parsed.status().WithContext(target.source);
-  target.parsed = *std::move(parsed);
-  return target;
-}
-
-Result<RenderPlan> ReadRenderPlan(const Context& context) {
-  const FlagValues& flags = context.flags();
-  const auto dashes =
-      context.words().begin() + static_cast<std::ptrdiff_t>(context.arguments().before_dashes);
-  RenderPlan plan{.program = {dashes, context.words().end()}};
-  if (flags.IsSet("exec")) {
-    if (!plan.program.empty())
-      return InvalidArgument("give the program by --exec or after --, not both");
-    plan.program = ShellWords(flags.Text("exec"));
-  }
-  if (plan.program.empty() && (flags.IsSet("env") || flags.IsSet("signal"))) {
-    return InvalidArgument("--env and --signal need a program: add --exec COMMAND");
-  }
-  if (dashes == context.words().begin() && !flags.IsSet("env")) {
-    return InvalidArgument("render needs a template or --env; try: keelctl render --help");
-  }
-  if (flags.IsSet("signal")) {
-    KEEL_ASSIGN_OR_RETURN(plan.signal, ParseSignal(flags.Text("signal")));
-  }
-  if (flags.IsSet("mode")) {
-    const uint64_t mode = ParseUint(flags.Text("mode"), 8).value_or(UINT64_MAX);
-    if (mode > 0777)
-      return InvalidArgument("invalid --mode " + Quote(flags.Text("mode")) + ": want 0 to 0777");
-    plan.mode = static_cast<uint32_t>(mode);
-  }
-  for (auto word = context.words().begin(); word != dashes; ++word) {
-    KEEL_ASSIGN_OR_RETURN(RenderTarget target, ReadRenderTarget(*word));
-    const auto is_same = [&](const RenderTarget& other) {
-      return other.destination == target.destination;
-    };
-    if (std::ranges::any_of(plan.targets, is_same)) {
-      return InvalidArgument("two templates have the destination " + target.destination);
-    }
-    plan.targets.push_back(std::move(target));
-  }
-  return plan;
-}
-
-// Returns NAME=VALUE for each key: db/host becomes DB_HOST. A later prefix overrides an earlier
-// one.
-Result<std::vector<std::string>> ReadVariables(const std::vector<std::string>& prefixes,
-                                               const templates::Source& source) {
-  std::map<std::string, std::string> values;
-  for (const std::string& prefix : prefixes) {
-    KEEL_ASSIGN_OR_RETURN(const schema::Keys keys, source.list(AsDirectory(prefix)));
-    std::map<std::string, std::string> key_by_name;
-    for (const auto& [rest, value] : keys) {
-      const std::string key = Quote(AsDirectory(prefix) + rest);
-      std::string name;
-      for (const unsigned char c : rest)
-        name += std::isalnum(c) != 0 ? static_cast<char>(std::toupper(c)) : '_';
-      if (const auto [first, is_new] = key_by_name.emplace(name, key); !is_new) {
-        return InvalidArgument(first->second + " and " + key + " are both " + name +
-                               ": rename one");
-      }
-      if (value.find('\0') != std::string::npos ||
-          name.size() + value.size() >= kVariableBytesMax) {
-        return InvalidArgument(key + " has a zero byte or more than 128 KiB: use a file for it");
-      }
-      if (!name.empty()) values[name] = value;
-    }
-  }
-  std::vector<std::string> variables;
-  variables.reserve(values.size());
-  for (const auto& [name, value] : values) variables.push_back(name + "=" + value);
-  return variables;
+// Several commands may share a cache directory, so the name of the file depends on the plan.
+client::CacheFile::Options RenderCacheOf(const RenderPlan& plan, const FlagValues& flags) {
+  std::vector<std::string> parts = plan.variable_prefixes;
+  parts.push_back(plan.prefix);
+  for (const RenderTarget& target : plan.targets)
+    parts.push_back(target.source + ":" + target.destination);
+  return {
+      .directory = flags.Text("cache-directory"), .kind = "render", .subject = Join(parts, "\n")};
 }
 
 class Renderer {
  public:
   Renderer(Context* context, RenderPlan plan)
-      : context_(*context), flags_(context->flags()), plan_(std::move(plan)) {
-    if (plan_.program.empty()) return;
-    child_.emplace(
-        Supervisor::Options{plan_.program, ToMilliseconds(flags_.DurationUs("kill-timeout"))});
+      : context_(*context),
+        client_(&context->calls().client()),
+        plan_(std::move(plan)),
+        is_once_(context->flags().Switch("once")),
+        installer_(context, &plan_),
+        waiter_([this] { return interrupt::StopRequested() || installer_.PollExit(); }),
+        services_(client_, context->flags().Text("cache-directory")),
+        cache_(RenderCacheOf(plan_, context->flags())),
+        cached_(cache_.Read()) {
+    if (!plan_.prefix.empty()) releases_.emplace(client_, plan_.prefix, plan_.instance);
   }
 
   ExitCode Run() {
-    const bool is_once = flags_.Switch("once");
     std::chrono::seconds check_delay = kRenderRetryInterval;
     for (bool is_first = true;; is_first = false) {
-      client::ConfigSnapshot snapshot(&context_.calls().client());
-      const Result<Output> output = RenderAll(&snapshot);
-      const Status status = output.ok() ? Install(*output, snapshot.revision()) : output.status();
-      if (exit_code_.has_value()) return *exit_code_;
-      if (snapshot.status().ok() && status.code() == Code::kCancelled) {
-        if (is_once) return context_.Fail(ExitCode::kInterrupted, status.message());
-        context_.terminal().Note(std::string(status.message()));
-        return AwaitChild();
+      client::Snapshot snapshot(client_, &waiter_, {.timeout = ReadTimeout()});
+      const Round round = RenderFromCluster(&snapshot);
+      const bool has_used_cache = MayUseCache(round) && RenderFromCache(round.result.status);
+      if (const auto code = installer_.PollExit()) return *code;
+      if (interrupt::StopRequested()) return EndAfterSignal(round.result);
+      const Outcome outcome = round.result.outcome;
+      if (outcome != Outcome::kInstalled && !has_used_cache) {
+        const bool may_pass =
+            outcome == Outcome::kRejected || IsCompacted(round.result.status.message());
+        if (is_once_ || (is_first && !may_pass)) return Fail(round.result);
       }
-      // A change of the keys may cure a mistake in them, or a refusal by --check.
-      const bool is_refused = snapshot.status().ok() && status.code() == Code::kAborted;
-      const bool blames_keys =
-          is_refused || (snapshot.status().ok() && status.code() == Code::kInvalidArgument);
-      if (!status.ok() &&
-          (is_once || (is_first && !blames_keys && !IsCompacted(status.message())))) {
-        if (!snapshot.status().ok()) return context_.Fail(snapshot.status());
-        return context_.Fail(blames_keys ? ExitCode::kError : ExitCode::kIo, status.message());
-      }
-      if (is_once) return child_.has_value() ? AwaitChild() : ExitCode::kSuccess;
-      if (!status.ok() && status != last_failure_) {
-        context_.terminal().Note("not rendered, waiting: " + std::string(status.message()));
-      }
-      last_failure_ = status;
-      const bool watches = status.ok() || blames_keys;
-      Clock::time_point due =
-          watches ? Clock::time_point::max() : Clock::now() + kRenderRetryInterval;
+      NoteProblems(round, has_used_cache);
+      const bool has_judged = outcome == Outcome::kInstalled || outcome == Outcome::kRejected;
+      if (has_judged) rejected_ = round.rejected;
+      Report();
+      if (is_once_) return installer_.AwaitExit();
+      if (has_judged) services_.CloseUnused();
       // A check may also fail for a reason that passes, such as a name that does not resolve.
-      if (is_refused) due = Clock::now() + check_delay;
-      check_delay =
-          is_refused ? std::min(2 * check_delay, kCheckRetryIntervalMax) : kRenderRetryInterval;
-      if (const auto code = AwaitChange(watches ? &snapshot : nullptr, due)) return *code;
+      client::Milliseconds delay = round.has_failed_check ? check_delay : client::kRereadInterval;
+      if (!has_judged) delay = kRenderRetryInterval;
+      check_delay = round.has_failed_check ? std::min(2 * check_delay, kCheckRetryIntervalMax)
+                                           : kRenderRetryInterval;
+      AwaitChange(has_judged ? &snapshot : nullptr, Clock::now() + delay);
+      if (interrupt::StopRequested() || installer_.PollExit()) return installer_.AwaitExit();
     }
   }
 
  private:
   using Clock = std::chrono::steady_clock;
-  struct Output {
-    std::vector<std::string> texts;  // one for each target
-    std::vector<std::string> variables;
+
+  enum class Outcome : uint8_t {
+    kInstalled,
+    kRejected,  // by a template or by --check; other keys may cure that
+    kNotRead,
+    kNotWritten,
+  };
+  struct Attempt {
+    Outcome outcome = Outcome::kInstalled;
+    Status status;
+  };
+  // The result of trying the versions on offer.
+  struct Round {
+    Attempt result;
+    // The first version that was refused.
+    std::optional<client::Rejection> rejected;
+    bool has_failed_check = false;
   };
 
-  Result<Output> RenderAll(client::ConfigSnapshot* snapshot) const {
-    const templates::Source source{
-        .get = [snapshot](const std::string& key) { return snapshot->Get(key); },
-        .list = [snapshot](const std::string& prefix) { return snapshot->List(prefix); },
-        .variable = [this](const std::string& name) { return context_.Variable(name); }};
-    Output output;
-    for (const RenderTarget& target : plan_.targets) {
-      Result<std::string> text = target.parsed.Render(source);
-      if (!text.ok()) return text.status().WithContext(target.source);
-      output.texts.push_back(*std::move(text));
-    }
-    KEEL_ASSIGN_OR_RETURN(output.variables, ReadVariables(flags_.All("env"), source));
-    return output;
+  // If there is a cache, the start does not wait long for the cluster.
+  [[nodiscard]] client::Milliseconds ReadTimeout() const {
+    const client::Milliseconds usual = client::Kv(client_).view().timeout;
+    const bool has_cache = cached_.has_value() && !running_.has_value();
+    return has_cache || usual.count() == 0 ? client::kStartTimeout : usual;
   }
 
-  // No file is replaced before all of them are written and checked. ABORTED: --check refused one.
-  Status Install(const Output& output, Revision revision) {
-    std::map<std::string, std::unique_ptr<StagedFile>> staged;
-    const std::string* shown = &shown_;
-    for (size_t i = 0; i < plan_.targets.size(); ++i) {
-      const std::string& path = plan_.targets[i].destination;
-      if (path == "-") {
-        shown = &output.texts[i];
-        continue;
-      }
-      KEEL_ASSIGN_OR_RETURN(auto file,
-                            StagedFile::IfDifferent(path, {output.texts[i], plan_.mode}));
-      if (file == nullptr) continue;
-      KEEL_ASSIGN_OR_RETURN(const int code, RunHook("check", {"KEEL_FILE=" + file->path(),
-                                                              "KEEL_DESTINATION=" + path}));
-      if (code != 0)
-        return Aborted("--check refused the new " + path + " with exit code " +
-                       std::to_string(code));
-      staged[path] = std::move(file);
+  Round RenderFromCluster(client::Snapshot* snapshot) {
+    // Without --prefix there is one version, which has no keys.
+    Result<std::vector<client::Offer>> offers = std::vector<client::Offer>(1);
+    if (releases_.has_value()) offers = releases_->ReadOffers(snapshot);
+    if (!offers.ok()) return {.result = {Outcome::kNotRead, offers.status()}};
+    Round round;
+    for (const client::Offer& offer : *offers) {
+      round.result = releases_.has_value() && offer.values.empty()
+                         ? Attempt{Outcome::kRejected, releases_->NoKeys()}
+                         : Try(offer, snapshot, /*from_cache=*/false);
+      if (round.result.outcome != Outcome::kRejected) return round;
+      if (round.result.status.code() == Code::kAborted) round.has_failed_check = true;
+      if (round.rejected.has_value()) continue;
+      round.rejected = {offer.version, std::string(round.result.status.message())};
     }
-    const std::string at =
-        revision.IsNone() ? "" : " at revision " + std::to_string(revision.value());
-    for (const auto& [path, file] : staged) {
-      // Commit can fail after it has replaced the file.
-      must_notify_ = true;
-      KEEL_RETURN_IF_ERROR(file->Commit());
-      context_.terminal().Note("wrote " + path + at);
+    // The last good version stays, but services and other keys must still reach the files.
+    if (running_.has_value() &&
+        std::ranges::count(*offers, running_->version, &client::Offer::version) == 0) {
+      const Attempt kept = Try(client::Offer(*running_), snapshot, from_cache_);
+      if (kept.status.code() == Code::kAborted) round.has_failed_check = true;
+      if (kept.outcome == Outcome::kNotRead || kept.outcome == Outcome::kNotWritten)
+        round.result = kept;
     }
-    if (*shown != shown_) context_.Out(shown_ = *shown);
-    return Notify(output.variables);
+    return round;
   }
 
-  // Runs the command of a flag, and returns its exit code.
-  Result<int> RunHook(std::string_view flag, const std::vector<std::string>& variables) const {
-    if (!flags_.IsSet(flag)) return 0;
-    const Result<int> code = RunUntilStopped(ShellWords(flags_.Text(flag)), variables);
-    if (!code.ok()) return code.status().WithContext("--" + std::string(flag));
-    return *code;
+  [[nodiscard]] bool MayUseCache(const Round& round) const {
+    if (!cached_.has_value() || running_.has_value() || interrupt::StopRequested()) return false;
+    return round.result.outcome == Outcome::kRejected ||
+           (round.result.outcome == Outcome::kNotRead &&
+            !client::IsLastingFailure(round.result.status));
   }
 
-  Status Notify(const std::vector<std::string>& variables) {
-    const bool files_changed = std::exchange(must_notify_, false);
-    const bool can_reload = plan_.signal.has_value() || flags_.IsSet("reload");
-    if (child_.has_value() &&
-        (!child_->is_started() || variables != variables_ || (files_changed && !can_reload))) {
-      if (child_->is_started()) context_.terminal().Note("restarting the program");
-      child_->Stop();
-      variables_ = variables;
-      if (interrupt::StopRequested()) return {};
-      const Status started = child_->Start(variables);
-      if (!started.ok()) exit_code_ = context_.Fail(ExitCode::kError, started.message());
-      return {};
+  bool RenderFromCache(const Status& cause) {
+    context_.terminal().Note("starting from the cache: " + std::string(cause.message()));
+    const Attempt attempt = Try(client::Offer::FromCache(*cached_), nullptr, /*from_cache=*/true);
+    cached_.reset();
+    if (attempt.outcome == Outcome::kInstalled) return true;
+    context_.terminal().Note("cannot use the cache: " + std::string(attempt.status.message()));
+    return false;
+  }
+
+  // Renders and installs one version. Without a snapshot, all other data comes from the cache.
+  Attempt Try(const client::Offer& config, client::Snapshot* snapshot, bool from_cache) {
+    const bool is_live = snapshot != nullptr;
+    RenderInputs inputs({.prefix = plan_.prefix,
+                         .config = &config,
+                         .snapshot = snapshot,
+                         .cached = is_live ? nullptr : &*cached_,
+                         .services = &services_,
+                         .service_timeout = is_live ? ReadTimeout() : client::Milliseconds(0),
+                         .needs_fresh_lists = is_live && (!running_.has_value() || from_cache_)});
+    const Result<RenderOutput> output = RenderAll(
+        plan_, {.get = [&](const std::string& key) { return inputs.Get(key); },
+                .list = [&](const std::string& prefix) { return inputs.List(prefix); },
+                .variable = [&](const std::string& name) { return context_.Variable(name); },
+                .service = [&](const std::string& name) { return inputs.ListInstances(name); },
+                .from_cache = from_cache});
+    if (!inputs.failure().ok()) return {Outcome::kNotRead, inputs.failure()};
+    if (!output.ok()) return {Outcome::kRejected, output.status()};
+    const Status status = installer_.Install(
+        *output, {.revision = is_live ? snapshot->revision() : Revision(), .is_cache = from_cache});
+    if (status.code() == Code::kAborted) return {Outcome::kRejected, status};
+    if (!status.ok()) return {Outcome::kNotWritten, status};
+    if (is_live) cache_.Write(inputs.ToCache());
+    if (std::exchange(from_cache_, from_cache) && !from_cache) {
+      context_.terminal().Note("no longer using the cache: the data comes from the cluster");
     }
-    if (!files_changed) return {};
-    if (plan_.signal.has_value()) child_->Signal(*plan_.signal);
-    KEEL_ASSIGN_OR_RETURN(const int code, RunHook("reload", {}));
-    if (code == 0) return {};
-    context_.terminal().Note("--reload failed with exit code " + std::to_string(code));
-    if (flags_.Switch("once")) exit_code_ = static_cast<ExitCode>(code);
+    if (releases_.has_value() && (!running_ || running_->version != config.version)) {
+      context_.terminal().Note("running the " +
+                               std::string(config.is_candidate ? "candidate " : "version ") +
+                               config.version + " of " + plan_.prefix);
+    }
+    running_ = config;
     return {};
   }
 
-  // Waits until it is time to render again: at `due`, or after a change if there is a snapshot.
-  // Returns an exit code if keelctl must end instead.
-  std::optional<ExitCode> AwaitChange(client::ConfigSnapshot* snapshot, Clock::time_point due) {
-    do {
-      if (interrupt::StopRequested()) return AwaitChild();
-      if (const auto code = child_ ? child_->Poll() : std::nullopt)
-        return static_cast<ExitCode>(*code);
-      if (snapshot == nullptr) {
-        interrupt::SleepUntil(std::min(due, Clock::now() + kRenderPollInterval));
-      } else if (snapshot->WaitForChange(kRenderPollInterval)) {
-        due = Clock::now() + ToMilliseconds(flags_.DurationUs("wait"));
-        snapshot = nullptr;
-      }
-    } while (Clock::now() < due || interrupt::StopRequested());
-    return std::nullopt;
+  // Prints each problem once.
+  void NoteProblems(const Round& round, bool has_used_cache) {
+    const bool is_new_rejection = releases_ && round.rejected && round.rejected != rejected_;
+    if (is_new_rejection) {
+      context_.terminal().Note("rejected the version " + round.rejected->version + " of " +
+                               plan_.prefix + ": " + round.rejected->reason);
+    }
+    const Status& status = round.result.status;
+    // The messages of one outage differ from attempt to attempt.
+    const bool is_outage = client::ErrorKindOf(status) == client::ErrorKind::kUnavailable;
+    const std::string problem = is_outage ? "outage" : std::string(status.message());
+    const bool is_said = has_used_cache || (is_new_rejection && round.rejected->reason == problem);
+    if (std::exchange(last_problem_, problem) != problem && !status.ok() && !is_said) {
+      context_.terminal().Note("not rendered, waiting: " + std::string(status.message()));
+    }
   }
 
-  ExitCode AwaitChild() {
-    while (child_.has_value() && child_->is_started()) {
-      if (const std::optional<int> code = child_->Poll()) return static_cast<ExitCode>(*code);
-      std::this_thread::sleep_for(kRenderPollInterval);
+  void Report() {
+    if (!releases_.has_value() || (is_once_ && plan_.program.empty())) return;
+    const interrupt::BlockedSignals blocked_in_new_thread;
+    releases_->Report(running_.has_value() ? running_->version : "", rejected_);
+  }
+
+  [[nodiscard]] ExitCode Fail(const Attempt& attempt) const {
+    if (attempt.outcome == Outcome::kNotRead) return context_.Fail(attempt.status);
+    return context_.Fail(attempt.outcome == Outcome::kRejected ? ExitCode::kError : ExitCode::kIo,
+                         attempt.status.message());
+  }
+
+  ExitCode EndAfterSignal(const Attempt& attempt) {
+    if (attempt.status.code() == Code::kCancelled) {
+      if (is_once_) return context_.Fail(ExitCode::kInterrupted, attempt.status.message());
+      context_.terminal().Note(std::string(attempt.status.message()));
+    } else if (is_once_ && !running_.has_value()) {
+      return Fail(attempt);
     }
-    return ExitCode::kSuccess;
+    return installer_.AwaitExit();
+  }
+
+  // Waits until keelctl must end, or it is time to render again: at `due`, or after a change if
+  // there is a snapshot.
+  void AwaitChange(client::Snapshot* snapshot, Clock::time_point due) {
+    while (Clock::now() < due && !interrupt::StopRequested() && !installer_.PollExit()) {
+      const Clock::time_point next = std::min(due, Clock::now() + kRenderPollInterval);
+      if (snapshot == nullptr) {
+        interrupt::SleepUntil(next);
+      } else if (services_.TakeChange() || snapshot->WaitForChange(next)) {
+        due = Clock::now() + ToMilliseconds(context_.flags().DurationUs("wait"));
+        if (snapshot->has_lost_watch()) due += client::kPauseAfterFailure;
+        snapshot = nullptr;
+      }
+    }
   }
 
   Context& context_;
-  const FlagValues& flags_;
+  const client::Client* const client_;
   const RenderPlan plan_;
-  std::optional<Supervisor> child_;
-  std::vector<std::string> variables_;  // of the running program
-  std::string shown_;                   // the last text for standard output
-  bool must_notify_ = false;            // a file has changed since the last Notify
-  Status last_failure_;
-  std::optional<ExitCode> exit_code_;
+  const bool is_once_;
+  Installer installer_;
+  client::Waiter waiter_;
+  ServiceLists services_;
+  std::optional<client::ReleaseClient> releases_;  // with --prefix
+  client::CacheFile cache_;
+  // The contents of the cache at the start, until they were tried.
+  std::optional<client::CacheFile::Entries> cached_;
+  // The version in the files, once there is one.
+  std::optional<client::Offer> running_;
+  bool from_cache_ = false;
+  std::optional<client::Rejection> rejected_;
+  std::string last_problem_;
 };
 
 }  // namespace

@@ -1,0 +1,135 @@
+// services: lists the instances of services, and registers one for a program without a library.
+#include "keel/services.h"
+
+#include <map>
+#include <utility>
+
+#include "base/text.h"
+#include "tools/keelctl/calls/interrupt.h"
+#include "tools/keelctl/commands/all.h"
+#include "tools/keelctl/commands/walk.h"
+#include "tools/keelctl/output/json.h"
+#include "tools/keelctl/output/print_changes.h"
+#include "tools/keelctl/output/table.h"
+
+namespace keel::ctl {
+namespace {
+
+using InstancesByAddress = std::map<std::string, client::ServiceInstance>;
+using ServicesByName = std::map<std::string, InstancesByAddress>;
+
+// Reads the same instances as a resolver does.
+Result<ServicesByName> ReadServices(Calls& calls, const std::string& prefix) {
+  ServicesByName services;
+  const auto take = [&](const mvccpb::KeyValue& kv) {
+    const std::string rest = kv.key().substr(std::string_view(client::kServicesPrefix).size());
+    const size_t slash = rest.find('/');
+    const auto instance = client::ServiceInstance::Parse(kv.value());
+    if (instance.has_value() && slash != std::string::npos && slash != 0) {
+      services[rest.substr(0, slash)].emplace(instance->address, *instance);
+    }
+    return true;
+  };
+  KEEL_RETURN_IF_ERROR(WalkPrefix(
+                           calls, {.prefix = prefix}, [](uint64_t /*total*/) {}, take)
+                           .status());
+  return services;
+}
+
+Printed PrintServices(const Style& style, const ServicesByName& services) {
+  Table table{.heading = {"SERVICE", "INSTANCES"}};
+  JsonArray json;
+  for (const auto& [name, instances] : services) {
+    table.rows.push_back({Printable(name), std::to_string(instances.size())});
+    json.Add(JsonObject().Text("name", name).Unsigned("instances", instances.size()).End());
+  }
+  return Show(style, {[&] { return services.empty() ? "no services\n" : table.DrawPlain(); },
+                      [&] { return json.End() + "\n"; }});
+}
+
+Printed PrintServiceInstances(const Style& style, const InstancesByAddress& instances) {
+  Table table{.heading = {"ADDRESS", "WEIGHT", "LABELS"}};
+  JsonArray json;
+  for (const auto& [address, instance] : instances) {
+    std::vector<std::string> pairs;
+    JsonObject labels;
+    for (const auto& [name, value] : instance.labels) {
+      pairs.push_back(Printable(name + "=" + value));
+      labels.Text(name, value);
+    }
+    table.rows.push_back({Printable(address), std::to_string(instance.weight), Join(pairs, ",")});
+    json.Add(JsonObject()
+                 .Text("address", address)
+                 .Number("weight", instance.weight)
+                 .Raw("labels", labels.End())
+                 .End());
+  }
+  return Show(style, {[&] { return instances.empty() ? "no instances\n" : table.DrawPlain(); },
+                      [&] { return json.End() + "\n"; }});
+}
+
+Result<client::ServiceInstance> ReadInstanceToRegister(const Context& context) {
+  if (context.words().size() != 2) {
+    return InvalidArgument(
+        "services register needs a name and an address, such as: orders 10.0.0.7:8080");
+  }
+  const int64_t weight = context.flags().Integer("weight");
+  if (weight < 0 || weight > client::ServiceInstance::kWeightMax) {
+    return InvalidArgument("invalid --weight " + std::to_string(weight) + ": want 0 to 10000");
+  }
+  client::ServiceInstance instance{.address = context.words()[1],
+                                   .weight = static_cast<int>(weight)};
+  for (const std::string& label : context.flags().All("label")) {
+    KEEL_RETURN_IF_ERROR(client::AddLabels(label, &instance.labels));
+  }
+  return instance;
+}
+
+}  // namespace
+
+ExitCode RunServices(Context& context) {
+  if (context.words().size() > 1) {
+    return context.Fail(ExitCode::kBadArguments,
+                        "services takes at most one name; try: keelctl services --help");
+  }
+  std::string prefix = client::kServicesPrefix;
+  if (!context.words().empty()) {
+    const Status status = client::CheckServiceName(context.words()[0]);
+    if (!status.ok()) return context.Fail(ExitCode::kBadArguments, status.message());
+    prefix += context.words()[0] + "/";
+  }
+  Result<ServicesByName> services = ReadServices(context.calls(), prefix);
+  if (!services.ok()) return context.Fail(services.status());
+  return context.Print(
+      context.words().empty()
+          ? PrintServices(context.style(), *services)
+          : PrintServiceInstances(context.style(), (*services)[context.words()[0]]));
+}
+
+ExitCode RunServicesRegister(Context& context) {
+  constexpr std::chrono::milliseconds kRegistrationPollInterval(50);
+  const Result<client::ServiceInstance> instance = ReadInstanceToRegister(context);
+  if (!instance.ok()) return context.Fail(ExitCode::kBadArguments, instance.status().message());
+  const std::string& name = context.words()[0];
+  const client::Client* const keel = &context.calls().client();
+  const Result<client::Registration> registration = [&] {
+    const interrupt::BlockedSignals blocked_in_new_thread;
+    return client::Registration::Register(keel, name, *instance);
+  }();
+  if (client::ErrorKindOf(registration.status()) == client::ErrorKind::kInvalidArgument) {
+    return context.Fail(ExitCode::kBadArguments, registration.status().message());
+  }
+  if (!registration.ok()) return context.Fail(registration.status());
+  for (std::optional<bool> was_registered; !interrupt::StopRequested();) {
+    const bool is_registered = registration->is_registered();
+    if (std::exchange(was_registered, is_registered) != is_registered) {
+      context.terminal().Note(is_registered
+                                  ? "registered " + instance->address + " as an instance of " + name
+                                  : "the cluster does not confirm the registration; still trying");
+    }
+    interrupt::SleepUntil(std::chrono::steady_clock::now() + kRegistrationPollInterval);
+  }
+  return ExitCode::kSuccess;
+}
+
+}  // namespace keel::ctl

@@ -1,0 +1,110 @@
+#include "tools/keelctl/render/inputs.h"
+
+#include "tools/keelctl/calls/interrupt.h"
+#include "tools/keelctl/text/go_text.h"
+
+namespace keel::ctl {
+namespace {
+
+// In the cache, these are followed by a key with its value, by a key that did not exist, and by a
+// prefix whose keys are all there.
+constexpr char kCachedKey[] = "key/";
+constexpr char kCachedMissingKey[] = "missing/";
+constexpr char kCachedList[] = "list/";
+
+Status NotInCache(const std::string& key) {
+  return Unavailable("the cache does not have " + Quote(key));
+}
+
+}  // namespace
+
+Result<const client::Resolver*> ServiceLists::Find(const std::string& name,
+                                                   client::Milliseconds timeout) {
+  used_.insert(name);
+  if (!resolvers_.contains(name)) {
+    const interrupt::BlockedSignals blocked_in_new_thread;
+    KEEL_ASSIGN_OR_RETURN(client::Resolver resolver,
+                          client::Resolver::Resolve(
+                              client_, name,
+                              {.cache_directory = cache_directory_,
+                               .on_change = [this](const auto& /*list*/) { has_changed_ = true; },
+                               .start_timeout = timeout}));
+    resolvers_.emplace(name, std::move(resolver));
+  }
+  return &resolvers_.at(name);
+}
+
+void ServiceLists::CloseUnused() {
+  std::erase_if(resolvers_, [this](const auto& entry) { return !used_.contains(entry.first); });
+  used_.clear();
+}
+
+Status RenderInputs::NoteFailure(const Status& status) {
+  if (failure_.ok()) failure_ = status;
+  return status;
+}
+
+bool RenderInputs::IsInConfig(const std::string& key) const {
+  return !options_.prefix.empty() && key.starts_with(options_.prefix);
+}
+
+Result<std::optional<std::string>> RenderInputs::Get(const std::string& key) {
+  if (IsInConfig(key)) {
+    const client::ConfigValues& values = options_.config->values;
+    const auto found = values.find(key.substr(options_.prefix.size()));
+    return found == values.end() ? std::nullopt : std::optional(found->second);
+  }
+  Result<std::optional<std::string>> value = GetOther(key);
+  if (!value.ok()) return NoteFailure(value.status());
+  read_[(value->has_value() ? kCachedKey : kCachedMissingKey) + key] = value->value_or("");
+  return value;
+}
+
+Result<schema::Keys> RenderInputs::List(const std::string& prefix) {
+  const client::ConfigValues& config = options_.config->values;
+  if (IsInConfig(prefix))
+    return client::EntriesUnder(config, prefix.substr(options_.prefix.size()));
+  Result<schema::Keys> keys = ListOthers(prefix);
+  if (!keys.ok()) return NoteFailure(keys.status());
+  std::erase_if(*keys, [&](const auto& entry) { return IsInConfig(prefix + entry.first); });
+  read_[kCachedList + prefix] = "";
+  for (const auto& [rest, value] : *keys) read_[kCachedKey + prefix + rest] = value;
+  if (options_.prefix.starts_with(prefix)) {
+    for (const auto& [name, value] : config)
+      (*keys)[options_.prefix.substr(prefix.size()) + name] = value;
+  }
+  return keys;
+}
+
+Result<std::optional<std::string>> RenderInputs::GetOther(const std::string& key) const {
+  if (options_.snapshot != nullptr) return options_.snapshot->Get(key);
+  const auto found = options_.cached->find(kCachedKey + key);
+  if (found != options_.cached->end()) return std::optional(found->second);
+  if (options_.cached->contains(kCachedMissingKey + key)) return std::nullopt;
+  return NotInCache(key);
+}
+
+Result<schema::Keys> RenderInputs::ListOthers(const std::string& prefix) const {
+  if (options_.snapshot != nullptr) return options_.snapshot->List(prefix);
+  if (!options_.cached->contains(kCachedList + prefix)) return NotInCache(prefix);
+  return client::EntriesUnder(*options_.cached, kCachedKey + prefix);
+}
+
+Result<std::vector<client::ServiceInstance>> RenderInputs::ListInstances(const std::string& name) {
+  KEEL_RETURN_IF_ERROR(client::CheckServiceName(name));
+  const Result<const client::Resolver*> resolver =
+      options_.services->Find(name, options_.service_timeout);
+  if (!resolver.ok()) return NoteFailure(resolver.status());
+  if (options_.needs_fresh_lists && (*resolver)->is_stale()) {
+    return NoteFailure(Unavailable("the cluster does not list the service " + Quote(name)));
+  }
+  return (*resolver)->instances();
+}
+
+client::CacheFile::Entries RenderInputs::ToCache() const {
+  client::CacheFile::Entries entries = options_.config->ToCache();
+  entries.insert(read_.begin(), read_.end());
+  return entries;
+}
+
+}  // namespace keel::ctl

@@ -1,0 +1,83 @@
+// The data from which `render` makes one set of files: a version of the config under --prefix,
+// other keys, and the instances of services. They come from the cluster, or from the cache.
+//
+// Use everything here on the main thread.
+#pragma once
+
+#include <atomic>
+#include <map>
+#include <optional>
+#include <set>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "client/cpp/live/cache_file.h"
+#include "client/cpp/live/release_client.h"
+#include "client/cpp/live/snapshot.h"
+#include "keel/services.h"
+#include "tools/keelctl/render/template.h"
+
+namespace keel::ctl {
+
+// The resolvers of the services that the templates name.
+class ServiceLists {
+ public:
+  ServiceLists(const client::Client* client, std::string cache_directory)
+      : client_(client), cache_directory_(std::move(cache_directory)) {}
+
+  // If the service has no resolver yet, this waits for the cluster for at most `timeout`.
+  [[nodiscard]] Result<const client::Resolver*> Find(const std::string& name,
+                                                     client::Milliseconds timeout);
+  // Closes the resolvers that Find has not returned since the last call.
+  void CloseUnused();
+  // Returns whether a list has changed since the last call.
+  [[nodiscard]] bool TakeChange() { return has_changed_.exchange(false); }
+
+ private:
+  const client::Client* const client_;
+  const std::string cache_directory_;
+  std::atomic<bool> has_changed_ = false;  // set by the threads of the resolvers
+  std::set<std::string> used_;
+  std::map<std::string, client::Resolver> resolvers_;
+};
+
+class RenderInputs {
+ public:
+  struct Options {
+    // Empty without --prefix. The keys under it come from `config`.
+    std::string prefix;
+    const client::Offer* config = nullptr;
+    // The other keys come from the snapshot. Without one, they come from `cached`.
+    client::Snapshot* snapshot = nullptr;
+    const client::CacheFile::Entries* cached = nullptr;
+    ServiceLists* services = nullptr;
+    client::Milliseconds service_timeout{0};
+    // Whether a stale list of a service counts as a failure of the cluster.
+    bool needs_fresh_lists = false;
+  };
+
+  explicit RenderInputs(Options options) : options_(std::move(options)) {}
+
+  // These are the functions of a templates::Source.
+  [[nodiscard]] Result<std::optional<std::string>> Get(const std::string& key);
+  [[nodiscard]] Result<schema::Keys> List(const std::string& prefix);
+  [[nodiscard]] Result<std::vector<client::ServiceInstance>> ListInstances(const std::string& name);
+
+  // OK, or the first failure to get data. The keys are not to blame for that.
+  [[nodiscard]] const Status& failure() const { return failure_; }
+  // Returns the config and the keys that were read, in the form of Options::cached.
+  [[nodiscard]] client::CacheFile::Entries ToCache() const;
+
+ private:
+  [[nodiscard]] bool IsInConfig(const std::string& key) const;
+  [[nodiscard]] Result<std::optional<std::string>> GetOther(const std::string& key) const;
+  [[nodiscard]] Result<schema::Keys> ListOthers(const std::string& prefix) const;
+  Status NoteFailure(const Status& status);
+
+  const Options options_;
+  client::CacheFile::Entries read_;
+  Status failure_;
+};
+
+}  // namespace keel::ctl

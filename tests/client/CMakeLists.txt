@@ -20,7 +20,7 @@ endif()
 
 file(GLOB sources RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS *_test.cc)
 list(REMOVE_ITEM sources live_test.cc)
-keel_test(client_test SOURCES ${sources} DEPS keel_client)
+keel_test(client_test SOURCES ${sources} DEPS keel_client base_process)
 
 # This suite installs the library as a user does. Nobody installs a build with a sanitizer.
 if(TARGET keeld AND NOT KEEL_SANITIZE)

@@ -24,9 +24,9 @@ from cluster import Cluster
 from pages import join_blocks
 
 # The recipes come first, because they need an empty store.
-PAGES = ("docs/recipes.md", "docs/quick_start.md", "docs/sdk.md")
+PAGES = ("docs/recipes.md", "docs/quick_start.md", "docs/sdk.md", "docs/guides/live_config.md", "docs/guides/services.md")
 INCLUDE = re.compile(r"^#include .*\n", re.MULTILINE)
-MORE_INCLUDES = ("coroutines", "recipes")
+MORE_INCLUDES = ("coroutines", "recipes", "live_config", "services")
 ENDPOINT = '"127.0.0.1:2379"'
 
 CONSUMER = """cmake_minimum_required(VERSION 3.25)

@@ -14,7 +14,7 @@ import tempfile
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 # These classes must have a page of their own.
 PAGES = ("Client", "Kv", "Txn", "Pipeline", "Pages", "Watcher", "Lease", "Leases", "Lock", "Election", "Elections", "Cluster",
-         "Maintenance", "TypedKv", "Transaction", "Table", "Cache", "RawStream")
+         "Maintenance", "TypedKv", "Transaction", "Table", "Cache", "RawStream", "LiveConfig", "Registration", "Resolver")
 
 
 def doxygen(docs, folder):

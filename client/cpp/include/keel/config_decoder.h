@@ -13,6 +13,7 @@
 #include <utility>
 #include <vector>
 
+#include "base/text.h"
 #include "keel/json.h"
 #include "keel/releases.h"
 
@@ -84,7 +85,10 @@ Result<T> DecodeConfig(const std::string& prefix, const ConfigValues& values) {
     for (const auto& [name, text] : values) {
       const std::vector<std::string> path = FieldPathOf(name, values);
       nlohmann::json value = text;
-      if (!TryField<T>(defaults, path, value).has_value()) {
+      const std::optional<nlohmann::json> as_text = TryField<T>(defaults, path, value);
+      // As in the other languages, a string must be UTF-8. ConfigInfo::raw has any bytes.
+      if (as_text && as_text->is_string() && !IsUtf8(text)) return ValueDoesNotFit(prefix + name);
+      if (!as_text) {
         value = nlohmann::json::parse(text, nullptr, /*allow_exceptions=*/false);
         if (value.is_discarded() || IsTooDeep(value)) return ValueDoesNotFit(prefix + name);
         const std::optional<nlohmann::json> stored = TryField<T>(defaults, path, value);

@@ -238,13 +238,14 @@ def a_request_that_the_balancer_has_given_up_is_not_executed(shop):
 
 
 @case
-def bad_entries_in_the_registry_do_not_stop_the_agent(shop):
-    bad = {"x": "not JSON", "1.2.3.4:99999": '{"weight": 1}', "1.2.3.4:80": '{"weight": 999}', "1.2.3.4:80 backup": '{"weight": 1}'}
+def bad_registrations_do_not_stop_the_reloads(shop):
+    weights = {"1.2.3.4:99999": 1, "1.2.3.4:80": 999, "1.2.3.4:80 backup": 1, "1.2.3.4.invalid:80": 1, "1.2.3.400:80": 1}
+    bad = {"x": "not JSON", **{address: json.dumps({"Addr": address, "Weight": weight}) for address, weight in weights.items()}}
     for address, entry in bad.items():
         shop.home.keelctl("put", f"services/article/{address}", entry, user="article")
     added = shop.add_instance("article")
     servers = shop.directory / "servers.conf"
-    wait_for("the agent lists the new instance", lambda: shop.addresses[added.name] in servers.read_text())
+    wait_for("the list has the new instance", lambda: shop.addresses[added.name] in servers.read_text())
     assert "1.2.3.4" not in servers.read_text()
     shop.clerk().expect("GET", "/api/operator/status")
     for address in bad:
@@ -272,18 +273,18 @@ def the_agent_repeats_a_reload_that_the_balancer_has_missed(shop):
 def the_agent_notices_that_the_balancer_has_loaded_an_old_list(shop):
     """A slow reload may end after the list has changed again."""
     shop.wait_until_complete()
-    servers, api = shop.directory / "servers.conf", shop.api()
-    current = servers.read_text()
-    servers.with_suffix(".old").write_text(current.replace(api.call("GET", "/server-list").body, "old-list"))
-    servers.with_suffix(".old").rename(servers)
+    version, api = shop.directory / "version.conf", shop.api()
+    current = version.read_text()
+    version.with_suffix(".old").write_text(current.replace(api.call("GET", "/server-list").body, "old-list"))
+    version.with_suffix(".old").rename(version)
 
     def has_old_list():
         shop.supervisor.processes["balancer"].send(signal.SIGUSR2)
         time.sleep(0.3)
         return shop.api().call("GET", "/server-list").body == "old-list"
     wait_for("the balancer has the old list", has_old_list)
-    servers.with_suffix(".old").write_text(current)
-    servers.with_suffix(".old").rename(servers)
+    version.with_suffix(".old").write_text(current)
+    version.with_suffix(".old").rename(version)
     shop.wait_until_complete()
 
 
@@ -308,9 +309,10 @@ def the_task_of_a_frozen_worker_goes_to_another_and_takes_effect_once(shop):
     freeze(*workers)
     thaw(*banks)
     # The set `chaos` waits until the leases of frozen instances expire. Here that would take ten seconds.
-    for entry in json.loads(shop.home.keelctl("get", "services/payment/", "--prefix", "--write-out=json")).get("kvs", []):
-        with contextlib.suppress(ShopError):  # on a slow machine it has expired meanwhile
-            shop.home.keelctl("lease", "revoke", f"{entry['lease']:x}")
+    for prefix in ("services/payment/", "queue/payment/claims/"):
+        for entry in json.loads(shop.home.keelctl("get", prefix, "--prefix", "--write-out=json")).get("kvs", []):
+            with contextlib.suppress(ShopError):  # on a slow machine it has expired meanwhile
+                shop.home.keelctl("lease", "revoke", f"{entry['lease']:x}")
     substitute = shop.add_instance("payment")
     wait_for("the substitute runs the task", lambda: paying.headers["X-Request-Id"] in substitute.log_path.read_text())
     await_status(api, order, "paid")

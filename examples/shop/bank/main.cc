@@ -39,6 +39,7 @@ Async<Json> Execute(Service* service, const Request& request, Transaction& txn) 
 int main(int argc, char** argv) {
   using namespace shop;
   Service service("bank", argc, argv);
+  service.Resolve({"payment"});
   service.Route("POST /transfers", Access::kAnyone, std::bind_front(Execute, &service));
   service.Run();
 }

@@ -23,7 +23,7 @@ const std::map<std::string, std::string> kMetricHelp = {
     {"shop_cache_misses_total", "Reads of articles that the cache has passed to Keel."},
     {"shop_conflicts_total", "Transactions that ran again because their data had changed."},
     {"shop_dead_letters", "Tasks that have failed too often."},
-    {"shop_instances", "Instances in the registry."},
+    {"shop_instances", "Instances that are registered."},
     {"shop_orders_total", "Orders that were placed."},
     {"shop_request_seconds_total", "Time that requests have taken."},
     {"shop_requests_total", "Requests that were answered."},

@@ -20,7 +20,7 @@ namespace shop {
 
 namespace {
 
-// After leaving the registry, an instance serves this long, so that the balancer can react.
+// After closing its registration, an instance serves this long, so that the balancer can react.
 constexpr Duration kDrainTime = 1s;
 constexpr Duration kShutdownTimeout = 30s;
 constexpr int kRequestsInFlightMax = 1000;
@@ -125,14 +125,6 @@ Async<Json> ListNewestFirst(const Request& request, Transaction& txn, std::strin
   co_return ToPage(co_await txn.List<Json>(prefix, page, kOrThrow));
 }
 
-Async<Json> ListInstances(Transaction& txn) {
-  const auto rows = co_await txn.List(kRegistry, kAllRows, kOrThrow);
-  Json instances = Json::object();
-  for (const auto& [id, text] : rows)
-    instances[id] = Json::accept(text) ? Json::parse(text) : Json();
-  co_return instances;
-}
-
 void RefuseToStart(const std::string& reason) {
   std::cerr << "cannot start: " << reason << "; --help lists the flags\n";
   std::_Exit(2);
@@ -149,7 +141,6 @@ Service::Service(std::string name, int argc, char** argv)
   } catch (const std::exception& error) {
     RefuseToStart(error.what());
   }
-  registry_key_ = kRegistry + name_ + "/" + server_->address();
 }
 
 void Service::Route(std::string pattern, Access access, Handler handler) {
@@ -160,7 +151,13 @@ void Service::Run() {
   Log("started", {{"service", name_}, {"address", server_->address()}, {"pid", getpid()}});
   boost::asio::signal_set signals(EventLoop(), SIGTERM, SIGINT);
   signals.async_wait([this](boost::system::error_code, int) { Spawn(Stop()); });
-  Repeat("register", [this] { return StayRegistered(); });
+  const client::ServiceInstance instance{.address = server_->address(),
+                                         .weight = FLAGS_weight,
+                                         .labels = {{"pid", std::to_string(getpid())}}};
+  auto registration = client::Registration::Register(Keel(), name_, instance, {.ttl = LeaseTtl()});
+  if (!registration.ok()) RefuseToStart(registration.status().ToString());
+  registration_ = std::move(*registration);
+  Repeat("keep the lease", [this] { return KeepLease(); });
   EventLoop().run();
   // All state is in Keel, so nothing has to be saved or closed.
   std::_Exit(0);
@@ -226,18 +223,32 @@ Async<Json> Service::Dispatch(Request& request, std::string& route) {
   co_return reply;
 }
 
+void Service::Resolve(const std::vector<std::string>& services) {
+  for (const std::string& service : services) {
+    auto resolver = client::Resolver::Resolve(Keel(), service);
+    while (client::ErrorKindOf(resolver.status()) == client::ErrorKind::kUnavailable) {
+      Log("failed", {{"work", "resolve " + service}, {"error", resolver.status().ToString()}});
+      resolver = client::Resolver::Resolve(Keel(), service);
+    }
+    if (!resolver.ok()) RefuseToStart(resolver.status().ToString());
+    resolvers_.emplace(service, std::move(*resolver));
+  }
+}
+
 Async<Json> Service::Call(Context context, std::string service, std::string path, Json body) {
-  Transaction txn(Home(context));
-  const auto instances = co_await txn.List(kRegistry + service + "/", kAllRows, kOrThrow);
-  if (instances.empty()) throw Error(503, "unavailable", "no instance of " + service + " runs");
+  const client::Resolver& resolver = resolvers_.at(service);
   const HttpRequest request{.method = "POST",
                             .target = std::move(path),
                             .headers = {{"x-request-id", context.request_id}},
                             .body = body.dump()};
   retry_budget_ = std::min(retry_budget_ + kRetriesPerCall, kRetryBudgetMax);
-  const size_t first = calls_++;
+  std::string address;
   for (int attempt = 0;; ++attempt) {
-    const std::string address = instances[(first + attempt) % instances.size()].id;
+    std::optional<client::ServiceInstance> picked = resolver.PickRoundRobin();
+    // Other calls take turns too, so the next instance may be the one that has just failed.
+    if (picked && picked->address == address) picked = resolver.PickRoundRobin();
+    if (!picked) throw Error(503, "unavailable", "no instance of " + service + " runs");
+    address = picked->address;
     const Duration timeout = std::min(context.TimeLeft(), RequestTimeout());
     try {
       const HttpReply reply = co_await Fetch(address, request, timeout);
@@ -253,20 +264,13 @@ Async<Json> Service::Call(Context context, std::string service, std::string path
   }
 }
 
-// Registers this instance and renews its lease. Returns when the lease is lost.
-Async<> Service::StayRegistered() {
+// Grants a lease and renews it. Returns when the lease is lost.
+Async<> Service::KeepLease() {
   if (is_stopping_) co_return co_await Sleep(kShutdownTimeout);
   const client::Leases leases(Keel());
   const client::GrantRequest grant{.ttl = LeaseTtl()};
   const auto granted = co_await leases.Grant(grant, kOrThrow);
   const client::RenewRequest renew{granted.id};
-  static const Instance instance{.address = server_->address(),
-                                 .weight = FLAGS_weight,
-                                 .pid = getpid(),
-                                 .started_ms = NowMs()};
-  Transaction txn(Home(Context("", LeaseTtl())));
-  txn.Put(registry_key_, instance, {.lease = renew.id});
-  co_await txn.Commit(kOrThrow);
   lease_ = renew.id;
   renewed_ = std::chrono::steady_clock::now();
   while (true) {
@@ -277,7 +281,7 @@ Async<> Service::StayRegistered() {
     renewed_ = std::chrono::steady_clock::now();
   }
   lease_ = {};
-  if (!is_stopping_) Log("lease_lost", {{"key", registry_key_}});
+  if (!is_stopping_) Log("lease_lost", {{"lease", renew.id.value()}});
 }
 
 bool Service::IsReady() const {
@@ -292,9 +296,8 @@ void Service::SpawnAndFinish(Async<> work) {
 Async<> Service::Stop() {
   is_stopping_ = true;
   const auto deadline = std::chrono::steady_clock::now() + kShutdownTimeout;
-  // If Keel cannot be reached, the key and the lease expire by themselves.
-  const client::Kv kv(Keel());
-  (void)co_await kv.Delete(registry_key_, use_awaitable);
+  // If Keel cannot be reached, this holds up the requests for two seconds, but they need Keel too.
+  registration_->Close();
   co_await Sleep(kDrainTime);
   server_->Close();
   while (server_->busy() + background_work_ > 0 && std::chrono::steady_clock::now() < deadline) {

@@ -1,14 +1,14 @@
-// The frame of every service: routes, login, /livez, /readyz, /metrics, the entry in the registry,
-// calls to other services, and graceful shutdown. A process has one Service.
-//
-//   services/NAME/ADDRESS  a running instance; the key has a lease that the instance renews
+// The frame of every service: routes, login, /livez, /readyz, /metrics, its registration, calls to
+// other services, and graceful shutdown. A process has one Service.
 //
 // The balancer repeats a request at another instance if it gets no reply, so every handler must be
 // idempotent.
 #pragma once
 
 #include <functional>
+#include <map>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -17,16 +17,6 @@
 #include "examples/shop/common/tokens.h"
 
 namespace shop {
-
-inline const std::string kRegistry = "services/";
-
-struct Instance {
-  std::string address;
-  int weight = 1;
-  int64_t pid = 0;
-  int64_t started_ms = 0;
-};
-KEEL_JSON(Instance, address, weight, pid, started_ms)
 
 // Returns the number of characters in UTF-8 text.
 [[nodiscard]] int64_t LengthOf(const std::string& text);
@@ -53,8 +43,6 @@ struct Request {
 // Returns {"items": [...], "next": ID}, given the rows of a Page().
 [[nodiscard]] Json ToPage(const std::vector<client::Row<Json>>& rows);
 Async<Json> ListNewestFirst(const Request& request, Transaction& txn, std::string prefix);
-// Returns the registry as {"NAME/ADDRESS": instance}. An entry that is not JSON is null.
-Async<Json> ListInstances(Transaction& txn);
 
 [[noreturn]] void RefuseToStart(const std::string& reason);
 
@@ -74,10 +62,15 @@ class Service {
   // Serves until SIGTERM or SIGINT, finishes the work that has begun, and ends the process.
   [[noreturn]] void Run();
 
-  // Posts to an instance of another service, and tries others while the retry budget lasts.
+  // Follows the instances of these services. Call it before Run; it waits until Keel has answered.
+  void Resolve(const std::vector<std::string>& services);
+  [[nodiscard]] const std::map<std::string, client::Resolver>& resolvers() const {
+    return resolvers_;
+  }
+  // Posts to an instance of a resolved service, and tries others while the retry budget lasts.
   Async<Json> Call(Context context, std::string service, std::string path, Json body);
 
-  // The lease of this instance, or none while it is not registered.
+  // The lease that holds the tasks of this instance; none while it is lost.
   [[nodiscard]] client::LeaseId lease() const { return lease_; }
   [[nodiscard]] bool is_stopping() const { return is_stopping_; }
   // Runs a coroutine in the background. A shutdown waits for it.
@@ -92,20 +85,20 @@ class Service {
 
   Async<HttpReply> Handle(HttpRequest http);
   Async<Json> Dispatch(Request& request, std::string& route);
-  Async<> StayRegistered();
+  Async<> KeepLease();
   Async<> Stop();
   [[nodiscard]] bool IsReady() const;
 
   const std::string name_;
   std::vector<Endpoint> endpoints_;
   std::unique_ptr<HttpServer> server_;
-  std::string registry_key_;
+  std::optional<client::Registration> registration_;
+  std::map<std::string, client::Resolver> resolvers_;
   client::LeaseId lease_;
   std::chrono::steady_clock::time_point renewed_;
   bool is_stopping_ = false;
   int background_work_ = 0;
   double retry_budget_ = 0;
-  size_t calls_ = 0;
 };
 
 }  // namespace shop

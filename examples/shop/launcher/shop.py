@@ -103,7 +103,7 @@ class Shop:
             raise ShopError(f"the shop in {self.directory} was made with --port {port_file.read_text()}: "
                             "use that port, or delete its data with --wipe")
         self.clerk_password = password_file.read_text().strip()
-        for stale in ("servers.conf", "balancer.pid", "targets.json"):
+        for stale in ("servers.conf", "version.conf", "balancer.pid", "targets.json"):
             (self.directory / stale).unlink(missing_ok=True)
 
     def _start(self):
@@ -115,12 +115,8 @@ class Shop:
         say("starting the services")
         for service in SERVICES * 2:
             self.add_instance(service)
-        self.agent = self._start_service("agent", "agent", [
-            f"--balancer={self.options.balancer}", f"--balance={self.options.balance}",
-            f"--balancer_address=127.0.0.1:{self.ports[0]}",
-            f"--servers_file={self.directory}/servers.conf", f"--pid_file={self.directory}/balancer.pid",
-            f"--targets_file={self.directory}/targets.json"])
-        wait_for("the agent has written the server list", (self.directory / "servers.conf").exists)
+        self._start_agent()
+        wait_for(f"the server list is written (see {self.agent.log_path})", (self.directory / "version.conf").exists)
         self._start_balancer()
         self.wait_until_complete()
         self._start_monitoring()
@@ -130,20 +126,32 @@ class Shop:
     def _start_monitoring(self):
         self.monitoring.start()
 
-    def _start_service(self, name, service, flags):
+    def _service_command(self, name, service, flags):
         port = next(self.instance_ports)
         self.addresses[name] = f"127.0.0.1:{port}"
-        return self.supervisor.start(name, [
-            self.options.programs / f"shop-{service}", f"--port={port}", *self.home.client_flags(service),
-            f"--timeout_ms={self.options.timeout_ms - TIMEOUT_MARGIN_MS}", *flags,
-            *self.flags.get("all", ()), *self.flags.get(service, ())])
+        return [self.options.programs / f"shop-{service}", f"--port={port}", *self.home.client_flags(service),
+                f"--timeout_ms={self.options.timeout_ms - TIMEOUT_MARGIN_MS}", *flags,
+                *self.flags.get("all", ()), *self.flags.get(service, ())]
+
+    def _start_agent(self):
+        """keelctl render writes the lists for the balancer and for Prometheus, and runs the agent."""
+        agent = self._service_command("agent", "agent", [
+            f"--balancer={self.options.balancer}", f"--balancer_address=127.0.0.1:{self.ports[0]}",
+            f"--servers_file={self.directory}/servers.conf", f"--version_file={self.directory}/version.conf",
+            f"--pid_file={self.directory}/balancer.pid"])
+        self.agent = self.supervisor.start("agent", [
+            self.options.programs / "keelctl", "render", *self.home.client_flags("agent"), "--command-timeout=1h",
+            f"{SHOP}/balancer/{self.options.balancer}_servers.tmpl:{self.directory}/servers.conf",
+            f"{SHOP}/balancer/targets.tmpl:{self.directory}/targets.json",
+            # The agent notices new files by itself. If render is killed, the agent must free its port at once.
+            "--reload=true", "--", "setpriv", "--pdeathsig", "KILL", *agent], {"SHOP_BALANCE": self.options.balance})
 
     def add_instance(self, service, *flags):
-        """Only starts the program. It announces itself, and the agent tells the balancer."""
+        """Only starts the program. It registers itself, and so gets into the server list."""
         own = {"user": [f"--clerk_password_file={self.directory}/clerk-password"],
                "operator": [f"--prometheus={self.monitoring.prometheus}"]}.get(service, [])
         name = f"{service}-{len(self.instances[service]) + 1}"
-        self.instances[service].append(self._start_service(name, service, [*own, *flags]))
+        self.instances[service].append(self.supervisor.start(name, self._service_command(name, service, [*own, *flags])))
         return self.instances[service][-1]
 
     def add_cluster(self):
@@ -160,7 +168,7 @@ class Shop:
                      "SHOP_WAIT_TIMEOUT_MS": str(self.options.timeout_ms + STATUS_WAIT_MS)}
         if self.options.balancer == "haproxy":
             command = [find_tool("haproxy"), "-W", "-db", "-p", self.directory / "balancer.pid",
-                       "-f", SHOP / "balancer/haproxy.cfg", "-f", self.directory / "servers.conf"]
+                       "-f", SHOP / "balancer/haproxy.cfg", "-f", self.directory / "version.conf", "-f", self.directory / "servers.conf"]
         else:
             template = (SHOP / "balancer/nginx.conf").read_text()
             (self.directory / "nginx.conf").write_text(
@@ -194,7 +202,7 @@ class Shop:
         return self.api(self.clerk_token)
 
     def is_serving(self, process):
-        """Returns whether an instance is ready, and the agent has listed it."""
+        """Returns whether an instance is ready, and keelctl render has listed it."""
         address = self.addresses[process.name]
         if f'"{address}"' not in (self.directory / "targets.json").read_text():
             return False
@@ -216,7 +224,7 @@ class Shop:
 
     def _is_balancer_current(self):
         reply = self.api().call("GET", "/server-list")
-        return reply.status == 200 and reply.body in (self.directory / "servers.conf").read_text()
+        return reply.status == 200 and reply.body == f"v{(self.directory / 'servers.conf').stat().st_mtime_ns}"
 
     def report(self, kind, subject):
         """Prints an event and sends it to the operator's page, in the background."""

@@ -1,4 +1,4 @@
-// The operator service: everything that the operator's page shows. It reads the registry and the
+// The operator service: everything that the operator's page shows. It gets the instances and the
 // dead letters from Keel, and the rates and alerts from Prometheus.
 //
 //   operator/events/ID  something that has happened, such as a fault; it expires after an hour
@@ -42,8 +42,19 @@ Async<Json> QuerySeries() {
   }
 }
 
-Async<Json> GetStatus(const Request& request, Transaction& txn) {
-  const Json instances = co_await ListInstances(txn);
+Json ListInstances(const Service& service) {
+  Json instances;
+  for (const auto& [name, resolver] : service.resolvers()) {
+    instances[name] = Json::array();
+    for (const client::ServiceInstance& each : resolver.instances()) {
+      instances[name].push_back({{"address", each.address}, {"labels", each.labels}});
+    }
+  }
+  return instances;
+}
+
+Async<Json> GetStatus(const Service* service, const Request& request, Transaction& txn) {
+  const Json instances = ListInstances(*service);
   const Json events = co_await ListNewestFirst(request, txn, kEvents);
   const Json dead_letters = co_await ListDeadLetters(txn);
   const Json series = co_await QuerySeries();
@@ -78,7 +89,8 @@ Async<> CountDeadLetters() {
 int main(int argc, char** argv) {
   using namespace shop;
   Service service("operator", argc, argv);
-  service.Route("GET /api/operator/status", Access::kClerk, GetStatus);
+  service.Resolve({"user", "order", "payment", "article", "bank", "operator", "agent"});
+  service.Route("GET /api/operator/status", Access::kClerk, std::bind_front(GetStatus, &service));
   service.Route("PUT /api/operator/events/*", Access::kClerk, PutEvent);
   service.Route("POST /api/operator/dead-letters/*", Access::kClerk, ReviveTask);
   Repeat("count dead letters", CountDeadLetters);

@@ -129,6 +129,7 @@ Async<Json> ListLedger(const Request& request, Transaction& txn) {
 int main(int argc, char** argv) {
   using namespace shop;
   Service service("payment", argc, argv);
+  service.Resolve({"bank"});
   service.Route("POST /api/payments/*", Access::kCustomer, Pay);
   service.Route("POST /api/payments/*/refund", Access::kClerk, Refund);
   service.Route("GET /api/payments/ledger", Access::kClerk, ListLedger);

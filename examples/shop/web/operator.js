@@ -38,9 +38,9 @@ function statusView({ instances, events, dead_letters: deadLetters, series }) {
     return chip(state, instance, t(state));
   });
   const services = SERVICES.map((service) => {
-    const running = Object.entries(instances).filter(([key, each]) => each && key.startsWith(`${service}/`)).map(([, each]) => each);
+    const running = instances[service];
     return el('div.service', el('span', service),
-      el('div.chips', running.map((each) => chip('up', each.address, t('process', each.pid))), !running.length && chip('down', t('down'), '')));
+      el('div.chips', running.map((each) => chip('up', each.address, t('process', each.labels.pid))), !running.length && chip('down', t('down'), '')));
   });
   const alerts = named('ALERTS').filter((alert) => alert.alertstate === 'firing').map((alert) =>
     el('p.row', el('span.grow', [alert.alertname, alert.of, alert.queue, alert.instance].filter(Boolean).join(' · ')), el('span.badge.refused', t('alert firing'))));

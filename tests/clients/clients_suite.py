@@ -204,7 +204,16 @@ if set(applications.SERVICES) <= set(NAMES):
 
 
 def check_leaks(cluster, count):
-    """Each client writes, watches and holds a lease. Every other one is closed while its watch is open."""
+    """Each client writes, watches and holds a lease. Every other one is closed while its watch is open.
+    The first ones also have a config, a registration and a resolver."""
+    def use_live_objects(client, closes):
+        handles = [client.create("load_config", name="config", prefix="idle/", allow_empty=True),
+                   client.create("register", name="registration", service=client.driver.name, address=services.A),
+                   client.create("resolve", name="resolver", service="idle")]
+        if closes or client.driver.name == "cpp":  # in C++ they must not outlive their client
+            for handle in handles:
+                handle.close()
+
     def use_clients(driver, how_many):
         for number in range(how_many):
             with driver.open(cluster.members[0].endpoint, name="client") as client:
@@ -212,6 +221,8 @@ def check_leaks(cluster, count):
                 if driver.is_complete:
                     watch = client.create("watch", name="watch", key="idle")
                     client.create("lease", name="lease", ttl_s=abilities.LONG_TTL_S).close()
+                    if number < 40:
+                        use_live_objects(client, closes=number % 2)
                     if number % 2:
                         watch.close()
 

@@ -34,7 +34,7 @@ def a_registration_has_the_layout_of_etcd(client, prefix, gateway):
                 await_equal(resolver.instances, [{"address": A, "weight": 1, "labels": {}},
                                                  {"address": B, "weight": 7, "labels": {"zone": 'a "ü"'}}], "the instances")
             key = f"services/{service}/{B}"
-            equal(gateway.read(key) and json.loads(gateway.read(key)), json.loads(service_value(B, Weight=7, Labels={"zone": 'a "ü"'})))
+            equal(json.loads(gateway.read(key)), json.loads(service_value(B, Weight=7, Labels={"zone": 'a "ü"'})))
             lease = gateway.find(key)["lease"]
             equal(gateway.post("lease/timetolive", ID=lease)["grantedTTL"], str(LEASE_TTL_S))
             resolver.await_addresses(B)
@@ -108,6 +108,9 @@ def a_successor_keeps_the_address(client, prefix, gateway):
             before = gateway.find(key)
             old.close()
             equal(gateway.find(key)["create_revision"], before["create_revision"])
+            with client.create("register", service=service, address=A, weight=3):
+                wait_for("a third one has the key", lambda: json.loads(gateway.read(key) or "{}").get("Weight") == 3)
+            wait_for("the successor takes the key back", lambda: json.loads(gateway.read(key) or "{}").get("Weight") == 2)
 
 
 SCENARIOS = [a_registration_comes_back, a_registration_has_the_layout_of_etcd, wrong_names_and_weights_are_refused,

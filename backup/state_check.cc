@@ -47,6 +47,7 @@ Status StateCheck::Add(const kv::SnapshotRecord& record) {
     case kv::Family::kState:
       holds = AddState(rest, record.value);
       break;
+    case kv::Family::kKept:
     case kv::Family::kSessions:
     case kv::Family::kOutcomes:
     case kv::Family::kAuth:

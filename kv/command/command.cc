@@ -114,6 +114,13 @@ void Visit(Codec& a, Is<CompactOp> auto& v) {
 }
 
 template <class Codec>
+void Visit(Codec& a, Is<KeepHistoryOp> auto& v) {
+  a(v.prefix);
+  a(v.for_ms);
+  a(v.versions);
+}
+
+template <class Codec>
 void Visit(Codec& a, Is<LeaseGrantOp> auto& v) {
   a(v.id);
   a(v.ttl_s);
@@ -228,6 +235,7 @@ constexpr uint8_t kHasSession = 1;
 constexpr uint8_t kHasUser = 2;
 constexpr uint8_t kHasBudget = 4;
 constexpr uint8_t kIsTrial = 8;
+constexpr uint8_t kHasNote = 16;
 
 uint8_t HeadFlags(const Command& command) {
   const Origin& origin = command.origin;
@@ -237,6 +245,7 @@ uint8_t HeadFlags(const Command& command) {
     flags |= kHasSession;
   }
   if (!origin.user.empty() || !origin.auth_revision.IsNone()) flags |= kHasUser;
+  if (!origin.note.empty()) flags |= kHasNote;
   return flags;
 }
 
@@ -253,6 +262,7 @@ void VisitHead(Codec& a, Is<Command> auto& command, uint8_t flags) {
     a(origin.auth_revision);
   }
   if (flags & kHasBudget) a(command.budget_bytes);
+  if (flags & kHasNote) a(origin.note);
 }
 
 // Estimates the encoded size of the puts in an operation, so that the string does not copy their
@@ -299,6 +309,7 @@ bool DecodeCommand(std::string_view bytes, Command* command) {
   origin.session = {};
   origin.sequence = origin.lowest_unacknowledged = 0;
   origin.user.clear();
+  origin.note.clear();
   origin.auth_revision = {};
   Decoder decoder(bytes.substr(kCommandHeadBytes));
   VisitHead(decoder, *command, flags);

@@ -107,6 +107,16 @@ struct CompactOp {
   friend bool operator==(const CompactOp&, const CompactOp&) = default;
 };
 
+// Keeps the changes under a prefix beyond compactions (kv/index/kept_history.h). Without either
+// limit, it ends that.
+struct KeepHistoryOp {
+  std::string prefix;
+  uint64_t for_ms = 0;
+  uint64_t versions = 0;
+
+  friend bool operator==(const KeepHistoryOp&, const KeepHistoryOp&) = default;
+};
+
 // Deletes keys whose deadline has passed at the time in the entry (kv/store/deadlines.h). Its
 // answer is a DeleteRangeResult.
 struct ExpireKeysOp {
@@ -275,7 +285,7 @@ struct VoidOp {
 using Operation =
     std::variant<PutOp, DeleteRangeOp, TxnOp, CompactOp, LeaseGrantOp, LeaseRevokeOp,
                  LeaseCheckpointOp, SessionOpenOp, SessionCloseOp, AlarmOp, AuthOp, ArchiveMarkOp,
-                 CopyOp, PromoteOp, FenceOp, ReleaseLeasesOp, VoidOp, ExpireKeysOp>;
+                 CopyOp, PromoteOp, FenceOp, ReleaseLeasesOp, VoidOp, ExpireKeysOp, KeepHistoryOp>;
 
 // Names the sender of a command. Without a session, a command that is sent twice may take effect
 // twice.
@@ -285,6 +295,7 @@ struct Origin {
   uint64_t lowest_unacknowledged = 0;
   std::string user;        // empty if auth is off, or if the client did not log in
   Revision auth_revision;  // when the user proved its identity
+  std::string note = {};   // the sender's reason for the change, which the history shows
 
   // Returns whether a member sent the command by itself, for instance to compact old history. No
   // client can claim this, because no user can have such a name.

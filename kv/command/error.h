@@ -80,7 +80,13 @@ namespace keel::kv {
   X(kUpdateDoesNotFit, 75, kDataLoss, "the source's changes contradict the standby's data")       \
   X(kFenced, 76, kFailedPrecondition,                                                             \
     "this cluster is fenced, because another one has taken over: use the new endpoints")          \
-  X(kFenceLifted, 77, kFailedPrecondition, "the fence was lifted during the switchover")
+  X(kFenceLifted, 77, kFailedPrecondition, "the fence was lifted during the switchover")          \
+  X(kKeptPrefixOverlaps, 80, kFailedPrecondition,                                                 \
+    "the prefix overlaps another one whose history is kept: change the limits of that one, or "   \
+    "choose another prefix")                                                                      \
+  X(kBadKeptPrefix, 81, kInvalidArgument,                                                         \
+    "the history can be kept for at most 256 prefixes of 1 to 512 bytes: keep a common parent")   \
+  X(kPrefixNotKept, 82, kNotFound, "the history of this prefix is not kept")
 
 enum class KvError : uint8_t {
 #define KEEL_KV_ERROR_NAME(name, number, code, text) name = number,

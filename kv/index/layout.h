@@ -4,6 +4,7 @@
 //   d  data:      escaped key, inverted revision      -> metadata, and the value or a pointer
 //   e  data end:  nothing                             -> nothing
 //   f  deadlines: deadline, key                       -> nothing
+//   h  kept:      queue, revision, sub                -> a kept change (kept_history.h)
 //   r  revisions: revision, sub                       -> kind, previous revision, key
 //   l  leases:    id                                  -> ttl, remainder
 //   a  attached:  lease id, key                       -> nothing
@@ -34,6 +35,7 @@ enum class Family : char {
   kData = 'd',
   kDataEnd = 'e',
   kDeadlines = 'f',
+  kKept = 'h',
   kRevisions = 'r',
   kLeases = 'l',
   kAttached = 'a',

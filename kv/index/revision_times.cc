@@ -6,11 +6,13 @@
 
 namespace keel::kv {
 
-void RevisionTimes::Add(uint64_t time_ms, std::string_view user) {
-  if (time_ms != run_.time_ms || user != run_.user) {
+void RevisionTimes::Add(uint64_t time_ms, const Origin& sender) {
+  const std::string_view user = sender.IsCluster() ? std::string_view() : sender.user;
+  if (time_ms != run_.time_ms || user != run_.user || sender.note != run_.note) {
     EndRun();
     run_.time_ms = time_ms;
     run_.user = user;
+    run_.note = sender.note;
   }
   ++run_revisions_;
 }
@@ -20,6 +22,7 @@ void RevisionTimes::EndRun() {
   AppendVarint64(&runs_, run_revisions_);
   AppendVarint64(&runs_, run_.time_ms - std::exchange(previous_ms_, run_.time_ms));
   AppendLengthPrefixed(&runs_, run_.user);
+  AppendLengthPrefixed(&runs_, run_.note);
   revisions_ += std::exchange(run_revisions_, 0);
 }
 
@@ -50,12 +53,15 @@ Result<std::optional<RevisionOrigin>> RevisionTimes::Find(EngineIterator* iterat
     uint64_t run_revisions = 0;
     uint64_t distance_ms = 0;
     std::string_view user;
+    std::string_view note;
     reader.ReadVarint64(&run_revisions);
     reader.ReadVarint64(&distance_ms);
-    if (!reader.ReadLengthPrefixed(&user)) return UndecodableRecord(key);
+    reader.ReadLengthPrefixed(&user);
+    if (!reader.ReadLengthPrefixed(&note)) return UndecodableRecord(key);
     end += run_revisions;
     origin->time_ms += distance_ms;
     origin->user = user;
+    origin->note = note;
   }
   return origin;
 }

@@ -1,8 +1,9 @@
-// Records when and by whom each revision was made.
+// Records when, by whom and why each revision was made.
 //
 // One record of the engine covers all revisions of a batch. It is a list of runs: the number of
-// revisions that have the same time and user, the time as a distance from that of the previous run,
-// and the user. An object collects the runs of the current batch and belongs to the apply role.
+// revisions that have the same origin, the time as a distance from that of the previous run, the
+// user and the note. An object collects the runs of the current batch and belongs to the apply
+// role.
 #pragma once
 
 #include <cstdint>
@@ -11,6 +12,7 @@
 #include <string_view>
 
 #include "base/result.h"
+#include "kv/command/command.h"
 #include "kv/engine/engine.h"
 #include "kv/index/layout.h"
 
@@ -19,6 +21,7 @@ namespace keel::kv {
 struct RevisionOrigin {
   uint64_t time_ms = 0;  // the log time
   std::string user;      // empty if authentication was off, or the cluster made the change
+  std::string note = {};
 
   friend bool operator==(const RevisionOrigin&, const RevisionOrigin&) = default;
 };
@@ -26,7 +29,7 @@ struct RevisionOrigin {
 class RevisionTimes {
  public:
   // Adds the next revision.
-  void Add(uint64_t time_ms, std::string_view user);
+  void Add(uint64_t time_ms, const Origin& sender);
   // Puts the record into the batch, if there are revisions. The last of them is `last`.
   void Flush(Revision last, WriteBatch* batch);
 

@@ -19,7 +19,32 @@ constexpr size_t kHistoryReadBytes = size_t{32} << 20;
 constexpr size_t kRecordWorkBytes = 128;
 constexpr size_t kEntryWorkBytes = 16;
 
+Result<HistoryStart> ReadStateAt(const ReadView& view, Revision revision) {
+  KEEL_ASSIGN_OR_RETURN(const std::optional<RevisionOrigin> origin, view.OriginOf(revision));
+  return HistoryStart{revision, origin.has_value() ? origin->time_ms : 0};
+}
+
+bool IsUnder(const KeyRange& keys, const std::string& prefix) {
+  const KeyRange all = PrefixRange(prefix);
+  return keys.IsSingle() || all.IsOpen() || (!keys.IsOpen() && keys.end <= all.end);
+}
+
 }  // namespace
+
+Result<HistoryExtent> HistoryExtent::Of(const ReadView& view, const KeyRange& keys) {
+  KEEL_ASSIGN_OR_RETURN(const KeepRules rules, KeepRules::Load(view.engine(), view.snapshot()));
+  const KeepRule* const rule = rules.Find(keys.begin);
+  HistoryExtent extent;
+  if (rule == nullptr || !IsUnder(keys, rule->prefix)) {
+    KEEL_ASSIGN_OR_RETURN(extent.start, ReadStateAt(view, std::max(view.compacted(), Revision(1))));
+    return extent;
+  }
+  KEEL_ASSIGN_OR_RETURN(const KeptQueues queues, LoadKeptQueues(view.engine(), view.snapshot()));
+  extent.start = StartOf(*rule, queues);
+  extent.queue = rule->queue;
+  KEEL_ASSIGN_OR_RETURN(extent.queued, ReadCompactorCursor(view.engine(), view.snapshot()));
+  return extent;
+}
 
 ChangePageReader::ChangePageReader(const ReadView& view, Options options)
     : options_(std::move(options)),
@@ -86,21 +111,35 @@ Result<size_t> ChangePageReader::SearchNextKey() {
 // has too many entries, the next step tries a smaller one, down to a part of one revision.
 Result<size_t> ChangePageReader::SearchNextWindow() {
   const Revision last = searched_.revision;
-  const uint64_t revisions = std::min(window_revisions_, last - options_.after);
+  const bool is_queued = last <= options_.extent.queued;
+  const Revision after =
+      is_queued ? options_.after : std::max(options_.after, options_.extent.queued);
+  const uint64_t revisions = std::min(window_revisions_, last - after);
   const Revision first(last.value() - revisions + 1);
-  ChangeIterator entries(iterator_.get(), first);
-  if (first == last) iterator_->Seek(layout::RevisionKey(last, searched_.sub));
+  const uint32_t first_sub = first == last ? searched_.sub : 0;
   size_t count = 0;
   std::optional<ChangePosition> unread;
-  while (!unread.has_value() && entries.Next() && entries->revision() <= last) {
-    const ChangePosition at{entries->revision(), entries->sub()};
+  const auto consider = [&](ChangePosition at, std::string_view key) {
     if (++count > kWindowEntriesMax) {
       unread = at;
-    } else if (options_.keys.Contains(entries->change().key)) {
-      AddFound(at, entries->change().key);
+    } else if (options_.keys.Contains(key)) {
+      AddFound(at, key);
     }
+  };
+  if (is_queued) {
+    KeptIterator entries(iterator_.get(), {options_.extent.queue, first}, first_sub);
+    while (!unread.has_value() && entries.Next() && entries.revision() <= last) {
+      if (!entries.is_origin()) consider({entries.revision(), entries.sub()}, entries.change().key);
+    }
+    KEEL_RETURN_IF_ERROR(entries.status());
+  } else {
+    ChangeIterator entries(iterator_.get(), first);
+    if (first == last) iterator_->Seek(layout::RevisionKey(last, first_sub));
+    while (!unread.has_value() && entries.Next() && entries->revision() <= last) {
+      consider({entries->revision(), entries->sub()}, entries->change().key);
+    }
+    KEEL_RETURN_IF_ERROR(entries.status());
   }
-  KEEL_RETURN_IF_ERROR(entries.status());
   index_entries_ += count + 1;
   if (unread.has_value() && first != last) {
     window_revisions_ = std::max<uint64_t>(revisions / 8, 1);
@@ -134,6 +173,17 @@ Result<std::optional<PastChange::Version>> ChangePageReader::LoadVersion(std::st
   return version;
 }
 
+Result<RevisionOrigin> ChangePageReader::LoadOrigin(Revision revision) {
+  if (revision > options_.extent.queued) {
+    KEEL_ASSIGN_OR_RETURN(const auto origin, RevisionTimes::Find(iterator_.get(), revision));
+    return origin.value_or(RevisionOrigin());
+  }
+  KeptIterator records(iterator_.get(), {options_.extent.queue, revision});
+  if (records.Next() && records.revision() == revision) return records.origin();
+  KEEL_RETURN_IF_ERROR(records.status());
+  return DataLoss("the kept history lacks revision " + std::to_string(revision.value()));
+}
+
 Result<size_t> ChangePageReader::LoadNextChange() {
   if (found_.empty() || !(found_.begin()->first < searched_) ||
       changes_.size() >= options_.changes_max || page_bytes_ > kHistoryPageBytes ||
@@ -155,10 +205,9 @@ Result<size_t> ChangePageReader::LoadNextChange() {
   if (!changes_.empty() && changes_.back().revision == change.revision) {
     change.origin = changes_.back().origin;
   } else {
-    KEEL_ASSIGN_OR_RETURN(const auto origin, RevisionTimes::Find(iterator_.get(), change.revision));
-    change.origin = origin.value_or(RevisionOrigin());
+    KEEL_ASSIGN_OR_RETURN(change.origin, LoadOrigin(change.revision));
   }
-  page_bytes_ += change.key.size();
+  page_bytes_ += change.key.size() + change.origin.note.size();
   changes_.push_back(std::move(change));
   return read_bytes_ - read_before + 8 * kRecordWorkBytes;
 }
@@ -179,6 +228,28 @@ Result<Revision> FindRevisionAt(const ReadView& view, Revision oldest, uint64_t 
     }
   }
   return is_known ? earlier : Revision();
+}
+
+Result<HistoryStart> FindStateAt(const ReadView& view, const HistoryExtent& extent,
+                                 uint64_t time_ms) {
+  const Revision oldest = std::max(extent.start.revision, extent.queued);
+  KEEL_ASSIGN_OR_RETURN(const Revision recent, FindRevisionAt(view, oldest, time_ms));
+  if (!recent.IsNone()) return ReadStateAt(view, recent);
+  if (extent.queue == 0) return HistoryStart();
+  const auto iterator = view.Iterate(/*fill_cache=*/false);
+  HistoryStart earlier = extent.start;
+  for (Revision later = extent.queued.Next(); later > earlier.revision.Next();) {
+    const Revision middle = earlier.revision + (later - earlier.revision) / 2;
+    KeptIterator records(iterator.get(), {extent.queue, middle});
+    if (records.Next() && records.origin().time_ms <= time_ms) {
+      earlier = {records.revision(), records.origin().time_ms};
+    } else {
+      later = middle;
+    }
+    KEEL_RETURN_IF_ERROR(records.status());
+  }
+  const bool is_known = earlier.time_ms != 0 || earlier.revision == Revision(1);
+  return is_known && earlier.time_ms <= time_ms ? earlier : HistoryStart();
 }
 
 }  // namespace keel::kv

@@ -1,8 +1,9 @@
 // Reads the history of keys from a view: their changes, newest first, and the revision at a time.
 //
 // A small range is searched in the versions of its keys, however many other keys have changed. A
-// large one is searched in the revision index. Both ways give the same order, so each page may use
-// either. One thread at a time uses a reader, and the view must outlive it.
+// large one is searched in the revision index, and then in the queue of its kept prefix. Both ways
+// give the same order, so each page may use either. One thread at a time uses a reader, and the
+// view must outlive it.
 #pragma once
 
 #include <cstddef>
@@ -14,6 +15,7 @@
 #include <vector>
 
 #include "kv/engine/value_files.h"
+#include "kv/index/kept_history.h"
 #include "kv/read/read_view.h"
 
 namespace keel::kv {
@@ -41,6 +43,16 @@ struct PastChange {
   std::optional<Version> after;
 };
 
+// Says how far back the history of some keys reaches, and where it is.
+struct HistoryExtent {
+  [[nodiscard]] static Result<HistoryExtent> Of(const ReadView& view, const KeyRange& keys);
+
+  HistoryStart start;
+  // If the keys are under one kept prefix, this queue has their changes up to `queued`.
+  uint64_t queue = 0;
+  Revision queued;
+};
+
 // Reads one page of changes in steps. The work for a page is bounded, so it may have no changes.
 class ChangePageReader {
  public:
@@ -49,6 +61,7 @@ class ChangePageReader {
     ChangePosition start;  // at or before the view's revision
     // The list ends before this revision. The view's engine must have every version from it on.
     Revision after;
+    HistoryExtent extent = {};
     size_t changes_max = 100;
     size_t value_bytes_max = SIZE_MAX;  // longer values are cut
     // A range with more records than this is searched in the index.
@@ -73,6 +86,7 @@ class ChangePageReader {
   [[nodiscard]] Result<size_t> SearchNextKey();
   [[nodiscard]] Result<size_t> SearchNextWindow();
   [[nodiscard]] Result<size_t> LoadNextChange();
+  [[nodiscard]] Result<RevisionOrigin> LoadOrigin(Revision revision);
   // Reads the version at the iterator. Returns nothing for a deletion or a record of another key.
   [[nodiscard]] Result<std::optional<PastChange::Version>> LoadVersion(std::string_view prefix);
   void AddFound(ChangePosition at, std::string_view key);
@@ -99,5 +113,9 @@ class ChangePageReader {
 // a time before the first write. Returns none if the view's records of times do not tell.
 [[nodiscard]] Result<Revision> FindRevisionAt(const ReadView& view, Revision oldest,
                                               uint64_t time_ms);
+// The same within an extent, with the revision's time. Among queued changes it finds the newest one
+// that was made by then.
+[[nodiscard]] Result<HistoryStart> FindStateAt(const ReadView& view, const HistoryExtent& extent,
+                                               uint64_t time_ms);
 
 }  // namespace keel::kv

@@ -36,6 +36,7 @@ class ReadView final : public KeySource {
     Revision revision;
     Revision compacted;
     Revision schemas_changed;
+    Index keep_rules_changed;
     bool is_loading = false;  // the store is a standby with half of its first copy
     Fence fence = Fence::kNone;
     std::optional<uint64_t> next_expiry_ms;
@@ -59,6 +60,8 @@ class ReadView final : public KeySource {
   [[nodiscard]] uint64_t archive_owner() const { return options_.archive_owner; }
   // No key under kSchemaPrefix has changed after this revision.
   [[nodiscard]] Revision schemas_changed() const { return options_.schemas_changed; }
+  // Differs from that of an earlier view of the store if the rules for kept history do.
+  [[nodiscard]] Index keep_rules_changed() const { return options_.keep_rules_changed; }
   // Returns the users and permissions of this view. The caller must check them before it reads from
   // the view for a client.
   [[nodiscard]] const AuthState& auth() const { return *options_.auth; }

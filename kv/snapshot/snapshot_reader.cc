@@ -2,9 +2,9 @@
 
 #include <utility>
 
+#include "kv/index/kept_history.h"
 #include "kv/index/layout.h"
 #include "kv/index/revision_index.h"
-#include "kv/store/compactor.h"
 
 namespace keel::kv {
 
@@ -44,7 +44,7 @@ Result<std::string> SnapshotReader::Next() {
 
 Result<std::string> SnapshotReader::NextRecords(Mark* mark) {
   if (iterator_ == nullptr) {
-    KEEL_ASSIGN_OR_RETURN(compacted_to_, Compactor(view_->engine()).ReadCursor(view_->snapshot()));
+    KEEL_ASSIGN_OR_RETURN(compacted_to_, ReadCompactorCursor(view_->engine(), view_->snapshot()));
     iterator_ = view_->Iterate(false);
     iterator_->Seek(mark->next_key);
   }

@@ -13,6 +13,10 @@
 // slots, and the stop that had the slot is deleted: LevelDB has most likely dropped its neighbours
 // by then, and otherwise the engine purges them (level_purge.h).
 //
+// Changes under a kept prefix wait in a queue before their versions are deleted (kept_history.h). A
+// key's versions must go from the oldest on, or a deleted key would come back. So the queue of a
+// rule that has ended is emptied before anything else.
+//
 // At the compacted revision and above it, the compactor keeps each key's version that a reader can
 // see there, and the events of every revision. One thread at a time uses it; other threads may
 // write to the engine meanwhile.
@@ -24,6 +28,7 @@
 
 #include "base/result.h"
 #include "kv/engine/engine.h"
+#include "kv/index/kept_history.h"
 #include "kv/index/layout.h"
 
 namespace keel::kv {
@@ -47,13 +52,26 @@ class Compactor {
   // Returns true when nothing is left to do.
   [[nodiscard]] Result<bool> Step(Revision target, size_t records_max);
 
-  // Returns the revision below which the compactor has deleted everything that it may.
-  [[nodiscard]] Result<Revision> ReadCursor(const EngineSnapshot* snapshot = nullptr) const;
-
  private:
-  using NewStops = std::map<uint64_t, std::string>;  // their keys, by slot
-  void DeleteVersion(const std::string& key, WriteBatch* batch, NewStops* stops) const;
-  Status PutStops(const NewStops& stops, WriteBatch* batch) const;
+  // The writes of one step.
+  struct Work {
+    WriteBatch batch;
+    std::map<uint64_t, std::string> stops;  // their keys, by slot
+    KeptQueues queues;
+    size_t records_max = 0;
+    size_t records = 0;
+  };
+
+  // Returns the new cursor.
+  [[nodiscard]] Result<Revision> WalkIndex(Revision cursor, Revision target, const KeepRules& rules,
+                                           Work* work) const;
+  // Removes the oldest revisions that the rule no longer covers; without a rule, all of them.
+  Status TrimQueue(uint64_t id, const KeepRule* rule, Work* work) const;
+  // Deletes the version that the change has replaced, and the change itself if it is a deletion.
+  void DeleteVersionsOf(Revision at, const RevisionRecord& change, bool keeps_deletion,
+                        Work* work) const;
+  void DeleteVersion(const std::string& key, Work* work) const;
+  Status Write(Work* work) const;
 
   Engine* const engine_;
   const Stops stops_;

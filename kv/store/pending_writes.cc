@@ -248,7 +248,8 @@ void PendingWrites::Record(const Bits128& key_hash, const std::optional<KeyMetad
 void PendingWrites::EndCommand() {
   if (!changed()) return;
   parts_.state->revision = parts_.state->revision.Next();
-  times_.Add(parts_.state->log_time_ms, source_.user);
+  static const Origin nobody;
+  times_.Add(parts_.state->log_time_ms, source_.sender != nullptr ? *source_.sender : nobody);
   sub_ = 0;
 }
 

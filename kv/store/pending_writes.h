@@ -62,8 +62,8 @@ class PendingWrites {
   // ---- changes: all changes of a command have one revision ----
   struct Source {
     std::string_view command;  // encoded; valid until Clear
-    LogPlace place;            // of `command`; valid while it is applied, like `user`
-    std::string_view user;
+    LogPlace place;            // of `command`; valid while it is applied, like `sender`
+    const Origin* sender = nullptr;
   };
   void BeginCommand(const Source& source) { source_ = source; }
   // The revision begins with the first change, and EndCommand makes it current.

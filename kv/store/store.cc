@@ -13,6 +13,7 @@
 #include "kv/command/counter.h"
 #include "kv/command/txn.h"
 #include "kv/command/validate.h"
+#include "kv/index/kept_history.h"
 #include "kv/index/layout.h"
 #include "kv/read/version_iterator.h"
 #include "kv/store/lease_applier.h"
@@ -31,6 +32,7 @@ constexpr uint64_t kAwaitedBytesMax = uint64_t{128} << 20;
 bool NeedsEngine(const Command& command, bool auth_enabled) {
   if (std::holds_alternative<LeaseRevokeOp>(command.operation) ||
       std::holds_alternative<ExpireKeysOp>(command.operation) ||
+      std::holds_alternative<KeepHistoryOp>(command.operation) ||
       std::holds_alternative<CopyOp>(command.operation) ||
       std::holds_alternative<PromoteOp>(command.operation)) {
     return true;
@@ -138,6 +140,7 @@ ReadView Store::MakeView() const {
        .revision = state_.revision,
        .compacted = state_.compacted,
        .schemas_changed = schemas_changed_,
+       .keep_rules_changed = keep_rules_changed_,
        .is_loading = standby().has_value() && standby()->is_loading,
        .fence = switchover_.fence(),
        .next_expiry_ms = expires_keys ? std::optional(state_.next_expiry_ms) : std::nullopt,
@@ -281,10 +284,8 @@ Result<Outcome> Store::CheckAndApply(const LogEntry& entry, const Command& comma
   if (standby().has_value() && !IsAllowedInStandby(command)) {
     return Outcome{.error = KvError::kStandby};
   }
-  const Origin& origin = command.origin;
-  pending_.BeginCommand({.command = entry.payload,
-                         .place = entry.place,
-                         .user = origin.IsCluster() ? std::string_view() : origin.user});
+  pending_.BeginCommand(
+      {.command = entry.payload, .place = entry.place, .sender = &command.origin});
   Result<Outcome> outcome = ApplyOperation(entry, command);
   if (outcome.ok()) pending_.EndCommand();
   return outcome;
@@ -293,6 +294,7 @@ Result<Outcome> Store::CheckAndApply(const LogEntry& entry, const Command& comma
 Result<Outcome> Store::ApplyOperation(const LogEntry& entry, const Command& command) {
   const Operation& operation = command.operation;
   if (const auto* op = std::get_if<CompactOp>(&operation)) return Outcome{.error = Compact(*op)};
+  if (const auto* op = std::get_if<KeepHistoryOp>(&operation)) return KeepHistory(*op);
   if (std::holds_alternative<ExpireKeysOp>(operation)) return ExpireKeys(entry.stamped_ms);
   if (IsOfLeases(operation)) return ApplyLeaseOperation(entry, command);
   if (const auto* op = std::get_if<SessionOpenOp>(&operation)) {
@@ -418,6 +420,13 @@ KvError Store::Compact(const CompactOp& op) {
   state_.compacted = op.revision;
   state_.has_compacted = true;
   return KvError::kNone;
+}
+
+Result<Outcome> Store::KeepHistory(const KeepHistoryOp& op) {
+  KEEL_ASSIGN_OR_RETURN(const KvError refused,
+                        ChangeKeepRules(op, state_.compacted, options_.engine, &pending_.batch()));
+  keep_rules_changed_ = state_.applied.Next();
+  return Outcome{.error = refused};
 }
 
 // Marks of two leaders may arrive in any order, but the archived index never goes back.

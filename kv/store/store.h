@@ -141,6 +141,7 @@ class Store {
   [[nodiscard]] Result<Outcome> Promote(const PromoteOp& op);
   [[nodiscard]] Result<Outcome> ExpireKeys(uint64_t now_ms);
   [[nodiscard]] KvError Compact(const CompactOp& op);
+  [[nodiscard]] Result<Outcome> KeepHistory(const KeepHistoryOp& op);
   void MarkArchived(const ArchiveMarkOp& op);
   void UpdateChainHash(const LogEntry& entry, const Outcome& outcome);
   Status Flush();
@@ -165,6 +166,7 @@ class Store {
   Index archived_;
   uint64_t awaited_bytes_ = 0;  // the replies of the running Apply for which clients wait
   Revision schemas_changed_ = state_.revision;  // see ReadView
+  Index keep_rules_changed_;
   PendingWrites pending_;
   Standby standby_;
   Switchover switchover_;

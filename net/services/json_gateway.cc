@@ -210,7 +210,9 @@ CallOptions OptionsOf(const std::string& path, const HttpRequest& request) {
   constexpr std::string_view kForwarded = "grpc-metadata-";
   for (size_t i = 0; i < request.headers.size(); ++i) {
     const Metadata::Field field = request.headers[i];
-    if (field.name == "authorization" || field.name == "traceparent") options.metadata.Add(field);
+    if (field.name == "authorization" || field.name == "traceparent" || field.name == "keel-note") {
+      options.metadata.Add(field);
+    }
     if (field.name.starts_with(kForwarded)) {
       options.metadata.Add({field.name.substr(kForwarded.size()), field.value});
     }

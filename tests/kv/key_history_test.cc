@@ -109,6 +109,107 @@ TEST_F(KeyHistory, BothSearchesListRandomChangesInPagesOfAnySize) {
   }
 }
 
+// Rules come and go, also for prefixes within each other, while the compactor lags behind.
+TEST_F(KeyHistory, KeptPrefixesOutlastCompactionsAndLeaveNothingBehind) {
+  Prng prng(2);
+  const std::string prefixes[] = {"a", "ab", "b", "\xff"};
+  const auto random_key = [&] { return prefixes[prng.Below(4)] + "ab\xff"[prng.Below(3)]; };
+  const auto step = [&](size_t records_max) {
+    return Compactor(&world_.engine(), {.one_in = 2, .slots = 8})
+        .Step(world_.store().state().compacted, records_max)
+        .value();
+  };
+  size_t beyond_compaction = 0;
+  for (int round = 0; round < 4'000; ++round) {
+    const uint64_t kind = prng.Below(100);
+    if (kind < 55) {
+      Apply(TxnOp{.success = {PutOp{.key = random_key(), .value = std::to_string(round)},
+                              PutOp{.key = random_key() + "z", .value = std::to_string(round)}}});
+    } else if (kind < 70) {
+      Apply(DeleteRangeOp{.keys = PrefixRange(random_key())});
+    } else if (kind < 74) {
+      world_.Apply(KeepHistoryOp{prefixes[prng.Below(4)], prng.Below(2) * 700, prng.Below(2) * 30});
+    } else if (kind < 80) {
+      const Revision now = world_.store().state().revision;
+      world_.Apply(
+          CompactOp{Revision(now.value() - std::min(now.value(), prng.Below(2) * prng.Below(9)))});
+    } else {
+      for (uint64_t i = prng.Below(8); i > 0; --i) (void)step(prng.Between(1, 12));
+    }
+    if (round % 5 != 0) continue;
+    world_.Restart();
+    const auto view = world_.store().view();
+    ChangePageReader::Options options{.keys = PrefixRange(prefixes[prng.Below(4)]),
+                                      .start = {view->revision()},
+                                      .changes_max = prng.Between(1, 60),
+                                      .records_max = prng.Below(2) * 1'000};
+    options.extent = HistoryExtent::Of(*view, options.keys).value();
+    options.after = options.extent.start.revision;
+    ASSERT_EQ(ListAllPages(*view, options).lines, Expect(options)) << "round " << round;
+    if (options.after < view->compacted()) ++beyond_compaction;
+    std::map<std::string, std::string> live;
+    for (const Event& event : world_.events) {
+      live[event.kv.key] = event.kind == EventKind::kPut ? event.kv.value : "(none)";
+    }
+    for (const auto& [key, value] : live) ASSERT_EQ(world_.Get(key), value) << "round " << round;
+  }
+  EXPECT_GT(beyond_compaction, 200U);
+
+  for (const std::string& prefix : prefixes) world_.Apply(KeepHistoryOp{prefix});
+  Apply(DeleteRangeOp{.keys = PrefixRange("")});
+  Apply(PutOp{.key = "last"});
+  world_.Apply(CompactOp{world_.store().state().revision});
+  while (!step(5)) continue;
+  const auto records = world_.engine().Iterate({});
+  size_t left = 0;
+  for (records->Seek(layout::Prefix(Family::kData)); records->Valid(); records->Next()) {
+    const auto family = static_cast<Family>(records->key().front());
+    if (family == Family::kKept || (family == Family::kData && !IsStop(records->value()))) ++left;
+  }
+  EXPECT_EQ(left, 1U);
+}
+
+TEST_F(KeyHistory, AChangeIsKeptWhileEitherLimitCoversIt) {
+  const auto start_after = [&](const KeepHistoryOp& op) {
+    EXPECT_EQ(world_.Apply(op).error, KvError::kNone);
+    Compact(world_.store().state().revision);
+    return HistoryExtent::Of(*world_.store().view(), {"k/1", ""}).value().start.revision.value();
+  };
+  // The kept prefix changes at the even revisions from 2 to 100, and the time ends at 1,010.
+  for (int i = 2; i <= 101; ++i) Apply(PutOp{.key = i % 2 == 0 ? "k/1" : "other"});
+  EXPECT_EQ(start_after({"k/", 2'000, 1}), 1U);
+  EXPECT_EQ(start_after({"k/", 100, 40}), 20U);
+  EXPECT_EQ(start_after({"k/", 505, 3}), 50U);
+  EXPECT_EQ(start_after({"k/", 2'000, 0}), 50U);
+
+  const auto view = world_.store().view();
+  const HistoryExtent extent = HistoryExtent::Of(*view, PrefixRange("k/")).value();
+  for (uint64_t time_ms = 400; time_ms < 1'100; ++time_ms) {
+    const uint64_t wanted = time_ms < 500 ? 0 : time_ms < 1'010 ? time_ms / 20 * 2 : 101;
+    ASSERT_EQ(FindStateAt(*view, extent, time_ms).value().revision.value(), wanted) << time_ms;
+  }
+  for (const KeyRange& wider : {PrefixRange("k"), KeyRange{"k/", "l"}, KeyRange{"k/", {"\0", 1}}}) {
+    EXPECT_EQ(HistoryExtent::Of(*view, wider).value().start.revision, Revision(101));
+  }
+  EXPECT_EQ(start_after({"k/", 0, 3}), 94U);
+  EXPECT_EQ(start_after({"k/"}), 101U);
+}
+
+TEST_F(KeyHistory, RefusesOverlappingPrefixesAndTooManyOfThem) {
+  const auto keep = [&](const std::string& prefix, uint64_t versions = 1) {
+    return world_.Apply(KeepHistoryOp{.prefix = prefix, .versions = versions}).error;
+  };
+  EXPECT_EQ(keep("a/b/"), KvError::kNone);
+  EXPECT_EQ(keep("a/"), KvError::kKeptPrefixOverlaps);
+  EXPECT_EQ(keep("a/b/c"), KvError::kKeptPrefixOverlaps);
+  EXPECT_EQ(keep("a/", 0), KvError::kPrefixNotKept);
+  EXPECT_EQ(keep(""), KvError::kBadKeptPrefix);
+  EXPECT_EQ(keep(std::string(513, 'x')), KvError::kBadKeptPrefix);
+  for (int i = 1; i < 256; ++i) ASSERT_EQ(keep(std::to_string(i) + "/"), KvError::kNone);
+  EXPECT_EQ(keep("z/"), KvError::kBadKeptPrefix);
+  EXPECT_EQ(keep("a/b/", 7), KvError::kNone);
+}
+
 TEST_F(KeyHistory, PagesEndWithinAHugeRevisionAndTheirWorkIsBounded) {
   for (int i = 0; i < 100; ++i) {
     TxnOp txn;

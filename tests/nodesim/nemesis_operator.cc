@@ -141,10 +141,12 @@ bool Nemesis::StartCompact() {
   MemberSlot* slot = PickUp();
   const Revision floor = simulation_->watch_clients().Floor();
   if (slot == nullptr || floor <= RevisionHistory::kFirst.Next()) return false;
-  kv::Command command;
-  command.operation = kv::CompactOp{floor.Prev()};
-  simulation_->tracker().Propose(slot->member, std::move(command),
-                                 [](const node::ProposalOutcome*) {});
+  const kv::KeepHistoryOp keep{.prefix = "bank/", .versions = 1 + floor.value() % 20};
+  for (const kv::Operation& operation :
+       {kv::Operation(keep), kv::Operation(kv::CompactOp{floor.Prev()})}) {
+    simulation_->tracker().Propose(slot->member, {.operation = operation},
+                                   [](const node::ProposalOutcome*) {});
+  }
   Count(FaultKind::kCompact);
   return true;
 }

@@ -42,7 +42,8 @@ HistoryEntry ToHistoryEntry(kv::PastChange past) {
   if (past.before.has_value())
     change.before = ToClientKeyValue(past.key, std::move(past.before->kv));
   if (past.after.has_value()) change.after = ToClientKeyValue(past.key, std::move(past.after->kv));
-  return {.origin = {past.revision, past.origin.time_ms, std::move(past.origin.user)},
+  return {.origin = {past.revision, past.origin.time_ms, std::move(past.origin.user),
+                     std::move(past.origin.note)},
           .change = std::move(change)};
 }
 

@@ -4,11 +4,15 @@
 #include <string_view>
 
 #include "base/numbers.h"
+#include "base/text.h"
+#include "net/transport/grpc_wire.h"
 #include "server/api/translate/errors.h"
 
 namespace keel::server_api {
 
 namespace {
+
+constexpr size_t kNoteBytesMax = 1024;
 
 // Returns false if the field exists but is not a number.
 bool ReadNumber(const net::Metadata& metadata, std::string_view name, uint64_t* number) {
@@ -54,6 +58,12 @@ Caller CallerOf(const net::CallContext& context, const MethodInfo* method) {
   if (!numbers || !is_complete || acknowledged > UINT64_MAX - 1) {
     caller.bad_metadata = StatusOf(ApiError::kBadSession);
     caller.origin = {};
+  }
+  if (const auto note = context.metadata.Find("keel-note")) {
+    caller.origin.note = net::PercentDecode(*note);
+    if (caller.origin.note.size() > kNoteBytesMax || !IsUtf8(caller.origin.note)) {
+      caller.bad_metadata = StatusOf(ApiError::kBadNote);
+    }
   }
   return caller;
 }

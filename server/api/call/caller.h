@@ -38,7 +38,7 @@ struct Caller {
 
 // Reads the metadata of a call. `keel-session` and `keel-sequence` make a command take effect once,
 // however often the client sends it. `keel-acknowledged` is the highest sequence number up to which
-// the server may delete the stored replies.
+// the server may delete the stored replies. `keel-note` goes into the history.
 [[nodiscard]] Caller CallerOf(const net::CallContext& context, const MethodInfo* method);
 
 [[nodiscard]] Caller WithoutSession(Caller caller);

@@ -49,6 +49,7 @@ constexpr std::pair<std::string_view, RequestClass> kMethodClasses[] = {
     {"Session/Close", kReleaseClass},
     {"History/Changes", kReadClass},
     {"History/RevisionAt", kReadClass},
+    {"History/ListKept", kReadClass},
     {"Standby/Status", kReadClass},
     {"Standby/Copy", kWriteClass},
     {"Cluster/MemberList", kMembersClass},
@@ -61,9 +62,9 @@ constexpr std::pair<std::string_view, RequestClass> kMethodClasses[] = {
 };
 
 // Only these fields are copied, so that a new field with a secret cannot reach the audit log.
-constexpr std::string_view kArgumentFields[] = {"name",      "user",     "role",     "permType",
-                                                "ID",        "targetID", "memberID", "peerURLs",
-                                                "isLearner", "action",   "alarm",    "TTL"};
+constexpr std::string_view kArgumentFields[] = {
+    "name",      "user",   "role",  "permType", "ID",     "targetID", "memberID", "peerURLs",
+    "isLearner", "action", "alarm", "TTL",      "prefix", "for_ms",   "versions"};
 
 RequestClass ClassOfTxn(const api::TxnRequest& txn) {
   RequestClass found = kReadClass;

@@ -1,4 +1,5 @@
 #include <algorithm>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -20,24 +21,24 @@ constexpr int64_t kPageChangesMax = 1000;
 
 int64_t ToNumber(Revision revision) { return static_cast<int64_t>(revision.value()); }
 
-Revision OldestRevision(const kv::ReadView& view) {
-  return std::max(view.compacted(), Revision(1));
+void WriteStart(const kv::HistoryStart& from, api::HistoryStart* to) {
+  to->set_revision(ToNumber(from.revision));
+  to->set_time_ms(static_cast<int64_t>(from.time_ms));
 }
 
-Result<int64_t> ReadTimeMs(const kv::ReadView& view, Revision revision) {
-  const auto origin = view.OriginOf(revision);
-  if (!origin.ok()) return ReadFailure(origin.status());
-  return static_cast<int64_t>(origin->has_value() ? (*origin)->time_ms : 0);
+Status CheckMayRead(const kv::ReadView& view, const kv::Origin& origin, const kv::KeyRange& keys) {
+  return StatusOf(view.auth().CheckKeys(origin, keys, kv::AuthState::Access::kRead));
 }
 
-// Sets the fields that both replies have, and ends the scan with the reply.
+Result<kv::HistoryExtent> ReadExtent(const kv::ReadView& view, const kv::KeyRange& keys) {
+  Result<kv::HistoryExtent> extent = kv::HistoryExtent::Of(view, keys);
+  return extent.ok() ? extent : ReadFailure(extent.status());
+}
+
 template <class Response>
 Status EndWithReply(const Context& context, const kv::ReadView& view, Response* response,
                     Scan::Output* output) {
   *response->mutable_header() = context.Header(view.revision());
-  KEEL_ASSIGN_OR_RETURN(const int64_t time_ms, ReadTimeMs(view, OldestRevision(view)));
-  response->mutable_start()->set_revision(ToNumber(OldestRevision(view)));
-  response->mutable_start()->set_time_ms(time_ms);
   output->EndWith(net::SerializeMessage(*response));
   return {};
 }
@@ -57,6 +58,7 @@ void WriteChange(kv::PastChange* from, api::KeyChange* to) {
   to->set_revision(ToNumber(from->revision));
   to->set_time_ms(static_cast<int64_t>(from->origin.time_ms));
   to->set_user(std::move(from->origin.user));
+  to->set_note(std::move(from->origin.note));
   if (from->before.has_value()) WriteVersion(&*from->before, to->mutable_before());
   if (from->after.has_value()) WriteVersion(&*from->after, to->mutable_after());
 }
@@ -67,12 +69,12 @@ class ChangesScan final : public Scan {
       : context_(context), options_(std::move(options)), origin_(std::move(origin)) {}
 
   [[nodiscard]] Status Start(const kv::ReadView& view) override {
-    KEEL_RETURN_IF_ERROR(
-        StatusOf(view.auth().CheckKeys(origin_, options_.keys, kv::AuthState::Access::kRead)));
+    KEEL_RETURN_IF_ERROR(CheckMayRead(view, origin_, options_.keys));
     KEEL_RETURN_IF_ERROR(StatusOf(view.CheckRevision(view.revision())));
     view_ = &view;
     options_.start = std::max(options_.start, {.revision = view.revision()});
-    options_.after = std::max(options_.after, OldestRevision(view));
+    KEEL_ASSIGN_OR_RETURN(options_.extent, ReadExtent(view, options_.keys));
+    options_.after = std::max(options_.after, options_.extent.start.revision);
     reader_.emplace(view, options_);
     return {};
   }
@@ -90,6 +92,7 @@ class ChangesScan final : public Scan {
       AppendVarint64(response.mutable_next_page_token(), next->revision.value());
       AppendVarint32(response.mutable_next_page_token(), next->sub);
     }
+    WriteStart(options_.extent.start, response.mutable_start());
     context_->counts().AddRead(1);
     return EndWithReply(*context_, *view_, &response, output);
   }
@@ -104,10 +107,12 @@ class ChangesScan final : public Scan {
   std::optional<kv::ChangePageReader> reader_;
 };
 
-// The search is short, but may wait for the disk.
-class RevisionAtScan final : public Scan {
+// Makes a reply by work that is short, but may wait for the disk.
+template <class Response>
+class ShortScan final : public Scan {
  public:
-  RevisionAtScan(Context* context, uint64_t time_ms) : context_(context), time_ms_(time_ms) {}
+  using Answer = std::function<Status(const kv::ReadView&, Response*)>;
+  ShortScan(Context* context, Answer answer) : context_(context), answer_(std::move(answer)) {}
 
   [[nodiscard]] Status Start(const kv::ReadView& view) override {
     view_ = &view;
@@ -115,18 +120,14 @@ class RevisionAtScan final : public Scan {
   }
 
   [[nodiscard]] Status Continue(Slice* /*slice*/, Output* output) override {
-    const Result<Revision> found = kv::FindRevisionAt(*view_, OldestRevision(*view_), time_ms_);
-    if (!found.ok()) return ReadFailure(found.status());
-    KEEL_ASSIGN_OR_RETURN(const int64_t time_ms, ReadTimeMs(*view_, *found));
-    api::RevisionAtResponse response;
-    response.set_revision(ToNumber(*found));
-    response.set_time_ms(time_ms);
+    Response response;
+    KEEL_RETURN_IF_ERROR(answer_(*view_, &response));
     return EndWithReply(*context_, *view_, &response, output);
   }
 
  private:
   Context* const context_;
-  const uint64_t time_ms_;
+  const Answer answer_;
   const kv::ReadView* view_ = nullptr;
 };
 
@@ -168,11 +169,61 @@ void ListChanges(const PartsPtr& parts, const api::ChangesRequest& message, cons
 }
 
 void FindRevision(const PartsPtr& parts, const api::RevisionAtRequest& message,
-                  const Caller& /*caller*/, const Reply& reply) {
+                  const Caller& caller, const Reply& reply) {
   if (message.time_ms() < 0) return reply.Fail(InvalidArgument("time_ms must not be negative"));
-  const auto time_ms = static_cast<uint64_t>(message.time_ms());
-  parts->scans->AddAfterRead(reply,
-                             std::make_unique<RevisionAtScan>(parts->context.get(), time_ms));
+  auto answer = [message, origin = caller.origin](const kv::ReadView& view,
+                                                  api::RevisionAtResponse* response) -> Status {
+    const kv::KeyRange keys{message.key(), message.range_end()};
+    if (!keys.begin.empty()) KEEL_RETURN_IF_ERROR(CheckMayRead(view, origin, keys));
+    KEEL_ASSIGN_OR_RETURN(const kv::HistoryExtent extent, ReadExtent(view, keys));
+    const auto found = kv::FindStateAt(view, extent, static_cast<uint64_t>(message.time_ms()));
+    if (!found.ok()) return ReadFailure(found.status());
+    response->set_revision(ToNumber(found->revision));
+    response->set_time_ms(static_cast<int64_t>(found->time_ms));
+    WriteStart(extent.start, response->mutable_start());
+    return {};
+  };
+  parts->scans->AddAfterRead(reply, std::make_unique<ShortScan<api::RevisionAtResponse>>(
+                                        parts->context.get(), std::move(answer)));
+}
+
+void KeepHistory(const PartsPtr& parts, const api::KeepRequest& message, const Caller& caller,
+                 const Reply& reply) {
+  if (message.for_ms() < 0 || message.versions() < 0) {
+    return reply.Fail(InvalidArgument("for_ms and versions must not be negative"));
+  }
+  const kv::KeepHistoryOp op{.prefix = message.prefix(),
+                             .for_ms = static_cast<uint64_t>(message.for_ms()),
+                             .versions = static_cast<uint64_t>(message.versions())};
+  parts->proposer.Propose({.command = {caller.origin, op}, .essential = true, .reply = reply},
+                          [reply](const Result<node::Applied>& applied) {
+                            if (!applied.ok()) return reply.Fail(applied.status());
+                            api::KeepResponse response;
+                            *response.mutable_header() = reply.Header(applied->outcome.revision);
+                            reply.Send(response);
+                          });
+}
+
+void ListKept(const PartsPtr& parts, const api::ListKeptRequest& /*message*/, const Caller& caller,
+              const Reply& reply) {
+  auto answer = [origin = caller.origin](const kv::ReadView& view,
+                                         api::ListKeptResponse* response) -> Status {
+    const auto all = kv::KeepRules::Load(view.engine(), view.snapshot());
+    if (!all.ok()) return ReadFailure(all.status());
+    const auto queues = kv::LoadKeptQueues(view.engine(), view.snapshot());
+    if (!queues.ok()) return ReadFailure(queues.status());
+    for (const kv::KeepRule& rule : all->rules) {
+      if (!CheckMayRead(view, origin, kv::PrefixRange(rule.prefix)).ok()) continue;
+      api::KeptPrefix* const kept = response->add_prefixes();
+      kept->set_prefix(rule.prefix);
+      kept->set_for_ms(static_cast<int64_t>(rule.for_ms));
+      kept->set_versions(static_cast<int64_t>(rule.versions));
+      WriteStart(kv::StartOf(rule, *queues), kept->mutable_start());
+    }
+    return {};
+  };
+  parts->scans->AddAfterRead(reply, std::make_unique<ShortScan<api::ListKeptResponse>>(
+                                        parts->context.get(), std::move(answer)));
 }
 
 }  // namespace
@@ -182,6 +233,9 @@ void AddHistory(const PartsPtr& parts, net::MethodTable* methods) {
                     Unary<api::ChangesRequest>(parts, {}, ListChanges));
   methods->AddUnary("/keel.api.History/RevisionAt",
                     Unary<api::RevisionAtRequest>(parts, {}, FindRevision));
+  methods->AddUnary("/keel.api.History/Keep",
+                    Unary<api::KeepRequest>(parts, {.access = Access::kRoot}, KeepHistory));
+  methods->AddUnary("/keel.api.History/ListKept", Unary<api::ListKeptRequest>(parts, {}, ListKept));
 }
 
 }  // namespace keel::server_api

@@ -61,6 +61,7 @@ namespace keel::server_api {
     "the cluster version can rise only by one, and only while all members run and support the " \
     "new one: keelctl status shows their versions")                                             \
   X(kBadSession, kInvalidArgument, "invalid session metadata")                                  \
+  X(kBadNote, kInvalidArgument, "a note must be UTF-8 text of at most 1024 bytes")              \
   X(kBadRequest, kInvalidArgument, "malformed request")
 
 // X(name, code, message): the errors of etcd's locks and elections, which have no prefix.

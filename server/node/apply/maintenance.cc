@@ -35,10 +35,12 @@ void MaintenanceLoop::Advance() {
 
 void MaintenanceLoop::StartCompaction() {
   if (has_compaction_ || is_stopped_) return;
-  const Compaction job{.target = options_.machine->view()->compacted(),
+  const auto view = options_.machine->view();
+  const Compaction job{.target = view->compacted(),
+                       .keep_rules = view->keep_rules_changed(),
                        .state = state_,
                        .matched_changes = options_.machine->changes()};
-  if (job.target <= freed_) return;
+  if (job.target <= freed_ && job.keep_rules == freed_by_rules_) return;
   has_compaction_ = true;
   options_.roles.pool->Post([this, job] {
     compaction_ = job;
@@ -59,6 +61,7 @@ void MaintenanceLoop::OnCompacted(const Compaction& job) {
   // A snapshot replaced the state during this job, so some steps worked on the old state.
   if (job.state != state_) return StartCompaction();
   freed_ = job.target;
+  freed_by_rules_ = job.keep_rules;
   for (CompactionWaiter& waiter : std::exchange(compaction_waiters_, {})) {
     if (waiter.target <= freed_) {
       std::move(waiter.done)(Status());

@@ -53,6 +53,7 @@ class MaintenanceLoop {
   // A job lasts until it has no work left.
   struct Compaction {
     Revision target;
+    Index keep_rules;              // new rules for kept history may let the job delete more
     uint64_t state = 0;            // the value of state_ at its start
     uint64_t matched_changes = 0;  // the steps have kept up with StateMachine::changes() up to here
   };
@@ -101,6 +102,7 @@ class MaintenanceLoop {
   bool has_cleanup_ = false;
   uint64_t state_ = 0;  // incremented when a snapshot replaces the state
   Revision freed_;
+  Index freed_by_rules_;
   std::vector<CompactionWaiter> compaction_waiters_;
   std::vector<OnceCallback<Status>> next_waiters_;     // for the next thorough cleanup
   std::vector<OnceCallback<Status>> current_waiters_;  // for the one that is running

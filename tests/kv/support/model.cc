@@ -443,6 +443,9 @@ Outcome Model::Apply(const Command& command, Term entry_term, uint64_t now_ms) {
       const auto kept = history_.upper_bound(compacted_);
       if (kept != history_.begin()) history_.erase(history_.begin(), std::prev(kept));
     }
+  } else if (const auto* keep = std::get_if<KeepHistoryOp>(&command.operation)) {
+    const bool was_kept = std::exchange(is_kept_, keep->versions != 0);
+    if (!was_kept && !is_kept_) outcome.error = KvError::kPrefixNotKept;
   } else if (const auto* grant = std::get_if<LeaseGrantOp>(&command.operation)) {
     if (!leases_.emplace(grant->id, grant->ttl_s).second) outcome.error = KvError::kLeaseExists;
     if (outcome.error == KvError::kNone) {

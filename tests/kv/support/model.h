@@ -64,6 +64,7 @@ class Model {
   std::map<LeaseId, uint64_t> leases_;
   Revision compacted_;
   bool has_compacted_ = false;
+  bool is_kept_ = false;  // random commands keep the history of only one prefix
 };
 
 }  // namespace keel::kv

@@ -191,8 +191,11 @@ Command RandomCommands::Next(const Hints& hints) {
     // etcd treats a compaction at revision 0 specially.
     const Revision at = prng_.OneIn(4) ? Revision() : NextRevision(hints);
     command.operation = CompactOp{.revision = at};
+  } else if (const LeaseId lease = AnyLease(); hints.revision.value() % 2 == 0) {
+    command.operation = LeaseCheckpointOp{.remainders = {{.id = lease, .remaining_s = 5}}};
   } else {
-    command.operation = LeaseCheckpointOp{.remainders = {{.id = AnyLease(), .remaining_s = 5}}};
+    // Kept history must change nothing for any other reader.
+    command.operation = KeepHistoryOp{.prefix = "a", .versions = hints.revision.value() % 3 * 10};
   }
   return command;
 }

@@ -7,15 +7,17 @@
 namespace keel {
 
 std::optional<uint64_t> ParseDurationNs(std::string_view text) {
-  // Go takes both the micro sign and the Greek letter.
-  constexpr std::array<std::pair<std::string_view, double>, 8> kUnits = {{{"ns", 1},
-                                                                          {"us", 1e3},
-                                                                          {"\u00b5s", 1e3},
-                                                                          {"\u03bcs", 1e3},
-                                                                          {"ms", 1e6},
-                                                                          {"s", 1e9},
-                                                                          {"m", 6e10},
-                                                                          {"h", 3.6e12}}};
+  // Go takes both the micro sign and the Greek letter, but neither days nor weeks.
+  constexpr std::array<std::pair<std::string_view, double>, 10> kUnits = {{{"ns", 1},
+                                                                           {"us", 1e3},
+                                                                           {"\u00b5s", 1e3},
+                                                                           {"\u03bcs", 1e3},
+                                                                           {"ms", 1e6},
+                                                                           {"s", 1e9},
+                                                                           {"m", 6e10},
+                                                                           {"h", 3.6e12},
+                                                                           {"d", 8.64e13},
+                                                                           {"w", 6.048e14}}};
   constexpr std::string_view kNumberCharacters = "0123456789.";
   if (text == "0") return 0;
   if (text.empty()) return std::nullopt;

@@ -4,6 +4,7 @@
 
 #include "base/schema_prefix.h"
 #include "schema/compiled_schema.h"
+#include "schema/yaml.h"
 
 namespace keel::schema {
 
@@ -18,10 +19,34 @@ Status DescribeViolation(const SchemaTarget& target, std::string_view key,
                          target.Describe() + ")");
 }
 
+std::optional<Violation> CheckJsonText(const Schema& schema, std::string_view text,
+                                       Budget* budget) {
+  budget->Spend(text.size() / 2);
+  const Result<Value> value = ParseJson(text);
+  if (value.ok()) return schema.Check(*value, budget);
+  return Violation{.rule = "#",
+                   .problem = "must be JSON: " + std::string(value.status().message())};
+}
+
+std::optional<Violation> CheckYamlText(const Schema& schema, std::string_view text,
+                                       Budget* budget) {
+  budget->Spend(2 * text.size());
+  Result<std::vector<Value>> documents = ParseYaml(text, {}, budget);
+  if (!documents.ok()) {
+    return Violation{.rule = "#",
+                     .problem = "must be YAML: " + std::string(documents.status().message())};
+  }
+  if (documents->empty()) documents->emplace_back();
+  for (const Value& document : *documents) {
+    if (auto violation = schema.Check(document, budget)) return violation;
+  }
+  return std::nullopt;
+}
+
 }  // namespace
 
 Result<SchemaTarget> SchemaTarget::FromKey(std::string_view key) {
-  for (const Scope scope : {Scope::kValues, Scope::kTree}) {
+  for (const Scope scope : {Scope::kValues, Scope::kYaml, Scope::kTree}) {
     SchemaTarget target{.scope = scope};
     if (!key.starts_with(target.Key())) continue;
     target.prefix = key.substr(target.Key().size());
@@ -43,7 +68,7 @@ std::string SchemaTarget::Key() const {
 }
 
 std::string_view SchemaTarget::ScopeName() const {
-  return scope == Scope::kTree ? "tree" : "values";
+  return scope == Scope::kTree ? "tree" : scope == Scope::kYaml ? "yaml" : "values";
 }
 
 std::string SchemaTarget::Describe() const {
@@ -51,14 +76,9 @@ std::string SchemaTarget::Describe() const {
 }
 
 Status PrefixSchema::CheckValue(const Entry& entry, Budget* budget) const {
-  budget->Spend(entry.value.size() / 2);
-  const Result<Value> value = ParseJson(entry.value);
-  std::optional<Violation> violation;
-  if (value.ok()) {
-    violation = schema.Check(*value, budget);
-  } else {
-    violation = {.rule = "#", .problem = "must be JSON: " + std::string(value.status().message())};
-  }
+  const std::optional<Violation> violation = target.scope == SchemaTarget::Scope::kYaml
+                                                 ? CheckYamlText(schema, entry.value, budget)
+                                                 : CheckJsonText(schema, entry.value, budget);
   return violation ? DescribeViolation(target, entry.key, violation->path, *violation) : Status();
 }
 

@@ -23,10 +23,11 @@ inline constexpr std::string_view kInvalidSchema = "invalid schema";
 struct SchemaTarget {
   enum class Scope : uint8_t {
     kValues,  // the value of each key is a JSON document
+    kYaml,    // the value of each key is YAML, and each of its documents is checked
     kTree,    // all keys together are one document; see tree.h
   };
 
-  // Reads the key of a schema: __keel/schemas/values/PREFIX or __keel/schemas/tree/PREFIX.
+  // Reads the key of a schema: __keel/schemas/SCOPE/PREFIX, with the scope values, yaml or tree.
   [[nodiscard]] static Result<SchemaTarget> FromKey(std::string_view key);
   [[nodiscard]] std::string Key() const;
   [[nodiscard]] std::string_view ScopeName() const;

@@ -55,6 +55,15 @@ class Schema {
   // JSON.
   [[nodiscard]] Value ChooseTypes(Value tree, Budget* budget) const;
 
+  // A name that the schema uses as a keyword, but that is none. The standard says to ignore it.
+  struct UnknownKeyword {
+    std::string location;  // "#/properties/port"
+    std::string name;
+  };
+  [[nodiscard]] std::vector<UnknownKeyword> FindUnknownKeywords() const;
+  [[nodiscard]] static std::vector<std::string_view> ListKeywords();
+  [[nodiscard]] bool has_rules() const;
+
   // Estimates the memory that the schema may take. Patterns grow while they are used.
   [[nodiscard]] size_t memory_bytes_max() const;
 

@@ -94,6 +94,27 @@ constexpr KeywordRow kKeywords[] = {
 };
 constexpr std::string_view kUnsupportedKeywords[] = {"unevaluatedProperties", "unevaluatedItems",
                                                      "$dynamicRef", "$recursiveRef"};
+// These check nothing.
+constexpr std::string_view kAnnotations[] = {"$schema",
+                                             "$id",
+                                             "id",
+                                             "$anchor",
+                                             "$dynamicAnchor",
+                                             "$recursiveAnchor",
+                                             "$vocabulary",
+                                             "$comment",
+                                             "$defs",
+                                             "definitions",
+                                             "title",
+                                             "description",
+                                             "default",
+                                             "examples",
+                                             "deprecated",
+                                             "readOnly",
+                                             "writeOnly",
+                                             "contentEncoding",
+                                             "contentMediaType",
+                                             "contentSchema"};
 constexpr std::string_view kTypeNames[] = {"null",   "boolean", "integer", "number",
                                            "string", "array",   "object"};
 
@@ -378,6 +399,27 @@ Result<Schema> Schema::Compile(std::string_view json, Budget* budget) {
   schema.compiled_ = compiled;
   return schema;
 }
+
+std::vector<std::string_view> Schema::ListKeywords() {
+  std::vector<std::string_view> names(std::begin(kAnnotations), std::end(kAnnotations));
+  for (const KeywordRow& row : kKeywords) names.push_back(row.name);
+  return names;
+}
+
+std::vector<Schema::UnknownKeyword> Schema::FindUnknownKeywords() const {
+  const std::vector<std::string_view> known = ListKeywords();
+  std::vector<UnknownKeyword> unknown;
+  for (const Subschema& subschema : compiled_->subschemas) {
+    for (const Member& member : subschema.source->members) {
+      // By convention, names that begin with x- are meant for other tools.
+      if (member.name.starts_with("x-") || std::ranges::count(known, member.name) != 0) continue;
+      unknown.push_back({subschema.location, member.name});
+    }
+  }
+  return unknown;
+}
+
+bool Schema::has_rules() const { return !compiled_->subschemas.front().rules.empty(); }
 
 size_t Schema::memory_bytes_max() const { return compiled_->memory_bytes_max; }
 

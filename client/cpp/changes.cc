@@ -46,21 +46,15 @@ Txn GuardedTxn(std::span<const Change> changes, std::span<const KeyValue> unchan
   return txn;
 }
 
-// A server limits the sum of the operations of a transaction and of one that is nested in it. So a
-// square of nested transactions holds far more changes than a list.
 Txn SquareTxn(std::span<const Change> changes, OnConflict on_conflict) {
-  const auto side = static_cast<size_t>(std::ceil(std::sqrt(changes.size())));
-  Txn square;
-  for (size_t begin = 0; begin < changes.size(); begin += side) {
-    Txn row;
-    for (const Change& change : changes.subspan(begin, std::min(side, changes.size() - begin))) {
-      row.Then(on_conflict == OnConflict::kSkip
-                   ? Txn::Step(GuardedTxn({&change, 1}))
-                   : WriteStep(change, /*previous=*/on_conflict == OnConflict::kOverwrite));
-    }
-    square.Then(std::move(row));
+  std::vector<Txn::Step> steps;
+  steps.reserve(changes.size());
+  for (const Change& change : changes) {
+    steps.push_back(on_conflict == OnConflict::kSkip
+                        ? Txn::Step(GuardedTxn({&change, 1}))
+                        : WriteStep(change, /*previous=*/on_conflict == OnConflict::kOverwrite));
   }
-  return square;
+  return NestSteps(std::move(steps));
 }
 
 // Collects the answers of all operations that are not transactions, in their order.
@@ -152,6 +146,20 @@ std::vector<Change> DiffKeys(std::vector<KeyValue> before, std::vector<KeyValue>
     if (!change.IsEmpty()) changes.push_back(std::move(change));
   }
   return changes;
+}
+
+// A server limits the sum of the operations of a transaction and of one that is nested in it. So a
+// square of nested transactions holds far more steps than a list.
+Txn NestSteps(std::vector<Txn::Step> steps) {
+  const auto side = static_cast<size_t>(std::ceil(std::sqrt(steps.size())));
+  Txn square;
+  for (size_t begin = 0; begin < steps.size(); begin += side) {
+    Txn row;
+    for (size_t i = begin; i < std::min(begin + side, steps.size()); ++i)
+      row.Then(std::move(steps[i]));
+    square.Then(std::move(row));
+  }
+  return square;
 }
 
 WriteReport WriteChanges(const Kv& kv, std::span<const Change> changes,

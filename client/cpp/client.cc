@@ -2,6 +2,7 @@
 
 #include "client/cpp/core/dispatcher.h"
 #include "net/io/asio_io.h"
+#include "net/transport/grpc_wire.h"
 
 namespace keel::client {
 
@@ -30,7 +31,9 @@ View::View(const Client* client, ViewOptions options)
       prefix(client->core()->options().prefix + options.prefix),
       timeout(options.timeout.value_or(core->options().timeout)),
       read(options.read.value_or(core->options().read)),
-      target(std::move(options.target)) {}
+      target(std::move(options.target)) {
+  if (!options.note.empty()) metadata.emplace_back("keel-note", net::PercentEncode(options.note));
+}
 
 void Operation::Cancel() const {
   if (instead != nullptr) return instead->CancelOperation();

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <deque>
 #include <iterator>
+#include <map>
 #include <set>
 #include <string_view>
 
@@ -19,6 +20,8 @@ namespace {
 constexpr Method kListChanges{
     .path = "/keel.api.History/Changes", .retry = Retry::kRead, .length = Length::kLong};
 constexpr Method kRevisionAt{.path = "/keel.api.History/RevisionAt", .retry = Retry::kRead};
+constexpr Method kKeepHistory{.path = "/keel.api.History/Keep", .retry = Retry::kOnce};
+constexpr Method kListKept{.path = "/keel.api.History/ListKept", .retry = Retry::kRead};
 constexpr uint64_t kDiffPageKeys = 1'000;
 
 template <class Answer>
@@ -61,7 +64,8 @@ HistoryPage ToPage(std::string_view prefix, api::ChangesResponse* from) {
     RemovePrefix(prefix, &change);
     page.entries.push_back({.origin = {.revision = ToRevision(found.revision()),
                                        .time_ms = static_cast<uint64_t>(found.time_ms()),
-                                       .user = found.user()},
+                                       .user = found.user(),
+                                       .note = found.note()},
                             .change = std::move(change)});
   }
   return page;
@@ -148,6 +152,11 @@ Operation History::StartFindRevision(FindRevisionRequest request,
                                      Done<Result<FindRevisionResult>> done) const {
   api::RevisionAtRequest message;
   message.set_time_ms(static_cast<int64_t>(std::min<uint64_t>(request.time_ms, INT64_MAX)));
+  if (request.range.has_value()) {
+    KeyRange range = WithPrefix(view_.prefix, *request.range);
+    message.set_key(std::move(range.begin));
+    message.set_range_end(std::move(range.end));
+  }
   return StartCall<api::RevisionAtResponse>(view_, kRevisionAt, Route::Of(ReadMode::kLinearizable),
                                             message, ExplainUnimplemented(std::move(done)),
                                             [](api::RevisionAtResponse* response) {
@@ -156,6 +165,35 @@ Operation History::StartFindRevision(FindRevisionRequest request,
                                                   .revision = ToRevision(response->revision()),
                                                   .start = ToOrigin(response->start())});
                                             });
+}
+
+Operation History::StartKeep(KeepRequest request, Done<Result<Header>> done) const {
+  api::KeepRequest message;
+  message.set_prefix(view_.prefix + request.prefix);
+  message.set_for_ms(request.age.count());
+  message.set_versions(static_cast<int64_t>(std::min<uint64_t>(request.versions, INT64_MAX)));
+  return StartCall<api::KeepResponse>(
+      view_, kKeepHistory, Route::Of(ReadMode::kLinearizable), message,
+      ExplainUnimplemented(std::move(done)),
+      [](api::KeepResponse* response) { return Result<Header>(ToHeader(response->header())); });
+}
+
+Operation History::StartListKept(ListKeptRequest /*request*/,
+                                 Done<Result<std::vector<KeptPrefix>>> done) const {
+  return StartCall<api::ListKeptResponse>(
+      view_, kListKept, Route::Of(ReadMode::kLinearizable), api::ListKeptRequest(),
+      ExplainUnimplemented(std::move(done)),
+      [prefix = view_.prefix](api::ListKeptResponse* response) {
+        std::vector<KeptPrefix> all;
+        for (const api::KeptPrefix& kept : response->prefixes()) {
+          if (!kept.prefix().starts_with(prefix)) continue;
+          all.push_back({.limits = {.prefix = kept.prefix().substr(prefix.size()),
+                                    .age = Milliseconds(kept.for_ms()),
+                                    .versions = static_cast<uint64_t>(kept.versions())},
+                         .start = ToOrigin(kept.start())});
+        }
+        return Result<std::vector<KeptPrefix>>(std::move(all));
+      });
 }
 
 Kv History::MakeKv() const {
@@ -175,23 +213,25 @@ Result<Revision> History::ReadCurrentRevision(const KeyRange& range) const {
   return got.header.revision;
 }
 
-Result<Revision> History::Resolve(const Moment& moment) const {
+Result<Revision> History::Resolve(const Moment& moment,
+                                  const std::optional<KeyRange>& range) const {
   if (!moment.revision.IsNone()) return moment.revision;
   KEEL_ASSIGN_OR_RETURN(const FindRevisionResult found,
-                        FindRevision({.time_ms = moment.time_ms.value_or(UINT64_MAX)}));
+                        FindRevision({moment.time_ms.value_or(UINT64_MAX), range}));
   if (!moment.time_ms.has_value()) return found.header.revision;
   if (!found.revision.IsNone()) return found.revision;
   if (options_.archive != nullptr) return options_.archive->FindRevision(*moment.time_ms);
   return OutOfRange(FormatTimestamp(*moment.time_ms) + " is before the kept history");
 }
 
-Result<Revision> History::ResolveBefore(const Moment& moment, Revision now) const {
+Result<Revision> History::ResolveBefore(const Moment& moment, const KeyRange& range,
+                                        Revision now) const {
   if (moment.revision > now) {
     return InvalidArgument("revision " + std::to_string(moment.revision.value()) +
                            " does not exist yet: the newest one is " + std::to_string(now.value()));
   }
   if (moment.revision.IsNone() && !moment.time_ms.has_value()) return now;
-  KEEL_ASSIGN_OR_RETURN(const Revision revision, Resolve(moment));
+  KEEL_ASSIGN_OR_RETURN(const Revision revision, Resolve(moment, range));
   return std::min(revision, now);
 }
 
@@ -228,9 +268,42 @@ Result<Origin> History::VisitChanges(HistoryRequest request, const Archive::Visi
   });
 }
 
-// Only the differences stay in memory, so the range may be large.
 Result<std::vector<Change>> History::DiffRevisions(const KeyRange& range, Revision from,
                                                    Revision to) const {
+  Result<std::vector<Change>> by_states = DiffStates(range, from, to);
+  if (by_states.status().code() != Code::kOutOfRange) return by_states;
+  // No read can see a compacted revision, but the changes under a kept prefix lead there.
+  Result<std::vector<Change>> summed = SumChanges(range, from, to);
+  const Code code = summed.status().code();
+  return code == Code::kOutOfRange || code == Code::kUnimplemented ? by_states : summed;
+}
+
+Result<std::vector<Change>> History::SumChanges(const KeyRange& range, Revision from,
+                                                Revision to) const {
+  const auto [older, newer] = std::minmax(from, to);
+  HistoryRequest request{.range = range, .revision_min = older.Next(), .revision_max = newer};
+  std::map<std::string, Change> by_key;
+  do {
+    KEEL_ASSIGN_OR_RETURN(HistoryPage page, ListChanges(request));
+    KEEL_RETURN_IF_ERROR(ReportRead(page.entries.size()));
+    if (page.start.revision > older) return OutOfRange("the kept history begins later");
+    for (HistoryEntry& entry : page.entries) {
+      Change& sum = by_key.try_emplace(entry.change.key, entry.change).first->second;
+      sum.before = std::move(entry.change.before);
+    }
+    request.page_token = std::move(page.next_page_token);
+  } while (!request.page_token.empty());
+  std::vector<Change> changes;
+  for (auto& [key, sum] : by_key) {
+    if (to < from) std::swap(sum.before, sum.after);
+    if (!sum.IsEmpty()) changes.push_back(std::move(sum));
+  }
+  return changes;
+}
+
+// Only the differences stay in memory, so the range may be large.
+Result<std::vector<Change>> History::DiffStates(const KeyRange& range, Revision from,
+                                                Revision to) const {
   std::vector<Change> changes;
   StateReader before(this, range, from);
   StateReader after(this, range, to);
@@ -249,8 +322,8 @@ Result<std::vector<Change>> History::DiffRevisions(const KeyRange& range, Revisi
 Result<DiffResult> History::Diff(const DiffRequest& request) const {
   KEEL_ASSIGN_OR_RETURN(const Revision now, ReadCurrentRevision(request.range));
   DiffResult result;
-  KEEL_ASSIGN_OR_RETURN(result.from, ResolveBefore(request.from, now));
-  KEEL_ASSIGN_OR_RETURN(result.to, ResolveBefore(request.to, now));
+  KEEL_ASSIGN_OR_RETURN(result.from, ResolveBefore(request.from, request.range, now));
+  KEEL_ASSIGN_OR_RETURN(result.to, ResolveBefore(request.to, request.range, now));
   KEEL_ASSIGN_OR_RETURN(result.changes, DiffRevisions(request.range, result.from, result.to));
   return result;
 }

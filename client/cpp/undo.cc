@@ -169,8 +169,8 @@ Status History::SkipProtectedKeys(UndoPlan* plan) const {
 Result<UndoPlan> History::PlanUndo(const UndoRequest& request) const {
   UndoPlan plan{.range = request.range, .force = request.force};
   KEEL_ASSIGN_OR_RETURN(plan.read_at, ReadCurrentRevision(request.range));
-  KEEL_ASSIGN_OR_RETURN(plan.to, ResolveBefore(request.to, plan.read_at));
-  KEEL_ASSIGN_OR_RETURN(plan.until, ResolveBefore(request.until, plan.read_at));
+  KEEL_ASSIGN_OR_RETURN(plan.to, ResolveBefore(request.to, plan.range, plan.read_at));
+  KEEL_ASSIGN_OR_RETURN(plan.until, ResolveBefore(request.until, plan.range, plan.read_at));
   if (plan.until < plan.to) {
     return InvalidArgument("the changes to undo end at revision " +
                            std::to_string(plan.until.value()) + ", before they begin at " +

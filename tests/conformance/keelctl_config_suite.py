@@ -217,6 +217,24 @@ def schemas_refuse_broken_writes_of_etcdctl_at_every_member(cluster):
 
 
 @SUITE.case(nodes=1)
+def yaml_values_are_checked_and_useless_schemas_get_a_warning(cluster):
+    schema = write(cluster, "schema.json", SCHEMA)
+    run(cluster, "put", "docs/a", yaml.safe_dump(CONFIG))
+    fails(keelctl(cluster, "schema", "set", "docs/", schema), "add --yaml")
+    equal(keelctl(cluster, "schema", "set", "docs/", schema, "--yaml").stderr, "")
+    contains(run(cluster, "schema", "list"), "yaml")
+    fails(cluster.etcdctl("put", "docs/a", "db:\n  host: h\n  port: 70000"), '"docs/a" at /db/port must be at most 65535')
+    fails(cluster.etcdctl("put", "docs/a", "db: ["), "must be YAML")
+    run(cluster, "put", "docs/a", "db:\n  host: h\n  port: 1")
+    run(cluster, "schema", "remove", "docs/")
+    run(cluster, "put", "docs/a", "db: [")
+    misspelled = write(cluster, "misspelled.json", {"properties": {"port": {"maximun": 1}}})
+    contains(keelctl(cluster, "schema", "set", "x/", misspelled).stderr, '"maximun" at #/properties/port is not a keyword')
+    contains(keelctl(cluster, "schema", "set", "x/", misspelled).stderr, 'did you mean "maximum"?')
+    contains(keelctl(cluster, "schema", "set", "x/", write(cluster, "config.json", CONFIG)).stderr, "has no rule")
+
+
+@SUITE.case(nodes=1)
 def an_export_with_schemas_can_be_imported(cluster):
     config = {f"k{key}": key for key in range(250)}
     equal(apply(cluster, "app/", config).returncode, 0)

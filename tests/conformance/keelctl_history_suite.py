@@ -144,7 +144,7 @@ def an_undo_asks_and_is_one_revision_that_watchers_see(cluster):
     fails(cluster, CODES["error"], "nothing was written", *undo, "--force", stdin="\n")
     fails(cluster, CODES["feature"], "not supported", *undo, "--yes", "-w", "table")
     fails(cluster, CODES["feature"], "use --to-revision", "undo", "--prefix=app/", "--to-time=1790000000", "--yes")
-    fails(cluster, CODES["arguments"], "either --prefix", "undo", "--to-revision=1", "--yes")
+    fails(cluster, CODES["arguments"], "undo takes one key", "undo", "--to-revision=1", "--yes")
     watch = cluster.start_client(KEELCTL, "watch", "--prefix", "app", f"--rev={int(bad) + 1}")
     try:
         contains(run(cluster, *undo, stdin="y\n"), f"Restored 3 keys as revision {int(bad) + 1}.")
@@ -286,6 +286,82 @@ def users_see_who_changed_only_the_keys_that_they_may_read(cluster):
     for arguments in (["history", "secret"], ["history", ""], ["diff", "", "--from=1", "--to", good],
                       ["undo", "--prefix=secret", "--to-revision=1", "--dry-run"]):
         fails(cluster, CODES["error"], "permission denied", *arguments, archive, *user)
+
+
+@SUITE.case
+def undo_takes_a_word_that_ends_in_a_slash_for_a_prefix(cluster):
+    good = put(cluster, "app/k", "1")
+    put(cluster, "app/k", "2")
+    fails(cluster, CODES["arguments"], "end a prefix with /", "undo", "app", "--to-revision", good, "--yes")
+    run(cluster, "undo", "app/", "--to-revision", good, "--yes")
+    equal(contents(cluster, "app/"), {"app/k": "1"})
+
+
+@SUITE.case(make=SteadyAuthCluster, nodes=1, starts=False)
+def a_kept_prefix_outlasts_a_compaction_a_restart_and_restores(cluster):
+    archive, snapshot = cluster.directory / "archive", cluster.directory / "saved.keel"
+    archive.mkdir()
+    cluster.start(f"--archive={archive}", "--archive-interval=20ms")
+    member = cluster.members[0]
+    root, user = client_flags(cluster, client="root"), [f"--user={USER}:{PASSWORD}"]
+    put(cluster, "app/gone", "x", *user)
+    good = put(cluster, "app/limit", "5" * 2000, *root)
+    fails(cluster, CODES["error"], "permission denied", "history", "keep", "app/", "--for=365d", *user)
+    contains(run(cluster, "history", "keep", "app/", "--for=365d", *root), "365d")
+    put(cluster, "app/limit", "6" * 2000, "-m", " raise the 上限 by 100% ", *user)
+    run(cluster, "del", "app/gone", *user)
+    run(cluster, "compaction", "--physical", put(cluster, "other", "x", *root), *root)
+    run(cluster, "defrag", *root)
+    run(cluster, "snapshot", "save", str(snapshot), *root)
+    wait_for("the archive has the writes", lambda: keelctl(cluster, "history", "other", f"--archive={archive}", *root).stdout)
+
+    def check_history():
+        fails(cluster, CODES["error"], "has been compacted", "get", "app/limit", "--rev", good, *user)
+        changes = as_json(cluster, "history", "app/", *user)["changes"]
+        equal([(one["user"], one.get("note")) for one in changes],
+              [(USER, None), (USER, " raise the 上限 by 100% "), ("root", None), (USER, None)])
+        wanted = [("app/gone", "x", None), ("app/limit", "5" * 2000, "6" * 2000)]
+        equal(summary(as_json(cluster, "diff", "app/", "--from", changes[2]["time"], *user)["changes"]), wanted)
+
+    def restore(*command):
+        member.kill()
+        shutil.rmtree(member.data_dir)
+        run_restore = [KEELCTL, *command, f"--name={member.name}", f"--data-dir={member.data_dir}", f"--initial-cluster={cluster.initial}"]
+        subprocess.run(run_restore, check=True, capture_output=True, timeout=120, env=ENVIRONMENT)
+
+    for step in (member.kill, lambda: restore("restore", f"--archive={archive}", "--latest"), lambda: restore("snapshot", "restore", str(snapshot))):
+        step()
+        member.start()
+        cluster.wait_healthy()
+        check_history()
+    contains(run(cluster, "undo", "app/", "--to-revision", good, "--yes", "-m", "too high", *user), f"by {USER}: ")
+    equal(run(cluster, "get", "app/", "--prefix", "--print-value-only", *user), "x\n" + "5" * 2000 + "\n")
+    contains(run(cluster, "history", "app/", "--limit=1", *user), f"by {USER}: too high")
+
+
+@SUITE.case
+def limits_of_kept_history_are_lowered_only_after_a_question(cluster):
+    config = cluster.directory / "app.yaml"
+    config.write_text("k: 0")
+    contains(keelctl(cluster, "apply", "-f", str(config), "--prefix=app/").stderr, "--keep-history 365d")
+    config.write_text("k: 1")
+    equal(keelctl(cluster, "apply", "-f", str(config), "--prefix=app/", "--keep-history=7d", "-m", "one").stderr, "")
+    equal([(one["prefix"], one["for_ms"]) for one in as_json(cluster, "history", "keep")], [("app/", 7 * 86_400_000)])
+    contains(run(cluster, "history", "app/"), ": one\n")
+    for value in "2345":
+        last = put(cluster, "app/k", value)
+    run(cluster, "compaction", "--physical", last)
+    fails(cluster, CODES["error"], 'overlaps "app/"', "history", "keep", "app/db/", "--versions=1")
+    fails(cluster, CODES["error"], "add --yes", "history", "keep", "app/", "--versions=2", stdin="")
+    equal(len(history(cluster, "app/")), 6)
+    run(cluster, "history", "keep", "app/", "--versions=2", "--yes")
+    wait_for("older changes are deleted", lambda: history(cluster, "app/") == [("app/k", "4", "5"), ("app/k", "3", "4")])
+    fails(cluster, CODES["error"], f"begins at revision {int(last) - 2}", "undo", "app/", "--to-revision=2", "--yes")
+    run(cluster, "history", "keep", "app/", "--off", "--yes")
+    equal(history(cluster, "app/"), [])
+    for wrong in (["app/"], ["--for=1d"], ["app/", "--for=1d", "--off"], ["app/", "--versions=-1"]):
+        fails(cluster, CODES["arguments"], "--for 365d", "history", "keep", *wrong)
+    fails(cluster, CODES["arguments"], "1024 bytes", "put", "k", "v", "-m", "x" * 1025)
 
 
 def with_etcd_revisions_work_and_times_need_keel(cluster):

@@ -68,7 +68,7 @@ const Example kExamples[] = {
     {"archive", "s3://bucket/a", "gs://bucket/a"},
     {"archive-key-file", "/k"},
     {"archive-interval", "1s", "0"},
-    {"archive-base-interval", "0", "1d"},
+    {"archive-base-interval", "0", "1 day"},
     {"archive-retention", "0", "24"},
     {"archive-daily-bases", "0", "-1"},
     {"archive-rehearsal-interval", "0", "24"},

@@ -38,6 +38,49 @@ std::string Repeat(const std::string& text, size_t count) {
   return out;
 }
 
+std::string YamlError(const std::string& json, const std::string& value) {
+  return ErrorOf(json, SchemaTarget::Scope::kYaml, {{"k", value}});
+}
+
+TEST(Schema, ChecksEachDocumentOfAYamlValue) {
+  const std::string schema = R"({"type":"object","properties":{"port":{"maximum":99}}})";
+  EXPECT_EQ(YamlError(schema, "base: &a {port: 1}\n<<: *a\n---\nport: 99"), "");
+  EXPECT_EQ(YamlError(schema, R"({"port": 3})"), "");
+  EXPECT_THAT(YamlError(schema, "port: 1\n---\nport: 100"),
+              HasSubstr("at /port must be at most 99"));
+  EXPECT_THAT(YamlError(schema, "# nothing"), HasSubstr("must be of type"));
+  EXPECT_THAT(YamlError(schema, "a: 1\n b: 2"), HasSubstr("must be YAML: line 2"));
+}
+
+TEST(Schema, RefusesYamlThatWouldTakeLongToRead) {
+  std::string doubling = "a0: &a0 [x]\n";
+  for (int i = 1; i < 40; ++i) {
+    const std::string before = "*a" + std::to_string(i - 1);
+    doubling += "a" + std::to_string(i) + ": &a" + std::to_string(i) + " [" + before + ", " +
+                before + "]\n";
+  }
+  EXPECT_THAT(YamlError("{}", doubling), HasSubstr("aliases expand"));
+  EXPECT_THAT(YamlError("{}", Repeat("[", 1'000'000)), HasSubstr("nesting"));
+  EXPECT_THAT(YamlError("{}", Repeat("---\n", 300'000)), HasSubstr("too many values"));
+  EXPECT_THAT(YamlError("{}", Repeat("%TAG !a! b\n", 17) + "--- 1"), HasSubstr("%TAG"));
+  EXPECT_THAT(
+      YamlError("{}", "%TAG !a! tag:yaml.org,2002:" + Repeat("x", 99) + "\n--- {!a!b c: 1}"),
+      HasSubstr("not supported"));
+}
+
+TEST(Schema, FindsNamesThatAreNoKeywords) {
+  Budget budget;
+  const Schema schema =
+      Schema::Compile(
+          R"({"title":"t","x-own":1,"properties":{"maximun":{"maximun":1,"default":{"a":1}}}})",
+          &budget)
+          .value();
+  ASSERT_EQ(schema.FindUnknownKeywords().size(), 1U);
+  EXPECT_EQ(schema.FindUnknownKeywords()[0].location, "#/properties/maximun");
+  EXPECT_TRUE(schema.has_rules());
+  EXPECT_FALSE(Schema::Compile(R"({"db":{"port":1}})", &budget).value().has_rules());
+}
+
 TEST(Schema, PassesTheOfficialTestSuite) {
   size_t passed = 0;
   for (const std::string draft : {"4", "6", "7"}) {

@@ -1,9 +1,8 @@
 # keelctl, the command line. Its code is a library, so that tests can use it.
 file(GLOB_RECURSE sources RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS *.cc)
 list(REMOVE_ITEM sources main.cc)
-find_library(KEEL_LIBYAML yaml REQUIRED)
 find_library(KEEL_TOML tomlplusplus REQUIRED)
-keel_library(keelctl_lib LINKS ${KEEL_LIBYAML} ${KEEL_TOML}
+keel_library(keelctl_lib LINKS ${KEEL_TOML}
              DEPS keel_client schema net api kv base_fs base_process archive_history backup backup_s3 restore etcd_restore stopped_member
              SOURCES ${sources})
 target_compile_definitions(keelctl_lib PRIVATE KEEL_VERSION="${PROJECT_VERSION}")

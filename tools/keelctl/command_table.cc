@@ -7,6 +7,7 @@
 #include "tools/keelctl/cli/config_flags.h"
 #include "tools/keelctl/cli/history_flags.h"
 #include "tools/keelctl/cli/key_help.h"
+#include "tools/keelctl/cli/rollout_flags.h"
 #include "tools/keelctl/cli/service_flags.h"
 #include "tools/keelctl/cli/standby_flags.h"
 #include "tools/keelctl/commands/all.h"
@@ -17,8 +18,10 @@ namespace {
 
 using Kind = FlagKind;
 
-constexpr std::array<Flag, 1> kTxnFlags = {
-    {{"interactive", 'i', Kind::kSwitch, "false", "prompt for each of the three lists"}}};
+constexpr std::array<Flag, 1> kNoteFlags = {kNoteFlag};
+constexpr std::array<Flag, 2> kTxnFlags = {
+    {{"interactive", 'i', Kind::kSwitch, "false", "prompt for each of the three lists"},
+     kNoteFlag}};
 constexpr std::array<Flag, 5> kWatchFlags = {{
     {"interactive", 'i', Kind::kSwitch, "false", "read what to watch from standard input"},
     {"prefix", 0, Kind::kSwitch, "false", "watch all keys that begin with the key"},
@@ -190,12 +193,9 @@ constexpr auto kCommands = std::to_array<Command>({
      kStatsFlags, RunStats},
     {"plan", "[options]", "Forecasts disk, memory and network, and when a disk will be full",
      kPlanDetails, kPlanFlags, RunPlan},
-    {"edit",
-     "<key>",
-     "Opens a value in $EDITOR and writes it back",
+    {"edit", "<key>", "Opens a value in $EDITOR and writes it back",
      "The value is written only if no other client has changed the key in the meantime.\n",
-     {},
-     RunEdit},
+     kNoteFlags, RunEdit},
     {"shell",
      "",
      "Starts a prompt for all commands, with history and completion of keys",
@@ -218,10 +218,12 @@ constexpr auto kCommands = std::to_array<Command>({
      "Shows changes of keys as they happen", kWatchDetails, kWatchFlags, RunWatch},
     {"history", "[options] <key or prefix>", "Shows who changed keys, when, and how",
      kHistoryDetails, kHistoryFlags, RunHistory},
+    {"history keep", "[<prefix> --for <duration> | --versions <number> | --off]",
+     "Keeps the history of a prefix beyond compactions", kKeepDetails, kKeepFlags, RunHistoryKeep},
     {"diff", "<prefix> --from <moment> [--to <moment>] [options]",
      "Shows how the keys under a prefix differ between two moments", kDiffDetails, kDiffFlags,
      RunDiff},
-    {"undo", "--prefix <prefix> | <key>  --to-time <time> | --to-revision <revision> [options]",
+    {"undo", "<key or prefix> --to-time <time> | --to-revision <revision> [options]",
      "Brings back the old contents of keys, after a preview", kUndoDetails, kUndoFlags, RunUndo},
     {"compaction", "[options] <revision>", "Compacts the history before a revision", "",
      kCompactionFlags, RunCompaction},
@@ -230,6 +232,32 @@ constexpr auto kCommands = std::to_array<Command>({
     {"render", "[options] <template>[:<destination>]... [-- program]",
      "Keeps files and a program's environment in step with keys", kRenderDetails, kRenderFlags,
      RunRender},
+    {"rollout start", "--prefix <prefix> -f <file> | --draft <id> [options]",
+     "Gives a candidate for a config to some instances", kRolloutStartDetails, kRolloutStartFlags,
+     RunRolloutStart},
+    {"rollout status", "[--prefix <prefix>]",
+     "Shows releases and drafts, and how the instances take them", "", kRolloutPrefixFlags,
+     RunRolloutStatus},
+    {"rollout widen", "--prefix <prefix> [options]", "Gives the candidate to more instances", "",
+     kRolloutWidenFlags, RunRolloutWiden},
+    {"rollout promote", "--prefix <prefix> [options]",
+     "Makes the candidate the config of all instances", "", kRolloutPromoteFlags,
+     RunRolloutPromote},
+    {"rollout abort", "--prefix <prefix> [options]", "Ends a release, and takes the candidate back",
+     "", kRolloutAbortFlags, RunRolloutAbort},
+    {"rollout propose", "--prefix <prefix> -f <file> [options]",
+     "Writes a draft, which a releaser can start", "", kRolloutProposeFlags, RunRolloutPropose},
+    {"rollout withdraw", "--prefix <prefix>", "Deletes a draft", "", kRolloutPrefixFlags,
+     RunRolloutWithdraw},
+    {"rollout roles", "--prefix <prefix>",
+     "Creates the roles of proposers, releasers and instances", kRolloutRolesDetails,
+     kRolloutPrefixFlags, RunRolloutRoles},
+    {"instances",
+     "[prefix]",
+     "Shows which instance runs which version of a config",
+     "",
+     {},
+     RunInstances},
     {"schema set", "[options] <prefix> <file>", "Sets the JSON Schema of a prefix",
      kSchemaSetDetails, kSchemaSetFlags, RunSchemaSet},
     {"schema show", "<prefix>", "Prints the schema of a prefix", "", {}, RunSchemaShow},
@@ -421,6 +449,7 @@ constexpr auto kCommands = std::to_array<Command>({
 });
 
 constexpr auto kGroups = std::to_array<Group>({
+    {"rollout", "Staged releases of config"},
     {"schema", "JSON Schemas, which keep broken config out of a prefix"},
     {"lease", "Lease related commands"},
     {"member", "Membership related commands"},

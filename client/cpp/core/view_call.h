@@ -38,6 +38,7 @@ Operation StartCall(const View& view, const Method& method, Route route,
                             .retry_without_session = method.retry_without_session,
                             .timeout_us = ToTimeoutUs(view.timeout),
                             .length = method.length,
+                            .metadata = view.metadata,
                             .done = [done = std::move(done), decode = std::move(decode),
                                      retry = method.retry](Result<std::string> answer) mutable {
                               if (!answer.ok()) return done(answer.status());

@@ -42,7 +42,12 @@ bool HasLabel(const Instance& instance, const Labels::value_type& label) {
 }  // namespace
 
 std::string ConfigVersion(const ConfigValues& values) {
-  constexpr size_t kVersionBytes = 6;
+  constexpr size_t kVersionDigits = 12;
+  return ConfigFingerprint(values).substr(0, kVersionDigits);
+}
+
+std::string ConfigFingerprint(const ConfigValues& values) {
+  constexpr size_t kFingerprintBytes = 16;
   std::string hashed;
   for (const auto& [name, value] : values) {
     if (name.empty()) continue;
@@ -50,7 +55,7 @@ std::string ConfigVersion(const ConfigValues& values) {
     hashed.append(std::to_string(value.size())).append(":").append(value);
   }
   const auto digest = Sha256Of(hashed);
-  return Hex({reinterpret_cast<const char*>(digest.data()), kVersionBytes});
+  return Hex({reinterpret_cast<const char*>(digest.data()), kFingerprintBytes});
 }
 
 Status CheckConfigPrefix(std::string_view prefix) {

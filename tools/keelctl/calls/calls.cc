@@ -8,6 +8,7 @@
 #include "base/mutex.h"
 #include "keel/raw.h"
 #include "net/io/url.h"
+#include "net/transport/grpc_wire.h"
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/calls/methods.h"
 #include "tools/keelctl/text/units.h"
@@ -49,6 +50,13 @@ client::Options ToClientOptions(const CallsOptions& options) {
   return out;
 }
 
+std::unique_ptr<client::Client> MakeClientWithSession(const CallsOptions& options) {
+  client::Options out = ToClientOptions(options);
+  out.balance = client::Balance::kPickFirst;
+  const interrupt::BlockedSignals blocked;
+  return std::make_unique<client::Client>(std::move(out));
+}
+
 Calls::Calls(CallsOptions options)
     : options_(std::move(options)), client_([this] {
         client::Options out = ToClientOptions(options_);
@@ -78,6 +86,8 @@ void Calls::Start(const std::string& endpoint, std::string_view method, std::str
   if (method == method::kStatus || method == method::kMemberList) {
     options.metadata.emplace_back("keel-old-state", "true");
   }
+  if (!options_.note.empty())
+    options.metadata.emplace_back("keel-note", net::PercentEncode(options_.note));
   client::StartRaw(*client_, std::string(method), std::move(request), options, std::move(done));
 }
 

@@ -42,6 +42,7 @@ struct CallsOptions {
   std::string password;
   // Keel's own transactions go through a session, so they are repeated after a failure.
   bool exactly_once = false;
+  std::string note;  // for the history
 };
 
 // Parses "host:port", with or without a scheme. An endpoint without a scheme uses TLS if
@@ -49,6 +50,8 @@ struct CallsOptions {
 [[nodiscard]] Result<net::Address> ParseEndpoint(
     const std::string& endpoint, net::Address::Tls default_tls = net::Address::Tls::kOff);
 [[nodiscard]] client::Options ToClientOptions(const CallsOptions& options);
+// Unlike the client of Calls, this one has a session, so it repeats a write after a failure.
+[[nodiscard]] std::unique_ptr<client::Client> MakeClientWithSession(const CallsOptions& options);
 
 struct Limits {
   // Replaces the command's timeout; 0 means no timeout.

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/text.h"
 #include "tools/keelctl/calls/calls.h"
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/cli/find.h"
@@ -131,6 +132,11 @@ ExitCode RunLine(std::span<const std::string> line, const Environment& environme
     const bool feature = settings.status().code() == Code::kUnimplemented;
     return Refuse(terminal, feature ? ExitCode::kBadFeature : ExitCode::kBadArguments,
                   std::string(settings.status().message()));
+  }
+  if (values.Find(kNoteFlag.name) != nullptr) settings->calls.note = values.Text(kNoteFlag.name);
+  if (settings->calls.note.size() > kNoteBytesMax || !IsUtf8(settings->calls.note)) {
+    return Refuse(terminal, ExitCode::kBadArguments,
+                  "--note must be UTF-8 text of at most 1024 bytes");
   }
   if (settings->debug) ExplainDefaults(values, terminal);
   Context context({.command = found.command,

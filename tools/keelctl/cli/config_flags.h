@@ -9,20 +9,32 @@
 
 namespace keel::ctl {
 
-inline constexpr std::array<Flag, 8> kApplyFlags = {{
-    {"file", 'f', FlagKind::kText, "",
-     "a file, a directory, or - for standard input; may be repeated"},
+// ReadConfigFiles reads these four.
+inline constexpr Flag kConfigFileFlag = {
+    "file", 'f', FlagKind::kText, "",
+    "a file, a directory, or - for standard input; may be repeated"};
+inline constexpr Flag kConfigPruneFlag = {
+    "prune", 0, FlagKind::kSwitch, "false",
+    "delete the keys under the prefix that the files do not have"};
+inline constexpr Flag kConfigFormatFlag = {
+    "format", 0, FlagKind::kText, "", "yaml, json, toml or properties (default: by the extension)"};
+inline constexpr Flag kConfigDepthFlag = {
+    "depth", 0, FlagKind::kInteger, "0",
+    "store maps below this many levels as JSON in one key (0: never)"};
+
+inline constexpr std::array<Flag, 10> kApplyFlags = {{
+    kConfigFileFlag,
     {"prefix", 0, FlagKind::kText, "", "the prefix of the keys, such as app/"},
+    kNoteFlag,
     {"dry-run", 0, FlagKind::kSwitch, "false", "show and check the changes, but write nothing"},
-    {"prune", 0, FlagKind::kSwitch, "false",
-     "delete the keys under the prefix that the files do not have"},
+    kConfigPruneFlag,
     {"whole-store", 0, FlagKind::kSwitch, "false", "allow --prune without a prefix"},
-    {"format", 0, FlagKind::kText, "",
-     "yaml, json, toml or properties (default: by the extension)"},
-    {"depth", 0, FlagKind::kInteger, "0",
-     "store maps below this many levels as JSON in one key (0: never)"},
+    kConfigFormatFlag,
+    kConfigDepthFlag,
     {"split", 0, FlagKind::kSwitch, "false",
      "use several transactions if the changes do not fit into one"},
+    {"keep-history", 0, FlagKind::kDuration, "0",
+     "keep the history of the prefix for this long, such as 365d, unless it is kept already"},
 }};
 inline constexpr std::string_view kApplyDetails =
     "Each level of a map is a level of the key, and a list is one key with JSON. In a directory,\n"
@@ -40,17 +52,18 @@ inline constexpr std::array<Flag, 2> kGetTreeFlags = {{
     {"output", 'o', FlagKind::kText, "yaml", "the format of --tree: yaml or json"},
 }};
 
-inline constexpr std::array<Flag, 3> kSchemaSetFlags = {{
+inline constexpr std::array<Flag, 5> kSchemaSetFlags = {{
+    {"yaml", 0, FlagKind::kSwitch, "false", "the value of each key is a YAML document, not JSON"},
+    kNoteFlag,
     {"tree", 0, FlagKind::kSwitch, "false",
      "check all keys together, as the document that `apply` has spread over them"},
     {"force", 0, FlagKind::kSwitch, "false", "set the schema even if existing keys break it"},
     {"dry-run", 0, FlagKind::kSwitch, "false", "only check the schema and the existing keys"},
 }};
 inline constexpr std::string_view kSchemaSetDetails =
-    "The file is a JSON Schema, in JSON or YAML; - is standard input. Without --tree, the value "
-    "of\n"
-    "each key under the prefix must be JSON that satisfies the schema. The members then refuse\n"
-    "every write that breaks it, from any client.\n";
+    "The file is a JSON Schema, in JSON or YAML; - is standard input. Without --tree, the value\n"
+    "of each key under the prefix must be JSON, or with --yaml YAML, that satisfies the schema.\n"
+    "The members then refuse every write that breaks it, from any client.\n";
 
 inline constexpr std::array<Flag, 13> kRenderFlags = {{
     {"exec", 0, FlagKind::kText, "", "run this program, and restart it after a change"},

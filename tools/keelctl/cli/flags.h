@@ -27,6 +27,11 @@ struct Flag {
   std::string_view help;
 };
 
+// Commands that change keys have this flag. Its value reaches them as CallsOptions::note.
+inline constexpr Flag kNoteFlag = {"note", 'm', FlagKind::kText, "",
+                                   "the reason for the change, which the history shows"};
+inline constexpr size_t kNoteBytesMax = 1024;
+
 // The values of all flags that a command accepts, including the global flags.
 class FlagValues {
  public:

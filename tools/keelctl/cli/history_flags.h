@@ -25,6 +25,22 @@ inline constexpr std::string_view kHistoryDetails =
     "The newest change comes first. The argument is a prefix if it ends in / or is not a key.\n"
     "A moment is a revision, an age such as 15m, or a time such as 2026-11-21T12:00:00Z.\n";
 
+inline constexpr std::array<Flag, 4> kKeepFlags = {{
+    {"for", 0, FlagKind::kDuration, "0", "keep changes up to this age, such as 365d"},
+    {"versions", 0, FlagKind::kInteger, "0",
+     "keep the last so many revisions that changed the prefix"},
+    {"off", 0, FlagKind::kSwitch, "false",
+     "end it, and delete the changes before the last compaction"},
+    {"yes", 'y', FlagKind::kSwitch, "false", "lower or end the limits without asking"},
+}};
+inline constexpr std::string_view kKeepDetails =
+    "history, diff, undo and the console then reach that far back. With both limits, a change "
+    "stays\n"
+    "while either covers it. Without arguments, the command lists the kept prefixes.\n"
+    "\n"
+    "Example:\n"
+    "  keelctl history keep shop/ --for 365d\n";
+
 inline constexpr std::array<Flag, 4> kDiffFlags = {{
     {"from", 0, FlagKind::kText, "", "the first moment"},
     {"to", 0, FlagKind::kText, "now", "the second moment"},
@@ -34,7 +50,8 @@ inline constexpr std::array<Flag, 4> kDiffFlags = {{
 inline constexpr std::string_view kDiffDetails =
     "A moment is a revision, an age such as 15m, or a time such as 2026-11-21T12:00:00Z.\n";
 
-inline constexpr std::array<Flag, 9> kUndoFlags = {{
+inline constexpr std::array<Flag, 10> kUndoFlags = {{
+    kNoteFlag,
     {"prefix", 0, FlagKind::kText, "", "restore the keys that begin with this prefix ('': all)"},
     {"to-time", 0, FlagKind::kText, "",
      "go back to this time: 2026-11-21T12:00:00Z, or an age such as 15m"},
@@ -52,7 +69,7 @@ inline constexpr std::string_view kUndoDetails =
     "Shows a preview, asks, and writes the old contents as a new revision, so watchers follow and\n"
     "the undo can be undone. A key that another client changes after the preview is left alone,\n"
     "and the exit code is then 1. Keys with leases are neither created nor deleted.\n"
-    "--prefix app also covers apple/; write app/ for the keys under app/ alone.\n";
+    "An argument that ends in / is a prefix. Use --prefix for any other: app also covers apple/.\n";
 
 inline constexpr std::array<Flag, 1> kDemoFlags = {
     {{"no-tour", 0, FlagKind::kSwitch, "false", "skip the tour, and go to the prompt"}}};

@@ -13,6 +13,7 @@ ExitCode RunTtl(Context& context);
 ExitCode RunTxn(Context& context);
 ExitCode RunWatch(Context& context);
 ExitCode RunHistory(Context& context);
+ExitCode RunHistoryKeep(Context& context);
 ExitCode RunDiff(Context& context);
 ExitCode RunUndo(Context& context);
 ExitCode RunCompaction(Context& context);
@@ -27,6 +28,16 @@ ExitCode RunSchemaRemove(Context& context);
 ExitCode RunRender(Context& context);
 ExitCode RunServices(Context& context);
 ExitCode RunServicesRegister(Context& context);
+
+ExitCode RunRolloutPropose(Context& context);
+ExitCode RunRolloutWithdraw(Context& context);
+ExitCode RunRolloutStart(Context& context);
+ExitCode RunRolloutStatus(Context& context);
+ExitCode RunRolloutWiden(Context& context);
+ExitCode RunRolloutPromote(Context& context);
+ExitCode RunRolloutAbort(Context& context);
+ExitCode RunRolloutRoles(Context& context);
+ExitCode RunInstances(Context& context);
 
 ExitCode RunLeaseGrant(Context& context);
 ExitCode RunLeaseRevoke(Context& context);

@@ -26,7 +26,8 @@ constexpr std::array<Flag, 10> kGetFlags = {{
      "print only the values (only with --write-out=simple)"},
 }};
 
-constexpr std::array<Flag, 5> kPutFlags = {{
+constexpr std::array<Flag, 6> kPutFlags = {{
+    kNoteFlag,
     {"ttl", 0, FlagKind::kText, "", "delete the key after this time, such as 30m or 12h"},
     {"lease", 0, FlagKind::kText, "0", "the ID of the lease to attach to the key (hexadecimal)"},
     {"prev-kv", 0, FlagKind::kSwitch, "false", "also show the previous value"},
@@ -34,7 +35,8 @@ constexpr std::array<Flag, 5> kPutFlags = {{
     {"ignore-lease", 0, FlagKind::kSwitch, "false", "keep the current lease or TTL"},
 }};
 
-constexpr std::array<Flag, 4> kDeleteFlags = {{
+constexpr std::array<Flag, 5> kDeleteFlags = {{
+    kNoteFlag,
     {"prefix", 0, FlagKind::kSwitch, "false", "delete all keys that begin with the key"},
     {"prev-kv", 0, FlagKind::kSwitch, "false", "also show the deleted keys and values"},
     {"from-key", 0, FlagKind::kSwitch, "false", "delete the key and all greater keys"},

@@ -16,8 +16,6 @@ namespace keel::ctl {
 // A file may be larger and deeper than the value of one key.
 inline constexpr schema::JsonLimits kFileLimits = {.depth_max = 128, .values_max = 2'000'000};
 
-// Returns the documents of the file. A value that is left out is null, with an empty as_string.
-[[nodiscard]] Result<std::vector<schema::Value>> ParseYaml(std::string_view text);
 [[nodiscard]] Result<schema::Value> ParseToml(std::string_view text);
 // Reads Java's format, in UTF-8. Returns a map of strings, with "/" for each dot of a name.
 [[nodiscard]] Result<schema::Value> ParseProperties(std::string_view text);

@@ -1,8 +1,10 @@
 #include "tools/keelctl/history/history_access.h"
 
+#include <algorithm>
 #include <chrono>
 #include <utility>
 
+#include "base/text.h"
 #include "base/timestamp.h"
 #include "keel/archive.h"
 #include "tools/keelctl/calls/interrupt.h"
@@ -28,13 +30,8 @@ Status HistoryAccess::Open() {
   if (!directory.empty()) {
     KEEL_ASSIGN_OR_RETURN(work_directory_, TempDirectory::Start("keelctl-archive"));
   }
-  // Unlike the client of other commands, this one has a session, so it can repeat a write.
-  client::Options options = ToClientOptions(context_->calls().options());
-  options.balance = client::Balance::kPickFirst;
-  {
-    const interrupt::BlockedSignals blocked;
-    client_ = std::make_unique<client::Client>(std::move(options));
-  }
+  const CallsOptions& options = context_->calls().options();
+  client_ = MakeClientWithSession(options);
   if (!directory.empty()) {
     KEEL_ASSIGN_OR_RETURN(
         archive_,
@@ -44,7 +41,8 @@ Status HistoryAccess::Open() {
                                             .on_progress = [this] { return CountRead(1); }}));
   }
   history_.emplace(client_.get(),
-                   client::HistoryOptions{.archive = archive_.get(),
+                   client::HistoryOptions{.view = {.note = options.note},
+                                          .archive = archive_.get(),
                                           .on_read = [this](size_t n) { return CountRead(n); }});
   return {};
 }
@@ -59,7 +57,7 @@ bool HistoryAccess::CountRead(size_t count) {
   return !interrupt::StopRequested();
 }
 
-ExitCode HistoryAccess::Fail(const Status& status) {
+ExitCode HistoryAccess::Fail(const Status& status, const client::KeyRange& range) {
   EndProgress();
   if (status.code() == Code::kUnimplemented) {
     return context_->Fail(ExitCode::kError, status.message());
@@ -69,11 +67,12 @@ ExitCode HistoryAccess::Fail(const Status& status) {
   if (has_archive()) {
     return context_->Fail(ExitCode::kError, words + ": keelctl archive status shows what it has");
   }
-  if (const auto found = history_->FindRevision({}); found.ok()) {
+  if (const auto found = history_->FindRevision({.range = range}); found.ok()) {
     words += ", which begins at " + DescribeOrigin(found->start);
   }
-  return context_->Fail(ExitCode::kError,
-                        words + ": choose a later moment, or add --archive with keeld's archive");
+  return context_->Fail(
+      ExitCode::kError,
+      words + ": choose a later moment, or add --archive with keeld's archive. " + kKeepHint);
 }
 
 Result<client::Moment> MomentOf(const Context& context, std::string_view flag) {
@@ -88,7 +87,28 @@ Result<client::Moment> MomentOf(const Context& context, std::string_view flag) {
 std::string DescribeOrigin(const client::Origin& origin) {
   return "revision " + std::to_string(origin.revision.value()) +
          (origin.time_ms == 0 ? "" : ", " + FormatTimestamp(origin.time_ms)) +
-         (origin.user.empty() ? "" : ", by " + Printable(origin.user));
+         (origin.user.empty() ? "" : ", by " + Printable(origin.user)) +
+         (origin.note.empty() ? "" : ": " + Printable(origin.note));
+}
+
+ExitCode Confirm(const Context& context, std::string_view question) {
+  context.terminal().Note(std::string(question) + " [y/N]");
+  const std::optional<std::string> line = context.terminal().ReadLine(/*take_unended=*/true);
+  if (interrupt::StopRequested()) {
+    return context.Fail(ExitCode::kInterrupted, "interrupted; nothing was written");
+  }
+  if (!line.has_value()) {
+    return context.Fail(ExitCode::kError, "nothing was written: add --yes to write without asking");
+  }
+  const std::string_view answer = Trim(*line);
+  if (answer == "y" || answer == "Y" || answer == "yes") return ExitCode::kSuccess;
+  return context.Fail(ExitCode::kError, "nothing was written, because the answer was not y");
+}
+
+Result<bool> IsHistoryKept(const client::History& history, const std::string& prefix) {
+  KEEL_ASSIGN_OR_RETURN(const std::vector<client::KeptPrefix> all, history.ListKept({}));
+  return std::ranges::any_of(
+      all, [&](const client::KeptPrefix& kept) { return prefix.starts_with(kept.limits.prefix); });
 }
 
 }  // namespace keel::ctl

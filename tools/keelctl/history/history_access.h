@@ -14,6 +14,9 @@
 
 namespace keel::ctl {
 
+inline constexpr char kKeepHint[] =
+    "keelctl history keep makes the history of a prefix last longer.";
+
 class HistoryAccess {
  public:
   // Checks the output format and the flags of the archive, and runs `command` with the access.
@@ -25,7 +28,7 @@ class HistoryAccess {
   // Removes the progress bar. Call it before printing.
   void EndProgress() { progress_.reset(); }
   // Prints the error; for a moment before the kept history, with the way to reach it.
-  ExitCode Fail(const Status& status);
+  ExitCode Fail(const Status& status, const client::KeyRange& range);
 
  private:
   explicit HistoryAccess(Context* context) : context_(context) {}
@@ -43,7 +46,11 @@ class HistoryAccess {
 
 // Returns the moment in a flag, or now if the flag is not set.
 [[nodiscard]] Result<client::Moment> MomentOf(const Context& context, std::string_view flag);
-// Returns "revision 12, 2026-11-21T12:00:00.123Z, by ann" without the unknown parts.
+// Returns "revision 12, 2026-11-21T12:00:00.123Z, by ann: the note" without the unknown parts.
 [[nodiscard]] std::string DescribeOrigin(const client::Origin& origin);
+// Asks the user, and returns kSuccess if the answer is yes.
+[[nodiscard]] ExitCode Confirm(const Context& context, std::string_view question);
+// Returns whether the history of all keys under the prefix is kept beyond compactions.
+[[nodiscard]] Result<bool> IsHistoryKept(const client::History& history, const std::string& prefix);
 
 }  // namespace keel::ctl

@@ -109,7 +109,7 @@ std::string FormatDuration(uint64_t nanoseconds) {
 Result<uint64_t> ParseDurationUs(std::string_view text) {
   const std::optional<uint64_t> nanoseconds = ParseDurationNs(text);
   if (nanoseconds.has_value()) return (*nanoseconds + 500) / 1000;
-  return InvalidArgument(Quote(text) + " is not a duration: write 5s, 250ms or 1m30s");
+  return InvalidArgument(Quote(text) + " is not a duration: write 250ms, 5s, 1m30s or 7d");
 }
 
 std::string HumanSeconds(double seconds) {

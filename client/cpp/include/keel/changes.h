@@ -15,6 +15,7 @@
 #include <string>
 #include <vector>
 
+#include "keel/txn.h"
 #include "keel/types.h"
 
 namespace keel::client {
@@ -36,6 +37,9 @@ struct Change {
 // Returns the changes that turn `before` into `after`. Both lists and the result are sorted by key.
 [[nodiscard]] std::vector<Change> DiffKeys(std::vector<KeyValue> before,
                                            std::vector<KeyValue> after);
+
+// Returns a transaction that runs all the steps. With a server's default limits, 4,096 fit.
+[[nodiscard]] Txn NestSteps(std::vector<Txn::Step> steps);
 
 struct WriteOptions {
   // The rule for a conflict: a key that another client has changed since it was read.

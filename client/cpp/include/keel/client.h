@@ -52,6 +52,8 @@ struct ViewOptions {
   std::optional<ReadMode> read;
   // If given, every call goes to this target, and fails if the target cannot be reached.
   std::optional<Target> target;
+  // The history shows this beside the view's writes: UTF-8 text of at most 1,024 bytes.
+  std::string note = {};
 };
 
 // The version of this library in the form that semver.org defines: "1.2.3".
@@ -104,6 +106,7 @@ struct View {
   Milliseconds timeout;
   ReadMode read;
   std::optional<Target> target;
+  std::vector<std::pair<std::string, std::string>> metadata;
 };
 
 }  // namespace keel::client

@@ -4,9 +4,9 @@
 //   Result<UndoPlan> plan = history.PlanUndo({.range = KeyRange::Prefix("app/"), .to = moment});
 //   WriteReport report = history.Undo(*plan);  // after the user has seen plan->changes
 //
-// History is a view (keel/client.h). ListChanges() and FindRevision() are single calls, with both
-// forms of keel/async.h. The other functions make many calls and wait, so they must not run on
-// the client's I/O thread. docs/config.md explains the rules of an undo.
+// History is a view (keel/client.h). Its operations are single calls, with both forms of
+// keel/async.h. The other functions make many calls and wait, so they must not run on the client's
+// I/O thread. docs/config.md explains the rules of an undo.
 #pragma once
 
 #include <cstdint>
@@ -34,8 +34,9 @@ struct Moment {
 // A revision, with when and by whom it was made.
 struct Origin {
   Revision revision;
-  uint64_t time_ms = 0;  // since 1970, on the leader's clock; 0 if it is unknown
-  std::string user;      // empty if authentication was off, or a lease or a TTL expired
+  uint64_t time_ms = 0;   // since 1970, on the leader's clock; 0 if it is unknown
+  std::string user;       // empty if authentication was off, or a lease or a TTL expired
+  std::string note = {};  // see ViewOptions
 };
 
 struct HistoryEntry {
@@ -56,15 +57,31 @@ struct HistoryPage {
   Header header;
   std::vector<HistoryEntry> entries;  // newest first; may be empty although more pages follow
   std::string next_page_token;        // empty after the last page
-  Origin start;                       // the oldest state that the cluster keeps, without a user
+  Origin start;                       // the oldest state of these keys that the cluster keeps
 };
 
 struct FindRevisionRequest {
   uint64_t time_ms = 0;
+  // Keys under a kept prefix reach further back. A revision before the last compaction is then one
+  // at which these keys were as at that time.
+  std::optional<KeyRange> range = std::nullopt;
 };
 struct FindRevisionResult {
   Header header;
   Revision revision;  // the newest one at that time; none if the time is before the kept history
+  Origin start;
+};
+
+// Keeps the changes under a prefix beyond compactions, for as long as either limit covers them.
+// Without a limit, the prefix is no longer kept.
+struct KeepRequest {
+  std::string prefix;
+  Milliseconds age = Milliseconds(0);
+  uint64_t versions = 0;  // the number of revisions that have changed the prefix
+};
+struct ListKeptRequest {};
+struct KeptPrefix {
+  KeepRequest limits;
   Origin start;
 };
 
@@ -146,10 +163,14 @@ class History {
   // These two see only the history that the cluster keeps. UNIMPLEMENTED: the server is not Keel.
   KEEL_CLIENT_OPERATION(Result<HistoryPage>, ListChanges, HistoryRequest);
   KEEL_CLIENT_OPERATION(Result<FindRevisionResult>, FindRevision, FindRevisionRequest);
+  // Keep() needs the role root. ListKept() returns the prefixes of the view that the user may read.
+  KEEL_CLIENT_OPERATION(Result<Header>, Keep, KeepRequest);
+  KEEL_CLIENT_OPERATION(Result<std::vector<KeptPrefix>>, ListKept, ListKeptRequest);
 
   // The following functions use the archive beyond the kept history. They return OUT_OF_RANGE for a
   // moment that neither the cluster nor the archive has.
-  [[nodiscard]] Result<Revision> Resolve(const Moment& moment) const;
+  [[nodiscard]] Result<Revision> Resolve(const Moment& moment,
+                                         const std::optional<KeyRange>& range = std::nullopt) const;
   // Passes the changes to `visit`, newest first, until it returns false. Returns the oldest state
   // of the last source that it has read; changes up to that revision were not visited.
   [[nodiscard]] Result<Origin> VisitChanges(HistoryRequest request,
@@ -170,9 +191,14 @@ class History {
   [[nodiscard]] Kv MakeKv() const;
   [[nodiscard]] Status ReportRead(size_t count) const;
   [[nodiscard]] Result<Revision> ReadCurrentRevision(const KeyRange& range) const;
-  [[nodiscard]] Result<Revision> ResolveBefore(const Moment& moment, Revision now) const;
+  [[nodiscard]] Result<Revision> ResolveBefore(const Moment& moment, const KeyRange& range,
+                                               Revision now) const;
   [[nodiscard]] Result<std::vector<Change>> DiffRevisions(const KeyRange& range, Revision from,
                                                           Revision to) const;
+  [[nodiscard]] Result<std::vector<Change>> DiffStates(const KeyRange& range, Revision from,
+                                                       Revision to) const;
+  [[nodiscard]] Result<std::vector<Change>> SumChanges(const KeyRange& range, Revision from,
+                                                       Revision to) const;
   [[nodiscard]] Status FindLastChanges(UndoPlan* plan) const;
   [[nodiscard]] Status SkipProtectedKeys(UndoPlan* plan) const;
 

@@ -24,6 +24,8 @@ using Labels = std::map<std::string, std::string>;
 // Returns the 12 hexadecimal digits that name these contents. A value with the empty name belongs
 // to the key that equals the prefix, and does not count.
 [[nodiscard]] std::string ConfigVersion(const ConfigValues& values);
+// Returns 32 digits of the same hash. Unlike a version, nobody can make two configs share them.
+[[nodiscard]] std::string ConfigFingerprint(const ConfigValues& values);
 
 // Returns OK, or INVALID_ARGUMENT if `prefix` cannot have a config.
 [[nodiscard]] Status CheckConfigPrefix(std::string_view prefix);

@@ -10,9 +10,11 @@
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/cli/progress.h"
 #include "tools/keelctl/commands/all.h"
+#include "tools/keelctl/commands/config/input.h"
 #include "tools/keelctl/commands/walk.h"
 #include "tools/keelctl/config/config_files.h"
 #include "tools/keelctl/config/formats.h"
+#include "tools/keelctl/history/history_access.h"
 #include "tools/keelctl/output/print_changes.h"
 #include "tools/keelctl/text/go_text.h"
 #include "tools/keelctl/text/units.h"
@@ -41,33 +43,19 @@ Status CheckApplyFlags(const Context& context) {
         "--prune needs --prefix with a value; to delete all other keys of the cluster, add "
         "--whole-store");
   }
+  if (flags.IsSet("keep-history") &&
+      (flags.Text("prefix").empty() || flags.DurationUs("keep-history") == 0)) {
+    return InvalidArgument("--keep-history needs a time above 0, such as 365d, and --prefix");
+  }
   return flags.Integer("depth") < 0 ? InvalidArgument("--depth must not be negative") : Status();
 }
 
 // Returns the keys of the files, with the prefix.
 Result<schema::Keys> ReadWantedKeys(const Context& context) {
-  const FlagValues& flags = context.flags();
-  const auto depth = static_cast<size_t>(flags.Integer("depth"));
-  const bool reads_input = std::ranges::count(flags.All("file"), "-") != 0;
-  ConfigFiles files(
-      {.format = reads_input && !flags.IsSet("format") ? "yaml" : flags.Text("format"),
-       .depth = depth == 0 ? SIZE_MAX : depth,
-       .refuses_empty = flags.Switch("prune")});
-  for (const std::string& path : flags.All("file")) {
-    if (path != "-") {
-      KEEL_RETURN_IF_ERROR(files.AddPath(path));
-      continue;
-    }
-    KEEL_ASSIGN_OR_RETURN(const std::string text, context.terminal().ReadAll());
-    KEEL_RETURN_IF_ERROR(files.AddFile({"standard input", text}));
-  }
-  if (files.keys().empty()) {
-    return InvalidArgument("the files have no keys; to delete all keys, use keelctl del --prefix");
-  }
-  const std::string prefix = AsDirectory(flags.Text("prefix"));
+  KEEL_ASSIGN_OR_RETURN(const schema::Keys keys, ReadConfigFiles(context));
+  const std::string prefix = AsDirectory(context.flags().Text("prefix"));
   schema::Keys wanted;
-  for (const auto& [name, value] : files.keys())
-    wanted.emplace_hint(wanted.end(), prefix + name, value);
+  for (const auto& [name, value] : keys) wanted.emplace_hint(wanted.end(), prefix + name, value);
   if (wanted.contains("")) return InvalidArgument("an empty name at the top needs a --prefix");
   return wanted;
 }
@@ -150,7 +138,7 @@ Result<ApplyPlan> PlanApply(Context& context, const schema::Keys& wanted) {
 
 client::WriteReport WritePlan(Context& context, const ApplyPlan& plan) {
   const bool is_dry = context.flags().Switch("dry-run");
-  const client::Kv kv(&context.calls().client());
+  const client::Kv kv(&context.calls().client(), {.note = context.calls().options().note});
   client::WriteReport report = client::WriteAtOnce(
       kv, plan.changes,
       {.read_at = plan.read_at, .only_checks = is_dry, .unchanged = plan.unchanged});
@@ -211,6 +199,25 @@ std::string ApplyText(const Context& context, const ApplyPlan& plan,
   return text + "\n";
 }
 
+// Follows --keep-history. Returns a hint if the prefix's history is not kept, and could be.
+Result<std::string> KeepOrOfferHistory(Context& context) {
+  const FlagValues& flags = context.flags();
+  const std::string prefix = AsDirectory(flags.Text("prefix"));
+  if (prefix.empty() || flags.Switch("dry-run")) return std::string();
+  const client::History history(&context.calls().client());
+  const Result<bool> is_kept = IsHistoryKept(history, prefix);
+  if (!flags.IsSet("keep-history")) {
+    if (is_kept.value_or(true)) return std::string();
+    return "The history of " + Printable(prefix) +
+           " ends at the next compaction, by default after an hour. To keep it, add --keep-history "
+           "365d.";
+  }
+  KEEL_RETURN_IF_ERROR(is_kept.status());
+  const client::KeepRequest keep{prefix, ToMilliseconds(flags.DurationUs("keep-history"))};
+  if (!*is_kept) KEEL_RETURN_IF_ERROR(history.Keep(keep).status());
+  return std::string();
+}
+
 }  // namespace
 
 ExitCode RunApply(Context& context) {
@@ -220,13 +227,15 @@ ExitCode RunApply(Context& context) {
   if (const Printed probe = CheckSimpleOrJson(context.style()); !probe.ok())
     return context.Print(probe);
   const Result<schema::Keys> wanted = ReadWantedKeys(context);
-  if (!wanted.ok()) {
-    const bool is_content = wanted.status().code() == Code::kInvalidArgument;
-    return context.Fail(is_content ? ExitCode::kInvalidInput : ExitCode::kIo,
-                        wanted.status().message());
-  }
+  if (!wanted.ok()) return FailToReadFile(context, wanted.status());
   const Result<ApplyPlan> plan = PlanApply(context, *wanted);
   if (!plan.ok()) return context.Fail(plan.status());
+  const Result<std::string> offer = KeepOrOfferHistory(context);
+  if (!offer.ok()) {
+    return context.Fail(ExitCode::kError, "--keep-history, which needs the role root: " +
+                                              DescribeFailure(offer.status()) +
+                                              "; nothing was written");
+  }
   const client::WriteReport report = WritePlan(context, *plan);
   if (!report.status.ok()) return FailApply(context, report);
   const auto json = [&] {
@@ -240,8 +249,11 @@ ExitCode RunApply(Context& context) {
                .End() +
            "\n";
   };
-  return context.Print(
+  const ExitCode code = context.Print(
       Show(context.style(), {[&] { return ApplyText(context, *plan, report); }, json}));
+  if (!offer->empty() && !plan->changes.empty() && context.style().format != Format::kJson)
+    context.terminal().Note(*offer);
+  return code;
 }
 
 ExitCode RunGetTree(Context& context) {

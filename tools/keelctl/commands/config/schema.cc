@@ -7,6 +7,7 @@
 #include "tools/keelctl/calls/methods.h"
 #include "tools/keelctl/cli/progress.h"
 #include "tools/keelctl/commands/all.h"
+#include "tools/keelctl/commands/config/input.h"
 #include "tools/keelctl/commands/walk.h"
 #include "tools/keelctl/config/config_files.h"
 #include "tools/keelctl/output/json.h"
@@ -14,6 +15,7 @@
 #include "tools/keelctl/output/table.h"
 #include "tools/keelctl/text/file.h"
 #include "tools/keelctl/text/go_text.h"
+#include "tools/keelctl/text/spelling.h"
 #include "tools/keelctl/text/units.h"
 
 namespace keel::ctl {
@@ -23,9 +25,10 @@ using schema::SchemaTarget;
 
 constexpr size_t kViolationsShownMax = 100;
 
-// Returns both schemas that the user may mean by a prefix.
+// Returns all schemas that the user may mean by a prefix, in the order of their scopes.
 std::vector<SchemaTarget> TargetsOf(const std::string& prefix) {
   return {{SchemaTarget::Scope::kValues, prefix},
+          {SchemaTarget::Scope::kYaml, prefix},
           {SchemaTarget::Scope::kTree, AsDirectory(prefix)}};
 }
 
@@ -39,6 +42,20 @@ Result<std::string> ReadSchemaFile(const Context& context, const std::string& pa
   if (!documents.ok()) return documents.status().WithContext(path);
   if (documents->size() != 1) return InvalidArgument(path + ": want one document");
   return ToJson(documents->front(), schema::JsonStyle::kIndented) + "\n";
+}
+
+void WarnOfUselessParts(const Context& context, const schema::Schema& schema) {
+  const std::vector<std::string_view> keywords = schema::Schema::ListKeywords();
+  for (const auto& [location, name] : schema.FindUnknownKeywords()) {
+    const std::string meant = FindSimilarWord(name, keywords);
+    context.terminal().Note("Warning: " + Quote(name) + " at " + Printable(location) +
+                            " is not a keyword of JSON Schema, so it checks nothing" +
+                            (meant.empty() ? "" : "; did you mean " + Quote(meant) + "?"));
+  }
+  if (schema.has_rules()) return;
+  context.terminal().Note(
+      "Warning: this schema has no rule, so it accepts every document. Is the file a JSON Schema, "
+      "with keywords such as type, properties and required?");
 }
 
 // A member that checks schemas refuses an invalid one, even in a branch that never runs.
@@ -108,7 +125,7 @@ Result<Violations> FindViolations(Context& context, const schema::PrefixSchema& 
   return found;
 }
 
-// Returns the revision. The prefix loses its schema of the other scope.
+// Returns the revision. The prefix loses its schemas of the other scopes.
 Result<int64_t> StoreSchema(Calls& calls, const SchemaTarget& target, const std::string& json) {
   pb::TxnRequest request;
   for (const SchemaTarget& other : TargetsOf(target.prefix)) {
@@ -159,10 +176,13 @@ ExitCode ReportSchema(Context& context, const SchemaTarget& target, const Violat
       ExitCode::kError,
       found.suggests_tree
           ? "the schema was not set: the keys satisfy it only as one document, so add --tree"
+      : !found.shown.empty() && found.shown.front().find("must be JSON") != std::string::npos
+          ? "the schema was not set: add --yaml if the values are YAML, correct them, or add "
+            "--force"
           : "the schema was not set: correct the keys, or add --force");
 }
 
-// Runs `add` for both schemas of the prefix in one transaction.
+// Runs `add` for all schemas of the prefix in one transaction.
 Result<pb::TxnResponse> CallForPrefix(Context& context,
                                       void (*add)(pb::RequestOp*, const std::string&)) {
   pb::TxnRequest request;
@@ -183,22 +203,27 @@ ExitCode RunSchemaSet(Context& context) {
     return context.Fail(ExitCode::kBadArguments,
                         "schema set needs two arguments: the prefix and the file");
   }
-  const SchemaTarget target = TargetsOf(context.words()[0])[context.flags().Switch("tree") ? 1 : 0];
+  const bool is_tree = context.flags().Switch("tree");
+  if (is_tree && context.flags().Switch("yaml")) {
+    return context.Fail(
+        ExitCode::kBadArguments,
+        "choose one of --tree and --yaml: --yaml is for keys that each hold a document");
+  }
+  const SchemaTarget target = TargetsOf(context.words()[0])[is_tree                          ? 2
+                                                            : context.flags().Switch("yaml") ? 1
+                                                                                             : 0];
   if (const auto valid = SchemaTarget::FromKey(target.Key()); !valid.ok()) {
     return context.Fail(ExitCode::kBadArguments, valid.status().message());
   }
   const Result<std::string> json = ReadSchemaFile(context, context.words()[1]);
-  if (!json.ok()) {
-    const bool is_content = json.status().code() == Code::kInvalidArgument;
-    return context.Fail(is_content ? ExitCode::kInvalidInput : ExitCode::kIo,
-                        json.status().message());
-  }
+  if (!json.ok()) return FailToReadFile(context, json.status());
   schema::Budget budget;
   const Result<schema::Schema> compiled = schema::Schema::Compile(*json, &budget);
   if (!compiled.ok()) {
     return context.Fail(ExitCode::kInvalidInput,
                         compiled.status().WithContext(schema::kInvalidSchema).message());
   }
+  WarnOfUselessParts(context, *compiled);
   const schema::PrefixSchema schema{.target = target, .schema = *compiled};
   const bool is_dry = context.flags().Switch("dry-run");
   const Status enforced = is_dry ? Status() : CheckMembersEnforce(context.calls(), target.Key());

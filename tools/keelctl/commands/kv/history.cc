@@ -1,4 +1,5 @@
-// history and diff: show the changes of keys one by one, or between two moments.
+// history and diff show the changes of keys one by one, or between two moments. history keep says
+// how long they last.
 #include "keel/history.h"
 
 #include <algorithm>
@@ -6,10 +7,14 @@
 #include <string>
 #include <utility>
 
+#include "base/text.h"
 #include "base/timestamp.h"
 #include "tools/keelctl/commands/all.h"
 #include "tools/keelctl/history/history_access.h"
 #include "tools/keelctl/output/print_changes.h"
+#include "tools/keelctl/output/table.h"
+#include "tools/keelctl/text/go_text.h"
+#include "tools/keelctl/text/units.h"
 
 namespace keel::ctl {
 namespace {
@@ -39,11 +44,11 @@ Result<client::HistoryRequest> HistoryRequestOf(const Context& context, const Hi
   if (flags.Integer("limit") > 0) request.page_size = static_cast<uint64_t>(flags.Integer("limit"));
   KEEL_ASSIGN_OR_RETURN(request.range, KeyOrPrefix(context, access));
   if (flags.IsSet("to")) {
-    KEEL_ASSIGN_OR_RETURN(request.revision_max, access.history().Resolve(bounds.to));
+    KEEL_ASSIGN_OR_RETURN(request.revision_max, access.history().Resolve(bounds.to, request.range));
   }
   if (!flags.IsSet("from")) return request;
   // If the history begins later, the command lists all of it and says where it begins.
-  const Result<Revision> from = access.history().Resolve(bounds.from);
+  const Result<Revision> from = access.history().Resolve(bounds.from, request.range);
   if (from.status().code() != Code::kOutOfRange) KEEL_RETURN_IF_ERROR(from.status());
   if (from.ok()) request.revision_min = from->Next();
   return request;
@@ -53,6 +58,7 @@ JsonObject AddOrigin(const client::Origin& origin, JsonObject json) {
   json.Unsigned("revision", origin.revision.value());
   if (origin.time_ms != 0) json.Text("time", FormatTimestamp(origin.time_ms));
   if (!origin.user.empty()) json.Text("user", origin.user);
+  if (!origin.note.empty()) json.Text("note", origin.note);
   return json;
 }
 
@@ -77,7 +83,8 @@ ExitCode ShowHistory(Context& context, HistoryAccess& access) {
   const Result<client::DiffRequest> bounds = BoundsOf(context);
   if (!bounds.ok()) return context.Fail(ExitCode::kBadFeature, bounds.status().message());
   const Result<client::HistoryRequest> request = HistoryRequestOf(context, access, *bounds);
-  if (!request.ok()) return access.Fail(request.status());
+  if (!request.ok())
+    return access.Fail(request.status(), client::KeyRange::Prefix(context.words().front()));
   const bool is_json = context.style().format == Format::kJson;
   const int64_t limit = context.flags().Integer("limit");
   int64_t count = 0;
@@ -96,7 +103,7 @@ ExitCode ShowHistory(Context& context, HistoryAccess& access) {
         return ++count != limit && std::ferror(stdout) == 0;
       });
   access.EndProgress();
-  if (!start.ok()) return access.Fail(start.status());
+  if (!start.ok()) return access.Fail(start.status(), request->range);
   if (is_json) {
     const std::string start_json = AddOrigin(*start, JsonObject()).End();
     context.Out(JsonObject().Raw("changes", changes.End()).Raw("start", start_json).End() + "\n");
@@ -117,7 +124,7 @@ ExitCode ShowDiff(Context& context, HistoryAccess& access) {
   request->range = client::KeyRange::Prefix(context.words().front());
   const Result<client::DiffResult> diff = access.history().Diff(*request);
   access.EndProgress();
-  if (!diff.ok()) return access.Fail(diff.status());
+  if (!diff.ok()) return access.Fail(diff.status(), request->range);
   const auto simple = [&] {
     return DiffText(context.terminal(), diff->changes) + (diff->changes.empty() ? "" : "\n") +
            "From revision " + std::to_string(diff->from.value()) + " to " +
@@ -134,7 +141,84 @@ ExitCode ShowDiff(Context& context, HistoryAccess& access) {
   return context.Print(Show(context.style(), {.simple = simple, .json = json}));
 }
 
+std::string DescribeLimits(const client::KeepRequest& limits) {
+  constexpr int64_t kDayMs = 86'400'000;
+  const int64_t age_ms = limits.age.count();
+  std::vector<std::string> parts;
+  if (age_ms != 0) {
+    parts.push_back(age_ms % kDayMs == 0
+                        ? std::to_string(age_ms / kDayMs) + "d"
+                        : FormatDuration(static_cast<uint64_t>(age_ms) * 1'000'000));
+  }
+  if (limits.versions != 0) parts.push_back(std::to_string(limits.versions) + " versions");
+  return Join(parts, ", and at least ");
+}
+
+ExitCode PrintKept(Context& context, const std::vector<client::KeptPrefix>& all) {
+  Table table{.heading = {"PREFIX", "KEPT", "BEGINS AFTER"}};
+  JsonArray json;
+  for (const auto& [limits, start] : all) {
+    table.rows.push_back({Printable(limits.prefix), DescribeLimits(limits), DescribeOrigin(start)});
+    json.Add(JsonObject()
+                 .Text("prefix", limits.prefix)
+                 .Number("for_ms", limits.age.count())
+                 .Unsigned("versions", limits.versions)
+                 .Raw("start", AddOrigin(start, JsonObject()).End())
+                 .End());
+  }
+  const auto simple = [&] { return all.empty() ? "no prefix is kept\n" : table.DrawPlain(); };
+  return context.Print(Show(context.style(), {simple, [&] { return json.End() + "\n"; }}));
+}
+
+// Lower limits delete history at once, so the user must agree to them.
+ExitCode CheckNewLimits(const Context& context, const client::KeepRequest& wanted,
+                        const std::vector<client::KeptPrefix>& all) {
+  for (const auto& [limits, start] : all) {
+    if (limits.prefix == wanted.prefix) {
+      const bool is_lower = wanted.age < limits.age || wanted.versions < limits.versions;
+      if (!is_lower || context.flags().Switch("yes")) break;
+      return Confirm(context, "The history of " + Quote(limits.prefix) + " is kept for " +
+                                  DescribeLimits(limits) + ". Delete what is no longer covered?");
+    }
+    if (limits.prefix.starts_with(wanted.prefix) || wanted.prefix.starts_with(limits.prefix)) {
+      return context.Fail(ExitCode::kError,
+                          Quote(wanted.prefix) + " overlaps " + Quote(limits.prefix) +
+                              ", whose history is kept for " + DescribeLimits(limits) +
+                              ": change the limits of that prefix, or choose another one");
+    }
+  }
+  return ExitCode::kSuccess;
+}
+
 }  // namespace
+
+ExitCode RunHistoryKeep(Context& context) {
+  const FlagValues& flags = context.flags();
+  const std::vector<std::string>& words = context.words();
+  const bool has_limit = flags.DurationUs("for") > 0 || flags.Integer("versions") > 0;
+  const bool lists = words.empty() && !has_limit && !flags.Switch("off");
+  if (!lists && (words.size() != 1 || words[0].empty() || has_limit == flags.Switch("off") ||
+                 flags.Integer("versions") < 0)) {
+    return context.Fail(ExitCode::kBadArguments,
+                        "history keep takes one prefix, and limits above 0 or --off, such as: "
+                        "history keep app/ --for 365d");
+  }
+  if (const Printed probe = CheckSimpleOrJson(context.style()); !probe.ok())
+    return context.Print(probe);
+  const auto client = MakeClientWithSession(context.calls().options());
+  const client::History history(client.get());
+  Result<std::vector<client::KeptPrefix>> all = history.ListKept({});
+  if (!all.ok()) return context.Fail(all.status());
+  if (lists) return PrintKept(context, *all);
+  const client::KeepRequest wanted{.prefix = words[0],
+                                   .age = ToMilliseconds(flags.DurationUs("for")),
+                                   .versions = static_cast<uint64_t>(flags.Integer("versions"))};
+  if (const ExitCode code = CheckNewLimits(context, wanted, *all); code != ExitCode::kSuccess)
+    return code;
+  if (const Status kept = history.Keep(wanted).status(); !kept.ok()) return context.Fail(kept);
+  all = history.ListKept({});
+  return all.ok() ? PrintKept(context, *all) : context.Fail(all.status());
+}
 
 ExitCode RunHistory(Context& context) {
   if (context.words().size() != 1) {

@@ -4,7 +4,6 @@
 #include <utility>
 #include <vector>
 
-#include "base/text.h"
 #include "keel/history.h"
 #include "keel/kv.h"
 #include "tools/keelctl/calls/interrupt.h"
@@ -47,10 +46,11 @@ std::string KeyCount(size_t count) {
 
 Result<client::UndoRequest> UndoRequestOf(const Context& context) {
   const FlagValues& flags = context.flags();
-  client::UndoRequest request{.range = flags.IsSet("prefix")
-                                           ? client::KeyRange::Prefix(flags.Text("prefix"))
-                                           : client::KeyRange::One(context.words().front()),
-                              .force = flags.Switch("force")};
+  const std::string& word = flags.IsSet("prefix") ? flags.Text("prefix") : context.words().front();
+  const bool is_prefix = flags.IsSet("prefix") || word.ends_with('/');
+  client::UndoRequest request{
+      .range = is_prefix ? client::KeyRange::Prefix(word) : client::KeyRange::One(word),
+      .force = flags.Switch("force")};
   KEEL_ASSIGN_OR_RETURN(request.until, MomentOf(context, "until"));
   KEEL_ASSIGN_OR_RETURN(request.to, MomentOf(context, "to-time"));
   if (!request.to.revision.IsNone()) {
@@ -149,19 +149,16 @@ std::string UndoJson(const UndoPlan& plan, const client::WriteReport& report) {
          "\n";
 }
 
-// Returns kSuccess if the user agrees.
-ExitCode AskToUndo(const Context& context) {
-  context.terminal().Note("Write these changes? [y/N]");
-  const std::optional<std::string> line = context.terminal().ReadLine(/*take_unended=*/true);
-  if (interrupt::StopRequested()) {
-    return context.Fail(ExitCode::kInterrupted, "interrupted; nothing was written");
-  }
-  if (!line.has_value()) {
-    return context.Fail(ExitCode::kError, "nothing was written: add --yes to write without asking");
-  }
-  const std::string_view answer = Trim(*line);
-  if (answer == "y" || answer == "Y" || answer == "yes") return ExitCode::kSuccess;
-  return context.Fail(ExitCode::kError, "nothing was written, because the answer was not y");
+// Returns an error if the argument names no key, but was probably meant as a prefix.
+Status CheckIsKey(const client::Kv& kv, const UndoPlan& plan) {
+  if (!plan.range.IsOne() || !plan.changes.empty() || !plan.skipped.empty()) return {};
+  const std::string& word = plan.range.begin;
+  const auto first =
+      kv.Get({.range = client::KeyRange::Prefix(word), .limit = 1, .keys_only = true});
+  if (!first.ok() || first->kvs.empty() || first->kvs.front().key == word) return {};
+  return InvalidArgument("there is no key " + Quote(word) + ", but " +
+                         Quote(first->kvs.front().key) +
+                         " begins with it: end a prefix with /, or use --prefix");
 }
 
 // Lets the cluster check the result of the undo against its schemas. It writes nothing.
@@ -204,7 +201,10 @@ ExitCode Undo(Context& context, HistoryAccess& access) {
   if (!request.ok()) return context.Fail(ExitCode::kBadFeature, request.status().message());
   const Result<UndoPlan> plan = access.history().PlanUndo(*request);
   access.EndProgress();
-  if (!plan.ok()) return access.Fail(plan.status());
+  if (!plan.ok()) return access.Fail(plan.status(), request->range);
+  if (const Status named = CheckIsKey(client::Kv(&access.client()), *plan); !named.ok()) {
+    return context.Fail(ExitCode::kBadArguments, named.message());
+  }
   Terminal& terminal = context.terminal();
   const bool is_json = context.style().format == Format::kJson;
   const bool writes = !plan->changes.empty() && !context.flags().Switch("dry-run");
@@ -215,7 +215,7 @@ ExitCode Undo(Context& context, HistoryAccess& access) {
       !warning.empty()) {
     is_json ? terminal.Note(warning) : context.Out(terminal.Paint(Colour::kYellow, warning) + "\n");
   }
-  if (const ExitCode answer = asks ? AskToUndo(context) : ExitCode::kSuccess;
+  if (const ExitCode answer = asks ? Confirm(context, "Write these changes?") : ExitCode::kSuccess;
       answer != ExitCode::kSuccess) {
     return answer;
   }
@@ -241,7 +241,8 @@ ExitCode RunUndo(Context& context) {
   const FlagValues& flags = context.flags();
   const std::vector<std::string>& words = context.words();
   if (words.size() != (flags.IsSet("prefix") ? 0 : 1) || (!words.empty() && words[0].empty())) {
-    return context.Fail(ExitCode::kBadArguments, "undo takes either --prefix PREFIX or one key");
+    return context.Fail(ExitCode::kBadArguments,
+                        "undo takes one key, one prefix that ends in /, or --prefix PREFIX");
   }
   if (flags.IsSet("to-time") == flags.IsSet("to-revision")) {
     return context.Fail(ExitCode::kBadArguments,

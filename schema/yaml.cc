@@ -1,3 +1,5 @@
+#include "schema/yaml.h"
+
 #include <yaml.h>
 
 #include <algorithm>
@@ -7,34 +9,38 @@
 #include <utility>
 
 #include "base/text.h"
-#include "tools/keelctl/config/formats.h"
 
-namespace keel::ctl {
+namespace keel::schema {
 namespace {
 
-// Limits the copies that aliases make, which can grow exponentially.
-constexpr size_t kAliasBytesMax = size_t{256} << 20;
+// The copies that aliases make can grow exponentially. So many of their bytes count as one value.
+constexpr size_t kYamlBytesPerValue = 128;
+constexpr size_t kYamlStepsPerValue = 16;
+// libyaml compares each %TAG directive with all others, and copies its text for each use.
+constexpr size_t kTagDirectivesMax = 16;
+constexpr size_t kTagBytesMax = 64;
 
 std::string YamlText(const yaml_char_t* text) {
   return text == nullptr ? "" : reinterpret_cast<const char*>(text);
 }
 
 // Only JSON's numbers count as numbers, so that 0755 and 1_000 stay as they are written.
-schema::Value ReadPlainScalar(const std::string& text) {
-  using schema::Value;
+Value ReadPlainScalar(const std::string& text) {
   if (text.empty()) return {.as_string = std::make_shared<const Value>(Value::String(""))};
   if (text == "~" || text == "null" || text == "Null" || text == "NULL") return {};
   if (text == "true" || text == "True" || text == "TRUE") return Value::Bool(true);
   if (text == "false" || text == "False" || text == "FALSE") return Value::Bool(false);
-  const bool is_number = text.find_first_not_of("0123456789+-.eE") == std::string::npos &&
-                         schema::ParseJson(text).ok();
+  const bool is_number =
+      text.find_first_not_of("0123456789+-.eE") == std::string::npos && ParseJson(text).ok();
   return is_number ? Value::Number(text) : Value::String(text);
 }
 
 class YamlReader {
  public:
-  explicit YamlReader(std::string_view text) {
+  YamlReader(std::string_view text, const JsonLimits& limits, Budget* budget)
+      : limits_(limits), budget_(budget) {
     yaml_parser_initialize(&parser_);
+    yaml_parser_set_encoding(&parser_, YAML_UTF8_ENCODING);
     yaml_parser_set_input_string(&parser_, reinterpret_cast<const unsigned char*>(text.data()),
                                  text.size());
   }
@@ -45,8 +51,8 @@ class YamlReader {
   YamlReader(const YamlReader&) = delete;
   YamlReader& operator=(const YamlReader&) = delete;
 
-  Result<std::vector<schema::Value>> ReadDocuments() {
-    std::vector<schema::Value> documents;
+  Result<std::vector<Value>> ReadDocuments() {
+    std::vector<Value> documents;
     while (event_.type != YAML_STREAM_END_EVENT) {
       KEEL_RETURN_IF_ERROR(Next());
       if (event_.type != YAML_DOCUMENT_START_EVENT) continue;
@@ -57,7 +63,6 @@ class YamlReader {
   }
 
  private:
-  using Value = schema::Value;
   struct Anchor {
     Value value;
     size_t size_bytes = 0;
@@ -79,37 +84,47 @@ class YamlReader {
   }
 
   static void Measure(const Value& value, size_t depth, Anchor* anchor) {
-    anchor->size_bytes += sizeof(schema::Member) + value.text.size();
+    anchor->size_bytes += sizeof(Member) + value.text.size();
     anchor->height = std::max(anchor->height, depth);
     for (const Value& item : value.items) Measure(item, depth + 1, anchor);
-    for (const schema::Member& member : value.members) {
+    for (const Member& member : value.members) {
       anchor->size_bytes += member.name.size();
       Measure(member.value, depth + 1, anchor);
     }
   }
 
+  bool CountValues(size_t count) {
+    values_ += count;
+    return values_ <= limits_.values_max &&
+           (budget_ == nullptr || budget_->Spend(count * kYamlStepsPerValue));
+  }
+
   Status CountCopy(const Anchor& anchor, size_t depth) {
-    alias_bytes_ += anchor.size_bytes;
-    const bool fits =
-        alias_bytes_ <= kAliasBytesMax && depth + anchor.height <= kFileLimits.depth_max;
+    const bool fits = CountValues(anchor.size_bytes / kYamlBytesPerValue) &&
+                      depth + anchor.height <= limits_.depth_max;
     return fits ? Status() : Error("the aliases expand to too much data");
+  }
+
+  // The events of scalars, lists and maps all begin with an anchor and a tag.
+  Status CheckTag() const {
+    const std::string tag = YamlText(event_.data.scalar.tag);
+    const bool is_standard = tag.starts_with("tag:yaml.org,2002:") && tag.size() <= kTagBytesMax;
+    if (tag.empty() || tag == "!" || is_standard) return {};
+    return Error("the tag " + QuoteName(tag) + " is not supported");
   }
 
   // Reads the node that begins with the current event.
   Result<Value> ReadNode(size_t depth) {
-    if (depth > kFileLimits.depth_max) return Error("too many levels of nesting");
+    if (depth > limits_.depth_max) return Error("too many levels of nesting");
+    if (!CountValues(1)) return Error("too many values");
     if (event_.type == YAML_ALIAS_EVENT) {
       const auto found = anchors_.find(YamlText(event_.data.alias.anchor));
       if (found == anchors_.end()) return Error("the alias has no anchor before it");
       KEEL_RETURN_IF_ERROR(CountCopy(found->second, depth));
       return found->second.value;
     }
-    // The events of scalars, lists and maps all begin with these two fields.
     const std::string name = YamlText(event_.data.scalar.anchor);
-    const std::string tag = YamlText(event_.data.scalar.tag);
-    if (!tag.empty() && tag != "!" && !tag.starts_with("tag:yaml.org,2002:")) {
-      return Error("the tag " + schema::QuoteName(tag) + " is not supported");
-    }
+    KEEL_RETURN_IF_ERROR(CheckTag());
     Result<Value> value = event_.type == YAML_SCALAR_EVENT           ? ReadScalar(false)
                           : event_.type == YAML_SEQUENCE_START_EVENT ? ReadList(depth)
                                                                      : ReadMap(depth);
@@ -146,17 +161,18 @@ class YamlReader {
   }
 
   Result<Value> ReadMap(size_t depth) {
-    std::vector<schema::Member> members;
+    std::vector<Member> members;
     std::set<std::string> names;
     std::vector<Value> merged;
     while (true) {
       KEEL_RETURN_IF_ERROR(Next());
       if (event_.type == YAML_MAPPING_END_EVENT) break;
       if (event_.type != YAML_SCALAR_EVENT) return Error("a name must be a scalar");
+      KEEL_RETURN_IF_ERROR(CheckTag());
       KEEL_ASSIGN_OR_RETURN(const Value name, ReadScalar(true));
       const bool merges = name.text == "<<" && event_.data.scalar.plain_implicit != 0;
       if (!merges && !names.insert(name.text).second) {
-        return Error("the name " + schema::QuoteName(name.text) + " occurs twice");
+        return Error("the name " + QuoteName(name.text) + " occurs twice");
       }
       KEEL_RETURN_IF_ERROR(Next());
       KEEL_ASSIGN_OR_RETURN(Value value, ReadNode(depth + 1));
@@ -164,30 +180,45 @@ class YamlReader {
         members.push_back({name.text, std::move(value)});
         continue;
       }
-      for (Value& map : value.kind == Value::Kind::kList ? value.items : std::vector{value}) {
+      std::vector<Value> maps = std::move(value.items);
+      if (value.kind != Value::Kind::kList) maps.push_back(std::move(value));
+      for (Value& map : maps) {
+        if (!CountValues(map.members.size())) return Error("too many values");
         if (map.kind != Value::Kind::kMap) return Error("<< needs a map or a list of maps");
         merged.push_back(std::move(map));
       }
     }
     for (Value& map : merged) {
-      for (schema::Member& member : map.members) {
+      for (Member& member : map.members) {
         if (names.insert(member.name).second) members.push_back(std::move(member));
       }
     }
     return Value::Map(std::move(members));
   }
 
+  const JsonLimits limits_;
+  Budget* const budget_;
   yaml_parser_t parser_{};
   yaml_event_t event_{};
   std::map<std::string, Anchor> anchors_;
-  size_t alias_bytes_ = 0;
+  size_t values_ = 0;
 };
 
 }  // namespace
 
-Result<std::vector<schema::Value>> ParseYaml(std::string_view text) {
-  if (text.empty()) return std::vector<schema::Value>();
-  return YamlReader(text).ReadDocuments();
+Result<std::vector<Value>> ParseYaml(std::string_view text, const JsonLimits& limits,
+                                     Budget* budget) {
+  if (text.starts_with("\xef\xbb\xbf")) text.remove_prefix(3);
+  if (text.empty()) return std::vector<Value>();
+  size_t directives = 0;
+  for (size_t at = text.find("%TAG"); at != std::string_view::npos;
+       at = text.find("%TAG", at + 1)) {
+    // Some of YAML's line breaks are not ASCII.
+    const bool may_begin_line = at == 0 || text[at - 1] < ' ' || text[at - 1] > '~';
+    if (may_begin_line && ++directives > kTagDirectivesMax)
+      return InvalidArgument("too many %TAG directives");
+  }
+  return YamlReader(text, limits, budget).ReadDocuments();
 }
 
-}  // namespace keel::ctl
+}  // namespace keel::schema

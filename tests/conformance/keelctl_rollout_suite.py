@@ -1,0 +1,212 @@
+#!/usr/bin/env python3
+"""Tests `keelctl rollout` and `keelctl instances` with real members. The cases write the reports of instances
+themselves; tests/clients runs releases with the real libraries."""
+
+import base64
+import hashlib
+import json
+import sys
+
+sys.path.append(sys.path[0] + "/../support")
+
+from adaptive_timeout import wait_for
+from keelctl_calls import KEELCTL, keelctl, run
+from steady_cluster import SteadyAuthCluster, SteadyCluster
+from suite import Suite, check, contains, equal
+from tls_cluster import client_flags
+
+SUITE = Suite("keelctl-rollout", parallel=2, make=lambda program, **options: SteadyCluster(program, nodes=1, **options))
+OLD, NEW = {"limit": "5", "mode": "slow"}, {"limit": "6", "mode": "slow"}
+
+
+def version_of(values):
+    text = "".join(f"{len(name)}:{name}{len(value)}:{value}" for name, value in sorted(values.items()))
+    return hashlib.sha256(text.encode()).hexdigest()[:12]
+
+
+def file_of(cluster, values, name="config.json"):
+    (cluster.directory / name).write_text(json.dumps(values))
+    return str(cluster.directory / name)
+
+
+def as_json(cluster, *arguments):
+    return json.loads(run(cluster, *arguments, "-w", "json"))
+
+
+def contents(cluster, prefix, *more):
+    found = as_json(cluster, "get", "--prefix", prefix, *more).get("kvs", [])
+    return {base64.b64decode(one["key"]).decode()[len(prefix):]: base64.b64decode(one["value"]).decode() for one in found}
+
+
+def fails(cluster, words, *arguments):
+    result = keelctl(cluster, *arguments)
+    check(result.returncode > 0, f"keelctl {' '.join(arguments)} fails: {result.stdout}")
+    contains(result.stderr, words)
+
+
+def report(cluster, name, runs, rejects=None, **labels):
+    value = {"prefix": "shop/", "instance": name, "labels": labels, "version": version_of(runs)}
+    if rejects:
+        value["rejected"] = {"version": version_of(rejects), "reason": "too high\x1b[2J"}
+    run(cluster, "put", f"__keel/instances/shop/@{name}", json.dumps(value))
+
+
+def start_arguments(cluster, values, *more):
+    return "rollout", "start", "--prefix=shop/", "-f", file_of(cluster, values), *more
+
+
+def prepare(cluster, *more):
+    run(cluster, "apply", "--prefix=shop/", "-f", file_of(cluster, OLD), *more)
+
+
+def await_release(cluster):
+    wait_for("the release", lambda: contents(cluster, "__keel/releases/"))
+
+
+@SUITE.case
+def a_release_widens_and_is_promoted_in_one_revision(cluster):
+    prepare(cluster)
+    report(cluster, "a", OLD, zone="a")
+    report(cluster, "b", OLD, zone="b")
+    wanted = {"limit": "6", "new": "x"}
+    contains(run(cluster, *start_arguments(cluster, wanted, "--prune", "--percent=100", "--dry-run")), "2 instances")
+    equal(contents(cluster, "__keel/releases/"), {})
+    process = cluster.start_client(KEELCTL, *start_arguments(cluster, wanted, "--prune", "--label=zone=a", "--wait", "-m", "more"))
+    await_release(cluster)
+    equal((contents(cluster, "shop/"), contents(cluster, "__keel/candidates/shop/")), (OLD, wanted))
+    equal(as_json(cluster, "rollout", "status", "shop")["instances"], {"chosen": 1, "running": 0, "waiting": 1, "rejections": []})
+    report(cluster, "a", wanted, zone="a")
+    contains(process.communicate(timeout=120)[0], "It runs on 1 instance,")
+    equal(process.returncode, 0)
+    contains(run(cluster, "instances"), f"{version_of(wanted)} (candidate)")
+    contains(run(cluster, "rollout", "status"), "all instances with zone=a")
+    fails(cluster, "already goes to", "rollout", "widen", "shop/", "--label=zone=a", "--percent=50")
+    equal(as_json(cluster, "rollout", "widen", "shop/", "--percent=100")["chosen"], 2)
+    report(cluster, "b", wanted, zone="b")
+    revision = as_json(cluster, "rollout", "promote", "shop/")["revision"]
+    equal(contents(cluster, "shop/", f"--rev={revision - 1}"), OLD)
+    equal(contents(cluster, "shop/", f"--rev={revision}"), wanted)
+    equal(list(contents(cluster, "__keel/")), ["instances/shop/@a", "instances/shop/@b"])
+    contains(run(cluster, "history", "shop/", "--limit=1"), ": more\n")
+    contains(run(cluster, *start_arguments(cluster, wanted, "--percent=1")), "no changes")
+
+
+@SUITE.case
+def a_rejection_stops_the_release(cluster):
+    prepare(cluster)
+    fails(cluster, "needs a chosen instance", *start_arguments(cluster, NEW, "--percent=100", "--wait"))
+    report(cluster, "a", OLD)
+    fails(cluster, "do not run the candidate: a\nThe release was aborted",
+          *start_arguments(cluster, NEW, "--percent=100", "--wait", "--timeout=1ms"))
+    process = cluster.start_client(KEELCTL, *start_arguments(cluster, NEW, "--percent=100", "--wait"))
+    await_release(cluster)
+    report(cluster, "a", OLD, rejects=NEW)
+    contains(process.communicate(timeout=120)[0], 'a: "too high\\x1b[2J"\nThe release was aborted')
+    equal((process.returncode, list(contents(cluster, "__keel/"))), (1, ["instances/shop/@a"]))
+    run(cluster, *start_arguments(cluster, NEW, "--label=instance=a"))
+    for command in (["widen", "--percent=100"], ["promote"]):
+        fails(cluster, "1 instance rejected the candidate", "rollout", *command, "--prefix=shop/")
+        equal(contents(cluster, "shop/"), OLD)
+        run(cluster, "rollout", *command, "--prefix=shop/", "--force")
+    equal(contents(cluster, "shop/"), NEW)
+
+
+@SUITE.case
+def a_promotion_fails_after_any_change_of_the_prefix(cluster):
+    for change in (["put", "shop/mode", "slow"], ["del", "shop/mode"], ["put", "shop/new", "x"]):
+        prepare(cluster, "--prune")
+        run(cluster, *start_arguments(cluster, NEW, "--percent=10"))
+        run(cluster, *change)
+        fails(cluster, "were changed after the release", "rollout", "promote", "shop/", "--force")
+        contains(run(cluster, "rollout", "status", "shop/"), "were changed after the release")
+        run(cluster, "rollout", "abort", "shop/")
+    run(cluster, *start_arguments(cluster, NEW, "--percent=10"))
+    run(cluster, "put", "__keel/candidates/shop/limit", "7")
+    fails(cluster, "changed by hand", "rollout", "promote", "shop/", "--force")
+
+
+@SUITE.case
+def a_change_between_the_read_and_the_promotion_is_noticed(cluster):
+    for change in (["del", "shop/mode"], ["put", "shop/new", "x"], ["del", "__keel/candidates/shop/mode"]):
+        prepare(cluster, "--prune")
+        report(cluster, "a", OLD)
+        run(cluster, *start_arguments(cluster, NEW, "--percent=100"))
+        process = cluster.start_client(KEELCTL, "rollout", "promote", "shop/")
+        contains(process.stdout.readline(), "Waiting for a")
+        run(cluster, *change)
+        report(cluster, "a", NEW)
+        contains(process.communicate(timeout=120)[0], "has changed the keys meanwhile")
+        equal(contents(cluster, "shop/")["limit"], "5")
+        run(cluster, "rollout", "abort", "shop/")
+
+
+@SUITE.case
+def a_start_is_refused_for_a_broken_schema_an_overlap_or_a_lease(cluster):
+    prepare(cluster)
+    run(cluster, "schema", "set", "shop/", "--tree", file_of(cluster, {"properties": {"limit": {"maximum": 9}}}))
+    fails(cluster, "must be at most 9", *start_arguments(cluster, {"limit": 10}, "--percent=10"))
+    for wrong in ([], ["--percent=0"], ["--percent=101"], ["--label=zone"]):
+        fails(cluster, "--percent" if "--label=zone" not in wrong else "NAME=VALUE", *start_arguments(cluster, NEW, *wrong))
+    equal(contents(cluster, "__keel/releases/"), {})
+    for first, second in (("a/", "a/"), ("b/", "b/c/"), ("c/d/", "c/")):
+        run(cluster, "rollout", "start", first, "--percent=1", "-f", file_of(cluster, NEW))
+        fails(cluster, f'"{first}" has a release already', "rollout", "start", second, "--percent=1", "-f", file_of(cluster, NEW))
+    run(cluster, "put", "d/lock", "x", "--ttl=1h")
+    fails(cluster, "has a lease or a TTL", "rollout", "start", "d/", "--percent=1", "-f", file_of(cluster, NEW))
+    fails(cluster, "has no release", "rollout", "abort", "d/")
+
+
+@SUITE.case
+def a_config_of_4000_keys_is_released_at_once(cluster):
+    values = {f"k{number}": "1" for number in range(4000)}
+    run(cluster, *start_arguments(cluster, values, "--percent=10"))
+    run(cluster, "rollout", "promote", "shop/")
+    equal(contents(cluster, "shop/"), values)
+    fails(cluster, "does not fit", *start_arguments(cluster, {f"more{number}": "1" for number in range(200)}, "--percent=10"))
+
+
+@SUITE.case(make=SteadyAuthCluster, nodes=1)
+def a_proposer_writes_only_drafts_and_the_history_names_both_people(cluster):
+    root = client_flags(cluster, client="root")
+    ann, bob, web = ([f"--user={name}:secret"] for name in ("annie", "bob", "web"))
+    prepare(cluster, "--keep-history=365d", *root)
+    for _ in range(2):
+        run(cluster, "rollout", "roles", "shop/", *root)
+    for name, role in (("annie", "proposer"), ("bob", "releaser"), ("web", "instance")):
+        run(cluster, "user", "add", f"{name}:secret", *root)
+        run(cluster, "user", "grant-role", name, f"shop-{role}", *root)
+
+    def propose(values):
+        return as_json(cluster, "rollout", "propose", "shop/", "-f", file_of(cluster, values), "-m", "raise it", *ann)["id"]
+
+    def start(draft, user):
+        return "rollout", "start", "shop/", "--draft", draft, "--percent=10", *user
+
+    reviewed, draft = propose({"limit": "7"}), propose(NEW)
+    fails(cluster, "may have been replaced", *start(reviewed, bob))
+    fails(cluster, 'a draft by "annie"', "rollout", "propose", "shop/", "-f", file_of(cluster, {"limit": "8"}), *bob)
+    for key in ("shop/limit", "__keel/releases/shop/", "__keel/candidates/shop/limit", "__keel/instances/shop/@1"):
+        fails(cluster, "permission denied", "put", key, "x", *ann)
+    fails(cluster, "permission denied", "get", "__keel/drafts/shop/limit", *web)
+    fails(cluster, "only a releaser", *start(draft, ann))
+    # The name in a draft is only a claim.
+    head = json.loads(contents(cluster, "__keel/drafts/shop/", *ann)[""])
+    run(cluster, "put", "__keel/drafts/shop/", json.dumps({**head, "proposer": "the boss"}), *ann)
+    run(cluster, "compaction", "--physical", str(as_json(cluster, "put", "x", "1", *root)["header"]["revision"]), *root)
+    equal(as_json(cluster, "rollout", "status", "shop/", *bob)["draft"]["proposer"], "annie")
+    run(cluster, *start(draft, bob))
+    equal(contents(cluster, "__keel/drafts/", *root), {})
+    for command in (["widen", "--percent=50"], ["promote"], ["abort"]):
+        fails(cluster, "only a releaser", "rollout", *command, "shop/", *ann)
+    run(cluster, "rollout", "promote", "shop/", *bob)
+    contains(run(cluster, "history", "shop/", *ann), "by bob: raise it (proposed by annie, released by bob)")
+
+    draft = propose({"limit": "7"})
+    run(cluster, "put", "shop/mode", "fast", *bob)
+    fails(cluster, "it would undo that change", *start(draft, bob))
+    run(cluster, "rollout", "withdraw", "shop/", *ann)
+    fails(cluster, "has no draft", *start(draft, bob))
+
+
+if __name__ == "__main__":
+    SUITE.main("openssl")

@@ -1,0 +1,74 @@
+// The flags and help texts of `rollout`, for the table of commands.
+#pragma once
+
+#include <array>
+#include <string_view>
+
+#include "tools/keelctl/cli/config_flags.h"
+
+namespace keel::ctl {
+
+inline constexpr Flag kRolloutPrefixFlag = {"prefix", 0, FlagKind::kText, "",
+                                            "the prefix of the config, such as shop/"};
+inline constexpr Flag kPercentFlag = {"percent", 0, FlagKind::kInteger, "",
+                                      "choose this share of the instances, from 1 to 100"};
+inline constexpr Flag kChosenLabelFlag = {
+    "label", 0, FlagKind::kText, "",
+    "choose the instances with this label, such as zone=a or instance=web-1; may be repeated"};
+inline constexpr Flag kRolloutWaitFlag = {
+    "wait", 0, FlagKind::kSwitch, "false",
+    "wait until the chosen instances run the candidate; abort if one rejects it"};
+inline constexpr Flag kRolloutTimeoutFlag = {"timeout", 0, FlagKind::kDuration, "1m",
+                                             "with --wait, also abort after this time"};
+inline constexpr Flag kDespiteRejectionFlag = {
+    "force", 0, FlagKind::kSwitch, "false",
+    "go on although instances have rejected the candidate, or do not run it yet"};
+
+inline constexpr std::array<Flag, 1> kRolloutPrefixFlags = {kRolloutPrefixFlag};
+inline constexpr std::array<Flag, 2> kRolloutAbortFlags = {kRolloutPrefixFlag, kNoteFlag};
+inline constexpr std::array<Flag, 3> kRolloutPromoteFlags = {kRolloutPrefixFlag,
+                                                             kDespiteRejectionFlag, kNoteFlag};
+inline constexpr std::array<Flag, 6> kRolloutWidenFlags = {
+    kRolloutPrefixFlag, kPercentFlag,        kChosenLabelFlag,
+    kRolloutWaitFlag,   kRolloutTimeoutFlag, kDespiteRejectionFlag};
+inline constexpr std::array<Flag, 7> kRolloutProposeFlags = {{
+    kRolloutPrefixFlag,
+    kConfigFileFlag,
+    kNoteFlag,
+    kConfigPruneFlag,
+    kConfigFormatFlag,
+    kConfigDepthFlag,
+    {"force", 0, FlagKind::kSwitch, "false", "replace the draft of another user"},
+}};
+inline constexpr std::array<Flag, 12> kRolloutStartFlags = {{
+    kRolloutPrefixFlag,
+    kConfigFileFlag,
+    {"draft", 0, FlagKind::kText, "", "release the draft with this id, which rollout status shows"},
+    kPercentFlag,
+    kChosenLabelFlag,
+    kRolloutWaitFlag,
+    kRolloutTimeoutFlag,
+    kNoteFlag,
+    {"dry-run", 0, FlagKind::kSwitch, "false", "show and check the candidate, but write nothing"},
+    kConfigPruneFlag,
+    kConfigFormatFlag,
+    kConfigDepthFlag,
+}};
+
+inline constexpr std::string_view kRolloutStartDetails =
+    "The candidate is the config as `keelctl apply` would leave it. The schemas check it first. "
+    "An\n"
+    "instance is chosen if it fits --percent and every --label; the same flags always choose the\n"
+    "same instances. Other clients see the candidate only after `rollout promote`.\n"
+    "\n"
+    "Example:\n"
+    "  keelctl rollout start -f shop.yaml --prefix shop/ --percent 10 --wait -m 'raise the limit'\n"
+    "  keelctl rollout widen --prefix shop/ --percent 50 --wait\n"
+    "  keelctl rollout promote --prefix shop/\n";
+
+inline constexpr std::string_view kRolloutRolesDetails =
+    "For shop/ they are shop-proposer, shop-releaser and shop-instance. A proposer can write only\n"
+    "drafts. The roles do not stop a releaser from writing the keys directly, or from releasing a\n"
+    "file of their own, nor a user who has both roles. The command needs the role root.\n";
+
+}  // namespace keel::ctl

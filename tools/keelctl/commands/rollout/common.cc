@@ -1,0 +1,41 @@
+#include "tools/keelctl/commands/rollout/common.h"
+
+#include "tools/keelctl/config/config_files.h"
+#include "tools/keelctl/text/go_text.h"
+
+namespace keel::ctl {
+
+ExitCode RunWithRollout(
+    Context& context, PrefixNeed need,
+    const std::function<Status(const Rollout&, const client::Client&)>& command) {
+  std::vector<std::string> given = context.words();
+  if (context.flags().Find("prefix") != nullptr && context.flags().IsSet("prefix")) {
+    given.push_back(context.flags().Text("prefix"));
+  }
+  const std::string prefix = given.empty() ? "" : AsDirectory(given.front());
+  if (given.size() > 1 || (prefix.empty() && need == PrefixNeed::kRequired) ||
+      prefix.starts_with("__keel/")) {
+    return context.Fail(
+        ExitCode::kBadArguments,
+        std::string(context.command().name) + " takes the prefix of one config, such as shop/");
+  }
+  if (const Printed probe = CheckSimpleOrJson(context.style()); !probe.ok())
+    return context.Print(probe);
+  const auto client = MakeClientWithSession(context.calls().options());
+  const Status status = command(Rollout(client.get(), prefix), *client);
+  if (status.ok()) return ExitCode::kSuccess;
+  if (status.code() == Code::kPermissionDenied) {
+    return context.Fail(ExitCode::kError,
+                        DescribeFailure(status) +
+                            ": this needs a role that keelctl rollout roles makes; only a releaser "
+                            "may start, widen, promote and abort");
+  }
+  if (status.code() == Code::kFailedPrecondition)
+    return context.Fail(ExitCode::kError, status.message());
+  if (!client::IsOutcomeUnknown(status)) return context.Fail(status);
+  return context.Fail(
+      ExitCode::kError,
+      DescribeFailure(status) + ": the step may have taken effect; see keelctl rollout status");
+}
+
+}  // namespace keel::ctl

@@ -1,0 +1,91 @@
+// rollout roles: the permissions that separate proposers from releasers.
+#include <algorithm>
+
+#include "api/etcdserverpb/auth.pb.h"
+#include "tools/keelctl/calls/methods.h"
+#include "tools/keelctl/commands/all.h"
+#include "tools/keelctl/commands/rollout/common.h"
+#include "tools/keelctl/history/history_access.h"
+#include "tools/keelctl/output/print_changes.h"
+
+namespace keel::ctl {
+namespace {
+
+struct RolloutRole {
+  std::string name;
+  std::vector<client::KeyRange> reads;
+  std::vector<client::KeyRange> writes;  // it may read these too
+};
+
+std::vector<RolloutRole> ListRolloutRoles(const std::string& prefix) {
+  using client::KeyRange;
+  const auto promoted = KeyRange::Prefix(prefix);
+  const auto drafts = KeyRange::Prefix(client::DraftKey(prefix));
+  const auto releases = KeyRange::Prefix(client::ReleaseKey(prefix));
+  const auto candidates = KeyRange::Prefix(client::CandidatePrefix(prefix));
+  const auto reports = KeyRange::Prefix(client::kInstancesPrefix + prefix);
+  // A releaser must see that no prefix around this one has a release.
+  std::vector<KeyRange> releaser_reads = ListOuterReleases(prefix);
+  releaser_reads.push_back(reports);
+  const std::string name = prefix.substr(0, prefix.size() - 1);
+  return {{name + "-proposer", {promoted, releases, candidates, reports}, {drafts}},
+          {name + "-releaser", releaser_reads, {promoted, drafts, releases, candidates}},
+          {name + "-instance", {promoted, releases, candidates}, {reports}}};
+}
+
+Status CreateRole(Calls& calls, const RolloutRole& role) {
+  pb::AuthRoleAddRequest add;
+  add.set_name(role.name);
+  const Status added = calls.Any<pb::AuthRoleAddResponse>(method::kRoleAdd, add).status();
+  if (added.message().find("role name already exists") == std::string::npos)
+    KEEL_RETURN_IF_ERROR(added);
+  for (const auto* ranges : {&role.reads, &role.writes}) {
+    for (const client::KeyRange& range : *ranges) {
+      pb::AuthRoleGrantPermissionRequest grant;
+      grant.set_name(role.name);
+      grant.mutable_perm()->set_permtype(ranges == &role.reads ? authpb::Permission::READ
+                                                               : authpb::Permission::READWRITE);
+      grant.mutable_perm()->set_key(range.begin);
+      grant.mutable_perm()->set_range_end(range.end);
+      KEEL_RETURN_IF_ERROR(
+          calls.Any<pb::AuthRoleGrantPermissionResponse>(method::kRoleGrant, grant).status());
+    }
+  }
+  return {};
+}
+
+Status CreateRolloutRoles(Context& context, const std::string& prefix,
+                          const client::Client& client) {
+  std::string text;
+  JsonArray json;
+  for (const RolloutRole& role : ListRolloutRoles(prefix)) {
+    const Status created = CreateRole(context.calls(), role);
+    if (created.code() == Code::kPermissionDenied)
+      return FailedPrecondition("only a user with the role root may create roles");
+    KEEL_RETURN_IF_ERROR(created);
+    text += "Role " + Printable(role.name) + " is ready\n";
+    json.Add(JsonString(role.name));
+  }
+  // Only the history can prove who has written a draft, which may wait for days.
+  const client::History history(&client);
+  KEEL_ASSIGN_OR_RETURN(const bool is_kept, IsHistoryKept(history, client::kDraftsPrefix + prefix));
+  if (!is_kept) {
+    KEEL_RETURN_IF_ERROR(
+        history.Keep({.prefix = client::kDraftsPrefix, .age = std::chrono::days(30)}).status());
+  }
+  context.Out(WantsJson(context)
+                  ? json.End() + "\n"
+                  : text + "Give them to users with: keelctl user grant-role USER ROLE\n");
+  return {};
+}
+
+}  // namespace
+
+ExitCode RunRolloutRoles(Context& context) {
+  return RunWithRollout(context, PrefixNeed::kRequired,
+                        [&](const Rollout& rollout, const client::Client& client) {
+                          return CreateRolloutRoles(context, rollout.prefix(), client);
+                        });
+}
+
+}  // namespace keel::ctl

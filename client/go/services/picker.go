@@ -8,7 +8,9 @@ type picker struct {
 	instances []Instance
 	// credits says for each instance how far it is behind its share of the picks by weight.
 	credits []int
-	turn    uint64
+	// first wins a tie. It varies, so that a list that often changes favours no instance.
+	first               int
+	weightedPicks, turn uint64
 }
 
 // reset forgets the credits, because those from large weights would starve a small one for long.
@@ -22,6 +24,7 @@ func (p *picker) reset(instances []Instance) {
 		}
 	}
 	p.credits = make([]int, len(p.instances))
+	p.first = int(p.weightedPicks % uint64(max(1, len(p.instances))))
 }
 
 // byWeight is smooth weighted round robin: it spreads the picks of a heavy instance among the others.
@@ -31,15 +34,17 @@ func (p *picker) byWeight() (Instance, bool) {
 	if len(p.instances) == 0 {
 		return Instance{}, false
 	}
-	best, total := 0, 0
-	for i, instance := range p.instances {
-		p.credits[i] += instance.Weight
-		total += instance.Weight
+	best, total := p.first, 0
+	for offset := range p.instances {
+		i := (p.first + offset) % len(p.instances)
+		p.credits[i] += p.instances[i].Weight
+		total += p.instances[i].Weight
 		if p.credits[i] > p.credits[best] {
 			best = i
 		}
 	}
 	p.credits[best] -= total
+	p.weightedPicks++
 	return p.instances[best], true
 }
 

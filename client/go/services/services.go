@@ -42,7 +42,7 @@ type record struct {
 
 func parseInstance(value []byte) (instance Instance, isValid bool) {
 	r := record{Weight: 1}
-	if json.Unmarshal(value, &r) != nil || r.Op != 0 || r.Addr == "" || r.Weight < 0 {
+	if json.Unmarshal(value, &r) != nil || r.Addr == "" || r.Weight < 0 {
 		return Instance{}, false
 	}
 	return Instance{Address: r.Addr, Weight: min(r.Weight, WeightMax), Labels: r.Labels}, true

@@ -58,7 +58,7 @@ func TestPicksAreSpreadAndFollowNewWeightsAtOnce(t *testing.T) {
 	p.reset([]Instance{{Address: "a", Weight: WeightMax}, {Address: "b", Weight: WeightMax}})
 	equal(t, picks(p.byWeight, 1), "a")
 	p.reset([]Instance{{Address: "a", Weight: 1}, {Address: "b", Weight: 1}})
-	equal(t, picks(p.byWeight, 4), "abab")
+	equal(t, picks(p.byWeight, 4), "baba")
 }
 
 func TestASlowCallbackDoesNotHoldUpTheList(t *testing.T) {

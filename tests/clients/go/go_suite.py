@@ -71,7 +71,7 @@ class Fleet:
         line = self.process.stdout.readline()
         check(line, "the fleet is running")
         state = json.loads(line)
-        equal(state["mixes"], None, "the mixes of two versions")
+        equal((state["mixes"] or [])[:1], [], "a mix of two versions")
         return state
 
     def state(self):
@@ -116,7 +116,8 @@ class Fleet:
     def start(self, title, name):
         path = self.cluster.directory / f"{name}.json"
         path.write_text(json.dumps(keys_of(name)), encoding="utf-8")
-        self.step(title, ["start", "-f", path, "--percent", str(PERCENT)], [name if is_chosen(each) else "old" for each in range(INSTANCES)])
+        self.step(title, ["start", "-f", path, "--prune", "--percent", str(PERCENT)],
+                  [name if is_chosen(each) else "old" for each in range(INSTANCES)])
         share = 100 * self.running.count(name) / INSTANCES
         # By chance, a smaller fleet may be further from 10%. The step has checked exactly which instances switched.
         check(INSTANCES < 10_000 or 9 <= share <= 11, f"the release reaches 9 to 11%, not {share}%")

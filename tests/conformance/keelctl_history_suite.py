@@ -326,7 +326,8 @@ def a_kept_prefix_outlasts_a_compaction_a_restart_and_restores(cluster):
     def restore(*command):
         member.kill()
         shutil.rmtree(member.data_dir)
-        run_restore = [KEELCTL, *command, f"--name={member.name}", f"--data-dir={member.data_dir}", f"--initial-cluster={cluster.initial}"]
+        run_restore = [KEELCTL, *command, f"--name={member.name}", f"--data-dir={member.data_dir}", f"--initial-cluster={cluster.initial}",
+                       "--initial-cluster-token=test"]
         subprocess.run(run_restore, check=True, capture_output=True, timeout=120, env=ENVIRONMENT)
 
     for step in (member.kill, lambda: restore("restore", f"--archive={archive}", "--latest"), lambda: restore("snapshot", "restore", str(snapshot))):

@@ -29,7 +29,7 @@ final class BeanCheck {
   private final List<ValuePoint> valuePoints = new ArrayList<>();
   private final ConfigurableApplicationContext context;
 
-  BeanCheck(ConfigurableApplicationContext context) {
+  BeanCheck(ConfigurableApplicationContext context, BeanDefaults defaults) {
     this.context = context;
     trial = new TrialBinder(context);
     ConfigurableListableBeanFactory beans = context.getBeanFactory();
@@ -40,7 +40,7 @@ final class BeanCheck {
         continue;
       }
       try {
-        PropertiesBean.find(beans, name).ifPresent(propertiesBeans::add);
+        PropertiesBean.find(beans, name, defaults).ifPresent(propertiesBeans::add);
         valuePoints.addAll(ValuePoint.findAll(beans, name));
       } catch (RuntimeException | LinkageError e) {
         // A class may refer to an optional library that is missing.

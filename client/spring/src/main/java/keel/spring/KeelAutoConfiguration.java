@@ -34,8 +34,15 @@ public class KeelAutoConfiguration {
   @Bean
   @Role(BeanDefinition.ROLE_INFRASTRUCTURE)
   @ConditionalOnMissingBean
-  static KeelConfig keelConfig(ConfigurableApplicationContext context, KeelConnection connection) {
-    return new KeelConfig(context, connection.client());
+  static KeelConfig keelConfig(
+      ConfigurableApplicationContext context, KeelConnection connection, BeanDefaults defaults) {
+    return new KeelConfig(context, connection.client(), defaults);
+  }
+
+  @Bean
+  @Role(BeanDefinition.ROLE_INFRASTRUCTURE)
+  static BeanDefaults keelBeanDefaults(ConfigurableApplicationContext context) {
+    return new BeanDefaults(context.getBeanFactory());
   }
 
   @Bean

@@ -34,6 +34,7 @@ public final class KeelConfig
 
   private final ConfigurableApplicationContext context;
   private final KeelClient keel;
+  private final BeanDefaults defaults;
   private final List<KeelImport> imports;
   // Later versions wait for this, because beans that are being created cannot be refreshed.
   private final CompletableFuture<Void> started = new CompletableFuture<>();
@@ -55,7 +56,8 @@ public final class KeelConfig
   public record Status(
       String prefix, String version, boolean candidate, boolean fromCache, Rejection rejected) {}
 
-  KeelConfig(ConfigurableApplicationContext context, KeelClient keel) {
+  KeelConfig(ConfigurableApplicationContext context, KeelClient keel, BeanDefaults defaults) {
+    this.defaults = defaults;
     this.context = context;
     this.keel = keel;
     imports = KeelImport.findAll(context.getEnvironment());
@@ -81,7 +83,7 @@ public final class KeelConfig
     if (imports.isEmpty()) {
       return;
     }
-    check = new BeanCheck(context);
+    check = new BeanCheck(context, defaults);
     refresher = new Refresher(context, check);
     try {
       loadAll();

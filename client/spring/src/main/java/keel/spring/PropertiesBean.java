@@ -37,10 +37,12 @@ record PropertiesBean(
     Class<?> type,
     ConfigurationProperties annotation,
     boolean isValidated,
-    boolean isImmutable) {
+    boolean isImmutable,
+    BeanDefaults defaults) {
 
   /** Returns nothing for other beans. It creates no bean. */
-  static Optional<PropertiesBean> find(ConfigurableListableBeanFactory beans, String name) {
+  static Optional<PropertiesBean> find(
+      ConfigurableListableBeanFactory beans, String name, BeanDefaults defaults) {
     Class<?> type = beans.getType(name, false);
     var annotation = beans.findAnnotationOnBean(name, ConfigurationProperties.class, false);
     if (type == null || annotation == null) {
@@ -52,7 +54,8 @@ record PropertiesBean(
             ClassUtils.getUserClass(type),
             annotation,
             beans.findAnnotationOnBean(name, Validated.class, false) != null,
-            isImmutable(beans.getBeanDefinition(name))));
+            isImmutable(beans.getBeanDefinition(name)),
+            defaults));
   }
 
   /** Returns whether Spring Boot binds the bean through its constructor. */
@@ -91,6 +94,7 @@ record PropertiesBean(
     }
     Optional<Object> copy = instantiate();
     if (copy.isPresent()) {
+      defaults.applyTo(copy.get(), name);
       binder.bind(prefix(), target.withExistingValue(copy.get()), handler);
     }
     return copy;

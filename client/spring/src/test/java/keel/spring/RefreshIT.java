@@ -56,6 +56,7 @@ class RefreshIT {
               "db/owner=Ann Lee",
               "db/replicas=[{\"host\": \"r1\", \"weight\": 2}]",
               "limits/rate=20",
+              "pool/max-size=50",
               "limits/per-user={\"bob@example.com\": 5}",
               "limits/burst/maxSize=9",
               "limits/rules={\"allow\": [1.10]}",
@@ -70,6 +71,7 @@ class RefreshIT {
       assertEquals(Map.of("bob@example.com", 5), limits.getPerUser());
       assertEquals("{\"allow\": [1.10]}", limits.getRules());
       assertEquals(limits.getRules(), app.getBeanFactory().resolveEmbeddedValue("${limits.rules}"));
+      assertEquals(50, app.getBean(Shop.Burst.class).getMaxSize());
       assertTrue(LoggerFactory.getLogger("shop").isDebugEnabled());
       assertTrue(app.getBean(KeelConfig.class).status().get(0).candidate());
 
@@ -79,6 +81,7 @@ class RefreshIT {
       assertEquals(List.of(7, 3), List.of(limits.getRate(), limits.getBurst().getMaxSize()));
       assertEquals(Map.of("ann", 1), limits.getPerUser());
       assertNull(limits.getRules());
+      assertEquals(5, app.getBean(Shop.Burst.class).getMaxSize());
       assertFalse(LoggerFactory.getLogger("shop").isDebugEnabled());
     }
     assertTrue(member.report("a/").isMissingNode());

@@ -128,6 +128,14 @@ class Shop {
   }
 
   @Bean
+  @ConfigurationProperties("pool")
+  Burst pool() {
+    var pool = new Burst();
+    pool.setMaxSize(5);
+    return pool;
+  }
+
+  @Bean
   @RefreshScope
   Greeter greeter(
       @Value("${greeting}") String greeting,

@@ -119,6 +119,7 @@ class ClientIT {
   }
 
   @Test
+  @SuppressWarnings("try") // It unlocks early on purpose.
   void aWaiterThatLosesItsPlaceQueuesAgain() {
     try (Lock lock = keel.lock("again", LONG);
         Watch<Event> queue = keel.watch(Range.prefix("again/"))) {

@@ -209,8 +209,13 @@ const config = {
     await bob.type('Only with these labels', 'zone=b');
     await refused(bob, 'Widen', 'Not all chosen instances');
     await report('shop/', first, { version: head.version });
+    await refused(bob, 'Widen', 'These instances already get the candidate.');
+    await bob.type('Percent', '20');
+    const added = range(10_000).filter((at) => at % 2 === 1 && !first.includes(at) && bucketOf('shop/', `web-${at}`) < 20);
+    await bob.see(`Then ${(first.length + added.length).toLocaleString('en')} of 10,000`);
     await bob.confirm('Widen');
-    assert.deepEqual((await record('__keel/releases/shop/')).targets[1], { percent: 2, labels: { zone: 'b' } });
+    assert.deepEqual((await record('__keel/releases/shop/')).targets[1], { percent: 20, labels: { zone: 'b' } });
+    await report('shop/', added, { version: head.version });
 
     // The rejection arrives after the preview.
     await bob.click('Promote');
@@ -232,10 +237,13 @@ const config = {
     await other.put('__keel/schemas/tree/web/eu/', '{"properties":{"port":{"maximum":65535}}}');
     await putDraft('web/eu/', { port: '81' }, { version: 'forged', note: ATTACK, proposer: 'boss' });
     const page = await openAs('root', 'releases?name=web/eu/');
-    await page.see('The keys of the draft do not have its version.');
+    await page.see('The keys of the draft were changed by hand.');
     await page.see(ATTACK_SHOWN, page.locator('.draft'));
     await putDraft('web/eu/', { port: '81' }, { base: 'older' });
     await page.see('The promoted keys have changed since this draft was proposed.');
+    await page.click('Withdraw');
+    await page.confirm('Withdraw');
+    assert.deepEqual(await readConfig('__keel/drafts/web/eu/'), {});
     await putDraft('web/eu/', { port: '99999' }, { proposer: 'boss' });
     await page.click('Start the release');
     await page.see('root has proposed');
@@ -244,6 +252,7 @@ const config = {
 
     await putDraft('web/eu/', { port: '81' });
     await page.click('Start the release');
+    await page.dialog.waitFor();
     for (const prefix of ['web/', 'web/eu/west/']) {
       await other.put(`__keel/releases/${prefix}`, '{}');
       await refused(page, 'Start', `The release of ${prefix} overlaps`);
@@ -272,8 +281,8 @@ const config = {
     const flags = (value) => Object.fromEntries(range(1000).map((at) => [`flag-${at}`, value]));
     const rollout = (...words) => ask('keelctl', '--user=root:root', 'rollout', ...words, '--prefix', 'big/');
     await putDraft('big/', flags('on'));
-    await rollout('start', '--percent', '5');
     const page = await openAs('root', 'releases?name=big/');
+    await rollout('start', '--percent', '5', '--draft', await page.locator('.draft dd').first().textContent());
     await page.click('Promote');
     await page.see('and 980 more', page.dialog);
     await page.confirm('Promote');

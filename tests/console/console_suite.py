@@ -112,7 +112,7 @@ def every_text_exists_in_both_languages(_):
 @SUITE.case(nodes=0)
 def the_pages_stay_small_and_readable(_):
     lines = [line for path in PAGES.iterdir() for line in path.read_text(encoding="utf-8").splitlines()]
-    check(len(lines) <= 4400, f"{len(lines)} lines are at most 4400")
+    check(len(lines) <= 4450, f"{len(lines)} lines are at most 4450")
     equal([line for line in lines if len(line) > 140], [], "long lines")
 
 

@@ -37,7 +37,8 @@ async function propose(prefix, note, ...pairs) {
 }
 await other.putAll(['config/search/index/host', 'config/search/timeout_ms'], (key) => (key.endsWith('host') ? 'index-1.example' : '500'));
 await propose('config/search/', 'Move to the new index', ['index/host', 'index-2.example'], ['timeout_ms', 200]);
-await ask('keelctl', 'oncall', 'rollout', 'start', '--prefix', 'config/search/', '--percent', '10');
+const id = createHash('sha256').update('10:index/host15:index-2.example10:timeout_ms3:200').digest('hex').slice(0, 32);
+await ask('keelctl', 'oncall', 'rollout', 'start', '--prefix', 'config/search/', '--draft', id, '--percent', '10');
 await other.put('config/payment/retry.yaml', '# Calls of the provider\nattempts: 3\nbackoff:\n  first: 100ms\n  jitter: true\n');
 await propose('config/payment/', 'Try more often', ['retry.yaml', '# Calls of the provider\nattempts: 5\nbackoff:\n  first: 100ms\n  jitter: true\n']);
 const { version, base } = JSON.parse(await other.get('__keel/releases/config/search/'));

@@ -1,7 +1,7 @@
 // Shows for a prefix its release, its draft, and which instances run or reject which version.
 import { follow, instanceTable, labelChips, listPage } from './live.js';
 import { isChosen, listPrefixes, mayTake, objections, readState, whyNotPromote, whyNotStart } from './rollout.js';
-import { askToAbort, askToPromote, askToPropose, askToStart, askToWiden, configDiff } from './steps.js';
+import { askToAbort, askToPromote, askToPropose, askToStart, askToWiden, askToWithdraw, configDiff } from './steps.js';
 import { escapeBytes, formatCount, printable, t } from './text.js';
 import { badge, button, card, empty, facts, fill, h, heading, link, meter, note, patch, table } from './ui.js';
 
@@ -65,7 +65,7 @@ function releaseCard(state, act, changesTo) {
   const running = chosen?.filter(({ version }) => version === release.version).length;
   const actions = [
     act('abort', t('Abort'), askToAbort, { kind: 'caution' }),
-    act('widen', t('Widen'), askToWiden, { isBlocked: !release.version }),
+    act('widen', t('Widen'), askToWiden, { isBlocked: obstacle }),
     act('promote', t('Promote'), askToPromote, { kind: 'primary', isBlocked: obstacle }),
   ];
   const drawTarget = ({ percent, labels }) => h('div.chips', `${percent}%`, labelChips(labels));
@@ -83,10 +83,13 @@ function releaseCard(state, act, changesTo) {
 function draftCard(state, act, changesTo) {
   const { draft } = state;
   const obstacle = whyNotStart(state);
-  const action = act('start', t('Start the release'), askToStart, { kind: 'primary', isBlocked: obstacle });
-  return h('div.draft', card(t('Draft'), action, h('div.body',
+  const actions = [
+    act('withdraw', t('Withdraw'), askToWithdraw, { kind: 'caution' }),
+    act('start', t('Start the release'), askToStart, { kind: 'primary', isBlocked: obstacle }),
+  ];
+  return h('div.draft', card(t('Draft'), actions, h('div.body',
     obstacle && note('warn', obstacle),
-    facts([t('Version'), versionText(draft.version)], person(t('Proposed by'), draft.proposer), noteFact(draft.note)),
+    facts([t('ID'), h('span.mono', draft.config.id)], person(t('Proposed by'), draft.proposer), noteFact(draft.note)),
     changesTo(draft.config))));
 }
 
@@ -95,7 +98,9 @@ function showPrefix(parent, prefix, signal) {
   const [problem, cards] = [h('div.stack'), h('div.stack')];
   const list = instanceTable([t('Name'), t('Running version'), t('Labels')]);
   const act = (step, label, ask, { kind, isBlocked } = {}) => {
-    const element = button(label, () => ask(prefix).finally(reload), { kind, disabled: Boolean(isBlocked) || !mayTake(step, prefix) });
+    // The button works again as soon as its dialog has closed.
+    const run = () => ask(prefix).finally(() => void reload());
+    const element = button(label, run, { kind, disabled: Boolean(isBlocked) || !mayTake(step, prefix) });
     if (!mayTake(step, prefix)) element.title = t('Your roles do not allow this. Ask an administrator for the permission.');
     return element;
   };

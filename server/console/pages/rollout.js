@@ -10,14 +10,14 @@ import { asLabels, asObject, asText, asWhole, expect, memoize, parseRecord, read
 import { sha256 } from './sha256.js';
 import { decodeUtf8, encodeUtf8, escapeBytes, formatCount, fromBase64, t } from './text.js';
 
-export const DRAFTS = '__keel/drafts/';
-export const CANDIDATES = '__keel/candidates/';
+const DRAFTS = '__keel/drafts/';
+const CANDIDATES = '__keel/candidates/';
 const RELEASES = '__keel/releases/';
 const INSTANCES = '__keel/instances/';
 const CONFIG_KEYS_MAX = 10_000;
 
-export const rangesOf = (prefix) => ({
-  promoted: { ...rangeOfPrefix(prefix), from: `${prefix}\0` },
+const rangesOf = (prefix) => ({
+  promoted: rangeOfPrefix(prefix),
   draft: rangeOfPrefix(DRAFTS + prefix),
   release: rangeOfKey(RELEASES + prefix),
   candidate: rangeOfPrefix(CANDIDATES + prefix),
@@ -27,6 +27,7 @@ export const rangesOf = (prefix) => ({
 // The parts that each step reads and writes.
 const STEPS = {
   propose: { reads: ['promoted', 'draft'], writes: ['draft'] },
+  withdraw: { reads: ['draft'], writes: ['draft'] },
   start: { reads: ['promoted', 'draft', 'release', 'candidate'], writes: ['promoted', 'draft', 'release', 'candidate'] },
   widen: { reads: ['release'], writes: ['release'] },
   promote: { reads: ['promoted', 'release', 'candidate'], writes: ['promoted', 'release', 'candidate'] },
@@ -54,16 +55,15 @@ export async function listPrefixes(signal) {
   return prefixes;
 }
 
-// `values` maps names to bytes.
-export function versionOf(values) {
+// `values` maps names to bytes. The id is the longer form of the version, by which keelctl names a draft.
+function toConfig(values) {
   const sized = (bytes) => `${bytes.length}:${bytes}`;
-  return sha256([...values.keys()].sort().map((name) => sized(name) + sized(values.get(name))).join('')).slice(0, 12);
+  const id = sha256([...values.keys()].sort().map((name) => sized(name) + sized(values.get(name))).join('')).slice(0, 32);
+  return { values, id, version: id.slice(0, 12) };
 }
 
-const configOf = memoize((kvs, folder) => {
-  const values = new Map([...kvs].filter(([key]) => key !== folder).map(([key, kv]) => [key.slice(folder.length), fromBase64(kv.value)]));
-  return { values, version: versionOf(values) };
-});
+const configOf = memoize((kvs, folder) =>
+  toConfig(new Map([...kvs].filter(([key]) => key !== folder).map(([key, kv]) => [key.slice(folder.length), fromBase64(kv.value)]))));
 
 const toDraft = (json) =>
   ({ version: asText(json.version), base: asText(json.base), note: asText(json.note), proposer: asText(json.proposer) });
@@ -124,9 +124,13 @@ export const isChosen = ({ name, labels, bucket }, targets) => targets.some((tar
 
 // ---- rules ----
 
-export function whyNotStart({ draft, promoted, release, parts }) {
+const hasPutAfter = ({ kvs }, revision) => [...kvs.values()].some((kv) => Number(kv.mod_revision) > Number(revision));
+
+export function whyNotStart({ prefix, draft, promoted, release, parts }) {
   if (!draft) return t('There is no draft.');
-  if (draft.version !== draft.config.version) return t('The keys of the draft do not have its version. Propose it again.');
+  if (draft.version !== draft.config.version || hasPutAfter(parts.draft, parts.draft.kvs.get(DRAFTS + prefix).mod_revision)) {
+    return t('The keys of the draft were changed by hand. Propose it again.');
+  }
   if (draft.config.values.size === 0) return t('A config needs at least one key.');
   if (!promoted) return null;
   if (draft.base !== promoted.version) return t('The promoted keys have changed since this draft was proposed. Propose it again.');
@@ -141,8 +145,7 @@ export function whyNotPromote({ release, candidate, promoted, parts }) {
   if (!release.version || (candidate && candidate.version !== release.version)) {
     return t('The release is damaged, so instances ignore it. Abort it.');
   }
-  const isChanged = promoted &&
-    (promoted.version !== release.base || [...parts.promoted.kvs.values()].some((kv) => kv.mod_revision > release.baseRevision));
+  const isChanged = promoted && (promoted.version !== release.base || hasPutAfter(parts.promoted, release.baseRevision));
   return isChanged ? t('The promoted keys have changed since the release began. Abort it, and propose again.') : null;
 }
 
@@ -167,7 +170,7 @@ const putRecord = (key, record) => writeOperation({ key, value: encodeUtf8(JSON.
 const isAsRead = ({ range, revision, kvs }) => isUnchanged(range, revision, kvs.size);
 const targetJson = ({ percent, labels }) => ({ percent, labels: Object.fromEntries(labels) });
 const userName = () => (cluster.auth_enabled ? session.user : '');
-const cut = (text, bytesMax) => decodeUtf8(encodeUtf8(text).slice(0, Math.max(0, bytesMax)), true);
+const cut = (text, bytesMax) => decodeUtf8(encodeUtf8(text).slice(0, bytesMax), true);
 
 async function commit(compare, operations, note) {
   if (await transact(compare, operations, note)) return;
@@ -176,15 +179,17 @@ async function commit(compare, operations, note) {
 
 export async function propose({ prefix, parts, promoted }, values, note) {
   if (values.size === 0) throw new Error(t('A config needs at least one key.'));
-  const record = { version: versionOf(values), base: promoted.version, note, proposer: userName() };
+  const record = { version: toConfig(values).version, base: promoted.version, note, proposer: userName() };
   if (record.version === record.base) throw new Error(t('Nothing has changed.'));
   const operations = operationsFor(DRAFTS + prefix, configOf(parts.draft.kvs, DRAFTS + prefix).values, values);
   await commit(isAsRead(parts.draft), [putRecord(DRAFTS + prefix, record), ...operations], note);
 }
 
+export const withdraw = ({ parts }) => commit(isAsRead(parts.draft), [deleteOperation(parts.draft.range)]);
+
 export async function start({ prefix, revision, parts, promoted, draft, candidate }, target, note) {
   const around = [...prefix.slice(0, -1).matchAll(/\//g)].map(({ index }) => rangeOfKey(RELEASES + prefix.slice(0, index + 1)));
-  const overlapping = [rangeOfPrefix(RELEASES + prefix), ...around];
+  const overlapping = [...around, rangeOfPrefix(RELEASES + prefix)];
   for await (const { keys: [key] } of readNames(overlapping, 1)) {
     const name = key && escapeBytes(key.slice(RELEASES.length));
     if (name) throw new Error(t('The release of {name} overlaps this prefix. End it first.', { name }));
@@ -204,18 +209,23 @@ export async function start({ prefix, revision, parts, promoted, draft, candidat
 const isSameRelease = ({ prefix, release }) => hasRevision(RELEASES + prefix, release.revision);
 const endRelease = ({ prefix }) => [rangesOf(prefix).release, rangesOf(prefix).candidate].map(deleteOperation);
 
+const includes = (wide, narrow) =>
+  wide.percent >= narrow.percent && [...wide.labels].every(([name, value]) => narrow.labels.get(name) === value);
+
 export function widen(state, target) {
-  const { json } = state.release;
-  const record = { ...json, targets: [...(json.targets ?? []), targetJson(target)] };
+  const { json, targets } = state.release;
+  if (targets.some((old) => includes(old, target))) throw new Error(t('These instances already get the candidate.'));
+  const record = { ...json, targets: [...targets.filter((old) => !includes(target, old)), target].map(targetJson) };
   return commit([isSameRelease(state)], [putRecord(RELEASES + state.prefix, record)]);
 }
 
 export function promote(state) {
   const { prefix, parts, promoted, candidate, release } = state;
-  const people = [release.proposer && `proposed by ${cut(release.proposer, 200)}`, userName() && `released by ${cut(userName(), 200)}`];
+  const [proposer, releaser] = [release.proposer, release.releaser || userName()].map((name) => cut(name, 200));
+  const people = [proposer && `proposed by ${proposer}`, releaser && `released by ${releaser}`];
   const suffix = people.some(Boolean) ? ` (${people.filter(Boolean).join(', ')})` : '';
-  const note = (cut(release.note, NOTE_BYTES_MAX - encodeUtf8(suffix).length) + suffix).trim();
-  const isBase = isUnchanged(parts.promoted.range, release.baseRevision, promoted.values.size);
+  const note = cut(release.note || `release of version ${release.version}`, NOTE_BYTES_MAX - encodeUtf8(suffix).length) + suffix;
+  const isBase = isUnchanged(parts.promoted.range, release.baseRevision, parts.promoted.kvs.size);
   return commit([isSameRelease(state), ...isAsRead(parts.candidate), ...isBase],
     [...operationsFor(prefix, promoted.values, candidate.values), ...endRelease(state)], note);
 }

@@ -5,6 +5,7 @@ import { loadEditor, valueEditor } from './code.js';
 import { kindOf } from './history.js';
 import {
   abort, changesBetween, isChosen, objections, operationsFor, promote, propose, readState, start, whyNotPromote, whyNotStart, widen,
+  withdraw,
 } from './rollout.js';
 import { schemaVerdict } from './schemas.js';
 import { escapeBytes, formatCount, printable, t, unescapeBytes } from './text.js';
@@ -93,6 +94,13 @@ export async function askToPropose(prefix) {
   return dialog({ title, content, action: t('Propose'), submit, style: 'huge' });
 }
 
+export async function askToWithdraw(prefix) {
+  const state = await readState(prefix);
+  refuse(!state.draft && t('There is no draft.'));
+  const content = [state.promoted && fillWithDiff(h('div'), state.promoted.values, state.draft.config.values)];
+  return confirmDanger(t('Withdraw the draft for {name}?', { name: escapeBytes(prefix) }), content, t('Withdraw'), () => withdraw(state));
+}
+
 // Returns the fields for a target, and a function that reads it.
 function targetFields({ reports, release }, suggested) {
   const read = () => {
@@ -160,6 +168,7 @@ function objectionFields(state) {
 
 export async function askToWiden(prefix) {
   const state = await readRelease(prefix);
+  refuse(whyNotPromote(state));
   const reached = Math.max(0, ...state.release.targets.filter(({ labels }) => labels.size === 0).map(({ percent }) => percent));
   const [target, against] = [targetFields(state, [10, 50].find((percent) => percent > reached) ?? 100), objectionFields(state)];
   const submit = (form) => against.check(form).then(() => widen(state, target.read()));
@@ -174,6 +183,7 @@ export async function askToPromote(prefix) {
   const content = [
     h('p', t('All instances, and all clients that read the keys directly, get these changes at once:')),
     fillWithDiff(h('div'), state.promoted.values, state.candidate.values),
+    state.reports?.every(({ version }) => version !== state.release.version) && note('neutral', t('No instance runs the candidate.')),
     against.element,
   ];
   const submit = (form) => against.check(form).then(() => promote(state));

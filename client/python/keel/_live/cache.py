@@ -35,14 +35,15 @@ class Cache:
             return "there is no cache (set KEEL_CACHE_DIRECTORY to have one)"
         return f"the cache in {self._directory} has no usable copy"
 
-    async def load(self) -> Any:
+    async def load(self, *, warns: bool = True) -> Any:
         """Returns the saved document, or None."""
         try:
             return await run_in_thread(self._read) if self._directory else None
         except FileNotFoundError:
             return None
         except (OSError, ValueError) as error:
-            log.warning("ignoring the cache file %s: %s", self._path, error)
+            if warns:
+                log.warning("ignoring the cache file %s: %s", self._path, error)
             return None
 
     async def save(self, document: object) -> None:

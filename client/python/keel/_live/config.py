@@ -140,7 +140,7 @@ class ConfigJob(Job):
         """Finds the first version, in the cluster or else in the cache."""
         reading = None
         try:
-            reading = await self.read_at_start(self._prefix, self._read)
+            reading = await self.read_at_start(self._prefix, self._read, self._cache)
         except REFUSALS as error:
             raise type(error)(f"cannot load {self.subject}: {error}") from None
         except KeelError as error:

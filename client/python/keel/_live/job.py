@@ -10,7 +10,7 @@ import os
 import threading
 import time
 from collections.abc import Awaitable, Coroutine, Iterable, Iterator
-from typing import Any, Callable, Generic, TypeVar
+from typing import TYPE_CHECKING, Any, Callable, Generic, TypeVar
 
 from .. import _proto as pb
 from .._core.methods import RANGE, SCAN
@@ -19,6 +19,9 @@ from .._core.watches import Subscription
 from .._errors import ClosedError, CompactedError, KeelError, PermissionDeniedError, TlsError
 from .._keys import Range, narrow, to_bounds
 from .._store import Store
+
+if TYPE_CHECKING:
+    from .cache import Cache
 
 log = logging.getLogger("keel")
 
@@ -146,8 +149,11 @@ class Job:
                 failures, last_kind = failures + 1, type(error)
                 await asyncio.sleep(_REFUSAL_PAUSE_S if is_refusal else backoff_s(failures))
 
-    async def read_at_start(self, key: bytes, read: Callable[[], Awaitable[T]]) -> T:
-        """Gives the cluster three seconds to answer for the key. The read may take longer."""
+    async def read_at_start(self, key: bytes, read: Callable[[], Awaitable[T]], cache: Cache) -> T:
+        """Gives the cluster three seconds to answer for the key. The read may take longer.
+
+        Without a copy in the cache, a slow cluster also gets the client's usual timeout.
+        """
         deadline = time.monotonic() + PATIENCE_S
         errors: list[KeelError] = []
         while (left_s := deadline - time.monotonic()) > 0 or not errors:
@@ -159,6 +165,8 @@ class Job:
             except KeelError as error:
                 errors.append(error)
                 await asyncio.sleep(backoff_s(0))
+        if await cache.load(warns=False) is None:
+            return await read()
         raise errors[0]  # The later attempts had too little time to find the cause.
 
     async def read_revision(self, key: bytes, timeout_s: float) -> int:

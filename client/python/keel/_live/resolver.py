@@ -64,7 +64,7 @@ class ResolverJob(Job):
 
     async def _load(self) -> None:
         try:
-            await self.read_at_start(self._prefix, self._list)
+            await self.read_at_start(self._prefix, self._list, self._cache)
         except REFUSALS as error:
             raise type(error)(f"cannot resolve {self.subject}: {error}") from None
         except KeelError as error:

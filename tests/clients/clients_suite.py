@@ -271,7 +271,7 @@ def hunt_bugs(names):
     run_all({f"{name}: {bug}": functools.partial(hunt, name, bug) for name, bug in builds}, at_once=4)
 
 
-@SUITE.case(make=contextlib.nullcontext, beside=True)
+@SUITE.case(make=contextlib.nullcontext)
 def planted_bugs_fit_the_source_and_are_found_in_python(_):
     for name in NAMES:
         for bug in bugs_of(name):

@@ -132,6 +132,8 @@ def an_instance_needs_only_the_permission_for_its_prefix(cluster, drivers):
     add_user(gateway, "half", "app/", "__keel/releases/app/", "__keel/instances/app/")
     add_user(gateway, "full", "app/", "__keel/releases/app/", "__keel/candidates/app/", "__keel/instances/app/")
     add_user(gateway, "stranger", "other/", "__keel/")
+    for driver in drivers:  # a member stops checking the passwords of a user after ten wrong ones
+        add_user(gateway, driver.name, "app/", "services/")
     gateway.post("auth/enable")
     gateway.log_in("root", "password")
     announce(gateway, "orders", A)
@@ -149,7 +151,7 @@ def an_instance_needs_only_the_permission_for_its_prefix(cluster, drivers):
                 live.await_callbacks(new)
         with driver.connect(endpoint, user="plain", password="password") as client, Resolver(client, "orders", **cache) as resolver:
             equal(addresses_of(resolver.reply["instances"]), [A])
-        for login in ({"user": "plain", "password": "wrong"}, {"user": "stranger", "password": "password"}):
+        for login in ({"user": driver.name, "password": "wrong"}, {"user": "stranger", "password": "password"}):
             with driver.open(endpoint, **login) as client:
                 with fails("denied"):
                     LiveConfig(client, keys, **cache)

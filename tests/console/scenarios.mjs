@@ -120,7 +120,7 @@ const withoutLogin = {
     await page.click('Undo');
     await check(page.dialog);
     await page.keyboard.press('Escape');
-    for (const name of ['Leases', 'Users and roles']) {
+    for (const name of [/^Leases/, 'Users and roles']) {
       await page.follow(name);
       await check(page.getByRole('table'));
     }
@@ -153,6 +153,7 @@ const withoutLogin = {
     for (const [at, route] of [...PAGES, 'keys?key=config/shop/limits'].entries()) {
       await page.go(route);
       await page.locator(`.page.${route.split('?')[0]} ${contents[at] ?? '.diff'}`).first().waitFor();
+      if (route === 'watch') await other.put('phone/wide', 'x'.repeat(200)).then(() => page.see('phone/wide'));
       assert.match(await page.locator('h1').textContent(), /^\p{Script=Han}+$/u);
       assert.equal(await page.evaluate(() => document.documentElement.scrollWidth), PHONE.viewport.width, `${route} is too wide`);
     }

@@ -125,7 +125,7 @@ export function* missingProtections() {
   const plain = urls.find((url) => url.startsWith('http:'));
   if (plain) {
     yield { level: 'neutral', title: t('TLS is off'),
-      effect: t('The traffic of {url} is not encrypted, and neither are its passwords.', { url: plain }),
+      effect: t('The traffic of {url}, including passwords, is not encrypted.', { url: plain }),
       steps: [t('Give all members certificates and https URLs, with `--cert-file` and `--peer-cert-file`.')] };
   }
   if (!cluster.auth_enabled) {

@@ -392,7 +392,7 @@ export const CHINESE = {
   'The same logins and permissions apply to this console and to the API.': '控制台和 API 使用同样的登录和权限。',
   'The schema accepts this.': '已通过 Schema 校验。',
   'The schema check fails: {reason}': '未通过 Schema 校验：{reason}',
-  'The traffic of {url} is not encrypted, and neither are its passwords.': '{url} 的流量没有加密，其中的密码也是明文。',
+  'The traffic of {url}, including passwords, is not encrypted.': '{url} 的流量（包括密码）没有加密。',
   'The undo is a new revision, which watchers see and which you can undo too. It makes these changes:':
     '撤销会产生新的修订版本：监听者能看到它，你也可以再撤销它。它会做如下修改：',
   'The value has {size}, which is too large to edit here. Replace it with a file.': '值的大小为 {size}，无法在此编辑。请用文件替换它。',

@@ -27,7 +27,9 @@ type Client struct {
 	leases sync.Map
 	// isInUse is set by each call, and cleared at each probeInterval.
 	isInUse atomic.Bool
-	closing sync.Once
+	// lateCalls counts the calls that a second goroutine supervises.
+	lateCalls atomic.Int64
+	closing   sync.Once
 }
 
 // New checks the settings, reads the TLS files, and returns a client, which connects when it is

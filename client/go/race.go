@@ -14,6 +14,9 @@ const (
 	attemptDoublingsMax = 4
 )
 
+// About this many late calls of a client are looked after within half of the delay.
+const lateCallsPerTick = 16
+
 // A race is a set of attempts of one call that run at the same time, by rules 3, 5 and 6 of
 // docs/clients.md. The caller's goroutine makes the first attempt. Only if that is late, a second
 // goroutine takes over the call, and adds further attempts.
@@ -69,7 +72,9 @@ func (r *race) note(a *attempt) {
 
 func (r *race) supervise(first *member) {
 	r.running = map[*member]*runner{first: {sentAt: time.Now().Add(-r.delay)}}
-	ticker := time.NewTicker(r.delay / 2)
+	r.client.lateCalls.Add(1)
+	defer r.client.lateCalls.Add(-1)
+	ticker := time.NewTicker(r.tickInterval())
 	defer ticker.Stop()
 	verdict := r.onTick()
 	for verdict == nil {
@@ -78,6 +83,7 @@ func (r *race) supervise(first *member) {
 			verdict = r.onEnd(a)
 		case <-ticker.C:
 			verdict = r.onTick()
+			ticker.Reset(r.tickInterval())
 		}
 	}
 	// Only their ends tell whether the other attempts were sent.
@@ -90,6 +96,13 @@ func (r *race) supervise(first *member) {
 		}
 	}
 	r.verdict <- verdict
+}
+
+// tickInterval grows with the number of late calls. In a process that is short of CPU time all calls
+// are late, and their ticks would take what is left of it.
+func (r *race) tickInterval() time.Duration {
+	factor := time.Duration(r.client.lateCalls.Load() / lateCallsPerTick)
+	return max(r.delay/2, min(factor*r.delay/2, probeInterval))
 }
 
 // onEnd returns the verdict, or nil if the other attempts should go on.

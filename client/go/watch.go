@@ -1,6 +1,7 @@
 package keel
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -32,6 +33,7 @@ type WatchOption func(*watchSettings)
 type watchSettings struct {
 	start         int64
 	wantsPrevious bool
+	isBrief       bool
 }
 
 // FromRevision starts a watch with the changes of this revision. 0 means with the next change.
@@ -39,6 +41,11 @@ func FromRevision(revision int64) WatchOption { return func(s *watchSettings) { 
 
 // WithPrevious makes a watch fill in [Event.Previous].
 func WithPrevious() WatchOption { return func(s *watchSettings) { s.wantsPrevious = true } }
+
+// Brief makes a watch with [FromRevision] cheaper, for a program that has just read the keys and will
+// read them again within minutes. The watch makes no read at its start, and asks for no progress. So
+// after a failover it may end with [ErrCompacted] although it has missed nothing.
+func Brief() WatchOption { return func(s *watchSettings) { s.isBrief = true } }
 
 // A Watcher delivers each change of its keys once and in order. If its member fails or falls silent,
 // it continues at another one without a gap. One goroutine at a time may read it, and any may close it.
@@ -48,6 +55,7 @@ type Watcher struct {
 	cancel        context.CancelCauseFunc
 	keys          Range
 	wantsPrevious bool
+	isBrief       bool
 
 	stream *watchStream
 	// A new stream starts at the revision next. All changes up to delivered are in pending or gone.
@@ -73,15 +81,16 @@ func (c *Client) Watch(ctx context.Context, keys Range, options ...WatchOption) 
 	opening, cancel := c.withTimeout(ctx)
 	defer cancel()
 	beganAt := time.Now()
-	// The member of the watch may be behind, so its own revision could bring changes of the past.
-	// This call also reports wrong settings as every other call does.
-	revision, err := c.currentRevision(opening, keys)
-	if err != nil {
-		return nil, err
-	}
 	w := &Watcher{client: c, keys: keys, wantsPrevious: settings.wantsPrevious, next: settings.start}
-	if w.next == 0 {
-		w.next = revision + 1
+	w.isBrief = settings.isBrief && settings.start != 0
+	if !w.isBrief {
+		// The member of the watch may be behind, so its own revision could bring changes of the past.
+		// This call also reports wrong settings as every other call does.
+		revision, err := c.currentRevision(opening, keys)
+		if err != nil {
+			return nil, err
+		}
+		w.next = cmp.Or(w.next, revision+1)
 	}
 	w.ctx, w.cancel = context.WithCancelCause(ctx)
 	if err := w.connect(opening); err != nil {
@@ -213,7 +222,7 @@ func (w *Watcher) open(ctx context.Context) error {
 		PrevKv:        w.wantsPrevious,
 		Fragment:      true,
 		// With progress notifications, an idle watch resumes at a revision that is not compacted.
-		ProgressNotify: true,
+		ProgressNotify: !w.isBrief,
 	})
 	if err != nil {
 		return w.onFailure(err)

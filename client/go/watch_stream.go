@@ -38,7 +38,13 @@ func (c *Client) newWatchStream(ctx context.Context, at *member) *watchStream {
 
 // start sends the request that creates the watch.
 func (s *watchStream) start(request *pb.WatchCreateRequest) error {
-	context.AfterFunc(s.ctx, s.client.silence.guard(s))
+	stopGuard := s.client.silence.guard(s)
+	// Closing the client must also end a SendMsg that waits for the member.
+	stopClosing := context.AfterFunc(s.client.tasks.ctx, s.cancel)
+	context.AfterFunc(s.ctx, func() {
+		stopGuard()
+		stopClosing()
+	})
 	stream, err := s.member.watchConn.NewStream(s.ctx, &grpc.StreamDesc{ClientStreams: true, ServerStreams: true}, methodWatch.path)
 	if err != nil {
 		return err
@@ -46,9 +52,10 @@ func (s *watchStream) start(request *pb.WatchCreateRequest) error {
 	s.grpc = stream
 	// If a message cannot be sent, RecvMsg reports why.
 	_ = stream.SendMsg(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: request}})
+	if !request.ProgressNotify {
+		return nil
+	}
 	s.client.tasks.start(func() {
-		// Closing the client must also end a SendMsg that waits for the member.
-		defer context.AfterFunc(s.client.tasks.ctx, s.cancel)()
 		for s.client.tasks.sleep(s.ctx, progressInterval) {
 			progress := &pb.WatchRequest_ProgressRequest{ProgressRequest: &pb.WatchProgressRequest{}}
 			_ = stream.SendMsg(&pb.WatchRequest{RequestUnion: progress})

@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	keel "keel/client"
+	"keel/client/internal/follow"
 )
 
 // A source reads the versions that the cluster offers to an instance. One goroutine at a time uses it.
@@ -31,6 +32,7 @@ type offer struct {
 
 // read usually needs one call: with the release it fetches the keys that it expects to need.
 func (s *source) read(ctx context.Context) (o offer, err error) {
+	defer follow.TakeSlot(ctx)()
 	expected := s.prefix
 	if s.isChosen {
 		expected = s.candidatePrefix()

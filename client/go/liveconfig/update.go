@@ -29,8 +29,8 @@ func (c *Config[T]) follow(ctx context.Context) error {
 		return err
 	}
 	s := &c.source
-	keys := follow.Watch(ctx, s.client, keel.Prefix(s.prefix), s.revision)
-	releases := follow.Watch(ctx, s.client, keel.Key(s.releaseKey()), s.revision)
+	keys := follow.Watch(ctx, s.client, keel.Prefix(s.prefix), s.revision, keel.Brief())
+	releases := follow.Watch(ctx, s.client, keel.Key(s.releaseKey()), s.revision, keel.Brief())
 	restart := time.After(follow.RereadInterval())
 	for {
 		var batch follow.Batch

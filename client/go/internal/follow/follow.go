@@ -105,11 +105,13 @@ type Batch struct {
 }
 
 // Watch sends the changes after a revision to the returned channel, until the context ends.
-func Watch(ctx context.Context, client *keel.Client, keys keel.Range, revision int64) <-chan Batch {
+func Watch(ctx context.Context, client *keel.Client, keys keel.Range, revision int64, options ...keel.WatchOption) <-chan Batch {
 	batches := make(chan Batch)
 	go func() {
+		release := TakeSlot(ctx)
 		// When the context ends, that closes the watcher.
-		watcher, err := client.Watch(ctx, keys, keel.FromRevision(revision+1))
+		watcher, err := client.Watch(ctx, keys, append(options, keel.FromRevision(revision+1))...)
+		release()
 		for {
 			var events []keel.Event
 			if err == nil {

@@ -105,7 +105,10 @@ func (k *Key) hold(ctx context.Context) error {
 		case <-k.lease.Done():
 			return nil
 		case <-k.changed:
-			if _, err := k.put(ctx); err != nil {
+			release := follow.TakeSlot(ctx)
+			_, err := k.put(ctx)
+			release()
+			if err != nil {
 				return err
 			}
 		case <-reread.C:
@@ -127,6 +130,7 @@ func (k *Key) hold(ctx context.Context) error {
 
 // establish puts the key with a lease that is alive, and returns the revision.
 func (k *Key) establish(ctx context.Context) (revision int64, err error) {
+	defer follow.TakeSlot(ctx)()
 	if k.lease != nil && k.lease.Err() != nil {
 		if errors.Is(k.lease.Err(), keel.ErrClosed) {
 			return 0, k.lease.Err()
